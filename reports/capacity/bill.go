@@ -39,15 +39,15 @@ func monthlyMachines(c *planfile.Candidate) *float64 {
 	return perMonth(c.USDPerHour)
 }
 
-func dollars(v *float64) string {
+func formatDollars(v *float64) string {
 	if v == nil {
 		return page.Missing
 	}
 	return display.Dollars(*v)
 }
 
-func money(v *float64) page.Cell {
-	return page.Cell{Text: dollars(v), Raw: csvNumber(v), Faint: v == nil}
+func dollarCell(v *float64) page.Cell {
+	return page.Cell{Text: formatDollars(v), Raw: csvNumber(v), Faint: v == nil}
 }
 
 // costNote says what a candidate's total consists of, and names its price type.
@@ -102,12 +102,12 @@ func billTable(p *Source) *page.Table {
 	t := &page.Table{Name: "bill", Label: "Monthly bill of the recommended cluster",
 		Head: []string{"Item", "Per month", "Basis"}, Words: map[int]bool{2: true}}
 	for _, item := range p.CostItems {
-		t.Rows = append(t.Rows, []page.Cell{{Text: item.Name}, money(&item.USDPerMonth), {Text: item.Basis}})
+		t.Rows = append(t.Rows, []page.Cell{{Text: item.Name}, dollarCell(&item.USDPerMonth), {Text: item.Basis}})
 	}
 	if len(t.Rows) == 0 {
-		t.Rows = append(t.Rows, []page.Cell{{Text: "Machines"}, money(monthlyMachines(b)), {Text: cluster(b.Nodes, b.Type)}})
+		t.Rows = append(t.Rows, []page.Cell{{Text: "Machines"}, dollarCell(monthlyMachines(b)), {Text: formatCluster(b.Nodes, b.Type)}})
 	}
-	t.Rows = append(t.Rows, []page.Cell{{Text: "Total"}, money(monthlyTotal(b)), {}})
+	t.Rows = append(t.Rows, []page.Cell{{Text: "Total"}, dollarCell(monthlyTotal(b)), {}})
 	return t
 }
 
@@ -125,24 +125,25 @@ func tradeOffTable(p *Source) *page.Table {
 			"Mean time to data loss", "Mean downtime per record and year", "Requirements not met"},
 		CSVHead: map[int]string{6: "Downtime per year"}, Words: map[int]bool{7: true}}
 	for _, o := range p.TradeOffs {
-		level, misses := cell(o.Tolerates), cell(strings.Join(o.Misses, ", "))
+		level, misses := textCell(o.Tolerates), textCell(strings.Join(o.Misses, ", "))
 		if o.Nodes == 0 {
-			t.AddRow(level, count(o.Copies), count(o.Racks), cell("none"), cell(""), cell(""), cell(""), cell(o.Reason))
+			t.AddRow(level, countCell(o.Copies), countCell(o.Racks),
+				textCell("none"), textCell(""), textCell(""), textCell(""), textCell(o.Reason))
 			continue
 		}
 		if o.Chosen {
 			level.Note, misses.Text = "recommended", ""
 		}
-		cost := money(nil)
+		cost := dollarCell(nil)
 		if b := o.Cost; b != nil {
-			cost = money(&b.USDPerMonth)
+			cost = dollarCell(&b.USDPerMonth)
 			if b.USDPerMonth != b.Machines {
 				cost.Note = billParts(b)
 			}
 		}
-		t.AddRow(level, count(o.Copies), count(o.Racks), count(o.Nodes), cost,
-			page.Cell{Text: years(o.MTTDLYears), Raw: csvNumber(o.MTTDLYears)},
-			page.Cell{Text: duration(o.Unavailable), Raw: csvNumber(o.Unavailable)}, misses)
+		t.AddRow(level, countCell(o.Copies), countCell(o.Racks), countCell(o.Nodes), cost,
+			page.Cell{Text: formatYears(o.MTTDLYears), Raw: csvNumber(o.MTTDLYears)},
+			page.Cell{Text: formatDuration(o.Unavailable), Raw: csvNumber(o.Unavailable)}, misses)
 	}
 	return t
 }

@@ -38,7 +38,7 @@ func addCandidates(d *page.Document, p *Source, view candidateView) {
 	if len(t.Rows) < len(p.Candidates) {
 		rest = page.Note(feasibleText(p.Candidates))
 	}
-	d.Add("cost", "Servers and cost by machine type", machineFigure(p), collapsed("All machine types", t), rest)
+	d.Add("cost", "Servers and cost by machine type", machineFigure(p), collapseIfLong("All machine types", t), rest)
 }
 
 // feasibleText counts the candidates that are feasible, and those that were not evaluated.
@@ -73,7 +73,7 @@ func candidateTable(p *Source, view candidateView) *page.Table {
 	var infeasible [][]page.Cell
 	for i := range p.Candidates {
 		c := &p.Candidates[i]
-		row := []page.Cell{{Text: c.Type, Note: catalog.ProviderTitle(c.Provider)}, count(c.Copies), count(c.Racks)}
+		row := []page.Cell{{Text: c.Type, Note: catalog.ProviderTitle(c.Provider)}, countCell(c.Copies), countCell(c.Racks)}
 		if c == p.Best() {
 			row[0].Note = joinNonEmpty(", ", row[0].Note, "recommended")
 		}
@@ -83,7 +83,7 @@ func candidateTable(p *Source, view candidateView) *page.Table {
 		}
 		row = append(row, page.Cell{Text: "none", Faint: true})
 		row = append(row, make([]page.Cell, reasonColumn-len(row))...)
-		infeasible = append(infeasible, append(row, cell(c.Reason)))
+		infeasible = append(infeasible, append(row, textCell(c.Reason)))
 	}
 	if len(t.Rows) > 0 {
 		infeasible = infeasible[:min(len(infeasible), view.maxInfeasible)]
@@ -103,9 +103,11 @@ func feasibleCells(c *planfile.Candidate) []page.Cell {
 	}
 	var bottleneck, use page.Cell
 	if b := c.Binding; b != nil {
-		bottleneck = cell(planfile.ResourceName(b.Resource) + " (" + planfile.StateName(b.State) + ")")
+		bottleneck = textCell(planfile.ResourceName(b.Resource) + " (" + planfile.StateName(b.State) + ")")
 		use = shareCell(b.Utilisation)
 	}
-	return []page.Cell{count(c.Nodes), money(monthlyMachines(c)), money(disks), money(traffic), money(monthlyTotal(c)), odds(c.PFeasible),
-		bottleneck, use, cell(display.Bytes(c.BytesPerNode)), cell(duration(c.RebuildSec)), cell(years(c.MTTDLYears)), cell(c.Confidence)}
+	return []page.Cell{countCell(c.Nodes), dollarCell(monthlyMachines(c)), dollarCell(disks), dollarCell(traffic),
+		dollarCell(monthlyTotal(c)), probabilityCell(c.PFeasible),
+		bottleneck, use, textCell(display.Bytes(c.BytesPerNode)), textCell(formatDuration(c.RebuildSec)),
+		textCell(formatYears(c.MTTDLYears)), textCell(c.Confidence)}
 }

@@ -21,8 +21,8 @@ import (
 
 // Document returns the capacity report of a plan.
 func Document(p *Source) *page.Document {
-	needs := p.needs()
-	d := &page.Document{Kind: reportKind, Title: joinNonEmpty(": ", "Capacity plan", needs.Name), Lead: lead(p, needs),
+	needs := p.readRequirements()
+	d := &page.Document{Kind: reportKind, Title: joinNonEmpty(": ", "Capacity plan", needs.Name), Lead: leadSentence(p, needs),
 		Footer: "Format: " + p.Format + "."}
 	if p.Verification != nil {
 		date, _, _ := strings.Cut(p.Verification.When, "T")
@@ -44,7 +44,7 @@ func Document(p *Source) *page.Document {
 		d.Add("scenarios", "Other loads, failures and prices", scenarioBlocks(p)...)
 	}
 	if s := p.Sizing; s != nil {
-		addPurchases(d, s, clusterTable(p.Plan))
+		addClusterOptions(d, s, clusterTable(p.Plan))
 		addMeasurements(d, s, pointDetails(s))
 		d.Exports = append(d.Exports, optionTable(s))
 	}
@@ -60,13 +60,13 @@ func Document(p *Source) *page.Document {
 	addCandidates(d, p, reportCandidates)
 	if feasible {
 		addAnalysis(d, p)
-		d.Add("verification", "Verification", slices.Concat(verification(p.Verification), measurements(p.Verification))...)
+		d.Add("verification", "Verification", slices.Concat(verificationBlocks(p.Verification), measurementBlocks(p.Verification))...)
 	}
 	addAssumptions(d, p)
 	d.Add("summary", "The planner's summary", plannerSummary(p))
 	addConfiguration(d, p)
-	d.Add("requirements", "Inputs", collapsed("Requirements", requirementTable(p)),
-		collapsed("Catalog entries, with source and date", catalogTable(p)))
+	d.Add("requirements", "Inputs", collapseIfLong("Requirements", requirementTable(p)),
+		collapseIfLong("Catalog entries, with source and date", catalogTable(p)))
 	if feasible {
 		d.Add("signature", "Approval", page.Text("The undersigned have read the assumptions and approve this capacity plan."),
 			page.Sign{"Capacity engineer, date", "Service owner, date", "Budget owner, date"})
@@ -95,15 +95,15 @@ func addAnalysis(d *page.Document, p *Source) {
 	b := p.Best()
 	d.Add("states", "Utilization in each failure scenario", page.Text(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b))),
 		figureOr(stateFigure(b), "The plan lists no failure scenario."), serialNote(b),
-		details("Table", stateTable(b)), shadowPriceTable(p))
-	d.Add("latency", "Predicted latency", figureOr(latencyFigure(b), noLatency(p)), details("Table", latencyTable(b)))
+		collapse("Table", stateTable(b)), shadowPriceTable(p))
+	d.Add("latency", "Predicted latency", figureOr(latencyFigure(b), noLatencyText(p)), collapse("Table", latencyTable(b)))
 	d.Add("redundancy", "Recovery and durability", redundancyTable(b))
 	d.Place(page.Half, "uncertainty", "Probability by cluster size",
 		figureOr(probabilityFigure(p), "The plan has no probabilities by cluster size."), regretNote(p),
-		details("Table", probabilityTable(p)))
+		collapse("Table", probabilityTable(p)))
 	d.Place(page.Half, "sensitivity", "Sensitivity to each input",
 		figureOr(tornadoFigure(p), "No single input changes the number of servers between its p10 and its p90."),
-		details("Table", tornadoTable(p)))
+		collapse("Table", tornadoTable(p)))
 }
 
 // regretNote names the cluster size with the least regret, and a size that is worse than a smaller one.
@@ -111,7 +111,7 @@ func regretNote(p *Source) page.Block {
 	if p.LeastRegret == nil {
 		return nil
 	}
-	text := fmt.Sprintf("The expected cost of over- or undersizing (the regret) is lowest with %s.", servers(*p.LeastRegret))
+	text := fmt.Sprintf("The expected cost of over- or undersizing (the regret) is lowest with %s.", formatServers(*p.LeastRegret))
 	if dip := explain.CurveNote(p.Plan); dip != "" {
 		text += " " + dip + "."
 	}
@@ -122,7 +122,7 @@ func regretNote(p *Source) page.Block {
 const serialText = "Single-thread capacity limits the work that more cores do not speed up."
 
 func serialNote(b *planfile.Candidate) page.Block {
-	if !slices.Contains(resources(b), planfile.Serial.Key()) {
+	if !slices.Contains(resourceNames(b), planfile.Serial.Key()) {
 		return nil
 	}
 	return page.Note(serialText)
@@ -139,24 +139,24 @@ func figureOr(f *page.Figure, why string) page.Block {
 // maxOpenRows is the length from which a table is collapsed on screen.
 const maxOpenRows = 15
 
-// collapsed collapses a table if it is long.
-func collapsed(summary string, t *page.Table) page.Block {
+// collapseIfLong collapses a table if it is long.
+func collapseIfLong(summary string, t *page.Table) page.Block {
 	if t != nil && len(t.Rows) < maxOpenRows {
 		return t
 	}
-	return details(summary, t)
+	return collapse(summary, t)
 }
 
-// details collapses a table. It returns nil for a nil table.
-func details(summary string, t *page.Table) page.Block {
+// collapse collapses a table. It returns nil for a nil table.
+func collapse(summary string, t *page.Table) page.Block {
 	if t == nil {
 		return nil
 	}
 	return page.Details{Summary: summary, Blocks: []page.Block{t}}
 }
 
-// notes returns a paragraph in small print for each text.
-func notes(texts ...string) (blocks []page.Block) {
+// noteBlocks returns a paragraph in small print for each text.
+func noteBlocks(texts ...string) (blocks []page.Block) {
 	for _, text := range texts {
 		blocks = append(blocks, page.Note(text))
 	}
@@ -210,7 +210,7 @@ func verdicts(p *Source) page.Verdicts {
 	add("warn", "Input", warnings...)
 	for _, r := range p.stores() {
 		for _, w := range r.plan.Warnings {
-			if !r.chosen && !slices.Contains(warnings, w.Text) {
+			if !r.recommended && !slices.Contains(warnings, w.Text) {
 				add("warn", r.title, w.Text)
 			}
 		}
@@ -272,21 +272,21 @@ func whyNotFewerText(b *planfile.Candidate) string {
 		return "Why not fewer: " + f.Text + "."
 	case f.Utilisation != nil:
 		return fmt.Sprintf("With %s, %s would be at %s of its limit (%s).",
-			servers(f.Nodes), planfile.ResourceName(f.Resource), display.Percent(*f.Utilisation), planfile.StateName(f.State))
+			formatServers(f.Nodes), planfile.ResourceName(f.Resource), display.Percent(*f.Utilisation), planfile.StateName(f.State))
 	default:
-		return fmt.Sprintf("A cluster of %s cannot provide the required redundancy.", servers(f.Nodes))
+		return fmt.Sprintf("A cluster of %s cannot provide the required redundancy.", formatServers(f.Nodes))
 	}
 }
 
-func noLatency(p *Source) string {
+func noLatencyText(p *Source) string {
 	if p.Model.Prior {
 		return "Latency is not predicted, because nothing was measured."
 	}
 	return "The plan predicts no latency."
 }
 
-// resources returns the sorted names of the resources in all states.
-func resources(b *planfile.Candidate) (out []string) {
+// resourceNames returns the sorted names of the resources in all states.
+func resourceNames(b *planfile.Candidate) (out []string) {
 	for _, s := range b.States {
 		for k := range s.Resources {
 			out = append(out, k)

@@ -14,7 +14,7 @@ import (
 // Summarize returns the recommendation of the plan in brief.
 func (p *Source) Summarize() planfile.Answer {
 	if b := p.Best(); b != nil {
-		return planfile.NewAnswer(b, p.needs().sites())
+		return planfile.NewAnswer(b, p.readRequirements().sites())
 	}
 	return planfile.Answer{}
 }

@@ -12,17 +12,17 @@ import (
 	"headroom/workloads/display"
 )
 
-// addPurchases adds the clusters that `headroom-planner size` found. t is a form of clusterTable.
-func addPurchases(d *page.Document, s *planfile.Sizing, t *page.Table) {
+// addClusterOptions adds the clusters that `headroom-planner size` found. t is a form of clusterTable.
+func addClusterOptions(d *page.Document, s *planfile.Sizing, t *page.Table) {
 	title := "What to buy"
 	if i := slices.IndexFunc(s.Options, func(o planfile.Option) bool { return o.Coverage != nil }); i >= 0 {
 		title += " for " + display.Thousands(s.Options[i].Coverage.LoadOpsPerSec) + " operations/s" // the same in all options
 	}
 	blocks := []page.Block{t}
-	for _, text := range choices(s) {
+	for _, text := range choiceSentences(s) {
 		blocks = append(blocks, page.Text(text))
 	}
-	d.Add("devices", title, append(blocks, notes(remarks(s)...)...)...)
+	d.Add("devices", title, append(blocks, noteBlocks(clusterTableNotes(s)...)...)...)
 }
 
 // The columns of clusterTable that narrowClusterTable changes.
@@ -37,26 +37,27 @@ func clusterTable(p *planfile.Plan) *page.Table {
 		Words: map[int]bool{1: true, 6: true, 7: true}, Units: map[int]string{3: "USD"}}
 	for _, i := range s.Distinct() {
 		o := &s.Options[i]
-		name := page.Cell{Text: cluster(o.Nodes, o.Type), Note: joinNonEmpty(", ", providerOf(p, o.Type), recommendedMark(s, i))}
-		price := cell("no price")
+		name := page.Cell{Text: formatCluster(o.Nodes, o.Type), Note: joinNonEmpty(", ", providerOf(p, o.Type), recommendedMark(s, i))}
+		price := textCell("no price")
 		if o.USDPerMonth != nil {
-			price = money(o.USDPerMonth)
+			price = dollarCell(o.USDPerMonth)
 		}
 		capacity := page.Cell{Text: page.Missing, Faint: true}
 		load := capacity
 		if c := o.Coverage; c != nil {
-			factors, product := coverageTerms(c)
+			factors, product := capacityAfterFailure(c)
 			capacity = page.Cell{Text: factors + " = " + display.Thousands(product), Raw: csvNumber(&product)}
 			if c.VCPU > 0 {
-				capacity.Note = rate(c.OpsPerSecPerServer/c.VCPU) + " per vCPU"
+				capacity.Note = formatRate(c.OpsPerSecPerServer/c.VCPU) + " per vCPU"
 			}
 			load = page.Cell{Text: display.Thousands(c.LoadOpsPerSec), Raw: csvNumber(&c.LoadOpsPerSec)}
 		}
-		origin := cell(string(o.Origin))
+		origin := textCell(string(o.Origin))
 		if o.Extrapolated {
 			origin.Note = "extrapolated"
 		}
-		t.AddRow(name, storageCell(s, o), count(o.Copies), price, capacity, load, cell(planfile.BottleneckLabel(o.Bottleneck)), origin)
+		t.AddRow(name, storageCell(s, o), countCell(o.Copies), price, capacity, load,
+			textCell(planfile.BottleneckLabel(o.Bottleneck)), origin)
 	}
 	if len(t.Rows) == 0 {
 		return nil
@@ -70,7 +71,7 @@ func narrowClusterTable(p *planfile.Plan) *page.Table {
 	for row, i := range s.Distinct() {
 		t.Rows[row][serversColumn].Note = recommendedMark(s, i)
 		if c := s.Options[i].Coverage; c != nil {
-			factors, product := coverageTerms(c)
+			factors, product := capacityAfterFailure(c)
 			t.Rows[row][capacityColumn] = page.Cell{Text: factors, Note: "= " + display.Thousands(product)}
 		}
 	}
@@ -84,14 +85,14 @@ func recommendedMark(s *planfile.Sizing, option int) string {
 	return ""
 }
 
-// coverageTerms returns the servers that remain after a failure times the load that each can serve.
-func coverageTerms(c *planfile.Coverage) (factors string, product float64) {
+// capacityAfterFailure returns the servers that remain after a failure times the load that each can serve.
+func capacityAfterFailure(c *planfile.Coverage) (factors string, product float64) {
 	return fmt.Sprintf("%d × %s", c.Servers, display.Thousands(c.OpsPerSecPerServer)), float64(c.Servers) * c.OpsPerSecPerServer
 }
 
 // storageCell says where an option keeps its records, and qualifies the rates of that device.
 func storageCell(s *planfile.Sizing, o *planfile.Option) page.Cell {
-	c := cell(storageOf(s, o))
+	c := textCell(storageOf(s, o))
 	switch {
 	case o.TooSlow():
 		c.Note, c.Bad = "too slow", true
@@ -99,7 +100,7 @@ func storageCell(s *planfile.Sizing, o *planfile.Option) page.Cell {
 		c.Note = "lower bound"
 	case o.CatalogLimits:
 		c.Note = "catalog limits"
-	case ownDevices(s, o):
+	case usesCatalogDevices(s, o):
 		c.Note = "≤ " + o.Device
 	}
 	return c
@@ -117,7 +118,7 @@ func optionTable(s *planfile.Sizing) *page.Table {
 		row := page.Plain(o.Device, "target missed", "", "", o.Type, o.Bottleneck, strconv.Itoa(o.Copies), "none", "", string(o.Origin))
 		if at := o.Measured; at != nil {
 			row[1] = page.Cell{Text: display.Thousands(at.OpsPerSec), Raw: csvNumber(&at.OpsPerSec)}
-			row[2].Text, row[3].Text = latency(at.P50US), latency(at.P99US)
+			row[2].Text, row[3].Text = formatLatency(at.P50US), formatLatency(at.P99US)
 		} else if o.Inconclusive {
 			row[1].Text = "inconclusive"
 		}
@@ -125,7 +126,7 @@ func optionTable(s *planfile.Sizing) *page.Table {
 			row[7].Text, row[8].Text = strconv.Itoa(o.Nodes), "no price"
 		}
 		if o.Nodes > 0 && o.USDPerMonth != nil {
-			row[8].Text = dollars(o.USDPerMonth)
+			row[8].Text = formatDollars(o.USDPerMonth)
 		}
 		if o.Extrapolated {
 			row[9].Text += ", extrapolated"
@@ -135,8 +136,8 @@ func optionTable(s *planfile.Sizing) *page.Table {
 	return t
 }
 
-// ownDevices reports whether an option keeps its records on the devices of a catalog machine.
-func ownDevices(s *planfile.Sizing, o *planfile.Option) bool {
+// usesCatalogDevices reports whether an option keeps its records on the devices of a catalog machine.
+func usesCatalogDevices(s *planfile.Sizing, o *planfile.Option) bool {
 	return s.Rig != nil && o.Flash && o.Type != planfile.MeasuredType
 }
 
@@ -153,8 +154,8 @@ func storageOf(s *planfile.Sizing, o *planfile.Option) string {
 
 const missedText = "No device type met the latency target at any measured rate, so this cluster may miss it too."
 
-// choices names the cheapest option and the one with the fewest servers, a sentence each.
-func choices(s *planfile.Sizing) []string {
+// choiceSentences names the cheapest option and the one with the fewest servers, a sentence each.
+func choiceSentences(s *planfile.Sizing) []string {
 	if s.Recommended == nil {
 		return []string{"No option meets the requirements."}
 	}
@@ -166,7 +167,7 @@ func choices(s *planfile.Sizing) []string {
 		}
 		text := fmt.Sprintf("%d x %s, records %s, replication factor %d", o.Nodes, o.Type, where, o.Copies)
 		if o.USDPerMonth != nil {
-			text += ", " + dollars(o.USDPerMonth) + " a month"
+			text += ", " + formatDollars(o.USDPerMonth) + " a month"
 		}
 		if i == *s.Recommended {
 			text += " (recommended)"
@@ -183,14 +184,14 @@ func choices(s *planfile.Sizing) []string {
 	return lines
 }
 
-// remarks explains clusterTable, and why other options are not feasible.
-func remarks(s *planfile.Sizing) []string {
+// clusterTableNotes explains clusterTable, and why other options are not feasible.
+func clusterTableNotes(s *planfile.Sizing) []string {
 	var lines []string
 	if s.Recommended != nil && s.Rig != nil {
 		lines = append(lines, "Ops/s after a failure is the servers that remain, times the predicted load that each can serve within the utilization limits "+
 			"and targets, with the required probability. It comes from the measured CPU costs and device limits, scaled to the machine type.")
 	}
-	if slices.ContainsFunc(s.Distinct(), func(i int) bool { return ownDevices(s, &s.Options[i]) }) {
+	if slices.ContainsFunc(s.Distinct(), func(i int) bool { return usesCatalogDevices(s, &s.Options[i]) }) {
 		lines = append(lines, "A catalog machine comes with the provider's devices, which its price includes. They are planned as no faster than the device type marked ≤.")
 	}
 	for _, o := range s.Options {

@@ -15,7 +15,7 @@ import (
 // stateFigure is the heat map of utilization by resource and scenario.
 func stateFigure(b *planfile.Candidate) *page.Figure {
 	m := chart.Matrix{Unit: "share of the allowed limit"}
-	keys := resources(b)
+	keys := resourceNames(b)
 	if len(b.States) == 0 || len(keys) == 0 {
 		return nil
 	}
@@ -75,7 +75,7 @@ func latencyFigure(b *planfile.Candidate) *page.Figure {
 				continue
 			}
 			finite++
-			row := chart.Row{Label: x.what + ", " + planfile.StateName(s.State), Text: millis(x.p99),
+			row := chart.Row{Label: x.what + ", " + planfile.StateName(s.State), Text: formatMillis(x.p99),
 				Dots: []chart.Dot{{At: *x.p99 * 1000, Ink: x.ink}}}
 			if x.p50 != nil {
 				row.Bars = []chart.Bar{{From: *x.p50 * 1000, To: *x.p99 * 1000, Ink: x.wash}}
@@ -92,10 +92,10 @@ func latencyFigure(b *planfile.Candidate) *page.Figure {
 	if finite == 0 {
 		return nil // the table says which are infinite
 	}
-	r.Alt = fmt.Sprintf("The highest predicted p99 is %s, for %s.", millis(&worst), where)
+	r.Alt = fmt.Sprintf("The highest predicted p99 is %s, for %s.", formatMillis(&worst), where)
 	if n := len(infinite); n > 0 {
 		r.Alt = fmt.Sprintf("Overloaded, with an infinite p99: %s. The highest finite p99 is %s, for %s.",
-			strings.Join(infinite[:min(n, 3)], ", ")+andMore(n-3), millis(&worst), where)
+			strings.Join(infinite[:min(n, 3)], ", ")+andMore(n-3), formatMillis(&worst), where)
 	}
 	return page.Draw("latency", r.Alt, r, chart.Wide)
 }
@@ -132,7 +132,7 @@ func probabilityFigure(p *Source) *page.Figure {
 		}
 	}
 	panel.Alt = fmt.Sprintf("With %s, the probability is %s. It comes from Monte Carlo samples of the uncertain inputs.",
-		servers(b.Nodes), display.Odds(b.PFeasible))
+		formatServers(b.Nodes), display.Odds(b.PFeasible))
 	return page.Draw("probability", panel.Alt, panel, chart.Half)
 }
 

@@ -11,34 +11,34 @@ import (
 	"headroom/workloads/display"
 )
 
-func servers(n int) string { return display.Plural(n, "server") }
+func formatServers(n int) string { return display.Plural(n, "server") }
 
-func cluster(nodes int, machine string) string { return fmt.Sprintf("%d × %s", nodes, machine) }
+func formatCluster(nodes int, machine string) string { return fmt.Sprintf("%d × %s", nodes, machine) }
 
-func duration(sec *float64) string {
+func formatDuration(sec *float64) string {
 	if sec == nil {
 		return page.Missing
 	}
 	return display.Seconds(*sec)
 }
 
-// years formats a mean time to data loss.
-func years(v *float64) string {
+// formatYears formats a mean time to data loss.
+func formatYears(v *float64) string {
 	if v == nil {
 		return page.Missing
 	}
 	return display.Years(*v)
 }
 
-func millis(v *float64) string {
+func formatMillis(v *float64) string {
 	if v == nil {
 		return page.Missing
 	}
 	return display.Millis(*v)
 }
 
-// digits formats a small number with three significant digits and a large one in full.
-func digits(v float64) string {
+// formatSignificant formats a small number with three significant digits and a large one in full.
+func formatSignificant(v float64) string {
 	if v < 100 {
 		return fmt.Sprintf("%.3g", v)
 	}
@@ -53,8 +53,8 @@ func csvNumber(v *float64) string {
 	return fmt.Sprintf("%.14g", *v)
 }
 
-// scaled converts a value that may be missing to another unit.
-func scaled(v *float64, factor float64) *float64 {
+// scaleOptional converts a value that may be missing to another unit.
+func scaleOptional(v *float64, factor float64) *float64 {
 	if v == nil {
 		return nil
 	}
@@ -69,11 +69,11 @@ func joinNonEmpty(separator string, parts ...string) string {
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), separator)
 }
 
-func cell(text string) page.Cell { return page.Cell{Text: text} }
+func textCell(text string) page.Cell { return page.Cell{Text: text} }
 
-func count(n int) page.Cell { return cell(strconv.Itoa(n)) }
+func countCell(n int) page.Cell { return textCell(strconv.Itoa(n)) }
 
-func odds(probability float64) page.Cell {
+func probabilityCell(probability float64) page.Cell {
 	return page.Cell{Text: display.Odds(probability), Raw: fmt.Sprint(probability)}
 }
 

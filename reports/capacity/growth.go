@@ -11,30 +11,30 @@ import (
 
 func addGrowth(d *page.Document, p *Source) {
 	if p.Best() != nil {
-		d.Add("growth", "Growth", growth(p)...)
+		d.Add("growth", "Growth", growthBlocks(p)...)
 	}
 }
 
-// growth shows when the cluster becomes too small and how it should grow.
-func growth(p *Source) []page.Block {
+// growthBlocks shows when the cluster becomes too small and how it should grow.
+func growthBlocks(p *Source) []page.Block {
 	f := p.Full
 	if f == nil {
 		return []page.Block{page.Absent("The requirements state no growth. Set growth-per-month to see when the cluster runs out of capacity.")}
 	}
 	text := "At the stated growth rate, the cluster has enough capacity for more than ten years."
 	if f.P50 != nil {
-		text = "At the stated growth rate, the recommended cluster runs out of capacity in " + months(f.P50) + "."
+		text = "At the stated growth rate, the recommended cluster runs out of capacity in " + formatMonths(f.P50) + "."
 	}
 	if len(p.Growth) > 0 {
 		text += " Each quarter starts from the cluster of the quarter before."
 	}
 	t := &page.Table{Name: "growth", Label: "Time until the cluster is full", Head: []string{"Growth rate", "Full in"},
-		Rows: [][]page.Cell{page.Plain("Fast (90th percentile)", months(f.P10)), page.Plain("Median", months(f.P50)),
-			page.Plain("Slow (10th percentile)", months(f.P90))}}
-	return []page.Block{page.Text(text), growthFigure(p), quarterTable(p), details("Range of the estimate", t)}
+		Rows: [][]page.Cell{page.Plain("Fast (90th percentile)", formatMonths(f.P10)), page.Plain("Median", formatMonths(f.P50)),
+			page.Plain("Slow (10th percentile)", formatMonths(f.P90))}}
+	return []page.Block{page.Text(text), growthFigure(p), quarterTable(p), collapse("Range of the estimate", t)}
 }
 
-func months(v *float64) string {
+func formatMonths(v *float64) string {
 	if v == nil {
 		return "more than ten years"
 	}
@@ -59,7 +59,7 @@ func growthFigure(p *Source) *page.Figure {
 		value = func(nodes int, _ *float64) float64 { return float64(nodes) }
 	}
 	s := chart.Series{Ink: chart.Blue, Step: true, Dots: true, Points: []chart.Point{{Y: value(b.Nodes, now)}}}
-	panel.Bands = []chart.Band{{Edge: &chart.Grey, Label: cluster(b.Nodes, b.Type)}}
+	panel.Bands = []chart.Band{{Edge: &chart.Grey, Label: formatCluster(b.Nodes, b.Type)}}
 	for _, q := range p.Growth {
 		panel.To = max(panel.To, q.Months*1.02)
 		if q.Nodes == 0 {
@@ -68,7 +68,12 @@ func growthFigure(p *Source) *page.Figure {
 		}
 		s.Points = append(s.Points, chart.Point{X: q.Months, Y: value(q.Nodes, quarterCost(&q))})
 		if q.Step != "" {
-			panel.Bands = append(panel.Bands, chart.Band{From: q.Months, To: q.Months, Edge: &chart.Grey, Label: cluster(q.Nodes, q.Type)})
+			panel.Bands = append(panel.Bands, chart.Band{
+				From:  q.Months,
+				To:    q.Months,
+				Edge:  &chart.Grey,
+				Label: formatCluster(q.Nodes, q.Type),
+			})
 		}
 	}
 	if len(p.Growth) == 0 {
@@ -86,7 +91,7 @@ func timeUntilFullFigure(f *planfile.TimeUntil) *page.Figure {
 		return nil
 	}
 	const tenYears = 120.0
-	row := chart.Row{Label: "Full in", Text: months(f.P50),
+	row := chart.Row{Label: "Full in", Text: formatMonths(f.P50),
 		Spans: []chart.Span{{From: *f.P10, To: *cmp.Or(f.P90, new(tenYears)), Ink: chart.Blue}}}
 	if f.P50 != nil {
 		row.Dots = []chart.Dot{{At: *f.P50, Ink: chart.Blue}}
@@ -106,11 +111,11 @@ func quarterTable(p *Source) *page.Table {
 	for _, q := range p.Growth {
 		after := "none fits"
 		if q.Nodes > 0 {
-			after = cluster(q.Nodes, q.Type)
+			after = formatCluster(q.Nodes, q.Type)
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: fmt.Sprintf("%.0f months", q.Months)},
-			{Text: fmt.Sprintf("× %.2f", q.Records)}, odds(q.PBefore),
-			cell(cmp.Or(q.Step, "none")), {Text: after}, money(quarterCost(&q))})
+			{Text: fmt.Sprintf("× %.2f", q.Records)}, probabilityCell(q.PBefore),
+			textCell(cmp.Or(q.Step, "none")), {Text: after}, dollarCell(quarterCost(&q))})
 	}
 	return t
 }

@@ -17,7 +17,7 @@ func TestGrowthShowsEachQuarterAndTheRangeOfTheEstimate(t *testing.T) {
 		{Months: 3, Records: 1.25, PBefore: 0.6, Cluster: planfile.Cluster{Nodes: 7, Type: "big", USDPerHour: new(3.0)}},
 		{Months: 6, Cluster: planfile.Cluster{Nodes: 9, Type: "big", USDPerHour: new(4.0), USDPerMonth: new(3100.0)}}, {Months: 9}}
 	d := &page.Document{}
-	d.Add("", "", growth(p)...)
+	d.Add("", "", growthBlocks(p)...)
 	reporttest.Lines(t, "range", reporttest.Named(t, d, "growth")[1:], "Fast (90th percentile) | 2.5 months",
 		"Median | 4.5 months", "Slow (10th percentile) | 8.5 months")
 	// A month has 730 hours.

@@ -31,8 +31,8 @@ func measuredTable(s *planfile.Sizing) *page.Table {
 		if m.CPUUS != nil {
 			cpu = estimateCell(m.CPUUS, "≈ ", units.Micros)
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: c.Name}, estimateCell(&m.OpsPerSecPerCore, "≥ ", rate), cpu,
-			{Text: rate(m.LoadPerCore), Raw: csvNumber(&m.LoadPerCore)},
+		t.Rows = append(t.Rows, []page.Cell{{Text: c.Name}, estimateCell(&m.OpsPerSecPerCore, "≥ ", formatRate), cpu,
+			{Text: formatRate(m.LoadPerCore), Raw: csvNumber(&m.LoadPerCore)},
 			estimateCell(m.P50US, "≤ ", units.Micros), estimateCell(m.P99US, "≤ ", units.Micros), originCell(&c)})
 	}
 	if len(t.Rows) == 0 {
@@ -53,11 +53,11 @@ func estimateCell(e *result.Estimate, sign string, format func(float64) string) 
 	if e.FromMemory {
 		text += "*"
 	}
-	return page.Cell{Text: text, Note: interval(format(e.Low), format(e.High)), Raw: csvNumber(&e.Value)}
+	return page.Cell{Text: text, Note: formatInterval(format(e.Low), format(e.High)), Raw: csvNumber(&e.Value)}
 }
 
-// interval joins two formatted values, and gives a common unit only once.
-func interval(low, high string) string {
+// formatInterval joins two formatted values, and gives a common unit only once.
+func formatInterval(low, high string) string {
 	if number, unit, ok := strings.Cut(low, " "); ok && strings.HasSuffix(high, " "+unit) {
 		low = number
 	}
@@ -75,8 +75,8 @@ func originCell(c *result.Curve) page.Cell {
 	return cell
 }
 
-// rate formats a rate with three significant digits.
-func rate(v float64) string {
+// formatRate formats a rate with three significant digits.
+func formatRate(v float64) string {
 	unit := math.Pow(10, max(math.Floor(math.Log10(max(v, 1)))-2, 0))
 	return display.Thousands(math.Round(v/unit) * unit)
 }
@@ -141,7 +141,7 @@ func boundNotes(list []result.Curve) (lines []string) {
 // addMeasurements adds the results of each device type, followed by the further blocks.
 func addMeasurements(d *page.Document, s *planfile.Sizing, further []page.Block) {
 	if len(s.Curves) > 0 {
-		d.Add("measured", "What was measured", slices.Concat([]page.Block{measuredTable(s)}, notes(measuredNotes(s)...), further)...)
+		d.Add("measured", "What was measured", slices.Concat([]page.Block{measuredTable(s)}, noteBlocks(measuredNotes(s)...), further)...)
 	}
 }
 
@@ -155,7 +155,7 @@ func pointDetails(s *planfile.Sizing) []page.Block {
 		unit += " core"
 	}
 	return []page.Block{throughputFigure(s.Curves), curves.Figure(s.Curves, unit, cmp.Or(s.ReadP99US, s.WriteP99US)),
-		details("Every measured point", pointTable(s.Curves))}
+		collapse("Every measured point", pointTable(s.Curves))}
 }
 
 // throughputFigure draws the maximum throughput of each device type, or returns nil if there is
@@ -175,7 +175,7 @@ func throughputFigure(list []result.Curve) *page.Figure {
 		if !slices.Contains(r.Legend, kind) {
 			r.Legend = append(r.Legend, kind)
 		}
-		r.Rows = append(r.Rows, chart.Row{Label: c.Name, Text: estimateCell(e, "≥ ", rate).Text,
+		r.Rows = append(r.Rows, chart.Row{Label: c.Name, Text: estimateCell(e, "≥ ", formatRate).Text,
 			Bars:  []chart.Bar{{To: e.Value, Ink: kind.Ink}},
 			Spans: []chart.Span{{From: e.Low, To: e.High, Ink: chart.Slate}}})
 	}
@@ -195,7 +195,7 @@ func pointTable(list []result.Curve) *page.Table {
 			t.Head[2] = "Throughput per core (ops/s)"
 		}
 		for _, p := range c.Points {
-			loop, reads, ops, slower := "open", "", rate(c.PerUnit(p.OpsPerSec)), "≤ "
+			loop, reads, ops, slower := "open", "", formatRate(c.PerUnit(p.OpsPerSec)), "≤ "
 			if p.Closed { // closed-loop latency depends on the number of clients, so it is not a bound
 				loop, slower = "closed", ""
 			}
@@ -205,19 +205,19 @@ func pointTable(list []result.Curve) *page.Table {
 			if p.DeviceReadsPerGet != nil {
 				reads = fmt.Sprintf("%.2f", *p.DeviceReadsPerGet)
 			}
-			row := page.Plain(c.Name, loop, ops, latency(p.P50US), latency(p.P99US), reads, p.Dir, p.LimitedBy.Cause())
+			row := page.Plain(c.Name, loop, ops, formatLatency(p.P50US), formatLatency(p.P99US), reads, p.Dir, p.LimitedBy.Cause())
 			if c.Summary != nil {
 				row[3], row[4] = estimateCell(p.P50, slower, units.Micros), estimateCell(p.P99, slower, units.Micros)
 			}
 			row[2].Raw = fmt.Sprintf("%.0f", p.OpsPerSec/float64(max(c.Nodes, 1)))
-			row[3].Raw, row[4].Raw = latency(p.P50US), latency(p.P99US)
+			row[3].Raw, row[4].Raw = formatLatency(p.P50US), formatLatency(p.P99US)
 			t.Rows = append(t.Rows, row)
 		}
 	}
 	return t
 }
 
-func latency(us *float64) string {
+func formatLatency(us *float64) string {
 	if us == nil {
 		return "infinite"
 	}

@@ -19,9 +19,9 @@ func addMemory(d *page.Document, p *planfile.Plan, itemized bool) {
 		if itemized {
 			blocks[1] = memoryTable(b)
 		}
-		d.Add("memory", "Memory for each of today's processes", append(blocks, notes(b.Notes...)...)...)
+		d.Add("memory", "Memory for each of today's processes", append(blocks, noteBlocks(b.Notes...)...)...)
 	}
-	d.Add("hit-ratio", "Hit ratio against memory", hitRatio(p.HitRatio)...)
+	d.Add("hit-ratio", "Hit ratio against memory", hitRatioBlocks(p.HitRatio)...)
 }
 
 func memoryTable(b *planfile.MemoryBudget) *page.Table {
@@ -29,15 +29,15 @@ func memoryTable(b *planfile.MemoryBudget) *page.Table {
 	t := &page.Table{Name: "memory", Label: "Memory for each process", Words: map[int]bool{2: true, 3: true},
 		Head: []string{"Use", "Memory", "Origin", "Basis"}}
 	for _, it := range b.Items {
-		t.AddRow(cell(display.Capitalize(string(it.Use))), size(it.Bytes), cell(string(it.Origin)), cell(it.Text))
+		t.AddRow(textCell(display.Capitalize(string(it.Use))), size(it.Bytes), textCell(string(it.Origin)), textCell(it.Text))
 	}
-	t.AddRow(cell(b.Setting), size(b.Limit), cell(""), cell("data and spare"))
-	t.AddRow(cell("Container limit"), size(b.Container), cell(""), cell("all uses"))
+	t.AddRow(textCell(b.Setting), size(b.Limit), textCell(""), textCell("data and spare"))
+	t.AddRow(textCell("Container limit"), size(b.Container), textCell(""), textCell("all uses"))
 	return t
 }
 
-// hitRatio shows the hit ratio against memory.
-func hitRatio(h *planfile.HitRatio) []page.Block {
+// hitRatioBlocks shows the hit ratio against memory.
+func hitRatioBlocks(h *planfile.HitRatio) []page.Block {
 	if h == nil || len(h.Points) == 0 {
 		return nil
 	}
@@ -47,7 +47,7 @@ func hitRatio(h *planfile.HitRatio) []page.Block {
 			{Text: explain.RatioRange(r.HitPoint), Raw: csvNumber(&r.Low)},
 			{Text: explain.Ratio(r.FromEmpty), Raw: csvNumber(&r.FromEmpty)}})
 	}
-	return append([]page.Block{page.Text(h.Text), hitRatioFigure(h), t, page.Note(explain.HitRatioSource(h))}, notes(h.Notes...)...)
+	return append([]page.Block{page.Text(h.Text), hitRatioFigure(h), t, page.Note(explain.HitRatioSource(h))}, noteBlocks(h.Notes...)...)
 }
 
 func hitRatioFigure(h *planfile.HitRatio) *page.Figure {

@@ -12,7 +12,7 @@ import (
 func TestHitRatioChartMarksTodayAndThePlan(t *testing.T) {
 	h := &planfile.HitRatio{Today: &model.HitPoint{Bytes: 8 << 30}, Target: &planfile.HitRatioTarget{Ratio: 0.9, Planned: 3 << 30}}
 	h.Points = []model.HitPoint{{Bytes: 1 << 20}, {Bytes: 1 << 30, Low: 0.8, High: 0.8}, {Bytes: 4 << 30, Low: 0.93, High: 0.99}}
-	f := hitRatio(h)[1].(*page.Figure)
+	f := hitRatioBlocks(h)[1].(*page.Figure)
 	for _, want := range []string{"today: 8 GiB", "planned: 3 GiB", "target", "too short"} {
 		if !strings.Contains(f.Wide.SVG, want) {
 			t.Errorf("the chart lacks %q", want)

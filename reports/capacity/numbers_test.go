@@ -92,9 +92,9 @@ func TestSummaryAddsUpNamespacesAndSites(t *testing.T) {
 			"insert-rate": "1600/s",
 			"peak-factor": 2, "growth-per-month": 0.5},
 		{"records": 300, "reads": "50/s"}]}`)
-	n := p.needs()
+	n := p.readRequirements()
 	// The peak is 3,100 * 2 * 1.5² + 50.
-	reporttest.Contains(t, lead(p, n),
+	reporttest.Contains(t, leadSentence(p, n),
 		"6 × big at each of 2 sites for 4,300 records and 3,150 operations per second, plus 2 months of growth",
 		"peak of 14,000 operations")
 	values := reporttest.Values(serversValue(p.Best(), n), toleranceValue(p), confidenceValue(p))
@@ -128,7 +128,7 @@ func TestCostsAreMonthlyAndInTheirColumns(t *testing.T) {
 		"small | 3 | 1 | 11 | $1,500 =1500 | $200 =200 | $0 =0 | $1,730 =1730 | 50% =0.5 |  |  | 0 B | not recorded | not recorded | ")
 	reporttest.Lines(t, "larger servers", reporttest.Table(shadowPriceTable(p)),
 		"With more | Extra per server | Servers saved | Saving per month", "CPU | 25% =0.25 | 2 | $365 =365")
-	reporttest.Lines(t, "key number", reporttest.Values(costValue(&p.Candidates[1], p.needs())),
+	reporttest.Lines(t, "key number", reporttest.Values(costValue(&p.Candidates[1], p.readRequirements())),
 		"Cost per month: $1,730 ($1,500 machines, $200 disks, $30 licenses)")
 	p.TradeOffs = []planfile.TradeOff{{Tolerates: "1 server", Copies: 2, Racks: 1, Nodes: 5, Cost: p.Candidates[1].Cost,
 		MTTDLYears: new(70.0), Unavailable: new(8.0)}}
@@ -205,7 +205,7 @@ func TestVerificationShowsPredictedBesideMeasuredValues(t *testing.T) {
 			{Name: "write p99", Unit: "us", Predicted: new(220.0), Measured: new(200.0), Error: new(0.1)},
 			{Name: "memory", Unit: "bytes", Predicted: new(3.0 * (1 << 20)), Measured: new(2.5 * (1 << 20)), Error: new(0.0004)}}}
 	d := &page.Document{}
-	d.Add("", "", append(verification(p.Verification), measurements(p.Verification)...)...)
+	d.Add("", "", append(verificationBlocks(p.Verification), measurementBlocks(p.Verification)...)...)
 	reporttest.Lines(t, "comparison", reporttest.Named(t, d, "verification"), "Metric | Predicted | Measured | Error | Test load",
 		"Read p99 | 120 µs | 150 µs | −20.0% | 4,000 ops/s", "Write p99 | 220 µs | 200 µs | +10.0% | –",
 		"Memory | 3.0 MiB | 2.5 MiB | 0% | –")

@@ -13,12 +13,12 @@ import (
 
 // option is a cluster in a chart of servers and cost.
 type option struct {
-	group    string // the device type, store or machine type; each group gets a row if possible
-	label    string
-	provider string // its title, or empty
-	nodes    int
-	usd      *float64 // per month, or nil if unknown
-	chosen   bool
+	group       string // the device type, store or machine type; each group gets a row if possible
+	label       string
+	provider    string // its title, or empty
+	nodes       int
+	usd         *float64 // per month, or nil if unknown
+	recommended bool
 }
 
 // byCost orders options by cost, then by size. Options without a price come last.
@@ -35,7 +35,7 @@ func shortlist(list []option, n int) []option {
 	seen := map[string]bool{}
 	for _, o := range list {
 		switch {
-		case o.chosen:
+		case o.recommended:
 			chosen = append(chosen, o)
 		case !seen[o.group]:
 			first = append(first, o)
@@ -64,16 +64,16 @@ func optionChart(name, caption string, list []option, width float64) *page.Figur
 		r.Unit, r.X = "cost per month", chart.Dollars
 	}
 	for _, o := range list {
-		row, ink := chart.Row{Label: o.label, Text: servers(o.nodes)}, chart.Heats[2]
+		row, ink := chart.Row{Label: o.label, Text: formatServers(o.nodes)}, chart.Heats[2]
 		if mixed {
 			row.Label = joinNonEmpty(": ", o.provider, o.label)
 		}
-		if o.chosen {
+		if o.recommended {
 			ink = chart.Blue
 		}
 		switch {
 		case o.usd != nil:
-			row.Text += ", " + dollars(o.usd)
+			row.Text += ", " + formatDollars(o.usd)
 			row.Bars = []chart.Bar{{To: *o.usd, Ink: ink}}
 		case priced:
 			row.Text += ", no price"
@@ -103,7 +103,7 @@ func optionFigure(p *Source) (title string, f *page.Figure) {
 	caption := "The smallest clusters that meet the requirements. RF is the replication factor."
 	if len(list) == 0 {
 		list, title = machineOptions(p), "Servers and cost by machine type"
-		if len(list) > 0 && !slices.MinFunc(list, byCost).chosen {
+		if len(list) > 0 && !slices.MinFunc(list, byCost).recommended {
 			caption += " At nearly equal cost, the plan prefers fewer servers, a measured type and a newer processor."
 		}
 	}
@@ -135,7 +135,7 @@ func machineOptions(p *Source) (list []option) {
 	if b := p.Best(); b != nil {
 		seen[b.Type] = true
 	}
-	sites := p.needs().sites()
+	sites := p.readRequirements().sites()
 	for i, c := range p.Candidates {
 		chosen := p.Answer != nil && *p.Answer == i
 		if !c.Feasible || seen[c.Type] && !chosen {
@@ -161,9 +161,9 @@ func machineFigure(p *Source) *page.Figure {
 
 func tradeOffFigure(p *Source) *page.Figure {
 	var list []option
-	sites := p.needs().sites()
+	sites := p.readRequirements().sites()
 	for _, t := range p.TradeOffs {
-		o := option{label: fmt.Sprintf("Survives %s, RF %d", t.Tolerates, t.Copies), nodes: t.Nodes * sites, chosen: t.Chosen}
+		o := option{label: fmt.Sprintf("Survives %s, RF %d", t.Tolerates, t.Copies), nodes: t.Nodes * sites, recommended: t.Chosen}
 		if t.Racks > 1 && t.FailRacks == 0 {
 			o.label += fmt.Sprintf(", %d zones", t.Racks)
 		}
@@ -189,8 +189,8 @@ func remedyTable(p *Source) *page.Table {
 		for _, also := range r.Also {
 			change += ", " + also
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: change}, {Text: cluster(r.Nodes, r.Type)},
-			money(cmp.Or(r.USDPerMonth, perMonth(r.USDPerHour)))})
+		t.Rows = append(t.Rows, []page.Cell{{Text: change}, {Text: formatCluster(r.Nodes, r.Type)},
+			dollarCell(cmp.Or(r.USDPerMonth, perMonth(r.USDPerHour)))})
 	}
 	return t
 }

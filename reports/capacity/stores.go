@@ -19,7 +19,7 @@ type storeRow struct {
 	*planfile.StoreResult
 	title         string
 	plan          *planfile.Plan // empty if the store's plan file is not readable
-	chosen        bool
+	recommended   bool
 	predicted     bool // the latencies and the failover time come from the plan, and are labeled so
 	whyNotChecked string
 
@@ -28,16 +28,16 @@ type storeRow struct {
 
 var notMeasured = page.Cell{Text: "not measured", Faint: true}
 
-// optional returns a cell for a value that may be missing.
-func optional(v *float64, text string) page.Cell {
+// optionalCell returns a cell for a value that may be missing.
+func optionalCell(v *float64, text string) page.Cell {
 	if v == nil {
 		return notMeasured
 	}
 	return page.Cell{Text: text, Raw: csvNumber(v)}
 }
 
-// labeled adds the origin of a value to its text, where no output can omit it.
-func labeled(c page.Cell, origin string) page.Cell {
+// withOrigin adds the origin of a value to its text, where no output can omit it.
+func withOrigin(c page.Cell, origin string) page.Cell {
 	if c != notMeasured {
 		c.Text += " (" + origin + ")"
 	}
@@ -52,7 +52,7 @@ func (p *Source) stores() (rows []storeRow) {
 	}
 	for i := range c.Stores {
 		row := newStoreRow(&c.Stores[i], cmp.Or(p.others[i], &planfile.Plan{}))
-		row.chosen = c.Recommended != nil && *c.Recommended == i
+		row.recommended = c.Recommended != nil && *c.Recommended == i
 		rows = append(rows, row)
 	}
 	return rows
@@ -71,9 +71,9 @@ func newStoreRow(s *planfile.StoreResult, p *planfile.Plan) storeRow {
 		r.whyNotChecked = "the capacity is extrapolated"
 	}
 	if k := s.Kill; k != nil {
-		r.readP99 = optional(k.ReadP99US, latency(k.ReadP99US))
-		r.writeP99 = optional(k.WriteP99US, latency(k.WriteP99US))
-		r.failover = optional(k.FailoverMS, millis(k.FailoverMS))
+		r.readP99 = optionalCell(k.ReadP99US, formatLatency(k.ReadP99US))
+		r.writeP99 = optionalCell(k.WriteP99US, formatLatency(k.WriteP99US))
+		r.failover = optionalCell(k.FailoverMS, formatMillis(k.FailoverMS))
 		r.failed = page.Cell{Text: display.Thousands(float64(k.Failed)), Raw: fmt.Sprint(k.Failed)}
 		if lost := k.LostWrites; lost != nil {
 			r.lost = page.Cell{Text: display.Thousands(float64(*lost)), Raw: fmt.Sprint(*lost), Bad: *lost > 0,
@@ -82,11 +82,11 @@ func newStoreRow(s *planfile.StoreResult, p *planfile.Plan) storeRow {
 	} else if b := p.Best(); b != nil && len(b.States) > 0 {
 		healthy := b.States[0]
 		r.predicted = true
-		r.readP99 = optional(scaled(healthy.P99, 1e3), millis(healthy.P99))
-		r.writeP99 = optional(scaled(healthy.WriteP99, 1e3), millis(healthy.WriteP99))
+		r.readP99 = optionalCell(scaleOptional(healthy.P99, 1e3), formatMillis(healthy.P99))
+		r.writeP99 = optionalCell(scaleOptional(healthy.WriteP99, 1e3), formatMillis(healthy.WriteP99))
 		if p.Basis != nil && p.Basis.Model != nil {
 			seconds := &p.Basis.Model.Failover.P50
-			r.failover = optional(scaled(seconds, 1e3), duration(seconds))
+			r.failover = optionalCell(scaleOptional(seconds, 1e3), formatDuration(seconds))
 		}
 	}
 	return r
@@ -109,7 +109,7 @@ func storeOptions(rows []storeRow) (list []option) {
 	for _, r := range rows {
 		if r.Servers > 0 {
 			label := fmt.Sprintf("%s on %s, RF %d", r.title, r.Type, r.Copies)
-			list = append(list, option{r.title, label, providerOf(r.plan, r.Type), r.Servers, r.USDPerMonth, r.chosen})
+			list = append(list, option{r.title, label, providerOf(r.plan, r.Type), r.Servers, r.USDPerMonth, r.recommended})
 		}
 	}
 	return list
@@ -126,24 +126,24 @@ func storeTable(rows []storeRow) *page.Table {
 			"Failure test at", "Read p99", "Write p99", "Failover time", "Failed operations", "Acknowledged writes lost"},
 		Words: map[int]bool{2: true, 4: true, 5: true, 6: true}}
 	for _, r := range rows {
-		name := cell(r.title)
-		if r.chosen {
+		name := textCell(r.title)
+		if r.recommended {
 			name.Note = "recommended"
 		}
 		purchase := []page.Cell{name, {Text: "not feasible", Faint: true}, {}, {}, {}, {}}
 		if r.Servers > 0 {
-			purchase = []page.Cell{name, {Text: cluster(r.Servers, r.Type), Raw: fmt.Sprint(r.Servers)},
-				cell(fmt.Sprint("RF ", r.Copies, shardText(r.Shards))), money(r.USDPerMonth),
-				cell(planfile.BottleneckLabel(r.Bottleneck)), cell(string(r.Origin))}
+			purchase = []page.Cell{name, {Text: formatCluster(r.Servers, r.Type), Raw: fmt.Sprint(r.Servers)},
+				textCell(fmt.Sprint("RF ", r.Copies, shardText(r.Shards))), dollarCell(r.USDPerMonth),
+				textCell(planfile.BottleneckLabel(r.Bottleneck)), textCell(string(r.Origin))}
 		}
 		verdict := page.Cell{Text: cmp.Or(r.Outcome.Label(), "not verified"), Note: r.whyNotChecked, Bad: r.Outcome == planfile.Refuted}
 		if r.predicted {
-			r.readP99, r.writeP99 = labeled(r.readP99, "predicted"), labeled(r.writeP99, "predicted")
-			r.failover = labeled(r.failover, "estimated")
+			r.readP99, r.writeP99 = withOrigin(r.readP99, "predicted"), withOrigin(r.writeP99, "predicted")
+			r.failover = withOrigin(r.failover, "estimated")
 		}
-		load := cell("not run")
+		load := textCell("not run")
 		if r.Kill != nil {
-			load = cell(display.Thousands(r.Kill.OpsPerSec) + " ops/s")
+			load = textCell(display.Thousands(r.Kill.OpsPerSec) + " ops/s")
 		}
 		t.AddRow(append(purchase, verdict, load, r.readP99, r.writeP99, r.failover, r.failed, r.lost)...)
 	}
@@ -158,11 +158,11 @@ func storeSummaryTable(rows []storeRow) *page.Table {
 
 // storeLoadNote states the loads at which the stores were sized and tested. It returns nil without
 // a comparison.
-func storeLoadNote(rows []storeRow, n *needs) page.Block {
+func storeLoadNote(rows []storeRow, n *requirementsView) page.Block {
 	if len(rows) == 0 {
 		return nil
 	}
-	text := "Servers and cost are for a peak of " + display.Amount(n.peak()) + " operations per second."
+	text := "Servers and cost are for a peak of " + display.Amount(n.peakRate()) + " operations per second."
 	var loads []string
 	for _, r := range rows {
 		if r.Kill == nil || r.Kill.OpsPerSec == 0 {
@@ -189,13 +189,13 @@ func storeDetails(p *Source) (blocks []page.Block) {
 	for _, r := range rows {
 		text := "Not feasible: " + r.Reason + "."
 		if r.Servers > 0 {
-			text = fmt.Sprintf("%s, replication factor %d%s.", cluster(r.Servers, r.Type), r.Copies, shardText(r.Shards))
+			text = fmt.Sprintf("%s, replication factor %d%s.", formatCluster(r.Servers, r.Type), r.Copies, shardText(r.Shards))
 		}
 		if r.Bottleneck != "" {
 			text += " Bottleneck: " + planfile.BottleneckLabel(r.Bottleneck) + "."
 		}
 		blocks = append(blocks, page.Heading(r.title), page.Text(text+" "+strings.Join(r.Guarantees, " ")))
-		more := page.Details{Summary: "Settings and notes", Blocks: notes(r.notes()...)}
+		more := page.Details{Summary: "Settings and notes", Blocks: noteBlocks(r.notes()...)}
 		var settings page.Code
 		for _, name := range slices.Sorted(maps.Keys(r.Settings)) {
 			settings += page.Code(name + " " + r.Settings[name] + "\n")
@@ -209,7 +209,7 @@ func storeDetails(p *Source) (blocks []page.Block) {
 	}
 	if c := p.comparison; c != nil && c.Host != "" {
 		blocks = append(blocks, page.Heading("Method"), page.Note("Measured on "+c.Host+"."))
-		blocks = append(blocks, notes(c.Notes...)...)
+		blocks = append(blocks, noteBlocks(c.Notes...)...)
 	}
 	return blocks
 }

@@ -17,20 +17,20 @@ import (
 	"headroom/workloads/display"
 )
 
-// lead states the recommendation in one sentence.
-func lead(p *Source, n *needs) string {
+// leadSentence states the recommendation in one sentence.
+func leadSentence(p *Source, n *requirementsView) string {
 	b := p.Best()
 	if b == nil {
 		return "No cluster meets the requirements."
 	}
-	text := cluster(b.Nodes, b.Type)
+	text := formatCluster(b.Nodes, b.Type)
 	if p.Store.Name != "" || len(p.stores()) > 0 {
 		text = p.Store.Title() + " on " + text
 	}
 	if n.sites() > 1 {
 		text += fmt.Sprintf(" at each of %d sites", n.sites())
 	}
-	if load := n.load(); load != "" {
+	if load := n.loadText(); load != "" {
 		text += " for " + load
 	}
 	if n.Horizon > 0 {
@@ -44,17 +44,17 @@ func lead(p *Source, n *needs) string {
 }
 
 // deploymentText names the provider, zones and storage medium of a cluster, and its peak load.
-func deploymentText(b *planfile.Candidate, n *needs) string {
+func deploymentText(b *planfile.Candidate, n *requirementsView) string {
 	zones := display.Plural(max(b.Racks, 1), explain.ZoneWord(b.Provider))
-	text := joinNonEmpty(", ", explain.Where(b.Provider, b.Region), zones, "records "+n.medium(b))
-	if peak := n.peak(); peak >= 1 {
+	text := joinNonEmpty(", ", explain.Where(b.Provider, b.Region), zones, "records "+n.storageText(b))
+	if peak := n.peakRate(); peak >= 1 {
 		text += ", sized for a peak of " + display.Amount(peak) + " operations per second"
 	}
 	return display.Capitalize(text)
 }
 
 // addSummary adds the first printed page of a plan that has a recommendation.
-func addSummary(d *page.Document, p *Source, n *needs) {
+func addSummary(d *page.Document, p *Source, n *requirementsView) {
 	b := p.Best()
 	if p.Verification != nil && outcome(p.Verification) == planfile.Refuted {
 		d.Stamp = "Refuted by measurement"
@@ -72,7 +72,7 @@ func addSummary(d *page.Document, p *Source, n *needs) {
 	if text := todayText(p); text != "" {
 		d.Place(page.Bare, "current", "Current cluster", page.Text(text))
 	}
-	d.Add("what-if", "What if?", selector(p))
+	d.Add("what-if", "What if?", scenarioSelector(p))
 	title, options := optionFigure(p)
 	d.Place(page.Half, "alternatives", title, options)
 	d.Place(page.Half, "binding", "Predicted utilization", utilizationFigure(b))
@@ -82,7 +82,7 @@ func addSummary(d *page.Document, p *Source, n *needs) {
 	d.EndPage()
 }
 
-func serversValue(b *planfile.Candidate, n *needs) page.Value {
+func serversValue(b *planfile.Candidate, n *requirementsView) page.Value {
 	v := page.Value{Label: "Servers", Text: fmt.Sprint(b.Nodes * n.sites()),
 		Note: fmt.Sprintf("%s, replication factor %d", b.Type, b.Copies)}
 	if b.Sharding != nil {
@@ -97,12 +97,12 @@ func serversValue(b *planfile.Candidate, n *needs) page.Value {
 	return v
 }
 
-func costValue(b *planfile.Candidate, n *needs) page.Value {
+func costValue(b *planfile.Candidate, n *requirementsView) page.Value {
 	if monthlyTotal(b) == nil {
 		return page.Value{Label: "Cost per month", Text: "no price", Note: "the catalog has no price for this machine"}
 	}
 	caveat := priceCaveat(n.Catalog.Price, "")
-	return page.Value{Label: "Cost per month", Text: dollars(monthlyTotal(b)),
+	return page.Value{Label: "Cost per month", Text: formatDollars(monthlyTotal(b)),
 		Note: joinNonEmpty("; ", costNote(b, n.Catalog.Price), caveat), Caution: caveat != ""}
 }
 
@@ -111,8 +111,8 @@ func savingValue(x *planfile.Instead) (v page.Value, ok bool) {
 	if x == nil || x.USDPerHour == nil || x.SavesUSD == nil {
 		return v, false
 	}
-	v = page.Value{Label: "Saving per month", Text: dollars(perMonth(new(math.Abs(*x.SavesUSD)))),
-		Note: fmt.Sprintf("on machines; today's %s cost %s", servers(x.Servers), dollars(perMonth(x.USDPerHour)))}
+	v = page.Value{Label: "Saving per month", Text: formatDollars(perMonth(new(math.Abs(*x.SavesUSD)))),
+		Note: fmt.Sprintf("on machines; today's %s cost %s", formatServers(x.Servers), formatDollars(perMonth(x.USDPerHour)))}
 	if *x.SavesUSD < 0 {
 		v.Label, v.Caution = "Extra per month", true
 	}
@@ -145,7 +145,7 @@ func toleranceValue(p *Source) page.Value {
 		}
 	}
 	if s := p.Best().RebuildSec; s != nil && *s > 0 {
-		v.Note += "; predicted rebuild time " + duration(s)
+		v.Note += "; predicted rebuild time " + formatDuration(s)
 		if p.Best().Sharding != nil {
 			v.Note += " once it is replaced"
 		}
@@ -183,8 +183,8 @@ func outcome(c *planfile.Verification) planfile.Verdict {
 	return cmp.Or(c.Outcome, c.Verdict)
 }
 
-// checksWith returns the names of the checks that have the given verdict.
-func checksWith(c *planfile.Verification, verdict planfile.Verdict) (names []string) {
+// checksWithVerdict returns the names of the checks that have the given verdict.
+func checksWithVerdict(c *planfile.Verification, verdict planfile.Verdict) (names []string) {
 	for _, k := range c.Checks {
 		if k.Verdict == verdict {
 			names = append(names, k.Name)
@@ -207,7 +207,7 @@ func verificationValue(p *Source) page.Value {
 	switch outcome(c) {
 	case planfile.Refuted:
 		return page.Value{Label: v.Label, Text: "Refuted", Bad: true,
-			Note: "contradicted by measurement: " + cmp.Or(strings.Join(checksWith(c, planfile.Refuted), ", "), "failure test")}
+			Note: "contradicted by measurement: " + cmp.Or(strings.Join(checksWithVerdict(c, planfile.Refuted), ", "), "failure test")}
 	case planfile.Confirmed:
 		v.Text, v.Note = "Confirmed", "on a scaled-down test cluster"
 		v.Caution, v.Good = false, true
@@ -219,7 +219,7 @@ func verificationValue(p *Source) page.Value {
 		v.Text, v.Note = "Consistent", "under emulation only"
 		if len(c.Extrapolated) > 0 {
 			v.Note = "the capacity is extrapolated"
-			if list := checksWith(c, planfile.Confirmed); len(list) > 0 {
+			if list := checksWithVerdict(c, planfile.Confirmed); len(list) > 0 {
 				v.Note += "; confirmed: " + strings.Join(list, ", ")
 			}
 		}
@@ -229,7 +229,7 @@ func verificationValue(p *Source) page.Value {
 			v.Note += fmt.Sprintf("; %s measured at %s, planned at %s", k.Name, display.Percent(*k.Measured), display.Percent(*k.Planned))
 		}
 	}
-	if list := checksWith(c, planfile.NotChecked); len(list) > 0 {
+	if list := checksWithVerdict(c, planfile.NotChecked); len(list) > 0 {
 		v.Note += "; not checked: " + strings.Join(list, ", ")
 	}
 	return v
@@ -267,18 +267,18 @@ func evidenceTable(p *Source) *page.Table {
 		return t
 	}
 	for _, verdict := range []planfile.Verdict{planfile.Refuted, planfile.Confirmed, planfile.Consistent, planfile.NotChecked} {
-		add(display.Capitalize(verdict.Label()), checksWith(p.Verification, verdict))
+		add(display.Capitalize(verdict.Label()), checksWithVerdict(p.Verification, verdict))
 	}
 	return t
 }
 
-// goals are the resources of a plan that are targets rather than hardware.
-var goals = []planfile.Resource{planfile.Redundant, planfile.Durability, planfile.Availability, planfile.Cost,
+// targetResources are the resources of a plan that are targets rather than hardware.
+var targetResources = []planfile.Resource{planfile.Redundant, planfile.Durability, planfile.Availability, planfile.Cost,
 	planfile.ReadLatency, planfile.WriteLatency}
 
-// minSerialUse is the utilization from which the summary shows single-thread capacity. It needs an
+// minSerialUtilization is the utilization from which the summary shows single-thread capacity. It needs an
 // explanation, and is far from its limit on most machines.
-const minSerialUse = 0.5
+const minSerialUtilization = 0.5
 
 // maxSummaryRows is the number of bars that fit on the first screen.
 const maxSummaryRows = 6
@@ -290,7 +290,7 @@ func utilizationFigure(b *planfile.Candidate) *page.Figure {
 		healthy, failed float64
 	}
 	var list []use
-	for _, name := range resources(b) {
+	for _, name := range resourceNames(b) {
 		u := use{name: name}
 		for _, s := range b.States {
 			if v := s.Resources[name]; v != nil && s.State == planfile.Healthy.Key() {
@@ -299,8 +299,8 @@ func utilizationFigure(b *planfile.Candidate) *page.Figure {
 				u.failed = max(u.failed, *v)
 			}
 		}
-		minor := slices.Contains(goals, planfile.ParseResource(name)) ||
-			name == planfile.Serial.Key() && max(u.healthy, u.failed) < minSerialUse
+		minor := slices.Contains(targetResources, planfile.ParseResource(name)) ||
+			name == planfile.Serial.Key() && max(u.healthy, u.failed) < minSerialUtilization
 		if u.healthy+u.failed > 0 && (!minor || b.Binding != nil && b.Binding.Resource == name) {
 			list = append(list, u)
 		}

@@ -24,7 +24,7 @@ func shadowPriceTable(p *Source) *page.Table {
 			amount += ", only together with the other row"
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: planfile.ResourceName(s.Resource)},
-			{Text: amount, Raw: fmt.Sprint(s.More)}, {Text: fmt.Sprint(s.Saves)}, money(perMonth(&s.USD))})
+			{Text: amount, Raw: fmt.Sprint(s.More)}, {Text: fmt.Sprint(s.Saves)}, dollarCell(perMonth(&s.USD))})
 	}
 	if len(t.Rows) == 0 {
 		return nil
@@ -34,7 +34,7 @@ func shadowPriceTable(p *Source) *page.Table {
 
 // stateTable has a row for each resource: there are more of them than states.
 func stateTable(b *planfile.Candidate) *page.Table {
-	keys := resources(b)
+	keys := resourceNames(b)
 	if len(keys) == 0 {
 		return nil
 	}
@@ -66,12 +66,12 @@ func latencyTable(b *planfile.Candidate) *page.Table {
 			name string
 			v    *float64
 		}{{"p50_ms", s.P50}, {"p99_ms", s.P99}, {"p99_9_ms", s.P999}, {"write_p50_ms", s.WriteP50}, {"write_p99_ms", s.WriteP99}} {
-			c := page.Cell{Text: millis(x.v), Raw: csvNumber(x.v), Faint: x.v == nil}
+			c := page.Cell{Text: formatMillis(x.v), Raw: csvNumber(x.v), Faint: x.v == nil}
 			if x.v == nil && slices.Contains(s.Infinite, x.name) {
 				c = page.Cell{Text: "∞", Note: "overloaded", Bad: true}
 			}
 			if x.name == "p99_ms" && s.P99Range != nil {
-				c.Note = millis(&s.P99Range[0]) + " to " + millis(&s.P99Range[1])
+				c.Note = formatMillis(&s.P99Range[0]) + " to " + formatMillis(&s.P99Range[1])
 			}
 			known = known || x.v != nil || c.Bad
 			row = append(row, c)
@@ -90,17 +90,17 @@ func redundancyTable(b *planfile.Candidate) *page.Table {
 		t.Rows = append(t.Rows, []page.Cell{{Text: name, Note: note}, {Text: text, Faint: text == page.Missing}})
 	}
 	add("Replication factor", fmt.Sprint(b.Copies), "")
-	add("Time to restore redundancy after a node failure", duration(b.RebuildSec), "")
+	add("Time to restore redundancy after a node failure", formatDuration(b.RebuildSec), "")
 	for _, s := range b.States {
-		if s.RebuildSec != nil && duration(s.RebuildSec) != duration(b.RebuildSec) {
-			add("Time to restore redundancy", duration(s.RebuildSec), planfile.StateName(s.State))
+		if s.RebuildSec != nil && formatDuration(s.RebuildSec) != formatDuration(b.RebuildSec) {
+			add("Time to restore redundancy", formatDuration(s.RebuildSec), planfile.StateName(s.State))
 		}
 		if s.Unavailable > 0 {
 			add("Unavailable partitions", fmt.Sprint(s.Unavailable), planfile.StateName(s.State))
 		}
 	}
-	add("Mean time to data loss", years(b.MTTDLYears), "assumes independent failures")
-	add("Mean downtime per record and year", duration(b.Unavailable),
+	add("Mean time to data loss", formatYears(b.MTTDLYears), "assumes independent failures")
+	add("Mean downtime per record and year", formatDuration(b.Unavailable),
 		"counts only failovers and too few live replicas after independent node failures; not zone, network or operator faults")
 	add("Data on the fullest server", display.Bytes(b.BytesPerNode), "index and records, healthy")
 	return t
@@ -113,7 +113,7 @@ func probabilityTable(p *Source) *page.Table {
 	t := &page.Table{Name: "probability", Label: "Probability of meeting the requirements by cluster size",
 		Head: []string{"Servers", "Probability", "Expected regret"}}
 	for _, c := range p.Curve {
-		t.AddRow(count(c.Nodes), odds(c.PFeasible), page.Cell{Text: fmt.Sprintf("%.2f", c.Regret), Raw: fmt.Sprint(c.Regret)})
+		t.AddRow(countCell(c.Nodes), probabilityCell(c.PFeasible), page.Cell{Text: fmt.Sprintf("%.2f", c.Regret), Raw: fmt.Sprint(c.Regret)})
 	}
 	return t
 }
@@ -128,10 +128,10 @@ func tornadoTable(p *Source) *page.Table {
 		if nodes == 0 {
 			return page.Cell{Text: "not feasible", Raw: "0", Bad: true}
 		}
-		return count(nodes)
+		return countCell(nodes)
 	}
 	for _, s := range p.Tornado {
-		t.AddRow(cell(inputName(s.Input)), needed(s.P10), needed(s.P90))
+		t.AddRow(textCell(inputName(s.Input)), needed(s.P10), needed(s.P90))
 	}
 	return t
 }

@@ -28,13 +28,13 @@ func PlanOutput(p *planfile.Plan, detail Detail) *page.Document {
 
 func addPlan(d *page.Document, plan *planfile.Plan, detail Detail) {
 	p := newSource(plan)
-	addText(d, joinNonEmpty(": ", "PLAN", p.needs().Name))
-	addUrgent(d, p.Headroom, detail, plan)
+	addText(d, joinNonEmpty(": ", "PLAN", p.readRequirements().Name))
+	addLeadingSections(d, p.Headroom, detail, plan)
 	sections := explain.Brief(plan)
 	if detail.Verbose {
 		sections = p.Page
 	}
-	if len(p.Unserved) == 0 { // otherwise addUrgent has shown the whole summary
+	if len(p.Unserved) == 0 { // otherwise addLeadingSections has shown the whole summary
 		for _, s := range sections {
 			d.Add(string(s.Topic), s.About, page.List(planfile.Texts(s.Lines)))
 		}
@@ -73,9 +73,9 @@ func addText(d *page.Document, paragraphs ...string) {
 	d.Place(page.Bare, "", "", blocks...)
 }
 
-// addUrgent adds the sections that precede a recommendation: why stores are ruled out, today's
+// addLeadingSections adds the sections that precede a recommendation: why stores are ruled out, today's
 // health, and the memory for today's servers. A failing cluster comes first.
-func addUrgent(d *page.Document, today *planfile.Headroom, detail Detail, plans ...*planfile.Plan) {
+func addLeadingSections(d *page.Document, today *planfile.Headroom, detail Detail, plans ...*planfile.Plan) {
 	failing := today != nil && today.Health != nil && today.Health.Status == planfile.Failing
 	if failing {
 		addHealth(d, today)
@@ -103,7 +103,7 @@ func addArithmetic(d *page.Document, p *Source) {
 // plan of each store, and today may be nil. Any detail adds the output of each plan.
 func ComparisonOutput(c *planfile.StoreComparison, plans []*planfile.Plan, today *planfile.Headroom, detail Detail) *page.Document {
 	d, rows := &page.Document{}, compareStores(c, plans)
-	addUrgent(d, today, detail, plans...)
+	addLeadingSections(d, today, detail, plans...)
 	if c.Recommended != nil {
 		r := rows[*c.Recommended]
 		addText(d, fmt.Sprintf("Cheapest: %s on %d x %s.", r.title, r.Servers, r.Type))
@@ -153,7 +153,7 @@ func storeRemarks(rows []storeRow) page.List {
 func SizingOutput(p *planfile.Plan) *page.Document {
 	d := &page.Document{}
 	addMeasurements(d, p.Sizing, nil)
-	addPurchases(d, p.Sizing, narrowClusterTable(p))
+	addClusterOptions(d, p.Sizing, narrowClusterTable(p))
 	var results []string
 	if p.Sizing.Disturbed {
 		results = append(results, "DISTURBED: "+explain.Disturbance(p.Sizing))
@@ -205,10 +205,10 @@ func storeHeadline(rows []storeRow, recommended *int) string {
 	r := rows[*recommended]
 	text := fmt.Sprintf("Recommended: %s on %d x %s, replication factor %d", r.title, r.Servers, r.Type, r.Copies)
 	if r.USDPerMonth != nil {
-		text += ", " + dollars(r.USDPerMonth) + " per month"
+		text += ", " + formatDollars(r.USDPerMonth) + " per month"
 	}
 	tied := func(o storeRow) bool {
-		return o.Servers == r.Servers && o.Outcome != planfile.Refuted && dollars(o.USDPerMonth) == dollars(r.USDPerMonth)
+		return o.Servers == r.Servers && o.Outcome != planfile.Refuted && formatDollars(o.USDPerMonth) == formatDollars(r.USDPerMonth)
 	}
 	if slices.ContainsFunc(rows[*recommended+1:], tied) {
 		return text + ". Another store costs the same: choose by guarantees and failover time."
@@ -248,7 +248,7 @@ func (r *storeRow) results() page.List {
 // VerificationOutput returns the output of `headroom-planner verify` for a verified plan.
 func VerificationOutput(p *planfile.Plan) *page.Document {
 	d := &page.Document{}
-	d.Place(page.Bare, "verification", "", append(verification(p.Verification), page.List(planfile.Texts(p.OnPaper)))...)
+	d.Place(page.Bare, "verification", "", append(verificationBlocks(p.Verification), page.List(planfile.Texts(p.OnPaper)))...)
 	return d
 }
 

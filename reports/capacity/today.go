@@ -77,7 +77,7 @@ func headroomTable(h *planfile.Headroom) *page.Table {
 			left = page.Cell{Text: explain.RunsOut(&r), Raw: csvNumber(r.Months)}
 		}
 		spare := page.Cell{Text: explain.Spare(&r), Raw: csvNumber(r.Spare), Bad: r.Spare != nil && *r.Spare < 0}
-		t.AddRow(cell(display.Capitalize(r.Name)), use(r.Healthy), failed, spare, left, cell(string(r.Origin)))
+		t.AddRow(textCell(display.Capitalize(r.Name)), use(r.Healthy), failed, spare, left, textCell(string(r.Origin)))
 	}
 	return t
 }

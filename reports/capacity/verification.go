@@ -12,8 +12,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// verification shows the outcome and the verdict on each resource. v is nil if the plan was not verified.
-func verification(v *planfile.Verification) []page.Block {
+// verificationBlocks shows the outcome and the verdict on each resource. v is nil if the plan was not verified.
+func verificationBlocks(v *planfile.Verification) []page.Block {
 	if v == nil {
 		return []page.Block{page.Absent("This plan was not verified on a running cluster. " +
 			"headroom-planner verify measures its costs on real nodes and injects the failures that it must survive.")}
@@ -40,16 +40,16 @@ func checkTable(v *planfile.Verification) *page.Table {
 		Head: []string{"Resource", "Verdict", "Planned utilization", "Measured utilization", "Evidence"}}
 	use := func(share *float64) page.Cell {
 		if share == nil {
-			return cell("–")
+			return textCell("–")
 		}
-		return cell(display.Percent(*share))
+		return textCell(display.Percent(*share))
 	}
 	for _, k := range v.Checks {
-		name := cell(display.Capitalize(k.Name))
+		name := textCell(display.Capitalize(k.Name))
 		if k.Bottleneck {
 			name.Note, name.Raw = k.Role(), name.Text+" ("+k.Role()+")"
 		}
-		t.AddRow(name, cell(k.Verdict.Label()), use(k.Planned), use(k.Measured), cell(k.Text))
+		t.AddRow(name, textCell(k.Verdict.Label()), use(k.Planned), use(k.Measured), textCell(k.Text))
 	}
 	return t
 }
@@ -64,8 +64,8 @@ func legacyVerification(c *planfile.Verification) []page.Block {
 	blocks := []page.Block{page.Text(verdict + ": " + replaceKeys(c.Text) + "."),
 		page.Text("This verification throttled the nodes to the plan's own assumptions, so it does not check them. Run headroom-planner verify again."),
 		page.Text(fmt.Sprintf("Run at %s on %s on a scaled-down cluster: %d nodes, %s operations per second (the plan's divided by %s), %s records of %s (divided by %s). Emulated: %s.",
-			c.When, c.Host, m.Nodes, digits(m.OpsPerSec), digits(m.Rates), display.Thousands(float64(m.Records)),
-			m.ValueSize, digits(m.Bytes), m.Emulates))}
+			c.When, c.Host, m.Nodes, formatSignificant(m.OpsPerSec), formatSignificant(m.Rates), display.Thousands(float64(m.Records)),
+			m.ValueSize, formatSignificant(m.Bytes), m.Emulates))}
 	if m.Dilation > 1 {
 		blocks = append(blocks,
 			page.Text(fmt.Sprintf("The devices were emulated and slowed down %.4g times: the measured times are longer than on real devices by that factor.",
@@ -74,8 +74,8 @@ func legacyVerification(c *planfile.Verification) []page.Block {
 	return blocks
 }
 
-// measurements returns the tables of failure tests and of predicted and measured values. c may be nil.
-func measurements(c *planfile.Verification) (blocks []page.Block) {
+// measurementBlocks returns the tables of failure tests and of predicted and measured values. c may be nil.
+func measurementBlocks(c *planfile.Verification) (blocks []page.Block) {
 	if c == nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func formatMeasured(v *float64, unit string) string {
 	case unit == "us":
 		unit = "µs"
 	}
-	return strings.TrimSpace(digits(*v) + " " + unit)
+	return strings.TrimSpace(formatSignificant(*v) + " " + unit)
 }
 
 // relativeError formats an error in percent, with its sign.

@@ -17,7 +17,7 @@ const maxScenarios = 256
 
 // scenarioNote states what the scenarios change, and what they do not.
 func scenarioNote(p *Source) string {
-	own := p.planned()
+	own := p.plannedScenario()
 	text := "Planner results without a budget. Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
 	if slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return otherProvider(p, &s) != "" }) {
 		text += fmt.Sprintf(" Results are on %s unless they name another provider. Providers without the selected price type in the catalog are left out.",
@@ -56,8 +56,8 @@ func priceCaveat(p catalog.Price, staleDate string) (text string) {
 
 func loadName(factor float64) string { return fmt.Sprintf("%g×", factor) }
 
-// planned returns the scenario of the plan's own requirements, or nil if the plan has no scenarios.
-func (p *Source) planned() *planfile.Scenario {
+// plannedScenario returns the scenario of the plan's own requirements, or nil if the plan has no scenarios.
+func (p *Source) plannedScenario() *planfile.Scenario {
 	i := slices.IndexFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.Planned })
 	if i < 0 || p.Best() == nil || len(p.Scenarios) > maxScenarios {
 		return nil
@@ -75,8 +75,10 @@ func (p *Source) scenario(load float64, t planfile.Tolerance, price catalog.Pric
 	return nil
 }
 
-// control returns the radio buttons for one property of the scenarios, and the value of each.
-func control[T comparable](p *Source, name, label string, value func(*planfile.Scenario) T, text func(T) string) (page.Control, []T) {
+// scenarioControl returns the radio buttons for one property of the scenarios, and the value of each.
+func scenarioControl[T comparable](
+	p *Source, name, label string, value func(*planfile.Scenario) T, text func(T) string,
+) (page.Control, []T) {
 	c := page.Control{Name: name, Label: label}
 	var values []T
 	for i := range p.Scenarios {
@@ -85,20 +87,20 @@ func control[T comparable](p *Source, name, label string, value func(*planfile.S
 			c.Options = append(c.Options, text(v))
 		}
 	}
-	c.Selected = slices.Index(values, value(p.planned()))
+	c.Selected = slices.Index(values, value(p.plannedScenario()))
 	return c, values
 }
 
-// selector returns the controls that offer a choice of scenarios. It returns nil unless every
+// scenarioSelector returns the controls that offer a choice of scenarios. It returns nil unless every
 // combination has a scenario.
-func selector(p *Source) page.Block {
-	if p.planned() == nil {
+func scenarioSelector(p *Source) page.Block {
+	if p.plannedScenario() == nil {
 		return nil
 	}
-	load, loads := control(p, "load", "Load", func(s *planfile.Scenario) float64 { return s.Load }, loadName)
-	failure, tolerances := control(p, "failure", "Survives", func(s *planfile.Scenario) planfile.Tolerance { return s.Tolerance },
+	load, loads := scenarioControl(p, "load", "Load", func(s *planfile.Scenario) float64 { return s.Load }, loadName)
+	failure, tolerances := scenarioControl(p, "failure", "Survives", func(s *planfile.Scenario) planfile.Tolerance { return s.Tolerance },
 		func(t planfile.Tolerance) string { return explain.Survives(t, p.Best().Provider) })
-	price, prices := control(p, "price", "Price", func(s *planfile.Scenario) catalog.Price { return s.Price }, priceName)
+	price, prices := scenarioControl(p, "price", "Price", func(s *planfile.Scenario) catalog.Price { return s.Price }, priceName)
 	sel := &page.Selector{Controls: []page.Control{load, failure, price}, Note: scenarioNote(p)}
 	sel.Controls = slices.DeleteFunc(sel.Controls, func(c page.Control) bool { return len(c.Options) < 2 })
 	for _, l := range loads {
@@ -121,11 +123,11 @@ func scenarioValues(p *Source, s *planfile.Scenario) (list page.Values) {
 	for _, f := range explain.Facts(&s.Answer) {
 		list = append(list, page.Value{Label: f.Label, Text: f.Text, Note: f.Detail})
 	}
-	own, cost := p.planned(), &list[1]
+	own, cost := p.plannedScenario(), &list[1]
 	if change := explain.CostChange(&own.Answer, &s.Answer); !s.Planned {
 		cost.Note = joinNonEmpty(", ", change, cost.Note)
 	}
-	cost.Note = joinNonEmpty("; ", cost.Note, machinePart(&s.Answer))
+	cost.Note = joinNonEmpty("; ", cost.Note, machineCostText(&s.Answer))
 	if caveat := priceCaveat(s.Price, s.StalePrice); caveat != "" && s.USDPerMonth != nil {
 		cost.Note = joinNonEmpty("; ", cost.Note, caveat)
 		cost.Caution = true
@@ -153,7 +155,7 @@ func scenarioValues(p *Source, s *planfile.Scenario) (list page.Values) {
 
 // scenarioBlocks returns the table of all scenarios, for print and for browsers without scripts.
 func scenarioBlocks(p *Source) []page.Block {
-	own := p.planned()
+	own := p.plannedScenario()
 	if own == nil {
 		return []page.Block{page.Absent("This plan file has no results for other loads, failures and prices. headroom-planner plan --out adds them.")}
 	}
@@ -204,34 +206,34 @@ func scenarioBlocks(p *Source) []page.Block {
 
 // zoneValue returns the cost of surviving the loss of a zone, if the recommended cluster does not.
 // Plan files without scenarios have it for the recommended machine type.
-func zoneValue(p *Source, n *needs) (v page.Value, ok bool) {
+func zoneValue(p *Source, n *requirementsView) (v page.Value, ok bool) {
 	b, zone := p.Best(), planfile.Tolerance{FailNodes: 1, FailRacks: 1}
 	var a planfile.Answer
 	if i := slices.IndexFunc(p.TradeOffs, func(t planfile.TradeOff) bool { return t.FailRacks > 0 && t.Nodes > 0 }); i >= 0 {
 		t := &p.TradeOffs[i]
 		a = planfile.NewAnswer(&planfile.Candidate{Feasible: true, Type: b.Type, Nodes: t.Nodes, Racks: t.Racks, Cost: t.Cost}, n.sites())
 	}
-	if own := p.planned(); own != nil && p.scenario(1, zone, own.Price) != nil {
+	if own := p.plannedScenario(); own != nil && p.scenario(1, zone, own.Price) != nil {
 		a = p.scenario(1, zone, own.Price).Answer
 	}
 	if a.Nodes == 0 || tolerance(b).FailRacks > 0 {
 		return v, false
 	}
 	word, own := explain.ZoneWord(b.Provider), planfile.NewAnswer(b, n.sites())
-	v = page.Value{Label: "To survive a " + word, Text: servers(a.Servers), Note: "in " + display.Plural(a.Racks, word)}
+	v = page.Value{Label: "To survive a " + word, Text: formatServers(a.Servers), Note: "in " + display.Plural(a.Racks, word)}
 	if a.Provider != "" && a.Provider != b.Provider {
 		v.Note += " on " + catalog.ProviderTitle(a.Provider)
 	}
 	if a.USDPerMonth != nil {
-		v.Text, v.Note = dollars(a.USDPerMonth), joinNonEmpty(", ", "per month for "+v.Text+" "+v.Note, explain.CostChange(&own, &a))
-		v.Note = joinNonEmpty("; ", v.Note, machinePart(&a))
+		v.Text, v.Note = formatDollars(a.USDPerMonth), joinNonEmpty(", ", "per month for "+v.Text+" "+v.Note, explain.CostChange(&own, &a))
+		v.Note = joinNonEmpty("; ", v.Note, machineCostText(&a))
 	}
 	return v, true
 }
 
-// machinePart states the cost of an answer's machines if they are not its whole bill. Traffic
+// machineCostText states the cost of an answer's machines if they are not its whole bill. Traffic
 // between zones can cost several times as much as they do.
-func machinePart(a *planfile.Answer) string {
+func machineCostText(a *planfile.Answer) string {
 	if a.USDPerMonth == nil || a.USDPerHour == nil || a.Nodes == 0 {
 		return ""
 	}
@@ -239,5 +241,5 @@ func machinePart(a *planfile.Answer) string {
 	if *a.USDPerMonth-usd < 1 {
 		return ""
 	}
-	return dollars(&usd) + " of it for machines"
+	return formatDollars(&usd) + " of it for machines"
 }

@@ -38,14 +38,14 @@ func scenarios(p *Source, prices ...catalog.Price) (list []planfile.Scenario) {
 func TestASelectorNeedsAChoice(t *testing.T) {
 	p := load(t)
 	p.Scenarios = scenarios(p, catalog.OnDemand)
-	sel := selector(p).(*page.Selector)
+	sel := scenarioSelector(p).(*page.Selector)
 	if len(sel.Controls) != 1 || sel.Controls[0].Name != "load" || len(sel.Results) != 2 {
 		t.Errorf("controls = %+v with %d results, want the load with 2", sel.Controls, len(sel.Results))
 	}
 	wantAll(t, sel.Note, "All prices are on demand")
 
 	p.Scenarios = scenarios(p, catalog.OnDemand, catalog.Spot)
-	if sel = selector(p).(*page.Selector); len(sel.Controls) != 2 || strings.Contains(sel.Note, "All prices") {
+	if sel = scenarioSelector(p).(*page.Selector); len(sel.Controls) != 2 || strings.Contains(sel.Note, "All prices") {
 		t.Errorf("two price types: controls = %+v, note %q", sel.Controls, sel.Note)
 	}
 }
@@ -62,7 +62,7 @@ func TestAScenarioAtAnotherProviderSaysSo(t *testing.T) {
 	zone := planfile.Scenario{Load: 1, Price: catalog.OnDemand, Tolerance: planfile.Tolerance{FailNodes: 1, FailRacks: 1},
 		Answer: p.Scenarios[1].Answer}
 	p.Scenarios = append(p.Scenarios, zone)
-	tile, _ := zoneValue(p, p.needs())
+	tile, _ := zoneValue(p, p.readRequirements())
 	wantAll(t, tile.Note, "on AWS")
 }
 
@@ -71,7 +71,7 @@ func TestACostNamesItsPriceTypeAndRisks(t *testing.T) {
 	p.RawRequirements = []byte(`{"catalog": {"price": "spot"}}`)
 	p.Scenarios = scenarios(p, catalog.Spot, catalog.Reserved1Yr)
 	p.Scenarios[1].StalePrice = "2023-08-30"
-	wantAll(t, costValue(p.Best(), p.needs()).Note, "spot", "reclaimed")
+	wantAll(t, costValue(p.Best(), p.readRequirements()).Note, "spot", "reclaimed")
 	wantAll(t, scenarioValues(p, &p.Scenarios[0])[1].Note, "reclaimed")
 	wantAll(t, scenarioValues(p, &p.Scenarios[1])[1].Note, "price from 2023-08-30")
 	_, md := render(t, p)
@@ -119,10 +119,10 @@ func TestACostWithTrafficNamesThePartOfTheMachines(t *testing.T) {
 		Answer: p.Summarize()}
 	zone.USDPerHour, zone.USDPerMonth = new(2.0), new(6000.0)
 	p.Scenarios = append(p.Scenarios, zone)
-	tile, _ := zoneValue(p, p.needs())
+	tile, _ := zoneValue(p, p.readRequirements())
 	wantAll(t, tile.Note, "$1,460 of it for machines")
 	wantAll(t, scenarioValues(p, &zone)[1].Note, "$1,460 of it for machines")
-	if note := scenarioValues(p, p.planned())[1].Note; strings.Contains(note, "of it") {
+	if note := scenarioValues(p, p.plannedScenario())[1].Note; strings.Contains(note, "of it") {
 		t.Errorf("a bill of machines only has the note %q", note)
 	}
 }

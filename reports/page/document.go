@@ -267,8 +267,8 @@ func (d *Document) Place(layout Layout, id, title string, blocks ...Block) {
 	}
 }
 
-// each calls f for every block, including those inside Details.
-func (d *Document) each(f func(Block)) {
+// eachBlock calls f for every block, including those inside Details.
+func (d *Document) eachBlock(f func(Block)) {
 	var walk func([]Block)
 	walk = func(list []Block) {
 		for _, b := range list {
@@ -285,7 +285,7 @@ func (d *Document) each(f func(Block)) {
 
 // Figures returns the document's figures in order.
 func (d *Document) Figures() (out []*Figure) {
-	d.each(func(b Block) {
+	d.eachBlock(func(b Block) {
 		if f, ok := b.(*Figure); ok {
 			out = append(out, f)
 		}
@@ -295,7 +295,7 @@ func (d *Document) Figures() (out []*Figure) {
 
 // Tables returns the tables of the sections in order, and then the Exports.
 func (d *Document) Tables() (out []*Table) {
-	d.each(func(b Block) {
+	d.eachBlock(func(b Block) {
 		if t, ok := b.(*Table); ok {
 			out = append(out, t)
 		}
@@ -312,7 +312,7 @@ func (d *Document) Figure(name string) (*Figure, error) {
 		}
 		names = append(names, f.Name)
 	}
-	return nil, unknown("plot", name, names)
+	return nil, unknownNameError("plot", name, names)
 }
 
 // Table returns a table by name; the error lists the available names.
@@ -324,10 +324,10 @@ func (d *Document) Table(name string) (*Table, error) {
 		}
 		names = append(names, t.Name)
 	}
-	return nil, unknown("table", name, names)
+	return nil, unknownNameError("table", name, names)
 }
 
-func unknown(what, name string, names []string) error {
+func unknownNameError(what, name string, names []string) error {
 	if len(names) == 0 {
 		return fmt.Errorf("no %s %q: this report has none", what, name)
 	}

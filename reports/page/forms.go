@@ -13,12 +13,12 @@ import (
 // Markdown writes the document as Markdown. Each chart is replaced by its caption.
 func Markdown(w io.Writer, d *Document) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# %s\n\n%s\n", markdown(d.Title), markdown(strings.Trim(d.Kind+" · "+d.Meta, " ·")))
+	fmt.Fprintf(&b, "# %s\n\n%s\n", escapeMarkdown(d.Title), escapeMarkdown(strings.Trim(d.Kind+" · "+d.Meta, " ·")))
 	if d.Lead != "" {
-		fmt.Fprintf(&b, "\n%s\n", markdown(d.Lead))
+		fmt.Fprintf(&b, "\n%s\n", escapeMarkdown(d.Lead))
 	}
 	if d.Stamp != "" {
-		fmt.Fprintf(&b, "\n**%s**\n", markdown(d.Stamp))
+		fmt.Fprintf(&b, "\n**%s**\n", escapeMarkdown(d.Stamp))
 	}
 	for _, s := range d.Sections {
 		var body strings.Builder
@@ -26,11 +26,11 @@ func Markdown(w io.Writer, d *Document) error {
 			markdownBlock(&body, x)
 		}
 		if body.Len() > 0 { // selectors and downloads exist only in HTML
-			fmt.Fprintf(&b, "\n## %s\n%s", markdown(s.Title), &body)
+			fmt.Fprintf(&b, "\n## %s\n%s", escapeMarkdown(s.Title), &body)
 		}
 	}
 	if d.Footer != "" {
-		fmt.Fprintf(&b, "\n%s\n", markdown(d.Footer))
+		fmt.Fprintf(&b, "\n%s\n", escapeMarkdown(d.Footer))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -39,18 +39,18 @@ func Markdown(w io.Writer, d *Document) error {
 func markdownBlock(b *strings.Builder, block Block) {
 	switch x := block.(type) {
 	case Text:
-		fmt.Fprintf(b, "\n%s\n", markdown(string(x)))
+		fmt.Fprintf(b, "\n%s\n", escapeMarkdown(string(x)))
 	case Note:
-		fmt.Fprintf(b, "\n%s\n", markdown(string(x)))
+		fmt.Fprintf(b, "\n%s\n", escapeMarkdown(string(x)))
 	case List:
 		b.WriteString("\n")
 		for _, item := range x {
-			fmt.Fprintf(b, "- %s\n", markdown(item))
+			fmt.Fprintf(b, "- %s\n", escapeMarkdown(item))
 		}
 	case Absent:
-		fmt.Fprintf(b, "\n*%s*\n", markdown(string(x)))
+		fmt.Fprintf(b, "\n*%s*\n", escapeMarkdown(string(x)))
 	case Heading:
-		fmt.Fprintf(b, "\n### %s\n", markdown(string(x)))
+		fmt.Fprintf(b, "\n### %s\n", escapeMarkdown(string(x)))
 	case Code:
 		b.WriteString("\n")
 		for line := range strings.Lines(string(x)) {
@@ -59,23 +59,23 @@ func markdownBlock(b *strings.Builder, block Block) {
 	case Verdicts:
 		b.WriteString("\n")
 		for _, v := range x {
-			fmt.Fprintf(b, "- **%s** %s: %s\n", level(v.Level), markdown(v.Rule), markdown(v.Text))
+			fmt.Fprintf(b, "- **%s** %s: %s\n", levelLabel(v.Level), escapeMarkdown(v.Rule), escapeMarkdown(v.Text))
 		}
 	case Values:
 		b.WriteString("\n")
 		for _, v := range x {
-			fmt.Fprintf(b, "- %s: **%s** %s\n", markdown(v.Label), markdown(v.Text), markdown(v.Note))
+			fmt.Fprintf(b, "- %s: **%s** %s\n", escapeMarkdown(v.Label), escapeMarkdown(v.Text), escapeMarkdown(v.Note))
 		}
 	case *Figure:
-		fmt.Fprintf(b, "\n%s\n", markdown(x.Caption))
+		fmt.Fprintf(b, "\n%s\n", escapeMarkdown(x.Caption))
 	case *Table:
 		b.WriteString("\n" + x.Markdown() + "\n")
 	case Sign:
 		for _, l := range x {
-			fmt.Fprintf(b, "\n\n\\_\\_\\_\\_\\_\\_\\_\\_ %s\n", markdown(l))
+			fmt.Fprintf(b, "\n\n\\_\\_\\_\\_\\_\\_\\_\\_ %s\n", escapeMarkdown(l))
 		}
 	case Details:
-		fmt.Fprintf(b, "\n### %s\n", markdown(x.Summary))
+		fmt.Fprintf(b, "\n### %s\n", escapeMarkdown(x.Summary))
 		for _, y := range x.Blocks {
 			markdownBlock(b, y)
 		}
@@ -89,7 +89,7 @@ func (t *Table) Markdown() string {
 		if i == 0 {
 			b.WriteString("|")
 		}
-		b.WriteString(" " + markdown(h) + " |")
+		b.WriteString(" " + escapeMarkdown(h) + " |")
 	}
 	b.WriteString("\n|")
 	for i := range t.Head {
@@ -102,12 +102,12 @@ func (t *Table) Markdown() string {
 	for _, r := range t.Rows {
 		b.WriteString("\n|")
 		for _, c := range r {
-			text := markdown(c.Text)
+			text := escapeMarkdown(c.Text)
 			if c.Bad {
 				text = "**" + text + "**"
 			}
 			if c.Note != "" {
-				text += " (" + markdown(c.Note) + ")"
+				text += " (" + escapeMarkdown(c.Note) + ")"
 			}
 			b.WriteString(" " + text + " |")
 		}
@@ -115,8 +115,8 @@ func (t *Table) Markdown() string {
 	return b.String()
 }
 
-// markdown escapes Markdown syntax and replaces line breaks.
-func markdown(s string) string {
+// escapeMarkdown escapes Markdown syntax and replaces line breaks.
+func escapeMarkdown(s string) string {
 	return strings.NewReplacer(`\`, `\\`, "|", `\|`, "*", `\*`, "_", `\_`, "`", "\\`", "<", "&lt;", "[", `\[`, "#",
 		`\#`).Replace(Printable(s))
 }
@@ -161,7 +161,7 @@ func LevelName(l string) string {
 	if l == "fail" {
 		return "FAIL"
 	}
-	return level(l)
+	return levelLabel(l)
 }
 
 // Terminal writes a digest of the document: its lead, key numbers, tables and checks. Unless verbose
@@ -173,7 +173,7 @@ func Terminal(w io.Writer, d *Document, verbose bool) error {
 	}
 	fmt.Fprintln(&head, display.Wrap(Printable(cmp.Or(d.Lead, d.Title)), display.Width))
 	omitted, seen := false, map[Verdict]bool{}
-	d.each(func(block Block) {
+	d.eachBlock(func(block Block) {
 		switch x := block.(type) {
 		case Verdicts:
 			for _, v := range x {

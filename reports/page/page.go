@@ -45,8 +45,8 @@ func (d *Document) AddWindows(name string, step int, data []byte) {
 	d.Windows.Groups = append(d.Windows.Groups, WindowGroup{name, step, base64.StdEncoding.EncodeToString(data)})
 }
 
-// view is the input of the template.
-type view struct {
+// templateData is the input of the template.
+type templateData struct {
 	Doc    *Document
 	Sheets [][]Section // the sections, split at the ends of printed pages
 	Style  template.CSS
@@ -58,12 +58,12 @@ type view struct {
 func HTML(w io.Writer, d *Document) error {
 	t := template.New("page")
 	t.Funcs(template.FuncMap{
-		"nb":          unbroken,
-		"level":       level,
+		"nb":          keepUnitsTogether,
+		"level":       levelLabel,
 		"check":       CheckTitle,
 		"dataURL":     dataURL,
-		"whole":       whole,
-		"crowded":     crowded,
+		"whole":       keepNamesTogether,
+		"crowded":     needsFullWidth,
 		"hasLongWord": hasLongWord,
 		"half":        func(f chart.Figure) bool { return f.Width <= chart.Half },
 		"svg":         func(f chart.Figure) template.HTML { return template.HTML(f.SVG) }, //nolint:gosec // escaped by chart
@@ -76,16 +76,21 @@ func HTML(w io.Writer, d *Document) error {
 	if _, err := t.Parse(pageHTML); err != nil {
 		return fmt.Errorf("page template: %w", err)
 	}
-	v := view{Doc: d, Sheets: sheets(d.Sections), Style: template.CSS(Style()), Policy: policy("")} //nolint:gosec // both are our own text
-	if d.interactive() {
-		v.Script, v.Policy = template.JS(scriptJS), policy(scriptJS) //nolint:gosec // our own text
+	v := templateData{
+		Doc:    d,
+		Sheets: splitIntoSheets(d.Sections),
+		Style:  template.CSS(Style()), //nolint:gosec // the style sheet is our own text
+		Policy: contentSecurityPolicy(""),
+	}
+	if d.needsScript() {
+		v.Script, v.Policy = template.JS(scriptJS), contentSecurityPolicy(scriptJS) //nolint:gosec // our own text
 	}
 	return t.Execute(w, v)
 }
 
-// sheets splits the sections after each one that ends a printed page. A Half section without
+// splitIntoSheets splits the sections after each one that ends a printed page. A Half section without
 // a neighbor becomes Full, so that the grid has no holes.
-func sheets(sections []Section) (out [][]Section) {
+func splitIntoSheets(sections []Section) (out [][]Section) {
 	var sheet []Section
 	for i := 0; i < len(sections); i++ {
 		s := sections[i]
@@ -104,10 +109,10 @@ func sheets(sections []Section) (out [][]Section) {
 	return out
 }
 
-// interactive reports whether the page needs its script.
-func (d *Document) interactive() bool {
+// needsScript reports whether the page needs its script.
+func (d *Document) needsScript() bool {
 	needed := d.Windows != nil
-	d.each(func(b Block) {
+	d.eachBlock(func(b Block) {
 		switch x := b.(type) {
 		case *Figure:
 			needed = needed || x.Hover != nil
@@ -119,15 +124,15 @@ func (d *Document) interactive() bool {
 }
 
 const (
-	// maxHalfRow is the number of characters of a header and a value that fit in half a phone screen.
-	maxHalfRow = 21
+	// maxHalfRowChars is the number of characters of a header and a value that fit in half a phone screen.
+	maxHalfRowChars = 21
 	// maxUnbrokenWord is the longest word that is never broken. Longer ones are paths or addresses.
 	maxUnbrokenWord = 20
 )
 
-// crowded reports whether a cell and its header need the full width of a phone screen.
-func crowded(header string, c Cell) bool {
-	return max(utf8.RuneCountInString(header+c.Text), utf8.RuneCountInString(c.Note)) > maxHalfRow
+// needsFullWidth reports whether a cell and its header need the full width of a phone screen.
+func needsFullWidth(header string, c Cell) bool {
+	return max(utf8.RuneCountInString(header+c.Text), utf8.RuneCountInString(c.Note)) > maxHalfRowChars
 }
 
 // hasLongWord reports whether a cell has a word that may not fit its column.
@@ -141,8 +146,8 @@ func dataURL(data []byte) template.URL {
 	return template.URL("data:application/octet-stream;base64," + base64.StdEncoding.EncodeToString(data)) //nolint:gosec // base64 only
 }
 
-// policy returns a content security policy that allows only inline styles and the given script.
-func policy(script string) string {
+// contentSecurityPolicy returns a content security policy that allows only inline styles and the given script.
+func contentSecurityPolicy(script string) string {
 	p := "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'"
 	if script == "" {
 		return p
@@ -151,7 +156,7 @@ func policy(script string) string {
 	return p + "; script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
 }
 
-func level(l string) string {
+func levelLabel(l string) string {
 	switch l {
 	case "fail":
 		return "fail"
@@ -171,20 +176,20 @@ func CheckTitle(name string) string {
 	return name[:1] + strings.ToLower(strings.ReplaceAll(name[1:], "-", " "))
 }
 
-// unit matches a number and the unit after it.
-var unit = regexp.MustCompile(`([0-9∞]) (%|µs|ms|s|min|h|B|[KMGTP]iB|ops/s)([^\pL]|$)`)
+// unitPattern matches a number and the unit after it.
+var unitPattern = regexp.MustCompile(`([0-9∞]) (%|µs|ms|s|min|h|B|[KMGTP]iB|ops/s)([^\pL]|$)`)
 
-// unbroken keeps numbers and their units on one line.
-func unbroken(v any) string {
-	return unit.ReplaceAllString(fmt.Sprint(v), "$1\u00a0$2$3")
+// keepUnitsTogether keeps numbers and their units on one line.
+func keepUnitsTogether(v any) string {
+	return unitPattern.ReplaceAllString(fmt.Sprint(v), "$1\u00a0$2$3")
 }
 
-// hyphenated matches a name with hyphens, such as a region or a machine type.
-var hyphenated = regexp.MustCompile(`\w+(-\w+)+`)
+// hyphenatedPattern matches a name with hyphens, such as a region or a machine type.
+var hyphenatedPattern = regexp.MustCompile(`\w+(-\w+)+`)
 
-// whole is like unbroken, and also keeps a line from breaking inside a short hyphenated name.
-func whole(text string) template.HTML {
-	escaped := hyphenated.ReplaceAllStringFunc(template.HTMLEscapeString(unbroken(text)), func(name string) string {
+// keepNamesTogether is like keepUnitsTogether, and also keeps a line from breaking inside a short hyphenated name.
+func keepNamesTogether(text string) template.HTML {
+	escaped := hyphenatedPattern.ReplaceAllStringFunc(template.HTMLEscapeString(keepUnitsTogether(text)), func(name string) string {
 		if len(name) > maxUnbrokenWord {
 			return name
 		}

@@ -25,7 +25,7 @@ func PlainText(w io.Writer, d *Document) error {
 	add(paragraph(strings.ToUpper(d.Stamp)))
 	add(paragraph(d.Lead))
 	for _, s := range d.Sections {
-		body := plainSection{bare: s.Layout == Bare}
+		body := plainSection{noBullets: s.Layout == Bare}
 		body.write(s.Blocks)
 		if s.Layout == Bare || body.Len() == 0 {
 			add(body.String())
@@ -41,8 +41,8 @@ func PlainText(w io.Writer, d *Document) error {
 // plainSection collects the text of one section.
 type plainSection struct {
 	strings.Builder
-	bare     bool // paragraphs have no bullets
-	hasTable bool // a further table needs a blank line before it
+	noBullets bool // paragraphs have no bullets
+	hasTable  bool // a further table needs a blank line before it
 }
 
 func (s *plainSection) write(blocks []Block) {
@@ -79,7 +79,7 @@ func (s *plainSection) write(blocks []Block) {
 }
 
 func (s *plainSection) writeParagraph(text string) {
-	if s.bare {
+	if s.noBullets {
 		fmt.Fprintln(s, paragraph(text))
 	} else {
 		fmt.Fprintln(s, Bullet(text))

@@ -75,8 +75,8 @@ func (t *Table) Columns(headers ...string) *Table {
 	}
 	out := &Table{
 		Name: t.Name, Label: t.Label, Head: slices.Clone(headers), Notes: t.Notes,
-		Words: renumber(t.Words, indexes), ScreenOnly: renumber(t.ScreenOnly, indexes),
-		Units: renumber(t.Units, indexes), CSVHead: renumber(t.CSVHead, indexes),
+		Words: selectColumns(t.Words, indexes), ScreenOnly: selectColumns(t.ScreenOnly, indexes),
+		Units: selectColumns(t.Units, indexes), CSVHead: selectColumns(t.CSVHead, indexes),
 	}
 	if t.Prose > 0 {
 		out.Prose = max(slices.Index(indexes, t.Prose), 0)
@@ -100,8 +100,8 @@ func (t *Table) Without(headers ...string) *Table {
 	return t.Columns(kept...)
 }
 
-// renumber returns a property of columns for a table that has only the columns with the given indexes.
-func renumber[T any](byColumn map[int]T, indexes []int) map[int]T {
+// selectColumns returns a property of columns for a table that has only the columns with the given indexes.
+func selectColumns[T any](byColumn map[int]T, indexes []int) map[int]T {
 	out := map[int]T{}
 	for to, from := range indexes {
 		if v, ok := byColumn[from]; ok {

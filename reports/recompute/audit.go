@@ -10,7 +10,7 @@ import (
 
 // checkAudit recomputes the audit's counts from the rows of audit.csv.
 func (c *checker) checkAudit() {
-	if c.merged() {
+	if c.isMerged() {
 		return // checkShards covers it
 	}
 	a := c.run.Summary.Audit
@@ -66,11 +66,11 @@ func (c *checker) checkHistories(l *result.Linearity) {
 		n[h.Verdict]++
 		operations += h.Operations
 	}
-	c.compareLinearity(l, &result.Linearity{Keys: len(keys), Windows: len(list), Operations: operations,
+	c.compareLinearizability(l, &result.Linearity{Keys: len(keys), Windows: len(list), Operations: operations,
 		Violations: n[result.HistoryViolates], Undecided: n[result.HistoryUndecided]}, "histories.csv")
 }
 
-func (c *checker) compareLinearity(want, got *result.Linearity, from string) {
+func (c *checker) compareLinearizability(want, got *result.Linearity, from string) {
 	const name = "audit.linearizability."
 	c.compareInt(name+"keys", int64(want.Keys), int64(got.Keys), from)
 	c.compareInt(name+"windows", int64(want.Windows), int64(got.Windows), from)
@@ -84,7 +84,7 @@ func (c *checker) checkConflicts() {
 	if !c.hasFileList() {
 		return // an older version also counted those of earlier runs on the same nodes
 	}
-	if c.merged() {
+	if c.isMerged() {
 		// The events are those of the controller in a run on hosts. In any other merged run the
 		// first shard watched the nodes, and checkShards compares its counts.
 		s := &c.run.Summary

@@ -38,12 +38,12 @@ var configFields = compilePatterns(
 
 func compilePatterns(patterns ...string) (list []*regexp.Regexp) {
 	for _, p := range patterns {
-		list = append(list, regexp.MustCompile("^"+star.ReplaceAllString(regexp.QuoteMeta(p), `[^.\]]+`)+"$"))
+		list = append(list, regexp.MustCompile("^"+wildcardPattern.ReplaceAllString(regexp.QuoteMeta(p), `[^.\]]+`)+"$"))
 	}
 	return list
 }
 
-var star = regexp.MustCompile(`\\\*`)
+var wildcardPattern = regexp.MustCompile(`\\\*`)
 
 func isConfigField(field string) bool {
 	for _, p := range configFields {

@@ -6,8 +6,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// checkDelivered recomputes the properties of the delivered load from the sums in meters.csv.
-func (c *checker) checkDelivered() {
+// checkDeliveredLoad recomputes the properties of the delivered load from the sums in meters.csv.
+func (c *checker) checkDeliveredLoad() {
 	replay, hitRatio := c.run.Summary.Replay, result.ReadHitRatio(c.run.Summary.Operations)
 	if replay != nil && replay.HitRatio != nil && hitRatio != nil {
 		c.compareWithin("replay.hit_ratio", *replay.HitRatio, *hitRatio, 1e-9, "series.csv")

@@ -33,7 +33,7 @@ const (
 // neither, so their faults are checked only against the bounds that the per-second data gives.
 func (c *checker) checkFaults() {
 	waits, err := c.run.Waits()
-	if c.merged() && err != nil { // only a run on hosts has faults of its own
+	if c.isMerged() && err != nil { // only a run on hosts has faults of its own
 		return
 	}
 	c.noteReadError(err)
@@ -44,7 +44,7 @@ func (c *checker) checkFaults() {
 			c.checkWaits(name, x, waits)
 			c.checkSettledEvents(name, i, x)
 		}
-		c.boundFault(name, x, err != nil && !c.hasFileList())
+		c.checkFaultBounds(name, x, err != nil && !c.hasFileList())
 	}
 }
 
@@ -102,10 +102,10 @@ func (c *checker) checkSettledEvents(name string, i int, x result.Fault) {
 	}
 }
 
-// boundFault checks a fault against the bounds that the views, series.csv and the logs give. If
+// checkFaultBounds checks a fault against the bounds that the views, series.csv and the logs give. If
 // these are not the only source, it records only violations, so that a number that was recomputed
 // exactly is not downgraded to Within.
-func (c *checker) boundFault(name string, x result.Fault, onlySource bool) {
+func (c *checker) checkFaultBounds(name string, x result.Fault, onlySource bool) {
 	all := c.report
 	if !onlySource {
 		saved := c.findingIndex

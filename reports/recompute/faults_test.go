@@ -74,7 +74,7 @@ func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
 		t.Helper()
 		c = checkerOf(c.run)
 		x.AtSec, x.GapMS = 10, new(2000.0)
-		c.boundFault("", x, true)
+		c.checkFaultBounds("", x, true)
 		var got [2]float64
 		if _, err := fmt.Sscanf(c.finding("gap_ms").Recomputed, "%g to %g", &got[0], &got[1]); err != nil {
 			t.Fatal(err)
@@ -89,10 +89,10 @@ func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
 	f(result.Fault{InDoubt: 1}, 1500, 3000)
 
 	c = checkerOf(c.run)
-	c.boundFault("", result.Fault{AtSec: 10, InDoubt: 1}, false)
+	c.checkFaultBounds("", result.Fault{AtSec: 10, InDoubt: 1}, false)
 	reporttest.Equal(t, "a new run reports only violations", c.report.Findings,
 		[]Finding{{"in_doubt", "1", "at most 0", "series.csv", Differs}})
-	c.boundFault("", result.Fault{AtSec: 50, GapMS: new(1.0)}, true)
+	c.checkFaultBounds("", result.Fault{AtSec: 50, GapMS: new(1.0)}, true)
 	reporttest.Equal(t, "no operation near the fault", c.finding("gap_ms").State, Older)
 }
 

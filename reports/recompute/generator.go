@@ -14,15 +14,15 @@ import (
 
 // checkGenerator recomputes the generator's statistics about itself.
 func (c *checker) checkGenerator() {
-	if c.merged() {
+	if c.isMerged() {
 		return // checkShards covers it
 	}
 	c.checkMeters()
-	c.checkLanes()
+	c.checkWorkers()
 	g := c.run.Summary.Generator
 	list := c.run.Generator
 	if len(list) == 0 || list[0].Looks < 0 {
-		c.boundGeneratorCPU()
+		c.checkGeneratorCPUBounds()
 		if c.hasFileList() && len(list) == 0 {
 			c.checkUnsampledGenerator()
 		}
@@ -75,9 +75,9 @@ func (c *checker) checkUnsampledGenerator() {
 	}
 }
 
-// boundGeneratorCPU checks the generator's CPU use in a run of an older version. The mean of the
+// checkGeneratorCPUBounds checks the generator's CPU use in a run of an older version. The mean of the
 // samples in generator.csv only approximates it.
-func (c *checker) boundGeneratorCPU() {
+func (c *checker) checkGeneratorCPUBounds() {
 	g, sum, n := c.run.Summary.Generator, 0.0, 0
 	for _, x := range c.run.Generator {
 		if x.TSec > 0 && x.TSec < c.run.Summary.DurationSec+0.5 { // leaves out the read-back
@@ -165,8 +165,8 @@ func (c *checker) schedP99() float64 {
 	return 0
 }
 
-// checkLanes recomputes the number of workers and the highest p99 scheduling lag of any of them.
-func (c *checker) checkLanes() {
+// checkWorkers recomputes the number of workers and the highest p99 scheduling lag of any of them.
+func (c *checker) checkWorkers() {
 	log, err := hlog.Open(result.LanesLog(c.dir))
 	if err != nil {
 		c.noteReadError(err)

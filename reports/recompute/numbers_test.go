@@ -281,7 +281,7 @@ func TestAnOldRunsCPUMustBeNearTheMeanOfItsSamples(t *testing.T) {
 		for i, cpu := range []float64{999, 50, 70, -1, 20, 60, 999} { // the mean of seconds 1 to 5 is 40
 			c.run.Generator = append(c.run.Generator, result.GeneratorSample{TSec: float64(i), CPUPct: cpu})
 		}
-		c.boundGeneratorCPU()
+		c.checkGeneratorCPUBounds()
 		if got := c.finding("generator.cpu_pct"); got.State != want || want != "" && got.Recomputed != "about 40" {
 			t.Errorf("%v %% in %v s: %+v, want %s", recorded, duration, got, want)
 		}

@@ -30,17 +30,17 @@ type secondStats struct {
 
 // logCursor is a position in a response log: the interval iv, which covers the second sec.
 type logCursor struct {
-	op  string
-	log *hlog.Reader
-	iv  *hlog.Interval
-	sec int
+	op       string
+	log      *hlog.Reader
+	interval *hlog.Interval
+	sec      int
 }
 
 // advance reads the next interval. zero is the start of the measured phase in Unix milliseconds.
 func (c *logCursor) advance(zero int64) (err error) {
-	c.iv, err = c.log.Next()
+	c.interval, err = c.log.Next()
 	if err == nil {
-		c.sec = int(math.Round(float64(c.iv.FromMS-zero) / 1000))
+		c.sec = int(math.Round(float64(c.interval.FromMS-zero) / 1000))
 	}
 	return err
 }
@@ -97,9 +97,9 @@ func (c *checker) readSecond(sec int, list []*logCursor, all *hlog.Counts,
 		o := c.ops[x.op]
 		for x.sec == sec && o.err == nil {
 			n := infinite[x.op][sec]
-			o.sum.Add(x.iv.Bins)
-			all.Add(x.iv.Bins)
-			o.blocks.AddCounts(sec, binValues(x.iv.Bins), n)
+			o.sum.Add(x.interval.Bins)
+			all.Add(x.interval.Bins)
+			o.blocks.AddCounts(sec, binValues(x.interval.Bins), n)
 			failed += n
 			o.err = x.advance(zero)
 		}
@@ -165,13 +165,13 @@ func (c *checker) checkRates() {
 	s, sum := c.run.Summary, c.ops[""].totals
 	if m, ok := c.meters[result.MeterMeasured]; ok {
 		c.compareFloat("duration_s", s.DurationSec, m.Diff()/1e9, "meters.csv")
-	} else if c.hasFileList() && !c.merged() {
+	} else if c.hasFileList() && !c.isMerged() {
 		c.compareFloat("duration_s", s.DurationSec, 0, "meters.csv") // nothing was measured
-	} else if len(c.run.Series) > 0 && !c.merged() {
-		c.boundDuration()
+	} else if len(c.run.Series) > 0 && !c.isMerged() {
+		c.checkDurationBounds()
 	}
-	c.checkNothingFrom()
-	if len(c.run.Series) == 0 && !c.hasFileList() || c.merged() {
+	c.checkTotalFailureStart()
+	if len(c.run.Series) == 0 && !c.hasFileList() || c.isMerged() {
 		return
 	}
 	rate := func(n int64) float64 {
@@ -197,8 +197,8 @@ func (c *checker) checkRates() {
 	}
 }
 
-// boundDuration checks the duration of a run without meters.csv against its last arrival.
-func (c *checker) boundDuration() {
+// checkDurationBounds checks the duration of a run without meters.csv against its last arrival.
+func (c *checker) checkDurationBounds() {
 	s, sum := c.run.Summary, c.ops[""].totals
 	state, quiet, seconds := Differs, 1.0, sum.TSec+1
 	if rate := float64(sum.Offered) / max(s.DurationSec, 1); rate > 0 {
@@ -211,8 +211,8 @@ func (c *checker) boundDuration() {
 		"series.csv", state)
 }
 
-// checkNothingFrom recomputes the second from which no operation succeeded.
-func (c *checker) checkNothingFrom() {
+// checkTotalFailureStart recomputes the second from which no operation succeeded.
+func (c *checker) checkTotalFailureStart() {
 	if c.run.Summary.NothingFromSec == nil {
 		return
 	}

@@ -88,7 +88,7 @@ func Check(dir string) (*Report, error) {
 	c.checkSteadyState()
 	c.checkStages()
 	c.checkAudit()
-	c.checkDelivered()
+	c.checkDeliveredLoad()
 	c.checkConflicts()
 	c.checkGenerator()
 	c.checkUtilization()
@@ -124,9 +124,9 @@ func (c *checker) readMeters() {
 // write a raw file for every number, unless there was nothing to record.
 func (c *checker) hasFileList() bool { return len(c.run.Summary.Files) > 0 }
 
-// merged reports whether the run was merged from shards. The shards' summaries are then the raw
+// isMerged reports whether the run was merged from shards. The shards' summaries are then the raw
 // data for the numbers that cannot be added up second by second.
-func (c *checker) merged() bool { return len(c.run.Summary.Merged) > 0 }
+func (c *checker) isMerged() bool { return len(c.run.Summary.Merged) > 0 }
 
 // noteReadError reports a raw file that exists but cannot be read.
 func (c *checker) noteReadError(err error) {

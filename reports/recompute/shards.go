@@ -10,7 +10,7 @@ import (
 
 // checkShards recomputes the numbers that a merged run derives from the summaries of its shards.
 func (c *checker) checkShards() {
-	if !c.merged() {
+	if !c.isMerged() {
 		return
 	}
 	s := &c.run.Summary
@@ -44,7 +44,7 @@ func (c *checker) checkShards() {
 	sum.Audit = result.SumAudits(audits)
 	c.compareAudits(s.Audit, sum.Audit, from)
 	if s.Audit.Linear != nil { // releases up to 0.4 did not merge it
-		c.compareLinearity(s.Audit.Linear, cmp.Or(sum.Audit.Linear, &result.Linearity{}), from)
+		c.compareLinearizability(s.Audit.Linear, cmp.Or(sum.Audit.Linear, &result.Linearity{}), from)
 	}
 	costs := map[string]float64{"cost_read_ns": s.Audit.CostReadNS, "cost_write_ns": s.Audit.CostWriteNS,
 		"cost_cpu_pct": s.Audit.CostCPUPct}

@@ -21,22 +21,22 @@ const (
 	completeWarmup  = 2.0
 )
 
-// complete builds a synthetic run whose summary agrees exactly with its raw files.
-type complete struct {
-	w      *result.Writer
-	rnd    *rand.Rand
-	zero   time.Time
-	s      result.Summary
-	sums   map[string]map[result.Kind]*hdr.Histogram // "" is all operations
-	blocks map[string]*runstats.Blocks
-	second []runstats.Second
-	busy   float64
+// completeRun builds a synthetic run whose summary agrees exactly with its raw files.
+type completeRun struct {
+	writer     *result.Writer
+	rnd        *rand.Rand
+	start      time.Time
+	summary    result.Summary
+	histograms map[string]map[result.Kind]*hdr.Histogram // "" is all operations
+	blocks     map[string]*runstats.Blocks
+	seconds    []runstats.Second
+	busy       float64
 }
 
 // Complete writes a run into dir whose run.json has every number that a single generator can record,
 // each consistent with the raw files. Use it to test recomputation, and Write to test rendering.
 func Complete(dir string) error {
-	c, err := begin(dir)
+	c, err := beginCompleteRun(dir)
 	if err != nil {
 		return err
 	}
@@ -55,34 +55,34 @@ func Complete(dir string) error {
 
 // Merged writes a run that was merged from two shards, as Complete does.
 func Merged(dir string) error {
-	c, err := begin(dir)
+	c, err := beginCompleteRun(dir)
 	if err != nil {
 		return err
 	}
 	c.summarizeOperations()
-	c.s.All.Response.Boot95 = nil
-	merge(c)
+	c.summary.All.Response.Boot95 = nil
+	markAsMerged(c)
 	return c.end()
 }
 
-// begin creates the folder and writes the data of each second.
-func begin(dir string) (*complete, error) {
+// beginCompleteRun creates the folder and writes the data of each second.
+func beginCompleteRun(dir string) (*completeRun, error) {
 	w, err := result.Create(dir)
 	if err != nil {
 		return nil, err
 	}
-	c := &complete{w: w, rnd: rand.New(rand.NewPCG(4, 2)), zero: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC),
-		sums: map[string]map[result.Kind]*hdr.Histogram{}, blocks: map[string]*runstats.Blocks{}}
-	c.s = summary(c.zero)
+	c := &completeRun{writer: w, rnd: rand.New(rand.NewPCG(4, 2)), start: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC),
+		histograms: map[string]map[result.Kind]*hdr.Histogram{}, blocks: map[string]*runstats.Blocks{}}
+	c.summary = newSummary(c.start)
 	workload := []byte("name: ycsb-a\n")
 	w.Workload(workload)
 	w.Environment(&result.Environment{Kernel: "6.18.5", Cores: 4, GOOS: "linux", GOARCH: "amd64"})
-	c.s.Workload = result.Workload{Name: "ycsb-a", SHA256: fmt.Sprintf("%x", sha256.Sum256(workload))}
-	c.s.ID = "complete"
-	c.s.DurationSec = completeSeconds
-	c.s.Faults = nil
-	c.s.Audit = result.Audit{Enabled: true}
-	c.s.Generator = result.Generator{
+	c.summary.Workload = result.Workload{Name: "ycsb-a", SHA256: fmt.Sprintf("%x", sha256.Sum256(workload))}
+	c.summary.ID = "complete"
+	c.summary.DurationSec = completeSeconds
+	c.summary.Faults = nil
+	c.summary.Audit = result.Audit{Enabled: true}
+	c.summary.Generator = result.Generator{
 		Seed:        7,
 		InFlightMax: 1024,
 		WarmupSec:   completeWarmup,
@@ -91,7 +91,7 @@ func begin(dir string) (*complete, error) {
 		GOMAXPROCS:  2,
 		ThinkMS:     3,
 	}
-	c.s.Device = &result.Device{Spec: "emulated:nvme@20", Dilation: 20}
+	c.summary.Device = &result.Device{Spec: "emulated:nvme@20", Dilation: 20}
 	for t := range completeSeconds {
 		c.writeSecond(t)
 	}
@@ -99,7 +99,7 @@ func begin(dir string) (*complete, error) {
 }
 
 // addOutage adds one outage, during which the generator was paused.
-func (c *complete) addOutage() error {
+func (c *completeRun) addOutage() error {
 	const ms = time.Millisecond
 	timeline := []result.TimelineRow{{
 		TSec:        3,
@@ -114,32 +114,32 @@ func (c *complete) addOutage() error {
 		Slowest:     result.Span{At: 2500 * ms, Length: 900 * ms},
 		Pause:       result.Span{At: 3000 * ms, Length: 300 * ms},
 	}}
-	c.w.Timeline(timeline[0])
-	c.w.Device("node1", result.DeviceSample{TSec: completeSeconds, Device: "node1.device", OverSec: completeSeconds, ReadsPerS: 700})
-	c.s.DeviceReadsPerGet = new(700 * completeSeconds / float64(c.s.Operations["get"].OK-c.s.Operations["get"].NotFound))
-	c.w.Summary(&c.s)
-	run, err := result.Open(c.w.Dir())
+	c.writer.Timeline(timeline[0])
+	c.writer.Device("node1", result.DeviceSample{TSec: completeSeconds, Device: "node1.device", OverSec: completeSeconds, ReadsPerS: 700})
+	c.summary.DeviceReadsPerGet = new(700 * completeSeconds / float64(c.summary.Operations["get"].OK-c.summary.Operations["get"].NotFound))
+	c.writer.Summary(&c.summary)
+	run, err := result.Open(c.writer.Dir())
 	if err == nil {
-		c.s.Outages = outage.Detect(outage.Input{Summary: &c.s, Timeline: timeline, Series: run.Series, Nodes: run.Nodes})
+		c.summary.Outages = outage.Detect(outage.Input{Summary: &c.summary, Timeline: timeline, Series: run.Series, Nodes: run.Nodes})
 	}
 	return err
 }
 
-func (c *complete) end() error {
-	c.s.Stages = stages(c.w, c.rnd)
-	for op, x := range c.s.Stages.Operations { // match the counts in series.csv
-		x.Asked, x.Answered = completeSeconds*stagesAsked(op), completeSeconds*stagesAnswered(op)
-		c.s.Stages.Operations[op] = x
+func (c *completeRun) end() error {
+	c.summary.Stages = writeStages(c.writer, c.rnd)
+	for op, x := range c.summary.Stages.Operations { // match the counts in series.csv
+		x.Asked, x.Answered = completeSeconds*stagesRequested(op), completeSeconds*stagesReceived(op)
+		c.summary.Stages.Operations[op] = x
 	}
-	c.w.Device("node1", result.DeviceSample{TSec: completeSeconds, Device: "node1.device", OverSec: completeSeconds, ReadsPerS: 700})
-	c.s.DeviceReadsPerGet = new(700 * completeSeconds / float64(c.s.Operations["get"].OK-c.s.Operations["get"].NotFound))
-	c.w.Summary(&c.s)
-	return c.w.Close()
+	c.writer.Device("node1", result.DeviceSample{TSec: completeSeconds, Device: "node1.device", OverSec: completeSeconds, ReadsPerS: 700})
+	c.summary.DeviceReadsPerGet = new(700 * completeSeconds / float64(c.summary.Operations["get"].OK-c.summary.Operations["get"].NotFound))
+	c.writer.Summary(&c.summary)
+	return c.writer.Close()
 }
 
-// merge turns the run into one that was merged from two shards.
-func merge(c *complete) {
-	s, g := &c.s, &c.s.Generator
+// markAsMerged turns the run into one that was merged from two shards.
+func markAsMerged(c *completeRun) {
+	s, g := &c.summary, &c.summary.Generator
 	worst := 700.0
 	s.GoodputOpsPerSec = s.AchievedOpsPerSec
 	lateness := g.Lateness
@@ -186,8 +186,8 @@ func merge(c *complete) {
 }
 
 // writeShards writes the summaries of two equal shards. worstLagUS is the scheduling lag of their slowest worker.
-func (c *complete) writeShards(worstLagUS *float64) {
-	s := &c.s
+func (c *completeRun) writeShards(worstLagUS *float64) {
+	s := &c.summary
 	one := result.Generator{
 		Lanes:               1,
 		GOMAXPROCS:          1,
@@ -229,27 +229,27 @@ func (c *complete) writeShards(worstLagUS *float64) {
 			Audit: result.Audit{AcknowledgedWrites: 2000, InDoubtWrites: 1, StaleReads: 2, Corrupt: 3,
 				FalseNotFound: 4, Lost: 5, KeysWritten: 400, ReadBack: 390, ReadBackFailed: 10, StaleAgeMaxMS: 17},
 		}
-		c.w.Shard(i, &t)
+		c.writer.Shard(i, &t)
 	}
 }
 
-func stagesAsked(op string) int64    { return 60 + int64(len(op)) }
-func stagesAnswered(op string) int64 { return 58 + int64(len(op)) }
+func stagesRequested(op string) int64 { return 60 + int64(len(op)) }
+func stagesReceived(op string) int64  { return 58 + int64(len(op)) }
 
-func (c *complete) hist(op string, kind result.Kind) *hdr.Histogram {
-	if c.sums[op] == nil {
-		c.sums[op], c.blocks[op] = map[result.Kind]*hdr.Histogram{}, &runstats.Blocks{}
+func (c *completeRun) hist(op string, kind result.Kind) *hdr.Histogram {
+	if c.histograms[op] == nil {
+		c.histograms[op], c.blocks[op] = map[result.Kind]*hdr.Histogram{}, &runstats.Blocks{}
 		for _, k := range result.Kinds {
-			c.sums[op][k] = result.NewHistogram()
+			c.histograms[op][k] = result.NewHistogram()
 		}
 	}
-	return c.sums[op][kind]
+	return c.histograms[op][kind]
 }
 
 // writeSecond writes one second of both operations and of the generator.
-func (c *complete) writeSecond(t int) {
+func (c *completeRun) writeSecond(t int) {
 	all, ok, gone := result.NewHistogram(), int64(0), int64(0)
-	from := c.zero.Add(time.Duration(t) * time.Second)
+	from := c.start.Add(time.Duration(t) * time.Second)
 	for i, op := range []string{"get", "put"} {
 		n, failed, doubt := int64(completeRate/(i+1)), int64(0), int64(0)
 		if t == 18 {
@@ -270,18 +270,18 @@ func (c *complete) writeSecond(t int) {
 		for k, kind := range result.Kinds {
 			c.hist(op, kind).Merge(h[k])
 			c.hist("", kind).Merge(h[k])
-			c.w.Interval(op, kind, h[k], from, from.Add(time.Second))
+			c.writer.Interval(op, kind, h[k], from, from.Add(time.Second))
 		}
 		all.Merge(h[0])
 		c.blocks[op].Add(t, h[0], failed+doubt)
-		o := c.s.Operations[op]
+		o := c.summary.Operations[op]
 		o.Count += n
 		o.OK += n - failed - doubt
 		o.Failed += failed
 		o.InDoubt += doubt
 		o.NotFound += int64(i)
-		c.s.Operations[op] = o
-		c.w.Series(result.SeriesRow{
+		c.summary.Operations[op] = o
+		c.writer.Series(result.SeriesRow{
 			TSec:           t,
 			Op:             op,
 			Offered:        n,
@@ -290,21 +290,21 @@ func (c *complete) writeSecond(t int) {
 			InDoubt:        doubt,
 			NotFound:       int64(i),
 			ResponseP50US:  300,
-			StagesAsked:    stagesAsked(op),
-			StagesAnswered: stagesAnswered(op),
+			StagesAsked:    stagesRequested(op),
+			StagesAnswered: stagesReceived(op),
 		})
 		ok += n - failed - doubt
 		gone += failed + doubt
 	}
 	c.blocks[""].Add(t, all, gone)
 	p99, _ := result.Quantile(all, gone, 0.99)
-	c.second = append(c.second, runstats.Second{Rate: float64(ok), P99US: p99 / 1000})
+	c.seconds = append(c.seconds, runstats.Second{Rate: float64(ok), P99US: p99 / 1000})
 	c.writeSamples(t)
 }
 
 // writeSamples writes the samples of the generator and the nodes for second t.
-func (c *complete) writeSamples(t int) {
-	g := &c.s.Generator
+func (c *completeRun) writeSamples(t int) {
+	g := &c.summary.Generator
 	x := result.GeneratorSample{
 		TSec:         float64(t + 1),
 		CPUPct:       30,
@@ -322,15 +322,15 @@ func (c *complete) writeSamples(t int) {
 		TargetSec:    c.busy,
 	}
 	c.busy = 0
-	c.w.Generator(x)
+	c.writer.Generator(x)
 	g.GCPauseMaxUS, g.InFlightPeak = max(g.GCPauseMaxUS, x.GCPauseMaxUS), max(g.InFlightPeak, x.InFlightPeak)
 	g.Queued += x.Queued
 	g.Shed += x.Shed
 	g.InFlightSamples += x.Looks
 	g.InFlightMean += x.InFlightSec / (0.1 * completeSeconds)
-	c.s.GoodputOpsPerSec += x.TargetSec // temporarily the busy time, for Little's law; addSLO overwrites it
+	c.summary.GoodputOpsPerSec += x.TargetSec // temporarily the busy time, for Little's law; addSLO overwrites it
 	for n, at := range []float64{0.25, 0.75} {
-		c.w.Node(fmt.Sprintf("node%d", n+1), result.NodeSample{
+		c.writer.Node(fmt.Sprintf("node%d", n+1), result.NodeSample{
 			TSec:       float64(t) + at,
 			Up:         true,
 			Members:    2,
@@ -343,7 +343,7 @@ func (c *complete) writeSamples(t int) {
 	}
 }
 
-func (c *complete) summarizeOperations() {
+func (c *completeRun) summarizeOperations() {
 	all := result.Operation{}
 	describe := func(op string, o *result.Operation) {
 		o.Response = result.Summarize(c.hist(op, result.Response), o.Failed+o.InDoubt)
@@ -351,9 +351,9 @@ func (c *complete) summarizeOperations() {
 		o.Service = result.Summarize(c.hist(op, result.Service), o.Failed+o.InDoubt)
 		o.Lateness = result.Summarize(c.hist(op, result.Lateness), 0)
 	}
-	for op, o := range c.s.Operations {
+	for op, o := range c.summary.Operations {
 		describe(op, &o)
-		c.s.Operations[op] = o
+		c.summary.Operations[op] = o
 		all.Count += o.Count
 		all.OK += o.OK
 		all.Failed += o.Failed
@@ -361,30 +361,30 @@ func (c *complete) summarizeOperations() {
 		all.NotFound += o.NotFound
 	}
 	describe("", &all)
-	c.s.All, c.s.Generator.Lateness = all, all.Lateness
-	law := c.s.GoodputOpsPerSec / completeSeconds
-	residual := (c.s.Generator.InFlightMean - law) / max(c.s.Generator.InFlightMean, law)
-	c.s.Generator.LittleResidual = &residual
-	c.s.OfferedOpsPerSec, c.s.AchievedOpsPerSec = float64(all.Count)/completeSeconds, float64(all.OK)/completeSeconds
+	c.summary.All, c.summary.Generator.Lateness = all, all.Lateness
+	law := c.summary.GoodputOpsPerSec / completeSeconds
+	residual := (c.summary.Generator.InFlightMean - law) / max(c.summary.Generator.InFlightMean, law)
+	c.summary.Generator.LittleResidual = &residual
+	c.summary.OfferedOpsPerSec, c.summary.AchievedOpsPerSec = float64(all.Count)/completeSeconds, float64(all.OK)/completeSeconds
 }
 
 // addSLO adds an SLO and the steady state.
-func (c *complete) addSLO() {
+func (c *completeRun) addSLO() {
 	l := result.Limit{Percentile: "p90", P: 0.9, LatencyUS: 700}
-	beyond := runstats.Above(c.hist("", result.Response), 1000*l.LatencyUS) + c.s.All.Failed + c.s.All.InDoubt
-	c.s.SLO = []result.LimitTest{{Limit: l, Samples: c.s.All.Count, Beyond: beyond, Outcome: result.Fails}}
-	c.s.GoodputOpsPerSec = min(c.s.AchievedOpsPerSec, float64(c.s.All.Count-beyond)/completeSeconds)
-	c.s.Steady = runstats.Steady(c.second, 16)
-	c.s.Steady.Response = map[string]result.Percentiles{}
+	beyond := runstats.Above(c.hist("", result.Response), 1000*l.LatencyUS) + c.summary.All.Failed + c.summary.All.InDoubt
+	c.summary.SLO = []result.LimitTest{{Limit: l, Samples: c.summary.All.Count, Beyond: beyond, Outcome: result.Fails}}
+	c.summary.GoodputOpsPerSec = min(c.summary.AchievedOpsPerSec, float64(c.summary.All.Count-beyond)/completeSeconds)
+	c.summary.Steady = runstats.Steady(c.seconds, 16)
+	c.summary.Steady.Response = map[string]result.Percentiles{}
 	for _, op := range []string{"get", "put"} {
-		c.s.Steady.Response[op] = c.blocks[op].Percentiles(int(c.s.Steady.FromSec), 16)
+		c.summary.Steady.Response[op] = c.blocks[op].Percentiles(int(c.summary.Steady.FromSec), 16)
 	}
 	v := float64(completeSeconds)
-	c.s.NothingFromSec = &v
+	c.summary.NothingFromSec = &v
 }
 
 // addFault adds a fault and the response times and failures around it.
-func (c *complete) addFault() {
+func (c *completeRun) addFault() {
 	const at = 16.2503
 	gap, view, back := 41.5, 130.25, 1.75
 	for ms := -900; ms < 4900; ms += 100 {
@@ -395,21 +395,21 @@ func (c *complete) addFault() {
 		case 100:
 			x.Failed, x.InDoubt = 3, 1
 		}
-		c.w.Wait(x)
+		c.writer.Wait(x)
 	}
-	c.w.Wait(result.Wait{TSec: at + 5.01, WorstUS: 1e6, Failed: 9}) // after the window
-	c.w.Event(result.Event{TSec: 0, Kind: result.EventPhase, What: result.PhaseMeasured})
-	c.w.Event(result.Event{TSec: at, Kind: result.EventFault, Node: "node1", What: "kill"})
-	c.w.Event(result.Event{TSec: at + view/1000, Kind: result.EventSettled, What: "one view after fault 1, kill node1 node2"})
-	c.w.Event(result.Event{TSec: at + back, Kind: result.EventSettled, What: "full redundancy after fault 1, kill node1 node2"})
-	c.w.Event(result.Event{
+	c.writer.Wait(result.Wait{TSec: at + 5.01, WorstUS: 1e6, Failed: 9}) // after the window
+	c.writer.Event(result.Event{TSec: 0, Kind: result.EventPhase, What: result.PhaseMeasured})
+	c.writer.Event(result.Event{TSec: at, Kind: result.EventFault, Node: "node1", What: "kill"})
+	c.writer.Event(result.Event{TSec: at + view/1000, Kind: result.EventSettled, What: "one view after fault 1, kill node1 node2"})
+	c.writer.Event(result.Event{TSec: at + back, Kind: result.EventSettled, What: "full redundancy after fault 1, kill node1 node2"})
+	c.writer.Event(result.Event{
 		TSec: 19,
 		Kind: result.EventAudit,
 		Node: "node2",
 		What: "7 acknowledged versions of namespace default discarded after a split (merge)",
 	})
-	c.s.Conflicts = []result.Conflict{{Namespace: "default", Cause: "merge", Discarded: 7}}
-	c.s.Faults = []result.Fault{{
+	c.summary.Conflicts = []result.Conflict{{Namespace: "default", Cause: "merge", Discarded: 7}}
+	c.summary.Faults = []result.Fault{{
 		AtSec:                 at,
 		What:                  "kill",
 		Node:                  "node1 node2",
@@ -421,15 +421,15 @@ func (c *complete) addFault() {
 	}}
 }
 
-func (c *complete) addAudit() {
-	a := &c.s.Audit
+func (c *completeRun) addAudit() {
+	a := &c.summary.Audit
 	for t := range completeSeconds {
 		x := result.AuditSample{
 			TSec: float64(t + 1),
 			Audit: result.Audit{AcknowledgedWrites: 200, InDoubtWrites: int64(t / 23), StaleReads: int64(t / 22), Corrupt: int64(t / 21),
 				FalseNotFound: int64(t / 20), StaleAgeMaxMS: float64(t)},
 		}
-		c.w.Audit(x)
+		c.writer.Audit(x)
 		a.AcknowledgedWrites += 200
 		a.InDoubtWrites += x.InDoubtWrites
 		a.StaleReads += x.StaleReads
@@ -437,27 +437,27 @@ func (c *complete) addAudit() {
 		a.FalseNotFound += x.FalseNotFound
 		a.StaleAgeMaxMS = x.StaleAgeMaxMS
 	}
-	c.w.Audit(result.AuditSample{
+	c.writer.Audit(result.AuditSample{
 		TSec:  completeSeconds + 2,
 		Audit: result.Audit{Lost: 2, KeysWritten: 900, ReadBack: 890, ReadBackFailed: 10, StaleAgeMaxMS: a.StaleAgeMaxMS},
 	})
 	a.Lost, a.KeysWritten, a.ReadBack, a.ReadBackFailed = 2, 900, 890, 10
 	for i, v := range []string{result.HistoryFits, result.HistoryFits, result.HistoryViolates, result.HistoryUndecided} {
-		c.w.History(result.History{TSec: float64(i), Key: uint64(i / 2), Operations: 100 + i, Verdict: v})
+		c.writer.History(result.History{TSec: float64(i), Key: uint64(i / 2), Operations: 100 + i, Verdict: v})
 	}
 	a.Linear = &result.Linearity{Promised: true, Keys: 2, Windows: 4, Operations: 406, Violations: 1, Undecided: 1}
 }
 
 // addMeters adds the counters and the scheduling lag of each worker.
-func (c *complete) addMeters() {
-	c.s.Replay = &result.Replay{
+func (c *completeRun) addMeters() {
+	c.summary.Replay = &result.Replay{
 		Speed:    1,
-		HitRatio: c.s.Operations["get"].HitRatio(),
+		HitRatio: c.summary.Operations["get"].HitRatio(),
 		Trace:    result.Trace{File: "sample.csv", Format: "capture"},
 	}
-	c.s.Delivered = []result.Delivered{{Aspect: "mix", Of: "get", Unit: result.UnitShare, Intended: 0.5, Delivered: 0.51, Samples: 4000}}
-	for _, m := range c.s.Delivered[0].Meters(0) {
-		c.w.Meter(m)
+	c.summary.Delivered = []result.Delivered{{Aspect: "mix", Of: "get", Unit: result.UnitShare, Intended: 0.5, Delivered: 0.51, Samples: 4000}}
+	for _, m := range c.summary.Delivered[0].Meters(0) {
+		c.writer.Meter(m)
 	}
 	counters := map[string]int64{
 		result.MeterMeasured:        completeSeconds * 1e9,
@@ -484,29 +484,29 @@ func (c *complete) addMeters() {
 		result.MeterSched + "81.92": 1,
 	}
 	for name, n := range counters {
-		c.w.Meter(result.Meter{Name: name, From: 11, To: 11 + n})
+		c.writer.Meter(result.Meter{Name: name, From: 11, To: 11 + n})
 	}
-	g := &c.s.Generator
+	g := &c.summary.Generator
 	offset, within := -1.25, 0.09
 	g.CPUPct, g.GCCPUPct, g.StealPct = 100*9.0/completeSeconds, 100*0.6/completeSeconds, 0.4
 	g.LoadSec, g.LoadedRecs = 4, 1000
 	g.CalibratedOpsPerSec, g.CouldOpsPerSec = 9000, 450_000
 	g.SchedP99US = 40.96
-	over := g.CouldOpsPerSec / c.s.OfferedOpsPerSec
+	over := g.CouldOpsPerSec / c.summary.OfferedOpsPerSec
 	g.CouldOverOffered = &over
-	a := &c.s.Audit
+	a := &c.summary.Audit
 	a.CostReadNS, a.CostWriteNS = 200, 300
 	a.CostCPUPct = 100 * (completeRate*200 + completeRate/2*300) / 1e9
-	c.s.Shard = &result.Shard{Index: 2, Of: 5, ClockSource: "target", ClockOffsetMS: &offset, ClockErrorMS: &within}
+	c.summary.Shard = &result.Shard{Index: 2, Of: 5, ClockSource: "target", ClockOffsetMS: &offset, ClockErrorMS: &within}
 	slow := result.NewHistogram()
 	slow.Merge(c.hist("", result.Lateness))
 	_ = slow.RecordValues(5e6, 1000)
-	c.w.Lanes([]*hdr.Histogram{c.hist("", result.Lateness), slow}, c.zero, c.zero.Add(completeSeconds*time.Second))
+	c.writer.Lanes([]*hdr.Histogram{c.hist("", result.Lateness), slow}, c.start, c.start.Add(completeSeconds*time.Second))
 	g.Lanes, g.WorstLaneLatenessUS = 2, result.Summarize(slow, 0).P99
 }
 
 // addSites puts the two nodes in separate sites, and isolates the second site for three seconds.
-func (c *complete) addSites() {
+func (c *completeRun) addSites() {
 	s := &result.Sites{
 		Format:   result.SitesFormat,
 		UntilSec: 15,
@@ -546,12 +546,12 @@ func (c *complete) addSites() {
 		Cost: []result.SiteCost{{Client: 1, OK: 135, WorstMS: 9, SlowestMS: 9},
 			{Client: 2, Failed: 120, InDoubt: 15, WorstMS: 2000}},
 	}}
-	c.w.Sites(s, seconds, logs, c.zero, c.zero.Add(completeSeconds*time.Second))
+	c.writer.Sites(s, seconds, logs, c.start, c.start.Add(completeSeconds*time.Second))
 }
 
-func (c *complete) addUtilization() {
-	g := &c.s.Generator
-	c.s.Use = []result.Use{
+func (c *completeRun) addUtilization() {
+	g := &c.summary.Generator
+	c.summary.Use = []result.Use{
 		{Resource: "device", Node: "node1", Utilisation: 0.6},
 		{Resource: "node-cpu", Node: "node2", Utilisation: 0.25},
 		{Resource: "network", Node: "node2", Utilisation: 0.05},

@@ -34,8 +34,8 @@ type Second struct {
 	Backlog int64
 }
 
-// shareOf is the part of each response time that Exact records for each kind of latency.
-var shareOf = map[result.Kind]float64{result.Response: 1, result.Service: 0.75, result.Lateness: 0.25}
+// shareByKind is the part of each response time that Exact records for each kind of latency.
+var shareByKind = map[result.Kind]float64{result.Response: 1, result.Service: 0.75, result.Lateness: 0.25}
 
 // Exact writes a run folder that contains exactly the given seconds, for tests that work out their
 // expected values. Three quarters of each response time are service time, and one quarter is
@@ -56,7 +56,7 @@ func Exact(dir string, s result.Summary, seconds []Second) error {
 	h, nan := result.NewHistogram(), math.NaN()
 	for _, x := range seconds {
 		from := s.MeasuredFrom.Add(time.Duration(x.T) * time.Second)
-		for kind, share := range shareOf {
+		for kind, share := range shareByKind {
 			err = errors.Join(err, x.OK.record(h, share))
 			w.Interval(x.Op, kind, h, from, from.Add(time.Second))
 		}

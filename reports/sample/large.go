@@ -32,9 +32,9 @@ type Size struct {
 // Hour is the size of a run whose report must render within five seconds and stay below 10 MB.
 var Hour = Size{Seconds: 3600, Operations: 20, Nodes: 8, Samples: 500}
 
-// templates is how many different histograms an operation's log repeats: the
+// numTemplates is how many different histograms an operation's log repeats: the
 // library encodes one in about a millisecond, and a run may hold 200,000.
-const templates = 12
+const numTemplates = 12
 
 // Large writes a long run with many operations into dir. It has no faults, and its latencies vary
 // periodically. The same size always gives the same bytes.
@@ -44,7 +44,7 @@ func Large(dir string, size Size) error {
 		return err
 	}
 	zero := time.Date(2026, 3, 1+size.Day, 12, 0, 0, 0, time.UTC)
-	s := summary(zero)
+	s := newSummary(zero)
 	s.ID = "large-1"
 	s.DurationSec = float64(size.Seconds)
 	s.Faults = nil
@@ -59,7 +59,7 @@ func Large(dir string, size Size) error {
 	names := make([]string, size.Operations)
 	for i := range names {
 		names[i] = fmt.Sprintf("op%02d", i+1)
-		o, err := largeOperation(dir, names[i], size, zero, i)
+		o, err := writeLargeOperation(dir, names[i], size, zero, i)
 		if err != nil {
 			return err
 		}
@@ -102,9 +102,9 @@ func Large(dir string, size Size) error {
 // latencyFactor returns the factor by which the latencies of second t are scaled.
 func latencyFactor(t int) float64 { return 1 + 0.3*math.Sin(float64(t)/200) }
 
-// largeOperation writes the three logs of an operation. Each second uses the template histogram that
+// writeLargeOperation writes the three logs of an operation. Each second uses the template histogram that
 // is closest to its latency factor.
-func largeOperation(dir, op string, size Size, zero time.Time, i int) (o result.Operation, err error) {
+func writeLargeOperation(dir, op string, size Size, zero time.Time, i int) (o result.Operation, err error) {
 	base := 200e3 * math.Exp(float64(i*7%20)/20*1.5)
 	if size.Scale > 0 {
 		base *= size.Scale
@@ -112,14 +112,14 @@ func largeOperation(dir, op string, size Size, zero time.Time, i int) (o result.
 	rnd := rand.New(rand.NewPCG(uint64(i), 3+size.Seed))
 	for _, kind := range result.Kinds {
 		scale := map[result.Kind]float64{result.Response: base * 1.05, result.Service: base, result.Lateness: 15e3}[kind]
-		n := templates
+		n := numTemplates
 		if size.Fresh {
 			n = size.Seconds
 		}
 		hists, texts := make([]*hdr.Histogram, n), make([][]byte, n)
 		for i := range hists {
 			hists[i] = result.NewHistogram()
-			slow := 0.7 + 0.6*float64(i)/(templates-1)
+			slow := 0.7 + 0.6*float64(i)/(numTemplates-1)
 			if size.Fresh {
 				slow = latencyFactor(i)
 			}
@@ -130,7 +130,7 @@ func largeOperation(dir, op string, size Size, zero time.Time, i int) (o result.
 				return o, err
 			}
 		}
-		sum, err := largeLog(filepath.Join(dir, op+"-"+string(kind)+".hlog"), size.Seconds, zero, hists, texts)
+		sum, err := writeLargeLog(filepath.Join(dir, op+"-"+string(kind)+".hlog"), size.Seconds, zero, hists, texts)
 		if err != nil {
 			return o, err
 		}
@@ -148,7 +148,7 @@ func largeOperation(dir, op string, size Size, zero time.Time, i int) (o result.
 	return o, nil
 }
 
-func largeLog(path string, seconds int, zero time.Time, hists []*hdr.Histogram, texts [][]byte) (sum *hdr.Histogram, err error) {
+func writeLargeLog(path string, seconds int, zero time.Time, hists []*hdr.Histogram, texts [][]byte) (sum *hdr.Histogram, err error) {
 	f, err := os.Create(path)
 	if err != nil {
 		return nil, err
@@ -161,8 +161,8 @@ func largeLog(path string, seconds int, zero time.Time, hists []*hdr.Histogram, 
 		most[i] = float64(h.Max()) / 1e6 // walks the whole histogram
 	}
 	for t := range seconds {
-		i := int(math.Round((latencyFactor(t) - 0.7) / 0.6 * (templates - 1)))
-		i = min(max(i, 0), templates-1)
+		i := int(math.Round((latencyFactor(t) - 0.7) / 0.6 * (numTemplates - 1)))
+		i = min(max(i, 0), numTemplates-1)
 		if len(hists) == seconds {
 			i = t
 		}

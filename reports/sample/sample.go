@@ -24,8 +24,8 @@ const (
 	rate    = 3000
 )
 
-// shares are the operations of the run, in a fixed order.
-var shares = []struct {
+// operationShares are the operations of the run, in a fixed order.
+var operationShares = []struct {
 	name  string
 	share float64
 }{{"get", 0.95}, {"put", 0.05}}
@@ -37,19 +37,19 @@ func Write(dir string) error {
 		return err
 	}
 	zero := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	s := summary(zero)
+	s := newSummary(zero)
 	w.Workload([]byte("name: ycsb-b\nrecords: 100k\noperations:\n  get: 95%\n  put: 5%\n"))
 	w.Environment(&result.Environment{Kernel: "6.18.5", CPUModel: "AMD EPYC 7B13", Cores: 2, MemBytes: 8 << 30,
 		GoVersion: "go1.26.0", GOMAXPROCS: 2, GOOS: "linux", GOARCH: "amd64", GitSHA: "4b552e2", Governor: "performance",
 		Clock: "kvm-clock", LoadAvg: "0.31 0.20 0.11", StealPct: 0.4, Flags: map[string]string{"replication-factor": "2"}})
 	rnd := rand.New(rand.NewPCG(1, 2))
-	for _, op := range shares {
-		s.Operations[op.name] = operation(w, op.name, op.share, zero, rnd)
+	for _, op := range operationShares {
+		s.Operations[op.name] = writeOperation(w, op.name, op.share, zero, rnd)
 	}
-	s.Stages = stages(w, rnd)
-	series(w)
-	events(w)
-	nodes(w)
+	s.Stages = writeStages(w, rnd)
+	writeSeries(w)
+	writeEvents(w)
+	writeNodeSamples(w)
 	w.Summary(&s)
 	return w.Close()
 }
@@ -90,7 +90,7 @@ func Alter(dir string, change func(*result.Summary)) error {
 
 func ptr(v float64) *float64 { return &v }
 
-func summary(zero time.Time) result.Summary {
+func newSummary(zero time.Time) result.Summary {
 	return result.Summary{
 		Format:       result.Format,
 		ID:           "sample-1",
@@ -126,8 +126,8 @@ func summary(zero time.Time) result.Summary {
 	}
 }
 
-// shape returns the latency factor of second t and its number of failed operations.
-func shape(t int) (slow float64, failed int64) {
+// loadAtSecond returns the latency factor of second t and its number of failed operations.
+func loadAtSecond(t int) (slow float64, failed int64) {
 	switch {
 	case t == int(KillAt):
 		return 8, 430
@@ -140,8 +140,8 @@ func shape(t int) (slow float64, failed int64) {
 	}
 }
 
-// operation writes the interval logs of an operation and returns its summary.
-func operation(w *result.Writer, op string, share float64, zero time.Time, rnd *rand.Rand) result.Operation {
+// writeOperation writes the interval logs of an operation and returns its summary.
+func writeOperation(w *result.Writer, op string, share float64, zero time.Time, rnd *rand.Rand) result.Operation {
 	var o result.Operation
 	base := map[string]float64{"get": 420e3, "put": 900e3}[op] // ns
 	sums := map[result.Kind]*hdr.Histogram{}
@@ -149,7 +149,7 @@ func operation(w *result.Writer, op string, share float64, zero time.Time, rnd *
 		sums[k] = result.NewHistogram()
 	}
 	for t := range Seconds {
-		slow, failed := shape(t)
+		slow, failed := loadAtSecond(t)
 		failed = int64(math.Round(float64(failed) * share))
 		h := map[result.Kind]*hdr.Histogram{}
 		for _, k := range result.Kinds {
@@ -181,18 +181,18 @@ func operation(w *result.Writer, op string, share float64, zero time.Time, rnd *
 	return o
 }
 
-// stages samples one operation in a hundred.
-func stages(w *result.Writer, rnd *rand.Rand) *result.Stages {
+// writeStages samples one operation in a hundred.
+func writeStages(w *result.Writer, rnd *rand.Rand) *result.Stages {
 	typical := map[string][len(result.StageNames)]float64{
 		"get": {15, 0, 12, 40, 2, 3, 0, 0, 0, 2, 300, 20},
 		"put": {15, 0, 12, 60, 30, 9, 480, 0, 0, 3, 280, 20}} // us
 	out := &result.Stages{Operations: map[string]result.StageSummary{}}
 	var all []result.StageSample
-	for _, op := range shares {
+	for _, op := range operationShares {
 		var list []result.StageSample
 		for i := range int(Seconds * rate * op.share / 100) {
 			x := result.StageSample{TSec: float64(i) * 100 / (rate * op.share), Op: op.name, Node: fmt.Sprintf("node%d", 1+i%4)}
-			slow, _ := shape(int(x.TSec))
+			slow, _ := loadAtSecond(int(x.TSec))
 			ns := 900.0 // time outside any stage
 			for k, us := range typical[op.name] {
 				d := math.Round(us * 1000 * slow * math.Exp(rnd.NormFloat64()*0.6))
@@ -211,10 +211,10 @@ func stages(w *result.Writer, rnd *rand.Rand) *result.Stages {
 	return out
 }
 
-func series(w *result.Writer) {
+func writeSeries(w *result.Writer) {
 	for t := range Seconds {
-		for _, op := range shares {
-			slow, failed := shape(t)
+		for _, op := range operationShares {
+			slow, failed := loadAtSecond(t)
 			failed = int64(math.Round(float64(failed) * op.share))
 			n := int64(rate * op.share)
 			asked, answered := int64(0), int64(0)
@@ -241,7 +241,7 @@ func series(w *result.Writer) {
 	}
 }
 
-func events(w *result.Writer) {
+func writeEvents(w *result.Writer) {
 	for _, e := range []result.Event{
 		{TSec: -3, Kind: result.EventPhase, What: "warm-up"},
 		{TSec: 0, Kind: result.EventPhase, What: "measured"},
@@ -254,8 +254,8 @@ func events(w *result.Writer) {
 	}
 }
 
-// nodes samples four nodes four times a second.
-func nodes(w *result.Writer) {
+// writeNodeSamples samples four nodes four times a second.
+func writeNodeSamples(w *result.Writer) {
 	for i := range Seconds * 4 {
 		t := float64(i) / 4
 		for n := 1; n <= 4; n++ {

@@ -45,48 +45,48 @@ func (f Figure) Flaws() (out []string) {
 // instead of literal colors, and no transform for each text. A drawing therefore follows the page's
 // color scheme and is a third of the size. The canvas also records the bounding box of every text.
 type canvas struct {
-	body  strings.Builder
-	w, h  float64
-	stack []state
-	boxes []Box
-	ops   []func(vg.Canvas) // the drawing operations, for replay on another canvas
+	body          strings.Builder
+	width, height float64
+	stack         []drawState
+	boxes         []Box
+	ops           []func(vg.Canvas) // the drawing operations, for replay on another canvas
 }
 
-// state is the pen and the transform that Push saves. The transform maps to user space, which has
+// drawState is the pen and the transform that Push saves. The transform maps to user space, which has
 // its origin at the lower left and y pointing up.
-type state struct {
-	color  color.Color
-	width  float64
-	dashes []vg.Length
-	m      matrix
+type drawState struct {
+	color     color.Color
+	width     float64
+	dashes    []vg.Length
+	transform affineTransform
 }
 
-// matrix maps (x, y) to (a·x + c·y + e, b·x + d·y + f).
-type matrix struct{ a, b, c, d, e, f float64 }
+// affineTransform maps (x, y) to (a·x + c·y + e, b·x + d·y + f).
+type affineTransform struct{ a, b, c, d, e, f float64 }
 
 func newCanvas(width, height float64) *canvas {
-	c := &canvas{w: width, h: height, stack: []state{{m: matrix{a: 1, d: 1}}}}
+	c := &canvas{width: width, height: height, stack: []drawState{{transform: affineTransform{a: 1, d: 1}}}}
 	vg.Initialize(c)
 	return c
 }
 
-func (c *canvas) top() *state { return &c.stack[len(c.stack)-1] }
+func (c *canvas) currentState() *drawState { return &c.stack[len(c.stack)-1] }
 
 // Size returns the drawing's width and height.
-func (c *canvas) Size() (w, h vg.Length) { return vg.Length(c.w), vg.Length(c.h) }
+func (c *canvas) Size() (w, h vg.Length) { return vg.Length(c.width), vg.Length(c.height) }
 
 // SetLineWidth sets the width of stroked paths.
 func (c *canvas) SetLineWidth(w vg.Length) {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.SetLineWidth(w) })
 
-	c.top().width = w.Points()
+	c.currentState().width = w.Points()
 }
 
 // SetLineDash sets the dash pattern; the offset is always taken as zero.
 func (c *canvas) SetLineDash(pattern []vg.Length, _ vg.Length) {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.SetLineDash(pattern, 0) })
 
-	c.top().dashes = pattern
+	c.currentState().dashes = pattern
 }
 
 // SetColor sets the color of subsequent drawing operations.
@@ -94,7 +94,7 @@ func (c *canvas) SetColor(col color.Color) {
 	if col == nil {
 		col = Text
 	}
-	c.top().color = col
+	c.currentState().color = col
 	c.ops = append(c.ops, func(o vg.Canvas) { o.SetColor(col) })
 }
 
@@ -103,7 +103,7 @@ func (c *canvas) Rotate(rad float64) {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.Rotate(rad) })
 
 	s, k := math.Sincos(rad)
-	m := &c.top().m
+	m := &c.currentState().transform
 	m.a, m.b, m.c, m.d = m.a*k+m.c*s, m.b*k+m.d*s, m.c*k-m.a*s, m.d*k-m.b*s
 }
 
@@ -111,15 +111,15 @@ func (c *canvas) Rotate(rad float64) {
 func (c *canvas) Translate(pt vg.Point) {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.Translate(pt) })
 
-	m := &c.top().m
-	m.e, m.f = m.at(pt.X.Points(), pt.Y.Points())
+	m := &c.currentState().transform
+	m.e, m.f = m.apply(pt.X.Points(), pt.Y.Points())
 }
 
 // Scale stretches the coordinate system.
 func (c *canvas) Scale(x, y float64) {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.Scale(x, y) })
 
-	m := &c.top().m
+	m := &c.currentState().transform
 	m.a, m.b, m.c, m.d = m.a*x, m.b*x, m.c*y, m.d*y
 }
 
@@ -127,7 +127,7 @@ func (c *canvas) Scale(x, y float64) {
 func (c *canvas) Push() {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.Push() })
 
-	c.stack = append(c.stack, *c.top())
+	c.stack = append(c.stack, *c.currentState())
 }
 
 // Pop restores the state that the last Push saved.
@@ -137,29 +137,29 @@ func (c *canvas) Pop() {
 	c.stack = c.stack[:len(c.stack)-1]
 }
 
-func (m matrix) at(x, y float64) (float64, float64) {
+func (m affineTransform) apply(x, y float64) (float64, float64) {
 	return m.a*x + m.c*y + m.e, m.b*x + m.d*y + m.f
 }
 
-// point maps a point to SVG units.
-func (c *canvas) point(p vg.Point) (x, y float64) {
-	x, y = c.top().m.at(p.X.Points(), p.Y.Points())
-	return x, c.h - y
+// toSVG maps a point to SVG units.
+func (c *canvas) toSVG(p vg.Point) (x, y float64) {
+	x, y = c.currentState().transform.apply(p.X.Points(), p.Y.Points())
+	return x, c.height - y
 }
 
 // Stroke draws the outline of a path.
 func (c *canvas) Stroke(path vg.Path) {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.Stroke(path) })
 
-	s := c.top()
+	s := c.currentState()
 	if s.width <= 0 {
 		return
 	}
-	fmt.Fprintf(&c.body, `<path class="%s" stroke-width="%s"`, class("s", s.color), num(s.width))
+	fmt.Fprintf(&c.body, `<path class="%s" stroke-width="%s"`, cssClass("s", s.color), formatCoordinate(s.width))
 	if len(s.dashes) > 0 {
 		parts := make([]string, len(s.dashes))
 		for i, d := range s.dashes {
-			parts[i] = num(d.Points())
+			parts[i] = formatCoordinate(d.Points())
 		}
 		fmt.Fprintf(&c.body, ` stroke-dasharray="%s"`, strings.Join(parts, " "))
 	}
@@ -170,7 +170,7 @@ func (c *canvas) Stroke(path vg.Path) {
 func (c *canvas) Fill(path vg.Path) {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.Fill(path) })
 
-	fmt.Fprintf(&c.body, "<path class=\"%s\" d=\"%s\"/>\n", class("f", c.top().color), c.pathData(path))
+	fmt.Fprintf(&c.body, "<path class=\"%s\" d=\"%s\"/>\n", cssClass("f", c.currentState().color), c.pathData(path))
 }
 
 // FillString draws one line of text with its baseline at pt.
@@ -180,16 +180,16 @@ func (c *canvas) FillString(f font.Face, pt vg.Point, txt string) {
 	if strings.TrimSpace(txt) == "" || f.Font.Size == 0 {
 		return
 	}
-	x, y := c.point(pt)
+	x, y := c.toSVG(pt)
 	width, ext := f.Width(txt).Points(), f.Extents()
 	c.boxes = append(c.boxes, Box{Text: txt, Left: x, Right: x + width,
 		Top: y - ext.Ascent.Points(), Bottom: y + ext.Descent.Points()})
-	cls := class("f", c.top().color)
+	cls := cssClass("f", c.currentState().color)
 	if f.Font.Weight > 0 {
 		cls += " b"
 	}
 	fmt.Fprintf(&c.body, `<text class="%s" font-size="%s" x="%s" y="%s" textLength="%s" lengthAdjust="spacingAndGlyphs">%s</text>`+"\n",
-		cls, num(f.Font.Size.Points()), num(x), num(y), num(width), escape(txt))
+		cls, formatCoordinate(f.Font.Size.Points()), formatCoordinate(x), formatCoordinate(y), formatCoordinate(width), escapeXML(txt))
 }
 
 // DrawImage does nothing: no drawing of this package holds an image.
@@ -229,20 +229,20 @@ func (c *canvas) pathData(path vg.Path) string {
 	var b strings.Builder
 	last := ""
 	for _, comp := range path {
-		x, y := c.point(comp.Pos)
+		x, y := c.toSVG(comp.Pos)
 		switch comp.Type {
 		case vg.MoveComp:
-			last = num(x) + " " + num(y)
+			last = formatCoordinate(x) + " " + formatCoordinate(y)
 			b.WriteString("M" + last)
 		case vg.LineComp:
-			if at := num(x) + " " + num(y); at != last {
+			if at := formatCoordinate(x) + " " + formatCoordinate(y); at != last {
 				last = at
 				b.WriteString("L" + at)
 			}
 		case vg.ArcComp:
-			b.WriteString(arc(x, y, comp.Radius.Points()))
+			b.WriteString(circlePath(x, y, comp.Radius.Points()))
 		case vg.CurveComp:
-			b.WriteString("L" + num(x) + " " + num(y))
+			b.WriteString("L" + formatCoordinate(x) + " " + formatCoordinate(y))
 		case vg.CloseComp:
 			b.WriteString("Z")
 		}
@@ -250,32 +250,32 @@ func (c *canvas) pathData(path vg.Path) string {
 	return b.String()
 }
 
-// arc returns a full circle around (x, y). The only arcs that this package draws are dots.
-func arc(x, y, r float64) string {
-	rs := num(r)
-	return "M" + num(x-r) + " " + num(y) +
-		"A" + rs + " " + rs + " 0 1 1 " + num(x+r) + " " + num(y) +
-		"A" + rs + " " + rs + " 0 1 1 " + num(x-r) + " " + num(y)
+// circlePath returns a full circle around (x, y). The only arcs that this package draws are dots.
+func circlePath(x, y, r float64) string {
+	rs := formatCoordinate(r)
+	return "M" + formatCoordinate(x-r) + " " + formatCoordinate(y) +
+		"A" + rs + " " + rs + " 0 1 1 " + formatCoordinate(x+r) + " " + formatCoordinate(y) +
+		"A" + rs + " " + rs + " 0 1 1 " + formatCoordinate(x-r) + " " + formatCoordinate(y)
 }
 
-func class(kind string, c color.Color) string {
+func cssClass(kind string, c color.Color) string {
 	if i, ok := c.(Ink); ok {
 		return kind + "-" + i.Name
 	}
 	return kind + "-" + Text.Name
 }
 
-// num prints a coordinate with at most one decimal; a value that is not finite
+// formatCoordinate prints a coordinate with at most one decimal; a value that is not finite
 // (which callers must have removed) becomes 0, never NaN.
-func num(v float64) string {
+func formatCoordinate(v float64) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return "0"
 	}
 	return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64)
 }
 
-// escape makes any text safe inside SVG and drops characters XML forbids.
-func escape(s string) string {
+// escapeXML makes any text safe inside SVG and drops characters XML forbids.
+func escapeXML(s string) string {
 	return html.EscapeString(strings.Map(func(r rune) rune {
 		if r < 0x20 || r == 0x7f || r == '\ufffe' || r == '\uffff' {
 			return ' '

@@ -73,17 +73,19 @@ type Series struct {
 // Extent is the interval [Low, High] at X.
 type Extent struct{ X, Low, High float64 }
 
-// finish wraps the drawing in an svg element. alt is its description for screen readers.
-func finish(c *canvas, data any, alt string, dropped int, f Frame) Figure {
+// finishFigure wraps the drawing in an svg element. alt is its description for screen readers.
+func finishFigure(c *canvas, data any, alt string, dropped int, f Frame) Figure {
 	var b strings.Builder
-	fmt.Fprintf(&b, `<svg class="chart" viewBox="0 0 %s %s" role="img" aria-label="%s"`, num(c.w), num(c.h), escape(alt))
+	fmt.Fprintf(&b, `<svg class="chart" viewBox="0 0 %s %s" role="img" aria-label="%s"`, formatCoordinate(c.width), formatCoordinate(c.height), escapeXML(alt))
 	if f.To > f.From {
-		fmt.Fprintf(&b, ` data-frame="%s %s %s %s %g %g"`, num(f.Left), num(f.Right), num(f.Top), num(f.Bottom), f.From, f.To)
+		fmt.Fprintf(&b, ` data-frame="%s %s %s %s %g %g"`,
+			formatCoordinate(f.Left), formatCoordinate(f.Right),
+			formatCoordinate(f.Top), formatCoordinate(f.Bottom), f.From, f.To)
 	}
 	b.WriteString(">\n")
 	b.WriteString(c.body.String())
 	b.WriteString("</svg>\n")
-	return Figure{SVG: b.String(), Width: c.w, Height: c.h, Boxes: c.boxes, Dropped: dropped, Frame: f, Data: data, ops: c.ops}
+	return Figure{SVG: b.String(), Width: c.width, Height: c.height, Boxes: c.boxes, Dropped: dropped, Frame: f, Data: data, ops: c.ops}
 }
 
 // segments splits a series into segments at its missing points, and limits the values to top.
@@ -117,12 +119,12 @@ func Thin(points []Point, n int) []Point {
 	per := (len(points)*4 + n - 1) / n
 	out := make([]Point, 0, n+4)
 	for i := 0; i < len(points); i += per {
-		out = append(out, extremes(points[i:min(i+per, len(points))])...)
+		out = append(out, extremePoints(points[i:min(i+per, len(points))])...)
 	}
 	return out
 }
 
-func extremes(part []Point) []Point {
+func extremePoints(part []Point) []Point {
 	low, high := 0, 0
 	gap := -1
 	for i, p := range part {

@@ -322,7 +322,7 @@ func TestPicturesAreWrittenInEveryFormat(t *testing.T) {
 				t.Errorf("%s, dark %v: %d bytes that begin %.8q, %v", name, dark, b.Len(), b.String(), err)
 			}
 		}
-		if n := len(p.lines()); n < 2 {
+		if n := len(p.captionLines()); n < 2 {
 			t.Errorf("the caption has %d lines, want several", n)
 		}
 	}

@@ -49,7 +49,7 @@ func TestInksAreReadableOnBothPages(t *testing.T) {
 func TestEveryShadeOfAMatrixCarriesReadableText(t *testing.T) {
 	var seen []string
 	for v := 0.0; v < 2; v += 0.01 {
-		ground, ink := shade(v)
+		ground, ink := cellColors(v)
 		if !slices.Contains(seen, ground.Name) {
 			seen = append(seen, ground.Name)
 		}

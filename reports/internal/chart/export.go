@@ -18,8 +18,8 @@ const exportDPI = 192
 
 // Space around an exported picture and between its caption's lines.
 const (
-	exportMargin = 16.0
-	captionLead  = 17.0
+	exportMargin      = 16.0
+	captionLineHeight = 17.0
 )
 
 // Picture is a figure for export, with its caption above it.
@@ -29,27 +29,27 @@ type Picture struct {
 	Dark    bool
 }
 
-// lines wraps the caption at the figure's width.
-func (p Picture) lines() []string {
+// captionLines wraps the caption at the figure's width.
+func (p Picture) captionLines() []string {
 	var out []string
 	cur := ""
 	for _, word := range strings.Fields(p.Caption) {
 		next := strings.TrimSpace(cur + " " + word)
-		if textWidth(next, sizeLabel) > p.Figure.Width && cur != "" {
+		if textWidth(next, labelFontSize) > p.Figure.Width && cur != "" {
 			out, next = append(out, cur), word
 		}
 		cur = next
 	}
 	if cur != "" {
-		out = append(out, fit(cur, p.Figure.Width, sizeLabel))
+		out = append(out, truncateToWidth(cur, p.Figure.Width, labelFontSize))
 	}
 	return out
 }
 
 func (p Picture) size() (w, h, top float64) {
 	top = exportMargin
-	if n := len(p.lines()); n > 0 {
-		top += float64(n)*captionLead + 6
+	if n := len(p.captionLines()); n > 0 {
+		top += float64(n)*captionLineHeight + 6
 	}
 	return p.Figure.Width + 2*exportMargin, p.Figure.Height + top + exportMargin, top
 }
@@ -59,15 +59,15 @@ func (p Picture) SVG(w io.Writer) error {
 	width, height, top := p.size()
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %s %s" width="%s" height="%s">`+"\n<style>%s</style>\n",
-		num(width), num(height), num(width), num(height), p.css())
+		formatCoordinate(width), formatCoordinate(height), formatCoordinate(width), formatCoordinate(height), p.css())
 	fmt.Fprintf(&b, `<rect class="f-paper" width="100%%" height="100%%"/>`+"\n<g class=\"chart\">\n")
-	for i, l := range p.lines() {
-		fmt.Fprintf(&b, `<text class="f-text" font-size="%s" x="%s" y="%s">%s</text>`+"\n", num(sizeLabel),
-			num(exportMargin), num(exportMargin+float64(i)*captionLead+sizeLabel), escape(l))
+	for i, l := range p.captionLines() {
+		fmt.Fprintf(&b, `<text class="f-text" font-size="%s" x="%s" y="%s">%s</text>`+"\n", formatCoordinate(labelFontSize),
+			formatCoordinate(exportMargin), formatCoordinate(exportMargin+float64(i)*captionLineHeight+labelFontSize), escapeXML(l))
 	}
 	b.WriteString("</g>\n")
 	inner := strings.Replace(p.Figure.SVG, "<svg ", fmt.Sprintf(`<svg x="%s" y="%s" width="%s" height="%s" `,
-		num(exportMargin), num(top), num(p.Figure.Width), num(p.Figure.Height)), 1)
+		formatCoordinate(exportMargin), formatCoordinate(top), formatCoordinate(p.Figure.Width), formatCoordinate(p.Figure.Height)), 1)
 	b.WriteString(inner + "</svg>\n")
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -117,14 +117,14 @@ func (p Picture) PDF(w io.Writer) error {
 // drawOn draws the picture on a gonum canvas.
 func (p Picture) drawOn(c vg.Canvas) {
 	_, height, top := p.size()
-	to := vg.Canvas(inked{c, p})
+	to := vg.Canvas(colorCanvas{c, p})
 	if pdf, ok := c.(pdfCanvas); ok {
-		to = outlined{inked{pdf.Canvas, p}}
+		to = outlineCanvas{colorCanvas{pdf.Canvas, p}}
 	}
-	dc := draw.NewCanvas(sized{to, p}, 0, 0)
-	for i, l := range p.lines() {
-		dc.FillText(anchored(style(Text, sizeLabel, false), text.XLeft, text.YTop),
-			vg.Point{X: exportMargin, Y: vg.Length(height - exportMargin - float64(i)*captionLead)}, l)
+	dc := draw.NewCanvas(sizedCanvas{to, p}, 0, 0)
+	for i, l := range p.captionLines() {
+		dc.FillText(withAlignment(textStyle(Text, labelFontSize, false), text.XLeft, text.YTop),
+			vg.Point{X: exportMargin, Y: vg.Length(height - exportMargin - float64(i)*captionLineHeight)}, l)
 	}
 	to.Push()
 	to.Translate(vg.Point{X: exportMargin, Y: vg.Length(height - top - p.Figure.Height)})
@@ -134,14 +134,14 @@ func (p Picture) drawOn(c vg.Canvas) {
 	to.Pop()
 }
 
-// inked turns inks into the colors of one scheme.
-type inked struct {
+// colorCanvas turns inks into the colors of one scheme.
+type colorCanvas struct {
 	vg.Canvas
 	p Picture
 }
 
 // SetColor implements vg.Canvas.
-func (i inked) SetColor(c color.Color) {
+func (i colorCanvas) SetColor(c color.Color) {
 	if ink, ok := c.(Ink); ok {
 		c = i.p.colorOf(ink)
 	}
@@ -151,14 +151,14 @@ func (i inked) SetColor(c color.Color) {
 // pdfCanvas marks a canvas that must be given outlines instead of text.
 type pdfCanvas struct{ vg.Canvas }
 
-// sized adds the Size method that draw.NewCanvas needs.
-type sized struct {
+// sizedCanvas adds the Size method that draw.NewCanvas needs.
+type sizedCanvas struct {
 	vg.Canvas
 	p Picture
 }
 
 // Size implements vg.CanvasSizer.
-func (s sized) Size() (w, h vg.Length) {
+func (s sizedCanvas) Size() (w, h vg.Length) {
 	width, height, _ := s.p.size()
 	return vg.Length(width), vg.Length(height)
 }

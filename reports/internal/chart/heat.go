@@ -39,14 +39,14 @@ func (h HeatMap) maxCount() (n int64) {
 
 // heatLevel returns the index in Heats for a count of n, or -1 if n is zero. The scale is logarithmic,
 // so that a tail of one sample in a thousand is visible next to the bulk.
-func heatLevel(n, most int64) int {
+func heatLevel(n, highest int64) int {
 	if n <= 0 {
 		return -1
 	}
-	if most <= 1 {
+	if highest <= 1 {
 		return len(Heats) - 1
 	}
-	l := math.Log(float64(n)) / math.Log(float64(most))
+	l := math.Log(float64(n)) / math.Log(float64(highest))
 	return min(int(l*float64(len(Heats))), len(Heats)-1)
 }
 
@@ -80,7 +80,7 @@ func (h HeatMap) draw(width float64, m margins) Figure {
 		h.To = h.From + 1
 	}
 	c := newCanvas(width, height+m.top+m.bottom)
-	dc := draw.NewCanvas(c, vg.Length(c.w), vg.Length(c.h))
+	dc := draw.NewCanvas(c, vg.Length(c.width), vg.Length(c.height))
 	frame := draw.Crop(dc, vg.Length(m.left), -vg.Length(m.right), vg.Length(m.bottom), -vg.Length(m.top))
 	y := yAxis{h.Low, hi, DurationTicks(h.Low, hi)}
 	for len(y.ticks) < 2 && y.hi-y.lo < 3 {
@@ -94,18 +94,18 @@ func (h HeatMap) draw(width float64, m margins) Figure {
 	pl.Draw(frame)
 	h.drawCells(c, frame, y)
 	h.drawEdges(frame)
-	yLabels(dc, frame, y, m)
-	xLabels(dc, frame, xt, h.From, h.To, width)
-	legend := fmt.Sprintf("1 to %s per cell", Amount(round3(float64(h.maxCount()))))
-	unitWidth := width - textWidth(legend, sizeTick) - float64(len(Heats))*11 - 16
-	unitStyle := anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop)
-	dc.FillText(unitStyle, vg.Point{X: 0, Y: vg.Length(c.h)}, fit(h.Unit, unitWidth, sizeTick))
+	drawYLabels(dc, frame, y, m)
+	drawXLabels(dc, frame, xt, h.From, h.To, width)
+	legend := fmt.Sprintf("1 to %s per cell", Amount(roundToThreeDigits(float64(h.maxCount()))))
+	unitWidth := width - textWidth(legend, tickFontSize) - float64(len(Heats))*11 - 16
+	unitStyle := withAlignment(textStyle(Muted, tickFontSize, false), text.XLeft, text.YTop)
+	dc.FillText(unitStyle, vg.Point{X: 0, Y: vg.Length(c.height)}, truncateToWidth(h.Unit, unitWidth, tickFontSize))
 	h.drawLegend(c, dc, legend, width)
-	return finish(c, h, h.Alt, 0, Frame{m.left, width - m.right, m.top, c.h - m.bottom, h.From, h.To})
+	return finishFigure(c, h, h.Alt, 0, Frame{m.left, width - m.right, m.top, c.height - m.bottom, h.From, h.To})
 }
 
-// round3 keeps three significant digits.
-func round3(v float64) float64 {
+// roundToThreeDigits keeps three significant digits.
+func roundToThreeDigits(v float64) float64 {
 	if !(v > 0) {
 		return v
 	}
@@ -115,13 +115,13 @@ func round3(v float64) float64 {
 
 // drawLegend draws the color scale at the upper right.
 func (h HeatMap) drawLegend(c *canvas, dc draw.Canvas, label string, width float64) {
-	left := width - textWidth(label, sizeTick) - float64(len(Heats))*11 - 6
+	left := width - textWidth(label, tickFontSize) - float64(len(Heats))*11 - 6
 	for i, ink := range Heats {
 		x := left + float64(i)*11
-		dc.FillPolygon(ink, rect(x, c.h-12, x+11, c.h-3))
+		dc.FillPolygon(ink, rect(x, c.height-12, x+11, c.height-3))
 	}
-	sty := anchored(style(Muted, sizeTick, false), text.XRight, text.YTop)
-	dc.FillText(sty, vg.Point{X: vg.Length(width - 1), Y: vg.Length(c.h)}, label)
+	sty := withAlignment(textStyle(Muted, tickFontSize, false), text.XRight, text.YTop)
+	dc.FillText(sty, vg.Point{X: vg.Length(width - 1), Y: vg.Length(c.height)}, label)
 }
 
 func rect(x0, y0, x1, y1 float64) []vg.Point {
@@ -133,7 +133,7 @@ func rect(x0, y0, x1, y1 float64) []vg.Point {
 // instead of 400 KB.
 func (h HeatMap) drawCells(c *canvas, frame draw.Canvas, y yAxis) {
 	paths := make([]vg.Path, len(Heats))
-	most := h.maxCount()
+	highest := h.maxCount()
 	atX := func(t float64) vg.Length {
 		return frame.X((min(max(t, h.From), h.To) - h.From) / (h.To - h.From))
 	}
@@ -144,8 +144,8 @@ func (h HeatMap) drawCells(c *canvas, frame draw.Canvas, y yAxis) {
 			continue
 		}
 		for i := 0; i < len(col.Counts); {
-			l, from := heatLevel(col.Counts[i], most), i
-			for i < len(col.Counts) && heatLevel(col.Counts[i], most) == l {
+			l, from := heatLevel(col.Counts[i], highest), i
+			for i < len(col.Counts) && heatLevel(col.Counts[i], highest) == l {
 				i++
 			}
 			if l < 0 {
@@ -172,6 +172,6 @@ func (h HeatMap) drawEdges(frame draw.Canvas) {
 			continue
 		}
 		x := frame.X((b.From - h.From) / (h.To - h.From))
-		frame.StrokeLine2(line(*b.Edge, 1), x, frame.Min.Y, x, frame.Max.Y)
+		frame.StrokeLine2(lineStyle(*b.Edge, 1), x, frame.Min.Y, x, frame.Max.Y)
 	}
 }

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	bandRow     = 16.0 // height of a row of band labels
-	maxBandRows = 3    // more rows would push the curves off a phone's screen
-	labelPitch  = 14.0 // minimum distance between two labels at the right edge
+	bandRowHeight   = 16.0 // height of a row of band labels
+	maxBandRows     = 3    // more rows would push the curves off a phone's screen
+	minLabelSpacing = 14.0 // minimum distance between two labels at the right edge
 )
 
 // xScale maps seconds to SVG units.
@@ -26,16 +26,17 @@ func (x xScale) at(v float64) float64 {
 
 // bandLabel is a band's label with its position. Row 0 is next to the frame.
 type bandLabel struct {
-	label string
-	x     float64
-	row   int
-	ink   Ink
-	mark  float64 // x of the event itself
+	label  string
+	x      float64
+	row    int
+	ink    Ink
+	eventX float64 // x of the event itself
 }
 
 func (p bandLabel) draw(dc draw.Canvas, height, top float64) {
-	y := height - top + 4 + float64(p.row)*bandRow
-	dc.FillText(anchored(style(p.ink, sizeTick, false), text.XLeft, text.YBottom), vg.Point{X: vg.Length(p.x), Y: vg.Length(y)}, p.label)
+	y := height - top + 4 + float64(p.row)*bandRowHeight
+	dc.FillText(withAlignment(textStyle(p.ink, tickFontSize, false), text.XLeft, text.YBottom),
+		vg.Point{X: vg.Length(p.x), Y: vg.Length(y)}, p.label)
 }
 
 // placeBands positions the label of each named band. A label starts at its event, or further left if
@@ -49,8 +50,8 @@ func placeBands(bands []Band, x xScale, width float64) (list []bandLabel, rows, 
 		if b.Label == "" || b.From > x.to || max(b.To, b.From) < x.from {
 			continue
 		}
-		label := fit(b.Label, width*0.6, sizeTick)
-		w := textWidth(label, sizeTick)
+		label := truncateToWidth(b.Label, width*0.6, tickFontSize)
+		w := textWidth(label, tickFontSize)
 		mark := x.at(max(b.From, x.from))
 		left := max(min(mark, width-w-1), 0)
 		row := 0
@@ -72,13 +73,13 @@ func placeBands(bands []Band, x xScale, width float64) (list []bandLabel, rows, 
 	return list, rows, dropped
 }
 
-// yLabels writes the tick labels left of the frame, omitting those that would overlap.
-func yLabels(dc, frame draw.Canvas, y yAxis, m margins) {
-	sty := anchored(style(Muted, sizeTick, false), text.XRight, text.YCenter)
+// drawYLabels writes the tick labels left of the frame, omitting those that would overlap.
+func drawYLabels(dc, frame draw.Canvas, y yAxis, m margins) {
+	sty := withAlignment(textStyle(Muted, tickFontSize, false), text.XRight, text.YCenter)
 	last := math.Inf(-1)
 	for _, t := range y.ticks {
 		at := frame.Y((t.Value - y.lo) / (y.hi - y.lo))
-		if at.Points()-last < labelPitch {
+		if at.Points()-last < minLabelSpacing {
 			continue
 		}
 		last = at.Points()
@@ -86,12 +87,12 @@ func yLabels(dc, frame draw.Canvas, y yAxis, m margins) {
 	}
 }
 
-// xLabels writes the tick labels below the frame, inside the drawing.
-func xLabels(dc, frame draw.Canvas, ticks []plot.Tick, from, to, width float64) {
-	sty := anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop)
+// drawXLabels writes the tick labels below the frame, inside the drawing.
+func drawXLabels(dc, frame draw.Canvas, ticks []plot.Tick, from, to, width float64) {
+	sty := withAlignment(textStyle(Muted, tickFontSize, false), text.XLeft, text.YTop)
 	last := math.Inf(-1)
 	for _, t := range ticks {
-		w := textWidth(t.Label, sizeTick)
+		w := textWidth(t.Label, tickFontSize)
 		at := frame.X((t.Value - from) / (to - from)).Points()
 		left := max(min(at-w/2, width-w-1), 0)
 		if left < last+6 {
@@ -102,9 +103,9 @@ func xLabels(dc, frame draw.Canvas, ticks []plot.Tick, from, to, width float64) 
 	}
 }
 
-// endLabels names each series at the right edge, at the height of its last
+// drawEndLabels names each series at the right edge, at the height of its last
 // point, moved apart where they would touch.
-func endLabels(dc, frame draw.Canvas, list []Series, y yAxis) {
+func drawEndLabels(dc, frame draw.Canvas, list []Series, y yAxis) {
 	type end struct {
 		s  Series
 		at float64
@@ -128,19 +129,19 @@ func endLabels(dc, frame draw.Canvas, list []Series, y yAxis) {
 	for i, e := range ends {
 		at[i] = e.at
 	}
-	spread(at, frame.Min.Y.Points()+5, frame.Max.Y.Points()-5, labelPitch)
+	spreadApart(at, frame.Min.Y.Points()+5, frame.Max.Y.Points()-5, minLabelSpacing)
 	for i, e := range ends {
-		sty := anchored(style(e.s.Ink, sizeLabel, true), text.XLeft, text.YCenter)
-		room := dc.Max.X.Points() - frame.Max.X.Points() - 7
+		sty := withAlignment(textStyle(e.s.Ink, labelFontSize, true), text.XLeft, text.YCenter)
+		available := dc.Max.X.Points() - frame.Max.X.Points() - 7
 		inSeriesGroup(dc, e.i, func() {
-			dc.FillText(sty, vg.Point{X: frame.Max.X + 6, Y: vg.Length(at[i])}, fit(e.s.Name, room, sizeLabel))
+			dc.FillText(sty, vg.Point{X: frame.Max.X + 6, Y: vg.Length(at[i])}, truncateToWidth(e.s.Name, available, labelFontSize))
 		})
 	}
 }
 
-// spread moves ascending positions apart until they are at least pitch from each other. It keeps
+// spreadApart moves ascending positions apart until they are at least pitch from each other. It keeps
 // them within [lo, hi] if they fit, using one pass upwards and one downwards.
-func spread(at []float64, lo, hi, pitch float64) {
+func spreadApart(at []float64, lo, hi, pitch float64) {
 	for i := range at {
 		at[i] = max(at[i], lo)
 		if i > 0 {
@@ -153,14 +154,14 @@ func spread(at []float64, lo, hi, pitch float64) {
 	}
 }
 
-func anchored(s text.Style, x text.XAlignment, y text.YAlignment) text.Style {
+func withAlignment(s text.Style, x text.XAlignment, y text.YAlignment) text.Style {
 	s.XAlign, s.YAlign = x, y
 	return s
 }
 
 func textWidth(s string, size float64) float64 {
 	// Labels are measured as bold, the wider of the two faces.
-	return style(Text, size, true).Width(s).Points()
+	return textStyle(Text, size, true).Width(s).Points()
 }
 
 // oneLine turns line breaks into spaces: gonum would draw several lines.
@@ -173,9 +174,9 @@ func oneLine(s string) string {
 	}, s)
 }
 
-// fit puts s on one line and shortens it with an ellipsis until it is at most
+// truncateToWidth puts s on one line and shortens it with an ellipsis until it is at most
 // width wide.
-func fit(s string, width, size float64) string {
+func truncateToWidth(s string, width, size float64) string {
 	s = oneLine(s)
 	if textWidth(s, size) <= width {
 		return s

@@ -18,16 +18,16 @@ type Matrix struct {
 }
 
 const (
-	matrixRow  = 26.0
-	matrixHead = 34.0 // two lines of a column's name
-	matrixGap  = 10.0 // between blocks of columns
-	matrixCell = 26.0 // minimum width of a cell, enough for three digits
-	keyRow     = 16.0
+	matrixRowHeight    = 26.0
+	matrixHeaderHeight = 34.0 // two lines of a column's name
+	matrixGap          = 10.0 // between blocks of columns
+	minMatrixCellWidth = 26.0 // minimum width of a cell, enough for three digits
+	keyRowHeight       = 16.0
 )
 
-// shade returns the background and text colors of a cell. The background darkens towards the limit
+// cellColors returns the background and text colors of a cell. The background darkens towards the limit
 // and is red above it.
-func shade(v float64) (ground, ink Ink) {
+func cellColors(v float64) (ground, ink Ink) {
 	switch {
 	case v > 1:
 		return Red, Paper
@@ -49,98 +49,99 @@ func shade(v float64) (ground, ink Ink) {
 func (m Matrix) Draw(width float64) Figure {
 	left := 0.0
 	for _, r := range m.Rows {
-		left = max(left, textWidth(r, sizeTick)+10)
+		left = max(left, textWidth(r, tickFontSize)+10)
 	}
 	left = min(left, width*0.34)
 	columns := max(len(m.Columns), 1)
-	per := min(columns, int((width-left)/matrixCell))
+	per := min(columns, int((width-left)/minMatrixCellWidth))
 	blocks := (columns + per - 1) / per
 	per = (columns + blocks - 1) / blocks // spread the columns evenly over the blocks
-	p := matrixLayout{left: left, cell: (width - left) / float64(per), per: per}
+	p := matrixLayout{left: left, cell: (width - left) / float64(per), columnsPerBlock: per}
 	for _, c := range m.Columns {
 		a, b := splitInTwoLines(c)
-		p.lettered = p.lettered || max(textWidth(a, sizeTick), textWidth(b, sizeTick)) > p.cell-6
+		p.lettered = p.lettered || max(textWidth(a, tickFontSize), textWidth(b, tickFontSize)) > p.cell-6
 	}
-	p.block = matrixHead + matrixRow*float64(len(m.Rows)) + matrixGap
+	p.block = matrixHeaderHeight + matrixRowHeight*float64(len(m.Rows)) + matrixGap
 	p.height = 20 + p.block*float64(blocks) - matrixGap + 4
 	if p.lettered {
-		p.height += keyRow * float64(len(m.Columns))
+		p.height += keyRowHeight * float64(len(m.Columns))
 	}
 	c := newCanvas(width, p.height)
 	dc := draw.NewCanvas(c, vg.Length(width), vg.Length(p.height))
 	put := func(s string, x, y float64, sty text.Style) {
 		dc.FillText(sty, vg.Point{X: vg.Length(x), Y: vg.Length(p.height - y)}, s)
 	}
-	put(fit(m.Unit, width, sizeTick), 0, 0, anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop))
+	put(truncateToWidth(m.Unit, width, tickFontSize), 0, 0, withAlignment(textStyle(Muted, tickFontSize, false), text.XLeft, text.YTop))
 	for j, name := range m.Columns {
-		p.head(put, j, name)
+		p.drawHeader(put, j, name)
 		if p.lettered {
-			p.key(put, j, len(m.Columns)-j, fit(name, width-24, sizeTick))
+			p.drawKeyEntry(put, j, len(m.Columns)-j, truncateToWidth(name, width-24, tickFontSize))
 		}
 	}
 	for k := range blocks {
 		for i, name := range m.Rows {
-			sty := anchored(style(Text, sizeTick, false), text.XLeft, text.YCenter)
-			put(fit(name, left-8, sizeTick), 0, p.top(k*per, i)+matrixRow/2, sty)
+			sty := withAlignment(textStyle(Text, tickFontSize, false), text.XLeft, text.YCenter)
+			put(truncateToWidth(name, left-8, tickFontSize), 0, p.top(k*per, i)+matrixRowHeight/2, sty)
 		}
 	}
 	for i := range m.Rows {
 		for j := range m.Columns {
-			m.cell(dc, put, i, j, cellLayout{p.x(j), p.top(j, i), p.cell, p.height})
+			m.drawCell(dc, put, i, j, cellLayout{p.x(j), p.top(j, i), p.cell, p.height})
 		}
 	}
-	return finish(c, m, m.Alt, 0, Frame{})
+	return finishFigure(c, m, m.Alt, 0, Frame{})
 }
 
 // matrixLayout is the geometry of a matrix.
 type matrixLayout struct {
 	left, cell, block, height float64
-	per                       int // number of columns in a block
+	columnsPerBlock           int // number of columns in a block
 	lettered                  bool
 }
 
 // x returns the left edge of column j.
-func (p matrixLayout) x(j int) float64 { return p.left + float64(j%p.per)*p.cell }
+func (p matrixLayout) x(j int) float64 { return p.left + float64(j%p.columnsPerBlock)*p.cell }
 
 // top returns the upper edge of row i in column j.
 func (p matrixLayout) top(j, i int) float64 {
-	return 20 + float64(j/p.per)*p.block + matrixHead + float64(i)*matrixRow
+	return 20 + float64(j/p.columnsPerBlock)*p.block + matrixHeaderHeight + float64(i)*matrixRowHeight
 }
 
-// head writes the name or the letter of column j above it.
-func (p matrixLayout) head(put func(string, float64, float64, text.Style), j int, name string) {
-	mid, top := p.x(j)+p.cell/2, p.top(j, 0)-matrixHead
+// drawHeader writes the name or the letter of column j above it.
+func (p matrixLayout) drawHeader(put func(string, float64, float64, text.Style), j int, name string) {
+	mid, top := p.x(j)+p.cell/2, p.top(j, 0)-matrixHeaderHeight
 	if p.lettered {
-		put(letter(j), mid, top+matrixHead-16, anchored(style(Text, sizeTick, true), text.XCenter, text.YTop))
+		put(columnLetter(j), mid, top+matrixHeaderHeight-16, withAlignment(textStyle(Text, tickFontSize, true), text.XCenter, text.YTop))
 		return
 	}
-	sty := anchored(style(Muted, sizeTick, false), text.XCenter, text.YTop)
+	sty := withAlignment(textStyle(Muted, tickFontSize, false), text.XCenter, text.YTop)
 	a, b := splitInTwoLines(name)
 	put(a, mid, top, sty)
 	put(b, mid, top+14, sty)
 }
 
-// key writes the key entry of column j, the given number of lines from the bottom.
-func (p matrixLayout) key(put func(string, float64, float64, text.Style), j, lines int, name string) {
-	y := p.height - keyRow*float64(lines) + 2
-	put(letter(j), 0, y, anchored(style(Text, sizeTick, true), text.XLeft, text.YTop))
-	put(name, 22, y, anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop))
+// drawKeyEntry writes the key entry of column j, the given number of lines from the bottom.
+func (p matrixLayout) drawKeyEntry(put func(string, float64, float64, text.Style), j, lines int, name string) {
+	y := p.height - keyRowHeight*float64(lines) + 2
+	put(columnLetter(j), 0, y, withAlignment(textStyle(Text, tickFontSize, true), text.XLeft, text.YTop))
+	put(name, 22, y, withAlignment(textStyle(Muted, tickFontSize, false), text.XLeft, text.YTop))
 }
 
 type cellLayout struct{ left, top, width, height float64 }
 
-func (m Matrix) cell(dc draw.Canvas, put func(string, float64, float64, text.Style), i, j int, p cellLayout) {
+func (m Matrix) drawCell(dc draw.Canvas, put func(string, float64, float64, text.Style), i, j int, p cellLayout) {
 	if i >= len(m.Cells) || j >= len(m.Cells[i]) || math.IsNaN(m.Cells[i][j]) {
 		return
 	}
 	v := m.Cells[i][j]
-	ground, ink := shade(v)
-	dc.FillPolygon(ground, rect(p.left+1, p.height-p.top-matrixRow+1, p.left+p.width-1, p.height-p.top-1))
-	put(percentOf(v, p.width-4), p.left+p.width/2, p.top+matrixRow/2, anchored(style(ink, sizeTick, v > 1), text.XCenter, text.YCenter))
+	ground, ink := cellColors(v)
+	dc.FillPolygon(ground, rect(p.left+1, p.height-p.top-matrixRowHeight+1, p.left+p.width-1, p.height-p.top-1))
+	put(percentOf(v, p.width-4), p.left+p.width/2, p.top+matrixRowHeight/2,
+		withAlignment(textStyle(ink, tickFontSize, v > 1), text.XCenter, text.YCenter))
 }
 
 // percentOf formats a fraction as a percentage, with the percent sign if it fits in the given width.
-func percentOf(v, room float64) string {
+func percentOf(v, available float64) string {
 	s := fmt.Sprintf("%.0f", v*100)
 	switch {
 	case math.IsInf(v, 1):
@@ -154,10 +155,10 @@ func percentOf(v, room float64) string {
 	case v > 99:
 		s = ">9900"
 	}
-	if textWidth(s+"%", sizeTick) <= room && s != "∞" {
+	if textWidth(s+"%", tickFontSize) <= available && s != "∞" {
 		return s + "%"
 	}
-	return fit(s, room, sizeTick)
+	return truncateToWidth(s, available, tickFontSize)
 }
 
 // splitInTwoLines breaks a name into two lines at the space nearest to its middle.
@@ -177,10 +178,10 @@ func splitInTwoLines(s string) (a, b string) {
 
 func abs(v int) int { return max(v, -v) }
 
-// letter names column j: A to Z, then AA.
-func letter(j int) string {
+// columnLetter names column j: A to Z, then AA.
+func columnLetter(j int) string {
 	if j < 26 {
 		return string(rune('A' + j))
 	}
-	return letter(j/26-1) + letter(j%26)
+	return columnLetter(j/26-1) + columnLetter(j%26)
 }

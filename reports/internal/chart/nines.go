@@ -76,40 +76,41 @@ func (n Nines) Draw(width float64) Figure {
 	y := p.axis()
 	m := margins{top: 24, bottom: 24}
 	if n.Note != "" {
-		m.top += bandRow
+		m.top += bandRowHeight
 	}
 	for _, t := range y.ticks {
-		m.left = max(m.left, textWidth(t.Label, sizeTick)+10)
+		m.left = max(m.left, textWidth(t.Label, tickFontSize)+10)
 	}
 	for _, s := range list {
-		m.right = max(m.right, textWidth(s.Name, sizeLabel)+12)
+		m.right = max(m.right, textWidth(s.Name, labelFontSize)+12)
 	}
 	m.right = min(m.right, width/3)
 	c := newCanvas(width, height+m.top+m.bottom)
-	dc := draw.NewCanvas(c, vg.Length(c.w), vg.Length(c.h))
+	dc := draw.NewCanvas(c, vg.Length(c.width), vg.Length(c.height))
 	frame := draw.Crop(dc, vg.Length(m.left), -vg.Length(m.right), vg.Length(m.bottom), -vg.Length(m.top))
 	ticks := NinesTicks(xhi)
 	pl := newBarePlot(0, xhi, y)
 	pl.Add(gridPlotter{y.ticks, ticks})
 	addSeries(pl, p.transformed(), y)
-	pl.Add(n.strip(xhi))
+	pl.Add(n.infiniteStrip(xhi))
 	setRanges(pl, 0, xhi, y)
 	pl.Draw(frame)
 	n.drawMarks(frame, xhi, y)
-	yLabels(dc, frame, y, m)
-	xLabels(dc, frame, ticks, 0, xhi, width)
-	dc.FillText(anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop), vg.Point{Y: vg.Length(c.h)}, fit(n.Unit, width, sizeTick))
+	drawYLabels(dc, frame, y, m)
+	drawXLabels(dc, frame, ticks, 0, xhi, width)
+	dc.FillText(withAlignment(textStyle(Muted, tickFontSize, false), text.XLeft, text.YTop),
+		vg.Point{Y: vg.Length(c.height)}, truncateToWidth(n.Unit, width, tickFontSize))
 	if n.Note != "" {
-		note := fit(n.Note, width-m.left, sizeTick)
-		dc.FillText(anchored(style(Red, sizeTick, false), text.XRight, text.YTop),
-			vg.Point{X: vg.Length(width - 1), Y: vg.Length(c.h - 18)}, note)
+		note := truncateToWidth(n.Note, width-m.left, tickFontSize)
+		dc.FillText(withAlignment(textStyle(Red, tickFontSize, false), text.XRight, text.YTop),
+			vg.Point{X: vg.Length(width - 1), Y: vg.Length(c.height - 18)}, note)
 	}
-	endLabels(dc, frame, p.transformed(), y)
-	return finish(c, n, n.Alt, 0, Frame{})
+	drawEndLabels(dc, frame, p.transformed(), y)
+	return finishFigure(c, n, n.Alt, 0, Frame{})
 }
 
-// strip returns a red strip along the upper edge for the quantiles that are infinite.
-func (n Nines) strip(xhi float64) stripPlotter {
+// infiniteStrip returns a red strip along the upper edge for the quantiles that are infinite.
+func (n Nines) infiniteStrip(xhi float64) stripPlotter {
 	s := stripPlotter{from: math.Inf(1), to: xhi}
 	for _, c := range n.Curves {
 		for _, q := range c.Points {

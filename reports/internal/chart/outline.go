@@ -8,13 +8,13 @@ import (
 	"gonum.org/v1/plot/vg"
 )
 
-// outlined draws text as the outlines of its glyphs, because gonum's PDF canvas supports neither bold
+// outlineCanvas draws text as the outlines of its glyphs, because gonum's PDF canvas supports neither bold
 // faces nor characters outside one code page (µ, ∞, −). Outlines look the same everywhere, but cannot
 // be searched.
-type outlined struct{ inked }
+type outlineCanvas struct{ colorCanvas }
 
 // FillString implements vg.Canvas.
-func (o outlined) FillString(f pfont.Face, at vg.Point, txt string) {
+func (o outlineCanvas) FillString(f pfont.Face, at vg.Point, txt string) {
 	var buf sfnt.Buffer
 	ppem := fixed.Int26_6(f.Face.UnitsPerEm())
 	scale := f.Font.Size.Points() / float64(ppem)
@@ -33,15 +33,15 @@ func (o outlined) FillString(f pfont.Face, at vg.Point, txt string) {
 		if err != nil {
 			continue
 		}
-		o.Fill(glyph(segments, x, at.Y.Points(), scale))
+		o.Fill(glyphPath(segments, x, at.Y.Points(), scale))
 		if a, err := f.Face.GlyphAdvance(&buf, g, ppem, font.HintingNone); err == nil {
 			x += float64(a) * scale
 		}
 	}
 }
 
-// glyph turns a glyph's segments (y down) into a path at x, y (y up).
-func glyph(list sfnt.Segments, x, y, scale float64) vg.Path {
+// glyphPath turns a glyph's segments (y down) into a path at x, y (y up).
+func glyphPath(list sfnt.Segments, x, y, scale float64) vg.Path {
 	var p vg.Path
 	pt := func(q fixed.Point26_6) vg.Point {
 		return vg.Point{X: vg.Length(x + float64(q.X)*scale), Y: vg.Length(y - float64(q.Y)*scale)}

@@ -96,10 +96,10 @@ func stackMargins(width float64, panels []Panel) margins {
 			m.bottom = 40
 		}
 		for _, t := range p.axis().ticks {
-			m.left = max(m.left, textWidth(t.Label, sizeTick)+10)
+			m.left = max(m.left, textWidth(t.Label, tickFontSize)+10)
 		}
 		for _, s := range p.Series {
-			m.right = max(m.right, textWidth(s.Name, sizeLabel)+12)
+			m.right = max(m.right, textWidth(s.Name, labelFontSize)+12)
 		}
 	}
 	m.left, m.right = min(m.left, width/4), min(max(m.right, 20), width/3)
@@ -124,28 +124,28 @@ func (p Panel) draw(width float64, m margins) Figure {
 	if p.NameBands {
 		var rows int
 		names, rows, dropped = placeBands(p.Bands, x, width)
-		m.top += float64(rows) * bandRow
+		m.top += float64(rows) * bandRowHeight
 	}
 	c := newCanvas(width, height+m.top+m.bottom)
-	dc := draw.NewCanvas(c, vg.Length(c.w), vg.Length(c.h))
+	dc := draw.NewCanvas(c, vg.Length(c.width), vg.Length(c.height))
 	y := p.axis()
 	xt := p.xTicks(int((width - m.left - m.right) / 60))
 	frame := draw.Crop(dc, vg.Length(m.left), -vg.Length(m.right), vg.Length(m.bottom), -vg.Length(m.top))
 	p.drawCurves(frame, y, xt)
-	yLabels(dc, frame, y, m)
-	xLabels(dc, frame, xt, p.From, p.To, width)
-	unitStyle := anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop)
-	dc.FillText(unitStyle, vg.Point{X: 0, Y: vg.Length(c.h)}, fit(p.Unit, width, sizeTick))
+	drawYLabels(dc, frame, y, m)
+	drawXLabels(dc, frame, xt, p.From, p.To, width)
+	unitStyle := withAlignment(textStyle(Muted, tickFontSize, false), text.XLeft, text.YTop)
+	dc.FillText(unitStyle, vg.Point{X: 0, Y: vg.Length(c.height)}, truncateToWidth(p.Unit, width, tickFontSize))
 	for _, n := range names {
-		n.draw(dc, c.h, m.top)
+		n.draw(dc, c.height, m.top)
 	}
 	if p.XUnit != "" {
-		sty := anchored(style(Muted, sizeTick, false), text.XRight, text.YBottom)
-		dc.FillText(sty, vg.Point{X: vg.Length(width - m.right), Y: 3}, fit(p.XUnit, width-m.right, sizeTick))
+		sty := withAlignment(textStyle(Muted, tickFontSize, false), text.XRight, text.YBottom)
+		dc.FillText(sty, vg.Point{X: vg.Length(width - m.right), Y: 3}, truncateToWidth(p.XUnit, width-m.right, tickFontSize))
 	}
-	endLabels(dc, frame, p.transformed(), y)
-	f := Frame{m.left, width - m.right, m.top, c.h - m.bottom, p.From, p.To}
-	return finish(c, p, p.Alt, dropped, f)
+	drawEndLabels(dc, frame, p.transformed(), y)
+	f := Frame{m.left, width - m.right, m.top, c.height - m.bottom, p.From, p.To}
+	return finishFigure(c, p, p.Alt, dropped, f)
 }
 
 func (p Panel) xTicks(n int) []plot.Tick {
@@ -294,9 +294,9 @@ func addSeries(pl *plot.Plot, list []Series, y yAxis) {
 			if err != nil {
 				continue // only for values that segments has removed
 			}
-			l.LineStyle = line(s.Ink, width)
+			l.LineStyle = lineStyle(s.Ink, width)
 			if s.Dashed {
-				l.LineStyle = line(s.Ink, width, 4, 3)
+				l.LineStyle = lineStyle(s.Ink, width, 4, 3)
 			}
 			pl.Add(groupPlotter{l, i})
 		}
@@ -347,9 +347,9 @@ func (e extentPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 				continue
 			}
 			lo, hi := at(b.X, b.Low), at(b.X, b.High)
-			c.StrokeLine2(line(e.s.Ink, 1.2), lo.X, lo.Y, hi.X, hi.Y)
-			c.StrokeLine2(line(e.s.Ink, 1.2), lo.X-3, lo.Y, lo.X+3, lo.Y)
-			c.StrokeLine2(line(e.s.Ink, 1.2), hi.X-3, hi.Y, hi.X+3, hi.Y)
+			c.StrokeLine2(lineStyle(e.s.Ink, 1.2), lo.X, lo.Y, hi.X, hi.Y)
+			c.StrokeLine2(lineStyle(e.s.Ink, 1.2), lo.X-3, lo.Y, lo.X+3, lo.Y)
+			c.StrokeLine2(lineStyle(e.s.Ink, 1.2), hi.X-3, hi.Y, hi.X+3, hi.Y)
 		}
 	})
 }
@@ -427,7 +427,7 @@ func (b bandPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 			c.FillPolygon(band.Wash, []vg.Point{{X: x0, Y: c.Min.Y}, {X: x1, Y: c.Min.Y}, {X: x1, Y: c.Max.Y}, {X: x0, Y: c.Max.Y}})
 		}
 		if band.Edge != nil && band.From >= pl.X.Min {
-			c.StrokeLine2(line(*band.Edge, 1.2), x0, c.Min.Y, x0, c.Max.Y)
+			c.StrokeLine2(lineStyle(*band.Edge, 1.2), x0, c.Min.Y, x0, c.Max.Y)
 		}
 	}
 }
@@ -439,12 +439,12 @@ type gridPlotter struct{ horizontal, vertical []plot.Tick }
 func (g gridPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	trX, trY := pl.Transforms(&c)
 	for _, t := range g.horizontal {
-		c.StrokeLine2(line(Grid, 0.8), c.Min.X, trY(t.Value), c.Max.X, trY(t.Value))
+		c.StrokeLine2(lineStyle(Grid, 0.8), c.Min.X, trY(t.Value), c.Max.X, trY(t.Value))
 	}
 	for _, t := range g.vertical {
-		c.StrokeLine2(line(Grid, 0.8), trX(t.Value), c.Min.Y, trX(t.Value), c.Max.Y)
+		c.StrokeLine2(lineStyle(Grid, 0.8), trX(t.Value), c.Min.Y, trX(t.Value), c.Max.Y)
 	}
-	c.StrokeLine2(line(Grey, 0.8), c.Min.X, c.Min.Y, c.Max.X, c.Min.Y)
+	c.StrokeLine2(lineStyle(Grey, 0.8), c.Min.X, c.Min.Y, c.Max.X, c.Min.Y)
 }
 
 // stripPlotter marks the given seconds and the range [from, to] in red along the upper edge.

@@ -63,30 +63,30 @@ type Dot struct {
 }
 
 const (
-	rowPitch  = 26.0
-	rowBar    = 12.0
-	rowStack  = 36.0 // row height in a narrow figure, where the label is above the bar
-	rowBorder = 8.0
+	rowHeight        = 26.0
+	barHeight        = 12.0
+	stackedRowHeight = 36.0 // row height in a narrow figure, where the label is above the bar
+	rowBorder        = 8.0
 )
 
 // Draw draws the figure.
 func (r Rows) Draw(width float64) Figure {
-	stacked := r.stacked(width)
+	stacked := r.labelsAbove(width)
 	lo, hi := r.span()
 	ticks := r.ticks(lo, hi, width)
 	left, right := rowBorder, rowBorder
-	pitch := rowPitch
+	pitch := rowHeight
 	if stacked {
-		pitch, left = rowStack, 1
+		pitch, left = stackedRowHeight, 1
 	} else {
 		for _, row := range r.Rows {
-			left = max(left, textWidth(row.Label, sizeLabel)+12)
-			right = max(right, textWidth(row.Text, sizeTick)+12)
+			left = max(left, textWidth(row.Label, labelFontSize)+12)
+			right = max(right, textWidth(row.Text, tickFontSize)+12)
 		}
 		left, right = min(left, width*0.3), min(right, width*0.35)
 	}
 	if n := len(ticks); n > 0 { // half of the last label extends beyond its tick
-		right = max(right, textWidth(ticks[n-1].Label, sizeTick)/2+2)
+		right = max(right, textWidth(ticks[n-1].Label, tickFontSize)/2+2)
 	}
 	pitch = max(pitch, r.Pitch)
 	height := float64(len(r.Rows))*pitch + 24 + 24
@@ -108,14 +108,14 @@ func (r Rows) Draw(width float64) Figure {
 		}
 		for i := range r.Rows {
 			mid := frame.Max.Y - vg.Length((float64(i)+0.5)*pitch) - 8
-			dc.StrokeLine2(sty, at, mid-rowBar*0.75, at, mid+rowBar/2)
+			dc.StrokeLine2(sty, at, mid-barHeight*0.75, at, mid+barHeight/2)
 		}
 	}
 	for _, t := range ticks {
-		rule(t.Value, line(Grid, 0.8))
+		rule(t.Value, lineStyle(Grid, 0.8))
 	}
-	if z := r.zero(lo, hi); !math.IsNaN(z) {
-		rule(z, line(Grey, 1))
+	if z := r.zeroLine(lo, hi); !math.IsNaN(z) {
+		rule(z, lineStyle(Grey, 1))
 	}
 	for i, row := range r.Rows {
 		mid := frame.Max.Y - vg.Length((float64(i)+0.5)*pitch)
@@ -125,33 +125,33 @@ func (r Rows) Draw(width float64) Figure {
 		r.drawRow(dc, row, rowLayout{mid: mid, x: x, lo: lo, stacked: stacked, left: left, right: right, width: width})
 	}
 	if r.Limit != 0 {
-		rule(r.Limit, line(Red, 1.2, 4, 3))
+		rule(r.Limit, lineStyle(Red, 1.2, 4, 3))
 	}
-	xLabels(dc, frame, ticks, lo, hi, width)
+	drawXLabels(dc, frame, ticks, lo, hi, width)
 	r.drawHeader(dc, width, height)
-	return finish(c, r, r.Alt, 0, Frame{})
+	return finishFigure(c, r, r.Alt, 0, Frame{})
 }
 
-// stacked reports whether the labels go above the bars, because they do not fit beside them.
-func (r Rows) stacked(width float64) bool {
+// labelsAbove reports whether the labels go above the bars, because they do not fit beside them.
+func (r Rows) labelsAbove(width float64) bool {
 	return width < 600 && slices.ContainsFunc(r.Rows, func(row Row) bool {
-		return textWidth(row.Label, sizeLabel)+12 > width*0.3 || textWidth(row.Text, sizeTick)+12 > width*0.25
+		return textWidth(row.Label, labelFontSize)+12 > width*0.3 || textWidth(row.Text, tickFontSize)+12 > width*0.25
 	})
 }
 
 // drawHeader writes the unit at the top left and the legend at the top right.
 func (r Rows) drawHeader(dc draw.Canvas, width, height float64) {
-	sty := anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop)
+	sty := withAlignment(textStyle(Muted, tickFontSize, false), text.XLeft, text.YTop)
 	x := width
 	for _, s := range slices.Backward(r.Legend) {
-		name := fit(s.Name, width/float64(len(r.Legend))-24, sizeTick)
+		name := truncateToWidth(s.Name, width/float64(len(r.Legend))-24, tickFontSize)
 		x -= sty.Width(name).Points() + 1
 		dc.FillText(sty, vg.Point{X: vg.Length(x), Y: vg.Length(height)}, name)
 		dc.FillPolygon(s.Ink, rect(x-13, height-11.5, x-4, height-2.5))
 		x -= 23
 	}
 	if x > 40 {
-		dc.FillText(sty, vg.Point{Y: vg.Length(height)}, fit(r.Unit, x, sizeTick))
+		dc.FillText(sty, vg.Point{Y: vg.Length(height)}, truncateToWidth(r.Unit, x, tickFontSize))
 	}
 }
 
@@ -174,7 +174,7 @@ func (r Rows) drawRow(dc draw.Canvas, row Row, p rowLayout) {
 			x0, x1 = x1, x0
 		}
 		x1 = max(x1, x0+1)
-		mid, half := p.mid.Points(), rowBar/2
+		mid, half := p.mid.Points(), barHeight/2
 		if b.Lane != 0 {
 			mid, half = mid+float64(b.Lane)*4, 3.5
 		}
@@ -182,7 +182,7 @@ func (r Rows) drawRow(dc draw.Canvas, row Row, p rowLayout) {
 	}
 	for _, s := range row.Spans {
 		x0, x1 := p.x(s.From), p.x(s.To)
-		sty := line(s.Ink, 1.6)
+		sty := lineStyle(s.Ink, 1.6)
 		dc.StrokeLine2(sty, x0, p.mid, x1, p.mid)
 		dc.StrokeLine2(sty, x0, p.mid-4, x0, p.mid+4)
 		dc.StrokeLine2(sty, x1, p.mid-4, x1, p.mid+4)
@@ -197,19 +197,19 @@ func (r Rows) drawRow(dc draw.Canvas, row Row, p rowLayout) {
 		ink = *row.Ink
 	}
 	if p.stacked { // label and value share the line above the bar
-		value := fit(row.Text, p.width*0.6, sizeTick)
-		labelWidth := p.width - textWidth(value, sizeTick) - 12
-		up := p.mid + rowBar/2 + 2
-		labelStyle := anchored(style(Text, sizeLabel, false), text.XLeft, text.YBottom)
-		valueStyle := anchored(style(ink, sizeTick, false), text.XRight, text.YBottom)
-		dc.FillText(labelStyle, vg.Point{X: 0, Y: up}, fit(row.Label, labelWidth, sizeLabel))
+		value := truncateToWidth(row.Text, p.width*0.6, tickFontSize)
+		labelWidth := p.width - textWidth(value, tickFontSize) - 12
+		up := p.mid + barHeight/2 + 2
+		labelStyle := withAlignment(textStyle(Text, labelFontSize, false), text.XLeft, text.YBottom)
+		valueStyle := withAlignment(textStyle(ink, tickFontSize, false), text.XRight, text.YBottom)
+		dc.FillText(labelStyle, vg.Point{X: 0, Y: up}, truncateToWidth(row.Label, labelWidth, labelFontSize))
 		dc.FillText(valueStyle, vg.Point{X: vg.Length(p.width - 1), Y: up}, value)
 		return
 	}
-	labelStyle := anchored(style(Text, sizeLabel, false), text.XLeft, text.YCenter)
-	valueStyle := anchored(style(ink, sizeTick, false), text.XRight, text.YCenter)
-	dc.FillText(labelStyle, vg.Point{X: 0, Y: p.mid}, fit(row.Label, p.left-8, sizeLabel))
-	dc.FillText(valueStyle, vg.Point{X: vg.Length(p.width - 1), Y: p.mid}, fit(row.Text, p.right-8, sizeTick))
+	labelStyle := withAlignment(textStyle(Text, labelFontSize, false), text.XLeft, text.YCenter)
+	valueStyle := withAlignment(textStyle(ink, tickFontSize, false), text.XRight, text.YCenter)
+	dc.FillText(labelStyle, vg.Point{X: 0, Y: p.mid}, truncateToWidth(row.Label, p.left-8, labelFontSize))
+	dc.FillText(valueStyle, vg.Point{X: vg.Length(p.width - 1), Y: p.mid}, truncateToWidth(row.Text, p.right-8, tickFontSize))
 }
 
 // span returns the range of the axis in drawing units.
@@ -265,7 +265,7 @@ func (r Rows) span() (lo, hi float64) {
 	return lo, hi + pad
 }
 
-func (r Rows) zero(lo, hi float64) float64 {
+func (r Rows) zeroLine(lo, hi float64) float64 {
 	z := 0.0
 	if r.Zero != nil {
 		z = *r.Zero

@@ -98,11 +98,11 @@ const fontStack = `"Liberation Sans",Arial,Helvetica,sans-serif`
 
 // Font sizes in SVG units, which are CSS pixels at the drawing's own width.
 const (
-	sizeTick  = 11.5
-	sizeLabel = 12
+	tickFontSize  = 11.5
+	labelFontSize = 12
 )
 
-func style(ink Ink, size float64, bold bool) text.Style {
+func textStyle(ink Ink, size float64, bold bool) text.Style {
 	f := font.Font{Typeface: "Liberation", Variant: "Sans", Size: font.Length(size)}
 	if bold {
 		f.Weight = xfont.WeightBold
@@ -110,7 +110,7 @@ func style(ink Ink, size float64, bold bool) text.Style {
 	return text.Style{Color: ink, Font: f, Handler: plot.DefaultTextHandler}
 }
 
-func line(ink Ink, width float64, dashes ...float64) draw.LineStyle {
+func lineStyle(ink Ink, width float64, dashes ...float64) draw.LineStyle {
 	l := draw.LineStyle{Color: ink, Width: font.Length(width)}
 	for _, d := range dashes {
 		l.Dashes = append(l.Dashes, font.Length(d))

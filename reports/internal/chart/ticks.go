@@ -11,9 +11,9 @@ import (
 // maxTicks is the maximum number of ticks on an axis, whatever its range.
 const maxTicks = 64
 
-// step returns the smallest of 1, 2, 5 times a power of ten that divides span
+// tickStep returns the smallest of 1, 2, 5 times a power of ten that divides span
 // into at most n parts.
-func step(span float64, n int) float64 {
+func tickStep(span float64, n int) float64 {
 	if !(span > 0) || math.IsInf(span, 0) {
 		return 1
 	}
@@ -27,8 +27,8 @@ func step(span float64, n int) float64 {
 	return mag * 10
 }
 
-// linear returns the ticks at multiples of s within [lo, hi].
-func linear(lo, hi, s float64, label func(float64) string) []plot.Tick {
+// linearTicks returns the ticks at multiples of s within [lo, hi].
+func linearTicks(lo, hi, s float64, label func(float64) string) []plot.Tick {
 	var out []plot.Tick
 	for i := math.Ceil(lo/s - 1e-9); i*s <= hi+s*1e-9 && len(out) < maxTicks; i++ {
 		v := i * s
@@ -44,30 +44,30 @@ func linear(lo, hi, s float64, label func(float64) string) []plot.Tick {
 func valueTicks(m Measure, lo, hi float64, n int) []plot.Tick {
 	switch m {
 	case Sizes:
-		return linear(lo, hi, sizeStep(hi-lo, n), Size)
+		return linearTicks(lo, hi, sizeStep(hi-lo, n), Size)
 	case Shares:
-		return linear(lo, hi, step(hi-lo, n), func(v float64) string { return Amount(v*100) + "%" })
+		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return Amount(v*100) + "%" })
 	case Percent:
-		return linear(lo, hi, step(hi-lo, n), func(v float64) string { return minus(Amount(v)) + "%" })
+		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return withMinusSign(Amount(v)) + "%" })
 	case Ratios:
-		return linear(lo, hi, max(step(hi-lo, n), 1), func(v float64) string { return Amount(math.Pow(10, v)) + "×" })
+		return linearTicks(lo, hi, max(tickStep(hi-lo, n), 1), func(v float64) string { return Amount(math.Pow(10, v)) + "×" })
 	case Decades:
-		return linear(lo, hi, max(step(hi-lo, n), 1), func(v float64) string { return Amount(math.Pow(10, v)) })
+		return linearTicks(lo, hi, max(tickStep(hi-lo, n), 1), func(v float64) string { return Amount(math.Pow(10, v)) })
 	case Dollars:
-		return linear(lo, hi, step(hi-lo, n), func(v float64) string { return "$" + Amount(v) })
+		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return "$" + Amount(v) })
 	case Wholes:
-		return linear(lo, hi, max(step(hi-lo, n), 1), Amount)
+		return linearTicks(lo, hi, max(tickStep(hi-lo, n), 1), Amount)
 	case Clock:
 		return ClockTicks(lo, hi, n)
 	case Times:
-		return linear(lo, hi, step(hi-lo, n), func(v float64) string { return minus(timeLabel(v)) })
+		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return withMinusSign(timeLabel(v)) })
 	default:
-		return linear(lo, hi, step(hi-lo, n), Amount)
+		return linearTicks(lo, hi, tickStep(hi-lo, n), Amount)
 	}
 }
 
-// minus replaces a leading hyphen with a minus sign, which is as wide as a digit.
-func minus(s string) string {
+// withMinusSign replaces a leading hyphen with a minus sign, which is as wide as a digit.
+func withMinusSign(s string) string {
 	if len(s) > 0 && s[0] == '-' {
 		return "−" + s[1:]
 	}
@@ -94,7 +94,7 @@ func Size(v float64) string {
 
 // AmountTicks are ticks for a rate or a count from zero: 0, 5k, 10k.
 func AmountTicks(hi float64) []plot.Tick {
-	return linear(0, hi, max(step(hi, 5), 0), Amount)
+	return linearTicks(0, hi, max(tickStep(hi, 5), 0), Amount)
 }
 
 // Amount prints an axis value with the shortest exact scaled form: 2.5k.
@@ -120,7 +120,7 @@ func ClockTicks(lo, hi float64, n int) []plot.Tick {
 	s := 0.0
 	switch {
 	case span < float64(n):
-		s = step(span, n)
+		s = tickStep(span, n)
 	default:
 		for _, c := range clockSteps {
 			s = c
@@ -132,10 +132,10 @@ func ClockTicks(lo, hi float64, n int) []plot.Tick {
 			s *= math.Ceil(span / s / float64(n))
 		}
 	}
-	return linear(lo, hi, s, func(v float64) string { return clock(v, s) })
+	return linearTicks(lo, hi, s, func(v float64) string { return formatClock(v, s) })
 }
 
-func clock(v, s float64) string {
+func formatClock(v, s float64) string {
 	f := func(v float64) string { return strconv.FormatFloat(math.Round(v*1e3)/1e3, 'f', -1, 64) }
 	switch {
 	case v == 0:

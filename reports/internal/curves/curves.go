@@ -52,7 +52,7 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 	if limited {
 		p.Alt += " The test rig limited runs of the dashed curves, so their latency is an upper bound."
 	}
-	spreadOut(&p)
+	useLogXIfCrowded(&p)
 	if targetUS > 0 {
 		p.Series = append(p.Series, chart.Series{
 			Name:   "target " + chart.Micros(targetUS),
@@ -71,8 +71,8 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 // minShare is the smallest part of a linear x axis on which a curve is readable.
 const minShare = 0.05
 
-// spreadOut makes the x axis logarithmic if a curve would be too narrow on a linear one.
-func spreadOut(p *chart.Panel) {
+// useLogXIfCrowded makes the x axis logarithmic if a curve would be too narrow on a linear one.
+func useLogXIfCrowded(p *chart.Panel) {
 	lowest, narrowest := p.To, p.To
 	for _, s := range p.Series {
 		end := 0.0

@@ -13,7 +13,7 @@ func TestASlowDeviceMakesTheThroughputAxisLogarithmic(t *testing.T) {
 			To:     100_000,
 			Series: []chart.Series{{Points: []chart.Point{{X: 100_000}}}, {Points: []chart.Point{{X: slow}}}},
 		}
-		spreadOut(&p)
+		useLogXIfCrowded(&p)
 		return p
 	}
 	if p := panel(20_000); p.X != chart.Amounts || p.To != 100_000 {

@@ -17,10 +17,11 @@ import (
 	"headroom/reports/internal/stats"
 )
 
-// shares are the quantiles at which runs are compared. gated are those that the gate checks.
+// comparedQuantiles are the quantiles at which runs are compared.
+// gatedQuantiles are those that the gate checks.
 var (
-	shares = []float64{0.05, 0.1, 0.25, 0.5, 0.75, 0.9, 0.95, 0.99, 0.995, 0.999, 0.9995, 0.9999}
-	gated  = []float64{0.5, 0.9, 0.99, 0.999}
+	comparedQuantiles = []float64{0.05, 0.1, 0.25, 0.5, 0.75, 0.9, 0.95, 0.99, 0.995, 0.999, 0.9995, 0.9999}
+	gatedQuantiles    = []float64{0.5, 0.9, 0.99, 0.999}
 )
 
 // confidence is the confidence level of all intervals.
@@ -105,8 +106,8 @@ type Result struct {
 	Options Options
 	Forced  string // why the comparison had to be forced, or empty
 	Shifts  []Shift
-	// given are all runs, including those of repeated pairs.
-	given []*Run
+	// allRuns are all runs, including those of repeated pairs.
+	allRuns []*Run
 	// Repeated counts the pairs that were left out because they repeat a run.
 	Repeated int
 }
@@ -119,8 +120,8 @@ func Compare(runs []*Run, o Options) (*Result, error) {
 	if o.Pairs && len(runs)%2 != 0 {
 		return nil, fmt.Errorf("pairs need an even number of runs, not %d: A B A B …", len(runs))
 	}
-	r := &Result{Runs: runs, given: runs, Options: o}
-	if why := incomparable(runs); why != "" {
+	r := &Result{Runs: runs, allRuns: runs, Options: o}
+	if why := whyIncomparable(runs); why != "" {
 		if !o.Force {
 			return nil, fmt.Errorf("%w: %s; a comparison would be misleading (--force compares them anyway and labels the result)",
 				ErrWorkloads, why)
@@ -146,8 +147,8 @@ func dilation(d *result.Device) float64 {
 	return d.Dilation
 }
 
-// incomparable returns the reason why the runs cannot be compared, or "".
-func incomparable(runs []*Run) string {
+// whyIncomparable returns the reason why the runs cannot be compared, or "".
+func whyIncomparable(runs []*Run) string {
 	a := runs[0].Folder.Summary
 	for _, r := range runs[1:] {
 		b := r.Folder.Summary

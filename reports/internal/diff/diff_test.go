@@ -67,7 +67,7 @@ func TestAShiftIsFoundWithItsSize(t *testing.T) {
 			t.Errorf("p%g changed by %.3f in [%.3f, %.3f], want an interval around 0.2 above 0", p*100, d.Change, d.ChangeLo, d.ChangeHi)
 		}
 	}
-	if got := sentence(r.Shifts[0]); !strings.HasPrefix(got, "b is slower than a at ") {
+	if got := verdictSentence(r.Shifts[0]); !strings.HasPrefix(got, "b is slower than a at ") {
 		t.Errorf("sentence = %q", got)
 	}
 	apart(t, Document(r, true), "shift", "percentiles")
@@ -84,7 +84,7 @@ func TestAShiftIsFoundWithItsSize(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := sentence(back.Shifts[0]); !strings.HasPrefix(got, "a is faster than b at ") {
+	if got := verdictSentence(back.Shifts[0]); !strings.HasPrefix(got, "a is faster than b at ") {
 		t.Errorf("sentence = %q", got)
 	}
 	if whole, _ := back.Gate(); whole == Fail {
@@ -97,7 +97,7 @@ func TestEqualRunsShowNoDifference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := sentence(r.Shifts[0]); !strings.HasPrefix(got, "No significant difference between a and b: the change in p99 is between ") {
+	if got := verdictSentence(r.Shifts[0]); !strings.HasPrefix(got, "No significant difference between a and b: the change in p99 is between ") {
 		t.Errorf("sentence = %q", got)
 	}
 	if whole, list := r.Gate(); whole != Pass {
@@ -219,15 +219,15 @@ func TestTheSimultaneousIntervalCoversZeroMostly(t *testing.T) {
 	for range 60 {
 		d := make([][]float64, 8)
 		for i := range d {
-			d[i] = make([]float64, len(shares)+1)
+			d[i] = make([]float64, len(comparedQuantiles)+1)
 			common := rnd.NormFloat64() * 0.02
 			for j := range d[i] {
 				d[i][j] = common + rnd.NormFloat64()*0.02
 			}
 		}
-		s := Shift{Points: make([]Difference, len(shares)), Pairs: 8, Rate: Difference{Supported: true}}
+		s := Shift{Points: make([]Difference, len(comparedQuantiles)), Pairs: 8, Rate: Difference{Supported: true}}
 		for j := range s.Points {
-			s.Points[j] = Difference{P: shares[j], Supported: true}
+			s.Points[j] = Difference{P: comparedQuantiles[j], Supported: true}
 		}
 		setPairedIntervals(&s, d)
 		if up, down := significantChanges(s); len(up)+len(down) > 0 {
@@ -366,10 +366,10 @@ func TestWhatTheRecordsWereOnIsAmongTheDifferences(t *testing.T) {
 // an infinite p99, not one without samples.
 func TestFailedOperationsAreNotTakenForTooFewSamples(t *testing.T) {
 	p := result.Percentiles{P50: new(float64), Infinite: []string{"p99"}, Unsupported: []string{"p99_9"}}
-	if c := percentile(p, "p99", nil); c.Text != "∞" || !c.Bad {
+	if c := percentileCell(p, "p99", nil); c.Text != "∞" || !c.Bad {
 		t.Errorf("an infinite p99 of an operation: %+v", c)
 	}
-	if c := percentile(p, "p99_9", nil); c.Text != "not enough samples" {
+	if c := percentileCell(p, "p99_9", nil); c.Text != "not enough samples" {
 		t.Errorf("an unsupported p99.9: %+v", c)
 	}
 	good, bad := fresh(t, "a", 1, 1), fresh(t, "b", 1, 2)
@@ -424,7 +424,7 @@ func TestARunThatFailsMoreOperationsDiffers(t *testing.T) {
 	if got, want := title(r), "1 of 2 runs differs significantly from a"; got != want {
 		t.Errorf("title = %q, want %q", got, want)
 	}
-	if got, want := sentence(worse), "b fails more operations than a: its p99 is infinite, that of a 900 µs."; got != want {
+	if got, want := verdictSentence(worse), "b fails more operations than a: its p99 is infinite, that of a 900 µs."; got != want {
 		t.Errorf("sentence = %q, want %q", got, want)
 	}
 }
@@ -460,7 +460,7 @@ func TestGreatChangesAreDrawnAsMultiples(t *testing.T) {
 
 func TestGreatChangesHaveTheirThousandsApart(t *testing.T) {
 	for v, want := range map[float64]string{26852.18: "+2,685,218%", 0.123: "+12%", -0.021: "−2.1%", 0: "0%"} {
-		if got := signed(v); got != want {
+		if got := formatSignedChange(v); got != want {
 			t.Errorf("signed(%v) = %q, want %q", v, got, want)
 		}
 	}

@@ -20,7 +20,7 @@ func Document(r *Result, gate bool) *page.Document {
 		Kind:  "Headroom comparison",
 		Title: "Run comparison",
 		Lead:  title(r) + ".",
-		Meta:  fmt.Sprintf("%s against %s", candidates(r), r.Runs[0].Name),
+		Meta:  fmt.Sprintf("%s against %s", candidateNames(r), r.Runs[0].Name),
 	}
 	if r.Options.Pairs {
 		d.Meta = fmt.Sprintf("%s, interleaved", display.Plural(int64(len(r.Runs)/2), "pair"))
@@ -57,7 +57,7 @@ func Document(r *Result, gate bool) *page.Document {
 		v = append(v, page.Verdict{
 			Level: "warn",
 			Rule:  result.RuleName(result.RuleEnvironment),
-			Text:  "the runs differ in: " + differing(x.table),
+			Text:  "the runs differ in: " + differingProperties(x.table),
 		})
 	}
 	d.Place(page.Bare, "alerts", "Failed checks", v.Failures())
@@ -69,13 +69,13 @@ func Document(r *Result, gate bool) *page.Document {
 		if len(r.Shifts) > 1 {
 			id, head = fmt.Sprintf("shift%d", i+1), "Difference of "+s.B
 		}
-		d.Add(id, head, shiftFigure(r, s, id), shiftTable(s, id), page.Note(howToRead(s)))
+		d.Add(id, head, shiftFigure(r, s, id), shiftTable(s, id), page.Note(shiftCaption(s)))
 	}
-	d.Add("verdicts", "Checks", sorted(v))
+	d.Add("verdicts", "Checks", sortedBySeverity(v))
 	d.Add("environment", "Differences in the environment", page.Text(environmentSentence(x)), x.table)
-	d.Add("curves", "Percentiles", curves(r))
+	d.Add("curves", "Percentiles", percentileCurvesFigure(r))
 	d.Add("operations", "By operation", operationTable(r))
-	d.Add("commands", "Commands", commands(r)...)
+	d.Add("commands", "Commands", commandBlocks(r)...)
 	return d
 }
 
@@ -85,7 +85,7 @@ func shiftVerdicts(r *Result, gate bool) (v page.Verdicts) {
 		v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(rule), Text: text})
 	}
 	for _, s := range r.Shifts {
-		v = append(v, page.Verdict{Level: "info", Rule: result.RuleName(result.RuleVerdict), Text: sentence(s)})
+		v = append(v, page.Verdict{Level: "info", Rule: result.RuleName(result.RuleVerdict), Text: verdictSentence(s)})
 		if s.Confounded != "" && !gate {
 			warn(result.RuleSameWorkload, s.Confounded)
 		}
@@ -101,8 +101,8 @@ func shiftVerdicts(r *Result, gate bool) (v page.Verdicts) {
 	return v
 }
 
-// differing lists the properties in a table of differences.
-func differing(t *page.Table) string {
+// differingProperties lists the properties in a table of differences.
+func differingProperties(t *page.Table) string {
 	var names []string
 	for _, row := range t.Rows {
 		names = append(names, row[0].Text)
@@ -114,14 +114,14 @@ func differing(t *page.Table) string {
 // confidence interval excludes zero.
 func keyChanges(s Shift) page.Values {
 	r := s.Rate
-	values := page.Values{{Label: "Throughput", Text: signed(r.Change), Note: display.Rate(r.A) + " to " + display.Rate(r.B) + " ops/s",
+	values := page.Values{{Label: "Throughput", Text: formatSignedChange(r.Change), Note: display.Rate(r.A) + " to " + display.Rate(r.B) + " ops/s",
 		Bad: r.Known() && r.ChangeHi < 0, Good: r.Known() && r.ChangeLo > 0}}
 	for _, d := range s.Points {
 		if d.Supported && (d.P == 0.5 || d.P == 0.99) {
 			values = append(values, page.Value{
 				Label: "Latency " + display.PercentileName(d.P),
-				Text:  signed(d.Change),
-				Note:  latency(d.A) + " to " + latency(d.B),
+				Text:  formatSignedChange(d.Change),
+				Note:  formatLatency(d.A) + " to " + formatLatency(d.B),
 				Bad:   d.Known() && d.ChangeLo > 0,
 				Good:  d.Known() && d.ChangeHi < 0,
 			})
@@ -135,7 +135,7 @@ func keyChanges(s Shift) page.Values {
 	return values
 }
 
-func candidates(r *Result) string {
+func candidateNames(r *Result) string {
 	var out []string
 	for _, x := range r.Runs[1:] {
 		out = append(out, x.Name)
@@ -143,7 +143,7 @@ func candidates(r *Result) string {
 	return strings.Join(out, ", ")
 }
 
-func sorted(v page.Verdicts) (out page.Verdicts) {
+func sortedBySeverity(v page.Verdicts) (out page.Verdicts) {
 	for _, level := range []string{"fail", "warn", "info"} {
 		for _, x := range v {
 			if x.Level == level {
@@ -184,7 +184,7 @@ func environmentSentence(x environmentChanges) string {
 		display.Plural(len(x.table.Rows), "recorded difference"), x.same) + paired
 }
 
-func howToRead(s Shift) string {
+func shiftCaption(s Shift) string {
 	if s.Why != "" {
 		return fmt.Sprintf("Change from %s to %s at each percentile, without an interval: %s.", s.A, s.B, s.Why)
 	}
@@ -196,9 +196,9 @@ func howToRead(s Shift) string {
 }
 
 func title(r *Result) string {
-	if i := slices.IndexFunc(r.given, func(x *Run) bool { return x.Folder.Summary.Invalid() != nil }); i >= 0 {
+	if i := slices.IndexFunc(r.allRuns, func(x *Run) bool { return x.Folder.Summary.Invalid() != nil }); i >= 0 {
 		return fmt.Sprintf("Do not use this comparison: %s is an invalid run (%s)",
-			r.given[i].Name, result.RuleName(r.given[i].Folder.Summary.Invalid().Rule))
+			r.allRuns[i].Name, result.RuleName(r.allRuns[i].Folder.Summary.Invalid().Rule))
 	}
 	if i := slices.IndexFunc(r.Shifts, func(s Shift) bool { return s.Confounded != "" }); i >= 0 {
 		return "Not comparable: " + r.Shifts[i].Confounded
@@ -225,14 +225,14 @@ func title(r *Result) string {
 func headline(s Shift) string {
 	slower, faster := significantChanges(s)
 	if len(slower) == 0 || len(faster) == 0 {
-		return strings.TrimSuffix(sentence(s), ".")
+		return strings.TrimSuffix(verdictSentence(s), ".")
 	}
 	brief := func(list []Difference) string {
 		d := changeToQuote(list)
 		if len(list) == 1 {
-			return fmt.Sprintf("%s (%s)", namePercentiles(list), signed(d.Change))
+			return fmt.Sprintf("%s (%s)", namePercentiles(list), formatSignedChange(d.Change))
 		}
-		return fmt.Sprintf("%s (%s %s)", namePercentiles(list), display.PercentileName(d.P), signed(d.Change))
+		return fmt.Sprintf("%s (%s %s)", namePercentiles(list), display.PercentileName(d.P), formatSignedChange(d.Change))
 	}
 	return fmt.Sprintf("%s is slower than %s at %s, and faster at %s", s.B, s.A, brief(slower), brief(faster))
 }
@@ -282,40 +282,41 @@ func changeToQuote(list []Difference) Difference {
 	return largestChange(list)
 }
 
-func clause(d Difference) string {
+func changeClause(d Difference) string {
 	return fmt.Sprintf("%s %s (%s to %s), interval %s to %s",
-		display.PercentileName(d.P), signed(d.Change), latency(d.A), latency(d.B), signed(d.ChangeLo), signed(d.ChangeHi))
+		display.PercentileName(d.P), formatSignedChange(d.Change), formatLatency(d.A), formatLatency(d.B),
+		formatSignedChange(d.ChangeLo), formatSignedChange(d.ChangeHi))
 }
 
-func latency(us float64) string {
+func formatLatency(us float64) string {
 	if math.IsInf(us, 1) {
 		return "∞"
 	}
 	return display.Micros(us)
 }
 
-// sentence is the verdict in words.
-func sentence(s Shift) string {
+// verdictSentence is the verdict in words.
+func verdictSentence(s Shift) string {
 	if d := firstInfinite(s); d != nil {
 		return fmt.Sprintf("%s fails more operations than %s: its %s is infinite, that of %s %s.",
-			s.B, s.A, display.PercentileName(d.P), s.A, latency(d.A))
+			s.B, s.A, display.PercentileName(d.P), s.A, formatLatency(d.A))
 	}
 	slower, faster := significantChanges(s)
 	switch {
 	case len(slower) > 0 && len(faster) > 0:
 		return fmt.Sprintf("%s is slower than %s at %s: %s; and faster at %s: %s.", s.B, s.A,
-			namePercentiles(slower), clause(changeToQuote(slower)), namePercentiles(faster), clause(changeToQuote(faster)))
+			namePercentiles(slower), changeClause(changeToQuote(slower)), namePercentiles(faster), changeClause(changeToQuote(faster)))
 	case len(slower) > 0:
-		return fmt.Sprintf("%s is slower than %s at %s: %s.", s.B, s.A, namePercentiles(slower), clause(changeToQuote(slower)))
+		return fmt.Sprintf("%s is slower than %s at %s: %s.", s.B, s.A, namePercentiles(slower), changeClause(changeToQuote(slower)))
 	case len(faster) > 0:
-		return fmt.Sprintf("%s is faster than %s at %s: %s.", s.B, s.A, namePercentiles(faster), clause(changeToQuote(faster)))
+		return fmt.Sprintf("%s is faster than %s at %s: %s.", s.B, s.A, namePercentiles(faster), changeClause(changeToQuote(faster)))
 	case s.Why != "":
 		return fmt.Sprintf("Whether %s differs from %s is not known: %s.", s.B, s.A, s.Why)
 	}
 	for _, d := range s.Points {
 		if d.P == 0.99 && d.Known() {
 			return fmt.Sprintf("No significant difference between %s and %s: the change in p99 is between %s and %s.",
-				s.A, s.B, signed(d.ChangeLo), signed(d.ChangeHi))
+				s.A, s.B, formatSignedChange(d.ChangeLo), formatSignedChange(d.ChangeHi))
 		}
 	}
 	return fmt.Sprintf("No significant difference between %s and %s.", s.A, s.B)
@@ -336,7 +337,7 @@ func namePercentiles(list []Difference) string {
 // shiftFigure draws the changes with their intervals.
 func shiftFigure(r *Result, s Shift, id string) *page.Figure {
 	zero := 0.0
-	rows := chart.Rows{Unit: "change from " + s.A + " to " + s.B, X: chart.Percent, Zero: &zero, Alt: sentence(s)}
+	rows := chart.Rows{Unit: "change from " + s.A + " to " + s.B, X: chart.Percent, Zero: &zero, Alt: verdictSentence(s)}
 	place := func(change float64) float64 { return change * 100 }
 	reading := "Right of zero is slower"
 	if needsLogScale(s) {
@@ -364,7 +365,7 @@ func shiftFigure(r *Result, s Shift, id string) *page.Figure {
 	}
 	for _, d := range s.Points {
 		if d.Supported {
-			add(display.PercentileName(d.P), d, chart.Red, chart.Green, latency(d.A)+" to "+latency(d.B))
+			add(display.PercentileName(d.P), d, chart.Red, chart.Green, formatLatency(d.A)+" to "+formatLatency(d.B))
 		}
 	}
 	add("throughput", s.Rate, chart.Green, chart.Red, display.Rate(s.Rate.A)+" to "+display.Rate(s.Rate.B)+"/s")
@@ -416,9 +417,9 @@ func shiftTable(s Shift, id string) *page.Table {
 		}
 		t.Rows = append(t.Rows, []page.Cell{
 			{Text: display.PercentileName(d.P)},
-			micros(d.A),
-			micros(d.B),
-			difference(d),
+			microsCell(d.A),
+			microsCell(d.B),
+			differenceCell(d),
 			changeCell(d),
 			intervalCell(d),
 		})
@@ -426,32 +427,32 @@ func shiftTable(s Shift, id string) *page.Table {
 	r := s.Rate
 	t.Rows = append(t.Rows, []page.Cell{
 		{Text: "Throughput", Note: "median second"},
-		{Text: display.Rate(r.A) + "/s", Raw: number(r.A)},
-		{Text: display.Rate(r.B) + "/s", Raw: number(r.B)},
-		{Text: plusMinus(r.B-r.A, display.Rate) + "/s", Raw: number(r.B - r.A)},
+		{Text: display.Rate(r.A) + "/s", Raw: formatNumber(r.A)},
+		{Text: display.Rate(r.B) + "/s", Raw: formatNumber(r.B)},
+		{Text: plusMinus(r.B-r.A, display.Rate) + "/s", Raw: formatNumber(r.B - r.A)},
 		changeCell(r),
 		intervalCell(r),
 	})
 	return t
 }
 
-func number(v float64) string {
+func formatNumber(v float64) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return ""
 	}
 	return fmt.Sprintf("%g", math.Round(v*1e4)/1e4)
 }
 
-func micros(us float64) page.Cell {
-	return page.Cell{Text: latency(us), Raw: number(us), Bad: math.IsInf(us, 1)}
+func microsCell(us float64) page.Cell {
+	return page.Cell{Text: formatLatency(us), Raw: formatNumber(us), Bad: math.IsInf(us, 1)}
 }
 
-func difference(d Difference) page.Cell {
+func differenceCell(d Difference) page.Cell {
 	v := d.B - d.A
 	if math.IsInf(d.A, 0) || math.IsInf(d.B, 0) {
 		return page.Cell{Text: "unknown", Faint: true}
 	}
-	return page.Cell{Text: plusMinus(v, display.Micros), Raw: number(v)}
+	return page.Cell{Text: plusMinus(v, display.Micros), Raw: formatNumber(v)}
 }
 
 func plusMinus(v float64, f func(float64) string) string {
@@ -462,27 +463,30 @@ func plusMinus(v float64, f func(float64) string) string {
 }
 
 func changeCell(d Difference) page.Cell {
-	return page.Cell{Text: signed(d.Change), Raw: number(d.Change), Bad: d.P > 0 && d.Known() && d.ChangeLo > 0}
+	return page.Cell{Text: formatSignedChange(d.Change), Raw: formatNumber(d.Change), Bad: d.P > 0 && d.Known() && d.ChangeLo > 0}
 }
 
 func intervalCell(d Difference) page.Cell {
 	if !d.Known() {
 		return page.Cell{Text: "none", Faint: true}
 	}
-	return page.Cell{Text: signed(d.ChangeLo) + " to " + signed(d.ChangeHi), Raw: number(d.ChangeLo) + " " + number(d.ChangeHi)}
+	return page.Cell{
+		Text: formatSignedChange(d.ChangeLo) + " to " + formatSignedChange(d.ChangeHi),
+		Raw:  formatNumber(d.ChangeLo) + " " + formatNumber(d.ChangeHi),
+	}
 }
 
 // maxCurves is the maximum number of runs in one chart. More curves cannot be told apart.
 const maxCurves = 6
 
-func curves(r *Result) *page.Figure {
+func percentileCurvesFigure(r *Result) *page.Figure {
 	n := chart.Nines{Unit: "response time, log scale, by share of operations"}
 	if r.Forced != "" {
 		n.Note = "different workloads"
 	}
 	list := r.Runs
 	if r.Options.Pairs {
-		list = []*Run{pooled(r, 0), pooled(r, 1)}
+		list = []*Run{poolRuns(r, 0), poolRuns(r, 1)}
 	}
 	for i, x := range list {
 		if i == maxCurves {
@@ -505,8 +509,8 @@ func curves(r *Result) *page.Figure {
 	return &page.Figure{Name: "percentiles", Caption: n.Alt, Wide: n.Draw(chart.Wide), Narrow: n.Draw(chart.Narrow)}
 }
 
-// pooled merges all runs on one side of the pairs.
-func pooled(r *Result, side int) *Run {
+// poolRuns merges all runs on one side of the pairs.
+func poolRuns(r *Result, side int) *Run {
 	all := hlog.NewCounts()
 	for i := side; i < len(r.Runs); i += 2 {
 		all.Merge(r.Runs[i].All)
@@ -527,7 +531,7 @@ func operationTable(r *Result) *page.Table {
 		row := []page.Cell{{Text: op}}
 		for _, x := range r.Runs {
 			o := x.Folder.Summary.Operations[op]
-			row = append(row, percentile(o.Response, "p50", o.Response.P50), percentile(o.Response, "p99", o.Response.P99))
+			row = append(row, percentileCell(o.Response, "p50", o.Response.P50), percentileCell(o.Response, "p99", o.Response.P99))
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -537,18 +541,18 @@ func operationTable(r *Result) *page.Table {
 	return t
 }
 
-// percentile returns a cell with the percentile v from run.json, or the reason why it is missing.
-func percentile(p result.Percentiles, name string, v *float64) page.Cell {
+// percentileCell returns a cell with the percentile v from run.json, or the reason why it is missing.
+func percentileCell(p result.Percentiles, name string, v *float64) page.Cell {
 	switch {
 	case v != nil:
-		return micros(*v)
+		return microsCell(*v)
 	case slices.Contains(p.Infinite, name):
 		return page.Cell{Text: "∞", Note: "failed operations", Bad: true}
 	}
 	return page.Cell{Text: "not enough samples", Faint: true}
 }
 
-func commands(r *Result) (out []page.Block) {
+func commandBlocks(r *Result) (out []page.Block) {
 	for i, x := range r.Runs {
 		if i == 12 {
 			break

@@ -84,16 +84,16 @@ func TestSentenceQuotesTheP99OrElseTheWidestChange(t *testing.T) {
 		t.Helper()
 		reporttest.Equal(t, "sentence", describe(Shift{A: "a", B: "b", Points: points}), want)
 	}
-	f(sentence, "b is slower than a at p50 and p90: p90 +50% (600 µs to 900 µs), interval +40% to +60%.", p50, p90)
-	f(sentence, "b is slower than a at 3 percentiles from p50 to p99: p99 +10% (800 µs to 880 µs), interval +5.0% to +15%.",
+	f(verdictSentence, "b is slower than a at p50 and p90: p90 +50% (600 µs to 900 µs), interval +40% to +60%.", p50, p90)
+	f(verdictSentence, "b is slower than a at 3 percentiles from p50 to p99: p99 +10% (800 µs to 880 µs), interval +5.0% to +15%.",
 		p50, p90, p99)
-	f(sentence, "b is faster than a at p5 and p10: p10 −50% (300 µs to 150 µs), interval −60% to −40%.", p5, p10)
-	f(sentence, "b is slower than a at p50: p50 +25% (400 µs to 500 µs), interval +20% to +30%; "+
+	f(verdictSentence, "b is faster than a at p5 and p10: p10 −50% (300 µs to 150 µs), interval −60% to −40%.", p5, p10)
+	f(verdictSentence, "b is slower than a at p50: p50 +25% (400 µs to 500 µs), interval +20% to +30%; "+
 		"and faster at p5: p5 −10% (200 µs to 180 µs), interval −20% to −5.0%.", p5, p50)
 	f(headline, "b is slower than a at p50 and p90 (p90 +50%), and faster at p5 (−10%)", p5, p50, p90)
-	f(sentence, "No significant difference between a and b: the change in p99 is between −10% and 0%.",
+	f(verdictSentence, "No significant difference between a and b: the change in p99 is between −10% and 0%.",
 		changed(0.5, 1, 0, 0, 0.3), changed(0.99, 1, 0, -0.1, 0))
-	f(sentence, "No significant difference between a and b.", Difference{P: 0.9, A: inf, B: inf, Supported: true},
+	f(verdictSentence, "No significant difference between a and b.", Difference{P: 0.9, A: inf, B: inf, Supported: true},
 		Difference{P: 0.99, B: inf, ChangeLo: nan})
 
 	r := &Result{Runs: []*Run{{Name: "a"}}, Shifts: []Shift{{}, {}, {}}}
@@ -116,7 +116,7 @@ func TestChangesBeyondTenTimesAreDrawnAsLogarithms(t *testing.T) {
 
 func TestPairsArePooledBySide(t *testing.T) {
 	r := &Result{Runs: pairs(3)}
-	a, b := pooled(r, 0), pooled(r, 1)
+	a, b := poolRuns(r, 0), poolRuns(r, 1)
 	reporttest.Equal(t, "sides", []any{a.Name, a.All.Total, a.All.Quantile(1), b.Name, b.All.Total, b.All.Quantile(1)},
 		[]any{"a0…a2", int64(3000), 20e6, "b0…b2", int64(3000), 1.44 * 20e6})
 }
@@ -141,7 +141,7 @@ func TestEnvironmentTableShowsEachSettingInItsUnit(t *testing.T) {
 		"seed | 0 | 10", "lanes | 0 | 11", "faults | 0 | 3", "cores | 0 | 14", "memory | 0 B | 15.0 GiB", "GOMAXPROCS | 0 | 16",
 		"commit | not recorded | abc with local changes", "node rf | not recorded | 2", "outages | not recorded | 1",
 		"servers | not recorded | 1 x valkey 9", "server hz | not recorded | 13", "client retries | not recorded | 12")
-	reporttest.Contains(t, environmentSentence(x), fmt.Sprintf("21 recorded differences; %d are equal", len(fields(b))-21))
+	reporttest.Contains(t, environmentSentence(x), fmt.Sprintf("21 recorded differences; %d are equal", len(environmentFields(b))-21))
 	reporttest.Equal(t, "four values", distinctValues([]string{"a", "-", "b", "-", "c", "-", "d", "-", "a", "-"}, 0), "a / b / c / d")
 	reporttest.Equal(t, "five values", distinctValues([]string{"-", "a", "-", "b", "-", "c", "-", "d", "-", "e"}, 1), "5 different values")
 	reporttest.Equal(t, "the last pair differs", equalInPairs([]string{"a", "a", "b", "c"}), false)

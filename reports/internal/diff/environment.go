@@ -15,9 +15,9 @@ import (
 // field is one line of an environment.
 type field struct{ name, value string }
 
-// fields lists the environment and the settings of a run. This includes the commit, which is
+// environmentFields lists the environment and the settings of a run. This includes the commit, which is
 // often the subject of the comparison.
-func fields(r *Run) []field {
+func environmentFields(r *Run) []field {
 	e, s := r.Folder.Environment, r.Folder.Summary
 	g := s.Generator
 	out := []field{
@@ -26,7 +26,7 @@ func fields(r *Run) []field {
 		{"loop", strings.Trim(s.Loop+", "+g.Arrivals, ", ")},
 		{"schedule", s.Schedule},
 		{"local nodes", fmt.Sprint(g.LocalNodes)},
-		{"device", device(s.Device)},
+		{"device", describeDevice(s.Device)},
 		{"audit", yesNo(s.Audit.Enabled)},
 		{"host shared with the target", yesNo(g.SharedHost)},
 		{"in-flight limit", fmt.Sprint(g.InFlightMax)},
@@ -46,7 +46,7 @@ func fields(r *Run) []field {
 		{"Go", e.GoVersion},
 		{"GOMAXPROCS", fmt.Sprint(e.GOMAXPROCS)},
 		{"system", e.GOOS + "/" + e.GOARCH},
-		{"commit", commit(r)},
+		{"commit", commitOf(r)},
 	}
 	var keys []string
 	for k := range e.Flags {
@@ -72,8 +72,8 @@ func fields(r *Run) []field {
 	return out
 }
 
-// device describes the nodes' storage. It returns "" for an external cluster, whose storage is unknown.
-func device(d *result.Device) string {
+// describeDevice describes the nodes' storage. It returns "" for an external cluster, whose storage is unknown.
+func describeDevice(d *result.Device) string {
 	if d == nil {
 		return ""
 	}
@@ -94,7 +94,7 @@ func yesNo(v bool) string {
 	return "no"
 }
 
-func commit(r *Run) string {
+func commitOf(r *Run) string {
 	sha := r.Folder.Environment.GitSHA
 	if r.Folder.Environment.GitDirty {
 		sha += " with local changes"
@@ -116,7 +116,7 @@ func environmentDiff(runs []*Run, pairs bool) (out environmentChanges) {
 	values := map[string][]string{}
 	var order []string
 	for i, r := range runs {
-		for _, f := range fields(r) {
+		for _, f := range environmentFields(r) {
 			if values[f.name] == nil {
 				values[f.name] = make([]string, len(runs))
 				order = append(order, f.name)
@@ -136,7 +136,7 @@ func environmentDiff(runs []*Run, pairs bool) (out environmentChanges) {
 	for _, name := range order {
 		list := values[name]
 		switch {
-		case equal(list):
+		case allEqual(list):
 			out.same++
 			continue
 		case pairs && equalInPairs(list):
@@ -160,7 +160,7 @@ func environmentDiff(runs []*Run, pairs bool) (out environmentChanges) {
 	return out
 }
 
-func equal(list []string) bool {
+func allEqual(list []string) bool {
 	return !slices.ContainsFunc(list, func(v string) bool { return v != list[0] })
 }
 

@@ -29,7 +29,7 @@ type Judgement struct {
 // Gate evaluates the validity of each run, and the gated percentiles and the throughput of each
 // candidate. The overall decision is the worst of these, or Undecided if there is none.
 func (r *Result) Gate() (Decision, []Judgement) {
-	list := r.validity()
+	list := r.checkValidity()
 	for _, s := range r.Shifts {
 		if s.Confounded != "" {
 			list = append(list, Judgement{Of: "load", Run: s.B, Decision: Undecided, Text: s.Confounded})
@@ -65,11 +65,11 @@ func (r *Result) Gate() (Decision, []Judgement) {
 	return whole, list
 }
 
-// inverse turns a change of B against A into that of A against B.
-func inverse(c float64) float64 { return 1/(1+c) - 1 }
+// inverseChange turns a change of B against A into that of A against B.
+func inverseChange(c float64) float64 { return 1/(1+c) - 1 }
 
 func isGated(p float64) bool {
-	for _, g := range gated {
+	for _, g := range gatedQuantiles {
 		if p == g {
 			return true
 		}
@@ -81,15 +81,15 @@ func isGated(p float64) bool {
 // change as measured, although a decrease is the regression for throughput.
 func evaluateMetric(s Shift, d Difference, of string, threshold float64) Judgement {
 	j := Judgement{Of: of, Run: s.B}
-	changed := fmt.Sprintf("%s (%s to %s)", signed(d.Change), signed(d.ChangeLo), signed(d.ChangeHi))
+	changed := fmt.Sprintf("%s (%s to %s)", formatSignedChange(d.Change), formatSignedChange(d.ChangeLo), formatSignedChange(d.ChangeHi))
 	if d.P == 0 { // invert the throughput, so that a regression is positive below
-		d.Change, d.ChangeLo, d.ChangeHi = inverse(d.Change), inverse(d.ChangeHi), inverse(d.ChangeLo)
+		d.Change, d.ChangeLo, d.ChangeHi = inverseChange(d.Change), inverseChange(d.ChangeHi), inverseChange(d.ChangeLo)
 	}
 	switch {
 	case math.IsInf(d.B, 1) && !math.IsInf(d.A, 1):
 		j.Decision, j.Text = Fail, fmt.Sprintf("%s of %s is infinite: it includes failed operations", of, s.B)
 	case !d.Known():
-		j.Decision, j.Text = Undecided, fmt.Sprintf("%s: no interval, %s", of, reason(s, d))
+		j.Decision, j.Text = Undecided, fmt.Sprintf("%s: no interval, %s", of, whyNoInterval(s, d))
 	case d.ChangeLo > threshold:
 		j.Decision, j.Text = Fail, fmt.Sprintf("%s changed by %s, worse than the %s allowed",
 			of, changed, display.MeasuredPercent(threshold))
@@ -103,7 +103,7 @@ func evaluateMetric(s Shift, d Difference, of string, threshold float64) Judgeme
 	return j
 }
 
-func reason(s Shift, d Difference) string {
+func whyNoInterval(s Shift, d Difference) string {
 	if s.Why != "" {
 		return s.Why
 	}
@@ -123,16 +123,16 @@ func morePairsAdvice(s Shift, d Difference, threshold float64) string {
 		return fmt.Sprintf("use interleaved pairs (--pairs, at least %d)", minPairs)
 	}
 	half := (math.Log1p(d.ChangeHi) - math.Log1p(d.ChangeLo)) / 2
-	room := math.Abs(math.Log1p(threshold) - math.Log1p(d.Change))
-	if room < half/math.Sqrt(1+maxSuggestedPairs/float64(s.Pairs)) {
+	margin := math.Abs(math.Log1p(threshold) - math.Log1p(d.Change))
+	if margin < half/math.Sqrt(1+maxSuggestedPairs/float64(s.Pairs)) {
 		return fmt.Sprintf("more than %d additional pairs would be needed: measure longer, on a quieter machine, or choose another threshold", maxSuggestedPairs)
 	}
-	n := int(math.Ceil(float64(s.Pairs)*half*half/(room*room))) - s.Pairs
+	n := int(math.Ceil(float64(s.Pairs)*half*half/(margin*margin))) - s.Pairs
 	return "a decision needs about " + display.Plural(int64(max(n, 1)), "more pair")
 }
 
-// signed prints a change: +12.3 %, −4 %.
-func signed(c float64) string {
+// formatSignedChange prints a change: +12.3 %, −4 %.
+func formatSignedChange(c float64) string {
 	if math.IsNaN(c) || math.IsInf(c, 0) {
 		return "unknown"
 	}

@@ -41,7 +41,7 @@ func TestGateTakesTheWorstOfFourPercentilesAndTheThroughput(t *testing.T) {
 	f := func(want Decision, by map[float64]Decision) {
 		t.Helper()
 		s := Shift{Rate: changed(0, 1000, 0, -interval[by[0]][1], -interval[by[0]][0])}
-		for _, p := range shares {
+		for _, p := range comparedQuantiles {
 			s.Points = append(s.Points, changed(p, 1000, 0, interval[by[p]][0], interval[by[p]][1]))
 		}
 		got, list := (&Result{Shifts: []Shift{s}, Options: Options{Threshold: 0.05}}).Gate()
@@ -79,6 +79,6 @@ func TestChangesHaveOneDecimalBelowTenPercent(t *testing.T) {
 	for c, want := range map[float64]string{
 		0.00049: "0%", 0.00051: "+0.1%", 0.0994: "+9.9%", -0.0996: "−10%", 0.126: "+13%", inf: "unknown", nan: "unknown",
 	} {
-		reporttest.Equal(t, fmt.Sprint("signed ", c), signed(c), want)
+		reporttest.Equal(t, fmt.Sprint("signed ", c), formatSignedChange(c), want)
 	}
 }

@@ -41,9 +41,9 @@ func (d Difference) Known() bool { return !math.IsNaN(d.ChangeLo) && !math.IsNaN
 // minBlocks is the minimum number of blocks for a confidence interval.
 const minBlocks = 10
 
-// replicates is the number of bootstrap samples. It makes the 95th percentile of the maximum of a
+// bootstrapSamples is the number of bootstrap samples. It makes the 95th percentile of the maximum of a
 // dozen errors stable to about 2 %.
-const replicates = 400
+const bootstrapSamples = 400
 
 // seed makes a comparison of the same runs give the same interval.
 const seed = 20260301
@@ -54,9 +54,9 @@ const minStandardError = 0.0005
 // quantiles returns the latencies of c at shares in microseconds and whether
 // each is supported.
 func quantiles(c *hlog.Counts) (v []float64, ok []bool) {
-	v, ok = make([]float64, len(shares)), make([]bool, len(shares))
-	c.Quantiles(shares, v)
-	for i, p := range shares {
+	v, ok = make([]float64, len(comparedQuantiles)), make([]bool, len(comparedQuantiles))
+	c.Quantiles(comparedQuantiles, v)
+	for i, p := range comparedQuantiles {
 		v[i] /= 1e3
 		ok[i] = result.Supported(p, c.Total+c.Infinite) && result.Supported(1-p, c.Total+c.Infinite)
 	}
@@ -66,24 +66,24 @@ func quantiles(c *hlog.Counts) (v []float64, ok []bool) {
 // blockShift compares two single runs with a block bootstrap. Resampling whole blocks of seconds
 // preserves the autocorrelation within a block. The intervals do not include run-to-run variation.
 func blockShift(a, b *Run) Shift {
-	s := Shift{A: a.Name, B: b.Name, Points: pointEstimates(a.All, b.All), Confounded: confounded(a, b)}
+	s := Shift{A: a.Name, B: b.Name, Points: pointEstimates(a.All, b.All), Confounded: whyConfounded(a, b)}
 	s.Rate = rateDifference(median(a.Rates), median(b.Rates))
 	if len(a.Blocks) < minBlocks || len(b.Blocks) < minBlocks {
 		s.Why = "an interval needs ten seconds of each run"
 		return s
 	}
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	n := len(shares) + 1 // the rate comes last
-	draws := make([][]float64, replicates)
+	n := len(comparedQuantiles) + 1 // the rate comes last
+	resamples := make([][]float64, bootstrapSamples)
 	scratch := hlog.NewCounts()
-	for i := range draws {
-		draws[i] = make([]float64, n)
+	for i := range resamples {
+		resamples[i] = make([]float64, n)
 		va, vb := resample(rnd, a, scratch), resample(rnd, b, scratch)
 		for k := range n {
-			draws[i][k] = logRatio(va[k], vb[k])
+			resamples[i][k] = logRatio(va[k], vb[k])
 		}
 	}
-	setBootstrapIntervals(&s, draws)
+	setBootstrapIntervals(&s, resamples)
 	return s
 }
 
@@ -91,15 +91,15 @@ func blockShift(a, b *Run) Shift {
 func pointEstimates(a, b *hlog.Counts) []Difference {
 	va, oka := quantiles(a)
 	vb, okb := quantiles(b)
-	out := make([]Difference, len(shares))
+	out := make([]Difference, len(comparedQuantiles))
 	nan := math.NaN()
-	for i, p := range shares {
+	for i, p := range comparedQuantiles {
 		out[i] = Difference{
 			P:         p,
 			A:         va[i],
 			B:         vb[i],
 			Supported: oka[i] && okb[i],
-			Change:    change(logRatio(va[i], vb[i])),
+			Change:    changeFromLogRatio(logRatio(va[i], vb[i])),
 			ChangeLo:  nan,
 			ChangeHi:  nan,
 		}
@@ -108,7 +108,14 @@ func pointEstimates(a, b *hlog.Counts) []Difference {
 }
 
 func rateDifference(a, b float64) Difference {
-	return Difference{A: a, B: b, Change: change(logRatio(a, b)), ChangeLo: math.NaN(), ChangeHi: math.NaN(), Supported: a > 0 && b > 0}
+	return Difference{
+		A:         a,
+		B:         b,
+		Change:    changeFromLogRatio(logRatio(a, b)),
+		ChangeLo:  math.NaN(),
+		ChangeHi:  math.NaN(),
+		Supported: a > 0 && b > 0,
+	}
 }
 
 // logRatio returns log(b/a), NaN where either is no positive finite number.
@@ -119,7 +126,7 @@ func logRatio(a, b float64) float64 {
 	return math.Log(b / a)
 }
 
-func change(log float64) float64 { return math.Expm1(log) }
+func changeFromLogRatio(log float64) float64 { return math.Expm1(log) }
 
 func median(list []float64) float64 {
 	if len(list) == 0 {
@@ -146,35 +153,35 @@ func resample(rnd *rand.Rand, r *Run, sum *hlog.Counts) []float64 {
 			picked = append(picked, r.Rates[lo:min(lo+per, len(r.Rates))]...)
 		}
 	}
-	v := make([]float64, len(shares), len(shares)+1)
-	sum.Quantiles(shares, v)
+	v := make([]float64, len(comparedQuantiles), len(comparedQuantiles)+1)
+	sum.Quantiles(comparedQuantiles, v)
 	return append(v, median(picked))
 }
 
 // setBootstrapIntervals computes simultaneous confidence intervals from bootstrap samples of the log ratios. Each
 // interval extends the same number of standard errors to either side. That number is the 95th
 // percentile, over the samples, of the largest standardized error.
-func setBootstrapIntervals(s *Shift, draws [][]float64) {
+func setBootstrapIntervals(s *Shift, resamples [][]float64) {
 	all := append(s.Points[:len(s.Points):len(s.Points)], s.Rate)
 	se := make([]float64, len(all))
 	use := make([]bool, len(all))
 	for k, d := range all {
 		centre := math.Log1p(d.Change)
 		sum, n := 0.0, 0
-		for _, x := range draws {
+		for _, x := range resamples {
 			if !math.IsNaN(x[k]) {
 				sum += (x[k] - centre) * (x[k] - centre)
 				n++
 			}
 		}
 		// A percentile that is infinite in any sample gets no interval.
-		use[k] = d.Supported && !math.IsNaN(centre) && n == len(draws)
+		use[k] = d.Supported && !math.IsNaN(centre) && n == len(resamples)
 		if use[k] {
 			se[k] = max(math.Sqrt(sum/float64(n)), minStandardError)
 		}
 	}
-	worst := make([]float64, len(draws))
-	for i, x := range draws {
+	worst := make([]float64, len(resamples))
+	for i, x := range resamples {
 		for k, d := range all {
 			if use[k] {
 				worst[i] = max(worst[i], math.Abs(x[k]-math.Log1p(d.Change))/se[k])
@@ -186,7 +193,7 @@ func setBootstrapIntervals(s *Shift, draws [][]float64) {
 	for k := range all {
 		if use[k] {
 			centre := math.Log1p(all[k].Change)
-			all[k].ChangeLo, all[k].ChangeHi = change(centre-c*se[k]), change(centre+c*se[k])
+			all[k].ChangeLo, all[k].ChangeHi = changeFromLogRatio(centre-c*se[k]), changeFromLogRatio(centre+c*se[k])
 		}
 	}
 	s.Points, s.Rate = all[:len(s.Points)], all[len(s.Points)]
@@ -214,9 +221,9 @@ func pairedShift(runs []*Run) Shift {
 	n := len(runs) / 2
 	a, b := hlog.NewCounts(), hlog.NewCounts()
 	var ra, rb []float64
-	k := len(shares) + 1
+	k := len(comparedQuantiles) + 1
 	d := make([][]float64, n)
-	supported := make([]bool, len(shares))
+	supported := make([]bool, len(comparedQuantiles))
 	for i := range supported {
 		supported[i] = true
 	}
@@ -231,7 +238,7 @@ func pairedShift(runs []*Run) Shift {
 		d[i] = make([]float64, k)
 		for j := range k {
 			d[i][j] = logRatio(va[j], vb[j])
-			if j < len(shares) {
+			if j < len(comparedQuantiles) {
 				supported[j] = supported[j] && oka[j] && okb[j]
 			}
 		}
@@ -244,7 +251,7 @@ func pairedShift(runs []*Run) Shift {
 		Pairs:  n,
 	}
 	for i := range n {
-		s.Confounded = cmp.Or(s.Confounded, confounded(runs[2*i], runs[2*i+1]))
+		s.Confounded = cmp.Or(s.Confounded, whyConfounded(runs[2*i], runs[2*i+1]))
 	}
 	for j := range s.Points {
 		s.Points[j].Supported = supported[j]
@@ -270,14 +277,14 @@ func setPairedIntervals(s *Shift, d [][]float64) {
 		se[j] = max(math.Sqrt(se[j]/float64(max(n-1, 1)*n)), minStandardError)
 		use[j] = all[j].Supported && !math.IsNaN(mean[j])
 		if use[j] {
-			all[j].Change = change(mean[j])
+			all[j].Change = changeFromLogRatio(mean[j])
 		}
 	}
 	if n >= minPairs {
 		c := signFlipCriticalValue(d, mean, se, use)
 		for j := range k {
 			if use[j] {
-				all[j].ChangeLo, all[j].ChangeHi = change(mean[j]-c*se[j]), change(mean[j]+c*se[j])
+				all[j].ChangeLo, all[j].ChangeHi = changeFromLogRatio(mean[j]-c*se[j]), changeFromLogRatio(mean[j]+c*se[j])
 			}
 		}
 	} else {

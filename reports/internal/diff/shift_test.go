@@ -149,7 +149,7 @@ func TestResamplingKeepsTheRatesOfABlockWithItsLatencies(t *testing.T) {
 	rnd, sum, medians := rand.New(rand.NewPCG(1, 1)), hlog.NewCounts(), map[float64]bool{}
 	for range 30 {
 		v := resample(rnd, r, sum)
-		p50, rate := v[slices.Index(shares, 0.5)]/1e6, v[len(shares)]
+		p50, rate := v[slices.Index(comparedQuantiles, 0.5)]/1e6, v[len(comparedQuantiles)]
 		medians[rate] = true
 		if sum.Total != 11 || math.Abs(p50-rate) > 0.26 {
 			t.Errorf("%d blocks with a p50 of %v ms have the rate %v", sum.Total, p50, rate)

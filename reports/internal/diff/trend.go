@@ -18,33 +18,33 @@ import (
 
 // metric is a quantity that the trend report tracks.
 type metric struct {
-	name  string
-	unit  string // label of the y axis
-	log   bool   // the values are microseconds, drawn on a log axis
-	of    func(p result.Percentiles, r *result.Run) float64
-	print func(float64) string
+	name    string
+	unit    string // label of the y axis
+	log     bool   // the values are microseconds, drawn on a log axis
+	valueOf func(p result.Percentiles, r *result.Run) float64
+	format  func(float64) string
 }
 
 var metrics = []metric{
 	{
-		name:  "p50",
-		unit:  "p50 of response times",
-		log:   true,
-		of:    func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p50", p.P50) },
-		print: display.Micros,
+		name:    "p50",
+		unit:    "p50 of response times",
+		log:     true,
+		valueOf: func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p50", p.P50) },
+		format:  display.Micros,
 	},
 	{
-		name:  "p99",
-		unit:  "p99 of response times",
-		log:   true,
-		of:    func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p99", p.P99) },
-		print: display.Micros,
+		name:    "p99",
+		unit:    "p99 of response times",
+		log:     true,
+		valueOf: func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p99", p.P99) },
+		format:  display.Micros,
 	},
 	{
-		name:  "throughput",
-		unit:  "completed operations per second",
-		of:    func(_ result.Percentiles, r *result.Run) float64 { return r.Summary.AchievedOpsPerSec },
-		print: func(v float64) string { return display.Rate(v) + " ops/s" },
+		name:    "throughput",
+		unit:    "completed operations per second",
+		valueOf: func(_ result.Percentiles, r *result.Run) float64 { return r.Summary.AchievedOpsPerSec },
+		format:  func(v float64) string { return display.Rate(v) + " ops/s" },
 	},
 }
 
@@ -103,7 +103,7 @@ func Trend(dirs []string) (*page.Document, error) {
 		}
 		p := stats.Totals(x.run)
 		for _, m := range metrics {
-			x.values = append(x.values, m.of(p, x.run))
+			x.values = append(x.values, m.valueOf(p, x.run))
 		}
 		x.run.Series, x.run.Nodes = nil, nil // save memory, because a trend may have hundreds of runs
 		kept = append(kept, x)
@@ -154,7 +154,7 @@ func trendDocument(list []trendRun, v page.Verdicts) *page.Document {
 	}
 	changed := map[string]int{}
 	for i, m := range metrics {
-		values, at := series(list, i)
+		values, at := metricSeries(list, i)
 		points := findChangePoints(values)
 		changed[m.name] = len(points)
 		for _, c := range points {
@@ -182,7 +182,7 @@ func trendDocument(list []trendRun, v page.Verdicts) *page.Document {
 		})
 	}
 	d.Add("trend", "Results by run", figures...)
-	d.Add("verdicts", "Checks", sorted(v))
+	d.Add("verdicts", "Checks", sortedBySeverity(v))
 	if len(table.Rows) > 0 {
 		d.Add("changes", "Change points", table)
 	}
@@ -190,8 +190,8 @@ func trendDocument(list []trendRun, v page.Verdicts) *page.Document {
 	return d
 }
 
-// series returns a metric's known values and the runs they belong to.
-func series(list []trendRun, metric int) (values []float64, at []int) {
+// metricSeries returns a metric's known values and the runs they belong to.
+func metricSeries(list []trendRun, metric int) (values []float64, at []int) {
 	for i, x := range list {
 		if y := x.values[metric]; !math.IsNaN(y) && !math.IsInf(y, 1) && y > 0 {
 			values, at = append(values, y), append(at, i)
@@ -204,7 +204,7 @@ func trendTitle(changed map[string]int, n int) string {
 	var parts []string
 	for _, m := range metrics {
 		if c := changed[m.name]; c > 0 {
-			parts = append(parts, fmt.Sprintf("%s changed %s", m.name, times(c)))
+			parts = append(parts, fmt.Sprintf("%s changed %s", m.name, formatTimes(c)))
 		}
 	}
 	if n < 2*minSegment {
@@ -216,7 +216,7 @@ func trendTitle(changed map[string]int, n int) string {
 	return fmt.Sprintf("Over %s %s", display.Plural(n, "run"), strings.Join(parts, ", "))
 }
 
-func times(n int) string {
+func formatTimes(n int) string {
 	switch n {
 	case 1:
 		return "once"
@@ -228,16 +228,16 @@ func times(n int) string {
 
 func changeSentence(m metric, list []trendRun, at []int, c changePoint) string {
 	return fmt.Sprintf("%s changed by %s at run %d (%s): %s to %s",
-		m.name, signed(c.after/c.before-1), at[c.at]+1, list[at[c.at]].run.Summary.ID, m.print(c.before), m.print(c.after))
+		m.name, formatSignedChange(c.after/c.before-1), at[c.at]+1, list[at[c.at]].run.Summary.ID, m.format(c.before), m.format(c.after))
 }
 
 // changeRow returns a table row with the median and its confidence interval on either side of a change point.
 func changeRow(m metric, list []trendRun, values []float64, at []int, c changePoint) []page.Cell {
 	cell := func(part []float64) page.Cell {
 		s := benchmath.AssumeNothing.Summary(benchmath.NewSample(append([]float64(nil), part...), &benchmath.DefaultThresholds), confidence)
-		out := page.Cell{Text: m.print(s.Center), Raw: number(s.Center)}
+		out := page.Cell{Text: m.format(s.Center), Raw: formatNumber(s.Center)}
 		if !math.IsInf(s.Lo, 0) && !math.IsInf(s.Hi, 0) {
-			out.Note = m.print(s.Lo) + " to " + m.print(s.Hi)
+			out.Note = m.format(s.Lo) + " to " + m.format(s.Hi)
 		}
 		return out
 	}
@@ -247,7 +247,7 @@ func changeRow(m metric, list []trendRun, values []float64, at []int, c changePo
 		{Text: list[at[c.at]].dir},
 		cell(values[c.from:c.at]),
 		cell(values[c.at:c.to]),
-		{Text: signed(c.after/c.before - 1), Raw: number(c.after/c.before - 1)},
+		{Text: formatSignedChange(c.after/c.before - 1), Raw: formatNumber(c.after/c.before - 1)},
 		{Text: fmt.Sprintf("%.4f", c.p)},
 	}
 }
@@ -283,7 +283,7 @@ func trendPanel(m metric, values []float64, at []int, points []changePoint, runs
 		})
 		if c.at < len(values) {
 			x := float64(at[c.at]) + 0.5
-			p.Bands = append(p.Bands, chart.Band{From: x, To: x, Edge: &chart.Red, Label: signed(c.after/c.before - 1)})
+			p.Bands = append(p.Bands, chart.Band{From: x, To: x, Edge: &chart.Red, Label: formatSignedChange(c.after/c.before - 1)})
 		}
 		from = c.at
 	}
@@ -295,7 +295,7 @@ func trendPanel(m metric, values []float64, at []int, points []changePoint, runs
 	if n := len(values); n < runs {
 		of = fmt.Sprintf("%d of %s (the others have none: too few samples, or it includes failed operations)", n, of)
 	}
-	p.Alt = fmt.Sprintf("The %s of %s, %s: %s.", m.name, of, display.Between(slices.Min(values), slices.Max(values), m.print), found)
+	p.Alt = fmt.Sprintf("The %s of %s, %s: %s.", m.name, of, display.Between(slices.Min(values), slices.Max(values), m.format), found)
 	return p
 }
 
@@ -330,7 +330,7 @@ func runTable(list []trendRun) *page.Table {
 				continue
 			}
 			if !math.IsNaN(y) {
-				row = append(row, page.Cell{Text: m.print(y), Raw: number(y)})
+				row = append(row, page.Cell{Text: m.format(y), Raw: formatNumber(y)})
 				continue
 			}
 			row = append(row, page.Cell{Text: "not enough samples", Faint: true})

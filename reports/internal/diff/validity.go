@@ -16,11 +16,11 @@ const (
 	rateSigmas = 5
 )
 
-// validity evaluates the runs themselves. An invalid run on either side fails the gate, and a run
+// checkValidity evaluates the runs themselves. An invalid run on either side fails the gate, and a run
 // that was cut short, before its audit was complete, cannot pass it.
-func (r *Result) validity() (list []Judgement) {
-	for i, x := range r.given {
-		if slices.ContainsFunc(r.given[:i], func(y *Run) bool { return sameRun(x, y) }) {
+func (r *Result) checkValidity() (list []Judgement) {
+	for i, x := range r.allRuns {
+		if slices.ContainsFunc(r.allRuns[:i], func(y *Run) bool { return sameRun(x, y) }) {
 			continue
 		}
 		s := &x.Folder.Summary
@@ -67,9 +67,9 @@ func independentPairs(runs []*Run) (kept []*Run, repeated int) {
 	return kept, repeated
 }
 
-// confounded says why a difference between a and b, or its absence, says nothing about a
+// whyConfounded says why a difference between a and b, or its absence, says nothing about a
 // regression. It returns "" if the comparison is meaningful.
-func confounded(a, b *Run) string {
+func whyConfounded(a, b *Run) string {
 	x, y := &a.Folder.Summary, &b.Folder.Summary
 	switch {
 	case sameRun(a, b):

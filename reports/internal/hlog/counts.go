@@ -12,60 +12,60 @@ import (
 
 // The layout of every histogram in a run folder; see result.NewHistogram.
 const (
-	lowest  = 128
-	highest = int64(result.MaxLatency / time.Nanosecond)
-	digits  = 3
+	lowestValue       = 128
+	highestValue      = int64(result.MaxLatency / time.Nanosecond)
+	significantDigits = 3
 
-	unitBits = 7    // log2(lowest)
-	subCount = 2048 // linear buckets that give three digits
-	halfBits = 10   // log2(subCount/2)
-	half     = subCount / 2
+	unitBits           = 7    // log2(lowest)
+	subBucketCount     = 2048 // linear buckets that give three digits
+	subBucketHalfBits  = 10   // log2(subBucketCount/2)
+	subBucketHalfCount = subBucketCount / 2
 )
 
-// buckets is the number of buckets in a histogram.
-var buckets = func() int64 { return int64(Index(highest)) + 1 }()
+// numBuckets is the number of buckets in a histogram.
+var numBuckets = func() int64 { return int64(Index(highestValue)) + 1 }()
 
 // Index returns the bucket of a value in nanoseconds. For a value above the histogram's range,
 // the index can be Buckets() or more.
 func Index(ns int64) int32 {
 	v := max(ns, 0) >> unitBits
-	if v < subCount {
+	if v < subBucketCount {
 		return int32(v)
 	}
-	shift := bits.Len64(uint64(v)) - (halfBits + 1)
-	return int32(int64(shift+1)<<halfBits + v>>shift - half)
+	shift := bits.Len64(uint64(v)) - (subBucketHalfBits + 1)
+	return int32(int64(shift+1)<<subBucketHalfBits + v>>shift - subBucketHalfCount)
 }
 
 // Value returns the range of bucket i in nanoseconds. As in HdrHistogram, a percentile is the
 // upper end of its bucket.
 func Value(i int32) (low, high int64) {
-	b := i>>halfBits - 1
-	sub := int64(i&(half-1)) + half
+	b := i>>subBucketHalfBits - 1
+	sub := int64(i&(subBucketHalfCount-1)) + subBucketHalfCount
 	if b < 0 {
-		sub, b = sub-half, 0
+		sub, b = sub-subBucketHalfCount, 0
 	}
 	low = sub << (int64(b) + unitBits)
 	return low, low + 1<<(int64(b)+unitBits) - 1
 }
 
 // Buckets returns the number of buckets in a histogram.
-func Buckets() int { return int(buckets) }
+func Buckets() int { return int(numBuckets) }
 
 // Counts is a dense histogram with the layout of result.NewHistogram.
 type Counts struct {
-	n        []int64
+	counts   []int64
 	lo, hi   int32 // touched buckets: [lo, hi)
 	Total    int64
 	Infinite int64 // operations that never completed; not included in Total
 }
 
 // NewCounts returns an empty histogram.
-func NewCounts() *Counts { return &Counts{n: make([]int64, buckets), lo: math.MaxInt32} }
+func NewCounts() *Counts { return &Counts{counts: make([]int64, numBuckets), lo: math.MaxInt32} }
 
 // Reset empties the histogram, in time proportional to the range of buckets in use.
 func (c *Counts) Reset() {
 	if c.hi > c.lo {
-		clear(c.n[c.lo:c.hi])
+		clear(c.counts[c.lo:c.hi])
 	}
 	c.lo, c.hi = math.MaxInt32, 0
 	c.Total, c.Infinite = 0, 0
@@ -78,14 +78,14 @@ func (c *Counts) Add(bins []Bin) {
 	}
 	c.lo, c.hi = min(c.lo, bins[0].Index), max(c.hi, bins[len(bins)-1].Index+1)
 	for _, b := range bins {
-		c.n[b.Index] += b.Count
+		c.counts[b.Index] += b.Count
 		c.Total += b.Count
 	}
 }
 
 func (c *Counts) add(i int32, n int64) {
 	c.lo, c.hi = min(c.lo, i), max(c.hi, i+1)
-	c.n[i] += n
+	c.counts[i] += n
 	c.Total += n
 }
 
@@ -93,7 +93,7 @@ func (c *Counts) add(i int32, n int64) {
 func (c *Counts) Merge(o *Counts) {
 	c.lo, c.hi = min(c.lo, o.lo), max(c.hi, o.hi)
 	for i := o.lo; i < o.hi; i++ {
-		c.n[i] += o.n[i]
+		c.counts[i] += o.counts[i]
 	}
 	c.Total += o.Total
 	c.Infinite += o.Infinite
@@ -103,8 +103,8 @@ func (c *Counts) Merge(o *Counts) {
 func (c *Counts) Sparse(bins []Bin) []Bin {
 	bins = bins[:0]
 	for i := c.lo; i < c.hi; i++ {
-		if c.n[i] > 0 {
-			bins = append(bins, Bin{i, c.n[i]})
+		if c.counts[i] > 0 {
+			bins = append(bins, Bin{i, c.counts[i]})
 		}
 	}
 	return bins
@@ -127,7 +127,7 @@ func (c *Counts) Quantiles(p, out []float64) {
 		}
 		for cum < rank {
 			i++
-			cum += c.n[i]
+			cum += c.counts[i]
 		}
 		_, high := Value(i)
 		out[k] = float64(high)
@@ -143,14 +143,19 @@ func (c *Counts) Quantile(p float64) float64 {
 
 // Histogram converts the finite samples to the library's type, which result.Summarize needs.
 func (c *Counts) Histogram() *hdr.Histogram {
-	return hdr.Import(&hdr.Snapshot{LowestTrackableValue: lowest, HighestTrackableValue: highest, SignificantFigures: digits, Counts: c.n})
+	return hdr.Import(&hdr.Snapshot{
+		LowestTrackableValue:  lowestValue,
+		HighestTrackableValue: highestValue,
+		SignificantFigures:    significantDigits,
+		Counts:                c.counts,
+	})
 }
 
 // Each calls f for each non-empty bucket in ascending order.
 func (c *Counts) Each(f func(i int32, n int64)) {
 	for i := c.lo; i < c.hi; i++ {
-		if c.n[i] > 0 {
-			f(i, c.n[i])
+		if c.counts[i] > 0 {
+			f(i, c.counts[i])
 		}
 	}
 }

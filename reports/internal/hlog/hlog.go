@@ -25,11 +25,11 @@ import (
 
 // Limits on the memory that a corrupt or hostile log can demand, and constants of the V2 encoding.
 const (
-	maxLine    = 1 << 20 // bytes of one interval's line; a full histogram takes 60 KB
-	maxPayload = 1 << 20 // bytes of one decompressed histogram
-	headerSize = 40      // bytes of the header of a decompressed V2 histogram
-	cookieV2   = 0x1c849303
-	cookieV2Z  = 0x1c849304
+	maxLineBytes       = 1 << 20 // bytes of one interval's line; a full histogram takes 60 KB
+	maxPayloadBytes    = 1 << 20 // bytes of one decompressed histogram
+	headerSize         = 40      // bytes of the header of a decompressed V2 histogram
+	cookieV2           = 0x1c849303
+	cookieV2Compressed = 0x1c849304
 )
 
 // Bin is one non-empty bucket of a histogram.
@@ -49,13 +49,13 @@ type Interval struct {
 
 // Reader reads one interval log.
 type Reader struct {
-	f       *os.File
-	in      *bufio.Reader
-	base    float64 // seconds added to every time stamp
-	raw     []byte  // base64-decoded line
-	payload bytes.Buffer
-	z       io.ReadCloser
-	iv      Interval
+	f        *os.File
+	in       *bufio.Reader
+	baseTime float64 // seconds added to every time stamp
+	raw      []byte  // base64-decoded line
+	payload  bytes.Buffer
+	inflater io.ReadCloser
+	interval Interval
 }
 
 // Open opens a log. The caller closes it.
@@ -99,12 +99,12 @@ func (r *Reader) readLine() ([]byte, error) {
 	line, err := r.in.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
 		long := append([]byte(nil), line...)
-		for errors.Is(err, bufio.ErrBufferFull) && len(long) <= maxLine {
+		for errors.Is(err, bufio.ErrBufferFull) && len(long) <= maxLineBytes {
 			line, err = r.in.ReadSlice('\n')
 			long = append(long, line...)
 		}
-		if len(long) > maxLine {
-			return nil, fmt.Errorf("a line of more than %d bytes", maxLine)
+		if len(long) > maxLineBytes {
+			return nil, fmt.Errorf("a line of more than %d bytes", maxLineBytes)
 		}
 		line = long
 	}
@@ -124,7 +124,7 @@ func (r *Reader) parseComment(line []byte) error {
 	if err != nil {
 		return fmt.Errorf("base time %q is not a number", text)
 	}
-	r.base = base
+	r.baseTime = base
 	return nil
 }
 
@@ -139,15 +139,15 @@ func (r *Reader) parseInterval(line []byte) (*Interval, error) {
 	if err1 != nil || err2 != nil || !(math.Abs(from) < 1e12) || !(length >= 0 && length < 1e9) {
 		return nil, fmt.Errorf("invalid timestamps %q, %q", parts[0], parts[1])
 	}
-	r.iv = Interval{
-		FromMS: int64(math.Round((from + r.base) * 1000)),
-		ToMS:   int64(math.Round((from + r.base + length) * 1000)),
-		Bins:   r.iv.Bins[:0],
+	r.interval = Interval{
+		FromMS: int64(math.Round((from + r.baseTime) * 1000)),
+		ToMS:   int64(math.Round((from + r.baseTime + length) * 1000)),
+		Bins:   r.interval.Bins[:0],
 	}
 	if err := r.decodeHistogram(parts[3]); err != nil {
 		return nil, err
 	}
-	return &r.iv, nil
+	return &r.interval, nil
 }
 
 func (r *Reader) decodeHistogram(text []byte) error {
@@ -159,7 +159,7 @@ func (r *Reader) decodeHistogram(text []byte) error {
 		return err
 	}
 	raw := r.raw[:n]
-	if n < 8 || binary.BigEndian.Uint32(raw)&^0xf0 != cookieV2Z {
+	if n < 8 || binary.BigEndian.Uint32(raw)&^0xf0 != cookieV2Compressed {
 		return errors.New("not a compressed V2 histogram")
 	}
 	if err := r.inflate(raw[8:]); err != nil {
@@ -169,9 +169,9 @@ func (r *Reader) decodeHistogram(text []byte) error {
 	if len(p) < headerSize || binary.BigEndian.Uint32(p)&^0xf0 != cookieV2 {
 		return errors.New("not a V2 histogram")
 	}
-	sameLayout := int64(binary.BigEndian.Uint32(p[12:])) == digits &&
-		int64(binary.BigEndian.Uint64(p[16:])) == lowest &&
-		int64(binary.BigEndian.Uint64(p[24:])) == highest
+	sameLayout := int64(binary.BigEndian.Uint32(p[12:])) == significantDigits &&
+		int64(binary.BigEndian.Uint64(p[16:])) == lowestValue &&
+		int64(binary.BigEndian.Uint64(p[24:])) == highestValue
 	if !sameLayout {
 		return r.convertLayout(text)
 	}
@@ -184,18 +184,18 @@ func (r *Reader) decodeHistogram(text []byte) error {
 
 func (r *Reader) inflate(data []byte) (err error) {
 	src := bytes.NewReader(data)
-	if r.z == nil {
-		r.z, err = zlib.NewReader(src)
+	if r.inflater == nil {
+		r.inflater, err = zlib.NewReader(src)
 	} else {
-		err = r.z.(zlib.Resetter).Reset(src, nil)
+		err = r.inflater.(zlib.Resetter).Reset(src, nil)
 	}
 	if err != nil {
 		return err
 	}
 	r.payload.Reset()
-	n, err := r.payload.ReadFrom(io.LimitReader(r.z, maxPayload+1))
-	if err == nil && n > maxPayload {
-		err = fmt.Errorf("a histogram of more than %d bytes", maxPayload)
+	n, err := r.payload.ReadFrom(io.LimitReader(r.inflater, maxPayloadBytes+1))
+	if err == nil && n > maxPayloadBytes {
+		err = fmt.Errorf("a histogram of more than %d bytes", maxPayloadBytes)
 	}
 	return err
 }
@@ -213,20 +213,20 @@ func (r *Reader) decodeCounts(p []byte) error {
 		v := int64(u>>1) ^ -int64(u&1)
 		if v < 0 {
 			at -= v
-			if at > buckets || at < 0 {
+			if at > numBuckets || at < 0 {
 				return errors.New("too many buckets")
 			}
 			continue
 		}
-		if at >= buckets {
+		if at >= numBuckets {
 			return errors.New("too many buckets")
 		}
 		if v > 0 {
-			if v > math.MaxInt64-r.iv.Total {
+			if v > math.MaxInt64-r.interval.Total {
 				return errors.New("sample count overflows")
 			}
-			r.iv.Bins = append(r.iv.Bins, Bin{int32(at), v})
-			r.iv.Total += v
+			r.interval.Bins = append(r.interval.Bins, Bin{int32(at), v})
+			r.interval.Total += v
 		}
 		at++
 	}
@@ -265,12 +265,12 @@ func (r *Reader) convertLayout(text []byte) (err error) {
 			continue
 		}
 		i := Index(b.To)
-		if int64(i) >= buckets {
-			r.iv.Beyond += b.Count
+		if int64(i) >= numBuckets {
+			r.interval.Beyond += b.Count
 			continue
 		}
 		sum.add(i, b.Count)
 	}
-	r.iv.Bins, r.iv.Total = sum.Sparse(r.iv.Bins), sum.Total
+	r.interval.Bins, r.interval.Total = sum.Sparse(r.interval.Bins), sum.Total
 	return nil
 }

@@ -48,7 +48,7 @@ func pages(t *testing.T) map[string]string {
 	out := map[string]string{}
 	for name, path := range map[string]string{"run": run, "knee": knee, "matrix": matrix, "overload": overload,
 		"plan": filepath.Join("..", "..", "capacity", "testdata", "plan.json")} {
-		d, err := document(path)
+		d, err := loadDocument(path)
 		if err != nil {
 			t.Fatal(err)
 		}

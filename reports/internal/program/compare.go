@@ -20,8 +20,8 @@ import (
 // maxRuns limits the runs in a comparison or a trend.
 const maxRuns = 500
 
-// compare compares run folders, the first being the baseline.
-func compare(dirs []string, o options, out io.Writer) error {
+// runCompare compares run folders, the first being the baseline.
+func runCompare(dirs []string, o options, out io.Writer) error {
 	if slices.ContainsFunc(dirs, isPlan) {
 		return comparePlans(dirs, o, out)
 	}
@@ -36,7 +36,7 @@ func compare(dirs []string, o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := writeDocument(diff.Document(r, o.gate), o, func() error { return compareJSON(r, out) }, out); err != nil {
+	if err := writeDocument(diff.Document(r, o.gate), o, func() error { return printComparisonJSON(r, out) }, out); err != nil {
 		return err
 	}
 	if !o.gate {
@@ -158,7 +158,7 @@ func writePart(d *page.Document, o options, out io.Writer) error {
 	if err != nil {
 		return command.Usage(err)
 	}
-	return picture{format: format, narrow: o.narrow, dark: o.dark}.write(o.output, f, out)
+	return plotOptions{format: format, narrow: o.narrow, dark: o.dark}.write(o.output, f, out)
 }
 
 // comparisonDocument is the JSON form of a comparison.
@@ -195,8 +195,8 @@ type point struct {
 	Interval   *[2]float64 `json:"interval95"`
 }
 
-// compareJSON prints a comparison in format headroom-compare/1.
-func compareJSON(r *diff.Result, out io.Writer) error {
+// printComparisonJSON prints a comparison in format headroom-compare/1.
+func printComparisonJSON(r *diff.Result, out io.Writer) error {
 	whole, list := r.Gate()
 	doc := comparisonDocument{
 		Format:   "headroom-compare/1",
@@ -209,10 +209,17 @@ func compareJSON(r *diff.Result, out io.Writer) error {
 		doc.Judged = append(doc.Judged, gateResult{j.Run, j.Of, string(j.Decision), j.Text})
 	}
 	for _, s := range r.Shifts {
-		x := shiftResult{A: s.A, B: s.B, Pairs: s.Pairs, Points: []point{}, Throughput: finite(s.Rate.Change), Interval: intervalOf(s.Rate)}
+		x := shiftResult{
+			A:          s.A,
+			B:          s.B,
+			Pairs:      s.Pairs,
+			Points:     []point{},
+			Throughput: finiteOrNil(s.Rate.Change),
+			Interval:   intervalOf(s.Rate),
+		}
 		for _, d := range s.Points {
 			if d.Supported {
-				x.Points = append(x.Points, point{d.P, finite(d.A), finite(d.B), finite(d.Change), intervalOf(d)})
+				x.Points = append(x.Points, point{d.P, finiteOrNil(d.A), finiteOrNil(d.B), finiteOrNil(d.Change), intervalOf(d)})
 			}
 		}
 		doc.Shifts = append(doc.Shifts, x)
@@ -222,7 +229,7 @@ func compareJSON(r *diff.Result, out io.Writer) error {
 	return e.Encode(doc)
 }
 
-func finite(v float64) *float64 {
+func finiteOrNil(v float64) *float64 {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return nil
 	}
@@ -236,8 +243,8 @@ func intervalOf(d diff.Difference) *[2]float64 {
 	return &[2]float64{d.ChangeLo, d.ChangeHi}
 }
 
-// trend shows runs over time. The arguments are run folders, or one folder that contains them.
-func trend(paths []string, o options, out io.Writer) error {
+// runTrend shows runs over time. The arguments are run folders, or one folder that contains them.
+func runTrend(paths []string, o options, out io.Writer) error {
 	dirs := paths
 	if len(paths) == 1 && !hasFile(paths[0], "run.json") {
 		var err error

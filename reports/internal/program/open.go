@@ -15,8 +15,8 @@ import (
 	"headroom/reports/page"
 )
 
-// document returns the report of a plan file, or of the folder of a run, study or sizing job.
-func document(path string) (*page.Document, error) {
+// loadDocument returns the report of a plan file, or of the folder of a run, study or sizing job.
+func loadDocument(path string) (*page.Document, error) {
 	if isPlan(path) {
 		return capacity.Open(planfile.Locate(path))
 	}

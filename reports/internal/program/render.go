@@ -27,10 +27,10 @@ func writeFile(path string, f func(io.Writer) error) error {
 	return os.Rename(path+".tmp", path)
 }
 
-// html writes the HTML report of a run, study or plan.
-func html(words []string, o options, out io.Writer) error {
+// runHTML writes the HTML report of a run, study or plan.
+func runHTML(words []string, o options, out io.Writer) error {
 	path, output := words[0], o.output
-	d, err := document(path)
+	d, err := loadDocument(path)
 	if err != nil {
 		return err
 	}
@@ -47,11 +47,11 @@ func html(words []string, o options, out io.Writer) error {
 	return nil
 }
 
-// terminal prints the result of a run, study or plan as text.
-func terminal(words []string, o options, out io.Writer) error {
+// runTerminal prints the result of a run, study or plan as text.
+func runTerminal(words []string, o options, out io.Writer) error {
 	path := words[0]
 	if !hasFile(path, "run.json") {
-		d, err := document(path)
+		d, err := loadDocument(path)
 		if err != nil {
 			return err
 		}
@@ -64,8 +64,8 @@ func terminal(words []string, o options, out io.Writer) error {
 	return runs.Terminal(out, f, o.report, o.verbose)
 }
 
-// summary prints the five lines of a run.
-func summary(words []string, o options, out io.Writer) error {
+// runSummary prints the five lines of a run.
+func runSummary(words []string, o options, out io.Writer) error {
 	f, err := loadFacts(words[0])
 	if err != nil {
 		return err
@@ -76,16 +76,16 @@ func summary(words []string, o options, out io.Writer) error {
 	return nil
 }
 
-// picture holds the options for exporting a plot.
-type picture struct {
+// plotOptions holds the options for exporting a plot.
+type plotOptions struct {
 	format       string // png, svg, pdf
 	output       string // a file, or a directory for several
 	narrow, dark bool
 }
 
-// plots exports the named plots, or all plots if there are no names.
-func plots(path string, names []string, p picture, out io.Writer) error {
-	d, err := document(path)
+// exportPlots exports the named plots, or all plots if there are no names.
+func exportPlots(path string, names []string, p plotOptions, out io.Writer) error {
+	d, err := loadDocument(path)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func plots(path string, names []string, p picture, out io.Writer) error {
 	return nil
 }
 
-func (p picture) write(path string, f *page.Figure, out io.Writer) error {
+func (p plotOptions) write(path string, f *page.Figure, out io.Writer) error {
 	pic := chart.Picture{Figure: f.Wide, Caption: f.Caption, Dark: p.dark}
 	if p.narrow {
 		pic.Figure = f.Narrow
@@ -134,10 +134,10 @@ func (p picture) write(path string, f *page.Figure, out io.Writer) error {
 	return nil
 }
 
-// tables prints the named tables as Markdown or CSV. Without names, it prints the whole document
+// exportTables prints the named tables as Markdown or CSV. Without names, it prints the whole document
 // as Markdown, or lists the tables for CSV.
-func tables(path string, names []string, format string, out io.Writer) error {
-	d, err := document(path)
+func exportTables(path string, names []string, format string, out io.Writer) error {
+	d, err := loadDocument(path)
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ func serveDir(words []string, o options, out io.Writer) error {
 		return command.Usagef("--listen %s is not on loopback: reports contain host names and commands, so they are served locally only (use ssh -L for remote access)",
 			o.listen)
 	}
-	s, err := serve.New(serve.Config{Dir: dir, Render: document, Compare: compareDocument})
+	s, err := serve.New(serve.Config{Dir: dir, Render: loadDocument, Compare: compareDocument})
 	if err != nil {
 		return err
 	}

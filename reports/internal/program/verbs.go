@@ -45,8 +45,8 @@ func (o *options) flags() *pflag.FlagSet {
 	return f
 }
 
-// verb returns a command that registers the given flags and then calls run.
-func verb(run func(words []string, o options, out io.Writer) error, flags ...string) func(*pflag.FlagSet) command.Run {
+// newCommand returns a command that registers the given flags and then calls run.
+func newCommand(run func(words []string, o options, out io.Writer) error, flags ...string) func(*pflag.FlagSet) command.Run {
 	return func(f *pflag.FlagSet) command.Run {
 		var o options
 		all := o.flags()
@@ -72,42 +72,42 @@ headroom-reports compare runs/before runs/after  # compare two runs`,
 			"DIR":  {Path: command.Dirs, Check: command.Exists("specify a directory that contains run folders")},
 			"PLOT": {Text: "the name of a plot, such as latency; the default is all plots"},
 		},
-		VerbGroups: verbGroups,
+		VerbGroups: commandGroups,
 		Verbs: []command.Verb{
 			{Name: "html", Args: "RUN", About: "write a self-contained HTML report",
-				Example: "headroom-reports html runs/a -o a.html", Make: verb(html, "out")},
+				Example: "headroom-reports html runs/a -o a.html", Make: newCommand(runHTML, "out")},
 			{Name: "terminal", Args: "RUN", About: "print the result as text, in about one screen",
-				Example: "headroom-reports terminal runs/a", Make: verb(terminal, "report", "verbose")},
+				Example: "headroom-reports terminal runs/a", Make: newCommand(runTerminal, "report", "verbose")},
 			{Name: "summary", Args: "RUN", About: "print the key numbers of a run in five lines",
-				Example: "headroom-reports summary runs/a", Make: verb(summary, "report")},
-			plotVerb("png"), plotVerb("svg"), plotVerb("pdf"),
+				Example: "headroom-reports summary runs/a", Make: newCommand(runSummary, "report")},
+			plotCommand("png"), plotCommand("svg"), plotCommand("pdf"),
 			{Name: "compare", Args: "RUN RUN…", About: "compare each run with the first, with confidence intervals, or compare plans",
 				Example: "headroom-reports compare runs/before runs/after --gate --threshold 5%",
-				Make: verb(compare, "out", "force", "pairs", "gate", "threshold", "undecided", "markdown", "json", "plot",
+				Make: newCommand(runCompare, "out", "force", "pairs", "gate", "threshold", "undecided", "markdown", "json", "plot",
 					"table", "narrow", "dark", "verbose")},
 			{Name: "trend", Args: "RUN…", About: "plot runs over time and detect change points",
 				Text:    "Given one directory, it uses all runs below it.",
 				Example: "headroom-reports trend runs -o trend.html",
-				Make:    verb(trend, "out", "markdown", "plot", "table", "narrow", "dark", "verbose")},
+				Make:    newCommand(runTrend, "out", "markdown", "plot", "table", "narrow", "dark", "verbose")},
 			{Name: "verify", Args: "RUN", About: "recompute run.json from the raw data; exit with code 3 on a mismatch",
-				Example: "headroom-reports verify runs/a --all", Make: verb(verify, "all", "json")},
+				Example: "headroom-reports verify runs/a --all", Make: newCommand(runVerify, "all", "json")},
 			{Name: "serve", Args: "DIR", About: "serve a sortable list of the results below DIR on loopback",
-				Example: "headroom-reports serve runs", Make: verb(serveDir, "listen")},
-			tableVerb("md", "print the report or some of its tables as Markdown"),
-			tableVerb("csv", "print tables as CSV, or list their names"),
+				Example: "headroom-reports serve runs", Make: newCommand(serveDir, "listen")},
+			tableCommand("md", "print the report or some of its tables as Markdown"),
+			tableCommand("csv", "print tables as CSV, or list their names"),
 		},
 	}
 }
 
-func plotVerb(format string) command.Verb {
+func plotCommand(format string) command.Verb {
 	return command.Verb{Name: format, Args: "RUN [PLOT…]", About: "export plots as " + strings.ToUpper(format),
 		Example: "headroom-reports " + format + " runs/a -o plots",
-		Make: verb(func(w []string, o options, out io.Writer) error {
-			return plots(w[0], w[1:], picture{format: format, output: o.output, narrow: o.narrow, dark: o.dark}, out)
+		Make: newCommand(func(w []string, o options, out io.Writer) error {
+			return exportPlots(w[0], w[1:], plotOptions{format: format, output: o.output, narrow: o.narrow, dark: o.dark}, out)
 		}, "out", "narrow", "dark")}
 }
 
-func tableVerb(format, about string) command.Verb {
+func tableCommand(format, about string) command.Verb {
 	return command.Verb{Name: format, Args: "RUN [TABLE…]", About: about, Example: "headroom-reports " + format + " runs/a",
-		Make: verb(func(w []string, _ options, out io.Writer) error { return tables(w[0], w[1:], format, out) })}
+		Make: newCommand(func(w []string, _ options, out io.Writer) error { return exportTables(w[0], w[1:], format, out) })}
 }

@@ -11,8 +11,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// verify recomputes the results of a run folder from its raw files. A mismatch leads to exit code 3.
-func verify(words []string, o options, out io.Writer) error {
+// runVerify recomputes the results of a run folder from its raw files. A mismatch leads to exit code 3.
+func runVerify(words []string, o options, out io.Writer) error {
 	dir := words[0]
 	r, err := recompute.Check(dir)
 	if err != nil {
@@ -26,7 +26,7 @@ func verify(words []string, o options, out io.Writer) error {
 			return err
 		}
 	} else {
-		verifyText(r, o.all, out)
+		printVerification(r, o.all, out)
 	}
 	if bad > 0 {
 		verb := "do"
@@ -39,7 +39,7 @@ func verify(words []string, o options, out io.Writer) error {
 	return nil
 }
 
-func verifyText(r *recompute.Report, all bool, out io.Writer) {
+func printVerification(r *recompute.Report, all bool, out io.Writer) {
 	t := &page.Table{Head: []string{"Number", "in run.json", "recomputed", "from", "state"},
 		Words: map[int]bool{1: true, 2: true, 3: true, 4: true}}
 	for _, f := range r.Findings {

@@ -69,11 +69,11 @@ func latencyCaption(f *stats.Facts) string {
 	if infinite > 0 {
 		text += fmt.Sprintf("; in %s failed operations made it infinite", display.Plural(infinite, "second"))
 	}
-	return text + "." + binRemark(f)
+	return text + "." + binWidthNote(f)
 }
 
-// binRemark explains what each point represents if the bins are wider than one second.
-func binRemark(f *stats.Facts) string {
+// binWidthNote explains what each point represents if the bins are wider than one second.
+func binWidthNote(f *stats.Facts) string {
 	if f.Step <= 1 {
 		return ""
 	}
@@ -100,12 +100,12 @@ func redundancyCaption(f *stats.Facts) string {
 		display.MeasuredSeconds(sum), formatTime(first.From), formatTime(last.To))
 }
 
-func ninesCaption(f *stats.Facts) string {
+func percentileCurvesCaption(f *stats.Facts) string {
 	for _, c := range f.Curves {
 		if c.Kind != result.Response {
 			continue
 		}
-		return strings.Join(percentileClauses(c.Percentiles), ", ") + ". This covers " + wholePeriod(f) +
+		return strings.Join(percentileClauses(c.Percentiles), ", ") + ". This covers " + measuredPhaseName(f) +
 			". Response time is measured from the intended start, and service time from the actual send. " +
 			"Scheduling lag is the time between the intended and the actual send. Dashed lines have too few samples to be reliable."
 	}
@@ -155,7 +155,7 @@ func auditFindings(f *stats.Facts) string {
 		}
 		return "The run was not audited."
 	}
-	wrong := wrongReads(a)
+	wrong := wrongReadsText(a)
 	switch {
 	case lossUnchecked(a) && wrong == "":
 		return "Whether a write was lost is not known: " + whyLossUnchecked(a) + "."
@@ -202,16 +202,16 @@ func heatCaption(f *stats.Facts) string {
 
 // percentileClauses returns a clause for each of p50, p99 and p99.9, such as "99% within 2 ms".
 func percentileClauses(p result.Percentiles) (out []string) {
-	if infinite(p, "p50") {
+	if isInfinite(p, "p50") {
 		return []string{"Half of all operations or more failed, and count as infinitely slow"}
 	}
 	known, never := false, []string{}
 	for _, x := range []struct{ name, share string }{{"p50", "half of all operations"}, {"p99", "99%"}, {"p99_9", "99.9%"}} {
 		switch text, why := percentileParts(p, x.name); {
-		case infinite(p, x.name):
+		case isInfinite(p, x.name):
 			never = append(never, x.share)
 		case why != "":
-			out = append(out, x.share+" unknown: "+percentile(p, x.name))
+			out = append(out, x.share+" unknown: "+formatPercentile(p, x.name))
 		case known:
 			out = append(out, x.share+" within "+text)
 		default:
@@ -219,7 +219,7 @@ func percentileClauses(p result.Percentiles) (out []string) {
 		}
 	}
 	if len(never) > 0 {
-		out = append(out, join(never)+" not at all, because failed operations count as infinite")
+		out = append(out, joinClauses(never)+" not at all, because failed operations count as infinite")
 	}
 	out[0] = strings.ToUpper(out[0][:1]) + out[0][1:]
 	return out

@@ -14,8 +14,8 @@ import (
 // timeFigures holds the charts that share the time axis. A chart without data is nil.
 type timeFigures struct{ throughput, latency, heat *page.Figure }
 
-// timelines draws throughput, latency and the heat map.
-func timelines(f *stats.Facts) (out timeFigures) {
+// drawTimeFigures draws throughput, latency and the heat map.
+func drawTimeFigures(f *stats.Facts) (out timeFigures) {
 	if len(f.Bins) == 0 {
 		return out
 	}
@@ -26,7 +26,7 @@ func timelines(f *stats.Facts) (out timeFigures) {
 	}
 	for i := range panels {
 		panels[i].From, panels[i].To = 0, f.End()
-		panels[i].Bands = bands(f)
+		panels[i].Bands = eventBands(f)
 		panels[i].NameBands = i == 0
 	}
 	panels[0].Alt = throughputCaption(f)
@@ -66,8 +66,8 @@ func droppedNote(f chart.Figure) string {
 	return display.Plural(f.Dropped, "more event") + " without a label: see the availability table."
 }
 
-// figure draws one panel in both widths.
-func figure(name string, p chart.Panel) *page.Figure {
+// panelFigure draws one panel in both widths.
+func panelFigure(name string, p chart.Panel) *page.Figure {
 	return &page.Figure{Name: name, Caption: p.Alt, Wide: p.Draw(chart.Wide), Narrow: p.Draw(chart.Narrow)}
 }
 
@@ -75,8 +75,8 @@ func figure(name string, p chart.Panel) *page.Figure {
 // hold a million events.
 const maxBands = 400
 
-// bands returns the events of the run as background bands for the time series charts.
-func bands(f *stats.Facts) []chart.Band {
+// eventBands returns the events of the run as background bands for the time series charts.
+func eventBands(f *stats.Facts) []chart.Band {
 	var out []chart.Band
 	end := f.End()
 	for _, p := range f.Phases {
@@ -179,12 +179,12 @@ func redundancyFigure(f *stats.Facts) *page.Figure {
 		s.Points = append(s.Points, chart.Point{X: m.T, Y: float64(max(m.Partitions, 0))})
 	}
 	s.Points = chart.Thin(s.Points, 700)
-	return figure("redundancy", chart.Panel{
+	return panelFigure("redundancy", chart.Panel{
 		Unit:      "partitions left to migrate",
 		Height:    130,
 		Series:    []chart.Series{s},
 		To:        f.End(),
-		Bands:     bands(f),
+		Bands:     eventBands(f),
 		NameBands: true,
 		Alt:       redundancyCaption(f),
 	})
@@ -202,7 +202,7 @@ func heatMap(f *stats.Facts) *chart.HeatMap {
 		Step:  float64(f.Heat.Step),
 		Row:   sixth,
 		Low:   float64(f.Heat.First) * sixth,
-		Bands: bands(f),
+		Bands: eventBands(f),
 		Alt:   heatCaption(f),
 	}
 	for _, c := range f.Heat.Column {
@@ -211,8 +211,8 @@ func heatMap(f *stats.Facts) *chart.HeatMap {
 	return h
 }
 
-// nines draws the percentile curves. It returns nil if there are none.
-func nines(f *stats.Facts) *page.Figure {
+// percentileCurvesFigure draws the percentile curves. It returns nil if there are none.
+func percentileCurvesFigure(f *stats.Facts) *page.Figure {
 	inks := map[result.Kind]chart.Ink{result.Response: chart.Blue, result.Service: chart.Green, result.Lateness: chart.Grey}
 	n := chart.Nines{Unit: "latency, log scale, by share of operations"}
 	// The service curve often coincides with the response curve, so it is drawn first and wider.
@@ -237,7 +237,7 @@ func nines(f *stats.Facts) *page.Figure {
 	for _, l := range sloLines(f) {
 		n.Limits = append(n.Limits, chart.Limit{Name: "SLO " + l.name, P: l.p, US: l.us})
 	}
-	n.Alt = ninesCaption(f)
+	n.Alt = percentileCurvesCaption(f)
 	wide := n.Draw(chart.Wide)
 	n.Height = 240
 	return &page.Figure{Name: "percentiles", Caption: n.Alt, Wide: wide, Narrow: n.Draw(chart.Narrow)}

@@ -28,7 +28,7 @@ func TestTimeSeriesShowEachBinAtItsMiddle(t *testing.T) {
 	f := binned()
 	f.Heat = &stats.Heat{Step: 2, First: 12, Rows: 3,
 		Column: []stats.HeatColumn{{T: 0, Counts: []int64{30, 40, 0}}, {T: 2, Counts: []int64{0, 10, 45}}}}
-	got := timelines(f)
+	got := drawTimeFigures(f)
 	reporttest.Lines(t, "throughput", reporttest.Chart(got.throughput),
 		"completed: (1, 100) (3, 70), range 90 to 110 at 1, range 60 to 80 at 3", "offered: (1, 150) (3, 80)")
 	reporttest.Lines(t, "latency", reporttest.Chart(got.latency), "max: (1, 500) (3, +Inf) (5, NaN)",
@@ -64,7 +64,7 @@ func TestBandsCoverTheirEvents(t *testing.T) {
 	f.Migrations = []stats.Span{{From: 12, To: 13}, {From: 21, To: 22.5}}
 	f.Redundancy = []stats.Redundancy{{T: 12, Partitions: 700, Bytes: 9}, {T: 13}, {T: 21, Partitions: 300}, {T: 22.5}}
 	var got [][]any
-	for _, b := range bands(f) {
+	for _, b := range eventBands(f) {
 		got = append(got, []any{b.From, b.To, b.Label})
 	}
 	reporttest.Equal(t, "bands", got,
@@ -81,7 +81,7 @@ func TestPercentileChartNamesEachCurve(t *testing.T) {
 		f.Curves = append(f.Curves, stats.Curve{Kind: kind, Supported: 0.9, FiniteTo: 0.99937 - float64(i)/10,
 			Points: []stats.Quantile{{P: 0.5, US: 300 - 100*float64(i)}}})
 	}
-	n, got := nines(f).Wide.Data.(chart.Nines), map[string][]float64{}
+	n, got := percentileCurvesFigure(f).Wide.Data.(chart.Nines), map[string][]float64{}
 	for _, c := range n.Curves {
 		got[c.Name] = []float64{c.Points[0].X, c.Points[0].Y, c.Supported}
 	}

@@ -16,14 +16,14 @@ import (
 	"headroom/workloads/display"
 )
 
-// deviceUse holds the samples of one device.
-type deviceUse struct {
+// deviceSamples holds the samples of one device.
+type deviceSamples struct {
 	label, node, path string
-	list              []result.DeviceSample // samples from the measured phase
+	samples           []result.DeviceSample // samples from the measured phase
 }
 
-// deviceMeasures lists the metrics that are charted for every device.
-var deviceMeasures = []struct {
+// deviceMetrics lists the metrics that are charted for every device.
+var deviceMetrics = []struct {
 	name, unit, what string
 	y                chart.Measure
 	of               func(result.DeviceSample) float64
@@ -81,7 +81,7 @@ var deviceMeasures = []struct {
 
 // addDevices adds the section on the nodes' devices, if there are any.
 func addDevices(d *page.Document, f *stats.Facts) {
-	list := deviceUses(f)
+	list := samplesByDevice(f)
 	if len(list) == 0 {
 		return
 	}
@@ -89,8 +89,8 @@ func addDevices(d *page.Document, f *stats.Facts) {
 	d.Add("devices", "Devices", append(append(blocks, deviceFigures(f, list)...), deviceTable(list))...)
 }
 
-// deviceUses returns every device in the order of nodes and paths.
-func deviceUses(f *stats.Facts) (out []deviceUse) {
+// samplesByDevice returns every device in the order of nodes and paths.
+func samplesByDevice(f *stats.Facts) (out []deviceSamples) {
 	for node, samples := range f.Run.Devices {
 		paths := map[string][]result.DeviceSample{}
 		for _, s := range samples {
@@ -99,7 +99,7 @@ func deviceUses(f *stats.Facts) (out []deviceUse) {
 			}
 		}
 		for path, list := range paths {
-			u := deviceUse{label: node, node: node, path: path, list: list}
+			u := deviceSamples{label: node, node: node, path: path, samples: list}
 			if len(paths) > 1 {
 				u.label = node + " " + filepath.Base(path)
 			}
@@ -107,7 +107,7 @@ func deviceUses(f *stats.Facts) (out []deviceUse) {
 		}
 	}
 	order := nodeNames(f)
-	slices.SortFunc(out, func(a, b deviceUse) int {
+	slices.SortFunc(out, func(a, b deviceSamples) int {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.node), slices.Index(order, b.node)),
 			cmp.Compare(a.node, b.node), cmp.Compare(a.path, b.path))
 	})
@@ -125,18 +125,18 @@ func deviceSentence(f *stats.Facts, n int) string {
 }
 
 // deviceFigures draws each measure over time, devices side by side.
-func deviceFigures(f *stats.Facts, list []deviceUse) []page.Block {
+func deviceFigures(f *stats.Facts, list []deviceSamples) []page.Block {
 	var panels []chart.Panel
 	var names, idle, unknown, labels []string
 	var hovers []*page.Hover
 	for _, u := range list {
 		labels = append(labels, u.label)
 	}
-	for _, m := range deviceMeasures {
+	for _, m := range deviceMetrics {
 		curves := map[string][]chart.Point{}
 		peak, of, at := 0.0, "", 0.0
 		for _, u := range list {
-			for _, s := range u.list {
+			for _, s := range u.samples {
 				v := m.of(s)
 				curves[u.label] = append(curves[u.label], chart.Point{X: s.TSec, Y: v})
 				if v > peak {
@@ -151,16 +151,16 @@ func deviceFigures(f *stats.Facts, list []deviceUse) []page.Block {
 			idle = append(idle, m.what)
 			continue
 		}
-		p := chart.Panel{Unit: m.unit, Y: m.y, To: f.End(), Bands: bands(f), NameBands: len(panels) == 0, Height: 110,
+		p := chart.Panel{Unit: m.unit, Y: m.y, To: f.End(), Bands: eventBands(f), NameBands: len(panels) == 0, Height: 110,
 			Alt: fmt.Sprintf("The highest %s was %s (%s, at %.0f s).", m.what, m.print(peak), of, at)}
 		hovers = append(hovers, addCurves(f, &p, labels, curves, of, m.print))
 		panels, names = append(panels, p), append(names, m.name)
 	}
-	return append(stacked(panels, names, hovers), undrawnNotes(idle, unknown)...)
+	return append(stackedFigures(panels, names, hovers), omittedChartNotes(idle, unknown)...)
 }
 
 // deviceTable summarizes each device over the measured phase.
-func deviceTable(list []deviceUse) *page.Table {
+func deviceTable(list []deviceSamples) *page.Table {
 	t := &page.Table{
 		Name:  "devices",
 		Label: "Device usage in the measured phase",
@@ -169,7 +169,7 @@ func deviceTable(list []deviceUse) *page.Table {
 		Units: map[int]string{1: "%", 3: "1/s", 4: "1/s", 5: "1/s", 6: "us", 7: "us", 8: "us", 9: "B/s", 10: "B/s"},
 	}
 	for _, u := range list {
-		m := meanUsage(u.list)
+		m := meanUsage(u.samples)
 		cells := []page.Cell{
 			{Text: u.label, Note: u.path},
 			numberCell(m.BusyPct, func(v float64) string { return fmt.Sprintf("%.0f%%", v) }),
@@ -237,8 +237,8 @@ func hasValues(curves map[string][]chart.Point) (known, some bool) {
 	return known, some
 }
 
-// undrawnNotes returns notes on the metrics that have no chart.
-func undrawnNotes(zero, unknown []string) (out []page.Block) {
+// omittedChartNotes returns notes on the metrics that have no chart.
+func omittedChartNotes(zero, unknown []string) (out []page.Block) {
 	if len(zero) > 0 {
 		out = append(out, page.Absent("Not drawn because always zero: "+strings.Join(zero, ", ")+"."))
 	}

@@ -17,7 +17,7 @@ import (
 // Document returns the report of a run.
 func Document(f *stats.Facts) *page.Document {
 	s := f.Run.Summary
-	d := &page.Document{Kind: "Headroom run report", Meta: meta(f), Title: "Load test", Lead: Title(f) + ".", Stamp: stamp(f)}
+	d := &page.Document{Kind: "Headroom run report", Meta: metaLine(f), Title: "Load test", Lead: Title(f) + ".", Stamp: statusLabel(f)}
 	if s.Workload.Name != "" {
 		d.Title += ": " + s.Workload.Name
 	}
@@ -33,14 +33,14 @@ func Document(f *stats.Facts) *page.Document {
 		addCommands(d, f)
 		return d
 	}
-	d.Place(page.Bare, "figures", "Key numbers", headline(f))
+	d.Place(page.Bare, "figures", "Key numbers", headlineValues(f))
 	addOverTime(d, f)
 	d.Add("verdicts", "Checks", append(page.Checks(checks), MethodNote)...)
 	if t := sloTable(f); t != nil {
 		d.Add("slo", "Latency targets", t)
 	}
 	d.Add("percentiles", "Percentiles",
-		figureOr(nines(f), "Nothing to draw: no interval log (*.hlog) could be read, or it is empty."), kindTable(f))
+		figureOr(percentileCurvesFigure(f), "Nothing to draw: no interval log (*.hlog) could be read, or it is empty."), latencyKindTable(f))
 	addLatencyBreakdown(d, f)
 	addAvailability(d, f)
 	d.Add("audit", "Audit", page.Text(auditSentence(f)), auditTable(f), conflictTable(f))
@@ -91,7 +91,7 @@ func tableOr(t *page.Table, why string) page.Block {
 
 // OverTime returns the time series charts of a run with their legend.
 func OverTime(f *stats.Facts) []page.Block {
-	t := timelines(f)
+	t := drawTimeFigures(f)
 	key := page.Key{{Class: "k-line", Text: "fault"}, {Class: "k-gap", Text: "outage"}, {Class: "k-down", Text: "node down"},
 		{Class: "k-move", Text: "migrating"}, {Class: "k-stop", Text: "writes stopped"}, {Class: "k-view", Text: "new view"},
 		{Class: "k-fail", Text: "operations failed"}}
@@ -170,8 +170,8 @@ func Checks(list []result.Verdict) (out page.Verdicts) {
 	return out
 }
 
-// meta is the line above the title: the target, date and duration.
-func meta(f *stats.Facts) string {
+// metaLine is the line above the title: the target, date and duration.
+func metaLine(f *stats.Facts) string {
 	s := f.Run.Summary
 	var parts []string
 	if s.Target != "" {
@@ -186,8 +186,8 @@ func meta(f *stats.Facts) string {
 	return strings.Join(parts, " · ")
 }
 
-// stamp labels a run that lost data, is invalid or missed its target.
-func stamp(f *stats.Facts) string {
+// statusLabel labels a run that lost data, is invalid or missed its target.
+func statusLabel(f *stats.Facts) string {
 	a := f.Run.Summary.Audit
 	switch {
 	case a.Enabled && a.Lost > 0:

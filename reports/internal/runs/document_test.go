@@ -100,7 +100,7 @@ func TestTheStampNamesTheGravestFinding(t *testing.T) {
 		for _, rule := range failed {
 			s.Verdicts = append(s.Verdicts, result.Verdict{Rule: result.Rule(rule), Level: result.Fail})
 		}
-		reporttest.Equal(t, "stamp", stamp(summarized(s)), want)
+		reporttest.Equal(t, "stamp", statusLabel(summarized(s)), want)
 	}
 	f("", result.Audit{Lost: 1, Corrupt: 1})
 	f("Target missed", result.Audit{Enabled: true}, "LIMITS")

@@ -18,7 +18,7 @@ func binLabel(f *stats.Facts, b stats.Bin) string {
 	return fmt.Sprintf("%d to %d s", b.T, b.T+f.Step)
 }
 
-func hover(f *stats.Facts, names []string, value func(b stats.Bin) []string) *page.Hover {
+func newHover(f *stats.Facts, names []string, value func(b stats.Bin) []string) *page.Hover {
 	h := &page.Hover{Names: names, Values: make([][]string, len(names))}
 	for _, b := range f.Bins {
 		h.X = append(h.X, binCenter(f, b))
@@ -35,7 +35,7 @@ func throughputHover(f *stats.Facts) *page.Hover {
 	if f.Run.Summary.Loop == "closed" {
 		names = names[:1]
 	}
-	return hover(f, names, func(b stats.Bin) []string {
+	return newHover(f, names, func(b stats.Bin) []string {
 		ok := display.Rate(b.OK)
 		if f.Step > 1 {
 			ok += " (" + display.Between(b.OKLow, b.OKHigh, display.Rate) + ")"
@@ -45,7 +45,7 @@ func throughputHover(f *stats.Facts) *page.Hover {
 }
 
 func latencyHover(f *stats.Facts) *page.Hover {
-	return hover(f, []string{"max", "p99", "p50"}, func(b stats.Bin) []string {
+	return newHover(f, []string{"max", "p99", "p50"}, func(b stats.Bin) []string {
 		return []string{latencyText(b.Max), latencyText(b.P99), latencyText(b.P50)}
 	})
 }
@@ -60,9 +60,9 @@ func latencyText(us float64) string {
 	return display.Micros(us)
 }
 
-// staleAfter is the maximum age in seconds of a sample in a tooltip. Nodes are sampled every second,
+// maxSampleAgeSec is the maximum age in seconds of a sample in a tooltip. Nodes are sampled every second,
 // but less often on a busy machine.
-const staleAfter = 3.0
+const maxSampleAgeSec = 3.0
 
 // curvesHover returns tooltips with the last sample of each curve before the end of each bin, or nil
 // if there are no bins. The points must be sorted by time.
@@ -71,7 +71,7 @@ func curvesHover(f *stats.Facts, names []string, curves [][]chart.Point, print f
 		return nil
 	}
 	next := make([]int, len(curves)) // for each curve, the index of the first point after the current bin
-	return hover(f, names, func(b stats.Bin) []string {
+	return newHover(f, names, func(b stats.Bin) []string {
 		end := float64(b.T + f.Step)
 		out := make([]string, len(curves))
 		for i, c := range curves {
@@ -79,7 +79,7 @@ func curvesHover(f *stats.Facts, names []string, curves [][]chart.Point, print f
 				next[i]++
 			}
 			out[i] = "not sampled"
-			if k := next[i] - 1; k >= 0 && c[k].X >= float64(b.T)-staleAfter && !math.IsNaN(c[k].Y) {
+			if k := next[i] - 1; k >= 0 && c[k].X >= float64(b.T)-maxSampleAgeSec && !math.IsNaN(c[k].Y) {
 				out[i] = print(c[k].Y)
 			}
 		}

@@ -18,16 +18,16 @@ import (
 // the range, the median and the node with the peak.
 const maxNodeLines = 6
 
-// nodePoints bounds the points of a node's curve.
-const nodePoints = 300
+// maxNodePoints bounds the points of a node's curve.
+const maxNodePoints = 300
 
-// nodeMeasure is a metric that is sampled on every node.
-type nodeMeasure struct {
-	name, unit string
-	y          chart.Measure
-	of         func(result.NodeSample) float64 // NaN when unknown
-	print      func(float64) string
-	what       string // name of the metric in the caption
+// nodeMetric is a metric that is sampled on every node.
+type nodeMetric struct {
+	name, unit  string
+	y           chart.Measure
+	valueOf     func(result.NodeSample) float64 // NaN when unknown
+	format      func(float64) string
+	captionName string // name of the metric in the caption
 }
 
 func nanIfNegative(v float64) float64 {
@@ -37,22 +37,22 @@ func nanIfNegative(v float64) float64 {
 	return v
 }
 
-var nodeMeasures = []nodeMeasure{
+var nodeMetrics = []nodeMetric{
 	{
-		name:  "node-cpu",
-		unit:  "CPU, percent of one core",
-		y:     chart.Default,
-		of:    func(s result.NodeSample) float64 { return nanIfNegative(s.CPUPct) },
-		print: func(v float64) string { return fmt.Sprintf("%.0f%% of one core", v) },
-		what:  "CPU",
+		name:        "node-cpu",
+		unit:        "CPU, percent of one core",
+		y:           chart.Default,
+		valueOf:     func(s result.NodeSample) float64 { return nanIfNegative(s.CPUPct) },
+		format:      func(v float64) string { return fmt.Sprintf("%.0f%% of one core", v) },
+		captionName: "CPU",
 	},
 	{
-		name:  "node-memory",
-		unit:  "resident memory",
-		y:     chart.Sizes,
-		of:    func(s result.NodeSample) float64 { return nanIfNegative(float64(s.RSSBytes)) },
-		print: display.MeasuredBytes,
-		what:  "resident memory",
+		name:        "node-memory",
+		unit:        "resident memory",
+		y:           chart.Sizes,
+		valueOf:     func(s result.NodeSample) float64 { return nanIfNegative(float64(s.RSSBytes)) },
+		format:      display.MeasuredBytes,
+		captionName: "resident memory",
 	},
 }
 
@@ -60,9 +60,9 @@ var nodeMeasures = []nodeMeasure{
 func nodeFigures(f *stats.Facts) []page.Block {
 	var panels []chart.Panel
 	var names []string
-	curves := make([]map[string][]chart.Point, 0, len(nodeMeasures))
-	measures := append([]nodeMeasure(nil), nodeMeasures...)
-	for _, m := range nodeMeasures {
+	curves := make([]map[string][]chart.Point, 0, len(nodeMetrics))
+	measures := append([]nodeMetric(nil), nodeMetrics...)
+	for _, m := range nodeMetrics {
 		curves = append(curves, nodeCurves(f, m))
 	}
 	for _, e := range f.Extras {
@@ -72,9 +72,9 @@ func nodeFigures(f *stats.Facts) []page.Block {
 		case "net_sent_bytes", "net_received_bytes":
 			e = perSecond(e)
 		}
-		m := extraMeasure(e)
+		m := extraMetric(e)
 		if e.Column == "net_busy_pct" && slices.ContainsFunc(f.Run.Summary.Servers, reportsBufferOnly) {
-			m.unit, m.what = "receive buffer utilization", "receive buffer utilization"
+			m.unit, m.captionName = "receive buffer utilization", "receive buffer utilization"
 		}
 		measures = append(measures, m)
 		curves = append(curves, extraCurves(e))
@@ -83,21 +83,21 @@ func nodeFigures(f *stats.Facts) []page.Block {
 	var hovers []*page.Hover
 	for i, m := range measures {
 		if known, some := hasValues(curves[i]); !known {
-			unknown = append(unknown, m.what)
+			unknown = append(unknown, m.captionName)
 			continue
 		} else if !some {
-			idle = append(idle, m.what)
+			idle = append(idle, m.captionName)
 			continue
 		}
 		p, peak := nodePanel(f, m, curves[i])
 		p.To = f.End()
-		p.Bands = bands(f)
+		p.Bands = eventBands(f)
 		p.NameBands = len(panels) == 0
 		p.Height = 130
-		hovers = append(hovers, addCurves(f, &p, nodeNames(f), curves[i], peak, m.print))
+		hovers = append(hovers, addCurves(f, &p, nodeNames(f), curves[i], peak, m.format))
 		panels, names = append(panels, p), append(names, m.name)
 	}
-	return append(stacked(panels, names, hovers), undrawnNotes(idle, unknown)...)
+	return append(stackedFigures(panels, names, hovers), omittedChartNotes(idle, unknown)...)
 }
 
 // reportsBufferOnly reports whether net_busy_pct of a server covers only its receive buffer,
@@ -106,8 +106,8 @@ func reportsBufferOnly(s result.Server) bool {
 	return s.ReportsReceiveBuffer() && s.LinkSpeedUnknown()
 }
 
-// stacked draws panels on one time axis, below each other.
-func stacked(panels []chart.Panel, names []string, hovers []*page.Hover) (out []page.Block) {
+// stackedFigures draws panels on one time axis, below each other.
+func stackedFigures(panels []chart.Panel, names []string, hovers []*page.Hover) (out []page.Block) {
 	wide, narrow := chart.Stack(chart.Wide, panels...), chart.Stack(chart.Narrow, panels...)
 	for i := range panels {
 		out = append(out, &page.Figure{Name: names[i], Caption: panels[i].Alt, Wide: wide[i], Narrow: narrow[i], Hover: hovers[i]})
@@ -124,7 +124,7 @@ func nodeNames(f *stats.Facts) (out []string) {
 }
 
 // nodeCurves returns a measure of every node over time.
-func nodeCurves(f *stats.Facts, m nodeMeasure) map[string][]chart.Point {
+func nodeCurves(f *stats.Facts, m nodeMetric) map[string][]chart.Point {
 	curves := map[string][]chart.Point{}
 	for node, list := range f.Run.Nodes {
 		for _, s := range list {
@@ -133,7 +133,7 @@ func nodeCurves(f *stats.Facts, m nodeMeasure) map[string][]chart.Point {
 			}
 			v := math.NaN()
 			if s.Up {
-				v = m.of(s)
+				v = m.valueOf(s)
 			}
 			curves[node] = append(curves[node], chart.Point{X: s.TSec, Y: v})
 		}
@@ -141,8 +141,8 @@ func nodeCurves(f *stats.Facts, m nodeMeasure) map[string][]chart.Point {
 	return curves
 }
 
-// extraWords describes the additional columns that the load generator writes.
-var extraWords = map[string]string{
+// extraColumnDescriptions describes the additional columns that the load generator writes.
+var extraColumnDescriptions = map[string]string{
 	"unavailable":          "number of unavailable partitions",
 	"used_bytes":           "size of index and records",
 	"net_busy_pct":         "network utilization",
@@ -156,23 +156,23 @@ var extraWords = map[string]string{
 	"net_received_bytes":   "number of bytes received per second",
 }
 
-// extraMeasure returns the metric for an additional column. The suffix of the column's name gives the unit.
-func extraMeasure(e stats.Extra) nodeMeasure {
-	what := extraWords[e.Column]
+// extraMetric returns the metric for an additional column. The suffix of the column's name gives the unit.
+func extraMetric(e stats.Extra) nodeMetric {
+	what := extraColumnDescriptions[e.Column]
 	if what == "" {
 		what = strings.ReplaceAll(e.Column, "_", " ")
 	}
-	m := nodeMeasure{
-		name:  "node-" + strings.ReplaceAll(e.Column, "_", "-"),
-		unit:  what,
-		what:  what,
-		print: func(v float64) string { return display.Rate(v) },
+	m := nodeMetric{
+		name:        "node-" + strings.ReplaceAll(e.Column, "_", "-"),
+		unit:        what,
+		captionName: what,
+		format:      func(v float64) string { return display.Rate(v) },
 	}
 	switch {
 	case strings.HasSuffix(e.Column, "_bytes"):
-		m.y, m.print = chart.Sizes, display.MeasuredBytes
+		m.y, m.format = chart.Sizes, display.MeasuredBytes
 	case strings.HasSuffix(e.Column, "_pct"):
-		m.y, m.print = chart.Percent, func(v float64) string { return display.MeasuredPercent(v / 100) }
+		m.y, m.format = chart.Percent, func(v float64) string { return display.MeasuredPercent(v / 100) }
 	}
 	return m
 }
@@ -206,7 +206,7 @@ func extraCurves(e stats.Extra) map[string][]chart.Point {
 
 // nodePanel returns a panel with the caption of a metric but no series, and the node with the peak.
 // The metric must have at least one value.
-func nodePanel(f *stats.Facts, m nodeMeasure, curves map[string][]chart.Point) (p chart.Panel, peakNode string) {
+func nodePanel(f *stats.Facts, m nodeMetric, curves map[string][]chart.Point) (p chart.Panel, peakNode string) {
 	p = chart.Panel{Unit: m.unit, Y: m.y}
 	peak, at := math.Inf(-1), 0.0
 	for _, node := range nodeNames(f) {
@@ -216,7 +216,7 @@ func nodePanel(f *stats.Facts, m nodeMeasure, curves map[string][]chart.Point) (
 			}
 		}
 	}
-	p.Alt = fmt.Sprintf("The highest %s of a node was %s (%s, at %.0f s).", m.what, m.print(peak), peakNode, at)
+	p.Alt = fmt.Sprintf("The highest %s of a node was %s (%s, at %.0f s).", m.captionName, m.format(peak), peakNode, at)
 	if len(curves) > maxNodeLines {
 		p.Alt += fmt.Sprintf(" The band spans all %d nodes.", len(curves))
 	}
@@ -238,7 +238,7 @@ func addCurves(
 				Name:   n,
 				Ink:    chart.Lines[i%len(chart.Lines)],
 				Width:  1.4,
-				Points: chart.Thin(curves[n], nodePoints),
+				Points: chart.Thin(curves[n], maxNodePoints),
 			})
 			whole = append(whole, curves[n])
 		}
@@ -274,7 +274,7 @@ func summarizeCurves(curves map[string][]chart.Point, peak string) []chart.Serie
 		mid.Points = append(mid.Points, chart.Point{X: x, Y: list[len(list)/2]})
 		mid.Range = append(mid.Range, chart.Extent{X: x, Low: list[0], High: list[len(list)-1]})
 	}
-	return []chart.Series{mid, {Name: peak, Ink: chart.Amber, Width: 1.2, Points: chart.Thin(curves[peak], nodePoints)}}
+	return []chart.Series{mid, {Name: peak, Ink: chart.Amber, Width: 1.2, Points: chart.Thin(curves[peak], maxNodePoints)}}
 }
 
 // balanceFigure shows how evenly the partitions are distributed at the last sample.
@@ -355,7 +355,7 @@ func slowestCaption(f *stats.Facts, worst string, us float64) string {
 	case len(alike) > 3:
 		text += fmt.Sprintf("; its 99%% interval overlaps those of %d others", len(alike))
 	case len(alike) > 1:
-		text += "; its 99% interval overlaps those of " + join(alike)
+		text += "; its 99% interval overlaps those of " + joinClauses(alike)
 	case len(alike) == 1:
 		text += "; its 99% interval overlaps that of " + alike[0]
 	}
@@ -406,21 +406,21 @@ func generatorFigures(f *stats.Facts) []page.Block {
 	for i := range panels {
 		p := &panels[i]
 		p.To = f.End()
-		p.Bands = bands(f)
+		p.Bands = eventBands(f)
 		p.NameBands = i == 0
 		p.Height = 110
 		var names []string
 		for k := range p.Series {
 			names = append(names, p.Series[k].Name)
-			p.Series[k].Points = chart.Thin(p.Series[k].Points, nodePoints)
+			p.Series[k].Points = chart.Thin(p.Series[k].Points, maxNodePoints)
 		}
-		hovers[i] = curvesHover(f, names, whole[i], generatorPrints[i])
+		hovers[i] = curvesHover(f, names, whole[i], generatorFormatters[i])
 	}
-	return stacked(panels, []string{"generator-cpu", "in-flight"}, hovers)
+	return stackedFigures(panels, []string{"generator-cpu", "in-flight"}, hovers)
 }
 
-// generatorPrints holds the value formatter of each of the generator's panels.
-var generatorPrints = []func(float64) string{
+// generatorFormatters holds the value formatter of each of the generator's panels.
+var generatorFormatters = []func(float64) string{
 	func(v float64) string { return fmt.Sprintf("%.0f%%", v) },
 	func(v float64) string { return display.Count(int64(v)) },
 }

@@ -35,18 +35,18 @@ func unplannedOutages(f *stats.Facts) []result.Outage {
 // headlineOutages returns the outages that are longer than the failover time of every fault.
 func headlineOutages(f *stats.Facts) []result.Outage {
 	list := unplannedOutages(f)
-	if len(disruptive(f)) == 0 {
+	if len(disruptiveFaults(f)) == 0 {
 		return list
 	}
 	const roundingMS = 0.001
-	worst := longest(failovers(f)).GapMS
+	worst := longestFailover(failovers(f)).GapMS
 	return slices.DeleteFunc(list, func(o result.Outage) bool {
 		return !o.Ongoing && worst != nil && 1e3*o.DurationSec <= *worst+roundingMS
 	})
 }
 
-// outageGap is the failover time of a run with outages.
-func outageGap(list []result.Outage) (text, note string, bad bool) {
+// describeLongestOutage is the failover time of a run with outages.
+func describeLongestOutage(list []result.Outage) (text, note string, bad bool) {
 	o := outage.Longest(list)
 	text, note = display.MeasuredSeconds(o.DurationSec), "outage from "+formatTime(o.StartSec)
 	if o.Ongoing {
@@ -58,8 +58,8 @@ func outageGap(list []result.Outage) (text, note string, bad bool) {
 	return text, note + ": " + outage.Effect(o), o.Failed+o.InDoubt > 0
 }
 
-// noOutage is the failover time of a run without outages and disruptive faults.
-func noOutage(f *stats.Facts) (text, note string) {
+// describeNoOutage is the failover time of a run without outages and disruptive faults.
+func describeNoOutage(f *stats.Facts) (text, note string) {
 	found, failed := f.Run.Summary.Outages, f.Total.Failed+f.Total.InDoubt
 	switch {
 	case found == nil && failed > 0:
@@ -78,7 +78,7 @@ func outageClause(f *stats.Facts) string {
 	if len(list) == 0 {
 		return ""
 	}
-	text, _, _ := outageGap(list)
+	text, _, _ := describeLongestOutage(list)
 	if len(list) == 1 {
 		return "an outage lasted " + text
 	}
@@ -94,7 +94,7 @@ func redundancyWithoutFault(f *stats.Facts) (text, note string) {
 	case len(f.Redundancy) == 0:
 		return notMeasured, "no server reported its migrations"
 	case n > 0 && f.Migrations[n-1].To > f.End():
-		return notRestored(f), "migrations had not ended at the last sample"
+		return whyNotRestored(f), "migrations had not ended at the last sample"
 	case n > 0 && lost >= 0 && f.Migrations[n-1].To > list[lost].StartSec:
 		start := list[lost].StartSec
 		return display.MeasuredSeconds(f.Migrations[n-1].To - start),
@@ -153,7 +153,7 @@ func outageTable(f *stats.Facts) *page.Table {
 func outageBlocks(f *stats.Facts) []page.Block {
 	t := outageTable(f)
 	if t == nil {
-		text, note := noOutage(f)
+		text, note := describeNoOutage(f)
 		return []page.Block{page.Text("Outages: " + text + " (" + note + ").")}
 	}
 	return []page.Block{

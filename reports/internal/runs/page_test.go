@@ -215,7 +215,7 @@ func TestPercentilesSayWhyTheyAreAbsent(t *testing.T) {
 	v := 1234.0
 	f := func(p result.Percentiles, name, want string) {
 		t.Helper()
-		if got := percentile(p, name); got != want {
+		if got := formatPercentile(p, name); got != want {
 			t.Errorf("percentile(%s) = %q, want %q", name, got, want)
 		}
 	}
@@ -385,7 +385,7 @@ func TestAMissedTargetIsInTheTitleAndTheStamp(t *testing.T) {
 	if got := Title(f); !strings.HasSuffix(got, "; p99 of all operations within 500 µs was missed") {
 		t.Errorf("title = %q", got)
 	}
-	if got := stamp(f); got != "Target missed" {
+	if got := statusLabel(f); got != "Target missed" {
 		t.Errorf("stamp = %q", got)
 	}
 }

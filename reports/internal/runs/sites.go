@@ -20,7 +20,7 @@ func siteTables(f *stats.Facts) []page.Block {
 	}
 	where := &page.Table{Name: "sites", Label: "Nodes by site", Head: []string{"Site", "nodes"}, Words: map[int]bool{1: true}}
 	for _, x := range s.Sites {
-		where.Rows = append(where.Rows, page.Plain(siteName(x.Site), join(x.Nodes)))
+		where.Rows = append(where.Rows, page.Plain(siteName(x.Site), joinClauses(x.Nodes)))
 	}
 	out := []page.Block{
 		page.Text(fmt.Sprintf("Response times of the operations scheduled before %s, by the sites of the client and of the record's master. "+
@@ -102,7 +102,7 @@ func siteLatency(s *result.Sites) *page.Table {
 }
 
 func microCell(v *float64) page.Cell {
-	return page.Cell{Text: optional(v, display.Micros), Raw: rawNumber(v)}
+	return page.Cell{Text: formatOptional(v, display.Micros), Raw: rawNumber(v)}
 }
 
 // longestWaitElsewhere returns the longest response time of the clients outside the site that fault x isolated.

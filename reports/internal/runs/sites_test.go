@@ -39,8 +39,8 @@ func TestSitesAreShownWithWhatACutCost(t *testing.T) {
 	}
 	run.Summary.Faults = []result.Fault{{What: "cut", Node: "site2", AtSec: 16.99}}
 	f := &stats.Facts{Run: run}
-	cut := disruptive(f)
-	if got := describeFault(cut[0]) + " " + effect(f, cut[0]); got != "cutting off site2 had a failover time of 9.00 ms at the other sites" {
+	cut := disruptiveFaults(f)
+	if got := describeFault(cut[0]) + " " + describeImpact(f, cut[0]); got != "cutting off site2 had a failover time of 9.00 ms at the other sites" {
 		t.Errorf("%q", got)
 	}
 }

@@ -24,24 +24,24 @@ const minLowerBoundShare = 0.9
 // Title summarizes the run in one sentence, without the final period.
 func Title(f *stats.Facts) string {
 	if why := discardReason(f); why != "" {
-		return "The measurements of " + subject(f) + " were discarded, because a host failed: " + why
+		return "The measurements of " + describeCluster(f) + " were discarded, because a host failed: " + why
 	}
-	s := subject(f) + " " + rateClause(f)
+	s := describeCluster(f) + " " + rateClause(f)
 	parts := []string{s}
-	hit := disruptive(f)
+	hit := disruptiveFaults(f)
 	switch {
 	case len(hit) == 1:
-		parts = append(parts, describeFault(hit[0])+" "+effect(f, hit[0]))
+		parts = append(parts, describeFault(hit[0])+" "+describeImpact(f, hit[0]))
 	case len(hit) > 1 && neverRecovered(f, hit[len(hit)-1]):
 		last := hit[len(hit)-1]
-		parts = append(parts, fmt.Sprintf("%s, the last of %d faults, %s", describeFault(last), len(hit), effect(f, last)))
+		parts = append(parts, fmt.Sprintf("%s, the last of %d faults, %s", describeFault(last), len(hit), describeImpact(f, last)))
 	case len(hit) > 1:
-		worst := longest(hit)
-		parts = append(parts, fmt.Sprintf("%s, the worst of %d faults, %s", describeFault(worst), len(hit), effect(f, worst)))
+		worst := longestFailover(hit)
+		parts = append(parts, fmt.Sprintf("%s, the worst of %d faults, %s", describeFault(worst), len(hit), describeImpact(f, worst)))
 	}
 	if len(hit) > 0 {
-		if worst := longest(failovers(f)); !disrupts(worst) {
-			parts = append(parts, describeFault(worst)+" "+effect(f, worst))
+		if worst := longestFailover(failovers(f)); !isDisruptive(worst) {
+			parts = append(parts, describeFault(worst)+" "+describeImpact(f, worst))
 		}
 	}
 	parts = append(parts, lostClause(f.Run.Summary.Audit))
@@ -51,7 +51,7 @@ func Title(f *stats.Facts) string {
 	if m := missedTargets(f.Run.Summary.SLO); m != "" {
 		parts = append(parts, m)
 	}
-	if w := wrongReads(f.Run.Summary.Audit); w != "" {
+	if w := wrongReadsText(f.Run.Summary.Audit); w != "" {
 		parts = append(parts, w)
 	}
 	return strings.Join(parts, "; ")
@@ -62,7 +62,7 @@ func missedTargets(list []result.LimitTest) string {
 	var parts []string
 	for _, x := range list {
 		if x.Outcome == result.Fails {
-			parts = append(parts, target(x.Limit))
+			parts = append(parts, describeTarget(x.Limit))
 		}
 	}
 	switch {
@@ -71,13 +71,13 @@ func missedTargets(list []result.LimitTest) string {
 	case len(parts) > 2:
 		return fmt.Sprintf("%d of %d targets were missed", len(parts), len(list))
 	case len(parts) == 2:
-		return join(parts) + " were missed"
+		return joinClauses(parts) + " were missed"
 	}
 	return parts[0] + " was missed"
 }
 
-// target is a limit in words.
-func target(l result.Limit) string {
+// describeTarget is a limit in words.
+func describeTarget(l result.Limit) string {
 	of := "all operations"
 	if l.Op != "" {
 		of = l.Op
@@ -85,8 +85,8 @@ func target(l result.Limit) string {
 	return fmt.Sprintf("%s of %s within %s", display.PercentileName(l.P), of, display.Micros(l.LatencyUS))
 }
 
-// subject names the cluster: its nodes and any store other than Headroom, or the target's address.
-func subject(f *stats.Facts) string {
+// describeCluster names the cluster: its nodes and any store other than Headroom, or the target's address.
+func describeCluster(f *stats.Facts) string {
 	servers, target := f.Run.Summary.Servers, string(f.Run.Summary.Target)
 	title := ""
 	if len(servers) > 0 {
@@ -145,8 +145,8 @@ func steadyUnconfirmed(f *stats.Facts) bool {
 	return s.Rule != "" && !s.Reached
 }
 
-// disrupts reports whether a fault takes a node, device or link away.
-func disrupts(x result.Fault) bool {
+// isDisruptive reports whether a fault takes a node, device or link away.
+func isDisruptive(x result.Fault) bool {
 	return slices.Contains([]string{"kill", "term", "stop", "fail-device", "corrupt-device", "fill", "cut"}, x.What)
 }
 
@@ -166,16 +166,16 @@ func failovers(f *stats.Facts) []result.Fault {
 		} else if !affectsSite(x) {
 			x.GapMS = f.Run.Summary.FailoverMS(&x)
 		}
-		if disrupts(x) || x.GapMS != nil && !affectsSite(x) {
+		if isDisruptive(x) || x.GapMS != nil && !affectsSite(x) {
 			out = append(out, x)
 		}
 	}
 	return out
 }
 
-// disruptive returns the failovers without the repairs.
-func disruptive(f *stats.Facts) []result.Fault {
-	return slices.DeleteFunc(failovers(f), func(x result.Fault) bool { return !disrupts(x) })
+// disruptiveFaults returns the failovers without the repairs.
+func disruptiveFaults(f *stats.Facts) []result.Fault {
+	return slices.DeleteFunc(failovers(f), func(x result.Fault) bool { return !isDisruptive(x) })
 }
 
 // describeFault describes a fault as a gerund, such as "killing node3".
@@ -187,7 +187,7 @@ func describeFault(x result.Fault) string {
 	if !ok {
 		verb = x.What
 	}
-	return strings.TrimSpace(verb + " " + join(strings.Fields(x.Node)))
+	return strings.TrimSpace(verb + " " + joinClauses(strings.Fields(x.Node)))
 }
 
 // otherSitesSuffix names the clients to which a failover time applies, unless it applies to all.
@@ -214,8 +214,8 @@ func neverRecovered(f *stats.Facts, x result.Fault) bool {
 	return after
 }
 
-// effect describes the impact of a fault on requests.
-func effect(f *stats.Facts, x result.Fault) string {
+// describeImpact describes the impact of a fault on requests.
+func describeImpact(f *stats.Facts, x result.Fault) string {
 	switch {
 	case neverRecovered(f, x):
 		return "stopped all service for the rest of the run"
@@ -225,9 +225,9 @@ func effect(f *stats.Facts, x result.Fault) string {
 	return "had a failover time of " + display.MeasuredMillis(*x.GapMS) + otherSitesSuffix(x)
 }
 
-// longest returns the fault with the longest gap; an unmeasured gap counts as
+// longestFailover returns the fault with the longest gap; an unmeasured gap counts as
 // the longest, because nothing shorter may be claimed.
-func longest(list []result.Fault) result.Fault {
+func longestFailover(list []result.Fault) result.Fault {
 	worst := list[0]
 	for _, x := range list[1:] {
 		if worst.GapMS == nil {
@@ -272,8 +272,8 @@ func readBackComplete(a result.Audit) bool {
 	return a.ReadBackFailed == 0 && a.ReadBack >= a.KeysWritten
 }
 
-// wrongReads describes the audit's findings other than lost writes, or returns "".
-func wrongReads(a result.Audit) string {
+// wrongReadsText describes the audit's findings other than lost writes, or returns "".
+func wrongReadsText(a result.Audit) string {
 	if !a.Enabled {
 		return ""
 	}
@@ -286,18 +286,18 @@ func wrongReads(a result.Audit) string {
 			parts = append(parts, display.Plural(x.n, x.noun))
 		}
 	}
-	return join(parts)
+	return joinClauses(parts)
 }
 
-func join(parts []string) string {
+func joinClauses(parts []string) string {
 	if len(parts) < 2 {
 		return strings.Join(parts, "")
 	}
 	return strings.Join(parts[:len(parts)-1], ", ") + " and " + parts[len(parts)-1]
 }
 
-// headline returns the key numbers at the top of a report, in a fixed order.
-func headline(f *stats.Facts) page.Values {
+// headlineValues returns the key numbers at the top of a report, in a fixed order.
+func headlineValues(f *stats.Facts) page.Values {
 	list := page.Values{steadyRate(f), steadyP99(f), failoverValue(f), lostWritesValue(f), redundancyValue(f)}
 	if ratio, reads := f.Run.Summary.Hits(); reads > 0 && ratio < 1 {
 		list = append(list, page.Value{
@@ -351,21 +351,21 @@ func steadyP99(f *stats.Facts) page.Value {
 	}
 	var notes []string
 	if f.Steady.OK && f.Steady.Response.Samples > 0 {
-		v.Text = percentile(f.Steady.Response, "p99")
+		v.Text = formatPercentile(f.Steady.Response, "p99")
 		period := "over " + display.Plural(f.Steady.Seconds, steadySecondNoun(f))
-		notes = append(notes, strings.TrimSpace(period+" "+interval(f.Steady.Response, "p99")))
+		notes = append(notes, strings.TrimSpace(period+" "+formatConfidenceInterval(f.Steady.Response, "p99")))
 	} else if f.Steady.OK {
 		v.Text, notes = display.Missing, append(notes, "no interval log could be read")
 	}
-	if whole := wholeP99(f); whole != "" {
+	if whole := overallP99Text(f); whole != "" {
 		notes = append(notes, whole)
 	}
 	v.Note = strings.Join(notes, "; ")
 	return v
 }
 
-// wholeP99 states the p99 of all operations of the measured phase, or is empty if it is unknown.
-func wholeP99(f *stats.Facts) string {
+// overallP99Text states the p99 of all operations of the measured phase, or is empty if it is unknown.
+func overallP99Text(f *stats.Facts) string {
 	p := f.Run.Summary.All.Response
 	if i := slices.IndexFunc(f.Curves, func(c stats.Curve) bool { return c.Kind == result.Response }); i >= 0 && p.Samples == 0 {
 		p = f.Curves[i].Percentiles
@@ -373,11 +373,11 @@ func wholeP99(f *stats.Facts) string {
 	if p.Samples == 0 {
 		return ""
 	}
-	return percentile(p, "p99") + " over " + wholePeriod(f)
+	return formatPercentile(p, "p99") + " over " + measuredPhaseName(f)
 }
 
-// wholePeriod names the measured phase as the period of a latency.
-func wholePeriod(f *stats.Facts) string {
+// measuredPhaseName names the measured phase as the period of a latency.
+func measuredPhaseName(f *stats.Facts) string {
 	text := "the whole " + display.MeasuredSeconds(f.Run.Summary.DurationSec)
 	if len(f.Run.Summary.Faults) > 0 {
 		text += ", including faults"
@@ -388,21 +388,21 @@ func wholePeriod(f *stats.Facts) string {
 // failoverValue is the highest failover time of the run, or a longer outage that no fault explains.
 func failoverValue(f *stats.Facts) page.Value {
 	v := page.Value{Label: "Failover time"}
-	hit := disruptive(f)
+	hit := disruptiveFaults(f)
 	switch list := headlineOutages(f); {
 	case len(list) > 0:
-		v.Text, v.Note, v.Bad = outageGap(list)
+		v.Text, v.Note, v.Bad = describeLongestOutage(list)
 		if len(hit) > 0 { // the title gives the faults a shorter failover time
 			v.Label = "Longest outage"
 		}
 	case len(hit) == 0:
-		v.Text, v.Note = noOutage(f)
+		v.Text, v.Note = describeNoOutage(f)
 	case neverRecovered(f, hit[len(hit)-1]):
 		v.Text, v.Note, v.Bad = "to the end", "nothing succeeded after "+describeFault(hit[len(hit)-1]), true
 	default:
 		all := failovers(f)
-		worst := longest(all)
-		v.Text = optional(worst.GapMS, display.MeasuredMillis)
+		worst := longestFailover(all)
+		v.Text = formatOptional(worst.GapMS, display.MeasuredMillis)
 		v.Note = strings.TrimSpace(otherSitesSuffix(worst) + " after " + describeFault(worst))
 		if len(all) > 1 {
 			v.Note += fmt.Sprintf("; worst of %d faults", len(all))
@@ -446,7 +446,7 @@ func lostWritesValue(f *stats.Facts) page.Value {
 
 func redundancyValue(f *stats.Facts) page.Value {
 	v := page.Value{Label: "Time to full redundancy"}
-	hit := disruptive(f)
+	hit := disruptiveFaults(f)
 	if len(hit) == 0 {
 		v.Text, v.Note = redundancyWithoutFault(f)
 		return v
@@ -454,7 +454,7 @@ func redundancyValue(f *stats.Facts) page.Value {
 	var worst *result.Fault
 	for i, x := range hit {
 		if x.RedundancyRestoredSec == nil {
-			v.Text, v.Note = notRestored(f), "after "+describeFault(x)
+			v.Text, v.Note = whyNotRestored(f), "after "+describeFault(x)
 			return v
 		}
 		if worst == nil || *x.RedundancyRestoredSec > *worst.RedundancyRestoredSec {
@@ -464,14 +464,14 @@ func redundancyValue(f *stats.Facts) page.Value {
 	v.Text = display.MeasuredSeconds(*worst.RedundancyRestoredSec)
 	v.Note = fmt.Sprintf("from %s at %s until %s",
 		describeFault(*worst), formatTime(worst.AtSec), formatTime(worst.AtSec+*worst.RedundancyRestoredSec))
-	if text := restoredBy(f, worst); text != "" {
+	if text := restoredByText(f, worst); text != "" {
 		v.Note += ", " + text
 	}
 	return v
 }
 
-// restoredBy relates the end of a recovery to the later fault that it waited for, if there is one.
-func restoredBy(f *stats.Facts, x *result.Fault) string {
+// restoredByText relates the end of a recovery to the later fault that it waited for, if there is one.
+func restoredByText(f *stats.Facts, x *result.Fault) string {
 	by := f.Run.Summary.RestoredBy(x)
 	if by == nil {
 		return ""
@@ -479,9 +479,9 @@ func restoredBy(f *stats.Facts, x *result.Fault) string {
 	return "which is " + display.MeasuredSeconds(*by.RedundancyRestoredSec) + " after " + describeFault(*by)
 }
 
-// notRestored says why a fault has no restoration time: still migrating when
+// whyNotRestored says why a fault has no restoration time: still migrating when
 // the samples end, or not observed.
-func notRestored(f *stats.Facts) string {
+func whyNotRestored(f *stats.Facts) string {
 	if n := len(f.Redundancy); n > 0 && f.Redundancy[n-1].Partitions > 0 {
 		return "not reached: " + display.Plural(f.Redundancy[n-1].Partitions, "partition") + " left"
 	}
@@ -497,8 +497,8 @@ func percentileValue(p result.Percentiles, name string) *float64 {
 	return v
 }
 
-// infinite reports whether a percentile falls among failed operations.
-func infinite(p result.Percentiles, name string) bool {
+// isInfinite reports whether a percentile falls among failed operations.
+func isInfinite(p result.Percentiles, name string) bool {
 	return percentileValue(p, name) == nil && slices.Contains(p.Infinite, name)
 }
 
@@ -507,16 +507,16 @@ func percentileParts(p result.Percentiles, name string) (text, why string) {
 	switch v := percentileValue(p, name); {
 	case v != nil:
 		return display.Micros(*v), ""
-	case infinite(p, name):
+	case isInfinite(p, name):
 		return "∞", "failed operations"
-	case slices.Contains(p.Unsupported, name) && shares[name] > 0:
-		return "not enough samples", fmt.Sprintf("%s of %s needed", display.Count(p.Samples), display.Count(stats.Needed(shares[name])))
+	case slices.Contains(p.Unsupported, name) && quantileByName[name] > 0:
+		return "not enough samples", fmt.Sprintf("%s of %s needed", display.Count(p.Samples), display.Count(stats.Needed(quantileByName[name])))
 	}
 	return display.Missing, ""
 }
 
-// percentile formats a percentile, or the reason why there is none.
-func percentile(p result.Percentiles, name string) string {
+// formatPercentile formats a percentile, or the reason why there is none.
+func formatPercentile(p result.Percentiles, name string) string {
 	text, why := percentileParts(p, name)
 	if why != "" {
 		text += " (" + why + ")"
@@ -524,10 +524,10 @@ func percentile(p result.Percentiles, name string) string {
 	return text
 }
 
-var shares = map[string]float64{"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99_9": 0.999}
+var quantileByName = map[string]float64{"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99_9": 0.999}
 
-// interval prints the 99 % confidence interval of a percentile, or nothing.
-func interval(p result.Percentiles, name string) string {
+// formatConfidenceInterval prints the 99 % confidence interval of a percentile, or nothing.
+func formatConfidenceInterval(p result.Percentiles, name string) string {
 	ci, ok := p.CI99[name]
 	if !ok || ci[0] == nil {
 		return ""

@@ -21,7 +21,7 @@ func TestKeyNumbersComeFromTheSteadyStateAndTheWorstFault(t *testing.T) {
 	f.Curves = []stats.Curve{{Kind: result.Response, Percentiles: ascending(800)}}
 	f.Steady = stats.Steady{OK: true, Healthy: true, Seconds: 25, Rate: stats.Interval{Value: 3000, Low: 2900, High: 3100, N: 25},
 		Response: withP99Interval(ascending(500), 490, 520)}
-	reporttest.Lines(t, "key numbers", reporttest.Values(headline(f)...),
+	reporttest.Lines(t, "key numbers", reporttest.Values(headlineValues(f)...),
 		"Steady throughput: 3.00k ops/s (median of 25 healthy seconds, 95% interval 2.90k to 3.10k)",
 		"Steady p99 latency: 503 µs (over 25 healthy seconds (99% interval 490 to 520 µs); "+
 			"703 µs over the whole 60.0 s, including faults)",
@@ -32,7 +32,7 @@ func TestKeyNumbersComeFromTheSteadyStateAndTheWorstFault(t *testing.T) {
 	reporttest.Contains(t, Lines(f, "")[0], "3.00k ops/s, p99 503 µs", "p99 703 µs over the whole")
 
 	f.Run.Summary.All = result.Operation{}
-	reporttest.Contains(t, wholeP99(f), "803 µs")
+	reporttest.Contains(t, overallP99Text(f), "803 µs")
 	f.Run.Summary.Faults[2].GapMS, f.Run.Summary.Faults[2].RedundancyRestoredSec = nil, nil
 	f.Redundancy = []stats.Redundancy{{Partitions: 9}, {Partitions: 1}}
 	reporttest.Lines(t, "unmeasured fault", reporttest.Values(failoverValue(f), redundancyValue(f)),

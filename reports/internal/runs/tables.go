@@ -27,12 +27,12 @@ func faultTable(f *stats.Facts) *page.Table {
 	for _, x := range list {
 		failover := f.Run.Summary.FailoverMS(&x)
 		row := page.Plain(strings.TrimSpace(x.What+" "+x.Node), display.MeasuredSeconds(x.AtSec),
-			optional(failover, display.MeasuredMillis),
-			display.Count(x.Failed), display.Count(x.InDoubt), optional(x.OneViewMS, display.MeasuredMillis),
-			optional(x.RedundancyRestoredSec, display.MeasuredSeconds))
+			formatOptional(failover, display.MeasuredMillis),
+			display.Count(x.Failed), display.Count(x.InDoubt), formatOptional(x.OneViewMS, display.MeasuredMillis),
+			formatOptional(x.RedundancyRestoredSec, display.MeasuredSeconds))
 		row[1].Text = formatTime(x.AtSec)
 		if x.RedundancyRestoredSec != nil {
-			row[6].Note = strings.TrimSuffix("until "+formatTime(x.AtSec+*x.RedundancyRestoredSec)+", "+restoredBy(f, &x), ", ")
+			row[6].Note = strings.TrimSuffix("until "+formatTime(x.AtSec+*x.RedundancyRestoredSec)+", "+restoredByText(f, &x), ", ")
 		}
 		if failover == nil && x.GapMS != nil {
 			row[2].Text = "not recovered"
@@ -62,7 +62,7 @@ func formatTime(sec float64) string {
 	return strconv.FormatFloat(sec, 'f', 2, 64) + " s"
 }
 
-func optional(v *float64, f func(float64) string) string {
+func formatOptional(v *float64, f func(float64) string) string {
 	if v == nil {
 		return display.Missing
 	}
@@ -98,7 +98,7 @@ func auditTable(f *stats.Facts) *page.Table {
 	add("Keys read back at the end", a.ReadBack, false, "")
 	add("Keys that could not be read back", a.ReadBackFailed, true, "not checked")
 	if len(f.Run.Summary.Conflicts) > 0 {
-		add("Versions discarded", discarded(f), true, "acknowledged, then discarded by last-write-wins after a network partition")
+		add("Versions discarded", countDiscarded(f), true, "acknowledged, then discarded by last-write-wins after a network partition")
 	}
 	if l := a.Linear; l != nil {
 		note := fmt.Sprintf("of %d history segments from %d sampled keys", l.Windows, l.Keys)
@@ -119,13 +119,13 @@ func sloTable(f *stats.Facts) *page.Table {
 	}
 	t := &page.Table{
 		Name:  "slo",
-		Label: "Result for each latency target over " + wholePeriod(f),
+		Label: "Result for each latency target over " + measuredPhaseName(f),
 		Head:  []string{"Target", "slower", "allowed", "verdict"},
 		Words: map[int]bool{3: true},
 	}
 	for _, x := range list {
 		t.Rows = append(t.Rows, []page.Cell{
-			{Text: target(x.Limit)},
+			{Text: describeTarget(x.Limit)},
 			{Text: display.Count(x.Beyond), Note: "of " + display.Count(x.Samples), Raw: fmt.Sprint(x.Beyond)},
 			{Text: display.Count(x.Limit.Allowed(x.Samples))},
 			{Text: string(x.Outcome), Bad: x.Outcome == result.Fails},
@@ -134,8 +134,8 @@ func sloTable(f *stats.Facts) *page.Table {
 	return t
 }
 
-// discarded counts the acknowledged versions that were discarded after a network partition.
-func discarded(f *stats.Facts) (n int64) {
+// countDiscarded counts the acknowledged versions that were discarded after a network partition.
+func countDiscarded(f *stats.Facts) (n int64) {
 	for _, x := range f.Run.Summary.Conflicts {
 		n += x.Discarded
 	}
@@ -145,7 +145,7 @@ func discarded(f *stats.Facts) (n int64) {
 // conflictTable lists discarded acknowledged versions.
 func conflictTable(f *stats.Facts) *page.Table {
 	list := f.Run.Summary.Conflicts
-	if discarded(f) == 0 {
+	if countDiscarded(f) == 0 {
 		return nil // the audit table already shows the zero
 	}
 	t := &page.Table{
@@ -214,7 +214,7 @@ func operationTable(f *stats.Facts) *page.Table {
 	}
 	t := &page.Table{
 		Name:  "operations",
-		Label: "Operations and their response times over " + wholePeriod(f),
+		Label: "Operations and their response times over " + measuredPhaseName(f),
 		Head:  []string{"Operation", "count", "failed", "in doubt", "not found", "p50", "p90", "p99", "p99.9", "max"},
 		Units: map[int]string{5: "us", 6: "us", 7: "us", 8: "us", 9: "us"},
 	}
@@ -239,14 +239,14 @@ func operationTable(f *stats.Facts) *page.Table {
 // and their column headings.
 var percentileNames = []struct{ field, head string }{{"p50", "p50"}, {"p90", "p90"}, {"p99", "p99"}, {"p99_9", "p99.9"}, {"max", "max"}}
 
-// kindTable holds the values behind the percentile curves.
-func kindTable(f *stats.Facts) *page.Table {
+// latencyKindTable holds the values behind the percentile curves.
+func latencyKindTable(f *stats.Facts) *page.Table {
 	if len(f.Curves) == 0 {
 		return nil
 	}
 	t := &page.Table{
 		Name:  "percentiles",
-		Label: "Percentiles of all operations over " + wholePeriod(f),
+		Label: "Percentiles of all operations over " + measuredPhaseName(f),
 		Head:  []string{"All operations"},
 		Units: map[int]string{1: "us", 2: "us", 3: "us", 4: "us", 5: "us"},
 	}
@@ -288,7 +288,7 @@ func percentileCell(p result.Percentiles, name string) page.Cell {
 	}
 	if why != "" {
 		c.Note = why
-		c.Bad = infinite(p, name)
+		c.Bad = isInfinite(p, name)
 		c.Faint = !c.Bad
 		if c.Bad {
 			c.Raw = "inf"

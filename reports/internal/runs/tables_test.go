@@ -55,11 +55,11 @@ func TestEachKindOfLatencyHasItsOwnRow(t *testing.T) {
 	f := summarized(result.Summary{DurationSec: 30})
 	f.Curves = []stats.Curve{{Kind: result.Response, Percentiles: ascending(300)},
 		{Kind: result.Service, Percentiles: ascending(200)}, {Kind: result.Lateness}}
-	reporttest.Lines(t, "table", reporttest.Table(kindTable(f)),
+	reporttest.Lines(t, "table", reporttest.Table(latencyKindTable(f)),
 		"All operations | p50 [us] | p90 [us] | p99 [us] | p99.9 [us] | max [us]",
 		"response | 301 µs =301 | 302 µs =302 | 303 µs =303 | 304 µs =304 | 305 µs =305",
 		"service | 201 µs =201 | 202 µs =202 | 203 µs =203 | 204 µs =204 | 205 µs =205")
-	reporttest.Contains(t, ninesCaption(f),
+	reporttest.Contains(t, percentileCurvesCaption(f),
 		"Half of all operations completed within 301 µs, 99% within 303 µs, 99.9% within 304 µs. This covers the whole 30.0 s.")
 }
 

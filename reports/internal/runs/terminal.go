@@ -22,7 +22,7 @@ func Lines(f *stats.Facts, report string) (lines []string) {
 }
 
 func keyNumbers(f *stats.Facts, report string) page.Values {
-	h := headline(f)
+	h := headlineValues(f)
 	rate := page.Value{Label: "Steady rate and p99", Text: h[0].Text + ", p99 " + h[1].Text, Note: h[0].Note}
 	switch {
 	case !f.Steady.OK || discardReason(f) != "":
@@ -30,7 +30,7 @@ func keyNumbers(f *stats.Facts, report string) page.Values {
 	case steadyUnconfirmed(f):
 		rate.Label = "Rate and p99, not steady"
 	}
-	if whole := wholeP99(f); whole != "" && discardReason(f) == "" {
+	if whole := overallP99Text(f); whole != "" && discardReason(f) == "" {
 		rate.Note += "; p99 " + whole
 	}
 	if report == "" {
@@ -43,7 +43,7 @@ func keyNumbers(f *stats.Facts, report string) page.Values {
 // faults, and the warnings. With verbose it adds the outages, the nodes and the routine notes.
 func Terminal(w io.Writer, f *stats.Facts, report string, verbose bool) error {
 	var b strings.Builder
-	if s := stamp(f); s != "" {
+	if s := statusLabel(f); s != "" {
 		fmt.Fprintf(&b, "*** %s ***\n", strings.ToUpper(s))
 	}
 	fmt.Fprintf(&b, "%s\n\n", display.Wrap(page.Printable(Title(f))+".", display.Width))

@@ -17,7 +17,7 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 		t.Helper()
 		a.Enabled, a.AcknowledgedWrites, a.KeysWritten = true, 9, 4
 		facts := summarized(result.Summary{Audit: a})
-		reporttest.Equal(t, "stamp", stamp(facts), wantStamp)
+		reporttest.Equal(t, "stamp", statusLabel(facts), wantStamp)
 		reporttest.Contains(t, auditSentence(facts), sentence)
 		reporttest.Contains(t, reporttest.Values(lostWritesValue(facts))[0]+".", value)
 		reporttest.Equal(t, "failed checks", len(Verdicts(facts)), int(a.Lost))
@@ -36,7 +36,8 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 	f(result.Audit{StaleReads: 1}, "", "The run saw 1 stale read. Whether a write was lost is not known", "not known")
 
 	off := summarized(result.Summary{Audit: result.Audit{Lost: 1, Corrupt: 1, Why: "off"}})
-	reporttest.Lines(t, "without an audit", []string{stamp(off), auditSentence(off), wrongReads(off.Run.Summary.Audit), lostWritesValue(off).Text},
+	reporttest.Lines(t, "without an audit", []string{statusLabel(off), auditSentence(off),
+		wrongReadsText(off.Run.Summary.Audit), lostWritesValue(off).Text},
 		"", "The run was not audited: off.", "", "not audited")
 	reporttest.Contains(t, lostClause(result.Audit{Enabled: true, ReadBack: 3, KeysWritten: 4}), "among the 3 of 4 keys")
 	reporttest.Contains(t, lostClause(result.Audit{Enabled: true, Lost: 1}), "1 acknowledged write lost")
@@ -53,9 +54,9 @@ func TestVerdictsAreSortedBySeverityAndNotRepeated(t *testing.T) {
 	}
 	reporttest.Lines(t, "verdicts", got, "fail LIMITS ", "warn INTERRUPTED ", "warn DATA a file is missing", "other NEW ",
 		"info R1 closed loop, 8 clients")
-	reporttest.Equal(t, "stamp", stamp(f), "Target missed")
+	reporttest.Equal(t, "stamp", statusLabel(f), "Target missed")
 	f.Run.Summary.Verdicts = append(f.Run.Summary.Verdicts, result.Verdict{Rule: "R4", Level: result.Fail})
-	reporttest.Equal(t, "stamp", stamp(f), "Invalid run")
+	reporttest.Equal(t, "stamp", statusLabel(f), "Invalid run")
 }
 
 func TestTitleNamesTheWorstFaultAndTheMissedTargets(t *testing.T) {
@@ -88,7 +89,7 @@ func TestHitRatioIsShownOnlyIfAReadMissed(t *testing.T) {
 	f := func(reads, missed int64, want ...string) {
 		t.Helper()
 		s := result.Summary{Operations: map[string]result.Operation{"get": {OK: reads, NotFound: missed}}}
-		reporttest.Lines(t, "hit ratio", reporttest.Values(headline(summarized(s))[5:]...), want...)
+		reporttest.Lines(t, "hit ratio", reporttest.Values(headlineValues(summarized(s))[5:]...), want...)
 	}
 	f(0, 0)
 	f(50, 0)
@@ -116,16 +117,16 @@ func TestSteadySecondsAreNamedByWhatTheyExclude(t *testing.T) {
 	reporttest.Lines(t, "not evaluated", []string{steadyRate(f).Label, reporttest.Values(steadyP99(f))[0], keyNumbers(f, "")[0].Label},
 		"Throughput (not steady)", "p99 latency (not steady): not recorded (no interval log could be read)", "Rate and p99, not steady")
 	open := result.Percentiles{CI99: map[string][2]*float64{"p99": {new(490.0), nil}}}
-	reporttest.Equal(t, "open interval", interval(open, "p99"), "(99% interval from 490 µs up to failed operations)")
+	reporttest.Equal(t, "open interval", formatConfidenceInterval(open, "p99"), "(99% interval from 490 µs up to failed operations)")
 }
 
 func TestMissingPercentilesStateTheSamplesThatTheyNeed(t *testing.T) {
 	// A percentile p needs 6.6349 p/(1-p) samples.
 	p := result.Percentiles{Samples: 3, Unsupported: []string{"p50", "p90", "p99", "p99_9", "max"}}
 	for name, needed := range map[string]string{"p50": "7", "p90": "60", "p99": "657", "p99_9": "6,629"} {
-		reporttest.Equal(t, name, percentile(p, name), "not enough samples (3 of "+needed+" needed)")
+		reporttest.Equal(t, name, formatPercentile(p, name), "not enough samples (3 of "+needed+" needed)")
 	}
-	reporttest.Equal(t, "max", percentile(p, "max"), page.Missing)
+	reporttest.Equal(t, "max", formatPercentile(p, "max"), page.Missing)
 	p.P50, p.Infinite = new(400.0), []string{"p99_9"}
 	reporttest.Lines(t, "caption", percentileClauses(p), "Half of all operations completed within 400 µs",
 		"99% unknown: not enough samples (3 of 657 needed)", "99.9% not at all, because failed operations count as infinite")

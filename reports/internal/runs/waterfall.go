@@ -21,7 +21,7 @@ type stageInfo struct {
 	ink       chart.Ink
 }
 
-var stageWords = map[string]stageInfo{
+var stageInfos = map[string]stageInfo{
 	"lateness":    {"generator", "before it was sent", chart.Grey},
 	"wait":        {"client", "waiting for a node", chart.Grey},
 	"send":        {"client", "in the send buffer", chart.Grey},
@@ -47,7 +47,7 @@ func addLatencyBreakdown(d *page.Document, f *stats.Facts) {
 			page.Absent("No operation was traced: the run used --waterfall off, or the target does not support tracing."))
 		return
 	}
-	blocks := []page.Block{page.Text("Over " + wholePeriod(f) +
+	blocks := []page.Block{page.Text("Over " + measuredPhaseName(f) +
 		", a sample of the operations was traced through the generator, the client and the node. " +
 		"Each chart shows the mean of the traced operations near the median or near p99, so its bars add up to the total. " +
 		"Each bar begins where the one above ends.")}
@@ -72,7 +72,7 @@ func waterfall(f *stats.Facts, op string, s result.StageSummary) []page.Block {
 	}
 	if s.Samples > 0 {
 		inner := []page.Block{stageTable(f, op, s)}
-		if idle := idleSentence(s); idle != nil {
+		if idle := emptyStagesSentence(s); idle != nil {
 			inner = append(inner, idle)
 		}
 		blocks = append(blocks, page.Details{Summary: "Stages of " + op + " in numbers", Blocks: inner})
@@ -140,7 +140,7 @@ func waterfallFigure(op string, row result.StageRow) *page.Figure {
 			left += row.StagesUS[name]
 			continue
 		}
-		w := stageWords[name]
+		w := stageInfos[name]
 		add(stageLabel(name, w), row.StagesUS[name], w.ink)
 	}
 	label := unaccountedLabel
@@ -184,7 +184,7 @@ func waterfallCaption(op string, row result.StageRow) string {
 		display.Plural(row.Samples, "sample"), op, row.At, display.Micros(row.FromUS),
 		display.Micros(row.ToUS), display.Micros(row.ResponseUS))
 	for i, name := range names[:min(len(names), 2)] {
-		w := stageWords[name]
+		w := stageInfos[name]
 		text += []string{": ", ", then "}[i] + fmt.Sprintf("%s %s (%s)", stagePercent(row.StagesUS[name], row), name, w.activity)
 	}
 	return text + fmt.Sprintf("; no stage accounts for %s.", display.Micros(max(0, row.RestUS)))
@@ -220,11 +220,11 @@ func stageTable(f *stats.Facts, op string, s result.StageSummary) *page.Table {
 		for _, row := range s.Rows {
 			cells = append(cells, microsCell(of(row)))
 		}
-		t.Rows = append(t.Rows, append(cells, ownCell(own.P50), ownCell(own.P99)))
+		t.Rows = append(t.Rows, append(cells, stagePercentileCell(own.P50), stagePercentileCell(own.P99)))
 	}
 	for _, name := range result.StageNames {
-		if own := s.StagesUS[name]; !idleStage(name, s) {
-			w := stageWords[name]
+		if own := s.StagesUS[name]; !isEmptyStage(name, s) {
+			w := stageInfos[name]
 			line(name, w.component+": "+w.activity, func(r result.StageRow) float64 { return r.StagesUS[name] }, own)
 		}
 	}
@@ -237,8 +237,8 @@ func stageTable(f *stats.Facts, op string, s result.StageSummary) *page.Table {
 	return t
 }
 
-// idleStage reports whether a stage took no time in any row, and has no positive p99 of its own.
-func idleStage(name string, s result.StageSummary) bool {
+// isEmptyStage reports whether a stage took no time in any row, and has no positive p99 of its own.
+func isEmptyStage(name string, s result.StageSummary) bool {
 	for _, row := range s.Rows {
 		if row.StagesUS[name] > 0 {
 			return false
@@ -248,11 +248,11 @@ func idleStage(name string, s result.StageSummary) bool {
 	return own == nil || *own == 0
 }
 
-// idleSentence names the stages that the table leaves out.
-func idleSentence(s result.StageSummary) page.Block {
+// emptyStagesSentence names the stages that the table leaves out.
+func emptyStagesSentence(s result.StageSummary) page.Block {
 	var names []string
 	for _, name := range result.StageNames {
-		if idleStage(name, s) {
+		if isEmptyStage(name, s) {
 			names = append(names, name)
 		}
 	}
@@ -271,8 +271,8 @@ func microsCell(us float64) page.Cell {
 	return page.Cell{Text: text, Raw: strconv.FormatFloat(us, 'f', -1, 64)}
 }
 
-// ownCell is a percentile of one stage over all samples.
-func ownCell(v *float64) page.Cell {
+// stagePercentileCell is a percentile of one stage over all samples.
+func stagePercentileCell(v *float64) page.Cell {
 	if v == nil {
 		return page.Cell{Text: "–", Faint: true}
 	}

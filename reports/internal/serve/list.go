@@ -21,14 +21,14 @@ import (
 	"headroom/workloads/text"
 )
 
-// documents are the files that mark a folder with a report, in order of precedence.
-var documents = []string{
+// reportFiles are the files that mark a folder with a report, in order of precedence.
+var reportFiles = []string{
 	"device.json", "run.json", "knee.json", "matrix.json", "overload.json", "calibrate.json", "comparison.json",
 	"plan.json",
 }
 
-// maxDocument limits the size of a file that is read for the list.
-const maxDocument = 8 << 20
+// maxDocumentBytes limits the size of a file that is read for the list.
+const maxDocumentBytes = 8 << 20
 
 // entry is one listed folder.
 type entry struct {
@@ -44,7 +44,7 @@ type entry struct {
 	rate, p99US          float64 // NaN if the folder has no single value
 	servers, usdPerMonth float64 // NaN unless a sizing job has recommended a cluster, with a price
 	job                  string  // the Path of the sizing job that this folder belongs to, or ""
-	changed              time.Time
+	modTime              time.Time
 }
 
 // verdict summarizes the checks of a folder. Higher values are worse.
@@ -105,19 +105,19 @@ type header struct {
 
 // readEntry returns the entry of the folder at path, if it has a report.
 func readEntry(path, rel string) (entry, bool) {
-	for _, name := range documents {
+	for _, name := range reportFiles {
 		file := filepath.Join(path, name)
 		info, err := os.Lstat(file)
 		if err != nil || !info.Mode().IsRegular() || name == "plan.json" && !hasReport(path) {
 			continue
 		}
-		e := entry{Path: rel, Kind: strings.TrimSuffix(name, ".json"), changed: info.ModTime(), Started: info.ModTime(),
+		e := entry{Path: rel, Kind: strings.TrimSuffix(name, ".json"), modTime: info.ModTime(), Started: info.ModTime(),
 			rate: math.NaN(), p99US: math.NaN(), servers: math.NaN(), usdPerMonth: math.NaN()}
 		read := e.readMeasurement
 		if e.isSizing() {
 			read = e.readSizing
 		}
-		if b, err := text.Read(file, maxDocument); err != nil || read(b) != nil {
+		if b, err := text.Read(file, maxDocumentBytes); err != nil || read(b) != nil {
 			e.Verdict, e.Reason = unreadable, name
 		}
 		return e, true
@@ -170,8 +170,8 @@ type column struct {
 	missing    func(entry) bool // reports a folder without a value; may be nil
 }
 
-// numeric returns a column of values that are NaN if a folder has none.
-func numeric(key, title string, value func(entry) float64) column {
+// numericColumn returns a column of values that are NaN if a folder has none.
+func numericColumn(key, title string, value func(entry) float64) column {
 	return column{
 		Key:     key,
 		Title:   title,
@@ -188,12 +188,12 @@ func columnsOf(sizing bool) []column {
 		{"date", "Date (UTC)", true, func(a, b entry) int { return a.Started.Compare(b.Started) }, nil},
 		{"workload", "Workload", false, func(a, b entry) int { return cmp.Compare(a.Workload, b.Workload) }, nil},
 		{"target", "Target", false, func(a, b entry) int { return cmp.Compare(a.Target, b.Target) }, nil},
-		numeric("throughput", "Throughput", func(e entry) float64 { return e.rate }),
-		numeric("p99", "p99", func(e entry) float64 { return e.p99US }),
+		numericColumn("throughput", "Throughput", func(e entry) float64 { return e.rate }),
+		numericColumn("p99", "p99", func(e entry) float64 { return e.p99US }),
 	}
 	if sizing {
-		list = append(list, numeric("servers", "Servers", func(e entry) float64 { return e.servers }),
-			numeric("cost", "Cost per month", func(e entry) float64 { return e.usdPerMonth }))
+		list = append(list, numericColumn("servers", "Servers", func(e entry) float64 { return e.servers }),
+			numericColumn("cost", "Cost per month", func(e entry) float64 { return e.usdPerMonth }))
 	}
 	return append(list, column{"verdict", "Verdict", false, func(a, b entry) int { return cmp.Compare(b.Verdict, a.Verdict) }, nil})
 }
@@ -237,9 +237,9 @@ var listHTML string
 
 var listPage = template.Must(template.New("list").Parse(listHTML))
 
-// index lists the results. The results in a sizing job's folder are listed only on request, with
+// serveIndex lists the results. The results in a sizing job's folder are listed only on request, with
 // the parameter job.
-func (s *Server) index(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveIndex(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	job := query.Get("job")
 	list := slices.DeleteFunc(s.scan(), func(e entry) bool { return e.job != job })

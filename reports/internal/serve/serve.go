@@ -24,11 +24,11 @@ import (
 
 // Limits on scanning, listing and caching.
 const (
-	maxDepth   = 4      // levels of folders below the directory
-	maxEntries = 20_000 // directory entries that a scan visits
-	maxShown   = 500    // folders in the list, newest first
-	maxCached  = 8      // cached pages, which take a few megabytes each
-	maxCompare = 12     // runs in one comparison
+	maxDepth        = 4      // levels of folders below the directory
+	maxEntries      = 20_000 // directory entries that a scan visits
+	maxShown        = 500    // folders in the list, newest first
+	maxCached       = 8      // cached pages, which take a few megabytes each
+	maxComparedRuns = 12     // runs in one comparison
 )
 
 // Config holds the directory of a Server and the functions that render its reports.
@@ -44,11 +44,11 @@ type Server struct {
 	cfg Config
 	mux *http.ServeMux
 
-	mu    sync.Mutex // guards cache; one page is rendered at a time
-	cache []rendered // least recently used first
+	mu    sync.Mutex   // guards cache; one page is rendered at a time
+	cache []cachedPage // least recently used first
 }
 
-type rendered struct {
+type cachedPage struct {
 	key  string
 	html []byte
 }
@@ -63,9 +63,9 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("%s is not a directory", cfg.Dir)
 	}
 	s := &Server{cfg: cfg, mux: http.NewServeMux()}
-	s.mux.HandleFunc("GET /{$}", s.index)
-	s.mux.HandleFunc("GET /report", s.report)
-	s.mux.HandleFunc("GET /compare", s.compare)
+	s.mux.HandleFunc("GET /{$}", s.serveIndex)
+	s.mux.HandleFunc("GET /report", s.serveReport)
+	s.mux.HandleFunc("GET /compare", s.serveComparison)
 	return s, nil
 }
 
@@ -132,7 +132,7 @@ func (s *Server) find(names []string) (list []entry, err error) {
 	return list, nil
 }
 
-func (s *Server) report(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveReport(w http.ResponseWriter, r *http.Request) {
 	names := r.URL.Query()["run"]
 	if len(names) != 1 {
 		http.Error(w, "specify one run: /report?run=FOLDER", http.StatusBadRequest)
@@ -141,10 +141,10 @@ func (s *Server) report(w http.ResponseWriter, r *http.Request) {
 	s.respond(w, names, func(paths []string) (*page.Document, error) { return s.cfg.Render(paths[0]) })
 }
 
-func (s *Server) compare(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveComparison(w http.ResponseWriter, r *http.Request) {
 	names := r.URL.Query()["run"]
-	if len(names) < 2 || len(names) > maxCompare {
-		http.Error(w, fmt.Sprintf("select 2 to %d runs, not %d", maxCompare, len(names)), http.StatusBadRequest)
+	if len(names) < 2 || len(names) > maxComparedRuns {
+		http.Error(w, fmt.Sprintf("select 2 to %d runs, not %d", maxComparedRuns, len(names)), http.StatusBadRequest)
 		return
 	}
 	s.respond(w, names, s.cfg.Compare)
@@ -160,7 +160,7 @@ func (s *Server) respond(w http.ResponseWriter, names []string, render func([]st
 	key, paths := "", make([]string, len(list))
 	for i, e := range list {
 		paths[i] = filepath.Join(s.cfg.Dir, e.Path)
-		key += fmt.Sprintf("%q %d ", e.Path, e.changed.UnixNano())
+		key += fmt.Sprintf("%q %d ", e.Path, e.modTime.UnixNano())
 	}
 	html, err := s.renderCached(key, func() (*page.Document, error) { return render(paths) })
 	if err != nil {
@@ -188,7 +188,7 @@ func (s *Server) renderCached(key string, render func() (*page.Document, error))
 	if err := page.HTML(&b, d); err != nil {
 		return nil, err
 	}
-	s.cache = append(s.cache, rendered{key, b.Bytes()})
+	s.cache = append(s.cache, cachedPage{key, b.Bytes()})
 	if len(s.cache) > maxCached {
 		s.cache = slices.Delete(s.cache, 0, 1)
 	}

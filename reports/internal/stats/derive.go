@@ -25,13 +25,13 @@ type NodeRow struct {
 // Derive computes the facts of a run that Load returned with its problems.
 func Derive(run *result.Run, problems []string) *Facts {
 	f := &Facts{Run: run, Problems: problems}
-	f.Total = total(run)
-	f.Seconds = seconds(run)
-	f.Redundancy = redundancy(run)
-	f.Migrations = migrations(f.Redundancy)
+	f.Total = sumOperations(run)
+	f.Seconds = sumBySecond(run)
+	f.Redundancy = pendingMigrations(run)
+	f.Migrations = migrationPeriods(f.Redundancy)
 	f.Down = downPeriods(run)
 	f.NodeRows = nodeRows(run)
-	f.Extras = extras(run)
+	f.Extras = readExtraColumns(run)
 	f.StopWrites = stopWritesPeriods(f.Extras)
 	f.Nodes = max(run.Summary.Generator.LocalNodes, len(run.Nodes))
 	f.readHosts()
@@ -63,7 +63,7 @@ func (f *Facts) End() float64 {
 	return max(end, 1)
 }
 
-func total(run *result.Run) (t result.Operation) {
+func sumOperations(run *result.Run) (t result.Operation) {
 	for _, o := range run.Summary.Operations {
 		t.Count += o.Count
 		t.OK += o.OK
@@ -74,8 +74,8 @@ func total(run *result.Run) (t result.Operation) {
 	return t
 }
 
-// seconds adds up the operations of each second of the measured phase.
-func seconds(run *result.Run) []Second {
+// sumBySecond adds up the operations of each second of the measured phase.
+func sumBySecond(run *result.Run) []Second {
 	at := map[int]*Second{}
 	for _, r := range run.Series {
 		if r.TSec < 0 {
@@ -99,7 +99,7 @@ func seconds(run *result.Run) []Second {
 }
 
 // countFailed counts the failed and in-doubt operations in the logs and seconds that m covers.
-func (f *Facts) countFailed(kind result.Kind, m merged) (n int64) {
+func (f *Facts) countFailed(kind result.Kind, m mergeResult) (n int64) {
 	if kind == result.Lateness {
 		return 0 // an operation that failed was still submitted, late or not
 	}
@@ -140,7 +140,7 @@ func (f *Facts) useSeriesLatencies() {
 }
 
 // steadySeconds returns the whole seconds after the warm-up that lie outside every fault's window.
-// If at least minSteady of them have all nodes up and no migration in progress, it returns only
+// If at least minSteadySeconds of them have all nodes up and no migration in progress, it returns only
 // those, and healthy is true.
 func (f *Facts) steadySeconds() (set map[int]bool, healthy bool) {
 	faultFree := map[int]bool{}
@@ -161,7 +161,7 @@ func (f *Facts) steadySeconds() (set map[int]bool, healthy bool) {
 			healthySeconds[s.T] = true
 		}
 	}
-	if len(healthySeconds) >= minSteady {
+	if len(healthySeconds) >= minSteadySeconds {
 		return healthySeconds, true
 	}
 	return faultFree, false
@@ -169,7 +169,7 @@ func (f *Facts) steadySeconds() (set map[int]bool, healthy bool) {
 
 func (f *Facts) outsideFaultWindows(from, to float64) bool {
 	for _, x := range f.Run.Summary.Faults {
-		if to > x.AtSec-faultBefore && from < x.AtSec+faultAfter {
+		if to > x.AtSec-faultWindowBeforeSec && from < x.AtSec+faultWindowAfterSec {
 			return false
 		}
 	}
@@ -208,8 +208,8 @@ func (f *Facts) summarizeSteady(set map[int]bool, healthy bool, response *hlog.C
 	if s.Why != "" {
 		return s
 	}
-	if len(set) < minSteady {
-		s.Why = fmt.Sprintf("only %s outside fault windows, %d needed", display.Plural(len(set), "whole second"), minSteady)
+	if len(set) < minSteadySeconds {
+		s.Why = fmt.Sprintf("only %s outside fault windows, %d needed", display.Plural(len(set), "whole second"), minSteadySeconds)
 		return s
 	}
 	var rates, offered []float64
@@ -227,9 +227,9 @@ func (f *Facts) summarizeSteady(set map[int]bool, healthy bool, response *hlog.C
 	return s
 }
 
-// redundancy sums the pending migrations of all nodes over time. Each sample of a node counts
+// pendingMigrations sums the pending migrations of all nodes over time. Each sample of a node counts
 // until its next one.
-func redundancy(run *result.Run) []Redundancy {
+func pendingMigrations(run *result.Run) []Redundancy {
 	type sample struct {
 		node string
 		s    result.NodeSample
@@ -273,8 +273,8 @@ func redundancy(run *result.Run) []Redundancy {
 	return out
 }
 
-// migrations returns the spans in which partitions were left to migrate.
-func migrations(list []Redundancy) []Span {
+// migrationPeriods returns the spans in which partitions were left to migrate.
+func migrationPeriods(list []Redundancy) []Span {
 	var out []Span
 	open := false
 	for _, m := range list {
@@ -292,7 +292,7 @@ func migrations(list []Redundancy) []Span {
 // that brings it back. A remote server counts as down while it does not respond.
 func downPeriods(run *result.Run) []Span {
 	if len(run.Summary.Servers) > 0 {
-		return unresponsive(run)
+		return unresponsivePeriods(run)
 	}
 	var out []Span
 	open := map[string]int{}
@@ -314,7 +314,7 @@ func downPeriods(run *result.Run) []Span {
 	return out
 }
 
-func unresponsive(run *result.Run) (out []Span) {
+func unresponsivePeriods(run *result.Run) (out []Span) {
 	for _, node := range slices.Sorted(maps.Keys(run.Nodes)) {
 		open := false
 		for _, s := range run.Nodes[node] {

@@ -88,7 +88,7 @@ func TestRedundancyAddsTheLatestSampleOfEachNode(t *testing.T) {
 	same(t, "migrations", f.Migrations, []Span{{From: 1, To: 4}})
 	same(t, "end of the time axis", f.End(), 4)
 	same(t, "nodes", f.Nodes, 4)
-	same(t, "unfinished migration", migrations([]Redundancy{{T: 1, Partitions: 1}, {T: 2}, {T: 3, Partitions: 2}}),
+	same(t, "unfinished migration", migrationPeriods([]Redundancy{{T: 1, Partitions: 1}, {T: 2}, {T: 3, Partitions: 2}}),
 		[]Span{{From: 1, To: 2}, {From: 3, To: inf}})
 }
 

@@ -15,8 +15,8 @@ import (
 // knownColumns is the number of leading columns of nodes/NODE.csv that package result reads.
 const knownColumns = 10
 
-// maxExtra is the maximum number of additional columns that are read.
-const maxExtra = 24
+// maxExtraColumns is the maximum number of additional columns that are read.
+const maxExtraColumns = 24
 
 // Extra is an additional column of nodes/NODE.csv: one metric of each node or device.
 type Extra struct {
@@ -27,18 +27,18 @@ type Extra struct {
 // Sample is a value at a time, NaN where the cell was empty.
 type Sample struct{ T, Value float64 }
 
-// stopWrites is the column that says whether a node rejects writes.
-const stopWrites = "stop_writes"
+// stopWritesColumn is the column that says whether a node rejects writes.
+const stopWritesColumn = "stop_writes"
 
-// extras reads the additional columns of all nodes, sorted by name.
-func extras(run *result.Run) []Extra {
+// readExtraColumns reads the additional columns of all nodes, sorted by name.
+func readExtraColumns(run *result.Run) []Extra {
 	byName := map[string]*Extra{}
 	for node := range run.Nodes {
 		f, err := os.Open(filepath.Join(run.Dir, "nodes", filepath.Base(node)+".csv"))
 		if err != nil {
 			continue // Load has reported the problem
 		}
-		readExtras(io.LimitReader(f, maxFile), node, byName)
+		readExtras(io.LimitReader(f, maxFileBytes), node, byName)
 		f.Close()
 	}
 	var out []Extra
@@ -56,7 +56,7 @@ func readExtras(in io.Reader, node string, byName map[string]*Extra) {
 	if err != nil || len(header) <= knownColumns {
 		return
 	}
-	names := append([]string(nil), header[knownColumns:min(len(header), knownColumns+maxExtra)]...)
+	names := append([]string(nil), header[knownColumns:min(len(header), knownColumns+maxExtraColumns)]...)
 	for range maxLines {
 		line, err := r.Read()
 		if err != nil {
@@ -84,11 +84,11 @@ func readExtras(in io.Reader, node string, byName map[string]*Extra) {
 	}
 }
 
-// stopWritesPeriods returns the periods in which a node rejected writes, from the stopWrites column.
+// stopWritesPeriods returns the periods in which a node rejected writes, from the stopWritesColumn column.
 func stopWritesPeriods(list []Extra) []Span {
 	var out []Span
 	for _, e := range list {
-		if e.Column != stopWrites {
+		if e.Column != stopWritesColumn {
 			continue
 		}
 		for node, samples := range e.Nodes {

@@ -41,7 +41,7 @@ func refuse(t *testing.T, dir, node string, stopped func(line int) bool) {
 		t.Fatal(err)
 	}
 	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-	at := slices.Index(strings.Split(lines[0], ","), stopWrites)
+	at := slices.Index(strings.Split(lines[0], ","), stopWritesColumn)
 	for i := range lines[1:] {
 		cells := strings.Split(lines[1+i], ",")
 		if cells[at] = "0"; stopped(1 + i) {

@@ -35,21 +35,21 @@ func (h *Heat) Low(i int) float64 {
 
 // The rows of a heat map range from 0.1 µs to beyond result.MaxLatency.
 const (
-	heatFirst = -rowsPerDecade
-	heatRows  = 11 * rowsPerDecade
+	firstHeatRow = -rowsPerDecade
+	heatRows     = 11 * rowsPerDecade
 )
 
-type heat struct {
+type heatBuilder struct {
 	out Heat
 	row []int16 // row of each histogram bucket
 }
 
-func newHeat(span float64) *heat {
-	h := &heat{out: Heat{Step: niceStep(span, maxColumns)}, row: make([]int16, hlog.Buckets())}
+func newHeatBuilder(span float64) *heatBuilder {
+	h := &heatBuilder{out: Heat{Step: niceStep(span, maxColumns)}, row: make([]int16, hlog.Buckets())}
 	for i := range h.row {
 		_, high := hlog.Value(int32(i))
 		us := float64(high) / 1e3
-		r := int(math.Floor(math.Log10(us)*rowsPerDecade)) - heatFirst
+		r := int(math.Floor(math.Log10(us)*rowsPerDecade)) - firstHeatRow
 		h.row[i] = int16(min(max(r, 0), heatRows-1))
 	}
 	return h
@@ -58,7 +58,7 @@ func newHeat(span float64) *heat {
 // maxHeatColumns limits the number of columns if the clock jumped ahead during the run.
 const maxHeatColumns = 4 * maxColumns
 
-func (h *heat) add(t int, c *hlog.Counts) {
+func (h *heatBuilder) add(t int, c *hlog.Counts) {
 	at := t - mod(t, h.out.Step)
 	if n := len(h.out.Column); n == 0 || h.out.Column[n-1].T != at {
 		if n >= maxHeatColumns {
@@ -72,7 +72,7 @@ func (h *heat) add(t int, c *hlog.Counts) {
 }
 
 // finish trims the empty rows at the top and the bottom. It returns nil if all rows are empty.
-func (h *heat) finish() *Heat {
+func (h *heatBuilder) finish() *Heat {
 	lo, hi := heatRows, -1
 	for _, c := range h.out.Column {
 		for i, n := range c.Counts {
@@ -85,7 +85,7 @@ func (h *heat) finish() *Heat {
 	if hi < lo {
 		return nil
 	}
-	h.out.First, h.out.Rows = heatFirst+lo, hi-lo+1
+	h.out.First, h.out.Rows = firstHeatRow+lo, hi-lo+1
 	for i := range h.out.Column {
 		h.out.Column[i].Counts = h.out.Column[i].Counts[lo : hi+1]
 	}

@@ -36,7 +36,7 @@ func (f *Facts) readHosts() {
 	const memory, received, sent = "mem_used_bytes", "net_received_bytes_per_s", "net_sent_bytes_per_s"
 	const read, written = "disk_read_bytes_per_s", "disk_write_bytes_per_s"
 	totals := map[key]total{}
-	bad := readRows(filepath.Join(f.Run.Dir, hostSamplesFile), func(r row) {
+	bad := readRows(filepath.Join(f.Run.Dir, hostSamplesFile), func(r csvRow) {
 		// A sample covers the second before its time.
 		if t := r.number("t_s"); !(t >= 1 && t <= f.Run.Summary.DurationSec+1) {
 			return

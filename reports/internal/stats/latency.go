@@ -45,16 +45,16 @@ type Bin struct {
 
 // timeline collects latencies over time while the logs are read.
 type timeline struct {
-	f      *Facts
+	facts  *Facts
 	failed map[int]map[string]int64 // by second and operation
 	index  map[int]int              // second to its place in f.Seconds
 	steady map[int]bool
 
 	second, bin       *hlog.Counts
-	binAt             int // first second of bin
+	binStart          int // first second of bin
 	all, steadyCounts *hlog.Counts
 	bins              map[int]*Bin
-	heat              *heat
+	heat              *heatBuilder
 	windows           *windowSet
 }
 
@@ -66,17 +66,17 @@ func (f *Facts) readLatencies() {
 	tl := newTimeline(f, steady)
 	kinds := make([]struct {
 		sum *hlog.Counts
-		m   merged
+		m   mergeResult
 	}, len(result.Kinds))
 	var wg sync.WaitGroup
 	for i, kind := range result.Kinds {
 		wg.Go(func() {
 			if kind == result.Response {
-				kinds[i].m = merge(f.Run, kind, tl.visit)
+				kinds[i].m = mergeLogs(f.Run, kind, tl.addSecond)
 				kinds[i].sum = tl.all
 				return
 			}
-			kinds[i].sum, kinds[i].m = totals(f.Run, kind)
+			kinds[i].sum, kinds[i].m = sumLogs(f.Run, kind)
 		})
 	}
 	wg.Wait()
@@ -87,7 +87,7 @@ func (f *Facts) readLatencies() {
 			continue
 		}
 		kinds[i].sum.Infinite = f.countFailed(kind, kinds[i].m)
-		f.Curves = append(f.Curves, curve(kind, kinds[i].sum))
+		f.Curves = append(f.Curves, percentileCurve(kind, kinds[i].sum))
 	}
 	if len(f.Curves) == 0 || f.Curves[0].Kind != result.Response {
 		f.useSeriesLatencies()
@@ -97,9 +97,9 @@ func (f *Facts) readLatencies() {
 }
 
 func newTimeline(f *Facts, steady map[int]bool) *timeline {
-	tl := &timeline{f: f, steady: steady, index: map[int]int{}, failed: map[int]map[string]int64{}, bins: map[int]*Bin{},
+	tl := &timeline{facts: f, steady: steady, index: map[int]int{}, failed: map[int]map[string]int64{}, bins: map[int]*Bin{},
 		second: hlog.NewCounts(), bin: hlog.NewCounts(), all: hlog.NewCounts(), steadyCounts: hlog.NewCounts(),
-		binAt: math.MinInt}
+		binStart: math.MinInt}
 	for i, s := range f.Seconds {
 		tl.index[s.T] = i
 	}
@@ -111,13 +111,13 @@ func newTimeline(f *Facts, steady map[int]bool) *timeline {
 			tl.failed[r.TSec][r.Op] += n
 		}
 	}
-	tl.heat = newHeat(f.end())
+	tl.heat = newHeatBuilder(f.end())
 	tl.windows = newWindowSet(f.end(), Operations(f.Run))
 	return tl
 }
 
-// visit adds the histograms of second t.
-func (tl *timeline) visit(t int, parts []part) {
+// addSecond adds the histograms of second t.
+func (tl *timeline) addSecond(t int, parts []opInterval) {
 	tl.second.Reset()
 	for _, p := range parts {
 		tl.second.Add(p.bins)
@@ -127,9 +127,9 @@ func (tl *timeline) visit(t int, parts []part) {
 		failed += n
 	}
 	tl.second.Infinite = failed
-	if at := t - mod(t, tl.f.Step); at != tl.binAt {
+	if at := t - mod(t, tl.facts.Step); at != tl.binStart {
 		tl.closeBin()
-		tl.binAt = at
+		tl.binStart = at
 	}
 	tl.heat.add(t, tl.second)
 	tl.windows.add(t, parts, tl.failed[t])
@@ -139,7 +139,7 @@ func (tl *timeline) visit(t int, parts []part) {
 		tl.steadyCounts.Merge(tl.second)
 	}
 	if i, ok := tl.index[t]; ok {
-		tl.f.Seconds[i].setLatencies(tl.second)
+		tl.facts.Seconds[i].setLatencies(tl.second)
 	}
 }
 
@@ -159,14 +159,14 @@ func (tl *timeline) closeBin() {
 	}
 	var v [4]float64
 	tl.bin.Quantiles([]float64{0.5, 0.99, 0.999, 1}, v[:])
-	tl.bins[tl.binAt] = &Bin{P50: v[0] / 1e3, P99: v[1] / 1e3, P999: v[2] / 1e3, Max: v[3] / 1e3}
+	tl.bins[tl.binStart] = &Bin{P50: v[0] / 1e3, P99: v[1] / 1e3, P999: v[2] / 1e3, Max: v[3] / 1e3}
 	tl.bin.Reset()
 }
 
 func (tl *timeline) finish() {
 	tl.closeBin()
-	tl.f.Heat = tl.heat.finish()
-	tl.f.Windows = tl.windows.finish()
+	tl.facts.Heat = tl.heat.finish()
+	tl.facts.Windows = tl.windows.finish()
 }
 
 // bins combines the counts of series.csv with the latencies of the interval logs.
@@ -206,14 +206,14 @@ func (f *Facts) bins(latency map[int]*Bin) []Bin {
 }
 
 // SecondsOf returns the seconds of a run's measured phase without latencies.
-func SecondsOf(run *result.Run) []Second { return seconds(run) }
+func SecondsOf(run *result.Run) []Second { return sumBySecond(run) }
 
 // EachSecond calls visit for each second, in order, with the response histogram of all operations.
 // The histogram is valid only during the call. EachSecond returns the problems that it found in the
 // logs, and false if the run has no interval log.
 func EachSecond(run *result.Run, visit func(t int, c *hlog.Counts)) (problems []string, ok bool) {
 	sum := hlog.NewCounts()
-	m := merge(run, result.Response, func(t int, parts []part) {
+	m := mergeLogs(run, result.Response, func(t int, parts []opInterval) {
 		sum.Reset()
 		for _, p := range parts {
 			sum.Add(p.bins)
@@ -227,7 +227,7 @@ func EachSecond(run *result.Run, visit func(t int, c *hlog.Counts)) (problems []
 // infinite latency.
 func Totals(run *result.Run) result.Percentiles {
 	f := &Facts{Run: run}
-	sum, m := totals(run, result.Response)
+	sum, m := sumLogs(run, result.Response)
 	sum.Infinite = f.countFailed(result.Response, m)
 	return result.Summarize(sum.Histogram(), sum.Infinite)
 }

@@ -196,12 +196,12 @@ func TestWindowsHoldTheHistogramsOfEachOperation(t *testing.T) {
 }
 
 func TestWindowsAreMergedUntilTheyFitTheirBudget(t *testing.T) {
-	filled := func() *group {
-		g := newGroup("get", 5)
+	filled := func() *windowGroup {
+		g := newWindowGroup("get", 5)
 		for i, at := range []int{0, 5, 20} {
 			g.moveTo(at)
-			g.cur.Add([]hlog.Bin{{Index: hlog.Index(300_000), Count: int64(2 + i)}, {Index: hlog.Index(900_000), Count: 7}})
-			g.cur.Infinite = int64(1 + i)
+			g.current.Add([]hlog.Bin{{Index: hlog.Index(300_000), Count: int64(2 + i)}, {Index: hlog.Index(900_000), Count: 7}})
+			g.current.Infinite = int64(1 + i)
 		}
 		return g
 	}

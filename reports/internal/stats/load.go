@@ -20,9 +20,9 @@ import (
 
 // Limits on the input, because a run folder is not trusted.
 const (
-	maxFile     = 256 << 20 // bytes; a day of series.csv is 60 MB
-	maxLines    = 10_000_000
-	maxProblems = 20
+	maxFileBytes = 256 << 20 // bytes; a day of series.csv is 60 MB
+	maxLines     = 10_000_000
+	maxProblems  = 20
 )
 
 // Load reads a run folder. A folder without a readable run.json of this format
@@ -152,13 +152,13 @@ func salvage(dir string, cause error) (*result.Run, []string, error) {
 			problems = append(problems, "environment.json is corrupt and left out: "+err.Error()+".")
 		}
 	}
-	lines := func(name string, f func(row)) {
+	lines := func(name string, f func(csvRow)) {
 		if bad := readRows(filepath.Join(dir, name), f); bad != "" {
 			problems = append(problems, name+" "+bad)
 		}
 	}
-	lines("series.csv", func(r row) { run.Series = append(run.Series, seriesRow(r)) })
-	lines("events.csv", func(r row) {
+	lines("series.csv", func(r csvRow) { run.Series = append(run.Series, seriesRow(r)) })
+	lines("events.csv", func(r csvRow) {
 		run.Events = append(run.Events, result.Event{
 			TSec: r.number("t_s"),
 			Kind: result.EventKind(r.text("kind")),
@@ -166,17 +166,17 @@ func salvage(dir string, cause error) (*result.Run, []string, error) {
 			What: r.text("what"),
 		})
 	})
-	lines("generator.csv", func(r row) { run.Generator = append(run.Generator, generatorSample(r)) })
+	lines("generator.csv", func(r csvRow) { run.Generator = append(run.Generator, generatorSample(r)) })
 	used, _ := filepath.Glob(filepath.Join(dir, "devices", "*.csv"))
 	for _, f := range used {
 		name := strings.TrimSuffix(filepath.Base(f), ".csv")
-		lines("devices/"+filepath.Base(f), func(r row) { run.Devices[name] = append(run.Devices[name], deviceSample(r)) })
+		lines("devices/"+filepath.Base(f), func(r csvRow) { run.Devices[name] = append(run.Devices[name], deviceSample(r)) })
 	}
 	files, _ := filepath.Glob(filepath.Join(dir, "nodes", "*.csv"))
 	for _, f := range files {
 		name := strings.TrimSuffix(filepath.Base(f), ".csv")
 		run.Nodes[name] = nil
-		lines("nodes/"+filepath.Base(f), func(r row) { run.Nodes[name] = append(run.Nodes[name], nodeSample(r)) })
+		lines("nodes/"+filepath.Base(f), func(r csvRow) { run.Nodes[name] = append(run.Nodes[name], nodeSample(r)) })
 	}
 	return run, problems, nil
 }
@@ -187,27 +187,27 @@ func readBounded(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxFile))
+	return io.ReadAll(io.LimitReader(f, maxFileBytes))
 }
 
-// row is one line of a CSV file by column name.
-type row struct {
-	col  map[string]int
-	line []string
-	bad  *bool // set when a cell cannot be read
+// csvRow is one line of a CSV file by column name.
+type csvRow struct {
+	columnIndex map[string]int
+	line        []string
+	malformed   *bool // set when a cell cannot be read
 }
 
-func (r row) text(name string) string {
-	i, ok := r.col[name]
+func (r csvRow) text(name string) string {
+	i, ok := r.columnIndex[name]
 	if !ok || i >= len(r.line) {
-		*r.bad = true
+		*r.malformed = true
 		return ""
 	}
 	return r.line[i]
 }
 
 // number returns NaN for an empty cell.
-func (r row) number(name string) float64 {
+func (r csvRow) number(name string) float64 {
 	switch s := r.text(name); s {
 	case "":
 		return math.NaN()
@@ -216,19 +216,19 @@ func (r row) number(name string) float64 {
 	default:
 		v, err := strconv.ParseFloat(s, 64)
 		if err != nil {
-			*r.bad = true
+			*r.malformed = true
 		}
 		return v
 	}
 }
 
-func (r row) integer(name string, empty int64) int64 {
+func (r csvRow) integer(name string, empty int64) int64 {
 	v := r.number(name)
 	if math.IsNaN(v) {
 		return empty
 	}
 	if math.Abs(v) > 1<<53 {
-		*r.bad = true
+		*r.malformed = true
 		return empty
 	}
 	return int64(v)
@@ -237,13 +237,13 @@ func (r row) integer(name string, empty int64) int64 {
 // readRows calls f for each complete line of a CSV file. It returns the end of a sentence that
 // describes the corruption, or "" if the file is intact or missing. A line with an invalid number
 // counts as corrupt, but its other cells are used.
-func readRows(path string, f func(row)) string {
+func readRows(path string, f func(csvRow)) string {
 	file, err := os.Open(path)
 	if err != nil {
 		return ""
 	}
 	defer file.Close()
-	r := csv.NewReader(io.LimitReader(file, maxFile))
+	r := csv.NewReader(io.LimitReader(file, maxFileBytes))
 	r.FieldsPerRecord, r.LazyQuotes = -1, true
 	header, err := r.Read()
 	if err != nil {
@@ -270,7 +270,7 @@ func readRows(path string, f func(row)) string {
 			continue
 		}
 		var wrong bool
-		f(row{col, line, &wrong})
+		f(csvRow{col, line, &wrong})
 		if wrong {
 			bad++
 		}
@@ -281,7 +281,7 @@ func readRows(path string, f func(row)) string {
 	return fmt.Sprintf("is corrupt: %s could not be read in full.", display.Plural(bad, "line"))
 }
 
-func seriesRow(r row) result.SeriesRow {
+func seriesRow(r csvRow) result.SeriesRow {
 	return result.SeriesRow{TSec: int(r.integer("t_s", 0)), Op: r.text("op"), Offered: r.integer("offered", 0), OK: r.integer("ok", 0),
 		Failed: r.integer("failed", 0), InDoubt: r.integer("in_doubt", 0), NotFound: r.integer("not_found", 0),
 		ResponseP50US: r.number("response_p50_us"), ResponseP90US: r.number("response_p90_us"),
@@ -291,11 +291,11 @@ func seriesRow(r row) result.SeriesRow {
 }
 
 // optionalCount reads an optional count. It returns 0 if the value is missing.
-func (r row) optionalCount(name string) int64 { return int64(max(r.optionalNumber(name), 0)) }
+func (r csvRow) optionalCount(name string) int64 { return int64(max(r.optionalNumber(name), 0)) }
 
 // optionalNumber reads a column that older run folders lack. It returns -1 if the value is missing, negative or infinite.
-func (r row) optionalNumber(name string) float64 {
-	if _, ok := r.col[name]; !ok {
+func (r csvRow) optionalNumber(name string) float64 {
+	if _, ok := r.columnIndex[name]; !ok {
 		return -1
 	}
 	if v := r.number(name); v >= 0 && !math.IsInf(v, 0) {
@@ -304,7 +304,7 @@ func (r row) optionalNumber(name string) float64 {
 	return -1
 }
 
-func generatorSample(r row) result.GeneratorSample {
+func generatorSample(r csvRow) result.GeneratorSample {
 	return result.GeneratorSample{
 		TSec:         r.number("t_s"),
 		CPUPct:       r.number("cpu_pct"),
@@ -328,7 +328,7 @@ func generatorSample(r row) result.GeneratorSample {
 	}
 }
 
-func deviceSample(r row) result.DeviceSample {
+func deviceSample(r csvRow) result.DeviceSample {
 	return result.DeviceSample{
 		TSec:       r.number("t_s"),
 		Device:     r.text("device"),
@@ -346,7 +346,7 @@ func deviceSample(r row) result.DeviceSample {
 	}
 }
 
-func nodeSample(r row) result.NodeSample {
+func nodeSample(r csvRow) result.NodeSample {
 	return result.NodeSample{
 		TSec:           r.number("t_s"),
 		Up:             r.integer("up", 0) == 1,
@@ -370,7 +370,7 @@ func nodeSample(r row) result.NodeSample {
 	}
 }
 
-func (r row) cpu() float64 {
+func (r csvRow) cpu() float64 {
 	if v := r.number("cpu_pct"); v >= 0 {
 		return v
 	}

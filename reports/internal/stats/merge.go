@@ -28,42 +28,42 @@ func LogPath(dir, op string, kind result.Kind) string {
 	return filepath.Join(dir, filepath.Base(op)+"-"+string(kind)+".hlog")
 }
 
-// item is one interval with its second of the measured phase.
-type item struct {
-	t           int
+// logInterval is one interval with its second of the measured phase.
+type logInterval struct {
+	second      int
 	bins        []hlog.Bin
 	total       int64
 	beyond      int64
 	steppedBack bool // the clock stepped back, so t is the second of the previous interval
 }
 
-// batch is a run of items that share one slab of bins.
-type batch struct {
-	items []item
+// intervalBatch is a run of items that share one slab of bins.
+type intervalBatch struct {
+	items []logInterval
 	slab  []hlog.Bin
 	err   error // the error that ended the log after these items; nil at a normal end
 }
 
-// log is an interval log that a separate goroutine reads ahead.
-type log struct {
-	name, op   string
-	ch         chan *batch
-	free       chan *batch
-	cur        *batch
-	at         int
-	next       *item // nil at the end
-	n          int   // intervals delivered
-	want, got  int64 // number of samples according to run.json, and number read so far
-	clockSteps int   // intervals before which the clock stepped back
+// logReader is an interval log that a separate goroutine reads ahead.
+type logReader struct {
+	name, op                     string
+	batches                      chan *intervalBatch
+	free                         chan *intervalBatch
+	current                      *intervalBatch
+	position                     int
+	next                         *logInterval // nil at the end
+	delivered                    int          // intervals delivered
+	expectedSamples, readSamples int64        // number of samples according to run.json, and number read so far
+	clockSteps                   int          // intervals before which the clock stepped back
 }
 
 // read decodes the log until its end, an error or done.
-func (l *log) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
-	defer close(l.ch)
+func (l *logReader) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
+	defer close(l.batches)
 	defer r.Close()
 	last, n := math.MinInt, 0
 	for {
-		b := &batch{}
+		b := &intervalBatch{}
 		select {
 		case b = <-l.free:
 			b.items, b.slab, b.err = b.items[:0], b.slab[:0], nil
@@ -84,8 +84,8 @@ func (l *log) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 			t := int(math.Round(time.UnixMilli(iv.FromMS).Sub(zero).Seconds()))
 			back := t < last
 			last = max(t, last)
-			b.items = append(b.items, item{
-				t:           last,
+			b.items = append(b.items, logInterval{
+				second:      last,
 				bins:        b.slab[from:len(b.slab):len(b.slab)],
 				total:       iv.Total,
 				beyond:      iv.Beyond,
@@ -97,7 +97,7 @@ func (l *log) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 			b.err = nil
 		}
 		select {
-		case l.ch <- b:
+		case l.batches <- b:
 		case <-done:
 			return
 		}
@@ -108,111 +108,111 @@ func (l *log) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 }
 
 // advance moves to the next interval. It returns an error if the log is corrupt there.
-func (l *log) advance() error {
-	for l.cur == nil || l.at == len(l.cur.items) {
-		if l.cur != nil {
-			if err := l.cur.err; err != nil {
+func (l *logReader) advance() error {
+	for l.current == nil || l.position == len(l.current.items) {
+		if l.current != nil {
+			if err := l.current.err; err != nil {
 				l.next = nil
 				return err
 			}
 			select {
-			case l.free <- l.cur:
+			case l.free <- l.current:
 			default:
 			}
 		}
 		var ok bool
-		if l.cur, ok = <-l.ch; !ok {
-			l.next, l.cur = nil, &batch{}
+		if l.current, ok = <-l.batches; !ok {
+			l.next, l.current = nil, &intervalBatch{}
 			return nil
 		}
-		l.at = 0
+		l.position = 0
 	}
-	l.next = &l.cur.items[l.at]
-	l.at++
-	l.n++
-	l.got += l.next.total
+	l.next = &l.current.items[l.position]
+	l.position++
+	l.delivered++
+	l.readSamples += l.next.total
 	if l.next.steppedBack {
 		l.clockSteps++
 	}
 	return nil
 }
 
-// merged describes the logs and seconds that merge read.
-type merged struct {
+// mergeResult describes the logs and seconds that merge read.
+type mergeResult struct {
 	ops      map[string]bool // operations whose log could be opened
 	until    int             // first second left out because of corruption, or MaxInt
 	problems []string
 }
 
-func (m *merged) problem(format string, args ...any) {
+func (m *mergeResult) addProblem(format string, args ...any) {
 	if len(m.problems) < maxProblems {
 		m.problems = append(m.problems, fmt.Sprintf(format, args...))
 	}
 }
 
-// part is one operation's interval of a second.
-type part struct {
+// opInterval is one operation's interval of a second.
+type opInterval struct {
 	op   string
 	bins []hlog.Bin
 }
 
-// merge reads the logs of one kind for all operations in parallel, and calls visit with the parts of
+// mergeLogs reads the logs of one kind for all operations in parallel, and calls visit with the parts of
 // each second, in order. The parts are valid only during the call. Memory use does not grow with the
-// length of the run. merge stops before the first second at which any log is corrupt, because later
+// length of the run. It stops before the first second at which any log is corrupt, because later
 // percentiles would cover only the other operations.
-func merge(run *result.Run, kind result.Kind, visit func(t int, parts []part)) merged {
-	m := merged{ops: map[string]bool{}, until: math.MaxInt}
+func mergeLogs(run *result.Run, kind result.Kind, visit func(t int, parts []opInterval)) mergeResult {
+	m := mergeResult{ops: map[string]bool{}, until: math.MaxInt}
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer close(done)
-	var open []*log
+	var open []*logReader
 	for _, op := range Operations(run) {
 		path := LogPath(run.Dir, op, kind)
 		r, err := hlog.Open(path)
 		if err != nil {
 			if !errors.Is(err, os.ErrNotExist) { // Load has reported missing logs
-				m.problem("%s cannot be read: %v.", filepath.Base(path), err)
+				m.addProblem("%s cannot be read: %v.", filepath.Base(path), err)
 			}
 			continue
 		}
-		l := &log{
-			name: filepath.Base(path),
-			op:   op,
-			ch:   make(chan *batch, 2),
-			free: make(chan *batch, 4),
-			want: run.Summary.Operations[op].OK,
+		l := &logReader{
+			name:            filepath.Base(path),
+			op:              op,
+			batches:         make(chan *intervalBatch, 2),
+			free:            make(chan *intervalBatch, 4),
+			expectedSamples: run.Summary.Operations[op].OK,
 		}
 		wg.Go(func() { l.read(r, run.Summary.MeasuredFrom, done) })
 		open = append(open, l)
 		m.ops[op] = true
 	}
 	for _, l := range open {
-		m.step(l)
+		m.advance(l)
 	}
 	m.walk(open, visit)
 	return m
 }
 
-// step advances l, and records the second from which it is corrupt, if any.
-func (m *merged) step(l *log) {
+// advance advances l, and records the second from which it is corrupt, if any.
+func (m *mergeResult) advance(l *logReader) {
 	last := -1
 	if l.next != nil {
-		last = l.next.t
+		last = l.next.second
 	}
 	if err := l.advance(); err != nil {
 		m.until = min(m.until, last+1)
-		m.problem("%s is corrupt from its interval %d on: latencies from second %d on are left out: %v.", l.name, l.n+1, last+1, err)
+		m.addProblem("%s is corrupt from its interval %d on: latencies from second %d on are left out: %v.", l.name, l.delivered+1, last+1, err)
 	}
 }
 
-func (m *merged) walk(open []*log, visit func(t int, parts []part)) {
-	var parts []part
+func (m *mergeResult) walk(open []*logReader, visit func(t int, parts []opInterval)) {
+	var parts []opInterval
 	for {
 		t, any := math.MaxInt, false
 		for _, l := range open {
 			if l.next != nil {
-				t, any = min(t, l.next.t), true
+				t, any = min(t, l.next.second), true
 			}
 		}
 		if !any || t >= m.until {
@@ -221,17 +221,17 @@ func (m *merged) walk(open []*log, visit func(t int, parts []part)) {
 		}
 		parts = parts[:0]
 		for _, l := range open {
-			if l.next != nil && l.next.t == t {
-				parts = append(parts, part{l.op, l.next.bins})
+			if l.next != nil && l.next.second == t {
+				parts = append(parts, opInterval{l.op, l.next.bins})
 			}
 		}
 		visit(t, parts)
 		for _, l := range open {
-			if l.next != nil && l.next.t == t {
+			if l.next != nil && l.next.second == t {
 				if l.next.beyond > 0 {
-					m.problem("%s: %d samples at %d s lie beyond %v and are left out.", l.name, l.next.beyond, t, result.MaxLatency)
+					m.addProblem("%s: %d samples at %d s lie beyond %v and are left out.", l.name, l.next.beyond, t, result.MaxLatency)
 				}
-				m.step(l)
+				m.advance(l)
 			}
 		}
 	}
@@ -243,23 +243,23 @@ const minLogCoverage = 0.99
 
 // checkLogs reports the logs that hold fewer samples than their operations completed, and those in
 // which the clock stepped back.
-func (m *merged) checkLogs(logs []*log) {
+func (m *mergeResult) checkLogs(logs []*logReader) {
 	for _, l := range logs {
-		if m.until == math.MaxInt && float64(l.got) < minLogCoverage*float64(l.want) {
-			m.problem("%s holds %s of %s samples: the curves and per-second percentiles use only those.",
-				l.name, display.Count(l.got), display.Count(l.want))
+		if m.until == math.MaxInt && float64(l.readSamples) < minLogCoverage*float64(l.expectedSamples) {
+			m.addProblem("%s holds %s of %s samples: the curves and per-second percentiles use only those.",
+				l.name, display.Count(l.readSamples), display.Count(l.expectedSamples))
 		}
 		if l.clockSteps > 0 {
-			m.problem("%s: the clock stepped back before %s; they are assigned to the second before the step.",
+			m.addProblem("%s: the clock stepped back before %s; they are assigned to the second before the step.",
 				l.name, display.Plural(l.clockSteps, "interval"))
 		}
 	}
 }
 
-// totals merges the logs of one kind over the whole run. Like merge, it stops at the first corrupt second.
-func totals(run *result.Run, kind result.Kind) (*hlog.Counts, merged) {
+// sumLogs merges the logs of one kind over the whole run. Like mergeLogs, it stops at the first corrupt second.
+func sumLogs(run *result.Run, kind result.Kind) (*hlog.Counts, mergeResult) {
 	sum := hlog.NewCounts()
-	m := merge(run, kind, func(_ int, parts []part) {
+	m := mergeLogs(run, kind, func(_ int, parts []opInterval) {
 		for _, p := range parts {
 			sum.Add(p.bins)
 		}
@@ -267,22 +267,22 @@ func totals(run *result.Run, kind result.Kind) (*hlog.Counts, merged) {
 	return sum, m
 }
 
-// curvePitch is the distance between the points of a percentile curve, in nines. Fifty points per
+// curveSpacing is the distance between the points of a percentile curve, in nines. Fifty points per
 // nine look smooth.
-const curvePitch = 0.02
+const curveSpacing = 0.02
 
-// curve converts a histogram to a percentile curve.
-func curve(kind result.Kind, c *hlog.Counts) Curve {
+// percentileCurve converts a histogram to a percentile curve.
+func percentileCurve(kind result.Kind, c *hlog.Counts) Curve {
 	n := c.Total + c.Infinite
 	out := Curve{Kind: kind, Percentiles: result.Summarize(c.Histogram(), c.Infinite), FiniteTo: 1}
 	if n == 0 {
 		return out
 	}
 	out.FiniteTo = float64(c.Total) / float64(n)
-	out.Supported = supportedTo(n)
+	out.Supported = maxSupportedQuantile(n)
 	end := -math.Log10(1 / (2 * float64(n))) // the curve ends half a sample below 100 %
 	var shares []float64
-	for x := 0.0; x <= end; x += curvePitch {
+	for x := 0.0; x <= end; x += curveSpacing {
 		shares = append(shares, 1-math.Pow(10, -x))
 	}
 	values := make([]float64, len(shares))
@@ -293,8 +293,8 @@ func curve(kind result.Kind, c *hlog.Counts) Curve {
 	return out
 }
 
-// supportedTo returns the highest quantile for which n samples are enough, to a hundredth of a nine.
-func supportedTo(n int64) float64 {
+// maxSupportedQuantile returns the highest quantile for which n samples are enough, to a hundredth of a nine.
+func maxSupportedQuantile(n int64) float64 {
 	best := 0.0
 	for x := 0.01; x < 12; x += 0.01 {
 		p := 1 - math.Pow(10, -x)
@@ -307,4 +307,4 @@ func supportedTo(n int64) float64 {
 }
 
 // CurveOf returns the percentile curve of response times.
-func CurveOf(c *hlog.Counts) Curve { return curve(result.Response, c) }
+func CurveOf(c *hlog.Counts) Curve { return percentileCurve(result.Response, c) }

@@ -15,16 +15,16 @@ import (
 	mstats "github.com/montanaflynn/stats"
 )
 
-// A fault's window starts faultBefore seconds before the fault and ends faultAfter seconds after it,
+// A fault's window starts faultWindowBeforeSec seconds before the fault and ends faultWindowAfterSec seconds after it,
 // as in the definition of gap_ms. Steady seconds lie outside all such windows.
 const (
-	faultBefore = 1
-	faultAfter  = 5
+	faultWindowBeforeSec = 1
+	faultWindowAfterSec  = 5
 )
 
-// minSteady is the minimum number of steady seconds for a headline result. The 95 % confidence
+// minSteadySeconds is the minimum number of steady seconds for a headline result. The 95 % confidence
 // interval of a median needs six samples.
-const minSteady = 6
+const minSteadySeconds = 6
 
 // Facts are the derived numbers of one run.
 type Facts struct {

@@ -13,10 +13,10 @@ import (
 // These limits on the embedded histograms keep a page below 10 MB. The sum of all operations has at
 // most 1,800 windows and each operation at most 360. Windows are widened until they fit their budget.
 const (
-	windowsAll   = 1800
-	windowsPerOp = 360
-	budgetAll    = 2_500_000 // bytes compressed
-	budgetPerOp  = 2_000_000 // bytes compressed, shared by the groups of all operations
+	maxWindowsAllOps = 1800
+	maxWindowsPerOp  = 360
+	maxBytesAllOps   = 2_500_000 // bytes compressed
+	maxBytesPerOp    = 2_000_000 // bytes compressed, shared by the groups of all operations
 )
 
 // AllOperations is the name of the window group over all operations.
@@ -39,38 +39,38 @@ type WindowGroup struct {
 	Data []byte
 }
 
-// group collects the windows of one operation.
-type group struct {
-	name  string
-	step  int
-	at    int // first second of cur
-	cur   *hlog.Counts
-	bins  []hlog.Bin
-	raw   []byte
-	begun bool
+// windowGroup collects the windows of one operation.
+type windowGroup struct {
+	name    string
+	step    int
+	start   int // first second of the current window
+	current *hlog.Counts
+	bins    []hlog.Bin
+	raw     []byte
+	begun   bool
 }
 
 type windowSet struct {
-	all *group
-	ops map[string]*group
+	all *windowGroup
+	ops map[string]*windowGroup
 }
 
 func newWindowSet(span float64, ops []string) *windowSet {
-	w := &windowSet{all: newGroup(AllOperations, niceStep(span, windowsAll)), ops: map[string]*group{}}
+	w := &windowSet{all: newWindowGroup(AllOperations, niceStep(span, maxWindowsAllOps)), ops: map[string]*windowGroup{}}
 	if len(ops) < 2 {
 		return w
 	}
 	for _, op := range ops {
-		w.ops[op] = newGroup(op, niceStep(span, windowsPerOp))
+		w.ops[op] = newWindowGroup(op, niceStep(span, maxWindowsPerOp))
 	}
 	return w
 }
 
-func newGroup(name string, step int) *group {
-	return &group{name: name, step: step, cur: hlog.NewCounts()}
+func newWindowGroup(name string, step int) *windowGroup {
+	return &windowGroup{name: name, step: step, current: hlog.NewCounts()}
 }
 
-func (w *windowSet) add(t int, parts []part, failed map[string]int64) {
+func (w *windowSet) add(t int, parts []opInterval, failed map[string]int64) {
 	if t < 0 {
 		return
 	}
@@ -79,33 +79,33 @@ func (w *windowSet) add(t int, parts []part, failed map[string]int64) {
 		sum += n
 	}
 	w.all.moveTo(t)
-	w.all.cur.Infinite += sum
+	w.all.current.Infinite += sum
 	for _, p := range parts {
-		w.all.cur.Add(p.bins)
+		w.all.current.Add(p.bins)
 		if g := w.ops[p.op]; g != nil {
 			g.moveTo(t)
-			g.cur.Add(p.bins)
-			g.cur.Infinite += failed[p.op]
+			g.current.Add(p.bins)
+			g.current.Infinite += failed[p.op]
 		}
 	}
 }
 
 // moveTo makes the window of second t the current one.
-func (g *group) moveTo(t int) {
+func (g *windowGroup) moveTo(t int) {
 	at := t - mod(t, g.step)
-	if g.begun && at == g.at {
+	if g.begun && at == g.start {
 		return
 	}
 	g.flush()
-	g.at, g.begun = at, true
+	g.start, g.begun = at, true
 }
 
-func (g *group) flush() {
-	if g.cur.Total+g.cur.Infinite > 0 {
-		g.bins = g.cur.Sparse(g.bins)
-		g.raw = appendWindow(g.raw, uint64(g.at/g.step), g.cur.Infinite, g.bins)
+func (g *windowGroup) flush() {
+	if g.current.Total+g.current.Infinite > 0 {
+		g.bins = g.current.Sparse(g.bins)
+		g.raw = appendWindow(g.raw, uint64(g.start/g.step), g.current.Infinite, g.bins)
 	}
-	g.cur.Reset()
+	g.current.Reset()
 }
 
 func appendWindow(raw []byte, at uint64, failed int64, bins []hlog.Bin) []byte {
@@ -122,9 +122,9 @@ func appendWindow(raw []byte, at uint64, failed int64, bins []hlog.Bin) []byte {
 }
 
 // coarsen doubles the step.
-func (g *group) coarsen() {
+func (g *windowGroup) coarsen() {
 	old := g.raw
-	wide := newGroup(g.name, 2*g.step)
+	wide := newWindowGroup(g.name, 2*g.step)
 	next := func() uint64 {
 		v, n := binary.Uvarint(old)
 		old = old[n:]
@@ -132,14 +132,14 @@ func (g *group) coarsen() {
 	}
 	for len(old) > 0 {
 		wide.moveTo(int(next()) * g.step)
-		wide.cur.Infinite += int64(next())
+		wide.current.Infinite += int64(next())
 		bins := wide.bins[:0]
 		last := int32(-1)
 		for range next() {
 			last += int32(next())
 			bins = append(bins, hlog.Bin{Index: last, Count: int64(next())})
 		}
-		wide.cur.Add(bins)
+		wide.current.Add(bins)
 		wide.bins = bins
 	}
 	wide.flush()
@@ -149,7 +149,7 @@ func (g *group) coarsen() {
 // maxDoublings is the maximum number of times that a step is doubled, which merges 2^12 windows into one.
 const maxDoublings = 12
 
-func (g *group) encodeWithin(budget int) WindowGroup {
+func (g *windowGroup) encodeWithin(budget int) WindowGroup {
 	g.flush()
 	for i := 0; ; i++ {
 		data := compress(g.raw)
@@ -176,8 +176,8 @@ func (w *windowSet) finish() *Windows {
 	if !w.all.begun {
 		return nil
 	}
-	out := &Windows{Groups: []WindowGroup{w.all.encodeWithin(budgetAll)}}
-	var list []*group
+	out := &Windows{Groups: []WindowGroup{w.all.encodeWithin(maxBytesAllOps)}}
+	var list []*windowGroup
 	for _, g := range w.ops {
 		if g.begun {
 			list = append(list, g)
@@ -185,7 +185,7 @@ func (w *windowSet) finish() *Windows {
 	}
 	sort.Slice(list, func(i, j int) bool { return list[i].name < list[j].name })
 	for _, g := range list {
-		out.Groups = append(out.Groups, g.encodeWithin(budgetPerOp/len(list)))
+		out.Groups = append(out.Groups, g.encodeWithin(maxBytesPerOp/len(list)))
 	}
 	return out
 }

@@ -25,12 +25,12 @@ func calibrateDocument(c *result.Calibration) *page.Document {
 	for _, x := range c.Rows {
 		t.Rows = append(t.Rows, []page.Cell{
 			{Text: x.Waiter},
-			{Text: rateText(x.RateOpsPerSec), Raw: raw(x.RateOpsPerSec)},
-			{Text: rateText(x.AchievedOpsPerSec), Raw: raw(x.AchievedOpsPerSec)},
+			{Text: rateText(x.RateOpsPerSec), Raw: csvNumber(x.RateOpsPerSec)},
+			{Text: rateText(x.AchievedOpsPerSec), Raw: csvNumber(x.AchievedOpsPerSec)},
 			latencyCell(x.Lateness, "p50"),
 			latencyCell(x.Lateness, "p99"),
 			latencyCell(x.Lateness, "max"),
-			{Text: fmt.Sprintf("%.0f%%", x.CPUPct), Raw: raw(x.CPUPct)},
+			{Text: fmt.Sprintf("%.0f%%", x.CPUPct), Raw: csvNumber(x.CPUPct)},
 		})
 		if x.Lateness.P50 != nil && x.Lateness.P99 != nil && len(r.Rows) < 40 {
 			r.Rows = append(r.Rows, chart.Row{

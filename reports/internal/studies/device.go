@@ -36,11 +36,11 @@ type device struct {
 		ReadsPerS   float64 `json:"reads_per_s"`
 		BlocksPerS  float64 `json:"blocks_per_s"`
 	} `json:"load"`
-	Limits   []string `json:"limits"`
-	Passed   bool     `json:"passed"`
-	Why      string   `json:"why"`
-	Slices   []slice  `json:"slices"`
-	Worst    int      `json:"worst_slice"`
+	Limits   []string    `json:"limits"`
+	Passed   bool        `json:"passed"`
+	Why      string      `json:"why"`
+	Slices   []timeSlice `json:"slices"`
+	Worst    int         `json:"worst_slice"`
 	Searched []struct {
 		Rate   float64 `json:"rate_ops_per_s"`
 		Passed bool    `json:"passed"`
@@ -54,8 +54,8 @@ type device struct {
 	} `json:"emulation"`
 }
 
-// slice is a period of the load that is checked against the limits separately.
-type slice struct {
+// timeSlice is a period of the load that is checked against the limits separately.
+type timeSlice struct {
 	TSec    int `json:"t_s"`
 	Seconds int `json:"seconds"`
 	Kinds   []struct {
@@ -174,7 +174,7 @@ func sliceFigure(v *device) *page.Figure {
 		p.Series = append(p.Series, *byKind[k])
 	}
 	p.Alt = fmt.Sprintf("The p99 of each kind of operation in %s of the load. %s.", display.Plural(len(v.Slices), "slice"), deviceTitle(v))
-	return figure("slices", p)
+	return panelFigure("slices", p)
 }
 
 // maxSlices bounds the table of slices.
@@ -238,7 +238,7 @@ func searchTable(v *device) *page.Table {
 		if !s.Passed {
 			verdict = page.Cell{Text: "failed", Bad: true}
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: rateText(s.Rate), Raw: raw(s.Rate)}, verdict, {Text: s.Why}})
+		t.Rows = append(t.Rows, []page.Cell{{Text: rateText(s.Rate), Raw: csvNumber(s.Rate)}, verdict, {Text: s.Why}})
 	}
 	if len(t.Rows) == 0 {
 		return nil

@@ -252,7 +252,7 @@ func kneeFigure(k *result.Knee) *page.Figure {
 	panel.Bands = kneeBands(k)
 	panel.Alt = fmt.Sprintf("Each dot is a probe at one rate with the %sinterval of its %s; the shaded band contains the knee. %s.",
 		of, display.PercentileName(p), kneeTitle(k))
-	return figure("knee", panel)
+	return panelFigure("knee", panel)
 }
 
 func kneeBands(k *result.Knee) []chart.Band {
@@ -284,8 +284,8 @@ func probeTable(k *result.Knee) *page.Table {
 		t.Rows = append(t.Rows, []page.Cell{
 			{Text: fmt.Sprint(x.N)},
 			{Text: x.Phase},
-			{Text: rateText(x.OfferedOpsPerSec), Raw: raw(x.OfferedOpsPerSec)},
-			{Text: rateText(x.AchievedOpsPerSec), Raw: raw(x.AchievedOpsPerSec)},
+			{Text: rateText(x.OfferedOpsPerSec), Raw: csvNumber(x.OfferedOpsPerSec)},
+			{Text: rateText(x.AchievedOpsPerSec), Raw: csvNumber(x.AchievedOpsPerSec)},
 			latencyCell(x.Response, "p50"),
 			latencyCell(x.Response, "p99"),
 			{Text: display.Count(beyond), Note: "of " + display.Count(samples), Raw: fmt.Sprint(beyond)},
@@ -308,7 +308,7 @@ func latencyCell(p result.Percentiles, name string) page.Cell {
 	case math.IsNaN(v):
 		return page.Cell{Text: "not enough samples", Faint: true}
 	}
-	c := page.Cell{Text: display.Micros(v), Raw: raw(v)}
+	c := page.Cell{Text: display.Micros(v), Raw: csvNumber(v)}
 	if lo, hi, of := confidenceInterval(p, name); of != "" && !math.IsInf(hi, 1) {
 		c.Note = display.Between(lo, hi, display.Micros)
 	}

@@ -47,7 +47,7 @@ func matrixDocument(m *result.Matrix) *page.Document {
 
 // matrixValues returns the key numbers: the best throughput and latency, the SLO and the progress.
 func matrixValues(m *result.Matrix) (values page.Values) {
-	done := slices.DeleteFunc(ranked(m.Cells), func(c result.Cell) bool { return c.State != result.CellDone })
+	done := slices.DeleteFunc(cellsByRate(m.Cells), func(c result.Cell) bool { return c.State != result.CellDone })
 	if len(done) > 0 {
 		best := slices.MaxFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellRate(a), cellRate(b)) })
 		fastest := slices.MinFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
@@ -211,7 +211,7 @@ func rateCell(c result.Cell) page.Cell {
 		}
 		return page.Cell{Text: text, Note: c.Error, Faint: c.State != result.CellFailed, Bad: c.State == result.CellFailed}
 	}
-	v := page.Cell{Text: rateText(cellRate(c)), Raw: raw(cellRate(c)), Bad: c.Lost > 0}
+	v := page.Cell{Text: rateText(cellRate(c)), Raw: csvNumber(cellRate(c)), Bad: c.Lost > 0}
 	if p99 := c.RealTime().P99US; p99 != nil {
 		v.Note = "p99 " + display.Micros(*p99)
 	}
@@ -242,9 +242,9 @@ func dilationNote(f float64) string {
 	return fmt.Sprintf("converted to real time from an emulation %g times slower", f)
 }
 
-// ranked returns the cells by descending rate. Cells that tie for the highest rate are ordered by
+// cellsByRate returns the cells by descending rate. Cells that tie for the highest rate are ordered by
 // p99, and cells without a result come last.
-func ranked(cells []result.Cell) []result.Cell {
+func cellsByRate(cells []result.Cell) []result.Cell {
 	cells = slices.Clone(cells)
 	slices.SortStableFunc(cells, func(a, b result.Cell) int { return cmp.Compare(cellRate(b), cellRate(a)) })
 	tied := 0
@@ -260,7 +260,7 @@ func ranked(cells []result.Cell) []result.Cell {
 func curveFigure(m *result.Matrix) *page.Figure {
 	// The best cell of each device type comes first, because only a few curves are drawn.
 	var best, others []result.Cell
-	for _, c := range ranked(m.Cells) {
+	for _, c := range cellsByRate(m.Cells) {
 		if slices.ContainsFunc(best, func(b result.Cell) bool { return b.Values["device"] == c.Values["device"] }) {
 			others = append(others, c)
 		} else {
@@ -290,7 +290,7 @@ func curveFigure(m *result.Matrix) *page.Figure {
 func cellFigure(m *result.Matrix) *page.Figure {
 	var list []result.Cell
 	most, timed := 0.0, 0
-	for _, c := range ranked(m.Cells) {
+	for _, c := range cellsByRate(m.Cells) {
 		if v := cellRate(c); !math.IsNaN(v) {
 			list = append(list, c)
 			most = max(most, v)
@@ -359,7 +359,7 @@ func cellTable(m *result.Matrix) *page.Table {
 	}
 	t.Head = append(t.Head, "Throughput", "Latency p50", "Latency p99", "Failed operations", "Lost writes", "Busiest resource")
 	t.Words[len(t.Head)-1] = true
-	for i, c := range ranked(m.Cells) {
+	for i, c := range cellsByRate(m.Cells) {
 		row := []page.Cell{{Text: fmt.Sprint(i + 1)}}
 		if c.State != result.CellDone {
 			row[0].Text = "–"
@@ -422,7 +422,7 @@ func runTable(m *result.Matrix) page.Block {
 		}
 		cpu := page.Cell{Text: page.Missing, Faint: true}
 		if c.NodeCPUPct != nil {
-			cpu = page.Cell{Text: fmt.Sprintf("%.0f%%", *c.NodeCPUPct), Raw: raw(*c.NodeCPUPct)}
+			cpu = page.Cell{Text: fmt.Sprintf("%.0f%%", *c.NodeCPUPct), Raw: csvNumber(*c.NodeCPUPct)}
 		}
 		t.Rows = append(t.Rows, []page.Cell{
 			{Text: cellName(m, c, "")},

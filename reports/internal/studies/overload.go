@@ -144,5 +144,5 @@ func loopFigure(f *stats.Facts, o *result.Overload) *page.Figure {
 			Points: []chart.Point{{X: p.From, Y: o.ThresholdUS}, {X: p.To, Y: o.ThresholdUS}}})
 	}
 	p.Alt = "Rate and p99, second by second. If the loop does not close, the target did not recover. " + overloadTitle(o) + "."
-	return figure("hysteresis", p)
+	return panelFigure("hysteresis", p)
 }

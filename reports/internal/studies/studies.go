@@ -87,7 +87,7 @@ func beginDocument(title, lead string, s result.Study) *page.Document {
 		parts = append(parts, "took "+display.MeasuredSeconds(s.SpentSec))
 	}
 	d.Meta = strings.Join(parts, " · ")
-	failures := checks(s).Failures()
+	failures := studyVerdicts(s).Failures()
 	if len(failures) > 0 {
 		d.Stamp = "Failed"
 	}
@@ -95,8 +95,8 @@ func beginDocument(title, lead string, s result.Study) *page.Document {
 	return d
 }
 
-// checks returns the verdicts of a study, the most severe first.
-func checks(s result.Study) page.Verdicts {
+// studyVerdicts returns the verdicts of a study, the most severe first.
+func studyVerdicts(s result.Study) page.Verdicts {
 	list := slices.Clone(s.Verdicts)
 	if s.Interrupted {
 		list = append(list, result.Verdict{
@@ -114,27 +114,27 @@ func checks(s result.Study) page.Verdicts {
 
 // endDocument appends the checks, the environment and the command.
 func endDocument(d *page.Document, s result.Study) *page.Document {
-	d.Add("verdicts", "Checks", append(page.Checks(checks(s)), runs.MethodNote)...)
-	d.Add("environment", "Environment", environment(s.Machine))
-	d.Add("commands", "Commands", command(s.Command))
+	d.Add("verdicts", "Checks", append(page.Checks(studyVerdicts(s)), runs.MethodNote)...)
+	d.Add("environment", "Environment", environmentBlock(s.Machine))
+	d.Add("commands", "Commands", commandBlock(s.Command))
 	return d
 }
 
-func environment(e result.Environment) page.Block {
+func environmentBlock(e result.Environment) page.Block {
 	if t := runs.Environment(e); t != nil {
 		return t
 	}
 	return page.Absent("The environment was not recorded.")
 }
 
-func command(words []string) page.Block {
+func commandBlock(words []string) page.Block {
 	if len(words) == 0 {
 		return page.Absent("The command was not recorded.")
 	}
 	return page.Code(page.Command(words))
 }
 
-func figure(name string, p chart.Panel) *page.Figure {
+func panelFigure(name string, p chart.Panel) *page.Figure {
 	return &page.Figure{Name: name, Caption: p.Alt, Wide: p.Draw(chart.Wide), Narrow: p.Draw(chart.Narrow)}
 }
 
@@ -203,8 +203,8 @@ func optionalMicros(v *float64) string {
 	return display.Micros(*v)
 }
 
-// raw prints a number for CSV.
-func raw(v float64) string {
+// csvNumber prints a number for CSV.
+func csvNumber(v float64) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return ""
 	}
