@@ -17,11 +17,11 @@ import (
 	"headroom/hack/release"
 )
 
-// public are the packages that other programs may import.
-var public = []string{"headroom/node/client", "headroom/node/record", "headroom/node/server"}
+// publicPackages are the packages that other programs may import.
+var publicPackages = []string{"headroom/node/client", "headroom/node/record", "headroom/node/server"}
 
-// accepted are the prefixes of known differences, by release.
-var accepted = map[release.Commit][]string{
+// acceptedChanges are the prefixes of known differences, by release.
+var acceptedChanges = map[release.Commit][]string{
 	release.First: {
 		"headroom/node/record: (*Meta).LiftFor: changed",       // the two releases disagree
 		"headroom/node/client: callOptions: old is comparable", // programs cannot name this type
@@ -36,7 +36,7 @@ func main() {
 }
 
 func run() error {
-	current, err := load(".", "headroom/node/...")
+	current, err := loadPackages(".", "headroom/node/...")
 	if err != nil {
 		return err
 	}
@@ -49,12 +49,12 @@ func run() error {
 		} else if err != nil {
 			return err
 		}
-		old, err := load(dir, "headroom/node/...")
+		old, err := loadPackages(dir, "headroom/node/...")
 		if err != nil {
 			return err
 		}
-		changes := slices.DeleteFunc(incompatible(old, current, public), func(change string) bool {
-			return slices.ContainsFunc(accepted[c], func(prefix string) bool { return strings.HasPrefix(change, prefix) })
+		changes := slices.DeleteFunc(incompatibleChanges(old, current, publicPackages), func(change string) bool {
+			return slices.ContainsFunc(acceptedChanges[c], func(prefix string) bool { return strings.HasPrefix(change, prefix) })
 		})
 		if len(changes) > 0 {
 			failures = append(failures, fmt.Errorf("incompatible with %v:\n  %s", c, strings.Join(changes, "\n  ")))
@@ -65,8 +65,8 @@ func run() error {
 	return errors.Join(failures...)
 }
 
-// load returns the packages below dir that match pattern, by import path.
-func load(dir, pattern string) (map[string]*types.Package, error) {
+// loadPackages returns the packages below dir that match pattern, by import path.
+func loadPackages(dir, pattern string) (map[string]*types.Package, error) {
 	list, err := packages.Load(&packages.Config{
 		Dir:        dir,
 		Mode:       packages.NeedName | packages.NeedTypes,
@@ -85,9 +85,9 @@ func load(dir, pattern string) (map[string]*types.Package, error) {
 	return byPath, nil
 }
 
-// incompatible lists the changes that can break a program that imports the old roots.
-func incompatible(old, current map[string]*types.Package, roots []string) (changes []string) {
-	used := reachable{}
+// incompatibleChanges lists the changes that can break a program that imports the old roots.
+func incompatibleChanges(old, current map[string]*types.Package, roots []string) (changes []string) {
+	used := reachableNames{}
 	for _, path := range roots {
 		scope := old[path].Scope()
 		for _, name := range scope.Names() {
@@ -116,10 +116,10 @@ func incompatible(old, current map[string]*types.Package, roots []string) (chang
 	return changes
 }
 
-// reachable holds, by import path, the names that a program can use through the roots.
-type reachable map[string]map[string]bool
+// reachableNames holds, by import path, the names that a program can use through the roots.
+type reachableNames map[string]map[string]bool
 
-func (r reachable) add(o types.Object) {
+func (r reachableNames) add(o types.Object) {
 	if o.Pkg() == nil || r[o.Pkg().Path()][o.Name()] {
 		return
 	}
@@ -140,7 +140,7 @@ func (r reachable) add(o types.Object) {
 	}
 }
 
-func (r reachable) visit(t types.Type) {
+func (r reachableNames) visit(t types.Type) {
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
 		r.add(t.Obj())

@@ -20,7 +20,7 @@ func module(t *testing.T, sdk, inner string) map[string]*types.Package {
 			t.Fatal(err)
 		}
 	}
-	loaded, err := load(dir, "m/...")
+	loaded, err := loadPackages(dir, "m/...")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func TestOnlyChangesThatUsersCanSeeAreReported(t *testing.T) {
 		"type View struct{ Key Key }\ntype Key struct{ A, B int }\nfunc (*View) Len() int { return 0 }\ntype Private struct{ A int }")
 	current := module(t, "func Added() {}\nfunc Get() []*inner.View { return nil }", "type View struct{ Key Key }\ntype Key struct{ A int }")
 	want := []string{"m/inner: (*View).Len: removed", "m/inner: Key.B: removed", "m/sdk: Gone: removed"}
-	if got := incompatible(old, current, []string{"m/sdk"}); !slices.Equal(got, want) {
+	if got := incompatibleChanges(old, current, []string{"m/sdk"}); !slices.Equal(got, want) {
 		t.Errorf("incompatible() = %q, want %q", got, want)
 	}
 }

@@ -150,8 +150,8 @@ func (b *bench) await(event string, done func() bool) {
 	}
 }
 
-// output runs a program and returns its standard output.
-func output(ctx context.Context, program string, args ...string) ([]byte, error) {
+// commandOutput runs a program and returns its standard output.
+func commandOutput(ctx context.Context, program string, args ...string) ([]byte, error) {
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Stderr = &stderr

@@ -25,7 +25,7 @@ func TestCasesAreSelectedByNameOrGroup(t *testing.T) {
 
 func TestGroupsNameKnownCasesAndNamesAreUnique(t *testing.T) {
 	seen := map[string]bool{delayCommand: true}
-	for name := range groups {
+	for name := range caseGroups {
 		seen[name] = true
 		if _, err := selectCases([]string{name}); err != nil {
 			t.Error(err)
@@ -62,7 +62,7 @@ func TestOnlyARequiredTargetFailsTheRun(t *testing.T) {
 		t.Helper()
 		var continued bool
 		err := runCases(t.Context(), new(options), []benchCase{
-			{run: func(b *bench) { b.record("ratio", median).want(atLeast, 0.95).required = required }},
+			{run: func(b *bench) { b.record("ratio", median).setTarget(atLeast, 0.95).required = required }},
 			{run: func(*bench) { continued = true }},
 		})
 		if got := exit.Code(err); got != want || !continued {

@@ -8,8 +8,8 @@ type benchCase struct {
 	run               func(*bench)
 }
 
-// groups name lists of cases.
-var groups = map[string]string{
+// caseGroups name lists of cases.
+var caseGroups = map[string]string{
 	"peers": "gets unpipelined small medium large distant flash lone device",
 	"cpu":   "gets unpipelined small medium large device",
 	"gate": "small large cluster flash puts-1KiB-500us puts-1KiB-2ms puts-8KiB-500us puts-8KiB-2ms hot-keys " +
@@ -32,8 +32,8 @@ const (
 
 // Round-trip times of the simulated networks.
 const (
-	near = 500 * time.Microsecond
-	far  = 2 * time.Millisecond
+	nearRoundTrip = 500 * time.Microsecond
+	farRoundTrip  = 2 * time.Millisecond
 )
 
 var cases = []benchCase{
@@ -49,7 +49,7 @@ var cases = []benchCase{
 	{"large", "YCSB-B, 16 KiB, 64 in flight",
 		setup{workload: "ycsb-b records=5k value-size=16KiB", inFlight: 64, crossCheck: true}.run},
 	{"distant", "YCSB-B, 1 KiB, clients 2 ms away, 256 in flight",
-		setup{workload: "ycsb-b records=20k value-size=1KiB", inFlight: 256, roundTrip: far}.run},
+		setup{workload: "ycsb-b records=20k value-size=1KiB", inFlight: 256, roundTrip: farRoundTrip}.run},
 	{"flash", "uniform gets, 1 KiB, Headroom from a file and the others from memory",
 		setup{workload: deviceGets, inFlight: 64, device: true}.run},
 	{"lone", "YCSB-B, 100 B, one operation at a time",
@@ -58,18 +58,18 @@ var cases = []benchCase{
 		setup{workload: deviceGets, inFlight: 64, device: true, addSides: (*comparison).addDeviceSides}.run},
 	{"cluster", "YCSB-A, 1 KiB, three nodes, 64 in flight",
 		setup{workload: ycsbA, nodes: 3, inFlight: 64}.run},
-	{"puts-1KiB-500us", "puts of 1 KiB, two nodes 500 µs apart, 128 in flight", replicatedPuts("1KiB", near).run},
-	{"puts-1KiB-2ms", "puts of 1 KiB, two nodes 2 ms apart, 128 in flight", replicatedPuts("1KiB", far).run},
-	{"puts-8KiB-500us", "puts of 8 KiB, two nodes 500 µs apart, 128 in flight", replicatedPuts("8KiB", near).run},
-	{"puts-8KiB-2ms", "puts of 8 KiB, two nodes 2 ms apart, 128 in flight", replicatedPuts("8KiB", far).run},
+	{"puts-1KiB-500us", "puts of 1 KiB, two nodes 500 µs apart, 128 in flight", replicatedPuts("1KiB", nearRoundTrip).run},
+	{"puts-1KiB-2ms", "puts of 1 KiB, two nodes 2 ms apart, 128 in flight", replicatedPuts("1KiB", farRoundTrip).run},
+	{"puts-8KiB-500us", "puts of 8 KiB, two nodes 500 µs apart, 128 in flight", replicatedPuts("8KiB", nearRoundTrip).run},
+	{"puts-8KiB-2ms", "puts of 8 KiB, two nodes 2 ms apart, 128 in flight", replicatedPuts("8KiB", farRoundTrip).run},
 	{"hot-keys", "YCSB-A, 1 KiB, two nodes 2 ms apart, 128 in flight",
-		setup{workload: ycsbA, nodes: 2, inFlight: 128, roundTrip: far}.run},
+		setup{workload: ycsbA, nodes: 2, inFlight: 128, roundTrip: farRoundTrip}.run},
 	{"latency", "YCSB-A, 1 KiB, three nodes, fixed rate",
-		setup{workload: ycsbA, nodes: 3, offered: 20_000}.run},
+		setup{workload: ycsbA, nodes: 3, offeredRate: 20_000}.run},
 	{"latency-single", "YCSB-A, 1 KiB, one node, fixed rate",
-		setup{workload: ycsbA, offered: 100_000}.run},
+		setup{workload: ycsbA, offeredRate: 100_000}.run},
 	{"latency-500us", "YCSB-A, 1 KiB, two nodes 500 µs apart, fixed rate",
-		setup{workload: ycsbA, nodes: 2, offered: 10_000, roundTrip: near}.run},
+		setup{workload: ycsbA, nodes: 2, offeredRate: 10_000, roundTrip: nearRoundTrip}.run},
 	{"sdk-get", "gets with the SDK alone, 100 B, 64 in flight",
 		setup{workload: sdkRecords, sdk: "get", inFlight: 64}.run},
 	{"sdk-batch-get", "records read with the SDK alone, 8 batches of 64 in flight",
@@ -80,16 +80,16 @@ var cases = []benchCase{
 		setup{workload: sdkRecords, sdk: "put", nodes: 4, inFlight: 64}.run},
 	{"strong-gets", "gets with strong consistency and AP, three nodes, 256 in flight", strongAndAP(uniformGets).run},
 	{"strong-puts", "puts with strong consistency and AP, three nodes, 256 in flight", strongAndAP(uniformPuts + "value-size=100B").run},
-	{"aerospike-gets", "gets with the official Aerospike client, 64 connections", gateway("get", 64).run},
-	{"aerospike-batch-gets", "gets in batches of 64 with that client, 8 connections", gateway("batch-get", 8).run},
-	{"aerospike-batch-puts", "puts in batches of 64 with that client, 8 connections", gateway("batch-put", 8).run},
+	{"aerospike-gets", "gets with the official Aerospike client, 64 connections", gatewaySetup("get", 64).run},
+	{"aerospike-batch-gets", "gets in batches of 64 with that client, 8 connections", gatewaySetup("batch-get", 8).run},
+	{"aerospike-batch-puts", "puts in batches of 64 with that client, 8 connections", gatewaySetup("batch-put", 8).run},
 	{"growth", "CPU per request and memory by nodes, records, clients and value size; writes " + growthChart, measureGrowth},
 
 	// Failures.
 	{"kills", "30 kills of one node of four under 2,000 operations/s: failover time, rebuild time, lost writes",
-		kills{defaultRounds: 30, defaultRecords: 100_000, valueSize: "500B", maxResidentMiB: 300}.run},
+		killCase{defaultRounds: 30, defaultRecords: 100_000, valueSize: "500B", maxResidentMiB: 300}.run},
 	{"heavy", "3 such kills with 3 GB of data on each node (14 GB)",
-		kills{defaultRounds: 3, defaultRecords: 6_000_000, valueSize: "1000B"}.run},
+		killCase{defaultRounds: 3, defaultRecords: 6_000_000, valueSize: "1000B"}.run},
 	{"paused", "data migrated to a node that was paused for 5 s", measurePause},
 	{"formation", "time until four new nodes agree on one view", measureFormation},
 
@@ -104,19 +104,19 @@ var cases = []benchCase{
 	{"restart", "2 million records of 100 B on a file, opened after a crash and after a clean shutdown", measureRestart},
 	{"reads", "random gets of 100 B from a file, against fio's reads of 4 KiB from the same file", measureReads},
 	{"writes", "uniform overwrites on a half-full file, against fio's sequential writes of 1 MiB", measureWrites},
-	{"many", "50 million records of 64 B in memory: speed, size and garbage collection (9 GB)", measureMany},
+	{"many", "50 million records of 64 B in memory: speed, size and garbage collection (9 GB)", measureManyRecords},
 
 	// The cores that a node can use; see node/docs/scaling.md.
 	{"memory-reads", "usable cores for gets of 100 B from memory",
-		scaling{minCores: 64, nodes: 1, defaultRecords: 100_000, valueSize: "100B", op: "get"}.run},
+		scalingCase{minCores: 64, nodes: 1, defaultRecords: 100_000, valueSize: "100B", op: "get"}.run},
 	{"replicated-writes", "usable cores for puts of 1 KiB on three nodes, one of them killed",
-		scaling{minCores: 32, nodes: 3, killLast: true, defaultRecords: 20_000, valueSize: "1KiB", op: "put"}.run},
+		scalingCase{minCores: 32, nodes: 3, killLast: true, defaultRecords: 20_000, valueSize: "1KiB", op: "put"}.run},
 	{"device-reads", "usable cores for gets of 1 KiB from four files",
-		scaling{minCores: 32, nodes: 1, files: 4, defaultRecords: 200_000, valueSize: "1KiB", op: "get"}.run},
+		scalingCase{minCores: 32, nodes: 1, files: 4, defaultRecords: 200_000, valueSize: "1KiB", op: "get"}.run},
 	{"device-writes", "usable cores for puts of 1 KiB to four files",
-		scaling{nodes: 1, files: 4, defaultRecords: 100_000, valueSize: "1KiB", op: "put"}.run},
+		scalingCase{nodes: 1, files: 4, defaultRecords: 100_000, valueSize: "1KiB", op: "put"}.run},
 	{"migration", "usable cores for filling an empty node with records of 1 KiB",
-		scaling{nodes: 2, killLast: true, defaultRecords: 300_000, valueSize: "1KiB"}.run},
+		scalingCase{nodes: 2, killLast: true, defaultRecords: 300_000, valueSize: "1KiB"}.run},
 
 	{"planner", "the planner's predictions for configurations that its model was not fitted to", measurePredictions},
 }
@@ -129,7 +129,7 @@ func strongAndAP(workload string) setup {
 	return setup{workload: workload + " records=10k", nodes: 3, inFlight: 256, addSides: (*comparison).addStrongSides}
 }
 
-func gateway(op string, inFlight int) setup {
+func gatewaySetup(op string, inFlight int) setup {
 	workload := uniformGets + " batch-size=64 mix.get=0 mix." + op + "=100"
 	return setup{workload: workload, inFlight: inFlight, addSides: (*comparison).addGatewaySide}
 }

@@ -15,15 +15,15 @@ import (
 // minSamples is the smallest profile that can tell a share of a few percent from noise.
 const minSamples = 100
 
-// A section is a goroutine or a lock, with its share of its node's CPU time.
-type section struct {
+// A serialSection is a goroutine or a lock, with its share of its node's CPU time.
+type serialSection struct {
 	name  string
 	share float64
 }
 
 // A nodeSections holds the busiest serial sections of one node.
 type nodeSections struct {
-	goroutine, lock section
+	goroutine, lock serialSection
 	cpu             time.Duration // CPU time of the node
 	samples         int64         // size of its profile
 }
@@ -55,12 +55,12 @@ func busiestSections(s *contention.Sample) (nodeSections, error) {
 	}
 	for g, count := range counts {
 		if share := float64(count) / float64(n.samples); share > n.goroutine.share {
-			n.goroutine = section{g.entry, share}
+			n.goroutine = serialSection{g.entry, share}
 		}
 	}
 	for _, l := range s.Locks {
 		if share := float64(l.Time) / float64(s.CPU); share > n.lock.share {
-			n.lock = section{path.Base(l.Name), share}
+			n.lock = serialSection{path.Base(l.Name), share}
 		}
 	}
 	return n, nil

@@ -59,11 +59,11 @@ func (c *comparison) addGenerator(s server, url, credentials string) {
 	if c.inFlight > 0 {
 		cfg.Deadline = time.Minute
 	} else {
-		cfg.Rate = cmp.Or(c.rate, c.offered)
+		cfg.Rate = cmp.Or(c.rate, c.offeredRate)
 	}
 	d := must(drive.New(cfg))
 	check(d.Load(c.ctx, nil))
-	c.sides = append(c.sides, &side{server: s, client: generator, measure: func() sample { return c.runGenerator(d, s) }})
+	c.sides = append(c.sides, &side{server: s, client: generatorName, measure: func() sample { return c.runGenerator(d, s) }})
 }
 
 // runGenerator measures one run of d. The generator's CPU time is that of this whole process.
@@ -110,7 +110,7 @@ func (b *bench) buildSDKBench(v version) string {
 	program := filepath.Join(b.tempDir(), "sdkbench")
 	overlay := program + ".json"
 	check(os.WriteFile(overlay, must(json.Marshal(map[string]any{"Replace": map[string]string{there: here}})), 0o600))
-	must(output(b.ctx, "go", "build", "-C", v.source, "-buildvcs=false", "-trimpath", "-overlay", overlay, "-o", program, dir))
+	must(commandOutput(b.ctx, "go", "build", "-C", v.source, "-buildvcs=false", "-trimpath", "-overlay", overlay, "-o", program, dir))
 	return program
 }
 
@@ -134,7 +134,7 @@ func (c *comparison) runSDK(program, mode string, cluster *testbed.Cluster) samp
 
 // addDeviceSides adds a node with a file, and fio with the node's read sizes on the same file.
 func (c *comparison) addDeviceSides() {
-	cluster := c.addNodes(ours, c.currentVersion(), nil)
+	cluster := c.addNodes(headroomName, c.currentVersion(), nil)
 	if !installed("fio") {
 		return
 	}

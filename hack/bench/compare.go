@@ -15,17 +15,17 @@ import (
 
 // These names identify servers and clients in the table and in the targets.
 const (
-	ours      = "Headroom"
-	base      = "base"
-	generator = "generator"
+	headroomName  = "Headroom"
+	baseName      = "base"
+	generatorName = "generator"
 )
 
 const (
-	// minLead is the least median difference that counts as a lead.
-	minLead = 0.05
-	// A server below busyShare of its cores is not saturated. A client above minClientCores is
+	// minSignificantLead is the least median difference that counts as a lead.
+	minSignificantLead = 0.05
+	// A server below saturatedShare of its cores is not saturated. A client above minClientCores is
 	// then the likely bottleneck, rather than a device or a network delay.
-	busyShare, minClientCores = 0.9, 0.5
+	saturatedShare, minClientCores = 0.9, 0.5
 )
 
 const legend = `
@@ -42,7 +42,7 @@ type setup struct {
 
 	workload    string     // "NAME KEY=VALUE…"
 	inFlight    int        // requests in flight in a closed loop
-	offered     units.Rate // rate of an open loop
+	offeredRate units.Rate // rate of an open loop
 	connections int        // connections to each server; default one per core
 	sdk         string     // a mode of sdkbench, which then replaces the generator
 
@@ -100,7 +100,7 @@ func newComparison(b *bench, s setup) *comparison {
 		check(load.Set(key, value))
 	}
 	load.Records = cmp.Or(int64(b.records), load.Records)
-	return &comparison{bench: b, setup: s, load: load, window: cmp.Or(b.each, 2*time.Second)}
+	return &comparison{bench: b, setup: s, load: load, window: cmp.Or(b.roundDuration, 2*time.Second)}
 }
 
 // run starts the sides, measures them and prints their table. A failed operation or audit fails the case.
@@ -134,23 +134,23 @@ func (c *comparison) recordTargets() {
 		return r
 	}
 	if c.base != "" {
-		if old := c.find(base, ""); old != nil && c.inFlight > 0 {
-			record("throughput, relative to the base", first, old, rate).want(atLeast, 0.95).required = true
+		if old := c.find(baseName, ""); old != nil && c.inFlight > 0 {
+			record("throughput, relative to the base", first, old, rate).setTarget(atLeast, 0.95).required = true
 		}
 		return
 	}
 	if c.maxCPURatio > 0 {
 		valkey := c.find("valkey", "valkey-benchmark")
-		record("node CPU per get, relative to Valkey without TLS", first, valkey, serverCPU).want(atMost, c.maxCPURatio)
+		record("node CPU per get, relative to Valkey without TLS", first, valkey, serverCPU).setTarget(atMost, c.maxCPURatio)
 	}
 	if c.crossCheck { // all of these clients encrypt
 		theirs := c.find("valkey-tls", "valkey-benchmark")
-		onValkey := c.find("valkey-tls", generator)
-		record("generator CPU on Headroom, relative to valkey-benchmark with TLS", first, theirs, clientCPU).want(atMost, 1.5)
-		record("generator CPU on Valkey with TLS, relative to valkey-benchmark", onValkey, theirs, clientCPU).want(atMost, 1.5)
+		onValkey := c.find("valkey-tls", generatorName)
+		record("generator CPU on Headroom, relative to valkey-benchmark with TLS", first, theirs, clientCPU).setTarget(atMost, 1.5)
+		record("generator CPU on Valkey with TLS, relative to valkey-benchmark", onValkey, theirs, clientCPU).setTarget(atMost, 1.5)
 	}
 	if first.samples[0].readsPerOp > 0 {
-		record("node CPU per device read, relative to fio", first, c.find("fio", ""), cpuPerRead).want(atMost, 1.8)
+		record("node CPU per device read, relative to fio", first, c.find("fio", ""), cpuPerRead).setTarget(atMost, 1.8)
 	}
 }
 
@@ -179,16 +179,16 @@ func (s *side) values(metric func(sample) float64) (list series) {
 }
 
 func ratios(a, b *side, metric func(sample) float64) series {
-	return a.values(metric).over(b.values(metric))
+	return a.values(metric).dividedBy(b.values(metric))
 }
 
-// lead returns +1 or -1 if the ratios are above or below 1 by more than the noise, and otherwise 0.
-func (s series) lead() int {
+// leadSign returns +1 or -1 if the ratios are above or below 1 by more than the noise, and otherwise 0.
+func (s series) leadSign() int {
 	switch {
 	case len(s) < minRounds:
-	case slices.Min(s) > 1 && s.median() >= 1+minLead:
+	case slices.Min(s) > 1 && s.median() >= 1+minSignificantLead:
 		return +1
-	case slices.Max(s) < 1 && s.median() <= 1/(1+minLead):
+	case slices.Max(s) < 1 && s.median() <= 1/(1+minSignificantLead):
 		return -1
 	}
 	return 0
@@ -200,19 +200,19 @@ func (s *side) clientLimited() bool {
 	if server == nil || client == nil {
 		return false
 	}
-	return server.median() < busyShare*float64(s.server.cores) && client.median() >= minClientCores
+	return server.median() < saturatedShare*float64(s.server.cores) && client.median() >= minClientCores
 }
 
-// versus returns the cells that compare the rate and the server CPU of first with those of other.
-func versus(first, other *side) (faster, cheaper string) {
+// comparisonCells returns the cells that compare the rate and the server CPU of first with those of other.
+func comparisonCells(first, other *side) (faster, cheaper string) {
 	rates, costs := ratios(first, other, rate), ratios(first, other, serverCPU)
 	faster, cheaper = "no lead", "no lead"
-	if lead := rates.lead(); lead > 0 && !other.clientLimited() {
+	if lead := rates.leadSign(); lead > 0 && !other.clientLimited() {
 		faster = first.server.name + " is faster"
 	} else if lead < 0 && !first.clientLimited() {
 		faster = other.server.name + " is faster"
 	}
-	if lead := costs.lead(); lead < 0 {
+	if lead := costs.leadSign(); lead < 0 {
 		cheaper = first.server.name + " needs less"
 	} else if lead > 0 {
 		cheaper = other.server.name + " needs less"
@@ -230,7 +230,7 @@ func printSides(w io.Writer, sides []*side) {
 		}
 		var faster, cheaper string
 		if i > 0 {
-			faster, cheaper = versus(sides[0], s)
+			faster, cheaper = comparisonCells(sides[0], s)
 		}
 		p50 := s.values(func(s sample) float64 { return s.p50 })
 		p99 := s.values(func(s sample) float64 { return s.p99 })

@@ -39,12 +39,12 @@ func runDelay(args []string) error {
 	if err != nil {
 		return err
 	}
-	front, r := args[0], route{back: args[1], oneWay: roundTrip / 2, clients: args[3] == "true"}
+	front, r := args[0], route{backend: args[1], oneWay: roundTrip / 2, delayAll: args[3] == "true"}
 	way, err := relay.NewWay(r.oneWay)
 	if err != nil {
 		return err
 	}
-	if _, err := relay.New(front, r.back, func(netip.Addr) relay.Ways { return relay.Ways{There: way, Back: way} }); err != nil {
+	if _, err := relay.New(front, r.backend, func(netip.Addr) relay.Ways { return relay.Ways{There: way, Back: way} }); err != nil {
 		return err
 	}
 	ln, err := net.Listen("tcp", front)
@@ -62,9 +62,9 @@ func runDelay(args []string) error {
 
 // A route is the destination of a listener's TCP connections.
 type route struct {
-	back    string
-	oneWay  time.Duration
-	clients bool // delay every connection
+	backend  string
+	oneWay   time.Duration
+	delayAll bool // delay every connection
 }
 
 // connect relays one connection until either side closes it.
@@ -75,7 +75,7 @@ func (r route) connect(front net.Conn) {
 	if err != nil {
 		return
 	}
-	back, err := net.Dial("tcp", r.back)
+	back, err := net.Dial("tcp", r.backend)
 	if err != nil {
 		return
 	}
@@ -84,7 +84,7 @@ func (r route) connect(front net.Conn) {
 		return
 	}
 	pass := func(to, from net.Conn) {
-		if r.clients || bytes.Contains(first[:n], []byte(nodeProtocol)) {
+		if r.delayAll || bytes.Contains(first[:n], []byte(nodeProtocol)) {
 			copyDelayed(to, from, r.oneWay)
 		} else {
 			_, _ = io.Copy(to, from) // an error ends the connection, as EOF does
@@ -97,8 +97,8 @@ func (r route) connect(front net.Conn) {
 
 // chunk is the result of one read.
 type chunk struct {
-	b   []byte
-	due time.Time
+	data []byte
+	due  time.Time
 }
 
 // copyDelayed copies until from ends, and holds every byte back for delay.
@@ -124,7 +124,7 @@ func copyDelayed(to, from net.Conn, delay time.Duration) {
 		if wait := time.Until(c.due); wait > 0 && alarm.Arm(wait) == nil {
 			_ = alarm.Wait() // it fails only after Close
 		}
-		if _, err := to.Write(c.b); err != nil {
+		if _, err := to.Write(c.data); err != nil {
 			from.Close() // ends the reader, and so this loop
 		}
 	}

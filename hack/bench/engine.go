@@ -23,7 +23,7 @@ import (
 const engineRounds = 10
 
 // engineWindow returns the measured time of one side in one round of the engine's cases.
-func (b *bench) engineWindow() time.Duration { return cmp.Or(b.each, 600*time.Millisecond) }
+func (b *bench) engineWindow() time.Duration { return cmp.Or(b.roundDuration, 600*time.Millisecond) }
 
 // useNodeGC configures the garbage collector as headroom-node does, for the current scope.
 func (b *bench) useNodeGC() {
@@ -53,7 +53,7 @@ func digestOf(k uint64) (d record.Digest) {
 	return d
 }
 
-func metaAt(stamp uint64) record.Meta {
+func metaWithStamp(stamp uint64) record.Meta {
 	return record.Meta{Version: record.Version{Regime: 1, Stamp: hlc.Stamp(stamp), Node: 1}, Generation: 1}
 }
 
@@ -93,7 +93,7 @@ func measureDRAM(b *bench) {
 	digests := make([]record.Digest, cmp.Or(b.records, 1_000_000))
 	for k := range digests {
 		digests[k] = digestOf(uint64(k))
-		check(e.Put(&digests[k], metaAt(1), body))
+		check(e.Put(&digests[k], metaWithStamp(1), body))
 	}
 	b.recordMemoryUse(e, residentBytes(os.Getpid())-before-float64(len(digests)*len(digests[0])), len(body))
 	rand.New(rand.NewPCG(1, 2)).Shuffle(len(digests), func(i, j int) { digests[i], digests[j] = digests[j], digests[i] })
@@ -108,14 +108,14 @@ func measureDRAM(b *bench) {
 	}
 	buf := make([]byte, 0, 256)
 	get := func(int) { e.Get(next(), buf) }
-	put := func(int) { check(e.Put(next(), metaAt(stamp), body)) }
+	put := func(int) { check(e.Put(next(), metaWithStamp(stamp), body)) }
 	b.interleave(engineRounds,
-		func() { b.record("gets/s per core", ratePerCore(b.engineWindow()/2, get)).want(atLeast, 2e6) },
-		func() { b.record("puts/s per core", ratePerCore(b.engineWindow()/2, put)).want(atLeast, 1e6) })
+		func() { b.record("gets/s per core", ratePerCore(b.engineWindow()/2, get)).setTarget(atLeast, 2e6) },
+		func() { b.record("puts/s per core", ratePerCore(b.engineWindow()/2, put)).setTarget(atLeast, 1e6) })
 }
 
-// measureMany uses so many records that it would show if the garbage collector scanned them.
-func measureMany(b *bench) {
+// measureManyRecords uses so many records that it would show if the garbage collector scanned them.
+func measureManyRecords(b *bench) {
 	records := cmp.Or(b.records, 50_000_000)
 	free := *must(must(procfs.NewDefaultFS()).Meminfo()).MemAvailableBytes
 	if need := uint64(records) * 180; need > free {
@@ -128,7 +128,7 @@ func measureMany(b *bench) {
 	parallel(workers, func(w int) (err error) {
 		for k := w; k < records && err == nil; k += workers {
 			d := digestOf(uint64(k))
-			err = cmp.Or(e.Put(&d, metaAt(1), body), b.ctx.Err())
+			err = cmp.Or(e.Put(&d, metaWithStamp(1), body), b.ctx.Err())
 		}
 		return err
 	})
@@ -144,7 +144,7 @@ func measureMany(b *bench) {
 			if i%2 == 0 {
 				e.Get(&d, nil) // allocates the body, as for a caller that keeps it
 			} else {
-				err = cmp.Or(err, e.Put(&d, metaAt(2), body))
+				err = cmp.Or(err, e.Put(&d, metaWithStamp(2), body))
 			}
 		})
 		return err
@@ -152,8 +152,8 @@ func measureMany(b *bench) {
 	to := collectAndReadGC()
 	b.record("operations/s per core, half of them puts", rates...)
 	b.record("garbage collections", float64(to.cycles-from.cycles))
-	b.record("garbage collection, % of CPU", 100*(to.gcCPU-from.gcCPU)/(to.busyCPU-from.busyCPU)).want(atMost, 2)
-	b.record("p99 of its pauses, ms", 1e3*p99Between(from.pauses, to.pauses)).want(atMost, 1)
+	b.record("garbage collection, % of CPU", 100*(to.gcCPU-from.gcCPU)/(to.busyCPU-from.busyCPU)).setTarget(atMost, 2)
+	b.record("p99 of its pauses, ms", 1e3*p99Between(from.pauses, to.pauses)).setTarget(atMost, 1)
 	b.record("p99 of the time to stop all threads, ms", 1e3*p99Between(from.stopping, to.stopping))
 }
 

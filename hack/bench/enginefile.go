@@ -19,14 +19,14 @@ import (
 // A fileEngine is a storage engine on a temporary file, opened as a node opens it.
 type fileEngine struct {
 	*storage.Engine
-	b        *bench
-	path     string
-	size     int64
-	lowWater int // defragmentation threshold, in percent
-	keys     uint64
-	body     []byte
-	guard    *disk.Guard
-	pause    func() // stops the background work, if it is running
+	b              *bench
+	path           string
+	size           int64
+	lowWater       int // defragmentation threshold, in percent
+	keys           uint64
+	body           []byte
+	guard          *disk.Guard
+	stopBackground func() // stops the background work, if it is running
 }
 
 // loadFileEngine creates the engine that e describes, for the current scope, and writes its records.
@@ -36,13 +36,13 @@ func (b *bench) loadFileEngine(e *fileEngine) *fileEngine {
 	e.open()
 	e.resume()
 	b.cleanup(func() {
-		e.pause()
+		e.stopBackground()
 		e.Close()
 	})
 	for k := range e.keys {
 		check(e.put(k, 1))
 	}
-	e.pause()
+	e.stopBackground()
 	check(e.Flush())
 	return e
 }
@@ -60,7 +60,7 @@ func (e *fileEngine) resume() {
 	ctx, cancel := context.WithCancel(e.b.ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { e.Run(ctx, false) })
-	e.pause = func() {
+	e.stopBackground = func() {
 		cancel()
 		wg.Wait()
 	}
@@ -70,7 +70,7 @@ func (e *fileEngine) resume() {
 func (e *fileEngine) put(k, stamp uint64) error {
 	d := digestOf(k)
 	for {
-		err := e.Put(&d, metaAt(stamp), e.body)
+		err := e.Put(&d, metaWithStamp(stamp), e.body)
 		if !errors.Is(err, storage.ErrOverload) || e.b.ctx.Err() != nil {
 			return err
 		}
@@ -98,10 +98,10 @@ func measureRestart(b *bench) {
 	}
 	b.interleave(engineRounds/2, func() {
 		check(e.Close())
-		b.record("scan after a crash, records/s", float64(records)/reopen(false)).want(atLeast, 1e6)
+		b.record("scan after a crash, records/s", float64(records)/reopen(false)).setTarget(atLeast, 1e6)
 	}, func() {
 		check(e.Shutdown())
-		b.record("restart after a clean shutdown, s", reopen(true)).want(atMost, 1)
+		b.record("restart after a clean shutdown, s", reopen(true)).setTarget(atMost, 1)
 	})
 }
 
@@ -131,8 +131,8 @@ func measureReads(b *bench) {
 		if depth > 4 {
 			minRatio = 0.75
 		}
-		ratios := record("gets/s").values.over(record("fio's reads/s").values)
-		record("rate relative to fio", ratios...).want(atLeast, minRatio)
+		ratios := record("gets/s").values.dividedBy(record("fio's reads/s").values)
+		record("rate relative to fio", ratios...).setTarget(atLeast, minRatio)
 	}
 }
 
@@ -205,7 +205,7 @@ func (e *fileEngine) compareWrites(job fioJob, minUserRatio float64) {
 	written := float64(after.Written-before.Written) / elapsed.Seconds()
 	user := float64(after.UserBytes-before.UserBytes) / elapsed.Seconds()
 
-	e.pause()
+	e.stopBackground()
 	sequential := e.runFio(job, "--rw=write", "--bs=1m").Write.BytesPerSec
 	job.depth = mix.depth
 	mixed := e.runFio(job, mix.flags()...).Write.BytesPerSec
@@ -215,8 +215,8 @@ func (e *fileEngine) compareWrites(job fioJob, minUserRatio float64) {
 		return e.b.record(fmt.Sprintf("low-water mark %d %%: %s", e.lowWater, name), value)
 	}
 	record("fio's sequential writes, MB/s", sequential/1e6)
-	record("bytes written, relative to fio", written/sequential).want(atLeast, 0.7)
-	record("user bytes written, relative to fio", user/sequential).want(atLeast, minUserRatio)
+	record("bytes written, relative to fio", written/sequential).setTarget(atLeast, 0.7)
+	record("user bytes written, relative to fio", user/sequential).setTarget(atLeast, minUserRatio)
 	record("write amplification", written/user)
 	record("CPU per MiB written, ms", milliseconds(cpu)/(written*elapsed.Seconds()/(1<<20)))
 	record("bytes read per byte written", mix.readPerWritten)

@@ -38,14 +38,14 @@ func (b *bench) injectAndRebuild(r *rig.Rig, a testbed.Action, node string) rig.
 	return f
 }
 
-// kills is a case that repeatedly kills a random node and restarts it empty.
-type kills struct {
+// killCase is a case that repeatedly kills a random node and restarts it empty.
+type killCase struct {
 	defaultRounds, defaultRecords int
 	valueSize                     string
 	maxResidentMiB                float64 // zero means no target
 }
 
-func (k kills) run(b *bench) {
+func (k killCase) run(b *bench) {
 	r := b.startUnderLoad(2000, k.defaultRecords, "value-size", k.valueSize)
 	var faults []rig.Fault
 	b.interleave(k.defaultRounds, func() {
@@ -54,13 +54,13 @@ func (k kills) run(b *bench) {
 		b.sleep(faultSpacing - time.Since(kill.Wall))
 		restart := b.injectAndRebuild(r, testbed.Restart, kill.Node)
 		faults = append(faults, kill)
-		b.record("time to a new view, ms", milliseconds(r.Observed(kill).OneView)).want(atMost, 300)
+		b.record("time to a new view, ms", milliseconds(r.Observed(kill).OneView)).setTarget(atMost, 300)
 		b.record("rebuild after the kill, s", r.Observed(kill).Restored.Seconds())
 		b.record("rebuild after the restart, s", r.Observed(restart).Restored.Seconds())
 	})
 	resident := b.record("resident memory per node, MiB", clusterResidentBytes(r)/faultNodes/(1<<20))
 	if k.maxResidentMiB > 0 {
-		resident.want(atMost, k.maxResidentMiB)
+		resident.setTarget(atMost, k.maxResidentMiB)
 	}
 	report := must(r.Stop())
 	check(r.Driver.ReadBack(b.ctx, time.Minute, nil))
@@ -73,15 +73,15 @@ func (k kills) run(b *bench) {
 		inDoubt += gap.InDoubt
 	}
 	audit := r.Driver.Audit()
-	b.record("longest wait of an operation, ms", waits...).want(atMost, 400)
-	b.record("the same in the worst round, ms", slices.Max(waits)).want(atMost, 1500)
+	b.record("longest wait of an operation, ms", waits...).setTarget(atMost, 400)
+	b.record("the same in the worst round, ms", slices.Max(waits)).setTarget(atMost, 1500)
 	b.record("failed operations around the kills", float64(failed))
 	b.record("in-doubt operations around the kills", float64(inDoubt))
 	b.record("acknowledged writes", float64(audit.AcknowledgedWrites))
-	b.record("lost writes", float64(audit.Lost)).want(atMost, 0)
-	b.record("existing records not found", float64(audit.FalseNotFound)).want(atMost, 0)
-	b.record("stale reads", float64(audit.StaleReads)).want(atMost, 0)
-	b.record("corrupt values", float64(audit.Corrupt)).want(atMost, 0)
+	b.record("lost writes", float64(audit.Lost)).setTarget(atMost, 0)
+	b.record("existing records not found", float64(audit.FalseNotFound)).setTarget(atMost, 0)
+	b.record("stale reads", float64(audit.StaleReads)).setTarget(atMost, 0)
+	b.record("corrupt values", float64(audit.Corrupt)).setTarget(atMost, 0)
 }
 
 // measurePause shows that a node which returns from a pause receives only the writes that it missed.
@@ -142,6 +142,6 @@ func measureFormation(b *bench) {
 			agreed = append(agreed, milliseconds(time.UnixMilli(lastCommit).Sub(r.Began)))
 		})
 	})
-	b.record("until the last node commits the view, ms", agreed...).want(atMost, 1000)
-	b.record("the same in the worst round, ms", slices.Max(agreed)).want(atMost, 1000)
+	b.record("until the last node commits the view, ms", agreed...).setTarget(atMost, 1000)
+	b.record("the same in the worst round, ms", slices.Max(agreed)).setTarget(atMost, 1000)
 }

@@ -38,7 +38,7 @@ func (b *bench) runFio(job fioJob, flags ...string) fioResult {
 		args = append(args, "--time_based", fmt.Sprintf("--runtime=%dms", job.duration.Milliseconds()))
 	}
 	var report struct{ Jobs []fioResult }
-	check(json.Unmarshal(must(output(b.ctx, "fio", append(args, flags...)...)), &report))
+	check(json.Unmarshal(must(commandOutput(b.ctx, "fio", append(args, flags...)...)), &report))
 	if len(report.Jobs) == 0 || report.Jobs[0].Error != 0 {
 		failf("fio %v failed", flags)
 	}

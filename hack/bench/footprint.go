@@ -20,13 +20,13 @@ import (
 )
 
 func measureIdle(b *bench) {
-	b.scope(func() { b.record("CPU of a single node, % of a core", b.idleCPU(1)...).want(atMost, 0.3) })
-	b.scope(func() { b.record("CPU of each of five nodes, % of a core", b.idleCPU(5)...).want(atMost, 0.8) })
+	b.scope(func() { b.record("CPU of a single node, % of a core", b.idleCPU(1)...).setTarget(atMost, 0.3) })
+	b.scope(func() { b.record("CPU of each of five nodes, % of a core", b.idleCPU(5)...).setTarget(atMost, 0.8) })
 }
 
 // idleCPU starts a cluster, lets it settle, and returns the CPU use of each node in percent of a core.
 func (b *bench) idleCPU(nodes int) (percent series) {
-	length := cmp.Or(b.each, time.Minute)
+	length := cmp.Or(b.roundDuration, time.Minute)
 	r := b.startCluster(rig.Config{Nodes: nodes, NodesOnly: true})
 	b.sleep(length / 5)
 	before := map[int]time.Duration{}
@@ -61,21 +61,21 @@ func measureMemory(b *bench) {
 	b.sleep(2 * time.Second)
 	empty := clusterResidentBytes(r)
 	full := b.residentAfterLoad(r)
-	b.record("resident size when empty, MB", empty/1e6).want(atMost, 100)
+	b.record("resident size when empty, MB", empty/1e6).setTarget(atMost, 100)
 	b.record("resident size when full, MB", full/1e6)
-	b.record("resident bytes per record", (full-empty)/float64(records)).want(atMost, 165)
+	b.record("resident bytes per record", (full-empty)/float64(records)).setTarget(atMost, 165)
 
 	check(r.Go(b.ctx))
 	cyclesBefore, gcBefore := tracedGC(r)
 	cpuBefore := r.Cluster.CPUTime()
-	b.sleep(cmp.Or(b.each, 30*time.Second))
+	b.sleep(cmp.Or(b.roundDuration, 30*time.Second))
 	cpu := r.Cluster.CPUTime() - cpuBefore
 	cycles, gc := tracedGC(r)
 	b.record("resident size under load, MB", clusterResidentBytes(r)/1e6)
 	report := must(r.Stop())
 	b.record("operations/s", float64(report.Achieved)/report.Duration.Seconds())
 	b.record("garbage collections", float64(cycles-cyclesBefore))
-	b.record("garbage collection, % of CPU", 100*(gc-gcBefore)/milliseconds(cpu)).want(atMost, 5)
+	b.record("garbage collection, % of CPU", 100*(gc-gcBefore)/milliseconds(cpu)).setTarget(atMost, 5)
 }
 
 // gcTrace captures the CPU times in a line of GODEBUG=gctrace=1, except that of the idle workers.
@@ -111,7 +111,7 @@ func measureIndex(b *bench) {
 	few := many / 10
 	small := resident(few)
 	large := resident(many)
-	b.record("resident bytes per additional record", (large-small)/float64(many-few)).want(atMost, 56)
+	b.record("resident bytes per additional record", (large-small)/float64(many-few)).setTarget(atMost, 56)
 }
 
 func measureLinks(b *bench) {

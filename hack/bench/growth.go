@@ -17,9 +17,9 @@ import (
 
 const growthChart = "out/growth/growth.svg"
 
-// dimensions lists the parameters that measureGrowth varies. The baseline is four nodes, 100,000
+// growthDimensions lists the parameters that measureGrowth varies. The baseline is four nodes, 100,000
 // records of 100 bytes, and one client with 64 requests in flight.
-var dimensions = []struct {
+var growthDimensions = []struct {
 	label  string
 	values []int
 	set    func(s *setup, x int)
@@ -37,7 +37,7 @@ func measureGrowth(b *bench) {
 	program := b.buildSDKBench(b.currentVersion())
 	printHeader(os.Stdout, "dimension", "value", "CPU per get, µs", "CPU per put, µs", "resident MiB")
 	plots := make([][]*plot.Plot, 2)
-	for _, d := range dimensions {
+	for _, d := range growthDimensions {
 		var gets, puts, memory plotter.XYs
 		for _, x := range d.values {
 			s := setup{workload: sdkRecords, nodes: 4, inFlight: 64}
@@ -78,7 +78,7 @@ func logPlot(xLabel, yLabel string, curves ...any) *plot.Plot {
 
 func saveCharts(plots [][]*plot.Plot) {
 	const side, gap = 7 * vg.Centimeter, vg.Centimeter / 2
-	tiles := draw.Tiles{Rows: len(plots), Cols: len(dimensions), PadX: gap, PadY: gap, PadTop: 4, PadRight: 4}
+	tiles := draw.Tiles{Rows: len(plots), Cols: len(growthDimensions), PadX: gap, PadY: gap, PadTop: 4, PadRight: 4}
 	canvas := vgsvg.New(side*vg.Length(tiles.Cols), side*vg.Length(tiles.Rows))
 	for i, row := range plot.Align(plots, tiles, draw.New(canvas)) {
 		for j, tile := range row {

@@ -29,12 +29,12 @@ import (
 
 // options holds the flags. If rounds, each or records is zero, each case uses its own default.
 type options struct {
-	bin        string
-	rounds     int
-	each       time.Duration
-	records    int
-	seed       uint64
-	cpuProfile string
+	bin           string
+	rounds        int
+	roundDuration time.Duration
+	records       int
+	seed          uint64
+	cpuProfile    string
 
 	// The comparisons of servers.
 	peers     []string
@@ -103,12 +103,12 @@ func (o *options) parse(args []string) ([]string, error) {
 	f.SortFlags = false
 	f.StringVar(&o.bin, "bin", "bin", "`DIR` of the programs under test")
 	f.IntVar(&o.rounds, "rounds", 0, "`N` rounds (default: set by the case)")
-	f.DurationVar(&o.each, "each", 0, "measured time of one side in one round (default: set by the case)")
+	f.DurationVar(&o.roundDuration, "each", 0, "measured time of one side in one round (default: set by the case)")
 	f.IntVar(&o.records, "records", 0, "`N` records to load (default: set by the case)")
 	f.Uint64Var(&o.seed, "seed", 1, "seed of the load and of the choice of nodes to fail")
 	f.StringVar(&o.cpuProfile, "cpuprofile", "", "write a CPU profile of this process (generator, engine) to `FILE`")
 
-	f.StringSliceVar(&o.peers, "peers", peers, "the other `SERVERS`; those that are not on PATH are left out")
+	f.StringSliceVar(&o.peers, "peers", peerServers, "the other `SERVERS`; those that are not on PATH are left out")
 	f.StringVar(&o.base, "base", "", "replace the peers by this `COMMIT`, or directory with a headroom-node; fail if slower")
 	f.StringToStringVar(&o.baseFlags, "base-flags", nil, "`FLAG=VALUE,…` for the nodes of the base")
 	f.BoolVar(&o.tcp, "tcp", false, "also run clusters with node-transport tcp")
@@ -139,7 +139,7 @@ func (o *options) validate() error {
 	switch {
 	case o.rounds < 0:
 		return errors.New("want --rounds of 1 or more")
-	case o.each != 0 && o.each < 10*time.Millisecond:
+	case o.roundDuration != 0 && o.roundDuration < 10*time.Millisecond:
 		return errors.New("want --each of 10ms or more")
 	case o.records != 0 && o.records < 1000:
 		return errors.New("want --records of 1000 or more")
@@ -147,8 +147,8 @@ func (o *options) validate() error {
 		return errors.New("want --record-size from 16 to 65536")
 	}
 	for _, name := range o.peers {
-		if !slices.Contains(peers, name) {
-			return fmt.Errorf("--peers %s: want some of %s", name, strings.Join(peers, ","))
+		if !slices.Contains(peerServers, name) {
+			return fmt.Errorf("--peers %s: want some of %s", name, strings.Join(peerServers, ","))
 		}
 	}
 	return nil
@@ -160,8 +160,8 @@ func printHelp(f *pflag.FlagSet) {
 		fmt.Printf("  %-21s %s\n", c.name, c.description)
 	}
 	fmt.Println("\nGroups of cases:")
-	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		fmt.Printf("  %-21s %s\n", name, groups[name])
+	for _, name := range slices.Sorted(maps.Keys(caseGroups)) {
+		fmt.Printf("  %-21s %s\n", name, caseGroups[name])
 	}
 	fmt.Print("\nFlags:\n", f.FlagUsages())
 }
@@ -173,7 +173,7 @@ func selectCases(names []string) (selected []benchCase, err error) {
 	}
 	for _, name := range names {
 		members := []string{name}
-		if list, ok := groups[name]; ok {
+		if list, ok := caseGroups[name]; ok {
 			members = strings.Fields(list)
 		}
 		for _, member := range members {
@@ -199,7 +199,7 @@ func runCases(ctx context.Context, o *options, selected []benchCase) error {
 		printResults(os.Stdout, b.results)
 		for _, r := range b.results {
 			if r.failsRun() {
-				missed = append(missed, fmt.Sprintf("%s: %s is %v, want %s", c.name, r.name, r.values, r.target()))
+				missed = append(missed, fmt.Sprintf("%s: %s is %v, want %s", c.name, r.name, r.values, r.targetText()))
 			}
 		}
 	}

@@ -117,7 +117,7 @@ func measurePredictions(b *bench) {
 	}
 	b.record("error, %", errs...)
 	b.record("predictions within the target", within)
-	b.record("worst error, %", slices.Max(errs)).want(atMost, maxErrorPercent).required = true
+	b.record("worst error, %", slices.Max(errs)).setTarget(atMost, maxErrorPercent).required = true
 }
 
 // fitModel fits the model as headroom-planner size does. Emulated devices are not measured, because
@@ -186,7 +186,7 @@ func (p *predictor) newSpec(c configuration, dir string) *experiment.Spec {
 	check(s.Set([]string{"records=1", "keys.distribution=uniform",
 		fmt.Sprintf("mix=get:%d,put:%d", c.readPct, 100-c.readPct), fmt.Sprintf("value-size=%d", c.valueBytes)}))
 	study.SizeForDevice(s, c.dataPerNode())
-	s.Warmup, s.Duration = 500*time.Millisecond, cmp.Or(p.each, 2*time.Second)
+	s.Warmup, s.Duration = 500*time.Millisecond, cmp.Or(p.roundDuration, 2*time.Second)
 	s.Deadline, s.ReadBack = 10*time.Second, 0
 	s.Clients = min(c.clients*p.nodeCores, drive.MaxLanes)
 	switch {

@@ -21,8 +21,8 @@ func (s series) median() float64 {
 	return (sorted[(len(s)-1)/2] + sorted[len(s)/2]) / 2
 }
 
-// over divides s by other, round by round. It returns nil if either is empty.
-func (s series) over(other series) (ratios series) {
+// dividedBy divides s by other, round by round. It returns nil if either is empty.
+func (s series) dividedBy(other series) (ratios series) {
 	for i := range min(len(s), len(other)) {
 		ratios = append(ratios, s[i]/other[i])
 	}
@@ -73,27 +73,27 @@ func (b *bench) record(name string, values ...float64) *result {
 	return r
 }
 
-// want sets the target.
-func (r *result) want(b bound, limit float64) *result {
+// setTarget sets the target.
+func (r *result) setTarget(b bound, limit float64) *result {
 	r.bound, r.limit = b, limit
 	return r
 }
 
-func (r *result) target() string {
+func (r *result) targetText() string {
 	if r.bound == "" {
 		return ""
 	}
 	return string(r.bound) + " " + display.Number(r.limit)
 }
 
-func (r *result) meets(v float64) bool {
+func (r *result) meetsTarget(v float64) bool {
 	if r.bound == atLeast {
 		return v >= r.limit
 	}
 	return v <= r.limit
 }
 
-func (r *result) failsRun() bool { return r.required && !r.meets(r.values.median()) }
+func (r *result) failsRun() bool { return r.required && !r.meetsTarget(r.values.median()) }
 
 func (r *result) verdict() string {
 	switch {
@@ -103,9 +103,9 @@ func (r *result) verdict() string {
 		return "not measured"
 	case r.unanimous && len(r.values) < minRounds:
 		return "too few rounds"
-	case r.unanimous && r.meets(slices.Min(r.values)) != r.meets(slices.Max(r.values)):
+	case r.unanimous && r.meetsTarget(slices.Min(r.values)) != r.meetsTarget(slices.Max(r.values)):
 		return "within the noise"
-	case r.meets(r.values.median()):
+	case r.meetsTarget(r.values.median()):
 		return "met"
 	}
 	return "not met"
@@ -116,7 +116,7 @@ func printResults(w io.Writer, results []*result) {
 		printHeader(w, "result", "median (range)", "samples", "target", "verdict")
 	}
 	for _, r := range results {
-		printRow(w, r.name, r.values, len(r.values), r.target(), r.verdict())
+		printRow(w, r.name, r.values, len(r.values), r.targetText(), r.verdict())
 	}
 }
 

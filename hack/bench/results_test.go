@@ -18,7 +18,7 @@ func sideWith(name string, serverCores float64, rates ...float64) *side {
 func TestALeadMustExceedTheNoise(t *testing.T) {
 	f := func(a, b *side, wantRate, wantCPU string) {
 		t.Helper()
-		if faster, cheaper := versus(a, b); !strings.HasSuffix(faster, wantRate) || !strings.HasSuffix(cheaper, wantCPU) {
+		if faster, cheaper := comparisonCells(a, b); !strings.HasSuffix(faster, wantRate) || !strings.HasSuffix(cheaper, wantCPU) {
 			t.Errorf("versus = %q, %q; want %q, %q", faster, cheaper, wantRate, wantCPU)
 		}
 	}
@@ -39,7 +39,7 @@ func TestEqualSidesRarelyShowALead(t *testing.T) {
 		for range minRounds {
 			s = append(s, (0.7+0.6*rng.Float64())/(0.7+0.6*rng.Float64()))
 		}
-		if s.lead() != 0 {
+		if s.leadSign() != 0 {
 			leads++
 		}
 	}

@@ -17,9 +17,9 @@ import (
 	"headroom/node/linux"
 )
 
-// scaling is a case that derives how many cores a node can use, from the share of its CPU time in the
+// scalingCase is a case that derives how many cores a node can use, from the share of its CPU time in the
 // busiest goroutine and under the busiest lock. node/docs/scaling.md describes the method.
-type scaling struct {
+type scalingCase struct {
 	minCores       float64 // the target; zero means none
 	nodes          int
 	killLast       bool // the last node is killed before the records are loaded
@@ -39,22 +39,22 @@ const loadMargin = time.Second
 // A scalingTrial is a running cluster of a scaling case.
 type scalingTrial struct {
 	*bench
-	scaling
+	scalingCase
 	rig     *rig.Rig
 	running []string // names of the nodes that have not been killed
 }
 
 // scalingWindow returns the duration of a measurement. A node accepts at most 25 s.
-func (b *bench) scalingWindow() time.Duration { return cmp.Or(b.each, 12*time.Second) }
+func (b *bench) scalingWindow() time.Duration { return cmp.Or(b.roundDuration, 12*time.Second) }
 
-func (s scaling) run(b *bench) {
+func (s scalingCase) run(b *bench) {
 	fmt.Printf("\nDerived from serial sections, with nodes configured for %d cores and %d clients.\n", b.cores, b.clients)
 	b.scope(func() {
 		b.setenv("HEADROOM_CORES", strconv.Itoa(b.cores))
 		r := s.measure(b, nil)
 		cores := b.record("usable cores", r.usableCores())
 		if s.minCores > 0 {
-			cores.want(atLeast, s.minCores)
+			cores.setTarget(atLeast, s.minCores)
 		}
 		b.record("ceiling, operations/s", r.maxRate())
 		b.record("CPU per operation, µs", 1e6*r.clusterCPU.Seconds()/float64(r.operations))
@@ -73,7 +73,7 @@ func (s scaling) run(b *bench) {
 
 // sweepCores measures the rate with 1, 2, 4, … cores per node. The generator has half of the CPUs.
 // A rate is a lower bound if the nodes' cores are not all busy.
-func (s scaling) sweepCores(b *bench) {
+func (s scalingCase) sweepCores(b *bench) {
 	cpus := linux.Affinity()
 	half := len(cpus) / 2
 	b.cleanup(must(testbed.PinProcess(cpus[half:]))) // the generator inherits the affinity
@@ -92,14 +92,14 @@ func (s scaling) sweepCores(b *bench) {
 }
 
 // measure starts and loads a cluster, and samples it at work. cpus, if not nil, are divided among the nodes.
-func (s scaling) measure(b *bench, cpus []int) ceiling {
+func (s scalingCase) measure(b *bench, cpus []int) ceiling {
 	cfg := rig.Config{Binary: filepath.Join(b.bin, "scaling", "headroom-node"), Nodes: s.nodes, CPUs: cpus, NodesOnly: true}
 	if s.files > 0 {
 		cfg.Devices, cfg.Flags = s.files, map[string]string{"device-size": "256MiB"}
 	} else if s.op == "" {
 		cfg.Flags = map[string]string{"migrate-rate": "100GB"}
 	}
-	t := &scalingTrial{bench: b, scaling: s, rig: b.startCluster(cfg)}
+	t := &scalingTrial{bench: b, scalingCase: s, rig: b.startCluster(cfg)}
 	t.running = t.rig.Cluster.Names()
 	last := t.running[s.nodes-1]
 	if s.killLast {
@@ -109,7 +109,7 @@ func (s scaling) measure(b *bench, cpus []int) ceiling {
 			return len(s.Members) == len(t.running) && s.Namespaces[0].Migrations.PartitionsLeft == 0
 		})
 	}
-	must(output(b.ctx, b.program("loadgen"), t.loadgenArgs("load")...))
+	must(commandOutput(b.ctx, b.program("loadgen"), t.loadgenArgs("load")...))
 	b.poll(t.devicesProbed) // a timeout is no error: a failed probe leaves the class unknown
 	if s.op != "" {
 		return t.evaluate(t.sampleUnderLoad(), func(w contention.Work) uint64 { return w.Requests })
@@ -155,7 +155,7 @@ func (t *scalingTrial) sampleUnderLoad() []contention.Sample {
 	defer cancel()
 	exited := make(chan error, 1)
 	go func() {
-		_, err := output(ctx, t.program("loadgen"), args...)
+		_, err := commandOutput(ctx, t.program("loadgen"), args...)
 		exited <- err
 	}()
 	t.await("the load", func() bool {

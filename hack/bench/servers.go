@@ -18,8 +18,8 @@ import (
 	"headroom/node/linux"
 )
 
-// peers lists the other servers. Each runs one thread, without persistence.
-var peers = []string{"valkey", "valkey-tls", "redis", "redis-tls", "memcached"}
+// peerServers lists the other servers. Each runs one thread, without persistence.
+var peerServers = []string{"valkey", "valkey-tls", "redis", "redis-tls", "memcached"}
 
 // A version is a build of Headroom.
 type version struct {
@@ -35,7 +35,7 @@ func (b *bench) baseVersion() version {
 	if _, err := os.Stat(node); err == nil {
 		return version{node: node}
 	}
-	hash, err := output(b.ctx, "git", "rev-parse", "--verify", "--end-of-options", b.base+"^{commit}")
+	hash, err := commandOutput(b.ctx, "git", "rev-parse", "--verify", "--end-of-options", b.base+"^{commit}")
 	if err != nil {
 		failf("--base %s is neither a commit nor a directory with a headroom-node", b.base)
 	}
@@ -45,12 +45,12 @@ func (b *bench) baseVersion() version {
 
 // addUsualSides adds this checkout, and then the base or, for a single node, the peers.
 func (c *comparison) addUsualSides() {
-	c.addNodes(ours, c.currentVersion(), nil)
+	c.addNodes(headroomName, c.currentVersion(), nil)
 	if c.base != "" {
-		c.addNodes(base, c.baseVersion(), c.baseFlags)
+		c.addNodes(baseName, c.baseVersion(), c.baseFlags)
 	}
 	if c.tcp && c.nodes > 1 {
-		c.addNodes(ours+", node-transport tcp", c.currentVersion(), map[string]string{"node-transport": "tcp"})
+		c.addNodes(headroomName+", node-transport tcp", c.currentVersion(), map[string]string{"node-transport": "tcp"})
 	}
 	if c.base == "" && c.nodes == 1 && c.sdk == "" {
 		for _, name := range c.peers {
@@ -60,14 +60,14 @@ func (c *comparison) addUsualSides() {
 }
 
 func (c *comparison) addStrongSides() {
-	c.addNodes(ours+", strong", c.currentVersion(), map[string]string{"consistency": "strong"})
-	c.addNodes(ours+", AP", c.currentVersion(), nil)
+	c.addNodes(headroomName+", strong", c.currentVersion(), map[string]string{"consistency": "strong"})
+	c.addNodes(headroomName+", AP", c.currentVersion(), nil)
 }
 
 func (c *comparison) addGatewaySide() {
 	addr := c.freeAddr()
 	cluster := c.startNodes(c.currentVersion(), map[string]string{"client-protocol": addr})
-	c.addGenerator(clusterServer(ours, cluster), "aerospike://"+addr+"/default", "")
+	c.addGenerator(clusterServer(headroomName, cluster), "aerospike://"+addr+"/default", "")
 }
 
 // addNodes starts a cluster of a version and adds its side.
@@ -123,7 +123,7 @@ func (c *comparison) addPeer(name string) {
 		return
 	}
 	if useTLS {
-		must(output(c.ctx, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1",
+		must(commandOutput(c.ctx, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1",
 			"-subj", "/CN=bench", "-addext", "subjectAltName=IP:"+host, "-keyout", ca+".key", "-out", ca))
 	}
 	s := server{name: name, cpu: processCPU(c.startServer(addr, program, args...)), cores: 1}

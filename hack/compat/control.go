@@ -9,24 +9,24 @@ import (
 	"headroom/node/wire"
 )
 
-// nothing is a stub node that stores no records and responds to every request with the same status.
-type nothing struct{ status wire.Status }
+// stubNode is a stub node that stores no records and responds to every request with the same status.
+type stubNode struct{ status wire.Status }
 
 // Lookup implements gateway.Node.
-func (n nothing) Lookup(_ int, _ *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
+func (n stubNode) Lookup(_ int, _ *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
 	return wire.Reply{Status: n.status, Generation: 1}, dst, true
 }
 
 // Ask implements gateway.Node.
-func (n nothing) Ask(_ wire.Kind, _ *wire.Request, c gateway.Caller, id uint64) {
+func (n stubNode) Ask(_ wire.Kind, _ *wire.Request, c gateway.Caller, id uint64) {
 	c.Replied(id, &wire.Reply{Status: n.status, Generation: 1})
 }
 
 // Scan implements gateway.Node.
-func (nothing) Scan(wire.Scan) *wire.ScanReply { return &wire.ScanReply{Done: true} }
+func (stubNode) Scan(wire.Scan) *wire.ScanReply { return &wire.ScanReply{Done: true} }
 
 // Cluster implements gateway.Node.
-func (nothing) Cluster() *gateway.Cluster {
+func (stubNode) Cluster() *gateway.Cluster {
 	s := gateway.Space{Name: "test", Owned: make([][512]byte, 1)}
 	for i := range s.Owned[0] {
 		s.Owned[0][i] = 0xFF
@@ -35,21 +35,21 @@ func (nothing) Cluster() *gateway.Cluster {
 }
 
 // Figures implements gateway.Node.
-func (nothing) Figures(int) gateway.Figures { return gateway.Figures{} }
+func (stubNode) Figures(int) gateway.Figures { return gateway.Figures{} }
 
 // Truncate implements gateway.Node.
-func (nothing) Truncate(int, string, int64) error { return nil }
+func (stubNode) Truncate(int, string, int64) error { return nil }
 
 // runControl writes to control.txt the specs that pass against either of two stub nodes: one that always
 // responds OK, and one that always responds "not found".
 func runControl(dir string) error {
 	var list []string
 	for _, status := range []wire.Status{wire.StatusOK, wire.StatusNotFound} {
-		g, err := gateway.Start(gateway.Config{Listen: "127.0.0.1:0", Node: nothing{status}, Log: slog.New(slog.DiscardHandler)})
+		g, err := gateway.Start(gateway.Config{Listen: "127.0.0.1:0", Node: stubNode{status}, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			return err
 		}
-		passed, _, err := suite(dir, g.Addr().String(), "control")
+		passed, _, err := runSuite(dir, g.Addr().String(), "control")
 		g.Close()
 		if err != nil {
 			return err

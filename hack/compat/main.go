@@ -22,11 +22,11 @@ import (
 	"time"
 )
 
-// client is the module path of the client under test.
-const client = "github.com/aerospike/aerospike-client-go/v8"
+// clientModule is the module path of the client under test.
+const clientModule = "github.com/aerospike/aerospike-client-go/v8"
 
-// files are the test files that run: those about records, batches, scans and queries.
-var files = []string{"client", "client_object", "client_reflect", "batch", "node", "truncate", "random_operation", "anonymous_fields", "load", "recordset", "scan", "query"}
+// testFiles are the test files that run: those about records, batches, scans and queries.
+var testFiles = []string{"client", "client_object", "client_reflect", "batch", "node", "truncate", "random_operation", "anonymous_fields", "load", "recordset", "scan", "query"}
 
 func main() {
 	node := flag.String("nodes", "", "`PROGRAM` to start the nodes with")
@@ -45,7 +45,7 @@ func run(node string, control, rewrite bool) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := prepare(dir); err != nil {
+	if err := buildSuite(dir); err != nil {
 		return err
 	}
 	if control {
@@ -59,7 +59,7 @@ func run(node string, control, rewrite bool) error {
 		return err
 	}
 	defer stop()
-	passed, all, err := suite(dir, hosts, "nodes")
+	passed, all, err := runSuite(dir, hosts, "nodes")
 	if err != nil {
 		return err
 	}
@@ -69,17 +69,17 @@ func run(node string, control, rewrite bool) error {
 	}
 	proof := slices.DeleteFunc(slices.Clone(passed), func(s string) bool { return slices.Contains(empty, s) })
 	fmt.Printf("%d specs: %d pass, %d of them beyond what passes against a node that does nothing\n", len(all), len(passed), len(proof))
-	for _, f := range files {
-		fmt.Printf("  %-22s %3d of %3d\n", f, count(proof, f), count(all, f))
+	for _, f := range testFiles {
+		fmt.Printf("  %-22s %3d of %3d\n", f, countSpecs(proof, f), countSpecs(all, f))
 	}
 	if rewrite {
 		return writeList("specs.txt", proof)
 	}
-	return compare(passed, all)
+	return checkPassed(passed, all)
 }
 
-// compare fails unless every listed spec has passed.
-func compare(passed, all []string) error {
+// checkPassed fails unless every listed spec has passed.
+func checkPassed(passed, all []string) error {
 	must, err := readList("specs.txt")
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func compare(passed, all []string) error {
 	return nil
 }
 
-func count(specs []string, file string) (n int) {
+func countSpecs(specs []string, file string) (n int) {
 	for _, s := range specs {
 		if strings.HasPrefix(s, file+": ") {
 			n++
@@ -112,29 +112,29 @@ func count(specs []string, file string) (n int) {
 	return n
 }
 
-// prepare compiles the client's tests, and copies the files that they read.
-func prepare(dir string) error {
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", client).Output()
+// buildSuite compiles the client's tests, and copies the files that they read.
+func buildSuite(dir string) error {
+	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", clientModule).Output()
 	if err != nil {
-		return fmt.Errorf("find %s: %w", client, err)
+		return fmt.Errorf("find %s: %w", clientModule, err)
 	}
 	if err := os.CopyFS(filepath.Join(dir, "test"), os.DirFS(filepath.Join(strings.TrimSpace(string(out)), "test"))); err != nil {
 		return err
 	}
-	build := exec.Command("go", "test", "-c", "-o", filepath.Join(dir, "suite"), client)
+	build := exec.Command("go", "test", "-c", "-o", filepath.Join(dir, "suite"), clientModule)
 	build.Stderr = os.Stderr
 	return build.Run()
 }
 
-// suiteLimit is the timeout of the test suite, which normally needs much less time.
-const suiteLimit = 10 * time.Minute
+// suiteTimeout is the timeout of the test suite, which normally needs much less time.
+const suiteTimeout = 10 * time.Minute
 
-// suite runs the client's tests against hosts. It returns the names of the passing specs and of all specs.
-func suite(dir, hosts, name string) (passed, all []string, err error) {
+// runSuite runs the client's tests against hosts. It returns the names of the passing specs and of all specs.
+func runSuite(dir, hosts, name string) (passed, all []string, err error) {
 	report := filepath.Join(dir, "report.json")
-	args := []string{"-hosts", hosts, "-n", "test", "-test.run", "^TestAerospike$", "-test.timeout", suiteLimit.String(),
+	args := []string{"-hosts", hosts, "-n", "test", "-test.run", "^TestAerospike$", "-test.timeout", suiteTimeout.String(),
 		"-ginkgo.seed", "1", "-ginkgo.no-color", "-ginkgo.json-report", report}
-	for _, f := range files {
+	for _, f := range testFiles {
 		args = append(args, "-ginkgo.focus-file", "/"+f+"_test\\.go")
 	}
 	log, err := os.Create(filepath.Join(os.TempDir(), "compat-"+name+".log"))
@@ -171,7 +171,7 @@ func readReport(path string) (passed, all []string, err error) {
 	for _, r := range reports {
 		for _, s := range r.SpecReports {
 			file := strings.TrimSuffix(filepath.Base(s.LeafNodeLocation.FileName), "_test.go")
-			if s.LeafNodeType != "It" || !slices.Contains(files, file) {
+			if s.LeafNodeType != "It" || !slices.Contains(testFiles, file) {
 				continue
 			}
 			name := file + ": " + strings.Join(append(s.ContainerHierarchyTexts, s.LeafNodeText), " / ")

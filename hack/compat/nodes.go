@@ -49,7 +49,7 @@ func startNodes(dir, program string) (hosts string, stop func(), err error) {
 	}
 	for _, host := range list {
 		if err := await(func() bool {
-			return strings.Count(ask(host, "peers-clear-std"), "],[")+strings.Count(ask(host, "peers-clear-std"), "[[") == 2
+			return strings.Count(requestInfo(host, "peers-clear-std"), "],[")+strings.Count(requestInfo(host, "peers-clear-std"), "[[") == 2
 		}); err != nil {
 			return "", nil, err
 		}
@@ -80,9 +80,9 @@ func await(done func() bool) error {
 	return fmt.Errorf("the nodes were not ready after 30 s")
 }
 
-// ask sends an Aerospike info request for name and returns the raw response, or "" if the node does not
+// requestInfo sends an Aerospike info request for name and returns the raw response, or "" if the node does not
 // respond.
-func ask(host, name string) string {
+func requestInfo(host, name string) string {
 	c, err := net.DialTimeout("tcp", host, time.Second)
 	if err != nil {
 		return ""

@@ -179,7 +179,7 @@ func TestANodeWithoutADeviceHandsOver(t *testing.T) {
 	}
 	awaitRedundancy(t, r)
 	until(t, r, "the node is quiesced and holds nothing", func() bool {
-		s, ok := r.Looks.Node("node2")
+		s, ok := r.Samples.Node("node2")
 		return ok && s.Up && s.Masters == 0 && s.Copies == 0 && s.DevicesFailed == 2
 	})
 	finish(t, r, []rig.Fault{f})

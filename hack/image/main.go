@@ -22,8 +22,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// user is the conventional ID of the unprivileged user in minimal images.
-const user = 65532
+// nonRootUID is the conventional ID of the unprivileged user in minimal images.
+const nonRootUID = 65532
 
 func main() {
 	var (
@@ -33,13 +33,13 @@ func main() {
 		out  = flag.String("out", "", "the archive to write")
 	)
 	flag.Parse()
-	if err := write(*dir, *arch, *tag, *out); err != nil {
+	if err := writeImage(*dir, *arch, *tag, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-func write(dir, arch, tag, out string) error {
+func writeImage(dir, arch, tag, out string) error {
 	ref, err := name.NewTag(tag)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func write(dir, arch, tag, out string) error {
 		OS:           "linux",
 		Architecture: arch,
 		RootFS:       v1.RootFS{Type: "layers"},
-		Config:       settings(ref.TagStr()),
+		Config:       imageConfig(ref.TagStr()),
 	})
 	if err != nil {
 		return err
@@ -69,9 +69,9 @@ func write(dir, arch, tag, out string) error {
 	return tarball.WriteToFile(out, ref, img)
 }
 
-func settings(version string) v1.Config {
+func imageConfig(version string) v1.Config {
 	return v1.Config{
-		User:         fmt.Sprintf("%d:%d", user, user),
+		User:         fmt.Sprintf("%d:%d", nonRootUID, nonRootUID),
 		Env:          []string{"PATH=/bin"},
 		WorkingDir:   "/data",
 		Volumes:      map[string]struct{}{"/data": {}},
@@ -95,7 +95,7 @@ func rootFiles(dir string) ([]byte, error) {
 	w := tar.NewWriter(&b)
 	for _, h := range []*tar.Header{
 		{Typeflag: tar.TypeDir, Name: "bin/", Mode: 0o755},
-		{Typeflag: tar.TypeDir, Name: "data/", Mode: 0o700, Uid: user, Gid: user},
+		{Typeflag: tar.TypeDir, Name: "data/", Mode: 0o700, Uid: nonRootUID, Gid: nonRootUID},
 	} {
 		if err := w.WriteHeader(h); err != nil {
 			return nil, err

@@ -22,11 +22,11 @@ import (
 	"time"
 )
 
-// childEnv is set in the processes that Run starts. Its value is ownNetwork if they have one.
+// childEnv is set in the processes that Run starts. Its value is modeOwnNetwork if they have one.
 const (
-	childEnv      = "HEADROOM_ISOLATED_TEST"
-	ownNetwork    = "network"
-	sharedNetwork = "process"
+	childEnv          = "HEADROOM_ISOLATED_TEST"
+	modeOwnNetwork    = "network"
+	modeSharedNetwork = "process"
 )
 
 // Config says how Run schedules the tests.
@@ -46,7 +46,7 @@ type Totals struct{ Passed, Failed, Skipped int }
 // caller must run its tests with testing.M.Run.
 func Child() (bool, error) {
 	mode := os.Getenv(childEnv)
-	if mode == ownNetwork {
+	if mode == modeOwnNetwork {
 		return true, LoopbackUp()
 	}
 	return mode != "", nil
@@ -60,10 +60,10 @@ func Run(out io.Writer, cfg Config) (Totals, error) {
 	if err != nil {
 		return Totals{}, err
 	}
-	mode := ownNetwork
+	mode := modeOwnNetwork
 	if err := childCommand(mode, "-test.list=^$").Run(); err != nil {
 		fmt.Fprintf(out, "running one test at a time, because a network namespace cannot be created: %v\n", err)
-		mode, cfg.Parallel = sharedNetwork, 1
+		mode, cfg.Parallel = modeSharedNetwork, 1
 	}
 
 	var (
@@ -93,7 +93,7 @@ func listTests(pattern string, first []string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := childCommand(sharedNetwork, "-test.list=^Test").Output()
+	out, err := childCommand(modeSharedNetwork, "-test.list=^Test").Output()
 	if err != nil {
 		return nil, fmt.Errorf("list the tests: %w", err)
 	}
@@ -114,7 +114,7 @@ func childCommand(mode string, flags ...string) *exec.Cmd {
 	cmd.Env = append(os.Environ(), childEnv+"="+mode)
 	cmd.WaitDelay = 5 * time.Second // a process that the test left behind may hold the output open
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
-	if mode == ownNetwork {
+	if mode == modeOwnNetwork {
 		cmd.SysProcAttr = NewNetwork()
 	}
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL

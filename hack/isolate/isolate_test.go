@@ -64,7 +64,7 @@ func TestASubtestCanBeSelected(t *testing.T) {
 }
 
 func TestTwoTestsListenOnOnePortAtOnce(t *testing.T) {
-	if err := childCommand(ownNetwork, "-test.list=^$").Run(); err != nil {
+	if err := childCommand(modeOwnNetwork, "-test.list=^$").Run(); err != nil {
 		t.Skipf("needs network namespaces: %v", err)
 	}
 	dir := t.TempDir()

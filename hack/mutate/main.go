@@ -59,16 +59,16 @@ var defaultPackages = map[string][]string{
 }
 
 type config struct {
-	root       string              // root directory of the module under test
-	packages   []string            // packages to mutate, relative to root
-	neighbours map[string][]string // further packages to test if a package's own tests pass
-	seed       uint64
-	count      int           // number of mutants to test
-	grace      time.Duration // added to the timeout of each test run
+	root         string              // root directory of the module under test
+	packages     []string            // packages to mutate, relative to root
+	neighbours   map[string][]string // further packages to test if a package's own tests pass
+	seed         uint64
+	count        int           // number of mutants to test
+	extraTimeout time.Duration // added to the timeout of each test run
 }
 
 func main() {
-	cfg := config{grace: 20 * time.Second}
+	cfg := config{extraTimeout: 20 * time.Second}
 	flag.StringVar(&cfg.root, "root", "../..", "root directory of the repository")
 	flag.Uint64Var(&cfg.seed, "seed", 1, "seed of the sample")
 	flag.IntVar(&cfg.count, "count", 100, "number of mutants to test")
@@ -104,7 +104,7 @@ func run(ctx context.Context, cfg config, w io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(tmp)
-	t := &tester{root: cfg.root, tmp: tmp, grace: cfg.grace, timeouts: map[string]time.Duration{}}
+	t := &tester{root: cfg.root, tmp: tmp, extraTimeout: cfg.extraTimeout, timeouts: map[string]time.Duration{}}
 
 	fmt.Fprintf(w, "seed %d: sampling %d of %d candidates\n", cfg.seed, min(cfg.count, len(all)), len(all))
 	shuffle(all, cfg.seed)
@@ -117,7 +117,7 @@ func run(ctx context.Context, cfg config, w io.Writer) error {
 			continue
 		}
 		caughtBy, err := t.testMutant(ctx, m, append([]string{m.pkg.name}, cfg.neighbours[m.pkg.name]...))
-		if errors.Is(err, errNotViable) {
+		if errors.Is(err, errDoesNotCompile) {
 			continue
 		}
 		if err != nil {

@@ -85,7 +85,7 @@ func TestRunReportsCaughtAndSurvivingMutants(t *testing.T) {
 		"b/b_test.go": testFile("b", "if shared != 4 { t.Fail() }"),
 		"c/c.go":      "package c\nconst NoTests = 1\n",
 	})
-	cfg := config{root: root, packages: []string{"a", "c"}, neighbours: map[string][]string{"a": {"b"}}, count: 9, grace: time.Hour}
+	cfg := config{root: root, packages: []string{"a", "c"}, neighbours: map[string][]string{"a": {"b"}}, count: 9, extraTimeout: time.Hour}
 	var out strings.Builder
 	if err := run(t.Context(), cfg, &out); err != nil {
 		t.Fatal(err)

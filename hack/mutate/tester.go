@@ -24,20 +24,20 @@ const (
 )
 
 var (
-	errNotViable = errors.New("mutant does not compile")
-	failedTest   = regexp.MustCompile(`(?m)^--- FAIL: (\S+)`)
+	errDoesNotCompile = errors.New("mutant does not compile")
+	failedTest        = regexp.MustCompile(`(?m)^--- FAIL: (\S+)`)
 )
 
 // A tester builds and runs the tests of one package at a time.
 type tester struct {
-	root     string                   // root directory of the module under test
-	tmp      string                   // directory for the overlay and the test binary
-	grace    time.Duration            // added to each timeout
-	timeouts map[string]time.Duration // for each package whose unmutated tests have passed
+	root         string                   // root directory of the module under test
+	tmp          string                   // directory for the overlay and the test binary
+	extraTimeout time.Duration            // added to each timeout
+	timeouts     map[string]time.Duration // for each package whose unmutated tests have passed
 }
 
 // testMutant runs the tests of the packages in order, and describes the first failure. It returns ""
-// if the mutant survives, and errNotViable if it does not compile.
+// if the mutant survives, and errDoesNotCompile if it does not compile.
 func (t *tester) testMutant(ctx context.Context, m mutant, packages []string) (caughtBy string, err error) {
 	overlay, err := t.writeOverlay(m)
 	if err != nil {
@@ -49,7 +49,7 @@ func (t *tester) testMutant(ctx context.Context, m mutant, packages []string) (c
 		}
 		if t.build(ctx, pkg, overlay) != nil {
 			// The mutant is at fault only if the package still builds without it.
-			return "", cmp.Or(t.build(ctx, pkg, ""), errNotViable)
+			return "", cmp.Or(t.build(ctx, pkg, ""), errDoesNotCompile)
 		}
 		failure, _, err := t.runTests(ctx, pkg, t.timeouts[pkg])
 		if err != nil {
@@ -78,7 +78,7 @@ func (t *tester) checkBaseline(ctx context.Context, pkg string) error {
 	if failure != "" {
 		return fmt.Errorf("the tests of %s fail without a mutant (%s):\n%s", pkg, failure, output)
 	}
-	t.timeouts[pkg] = timeoutFactor*time.Since(start) + t.grace
+	t.timeouts[pkg] = timeoutFactor*time.Since(start) + t.extraTimeout
 	return nil
 }
 

@@ -19,23 +19,23 @@ import (
 	vegeta "github.com/tsenart/vegeta/v12/lib"
 )
 
-// answer is a transport that completes every request at once.
-type answer struct{}
+// nullTransport is a transport that completes every request at once.
+type nullTransport struct{}
 
 // RoundTrip implements http.RoundTripper.
-func (answer) RoundTrip(r *http.Request) (*http.Response, error) {
+func (nullTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody, Request: r}, nil
 }
 
-// nothing is a fortio runnable that takes no time.
-type nothing struct{}
+// noopRunnable is a fortio runnable that takes no time.
+type noopRunnable struct{}
 
 // Run implements periodic.Runnable.
-func (nothing) Run(context.Context, periodic.ThreadID) (bool, string) { return true, "" }
+func (noopRunnable) Run(context.Context, periodic.ThreadID) (bool, string) { return true, "" }
 
-// cost runs f, which returns its number of operations, and prints the throughput and the allocations per
+// printCost runs f, which returns its number of operations, and prints the throughput and the allocations per
 // operation.
-func cost(name string, f func() (n uint64)) {
+func printCost(name string, f func() (n uint64)) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	began := time.Now()
@@ -50,7 +50,7 @@ func cost(name string, f func() (n uint64)) {
 
 func attack(rate int, length time.Duration) uint64 {
 	target := vegeta.NewStaticTargeter(vegeta.Target{Method: http.MethodGet, URL: "http://127.0.0.1:9/"})
-	a := vegeta.NewAttacker(vegeta.Client(&http.Client{Transport: answer{}}),
+	a := vegeta.NewAttacker(vegeta.Client(&http.Client{Transport: nullTransport{}}),
 		vegeta.Workers(uint64(runtime.GOMAXPROCS(0))), vegeta.MaxWorkers(64))
 	n := uint64(0)
 	for range a.Attack(target, vegeta.Rate{Freq: rate, Per: time.Second}, length, "null") {
@@ -62,7 +62,7 @@ func attack(rate int, length time.Duration) uint64 {
 func fortio(qps float64, length time.Duration) uint64 {
 	o := periodic.RunnerOptions{QPS: qps, Duration: length, NumThreads: runtime.GOMAXPROCS(0), Out: io.Discard}
 	r := periodic.NewPeriodicRunner(&o)
-	r.Options().MakeRunners(nothing{})
+	r.Options().MakeRunners(noopRunnable{})
 	out := r.Run()
 	return uint64(out.DurationHistogram.Count)
 }
@@ -74,7 +74,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "nullsink: unknown arguments", strings.Join(flag.Args(), " "))
 		os.Exit(2)
 	}
-	cost("vegeta, open loop at 2M/s offered", func() uint64 { return attack(2_000_000, *length) })
-	cost("fortio periodic, as fast as it goes", func() uint64 { return fortio(-1, *length) })
-	cost("fortio periodic at 2M/s offered", func() uint64 { return fortio(2_000_000, *length) })
+	printCost("vegeta, open loop at 2M/s offered", func() uint64 { return attack(2_000_000, *length) })
+	printCost("fortio periodic, as fast as it goes", func() uint64 { return fortio(-1, *length) })
+	printCost("fortio periodic at 2M/s offered", func() uint64 { return fortio(2_000_000, *length) })
 }

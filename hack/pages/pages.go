@@ -138,26 +138,26 @@ func (b *Block) Commands() []Command {
 	return list
 }
 
-var codeSpan = regexp.MustCompile("`([^`\n]+)`")
+var codeSpanPattern = regexp.MustCompile("`([^`\n]+)`")
 
 // Spans returns the inline code spans outside the fenced blocks.
 func (p *Page) Spans() []Command {
 	var list []Command
-	p.prose(func(line int, text string) {
-		for _, m := range codeSpan.FindAllStringSubmatch(text, -1) {
+	p.eachProseLine(func(line int, text string) {
+		for _, m := range codeSpanPattern.FindAllStringSubmatch(text, -1) {
 			list = append(list, Command{Line: line, Text: strings.ReplaceAll(m[1], `\|`, "|")})
 		}
 	})
 	return list
 }
 
-var link = regexp.MustCompile(`\]\(([^()\s]+)\)`)
+var linkPattern = regexp.MustCompile(`\]\(([^()\s]+)\)`)
 
 // Links lists the targets of the page's links.
 func (p *Page) Links() []Command {
 	var list []Command
-	p.prose(func(line int, text string) {
-		for _, m := range link.FindAllStringSubmatch(codeSpan.ReplaceAllString(text, ""), -1) {
+	p.eachProseLine(func(line int, text string) {
+		for _, m := range linkPattern.FindAllStringSubmatch(codeSpanPattern.ReplaceAllString(text, ""), -1) {
 			list = append(list, Command{Line: line, Text: m[1]})
 		}
 	})
@@ -168,7 +168,7 @@ func (p *Page) Links() []Command {
 // for spaces.
 func (p *Page) Anchors() []string {
 	var list []string
-	p.prose(func(_ int, text string) {
+	p.eachProseLine(func(_ int, text string) {
 		title, heading := strings.CutPrefix(strings.TrimLeft(text, "#"), " ")
 		if !heading || !strings.HasPrefix(text, "#") {
 			return
@@ -186,8 +186,8 @@ func (p *Page) Anchors() []string {
 	return list
 }
 
-// prose calls f with each line outside the fenced blocks.
-func (p *Page) prose(f func(line int, text string)) {
+// eachProseLine calls f with each line outside the fenced blocks.
+func (p *Page) eachProseLine(f func(line int, text string)) {
 	inside := false
 	for i, text := range strings.Split(p.Text, "\n") {
 		if strings.HasPrefix(text, "```") {
@@ -206,14 +206,14 @@ type Invocation struct {
 	Args    []string // subcommand and its arguments, with quotes removed
 }
 
-var program = regexp.MustCompile(`^(?:\S*/)?headroom-(node|loadgen|planner|reports)$`)
+var programPattern = regexp.MustCompile(`^(?:\S*/)?headroom-(node|loadgen|planner|reports)$`)
 
 // Invocations returns the calls of the project's programs in a command line.
 func Invocations(line string) []Invocation {
 	var list []Invocation
 	inside := false
-	for _, w := range words(line) {
-		m := program.FindStringSubmatch(w)
+	for _, w := range splitCommandLine(line) {
+		m := programPattern.FindStringSubmatch(w)
 		switch {
 		case m != nil:
 			list = append(list, Invocation{Program: m[1]})
@@ -228,10 +228,10 @@ func Invocations(line string) []Invocation {
 	return list
 }
 
-// words splits a command line by the subset of shell syntax that the pages use. Quotes group words, and an
+// splitCommandLine splits a command line by the subset of shell syntax that the pages use. Quotes group words, and an
 // unquoted # at the start of a word ends the line. A semicolon is always a separate word; other operators
 // need spaces around them.
-func words(line string) []string {
+func splitCommandLine(line string) []string {
 	var list []string
 	var word strings.Builder
 	quote, open := rune(0), false

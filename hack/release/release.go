@@ -45,7 +45,7 @@ var ErrNoHistory = errors.New("this clone lacks the commit; run git fetch --unsh
 
 // Source returns a directory with the files of the release. Callers must not change it.
 func (c Commit) Source() (string, error) {
-	return c.cached("source", func(dir string) error {
+	return c.cachePath("source", func(dir string) error {
 		if _, err := run("", "git", "cat-file", "-e", string(c)+"^{commit}"); err != nil {
 			return fmt.Errorf("release %v: %w (%w)", c, ErrNoHistory, err)
 		}
@@ -72,15 +72,15 @@ func (c Commit) Program(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return c.cached("headroom-"+name, func(path string) error {
+	return c.cachePath("headroom-"+name, func(path string) error {
 		_, err := run(source, "go", "build", "-buildvcs=false", "-trimpath", "-o", path, "./"+name)
 		return err
 	})
 }
 
-// cached returns the path of a cache entry. If the entry is absent, create writes it to a
+// cachePath returns the path of a cache entry. If the entry is absent, create writes it to a
 // temporary path, while other processes that need it wait.
-func (c Commit) cached(name string, create func(path string) error) (string, error) {
+func (c Commit) cachePath(name string, create func(path string) error) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()

@@ -7,24 +7,24 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// Looks keeps the watcher's latest sample of each node. It is an experiment.Observer.
-type Looks struct {
+// LatestSamples keeps the watcher's latest sample of each node. It is an experiment.Observer.
+type LatestSamples struct {
 	experiment.Quiet
 	mu    sync.Mutex // guards nodes
 	nodes map[string]testbed.Sample
 }
 
-func newLooks() *Looks { return &Looks{nodes: map[string]testbed.Sample{}} }
+func newLatestSamples() *LatestSamples { return &LatestSamples{nodes: map[string]testbed.Sample{}} }
 
 // Sample implements testbed.Observer.
-func (l *Looks) Sample(s testbed.Sample) {
+func (l *LatestSamples) Sample(s testbed.Sample) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.nodes[s.Node] = s
 }
 
 // Node returns the latest sample of the named node, and whether there is one.
-func (l *Looks) Node(name string) (testbed.Sample, bool) {
+func (l *LatestSamples) Node(name string) (testbed.Sample, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s, ok := l.nodes[name]

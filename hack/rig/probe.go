@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	probeInFlight = 4096            // enough for at least two seconds of operations at the rates that the tests use
-	probeBudget   = 2 * time.Second // deadline of each operation, equal to the load generator's default
-	probeLongest  = 30 * time.Minute
+	probeInFlight    = 4096            // enough for at least two seconds of operations at the rates that the tests use
+	probeDeadline    = 2 * time.Second // deadline of each operation, equal to the load generator's default
+	maxProbeDuration = 30 * time.Minute
 )
 
 // Probe is a foreground load of half reads and half writes at a constant rate. It records each operation's
@@ -32,8 +32,8 @@ type Probe struct {
 func (r *Rig) Probe(ctx context.Context, perSecond, size int) (*Probe, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &Probe{began: time.Now(), interval: time.Second / time.Duration(perSecond), cancel: cancel, done: make(chan struct{})}
-	p.response = make([]atomic.Int64, int(probeLongest/p.interval))
-	lane, err := r.Target.NewLane(probeInFlight, p.ended)
+	p.response = make([]atomic.Int64, int(maxProbeDuration/p.interval))
+	lane, err := r.Target.NewLane(probeInFlight, p.onResult)
 	if err != nil {
 		cancel()
 		return nil, err
@@ -57,24 +57,24 @@ func (p *Probe) drive(ctx context.Context, lane target.Lane, records uint64, val
 		} else if ctx.Err() != nil {
 			return
 		}
-		op := target.Op{Kind: target.Read, Key: rng.Uint64N(records), Token: uint64(n), Budget: probeBudget}
+		op := target.Op{Kind: target.Read, Key: rng.Uint64N(records), Token: uint64(n), Budget: probeDeadline}
 		if n%2 == 1 {
 			op.Kind, op.Value = target.Write, value
 		}
 		if lane.Submit(&op) != nil {
-			p.end(n, false)
+			p.recordResponse(n, false)
 		}
 	}
 }
 
-func (p *Probe) ended(r *target.Result) { p.end(int(r.Token), r.Outcome == target.OK) }
+func (p *Probe) onResult(r *target.Result) { p.recordResponse(int(r.Token), r.Outcome == target.OK) }
 
-// end records the response time of operation n. A failed operation counts as taking at least probeBudget.
-func (p *Probe) end(n int, ok bool) {
+// recordResponse records the response time of operation n. A failed operation counts as taking at least probeDeadline.
+func (p *Probe) recordResponse(n int, ok bool) {
 	took := time.Since(p.began.Add(time.Duration(n) * p.interval))
 	if !ok {
 		p.failed.Add(1)
-		took = max(took, probeBudget)
+		took = max(took, probeDeadline)
 	}
 	p.response[n].Store(int64(max(took, 1)))
 }

@@ -61,15 +61,15 @@ type Config struct {
 // Rig is a cluster under load. Its methods are not safe for concurrent use.
 type Rig struct {
 	*experiment.Session
-	Began time.Time // time just before the first process was started
-	Looks *Looks
+	Began   time.Time // time just before the first process was started
+	Samples *LatestSamples
 
-	cfg    Config
-	dir    string
-	kept   bool
-	random *rand.Rand
-	load   *load // nil when no load is running
-	faults []Fault
+	cfg     Config
+	dir     string
+	keepDir bool
+	random  *rand.Rand
+	load    *runningLoad // nil when no load is running
+	faults  []Fault
 }
 
 // Fault is one injected fault.
@@ -80,7 +80,7 @@ type Fault struct {
 	at     time.Duration // injection time on the driver's clock
 }
 
-type load struct {
+type runningLoad struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 	report *drive.Report
@@ -96,7 +96,7 @@ func Start(ctx context.Context, cfg Config) (*Rig, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Rig{cfg: cfg, dir: dir, random: rand.New(rand.NewPCG(cfg.Seed, 0xfa17)), Looks: newLooks()}
+	r := &Rig{cfg: cfg, dir: dir, random: rand.New(rand.NewPCG(cfg.Seed, 0xfa17)), Samples: newLatestSamples()}
 	if err := r.start(ctx); err != nil {
 		r.Close()
 		return nil, err
@@ -106,7 +106,7 @@ func Start(ctx context.Context, cfg Config) (*Rig, error) {
 
 func (r *Rig) start(ctx context.Context) error {
 	cfg := &r.cfg
-	w, err := workload(cfg.Set)
+	w, err := loadWorkload(cfg.Set)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (r *Rig) start(ctx context.Context) error {
 		c.Dir, c.Devices, c.DeviceAt = r.dir, cfg.Devices, cfg.Odd
 		c.Schedulers, c.CPUs, c.Advertise = cfg.Schedulers, cfg.CPUs, cfg.Advertise
 	}
-	r.Session = experiment.NewSession(spec, r.Looks)
+	r.Session = experiment.NewSession(spec, r.Samples)
 	r.Began = time.Now()
 	if err := r.StartNodes(ctx); err != nil {
 		return err
@@ -141,7 +141,7 @@ func (r *Rig) start(ctx context.Context) error {
 	return nil
 }
 
-func workload(set []string) (*workloads.Workload, error) {
+func loadWorkload(set []string) (*workloads.Workload, error) {
 	w, err := workloads.Load("ycsb-a")
 	if err != nil {
 		return nil, err
@@ -158,7 +158,7 @@ func workload(set []string) (*workloads.Workload, error) {
 func (r *Rig) Dir() string { return r.dir }
 
 // Keep prevents Close from removing Dir, so that a failure can be investigated.
-func (r *Rig) Keep() { r.kept = true }
+func (r *Rig) Keep() { r.keepDir = true }
 
 // Close stops the load and the nodes, and removes Dir unless Keep was called.
 func (r *Rig) Close() {
@@ -169,7 +169,7 @@ func (r *Rig) Close() {
 	if r.Session != nil {
 		r.Session.Close()
 	}
-	if !r.kept {
+	if !r.keepDir {
 		os.RemoveAll(r.dir)
 	}
 }
@@ -183,7 +183,7 @@ func (r *Rig) Go(ctx context.Context) error {
 		return errors.New("the load runs already")
 	}
 	runCtx, cancel := context.WithCancel(ctx)
-	l := &load{cancel: cancel, done: make(chan struct{})}
+	l := &runningLoad{cancel: cancel, done: make(chan struct{})}
 	measured := make(chan struct{})
 	go func() {
 		defer close(l.done)

@@ -22,9 +22,9 @@ import (
 
 // These limits guard against a corrupt archive.
 const (
-	maxFiles = 1000
-	maxSize  = 64 << 20 // bytes per file
-	page     = 4096
+	maxFiles     = 1000
+	maxFileBytes = 64 << 20 // bytes per file
+	pageSize     = 4096
 )
 
 // Unpack writes the files of an archive into dir, which must exist.
@@ -48,7 +48,7 @@ func Unpack(archive, dir string) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", archive, err)
 		}
-		if !filepath.IsLocal(h.Name) || h.Size > maxSize {
+		if !filepath.IsLocal(h.Name) || h.Size > maxFileBytes {
 			return fmt.Errorf("%s: %q of %d bytes is no file of an archive", archive, h.Name, h.Size)
 		}
 		if err := unpack(in, filepath.Join(dir, h.Name), h.Size); err != nil {
@@ -67,9 +67,9 @@ func unpack(in io.Reader, path string, size int64) error {
 		return err
 	}
 	defer out.Close()
-	buf, zeros := make([]byte, page), make([]byte, page)
-	for at := int64(0); at < size; at += page {
-		b := buf[:min(page, size-at)]
+	buf, zeros := make([]byte, pageSize), make([]byte, pageSize)
+	for at := int64(0); at < size; at += pageSize {
+		b := buf[:min(pageSize, size-at)]
 		if _, err := io.ReadFull(in, b); err != nil {
 			return err
 		}

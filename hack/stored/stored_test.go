@@ -9,7 +9,7 @@ import (
 
 func TestWhatWasPackedComesBack(t *testing.T) {
 	from, to, archive := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "a.tar.zst")
-	files := map[string][]byte{"a/b": []byte("text"), "empty": nil, "sparse": append(make([]byte, 3*page), 1, 0, 0), "zeros": make([]byte, 5*page+7)}
+	files := map[string][]byte{"a/b": []byte("text"), "empty": nil, "sparse": append(make([]byte, 3*pageSize), 1, 0, 0), "zeros": make([]byte, 5*pageSize+7)}
 	for name, text := range files {
 		path := filepath.Join(from, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
