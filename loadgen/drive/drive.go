@@ -316,20 +316,18 @@ func (d *Driver) Clock() pace.Clock { return d.clock }
 func (d *Driver) newLane(i, n int, w window) (*lane, error) {
 	capacity := evenShare(d.cfg.InFlight, i, n)
 	l := &lane{
-		d:           d,
-		window:      w,
-		heldKind:    -1,
-		nextArrival: w.start,
-		buf:         make([]byte, d.cfg.Workload.ValueSize.Max),
-		slots:       make([]slot, capacity),
-		free:        make([]uint32, 0, capacity),
-		resumable:   make([]uint32, 0, capacity),
-		current:     newLaneInterval(d.cfg.Workload),
-		spare:       newLaneInterval(d.cfg.Workload),
-		lag:         result.NewHistogram(),
-		rng:         rand.New(rand.NewPCG(d.streamSeed, uint64(2*i))),
-		wake:        make(chan struct{}, 1),
-		tick:        time.NewTicker(maxSleep),
+		d:              d,
+		opSource:       opSource{rng: rand.New(rand.NewPCG(d.streamSeed, uint64(2*i)))},
+		requestScratch: requestScratch{buf: make([]byte, d.cfg.Workload.ValueSize.Max)},
+		sleeper:        sleeper{wake: make(chan struct{}, 1), tick: time.NewTicker(maxSleep)},
+		window:         w,
+		nextArrival:    w.start,
+		held:           heldOp{kind: -1},
+		lag:            result.NewHistogram(),
+		slots:          make([]slot, capacity),
+		free:           make([]uint32, 0, capacity),
+		resumable:      make([]uint32, 0, capacity),
+		laneStats:      laneStats{current: newLaneInterval(d.cfg.Workload), spare: newLaneInterval(d.cfg.Workload)},
 	}
 	if n := d.cfg.Workload.Fields; n > 0 && d.cfg.Replay == nil {
 		l.fieldResults = make([]target.Result, n)

@@ -83,36 +83,23 @@ type lane struct {
 
 	// issueMu guards the fields from here to mu. The lane's goroutine releases it only in
 	// sleepBlocked, so that afterBurst can issue operations meanwhile.
-	issueMu        sync.Mutex
-	nextKeys       keyBuffer
-	timer          *timer.Timer
-	sched          pace.Schedule // nil in closed loop
-	replay         *replayer     // nil unless sched replays a trace
-	chooser        keys.Chooser
-	rng            *rand.Rand // kinds, keys, scan lengths
-	remainingMixes []stageMix // the suffix of stageMixes that starts with the current mix
-	stageMixes     []stageMix // the operation mix of each stage of the workload
-	window         window
-	op             target.Op // reused for each request
-	buf            []byte
-	batch          batchScratch
-	fieldResults   []target.Result // one for each field of the workload's records, guarded by mu; nil without fields
-	nextArrival    time.Duration   // intended start of the next arrival
-	heldKind       int             // kind of an operation that could not start yet, or -1
-	heldKey        uint64          // 1 + the key of an operation that could not start, or 0
-	sample         *breakdown      // the latency breakdown of the operation that could not start, or nil
-	stopped        bool            // a stop was noticed and the window's end moved
-	wake           chan struct{}   // capacity 1: wakes a lane that sleeps without the timer
-	tick           *time.Ticker    // ends such a sleep every maxSleep
-	offered        [workloads.Ops][]uint32
+	issueMu sync.Mutex
+	opSource
+	requestScratch
+	sleeper
+	sched        pace.Schedule // nil in closed loop
+	replay       *replayer     // nil unless sched replays a trace
+	window       window
+	nextArrival  time.Duration // intended start of the next arrival
+	held         heldOp
+	unblockedAt  time.Duration // when the lane was last unblocked; arrivals due earlier were held back
+	stopped      bool          // a stop was noticed and the window's end moved
+	unauditedSeq uint32        // supplies the sequence numbers of writes to keys that are not audited
 
-	sinceSample    [workloads.Ops]int
-	skewCandidates uint64 // counts the measured operations offered to classifyKey
-	unauditedSeq   uint32 // supplies the sequence numbers of writes to keys that are not audited
-
-	unblockedAt time.Duration  // when the lane was last unblocked; arrivals due earlier were held back
-	precise     *pace.Precise  // nil if the lane sleeps on timer
-	lag         *hdr.Histogram // the scheduling lag of all operations; owned by the collector
+	offered        [workloads.Ops][]uint32 // the arrivals of each operation, by second of the measured phase
+	sinceSample    [workloads.Ops]int      // the operations of each kind since the last latency breakdown
+	skewCandidates uint64                  // counts the measured operations offered to classifyKey
+	lag            *hdr.Histogram          // the scheduling lag of all operations; owned by the collector
 
 	mu                  sync.Mutex // guards all below
 	slots               []slot
@@ -121,14 +108,51 @@ type lane struct {
 	thinking            thinkQueue // closed-loop clients in their think time
 	completions         uint64     // the number of operations completed so far
 	wakeOn              int
-	deferredCompletions int // completions that afterBurst will act on
-	second              laneSecond
-	current             *laneInterval // receives the latencies of the current second
-	spare               *laneInterval // empty, for the next swapInterval
-	delivery            deliveryStats
-	gaps                gapRecorder
-	sites               siteStats
-	lateResults         int64 // the number of results for operations that were already abandoned
+	deferredCompletions int             // completions that afterBurst will act on
+	fieldResults        []target.Result // one for each field of the workload's records; nil without fields
+	laneStats
+}
+
+// opSource holds the state from which a lane draws the kind and the key of each operation.
+type opSource struct {
+	rng            *rand.Rand // draws kinds, keys and scan lengths
+	chooser        keys.Chooser
+	nextKeys       keyBuffer
+	stageMixes     []stageMix // the operation mix of each stage of the workload
+	remainingMixes []stageMix // the suffix of stageMixes that starts with the current mix
+}
+
+// requestScratch is the memory that a lane reuses for each request.
+type requestScratch struct {
+	op    target.Op
+	buf   []byte // holds the value to write
+	batch batchScratch
+}
+
+// sleeper holds the timers and the channel on which a lane waits.
+type sleeper struct {
+	timer   *timer.Timer
+	precise *pace.Precise // nil if the lane sleeps on timer
+	wake    chan struct{} // capacity 1: wakes a lane that sleeps without the timer
+	tick    *time.Ticker  // ends such a sleep every maxSleep
+}
+
+// heldOp is an operation that was drawn but could not start yet. The next attempt reuses it.
+type heldOp struct {
+	kind      int        // a workloads.Op, or -1 if no operation is held
+	key       uint64     // 1 + the operation's key, or 0
+	breakdown *breakdown // nil unless the operation is sampled
+}
+
+// laneStats holds the statistics of a lane's completed operations.
+type laneStats struct {
+	second      laneSecond
+	current     *laneInterval // receives the latencies of the current second
+	spare       *laneInterval // empty, for the next swapInterval
+	delivery    deliveryStats
+	gaps        gapRecorder
+	sites       siteStats
+	lateResults int64 // the number of results for operations that were already abandoned
 }
 
 // laneSecond holds a lane's counters for one second.
@@ -338,18 +362,18 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	l.second.peakInFlight = max(l.second.peakInFlight, l.countInFlightLocked())
 	gen, batch := l.slots[i].gen+1, l.slots[i].batch[:0]
 	l.mu.Unlock()
-	if l.heldKind < 0 {
-		l.heldKind = int(l.drawKind(intended))
-		l.countOffered(workloads.Op(l.heldKind), intended)
-		l.sample = l.maybeSample(workloads.Op(l.heldKind))
+	if l.held.kind < 0 {
+		l.held.kind = int(l.drawKind(intended))
+		l.countOffered(workloads.Op(l.held.kind), intended)
+		l.held.breakdown = l.maybeSample(workloads.Op(l.held.kind))
 	}
 	s := slot{
-		kind:      workloads.Op(l.heldKind),
+		kind:      workloads.Op(l.held.kind),
 		intended:  intended,
 		gen:       gen,
 		state:     slotInFlight,
 		batch:     batch,
-		breakdown: l.sample,
+		breakdown: l.held.breakdown,
 		heldBack:  intended < l.unblockedAt,
 		mix:       &l.remainingMixes[0],
 		ttl:       l.d.cfg.Workload.TTL,
@@ -375,7 +399,7 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	} else if err != nil {
 		l.failRejected(err)
 	}
-	l.heldKind, l.heldKey, l.sample = -1, 0, nil
+	l.held = heldOp{kind: -1}
 	return s.sent, true
 }
 
@@ -397,8 +421,8 @@ func (l *lane) chooseKey(s *slot) {
 		l.replay.fillSlot(s)
 	case s.kind == workloads.BatchGet || s.kind == workloads.BatchPut:
 		l.chooseBatch(s, n)
-	case l.heldKey > 0:
-		s.key = l.heldKey - 1
+	case l.held.key > 0:
+		s.key = l.held.key - 1
 	case s.kind == workloads.Insert:
 		s.key = l.d.records.next.Add(1) - 1
 	default:
@@ -442,7 +466,7 @@ func (l *lane) withdrawWrites(s *slot) {
 			l.d.audit.endWrite(it.key, it.write, target.Failed, s.sent)
 		}
 	}
-	l.heldKey = s.key + 1
+	l.held.key = s.key + 1
 }
 
 // releaseSlot frees slot i, whose operation was not submitted.
@@ -528,8 +552,8 @@ func (l *lane) failRejected(err error) {
 // shedUnstarted counts the arrivals that were due and never started as failed: they are
 // part of the offered load.
 func (l *lane) shedUnstarted() {
-	if l.heldKey > 0 && workloads.Op(l.heldKind) == workloads.Insert {
-		l.d.records.endInsert(l.heldKey - 1)
+	if l.held.key > 0 && workloads.Op(l.held.kind) == workloads.Insert {
+		l.d.records.endInsert(l.held.key - 1)
 	}
 	if l.sched == nil {
 		return
@@ -537,12 +561,12 @@ func (l *lane) shedUnstarted() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for ; l.nextArrival < l.window.end; l.advanceSchedule() {
-		kind := workloads.Op(l.heldKind)
-		if l.heldKind < 0 {
+		kind := workloads.Op(l.held.kind)
+		if l.held.kind < 0 {
 			kind = l.drawKind(l.nextArrival)
 			l.countOffered(kind, l.nextArrival)
 		}
-		l.heldKind = -1
+		l.held.kind = -1
 		l.recordLocked(&slot{kind: kind, intended: l.nextArrival, sent: -1}, target.Failed, l.nextArrival, 0)
 		l.second.shed++
 	}
