@@ -7,7 +7,7 @@
 // acknowledged write of each cluster is therefore well defined, and this machine's clock orders
 // the two.
 //
-// Start reading at Load.Run. The rules of the audit are in judge.go.
+// Start reading at Load.Run. The rules of the audit are in history.go.
 package xdraudit
 
 import (
