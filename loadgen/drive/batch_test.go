@@ -103,5 +103,5 @@ func TestAHotNodeGetsItsShare(t *testing.T) {
 func TestWhatAGeneratorCouldDoIsMeasuredForPlacedKeysToo(t *testing.T) {
 	w := mixOf(t, "get:90,batch-get:5,batch-put:5")
 	w.Keys.Distribution = "hot-node"
-	measureCapacity(t, Config{Workload: w, Target: placed{targettest.NewFake()}, Rate: 100})
+	measureUntilSaturated(t, Config{Workload: w, Target: placed{targettest.NewFake()}, Rate: 100})
 }

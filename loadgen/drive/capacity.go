@@ -12,7 +12,7 @@ import (
 	"headroom/workloads/units"
 )
 
-// maxCapacityRecords bounds the number of keys that Could uses. Each takes 13 bytes in the audit table.
+// maxCapacityRecords bounds the number of keys that MeasureCapacity uses. Each takes 13 bytes in the audit table.
 const maxCapacityRecords = 1 << 20
 
 // Capacity is the maximum throughput of a generator.
@@ -25,10 +25,10 @@ type Capacity struct {
 	Took time.Duration
 }
 
-// Could measures how fast the generator of cfg can send to a null target when arrivals are always
+// MeasureCapacity measures how fast the generator of cfg can send to a null target when arrivals are always
 // due. That includes the cost of the schedule, key choice, values, histograms and audit table, but
-// not of the target's client. Could runs for length and does not use cfg.Target.
-func Could(cfg Config, length time.Duration) (Capacity, error) {
+// not of the target's client. MeasureCapacity runs for length and does not use cfg.Target.
+func MeasureCapacity(cfg Config, length time.Duration) (Capacity, error) {
 	w := *cfg.Workload
 	w.Records = min(w.Records, maxCapacityRecords)
 	if w.Keys.Placed() { // a null target has no record placement; a hotspot costs as much to draw from

@@ -10,17 +10,17 @@ import (
 	"headroom/workloads/expect"
 )
 
-func TestCouldTellsMoreThanAnyRunNeeds(t *testing.T) {
-	could := measureCapacity(t, Config{Workload: mixOf(t, "get:90,put:10"), Target: targettest.NewFake(), Rate: 10, Lanes: 2})
-	if could.PerOp <= 0 || could.PerOp > time.Duration(runtime.NumCPU()+1)*could.Took/time.Duration(could.Sent) {
-		t.Errorf("%v of CPU an operation at %v: more than there are cores", could.PerOp, could.Rate)
+func TestMeasureCapacityTellsMoreThanAnyRunNeeds(t *testing.T) {
+	capacity := measureUntilSaturated(t, Config{Workload: mixOf(t, "get:90,put:10"), Target: targettest.NewFake(), Rate: 10, Lanes: 2})
+	if capacity.PerOp <= 0 || capacity.PerOp > time.Duration(runtime.NumCPU()+1)*capacity.Took/time.Duration(capacity.Sent) {
+		t.Errorf("%v of CPU an operation at %v: more than there are cores", capacity.PerOp, capacity.Rate)
 	}
 }
 
-func TestCouldNeedsNoPlacesAndTakesBatches(t *testing.T) {
+func TestMeasureCapacityNeedsNoPlacesAndTakesBatches(t *testing.T) {
 	w := mixOf(t, "get:50,batch-get:25,batch-put:25")
 	w.Keys.Distribution, w.Keys.HotShare, w.Keys.HotNode = "hot-node", 0.8, 2
-	measureCapacity(t, Config{Workload: w, Target: placed{targettest.NewFake()}, Rate: 10, Lanes: 1})
+	measureUntilSaturated(t, Config{Workload: w, Target: placed{targettest.NewFake()}, Rate: 10, Lanes: 1})
 	if w.Keys.Distribution != "hot-node" {
 		t.Error("the run's own workload was changed")
 	}
@@ -31,29 +31,29 @@ func TestCouldNeedsNoPlacesAndTakesBatches(t *testing.T) {
 func BenchmarkNullSink(b *testing.B) {
 	w := mixOf(b, "get:95,update:5")
 	for b.Loop() {
-		could, err := Could(Config{Workload: w, Target: target.Null{}, Rate: 1}, 300*time.Millisecond)
+		capacity, err := MeasureCapacity(Config{Workload: w, Target: target.Null{}, Rate: 1}, 300*time.Millisecond)
 		if err != nil {
 			b.Fatal(err)
 		}
-		b.ReportMetric(float64(could.Rate), "ops/s")
-		b.ReportMetric(float64(could.PerOp), "CPU-ns/op")
+		b.ReportMetric(float64(capacity.Rate), "ops/s")
+		b.ReportMetric(float64(capacity.PerOp), "CPU-ns/op")
 	}
 }
 
-// measureCapacity calls Could with a growing length, until it has sent 2,000 operations and twice as
+// measureUntilSaturated calls MeasureCapacity with a growing length, until it has sent 2,000 operations and twice as
 // many as the rate of cfg allows. A short measurement may fall into a pause of the process.
-func measureCapacity(t *testing.T, cfg Config) Capacity {
+func measureUntilSaturated(t *testing.T, cfg Config) Capacity {
 	t.Helper()
 	for length := 50 * time.Millisecond; length < time.Minute; length *= 2 {
-		could, err := Could(cfg, length)
+		capacity, err := MeasureCapacity(cfg, length)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if could.Sent >= 2000 && float64(could.Sent) > 2*float64(cfg.Rate)*length.Seconds() {
-			expect.Deep(t, "rate", float64(could.Rate), float64(could.Sent)/could.Took.Seconds())
-			return could
+		if capacity.Sent >= 2000 && float64(capacity.Sent) > 2*float64(cfg.Rate)*length.Seconds() {
+			expect.Deep(t, "rate", float64(capacity.Rate), float64(capacity.Sent)/capacity.Took.Seconds())
+			return capacity
 		}
 	}
-	t.Fatal("Could sends little more than the configured rate")
+	t.Fatal("MeasureCapacity sends little more than the configured rate")
 	return Capacity{}
 }

@@ -115,7 +115,7 @@ func (d *Driver) checkLinearizability(r *Report) *result.Linearity {
 	for i, id := range v.Violated {
 		key := d.table.describe(id)
 		if i == 0 {
-			first = linearizability.Tell(v.First, r.MeasuredFrom)
+			first = linearizability.FormatOps(v.First, r.MeasuredFrom)
 			d.audit.addFinding(d.clock.Now(), nonLinearizableFinding(key, first))
 			first = fmt.Sprintf("%s: %s", key, first)
 			continue

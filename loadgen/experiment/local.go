@@ -120,7 +120,7 @@ func (l *local) checkSendRate() error {
 	cfg := l.Driver.Config()
 	for _, length := range []time.Duration{sendRateTest, sendRateRetest} {
 		probe := drive.Config{Workload: cfg.Workload, Target: cfg.Target, Lanes: cfg.Lanes, Deadline: cfg.Deadline, Seed: cfg.Seed}
-		could, err := drive.Could(probe, length)
+		could, err := drive.MeasureCapacity(probe, length)
 		if could.Rate > l.MaxSendRate {
 			l.MaxSendRate = could.Rate
 			l.setMeter(result.MeterCould, int64(could.Took))

@@ -86,7 +86,7 @@ func measureCosts(cfg drive.Config, doc *result.Calibration) error {
 	one.Lanes = 1
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	alone, err := drive.Could(one, maxRateTestTime)
+	alone, err := drive.MeasureCapacity(one, maxRateTestTime)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func measureCosts(cfg drive.Config, doc *result.Calibration) error {
 	doc.NSPerOp = float64(alone.PerOp)
 	// The worker's own allocations happen once, and round to zero over millions of operations.
 	doc.AllocsPerOp = math.Round(1000*float64(after.Mallocs-before.Mallocs)/(float64(alone.Rate)*maxRateTestTime.Seconds())) / 1000
-	all, err := drive.Could(cfg, maxRateTestTime)
+	all, err := drive.MeasureCapacity(cfg, maxRateTestTime)
 	doc.NullOpsPerSec = math.Round(float64(all.Rate))
 	doc.Lanes = cfg.Lanes
 	if cfg.Lanes == 0 {

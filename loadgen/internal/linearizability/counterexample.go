@@ -70,8 +70,8 @@ func (o *Op) String() string {
 	return fmt.Sprintf("%s from %.4f to %.4f s", what, o.Call.Seconds(), o.Return.Seconds())
 }
 
-// Tell describes the first ten operations, with times relative to since, and states how many it omitted.
-func Tell(ops []Op, since time.Duration) string {
+// FormatOps describes the first ten operations, with times relative to since, and states how many it omitted.
+func FormatOps(ops []Op, since time.Duration) string {
 	var list []string
 	for _, o := range ops[:min(len(ops), 10)] {
 		if o.Call -= since; o.Return != Never {

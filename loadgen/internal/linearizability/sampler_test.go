@@ -136,7 +136,7 @@ func TestTheOperationsOfAViolationAreNamed(t *testing.T) {
 	if v.Violations != 1 || len(v.First) < 2 || len(v.First) > 4 {
 		t.Fatalf("%d violations, named by %v; want one, by two to four operations", v.Violations, v.First)
 	}
-	if text := Tell(v.First, 0); !strings.Contains(text, "write 55 at site2 from") || !strings.Contains(text, "read of write 54 at site2") {
+	if text := FormatOps(v.First, 0); !strings.Contains(text, "write 55 at site2 from") || !strings.Contains(text, "read of write 54 at site2") {
 		t.Errorf("%s: want the stale read and the write before it", text)
 	}
 }

@@ -104,9 +104,9 @@ func TestAViolationListsUpToTenOperations(t *testing.T) {
 	ops := []Op{{Call: 1100 * ms, Return: 1200 * ms, Sequence: 4, Write: true, Site: 1},
 		{Call: 1300 * ms, Return: Never, Sequence: 5, Write: true, Deleted: true},
 		{Call: 1400 * ms, Return: 1500 * ms}, {Call: 1600 * ms, Return: 1700 * ms, Sequence: 4}}
-	expect.Deep(t, "text", Tell(ops, time.Second), "write 4 at site1 from 0.1000 to 0.2000 s; delete 5 from 0.3000 s, in doubt; "+
+	expect.Deep(t, "text", FormatOps(ops, time.Second), "write 4 at site1 from 0.1000 to 0.2000 s; delete 5 from 0.3000 s, in doubt; "+
 		"read of no record from 0.4000 to 0.5000 s; read of write 4 from 0.6000 to 0.7000 s")
 	many := slices.Repeat(ops, 3)
-	expect.Deep(t, "ten operations", strings.Count(Tell(many[:10], 0), ";"), 9)
-	expect.Deep(t, "eleven operations", Tell(many[:11], 0), Tell(many[:10], 0)+"; and 1 more")
+	expect.Deep(t, "ten operations", strings.Count(FormatOps(many[:10], 0), ";"), 9)
+	expect.Deep(t, "eleven operations", FormatOps(many[:11], 0), FormatOps(many[:10], 0)+"; and 1 more")
 }
