@@ -34,10 +34,10 @@ func makeFields() []field {
 			w.ValueSize, err = ParseSize(s)
 			return err
 		}},
-		{"fields", count(func(w *Workload) *int { return &w.Fields })},
-		{"compression-ratio", quantity(units.ParseNumber, func(w *Workload) *float64 { return &w.CompressionRatio })},
-		{"scan-length", count(func(w *Workload) *int { return &w.ScanLength })},
-		{"batch-size", count(func(w *Workload) *int { return &w.BatchSize })},
+		{"fields", countSetter(func(w *Workload) *int { return &w.Fields })},
+		{"compression-ratio", floatSetter(units.ParseNumber, func(w *Workload) *float64 { return &w.CompressionRatio })},
+		{"scan-length", countSetter(func(w *Workload) *int { return &w.ScanLength })},
+		{"batch-size", countSetter(func(w *Workload) *int { return &w.BatchSize })},
 		{"ttl", func(w *Workload, s string) (err error) {
 			w.TTL, err = units.ParseDuration(s)
 			return err
@@ -55,20 +55,20 @@ func makeFields() []field {
 			w.Keys.Distribution = s
 			return nil
 		}},
-		{"keys.exponent", quantity(units.ParseNumber, func(w *Workload) *float64 { return &w.Keys.Exponent })},
-		{"keys.hot-fraction", quantity(units.ParseShare, func(w *Workload) *float64 { return &w.Keys.HotFraction })},
-		{"keys.hot-share", quantity(units.ParseShare, func(w *Workload) *float64 { return &w.Keys.HotShare })},
-		{"keys.percentile", quantity(parsePercent, func(w *Workload) *float64 { return &w.Keys.Percentile })},
-		{"keys.fraction", quantity(units.ParseShare, func(w *Workload) *float64 { return &w.Keys.Fraction })},
+		{"keys.exponent", floatSetter(units.ParseNumber, func(w *Workload) *float64 { return &w.Keys.Exponent })},
+		{"keys.hot-fraction", floatSetter(units.ParseShare, func(w *Workload) *float64 { return &w.Keys.HotFraction })},
+		{"keys.hot-share", floatSetter(units.ParseShare, func(w *Workload) *float64 { return &w.Keys.HotShare })},
+		{"keys.percentile", floatSetter(parsePercent, func(w *Workload) *float64 { return &w.Keys.Percentile })},
+		{"keys.fraction", floatSetter(units.ParseShare, func(w *Workload) *float64 { return &w.Keys.Fraction })},
 		{"keys.zones", func(w *Workload, s string) (err error) {
 			w.Keys.Zones, err = parseZones(s)
 			return err
 		}},
-		{"keys.hot-partitions", count(func(w *Workload) *int { return &w.Keys.HotPartitions })},
-		{"keys.hot-node", count(func(w *Workload) *int { return &w.Keys.HotNode })},
+		{"keys.hot-partitions", countSetter(func(w *Workload) *int { return &w.Keys.HotPartitions })},
+		{"keys.hot-node", countSetter(func(w *Workload) *int { return &w.Keys.HotNode })},
 	}
 	for op := range Ops {
-		list = append(list, field{"mix." + op.String(), quantity(parsePercent, func(w *Workload) *float64 { return &w.Mix[op] })})
+		list = append(list, field{"mix." + op.String(), floatSetter(parsePercent, func(w *Workload) *float64 { return &w.Mix[op] })})
 	}
 	return list
 }
@@ -80,14 +80,14 @@ func checkName(s string) error {
 	return nil
 }
 
-func quantity(parse func(string) (float64, error), at func(*Workload) *float64) func(*Workload, string) error {
+func floatSetter(parse func(string) (float64, error), at func(*Workload) *float64) func(*Workload, string) error {
 	return func(w *Workload, s string) (err error) {
 		*at(w), err = parse(s)
 		return err
 	}
 }
 
-func count(at func(*Workload) *int) func(*Workload, string) error {
+func countSetter(at func(*Workload) *int) func(*Workload, string) error {
 	return func(w *Workload, s string) error {
 		n, err := units.ParseCount(s)
 		*at(w) = int(min(n, math.MaxInt32))
@@ -96,7 +96,7 @@ func count(at func(*Workload) *int) func(*Workload, string) error {
 }
 
 // parsePercent parses a percentage, with or without the percent sign. It does not scale a value of at most 1, because
-// the shares of a mix are interpreted together; see inPercent.
+// the shares of a mix are interpreted together; see normalizeToPercent.
 func parsePercent(s string) (float64, error) {
 	return units.ParseNumber(strings.TrimSuffix(strings.TrimSpace(s), "%"))
 }

@@ -11,8 +11,8 @@ import (
 	"headroom/workloads/strict"
 )
 
-// kind describes workload files, with their size limit.
-var kind = strict.Kind{What: "a workload", Limit: 1 << 20}
+// fileKind describes workload files, with their size limit.
+var fileKind = strict.Kind{What: "a workload", Limit: 1 << 20}
 
 // Error is an error in a workload file, with its position.
 type Error = strict.Error
@@ -20,13 +20,13 @@ type Error = strict.Error
 // Parse parses a workload file. name is the file name for errors, which are of type *Error. Parse checks each key and
 // value, but not their combination; call Validate for that, after any overrides.
 func Parse(name string, text []byte) (*Workload, error) {
-	f, err := strict.Read(name, text, kind)
+	f, err := strict.Read(name, text, fileKind)
 	if err != nil {
 		return nil, err
 	}
-	w := withDefaults()
+	w := defaultWorkload()
 	p := walker{File: f, w: &w}
-	if err := f.Versioned("a workload", p.under("")); err != nil {
+	if err := f.Versioned("a workload", p.setterFor("")); err != nil {
 		return nil, err
 	}
 	return &w, nil
@@ -38,29 +38,29 @@ type walker struct {
 	w *Workload
 }
 
-// under returns the setter for the keys of a block, given its dotted prefix, such as "" or "mix.".
-func (p *walker) under(prefix string) strict.Set {
-	return func(key *token.Token, v ast.Node) error { return p.value(prefix+key.Value, key, v) }
+// setterFor returns the setter for the keys of a block, given its dotted prefix, such as "" or "mix.".
+func (p *walker) setterFor(prefix string) strict.Set {
+	return func(key *token.Token, v ast.Node) error { return p.parseValue(prefix+key.Value, key, v) }
 }
 
-func label(prefix string) string {
+func blockLabel(prefix string) string {
 	if prefix == "" {
 		return ""
 	}
 	return strings.TrimSuffix(prefix, ".") + ": "
 }
 
-func (p *walker) value(key string, at *token.Token, v ast.Node) error {
+func (p *walker) parseValue(key string, at *token.Token, v ast.Node) error {
 	switch key {
 	case "mix", "keys":
 		if s, ok := strict.Scalar(v); ok && key == "mix" && s != "" {
 			break // mix: get:95,update:5
 		}
-		return p.Block(v, strict.Label{Block: label(key + "."), Key: key + "."}, p.under(key+"."))
+		return p.Block(v, strict.Label{Block: blockLabel(key + "."), Key: key + "."}, p.setterFor(key+"."))
 	case "stages":
-		return p.sequence(key, v, p.stage)
+		return p.forEachItem(key, v, p.parseStage)
 	case "faults":
-		return p.sequence(key, v, func(n ast.Node) error {
+		return p.forEachItem(key, v, func(n ast.Node) error {
 			s, ok := strict.Scalar(n)
 			if !ok {
 				return p.Fault(n.GetToken(), "faults: want text such as \"kill node3 @40%%\"")
@@ -85,8 +85,8 @@ func (p *walker) value(key string, at *token.Token, v ast.Node) error {
 	return nil
 }
 
-// sequence calls item for the values of a list.
-func (p *walker) sequence(key string, v ast.Node, item func(ast.Node) error) error {
+// forEachItem calls item for the values of a list.
+func (p *walker) forEachItem(key string, v ast.Node, item func(ast.Node) error) error {
 	list, ok := v.(*ast.SequenceNode)
 	if !ok {
 		return p.Fault(v.GetToken(), "%s: want a list, lines that begin with \"- \"", key)
@@ -102,8 +102,8 @@ func (p *walker) sequence(key string, v ast.Node, item func(ast.Node) error) err
 	return nil
 }
 
-// stage reads one item of stages.
-func (p *walker) stage(n ast.Node) error {
+// parseStage reads one item of stages.
+func (p *walker) parseStage(n ast.Node) error {
 	if _, ok := n.(ast.MapNode); !ok {
 		return p.Fault(n.GetToken(), "stages: want \"- duration: 30s\" and the other keys of a stage")
 	}
@@ -111,7 +111,7 @@ func (p *walker) stage(n ast.Node) error {
 	seen := map[string]bool{}
 	err := p.Block(n, strict.Label{Key: "stages: "}, func(key *token.Token, v ast.Node) error {
 		seen[key.Value] = true
-		return p.stageKey(&s, key, v)
+		return p.parseStageKey(&s, key, v)
 	})
 	if err != nil {
 		return err
@@ -126,9 +126,9 @@ func (p *walker) stage(n ast.Node) error {
 	return nil
 }
 
-func (p *walker) stageKey(s *Stage, t *token.Token, v ast.Node) error {
+func (p *walker) parseStageKey(s *Stage, t *token.Token, v ast.Node) error {
 	if m, ok := v.(ast.MapNode); ok && t.Value == "mix" {
-		return p.stageMix(s, m)
+		return p.parseStageMix(s, m)
 	}
 	set := stageFields[t.Value]
 	if set == nil {
@@ -145,7 +145,7 @@ func (p *walker) stageKey(s *Stage, t *token.Token, v ast.Node) error {
 	return nil
 }
 
-func (p *walker) stageMix(s *Stage, m ast.MapNode) error {
+func (p *walker) parseStageMix(s *Stage, m ast.MapNode) error {
 	for it := m.MapRange(); it.Next(); {
 		t := it.Key().GetToken()
 		op := slices.Index(opNames[:], t.Value)

@@ -40,8 +40,8 @@ const (
 )
 
 const (
-	maxBars  = 256
-	maxSigma = 5
+	maxHistogramBuckets = 256
+	maxSigma            = 5
 	// A log-normal without bounds is cut at four sigma: one value in 30,000.
 	logNormalCut = 4
 )
@@ -143,8 +143,8 @@ func (v *Size) Validate() error {
 			return fmt.Errorf("%v: want a median of 1B to %v and a sigma above 0 and at most %d", v, units.Bytes(MaxValueSize), maxSigma)
 		}
 	case sizeHistogram:
-		if len(v.Bars) > maxBars {
-			return fmt.Errorf("histogram of %d sizes, want at most %d", len(v.Bars), maxBars)
+		if len(v.Bars) > maxHistogramBuckets {
+			return fmt.Errorf("histogram of %d sizes, want at most %d", len(v.Bars), maxHistogramBuckets)
 		}
 		for _, b := range v.Bars {
 			if !(b.Weight > 0) || math.IsInf(b.Weight, 0) {
@@ -161,11 +161,11 @@ func (v Size) String() string {
 	case sizeUniform:
 		return fmt.Sprintf("uniform(%v..%v)", v.Min, v.Max)
 	case sizeLogNormal:
-		return fmt.Sprintf("log-normal(median=%v,sigma=%s,min=%v,max=%v)", v.Median, number(v.Sigma), v.Min, v.Max)
+		return fmt.Sprintf("log-normal(median=%v,sigma=%s,min=%v,max=%v)", v.Median, formatNumber(v.Sigma), v.Min, v.Max)
 	case sizeHistogram:
 		var parts []string
 		for _, b := range v.Bars {
-			parts = append(parts, b.Size.String()+":"+number(b.Weight))
+			parts = append(parts, b.Size.String()+":"+formatNumber(b.Weight))
 		}
 		return "histogram(" + strings.Join(parts, ",") + ")"
 	}
@@ -179,11 +179,11 @@ func (v *Size) At(u uint64) int {
 	case sizeUniform:
 		return int(v.Min) + int(u%uint64(v.Max-v.Min+1)) // off by 2^-44 at most: Max is below 2^20
 	case sizeLogNormal:
-		z := math.Sqrt2 * math.Erfinv(2*unit(u)-1)
+		z := math.Sqrt2 * math.Erfinv(2*toUnitInterval(u)-1)
 		size := math.Round(float64(v.Median) * math.Exp(v.Sigma*z))
 		return int(min(max(size, float64(v.Min)), float64(v.Max)))
 	case sizeHistogram:
-		left := unit(u) * v.weights()
+		left := toUnitInterval(u) * v.weights()
 		for _, b := range v.Bars {
 			left -= b.Weight
 			if left < 0 {
@@ -194,8 +194,8 @@ func (v *Size) At(u uint64) int {
 	return int(v.Max)
 }
 
-// unit maps u to the open interval (0, 1).
-func unit(u uint64) float64 { return (float64(u>>11) + 0.5) / (1 << 53) }
+// toUnitInterval maps u to the open interval (0, 1).
+func toUnitInterval(u uint64) float64 { return (float64(u>>11) + 0.5) / (1 << 53) }
 
 func (v *Size) weights() (sum float64) {
 	for _, b := range v.Bars {

@@ -129,12 +129,12 @@ func (s *Stage) validate() error {
 	if s.Mix == ([Ops]float64{}) {
 		return nil
 	}
-	inPercent(&s.Mix)
+	normalizeToPercent(&s.Mix)
 	return checkMix(s.Mix)
 }
 
-// inPercent turns shares that sum to 1, as YCSB's proportions do, into percent.
-func inPercent(mix *[Ops]float64) {
+// normalizeToPercent turns shares that sum to 1, as YCSB's proportions do, into percent.
+func normalizeToPercent(mix *[Ops]float64) {
 	sum := 0.0
 	for _, share := range mix {
 		sum += share
@@ -157,7 +157,7 @@ func checkMix(mix [Ops]float64) error {
 		sum += share
 	}
 	if math.Abs(sum-100) > 0.001 {
-		return fmt.Errorf("mix: the shares sum to %s percent, want 100 (%s)", number(sum), mixText(mix))
+		return fmt.Errorf("mix: the shares sum to %s percent, want 100 (%s)", formatNumber(sum), mixText(mix))
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func mixText(mix [Ops]float64) string {
 	var parts []string
 	for op, share := range mix {
 		if share > 0 {
-			parts = append(parts, Op(op).String()+":"+number(share))
+			parts = append(parts, Op(op).String()+":"+formatNumber(share))
 		}
 	}
 	return strings.Join(parts, ",")
@@ -228,22 +228,22 @@ func parseFactor(s string) (float64, error) {
 	return v, err
 }
 
-// yaml prints the stage as an item of a list.
-func (s *Stage) yaml(b *strings.Builder) {
+// writeYAML prints the stage as an item of a list.
+func (s *Stage) writeYAML(b *strings.Builder) {
 	fmt.Fprintf(b, "  - duration: %v\n", s.Duration)
 	if s.Name != "" {
 		fmt.Fprintf(b, "    name: %q\n", s.Name)
 	}
 	if s.Rate > 0 || s.Factor == 0 {
-		fmt.Fprintf(b, "    rate: %s/s\n", number(float64(s.Rate)))
+		fmt.Fprintf(b, "    rate: %s/s\n", formatNumber(float64(s.Rate)))
 	} else {
-		fmt.Fprintf(b, "    factor: %s\n", number(s.Factor))
+		fmt.Fprintf(b, "    factor: %s\n", formatNumber(s.Factor))
 	}
 	if s.RampTo >= 0 {
-		fmt.Fprintf(b, "    ramp-to: %s/s\n", number(float64(s.RampTo)))
+		fmt.Fprintf(b, "    ramp-to: %s/s\n", formatNumber(float64(s.RampTo)))
 	}
 	if s.RampToFactor >= 0 {
-		fmt.Fprintf(b, "    ramp-to-factor: %s\n", number(s.RampToFactor))
+		fmt.Fprintf(b, "    ramp-to-factor: %s\n", formatNumber(s.RampToFactor))
 	}
 	if s.Mix != ([Ops]float64{}) {
 		fmt.Fprintf(b, "    mix: %q\n", mixText(s.Mix))

@@ -182,9 +182,9 @@ func (w *Workload) keySpec(at Place) keys.Spec {
 	}
 }
 
-// withDefaults returns the workload from which every file starts. 95 and 6/7
+// defaultWorkload returns the workload from which every file starts. 95 and 6/7
 // are YCSB's defaults of the exponential distribution.
-func withDefaults() Workload {
+func defaultWorkload() Workload {
 	return Workload{
 		Records:          100_000,
 		ValueSize:        FixedSize(100),
@@ -227,7 +227,7 @@ func (w *Workload) Validate() error {
 	if err := w.ValueSize.Validate(); err != nil {
 		return fmt.Errorf("value-size: %w", err)
 	}
-	inPercent(&w.Mix)
+	normalizeToPercent(&w.Mix)
 	if err := checkMix(w.Mix); err != nil {
 		return err
 	}
@@ -273,15 +273,15 @@ func (w *Workload) YAML() []byte {
 	fmt.Fprintf(&b, "version: 1\nname: %s\nrecords: %d\nvalue-size: %v\nmix:\n", strconv.Quote(w.Name), w.Records, w.ValueSize)
 	for op, share := range w.Mix {
 		if share > 0 {
-			fmt.Fprintf(&b, "  %v: %s\n", Op(op), number(share))
+			fmt.Fprintf(&b, "  %v: %s\n", Op(op), formatNumber(share))
 		}
 	}
 	fmt.Fprintf(&b, "keys:\n  distribution: %s\n  exponent: %s\n  hot-fraction: %s\n  hot-share: %s\n", w.Keys.Distribution,
-		number(w.Keys.Exponent), number(w.Keys.HotFraction), number(w.Keys.HotShare))
-	d := withDefaults()
+		formatNumber(w.Keys.Exponent), formatNumber(w.Keys.HotFraction), formatNumber(w.Keys.HotShare))
+	d := defaultWorkload()
 	differs := func(key string, value, usual float64) {
 		if value != usual {
-			fmt.Fprintf(&b, "%s: %s\n", key, number(value))
+			fmt.Fprintf(&b, "%s: %s\n", key, formatNumber(value))
 		}
 	}
 	differs("  percentile", w.Keys.Percentile, d.Keys.Percentile)
@@ -289,7 +289,7 @@ func (w *Workload) YAML() []byte {
 	if len(w.Keys.Zones) > 0 {
 		var zones []string
 		for _, z := range w.Keys.Zones {
-			zones = append(zones, number(z.Share)+":"+number(z.Keys))
+			zones = append(zones, formatNumber(z.Share)+":"+formatNumber(z.Keys))
 		}
 		fmt.Fprintf(&b, "  zones: %q\n", strings.Join(zones, ","))
 	}
@@ -303,7 +303,7 @@ func (w *Workload) YAML() []byte {
 		b.WriteString("stages:\n")
 	}
 	for i := range w.Stages {
-		w.Stages[i].yaml(&b)
+		w.Stages[i].writeYAML(&b)
 	}
 	if len(w.Faults) > 0 {
 		b.WriteString("faults:\n")
@@ -320,14 +320,14 @@ func (w *Workload) SHA256() string {
 	return hex.EncodeToString(sum[:])
 }
 
-func number(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
+func formatNumber(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 
 //go:embed *.yaml
-var shipped embed.FS
+var shippedFiles embed.FS
 
 // Names lists the shipped workloads in order.
 func Names() []string {
-	entries, err := shipped.ReadDir(".")
+	entries, err := shippedFiles.ReadDir(".")
 	if err != nil {
 		panic("workloads: embedded files cannot be listed: " + err.Error())
 	}
@@ -353,13 +353,13 @@ func Load(name string) (*Workload, error) {
 // Read returns the text that Load parses, and the file name to use in errors.
 func Read(name string) (file string, b []byte, err error) {
 	if slices.Contains(Names(), name) {
-		b, err = shipped.ReadFile(name + ".yaml")
+		b, err = shippedFiles.ReadFile(name + ".yaml")
 		return name + ".yaml", b, err
 	}
 	if filepath.Ext(name) == ".properties" {
 		return "", nil, fmt.Errorf("%s is a YCSB workload; convert it with 'headroom-loadgen convert %s -o workload.yaml'", name, name)
 	}
-	b, err = text.Read(name, int64(kind.Limit))
+	b, err = text.Read(name, int64(fileKind.Limit))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("no workload %q: it is neither a file nor one of %s%s", name, strings.Join(Names(), ", "),
 			didYouMean(strings.TrimSuffix(filepath.Base(name), ".yaml"), Names()))

@@ -32,9 +32,9 @@ type argSpec struct {
 	many     bool
 }
 
-// parseForm parses Verb.Args: "RUN [PLOT…]" is one RUN and any
+// parseArgSpecs parses Verb.Args: "RUN [PLOT…]" is one RUN and any
 // number of PLOTs, "RUN RUN…" at least two RUNs, "bash|zsh" one of two words.
-func parseForm(form string) []argSpec {
+func parseArgSpecs(form string) []argSpec {
 	var list []argSpec
 	for _, w := range strings.Fields(form) {
 		if w == "--" {
@@ -61,7 +61,7 @@ func argAt(list []argSpec, i int) *argSpec {
 
 // checkArgs checks the number of arguments, and each argument against its Kind.
 func (p *Program) checkArgs(v *Verb, args []string) error {
-	places := parseForm(v.Args)
+	places := parseArgSpecs(v.Args)
 	least := 0
 	for _, x := range places {
 		if !x.optional {
@@ -81,7 +81,7 @@ func (p *Program) checkArgs(v *Verb, args []string) error {
 	}
 	for i, a := range args {
 		names := argAt(places, i).names
-		kind, known := p.kind(names[0])
+		kind, known := p.kindOf(names[0])
 		switch {
 		case !known && strings.ToLower(names[0]) == names[0] && !slices.Contains(names, a):
 			return Usagef("%s %s: want %s", v.Name, a, orList(names))
@@ -98,9 +98,9 @@ func (p *Program) checkArgs(v *Verb, args []string) error {
 // describeArgs describes each placeholder in v.Args, by applying format to its name and its description.
 func (p *Program) describeArgs(v *Verb, format string) []string {
 	var list []string
-	for _, x := range parseForm(v.Args) {
+	for _, x := range parseArgSpecs(v.Args) {
 		for _, n := range x.names {
-			if k, _ := p.kind(n); k.Text != "" {
+			if k, _ := p.kindOf(n); k.Text != "" {
 				list = append(list, fmt.Sprintf(format, n, k.describe()))
 			}
 		}
@@ -115,8 +115,8 @@ func (k Kind) describe() string {
 	return k.Text + orList(k.Words())
 }
 
-// kind returns the Kind of a placeholder.
-func (p *Program) kind(name string) (Kind, bool) {
+// kindOf returns the Kind of a placeholder.
+func (p *Program) kindOf(name string) (Kind, bool) {
 	k, ok := p.Kinds[name]
 	switch {
 	case ok:
@@ -126,7 +126,7 @@ func (p *Program) kind(name string) (Kind, bool) {
 	case name == "DIR":
 		return Kind{Path: Dirs}, true
 	case name == "COMMAND":
-		return Kind{Words: p.names}, true
+		return Kind{Words: p.commandNames}, true
 	}
 	return Kind{}, false
 }

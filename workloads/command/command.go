@@ -35,7 +35,7 @@ type Program struct {
 // Verb is one subcommand of a program.
 type Verb struct {
 	Name    string // "run", or two words: "certs init"
-	Args    string // the arguments it takes: "RUN [PLOT…]", "A|B"; see parseForm
+	Args    string // the arguments it takes: "RUN [PLOT…]", "A|B"; see parseArgSpecs
 	Needs   string // required flags, for the usage line
 	About   string // one line
 	Text    string // further text for the help and the manual page; may be empty
@@ -62,7 +62,7 @@ type Call struct {
 func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) error {
 	args := expandTildes(line[min(1, len(line)):])
 	if len(args) == 0 {
-		p.help(errOut)
+		p.writeOverview(errOut)
 		return Usagef("give a command")
 	}
 	switch args[0] {
@@ -72,12 +72,12 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 	case "--version":
 		args = []string{"version"}
 	}
-	v, rest, err := p.find(args)
+	v, rest, err := p.findCommand(args)
 	if err != nil {
 		return err
 	}
 	if v == nil {
-		p.help(out)
+		p.writeOverview(out)
 		return nil
 	}
 	c, run, err := p.parse(v, rest)
@@ -87,13 +87,13 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 		c.Err = errOut
 		if v.Saves {
 			var release func()
-			ctx, release = protect(ctx, errOut)
+			ctx, release = signalContext(ctx, errOut)
 			defer release()
 		}
 		err = run(ctx, c)
 	}
 	if errors.Is(err, pflag.ErrHelp) {
-		p.explain(out, v)
+		p.writeHelp(out, v)
 		return nil
 	}
 	return err
@@ -129,11 +129,11 @@ func Flags(verb string) *pflag.FlagSet {
 	return f
 }
 
-// find returns the verb that args name, and args without that name. Flags may also precede the verb. It returns
+// findCommand returns the verb that args name, and args without that name. Flags may also precede the verb. It returns
 // neither a verb nor an error if args request help.
-func (p *Program) find(args []string) (*Verb, []string, error) {
+func (p *Program) findCommand(args []string) (*Verb, []string, error) {
 	for i := range args {
-		v := p.verb(args[i:])
+		v := p.matchCommand(args[i:])
 		if v == nil || i > 0 && !v.onlyFlags(args[:i]) {
 			continue
 		}
@@ -146,10 +146,10 @@ func (p *Program) find(args []string) (*Verb, []string, error) {
 	if i < 0 {
 		return nil, nil, Usagef("give a command, not only %s; see '%s --help'", args[0], p.Name)
 	}
-	if group := p.group(args[i]); len(group) > 0 {
+	if group := p.groupMembers(args[i]); len(group) > 0 {
 		return p.findInGroup(args[i:], group)
 	}
-	return nil, nil, p.unknown(nil, "command", "", args[i], p.names())
+	return nil, nil, p.unknownNameError(nil, "command", "", args[i], p.commandNames())
 }
 
 // onlyFlags reports whether args are complete flags of v, so that the next word is the verb and not the value of the
@@ -162,9 +162,9 @@ func (v *Verb) onlyFlags(args []string) bool {
 	return f.NArg() == 0 && !errors.As(err, &value)
 }
 
-// verb returns the verb whose name args begin with.
-func (p *Program) verb(args []string) *Verb {
-	for _, v := range p.all() {
+// matchCommand returns the verb whose name args begin with.
+func (p *Program) matchCommand(args []string) *Verb {
+	for _, v := range p.allCommands() {
 		name := strings.Fields(v.Name)
 		if len(args) >= len(name) && slices.Equal(name, args[:len(name)]) {
 			return &v
@@ -173,8 +173,8 @@ func (p *Program) verb(args []string) *Verb {
 	return nil
 }
 
-// group returns the second words of the verbs whose first word is name.
-func (p *Program) group(name string) []string {
+// groupMembers returns the second words of the verbs whose first word is name.
+func (p *Program) groupMembers(name string) []string {
 	var list []string
 	for _, v := range p.Verbs {
 		if second, ok := strings.CutPrefix(v.Name, name+" "); ok {
@@ -187,21 +187,21 @@ func (p *Program) group(name string) []string {
 // findInGroup handles the first word of a two-word verb that lacks a valid second word.
 func (p *Program) findInGroup(args, group []string) (*Verb, []string, error) {
 	if len(args) == 1 || slices.Contains([]string{"-h", "--help"}, args[1]) {
-		return p.verb([]string{"help"}), args[:1], nil
+		return p.matchCommand([]string{"help"}), args[:1], nil
 	}
 	return nil, nil, Usagef("%s %s: want %s", args[0], args[1], orList(group))
 }
 
-// names lists the first words of all verbs.
-func (p *Program) names() []string {
+// commandNames lists the first words of all verbs.
+func (p *Program) commandNames() []string {
 	var list []string
-	for _, v := range p.all() {
+	for _, v := range p.allCommands() {
 		list = append(list, strings.Fields(v.Name)[0])
 	}
 	return slices.Compact(list)
 }
 
-// all returns the program's verbs and those that every program has.
-func (p *Program) all() []Verb {
-	return append(slices.Clone(p.Verbs), p.common()...)
+// allCommands returns the program's verbs and those that every program has.
+func (p *Program) allCommands() []Verb {
+	return append(slices.Clone(p.Verbs), p.builtinCommands()...)
 }

@@ -173,7 +173,7 @@ func TestCommandLines(t *testing.T) {
 
 func TestTextOfTheManualPageIsNoRequest(t *testing.T) {
 	var out bytes.Buffer
-	if err := sample().manual(&out); err != nil {
+	if err := sample().writeManual(&out); err != nil {
 		t.Fatal(err)
 	}
 	for l := range strings.Lines(out.String()) {

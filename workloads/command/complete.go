@@ -27,8 +27,8 @@ func completionText(name string) string {
   %[1]s completion fish > ~/.config/fish/completions/%[1]s.fish`, name)
 }
 
-// script writes the completion script of a shell.
-func (p *Program) script(w io.Writer, shell string) error {
+// writeScript writes the completion script of a shell.
+func (p *Program) writeScript(w io.Writer, shell string) error {
 	text := map[string]string{"bash": bashScript, "zsh": zshScript, "fish": fishScript}[shell]
 	_, err := strings.NewReplacer("PROGRAM", p.Name, "FUNCTION", "_"+strings.ReplaceAll(p.Name, "-", "_")).WriteString(w, text)
 	return err
@@ -41,7 +41,7 @@ func (p *Program) writeCompletions(w io.Writer, words []string) {
 		words = []string{""}
 	}
 	last := len(words) - 1
-	o := offer{cur: words[last]}
+	o := completions{word: words[last]}
 	p.complete(&o, words[:last])
 	for _, l := range o.lines {
 		fmt.Fprintln(w, l)
@@ -51,31 +51,31 @@ func (p *Program) writeCompletions(w io.Writer, words []string) {
 	}
 }
 
-// offer collects the completions of the word cur.
-type offer struct {
-	cur   string
+// completions collects the completions of the word cur.
+type completions struct {
+	word  string
 	lines []string
 	path  Path
 }
 
-func (o *offer) add(word, about string) {
-	if strings.HasPrefix(word, o.cur) && !slices.Contains(o.lines, word+"\t"+about) {
+func (o *completions) add(word, about string) {
+	if strings.HasPrefix(word, o.word) && !slices.Contains(o.lines, word+"\t"+about) {
 		o.lines = append(o.lines, word+"\t"+about)
 	}
 }
 
 // complete offers the words that may follow before.
-func (p *Program) complete(o *offer, before []string) {
-	v, rest, _ := p.find(append(slices.Clone(before), ""))
+func (p *Program) complete(o *completions, before []string) {
+	v, rest, _ := p.findCommand(append(slices.Clone(before), ""))
 	switch {
 	case len(before) == 0, v == nil && p.flagsOnly(before):
-		p.offerVerbs(o)
+		p.completeCommands(o)
 	case v != nil && v.Name == "help":
-		p.offerNames(o, rest[:len(rest)-1])
+		p.completeNames(o, rest[:len(rest)-1])
 	case v != nil:
-		p.offerWords(o, v, rest[:len(rest)-1])
+		p.completeWords(o, v, rest[:len(rest)-1])
 	default:
-		p.offerNames(o, before)
+		p.completeNames(o, before)
 	}
 }
 
@@ -84,26 +84,26 @@ func (p *Program) flagsOnly(words []string) bool {
 	return strings.HasPrefix(words[0], "-") && slices.ContainsFunc(p.Verbs, func(v Verb) bool { return v.onlyFlags(words) })
 }
 
-func (p *Program) offerVerbs(o *offer) {
-	for _, s := range p.verbSections() {
+func (p *Program) completeCommands(o *completions) {
+	for _, s := range p.commandSections() {
 		for _, v := range s.members {
 			first, second, _ := strings.Cut(v.Name, " ")
 			if second != "" {
-				v.About = orList(p.group(first))
+				v.About = orList(p.groupMembers(first))
 			}
 			o.add(first, v.About)
 		}
 	}
-	if strings.HasPrefix(o.cur, "-") {
+	if strings.HasPrefix(o.word, "-") {
 		o.add("--help", "explain the program")
 		o.add("--version", "print the version")
 	}
 }
 
-// offerNames offers the next word of a verb's name.
-func (p *Program) offerNames(o *offer, before []string) {
+// completeNames offers the next word of a verb's name.
+func (p *Program) completeNames(o *completions, before []string) {
 	if len(before) == 0 {
-		p.offerVerbs(o)
+		p.completeCommands(o)
 	}
 	for _, v := range p.Verbs {
 		if first, second, _ := strings.Cut(v.Name, " "); len(before) == 1 && before[0] == first && second != "" {
@@ -112,8 +112,8 @@ func (p *Program) offerNames(o *offer, before []string) {
 	}
 }
 
-// offerWords offers a flag of v, the value of one, or an argument.
-func (p *Program) offerWords(o *offer, v *Verb, before []string) {
+// completeWords offers a flag of v, the value of one, or an argument.
+func (p *Program) completeWords(o *completions, v *Verb, before []string) {
 	f := Flags(v.Name)
 	v.Make(f)
 	var open *pflag.Flag // the flag whose value comes next
@@ -131,17 +131,17 @@ func (p *Program) offerWords(o *offer, v *Verb, before []string) {
 		}
 	}
 	if open != nil {
-		p.offerValue(o, open, "")
+		p.completeValue(o, open, "")
 		return
 	}
-	if name, _, ok := strings.Cut(o.cur, "="); ok && !dashed && strings.HasPrefix(name, "--") {
+	if name, _, ok := strings.Cut(o.word, "="); ok && !dashed && strings.HasPrefix(name, "--") {
 		if flag := f.Lookup(name[2:]); flag != nil {
-			p.offerValue(o, flag, name+"=")
+			p.completeValue(o, flag, name+"=")
 		}
 		return
 	}
-	if x := argAt(parseForm(v.Args), args); x != nil && !strings.HasPrefix(o.cur, "-") {
-		p.offerKinds(o, x.names, "")
+	if x := argAt(parseArgSpecs(v.Args), args); x != nil && !strings.HasPrefix(o.word, "-") {
+		p.completePlaceholders(o, x.names, "")
 	} else if !dashed {
 		for _, s := range p.flagSections(f) {
 			for _, flag := range s.members {
@@ -167,24 +167,24 @@ func flagAwaitingValue(f *pflag.FlagSet, w string) *pflag.Flag {
 	return flag
 }
 
-// offerValue offers the values of a flag, each preceded by prefix. In a list, it completes the value after the last
+// completeValue offers the values of a flag, each preceded by prefix. In a list, it completes the value after the last
 // comma.
-func (p *Program) offerValue(o *offer, f *pflag.Flag, prefix string) {
+func (p *Program) completeValue(o *completions, f *pflag.Flag, prefix string) {
 	name, _ := pflag.UnquoteUsage(f)
 	if f.Value.Type() == "bool" {
 		name = "true|false"
 	}
 	one, list := strings.CutSuffix(name, ",…")
-	if i := strings.LastIndexByte(o.cur, ','); list && i >= len(prefix) {
-		prefix = o.cur[:i+1]
+	if i := strings.LastIndexByte(o.word, ','); list && i >= len(prefix) {
+		prefix = o.word[:i+1]
 	}
-	p.offerKinds(o, strings.Split(one, "|"), prefix)
+	p.completePlaceholders(o, strings.Split(one, "|"), prefix)
 }
 
-// offerKinds offers the values of the placeholders in names.
-func (p *Program) offerKinds(o *offer, names []string, prefix string) {
+// completePlaceholders offers the values of the placeholders in names.
+func (p *Program) completePlaceholders(o *completions, names []string, prefix string) {
 	for _, n := range names {
-		k, known := p.kind(n)
+		k, known := p.kindOf(n)
 		switch {
 		case known && k.Path != "":
 			o.path = k.Path

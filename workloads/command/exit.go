@@ -60,7 +60,7 @@ func (p *Program) flagError(v *Verb, f *pflag.FlagSet, err error) error {
 	case errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "":
 		var names []string
 		f.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-		return p.unknown(v, "flag", "--", unknown.GetSpecifiedName(), names)
+		return p.unknownNameError(v, "flag", "--", unknown.GetSpecifiedName(), names)
 	case unknown != nil: // pflag would repeat the rest of the word, as in -aPASSWORD
 		return p.withHelpHint(v, fmt.Errorf("unknown flag %q", "-"+unknown.GetSpecifiedName()))
 	case errors.As(err, &invalid):
@@ -73,8 +73,8 @@ func (p *Program) flagError(v *Verb, f *pflag.FlagSet, err error) error {
 	return p.withHelpHint(v, err)
 }
 
-// unknown returns the error for an unknown name. It suggests the nearest known name, or else points to the help.
-func (p *Program) unknown(v *Verb, what, dashes, got string, known []string) error {
+// unknownNameError returns the error for an unknown name. It suggests the nearest known name, or else points to the help.
+func (p *Program) unknownNameError(v *Verb, what, dashes, got string, known []string) error {
 	near := strict.Nearest(got, known)
 	if i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, got) }); near == "" && i >= 0 && got != "" {
 		near = known[i]

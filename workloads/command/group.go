@@ -25,9 +25,9 @@ type section[T any] struct {
 	members []T
 }
 
-// arrange sorts items into the groups, and leaves out the groups that stay empty. The items that no
+// groupIntoSections sorts items into the groups, and leaves out the groups that stay empty. The items that no
 // group names come last, under the title rest.
-func arrange[T any](items []T, name func(T) string, groups []Group, rest string) (list []section[T]) {
+func groupIntoSections[T any](items []T, name func(T) string, groups []Group, rest string) (list []section[T]) {
 	items = slices.Clone(items)
 	for _, g := range groups {
 		var members []T
@@ -47,9 +47,9 @@ func arrange[T any](items []T, name func(T) string, groups []Group, rest string)
 	return slices.DeleteFunc(append(list, section[T]{rest, items}), func(s section[T]) bool { return len(s.members) == 0 })
 }
 
-// verbSections returns all commands by task.
-func (p *Program) verbSections() []section[Verb] {
-	return arrange(p.all(), func(v Verb) string { return strings.Fields(v.Name)[0] }, p.VerbGroups, "commands")
+// commandSections returns all commands by task.
+func (p *Program) commandSections() []section[Verb] {
+	return groupIntoSections(p.allCommands(), func(v Verb) string { return strings.Fields(v.Name)[0] }, p.VerbGroups, "commands")
 }
 
 // flagSections returns the flags of a command, in groups if there are many.
@@ -60,5 +60,5 @@ func (p *Program) flagSections(f *pflag.FlagSet) []section[*pflag.Flag] {
 	if len(flags) < minGroupedFlags {
 		groups = nil
 	}
-	return arrange(flags, func(f *pflag.Flag) string { return f.Name }, groups, "flags")
+	return groupIntoSections(flags, func(f *pflag.Flag) string { return f.Name }, groups, "flags")
 }

@@ -15,8 +15,8 @@ import (
 // helpWidth is the column at which the descriptions of commands and flags are wrapped.
 const helpWidth = 100
 
-// common are the verbs that every program has.
-func (p *Program) common() []Verb {
+// builtinCommands are the verbs that every program has.
+func (p *Program) builtinCommands() []Verb {
 	plain := func(run func(c *Call) error) func(*pflag.FlagSet) Run {
 		return func(*pflag.FlagSet) Run { return func(_ context.Context, c *Call) error { return run(c) } }
 	}
@@ -24,15 +24,15 @@ func (p *Program) common() []Verb {
 		{Name: "help", Args: "[COMMAND…]", About: "show help for the program or for one command",
 			Example: p.Name + " help " + p.Verbs[0].Name, Make: plain(func(c *Call) error {
 				if len(c.Args) == 0 {
-					p.help(c.Out)
+					p.writeOverview(c.Out)
 					return nil
 				}
-				if len(p.group(c.Args[0])) > 0 && len(c.Args) == 1 {
-					return p.explainGroup(c.Out, c.Args[0])
+				if len(p.groupMembers(c.Args[0])) > 0 && len(c.Args) == 1 {
+					return p.writeGroupHelp(c.Out, c.Args[0])
 				}
-				v, _, err := p.find(c.Args)
+				v, _, err := p.findCommand(c.Args)
 				if err == nil {
-					p.explain(c.Out, v)
+					p.writeHelp(c.Out, v)
 				}
 				return err
 			})},
@@ -42,13 +42,13 @@ func (p *Program) common() []Verb {
 			About:   "print a shell completion script",
 			Text:    completionText(p.Name),
 			Example: `eval "$(` + p.Name + ` completion bash)"`,
-			Make:    plain(func(c *Call) error { return p.script(c.Out, c.Args[0]) }),
+			Make:    plain(func(c *Call) error { return p.writeScript(c.Out, c.Args[0]) }),
 		},
 		{
 			Name:    "man",
 			About:   "print the manual page",
 			Example: p.Name + " man > " + p.Name + ".1 && man ./" + p.Name + ".1",
-			Make:    plain(func(c *Call) error { return p.manual(c.Out) }),
+			Make:    plain(func(c *Call) error { return p.writeManual(c.Out) }),
 		},
 		{Name: "version", About: "print the version", Example: p.Name + " version", Make: plain(func(c *Call) error {
 			_, err := fmt.Fprintln(c.Out, p.Name, version.String(), runtime.Version(), runtime.GOOS+"/"+runtime.GOARCH)
@@ -57,17 +57,17 @@ func (p *Program) common() []Verb {
 	}
 }
 
-// help writes the first screen: the commands to start with, and all verbs by task.
-func (p *Program) help(w io.Writer) {
+// writeOverview writes the first screen: the commands to start with, and all verbs by task.
+func (p *Program) writeOverview(w io.Writer) {
 	fmt.Fprintf(w, "%s %s.\n\nstart here:\n%s\nusage: %s COMMAND [flags]\n", p.Name, p.About, indent(p.Start), p.Name)
 	width := 0
-	for _, v := range p.all() {
-		width = max(width, len([]rune(v.call())))
+	for _, v := range p.allCommands() {
+		width = max(width, len([]rune(v.synopsis())))
 	}
-	for _, s := range p.verbSections() {
+	for _, s := range p.commandSections() {
 		fmt.Fprintf(w, "\n%s:\n", s.title)
 		for _, v := range s.members {
-			fmt.Fprintf(w, "  %-*s  %s\n", width, v.call(), wrap(v.About, width+4))
+			fmt.Fprintf(w, "  %-*s  %s\n", width, v.synopsis(), wrap(v.About, width+4))
 		}
 	}
 	fmt.Fprintf(w, "\n'%s help COMMAND' shows a command's flags and an example.\n%s\n", p.Name, exitText)
@@ -75,12 +75,12 @@ func (p *Program) help(w io.Writer) {
 
 const exitText = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 a stated target was not met."
 
-// call is the verb with its arguments.
-func (v *Verb) call() string { return strings.TrimSpace(v.Name + " " + v.Args) }
+// synopsis is the verb with its arguments.
+func (v *Verb) synopsis() string { return strings.TrimSpace(v.Name + " " + v.Args) }
 
 // usage is the whole form of a command line.
 func (p *Program) usage(v *Verb, flags bool) string {
-	text := p.Name + " " + v.call()
+	text := p.Name + " " + v.synopsis()
 	if v.Needs != "" {
 		text += " " + v.Needs
 	}
@@ -93,8 +93,8 @@ func (p *Program) usage(v *Verb, flags bool) string {
 	return text
 }
 
-// explain writes the help for one verb.
-func (p *Program) explain(w io.Writer, v *Verb) {
+// writeHelp writes the help for one verb.
+func (p *Program) writeHelp(w io.Writer, v *Verb) {
 	f := Flags(v.Name)
 	v.Make(f)
 	fmt.Fprintf(w, "%s %s: %s\n\nusage: %s\n", p.Name, v.Name, v.About, p.usage(v, f.HasFlags()))
@@ -115,13 +115,13 @@ func (p *Program) explain(w io.Writer, v *Verb) {
 	}
 }
 
-// explainGroup writes the help for the two-word verbs whose first word is name.
-func (p *Program) explainGroup(w io.Writer, name string) error {
-	for _, second := range p.group(name) {
-		v := p.verb([]string{name, second})
+// writeGroupHelp writes the help for the two-word verbs whose first word is name.
+func (p *Program) writeGroupHelp(w io.Writer, name string) error {
+	for _, second := range p.groupMembers(name) {
+		v := p.matchCommand([]string{name, second})
 		fmt.Fprintf(w, "%s: %s\n%s\n", p.usage(v, true), v.About, indent(v.Example))
 	}
-	_, err := fmt.Fprintf(w, "'%s help %s %s' lists the flags.\n", p.Name, name, p.group(name)[0])
+	_, err := fmt.Fprintf(w, "'%s help %s %s' lists the flags.\n", p.Name, name, p.groupMembers(name)[0])
 	return err
 }
 

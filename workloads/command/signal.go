@@ -25,9 +25,9 @@ func Interrupted() context.Context {
 	return ctx
 }
 
-// protect returns a context that every terminating signal ends, instead of ending the process.
+// signalContext returns a context that every terminating signal ends, instead of ending the process.
 // The caller must call release when its results are saved.
-func protect(ctx context.Context, errOut io.Writer) (_ context.Context, release func()) {
+func signalContext(ctx context.Context, errOut io.Writer) (_ context.Context, release func()) {
 	// A write to a closed pipe then fails instead of ending the process, also for the last message.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	signals := make(chan os.Signal, 1)

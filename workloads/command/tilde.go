@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// tildes matches a ~ at the start of a word, or where shells do not expand it: after a flag's "=", a device prefix's
-// ":" or a comma.
-var tildes = regexp.MustCompile(`(^|[=:,])~(/|$)`)
+// tildePattern matches a ~ at the start of a word, or where shells do not expand it: after a flag's "=", a device
+// prefix's ":" or a comma.
+var tildePattern = regexp.MustCompile(`(^|[=:,])~(/|$)`)
 
 // expandTildes replaces each ~ that the shell left in a command line with the home directory. It skips URLs, and does
 // nothing if the current directory has an entry called ~.
@@ -22,8 +22,8 @@ func expandTildes(words []string) []string {
 	for i, w := range words {
 		out[i] = w
 		if !strings.Contains(w, "://") { // a URL's password may contain anything
-			out[i] = tildes.ReplaceAllStringFunc(w, func(s string) string {
-				m := tildes.FindStringSubmatch(s)
+			out[i] = tildePattern.ReplaceAllStringFunc(w, func(s string) string {
+				m := tildePattern.FindStringSubmatch(s)
 				return m[1] + filepath.Clean(home) + m[2]
 			})
 		}

@@ -13,30 +13,30 @@ import (
 	"headroom/workloads/units"
 )
 
-// value is a flag whose text a parser of package units reads.
-type value[T any] struct {
-	to         *T
-	text       string
-	parse      func(string) (T, error)
-	kind       string // the placeholder that help shows for the value
-	allowEmpty bool   // an empty text is allowed
+// flagValue is a flag whose text a parser of package units reads.
+type flagValue[T any] struct {
+	dest        *T
+	text        string
+	parse       func(string) (T, error)
+	placeholder string // the placeholder that help shows for the value
+	allowEmpty  bool   // an empty text is allowed
 }
 
 // String implements pflag.Value.
-func (v *value[T]) String() string { return v.text }
+func (v *flagValue[T]) String() string { return v.text }
 
 // Set implements pflag.Value.
-func (v *value[T]) Set(s string) (err error) {
+func (v *flagValue[T]) Set(s string) (err error) {
 	v.text = s
 	if s == "" && v.allowEmpty {
 		return nil
 	}
-	*v.to, err = v.parse(s)
+	*v.dest, err = v.parse(s)
 	return err
 }
 
 // Type implements pflag.Value.
-func (v *value[T]) Type() string { return v.kind }
+func (v *flagValue[T]) Type() string { return v.placeholder }
 
 // Var adds a flag that parse reads, such as units.ParseDuration. The default is
 // written as a user would write it; an empty one leaves to as it is.
@@ -47,10 +47,10 @@ func Var[T any](f *pflag.FlagSet, to *T, name, byDefault, usage string, parse fu
 		reflect.TypeFor[units.Rate]():    "RATE",
 		reflect.TypeFor[float64]():       "PERCENT",
 	}[reflect.TypeFor[T]()]
-	add(f, &value[T]{to: to, parse: parse, kind: kind}, name, byDefault, usage)
+	addFlag(f, &flagValue[T]{dest: to, parse: parse, placeholder: kind}, name, byDefault, usage)
 }
 
-func add[T any](f *pflag.FlagSet, v *value[T], name, byDefault, usage string) {
+func addFlag[T any](f *pflag.FlagSet, v *flagValue[T], name, byDefault, usage string) {
 	v.allowEmpty = byDefault == ""
 	if byDefault != "" {
 		if err := v.Set(byDefault); err != nil {
@@ -83,7 +83,7 @@ func Choice[T ~string](f *pflag.FlagSet, to *T, name string, byDefault T, usage 
 		}
 		return T(s), nil
 	}
-	add(f, &value[T]{to: to, parse: one, kind: strings.Join(texts, "|")}, name, string(byDefault), usage)
+	addFlag(f, &flagValue[T]{dest: to, parse: one, placeholder: strings.Join(texts, "|")}, name, string(byDefault), usage)
 }
 
 // Percent returns a parser for a percentage from least to most, such as "66.7%" or "66.7". The value of 50% is 0.5.
@@ -99,7 +99,7 @@ func Percent(least, most float64) func(string) (float64, error) {
 
 // Count adds a flag for a non-negative integer, such as 1000, 1,000 or 1k. If the flag is absent, *to is unchanged.
 func Count(f *pflag.FlagSet, to *int, name, usage string) {
-	add(f, &value[int]{to: to, kind: "N", parse: func(s string) (int, error) {
+	addFlag(f, &flagValue[int]{dest: to, placeholder: "N", parse: func(s string) (int, error) {
 		n, err := units.ParseCount(s)
 		return int(n), err
 	}}, name, "", usage)

@@ -19,11 +19,11 @@ import (
 	"headroom/workloads/units"
 )
 
-// asStage is one stage of an asbench file.
-type asStage struct {
-	at    int               // the line on which the stage starts
-	line  map[string]int    // the line of each key
-	value map[string]string // the value of each key
+// asbenchStage is one stage of an asbench file.
+type asbenchStage struct {
+	startLine int               // the line on which the stage starts
+	lines     map[string]int    // the line of each key
+	values    map[string]string // the value of each key
 }
 
 // asbenchKeys are the keys of a stage (asbench 2.2).
@@ -31,18 +31,18 @@ var asbenchKeys = map[string]bool{"stage": true, "desc": true, "duration": true,
 	"key-start": true, "key-end": true, "read-bins": true, "write-bins": true, "pause": true, "batch-size": true, "batch-read-size": true,
 	"batch-write-size": true, "batch-delete-size": true, "async": true, "random": true, "expiration-time": true, "udf": true, "ttl": true}
 
-// asbench converts one file.
-type asbench struct {
+// asbenchConverter converts one file.
+type asbenchConverter struct {
 	file  string
 	w     *workloads.Workload
 	notes []Note
 	// All stages of a workload share these settings. Each field that ends in At is the line that set one.
 	first, last int64 // the key range
-	keysAt      int
-	sizeAt      int
-	n           int // number of the current stage, starting at 1
-	batchAt     int
-	ttlAt       int
+	keysLine    int
+	sizeLine    int
+	stageNumber int // number of the current stage, starting at 1
+	batchLine   int
+	ttlLine     int
 }
 
 // Asbench converts a stage file of asbench (--workload-stages). An insert stage
@@ -52,33 +52,33 @@ func Asbench(name string, b []byte) (*workloads.Workload, []Note, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	w, err := base(name)
+	w, err := baseWorkload(name)
 	if err != nil {
 		return nil, nil, err
 	}
 	w.Keys.Distribution, w.Records = "uniform", 1_000_000
-	a := &asbench{file: name, w: w}
+	a := &asbenchConverter{file: name, w: w}
 	for i := range stages {
-		a.n = i + 1
-		if err := a.stage(&stages[i]); err != nil {
-			return nil, a.notes, errors.New(text.Brief(fmt.Sprintf("%s:%d: %s", name, stages[i].at, err)))
+		a.stageNumber = i + 1
+		if err := a.convertStage(&stages[i]); err != nil {
+			return nil, a.notes, errors.New(text.Brief(fmt.Sprintf("%s:%d: %s", name, stages[i].startLine, err)))
 		}
 	}
 	if len(w.Stages) == 0 {
 		return nil, a.notes, fmt.Errorf("%s: no stage reads or writes, so there is nothing to measure", name)
 	}
 	w.Mix = w.Stages[slices.IndexFunc(w.Stages, func(s workloads.Stage) bool { return s.Mix != w.Mix })].Mix // not that of a pause
-	if a.keysAt == 0 {
+	if a.keysLine == 0 {
 		a.notes = append(a.notes, Note{Key: "keys", Kind: Close, Text: "asbench defaults to 1000000 keys (-k)"})
 	}
-	if a.sizeAt == 0 {
+	if a.sizeLine == 0 {
 		w.ValueSize = workloads.FixedSize(4)
 		a.notes = append(a.notes, Note{Key: "object-spec", Kind: Close, Text: "asbench defaults to one integer of 4 bytes (-o I4)"})
 	}
 	return w, a.notes, nil
 }
 
-func parseStages(name string, b []byte) ([]asStage, error) {
+func parseStages(name string, b []byte) ([]asbenchStage, error) {
 	f, err := strict.Read(name, b, strict.Kind{What: "a file of stages", Limit: MaxFile})
 	if err != nil {
 		return nil, err
@@ -87,9 +87,9 @@ func parseStages(name string, b []byte) ([]asStage, error) {
 	if !ok {
 		return nil, fmt.Errorf("%s: want a list of asbench stages, such as \"- stage: 1\"", name)
 	}
-	var stages []asStage
+	var stages []asbenchStage
 	for _, n := range list.Values {
-		s := asStage{at: n.GetToken().Position.Line, line: map[string]int{}, value: map[string]string{}}
+		s := asbenchStage{startLine: n.GetToken().Position.Line, lines: map[string]int{}, values: map[string]string{}}
 		err := f.Block(n, strict.Label{Block: "a stage: "}, func(key *token.Token, v ast.Node) error {
 			value, single := strict.Scalar(v)
 			if !single && key.Value == "object-spec" {
@@ -98,8 +98,8 @@ func parseStages(name string, b []byte) ([]asStage, error) {
 			if !single && key.Value != "udf" && asbenchKeys[key.Value] {
 				return f.Fault(v.GetToken(), "%s: want a single value", key.Value)
 			}
-			s.line[key.Value] = key.Position.Line
-			s.value[key.Value] = strings.TrimSpace(value)
+			s.lines[key.Value] = key.Position.Line
+			s.values[key.Value] = strings.TrimSpace(value)
 			return nil
 		})
 		if err != nil {
@@ -110,21 +110,21 @@ func parseStages(name string, b []byte) ([]asStage, error) {
 	return stages, nil
 }
 
-func (a *asbench) note(s *asStage, key string, kind Kind, format string, args ...any) {
-	a.notes = append(a.notes, Note{Line: s.line[key], Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)})
+func (a *asbenchConverter) addNote(s *asbenchStage, key string, kind Kind, format string, args ...any) {
+	a.notes = append(a.notes, Note{Line: s.lines[key], Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
 // noteEarlierStages adds a note if the earlier stages did not set key. For those, asbench uses the value from its
 // command line, which the file does not show.
-func (a *asbench) noteEarlierStages(s *asStage, key, usual string) {
-	if a.n > 1 {
-		a.note(s, key, Close, "applied to all stages; in asbench, earlier stages use the command line's value, %s by default", usual)
+func (a *asbenchConverter) noteEarlierStages(s *asbenchStage, key, usual string) {
+	if a.stageNumber > 1 {
+		a.addNote(s, key, Close, "applied to all stages; in asbench, earlier stages use the command line's value, %s by default", usual)
 	}
 }
 
 // number parses a non-negative integer, or returns standard if the stage lacks the key. A TTL may be negative.
-func (s *asStage) number(key string, standard int64) (int64, error) {
-	text, ok := s.value[key]
+func (s *asbenchStage) number(key string, standard int64) (int64, error) {
+	text, ok := s.values[key]
 	if !ok {
 		return standard, nil
 	}
@@ -142,44 +142,45 @@ func (s *asStage) number(key string, standard int64) (int64, error) {
 	return v, nil
 }
 
-func (a *asbench) stage(s *asStage) error {
-	if s.value["workload"] == "" {
+func (a *asbenchConverter) convertStage(s *asbenchStage) error {
+	if s.values["workload"] == "" {
 		return errors.New("a stage without workload")
 	}
-	if n, err := s.number("stage", int64(a.n)); err != nil || n != int64(a.n) {
-		return fmt.Errorf("stage: %s, want %d: asbench runs stages that are numbered in order", text.Quote(s.value["stage"]), a.n)
+	if n, err := s.number("stage", int64(a.stageNumber)); err != nil || n != int64(a.stageNumber) {
+		return fmt.Errorf("stage: %s, want %d: asbench runs stages that are numbered in order",
+			text.Quote(s.values["stage"]), a.stageNumber)
 	}
 	if err := a.convertShared(s); err != nil {
 		return err
 	}
-	desc := printable(s.value["desc"])
+	desc := printable(s.values["desc"])
 	st := workloads.Stage{Name: desc[:min(len(desc), 100)], Factor: 1, RampTo: -1, RampToFactor: -1}
-	kind, args, more := strings.Cut(strings.ToUpper(s.value["workload"]), ",")
+	kind, args, more := strings.Cut(strings.ToUpper(s.values["workload"]), ",")
 	if more && strings.TrimSpace(args) == "" {
-		return fmt.Errorf("workload: %q: no percentage after the comma", s.value["workload"])
+		return fmt.Errorf("workload: %q: no percentage after the comma", s.values["workload"])
 	}
-	if err := a.workload(s, &st, kind, args); err != nil {
+	if err := a.convertMix(s, &st, kind, args); err != nil {
 		return err
 	}
-	_, timed := s.value["duration"]
+	_, timed := s.values["duration"]
 	switch {
-	case kind == "I" && a.n == 1:
-		a.note(s, "workload", Close, "the first insert stage becomes the load phase, which has no rate or time limit")
+	case kind == "I" && a.stageNumber == 1:
+		a.addNote(s, "workload", Close, "the first insert stage becomes the load phase, which has no rate or time limit")
 		return nil
 	case kind == "I" && !timed:
-		a.note(s, "workload", Dropped, "an insert stage without a duration is left out; give it a duration")
+		a.addNote(s, "workload", Dropped, "an insert stage without a duration is left out; give it a duration")
 		return nil
 	case kind == "I":
-		a.note(s, "workload", Close, "inserts for the stage's duration; asbench continues until all keys are inserted")
+		a.addNote(s, "workload", Close, "inserts for the stage's duration; asbench continues until all keys are inserted")
 	case kind == "DB":
-		a.note(s, "workload", Dropped, "DB deletes bins of a range of keys once; the whole stage is left out")
+		a.addNote(s, "workload", Dropped, "DB deletes bins of a range of keys once; the whole stage is left out")
 		return nil
 	}
-	return a.timing(s, &st)
+	return a.convertTiming(s, &st)
 }
 
-// timing sets duration, rate and pause, and adds the stage.
-func (a *asbench) timing(s *asStage, st *workloads.Stage) error {
+// convertTiming sets duration, rate and pause, and adds the stage.
+func (a *asbenchConverter) convertTiming(s *asbenchStage, st *workloads.Stage) error {
 	seconds, err := s.number("duration", 10)
 	if err != nil {
 		return err
@@ -194,9 +195,9 @@ func (a *asbench) timing(s *asStage, st *workloads.Stage) error {
 	}
 	if tps > 0 {
 		st.Rate, st.Factor = units.Rate(tps), 0
-		a.note(s, "tps", Close, "asbench's rate falls when the target stalls; here the load is open loop, so requests queue up")
+		a.addNote(s, "tps", Close, "asbench's rate falls when the target stalls; here the load is open loop, so requests queue up")
 	} else {
-		a.note(s, "stage", Flag,
+		a.addNote(s, "stage", Flag,
 			"--closed 16: the stage sets no tps, so asbench would run 16 unthrottled threads (-z); use --rate for a fixed rate")
 	}
 	pause, err := s.number("pause", 0)
@@ -204,7 +205,7 @@ func (a *asbench) timing(s *asStage, st *workloads.Stage) error {
 		return err
 	}
 	if pause > 0 {
-		a.note(s, "pause", Close, "a random pause of 1 to %d s becomes a fixed pause of %.1f s", pause, float64(pause+1)/2)
+		a.addNote(s, "pause", Close, "a random pause of 1 to %d s becomes a fixed pause of %.1f s", pause, float64(pause+1)/2)
 		a.w.Stages = append(a.w.Stages, workloads.Stage{Name: "pause", Duration: time.Duration(pause+1) * time.Second / 2,
 			RampTo: -1, RampToFactor: -1})
 	}
@@ -215,8 +216,8 @@ func (a *asbench) timing(s *asStage, st *workloads.Stage) error {
 // maxPercentages is the number of percentages that may follow each kind of workload.
 var maxPercentages = map[string]int{"I": 0, "DB": 0, "RU": 3, "RR": 3, "RUF": 4, "RUD": 4}
 
-// workload sets the mix: RU,r | RR,r | RUF,r,w | RUD,r,w | I | DB.
-func (a *asbench) workload(s *asStage, st *workloads.Stage, kind, args string) error {
+// convertMix sets the mix: RU,r | RR,r | RUF,r,w | RUD,r,w | I | DB.
+func (a *asbenchConverter) convertMix(s *asbenchStage, st *workloads.Stage, kind, args string) error {
 	var share []float64
 	for part := range strings.SplitSeq(args, ",") {
 		if args == "" {
@@ -229,17 +230,17 @@ func (a *asbench) workload(s *asStage, st *workloads.Stage, kind, args string) e
 		share = append(share, v)
 	}
 	if most, known := maxPercentages[kind]; known && len(share) > most {
-		return fmt.Errorf("workload: %q has too many percentages", s.value["workload"])
+		return fmt.Errorf("workload: %q has too many percentages", s.values["workload"])
 	}
 	if len(share) == 0 && (kind == "RUF" || kind == "RUD") {
 		share = []float64{40, 40}
-		a.note(s, "workload", Close, "asbench defaults to 40 %% reads, 40 %% writes and 20 %% other operations")
+		a.addNote(s, "workload", Close, "asbench defaults to 40 %% reads, 40 %% writes and 20 %% other operations")
 	}
 	get, write := workloads.Get, workloads.Update
-	if n, _ := s.number("batch-read-size", a.batch(s)); n > 1 {
+	if n, _ := s.number("batch-read-size", a.batchSize(s)); n > 1 {
 		get = workloads.BatchGet
 	}
-	if n, _ := s.number("batch-write-size", a.batch(s)); n > 1 {
+	if n, _ := s.number("batch-write-size", a.batchSize(s)); n > 1 {
 		write = workloads.BatchPut
 	}
 	whole := 1 // percentages after this many are shares of whole records
@@ -261,29 +262,29 @@ func (a *asbench) workload(s *asStage, st *workloads.Stage, kind, args string) e
 		st.Mix[get], st.Mix[write], st.Mix[workloads.Delete] = share[0], share[1], 100-share[0]-share[1]
 		if kind == "RUF" {
 			st.Mix[workloads.Operate], st.Mix[workloads.Delete] = st.Mix[workloads.Delete], 0
-			a.note(s, "workload", Close, "the %v %% of Lua UDF calls become operate, which increments and reads a counter",
+			a.addNote(s, "workload", Close, "the %v %% of Lua UDF calls become operate, which increments and reads a counter",
 				st.Mix[workloads.Operate])
 		}
 	default:
-		return fmt.Errorf("workload: %q is none of I; RU,reads; RR,reads; RUF,reads,writes; RUD,reads,writes; DB", s.value["workload"])
+		return fmt.Errorf("workload: %q is none of I; RU,reads; RR,reads; RUF,reads,writes; RUD,reads,writes; DB", s.values["workload"])
 	}
 	for _, v := range share[min(whole, len(share)):] {
 		if v != 100 {
-			a.note(s, "workload", Close, "reads and writes of single bins (%v %% of whole records) access the whole record", v)
+			a.addNote(s, "workload", Close, "reads and writes of single bins (%v %% of whole records) access the whole record", v)
 		}
 	}
 	return nil
 }
 
-// batch is the older key for both batch sizes.
-func (a *asbench) batch(s *asStage) int64 {
+// batchSize is the older key for both batch sizes.
+func (a *asbenchConverter) batchSize(s *asbenchStage) int64 {
 	n, _ := s.number("batch-size", 1)
 	return n
 }
 
 // convertShared converts the settings that all stages of a workload share: keys, size, batch size and TTL. It also
 // notes the settings that have no counterpart.
-func (a *asbench) convertShared(s *asStage) error {
+func (a *asbenchConverter) convertShared(s *asbenchStage) error {
 	from, err := s.number("key-start", 0)
 	if err != nil {
 		return err
@@ -292,24 +293,24 @@ func (a *asbench) convertShared(s *asStage) error {
 	if err != nil {
 		return err
 	}
-	if s.value["key-start"] != "" || s.value["key-end"] != "" {
+	if s.values["key-start"] != "" || s.values["key-end"] != "" {
 		switch {
 		case to <= from:
 			return fmt.Errorf("key-end %d is not above key-start %d", to, from)
-		case a.keysAt == 0:
-			a.keysAt = s.at
+		case a.keysLine == 0:
+			a.keysLine = s.startLine
 			a.first = from
 			a.last = to
 			a.w.Records = to - from
-			a.noteEarlierStages(s, either(s.value["key-end"] != "", "key-end", "key-start"), "a million keys (-k)")
+			a.noteEarlierStages(s, ifElse(s.values["key-end"] != "", "key-end", "key-start"), "a million keys (-k)")
 			if from != 0 {
-				a.note(s, "key-start", Close, "keys begin at 0: %d records", to-from)
+				a.addNote(s, "key-start", Close, "keys begin at 0: %d records", to-from)
 			}
 		case from != a.first || to != a.last:
-			return differs("the key range", a.keysAt)
+			return differingStagesError("the key range", a.keysLine)
 		}
 	}
-	if err := a.objectSpec(s); err != nil {
+	if err := a.convertObjectSpec(s); err != nil {
 		return err
 	}
 	if err := a.convertBatchAndTTL(s); err != nil {
@@ -320,56 +321,56 @@ func (a *asbench) convertShared(s *asStage) error {
 }
 
 // convertBatchAndTTL converts the batch sizes and the TTL.
-func (a *asbench) convertBatchAndTTL(s *asStage) error {
+func (a *asbenchConverter) convertBatchAndTTL(s *asbenchStage) error {
 	for _, key := range []string{"batch-size", "batch-read-size", "batch-write-size"} {
 		n, err := s.number(key, 1)
-		if key == "batch-size" && s.value["batch-read-size"] != "" && s.value["batch-write-size"] != "" {
+		if key == "batch-size" && s.values["batch-read-size"] != "" && s.values["batch-write-size"] != "" {
 			n = 1 // both override it
 		}
 		switch {
 		case err != nil:
 			return err
 		case n <= 1:
-		case a.batchAt == 0:
-			a.batchAt = s.line[key]
+		case a.batchLine == 0:
+			a.batchLine = s.lines[key]
 			a.w.BatchSize = int(min(n, math.MaxInt32)) // other stages have single operations
 		case n != int64(a.w.BatchSize):
-			return differs(key, a.batchAt)
+			return differingStagesError(key, a.batchLine)
 		}
 	}
-	key := either(s.value["expiration-time"] == "" && s.value["ttl"] != "", "ttl", "expiration-time")
+	key := ifElse(s.values["expiration-time"] == "" && s.values["ttl"] != "", "ttl", "expiration-time")
 	ttl, err := s.number(key, 0)
 	switch {
-	case err != nil || s.value[key] == "":
+	case err != nil || s.values[key] == "":
 		return err
-	case s.value["ttl"] != "" && key != "ttl":
+	case s.values["ttl"] != "" && key != "ttl":
 		return errors.New("give either ttl or expiration-time")
 	case ttl < -2 || ttl > math.MaxUint32:
 		return fmt.Errorf("%s: %d, want -2 to %d", key, ttl, uint32(math.MaxUint32))
-	case a.ttlAt == 0:
-		a.ttlAt = s.line[key]
+	case a.ttlLine == 0:
+		a.ttlLine = s.lines[key]
 		a.w.TTL = time.Duration(max(ttl, 0)) * time.Second
 		if ttl > 0 {
 			a.noteEarlierStages(s, key, "that of the namespace (-e 0)")
 		}
 	case time.Duration(max(ttl, 0))*time.Second != a.w.TTL:
-		return differs(key, a.ttlAt)
+		return differingStagesError(key, a.ttlLine)
 	}
 	if ttl < 0 {
-		a.note(s, key, Close, "%d: writes name no TTL, which is the same only if the namespace has no default TTL", ttl)
+		a.addNote(s, key, Close, "%d: writes name no TTL, which is the same only if the namespace has no default TTL", ttl)
 	}
 	return nil
 }
 
-// differs rejects a setting that changes between stages, which a workload cannot express.
-func differs(key string, line int) error {
+// differingStagesError rejects a setting that changes between stages, which a workload cannot express.
+func differingStagesError(key string, line int) error {
 	return fmt.Errorf("%s: differs from line %d, but all stages of a workload share this setting; convert the stages as separate files",
 		key, line)
 }
 
-// objectSpec takes the value size from the stage's object specification.
-func (a *asbench) objectSpec(s *asStage) error {
-	spec, ok := s.value["object-spec"]
+// convertObjectSpec takes the value size from the stage's object specification.
+func (a *asbenchConverter) convertObjectSpec(s *asbenchStage) error {
+	spec, ok := s.values["object-spec"]
 	if !ok {
 		return nil
 	}
@@ -377,23 +378,23 @@ func (a *asbench) objectSpec(s *asStage) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("object-spec: %w", err)
-	case a.sizeAt == 0:
-		a.sizeAt = s.line["object-spec"]
+	case a.sizeLine == 0:
+		a.sizeLine = s.lines["object-spec"]
 		a.w.ValueSize = workloads.FixedSize(size)
 		a.noteEarlierStages(s, "object-spec", "an integer (-o I4)")
 	case size != a.w.ValueSize.Max:
-		return differs("object-spec", a.sizeAt)
+		return differingStagesError("object-spec", a.sizeLine)
 	}
 	if strings.ContainsAny(spec, "[{") {
-		a.note(s, "object-spec", Close, "the elements of the lists and maps are one value of %v", size)
+		a.addNote(s, "object-spec", Close, "the elements of the lists and maps are one value of %v", size)
 	}
 	return nil
 }
 
 // noteUnsupported adds a note for each key that has no counterpart.
-func (a *asbench) noteUnsupported(s *asStage) {
+func (a *asbenchConverter) noteUnsupported(s *asbenchStage) {
 	for _, key := range []string{"read-bins", "write-bins", "async", "random", "udf", "batch-delete-size"} {
-		if _, ok := s.value[key]; !ok {
+		if _, ok := s.values[key]; !ok {
 			continue
 		}
 		text := map[string]string{
@@ -404,16 +405,16 @@ func (a *asbench) noteUnsupported(s *asStage) {
 			"udf":               "there are no Lua functions",
 			"batch-delete-size": "deletes are single",
 		}[key]
-		a.note(s, key, Dropped, "%s", text)
+		a.addNote(s, key, Dropped, "%s", text)
 	}
-	for _, key := range slices.Sorted(maps.Keys(s.value)) {
+	for _, key := range slices.Sorted(maps.Keys(s.values)) {
 		if !asbenchKeys[key] {
-			a.note(s, key, Dropped, "unknown key of an asbench stage")
+			a.addNote(s, key, Dropped, "unknown key of an asbench stage")
 		}
 	}
 }
 
-func either(yes bool, a, b string) string {
+func ifElse(yes bool, a, b string) string {
 	if yes {
 		return a
 	}

@@ -88,8 +88,8 @@ func File(name string, b []byte) (*workloads.Workload, []Note, error) {
 	return w, notes, nil
 }
 
-// base returns the workload from which a conversion starts.
-func base(name string) (*workloads.Workload, error) {
+// baseWorkload returns the workload from which a conversion starts.
+func baseWorkload(name string) (*workloads.Workload, error) {
 	w, err := workloads.Load("ycsb-a")
 	if err != nil {
 		return nil, err

@@ -16,8 +16,8 @@ const maxSpecDepth = 32
 
 // The tokens of an asbench object specification.
 var (
-	specRepeat = regexp.MustCompile(`^(\d+) *\* *`)
-	specScalar = regexp.MustCompile(`^(?:(?i:true|false)|[ISB]\d+|[IDbTF]|"(?:[^"\\]|\\.)*"|-?0[xX][0-9a-fA-F]+|-?\d+(?:\.\d*)?f?)`)
+	repeatPattern = regexp.MustCompile(`^(\d+) *\* *`)
+	scalarPattern = regexp.MustCompile(`^(?:(?i:true|false)|[ISB]\d+|[IDbTF]|"(?:[^"\\]|\\.)*"|-?0[xX][0-9a-fA-F]+|-?\d+(?:\.\d*)?f?)`)
 )
 
 // specParser reads an asbench object specification, such as "I4, [10*S20], {5*I2:B100}".
@@ -46,15 +46,15 @@ func (p *specParser) fail(format string, args ...any) {
 	}
 }
 
-// take consumes token if it comes next.
-func (p *specParser) take(token string) (ok bool) {
+// consume consumes token if it comes next.
+func (p *specParser) consume(token string) (ok bool) {
 	p.rest, ok = strings.CutPrefix(strings.TrimSpace(p.rest), token)
 	p.rest = strings.TrimSpace(p.rest)
 	return ok
 }
 
-// bounded rejects a size that no record can have. Products of bounded sizes do not overflow.
-func (p *specParser) bounded(size int64) int64 {
+// checkSize rejects a size that no record can have. Products of bounded sizes do not overflow.
+func (p *specParser) checkSize(size int64) int64 {
 	if size > workloads.MaxValueSize {
 		p.fail("a record of more than %v", units.Bytes(workloads.MaxValueSize))
 		return 0
@@ -64,24 +64,24 @@ func (p *specParser) bounded(size int64) int64 {
 
 func (p *specParser) number(digits string) int64 {
 	n, _ := strconv.ParseInt(digits, 10, 64) // the largest number if it is out of range
-	return p.bounded(n)
+	return p.checkSize(n)
 }
 
 // elements reads a comma-separated sequence of values, or of KEY:VALUE pairs.
 func (p *specParser) elements(depth int, pairs bool) (sum int64) {
-	for more := true; more && p.err == nil; more = p.take(",") {
+	for more := true; more && p.err == nil; more = p.consume(",") {
 		times := int64(1)
-		if m := specRepeat.FindStringSubmatch(p.rest); m != nil {
+		if m := repeatPattern.FindStringSubmatch(p.rest); m != nil {
 			times = p.number(m[1])
 			p.rest = p.rest[len(m[0]):]
 		}
 		size := p.value(depth)
-		if pairs && !p.take(":") {
+		if pairs && !p.consume(":") {
 			p.fail("a map entry without a colon")
 		} else if pairs {
 			size += p.value(depth)
 		}
-		sum = p.bounded(sum + times*size)
+		sum = p.checkSize(sum + times*size)
 	}
 	return sum
 }
@@ -89,16 +89,16 @@ func (p *specParser) elements(depth int, pairs bool) (sum int64) {
 func (p *specParser) value(depth int) int64 {
 	for open, end := range map[string]string{"[": "]", "{": "}"} {
 		switch {
-		case !p.take(open):
+		case !p.consume(open):
 			continue
 		case depth == maxSpecDepth:
 			p.fail("more than %d levels of nesting", maxSpecDepth)
 			return 0
-		case p.take(end):
+		case p.consume(end):
 			return 0
 		}
 		size := p.elements(depth+1, open == "{")
-		if !p.take(end) {
+		if !p.consume(end) {
 			p.fail("missing %s", end)
 		}
 		return size
@@ -107,7 +107,7 @@ func (p *specParser) value(depth int) int64 {
 }
 
 func (p *specParser) scalar() int64 {
-	token := specScalar.FindString(p.rest)
+	token := scalarPattern.FindString(p.rest)
 	p.rest = p.rest[len(token):]
 	switch {
 	case token == "":
@@ -120,7 +120,7 @@ func (p *specParser) scalar() int64 {
 		if err != nil {
 			p.fail("invalid string %s", text.Quote(token))
 		}
-		return p.bounded(int64(len(s)))
+		return p.checkSize(int64(len(s)))
 	case strings.ContainsAny(token[:1], "bTFtf"):
 		return 1
 	case strings.ContainsAny(token[:1], "ISB"):

@@ -22,8 +22,8 @@ type property struct {
 	key, value string
 }
 
-// ycsb holds the state of the conversion of one file.
-type ycsb struct {
+// ycsbConverter holds the state of the conversion of one file.
+type ycsbConverter struct {
 	file  string
 	props map[string]property
 	used  map[string]bool
@@ -40,32 +40,32 @@ func Properties(name string, text []byte) (*workloads.Workload, []Note, error) {
 	if len(list) == 0 {
 		return nil, nil, fmt.Errorf("%s: no property: want lines such as recordcount=1000", name)
 	}
-	w, err := base(name)
+	w, err := baseWorkload(name)
 	if err != nil {
 		return nil, nil, err
 	}
-	y := &ycsb{file: name, props: map[string]property{}, used: map[string]bool{}}
+	y := &ycsbConverter{file: name, props: map[string]property{}, used: map[string]bool{}}
 	y.addProperties(list)
 	if class := y.value("workload", "site.ycsb.workloads.CoreWorkload"); !strings.HasSuffix(class, "CoreWorkload") && class != "core" {
 		y.fail("workload", "%q: only CoreWorkload can be converted", class)
 		return nil, nil, y.err
 	}
-	y.records(w)
-	y.mix(w)
-	y.keys(w)
-	y.sizes(w)
-	y.fields(w)
+	y.convertRecords(w)
+	y.convertMix(w)
+	y.convertKeys(w)
+	y.convertSizes(w)
+	y.convertFields(w)
 	if w.Mix[workloads.Scan] > 0 {
-		y.scans(w)
+		y.convertScans(w)
 	}
-	y.flags()
+	y.noteRunFlags()
 	if w.Records == 0 && y.err == nil {
 		y.err = fmt.Errorf("%s: no number of records: add recordcount=N, which YCSB may have received on its command line", name)
 	}
 	for _, p := range list {
 		if !y.used[p.key] {
 			y.used[p.key] = true
-			y.note(p.key, Dropped, "%s", reasonOf(p.key))
+			y.addNote(p.key, Dropped, "%s", unsupportedReason(p.key))
 		}
 	}
 	return w, y.notes, y.err
@@ -73,32 +73,32 @@ func Properties(name string, text []byte) (*workloads.Workload, []Note, error) {
 
 // addProperties keeps the last value of each property. A name that differs from a known one only in case is treated
 // as that one, although YCSB ignores it.
-func (y *ycsb) addProperties(list []property) {
+func (y *ycsbConverter) addProperties(list []property) {
 	for i := range list {
 		p := &list[i]
-		if lower := strings.ToLower(p.key); lower != p.key && slices.Contains(known, lower) {
+		if lower := strings.ToLower(p.key); lower != p.key && slices.Contains(knownProperties, lower) {
 			y.props[lower] = *p
-			y.note(lower, Close, "taken as %s; YCSB itself ignores the name %s", lower, p.key)
+			y.addNote(lower, Close, "taken as %s; YCSB itself ignores the name %s", lower, p.key)
 			p.key = lower
 		} else if old, twice := y.props[p.key]; twice {
-			y.note(old.key, Dropped, "overridden by line %d", p.line)
+			y.addNote(old.key, Dropped, "overridden by line %d", p.line)
 		}
 		y.props[p.key] = *p
 	}
 }
 
-func (y *ycsb) note(key string, kind Kind, format string, args ...any) {
+func (y *ycsbConverter) addNote(key string, kind Kind, format string, args ...any) {
 	y.notes = append(y.notes, Note{Line: y.props[key].line, Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
 // fail keeps the first error, with the line of its property.
-func (y *ycsb) fail(key, format string, args ...any) {
+func (y *ycsbConverter) fail(key, format string, args ...any) {
 	if y.err == nil {
 		y.err = errors.New(text.Brief(fmt.Sprintf("%s:%d: %s: %s", y.file, y.props[key].line, key, fmt.Sprintf(format, args...))))
 	}
 }
 
-func (y *ycsb) value(key, standard string) string {
+func (y *ycsbConverter) value(key, standard string) string {
 	y.used[key] = true
 	if p, ok := y.props[key]; ok {
 		return p.value
@@ -106,15 +106,15 @@ func (y *ycsb) value(key, standard string) string {
 	return standard
 }
 
-func (y *ycsb) given(key string) bool {
+func (y *ycsbConverter) has(key string) bool {
 	_, ok := y.props[key]
 	return ok
 }
 
 // number reads a property that must be a number of at least 0.
-func (y *ycsb) number(key string, standard float64) float64 {
+func (y *ycsbConverter) number(key string, standard float64) float64 {
 	text := y.value(key, "")
-	if !y.given(key) {
+	if !y.has(key) {
 		return standard
 	}
 	v, err := units.ParseNumber(text)
@@ -127,9 +127,9 @@ func (y *ycsb) number(key string, standard float64) float64 {
 }
 
 // count reads a property that must be a whole number of at least least.
-func (y *ycsb) count(key string, standard, least int64) int64 {
+func (y *ycsbConverter) count(key string, standard, least int64) int64 {
 	text := y.value(key, "")
-	if !y.given(key) {
+	if !y.has(key) {
 		return standard
 	}
 	n, err := units.ParseCount(text)
@@ -142,38 +142,39 @@ func (y *ycsb) count(key string, standard, least int64) int64 {
 }
 
 // boolean parses a boolean as Java does: "true" in any case is true, and everything else is false.
-func (y *ycsb) boolean(key string, standard bool) bool {
+func (y *ycsbConverter) boolean(key string, standard bool) bool {
 	v := y.value(key, strconv.FormatBool(standard))
 	if !strings.EqualFold(v, "true") && !strings.EqualFold(v, "false") {
-		y.note(key, Close, "YCSB takes %.40q for false", v)
+		y.addNote(key, Close, "YCSB takes %.40q for false", v)
 	}
 	return strings.EqualFold(v, "true")
 }
 
-// records converts the range of records that this file loads and uses.
-func (y *ycsb) records(w *workloads.Workload) {
+// convertRecords converts the range of records that this file loads and uses.
+func (y *ycsbConverter) convertRecords(w *workloads.Workload) {
 	all, start := y.count("recordcount", 0, 0), y.count("insertstart", 0, 0)
 	part := y.count("insertcount", max(all-start, 0), 0)
 	switch {
 	case all > 0 && start+part > all || all > 0 && start >= all:
 		key := "insertcount"
-		if !y.given(key) {
+		if !y.has(key) {
 			key = "insertstart"
 		}
 		y.fail(key, "records %d to %d of a recordcount of %d: YCSB also rejects that", start, start+part, all)
 	}
 	w.Records = part
-	if y.given("insertstart") && start > 0 {
-		y.note("insertstart", Close, "the %d records from %d on are those from 0 on here; --shard I/N divides records among several generators",
+	if y.has("insertstart") && start > 0 {
+		y.addNote("insertstart", Close,
+			"the %d records from %d on are those from 0 on here; --shard I/N divides records among several generators",
 			w.Records, start)
 	}
-	if y.given("insertcount") && part != all {
-		y.note("insertcount", Close, "%d of the %d records of recordcount, which are loaded and used here", part, all)
+	if y.has("insertcount") && part != all {
+		y.addNote("insertcount", Close, "%d of the %d records of recordcount, which are loaded and used here", part, all)
 	}
 }
 
-// mix takes the proportions as weights, as YCSB does.
-func (y *ycsb) mix(w *workloads.Workload) {
+// convertMix takes the proportions as weights, as YCSB does.
+func (y *ycsbConverter) convertMix(w *workloads.Workload) {
 	weights := []struct {
 		key      string
 		op       workloads.Op
@@ -195,11 +196,11 @@ func (y *ycsb) mix(w *workloads.Workload) {
 		w.Mix[op] = math.Round(w.Mix[op]/max(sum, 1e-9)*1e10) / 1e8
 	}
 	if w.Mix[workloads.ReadModifyWrite] > 0 {
-		y.note("readmodifywriteproportion", Close, "timed as one operation; YCSB also counts its two parts under READ and UPDATE")
+		y.addNote("readmodifywriteproportion", Close, "timed as one operation; YCSB also counts its two parts under READ and UPDATE")
 	}
 }
 
-func (y *ycsb) keys(w *workloads.Workload) {
+func (y *ycsbConverter) convertKeys(w *workloads.Workload) {
 	w.Keys.Exponent = 0.99
 	switch d := strings.ToLower(y.value("requestdistribution", "uniform")); d {
 	case "zipfian":
@@ -210,7 +211,7 @@ func (y *ycsb) keys(w *workloads.Workload) {
 		w.Keys.Distribution = d
 		w.Keys.HotFraction = y.number("hotspotdatafraction", 0.2)
 		w.Keys.HotShare = y.number("hotspotopnfraction", 0.8)
-		y.note("requestdistribution", Close, "the hot keys are spread over the key space instead of being the first keys")
+		y.addNote("requestdistribution", Close, "the hot keys are spread over the key space instead of being the first keys")
 	case "exponential":
 		w.Keys.Distribution = d
 		w.Keys.Percentile = y.number("exponential.percentile", 95)
@@ -219,11 +220,12 @@ func (y *ycsb) keys(w *workloads.Workload) {
 		y.fail("requestdistribution", "%q is none of uniform, zipfian, latest, hotspot, sequential, exponential", d)
 	}
 	if w.Keys.Distribution == "latest" {
-		y.note("requestdistribution", Close, "YCSB approximates the zipfian of latest (its third rank is 17 %% too hot); here it is exact")
+		y.addNote("requestdistribution", Close,
+			"YCSB approximates the zipfian of latest (its third rank is 17 %% too hot); here it is exact")
 	}
 }
 
-func (y *ycsb) sizes(w *workloads.Workload) {
+func (y *ycsbConverter) convertSizes(w *workloads.Workload) {
 	fields, length := y.count("fieldcount", 10, 1), y.count("fieldlength", 100, 1)
 	least := y.count("minfieldlength", 1, 0)
 	if fields > workloads.MaxValueSize || length > workloads.MaxValueSize || fields*length > workloads.MaxValueSize {
@@ -244,25 +246,25 @@ func (y *ycsb) sizes(w *workloads.Workload) {
 		w.ValueSize = workloads.Size{Kind: d, Min: units.Bytes(max(least, 1)), Max: units.Bytes(length)}
 	default:
 		w.ValueSize = sumOfFields(int(fields), least, length, d == "zipfian")
-		y.note("fieldlengthdistribution", Close,
+		y.addNote("fieldlengthdistribution", Close,
 			"the %d fields of a record have equal lengths; the distribution of their total is a histogram with a mean of %.0f bytes",
 			fields, w.ValueSize.Mean())
 	}
 }
 
-// fields makes the records hashes, and selects the operations on one field or on all of them.
-func (y *ycsb) fields(w *workloads.Workload) {
+// convertFields makes the records hashes, and selects the operations on one field or on all of them.
+func (y *ycsbConverter) convertFields(w *workloads.Workload) {
 	n := y.count("fieldcount", 10, 1)
 	readAll := y.boolean("readallfields", true)
 	writeAll := y.boolean("writeallfields", false)
 	if n > workloads.MaxFields || int64(w.ValueSize.Max) < n ||
 		int64(w.ValueSize.Max)+n*workloads.FieldOverhead > workloads.MaxValueSize {
-		y.note("fieldcount", Close, "a hash cannot hold these %d fields, so they are one value of %v that is read and written whole",
+		y.addNote("fieldcount", Close, "a hash cannot hold these %d fields, so they are one value of %v that is read and written whole",
 			n, w.ValueSize)
 		return
 	}
 	w.Fields = int(n)
-	y.note("fieldcount", Flag,
+	y.addNote("fieldcount", Flag,
 		"--set fields=0 for plain values, which memcached needs; the %d fields are a hash in Redis and bins in Headroom and Aerospike", n)
 	if !readAll {
 		w.Mix[workloads.Get], w.Mix[workloads.GetField] = 0, w.Mix[workloads.Get]
@@ -271,17 +273,17 @@ func (y *ycsb) fields(w *workloads.Workload) {
 		w.Mix[workloads.Update], w.Mix[workloads.Put] = 0, w.Mix[workloads.Update]
 	}
 	if !readAll && w.Mix[workloads.ReadModifyWrite]+w.Mix[workloads.Scan] > 0 {
-		y.note("readallfields", Close, "scans and read-modify-writes read all fields")
+		y.addNote("readallfields", Close, "scans and read-modify-writes read all fields")
 	}
 	if writeAll && n > 1 && w.Mix[workloads.ReadModifyWrite] > 0 {
-		y.note("writeallfields", Close, "a read-modify-write writes one field")
+		y.addNote("writeallfields", Close, "a read-modify-write writes one field")
 	}
 }
 
 const (
-	// sizeBars and fieldDraws set the resolution and the cost of sumOfFields.
-	sizeBars   = 32
-	fieldDraws = 1 << 20
+	// sizeBuckets and fieldSamples set the resolution and the cost of sumOfFields.
+	sizeBuckets  = 32
+	fieldSamples = 1 << 20
 )
 
 // sumOfFields returns the distribution of the total length of so many fields, each from least
@@ -290,8 +292,8 @@ func sumOfFields(fields int, least, most int64, zipfian bool) workloads.Size {
 	r := rand.New(rand.NewPCG(1, 1))
 	span := uint64(most - least + 1)
 	zipf := keys.NewZipf(span, 0.99)
-	perBar := max(1, fieldDraws/fields/sizeBars)
-	totals := make([]int64, sizeBars*perBar)
+	perBar := max(1, fieldSamples/fields/sizeBuckets)
+	totals := make([]int64, sizeBuckets*perBar)
 	for i := range totals {
 		for range fields {
 			if zipfian {
@@ -318,7 +320,7 @@ func sumOfFields(fields int, least, most int64, zipfian bool) workloads.Size {
 	return size
 }
 
-func (y *ycsb) scans(w *workloads.Workload) {
+func (y *ycsbConverter) convertScans(w *workloads.Workload) {
 	least, most := y.count("minscanlength", 1, 1), y.count("maxscanlength", 1000, 1)
 	switch d := y.value("scanlengthdistribution", "uniform"); {
 	case least != 1:
@@ -329,45 +331,48 @@ func (y *ycsb) scans(w *workloads.Workload) {
 		y.fail("scanlengthdistribution", "%.40q cannot be converted: scan lengths are uniform from 1", d)
 	}
 	w.ScanLength = int(most)
-	y.note("scanproportion", Close, "a scan reads records in the target's own order, not by key")
+	y.addNote("scanproportion", Close, "a scan reads records in the target's own order, not by key")
 }
 
-// flags adds notes for the properties that correspond to flags of a run.
-func (y *ycsb) flags() {
+// noteRunFlags adds notes for the properties that correspond to flags of a run.
+func (y *ycsbConverter) noteRunFlags() {
 	threads := y.count("threadcount", 1, 1)
 	target := y.number("target", 0)
 	seconds := y.count("maxexecutiontime", 0, 0)
 	if target > 0 {
-		y.note("target", Flag, "--rate %s/s: unlike in YCSB, requests then do not wait for earlier responses",
+		y.addNote("target", Flag, "--rate %s/s: unlike in YCSB, requests then do not wait for earlier responses",
 			strconv.FormatFloat(target, 'f', -1, 64))
 	}
-	if y.given("threadcount") {
-		y.note("threadcount", Flag, "--closed %d for the same closed loop, instead of --rate", threads)
+	if y.has("threadcount") {
+		y.addNote("threadcount", Flag, "--closed %d for the same closed loop, instead of --rate", threads)
 	}
 	if seconds > 0 {
-		y.note("maxexecutiontime", Flag, "--duration %ds", seconds)
+		y.addNote("maxexecutiontime", Flag, "--duration %ds", seconds)
 	}
 	if s := y.count("warmuptime", 0, 0); s > 0 {
-		y.note("warmuptime", Flag, "--warmup %ds", s)
+		y.addNote("warmuptime", Flag, "--warmup %ds", s)
 	}
 	switch n := y.count("operationcount", 0, 0); {
-	case !y.given("operationcount"):
+	case !y.has("operationcount"):
 	case n > 0 && target > 0 && seconds == 0:
-		y.note("operationcount", Flag, "--duration %.0fs: the time that %d operations take at that rate", math.Ceil(float64(n)/target), n)
+		y.addNote("operationcount", Flag, "--duration %.0fs: the time that %d operations take at that rate",
+			math.Ceil(float64(n)/target), n)
 	default:
-		y.note("operationcount", Dropped, "a run is limited by --duration, not by a count")
+		y.addNote("operationcount", Dropped, "a run is limited by --duration, not by a count")
 	}
 }
 
-// known are the properties that are converted or belong to the command line.
-var known = []string{"workload", "recordcount", "insertstart", "insertcount", "operationcount", "readproportion", "updateproportion",
-	"insertproportion", "scanproportion", "readmodifywriteproportion", "deleteproportion", "readallfields", "writeallfields",
-	"requestdistribution", "hotspotdatafraction", "hotspotopnfraction", "exponential.percentile", "exponential.frac", "fieldcount",
-	"fieldlength", "minfieldlength", "fieldlengthdistribution", "minscanlength", "maxscanlength", "scanlengthdistribution",
-	"threadcount", "target", "maxexecutiontime", "warmuptime"}
+// knownProperties are the properties that are converted or belong to the command line.
+var knownProperties = []string{
+	"workload", "recordcount", "insertstart", "insertcount", "operationcount", "readproportion", "updateproportion",
+	"insertproportion", "scanproportion", "readmodifywriteproportion", "deleteproportion", "readallfields",
+	"writeallfields", "requestdistribution", "hotspotdatafraction", "hotspotopnfraction", "exponential.percentile",
+	"exponential.frac", "fieldcount", "fieldlength", "minfieldlength", "fieldlengthdistribution", "minscanlength",
+	"maxscanlength", "scanlengthdistribution", "threadcount", "target", "maxexecutiontime", "warmuptime",
+}
 
-// reasonOf says why a property has no counterpart.
-func reasonOf(key string) string {
+// unsupportedReason says why a property has no counterpart.
+func unsupportedReason(key string) string {
 	switch {
 	case strings.HasPrefix(key, "measurement") || strings.HasPrefix(key, "hdrhistogram") || strings.HasPrefix(key, "histogram") ||
 		key == "exporter" || key == "exportfile" || strings.HasPrefix(key, "status.") || strings.HasPrefix(key, "timeseries"):
@@ -383,7 +388,7 @@ func reasonOf(key string) string {
 	case key == "dotransactions":
 		return "a run loads, then measures"
 	}
-	if n := strict.Nearest(key, known); n != "" {
+	if n := strict.Nearest(key, knownProperties); n != "" {
 		return fmt.Sprintf("not a YCSB property: did you mean %q?", n)
 	}
 	return "unknown property of YCSB's CoreWorkload"
@@ -402,7 +407,7 @@ func parseProperties(file string, b []byte) (list []property, err error) {
 			continue
 		}
 		var whole strings.Builder
-		for continues(line) && i+1 < len(lines) {
+		for hasContinuation(line) && i+1 < len(lines) {
 			i++
 			whole.WriteString(line[:len(line)-1])
 			line = strings.TrimLeft(lines[i], " \t\f")
@@ -425,7 +430,7 @@ func parseProperties(file string, b []byte) (list []property, err error) {
 	return list, nil
 }
 
-// continues reports whether line ends in an odd number of backslashes. A pair is an escaped backslash.
-func continues(line string) bool {
+// hasContinuation reports whether line ends in an odd number of backslashes. A pair is an escaped backslash.
+func hasContinuation(line string) bool {
 	return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1
 }

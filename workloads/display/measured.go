@@ -35,11 +35,11 @@ func Micros(us float64) string {
 	case math.IsNaN(us) || math.IsInf(us, 0) || us < 0:
 		return Missing
 	case us < 999.5:
-		return digits(us) + " µs"
+		return threeDigits(us) + " µs"
 	case us < 999.5e3:
-		return digits(us/1e3) + " ms"
+		return threeDigits(us/1e3) + " ms"
 	case us < 119.95e6:
-		return digits(us/1e6) + " s"
+		return threeDigits(us/1e6) + " s"
 	case us < 7200e6:
 		s := int64(math.Round(us / 1e6))
 		return fmt.Sprintf("%d min %02d s", s/60, s%60)
@@ -57,11 +57,11 @@ func MeasuredSeconds(s float64) string { return Micros(s * 1e6) }
 
 // Rate formats a rate with three significant digits: 950, 12.0k, 1.25M. The
 // caller adds the unit.
-func Rate(v float64) string { return scaled(v, 1000, []string{"", "k", "M", "G", "T"}) }
+func Rate(v float64) string { return formatScaled(v, 1000, []string{"", "k", "M", "G", "T"}) }
 
 // MeasuredBytes formats a size in binary units: 0 B, 312 MiB.
 func MeasuredBytes(v float64) string {
-	return scaled(v, 1024, []string{" B", " KiB", " MiB", " GiB", " TiB", " PiB"})
+	return formatScaled(v, 1024, []string{" B", " KiB", " MiB", " GiB", " TiB", " PiB"})
 }
 
 // MeasuredPercent formats a share between 0 and 1 with at most two decimals.
@@ -77,7 +77,7 @@ func PercentileName(p float64) string {
 	return "p" + strconv.FormatFloat(math.Round(p*1e8)/1e6, 'f', -1, 64)
 }
 
-func scaled(v, base float64, units []string) string {
+func formatScaled(v, base float64, units []string) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return Missing
 	}
@@ -94,11 +94,11 @@ func scaled(v, base float64, units []string) string {
 	if i == 0 && v < 99.95 {
 		return sign + trimZeros(strconv.FormatFloat(v, 'f', 1, 64)) + units[0]
 	}
-	return sign + digits(v) + units[i]
+	return sign + threeDigits(v) + units[i]
 }
 
-// digits formats v with three significant digits and no exponent.
-func digits(v float64) string {
+// threeDigits formats v with three significant digits and no exponent.
+func threeDigits(v float64) string {
 	switch {
 	case v == 0:
 		return "0"

@@ -12,9 +12,9 @@ import (
 const (
 	// Width is the number of terminal columns that sentences and tables stay within.
 	Width = 100
-	// Cells up to minWrap columns wide are not wrapped, nor are headers up to minHeaderWrap.
-	minWrap, minHeaderWrap = 21, 10
-	gap                    = 2 // between two columns
+	// Cells up to minWrapWidth columns wide are not wrapped, nor are headers up to minHeaderWrapWidth.
+	minWrapWidth, minHeaderWrapWidth = 21, 10
+	columnGap                        = 2 // between two columns
 )
 
 // Table is a table for a terminal. To stay within Width, it wraps the headers, then the longest
@@ -25,22 +25,22 @@ type Table struct {
 	// are aligned so anyway.
 	Right []int
 
-	head table.Row
-	rows []table.Row
+	header table.Row
+	rows   []table.Row
 }
 
 // AppendHeader sets the header.
-func (t *Table) AppendHeader(head table.Row) { t.head = head }
+func (t *Table) AppendHeader(head table.Row) { t.header = head }
 
 // AppendRow adds a row. It may have fewer cells than the header.
 func (t *Table) AppendRow(row table.Row) { t.rows = append(t.rows, row) }
 
 // column holds the widths that one column of a Table can have.
 type column struct {
-	index int
-	width int // without wrapping, until fit reduces it
-	cells int // with only the header wrapped
-	least int // with the cells wrapped too
+	index     int
+	width     int // without wrapping, until fitColumns reduces it
+	cellWidth int // with only the header wrapped
+	minWidth  int // with the cells wrapped too
 }
 
 // Render returns the table as lines of text, without a final newline.
@@ -49,10 +49,10 @@ func (t *Table) Render() string {
 	var parts []string
 	for len(columns) > 0 {
 		n := len(columns)
-		for n > 2 && total(columns[:n], func(c column) int { return c.least }) > Width {
+		for n > 2 && totalWidth(columns[:n], func(c column) int { return c.minWidth }) > Width {
 			n--
 		}
-		parts = append(parts, t.render(fit(columns[:n])))
+		parts = append(parts, t.render(fitColumns(columns[:n])))
 		if n == len(columns) {
 			break
 		}
@@ -62,7 +62,7 @@ func (t *Table) Render() string {
 }
 
 func (t *Table) columns() (list []column) {
-	for r, row := range append([]table.Row{t.head}, t.rows...) {
+	for r, row := range append([]table.Row{t.header}, t.rows...) {
 		for i, cell := range row {
 			if i == len(list) {
 				list = append(list, column{index: i})
@@ -71,30 +71,30 @@ func (t *Table) columns() (list []column) {
 			s := fmt.Sprint(cell)
 			line, word := text.LongestLineLen(s), text.LongestLineLen(strings.ReplaceAll(s, " ", "\n"))
 			c.width = max(c.width, line)
-			if r == 0 && line > minHeaderWrap {
+			if r == 0 && line > minHeaderWrapWidth {
 				line = word
 			}
-			c.cells = max(c.cells, line)
-			c.least = max(c.least, word, min(line, minWrap))
+			c.cellWidth = max(c.cellWidth, line)
+			c.minWidth = max(c.minWidth, word, min(line, minWrapWidth))
 		}
 	}
 	return list
 }
 
-// total returns the width of a table whose columns have the given widths.
-func total(columns []column, width func(column) int) int {
-	sum := 1 - gap // a line starts with a space
+// totalWidth returns the width of a table whose columns have the given widths.
+func totalWidth(columns []column, width func(column) int) int {
+	sum := 1 - columnGap // a line starts with a space
 	for _, c := range columns {
-		sum += width(c) + gap
+		sum += width(c) + columnGap
 	}
 	return sum
 }
 
-// fit returns a copy of the columns, narrowed until they fit into Width or cannot be narrowed.
-func fit(columns []column) []column {
+// fitColumns returns a copy of the columns, narrowed until they fit into Width or cannot be narrowed.
+func fitColumns(columns []column) []column {
 	columns = slices.Clone(columns)
-	for _, floor := range []func(column) int{func(c column) int { return c.cells }, func(c column) int { return c.least }} {
-		for total(columns, func(c column) int { return c.width }) > Width {
+	for _, floor := range []func(column) int{func(c column) int { return c.cellWidth }, func(c column) int { return c.minWidth }} {
+		for totalWidth(columns, func(c column) int { return c.width }) > Width {
 			slack := func(c column) int { return c.width - floor(c) }
 			loosest := slices.MaxFunc(columns, func(a, b column) int { return slack(a) - slack(b) })
 			if slack(loosest) <= 0 {
@@ -118,17 +118,17 @@ func (t *Table) render(columns []column) string {
 		}
 	}
 	w.SetColumnConfigs(aligned)
-	if len(t.head) > 0 {
-		w.AppendHeader(cells(t.head, columns))
+	if len(t.header) > 0 {
+		w.AppendHeader(wrapCells(t.header, columns))
 	}
 	for _, row := range t.rows {
-		w.AppendRow(cells(row, columns))
+		w.AppendRow(wrapCells(row, columns))
 	}
 	return w.Render()
 }
 
-// cells returns the cells of a row in the given columns, wrapped to their widths.
-func cells(row table.Row, columns []column) (list table.Row) {
+// wrapCells returns the cells of a row in the given columns, wrapped to their widths.
+func wrapCells(row table.Row, columns []column) (list table.Row) {
 	for _, c := range columns {
 		if c.index >= len(row) {
 			break

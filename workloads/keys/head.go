@@ -49,12 +49,12 @@ func NewHead(s Spec) *Head {
 		return &Head{"the newest 1 % of the keys", newest,
 			func(n uint64) float64 { return math.Expm1(-gamma*float64(top)) / math.Expm1(-gamma*float64(n)) }}
 	case Hotspot:
-		if hot := s.hotKeys(); hot < s.Records {
+		if hot := s.numHotKeys(); hot < s.Records {
 			return &Head{"the hot keys", ranked(hot), fixed(s.HotShare)}
 		}
 	case Zoned:
 		z := newZoned(s.Zones, s.Records)
-		return &Head{"the first zone", below(z.ends[0]), fixed(z.cumul[0])}
+		return &Head{"the first zone", below(z.ends[0]), fixed(z.cumulative[0])}
 	case HotPartition, HotNode:
 		isHot := func(key, _ uint64) bool {
 			_, ok := slices.BinarySearch(s.Hot, key)
@@ -70,7 +70,7 @@ func NewHead(s Spec) *Head {
 // (midpoint rule), which is within 0.1 %.
 func harmonic(n uint64, s float64) (sum float64) {
 	const exact = 8
-	z := Zipf{s: s}
+	z := Zipf{exponent: s}
 	for k := range min(n, exact) {
 		sum += z.density(float64(k + 1))
 	}

@@ -144,19 +144,19 @@ func New(s Spec) (Chooser, error) {
 	}
 	switch s.Distribution {
 	case Zipfian:
-		return &zipfian{zipf: NewZipf(s.Records, s.Exponent), mix: NewScramble(s.Records, s.Seed)}, nil
+		return &zipfian{zipf: NewZipf(s.Records, s.Exponent), scramble: NewScramble(s.Records, s.Seed)}, nil
 	case YCSBZipfian:
-		return &ycsb{gray: newGray(ycsbItems, ycsbTheta, ycsbZeta)}, nil
+		return &ycsb{gray: newGrayZipf(ycsbItems, ycsbTheta, ycsbZeta)}, nil
 	case Latest:
 		return &latest{zipf: NewZipf(s.Records, s.Exponent)}, nil
 	case Hotspot:
-		return &hotspot{hot: s.hotKeys(), n: s.Records, share: s.HotShare, mix: NewScramble(s.Records, s.Seed)}, nil
+		return &hotspot{numHot: s.numHotKeys(), n: s.Records, share: s.HotShare, scramble: NewScramble(s.Records, s.Seed)}, nil
 	case Exponential:
 		return &exponential{gamma: s.gamma()}, nil
 	case Zoned:
 		return newZoned(s.Zones, s.Records), nil
 	case Sequential:
-		return &sequential{at: uint64(s.Lane), by: uint64(max(s.Lanes, 1))}, nil
+		return &sequential{next: uint64(s.Lane), stride: uint64(max(s.Lanes, 1))}, nil
 	case HotPartition, HotNode:
 		if len(s.Hot) == 0 {
 			return nil, fmt.Errorf("keys: %s: none of the %d records is in the hot partitions or on the hot node",
@@ -167,8 +167,8 @@ func New(s Spec) (Chooser, error) {
 	return uniform{}, nil
 }
 
-// hotKeys is the number of hot keys of a hotspot distribution.
-func (s *Spec) hotKeys() uint64 {
+// numHotKeys is the number of hot keys of a hotspot distribution.
+func (s *Spec) numHotKeys() uint64 {
 	return min(uint64(max(1, math.Round(s.HotFraction*float64(s.Records)))), s.Records)
 }
 
@@ -182,35 +182,35 @@ type uniform struct{}
 func (uniform) Next(r *rand.Rand, n uint64) uint64 { return r.Uint64N(n) }
 
 type zipfian struct {
-	zipf Zipf
-	mix  Scramble
+	zipf     Zipf
+	scramble Scramble
 }
 
 func (z *zipfian) Next(r *rand.Rand, n uint64) uint64 {
-	return z.mix.Map(z.zipf.Rank(r)-1) % n // n < records only before the load ends
+	return z.scramble.Map(z.zipf.Rank(r)-1) % n // n < records only before the load ends
 }
 
 type latest struct{ zipf Zipf }
 
 func (l *latest) Next(r *rand.Rand, n uint64) uint64 {
 	if n != l.zipf.n {
-		l.zipf = NewZipf(n, l.zipf.s) // O(1): a few powers
+		l.zipf = NewZipf(n, l.zipf.exponent) // O(1): a few powers
 	}
 	return n - l.zipf.Rank(r)
 }
 
 type hotspot struct {
-	hot, n uint64
-	share  float64
-	mix    Scramble
+	numHot, n uint64
+	share     float64
+	scramble  Scramble
 }
 
 func (h *hotspot) Next(r *rand.Rand, n uint64) uint64 {
-	k := r.Uint64N(h.hot)
-	if h.n > h.hot && r.Float64() >= h.share {
-		k = h.hot + r.Uint64N(h.n-h.hot)
+	k := r.Uint64N(h.numHot)
+	if h.n > h.numHot && r.Float64() >= h.share {
+		k = h.numHot + r.Uint64N(h.n-h.numHot)
 	}
-	return h.mix.Map(k) % n
+	return h.scramble.Map(k) % n
 }
 
 // exponential counts back from the newest record. A draw that falls before the first record is repeated, as in YCSB.
@@ -226,8 +226,8 @@ func (e *exponential) Next(r *rand.Rand, n uint64) uint64 {
 
 // zoned draws a zone by its share, and then one of its keys uniformly.
 type zoned struct {
-	cumul []float64 // cumulative shares; the last one is 1
-	ends  []uint64  // one past the last key of each zone
+	cumulative []float64 // cumulative shares; the last one is 1
+	ends       []uint64  // one past the last key of each zone
 }
 
 func newZoned(zones []Zone, records uint64) *zoned {
@@ -236,17 +236,17 @@ func newZoned(zones []Zone, records uint64) *zoned {
 	for _, v := range zones {
 		share = share + v.Share/100
 		keys = keys + v.Keys/100
-		z.cumul = append(z.cumul, share)
+		z.cumulative = append(z.cumulative, share)
 		z.ends = append(z.ends, uint64(math.Round(keys*float64(records))))
 	}
-	z.cumul[len(zones)-1] = 1
+	z.cumulative[len(zones)-1] = 1
 	z.ends[len(zones)-1] = records
 	return z
 }
 
 func (z *zoned) Next(r *rand.Rand, n uint64) uint64 {
 	u, i, from := r.Float64(), 0, uint64(0)
-	for u >= z.cumul[i] {
+	for u >= z.cumulative[i] {
 		from = z.ends[i]
 		i++
 	}
@@ -255,11 +255,11 @@ func (z *zoned) Next(r *rand.Rand, n uint64) uint64 {
 
 // sequential gives lane i the keys i, i+lanes, …: together the lanes go
 // through all keys in order.
-type sequential struct{ at, by uint64 }
+type sequential struct{ next, stride uint64 }
 
 func (s *sequential) Next(_ *rand.Rand, n uint64) uint64 {
-	k := s.at % n
-	s.at += s.by
+	k := s.next % n
+	s.next += s.stride
 	return k
 }
 

@@ -209,7 +209,7 @@ func TestYCSBVectors(t *testing.T) {
 	for i := 1; i <= 1000; i++ {
 		zeta += math.Pow(float64(i), -0.99)
 	}
-	g := newGray(1000, 0.99, zeta)
+	g := newGrayZipf(1000, 0.99, zeta)
 	if math.Abs(g.eta-0.074806086706898) > 1e-13 {
 		t.Errorf("eta = %.15f", g.eta)
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// skewDraws is the mean number of draws per record in each of two passes. The first pass finds the hot records, and
-// the second measures them. A single pass would mistake some records of a uniform distribution for hot.
-const skewDraws = 50
+// skewSamplesPerRecord is the mean number of draws per record in each of two passes. The first pass finds the hot
+// records, and the second measures them. A single pass would mistake some records of a uniform distribution for hot.
+const skewSamplesPerRecord = 50
 
 // Skew says how uneven a Chooser is: the share of the draws that hit the
 // hottest record, the hottest hundredth and the hottest fifth of n records. It
@@ -15,7 +15,7 @@ const skewDraws = 50
 func Skew(c Chooser, n uint64, r *rand.Rand) (hottest, hundredth, fifth float64) {
 	counts := make([]uint32, n)
 	draw := func() {
-		for range skewDraws * n {
+		for range skewSamplesPerRecord * n {
 			counts[c.Next(r, n)]++
 		}
 	}
@@ -31,7 +31,7 @@ func Skew(c Chooser, n uint64, r *rand.Rand) (hottest, hundredth, fifth float64)
 		for _, k := range order[:max(1, top)] {
 			sum += float64(counts[k])
 		}
-		return sum / float64(skewDraws*n)
+		return sum / float64(skewSamplesPerRecord*n)
 	}
 	return share(1), share(n / 100), share(n / 5)
 }

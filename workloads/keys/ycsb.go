@@ -14,20 +14,20 @@ const (
 	ycsbZeta  = 26.46902820178302 // YCSB's own constant, for 10^10 items
 )
 
-type ycsb struct{ gray gray }
+type ycsb struct{ gray grayZipf }
 
 func (y *ycsb) Next(r *rand.Rand, n uint64) uint64 { return FNV64(y.gray.rank(r.Float64())) % n }
 
-// gray is the generator of Gray et al., "Quickly generating billion-record
+// grayZipf is the generator of Gray et al., "Quickly generating billion-record
 // synthetic databases", SIGMOD 1994, as YCSB has it.
-type gray struct {
+type grayZipf struct {
 	items, theta, zeta, alpha, eta float64
 }
 
-func newGray(items uint64, theta, zeta float64) gray {
+func newGrayZipf(items uint64, theta, zeta float64) grayZipf {
 	n := float64(items)
 	zeta2 := 1 + math.Pow(0.5, theta)
-	return gray{
+	return grayZipf{
 		items: n,
 		theta: theta,
 		zeta:  zeta,
@@ -37,7 +37,7 @@ func newGray(items uint64, theta, zeta float64) gray {
 }
 
 // rank maps u in [0, 1) to a rank, 0 being the hottest.
-func (g *gray) rank(u float64) uint64 {
+func (g *grayZipf) rank(u float64) uint64 {
 	uz := u * g.zeta
 	if uz < 1 {
 		return 0

@@ -9,22 +9,22 @@ import (
 // network over the next even number of bits, walked until it lands in range
 // (at most 4 expected steps).
 type Scramble struct {
-	n    uint64
-	half uint
-	mask uint64
-	key  [4]uint64
+	n         uint64
+	halfBits  uint
+	mask      uint64
+	roundKeys [4]uint64
 }
 
 // NewScramble returns the bijection on [0, n) chosen by seed; n > 0.
 func NewScramble(n, seed uint64) Scramble {
-	s := Scramble{n: n, half: 1}
-	for s.half < 32 && n > 1<<(2*s.half) {
-		s.half++
+	s := Scramble{n: n, halfBits: 1}
+	for s.halfBits < 32 && n > 1<<(2*s.halfBits) {
+		s.halfBits++
 	}
-	s.mask = 1<<s.half - 1
+	s.mask = 1<<s.halfBits - 1
 	pcg := rand.NewPCG(seed, 0x9e3779b97f4a7c15)
-	for i := range s.key {
-		s.key[i] = pcg.Uint64()
+	for i := range s.roundKeys {
+		s.roundKeys[i] = pcg.Uint64()
 	}
 	return s
 }
@@ -32,11 +32,11 @@ func NewScramble(n, seed uint64) Scramble {
 // Map returns the image of k, which must be below n.
 func (s *Scramble) Map(k uint64) uint64 {
 	for {
-		l, r := k>>s.half, k&s.mask
-		for _, key := range s.key {
+		l, r := k>>s.halfBits, k&s.mask
+		for _, key := range s.roundKeys {
 			l, r = r, l^(mix64(r+key)&s.mask)
 		}
-		if k = l<<s.half | r; k < s.n {
+		if k = l<<s.halfBits | r; k < s.n {
 			return k
 		}
 	}
@@ -45,11 +45,11 @@ func (s *Scramble) Map(k uint64) uint64 {
 // Unmap is the inverse of Map.
 func (s *Scramble) Unmap(k uint64) uint64 {
 	for {
-		l, r := k>>s.half, k&s.mask
-		for i := len(s.key) - 1; i >= 0; i-- {
-			l, r = r^(mix64(l+s.key[i])&s.mask), l
+		l, r := k>>s.halfBits, k&s.mask
+		for i := len(s.roundKeys) - 1; i >= 0; i-- {
+			l, r = r^(mix64(l+s.roundKeys[i])&s.mask), l
 		}
-		if k = l<<s.half | r; k < s.n {
+		if k = l<<s.halfBits | r; k < s.n {
 			return k
 		}
 	}
@@ -67,14 +67,14 @@ func mix64(x uint64) uint64 {
 // set-up, about 1.1 uniform numbers per draw.
 type Zipf struct {
 	n                   uint64
-	s                   float64
+	exponent            float64
 	areaFirst, areaLast float64 // H(1.5)-1 and H(n+0.5)
 	squeeze             float64
 }
 
 // NewZipf returns the distribution over 1..n with exponent s; n > 0, s > 0.
 func NewZipf(n uint64, s float64) Zipf {
-	z := Zipf{n: n, s: s}
+	z := Zipf{n: n, exponent: s}
 	z.areaFirst = z.integral(1.5) - 1
 	z.areaLast = z.integral(float64(n) + 0.5)
 	z.squeeze = 2 - z.inverse(z.integral(2.5)-z.density(2))
@@ -95,11 +95,11 @@ func (z *Zipf) Rank(r *rand.Rand) uint64 {
 
 // density is x^-s; integral its antiderivative, zero at 1; inverse the inverse
 // of that. Written with expm1 and log1p they stay exact around s = 1.
-func (z *Zipf) density(x float64) float64 { return math.Exp(-z.s * math.Log(x)) }
+func (z *Zipf) density(x float64) float64 { return math.Exp(-z.exponent * math.Log(x)) }
 
 func (z *Zipf) integral(x float64) float64 {
 	l := math.Log(x)
-	t := (1 - z.s) * l
+	t := (1 - z.exponent) * l
 	if math.Abs(t) < 1e-8 {
 		return l * (1 + t/2)
 	}
@@ -107,7 +107,7 @@ func (z *Zipf) integral(x float64) float64 {
 }
 
 func (z *Zipf) inverse(x float64) float64 {
-	t := max(x*(1-z.s), -1)
+	t := max(x*(1-z.exponent), -1)
 	if math.Abs(t) < 1e-8 {
 		return math.Exp(x * (1 - t/2))
 	}

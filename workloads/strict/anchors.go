@@ -8,12 +8,12 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// maxAliased bounds the values and bytes of text that aliases add to a file, together. A
+// maxAliasWeight bounds the values and bytes of text that aliases add to a file, together. A
 // reader visits an aliased value once per alias, so nested aliases multiply its work.
-const maxAliased = 1 << 20
+const maxAliasWeight = 1 << 20
 
-// value is a node without anchors, aliases and merge keys.
-type value struct {
+// expandedNode is a node without anchors, aliases and merge keys.
+type expandedNode struct {
 	node   ast.Node
 	weight int // values and bytes of text, counting each alias in full
 	depth  int
@@ -21,17 +21,17 @@ type value struct {
 
 // anchor is a value that aliases may refer to.
 type anchor struct {
-	value
-	top *token.Token // the top-level key under which it is defined
+	expandedNode
+	topKey *token.Token // the top-level key under which it is defined
 }
 
 // expander replaces YAML aliases and merge keys by the values that they stand for.
 // Aliases share the anchored node, so errors point to where a value is written.
 type expander struct {
 	*File
-	anchors map[string]anchor
-	top     *token.Token // the top-level key being expanded
-	aliased int
+	anchors     map[string]anchor
+	topKey      *token.Token // the top-level key being expanded
+	aliasWeight int
 }
 
 // expand resolves the anchors of the file. It removes top-level keys that begin with
@@ -57,21 +57,21 @@ func (f *File) expand() error {
 // uses. A reader that does not know such a key may skip it.
 func (f *File) IsTemplate(key *token.Token) bool { return f.templates[key] }
 
-func (e *expander) resolve(n ast.Node, root bool) (value, error) {
+func (e *expander) resolve(n ast.Node, root bool) (expandedNode, error) {
 	switch n := n.(type) {
 	case nil:
-		return value{}, nil
+		return expandedNode{}, nil
 	case *ast.AnchorNode:
 		v, err := e.resolve(n.Value, root)
-		e.anchors[n.Name.GetToken().Value] = anchor{v, e.top}
-		if !e.templates[e.top] {
-			e.templates[e.top] = false // anchored, but not used yet
+		e.anchors[n.Name.GetToken().Value] = anchor{v, e.topKey}
+		if !e.templates[e.topKey] {
+			e.templates[e.topKey] = false // anchored, but not used yet
 		}
 		return v, err
 	case *ast.AliasNode:
 		return e.alias(n)
 	case *ast.SequenceNode:
-		out := value{node: n, weight: 1}
+		out := expandedNode{node: n, weight: 1}
 		for i, item := range n.Values {
 			v, err := e.resolve(item, false)
 			if err != nil {
@@ -87,43 +87,44 @@ func (e *expander) resolve(n ast.Node, root bool) (value, error) {
 		return e.mapping(n, root)
 	}
 	text, _ := Scalar(n)
-	return value{node: n, weight: 1 + len(text)}, nil
+	return expandedNode{node: n, weight: 1 + len(text)}, nil
 }
 
-func (v *value) add(child value) {
+func (v *expandedNode) add(child expandedNode) {
 	v.weight = v.weight + child.weight
 	v.depth = max(v.depth, child.depth+1)
 }
 
-func (e *expander) checkNesting(v value) error {
+func (e *expander) checkNesting(v expandedNode) error {
 	if v.depth > 2*maxDepth {
 		return e.Fault(v.node.GetToken(), "aliases nest more than %d levels deep", 2*maxDepth)
 	}
 	return nil
 }
 
-func (e *expander) alias(n *ast.AliasNode) (value, error) {
+func (e *expander) alias(n *ast.AliasNode) (expandedNode, error) {
 	name := n.Value.GetToken().Value
 	a, ok := e.anchors[name]
 	if !ok {
-		return value{}, e.Fault(n.GetToken(),
+		return expandedNode{}, e.Fault(n.GetToken(),
 			"alias *%s: no complete anchor &%s precedes it; put text that begins with * in quotation marks",
 			name, name)
 	}
-	e.aliased += a.weight
-	if e.aliased > maxAliased {
-		return value{}, e.Fault(n.GetToken(), "alias *%s: aliases expand the file by more than %d values and bytes", name, maxAliased)
+	e.aliasWeight += a.weight
+	if e.aliasWeight > maxAliasWeight {
+		return expandedNode{}, e.Fault(n.GetToken(), "alias *%s: aliases expand the file by more than %d values and bytes",
+			name, maxAliasWeight)
 	}
-	e.templates[a.top] = true
-	return a.value, nil
+	e.templates[a.topKey] = true
+	return a.expandedNode, nil
 }
 
-func (e *expander) mapping(m *ast.MappingNode, root bool) (value, error) {
-	out := value{node: m, weight: 1}
+func (e *expander) mapping(m *ast.MappingNode, root bool) (expandedNode, error) {
+	out := expandedNode{node: m, weight: 1}
 	var own, merged []*ast.MappingValueNode
 	for _, kv := range m.Values {
 		if root {
-			e.top = kv.Key.GetToken()
+			e.topKey = kv.Key.GetToken()
 		}
 		v, err := e.resolve(kv.Value, false)
 		if err != nil {

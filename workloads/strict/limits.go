@@ -13,14 +13,14 @@ import (
 const (
 	maxDepth      = 32
 	maxKeys       = 2000
-	maxMarks      = 150_000 // token separators; that many take about 100 MB when parsed
+	maxSeparators = 150_000 // token separators; that many take about 100 MB when parsed
 	maxEmptyLines = 500     // consecutive empty lines
 	maxRepeats    = 1000    // repetitions of one character
 )
 
 // tokenize splits a text into tokens, and rejects one that exceeds the limits.
 func (f *File) tokenize(b []byte) (token.Tokens, error) {
-	if err := f.checkMarks(b); err != nil {
+	if err := f.checkSeparators(b); err != nil {
 		return nil, err
 	}
 	var s scanner.Scanner
@@ -35,9 +35,9 @@ func (f *File) tokenize(b []byte) (token.Tokens, error) {
 	}
 }
 
-// checkMarks limits the token separators: line ends, commas, brackets, and spaces after a word. Every further token
+// checkSeparators limits the token separators: line ends, commas, brackets, and spaces after a word. Every further token
 // needs one of them.
-func (f *File) checkMarks(b []byte) error {
+func (f *File) checkSeparators(b []byte) error {
 	var marks, empty, same int
 	line, blank := 1, true
 	for i, c := range b {
@@ -66,8 +66,8 @@ func (f *File) checkMarks(b []byte) error {
 		}
 		text := ""
 		switch {
-		case marks > maxMarks:
-			text = fmt.Sprintf("more than %d YAML tokens", maxMarks)
+		case marks > maxSeparators:
+			text = fmt.Sprintf("more than %d YAML tokens", maxSeparators)
 		case empty > maxEmptyLines:
 			text = fmt.Sprintf("more than %d empty lines in a row", maxEmptyLines)
 		case same > maxRepeats:
@@ -80,12 +80,12 @@ func (f *File) checkMarks(b []byte) error {
 	return nil
 }
 
-// level is a block or bracket that is open.
-type level struct{ column, keys int }
+// nestingLevel is a block or bracket that is open.
+type nestingLevel struct{ column, keys int }
 
 // checkDepth follows brackets and the columns of keys and list items.
 func (f *File) checkDepth(tokens token.Tokens) error {
-	var open []level
+	var open []nestingLevel
 	flow := 0
 	for _, t := range tokens {
 		at := t
@@ -103,7 +103,7 @@ func (f *File) checkDepth(tokens token.Tokens) error {
 			fallthrough
 		case token.SequenceEntryType, token.MappingKeyType:
 			if flow == 0 {
-				open = enter(open, at.Position.Column)
+				open = enterBlock(open, at.Position.Column)
 			}
 			if t.Type != token.MappingValueType || flow > 0 {
 				break
@@ -121,13 +121,13 @@ func (f *File) checkDepth(tokens token.Tokens) error {
 	return nil
 }
 
-// enter closes the blocks to the right of column, and opens one there.
-func enter(open []level, column int) []level {
+// enterBlock closes the blocks to the right of column, and opens one there.
+func enterBlock(open []nestingLevel, column int) []nestingLevel {
 	for len(open) > 0 && open[len(open)-1].column > column {
 		open = open[:len(open)-1]
 	}
 	if len(open) == 0 || open[len(open)-1].column < column {
-		open = append(open, level{column: column})
+		open = append(open, nestingLevel{column: column})
 	}
 	return open
 }

@@ -165,15 +165,15 @@ func Nearest(got string, candidates []string) string {
 		if most := max(len(c), len(got)); 2*(most-min(len(c), len(got))) > most {
 			continue // skips the expensive distance, because got may be a whole file
 		}
-		if d := distance(got, c); d < best && 2*d <= max(len(c), len(got)) {
+		if d := editDistance(got, c); d < best && 2*d <= max(len(c), len(got)) {
 			best, name = d, c
 		}
 	}
 	return name
 }
 
-// distance is the Levenshtein distance in bytes.
-func distance(a, b string) int {
+// editDistance is the Levenshtein distance in bytes.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

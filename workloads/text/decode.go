@@ -12,8 +12,8 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 )
 
-// marks are the byte-order marks; that of UTF-32 begins with that of UTF-16.
-var marks = []struct {
+// byteOrderMarks are the byte-order marks; that of UTF-32 begins with that of UTF-16.
+var byteOrderMarks = []struct {
 	mark string
 	of   encoding.Encoding // nil: UTF-8
 }{
@@ -29,8 +29,8 @@ var (
 	utf16BE = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
 )
 
-// nonText lists the signatures of files that users mistake for text.
-var nonText = []struct{ begin, what string }{
+// binarySignatures lists the signatures of files that users mistake for text.
+var binarySignatures = []struct{ begin, what string }{
 	{"PK\x03\x04", "a spreadsheet or ZIP archive; save the sheet as CSV, or unpack the archive"},
 	{"\xd0\xcf\x11\xe0", "an old Office document; save it as CSV or plain text"},
 	{"\x1f\x8b", "compressed with gzip; unpack it first"},
@@ -44,7 +44,7 @@ var nonText = []struct{ begin, what string }{
 // with a mark, UTF-8 and UTF-16 without, and Windows-1252. An error is an
 // *Error without File. The result may share memory with b.
 func Decode(b []byte) ([]byte, error) {
-	for _, o := range nonText {
+	for _, o := range binarySignatures {
 		if bytes.HasPrefix(b, []byte(o.begin)) {
 			return nil, &Error{Text: "this is not a text file: it is " + o.what}
 		}
@@ -60,7 +60,7 @@ func Decode(b []byte) ([]byte, error) {
 }
 
 func toUTF8(b []byte) ([]byte, error) {
-	for _, m := range marks {
+	for _, m := range byteOrderMarks {
 		rest, ok := bytes.CutPrefix(b, []byte(m.mark))
 		switch {
 		case !ok:
@@ -115,7 +115,7 @@ func decodeWide(b []byte, e encoding.Encoding) ([]byte, error) {
 func decodeWindows1252(b []byte) ([]byte, error) {
 	const advice = "; save the file as UTF-8"
 	run, letters := 0, 0 // consecutive non-ASCII bytes, and the letters among them
-	mixed := multibyte(b)
+	mixed := hasMultibyte(b)
 	for i, c := range b {
 		switch {
 		case c < 0x80:
@@ -125,7 +125,7 @@ func decodeWindows1252(b []byte) ([]byte, error) {
 		default:
 			run++
 		}
-		between := i > 0 && i+1 < len(b) && letter(b[i-1]) && letter(b[i+1])
+		between := i > 0 && i+1 < len(b) && isLetter(b[i-1]) && isLetter(b[i+1])
 		switch {
 		case c < 0x80:
 		case mixed:
@@ -145,10 +145,10 @@ func decodeWindows1252(b []byte) ([]byte, error) {
 	return charmap.Windows1252.NewDecoder().Bytes(b)
 }
 
-func letter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' }
+func isLetter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' }
 
-// multibyte reports whether b has a character of several bytes in UTF-8.
-func multibyte(b []byte) bool {
+// hasMultibyte reports whether b has a character of several bytes in UTF-8.
+func hasMultibyte(b []byte) bool {
 	for i := 0; i < len(b); {
 		_, n := utf8.DecodeRune(b[i:])
 		if n > 1 {
@@ -179,35 +179,35 @@ func errorAt(b []byte, at int, text string) *Error {
 	return &Error{Line: 1 + lines, Text: text}
 }
 
-// spelling lists pairs of a sequence that editors and web pages produce and its plain replacement: line endings,
-// no-break spaces and zero-width characters.
+// whitespaceReplacements lists pairs of a sequence that editors and web pages produce and its plain replacement: line
+// endings, no-break spaces and zero-width characters.
 var (
-	spelling = []string{"\r\r\n", "\n", "\r\n", "\n", "\r", "\n",
+	whitespaceReplacements = []string{"\r\r\n", "\n", "\r\n", "\n", "\r", "\n",
 		"\u00a0", " ", "\u2007", " ", "\u202f", " ", "\u2009", " ", "\u200b", "", "\u2060", "", "\ufeff", ""}
-	respell = strings.NewReplacer(spelling...)
+	whitespaceReplacer = strings.NewReplacer(whitespaceReplacements...)
 )
 
-// fence begins and ends a block of code in Markdown.
-var fence = []byte("```")
+// codeFence begins and ends a block of code in Markdown.
+var codeFence = []byte("```")
 
 // stripFence removes a Markdown code fence around the whole text, which is often copied along from a web page. Line
 // numbers are preserved. No supported format starts with a fence.
 func stripFence(b []byte) []byte {
 	whole := bytes.TrimSpace(b)
 	first, last := bytes.IndexByte(whole, '\n'), bytes.LastIndexByte(whole, '\n')
-	if first < 0 || !bytes.HasPrefix(whole, fence) || !bytes.Equal(bytes.TrimSpace(whole[last:]), fence) {
+	if first < 0 || !bytes.HasPrefix(whole, codeFence) || !bytes.Equal(bytes.TrimSpace(whole[last:]), codeFence) {
 		return b
 	}
-	above := bytes.Repeat([]byte("\n"), bytes.Count(b[:bytes.Index(b, fence)], []byte("\n")))
+	above := bytes.Repeat([]byte("\n"), bytes.Count(b[:bytes.Index(b, codeFence)], []byte("\n")))
 	return append(above, whole[first:last+1]...)
 }
 
-// normalize applies spelling, and drops the Ctrl-Z that DOS commands append to a file.
+// normalize applies whitespaceReplacements, and drops the Ctrl-Z that DOS commands append to a file.
 func normalize(b []byte) []byte {
 	b = bytes.TrimRight(b, "\x1a")
-	for i := 0; i < len(spelling); i += 2 {
-		if bytes.Contains(b, []byte(spelling[i])) {
-			return []byte(respell.Replace(string(b)))
+	for i := 0; i < len(whitespaceReplacements); i += 2 {
+		if bytes.Contains(b, []byte(whitespaceReplacements[i])) {
+			return []byte(whitespaceReplacer.Replace(string(b)))
 		}
 	}
 	return b

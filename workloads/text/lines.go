@@ -24,7 +24,7 @@ func LongLines(r io.Reader, limit int) *bufio.Scanner {
 	if e := detectUTF16(start); e != nil {
 		r = transform.NewReader(in, e.NewDecoder())
 	}
-	for _, m := range marks {
+	for _, m := range byteOrderMarks {
 		if !bytes.HasPrefix(start, []byte(m.mark)) {
 			continue
 		}

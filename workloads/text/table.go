@@ -29,7 +29,7 @@ var separators = []rune{',', ';', '\t'}
 // that the other rows have the header's length. Errors are of type *Error, without File.
 func Table(b []byte, column string) ([]Row, error) {
 	for _, sep := range separators {
-		rows, err := cells(b, sep)
+		rows, err := splitCells(b, sep)
 		at := slices.IndexFunc(rows, func(r Row) bool {
 			return slices.ContainsFunc(r.Cells, func(c string) bool { return strings.EqualFold(c, column) })
 		})
@@ -39,14 +39,14 @@ func Table(b []byte, column string) ([]Row, error) {
 		case err != nil:
 			return nil, err
 		}
-		return trimmed(rows[at:], sep), nil
+		return trimExtraCells(rows[at:], sep), nil
 	}
 	message := fmt.Sprintf("no header: want a line with the names of the columns, %q among them, and commas between them", column)
 	return nil, &Error{Text: message}
 }
 
-// cells splits b into rows, up to the first error.
-func cells(b []byte, sep rune) (rows []Row, err error) {
+// splitCells splits b into rows, up to the first error.
+func splitCells(b []byte, sep rune) (rows []Row, err error) {
 	in := csv.NewReader(bytes.NewReader(b))
 	in.Comma = sep
 	in.Comment = '#'
@@ -72,17 +72,17 @@ func cells(b []byte, sep rune) (rows []Row, err error) {
 	}
 }
 
-// joined writes the name of a column as one word: "RAM GiB" is ram_gib.
-var joined = strings.NewReplacer(" ", "_", "-", "_")
+// columnNameJoiner writes the name of a column as one word: "RAM GiB" is ram_gib.
+var columnNameJoiner = strings.NewReplacer(" ", "_", "-", "_")
 
-// trimmed takes empty cells off the rows that are longer than the header.
-func trimmed(rows []Row, sep rune) []Row {
+// trimExtraCells takes empty cells off the rows that are longer than the header.
+func trimExtraCells(rows []Row, sep rune) []Row {
 	head := &rows[0]
 	for len(head.Cells) > 0 && head.Cells[len(head.Cells)-1] == "" {
 		head.Cells = head.Cells[:len(head.Cells)-1]
 	}
 	for i := range head.Cells {
-		head.Cells[i] = joined.Replace(strings.ToLower(head.Cells[i]))
+		head.Cells[i] = columnNameJoiner.Replace(strings.ToLower(head.Cells[i]))
 	}
 	n := len(head.Cells)
 	for i := range rows {
@@ -96,10 +96,10 @@ func trimmed(rows []Row, sep rune) []Row {
 	return rows
 }
 
-// currency matches an optional currency sign or code beside a number.
-const currency = `[\s\p{Zs}]*(\p{Sc}|US\$|USD|EUR|GBP|CHF)?[\s\p{Zs}]*`
+// currencyPattern matches an optional currency sign or code beside a number.
+const currencyPattern = `[\s\p{Zs}]*(\p{Sc}|US\$|USD|EUR|GBP|CHF)?[\s\p{Zs}]*`
 
-var decimalComma = regexp.MustCompile(`^` + currency + `-?[0-9.]*[0-9],[0-9]+` + currency + `$`)
+var decimalComma = regexp.MustCompile(`^` + currencyPattern + `-?[0-9.]*[0-9],[0-9]+` + currencyPattern + `$`)
 
 // convertDecimalCommas converts numbers from a decimal comma to a decimal point, if any number has such a comma.
 // Spreadsheets separate cells with semicolons in locales that use it.
@@ -107,7 +107,7 @@ func convertDecimalCommas(rows []Row) {
 	if !slices.ContainsFunc(rows, func(r Row) bool { return slices.ContainsFunc(r.Cells, decimalComma.MatchString) }) {
 		return
 	}
-	number := regexp.MustCompile(`^` + currency + `-?[0-9.]+(,[0-9]+)?` + currency + `$`)
+	number := regexp.MustCompile(`^` + currencyPattern + `-?[0-9.]+(,[0-9]+)?` + currencyPattern + `$`)
 	for _, r := range rows {
 		for i, c := range r.Cells {
 			if number.MatchString(c) {

@@ -74,7 +74,7 @@ func readRaw(path string, limit int64) ([]byte, error) {
 		}
 		defer f.Close()
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > limit {
-			return nil, tooLong(path, limit)
+			return nil, tooLongError(path, limit)
 		}
 		from = f
 	}
@@ -83,13 +83,13 @@ func readRaw(path string, limit int64) ([]byte, error) {
 		return nil, withFileName(path, err)
 	}
 	if int64(len(b)) > limit {
-		return nil, tooLong(path, limit)
+		return nil, tooLongError(path, limit)
 	}
 	return b, nil
 }
 
-func tooLong(path string, limit int64) error {
-	return &Error{File: Name(path), Text: fmt.Sprintf("more than %s, the limit for this kind of file", size(limit))}
+func tooLongError(path string, limit int64) error {
+	return &Error{File: Name(path), Text: fmt.Sprintf("more than %s, the limit for this kind of file", formatSize(limit))}
 }
 
 // withFileName prefixes a system error with the file's name, and drops the name of the system call.
@@ -100,7 +100,7 @@ func withFileName(path string, err error) error {
 	return fmt.Errorf("%s: %w", Name(path), err)
 }
 
-func size(n int64) string {
+func formatSize(n int64) string {
 	switch {
 	case n >= 1<<20 && n%(1<<20) == 0:
 		return fmt.Sprintf("%d MiB", n>>20)
@@ -128,13 +128,13 @@ func Quote(s string) string {
 	return strconv.Quote(s)
 }
 
-// quoted is a quotation as %q writes it.
-var quoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+// quotedPattern is a quotation as %q writes it.
+var quotedPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
 // Brief shortens long quotations in the message of an error, so that a file of
 // one long line doesn't come back whole.
 func Brief(message string) string {
-	return quoted.ReplaceAllStringFunc(message, func(q string) string {
+	return quotedPattern.ReplaceAllStringFunc(message, func(q string) string {
 		if len(q) <= 2+maxQuoted {
 			return q
 		}

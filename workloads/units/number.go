@@ -18,37 +18,37 @@ const maxLength = 100
 type numeral struct {
 	digits   string // in Go's form, without exponent
 	exponent int
-	// grouped is the alternative reading of a point before three digits, such as "1500" for "1.500". It is empty if
-	// there is none.
-	grouped string
+	// groupedReading is the alternative reading of a point before three digits, such as "1500" for "1.500". It is
+	// empty if there is none.
+	groupedReading string
 }
 
-// ambiguous is the error for a number with two readings.
-type ambiguous struct{ text, one, other string }
+// ambiguousError is the error for a number with two readings.
+type ambiguousError struct{ text, one, other string }
 
-func (a *ambiguous) Error() string {
+func (a *ambiguousError) Error() string {
 	return fmt.Sprintf("%s may be %s or %s: write it as one of them", a.text, a.one, a.other)
 }
 
-var errForm = errors.New("no number")
+var errSyntax = errors.New("no number")
 
 // value is the number times 10^shift. Scaling by the exponent is exact where a
 // product would round: 1.1k is 1100.
 func (f numeral) value(shift int) (float64, error) {
 	v, err := strconv.ParseFloat(f.digits+"e"+strconv.Itoa(f.exponent+shift), 64)
 	if err != nil || math.IsInf(v, 0) {
-		return 0, errForm
+		return 0, errSyntax
 	}
 	return v, nil
 }
 
 // checkUnambiguous returns an error if f has two readings. s is the whole text.
 func (f numeral) checkUnambiguous(s, unit string) error {
-	if f.grouped == "" {
+	if f.groupedReading == "" {
 		return nil
 	}
 	short := strings.TrimRight(strings.TrimRight(f.digits, "0"), ".")
-	return &ambiguous{text.Quote(s), short + unit, f.grouped + unit}
+	return &ambiguousError{text.Quote(s), short + unit, f.groupedReading + unit}
 }
 
 // normalize replaces typographic characters with plain ones: all kinds of spaces, the minus sign and apostrophe of
@@ -71,17 +71,17 @@ func normalize(s string) string {
 	}, s))
 }
 
-// cut parses the number at the start of a normalized text, and returns the rest without surrounding spaces.
-func cut(s string) (f numeral, rest string, err error) {
+// cutNumber parses the number at the start of a normalized text, and returns the rest without surrounding spaces.
+func cutNumber(s string) (f numeral, rest string, err error) {
 	if len(s) > maxLength {
-		return f, "", errForm
+		return f, "", errSyntax
 	}
 	sign := ""
 	if s != "" && (s[0] == '-' || s[0] == '+') {
 		sign, s = s[:1], s[1:]
 	}
 	end := 0
-	for end < len(s) && (digit(s, end) || strings.IndexByte("._,'", s[end]) >= 0 || s[end] == ' ' && threeDigits(s, end+1)) {
+	for end < len(s) && (isDigitAt(s, end) || strings.IndexByte("._,'", s[end]) >= 0 || s[end] == ' ' && hasDigitGroupAt(s, end+1)) {
 		end++
 	}
 	if f, err = parseDigits(s[:end]); err != nil {
@@ -89,26 +89,26 @@ func cut(s string) (f numeral, rest string, err error) {
 	}
 	f.digits = sign + f.digits
 	s = s[end:]
-	if n := exponent(s); n > 0 {
+	if n := exponentLen(s); n > 0 {
 		if f.exponent, err = strconv.Atoi(s[1:n]); err != nil {
-			return f, "", errForm
+			return f, "", errSyntax
 		}
-		f.grouped = ""
+		f.groupedReading = ""
 		s = s[n:]
 	}
 	return f, strings.TrimSpace(s), nil
 }
 
-func digit(s string, i int) bool { return i < len(s) && s[i] >= '0' && s[i] <= '9' }
+func isDigitAt(s string, i int) bool { return i < len(s) && s[i] >= '0' && s[i] <= '9' }
 
-// threeDigits reports a group of exactly three digits at i.
-func threeDigits(s string, i int) bool {
-	return digit(s, i) && digit(s, i+1) && digit(s, i+2) && !digit(s, i+3)
+// hasDigitGroupAt reports a group of exactly three digits at i.
+func hasDigitGroupAt(s string, i int) bool {
+	return isDigitAt(s, i) && isDigitAt(s, i+1) && isDigitAt(s, i+2) && !isDigitAt(s, i+3)
 }
 
-// exponent is the length of "e9" or "E-3" at the front of s, at most four
+// exponentLen is the length of "e9" or "E-3" at the front of s, at most four
 // digits; zero for none.
-func exponent(s string) int {
+func exponentLen(s string) int {
 	if s == "" || s[0]|0x20 != 'e' {
 		return 0
 	}
@@ -117,7 +117,7 @@ func exponent(s string) int {
 		n++
 	}
 	from := n
-	for digit(s, n) && n < from+4 {
+	for isDigitAt(s, n) && n < from+4 {
 		n++
 	}
 	if n == from {
@@ -133,14 +133,14 @@ func parseDigits(m string) (numeral, error) {
 		whole, part, _ := strings.Cut(m, ".")
 		if strings.Contains(m, sep) {
 			if !isGrouped(whole, sep) || strings.Contains(part, sep) {
-				return numeral{}, errForm
+				return numeral{}, errSyntax
 			}
 			m = strings.ReplaceAll(m, sep, "")
 		}
 	}
 	last := strings.LastIndexAny(m, ".,")
 	if last < 0 {
-		return checked(numeral{digits: m})
+		return requireDigits(numeral{digits: m})
 	}
 	mark, other := m[last:last+1], "."
 	if mark == "." {
@@ -151,29 +151,29 @@ func parseDigits(m string) (numeral, error) {
 	switch {
 	case strings.Contains(whole, other): // 1,000.5 and 1.000,5
 		if strings.Contains(whole, mark) || !isGrouped(whole, other) {
-			return numeral{}, errForm
+			return numeral{}, errSyntax
 		}
-		return checked(numeral{digits: strings.ReplaceAll(whole, other, "") + "." + part})
+		return requireDigits(numeral{digits: strings.ReplaceAll(whole, other, "") + "." + part})
 	case strings.Contains(whole, mark): // 1,000,000
 		if !isGrouped(m, mark) {
-			return numeral{}, errForm
+			return numeral{}, errSyntax
 		}
-		return checked(numeral{digits: joined})
+		return requireDigits(numeral{digits: joined})
 	case mark == "." && isGrouped(m, mark):
-		return checked(numeral{digits: m, grouped: joined})
+		return requireDigits(numeral{digits: m, groupedReading: joined})
 	case mark == ".":
-		return checked(numeral{digits: m})
+		return requireDigits(numeral{digits: m})
 	case isGrouped(m, mark):
-		return checked(numeral{digits: joined})
+		return requireDigits(numeral{digits: joined})
 	case whole != "" && part != "" && strings.Trim(joined, "0123456789") == "":
-		return numeral{}, &ambiguous{text.Quote(m), whole + "." + part, joined}
+		return numeral{}, &ambiguousError{text.Quote(m), whole + "." + part, joined}
 	}
-	return numeral{}, errForm
+	return numeral{}, errSyntax
 }
 
-func checked(f numeral) (numeral, error) {
+func requireDigits(f numeral) (numeral, error) {
 	if !strings.ContainsAny(f.digits, "0123456789") {
-		return f, errForm
+		return f, errSyntax
 	}
 	return f, nil
 }

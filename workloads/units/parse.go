@@ -15,24 +15,25 @@ import (
 // maxExact limits values. Beyond 2^53, a float64 cannot represent every integer, and no quantity here is that large.
 const maxExact = 1 << 53
 
-// powers are the scales of numbers as powers of ten.
-var powers = map[string]int{"": 0, "k": 3, "thousand": 3, "m": 6, "mn": 6, "mio": 6, "million": 6,
+// scalePowers are the scales of numbers as powers of ten.
+var scalePowers = map[string]int{"": 0, "k": 3, "thousand": 3, "m": 6, "mn": 6, "mio": 6, "million": 6,
 	"g": 9, "b": 9, "bn": 9, "billion": 9, "t": 12, "trillion": 12}
 
-const scales = `(k|thousand|mn|mio|million|m|g|bn|billion|b|trillion|t)?`
+const scalePattern = `(k|thousand|mn|mio|million|m|g|bn|billion|b|trillion|t)?`
 
 var (
-	sizeForm  = regexp.MustCompile(`^(?:([kmgtp])(i?))?(?:b|bytes?)?$`)
-	countForm = regexp.MustCompile(`^` + scales + `\s*(?:records?|keys?|objects?|items?|rows?|entries)?$`)
-	rateForm  = regexp.MustCompile(`^` + scales + `\s*(?:i?ops?|operations?|requests?|reqs?|reads?|writes?|inserts?|updates?|deletes?|` +
+	sizePattern  = regexp.MustCompile(`^(?:([kmgtp])(i?))?(?:b|bytes?)?$`)
+	countPattern = regexp.MustCompile(`^` + scalePattern + `\s*(?:records?|keys?|objects?|items?|rows?|entries)?$`)
+	ratePattern  = regexp.MustCompile(`^` + scalePattern +
+		`\s*(?:i?ops?|operations?|requests?|reqs?|reads?|writes?|inserts?|updates?|deletes?|` +
 		`transactions?|queries|records?|[tqr]ps)?\s*(?:(?:/|per)\s*([a-z]+))?$`)
-	speedForm = regexp.MustCompile(`^([kmgt]?)(?:b|bits?|be)?(?:/s|ps|/sec|/second| ?per second)?$`)
+	speedPattern = regexp.MustCompile(`^([kmgt]?)(?:b|bits?|be)?(?:/s|ps|/sec|/second| ?per second)?$`)
 )
 
 // parseError returns the error for s, a quantity called what. It names both readings of an ambiguous number, and
 // otherwise the accepted forms, want.
 func parseError(what, s string, err error, want string) error {
-	if a := (*ambiguous)(nil); errors.As(err, &a) {
+	if a := (*ambiguousError)(nil); errors.As(err, &a) {
 		return fmt.Errorf("%s %w", what, err)
 	}
 	return fmt.Errorf("%s %s: want %s", what, text.Quote(s), want)
@@ -41,26 +42,26 @@ func parseError(what, s string, err error, want string) error {
 // parseScaled parses a number followed by a unit that form matches. power returns the decimal exponent for the
 // submatches. An ambiguous number is rejected.
 func parseScaled(s string, form *regexp.Regexp, power func(groups []string) int) (v float64, groups []string, err error) {
-	f, unit, err := cut(normalize(s))
+	f, unit, err := cutNumber(normalize(s))
 	if err != nil {
 		return 0, nil, err
 	}
 	if groups = form.FindStringSubmatch(strings.ToLower(unit)); groups == nil {
-		return 0, nil, errForm
+		return 0, nil, errSyntax
 	}
 	if err := f.checkUnambiguous(s, unit); err != nil {
 		return 0, nil, err
 	}
 	if v, err = f.value(power(groups)); err == nil && !(v >= 0 && v <= maxExact) {
-		err = errForm
+		err = errSyntax
 	}
 	return v, groups, err
 }
 
-func namedPower(groups []string) int { return powers[groups[1]] }
+func namedPower(groups []string) int { return scalePowers[groups[1]] }
 
-// order returns the power of 1000 that an SI prefix stands for.
-func order(prefix string) int {
+// siOrder returns the power of 1000 that an SI prefix stands for.
+func siOrder(prefix string) int {
 	if prefix == "" {
 		return 0
 	}
@@ -70,14 +71,14 @@ func order(prefix string) int {
 // ParseBytes reads "100B", "1KiB", "1.5 MiB", "2GB", "2G" or a bare number of
 // bytes.
 func ParseBytes(s string) (Bytes, error) {
-	v, unit, err := parseScaled(s, sizeForm, func(groups []string) int {
+	v, unit, err := parseScaled(s, sizePattern, func(groups []string) int {
 		if groups[2] == "i" {
 			return 0
 		}
-		return 3 * order(groups[1])
+		return 3 * siOrder(groups[1])
 	})
 	if err == nil && unit[2] == "i" {
-		v *= float64(uint64(1) << (10 * order(unit[1])))
+		v *= float64(uint64(1) << (10 * siOrder(unit[1])))
 	}
 	if err != nil || v != math.Trunc(v) || v > maxExact {
 		return 0, parseError("size", s, err, "whole bytes such as 100B, 1KiB, 64MiB or 2GB")
@@ -123,11 +124,11 @@ const wantRate = "operations per second above zero, such as 500/s, 20k/s or 1.5M
 
 // ParseRateOrZero is ParseRate where zero means none.
 func ParseRateOrZero(s string) (Rate, error) {
-	v, unit, err := parseScaled(s, rateForm, namedPower)
+	v, unit, err := parseScaled(s, ratePattern, namedPower)
 	if err != nil {
 		return 0, parseError("rate", s, err, wantRate)
 	}
-	every := lengthOf(unit[2])
+	every := timeUnitNanos(unit[2])
 	switch {
 	case unit[2] == "":
 		every = 1e9
@@ -157,7 +158,7 @@ func ParseBitsOrZero(s string) (Bits, error) {
 	if inBytes.MatchString(normalize(s)) {
 		return 0, parseError("speed", s, nil, wantBits+"; a capital B means bytes, eight bits each")
 	}
-	v, _, err := parseScaled(s, speedForm, namedPower)
+	v, _, err := parseScaled(s, speedPattern, namedPower)
 	if err != nil || v > 0 && v < 1000 {
 		return 0, parseError("speed", s, err, wantBits)
 	}
@@ -166,7 +167,7 @@ func ParseBitsOrZero(s string) (Bits, error) {
 
 // ParseCount reads a whole number: "1000", "100k", "1.5M", "2 billion", "2e9".
 func ParseCount(s string) (int64, error) {
-	v, _, err := parseScaled(s, countForm, namedPower)
+	v, _, err := parseScaled(s, countPattern, namedPower)
 	if err != nil || v != math.Trunc(v) {
 		return 0, parseError("count", s, err, "a whole number such as 1000, 100k or 5M")
 	}
@@ -175,9 +176,9 @@ func ParseCount(s string) (int64, error) {
 
 // ParseNumber reads a plain number, which may be below zero.
 func ParseNumber(s string) (float64, error) {
-	f, unit, err := cut(normalize(s))
+	f, unit, err := cutNumber(normalize(s))
 	if err == nil && unit != "" {
-		err = errForm
+		err = errSyntax
 	}
 	v := 0.0
 	if err == nil {
@@ -192,24 +193,24 @@ func ParseNumber(s string) (float64, error) {
 // ParseShare reads a fraction: "5%", "5 percent", "0.05" and "5" are all 0.05. A bare number of at most 1 is the
 // fraction itself, and a greater one is a percentage. The caller decides whether more than 100% is valid.
 func ParseShare(s string) (float64, error) {
-	v, _, err := share(s)
+	v, _, err := parseShare(s)
 	return v, err
 }
 
 // ParsePercent is ParseShare for keys whose bare numbers are percentages. There, a bare number of at most 1 is
 // ambiguous, and is rejected.
 func ParsePercent(s string) (float64, error) {
-	v, bare, err := share(s)
+	v, bare, err := parseShare(s)
 	if err == nil && bare > 0 && bare <= 1 {
-		err = parseError("share", s, &ambiguous{text.Quote(s), fmt.Sprintf("%g%%", bare), fmt.Sprintf("%g%%", 100*bare)}, "")
+		err = parseError("share", s, &ambiguousError{text.Quote(s), fmt.Sprintf("%g%%", bare), fmt.Sprintf("%g%%", 100*bare)}, "")
 	}
 	return v, err
 }
 
-// share implements ParseShare. bare is the number if it is at most 1 and has no percent sign, and otherwise zero.
-func share(s string) (v, bare float64, err error) {
+// parseShare implements ParseShare. bare is the number if it is at most 1 and has no percent sign, and otherwise zero.
+func parseShare(s string) (v, bare float64, err error) {
 	const want = "a share such as 5% or 0.05"
-	f, unit, err := cut(normalize(s))
+	f, unit, err := cutNumber(normalize(s))
 	if err != nil {
 		return 0, 0, parseError("share", s, err, want)
 	}
@@ -221,7 +222,7 @@ func share(s string) (v, bare float64, err error) {
 	switch strings.ToLower(unit) {
 	case "", "%", "percent", "per cent", "pct":
 	default:
-		err = errForm
+		err = errSyntax
 	}
 	if err != nil || !(v >= 0 && v <= maxExact) {
 		return 0, 0, parseError("share", s, err, want)
@@ -229,8 +230,8 @@ func share(s string) (v, bare float64, err error) {
 	return v, bare, nil
 }
 
-// lengths are the units of time in nanoseconds; a year is 365.25 days.
-var lengths = map[string]float64{
+// timeUnits are the units of time in nanoseconds; a year is 365.25 days.
+var timeUnits = map[string]float64{
 	"ns": 1, "nanosecond": 1,
 	"us": 1e3, "usec": 1e3, "microsecond": 1e3,
 	"ms": 1e6, "msec": 1e6, "millisecond": 1e6,
@@ -242,21 +243,21 @@ var lengths = map[string]float64{
 	"y": 365.25 * 86400e9, "yr": 365.25 * 86400e9, "year": 365.25 * 86400e9,
 }
 
-// lengthOf returns the length of a unit of time in nanoseconds, zero for none.
-func lengthOf(unit string) float64 {
+// timeUnitNanos returns the length of a unit of time in nanoseconds, zero for none.
+func timeUnitNanos(unit string) float64 {
 	unit = strings.ToLower(unit)
-	if v := lengths[unit]; v > 0 || len(unit) < 3 {
+	if v := timeUnits[unit]; v > 0 || len(unit) < 3 {
 		return v
 	}
-	return lengths[strings.TrimSuffix(unit, "s")]
+	return timeUnits[strings.TrimSuffix(unit, "s")]
 }
 
-// terms calls add for each number of a duration with its unit in nanoseconds.
-func terms(s string, add func(v, unit float64)) error {
+// forEachTerm calls add for each number of a duration with its unit in nanoseconds.
+func forEachTerm(s string, add func(v, unit float64)) error {
 	const want = "a number with a unit, such as 500ms, 30s, 10m or 2d"
 	rest := normalize(s)
 	for first := true; first || rest != ""; first = false {
-		f, after, err := cut(rest)
+		f, after, err := cutNumber(rest)
 		if err != nil {
 			return parseError("duration", s, err, want)
 		}
@@ -266,13 +267,13 @@ func terms(s string, add func(v, unit float64)) error {
 		}
 		unit := after[:end]
 		v, err := f.value(0)
-		length := lengthOf(unit)
+		length := timeUnitNanos(unit)
 		switch {
 		case unit == "M":
-			return parseError("duration", s, &ambiguous{text.Quote(s), f.digits + " minutes", "months"}, want)
+			return parseError("duration", s, &ambiguousError{text.Quote(s), f.digits + " minutes", "months"}, want)
 		case first && after == "" && v == 0 && err == nil:
 		case err != nil || length == 0 || !(v >= 0 && v <= maxExact):
-			return parseError("duration", s, errForm, want)
+			return parseError("duration", s, errSyntax, want)
 		}
 		add(v, length)
 		rest = strings.TrimSpace(after[end:])
@@ -284,14 +285,14 @@ func terms(s string, add func(v, unit float64)) error {
 // "2 days", "4y". Zero may stand alone; another bare number is rejected.
 func ParseSeconds(s string) (float64, error) {
 	sum := 0.0
-	err := terms(s, func(v, unit float64) { sum += v * unit / 1e9 })
+	err := forEachTerm(s, func(v, unit float64) { sum += v * unit / 1e9 })
 	return sum, err
 }
 
 // ParseDuration is like ParseSeconds, but limited to the 292 years that fit a time.Duration.
 func ParseDuration(s string) (time.Duration, error) {
 	sum, ok := time.Duration(0), true
-	err := terms(s, func(v, unit float64) {
+	err := forEachTerm(s, func(v, unit float64) {
 		ns := math.Round(v * unit)
 		ok = ok && ns < math.MaxInt64-float64(sum)
 		if ok {

@@ -24,7 +24,7 @@
 // The invariant to know: every error says which forms are accepted, so a
 // caller only adds which flag or key it was.
 //
-// Start reading at ParseBytes, then cut in number.go.
+// Start reading at ParseBytes, then cutNumber in number.go.
 package units
 
 import (
@@ -42,7 +42,7 @@ type Rate float64
 // Bits is a speed in bits per second.
 type Bits float64
 
-var binary = []struct {
+var binaryUnits = []struct {
 	suffix string
 	factor float64
 }{{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"TiB", 1 << 40}}
@@ -50,8 +50,8 @@ var binary = []struct {
 // String gives the largest binary unit that divides b: "1KiB", "1000B".
 func (b Bytes) String() string {
 	for i := 3; i >= 0; i-- {
-		if f := int64(binary[i].factor); int64(b) >= f && int64(b)%f == 0 {
-			return strconv.FormatInt(int64(b)/f, 10) + binary[i].suffix
+		if f := int64(binaryUnits[i].factor); int64(b) >= f && int64(b)%f == 0 {
+			return strconv.FormatInt(int64(b)/f, 10) + binaryUnits[i].suffix
 		}
 	}
 	return strconv.FormatInt(int64(b), 10) + "B"
@@ -60,12 +60,12 @@ func (b Bytes) String() string {
 // Human gives b with about three digits: "1.4 GiB".
 func (b Bytes) Human() string {
 	for i := 3; i >= 0; i-- {
-		if f := binary[i].factor; math.Abs(float64(b)) >= f {
+		if f := binaryUnits[i].factor; math.Abs(float64(b)) >= f {
 			format := "%.3g %s"
 			if math.Abs(float64(b))/f >= 999.5 { // three digits would need an exponent
 				format = "%.0f %s"
 			}
-			return fmt.Sprintf(format, float64(b)/f, binary[i].suffix)
+			return fmt.Sprintf(format, float64(b)/f, binaryUnits[i].suffix)
 		}
 	}
 	return strconv.FormatInt(int64(b), 10) + " B"
@@ -76,11 +76,11 @@ func (r Rate) String() string {
 	v := float64(r)
 	switch {
 	case v >= 1e6:
-		return trim(v/1e6) + "M/s"
+		return formatRounded(v/1e6) + "M/s"
 	case v >= 10e3:
-		return trim(v/1e3) + "k/s"
+		return formatRounded(v/1e3) + "k/s"
 	}
-	return trim(v) + "/s"
+	return formatRounded(v) + "/s"
 }
 
-func trim(v float64) string { return strconv.FormatFloat(math.Round(v*100)/100, 'f', -1, 64) }
+func formatRounded(v float64) string { return strconv.FormatFloat(math.Round(v*100)/100, 'f', -1, 64) }

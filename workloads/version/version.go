@@ -11,14 +11,14 @@ import (
 // compares it with the Helm chart.
 const Number = "0.5.0"
 
-// archived is the commit of a source archive, which git archive writes here (see .gitattributes).
-var archived = "$Format:%H$"
+// archiveCommit is the commit of a source archive, which git archive writes here (see .gitattributes).
+var archiveCommit = "$Format:%H$"
 
 // Commit returns the full hash of the commit, and whether the working tree differed from it. The
 // hash is empty if it is unknown, as it is under go run, under go test and in a linked git worktree.
 func Commit() (hash string, modified bool) {
-	if !strings.HasPrefix(archived, "$") {
-		return archived, false
+	if !strings.HasPrefix(archiveCommit, "$") {
+		return archiveCommit, false
 	}
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
