@@ -31,8 +31,8 @@ const (
 	// readyTimeout is how long Start waits for all nodes to agree on one view. That takes under a
 	// second on an idle machine.
 	readyTimeout = 60 * time.Second
-	// logTail is the number of bytes of a node's log that an error quotes.
-	logTail = 2000
+	// logTailBytes is the number of bytes of a node's log that an error quotes.
+	logTailBytes = 2000
 )
 
 // Config describes the cluster to start. Zero values select the defaults.
@@ -89,27 +89,27 @@ type Config struct {
 // Cluster is a set of node processes. Its methods may be called from any
 // goroutine.
 type Cluster struct {
-	cfg   Config
-	store deployment
-	temp  bool // Close removes cfg.Dir
-	nodes []*node
+	cfg     Config
+	store   deployment
+	ownsDir bool // Close removes cfg.Dir
+	nodes   []*node
 	// sentinel manages the failover of a single primary. No fault applies to it.
-	sentinel *node
-	siteNet  *siteNetwork // the simulated network; nil with one site
-	free     func()       // releases the nodes' ports; nil before they are reserved
+	sentinel     *node
+	siteNet      *siteNetwork // the simulated network; nil with one site
+	releasePorts func()       // releases the nodes' ports; nil before they are reserved
 }
 
 // node is one node of the cluster. It persists across restarts of its processes.
 type node struct {
 	name       string // node1, …
 	addr, http string // host:port
-	listen     string // the address that the process binds: addr, unless a relay is in front of it
+	listenAddr string // the address that the process binds: addr, unless a relay is in front of it
 	site, rack int    // zero if it has none
 	args       []string
-	devices    []string // the paths of its device files
-	log        string   // the path of its log file
-	cpus       []int    // its affinity; empty means that of this process
-	host       *hosted  // nil on this machine
+	devices    []string    // the paths of its device files
+	logPath    string      // the path of its log file
+	cpus       []int       // its affinity; empty means that of this process
+	host       *hostedNode // nil on this machine
 
 	mu          sync.Mutex     // guards all below
 	procs       []*nodeProcess // the processes of its latest start
@@ -186,7 +186,7 @@ func prepare(ctx context.Context, cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{cfg: cfg, store: store.deploy()}
 	if cfg.Dir == "" {
-		c.temp = true
+		c.ownsDir = true
 		if c.cfg.Dir, err = os.MkdirTemp("", "headroom-"); err != nil {
 			return nil, err
 		}
@@ -224,13 +224,13 @@ func (c *Cluster) start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return c.store.form(ctx, c)
+	return c.store.formCluster(ctx, c)
 }
 
 func (c *Cluster) logTails() string {
 	var b strings.Builder
 	for _, n := range c.nodes {
-		b.WriteString(n.tail())
+		b.WriteString(n.formatLogTail())
 	}
 	return b.String()
 }
@@ -240,7 +240,7 @@ func (c *Cluster) logTails() string {
 func (c *Cluster) Logs(limit int64) map[string][]byte {
 	out := map[string][]byte{}
 	for _, n := range c.nodes {
-		if text := n.logEnd(limit); len(text) > 0 {
+		if text := n.readLogEnd(limit); len(text) > 0 {
 			out[n.name] = text
 		}
 	}
@@ -256,8 +256,8 @@ func (c *Cluster) Addrs() []string {
 	return out
 }
 
-// named returns the node with the given name, or an empty one if there is none.
-func (c *Cluster) named(name string) *node {
+// nodeByName returns the node with the given name, or an empty one if there is none.
+func (c *Cluster) nodeByName(name string) *node {
 	if i := slices.Index(c.Names(), name); i >= 0 {
 		return c.nodes[i]
 	}
@@ -265,10 +265,10 @@ func (c *Cluster) named(name string) *node {
 }
 
 // HTTP returns the HTTP address of a node, or "" if there is no such node.
-func (c *Cluster) HTTP(name string) string { return c.named(name).http }
+func (c *Cluster) HTTP(name string) string { return c.nodeByName(name).http }
 
 // Devices returns the files that hold a node's records.
-func (c *Cluster) Devices(name string) []string { return slices.Clone(c.named(name).devices) }
+func (c *Cluster) Devices(name string) []string { return slices.Clone(c.nodeByName(name).devices) }
 
 // Names returns the nodes' names, "node1" first.
 func (c *Cluster) Names() []string {
@@ -300,8 +300,8 @@ func (c *Cluster) Close() error {
 	}
 	wg.Wait()
 	_ = c.siteNet.close() // it cannot fail
-	if c.free != nil {
-		c.free()
+	if c.releasePorts != nil {
+		c.releasePorts()
 	}
 	for _, n := range c.nodes {
 		for _, file := range n.devices {
@@ -310,7 +310,7 @@ func (c *Cluster) Close() error {
 			}
 		}
 	}
-	if c.temp {
+	if c.ownsDir {
 		return os.RemoveAll(c.cfg.Dir)
 	}
 	return nil

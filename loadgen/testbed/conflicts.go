@@ -11,27 +11,27 @@ import (
 // conflictKey is the key of one node's counter of discarded versions.
 type conflictKey struct{ node, namespace, cause string }
 
-// process identifies a node's process. A different PID or a lower uptime means a restart.
-type process struct {
+// processID identifies a node's process. A different PID or a lower uptime means a restart.
+type processID struct {
 	pid     int
 	uptimeS float64
 }
 
-// conflicts sums the versions that the nodes report to have discarded after network partitions.
+// conflictCounter sums the versions that the nodes report to have discarded after network partitions.
 // A restart resets a node's counters, so the last counts of each earlier process are kept. A counter
 // can also decrease: if two nodes counted the same version, one of them retracts it.
-type conflicts struct {
+type conflictCounter struct {
 	last      map[conflictKey]int64 // the counts of each node's current process
 	earlier   map[conflictKey]int64 // the summed counts of its earlier processes
-	processes map[string]process    // the process that sent each node's last status
+	processes map[string]processID  // the process that sent each node's last status
 }
 
 // record records a node's status. It describes the newly discarded versions, or returns "" if there are none.
-func (c *conflicts) record(node string, s *Status) string {
+func (c *conflictCounter) record(node string, s *Status) string {
 	if c.last == nil {
-		c.last, c.earlier, c.processes = map[conflictKey]int64{}, map[conflictKey]int64{}, map[string]process{}
+		c.last, c.earlier, c.processes = map[conflictKey]int64{}, map[conflictKey]int64{}, map[string]processID{}
 	}
-	is := process{s.Process.PID, s.Process.UptimeS}
+	is := processID{s.Process.PID, s.Process.UptimeS}
 	was, seen := c.processes[node]
 	another := seen && (was.pid != is.pid || is.uptimeS < was.uptimeS)
 	c.processes[node] = is
@@ -54,7 +54,7 @@ func (c *conflicts) record(node string, s *Status) string {
 }
 
 // sum returns the totals of all nodes, sorted by namespace and cause.
-func (c *conflicts) sum() []result.Conflict {
+func (c *conflictCounter) sum() []result.Conflict {
 	sums := map[result.Conflict]int64{}
 	for _, m := range []map[conflictKey]int64{c.last, c.earlier} {
 		for k, n := range m {

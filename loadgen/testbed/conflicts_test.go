@@ -11,7 +11,7 @@ import (
 )
 
 func TestConflictsOfAllNodesAndTheirEarlierProcessesAddUp(t *testing.T) {
-	var c conflicts
+	var c conflictCounter
 	see := func(node string, pid, merge, access int) string {
 		t.Helper()
 		text := `{"namespaces":[{"name":"orders","conflicts":{"merge":` + itoa(merge) + `,"access":` + itoa(access) + `}}]}`

@@ -25,10 +25,10 @@ type CPUSplit struct{ Nodes, Generator []int }
 // Together they stay within the affinity mask and the cgroup's quota. It returns the zero value if
 // that leaves fewer than two CPUs, or if the system has no CPU affinity.
 func SplitCPUs() CPUSplit {
-	pinning.mu.Lock()
-	defer pinning.mu.Unlock()
-	allowed := pinning.before
-	if pinning.users == 0 {
+	pinState.mu.Lock()
+	defer pinState.mu.Unlock()
+	allowed := pinState.before
+	if pinState.users == 0 {
 		allowed = linux.Affinity()
 	}
 	return splitCPUs(allowed, cgroup.Limits().Cores, physicalCore)
@@ -75,8 +75,8 @@ func nodeCPUs(cpus []int, i, n int) []int {
 	return cpus[i*each : (i+1)*each]
 }
 
-// pinning is the state of PinProcess. It is global because the affinity is the whole process's.
-var pinning struct {
+// pinState is the state of PinProcess. It is global because the affinity is the whole process's.
+var pinState struct {
 	mu     sync.Mutex // guards all below
 	users  int
 	before []int // the affinity before the first user
@@ -86,22 +86,22 @@ var pinning struct {
 // PinProcess restricts this process to the given CPUs and sets GOMAXPROCS to their number. Calls
 // may overlap if they name the same CPUs. The last call of release restores both settings.
 func PinProcess(cpus []int) (release func(), err error) {
-	pinning.mu.Lock()
-	defer pinning.mu.Unlock()
-	if pinning.users == 0 {
-		pinning.before = linux.Affinity()
+	pinState.mu.Lock()
+	defer pinState.mu.Unlock()
+	if pinState.users == 0 {
+		pinState.before = linux.Affinity()
 		if err := setProcessAffinity(cpus); err != nil {
-			return nil, errors.Join(fmt.Errorf("pin the generator to CPUs %v: %w", cpus, err), setProcessAffinity(pinning.before))
+			return nil, errors.Join(fmt.Errorf("pin the generator to CPUs %v: %w", cpus, err), setProcessAffinity(pinState.before))
 		}
-		pinning.procs = runtime.GOMAXPROCS(len(cpus))
+		pinState.procs = runtime.GOMAXPROCS(len(cpus))
 	}
-	pinning.users++
+	pinState.users++
 	return sync.OnceFunc(func() {
-		pinning.mu.Lock()
-		defer pinning.mu.Unlock()
-		if pinning.users--; pinning.users == 0 {
-			_ = setProcessAffinity(pinning.before) // it fails only if those CPUs were taken away
-			runtime.GOMAXPROCS(pinning.procs)
+		pinState.mu.Lock()
+		defer pinState.mu.Unlock()
+		if pinState.users--; pinState.users == 0 {
+			_ = setProcessAffinity(pinState.before) // it fails only if those CPUs were taken away
+			runtime.GOMAXPROCS(pinState.procs)
 		}
 	}), nil
 }
@@ -130,14 +130,14 @@ func setProcessAffinity(cpus []int) error {
 	return nil
 }
 
-// startOn calls start, which forks, with the calling thread restricted to cpus unless that is
+// startOnCPUs calls start, which forks, with the calling thread restricted to cpus unless that is
 // empty. The caller must have locked the thread.
-func startOn(cpus []int, start func() error) error {
+func startOnCPUs(cpus []int, start func() error) error {
 	if len(cpus) == 0 {
 		return start()
 	}
-	pinning.mu.Lock()
-	defer pinning.mu.Unlock()
+	pinState.mu.Lock()
+	defer pinState.mu.Unlock()
 	before := linux.Affinity()
 	if err := linux.SetAffinity(0, cpus); err != nil {
 		return fmt.Errorf("pin to CPUs %v: %w", cpus, err)

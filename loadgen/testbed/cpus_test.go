@@ -35,8 +35,8 @@ func TestCPUsAreSplitWithinAffinityAndQuota(t *testing.T) {
 }
 
 func TestOtherProcessesGetTheUnexplainedTime(t *testing.T) {
-	start := CPUReading{at: time.Unix(100, 0), cpus: 2, counted: true, idleSec: 50, stealSec: 1, own: time.Second}
-	end := CPUReading{at: time.Unix(105, 0), cpus: 2, counted: true, idleSec: 52, stealSec: 2, own: 5 * time.Second}
+	start := CPUReading{at: time.Unix(100, 0), cpus: 2, valid: true, idleSec: 50, stealSec: 1, ownCPU: time.Second}
+	end := CPUReading{at: time.Unix(105, 0), cpus: 2, valid: true, idleSec: 52, stealSec: 2, ownCPU: 5 * time.Second}
 	if diff := cmp.Diff(result.CPUShares{CPUs: 2, Own: 0.4, Others: 0.3, Steal: 0.1}, end.Since(start),
 		cmpopts.EquateApprox(0, 1e-9)); diff != "" {
 		t.Error(diff)

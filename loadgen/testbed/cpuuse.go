@@ -14,15 +14,15 @@ import (
 type CPUReading struct {
 	at                time.Time
 	cpus              int
-	counted           bool    // the kernel's counters could be read
+	valid             bool    // the kernel's counters could be read
 	idleSec, stealSec float64 // summed over the CPUs
-	own               time.Duration
+	ownCPU            time.Duration
 }
 
 // ReadCPUs reads the counters of the given CPUs. own is the CPU time so far of the processes that
 // are meant to run on them.
 func ReadCPUs(cpus []int, own time.Duration) CPUReading {
-	r := CPUReading{at: time.Now(), cpus: len(cpus), own: own}
+	r := CPUReading{at: time.Now(), cpus: len(cpus), ownCPU: own}
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
 		return r
@@ -39,7 +39,7 @@ func ReadCPUs(cpus []int, own time.Duration) CPUReading {
 		r.idleSec = r.idleSec + c.Idle + c.Iowait
 		r.stealSec = r.stealSec + c.Steal
 	}
-	r.counted = true
+	r.valid = true
 	return r
 }
 
@@ -50,8 +50,8 @@ func (r CPUReading) Since(earlier CPUReading) result.CPUShares {
 	if total <= 0 {
 		return result.CPUShares{}
 	}
-	s := result.CPUShares{CPUs: r.cpus, Own: max((r.own-earlier.own).Seconds(), 0) / total}
-	if r.counted && earlier.counted {
+	s := result.CPUShares{CPUs: r.cpus, Own: max((r.ownCPU-earlier.ownCPU).Seconds(), 0) / total}
+	if r.valid && earlier.valid {
 		s.Steal = max(r.stealSec-earlier.stealSec, 0) / total
 		s.Others = max(1-s.Own-s.Steal-(r.idleSec-earlier.idleSec)/total, 0)
 	}
@@ -67,7 +67,7 @@ func (c *Cluster) CPUTime() (sum time.Duration) {
 		n.mu.Lock()
 		sum += n.exitedCPU
 		for _, p := range n.procs {
-			if p.local != nil && !closed(p.exited) {
+			if p.local != nil && !isClosed(p.exited) {
 				sum += linux.ProcessCPU(p.local.Pid)
 			}
 		}

@@ -14,13 +14,13 @@ const (
 	// corruptBytes is the number of bytes that CorruptDevice changes. A node must detect and repair
 	// that many.
 	corruptBytes = 20
-	// Corruption goes into pages of devicePage bytes after the first deviceHeader bytes. Those hold
+	// Corruption goes into pages of devicePageSize bytes after the first deviceHeaderSize bytes. Those hold
 	// the superblocks, which a node checks only when it starts.
-	devicePage   = 4096
-	deviceHeader = 128 << 10
-	// corruptTries limits the search for each non-zero byte. A device that is 1 % full needs
+	devicePageSize   = 4096
+	deviceHeaderSize = 128 << 10
+	// maxCorruptAttempts limits the search for each non-zero byte. A device that is 1 % full needs
 	// 100 tries on average.
-	corruptTries = 1000
+	maxCorruptAttempts = 1000
 )
 
 // errNoDevice is the error of a device fault on a node that has none.
@@ -48,18 +48,18 @@ func (n *node) corruptDevice(r *rand.Rand) error {
 	if err != nil {
 		return err
 	}
-	pages := (st.Size() - deviceHeader) / devicePage
+	pages := (st.Size() - deviceHeaderSize) / devicePageSize
 	if pages < 1 {
 		return fmt.Errorf("%s is %d bytes: nothing to damage", n.devices[0], st.Size())
 	}
-	page := make([]byte, devicePage)
+	page := make([]byte, devicePageSize)
 	done := 0
-	for try := 0; try < corruptBytes*corruptTries && done < corruptBytes; try++ {
-		at := deviceHeader + r.Int64N(pages)*devicePage
+	for try := 0; try < corruptBytes*maxCorruptAttempts && done < corruptBytes; try++ {
+		at := deviceHeaderSize + r.Int64N(pages)*devicePageSize
 		if _, err := f.ReadAt(page, at); err != nil {
 			return err
 		}
-		i := r.IntN(devicePage)
+		i := r.IntN(devicePageSize)
 		if page[i] == 0 {
 			continue
 		}

@@ -145,7 +145,7 @@ func (c *Cluster) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, 
 	if f.Action == Cut || f.Action == Heal {
 		return c.cutSite(f)
 	}
-	hit, err := c.pick(f, r)
+	hit, err := c.faultNodes(f, r)
 	if err != nil {
 		return nil, err
 	}
@@ -159,9 +159,9 @@ func (c *Cluster) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, 
 	return names, nil
 }
 
-// pick returns the nodes that a fault names. "all" and "random" choose among the nodes to which the
+// faultNodes returns the nodes that a fault names. "all" and "random" choose among the nodes to which the
 // action applies, such as running nodes for kill and exited ones for start.
-func (c *Cluster) pick(f Fault, r *rand.Rand) ([]*node, error) {
+func (c *Cluster) faultNodes(f Fault, r *rand.Rand) ([]*node, error) {
 	var fit []*node
 	for _, n := range c.nodes {
 		if n.name == f.Node {

@@ -40,12 +40,12 @@ func (headroom) deploy() deployment                 { return headroom{} }
 var managedFlags = []string{"node-id", "cluster-name", "listen", "seed", "http", "data-dir", "credentials", "config", "help",
 	"advertise", "insecure", "namespace"}
 
-var flagName = regexp.MustCompile(`(?m)^\s+(?:-\w, )?--([a-z0-9-]+)`)
+var flagNamePattern = regexp.MustCompile(`(?m)^\s+(?:-\w, )?--([a-z0-9-]+)`)
 
 // SettingKeys reads the flags from the binary's help, because the binary may be of another release.
 func (headroom) SettingKeys(binary string) (keys []string, err error) {
 	out, err := exec.Command(binary, "run", "--help").CombinedOutput() // the exit code may be 0 or 2
-	for _, m := range flagName.FindAllStringSubmatch(string(out), -1) {
+	for _, m := range flagNamePattern.FindAllStringSubmatch(string(out), -1) {
 		if !slices.Contains(managedFlags, m[1]) {
 			keys = append(keys, m[1])
 		}
@@ -99,13 +99,13 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
-	c.free = free
+	c.releasePorts = free
 	for i := range c.cfg.Nodes {
 		id := i + max(c.cfg.First, 1)
-		n := &node{name: fmt.Sprint("node", id), addr: addrs[i], listen: addrs[i], http: addrs[c.cfg.Nodes+i]}
+		n := &node{name: fmt.Sprint("node", id), addr: addrs[i], listenAddr: addrs[i], http: addrs[c.cfg.Nodes+i]}
 		if c.siteNet != nil {
 			n.site = c.siteNet.Of(i + 1)
-			n.listen = siteListenAddr(n.addr, n.site, i+1)
+			n.listenAddr = siteListenAddr(n.addr, n.site, i+1)
 		}
 		dir := filepath.Join(c.cfg.Dir, n.name)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -118,10 +118,10 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) error {
 			}
 			n.devices = append(n.devices, file)
 		}
-		n.log = dir + ".log"
+		n.logPath = dir + ".log"
 		c.addNode(n, nodeSetup{id: id, seeds: addrs[:c.cfg.Nodes], devices: n.devices, dataDir: dir, credentials: c.Credentials()})
 		if c.cfg.Advertise != nil {
-			addr, err := c.cfg.Advertise(n.listen)
+			addr, err := c.cfg.Advertise(n.listenAddr)
 			if err != nil {
 				return err
 			}
@@ -144,11 +144,11 @@ func (c *Cluster) createHostNodes(ctx context.Context) error {
 	}
 	for i, a := range fleet.Nodes {
 		n := &node{
-			name:   fmt.Sprint("node", i+1),
-			addr:   a.Addr(),
-			listen: a.Addr(),
-			http:   fmt.Sprint("127.0.0.1:", a.Port+1),
-			host:   &hosted{Agent: a},
+			name:       fmt.Sprint("node", i+1),
+			addr:       a.Addr(),
+			listenAddr: a.Addr(),
+			http:       fmt.Sprint("127.0.0.1:", a.Port+1),
+			host:       &hostedNode{Agent: a},
 		}
 		setup := nodeSetup{id: i + 1, seeds: seeds, dataDir: path.Join(a.Info.Dir, "data"), credentials: ClientCredentials(a)}
 		for d := 0; c.cfg.Device != nil && d < len(a.Checked.DeviceDirs); d++ {
@@ -180,7 +180,7 @@ type nodeSetup struct {
 // addNode adds n to the cluster and sets its command line.
 func (c *Cluster) addNode(n *node, s nodeSetup) {
 	n.rack = c.rackOfNode(len(c.nodes))
-	n.args = []string{"run", "--node-id", strconv.Itoa(s.id), "--cluster-name", c.cfg.Name, "--listen", n.listen,
+	n.args = []string{"run", "--node-id", strconv.Itoa(s.id), "--cluster-name", c.cfg.Name, "--listen", n.listenAddr,
 		"--seed", strings.Join(s.seeds, ","), "--http", n.http, "--data-dir", s.dataDir, "--credentials", s.credentials}
 	if n.site > 0 {
 		n.args = append(n.args, "--advertise", n.addr, "--site", strconv.Itoa(n.site))
@@ -219,8 +219,8 @@ func (headroom) commands(c *Cluster, n *node) []host.Command {
 	return []host.Command{cmd}
 }
 
-func (headroom) form(ctx context.Context, c *Cluster) error {
-	if err := c.await(ctx, c.oneView); err != nil || c.cfg.Flags["consistency"] != "strong" {
+func (headroom) formCluster(ctx context.Context, c *Cluster) error {
+	if err := c.await(ctx, c.checkSingleView); err != nil || c.cfg.Flags["consistency"] != "strong" {
 		return err
 	}
 	if out, err := c.setRoster(ctx); err != nil {
@@ -237,11 +237,11 @@ func (headroom) target(c *Cluster) (url, password string) {
 
 func (headroom) ports() []int { return nil }
 
-// oneView returns nil when all Headroom nodes are ready in one view, and otherwise the reason.
-func (c *Cluster) oneView(ctx context.Context) error {
+// checkSingleView returns nil when all Headroom nodes are ready in one view, and otherwise the reason.
+func (c *Cluster) checkSingleView(ctx context.Context) error {
 	key := ""
 	for _, n := range c.nodes {
-		if _, err := n.get(ctx, "/readyz?check=serving"); err != nil {
+		if _, err := n.httpGet(ctx, "/readyz?check=serving"); err != nil {
 			return fmt.Errorf("%s: %w", n.name, err)
 		}
 		s, err := n.status(ctx)
@@ -270,7 +270,7 @@ func (c *Cluster) setRoster(ctx context.Context) (out []byte, err error) {
 	}
 	code, err := a.Wait(ctx, "roster")
 	if code != 0 {
-		out, _ = a.Log(ctx, "roster", logTail) // it only explains the failure
+		out, _ = a.Log(ctx, "roster", logTailBytes) // it only explains the failure
 		err = cmp.Or(err, fmt.Errorf("exit status %d", code))
 	}
 	return out, err

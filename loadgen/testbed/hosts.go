@@ -21,15 +21,15 @@ const credentialsDir = "credentials"
 // ClientCredentials returns the directory of the client certificate on a generator host.
 func ClientCredentials(a *host.Agent) string { return path.Join(a.Info.Dir, credentialsDir) }
 
-// hosted is the part of a node that runs on a host of a fleet.
-type hosted struct {
+// hostedNode is the part of a node that runs on a host of a fleet.
+type hostedNode struct {
 	*host.Agent
 	isolated bool      // guarded by node.mu
 	faultAt  time.Time // the host's timestamp of the last fault; guarded by node.mu
 }
 
-// get requests a path of the node's HTTP port.
-func (n *node) get(ctx context.Context, resource string) ([]byte, error) {
+// httpGet requests a path of the node's HTTP port.
+func (n *node) httpGet(ctx context.Context, resource string) ([]byte, error) {
 	if n.host != nil {
 		return n.host.Get(ctx, "http://"+n.http+resource)
 	}
@@ -38,7 +38,7 @@ func (n *node) get(ctx context.Context, resource string) ([]byte, error) {
 
 // status returns the node's status, with its times on this machine's clock.
 func (n *node) status(ctx context.Context) (*Status, error) {
-	body, err := n.get(ctx, "/status")
+	body, err := n.httpGet(ctx, "/status")
 	if err != nil {
 		return nil, err
 	}
@@ -57,10 +57,10 @@ func (c *Cluster) Status(ctx context.Context, name string) (*Status, error) {
 	return nil, fmt.Errorf("no node %q", name)
 }
 
-// logEnd returns at most the last limit bytes of the node's log.
-func (n *node) logEnd(limit int64) []byte {
+// readLogEnd returns at most the last limit bytes of the node's log.
+func (n *node) readLogEnd(limit int64) []byte {
 	if n.host == nil {
-		text, _ := host.ReadTail(n.log, limit) // a node that never started has no log
+		text, _ := host.ReadTail(n.logPath, limit) // a node that never started has no log
 		return text
 	}
 	var all []byte
@@ -74,9 +74,9 @@ func (n *node) logEnd(limit int64) []byte {
 	return all
 }
 
-// tail formats the end of the node's log for an error.
-func (n *node) tail() string {
-	name, text := n.name, bytes.TrimSpace(n.logEnd(logTail))
+// formatLogTail formats the end of the node's log for an error.
+func (n *node) formatLogTail() string {
+	name, text := n.name, bytes.TrimSpace(n.readLogEnd(logTailBytes))
 	if len(text) == 0 {
 		return ""
 	} else if n.host != nil {
@@ -132,7 +132,7 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 	var hit []*node
 	if rack, ok := f.rack(); ok {
 		hit = slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n.rack != rack })
-	} else if hit, err = c.pick(f, r); err != nil {
+	} else if hit, err = c.faultNodes(f, r); err != nil {
 		return out, err
 	}
 	var agents []*host.Agent
@@ -142,7 +142,7 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 	done, dropped := make([]time.Time, len(hit)), make([]int64, len(hit))
 	err = host.Each(agents, func(i int, _ *host.Agent) (err error) {
 		if f.Action == Cut || f.Action == Heal {
-			dropped[i], err = c.partition(ctx, f.Action, hit[i], hit)
+			dropped[i], err = c.partitionNode(ctx, f.Action, hit[i], hit)
 		} else {
 			if f.Action == Restart {
 				err = c.cfg.Fleet.AwaitPod(ctx, agents[i])
@@ -185,8 +185,8 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 	return out, err
 }
 
-// partition cuts n off from all hosts except those of side, or heals that partition.
-func (c *Cluster) partition(ctx context.Context, a Action, n *node, side []*node) (dropped int64, err error) {
+// partitionNode cuts n off from all hosts except those of side, or heals that partition.
+func (c *Cluster) partitionNode(ctx context.Context, a Action, n *node, side []*node) (dropped int64, err error) {
 	var h host.Healed
 	if a == Heal {
 		h, err = n.host.Heal(ctx)

@@ -38,7 +38,7 @@ func TestReplicasAreOnOtherNodesAndRacks(t *testing.T) {
 			for i := range racks {
 				racks[i] = RackOf(i+1, rackCount)
 			}
-			for _, nodes := range l.place(racks) {
+			for _, nodes := range l.placeShards(racks) {
 				usedNodes, usedRacks := map[int]bool{}, map[int]bool{}
 				for _, n := range nodes {
 					usedNodes[n], usedRacks[racks[n]] = true, true

@@ -12,12 +12,12 @@ import (
 // networkCounters is a reading of the counters of this host's interfaces and UDP buffers.
 type networkCounters struct {
 	at      time.Time
-	links   map[string]traffic
+	links   map[string]interfaceCounters
 	dropped uint64 // UDP datagrams dropped because a send or receive buffer was full
 }
 
-// traffic counts the bytes of one interface since boot.
-type traffic struct {
+// interfaceCounters counts the bytes of one interface since boot.
+type interfaceCounters struct {
 	received, sent uint64
 	bitsPerS       int64 // the link speed; 0 if unknown
 }
@@ -25,14 +25,14 @@ type traffic struct {
 // readNetwork reads /proc/net, and omits counters that it cannot read. If speed is not zero, it
 // overrides the speed of every interface except loopback.
 func readNetwork(speed int64) networkCounters {
-	n := networkCounters{at: time.Now(), links: map[string]traffic{}}
+	n := networkCounters{at: time.Now(), links: map[string]interfaceCounters{}}
 	forEachLine("/proc/net/dev", func(line string) {
 		name, rest, ok := strings.Cut(line, ":")
 		words := strings.Fields(rest)
 		if !ok || len(words) < 9 {
 			return // the two lines of headings
 		}
-		t := traffic{received: parseCounter(words[0]), sent: parseCounter(words[8])}
+		t := interfaceCounters{received: parseCounter(words[0]), sent: parseCounter(words[8])}
 		name = strings.TrimSpace(name)
 		t.bitsPerS = speed
 		if name == "lo" {

@@ -88,7 +88,7 @@ xdr:
   - {name: %s, seeds: [%s], credentials: %q, addresses: [%s]}
 xdr-accept:
   - cluster-number: %d
-`, number, other.cfg.Name, quoted(seeds), creds, quoted(addresses), 3-number)
+`, number, other.cfg.Name, yamlItems(seeds), creds, yamlItems(addresses), 3-number)
 	file := filepath.Join(c.cfg.Dir, "links.yaml")
 	for _, n := range c.nodes {
 		n.args = append(n.args, "--config", file)
@@ -96,8 +96,8 @@ xdr-accept:
 	return os.WriteFile(file, []byte(text), 0o600)
 }
 
-// quoted formats list as the items of a YAML flow sequence.
-func quoted(list []string) string { return `"` + strings.Join(list, `", "`) + `"` }
+// yamlItems formats list as the items of a YAML flow sequence.
+func yamlItems(list []string) string { return `"` + strings.Join(list, `", "`) + `"` }
 
 // Close kills all nodes and removes their files.
 func (p *Pair) Close() {

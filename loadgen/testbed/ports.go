@@ -11,9 +11,9 @@ import (
 // Ephemeral ports start at 32768. The nodes use lower ports, so that no outgoing connection takes
 // a node's port while the node is down.
 const (
-	firstPort = 10_000
-	portCount = 20_000
-	portTries = 1000 // for each address
+	firstPort       = 10_000
+	portCount       = 20_000
+	maxPortAttempts = 1000 // for each address
 )
 
 // FreeAddrs returns n loopback addresses whose ports are free for both UDP and TCP. No other caller
@@ -33,7 +33,7 @@ func FreeAddrs(n int) (list []string, free func(), err error) {
 			}
 			c.Close()
 		}
-		if tries >= n*portTries {
+		if tries >= n*maxPortAttempts {
 			free()
 			return nil, nil, fmt.Errorf("found no free port: %w", err)
 		}
@@ -41,7 +41,7 @@ func FreeAddrs(n int) (list []string, free func(), err error) {
 	return list, free, nil
 }
 
-// claimPort reserves a port against other callers of claim until the listener is closed. The lock is
+// claimPort reserves a port against other callers of claimPort until the listener is closed. The lock is
 // a Linux abstract socket, which has no file and disappears with its process.
 func claimPort(port int) (net.Listener, error) {
 	return net.Listen("unix", fmt.Sprintf("@headroom-port-%d", port))

@@ -23,7 +23,7 @@ type nodeProcess struct {
 	exited chan struct{}
 }
 
-func closed(c chan struct{}) bool {
+func isClosed(c chan struct{}) bool {
 	select {
 	case <-c:
 		return true
@@ -36,7 +36,7 @@ func closed(c chan struct{}) bool {
 func (c *Cluster) launch(n *node) (err error) {
 	var front *relay.Relay
 	if c.siteNet != nil {
-		if front, err = c.siteNet.open(n); err != nil {
+		if front, err = c.siteNet.openRelay(n); err != nil {
 			return fmt.Errorf("relay before %s: %w", n.name, err)
 		}
 	}
@@ -69,7 +69,7 @@ func (c *Cluster) launch(n *node) (err error) {
 }
 
 func (n *node) startLocal(c host.Command) (*nodeProcess, error) {
-	log, err := os.OpenFile(n.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(n.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (n *node) startLocal(c host.Command) (*nodeProcess, error) {
 	go func() {
 		runtime.LockOSThread() // the parent-death signal follows the thread that forked
 		defer runtime.UnlockOSThread()
-		err := startOn(n.cpus, cmd.Start)
+		err := startOnCPUs(n.cpus, cmd.Start)
 		started <- err
 		if err == nil {
 			_ = cmd.Wait()                                      // the exit status does not matter
@@ -136,14 +136,14 @@ func (n *node) killAndWait() {
 func (n *node) running() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.exited != nil && !closed(n.exited)
+	return n.exited != nil && !isClosed(n.exited)
 }
 
 // crashed reports whether any process of the node has exited.
 func (n *node) crashed() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.ContainsFunc(n.procs, func(p *nodeProcess) bool { return closed(p.exited) })
+	return slices.ContainsFunc(n.procs, func(p *nodeProcess) bool { return isClosed(p.exited) })
 }
 
 // signal sends sig to all processes of the node.
@@ -165,7 +165,7 @@ func (n *node) signal(sig syscall.Signal) (err error) {
 	var first time.Time
 	for _, p := range procs {
 		switch {
-		case closed(p.exited):
+		case isClosed(p.exited):
 		case p.local != nil:
 			err = errors.Join(err, p.local.Signal(sig))
 		default:

@@ -23,23 +23,23 @@ type Asker interface {
 // must Close the watcher.
 func WatchRemote(asker Asker, seeds []string, linkSpeed int64, o Observer) *Watcher {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &Watcher{c: &Cluster{}, linkSpeed: linkSpeed, o: o, cancel: cancel, latest: map[string]*nodeState{}}
-	r := &remote{w: w, asker: asker, known: map[string]bool{}}
+	w := &Watcher{cluster: &Cluster{}, linkSpeed: linkSpeed, observer: o, cancel: cancel, latest: map[string]*nodeState{}}
+	r := &remoteWatch{w: w, client: asker, known: map[string]bool{}}
 	w.wg.Go(func() { r.run(ctx, seeds) })
 	return w
 }
 
-// remote is the state of a WatchRemote; it belongs to run's goroutine.
-type remote struct {
-	w     *Watcher
-	asker Asker
-	known map[string]bool // addresses that are polled
-	found chan string
+// remoteWatch is the state of a WatchRemote; it belongs to run's goroutine.
+type remoteWatch struct {
+	w          *Watcher
+	client     Asker
+	known      map[string]bool // addresses that are polled
+	discovered chan string
 }
 
 // run starts a poller for each seed and for each member that the pollers discover.
-func (r *remote) run(ctx context.Context, seeds []string) {
-	r.found = make(chan string, maxRemoteNodes)
+func (r *remoteWatch) run(ctx context.Context, seeds []string) {
+	r.discovered = make(chan string, maxRemoteNodes)
 	for _, s := range seeds {
 		r.add(ctx, s)
 	}
@@ -47,13 +47,13 @@ func (r *remote) run(ctx context.Context, seeds []string) {
 		select {
 		case <-ctx.Done():
 			return
-		case addr := <-r.found:
+		case addr := <-r.discovered:
 			r.add(ctx, addr)
 		}
 	}
 }
 
-func (r *remote) add(ctx context.Context, addr string) {
+func (r *remoteWatch) add(ctx context.Context, addr string) {
 	if !r.known[addr] && len(r.known) < maxRemoteNodes {
 		r.known[addr] = true
 		r.w.wg.Go(func() { r.poll(ctx, addr) })
@@ -63,8 +63,8 @@ func (r *remote) add(ctx context.Context, addr string) {
 // poll requests one node's status once a second. It reports no samples before the first response,
 // which has the node's name. It returns if that node is already polled at another address, which
 // happens when a seed is an alias.
-func (r *remote) poll(ctx context.Context, addr string) {
-	tick := time.NewTicker(slowPoll)
+func (r *remoteWatch) poll(ctx context.Context, addr string) {
+	tick := time.NewTicker(slowPollInterval)
 	defer tick.Stop()
 	var n *node
 	for {
@@ -74,7 +74,7 @@ func (r *remote) poll(ctx context.Context, addr string) {
 			return
 		}
 		if err == nil && n == nil {
-			if n = r.w.claim(s.Node); n == nil {
+			if n = r.w.claimName(s.Node); n == nil {
 				return
 			}
 		}
@@ -84,7 +84,7 @@ func (r *remote) poll(ctx context.Context, addr string) {
 		if s != nil {
 			for _, m := range s.Members {
 				select {
-				case r.found <- m.Addr:
+				case r.discovered <- m.Addr:
 				default: // the queue is full; the next poll reports the member again
 				}
 			}
@@ -97,18 +97,18 @@ func (r *remote) poll(ctx context.Context, addr string) {
 	}
 }
 
-func (r *remote) status(ctx context.Context, addr string) (*Status, error) {
+func (r *remoteWatch) status(ctx context.Context, addr string) (*Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	text, err := r.asker.Ask(ctx, addr)
+	text, err := r.client.Ask(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	return parseStatus(text)
 }
 
-// claim reserves a node's name for one poller. It returns nil if another poller has the name.
-func (w *Watcher) claim(name string) *node {
+// claimName reserves a node's name for one poller. It returns nil if another poller has the name.
+func (w *Watcher) claimName(name string) *node {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.latest[name] != nil {

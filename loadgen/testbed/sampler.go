@@ -22,7 +22,7 @@ var runtimeMetrics = []string{
 // Sampler samples this process and its host, to measure the load generator's own resource use and
 // any interference with it. It is not safe for concurrent use.
 type Sampler struct {
-	read        []metrics.Sample
+	samples     []metrics.Sample
 	gcCPU       float64
 	pauses      []uint64  // the bucket counts of GC pauses at the last sample
 	delays      []uint64  // the bucket counts of scheduling delays at the last sample
@@ -30,7 +30,7 @@ type Sampler struct {
 	cpu         time.Duration
 	ticks       CPUTicks
 	net         networkCounters
-	speed       int64                  // overrides the speed of the host's interfaces, unless it is zero
+	linkSpeed   int64                  // overrides the speed of the host's interfaces, unless it is zero
 	maxima      result.GeneratorSample // the maximum values since the start
 	startDelays []uint64               // counts of scheduling delays at the start
 	startGCCPU  float64                // CPU seconds of the collector at the start
@@ -39,9 +39,9 @@ type Sampler struct {
 // NewSampler takes a baseline reading. Each Sample covers the time since the previous reading.
 // linkSpeed has the same meaning as for WatchRemote.
 func NewSampler(linkSpeed int64) *Sampler {
-	s := &Sampler{speed: linkSpeed}
+	s := &Sampler{linkSpeed: linkSpeed}
 	for _, name := range runtimeMetrics {
-		s.read = append(s.read, metrics.Sample{Name: name})
+		s.samples = append(s.samples, metrics.Sample{Name: name})
 	}
 	s.Sample()
 	s.maxima, s.startDelays, s.startGCCPU = result.GeneratorSample{}, s.delays, s.gcCPU
@@ -52,26 +52,26 @@ func NewSampler(linkSpeed int64) *Sampler {
 // for each bucket of scheduling delays that has grown.
 func (s *Sampler) Meters() []result.Meter {
 	list := []result.Meter{{Name: result.MeterGCCPU, From: int64(s.startGCCPU * 1e9), To: int64(s.gcCPU * 1e9)}}
-	if s.read[2].Value.Kind() != metrics.KindFloat64Histogram {
+	if s.samples[2].Value.Kind() != metrics.KindFloat64Histogram {
 		return list
 	}
-	h := s.read[2].Value.Float64Histogram()
+	h := s.samples[2].Value.Float64Histogram()
 	for b, n := range s.delays {
 		before := uint64(0)
 		if b < len(s.startDelays) {
 			before = s.startDelays[b]
 		}
 		if n > before {
-			name := result.MeterSched + strconv.FormatFloat(edgeUS(h.Buckets, b), 'f', -1, 64)
+			name := result.MeterSched + strconv.FormatFloat(bucketEdgeUS(h.Buckets, b), 'f', -1, 64)
 			list = append(list, result.Meter{Name: name, From: int64(before), To: int64(n)})
 		}
 	}
 	return list
 }
 
-// edgeUS returns the upper edge of bucket b of a runtime histogram in microseconds, or its lower
+// bucketEdgeUS returns the upper edge of bucket b of a runtime histogram in microseconds, or its lower
 // edge if the bucket is unbounded.
-func edgeUS(edges []float64, b int) float64 {
+func bucketEdgeUS(edges []float64, b int) float64 {
 	if edge := edges[b+1]; !math.IsInf(edge, 1) {
 		return edge * 1e6
 	}
@@ -80,12 +80,12 @@ func edgeUS(edges []float64, b int) float64 {
 
 // Sample returns the measurements since the last call. The caller sets TSec and InFlight.
 func (s *Sampler) Sample() result.GeneratorSample {
-	metrics.Read(s.read)
-	now, cpu, ticks, net := time.Now(), ownCPU(), ReadCPUTicks(), readNetwork(s.speed)
+	metrics.Read(s.samples)
+	now, cpu, ticks, net := time.Now(), ownCPU(), ReadCPUTicks(), readNetwork(s.linkSpeed)
 	out := result.GeneratorSample{
 		HostCPUPct: -1,
 		StealPct:   ticks.StealPct(s.ticks),
-		WallStepMS: s.step(now),
+		WallStepMS: s.clockStep(now),
 		NetBusyPct: net.busyPct(&s.net),
 		NetDropped: int64(net.dropped - s.net.dropped),
 	}
@@ -115,17 +115,17 @@ func (s *Sampler) Whole() result.GeneratorSample {
 	return out
 }
 
-// step returns how far the wall clock has jumped since the last sample, in milliseconds.
-func (s *Sampler) step(now time.Time) float64 {
+// clockStep returns how far the wall clock has jumped since the last sample, in milliseconds.
+func (s *Sampler) clockStep(now time.Time) float64 {
 	if s.at.IsZero() {
 		return 0
 	}
-	return stepOf(now.Round(0).Sub(s.at.Round(0)), now.Sub(s.at))
+	return clockStepOf(now.Round(0).Sub(s.at.Round(0)), now.Sub(s.at))
 }
 
-// stepOf returns the absolute difference between the elapsed wall time and monotonic time, in
+// clockStepOf returns the absolute difference between the elapsed wall time and monotonic time, in
 // milliseconds. A difference below 0.1 % or 1 ms is slewing, and counts as zero.
-func stepOf(wall, mono time.Duration) float64 {
+func clockStepOf(wall, mono time.Duration) float64 {
 	d := (wall - mono).Abs()
 	if d < max(time.Millisecond, mono/1000) {
 		return 0
@@ -134,26 +134,26 @@ func stepOf(wall, mono time.Duration) float64 {
 }
 
 func (s *Sampler) float(i int) float64 {
-	if s.read[i].Value.Kind() != metrics.KindFloat64 {
+	if s.samples[i].Value.Kind() != metrics.KindFloat64 {
 		return 0
 	}
-	return s.read[i].Value.Float64()
+	return s.samples[i].Value.Float64()
 }
 
 func (s *Sampler) uint(i int) uint64 {
-	if s.read[i].Value.Kind() != metrics.KindUint64 {
+	if s.samples[i].Value.Kind() != metrics.KindUint64 {
 		return 0
 	}
-	return s.read[i].Value.Uint64()
+	return s.samples[i].Value.Uint64()
 }
 
 // quantile returns quantile q of the samples that runtime histogram i has gained since the counts
 // before, as the upper edge of its bucket in microseconds. It also returns the current counts.
 func (s *Sampler) quantile(i int, before []uint64, q float64) (us float64, now []uint64) {
-	if s.read[i].Value.Kind() != metrics.KindFloat64Histogram {
+	if s.samples[i].Value.Kind() != metrics.KindFloat64Histogram {
 		return -1, nil
 	}
-	h := s.read[i].Value.Float64Histogram()
+	h := s.samples[i].Value.Float64Histogram()
 	now = append(now, h.Counts...)
 	grown, total := make([]uint64, len(now)), uint64(0)
 	for b, n := range now {
@@ -167,7 +167,7 @@ func (s *Sampler) quantile(i int, before []uint64, q float64) (us float64, now [
 	for b, n := range grown {
 		seen += n
 		if n > 0 && seen >= rank {
-			return edgeUS(h.Buckets, b), now
+			return bucketEdgeUS(h.Buckets, b), now
 		}
 	}
 	return 0, now

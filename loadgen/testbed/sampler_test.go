@@ -10,7 +10,7 @@ import (
 func TestASetClockIsNoticedAndASlewIsNot(t *testing.T) {
 	f := func(set time.Duration, want float64) {
 		t.Helper()
-		if got := stepOf(time.Second+set, time.Second); math.Abs(got-want) > 0.001 {
+		if got := clockStepOf(time.Second+set, time.Second); math.Abs(got-want) > 0.001 {
 			t.Errorf("a clock set by %v: step %v ms, want %v", set, got, want)
 		}
 	}

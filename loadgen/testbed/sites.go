@@ -154,16 +154,16 @@ func (p *siteNetwork) close() error {
 	return nil
 }
 
-// open starts the relay that forwards from a node's advertised address to the node.
-func (p *siteNetwork) open(n *node) (*relay.Relay, error) {
-	return relay.New(n.addr, n.listen, func(from netip.Addr) relay.Ways {
+// openRelay starts the relay that forwards from a node's advertised address to the node.
+func (p *siteNetwork) openRelay(n *node) (*relay.Relay, error) {
+	return relay.New(n.addr, n.listenAddr, func(from netip.Addr) relay.Ways {
 		here := p.siteOf(from)
 		return relay.Ways{There: p.ways[here][n.site], Back: p.ways[n.site][here]}
 	})
 }
 
-// set cuts a site off from all others, or reconnects it if cut is false.
-func (p *siteNetwork) set(site int, cut bool) {
+// setCut cuts a site off from all others, or reconnects it if cut is false.
+func (p *siteNetwork) setCut(site int, cut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.cut[site] = cut
@@ -227,7 +227,7 @@ func (c *Cluster) cutSite(f Fault) ([]string, error) {
 	if !ok || c.siteNet == nil || site > c.siteNet.N {
 		return nil, fmt.Errorf("there is no %s", f.Node)
 	}
-	c.siteNet.set(site, f.Action == Cut)
+	c.siteNet.setCut(site, f.Action == Cut)
 	return []string{f.Node}, nil
 }
 

@@ -78,12 +78,12 @@ func TestACutIsOfAllWaysOfASite(t *testing.T) {
 		}
 		return list
 	}
-	p.set(1, true)
-	p.set(2, true)
+	p.setCut(1, true)
+	p.setCut(2, true)
 	if got := passes(); !slices.Equal(got, []string{"11", "22", "33"}) {
 		t.Errorf("with sites 1 and 2 cut off %v pass", got)
 	}
-	p.set(1, false)
+	p.setCut(1, false)
 	if got := passes(); !slices.Equal(got, []string{"11", "13", "22", "33"}) {
 		t.Errorf("with site 2 cut off %v pass", got)
 	}

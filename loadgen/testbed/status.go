@@ -88,7 +88,7 @@ func (s *Status) Has(name string) bool {
 // backlog returns the node's remaining migrations and its unavailable partitions, over all namespaces.
 func (s *Status) backlog() (partitions, bytes, unavailable int64) {
 	if s.shards != nil {
-		return s.shards.syncing, 0, s.shards.unavailable
+		return s.shards.syncingSlots, 0, s.shards.unavailableSlots
 	}
 	for _, ns := range s.Namespaces {
 		partitions += ns.Migrations.PartitionsLeft

@@ -65,8 +65,8 @@ type deployment interface {
 	createNodes(ctx context.Context, c *Cluster) error
 	// commands returns the processes of a node.
 	commands(c *Cluster, n *node) []host.Command
-	// form joins the started nodes into a cluster, and returns when it is ready for clients.
-	form(ctx context.Context, c *Cluster) error
+	// formCluster joins the started nodes into a cluster, and returns when it is ready for clients.
+	formCluster(ctx context.Context, c *Cluster) error
 	// status polls one node.
 	status(ctx context.Context, n *node) (*Status, error)
 	// target returns the address and the password for clients.
@@ -135,7 +135,7 @@ func (c *Cluster) await(ctx context.Context, ready func(context.Context) error) 
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	why := errors.New("no node was polled")
-	for pause := 20 * time.Millisecond; ; pause = min(pause+5*time.Millisecond, fastPoll) {
+	for pause := 20 * time.Millisecond; ; pause = min(pause+5*time.Millisecond, fastPollInterval) {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("the nodes did not form a cluster of %d: %w%s", len(c.nodes), why, c.logTails())
@@ -146,7 +146,7 @@ func (c *Cluster) await(ctx context.Context, ready func(context.Context) error) 
 		}
 		for _, n := range append([]*node{c.sentinel}, c.nodes...) {
 			if n != nil && n.crashed() {
-				return fmt.Errorf("%s ended while starting%s", n.name, n.tail())
+				return fmt.Errorf("%s ended while starting%s", n.name, n.formatLogTail())
 			}
 		}
 	}

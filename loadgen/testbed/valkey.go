@@ -18,8 +18,8 @@ import (
 	"headroom/loadgen/serverstats"
 )
 
-// slots is the number of hash slots of a cluster.
-const slots = 16384
+// numHashSlots is the number of hash slots of a cluster.
+const numHashSlots = 16384
 
 // valkey is the deployment of valkey-server and redis-server. See Layout.
 type valkey struct {
@@ -33,7 +33,7 @@ type valkey struct {
 	settings serverstats.Table // as a server reports them
 
 	mu    sync.Mutex // guards views
-	views map[*node]viewSince
+	views map[*node]timedView
 }
 
 // server is one process.
@@ -52,7 +52,7 @@ func (v *valkey) servers() []*server { return slices.Concat(v.shards...) }
 
 // slotRange returns the first and the last slot of a shard.
 func (v *valkey) slotRange(shard int) (first, last int) {
-	return shard * slots / v.Shards, (shard+1)*slots/v.Shards - 1
+	return shard * numHashSlots / v.Shards, (shard+1)*numHashSlots/v.Shards - 1
 }
 
 func (v *valkey) createNodes(ctx context.Context, c *Cluster) (err error) {
@@ -64,14 +64,14 @@ func (v *valkey) createNodes(ctx context.Context, c *Cluster) (err error) {
 	}
 	v.flags, v.password = c.cfg.Flags, rand.Text()
 	v.limits.LinkBitsPerSec = c.cfg.LinkSpeed
-	v.byNode, v.views = map[*node][]*server{}, map[*node]viewSince{}
-	placement := v.place(v.addNodes(c))
+	v.byNode, v.views = map[*node][]*server{}, map[*node]timedView{}
+	placement := v.placeShards(v.addNodes(c))
 	if c.cfg.Placement != nil {
 		placement = c.cfg.Placement
 	}
 	var free []string // loopback addresses
 	if c.cfg.Fleet == nil {
-		if free, c.free, err = FreeAddrs(2 * (v.Shards*v.Copies + 1)); err != nil {
+		if free, c.releasePorts, err = FreeAddrs(2 * (v.Shards*v.Copies + 1)); err != nil {
 			return err
 		}
 	}
@@ -84,10 +84,10 @@ func (v *valkey) createNodes(ctx context.Context, c *Cluster) (err error) {
 		}
 	}
 	if v.HasSentinel() {
-		c.sentinel = &node{name: "sentinel", log: filepath.Join(c.cfg.Dir, "sentinel.log")}
+		c.sentinel = &node{name: "sentinel", logPath: filepath.Join(c.cfg.Dir, "sentinel.log")}
 		last := c.nodes[v.Nodes-1]
 		if last.host != nil {
-			c.sentinel.host = &hosted{Agent: last.host.Agent}
+			c.sentinel.host = &hostedNode{Agent: last.host.Agent}
 		}
 		v.sentinel = v.addServer(c, c.sentinel, &free)
 		if last.host != nil {
@@ -104,9 +104,9 @@ func (v *valkey) createNodes(ctx context.Context, c *Cluster) (err error) {
 func (v *valkey) addNodes(c *Cluster) (racks []int) {
 	for i := range v.Nodes {
 		n := &node{name: "node" + strconv.Itoa(i+1), rack: c.rackOfNode(i)}
-		n.log = filepath.Join(c.cfg.Dir, n.name+".log")
+		n.logPath = filepath.Join(c.cfg.Dir, n.name+".log")
 		if fleet := c.cfg.Fleet; fleet != nil {
-			n.host = &hosted{Agent: fleet.Nodes[i]}
+			n.host = &hostedNode{Agent: fleet.Nodes[i]}
 		}
 		c.nodes, racks = append(c.nodes, n), append(racks, n.rack)
 	}
@@ -208,7 +208,7 @@ func (v *valkey) ports() (list []int) {
 // synchronization. It is zero while the cluster forms.
 const syncDelay = "repl-diskless-sync-delay"
 
-func (v *valkey) form(ctx context.Context, c *Cluster) error {
+func (v *valkey) formCluster(ctx context.Context, c *Cluster) error {
 	// Each step is repeated for a server until it succeeds there.
 	each := func(commands func(*server) [][]string) error {
 		left := v.servers()
@@ -222,7 +222,7 @@ func (v *valkey) form(ctx context.Context, c *Cluster) error {
 		})
 	}
 	ids := map[*server]string{}
-	if err := c.await(ctx, func(ctx context.Context) error { return v.identify(ctx, ids) }); err != nil {
+	if err := c.await(ctx, func(ctx context.Context) error { return v.readIdentities(ctx, ids) }); err != nil {
 		return err
 	}
 	if err := each(v.joinCommands); err != nil {
@@ -236,7 +236,7 @@ func (v *valkey) form(ctx context.Context, c *Cluster) error {
 			return err
 		}
 	}
-	if err := c.await(ctx, func(ctx context.Context) error { return v.ready(ctx, c) }); err != nil {
+	if err := c.await(ctx, func(ctx context.Context) error { return v.checkReady(ctx, c) }); err != nil {
 		return err
 	}
 	return each(func(*server) [][]string {
@@ -244,8 +244,8 @@ func (v *valkey) form(ctx context.Context, c *Cluster) error {
 	})
 }
 
-// identify reads the settings, and the id of each server of a cluster.
-func (v *valkey) identify(ctx context.Context, ids map[*server]string) error {
+// readIdentities reads the settings, and the id of each server of a cluster.
+func (v *valkey) readIdentities(ctx context.Context, ids map[*server]string) error {
 	keys := slices.Concat([]string{"CONFIG", "GET", syncDelay}, serverstats.RedisConfigKeys, sortedKeys(v.flags))
 	replies, err := v.mustDo(ctx, v.shards[0][0], keys)
 	if err != nil {
@@ -305,15 +305,15 @@ func (v *valkey) replicateCommands(s *server, ids map[*server]string) [][]string
 	return [][]string{{"CLUSTER", "REPLICATE", ids[primary]}}
 }
 
-// ready returns nil when every replica is in sync and all servers agree on the roles.
-func (v *valkey) ready(ctx context.Context, c *Cluster) error {
+// checkReady returns nil when every replica is in sync and all servers agree on the roles.
+func (v *valkey) checkReady(ctx context.Context, c *Cluster) error {
 	key := ""
 	for _, n := range c.nodes {
 		s, err := v.status(ctx, n)
 		switch {
 		case err != nil:
 			return err
-		case s.State != serving:
+		case s.State != stateServing:
 			return fmt.Errorf("%s is %s", n.name, s.State)
 		case s.CommittedMS == 0 || s.shards.degraded || !s.shards.settled || key != "" && s.ViewKey != key:
 			return fmt.Errorf("%s does not know the role of every server yet", n.name)

@@ -22,11 +22,12 @@ var (
 	// layoutKeys are the settings of ParseLayout, and sentinelKeys those of the Sentinel.
 	layoutKeys   = []string{"replication-factor", "shards"}
 	sentinelKeys = []string{"down-after-milliseconds", "failover-timeout", "parallel-syncs"}
-	// reservedKey matches the settings that would expose a server, detach it from the testbed,
+	// reservedKeyPattern matches the settings that would expose a server, detach it from the testbed,
 	// move its files or break up the cluster.
-	reservedKey = regexp.MustCompile(`^(port|bind|protected-mode|requirepass|(master|primary)(auth|user)|user|aclfile|include|unixsocket.*|tls-.*|rdma-.*|` +
+	reservedKeyPattern = regexp.MustCompile(`^(port|bind|protected-mode|requirepass|(master|primary)(auth|user)|user|` +
+		`aclfile|include|unixsocket.*|tls-.*|rdma-.*|` +
 		`daemonize|supervised|pidfile|logfile|dir|replicaof|slaveof|rename-command|sentinel|cluster-(enabled|config-file|port|announce-.*)|(replica|slave)-announce.*)$`)
-	validKey = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]*$`)
+	validKeyPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]*$`)
 )
 
 // CheckSettings also rejects the settings that the testbed manages. Without a binary, the server
@@ -34,9 +35,9 @@ var (
 func (valkeyServer) CheckSettings(binary string, flags map[string]string) error {
 	for _, key := range sortedKeys(flags) {
 		switch value := flags[key]; {
-		case !validKey.MatchString(key) || strings.ContainsFunc(value, unicode.IsControl):
+		case !validKeyPattern.MatchString(key) || strings.ContainsFunc(value, unicode.IsControl):
 			return fmt.Errorf("setting %q: want a lowercase name and one line of text", key)
-		case reservedKey.MatchString(key):
+		case reservedKeyPattern.MatchString(key):
 			return fmt.Errorf("the testbed manages the setting %s", key)
 		case slices.Contains(sentinelKeys, key):
 			if n, err := strconv.Atoi(value); err != nil || n < 1 {
@@ -82,9 +83,9 @@ func userSettings(flags map[string]string) string {
 	return b.String()
 }
 
-// common returns the settings that make a server private. The password is in a file that only
+// commonSettings returns the settings that make a server private. The password is in a file that only
 // the user can read, and not on the command line.
-func (v *valkey) common(s *server) string {
+func (v *valkey) commonSettings(s *server) string {
 	ip, port, _ := net.SplitHostPort(s.addr)
 	return fmt.Sprintf("bind %s\nbind-source-addr %[1]s\nport %s\nrequirepass %s\ndir %s\n", ip, port, v.password, quote(s.dir))
 }
@@ -98,7 +99,7 @@ func quote(s string) string { return `"` + escapes.Replace(s) + `"` }
 func (v *valkey) config(s *server, maxMemory uint64) string {
 	flags := map[string]string{"maxmemory": strconv.FormatUint(maxMemory, 10)}
 	maps.Copy(flags, v.flags)
-	text := v.common(s) + "masterauth " + v.password + "\n" + userSettings(flags)
+	text := v.commonSettings(s) + "masterauth " + v.password + "\n" + userSettings(flags)
 	if v.Shards > 1 {
 		return text + fmt.Sprintf("cluster-enabled yes\ncluster-port %d\n", s.busPort)
 	}
@@ -111,7 +112,7 @@ func (v *valkey) sentinelConfig() string {
 		ip, port, _ := net.SplitHostPort(addr)
 		return ip + " " + port
 	}
-	text := v.common(v.sentinel) + fmt.Sprintf("sentinel monitor %s %s 1\nsentinel auth-pass %[1]s %[3]s\n",
+	text := v.commonSettings(v.sentinel) + fmt.Sprintf("sentinel monitor %s %s 1\nsentinel auth-pass %[1]s %[3]s\n",
 		sentinelName, spaced(v.shards[0][0].addr), v.password)
 	for _, replica := range v.shards[0][1:] {
 		text += fmt.Sprintf("sentinel known-replica %s %s\n", sentinelName, spaced(replica.addr))

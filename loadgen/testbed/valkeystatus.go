@@ -17,8 +17,8 @@ import (
 	"headroom/loadgen/target/redis"
 )
 
-// serving is the Status.State of a node that is ready for requests.
-const serving = "serving"
+// stateServing is the Status.State of a node that is ready for requests.
+const stateServing = "serving"
 
 // AgentServices returns the services that the stores need in a host's agent, by name.
 func AgentServices() map[string]any { return map[string]any{"Redis": RedisRelay{}} }
@@ -82,10 +82,10 @@ func (v *valkey) mustDo(ctx context.Context, s *server, commands ...[]string) ([
 type role byte
 
 const (
-	failed role = iota // or not known
-	primary
-	replica
-	spare // a primary without slots
+	roleFailed role = iota // or not known
+	rolePrimary
+	roleReplica
+	roleSpare // a primary without slots
 )
 
 // view has the role of each server by address, according to one server or the Sentinel.
@@ -107,13 +107,13 @@ func parseClusterNodes(text string) (_ view, distinct bool) {
 		switch flags := strings.Split(fields[2], ","); {
 		case slices.Contains(flags, "fail") || slices.Contains(flags, "handshake"):
 		case slices.Contains(flags, "slave"):
-			roles[addr] = replica
+			roles[addr] = roleReplica
 		case len(fields) > 8:
-			roles[addr] = primary
+			roles[addr] = rolePrimary
 			distinct = distinct && !epochs[fields[6]]
 			epochs[fields[6]] = true
 		default:
-			roles[addr] = spare
+			roles[addr] = roleSpare
 		}
 	}
 	return roles, distinct
@@ -134,16 +134,16 @@ func (v *valkey) querySentinel(ctx context.Context) (_ view, contacted bool, _ e
 		}
 		contacted = contacted && fields["runid"] != ""
 		addr := net.JoinHostPort(fields["ip"], fields["port"])
-		roles[addr] = replica
+		roles[addr] = roleReplica
 		if strings.Contains(words[i], "master") {
-			roles[addr] = primary
+			roles[addr] = rolePrimary
 		}
 	}
 	return roles, contacted, nil
 }
 
-// viewSince is a node's latest view with its processes, and when it was first seen.
-type viewSince struct {
+// timedView is a node's latest view with its processes, and when it was first seen.
+type timedView struct {
 	key string
 	at  time.Time
 }
@@ -154,16 +154,16 @@ type shardStatus struct {
 	server   result.Server
 	limits   serverstats.Limits
 
-	primaries   int64 // the slots of the node's primaries
-	copies      int64 // the slots of all its servers
-	syncing     int64 // the slots of its replicas that are in a full synchronization
-	unavailable int64 // the slots of the whole cluster that have no primary
-	degraded    bool  // a shard lacks a replica
-	settled     bool  // no epochs collide, or the Sentinel has contacted all servers
+	primarySlots     int64 // the slots of the node's primaries
+	totalSlots       int64 // the slots of all its servers
+	syncingSlots     int64 // the slots of its replicas that are in a full synchronization
+	unavailableSlots int64 // the slots of the whole cluster that have no primary
+	degraded         bool  // a shard lacks a replica
+	settled          bool  // no epochs collide, or the Sentinel has contacted all servers
 }
 
 func (v *valkey) status(ctx context.Context, n *node) (*Status, error) {
-	s := &Status{Node: n.name, State: serving, shards: &shardStatus{limits: v.limits, settled: true}}
+	s := &Status{Node: n.name, State: stateServing, shards: &shardStatus{limits: v.limits, settled: true}}
 	var views []view
 	var infos []map[string]string
 	for _, server := range v.byNode[n] {
@@ -179,12 +179,13 @@ func (v *valkey) status(ctx context.Context, n *node) (*Status, error) {
 	for _, info := range infos {
 		key += info["run_id"]
 	}
-	if s.ViewKey == "" || s.shards.unavailable > 0 || slices.ContainsFunc(views, func(o view) bool { return !maps.Equal(o, views[0]) }) {
+	viewsDiffer := slices.ContainsFunc(views, func(o view) bool { return !maps.Equal(o, views[0]) })
+	if s.ViewKey == "" || s.shards.unavailableSlots > 0 || viewsDiffer {
 		key = ""
 	}
 	v.mu.Lock()
 	if v.views[n].key != key {
-		v.views[n] = viewSince{key, time.Now()}
+		v.views[n] = timedView{key, time.Now()}
 	}
 	if key != "" {
 		s.CommittedMS = v.views[n].at.UnixMilli()
@@ -209,7 +210,7 @@ func (v *valkey) poll(ctx context.Context, server *server, s *Status) (info serv
 	if err != nil {
 		return nil, nil, err
 	}
-	info, roles = serverstats.ParseRedisInfo(replies[0].Text), view{server.addr: primary}
+	info, roles = serverstats.ParseRedisInfo(replies[0].Text), view{server.addr: rolePrimary}
 	if v.Shards > 1 {
 		var distinct bool
 		roles, distinct = parseClusterNodes(replies[1].Text) // empty while the server is loading
@@ -224,14 +225,14 @@ func (v *valkey) poll(ctx context.Context, server *server, s *Status) (info serv
 	}
 	first, last := v.slotRange(server.shard)
 	count, isPrimary := int64(last-first+1), info["role"] == "master"
-	s.shards.copies += count
+	s.shards.totalSlots += count
 	if isPrimary {
-		s.shards.primaries += count
+		s.shards.primarySlots += count
 	}
 	if info["master_sync_in_progress"] == "1" {
-		s.shards.syncing += count
+		s.shards.syncingSlots += count
 	}
-	if info["loading"] == "1" || isPrimary != (roles[server.addr] == primary) || !isPrimary && info["master_link_status"] != "up" {
+	if info["loading"] == "1" || isPrimary != (roles[server.addr] == rolePrimary) || !isPrimary && info["master_link_status"] != "up" {
 		s.State = "synchronizing"
 	}
 	return info, roles, nil
@@ -249,14 +250,14 @@ func (v *valkey) applyView(s *Status, roles view) {
 			r := roles[server.addr]
 			count[r]++
 			hash.Write([]byte{byte(r)})
-			if r != failed && !s.Has(server.node.name) {
+			if r != roleFailed && !s.Has(server.node.name) {
 				s.Members = append(s.Members, Member{Node: server.node.name, Addr: server.node.addr, Up: true})
 			}
 		}
-		if first, last := v.slotRange(shard); count[primary] == 0 {
-			s.shards.unavailable += int64(last - first + 1)
+		if first, last := v.slotRange(shard); count[rolePrimary] == 0 {
+			s.shards.unavailableSlots += int64(last - first + 1)
 		}
-		s.shards.degraded = s.shards.degraded || count[replica] < v.Copies-1
+		s.shards.degraded = s.shards.degraded || count[roleReplica] < v.Copies-1
 	}
 	slices.SortFunc(s.Members, func(a, b Member) int { return cmp.Or(len(a.Node)-len(b.Node), strings.Compare(a.Node, b.Node)) })
 	s.ViewKey = fmt.Sprintf("%08x", hash.Sum32())
@@ -265,7 +266,7 @@ func (v *valkey) applyView(s *Status, roles view) {
 // sample sums the usage of the node's servers. The CPU utilization is that of the busiest main
 // thread, because that thread limits the throughput.
 func (s *shardStatus) sample(before *Status, elapsed time.Duration, out *result.NodeSample) {
-	out.Masters, out.Copies = s.primaries, s.copies
+	out.Masters, out.Copies = s.primarySlots, s.totalSlots
 	out.RSSBytes, out.CPUPct, out.NetBusyPct, out.NetDropped = 0, 0, 0, -1
 	add := func(sum *float64, v float64) {
 		if v < 0 || *sum < 0 {
@@ -299,7 +300,7 @@ func (s *shardStatus) sample(before *Status, elapsed time.Duration, out *result.
 func (w *Watcher) Servers() (list []result.Server) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, n := range w.c.nodes {
+	for _, n := range w.cluster.nodes {
 		if s := w.latest[n.name].last; s != nil && s.shards != nil {
 			list = append(list, s.shards.server)
 		}

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// slowPoll is the normal polling interval. fastPoll applies after a fault until redundancy is
+	// slowPollInterval is the normal polling interval. fastPollInterval applies after a fault until redundancy is
 	// restored, for at most maxFastPollTime.
-	slowPoll        = time.Second
-	fastPoll        = 100 * time.Millisecond
-	maxFastPollTime = 2 * time.Minute
+	slowPollInterval = time.Second
+	fastPollInterval = 100 * time.Millisecond
+	maxFastPollTime  = 2 * time.Minute
 	// idlePollsNeeded is the number of consecutive polls in which each node must report no migrations
 	// before redundancy counts as restored, as of the first of them. A node that has just committed
 	// a view may not have planned its migrations yet.
@@ -65,18 +65,18 @@ func (f *Observed) recovering() bool { return f.Restored == 0 && !f.harmless && 
 
 // Watcher polls the status of every node of a cluster.
 type Watcher struct {
-	c *Cluster
-	o Observer
+	cluster  *Cluster
+	observer Observer
 	// linkSpeed overrides the speed that the nodes report for their interfaces, unless it is zero.
 	linkSpeed int64
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
-	kick      []chan struct{} // one for each node; a send triggers an immediate poll
+	pollNow   []chan struct{} // one for each node; a send triggers an immediate poll
 
 	mu        sync.Mutex // guards all below; the observer is called under it
 	latest    map[string]*nodeState
 	faults    []*Observed
-	conflicts conflicts
+	conflicts conflictCounter
 }
 
 // nodeState is the watcher's state for one node.
@@ -102,13 +102,13 @@ type nodeState struct {
 // Watch starts polling; Close ends it.
 func (c *Cluster) Watch(o Observer) *Watcher {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &Watcher{c: c, o: o, linkSpeed: c.cfg.LinkSpeed, cancel: cancel, latest: map[string]*nodeState{}}
+	w := &Watcher{cluster: c, observer: o, linkSpeed: c.cfg.LinkSpeed, cancel: cancel, latest: map[string]*nodeState{}}
 	for _, n := range c.nodes {
-		w.kick = append(w.kick, make(chan struct{}, 1))
+		w.pollNow = append(w.pollNow, make(chan struct{}, 1))
 		w.latest[n.name] = &nodeState{}
 	}
 	for i, n := range c.nodes { // a second loop, because a poller reads the state of every node
-		w.wg.Go(func() { w.poll(ctx, n, w.kick[i]) })
+		w.wg.Go(func() { w.poll(ctx, n, w.pollNow[i]) })
 	}
 	return w
 }
@@ -123,8 +123,8 @@ func (w *Watcher) Close() {
 
 // Faulted reports an injected fault to the watcher, which then polls faster and times the recovery.
 func (w *Watcher) Faulted(a Action, nodes []string, at time.Time) *Observed {
-	if (a == Cut || a == Heal) && w.c.cfg.Fleet == nil {
-		nodes = w.c.siteMembers(Fault{Action: a, Node: nodes[0]})
+	if (a == Cut || a == Heal) && w.cluster.cfg.Fleet == nil {
+		nodes = w.cluster.siteMembers(Fault{Action: a, Node: nodes[0]})
 	}
 	f := &Observed{Action: a, Nodes: nodes, At: at, harmless: a == Fill || a == Empty || a == CorruptDevice}
 	w.mu.Lock()
@@ -140,7 +140,7 @@ func (w *Watcher) Faulted(a Action, nodes []string, at time.Time) *Observed {
 		l.idlePolls = 0
 	}
 	w.mu.Unlock()
-	for _, k := range w.kick {
+	for _, k := range w.pollNow {
 		select {
 		case k <- struct{}{}:
 		default:
@@ -180,15 +180,15 @@ func (w *Watcher) Merging() bool {
 	return slices.ContainsFunc(w.faults, func(f *Observed) bool { return f.Action == Heal && f.OneView == 0 && f.Restored == 0 })
 }
 
-func (w *Watcher) interval(now time.Time) time.Duration {
+func (w *Watcher) pollInterval(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, f := range w.faults {
 		if f.recovering() && now.Sub(f.At) < maxFastPollTime {
-			return fastPoll
+			return fastPollInterval
 		}
 	}
-	return slowPoll
+	return slowPollInterval
 }
 
 // poll requests one node's status until ctx ends.
@@ -205,13 +205,13 @@ func (w *Watcher) poll(ctx context.Context, n *node, kick <-chan struct{}) {
 		asked := time.Now()
 		var s *Status
 		if n.running() && !n.isStopped() {
-			s, _ = w.c.store.status(ctx, n) // a node that does not respond counts as down
+			s, _ = w.cluster.store.status(ctx, n) // a node that does not respond counts as down
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		w.recordPoll(n, asked, s)
-		timer.Reset(w.interval(time.Now()))
+		timer.Reset(w.pollInterval(time.Now()))
 	}
 }
 
@@ -255,7 +255,7 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 		l.migrated = l.migrated || partitions > 0
 		w.reportChanges(n.name, l, s, partitions, bytes)
 		if news := w.conflicts.record(n.name, s); news != "" {
-			w.o.Event(Event{At: asked, Kind: result.EventAudit, Node: n.name, What: news})
+			w.observer.Event(Event{At: asked, Kind: result.EventAudit, Node: n.name, What: news})
 		}
 		if partitions+unavailable == 0 && s.State == "serving" {
 			if l.idlePolls++; l.idlePolls == 1 {
@@ -267,7 +267,7 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 	} else {
 		l.idlePolls = 0
 	}
-	w.o.Sample(out)
+	w.observer.Sample(out)
 	for _, f := range slices.Backward(w.faults) { // the end of a later fault can end an earlier one
 		if f.Restored == 0 && !f.harmless {
 			w.checkRecovery(f, nil)
@@ -311,15 +311,15 @@ func (w *Watcher) reportChanges(name string, l *nodeState, s *Status, partitions
 		if s.CommittedMS == 0 {
 			at = l.polledAt
 		}
-		w.o.Event(Event{At: at, Kind: result.EventView, Node: name, What: result.ViewText(s.ViewKey, members)})
+		w.observer.Event(Event{At: at, Kind: result.EventView, Node: name, What: result.ViewText(s.ViewKey, members)})
 		l.viewKey = s.ViewKey
 	}
 	switch {
 	case l.partitionsLeft == 0 && partitions > 0:
-		w.o.Event(Event{At: l.polledAt, Kind: result.EventMigration, Node: name,
+		w.observer.Event(Event{At: l.polledAt, Kind: result.EventMigration, Node: name,
 			What: result.MigrationStartText(partitions, bytes)})
 	case l.partitionsLeft > 0 && partitions == 0:
-		w.o.Event(Event{At: l.polledAt, Kind: result.EventMigration, Node: name, What: "ended"})
+		w.observer.Event(Event{At: l.polledAt, Kind: result.EventMigration, Node: name, What: "ended"})
 	}
 	l.partitionsLeft = partitions
 }
@@ -328,7 +328,7 @@ func (w *Watcher) reportChanges(name string, l *nodeState, s *Status, partitions
 // been restored. returning names the nodes that have just been brought back, if any. They will change
 // the view, so further polls cannot confirm that a node's migrations have ended. One poll then suffices.
 func (w *Watcher) checkRecovery(f *Observed, returning []string) {
-	if w.superseded(f) {
+	if w.handleSuperseded(f) {
 		return
 	}
 	gone := f.Action == Kill || f.Action == Term || f.Action == Stop || f.Action == Cut
@@ -336,9 +336,9 @@ func (w *Watcher) checkRecovery(f *Observed, returning []string) {
 	var last int64
 	var calmAt time.Time
 	restored, degraded := true, false
-	for _, n := range w.c.nodes {
+	for _, n := range w.cluster.nodes {
 		leaving := f.Action == Term && slices.Contains(f.Nodes, n.name)
-		if !n.running() || n.isStopped() || leaving || w.cutOff(n.name) || slices.Contains(returning, n.name) {
+		if !n.running() || n.isStopped() || leaving || w.isCutOff(n.name) || slices.Contains(returning, n.name) {
 			continue
 		}
 		l := w.latest[n.name]
@@ -371,8 +371,8 @@ func (w *Watcher) checkRecovery(f *Observed, returning []string) {
 	}
 }
 
-// cutOff reports whether a network partition isolates the node, which then has a view of its own.
-func (w *Watcher) cutOff(node string) (cut bool) {
+// isCutOff reports whether a network partition isolates the node, which then has a view of its own.
+func (w *Watcher) isCutOff(node string) (cut bool) {
 	for _, f := range w.faults {
 		if (f.Action == Cut || f.Action == Heal) && slices.Contains(f.Nodes, node) {
 			cut = f.Action == Cut
@@ -381,9 +381,9 @@ func (w *Watcher) cutOff(node string) (cut bool) {
 	return cut
 }
 
-// superseded handles a fault that was undone, for example by a restart, before the cluster had
+// handleSuperseded handles a fault that was undone, for example by a restart, before the cluster had
 // recovered from it. The recovery from f then ends with the recovery from that later action.
-func (w *Watcher) superseded(f *Observed) bool {
+func (w *Watcher) handleSuperseded(f *Observed) bool {
 	back := Restart
 	switch f.Action {
 	case Kill, Term:

@@ -16,8 +16,12 @@ func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 	// at intervals of a second.
 	f := func(want time.Duration, left ...int) {
 		t.Helper()
-		survivor, victim := &node{name: "node1", host: &hosted{}, exited: make(chan struct{})}, &node{name: "node2"}
-		w := &Watcher{c: &Cluster{nodes: []*node{survivor, victim}}, o: ignore{}, latest: map[string]*nodeState{"node1": {}, "node2": {}}}
+		survivor, victim := &node{name: "node1", host: &hostedNode{}, exited: make(chan struct{})}, &node{name: "node2"}
+		w := &Watcher{
+			cluster:  &Cluster{nodes: []*node{survivor, victim}},
+			observer: ignore{},
+			latest:   map[string]*nodeState{"node1": {}, "node2": {}},
+		}
 		killed := time.Now()
 		w.Faulted(Kill, []string{"node2"}, killed)
 		for i, n := range left {
