@@ -8,30 +8,30 @@ import (
 	"headroom/node/linux"
 )
 
-// pinned reports whether the session divides this machine's CPUs.
-func (o *Spec) pinned() bool { return o.Pin && o.Nodes > 0 && o.Clusters < 2 }
+// isPinned reports whether the session divides this machine's CPUs.
+func (o *Spec) isPinned() bool { return o.Pin && o.Nodes > 0 && o.Clusters < 2 }
 
 // pin moves this process to the generator's CPUs until Close, and assigns the others to the nodes.
-func (l *local) pin(cfg *testbed.Config) (err error) {
-	if !l.Spec.pinned() || l.unpin != nil {
+func (l *localMachine) pin(cfg *testbed.Config) (err error) {
+	if !l.Spec.isPinned() || l.restoreAffinity != nil {
 		return nil
 	}
 	if l.cpus = testbed.SplitCPUs(); l.cpus.Disjoint() {
 		cfg.CPUs = l.cpus.Nodes
-		l.unpin, err = testbed.PinProcess(l.cpus.Generator)
+		l.restoreAffinity, err = testbed.PinProcess(l.cpus.Generator)
 	}
 	return err
 }
 
 // cpuMeter measures the use of the CPUs of a pinned session. A nil meter measures nothing.
 type cpuMeter struct {
-	machine     *local
+	machine     *localMachine
 	first, last [2]testbed.CPUReading // index 0 is the nodes' CPUs, index 1 the generator's
 }
 
 // newCPUMeter starts a meter, or returns nil if the session is not pinned.
-func (l *local) newCPUMeter() *cpuMeter {
-	if !l.Spec.pinned() {
+func (l *localMachine) newCPUMeter() *cpuMeter {
+	if !l.Spec.isPinned() {
 		return nil
 	}
 	m := &cpuMeter{machine: l}
@@ -56,7 +56,7 @@ func (m *cpuMeter) read() {
 	}
 }
 
-func (m *cpuMeter) use() *result.CPUUse {
+func (m *cpuMeter) utilization() *result.CPUUse {
 	if m == nil {
 		return nil
 	}

@@ -24,8 +24,8 @@ const unknownRateOps = 50_000
 // restoreTimeout limits how long Close waits for an unresponsive target to store the manifest.
 const restoreTimeout = time.Second
 
-// sharedTarget reports whether the target is a running system that may hold other data.
-func (o *Spec) sharedTarget() bool {
+// isSharedTarget reports whether the target is a running system that may hold other data.
+func (o *Spec) isSharedTarget() bool {
 	return o.Nodes == 0 && !o.ownCluster && (o.Target.Scheme == "quic" || o.Target.ThirdParty)
 }
 
@@ -33,7 +33,7 @@ func (o *Spec) sharedTarget() bool {
 // that the other options for existing data apply to the target.
 func (o *Spec) UseKeySpace(name string) error {
 	switch {
-	case !o.sharedTarget() && (name != "" || o.NoLoad || o.IgnoreCapacity):
+	case !o.isSharedTarget() && (name != "" || o.NoLoad || o.IgnoreCapacity):
 		return errors.New("--key-space, --no-load and --ignore-capacity need the --target of a running database")
 	case name == "":
 		return nil
@@ -44,8 +44,8 @@ func (o *Spec) UseKeySpace(name string) error {
 	return nil
 }
 
-// keySpace returns the target with the key space of this process. Each shard has its own key space.
-func (o *Spec) keySpace() *target.Spec {
+// targetWithKeySpace returns the target with the key space of this process. Each shard has its own key space.
+func (o *Spec) targetWithKeySpace() *target.Spec {
 	spec := o.Target
 	if o.Shard != nil {
 		spec = spec.Shard(o.Shard.Index)
@@ -115,15 +115,15 @@ func (s *Session) openData(ctx context.Context, spec *target.Spec, t target.Targ
 
 // loadRecords provides the workload's records. If loadOnly is set, no run follows, and the records
 // of an earlier load are kept.
-func (l *local) loadRecords(ctx context.Context, loadOnly bool) (err error) {
+func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err error) {
 	o := l.Spec
-	if o.sharedTarget() {
+	if o.isSharedTarget() {
 		operations := o.expectedOps()
 		if loadOnly {
 			operations = 0
 		}
-		l.obs.Logf("the generator writes only to %s (--key-space)", o.keySpace().DescribeKeySpace())
-		if l.data, err = l.openData(ctx, o.keySpace(), l.Target, operations); err != nil {
+		l.obs.Logf("the generator writes only to %s (--key-space)", o.targetWithKeySpace().DescribeKeySpace())
+		if l.data, err = l.openData(ctx, o.targetWithKeySpace(), l.Target, operations); err != nil {
 			return err
 		}
 		if o.NoLoad {
@@ -134,7 +134,7 @@ func (l *local) loadRecords(ctx context.Context, loadOnly bool) (err error) {
 	if records > drive.MaxAuditedRecords && l.Driver.Audit().Enabled {
 		l.obs.Logf("to bound the generator's memory, the audit covers a sample of at most %d records", drive.MaxAuditedRecords)
 	}
-	l.phase("load: %d records", records)
+	l.recordPhase("load: %d records", records)
 	switch {
 	case o.Replay != nil:
 		records, err = l.preload(ctx)
@@ -150,14 +150,14 @@ func (l *local) loadRecords(ctx context.Context, loadOnly bool) (err error) {
 	if l.data != nil {
 		took = l.data.LoadTime()
 	}
-	l.LoadSec, l.loaded = took.Seconds(), records
+	l.LoadSec, l.loadedRecords = took.Seconds(), records
 	l.setMeter(result.MeterLoad, int64(took))
 	l.setMeter(result.MeterLoaded, records)
 	l.obs.Logf("loaded %d records in %.1f s (%v)", records, l.LoadSec, units.TwoDigits(float64(records)/l.LoadSec))
 	return nil
 }
 
-func (l *local) dataVerdicts() []result.Verdict {
+func (l *localMachine) dataVerdicts() []result.Verdict {
 	if l.data == nil {
 		return nil
 	}
@@ -174,7 +174,7 @@ func (s *Session) LogData() {
 }
 
 // restoreManifest lets the clean command find the session's records on a target that lost data.
-func (l *local) restoreManifest() {
+func (l *localMachine) restoreManifest() {
 	if l.data == nil {
 		return
 	}
@@ -184,7 +184,7 @@ func (l *local) restoreManifest() {
 }
 
 // watch stops the load before it fills a shared target.
-func (l *local) watch(ctx context.Context) (_ context.Context, stop func() error) {
+func (l *localMachine) watch(ctx context.Context) (_ context.Context, stop func() error) {
 	if l.data == nil {
 		return ctx, func() error { return nil }
 	}
@@ -195,7 +195,7 @@ func (l *local) watch(ctx context.Context) (_ context.Context, stop func() error
 // interrupted load, and returns how many records it wrote.
 func Load(ctx context.Context, spec *Spec, obs Observer) (records int64, verdicts []result.Verdict, err error) {
 	s := NewSession(spec, obs)
-	l := &local{Session: s}
+	l := &localMachine{Session: s}
 	s.machines = l // this machine writes the records
 	defer s.Close()
 	if err := s.Connect(ctx); err != nil {
@@ -209,7 +209,7 @@ func Load(ctx context.Context, spec *Spec, obs Observer) (records int64, verdict
 		return 0, nil, err
 	}
 	s.Driver.Assume()
-	return l.loaded, s.DataVerdicts(), nil
+	return l.loadedRecords, s.DataVerdicts(), nil
 }
 
 // Cleaned describes the data that Clean removed from one key space.
@@ -241,7 +241,7 @@ func Clean(ctx context.Context, spec *Spec, obs Observer) (list []Cleaned, err e
 		list = append(list, Cleaned{where.DescribeKeySpace(), removed})
 		return err
 	}
-	err = clean(spec.keySpace(), true)
+	err = clean(spec.targetWithKeySpace(), true)
 	for i := 0; err == nil && spec.Shard == nil && i < max(shards, probedShards); i++ {
 		shard := spec.Target.Shard(i)
 		err = clean(&shard, i < shards)

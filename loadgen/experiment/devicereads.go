@@ -15,9 +15,9 @@ const (
 	// MinDeviceReads is the number of device reads per get below which a run mostly measured
 	// the node's write buffers.
 	MinDeviceReads = 0.5
-	// drainLimit bounds the wait for the write queues. A full queue of 64 MiB takes that long
+	// drainTimeout bounds the wait for the write queues. A full queue of 64 MiB takes that long
 	// on a device that writes 1 MB/s.
-	drainLimit = time.Minute
+	drainTimeout = time.Minute
 )
 
 // deviceReads sets the run's device reads per get and returns the verdict on that ratio. It must
@@ -62,7 +62,7 @@ func (s *Session) DrainDevices(ctx context.Context) {
 	if s.Cluster == nil || s.Spec.Storage.Prefix == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, drainLimit)
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	queued := func(node string) bool {
 		status, err := s.Cluster.Status(ctx, node) // a node that is down has no queue

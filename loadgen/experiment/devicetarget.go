@@ -26,7 +26,7 @@ const deviceSizeFactor = 1.25
 // is set, and a workload that a device cannot run.
 func (o *Spec) PrepareDevice() error {
 	if o.Target.Scheme != "device" {
-		if o.Overwrite && !o.sharedTarget() {
+		if o.Overwrite && !o.isSharedTarget() {
 			return fmt.Errorf("--overwrite is for a --target that holds data")
 		}
 		return nil
@@ -75,7 +75,7 @@ func (o *Spec) deviceSize() int64 {
 }
 
 // checkDeviceCapacity returns an error if a device target is too small for the records.
-func (l *local) checkDeviceCapacity() error {
+func (l *localMachine) checkDeviceCapacity() error {
 	d, ok := l.Target.(*rawdevice.Target)
 	if !ok || d.Capacity() >= l.Spec.Workload.Records {
 		return nil
@@ -86,7 +86,7 @@ func (l *local) checkDeviceCapacity() error {
 
 // describeDevice detects the class of a device target. It must follow the load, because reading
 // a block that was never written does not access the medium.
-func (l *local) describeDevice(ctx context.Context) {
+func (l *localMachine) describeDevice(ctx context.Context) {
 	d, ok := l.Target.(*rawdevice.Target)
 	if !ok {
 		return
@@ -106,12 +106,12 @@ func (l *local) describeDevice(ctx context.Context) {
 
 // deviceReading holds the counters of a device target at one time.
 type deviceReading struct {
-	at  time.Time
-	use rawdevice.Usage
+	at    time.Time
+	usage rawdevice.Usage
 }
 
 // readDevice returns the zero reading unless the target is a device.
-func (l *local) readDevice() deviceReading {
+func (l *localMachine) readDevice() deviceReading {
 	if d, ok := l.Target.(*rawdevice.Target); ok {
 		return deviceReading{time.Now(), d.Use()}
 	}
@@ -127,14 +127,14 @@ func (m *localMeasurement) deviceUse() []result.Use {
 		return nil
 	}
 	slots := float64(d.Places() * max(1, t.Driver.Config().Lanes))
-	used := to.use.ReadTime + to.use.WriteTime - from.use.ReadTime - from.use.WriteTime
+	used := to.usage.ReadTime + to.usage.WriteTime - from.usage.ReadTime - from.usage.WriteTime
 	queueDepth := used.Seconds() / s
 	available := time.Duration(s * slots * 1e9)
 	switch {
-	case to.use.Busy != nil:
+	case to.usage.Busy != nil:
 		used, available = 0, to.at.Sub(from.at)
-		for resource, us := range to.use.Busy {
-			used = max(used, time.Duration(us-from.use.Busy[resource])*time.Microsecond)
+		for resource, us := range to.usage.Busy {
+			used = max(used, time.Duration(us-from.usage.Busy[resource])*time.Microsecond)
 		}
 	case m.machine.device.Class == string(class.HDD): // a hard disk serves one request at a time
 		available = to.at.Sub(from.at)
@@ -144,14 +144,14 @@ func (m *localMeasurement) deviceUse() []result.Use {
 		result.Meter{Name: result.MeterDevice, To: int64(used)},
 		result.Meter{Name: result.MeterDeviceOver, To: int64(available)})
 	text := fmt.Sprintf("the device was %.0f %% busy, with a mean queue depth of %.3g out of %.0f", 100*share, queueDepth, slots)
-	if n := to.use.Reads - from.use.Reads; n > 0 {
-		text += ", a read took " + units.Micros(1e6*(to.use.ReadTime-from.use.ReadTime).Seconds()/float64(n))
+	if n := to.usage.Reads - from.usage.Reads; n > 0 {
+		text += ", a read took " + units.Micros(1e6*(to.usage.ReadTime-from.usage.ReadTime).Seconds()/float64(n))
 	}
 	return []result.Use{{Resource: "device", Utilisation: share, Text: text}}
 }
 
 // deviceVerdicts states the conditions under which a device target was measured.
-func (l *local) deviceVerdicts() []result.Verdict {
+func (l *localMachine) deviceVerdicts() []result.Verdict {
 	d := l.device
 	if d == nil {
 		return nil

@@ -59,8 +59,8 @@ func parseExec(text string, duration time.Duration) (testbed.Fault, error) {
 	return f, nil
 }
 
-// command is a running exec fault.
-type command struct {
+// execFault is a running exec fault.
+type execFault struct {
 	number int // position among the exec faults, starting at 1
 	cmd    *exec.Cmd
 	output *os.File   // not a pipe: a server that the command starts may outlive the run
@@ -69,7 +69,7 @@ type command struct {
 
 // startCommand starts an exec fault and does not wait for it, so later faults stay on time.
 func (t *Trial) startCommand(f testbed.Fault) {
-	c := &command{number: len(t.commands) + 1, cmd: exec.Command("/bin/sh", "-c", f.Command), done: make(chan error, 1)}
+	c := &execFault{number: len(t.commands) + 1, cmd: exec.Command("/bin/sh", "-c", f.Command), done: make(chan error, 1)}
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	at := t.Driver.Clock().Now()
 	var err error
@@ -81,7 +81,7 @@ func (t *Trial) startCommand(f testbed.Fault) {
 		}
 	}
 	if err != nil {
-		t.commandFailed(c, err.Error())
+		t.recordCommandFailure(c, err.Error())
 		return
 	}
 	go func() { c.done <- c.cmd.Wait() }()
@@ -89,7 +89,7 @@ func (t *Trial) startCommand(f testbed.Fault) {
 	name := fmt.Sprint("command", c.number) // the text may hold a password
 	t.rec.event(t.Driver.Clock().Wall(at), result.EventFault, name, string(f.Action))
 	t.obs.Logf("%s %s", f.Action, name)
-	t.faults = append(t.faults, injected{fault: f, nodes: []string{name}, at: at, index: -1})
+	t.faults = append(t.faults, injectedFault{fault: f, nodes: []string{name}, at: at, index: -1})
 }
 
 // awaitCommands waits for the exec faults, which may still have to undo something. It
@@ -102,14 +102,14 @@ func (t *Trial) awaitCommands(ctx context.Context) {
 			t.obs.Statusf("waiting for exec command%d", c.number)
 		}
 		if err := c.wait(ctx); err != nil {
-			t.commandFailed(c, strings.TrimSuffix(err.Error()+": "+t.Spec.Target.HideSecrets(c.tail()), ": "))
+			t.recordCommandFailure(c, strings.TrimSuffix(err.Error()+": "+t.Spec.Target.HideSecrets(c.outputTail()), ": "))
 		}
 		c.output.Close()
 	}
 	t.commands = nil
 }
 
-func (c *command) wait(ctx context.Context) error {
+func (c *execFault) wait(ctx context.Context) error {
 	if len(c.done) > 0 {
 		return <-c.done
 	}
@@ -126,15 +126,15 @@ func (c *command) wait(ctx context.Context) error {
 	return errors.New("it was still running after the run and was terminated")
 }
 
-// tail returns the end of the command's output as one line.
-func (c *command) tail() string {
+// outputTail returns the end of the command's output as one line.
+func (c *execFault) outputTail() string {
 	size, _ := c.output.Seek(0, io.SeekEnd)
 	text, _ := io.ReadAll(io.NewSectionReader(c.output, max(0, size-maxCommandOutput), maxCommandOutput))
 	printable := strings.Map(func(r rune) rune { return max(r, ' ') }, string(text))
 	return strings.Join(strings.Fields(printable), " ")
 }
 
-func (t *Trial) commandFailed(c *command, why string) {
+func (t *Trial) recordCommandFailure(c *execFault, why string) {
 	t.faultVerdicts = append(t.faultVerdicts, result.Verdict{Rule: result.RuleFault, Level: result.Fail,
 		Text: fmt.Sprintf("exec command%d failed: %s", c.number, why)})
 }

@@ -14,8 +14,8 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// injected records a fault that was injected.
-type injected struct {
+// injectedFault records a fault that was injected.
+type injectedFault struct {
 	fault testbed.Fault
 	nodes []string
 	at    time.Duration // on the driver's clock
@@ -61,10 +61,10 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 	var err error
 	switch {
 	case linked:
-		out.Nodes, err = t.injectLinked(ctx, f, r)
+		out.Nodes, err = t.injectXDRFault(ctx, f, r)
 	case f.Action == testbed.Fill || f.Action == testbed.Empty: // the schedule's next fault waits for it
 		if out.Nodes, err = t.fillOrEmpty(ctx, f); err == nil {
-			t.phase("%s %s took %v", f.Action, f.Node, time.Since(out.At).Round(time.Millisecond))
+			t.recordPhase("%s %s took %v", f.Action, f.Node, time.Since(out.At).Round(time.Millisecond))
 		}
 	default:
 		out, err = t.injectTimed(ctx, f, r)
@@ -82,7 +82,12 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 		t.rec.event(out.At, result.EventFault, n, string(f.Action))
 	}
 	t.obs.Logf("%s %s", f.Action, strings.Join(out.Nodes, " "))
-	t.faults = append(t.faults, injected{fault: f, nodes: out.Nodes, at: t.Driver.Clock().Since(out.At), index: len(t.Watcher.Faults())})
+	t.faults = append(t.faults, injectedFault{
+		fault: f,
+		nodes: out.Nodes,
+		at:    t.Driver.Clock().Since(out.At),
+		index: len(t.Watcher.Faults()),
+	})
 	t.Watcher.Faulted(f.Action, out.Nodes, out.At)
 	return out.Nodes
 }
@@ -115,7 +120,7 @@ func (t *Trial) healPartitions() {
 	}
 	for _, name := range t.Cluster.CutOff() {
 		if out, err := t.injectTimed(context.Background(), testbed.Fault{Action: testbed.Heal, Node: name}, nil); err == nil {
-			t.phase("healed %s, which was still cut off", name)
+			t.recordPhase("healed %s, which was still cut off", name)
 			t.Watcher.Faulted(testbed.Heal, out.Nodes, out.At)
 		}
 	}
@@ -167,19 +172,19 @@ func (t *Trial) faultResults(report *drive.Report) []result.Fault {
 		}
 		if o.OneView > 0 {
 			out.OneViewMS = new(float64(o.OneView.Microseconds()) / 1000)
-			t.settledAt(f, len(list), result.OneView, o.OneView)
+			t.recordSettled(f, len(list), result.OneView, o.OneView)
 		}
 		if o.Restored > 0 {
 			out.RedundancyRestoredSec = new(o.Restored.Seconds())
-			t.settledAt(f, len(list), result.FullRedundancy, o.Restored)
+			t.recordSettled(f, len(list), result.FullRedundancy, o.Restored)
 		}
 		list = append(list, out)
 	}
 	return list
 }
 
-// settledAt records the time at which the cluster reached a state after the i-th fault of the run.
-func (t *Trial) settledAt(f injected, i int, state result.SettledState, after time.Duration) {
+// recordSettled records the time at which the cluster reached a state after the i-th fault of the run.
+func (t *Trial) recordSettled(f injectedFault, i int, state result.SettledState, after time.Duration) {
 	text := result.SettledText(state, i, string(f.fault.Action), f.nodes)
 	t.rec.event(t.Driver.Clock().Wall(f.at+after), result.EventSettled, "", text)
 }

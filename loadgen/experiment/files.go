@@ -9,31 +9,31 @@ import (
 )
 
 const (
-	// ownFiles is the number of file descriptors that the generator needs for its run folder, its
+	// generatorFDs is the number of file descriptors that the generator needs for its run folder, its
 	// timers and the system files that it reads.
-	ownFiles = 64
-	// nodeFiles is the number of file descriptors that the generator holds for each local node.
-	nodeFiles = 8
+	generatorFDs = 64
+	// fdsPerNode is the number of file descriptors that the generator holds for each local node.
+	fdsPerNode = 8
 )
 
-// filesNeeded returns the number of file descriptors that a load needs.
-func filesNeeded(t target.Target, cfg drive.Config, nodes int) int {
-	n := ownFiles + nodeFiles*nodes + 2*cfg.Lanes
+// fdsNeeded returns the number of file descriptors that a load needs.
+func fdsNeeded(t target.Target, cfg drive.Config, nodes int) int {
+	n := generatorFDs + fdsPerNode*nodes + 2*cfg.Lanes
 	if c, ok := t.(target.Connector); ok {
 		n += cfg.Lanes * c.Connections(max(1, cfg.InFlight/cfg.Lanes))
 	}
 	return n
 }
 
-// checkFiles rejects a load for which this process has too few file descriptors, because
+// checkFDLimit rejects a load for which this process has too few file descriptors, because
 // connections would fail during the run. The Go runtime has already raised the soft limit to the
 // hard limit.
-func (l *local) checkFiles() error {
+func (l *localMachine) checkFDLimit() error {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
 		return nil // the limit is unknown
 	}
-	if need := filesNeeded(l.Target, l.Driver.Config(), l.Spec.Nodes); uint64(need) > limit.Cur {
+	if need := fdsNeeded(l.Target, l.Driver.Config(), l.Spec.Nodes); uint64(need) > limit.Cur {
 		return exit.Usagef("this load needs %d open files, the limit is %d: raise it (ulimit -n %d), or use fewer ?connections= or --lanes",
 			need, limit.Cur, need)
 	}

@@ -15,10 +15,10 @@ func (connected) Connections(inFlight int) int { return min(inFlight, 100) }
 
 func TestALoadCountsItsFiles(t *testing.T) {
 	cfg := drive.Config{Lanes: 4, InFlight: 1000}
-	if got, want := filesNeeded(connected{}, cfg, 0), ownFiles+8+400; got != want {
+	if got, want := fdsNeeded(connected{}, cfg, 0), generatorFDs+8+400; got != want {
 		t.Errorf("%d files for 4 lanes of 100 connections, want %d", got, want)
 	}
-	if got, want := filesNeeded(target.Null{}, cfg, 3), ownFiles+8+3*nodeFiles; got != want {
+	if got, want := fdsNeeded(target.Null{}, cfg, 3), generatorFDs+8+3*fdsPerNode; got != want {
 		t.Errorf("%d files for 3 nodes, want %d", got, want)
 	}
 }

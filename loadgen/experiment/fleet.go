@@ -24,18 +24,18 @@ import (
 // session of its own; see generator.
 type fleet struct {
 	*Session
-	hosts     *host.Fleet      // nil before reserve
-	profile   *pace.Profile    // the rate profile that was last sent to the generators
-	audits    []result.Audit   // the last audit of each generator
-	preflight []result.Verdict // the warnings of the preflight check
+	hosts             *host.Fleet      // nil before reserve
+	profile           *pace.Profile    // the rate profile that was last sent to the generators
+	audits            []result.Audit   // the last audit of each generator
+	preflightWarnings []result.Verdict // the warnings of the preflight check
 
-	targetServers []result.Server  // the target's servers, as the first generator saw them
-	data          []result.Verdict // all generators' verdicts on the target's data
+	targetServers      []result.Server  // the target's servers, as the first generator saw them
+	targetDataVerdicts []result.Verdict // all generators' verdicts on the target's data
 }
 
 func (f *fleet) audit() result.Audit            { return result.SumAudits(f.audits) }
-func (f *fleet) warnings() []result.Verdict     { return f.preflight }
-func (f *fleet) dataVerdicts() []result.Verdict { return f.data }
+func (f *fleet) warnings() []result.Verdict     { return f.preflightWarnings }
+func (f *fleet) dataVerdicts() []result.Verdict { return f.targetDataVerdicts }
 
 func (f *fleet) failure() error {
 	if f.hosts == nil {
@@ -61,15 +61,15 @@ func (f *fleet) stopGenerators() { _ = f.callAll("Generator.Stop", struct{}{}) }
 func (f *fleet) reserve(ctx context.Context, cfg *testbed.Config) error {
 	o := f.Spec
 	f.obs.Statusf("connecting to the hosts of %s", o.Hosts.Inventory.Path)
-	f.hosts = host.Connect(ctx, o.Hosts.inventoryFor(&o.Storage).WithVolumes(o.needs()), o.Hosts.Programs)
+	f.hosts = host.Connect(ctx, o.Hosts.inventoryFor(&o.Storage).WithVolumes(o.hostRequirements()), o.Hosts.Programs)
 	cfg.Fleet, cfg.LinkSpeed = f.hosts, o.LinkSpeed
 	o.sharedMachine = f.hosts.SharesMachine()
 	ctx, cancel := f.hosts.Bind(ctx)
 	defer cancel()
-	warnings, err := f.hosts.Preflight(ctx, o.needs())
+	warnings, err := f.hosts.Preflight(ctx, o.hostRequirements())
 	for _, text := range warnings {
 		f.obs.Logf("warning: %s", text)
-		f.preflight = append(f.preflight, result.Verdict{Rule: result.RuleHost, Level: result.Warn, Text: text})
+		f.preflightWarnings = append(f.preflightWarnings, result.Verdict{Rule: result.RuleHost, Level: result.Warn, Text: text})
 	}
 	if err == nil && o.Nodes > 0 && o.Storage.Prefix != nil && o.Storage.Profile == "" {
 		checked := &f.hosts.Nodes[0].Checked
@@ -113,8 +113,8 @@ func (f *fleet) load(ctx context.Context) error {
 		spec.Target, spec.Password = f.Cluster.Target()
 		spec.OwnCluster, spec.Insecure = true, false
 	}
-	f.phase("load: %d records", w.Records)
-	defer f.showBulk(ctx, "load")()
+	f.recordPhase("load: %d records", w.Records)
+	defer f.reportBulkProgress(ctx, "load")()
 	opened := make([]Opened, n)
 	err := host.Each(f.hosts.Generators, func(i int, a *host.Agent) error {
 		spec := spec
@@ -160,8 +160,8 @@ func putClientCredentials(ctx context.Context, a *host.Agent, dir string) error 
 	return a.Call(ctx, "Agent.Put", files, nil)
 }
 
-// showBulk reports the generators' progress until the returned function is called.
-func (f *fleet) showBulk(ctx context.Context, step string) (stop func()) {
+// reportBulkProgress reports the generators' progress until the returned function is called.
+func (f *fleet) reportBulkProgress(ctx context.Context, step string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done, show := make(chan struct{}), f.obs.Bulk(step)
 	go func() {
@@ -196,7 +196,7 @@ func (f *fleet) calibrate(ctx context.Context) (sum units.Rate, err error) {
 }
 
 func (f *fleet) readBack(ctx context.Context) error {
-	defer f.showBulk(ctx, "read back")()
+	defer f.reportBulkProgress(ctx, "read back")()
 	defer context.AfterFunc(ctx, f.stopGenerators)()
 	audits := make([]result.Audit, len(f.hosts.Generators))
 	err := host.Each(f.hosts.Generators, func(i int, a *host.Agent) error {
@@ -225,7 +225,7 @@ func (f *fleet) close() {
 		_ = f.callAll("Generator.Close", struct{}{}) // their agents end in any case
 	}
 	if f.Spec.Hosts.Keep && f.Cluster != nil {
-		f.keep()
+		f.keepCluster()
 	} else if f.hosts != nil {
 		if err := f.hosts.Close(); err != nil {
 			f.obs.Logf("warning: %v", err)
@@ -233,8 +233,8 @@ func (f *fleet) close() {
 	}
 }
 
-// keep leaves the nodes running, and reports how to reach and to remove them.
-func (f *fleet) keep() {
+// keepCluster leaves the nodes running, and reports how to reach and to remove them.
+func (f *fleet) keepCluster() {
 	words := f.hosts.RemoveCommand()
 	for i := range words {
 		words[i] = shellQuote(words[i])

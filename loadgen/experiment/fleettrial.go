@@ -70,25 +70,25 @@ func (m *fleetMeasurement) run(ctx context.Context, second func(drive.Progress))
 		<-ctx.Done()
 		m.fleet.stopGenerators()
 	})
-	err := m.follow(second)
+	err := m.reportProgress(second)
 	stop()
 	wg.Wait() // a late stop would end the read-back
-	if err = m.invalid(err); err != nil {
+	if err = m.invalidRunError(err); err != nil {
 		return nil, err
 	}
 	return m.report, nil
 }
 
-// invalid returns the error of a run in which a host was lost or a generator failed with err.
-func (m *fleetMeasurement) invalid(err error) error {
+// invalidRunError returns the error of a run in which a host was lost or a generator failed with err.
+func (m *fleetMeasurement) invalidRunError(err error) error {
 	if err = cmp.Or(m.fleet.failure(), err); err != nil {
 		return fmt.Errorf("the run is invalid: %w", err)
 	}
 	return nil
 }
 
-// follow reports the combined progress of each second until all generators have ended.
-func (m *fleetMeasurement) follow(second func(drive.Progress)) error {
+// reportProgress reports the combined progress of each second until all generators have ended.
+func (m *fleetMeasurement) reportProgress(second func(drive.Progress)) error {
 	agents := m.fleet.hosts.Generators
 	last := make([]NextSecond, len(agents))
 	for {
@@ -153,13 +153,13 @@ func addSLO(sum, list []drive.SLOCount) []drive.SLOCount {
 	return sum
 }
 
-func (m *fleetMeasurement) collect(report *drive.Report) (collected, error) {
+func (m *fleetMeasurement) collect(report *drive.Report) (measurementExtras, error) {
 	if report == nil {
-		return collected{}, nil
+		return measurementExtras{}, nil
 	}
 	load, shards, err := m.mergeFolders(report)
 	if err != nil {
-		return collected{}, err
+		return measurementExtras{}, err
 	}
 	t := m.trial
 	s, own := &t.Summary, t.Summary
@@ -175,7 +175,7 @@ func (m *fleetMeasurement) collect(report *drive.Report) (collected, error) {
 	t.env = result.Environment{} // each generator has checked its own machine
 	t.rec.w.Environment(&env)
 	t.rec.w.Workload(t.Spec.Workload.YAML())
-	c := collected{errors: m.addShards(load, shards, report)}
+	c := measurementExtras{errors: m.addShards(load, shards, report)}
 	s.SLO = drive.Tests(t.Spec.SLO, report.SLO)
 	m.writeWaits(shards)
 	return c, nil
@@ -197,7 +197,7 @@ func (m *fleetMeasurement) mergeFolders(report *drive.Report) (*merge.Load, []Fi
 		dirs[i] = filepath.Join(tmp, strconv.Itoa(i))
 		return host.WriteFiles(dirs[i], shards[i].Files)
 	})
-	if err = m.invalid(err); err != nil {
+	if err = m.invalidRunError(err); err != nil {
 		return nil, nil, err
 	}
 	load, err := merge.Into(m.trial.rec.w, dirs)
@@ -208,11 +208,11 @@ func (m *fleetMeasurement) mergeFolders(report *drive.Report) (*merge.Load, []Fi
 func (m *fleetMeasurement) addShards(load *merge.Load, shards []Finished, report *drive.Report) map[string]int64 {
 	f, rec, failures := m.fleet, m.trial.rec, map[string]int64{}
 	at := func(sec float64) time.Time { return report.Wall.Add(time.Duration(sec * float64(time.Second))) }
-	f.data = nil
+	f.targetDataVerdicts = nil
 	for i, s := range shards {
 		report.SLO = addSLO(report.SLO, s.SLO)
 		f.audits[i] = s.Audit
-		f.data = append(f.data, s.Data...)
+		f.targetDataVerdicts = append(f.targetDataVerdicts, s.Data...)
 		for text, n := range s.Errors {
 			failures[text] += n
 		}
@@ -305,7 +305,7 @@ func (m *fleetMeasurement) writeHosts() result.Verdict {
 		if i >= len(hosts.Nodes) {
 			h.Role = fmt.Sprint("generator", i-len(hosts.Nodes))
 		}
-		var cpu mean
+		var cpu runningMean
 		for _, s := range a.TakeSamples() {
 			s.TSec = s.At.Sub(zero).Seconds()
 			t.rec.w.HostSample(h.Role, s.HostSample)

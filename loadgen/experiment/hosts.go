@@ -116,8 +116,8 @@ func (o *Spec) LocalNodes() int {
 	return o.Nodes
 }
 
-// needs returns what the preflight check must find on the node hosts.
-func (o *Spec) needs() host.Needs {
+// hostRequirements returns what the preflight check must find on the node hosts.
+func (o *Spec) hostRequirements() host.Needs {
 	const defaultDeviceSize = 1 << 30
 	n := host.Needs{Devices: o.Storage.Prefix != nil, DeviceBytes: defaultDeviceSize,
 		Firewall: slices.ContainsFunc(o.Faults, func(f testbed.Fault) bool { return f.Action == testbed.Cut })}

@@ -22,14 +22,14 @@ const (
 	initialShipTimeout = 10 * time.Minute
 )
 
-// links is the XDR state of a run with two clusters: the extra writes to both clusters, the faults
+// xdrState is the XDR state of a run with two clusters: the extra writes to both clusters, the faults
 // and the results.
-type links struct {
-	load   *xdraudit.Load
-	stores [2]*xdraudit.Cluster
-	end    func() // ends the load's writes, and waits for them
-	faults []linkFault
-	out    *result.Links // nil until the clusters were compared
+type xdrState struct {
+	load       *xdraudit.Load
+	stores     [2]*xdraudit.Cluster
+	stopWrites func() // ends the load's writes, and waits for them
+	faults     []linkFault
+	result     *result.Links // nil until the clusters were compared
 }
 
 // linkFault is a fault of the link or of a node of the second cluster.
@@ -66,20 +66,20 @@ func (o *Spec) checkLinkFault(f testbed.Fault) error {
 	return nil
 }
 
-// beginLinks links the clusters, waits until the second one has the records that were loaded into
+// startXDR links the clusters, waits until the second one has the records that were loaded into
 // the first, and starts writing to both. With one cluster it does nothing. The clusters are linked
 // after the load, so that shipping does not compete with the load for CPU.
-func (t *Trial) beginLinks(ctx context.Context) error {
+func (t *Trial) startXDR(ctx context.Context) error {
 	if t.pair == nil {
 		return nil
 	}
 	t.pair.Heal()
-	t.phase("waiting until the second cluster has the records")
+	t.recordPhase("waiting until the second cluster has the records")
 	t.obs.Statusf("waiting until the second cluster has the records")
 	if err := t.pair.AwaitEqual(ctx, initialShipTimeout); err != nil {
 		return fmt.Errorf("the clusters are linked, but: %w", err)
 	}
-	l := &links{}
+	l := &xdrState{}
 	t.links = l
 	var stores [2]xdraudit.Store
 	for i, c := range t.pair.Clusters {
@@ -98,17 +98,17 @@ func (t *Trial) beginLinks(ctx context.Context) error {
 		defer close(done)
 		l.load.Run(run, ctx)
 	}()
-	l.end = func() { cancel(); <-done }
+	l.stopWrites = func() { cancel(); <-done }
 	return nil
 }
 
 // close stops any remaining writes and closes the connections.
-func (l *links) close() {
+func (l *xdrState) close() {
 	if l == nil {
 		return
 	}
-	if l.end != nil {
-		l.end()
+	if l.stopWrites != nil {
+		l.stopWrites()
 	}
 	for _, s := range l.stores {
 		if s != nil {
@@ -117,8 +117,8 @@ func (l *links) close() {
 	}
 }
 
-// injectLinked injects a fault of the link or of the second cluster.
-func (t *Trial) injectLinked(ctx context.Context, f testbed.Fault, r *rand.Rand) ([]string, error) {
+// injectXDRFault injects a fault of the link or of the second cluster.
+func (t *Trial) injectXDRFault(ctx context.Context, f testbed.Fault, r *rand.Rand) ([]string, error) {
 	at := time.Now()
 	nodes, err := t.pair.Inject(ctx, f, r)
 	for _, n := range nodes {
@@ -137,22 +137,22 @@ func (t *Trial) awaitConvergence(ctx context.Context) {
 		return
 	}
 	if ctx.Err() != nil {
-		l.end()
+		l.stopWrites()
 		return
 	}
 	if t.pair.IsCut() {
-		_, _ = t.injectLinked(ctx, testbed.Fault{Action: testbed.Heal, Node: testbed.Link}, nil) // it cannot fail
+		_, _ = t.injectXDRFault(ctx, testbed.Fault{Action: testbed.Heal, Node: testbed.Link}, nil) // it cannot fail
 	}
-	t.phase("waiting until the clusters are equal")
+	t.recordPhase("waiting until the clusters are equal")
 	t.obs.Statusf("waiting until the clusters are equal")
 	began := time.Now()
-	l.end()
-	l.out = &result.Links{Format: result.LinksFormat, Faults: []result.LinkFault{}}
+	l.stopWrites()
+	l.result = &result.Links{Format: result.LinksFormat, Faults: []result.LinkFault{}}
 	if err := t.pair.AwaitEqual(ctx, convergeTimeout); err != nil {
-		l.out.Why = err.Error()
+		l.result.Why = err.Error()
 		return
 	}
-	l.out.EqualAfterSec = new(time.Since(began).Seconds())
+	l.result.EqualAfterSec = new(time.Since(began).Seconds())
 }
 
 // compareClusters reads the records that were written to either cluster from both, and compares them.
@@ -161,11 +161,11 @@ func (t *Trial) compareClusters(ctx context.Context) error {
 	if l == nil || ctx.Err() != nil {
 		return nil
 	}
-	t.phase("comparing the clusters")
+	t.recordPhase("comparing the clusters")
 	var examples []string
-	l.out.Written, examples = l.load.Audit(ctx)
+	l.result.Written, examples = l.load.Audit(ctx)
 	for _, text := range examples {
-		t.tap.Event(testbed.Event{At: time.Now(), Kind: result.EventAudit, What: text})
+		t.tee.Event(testbed.Event{At: time.Now(), Kind: result.EventAudit, What: text})
 	}
 	if t.Spec.ReadBack == 0 || !t.Driver.Audit().Enabled {
 		return nil
@@ -180,7 +180,7 @@ func (t *Trial) compareClusters(ctx context.Context) error {
 	}
 	defer there.Close()
 	var found []drive.Finding
-	l.out.Workload, found, err = t.Driver.ReadBackAt(ctx, there, t.Spec.ReadBack, t.obs.Bulk("compared"))
+	l.result.Workload, found, err = t.Driver.ReadBackAt(ctx, there, t.Spec.ReadBack, t.obs.Bulk("compared"))
 	for i := range found {
 		found[i].Text = "second cluster: " + found[i].Text
 	}
@@ -195,13 +195,13 @@ func (t *Trial) compareClusters(ctx context.Context) error {
 // start of the measured phase.
 func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 	l := t.links
-	if l == nil || l.out == nil {
+	if l == nil || l.result == nil {
 		return nil
 	}
 	all := [2][]xdraudit.Marker{l.load.Markers(0, zero), l.load.Markers(1, zero)}
 	for i, list := range all {
-		lag, samples := l.lag(fmt.Sprintf("%d-%d", i+1, 2-i), list, zero)
-		l.out.Lag = append(l.out.Lag, lag)
+		lag, samples := l.summarizeLag(fmt.Sprintf("%d-%d", i+1, 2-i), list, zero)
+		l.result.Lag = append(l.result.Lag, lag)
 		for _, m := range samples {
 			t.rec.w.Marker(m)
 		}
@@ -209,16 +209,16 @@ func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 	for _, f := range l.faults {
 		f.AtSec = f.at.Sub(zero).Seconds()
 		if f.What == string(testbed.Heal) {
-			f.CaughtUpSec = caughtUp(slices.Concat(all[0], all[1]), f.at)
+			f.CaughtUpSec = catchUpSeconds(slices.Concat(all[0], all[1]), f.at)
 		}
-		l.out.Faults = append(l.out.Faults, f.LinkFault)
+		l.result.Faults = append(l.result.Faults, f.LinkFault)
 	}
-	t.rec.w.Links(l.out)
-	return []result.Verdict{linksVerdict(l.out)}
+	t.rec.w.Links(l.result)
+	return []result.Verdict{linksVerdict(l.result)}
 }
 
-// lag summarizes the replication lag of the markers that were shipped in one direction.
-func (l *links) lag(name string, list []xdraudit.Marker, zero time.Time) (result.LinkLag, []result.MarkerSample) {
+// summarizeLag summarizes the replication lag of the markers that were shipped in one direction.
+func (l *xdrState) summarizeLag(name string, list []xdraudit.Marker, zero time.Time) (result.LinkLag, []result.MarkerSample) {
 	out := result.LinkLag{Link: name}
 	var samples []result.MarkerSample
 	var lags []time.Duration
@@ -255,7 +255,7 @@ func percentileMS(sorted []time.Duration, pct int) *float64 {
 }
 
 // wasCut reports whether the link was cut while a marker was in flight.
-func (l *links) wasCut(m xdraudit.Marker) bool {
+func (l *xdrState) wasCut(m xdraudit.Marker) bool {
 	var cut time.Time
 	for _, f := range l.faults {
 		switch {
@@ -271,9 +271,9 @@ func (l *links) wasCut(m xdraudit.Marker) bool {
 	return false
 }
 
-// caughtUp returns the seconds from a heal until all markers written before it had arrived. It
+// catchUpSeconds returns the seconds from a heal until all markers written before it had arrived. It
 // returns nil if one of them never arrived.
-func caughtUp(list []xdraudit.Marker, heal time.Time) *float64 {
+func catchUpSeconds(list []xdraudit.Marker, heal time.Time) *float64 {
 	last := time.Duration(0)
 	for _, m := range list {
 		if m.At.After(heal) {

@@ -11,7 +11,10 @@ import (
 func TestLagLeavesOutWhatACutHeldUp(t *testing.T) {
 	zero := time.Now()
 	at := func(ms int) time.Time { return zero.Add(time.Duration(ms) * time.Millisecond) }
-	l := &links{faults: []linkFault{{at(1000), result.LinkFault{What: "cut", Node: "link"}}, {at(3000), result.LinkFault{What: "heal", Node: "link"}}}}
+	l := &xdrState{faults: []linkFault{
+		{at(1000), result.LinkFault{What: "cut", Node: "link"}},
+		{at(3000), result.LinkFault{What: "heal", Node: "link"}},
+	}}
 	var list []xdraudit.Marker
 	for ms := 0; ms < 20_000; ms += 100 {
 		lag := 10 * time.Millisecond
@@ -21,16 +24,16 @@ func TestLagLeavesOutWhatACutHeldUp(t *testing.T) {
 		list = append(list, xdraudit.Marker{At: at(ms), Lag: lag})
 	}
 	list[9].Lag = at(3500).Sub(at(900)) // written before the cut, and caught by it
-	lag, samples := l.lag("1-2", list, zero)
+	lag, samples := l.summarizeLag("1-2", list, zero)
 	if lag.Markers != 179 || lag.Cut != 21 || lag.Missing != 0 || *lag.P50MS != 10 || *lag.P99MS != 10 ||
 		*lag.MaxMS != 10 || len(samples) != 200 {
 		t.Errorf("%+v, %d samples", lag, len(samples))
 	}
-	if up := caughtUp(list, at(3000)); up == nil || *up != 0.5 {
+	if up := catchUpSeconds(list, at(3000)); up == nil || *up != 0.5 {
 		t.Errorf("caught up after %v s, want 0.5", up)
 	}
 	list[15].Lag = -1
-	if lag, _ := l.lag("1-2", list, zero); lag.Missing != 1 || caughtUp(list, at(3000)) != nil {
+	if lag, _ := l.summarizeLag("1-2", list, zero); lag.Missing != 1 || catchUpSeconds(list, at(3000)) != nil {
 		t.Errorf("a marker that never arrived: %+v", lag)
 	}
 }

@@ -23,32 +23,32 @@ import (
 	"headroom/workloads/units"
 )
 
-// local is this machine. It runs the nodes as child processes and one generator in this process.
+// localMachine is this machine. It runs the nodes as child processes and one generator in this process.
 // The agent on a generator host uses it too, for its shard of the load.
-type local struct {
+type localMachine struct {
 	*Session
-	status  *headroom.StatusClient // polls a Headroom target
-	monitor *serverstats.Monitor   // polls the servers of any other target
-	cpus    testbed.CPUSplit       // zero unless the session is pinned
-	unpin   func()                 // nil unless the session is pinned
-	device  *result.Device         // describes a device target; nil for other targets
-	meters  []result.Meter         // counters of the steps before the trials
-	data    *dataset.Set           // nil unless the target may hold other data
-	loaded  int64                  // records that the load wrote
+	status          *headroom.StatusClient // polls a Headroom target
+	monitor         *serverstats.Monitor   // polls the servers of any other target
+	cpus            testbed.CPUSplit       // zero unless the session is pinned
+	restoreAffinity func()                 // nil unless the session is pinned
+	device          *result.Device         // describes a device target; nil for other targets
+	meters          []result.Meter         // counters of the steps before the trials
+	data            *dataset.Set           // nil unless the target may hold other data
+	loadedRecords   int64                  // records that the load wrote
 }
 
-func (l *local) audit() result.Audit        { return l.Driver.Audit() }
-func (l *local) warnings() []result.Verdict { return nil }
-func (l *local) failure() error             { return nil }
+func (l *localMachine) audit() result.Audit        { return l.Driver.Audit() }
+func (l *localMachine) warnings() []result.Verdict { return nil }
+func (l *localMachine) failure() error             { return nil }
 
-func (l *local) reserve(ctx context.Context, cfg *testbed.Config) error {
+func (l *localMachine) reserve(ctx context.Context, cfg *testbed.Config) error {
 	if warning := testbed.WrongServer(ctx, cfg.Store, cfg.Binary); warning != "" {
 		l.obs.Logf("warning: %s", warning)
 	}
 	return l.pin(cfg)
 }
 
-func (l *local) connect(ctx context.Context) (err error) {
+func (l *localMachine) connect(ctx context.Context) (err error) {
 	o := l.Spec
 	cfg := headroom.Config{
 		Credentials: o.Credentials,
@@ -57,7 +57,7 @@ func (l *local) connect(ctx context.Context) (err error) {
 		Connections: o.Clients,
 		ReadFrom:    o.ReadFrom,
 	}
-	where, limit := o.keySpace(), dialTimeout
+	where, limit := o.targetWithKeySpace(), dialTimeout
 	if l.Cluster != nil {
 		url, password := l.Cluster.Target()
 		if *where, err = drivers.Parse(url); err != nil {
@@ -91,10 +91,10 @@ func (l *local) connect(ctx context.Context) (err error) {
 	if l.Driver, err = drive.New(o.driverConfig(l.Target)); err != nil {
 		return err
 	}
-	return l.checkFiles()
+	return l.checkFDLimit()
 }
 
-func (l *local) load(ctx context.Context) error {
+func (l *localMachine) load(ctx context.Context) error {
 	if text := l.Spec.skippedFaults(); text != "" {
 		l.obs.Logf("%s", text)
 	}
@@ -110,7 +110,7 @@ func (l *local) load(ctx context.Context) error {
 
 // checkSendRate measures MaxSendRate and rejects a load that is far beyond it. The generator
 // would spend its time on counting the arrivals that it cannot send.
-func (l *local) checkSendRate() error {
+func (l *localMachine) checkSendRate() error {
 	var peak units.Rate
 	if o := l.Spec; o.Profile != nil {
 		peak = o.Profile.Peak()
@@ -118,7 +118,7 @@ func (l *local) checkSendRate() error {
 		peak = o.Replay.Rate()
 	}
 	cfg := l.Driver.Config()
-	for _, length := range []time.Duration{sendRateTest, sendRateRetest} {
+	for _, length := range []time.Duration{sendRateTestDuration, sendRateRetestDuration} {
 		probe := drive.Config{Workload: cfg.Workload, Target: cfg.Target, Lanes: cfg.Lanes, Deadline: cfg.Deadline, Seed: cfg.Seed}
 		could, err := drive.MeasureCapacity(probe, length)
 		if could.Rate > l.MaxSendRate {
@@ -134,12 +134,12 @@ func (l *local) checkSendRate() error {
 }
 
 // setMeter sets a counter that started at zero.
-func (l *local) setMeter(name string, to int64) {
+func (l *localMachine) setMeter(name string, to int64) {
 	l.meters = slices.DeleteFunc(l.meters, func(m result.Meter) bool { return m.Name == name })
 	l.meters = append(l.meters, result.Meter{Name: name, To: to})
 }
 
-func (l *local) calibrate(ctx context.Context) (units.Rate, error) {
+func (l *localMachine) calibrate(ctx context.Context) (units.Rate, error) {
 	c, err := l.Driver.Calibrate(ctx, CalibrationClients, calibrationTime)
 	if err == nil {
 		l.setMeter(result.MeterCalibrated, int64(c.Took))
@@ -148,7 +148,7 @@ func (l *local) calibrate(ctx context.Context) (units.Rate, error) {
 	return c.Rate, err
 }
 
-func (l *local) readBack(ctx context.Context) error {
+func (l *localMachine) readBack(ctx context.Context) error {
 	err := l.Driver.ReadBack(ctx, l.Spec.ReadBack, l.obs.Bulk("read back"))
 	l.recordFindings(l.Driver.Findings())
 	if err != nil && ctx.Err() == nil {
@@ -157,7 +157,7 @@ func (l *local) readBack(ctx context.Context) error {
 	return nil
 }
 
-func (l *local) close() {
+func (l *localMachine) close() {
 	l.restoreManifest()
 	if l.monitor != nil {
 		l.monitor.Close()
@@ -177,7 +177,7 @@ func (l *local) close() {
 	} else if l.Cluster != nil {
 		l.Cluster.Close() // a temporary directory that remains does no harm
 	}
-	if l.unpin != nil {
-		l.unpin()
+	if l.restoreAffinity != nil {
+		l.restoreAffinity()
 	}
 }

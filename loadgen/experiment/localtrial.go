@@ -18,11 +18,11 @@ import (
 // localMeasurement is the measurement of the generator in this process.
 type localMeasurement struct {
 	trial   *Trial
-	machine *local
+	machine *localMachine
 	report  *drive.Report
 
 	startsAt             time.Duration    // the start of the measured phase, on the driver's clock
-	ticks                testbed.CPUTicks // read before the warm-up
+	cpuTicks             testbed.CPUTicks // read before the warm-up
 	deviceFrom, deviceTo deviceReading    // read at the start and the end of the measured phase
 	meters               []result.Meter
 
@@ -31,7 +31,7 @@ type localMeasurement struct {
 	wasPartitioned bool         // whether sites were cut off when audit.csv was last written
 }
 
-func (l *local) newMeasurement(t *Trial) measurement {
+func (l *localMachine) newMeasurement(t *Trial) measurement {
 	m := &localMeasurement{trial: t, machine: l}
 	if l.Driver != nil {
 		m.auditBefore = l.Driver.Audit()
@@ -47,13 +47,13 @@ func (m *localMeasurement) prepare(ctx context.Context) error {
 	if err := m.trial.Driver.ExpirePreloaded(ctx); err != nil && ctx.Err() == nil {
 		return err
 	}
-	m.ticks = testbed.ReadCPUTicks()
+	m.cpuTicks = testbed.ReadCPUTicks()
 	return nil
 }
 
 func (m *localMeasurement) start() (time.Duration, error) {
 	t := m.trial
-	t.phase("warm-up")
+	t.recordPhase("warm-up")
 	if t.Cluster != nil {
 		t.Cluster.ForgetBetween()
 	}
@@ -93,7 +93,7 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 		second(p)
 	})
 	m.deviceTo = l.readDevice()
-	t.CPUUse = cpus.use()
+	t.CPUUse = cpus.utilization()
 	if t.Cluster != nil {
 		t.relayStats = t.Cluster.Between()
 	}
@@ -107,16 +107,16 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 // recordGenerator records the steal time, and the sampler's totals for this process.
 func (m *localMeasurement) recordGenerator(sampler *testbed.Sampler) {
 	g, ticks, whole := &m.trial.Summary.Generator, testbed.ReadCPUTicks(), sampler.Whole()
-	g.StealPct = ticks.StealPct(m.ticks)
+	g.StealPct = ticks.StealPct(m.cpuTicks)
 	g.GCPauseMaxUS, g.SchedP99US, g.WallStepMS = whole.GCPauseMaxUS, whole.SchedP99US, whole.WallStepMS
 	g.GOMAXPROCS = min(runtime.GOMAXPROCS(0), testbed.Cores()) // a device target has more schedulers than cores
-	m.meters = append(sampler.Meters(), result.Meter{Name: result.MeterTicks, From: int64(m.ticks.Total), To: int64(ticks.Total)},
-		result.Meter{Name: result.MeterSteal, From: int64(m.ticks.Steal), To: int64(ticks.Steal)})
+	m.meters = append(sampler.Meters(), result.Meter{Name: result.MeterTicks, From: int64(m.cpuTicks.Total), To: int64(ticks.Total)},
+		result.Meter{Name: result.MeterSteal, From: int64(m.cpuTicks.Steal), To: int64(ticks.Steal)})
 }
 
 // writeAudit writes a row of audit.csv with the counts since the last call. at is the row's t_s.
 func (m *localMeasurement) writeAudit(at float64, now result.Audit) {
-	d, split := now.Since(&m.auditWritten), m.trial.partitioned()
+	d, split := now.Since(&m.auditWritten), m.trial.isPartitioned()
 	if split || m.wasPartitioned {
 		m.trial.partitionReads += d.StaleReads + d.FalseNotFound
 	}
@@ -124,7 +124,7 @@ func (m *localMeasurement) writeAudit(at float64, now result.Audit) {
 	m.auditWritten, m.wasPartitioned = now, split
 }
 
-func (m *localMeasurement) collect(report *drive.Report) (collected, error) {
+func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, error) {
 	t, l, s := m.trial, m.machine, &m.trial.Summary
 	s.Device = cmp.Or(l.device, s.Device)
 	if c, ok := l.Target.(target.Configured); ok {
@@ -139,17 +139,17 @@ func (m *localMeasurement) collect(report *drive.Report) (collected, error) {
 	if report == nil {
 		s.Audit = m.auditWritten.Since(&m.auditBefore)
 		m.writeMeters(nil)
-		return collected{}, nil
+		return measurementExtras{}, nil
 	}
 	t.Driver.Summarize(report, s)
-	s.Generator.LoadedRecs = l.loaded
+	s.Generator.LoadedRecs = l.loadedRecords
 	gc := slices.IndexFunc(m.meters, func(x result.Meter) bool { return x.Name == result.MeterGCCPU })
 	if gc >= 0 && report.Duration > 0 {
 		s.Generator.GCCPUPct = 100 * m.meters[gc].Diff() / float64(report.Duration)
 	}
 	m.writeAudit((t.Driver.Clock().Now() - report.MeasuredFrom).Seconds(), s.Audit)
 	s.Audit = s.Audit.Since(&m.auditBefore)
-	c := collected{errors: t.Driver.Errors(), use: m.deviceUse()}
+	c := measurementExtras{errors: t.Driver.Errors(), deviceUse: m.deviceUse()}
 	m.writeReport(report)
 	return c, nil
 }

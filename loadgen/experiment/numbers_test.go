@@ -125,7 +125,7 @@ func TestUtilizationIsTheMeanOfTheMeasuredSamples(t *testing.T) {
 	use := func(resource, node string, share float64, text string) result.Use {
 		return result.Use{Resource: resource, Node: node, Utilisation: share, Text: text}
 	}
-	expect.Deep(t, "use", r.use(zeroTime, 10*time.Second, s, nil), []result.Use{
+	expect.Deep(t, "use", r.utilization(zeroTime, 10*time.Second, s, nil), []result.Use{
 		use("device", "n", 0.8, "n's busiest device was 80 % utilized"),
 		use("host-cpu", "", 0.7, "the host of the generator and 1 node was 70 % busy"),
 		use("host-buffers", "", 0.5, "the UDP buffers of the generator's host dropped 6 datagrams, in 50 % of the seconds"),
@@ -151,7 +151,7 @@ func TestEvictionsAreAddedAcrossRestarts(t *testing.T) {
 		r.Sample(testbed.Sample{Node: "a"})
 		r.Sample(testbed.Sample{Node: "b", NodeSample: result.NodeSample{Up: true, Evicted: 1000}})
 	}
-	expect.Deep(t, "evicted", []int64{r.evicted(false), r.evicted(true)}, []int64{30 + 12 + 4, 1100 + 46})
+	expect.Deep(t, "evicted", []int64{r.countEvictions(false), r.countEvictions(true)}, []int64{30 + 12 + 4, 1100 + 46})
 }
 
 func TestATrialCountsOnlyItsOwnPartOfTheSession(t *testing.T) {
@@ -186,7 +186,7 @@ func TestAFaultHasTheWaitsOfAllGenerators(t *testing.T) {
 		{Waits: []result.Wait{{TSec: 9, WorstUS: 300, Failed: 10, InDoubt: 20}, {TSec: 14.999, Failed: 100, InDoubt: 200},
 			{TSec: 15, WorstUS: 9e6}}}})
 	trial.measurement = m
-	trial.faults = []injected{{fault: testbed.Fault{Action: testbed.Kill}, nodes: []string{"a", "b"}, at: 13 * time.Second, index: -1},
+	trial.faults = []injectedFault{{fault: testbed.Fault{Action: testbed.Kill}, nodes: []string{"a", "b"}, at: 13 * time.Second, index: -1},
 		{at: time.Minute, index: -1}}
 	report := &drive.Report{MeasuredFrom: 3 * time.Second}
 	expect.Deep(t, "faults", trial.faultResults(report),

@@ -80,9 +80,9 @@ func (r *recorder) event(at time.Time, kind result.EventKind, node, what string)
 	r.Event(testbed.Event{At: at, Kind: kind, Node: node, What: what})
 }
 
-// evicted counts the records that the servers evicted while they were sampled. If
+// countEvictions counts the records that the servers evicted while they were sampled. If
 // sinceStart, it includes those before the first sample.
-func (r *recorder) evicted(sinceStart bool) (sum int64) {
+func (r *recorder) countEvictions(sinceStart bool) (sum int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := map[string]int64{}
@@ -121,37 +121,37 @@ func (r *recorder) flush(zero time.Time) {
 	r.w.Flush()
 }
 
-// tap passes the watcher's samples and events to the observer, and to the recorder of the current
+// observerTee passes the watcher's samples and events to the observer, and to the recorder of the current
 // trial, if there is one.
-type tap struct {
-	obs Observer
-	mu  sync.Mutex // guards to, and is held during its calls, so that none follows the end of a trial
-	to  *recorder
+type observerTee struct {
+	obs      Observer
+	mu       sync.Mutex // guards recorder, and is held during its calls, so that none follows the end of a trial
+	recorder *recorder
 }
 
 // Sample implements testbed.Observer.
-func (t *tap) Sample(s testbed.Sample) {
+func (t *observerTee) Sample(s testbed.Sample) {
 	t.obs.Sample(s)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.to != nil {
-		t.to.Sample(s)
+	if t.recorder != nil {
+		t.recorder.Sample(s)
 	}
 }
 
 // Event implements testbed.Observer.
-func (t *tap) Event(e testbed.Event) {
+func (t *observerTee) Event(e testbed.Event) {
 	t.obs.Event(e)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.to != nil {
-		t.to.Event(e)
+	if t.recorder != nil {
+		t.recorder.Event(e)
 	}
 }
 
 // recordTo selects the recorder. A nil recorder records nothing.
-func (t *tap) recordTo(r *recorder) {
+func (t *observerTee) recordTo(r *recorder) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.to = r
+	t.recorder = r
 }

@@ -28,7 +28,7 @@ var controlCommands = []string{
 var wipingCommands = []string{"FLUSHALL", "FLUSHDB", "SWAPDB"}
 
 // preload prepares the target for a replay and returns the number of records written.
-func (l *local) preload(ctx context.Context) (int64, error) {
+func (l *localMachine) preload(ctx context.Context) (int64, error) {
 	records := l.Spec.Replay.Trace.Info.Preloaded
 	if l.data != nil {
 		return records, l.data.Preload(ctx, l.Driver)
@@ -60,9 +60,9 @@ func (o *Spec) ReplayVerdicts() []result.Verdict {
 	}
 	var list replayVerdicts
 	t := &o.Replay.Trace.Info
-	list.omitted(t)
-	list.guessed(t)
-	list.changed(t)
+	list.checkOmitted(t)
+	list.checkGuessed(t)
+	list.checkChanged(t)
 	list.add(o.Replay.Loop, result.Info,
 		"the trace is repeated as needed; keys keep their values between repetitions, which can raise the hit ratio")
 	list.add(o.Replay.Loop && t.Expiring > 0, result.Info,
@@ -82,8 +82,8 @@ func (o *Spec) roundsTTLs() bool {
 	return !o.store().Supports(testbed.MillisecondTTLs) && !o.isNull() && !redis.Handles(&o.Target) && o.Target.Scheme != "device"
 }
 
-// omitted reports the traffic that is not replayed.
-func (list *replayVerdicts) omitted(t *result.Trace) {
+// checkOmitted reports the traffic that is not replayed.
+func (list *replayVerdicts) checkOmitted(t *result.Trace) {
 	skipped := slices.DeleteFunc(slices.Clone(t.Skipped), func(c result.Command) bool { return slices.Contains(controlCommands, c.Name) })
 	n, all := skipped.Total(), skipped.Total()+t.Commands.Total()
 	list.add(levelOf(n, all) == result.Warn, result.Warn,
@@ -94,8 +94,8 @@ func (list *replayVerdicts) omitted(t *result.Trace) {
 	list.add(t.Incomplete, result.Warn, "the capture ended early because of an error or a failover, so its last requests may be missing")
 }
 
-// guessed reports the properties of the traffic that the trace omits and the replay must assume.
-func (list *replayVerdicts) guessed(t *result.Trace) {
+// checkGuessed reports the properties of the traffic that the trace omits and the replay must assume.
+func (list *replayVerdicts) checkGuessed(t *result.Trace) {
 	d := &t.Deviations
 	level, basis := levelOf(d.GuessedReads, t.Requests), "so the hit ratio is uncertain"
 	if t.ServerCounted && t.HitRatio != nil {
@@ -116,8 +116,8 @@ func (list *replayVerdicts) guessed(t *result.Trace) {
 		"%d hashes have more than %d fields and are preloaded with that many", d.PartialHashes, workloads.MaxFields)
 }
 
-// changed reports the requests that are replayed at another time or in another form.
-func (list *replayVerdicts) changed(t *result.Trace) {
+// checkChanged reports the requests that are replayed at another time or in another form.
+func (list *replayVerdicts) checkChanged(t *result.Trace) {
 	d := &t.Deviations
 	list.add(t.Truncated > 0, result.Warn,
 		"%d requests have values above the generator's limit of 1023 KiB per record and are replayed with that size", t.Truncated)

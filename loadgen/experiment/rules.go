@@ -21,7 +21,7 @@ func (t *Trial) methodVerdicts() (list []result.Verdict) {
 	}
 	if data := units.Bytes(float64(o.Workload.Records) * o.Workload.ValueSize.Mean()); env.MemBytes > 0 {
 		level, word := result.Info, ""
-		if onDevice(o) && float64(data) < float64(env.MemBytes)/2 {
+		if usesDevice(o) && float64(data) < float64(env.MemBytes)/2 {
 			level, word = result.Warn, "; a realistic device test needs more data than memory, a preconditioned device and a long run"
 		}
 		add(result.RuleDataSize, level, "the values take %s without replicas; this machine has %s of memory%s",
@@ -55,6 +55,6 @@ func firstWord(s string) string {
 	return word
 }
 
-func onDevice(o *Spec) bool {
+func usesDevice(o *Spec) bool {
 	return o.Nodes > 0 && o.Storage.Spec != "dram" || o.Target.Scheme == "device"
 }

@@ -26,14 +26,14 @@ const (
 	calibrationTime = 3 * time.Second
 	// CalibrationClients is the size of Calibrate's closed loop; it keeps two cores busy.
 	CalibrationClients = 64
-	calibrateShare     = 0.25 // leaves capacity for a lost node and a migration during the load
-	// sendRateTest is how long the generator's maximum rate is measured. The machine may be busy
+	autoRateShare      = 0.25 // leaves capacity for a lost node and a migration during the load
+	// sendRateTestDuration is how long the generator's maximum rate is measured. The machine may be busy
 	// for a moment, so a rate is rejected only if it is over sendRateMargin times that maximum
-	// after a second measurement of sendRateRetest.
-	sendRateTest   = 200 * time.Millisecond
-	sendRateRetest = 2 * time.Second
-	sendRateMargin = 2
-	dialTimeout    = 10 * time.Second
+	// after a second measurement of sendRateRetestDuration.
+	sendRateTestDuration   = 200 * time.Millisecond
+	sendRateRetestDuration = 2 * time.Second
+	sendRateMargin         = 2
+	dialTimeout            = 10 * time.Second
 )
 
 // Result is the outcome of Run. The run folder holds the same and more.
@@ -69,7 +69,7 @@ func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	}
 	r := &Result{Dir: t.Dir, Summary: t.Summary, Interference: t.Interference(), Sites: t.sites}
 	if t.links != nil {
-		r.Links = t.links.out
+		r.Links = t.links.result
 	}
 	return r, err
 }
@@ -82,7 +82,7 @@ func (t *Trial) runPhases(ctx context.Context) (*drive.Report, error) {
 	if err := t.chooseRate(ctx); err != nil {
 		return nil, err
 	}
-	if err := t.beginLinks(ctx); err != nil {
+	if err := t.startXDR(ctx); err != nil {
 		return nil, err
 	}
 	report, err := t.Measure(ctx, scheduledFaults(t.Spec), nil)
@@ -100,13 +100,13 @@ func (t *Trial) runPhases(ctx context.Context) (*drive.Report, error) {
 
 // chooseRate calibrates and sets the rate, unless the Spec states a load.
 func (t *Trial) chooseRate(ctx context.Context) error {
-	if !t.Spec.autoRate() {
+	if !t.Spec.isAutoRate() {
 		return nil
 	}
 	if err := t.Calibrate(ctx); err != nil {
 		return err
 	}
-	share := units.TwoDigits(calibrateShare * float64(t.ClosedLoopRate))
+	share := units.TwoDigits(autoRateShare * float64(t.ClosedLoopRate))
 	t.Driver.SetProfile(drive.StagesProfile(t.Spec.Workload, share, t.Spec.Duration))
 	t.obs.Logf("calibration: %v with %d clients; the load is %v",
 		units.Rate(units.TwoDigits(float64(t.ClosedLoopRate))), CalibrationClients, share)

@@ -17,8 +17,8 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// limits returns the known core count and link speed of the target's machines.
-func (o *Spec) limits() serverstats.Limits {
+// machineLimits returns the known core count and link speed of the target's machines.
+func (o *Spec) machineLimits() serverstats.Limits {
 	l := serverstats.Limits{Cores: float64(o.TargetCores), LinkBitsPerSec: o.LinkSpeed}
 	if l.Cores == 0 && o.sharesHost() {
 		l.Cores = float64(testbed.Cores())
@@ -37,13 +37,13 @@ func (o *Spec) checkReadFrom(consistency string) error {
 
 // remoteConsistency returns the consistency setting of the namespace at the first seed that
 // responds, or "" if none does.
-func (l *local) remoteConsistency(ctx context.Context) string {
+func (l *localMachine) remoteConsistency(ctx context.Context) string {
 	for _, addr := range l.Spec.Target.Addrs {
 		status, err := l.status.Ask(ctx, addr)
 		if err != nil {
 			continue
 		}
-		if s, err := serverstats.Headroom(status, l.Spec.Namespace, l.Spec.limits()); err == nil {
+		if s, err := serverstats.Headroom(status, l.Spec.Namespace, l.Spec.machineLimits()); err == nil {
 			return s.Settings["consistency"]
 		}
 	}
@@ -51,29 +51,29 @@ func (l *local) remoteConsistency(ctx context.Context) string {
 }
 
 // pollTarget starts to sample the servers of a target. The testbed samples its own nodes.
-func (l *local) pollTarget(ctx context.Context, cfg headroom.Config) (err error) {
+func (l *localMachine) pollTarget(ctx context.Context, cfg headroom.Config) (err error) {
 	o := l.Spec
 	if o.Nodes > 0 || o.ownCluster {
 		return nil
 	}
 	if o.Target.Scheme != "quic" {
-		l.monitor = serverstats.Start(serverstats.Config{Target: l.Target, Spec: &o.Target, Limits: o.limits(),
+		l.monitor = serverstats.Start(serverstats.Config{Target: l.Target, Spec: &o.Target, Limits: o.machineLimits(),
 			Sample: func(at time.Time, server string, s result.NodeSample) {
-				l.tap.Sample(testbed.Sample{At: at, Node: server, NodeSample: s})
+				l.tee.Sample(testbed.Sample{At: at, Node: server, NodeSample: s})
 			}})
 		return nil
 	}
 	if l.status, err = headroom.NewStatusClient(cfg); err != nil {
 		return fmt.Errorf("watch %s: %w", o.Address, err)
 	}
-	l.Watcher = testbed.WatchRemote(l.status, o.Target.Addrs, o.LinkSpeed, &l.tap)
+	l.Watcher = testbed.WatchRemote(l.status, o.Target.Addrs, o.LinkSpeed, &l.tee)
 	if o.ReadFrom == (headroom.ReadFrom{}) {
 		return nil
 	}
 	return o.checkReadFrom(l.remoteConsistency(ctx))
 }
 
-func (l *local) servers() []result.Server {
+func (l *localMachine) servers() []result.Server {
 	switch {
 	case l.monitor != nil:
 		return l.monitor.Servers()
@@ -95,7 +95,7 @@ func (s *Session) serversFromStatus() (list []result.Server) {
 	status := s.Watcher.Raw()
 	for _, name := range slices.Sorted(maps.Keys(status)) {
 		// An error is unlikely, because the watcher has already parsed the status.
-		if server, err := serverstats.Headroom(status[name], s.Spec.Namespace, s.Spec.limits()); err == nil {
+		if server, err := serverstats.Headroom(status[name], s.Spec.Namespace, s.Spec.machineLimits()); err == nil {
 			list = append(list, server)
 		}
 	}
@@ -158,7 +158,7 @@ func (t *Trial) detectOutages(zero time.Time, timeline []result.TimelineRow, ser
 
 // evictionVerdicts warns of the evictions that the servers counted. note, if any, explains the count.
 func (t *Trial) evictionVerdicts(note string) []result.Verdict {
-	n := t.rec.evicted(t.Spec.Nodes > 0)
+	n := t.rec.countEvictions(t.Spec.Nodes > 0)
 	if n == 0 {
 		return nil
 	}

@@ -18,7 +18,8 @@ func TestTheCPUOfARemoteServerIsTheBottleneckOnlyIfItsCapacityIsKnown(t *testing
 			r.Sample(s)
 		}
 	}
-	use := r.use(zero, 3*time.Second, &result.Summary{Servers: []result.Server{{Name: "redis", Cores: 1}, {Name: "aerospike"}}}, nil)
+	servers := []result.Server{{Name: "redis", Cores: 1}, {Name: "aerospike"}}
+	use := r.utilization(zero, 3*time.Second, &result.Summary{Servers: servers}, nil)
 	if got := Bottleneck(use); got.Resource != "node-cpu" || got.Node != "redis" {
 		t.Errorf("bottleneck %+v, want the CPU of redis", got)
 	}

@@ -33,7 +33,7 @@ type Session struct {
 	obs      Observer
 	machines machines
 	pair     *testbed.Pair // nil with one cluster; Cluster is the first of the pair
-	tap      tap
+	tee      observerTee
 }
 
 // machines run the generators and the nodes of a session. They are either this machine, with the
@@ -71,8 +71,8 @@ type machines interface {
 
 // NewSession returns a session that has started nothing yet. The caller must Close it.
 func NewSession(spec *Spec, obs Observer) *Session {
-	s := &Session{Spec: spec, obs: obs, tap: tap{obs: obs}}
-	s.machines = &local{Session: s}
+	s := &Session{Spec: spec, obs: obs, tee: observerTee{obs: obs}}
+	s.machines = &localMachine{Session: s}
 	if spec.Hosts != nil {
 		s.machines = &fleet{Session: s}
 	}
@@ -100,7 +100,7 @@ func (s *Session) Connect(ctx context.Context) error {
 		return err
 	}
 	if s.Cluster != nil {
-		s.Watcher = s.Cluster.Watch(&s.tap)
+		s.Watcher = s.Cluster.Watch(&s.tee)
 	}
 	return s.machines.connect(ctx)
 }
@@ -117,7 +117,7 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 	ctx, stop := s.machines.watch(ctx)
 	defer stop()
 	began := time.Now()
-	s.phase("starting %s", drive.Nodes(o.Nodes))
+	s.recordPhase("starting %s", drive.Nodes(o.Nodes))
 	s.obs.Statusf("starting %s", drive.Nodes(o.Nodes))
 	if o.Configure != nil {
 		o.Configure(cfg)
@@ -137,15 +137,15 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 // Close ends everything that the session started.
 func (s *Session) Close() { s.machines.close() }
 
-// phase records the start or end of a phase as an event of the current trial.
-func (s *Session) phase(format string, args ...any) {
-	s.tap.Event(testbed.Event{At: time.Now(), Kind: result.EventPhase, What: fmt.Sprintf(format, args...)})
+// recordPhase records the start or end of a phase as an event of the current trial.
+func (s *Session) recordPhase(format string, args ...any) {
+	s.tee.Event(testbed.Event{At: time.Now(), Kind: result.EventPhase, What: fmt.Sprintf(format, args...)})
 }
 
 // recordFindings records the audit's findings as events of the current trial.
 func (s *Session) recordFindings(list []drive.Finding) {
 	for _, f := range list {
-		s.tap.Event(testbed.Event{At: s.Driver.Clock().Wall(f.At), Kind: result.EventAudit, What: f.Text})
+		s.tee.Event(testbed.Event{At: s.Driver.Clock().Wall(f.At), Kind: result.EventAudit, What: f.Text})
 	}
 }
 
@@ -160,7 +160,7 @@ func (s *Session) CheckRate(rate units.Rate) error {
 
 // Calibrate sets ClosedLoopRate to the throughput of a short closed loop.
 func (s *Session) Calibrate(ctx context.Context) error {
-	s.phase("calibration")
+	s.recordPhase("calibration")
 	s.obs.Statusf("calibrating, %v", calibrationTime)
 	ctx, stop := s.machines.watch(ctx)
 	rate, err := s.machines.calibrate(ctx)
@@ -198,7 +198,7 @@ func (s *Session) ReadBack(ctx context.Context) error {
 	if s.Spec.ReadBack == 0 || !s.Audit().Enabled || ctx.Err() != nil {
 		return nil
 	}
-	s.phase("read-back")
+	s.recordPhase("read-back")
 	return s.machines.readBack(ctx)
 }
 

@@ -24,7 +24,7 @@ func (o *Spec) UseShard(i, n int, at time.Time) error {
 	switch {
 	case o.Nodes > 0:
 		return errors.New("--shard: local nodes cannot be shared between generators; start them separately and give --target")
-	case o.autoRate():
+	case o.isAutoRate():
 		return errors.New("--shard: give --rate (of all shards together), the same to every shard; auto would differ")
 	case o.Closed > 0 && o.Closed < n:
 		return fmt.Errorf("--shard: %d clients are fewer than %d shards", o.Closed, n)
@@ -62,7 +62,7 @@ func (o *Spec) reduceToShard(i, n int) {
 }
 
 // awaitStart waits until the warm-up of a shard must begin.
-func (l *local) awaitStart(ctx context.Context) error {
+func (l *localMachine) awaitStart(ctx context.Context) error {
 	s := l.Spec.Shard
 	if s == nil || s.ClockSource == clockController { // a controller starts its generators itself
 		return nil
@@ -76,7 +76,7 @@ func (l *local) awaitStart(ctx context.Context) error {
 	}
 	l.compareClock(ctx)
 	l.obs.Logf("shard %d of %d, warm-up starts in %v%s", s.Index, s.Of, wait.Round(time.Millisecond), clockText(s))
-	l.phase("waiting for the common start")
+	l.recordPhase("waiting for the common start")
 	if !Sleep(ctx, time.Until(s.StartAt)-l.Spec.Warmup) {
 		return ctx.Err()
 	}
@@ -85,7 +85,7 @@ func (l *local) awaitStart(ctx context.Context) error {
 
 // compareClock measures this machine's wall clock against that of the node with the lowest ID,
 // so that all shards use the same reference. If that fails, the kernel's estimate remains.
-func (l *local) compareClock(ctx context.Context) {
+func (l *localMachine) compareClock(ctx context.Context) {
 	if l.status == nil {
 		return
 	}
@@ -101,7 +101,7 @@ func (l *local) compareClock(ctx context.Context) {
 	s.ClockSource, s.ClockReference = "target", c.Node
 }
 
-func (l *local) queryClock(ctx context.Context) (c headroom.ClockOffset, err error) {
+func (l *localMachine) queryClock(ctx context.Context) (c headroom.ClockOffset, err error) {
 	text, err := l.status.Ask(ctx, l.Spec.Target.Addrs[0])
 	if err != nil {
 		return c, err

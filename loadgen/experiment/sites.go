@@ -13,9 +13,9 @@ import (
 
 const (
 	// A run gets a warning if the p99 of the delay that the relay adds to a path's latency exceeds
-	// both addedShare of that latency and addedFloorUS.
-	addedShare   = 0.1
-	addedFloorUS = 1000.0
+	// both maxAddedDelayShare of that latency and addedDelayFloorUS.
+	maxAddedDelayShare = 0.1
+	addedDelayFloorUS  = 1000.0
 )
 
 // clientSites places the clients at the sites of the nodes. It returns nil without sites.
@@ -73,9 +73,9 @@ func (t *Trial) writeSites(report *drive.Report) []result.Verdict {
 	return relayVerdicts(out.Pairs)
 }
 
-// excusePartitionReads downgrades a failed audit to a warning if its only anomalies are stale or missing
+// downgradePartitionReads downgrades a failed audit to a warning if its only anomalies are stale or missing
 // reads while a site was cut off. An AP namespace serves both sides of a network partition.
-func (t *Trial) excusePartitionReads(list []result.Verdict) {
+func (t *Trial) downgradePartitionReads(list []result.Verdict) {
 	a := &t.Summary.Audit
 	onlyInPartition := t.partitionReads > 0 && t.partitionReads >= a.StaleReads+a.FalseNotFound
 	if !onlyInPartition || a.Lost+a.Corrupt > 0 || t.Spec.NodeFlags["consistency"] == "strong" {
@@ -90,9 +90,9 @@ func (t *Trial) excusePartitionReads(list []result.Verdict) {
 	}
 }
 
-// partitioned reports whether the sites are partitioned or still merging, so that nodes may serve reads
+// isPartitioned reports whether the sites are partitioned or still merging, so that nodes may serve reads
 // without having each other's writes.
-func (t *Trial) partitioned() bool {
+func (t *Trial) isPartitioned() bool {
 	if t.Cluster == nil || t.Spec.Sites == nil {
 		return false
 	}
@@ -110,7 +110,7 @@ func relayVerdicts(pairs []result.SitePair) []result.Verdict {
 		dropped += p.Dropped
 		all += p.Dropped + p.Datagrams
 		if p.AddedP99US != nil {
-			if x := *p.AddedP99US / max(addedShare*1e3*p.LatencyMS, addedFloorUS); x > beyond {
+			if x := *p.AddedP99US / max(maxAddedDelayShare*1e3*p.LatencyMS, addedDelayFloorUS); x > beyond {
 				worst, beyond = p, x
 			}
 		}

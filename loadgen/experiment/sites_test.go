@@ -37,7 +37,7 @@ func TestOldDataIsExcusedOnlyInASplitOfAnAvailableNamespace(t *testing.T) {
 		s := &Trial{Session: &Session{Spec: &Spec{NodeFlags: flags}}, partitionReads: split}
 		s.Summary.Audit = a
 		list := []result.Verdict{{Rule: "AUDIT", Level: result.Fail}}
-		if s.excusePartitionReads(list); list[0].Level != want {
+		if s.downgradePartitionReads(list); list[0].Level != want {
 			t.Errorf("%+v, %d of them in a split: %s, want %s", a, split, list[0].Level, want)
 		}
 	}

@@ -140,8 +140,8 @@ func (o *Spec) UseLocalNodes(n int, device string) error {
 	return o.useStore(device)
 }
 
-// autoRate reports whether the rate is left to calibration.
-func (o *Spec) autoRate() bool {
+// isAutoRate reports whether the rate is left to calibration.
+func (o *Spec) isAutoRate() bool {
 	return o.Profile == nil && o.Trace == nil && o.Replay == nil && o.Closed == 0
 }
 
@@ -197,7 +197,7 @@ func (o *Spec) driverConfig(t target.Target) drive.Config {
 	if n := o.Target.Connections; !o.Target.ThirdParty && o.Lanes == 0 && n > runtime.GOMAXPROCS(0) {
 		cfg.Lanes = min(n, drive.MaxLanes) // a lane uses one connection to each Headroom node
 	}
-	if o.autoRate() {
+	if o.isAutoRate() {
 		cfg.Closed = CalibrationClients
 	}
 	return cfg

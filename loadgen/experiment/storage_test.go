@@ -105,7 +105,7 @@ func TestEvictedRecordsAreNamed(t *testing.T) {
 	if v := trial.evictionVerdicts(""); len(v) != 1 || v[0].Rule != "EVICTED" || !strings.Contains(v[0].Text, "evicted 16 records") {
 		t.Errorf("9 and 7 evicted: %+v", v)
 	}
-	if n := r.evicted(false); n != 4 {
+	if n := r.countEvictions(false); n != 4 {
 		t.Errorf("%d evicted since the first samples, want 4", n)
 	}
 }

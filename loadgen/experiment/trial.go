@@ -34,12 +34,12 @@ type Trial struct {
 	env             result.Environment // the machine that methodVerdicts checks; zero to check none
 	conflictsBefore []result.Conflict  // the writes that the nodes had discarded before the trial
 
-	faults        []injected
+	faults        []injectedFault
 	faultVerdicts []result.Verdict
-	commands      []*command       // exec faults that have not been waited for
+	commands      []*execFault     // exec faults that have not been waited for
 	filler        *headroom.Filler // nil before the first fill or empty fault
 
-	links *links // nil with one cluster
+	links *xdrState // nil with one cluster
 
 	sites          *result.Sites     // nil with one site
 	relayStats     []testbed.Between // the relay's statistics since the warm-up began
@@ -57,7 +57,7 @@ type measurement interface {
 	run(ctx context.Context, second func(drive.Progress)) (*drive.Report, error)
 	// collect writes the generators' results to the run folder and the summary, and completes
 	// the report, which is nil if nothing was measured.
-	collect(report *drive.Report) (collected, error)
+	collect(report *drive.Report) (measurementExtras, error)
 	// gapAround returns the longest stall around a fault at the given time of the measured phase.
 	gapAround(at time.Duration) drive.Gap
 	// verdicts returns the verdicts on the generators and their machines, except for those that
@@ -65,10 +65,10 @@ type measurement interface {
 	verdicts(run []result.Verdict) []result.Verdict
 }
 
-// collected holds the results of a measurement that the summary does not have.
-type collected struct {
-	errors map[string]int64 // the number of operations that failed with each error
-	use    []result.Use     // the utilization of a device target
+// measurementExtras holds the results of a measurement that the summary does not have.
+type measurementExtras struct {
+	errors    map[string]int64 // the number of operations that failed with each error
+	deviceUse []result.Use     // the utilization of a device target
 }
 
 // NewTrial creates the run folder and writes the workload and the environment to it.
@@ -99,7 +99,7 @@ func (s *Session) NewTrial(dir string) (*Trial, error) {
 	t.env.Flags = o.NodeFlags
 	w.Workload(o.Workload.YAML())
 	w.Environment(&t.env)
-	s.tap.recordTo(t.rec)
+	s.tee.recordTo(t.rec)
 	if s.Watcher != nil {
 		t.conflictsBefore = s.Watcher.Conflicts()
 	}
@@ -137,7 +137,7 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 	stop()
 	wg.Wait()
 	t.filler.Close()
-	t.phase("measured phase ended")
+	t.recordPhase("measured phase ended")
 	if err = errors.Join(err, unwatch()); err == nil {
 		t.healPartitions()
 	}
@@ -146,7 +146,7 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 
 // Finish completes the run folder, the summary and the report, which is nil if nothing was measured.
 func (t *Trial) Finish(report *drive.Report) error {
-	t.tap.recordTo(nil) // the verdicts must rest on the samples in the folder
+	t.tee.recordTo(nil) // the verdicts must rest on the samples in the folder
 	m, g := &t.Summary, &t.Summary.Generator
 	g.LoadSec = t.LoadSec
 	g.CalibratedOpsPerSec, g.CouldOpsPerSec = float64(t.ClosedLoopRate), float64(t.MaxSendRate)
@@ -169,15 +169,15 @@ func (t *Trial) Finish(report *drive.Report) error {
 }
 
 // evaluate derives the rest of the summary from the measurements, and reaches the verdicts.
-func (t *Trial) evaluate(report *drive.Report, c collected) {
+func (t *Trial) evaluate(report *drive.Report, c measurementExtras) {
 	m, zero := &t.Summary, report.Wall
 	t.withholdSLO()
 	m.Faults = t.faultResults(report)
 	m.Outages = t.detectOutages(zero, report.Timeline, report.Series)
 	t.findSteadyState(report)
-	m.Use = t.rec.use(zero, report.Duration, m, c.use)
+	m.Use = t.rec.utilization(zero, report.Duration, m, c.deviceUse)
 	load := append(drive.Verdicts(m, c.errors), drive.PauseVerdicts(m, report.Timeline)...)
-	t.excusePartitionReads(load)
+	t.downgradePartitionReads(load)
 	var evictions []result.Verdict
 	if t.Watcher != nil {
 		evictions = t.evictionVerdicts(t.Spec.store().EvictionNote)
@@ -242,7 +242,7 @@ func (t *Trial) closeFolder(zero time.Time, failed bool) error {
 			t.rec.w.Status(name, text)
 		}
 	}
-	t.keepLogs(failed)
+	t.saveLogs(failed)
 	t.rec.flush(zero)
 	t.rec.w.Summary(m)
 	return t.rec.w.Close()
@@ -264,8 +264,8 @@ func conflictsSince(now, before []result.Conflict) (list []result.Conflict) {
 // maxLogBytes bounds the part of each node's log that is kept, to about ten thousand lines.
 const maxLogBytes = 2 << 20
 
-// keepLogs copies the nodes' logs to the run folder if the run failed or the audit found an error.
-func (t *Trial) keepLogs(failed bool) {
+// saveLogs copies the nodes' logs to the run folder if the run failed or the audit found an error.
+func (t *Trial) saveLogs(failed bool) {
 	a := &t.Summary.Audit
 	failed = failed || slices.ContainsFunc(t.Summary.Verdicts, func(v result.Verdict) bool {
 		return v.Rule == result.RuleLinks && v.Level == result.Fail

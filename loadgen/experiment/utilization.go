@@ -15,26 +15,26 @@ import (
 // arrivals, queueing delay grows steeply beyond it.
 const busyShare = 0.85
 
-// sameLink is the difference in utilisation below which the generator's link counts as carrying
+// sameLinkTolerance is the difference in utilisation below which the generator's link counts as carrying
 // the same traffic as a node's. The two are sampled at different times.
-const sameLink = 0.05
+const sameLinkTolerance = 0.05
 
-// mean accumulates the mean of one metric over the measured phase.
-type mean struct{ sum, n float64 }
+// runningMean accumulates the mean of one metric over the measured phase.
+type runningMean struct{ sum, n float64 }
 
 // add adds a sample. It ignores negative values, which mean unknown.
-func (m *mean) add(v float64) {
+func (m *runningMean) add(v float64) {
 	if v >= 0 {
 		m.sum += v
 		m.n++
 	}
 }
 
-func (m *mean) value() float64 { return m.sum / m.n }
+func (m *runningMean) value() float64 { return m.sum / m.n }
 
-// nodeUse holds one node's mean utilization in the measured phase, in percent, and its dropped datagrams.
-type nodeUse struct {
-	cpu, cpuBusy, net, device mean
+// nodeUtilization holds one node's mean utilization in the measured phase, in percent, and its dropped datagrams.
+type nodeUtilization struct {
+	cpu, cpuBusy, net, device runningMean
 	dropped                   int64
 }
 
@@ -51,7 +51,7 @@ func Bottleneck(list []result.Use) result.Limiting {
 	if i < 0 {
 		i = 0
 	}
-	u := bothEnds(list, list[i])
+	u := mergeLinkEnds(list, list[i])
 	if u.Utilisation < busyShare {
 		return result.Limiting{Resource: "unknown",
 			Text: fmt.Sprintf("no measured resource was %.0f %% busy; the busiest: %s", 100*busyShare, u.Text)}
@@ -59,13 +59,13 @@ func Bottleneck(list []result.Use) result.Limiting {
 	return result.Limiting{Resource: u.Resource, Node: u.Node, Utilisation: &u.Utilisation, Text: u.Text}
 }
 
-// bothEnds returns the node's link with a mention of the generator's if u is one of the two and
+// mergeLinkEnds returns the node's link with a mention of the generator's if u is one of the two and
 // both are equally saturated, so that sampling noise does not choose between them. Otherwise it
 // returns u. The list is sorted, the busiest resource first.
-func bothEnds(list []result.Use, u result.Use) result.Use {
+func mergeLinkEnds(list []result.Use, u result.Use) result.Use {
 	saturated := func(resource string) int {
 		return slices.IndexFunc(list, func(v result.Use) bool {
-			return v.Resource == resource && v.Utilisation >= max(busyShare, u.Utilisation-sameLink)
+			return v.Resource == resource && v.Utilisation >= max(busyShare, u.Utilisation-sameLinkTolerance)
 		})
 	}
 	node, host := saturated("network"), saturated("host-network")
@@ -91,33 +91,33 @@ func RunBottleneck(s *result.Summary) result.Limiting {
 	return limit
 }
 
-// use returns the utilization of each resource in the measured phase, the busiest first. It adds
+// utilization returns the utilization of each resource in the measured phase, the busiest first. It adds
 // the resources in the unflushed samples to those in list.
-func (r *recorder) use(zero time.Time, d time.Duration, m *result.Summary, list []result.Use) []result.Use {
+func (r *recorder) utilization(zero time.Time, d time.Duration, m *result.Summary, list []result.Use) []result.Use {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	nodes := map[string]*nodeUse{}
+	nodes := map[string]*nodeUtilization{}
 	for i := range r.samples {
 		s := &r.samples[i]
 		t := s.At.Sub(zero).Round(time.Millisecond) // rounded as in the run folder
 		if s.Up && t >= time.Second && t <= d+time.Second {
 			if nodes[s.Node] == nil {
-				nodes[s.Node] = &nodeUse{}
+				nodes[s.Node] = &nodeUtilization{}
 			}
 			nodes[s.Node].addSample(s)
 		}
 	}
 	for name, u := range nodes {
-		list = append(list, u.list(name, m)...)
+		list = append(list, u.resources(name, m)...)
 	}
-	list = append(list, r.generatorUse(m)...)
+	list = append(list, r.generatorUtilization(m)...)
 	slices.SortFunc(list, func(a, b result.Use) int {
 		return cmp.Or(cmp.Compare(b.Utilisation, a.Utilisation), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Resource, b.Resource))
 	})
 	return list
 }
 
-func (u *nodeUse) addSample(s *testbed.Sample) {
+func (u *nodeUtilization) addSample(s *testbed.Sample) {
 	u.cpu.add(s.CPUPct)
 	if s.CPUBusyPct != nil {
 		u.cpuBusy.add(*s.CPUBusyPct)
@@ -127,8 +127,8 @@ func (u *nodeUse) addSample(s *testbed.Sample) {
 	u.dropped += max(0, s.NetDropped)
 }
 
-// list returns the utilization of each of the node's resources that has samples.
-func (u *nodeUse) list(name string, m *result.Summary) []result.Use {
+// resources returns the utilization of each of the node's resources that has samples.
+func (u *nodeUtilization) resources(name string, m *result.Summary) []result.Use {
 	var list []result.Use
 	add := func(resource string, share float64, format string, args ...any) {
 		list = append(list, result.Use{Resource: resource, Node: name, Utilisation: share, Text: name + fmt.Sprintf(format, args...)})
@@ -162,10 +162,10 @@ func (u *nodeUse) list(name string, m *result.Summary) []result.Use {
 	return list
 }
 
-// generatorUse returns the utilization of the generator and of its host.
-func (r *recorder) generatorUse(m *result.Summary) []result.Use {
+// generatorUtilization returns the utilization of the generator and of its host.
+func (r *recorder) generatorUtilization(m *result.Summary) []result.Use {
 	var list []result.Use
-	var host, net, drops mean
+	var host, net, drops runningMean
 	dropped := int64(0)
 	for _, g := range r.generator {
 		if g.TSec < 1 {
