@@ -116,10 +116,10 @@ func appendHistory(list []float64, v float64) []float64 {
 
 // The styles use the terminal's own palette, so that they suit light and dark themes.
 var (
-	strong = lipgloss.NewStyle().Bold(true)
-	muted  = lipgloss.NewStyle().Faint(true)
-	good   = lipgloss.NewStyle().Foreground(lipgloss.Green)
-	bad    = lipgloss.NewStyle().Foreground(lipgloss.Red).Bold(true)
+	boldStyle  = lipgloss.NewStyle().Bold(true)
+	mutedStyle = lipgloss.NewStyle().Faint(true)
+	goodStyle  = lipgloss.NewStyle().Foreground(lipgloss.Green)
+	badStyle   = lipgloss.NewStyle().Foreground(lipgloss.Red).Bold(true)
 )
 
 // View implements tea.Model.
@@ -136,13 +136,13 @@ func (m Model) render() string {
 	case m.step.Total > 0:
 		m.renderStep(&b, width)
 	case m.note != "":
-		fmt.Fprintln(&b, muted.Render(m.note))
+		fmt.Fprintln(&b, mutedStyle.Render(m.note))
 	case m.second != (Second{}):
 		m.renderSecond(&b, width)
 	}
 	m.renderNodes(&b)
 	for _, e := range m.events {
-		fmt.Fprintln(&b, muted.Render("  "+truncate(e, width-2)))
+		fmt.Fprintln(&b, mutedStyle.Render("  "+truncate(e, width-2)))
 	}
 	return strings.TrimSuffix(b.String(), "\n")
 }
@@ -152,27 +152,29 @@ func (m Model) renderStep(b *strings.Builder, width int) {
 	text := fmt.Sprintf("%s %d of %d, %s left ", s.What, s.Done, s.Total, s.Left.Round(time.Second))
 	room := max(10, width-len(text)-2)
 	full := int(float64(room) * float64(min(s.Done, s.Total)) / float64(s.Total))
-	fmt.Fprintf(b, "%s%s%s\n", text, good.Render(strings.Repeat("█", full)), muted.Render(strings.Repeat("░", room-full)))
+	fmt.Fprintf(b, "%s%s%s\n", text, goodStyle.Render(strings.Repeat("█", full)), mutedStyle.Render(strings.Repeat("░", room-full)))
 }
 
 func (m Model) renderSecond(b *strings.Builder, width int) {
 	s := &m.second
 	if s.Warmup { // nothing is measured yet
-		fmt.Fprintln(b, muted.Render(fmt.Sprintf("warm-up, %s to go", (-s.Elapsed).Round(time.Second))))
+		fmt.Fprintln(b, mutedStyle.Render(fmt.Sprintf("warm-up, %s to go", (-s.Elapsed).Round(time.Second))))
 		return
 	}
 	at := fmt.Sprintf("%s, %s left", s.Elapsed.Round(time.Second), s.Left.Round(time.Second))
 	fmt.Fprintf(b, "%s  p50 %s  p99 %s  in flight %d  %s\n",
-		strong.Render(units.Rate(s.OK).String()), units.Micros(s.P50US), units.Micros(s.P99US),
-		s.InFlight, muted.Render(at))
+		boldStyle.Render(units.Rate(s.OK).String()), units.Micros(s.P50US), units.Micros(s.P99US),
+		s.InFlight, mutedStyle.Render(at))
 	if m.failed+m.inDoubt > 0 {
-		fmt.Fprintln(b, bad.Render(fmt.Sprintf("%d failed, %d in doubt", m.failed, m.inDoubt)))
+		fmt.Fprintln(b, badStyle.Render(fmt.Sprintf("%d failed, %d in doubt", m.failed, m.inDoubt)))
 	}
 	if s.Findings != "" {
-		fmt.Fprintln(b, bad.Render("AUDIT: "+s.Findings))
+		fmt.Fprintln(b, badStyle.Render("AUDIT: "+s.Findings))
 	}
 	room := width - 6
-	fmt.Fprintf(b, "%s %s\n%s %s\n", muted.Render("rate"), good.Render(spark(m.rates, room)), muted.Render("p99 "), spark(m.p99s, room))
+	fmt.Fprintf(b, "%s %s\n%s %s\n",
+		mutedStyle.Render("rate"), goodStyle.Render(sparkline(m.rates, room)),
+		mutedStyle.Render("p99 "), sparkline(m.p99s, room))
 }
 
 func (m Model) renderNodes(b *strings.Builder) {
@@ -183,11 +185,11 @@ func (m Model) renderNodes(b *strings.Builder) {
 	for _, n := range m.nodes {
 		width = max(width, len(n.Name))
 	}
-	fmt.Fprintln(b, muted.Render(fmt.Sprintf("%-*s %10s %8s %10s %6s %9s  %s",
+	fmt.Fprintln(b, mutedStyle.Render(fmt.Sprintf("%-*s %10s %8s %10s %6s %9s  %s",
 		width, "node", "answers/s", "masters", "to migrate", "cpu", "memory", "view")))
 	for _, n := range m.nodes {
 		if !n.Up {
-			fmt.Fprintln(b, bad.Render(fmt.Sprintf("%-*s down", width, n.Name)))
+			fmt.Fprintln(b, badStyle.Render(fmt.Sprintf("%-*s down", width, n.Name)))
 			continue
 		}
 		memory := "-"
@@ -208,9 +210,9 @@ func formatKnown(format string, v float64) string {
 	return fmt.Sprintf(format, v)
 }
 
-// spark draws the last values as a sparkline with eight heights, from zero to the maximum. NaN is
+// sparkline draws the last values as a sparkline with eight heights, from zero to the maximum. NaN is
 // drawn as a gap, and infinity as a cross.
-func spark(values []float64, width int) string {
+func sparkline(values []float64, width int) string {
 	values = values[max(0, len(values)-width):]
 	top := 0.0
 	for _, v := range values {

@@ -17,15 +17,15 @@ const maxShardOffset = 500 * time.Millisecond
 
 // alignment is the offset between the shards' measured phases, corrected for their clocks.
 type alignment struct {
-	apart, within time.Duration // the offset between the first and the last shard, and its error bound
-	unknown       []int         // the shards whose clock was not compared with the common reference
-	none          bool          // all shards are in unknown
-	reference     string        // the name of the reference clock
+	offset, uncertainty time.Duration // the offset between the first and the last shard, and its error bound
+	unknownShards       []int         // the shards whose clock was not compared with the common reference
+	allUnknown          bool          // all shards are in unknownShards
+	reference           string        // the name of the reference clock
 }
 
-// align compares the shards' start times, corrected by their clock offsets. It uses only offsets
+// measureAlignment compares the shards' start times, corrected by their clock offsets. It uses only offsets
 // that have the same source and reference as the first shard's.
-func align(runs []*result.Run) alignment {
+func measureAlignment(runs []*result.Run) alignment {
 	var a alignment
 	first, last, wide := math.Inf(1), math.Inf(-1), [2]float64{}
 	common := runs[0].Summary.Shard
@@ -33,7 +33,7 @@ func align(runs []*result.Run) alignment {
 		s := r.Summary.Shard
 		measured := s.ClockOffsetMS != nil && s.ClockErrorMS != nil
 		if !measured || s.ClockSource != common.ClockSource || s.ClockReference != common.ClockReference {
-			a.unknown = append(a.unknown, s.Index)
+			a.unknownShards = append(a.unknownShards, s.Index)
 			continue
 		}
 		start := float64(r.Summary.MeasuredFrom.Sub(common.StartAt).Microseconds())/1000 - *s.ClockOffsetMS
@@ -48,9 +48,9 @@ func align(runs []*result.Run) alignment {
 	if a.reference = common.ClockReference; a.reference == "" {
 		a.reference = "each kernel's own estimate"
 	}
-	if a.none = math.IsInf(first, 0); !a.none {
-		a.apart = time.Duration((last - first) * float64(time.Millisecond))
-		a.within = time.Duration((wide[0] + wide[1]) * float64(time.Millisecond))
+	if a.allUnknown = math.IsInf(first, 0); !a.allUnknown {
+		a.offset = time.Duration((last - first) * float64(time.Millisecond))
+		a.uncertainty = time.Duration((wide[0] + wide[1]) * float64(time.Millisecond))
 	}
 	return a
 }
@@ -61,14 +61,14 @@ func (a *alignment) check(allowSkew bool) error {
 	switch {
 	case allowSkew:
 		return nil
-	case a.apart-a.within > maxShardOffset:
+	case a.offset-a.uncertainty > maxShardOffset:
 		return fmt.Errorf("the shards' measured phases lie %v apart (by the clock of %s, within %v): their time series cannot be aligned; "+
 			"synchronize the clocks (NTP) and run again, or add --allow-skew: latencies stay correct, but the time axis and peak rates do not",
-			a.apart.Round(time.Millisecond), a.reference, a.within.Round(time.Millisecond))
-	case a.within > maxShardOffset:
+			a.offset.Round(time.Millisecond), a.reference, a.uncertainty.Round(time.Millisecond))
+	case a.uncertainty > maxShardOffset:
 		return fmt.Errorf("the offset between the shards' measured phases is known only within %v (by the clock of %s): compare the clocks with a nearer "+
 			"node or synchronize them, or add --allow-skew: latencies stay correct, but the time axis may not",
-			a.within.Round(time.Millisecond), a.reference)
+			a.uncertainty.Round(time.Millisecond), a.reference)
 	}
 	return nil
 }
@@ -77,17 +77,17 @@ func (a *alignment) check(allowSkew bool) error {
 func (a *alignment) verdict() result.Verdict {
 	v := result.Verdict{Rule: result.RuleShard, Level: result.Info,
 		Text: fmt.Sprintf("the shards' measured phases lie %v apart, within %v, by the clock of %s",
-			a.apart.Round(10*time.Microsecond), a.within.Round(10*time.Microsecond), a.reference)}
-	if a.apart+a.within > Tolerance {
+			a.offset.Round(10*time.Microsecond), a.uncertainty.Round(10*time.Microsecond), a.reference)}
+	if a.offset+a.uncertainty > Tolerance {
 		v.Level = result.Warn
 	}
 	switch {
-	case a.none:
+	case a.allUnknown:
 		v.Level, v.Text = result.Warn, "the shards' clocks were not compared, so their offset is unknown"
-	case len(a.unknown) > 0:
+	case len(a.unknownShards) > 0:
 		v.Level = result.Warn
 		v.Text = fmt.Sprintf("the clocks of shards %v were not compared with the others, so their time series may be shifted; %s",
-			a.unknown, v.Text)
+			a.unknownShards, v.Text)
 	}
 	return v
 }

@@ -26,7 +26,7 @@ type Load struct {
 // Into merges the shards' measurements into a run folder that the caller completes. It leaves
 // events, node samples and run.json to the caller.
 func Into(w *result.Writer, shards []string) (*Load, error) {
-	m, err := open(shards)
+	m, err := openRuns(shards)
 	if err != nil {
 		return nil, err
 	}
@@ -35,23 +35,23 @@ func Into(w *result.Writer, shards []string) (*Load, error) {
 	}
 	m.w = w
 	m.startSummary(&Spec{})
-	aligned := align(m.runs)
-	m.sum.Verdicts = []result.Verdict{aligned.verdict()}
+	aligned := measureAlignment(m.runs)
+	m.summary.Verdicts = []result.Verdict{aligned.verdict()}
 	if err := m.mergeSeries(); err != nil {
 		return nil, err
 	}
 	if err := m.mergeStages(); err != nil {
 		return nil, err
 	}
-	l := &Load{Shards: m.runs, Series: m.writeSeries(), Timeline: m.mergeTimelines(), Blocks: m.all}
-	l.Summary = m.sum
-	l.Seconds, err = m.seconds()
+	l := &Load{Shards: m.runs, Series: m.writeSeries(), Timeline: m.mergeTimelines(), Blocks: m.histogramsByOp}
+	l.Summary = m.summary
+	l.Seconds, err = m.completeSeconds()
 	return l, err
 }
 
-// seconds returns the rate and the p99 of each second that all shards completed.
-func (m *merger) seconds() ([]runstats.Second, error) {
-	length := m.sum.DurationSec
+// completeSeconds returns the rate and the p99 of each second that all shards completed.
+func (m *merger) completeSeconds() ([]runstats.Second, error) {
+	length := m.summary.DurationSec
 	var cursors []*logCursor
 	for _, r := range m.runs {
 		length = min(length, r.Summary.DurationSec)

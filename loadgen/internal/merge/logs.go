@@ -14,16 +14,16 @@ import (
 
 // logCursor walks one shard's interval log.
 type logCursor struct {
-	next    func() (result.Interval, bool, error)
-	from    int64           // the shard's t_s = 0, in Unix milliseconds
-	sec     int             // the t_s of held
-	current result.Interval // the interval at the cursor
-	ok      bool            // false at the end of the log
+	next     func() (result.Interval, bool, error)
+	originMS int64           // the shard's t_s = 0, in Unix milliseconds
+	sec      int             // the t_s of held
+	current  result.Interval // the interval at the cursor
+	ok       bool            // false at the end of the log
 }
 
 func (c *logCursor) advance() (err error) {
 	if c.current, c.ok, err = c.next(); c.ok {
-		c.sec = int(math.Round(float64(c.current.From.UnixMilli()-c.from) / 1000))
+		c.sec = int(math.Round(float64(c.current.From.UnixMilli()-c.originMS) / 1000))
 	}
 	return err
 }
@@ -37,7 +37,7 @@ func openLog(r *result.Run, op string, kind result.Kind) (c *logCursor, done fun
 	if err != nil {
 		return nil, nil, err
 	}
-	c = &logCursor{next: next, from: r.Summary.MeasuredFrom.UnixMilli()}
+	c = &logCursor{next: next, originMS: r.Summary.MeasuredFrom.UnixMilli()}
 	if err := c.advance(); err != nil {
 		return nil, nil, errors.Join(err, done())
 	}
@@ -114,7 +114,7 @@ func (m *merger) mergeStages() error {
 		sums[op] = sum
 		all = append(all, kept[op]...)
 	}
-	m.sum.Stages = &result.Stages{Operations: sums}
+	m.summary.Stages = &result.Stages{Operations: sums}
 	m.w.Stages(all)
 	return nil
 }

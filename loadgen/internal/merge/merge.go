@@ -34,13 +34,13 @@ type Spec struct {
 
 // merger is a merge in progress.
 type merger struct {
-	runs     []*result.Run
-	w        *result.Writer
-	sum      result.Summary
-	rows     map[rowKey]*result.SeriesRow
-	all      map[string]*runstats.Blocks // by operation; drive.AllOps has all together
-	total    [len(result.Kinds)]*hdr.Histogram
-	infinite int64 // the operations without a finite response time
+	runs           []*result.Run
+	w              *result.Writer
+	summary        result.Summary
+	rows           map[rowKey]*result.SeriesRow
+	histogramsByOp map[string]*runstats.Blocks // by operation; drive.AllOps has all together
+	total          [len(result.Kinds)]*hdr.Histogram
+	infinite       int64 // the operations without a finite response time
 }
 
 type rowKey struct {
@@ -48,9 +48,9 @@ type rowKey struct {
 	op  string
 }
 
-// open reads the run folders of the shards.
-func open(shards []string) (*merger, error) {
-	m := &merger{rows: map[rowKey]*result.SeriesRow{}, all: map[string]*runstats.Blocks{}}
+// openRuns reads the run folders of the shards.
+func openRuns(shards []string) (*merger, error) {
+	m := &merger{rows: map[rowKey]*result.SeriesRow{}, histogramsByOp: map[string]*runstats.Blocks{}}
 	for i := range m.total {
 		m.total[i] = result.NewHistogram()
 	}
@@ -68,7 +68,7 @@ func open(shards []string) (*merger, error) {
 
 // Runs writes the merged run folder and returns its summary.
 func Runs(o *Spec) (*result.Summary, error) {
-	m, err := open(o.Shards)
+	m, err := openRuns(o.Shards)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func Runs(o *Spec) (*result.Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	aligned := align(m.runs)
+	aligned := measureAlignment(m.runs)
 	if err := aligned.check(o.AllowSkew); err != nil {
 		return nil, err
 	}
@@ -84,10 +84,10 @@ func Runs(o *Spec) (*result.Summary, error) {
 		return nil, err
 	}
 	m.startSummary(o)
-	m.sum.Verdicts = append(ShardVerdicts(m.runs, func(result.Verdict) bool { return true }), aligned.verdict())
+	m.summary.Verdicts = append(ShardVerdicts(m.runs, func(result.Verdict) bool { return true }), aligned.verdict())
 	err = errors.Join(m.mergeSeries(), m.mergeStages())
 	m.finish(missing)
-	return &m.sum, errors.Join(err, m.w.Close())
+	return &m.summary, errors.Join(err, m.w.Close())
 }
 
 // checkShards checks that the runs are shards of one load, sorts them by index, and returns the number of
@@ -124,8 +124,8 @@ func (m *merger) checkShards(partial bool) (missing int, err error) {
 // summaries, the workload and the environment.
 func (m *merger) startSummary(o *Spec) {
 	first := &m.runs[0].Summary
-	m.sum = *first
-	s := &m.sum
+	m.summary = *first
+	s := &m.summary
 	s.ID = result.NewID("merged-"+first.Workload.Name, time.Now())
 	s.Command = o.Command
 	s.Shard = nil
@@ -248,16 +248,16 @@ func (m *merger) mergeOperation(op string) error {
 	out.Response = result.Summarize(sums[0], infinite)
 	out.Service = result.Summarize(sums[1], out.Failed+out.InDoubt)
 	out.Lateness = result.Summarize(sums[2], 0)
-	if blocks := m.all[op]; blocks != nil { // nil if no shard logged the operation
-		out.Response.Boot95 = blocks.Percentiles(0, int(math.Ceil(m.sum.DurationSec))+1).Boot95
+	if blocks := m.histogramsByOp[op]; blocks != nil { // nil if no shard logged the operation
+		out.Response.Boot95 = blocks.Percentiles(0, int(math.Ceil(m.summary.DurationSec))+1).Boot95
 	}
-	m.sum.Operations[op] = out
+	m.summary.Operations[op] = out
 	return nil
 }
 
 // writeSecond writes one merged second and its percentiles.
 func (m *merger) writeSecond(op string, kind result.Kind, sec int, h *hdr.Histogram) {
-	from := m.sum.MeasuredFrom.Add(time.Duration(sec) * time.Second)
+	from := m.summary.MeasuredFrom.Add(time.Duration(sec) * time.Second)
 	m.w.Interval(op, kind, h, from, from.Add(time.Second))
 	row := m.rows[rowKey{sec, op}]
 	if row == nil {
@@ -277,10 +277,10 @@ func (m *merger) writeSecond(op string, kind result.Kind, sec int, h *hdr.Histog
 		row.ResponseP50US, row.ResponseP90US = at(infinite, .5), at(infinite, .9)
 		row.ResponseP99US, row.ResponseMaxUS = at(infinite, .99), at(infinite, 1)
 		for _, name := range []string{op, drive.AllOps} {
-			if m.all[name] == nil {
-				m.all[name] = &runstats.Blocks{}
+			if m.histogramsByOp[name] == nil {
+				m.histogramsByOp[name] = &runstats.Blocks{}
 			}
-			m.all[name].Add(sec, h, infinite)
+			m.histogramsByOp[name].Add(sec, h, infinite)
 		}
 	case result.Service:
 		row.ServiceP99US = at(infinite, .99)
@@ -291,7 +291,7 @@ func (m *merger) writeSecond(op string, kind result.Kind, sec int, h *hdr.Histog
 
 // writeSeries writes and returns the series, and sums all operations.
 func (m *merger) writeSeries() []result.SeriesRow {
-	s := &m.sum
+	s := &m.summary
 	keys := slices.SortedFunc(maps.Keys(m.rows), func(a, b rowKey) int {
 		return cmp.Or(cmp.Compare(a.sec, b.sec), cmp.Compare(a.op, b.op))
 	})
@@ -320,7 +320,7 @@ func (m *merger) writeSeries() []result.SeriesRow {
 
 // finish writes the series, the events, the outages and the summary.
 func (m *merger) finish(missing int) {
-	s, series := &m.sum, m.writeSeries()
+	s, series := &m.summary, m.writeSeries()
 	if missing > 0 {
 		s.Verdicts = append(s.Verdicts, result.Verdict{Rule: result.RuleShard, Level: result.Fail,
 			Text: fmt.Sprintf("%d of %d shards are missing: rates are too low, and percentiles cover only part of the load",
@@ -337,7 +337,7 @@ func (m *merger) mergeEvents() map[string][]result.NodeSample {
 	var list []result.Event
 	nodes := false
 	for _, r := range m.runs {
-		shift := r.Summary.MeasuredFrom.Sub(m.sum.MeasuredFrom).Seconds()
+		shift := r.Summary.MeasuredFrom.Sub(m.summary.MeasuredFrom).Seconds()
 		for _, e := range r.Events {
 			if (e.Kind == result.EventView || e.Kind == result.EventMigration) && nodes {
 				continue

@@ -33,12 +33,12 @@ func (m *merger) mergeTimelines() []result.TimelineRow {
 
 // detectOutages detects the outages of the whole load. Without a timeline, they are not measured.
 func (m *merger) detectOutages(series []result.SeriesRow, nodes map[string][]result.NodeSample) {
-	m.sum.Outages = nil
+	m.summary.Outages = nil
 	timeline := m.mergeTimelines()
 	if timeline == nil {
 		return
 	}
-	m.sum.Outages = outage.Detect(outage.Input{Summary: &m.sum, Timeline: timeline, Series: series, Nodes: nodes})
-	m.sum.Verdicts = slices.DeleteFunc(m.sum.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleOutage })
-	m.sum.Verdicts = append(m.sum.Verdicts, outage.Verdicts(&m.sum)...)
+	m.summary.Outages = outage.Detect(outage.Input{Summary: &m.summary, Timeline: timeline, Series: series, Nodes: nodes})
+	m.summary.Verdicts = slices.DeleteFunc(m.summary.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleOutage })
+	m.summary.Verdicts = append(m.summary.Verdicts, outage.Verdicts(&m.summary)...)
 }

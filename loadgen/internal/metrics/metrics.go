@@ -21,8 +21,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// bounds are the upper bounds of the histogram buckets, in seconds.
-var bounds = []float64{25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 50e-3, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
+// bucketBounds are the upper bounds of the histogram buckets, in seconds.
+var bucketBounds = []float64{25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 50e-3, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 
 var (
 	operationsDesc = prometheus.NewDesc("headroom_loadgen_operations_total",
@@ -55,13 +55,13 @@ type Server struct {
 
 	mu         sync.Mutex          // guards all below
 	outcomes   map[[2]string]int64 // by operation and outcome
-	histograms map[series]*histogram
+	histograms map[seriesKey]*histogram
 	rate       int64
 	inFlight   int
 	updated    time.Time
 }
 
-type series struct {
+type seriesKey struct {
 	op   string
 	kind result.Kind
 }
@@ -77,7 +77,7 @@ func Listen(addr string) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("serve metrics: %w", err)
 	}
-	s := &Server{listener: listener, outcomes: map[[2]string]int64{}, histograms: map[series]*histogram{}}
+	s := &Server{listener: listener, outcomes: map[[2]string]int64{}, histograms: map[seriesKey]*histogram{}}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collector{s}, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
@@ -104,7 +104,7 @@ func (s *Server) AddLatencies(op string, kind result.Kind, h *hdr.Histogram) {
 	for _, bar := range h.Distribution() {
 		if bar.Count > 0 {
 			seconds := float64(bar.From+bar.To) / 2e9
-			bucket, _ := slices.BinarySearch(bounds, seconds)
+			bucket, _ := slices.BinarySearch(bucketBounds, seconds)
 			into.counts[bucket] += uint64(bar.Count)
 			into.sum += seconds * float64(bar.Count)
 		}
@@ -123,16 +123,16 @@ func (s *Server) AddSecond(rows []result.SeriesRow, inFlight int) {
 			s.outcomes[[2]string{r.Op, outcome}] += n
 		}
 		for _, kind := range []result.Kind{result.Response, result.Service} {
-			s.histogramLocked(r.Op, kind).counts[len(bounds)] += uint64(r.Failed + r.InDoubt)
+			s.histogramLocked(r.Op, kind).counts[len(bucketBounds)] += uint64(r.Failed + r.InDoubt)
 		}
 	}
 }
 
 func (s *Server) histogramLocked(op string, kind result.Kind) *histogram {
-	h := s.histograms[series{op, kind}]
+	h := s.histograms[seriesKey{op, kind}]
 	if h == nil {
-		h = &histogram{counts: make([]uint64, len(bounds)+1)}
-		s.histograms[series{op, kind}] = h
+		h = &histogram{counts: make([]uint64, len(bucketBounds)+1)}
+		s.histograms[seriesKey{op, kind}] = h
 	}
 	return h
 }
@@ -164,8 +164,8 @@ func (s *Server) snapshot() (list []prometheus.Metric) {
 		buckets, total := map[float64]uint64{}, uint64(0)
 		for i, n := range h.counts {
 			total += n
-			if i < len(bounds) {
-				buckets[bounds[i]] = total
+			if i < len(bucketBounds) {
+				buckets[bucketBounds[i]] = total
 			}
 		}
 		list = append(list, prometheus.MustNewConstHistogram(latencyDescs[key.kind], total, h.sum, buckets, key.op))

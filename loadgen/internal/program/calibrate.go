@@ -20,14 +20,14 @@ import (
 	"headroom/workloads/units"
 )
 
-func calibrateVerb(f *pflag.FlagSet) command.Run {
+func calibrateCommand(f *pflag.FlagSet) command.Run {
 	o := &options{Spec: experiment.NewSpec(nil)}
 	command.Var(f, &o.Duration, "duration", "2s", "duration of each measurement", durationAtLeast(100*time.Millisecond))
 	command.Count(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
 	f.BoolVar(&o.Precise, "precise", true, "also measure workers that busy-wait (see run --precise)")
 	sets := f.StringArray("set", nil, "override `KEY=VALUE` of the workload; repeatable")
 	f.StringVar(&o.Dir, "out", "", "`DIR` for calibrate.json (default: none is written)")
-	o.folder.add(f)
+	o.folder.addFlags(f)
 	f.BoolVar(&o.json, "json", false, "print calibrate.json on stdout instead of the table")
 	return func(ctx context.Context, c *command.Call) error {
 		o.Command = c.Line
@@ -72,7 +72,8 @@ func printCalibration(w io.Writer, doc *result.Calibration) error {
 		l := &r.Lateness
 		t.AppendRow(table.Row{
 			r.Waiter, units.Rate(r.RateOpsPerSec), units.Rate(math.Round(r.AchievedOpsPerSec)),
-			cell(l, "p50", l.P50), cell(l, "p90", l.P90), cell(l, "p99", l.P99), cell(l, "p99_9", l.P999), cell(l, "max", l.Max),
+			percentileCell(l, "p50", l.P50), percentileCell(l, "p90", l.P90), percentileCell(l, "p99", l.P99),
+			percentileCell(l, "p99_9", l.P999), percentileCell(l, "max", l.Max),
 			fmt.Sprintf("%.0f %%", r.CPUPct),
 		})
 	}

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	captureText = `Runs MONITOR on a Redis or Valkey server, or on every primary of a cluster, and records all databases.
+	captureHelp = `Runs MONITOR on a Redis or Valkey server, or on every primary of a cluster, and records all databases.
 The file holds times, operations, sizes, TTLs and keyed hashes of the keys; never keys, field names, values or passwords.
 MONITOR can halve a server's throughput while it runs.`
 	connectTimeout = 10 * time.Second
@@ -39,7 +39,7 @@ type captureOptions struct {
 	login            login.Flags
 }
 
-func captureVerb(f *pflag.FlagSet) command.Run {
+func captureCommand(f *pflag.FlagSet) command.Run {
 	o := &captureOptions{}
 	f.StringVarP(&o.out, "out", "o", "", "`FILE` to create, compressed if its name ends in .gz or .zst; - is standard output (default capture-TIME.csv.zst)")
 	command.Var(f, &o.duration, "duration", "10s", "how long to record, at most 1h",

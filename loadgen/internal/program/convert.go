@@ -18,19 +18,19 @@ import (
 	"headroom/workloads/text"
 )
 
-const convertText = "FILE is a YCSB .properties file, a .yaml file for asbench's --workload-stages, " +
+const convertHelp = "FILE is a YCSB .properties file, a .yaml file for asbench's --workload-stages, " +
 	"or any trace that 'run --replay' accepts.\n" +
 	"A trace is summarized by its mix, number of keys, value sizes, skew and TTL."
 
-func convertVerb(f *pflag.FlagSet) command.Run {
+func convertCommand(f *pflag.FlagSet) command.Run {
 	out := f.StringP("out", "o", "", "workload `FILE` to create (default -, standard output)")
 	return func(ctx context.Context, c *command.Call) error {
 		return convertFile(ctx, c.Args[0], *out, c.Out, c.Err)
 	}
 }
 
-// readForeign reads a trace, or else the workload definition of another tool.
-func readForeign(ctx context.Context, path string) (*workloads.Workload, []convert.Note, error) {
+// readForeignWorkload reads a trace, or else the workload definition of another tool.
+func readForeignWorkload(ctx context.Context, path string) (*workloads.Workload, []convert.Note, error) {
 	in, name := os.Stdin, text.Name(path)
 	if path != text.Stdin {
 		var err error
@@ -57,7 +57,7 @@ func readForeign(ctx context.Context, path string) (*workloads.Workload, []conve
 // convertFile writes the converted workload to the file out, or to stdout if out is empty. It lists
 // the settings that could not be converted exactly on stderr.
 func convertFile(ctx context.Context, from, out string, stdout, stderr io.Writer) error {
-	w, notes, err := readForeign(ctx, from)
+	w, notes, err := readForeignWorkload(ctx, from)
 	for _, n := range notes {
 		fmt.Fprintln(stderr, n)
 	}

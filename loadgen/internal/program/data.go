@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	loadText = `Loads the records that 'run --no-load' reuses. An interrupted load resumes when the command is repeated.
+	loadHelp = `Loads the records that 'run --no-load' reuses. An interrupted load resumes when the command is repeated.
 The load is refused if it would overwrite or evict other data, or make the target stop writes.`
-	cleanText = `Reads each of the generator's keys and deletes it only if the generator wrote it.
+	cleanHelp = `Reads each of the generator's keys and deletes it only if the generator wrote it.
 WORKLOAD is needed only if the data set's manifest is gone; it then gives the number of keys to check.`
 )
 
-// addConnection adds the flags that say how to reach a running database and which keys to use.
-func addConnection(f *pflag.FlagSet, o *options, r *rawFlags) {
+// addConnectionFlags adds the flags that say how to reach a running database and which keys to use.
+func addConnectionFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&o.Credentials, "credentials", "", "`DIR` of the client's credentials for --target")
 	f.BoolVar(&o.Insecure, "insecure", false, "do not verify the target's certificates")
 	r.login.Add(f)
@@ -29,8 +29,8 @@ func addConnection(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&r.keySpace, "key-space", "", "`NAME` of the set (Headroom, Aerospike) or key prefix (Redis, memcached) that the generator uses on --target (default headroom)")
 }
 
-// addOverrides adds the flags that switch off the protection of other data.
-func addOverrides(f *pflag.FlagSet, o *options) {
+// addOverrideFlags adds the flags that switch off the protection of other data.
+func addOverrideFlags(f *pflag.FlagSet, o *options) {
 	f.BoolVar(&o.Overwrite, "overwrite", false, "destroy other data under the generator's keys, or in the PATH of --target device:PATH")
 	f.BoolVar(&o.IgnoreCapacity, "ignore-capacity", false, "write even if the target would evict other data or stop accepting writes")
 }
@@ -41,7 +41,7 @@ func dataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload strin
 	f.StringVar(&r.target, "target", "", "`TARGET`: quic://HOST:PORT,… (Headroom), redis://…, memcached://… or aerospike://HOST:PORT/NAMESPACE")
 	f.StringArrayVar(&r.sets, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
 	f.StringVar(&r.shard, "shard", "", "`I/N`: only the records of shard I (0 to N-1)")
-	addConnection(f, o, r)
+	addConnectionFlags(f, o, r)
 	return o, func(c *command.Call, workload string) (err error) {
 		o.Command = address.MaskAll(c.Line)
 		if r.target == "" {
@@ -72,9 +72,9 @@ func dataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload strin
 	}
 }
 
-func loadVerb(f *pflag.FlagSet) command.Run {
+func loadDataCommand(f *pflag.FlagSet) command.Run {
 	o, read := dataFlags(f)
-	addOverrides(f, o)
+	addOverrideFlags(f, o)
 	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationAtLeast(time.Millisecond))
 	return func(ctx context.Context, c *command.Call) error {
 		if err := read(c, c.Args[0]); err != nil {
@@ -92,7 +92,7 @@ func loadVerb(f *pflag.FlagSet) command.Run {
 	}
 }
 
-func cleanVerb(f *pflag.FlagSet) command.Run {
+func cleanCommand(f *pflag.FlagSet) command.Run {
 	o, read := dataFlags(f)
 	return func(ctx context.Context, c *command.Call) error {
 		workload := "ycsb-c" // any workload with the default number of records

@@ -17,12 +17,12 @@ import (
 // skewRecords limits the number of records that are sampled to measure a workload's skew.
 const skewRecords = 100_000
 
-func workloadsVerb(*pflag.FlagSet) command.Run {
+func workloadsCommand(*pflag.FlagSet) command.Run {
 	return func(_ context.Context, c *command.Call) error {
 		if len(c.Args) == 0 {
 			return listWorkloads(c.Out)
 		}
-		return describe(c.Args[0], c.Out)
+		return describeWorkload(c.Args[0], c.Out)
 	}
 }
 
@@ -38,8 +38,8 @@ func listWorkloads(stdout io.Writer) error {
 	return err
 }
 
-// describe prints a workload in full, with the measured skew of its keys.
-func describe(name string, stdout io.Writer) error {
+// describeWorkload prints a workload in full, with the measured skew of its keys.
+func describeWorkload(name string, stdout io.Writer) error {
 	o := &options{Spec: experiment.NewSpec(nil)}
 	if err := o.loadWorkload(name); err != nil {
 		return command.Usage(err)

@@ -21,8 +21,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// errLimits is the error for a device that missed its latency limits.
-var errLimits = command.Missedf("the device does not meet the latency limits")
+// errLimitsMissed is the error for a device that missed its latency limits.
+var errLimitsMissed = command.Missedf("the device does not meet the latency limits")
 
 // defaultFileSize is the default size of a file that is created for a qualification.
 const defaultFileSize = 1 << 30
@@ -38,11 +38,11 @@ type deviceOptions struct {
 	stdout, profileOut io.Writer
 }
 
-const deviceText = `Loads a new file, a block device, or emulated:PROFILE:PATH with small random
+const deviceHelp = `Loads a new file, a block device, or emulated:PROFILE:PATH with small random
 reads, large-block writes and the reads of defragmentation, and reports whether the reads
 stay within their limits in every time slice. An import does not access a device.`
 
-func deviceVerb(f *pflag.FlagSet) command.Run {
+func deviceCommand(f *pflag.FlagSet) command.Run {
 	o := &deviceOptions{Spec: qualify.Spec{Load: device.Load{ReadShare: device.ACTReadShare}}}
 	limits := o.flags(f)
 	return func(ctx context.Context, c *command.Call) error {
@@ -83,7 +83,7 @@ func (o *deviceOptions) run(ctx context.Context, obs qualify.Observer) error {
 		err = printDevice(o.stdout, r, o)
 	}
 	if err == nil && !r.Passed {
-		return fmt.Errorf("%w: %s", errLimits, r.Why)
+		return fmt.Errorf("%w: %s", errLimitsMissed, r.Why)
 	}
 	return err
 }
@@ -123,7 +123,7 @@ func (o *deviceOptions) flags(f *pflag.FlagSet) (limits *[]string) {
 	f.StringVar(&o.importFio, "import-fio", "", "create a device profile from fio's output in `FILE` (--output-format=json or json+), without accessing a device")
 	f.StringVar(&o.importACT, "import-act", "", "evaluate the ACT log or act_latency.py table in `FILE`, without accessing a device")
 	f.StringVar(&o.Dir, "out", "", "`DIR` to create as the run folder (default runs/device-TIME)")
-	o.folder.add(f)
+	o.folder.addFlags(f)
 	f.Uint64Var(&o.Seed, "seed", 1, "random seed `NUMBER` for arrival times and offsets")
 	f.BoolVar(&o.json, "json", false, "print device.json on stdout instead of the table")
 	return limits
@@ -242,8 +242,9 @@ func printDevice(w io.Writer, d *qualify.Result, o *deviceOptions) error {
 		p := &op.Response
 		t.AppendRow(table.Row{
 			name, op.Count, op.Failed,
-			cell(p, "p50", p.P50), cell(p, "p90", p.P90), cell(p, "p99", p.P99), cell(p, "p99_9", p.P999), cell(p, "max", p.Max),
-			cell(&op.Service, "p99", op.Service.P99), cell(&op.Lateness, "p99", op.Lateness.P99),
+			percentileCell(p, "p50", p.P50), percentileCell(p, "p90", p.P90), percentileCell(p, "p99", p.P99),
+			percentileCell(p, "p99_9", p.P999), percentileCell(p, "max", p.Max),
+			percentileCell(&op.Service, "p99", op.Service.P99), percentileCell(&op.Lateness, "p99", op.Lateness.P99),
 		})
 	}
 	fmt.Fprintln(w, t.Render())
@@ -260,7 +261,7 @@ func printDevice(w io.Writer, d *qualify.Result, o *deviceOptions) error {
 	for i := range d.Slices {
 		s := &d.Slices[i]
 		reads := &s.Kinds[0]
-		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), reads.Count, cell(&reads.P, "p99", reads.P.P99)}
+		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), reads.Count, percentileCell(&reads.P, "p99", reads.P.P99)}
 		for _, v := range s.Over {
 			row = append(row, formatPercent(v))
 		}

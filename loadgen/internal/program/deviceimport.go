@@ -191,7 +191,7 @@ func (o *deviceOptions) readACT() error {
 		return fmt.Errorf("%s: the log holds %d s, less than one slice of %v, so there is no verdict: give a longer run, or --slice %ds",
 			file, have.ToSec-have.FromSec, o.Slice, have.ToSec-have.FromSec)
 	case !a.Passed():
-		return fmt.Errorf("%w: seconds %d to %d of %s", errLimits, a.Slices[worst].FromSec, a.Slices[worst].ToSec, file)
+		return fmt.Errorf("%w: seconds %d to %d of %s", errLimitsMissed, a.Slices[worst].FromSec, a.Slices[worst].ToSec, file)
 	case o.profile == "":
 		return nil
 	}

@@ -2,8 +2,8 @@ package program
 
 import "headroom/workloads/command"
 
-// verbGroups sorts the commands by task. The help lists any others last.
-var verbGroups = []command.Group{
+// commandGroups sorts the commands by task. The help lists any others last.
+var commandGroups = []command.Group{
 	{Title: "measure performance", Names: "run knee overload matrix"},
 	{Title: "prepare workloads and data", Names: "workloads capture convert load clean"},
 	{Title: "use several machines", Names: "hosts merge agent"},

@@ -22,15 +22,15 @@ func loadHosts(file string) (*experiment.Hosts, error) {
 	return experiment.LoadHosts(file, self)
 }
 
-// remote reports whether the generators run on other machines.
-func (r *rawFlags) remote() bool { return r.hosts != "" || r.kubernetes.Namespace != "" }
+// isRemote reports whether the generators run on other machines.
+func (r *rawFlags) isRemote() bool { return r.hosts != "" || r.kubernetes.Namespace != "" }
 
 // readHosts reads --hosts or --kubernetes. It returns nil without them. A matrix cell passes its
 // number of nodes, which replaces that of --pods.
 func (r *rawFlags) readHosts(nodes int) (*experiment.Hosts, error) {
 	inv, err := r.kubernetes.Inventory()
 	switch {
-	case err != nil || !r.remote():
+	case err != nil || !r.isRemote():
 		return nil, err
 	case inv != nil && r.hosts != "":
 		return nil, errors.New("give either --hosts or --kubernetes")
@@ -86,7 +86,7 @@ func withFleet(do func(context.Context, *host.Fleet, *command.Call) error) comma
 	}
 }
 
-func hostsCheckVerb(*pflag.FlagSet) command.Run {
+func hostsCheckCommand(*pflag.FlagSet) command.Run {
 	return withFleet(func(ctx context.Context, f *host.Fleet, c *command.Call) error {
 		warnings, err := f.Preflight(ctx, host.Needs{Devices: true})
 		for _, a := range f.All() {
@@ -105,7 +105,7 @@ func hostsCheckVerb(*pflag.FlagSet) command.Run {
 	})
 }
 
-func hostsCleanVerb(*pflag.FlagSet) command.Run {
+func hostsCleanCommand(*pflag.FlagSet) command.Run {
 	return withFleet(func(ctx context.Context, f *host.Fleet, c *command.Call) error {
 		removed, err := f.Purge(ctx)
 		fmt.Fprintf(c.Out, "kept or abandoned agents removed: %d\n", removed)
@@ -113,7 +113,7 @@ func hostsCleanVerb(*pflag.FlagSet) command.Run {
 	})
 }
 
-func agentVerb(f *pflag.FlagSet) command.Run {
+func agentCommand(f *pflag.FlagSet) command.Run {
 	listen := f.String("listen", "", "as a pod's main process, serve one controller on the Unix socket `PATH`")
 	connect := f.String("connect", "", "relay standard input and output to the agent at the Unix socket `PATH`")
 	return func(ctx context.Context, c *command.Call) error {

@@ -20,15 +20,15 @@ import (
 	"headroom/workloads/units"
 )
 
-func kneeVerb(f *pflag.FlagSet) command.Run { return kneeLoad(&study.KneeSpec{}).verb(f) }
+func kneeCommand(f *pflag.FlagSet) command.Run { return kneeLoadCommand(&study.KneeSpec{}).register(f) }
 
-// kneeLoad is the knee command; its flags fill k.
-func kneeLoad(k *study.KneeSpec) loadCommand {
+// kneeLoadCommand is the knee command; its flags fill k.
+func kneeLoadCommand(k *study.KneeSpec) loadCommand {
 	return loadCommand{
-		add: func(f *pflag.FlagSet, _ *options, r *rawFlags) {
+		addFlags: func(f *pflag.FlagSet, _ *options, r *rawFlags) {
 			f.StringArrayVar(&r.slo, "slo", nil, "`p99=2ms` or get.p99_9=10ms: the latency limit to meet; repeatable")
-			addKnee(f, k)
-			addReplay(f, r, "start the search at `N` times the speed of the trace")
+			addKneeFlags(f, k)
+			addReplayFlags(f, r, "start the search at `N` times the speed of the trace")
 		},
 		finish: func(o *options) error { return k.Check(o.Spec) },
 		run: func(ctx context.Context, o *options, c *command.Call) error {
@@ -44,7 +44,7 @@ func kneeLoad(k *study.KneeSpec) loadCommand {
 		}}
 }
 
-func addKnee(f *pflag.FlagSet, k *study.KneeSpec) {
+func addKneeFlags(f *pflag.FlagSet, k *study.KneeSpec) {
 	f.StringVar(&k.During, "during", "",
 		"`FAULT` to inject in every probe: "+strings.Join(study.Drills, ", ")+"; needs nodes that the generator starts")
 	command.Var(f, &k.Budget, "budget", "8m", "time limit for the whole search", durationAtLeast(time.Second))
@@ -74,7 +74,8 @@ func printKnee(w io.Writer, dir string, d *result.Knee) error {
 		}
 		t.AppendRow(table.Row{
 			p.Phase, units.Rate(p.RateOpsPerSec), units.Rate(math.Round(p.AchievedOpsPerSec)), fmt.Sprintf("%.0f", p.DurationSec),
-			cell(r, "p50", r.P50), cell(r, "p99", r.P99), strings.Join(slower, ", "), strings.Join(allowed, ", "), p.Outcome,
+			percentileCell(r, "p50", r.P50), percentileCell(r, "p99", r.P99),
+			strings.Join(slower, ", "), strings.Join(allowed, ", "), p.Outcome,
 		})
 	}
 	fmt.Fprintf(w, "\n%s\n", describeKnee(d))
@@ -87,8 +88,8 @@ func printKnee(w io.Writer, dir string, d *result.Knee) error {
 	return err
 }
 
-// noAnswer returns the start of the sentence that describes a search without a result.
-func noAnswer(d *result.Knee) string {
+// noResultText returns the start of the sentence that describes a search without a result.
+func noResultText(d *result.Knee) string {
 	if len(d.Probes) == 0 {
 		return "No rate was tried that could hold "
 	}
@@ -116,7 +117,7 @@ func describeKnee(d *result.Knee) string {
 		what += " while nodes go through " + d.During
 	}
 	if d.AnswerOpsPerSec == nil {
-		return noAnswer(d) + what + "."
+		return noResultText(d) + what + "."
 	}
 	high := "no rate failed"
 	if d.HighOpsPerSec != nil {

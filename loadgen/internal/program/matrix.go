@@ -25,12 +25,12 @@ import (
 	"headroom/workloads/units"
 )
 
-// axes lists the flags that set the axes of a matrix.
-var axes = []string{study.AxisWorkload, study.AxisDevice, study.AxisNodes, study.AxisRF, study.AxisSize}
+// axisFlags lists the flags that set the axes of a matrix.
+var axisFlags = []string{study.AxisWorkload, study.AxisDevice, study.AxisNodes, study.AxisRF, study.AxisSize}
 
-// matrixVerb runs the cells of a matrix. The flags after "--" apply to each cell's run,
+// matrixCommand runs the cells of a matrix. The flags after "--" apply to each cell's run,
 // or with --slo to its knee search.
-func matrixVerb(f *pflag.FlagSet) command.Run {
+func matrixCommand(f *pflag.FlagSet) command.Run {
 	m := &study.MatrixSpec{}
 	f.StringSliceVar(&m.Workloads, "workload", []string{"ycsb-a", "ycsb-b"}, "workloads to compare, as `WORKLOAD,…` (names or files)")
 	f.StringSliceVar(&m.Devices, "device", []string{"dram"}, "storage types to compare, as `STORAGE,…` (see run --device)")
@@ -52,7 +52,7 @@ func matrixVerb(f *pflag.FlagSet) command.Run {
 		if dash := f.ArgsLenAtDash(); dash > 0 || dash < 0 && len(c.Args) > 0 {
 			return command.Usagef("matrix takes no argument %q: flags of the cells come after --", c.Args[0])
 		}
-		if !slices.ContainsFunc(axes, f.Changed) {
+		if !slices.ContainsFunc(axisFlags, f.Changed) {
 			return command.Usagef("matrix needs at least one of --workload, --device, --nodes, --replication-factor and --value-size; the others have defaults ('headroom-loadgen matrix --help')")
 		}
 		for _, text := range *slo {
@@ -75,7 +75,7 @@ func matrixVerb(f *pflag.FlagSet) command.Run {
 			defer cells.metrics.Close()
 		}
 		m.Cell = cells.spec
-		m.KeepRecords = slices.ContainsFunc(c.Args, setsRecords.MatchString)
+		m.KeepRecords = slices.ContainsFunc(c.Args, setsRecordsPattern.MatchString)
 		doc, err := study.Matrix(ctx, m, newProgress(c.Err))
 		switch {
 		case err != nil:
@@ -92,8 +92,8 @@ func matrixVerb(f *pflag.FlagSet) command.Run {
 	}
 }
 
-// setsRecords matches an argument that sets the number of records.
-var setsRecords = regexp.MustCompile(`^(--set=)?\s*(workload\.)?records\s*=`)
+// setsRecordsPattern matches an argument that sets the number of records.
+var setsRecordsPattern = regexp.MustCompile(`^(--set=)?\s*(workload\.)?records\s*=`)
 
 // cellFlags is the part of a matrix's command line that applies to every cell.
 type cellFlags struct {
@@ -105,10 +105,10 @@ type cellFlags struct {
 
 // spec returns the experiment of one cell.
 func (cf cellFlags) spec(c study.CellSpec) (*experiment.Spec, *study.KneeSpec, error) {
-	l, knee := runLoad, (*study.KneeSpec)(nil)
+	l, knee := runLoadCommand, (*study.KneeSpec)(nil)
 	if len(cf.slo) > 0 {
 		knee = &study.KneeSpec{}
-		l = kneeLoad(knee)
+		l = kneeLoadCommand(knee)
 	}
 	f := command.Flags("matrix")
 	o, r := l.flags(f)

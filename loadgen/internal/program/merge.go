@@ -13,10 +13,10 @@ import (
 	"headroom/workloads/command"
 )
 
-func mergeVerb(f *pflag.FlagSet) command.Run {
+func mergeCommand(f *pflag.FlagSet) command.Run {
 	o, folder := &merge.Spec{}, outFolder{}
 	f.StringVar(&o.Dir, "out", "", "`DIR` to create as the merged run folder (required)")
-	folder.add(f)
+	folder.addFlags(f)
 	f.BoolVar(&o.AllowPartial, "allow-partial", false, "merge even if shards are missing, with a warning in the result")
 	f.BoolVar(&o.AllowSkew, "allow-skew", false, "merge even if the shards' clocks are skewed, with a warning in the result")
 	asJSON := f.Bool("json", false, "print run.json on stdout instead of the table")
@@ -37,7 +37,7 @@ func mergeVerb(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return err
 		}
-		err = printRun(c.Out, &experiment.Result{Dir: o.Dir, Summary: *summary}, output{json: *asJSON, verbose: *verbose})
+		err = printRun(c.Out, &experiment.Result{Dir: o.Dir, Summary: *summary}, outputOptions{json: *asJSON, verbose: *verbose})
 		return cmp.Or(err, experiment.Failure(summary.Verdicts))
 	}
 }

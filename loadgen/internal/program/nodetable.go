@@ -21,15 +21,15 @@ type nodeTable struct {
 	at        time.Time        // the time of that call
 }
 
-// follow adds the client's view of the nodes to the table, if the target provides one.
-func (n *nodeTable) follow(t target.Target) {
+// followTarget adds the client's view of the nodes to the table, if the target provides one.
+func (n *nodeTable) followTarget(t target.Target) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lister, _ = t.(target.NodeLister)
 }
 
-// sample records the latest sample of a node.
-func (n *nodeTable) sample(s testbed.Sample) {
+// recordSample records the latest sample of a node.
+func (n *nodeTable) recordSample(s testbed.Sample) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sampled == nil {
@@ -39,8 +39,8 @@ func (n *nodeTable) sample(s testbed.Sample) {
 		CPUPct: s.CPUPct, RSSBytes: s.RSSBytes, OpsPerSec: -1}
 }
 
-// second returns the table, with rates since the last call.
-func (n *nodeTable) second(now time.Time) []live.Node {
+// rows returns the table, with rates since the last call.
+func (n *nodeTable) rows(now time.Time) []live.Node {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := map[string]live.Node{}

@@ -60,11 +60,11 @@ type rawFlags struct {
 	siteLatency                                          string
 }
 
-// addRun adds the flags that only `run` has, such as the load's schedule and the faults.
-func addRun(f *pflag.FlagSet, o *options, r *rawFlags) {
+// addRunFlags adds the flags that only `run` has, such as the load's schedule and the faults.
+func addRunFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&r.rate, "rate", "", "`LOAD` of an open loop: 20k/s, 'ramp 1k/s 20k/s 60s', 'steps 1k/s,5k/s 10s', 'sine 10k/s 5k/s 30s'; auto is a quarter of the throughput of a 3 s closed loop (default auto, or the peak rate of a requirements file)")
 	f.StringVar(&r.trace, "trace", "", "start the workload's operations at the times in `FILE`, in seconds, one per line")
-	addReplay(f, r, "replay the trace `N` times as fast, and shorten its TTLs accordingly")
+	addReplayFlags(f, r, "replay the trace `N` times as fast, and shorten its TTLs accordingly")
 	command.Count(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response")
 	f.BoolVar(&o.verbose, "verbose", false, verboseUsage)
 	command.Var(f, &o.Think, "think", "0s",
@@ -90,11 +90,11 @@ func durationAtLeast(least time.Duration) func(string) (time.Duration, error) {
 	return command.Between(units.ParseDuration, least, drive.MaxPhase)
 }
 
-// addCommon adds the flags of all commands that generate load.
-func addCommon(f *pflag.FlagSet, o *options, r *rawFlags) {
+// addCommonFlags adds the flags of all commands that generate load.
+func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&r.target, "target", "", "`TARGET` to load: quic://HOST:PORT,… (Headroom), redis://…, memcached://…, aerospike://HOST:PORT/NAMESPACE, device:PATH (a file to create, or a block device); null: measures the generator alone")
 	f.BoolVar(&o.NoLoad, "no-load", false, "reuse the data set of an earlier load or run on --target, after checking that it matches the workload")
-	addOverrides(f, o)
+	addOverrideFlags(f, o)
 	command.Count(f, &o.Nodes, "local-nodes", "start `N` node processes on this machine instead")
 	command.Choice(f, &o.Store, "store", testbed.Stores[0], "the database that --local-nodes or --hosts run", testbed.Stores...)
 	f.StringVar(&r.hosts, "hosts", "", "`FILE` that lists machines to reach over SSH: run the generators there and, without --target, the nodes")
@@ -105,7 +105,7 @@ func addCommon(f *pflag.FlagSet, o *options, r *rawFlags) {
 	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationAtLeast(time.Millisecond))
 	f.Uint64Var(&o.Seed, "seed", 1, "random seed `NUMBER` for arrival times, keys and values")
 	f.StringVar(&o.Dir, "out", "", "`DIR` to create as the run folder (default runs/WORKLOAD-TIME)")
-	o.folder.add(f)
+	o.folder.addFlags(f)
 	f.BoolVar(&o.json, "json", false, "print run.json on stdout instead of the table")
 	f.StringVar(&r.device, "device", "dram", "`STORAGE` of local nodes: dram, file[:DIR], or emulated:PROFILE[@DILATION] (nvme, sata-ssd, hdd, cloud-network, FILE.yaml)")
 	f.StringArrayVar(&r.sets, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, mix.get, …) or of the nodes (replication-factor, …; with --store, also shards and any setting of the server); repeatable")
@@ -113,7 +113,7 @@ func addCommon(f *pflag.FlagSet, o *options, r *rawFlags) {
 	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", durationAtLeast(0))
 	command.Var(f, &o.Waterfall, "waterfall", "auto",
 		"record the latency breakdown of one operation in `N`; off disables it; auto samples about 100 per second of each kind", parseWaterfall)
-	addConnection(f, o, r)
+	addConnectionFlags(f, o, r)
 	command.Var(f, &r.linkSpeed, "link-speed", "",
 		"network speed of the target's machines, such as `10Gb/s`, if they do not report it (virtual machines); needed to detect a network bottleneck", units.ParseBits)
 	command.Count(f, &o.TargetCores, "target-cores", "`N` cores of each machine of --target, for servers that do not report them (Aerospike, memcached), so that their CPU can be named as the bottleneck")
@@ -127,28 +127,31 @@ func addCommon(f *pflag.FlagSet, o *options, r *rawFlags) {
 
 // loadCommand is a command that puts a workload on a target.
 type loadCommand struct {
-	add    func(*pflag.FlagSet, *options, *rawFlags)
-	finish func(*options) error // called after all other flags are read; may be nil
-	run    func(context.Context, *options, *command.Call) error
+	addFlags func(*pflag.FlagSet, *options, *rawFlags)
+	finish   func(*options) error // called after all other flags are read; may be nil
+	run      func(context.Context, *options, *command.Call) error
 	// workloadFaults injects the workload's own faults when --fault names none.
 	workloadFaults bool
 }
 
-var runLoad = loadCommand{add: addRun, workloadFaults: true, run: func(ctx context.Context, o *options, c *command.Call) error {
+var runLoadCommand = loadCommand{addFlags: addRunFlags, workloadFaults: true, run: runOnce}
+
+// runOnce executes the run command.
+func runOnce(ctx context.Context, o *options, c *command.Call) error {
 	out := newProgress(c.Err).startPanel()
 	r, err := experiment.Run(ctx, o.Spec, out)
 	out.stop() // before anything goes to stdout, which may be the same terminal
 	if r == nil {
 		return err
 	}
-	if err := errors.Join(err, printRun(c.Out, r, output{json: o.json, verbose: o.verbose})); err != nil {
+	if err := errors.Join(err, printRun(c.Out, r, outputOptions{json: o.json, verbose: o.verbose})); err != nil {
 		return err
 	}
 	return experiment.Failure(r.Summary.Verdicts)
-}}
+}
 
-// verb adds the flags of l and returns the function that runs it.
-func (l loadCommand) verb(f *pflag.FlagSet) command.Run {
+// register adds the flags of l and returns the function that runs it.
+func (l loadCommand) register(f *pflag.FlagSet) command.Run {
 	o, r := l.flags(f)
 	return func(ctx context.Context, c *command.Call) error {
 		o.Command = address.MaskAll(c.Line)
@@ -206,8 +209,8 @@ func defaultDir(verb, workload string) string {
 func (l loadCommand) flags(f *pflag.FlagSet) (*options, *rawFlags) {
 	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f}
 	o.Duration = 0 // chooseDuration chooses it
-	l.add(f, o, r)
-	addCommon(f, o, r)
+	l.addFlags(f, o, r)
+	addCommonFlags(f, o, r)
 	return o, r
 }
 
@@ -222,7 +225,7 @@ func (l loadCommand) read(o *options, r *rawFlags, workload string) (err error) 
 		}
 	}
 	addFaults := func() error { return o.AddUserFaults(r.faults) }
-	if len(r.faults) == 0 && (o.Nodes > 0 || r.remote() && r.target == "") && l.workloadFaults {
+	if len(r.faults) == 0 && (o.Nodes > 0 || r.isRemote() && r.target == "") && l.workloadFaults {
 		addFaults = func() error { return o.AddFaults(o.Workload.Faults) }
 	}
 	for _, step := range []func() error{

@@ -15,7 +15,7 @@ type outFolder struct {
 	replace bool // remove an earlier result instead of keeping it
 }
 
-func (f *outFolder) add(flags *pflag.FlagSet) {
+func (f *outFolder) addFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.replace, "replace", false, "remove an earlier result in --out instead of keeping it as DIR.1, DIR.2 …")
 }
 

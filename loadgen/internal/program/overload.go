@@ -16,12 +16,12 @@ import (
 	"headroom/workloads/units"
 )
 
-func overloadVerb(f *pflag.FlagSet) command.Run {
+func overloadCommand(f *pflag.FlagSet) command.Run {
 	v := &study.OverloadSpec{}
 	return loadCommand{
-		add: func(f *pflag.FlagSet, o *options, r *rawFlags) {
+		addFlags: func(f *pflag.FlagSet, o *options, r *rawFlags) {
 			o.Warmup = 3 * time.Second
-			addOverload(f, v, r)
+			addOverloadFlags(f, v, r)
 		},
 		finish: func(o *options) error { return v.Check(o.Spec) },
 		run: func(ctx context.Context, o *options, c *command.Call) error {
@@ -35,10 +35,10 @@ func overloadVerb(f *pflag.FlagSet) command.Run {
 				err = printOverload(c.Out, o.Dir, doc)
 			}
 			return cmp.Or(err, experiment.Failure(doc.Verdicts))
-		}}.verb(f)
+		}}.register(f)
 }
 
-func addOverload(f *pflag.FlagSet, v *study.OverloadSpec, r *rawFlags) {
+func addOverloadFlags(f *pflag.FlagSet, v *study.OverloadSpec, r *rawFlags) {
 	command.Var(f, &v.Rate, "rate", "",
 		"reference rate, such as the result of knee (default the throughput of a 3 s closed loop)", units.ParseRate)
 	command.Var(f, &v.Over, "over", "120%", "load during the overload, as a share of --rate", command.Percent(100, 1000))

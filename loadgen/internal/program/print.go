@@ -22,13 +22,13 @@ type runPrinter struct {
 	verbose bool
 }
 
-// output selects how the result of a run is printed.
-type output struct{ json, verbose bool }
+// outputOptions selects how the result of a run is printed.
+type outputOptions struct{ json, verbose bool }
 
 const verboseUsage = "also print all notes, all servers, service times and scheduling lag"
 
 // printRun writes the result of a run to w: the key numbers, tables and warnings, or run.json.
-func printRun(w io.Writer, r *experiment.Result, o output) error {
+func printRun(w io.Writer, r *experiment.Result, o outputOptions) error {
 	if o.json {
 		return printJSON(w, &r.Summary)
 	}
@@ -94,7 +94,7 @@ func (s *runPrinter) printOperations() {
 		o := m.Operations[name]
 		row := table.Row{name, o.Count, o.Failed, o.InDoubt}
 		add := func(p *result.Percentiles, name string, v *float64) {
-			row = append(row, cell(p, name, v))
+			row = append(row, percentileCell(p, name, v))
 			marked[markOf(p, name, v)] = true
 		}
 		r := &o.Response
@@ -110,8 +110,8 @@ func (s *runPrinter) printOperations() {
 		t.AppendRow(row)
 	}
 	fmt.Fprintln(s.stdout, t.Render())
-	legend := []string{"response times over " + s.period()}
-	for _, mark := range []percentileMark{markWide, markFew, markInfinite} {
+	legend := []string{"response times over " + s.describePeriod()}
+	for _, mark := range []percentileMark{markWideInterval, markFewSamples, markInfinite} {
 		if marked[mark] {
 			legend = append(legend, mark.legend)
 		}
@@ -179,28 +179,28 @@ func (s *runPrinter) printLinks() {
 type percentileMark struct{ symbol, legend string }
 
 var (
-	markWide     = percentileMark{"~", "~ wide confidence interval"}
-	markFew      = percentileMark{"few", "few: too few samples"}
-	markInfinite = percentileMark{"inf", "inf: includes failed operations"}
+	markWideInterval = percentileMark{"~", "~ wide confidence interval"}
+	markFewSamples   = percentileMark{"few", "few: too few samples"}
+	markInfinite     = percentileMark{"inf", "inf: includes failed operations"}
 )
 
 // markOf returns the mark for the named percentile of p, whose value is v.
 func markOf(p *result.Percentiles, name string, v *float64) percentileMark {
 	switch {
 	case slices.Contains(p.Unsupported, name):
-		return markFew
+		return markFewSamples
 	case v == nil:
 		return markInfinite
 	case slices.Contains(p.Wide, name):
-		return markWide
+		return markWideInterval
 	}
 	return percentileMark{}
 }
 
-// cell formats the named percentile of p, whose value is v, for a table.
-func cell(p *result.Percentiles, name string, v *float64) string {
+// percentileCell formats the named percentile of p, whose value is v, for a table.
+func percentileCell(p *result.Percentiles, name string, v *float64) string {
 	mark := markOf(p, name, v)
-	if mark == markFew || mark == markInfinite {
+	if mark == markFewSamples || mark == markInfinite {
 		return mark.symbol
 	}
 	return mark.symbol + units.Micros(*v)

@@ -27,7 +27,8 @@ func (s *runPrinter) printResult() {
 			achieved, units.Rate(math.Round(m.OfferedOpsPerSec)), m.DurationSec)
 	}
 	r := &m.All.Response
-	line("Latency", "p50 %s, p99 %s, max %s over %s", cell(r, "p50", r.P50), cell(r, "p99", r.P99), cell(r, "max", r.Max), s.period())
+	line("Latency", "p50 %s, p99 %s, max %s over %s",
+		percentileCell(r, "p50", r.P50), percentileCell(r, "p99", r.P99), percentileCell(r, "max", r.Max), s.describePeriod())
 	line("Errors", "%d failed and %d in doubt, of %d operations", m.All.Failed, m.All.InDoubt, m.All.Count)
 	if hits := m.DescribeHits(); hits != "" {
 		line("Hit ratio", "%s", hits)
@@ -39,8 +40,8 @@ func (s *runPrinter) printResult() {
 	fmt.Fprintln(s.stdout)
 }
 
-// period names the time that the latencies of the summary cover.
-func (s *runPrinter) period() string {
+// describePeriod names the time that the latencies of the summary cover.
+func (s *runPrinter) describePeriod() string {
 	text := fmt.Sprintf("the whole %.1f s", s.Summary.DurationSec)
 	if len(s.Summary.Faults) > 0 {
 		text += ", including faults"

@@ -12,14 +12,14 @@ import (
 func TestARunPrintsItsResultFirstAndRoutineNotesOnRequest(t *testing.T) {
 	r := &experiment.Result{Dir: "run", Summary: result.Summary{Loop: "open", Verdicts: []result.Verdict{
 		{Rule: "R8", Level: result.Info, Text: "one run"}, {Rule: "R10", Level: result.Warn, Text: "shared host"}, {Rule: "NOT-AUDITED", Level: result.Info, Text: "counters"}}}}
-	text := func(o output) string {
+	text := func(o outputOptions) string {
 		var b strings.Builder
 		if err := printRun(&b, r, o); err != nil {
 			t.Fatal(err)
 		}
 		return strings.TrimSpace(b.String())
 	}
-	brief := text(output{})
+	brief := text(outputOptions{})
 	for _, want := range []string{"Lost writes  not measured", "warn  INTERFERENCE: shared host", "info  NOT-AUDITED: counters", "notes not shown: 1"} {
 		if !strings.Contains(brief, want) {
 			t.Errorf("the output lacks %q:\n%s", want, brief)
@@ -28,15 +28,16 @@ func TestARunPrintsItsResultFirstAndRoutineNotesOnRequest(t *testing.T) {
 	if !strings.HasPrefix(brief, "Throughput") || strings.Contains(brief, "one run") {
 		t.Errorf("want the throughput first and no routine note:\n%s", brief)
 	}
-	if got := text(output{verbose: true}); !strings.Contains(got, "info  REPETITIONS: one run") {
+	if got := text(outputOptions{verbose: true}); !strings.Contains(got, "info  REPETITIONS: one run") {
 		t.Errorf("--verbose omits a note:\n%s", got)
 	}
-	if got := text(output{json: true}); !strings.Contains(got, `"rule": "R10"`) {
+	if got := text(outputOptions{json: true}); !strings.Contains(got, `"rule": "R10"`) {
 		t.Errorf("the JSON lacks the rule's code:\n%s", got)
 	}
 	r.Summary.Audit = result.Audit{Enabled: true, AcknowledgedWrites: 10, Lost: 3}
 	r.Summary.Verdicts = []result.Verdict{{Rule: "AUDIT", Level: result.Fail}}
-	if got := text(output{}); !strings.HasPrefix(got, "INVALID RUN (AUDIT)") || !strings.Contains(got, "Lost writes  3 of 10 acknowledged") {
+	got := text(outputOptions{})
+	if !strings.HasPrefix(got, "INVALID RUN (AUDIT)") || !strings.Contains(got, "Lost writes  3 of 10 acknowledged") {
 		t.Errorf("want the invalid run and its lost writes on top:\n%s", got)
 	}
 }
@@ -63,7 +64,7 @@ func TestLatenciesAndRecoveryTimesNameTheirPeriod(t *testing.T) {
 			{What: "kill", Node: "node3", AtSec: 5, RedundancyRestoredSec: new(14.7)},
 			{What: "start", Node: "node3", AtSec: 12.8, RedundancyRestoredSec: &startRestoredSec}}}}
 		var b strings.Builder
-		if err := printRun(&b, r, output{}); err != nil || strings.Contains(b.String(), want) != present {
+		if err := printRun(&b, r, outputOptions{}); err != nil || strings.Contains(b.String(), want) != present {
 			t.Errorf("want %q in the output: %t; error %v:\n%s", want, present, err, &b)
 		}
 	}

@@ -20,9 +20,9 @@ import (
 func Main() int { return program().Main(command.Interrupted(), os.Args, os.Stdout, os.Stderr) }
 
 const (
-	loadArgs   = "WORKLOAD"
-	replayText = "Give a WORKLOAD, or a trace with --replay FILE."
-	loadOn     = "(--local-nodes N | --hosts FILE | --kubernetes NAMESPACE | --target quic://HOST:PORT,…)"
+	loadArgs    = "WORKLOAD"
+	replayHelp  = "Give a WORKLOAD, or a trace with --replay FILE."
+	targetUsage = "(--local-nodes N | --hosts FILE | --kubernetes NAMESPACE | --target quic://HOST:PORT,…)"
 )
 
 // program returns the table of the load generator's commands.
@@ -33,55 +33,57 @@ func program() *command.Program {
 		Start: `headroom-loadgen run ycsb-b --local-nodes 4                  # start four local nodes and load them
 headroom-loadgen run ycsb-b --target quic://10.0.0.1:4300    # load a running cluster
 headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest rate that meets an SLO`,
-		Kinds:      kinds(),
+		Kinds:      argumentKinds(),
 		Hide:       address.Hide,
-		VerbGroups: verbGroups,
+		VerbGroups: commandGroups,
 		FlagGroups: flagGroups,
 		Verbs: []command.Verb{
-			{Name: "run", Args: "[WORKLOAD]", Text: replayText, Needs: loadOn, About: "run a load test and write a run folder",
+			{Name: "run", Args: "[WORKLOAD]", Text: replayHelp, Needs: targetUsage, About: "run a load test and write a run folder",
 				Example: "headroom-loadgen run ycsb-b --local-nodes 4 --rate 20k/s --duration 1m --fault 'kill node3 @20s'",
-				Saves:   true, Make: runLoad.verb},
+				Saves:   true, Make: runLoadCommand.register},
 			{Name: "load", Args: loadArgs, Needs: "--target TARGET",
-				About: "load a workload's records once, for runs with --no-load", Text: loadText,
-				Example: "headroom-loadgen load ycsb-b --target redis://10.0.0.1:6379 --set records=10M", Saves: true, Make: loadVerb},
+				About: "load a workload's records once, for runs with --no-load", Text: loadHelp,
+				Example: "headroom-loadgen load ycsb-b --target redis://10.0.0.1:6379 --set records=10M",
+				Saves:   true, Make: loadDataCommand},
 			{Name: "clean", Args: "[WORKLOAD]", Needs: "--target TARGET",
-				About: "remove the generator's records from a target, and nothing else", Text: cleanText,
-				Example: "headroom-loadgen clean --target redis://10.0.0.1:6379", Make: cleanVerb},
-			{Name: "knee", Args: "[WORKLOAD]", Text: replayText + " The search then varies the speed.",
-				Needs:   "--slo p99=2ms " + loadOn,
+				About: "remove the generator's records from a target, and nothing else", Text: cleanHelp,
+				Example: "headroom-loadgen clean --target redis://10.0.0.1:6379", Make: cleanCommand},
+			{Name: "knee", Args: "[WORKLOAD]", Text: replayHelp + " The search then varies the speed.",
+				Needs:   "--slo p99=2ms " + targetUsage,
 				About:   "find the highest rate that meets an SLO, with or without a fault",
-				Example: "headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4 --during kill", Saves: true, Make: kneeVerb},
-			{Name: "overload", Args: loadArgs, Needs: loadOn, About: "overload the target temporarily and measure whether it recovers",
-				Example: "headroom-loadgen overload ycsb-b --rate 20k/s --local-nodes 4", Saves: true, Make: overloadVerb},
+				Example: "headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4 --during kill", Saves: true, Make: kneeCommand},
+			{Name: "overload", Args: loadArgs, Needs: targetUsage, About: "overload the target temporarily and measure whether it recovers",
+				Example: "headroom-loadgen overload ycsb-b --rate 20k/s --local-nodes 4", Saves: true, Make: overloadCommand},
 			{Name: "matrix", Args: "-- [FLAG…]",
 				About:   "run or search every combination of workload, device, nodes, replication factor and value size",
 				Text:    "Flags after -- go to the run of each cell, or with --slo to its knee.",
 				Example: "headroom-loadgen matrix --nodes 2,4 --replication-factor 1,2 --value-size 1KiB -- --duration 20s",
-				Saves:   true, Make: matrixVerb},
+				Saves:   true, Make: matrixCommand},
 			{Name: "merge", Args: "RUN…", Needs: "--out DIR", About: "combine the run folders of the shards of one load",
-				Example: "headroom-loadgen merge runs/shard0 runs/shard1 --out runs/all", Make: mergeVerb},
+				Example: "headroom-loadgen merge runs/shard0 runs/shard1 --out runs/all", Make: mergeCommand},
 			{Name: "hosts check", Args: "FILE", About: "check the machines of a hosts file and the network between them",
-				Example: "headroom-loadgen hosts check hosts.yaml", Make: hostsCheckVerb},
+				Example: "headroom-loadgen hosts check hosts.yaml", Make: hostsCheckCommand},
 			{Name: "hosts clean", Args: "FILE", About: "remove a kept cluster and the uploaded programs from the machines of a hosts file",
-				Example: "headroom-loadgen hosts clean hosts.yaml", Make: hostsCleanVerb},
+				Example: "headroom-loadgen hosts clean hosts.yaml", Make: hostsCleanCommand},
 			{Name: "agent", About: "serve a controller on standard input and output; --hosts and --kubernetes start it on each machine",
-				Example: "headroom-loadgen agent", Make: agentVerb},
+				Example: "headroom-loadgen agent", Make: agentCommand},
 			{Name: "calibrate", Args: "[WORKLOAD]", About: "measure the generator's own maximum rate and timing accuracy",
-				Example: "headroom-loadgen calibrate", Saves: true, Make: calibrateVerb},
+				Example: "headroom-loadgen calibrate", Saves: true, Make: calibrateCommand},
 			{Name: "workloads", Args: "[WORKLOAD]", About: "list the shipped workloads, or print one with the skew of its keys",
-				Example: "headroom-loadgen workloads ycsb-b > mine.yaml", Make: workloadsVerb},
-			{Name: "capture", Args: "SERVER", About: "record the traffic of Redis or Valkey as a trace for --replay", Text: captureText,
-				Example: "headroom-loadgen capture redis://10.0.0.1:6379 --duration 30s -o cache.csv.zst", Saves: true, Make: captureVerb},
-			{Name: "convert", Args: "FILE", About: "convert a YCSB or asbench file, or a trace, to a workload", Text: convertText,
-				Example: "headroom-loadgen convert workloada.properties -o mine.yaml", Make: convertVerb},
-			{Name: "device", Args: "[DEVICE]", About: "test a storage device, or import results of fio or ACT", Text: deviceText,
+				Example: "headroom-loadgen workloads ycsb-b > mine.yaml", Make: workloadsCommand},
+			{Name: "capture", Args: "SERVER", About: "record the traffic of Redis or Valkey as a trace for --replay", Text: captureHelp,
+				Example: "headroom-loadgen capture redis://10.0.0.1:6379 --duration 30s -o cache.csv.zst",
+				Saves:   true, Make: captureCommand},
+			{Name: "convert", Args: "FILE", About: "convert a YCSB or asbench file, or a trace, to a workload", Text: convertHelp,
+				Example: "headroom-loadgen convert workloada.properties -o mine.yaml", Make: convertCommand},
+			{Name: "device", Args: "[DEVICE]", About: "test a storage device, or import results of fio or ACT", Text: deviceHelp,
 				Example: `headroom-loadgen device /data/trial --size 8GiB
-headroom-loadgen device --import-fio fio.json --profile ours.yaml`, Saves: true, Make: deviceVerb},
+headroom-loadgen device --import-fio fio.json --profile ours.yaml`, Saves: true, Make: deviceCommand},
 		},
 	}
 }
 
-func kinds() map[string]command.Kind {
+func argumentKinds() map[string]command.Kind {
 	return map[string]command.Kind{
 		"WORKLOAD": {Text: "a workload file, a requirements file of the planner, or one of ", Words: workloads.Names, Path: command.Files},
 		"RUN":      {Text: "the run folder of a shard", Path: command.Dirs},
@@ -91,13 +93,13 @@ func kinds() map[string]command.Kind {
 		"TARGET": {Words: func() []string {
 			return strings.Fields("quic:// redis:// valkey:// memcached:// aerospike:// device: null")
 		}},
-		"KEY=VALUE": {Words: setKeys},
+		"KEY=VALUE": {Words: setCompletions},
 		"FAULT":     {Words: func() []string { return study.Drills }},
 	}
 }
 
-// setKeys returns the completions of --set: each key of a workload, followed by "=".
-func setKeys() []string {
+// setCompletions returns the completions of --set: each key of a workload, followed by "=".
+func setCompletions() []string {
 	var list []string
 	for _, k := range workloads.Keys() {
 		list = append(list, k+"=")

@@ -113,7 +113,7 @@ func (p *progress) Bulk(verb string) func(drive.BulkProgress) {
 		p.mu.Unlock()
 		if !quiet {
 			p.Statusf("%s %d of %d records (%.0f %%), %s left", verb, b.Done, b.Total, 100*float64(b.Done)/float64(max(b.Total, 1)),
-				round(b.Left))
+				roundToSecond(b.Left))
 		}
 	}
 }
@@ -127,12 +127,12 @@ func (p *progress) Second(r drive.Progress) {
 	}
 	if p.send(live.Second{Warmup: r.Second < 0, Elapsed: r.Elapsed, Left: r.Left, OK: r.OK, Failed: r.Failed, InDoubt: r.InDoubt,
 		P50US: r.P50US, P99US: r.P99US, InFlight: r.InFlight, Findings: findings}) {
-		p.send(p.nodes.second(time.Now()))
+		p.send(p.nodes.rows(time.Now()))
 		return
 	}
 	switch {
 	case r.Second < 0:
-		p.Statusf("warm-up, %s to go", round(max(0, -r.Elapsed)))
+		p.Statusf("warm-up, %s to go", roundToSecond(max(0, -r.Elapsed)))
 		return
 	case r.Left == 0 && r.OK+r.Failed+r.InDoubt == 0:
 		return
@@ -145,7 +145,7 @@ func (p *progress) Second(r drive.Progress) {
 		extra += ", AUDIT: " + findings
 	}
 	p.Statusf("%4ds %9v  p50 %s  p99 %s%s  in flight %d, %s left", r.Second+1, units.Rate(r.OK), units.Micros(r.P50US),
-		units.Micros(r.P99US), extra, r.InFlight, round(r.Left))
+		units.Micros(r.P99US), extra, r.InFlight, roundToSecond(r.Left))
 }
 
 // maxErrorsPrinted bounds the different errors that are printed while a command runs.
@@ -172,10 +172,10 @@ func (p *progress) Event(e testbed.Event) {
 	}
 }
 
-func round(d time.Duration) time.Duration { return d.Round(time.Second) }
+func roundToSecond(d time.Duration) time.Duration { return d.Round(time.Second) }
 
 // Sample updates the panel's row of a node.
-func (p *progress) Sample(s testbed.Sample) { p.nodes.sample(s) }
+func (p *progress) Sample(s testbed.Sample) { p.nodes.recordSample(s) }
 
 // Connected adds the client's view of the nodes to the panel.
-func (p *progress) Connected(t target.Target) { p.nodes.follow(t) }
+func (p *progress) Connected(t target.Target) { p.nodes.followTarget(t) }

@@ -22,8 +22,8 @@ import (
 // minSpeed and maxSpeed bound --speed.
 const minSpeed, maxSpeed = 1e-6, 1e6
 
-// addReplay adds the flags of a replay. speedUsage describes --speed.
-func addReplay(f *pflag.FlagSet, r *rawFlags, speedUsage string) {
+// addReplayFlags adds the flags of a replay. speedUsage describes --speed.
+func addReplayFlags(f *pflag.FlagSet, r *rawFlags, speedUsage string) {
 	f.StringVar(&r.replay, "replay", "", "replay the requests in `FILE` instead of a workload: a capture, Redis MONITOR output, or a Twitter or Meta cache trace (plain, gzip or zstd)")
 	command.Var(f, &r.speed, "speed", "1", speedUsage, command.Between(func(s string) (float64, error) {
 		return units.ParseNumber(strings.TrimSuffix(s, "x"))

@@ -9,8 +9,8 @@ import (
 	"headroom/workloads/convert"
 )
 
-// namespacesKey matches the key that every requirements file has, and no workload.
-var namespacesKey = regexp.MustCompile(`(?m)^[^#]*\bnamespaces["']?\s*:`)
+// namespacesKeyPattern matches the key that every requirements file has, and no workload.
+var namespacesKeyPattern = regexp.MustCompile(`(?m)^[^#]*\bnamespaces["']?\s*:`)
 
 // loadWorkload reads a shipped workload, a workload file or a requirements file.
 func (o *options) loadWorkload(name string) error {
@@ -18,7 +18,7 @@ func (o *options) loadWorkload(name string) error {
 	if err != nil {
 		return err
 	}
-	if o.Workload, err = workloads.Parse(file, b); err == nil || !namespacesKey.Match(b) {
+	if o.Workload, err = workloads.Parse(file, b); err == nil || !namespacesKeyPattern.Match(b) {
 		return err
 	}
 	r, err := requirements.Parse(file, b)

@@ -100,14 +100,14 @@ func runWith(ctx context.Context, spec Spec, obs Observer, runLoad loadRunner) (
 	for _, l := range spec.Limits {
 		q.doc.Limits = append(q.doc.Limits, l.String())
 	}
-	remove, err := q.open()
+	remove, err := q.openDevice()
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
 	defer func() { err = errors.Join(err, q.dev.Close()) }()
 	q.spec.Load.Align = q.dev.BlockSize()
-	if err := q.check(); err != nil {
+	if err := q.checkLoadFits(); err != nil {
 		return nil, exit.Usage(err)
 	}
 	if q.w, err = result.Create(spec.Dir); err != nil {
@@ -115,7 +115,7 @@ func runWith(ctx context.Context, spec Spec, obs Observer, runLoad loadRunner) (
 	}
 	var report *device.Report
 	if err = q.prepare(ctx); err == nil {
-		report, err = q.qualify(ctx)
+		report, err = q.runFinal(ctx)
 	}
 	if report != nil {
 		err = errors.Join(err, q.finish(report))
@@ -125,10 +125,10 @@ func runWith(ctx context.Context, spec Spec, obs Observer, runLoad loadRunner) (
 	return &Result{q.doc, report, units.Bytes(q.spec.Load.ReadSize())}, errors.Join(err, q.w.Close())
 }
 
-func (q *qualification) status(text string) { q.obs.Statusf("%s", text) }
+func (q *qualification) reportStatus(text string) { q.obs.Statusf("%s", text) }
 
-// check returns an error if the load does not fit the device. It precedes the first write.
-func (q *qualification) check() error {
+// checkLoadFits returns an error if the load does not fit the device. It precedes the first write.
+func (q *qualification) checkLoadFits() error {
 	load := q.spec.Load
 	if load.Rate == 0 {
 		load.Rate = 1 // the search will choose it
@@ -143,9 +143,9 @@ func (q *qualification) check() error {
 	return nil
 }
 
-// open opens the device and collects the facts about it. It returns a function that removes a
+// openDevice opens the device and collects the facts about it. It returns a function that removes a
 // file that it created.
-func (q *qualification) open() (remove func(), err error) {
+func (q *qualification) openDevice() (remove func(), err error) {
 	o := &q.spec
 	remove = func() {}
 	backing, opts := o.Path, disk.Options{Size: int64(o.Size)}
@@ -194,7 +194,7 @@ func (q *qualification) open() (remove func(), err error) {
 // prepare fills the device, detects its class and measures its profile.
 func (q *qualification) prepare(ctx context.Context) error {
 	if _, emulated := q.dev.(*emulate.Device); !q.spec.Filled && !emulated {
-		if err := device.Fill(ctx, q.dev, q.spec.Seed, q.status); err != nil {
+		if err := device.Fill(ctx, q.dev, q.spec.Seed, q.reportStatus); err != nil {
 			return fmt.Errorf("fill the device: %w", err)
 		}
 	}
@@ -205,7 +205,7 @@ func (q *qualification) prepare(ctx context.Context) error {
 	if !q.spec.Fit || q.dilation != 1 { // a dilated device already has a profile
 		return nil
 	}
-	p, err := device.Measure(ctx, q.dev, q.spec.Load, q.status)
+	p, err := device.Measure(ctx, q.dev, q.spec.Load, q.reportStatus)
 	if err != nil {
 		return fmt.Errorf("measure the device: %w", err)
 	}

@@ -22,24 +22,24 @@ const (
 	maxReductions = 3
 )
 
-// qualify makes the final run, at the given rate or at the highest rate that meets the limits.
-func (q *qualification) qualify(ctx context.Context) (*device.Report, error) {
+// runFinal makes the final run, at the given rate or at the highest rate that meets the limits.
+func (q *qualification) runFinal(ctx context.Context) (*device.Report, error) {
 	if q.spec.Load.Rate > 0 {
-		return q.drive(ctx, q.spec.Load.Rate, q.spec.Duration, true)
+		return q.runOnce(ctx, q.spec.Load.Rate, q.spec.Duration, true)
 	}
 	rate, err := q.search(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for range maxReductions {
-		report, err := q.drive(ctx, rate, q.spec.Duration, true)
+		report, err := q.runOnce(ctx, rate, q.spec.Duration, true)
 		if err != nil || report.Passed || ctx.Err() != nil {
 			return report, err
 		}
 		q.recordStep(rate, report)
 		rate *= 0.9
 	}
-	return q.drive(ctx, rate, q.spec.Duration, true)
+	return q.runOnce(ctx, rate, q.spec.Duration, true)
 }
 
 // search returns the highest rate that meets the limits for the length of a step. If even the
@@ -47,7 +47,7 @@ func (q *qualification) qualify(ctx context.Context) (*device.Report, error) {
 func (q *qualification) search(ctx context.Context) (float64, error) {
 	b := ratesearch.Bracket{Min: minSearchRate, Resolution: searchResolution, Linear: true}
 	for rate, more := b.Min, true; more; rate, more = b.Next() {
-		report, err := q.drive(ctx, rate, q.spec.Step, false)
+		report, err := q.runOnce(ctx, rate, q.spec.Step, false)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return 0, err
 		}
@@ -81,8 +81,8 @@ func (q *qualification) recordStep(rate float64, r *device.Report) {
 	q.obs.Logf("%9v  %s", units.Rate(rate), word)
 }
 
-// drive runs the load once. Only a final run is written to the run folder.
-func (q *qualification) drive(ctx context.Context, rate float64, length time.Duration, final bool) (*device.Report, error) {
+// runOnce runs the load once. Only a final run is written to the run folder.
+func (q *qualification) runOnce(ctx context.Context, rate float64, length time.Duration, final bool) (*device.Report, error) {
 	load := q.spec.Load
 	load.Rate = rate / q.dilation
 	cfg := device.Config{

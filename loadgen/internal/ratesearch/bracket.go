@@ -3,10 +3,10 @@ package ratesearch
 import "math"
 
 const (
-	// growth multiplies the rate until a rate fails, and shrink divides it until a rate passes.
+	// growthFactor multiplies the rate until a rate fails, and shrink divides it until a rate passes.
 	// The way down is faster, because the backlog of each failed probe takes time to drain.
-	growth = 2.0
-	shrink = 4.0
+	growthFactor = 2.0
+	shrinkFactor = 4.0
 )
 
 // Bracket is the core of every rate search. It doubles the rate until a rate fails, or lowers it
@@ -27,11 +27,11 @@ type Bracket struct {
 func (b *Bracket) Next() (rate float64, ok bool) {
 	switch {
 	case b.Low == 0:
-		return b.High / shrink, b.High/shrink >= b.Min
+		return b.High / shrinkFactor, b.High/shrinkFactor >= b.Min
 	case b.High == 0 && b.Max > 0:
-		return min(b.Low*growth, b.Max), b.Low < b.Max
+		return min(b.Low*growthFactor, b.Max), b.Low < b.Max
 	case b.High == 0:
-		return b.Low * growth, true
+		return b.Low * growthFactor, true
 	case b.High/b.Low <= 1+b.Resolution:
 		return 0, false
 	case b.Linear:

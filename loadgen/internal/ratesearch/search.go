@@ -22,9 +22,9 @@ const (
 	minRate = 1.0
 	// maxSteps bounds a search whose outcomes contradict each other.
 	maxSteps = 64
-	// The nth failed confirmation multiplies the rate by backoff^n. The steps grow because a rate
+	// The nth failed confirmation multiplies the rate by backoffFactor^n. The steps grow because a rate
 	// that passes for seconds may be far above the rate that passes for a minute.
-	backoff          = 0.92
+	backoffFactor    = 0.92
 	maxConfirmations = 6
 	// The hysteresis check overloads the target with overloadShare of the lowest rate that failed,
 	// and then returns to recoveryShare of the result.
@@ -65,7 +65,7 @@ type Search struct {
 	rate    float64 // the rate of the current step
 	bracket Bracket // includes undecided probes
 
-	held         []float64 // the rates that passed or leaned towards passing
+	likelyPassed []float64 // the rates that passed or leaned towards passing
 	passed       []float64 // the rates that were decided to pass
 	lowestFailed float64   // the lowest rate that was decided to fail; 0 means none
 
@@ -74,7 +74,7 @@ type Search struct {
 
 	steps               int
 	failedConfirmations int
-	ceiling             bool // the generator or Config.Max kept the rate from rising
+	hitCeiling          bool // the generator or Config.Max kept the rate from rising
 
 	// Confirmed is set once a rate has passed the confirmation.
 	Confirmed bool
@@ -147,7 +147,7 @@ func (s *Search) expectedTime(length time.Duration) time.Duration {
 // is the more likely one.
 func (s *Search) Done(outcome, lean result.Outcome) {
 	if outcome == result.GeneratorLimited {
-		s.ceiling = true
+		s.hitCeiling = true
 		outcome, lean = result.Undecided, result.Fails
 	}
 	switch s.phase {
@@ -166,10 +166,10 @@ func (s *Search) Done(outcome, lean result.Outcome) {
 	}
 	held := outcome == result.Holds || outcome == result.Undecided && lean == result.Holds
 	if held {
-		s.held = append(s.held, s.rate)
+		s.likelyPassed = append(s.likelyPassed, s.rate)
 		s.bracket.Low = max(s.bracket.Low, s.rate)
 	} else {
-		s.bracket.Low, s.bracket.High = highestBelow(s.held, s.rate), s.rate
+		s.bracket.Low, s.bracket.High = highestBelow(s.likelyPassed, s.rate), s.rate
 	}
 	if s.phase == result.PhaseConfirm {
 		s.finishConfirmation(held)
@@ -190,7 +190,7 @@ func (s *Search) chooseProbe() {
 	case b.Low == 0: // even the lowest rate failed
 		s.phase = phaseDone
 	default:
-		s.ceiling = s.ceiling || b.High == 0
+		s.hitCeiling = s.hitCeiling || b.High == 0
 		s.startConfirmation()
 	}
 }
@@ -211,7 +211,7 @@ func (s *Search) finishConfirmation(held bool) {
 		return
 	}
 	s.failedConfirmations++
-	s.rate *= math.Pow(backoff, float64(s.failedConfirmations))
+	s.rate *= math.Pow(backoffFactor, float64(s.failedConfirmations))
 	if s.failedConfirmations == maxConfirmations || s.rate < minRate {
 		s.phase = phaseDone
 	}
@@ -221,7 +221,7 @@ func (s *Search) finishConfirmation(held bool) {
 // Otherwise it ends the search.
 func (s *Search) startHysteresis() {
 	s.phase = phaseDone
-	if s.cfg.Hysteresis && s.bracket.High > 0 && s.Answer() > 0 && !s.ceiling {
+	if s.cfg.Hysteresis && s.bracket.High > 0 && s.Answer() > 0 && !s.hitCeiling {
 		s.phase, s.rate = result.PhaseUp, s.bracket.High*overloadShare
 	}
 }
@@ -240,7 +240,7 @@ func (s *Search) Answer() float64 {
 func (s *Search) Interval() (low, high float64) { return s.Answer(), s.lowestFailed }
 
 // Ceiling reports whether the generator or Config.Max, not the target, kept the rate from rising.
-func (s *Search) Ceiling() bool { return s.ceiling }
+func (s *Search) Ceiling() bool { return s.hitCeiling }
 
 // highestBelow returns the highest rate that is less than limit, or 0.
 func highestBelow(rates []float64, limit float64) (highest float64) {

@@ -29,8 +29,8 @@ import (
 // records of each batch by token, and Completed receives a value for each operation.
 type Recorder struct {
 	target.Lane
-	mu        sync.Mutex // guards ends and Items
-	ends      map[uint64]target.Result
+	mu        sync.Mutex // guards results and Items
+	results   map[uint64]target.Result
 	Items     map[uint64][]target.Result
 	Completed chan struct{}
 }
@@ -38,7 +38,7 @@ type Recorder struct {
 // NewRecorder opens a lane that is closed when the test ends.
 func NewRecorder(t *testing.T, to target.Target, inFlight int) *Recorder {
 	t.Helper()
-	d := &Recorder{ends: map[uint64]target.Result{}, Items: map[uint64][]target.Result{}, Completed: make(chan struct{}, 1<<16)}
+	d := &Recorder{results: map[uint64]target.Result{}, Items: map[uint64][]target.Result{}, Completed: make(chan struct{}, 1<<16)}
 	var err error
 	d.Lane, err = to.NewLane(inFlight, func(r *target.Result) {
 		kept := *r
@@ -49,10 +49,10 @@ func NewRecorder(t *testing.T, to target.Target, inFlight int) *Recorder {
 			d.Items[r.Token] = append(d.Items[r.Token], kept)
 			return
 		}
-		if _, twice := d.ends[r.Token]; twice {
+		if _, twice := d.results[r.Token]; twice {
 			t.Errorf("operation %d completed twice", r.Token)
 		}
-		d.ends[r.Token] = kept
+		d.results[r.Token] = kept
 		d.Completed <- struct{}{}
 	})
 	if err != nil {
@@ -81,7 +81,7 @@ func (d *Recorder) Await(t *testing.T, token uint64) target.Result {
 	limit := time.After(2 * time.Minute) // longer than any budget
 	for {
 		d.mu.Lock()
-		r, ok := d.ends[token]
+		r, ok := d.results[token]
 		d.mu.Unlock()
 		if ok {
 			return r

@@ -13,8 +13,8 @@ import (
 	"headroom/loadgen/target"
 )
 
-// fakeQueue limits the operations that one lane of a Fake queues during a stall.
-const fakeQueue = 1 << 16
+// fakeQueueLimit limits the operations that one lane of a Fake queues during a stall.
+const fakeQueueLimit = 1 << 16
 
 // ErrInjected is the error of every operation that a Fake fails on purpose.
 var ErrInjected = errors.New("fake: injected fault")
@@ -40,7 +40,7 @@ type Fake struct {
 	Judge func(op *target.Op) Fate
 
 	mu       sync.Mutex // guards all below; no callback is made under it
-	now      map[uint64][]byte
+	current  map[uint64][]byte
 	previous map[uint64][]byte
 	counters map[uint64]int64 // part of the record: a write or delete resets it
 	// hashes holds the current and the previous value of each field.
@@ -58,7 +58,7 @@ type fakeLane struct {
 // NewFake returns an empty store.
 func NewFake() *Fake {
 	return &Fake{
-		now:      map[uint64][]byte{},
+		current:  map[uint64][]byte{},
 		previous: map[uint64][]byte{},
 		counters: map[uint64]int64{},
 		hashes:   map[uint64]map[uint16][2][]byte{},
@@ -104,7 +104,7 @@ func (f *Fake) release() {
 	f.mu.Unlock()
 	for _, b := range all {
 		for i := range b.ops {
-			b.l.answer(&b.ops[i])
+			b.l.respond(&b.ops[i])
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (f *Fake) release() {
 func (f *Fake) Drop(key uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.now, key)
+	delete(f.current, key)
 	delete(f.hashes, key)
 	delete(f.counters, key)
 }
@@ -124,7 +124,7 @@ func (l *fakeLane) Submit(op *target.Op) error {
 	if l.f.stalled != nil {
 		defer l.f.mu.Unlock()
 		l.f.stalled()
-		if len(l.waiting) == fakeQueue {
+		if len(l.waiting) == fakeQueueLimit {
 			return target.ErrFull
 		}
 		var held target.Op
@@ -133,11 +133,11 @@ func (l *fakeLane) Submit(op *target.Op) error {
 		return nil
 	}
 	l.f.mu.Unlock()
-	l.answer(op)
+	l.respond(op)
 	return nil
 }
 
-func (l *fakeLane) answer(op *target.Op) {
+func (l *fakeLane) respond(op *target.Op) {
 	r := target.Result{Token: op.Token, Outcome: target.OK}
 	if op.Kind == target.BatchRead || op.Kind == target.BatchWrite {
 		one := target.Op{Kind: target.Read, TTL: op.TTL}
@@ -192,25 +192,25 @@ func (f *Fake) execute(op *target.Op, r *target.Result) {
 	case target.Write:
 		if fate != LoseWrite {
 			delete(f.counters, op.Key)
-			f.previous[op.Key] = f.now[op.Key]
-			f.now[op.Key] = append([]byte{}, op.Value...)
+			f.previous[op.Key] = f.current[op.Key]
+			f.current[op.Key] = append([]byte{}, op.Value...)
 		}
 	case target.Operate:
 		if r.Count = f.counters[op.Key] + 1; fate != LoseWrite {
 			f.counters[op.Key] = r.Count
 		}
 	case target.Scan:
-		r.Count = int64(min(op.ScanLen, len(f.now)))
+		r.Count = int64(min(op.ScanLen, len(f.current)))
 	case target.Touch:
-		if f.now[op.Key] == nil && f.hashes[op.Key] == nil && r.Outcome == target.OK {
+		if f.current[op.Key] == nil && f.hashes[op.Key] == nil && r.Outcome == target.OK {
 			r.Outcome = target.NotFound
 		}
 	case target.Delete:
-		if _, ok := f.now[op.Key]; !ok && f.hashes[op.Key] == nil && r.Outcome == target.OK {
+		if _, ok := f.current[op.Key]; !ok && f.hashes[op.Key] == nil && r.Outcome == target.OK {
 			r.Outcome = target.NotFound
 		}
 		if fate != LoseWrite {
-			delete(f.now, op.Key)
+			delete(f.current, op.Key)
 			delete(f.hashes, op.Key)
 			delete(f.counters, op.Key)
 		}
@@ -219,7 +219,7 @@ func (f *Fake) execute(op *target.Op, r *target.Result) {
 
 func (f *Fake) read(key uint64, fate Fate, r *target.Result) {
 	r.Count = f.counters[key]
-	if r.Value = fate.apply(f.now[key], f.previous[key]); r.Value == nil {
+	if r.Value = fate.apply(f.current[key], f.previous[key]); r.Value == nil {
 		r.Outcome = target.NotFound
 	}
 }
