@@ -54,24 +54,24 @@ func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // Address is a target's address as the user gave it. It prints with its secrets masked.
 type Address struct {
-	shown string
-	whole Secret
+	masked string
+	raw    Secret
 }
 
 // New returns the Address for text.
 func New(text string) Address {
-	return Address{shown: mask(text, addressSecrets(text)), whole: NewSecret(text)}
+	return Address{masked: mask(text, addressSecrets(text)), raw: NewSecret(text)}
 }
 
 // Reveal returns the original address, including its secrets.
-func (a Address) Reveal() string { return a.whole.Reveal() }
+func (a Address) Reveal() string { return a.raw.Reveal() }
 
 // String returns the text with its password masked.
-func (a Address) String() string { return a.shown }
+func (a Address) String() string { return a.masked }
 
 // Format implements fmt.Formatter: %q quotes, every other verb prints String.
 func (a Address) Format(f fmt.State, verb rune) {
-	text := a.shown
+	text := a.masked
 	if verb == 'q' {
 		text = strconv.Quote(text)
 	}
@@ -79,7 +79,7 @@ func (a Address) Format(f fmt.State, verb rune) {
 }
 
 // MarshalText implements encoding.TextMarshaler.
-func (a Address) MarshalText() ([]byte, error) { return []byte(a.shown), nil }
+func (a Address) MarshalText() ([]byte, error) { return []byte(a.masked), nil }
 
 // Words is a command line that is stored in a JSON document. Its secrets are masked both when it is
 // marshalled and when it is unmarshalled.
@@ -107,10 +107,10 @@ func (w *Words) UnmarshalJSON(text []byte) error {
 type Text string
 
 // MarshalText implements encoding.TextMarshaler.
-func (t Text) MarshalText() ([]byte, error) { return []byte(New(string(t)).shown), nil }
+func (t Text) MarshalText() ([]byte, error) { return []byte(New(string(t)).masked), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (t *Text) UnmarshalText(text []byte) error {
-	*t = Text(New(string(text)).shown)
+	*t = Text(New(string(text)).masked)
 	return nil
 }

@@ -9,23 +9,23 @@ import (
 )
 
 var (
-	// scheme matches the start of a URL.
-	scheme = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://`)
-	// flagName matches "--flag=" before a value.
-	flagName = regexp.MustCompile(`^-[-\w]+=`)
-	// secretSetting matches the key of a secret in a URL's query, in a connection string such as
+	// schemePattern matches the start of a URL.
+	schemePattern = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://`)
+	// flagPrefixPattern matches "--flag=" before a value.
+	flagPrefixPattern = regexp.MustCompile(`^-[-\w]+=`)
+	// secretKeyPattern matches the key of a secret in a URL's query, in a connection string such as
 	// "host:6380,password=…", or in "--set requirepass=…".
-	secretSetting = regexp.MustCompile(`(?i)[?&][^=&?]*(?:pass|pwd|secret|token|auth|key|sig|credential)[^=&?]*=|` +
+	secretKeyPattern = regexp.MustCompile(`(?i)[?&][^=&?]*(?:pass|pwd|secret|token|auth|key|sig|credential)[^=&?]*=|` +
 		`(?:^|[,;/#\s])[\w.-]*(?:pass|passwd|password|pwd|secret|token|auth)=`)
-	// nextSetting matches the start of another setting, which ends a secret one.
-	nextSetting = regexp.MustCompile(`&[A-Za-z_-]+=`)
-	// bareLogin matches an address with credentials but no scheme: "password@host:port" or
+	// nextSettingPattern matches the start of another setting, which ends a secret one.
+	nextSettingPattern = regexp.MustCompile(`&[A-Za-z_-]+=`)
+	// bareLoginPattern matches an address with credentials but no scheme: "password@host:port" or
 	// "user:password@host". It does not match a device such as "emulated:nvme@4" or an image digest.
-	bareLogin = regexp.MustCompile(`^\S+@[^@/\s]+:[0-9]+([/?,][^@]*)?$|^[^:/@=\s]*:.*@[A-Za-z\[][^@/:\s]*([/?][^@]*)?$|^[^:/@=\s]*:.*@[0-9]+(\.[0-9]+){3}([/?][^@]*)?$`)
-	// badPort matches "user:password" in a URL that lacks the "@host".
-	badPort = regexp.MustCompile(`^[^:/?\[,]*:[0-9]*[^0-9,/?:][^,]*$`)
-	// execFault matches a fault that runs a shell command. Its groups are the program and the time.
-	execFault = regexp.MustCompile(`(?s)^\s*exec\s+([\w./-]+(?:\s+|$))?.*?(\s*@[0-9][0-9a-zµ.]*%?\s*)?$`)
+	bareLoginPattern = regexp.MustCompile(`^\S+@[^@/\s]+:[0-9]+([/?,][^@]*)?$|^[^:/@=\s]*:.*@[A-Za-z\[][^@/:\s]*([/?][^@]*)?$|^[^:/@=\s]*:.*@[0-9]+(\.[0-9]+){3}([/?][^@]*)?$`)
+	// loginWithoutHostPattern matches "user:password" in a URL that lacks the "@host".
+	loginWithoutHostPattern = regexp.MustCompile(`^[^:/?\[,]*:[0-9]*[^0-9,/?:][^,]*$`)
+	// execFaultPattern matches a fault that runs a shell command. Its groups are the program and the time.
+	execFaultPattern = regexp.MustCompile(`(?s)^\s*exec\s+([\w./-]+(?:\s+|$))?.*?(\s*@[0-9][0-9a-zµ.]*%?\s*)?$`)
 )
 
 // span is the position of a secret in a text.
@@ -41,7 +41,7 @@ func addressSecrets(text string) (spans []span) {
 		return nil
 	}
 	start := 0
-	if m := scheme.FindStringIndex(text); m != nil && !strings.ContainsAny(text[:m[0]], ":@") {
+	if m := schemePattern.FindStringIndex(text); m != nil && !strings.ContainsAny(text[:m[0]], ":@") {
 		start = m[1]
 	}
 	rest := text[start:]
@@ -51,7 +51,7 @@ func addressSecrets(text string) (spans []span) {
 		return []span{{start, len(text)}}
 	case at >= 0:
 		spans = []span{{start + strings.IndexByte(rest[:at], ':') + 1, start + at}}
-	case start > 0 && len(settings) == 0 && badPort.MatchString(rest):
+	case start > 0 && len(settings) == 0 && loginWithoutHostPattern.MatchString(rest):
 		spans = []span{{start + strings.IndexByte(rest, ':') + 1, len(text)}}
 	}
 	return append(spans, settings...)
@@ -60,12 +60,12 @@ func addressSecrets(text string) (spans []span) {
 // settingSecrets finds the values of secret settings in text, from start on.
 func settingSecrets(text string, start int) (spans []span) {
 	for {
-		key := secretSetting.FindStringIndex(text[start:])
+		key := secretKeyPattern.FindStringIndex(text[start:])
 		if key == nil {
 			return spans
 		}
 		s := span{start + key[1], len(text)}
-		if next := nextSetting.FindStringIndex(text[s.from:]); next != nil {
+		if next := nextSettingPattern.FindStringIndex(text[s.from:]); next != nil {
 			s.to = s.from + next[0]
 		}
 		spans, start = append(spans, s), s.to
@@ -73,14 +73,14 @@ func settingSecrets(text string, start int) (spans []span) {
 }
 
 // HasSecretSetting reports whether an address has a setting such as "?password=…".
-func HasSecretSetting(text string) bool { return secretSetting.MatchString(text) }
+func HasSecretSetting(text string) bool { return secretKeyPattern.MatchString(text) }
 
 // wordSecrets finds the secrets in a word of a command line, given the word before it. The
 // arguments of an exec fault count as a secret, because any of them may be a password.
 func wordSecrets(previous, word string) (spans []span) {
-	name := flagName.FindString(word)
+	name := flagPrefixPattern.FindString(word)
 	value := word[len(name):]
-	switch exec := execFault.FindStringSubmatchIndex(value); {
+	switch exec := execFaultPattern.FindStringSubmatchIndex(value); {
 	case exec != nil:
 		s := span{max(exec[3], strings.Index(value, "exec")+len("exec ")), len(value)}
 		if exec[4] >= 0 {
@@ -89,7 +89,7 @@ func wordSecrets(previous, word string) (spans []span) {
 		if s.from < s.to {
 			spans = []span{s}
 		}
-	case cmp.Or(name, previous+"=") == "--target=" || scheme.MatchString(value) || bareLogin.MatchString(value):
+	case cmp.Or(name, previous+"=") == "--target=" || schemePattern.MatchString(value) || bareLoginPattern.MatchString(value):
 		spans = addressSecrets(value)
 	default:
 		spans = settingSecrets(value, 0)

@@ -29,13 +29,13 @@ const (
 	// maxResponse bounds an HTTP response that the agent relays.
 	maxResponse = 4 << 20
 
-	sessionPrefix = "headroom-run-"
-	lockFile      = "lock" // locked while the session's agent is running
-	keptFile      = "kept" // after Keep, the agent exits when this file is removed
-	podSession    = "session"
-	logSuffix     = ".log"
-	firewallFile  = "firewall" // exists if the session has created its nftables table
-	devicesFile   = "devices"  // lists the session's directories on other file systems
+	sessionPrefix  = "headroom-run-"
+	lockFile       = "lock" // locked while the session's agent is running
+	keepMarkerFile = "kept" // after Keep, the agent exits when this file is removed
+	podSession     = "session"
+	logSuffix      = ".log"
+	firewallFile   = "firewall" // exists if the session has created its nftables table
+	devicesFile    = "devices"  // lists the session's directories on other file systems
 )
 
 // ServeConfig configures an agent.
@@ -115,7 +115,7 @@ func Serve(ctx context.Context, cfg ServeConfig) error {
 		err = conn.wait(ctx)
 	}
 	_, unblock := s.firewall.remove()
-	for s.kept.Load() && exists(filepath.Join(s.dir, keptFile)) && ctx.Err() == nil {
+	for s.kept.Load() && exists(filepath.Join(s.dir, keepMarkerFile)) && ctx.Err() == nil {
 		time.Sleep(250 * time.Millisecond)
 	}
 	if errors.Is(err, io.EOF) {
@@ -333,7 +333,7 @@ var httpClient = &http.Client{Timeout: time.Second, Transport: &http.Transport{D
 // Keep lets the session's processes and files outlive the connection, until Purge.
 func (s *service) Keep(_ struct{}, _ *struct{}) error {
 	s.kept.Store(true)
-	return os.WriteFile(filepath.Join(s.dir, keptFile), nil, 0o600)
+	return os.WriteFile(filepath.Join(s.dir, keepMarkerFile), nil, 0o600)
 }
 
 // Purge removes the kept and the abandoned sessions in the working directory, and the cached
@@ -351,7 +351,7 @@ func (s *service) Purge(nftCommand []string, removed *int) error {
 				_, _ = nft(nftCommand, "", "delete", "table", "inet", tableOf(dir)) // absent after a heal
 			}
 			err = errors.Join(err, removeSession(dir), lock.Close())
-		} else if os.Remove(filepath.Join(dir, keptFile)) != nil {
+		} else if os.Remove(filepath.Join(dir, keepMarkerFile)) != nil {
 			inUse = true
 			continue
 		}

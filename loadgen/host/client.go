@@ -18,8 +18,8 @@ import (
 const (
 	// clockWindow is the number of recent pings from which the fastest is used for the clock offset.
 	// In 30 s, a drift of 50 ppm adds 1.5 ms.
-	clockWindow = 30
-	firstPings  = 5
+	clockWindow  = 30
+	initialPings = 5
 	// maxSamples is a week of usage samples.
 	maxSamples = 7 * 24 * 3600
 )
@@ -83,7 +83,7 @@ func dial(ctx context.Context, h Host, e Entry, programs *Programs, lost func(er
 // open starts the procedure calls on a stream, and samples the host until the connection ends.
 func (a *Agent) open(ctx context.Context, stream *Stream, lost func(error)) (*connection, error) {
 	leased := newLeasedConn(stream.out, stream.in)
-	leased.silent.Store(-int64(stream.startup / time.Second))
+	leased.silentSeconds.Store(-int64(stream.startupTimeout / time.Second))
 	c := &connection{stream: stream, rpc: rpc.NewClient(leased), ended: make(chan struct{})}
 	var started atomic.Bool // until then, open returns the failure instead of calling lost
 	var alive context.Context
@@ -91,9 +91,9 @@ func (a *Agent) open(ctx context.Context, stream *Stream, lost func(error)) (*co
 	c.wg.Go(func() {
 		err := leased.wait(alive)
 		if alive.Err() == nil {
-			stream.end(time.Second)
+			stream.shutDown(time.Second)
 		}
-		c.err = fmt.Errorf("lost the connection to %s (%s)", a.Name, stream.cause(err))
+		c.err = fmt.Errorf("lost the connection to %s (%s)", a.Name, stream.explainError(err))
 		if alive.Err() == nil && started.Load() {
 			lost(c.err)
 		}
@@ -101,13 +101,13 @@ func (a *Agent) open(ctx context.Context, stream *Stream, lost func(error)) (*co
 	})
 	info := new(Info)
 	err := c.call(ctx, "Agent.Describe", struct{}{}, info)
-	for i := 0; i < firstPings && err == nil; i++ {
+	for i := 0; i < initialPings && err == nil; i++ {
 		_, err = c.ping(ctx)
 	}
 	if err != nil {
 		c.close(0)
 		return nil, fmt.Errorf("the agent did not start: %w; %s",
-			err, cmp.Or(stream.remedy, "dir must be on a file system that allows execution"))
+			err, cmp.Or(stream.advice, "dir must be on a file system that allows execution"))
 	}
 	c.info = *info
 	started.Store(true)
@@ -125,7 +125,7 @@ func (a *Agent) close(grace time.Duration) { a.connection().close(grace) }
 
 func (c *connection) close(grace time.Duration) {
 	c.cancel()
-	c.stream.end(grace)
+	c.stream.shutDown(grace)
 	c.wg.Wait()
 }
 
@@ -187,7 +187,7 @@ func (a *Agent) monitor(ctx context.Context, conn *connection) {
 				return
 			}
 			if last != nil && c.At.After(last.At) && len(a.samples) < maxSamples {
-				a.samples = append(a.samples, Sample{at, c.since(last)})
+				a.samples = append(a.samples, Sample{at, c.usageSince(last)})
 			}
 			last = c
 		})
@@ -208,7 +208,7 @@ func (c *connection) clock() Clock {
 	return slices.MinFunc(c.clocks, func(x, y Clock) int { return cmp.Compare(x.Error, y.Error) })
 }
 
-func (a *Agent) local(t time.Time) time.Time { return t.Add(-a.Clock().Offset) }
+func (a *Agent) toLocalTime(t time.Time) time.Time { return t.Add(-a.Clock().Offset) }
 
 // TakeSamples returns the usage samples since the previous call.
 func (a *Agent) TakeSamples() (list []Sample) {
@@ -218,17 +218,17 @@ func (a *Agent) TakeSamples() (list []Sample) {
 	return list
 }
 
-// timed calls a procedure that returns the host's time.
-func (a *Agent) timed(ctx context.Context, method string, args any) (time.Time, error) {
+// callForTime calls a procedure that returns the host's time.
+func (a *Agent) callForTime(ctx context.Context, method string, args any) (time.Time, error) {
 	at := new(time.Time)
 	if err := a.Call(ctx, method, args, at); err != nil {
 		return time.Time{}, err
 	}
-	return a.local(*at), nil
+	return a.toLocalTime(*at), nil
 }
 
-// fetch calls a procedure that returns a T.
-func fetch[T any](ctx context.Context, a *Agent, method string, args any) (v T, err error) {
+// callFor calls a procedure that returns a T.
+func callFor[T any](ctx context.Context, a *Agent, method string, args any) (v T, err error) {
 	reply := new(T)
 	if err = a.Call(ctx, method, args, reply); err == nil {
 		v = *reply
@@ -238,17 +238,17 @@ func fetch[T any](ctx context.Context, a *Agent, method string, args any) (v T, 
 
 // Start starts a process and returns the time of its start.
 func (a *Agent) Start(ctx context.Context, c Command) (time.Time, error) {
-	return a.timed(ctx, "Agent.Start", c)
+	return a.callForTime(ctx, "Agent.Start", c)
 }
 
 // Signal signals a process and returns the time of the signal.
 func (a *Agent) Signal(ctx context.Context, name string, sig syscall.Signal) (time.Time, error) {
-	return a.timed(ctx, "Agent.Signal", SignalRequest{name, sig})
+	return a.callForTime(ctx, "Agent.Signal", SignalRequest{name, sig})
 }
 
 // Wait blocks until a process exits and returns its exit code.
 func (a *Agent) Wait(ctx context.Context, name string) (int, error) {
-	return fetch[int](ctx, a, "Agent.Wait", name)
+	return callFor[int](ctx, a, "Agent.Wait", name)
 }
 
 // Log returns the last limit bytes of a process's output.
@@ -258,12 +258,12 @@ func (a *Agent) Log(ctx context.Context, name string, limit int64) ([]byte, erro
 		text := d.files[name+logSuffix]
 		return text[max(0, int64(len(text))-limit):], nil
 	}
-	return fetch[[]byte](ctx, a, "Agent.Log", LogRequest{name, limit})
+	return callFor[[]byte](ctx, a, "Agent.Log", LogRequest{name, limit})
 }
 
 // Get returns the body of an HTTP resource as the host sees it.
 func (a *Agent) Get(ctx context.Context, url string) ([]byte, error) {
-	return fetch[[]byte](ctx, a, "Agent.Get", url)
+	return callFor[[]byte](ctx, a, "Agent.Get", url)
 }
 
 // PutDir copies a local directory to the directory name below Info.Dir.
@@ -281,12 +281,12 @@ func (a *Agent) PutDir(ctx context.Context, local, name string) error {
 
 // Isolate starts a network partition and returns the time of its start.
 func (a *Agent) Isolate(ctx context.Context, r Isolation) (time.Time, error) {
-	return a.timed(ctx, "Agent.Isolate", r)
+	return a.callForTime(ctx, "Agent.Isolate", r)
 }
 
 // Heal ends a network partition.
 func (a *Agent) Heal(ctx context.Context) (Healed, error) {
-	h, err := fetch[Healed](ctx, a, "Agent.Heal", struct{}{})
-	h.At = a.local(h.At)
+	h, err := callFor[Healed](ctx, a, "Agent.Heal", struct{}{})
+	h.At = a.toLocalTime(h.At)
 	return h, err
 }

@@ -22,9 +22,9 @@ import (
 type firewall struct {
 	table string
 
-	mu       sync.Mutex // guards all below, and serializes the nft commands
-	active   *Isolation
-	extended time.Time
+	mu         sync.Mutex // guards all below, and serializes the nft commands
+	active     *Isolation
+	extendedAt time.Time
 }
 
 // Isolation describes a network partition as one host applies it.
@@ -105,7 +105,7 @@ func (s *service) Isolate(r Isolation, at *time.Time) error {
 	if _, err := nft(r.Nft, f.rules(&r), "-f", "-"); err != nil {
 		return err
 	}
-	f.active, f.extended = &r, began
+	f.active, f.extendedAt = &r, began
 	*at = began
 	return nil
 }
@@ -115,14 +115,14 @@ func (f *firewall) extend() {
 	if !f.mu.TryLock() {
 		return
 	}
-	if f.active == nil || time.Since(f.extended) < Lease/4 {
+	if f.active == nil || time.Since(f.extendedAt) < Lease/4 {
 		f.mu.Unlock()
 		return
 	}
 	go func() {
 		defer f.mu.Unlock()
 		if _, err := nft(f.active.Nft, f.elements(f.active), "-f", "-"); err == nil { // else the next ping retries
-			f.extended = time.Now()
+			f.extendedAt = time.Now()
 		}
 	}()
 }

@@ -19,15 +19,15 @@ type Fleet struct {
 
 	pods        *podSet // nil unless the hosts are pods
 	unreachable error
-	lost        context.Context // ends with the first lost connection
-	lose        context.CancelCauseFunc
+	lostCtx     context.Context // ends with the first lost connection
+	reportLoss  context.CancelCauseFunc
 }
 
 // Connect launches the agents of all hosts. Hosts that fail are left out, and Preflight and Purge
 // report them along with all other problems. The caller must Close the fleet.
 func Connect(ctx context.Context, inv *Inventory, programs *Programs) *Fleet {
 	f := &Fleet{Inventory: inv}
-	f.lost, f.lose = context.WithCancelCause(context.Background())
+	f.lostCtx, f.reportLoss = context.WithCancelCause(context.Background())
 	entries := slices.Concat(inv.Nodes, inv.Generators)
 	hostOf := func(_ int, e *Entry) (Host, error) { return inv.host(e) }
 	if inv.Kubernetes != nil {
@@ -52,7 +52,7 @@ func Connect(ctx context.Context, inv *Inventory, programs *Programs) *Fleet {
 			defer func() { <-logins }()
 			h, err := hostOf(i, &e)
 			if err == nil {
-				agents[i], err = dial(ctx, h, e, programs, f.lose)
+				agents[i], err = dial(ctx, h, e, programs, f.reportLoss)
 			}
 			if err != nil {
 				errs[i] = fmt.Errorf("%s: %w", e.Name, err)
@@ -81,12 +81,12 @@ func (f *Fleet) SharesMachine() bool {
 }
 
 // Err returns the cause of the first lost connection, or nil.
-func (f *Fleet) Err() error { return context.Cause(f.lost) }
+func (f *Fleet) Err() error { return context.Cause(f.lostCtx) }
 
 // Bind returns a context that also ends when a connection is lost.
 func (f *Fleet) Bind(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(f.lost, func() { cancel(f.Err()) })
+	stop := context.AfterFunc(f.lostCtx, func() { cancel(f.Err()) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
@@ -122,7 +122,7 @@ func (f *Fleet) Keep() error {
 func (f *Fleet) Purge(ctx context.Context) (removed int, err error) {
 	err = f.unreachable
 	for _, a := range f.All() { // one at a time, because agents may share a directory
-		n, failed := fetch[int](ctx, a, "Agent.Purge", f.Inventory.Nft)
+		n, failed := callFor[int](ctx, a, "Agent.Purge", f.Inventory.Nft)
 		removed += n
 		if failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", a.Name, failed))

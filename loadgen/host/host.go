@@ -43,15 +43,15 @@ type Stream struct {
 	// Paths maps the name of each program to its path on the machine.
 	Paths map[string]string
 
-	remedy  string        // the advice to give if the agent does not start
-	startup time.Duration // extends the lease until the first response
-	pod     *pod          // nil unless the agent runs in a pod
+	advice         string        // the advice to give if the agent does not start
+	startupTimeout time.Duration // extends the lease until the first response
+	pod            *pod          // nil unless the agent runs in a pod
 
 	cmd    *exec.Cmd
 	in     io.WriteCloser
 	out    *bufio.Reader
 	pipe   *os.File // the file that out reads from
-	stderr lastBytes
+	stderr tailBuffer
 	exited chan struct{}
 }
 
@@ -82,10 +82,10 @@ func startStream(cmd *exec.Cmd) (*Stream, error) {
 }
 
 // Close ends the agent's input and waits until the agent has cleaned up.
-func (s *Stream) Close() { s.end(exitGrace) }
+func (s *Stream) Close() { s.shutDown(exitGrace) }
 
-// end closes the input and kills the command if it has not exited after the grace period.
-func (s *Stream) end(grace time.Duration) {
+// shutDown closes the input and kills the command if it has not exited after the grace period.
+func (s *Stream) shutDown(grace time.Duration) {
 	s.in.Close()
 	select {
 	case <-s.exited:
@@ -96,13 +96,13 @@ func (s *Stream) end(grace time.Duration) {
 	s.pipe.Close()
 }
 
-// lastBytes keeps the end of a command's error output.
-type lastBytes struct {
+// tailBuffer keeps the end of a command's error output.
+type tailBuffer struct {
 	mu   sync.Mutex
 	text []byte
 }
 
-func (b *lastBytes) Write(p []byte) (int, error) {
+func (b *tailBuffer) Write(p []byte) (int, error) {
 	const limit = 2000
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -111,7 +111,7 @@ func (b *lastBytes) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (b *lastBytes) String() string {
+func (b *tailBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return strings.Join(strings.Fields(string(b.text)), " ")

@@ -68,7 +68,7 @@ func Parse(path string, b []byte) (*Inventory, error) {
 	common := Entry{Port: 4300, Dir: ".headroom"}
 	if f.Body != nil {
 		err = f.Block(f.Body, strict.Label{Block: "a hosts file"}, func(key *token.Token, v ast.Node) error {
-			return p.top(inv, &common, key, v)
+			return p.parseTopLevelKey(inv, &common, key, v)
 		})
 	}
 	if err != nil {
@@ -101,7 +101,7 @@ func Parse(path string, b []byte) (*Inventory, error) {
 
 type parser struct{ *strict.File }
 
-func (p parser) top(inv *Inventory, common *Entry, key *token.Token, v ast.Node) (err error) {
+func (p parser) parseTopLevelKey(inv *Inventory, common *Entry, key *token.Token, v ast.Node) (err error) {
 	var s string
 	switch key.Value {
 	case "nodes":
@@ -118,7 +118,7 @@ func (p parser) top(inv *Inventory, common *Entry, key *token.Token, v ast.Node)
 	case "port", "type", "dir", "devices":
 		err = p.field(common, key, v)
 	default:
-		err = p.unknown(key, "nodes", "generators", "ssh-config", "nft", "port", "type", "dir", "devices")
+		err = p.unknownKeyError(key, "nodes", "generators", "ssh-config", "nft", "port", "type", "dir", "devices")
 	}
 	return err
 }
@@ -135,7 +135,7 @@ func (p parser) localPath(path string) (string, error) {
 	return filepath.Abs(filepath.Join(filepath.Dir(p.Name), path))
 }
 
-func (p parser) unknown(key *token.Token, known ...string) error {
+func (p parser) unknownKeyError(key *token.Token, known ...string) error {
 	if near := strict.Nearest(key.Value, known); near != "" {
 		return p.Fault(key, "unknown key %q: did you mean %q?", key.Value, near)
 	}
@@ -165,7 +165,7 @@ func (p parser) entries(key *token.Token, v ast.Node, known ...string) (list []E
 		if _, block := item.(ast.MapNode); block {
 			err = p.Block(item, strict.Label{Block: "a host"}, func(key *token.Token, v ast.Node) error {
 				if !slices.Contains(known, key.Value) {
-					return p.unknown(key, known...)
+					return p.unknownKeyError(key, known...)
 				}
 				return p.field(&e, key, v)
 			})

@@ -49,8 +49,8 @@ type PodOptions struct {
 }
 
 var (
-	dnsLabel = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
-	quantity = regexp.MustCompile(`^[0-9]{1,15}(\.[0-9]{1,3})?(m|[kMGT]|[KMGT]i)?$`)
+	dnsLabelPattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+	quantityPattern = regexp.MustCompile(`^[0-9]{1,15}(\.[0-9]{1,3})?(m|[kMGT]|[KMGT]i)?$`)
 )
 
 // KubernetesFlags are the command-line flags that describe a Kubernetes.
@@ -77,7 +77,7 @@ func (k *KubernetesFlags) Inventory() (*Inventory, error) {
 		}
 		return nil, nil
 	}
-	if !dnsLabel.MatchString(k.Namespace) {
+	if !dnsLabelPattern.MatchString(k.Namespace) {
 		return nil, fmt.Errorf("--kubernetes %q: want the name of a namespace, such as bench", k.Namespace)
 	}
 	c := &Kubernetes{Namespace: k.Namespace, Image: DefaultImage, Nodes: 3, Generators: 1, PendingTimeout: time.Minute}
@@ -115,7 +115,7 @@ func (k *Kubernetes) setters() map[string]func(string) error {
 	amount := func(q *string, example string) func(string) error {
 		return func(s string) error {
 			*q = s
-			if !quantity.MatchString(s) {
+			if !quantityPattern.MatchString(s) {
 				return fmt.Errorf("want a Kubernetes quantity, such as %s", example)
 			}
 			return nil

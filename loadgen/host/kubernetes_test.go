@@ -168,7 +168,7 @@ func TestCPUOfAContainerIsRelativeToItsLimit(t *testing.T) {
 		c.useCPULimit(dir)
 		return c
 	}
-	if pct := read("200000", "1500000", 101).since(read("200000", "1000000", 100)).CPUPct; pct != 25 {
+	if pct := read("200000", "1500000", 101).usageSince(read("200000", "1000000", 100)).CPUPct; pct != 25 {
 		t.Errorf("half a second of two cores is %v %%, want 25", pct)
 	}
 	if c := read("max", "1", 100); c.BusySec != 7 {

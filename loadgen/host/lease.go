@@ -12,21 +12,21 @@ import (
 // does not let it expire.
 type leasedConn struct {
 	io.Writer
-	in     io.Reader
-	silent atomic.Int64 // the seconds since the last read
-	ended  chan error   // capacity 1: the first read error
+	in            io.Reader
+	silentSeconds atomic.Int64 // the seconds since the last read
+	readErr       chan error   // capacity 1: the first read error
 }
 
 func newLeasedConn(in io.Reader, out io.Writer) *leasedConn {
-	return &leasedConn{Writer: out, in: in, ended: make(chan error, 1)}
+	return &leasedConn{Writer: out, in: in, readErr: make(chan error, 1)}
 }
 
 func (c *leasedConn) Read(p []byte) (int, error) {
 	n, err := c.in.Read(p)
-	c.silent.Store(0)
+	c.silentSeconds.Store(0)
 	if err != nil {
 		select {
-		case c.ended <- err:
+		case c.readErr <- err:
 		default:
 		}
 	}
@@ -43,10 +43,10 @@ func (c *leasedConn) wait(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case err := <-c.ended:
+		case err := <-c.readErr:
 			return err
 		case <-tick.C:
-			if time.Duration(c.silent.Add(1))*time.Second > Lease {
+			if time.Duration(c.silentSeconds.Add(1))*time.Second > Lease {
 				return fmt.Errorf("nothing received for %v", Lease)
 			}
 		}

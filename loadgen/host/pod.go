@@ -71,8 +71,8 @@ func (h podHost) Launch(context.Context, *Programs) (*Stream, error) {
 	if err == nil {
 		s.Paths = map[string]string{Loadgen: Loadgen, Node: Node}
 		s.pod = h.pod
-		s.startup = loginTimeout
-		s.remedy = "kubectl exec must work in the namespace"
+		s.startupTimeout = loginTimeout
+		s.advice = "kubectl exec must work in the namespace"
 	}
 	return s, err
 }
@@ -156,13 +156,13 @@ func (f *Fleet) DeletePod(a *Agent) {
 	go func() {
 		defer close(d.done)
 		var err error
-		d.files, err = fetch[map[string][]byte](context.Background(), a, "Agent.Snapshot", struct{}{})
+		d.files, err = callFor[map[string][]byte](context.Background(), a, "Agent.Snapshot", struct{}{})
 		a.close(exitGrace)
 		if err == nil {
 			err = f.pods.delete("pod", a.Name, "--wait=false")
 		}
 		if err != nil {
-			f.lose(fmt.Errorf("delete pod %s: %w", a.Name, err))
+			f.reportLoss(fmt.Errorf("delete pod %s: %w", a.Name, err))
 		}
 	}()
 }
@@ -179,7 +179,7 @@ func (f *Fleet) AwaitPod(ctx context.Context, a *Agent) error {
 		return f.Err()
 	}
 	old := a.connection().stream.pod
-	pods, err := f.pods.await(ctx, []slot{{nodeRole, slices.Index(f.Nodes, a), old.Metadata.UID}})
+	pods, err := f.pods.await(ctx, []podSlot{{nodeRole, slices.Index(f.Nodes, a), old.Metadata.UID}})
 	if ctx.Err() != nil {
 		return errors.New("the measurement ended before the new pod was running")
 	}
@@ -190,7 +190,7 @@ func (f *Fleet) AwaitPod(ctx context.Context, a *Agent) error {
 	if err != nil {
 		return err
 	}
-	c, err := a.open(context.WithoutCancel(ctx), stream, f.lose) // the agent accepts only one connection
+	c, err := a.open(context.WithoutCancel(ctx), stream, f.reportLoss) // the agent accepts only one connection
 	if err != nil {
 		return err
 	}

@@ -29,8 +29,8 @@ type podSet struct {
 	Kubernetes
 	name              string // the name of the Job, and the prefix of all other names
 	nodes, generators int
-	created           time.Time // when the Job was created; zero if there is none
-	renewed           time.Time // when the Job's deadline was last extended; zero once it has none
+	createdAt         time.Time // when the Job was created; zero if there is none
+	renewedAt         time.Time // when the Job's deadline was last extended; zero once it has none
 }
 
 func newPodSet(inv *Inventory) *podSet {
@@ -70,11 +70,11 @@ func (s *podSet) kubectl(ctx context.Context, input []byte, args ...string) ([]b
 	return out, nil
 }
 
-// logLine matches the diagnostics that kubectl prints before its error.
-var logLine = regexp.MustCompile(`(?m)^[EWI]\d{4} .*$`)
+// kubectlLogPattern matches the diagnostics that kubectl prints before its error.
+var kubectlLogPattern = regexp.MustCompile(`(?m)^[EWI]\d{4} .*$`)
 
 func kubectlError(stderr string) string {
-	return strings.Join(strings.Fields(logLine.ReplaceAllString(stderr, "")), " ")
+	return strings.Join(strings.Fields(kubectlLogPattern.ReplaceAllString(stderr, "")), " ")
 }
 
 // create creates the objects and returns the running pods: the nodes, then the generators.
@@ -99,18 +99,18 @@ func (s *podSet) create(ctx context.Context) ([]*pod, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.created, s.renewed = began, began
+	s.createdAt, s.renewedAt = began, began
 	if s.nodes > 0 {
 		if _, err := create(s.statefulSet(string(uid))); err != nil {
 			return nil, err
 		}
 	}
-	var slots []slot
+	var slots []podSlot
 	for i := range s.nodes {
-		slots = append(slots, slot{role: nodeRole, index: i})
+		slots = append(slots, podSlot{role: nodeRole, index: i})
 	}
 	for i := range s.generators {
-		slots = append(slots, slot{role: generatorRole, index: i})
+		slots = append(slots, podSlot{role: generatorRole, index: i})
 	}
 	pods, err := s.await(ctx, slots)
 	if err == nil {
@@ -122,10 +122,10 @@ func (s *podSet) create(ctx context.Context) ([]*pod, error) {
 // setDeadline lets the Job end after the given time from now. Nil removes the deadline.
 func (s *podSet) setDeadline(ctx context.Context, after *time.Duration) error {
 	seconds := "null"
-	s.renewed = time.Time{}
+	s.renewedAt = time.Time{}
 	if after != nil {
-		s.renewed = time.Now()
-		seconds = fmt.Sprint(int((time.Since(s.created) + *after).Seconds()))
+		s.renewedAt = time.Now()
+		seconds = fmt.Sprint(int((time.Since(s.createdAt) + *after).Seconds()))
 	}
 	_, err := s.kubectl(ctx, nil, "patch", "job", s.name, "--type=merge", "--dry-run=none",
 		`--patch={"spec":{"activeDeadlineSeconds":`+seconds+`}}`)
@@ -143,7 +143,7 @@ func (s *podSet) delete(args ...string) error {
 
 // remove deletes all objects, waits until they are gone and checks that none remains.
 func (s *podSet) remove() error {
-	if s.created.IsZero() {
+	if s.createdAt.IsZero() {
 		return nil
 	}
 	rest := "pods"
@@ -155,7 +155,7 @@ func (s *podSet) remove() error {
 		err := s.delete(kinds, selector, "--ignore-not-found", "--wait=true", "--timeout="+removeTimeout.String())
 		if err == nil {
 			var left []struct{}
-			if left, err = list[struct{}](context.Background(), s, kinds, selector); len(left) > 0 {
+			if left, err = listObjects[struct{}](context.Background(), s, kinds, selector); len(left) > 0 {
 				err = fmt.Errorf("kubectl delete left %d %s", len(left), kinds)
 			}
 		}

@@ -52,20 +52,20 @@ type warning struct {
 	Reason, Message string
 }
 
-// slot is the place of one pod in the StatefulSet or the Job.
-type slot struct {
-	role   string
-	index  int
-	notUID string // the UID of a deleted pod that had this slot, if any
+// podSlot is the place of one pod in the StatefulSet or the Job.
+type podSlot struct {
+	role       string
+	index      int
+	deletedUID string // the UID of a deleted pod that had this slot, if any
 }
 
-// obstacle is the reason why a pod is not running.
-type obstacle struct {
+// podBlocker is the reason why a pod is not running.
+type podBlocker struct {
 	text        string
 	gracePeriod time.Duration // how long the obstacle may last before await fails
 }
 
-func list[T any](ctx context.Context, s *podSet, kind, selector string) ([]T, error) {
+func listObjects[T any](ctx context.Context, s *podSet, kind, selector string) ([]T, error) {
 	out, err := s.kubectl(ctx, nil, "get", kind, selector, "--output=json")
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func list[T any](ctx context.Context, s *podSet, kind, selector string) ([]T, er
 
 // await returns the pods of the slots once all are running. It fails with the cause when an
 // obstacle has lasted too long.
-func (s *podSet) await(ctx context.Context, slots []slot) ([]*pod, error) {
+func (s *podSet) await(ctx context.Context, slots []podSlot) ([]*pod, error) {
 	began, since := time.Now(), map[[2]int64]time.Time{}
 	for {
 		found, obstacles, err := s.inspect(ctx, slots)
@@ -100,7 +100,7 @@ func (s *podSet) await(ctx context.Context, slots []slot) ([]*pod, error) {
 		if len(causes) > 0 {
 			return nil, errors.New(strings.Join(slices.Compact(causes), "\n"))
 		}
-		if !s.renewed.IsZero() && time.Since(s.renewed) > startLease/5 {
+		if !s.renewedAt.IsZero() && time.Since(s.renewedAt) > startLease/5 {
 			if err := s.setDeadline(ctx, new(startLease)); err != nil {
 				return nil, err
 			}
@@ -114,22 +114,22 @@ func (s *podSet) await(ctx context.Context, slots []slot) ([]*pod, error) {
 }
 
 // inspect returns the pod of each slot, and the obstacles by the index of their slot.
-func (s *podSet) inspect(ctx context.Context, slots []slot) ([]*pod, map[int]obstacle, error) {
-	pods, err := list[*pod](ctx, s, "pods", "--selector="+runLabel+"="+s.name)
+func (s *podSet) inspect(ctx context.Context, slots []podSlot) ([]*pod, map[int]podBlocker, error) {
+	pods, err := listObjects[*pod](ctx, s, "pods", "--selector="+runLabel+"="+s.name)
 	if err != nil {
 		return nil, nil, err
 	}
-	found, obstacles := make([]*pod, len(slots)), map[int]obstacle{}
+	found, obstacles := make([]*pod, len(slots)), map[int]podBlocker{}
 	var warnings []warning
 	for i, at := range slots {
-		if j := slices.IndexFunc(pods, func(p *pod) bool { return s.fills(p, at) }); j >= 0 {
+		if j := slices.IndexFunc(pods, func(p *pod) bool { return s.occupiesSlot(p, at) }); j >= 0 {
 			found[i] = pods[j]
 			if found[i].running() {
 				continue
 			}
 		}
 		if len(obstacles) == 0 {
-			if warnings, err = list[warning](ctx, s, "events", "--field-selector=type=Warning"); err != nil {
+			if warnings, err = listObjects[warning](ctx, s, "events", "--field-selector=type=Warning"); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -142,9 +142,9 @@ func (s *podSet) inspect(ctx context.Context, slots []slot) ([]*pod, map[int]obs
 	return found, obstacles, nil
 }
 
-func (s *podSet) fills(p *pod, at slot) bool {
+func (s *podSet) occupiesSlot(p *pod, at podSlot) bool {
 	m, index := &p.Metadata, strconv.Itoa(at.index)
-	if m.Labels[roleLabel] != at.role || m.UID == at.notUID || m.DeletionTimestamp != "" {
+	if m.Labels[roleLabel] != at.role || m.UID == at.deletedUID || m.DeletionTimestamp != "" {
 		return false
 	}
 	return m.Name == s.name+"-"+nodeRole+"-"+index || m.Annotations[indexAnnotation] == index
@@ -168,28 +168,29 @@ func lastWarning(warnings []warning, name string) string {
 
 // whyMissing explains a pod that does not exist. Its owner has an event if a quota or an
 // admission policy rejects the pod.
-func (s *podSet) whyMissing(at slot, warnings []warning) obstacle {
+func (s *podSet) whyMissing(at podSlot, warnings []warning) podBlocker {
 	owner := s.name
 	if at.role == nodeRole {
 		owner += "-" + nodeRole
 	}
 	text := lastWarning(warnings, owner)
 	if text == "" {
-		return obstacle{fmt.Sprintf("Kubernetes did not create %s pod %d of %s", at.role, at.index, s.name), s.PendingTimeout + time.Minute}
+		text := fmt.Sprintf("Kubernetes did not create %s pod %d of %s", at.role, at.index, s.name)
+		return podBlocker{text, s.PendingTimeout + time.Minute}
 	}
 	if strings.Contains(text, "quota") {
 		text += "; raise the quota, or set cpu, memory, generator-cpu and generator-memory with --pods"
 	}
-	return obstacle{fmt.Sprintf("cannot create the %s pods: %s", at.role, text), min(errorGracePeriod, s.PendingTimeout)}
+	return podBlocker{fmt.Sprintf("cannot create the %s pods: %s", at.role, text), min(errorGracePeriod, s.PendingTimeout)}
 }
 
-// wrongArchitecture matches the errors for an image that was built for another processor.
-var wrongArchitecture = regexp.MustCompile(`exec format error|no match for platform|no matching manifest`)
+// wrongArchPattern matches the errors for an image that was built for another processor.
+var wrongArchPattern = regexp.MustCompile(`exec format error|no match for platform|no matching manifest`)
 
 // whyContainerFailed explains a container that has failed, and reports false for one that is
 // starting or running. Containers that a webhook injected may exit, and their images are not ours.
-func (s *podSet) whyContainerFailed(pod string, c containerStatus) (obstacle, bool) {
-	var o obstacle
+func (s *podSet) whyContainerFailed(pod string, c containerStatus) (podBlocker, bool) {
+	var o podBlocker
 	var remedy string
 	w, t := c.State.Waiting, cmp.Or(c.State.Terminated, c.LastState.Terminated)
 	switch {
@@ -199,21 +200,21 @@ func (s *podSet) whyContainerFailed(pod string, c containerStatus) (obstacle, bo
 	case w == nil || w.Reason == "ContainerCreating" || w.Reason == "PodInitializing":
 		return o, false
 	case c.Name != agentContainer:
-		return obstacle{fmt.Sprintf("pod %s: injected container %s: %s: %s", pod, c.Name, w.Reason, w.Message), s.PendingTimeout}, true
+		return podBlocker{fmt.Sprintf("pod %s: injected container %s: %s: %s", pod, c.Name, w.Reason, w.Message), s.PendingTimeout}, true
 	default:
-		o = obstacle{fmt.Sprintf("pod %s: %s: %s", pod, w.Reason, w.Message), min(errorGracePeriod, s.PendingTimeout)}
+		o = podBlocker{fmt.Sprintf("pod %s: %s: %s", pod, w.Reason, w.Message), min(errorGracePeriod, s.PendingTimeout)}
 		if strings.Contains(w.Reason, "Image") {
 			remedy = "; push the image to a registry that the cluster can read and name it with --image, or set --pods pull-secret=NAME"
 		}
 	}
-	if wrongArchitecture.MatchString(o.text) {
+	if wrongArchPattern.MatchString(o.text) {
 		remedy = "; the image is for another processor than the cluster's machines: build it with make image ARCH=amd64 or ARCH=arm64"
 	}
 	o.text += remedy
 	return o, true
 }
 
-func (s *podSet) whyNotRunning(p *pod, warnings []warning) obstacle {
+func (s *podSet) whyNotRunning(p *pod, warnings []warning) podBlocker {
 	name := p.Metadata.Name
 	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
 		if o, ok := s.whyContainerFailed(name, c); ok {
@@ -221,12 +222,12 @@ func (s *podSet) whyNotRunning(p *pod, warnings []warning) obstacle {
 		}
 	}
 	if p.Status.Phase == "Failed" {
-		return obstacle{text: fmt.Sprintf("pod %s failed: %s: %s", name, p.Status.Reason, p.Status.Message)}
+		return podBlocker{text: fmt.Sprintf("pod %s failed: %s: %s", name, p.Status.Reason, p.Status.Message)}
 	}
 	why := lastWarning(warnings, name)
 	if p.Spec.NodeName != "" {
 		text := fmt.Sprintf("pod %s did not start on %s within %v: %s", name, p.Spec.NodeName, pullTimeout, cmp.Or(why, p.Status.Phase))
-		return obstacle{text, pullTimeout}
+		return podBlocker{text, pullTimeout}
 	}
 	for _, c := range p.Status.Conditions {
 		if c.Type == "PodScheduled" && c.Message != "" {
@@ -234,6 +235,6 @@ func (s *podSet) whyNotRunning(p *pod, warnings []warning) obstacle {
 		}
 	}
 	why = strings.TrimSpace(why + " " + lastWarning(warnings, "data-"+name))
-	return obstacle{fmt.Sprintf("pod %s is Pending after %v: %s; change --pods, or wait longer with --pods pending-timeout=10m",
+	return podBlocker{fmt.Sprintf("pod %s is Pending after %v: %s; change --pods, or wait longer with --pods pending-timeout=10m",
 		name, s.PendingTimeout, strings.TrimSuffix(cmp.Or(why, "it has no machine or no volume"), ".")), s.PendingTimeout}
 }

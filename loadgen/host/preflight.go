@@ -57,14 +57,15 @@ type Checked struct {
 	Capacity           int64    // bytes of the first device's file system
 }
 
-func (c *Checked) problem(format string, args ...any) {
+func (c *Checked) addProblem(format string, args ...any) {
 	c.Problems = append(c.Problems, fmt.Sprintf(format, args...))
 }
 
 // Check examines the host. On a node host it responds to probes until EndCheck.
 func (s *service) Check(r CheckRequest, out *Checked) error {
 	checkSpace(out, s.dir, minFreeBytes)
-	if r.Server == nil && min(numberIn("/proc/sys/net/core/rmem_max", 0), numberIn("/proc/sys/net/core/wmem_max", 0)) < udpBufferBytes {
+	if r.Server == nil &&
+		min(readNumberField("/proc/sys/net/core/rmem_max", 0), readNumberField("/proc/sys/net/core/wmem_max", 0)) < udpBufferBytes {
 		out.Warnings = append(out.Warnings, fmt.Sprintf(
 			"UDP buffers are below 7 MiB, so bursts may be dropped; run sysctl -w net.core.rmem_max=%d net.core.wmem_max=%[1]d", udpBufferBytes))
 	}
@@ -78,7 +79,7 @@ func (s *service) Check(r CheckRequest, out *Checked) error {
 	}
 	if r.Firewall {
 		if _, err := nft(r.Nft, s.firewall.rules(&Isolation{Port: r.Entry.Port}), "--check", "-f", "-"); err != nil {
-			out.problem("a network partition needs nftables and CAP_NET_ADMIN (%v); set `nft: sudo -n nft` in the hosts file, or remove the cut fault", err)
+			out.addProblem("a network partition needs nftables and CAP_NET_ADMIN (%v); set `nft: sudo -n nft` in the hosts file, or remove the cut fault", err)
 		}
 	}
 	if r.Devices {
@@ -91,7 +92,7 @@ func (s *service) Check(r CheckRequest, out *Checked) error {
 func checkSpace(out *Checked, dir string, need int64) (capacity int64) {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); err == nil && int64(fs.Bavail)*int64(fs.Bsize) < need {
-		out.problem("%s has %s free and needs %s; free some space or choose another directory", filepath.Dir(dir),
+		out.addProblem("%s has %s free and needs %s; free some space or choose another directory", filepath.Dir(dir),
 			units.Bytes(int64(fs.Bavail)*int64(fs.Bsize)).Human(), units.Bytes(need).Human())
 	}
 	return int64(fs.Blocks) * int64(fs.Bsize)
@@ -105,15 +106,15 @@ func (s *service) makeDeviceDirs(r *CheckRequest, out *Checked) error {
 	for _, parent := range r.Entry.Devices {
 		dir := filepath.Join(parent, filepath.Base(s.dir))
 		if info, err := os.Stat(parent); !filepath.IsAbs(parent) {
-			out.problem("device %s is a relative path; give an absolute one", parent)
+			out.addProblem("device %s is a relative path; give an absolute one", parent)
 		} else if errors.Is(err, os.ErrNotExist) {
-			out.problem("device %s does not exist; mount the device and list its mount point", parent)
+			out.addProblem("device %s does not exist; mount the device and list its mount point", parent)
 		} else if err == nil && !info.IsDir() {
-			out.problem("device %s is not a directory; mount the device and list its mount point", parent)
+			out.addProblem("device %s is not a directory; mount the device and list its mount point", parent)
 		} else if err := os.Mkdir(dir, 0o700); errors.Is(err, os.ErrExist) {
-			out.problem("device %s is listed twice, or is the host's dir; give each device a directory of its own", parent)
+			out.addProblem("device %s is listed twice, or is the host's dir; give each device a directory of its own", parent)
 		} else if err != nil {
-			out.problem("%v; make %s writable for the SSH user", err, parent)
+			out.addProblem("%v; make %s writable for the SSH user", err, parent)
 		} else {
 			out.DeviceDirs = append(out.DeviceDirs, dir)
 		}
@@ -135,22 +136,22 @@ func (s *service) makeDeviceDirs(r *CheckRequest, out *Checked) error {
 func (s *service) listen(e *Entry, out *Checked) {
 	const remedy = "%v; stop the program that uses the port (`headroom-loadgen hosts clean` removes a kept cluster), or set port or address"
 	if status, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(e.Port+1)); err != nil {
-		out.problem(remedy, err)
+		out.addProblem(remedy, err)
 	} else {
 		status.Close()
 	}
 	tcp, err := net.Listen("tcp", net.JoinHostPort(e.Address, strconv.Itoa(e.Port)))
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
-		out.problem("the host does not have the address %s; set address to one of its own", e.Address)
+		out.addProblem("the host does not have the address %s; set address to one of its own", e.Address)
 		return
 	} else if err != nil {
-		out.problem(remedy, err)
+		out.addProblem(remedy, err)
 		return
 	}
 	udp, err := net.ListenPacket("udp", tcp.Addr().String())
 	if err != nil {
 		tcp.Close()
-		out.problem(remedy, err)
+		out.addProblem(remedy, err)
 		return
 	}
 	out.Address = tcp.Addr().(*net.TCPAddr).IP.String()
@@ -198,7 +199,7 @@ func (f *Fleet) Preflight(ctx context.Context, needs Needs) (warnings []string, 
 	all := f.All()
 	err = Each(all, func(i int, a *Agent) (err error) {
 		a.Address = cmp.Or(a.Address, a.Info.Address, "127.0.0.1")
-		a.Checked, err = fetch[Checked](ctx, a, "Agent.Check", CheckRequest{needs, i < len(f.Nodes), a.Entry, f.Inventory.Nft})
+		a.Checked, err = callFor[Checked](ctx, a, "Agent.Check", CheckRequest{needs, i < len(f.Nodes), a.Entry, f.Inventory.Nft})
 		a.Address = cmp.Or(a.Checked.Address, a.Address)
 		return err
 	})
@@ -206,18 +207,18 @@ func (f *Fleet) Preflight(ctx context.Context, needs Needs) (warnings []string, 
 	for _, a := range f.Nodes {
 		otherHosts := slices.ContainsFunc(all, func(b *Agent) bool { return b.Name != a.Name })
 		if f.pods == nil && net.ParseIP(a.Address).IsLoopback() && otherHosts {
-			a.Checked.problem("other hosts cannot reach %s; set the node's address", a.Address)
+			a.Checked.addProblem("other hosts cannot reach %s; set the node's address", a.Address)
 		} else if a.Checked.Address != "" {
 			addrs = append(addrs, needs.endpoints(&a.Entry)...)
 		}
 		own, first := a.Clock(), f.Nodes[0].Clock()
 		if apart := (own.Offset - first.Offset).Abs(); apart-own.Error-first.Error > maxClockOffset {
-			a.Checked.problem("the clock differs from that of %s by %v; synchronize the clocks with NTP",
+			a.Checked.addProblem("the clock differs from that of %s by %v; synchronize the clocks with NTP",
 				f.Nodes[0].Name, apart.Round(time.Millisecond))
 		}
 	}
 	err = errors.Join(err, Each(all, func(_ int, a *Agent) error {
-		problems, err := fetch[[]string](ctx, a, "Agent.Probe", addrs)
+		problems, err := callFor[[]string](ctx, a, "Agent.Probe", addrs)
 		a.Checked.Problems = append(a.Checked.Problems, problems...)
 		return err
 	}))

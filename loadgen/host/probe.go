@@ -14,9 +14,9 @@ const (
 	probeToken   = "headroom-preflight"
 	// minPathMTU is the smallest path MTU that a cluster supports, and the minimum of IPv6.
 	minPathMTU = 1280
-	// probeDatagram is the UDP payload that fills minPathMTU over IPv6. No heartbeat is larger, and
+	// probeDatagramSize is the UDP payload that fills minPathMTU over IPv6. No heartbeat is larger, and
 	// QUIC sends larger packets only after it has discovered that the path carries them.
-	probeDatagram = minPathMTU - 48
+	probeDatagramSize = minPathMTU - 48
 )
 
 // Endpoint is a port to probe.
@@ -33,7 +33,7 @@ func (s *service) Probe(endpoints []Endpoint, problems *[]string) error {
 	for i, e := range endpoints {
 		wg.Go(func() {
 			switch {
-			case e.responds(probeDatagram):
+			case e.responds(probeDatagramSize):
 			case e.Network == "udp" && e.responds(len(probeToken)):
 				list[i] = fmt.Sprintf("the path to %s drops large UDP datagrams; raise its MTU to at least %d", e.Addr, minPathMTU)
 			default:

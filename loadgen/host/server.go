@@ -33,7 +33,7 @@ func (s *service) checkServer(server *Server, e *Entry, out *Checked) {
 		}
 	}
 	if out.ServerPath == "" {
-		out.problem("%s", server.Missing)
+		out.addProblem("%s", server.Missing)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,7 +41,7 @@ func (s *service) checkServer(server *Server, e *Entry, out *Checked) {
 		l, err := net.Listen(p.Network, p.Addr)
 		if err != nil {
 			out.Address = ""
-			out.problem("%v; the node needs the ports %d to %d: free them, or set port or address", err, e.Port, e.Port+server.Ports-1)
+			out.addProblem("%v; the node needs the ports %d to %d: free them, or set port or address", err, e.Port, e.Port+server.Ports-1)
 			return
 		}
 		out.Address = l.Addr().(*net.TCPAddr).IP.String()

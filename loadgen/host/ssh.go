@@ -25,10 +25,10 @@ const (
 	maxBannerLines = 1000
 )
 
-// bootstrap receives the programs and becomes the agent, all in one connection. It reads the
+// bootstrapScript receives the programs and becomes the agent, all in one connection. It reads the
 // directory from its input, so no user text passes through a shell. The script has no single
 // quote and no line break, which lets any login shell pass it to sh.
-const bootstrap = `umask 077; echo; echo headroom: $(uname -sm); IFS= read -r d || exit 1; ` +
+const bootstrapScript = `umask 077; echo; echo headroom: $(uname -sm); IFS= read -r d || exit 1; ` +
 	`mkdir -p -- "$d/` + binDir + `" && cd -- "$d" || exit 1; echo headroom: ready; ` +
 	`while read -r f n; do if [ "$n" = run ]; then echo headroom: ready; exec "$f" agent; fi; ` +
 	`if [ -x "$f" ]; then echo headroom: ready; continue; fi; echo headroom: send; t="$f.$$"; ` +
@@ -48,23 +48,23 @@ func (h SSH) Launch(ctx context.Context, programs *Programs) (*Stream, error) {
 	if h.Config != "" {
 		args = append(args, "-F", h.Config)
 	}
-	s, err := startStream(exec.Command("ssh", append(args, "--", h.Destination, "sh -c '"+bootstrap+"'")...))
+	s, err := startStream(exec.Command("ssh", append(args, "--", h.Destination, "sh -c '"+bootstrapScript+"'")...))
 	if err != nil {
 		return nil, fmt.Errorf("%w; install the OpenSSH client", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { s.end(0) })()
+	defer context.AfterFunc(ctx, func() { s.shutDown(0) })()
 	login := time.AfterFunc(loginTimeout, cancel)
-	platform, err := s.response()
+	platform, err := s.readResponse()
 	login.Stop()
 	if err != nil {
-		s.end(time.Second)
+		s.shutDown(time.Second)
 		to := h.Destination
 		if h.Config != "" {
 			to = fmt.Sprintf("-F %q %s", h.Config, to)
 		}
-		return nil, fmt.Errorf("no login (%s); make `ssh %s true` work without a prompt", s.cause(err), to)
+		return nil, fmt.Errorf("no login (%s); make `ssh %s true` work without a prompt", s.explainError(err), to)
 	}
 	files, err := programs.forPlatform(platform)
 	if err != nil {
@@ -72,22 +72,22 @@ func (h SSH) Launch(ctx context.Context, programs *Programs) (*Stream, error) {
 		return nil, err
 	}
 	if err := s.upload(h.Dir, files); err != nil {
-		s.end(time.Second)
-		return nil, fmt.Errorf("upload to %s failed (%s); set dir to a writable directory with free space", h.Dir, s.cause(err))
+		s.shutDown(time.Second)
+		return nil, fmt.Errorf("upload to %s failed (%s); set dir to a writable directory with free space", h.Dir, s.explainError(err))
 	}
 	return s, nil
 }
 
-// cause prefers the command's own message to the error of the pipe.
-func (s *Stream) cause(err error) string {
+// explainError prefers the command's own message to the error of the pipe.
+func (s *Stream) explainError(err error) string {
 	if text := s.stderr.String(); text != "" {
 		return text
 	}
 	return err.Error()
 }
 
-// response returns the next line of the bootstrap script.
-func (s *Stream) response() (string, error) {
+// readResponse returns the next line of the bootstrap script.
+func (s *Stream) readResponse() (string, error) {
 	for range maxBannerLines {
 		line, _, err := s.out.ReadLine()
 		if err != nil {
@@ -104,7 +104,7 @@ func (s *Stream) request(data []byte) (string, error) {
 	if _, err := s.in.Write(data); err != nil {
 		return "", err
 	}
-	return s.response()
+	return s.readResponse()
 }
 
 // upload sends the programs that the host does not have, and starts the agent.

@@ -47,8 +47,8 @@ func readCounters() Counters {
 		for _, device := range disks {
 			const sector, sectorsRead, sectorsWritten = 512, 2, 6
 			stat := filepath.Join(filepath.Dir(device), "stat")
-			c.DiskReadBytes += sector * numberIn(stat, sectorsRead)
-			c.DiskWriteBytes += sector * numberIn(stat, sectorsWritten)
+			c.DiskReadBytes += sector * readNumberField(stat, sectorsRead)
+			c.DiskWriteBytes += sector * readNumberField(stat, sectorsWritten)
 		}
 	}
 	return c
@@ -58,14 +58,14 @@ func readCounters() Counters {
 // (version 2, mounted at dir) has a CPU limit.
 func (c *Counters) useCPULimit(dir string) {
 	limit := filepath.Join(dir, "cpu.max")
-	cores, usedUS := numberIn(limit, 0)/numberIn(limit, 1), numberIn(filepath.Join(dir, "cpu.stat"), 1)
+	cores, usedUS := readNumberField(limit, 0)/readNumberField(limit, 1), readNumberField(filepath.Join(dir, "cpu.stat"), 1)
 	if cores > 0 && usedUS >= 0 {
 		c.BusySec, c.TotalSec = usedUS/1e6, cores*float64(c.At.UnixMicro())/1e6
 	}
 }
 
-// numberIn returns field i of a file, or NaN.
-func numberIn(path string, i int) float64 {
+// readNumberField returns field i of a file, or NaN.
+func readNumberField(path string, i int) float64 {
 	text, _ := os.ReadFile(path) // a missing file has no fields
 	if fields := strings.Fields(string(text)); i < len(fields) {
 		if v, err := strconv.ParseFloat(fields[i], 64); err == nil {
@@ -75,8 +75,8 @@ func numberIn(path string, i int) float64 {
 	return math.NaN()
 }
 
-// since returns the usage between two readings. The caller sets TSec.
-func (c *Counters) since(b *Counters) result.HostSample {
+// usageSince returns the usage between two readings. The caller sets TSec.
+func (c *Counters) usageSince(b *Counters) result.HostSample {
 	sec := c.At.Sub(b.At).Seconds()
 	return result.HostSample{
 		CPUPct:           100 * (c.BusySec - b.BusySec) / (c.TotalSec - b.TotalSec),

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// minShare is the fraction of a second's operations that must be affected for an outage. Fewer count as
+	// minAffectedShare is the fraction of a second's operations that must be affected for an outage. Fewer count as
 	// isolated errors.
-	minShare = 0.01
+	minAffectedShare = 0.01
 	// A wait counts as a stall from slowFactor times the target's usual latency, but at least
 	// result.StallAfter. A target that is always slow therefore has no outage.
 	slowFactor = 10
@@ -39,8 +39,8 @@ type Input struct {
 	Nodes    map[string][]result.NodeSample
 }
 
-// episode is an outage under construction.
-type episode struct {
+// pendingOutage is an outage under construction.
+type pendingOutage struct {
 	result.TimelineRow // the sum of the outage's timeline rows
 	topology           []string
 }
@@ -48,7 +48,7 @@ type episode struct {
 // span returns the start and duration of the outage. The outage ends when the last stalled
 // operation completed or the last failed one was sent, and is never shorter than the
 // longest wait in it.
-func (e *episode) span() result.Span {
+func (e *pendingOutage) span() result.Span {
 	if e.Affected() == 0 {
 		return e.Slowest
 	}
@@ -57,9 +57,9 @@ func (e *episode) span() result.Span {
 
 type detector struct {
 	Input
-	stall    time.Duration
-	spacing  time.Duration // time in which gapOperations operations are due
-	duration time.Duration
+	stallThreshold time.Duration
+	spacing        time.Duration // time in which gapOperations operations are due
+	duration       time.Duration
 }
 
 // Detect returns the outages of a run, or nil if no operation was measured.
@@ -67,15 +67,15 @@ func Detect(in Input) *result.Outages {
 	if !slices.ContainsFunc(in.Timeline, func(r result.TimelineRow) bool { return r.Operations > 0 }) {
 		return nil
 	}
-	d := detector{Input: in, stall: stallThreshold(in.Series), duration: fromSeconds(in.Summary.DurationSec)}
+	d := detector{Input: in, stallThreshold: stallThreshold(in.Series), duration: fromSeconds(in.Summary.DurationSec)}
 	if rate := in.Summary.OfferedOpsPerSec; rate > 0 {
 		d.spacing = fromSeconds(gapOperations / rate)
 	}
-	out := &result.Outages{StallMS: millis(d.stall), List: []result.Outage{}}
+	out := &result.Outages{StallMS: millis(d.stallThreshold), List: []result.Outage{}}
 	for _, r := range in.Timeline {
 		out.FailedOutside += r.Failed + r.InDoubt
 	}
-	for _, e := range d.episodes() {
+	for _, e := range d.findOutages() {
 		out.List = append(out.List, d.describe(e))
 		out.FailedOutside -= e.Failed + e.InDoubt
 	}
@@ -101,39 +101,39 @@ func stallThreshold(series []result.SeriesRow) time.Duration {
 	return stall
 }
 
-// episodes joins the disturbed seconds and the topology changes into outages.
-func (d *detector) episodes() []*episode {
+// findOutages joins the disturbed seconds and the topology changes into outages.
+func (d *detector) findOutages() []*pendingOutage {
 	changes := topologyChanges(d.Nodes, d.duration)
 	rows := make([]result.TimelineRow, len(d.Timeline))
 	for i := range rows {
 		rows[i] = d.withoutFalseStalls(i)
 	}
-	var parts []*episode
+	var parts []*pendingOutage
 	for i := range rows {
 		// The first and last second of an outage may hold only a few of its operations.
-		near := slices.ContainsFunc(rows[max(0, i-1):min(len(rows), i+2)], d.disturbed)
-		if e := (&episode{TimelineRow: rows[i]}); e.Affected() > 0 && (near || slices.ContainsFunc(changes, e.explainedBy)) {
+		near := slices.ContainsFunc(rows[max(0, i-1):min(len(rows), i+2)], d.isDisrupted)
+		if e := (&pendingOutage{TimelineRow: rows[i]}); e.Affected() > 0 && (near || slices.ContainsFunc(changes, e.explainedBy)) {
 			parts = append(parts, e)
 		}
 	}
-	list := d.join(parts)
+	list := d.joinSeconds(parts)
 	for _, c := range changes {
 		i := longestExplainedBy(list, c)
 		if i < 0 && len(list) < maxOutages {
-			i, list = len(list), append(list, &episode{TimelineRow: result.TimelineRow{Slowest: slowestNear(rows, c.at)}})
+			i, list = len(list), append(list, &pendingOutage{TimelineRow: result.TimelineRow{Slowest: slowestNear(rows, c.at)}})
 		}
 		if i >= 0 {
-			list[i].note(c.what)
+			list[i].addChange(c.description)
 		}
 	}
 	slices.SortStableFunc(list, byStart)
 	return list
 }
 
-func byStart(a, b *episode) int { return cmp.Compare(a.span().At, b.span().At) }
+func byStart(a, b *pendingOutage) int { return cmp.Compare(a.span().At, b.span().At) }
 
-// join merges the seconds that are less than a gap apart.
-func (d *detector) join(parts []*episode) (list []*episode) {
+// joinSeconds merges the seconds that are less than a gap apart.
+func (d *detector) joinSeconds(parts []*pendingOutage) (list []*pendingOutage) {
 	slices.SortStableFunc(parts, byStart)
 	for _, e := range parts {
 		if n := len(list); n > 0 && (e.First <= list[n-1].Ended+max(minGap, d.spacing) || n == maxOutages) {
@@ -149,21 +149,21 @@ func (d *detector) join(parts []*episode) (list []*episode) {
 // latency or a pause of the generator explains their wait.
 func (d *detector) withoutFalseStalls(i int) result.TimelineRow {
 	r := d.Timeline[i]
-	if r.Stalled > 0 && r.Failed+r.InDoubt == 0 && r.Slowest.Length-d.paused(r.Slowest) < d.stall {
+	if r.Stalled > 0 && r.Failed+r.InDoubt == 0 && r.Slowest.Length-d.pausedTime(r.Slowest) < d.stallThreshold {
 		r.Stalled = 0
 	}
 	return r
 }
 
-// disturbed reports whether a second is part of an outage. In a closed loop, a blocked client sends nothing
+// isDisrupted reports whether a second is part of an outage. In a closed loop, a blocked client sends nothing
 // more, so a single long wait is enough.
-func (d *detector) disturbed(r result.TimelineRow) bool {
-	blocked := d.Summary.Loop == "closed" && r.Slowest.Length >= d.stall
-	return r.Affected() > 0 && (blocked || float64(r.Affected()) >= minShare*float64(r.Operations))
+func (d *detector) isDisrupted(r result.TimelineRow) bool {
+	blocked := d.Summary.Loop == "closed" && r.Slowest.Length >= d.stallThreshold
+	return r.Affected() > 0 && (blocked || float64(r.Affected()) >= minAffectedShare*float64(r.Operations))
 }
 
-// paused returns how long the generator was paused during s.
-func (d *detector) paused(s result.Span) (sum time.Duration) {
+// pausedTime returns how long the generator was paused during s.
+func (d *detector) pausedTime(s result.Span) (sum time.Duration) {
 	from, _ := slices.BinarySearchFunc(d.Timeline, int(s.At/time.Second)-maxPauseSeconds,
 		func(r result.TimelineRow, t int) int { return cmp.Compare(r.TSec, t) })
 	for _, r := range d.Timeline[from:] {
@@ -178,12 +178,12 @@ func (d *detector) paused(s result.Span) (sum time.Duration) {
 // maxPauseSeconds is how far paused searches back for a pause that extends into the interval.
 const maxPauseSeconds = 600
 
-func (d *detector) describe(e *episode) result.Outage {
+func (d *detector) describe(e *pendingOutage) result.Outage {
 	s := e.span()
 	o := result.Outage{StartSec: s.At.Seconds(), DurationSec: s.Length.Seconds(), Failed: e.Failed, InDoubt: e.InDoubt, Stalled: e.Stalled,
 		LongestWaitMS: millis(e.Slowest.Length), Topology: e.topology}
 	o.Ongoing = e.Failed+e.InDoubt > 0 && e.LastFailed >= d.duration-min(max(d.spacing, 50*time.Millisecond), d.duration/2)
-	if paused := d.paused(s); paused >= s.Length/4 && paused >= result.StallAfter/2 {
+	if paused := d.pausedTime(s); paused >= s.Length/4 && paused >= result.StallAfter/2 {
 		o.GeneratorPauseMS = millis(paused)
 	}
 	return o

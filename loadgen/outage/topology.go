@@ -12,34 +12,34 @@ import (
 
 const (
 	// Servers are polled once a second and need time to notice a failure, so a change is
-	// reported up to noticeAfter after the operations that it affected. Clients notice
-	// some changes up to noticeBefore after the servers.
-	noticeAfter  = 3 * time.Second
-	noticeBefore = 2 * time.Second
-	// maxNotes bounds the changes listed for one outage, maxChanges those of a run.
-	maxNotes   = 8
-	maxChanges = 10_000
+	// reported up to changeWindowAfter after the operations that it affected. Clients notice
+	// some changes up to changeWindowBefore after the servers.
+	changeWindowAfter  = 3 * time.Second
+	changeWindowBefore = 2 * time.Second
+	// maxChangesPerOutage bounds the changes listed for one outage, maxChanges those of a run.
+	maxChangesPerOutage = 8
+	maxChanges          = 10_000
 )
 
-// change is a change of topology that may interrupt service. A server that joins or comes
+// topologyChange is a change of topology that may interrupt service. A server that joins or comes
 // back is not one.
-type change struct {
-	at   time.Duration
-	what string
+type topologyChange struct {
+	at          time.Duration
+	description string
 }
 
 // topologyChanges lists the changes of the measured phase in order of time.
-func topologyChanges(nodes map[string][]result.NodeSample, duration time.Duration) (list []change) {
+func topologyChanges(nodes map[string][]result.NodeSample, duration time.Duration) (list []topologyChange) {
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
 		samples := nodes[name]
 		for i := 1; i < len(samples); i++ {
 			at := fromSeconds(samples[i].TSec).Round(time.Millisecond) // as in nodes/NODE.csv
 			if what := describeChange(name, samples[i-1:]); what != "" && at >= 0 && at <= duration {
-				list = append(list, change{at, what})
+				list = append(list, topologyChange{at, what})
 			}
 		}
 	}
-	slices.SortStableFunc(list, func(a, b change) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(list, func(a, b topologyChange) int { return cmp.Compare(a.at, b.at) })
 	return list[:min(len(list), maxChanges)]
 }
 
@@ -68,13 +68,13 @@ func describeChange(name string, samples []result.NodeSample) string {
 }
 
 // explainedBy reports whether a change happened close enough to belong to the outage.
-func (e *episode) explainedBy(c change) bool {
+func (e *pendingOutage) explainedBy(c topologyChange) bool {
 	s := e.span()
-	return c.at >= s.At-noticeBefore && c.at <= s.End()+noticeAfter
+	return c.at >= s.At-changeWindowBefore && c.at <= s.End()+changeWindowAfter
 }
 
 // longestExplainedBy returns the index of the longest outage that c belongs to, or -1.
-func longestExplainedBy(list []*episode, c change) int {
+func longestExplainedBy(list []*pendingOutage, c topologyChange) int {
 	best := -1
 	for i, e := range list {
 		if e.explainedBy(c) && (best < 0 || e.span().Length > list[best].span().Length) {
@@ -84,8 +84,8 @@ func longestExplainedBy(list []*episode, c change) int {
 	return best
 }
 
-func (e *episode) note(what string) {
-	if len(e.topology) < maxNotes && !slices.Contains(e.topology, what) {
+func (e *pendingOutage) addChange(what string) {
+	if len(e.topology) < maxChangesPerOutage && !slices.Contains(e.topology, what) {
 		e.topology = append(e.topology, what)
 	}
 }
@@ -95,7 +95,7 @@ func (e *episode) note(what string) {
 func slowestNear(rows []result.TimelineRow, at time.Duration) result.Span {
 	slowest := result.Span{At: at}
 	for _, r := range rows {
-		if s := r.Slowest; s.At >= at-noticeAfter && s.At <= at+noticeBefore && s.Length > slowest.Length {
+		if s := r.Slowest; s.At >= at-changeWindowAfter && s.At <= at+changeWindowBefore && s.Length > slowest.Length {
 			slowest = s
 		}
 	}

@@ -23,7 +23,7 @@ func Longest(list []result.Outage) result.Outage {
 // FaultOf returns the last injected fault that may have caused o, or nil.
 func FaultOf(o result.Outage, faults []result.Fault) *result.Fault {
 	for i, f := range slices.Backward(faults) {
-		if f.AtSec <= o.StartSec+noticeAfter.Seconds() && o.StartSec <= f.AtSec+faultWindowSec &&
+		if f.AtSec <= o.StartSec+changeWindowAfter.Seconds() && o.StartSec <= f.AtSec+faultWindowSec &&
 			f.AtSec <= o.StartSec+max(o.DurationSec, 1) {
 			return &faults[i]
 		}

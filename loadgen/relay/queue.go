@@ -20,7 +20,7 @@ func (l *delayQueue) empty() bool { return l.head == len(l.bursts) }
 
 // push appends a burst. It returns false if the queue is full.
 func (l *delayQueue) push(p queuedBurst) bool {
-	if l.bytes+len(p.b) > maxQueueBytes {
+	if l.bytes+len(p.data) > maxQueueBytes {
 		return false
 	}
 	if l.head > 64 && 2*l.head > len(l.bursts) { // more than half of the slice is unused
@@ -29,7 +29,7 @@ func (l *delayQueue) push(p queuedBurst) bool {
 		l.bursts, l.head = l.bursts[:n], 0
 	}
 	l.bursts = append(l.bursts, p)
-	l.bytes += len(p.b)
+	l.bytes += len(p.data)
 	return true
 }
 
@@ -45,6 +45,6 @@ func (l *delayQueue) pop(now time.Time) (p queuedBurst, wait time.Duration, ok b
 	}
 	l.bursts[l.head] = queuedBurst{}
 	l.head++
-	l.bytes -= len(p.b)
+	l.bytes -= len(p.data)
 	return p, 0, true
 }

@@ -12,9 +12,9 @@ const (
 	// maxFlows limits the number of senders to one Relay. Each node sends from two sockets and each
 	// client from one, and a restart creates new ones.
 	maxFlows = 512
-	// flowIdle is the idle time after which a flow may be closed. Every live sender sends at least
+	// flowIdleTimeout is the idle time after which a flow may be closed. Every live sender sends at least
 	// every few seconds.
-	flowIdle = time.Minute
+	flowIdleTimeout = time.Minute
 	// readBufferBytes is the size of a socket's receive buffer, which holds datagrams while this process
 	// waits for the CPU.
 	readBufferBytes = 4 << 20
@@ -26,10 +26,10 @@ type Ways struct{ There, Back *Way }
 // Relay forwards datagrams to one loopback address, and the responses back to their senders. Like
 // a NAT, it uses a separate source port for each sender.
 type Relay struct {
-	front *socket
-	to    *net.UDPAddr
-	ways  func(from netip.Addr) Ways
-	wg    sync.WaitGroup
+	listener *socket
+	dest     *net.UDPAddr
+	waysFor  func(from netip.Addr) Ways
+	wg       sync.WaitGroup
 
 	mu     sync.Mutex // guards all below
 	closed bool
@@ -39,8 +39,8 @@ type Relay struct {
 // flow is the state of one sender.
 type flow struct {
 	Ways
-	from netip.AddrPort
-	back *socket // connected to the destination, which sees it as the sender
+	from     netip.AddrPort
+	upstream *socket // connected to the destination, which sees it as the sender
 }
 
 // New returns a Relay that listens at the loopback address at ("host:port") and forwards to the
@@ -58,86 +58,86 @@ func New(at, to string, ways func(from netip.Addr) Ways) (*Relay, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Relay{front: newSocket(c), to: addr, ways: ways, flows: map[netip.AddrPort]*flow{}}
+	r := &Relay{listener: newSocket(c), dest: addr, waysFor: ways, flows: map[netip.AddrPort]*flow{}}
 	r.wg.Go(r.forwardRequests)
 	return r, nil
 }
 
 // Addr returns the address at which the Relay listens.
-func (r *Relay) Addr() string { return r.front.LocalAddr().String() }
+func (r *Relay) Addr() string { return r.listener.LocalAddr().String() }
 
 // forwardRequests forwards the senders' datagrams to the destination until the Relay is closed.
 func (r *Relay) forwardRequests() {
 	buf := make([]byte, 1<<16)
 	for {
-		b, from, err := r.front.read(buf)
+		b, from, err := r.listener.read(buf)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil {
 			continue
 		}
-		if f := r.flow(from); f != nil {
-			f.There.countDropped(r.front.dropped())
-			f.There.forward(b, egress{conn: f.back.UDPConn})
+		if f := r.flowFor(from); f != nil {
+			f.There.countDropped(r.listener.takeDrops())
+			f.There.forward(b, egress{conn: f.upstream.UDPConn})
 		}
 	}
 }
 
-// flow returns the flow of a sender, and creates it if needed. It returns nil if it cannot, for
+// flowFor returns the flow of a sender, and creates it if needed. It returns nil if it cannot, for
 // example because there are too many flows.
-func (r *Relay) flow(from netip.AddrPort) *flow {
+func (r *Relay) flowFor(from netip.AddrPort) *flow {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f := r.flows[from]
 	if f != nil || r.closed || len(r.flows) == maxFlows {
 		return f
 	}
-	c, err := net.DialUDP("udp4", nil, r.to)
+	c, err := net.DialUDP("udp4", nil, r.dest)
 	if err != nil {
 		return nil
 	}
-	f = &flow{Ways: r.ways(from.Addr()), from: from, back: newSocket(c)}
+	f = &flow{Ways: r.waysFor(from.Addr()), from: from, upstream: newSocket(c)}
 	r.flows[from] = f
 	r.wg.Go(func() { r.forwardResponses(f) })
 	return f
 }
 
-// forwardResponses forwards the responses to one sender, until none has arrived for at least flowIdle.
+// forwardResponses forwards the responses to one sender, until none has arrived for at least flowIdleTimeout.
 func (r *Relay) forwardResponses(f *flow) {
 	defer func() {
 		r.mu.Lock()
 		delete(r.flows, f.from)
 		r.mu.Unlock()
-		f.back.Close()
+		f.upstream.Close()
 	}()
 	buf := make([]byte, 1<<16)
 	var until time.Time
 	for {
-		if now := time.Now(); until.Sub(now) < flowIdle {
-			until = now.Add(2 * flowIdle)
-			_ = f.back.SetReadDeadline(until) // it fails only on a closed socket, and then the read fails too
+		if now := time.Now(); until.Sub(now) < flowIdleTimeout {
+			until = now.Add(2 * flowIdleTimeout)
+			_ = f.upstream.SetReadDeadline(until) // it fails only on a closed socket, and then the read fails too
 		}
-		b, _, err := f.back.read(buf)
+		b, _, err := f.upstream.read(buf)
 		var timeout net.Error
 		switch {
 		case errors.Is(err, net.ErrClosed) || errors.As(err, &timeout) && timeout.Timeout():
 			return
 		case err != nil: // an ICMP error: the node is down
 		default:
-			f.Back.countDropped(f.back.dropped())
-			f.Back.forward(b, egress{conn: r.front.UDPConn, to: f.from})
+			f.Back.countDropped(f.upstream.takeDrops())
+			f.Back.forward(b, egress{conn: r.listener.UDPConn, to: f.from})
 		}
 	}
 }
 
 // Close stops the Relay and waits for its goroutines. Senders then get "connection refused".
 func (r *Relay) Close() {
-	r.front.Close()
+	r.listener.Close()
 	r.mu.Lock()
 	r.closed = true
 	for _, f := range r.flows {
-		f.back.Close()
+		f.upstream.Close()
 	}
 	r.mu.Unlock()
 	r.wg.Wait()

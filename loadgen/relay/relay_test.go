@@ -16,7 +16,7 @@ func TestALineKeepsOrderAndTime(t *testing.T) {
 	sent, got := 0, 0
 	for ms := 0; sent < 1000 || !l.empty(); ms++ {
 		for range ms % 4 * min(1, 1000-sent) { // bursts of up to three in a millisecond
-			if !l.push(queuedBurst{burst: burst{arrived: at(ms), b: fmt.Append(nil, sent)}}) {
+			if !l.push(queuedBurst{burst: burst{arrived: at(ms), data: fmt.Append(nil, sent)}}) {
 				t.Fatal("there was room")
 			}
 			sent++
@@ -29,8 +29,8 @@ func TestALineKeepsOrderAndTime(t *testing.T) {
 				}
 				break
 			}
-			if string(d.b) != fmt.Sprint(got) || !at(ms).Equal(d.arrived.Add(l.latency)) {
-				t.Fatalf("at %d ms came %s, which arrived at %v; want %d after %v", ms, d.b, d.arrived.Sub(start), got, l.latency)
+			if string(d.data) != fmt.Sprint(got) || !at(ms).Equal(d.arrived.Add(l.latency)) {
+				t.Fatalf("at %d ms came %s, which arrived at %v; want %d after %v", ms, d.data, d.arrived.Sub(start), got, l.latency)
 			}
 			got++
 		}
@@ -43,12 +43,12 @@ func TestALineKeepsOrderAndTime(t *testing.T) {
 func TestALineIsBounded(t *testing.T) {
 	l := delayQueue{latency: time.Hour}
 	n := 0
-	for ; l.push(queuedBurst{burst: burst{b: make([]byte, 1<<16)}}); n++ {
+	for ; l.push(queuedBurst{burst: burst{data: make([]byte, 1<<16)}}); n++ {
 	}
 	if n != maxQueueBytes>>16 {
 		t.Errorf("%d datagrams of 64 KiB fit, want %d", n, maxQueueBytes>>16)
 	}
-	if _, _, ok := l.pop(time.Time{}.Add(time.Hour)); !ok || !l.push(queuedBurst{burst: burst{b: make([]byte, 1<<16)}}) {
+	if _, _, ok := l.pop(time.Time{}.Add(time.Hour)); !ok || !l.push(queuedBurst{burst: burst{data: make([]byte, 1<<16)}}) {
 		t.Error("there is no room after one has left")
 	}
 }

@@ -17,7 +17,7 @@ import (
 type socket struct {
 	*net.UDPConn
 	oob                  [128]byte
-	drops, reportedDrops uint32 // the drops since the socket was opened, and those that dropped has returned
+	drops, reportedDrops uint32 // the drops since the socket was opened, and those that takeDrops has returned
 }
 
 func newSocket(c *net.UDPConn) *socket {
@@ -36,7 +36,7 @@ func newSocket(c *net.UDPConn) *socket {
 
 // burst is one datagram, or several from one sender that the kernel coalesced (UDP GRO).
 type burst struct {
-	b       []byte
+	data    []byte
 	size    int // the size of each datagram but the last; 0 for a single datagram
 	arrived time.Time
 }
@@ -46,7 +46,7 @@ func (b *burst) count() int64 {
 	if b.size == 0 {
 		return 1
 	}
-	return int64((len(b.b) + b.size - 1) / b.size)
+	return int64((len(b.data) + b.size - 1) / b.size)
 }
 
 // read waits for a burst. The burst's bytes alias buf.
@@ -55,7 +55,7 @@ func (s *socket) read(buf []byte) (b burst, from netip.AddrPort, err error) {
 	if err != nil {
 		return b, from, err
 	}
-	b = burst{b: buf[:n], arrived: time.Now()}
+	b = burst{data: buf[:n], arrived: time.Now()}
 	s.applyControlMessages(s.oob[:noob], &b)
 	return b, from, nil
 }
@@ -80,7 +80,7 @@ func (s *socket) applyControlMessages(oob []byte, b *burst) {
 		case h.Level == unix.SOL_SOCKET && h.Type == linux.SoRxqOverflow && len(body) >= 4:
 			s.drops = binary.NativeEndian.Uint32(body)
 		case h.Level == unix.IPPROTO_UDP && h.Type == linux.UDPGRO && len(body) >= 4:
-			if size := int(int32(binary.NativeEndian.Uint32(body))); size > 0 && size < len(b.b) {
+			if size := int(int32(binary.NativeEndian.Uint32(body))); size > 0 && size < len(b.data) {
 				b.size = size
 			}
 		}
@@ -88,8 +88,8 @@ func (s *socket) applyControlMessages(oob []byte, b *burst) {
 	}
 }
 
-// dropped returns the number of datagrams that overflowed the buffer since the last call.
-func (s *socket) dropped() int64 {
+// takeDrops returns the number of datagrams that overflowed the buffer since the last call.
+func (s *socket) takeDrops() int64 {
 	n := s.drops - s.reportedDrops
 	s.reportedDrops = s.drops
 	return int64(n)
@@ -111,5 +111,5 @@ func (e egress) send(b *burst) {
 		h.SetLen(unix.CmsgLen(2))
 		binary.NativeEndian.PutUint16(oob[unix.CmsgLen(0):], uint16(b.size))
 	}
-	_, _, _ = e.conn.WriteMsgUDPAddrPort(b.b, oob, e.to)
+	_, _, _ = e.conn.WriteMsgUDPAddrPort(b.data, oob, e.to)
 }

@@ -103,7 +103,7 @@ func (w *Way) forward(b burst, out egress) {
 	if w.done == nil {
 		out.send(&b)
 		w.mu.Lock()
-		w.sentLocked(&b)
+		w.countSentLocked(&b)
 		w.mu.Unlock()
 		return
 	}
@@ -113,7 +113,7 @@ func (w *Way) forward(b burst, out egress) {
 		buf, w.free = w.free[n-1], w.free[:n-1]
 	}
 	first := w.queue.empty()
-	b.b = append(buf[:0], b.b...)
+	b.data = append(buf[:0], b.data...)
 	ok := !w.closed && w.queue.push(queuedBurst{b, out})
 	if !ok {
 		w.stats.Dropped += b.count()
@@ -127,10 +127,10 @@ func (w *Way) forward(b burst, out egress) {
 	}
 }
 
-func (w *Way) sentLocked(b *burst) {
+func (w *Way) countSentLocked(b *burst) {
 	n := b.count()
 	w.stats.Datagrams += n
-	w.stats.Bytes += int64(len(b.b))
+	w.stats.Bytes += int64(len(b.data))
 	_ = w.stats.Added.RecordValues(int64(max(0, time.Since(b.arrived)-w.queue.latency)), n)
 }
 
@@ -149,9 +149,9 @@ func (w *Way) run() {
 		case ok:
 			p.out.send(&p.burst)
 			w.mu.Lock()
-			w.sentLocked(&p.burst)
+			w.countSentLocked(&p.burst)
 			if len(w.free) < maxFreeBuffers {
-				w.free = append(w.free, p.b)
+				w.free = append(w.free, p.data)
 			}
 			w.mu.Unlock()
 		case wait == 0:

@@ -47,10 +47,10 @@ func (i Interference) Cause() string {
 }
 
 const (
-	// maxOthers and maxSteal are the shares of a side's CPUs beyond which a run is disturbed.
+	// maxOtherProcessShare and maxStealShare are the shares of a side's CPUs beyond which a run is disturbed.
 	// Interrupts, kernel threads and reads from a virtual disk take up to half of that.
-	maxOthers = 0.15
-	maxSteal  = 0.10
+	maxOtherProcessShare = 0.15
+	maxStealShare        = 0.10
 	// saturatedCPU is the share of its CPUs at which a side has no time to spare.
 	saturatedCPU = 0.9
 	// maxLagFactor is the factor by which the generator's scheduling lag may raise the p99.
@@ -60,9 +60,9 @@ const (
 // Disturbance returns ByOtherProcess or BySteal if either took too much of the CPUs.
 func (s CPUShares) Disturbance() Interference {
 	switch {
-	case s.Others > maxOthers:
+	case s.Others > maxOtherProcessShare:
 		return ByOtherProcess
-	case s.Steal > maxSteal:
+	case s.Steal > maxStealShare:
 		return BySteal
 	}
 	return ""

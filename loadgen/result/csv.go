@@ -33,13 +33,13 @@ func createCSV(path string, header []string) (*csvFile, error) {
 	return c, c.flush()
 }
 
-func (c *csvFile) line(cells ...string) error { return c.w.Write(cells) }
+func (c *csvFile) writeRow(cells ...string) error { return c.w.Write(cells) }
 
 func (c *csvFile) flush() error { return c.w.Flush() }
 
 // readCSV calls f for each line after the header. The file may have extra columns on the right,
 // which newer writers add. A truncated last line is ignored.
-func readCSV(path string, header []string, f func(*cells)) error {
+func readCSV(path string, header []string, f func(*cellReader)) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func readCSV(path string, header []string, f func(*cells)) error {
 			}
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		c := cells{line: line}
+		c := cellReader{line: line}
 		f(&c)
 		if c.err != nil {
 			l, _ := r.FieldPos(0)
@@ -75,20 +75,20 @@ func readCSV(path string, header []string, f func(*cells)) error {
 	return fmt.Errorf("%s: more than %d lines", path, maxCSVLines)
 }
 
-// cells reads the cells of a line from left to right, and keeps the first error.
-type cells struct {
+// cellReader reads the cells of a line from left to right, and keeps the first error.
+type cellReader struct {
 	line []string
 	at   int
 	err  error
 }
 
-func (c *cells) text() string {
+func (c *cellReader) text() string {
 	c.at++
 	return text.UnescapeCell(c.line[c.at-1])
 }
 
 // number reads a float. It returns empty for an empty cell, and infinity for "inf".
-func (c *cells) number(empty float64) float64 {
+func (c *cellReader) number(empty float64) float64 {
 	s := c.text()
 	switch s {
 	case "":
@@ -105,7 +105,7 @@ func (c *cells) number(empty float64) float64 {
 
 // optionalInt reads an integer column that older writers did not have. It returns empty if the column is
 // missing or the cell is empty.
-func (c *cells) optionalInt(empty int64) int64 {
+func (c *cellReader) optionalInt(empty int64) int64 {
 	if c.at == len(c.line) {
 		return empty
 	}
@@ -113,14 +113,14 @@ func (c *cells) optionalInt(empty int64) int64 {
 }
 
 // optionalNumber is like optionalInt, but reads a float.
-func (c *cells) optionalNumber(empty float64) float64 {
+func (c *cellReader) optionalNumber(empty float64) float64 {
 	if c.at == len(c.line) {
 		return empty
 	}
 	return c.number(empty)
 }
 
-func (c *cells) integer(empty int64) int64 {
+func (c *cellReader) integer(empty int64) int64 {
 	s := c.text()
 	if s == "" {
 		return empty

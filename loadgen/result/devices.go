@@ -45,16 +45,16 @@ func (w *Writer) Device(node string, s DeviceSample) {
 			f, err = createCSV(filepath.Join(w.dir, devicesDir, filepath.Base(node)+".csv"), deviceHeader)
 		}
 		if err != nil {
-			w.noteErr(err)
+			w.recordError(err)
 			return
 		}
 		w.devices[node] = f
 	}
-	line := []string{seconds(s.TSec), s.Device, seconds(s.OverSec)}
+	line := []string{formatSeconds(s.TSec), s.Device, formatSeconds(s.OverSec)}
 	for _, v := range []float64{s.ReadsPerS, s.WritesPerS, s.SyncsPerS, s.ReadBPerS, s.WriteBPerS, s.ReadUS, s.WriteUS, s.SyncUS} {
-		line = append(line, latency(v))
+		line = append(line, formatLatency(v))
 	}
-	w.noteErr(f.line(append(line, strconv.FormatFloat(s.Queue, 'f', 3, 64), strconv.FormatFloat(s.BusyPct, 'f', 1, 64))...))
+	w.recordError(f.writeRow(append(line, strconv.FormatFloat(s.Queue, 'f', 3, 64), strconv.FormatFloat(s.BusyPct, 'f', 1, 64))...))
 }
 
 // readDevices reads devices/*.csv.
@@ -67,7 +67,7 @@ func (r *Run) readDevices() error {
 	for _, f := range files {
 		var list []DeviceSample
 		nan := math.NaN()
-		err := readCSV(f, deviceHeader, func(c *cells) {
+		err := readCSV(f, deviceHeader, func(c *cellReader) {
 			list = append(list, DeviceSample{
 				TSec:       c.number(0),
 				Device:     c.text(),

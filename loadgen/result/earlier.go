@@ -15,8 +15,8 @@ const maxEarlierResults = 10_000
 
 // Earlier is a result that SetAside has moved out of the way. The zero value means that there was none.
 type Earlier struct {
-	dir, kept string
-	replace   bool
+	dir, movedTo string
+	replace      bool
 }
 
 // SetAside frees dir for a new result. If dir holds measurements, it is renamed to the first free
@@ -30,7 +30,7 @@ func SetAside(dir string, replace bool) (Earlier, error) {
 	if target, err := filepath.EvalSymlinks(dir); err == nil && replace {
 		dir = target // the link stays
 	}
-	kept, err := freeName(dir)
+	kept, err := unusedName(dir)
 	if err != nil {
 		return Earlier{}, err
 	}
@@ -40,10 +40,10 @@ func SetAside(dir string, replace bool) (Earlier, error) {
 		}
 		return Earlier{}, fmt.Errorf("keep the earlier result in %s: %w", dir, err)
 	}
-	return Earlier{dir: dir, kept: kept, replace: replace}, nil
+	return Earlier{dir: dir, movedTo: kept, replace: replace}, nil
 }
 
-func freeName(dir string) (string, error) {
+func unusedName(dir string) (string, error) {
 	for n := 1; n <= maxEarlierResults; n++ {
 		name := fmt.Sprintf("%s.%d", dir, n)
 		if _, err := os.Lstat(name); errors.Is(err, os.ErrNotExist) {
@@ -57,14 +57,14 @@ func freeName(dir string) (string, error) {
 // or removes it. The note, which may be empty, tells the user where the results are.
 func (e Earlier) Settle() (note string, err error) {
 	switch {
-	case e.kept == "":
+	case e.movedTo == "":
 		return "", nil
 	case !hasMeasurements(e.dir):
 		return e.restore()
 	case e.replace:
-		return "", replaceResult(e.kept, e.dir)
+		return "", replaceResult(e.movedTo, e.dir)
 	}
-	return fmt.Sprintf("the earlier result in %s is kept as %s (--replace removes it)", e.dir, e.kept), nil
+	return fmt.Sprintf("the earlier result in %s is kept as %s (--replace removes it)", e.dir, e.movedTo), nil
 }
 
 // restore discards the attempt, unless it has logs of nodes, and moves the earlier result back.
@@ -72,17 +72,17 @@ func (e Earlier) restore() (note string, err error) {
 	note = fmt.Sprintf("nothing was measured, so the earlier result stays in %s", e.dir)
 	if logs, _ := fs.Glob(os.DirFS(e.dir), nodesDir+"/*.log"); len(logs) == 0 {
 		err = os.RemoveAll(e.dir)
-	} else if name, nameErr := freeName(e.dir + ".failed"); nameErr != nil {
+	} else if name, nameErr := unusedName(e.dir + ".failed"); nameErr != nil {
 		err = nameErr
 	} else {
 		note = fmt.Sprintf("%s; the nodes' logs are in %s", note, filepath.Join(name, nodesDir))
 		err = os.Rename(e.dir, name)
 	}
 	if err == nil {
-		err = os.Rename(e.kept, e.dir)
+		err = os.Rename(e.movedTo, e.dir)
 	}
 	if err != nil {
-		return "", fmt.Errorf("the earlier result is in %s: %w", e.kept, err)
+		return "", fmt.Errorf("the earlier result is in %s: %w", e.movedTo, err)
 	}
 	return note, nil
 }

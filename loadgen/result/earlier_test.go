@@ -20,7 +20,7 @@ func TestAnEarlierResultIsSetAside(t *testing.T) {
 			}
 		}
 		e, err := SetAside(dir+"/", false)
-		kept := e.kept
+		kept := e.movedTo
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -57,7 +57,7 @@ func TestEachEarlierResultHasItsNumber(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "out")
 	for _, want := range []string{"", ".1", ".2"} {
 		e, err := SetAside(dir, false)
-		kept := e.kept
+		kept := e.movedTo
 		if want != "" {
 			want = dir + want
 		}

@@ -49,11 +49,11 @@ var hostHeader = []string{
 }
 
 // Hosts writes hosts.json.
-func (w *Writer) Hosts(h *Hosts) { w.json(HostsFile, h) }
+func (w *Writer) Hosts(h *Hosts) { w.writeJSONFile(HostsFile, h) }
 
 // HostSample appends a row to hosts.csv.
 func (w *Writer) HostSample(role string, s HostSample) {
-	cells := []string{seconds(s.TSec), role}
+	cells := []string{formatSeconds(s.TSec), role}
 	for _, v := range []float64{s.CPUPct, s.MemUsedBytes, s.NetReceivedBPerS, s.NetSentBPerS, s.DiskReadBPerS, s.DiskWriteBPerS} {
 		cell := ""
 		if !math.IsNaN(v) {
@@ -61,5 +61,5 @@ func (w *Writer) HostSample(role string, s HostSample) {
 		}
 		cells = append(cells, cell)
 	}
-	w.line(hostSamplesFile, hostHeader, cells...)
+	w.appendRow(hostSamplesFile, hostHeader, cells...)
 }

@@ -78,7 +78,7 @@ type MarkerSample struct {
 }
 
 // Links writes links.json.
-func (w *Writer) Links(l *Links) { w.json(linksFile, l) }
+func (w *Writer) Links(l *Links) { w.writeJSONFile(linksFile, l) }
 
 // Marker appends a line to markers.csv.
 func (w *Writer) Marker(m MarkerSample) {
@@ -89,7 +89,7 @@ func (w *Writer) Marker(m MarkerSample) {
 	if m.Cut {
 		cut = "1"
 	}
-	w.line(markersFile, markersHeader, seconds(m.TSec), m.Link, lag, cut)
+	w.appendRow(markersFile, markersHeader, formatSeconds(m.TSec), m.Link, lag, cut)
 }
 
 // readLinks reads links.json, which only a run with two clusters has.

@@ -100,7 +100,7 @@ func (w *Writer) Timeline(r TimelineRow) {
 	for _, d := range r.Durations() {
 		cells = append(cells, intCell(d.Microseconds()))
 	}
-	w.line(timelineFile, timelineHeader, cells...)
+	w.appendRow(timelineFile, timelineHeader, cells...)
 }
 
 // Durations returns the instants and lengths of r, in the order of their columns.
@@ -113,7 +113,7 @@ func (r *TimelineRow) Durations() []*time.Duration {
 
 // Timeline reads timeline.csv. It returns os.ErrNotExist when the run has none.
 func (r *Run) Timeline() (list []TimelineRow, err error) {
-	err = readCSV(filepath.Join(r.Dir, timelineFile), timelineHeader, func(c *cells) {
+	err = readCSV(filepath.Join(r.Dir, timelineFile), timelineHeader, func(c *cellReader) {
 		row := TimelineRow{
 			TSec:       int(c.integer(0)),
 			Operations: c.integer(0),

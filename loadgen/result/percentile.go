@@ -50,11 +50,11 @@ func Quantile(h *hdr.Histogram, infinite int64, p float64) (ns float64, ok bool)
 	if n == 0 {
 		return 0, false
 	}
-	return atRank(h, int64(math.Ceil(p*float64(n)))), true
+	return valueAtRank(h, int64(math.Ceil(p*float64(n)))), true
 }
 
-// atRank returns the value of the r-th smallest sample, +Inf beyond the last.
-func atRank(h *hdr.Histogram, r int64) float64 {
+// valueAtRank returns the value of the r-th smallest sample, +Inf beyond the last.
+func valueAtRank(h *hdr.Histogram, r int64) float64 {
 	n := h.TotalCount()
 	if r > n {
 		return math.Inf(1)
@@ -87,8 +87,8 @@ func Summarize(h *hdr.Histogram, infinite int64) Percentiles {
 			out.Wide = append(out.Wide, q.name)
 		}
 		half := math.Sqrt(z99Squared * float64(n) * q.p * (1 - q.p))
-		lo := atRank(h, int64(math.Floor(q.p*float64(n)-half)))
-		hi := atRank(h, int64(math.Ceil(q.p*float64(n)+half)))
+		lo := valueAtRank(h, int64(math.Floor(q.p*float64(n)-half)))
+		hi := valueAtRank(h, int64(math.Ceil(q.p*float64(n)+half)))
 		out.CI99[q.name] = [2]*float64{micros(lo), micros(hi)}
 	}
 	switch {

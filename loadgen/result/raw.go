@@ -113,7 +113,7 @@ const (
 
 // Audit appends a line to audit.csv.
 func (w *Writer) Audit(s AuditSample) {
-	w.line(auditFile, auditHeader, seconds(s.TSec),
+	w.appendRow(auditFile, auditHeader, formatSeconds(s.TSec),
 		intCell(s.AcknowledgedWrites), intCell(s.InDoubtWrites), intCell(s.StaleReads), intCell(s.Corrupt),
 		intCell(s.FalseNotFound), intCell(s.Lost), intCell(s.KeysWritten), intCell(s.ReadBack), intCell(s.ReadBackFailed),
 		threeDecimals(s.StaleAgeMaxMS), intCell(s.Evicted), intCell(s.EvictedReads), intCell(s.LostIncrements))
@@ -121,61 +121,61 @@ func (w *Writer) Audit(s AuditSample) {
 
 // History appends a line to histories.csv.
 func (w *Writer) History(s History) {
-	w.line(historyFile, historyHeader, seconds(s.TSec), strconv.FormatUint(s.Key, 10), strconv.Itoa(s.Operations), s.Verdict)
+	w.appendRow(historyFile, historyHeader, formatSeconds(s.TSec), strconv.FormatUint(s.Key, 10), strconv.Itoa(s.Operations), s.Verdict)
 }
 
 // Wait appends a line to waits.csv.
 func (w *Writer) Wait(s Wait) {
-	w.line(waitsFile, waitsHeader, secondsToMicros(s.TSec), intCell(s.WorstUS), intCell(s.Failed), intCell(s.InDoubt))
+	w.appendRow(waitsFile, waitsHeader, formatSecondsMicro(s.TSec), intCell(s.WorstUS), intCell(s.Failed), intCell(s.InDoubt))
 }
 
 // Meter appends a line to meters.csv.
 func (w *Writer) Meter(s Meter) {
-	w.line(metersFile, metersHeader, s.Name, intCell(s.From), intCell(s.To))
+	w.appendRow(metersFile, metersHeader, s.Name, intCell(s.From), intCell(s.To))
 }
 
-// line appends a line to a CSV file, which it creates on first use.
-func (w *Writer) line(name string, header []string, cells ...string) {
+// appendRow appends a line to a CSV file, which it creates on first use.
+func (w *Writer) appendRow(name string, header []string, cells ...string) {
 	f := w.otherCSVs[name]
 	if f == nil {
 		var err error
 		if f, err = createCSV(filepath.Join(w.dir, name), header); err != nil {
-			w.noteErr(err)
+			w.recordError(err)
 			return
 		}
 		w.otherCSVs[name] = f
 	}
-	w.noteErr(f.line(cells...))
+	w.recordError(f.writeRow(cells...))
 }
 
 // Lanes writes lanes.hlog: the scheduling lag of each worker in the measured phase, as one
 // interval per worker.
 func (w *Writer) Lanes(list []*hdr.Histogram, from, to time.Time) {
-	w.histograms(lanesFile, list, from, to)
+	w.writeHistograms(lanesFile, list, from, to)
 }
 
-// histograms writes a log with one interval for each histogram.
-func (w *Writer) histograms(file string, list []*hdr.Histogram, from, to time.Time) {
+// writeHistograms writes a log with one interval for each histogram.
+func (w *Writer) writeHistograms(file string, list []*hdr.Histogram, from, to time.Time) {
 	l, err := createHlog(filepath.Join(w.dir, file), from)
 	if err != nil {
-		w.noteErr(err)
+		w.recordError(err)
 		return
 	}
 	for _, h := range list {
 		h.SetStartTimeMs(from.UnixMilli())
 		h.SetEndTimeMs(to.UnixMilli())
-		w.noteErr(l.log.OutputIntervalHistogram(h))
+		w.recordError(l.log.OutputIntervalHistogram(h))
 	}
-	w.noteErr(errors.Join(l.buf.Flush(), l.f.Close()))
+	w.recordError(errors.Join(l.buf.Flush(), l.f.Close()))
 }
 
 // Shard writes the summary of one shard of a merged run.
 func (w *Writer) Shard(index int, s *Summary) {
 	if err := os.MkdirAll(filepath.Join(w.dir, shardsDir), 0o755); err != nil {
-		w.noteErr(err)
+		w.recordError(err)
 		return
 	}
-	w.json(filepath.Join(shardsDir, strconv.Itoa(index)+".json"), s)
+	w.writeJSONFile(filepath.Join(shardsDir, strconv.Itoa(index)+".json"), s)
 }
 
 // LanesLog is the path of lanes.hlog in a run folder.
@@ -226,7 +226,7 @@ func FileAt(dir, name string) (File, error) {
 // Audits reads audit.csv. Like the other readers of this file it returns
 // os.ErrNotExist when the run has none.
 func (r *Run) Audits() (list []AuditSample, err error) {
-	err = readCSV(filepath.Join(r.Dir, auditFile), auditHeader[:len(auditHeader)-3], func(c *cells) {
+	err = readCSV(filepath.Join(r.Dir, auditFile), auditHeader[:len(auditHeader)-3], func(c *cellReader) {
 		s := AuditSample{TSec: c.number(0)}
 		for _, p := range []*int64{
 			&s.AcknowledgedWrites, &s.InDoubtWrites, &s.StaleReads, &s.Corrupt, &s.FalseNotFound, &s.Lost,
@@ -243,7 +243,7 @@ func (r *Run) Audits() (list []AuditSample, err error) {
 
 // Histories reads histories.csv.
 func (r *Run) Histories() (list []History, err error) {
-	err = readCSV(filepath.Join(r.Dir, historyFile), historyHeader, func(c *cells) {
+	err = readCSV(filepath.Join(r.Dir, historyFile), historyHeader, func(c *cellReader) {
 		s := History{TSec: c.number(0)}
 		key := c.text()
 		if s.Key, err = strconv.ParseUint(key, 10, 64); err != nil && c.err == nil {
@@ -257,7 +257,7 @@ func (r *Run) Histories() (list []History, err error) {
 
 // Waits reads waits.csv.
 func (r *Run) Waits() (list []Wait, err error) {
-	err = readCSV(filepath.Join(r.Dir, waitsFile), waitsHeader, func(c *cells) {
+	err = readCSV(filepath.Join(r.Dir, waitsFile), waitsHeader, func(c *cellReader) {
 		list = append(list, Wait{TSec: c.number(0), WorstUS: c.integer(0), Failed: c.integer(0), InDoubt: c.integer(0)})
 	})
 	return list, err
@@ -266,7 +266,7 @@ func (r *Run) Waits() (list []Wait, err error) {
 // Meters reads meters.csv, by name.
 func (r *Run) Meters() (map[string]Meter, error) {
 	list := map[string]Meter{}
-	err := readCSV(filepath.Join(r.Dir, metersFile), metersHeader, func(c *cells) {
+	err := readCSV(filepath.Join(r.Dir, metersFile), metersHeader, func(c *cellReader) {
 		m := Meter{Name: c.text(), From: c.integer(0), To: c.integer(0)}
 		list[m.Name] = m
 	})
@@ -282,8 +282,8 @@ func (r *Run) Shard(index int) (*Summary, error) {
 // Diff returns the increase of the meter.
 func (m Meter) Diff() float64 { return float64(m.To - m.From) }
 
-// secondsToMicros formats seconds with microsecond resolution.
-func secondsToMicros(t float64) string { return strconv.FormatFloat(t, 'f', 6, 64) }
+// formatSecondsMicro formats seconds with microsecond resolution.
+func formatSecondsMicro(t float64) string { return strconv.FormatFloat(t, 'f', 6, 64) }
 
 // threeDecimals formats v with three decimals. It returns "" if v is negative or NaN, which means unknown.
 func threeDecimals(v float64) string {

@@ -107,7 +107,7 @@ func readJSON(path string, v any) error {
 
 func (r *Run) readSeries() error {
 	nan := math.NaN()
-	return readCSV(filepath.Join(r.Dir, seriesFile), seriesHeader[:seriesColumns], func(c *cells) {
+	return readCSV(filepath.Join(r.Dir, seriesFile), seriesHeader[:seriesColumns], func(c *cellReader) {
 		r.Series = append(r.Series, SeriesRow{
 			TSec:           int(c.integer(0)),
 			Op:             c.text(),
@@ -129,13 +129,13 @@ func (r *Run) readSeries() error {
 }
 
 func (r *Run) readEvents() error {
-	return readCSV(filepath.Join(r.Dir, eventsFile), eventsHeader, func(c *cells) {
+	return readCSV(filepath.Join(r.Dir, eventsFile), eventsHeader, func(c *cellReader) {
 		r.Events = append(r.Events, Event{TSec: c.number(0), Kind: EventKind(c.text()), Node: c.text(), What: c.text()})
 	})
 }
 
 func (r *Run) readGenerator() error {
-	return readCSV(filepath.Join(r.Dir, generatorFile), generatorHeader[:generatorColumns], func(c *cells) {
+	return readCSV(filepath.Join(r.Dir, generatorFile), generatorHeader[:generatorColumns], func(c *cellReader) {
 		r.Generator = append(r.Generator, GeneratorSample{
 			TSec:         c.number(0),
 			CPUPct:       c.number(-1),
@@ -167,7 +167,7 @@ func (r *Run) readNodes() error {
 	}
 	for _, f := range files {
 		var list []NodeSample
-		err := readCSV(f, nodeHeader[:nodeColumns], func(c *cells) { list = append(list, readNodeSample(c)) })
+		err := readCSV(f, nodeHeader[:nodeColumns], func(c *cellReader) { list = append(list, readNodeSample(c)) })
 		if err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (r *Run) readNodes() error {
 	return nil
 }
 
-func readNodeSample(c *cells) NodeSample {
+func readNodeSample(c *cellReader) NodeSample {
 	s := NodeSample{TSec: c.number(0), Up: c.integer(0) == 1, ViewKey: c.text()}
 	// count reads a column that old folders lack. An empty cell of a live node is unknown.
 	count := func() int64 {

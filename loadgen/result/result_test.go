@@ -128,7 +128,7 @@ func TestOpenNamesWhatIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Summary(&Summary{Format: Format})
-	w.series.line("0", "get", "x")
+	w.series.writeRow("0", "get", "x")
 	w.Series(SeriesRow{TSec: 1, Op: "get"})
 	if err := w.Close(); err != nil {
 		t.Fatal(err)

@@ -122,12 +122,12 @@ func CostOf(seconds []SiteSecond, atSec, healedSec float64) []SiteCost {
 // Sites writes sites.json, sites.csv and sites.hlog. logs holds one histogram for each row of
 // s.Latency, covering the interval [from, to).
 func (w *Writer) Sites(s *Sites, seconds []SiteSecond, logs []*hdr.Histogram, from, to time.Time) {
-	w.json(sitesFile, s)
+	w.writeJSONFile(sitesFile, s)
 	for _, x := range seconds {
-		w.line(siteSecondsFile, siteSecondsHeader, strconv.Itoa(x.TSec), strconv.Itoa(x.Site),
+		w.appendRow(siteSecondsFile, siteSecondsHeader, strconv.Itoa(x.TSec), strconv.Itoa(x.Site),
 			intCell(x.OK), intCell(x.Failed), intCell(x.InDoubt), intCell(x.WorstUS), intCell(x.SlowestUS))
 	}
-	w.histograms(siteLogFile, logs, from, to)
+	w.writeHistograms(siteLogFile, logs, from, to)
 }
 
 // SitesLog is the path of sites.hlog in a run folder.
@@ -146,7 +146,7 @@ func (r *Run) readSites() error {
 
 // SiteSeconds reads sites.csv.
 func (r *Run) SiteSeconds() (list []SiteSecond, err error) {
-	err = readCSV(filepath.Join(r.Dir, siteSecondsFile), siteSecondsHeader, func(c *cells) {
+	err = readCSV(filepath.Join(r.Dir, siteSecondsFile), siteSecondsHeader, func(c *cellReader) {
 		list = append(list, SiteSecond{
 			TSec:      int(c.integer(0)),
 			Site:      int(c.integer(0)),

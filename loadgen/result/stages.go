@@ -95,7 +95,7 @@ func SummarizeStages(list []StageSample) StageSummary {
 			values[k] = list[k].StagesUS[i]
 		}
 		slices.Sort(values)
-		s.StagesUS[name] = StagePercentiles{P50: rankOf(values, 0.5), P99: rankOf(values, 0.99)}
+		s.StagesUS[name] = StagePercentiles{P50: quantileOf(values, 0.5), P99: quantileOf(values, 0.99)}
 	}
 	return s
 }
@@ -124,8 +124,8 @@ func stageRow(at string, band []StageSample) StageRow {
 	return row
 }
 
-// rankOf returns quantile p of sorted values, or nil if there are too few of them.
-func rankOf(sorted []float64, p float64) *float64 {
+// quantileOf returns quantile p of sorted values, or nil if there are too few of them.
+func quantileOf(sorted []float64, p float64) *float64 {
 	n := len(sorted)
 	if n == 0 || !Supported(p, int64(n)) {
 		return nil
@@ -146,20 +146,20 @@ func stagesHeader() []string {
 func (w *Writer) Stages(list []StageSample) {
 	f, err := createCSV(filepath.Join(w.dir, stagesFile), stagesHeader())
 	if err != nil {
-		w.noteErr(err)
+		w.recordError(err)
 		return
 	}
 	nano := func(us float64) string { return strconv.FormatFloat(us, 'f', 3, 64) }
 	for i := range list {
 		s := &list[i]
-		line := []string{seconds(s.TSec), s.Op, s.Node, nano(s.ResponseUS)}
+		line := []string{formatSeconds(s.TSec), s.Op, s.Node, nano(s.ResponseUS)}
 		for _, us := range s.StagesUS {
 			line = append(line, nano(us))
 		}
-		w.noteErr(f.line(line...))
+		w.recordError(f.writeRow(line...))
 	}
-	w.noteErr(f.flush())
-	w.noteErr(f.f.Close())
+	w.recordError(f.flush())
+	w.recordError(f.f.Close())
 }
 
 // Stages reads stages.csv by operation, in the order of the file. It returns
@@ -168,7 +168,7 @@ func (r *Run) Stages() (map[string][]StageSample, error) {
 	out := map[string][]StageSample{}
 	path := filepath.Join(r.Dir, stagesFile)
 	bad := 0
-	err := readCSV(path, stagesHeader(), func(c *cells) {
+	err := readCSV(path, stagesHeader(), func(c *cellReader) {
 		s := StageSample{TSec: c.number(0), Op: c.text(), Node: c.text(), ResponseUS: c.number(math.NaN())}
 		ok := s.ResponseUS >= 0 && !math.IsInf(s.ResponseUS, 0)
 		for i := range s.StagesUS {

@@ -131,7 +131,7 @@ func (w *Writer) Dir() string { return w.dir }
 // Err returns the first error so far.
 func (w *Writer) Err() error { return w.err }
 
-func (w *Writer) noteErr(err error) {
+func (w *Writer) recordError(err error) {
 	if w.err == nil && err != nil {
 		w.err = err
 	}
@@ -139,11 +139,11 @@ func (w *Writer) noteErr(err error) {
 
 // Workload writes workload.yaml.
 func (w *Writer) Workload(text []byte) {
-	w.noteErr(os.WriteFile(filepath.Join(w.dir, workloadFile), text, 0o644))
+	w.recordError(os.WriteFile(filepath.Join(w.dir, workloadFile), text, 0o644))
 }
 
 // Environment writes environment.json.
-func (w *Writer) Environment(e *Environment) { w.json(environmentFile, e) }
+func (w *Writer) Environment(e *Environment) { w.writeJSONFile(environmentFile, e) }
 
 // Summary sets s.Files and writes run.json. All raw files must have been written. A later call
 // replaces the file.
@@ -151,39 +151,41 @@ func (w *Writer) Summary(s *Summary) {
 	w.Flush()
 	var err error
 	s.Files, err = Files(w.dir)
-	w.noteErr(err)
+	w.recordError(err)
 	if err := os.Remove(filepath.Join(w.dir, reserveFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		w.noteErr(err)
+		w.recordError(err)
 	}
-	w.json(runFile, s)
+	w.writeJSONFile(runFile, s)
 }
 
-func (w *Writer) json(name string, v any) { w.noteErr(writeJSON(filepath.Join(w.dir, name), v)) }
+func (w *Writer) writeJSONFile(name string, v any) {
+	w.recordError(writeJSON(filepath.Join(w.dir, name), v))
+}
 
 // Generator appends a line to generator.csv.
 func (w *Writer) Generator(s GeneratorSample) {
 	if w.generator == nil {
 		var err error
 		if w.generator, err = createCSV(filepath.Join(w.dir, generatorFile), generatorHeader); err != nil {
-			w.noteErr(err)
+			w.recordError(err)
 			return
 		}
 	}
-	w.noteErr(w.generator.line(seconds(s.TSec), oneDecimal(s.CPUPct), oneDecimal(s.GCCPUPct),
+	w.recordError(w.generator.writeRow(formatSeconds(s.TSec), oneDecimal(s.CPUPct), oneDecimal(s.GCCPUPct),
 		threeDecimals(s.GCPauseMaxUS), threeDecimals(s.SchedP99US),
 		oneDecimal(s.HostCPUPct), oneDecimal(s.StealPct), strconv.Itoa(s.InFlight), intCell(s.HeapBytes), threeDecimals(s.WallStepMS),
 		oneDecimal(s.NetBusyPct), oneDecimal(float64(s.NetDropped)), intCell(int64(s.InFlightPeak)), intCell(s.Queued), intCell(s.Shed),
-		secondsToNanos(s.InFlightSec), secondsToNanos(s.LookedSec), intCell(s.Looks), secondsToNanos(s.TargetSec)))
+		formatSecondsNano(s.InFlightSec), formatSecondsNano(s.LookedSec), intCell(s.Looks), formatSecondsNano(s.TargetSec)))
 }
 
 // Status writes the last status document (headroom-status/1) of the named node.
 func (w *Writer) Status(node string, text []byte) {
-	w.noteErr(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".json"), text, 0o644))
+	w.recordError(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".json"), text, 0o644))
 }
 
 // Log writes the end of the named node's log.
 func (w *Writer) Log(node string, text []byte) {
-	w.noteErr(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".log"), text, 0o644))
+	w.recordError(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".log"), text, 0o644))
 }
 
 // oneDecimal formats v with one decimal. It returns "" if v is negative or NaN, which means unknown.
@@ -196,14 +198,15 @@ func oneDecimal(v float64) string {
 
 // Series appends a line to series.csv.
 func (w *Writer) Series(r SeriesRow) {
-	w.noteErr(w.series.line(strconv.Itoa(r.TSec), r.Op, intCell(r.Offered), intCell(r.OK), intCell(r.Failed), intCell(r.InDoubt),
-		intCell(r.NotFound), latency(r.ResponseP50US), latency(r.ResponseP90US), latency(r.ResponseP99US),
-		latency(r.ResponseMaxUS), latency(r.ServiceP99US), latency(r.LatenessP99US), intCell(r.StagesAsked), intCell(r.StagesAnswered)))
+	w.recordError(w.series.writeRow(strconv.Itoa(r.TSec), r.Op, intCell(r.Offered), intCell(r.OK), intCell(r.Failed), intCell(r.InDoubt),
+		intCell(r.NotFound), formatLatency(r.ResponseP50US), formatLatency(r.ResponseP90US), formatLatency(r.ResponseP99US),
+		formatLatency(r.ResponseMaxUS), formatLatency(r.ServiceP99US), formatLatency(r.LatenessP99US),
+		intCell(r.StagesAsked), intCell(r.StagesAnswered)))
 }
 
 // Event appends a line to events.csv.
 func (w *Writer) Event(e Event) {
-	w.noteErr(w.events.line(secondsToMicros(e.TSec), string(e.Kind), e.Node, e.What))
+	w.recordError(w.events.writeRow(formatSecondsMicro(e.TSec), string(e.Kind), e.Node, e.What))
 }
 
 // Node appends a sample of the named node ("node1").
@@ -213,13 +216,13 @@ func (w *Writer) Node(node string, s NodeSample) {
 		var err error
 		f, err = createCSV(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".csv"), nodeHeader)
 		if err != nil {
-			w.noteErr(err)
+			w.recordError(err)
 			return
 		}
 		w.nodes[node] = f
 	}
 	if !s.Up {
-		w.noteErr(f.line(append([]string{seconds(s.TSec), "0"}, make([]string, len(nodeHeader)-2)...)...))
+		w.recordError(f.writeRow(append([]string{formatSeconds(s.TSec), "0"}, make([]string, len(nodeHeader)-2)...)...))
 		return
 	}
 	stopped := "0"
@@ -230,12 +233,12 @@ func (w *Writer) Node(node string, s NodeSample) {
 	if s.CPUBusyPct != nil {
 		busy = oneDecimal(*s.CPUBusyPct)
 	}
-	w.noteErr(f.line(seconds(s.TSec), "1", s.ViewKey, countCell(int64(s.Members)),
+	w.recordError(f.writeRow(formatSeconds(s.TSec), "1", s.ViewKey, countCell(int64(s.Members)),
 		countCell(s.PartitionsLeft), countCell(s.BytesLeft), countCell(s.Masters), countCell(s.Copies),
 		countCell(s.RSSBytes), oneDecimal(s.CPUPct), countCell(s.Unavailable), countCell(s.UsedBytes),
 		oneDecimal(s.NetBusyPct), countCell(s.NetDropped), stopped,
 		oneDecimal(s.DevicePct), countCell(s.DeviceQueued), countCell(s.DevicesFailed), countCell(s.Evicted),
-		seconds(s.CPUSec), intCell(s.NetSentBytes), intCell(s.NetReceivedBytes), busy))
+		formatSeconds(s.CPUSec), intCell(s.NetSentBytes), intCell(s.NetReceivedBytes), busy))
 }
 
 // countCell formats a count. It returns "" if the count is negative, which means unknown.
@@ -254,14 +257,14 @@ func (w *Writer) Interval(op string, kind Kind, h *hdr.Histogram, from, to time.
 	if l == nil {
 		var err error
 		if l, err = createHlog(filepath.Join(w.dir, name), from); err != nil {
-			w.noteErr(err)
+			w.recordError(err)
 			return
 		}
 		w.hlogs[name] = l
 	}
 	h.SetStartTimeMs(from.UnixMilli())
 	h.SetEndTimeMs(to.UnixMilli())
-	w.noteErr(l.log.OutputIntervalHistogram(h))
+	w.recordError(l.log.OutputIntervalHistogram(h))
 }
 
 func createHlog(path string, from time.Time) (*hlogFile, error) {
@@ -277,22 +280,22 @@ func createHlog(path string, from time.Time) (*hlogFile, error) {
 
 // Flush writes everything buffered so far to the files.
 func (w *Writer) Flush() {
-	w.noteErr(w.series.flush())
-	w.noteErr(w.events.flush())
+	w.recordError(w.series.flush())
+	w.recordError(w.events.flush())
 	if w.generator != nil {
-		w.noteErr(w.generator.flush())
+		w.recordError(w.generator.flush())
 	}
 	for _, f := range w.nodes {
-		w.noteErr(f.flush())
+		w.recordError(f.flush())
 	}
 	for _, f := range w.devices {
-		w.noteErr(f.flush())
+		w.recordError(f.flush())
 	}
 	for _, f := range w.otherCSVs {
-		w.noteErr(f.flush())
+		w.recordError(f.flush())
 	}
 	for _, l := range w.hlogs {
-		w.noteErr(l.buf.Flush())
+		w.recordError(l.buf.Flush())
 	}
 }
 
@@ -300,22 +303,22 @@ func (w *Writer) Flush() {
 func (w *Writer) Close() error {
 	w.Flush()
 	for _, f := range w.nodes {
-		w.noteErr(f.f.Close())
+		w.recordError(f.f.Close())
 	}
 	for _, f := range w.devices {
-		w.noteErr(f.f.Close())
+		w.recordError(f.f.Close())
 	}
 	for _, f := range w.otherCSVs {
-		w.noteErr(f.f.Close())
+		w.recordError(f.f.Close())
 	}
 	for _, l := range w.hlogs {
-		w.noteErr(l.f.Close())
+		w.recordError(l.f.Close())
 	}
 	if w.generator != nil {
-		w.noteErr(w.generator.f.Close())
+		w.recordError(w.generator.f.Close())
 	}
-	w.noteErr(w.series.f.Close())
-	w.noteErr(w.events.f.Close())
+	w.recordError(w.series.f.Close())
+	w.recordError(w.events.f.Close())
 	if w.err != nil {
 		return fmt.Errorf("write run folder %s: %w", w.dir, w.err)
 	}
@@ -324,12 +327,12 @@ func (w *Writer) Close() error {
 
 func intCell(n int64) string { return strconv.FormatInt(n, 10) }
 
-// secondsToNanos formats seconds with nanosecond resolution.
-func secondsToNanos(sec float64) string { return strconv.FormatFloat(sec, 'f', 9, 64) }
+// formatSecondsNano formats seconds with nanosecond resolution.
+func formatSecondsNano(sec float64) string { return strconv.FormatFloat(sec, 'f', 9, 64) }
 
-func seconds(t float64) string { return strconv.FormatFloat(t, 'f', 3, 64) }
+func formatSeconds(t float64) string { return strconv.FormatFloat(t, 'f', 3, 64) }
 
-func latency(us float64) string {
+func formatLatency(us float64) string {
 	switch {
 	case math.IsNaN(us):
 		return ""

@@ -10,11 +10,11 @@ import (
 	"headroom/loadgen/result"
 )
 
-// estimate returns the geometric mean of one positive value for each round. Its interval is the
+// geoMeanEstimate returns the geometric mean of one positive value for each round. Its interval is the
 // 95 % prediction interval for the mean of as many further rounds: it allows for the error of both
 // means, so it is √2 times as wide as the confidence interval. The machine's speed scales times and
 // rates, so the statistics are those of the logarithms.
-func estimate(values []float64) result.Estimate {
+func geoMeanEstimate(values []float64) result.Estimate {
 	logs := make([]float64, len(values))
 	for i, v := range values {
 		logs[i] = math.Log(v)
@@ -27,10 +27,10 @@ func estimate(values []float64) result.Estimate {
 	return result.Estimate{Value: math.Exp(mean), Low: math.Exp(mean - margin), High: math.Exp(mean + margin), Rounds: len(values)}
 }
 
-// usable returns the samples of one step that count towards its results: those that the test rig
+// usableSamples returns the samples of one step that count towards its results: those that the test rig
 // did not limit. If there are too few of them, it returns all samples, and limitedBy is the most
 // frequent cause.
-func usable(samples []Sample) (list []Sample, limitedBy result.Interference) {
+func usableSamples(samples []Sample) (list []Sample, limitedBy result.Interference) {
 	count := map[result.Interference]int{}
 	for _, s := range samples {
 		count[s.LimitedBy]++
@@ -58,7 +58,7 @@ func (c *Series) loads() (list []float64) {
 // UsableRuns returns the run folders of the samples that count towards the results.
 func (c *Series) UsableRuns() (dirs []string) {
 	for _, load := range c.loads() {
-		samples, _ := usable(c.at(load))
+		samples, _ := usableSamples(c.samplesAt(load))
 		for _, s := range samples {
 			dirs = append(dirs, s.Dir)
 		}
@@ -76,9 +76,9 @@ type point struct {
 	last                        Sample
 }
 
-// point summarizes the samples of one load, in the time of the run.
-func (c *Series) point(load float64) point {
-	samples, by := usable(c.at(load))
+// summarizeLoad summarizes the samples of one load, in the time of the run.
+func (c *Series) summarizeLoad(load float64) point {
+	samples, by := usableSamples(c.samplesAt(load))
 	of := func(value func(s *Sample) *float64) *result.Estimate {
 		var values []float64
 		for i := range samples {
@@ -91,7 +91,7 @@ func (c *Series) point(load float64) point {
 		}
 		var e result.Estimate
 		if len(values) > 0 {
-			e = estimate(values)
+			e = geoMeanEstimate(values)
 		}
 		e.LimitedBy = by
 		return &e

@@ -15,7 +15,7 @@ func TestAnEstimateIsAGeometricMeanWithAPredictionInterval(t *testing.T) {
 	f := func(margin float64, values ...float64) {
 		t.Helper()
 		want := result.Estimate{Value: 200, Low: 200 / math.Exp(margin), High: 200 * math.Exp(margin), Rounds: len(values)}
-		expect.Deep(t, fmt.Sprint(values), estimate(values), want)
+		expect.Deep(t, fmt.Sprint(values), geoMeanEstimate(values), want)
 	}
 	// The margin is t * sd * sqrt(2/n). Student's t has closed forms for 1 and 2 degrees of freedom.
 	f(0, 200)
@@ -36,7 +36,7 @@ func TestDisturbedSamplesAreLeftOutIfThreeOthersRemain(t *testing.T) {
 		c.Samples = append(c.Samples, Sample{Dir: fmt.Sprint(i), LimitedBy: by})
 	}
 	expect.Deep(t, "three undisturbed runs", c.UsableRuns(), []string{"1", "4", "6"})
-	list, by := usable(c.Samples[:6])
+	list, by := usableSamples(c.Samples[:6])
 	expect.Deep(t, "two undisturbed runs", []any{len(list), by}, []any{6, result.ByGenerator})
 }
 
@@ -126,7 +126,7 @@ func TestOneRoundWithFailuresMakesALatencyInfinite(t *testing.T) {
 	expect.Deep(t, "limits", []any{got.Points[1].LimitedBy, got.Points[2].LimitedBy, got.Points[2].Closed},
 		[]any{result.BySteal, result.ByGenerator, true})
 	limits := Limits{ReadP99US: 10, WriteP99US: 20}
-	expect.Deep(t, "hold", []bool{limits.met(new(10.0), new(20.0)), limits.met(new(11.0), new(5.0)), limits.met(new(5.0), new(21.0))},
+	expect.Deep(t, "hold", []bool{limits.metBy(new(10.0), new(20.0)), limits.metBy(new(11.0), new(5.0)), limits.metBy(new(5.0), new(21.0))},
 		[]bool{true, false, false})
 }
 
@@ -200,7 +200,7 @@ func TestADisturbedStepIsRepeatedWithinTheBudget(t *testing.T) {
 		t.Helper()
 		series := []Series{{Cores: 1}}
 		stepsOf(t, Config{Repeats: 3, Budget: budget}, series, func(s *Sample) { s.LimitedBy = by })
-		closed := series[0].at(0)
+		closed := series[0].samplesAt(0)
 		expect.Deep(t, "repeats with "+string(by), []int{closed[0].Repeats, closed[1].Repeats}, []int{first, later})
 	}
 	f(result.BySteal, time.Minute, 3, 0)

@@ -113,7 +113,7 @@ func TestADisturbedStepIsRepeatedOrLeftOut(t *testing.T) {
 		}}
 		series, curves := m.run(t, Config{Budget: time.Hour, Repeats: 1, Precision: 0.05}, 1)
 		e := curves[0].Summary.OpsPerSecPerCore
-		if math.Abs(e.Value-memory.top) > 1 || e.LimitedBy != "" || e.Rounds != MinRounds || series[0].at(0)[1].Repeats != 1 {
+		if math.Abs(e.Value-memory.top) > 1 || e.LimitedBy != "" || e.Rounds != MinRounds || series[0].samplesAt(0)[1].Repeats != 1 {
 			t.Errorf("after %d disturbed runs: %+v", disturbedRuns, e)
 		}
 		if used := slices.Contains(series[0].UsableRuns(), fmt.Sprint("dram", Step{Round: 2})); used != (disturbedRuns == 1) {
@@ -130,7 +130,7 @@ func TestAPersistentLimitGivesBoundsAndNoVerdict(t *testing.T) {
 		return ""
 	}}
 	series, curves := m.run(t, Config{Budget: time.Minute, Repeats: 2, Limits: Limits{ReadP99US: 5000}}, 1)
-	if samples := series[0].at(0); samples[0].Repeats != 2 || samples[1].Repeats != 0 {
+	if samples := series[0].samplesAt(0); samples[0].Repeats != 2 || samples[1].Repeats != 0 {
 		t.Errorf("repeats in the first two rounds: %d and %d, want 2 and 0", samples[0].Repeats, samples[1].Repeats)
 	}
 	for _, c := range curves { // no device type can show more than memory, so all are bounds

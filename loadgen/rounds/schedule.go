@@ -32,7 +32,7 @@ type Series struct {
 
 // Validate returns an error if a Series that was read from a file lacks samples that Run adds.
 func (c *Series) Validate() error {
-	if c.Cores < 1 || !(c.StatedLoad > 0) || len(c.at(c.StatedLoad)) == 0 || c.loads()[0] != 0 {
+	if c.Cores < 1 || !(c.StatedLoad > 0) || len(c.samplesAt(c.StatedLoad)) == 0 || c.loads()[0] != 0 {
 		return fmt.Errorf("the rounds of %q are incomplete", c.Name)
 	}
 	return nil
@@ -116,7 +116,7 @@ type schedule struct {
 func Run(cfg Config, series []Series, measure Measure) error {
 	s := &schedule{Config: cfg, series: series, measure: measure}
 	for i := range series { // the loads of all rounds depend on these throughputs
-		if err := s.step(i, Step{Round: 1}); err != nil {
+		if err := s.runStep(i, Step{Round: 1}); err != nil {
 			return err
 		}
 	}
@@ -124,25 +124,25 @@ func Run(cfg Config, series []Series, measure Measure) error {
 	for round := 1; round <= maxRounds; round++ {
 		for turn := range series {
 			i := (turn + round - 1) % len(series) // no configuration always follows the same pause
-			if err := s.turn(i, round, &loads[i]); err != nil {
+			if err := s.runRound(i, round, &loads[i]); err != nil {
 				return err
 			}
 		}
-		if next := s.spent / time.Duration(round); round >= MinRounds && (s.spent+next > s.Budget || s.precise()) {
+		if next := s.spent / time.Duration(round); round >= MinRounds && (s.spent+next > s.Budget || s.isPrecise()) {
 			break
 		}
 	}
 	return nil
 }
 
-// turn runs the steps of one configuration in one round. In the first round, it adds a lighter
+// runRound runs the steps of one configuration in one round. In the first round, it adds a lighter
 // load if the lightest one missed the limits.
-func (s *schedule) turn(i, round int, loads *[]float64) error {
+func (s *schedule) runRound(i, round int, loads *[]float64) error {
 	for _, load := range *loads {
 		if round == 1 && load == 0 {
 			continue
 		}
-		if err := s.step(i, Step{Round: round, Load: load}); err != nil {
+		if err := s.runStep(i, Step{Round: round, Load: load}); err != nil {
 			return err
 		}
 	}
@@ -150,20 +150,20 @@ func (s *schedule) turn(i, round int, loads *[]float64) error {
 		return nil
 	}
 	c := &s.series[i]
-	at := c.at(c.StatedLoad)[0]
+	at := c.samplesAt(c.StatedLoad)[0]
 	scale := result.Timescale{Dilation: c.dilation()}
-	if at.LimitedBy != "" || s.Limits.met(scale.Latency(at.ReadP99US), scale.Latency(at.WriteP99US)) {
+	if at.LimitedBy != "" || s.Limits.metBy(scale.Latency(at.ReadP99US), scale.Latency(at.WriteP99US)) {
 		return nil
 	}
 	*loads = append(*loads, c.StatedLoad/lightLoadDivisor)
-	return s.step(i, Step{Round: 1, Load: c.StatedLoad / lightLoadDivisor})
+	return s.runStep(i, Step{Round: 1, Load: c.StatedLoad / lightLoadDivisor})
 }
 
-// step measures once, and again while the test rig limits the run. It does not repeat a step that
+// runStep measures once, and again while the test rig limits the run. It does not repeat a step that
 // had the same limit in the round before, because the rounds are repetitions too.
-func (s *schedule) step(i int, step Step) error {
+func (s *schedule) runStep(i int, step Step) error {
 	c, persistent := &s.series[i], result.Interference("")
-	if earlier := c.at(step.Load); len(earlier) > 0 {
+	if earlier := c.samplesAt(step.Load); len(earlier) > 0 {
 		persistent = earlier[len(earlier)-1].LimitedBy
 	}
 	for repeats := 0; ; repeats++ {
@@ -217,15 +217,15 @@ func roundLoad(load float64) float64 {
 	return unit
 }
 
-// precise reports whether the throughput and the median latency of every configuration are
+// isPrecise reports whether the throughput and the median latency of every configuration are
 // known well enough.
-func (s *schedule) precise() bool {
+func (s *schedule) isPrecise() bool {
 	narrow := func(e *result.Estimate) bool {
 		return e != nil && e.LimitedBy == "" && e.High <= (1+s.Precision)*e.Value
 	}
 	for i := range s.series {
 		c := &s.series[i]
-		if !narrow(c.point(0).ops) || !narrow(c.point(c.StatedLoad).p50) {
+		if !narrow(c.summarizeLoad(0).ops) || !narrow(c.summarizeLoad(c.StatedLoad).p50) {
 			return false
 		}
 	}
@@ -239,13 +239,13 @@ func (c *Series) dilation() float64 {
 	return max(c.Device.Dilation, 1)
 }
 
-// at returns the samples of one load, by round.
-func (c *Series) at(load float64) []Sample {
+// samplesAt returns the samples of one load, by round.
+func (c *Series) samplesAt(load float64) []Sample {
 	return slices.DeleteFunc(slices.Clone(c.Samples), func(s Sample) bool { return s.Load != load })
 }
 
-// met reports whether two latencies are finite and within the limits.
-func (l Limits) met(readP99US, writeP99US *float64) bool {
+// metBy reports whether two latencies are finite and within the limits.
+func (l Limits) metBy(readP99US, writeP99US *float64) bool {
 	within := func(us *float64, limit float64) bool { return us != nil && (limit == 0 || *us <= limit) }
 	return within(readP99US, l.ReadP99US) && within(writeP99US, l.WriteP99US)
 }

@@ -21,7 +21,7 @@ func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Cur
 		c := &series[i]
 		var list points
 		for _, load := range c.loads() {
-			list = append(list, c.point(load))
+			list = append(list, c.summarizeLoad(load))
 		}
 		if i == 0 && c.Memory {
 			memory = list
@@ -72,9 +72,9 @@ func (list points) inRealTime(c *Series, memory points, deviceCPUUS float64) (ou
 	return out
 }
 
-// around returns the open loops next below and next above a load. They are the same point if one
+// neighbors returns the open loops next below and next above a load. They are the same point if one
 // was measured at that load, or if the load lies outside the measured ones.
-func (list points) around(load float64) (below, above point) {
+func (list points) neighbors(load float64) (below, above point) {
 	open := list[1:]
 	i, found := slices.BinarySearchFunc(open, load, func(p point, load float64) int { return cmp.Compare(p.load, load) })
 	if found || i == 0 {
@@ -85,7 +85,7 @@ func (list points) around(load float64) (below, above point) {
 
 // interpolate returns the latencies at a load.
 func (list points) interpolate(load float64) point {
-	p, above := list.around(load)
+	p, above := list.neighbors(load)
 	if above.load == p.load {
 		return p
 	}
@@ -107,7 +107,7 @@ func (list points) capAt(memory points) {
 	limit(&list[0].ops, memory[0].ops, math.Min)
 	limit(&list[0].cpu, memory[0].cpu, math.Max)
 	for k := 1; k < len(list); k++ {
-		below, above := memory.around(list[k].load)
+		below, above := memory.neighbors(list[k].load)
 		if below.load == list[k].load {
 			limit(&list[k].cpu, below.cpu, math.Max)
 		}
@@ -137,7 +137,7 @@ func (c *Series) curve(list points, limits Limits) result.Curve {
 			P99US:             valueOf(p.p99),
 			P50:               p.p50,
 			P99:               p.p99,
-			Holds:             limits.met(valueOf(p.readP99), valueOf(p.writeP99)),
+			Holds:             limits.metBy(valueOf(p.readP99), valueOf(p.writeP99)),
 			DeviceReadsPerGet: p.last.DeviceReadsPerGet,
 			LimitedBy:         p.limitedBy,
 		}

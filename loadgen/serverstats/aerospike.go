@@ -45,10 +45,10 @@ func Aerospike(responses map[string]string, namespace string, limits Limits) *Re
 	if in >= 0 && out >= 0 {
 		r.netRates, r.NetInBytes, r.NetOutBytes = &[2]float64{in, out}, 0, 0
 	}
-	r.notMeasured(limits.Cores == 0, "CPU utilization: Aerospike does not report its number of cores (give --target-cores)")
-	r.notMeasured(true, "resident memory: Aerospike reports only the bytes of its index and data")
-	r.notMeasured(true, "client traffic and network utilization: Aerospike reports only the traffic between its nodes")
-	return r.noteGaps(limits)
+	r.markNotMeasured(limits.Cores == 0, "CPU utilization: Aerospike does not report its number of cores (give --target-cores)")
+	r.markNotMeasured(true, "resident memory: Aerospike reports only the bytes of its index and data")
+	r.markNotMeasured(true, "client traffic and network utilization: Aerospike reports only the traffic between its nodes")
+	return r.markMissingStats(limits)
 }
 
 func formatNumber(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }

@@ -54,8 +54,8 @@ func Headroom(status []byte, namespace string, limits Limits) (result.Server, er
 			r.Server.Settings["device"] = "file, class " + d.Class
 		}
 	}
-	r.notMeasured(s.Process.CPUS == nil, "CPU and resident memory: this release does not report them in its status")
-	r.notMeasured(limits.LinkBitsPerSec == 0 && s.Network.BitsPerS == 0 && s.Network.Interface != "lo", NoLinkSpeed)
+	r.markNotMeasured(s.Process.CPUS == nil, "CPU and resident memory: this release does not report them in its status")
+	r.markNotMeasured(limits.LinkBitsPerSec == 0 && s.Network.BitsPerS == 0 && s.Network.Interface != "lo", NoLinkSpeed)
 	return r.Server, nil
 }
 

@@ -25,6 +25,6 @@ func Memcached(stats, settings Table, limits Limits) *Reading {
 	// In a container the pid is always the same, so the key includes the start time.
 	// memcached computes "time" as its start time plus its uptime, so the difference is exact.
 	g.Members, g.ViewKey = 1, shortHash(r.Instance, formatNumber(stats.Number("time")-stats.Number("uptime")))
-	r.notMeasured(true, "resident memory: memcached reports only the bytes of its items")
-	return r.noteGaps(limits)
+	r.markNotMeasured(true, "resident memory: memcached reports only the bytes of its items")
+	return r.markMissingStats(limits)
 }

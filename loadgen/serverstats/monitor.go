@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// pollEvery is the interval between polls of a server, and the timeout of each.
-	pollEvery = time.Second
+	// pollInterval is the interval between polls of a server, and the timeout of each.
+	pollInterval = time.Second
 	// maxServers bounds the servers that are polled; a Redis Cluster has at most 1,000.
 	maxServers = 1024
 )
@@ -87,7 +87,7 @@ func (m *Monitor) Close() {
 
 // everySecond calls f until it returns false or ctx ends.
 func everySecond(ctx context.Context, f func() bool) {
-	tick := time.NewTicker(pollEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for f() {
 		select {
@@ -115,7 +115,7 @@ func (m *Monitor) poll(ctx context.Context, addr string) {
 	defer src.close()
 	everySecond(ctx, func() bool {
 		sent := time.Now()
-		limit, cancel := context.WithTimeout(ctx, pollEvery)
+		limit, cancel := context.WithTimeout(ctx, pollInterval)
 		defer cancel()
 		r, err := src.read(limit)
 		if ctx.Err() != nil {
@@ -196,7 +196,9 @@ func (m *Monitor) Raw() map[string][]byte {
 	return raw
 }
 
-var unsafeInName = regexp.MustCompile(`[^A-Za-z0-9.-]`)
+var unsafeNameChars = regexp.MustCompile(`[^A-Za-z0-9.-]`)
 
 // Name returns the name of the server at addr. It is a valid file name: "10.0.0.1_6379".
-func Name(addr string) string { return unsafeInName.ReplaceAllString(addr[:min(len(addr), 200)], "_") }
+func Name(addr string) string {
+	return unsafeNameChars.ReplaceAllString(addr[:min(len(addr), 200)], "_")
+}

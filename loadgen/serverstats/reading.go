@@ -124,18 +124,18 @@ func (r *Reading) Sample(before *Reading, elapsed time.Duration, limits Limits) 
 	return s
 }
 
-// notMeasured records a missing statistic if missing is true.
-func (r *Reading) notMeasured(missing bool, text string) {
+// markNotMeasured records a missing statistic if missing is true.
+func (r *Reading) markNotMeasured(missing bool, text string) {
 	if missing {
 		r.Server.NotMeasured = append(r.Server.NotMeasured, text)
 	}
 }
 
-// noteGaps lists the statistics that every product should have and this reading lacks.
-func (r *Reading) noteGaps(limits Limits) *Reading {
-	r.notMeasured(r.CPUSec < 0 && r.Gauges.CPUPct < 0, "CPU: the server does not report it")
-	r.notMeasured(r.Gauges.Evicted < 0, "evictions: the server does not report them")
-	r.notMeasured(limits.LinkBitsPerSec == 0 && r.Server.Product != result.ProductAerospike, NoLinkSpeed)
+// markMissingStats lists the statistics that every product should have and this reading lacks.
+func (r *Reading) markMissingStats(limits Limits) *Reading {
+	r.markNotMeasured(r.CPUSec < 0 && r.Gauges.CPUPct < 0, "CPU: the server does not report it")
+	r.markNotMeasured(r.Gauges.Evicted < 0, "evictions: the server does not report them")
+	r.markNotMeasured(limits.LinkBitsPerSec == 0 && r.Server.Product != result.ProductAerospike, NoLinkSpeed)
 	return r
 }
 

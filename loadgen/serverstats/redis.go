@@ -51,8 +51,8 @@ func Redis(info, config Table, clusterNodes string, limits Limits) *Reading {
 	if clusterNodes != "" {
 		r.readClusterNodes(clusterNodes)
 	}
-	r.notMeasured(len(config) == 0, "persistence settings: the server rejects CONFIG GET")
-	return r.noteGaps(limits)
+	r.markNotMeasured(len(config) == 0, "persistence settings: the server rejects CONFIG GET")
+	return r.markMissingStats(limits)
 }
 
 // readClusterNodes sets the members, the view key and the peers. Each line of text starts

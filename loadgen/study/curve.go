@@ -38,27 +38,27 @@ type CurveSpec struct {
 
 const (
 	// A step on a slow device is lengthened until it has stepSamples operations, but to at most
-	// maxStretch times its duration.
-	stepSamples = 500
-	maxStretch  = 2
+	// maxStepStretch times its duration.
+	stepSamples    = 500
+	maxStepStretch = 2
 	// minStepRate keeps a step on a slow or time-dilated device from having no operations.
 	minStepRate = 10
 )
 
-// curves is the state of Curves.
-type curves struct {
-	spec       *CurveSpec
-	contenders []Contender
-	sessions   []*experiment.Session // nil while a contender's nodes are down
-	obs        experiment.Observer
-	runs       uint64
-	starved    bool // other processes or steal time have disturbed a step
+// curveStudy is the state of Curves.
+type curveStudy struct {
+	spec            *CurveSpec
+	contenders      []Contender
+	sessions        []*experiment.Session // nil while a contender's nodes are down
+	obs             experiment.Observer
+	runs            uint64
+	sawInterference bool // other processes or steal time have disturbed a step
 }
 
 // Curves measures the maximum throughput of each contender, and its latency in open loops below
 // that, in interleaved rounds. The nodes of all contenders stay up, except on hosts.
 func Curves(ctx context.Context, contenders []Contender, spec *CurveSpec, obs experiment.Observer) ([]rounds.Series, error) {
-	c := &curves{spec: spec, contenders: contenders, sessions: make([]*experiment.Session, len(contenders)), obs: obs}
+	c := &curveStudy{spec: spec, contenders: contenders, sessions: make([]*experiment.Session, len(contenders)), obs: obs}
 	defer c.closeAll()
 	var series []rounds.Series
 	for _, k := range contenders {
@@ -82,7 +82,7 @@ func Curves(ctx context.Context, contenders []Contender, spec *CurveSpec, obs ex
 	})
 }
 
-func (c *curves) closeAll() {
+func (c *curveStudy) closeAll() {
 	for i, s := range c.sessions {
 		if s != nil {
 			s.Close()
@@ -92,7 +92,7 @@ func (c *curves) closeAll() {
 }
 
 // open starts and loads a contender's nodes, unless they are up. A host runs one node at a time.
-func (c *curves) open(ctx context.Context, i int) error {
+func (c *curveStudy) open(ctx context.Context, i int) error {
 	if c.sessions[i] != nil {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (c *curves) open(ctx context.Context, i int) error {
 }
 
 // measure runs one step. A repeated step replaces its run folder.
-func (c *curves) measure(ctx context.Context, i int, step rounds.Step) (rounds.Sample, error) {
+func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (rounds.Sample, error) {
 	if err := c.open(ctx, i); err != nil {
 		return rounds.Sample{}, err
 	}
@@ -119,7 +119,7 @@ func (c *curves) measure(ctx context.Context, i int, step rounds.Step) (rounds.S
 		rate := max(step.Load*float64(c.contenders[i].Cores)/max(o.Storage.Dilation, 1), minStepRate)
 		length := time.Duration(math.Ceil(stepSamples/rate)) * time.Second
 		s.Driver.SetProfile(pace.Steady(units.Rate(rate)))
-		length = min(max(length, c.spec.OpenLoop), maxStretch*c.spec.OpenLoop)
+		length = min(max(length, c.spec.OpenLoop), maxStepStretch*c.spec.OpenLoop)
 		if step.Load <= rounds.StatedLoad && o.Storage.Dilation <= 1 {
 			length = max(length, c.spec.LightLoop)
 		}
@@ -135,8 +135,8 @@ func (c *curves) measure(ctx context.Context, i int, step rounds.Step) (rounds.S
 	if err := errors.Join(err, t.Finish(report), ctx.Err()); err != nil {
 		return rounds.Sample{}, err
 	}
-	c.starved = c.starved || t.Interference().Disturbance()
-	if err := checkStep(&t.Summary, c.starved); err != nil {
+	c.sawInterference = c.sawInterference || t.Interference().Disturbance()
+	if err := checkStep(&t.Summary, c.sawInterference); err != nil {
 		return rounds.Sample{}, fmt.Errorf("%w; see %s", err, t.Dir)
 	}
 	s.DrainDevices(ctx) // queued writes would compete with the next step

@@ -18,11 +18,11 @@ var Drills = []string{string(testbed.Kill), string(testbed.Term), string(testbed
 
 const (
 	rollingRestart = "rolling-restart"
-	// drillLead is the healthy time before a drill, drillTail that after it.
-	drillLead = 2 * time.Second
-	drillTail = time.Second
-	// drillGuess is the assumed recovery time for one node, until a drill has been timed.
-	drillGuess = 5 * time.Second
+	// drillLeadTime is the healthy time before a drill, drillTailTime that after it.
+	drillLeadTime = 2 * time.Second
+	drillTailTime = time.Second
+	// assumedRecoveryTime is the assumed recovery time for one node, until a drill has been timed.
+	assumedRecoveryTime = 5 * time.Second
 	// drillRecoveryTimeout limits the wait for full redundancy after each node.
 	drillRecoveryTimeout = 45 * time.Second
 )
@@ -41,33 +41,33 @@ func (s *drillState) hasEnded() bool { return s.ended.Load() }
 // evaluated, because the healthy seconds would dilute the drill's effect on the latency.
 func (s *drillState) window(r *drive.Report) (from, to int) {
 	if !s.ended.Load() || s.to == 0 {
-		return int(drillLead / time.Second), len(r.Seconds) + 1
+		return int(drillLeadTime / time.Second), len(r.Seconds) + 1
 	}
 	return int(s.from / time.Second), int((s.to + time.Second - 1) / time.Second)
 }
 
 // drillLength returns the maximum length of a probe with the drill.
-func (n *knee) drillLength() time.Duration {
+func (n *kneeSearch) drillLength() time.Duration {
 	each := n.kneeSpec.Down + drillRecoveryTimeout
 	if n.kneeSpec.During == rollingRestart {
 		each *= time.Duration(n.Spec.Nodes)
 	}
-	return drillLead + each + drillTail
+	return drillLeadTime + each + drillTailTime
 }
 
-// drill returns a FaultFunc that stops and restarts its nodes one at a time, and waits for full
+// drillFaults returns a FaultFunc that stops and restarts its nodes one at a time, and waits for full
 // redundancy after each.
-func (n *knee) drill(s *drillState) experiment.FaultFunc {
+func (n *kneeSearch) drillFaults(s *drillState) experiment.FaultFunc {
 	return func(ctx context.Context, t *experiment.Trial, start time.Duration) {
 		defer s.ended.Store(true)
 		clock := t.Driver.Clock()
 		r := rand.New(rand.NewPCG(n.Spec.Seed+uint64(n.probeNumber), 0xfa17))
-		if !experiment.Sleep(ctx, start+drillLead-clock.Now()) {
+		if !experiment.Sleep(ctx, start+drillLeadTime-clock.Now()) {
 			return
 		}
 		s.from = clock.Now() - start
 		s.restored = true
-		for _, node := range n.victims() {
+		for _, node := range n.drillNodes() {
 			ok, err := n.failAndRestore(ctx, t, node, r)
 			if err != nil && ctx.Err() == nil {
 				s.err = err
@@ -78,11 +78,11 @@ func (n *knee) drill(s *drillState) experiment.FaultFunc {
 			}
 		}
 		s.to = clock.Now() - start
-		experiment.Sleep(ctx, drillTail)
+		experiment.Sleep(ctx, drillTailTime)
 	}
 }
 
-func (n *knee) victims() []string {
+func (n *kneeSearch) drillNodes() []string {
 	if n.kneeSpec.During == rollingRestart {
 		return n.Cluster.Names()
 	}
@@ -90,7 +90,7 @@ func (n *knee) victims() []string {
 }
 
 // failAndRestore stops one node, brings it back, and reports whether redundancy was restored.
-func (n *knee) failAndRestore(ctx context.Context, t *experiment.Trial, node string, r *rand.Rand) (restored bool, err error) {
+func (n *kneeSearch) failAndRestore(ctx context.Context, t *experiment.Trial, node string, r *rand.Rand) (restored bool, err error) {
 	action, back := testbed.Action(n.kneeSpec.During), testbed.Restart
 	if n.kneeSpec.During == rollingRestart {
 		action = testbed.Term

@@ -15,7 +15,7 @@ import (
 type probeEvaluator struct {
 	slo               []result.Limit
 	tests             []runstats.Test
-	before            []drive.SLOCount // the counts at the end of the previous second
+	previousCounts    []drive.SLOCount // the counts at the end of the previous second
 	rate              float64
 	endsOnDecision    bool        // the probe ends as soon as it passes or fails
 	endsOnlyOnFailure bool        // the probe ends early only if it fails
@@ -26,11 +26,11 @@ type probeEvaluator struct {
 
 func newProbeEvaluator(slo []result.Limit, phase string, drill bool, rate float64, state *drillState) *probeEvaluator {
 	j := &probeEvaluator{
-		slo:    slo,
-		tests:  make([]runstats.Test, len(slo)),
-		before: make([]drive.SLOCount, len(slo)),
-		rate:   rate,
-		drill:  state,
+		slo:            slo,
+		tests:          make([]runstats.Test, len(slo)),
+		previousCounts: make([]drive.SLOCount, len(slo)),
+		rate:           rate,
+		drill:          state,
 	}
 	for i, l := range slo {
 		j.tests[i].Allowed = 1 - l.P
@@ -50,8 +50,8 @@ func newProbeEvaluator(slo []result.Limit, phase string, drill bool, rate float6
 func (j *probeEvaluator) addSecond(p *drive.Progress) bool {
 	for i := range j.slo {
 		now := p.SLO[i]
-		j.tests[i].Add(now.Samples-j.before[i].Samples, now.Beyond-j.before[i].Beyond)
-		j.before[i] = now
+		j.tests[i].Add(now.Samples-j.previousCounts[i].Samples, now.Beyond-j.previousCounts[i].Beyond)
+		j.previousCounts[i] = now
 	}
 	if float64(p.OK) < overloadShare*j.rate {
 		j.secondsBehind++

@@ -49,7 +49,7 @@ func writeRun(dir string, s result.Summary) error {
 }
 
 // oneCell returns a matrix with a single cell that run carries out.
-func oneCell(t *testing.T, slo []result.Limit, run func(dir string) error) *matrix {
+func oneCell(t *testing.T, slo []result.Limit, run func(dir string) error) *matrixStudy {
 	t.Helper()
 	m := newMatrix(&MatrixSpec{Dir: t.TempDir(), SLO: slo, Workloads: []string{"dir/w.yaml"}, Devices: []string{"file:/aZ.9"},
 		Nodes: []string{"3"}, ReplicationFactors: []string{"2"}, ValueSizes: []string{"1KiB"}})
@@ -63,7 +63,7 @@ func oneCell(t *testing.T, slo []result.Limit, run func(dir string) error) *matr
 }
 
 // checkTable runs a matrix of one cell and compares its line of matrix.csv, from the column state on.
-func checkTable(t *testing.T, m *matrix, want string) {
+func checkTable(t *testing.T, m *matrixStudy, want string) {
 	t.Helper()
 	must(t, m.run(t.Context(), experiment.Quiet{}))
 	text, err := os.ReadFile(filepath.Join(m.Dir, "matrix.csv"))
@@ -193,7 +193,7 @@ func TestStudiesReportWriteErrors(t *testing.T) {
 	checkWriteError(t, path, writeCalibration(o, &result.Calibration{}))
 
 	for _, file := range []string{"matrix.json.tmp", "matrix.csv"} {
-		var m *matrix
+		var m *matrixStudy
 		m = oneCell(t, nil, func(string) error {
 			path = filepath.Join(m.Dir, file)
 			return errors.Join(os.RemoveAll(path), os.MkdirAll(filepath.Join(path, "occupied"), 0o700))
@@ -233,11 +233,11 @@ func TestStepsReportWriteErrorsOfTheirRunFolders(t *testing.T) {
 		return s, path
 	}
 	s, path := connect("runs/001-probe-100")
-	n := &knee{Session: s, obs: experiment.Quiet{}, kneeSpec: &KneeSpec{}, dir: s.Spec.Dir}
-	_, _, err := n.probe(stopped, ratesearch.Step{Phase: result.PhaseProbe, Rate: 100, Length: time.Second})
+	n := &kneeSearch{Session: s, obs: experiment.Quiet{}, kneeSpec: &KneeSpec{}, dir: s.Spec.Dir}
+	_, _, err := n.runProbe(stopped, ratesearch.Step{Phase: result.PhaseProbe, Rate: 100, Length: time.Second})
 	checkWriteError(t, path, err)
 
 	s, path = connect("round01-saturation")
-	_, err = (&curves{sessions: []*experiment.Session{s}}).measure(stopped, 0, rounds.Step{Round: 1})
+	_, err = (&curveStudy{sessions: []*experiment.Session{s}}).measure(stopped, 0, rounds.Step{Round: 1})
 	checkWriteError(t, path, err)
 }

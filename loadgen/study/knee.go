@@ -22,8 +22,8 @@ const (
 	// kneeWarmup precedes every probe. It lets the queues of the previous probe drain, and lets caches
 	// and congestion windows adapt to the new rate.
 	kneeWarmup = 2 * time.Second
-	// kneeStart is the first rate, as a share of the closed-loop throughput.
-	kneeStart = 0.1
+	// kneeStartShare is the first rate, as a share of the closed-loop throughput.
+	kneeStartShare = 0.1
 	// minReplayStart is the lowest default first rate of a replay: slower probes have too few samples.
 	minReplayStart = 100
 	// A probe ends after overloadSeconds consecutive seconds below overloadShare of its rate, because
@@ -60,19 +60,19 @@ func (k *KneeSpec) Check(o *experiment.Spec) error {
 	return nil
 }
 
-// knee is a search in progress.
-type knee struct {
+// kneeSearch is a search in progress.
+type kneeSearch struct {
 	*experiment.Session
 	obs         experiment.Observer
 	kneeSpec    *KneeSpec
 	dir         string
-	began       time.Time
+	start       time.Time
 	doc         result.Knee
 	search      *ratesearch.Search
 	probeNumber int // the number of the current probe, starting at 1
-	// lowestFailed is the probe with the lowest rate that failed, and atAnswer is the probe at the answer.
-	lowestFailed, atAnswer *result.Probe
-	serverLost             string // the first topology change that no drill caused
+	// lowestFailed is the probe with the lowest rate that failed, and resultProbe is the probe at the answer.
+	lowestFailed, resultProbe *result.Probe
+	firstTopologyChange       string // the first topology change that no drill caused
 	// loadWarnings says, by probe number, how the load or the data set differed from the workload.
 	loadWarnings map[int][]result.Verdict
 	replays      map[int]*result.Replay // by probe number
@@ -81,12 +81,12 @@ type knee struct {
 // Knee searches for the highest rate at which o's target meets o.SLO. It writes knee.json
 // and a run folder for each probe to o.Dir, also when it fails.
 func Knee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experiment.Observer) (*result.Knee, error) {
-	n := &knee{
+	n := &kneeSearch{
 		Session:  experiment.NewSession(o, obs),
 		obs:      obs,
 		kneeSpec: k,
 		dir:      o.Dir,
-		began:    time.Now(),
+		start:    time.Now(),
 		replays:  map[int]*result.Replay{},
 	}
 	defer n.Close()
@@ -98,7 +98,7 @@ func Knee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experiment.O
 }
 
 // run performs the search. The document holds the results so far, however the search ends.
-func (n *knee) run(ctx context.Context) error {
+func (n *kneeSearch) run(ctx context.Context) error {
 	o := n.Spec
 	n.doc = result.Knee{Study: newStudy(o, result.KneeFormat, "knee-"+o.Workload.Name), SLO: o.SLO, During: n.kneeSpec.During,
 		Probes: []result.Probe{}, BudgetSec: n.kneeSpec.Budget.Seconds(), ConfirmSec: n.kneeSpec.Confirm.Seconds()}
@@ -116,7 +116,7 @@ func (n *knee) run(ctx context.Context) error {
 		if err := n.Calibrate(ctx); err != nil {
 			return err
 		}
-		start = kneeStart * float64(n.ClosedLoopRate)
+		start = kneeStartShare * float64(n.ClosedLoopRate)
 		n.obs.Logf("a closed loop of %d clients reaches %v; the search starts at %v",
 			experiment.CalibrationClients, units.TwoDigits(float64(n.ClosedLoopRate)), units.TwoDigits(start))
 	}
@@ -125,15 +125,15 @@ func (n *knee) run(ctx context.Context) error {
 	}
 	n.search = ratesearch.New(n.searchConfig(start))
 	for {
-		step, ok := n.search.Next(time.Since(n.began))
+		step, ok := n.search.Next(time.Since(n.start))
 		if !ok {
 			break
 		}
-		outcome, lean, err := n.probe(ctx, step)
+		outcome, lean, err := n.runProbe(ctx, step)
 		if err != nil {
 			n.doc.Interrupted = ctx.Err() != nil
-			n.doc.SpentSec = time.Since(n.began).Seconds()
-			n.conclude()
+			n.doc.SpentSec = time.Since(n.start).Seconds()
+			n.updateDocument()
 			if n.doc.Interrupted && n.probeNumber > 0 {
 				return nil
 			}
@@ -141,23 +141,23 @@ func (n *knee) run(ctx context.Context) error {
 		}
 		n.search.Done(outcome, lean)
 		n.search.Took(time.Duration(n.doc.Probes[len(n.doc.Probes)-1].DurationSec * float64(time.Second)))
-		n.conclude()
+		n.updateDocument()
 		if err := n.save(); err != nil {
 			return err
 		}
 	}
 	// Keep the read-back within the budget, even if the target reads more slowly than it was loaded.
-	if left := max(n.readBackReserve(), n.kneeSpec.Budget-time.Since(n.began)); o.ReadBack > left {
+	if left := max(n.readBackReserve(), n.kneeSpec.Budget-time.Since(n.start)); o.ReadBack > left {
 		o.ReadBack = left
 	}
 	err := n.ReadBack(ctx)
 	n.doc.Audit = n.Audit()
-	n.conclude()
+	n.updateDocument()
 	return err
 }
 
 // searchConfig returns the configuration of a rate search that begins at the rate start.
-func (n *knee) searchConfig(start float64) ratesearch.Config {
+func (n *kneeSearch) searchConfig(start float64) ratesearch.Config {
 	cfg := ratesearch.Config{
 		Start:      float64(units.TwoDigits(start)),
 		Max:        float64(n.kneeSpec.Max),
@@ -171,37 +171,37 @@ func (n *knee) searchConfig(start float64) ratesearch.Config {
 	if n.kneeSpec.During != "" {
 		cfg.Probe = max(cfg.Probe, n.drillLength())
 		cfg.Elastic, cfg.Confirm = true, cfg.Probe // a second drill at the answer confirms it
-		cfg.Guess = drillLead + time.Duration(len(n.victims()))*(n.kneeSpec.Down+drillGuess) + drillTail
+		cfg.Guess = drillLeadTime + time.Duration(len(n.drillNodes()))*(n.kneeSpec.Down+assumedRecoveryTime) + drillTailTime
 	}
 	return cfg
 }
 
 // readBackReserve returns the part of the budget that is reserved for the final read-back.
-func (n *knee) readBackReserve() time.Duration {
+func (n *kneeSearch) readBackReserve() time.Duration {
 	if !n.Audit().Enabled {
 		return 0
 	}
 	return min(n.Spec.ReadBack, time.Duration(3*n.LoadSec*float64(time.Second))+time.Second)
 }
 
-func (n *knee) save() error {
-	n.doc.SpentSec = time.Since(n.began).Seconds()
+func (n *kneeSearch) save() error {
+	n.doc.SpentSec = time.Since(n.start).Seconds()
 	return result.WriteStudy(n.dir, result.KneeFile, &n.doc)
 }
 
-// probe runs one step of the search, with its own run folder.
-func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean result.Outcome, err error) {
+// runProbe runs one step of the search, with its own run folder.
+func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) (outcome, lean result.Outcome, err error) {
 	n.probeNumber++
 	rate := units.Rate(math.Round(step.Rate))
 	rel := filepath.Join("runs", fmt.Sprintf("%03d-%s-%.0f", n.probeNumber, step.Phase, float64(rate)))
-	n.obs.Logf("%s %v, at most %v (%v of %v)", step.Phase, rate, step.Length, time.Since(n.began).Round(time.Second), n.kneeSpec.Budget)
+	n.obs.Logf("%s %v, at most %v (%v of %v)", step.Phase, rate, step.Length, time.Since(n.start).Round(time.Second), n.kneeSpec.Budget)
 	n.Driver.SetRate(rate)
 	n.Driver.SetSeed(n.Spec.Seed + uint64(n.probeNumber)) // give each probe different arrivals, so that the probes are independent
 	var drill experiment.FaultFunc
 	state := &drillState{}
 	var planned []time.Duration
 	if n.kneeSpec.During != "" {
-		drill = n.drill(state)
+		drill = n.drillFaults(state)
 		for t := time.Duration(0); t < step.Length; t += time.Second {
 			planned = append(planned, t) // the fault time is chosen during the run
 		}
@@ -211,7 +211,7 @@ func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean r
 	if err != nil {
 		return "", "", err
 	}
-	p := result.Probe{N: n.probeNumber, Phase: step.Phase, Dir: rel, AtSec: time.Since(n.began).Seconds(), RateOpsPerSec: float64(rate)}
+	p := result.Probe{N: n.probeNumber, Phase: step.Phase, Dir: rel, AtSec: time.Since(n.start).Seconds(), RateOpsPerSec: float64(rate)}
 	j := newProbeEvaluator(n.Spec.SLO, step.Phase, drill != nil, float64(rate), state)
 	if n.Spec.Replay != nil {
 		j.rate = 0 // a quiet part of the trace is not an overload; the latency decides
@@ -231,8 +231,8 @@ func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean r
 	}
 	outcome, lean = j.finish(report, &p)
 	n.fillProbe(&p, t, report)
-	n.noteTopology(&t.Summary)
-	n.noteLoad(&t.Summary)
+	n.recordTopologyChange(&t.Summary)
+	n.recordLoadWarnings(&t.Summary)
 	n.replays[n.probeNumber] = t.Summary.Replay
 	if outcome == result.Fails && n.generatorAtFault(report, j) {
 		p.Outcome, outcome = result.GeneratorLimited, result.GeneratorLimited
@@ -243,7 +243,7 @@ func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean r
 	}
 	n.AwaitRedundancy(ctx, experiment.DefaultSettle)
 	n.doc.Probes = append(n.doc.Probes, p)
-	n.noteProbe(&n.doc.Probes[len(n.doc.Probes)-1])
+	n.recordProbe(&n.doc.Probes[len(n.doc.Probes)-1])
 	n.obs.Logf("%s %v: %s, %s", step.Phase, rate, p.Outcome, p.Why)
 	return outcome, lean, nil
 }
@@ -251,7 +251,7 @@ func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean r
 // generatorAtFault reports whether the limits were missed only because of the generator's
 // scheduling lag. It returns false with local nodes: they compete with the generator for the CPU,
 // so the machine is the limit.
-func (n *knee) generatorAtFault(r *drive.Report, j *probeEvaluator) bool {
+func (n *kneeSearch) generatorAtFault(r *drive.Report, j *probeEvaluator) bool {
 	if n.Spec.LocalNodes() > 0 || r.Queued > 0 {
 		return false
 	}
@@ -264,7 +264,7 @@ func (n *knee) generatorAtFault(r *drive.Report, j *probeEvaluator) bool {
 }
 
 // fillProbe completes a probe from its run.
-func (n *knee) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Report) {
+func (n *kneeSearch) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Report) {
 	m := &t.Summary
 	p.DurationSec, p.OfferedOpsPerSec, p.AchievedOpsPerSec = m.DurationSec, m.OfferedOpsPerSec, m.AchievedOpsPerSec
 	p.Response, p.LatenessP99US, p.Use, p.Faults = r.All.Response, m.Generator.Lateness.P99, m.Use, m.Faults
@@ -275,11 +275,11 @@ func (n *knee) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Report) 
 	}
 }
 
-// noteProbe records a probe of the hysteresis test, or remembers the lowest rate that failed, whose
+// recordProbe records a probe of the hysteresis test, or remembers the lowest rate that failed, whose
 // utilization shows the bottleneck.
-func (n *knee) noteProbe(p *result.Probe) {
+func (n *kneeSearch) recordProbe(p *result.Probe) {
 	if p.Phase == result.PhaseUp || p.Phase == result.PhaseDown {
-		n.noteHysteresis(p)
+		n.recordHysteresis(p)
 		return
 	}
 	if p.Outcome == result.Fails && (n.lowestFailed == nil || p.RateOpsPerSec < n.lowestFailed.RateOpsPerSec) {
@@ -288,9 +288,9 @@ func (n *knee) noteProbe(p *result.Probe) {
 	}
 }
 
-// noteHysteresis records a probe of the hysteresis test. It compares the p99 after the overload with
+// recordHysteresis records a probe of the hysteresis test. It compares the p99 after the overload with
 // that of the nearest earlier rate that passed.
-func (n *knee) noteHysteresis(p *result.Probe) {
+func (n *kneeSearch) recordHysteresis(p *result.Probe) {
 	if n.doc.Hysteresis == nil {
 		n.doc.Hysteresis = &result.Hysteresis{}
 	}
@@ -312,8 +312,8 @@ func (n *knee) noteHysteresis(p *result.Probe) {
 	}
 }
 
-// noteLoad keeps the current probe's warnings about the delivered load and evictions.
-func (n *knee) noteLoad(s *result.Summary) {
+// recordLoadWarnings keeps the current probe's warnings about the delivered load and evictions.
+func (n *kneeSearch) recordLoadWarnings(s *result.Summary) {
 	if n.loadWarnings == nil {
 		n.loadWarnings = map[int][]result.Verdict{}
 	}
@@ -325,12 +325,12 @@ func (n *knee) noteLoad(s *result.Summary) {
 	}
 }
 
-// noteTopology remembers the first probe in which the target lost a server without a drill.
-func (n *knee) noteTopology(s *result.Summary) {
-	if s.Outages == nil || n.kneeSpec.During != "" || n.serverLost != "" {
+// recordTopologyChange remembers the first probe in which the target lost a server without a drill.
+func (n *kneeSearch) recordTopologyChange(s *result.Summary) {
+	if s.Outages == nil || n.kneeSpec.During != "" || n.firstTopologyChange != "" {
 		return
 	}
 	if i := slices.IndexFunc(s.Outages.List, func(o result.Outage) bool { return len(o.Topology) > 0 }); i >= 0 {
-		n.serverLost = fmt.Sprintf("in probe %d, %s", n.probeNumber, outage.Cause(s.Outages.List[i]))
+		n.firstTopologyChange = fmt.Sprintf("in probe %d, %s", n.probeNumber, outage.Cause(s.Outages.List[i]))
 	}
 }

@@ -63,11 +63,11 @@ func TestADrillIsJudgedByItsOwnSeconds(t *testing.T) {
 
 func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 	v := 9.0
-	n := &knee{kneeSpec: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
+	n := &kneeSearch{kneeSpec: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
 		search: ratesearch.New(ratesearch.Config{})}
 	n.doc.Response.P99, n.doc.CouldOverOffered, n.doc.AchievedOverOffered = &v, &v, &v
 	n.doc.Probes = []result.Probe{{RateOpsPerSec: 2250, Outcome: result.Holds}, {RateOpsPerSec: 2250, Outcome: result.Fails}}
-	n.conclude()
+	n.updateDocument()
 	if d := &n.doc; d.AnswerOpsPerSec != nil || d.Response.P99 != nil || d.CouldOverOffered != nil || d.AchievedOverOffered != nil {
 		t.Errorf("no answer, and yet figures at it: %+v", d)
 	}
@@ -79,13 +79,13 @@ func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 }
 
 func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
-	n := &knee{kneeSpec: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
+	n := &kneeSearch{kneeSpec: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
 		search: ratesearch.New(ratesearch.Config{})}
 	for _, text := range []string{"skew differs", "hit ratio differs"} {
 		n.probeNumber++
-		n.noteLoad(&result.Summary{Verdicts: []result.Verdict{{Rule: "DELIVERED", Level: result.Warn, Text: text}}})
+		n.recordLoadWarnings(&result.Summary{Verdicts: []result.Verdict{{Rule: "DELIVERED", Level: result.Warn, Text: text}}})
 	}
-	n.atAnswer = &result.Probe{N: 2}
+	n.resultProbe = &result.Probe{N: 2}
 	n.addVerdicts()
 	var got []string
 	for _, v := range n.doc.Verdicts {
@@ -100,7 +100,7 @@ func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
 
 // searched returns the document of a search whose probes have the outcomes that try returns.
 func searched(budget time.Duration, try func(ratesearch.Step) result.Outcome) *result.Knee {
-	n := &knee{kneeSpec: &KneeSpec{Confirm: time.Minute},
+	n := &kneeSearch{kneeSpec: &KneeSpec{Confirm: time.Minute},
 		Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
 		search: ratesearch.New(ratesearch.Config{Start: 1000, Resolution: 0.05, Budget: budget, Probe: 10 * time.Second,
 			Confirm: time.Minute})}
@@ -110,7 +110,7 @@ func searched(budget time.Duration, try func(ratesearch.Step) result.Outcome) *r
 		n.doc.Probes, spent = append(n.doc.Probes, p), spent+step.Length
 		n.search.Done(p.Outcome, result.Holds)
 	}
-	n.conclude()
+	n.updateDocument()
 	return &n.doc
 }
 

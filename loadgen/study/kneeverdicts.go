@@ -9,8 +9,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// conclude updates the document from the probes so far.
-func (n *knee) conclude() {
+// updateDocument updates the document from the probes so far.
+func (n *kneeSearch) updateDocument() {
 	d := &n.doc
 	d.Verdicts = []result.Verdict{}
 	d.AnswerOpsPerSec, d.LowOpsPerSec, d.HighOpsPerSec = nil, nil, nil
@@ -19,11 +19,11 @@ func (n *knee) conclude() {
 		return
 	}
 	d.Confirmed = n.search.Confirmed
-	n.atAnswer = n.probeAt(n.search.Answer())
+	n.resultProbe = n.probeAt(n.search.Answer())
 	if n.kneeSpec.During != "" {
 		d.ConfirmSec = 0
-		if n.atAnswer != nil && d.Confirmed {
-			d.ConfirmSec = n.atAnswer.DurationSec
+		if n.resultProbe != nil && d.Confirmed {
+			d.ConfirmSec = n.resultProbe.DurationSec
 		}
 	}
 	if a := n.search.Answer(); a > 0 {
@@ -39,11 +39,11 @@ func (n *knee) conclude() {
 	if r := n.Spec.Replay; r != nil {
 		d.Replay = &result.Replay{Trace: r.Trace.Info}
 	}
-	if n.atAnswer != nil {
-		d.Response, d.Replay = n.atAnswer.Response, n.replays[n.atAnswer.N]
-		if n.atAnswer.OfferedOpsPerSec > 0 {
-			d.AchievedOverOffered = new(n.atAnswer.AchievedOpsPerSec / n.atAnswer.OfferedOpsPerSec)
-			d.CouldOverOffered = new(float64(n.MaxSendRate) / n.atAnswer.OfferedOpsPerSec)
+	if n.resultProbe != nil {
+		d.Response, d.Replay = n.resultProbe.Response, n.replays[n.resultProbe.N]
+		if n.resultProbe.OfferedOpsPerSec > 0 {
+			d.AchievedOverOffered = new(n.resultProbe.AchievedOpsPerSec / n.resultProbe.OfferedOpsPerSec)
+			d.CouldOverOffered = new(float64(n.MaxSendRate) / n.resultProbe.OfferedOpsPerSec)
 		}
 	}
 	d.Limiting = n.bottleneck()
@@ -51,7 +51,7 @@ func (n *knee) conclude() {
 }
 
 // probeAt returns the last probe that passed at a rate.
-func (n *knee) probeAt(rate float64) *result.Probe {
+func (n *kneeSearch) probeAt(rate float64) *result.Probe {
 	for i := len(n.doc.Probes) - 1; i >= 0; i-- {
 		p := &n.doc.Probes[i]
 		if p.RateOpsPerSec-rate < 1 && rate-p.RateOpsPerSec < 1 && p.Phase != result.PhaseDown && p.Outcome == result.Holds {
@@ -62,7 +62,7 @@ func (n *knee) probeAt(rate float64) *result.Probe {
 }
 
 // bottleneck returns the bottleneck at the lowest rate that failed, or at the answer if none failed.
-func (n *knee) bottleneck() result.Limiting {
+func (n *kneeSearch) bottleneck() result.Limiting {
 	if len(n.doc.Probes) > 0 && n.search.Ceiling() && n.lowestFailed == nil {
 		for _, p := range n.doc.Probes {
 			if p.Outcome == result.GeneratorLimited {
@@ -73,7 +73,7 @@ func (n *knee) bottleneck() result.Limiting {
 	}
 	p := n.lowestFailed
 	if p == nil {
-		p = n.atAnswer
+		p = n.resultProbe
 	}
 	if p == nil || len(p.Use) == 0 {
 		return result.Limiting{Resource: "unknown", Text: "no resource of the target was measured"}
@@ -95,7 +95,7 @@ func (n *knee) bottleneck() result.Limiting {
 }
 
 // addVerdicts adds the verdicts of the whole search.
-func (n *knee) addVerdicts() {
+func (n *kneeSearch) addVerdicts() {
 	d := &n.doc
 	add := func(rule result.Rule, level result.Level, format string, args ...any) {
 		d.Verdicts = append(d.Verdicts, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
@@ -114,19 +114,20 @@ func (n *knee) addVerdicts() {
 	if a.NotChecked != "" {
 		add(result.RuleNotAudited, result.Info, "not checked: %s", a.NotChecked)
 	}
-	if n.atAnswer != nil {
-		d.Verdicts = append(d.Verdicts, n.loadWarnings[n.atAnswer.N]...)
+	if n.resultProbe != nil {
+		d.Verdicts = append(d.Verdicts, n.loadWarnings[n.resultProbe.N]...)
 	}
 	d.Verdicts = append(d.Verdicts, n.replayVerdicts()...)
 	d.Verdicts = append(d.Verdicts, n.DataVerdicts()...)
 	d.Verdicts = append(d.Verdicts, n.SetupVerdicts()...)
-	if n.serverLost != "" {
-		add(result.RuleOutage, result.Warn, "the target changed during the search, so the probes are not comparable: %s", n.serverLost)
+	if n.firstTopologyChange != "" {
+		add(result.RuleOutage, result.Warn, "the target changed during the search, so the probes are not comparable: %s",
+			n.firstTopologyChange)
 	}
 	if d.Interrupted {
 		add(result.RuleInterrupted, result.Warn, "stopped after %.0f s of %v: the search was not at its end", d.SpentSec, n.kneeSpec.Budget)
 	}
-	d.Verdicts = append(d.Verdicts, n.answerVerdicts()...)
+	d.Verdicts = append(d.Verdicts, n.resultVerdicts()...)
 	if n.search.Short {
 		add(result.RuleBudget, result.Warn, "the budget of %v did not allow all that was left to do", n.kneeSpec.Budget)
 	}
@@ -146,8 +147,8 @@ func (n *knee) addVerdicts() {
 	}
 }
 
-// answerVerdicts returns the verdicts on how well the probes support the answer.
-func (n *knee) answerVerdicts() (list []result.Verdict) {
+// resultVerdicts returns the verdicts on how well the probes support the answer.
+func (n *kneeSearch) resultVerdicts() (list []result.Verdict) {
 	d := &n.doc
 	add := func(rule result.Rule, level result.Level, format string, args ...any) {
 		list = append(list, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
@@ -187,10 +188,10 @@ func (n *knee) answerVerdicts() (list []result.Verdict) {
 }
 
 // replayVerdicts also warns if the probe at the answer replayed an unusually quiet part of the trace.
-func (n *knee) replayVerdicts() []result.Verdict {
+func (n *kneeSearch) replayVerdicts() []result.Verdict {
 	const minOffered = 0.9
 	list := n.Spec.ReplayVerdicts()
-	if p := n.atAnswer; n.Spec.Replay != nil && p != nil && p.OfferedOpsPerSec < minOffered*p.RateOpsPerSec {
+	if p := n.resultProbe; n.Spec.Replay != nil && p != nil && p.OfferedOpsPerSec < minOffered*p.RateOpsPerSec {
 		list = append(list, result.Verdict{Rule: result.RuleReplay, Level: result.Warn, Text: fmt.Sprintf(
 			"the replayed part of the trace offered only %v, although the whole trace averages %v at this speed; lengthen --confirm, or cut the trace to its busiest part",
 			units.TwoDigits(p.OfferedOpsPerSec), units.TwoDigits(p.RateOpsPerSec))})

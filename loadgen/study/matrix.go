@@ -30,8 +30,8 @@ const (
 	AxisSize     = "value-size"
 )
 
-// matrixData is the size of the data on each node in a matrix with devices.
-const matrixData = 128 << 20
+// matrixDataSize is the size of the data on each node in a matrix with devices.
+const matrixDataSize = 128 << 20
 
 // maxCells limits the size of a matrix. At one minute per cell, that many take a week.
 const maxCells = 10_000
@@ -59,8 +59,8 @@ type CellSpec struct {
 	Dir                         string
 }
 
-// matrix is a matrix in progress.
-type matrix struct {
+// matrixStudy is a matrix in progress.
+type matrixStudy struct {
 	*MatrixSpec
 	doc     result.Matrix
 	runCell func(context.Context, CellSpec, experiment.Observer) error
@@ -70,14 +70,14 @@ type matrix struct {
 // each. If ctx ends, the document has Interrupted set and the error is nil.
 func Matrix(ctx context.Context, spec *MatrixSpec, obs experiment.Observer) (*result.Matrix, error) {
 	m := newMatrix(spec)
-	if err := errors.Join(m.createCells(), m.check()); err != nil {
+	if err := errors.Join(m.createCells(), m.checkCells()); err != nil {
 		return nil, exit.Usage(err)
 	}
 	return &m.doc, m.run(ctx, obs)
 }
 
-func newMatrix(spec *MatrixSpec) *matrix {
-	m := &matrix{MatrixSpec: spec}
+func newMatrix(spec *MatrixSpec) *matrixStudy {
+	m := &matrixStudy{MatrixSpec: spec}
 	m.runCell = m.measure
 	m.doc.Study = newStudy(&experiment.Spec{Command: spec.Command, Address: address.New("local")}, result.MatrixFormat, "matrix")
 	m.doc.SLO = spec.SLO
@@ -92,7 +92,7 @@ func newMatrix(spec *MatrixSpec) *matrix {
 }
 
 // createCells creates a cell for each combination of the axes' values.
-func (m *matrix) createCells() error {
+func (m *matrixStudy) createCells() error {
 	total := 1
 	for _, a := range m.doc.Axes {
 		if len(a.Values) == 0 {
@@ -137,7 +137,7 @@ func safeFileName(s string) string {
 	}, s)
 }
 
-func (m *matrix) cellSpec(c *result.Cell) CellSpec {
+func (m *matrixStudy) cellSpec(c *result.Cell) CellSpec {
 	v := c.Values
 	nodes, _ := units.ParseCount(v[AxisNodes]) // createCells has checked both numbers
 	rf, _ := units.ParseCount(v[AxisRF])
@@ -146,13 +146,13 @@ func (m *matrix) cellSpec(c *result.Cell) CellSpec {
 }
 
 // measure runs the experiment or the knee search of one cell.
-func (m *matrix) measure(ctx context.Context, c CellSpec, obs experiment.Observer) error {
+func (m *matrixStudy) measure(ctx context.Context, c CellSpec, obs experiment.Observer) error {
 	spec, k, err := m.Cell(c)
 	if err != nil {
 		return err
 	}
 	if !m.KeepRecords && slices.ContainsFunc(m.Devices, func(d string) bool { return d != "dram" }) {
-		SizeForDevice(spec, matrixData) // in memory too, so that all cells hold the same data
+		SizeForDevice(spec, matrixDataSize) // in memory too, so that all cells hold the same data
 	}
 	for i := range spec.SLO { // the limits are in real time
 		spec.SLO[i].LatencyUS *= spec.Storage.Dilation
@@ -166,9 +166,9 @@ func (m *matrix) measure(ctx context.Context, c CellSpec, obs experiment.Observe
 	return err
 }
 
-// check builds every cell's experiment in advance, so that a mistake in the last cell is not found
+// checkCells builds every cell's experiment in advance, so that a mistake in the last cell is not found
 // hours later.
-func (m *matrix) check() error {
+func (m *matrixStudy) checkCells() error {
 	for i := range m.doc.Cells {
 		c := &m.doc.Cells[i]
 		if c.State == result.CellSkipped {
@@ -182,7 +182,7 @@ func (m *matrix) check() error {
 }
 
 // resume copies the finished cells of an earlier matrix in the same folder.
-func (m *matrix) resume() error {
+func (m *matrixStudy) resume() error {
 	var old result.Matrix
 	err := result.ReadStudy(m.Dir, result.MatrixFile, result.MatrixFormat, &old)
 	if errors.Is(err, os.ErrNotExist) {
@@ -210,7 +210,7 @@ func withoutRetry(args []string) []string {
 }
 
 // run runs the cells that are not done.
-func (m *matrix) run(ctx context.Context, obs experiment.Observer) error {
+func (m *matrixStudy) run(ctx context.Context, obs experiment.Observer) error {
 	if err := m.resume(); err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func firstLine(err error) string {
 }
 
 // readCellResults reads a cell's results from its folder.
-func (m *matrix) readCellResults(c *result.Cell) error {
+func (m *matrixStudy) readCellResults(c *result.Cell) error {
 	dir := filepath.Join(m.Dir, c.Dir)
 	if len(m.SLO) > 0 {
 		var k result.Knee
@@ -350,7 +350,7 @@ func worstVerdict(list []result.Verdict) string {
 }
 
 // setVerdicts sets the matrix's verdicts, including the number of cells in each state.
-func (m *matrix) setVerdicts() {
+func (m *matrixStudy) setVerdicts() {
 	count := map[result.CellState]int{}
 	for _, c := range m.doc.Cells {
 		count[c.State]++
@@ -387,7 +387,7 @@ var matrixHeader = []string{
 }
 
 // writeCSV writes matrix.csv.
-func (m *matrix) writeCSV() error {
+func (m *matrixStudy) writeCSV() error {
 	f, err := os.Create(filepath.Join(m.Dir, result.MatrixTable))
 	if err != nil {
 		return err
@@ -401,7 +401,7 @@ func (m *matrix) writeCSV() error {
 			fmt.Sprintf("%.1f", c.OfferedOpsPerSec), fmt.Sprintf("%.1f", c.AchievedOpsPerSec),
 			oneDecimal(c.KneeOpsPerSec), oneDecimal(c.P50US), oneDecimal(c.P99US),
 			strconv.FormatInt(c.Failed, 10), lostCell(&c), oneDecimal(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10),
-			c.Limiting, c.Verdict, c.Dir, c.Error, classOf(&c), strconv.FormatFloat(c.Dilated(), 'f', -1, 64),
+			c.Limiting, c.Verdict, c.Dir, c.Error, deviceClassOf(&c), strconv.FormatFloat(c.Dilated(), 'f', -1, 64),
 			oneDecimal(&real.OpsPerSec), oneDecimal(real.P50US), oneDecimal(real.P99US), twoDecimals(c.DeviceReadsPerGet),
 		}))
 	}
@@ -416,7 +416,7 @@ func lostCell(c *result.Cell) string {
 	return strconv.FormatInt(c.Lost, 10)
 }
 
-func classOf(c *result.Cell) string {
+func deviceClassOf(c *result.Cell) string {
 	if c.Device == nil {
 		return ""
 	}

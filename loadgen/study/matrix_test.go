@@ -13,7 +13,7 @@ import (
 )
 
 // matrixOf lays out a matrix whose cells are carried out by cell.
-func matrixOf(t *testing.T, dir string, cell func(out string) error, flags ...string) *matrix {
+func matrixOf(t *testing.T, dir string, cell func(out string) error, flags ...string) *matrixStudy {
 	t.Helper()
 	m := newMatrix(&MatrixSpec{Command: append([]string{"headroom-loadgen", "matrix"}, flags...), Dir: dir, Workloads: []string{"ycsb-a", "ycsb-b"},
 		Devices: []string{"dram"}, Nodes: []string{"1", "2"}, ReplicationFactors: []string{"1", "2"}, ValueSizes: []string{"100B"}})

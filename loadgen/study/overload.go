@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// recoverStable is the number of consecutive seconds within the threshold that count as a recovery.
-	recoverStable = 3
-	// Without an SLO, the recovery threshold is recoverFactor the median p99 before the overload. It is
-	// at least recoverFloorUS above that baseline, to exceed the timer's error, and at least the
+	// recoveryStableSeconds is the number of consecutive seconds within the threshold that count as a recovery.
+	recoveryStableSeconds = 3
+	// Without an SLO, the recovery threshold is recoveryFactor the median p99 before the overload. It is
+	// at least recoveryFloorUS above that baseline, to exceed the timer's error, and at least the
 	// highest p99 of any second before the overload.
-	recoverFactor  = 2.0
-	recoverFloorUS = 1000.0 // microseconds
+	recoveryFactor  = 2.0
+	recoveryFloorUS = 1000.0 // microseconds
 )
 
 // OverloadSpec configures a run at three rates: below the limit, above it, and below again.
@@ -60,7 +60,7 @@ func Overload(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs expe
 		BeforeSec:  v.Before.Seconds(),
 		OverSec:    v.OverFor.Seconds(),
 		AfterSec:   v.After.Seconds(),
-		StableSec:  recoverStable,
+		StableSec:  recoveryStableSeconds,
 		Dir:        "run",
 	}
 	if err := result.WriteStudy(o.Dir, result.OverloadFile, &doc); err != nil {
@@ -149,11 +149,11 @@ func evaluateRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
 		p99 = append(p99, s.P99US)
 	}
 	baseline := median(p99[:min(before, len(p99))])
-	doc.BaselineP99US, doc.InFlightPeak = finite(baseline), r.InFlightPeak
-	doc.OverP99US = finite(median(p99[min(before, len(p99)):min(before+long, len(p99))]))
-	doc.ThresholdUS = max(recoverFactor*baseline, baseline+recoverFloorUS)
+	doc.BaselineP99US, doc.InFlightPeak = finiteOrNil(baseline), r.InFlightPeak
+	doc.OverP99US = finiteOrNil(median(p99[min(before, len(p99)):min(before+long, len(p99))]))
+	doc.ThresholdUS = max(recoveryFactor*baseline, baseline+recoveryFloorUS)
 	for _, v := range p99[:min(before, len(p99))] {
-		if finite(v) != nil {
+		if finiteOrNil(v) != nil {
 			doc.ThresholdUS = max(doc.ThresholdUS, v)
 		}
 	}
@@ -172,19 +172,19 @@ func evaluateRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
 			}
 		}
 	}
-	doc.OverloadReached = beyond >= min(recoverStable, long) || achieved < 0.98*doc.OverShare*doc.RateOpsPerSec
+	doc.OverloadReached = beyond >= min(recoveryStableSeconds, long) || achieved < 0.98*doc.OverShare*doc.RateOpsPerSec
 	good := 0
 	for i := before + long; i < len(p99); i++ {
 		good++
 		if !(p99[i] <= doc.ThresholdUS) {
 			good = 0
 		}
-		if good == recoverStable {
-			doc.RecoverSec = new(float64(i + 1 - recoverStable - before - long))
+		if good == recoveryStableSeconds {
+			doc.RecoverSec = new(float64(i + 1 - recoveryStableSeconds - before - long))
 			break
 		}
 	}
-	doc.Verdicts = overloadVerdicts(doc, len(p99) >= before+long+recoverStable)
+	doc.Verdicts = overloadVerdicts(doc, len(p99) >= before+long+recoveryStableSeconds)
 }
 
 func overloadVerdicts(doc *result.Overload, complete bool) []result.Verdict {
@@ -205,10 +205,10 @@ func overloadVerdicts(doc *result.Overload, complete bool) []result.Verdict {
 			100*doc.OverShare, units.Rate(doc.RateOpsPerSec))
 	case doc.RecoverSec == nil:
 		add(result.RuleMetastable, result.Fail, "p99 did not come back to %s for %d s within %.0f s of the overload's end",
-			threshold, recoverStable, doc.AfterSec)
+			threshold, recoveryStableSeconds, doc.AfterSec)
 	default:
 		add(result.RuleRecovery, result.Info, "p99 was back at %s %.0f s after the overload's end and stayed there for %d s",
-			threshold, *doc.RecoverSec, recoverStable)
+			threshold, *doc.RecoverSec, recoveryStableSeconds)
 	}
 	return list
 }
@@ -228,8 +228,8 @@ func median(list []float64) float64 {
 	return v[len(v)/2]
 }
 
-// finite returns a pointer to v, or nil if v is infinite or NaN.
-func finite(v float64) *float64 {
+// finiteOrNil returns a pointer to v, or nil if v is infinite or NaN.
+func finiteOrNil(v float64) *float64 {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return nil
 	}

@@ -75,9 +75,9 @@ func TestAnInterruptedStudyDoesNotPassItsSLO(t *testing.T) {
 		t.Errorf("overload: %+v", doc.Verdicts)
 	}
 	for _, confirmed := range []bool{false, true} {
-		n := &knee{kneeSpec: &KneeSpec{}, search: ratesearch.New(ratesearch.Config{})}
+		n := &kneeSearch{kneeSpec: &KneeSpec{}, search: ratesearch.New(ratesearch.Config{})}
 		n.doc.Interrupted, n.doc.Confirmed, n.doc.Probes, n.doc.AnswerOpsPerSec = true, confirmed, []result.Probe{{}}, new(100.0)
-		if list := n.answerVerdicts(); (experiment.Failure(list) == nil) != confirmed {
+		if list := n.resultVerdicts(); (experiment.Failure(list) == nil) != confirmed {
 			t.Errorf("knee, confirmed %t: %+v", confirmed, list)
 		}
 	}

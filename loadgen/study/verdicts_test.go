@@ -89,8 +89,8 @@ func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
 }
 
 // newKnee returns a search that starts at 1,000 operations a second and never bisects.
-func newKnee(k KneeSpec) *knee {
-	n := &knee{kneeSpec: &k, obs: experiment.Quiet{},
+func newKnee(k KneeSpec) *kneeSearch {
+	n := &kneeSearch{kneeSpec: &k, obs: experiment.Quiet{},
 		Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
 		search: ratesearch.New(ratesearch.Config{Start: 1000, Max: float64(k.Max), Resolution: 9, Budget: time.Hour, Confirm: k.Confirm,
 			Hysteresis: k.Hysteresis})}
@@ -100,7 +100,7 @@ func newKnee(k KneeSpec) *knee {
 
 // concludeAfter adds probes with the given outcomes. Probe i has a p99 of 100*i us and a device that is
 // (90+i) % busy. It is offered 80 % of its rate, and achieves 60 %.
-func (n *knee) concludeAfter(outcomes ...result.Outcome) *result.Knee {
+func (n *kneeSearch) concludeAfter(outcomes ...result.Outcome) *result.Knee {
 	for i, outcome := range outcomes {
 		step, _ := n.search.Next(0)
 		p := result.Probe{N: i + 1, Phase: step.Phase, RateOpsPerSec: step.Rate, Outcome: outcome, DurationSec: float64(10 + i),
@@ -108,10 +108,10 @@ func (n *knee) concludeAfter(outcomes ...result.Outcome) *result.Knee {
 			Response: result.Percentiles{P99: new(100 * float64(i+1))},
 			Use:      []result.Use{{Resource: "device", Utilisation: float64(91+i) / 100, Text: "busy"}}}
 		n.doc.Probes = append(n.doc.Probes, p)
-		n.noteProbe(&p)
+		n.recordProbe(&p)
 		n.search.Done(outcome, result.Holds)
 	}
-	n.conclude()
+	n.updateDocument()
 	return &n.doc
 }
 
@@ -136,14 +136,14 @@ func TestAKneeQuotesTheProbeAtItsAnswer(t *testing.T) {
 
 func TestAKneeSaysHowWellItsAnswerIsSupported(t *testing.T) {
 	const holds, fails = result.Holds, result.Fails
-	f := func(want string, change func(n *knee), outcomes ...result.Outcome) {
+	f := func(want string, change func(n *kneeSearch), outcomes ...result.Outcome) {
 		t.Helper()
 		n := newKnee(KneeSpec{Confirm: time.Minute, Max: 2000, Hysteresis: true})
 		n.doc.Audit.Enabled = true
 		change(n)
 		expect.Deep(t, fmt.Sprint(outcomes), levels(n.concludeAfter(outcomes...).Verdicts), want)
 	}
-	same, interrupt := func(*knee) {}, func(n *knee) { n.doc.Interrupted = true }
+	same, interrupt := func(*kneeSearch) {}, func(n *kneeSearch) { n.doc.Interrupted = true }
 	f("fail BUDGET", same)
 	f("warn INTERRUPTED fail INTERRUPTED", interrupt)
 	f("fail SLO", same, fails)
@@ -154,17 +154,17 @@ func TestAKneeSaysHowWellItsAnswerIsSupported(t *testing.T) {
 	f("info R13", same, holds, fails, holds, fails, holds)
 	f("info MAX info R13", same, holds, holds, holds)
 	f("fail GENERATOR-LIMITED info R13", same, holds, result.GeneratorLimited, holds)
-	f("info R13", func(n *knee) { n.MaxSendRate = 1.5 * 800 }, holds, fails, holds)
-	f("info R13 warn GENERATOR-LIMITED", func(n *knee) { n.MaxSendRate = 1199 }, holds, fails, holds)
-	f("warn R10 info R13", func(n *knee) { n.Spec.Nodes = 1 }, holds, fails, holds)
-	f("warn BUDGET info R13", func(n *knee) { n.search.Short = true }, holds, fails, holds)
-	f("warn OUTAGE fail SLO", func(n *knee) {
-		n.noteTopology(&result.Summary{Outages: &result.Outages{List: []result.Outage{{Topology: []string{"node1 left"}}}}})
+	f("info R13", func(n *kneeSearch) { n.MaxSendRate = 1.5 * 800 }, holds, fails, holds)
+	f("info R13 warn GENERATOR-LIMITED", func(n *kneeSearch) { n.MaxSendRate = 1199 }, holds, fails, holds)
+	f("warn R10 info R13", func(n *kneeSearch) { n.Spec.Nodes = 1 }, holds, fails, holds)
+	f("warn BUDGET info R13", func(n *kneeSearch) { n.search.Short = true }, holds, fails, holds)
+	f("warn OUTAGE fail SLO", func(n *kneeSearch) {
+		n.recordTopologyChange(&result.Summary{Outages: &result.Outages{List: []result.Outage{{Topology: []string{"node1 left"}}}}})
 	}, fails)
 	for _, a := range []result.Audit{{Lost: 1}, {StaleReads: 1}, {Corrupt: 1}, {FalseNotFound: 1}} {
-		f("fail AUDIT fail SLO", func(n *knee) { n.doc.Audit = a }, fails)
+		f("fail AUDIT fail SLO", func(n *kneeSearch) { n.doc.Audit = a }, fails)
 	}
-	f("info AUDIT info NOT-AUDITED fail SLO", func(n *knee) {
+	f("info AUDIT info NOT-AUDITED fail SLO", func(n *kneeSearch) {
 		n.doc.Audit = result.Audit{Enabled: true, KeysWritten: 1, ReadBack: 1, NotChecked: "scans"}
 	}, fails)
 }

@@ -89,7 +89,7 @@ func (k KeySpace) AppendName(b []byte, key uint64, kind Kind) []byte {
 	} else {
 		b = strconv.AppendUint(b, key, 10)
 	}
-	if kind.onCounter() {
+	if kind.addressesCounter() {
 		b = append(b, CounterSuffix...)
 	}
 	return b

@@ -53,8 +53,8 @@ func (k Kind) ReadOnly() bool {
 // OnHash reports whether the operation addresses a hash.
 func (k Kind) OnHash() bool { return k >= ReadHash && k <= IncrementField }
 
-// onCounter reports whether an operation addresses the counter key of a record.
-func (k Kind) onCounter() bool { return k == Operate || k >= ReadCounter && k <= TouchCounter }
+// addressesCounter reports whether an operation addresses the counter key of a record.
+func (k Kind) addressesCounter() bool { return k == Operate || k >= ReadCounter && k <= TouchCounter }
 
 // Outcome says how an operation ended. Every error is either Failed or InDoubt, and the audit depends
 // on the difference.

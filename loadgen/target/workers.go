@@ -17,12 +17,12 @@ type Workers struct {
 	limit    int
 	Prepare  func()       // if not nil, called by each goroutine before its first operation
 	queue    chan *Op     // has capacity limit, so a send never blocks
-	busy     atomic.Int32 // the number of submitted operations that have not been executed
+	inFlight atomic.Int32 // the number of submitted operations that have not been executed
 	wg       sync.WaitGroup
 
-	started   atomic.Int32 // the number of goroutines
-	preparing atomic.Bool  // a goroutine is running Prepare
-	closed    bool         // used only by Submit and Close
+	numGoroutines atomic.Int32 // the number of goroutines
+	preparing     atomic.Bool  // a goroutine is running Prepare
+	closed        bool         // used only by Submit and Close
 
 	mu   sync.Mutex // guards free
 	free []*Op      // completed operations, whose slices are reused
@@ -39,28 +39,28 @@ func (w *Workers) Submit(op *Op) error {
 	if w.closed {
 		return ErrClosed
 	}
-	busy := int(w.busy.Add(1))
+	busy := int(w.inFlight.Add(1))
 	if busy > w.limit {
-		w.busy.Add(-1)
+		w.inFlight.Add(-1)
 		return ErrFull
 	}
-	w.queue <- w.copy(op)
-	w.grow()
+	w.queue <- w.copyOp(op)
+	w.maybeStartWorker()
 	return nil
 }
 
-// grow starts a goroutine if there are more operations than goroutines. Only one runs Prepare at a
+// maybeStartWorker starts a goroutine if there are more operations than goroutines. Only one runs Prepare at a
 // time. Concurrent calls would delay the operations, which would then start even more goroutines.
-func (w *Workers) grow() {
-	if w.busy.Load() <= w.started.Load() || w.Prepare != nil && !w.preparing.CompareAndSwap(false, true) {
+func (w *Workers) maybeStartWorker() {
+	if w.inFlight.Load() <= w.numGoroutines.Load() || w.Prepare != nil && !w.preparing.CompareAndSwap(false, true) {
 		return
 	}
-	w.started.Add(1)
+	w.numGoroutines.Add(1)
 	w.wg.Go(func() {
 		if w.Prepare != nil {
 			w.Prepare()
 			w.preparing.Store(false)
-			w.grow()
+			w.maybeStartWorker()
 		}
 		w.work()
 	})
@@ -71,14 +71,14 @@ func (w *Workers) work() {
 		r := Result{Token: o.Token, Outcome: OK}
 		w.execute(o, &r)
 		// Free the slot before the callback, so that the next Submit finds it.
-		w.busy.Add(-1)
+		w.inFlight.Add(-1)
 		w.complete(&r)
 		w.release(o)
 	}
 }
 
-// copy returns a deep copy of op that reuses the memory of a completed operation.
-func (w *Workers) copy(op *Op) *Op {
+// copyOp returns a deep copy of op that reuses the memory of a completed operation.
+func (w *Workers) copyOp(op *Op) *Op {
 	w.mu.Lock()
 	var o *Op
 	if n := len(w.free); n > 0 {
@@ -111,4 +111,4 @@ func (w *Workers) Close() error {
 func (w *Workers) Flush() {}
 
 // Started returns the number of goroutines that have been started.
-func (w *Workers) Started() int { return int(w.started.Load()) }
+func (w *Workers) Started() int { return int(w.numGoroutines.Load()) }

@@ -24,8 +24,8 @@ func TestSlowOperationsShareFewGoroutines(t *testing.T) {
 			}
 			synctest.Wait()
 		}
-		if s.started.Load() != 1 || ended.Load() != 1000 {
-			t.Errorf("%d goroutines for 1000 operations in turn, %d ended; want 1", s.started.Load(), ended.Load())
+		if s.numGoroutines.Load() != 1 || ended.Load() != 1000 {
+			t.Errorf("%d goroutines for 1000 operations in turn, %d ended; want 1", s.numGoroutines.Load(), ended.Load())
 		}
 		for i := range MaxWorkers {
 			if err := s.Submit(&Op{Key: 1}); err != nil {
@@ -36,8 +36,8 @@ func TestSlowOperationsShareFewGoroutines(t *testing.T) {
 			t.Errorf("one more than there are helpers: %v, want ErrFull: it waits in the lane", err)
 		}
 		synctest.Wait()
-		if s.started.Load() != MaxWorkers {
-			t.Errorf("%d goroutines for %d operations at once", s.started.Load(), MaxWorkers)
+		if s.numGoroutines.Load() != MaxWorkers {
+			t.Errorf("%d goroutines for %d operations at once", s.numGoroutines.Load(), MaxWorkers)
 		}
 		for range MaxWorkers {
 			hold <- struct{}{}

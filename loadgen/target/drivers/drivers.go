@@ -18,44 +18,44 @@ import (
 	"headroom/loadgen/target/redis"
 )
 
-// all lists the drivers in the order of the help text. The first one takes addresses without a scheme.
-func all(h headroom.Config) []target.Driver {
+// allDrivers lists the drivers in the order of the help text. The first one takes addresses without a scheme.
+func allDrivers(h headroom.Config) []target.Driver {
 	return []target.Driver{headroom.Driver(h), redis.Driver(), memcached.Driver(), aerospike.Driver(), rawdevice.Driver()}
 }
 
-// null is the scheme of target.Null.
-const null = "null"
+// nullScheme is the scheme of target.Null.
+const nullScheme = "null"
 
-// forms describes the addresses that Parse accepts.
-func forms() string {
+// addressSyntax describes the addresses that Parse accepts.
+func addressSyntax() string {
 	var list []string
-	for _, d := range all(headroom.Config{}) {
+	for _, d := range allDrivers(headroom.Config{}) {
 		list = append(list, d.Forms...)
 	}
-	return strings.Join(append(list, null), ", ")
+	return strings.Join(append(list, nullScheme), ", ")
 }
 
 // Parse parses an address such as "quic://a:1,b:2", "a:1", "redis://h:p?connections=32" or "null".
 // Its errors say what is accepted, and include no password.
 func Parse(text string) (target.Spec, error) {
-	spec, err := parse(text)
+	spec, err := parseAddress(text)
 	if err != nil {
 		return target.Spec{}, fmt.Errorf("%q: %w", address.New(text), err)
 	}
 	return spec, nil
 }
 
-// parse quotes neither host, port nor path in an error, because a malformed address may have a
+// parseAddress quotes neither host, port nor path in an error, because a malformed address may have a
 // password in any place.
-func parse(text string) (spec target.Spec, err error) {
-	if text == null || text == null+":" {
-		return target.Spec{Scheme: null}, nil
+func parseAddress(text string) (spec target.Spec, err error) {
+	if text == nullScheme || text == nullScheme+":" {
+		return target.Spec{Scheme: nullScheme}, nil
 	}
 	if address.HasSecretSetting(text) {
 		return spec, errors.New("a password cannot be a setting of the address: " +
 			"give --target-password-file, or for a Sentinel --target-sentinel-password-file")
 	}
-	list := all(headroom.Config{})
+	list := allDrivers(headroom.Config{})
 	scheme, rest, _ := strings.Cut(text, ":")
 	scheme = strings.ToLower(scheme)
 	for _, d := range list {
@@ -69,21 +69,21 @@ func parse(text string) (spec target.Spec, err error) {
 		}
 	}
 	if strings.Contains(text, "://") {
-		return spec, fmt.Errorf("unknown kind of target, want %s", forms())
+		return spec, fmt.Errorf("unknown kind of target, want %s", addressSyntax())
 	}
 	if strings.Contains(text, "@") || target.CheckAddrs(strings.Split(text, ",")) != nil {
-		return spec, fmt.Errorf("want %s", forms())
+		return spec, fmt.Errorf("want %s", addressSyntax())
 	}
-	return parse(list[0].Schemes[0] + "://" + text)
+	return parseAddress(list[0].Schemes[0] + "://" + text)
 }
 
 // Open connects to the target that s names. The context applies only to connecting, and h only to
 // a Headroom cluster. A Spec without a scheme names the cluster at h.Seeds.
 func Open(ctx context.Context, s *target.Spec, h headroom.Config) (target.Target, error) {
-	if s.Scheme == null {
+	if s.Scheme == nullScheme {
 		return target.Null{}, nil
 	}
-	list := all(h)
+	list := allDrivers(h)
 	i := slices.IndexFunc(list, func(d target.Driver) bool { return s.Scheme == "" || d.Schemes[0] == s.Scheme })
 	if i < 0 {
 		return nil, fmt.Errorf("unknown kind of target %q", s.Scheme)

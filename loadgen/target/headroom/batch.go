@@ -13,7 +13,7 @@ import (
 func (l *lane) executeMulti(op *target.Op, r *target.Result) {
 	ctx, cancel := context.WithTimeout(context.Background(), op.Budget)
 	defer cancel()
-	s := stageSum{wanted: op.Sample}
+	s := stageSum{sampled: op.Sample}
 	switch op.Kind {
 	case target.Scan:
 		if r.Err = l.scan(ctx, op, r, &s); r.Err != nil {
@@ -24,36 +24,36 @@ func (l *lane) executeMulti(op *target.Op, r *target.Result) {
 	case target.BatchWrite:
 		l.batchWrite(ctx, op, r, &s)
 	}
-	if s.known > 0 && !s.silent {
+	if s.numCalls > 0 && !s.incomplete {
 		r.Stages = &s.sum
 	}
 }
 
 // stageSum adds up the stages of the client calls of one sampled operation.
 type stageSum struct {
-	wanted bool
-	one    client.Stages // the stages of the current call
-	sum    target.Stages
-	known  int  // calls in sum
-	silent bool // a call reported no stages
+	sampled    bool
+	current    client.Stages // the stages of the current call
+	sum        target.Stages
+	numCalls   int  // calls in sum
+	incomplete bool // a call reported no stages
 }
 
-// options adds the request for stages to list, if the operation is sampled.
-func (s *stageSum) options(list ...client.Option) []client.Option {
-	if s.wanted {
-		list = append(list, client.WithStages(&s.one))
+// appendOption adds the request for stages to list, if the operation is sampled.
+func (s *stageSum) appendOption(list ...client.Option) []client.Option {
+	if s.sampled {
+		list = append(list, client.WithStages(&s.current))
 	}
 	return list
 }
 
 // addCall adds the stages of the call that has just returned.
 func (s *stageSum) addCall() {
-	if !s.wanted {
+	if !s.sampled {
 		return
 	}
-	one := convertStages(&s.one)
-	s.known++
-	s.silent = s.silent || !s.one.Known
+	one := convertStages(&s.current)
+	s.numCalls++
+	s.incomplete = s.incomplete || !s.current.Known
 	s.sum.Node = one.Node
 	for i, d := range one.D {
 		s.sum.D[i] += d
@@ -62,7 +62,7 @@ func (s *stageSum) addCall() {
 
 // scan reads op.ScanLen records in partition order, starting at the partition of the key.
 func (l *lane) scan(ctx context.Context, op *target.Op, r *target.Result, s *stageSum) error {
-	digest, err := record.NewDigest(l.h.set, record.Int(int64(op.Key)))
+	digest, err := record.NewDigest(l.target.set, record.Int(int64(op.Key)))
 	if err != nil {
 		return err
 	}
@@ -74,8 +74,8 @@ func (l *lane) scan(ctx context.Context, op *target.Op, r *target.Result, s *sta
 			r.Count++
 			return nil
 		}
-		err := l.client.Scan(ctx, l.h.set, count,
-			s.options(client.WithPartitions(first, n), client.WithNamespace(l.h.name), client.WithLimit(left))...)
+		err := l.client.Scan(ctx, l.target.set, count,
+			s.appendOption(client.WithPartitions(first, n), client.WithNamespace(l.target.name), client.WithLimit(left))...)
 		s.addCall()
 		if err != nil {
 			return err
@@ -89,9 +89,9 @@ func (l *lane) scan(ctx context.Context, op *target.Op, r *target.Result, s *sta
 func (l *lane) batchRead(ctx context.Context, op *target.Op, r *target.Result, s *stageSum) {
 	keys := make([]client.Key, len(op.Keys))
 	for i, k := range op.Keys {
-		keys[i] = client.Key{Set: l.h.set, Value: record.Int(int64(k))}
+		keys[i] = client.Key{Set: l.target.set, Value: record.Int(int64(k))}
 	}
-	list, err := l.client.BatchGet(ctx, keys, s.options(client.WithNamespace(l.h.name))...)
+	list, err := l.client.BatchGet(ctx, keys, s.appendOption(client.WithNamespace(l.target.name))...)
 	s.addCall()
 	l.reportItems(list, err, r, func(i int, item *target.Result) {
 		if item.Outcome == target.OK {
@@ -103,10 +103,10 @@ func (l *lane) batchRead(ctx context.Context, op *target.Op, r *target.Result, s
 func (l *lane) batchWrite(ctx context.Context, op *target.Op, r *target.Result, s *stageSum) {
 	records := make([]client.KeyBins, len(op.Keys))
 	for i, k := range op.Keys {
-		records[i] = client.KeyBins{Key: client.Key{Set: l.h.set, Value: record.Int(int64(k))},
+		records[i] = client.KeyBins{Key: client.Key{Set: l.target.set, Value: record.Int(int64(k))},
 			Bins: []record.Bin{{Name: target.ValueBin, Value: record.Bytes(op.Values[i])}}}
 	}
-	opts := s.options(client.WithNamespace(l.h.name))
+	opts := s.appendOption(client.WithNamespace(l.target.name))
 	if op.TTL > 0 {
 		opts = append(opts, client.WithTTL(op.TTL))
 	}
@@ -123,7 +123,7 @@ func (l *lane) reportItems(list []client.Result, err error, r *target.Result, re
 		return
 	}
 	for i := range list {
-		item := target.Result{Token: r.Token, More: true, Item: i, Outcome: outcome(list[i].Err), Err: list[i].Err}
+		item := target.Result{Token: r.Token, More: true, Item: i, Outcome: outcomeOf(list[i].Err), Err: list[i].Err}
 		refine(i, &item)
 		r.Merge(&item)
 		l.complete(&item)

@@ -14,38 +14,38 @@ const digestCacheSize = 1 << 20
 // digestCache caches the digests of keys for all lanes. An entry keeps the first key that maps to it,
 // which under a skewed load is likely to be a popular one. The zero value is ready to use.
 type digestCache struct {
-	once sync.Once
-	at   []keyDigest
+	once    sync.Once
+	entries []keyDigest
 }
 
 type keyDigest struct {
-	key atomic.Uint64 // the key plus one; zero if the entry is free; filling while d is being written
-	d   record.Digest // does not change once key is set
+	key    atomic.Uint64 // the key plus one; zero if the entry is free; filling while d is being written
+	digest record.Digest // does not change once key is set
 }
 
-const filling = ^uint64(0)
+const keyFilling = ^uint64(0)
 
-func (k *digestCache) init() { k.at = make([]keyDigest, digestCacheSize) }
+func (k *digestCache) init() { k.entries = make([]keyDigest, digestCacheSize) }
 
 // prefetch loads the entries of keys into the processor's cache. The loads are independent, so
 // their cache misses overlap.
 func (k *digestCache) prefetch(keys []uint64) {
 	k.once.Do(k.init)
 	for _, key := range keys {
-		k.at[key%digestCacheSize].key.Load()
+		k.entries[key%digestCacheSize].key.Load()
 	}
 }
 
-// of returns the digest of a key.
-func (k *digestCache) of(set string, key uint64) (record.Digest, error) {
+// digestOf returns the digest of a key.
+func (k *digestCache) digestOf(set string, key uint64) (record.Digest, error) {
 	k.once.Do(k.init)
-	e := &k.at[key%digestCacheSize]
-	if key < filling-1 && e.key.Load() == key+1 {
-		return e.d, nil
+	e := &k.entries[key%digestCacheSize]
+	if key < keyFilling-1 && e.key.Load() == key+1 {
+		return e.digest, nil
 	}
 	d, err := record.NewDigest(set, record.Int(int64(key)))
-	if err == nil && e.key.CompareAndSwap(0, filling) {
-		e.d = d
+	if err == nil && e.key.CompareAndSwap(0, keyFilling) {
+		e.digest = d
 		e.key.Store(key + 1)
 	}
 	return d, err

@@ -15,16 +15,16 @@ import (
 const (
 	// fillSet names the records of a fill; no workload uses it.
 	fillSet = "headroom-fill"
-	// fillValue is large, so that few requests fill a device.
-	fillValue = 64 << 10
+	// fillValueSize is large, so that few requests fill a device.
+	fillValueSize = 64 << 10
 	// fillWorkers is enough concurrent writers to saturate the devices.
 	fillWorkers = 8
 	// maxFillRecords limits a fill to 8 GiB. Capacity tests should use small devices.
-	maxFillRecords = 8 << 30 / fillValue
+	maxFillRecords = 8 << 30 / fillValueSize
 	// maxFillRejections consecutive rejections end a fill. After fewer, another device may still have space.
 	maxFillRejections = 64
-	// fillRetry is how long a worker waits when a node says that it is busy.
-	fillRetry = 5 * time.Millisecond
+	// fillRetryDelay is how long a worker waits when a node says that it is busy.
+	fillRetryDelay = 5 * time.Millisecond
 )
 
 // Filler writes records until the cluster rejects writes, and deletes them again. It is not safe for
@@ -46,15 +46,15 @@ func NewFiller(ctx context.Context, seeds []string, credentials, namespace strin
 	if err != nil {
 		return nil, err
 	}
-	f := &Filler{c: c, value: make([]byte, fillValue)}
+	f := &Filler{c: c, value: make([]byte, fillValueSize)}
 	for i := range f.value {
 		f.value[i] = byte(i * 7) // a file system may not store zeros
 	}
 	return f, nil
 }
 
-// pause waits for d, and reports false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d, and reports false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -67,7 +67,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 // returns an error if that does not happen.
 func (f *Filler) Fill(ctx context.Context, node string) error {
 	var refused, written atomic.Int64
-	err := f.each(ctx, f.next, f.next+maxFillRecords, func(k client.Key) (more bool, err error) {
+	err := f.forEachKey(ctx, f.next, f.next+maxFillRecords, func(k client.Key) (more bool, err error) {
 		if node != "all" {
 			if ours, err := f.isMaster(node, k); err != nil || !ours {
 				return err == nil, err
@@ -82,7 +82,7 @@ func (f *Filler) Fill(ctx context.Context, node string) error {
 		case errors.Is(err, client.ErrStopWrites):
 			return refused.Add(1) < maxFillRejections, nil
 		case errors.Is(err, client.ErrBusy):
-			return pause(ctx, fillRetry), nil
+			return sleep(ctx, fillRetryDelay), nil
 		}
 		return true, nil // in doubt or timed out; the next write decides
 	})
@@ -108,7 +108,7 @@ func (f *Filler) isMaster(node string, k client.Key) (bool, error) {
 
 // Empty deletes what Fill wrote.
 func (f *Filler) Empty(ctx context.Context) error {
-	return f.each(ctx, 0, f.next, func(k client.Key) (bool, error) {
+	return f.forEachKey(ctx, 0, f.next, func(k client.Key) (bool, error) {
 		for try := 0; try < 3; try++ {
 			err := f.c.Delete(ctx, k)
 			if err == nil || errors.Is(err, client.ErrNotFound) {
@@ -119,8 +119,8 @@ func (f *Filler) Empty(ctx context.Context) error {
 	})
 }
 
-// each calls do concurrently for the keys in [from, to), until a call reports that no more are needed.
-func (f *Filler) each(ctx context.Context, from, to int64, do func(k client.Key) (more bool, err error)) error {
+// forEachKey calls do concurrently for the keys in [from, to), until a call reports that no more are needed.
+func (f *Filler) forEachKey(ctx context.Context, from, to int64, do func(k client.Key) (more bool, err error)) error {
 	var next atomic.Int64
 	next.Store(from)
 	var wg sync.WaitGroup

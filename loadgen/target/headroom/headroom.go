@@ -33,7 +33,7 @@ func Driver(cfg Config) target.Driver {
 	return target.Driver{
 		Schemes: []string{"quic"},
 		Forms:   []string{"[quic://]HOST:PORT,… (Headroom)"},
-		Parse:   parse,
+		Parse:   parseSpec,
 		Open: func(ctx context.Context, s *target.Spec) (target.Target, error) {
 			cfg := cfg
 			if len(cfg.Seeds) == 0 {
@@ -47,7 +47,7 @@ func Driver(cfg Config) target.Driver {
 	}
 }
 
-func parse(s *target.Spec, _, text string) error {
+func parseSpec(s *target.Spec, _, text string) error {
 	if strings.Contains(text, "@") {
 		return errors.New("a Headroom cluster takes no user or password: give --credentials")
 	}
@@ -103,17 +103,17 @@ const maxDialing = 8
 // lanes do not wait for each other. With 64 operations in flight on two cores, that gives 1.2 times
 // the throughput of a shared client.
 type Target struct {
-	client    *client.Client // the first of clients
-	clients   []*session     // assigned to lanes round-robin
-	lanes     atomic.Uint32  // the number of lanes opened
-	namespace uint8
-	name, set string
-	transport transport.Protocol
-	cfg       Config
-	count     []byte        // the request body that increments and reads the counter
-	status    *StatusClient // opened by the first Inspect
-	digests   digestCache
-	sites     *ClientSites // client i is at site i+1
+	client        *client.Client // the first of clients
+	clients       []*session     // assigned to lanes round-robin
+	lanes         atomic.Uint32  // the number of lanes opened
+	namespace     uint8
+	name, set     string
+	transport     transport.Protocol
+	cfg           Config
+	incrementBody []byte        // the request body that increments and reads the counter
+	status        *StatusClient // opened by the first Inspect
+	digests       digestCache
+	sites         *ClientSites // client i is at site i+1
 }
 
 // Dial connects to a cluster. The context applies only to connecting.
@@ -127,7 +127,7 @@ func Dial(ctx context.Context, cfg Config) (*Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Target{cfg: cfg, name: cfg.Namespace, set: cfg.Set, count: count, transport: cfg.Transport, sites: cfg.Sites}
+	h := &Target{cfg: cfg, name: cfg.Namespace, set: cfg.Set, incrementBody: count, transport: cfg.Transport, sites: cfg.Sites}
 	if err := h.dialClients(ctx); err != nil {
 		return nil, errors.Join(err, h.Close())
 	}

@@ -23,9 +23,9 @@ func TestACompletionAllocatesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	values := 0
-	l := &lane{h: &Target{}, client: new(session), limit: 4, complete: func(r *target.Result) { values += len(r.Value) }}
+	l := &lane{target: &Target{}, client: new(session), maxInFlight: 4, complete: func(r *target.Result) { values += len(r.Value) }}
 	if n := testing.AllocsPerRun(1000, func() {
-		c := l.take()
+		c := l.acquireCall()
 		c.Kind, c.Bins, c.Node = wire.KindGet, bins, 1
 		c.done(nil)
 	}); n != 0 {
@@ -155,7 +155,7 @@ func TestANodesClockIsComparedWithinItsBound(t *testing.T) {
 
 func TestAnOffsetIsTheClockAgainstTheMiddleOfTheQuestion(t *testing.T) {
 	sent := time.Unix(1000, 0)
-	c := offset(sent, sent.Add(10*time.Millisecond), sent.Add(-2*time.Second))
+	c := clockOffset(sent, sent.Add(10*time.Millisecond), sent.Add(-2*time.Second))
 	if c.Offset != 2*time.Second+5*time.Millisecond || c.Error != 5*time.Millisecond {
 		t.Errorf("offset %v within %v, want 2.005s within 5ms", c.Offset, c.Error)
 	}
@@ -177,7 +177,7 @@ func TestDigestsKeptAreThoseOfTheirKeys(t *testing.T) {
 					0, 1, digestCacheSize, digestCacheSize + 1, 2 * digestCacheSize,
 					math.MaxUint64 - 2, math.MaxUint64 - 1, math.MaxUint64,
 				} {
-					got, err := k.of("set", key)
+					got, err := k.digestOf("set", key)
 					want, _ := record.NewDigest("set", record.Int(int64(key)))
 					if err != nil || got != want {
 						t.Errorf("key %d: got %v, %v, want %v", key, got, err, want)

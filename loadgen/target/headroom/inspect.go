@@ -14,11 +14,11 @@ import (
 
 // The storage layout of a Headroom node; package storage has the details.
 const (
-	bodyOverhead  = 7   // a record's encoding beside its value and set name
-	deviceHeader  = 64  // the header of a record on a device
-	bucketSize    = 8   // a record's share of its partition's hash table
-	minTableSize  = 256 // the smallest hash table of a partition
-	memoryStopPct = 90  // the percentage of memory-limit at which a node stops writes
+	bodyOverhead     = 7   // a record's encoding beside its value and set name
+	deviceHeaderSize = 64  // the header of a record on a device
+	bucketSize       = 8   // a record's share of its partition's hash table
+	minTableSize     = 256 // the smallest hash table of a partition
+	memoryStopPct    = 90  // the percentage of memory-limit at which a node stops writes
 )
 
 // storageStatus is the part of a node's status that describes its storage.
@@ -147,7 +147,7 @@ func (s *storageStatus) inspect(ns *namespaceStatus, setLen int, in *target.Insp
 	})
 	for _, d := range devices {
 		l := target.Limit{Server: s.Node, Used: d.Used, Need: func(d target.Demand) int64 {
-			stored := d.Bytes(func(value int) int { return (deviceHeader + bodyOverhead + setLen + value + 15) &^ 15 })
+			stored := d.Bytes(func(value int) int { return (deviceHeaderSize + bodyOverhead + setLen + value + 15) &^ 15 })
 			return int64(share * (stored + d.Counters*target.CounterBinSize) / float64(len(devices)))
 		}}
 		in.Limits = append(in.Limits, l.At("device "+d.Path, d.Size, limits.StopPct, limits.EvictPct))

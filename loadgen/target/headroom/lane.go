@@ -23,8 +23,8 @@ const (
 // A session is one client with the lanes that use it.
 type session struct {
 	*client.Client
-	site    int // zero unless sites are simulated
-	answers nodeCounters
+	site      int // zero unless sites are simulated
+	responses nodeCounters
 
 	mu    sync.Mutex // guards lanes
 	lanes []*lane    // those with an afterBurst function; replaced, never modified
@@ -43,24 +43,24 @@ func (s *session) afterDone() {
 // NewLane implements target.Target.
 func (h *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
 	s := h.clients[int(h.lanes.Add(1)-1)%len(h.clients)]
-	l := &lane{h: h, client: s, complete: complete, limit: inFlight + spareCalls}
+	l := &lane{target: h, client: s, complete: complete, maxInFlight: inFlight + spareCalls}
 	l.workers = target.NewWorkers(min(inFlight, target.MaxWorkers), complete, l.executeMulti)
 	return l, nil
 }
 
 // lane submits operations to one client and reuses their calls.
 type lane struct {
-	h          *Target
-	client     *session
-	complete   func(*target.Result)
-	afterBurst func()
-	limit      int
-	workers    *target.Workers // executes scans and batches
+	target      *Target
+	client      *session
+	complete    func(*target.Result)
+	afterBurst  func()
+	maxInFlight int
+	workers     *target.Workers // executes scans and batches
 
-	mu     sync.Mutex // guards all below; never held while calling out
-	free   []*call
-	active int           // calls whose callback has not returned
-	drain  chan struct{} // set by Close, closed when active is zero
+	mu      sync.Mutex // guards all below; never held while calling out
+	free    []*call
+	active  int           // calls whose callback has not returned
+	drained chan struct{} // set by Close, closed when active is zero
 }
 
 // call is a client.Call with its own memory for the body and the result.
@@ -74,11 +74,11 @@ type call struct {
 	sampled client.Stages // the stages of a sampled operation
 }
 
-// take returns an unused call, or nil if the lane is full.
-func (l *lane) take() *call {
+// acquireCall returns an unused call, or nil if the lane is full.
+func (l *lane) acquireCall() *call {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.active == l.limit {
+	if l.active == l.maxInFlight {
 		return nil
 	}
 	l.active++
@@ -88,18 +88,18 @@ func (l *lane) take() *call {
 		return c
 	}
 	c := &call{lane: l}
-	c.Namespace, c.Queued, c.Done = l.h.namespace, true, c.done
+	c.Namespace, c.Queued, c.Done = l.target.namespace, true, c.done
 	return c
 }
 
-// release makes c available to the next Submit.
-func (l *lane) release(c *call) {
+// releaseCall makes c available to the next Submit.
+func (l *lane) releaseCall(c *call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.free = append(l.free, c)
 	l.active--
-	if l.active == 0 && l.drain != nil {
-		close(l.drain)
+	if l.active == 0 && l.drained != nil {
+		close(l.drained)
 	}
 }
 
@@ -113,26 +113,26 @@ func (l *lane) AfterBurst(f func()) {
 }
 
 // Prefetch implements target.Prefetcher.
-func (l *lane) Prefetch(keys []uint64) { l.h.digests.prefetch(keys) }
+func (l *lane) Prefetch(keys []uint64) { l.target.digests.prefetch(keys) }
 
 // Submit implements target.Lane.
 func (l *lane) Submit(op *target.Op) error {
 	if op.Kind == target.Scan || op.Kind == target.BatchRead || op.Kind == target.BatchWrite {
 		return l.workers.Submit(op)
 	}
-	c := l.take()
+	c := l.acquireCall()
 	if c == nil {
 		return target.ErrFull
 	}
-	digest, err := l.h.digests.of(l.h.set, op.Key)
+	digest, err := l.target.digests.digestOf(l.target.set, op.Key)
 	if err == nil {
-		err = c.fill(op, digest)
+		err = c.setRequest(op, digest)
 	}
 	if err == nil {
 		err = l.client.Submit(&c.Call)
 	}
 	if err != nil {
-		l.release(c)
+		l.releaseCall(c)
 		if errors.Is(err, client.ErrBusy) {
 			return target.ErrFull
 		}
@@ -140,8 +140,8 @@ func (l *lane) Submit(op *target.Op) error {
 	return err
 }
 
-// fill makes c the request of op.
-func (c *call) fill(op *target.Op, digest record.Digest) (err error) {
+// setRequest makes c the request of op.
+func (c *call) setRequest(op *target.Op, digest record.Digest) (err error) {
 	c.Token, c.kind, c.Digest, c.Deadline = op.Token, op.Kind, digest, op.Budget
 	c.TTL, c.Body, c.Stages = wire.TTLDefault, c.Body[:0], nil
 	if op.Sample {
@@ -156,17 +156,17 @@ func (c *call) fill(op *target.Op, digest record.Digest) (err error) {
 		c.Kind, c.TTL = wire.KindTouch, wireTTL(op)
 	case target.Operate:
 		c.Kind, c.TTL = wire.KindOperate, wire.TTLKeep
-		c.Body = append(c.Body, c.lane.h.count...)
+		c.Body = append(c.Body, c.lane.target.incrementBody...)
 	case target.Write:
-		return c.put(op, append(c.bins[:0], record.Bin{Name: target.ValueBin, Value: record.Bytes(op.Value)}))
+		return c.setPut(op, append(c.bins[:0], record.Bin{Name: target.ValueBin, Value: record.Bytes(op.Value)}))
 	case target.WriteCounter:
-		return c.put(op, append(c.bins[:0], record.Bin{Name: target.CounterBin, Value: record.Int(1)}))
+		return c.setPut(op, append(c.bins[:0], record.Bin{Name: target.CounterBin, Value: record.Int(1)}))
 	case target.WriteHash:
 		c.bins = c.bins[:0]
 		for i := range op.Fields {
 			c.bins = append(c.bins, fieldBin(&op.Fields[i]))
 		}
-		return c.put(op, c.bins)
+		return c.setPut(op, c.bins)
 	default:
 		if op.Kind == target.ReadFields && len(op.Fields) > record.MaxOps { // too many fields for one request
 			c.Kind = wire.KindGet
@@ -177,15 +177,15 @@ func (c *call) fill(op *target.Op, digest record.Digest) (err error) {
 			c.TTL = wireTTL(op)
 		}
 		c.ops = appendFieldOps(c.ops[:0], op)
-		c.Body, err = wire.AppendOps(c.Body, c.lane.h.set, record.Value{}, c.ops)
+		c.Body, err = wire.AppendOps(c.Body, c.lane.target.set, record.Value{}, c.ops)
 	}
 	return err
 }
 
-// put makes c the request that replaces a record with bins.
-func (c *call) put(op *target.Op, bins []record.Bin) (err error) {
+// setPut makes c the request that replaces a record with bins.
+func (c *call) setPut(op *target.Op, bins []record.Bin) (err error) {
 	c.Kind, c.TTL, c.bins = wire.KindPut, wireTTL(op), bins
-	c.Body, err = record.AppendBody(c.Body, c.lane.h.set, record.Value{}, bins)
+	c.Body, err = record.AppendBody(c.Body, c.lane.target.set, record.Value{}, bins)
 	return err
 }
 
@@ -211,11 +211,11 @@ func encodeTTL(ttl time.Duration) uint32 {
 // done is the client's callback. The result points into the connection's buffer.
 func (c *call) done(*client.Call) {
 	l, r := c.lane, &c.result
-	*r = target.Result{Token: c.Token, Outcome: outcome(c.Err), Fields: r.Fields[:0], InBurst: true}
+	*r = target.Result{Token: c.Token, Outcome: outcomeOf(c.Err), Fields: r.Fields[:0], InBurst: true}
 	if r.Outcome == target.OK || r.Outcome == target.NotFound {
-		l.client.answers.add(c.Node)
-		if l.h.sites != nil {
-			r.Site = l.h.sites.Of(uint64(c.Node))
+		l.client.responses.add(c.Node)
+		if l.target.sites != nil {
+			r.Site = l.target.sites.Of(uint64(c.Node))
 		}
 	} else {
 		r.Err = c.Err
@@ -237,7 +237,7 @@ func (c *call) done(*client.Call) {
 		r.Stages = &stages
 	}
 	l.complete(r)
-	l.release(c)
+	l.releaseCall(c)
 }
 
 // convertStages converts the stages that the client reports.
@@ -261,8 +261,8 @@ func convertStages(s *client.Stages) target.Stages {
 	}
 }
 
-// outcome maps the client's errors, which are unwrapped in a Call.
-func outcome(err error) target.Outcome {
+// outcomeOf maps the client's errors, which are unwrapped in a Call.
+func outcomeOf(err error) target.Outcome {
 	switch {
 	case err == nil:
 		return target.OK
@@ -289,7 +289,7 @@ func (l *lane) Close() error {
 	s.mu.Unlock()
 	l.mu.Lock()
 	drain := make(chan struct{})
-	l.drain = drain
+	l.drained = drain
 	if l.active == 0 {
 		close(drain)
 	}

@@ -69,7 +69,7 @@ func (h *Target) NodeStates() (view string, nodes []target.NodeState) {
 	for i := range m.Members {
 		s := target.NodeState{Name: m.Members[i].Node.String()}
 		for _, client := range h.clients {
-			if c := client.answers.find(m.Members[i].Node); c != nil {
+			if c := client.responses.find(m.Members[i].Node); c != nil {
 				s.Answers += c.n.Load()
 			}
 		}

@@ -28,10 +28,10 @@ type StatusClient struct {
 
 // statusConn is a connection to one node, with at most one request in flight.
 type statusConn struct {
-	busy   chan struct{} // capacity 1: held while a request is in flight
-	answer chan []byte   // capacity 1
-	conn   *transport.Conn
-	id     uint64
+	busy     chan struct{} // capacity 1: held while a request is in flight
+	response chan []byte   // capacity 1
+	conn     *transport.Conn
+	id       uint64
 }
 
 // NewStatusClient returns a client with the credentials of cfg. The caller must close it.
@@ -61,7 +61,7 @@ func (a *StatusClient) command(ctx context.Context, addr, command string) (text 
 	a.mu.Lock()
 	c := a.conns[addr]
 	if c == nil {
-		c = &statusConn{busy: make(chan struct{}, 1), answer: make(chan []byte, 1)}
+		c = &statusConn{busy: make(chan struct{}, 1), response: make(chan []byte, 1)}
 		a.conns[addr] = c
 	}
 	a.mu.Unlock()
@@ -77,7 +77,7 @@ func (a *StatusClient) command(ctx context.Context, addr, command string) (text 
 		}
 	}
 	sent = time.Now()
-	text, err = c.ask(ctx, addr, command)
+	text, err = c.roundTrip(ctx, addr, command)
 	got = time.Now()
 	if err != nil {
 		c.conn.Close(err)
@@ -86,9 +86,9 @@ func (a *StatusClient) command(ctx context.Context, addr, command string) (text 
 	return text, sent, got, err
 }
 
-func (c *statusConn) ask(ctx context.Context, addr, command string) ([]byte, error) {
+func (c *statusConn) roundTrip(ctx context.Context, addr, command string) ([]byte, error) {
 	select {
-	case <-c.answer: // the late response to a canceled request
+	case <-c.response: // the late response to a canceled request
 	default:
 	}
 	c.id++
@@ -97,7 +97,7 @@ func (c *statusConn) ask(ctx context.Context, addr, command string) ([]byte, err
 		return nil, err
 	}
 	select {
-	case text := <-c.answer:
+	case text := <-c.response:
 		return text, nil
 	case <-c.conn.Done():
 		return nil, fmt.Errorf("ask %s for its %s: %w", addr, command, c.conn.Err())
@@ -124,7 +124,7 @@ func (c *statusConn) Frames(_ *transport.Conn, h wire.Header, payload []byte) {
 		return
 	}
 	select {
-	case c.answer <- append([]byte(nil), payload...):
+	case c.response <- append([]byte(nil), payload...):
 	default:
 	}
 }
@@ -160,7 +160,7 @@ func (a *StatusClient) Clock(ctx context.Context, addr string) (ClockOffset, err
 		if answer.UnixNS == 0 {
 			return best, fmt.Errorf("%s does not report its clock: %s", addr, answer.Error)
 		}
-		if c := offset(sent, got, time.Unix(0, answer.UnixNS)); c.Error < best.Error {
+		if c := clockOffset(sent, got, time.Unix(0, answer.UnixNS)); c.Error < best.Error {
 			c.Node = answer.Node
 			best = c
 		}
@@ -168,9 +168,9 @@ func (a *StatusClient) Clock(ctx context.Context, addr string) (ClockOffset, err
 	return best, nil
 }
 
-// offset evaluates one round trip. The error comes from the monotonic clock, so it does not change if
+// clockOffset evaluates one round trip. The error comes from the monotonic clock, so it does not change if
 // the wall clock is set meanwhile.
-func offset(sent, got, node time.Time) ClockOffset {
+func clockOffset(sent, got, node time.Time) ClockOffset {
 	half := got.Sub(sent) / 2
 	return ClockOffset{Offset: sent.Add(half).Sub(node.Round(0)), Error: half}
 }

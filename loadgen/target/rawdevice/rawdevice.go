@@ -26,12 +26,12 @@ func Driver() target.Driver {
 		Schemes: []string{"device"},
 		Forms:   []string{"device:PATH[?size=SIZE]"},
 		Local:   true,
-		Parse:   parse,
+		Parse:   parseSpec,
 		Open:    func(_ context.Context, s *target.Spec) (target.Target, error) { return Open(s.Device) },
 	}
 }
 
-func parse(s *target.Spec, _, text string) error {
+func parseSpec(s *target.Spec, _, text string) error {
 	path, query, _ := strings.Cut(text, "?")
 	values, err := url.ParseQuery(query)
 	s.Device.Path = path
@@ -71,8 +71,8 @@ const (
 // before it is durable. Requests for one record are serialized.
 type Target struct {
 	dev      disk.Device
-	slot     int64  // the size of a slot in bytes
-	capacity uint64 // the number of slots
+	slotSize int64  // the size of a slot in bytes
+	numSlots uint64 // the number of slots
 
 	reads, writes, readNS, writeNS atomic.Int64
 
@@ -97,9 +97,9 @@ func Open(cfg target.DeviceConfig) (*Target, error) {
 	}
 	block := int64(d.BlockSize())
 	slot := (int64(cfg.Value) + headerSize + block - 1) / block * block
-	t := &Target{dev: d, slot: slot, capacity: uint64(d.Size() / slot)}
+	t := &Target{dev: d, slotSize: slot, numSlots: uint64(d.Size() / slot)}
 	t.bufs.New = func() any { return new(disk.Aligned(int(slot))) }
-	if t.capacity == 0 {
+	if t.numSlots == 0 {
 		err := fmt.Errorf("device %s of %d bytes is too small for one record of %d", cfg.Path, d.Size(), slot)
 		return nil, errors.Join(err, d.Close())
 	}
@@ -107,10 +107,10 @@ func Open(cfg target.DeviceConfig) (*Target, error) {
 }
 
 // Capacity returns the number of records that fit.
-func (d *Target) Capacity() int64 { return int64(d.capacity) }
+func (d *Target) Capacity() int64 { return int64(d.numSlots) }
 
 // RecordBytes returns the space that a record takes on the device.
-func (d *Target) RecordBytes() int64 { return d.slot }
+func (d *Target) RecordBytes() int64 { return d.slotSize }
 
 // Emulated returns the report of an emulated device, or nil for a real one.
 func (d *Target) Emulated() *emulate.Report {
@@ -175,35 +175,35 @@ func (d *Target) Close() error { return errors.Join(d.dev.Sync(), d.dev.Close())
 
 // NewLane implements target.Target.
 func (d *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	l := &lane{d: d, complete: complete}
+	l := &lane{target: d, complete: complete}
 	return target.NewWorkers(min(inFlight, queueDepth), complete, l.do), nil
 }
 
 type lane struct {
-	d        *Target
+	target   *Target
 	complete func(*target.Result)
 }
 
 // do executes op on a worker's goroutine. A device request cannot be canceled, so an operation may
 // complete after its deadline.
 func (l *lane) do(op *target.Op, r *target.Result) {
-	buf := l.d.bufs.Get().(*[]byte)
-	defer l.d.bufs.Put(buf)
+	buf := l.target.bufs.Get().(*[]byte)
+	defer l.target.bufs.Put(buf)
 	switch op.Kind {
 	case target.Scan:
-		r.Outcome, r.Err = l.d.scan(op.Key, op.ScanLen)
-		r.Count = int64(min(uint64(op.ScanLen), l.d.capacity-min(op.Key, l.d.capacity-1)))
+		r.Outcome, r.Err = l.target.scan(op.Key, op.ScanLen)
+		r.Count = int64(min(uint64(op.ScanLen), l.target.numSlots-min(op.Key, l.target.numSlots-1)))
 	case target.BatchRead, target.BatchWrite:
 		l.batch(op, *buf, r)
 	case target.Read:
-		l.d.read(op.Key, *buf, r)
+		l.target.read(op.Key, *buf, r)
 		if r.Value != nil {
 			// The buffer returns to the pool, so the value is copied into the operation's memory.
 			op.Value = append(op.Value[:0], r.Value...)
 			r.Value = op.Value
 		}
 	default:
-		l.d.write(op, *buf, r)
+		l.target.write(op, *buf, r)
 	}
 }
 
@@ -214,9 +214,9 @@ func (l *lane) batch(op *target.Op, buf []byte, r *target.Result) {
 		one.Key = key
 		if op.Kind == target.BatchWrite {
 			one.Kind, one.Value = target.Write, op.Values[i]
-			l.d.write(&one, buf, &item)
+			l.target.write(&one, buf, &item)
 		} else {
-			l.d.read(key, buf, &item)
+			l.target.read(key, buf, &item)
 		}
 		r.Merge(&item)
 		l.complete(&item)
@@ -225,10 +225,10 @@ func (l *lane) batch(op *target.Op, buf []byte, r *target.Result) {
 
 // locate returns the offset and the lock of a record.
 func (d *Target) locate(key uint64) (off int64, lock *sync.RWMutex, err error) {
-	if key >= d.capacity {
-		return 0, nil, fmt.Errorf("target: the device is full: it has space for %d records of %d bytes", d.capacity, d.slot)
+	if key >= d.numSlots {
+		return 0, nil, fmt.Errorf("target: the device is full: it has space for %d records of %d bytes", d.numSlots, d.slotSize)
 	}
-	return int64(key) * d.slot, &d.locks[key%lockStripes], nil
+	return int64(key) * d.slotSize, &d.locks[key%lockStripes], nil
 }
 
 // read leaves the value in buf.
@@ -249,7 +249,7 @@ func (d *Target) read(key uint64, buf []byte, r *target.Result) {
 	switch {
 	case binary.LittleEndian.Uint32(buf) != magic:
 		r.Outcome = target.NotFound
-	case binary.LittleEndian.Uint64(buf[8:]) != key || int64(n) > d.slot-headerSize:
+	case binary.LittleEndian.Uint64(buf[8:]) != key || int64(n) > d.slotSize-headerSize:
 		r.Outcome, r.Value = target.OK, buf[:0] // another record: no value, which no audit accepts
 	default:
 		r.Outcome, r.Value = target.OK, buf[headerSize:headerSize+n]
@@ -259,8 +259,8 @@ func (d *Target) read(key uint64, buf []byte, r *target.Result) {
 // write stores a record or, for a Delete, clears its slot.
 func (d *Target) write(op *target.Op, buf []byte, r *target.Result) {
 	off, lock, err := d.locate(op.Key)
-	if err == nil && int64(len(op.Value)) > d.slot-headerSize {
-		err = fmt.Errorf("target: a value of %d bytes exceeds the slot size of %d", len(op.Value), d.slot-headerSize)
+	if err == nil && int64(len(op.Value)) > d.slotSize-headerSize {
+		err = fmt.Errorf("target: a value of %d bytes exceeds the slot size of %d", len(op.Value), d.slotSize-headerSize)
 	}
 	if err != nil {
 		r.Outcome, r.Err = target.Failed, err
@@ -283,9 +283,9 @@ func (d *Target) write(op *target.Op, buf []byte, r *target.Result) {
 
 // scan reads n consecutive slots, starting at key.
 func (d *Target) scan(key uint64, n int) (target.Outcome, error) {
-	from := int64(min(key, d.capacity-1)) * d.slot
-	left := min(int64(n)*d.slot, int64(d.capacity)*d.slot-from)
-	step := max(d.slot, maxScanRead/d.slot*d.slot)
+	from := int64(min(key, d.numSlots-1)) * d.slotSize
+	left := min(int64(n)*d.slotSize, int64(d.numSlots)*d.slotSize-from)
+	step := max(d.slotSize, maxScanRead/d.slotSize*d.slotSize)
 	buf := disk.Aligned(int(min(left, step)))
 	for ; left > 0; left -= step {
 		part := buf[:min(left, step)]
