@@ -36,7 +36,7 @@ func (n *Node) serveSerial(w http.ResponseWriter, r *http.Request) {
 // work counts the operations since the node started.
 func (n *Node) work() (w contention.Work) {
 	for _, ns := range n.namespaces {
-		w.Requests += ns.FastReads()
+		w.Requests += ns.Stats.FastReads.Load()
 		ns.EachShard(func(s txn.Stats) { w.Requests += s.Reads + s.Writes })
 		w.Migrated += ns.Progress().RecordsSent
 	}

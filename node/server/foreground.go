@@ -24,13 +24,13 @@ type Timed struct {
 func (n *Node) foreground() Foreground {
 	f := Foreground{Node: n.id.String()}
 	for _, ns := range n.namespaces {
-		f.Requests += ns.FastReads()
+		f.Requests += ns.Stats.FastReads.Load()
 		ns.EachShard(func(st txn.Stats) {
 			f.Requests += st.Reads + st.Writes - st.Background
 			f.Writes.Count += st.Finished
 			f.Writes.SumNS += int64(st.WriteTime)
 		})
-		reads, _ := ns.Latencies()
+		reads := ns.Stats.Reads
 		h := reads.Histogram()
 		f.Reads.SumNS += int64(h.Sum)
 		for _, count := range h.Counts {

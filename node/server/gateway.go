@@ -55,7 +55,8 @@ func (n *Node) startGateway() error {
 
 // recordLatency adds a request that the gateway sampled to the latencies of a namespace.
 func (n *Node) recordLatency(space int, write bool, d time.Duration) {
-	l, writes := n.namespaces[space].Latencies()
+	requests := n.namespaces[space].Stats
+	l, writes := requests.Reads, requests.Writes
 	if write {
 		l = writes
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/stats"
 )
 
 // collector is the prometheus.Collector of Status and of the transport's counters.
@@ -156,8 +156,8 @@ func (h *StatusHistogram) collect(ch chan<- prometheus.Metric, namespace, kind s
 	buckets, total := map[float64]uint64{}, uint64(0)
 	for i, n := range h.Counts {
 		total += n
-		if i < len(member.LatencyBoundsUS) {
-			buckets[float64(member.LatencyBoundsUS[i])/1e6] = total
+		if i < len(stats.LatencyBoundsUS) {
+			buckets[float64(stats.LatencyBoundsUS[i])/1e6] = total
 		}
 	}
 	desc := prometheus.NewDesc("headroom_operation_duration_seconds",

@@ -11,6 +11,7 @@ import (
 	"headroom/node/disk/emulate"
 	"headroom/node/internal/machine"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/protocol/viewplan"
@@ -172,7 +173,7 @@ type StatusHistogram struct {
 	SumS   float64  `json:"sum_s"`
 }
 
-func statusHistogram(l *member.Latency) StatusHistogram {
+func statusHistogram(l *stats.Latency) StatusHistogram {
 	h := l.Histogram()
 	return StatusHistogram{Counts: h.Counts[:], SumS: h.Sum.Seconds()}
 }
@@ -412,7 +413,7 @@ func (n *Node) Status() *Status {
 	s.InFlight = n.statusInFlight()
 	s.ClientProtocol = n.statusGateway()
 	s.Process = n.statusProcess()
-	s.LatencyBoundsUS = slices.Clone(member.LatencyBoundsUS[:])
+	s.LatencyBoundsUS = slices.Clone(stats.LatencyBoundsUS[:])
 	return s
 }
 
@@ -525,10 +526,10 @@ func (n *Node) addOperationStats(ns *namespace, s *StatusNamespace) {
 		s.Parked += t.Parked
 		s.Forwarded += t.Forwarded
 	})
-	s.Reads += ns.FastReads()
+	s.Reads += ns.Stats.FastReads.Load()
 	now := n.mono()
-	reads, writes := ns.Latencies()
-	s.ReadLatency, s.WriteLatency = StatusLatency(reads.Lately(now)), StatusLatency(writes.Lately(now))
+	reads, writes := ns.Stats.Reads, ns.Stats.Writes
+	s.ReadLatency, s.WriteLatency = StatusLatency(reads.Recent(now)), StatusLatency(writes.Recent(now))
 	s.ReadHistogram, s.WriteHistogram = statusHistogram(reads), statusHistogram(writes)
 	s.Conflicts = StatusConflicts{Merge: ns.Discarded(lineage.Merge), Access: ns.Discarded(lineage.Access)}
 	s.ConflictsDiscarded = s.Conflicts.Merge + s.Conflicts.Access

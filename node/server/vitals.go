@@ -39,7 +39,7 @@ func (n *Node) vitals() Vitals {
 		Revoked:    n.creds.RevokedSum(),
 	}
 	for _, ns := range n.namespaces {
-		if d, of, samples := ns.Hottest(); samples > 0 {
+		if d, of, samples := ns.Stats.Keys.Hottest(); samples > 0 {
 			v.Hottest = append(v.Hottest, VitalsRecord{ns.cfg.Name, hex.EncodeToString(d[:]), of, samples})
 		}
 	}

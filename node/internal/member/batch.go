@@ -168,7 +168,7 @@ func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m 
 		m.Executed, m.Stored = m.Started, now.Mono
 	}
 	items := len(s.digests)
-	space.fastReads.add(s.Number, uint64(items))
+	space.Stats.FastReads.Add(s.Number, uint64(items))
 	if space.votes != nil {
 		kept := framing.Encoded(slices.Clone(out))
 		n.reserve(c, len(kept))

@@ -141,6 +141,6 @@ func (g *Get) result() (r wire.Reply, ok bool) {
 	if m := g.q.From.Marks; m != nil {
 		m.Executed, m.Stored = m.Started, now.Mono
 	}
-	s.fastReads.add(uint32(g.Partition()), 1)
+	s.Stats.FastReads.Add(uint32(g.Partition()), 1)
 	return g.read.reply(now, g.q.Kind == wire.KindGet), true
 }

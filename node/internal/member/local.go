@@ -25,7 +25,7 @@ func (n *Node) Lookup(space int, d *record.Digest, dst []byte) (r wire.Reply, bo
 	if !ok || !s.valid(&read, d, now) {
 		return r, dst, false
 	}
-	s.fastReads.add(uint32(d.Partition()), 1)
+	s.Stats.FastReads.Add(uint32(d.Partition()), 1)
 	return read.reply(now, true), read.body, true
 }
 

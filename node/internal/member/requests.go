@@ -99,7 +99,7 @@ func (n *Node) readNow(s *Session, space *Space, q *txn.Request) (r wire.Reply, 
 	if _, ok := n.due(s, now.Mono, q.SentMS, q.DeadlineMS); !ok {
 		return wire.Reply{Status: wire.StatusTimeout}, true
 	}
-	space.fastReads.add(s.Number, 1)
+	space.Stats.FastReads.Add(s.Number, 1)
 	now.WallMS = space.expiryTimeMS(now.WallMS)
 	return read.reply(now, q.Kind == wire.KindGet), true
 }

@@ -11,6 +11,7 @@ import (
 	"headroom/node/contention"
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/barrier"
 	"headroom/node/internal/protocol/migrate"
@@ -141,10 +142,7 @@ type Space struct {
 
 	Eviction       *Eviction
 	census         atomic.Pointer[census] // the latest result of takeCensus, or nil
-	fastReads      counter
-	reads          *Latency
-	writes         *Latency
-	hot            hot
+	Stats          *stats.Requests
 	reviveUntil    atomic.Int64 // the cluster.Instant at which an operator's revive command expires
 	reviveReported bool         // the last report included the command; belongs to the control plane
 }
@@ -169,8 +167,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 		store:   c.Store,
 		waits:   c.Store.Waits(),
 		shards:  make([]shard, c.Shards),
-		reads:   newLatency(),
-		writes:  newLatency(),
+		Stats:   stats.New(),
 	}
 	s.Eviction = &Eviction{s: s}
 	s.Eviction.SetThreshold(c.EvictUsed)
@@ -269,12 +266,6 @@ func (s *Space) Master(pid int) (uint16, bool) {
 // Mortal reports whether a record with a TTL or a tombstone was ever stored. Only then
 // is there anything to Reap.
 func (s *Space) Mortal() bool { return s.mortal.Load() }
-
-// FastReads returns the number of gets that were served without a transaction.
-func (s *Space) FastReads() uint64 { return s.fastReads.load() }
-
-// Latencies returns the recent latencies of reads and writes.
-func (s *Space) Latencies() (reads, writes *Latency) { return s.reads, s.writes }
 
 // Progress returns the remaining and the completed migration work.
 func (s *Space) Progress() migrate.Progress {

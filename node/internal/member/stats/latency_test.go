@@ -1,4 +1,4 @@
-package member
+package stats
 
 import (
 	"testing"
@@ -19,20 +19,20 @@ func TestLatencyTellsOfTheLastWindows(t *testing.T) {
 			t.Errorf("%s is %v us, want %v and at most a bucket more", what, got, want)
 		}
 	}
-	s := l.Lately(at(3))
+	s := l.Recent(at(3))
 	within("p50", s.P50US, 499)
 	within("p99", s.P99US, 989)
 	if s.Samples != 1000 || s.WindowS != 3 {
 		t.Errorf("%d samples in %v s, want 1000 in 3", s.Samples, s.WindowS)
 	}
 	l.Record(at(16), time.Second) // a new window: the last one still counts
-	if s := l.Lately(at(17)); s.Samples != 1001 || s.P99US == nil {
+	if s := l.Recent(at(17)); s.Samples != 1001 || s.P99US == nil {
 		t.Errorf("in the next window: %+v", s)
 	}
-	if s := l.Lately(at(32)); s.Samples != 1 || s.P50US != nil || s.P99US != nil {
+	if s := l.Recent(at(32)); s.Samples != 1 || s.P50US != nil || s.P99US != nil {
 		t.Errorf("two windows later: %+v, want the one of them, which bounds nothing", s)
 	}
-	if s := l.Lately(at(500)); s.Samples != 0 {
+	if s := l.Recent(at(500)); s.Samples != 0 {
 		t.Errorf("long after: %+v", s)
 	}
 }
@@ -42,7 +42,7 @@ func TestHistogramBoundsAreInclusive(t *testing.T) {
 	for _, d := range []time.Duration{0, 5 * time.Microsecond, 5001 * time.Nanosecond, time.Hour} {
 		l.Record(0, d)
 	}
-	want := LatencyHistogram{Sum: time.Hour + 10001*time.Nanosecond}
+	want := Histogram{Sum: time.Hour + 10001*time.Nanosecond}
 	want.Counts[0], want.Counts[1], want.Counts[len(LatencyBoundsUS)] = 2, 1, 1
 	if got := l.Histogram(); got != want {
 		t.Errorf("Histogram() = %v, want %v", got, want)
@@ -54,12 +54,12 @@ func TestSamplingIsFairToPeriodicClients(t *testing.T) {
 	for period := uint32(1); period <= 32; period++ {
 		sampled := make([]int, period)
 		for i := range each * period {
-			if isSampled(i) {
+			if IsSampled(i) {
 				sampled[i%period]++
 			}
 		}
 		for phase, n := range sampled {
-			if want := each / latencyEvery; n < want*9/10 || n > want*11/10 {
+			if want := each / sampleEvery; n < want*9/10 || n > want*11/10 {
 				t.Errorf("request %d of every %d: %d samples, want about %d", phase, period, n, want)
 			}
 		}

@@ -1,4 +1,4 @@
-package member
+package stats
 
 import (
 	"headroom/node/contention"
@@ -9,14 +9,15 @@ import (
 // the requests nearly always appears 38 to 64 times.
 const hotSamples = 512
 
-// hot holds the digests of the latest sampled client requests, to detect hot keys.
-type hot struct {
-	mu   contention.Mutex // guards all below; taken for one request in latencyEvery
+// HotKeys holds the digests of the latest sampled client requests, to detect hot keys.
+type HotKeys struct {
+	mu   contention.Mutex // guards all below; taken for one request in sampleEvery
 	last [hotSamples]record.Digest
 	n    int // total number of samples
 }
 
-func (h *hot) note(d *record.Digest) {
+// Add records a sampled request for the record d.
+func (h *HotKeys) Add(d *record.Digest) {
 	h.mu.Lock()
 	h.last[h.n%hotSamples] = *d
 	h.n++
@@ -25,17 +26,17 @@ func (h *hot) note(d *record.Digest) {
 
 // Hottest returns the most frequent record among the latest sampled requests, its count, and the
 // number of samples.
-func (s *Space) Hottest() (d record.Digest, of, samples int) {
-	s.hot.mu.Lock()
-	defer s.hot.mu.Unlock()
-	samples = min(s.hot.n, hotSamples)
+func (h *HotKeys) Hottest() (d record.Digest, count, samples int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	samples = min(h.n, hotSamples)
 	counts := make(map[record.Digest]int, samples)
 	for i := range samples {
-		x := s.hot.last[i]
+		x := h.last[i]
 		counts[x]++
-		if counts[x] > of {
-			d, of = x, counts[x]
+		if counts[x] > count {
+			d, count = x, counts[x]
 		}
 	}
-	return d, of, samples
+	return d, count, samples
 }

@@ -1,0 +1,113 @@
+package stats
+
+import (
+	"slices"
+	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"headroom/node/cluster"
+	"headroom/node/contention"
+)
+
+const (
+	// One request in sampleEvery on each connection is timed for status. A sample costs 0.3 us, or
+	// 10 ns per request.
+	sampleEvery = 32
+	// latencySpan is the length of a window. Status covers one to two windows.
+	latencySpan = 15 * time.Second
+	// minP99Samples is the minimum number of samples for a p99 with 99 % confidence (n >= 6.635
+	// p/(1-p)), and minMedianSamples the minimum for a median.
+	minP99Samples    = 657
+	minMedianSamples = 7
+	maxLatency       = 2 * time.Minute // longer latencies are clamped to this
+)
+
+// Latency tracks the recent latency of one kind of request on this node, from the arrival of its
+// bytes to its reply. Only a sample of the requests is timed.
+type Latency struct {
+	mu       contention.Mutex                // guards all below
+	windows  *hdrhistogram.WindowedHistogram // the current and the previous window, in microseconds
+	from     cluster.Instant                 // start of the current window
+	lastFrom cluster.Instant                 // start of the previous window
+	total    Histogram
+}
+
+// LatencyBoundsUS are the inclusive upper bounds of the buckets of a Histogram, in
+// microseconds.
+var LatencyBoundsUS = [...]int64{5, 10, 25, 50, 100, 250, 500, 1e3, 2500, 5e3, 10e3, 25e3, 50e3, 100e3, 250e3, 500e3, 1e6, 2500e3}
+
+// Histogram counts the sampled requests since the node started.
+type Histogram struct {
+	Counts [len(LatencyBoundsUS) + 1]uint64 // per bucket; the last bucket has no upper bound
+	Sum    time.Duration
+}
+
+// Histogram returns the sampled requests since the node started.
+func (l *Latency) Histogram() Histogram {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total
+}
+
+func newLatency() *Latency {
+	return &Latency{windows: hdrhistogram.NewWindowed(2, 1, maxLatency.Microseconds(), 2)}
+}
+
+// Summary describes the sampled requests of the last WindowS seconds. A percentile is nil if there
+// are too few samples.
+type Summary struct {
+	Samples uint64
+	WindowS float64
+	P50US   *float64
+	P99US   *float64
+}
+
+// Record adds a sampled request that took d and was answered at the instant at.
+func (l *Latency) Record(at cluster.Instant, d time.Duration) {
+	bucket, _ := slices.BinarySearch(LatencyBoundsUS[:], (d + time.Microsecond - 1).Microseconds())
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.total.Counts[bucket]++
+	l.total.Sum += d
+	l.rotateLocked(at)
+	_ = l.windows.Current.RecordValue(min(d, maxLatency).Microseconds()) // it is within the bounds
+}
+
+// rotateLocked starts a new window if the current one has ended.
+func (l *Latency) rotateLocked(at cluster.Instant) {
+	age := at.Sub(l.from)
+	if age < latencySpan {
+		return
+	}
+	l.windows.Rotate()
+	l.lastFrom = l.from
+	if age >= 2*latencySpan {
+		l.windows.Rotate()
+		l.lastFrom = at
+	}
+	l.from = at
+}
+
+// Recent summarizes the current and the previous window.
+func (l *Latency) Recent(at cluster.Instant) Summary {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rotateLocked(at)
+	all := l.windows.Merge()
+	s := Summary{Samples: uint64(all.TotalCount()), WindowS: at.Sub(l.lastFrom).Seconds()}
+	quantile := func(percent float64, enough uint64) *float64 {
+		if s.Samples < enough {
+			return nil
+		}
+		us := float64(all.ValueAtQuantile(percent))
+		return &us
+	}
+	s.P50US, s.P99US = quantile(50, minMedianSamples), quantile(99, minP99Samples)
+	return s
+}
+
+// IsSampled selects one request in sampleEvery by its number on the connection. Multiplying by the
+// golden ratio avoids a fixed period. With every 32nd request, a client that alternates reads and
+// writes would have only one kind sampled.
+func IsSampled(number uint32) bool { return number*0x9E3779B9 < 1<<32/sampleEvery }
