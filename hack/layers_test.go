@@ -111,6 +111,7 @@ var layers = map[string][]string{
 	},
 	// parts of node/internal/member
 	"node/internal/member/framing": {"node/cluster", "node/wire"},
+	"node/internal/member/routing": {"node/cluster", "node/record", "node/storage", "node/wire"},
 	"node/internal/member/stats":   {"node/cluster", "node/contention", "node/record"},
 	// parts of node/server
 	"node/internal/throttle":    {"node/cluster", "node/timer"},

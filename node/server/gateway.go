@@ -293,7 +293,7 @@ func (b *gatewayNode) Figures(space int) gateway.Figures {
 		Copies:         ns.cfg.ReplicationFactor,
 	}
 	for pid := range cluster.Partitions {
-		if ns.Serves(pid) {
+		if ns.Routes.Serves(pid) {
 			f.Mastered += uint64(ns.store.Partition(pid).Records)
 		}
 	}

@@ -143,8 +143,8 @@ func TestReadTouchIsForwardedToTheMaster(t *testing.T) {
 	eventually(t, "node 2 is the master of a record", func() bool {
 		key.Value = record.Int(time.Now().UnixNano())
 		d, _ = key.Digest()
-		return len(a.View().Members) == 2 && len(b.View().Members) == 2 && b.namespaces[0].Serves(d.Partition()) &&
-			!a.namespaces[0].Serves(d.Partition())
+		return len(a.View().Members) == 2 && len(b.View().Members) == 2 && b.namespaces[0].Routes.Serves(d.Partition()) &&
+			!a.namespaces[0].Routes.Serves(d.Partition())
 	})
 	eventually(t, "the record is written", func() bool {
 		return own.Put(t.Context(), key, []record.Bin{{Name: "a", Value: record.Int(1)}}, client.WithTTL(time.Hour)) == nil

@@ -560,7 +560,7 @@ func recordBytes(st storage.Stats, devices []storage.DeviceStats) int64 {
 func (ns *namespace) countOwners(com *viewplan.Namespace, s *StatusNamespace) {
 	masters, copies := make([]int, len(com.View.Members)), make([]int, len(com.View.Members))
 	for pid := range cluster.Partitions {
-		if m, ok := ns.Master(pid); ok && int(m) < len(masters) {
+		if m, ok := ns.Routes.Master(pid); ok && int(m) < len(masters) {
 			masters[m]++
 		}
 		for _, r := range com.Plan.Parts[pid].Replicas {

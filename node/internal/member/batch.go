@@ -191,7 +191,7 @@ func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m 
 func (s *Session) begin(space *Space) bool {
 	s.routes = s.routes[:0]
 	for i := range s.digests {
-		route := space.routes[s.digests[i].Partition()].Load()
+		route := space.Routes.Route(s.digests[i].Partition())
 		if route&1 == 0 {
 			return false
 		}
@@ -203,7 +203,7 @@ func (s *Session) begin(space *Space) bool {
 // valid is Space.valid for the records read since begin, except that it does not check the lease.
 func (s *Session) valid(space *Space) bool {
 	for i := range s.digests {
-		if d := &s.digests[i]; space.routes[d.Partition()].Load() != s.routes[i] || !space.settled(d) {
+		if d := &s.digests[i]; space.Routes.Route(d.Partition()) != s.routes[i] || !space.Routes.Settled(d) {
 			return false
 		}
 	}

@@ -120,7 +120,7 @@ func (x *numbering) describe(number int, to *wire.MapNamespace) {
 	for pid := range to.Masters {
 		i, ok := uint16(0), false
 		if s != nil {
-			i, ok = s.Master(pid)
+			i, ok = s.Routes.Master(pid)
 		} else if c != nil {
 			i, ok = c.Plan.Parts[pid].Final, c.Plan.Parts[pid].Available
 		}

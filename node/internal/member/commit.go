@@ -18,8 +18,8 @@ func (s *Space) freeze(members []cluster.Member) *partition.Report {
 	s.mig.mu.Lock()
 	defer s.mig.mu.Unlock()
 	s.mig.storing.Wait()
-	for pid := range s.replicaRoutes {
-		s.replicaRoutes[pid].Store(0)
+	for pid := range cluster.Partitions {
+		s.Routes.WithdrawReplica(pid)
 	}
 	var writing []int
 	for i := range s.shards {
@@ -54,7 +54,7 @@ func (s *Space) commit(now cluster.Instant, c *viewplan.Namespace) {
 		if c.Plan.Parts[pid].Available {
 			m = uint32(c.Plan.Parts[pid].Master)
 		}
-		s.masters[pid].Store(m)
+		s.Routes.SetMaster(pid, m)
 	}
 	s.differ.committed()
 	s.declined.Store(false)
@@ -83,7 +83,7 @@ func (s *Space) installViewLocked(c *viewplan.Namespace, self uint16) {
 		s.carryOutLocked(i)
 		sh.mu.Unlock()
 	}
-	for pid := range s.replicaRoutes {
+	for pid := range cluster.Partitions {
 		s.publishReplicaLocked(pid)
 	}
 	s.mig.takeDrained() // discard drains of the previous View; this one has none yet
@@ -145,11 +145,4 @@ func (s *Space) publishAllLocked(index int) {
 	}
 }
 
-func (s *Space) publishLocked(core *txn.Core, pid int) {
-	next := (s.routes[pid].Load()>>1 + 1) << 1
-	if core.Serves(pid) {
-		next |= 1
-	}
-	s.routes[pid].Store(next)
-	s.moved.Add(1)
-}
+func (s *Space) publishLocked(core *txn.Core, pid int) { s.Routes.Publish(pid, core.Serves(pid)) }

@@ -131,7 +131,7 @@ func (s *Space) newMaster(m migrate.Mastership) {
 	if i < 0 {
 		return
 	}
-	s.masters[pid].Store(uint32(i))
+	s.Routes.SetMaster(pid, uint32(i))
 	s.route(pid, func(core *txn.Core) {
 		if m.Node == s.n.id {
 			core.Become(s.n.Now(), pid, writeSetWithout(c, pid, s.n.id))

@@ -162,7 +162,7 @@ func (w *evictionSweep) Deletes() int { return int(w.e.deletes.Load()) }
 // master. It returns the number of deletes that it has started.
 func (e *Eviction) deleteEvicted(now txn.Now, pid int, deleting storage.Cutoffs) int {
 	s := e.s
-	if deleting == nil || !s.Serves(pid) {
+	if deleting == nil || !s.Routes.Serves(pid) {
 		return 0
 	}
 	var victims []record.DigestVersion

@@ -143,7 +143,7 @@ func (n *Node) masters() bool {
 		}
 		self := c.View.Index(n.id)
 		for pid := range cluster.Partitions {
-			if m, ok := s.Master(pid); ok && int(m) == self {
+			if m, ok := s.Routes.Master(pid); ok && int(m) == self {
 				return true
 			}
 		}

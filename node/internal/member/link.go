@@ -36,18 +36,18 @@ func (n *Node) OpenLink(c xdrlink.Config) *xdrlink.Link {
 // linkRoutes implements xdrlink.Routes.
 type linkRoutes struct{ s *Space }
 
-func (r linkRoutes) Route(pid int) uint64 { return r.s.routes[pid].Load() }
+func (r linkRoutes) Route(pid int) uint64 { return r.s.Routes.Route(pid) }
 
-func (r linkRoutes) Changes() uint64 { return r.s.moved.Load() }
+func (r linkRoutes) Changes() uint64 { return r.s.Routes.Changes() }
 
 func (r linkRoutes) BeginRead(d *record.Digest) (route uint64, serves bool) {
 	read, serves := r.s.begin(d)
-	return read.route, serves
+	return read.ticket.Route(), serves
 }
 
-func (r linkRoutes) Settled(d *record.Digest) bool { return r.s.settled(d) }
+func (r linkRoutes) Settled(d *record.Digest) bool { return r.s.Routes.Settled(d) }
 
-func (r linkRoutes) Unready() int { return r.s.merging() + r.s.unswept(r.s.Serves) }
+func (r linkRoutes) Unready() int { return r.s.merging() + r.s.unswept(r.s.Routes.Serves) }
 
 // merging counts the partitions that this node masters but must merge before it serves them. The
 // link compares them only after the merge.
@@ -57,8 +57,8 @@ func (s *Space) merging() (count int) {
 		return 0
 	}
 	own := slices.IndexFunc(com.View.Members, func(m cluster.Member) bool { return m.Node == s.n.id })
-	for pid := range s.masters {
-		if m, ok := s.Master(pid); ok && int(m) == own && !s.Serves(pid) {
+	for pid := range cluster.Partitions {
+		if m, ok := s.Routes.Master(pid); ok && int(m) == own && !s.Routes.Serves(pid) {
 			count++
 		}
 	}

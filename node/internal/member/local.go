@@ -56,7 +56,7 @@ func (n *Node) Ask(q *txn.Request) {
 // are not due, and so cost neither the shard's lock nor a device read.
 func (s *Space) skipsReadTouch(q *txn.Request) bool {
 	percent, ok := q.ReadTouch(q.Kind)
-	if !ok || !s.Serves(q.Digest.Partition()) {
+	if !ok || !s.Routes.Serves(q.Digest.Partition()) {
 		return false
 	}
 	m, found := s.store.Meta(&q.Digest)
@@ -83,7 +83,7 @@ func (n *Node) Replicas(space int) (v *cluster.View, of func(pid int, dst []uint
 		return nil, nil
 	}
 	return c.View, func(pid int, dst []uint16) []uint16 {
-		master, ok := s.Master(pid)
+		master, ok := s.Routes.Master(pid)
 		if !ok || int(master) >= len(c.View.Members) {
 			return dst
 		}

@@ -30,7 +30,7 @@ func (s *Space) reapStrong(pid int, wallMS int64, horizon time.Duration) (remove
 	now, seen := s.n.host.Now(), &s.votes.seen[pid]
 	ripe := seen.at != 0 && now.Sub(seen.at) >= min(horizon, retention.StrongTombstones)
 	limit, newest := seen.version, record.Version{}
-	serves := s.Serves(pid)
+	serves := s.Routes.Serves(pid)
 	var dead, overdue []record.DigestVersion
 	var reaped storage.Watermark // an expired record stays until it is deleted, so Expiry remains zero
 	var cursor storage.Cursor

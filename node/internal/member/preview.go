@@ -47,8 +47,7 @@ func (n *Node) Preview(s *Session, frames []byte) {
 func (s *Space) prefetch(kind wire.Kind, d *record.Digest) {
 	pid := d.Partition()
 	if kind == wire.KindGet || kind == wire.KindGetHeader {
-		storage.Prefetch(unsafe.Pointer(&s.routes[pid]))
-		storage.Prefetch(unsafe.Pointer(&s.unsettled[slotOf(d)]))
+		s.Routes.Prefetch(d)
 		return
 	}
 	part := unsafe.Pointer(s.shards[pid%len(s.shards)].core.First(pid))

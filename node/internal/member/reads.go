@@ -1,11 +1,10 @@
 package member
 
 import (
-	"sync/atomic"
-
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/routing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
@@ -17,8 +16,7 @@ import (
 // record is in flight. A node that was paused in between therefore does not return stale data.
 type read struct {
 	space  *Space
-	source *atomic.Uint64 // the entry of routes or replicaRoutes that allows the read
-	route  uint64         // the value of source before the record was read
+	ticket routing.Ticket
 	meta   record.Meta
 	body   []byte
 	found  bool
@@ -27,14 +25,13 @@ type read struct {
 // begin starts a read if this node serves the partition. The caller then reads the record.
 func (s *Space) begin(d *record.Digest) (r read, serves bool) {
 	r.space = s
-	r.source = &s.routes[d.Partition()]
-	r.route = r.source.Load()
-	return r, r.route&1 == 1 && !(planted.Is(planted.LeaseBeforeRead) && s.leaseOver())
+	r.ticket, serves = s.Routes.Begin(d.Partition())
+	return r, serves && !(planted.Is(planted.LeaseBeforeRead) && s.leaseOver())
 }
 
 // valid reports whether the result of a read may be returned at now.
 func (s *Space) valid(r *read, d *record.Digest, now txn.Now) bool {
-	return (now.Mono < now.Lease || planted.Is(planted.LeaseBeforeRead)) && r.source.Load() == r.route && s.settled(d)
+	return (now.Mono < now.Lease || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && s.Routes.Settled(d)
 }
 
 // reply returns the response to a get of the record.
@@ -63,14 +60,6 @@ func (s *Space) expiryTimeMS(wallMS int64) int64 {
 	}
 	return wallMS
 }
-
-// Serves reports whether this node serves the partition while it holds a lease.
-func (s *Space) Serves(pid int) bool { return s.routes[pid].Load()&1 == 1 }
-
-// settled reports whether the version that was read before this call is on every member that must
-// have it. If not, the write could still be lost, and the read must go through request, which
-// waits.
-func (s *Space) settled(d *record.Digest) bool { return s.unsettled[slotOf(d)].Load() == 0 }
 
 // request runs a single-record request whose deadline is set.
 func (s *Space) request(q *txn.Request) {

@@ -105,7 +105,7 @@ func (s *Space) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (removed
 				continue
 			}
 			s.Eviction.reclaimed.Add(1)
-			if v.live && s.Serves(pid) {
+			if v.live && s.Routes.Serves(pid) {
 				s.Eviction.evicted.Add(1)
 			}
 		}

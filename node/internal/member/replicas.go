@@ -11,10 +11,6 @@ import (
 // a master does, so no later View has acknowledged a write without it. The master of the current
 // View acknowledges a write only after the replica has stored it, unless commit is master.
 
-// replicaRoute is the entry of Space.replicaRoutes for a complete replica in the View with that
-// tag. Like an entry of Space.routes, it is odd while the partition is served.
-func replicaRoute(viewTag uint64) uint64 { return viewTag<<1 | 1 }
-
 // beginGet starts a read as the master or, if the request allows it, as a replica in the
 // client's View.
 func (s *Space) beginGet(q *txn.Request) (r read, serves bool) {
@@ -22,9 +18,8 @@ func (s *Space) beginGet(q *txn.Request) (r read, serves bool) {
 	if serves || !q.AnyReplica {
 		return r, serves
 	}
-	r.source = &s.replicaRoutes[q.Digest.Partition()]
-	r.route = replicaRoute(q.View)
-	return r, r.source.Load() == r.route
+	r.ticket, serves = s.Routes.BeginReplica(q.Digest.Partition(), q.View)
+	return r, serves
 }
 
 // allowReplica lets a replica serve the get q. If this node cannot, the client goes to the
@@ -37,8 +32,7 @@ func (s *Space) publishReplicaLocked(pid int) bool {
 	if !s.mig.core.Complete(pid) {
 		return false
 	}
-	route := replicaRoute(s.plan.Load().View.Key.Tag())
-	return s.replicaRoutes[pid].Swap(route) != route
+	return s.Routes.PublishReplica(pid, s.plan.Load().View.Key.Tag())
 }
 
 // replicaCompletedLocked is publishReplicaLocked within a View: it also notifies the clients.
@@ -51,11 +45,11 @@ func (s *Space) replicaCompletedLocked(pid int) {
 // listReplicas returns the partitions that this node serves as a replica in a View.
 func (n *Node) listReplicas(view cluster.ViewKey) *wire.Replicas {
 	m := &wire.Replicas{View: view, Namespaces: make([]wire.ReplicaSet, len(n.spaces))}
-	want := replicaRoute(view.Tag())
+	tag := view.Tag()
 	for i, s := range n.spaces {
 		m.Namespaces[i].Name = s.cfg.Name
-		for pid := range s.replicaRoutes {
-			if s.replicaRoutes[pid].Load() == want {
+		for pid := range cluster.Partitions {
+			if s.Routes.ServesReplica(pid, tag) {
 				m.Namespaces[i].Add(pid)
 			}
 		}

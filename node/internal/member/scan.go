@@ -109,7 +109,7 @@ func (p *scanner) Read() (waited int) {
 	if p.space.votes != nil {
 		p.term = p.space.votes.barrier.term.Load()
 	}
-	p.route = p.space.routes[p.q.Partition].Load()
+	p.route = p.space.Routes.Route(p.Partition())
 	if p.route&1 == 0 {
 		p.r.Status = wire.StatusNotMaster
 		return 0
@@ -119,7 +119,7 @@ func (p *scanner) Read() (waited int) {
 	for !p.r.Done && !p.full && len(p.items) < limit && len(p.bodies) < scanBytes && p.n.host.Now().Sub(began) < scanTime {
 		from, had := cursor, len(p.items)
 		next, done := p.step(cursor, min(scanBatch, limit-had))
-		if slices.ContainsFunc(p.visited, func(d record.Digest) bool { return !p.space.settled(&d) }) {
+		if slices.ContainsFunc(p.visited, func(d record.Digest) bool { return !p.space.Routes.Settled(&d) }) {
 			// A write to one of the records is in flight and may still fail, so the page ends
 			// before this step's records.
 			cursor, p.items = from, p.items[:had]
@@ -193,7 +193,7 @@ func (p *scanner) Done() {
 	if r.Status != wire.StatusOK {
 		r = wire.ScanReply{Status: r.Status, Next: p.q.Cursor}
 	}
-	if now := p.n.Now(); now.Mono >= now.Lease || p.space.routes[p.q.Partition].Load() != p.route {
+	if now := p.n.Now(); now.Mono >= now.Lease || p.space.Routes.Route(p.Partition()) != p.route {
 		r = wire.ScanReply{Status: wire.StatusNotMaster, Next: p.q.Cursor}
 	}
 	if p.space.votes != nil && r.Status == wire.StatusOK {

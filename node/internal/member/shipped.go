@@ -136,7 +136,7 @@ func (n *Node) checkShipment(s *Space, r *wire.Shipment) wire.Status {
 // Otherwise it returns nil.
 func (n *Node) serving(s *Session, index uint8, pid int) *Space {
 	space := n.accepted(s, index)
-	if now := n.Now(); space == nil || !space.Serves(pid) || now.Mono >= now.Lease {
+	if now := n.Now(); space == nil || !space.Routes.Serves(pid) || now.Mono >= now.Lease {
 		return nil
 	}
 	return space

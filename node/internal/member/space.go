@@ -2,7 +2,6 @@ package member
 
 import (
 	"cmp"
-	"encoding/binary"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"headroom/node/contention"
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/member/routing"
 	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/barrier"
@@ -22,7 +22,6 @@ import (
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/record"
-	"headroom/node/wire"
 )
 
 // SpaceConfig configures a namespace. Name, RF and Store are required.
@@ -102,20 +101,9 @@ type Space struct {
 	shards  []shard
 	mig     migrator
 
-	// routes lets a get skip the shard's lock, like a seqlock. Each entry is generation << 1 |
-	// served. A reader loads the route before and after it reads the store. If both values are
-	// equal and odd, this node served the partition throughout.
-	routes [cluster.Partitions]atomic.Uint64
-	moved  atomic.Uint64 // counts the changes of routes
-	// replicaRoutes is routes for reads from a replica: a replicaRoute, or zero.
-	replicaRoutes [cluster.Partitions]atomic.Uint64
-	// masters holds the member index of each partition's acting master.
-	masters [cluster.Partitions]atomic.Uint32
-	plan    atomic.Pointer[viewplan.Namespace]
-	// unsettled counts, by slotOf, the writes that are stored here but could still be lost. A read
-	// that finds a nonzero count after reading the record waits for the write.
-	unsettled [slots]atomic.Int32
-	mortal    atomic.Bool
+	Routes routing.Table
+	plan   atomic.Pointer[viewplan.Namespace]
+	mortal atomic.Bool
 	// reaped is for each partition the greatest stamp that Reap has removed: see txn.Config.Reaped.
 	reaped [cluster.Partitions]atomic.Uint64
 
@@ -147,14 +135,6 @@ type Space struct {
 	reviveReported bool         // the last report included the command; belongs to the control plane
 }
 
-// slots is the number of counters over which a namespace's writes in flight are spread. A node has
-// tens of writes in flight, so fewer than one read in a thousand waits for a write to another
-// record. The counters take 64 KiB.
-const slots = 1 << 14
-
-// slotOf returns a record's counter: its partition number and two more bits of the digest.
-func slotOf(d *record.Digest) int { return int(binary.LittleEndian.Uint16(d[:])) % slots }
-
 // Open adds a namespace, which parks everything until the first View. Call it for all
 // namespaces before Join, sorted by name as in older releases.
 func (n *Node) Open(c SpaceConfig) (*Space, error) {
@@ -173,9 +153,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	s.Eviction.SetThreshold(c.EvictUsed)
 	s.truncation.sweep = truncate.NewSweep(&sweptSpace{Space: s}, s.store, &s.truncation.schedule)
 	s.newCores()
-	for pid := range s.masters {
-		s.masters[pid].Store(wire.NoMaster)
-	}
+	s.Routes.Init()
 	if c.Votes != nil {
 		core := barrier.New(barrier.Config{Self: n.id, Leased: c.Leased, Seq: n.cfg.Rand().Uint64() >> 9, Clock: n.host})
 		s.votes = &votes{barrier: readBarrier{host: n.host, space: s.id, core: core}}
@@ -239,7 +217,7 @@ func (s *Space) newCores() {
 // reached all replicas, and 0 for a write that is on all replicas from the start.
 func (s *Space) unsettle(d *record.Digest, by int32, origin uint8) {
 	if by != 0 {
-		s.unsettled[slotOf(d)].Add(by)
+		s.Routes.AddUnsettled(d, by)
 	}
 	if by <= 0 {
 		for _, x := range s.ships {
@@ -256,12 +234,6 @@ func (s *Space) Name() string { return s.cfg.Name }
 
 // Committed returns the namespace's state in the current View, or nil before the first.
 func (s *Space) Committed() *viewplan.Namespace { return s.plan.Load() }
-
-// Master returns the member index of a partition's acting master, and false if it has none.
-func (s *Space) Master(pid int) (uint16, bool) {
-	m := s.masters[pid].Load()
-	return uint16(m), m < wire.NoMaster
-}
 
 // Mortal reports whether a record with a TTL or a tombstone was ever stored. Only then
 // is there anything to Reap.

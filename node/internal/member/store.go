@@ -109,7 +109,7 @@ func (c copies) Drop(pid int) { c.space.drop(pid) }
 // the node returns, migration then sends only the differences. The caller holds the migration lock.
 func (s *Space) drop(pid int) {
 	s.mig.storing.Wait()
-	s.replicaRoutes[pid].Store(0)
+	s.Routes.WithdrawReplica(pid)
 	if !s.n.leaving.Load() || !s.store.OnDevices() {
 		s.store.Drop(pid)
 	}

@@ -120,7 +120,7 @@ func (s *Space) currentSuccessors(stopping bool) map[int]absence.Successors {
 			continue
 		}
 		x := absence.Successors{Counter: c.View.Key.Counter, Nodes: writeSetWithout(c, pid, s.n.id)}
-		if m, ok := s.Master(pid); ok && stopping {
+		if m, ok := s.Routes.Master(pid); ok && stopping {
 			x.Nodes = slices.DeleteFunc(x.Nodes, func(id cluster.NodeID) bool { return slices.Contains(s.n.ctl.departed, id) })
 			master := c.View.Members[m]
 			// After a handover, the new master may not have stored yet that its replica is Full.

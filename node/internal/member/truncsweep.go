@@ -48,6 +48,8 @@ func (s *sweptSpace) ExpirySecond() uint32 { return uint32(s.expiryTimeMS(s.n.No
 
 func (s *sweptSpace) Marks() *truncate.Marks { return s.truncation.marks.Load() }
 
+func (s *sweptSpace) Serves(pid int) bool { return s.Routes.Serves(pid) }
+
 func (s *sweptSpace) Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant) {
 	s.deletes.Add(1)
 	s.deleteVersion(v, s.backdate(at), s, deadline)

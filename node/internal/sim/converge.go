@@ -95,7 +95,7 @@ func (d *Data) checkAnswer(s *space, pid int) {
 		}
 		p := o.proc
 		w := p.view()
-		if v.Key.Less(w.Key) && w.Has(o.ID, p.inc) && p.core.Now().Lease > o.Now() && p.spaces[s.id].Serves(pid) {
+		if v.Key.Less(w.Key) && w.Has(o.ID, p.inc) && p.core.Now().Lease > o.Now() && p.spaces[s.id].Routes.Serves(pid) {
 			d.W.fail("node%d answers for partition %d under %v while node%d serves it under %v", n.ID, pid, v, o.ID, w)
 		}
 	}
@@ -113,7 +113,7 @@ func (d *Data) checkMasters() {
 func (d *Data) checkMaster(space, pid int) {
 	var first *process
 	for _, n := range d.W.Nodes {
-		if !n.Up || n.proc.view() == nil || !n.proc.spaces[space].Serves(pid) {
+		if !n.Up || n.proc.view() == nil || !n.proc.spaces[space].Routes.Serves(pid) {
 			continue
 		}
 		if first != nil && first.view().Key == n.proc.view().Key {
@@ -142,7 +142,7 @@ func (d *Data) checkCopies(index, pid int) {
 	var first *space
 	for n := range d.W.live() {
 		s := n.proc.spaces[index]
-		if s.Serves(pid) {
+		if s.Routes.Serves(pid) {
 			masters++
 		}
 		d.checkCopy(s, pid)
@@ -353,7 +353,7 @@ func (d *Data) finalWrite(k *key) *write {
 // server returns the namespace of the node that serves a partition, or nil if no node does.
 func (d *Data) server(space, pid int) *space {
 	for n := range d.W.live() {
-		if s := n.proc.spaces[space]; s.Serves(pid) {
+		if s := n.proc.spaces[space]; s.Routes.Serves(pid) {
 			return s
 		}
 	}

@@ -17,7 +17,7 @@ func (s *dataScript) owners() {
 		masters, copies := 0, 0
 		a.spaces[0].Copies(func(r *partition.Report) {
 			for pid, c := range r.Copies {
-				if m, ok := a.spaces[0].Master(pid); ok && a.view().Members[m].Node == n.ID {
+				if m, ok := a.spaces[0].Routes.Master(pid); ok && a.view().Members[m].Node == n.ID {
 					masters++
 				}
 				if c.State != lineage.None {

@@ -149,7 +149,7 @@ func (d *Data) rivals(parted uint64) (sum uint64) {
 		seen := map[cluster.ViewKey]bool{}
 		for _, n := range d.W.Nodes {
 			s := n.proc.spaces[k.space]
-			if !s.Serves(k.pid()) || seen[s.p.view().Key] {
+			if !s.Routes.Serves(k.pid()) || seen[s.p.view().Key] {
 				continue
 			}
 			seen[s.p.view().Key] = true

@@ -46,7 +46,7 @@ func (d *Data) replicasOf(m *Node, k *key) (ids []cluster.NodeID) {
 // masters reports whether n is the working master of k's partition, which it may
 // serve only after it has asked others.
 func (d *Data) masters(n *Node, k *key) bool {
-	i, ok := n.proc.spaces[k.space].Master(k.pid())
+	i, ok := n.proc.spaces[k.space].Routes.Master(k.pid())
 	return ok && n.View().Members[i].Node == n.ID
 }
 

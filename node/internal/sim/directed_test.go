@@ -297,7 +297,7 @@ func directedData(cfg Config, dc DataConfig) *Data {
 // master returns the node that serves k.
 func (d *Data) master(k *key) *Node {
 	for _, n := range d.W.Nodes {
-		if n.Up && n.proc.spaces[k.space].Serves(k.pid()) {
+		if n.Up && n.proc.spaces[k.space].Routes.Serves(k.pid()) {
 			return n
 		}
 	}
@@ -583,7 +583,7 @@ func receiverPowerCut(seed uint64) error {
 	to.Start()
 	d.W.step("a copy is dropped that went to node 3", func() bool {
 		return slices.ContainsFunc(d.pids, func(pid int) bool {
-			return to.View() != nil && to.proc.spaces[0].Serves(pid) && !slices.ContainsFunc(d.W.Nodes[:2], func(n *Node) bool {
+			return to.View() != nil && to.proc.spaces[0].Routes.Serves(pid) && !slices.ContainsFunc(d.W.Nodes[:2], func(n *Node) bool {
 				return !n.proc.spaces[0].store.Partition(pid).Empty()
 			})
 		})
@@ -764,4 +764,4 @@ func (d *Data) holders(k *key, x *Node) (y, z *Node) {
 	return y, z
 }
 
-func (d *Data) serves(n *Node, k *key) bool { return n.proc.spaces[k.space].Serves(k.pid()) }
+func (d *Data) serves(n *Node, k *key) bool { return n.proc.spaces[k.space].Routes.Serves(k.pid()) }

@@ -26,7 +26,7 @@ func (nobody) Waited() time.Duration                                  { return 0
 // masterOf returns the space in which a partition is served.
 func masterOf(d *Data, pid int) *space {
 	for _, n := range d.W.Nodes {
-		if n.Up && n.proc.spaces[0].Serves(pid) {
+		if n.Up && n.proc.spaces[0].Routes.Serves(pid) {
 			return n.proc.spaces[0]
 		}
 	}

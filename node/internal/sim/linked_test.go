@@ -274,7 +274,7 @@ func TestALinkIsBehindWhileAMergeIsUnderWay(t *testing.T) {
 			space, left := n.proc.spaces[0], 0
 			for _, d := range s.keys {
 				v := space.Committed().View
-				if m, ok := space.Master(d.Partition()); ok && v.Members[m].Node == n.ID && !space.Serves(d.Partition()) {
+				if m, ok := space.Routes.Master(d.Partition()); ok && v.Members[m].Node == n.ID && !space.Routes.Serves(d.Partition()) {
 					left++
 				}
 			}

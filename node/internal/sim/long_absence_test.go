@@ -78,7 +78,7 @@ func TestNodesThatWereAwayTogetherReturnOneAfterTheOther(t *testing.T) {
 		l.run(2 * time.Second)
 		var list []*expected
 		for _, x := range records {
-			if _, served := n[0].proc.spaces[durableSpace].Master(x.digest.Partition()); served {
+			if _, served := n[0].proc.spaces[durableSpace].Routes.Master(x.digest.Partition()); served {
 				list = append(list, x)
 			}
 		}

@@ -186,7 +186,7 @@ func commitMaster(seed uint64, log func(string)) (*Data, int, error) {
 // masteredBy lists the keys that a node serves.
 func (d *Data) masteredBy(n *Node) []*key {
 	a := n.proc
-	return slices.DeleteFunc(slices.Clone(d.keys), func(k *key) bool { return !a.spaces[k.space].Serves(k.pid()) })
+	return slices.DeleteFunc(slices.Clone(d.keys), func(k *key) bool { return !a.spaces[k.space].Routes.Serves(k.pid()) })
 }
 
 // loses notes that the master of k crashed at that moment, and which writes may

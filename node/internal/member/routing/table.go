@@ -1,0 +1,139 @@
+// Package routing publishes to lock-free readers which partitions of a namespace this node serves,
+// which members are the acting masters, and which records have writes in flight. Package member
+// updates it from the decisions of the transaction and migration cores.
+//
+// Invariant: a record that was read without a lock may be returned only if, after the read, its
+// Ticket is Valid, the record is Settled, and the node holds a lease.
+package routing
+
+import (
+	"encoding/binary"
+	"sync/atomic"
+	"unsafe"
+
+	"headroom/node/cluster"
+	"headroom/node/record"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+// Table is the routing state of one namespace. Call Init before use. Its methods are safe for
+// concurrent use, and take no lock.
+type Table struct {
+	// routes lets a get skip the shard's lock, like a seqlock. Each entry is generation << 1 |
+	// served. A reader loads the route before and after it reads the store. If both values are
+	// equal and odd, this node served the partition throughout.
+	routes  [cluster.Partitions]atomic.Uint64
+	changes atomic.Uint64 // counts the changes of routes
+	// replicaRoutes is routes for reads from a replica: a replicaRoute, or zero.
+	replicaRoutes [cluster.Partitions]atomic.Uint64
+	// masters holds the member index of each partition's acting master.
+	masters [cluster.Partitions]atomic.Uint32
+	// unsettled counts, by slotOf, the writes that are stored here but could still be lost. A read
+	// that finds a nonzero count after reading the record waits for the write.
+	unsettled [slots]atomic.Int32
+}
+
+// slots is the number of counters over which a namespace's writes in flight are spread. A node has
+// tens of writes in flight, so fewer than one read in a thousand waits for a write to another
+// record. The counters take 64 KiB.
+const slots = 1 << 14
+
+// slotOf returns a record's counter: its partition number and two more bits of the digest.
+func slotOf(d *record.Digest) int { return int(binary.LittleEndian.Uint16(d[:])) % slots }
+
+// Init leaves every partition without a master.
+func (t *Table) Init() {
+	for pid := range t.masters {
+		t.masters[pid].Store(wire.NoMaster)
+	}
+}
+
+// Master returns the member index of a partition's acting master, and false if it has none.
+func (t *Table) Master(pid int) (uint16, bool) {
+	m := t.masters[pid].Load()
+	return uint16(m), m < wire.NoMaster
+}
+
+// SetMaster sets the member index of a partition's acting master, or wire.NoMaster.
+func (t *Table) SetMaster(pid int, member uint32) { t.masters[pid].Store(member) }
+
+// Route returns a partition's route. It is odd while this node serves the partition, and differs
+// after each call of Publish.
+func (t *Table) Route(pid int) uint64 { return t.routes[pid].Load() }
+
+// Serves reports whether this node serves the partition while it holds a lease.
+func (t *Table) Serves(pid int) bool { return t.routes[pid].Load()&1 == 1 }
+
+// Publish sets whether this node serves a partition, and invalidates the reads in progress. Calls
+// for one partition must not overlap.
+func (t *Table) Publish(pid int, serves bool) {
+	next := (t.routes[pid].Load()>>1 + 1) << 1
+	if serves {
+		next |= 1
+	}
+	t.routes[pid].Store(next)
+	t.changes.Add(1)
+}
+
+// Changes counts the calls of Publish.
+func (t *Table) Changes() uint64 { return t.changes.Load() }
+
+// replicaRoute is the entry of Table.replicaRoutes for a complete replica in the View with that
+// tag. Like an entry of Table.routes, it is odd while the partition is served.
+func replicaRoute(viewTag uint64) uint64 { return viewTag<<1 | 1 }
+
+// PublishReplica starts serving reads from a partition's complete replica in the View with that
+// tag, and reports whether that is a change.
+func (t *Table) PublishReplica(pid int, viewTag uint64) bool {
+	route := replicaRoute(viewTag)
+	return t.replicaRoutes[pid].Swap(route) != route
+}
+
+// WithdrawReplica stops serving reads from a partition's replica.
+func (t *Table) WithdrawReplica(pid int) { t.replicaRoutes[pid].Store(0) }
+
+// ServesReplica reports whether a partition's replica serves reads in the View with that tag.
+func (t *Table) ServesReplica(pid int, viewTag uint64) bool {
+	return t.replicaRoutes[pid].Load() == replicaRoute(viewTag)
+}
+
+// AddUnsettled changes the number of a record's writes that have not reached all replicas.
+func (t *Table) AddUnsettled(d *record.Digest, by int32) { t.unsettled[slotOf(d)].Add(by) }
+
+// Settled reports whether the version that was read before this call is on every member that must
+// have it. If not, the write could still be lost, and the read must go through the transaction
+// core, which waits.
+func (t *Table) Settled(d *record.Digest) bool { return t.unsettled[slotOf(d)].Load() == 0 }
+
+// Ticket is a partition's route from before a record was read.
+type Ticket struct {
+	source *atomic.Uint64 // the entry of routes or replicaRoutes that allows the read
+	route  uint64         // the value of source before the record was read
+}
+
+// Begin starts a read as the master, and reports whether this node serves the partition.
+func (t *Table) Begin(pid int) (k Ticket, serves bool) {
+	k.source = &t.routes[pid]
+	k.route = k.source.Load()
+	return k, k.route&1 == 1
+}
+
+// BeginReplica starts a read as a replica in the View with that tag, and reports whether the
+// replica serves reads in that View.
+func (t *Table) BeginReplica(pid int, viewTag uint64) (k Ticket, serves bool) {
+	k = Ticket{&t.replicaRoutes[pid], replicaRoute(viewTag)}
+	return k, k.Valid()
+}
+
+// Route returns the route from before the read.
+func (k Ticket) Route() uint64 { return k.route }
+
+// Valid reports whether the route has not changed since the read began.
+func (k Ticket) Valid() bool { return k.source.Load() == k.route }
+
+// Prefetch loads the entries that a read of a record uses into the CPU caches.
+func (t *Table) Prefetch(d *record.Digest) {
+	storage.Prefetch(unsafe.Pointer(&t.routes[d.Partition()]))
+	storage.Prefetch(unsafe.Pointer(&t.unsettled[slotOf(d)]))
+}
