@@ -13,7 +13,7 @@ func TestCasesAreSelectedByNameOrGroup(t *testing.T) {
 	for _, c := range selected {
 		got = append(got, c.name)
 	}
-	if want := []string{"links", "kills", "heavy", "paused", "formation", "gets"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"links", "kills", "million", "heavy", "paused", "formation", "gets"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("selected %v, %v; want %v", got, err, want)
 	}
 	for _, names := range [][]string{nil, {"gets", "unknown"}} {

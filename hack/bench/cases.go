@@ -14,7 +14,7 @@ var caseGroups = map[string]string{
 	"cpu":   "gets unpipelined small medium large device",
 	"gate": "small large cluster flash puts-1KiB-500us puts-1KiB-2ms puts-8KiB-500us puts-8KiB-2ms hot-keys " +
 		"latency latency-single latency-500us sdk-get sdk-batch-get sdk-batch-put sdk-put",
-	"failures":  "kills heavy paused formation",
+	"failures":  "kills million heavy paused formation",
 	"footprint": "idle memory index links",
 	"engine":    "dram restart reads writes many",
 	"scaling":   "memory-reads replicated-writes device-reads device-writes migration",
@@ -88,6 +88,8 @@ var cases = []benchCase{
 	// Failures.
 	{"kills", "30 kills of one node of four under 2,000 operations/s: failover time, rebuild time, lost writes",
 		killCase{defaultRounds: 30, defaultRecords: 100_000, valueSize: "500B", maxResidentMiB: 300}.run},
+	{"million", "3 such kills with one million records of 100 bytes",
+		killCase{defaultRounds: 3, defaultRecords: 1_000_000, valueSize: "100B", maxRebuildSeconds: 15}.run},
 	{"heavy", "3 such kills with 3 GB of data on each node (14 GB)",
 		killCase{defaultRounds: 3, defaultRecords: 6_000_000, valueSize: "1000B"}.run},
 	{"paused", "data migrated to a node that was paused for 5 s", measurePause},

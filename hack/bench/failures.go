@@ -43,6 +43,15 @@ type killCase struct {
 	defaultRounds, defaultRecords int
 	valueSize                     string
 	maxResidentMiB                float64 // zero means no target
+	maxRebuildSeconds             float64 // zero means no target
+}
+
+// recordRebuild records the time after which every record had all its replicas again.
+func (k killCase) recordRebuild(b *bench, name string, d time.Duration) {
+	figure := b.record(name, d.Seconds())
+	if k.maxRebuildSeconds > 0 {
+		figure.setTarget(atMost, k.maxRebuildSeconds)
+	}
 }
 
 func (k killCase) run(b *bench) {
@@ -55,8 +64,8 @@ func (k killCase) run(b *bench) {
 		restart := b.injectAndRebuild(r, testbed.Restart, kill.Node)
 		faults = append(faults, kill)
 		b.record("time to a new view, ms", milliseconds(r.Observed(kill).OneView)).setTarget(atMost, 300)
-		b.record("rebuild after the kill, s", r.Observed(kill).Restored.Seconds())
-		b.record("rebuild after the restart, s", r.Observed(restart).Restored.Seconds())
+		k.recordRebuild(b, "rebuild after the kill, s", r.Observed(kill).Restored)
+		k.recordRebuild(b, "rebuild after the restart, s", r.Observed(restart).Restored)
 	})
 	resident := b.record("resident memory per node, MiB", clusterResidentBytes(r)/faultNodes/(1<<20))
 	if k.maxResidentMiB > 0 {
