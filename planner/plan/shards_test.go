@@ -291,7 +291,7 @@ func TestValkeySearchFindsTheFewestMachinesAndShards(t *testing.T) {
 	// with six shards, and 20 GB with nine.
 	c := f(valkeyFixture(t), 3, 6)
 	if got := len(testCache.For(valkey.New("")).Of(c.Layout.Scalable()).Placement); got != 12 {
-		t.Errorf("%d shards after Resharded, want 12", got)
+		t.Errorf("%d shards in the scalable layout, want 12", got)
 	}
 	smaller := valkeyFixture(t)
 	smaller.machineType().RAMBytes = 120e9 // 89.6 GB within the limit

@@ -69,8 +69,6 @@ type Sharder interface {
 	Process(*requirements.Store) Process
 	// MinBacklog returns the smallest size of the replication backlog in bytes.
 	MinBacklog() float64
-	// Failover returns the failover time for a failure detection timeout, both in seconds.
-	Failover(nodeTimeout float64) model.Triple
 }
 
 // Size is the size of a record in bytes.

@@ -8,6 +8,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
+	"headroom/planner/topology/sharded"
 )
 
 // sizeClass is A(n) of planner/docs/valkey.md, for classes that are at least quantum bytes apart.
@@ -159,8 +160,8 @@ func TestDefaultsOfEachVersion(t *testing.T) {
 	if want := []float64{0.85, 1.15, 0.4, 4.2, 0, 1.25*15 + 1}; !slices.Equal(got, want) {
 		t.Errorf("default costs %v, want the documented %v", got, want)
 	}
-	if got, want := valkey.Failover(8), model.Between(8.5, 11, 14); got != want {
-		t.Errorf("Failover(8) = %v, want %v", got, want)
+	if got, want := sharded.FailoverTime(8), model.Between(8.5, 11, 14); got != want {
+		t.Errorf("FailoverTime(8) = %v, want %v", got, want)
 	}
 }
 

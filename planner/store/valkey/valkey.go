@@ -86,10 +86,6 @@ func (s *server) Traits() *store.Traits       { return &s.traits }
 func (s *server) Topology() topology.Topology { return sharded.Topology{Slots: Slots} }
 func (s *server) Slots() int                  { return Slots }
 
-func (s *server) Failover(nodeTimeout float64) model.Triple {
-	return sharded.FailoverTime(nodeTimeout)
-}
-
 // maxStringBytes is the default proto-max-bulk-len, which limits a string and each field of a hash.
 const maxStringBytes = 512 << 20
 
