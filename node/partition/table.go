@@ -26,7 +26,8 @@ const MaxRanked = 1 << indexBits
 // come last, unless all members are quiesced: some member has to serve. A witness never holds a
 // replica.
 //
-// rf is clamped to between 1 and the number of members, which must not exceed MaxRanked.
+// rf is raised to at least 1, and then capped at the number of members that are not witnesses.
+// v must have at most MaxRanked members.
 func NewTable(v *cluster.View, rf int) *Table {
 	n, witnesses := len(v.Members), 0
 	for i := range v.Members {
@@ -101,7 +102,7 @@ func (t *Table) MastersAt(site cluster.SiteID) *Table {
 }
 
 // RF returns the number of replicas of every partition: the requested factor, or the number of
-// members if that is smaller.
+// members other than witnesses if that is smaller.
 func (t *Table) RF() int { return t.rf }
 
 // Row ranks all members for partition p, best first: the first RF hold its

@@ -12,7 +12,8 @@ import (
 )
 
 // link is a client's connection to one process, and that process's framing.Conn for it. Frames
-// arrive in order in each direction, and are delayed while the network is cut.
+// arrive in order in each direction, and are delayed while the network is cut. Once the link is dead,
+// no frame reaches the client, but frames in flight still reach the node.
 type link struct {
 	replier
 	c    *Client

@@ -12,7 +12,7 @@ type Mix struct {
 	Header, Put, Delete, Touch, Add float64
 	Batch, Scan                     float64
 	Check                           float64 // the fraction of writes that check the last observed generation
-	Mortal                          float64 // the fraction of writes that set a time to live
+	Mortal                          float64 // the fraction of puts, touches and adds that set a time to live
 	TTL                             uint32  // the longest such time in seconds
 }
 

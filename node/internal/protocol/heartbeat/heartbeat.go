@@ -3,7 +3,8 @@
 // members. This package opens no socket.
 //
 // A peer is "heard" from its first heartbeat until it is declared lost. It is "suspected" once it
-// has been silent for a timeout. Declaring it lost takes a second opinion, or more time.
+// has been silent for a timeout or its port refuses a packet. If another peer can be consulted,
+// declaring it lost takes a second opinion, or more time.
 //
 // Invariant: a node's lease in a View expires before the other members can commit a View without
 // that node. A node holds a lease while every member echoes its heartbeats, in the same View and
@@ -38,9 +39,9 @@ const (
 	// maxStretch bounds the adaptive timeout to this multiple of the base.
 	maxStretch = 3
 	// The health score measures this node's own health, like Lifeguard's local health multiplier. Each time
-	// the node runs late, its timeouts grow by a quarter, up to maxHealthScore times. They shrink by a
-	// quarter after every easeRounds punctual heartbeats. A node that is starved of CPU is therefore
-	// the last to suspect others.
+	// the node runs late, its timeouts grow by a quarter. At maxHealthScore they have doubled. They shrink
+	// by a quarter after every easeRounds punctual rounds of heartbeats. A node that is starved of CPU is
+	// therefore the last to suspect others.
 	maxHealthScore = 4
 	easeRounds     = 20
 	// minGap is the minimum time between two heartbeats to one peer. It limits the burst when many

@@ -38,7 +38,7 @@ type sentBatch struct {
 	bytes int
 }
 
-// beginLeg starts with the target j.at.
+// beginLeg starts the exchange with j.targets[j.targetIndex].
 func (c *Core) beginLeg(j *job) {
 	j.leg = leg{to: j.targets[j.targetIndex]}
 	if d := j.targetIndex - len(j.compare); j.stage == merging && d >= 0 {

@@ -110,8 +110,8 @@ func (c *Core) resumeDelayed() {
 	}
 }
 
-// fillDeclined handles a replica's notice that it has dropped its incomplete replica. A
-// replica whose fill has not begun repeats the notice when it does.
+// fillDeclined handles a member's notice that it has dropped its incomplete replica. A
+// member whose fill has not begun repeats the notice when it does.
 func (c *Core) fillDeclined(j *job, from uint16) {
 	switch i := slices.Index(j.delayed, from); {
 	case j.stage == waiting && i >= 0:
