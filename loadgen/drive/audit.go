@@ -81,7 +81,7 @@ func (a *audit) checkRead(key uint64, before auditEntry, beforeMS uint32, r *tar
 	}
 	found := r.Outcome == target.OK
 	if !found && a.ttl > 0 && a.mayHaveExpired(beforeMS, a.clock.Now()) {
-		if before.acked() > 0 && !before.has(goneBits) {
+		if before.acked() > 0 && !before.has(maybeDeletedBits) {
 			a.expired.Add(1)
 		}
 		return noViolation

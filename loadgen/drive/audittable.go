@@ -26,13 +26,13 @@ const (
 	// tell them apart.
 	maxSeq = 1<<seqBits - 1
 
-	busyBit        auditEntry = 1 << 56
-	busyDeleteBit  auditEntry = 1 << 57
-	deletedBit     auditEntry = 1 << 58
-	doubtDeleteBit auditEntry = 1 << 59
-	doubtBit       auditEntry = 1 << 60
-	lateBit        auditEntry = 1 << 61
-	goneBits                  = deletedBit | busyDeleteBit | doubtDeleteBit
+	busyBit           auditEntry = 1 << 56
+	deleteInFlightBit auditEntry = 1 << 57
+	deletedBit        auditEntry = 1 << 58
+	deleteInDoubtBit  auditEntry = 1 << 59
+	inDoubtBit        auditEntry = 1 << 60
+	lateWriteBit      auditEntry = 1 << 61
+	maybeDeletedBits             = deletedBit | deleteInFlightBit | deleteInDoubtBit
 )
 
 func (e auditEntry) acked() uint32         { return uint32(e & maxSeq) }
@@ -217,7 +217,7 @@ func (t *auditTable) beginWrite(key uint64, del bool) write {
 	}
 	now := old&^(maxSeq<<seqBits) | auditEntry(seq)<<seqBits | busyBit
 	if del {
-		now |= busyDeleteBit
+		now |= deleteInFlightBit
 	}
 	e.Store(uint64(now))
 	return w
@@ -228,7 +228,7 @@ func (s *stripe) joinLocked(key uint64, old auditEntry, w *write) {
 	o, ok := s.overlaps[key]
 	if !ok { // the only write in flight is in group 0
 		o.firstSeq[0], o.inFlight[0] = old.submitted(), 1
-		if old.has(busyDeleteBit) {
+		if old.has(deleteInFlightBit) {
 			o.lastDelete = old.submitted()
 		}
 		if s.overlaps == nil {
@@ -263,21 +263,21 @@ func (t *auditTable) endWrite(key uint64, w write, out target.Outcome, nowMS uin
 	case target.OK, target.NotFound:
 		e = e&^maxSeq | auditEntry(max(e.acked(), w.floor))
 		if w.floor > o.lastDelete {
-			e &^= goneBits
+			e &^= maybeDeletedBits
 		}
 		if w.floor > o.lastInDoubt {
-			e &^= doubtBit
+			e &^= inDoubtBit
 		}
 		if w.isDelete {
 			e |= deletedBit
 		}
 		acked.Store(nowMS)
 	case target.InDoubt:
-		e |= doubtBit | lateBit
+		e |= inDoubtBit | lateWriteBit
 		o.lastInDoubt = max(o.lastInDoubt, w.seq)
 		d := inDoubtWrite{key, w.seq}
 		if w.isDelete {
-			e |= doubtDeleteBit
+			e |= deleteInDoubtBit
 			d.seq = 0
 		}
 		if s.inDoubt == nil {
@@ -293,7 +293,7 @@ func (t *auditTable) endWrite(key uint64, w write, out target.Outcome, nowMS uin
 	}
 	if o.inFlight == [2]uint32{} {
 		delete(s.overlaps, key)
-		e &^= busyBit | busyDeleteBit
+		e &^= busyBit | deleteInFlightBit
 	}
 	state.Store(uint64(e))
 }
@@ -302,7 +302,7 @@ func (t *auditTable) endWrite(key uint64, w write, out target.Outcome, nowMS uin
 // sequence (zero for no record) after later writes were acknowledged. A request that timed out may
 // still be in a socket buffer or queue, and take effect later. e is the key's entry.
 func (t *auditTable) explainedByLateWrite(key uint64, e auditEntry, seq uint32) bool {
-	if !e.has(lateBit) || seq >= e.acked() {
+	if !e.has(lateWriteBit) || seq >= e.acked() {
 		return false
 	}
 	i, _ := t.index(key)
@@ -377,5 +377,5 @@ func classifyRead(before, now auditEntry, found bool, seq uint32, deletes bool) 
 
 // mayBeDeleted reports whether a delete explains that a read found no record.
 func mayBeDeleted(before, now auditEntry, deletes bool) bool {
-	return before.has(goneBits) || now.has(goneBits) || deletes && now.acked() != before.acked()
+	return before.has(maybeDeletedBits) || now.has(maybeDeletedBits) || deletes && now.acked() != before.acked()
 }

@@ -34,7 +34,7 @@ func (a *audit) counterVersion(key uint64) (version uint32, stable bool) {
 	}
 	e, ackedMS := a.table.load(key)
 	expiring := a.ttl > 0 && (e.acked() == 0 || a.mayHaveExpired(ackedMS, a.clock.Now()))
-	return e.submitted(), !e.has(busyBit|lateBit) && e.submitted() < maxSeq && !expiring
+	return e.submitted(), !e.has(busyBit|lateWriteBit) && e.submitted() < maxSeq && !expiring
 }
 
 // counterOf returns the state of key's counter, which is zero if it was never incremented.

@@ -25,14 +25,14 @@ const (
 	lowHitRatio = 0.5
 )
 
-// tally sums observed values beside their expected values.
-type tally struct {
+// observedSum sums observed values beside their expected values.
+type observedSum struct {
 	n                   int64
 	got, want, variance float64
 }
 
 // addEvent adds an event that happened or not, and should happen with probability p.
-func (t *tally) addEvent(happened bool, p float64) {
+func (t *observedSum) addEvent(happened bool, p float64) {
 	t.n++
 	t.want += p
 	t.variance += p * (1 - p)
@@ -42,7 +42,7 @@ func (t *tally) addEvent(happened bool, p float64) {
 }
 
 // addValue adds a value drawn from a distribution with the given moments.
-func (t *tally) addValue(v int, m moments) {
+func (t *observedSum) addValue(v int, m moments) {
 	t.n++
 	t.got += float64(v)
 	t.want += m.mean
@@ -61,7 +61,7 @@ func sizeMoments(size *workloads.Size) moments {
 	return m
 }
 
-func (t *tally) add(o tally) {
+func (t *observedSum) add(o observedSum) {
 	t.n += o.n
 	t.got += o.got
 	t.want += o.want
@@ -70,10 +70,10 @@ func (t *tally) add(o tally) {
 
 // deliveryStats describes the operations of the measured phase that succeeded.
 type deliveryStats struct {
-	mix                   [workloads.Ops]tally
-	readSkew, writeSkew   tally
-	readSize, writtenSize tally
-	hits, scanLength      tally
+	mix                   [workloads.Ops]observedSum
+	readSkew, writeSkew   observedSum
+	readSize, writtenSize observedSum
+	hits, scanLength      observedSum
 }
 
 // skewSample is the classification of an operation's key. The zero value is none.
@@ -161,7 +161,7 @@ func (d *Driver) compareDelivered(lanes []*lane) (list []result.Delivered) {
 		sum.hits.add(t.hits)
 		sum.scanLength.add(t.scanLength)
 	}
-	add := func(aspect, of, unit string, t tally, tolerance float64) {
+	add := func(aspect, of, unit string, t observedSum, tolerance float64) {
 		if t.n == 0 {
 			return
 		}
@@ -197,7 +197,7 @@ func (d *Driver) compareDelivered(lanes []*lane) (list []result.Delivered) {
 }
 
 // tallyMix adds the delivered operations of each stage, beside the shares that the stage intends.
-func (l *lane) tallyMix(sum *[workloads.Ops]tally) {
+func (l *lane) tallyMix(sum *[workloads.Ops]observedSum) {
 	for i := range l.stageMixes {
 		m := &l.stageMixes[i]
 		var n int64
@@ -208,7 +208,7 @@ func (l *lane) tallyMix(sum *[workloads.Ops]tally) {
 		for op, cumul := range m.cumulative {
 			p := (cumul - below) / 100
 			below = cumul
-			sum[op].add(tally{n: n, got: float64(m.delivered[op]), want: p * float64(n), variance: p * (1 - p) * float64(n)})
+			sum[op].add(observedSum{n: n, got: float64(m.delivered[op]), want: p * float64(n), variance: p * (1 - p) * float64(n)})
 		}
 	}
 }

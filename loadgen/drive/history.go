@@ -56,7 +56,7 @@ func (l *lane) updateHistory(key uint64) {
 	if s := l.d.audit.histories; s.Sampled(key) {
 		s.Look(key, l.d.clock.Now, func() linearizability.State {
 			e, _ := l.d.table.load(key)
-			return linearizability.State{Submitted: e.submitted(), Certain: !e.has(busyBit|doubtBit) && e.submitted() < maxSeq}
+			return linearizability.State{Submitted: e.submitted(), Certain: !e.has(busyBit|inDoubtBit) && e.submitted() < maxSeq}
 		})
 	}
 }

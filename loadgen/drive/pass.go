@@ -46,22 +46,22 @@ func (j *passJob) next(int) (uint64, bool) {
 	return 0, false
 }
 
-// otherType maps the read of a string to that of a hash, and back.
-var otherType = map[target.Kind]target.Kind{target.Read: target.ReadHash, target.ReadHash: target.Read}
+// alternateReadKind maps the read of a string to that of a hash, and back.
+var alternateReadKind = map[target.Kind]target.Kind{target.Read: target.ReadHash, target.ReadHash: target.Read}
 
 func (j *passJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 	op.Kind, op.Value, op.TTL = j.Op.Kind, j.Op.Value, j.Op.TTL
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.wrongTypeKeys[it.key] {
-		op.Kind = otherType[op.Kind]
+		op.Kind = alternateReadKind[op.Kind]
 	}
 }
 
 func (j *passJob) done(it *bulkItem, r *target.Result) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if r.WrongType() && !j.wrongTypeKeys[it.key] && otherType[j.Op.Kind] != 0 {
+	if r.WrongType() && !j.wrongTypeKeys[it.key] && alternateReadKind[j.Op.Kind] != 0 {
 		j.wrongTypeKeys[it.key] = true
 		return false
 	}

@@ -173,8 +173,8 @@ func (m *fleetMeasurement) collect(report *drive.Report) (measurementExtras, err
 	env := load.Shards[0].Environment
 	env.Flags = t.Spec.NodeFlags
 	t.env = result.Environment{} // each generator has checked its own machine
-	t.rec.w.Environment(&env)
-	t.rec.w.Workload(t.Spec.Workload.YAML())
+	t.rec.writer.Environment(&env)
+	t.rec.writer.Workload(t.Spec.Workload.YAML())
 	c := measurementExtras{errors: m.addShards(load, shards, report)}
 	s.SLO = drive.Tests(t.Spec.SLO, report.SLO)
 	m.writeWaits(shards)
@@ -200,7 +200,7 @@ func (m *fleetMeasurement) mergeFolders(report *drive.Report) (*merge.Load, []Fi
 	if err = m.invalidRunError(err); err != nil {
 		return nil, nil, err
 	}
-	load, err := merge.Into(m.trial.rec.w, dirs)
+	load, err := merge.Into(m.trial.rec.writer, dirs)
 	return load, shards, err
 }
 
@@ -248,7 +248,7 @@ func (m *fleetMeasurement) writeWaits(shards []Finished) {
 		}
 	}
 	for _, ms := range slices.Sorted(maps.Keys(m.waits)) {
-		m.trial.rec.w.Wait(m.waits[ms])
+		m.trial.rec.writer.Wait(m.waits[ms])
 	}
 }
 
@@ -308,7 +308,7 @@ func (m *fleetMeasurement) writeHosts() result.Verdict {
 		var cpu runningMean
 		for _, s := range a.TakeSamples() {
 			s.TSec = s.At.Sub(zero).Seconds()
-			t.rec.w.HostSample(h.Role, s.HostSample)
+			t.rec.writer.HostSample(h.Role, s.HostSample)
 			if s.TSec >= 1 && s.TSec <= length.Seconds()+1 {
 				cpu.add(s.CPUPct)
 			}
@@ -320,10 +320,10 @@ func (m *fleetMeasurement) writeHosts() result.Verdict {
 		doc.Hosts = append(doc.Hosts, h)
 		usage = append(usage, fmt.Sprintf("%s (%s) %s", h.Name, h.Role, text))
 	}
-	t.rec.w.Hosts(&doc)
+	t.rec.writer.Hosts(&doc)
 	if t.Cluster != nil {
 		for node, text := range t.Cluster.Logs(maxLogBytes) {
-			t.rec.w.Log(node, text)
+			t.rec.writer.Log(node, text)
 		}
 	}
 	return result.Verdict{Rule: result.RuleHost, Level: result.Info, Text: "CPU per host: " + strings.Join(usage, ", ")}

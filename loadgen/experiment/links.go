@@ -203,7 +203,7 @@ func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 		lag, samples := l.summarizeLag(fmt.Sprintf("%d-%d", i+1, 2-i), list, zero)
 		l.result.Lag = append(l.result.Lag, lag)
 		for _, m := range samples {
-			t.rec.w.Marker(m)
+			t.rec.writer.Marker(m)
 		}
 	}
 	for _, f := range l.faults {
@@ -213,7 +213,7 @@ func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 		}
 		l.result.Faults = append(l.result.Faults, f.LinkFault)
 	}
-	t.rec.w.Links(l.result)
+	t.rec.writer.Links(l.result)
 	return []result.Verdict{linksVerdict(l.result)}
 }
 

@@ -132,7 +132,7 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 	}
 	if l.monitor != nil {
 		for name, text := range l.monitor.Raw() {
-			t.rec.w.Status(name, text)
+			t.rec.writer.Status(name, text)
 		}
 	}
 	m.report = report
@@ -156,7 +156,7 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 
 // writeReport writes the driver's measurements, except for the histograms that the recorder has written.
 func (m *localMeasurement) writeReport(report *drive.Report) {
-	w := m.trial.rec.w
+	w := m.trial.rec.writer
 	for _, row := range report.Series {
 		w.Series(row)
 	}
@@ -185,7 +185,7 @@ func (m *localMeasurement) writeMeters(driver []result.Meter) {
 	}
 	slices.SortFunc(meters, func(a, b result.Meter) int { return strings.Compare(a.Name, b.Name) })
 	for _, x := range meters {
-		m.trial.rec.w.Meter(x)
+		m.trial.rec.writer.Meter(x)
 	}
 }
 

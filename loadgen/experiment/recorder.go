@@ -22,8 +22,8 @@ const (
 // recorder collects the measurements of several goroutines and passes them to the run folder's
 // writer, with the events in order of time. It is the drive.Sink and the testbed.Observer of a run.
 type recorder struct {
-	mu      sync.Mutex // guards all below and calls of w
-	w       *result.Writer
+	mu      sync.Mutex // guards all below and calls of writer
+	writer  *result.Writer
 	metrics *metrics.Server // may be nil
 	events  []testbed.Event
 	samples []testbed.Sample
@@ -35,7 +35,7 @@ type recorder struct {
 func (r *recorder) Interval(op string, kind result.Kind, h *hdr.Histogram, from, to time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.w.Interval(op, kind, h, from, to)
+	r.writer.Interval(op, kind, h, from, to)
 	if r.metrics != nil {
 		r.metrics.AddLatencies(op, kind, h)
 	}
@@ -45,7 +45,7 @@ func (r *recorder) Interval(op string, kind result.Kind, h *hdr.Histogram, from,
 func (r *recorder) Generator(g result.GeneratorSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.w.Generator(g)
+	r.writer.Generator(g)
 	if len(r.generator) < maxSamples {
 		r.generator = append(r.generator, g)
 	}
@@ -55,7 +55,7 @@ func (r *recorder) Generator(g result.GeneratorSample) {
 func (r *recorder) audit(s result.AuditSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.w.Audit(s)
+	r.writer.Audit(s)
 }
 
 // Sample implements testbed.Observer.
@@ -107,18 +107,18 @@ func (r *recorder) flush(zero time.Time) {
 	defer r.mu.Unlock()
 	slices.SortStableFunc(r.events, func(a, b testbed.Event) int { return a.At.Compare(b.At) })
 	for _, e := range r.events {
-		r.w.Event(result.Event{TSec: e.At.Sub(zero).Seconds(), Kind: e.Kind, Node: e.Node, What: e.What})
+		r.writer.Event(result.Event{TSec: e.At.Sub(zero).Seconds(), Kind: e.Kind, Node: e.Node, What: e.What})
 	}
 	for _, s := range r.samples {
 		s.TSec = s.At.Sub(zero).Seconds()
-		r.w.Node(s.Node, s.NodeSample)
+		r.writer.Node(s.Node, s.NodeSample)
 		for _, d := range s.Devices {
 			d.TSec = s.TSec
-			r.w.Device(s.Node, d)
+			r.writer.Device(s.Node, d)
 		}
 	}
 	r.events, r.samples = nil, nil
-	r.w.Flush()
+	r.writer.Flush()
 }
 
 // observerTee passes the watcher's samples and events to the observer, and to the recorder of the current

@@ -69,7 +69,7 @@ func (t *Trial) writeSites(report *drive.Report) []result.Verdict {
 		c.Cost = result.CostOf(seconds, c.AtSec, c.HealedSec)
 	}
 	t.sites = out
-	t.rec.w.Sites(out, seconds, logs, report.Wall, report.Wall.Add(report.Duration))
+	t.rec.writer.Sites(out, seconds, logs, report.Wall, report.Wall.Add(report.Duration))
 	return relayVerdicts(out.Pairs)
 }
 

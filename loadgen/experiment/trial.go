@@ -79,7 +79,7 @@ func (s *Session) NewTrial(dir string) (*Trial, error) {
 		return nil, err
 	}
 	o, now := s.Spec, time.Now()
-	t := &Trial{Session: s, Dir: dir, rec: &recorder{w: w, metrics: o.Metrics}, env: testbed.Machine()}
+	t := &Trial{Session: s, Dir: dir, rec: &recorder{writer: w, metrics: o.Metrics}, env: testbed.Machine()}
 	t.Summary = result.Summary{
 		Format:     result.Format,
 		ID:         result.NewID(o.Workload.Name, now),
@@ -239,13 +239,13 @@ func (t *Trial) closeFolder(zero time.Time, failed bool) error {
 		m.Conflicts = conflictsSince(t.Watcher.Conflicts(), t.conflictsBefore)
 		m.Verdicts = append(m.Verdicts, emulationWarnings(t.Watcher.Raw())...)
 		for name, text := range t.Watcher.Raw() {
-			t.rec.w.Status(name, text)
+			t.rec.writer.Status(name, text)
 		}
 	}
 	t.saveLogs(failed)
 	t.rec.flush(zero)
-	t.rec.w.Summary(m)
-	return t.rec.w.Close()
+	t.rec.writer.Summary(m)
+	return t.rec.writer.Close()
 }
 
 // conflictsSince returns the counts of discarded writes since an earlier reading.
@@ -279,7 +279,7 @@ func (t *Trial) saveLogs(failed bool) {
 	}
 	for _, c := range clusters {
 		for node, text := range c.Logs(maxLogBytes) {
-			t.rec.w.Log(node, text)
+			t.rec.writer.Log(node, text)
 		}
 	}
 	t.Summary.Verdicts = append(t.Summary.Verdicts, result.Verdict{Rule: result.RuleLogs, Level: result.Info,

@@ -11,9 +11,9 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// busyShare is the utilization from which a resource counts as the bottleneck. With random
+// busyUtilization is the utilization from which a resource counts as the bottleneck. With random
 // arrivals, queueing delay grows steeply beyond it.
-const busyShare = 0.85
+const busyUtilization = 0.85
 
 // sameLinkTolerance is the difference in utilisation below which the generator's link counts as carrying
 // the same traffic as a node's. The two are sampled at different times.
@@ -47,14 +47,14 @@ func Bottleneck(list []result.Use) result.Limiting {
 	if len(list) == 0 {
 		return result.Limiting{Resource: "unknown", Text: "no resource of the target was measured"}
 	}
-	i := slices.IndexFunc(list, func(u result.Use) bool { return u.Utilisation >= busyShare && u.Resource != "host-cpu" })
+	i := slices.IndexFunc(list, func(u result.Use) bool { return u.Utilisation >= busyUtilization && u.Resource != "host-cpu" })
 	if i < 0 {
 		i = 0
 	}
 	u := mergeLinkEnds(list, list[i])
-	if u.Utilisation < busyShare {
+	if u.Utilisation < busyUtilization {
 		return result.Limiting{Resource: "unknown",
-			Text: fmt.Sprintf("no measured resource was %.0f %% busy; the busiest: %s", 100*busyShare, u.Text)}
+			Text: fmt.Sprintf("no measured resource was %.0f %% busy; the busiest: %s", 100*busyUtilization, u.Text)}
 	}
 	return result.Limiting{Resource: u.Resource, Node: u.Node, Utilisation: &u.Utilisation, Text: u.Text}
 }
@@ -65,7 +65,7 @@ func Bottleneck(list []result.Use) result.Limiting {
 func mergeLinkEnds(list []result.Use, u result.Use) result.Use {
 	saturated := func(resource string) int {
 		return slices.IndexFunc(list, func(v result.Use) bool {
-			return v.Resource == resource && v.Utilisation >= max(busyShare, u.Utilisation-sameLinkTolerance)
+			return v.Resource == resource && v.Utilisation >= max(busyUtilization, u.Utilisation-sameLinkTolerance)
 		})
 	}
 	node, host := saturated("network"), saturated("host-network")

@@ -62,7 +62,7 @@ type Writer struct {
 	hlogs   map[string]*hlogFile
 	// generator is created with its first line.
 	generator *csvFile
-	otherCSVs map[string]*csvFile // the other CSV files, by name; see line
+	otherCSVs map[string]*csvFile // the other CSV files, by name; see appendRow
 	err       error
 }
 

@@ -37,9 +37,9 @@ type CurveSpec struct {
 }
 
 const (
-	// A step on a slow device is lengthened until it has stepSamples operations, but to at most
+	// A step on a slow device is lengthened until it has minStepSamples operations, but to at most
 	// maxStepStretch times its duration.
-	stepSamples    = 500
+	minStepSamples = 500
 	maxStepStretch = 2
 	// minStepRate keeps a step on a slow or time-dilated device from having no operations.
 	minStepRate = 10
@@ -117,7 +117,7 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 	} else {
 		dir = fmt.Sprintf("round%02d-%.0f", step.Round, step.Load)
 		rate := max(step.Load*float64(c.contenders[i].Cores)/max(o.Storage.Dilation, 1), minStepRate)
-		length := time.Duration(math.Ceil(stepSamples/rate)) * time.Second
+		length := time.Duration(math.Ceil(minStepSamples/rate)) * time.Second
 		s.Driver.SetProfile(pace.Steady(units.Rate(rate)))
 		length = min(max(length, c.spec.OpenLoop), maxStepStretch*c.spec.OpenLoop)
 		if step.Load <= rounds.StatedLoad && o.Storage.Dilation <= 1 {

@@ -400,7 +400,7 @@ func (m *matrixStudy) writeCSV() error {
 			strconv.Itoa(c.N), v[AxisWorkload], v[AxisDevice], v[AxisNodes], v[AxisRF], v[AxisSize], string(c.State), c.Loop,
 			fmt.Sprintf("%.1f", c.OfferedOpsPerSec), fmt.Sprintf("%.1f", c.AchievedOpsPerSec),
 			oneDecimal(c.KneeOpsPerSec), oneDecimal(c.P50US), oneDecimal(c.P99US),
-			strconv.FormatInt(c.Failed, 10), lostCell(&c), oneDecimal(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10),
+			strconv.FormatInt(c.Failed, 10), formatLostWrites(&c), oneDecimal(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10),
 			c.Limiting, c.Verdict, c.Dir, c.Error, deviceClassOf(&c), strconv.FormatFloat(c.Dilated(), 'f', -1, 64),
 			oneDecimal(&real.OpsPerSec), oneDecimal(real.P50US), oneDecimal(real.P99US), twoDecimals(c.DeviceReadsPerGet),
 		}))
@@ -408,8 +408,8 @@ func (m *matrixStudy) writeCSV() error {
 	return errors.Join(err, w.Flush(), f.Close())
 }
 
-// lostCell formats the number of lost writes. It returns "" if that was not checked.
-func lostCell(c *result.Cell) string {
+// formatLostWrites formats the number of lost writes. It returns "" if that was not checked.
+func formatLostWrites(c *result.Cell) string {
 	if c.LossUnchecked || c.State != result.CellDone {
 		return ""
 	}

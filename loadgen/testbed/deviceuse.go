@@ -36,19 +36,19 @@ type DeviceLoad struct {
 
 // deviceUse holds the status that is the baseline for a node's next device samples.
 type deviceUse struct {
-	before *Status
-	at     time.Time
+	baseline *Status
+	at       time.Time
 }
 
 // sample adds the use of the node's devices since the baseline to out, if the baseline is from the
 // same process and at least minUseInterval old.
 func (l *deviceUse) sample(s *Status, at time.Time, out *Sample) {
-	before, since := l.before, at.Sub(l.at)
+	before, since := l.baseline, at.Sub(l.at)
 	same := before != nil && before.Process.PID == s.Process.PID && s.Process.UptimeS >= before.Process.UptimeS
 	if same && since < minUseInterval {
 		return
 	}
-	l.before, l.at = s, at
+	l.baseline, l.at = s, at
 	if !same {
 		return
 	}

@@ -28,7 +28,7 @@ type Sampler struct {
 	delays      []uint64  // the bucket counts of scheduling delays at the last sample
 	at          time.Time // the time of the last sample, with its monotonic reading
 	cpu         time.Duration
-	ticks       CPUTicks
+	cpuTicks    CPUTicks
 	net         networkCounters
 	linkSpeed   int64                  // overrides the speed of the host's interfaces, unless it is zero
 	maxima      result.GeneratorSample // the maximum values since the start
@@ -84,7 +84,7 @@ func (s *Sampler) Sample() result.GeneratorSample {
 	now, cpu, ticks, net := time.Now(), ownCPU(), ReadCPUTicks(), readNetwork(s.linkSpeed)
 	out := result.GeneratorSample{
 		HostCPUPct: -1,
-		StealPct:   ticks.StealPct(s.ticks),
+		StealPct:   ticks.StealPct(s.cpuTicks),
 		WallStepMS: s.clockStep(now),
 		NetBusyPct: net.busyPct(&s.net),
 		NetDropped: int64(net.dropped - s.net.dropped),
@@ -93,15 +93,15 @@ func (s *Sampler) Sample() result.GeneratorSample {
 		out.CPUPct = 100 * (cpu - s.cpu).Seconds() / d
 		out.GCCPUPct = 100 * (s.float(0) - s.gcCPU) / d
 	}
-	if ticks.Total > s.ticks.Total {
-		out.HostCPUPct = 100 * (1 - float64(ticks.Idle-s.ticks.Idle)/float64(ticks.Total-s.ticks.Total))
+	if ticks.Total > s.cpuTicks.Total {
+		out.HostCPUPct = 100 * (1 - float64(ticks.Idle-s.cpuTicks.Idle)/float64(ticks.Total-s.cpuTicks.Total))
 	}
 	var pauses, delays []uint64
 	out.GCPauseMaxUS, pauses = s.quantile(1, s.pauses, 1)
 	out.SchedP99US, delays = s.quantile(2, s.delays, 0.99)
 	out.HeapBytes = int64(s.uint(3))
 	s.gcCPU, s.pauses, s.delays = s.float(0), pauses, delays
-	s.at, s.cpu, s.ticks, s.net = now, cpu, ticks, net
+	s.at, s.cpu, s.cpuTicks, s.net = now, cpu, ticks, net
 	s.maxima.GCPauseMaxUS = max(s.maxima.GCPauseMaxUS, out.GCPauseMaxUS)
 	s.maxima.WallStepMS = max(s.maxima.WallStepMS, out.WallStepMS)
 	return out

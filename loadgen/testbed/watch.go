@@ -96,7 +96,7 @@ type nodeState struct {
 	cpuPct         float64 // the CPU use computed at cpuAt; negative if unknown
 	pid            int
 	devices        deviceBusyTimes
-	use            deviceUse
+	deviceUse      deviceUse
 }
 
 // Watch starts polling; Close ends it.
@@ -244,7 +244,7 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 		}
 		out.Unavailable = unavailable
 		l.devices.sample(s, asked, &out.NodeSample)
-		l.use.sample(s, asked, &out)
+		l.deviceUse.sample(s, asked, &out)
 		w.sampleProcess(l, pid, &out.NodeSample)
 		if s.shards != nil {
 			s.shards.sample(before, elapsed, &out.NodeSample)

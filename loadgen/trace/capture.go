@@ -20,11 +20,11 @@ import (
 
 const (
 	captureHeader = "# headroom-capture/2\ntime,op,key_hash,key_size,size,ttl,command,options,fields\n"
-	// skipOp marks the row of a command that is not replayed, and totalOp that of a statistic of the whole
+	// skippedRowOp marks the row of a command that is not replayed, and statRowOp that of a statistic of the whole
 	// capture. In both, the key_hash column holds the name of the command or statistic.
-	skipOp, totalOp = "skip", "total"
+	skippedRowOp, statRowOp = "skip", "total"
 	// Names of the statistics: the servers' counts of hits and misses, and whether the capture ended early.
-	totalHits, totalMisses, totalIncomplete = "hits", "misses", "incomplete"
+	statHits, statMisses, statIncomplete = "hits", "misses", "incomplete"
 	// MaxCapture bounds the duration of a capture.
 	MaxCapture = time.Hour
 	// maxLag is how far a capture may fall behind a server. The server buffers the backlog
@@ -84,12 +84,13 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 		defer s.Monitor.Close()
 	}
 	for _, s := range sources {
-		r := &recorder{Source: s, opts: opts, start: start, mac: hmac.New(sha256.New, secret), seenKeys: seen, markerPrefix: rand.Text(),
+		r := &recorder{Source: s, opts: opts, start: start, keyHasher: hmac.New(sha256.New, secret),
+			seenKeys: seen, markerPrefix: rand.Text(),
 			pendingLookups: map[pendingKey]event{}, deniedCommands: map[string]bool{}}
-		if r.rows, err = newSpool(); err != nil {
+		if r.rowSpool, err = newSpool(); err != nil {
 			return c, err
 		}
-		defer r.rows.close()
+		defer r.rowSpool.close()
 		if r.readsBefore, err = r.sendMarker(phaseRecording); err != nil {
 			return c, fmt.Errorf("%s: %w", r.Name, err)
 		}
@@ -123,15 +124,15 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 			reads.counted && r.readsBefore.counted && r.readsAfter.counted && min(hits, misses) >= 0,
 		}
 	}
-	totals := [][2]any{{totalHits, reads.hits}, {totalMisses, reads.misses}}
+	totals := [][2]any{{statHits, reads.hits}, {statMisses, reads.misses}}
 	if c.Incomplete = cmp.Or(c.Incomplete, changed); c.Incomplete != nil {
-		totals = [][2]any{{totalIncomplete, 1}}
+		totals = [][2]any{{statIncomplete, 1}}
 	} else if !reads.counted {
 		totals, c.Warnings = nil, append(c.Warnings, "INFO stats gave no count of the hits and misses, so a replay cannot check its hit ratio")
 	}
 	err = mergeRecorders(recorders, out)
 	for i := 0; err == nil && i < len(totals); i++ {
-		_, err = fmt.Fprintf(out, "%.6f,%s,%s,,%d,,,,\n", c.Duration.Seconds(), totalOp, totals[i][0], totals[i][1])
+		_, err = fmt.Fprintf(out, "%.6f,%s,%s,,%d,,,,\n", c.Duration.Seconds(), statRowOp, totals[i][0], totals[i][1])
 	}
 	return c, err
 }
@@ -166,9 +167,9 @@ type recorder struct {
 	Source
 	opts         CaptureOptions
 	start        time.Time
-	mac          hash.Hash
+	keyHasher    hash.Hash
 	seenKeys     []atomic.Uint64 // cache of key hashes that need no lookup; shared by all recorders
-	rows         *spool          // each row is an 8-byte time, followed by the other columns as a line
+	rowSpool     *spool          // each row is an 8-byte time, followed by the other columns as a line
 	parser       monitorParser
 	markerPrefix string // prefix of the argument of each marker PING
 	queryAddr    string // the address of the Query connection, as the server sees it
@@ -324,7 +325,7 @@ func readLine(in *bufio.Reader, b []byte) ([]byte, error) {
 func (r *recorder) writeCommand(row *row) {
 	if len(row.events) == 0 {
 		r.skipped++
-		r.rows.write(fmt.Appendf(r.startRow(), "%s,%s,,,,,,\n", skipOp, row.command))
+		r.rowSpool.write(fmt.Appendf(r.startRow(), "%s,%s,,,,,,\n", skippedRowOp, row.command))
 	}
 	for i := range row.events {
 		e := &row.events[i]
@@ -339,7 +340,7 @@ func (r *recorder) writeCommand(row *row) {
 }
 
 func (r *recorder) startRow() []byte {
-	return littleEndian.AppendUint64(r.rows.scratch(), uint64(r.lastTime))
+	return littleEndian.AppendUint64(r.rowSpool.scratch(), uint64(r.lastTime))
 }
 
 func (r *recorder) writeEvent(e *event, hash uint64, command string) {
@@ -363,15 +364,15 @@ func (r *recorder) writeEvent(e *event, hash uint64, command string) {
 		}
 		b = append(b, ' ')
 	}
-	r.rows.write(append(bytes.TrimSuffix(b, []byte(" ")), '\n'))
+	r.rowSpool.write(append(bytes.TrimSuffix(b, []byte(" ")), '\n'))
 }
 
 func (r *recorder) hashKey(db int64, key []byte) uint64 {
 	var b [sha256.Size]byte
-	r.mac.Reset()
-	r.mac.Write(littleEndian.AppendUint64(b[:0], uint64(db)))
-	r.mac.Write(key)
-	return littleEndian.Uint64(r.mac.Sum(b[:0])) | 1<<63 // the top bit keeps it distinct from zero and from database numbers
+	r.keyHasher.Reset()
+	r.keyHasher.Write(littleEndian.AppendUint64(b[:0], uint64(db)))
+	r.keyHasher.Write(key)
+	return littleEndian.Uint64(r.keyHasher.Sum(b[:0])) | 1<<63 // the top bit keeps it distinct from zero and from database numbers
 }
 
 // fieldID returns the hash of a field's name. The same name hashes differently in different keys.
@@ -385,10 +386,10 @@ func mergeRecorders(recorders []*recorder, to io.Writer) error {
 	_, _ = out.WriteString(captureHeader) // Flush reports the error
 	var inputs []*bufio.Reader
 	for _, r := range recorders {
-		if err := r.rows.flush(); err != nil {
+		if err := r.rowSpool.flush(); err != nil {
 			return err
 		}
-		inputs = append(inputs, r.rows.reader(0, r.rows.size))
+		inputs = append(inputs, r.rowSpool.reader(0, r.rowSpool.size))
 	}
 	for {
 		var earliest *bufio.Reader

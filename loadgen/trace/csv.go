@@ -190,11 +190,11 @@ func (t *headerParser) parse(line []byte, r *row) error {
 			return err
 		}
 	}
-	if t.isCapture && string(fields[t.op]) == skipOp {
+	if t.isCapture && string(fields[t.op]) == skippedRowOp {
 		r.command = commandName(fields[t.key])
 		return nil
 	}
-	if t.isCapture && string(fields[t.op]) == totalOp {
+	if t.isCapture && string(fields[t.op]) == statRowOp {
 		if r.statName = string(fields[t.key]); r.statName == "" {
 			return errEmptyKey
 		}

@@ -54,7 +54,7 @@ func (o *Options) skips(k eventKind) bool {
 }
 
 // indexer builds a Trace in three passes: scan distributes the accesses over partitions by their
-// keys, number turns those of each partition into requests, and finish puts these back in order.
+// keys, numberKeys turns those of each partition into requests, and writeRequests puts these back in order.
 type indexer struct {
 	*Trace
 	opts                          Options
@@ -149,7 +149,7 @@ func (x *indexer) scan(ctx context.Context, r *reader) error {
 			return err
 		}
 		if row.statName != "" {
-			x.addTotal(&row)
+			x.addStat(&row)
 			continue
 		}
 		if x.Info.Rows == 0 {
@@ -173,14 +173,14 @@ func (x *indexer) scan(ctx context.Context, r *reader) error {
 	}
 }
 
-// addTotal records a statistic of the whole capture. It ignores unknown statistics.
-func (x *indexer) addTotal(r *row) {
+// addStat records a statistic of the whole capture. It ignores unknown statistics.
+func (x *indexer) addStat(r *row) {
 	switch r.statName {
-	case totalHits:
+	case statHits:
 		x.serverReads.hits, x.serverReads.counted = x.serverReads.hits+r.statValue, true
-	case totalMisses:
+	case statMisses:
 		x.serverReads.misses += r.statValue
-	case totalIncomplete:
+	case statIncomplete:
 		x.Info.Incomplete = true
 	}
 }
@@ -311,7 +311,7 @@ func (x *indexer) fillInfo() {
 // writeRequests writes the requests of all partitions in order, with their final key numbers and times.
 func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*bufio.Reader) error {
 	order := x.order.reader(0, x.order.size)
-	seconds := spreader{lookahead: x.order.reader(0, x.order.size)}
+	seconds := subsecondSpreader{lookahead: x.order.reader(0, x.order.size)}
 	var r Request
 	for i := range x.Info.Requests {
 		b, err := readBytes(order, orderEntrySize)
@@ -341,15 +341,15 @@ func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*b
 	return x.requests.flush()
 }
 
-// spreader spaces the requests that share a whole-second timestamp evenly over that second.
+// subsecondSpreader spaces the requests that share a whole-second timestamp evenly over that second.
 // Sending them all at once would measure bursts that the source did not have.
-type spreader struct {
+type subsecondSpreader struct {
 	lookahead     *bufio.Reader // positioned at the first request of the next second
 	placed, total int64         // requests placed so far, and in total, in the current second
 }
 
 // offset returns the position of the next request within its second.
-func (s *spreader) offset(second time.Duration) time.Duration {
+func (s *subsecondSpreader) offset(second time.Duration) time.Duration {
 	if s.placed == s.total {
 		for s.placed, s.total = 0, 0; ; s.total++ {
 			if b, err := s.lookahead.Peek(orderEntrySize); err != nil || time.Duration(littleEndian.Uint64(b)) != second {

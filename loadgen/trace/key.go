@@ -210,8 +210,8 @@ func (k *keyState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
 	} else if !k.startsAsHash && k.initialSize == 0 {
 		k.initialSize, assumed = cmp.Or(k.firstWriteSize, sizes.value), !k.isCounter
 	}
-	k.initialSize, k.firstWriteSize = min(k.initialSize, sizes.limit), min(k.firstWriteSize, sizes.limit)
-	if k.maxSize = min(max(k.maxSize, k.initialSize), sizes.limit); k.hash == nil {
+	k.initialSize, k.firstWriteSize = min(k.initialSize, sizes.maxSize), min(k.firstWriteSize, sizes.maxSize)
+	if k.maxSize = min(max(k.maxSize, k.initialSize), sizes.maxSize); k.hash == nil {
 		return assumed
 	}
 	if exists && k.startsAsHash {
@@ -231,7 +231,7 @@ func (k *keyState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
 }
 
 // sizeDefaults holds the sizes to assume for a value and a field of unknown size, and the maximum record size.
-type sizeDefaults struct{ value, field, limit int32 }
+type sizeDefaults struct{ value, field, maxSize int32 }
 
 // finalize finalizes the initial state of the fields, as keyState.finalize does for the key.
 func (h *hashState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
@@ -258,7 +258,7 @@ func (h *hashState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
 		f.maxSize = max(f.maxSize, f.initialSize)
 		total += int64(max(f.maxSize, 1))
 	}
-	if h.maxFieldSize = sizes.limit; total > int64(sizes.limit) {
+	if h.maxFieldSize = sizes.maxSize; total > int64(sizes.maxSize) {
 		h.maxFieldSize /= int32(len(h.fields))
 	}
 	return assumed

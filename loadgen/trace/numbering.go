@@ -87,12 +87,12 @@ func (p *partition) simulate(ctx context.Context, s *simulator, emit func(*Reque
 
 func (x *indexer) sizeDefaults() sizeDefaults {
 	s := sizeDefaults{
-		value: cmp.Or(x.valueSize.mean(), defaultSize),
-		field: cmp.Or(x.fieldSize.mean(), defaultSize),
-		limit: workloads.MaxValueSize,
+		value:   cmp.Or(x.valueSize.mean(), defaultSize),
+		field:   cmp.Or(x.fieldSize.mean(), defaultSize),
+		maxSize: workloads.MaxValueSize,
 	}
 	if x.hasHashes {
-		s.limit -= workloads.MaxFields * workloads.FieldOverhead
+		s.maxSize -= workloads.MaxFields * workloads.FieldOverhead
 	}
 	return s
 }
@@ -104,7 +104,7 @@ func (x *indexer) calibrateGuesser(ctx context.Context) (presenceGuesser, error)
 		return presenceGuesser{missFraction: [2]float64{1, 0}}, nil
 	}
 	g, sizes := presenceGuesser{hasServerCounts: true}, x.sizeDefaults()
-	s := simulator{maxValueSize: sizes.limit}
+	s := simulator{maxValueSize: sizes.maxSize}
 	for _, spool := range x.partitions {
 		if spool == nil {
 			continue
@@ -138,7 +138,7 @@ func (x *indexer) numberKeys(ctx context.Context) (requests *[numPartitions]*buf
 	}
 	requests = new([numPartitions]*bufio.Reader)
 	sizes := x.sizeDefaults()
-	s := simulator{maxValueSize: sizes.limit, unconditional: x.opts.skips(opTouch), deviations: x.Info.Deviations}
+	s := simulator{maxValueSize: sizes.maxSize, unconditional: x.opts.skips(opTouch), deviations: x.Info.Deviations}
 	for i, spool := range x.partitions {
 		if spool == nil {
 			continue

@@ -30,7 +30,7 @@ const (
 	opsPerWindow = 300
 	// maxOperations limits the operations recorded in a run. They take 10 MB and are checked in seconds.
 	maxOperations = 200_000
-	// stateAbsent is the state of a record that does not exist, and unknown is the state at the start of a window.
+	// stateAbsent is the state of a record that does not exist, and stateUnknown is the state at the start of a window.
 	// Neither collides with a sequence number, because those start at 1.
 	stateAbsent  = 0
 	stateUnknown = -1

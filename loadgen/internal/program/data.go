@@ -39,7 +39,7 @@ func addOverrideFlags(f *pflag.FlagSet, o *options) {
 func dataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload string) error) {
 	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, device: "dram"}
 	f.StringVar(&r.target, "target", "", "`TARGET`: quic://HOST:PORT,… (Headroom), redis://…, memcached://… or aerospike://HOST:PORT/NAMESPACE")
-	f.StringArrayVar(&r.sets, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
+	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
 	f.StringVar(&r.shard, "shard", "", "`I/N`: only the records of shard I (0 to N-1)")
 	addConnectionFlags(f, o, r)
 	return o, func(c *command.Call, workload string) (err error) {
@@ -56,7 +56,7 @@ func dataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload strin
 		if o.Target.Scheme != "quic" && !o.Target.ThirdParty {
 			return fmt.Errorf("--target %s keeps no data set; give a running database", o.Address)
 		}
-		if err := errors.Join(o.UseKeySpace(r.keySpace), o.Set(r.sets)); err != nil {
+		if err := errors.Join(o.UseKeySpace(r.keySpace), o.Set(r.overrides)); err != nil {
 			return err
 		}
 		if err := o.Workload.Validate(); err != nil || r.shard == "" {

@@ -14,8 +14,8 @@ import (
 	"headroom/workloads/keys"
 )
 
-// skewRecords limits the number of records that are sampled to measure a workload's skew.
-const skewRecords = 100_000
+// maxSkewRecords limits the number of records that are sampled to measure a workload's skew.
+const maxSkewRecords = 100_000
 
 func workloadsCommand(*pflag.FlagSet) command.Run {
 	return func(_ context.Context, c *command.Call) error {
@@ -51,7 +51,7 @@ func describeWorkload(name string, stdout io.Writer) error {
 	if _, err := stdout.Write(w.YAML()); err != nil || w.Keys.Placed() {
 		return err
 	}
-	n := min(w.Records, skewRecords)
+	n := min(w.Records, maxSkewRecords)
 	w.Records = n
 	c, err := w.Chooser(workloads.Place{})
 	if err != nil {

@@ -127,7 +127,8 @@ func (cf cellFlags) spec(c study.CellSpec) (*experiment.Spec, *study.KneeSpec, e
 		return nil, nil, errors.New("--metrics serves all cells: give it before --")
 	}
 	o.Command, o.Dir, o.Metrics = cf.command, c.Dir, cf.metrics
-	r.sets = append([]string{fmt.Sprint("node.replication-factor=", c.ReplicationFactor), "workload.value-size=" + c.ValueSize}, r.sets...)
+	cellSettings := []string{fmt.Sprint("node.replication-factor=", c.ReplicationFactor), "workload.value-size=" + c.ValueSize}
+	r.overrides = append(cellSettings, r.overrides...)
 	r.slo = append(r.slo, cf.slo...)
 	return o.Spec, knee, l.read(o, r, c.Workload)
 }

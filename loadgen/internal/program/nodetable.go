@@ -14,11 +14,11 @@ import (
 // nodeTable combines the watcher's samples with the client's view of the nodes, for the panel. It is
 // safe for concurrent use. The zero value is an empty table.
 type nodeTable struct {
-	mu        sync.Mutex // guards all below
-	lister    target.NodeLister
-	sampled   map[string]live.Node
-	responses map[string]int64 // each node's response count at the last call of second
-	at        time.Time        // the time of that call
+	mu         sync.Mutex // guards all below
+	lister     target.NodeLister
+	sampled    map[string]live.Node
+	responses  map[string]int64 // each node's response count at the last call of rows
+	lastRowsAt time.Time        // the time of that call
 }
 
 // followTarget adds the client's view of the nodes to the table, if the target provides one.
@@ -64,12 +64,12 @@ func (n *nodeTable) rows(now time.Time) []live.Node {
 					OpsPerSec:      -1,
 				}
 			}
-			if old, ok := n.responses[s.Name]; ok && now.After(n.at) {
-				row.OpsPerSec = float64(s.Answers-old) / now.Sub(n.at).Seconds()
+			if old, ok := n.responses[s.Name]; ok && now.After(n.lastRowsAt) {
+				row.OpsPerSec = float64(s.Answers-old) / now.Sub(n.lastRowsAt).Seconds()
 			}
 			all[s.Name] = row
 		}
-		n.responses, n.at = answers, now
+		n.responses, n.lastRowsAt = answers, now
 	}
 	list := make([]live.Node, 0, len(all))
 	for _, row := range all {

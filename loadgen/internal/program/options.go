@@ -47,7 +47,7 @@ type options struct {
 type rawFlags struct {
 	target, rate, device, trace, precise, shard, startAt string
 	login                                                login.Flags
-	sets, faults, slo                                    []string
+	overrides, faults, slo                               []string
 	flags                                                *pflag.FlagSet
 	linkSpeed                                            units.Bits
 	sites                                                int
@@ -108,7 +108,7 @@ func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	o.folder.addFlags(f)
 	f.BoolVar(&o.json, "json", false, "print run.json on stdout instead of the table")
 	f.StringVar(&r.device, "device", "dram", "`STORAGE` of local nodes: dram, file[:DIR], or emulated:PROFILE[@DILATION] (nvme, sata-ssd, hdd, cloud-network, FILE.yaml)")
-	f.StringArrayVar(&r.sets, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, mix.get, …) or of the nodes (replication-factor, …; with --store, also shards and any setting of the server); repeatable")
+	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, mix.get, …) or of the nodes (replication-factor, …; with --store, also shards and any setting of the server); repeatable")
 	f.BoolVar(&o.Audit, "audit", true, "count lost writes, stale reads, corrupt values and false not-founds")
 	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", durationAtLeast(0))
 	command.Var(f, &o.Waterfall, "waterfall", "auto",
@@ -233,7 +233,7 @@ func (l loadCommand) read(o *options, r *rawFlags, workload string) (err error) 
 		func() error { return o.parseLoad(r) },
 		func() error { return o.parseSites(r) },
 		func() error { return o.UseKeySpace(r.keySpace) },
-		func() error { return o.Set(r.sets) },
+		func() error { return o.Set(r.overrides) },
 		addFaults,
 		func() error { return o.AddLimits(r.slo) },
 		o.Workload.Validate,

@@ -20,14 +20,14 @@ import (
 // progress writes a command's progress to stderr. On a terminal it shows a panel (package live) or
 // rewrites one line; otherwise it prints a line each second. It is safe for concurrent use.
 type progress struct {
-	mu       sync.Mutex // guards all below
-	w        io.Writer
-	tty      bool
-	lineOpen bool      // the last line has no newline yet and may be rewritten
-	last     time.Time // when Bulk last printed a line
-	screen   *live.Screen
-	nodes    nodeTable
-	errors   []string // the errors that have been printed; only Second uses it
+	mu            sync.Mutex // guards all below
+	w             io.Writer
+	tty           bool
+	lineOpen      bool      // the last line has no newline yet and may be rewritten
+	lastBulkLine  time.Time // when Bulk last printed a line
+	screen        *live.Screen
+	nodes         nodeTable
+	printedErrors []string // the errors that have been printed; only Second uses it
 }
 
 func newProgress(w io.Writer) *progress { return &progress{w: w, tty: live.IsTerminal(w)} }
@@ -106,9 +106,9 @@ func (p *progress) Bulk(verb string) func(drive.BulkProgress) {
 			return
 		}
 		p.mu.Lock()
-		quiet := !p.tty && time.Since(p.last) < time.Second && b.Done < b.Total
+		quiet := !p.tty && time.Since(p.lastBulkLine) < time.Second && b.Done < b.Total
 		if !quiet {
-			p.last = time.Now()
+			p.lastBulkLine = time.Now()
 		}
 		p.mu.Unlock()
 		if !quiet {
@@ -154,8 +154,8 @@ const maxErrorsPrinted = 8
 // printNewErrors prints each error when it first occurs.
 func (p *progress) printNewErrors(counts map[string]int64) {
 	for _, text := range slices.Sorted(maps.Keys(counts)) {
-		if len(p.errors) < maxErrorsPrinted && !slices.Contains(p.errors, text) {
-			p.errors = append(p.errors, text)
+		if len(p.printedErrors) < maxErrorsPrinted && !slices.Contains(p.printedErrors, text) {
+			p.printedErrors = append(p.printedErrors, text)
 			p.Logf("operations fail: %s", text)
 		}
 	}

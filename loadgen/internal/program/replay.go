@@ -49,7 +49,7 @@ func (r *rawFlags) checkSource(workload string) error {
 			return fmt.Errorf("--replay cannot be combined with --%s; 'headroom-loadgen convert' summarizes the trace as a workload, which can", name)
 		}
 	}
-	for _, set := range r.sets {
+	for _, set := range r.overrides {
 		key, _, _ := strings.Cut(set, "=")
 		key = strings.TrimPrefix(strings.TrimSpace(key), "workload.")
 		if workloads.Has(key) && key != "name" && key != "compression-ratio" {

@@ -3,7 +3,7 @@ package ratesearch
 import "math"
 
 const (
-	// growthFactor multiplies the rate until a rate fails, and shrink divides it until a rate passes.
+	// growthFactor multiplies the rate until a rate fails, and shrinkFactor divides it until a rate passes.
 	// The way down is faster, because the backlog of each failed probe takes time to drain.
 	growthFactor = 2.0
 	shrinkFactor = 4.0

@@ -34,7 +34,7 @@ type routerLane struct {
 // The batch itself is a request that is never sent.
 type request struct {
 	op           target.Op // a deep copy, whose Token identifies the request
-	token        uint64    // the token of the submitted operation
+	userToken    uint64    // the token of the submitted operation
 	deadline     time.Time
 	redirects    int
 	addr         string
@@ -171,14 +171,14 @@ func (l *routerLane) Submit(op *target.Op) error {
 func (l *routerLane) initRequestLocked(t *request, op *target.Op) {
 	token := t.op.Token
 	t.op.CopyFrom(op)
-	t.op.Token, t.token, t.redirects, t.batchIndexes = token, op.Token, 0, t.batchIndexes[:0]
+	t.op.Token, t.userToken, t.redirects, t.batchIndexes = token, op.Token, 0, t.batchIndexes[:0]
 	t.deadline = time.Now().Add(op.Budget)
 }
 
 // sendBatchLocked sends each server its part of a batch. It returns an error if no part was sent.
 func (l *routerLane) sendBatchLocked(op *target.Op) error {
 	b := l.newRequestLocked()
-	b.token, b.pendingParts, b.result = op.Token, 0, target.Result{Token: op.Token, Outcome: target.OK}
+	b.userToken, b.pendingParts, b.result = op.Token, 0, target.Result{Token: op.Token, Outcome: target.OK}
 	m := l.router.Slots.Load()
 	parts := map[string]*request{}
 	for i, key := range op.Keys {
@@ -242,7 +242,7 @@ func (l *routerLane) onResult(r *target.Result) {
 		l.router.Refresh("") // perhaps a replica has taken over
 	}
 	out := *r
-	out.Token, out.Stages, out.InBurst = t.token, nil, false
+	out.Token, out.Stages, out.InBurst = t.userToken, nil, false
 	if t.batch == nil {
 		l.freeLocked(t)
 		l.inFlight--
@@ -256,7 +256,7 @@ func (l *routerLane) onResult(r *target.Result) {
 // completePartLocked handles the result of a part of a batch, or of one of its records. It releases l.mu.
 func (l *routerLane) completePartLocked(t *request, out *target.Result) {
 	b, whole := t.batch, !out.More
-	out.Token = b.token
+	out.Token = b.userToken
 	single := t.op.Kind == target.Read || t.op.Kind == target.Write // a redirected record
 	if _, sentOn := out.Err.(*Redirect); (sentOn || l.router.shouldHold(out.Err)) && whole && !single {
 		out.Outcome, out.Err = target.OK, nil // each record of this part completes individually
