@@ -15,7 +15,7 @@ import (
 // They travel as one more namespace, and the first release rejects a report of more than 32.
 func (n *Node) settings() *partition.Settings {
 	strong := slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.votes != nil })
-	if len(n.spaces) == 0 || len(n.spaces) == partition.MaxNamespaces && !strong && !n.ctl.known.upgraded {
+	if len(n.spaces) == 0 || len(n.spaces) == partition.MaxNamespaces && !strong && !n.ctl.known.Upgraded {
 		return nil
 	}
 	return &partition.Settings{
@@ -23,8 +23,8 @@ func (n *Node) settings() *partition.Settings {
 		Lease:   n.ctl.hb.Lease(),
 		Running: n.view.Load() != nil,
 		Empty:   n.empty(),
-		Numbers: n.ctl.known.numbers,
-		Removed: n.removed(),
+		Numbers: n.ctl.known.Numbers,
+		Removed: n.ctl.known.Removed(n.spaceNames()),
 	}
 }
 

@@ -34,7 +34,7 @@ func (s *Space) reviewOldReplicas(c *viewplan.Namespace) (list []disposal) {
 	if s.votes != nil {
 		return nil
 	}
-	s.provenance.commit(c)
+	s.provenance.Commit(c)
 	self := uint16(c.View.Index(s.n.id))
 	s.Copies(func(r *partition.Report) {
 		for pid := range c.Plan.Parts {

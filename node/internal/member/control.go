@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
@@ -27,7 +28,7 @@ type control struct {
 	plan     *viewplan.Cluster // derived from the last commit received
 	departed []cluster.NodeID  // members that said goodbye in the current View
 	ended    bool              // this node has said goodbye
-	known    knownNamespaces
+	known    statefile.Namespaces
 	linksAt  cluster.Instant // when noteLinks is next due
 }
 
@@ -70,7 +71,9 @@ func (n *Node) Join(j Joining) {
 		ClockTolerance: n.cfg.ClockTolerance,
 	})
 	n.ctl.ms = membership.New(now, membership.Config{Self: n.self(), State: j.State, Host: n, Rand: n.cfg.Rand(), Admit: n.admit})
-	n.recall()
+	if err := n.ctl.known.Load(n.cfg.Dir); err != nil { // the node learns the numbers from the others
+		n.log.Warn("ignoring the stored namespace numbers", "err", err)
+	}
 	for _, s := range n.spaces {
 		s.awaitComparison(&j.State.View)
 	}

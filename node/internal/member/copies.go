@@ -1,42 +1,18 @@
 package member
 
 import (
-	"encoding/binary"
 	"errors"
-	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"sync"
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
+	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/storage"
 )
-
-// The replica state file NAME.copies records the states of the replicas on the devices for the next
-// process:
-//
-//	0          8        12      16
-//	| HDRMCOP2 | crc32c | state | member report of the one namespace (node/partition)
-//	| 8        | u32    | u32   |
-const (
-	copiesMagic       = "HDRMCOP2"
-	maxCopiesFileSize = 4 << 20 // maximum file size in bytes
-)
-
-// Values of the state field. Older releases treat every value except stateClean as stateRunning.
-const (
-	stateRunning = iota
-	stateClean   // the node stopped properly, and everything it had acknowledged is on its devices
-	// stateUnsynced is stateRunning for a strong namespace without commit-to-device. If the next
-	// process enables that setting, it must still not trust the replicas.
-	stateUnsynced
-)
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // keeping tracks the contents of the replica state file.
 type keeping struct {
@@ -48,8 +24,6 @@ type keeping struct {
 	mark       uint64     // migrate.Core.Changes when stored was encoded
 	successors string     // contents of the successors file
 }
-
-func (s *Space) copiesName() string { return s.cfg.Name + ".copies" }
 
 // StoreCopies persists the replica states if they have changed. It first flushes the replicas'
 // records to the devices.
@@ -70,7 +44,7 @@ func (s *Space) StoreCopies() error {
 		return err
 	}
 	if string(b) != k.stored {
-		if err := disk.Rewrite(s.cfg.Dir, s.copiesName(), b); err != nil {
+		if err := disk.Rewrite(s.cfg.Dir, statefile.ReplicasName(s.cfg.Name), b); err != nil {
 			return err
 		}
 		k.stored = string(b)
@@ -97,31 +71,28 @@ func (s *Space) Shut() error {
 	if err := errors.Join(s.storeSuccessorsLocked(true), s.storeProvenance(), s.store.Shutdown()); err != nil {
 		return err
 	}
-	return disk.Rewrite(s.cfg.Dir, s.copiesName(), file)
+	return disk.Rewrite(s.cfg.Dir, statefile.ReplicasName(s.cfg.Name), file)
 }
 
 // encodeCopies returns the current contents of the replica state file, and the value of
 // migrate.Core.Changes that they reflect.
 func (s *Space) encodeCopies(clean bool) (file []byte, mark uint64) {
-	b := append([]byte(copiesMagic), make([]byte, 8)...)
+	state := statefile.Running
 	if clean {
-		b[12] = stateClean
+		state = statefile.Clean
 	} else if s.votes != nil && !s.cfg.CommitToDevice {
-		b[12] = stateUnsynced
+		state = statefile.Unsynced
 	}
-	r := partition.MemberReport{Namespaces: []partition.NamespaceReport{{Name: s.cfg.Name, RF: s.cfg.RF}}}
+	var c *partition.Report
 	s.Copies(func(*partition.Report) {
-		c := s.mig.core.Durable()
+		c = s.mig.core.Durable()
 		s.mig.core.EachLeaving(func(pid int) { c.Copies[pid] = lineage.Copy{} })
 		if clean {
 			s.keepBases(c)
 		}
-		r.Namespaces[0].Report = c
 		mark = s.mig.core.Changes()
 	})
-	b = r.Append(b)
-	binary.LittleEndian.PutUint32(b[8:], crc32.Checksum(b[12:], castagnoli))
-	return b, mark
+	return statefile.EncodeReplicas(s.cfg.Name, s.cfg.RF, c, state), mark
 }
 
 // keepBases marks as spare the replicas that this node handed over while leaving but still has on
@@ -142,7 +113,7 @@ func (s *Space) loadCopies() error {
 		return nil
 	}
 	rec := s.store.Recovery()
-	b, err := disk.ReadFile(s.cfg.Dir, s.copiesName(), maxCopiesFileSize)
+	b, err := statefile.ReadReplicas(s.cfg.Dir, s.cfg.Name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if !rec.Fresh {
 			s.n.log.Warn("the replica state file (.copies) is missing, so the records on the devices are dropped", "namespace", s.cfg.Name)
@@ -155,15 +126,15 @@ func (s *Space) loadCopies() error {
 	if err != nil {
 		return err
 	}
-	r, state, err := s.decodeCopies(b)
+	r, state, err := statefile.DecodeReplicas(s.cfg.Name, b)
 	if err = errors.Join(err, s.loadSuccessors()); err != nil {
 		return err
 	}
-	if err := s.loadProvenance(r); err != nil {
+	if err := s.provenance.Load(s.cfg.Dir, s.cfg.Name, r); err != nil {
 		return err
 	}
-	clean := state == stateClean
-	s.downgradeCopies(r, rec, clean && rec.Clean, state != stateUnsynced && s.cfg.CommitToDevice)
+	clean := state == statefile.Clean
+	s.downgradeCopies(r, rec, clean && rec.Clean, state != statefile.Unsynced && s.cfg.CommitToDevice)
 	s.mig.core.Load(r)
 	s.keeping.loaded = true
 	s.crashed = !clean || !rec.Clean
@@ -171,21 +142,6 @@ func (s *Space) loadCopies() error {
 	s.n.log.Info("records found on devices", "namespace", s.cfg.Name, "records", s.store.Stats().Records,
 		"clean", rec.Clean, "warm", rec.Warm, "torn", rec.Torn, "corrupt", rec.Corrupt, "lost_partitions", len(rec.LostPartitions))
 	return nil
-}
-
-func (s *Space) decodeCopies(b []byte) (r *partition.Report, state uint32, err error) {
-	if len(b) < 16 || string(b[:8]) != copiesMagic || crc32.Checksum(b[12:], castagnoli) != binary.LittleEndian.Uint32(b[8:]) {
-		return nil, 0, fmt.Errorf("%s is corrupt or from an older version: restore the file, "+
-			"or remove it and the namespace's devices so that the other nodes refill this node", s.copiesName())
-	}
-	m, err := partition.ParseMemberReport(b[16:])
-	if err == nil && len(m.Namespaces) != 1 {
-		err = errors.New("it does not describe exactly one namespace")
-	}
-	if err != nil {
-		return nil, 0, fmt.Errorf("%s may have been written by another version: %w", s.copiesName(), err)
-	}
-	return m.Namespaces[0].Report, binary.LittleEndian.Uint32(b[12:]), nil
 }
 
 // downgradeCopies downgrades the states of replicas that may lack records. synced means that the
@@ -216,4 +172,12 @@ func (s *Space) downgradeCopies(r *partition.Report, rec storage.Recovery, clean
 			r.Copies[pid].State = lineage.Subset
 		}
 	}
+}
+
+// storeProvenance writes the provenance file if it has changed. A strong namespace has none.
+func (s *Space) storeProvenance() error {
+	if s.votes != nil {
+		return nil
+	}
+	return s.provenance.Store(s.cfg.Dir, s.cfg.Name)
 }

@@ -2,14 +2,11 @@ package member
 
 import (
 	"errors"
-	"io/fs"
-	"slices"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/viewplan"
-	"headroom/node/partition"
 	"headroom/node/wire"
 )
 
@@ -70,7 +67,9 @@ func (n *Node) installNumbers(m *viewplan.Cluster) {
 	n.numbering.Store(next)
 	n.forgetRejections(m.View)
 	n.arrival.note(m, m.View.Index(n.id))
-	n.remember(m)
+	if err := n.ctl.known.Commit(n.cfg.Dir, m, n.spaceNames()); err != nil {
+		n.log.Warn("cannot store the namespace numbers", "err", err)
+	}
 }
 
 // ErrRenumbered is the reason for closing a client's connection on which a number could refer to
@@ -111,62 +110,10 @@ func (n *Node) translate(c framing.Conn, s *Session, h wire.Header, payload []by
 	return false
 }
 
-// knownNamespaces is what a node remembers of the cluster's namespaces across a restart.
-type knownNamespaces struct {
-	numbers  []string
-	had      []string // namespaces that this node has or had, and that some member still has
-	upgraded bool     // a View had no member of an older release
-	stored   string   // contents of the file
-}
-
-// The file namespacesFile holds knownNamespaces, encoded as partition.Settings.
-const (
-	namespacesFile  = "node.namespaces"
-	namespacesMagic = "HDRMNSP1"
-)
-
-// removed lists the namespaces that an earlier process of this node had and this one has not.
-func (n *Node) removed() []string {
-	return slices.DeleteFunc(slices.Clone(n.ctl.known.had), func(name string) bool {
-		return slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.cfg.Name == name })
-	})
-}
-
-// remember records the namespaces of a View, and stores them if they have changed.
-func (n *Node) remember(m *viewplan.Cluster) {
-	k := &n.ctl.known
-	k.numbers = m.Numbers
-	k.had = slices.DeleteFunc(n.removed(), func(name string) bool { return m.Spaces[name] == nil })
+// spaceNames returns the names of this node's namespaces, in the order of their IDs.
+func (n *Node) spaceNames() (names []string) {
 	for _, s := range n.spaces {
-		k.had = append(k.had, s.cfg.Name)
+		names = append(names, s.cfg.Name)
 	}
-	k.had = k.had[max(0, len(k.had)-partition.MaxNamespaces):]
-	k.upgraded = k.upgraded || !slices.ContainsFunc(m.Members, func(c viewplan.Member) bool { return c.Older })
-	b := (&partition.Settings{Numbers: k.numbers, Removed: k.had}).Append(nil)
-	if n.cfg.Dir == nil || !k.upgraded || string(b) == k.stored {
-		return
-	}
-	if err := writeChecked(n.cfg.Dir, namespacesFile, namespacesMagic, b); err != nil {
-		n.log.Warn("cannot store the namespace numbers", "err", err)
-		return
-	}
-	k.stored = string(b)
-}
-
-// recall loads what remember stored. Without it, the node learns the numbers from the others.
-func (n *Node) recall() {
-	if n.cfg.Dir == nil {
-		return
-	}
-	b, err := readChecked(n.cfg.Dir, namespacesFile, namespacesMagic)
-	var s *partition.Settings
-	if err == nil {
-		s, err = partition.ParseSettings(b)
-	}
-	switch {
-	case err == nil:
-		n.ctl.known = knownNamespaces{numbers: s.Numbers, had: s.Removed, upgraded: true, stored: string(b)}
-	case !errors.Is(err, fs.ErrNotExist):
-		n.log.Warn("ignoring the stored namespace numbers", "err", err)
-	}
+	return names
 }

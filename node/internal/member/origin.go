@@ -8,6 +8,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
+	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/origin"
 	"headroom/node/internal/protocol/viewplan"
@@ -151,7 +152,7 @@ func (n *Node) readOrigin(name string, into *originState) error {
 	if n.cfg.Dir == nil {
 		return nil
 	}
-	b, err := readChecked(n.cfg.Dir, name, originMagic)
+	b, err := statefile.Read(n.cfg.Dir, name, originMagic)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -192,7 +193,7 @@ func (s *originState) store(dir disk.Dir, name string) error {
 	if string(b) == s.stored {
 		return nil
 	}
-	if err := writeChecked(dir, name, originMagic, b); err != nil {
+	if err := statefile.Write(dir, name, originMagic, b); err != nil {
 		return err
 	}
 	s.stored = string(b)
@@ -253,7 +254,7 @@ func (n *Node) commitOrigins(m *viewplan.Cluster) {
 // abandonHistory makes this node's state match that of a new node, as the plans assume.
 func (n *Node) abandonHistory() {
 	n.ctl.absences.core.Abandon()
-	n.ctl.known.had = nil
+	n.ctl.known.ForgetRemoved()
 	for _, s := range n.spaces {
 		s.migrate(func(core *migrate.Core) {
 			core.Distrust()

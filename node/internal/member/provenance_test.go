@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk/faulty"
+	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/partition"
@@ -23,7 +24,7 @@ func TestAProvenanceFromBeforeADowngradeIsNotTrusted(t *testing.T) {
 	f := func(release string, times []byte, want partition.Provenance) {
 		t.Helper()
 		dir := faulty.NewDir()
-		if err := writeChecked(dir, timesFile, timesMagic, times); err != nil {
+		if err := statefile.Write(dir, TimesFile, timesMagic, times); err != nil {
 			t.Fatal(err)
 		}
 		n := New(Config{Node: 1, Inc: 1, Dir: dir, Host: &alone{now: 1}, Log: slog.New(slog.DiscardHandler),
@@ -37,9 +38,9 @@ func TestAProvenanceFromBeforeADowngradeIsNotTrusted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.provenance.shared.Store(&stored)
+		s.provenance.Add(&stored)
 		n.loadTimes(&membership.State{View: cluster.View{Key: cluster.ViewKey{Counter: 9, Proposer: 1}}})
-		if got := s.provenance.current(); *got != want {
+		if got := s.provenance.Current(); *got != want {
 			t.Errorf("after %s: founded in view %d, deleted in view %d; want %d and %d",
 				release, got.Founded, got.Deleted, want.Founded, want.Deleted)
 		}

@@ -122,7 +122,7 @@ func (s *Space) remove(r *record.DigestVersion) bool {
 			old = last.Load()
 		}
 	}
-	s.provenance.noteDelete(r.Version.Regime) // a crash may have lost the provenance of the write
+	s.provenance.NoteDelete(r.Version.Regime) // a crash may have lost the provenance of the write
 	return s.store.Remove(&r.Digest, r.Version)
 }
 

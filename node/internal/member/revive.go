@@ -98,14 +98,12 @@ func (n *Node) ReviveLoss(name string) (partition.Loss, error) {
 }
 
 func (n *Node) spaceOf(name string) (*Space, error) {
-	var names []string
 	for _, s := range n.spaces {
 		if s.cfg.Name == name {
 			return s, nil
 		}
-		names = append(names, s.cfg.Name)
 	}
-	return nil, fmt.Errorf("unknown namespace %q; this node has %s", name, strings.Join(names, ", "))
+	return nil, fmt.Errorf("unknown namespace %q; this node has %s", name, strings.Join(n.spaceNames(), ", "))
 }
 
 // view returns the View of the members that have the namespace. Its principal executes the commands

@@ -11,6 +11,7 @@ import (
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member/routing"
+	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/barrier"
@@ -119,7 +120,7 @@ type Space struct {
 	discarded discarded
 
 	truncation truncation
-	provenance provenance
+	provenance statefile.Provenance
 	aside      setAside
 	uptimeAtMS int64 // the node time of the last update by StoreUptime
 	origin     spaceOrigin

@@ -64,7 +64,7 @@ func (r records) note(m *record.Meta) {
 	if m.Expiry == 0 && !m.Tombstone {
 		return
 	}
-	r.space.provenance.noteDelete(m.Version.Regime)
+	r.space.provenance.NoteDelete(m.Version.Regime)
 	if !r.space.mortal.Load() {
 		r.space.mortal.Store(true)
 	}

@@ -11,7 +11,7 @@ import (
 
 // keepView starts to store the replica states of a view that was just committed. It waits for
 // them in three cases. With commit-to-device, a crash must not drop the writes that a new replica
-// has acknowledged. In the first view of a process, a strong namespace must store stateUnsynced
+// has acknowledged. In the first view of a process, a strong namespace must store statefile.Unsynced
 // before it takes a write, and a node without a file has no earlier view to fall back on.
 func (s *Space) keepView(first bool) {
 	switch {

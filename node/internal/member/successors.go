@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/lineage"
@@ -141,7 +142,7 @@ func (s *Space) storeSuccessorsLocked(stopping bool) error {
 	if string(b) == s.keeping.successors {
 		return nil
 	}
-	if err := writeChecked(s.cfg.Dir, s.successorsName(), successorsMagic, b); err != nil {
+	if err := statefile.Write(s.cfg.Dir, s.successorsName(), successorsMagic, b); err != nil {
 		return err
 	}
 	s.keeping.successors = string(b)
@@ -150,7 +151,7 @@ func (s *Space) storeSuccessorsLocked(stopping bool) error {
 
 // loadSuccessors reads the file that the previous process stored.
 func (s *Space) loadSuccessors() error {
-	b, err := readChecked(s.cfg.Dir, s.successorsName(), successorsMagic)
+	b, err := statefile.Read(s.cfg.Dir, s.successorsName(), successorsMagic)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

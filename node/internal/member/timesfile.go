@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/wallclock"
@@ -16,7 +17,9 @@ import (
 // The file node.times keeps the safe time and the absences for the next process: see
 // absence.Tracker.Encode.
 const (
-	timesFile  = "node.times"
+	// TimesFile names the file in Config.Dir that is written in the background. No request or view
+	// change waits for it.
+	TimesFile  = "node.times"
 	timesMagic = "HDRMTIM1"
 	// maxUnstoredTime is how long the file may stay unwritten within one view. It is well below
 	// the lag that would look like a rollback.
@@ -76,7 +79,7 @@ func (n *Node) storeTimes(now cluster.Instant) {
 	b := n.ctl.absences.core.Encode(floorMS)
 	n.host.Aside(func() {
 		defer w.busy.Store(false)
-		err := writeChecked(n.cfg.Dir, timesFile, timesMagic, b)
+		err := statefile.Write(n.cfg.Dir, TimesFile, timesMagic, b)
 		if err != nil && !w.failed.Load() {
 			n.log.Warn("cannot store the time; after a restart, this node may not know how long other nodes have been absent", "err", err)
 		}
@@ -91,14 +94,14 @@ func (n *Node) loadTimes(st *membership.State) {
 	*a = absence.New(n.id, n.cfg.MaxAbsence)
 	var storedMS int64
 	if n.cfg.Dir != nil && !st.View.Key.IsZero() {
-		b, err := readChecked(n.cfg.Dir, timesFile, timesMagic)
+		b, err := statefile.Read(n.cfg.Dir, TimesFile, timesMagic)
 		if err == nil {
 			storedMS, err = a.Decode(b)
 		}
 		if err == nil && !a.HasDataAges() {
 			// Release 0.4 wrote the file. If that was after a downgrade, the provenance files are outdated.
 			for _, s := range n.spaces {
-				s.provenance.add(partition.UnknownProvenance(st.View.Key.Counter))
+				s.provenance.Add(partition.UnknownProvenance(st.View.Key.Counter))
 			}
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -22,7 +22,7 @@ func (n *Node) report(members []cluster.Member) []byte {
 		x := partition.NamespaceReport{Name: s.cfg.Name, RF: s.cfg.RF, Fresh: s.cfg.Fresh,
 			Revive: s.reviveReported, Report: s.freeze(members), MaxRecord: uint32(s.cfg.MaxRecord), Shipped: len(s.ships) > 0}
 		x.Storing = s.cfg.Dir != nil
-		x.Provenance = s.provenance.current()
+		x.Provenance = s.provenance.Current()
 		s.votes.report(&x)
 		x.Truncation = s.reportTruncation()
 		x.Cutoffs = s.Eviction.report()

@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
+	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/internal/protocol/wallclock"
@@ -143,7 +144,7 @@ func (n *Node) SafeWallMS() int64 {
 
 // StoredSafeMS returns the safe time that an earlier process stored in dir, or zero.
 func StoredSafeMS(dir disk.Dir) int64 {
-	b, err := readChecked(dir, timesFile, timesMagic)
+	b, err := statefile.Read(dir, TimesFile, timesMagic)
 	if err != nil {
 		return 0 // loadTimes reports the error
 	}

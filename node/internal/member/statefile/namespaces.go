@@ -1,0 +1,73 @@
+package statefile
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"headroom/node/disk"
+	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/partition"
+)
+
+// The file namespacesFile holds Namespaces, encoded as partition.Settings.
+const (
+	namespacesFile  = "node.namespaces"
+	namespacesMagic = "HDRMNSP1"
+)
+
+// Namespaces is what a node remembers of the cluster's namespaces across a restart.
+type Namespaces struct {
+	Numbers  []string // the names, indexed by the number that clients use
+	Upgraded bool     // a View had no member of an older release
+
+	had    []string // namespaces that this node has or had, and that some member still has
+	stored string   // contents of the file
+}
+
+// Removed lists the namespaces that an earlier process of this node had and this one has not. own
+// are those of this process.
+func (k *Namespaces) Removed(own []string) []string {
+	return slices.DeleteFunc(slices.Clone(k.had), func(name string) bool { return slices.Contains(own, name) })
+}
+
+// ForgetRemoved forgets the namespaces of earlier processes.
+func (k *Namespaces) ForgetRemoved() { k.had = nil }
+
+// Commit records the namespaces of a View, and stores them if they have changed. dir may be nil.
+func (k *Namespaces) Commit(dir disk.Dir, m *viewplan.Cluster, own []string) error {
+	k.Numbers = m.Numbers
+	k.had = slices.DeleteFunc(k.Removed(own), func(name string) bool { return m.Spaces[name] == nil })
+	k.had = append(k.had, own...)
+	k.had = k.had[max(0, len(k.had)-partition.MaxNamespaces):]
+	k.Upgraded = k.Upgraded || !slices.ContainsFunc(m.Members, func(c viewplan.Member) bool { return c.Older })
+	b := (&partition.Settings{Numbers: k.Numbers, Removed: k.had}).Append(nil)
+	if dir == nil || !k.Upgraded || string(b) == k.stored {
+		return nil
+	}
+	if err := Write(dir, namespacesFile, namespacesMagic, b); err != nil {
+		return err
+	}
+	k.stored = string(b)
+	return nil
+}
+
+// Load reads the file that Commit stored, if there is one. dir may be nil.
+func (k *Namespaces) Load(dir disk.Dir) error {
+	if dir == nil {
+		return nil
+	}
+	b, err := Read(dir, namespacesFile, namespacesMagic)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s, err := partition.ParseSettings(b)
+	if err != nil {
+		return err
+	}
+	*k = Namespaces{Numbers: s.Numbers, had: s.Removed, Upgraded: true, stored: string(b)}
+	return nil
+}

@@ -1,0 +1,97 @@
+package statefile
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+	"sync/atomic"
+
+	"headroom/node/disk"
+	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/partition"
+)
+
+// The file NAME.provenance holds the namespace's partition.Provenance. It is stored before the
+// replica states, so that a revived replica is never found without it.
+const provenanceMagic = "HDRMPRV1"
+
+// Provenance is this node's partition.Provenance of a namespace. It is safe for concurrent use.
+type Provenance struct {
+	shared  atomic.Pointer[partition.Provenance] // as of the last commit or the start; may be nil
+	deleted atomic.Uint32                        // partition.Provenance.Deleted by this node's own writes
+
+	mu     sync.Mutex // guards stored, and serializes writes of the file
+	stored partition.Provenance
+}
+
+func provenanceName(namespace string) string { return namespace + ".provenance" }
+
+// NoteDelete records that a record was deleted, truncated or given a TTL in the given regime.
+func (p *Provenance) NoteDelete(regime uint32) {
+	for old := p.deleted.Load(); old < regime && !p.deleted.CompareAndSwap(old, regime); {
+		old = p.deleted.Load()
+	}
+}
+
+// Current returns a copy of the Provenance.
+func (p *Provenance) Current() *partition.Provenance {
+	x := &partition.Provenance{Deleted: uint64(p.deleted.Load())}
+	if shared := p.shared.Load(); shared != nil {
+		x.Add(shared)
+	}
+	return x
+}
+
+// Add extends the Provenance by o.
+func (p *Provenance) Add(o *partition.Provenance) {
+	x := p.Current()
+	x.Add(o)
+	p.shared.Store(x)
+}
+
+// Commit continues with the Provenance of a new view.
+func (p *Provenance) Commit(c *viewplan.Namespace) {
+	p.Add(c.Provenance)
+	for _, m := range c.Truncation.Marks.List() {
+		p.NoteDelete(m.Regime)
+	}
+}
+
+// Store writes the file if its contents have changed.
+func (p *Provenance) Store(dir disk.Dir, namespace string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	x := p.Current()
+	if *x == p.stored {
+		return nil
+	}
+	if err := Write(dir, provenanceName(namespace), provenanceMagic, x.Append(nil)); err != nil {
+		return err
+	}
+	p.stored = *x
+	return nil
+}
+
+// Load reads what the last process stored. r are the replica states of that process.
+func (p *Provenance) Load(dir disk.Dir, namespace string, r *partition.Report) error {
+	b, err := Read(dir, provenanceName(namespace), provenanceMagic)
+	if errors.Is(err, fs.ErrNotExist) {
+		var last uint64
+		for _, k := range &r.Copies {
+			last = max(last, k.Key.Counter)
+		}
+		p.Add(partition.UnknownProvenance(last))
+		return nil
+	}
+	var x *partition.Provenance
+	if err == nil {
+		x, err = partition.ParseProvenance(b)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: remove %s from the data directory, and start this node after the others", err, provenanceName(namespace))
+	}
+	p.stored = *x
+	p.shared.Store(x)
+	return nil
+}
