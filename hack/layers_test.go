@@ -110,7 +110,10 @@ var layers = map[string][]string{
 		"node/lineage", "node/partition", "node/record", "node/retention", "node/storage", "node/wire",
 	},
 	// parts of node/internal/member
-	"node/internal/member/framing":   {"node/cluster", "node/wire"},
+	"node/internal/member/framing": {"node/cluster", "node/wire"},
+	"node/internal/member/peers": {
+		"node/cluster", "node/internal/planted", "node/internal/protocol/heartbeat",
+	},
 	"node/internal/member/routing":   {"node/cluster", "node/record", "node/storage", "node/wire"},
 	"node/internal/member/statefile": {"node/disk", "node/internal/protocol/viewplan", "node/partition"},
 	"node/internal/member/stats":     {"node/cluster", "node/contention", "node/record"},

@@ -387,10 +387,10 @@ func (n *Node) Status() *Status {
 	if p := n.revocations.failure.Load(); p != nil {
 		s.RevocationError = *p
 	}
-	s.Excluded = n.core.Conflicts()
+	s.Excluded = n.core.Peers.Conflicts()
 	s.Rejected = n.statusRejected()
 	s.Hangs = n.statusHangs()
-	s.BlockedPeers = nodeNames(n.core.BlockedPeers())
+	s.BlockedPeers = nodeNames(n.core.Peers.Blocked())
 	s.Foreign = n.statusForeign()
 	s.AbsentS = n.statusAbsent()
 	v := n.View()

@@ -1,10 +1,8 @@
 package member
 
 import (
-	"maps"
 	"slices"
 
-	"headroom/node/cluster"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -36,12 +34,6 @@ func (n *Node) empty() bool {
 	})
 }
 
-// exclusion is a process that this node does not accept as a member.
-type exclusion struct {
-	inc cluster.Incarnation
-	why string
-}
-
 // admit reports whether this node may install a View. It is membership.Config.Admit.
 func (n *Node) admit(c *wire.Commit) bool {
 	if len(n.spaces) == 0 || n.ctl.ended {
@@ -59,9 +51,9 @@ func (n *Node) admit(c *wire.Commit) bool {
 			n.refuseToJoin(why)
 			return false
 		case !m.YieldsTo(j, self):
-			n.exclude(o, why)
+			n.Peers.Exclude(n.ctl.hb, n.host.Now(), o, why)
 		default:
-			n.noteRejection(o.Node, why)
+			n.Rejections.Add(n.host.Now(), o.Node, why)
 		}
 		ok = false
 	}
@@ -80,45 +72,4 @@ func (n *Node) refuseToJoin(why string) {
 	n.log.Error("configuration conflicts with the cluster's", "why", why)
 	n.Goodbye(n.host.Now())
 	n.host.Stop(text)
-}
-
-// exclude ignores the heartbeats of a process until it ends, so that no View includes both
-// it and this node.
-func (n *Node) exclude(o cluster.Member, why string) {
-	list := maps.Clone(n.exclusions())
-	if list == nil {
-		list = map[cluster.NodeID]exclusion{}
-	}
-	list[o.Node] = exclusion{o.Inc, why}
-	n.excluded.Store(&list)
-	n.ctl.hb.Exclude(n.host.Now(), o.Node, o.Inc)
-	n.log.Error("node excluded because of its configuration", "excluded", o.Node.String(), "why", why)
-}
-
-func (n *Node) exclusions() map[cluster.NodeID]exclusion {
-	if p := n.excluded.Load(); p != nil {
-		return *p
-	}
-	return nil
-}
-
-// expireExclusions forgets the excluded processes that heartbeat no longer lists as cut.
-func (n *Node) expireExclusions(cut []cluster.Member) {
-	if len(n.exclusions()) == 0 {
-		return
-	}
-	list := maps.Clone(n.exclusions())
-	maps.DeleteFunc(list, func(id cluster.NodeID, x exclusion) bool {
-		return !slices.ContainsFunc(cut, func(m cluster.Member) bool { return m.Node == id && m.Inc == x.inc })
-	})
-	n.excluded.Store(&list)
-}
-
-// Conflicts says, for each node that this one excludes, how their configurations conflict.
-func (n *Node) Conflicts() (list []string) {
-	all := n.exclusions()
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		list = append(list, all[id].why)
-	}
-	return list
 }

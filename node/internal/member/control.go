@@ -171,7 +171,9 @@ func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
 	}
 	n.renewLease()
 	n.noteLinks(now)
-	n.checkReach(now)
+	if n.view.Load() != nil { // the first View can take long if many nodes start at once
+		n.Peers.Check(n.ctl.hb, now)
+	}
 	n.votesStored()
 	n.answerTruncations(now)
 	return min(n.ctl.hb.Deadline(), n.ctl.ms.Deadline(), n.repeatSeal(now))

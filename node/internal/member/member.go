@@ -32,6 +32,7 @@ import (
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/peers"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/txn"
@@ -143,19 +144,20 @@ type Node struct {
 	ctl    control
 	spaces []*Space
 
-	clock      clockState
-	forwards   forwards
-	progress   progress
-	clients    clients
-	reach      reach
-	absent     absentees
-	rejections rejections
-	arrival    arrival
-	origin     nodeOrigin
+	// The Host may call those methods of these parts that are safe for concurrent use.
+	Peers      *peers.Filter
+	Rejections peers.Rejections
+
+	clock    clockState
+	forwards forwards
+	progress progress
+	clients  clients
+	absent   absentees
+	arrival  arrival
+	origin   nodeOrigin
 
 	view          atomic.Pointer[cluster.View]
 	numbering     atomic.Pointer[numbering] // nil before the first View
-	excluded      atomic.Pointer[map[cluster.NodeID]exclusion]
 	heard         atomic.Pointer[Heard]
 	lease         atomic.Int64 // the cluster.Instant until which this node may serve
 	ahead         atomic.Int64 // nanoseconds by which the wall clock was ahead of the monotonic one at the last Awake
@@ -178,6 +180,7 @@ func New(cfg Config) *Node {
 		cfg.Table = partition.NewTable
 	}
 	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
+	n.Peers = peers.NewFilter(n.host, n.log)
 	now, wall := n.host.Clocks()
 	n.clock.core = wallclock.New(now, wall/1e6)
 	n.clock.publish()

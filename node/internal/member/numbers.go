@@ -65,7 +65,7 @@ func (n *Node) installNumbers(m *viewplan.Cluster) {
 		next.spaces[at], _ = n.spaceOf(name) // nil if this node does not have it
 	}
 	n.numbering.Store(next)
-	n.forgetRejections(m.View)
+	n.Rejections.Forget(m.View)
 	n.arrival.note(m, m.View.Index(n.id))
 	if err := n.ctl.known.Commit(n.cfg.Dir, m, n.spaceNames()); err != nil {
 		n.log.Warn("cannot store the namespace numbers", "err", err)

@@ -437,7 +437,7 @@ func TestANamespaceThatWasCreatedAgainIgnoresTheEvictionsOfItsPredecessor(t *tes
 	m.run(3 * time.Second)
 	m.use(m.home)
 	m.checkRecords(sessions)
-	if len(m.home.nodes[0].proc.core.Conflicts()) == 0 {
+	if len(m.home.nodes[0].proc.core.Peers.Conflicts()) == 0 {
 		m.W.fail("no node is reported as excluded")
 	}
 	m.stopAll(m.away)

@@ -1,4 +1,4 @@
-package member
+package peers
 
 import (
 	"slices"
@@ -19,32 +19,29 @@ type Rejection struct {
 	at   cluster.Instant
 }
 
-// rejections holds the last Rejection of each node.
-type rejections struct {
+// Rejections holds the last Rejection of each node. It is safe for concurrent use.
+type Rejections struct {
 	mu   sync.Mutex // guards list
 	list []Rejection
 }
 
-// noteRejection records that another node stops because of a conflict with this one.
-func (n *Node) noteRejection(id cluster.NodeID, why string) {
-	r := &n.rejections
+// Add records that another node stops because of a conflict with this one.
+func (r *Rejections) Add(now cluster.Instant, id cluster.NodeID, why string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.list = slices.DeleteFunc(r.list, func(x Rejection) bool { return x.Node == id })
-	r.list = append(r.list[max(0, len(r.list)-cluster.MaxMembers+1):], Rejection{id, why, n.host.Now()})
+	r.list = append(r.list[max(0, len(r.list)-cluster.MaxMembers+1):], Rejection{id, why, now})
 }
 
-// forgetRejections removes the nodes that have joined v.
-func (n *Node) forgetRejections(v *cluster.View) {
-	r := &n.rejections
+// Forget removes the nodes that have joined v.
+func (r *Rejections) Forget(v *cluster.View) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.list = slices.DeleteFunc(r.list, func(x Rejection) bool { return v.Index(x.Node) >= 0 })
 }
 
-// Rejections returns the nodes that could not join within rejectionKept, and have not joined since.
-func (n *Node) Rejections() []Rejection {
-	r, now := &n.rejections, n.host.Now()
+// Recent returns the nodes that could not join within rejectionKept, and have not joined since.
+func (r *Rejections) Recent(now cluster.Instant) []Rejection {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(r.list), func(x Rejection) bool { return now.Sub(x.at) > rejectionKept })

@@ -1,0 +1,127 @@
+// Package peers tracks the nodes that send heartbeats but cannot be members together with this
+// node, because no connection to them succeeds or because their configuration conflicts. Package
+// identity handles the nodes of other clusters.
+//
+// Start reading at Filter.Check.
+package peers
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/heartbeat"
+)
+
+// Heartbeats are small datagrams, so they can pass where connections do not, as when a firewall drops
+// large packets. Writes and view changes would then wait forever. A node therefore cuts the link to
+// a peer that it cannot reach: it ignores the peer's heartbeats until new connections succeed.
+const (
+	// reachEvery is the time between two checks. After minMisses failed checks in a row, at least one
+	// whole attempt to connect has failed.
+	reachEvery = time.Second
+	minMisses  = 4
+	// Overload can also delay connections, and the view changes of a cut add to the load. Each cut
+	// therefore doubles the misses for the next cut of the same link, up to maxMisses. The doubling
+	// ends when the link has worked for cutRemembered.
+	maxMisses     = 32
+	cutRemembered = 5 * time.Minute
+)
+
+// Host is the part of member.Host that manages the connections with other nodes.
+type Host interface {
+	Reaches(peer cluster.NodeID) bool
+	Reconnect(peer cluster.NodeID)
+}
+
+// Filter makes the heartbeat core ignore the peers that no View may include together with this
+// node: those whose connections fail, and those whose configuration conflicts. Only the control
+// plane may call its methods, unless documented otherwise.
+type Filter struct {
+	host Host
+	log  *slog.Logger
+
+	blocked  atomic.Pointer[[]cluster.NodeID] // see Blocked
+	excluded atomic.Pointer[map[cluster.NodeID]exclusion]
+
+	nextCheck cluster.Instant
+	misses    map[cluster.NodeID]int // failed checks in a row
+	cuts      map[cluster.NodeID]recentCut
+}
+
+// NewFilter returns a Filter that ignores no peer.
+func NewFilter(host Host, log *slog.Logger) *Filter { return &Filter{host: host, log: log} }
+
+// recentCut is the backoff of a link that was cut.
+type recentCut struct {
+	misses  int             // failed checks needed for the next cut
+	lastCut cluster.Instant // the last check at which the link was cut
+}
+
+// Blocked returns the nodes whose link is cut because their heartbeats arrived but no connection
+// succeeded. It may be called from any goroutine.
+func (f *Filter) Blocked() []cluster.NodeID {
+	if p := f.blocked.Load(); p != nil {
+		return *p
+	}
+	return nil
+}
+
+// Check cuts the links to unreachable peers, and restores those that work again.
+func (f *Filter) Check(hb *heartbeat.Core, now cluster.Instant) {
+	if now < f.nextCheck {
+		return
+	}
+	f.nextCheck = now.Add(reachEvery)
+	f.restoreLinks(hb, now)
+	misses := map[cluster.NodeID]int{}
+	for _, p := range hb.Peers() {
+		id := p.Member.Node
+		if f.host.Reaches(id) || slices.Contains(f.Blocked(), id) {
+			continue
+		}
+		misses[id] = f.misses[id] + 1
+		needed := max(minMisses, f.cuts[id].misses)
+		if misses[id] >= min(needed*(1+hb.HealthScore()), maxMisses) && !planted.Is(planted.UnreachedIsMember) {
+			f.cutLink(hb, now, id, min(2*needed, maxMisses))
+		}
+	}
+	f.misses = misses
+}
+
+// cutLink cuts the link to a peer. The next cut will need nextMisses failed checks.
+func (f *Filter) cutLink(hb *heartbeat.Core, now cluster.Instant, peer cluster.NodeID, nextMisses int) {
+	f.log.Error("a node sends heartbeats but no connection succeeds, so the link counts as broken; "+
+		"check whether a firewall blocks connections, or the path MTU is below 1280 bytes", "peer", peer.String())
+	if f.cuts == nil {
+		f.cuts = map[cluster.NodeID]recentCut{}
+	}
+	f.cuts[peer] = recentCut{misses: nextMisses, lastCut: now}
+	hb.SetCut(now, peer, true)
+	f.host.Reconnect(peer) // an old connection that carries only small packets must not end the cut
+}
+
+// restoreLinks ends the cuts of reachable peers, and publishes the remaining ones.
+func (f *Filter) restoreLinks(hb *heartbeat.Core, now cluster.Instant) {
+	maps.DeleteFunc(f.cuts, func(_ cluster.NodeID, c recentCut) bool { return now.Sub(c.lastCut) > cutRemembered })
+	f.expireExclusions(hb.Cut())
+	var blocked []cluster.NodeID
+	for _, m := range hb.Cut() {
+		if _, excluded := f.exclusions()[m.Node]; excluded {
+			continue
+		}
+		if f.host.Reaches(m.Node) {
+			hb.SetCut(now, m.Node, false)
+			continue
+		}
+		blocked = append(blocked, m.Node)
+		if c, ok := f.cuts[m.Node]; ok {
+			f.cuts[m.Node] = recentCut{misses: c.misses, lastCut: now}
+		}
+	}
+	f.blocked.Store(&blocked)
+}
