@@ -10,9 +10,9 @@ import (
 	"headroom/node/internal/protocol/membership"
 )
 
-// cutOff lets node 1 be away for some time, in which half of the keys are
-// deleted elsewhere and their tombstones forgotten, and returns how many keys
-// are held anywhere after it has returned.
+// cutOff isolates node 1 for the given time, during which the other nodes remove half of the keys
+// without tombstones. It returns how many keys any node holds after node 1 has returned, and how many
+// replicas node 1 has dropped as too old.
 func cutOff(t *testing.T, away time.Duration) (held, forgotten int) {
 	d := NewData(Config{Nodes: 3, Seed: 1}, DataConfig{MaxAbsence: 5 * time.Second})
 	defer d.Close()
@@ -20,7 +20,7 @@ func cutOff(t *testing.T, away time.Duration) (held, forgotten int) {
 		t.Fatal(err)
 	}
 	c := d.NewClient(1)
-	_ = d.W.Run(200 * time.Millisecond) // an error shows at the next call
+	_ = d.W.Run(200 * time.Millisecond) // a later call returns any error
 	if err := d.Fill(c); err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func cutOff(t *testing.T, away time.Duration) (held, forgotten int) {
 		t.Fatal(err)
 	}
 	if v := d.W.Node(2).View(); len(v.Members) != 2 {
-		t.Fatalf("node2 holds %v", v)
+		t.Fatalf("node2 has view %v, want one without node1", v)
 	}
 	for i, k := range d.keys {
 		for _, id := range []cluster.NodeID{2, 3} {
@@ -58,29 +58,28 @@ func cutOff(t *testing.T, away time.Duration) (held, forgotten int) {
 	return held, int(d.W.Node(1).proc.spaces[0].Progress().Forgotten)
 }
 
-func TestAFullHistoryIsKnownAsSuch(t *testing.T) {
+func TestHistoryLengthMatchesPackagePartition(t *testing.T) {
 	if membership.HistoryLen != 32 {
-		t.Errorf("histories have %d Views: partition.historyFull must follow", membership.HistoryLen)
+		t.Errorf("membership.HistoryLen is %d: update partition.historyFull to match", membership.HistoryLen)
 	}
 }
 
-func TestANodeThatWasAwayForTooLongBringsNothingBack(t *testing.T) {
+func TestANodeAbsentForTooLongRestoresNoDeletedRecord(t *testing.T) {
 	held, forgotten := cutOff(t, 10*time.Second)
-	t.Logf("%d keys held, %d copies forgotten", held, forgotten)
+	t.Logf("%d keys held, %d replicas dropped", held, forgotten)
 	if held != 80 || forgotten < 5 {
-		t.Errorf("%d keys are held and %d copies forgotten, want the 80 that were not deleted, and those of node 1 that have records", held, forgotten)
+		t.Errorf("%d keys are held and %d replicas were dropped, want the 80 undeleted keys and node1's non-empty replicas dropped", held, forgotten)
 	}
-	// In time it brings what it has: that is what tombstones are kept for.
+	// After a short absence, node 1's records are merged. That is why tombstones must be kept.
 	held, forgotten = cutOff(t, 3*time.Second)
 	t.Logf("after a short absence %d keys held", held)
 	if held <= 80 || forgotten != 0 {
-		t.Errorf("after a short absence %d keys are held and %d copies forgotten, want more than 80 and none", held, forgotten)
+		t.Errorf("after a short absence, %d keys are held and %d replicas were dropped, want more than 80 and none", held, forgotten)
 	}
 }
 
-// absences lets one node at a time stand still, for less or for more than nodes
-// may be apart and still merge, while records are deleted and tombstones
-// removed for good when they are old enough: nothing deleted may come back.
+// absences pauses one node at a time, for less or more than MaxAbsence, while clients delete records and
+// old tombstones are removed. No deleted record may return.
 func absences(seed uint64, log func(string)) (*Data, int, error) {
 	const most = 6 * time.Second
 	r := rand.New(rand.NewPCG(seed, 11))
@@ -95,11 +94,11 @@ func absences(seed uint64, log func(string)) (*Data, int, error) {
 		c.Load = Load{Writes: 0.1, Deletes: 0.1, Pause: 100 * time.Millisecond}
 	}
 	faults := 0
-	for end := d.W.now.Add(2 * atLeast); d.W.now < end; faults++ {
+	for end := d.W.now.Add(2 * minRunTime); d.W.now < end; faults++ {
 		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
 		d.W.note(FaultPause)
 		n.Pause()
-		_ = d.W.Run(time.Duration(float64(most) / 8 * pow10(r.Float64()*1.3))) // to two and a half times as long
+		_ = d.W.Run(time.Duration(float64(most) / 8 * pow10(r.Float64()*1.3))) // up to 2.5 times MaxAbsence
 		n.Resume()
 		_ = d.W.Run(time.Second)
 		if err := d.Await("redundancy after the absence", 20*time.Second, d.Settled); err != nil {
@@ -110,13 +109,13 @@ func absences(seed uint64, log func(string)) (*Data, int, error) {
 		return d, faults, err
 	}
 	_ = d.W.Run(most + 4*time.Second) // replicas do not reap at the same moment
-	if err := d.conclude(); err != nil {
+	if err := d.stopAndCheck(); err != nil {
 		return d, faults, err
 	}
 	return d, faults, d.checkLinear()
 }
 
-func TestNothingDeletedComesBack(t *testing.T) {
+func TestDeletedRecordsStayDeletedAcrossPauses(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -135,7 +134,7 @@ func TestNothingDeletedComesBack(t *testing.T) {
 		})
 	}
 	if reaped < 200 || forgotten < 20 {
-		t.Errorf("%d records reaped and %d copies forgotten: this proves nothing", reaped, forgotten)
+		t.Errorf("proves nothing: only %d records were reaped and %d replicas dropped", reaped, forgotten)
 	}
-	t.Logf("%d records reaped, %d copies forgotten", reaped, forgotten)
+	t.Logf("%d records reaped, %d replicas dropped", reaped, forgotten)
 }

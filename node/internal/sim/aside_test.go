@@ -22,7 +22,7 @@ func (t *timeline) setAsideRecords() (count int64) {
 
 func (t *timeline) expectNothingSetAside() {
 	if count := t.setAsideRecords(); count > 0 {
-		t.W.fail("%d records are set aside without need", count)
+		t.W.fail("%d records are set aside, want none", count)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestTheOnlyCopyIsSetAsideAfterARevive(t *testing.T) {
 				l.startAll()
 				l.expectSetAside(missing)
 				if safe, _ := n[0].proc.core.SafeToStop(); safe {
-					l.W.fail("node1 may stop, although it has the only serving replicas")
+					l.W.fail("safe-to-stop allows node1 to stop, although it has the only serving replicas")
 				}
 				l.insert(durableSpace, 30, 0)
 				l.idle(2 * day)

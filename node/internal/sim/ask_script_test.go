@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// ask runs the script commands that only look, and one for the group:
+// query runs the script commands that only print state, and the one that controls multicast. It reports
+// whether f is one of them:
 //
 //	group ID… cut|heal   the multicast group does not reach these nodes
 //	links ID…   the broken links that these nodes report
-//	rounds      rounds that all nodes proposed, Views that were committed
-//	freeze      longest freeze of any node since the last time
-//	leases ID…  whether these nodes may answer now
-func ask(t *testing.T, w *World, f []string, log func(string)) bool {
+//	rounds      the number of rounds proposed and of views committed
+//	freeze      the longest freeze of any node since the previous freeze command
+//	leases ID…  whether these nodes hold a lease
+func query(t *testing.T, w *World, f []string, log func(string)) bool {
 	switch f[0] {
 	case "group":
 		for _, n := range nodesOf(t, w, f[1]) {

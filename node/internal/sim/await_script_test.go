@@ -14,18 +14,18 @@ var frameKinds = map[string][]wire.Kind{
 	"commit": {wire.KindCommit, wire.KindCommitPart}, "migrate": {wire.KindMigrate},
 }
 
-// await runs until a message of that kind has been handled by somebody:
-// a crash of its sender then falls into that phase.
+// await runs until any node has handled a message of the given kind. A crash of the sender then falls
+// into that phase of the protocol.
 func await(t *testing.T, w *World, kind string) {
 	t.Helper()
 	kinds := frameKinds[kind]
 	if kinds == nil {
-		t.Fatalf("await %q: no such message", kind)
+		t.Fatalf("await %q: unknown message kind", kind)
 	}
 	seen := false
 	w.OnFrame = func(k wire.Kind) { seen = seen || slices.Contains(kinds, k) }
 	defer func() { w.OnFrame = nil }()
 	if !w.RunUntil(w.Now().Add(10*time.Second), func() bool { return seen }) {
-		t.Errorf("no %s within 10 s: %s", kind, w.describe())
+		t.Errorf("no %s message was handled within 10 s: %s", kind, w.describe())
 	}
 }

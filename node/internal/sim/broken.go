@@ -32,10 +32,10 @@ func (s *space) deviceFailed(slot int, err error) {
 	case s.vol.dying != 0:
 		return
 	case !s.p.d.cfg.Breaks:
-		s.p.d.W.fail("node%d: a device is given up: %v", s.p.n.ID, err)
+		s.p.d.W.fail("node%d marked a device as failed, but no device fault was injected: %v", s.p.n.ID, err)
 		return
 	}
-	s.p.d.W.logf("node%d: device%d is given up: %v", s.p.n.ID, slot, err)
+	s.p.d.W.logf("node%d: device%d is marked failed: %v", s.p.n.ID, slot, err)
 	s.p.Post(func(cluster.Instant) { s.DeviceFailed(slot) })
 }
 
@@ -43,9 +43,9 @@ func (s *space) deviceFailed(slot int, err error) {
 func (s *space) recordDamaged(d record.Digest) {
 	pid := d.Partition()
 	if !s.p.d.cfg.Breaks {
-		s.p.d.W.fail("node%d: record %x is damaged", s.p.n.ID, d[:])
+		s.p.d.W.fail("node%d: record %x is corrupt, but no corruption was injected", s.p.n.ID, d[:])
 		return
 	}
-	s.p.d.W.logf("node%d: a record of partition %d is damaged", s.p.n.ID, pid)
+	s.p.d.W.logf("node%d: a record of partition %d is corrupt", s.p.n.ID, pid)
 	s.p.Post(func(cluster.Instant) { s.RecordDamaged(pid) })
 }

@@ -39,16 +39,16 @@ func (w *World) checkCommit(n *Node, m *wire.Commit) {
 		w.check.commits[m.View.Key] = m
 	} else if !cluster.SameMembers(first.View.Members, m.View.Members) ||
 		!slices.EqualFunc(first.Payloads, m.Payloads, bytes.Equal) {
-		w.fail("key %v stands for two Views: %v and %v", m.View.Key, &first.View, &m.View)
+		w.fail("view key %v was committed with two different member lists or reports: %v and %v", m.View.Key, &first.View, &m.View)
 	}
 	if n.frozen != m.View.Key {
-		w.fail("node%d froze for %v and adopts %v", n.ID, n.frozen, m.View.Key)
+		w.fail("node%d last accepted ballot %v, but committed view %v", n.ID, n.frozen, m.View.Key)
 	}
 	if !m.View.Has(n.ID, n.Inc) {
-		w.fail("node%d.%d adopts %v without it", n.ID, n.Inc, &m.View)
+		w.fail("node%d.%d committed view %v, of which it is not a member", n.ID, n.Inc, &m.View)
 	}
 	if n.newest.Counter >= m.View.Key.Counter {
-		w.fail("node%d goes back from %v to %v", n.ID, n.newest, m.View.Key)
+		w.fail("node%d: view counter did not increase: committed %v, then %v", n.ID, n.newest, m.View.Key)
 	}
 	n.newest = m.View.Key
 }
@@ -58,7 +58,7 @@ func (w *World) checkAll() {
 	for _, m := range w.Nodes {
 		if m.Serves() {
 			if v := m.View(); v.Key.Less(m.frozen) {
-				w.fail("node%d serves under %v although it has accepted %v", m.ID, v.Key, m.frozen)
+				w.fail("node%d serves in view %v after accepting the later ballot %v", m.ID, v.Key, m.frozen)
 			}
 			w.checkLease(m)
 		}
@@ -77,7 +77,7 @@ func (w *World) checkLease(m *Node) {
 			continue
 		}
 		if ov := o.View(); v.Key.Less(ov.Key) {
-			w.fail("node%d may serve under %v until %v while node%d holds %v", m.ID, v,
+			w.fail("lease outlived its view: node%d can serve in %v for another %v, but node%d has committed %v", m.ID, v,
 				m.Heartbeat.LeaseUntil(v).Sub(m.Now()), o.ID, ov)
 		}
 	}
@@ -87,7 +87,7 @@ func (w *World) checkLease(m *Node) {
 // fields of heartbeats from the same instant differ by a few nanoseconds.
 func (w *World) checkHeartbeat(n *Node, p *wire.Pulse) {
 	if v := n.View(); v != nil && v.Key.Less(n.frozen) && p.Sent > n.frozenAt.Add(time.Microsecond) && !p.Frozen {
-		w.fail("node%d grants a lease under %v although it has accepted %v", n.ID, p.View, n.frozen)
+		w.fail("node%d granted a lease in view %v after accepting the later ballot %v", n.ID, p.View, n.frozen)
 	}
 }
 

@@ -178,7 +178,7 @@ func (c *Client) routeFirst(x *call) {
 func (c *Client) offerReplicas(from cluster.NodeID, payload []byte) {
 	r := new(wire.Replicas)
 	if err := r.Parse(payload); err != nil {
-		c.d.W.fail("node%d: a list of replicas does not parse: %v", from, err)
+		c.d.W.fail("node%d sent an invalid replica list: %v", from, err)
 	}
 	c.atlas.OfferReplicas(from, r)
 	c.nearby = c.atlas.Nearby(c.ReadZone)

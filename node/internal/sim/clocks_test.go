@@ -172,7 +172,7 @@ func TestAColdStartOutvotesAWrongClock(t *testing.T) {
 					n[1].Start()
 					l.run(3 * time.Second)
 					if !n[0].Serves() || !n[1].Serves() || n[2].verdict().Serves() {
-						l.W.fail("verdicts %v, %v and %v: %s", n[0].verdict(), n[1].verdict(), n[2].verdict(), l.W.describe())
+						l.W.fail("clock verdicts are %v, %v and %v, want only node1 and node2 to serve: %s", n[0].verdict(), n[1].verdict(), n[2].verdict(), l.W.describe())
 					}
 					n[2].Wall = 0
 				})
@@ -199,7 +199,7 @@ func TestTwoNodesThatStartWithDifferentClocks(t *testing.T) {
 			l.restart(0, n...)
 			l.run(12 * time.Second)
 			if n[0].verdict().Serves() || !n[1].Serves() {
-				l.W.fail("verdicts %v and %v: %s", n[0].verdict(), n[1].verdict(), l.W.describe())
+				l.W.fail("clock verdicts are %v and %v, want only node2 to serve: %s", n[0].verdict(), n[1].verdict(), l.W.describe())
 			}
 			n[0].Wall = 0
 		})
@@ -238,7 +238,7 @@ func TestASingleNodeWithAWrongClock(t *testing.T) {
 	})
 }
 
-func TestANodeWhoseIncarnationWentBackIsHeardAgain(t *testing.T) {
+func TestANodeWhoseIncarnationDecreasedRejoins(t *testing.T) {
 	w := NewWorld(Config{Nodes: 3, Seed: 1})
 	w.Node(1).Inc = 1000 // as if derived from a clock that was ahead
 	w.Recover()
@@ -270,7 +270,7 @@ func wrongClocks(seed uint64, strong bool) (d *Data, withdrawn int, err error) {
 			n.Wall = off
 			n.Start()
 		} else {
-			for range 20 { // steps that pass for drift
+			for range 20 { // steps that are small enough to look like drift
 				n.Wall += off / off.Abs() * time.Second
 				_ = d.W.Run(1100 * time.Millisecond)
 				if !n.verdict().Serves() {
@@ -286,7 +286,7 @@ func wrongClocks(seed uint64, strong bool) (d *Data, withdrawn int, err error) {
 			return d, withdrawn, err
 		}
 	}
-	if err := d.conclude(); err != nil {
+	if err := d.stopAndCheck(); err != nil {
 		return d, withdrawn, err
 	}
 	return d, withdrawn, d.checkLinear()

@@ -77,7 +77,7 @@ func (c *nodeConn) reply(h wire.Header, m framing.Message) {
 
 // Close implements framing.Conn. It fails the run, because nodes never send invalid frames.
 func (c *nodeConn) Close(reason error) {
-	c.p.n.w.fail("node%d closes a connection of node%d: %v", c.p.n.ID, c.from.node, reason)
+	c.p.n.w.fail("node%d closed the connection from node%d because of a protocol error: %v", c.p.n.ID, c.from.node, reason)
 }
 
 // replyView returns the View in which the reply that is being sent was produced.
@@ -97,7 +97,7 @@ func (p *process) mapOf(m framing.Message) *wire.Map {
 	if m != p.pushed || p.pushedMap == nil {
 		x := &wire.Map{}
 		if err := x.Parse(m.Append(nil)); err != nil {
-			p.n.w.fail("node%d: a map does not parse: %v", p.n.ID, err)
+			p.n.w.fail("node%d sent an invalid partition map: %v", p.n.ID, err)
 		}
 		p.pushed, p.pushedMap = m, x
 	}

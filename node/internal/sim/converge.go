@@ -96,7 +96,8 @@ func (d *Data) checkAnswer(s *space, pid int) {
 		p := o.proc
 		w := p.view()
 		if v.Key.Less(w.Key) && w.Has(o.ID, p.inc) && p.core.Now().Lease > o.Now() && p.spaces[s.id].Routes.Serves(pid) {
-			d.W.fail("node%d answers for partition %d under %v while node%d serves it under %v", n.ID, pid, v, o.ID, w)
+			d.W.fail("stale replica: node%d responded for partition %d in view %v while node%d serves it in the later view %v",
+				n.ID, pid, v, o.ID, w)
 		}
 	}
 }
@@ -117,7 +118,7 @@ func (d *Data) checkMaster(space, pid int) {
 			continue
 		}
 		if first != nil && first.view().Key == n.proc.view().Key {
-			d.W.fail("partition %d is served by %v and %v under %v", pid, first.n.ID, n.ID, first.view())
+			d.W.fail("partition %d has two masters, %v and %v, in view %v", pid, first.n.ID, n.ID, first.view())
 		}
 		if first == nil {
 			first = n.proc
@@ -153,11 +154,11 @@ func (d *Data) checkCopies(index, pid int) {
 			first = s
 		}
 		if d.contentsHash(first, pid) != d.contentsHash(s, pid) {
-			d.W.fail("node%d and node%d hold different records under equal versions in partition %d: %s",
+			d.W.fail("replicas diverged: node%d and node%d have different record contents in partition %d: %s",
 				first.p.n.ID, n.ID, pid, d.difference(first, s, pid))
 		}
 		if d.versionsHash(first, pid) != d.versionsHash(s, pid) {
-			d.W.fail("node%d and node%d hold different copies of partition %d: %s",
+			d.W.fail("replicas diverged: node%d and node%d have different record versions in partition %d: %s",
 				first.p.n.ID, n.ID, pid, d.difference(first, s, pid))
 		}
 	}
@@ -203,11 +204,11 @@ func (d *Data) checkCopy(s *space, pid int) {
 	s.Copies(func(r *partition.Report) { k = r.Copies[pid] })
 	if !contains(s.part(pid).Replicas, s.self()) {
 		if !st.Empty() {
-			d.W.fail("node%d holds %d records of partition %d and is no replica under %v; its copy is %v",
+			d.W.fail("node%d holds %d records of partition %d, which is not assigned to it in view %v; its replica state is %v",
 				s.p.n.ID, st.Records+st.Tombstones, pid, v, k)
 		}
 	} else if k.State != lineage.Full || k.Key != v.Key {
-		d.W.fail("node%d's copy of partition %d is %v under %v, want full", s.p.n.ID, pid, k, v)
+		d.W.fail("node%d: the replica state of partition %d is %v in view %v, want Full in that view", s.p.n.ID, pid, k, v)
 	}
 }
 
@@ -276,7 +277,7 @@ func (d *Data) Stop() error {
 	if err := d.Await("every operation ends", limit, func() bool { return running() == 0 }); err != nil {
 		return err
 	}
-	return d.Await("no node has a request left", opTimeout+time.Second, func() bool {
+	return d.Await("no node has a request in flight", opTimeout+time.Second, func() bool {
 		for _, n := range d.W.Nodes {
 			if !n.Up || n.Paused {
 				continue
@@ -310,7 +311,7 @@ func (d *Data) readAll(c *Client, get func(k *key, done func())) error {
 		return err
 	}
 	if c.Failed != failed {
-		d.W.fail("%d of the last reads got no answer; %s", c.Failed-failed, d.W.describe())
+		d.W.fail("%d of the final reads failed; %s", c.Failed-failed, d.W.describe())
 	}
 	return d.W.Err
 }
@@ -329,7 +330,7 @@ func (d *Data) CheckLineage() error {
 		for _, y := range k.writes {
 			if y.acked && final.before(y) &&
 				(y.view == final.view || d.knowledge.known(d, k.space, k.slot, y.view)[final.view]) {
-				d.W.fail("key %d of partition %d ends as %v, though %v came after it on the same side",
+				d.W.fail("lost write: key %d of partition %d has the final value of %v, but %v was acknowledged later by a master that knew it",
 					k.index, k.pid(), final, y)
 			}
 		}

@@ -34,8 +34,8 @@ func (t *timeline) setClocks(off time.Duration, nodes ...*Node) {
 	}
 }
 
-// coldStart crashes all nodes and starts them after some downtime, the first wrong of them with
-// their clocks off by some time.
+// coldStart crashes all nodes and starts them after the given downtime. wrong is the number of nodes,
+// counted from the first, whose clocks are off by off.
 func (t *timeline) coldStart(down, off time.Duration, wrong int) {
 	for _, n := range t.W.Nodes[:wrong] {
 		n.Wall = off
@@ -230,7 +230,7 @@ func TestNodesFollowTheirClocksAfterASuspension(t *testing.T) {
 	}
 }
 
-func TestADeleteOfARecordThatAWrongClockHidesLasts(t *testing.T) {
+func TestADeletePersistsIfAWrongClockHidesItsRecord(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		onTimeline(t, nodes, func(l *timeline, n []*Node) {
 			hidden := l.insert(durableSpace, 20, day)

@@ -8,18 +8,18 @@ import (
 	"headroom/node/cluster"
 )
 
-// crowdedOnes are the scenarios in which the other nodes have no space for all copies of an
-// absent node, usually with a fill delay. Records keep their size, so no write may be
-// rejected for lack of space.
-var crowdedOnes = []scenario{
+// crowdedScenarios are the scenarios in which the other nodes have no space for all replicas of an
+// absent node, usually with a fill delay. Records keep their size, so no write may be rejected for lack
+// of space.
+var crowdedScenarios = []scenario{
 	{"crowded-absences", onData(crowdedAbsences)},
 	{"crowded-splits", onData(crowdedSplits)},
 	{"crowded-strong", onData(crowdedStrong)},
 }
 
-// The crowded scenarios have many small records rather than few large ones. An incomplete copy
-// takes writes until it can be declined, and those should fit between migrate.StandInLimit and
-// the stop-writes limit, as they do on a real node.
+// The crowded scenarios have many small records rather than few large ones. An incomplete replica
+// receives writes until it can be declined, and those should fit between migrate.StandInLimit and the
+// stop-writes limit, as they do on a real node.
 const (
 	crowdedKeys = 512
 	crowdedPad  = 5 << 10
@@ -56,9 +56,9 @@ func crowdedWorld(seed uint64, log func(string), strong, ledger bool) (*Data, *r
 	return d, r, nil
 }
 
-// declineWindow is how long after a View change writes may stop: an incomplete copy grows until
-// the copy states are stored and it can be declined. The backlog after a pause can fill the rest of
-// a node as small as these in that time.
+// declineWindow is how long after a view change writes may stop: an incomplete replica grows until the
+// replica states are stored and it can be declined. On nodes this small, the backlog after a pause can
+// fill the remaining space in that time.
 const declineWindow = 2 * keepGap
 
 // spaceWatch is the state of watchSpace.
@@ -82,8 +82,8 @@ func (d *Data) watchSpace(w *spaceWatch) {
 			d.W.fail("writes stopped although no record grew: node%d is at %.2f of its limit", s.p.n.ID, s.store.Fullness(0, 0))
 		}
 		p := s.Progress()
-		if p.NoSpace > 0 && d.W.Fired[FaultNoRoom] == 0 {
-			d.W.note(FaultNoRoom)
+		if p.NoSpace > 0 && d.W.Fired[FaultNoSpace] == 0 {
+			d.W.note(FaultNoSpace)
 		}
 		if p.Delayed > 0 && d.W.Fired[FaultFillDelay] == 0 {
 			d.W.note(FaultFillDelay)
@@ -92,11 +92,11 @@ func (d *Data) watchSpace(w *spaceWatch) {
 	d.W.After(50*time.Millisecond, func() { d.watchSpace(w) })
 }
 
-// crowdedRecovery allows for the pause between two attempts to get declined copies.
+// crowdedRecovery allows for the pause between two attempts to fill declined replicas.
 const crowdedRecovery = 80 * time.Second
 
-// absence takes a node away for up to 5 s, in order or by a crash. Meanwhile the partitions
-// are under-replicated, and another node may pause.
+// absence crashes, stops or quiesces a node for up to 5 s. Meanwhile the partitions are
+// under-replicated, and another node may pause.
 func (d *Data) absence(r *rand.Rand) {
 	w := d.W
 	n := w.Nodes[r.IntN(len(w.Nodes))]
@@ -118,7 +118,7 @@ func (d *Data) absence(r *rand.Rand) {
 		o.Pause()
 		_ = w.Run(time.Duration(r.Int64N(int64(2 * time.Second))))
 		o.Resume()
-		_ = d.Await("one View after the pause", 10*time.Second, w.OneView)
+		_ = d.Await("one view after the pause", 10*time.Second, w.OneView)
 	}
 	n.Start()
 	_ = w.Run(100 * time.Millisecond)
@@ -127,14 +127,14 @@ func (d *Data) absence(r *rand.Rand) {
 // crowdedRounds repeats a fault, each time after full redundancy is back, and runs the
 // final checks.
 func (d *Data) crowdedRounds(settled func() bool, fault func()) (faults int, err error) {
-	for end := d.W.now.Add(atLeast); d.W.now < end || d.W.fired() == 0; faults++ {
+	for end := d.W.now.Add(minRunTime); d.W.now < end || d.W.fired() == 0; faults++ {
 		fault()
-		_ = d.W.Run(500 * time.Millisecond) // an error shows below
+		_ = d.W.Run(500 * time.Millisecond) // a later call returns any error
 		if err := d.Await("redundancy after the fault", crowdedRecovery, settled); err != nil {
 			return faults, err
 		}
 	}
-	return faults, d.conclude()
+	return faults, d.stopAndCheck()
 }
 
 func crowdedAbsences(seed uint64, log func(string)) (*Data, int, error) {
@@ -183,7 +183,7 @@ func crowdedStrong(seed uint64, log func(string)) (*Data, int, error) {
 	}
 	plan := DefaultPlan
 	plan.Crash, plan.Restart, plan.Storm, plan.Leave, plan.Every = 0, 0, 0, 0, time.Second
-	faults, err := d.crowdedRounds(d.undivided, func() {
+	faults, err := d.crowdedRounds(d.settledWithAllVotes, func() {
 		d.W.recovered = false
 		if r.IntN(2) == 0 {
 			d.absence(r)
@@ -200,8 +200,8 @@ func crowdedStrong(seed uint64, log func(string)) (*Data, int, error) {
 	return d, faults, d.checkLinear()
 }
 
-// A node returns from a split with writes that only it has, and with no space to spare. It
-// may drop its incomplete copies only after the master has absorbed these writes.
+// A full node returns from a network partition with writes that no other node has. It may drop its
+// incomplete replicas only after the master has merged those writes.
 func TestAFullNodeKeepsWritesThatOnlyItHas(t *testing.T) {
 	d := NewData(Config{Nodes: 3, Seed: 1}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}, Keys: 256, Parts: 8,
 		Pad: 15 << 10, Rate: 2000, Active: 1})
@@ -233,9 +233,9 @@ func TestAFullNodeKeepsWritesThatOnlyItHas(t *testing.T) {
 		s.store.SetLimit(0)
 	})
 	if declined == 0 {
-		t.Error("no copy was declined")
+		t.Error("proves nothing: no replica was declined")
 	}
-	must(d.conclude())
+	must(d.stopAndCheck())
 	d.ledger.check()
 	must(d.W.Err)
 }

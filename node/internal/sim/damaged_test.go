@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// damagedAlone lets a node write records while all others stand still, and then damages
-// some of them on its devices. Who comes back has older versions, and must not answer with
-// them: such a record is unavailable until it is written again.
-func (d *Data) damagedAlone(n *Node, r *rand.Rand) {
+// corruptNewestVersions makes n write records while all other nodes are paused, and then corrupts some
+// of them on its devices. The returning nodes have older versions, which they must not serve: such a
+// record is unavailable until it is written again.
+func (d *Data) corruptNewestVersions(n *Node, r *rand.Rand) {
 	w, others := d.W, d.W.allBut(n)
 	w.note(FaultNewest)
-	_ = w.Run(opTimeout) // nothing is under way that could end on the others alone
+	_ = w.Run(opTimeout) // no write in flight may complete on the other nodes alone
 	for _, o := range others {
 		o.Pause()
-		d.apart(o, w.Net.Cut) // else it may answer for a side of its own when it comes back
+		d.forClientLinks(o, w.Net.Cut) // otherwise it may serve clients in a view of its own when it resumes
 		for _, c := range d.Clients {
 			if l := c.nodes[o.ID].link; l != nil {
 				l.lose()
@@ -37,7 +37,7 @@ func (d *Data) damagedAlone(n *Node, r *rand.Rand) {
 	for i := range d.cfg.Spaces {
 		d.mediaOf(n.ID, i).damage(100+r.IntN(400), r)
 	}
-	n.Start() // without the buffers that hid the damage
+	n.Start() // a restart empties the buffers that hide the corruption
 	if d.Await("the node serves alone again", 20*time.Second, alone) != nil {
 		return
 	}
@@ -51,21 +51,21 @@ func (d *Data) damagedAlone(n *Node, r *rand.Rand) {
 		return
 	}
 	for _, o := range others {
-		d.apart(o, w.Net.Heal)
+		d.forClientLinks(o, w.Net.Heal)
 	}
 	d.scrub(n)
-	if d.Await("redundancy when all damage is known", 20*time.Second, d.repaired) != nil {
+	if d.Await("redundancy after all corruption is detected", 20*time.Second, d.repaired) != nil {
 		return
 	}
 	lost := slices.DeleteFunc(slices.Clone(mine), func(k *key) bool { m, _ := d.masterMeta(k); return !m.Unreadable })
-	w.logf("%d of %d records are damaged for good", len(lost), len(mine))
+	w.logf("%d of %d records are corrupt on all replicas", len(lost), len(mine))
 	d.readEach(mine) // an older version shows as a stale read
-	d.scanPast(lost)
+	d.checkScansReportCorrupt(lost)
 	_ = d.doAll(d.Clients[0], opPut, lost)
 }
 
-// scanPast scans everything, and demands to be told of the damaged keys and no others.
-func (d *Data) scanPast(damaged []*key) {
+// checkScansReportCorrupt scans all partitions. The scans must report exactly the given keys as corrupt.
+func (d *Data) checkScansReportCorrupt(damaged []*key) {
 	told, left := map[*key]bool{}, 0
 	for space := range d.cfg.Spaces {
 		for slot := range d.pids {
@@ -83,19 +83,19 @@ func (d *Data) scanPast(damaged []*key) {
 		return
 	}
 	for _, k := range damaged {
-		m, _ := d.masterMeta(k) // others may have written it since, or it has expired
+		m, _ := d.masterMeta(k) // a client may have rewritten the record, or it may have expired
 		if !told[k] && m.Unreadable && m.Live(uint32(d.server(k.space, k.pid()).p.core.Now().WallMS/1000)) {
-			d.W.fail("no scan tells that key %d is damaged", k.index)
+			d.W.fail("no scan reported key %d as corrupt", k.index)
 		}
 		delete(told, k)
 	}
 	if len(told) > 0 {
-		d.W.fail("scans tell of %d damaged keys that can be read", len(told))
+		d.W.fail("scans reported %d readable keys as corrupt", len(told))
 	}
 }
 
-// onlyNewestDamaged is one such fault on a cluster of three.
-func onlyNewestDamaged(seed uint64) error {
+// newestVersionsCorrupt runs corruptNewestVersions once on a cluster of three nodes.
+func newestVersionsCorrupt(seed uint64) error {
 	r := rand.New(rand.NewPCG(seed, 5))
 	space := SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 32, WriteBlock: 4096, Latency: 100 * time.Microsecond}}
 	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 64, Parts: 8, Breaks: true, Spaces: []SpaceConfig{space}})
@@ -109,11 +109,11 @@ func onlyNewestDamaged(seed uint64) error {
 	if err := d.Await("redundancy", 20*time.Second, d.Settled); err != nil {
 		return err
 	}
-	d.damagedAlone(d.W.Nodes[r.IntN(3)], r)
-	return d.judgeActs()
+	d.corruptNewestVersions(d.W.Nodes[r.IntN(3)], r)
+	return d.stopAndCheckOperations()
 }
 
-// readEach reads keys once, and takes no answer for an answer.
+// readEach reads each key once. A read may fail.
 func (d *Data) readEach(keys []*key) {
 	left := len(keys)
 	for _, k := range keys {

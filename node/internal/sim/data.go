@@ -185,7 +185,7 @@ func (d *Data) Await(what string, limit time.Duration, ok func() bool) error {
 	end := w.now.Add(limit)
 	for w.Err == nil && !ok() {
 		if w.now >= end {
-			w.fail("not within %v: %s; %s", limit, what, d.W.describe())
+			w.fail("timed out after %v waiting for: %s; %s", limit, what, d.W.describe())
 			break
 		}
 		_ = w.Run(10 * time.Millisecond) // an error is in w.Err

@@ -6,8 +6,8 @@ import (
 	"headroom/node/partition"
 )
 
-// owners prints who masters and who holds how many of all partitions, and how
-// many partitions have two copies in one rack.
+// owners prints the number of masters and replicas on each node, and how many partitions have two
+// replicas in one rack.
 func (s *dataScript) owners() {
 	for _, n := range s.d.W.Nodes {
 		if !n.Up {

@@ -12,19 +12,18 @@ import (
 	"headroom/node/cluster"
 )
 
-// TestDataScripts runs testdata/data/*.txt, in the form of TestScripts, on
-// clusters with the data plane and two clients. What they print holds no
-// times, so that it changes only with what happens.
+// TestDataScripts runs testdata/data/*.txt, in the format of TestScripts, on clusters with the data
+// plane and two clients. The output contains no times, so it changes only when behavior does.
 //
 //	data N [rf=R] [seed=S] [rate=RECORDS/s] [racks=R,R…]   start of every script; all nodes start and all keys are written
 //	load WRITES PAUSE                     share of puts, mean pause of each of 16 workers
 //	start|crash|pause|resume|leave ID…    leave waits until the node is down
 //	split A,B C,D, heal all, slow DELAY ID…
 //	run DURATION, settle DURATION         settle: until redundancy is complete
-//	handed-over ID DURATION               until a quiesced node masters nothing and no copy is to be made
-//	revive ID, kept ID                    give up missing data; what is unavailable, and how many keys are served
-//	owners                                masters and copies of each member, and racks that a partition's copies share
-//	failed                                operations that failed since the last time
+//	handed-over ID DURATION               until a quiesced node is master of nothing and no replica is left to fill
+//	revive ID, kept ID                    accept the loss of data; print the unavailable partitions and served keys
+//	owners                                masters and replicas per member, and partitions with two replicas in a rack
+//	failed                                operations that failed since the previous failed command
 //	stop, check                           the end of every script
 func TestDataScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/data/*.txt")
@@ -43,7 +42,7 @@ func TestDataScripts(t *testing.T) {
 					t.Fatal(err)
 				}
 			} else if got != string(in) && goldenCounts {
-				t.Errorf("%s prints something else; read the diff after go test ./node/internal/sim -run TestDataScripts -rewrite\ngot:\n%s", f, got)
+				t.Errorf("the output of %s has changed; review the diff after go test ./node/internal/sim -run TestDataScripts -rewrite\ngot:\n%s", f, got)
 			}
 		})
 	}
@@ -112,7 +111,7 @@ func newDataScript(t *testing.T, args []string, log func(string, ...any)) *dataS
 	}
 	s.d.NewClient(8)
 	s.d.NewClient(8)
-	_ = s.d.W.Run(200 * time.Millisecond) // an error shows at the next command
+	_ = s.d.W.Run(200 * time.Millisecond) // a later call returns any error
 	if err := s.d.Fill(s.d.Clients[0]); err != nil {
 		t.Fatal(err)
 	}
@@ -161,13 +160,13 @@ func (s *dataScript) command(f []string) {
 	}
 }
 
-// check judges the end: every error shows in the World.
+// check runs the final checks. Errors are recorded in World.Err.
 func (s *dataScript) check() {
 	d := s.d
 	if d.CheckCopies() == nil && d.CheckLineage() == nil && d.ReadAll(d.Clients[0]) == nil {
 		s.log("copies are equal, every key is read; conflicts counted: %v", d.Conflicts() > 0)
 	}
 	if d.Stats.Acked < 500 || d.Stats.Reads < 500 {
-		s.t.Errorf("the script proves nothing: %+v", d.Stats)
+		s.t.Errorf("proves nothing: the script ran too few operations: %+v", d.Stats)
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// dataWorld draws a cluster of three to nine nodes.
+// dataWorld returns a random cluster of three to nine nodes.
 func dataWorld(seed uint64, log func(string)) (*Data, *rand.Rand) {
 	return dataWorldOn(seed, log, func(*rand.Rand, *SpaceConfig) {})
 }
 
-// dataWorldOn is dataWorld with something more drawn for each namespace.
+// dataWorldOn is like dataWorld, but calls more to randomize each namespace further.
 func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *SpaceConfig)) (*Data, *rand.Rand) {
 	r := rand.New(rand.NewPCG(seed, 3))
 	net := NetConfig{Refuse: r.IntN(2) == 0}
@@ -36,7 +36,7 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Space
 		dc.Window = 1 << (8 + r.IntN(10))
 	}
 	dc.Skew = []time.Duration{0, 200 * time.Millisecond, 3 * time.Second, 20 * time.Second}[r.IntN(4)]
-	if r.IntN(4) == 0 { // more than a batch of migration
+	if r.IntN(4) == 0 { // a partition needs more than one migration batch
 		dc.Parts, dc.Keys = 2, 300
 	}
 	if r.IntN(2) == 0 {
@@ -89,23 +89,22 @@ func beginLoad(d *Data, r *rand.Rand) error {
 	for _, c := range d.Clients {
 		pause := time.Duration(60+r.IntN(200)) * time.Millisecond
 		if r.IntN(8) == 0 {
-			pause /= 20 // a tenth of the seeds is busy: queues and batches fill
+			pause /= 20 // a busy client, so that queues and batches fill
 		}
 		c.Load = Load{Writes: 0.2 + 0.5*r.Float64(), Deletes: 0.05, Pause: pause}
 	}
 	return nil
 }
 
-// singleFaults lets one node at a time crash, pause or leave, each time after
-// the cluster has its full redundancy again: then no acknowledged write may be
-// lost and no read be stale.
+// singleFaults crashes, pauses or stops one node at a time, and waits for full redundancy before each
+// fault. No acknowledged write may be lost, and no read may be stale.
 func singleFaults(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorld(seed, log)
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	faults := 0
-	for end := d.W.now.Add(atLeast); d.W.now < end; {
+	for end := d.W.now.Add(minRunTime); d.W.now < end; {
 		_ = d.W.Run(time.Duration(r.Int64N(int64(2 * time.Second))))
 		if err := d.Await("redundancy after the fault", 20*time.Second, d.Settled); err != nil {
 			return d, faults, err
@@ -113,23 +112,23 @@ func singleFaults(seed uint64, log func(string)) (*Data, int, error) {
 		d.singleFault(r)
 		faults++
 	}
-	if err := d.Await("redundancy in the end", 20*time.Second, d.Settled); err != nil {
+	if err := d.Await("redundancy at the end", 20*time.Second, d.Settled); err != nil {
 		return d, faults, err
 	}
-	if err := d.conclude(); err != nil {
+	if err := d.stopAndCheck(); err != nil {
 		return d, faults, err
 	}
 	return d, faults, d.checkLinear()
 }
 
-// singleFault does one fault to one node and undoes it.
+// singleFault injects one fault into one node, and ends it.
 func (d *Data) singleFault(r *rand.Rand) {
 	w := d.W
 	n := w.Nodes[r.IntN(len(w.Nodes))]
 	last := time.Duration(float64(5*time.Millisecond) * pow10(r.Float64()*3))
 	x := r.IntN(16)
 	if d.cfg.ReapEvery > 0 && x/2 == 6 {
-		x = 0 // a process that starts with a wrong clock lets records expire by it: what is promised of them rests on clocks
+		x = 0 // no clock jump, because the guarantees for expiring records assume correct clocks
 	}
 	switch {
 	case x < 4:
@@ -162,8 +161,7 @@ func (d *Data) singleFault(r *rand.Rand) {
 	}
 }
 
-// leaveAndReturn lets a node leave and come back some time later: no operation
-// may fail because of that.
+// leaveAndReturn stops a node gracefully and starts it again later. That must not fail any operation.
 func (d *Data) leaveAndReturn(n *Node, last time.Duration) {
 	d.W.note(FaultLeave)
 	d.noLateReads = true
@@ -172,7 +170,7 @@ func (d *Data) leaveAndReturn(n *Node, last time.Duration) {
 		d.widenPaths()
 	}
 	if d.Clients[0].Load.Mix != nil || d.cfg.Spaces[0].Devices > 0 {
-		_ = d.W.Run(opTimeout) // what an earlier fault has left in doubt, or a read that is late, ends as such
+		_ = d.W.Run(opTimeout) // wait out in-doubt writes and late reads from earlier faults
 	}
 	failed := d.failed()
 	d.Leave(n, 10*time.Second)
@@ -182,11 +180,11 @@ func (d *Data) leaveAndReturn(n *Node, last time.Duration) {
 	_ = d.W.Run(last / 4)
 	n.Start()
 	if d.Await("redundancy after a node left and came back", 20*time.Second, d.Settled) == nil && d.failed() != failed {
-		d.W.fail("%d operations failed because node%d left", d.failed()-failed, n.ID)
+		d.W.fail("%d operations failed during the graceful restart of node%d, want none", d.failed()-failed, n.ID)
 	}
 }
 
-// failed is how many operations ended neither OK nor not found.
+// failed returns the number of operations whose result was neither OK nor not found.
 func (d *Data) failed() (sum int) {
 	for _, c := range d.Clients {
 		sum += c.Failed
@@ -194,12 +192,12 @@ func (d *Data) failed() (sum int) {
 	return sum
 }
 
-// conclude ends the load and looks at everything that must hold then.
-func (d *Data) conclude() error {
+// stopAndCheck ends the load, waits for full redundancy and runs the final checks.
+func (d *Data) stopAndCheck() error {
 	if err := d.Stop(); err != nil {
 		return err
 	}
-	if err := d.Await("redundancy in the end", 20*time.Second, d.Settled); err != nil {
+	if err := d.Await("redundancy at the end", 20*time.Second, d.Settled); err != nil {
 		return err
 	}
 	if err := d.CheckCopies(); err != nil {
@@ -214,9 +212,8 @@ func (d *Data) conclude() error {
 	return d.ReadAll(d.Clients[0])
 }
 
-// pauses lets processes stand still at any time, a minority of them at once:
-// the others go on in one View, so nothing may be lost and no read be stale,
-// whatever is unavailable meanwhile.
+// pauses pauses a minority of the nodes at random times. The others continue in one view, so no write
+// may be lost and no read may be stale, although partitions may be unavailable.
 func pauses(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorld(seed, log)
 	if err := beginLoad(d, r); err != nil {
@@ -224,7 +221,7 @@ func pauses(seed uint64, log func(string)) (*Data, int, error) {
 	}
 	faults := 0
 	every := time.Duration(200+r.IntN(3000)) * time.Millisecond
-	for end := d.W.now.Add(atLeast); d.W.now < end; faults++ {
+	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
 		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
 		last := time.Duration(float64(20*time.Millisecond) * pow10(r.Float64()*2.5))
 		if d.paused() < (len(d.W.Nodes)-1)/2 {
@@ -240,7 +237,7 @@ func pauses(seed uint64, log func(string)) (*Data, int, error) {
 	if err := d.Await("redundancy after the pauses", 20*time.Second, d.Settled); err != nil {
 		return d, faults, err
 	}
-	if err := d.conclude(); err != nil {
+	if err := d.stopAndCheck(); err != nil {
 		return d, faults, err
 	}
 	return d, faults, d.checkLinear()

@@ -7,10 +7,9 @@ import (
 	"headroom/node/record"
 )
 
-// splits lets links fail and processes pause in any way at any time, then
-// ends that: nothing may answer not found meanwhile, and in the end all
-// copies are equal and every write that was acknowledged is there, unless
-// another side of a split wrote the record, too: then it is counted.
+// splits cuts links and pauses nodes at random, and then ends the faults. No read may wrongly return not
+// found. At the end, all replicas must be identical, and every acknowledged write must survive, unless
+// it lost a conflict with another side of a network partition and was counted.
 func splits(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorld(seed, log)
 	d.ledger = newLedger(d)
@@ -20,9 +19,9 @@ func splits(seed uint64, log func(string)) (*Data, int, error) {
 	d.OneSided = true
 	plan := Plan{Pause: 2, OneWay: 2, Isolate: 2, Flap: 1, Split: 2, Bridge: 1, Ring: 1, Clog: 2, Slow: 1, Jump: 1,
 		Every: time.Duration(800+r.IntN(4000)) * time.Millisecond}
-	d.W.Schedule(plan, atLeast)
+	d.W.Schedule(plan, minRunTime)
 	faults := 0
-	for end := d.W.now.Add(atLeast); d.W.now < end; faults++ {
+	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
 		a, b := d.W.halves()
 		last := time.Duration(float64(20*time.Millisecond) * pow10(r.Float64()*2.5))
 		d.W.noteSplit(a, b)
@@ -35,15 +34,14 @@ func splits(seed uint64, log func(string)) (*Data, int, error) {
 	if err := d.Await("redundancy after the faults", 20*time.Second, d.Settled); err != nil {
 		return d, faults, err
 	}
-	if err := d.conclude(); err != nil {
+	if err := d.stopAndCheck(); err != nil {
 		return d, faults, err
 	}
 	d.ledger.check()
 	return d, faults, d.W.Err
 }
 
-// split cuts all links between a and b for a while, and each client from one
-// of them.
+// split cuts all links between a and b for the given time, and cuts each client off from one side.
 func (d *Data) split(a, b []*Node, last time.Duration) {
 	d.W.cutFor(last, a, b, true)
 	for i, c := range d.Clients {
@@ -58,15 +56,15 @@ func (d *Data) split(a, b []*Node, last time.Duration) {
 	}
 }
 
-// oneSplit splits a cluster once, both sides write, and then merges it: every
-// version that the merge discards is counted, and the right one survives.
+// oneSplit partitions the network once, writes on both sides, and heals it. The right version of each
+// record must survive, and every discarded version must be counted.
 func oneSplit(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorld(seed, log)
 	d.ledger = newLedger(d)
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
-	_ = d.W.Run(time.Duration(r.Int64N(int64(15 * time.Second)))) // an error shows below
+	_ = d.W.Run(time.Duration(r.Int64N(int64(15 * time.Second)))) // a later call returns any error
 	if err := d.Await("redundancy before the split", 10*time.Second, d.Settled); err != nil {
 		return d, 0, err
 	}
@@ -80,36 +78,35 @@ func oneSplit(seed uint64, log func(string)) (*Data, int, error) {
 	if err := d.Stop(); err != nil {
 		return d, 1, err
 	}
-	want := d.rivals(parted)
+	want := d.countConflicts(parted)
 	d.W.Net.HealAll()
-	if err := d.Await("one View after the split", 5*time.Second, d.W.OneView); err != nil {
+	if err := d.Await("one view after the split", 5*time.Second, d.W.OneView); err != nil {
 		return d, 1, err
 	}
-	d.elect(parted)
+	d.expectMergeWinners(parted)
 	for _, c := range d.Clients {
 		c.Load = load
 	}
 	if err := d.Await("redundancy after the split", 20*time.Second, d.Settled); err != nil {
 		return d, 1, err
 	}
-	// Migration and requests meet the same versions; see lineage.Discarded.
+	// Migrations and requests may find the same conflict, which counts once; see lineage.Discarded.
 	got := d.Conflicts()
 	if got != want {
-		d.W.fail("%d discarded versions are counted, want %d", got, want)
+		d.W.fail("%d conflicts were counted, want %d", got, want)
 	}
-	_ = d.W.Run(max(0, atLeast-d.W.now.Sub(0))) // an error shows below
-	if err := d.conclude(); err != nil {
+	_ = d.W.Run(max(0, minRunTime-d.W.now.Sub(0))) // a later call returns any error
+	if err := d.stopAndCheck(); err != nil {
 		return d, int(1 + want), err
 	}
 	d.ledger.check()
 	return d, int(1 + want), d.W.Err
 }
 
-// elect makes what must survive the merge of a split the write of each key
-// that was acknowledged last: of versions written after the View with counter
-// parted the one with the latest stamp, else the newest. From now on all nodes
-// share a View, and every read must return it or something later.
-func (d *Data) elect(parted uint64) {
+// expectMergeWinners records the version of each key that must survive a merge as its last acknowledged
+// write. Among versions written after the view with the counter parted, the latest stamp wins. Otherwise
+// the newest version does. Every later read must return the winner or a later write.
+func (d *Data) expectMergeWinners(parted uint64) {
 	d.OneSided = false
 	for _, k := range d.keys {
 		var best record.Meta
@@ -124,13 +121,13 @@ func (d *Data) elect(parted uint64) {
 				winner = k.find(writeID(b))
 			}
 		}
-		if winner == nil { // a delete; which of them does not matter
+		if winner == nil { // a delete has won; it does not matter which one
 			winner = &write{absent: true, id: 1 << 60}
 			k.writes = append(k.writes, winner)
 		}
 		winner.start, winner.end, winner.acked, winner.notApplied = d.W.now, d.W.now, true, false
 	}
-	_ = d.W.Run(time.Microsecond) // what is read from now on begins after that
+	_ = d.W.Run(time.Microsecond) // later reads start strictly after the winners
 }
 
 func wins(a, b record.Version, parted uint64) bool {
@@ -140,10 +137,10 @@ func wins(a, b record.Version, parted uint64) bool {
 	return a.Newer(b)
 }
 
-// rivals counts the versions that a merge has to discard: for each key the
-// different ones that masters of different Views wrote after the View with
-// counter parted, but one.
-func (d *Data) rivals(parted uint64) (sum uint64) {
+// countConflicts returns the number of versions that a merge must discard. For each key, those are all
+// but one of the distinct versions that the masters of different views wrote after the view with the
+// counter parted.
+func (d *Data) countConflicts(parted uint64) (sum uint64) {
 	for _, k := range d.keys {
 		versions := map[record.Version]bool{}
 		seen := map[cluster.ViewKey]bool{}

@@ -137,7 +137,7 @@ func (s *space) openStore() {
 	}
 	store, err := storage.Open(c)
 	if err != nil {
-		s.p.d.W.fail("node%d: %s does not open: %v", s.p.n.ID, spaceName(s.id), err)
+		s.p.d.W.fail("node%d cannot open the storage engine of %s: %v", s.p.n.ID, spaceName(s.id), err)
 		store, _ = storage.Open(storage.Config{}) // always opens; the run has failed
 		s.vol = nil
 	}
@@ -160,7 +160,7 @@ func (s *space) checkRecovery() {
 	// large records. The engine cannot tell that from corruption, and compares the replicas to be safe.
 	ambiguous := s.p.d.cfg.Pad > largeRecord && !rec.Clean
 	if rec.Corrupt > rec.MaybeTorn && !s.p.d.cfg.Breaks && !ambiguous {
-		w.fail("node%d: a crash is taken for damage: %+v", s.p.n.ID, rec)
+		w.fail("node%d: recovery reported corruption after a mere crash: %+v", s.p.n.ID, rec)
 	}
 	w.record("recovery", uint64(s.p.n.ID), uint64(rec.Records), uint64(rec.Torn), uint64(len(rec.LostPartitions)))
 	w.logf("node%d finds %d records, clean %v, torn %d, lost partitions %d",
@@ -212,7 +212,7 @@ func (s *space) work(now cluster.Instant) {
 // call tries again.
 func (s *space) storeChanged() {
 	if err := s.StoreCopies(); err != nil && s.vol.refused == 0 {
-		s.p.d.W.fail("node%d: copy states not stored: %v", s.p.n.ID, err)
+		s.p.d.W.fail("node%d cannot store its replica states: %v", s.p.n.ID, err)
 	}
 }
 
@@ -225,7 +225,7 @@ func (s *space) leave() {
 	}
 	s.vol.shut = true
 	if err := s.Shut(); err != nil {
-		s.p.d.W.fail("node%d: not closed properly: %v", s.p.n.ID, err)
+		s.p.d.W.fail("node%d: graceful shutdown of the storage engine failed: %v", s.p.n.ID, err)
 	}
 	s.reopen(func() bool { return true })
 }

@@ -11,18 +11,17 @@ import (
 	"headroom/node/storage"
 )
 
-// disks lets nodes with devices crash, one at a time and each time after the
-// cluster has its full redundancy again, find their disk wiped, or an old copy
-// of it put back: nothing acknowledged may be lost and no read be stale. If
-// writes are acknowledged when they are synced, the power of all fails, too.
+// disks crashes one node with devices at a time, and waits for full redundancy before each fault. The
+// node may restart with a wiped disk or an old image of its disk. No acknowledged write may be lost, and
+// no read may be stale. With commit-to-device, all nodes also lose power at once.
 func disks(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := diskWorld(seed, log)
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	faults, cuts := 0, 0
-	var backup saved
-	for end := d.W.now.Add(atLeast); d.W.now < end; faults++ {
+	var backup diskImage
+	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
 		_ = d.W.Run(time.Duration(r.Int64N(int64(4 * time.Second))))
 		if err := d.Await("redundancy after the fault", 20*time.Second, d.Settled); err != nil {
 			return d, faults, err
@@ -34,19 +33,19 @@ func disks(seed uint64, log func(string)) (*Data, int, error) {
 		}
 		d.diskFault(r, &backup)
 	}
-	if err := d.Await("redundancy in the end", 20*time.Second, d.Settled); err != nil {
+	if err := d.Await("redundancy at the end", 20*time.Second, d.Settled); err != nil {
 		return d, faults, err
 	}
-	if err := d.conclude(); err != nil {
+	if err := d.stopAndCheck(); err != nil {
 		return d, faults, err
 	}
-	if d.durable() { // all there is in the end is on the devices
+	if d.durable() { // the final state must be on the devices
 		d.powerCut(r)
-		if err := d.conclude(); err != nil {
+		if err := d.stopAndCheck(); err != nil {
 			return d, faults, err
 		}
 	}
-	if cuts > 0 { // a read may have seen what was not acknowledged and did not last
+	if cuts > 0 { // a read may have returned an unacknowledged write that the power cut lost
 		return d, faults, d.W.Err
 	}
 	return d, faults, d.checkLinear()
@@ -60,7 +59,7 @@ func diskWorld(seed uint64, log func(string)) (*Data, *rand.Rand) {
 	})
 }
 
-// durable reports whether all namespaces acknowledge what is synced.
+// durable reports whether all namespaces use commit-to-device.
 func (d *Data) durable() bool {
 	for i := range d.cfg.Spaces {
 		if !d.cfg.Spaces[i].CommitToDevice {
@@ -70,17 +69,17 @@ func (d *Data) durable() bool {
 	return true
 }
 
-// saved is a copy of the disk of a node.
-type saved struct {
+// diskImage is a copy of a node's disk.
+type diskImage struct {
 	node  cluster.NodeID
-	inc   cluster.Incarnation // that was writing to it
+	inc   cluster.Incarnation // the incarnation that was writing to the disk
 	media []*media
-	votes []*faulty.Dir // of strong namespaces in memory
+	votes []*faulty.Dir // the roster state of in-memory strong-consistency namespaces
 }
 
 // save copies a node's disk as it is at this moment.
-func (d *Data) save(n *Node) saved {
-	s := saved{node: n.ID, inc: n.Inc}
+func (d *Data) save(n *Node) diskImage {
+	s := diskImage{node: n.ID, inc: n.Inc}
 	for i := range d.cfg.Spaces {
 		var m *media
 		if now := d.mediaOf(n.ID, i); now != nil {
@@ -96,15 +95,16 @@ func (d *Data) save(n *Node) saved {
 	return s
 }
 
-// unplug takes the disk out of a node that is down, as it is then.
+// unplug applies the effects of a crash to the disk of a node that is down, so that the caller can
+// change the disk.
 func (d *Data) unplug(n *Node) {
 	for _, s := range n.proc.spaces {
 		s.die()
 	}
 }
 
-// diskFault does one fault to one node and undoes it.
-func (d *Data) diskFault(r *rand.Rand, backup *saved) {
+// diskFault injects one fault into one node, and ends it.
+func (d *Data) diskFault(r *rand.Rand, backup *diskImage) {
 	w := d.W
 	n := w.Nodes[r.IntN(len(w.Nodes))]
 	last := time.Duration(float64(5*time.Millisecond) * pow10(r.Float64()*3))
@@ -139,11 +139,10 @@ func (d *Data) diskFault(r *rand.Rand, backup *saved) {
 	}
 }
 
-// putBack puts an old copy of a node's disk back; with only, the devices but
-// not the directory beside them. An engine tells devices of an earlier opening
-// by their epoch and refuses them: then the operator does what it says, and
-// empties them.
-func (d *Data) putBack(n *Node, old *saved, only bool) {
+// putBack restores an old image of a node's disk. If only is set, it restores the devices but not the
+// metadata directory. The engine would reject devices from an earlier epoch, so putBack wipes those, as
+// the engine's error tells an operator to do.
+func (d *Data) putBack(n *Node, old *diskImage, only bool) {
 	for i, m := range old.media {
 		c := m.crashed(nil)
 		if only {
@@ -182,12 +181,12 @@ func TestDiskSeedsThatFoundBugs(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	for seed, bug := range map[uint64]string{
-		5: "a copy found after a crash was preferred to one of the same View that had not crashed",
-		1: "after a crash of all nodes nobody served, as a node without a copy knew of an established View",
+		5: "a replica recovered from a crash was preferred to an intact one of the same view",
+		1: "no node served after all had crashed, because a node without a replica knew of an established view",
 	} {
 		r, err := onData(disks)(seed, nil)
 		if err != nil {
-			t.Errorf("seed %d: %s, again: %v", seed, bug, err)
+			t.Errorf("seed %d: regression of the bug in which %s: %v", seed, bug, err)
 		}
 		r.d.Close()
 	}

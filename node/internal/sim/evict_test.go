@@ -13,15 +13,15 @@ import (
 	"headroom/node/wire"
 )
 
-// nobody is a client that does not read its answers.
-type nobody struct{}
+// discardConn is a client connection that discards all replies.
+type discardConn struct{}
 
-func (nobody) Put(wire.Header, framing.Message)                       {}
-func (nobody) Reply(wire.Header, framing.Message)                     {}
-func (nobody) Answer(wire.Header, framing.Message)                    {}
-func (nobody) ReplyAll(int, func(int) (wire.Header, framing.Message)) {}
-func (nobody) Close(error)                                            {}
-func (nobody) Waited() time.Duration                                  { return 0 }
+func (discardConn) Put(wire.Header, framing.Message)                       {}
+func (discardConn) Reply(wire.Header, framing.Message)                     {}
+func (discardConn) Answer(wire.Header, framing.Message)                    {}
+func (discardConn) ReplyAll(int, func(int) (wire.Header, framing.Message)) {}
+func (discardConn) Close(error)                                            {}
+func (discardConn) Waited() time.Duration                                  { return 0 }
 
 // masterOf returns the space in which a partition is served.
 func masterOf(d *Data, pid int) *space {
@@ -40,7 +40,7 @@ const (
 
 // cacheRun drives a namespace with eviction, and remembers the last write of each key.
 type cacheRun struct {
-	nobody
+	discardConn
 	t         *testing.T
 	d         *Data
 	threshold int
@@ -102,7 +102,7 @@ func (r *cacheRun) run(d time.Duration) {
 	r.t.Helper()
 	for end := r.d.W.Now().Add(d); r.d.W.Now() < end || len(r.busy) > 0; {
 		if r.d.W.Now() > end.Add(2*time.Second) {
-			r.t.Fatalf("%d writes stay rejected as busy", len(r.busy))
+			r.t.Fatalf("%d writes are still rejected as busy after 2 s", len(r.busy))
 		}
 		again := r.busy
 		r.busy = nil
@@ -137,7 +137,8 @@ func (r *cacheRun) settle() {
 	}
 }
 
-// live returns the keys that any node holds alive. It fails if that is not the key's last write.
+// live returns the keys for which any node holds a live record. It fails if such a record is not the
+// key's last write.
 func (r *cacheRun) live() map[int]bool {
 	r.t.Helper()
 	keys := map[int]bool{}
@@ -291,7 +292,7 @@ func TestEvictedRecordsDoNotReturnWithAnAbsentNode(t *testing.T) {
 }
 
 // At this threshold, a node is too full to accept the replicas of another.
-func TestAFullCacheMakesRoomForReReplication(t *testing.T) {
+func TestAFullCacheFreesSpaceForReReplication(t *testing.T) {
 	r := newCacheRun(t, 3, SpaceConfig{RF: 2, MemoryLimit: 8 * cacheMemory}, 85, 400)
 	r.insert(0, 7000, func(key int) { r.put(key, cacheDay) })
 	r.d.W.Node(3).Crash(false)
@@ -343,7 +344,7 @@ func TestEvictionThatCannotHelpStops(t *testing.T) {
 }
 
 // Evicting small records frees slots that large ones cannot use, so the usage stays below the threshold.
-func TestEvictionMakesRoomForRecordsOfAnotherSize(t *testing.T) {
+func TestEvictionFreesSpaceForRecordsOfAnotherSize(t *testing.T) {
 	r, rnd := newCacheRun(t, 1, SpaceConfig{RF: 1, MemoryLimit: 8 * cacheMemory}, 80, 200), rand.New(rand.NewPCG(1, 2))
 	r.insert(0, 8000, func(key int) { r.put(key, cacheDay+rnd.Uint32N(cacheDay)) })
 	r.pad = 900

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-var nodeHours = flag.Int("node-hours", 4, "how many node-hours of bad weather must pass without a verdict")
+var nodeHours = flag.Int("node-hours", 4, "how many node-hours on a bad network must pass without a node being declared dead")
 
-// stormy is what the issue of a false verdict is measured in.
-var stormy = Conditions{Loss: 0.1, Jitter: 20 * time.Millisecond, Pause: 300 * time.Millisecond, Every: time.Minute}
+// badNetwork describes the conditions under which the false positive rate is measured.
+var badNetwork = Conditions{Loss: 0.1, Jitter: 20 * time.Millisecond, Pause: 300 * time.Millisecond, Every: time.Minute}
 
 const (
-	stormNodes = 4
-	stormLeg   = time.Hour // of one cluster; then another seed
+	badNetworkNodes   = 4
+	badNetworkRunTime = time.Hour // the run time of each seed
 )
 
-func TestNoHealthyNodeIsGivenUpInBadWeather(t *testing.T) {
-	legs := int64((*nodeHours + stormNodes - 1) / stormNodes)
+func TestNoHealthyNodeIsDeclaredDeadOnABadNetwork(t *testing.T) {
+	legs := int64((*nodeHours + badNetworkNodes - 1) / badNetworkNodes)
 	var next, verdicts atomic.Int64
 	var wg sync.WaitGroup
 	began := time.Now()
@@ -31,22 +31,24 @@ func TestNoHealthyNodeIsGivenUpInBadWeather(t *testing.T) {
 				if seed > legs {
 					return
 				}
-				if v := FalsePositives(stormNodes, uint64(seed), stormLeg, stormy); v > 0 {
+				if v := FalsePositives(badNetworkNodes, uint64(seed), badNetworkRunTime, badNetwork); v > 0 {
 					verdicts.Add(int64(v))
-					t.Errorf("seed %d: %d nodes given up within %v; replay: Verdicts(%d, %d, %v, stormy)", seed, v, stormLeg, stormNodes, seed, stormLeg)
+					t.Errorf("seed %d: %d healthy nodes were declared dead within %v; replay: FalsePositives(%d, %d, %v, badNetwork)",
+						seed, v, badNetworkRunTime, badNetworkNodes, seed, badNetworkRunTime)
 				}
 			}
 		})
 	}
 	wg.Wait()
-	hours := float64(legs) * stormNodes
-	t.Logf("%d false verdicts in %.0f node-hours (%d nodes, %.0f %% loss, up to %v jitter, a pause of %v each %v); %.0f node-hours per minute",
-		verdicts.Load(), hours, stormNodes, stormy.Loss*100, stormy.Jitter, stormy.Pause, stormy.Every, hours/time.Since(began).Minutes())
+	hours := float64(legs) * badNetworkNodes
+	t.Logf("%d false positives in %.0f node-hours (%d nodes, %.0f %% loss, up to %v jitter, a pause of %v every %v); %.0f node-hours per minute",
+		verdicts.Load(), hours, badNetworkNodes, badNetwork.Loss*100, badNetwork.Jitter, badNetwork.Pause, badNetwork.Every,
+		hours/time.Since(began).Minutes())
 }
 
-// With a timeout that does not follow the rhythm of a peer, each of these gives some
-// node up within some hours.
-func TestTimeoutsFollowTheWeather(t *testing.T) {
+// Under each of these conditions, a timeout that does not adapt to a peer's heartbeat intervals declares
+// a healthy node dead within hours.
+func TestTimeoutsAdaptToNetworkConditions(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -54,16 +56,16 @@ func TestTimeoutsFollowTheWeather(t *testing.T) {
 		{Loss: 0.1, Jitter: 150 * time.Millisecond, Pause: 450 * time.Millisecond, Every: time.Minute},
 		{Loss: 0.05, Jitter: 20 * time.Millisecond, Pause: 450 * time.Millisecond, Every: 10 * time.Second},
 	} {
-		if v := FalsePositives(stormNodes, 1, time.Hour, w); v > 0 {
-			t.Errorf("%d healthy nodes are given up in %+v", v, w)
+		if v := FalsePositives(badNetworkNodes, 1, time.Hour, w); v > 0 {
+			t.Errorf("%d healthy nodes were declared dead under %+v", v, w)
 		}
 	}
 }
 
-func TestABadEnoughWeatherIsNoticed(t *testing.T) {
-	worse := stormy
+func TestLongPausesAreCountedAsFalsePositives(t *testing.T) {
+	worse := badNetwork
 	worse.Pause = 1500 * time.Millisecond
-	if v := FalsePositives(stormNodes, 1, 5*time.Minute, worse); v == 0 {
-		t.Error("nobody is given up although each node stands still for 1.5 s each minute: this test proves nothing")
+	if v := FalsePositives(badNetworkNodes, 1, 5*time.Minute, worse); v == 0 {
+		t.Error("no node was declared dead despite a pause of 1.5 s every minute, so FalsePositives cannot detect false positives")
 	}
 }

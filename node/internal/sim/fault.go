@@ -15,7 +15,7 @@ type Plan struct {
 	Every                                             time.Duration // mean time between faults
 }
 
-// The kinds of faults, as World.Fired counts them.
+// The kinds of faults, as World.Fired counts them. World.note hashes the text into the trace.
 const (
 	FaultCrash   = "crash"
 	FaultRestart = "restart within the timeout"
@@ -34,9 +34,9 @@ const (
 	FaultHang    = "hung connections"
 	FaultSwizzle = "swizzle-clog"
 	// These conditions last for a whole run; see countNetworkFaults.
-	FaultLoss      = "lost pulses"
-	FaultDuplicate = "pulses twice"
-	FaultLate      = "late pulses and frames"
+	FaultLoss      = "lost heartbeats"
+	FaultDuplicate = "duplicated heartbeats"
+	FaultLate      = "delayed heartbeats and frames"
 	FaultDrift     = "drifting clocks"
 	// These faults apply to nodes with devices.
 	FaultWiped     = "wiped disk"
@@ -52,8 +52,8 @@ const (
 	FaultNewest    = "damaged newest versions"
 	FaultWipedDir  = "wiped data directory"
 	FaultFull      = "stop writes"
-	FaultGivenUp   = "a write given up for want of room"
-	FaultNoRoom    = "a replica declined for lack of space"
+	FaultAbandoned = "a write given up for want of room"
+	FaultNoSpace   = "a replica declined for lack of space"
 	FaultFillDelay = "delayed fill"
 )
 
@@ -61,8 +61,8 @@ const (
 var faultKinds = []string{
 	FaultCrash, FaultRestart, FaultStorm, FaultPause, FaultSlow, FaultJump, FaultLeave, FaultOneWay, FaultBridge,
 	FaultRing, FaultSplit, FaultIsolate, FaultFlap, FaultClog, FaultHang, FaultWiped, FaultStale, FaultPowerCut,
-	FaultRoster, FaultLateRead, FaultDevice, FaultDamage, FaultNewest, FaultFull, FaultGivenUp, FaultWipedDir,
-	FaultSwizzle, FaultLoss, FaultDuplicate, FaultLate, FaultDrift, FaultNoRoom, FaultFillDelay, FaultCascade,
+	FaultRoster, FaultLateRead, FaultDevice, FaultDamage, FaultNewest, FaultFull, FaultAbandoned, FaultWipedDir,
+	FaultSwizzle, FaultLoss, FaultDuplicate, FaultLate, FaultDrift, FaultNoSpace, FaultFillDelay, FaultCascade,
 	FaultSlowSync, FaultHungSync, FaultNarrow,
 }
 

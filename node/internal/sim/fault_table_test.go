@@ -13,23 +13,21 @@ import (
 
 const faultSeeds = 20
 
-// faultRow is one fault that befalls a quiet cluster of five, of which node 3
-// is the victim.
+// faultRow is one fault in an idle cluster of five nodes. It affects node 3.
 type faultRow struct {
 	name  string
 	net   NetConfig
 	multi bool // with a multicast group
 	do    func(w *World)
-	// view is how many members the View has that is waited for; zero: the
-	// fault must not cost a View.
+	// view is the number of members of the expected view. Zero means that no view change is expected.
 	view int
-	// back ends the fault 5 s later, after which one View of all is awaited.
+	// back ends the fault after 5 s. All nodes must then share one view again.
 	back func(w *World)
 }
 
 const victim = cluster.NodeID(3)
 
-// healed undoes cuts; cuts that take two directions do both.
+// healed restores all links.
 func healed(w *World)                           { w.Net.HealAll() }
 func started(w *World)                          { w.Node(victim).Start() }
 func (w *World) cut(a cluster.NodeID, b ...int) { w.oneway(a, b...); w.onewayTo(a, b...) }
@@ -78,15 +76,15 @@ func pauseFor(w *World, d time.Duration) {
 	w.After(d, w.Node(victim).Resume)
 }
 
-// faultResult is what one seed of a row gave.
+// faultResult is the result of one row with one seed.
 type faultResult struct {
-	others, self []string // what was believed, in order of first appearance
+	others, self []string // the detector events on the other nodes and on the victim, in order of first occurrence
 	view, back   time.Duration
 	freeze       time.Duration
 	views        int
 }
 
-// faultOnce lets the fault happen in one seed.
+// faultOnce runs a row's fault with one seed.
 func faultOnce(t *testing.T, row *faultRow, seed uint64) (r faultResult) {
 	net := row.net
 	net.Latency = time.Millisecond
@@ -110,7 +108,7 @@ func faultOnce(t *testing.T, row *faultRow, seed uint64) (r faultResult) {
 		_ = w.Run(10 * time.Second)
 		r.view = -1
 	} else if !w.RunUntil(at.Add(10*time.Second), func() bool { return w.agreed(at, row.view) }) {
-		t.Fatalf("%s, seed %d: %v %s", row.name, seed, w.Err, w.describe())
+		t.Fatalf("%s, seed %d: the expected view did not form: %v %s", row.name, seed, w.Err, w.describe())
 	} else {
 		r.view = w.Now().Sub(at)
 		_ = w.RunUntil(at.Add(5*time.Second), func() bool { return false })
@@ -126,14 +124,13 @@ func faultOnce(t *testing.T, row *faultRow, seed uint64) (r faultResult) {
 	at = w.Now()
 	row.back(w)
 	if !w.RunUntil(at.Add(10*time.Second), func() bool { return w.OneView() && len(w.Node(5).View().Members) == 5 }) {
-		t.Fatalf("%s, seed %d, back: %v %s", row.name, seed, w.Err, w.describe())
+		t.Fatalf("%s, seed %d: no common view after the repair: %v %s", row.name, seed, w.Err, w.describe())
 	}
 	r.back = w.Now().Sub(at)
 	return r
 }
 
-// agreed reports whether a View of that many members, committed after at, is
-// held by all of them.
+// agreed reports whether all members of a view of the given size have committed it, later than at.
 func (w *World) agreed(at cluster.Instant, members int) bool {
 	for _, n := range w.Nodes {
 		v := n.View()
@@ -188,8 +185,7 @@ func words(list []string) string {
 	return strings.Join(list, ", ")
 }
 
-// spread gives median and worst; a negative median means that no view change was
-// needed.
+// spread formats the median and the maximum. Negative durations mean that no view change occurred.
 func spread(ds []time.Duration) string {
 	p50, _, worst := quantiles(ds)
 	switch {
@@ -201,17 +197,17 @@ func spread(ds []time.Duration) string {
 	return upTo10ms(p50) + " / " + upTo10ms(worst)
 }
 
-// upTo10ms rounds up, so that the table changes only when something did.
+// upTo10ms rounds up to 10 ms, so that small timing differences do not change the table.
 func upTo10ms(d time.Duration) string {
 	const step = 10 * time.Millisecond
 	return fmt.Sprintf("%d ms", (d+step-1)/step*10)
 }
 
-// TestFaultTable lets every fault happen in 20 seeds and compares what came of
-// it with the table in this folder's page; with -rewrite it writes that table.
+// TestFaultTable runs every fault with 20 seeds and compares the results with the table in README.md.
+// With -rewrite, it updates the table.
 func TestFaultTable(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	inPage(t, "faults", faultTable(t))
+	checkReadmeTable(t, "faults", faultTable(t))
 }

@@ -12,7 +12,7 @@ import (
 
 const figureSeeds = 40
 
-// sample runs measure for each seed and returns the sorted durations.
+// sample runs measure for each seed, and returns the median and the 99th percentile.
 func sample(t *testing.T, what string, measure func(seed uint64) time.Duration) (p50, p99 time.Duration) {
 	t.Helper()
 	var ds []time.Duration
@@ -35,7 +35,7 @@ func TestFourNodesFormOneViewWithinASecond(t *testing.T) {
 		}
 		if !w.RunUntil(w.Now().Add(5*time.Second),
 			func() bool { return w.Nodes[3].Up && w.OneView() && len(w.Nodes[0].View().Members) == 4 }) {
-			t.Fatalf("seed %d: %v %s", seed, w.Err, w.describe())
+			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describe())
 		}
 		return w.Now().Sub(0)
 	})
@@ -44,9 +44,9 @@ func TestFourNodesFormOneViewWithinASecond(t *testing.T) {
 	}
 }
 
-// crashFigure is the time from the loss of a random node of a quiet cluster
-// to the last survivor's commit.
-func crashFigure(t *testing.T, seed uint64, refuse bool) time.Duration {
+// failoverTime returns the time from the crash of a random node of an idle cluster to the last
+// survivor's commit.
+func failoverTime(t *testing.T, seed uint64, refuse bool) time.Duration {
 	w := form(t, Config{Nodes: 4, Seed: seed, Net: NetConfig{Refuse: refuse}})
 	r := rand.New(rand.NewPCG(seed, 2))
 	if err := w.Run(time.Second + time.Duration(r.Int64N(int64(time.Second)))); err != nil {
@@ -56,34 +56,34 @@ func crashFigure(t *testing.T, seed uint64, refuse bool) time.Duration {
 	dead := w.Nodes[r.IntN(4)]
 	dead.Crash(!refuse)
 	if !w.RunUntil(at.Add(5*time.Second), w.OneView) {
-		t.Fatalf("seed %d: %v %s", seed, w.Err, w.describe())
+		t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describe())
 	}
 	return w.commitTime(dead.ID).Sub(at)
 }
 
 func TestKilledProcessIsOutWithin150ms(t *testing.T) {
-	p50, p99 := sample(t, "kill -9 (port refuses) to one View", func(s uint64) time.Duration { return crashFigure(t, s, true) })
+	p50, p99 := sample(t, "kill -9 (port refuses) to one view", func(s uint64) time.Duration { return failoverTime(t, s, true) })
 	if p50 > 150*time.Millisecond || p99 > 300*time.Millisecond {
 		t.Errorf("p50 %v, p99 %v, want ≤ 150 ms and ≤ 300 ms", p50, p99)
 	}
 }
 
 func TestSilentNodeIsOutWithinASecond(t *testing.T) {
-	p50, p99 := sample(t, "lost host (silence) to one View", func(s uint64) time.Duration { return crashFigure(t, s, false) })
+	p50, p99 := sample(t, "lost host (silence) to one view", func(s uint64) time.Duration { return failoverTime(t, s, false) })
 	if p50 > 650*time.Millisecond || p99 > time.Second {
 		t.Errorf("p50 %v, p99 %v, want ≤ 650 ms and ≤ 1 s", p50, p99)
 	}
 }
 
 func TestRejoinIsFast(t *testing.T) {
-	_, p99 := sample(t, "start of a returning node to one View", func(seed uint64) time.Duration {
+	_, p99 := sample(t, "start of a returning node to one view", func(seed uint64) time.Duration {
 		w := form(t, Config{Nodes: 4, Seed: seed, Net: NetConfig{Refuse: true}})
 		w.Nodes[2].Crash(false)
 		_ = w.Run(2 * time.Second)
 		at := w.Now()
 		w.Nodes[2].Start()
 		if !w.RunUntil(at.Add(5*time.Second), w.OneView) {
-			t.Fatalf("seed %d: %v %s", seed, w.Err, w.describe())
+			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describe())
 		}
 		return w.Now().Sub(at)
 	})
@@ -93,7 +93,7 @@ func TestRejoinIsFast(t *testing.T) {
 }
 
 func TestMergeIsFast(t *testing.T) {
-	_, p99 := sample(t, "heal of a 10 s split to one View", func(seed uint64) time.Duration {
+	_, p99 := sample(t, "heal of a 10 s split to one view", func(seed uint64) time.Duration {
 		w := form(t, Config{Nodes: 4, Seed: seed})
 		for _, a := range []cluster.NodeID{1, 2} {
 			for _, b := range []cluster.NodeID{3, 4} {
@@ -105,7 +105,7 @@ func TestMergeIsFast(t *testing.T) {
 		w.Net.HealAll()
 		at := w.Now()
 		if !w.RunUntil(at.Add(5*time.Second), w.OneView) {
-			t.Fatalf("seed %d: %v %s", seed, w.Err, w.describe())
+			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describe())
 		}
 		return w.Now().Sub(at)
 	})
@@ -116,7 +116,7 @@ func TestMergeIsFast(t *testing.T) {
 
 // One minute of each of four nodes per seed: 10 % loss, up to 20 ms jitter, and
 // a pause of 300 ms of each node.
-func TestLossJitterAndShortPausesMakeNoVerdict(t *testing.T) {
+func TestLossJitterAndShortPausesCauseNoFalsePositive(t *testing.T) {
 	verdicts, leaseless := 0, 0
 	const seeds, minute = 8, time.Minute
 	for seed := uint64(1); seed <= seeds; seed++ {
@@ -136,21 +136,21 @@ func TestLossJitterAndShortPausesMakeNoVerdict(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d verdicts in %d node-minutes, %d nodes without a lease at the end", verdicts, 4*seeds, leaseless)
+	t.Logf("%d false positives in %d node-minutes, %d nodes without a lease at the end", verdicts, 4*seeds, leaseless)
 	if verdicts > 0 {
-		t.Errorf("%d false verdicts", verdicts)
+		t.Errorf("%d healthy nodes or links were declared dead", verdicts)
 	}
 }
 
-func TestSteadyClusterSendsOnePulsePerIntervalAndPeer(t *testing.T) {
+func TestSteadyClusterSendsOneHeartbeatPerIntervalAndPeer(t *testing.T) {
 	w := form(t, Config{Nodes: 4, Seed: 1, Seeds: 2})
 	before, bytes := w.Net.Heartbeats, w.Net.Bytes
 	if err := w.Run(10 * time.Second); err != nil {
 		t.Fatal(err)
 	}
 	perSecond := (w.Net.Heartbeats - before) / 10
-	t.Logf("4 nodes: %d pulses/s of %d bytes", perSecond, (w.Net.Bytes-bytes)/(w.Net.Heartbeats-before))
+	t.Logf("4 nodes: %d heartbeats/s of %d bytes", perSecond, (w.Net.Bytes-bytes)/(w.Net.Heartbeats-before))
 	if perSecond > 130 { // 4 nodes · 3 peers · 10/s, ±10 %
-		t.Errorf("%d pulses/s, want about 120", perSecond)
+		t.Errorf("%d heartbeats/s, want about 120", perSecond)
 	}
 }

@@ -26,7 +26,7 @@ const faultOtherCluster = "nodes from another cluster"
 // settleTime is enough for a cluster that has all its seeds to count as settled.
 const settleTime = 4 * time.Second
 
-// encounter is a past of two separately founded clusters, which then reach each other.
+// encounter is a history of two separately founded clusters, which then reach each other.
 type encounter struct {
 	name    string
 	devices bool // it requires records that survive a restart
@@ -101,7 +101,7 @@ var encounters = []encounter{
 	}},
 	{name: "reused machines", aways: 2, unicast: true, prepare: func(m *twoClusters) {
 		m.connect()
-		m.use(&camp{nodes: m.W.Nodes})
+		m.use(&subcluster{nodes: m.W.Nodes})
 		m.run(settleTime)
 		m.stopAll(m.away)
 		m.separate()
@@ -116,8 +116,8 @@ var encounters = []encounter{
 	}},
 }
 
-// camp is one of the two clusters.
-type camp struct {
+// subcluster is one of the two clusters.
+type subcluster struct {
 	nodes   []*Node
 	records []*expected
 }
@@ -126,13 +126,13 @@ type camp struct {
 // as seeds, and only the network separates them at first.
 type twoClusters struct {
 	*timeline
-	home, away *camp
+	home, away *subcluster
 	devices    bool
 }
 
 func newTwoClusters(seed uint64, log func(string), e encounter) *twoClusters {
 	r := rand.New(rand.NewPCG(seed, 0xf0e))
-	m := &twoClusters{home: &camp{}, away: &camp{}, devices: e.devices || r.IntN(3) > 0 && !e.memory}
+	m := &twoClusters{home: &subcluster{}, away: &subcluster{}, devices: e.devices || r.IntN(3) > 0 && !e.memory}
 	var media DeviceConfig
 	if m.devices {
 		media = DeviceConfig{Devices: 1, Blocks: timelineBlocks, WriteBlock: timelineBlock, CommitToDevice: true,
@@ -172,7 +172,7 @@ func runEncounter(e encounter, seed uint64, log func(string)) (*Data, int, error
 	if !e.merges {
 		m.checkApart()
 	}
-	m.use(&camp{nodes: slices.Concat(m.home.nodes, m.away.nodes)})
+	m.use(&subcluster{nodes: slices.Concat(m.home.nodes, m.away.nodes)})
 	m.checkRecords(m.home.records)
 	m.checkRecords(m.away.records)
 
@@ -181,13 +181,13 @@ func runEncounter(e encounter, seed uint64, log func(string)) (*Data, int, error
 	m.maybeRestart(m.away)
 	m.truncate(m.home)
 	m.connect()
-	m.use(&camp{nodes: slices.Concat(m.home.nodes, m.away.nodes)})
-	m.skip(atLeast)
+	m.use(&subcluster{nodes: slices.Concat(m.home.nodes, m.away.nodes)})
+	m.skip(minRunTime)
 	return m.Data, 1, m.W.Err
 }
 
-// checkApart checks that the clusters report and ignore each other. Then the away nodes join as
-// an operator is told to let them.
+// checkApart checks that the clusters report and ignore each other. Then it wipes the away nodes so that
+// they join, as the documentation tells an operator to do.
 func (m *twoClusters) checkApart() {
 	if m.W.Err != nil {
 		return
@@ -200,7 +200,7 @@ func (m *twoClusters) checkApart() {
 			m.W.fail("node%d is in %v and lists %v as foreign; want the view %v, and %d nodes", n.ID, n.View(), got, view, len(m.away.nodes))
 		}
 	}
-	m.restart(0, m.home.nodes[0]) // it must find back although the others call it
+	m.restart(0, m.home.nodes[0]) // it must rejoin its own cluster, although the other one contacts it
 	m.use(m.home)
 	m.checkRecords(m.home.records)
 	m.separate()
@@ -235,7 +235,7 @@ func (m *twoClusters) separate() {
 }
 
 // use waits until the nodes of c share a view without migrations, and directs requests to them.
-func (m *twoClusters) use(c *camp) {
+func (m *twoClusters) use(c *subcluster) {
 	m.side = c.nodes
 	_ = m.Await("a view of one cluster", time.Minute, func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *Node) bool {
@@ -255,7 +255,7 @@ func (m *twoClusters) checkRecords(records []*expected) {
 }
 
 // write inserts records with and without a TTL, and deletes some.
-func (m *twoClusters) write(c *camp) {
+func (m *twoClusters) write(c *subcluster) {
 	m.use(c)
 	added := slices.Concat(m.insert(durableSpace, 30, 0), m.insert(cacheSpace, 30, 10*day))
 	m.delete(added[:5])
@@ -263,7 +263,7 @@ func (m *twoClusters) write(c *camp) {
 }
 
 // overwrite deletes or replaces the keys of another cluster's records.
-func (m *twoClusters) overwrite(c *camp, records []*expected) {
+func (m *twoClusters) overwrite(c *subcluster, records []*expected) {
 	m.use(c)
 	var puts []request
 	for _, x := range records {
@@ -275,7 +275,7 @@ func (m *twoClusters) overwrite(c *camp, records []*expected) {
 }
 
 // evict fills the cache until it evicts.
-func (m *twoClusters) evict(c *camp) {
+func (m *twoClusters) evict(c *subcluster) {
 	m.use(c)
 	added := m.insert(cacheSpace, 500*max(len(c.nodes), 2), weeksCacheTTL)
 	m.step = func() {
@@ -302,7 +302,7 @@ func (m *twoClusters) evict(c *camp) {
 }
 
 // truncate truncates a namespace.
-func (m *twoClusters) truncate(c *camp) {
+func (m *twoClusters) truncate(c *subcluster) {
 	m.use(c)
 	n, done := c.nodes[0], false
 	n.proc.spaces[durableSpace].Truncate("", 0, func(err error) {
@@ -315,7 +315,7 @@ func (m *twoClusters) truncate(c *camp) {
 	_ = m.Await("the truncation", 10*time.Second, func() bool { return done })
 }
 
-func (m *twoClusters) setRosterOf(c *camp) {
+func (m *twoClusters) setRosterOf(c *subcluster) {
 	m.use(c)
 	var ids []cluster.NodeID
 	for _, n := range c.nodes {
@@ -323,7 +323,7 @@ func (m *twoClusters) setRosterOf(c *camp) {
 	}
 	principal := m.W.Node(slices.Max(ids))
 	if _, err := principal.proc.core.SetRoster(spaceName(strongSpace), member.RosterChange{Nodes: ids}); err != nil {
-		m.W.fail("no roster: %v", err)
+		m.W.fail("cannot set the roster: %v", err)
 	}
 	principal.turn()
 	principal.scheduleTick()
@@ -331,7 +331,7 @@ func (m *twoClusters) setRosterOf(c *camp) {
 }
 
 // age gives a cluster more views than a node remembers, and lets two days pass.
-func (m *twoClusters) age(c *camp) {
+func (m *twoClusters) age(c *subcluster) {
 	for range membership.HistoryLen + 2 {
 		m.use(c)
 		for _, n := range c.nodes {
@@ -344,14 +344,14 @@ func (m *twoClusters) age(c *camp) {
 }
 
 // maybeRestart restarts a cluster in half of the runs, if that keeps its records.
-func (m *twoClusters) maybeRestart(c *camp) {
+func (m *twoClusters) maybeRestart(c *subcluster) {
 	if m.devices && m.r.IntN(2) == 0 {
 		m.run(1500 * time.Millisecond)
 		m.restart(0, c.nodes...)
 	}
 }
 
-func (m *twoClusters) stopAll(c *camp) {
+func (m *twoClusters) stopAll(c *subcluster) {
 	for _, n := range c.nodes {
 		m.stop(n, true)
 	}
@@ -407,11 +407,11 @@ func TestNodesOfAnotherCluster(t *testing.T) {
 }
 
 // startAsOne starts all nodes as one cluster.
-func (m *twoClusters) startAsOne() *camp {
+func (m *twoClusters) startAsOne() *subcluster {
 	for _, n := range m.W.Nodes {
 		n.Start()
 	}
-	all := &camp{nodes: m.W.Nodes}
+	all := &subcluster{nodes: m.W.Nodes}
 	m.use(all)
 	return all
 }
@@ -455,7 +455,8 @@ func cutoffAt(n *Node) storage.Cutoffs {
 	return storage.Cutoffs{{Expiry: storage.AnyExpiry, Before: hlc.Stamp(n.proc.core.Now().WallMS) << 16}}
 }
 
-// The files of earlier releases have no IDs, and the sides of a network partition draw different ones.
+// The files of earlier releases have no IDs, and the sides of a network partition generate different
+// ones.
 func TestNodesThatWereUpgradedApartKeepTheirCutoffsAndMerge(t *testing.T) {
 	m := newTwoClusters(2, nil, encounter{devices: true})
 	defer m.finish(t)
@@ -506,6 +507,6 @@ func TestARevocationDuringAViewChangeKeepsNoMemberOut(t *testing.T) {
 	n.Crash(false)
 	m.unplug(n)
 	n.Start()
-	m.use(&camp{nodes: m.W.Nodes})
+	m.use(&subcluster{nodes: m.W.Nodes})
 	m.checkRecords(m.home.records)
 }

@@ -7,8 +7,8 @@ import (
 	"headroom/node/cluster"
 )
 
-// foundedTooSoon restarts a member that reaches nobody for three seconds: it
-// must not serve alone meanwhile, and join as soon as it can.
+// foundedTooSoon restarts a member that cannot reach any node for three seconds. It must not form a
+// cluster of its own meanwhile, and must rejoin afterwards.
 func foundedTooSoon(seed uint64) error {
 	w := NewWorld(Config{Nodes: 3, Seed: seed, Net: NetConfig{Refuse: true}})
 	w.startAll(w.Nodes...)
@@ -18,50 +18,50 @@ func foundedTooSoon(seed uint64) error {
 	n.Start()
 	alone := w.RunUntil(w.now.Add(3*time.Second), func() bool { return n.View() != nil })
 	if alone && len(n.View().Members) == 1 {
-		w.fail("node3 founds a cluster of its own while the others live: %v", n.View())
+		w.fail("node3 formed a cluster of its own while the other members are up: %v", n.View())
 	}
-	w.step("one View of all", func() bool { return w.OneView() && len(n.View().Members) == 3 })
+	w.step("one view of all", func() bool { return w.OneView() && len(n.View().Members) == 3 })
 	return w.Err
 }
 
-// founded returns how long after its start a node has a View.
-func founded(t *testing.T, w *World, n *Node) time.Duration {
+// timeToServe starts a node and returns the time until it serves.
+func timeToServe(t *testing.T, w *World, n *Node) time.Duration {
 	t.Helper()
 	at := w.Now()
 	n.Start()
 	if !w.RunUntil(at.Add(time.Minute), n.Serves) {
-		t.Fatalf("no View within a minute: %v %s", w.Err, w.describe())
+		t.Fatalf("no view within a minute: %v %s", w.Err, w.describe())
 	}
 	return w.Now().Sub(at)
 }
 
-func TestWhoLostAllOthersForGoodServesAlone(t *testing.T) {
+func TestANodeWhosePeersStayDownServesAlone(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		host   bool // the machines are gone, too, so that no port refuses
+		host   bool // the hosts are down too, so no closed port is reported
 		atMost time.Duration
 	}{
-		{"their ports refuse", false, 400 * time.Millisecond},
-		{"their machines are gone", true, 11 * time.Second},
+		{"closed ports", false, 400 * time.Millisecond},
+		{"silent hosts", true, 11 * time.Second},
 	} {
 		w := NewWorld(Config{Nodes: 3, Seed: 1, Net: NetConfig{Refuse: true}})
 		w.startAll(w.Nodes...)
 		for _, n := range w.Nodes {
 			n.Crash(c.host)
 		}
-		if took := founded(t, w, w.Node(2)); took > c.atMost {
+		if took := timeToServe(t, w, w.Node(2)); took > c.atMost {
 			t.Errorf("%s: serves alone after %v, want at most %v", c.name, took, c.atMost)
 		}
-		// Its last View is of itself alone by then: nobody is waited for again.
+		// Its last view has no other members, so it does not wait after the next start.
 		w.Node(2).Crash(c.host)
-		if took := founded(t, w, w.Node(2)); took > 400*time.Millisecond {
-			t.Errorf("%s: serves %v after another start", c.name, took)
+		if took := timeToServe(t, w, w.Node(2)); took > 400*time.Millisecond {
+			t.Errorf("%s: serves %v after its second start, want at most 400ms", c.name, took)
 		}
 	}
 }
 
-// More than half of a View that restarts together does not wait for the rest.
-func TestAMajorityThatRestartsWaitsForNobody(t *testing.T) {
+// If more than half of a view's members restart together, they do not wait for the rest.
+func TestARestartedMajorityDoesNotWaitForTheRest(t *testing.T) {
 	w := NewWorld(Config{Nodes: 5, Seed: 1})
 	w.startAll(w.Nodes...)
 	for _, n := range w.Nodes {
@@ -71,15 +71,14 @@ func TestAMajorityThatRestartsWaitsForNobody(t *testing.T) {
 	for _, id := range []cluster.NodeID{1, 3, 4} {
 		w.Node(id).Start()
 	}
-	w.step("one View of three", func() bool { return w.OneView() && len(w.Node(1).View().Members) == 3 })
+	w.step("one view of three", func() bool { return w.OneView() && len(w.Node(1).View().Members) == 3 })
 	if took := w.Now().Sub(at); w.Err != nil || took > 400*time.Millisecond {
-		t.Errorf("took %v, %v", took, w.Err)
+		t.Errorf("the view formed after %v, want at most 400ms; error: %v", took, w.Err)
 	}
 }
 
-// A node that was never a member found the way to a former one sooner than the
-// others: both wait for those.
-func TestNobodyIsTalkedIntoFounding(t *testing.T) {
+// A new node reaches a restarted member before the other members do. Both must wait for those members.
+func TestANewNodeDoesNotEndTheWaitForFormerMembers(t *testing.T) {
 	w := NewWorld(Config{Nodes: 4, Seed: 1})
 	w.startAll(w.Nodes[:3]...)
 	one, fresh := w.Node(1), w.Node(4)
@@ -88,9 +87,9 @@ func TestNobodyIsTalkedIntoFounding(t *testing.T) {
 	one.Start()
 	fresh.Start()
 	if w.RunUntil(w.now.Add(1900*time.Millisecond), func() bool { return one.View() != nil }) {
-		t.Errorf("node1 has %v while the members of its last View may live", one.View())
+		t.Errorf("node1 committed %v while the members of its last view may be up", one.View())
 	}
-	w.step("one View of all", func() bool { return w.OneView() && len(one.View().Members) == 4 })
+	w.step("one view of all", func() bool { return w.OneView() && len(one.View().Members) == 4 })
 	if w.Err != nil {
 		t.Error(w.Err)
 	}

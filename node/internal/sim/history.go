@@ -90,7 +90,7 @@ func (d *Data) finishCall(c *Client, x *call, st wire.Status, bins record.Bins, 
 			x.write.notApplied = true
 		}
 	default:
-		d.W.fail("%v of key %d ends as %v", kindName(x.kind), x.key.index, st)
+		d.W.fail("%v of key %d returned the unexpected status %v", kindName(x.kind), x.key.index, st)
 	}
 }
 
@@ -123,12 +123,12 @@ func (d *Data) checkRead(x *call, st wire.Status, bins record.Bins, view cluster
 	x.noteRead(d.W.now, uint64(id))
 	switch {
 	case !ok || w == nil:
-		d.W.fail("key %d reads as a record that nobody wrote: %v", x.key.index, bins)
+		d.W.fail("a read of key %d returned a value that no client wrote: %v", x.key.index, bins)
 	case w.notApplied:
-		d.W.fail("key %d reads as write %d, which was answered as not applied", x.key.index, w.id)
+		d.W.fail("a read of key %d returned write %d, which was reported as not applied", x.key.index, w.id)
 	default:
 		if y := d.missedWrite(x, w, view); y != nil {
-			d.W.fail("stale read of key %d in partition %d under %v: %v, though %v was acknowledged before the read began at %v",
+			d.W.fail("stale read of key %d in partition %d in view %v: returned %v, but %v was acknowledged before the read began at %v",
 				x.key.index, x.key.pid(), view, w, y, x.start)
 		}
 	}
@@ -159,7 +159,7 @@ func (d *Data) checkNotFound(x *call, view cluster.ViewKey) {
 	if d.OneSided && x.key.mortal {
 		return
 	}
-	d.W.fail("false not found of key %d in partition %d under %v: %v was acknowledged before the request of %v",
+	d.W.fail("lost write: key %d of partition %d was not found in view %v, but %v was acknowledged before the request began at %v",
 		x.key.index, x.key.pid(), view, last, x.start)
 }
 
@@ -206,7 +206,7 @@ func (w *write) String() string {
 		what = "delete"
 	}
 	if !w.acked {
-		return fmt.Sprintf("%s %d of %v, not acknowledged", what, w.id, w.start)
+		return fmt.Sprintf("%s %d started at %v, not acknowledged", what, w.id, w.start)
 	}
-	return fmt.Sprintf("%s %d of %v to %v (%v)", what, w.id, time.Duration(w.start), time.Duration(w.end), w.view)
+	return fmt.Sprintf("%s %d (started at %v, acknowledged at %v in view %v)", what, w.id, time.Duration(w.start), time.Duration(w.end), w.view)
 }

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// hungConnections lets the connections between two nodes take frames and bring none, while
-// heartbeats pass: writes with a copy on both go on when the nodes have connected anew. If a
-// firewall prevents that, one of the two leaves the View until it is gone.
+// hungConnections stalls the connections between two nodes, while heartbeats pass. Writes that involve
+// both nodes must continue once the connections are replaced. If a firewall blocks new connections, one
+// of the two nodes leaves the view until the fault ends.
 func hungConnections(seed uint64, how pathFault) error {
 	d := NewData(Config{Nodes: 4, Seed: seed}, DataConfig{Keys: 64, Parts: 16, Spaces: []SpaceConfig{{RF: 2}}})
 	defer d.Close()
@@ -26,15 +26,15 @@ func hungConnections(seed uint64, how pathFault) error {
 		return err
 	}
 	if took := w.now.Sub(at); took < time.Second || took > limit {
-		w.fail("all keys are written %v after connections hang, want more than 1s and at most %v", took, limit)
+		w.fail("writing all keys took %v after the connections stalled, want more than 1s and at most %v", took, limit)
 	}
 	_ = w.Run(20 * time.Second)
 	if n := w.commits() - before; !how.blocksDials && n > 0 || n > 4 {
-		w.fail("%d commits of Views", n)
+		w.fail("stalled connections caused %d view commits, want none if they can be replaced and otherwise at most 4", n)
 	}
 	w.Net.unhang(w.Node(1), w.Node(2))
 	if err := d.Await("redundancy when connections work again", 5*time.Second, d.Settled); err != nil {
 		return err
 	}
-	return d.judgeActs()
+	return d.stopAndCheckOperations()
 }

@@ -63,7 +63,7 @@ func (l *knowledge) addView(d *Data, c *wire.Commit) {
 	for i, p := range c.Payloads {
 		r, err := partition.ParseMemberReport(p)
 		if err != nil {
-			d.W.fail("report of %v does not parse: %v", c.View.Members[i].Node, err)
+			d.W.fail("%v sent an invalid member report: %v", c.View.Members[i].Node, err)
 			return
 		}
 		reports[i] = r

@@ -84,7 +84,7 @@ func (l *ledger) noteCounted(s *space, d *record.Digest, v record.Version) {
 	p := l.of(s.id, d)
 	x := p.versions[versionIDOf(v)]
 	if x == nil {
-		l.d.W.fail("node%d counts a version that nobody stored: %+v", s.p.n.ID, v)
+		l.d.W.fail("node%d counted a conflict for a version that no node stored: %+v", s.p.n.ID, v)
 		return
 	}
 	x.counted = true
@@ -94,7 +94,7 @@ func (l *ledger) noteCounted(s *space, d *record.Digest, v record.Version) {
 	key, most := s.Committed().View.Key, len(s.part(d.Partition()).Duplicates)
 	p.merged[key]++
 	if p.merged[key] > most {
-		l.d.W.fail("node%d counts %d versions of a record in one View, whose master takes in %d copies",
+		l.d.W.fail("node%d counted %d conflicts for one record in one view, but the master merges only %d replicas",
 			s.p.n.ID, p.merged[key], most)
 	}
 }
@@ -106,7 +106,7 @@ func (l *ledger) check() {
 		for _, w := range l.discarded(k, p) {
 			l.d.Stats.Discarded++
 			if !p.isCounted(p.puts[w.id]) {
-				l.d.W.fail("key %d of partition %d: %v was discarded, and neither it nor anything upon it is counted",
+				l.d.W.fail("key %d of partition %d: a merge discarded %v, but no conflict was counted for it or for a write that replaced it",
 					k.index, k.pid(), w)
 			}
 		}

@@ -7,24 +7,23 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// linearLimit bounds the search for one key; a key has some hundred
-// operations, and most take microseconds.
+// linearLimit bounds the linearizability check of one key. A key has a few hundred operations, and most
+// checks take microseconds.
 const linearLimit = 2 * time.Minute
 
-// touch is what one operation does to a key.
-type touch struct {
+// registerOp is the input of one operation in the register model.
+type registerOp struct {
 	read bool
-	id   uint64 // of the write that is seen or done; zero: absent
+	id   uint64 // the ID of the write that is read or written; zero means no record
 	may  bool   // a write that may have had no effect
 }
 
-// register is the model of a key: the id of the write that it holds. A write
-// without a certain outcome, and each further sending of one, may have had an
-// effect or not.
+// register is the model of a key. Its state is the ID of the write that the key holds. An in-doubt
+// write, and each retry of a write, may or may not have taken effect.
 var register = porcupine.NondeterministicModel{
 	Init: func() []any { return []any{uint64(0)} },
 	Step: func(state, input, _ any) []any {
-		t := input.(touch)
+		t := input.(registerOp)
 		switch {
 		case t.read && state.(uint64) != t.id:
 			return nil
@@ -37,8 +36,8 @@ var register = porcupine.NondeterministicModel{
 	},
 }
 
-// checkLinear asserts that what happened to each key can be put in one order
-// that every answer agrees with. Operations in doubt stay open to the end.
+// checkLinear asserts that the history of each key is linearizable. In-doubt operations stay open until
+// the end.
 func (d *Data) checkLinear() error {
 	model := register.ToModel()
 	for _, k := range d.keys {
@@ -46,7 +45,7 @@ func (d *Data) checkLinear() error {
 		case porcupine.Illegal:
 			d.W.fail("the history of key %d in partition %d is not linearizable: %v; %v", k.index, k.pid(), k.writes, k.reads)
 		case porcupine.Unknown:
-			d.W.fail("the history of key %d in partition %d is not judged within %v", k.index, k.pid(), linearLimit)
+			d.W.fail("the linearizability check of key %d in partition %d timed out after %v", k.index, k.pid(), linearLimit)
 		}
 	}
 	return d.W.Err
@@ -54,14 +53,14 @@ func (d *Data) checkLinear() error {
 
 func (k *key) history() []porcupine.Operation {
 	var h []porcupine.Operation
-	add := func(t touch, call, ret int64) {
+	add := func(t registerOp, call, ret int64) {
 		h = append(h, porcupine.Operation{ClientId: len(h), Input: t, Call: call, Return: ret})
 	}
 	for _, r := range k.reads {
-		add(touch{read: true, id: r.id}, int64(r.start), int64(r.end))
+		add(registerOp{read: true, id: r.id}, int64(r.start), int64(r.end))
 	}
 	for _, w := range k.writes {
-		t := touch{id: w.id}
+		t := registerOp{id: w.id}
 		if w.absent {
 			t.id = 0
 		}
@@ -77,12 +76,12 @@ func (k *key) history() []porcupine.Operation {
 		if t.may = true; w.id == 0 || w.notApplied {
 			continue
 		}
-		for range min(again, maxAgain) {
+		for range min(again, maxRepeats) {
 			add(t, int64(w.start), end)
 		}
 	}
 	return h
 }
 
-// maxAgain bounds how often one write is taken to have had an effect.
-const maxAgain = 3
+// maxRepeats bounds how many attempts of one write the models treat as separate operations.
+const maxRepeats = 3

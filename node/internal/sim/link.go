@@ -224,7 +224,7 @@ func (l *link) reply(h wire.Header, m framing.Message) {
 	if h.Kind != wire.KindReply {
 		r.Bins = b // of a batch, or a scan
 	} else if err := r.Parse(b); err != nil {
-		l.c.d.W.fail("node%d: a reply does not parse: %v", l.to.ID, err)
+		l.c.d.W.fail("node%d sent an invalid reply: %v", l.to.ID, err)
 	}
 	l.send(&l.down, func() {
 		if h.Flags&wire.FlagUnconfirmed != 0 {
@@ -242,7 +242,7 @@ func (l *link) Close(reason error) {
 		l.send(&l.down, l.lose)
 		return
 	}
-	l.c.d.W.fail("node%d closes the connection of client%d: %v", l.to.ID, l.c.ID, reason)
+	l.c.d.W.fail("node%d closed the connection from client%d because of a protocol error: %v", l.to.ID, l.c.ID, reason)
 }
 
 // lose ends the link at both sides and settles its calls.

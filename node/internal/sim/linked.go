@@ -25,13 +25,13 @@ type Clusters struct {
 	// Ships says which cluster ships to which, both by index.
 	Ships func(from, to int) bool
 	// Delay is how long a frame takes from one cluster to another, at least clustersStep.
-	Delay   time.Duration
-	Room    int    // a link's capacity for pending changes; zero means the default
-	TTL     uint32 // the TTL of writes in seconds; zero means no expiry
-	Expires bool   // records expire, so a key may be gone without a tombstone
-	cut     map[[2]int]bool
-	keys    []record.Digest
-	writes  uint64
+	Delay     time.Duration
+	QueueSize int    // a link's capacity for pending changes; zero means the default
+	TTL       uint32 // the TTL of writes in seconds; zero means no expiry
+	Expires   bool   // records expire, so a key may be gone without a tombstone
+	cut       map[[2]int]bool
+	keys      []record.Digest
+	writes    uint64
 	// Frames counts the frames between clusters.
 	Frames map[wire.Kind]int
 	Acked  int
@@ -133,7 +133,7 @@ func (x *linkedCluster) openLinks(p *process) {
 	for _, to := range x.s.all {
 		if to != x && x.s.Ships(x.index, to.index) {
 			l := &linkHost{p: p, from: x, to: to, conns: map[cluster.NodeID]*xdrConn{}}
-			l.core = p.core.OpenLink(xdrlink.Config{Name: fmt.Sprintf("cluster%d", to.index+1), Host: l, QueueSize: x.s.Room})
+			l.core = p.core.OpenLink(xdrlink.Config{Name: fmt.Sprintf("cluster%d", to.index+1), Host: l, QueueSize: x.s.QueueSize})
 			p.links = append(p.links, l)
 		}
 	}
@@ -263,7 +263,7 @@ func (c *xdrConn) deliver(way *xdrPipe, f xdrFrame) {
 		n = c.l.p.n
 		take = func() {
 			if err := c.l.core.Receive(c.to.ID, f.h, f.payload); err != nil {
-				n.w.fail("node%d closes a link: %v", n.ID, err)
+				n.w.fail("node%d closed an outgoing XDR link because of a protocol error: %v", n.ID, err)
 			}
 		}
 	}
@@ -306,7 +306,7 @@ func (c *xdrConn) reply(h wire.Header, m framing.Message) {
 
 // Close implements framing.Conn. It fails the run, because links never send invalid frames.
 func (c *xdrConn) Close(reason error) {
-	c.to.w.fail("node%d closes a link of cluster%d: %v", c.to.ID, c.l.from.index+1, reason)
+	c.to.w.fail("node%d closed the XDR link from cluster%d because of a protocol error: %v", c.to.ID, c.l.from.index+1, reason)
 }
 
 // Write writes or deletes a key in one cluster, unless a write to that key is in flight there.
@@ -402,11 +402,11 @@ func (s *Clusters) Check() error {
 				continue
 			}
 			if h != first {
-				return fmt.Errorf("key %d of partition %d: cluster1 has %+v, cluster%d has %+v",
+				return fmt.Errorf("clusters diverged: key %d of partition %d: cluster1 has %+v, cluster%d has %+v",
 					i, d.Partition(), first, x.index+1, h)
 			}
 			if x.floor[*d].Later(h.version) {
-				return fmt.Errorf("key %d of partition %d: %+v was acknowledged at cluster%d, and all have %+v",
+				return fmt.Errorf("lost write: key %d of partition %d: %+v was acknowledged by cluster%d, but all clusters have the older %+v",
 					i, d.Partition(), x.floor[*d], x.index+1, h)
 			}
 		}

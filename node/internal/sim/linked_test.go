@@ -11,7 +11,7 @@ import (
 	"headroom/node/wire"
 )
 
-// load lets clients of the clusters write for d.
+// load writes to random keys in the given clusters for d.
 func (s *Clusters) load(d time.Duration, each time.Duration, clusters ...int) error {
 	for end := s.now.Add(d); s.now < end; {
 		for _, i := range clusters {
@@ -32,12 +32,12 @@ func (s *Clusters) recover() error {
 	return s.settle()
 }
 
-// settle heals the links, and demands that the clusters become equal and fall silent.
+// settle heals the links, and checks that the clusters converge and stop shipping.
 func (s *Clusters) settle() error {
 	clear(s.cut)
 	for end := s.now.Add(30 * time.Second); !s.Quiet(); {
 		if s.now >= end {
-			return fmt.Errorf("the links still have something to ship after 30 s: %s", s.describe())
+			return fmt.Errorf("XDR has not caught up after 30 s: %s", s.describe())
 		}
 		if err := s.Run(100 * time.Millisecond); err != nil {
 			return err
@@ -51,7 +51,7 @@ func (s *Clusters) settle() error {
 		return err
 	}
 	if after := s.Frames[wire.KindShip]; after != before {
-		return fmt.Errorf("%d frames of records between clusters that are equal", after-before)
+		return fmt.Errorf("XDR shipped %d more frames after all links had caught up", after-before)
 	}
 	return s.Check()
 }
@@ -71,12 +71,12 @@ func (s *Clusters) describe() (text string) {
 	return text
 }
 
-// whole reports whether all nodes are up and have nothing to migrate.
-func (x *linkedCluster) whole() bool {
+// isHealthy reports whether all nodes are running and have nothing to migrate.
+func (x *linkedCluster) isHealthy() bool {
 	return x.Settled() && !slices.ContainsFunc(x.W.Nodes, func(n *Node) bool { return !n.Up || n.Paused })
 }
 
-// oneFault lets a node crash, pause or be slow for a while.
+// oneFault crashes, pauses or slows down a node for a random time.
 func (x *linkedCluster) oneFault(r *rand.Rand) {
 	n, last := x.W.Nodes[r.IntN(len(x.W.Nodes))], time.Duration(20+r.IntN(1500))*time.Millisecond
 	switch r.IntN(4) {
@@ -91,7 +91,7 @@ func (x *linkedCluster) oneFault(r *rand.Rand) {
 	}
 }
 
-// runClusters lets clusters write, cuts their links, and lets random faults happen to them.
+// runClusters writes to all clusters while it cuts their links and injects random faults.
 func runClusters(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 77))
 	n := 2 + r.IntN(2)
@@ -99,7 +99,7 @@ func runClusters(seed uint64, log func(string)) (*Clusters, error) {
 		DataConfig{Parts: 6, Keys: 40, Skew: 200 * time.Millisecond})
 	s.Delay = time.Duration(1+r.IntN(40)) * time.Millisecond
 	switch r.IntN(3) {
-	case 0: // a ring; of two clusters both ways
+	case 0: // a ring, which for two clusters is bidirectional
 		s.Ships = func(from, to int) bool { return (from+1)%n == to }
 	case 1: // a star
 		s.Ships = func(from, to int) bool { return from == 0 || to == 0 }
@@ -109,7 +109,7 @@ func runClusters(seed uint64, log func(string)) (*Clusters, error) {
 	}
 	all := []int{0, 1, 2}[:n]
 	for range 4 {
-		if x := s.all[r.IntN(n)]; len(x.W.Nodes) > 1 && x.whole() { // else a second fault may lose data for good
+		if x := s.all[r.IntN(n)]; len(x.W.Nodes) > 1 && x.isHealthy() { // otherwise a second fault may lose data permanently
 			x.oneFault(r)
 		}
 		a, b := r.IntN(n), r.IntN(n)
@@ -123,13 +123,13 @@ func runClusters(seed uint64, log func(string)) (*Clusters, error) {
 	return s, s.recover()
 }
 
-// runOneFault lets one thing happen to two clusters that write the same few keys. No other
-// View change leads to a comparison that would hide what was forgotten.
+// runOneFault injects a single fault into two clusters that write the same few keys. No later view
+// change triggers a comparison, which would hide a change that was never shipped.
 func runOneFault(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 78))
 	s := NewClusters(2, Config{Nodes: 3, Seed: seed, Log: log, Net: NetConfig{Refuse: true}}, DataConfig{Parts: 3, Keys: 9})
 	s.Delay = time.Duration(1+r.IntN(20)) * time.Millisecond
-	s.Room = []int{0, 4, 200}[r.IntN(3)] // with 4 changes are often forgotten, with 200 they are held
+	s.QueueSize = []int{0, 4, 200}[r.IntN(3)] // a queue of 4 often overflows, and one of 200 does not
 	if err := s.Start(); err != nil {
 		return s, err
 	}
@@ -157,9 +157,8 @@ func runOneFault(seed uint64, log func(string)) (*Clusters, error) {
 	return s, s.settle()
 }
 
-// TestLinkedClusterIsFilledAgain empties a cluster. The other one gives it everything back,
-// and loses nothing.
-func TestLinkedClusterIsFilledAgain(t *testing.T) {
+// One cluster loses all its data. The other must refill it, and lose nothing itself.
+func TestLinkedClusterIsRefilled(t *testing.T) {
 	s := NewClusters(2, Config{Nodes: 2, Seed: 9}, DataConfig{Parts: 4, Keys: 30, Fresh: true})
 	defer s.Close()
 	do := func(err error) {
@@ -183,10 +182,10 @@ func TestLinkedClusterIsFilledAgain(t *testing.T) {
 	do(s.settle())
 }
 
-// TestLinkedClusterIsGivenWhatItLost lets two nodes of three die at once: partitions of
-// which both held the copies begin empty on the third. The link goes one way, so only the
-// cluster that ships can find that out, and its connection to the third node goes on.
-func TestLinkedClusterIsGivenWhatItLost(t *testing.T) {
+// Two of three nodes crash at once, so the partitions whose replicas they both held restart empty on the
+// third. The link is one-way, so only the shipping cluster can detect the loss, although its connection
+// to the third node stays open.
+func TestLinkedClusterReceivesItsLostPartitions(t *testing.T) {
 	s := NewClusters(2, Config{Nodes: 3, Seed: 9}, DataConfig{Parts: 12, Keys: 60, Fresh: true})
 	defer s.Close()
 	s.Ships = func(from, _ int) bool { return from == 0 }
@@ -206,8 +205,8 @@ func TestLinkedClusterIsGivenWhatItLost(t *testing.T) {
 	do(s.settle())
 }
 
-// runLastWrites ships one way, and lets a node crash or cuts the link while the last writes
-// are on their way. No later write hides what became of them.
+// runLastWrites ships in one direction, and crashes a node or cuts the link while the last writes are in
+// flight. No later write can hide their loss.
 func runLastWrites(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 79))
 	s := NewClusters(2, Config{Nodes: 3, Seed: seed, Log: log, Net: NetConfig{Refuse: true, SlowFrame: 0.3}},
@@ -231,8 +230,8 @@ func runLastWrites(seed uint64, log func(string)) (*Clusters, error) {
 	return s, s.settle()
 }
 
-// TestALinkMeasuresClocksAndNotTheWay: clocks are equal, and frames take 300 to 600 ms.
-func TestALinkMeasuresClocksAndNotTheWay(t *testing.T) {
+// The clocks are equal, and frames take 300 to 600 ms.
+func TestALinkDoesNotMistakeLatencyForClockSkew(t *testing.T) {
 	s := NewClusters(2, Config{Nodes: 1, Seed: 3}, DataConfig{Parts: 1, Keys: 1})
 	defer s.Close()
 	s.Delay = 300 * time.Millisecond
@@ -244,13 +243,13 @@ func TestALinkMeasuresClocksAndNotTheWay(t *testing.T) {
 	}
 	st := s.all[0].W.Nodes[0].proc.links[0].core.State()
 	if st.Number != 2 || st.Ahead.Abs() > 160*time.Millisecond {
-		t.Errorf("cluster %d is said to be %v ahead", st.Number, st.Ahead)
+		t.Errorf("the link reports cluster %d as %v ahead, want cluster 2 within 160ms", st.Number, st.Ahead)
 	}
 }
 
-// TestALinkIsBehindWhileAMergeIsUnderWay heals a split. What is written to a partition that
-// is being merged is shipped after that.
-func TestALinkIsBehindWhileAMergeIsUnderWay(t *testing.T) {
+// After a network partition heals, writes to a partition that is being merged are shipped only after the
+// merge. The link must report that it is behind until then.
+func TestALinkReportsABacklogDuringAMerge(t *testing.T) {
 	s := NewClusters(2, Config{Nodes: 2, Seed: 4}, DataConfig{Parts: 6, Keys: 60})
 	defer s.Close()
 	do := func(err error) {
@@ -283,19 +282,19 @@ func TestALinkIsBehindWhileAMergeIsUnderWay(t *testing.T) {
 			}
 			merging++
 			if st := n.proc.links[0].core.State().Namespaces[0]; st.Accepted && st.Behind == 0 {
-				t.Fatalf("node%d has %d keys in partitions to be merged, and nothing to ship", n.ID, left)
+				t.Fatalf("node%d has %d keys in unmerged partitions, but its link reports no backlog", n.ID, left)
 			}
 		}
 	}
 	if merging == 0 {
-		t.Error("nothing was merged")
+		t.Error("proves nothing: no merge was observed")
 	}
 	do(s.settle())
 }
 
-// TestLinkedClustersForgetWhatExpired lets a record expire that has won against one that
-// lives for ever. The loser must not come back from the cluster that has not heard of it.
-func TestLinkedClustersForgetWhatExpired(t *testing.T) {
+// A record expires after it has won a conflict against one without a TTL. The loser must not return from
+// the cluster that never received the winner.
+func TestLinkedClustersDoNotRestoreTheLoserOfAnExpiredRecord(t *testing.T) {
 	s := NewClusters(2, Config{Nodes: 2, Seed: 5}, DataConfig{Parts: 2, Keys: 2, ReapEvery: 500 * time.Millisecond})
 	defer s.Close()
 	s.Ships = func(from, _ int) bool { return from == 1 }
@@ -314,7 +313,7 @@ func TestLinkedClustersForgetWhatExpired(t *testing.T) {
 	s.Write(0, d, false)
 	fail(s.Run(time.Second))
 	s.Cut(1, 0, false)
-	fail(s.Run(2 * time.Second)) // the older one comes, and loses
+	fail(s.Run(2 * time.Second)) // the older write arrives and loses
 	if got := s.all[0].held(&d); got.id != 2 {
 		t.Fatalf("cluster1 has write %d, want its own, 2", got.id)
 	}

@@ -69,7 +69,7 @@ func TestDeletedRecordsStayDeletedAfterALongAbsence(t *testing.T) {
 	}
 }
 
-func TestNodesThatWereAwayTogetherReturnOneAfterTheOther(t *testing.T) {
+func TestNodesThatLeftTogetherCanReturnSeparately(t *testing.T) {
 	onTimeline(t, 5, func(l *timeline, n []*Node) {
 		records := l.insert(durableSpace, 200, 0)
 		l.settle()
@@ -111,7 +111,7 @@ func TestAShortReturnDoesNotEndAnAbsence(t *testing.T) {
 	})
 }
 
-func TestANodeThatWasAwayForLongServesNothingWhenItStartsFirst(t *testing.T) {
+func TestANodeServesNothingIfItStartsFirstAfterALongAbsence(t *testing.T) {
 	onTimeline(t, 3, func(l *timeline, n []*Node) {
 		l.deleteWhileAway(n[2])
 		l.idle(26 * time.Hour)

@@ -11,60 +11,59 @@ import (
 	"headroom/node/wire"
 )
 
-// cell is what a key may be: its record, if it is live.
-type cell struct {
+// recordState is one possible state of a key in the model.
+type recordState struct {
 	live   bool
 	id     uint64
 	n      int64
 	log    string
 	gen    uint16
-	lo, hi uint32 // seconds of the wall clock between which it expires; both zero: never
+	lo, hi uint32 // the range of its expiry in wall clock seconds; both zero means never
 }
 
-// loseMost bounds the writes that one crash of a master can lose of one key.
-const loseMost = 8
+// maxLostWrites bounds the writes of one key that one crash of a master can lose.
+const maxLostWrites = 8
 
-// memory is a cell and, where writes are acknowledged by the master alone, what
-// it was before each of the writes that a crash may lose.
-type memory struct {
-	cell
-	before [loseMost]cell
+// modelState is a recordState and, with commit: master, the state before each write that a crash may
+// still lose.
+type modelState struct {
+	recordState
+	before [maxLostWrites]recordState
 	depth  int
 }
 
-// state is how the checker keeps m: as a cell if that is all, as it compares and keeps
-// thousands of states.
-func (m memory) state() any {
+// state returns m as the checker stores it. It is a plain recordState if possible, because the checker
+// compares and stores thousands of states.
+func (m modelState) state() any {
 	if m.depth == 0 {
-		return m.cell
+		return m.recordState
 	}
 	return m
 }
 
-func memoryOf(state any) memory {
-	if c, ok := state.(cell); ok {
-		return memory{cell: c}
+func modelStateOf(state any) modelState {
+	if c, ok := state.(recordState); ok {
+		return modelState{recordState: c}
 	}
-	return state.(memory)
+	return state.(modelState)
 }
 
 // input is one operation as the model sees it.
 type input struct {
 	*operation
-	may      bool // it may have had no effect
-	again    int  // or so many effects beyond one
+	may      bool // the operation may have had no effect
+	again    int  // how many additional times it may have taken effect
 	lead     int64
-	from, to int64 // its time in milliseconds of the wall clock
+	from, to int64 // its start and end in wall clock milliseconds
 }
 
-// records is the model of a key under operations of all kinds. A write without a
-// certain outcome, and each further attempt of one that may be sent again, may
-// have had an effect or not. Clocks of nodes differ by up to lead, so that near
-// its expiry a record may be there or not.
+// records is the model of a key under all kinds of operations. An in-doubt write, and each retry of a
+// retryable one, may or may not have taken effect. The nodes' clocks differ by up to lead, so a record
+// close to its expiry may be present or absent.
 var records = porcupine.NondeterministicModel{
-	Init: func() []any { return []any{cell{}} },
+	Init: func() []any { return []any{recordState{}} },
 	Step: func(state, in, _ any) []any {
-		m, i := memoryOf(state), in.(input)
+		m, i := modelStateOf(state), in.(input)
 		if i.kind == opMasterCrash {
 			return m.truncated()
 		}
@@ -73,14 +72,14 @@ var records = porcupine.NondeterministicModel{
 			if live && !m.mayLive(i) || !live && !m.mayBeDead(i) {
 				continue
 			}
-			old := m.cell
+			old := m.recordState
 			if !live {
-				old = cell{}
+				old = recordState{}
 			}
 			next, ok := old.after(i)
 			for more := 0; ok && more <= i.again; more++ {
-				if next == old && (live || !i.once) { // a read: what is expired for one node may be seen at another
-					next = m.cell
+				if next == old && (live || !i.once) { // a record that has expired on one node may be live on another
+					next = m.recordState
 				}
 				out = append(out, m.with(next, i).state())
 				next, ok = next.after(i)
@@ -93,53 +92,53 @@ var records = porcupine.NondeterministicModel{
 	},
 }
 
-func (m memory) truncated() (out []any) {
+func (m modelState) truncated() (out []any) {
 	out = append(out, m.state())
 	for m.depth > 0 {
 		m.depth--
-		m.cell, m.before[m.depth] = m.before[m.depth], cell{}
+		m.recordState, m.before[m.depth] = m.before[m.depth], recordState{}
 		out = append(out, m.state())
 	}
 	return out
 }
 
-// with is the memory after a write left c; one that no crash can lose any more
-// vouches for all before it.
-func (m memory) with(c cell, i input) memory {
-	if c == m.cell {
+// with returns the state after an operation that leaves c. A write that no crash can lose also makes all
+// earlier writes permanent.
+func (m modelState) with(c recordState, i input) modelState {
+	if c == m.recordState {
 		return m
 	}
-	if i.kind == opGet || i.kind == opHeader { // it narrowed down when the record expires
-		m.cell = c
+	if i.kind == opGet || i.kind == opHeader { // a read only narrows the range of the expiry
+		m.recordState = c
 		return m
 	}
 	switch {
 	case !i.losable:
-		m = memory{}
-	case m.depth < loseMost:
-		m.before[m.depth] = m.cell
+		m = modelState{}
+	case m.depth < maxLostWrites:
+		m.before[m.depth] = m.recordState
 		m.depth++
 	}
-	m.cell = c
+	m.recordState = c
 	return m
 }
 
-func (c cell) mayLive(i input) bool {
+func (c recordState) mayLive(i input) bool {
 	if i.once {
 		return c.live // until its master deletes it, whenever that is
 	}
 	return c.live && (c.hi == 0 || i.from-i.lead < int64(c.hi)*1000)
 }
 
-func (c cell) mayBeDead(i input) bool {
+func (c recordState) mayBeDead(i input) bool {
 	if i.once {
 		return !c.live || c.hi != 0
 	}
 	return !c.live || c.hi != 0 && i.to+i.lead >= int64(c.lo)*1000
 }
 
-// after is what an operation leaves of a record, and whether what it saw fits.
-func (c cell) after(i input) (cell, bool) {
+// after returns the state after an operation, and whether the operation's result is consistent with c.
+func (c recordState) after(i input) (recordState, bool) {
 	if i.check && (c.live && c.gen != i.gen || !c.live && i.gen != 0) {
 		return c, i.outcome == outcomeMismatch
 	}
@@ -157,13 +156,13 @@ func (c cell) after(i input) (cell, bool) {
 		if !c.live {
 			return c, i.may || i.inDoubtAttempts > 0
 		}
-		return cell{}, !exact || i.inDoubtAttempts > 0 || i.saw.gen == c.next()
+		return recordState{}, !exact || i.inDoubtAttempts > 0 || i.saw.gen == c.next()
 	case opTouch:
 		if i.outcome == outcomeNotFound && !i.may || !c.live {
 			return c, !c.live && (i.may || i.outcome == outcomeNotFound)
 		}
 	case opPut:
-		c = cell{live: c.live, gen: c.gen, lo: c.lo, hi: c.hi, id: i.id}
+		c = recordState{live: c.live, gen: c.gen, lo: c.lo, hi: c.hi, id: i.id}
 	case opAdd:
 		c.n, c.log = c.n+i.delta, c.log+i.logEntry()
 	}
@@ -179,8 +178,8 @@ func (c cell) after(i input) (cell, bool) {
 	return c.narrowed(i.saw.expiry, !i.once)
 }
 
-// seen is the record after a read of it.
-func (c cell) seen(i input) (cell, bool) {
+// seen is like after, for a read.
+func (c recordState) seen(i input) (recordState, bool) {
 	if i.outcome == outcomeNotFound {
 		return c, !c.live
 	}
@@ -191,7 +190,7 @@ func (c cell) seen(i input) (cell, bool) {
 	return c.narrowed(i.saw.expiry, !i.once)
 }
 
-func (c cell) next() uint16 {
+func (c recordState) next() uint16 {
 	if c.live && c.gen != math.MaxUint16 {
 		return c.gen + 1
 	}
@@ -199,7 +198,7 @@ func (c cell) next() uint16 {
 }
 
 // expire gives the record the time to live that the operation asked for.
-func (c *cell) expire(i input) {
+func (c *recordState) expire(i input) {
 	switch i.ttl {
 	case wire.TTLNever:
 		c.lo, c.hi = 0, 0
@@ -209,9 +208,9 @@ func (c *cell) expire(i input) {
 	}
 }
 
-// narrowed is the record if it expires at that second; zero: never. Where clocks may be
-// wrong, and it is not strict, any second will do.
-func (c cell) narrowed(expiry uint32, strict bool) (cell, bool) {
+// narrowed returns the state with the observed expiry, where zero means never, and whether that expiry
+// is possible. If strict is false, clocks may be wrong, so only the presence of an expiry must match.
+func (c recordState) narrowed(expiry uint32, strict bool) (recordState, bool) {
 	if !strict {
 		return c, (expiry == 0) == (c.hi == 0)
 	}
@@ -222,25 +221,24 @@ func (c cell) narrowed(expiry uint32, strict bool) (cell, bool) {
 	return c, true
 }
 
-// doubtFor is how long after its beginning an operation in doubt may have its effect.
-const doubtFor = 10 * time.Second
+// inDoubtWindow is how long after its start an in-doubt operation may take effect.
+const inDoubtWindow = 10 * time.Second
 
-// checkActs asserts that the operations on each key can be put in one order that
-// everything agrees with that clients were told.
-func (d *Data) checkActs() error {
+// checkOperations asserts that the operations on each key are linearizable.
+func (d *Data) checkOperations() error {
 	model := records.ToModel()
 	for _, k := range d.keys {
-		switch porcupine.CheckOperationsTimeout(model, d.actsOf(k), linearLimit) {
+		switch porcupine.CheckOperationsTimeout(model, d.historyOf(k), linearLimit) {
 		case porcupine.Illegal:
-			d.W.fail("the acts on key %d in partition %d of %s are not linearizable:\n%s", k.index, k.pid(), spaceName(k.space), k.tell())
+			d.W.fail("the operations on key %d in partition %d of %s are not linearizable:\n%s", k.index, k.pid(), spaceName(k.space), k.describeOperations())
 		case porcupine.Unknown:
-			d.W.fail("the acts on key %d in partition %d are not judged within %v:\n%s", k.index, k.pid(), linearLimit, k.tell())
+			d.W.fail("the linearizability check of key %d in partition %d timed out after %v:\n%s", k.index, k.pid(), linearLimit, k.describeOperations())
 		}
 	}
 	return d.W.Err
 }
 
-func (k *key) tell() string {
+func (k *key) describeOperations() string {
 	var b strings.Builder
 	for _, a := range k.operations {
 		fmt.Fprintf(&b, "  %v\n", a)
@@ -248,12 +246,12 @@ func (k *key) tell() string {
 	return b.String()
 }
 
-func (d *Data) actsOf(k *key) []porcupine.Operation {
+func (d *Data) historyOf(k *key) []porcupine.Operation {
 	h := make([]porcupine.Operation, 0, len(k.operations))
 	lead := d.cfg.Skew.Milliseconds() + 1000
 	add := func(a *operation, may bool, end cluster.Instant, again int) {
 		i := input{operation: a, may: may, again: again, lead: lead, from: (wallStart + int64(a.start)) / 1e6,
-			to: (wallStart + int64(min(end, a.start.Add(doubtFor)))) / 1e6}
+			to: (wallStart + int64(min(end, a.start.Add(inDoubtWindow)))) / 1e6}
 		h = append(h, porcupine.Operation{ClientId: len(h), Input: i, Call: int64(a.start), Return: int64(end)})
 	}
 	for _, a := range k.operations {
@@ -270,7 +268,7 @@ func (d *Data) actsOf(k *key) []porcupine.Operation {
 		}
 		once := a.check || a.kind == opAdd || a.once
 		if !writes || once && a.outcome != outcomeInDoubt {
-			continue // sent again only after it certainly had no effect
+			continue // it was retried only after attempts that certainly had no effect
 		}
 		if once {
 			again = 1
@@ -279,9 +277,9 @@ func (d *Data) actsOf(k *key) []porcupine.Operation {
 		if a.outcome == outcomeInDoubt {
 			end = math.MaxInt64
 		}
-		for n := min(again, maxAgain); n > 0; n-- {
+		for n := min(again, maxRepeats); n > 0; n-- {
 			more := 0
-			if again > maxAgain { // several at a time, with nothing in between
+			if again > maxRepeats { // one model operation stands for several consecutive attempts
 				more = again - 1
 			}
 			add(a, true, end, more)

@@ -83,7 +83,7 @@ func failoverOnFaultyPaths(seed uint64, f pathFault) error {
 	if len(w.Net.backoffs) == 0 {
 		return errors.New("proves nothing: no connection has stalled")
 	}
-	return d.judgeActs()
+	return d.stopAndCheckOperations()
 }
 
 // A link whose connections fail again and again must not change the view each time.

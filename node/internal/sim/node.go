@@ -285,7 +285,7 @@ func (n *Node) runOrDelay(stream any, fn func()) {
 func (n *Node) receiveHeartbeat(b []byte, from string) {
 	p, err := wire.ParsePulse(b)
 	if err != nil {
-		n.w.fail("node%d: pulse does not parse: %v", n.ID, err)
+		n.w.fail("node%d received an invalid heartbeat: %v", n.ID, err)
 		return
 	}
 	n.w.record("pulse", uint64(n.ID), uint64(p.Node), p.Seq)
@@ -344,7 +344,7 @@ func (n *Node) send(to cluster.NodeID, ch channel, kind wire.Kind, payload []byt
 // froze notes that the node has accepted a ballot.
 func (n *Node) froze(ballot cluster.ViewKey) {
 	if ballot.Compare(n.frozen) <= 0 {
-		n.w.fail("node%d accepts %v after %v", n.ID, ballot, n.frozen)
+		n.w.fail("node%d accepted ballot %v, which is not higher than its accepted ballot %v", n.ID, ballot, n.frozen)
 	}
 	n.frozen, n.frozenAt = ballot, n.Now()
 }

@@ -38,7 +38,7 @@ const (
 	outcomeNoEffect                  // it certainly had no effect
 )
 
-var outcomeNames = [...]string{"in doubt", "done", "absent", "another generation", "none"}
+var outcomeNames = [...]string{"in doubt", "done", "not found", "generation mismatch", "no effect"}
 
 // operation is one operation on one key, as its client observed it. At the end of a run,
 // model_test.go checks that the operations on each key are consistent.
@@ -75,7 +75,7 @@ func (a *operation) String() string {
 		s += fmt.Sprintf(" if generation %d", a.gen)
 	}
 	if a.inDoubtAttempts > 0 {
-		s += fmt.Sprintf(" with %d unsure sendings", a.inDoubtAttempts)
+		s += fmt.Sprintf(" with %d in-doubt attempts", a.inDoubtAttempts)
 	}
 	return s + fmt.Sprintf(" %+v", a.saw)
 }
@@ -157,7 +157,7 @@ func (d *Data) recordOutcome(a *operation, st wire.Status, r *wire.Reply) (faile
 		d.Stats.Refused++
 		return true
 	default:
-		d.W.fail("%s ends as %v", opKindNames[a.kind], st)
+		d.W.fail("%s returned the unexpected status %v", opKindNames[a.kind], st)
 	}
 	if a.kind == opGet || a.kind == opHeader {
 		d.Stats.Reads++

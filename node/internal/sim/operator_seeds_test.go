@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// operatorScenarios are run beside the other scenarios, for a share of the seeds.
+// operatorScenarios run in addition to the regular scenario, for some of the seeds.
 var operatorScenarios = []scenario{
 	{"rolling-changes", onData(rollingChanges)},
 	{"restart-order", onData(restartOrder)},
@@ -21,7 +21,7 @@ func someDevices(r *rand.Rand) DeviceConfig {
 		InMemory: r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*2))}
 }
 
-// operatorWorld draws a cluster of at most five nodes with the given namespaces.
+// operatorWorld returns a random cluster of at most five nodes with the given namespaces.
 func operatorWorld(seed uint64, log func(string), minNodes int, spaces func(r *rand.Rand) []SpaceConfig) (*Data, *rand.Rand) {
 	drawn, r := dataWorld(seed, log)
 	cfg, dc := drawn.W.cfg, drawn.cfg
@@ -38,11 +38,10 @@ type roller struct {
 	faults int
 }
 
-// rollingChanges adds and removes namespaces, and changes the replication factor and the
-// heartbeat interval, by restarting one node after the other when safe-to-stop allows it.
-// Single faults happen between the restarts. No restart may fail an operation in the
-// namespace that stays, and no namespace may lose or gain a record. A removed namespace on
-// devices must be whole when it has been added again.
+// rollingChanges adds and removes namespaces, and changes the replication factor and the heartbeat
+// interval, by restarting one node at a time when safe-to-stop allows it. Single faults occur between
+// the restarts. No restart may fail an operation in the namespace that stays, and no namespace may lose
+// or gain a record. A removed namespace on devices must be complete when it is added again.
 func rollingChanges(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := operatorWorld(seed, log, 3, func(r *rand.Rand) []SpaceConfig {
 		list := make([]SpaceConfig, 3)
@@ -59,7 +58,7 @@ func rollingChanges(seed uint64, log func(string)) (*Data, int, error) {
 	if err := x.begin(); err != nil {
 		return d, 0, err
 	}
-	for end := d.W.now.Add(atLeast / 2); d.W.now < end && d.W.Err == nil; {
+	for end := d.W.now.Add(minRunTime / 2); d.W.now < end && d.W.Err == nil; {
 		x.roll(2 * r.IntN(2))
 	}
 	for _, space := range []int{0, 2} {
@@ -67,8 +66,8 @@ func rollingChanges(seed uint64, log func(string)) (*Data, int, error) {
 			x.roll(space)
 		}
 	}
-	_ = d.W.Run(max(time.Second, atLeast-d.W.now.Sub(0))) // an error is in W.Err
-	if err := d.conclude(); err != nil {
+	_ = d.W.Run(max(time.Second, minRunTime-d.W.now.Sub(0))) // an error is in W.Err
+	if err := d.stopAndCheck(); err != nil {
 		return d, x.faults, err
 	}
 	return d, x.faults, d.checkLinear()
@@ -94,7 +93,7 @@ func (x *roller) begin() error {
 	return x.W.Run(3 * time.Second)
 }
 
-// load is what the client of a namespace does.
+// load returns the load of a namespace's client.
 func (x *roller) load(space int) Load {
 	from := slices.IndexFunc(x.keys, func(k *key) bool { return k.space == space })
 	return Load{Writes: 0.5, Deletes: 0.05, Pause: 100 * time.Millisecond, From: from, To: from + len(x.keys)/len(x.cfg.Spaces)}
@@ -131,7 +130,8 @@ func (x *roller) roll(space int) {
 	x.faults++
 }
 
-// forget ends the load on a namespace in memory, whose records go with its last node.
+// forget ends the load on an in-memory namespace and clears its history, because its records are lost
+// with its last node.
 func (x *roller) forget(space int) {
 	x.Clients[space].Load = Load{}
 	_ = x.W.Run(opTimeout + 100*time.Millisecond) // an error is in W.Err
@@ -145,7 +145,7 @@ func (x *roller) forget(space int) {
 // restart restarts a node as an operator does.
 func (x *roller) restart(n *Node) {
 	x.W.note(FaultLeave)
-	if x.Await("safe-to-stop says yes", 20*time.Second, func() bool { ok, _ := n.proc.core.SafeToStop(); return ok }) != nil {
+	if x.Await("safe-to-stop allows the restart", 20*time.Second, func() bool { ok, _ := n.proc.core.SafeToStop(); return ok }) != nil {
 		return
 	}
 	failed := x.Clients[keptSpace].Failed
@@ -155,8 +155,8 @@ func (x *roller) restart(n *Node) {
 	}
 	_ = x.W.Run(time.Duration(x.r.Int64N(int64(time.Second)))) // an error is in W.Err
 	n.Start()
-	// A write that reaches the node after its goodbye is in doubt if the network delays it or
-	// its answer. Only a strong namespace does not repeat it.
+	// A write that reaches the node after its goodbye is in doubt if the network delays it or its reply.
+	// Clients retry it, except in a strong-consistency namespace.
 	net := &x.W.Net.cfg
 	mayDoubt := x.cfg.Spaces[keptSpace].Strong && net.SlowFrame+net.Spike > 0
 	if x.Await("redundancy after the restart", 20*time.Second, x.Settled) == nil && !mayDoubt && x.Clients[keptSpace].Failed != failed {
@@ -199,7 +199,7 @@ func restartOrder(seed uint64, log func(string)) (*Data, int, error) {
 		return d, 0, err
 	}
 	faults := 0
-	for end := d.W.now.Add(atLeast); d.W.now < end; faults++ {
+	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
 		down := d.stopInAnyOrder(r)
 		r.Shuffle(len(down), func(i, j int) { down[i], down[j] = down[j], down[i] })
 		for _, n := range down {
@@ -214,10 +214,10 @@ func restartOrder(seed uint64, log func(string)) (*Data, int, error) {
 		}
 		_ = d.W.Run(time.Second)
 	}
-	return d, faults, d.conclude()
+	return d, faults, d.stopAndCheck()
 }
 
-// somePause is between a millisecond and three seconds.
+// somePause returns a random duration between a millisecond and three seconds.
 func somePause(r *rand.Rand) time.Duration {
 	return time.Duration(float64(time.Millisecond) * pow10(r.Float64()*3.5))
 }

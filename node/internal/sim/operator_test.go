@@ -50,12 +50,12 @@ func (x operatorRun) start(ids ...cluster.NodeID) {
 	for _, id := range ids {
 		x.W.Node(id).Start()
 	}
-	x.must(x.Await("one View", 15*time.Second, x.W.OneView))
+	x.must(x.Await("one view", 15*time.Second, x.W.OneView))
 	x.must(x.W.Run(2 * time.Second))
 }
 
-// answered reads every key and counts the answers. A stale one fails the run.
-func (x operatorRun) answered() int {
+// countServed reads every key and returns how many reads succeeded. A stale read fails the run.
+func (x operatorRun) countServed() int {
 	x.t.Helper()
 	before := x.Stats.Reads
 	for _, k := range x.keys {
@@ -89,17 +89,19 @@ func TestANodeThatLeftWaitsForThoseThatStayed(t *testing.T) {
 			x.stop(10*time.Second, 3)
 			for range 2 { // a restart of its own changes nothing
 				x.start(2)
-				if n, awaited := x.answered(), x.W.Node(2).proc.spaces[0].Awaited(); n > 0 || !slices.Equal(awaited, []cluster.NodeID{3}) {
-					t.Errorf("node2 alone answers %d reads and waits for %v, want none and node3", n, awaited)
+				n := x.countServed()
+				awaited := x.W.Node(2).proc.spaces[0].Awaited()
+				if n > 0 || !slices.Equal(awaited, []cluster.NodeID{3}) {
+					t.Errorf("node2 alone served %d reads and waits for %v, want none and node3", n, awaited)
 				}
 				x.stop(time.Second, 2)
 			}
 			x.start(1, 2)
-			if n := x.answered(); n > 0 {
-				t.Errorf("nodes 1 and 2 answer %d reads", n)
+			if n := x.countServed(); n > 0 {
+				t.Errorf("nodes 1 and 2 served %d reads without node3, want none", n)
 			}
 			x.start(3)
-			x.must(x.conclude())
+			x.must(x.stopAndCheck())
 		})
 	}
 }
@@ -110,7 +112,7 @@ func TestTheNodeThatLeftLastServesAlone(t *testing.T) {
 		x.stop(10*time.Second, id+1)
 	}
 	x.start(3)
-	x.must(x.conclude())
+	x.must(x.stopAndCheck())
 }
 
 // Nodes that hear each other's goodbyes know that none has newer records.
@@ -118,25 +120,25 @@ func TestNodesThatLeftTogetherServeWithoutOne(t *testing.T) {
 	x := startOperatorRun(t, 3, SpaceConfig{RF: 2, DeviceConfig: onOneDevice})
 	x.stop(time.Second, 1, 2, 3)
 	x.start(1, 2)
-	x.must(x.conclude())
+	x.must(x.stopAndCheck())
 }
 
 func TestReviveEndsTheWaitForANodeThatIsGone(t *testing.T) {
 	x := startOperatorRun(t, 3, SpaceConfig{RF: 2, DeviceConfig: onOneDevice})
 	x.stop(10*time.Second, 1)
-	x.must(x.Fill(x.Clients[0])) // node 2 has these, and node 1 has not
+	x.must(x.Fill(x.Clients[0])) // node 2 has these writes, and node 1 does not
 	x.stop(10*time.Second, 2)
 	x.stop(10*time.Second, 3)
 	x.start(1, 2)
 	x.Revive(x.W.Node(2))
-	x.must(x.Await("all is served", 10*time.Second, x.Settled))
+	x.must(x.Await("all partitions are served", 10*time.Second, x.Settled))
 	if awaited := x.W.Node(2).proc.spaces[0].Awaited(); len(awaited) > 0 {
 		t.Errorf("node2 still waits for %v", awaited)
 	}
-	x.must(x.conclude())
+	x.must(x.stopAndCheck())
 }
 
-// The world fails if a node holds a lease while another one has a later View.
+// The run fails if a node holds a lease while another has committed a later view.
 func TestALongerHeartbeatIntervalIsWaitedFor(t *testing.T) {
 	x := startOperatorRun(t, 3, SpaceConfig{RF: 2})
 	slow := x.W.Node(1)
@@ -145,16 +147,16 @@ func TestALongerHeartbeatIntervalIsWaitedFor(t *testing.T) {
 	x.start(1)
 	x.must(x.Await("redundancy", 10*time.Second, x.Settled))
 	views := len(slow.Commits)
-	if x.must(x.W.Run(10 * time.Second)); len(slow.Commits) != views || x.answered() != len(x.keys) {
-		t.Errorf("with different intervals: %d more Views, or reads without an answer", len(slow.Commits)-views)
+	if x.must(x.W.Run(10 * time.Second)); len(slow.Commits) != views || x.countServed() != len(x.keys) {
+		t.Errorf("different heartbeat intervals caused %d view changes or failed reads, want neither", len(slow.Commits)-views)
 	}
 	x.W.cutFor(time.Minute, []*Node{slow}, x.W.allBut(slow), true)
-	x.must(x.Await("a View without the slow node", 10*time.Second, func() bool { return len(x.W.Node(3).View().Members) == 2 }))
+	x.must(x.Await("a view without the slow node", 10*time.Second, func() bool { return len(x.W.Node(3).View().Members) == 2 }))
 }
 
-// A copy that a crash may have torn is not complete because the next process has
+// A replica that may have lost writes in a crash does not become complete because the next process uses
 // commit-to-device.
-func TestCommitToDeviceDoesNotApplyToTheProcessBefore(t *testing.T) {
+func TestCommitToDeviceDoesNotApplyToThePreviousProcess(t *testing.T) {
 	x := startOperatorRun(t, 3, SpaceConfig{RF: 2, Strong: true, DeviceConfig: onOneDevice})
 	x.must(x.W.Run(3 * time.Second))
 	x.must(x.Fill(x.Clients[0]))
@@ -163,7 +165,7 @@ func TestCommitToDeviceDoesNotApplyToTheProcessBefore(t *testing.T) {
 	}
 	x.cfg.Spaces[0].CommitToDevice = true
 	x.start(1, 2, 3)
-	if n := x.answered(); n > 0 {
-		t.Errorf("%d reads are answered from copies that may lack acknowledged writes", n)
+	if n := x.countServed(); n > 0 {
+		t.Errorf("%d reads were served from replicas that may lack acknowledged writes", n)
 	}
 }

@@ -8,10 +8,9 @@ import (
 	"headroom/node/cluster"
 )
 
-// operations lets clients do everything a client can (operate, writes that ask
-// for a generation, touches, records that expire, batches, scans) while one
-// node at a time crashes, and may find what its devices held, pauses, is left
-// alone, is slow or leaves: what they are told of each key must fit one order.
+// operations runs all kinds of operations: operate, generation checks, touches, expiry, batches and
+// scans. Meanwhile one node at a time crashes, pauses, is isolated, is slow or leaves. A crashed node
+// may recover records from its devices. The history of each key must be linearizable.
 func operations(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorldOn(seed, log, func(r *rand.Rand, s *SpaceConfig) {
 		if r.IntN(2) == 0 {
@@ -19,51 +18,50 @@ func operations(seed uint64, log func(string)) (*Data, int, error) {
 				Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*3))}
 		}
 	})
-	if err := beginActs(d, r); err != nil {
+	if err := beginMixedLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	faults := 0
-	for end := d.W.now.Add(atLeast); d.W.now < end; faults++ {
+	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
 		_ = d.W.Run(time.Duration(r.Int64N(int64(3 * time.Second))))
 		if err := d.Await("redundancy after the fault", 20*time.Second, d.Settled); err != nil {
 			return d, faults, err
 		}
 		if n := d.W.Nodes[r.IntN(len(d.W.Nodes))]; r.IntN(8) == 0 {
-			d.alone(n, time.Duration(float64(20*time.Millisecond)*pow10(r.Float64()*3)))
+			d.isolateFor(n, time.Duration(float64(20*time.Millisecond)*pow10(r.Float64()*3)))
 			continue
 		}
 		d.singleFault(r)
 	}
-	return d, faults, d.judgeActs()
+	return d, faults, d.stopAndCheckOperations()
 }
 
-// alone cuts a node off from all others for some time, after it has done what
-// it had to do for clients, and gives it back to them when all have one View: it
-// goes on by itself, with what it held.
-func (d *Data) alone(n *Node, last time.Duration) {
+// isolateFor isolates a node for the given time, in which it continues in a view of its own. Clients are
+// cut off from it, from before the isolation until all nodes share a view again.
+func (d *Data) isolateFor(n *Node, last time.Duration) {
 	w := d.W
 	w.note(FaultIsolate)
 	d.OneSided = true
 	defer func() { d.OneSided = false }()
-	d.apart(n, w.Net.Cut)
+	d.forClientLinks(n, w.Net.Cut)
 	_ = w.Run(opTimeout) // an error is in W.Err
 	w.cutFor(last, []*Node{n}, w.allBut(n), true)
 	_ = w.Run(last + last/4 + time.Millisecond)
-	_ = d.Await("one View after a node was alone", 20*time.Second, d.Settled)
+	_ = d.Await("redundancy after the isolation", 20*time.Second, d.Settled)
 	_ = w.Run(opTimeout)
-	d.apart(n, w.Net.Heal)
+	d.forClientLinks(n, w.Net.Heal)
 }
 
-// apart cuts or heals what goes between a node and the clients.
-func (d *Data) apart(n *Node, do func(from, to cluster.NodeID)) {
+// forClientLinks calls do for both directions of each link between a node and the clients.
+func (d *Data) forClientLinks(n *Node, do func(from, to cluster.NodeID)) {
 	for _, c := range d.Clients {
 		do(c.ID, n.ID)
 		do(n.ID, c.ID)
 	}
 }
 
-// beginActs is beginLoad for operations of all kinds.
-func beginActs(d *Data, r *rand.Rand) error {
+// beginMixedLoad is like beginLoad, with all kinds of operations.
+func beginMixedLoad(d *Data, r *rand.Rand) error {
 	if d.cfg.Skew <= time.Second {
 		d.cfg.ReapEvery = time.Duration(1+r.IntN(12)) * time.Second // production: a minute
 	}
@@ -79,8 +77,7 @@ func beginActs(d *Data, r *rand.Rand) error {
 	return nil
 }
 
-// randomMix draws what clients do. Records expire only where the nodes' clocks
-// tell about the same time.
+// randomMix returns a random mix of operations. Records expire only if the nodes' clocks roughly agree.
 func randomMix(r *rand.Rand, d *Data) *Mix {
 	m := &Mix{Header: 0.1 * r.Float64(), Put: 0.1 + 0.2*r.Float64(), Delete: 0.1 * r.Float64(), Touch: 0.1 * r.Float64(),
 		Add:   0.1 + 0.2*r.Float64(),
@@ -91,8 +88,8 @@ func randomMix(r *rand.Rand, d *Data) *Mix {
 	return m
 }
 
-// judgeActs ends the load and looks at everything that must hold then.
-func (d *Data) judgeActs() error {
+// stopAndCheckOperations is like stopAndCheck, for a load that records operations.
+func (d *Data) stopAndCheckOperations() error {
 	ttl := uint32(0)
 	for _, c := range d.Clients {
 		if c.Load.Mix != nil {
@@ -105,7 +102,7 @@ func (d *Data) judgeActs() error {
 	if ttl > 0 {
 		d.awaitExpiry(time.Duration(ttl) * time.Second)
 	}
-	if err := d.Await("redundancy in the end", 20*time.Second, d.Settled); err != nil {
+	if err := d.Await("redundancy at the end", 20*time.Second, d.Settled); err != nil {
 		return err
 	}
 	if err := d.CheckCopies(); err != nil {
@@ -117,21 +114,21 @@ func (d *Data) judgeActs() error {
 	if err := d.ReadAllRecorded(d.Clients[0]); err != nil {
 		return err
 	}
-	return d.checkActs()
+	return d.checkOperations()
 }
 
-// awaitExpiry runs until what lives so long at most has expired and was removed
-// everywhere. Where a clock was far ahead, some of it lives on.
+// awaitExpiry runs until the records with a TTL of at most ttl have expired and been removed on all
+// nodes. Records that were written by a clock far ahead may remain.
 func (d *Data) awaitExpiry(ttl time.Duration) {
 	w := d.W
 	end := w.now.Add(ttl + 2*d.cfg.Skew + d.cfg.ReapEvery + 2*time.Second)
-	for w.Err == nil && w.now < end && d.mortal() {
+	for w.Err == nil && w.now < end && d.hasExpiringRecords() {
 		_ = w.Run(200 * time.Millisecond) // an error is in w.Err
 	}
 }
 
-// mortal reports whether a node has a record that expires.
-func (d *Data) mortal() (yes bool) {
+// hasExpiringRecords reports whether any node has a record with a TTL.
+func (d *Data) hasExpiringRecords() (yes bool) {
 	d.eachSpace(func(s *space) {
 		yes = yes || slices.ContainsFunc(d.keys, func(k *key) bool {
 			m, ok := s.store.Meta(&k.digest)
@@ -141,22 +138,19 @@ func (d *Data) mortal() (yes bool) {
 	return yes
 }
 
-// loseWindow is how long after its acknowledgement a write of a namespace that
-// commits to the master may be on the master alone: as long as its frames to
-// the replicas may take, lost and sent again, where no replica is missing.
+// loseWindow is how long after its acknowledgement a write with commit: master may exist only on the
+// master. It covers the replication frames and their retransmissions, if no replica is missing.
 const loseWindow = time.Second
 
-// commitMaster is operations in namespaces that acknowledge what the master
-// alone has. The promise is weaker there, but exact: if a node crashes, the
-// writes that it acknowledged in the last moments may be lost, the newest first;
-// nothing else is.
+// commitMaster is like operations, with commit: master. The guarantee is weaker but exact: a crash may
+// lose the node's most recently acknowledged writes, newest first, and no others.
 func commitMaster(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorldOn(seed, log, func(_ *rand.Rand, s *SpaceConfig) { s.CommitMaster = true })
-	if err := beginActs(d, r); err != nil {
+	if err := beginMixedLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	faults := 0
-	for end := d.W.now.Add(atLeast); d.W.now < end; faults++ {
+	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
 		_ = d.W.Run(time.Duration(r.Int64N(int64(3 * time.Second))))
 		if err := d.Await("redundancy after the fault", 20*time.Second, d.Settled); err != nil {
 			return d, faults, err
@@ -177,10 +171,10 @@ func commitMaster(seed uint64, log func(string)) (*Data, int, error) {
 			return d, faults, err
 		}
 		for _, k := range lose {
-			d.loses(k, at)
+			d.noteMasterCrash(k, at)
 		}
 	}
-	return d, faults, d.judgeActs()
+	return d, faults, d.stopAndCheckOperations()
 }
 
 // masteredBy lists the keys that a node serves.
@@ -189,9 +183,9 @@ func (d *Data) masteredBy(n *Node) []*key {
 	return slices.DeleteFunc(slices.Clone(d.keys), func(k *key) bool { return !a.spaces[k.space].Routes.Serves(k.pid()) })
 }
 
-// loses notes that the master of k crashed at that moment, and which writes may
-// be lost by that.
-func (d *Data) loses(k *key, at cluster.Instant) {
+// noteMasterCrash records that the master of k crashed at the given time, and marks the writes that the
+// crash may lose.
+func (d *Data) noteMasterCrash(k *key, at cluster.Instant) {
 	for _, a := range k.operations {
 		a.losable = a.losable || a.start <= at && a.end > at.Add(-loseWindow)
 	}

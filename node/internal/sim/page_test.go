@@ -9,9 +9,9 @@ import (
 	"headroom/node/internal/planted"
 )
 
-// inPage compares a table with the one in README.md between the marks of that
-// name; with -rewrite it writes that one. Such tables are never written by hand.
-func inPage(t *testing.T, name, got string) {
+// checkReadmeTable compares got with the table between the markers of that name in README.md. With
+// -rewrite, it replaces the table. These tables are never edited by hand.
+func checkReadmeTable(t *testing.T, name, got string) {
 	t.Helper()
 	const file = "README.md"
 	text, err := os.ReadFile(file)
@@ -24,7 +24,7 @@ func inPage(t *testing.T, name, got string) {
 	old, after, ended := strings.Cut(rest, end)
 	switch {
 	case !ok || !ended:
-		t.Fatalf("%s has no place for the table, between %q and %q", file, begin, end)
+		t.Fatalf("%s lacks the markers %q and %q", file, begin, end)
 	case got == old:
 	case *rewrite:
 		if err := os.WriteFile(file, []byte(before+begin+got+end+after), 0o644); err != nil {
@@ -35,12 +35,12 @@ func inPage(t *testing.T, name, got string) {
 	}
 }
 
-// TestPlantedTable lists the bugs that can be planted by the rules they break.
+// TestPlantedTable checks the list of injected bugs in README.md.
 func TestPlantedTable(t *testing.T) {
 	var b strings.Builder
 	fmt.Fprintln(&b, "| | rule that the bug breaks |\n|---|---|")
 	for i := planted.Bug(1); i < planted.End; i++ {
 		fmt.Fprintf(&b, "| %d | %s |\n", i, planted.Rules[i])
 	}
-	inPage(t, "planted", b.String())
+	checkReadmeTable(t, "planted", b.String())
 }

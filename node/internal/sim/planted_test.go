@@ -19,29 +19,28 @@ import (
 )
 
 var (
-	plantFlag = flag.Int("plant", 0, "plant the bug of this number, see package planted")
-	bugSeeds  = flag.Int("bug-seeds", 1000, "how many seeds of each kind may be needed to find a planted bug")
-	bugLimit  = flag.Duration("bug-limit", time.Minute, "how long the search for one planted bug may take")
+	plantFlag = flag.Int("plant", 0, "inject the bug with this number; see package planted")
+	bugSeeds  = flag.Int("bug-seeds", 1000, "the maximum number of seeds per scenario in the search for an injected bug")
+	bugLimit  = flag.Duration("bug-limit", time.Minute, "the time limit of the search for one injected bug")
 )
 
-// plant plants the bug that a search runs with.
+// plant injects the bug that -plant selects.
 func plant() {
 	planted.Plant(planted.Bug(*plantFlag))
 	goldenCounts = goldenCounts && *plantFlag == 0
 }
 
-// TestPlantedBugsAreFound runs directed faults, scripts and seeds with each bug, in a
-// process of its own because a bug may crash it or hang, and demands that one of them
-// finds a rule broken, and no rule without the bug. What found the bug last time comes
-// first: testdata/planted/found.txt, which -rewrite writes. The search behind it goes on
-// where a small change of timing spoils that.
+// TestPlantedBugsAreFound runs directed faults, scripts and seeds with each injected bug, in a separate
+// process because a bug may cause a crash or a hang. One of them must fail with the bug and pass without
+// it. The test that last detected the bug runs first; -rewrite records it in testdata/planted/found.txt.
+// The search continues if a change in timing makes that test pass.
 func TestPlantedBugsAreFound(t *testing.T) {
 	if *plantFlag != 0 {
-		t.Skip("a bug is planted")
+		t.Skip("a bug is injected")
 	}
 	last := readFinds(t)
 	var mu sync.Mutex
-	finds := maps.Clone(last) // -test.run may leave some out
+	finds := maps.Clone(last) // -test.run may skip some bugs
 	t.Run("each", func(t *testing.T) {
 		for b := planted.Bug(1); b < planted.End; b++ {
 			rule := planted.Rules[b]
@@ -50,10 +49,10 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				began := time.Now()
 				how, again := find(t, b, last[rule])
 				if how == "" {
-					t.Fatalf("no script and none of %d seeds finds that this rule is broken: %s", *bugSeeds, rule)
+					t.Fatalf("no test and none of %d seeds detects the violation of this rule: %s", *bugSeeds, rule)
 				}
 				if out, err := run(t.Context(), 0, again); err != nil {
-					t.Fatalf("%s fails without a bug, too: %s", again, symptom(string(out), err))
+					t.Fatalf("%s also fails without an injected bug: %s", again, symptom(string(out), err))
 				}
 				t.Logf("found in %v by %s: %s", time.Since(began).Round(10*time.Millisecond), again, how)
 				mu.Lock()
@@ -69,7 +68,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 
 const findsFile = "testdata/planted/found.txt"
 
-// readFinds reads for each rule the arguments of what found its bug last time.
+// readFinds returns, for each rule, the test arguments that last detected its bug.
 func readFinds(t *testing.T) map[string]string {
 	t.Helper()
 	b, err := os.ReadFile(findsFile)
@@ -97,14 +96,14 @@ func writeFinds(t *testing.T, finds map[string]string) {
 	}
 }
 
-// find returns what found bug b, or nothing, and the arguments that find it again. Bugs
-// of the control plane are looked for where nothing else happens first.
+// find searches for a test that detects bug b. It returns the failure message and the arguments that
+// reproduce it, or empty strings.
 func find(t *testing.T, b planted.Bug, last string) (how, again string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *bugLimit)
 	defer cancel()
 	seeds := fmt.Sprintf("-test.run ^TestSeeds$ -first-failure -seeds %d", *bugSeeds)
-	tries := []string{ // what takes least comes first
+	tries := []string{ // the cheapest first
 		last,
 		"-test.run ^" + testFor(b) + "$ -first-failure -seeds 60",
 		"-test.run ^TestDirectedFaultsBreakNoRule$ -test.failfast",
@@ -119,7 +118,7 @@ func find(t *testing.T, b planted.Bug, last string) (how, again string) {
 		out, err := run(ctx, b, args)
 		switch {
 		case ctx.Err() != nil:
-			return "", "" // too slow, or it hangs: the watch of World.Run should have found that
+			return "", "" // too slow, or a hang that the livelock check of World.RunUntil has missed
 		case err != nil:
 			return symptom(string(out), err), repeat(string(out), args)
 		}
@@ -127,7 +126,7 @@ func find(t *testing.T, b planted.Bug, last string) (how, again string) {
 	return "", ""
 }
 
-// run runs tests with bug b on one processor: as many searches run as there are.
+// run runs tests with bug b on one processor, because one search runs on each processor.
 func run(ctx context.Context, b planted.Bug, args string) (out []byte, err error) {
 	cmd := exec.CommandContext(ctx, os.Args[0], append(strings.Fields(args), "-plant", fmt.Sprint(int(b)))...)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
@@ -139,20 +138,19 @@ var (
 	failedTest = regexp.MustCompile(`--- FAIL: (Test\S+)`)
 )
 
-// repeat is the least that fails again of what args ran.
+// repeat returns the arguments for the smallest part of args that reproduces the failure in out.
 func repeat(out, args string) string {
 	if m := failedSeed.FindStringSubmatch(out); m != nil {
 		return fmt.Sprintf("-test.run ^TestSeeds$ -scenario %s -first %s -seeds 1", m[2], m[1])
 	}
-	all := failedTest.FindAllStringSubmatch(out, -1) // a test, and then what failed in it
+	all := failedTest.FindAllStringSubmatch(out, -1) // a test, followed by its failed subtests
 	if len(all) == 0 || strings.Contains(args, "-seeds") {
 		return args
 	}
 	return "-test.run ^" + strings.ReplaceAll(all[min(1, len(all)-1)][1], "/", "$/^") + "$"
 }
 
-// testFor is the test that was made for a bug's rule, where seeds take too long
-// to find it.
+// testFor returns the dedicated test for a bug that random seeds take too long to detect.
 func testFor(b planted.Bug) string {
 	switch b {
 	case planted.LinkTieByRegime, planted.LinkStampedAnew, planted.LinkEchoes, planted.LinkExpiryForgotten,
@@ -175,9 +173,9 @@ func testFor(b planted.Bug) string {
 	case planted.OnlyCopyDropped:
 		return "TestTheOnlyCopyIsSetAsideAfterARevive"
 	case planted.TombstoneReapedEarly:
-		return "TestNothingDeletedComesBack"
+		return "TestDeletedRecordsStayDeletedAcrossPauses"
 	case planted.ExpiredForgotten, planted.ShorteningNotInherited:
-		return "TestWhatExpiredDoesNotComeBack"
+		return "TestExpiredRecordsDoNotReturn"
 	case planted.EvictionLeavesTombstones:
 		return "TestAFullCacheKeepsItsSize"
 	case planted.CutoffsNotReported:
@@ -185,17 +183,17 @@ func testFor(b planted.Bug) string {
 	case planted.ForeignNodeAdmitted:
 		return "TestNodesOfAnotherCluster"
 	case planted.StoppedReplicaIgnored:
-		return "TestWritesStopWhereAReplicaHasNoRoom"
+		return "TestMastersRejectWritesWhileAReplicaIsFull"
 	case planted.DeclinedBeforeAbsorbed:
 		return "TestAFullNodeKeepsWritesThatOnlyItHas"
 	case planted.LoadedNotLookedAtAgain:
-		return "TestALateReadIsLookedAtAgain"
+		return "TestADelayedDeviceReadIsRevalidated"
 	}
-	return "TestANodeThatWasAwayForTooLongBringsNothingBack"
+	return "TestANodeAbsentForTooLongRestoresNoDeletedRecord"
 }
 
-// scenarioFor is where a bug shows soonest: bugs of the control plane where
-// nothing else happens first.
+// scenarioFor returns the scenario that detects a bug soonest. For control plane bugs, that is the one
+// without data.
 func scenarioFor(b planted.Bug) string {
 	switch {
 	case b == planted.EstablishedBeforeStored:
@@ -234,7 +232,7 @@ func scenarioFor(b planted.Bug) string {
 	return "splits"
 }
 
-// symptom is the line of a failing test that says most.
+// symptom returns the most informative line of a failed test's output.
 func symptom(out string, err error) string {
 	for _, mark := range []string{" seed ", "panic:", "--- FAIL: Test"} {
 		for line := range strings.Lines(out) {

@@ -31,7 +31,7 @@ func runPowerCuts(seed uint64, log func(string)) (*Data, int, error) {
 		return d, 0, err
 	}
 	faults := 0
-	for end := d.W.now.Add(atLeast); d.W.now < end && d.W.Err == nil; faults++ {
+	for end := d.W.now.Add(minRunTime); d.W.now < end && d.W.Err == nil; faults++ {
 		o := d.beginOutage()
 		o.delaySyncs(r)
 		for range 1 + r.IntN(3) {
@@ -164,7 +164,7 @@ func (o *outage) checkRecovered() {
 		}
 	}
 	o.OneSided = false
-	_ = o.conclude()
+	_ = o.stopAndCheck()
 }
 
 // dropDeadLinks ends the clients' idle connections to processes that have ended, as their

@@ -236,7 +236,7 @@ func (p *process) Stop(reason string) {
 func (p *process) Leave(reason string) {
 	p.n.w.After(0, func() {
 		if !p.n.w.rostersConflict {
-			p.n.w.fail("node%d leaves: %s", p.n.ID, reason)
+			p.n.w.fail("node%d left the cluster, but no conflicting rosters were forced: %s", p.n.ID, reason)
 		}
 		if p.alive() {
 			p.d.Leave(p.n, time.Hour)

@@ -8,9 +8,9 @@ import (
 	"headroom/node/wire"
 )
 
-// A touch has the record read from its device; before what was read arrives,
-// the record is replaced, as a merge does, and lies on the device again.
-func TestALateReadIsLookedAtAgain(t *testing.T) {
+// A touch reads its record from the device. Before the read completes, the record is replaced, as in a
+// merge, and the new version is again only on the device.
+func TestADelayedDeviceReadIsRevalidated(t *testing.T) {
 	d := NewData(Config{Nodes: 1, Seed: 1}, DataConfig{Spaces: []SpaceConfig{{RF: 1,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, Latency: 5 * time.Millisecond}}}})
 	defer d.Close()
@@ -18,7 +18,7 @@ func TestALateReadIsLookedAtAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := d.NewClient(1)
-	_ = d.W.Run(200 * time.Millisecond) // an error shows at the next call
+	_ = d.W.Run(200 * time.Millisecond) // a later call returns any error
 	if err := d.Fill(c); err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestALateReadIsLookedAtAgain(t *testing.T) {
 	evict()
 	before := reads()
 	q := wire.Request{Digest: *k, TTL: wire.TTLNever}
-	s.p.core.Receive(nobody{}, &member.Session{}, wire.Header{Kind: wire.KindTouch}, q.Append(nil))
+	s.p.core.Receive(discardConn{}, &member.Session{}, wire.Header{Kind: wire.KindTouch}, q.Append(nil))
 	for reads() == before {
 		if err := d.W.Run(10 * time.Microsecond); err != nil {
 			t.Fatal(err)

@@ -16,7 +16,7 @@ var replicaScenarios = []scenario{
 	{"replica-splits", onData(withReplicaReads(splits))},
 }
 
-// rackedSeed marks a seed for which dataWorldOn draws racks.
+// rackedSeed marks a seed for which dataWorldOn assigns racks.
 const rackedSeed = 1 << 62
 
 type dataScenario = func(seed uint64, log func(string)) (*Data, int, error)

@@ -6,7 +6,7 @@ func (d *Data) Revive(n *Node) {
 		return
 	}
 	d.W.record("revive", uint64(n.ID))
-	d.W.logf("node%d is told to give up missing data", n.ID)
+	d.W.logf("node%d receives the command revive", n.ID)
 	for _, s := range n.proc.spaces {
 		if _, err := n.proc.core.Revive(s.Name()); err != nil {
 			d.W.logf("node%d: %v", n.ID, err)

@@ -19,14 +19,14 @@ const faultOldSnapshot = "rollback of more than a day"
 
 // snapshot is a copy of everything that a node has stored.
 type snapshot struct {
-	saved
+	diskImage
 	files *faulty.Dir
 	state membership.State
 }
 
 func (t *timeline) snapshot(n *Node) *snapshot {
 	files := t.votes[nodeSpace{n.ID, nodeFiles}].Crashed(func() bool { return true })
-	return &snapshot{saved: t.save(n), files: files, state: n.Disk}
+	return &snapshot{diskImage: t.save(n), files: files, state: n.Disk}
 }
 
 // rollBack stops the nodes of the snapshots, and replaces their files and devices.
@@ -36,7 +36,7 @@ func (t *timeline) rollBack(snapshots ...*snapshot) {
 		t.W.note(FaultStale)
 		n.Crash(false)
 		t.unplug(n)
-		t.putBack(n, &s.saved, false)
+		t.putBack(n, &s.diskImage, false)
 		t.votes[nodeSpace{n.ID, nodeFiles}], n.Disk = s.files.Crashed(nil), s.state
 	}
 }
@@ -66,7 +66,7 @@ func onAPTimeline(t *testing.T, nodes int, f func(l *timeline, n []*Node)) {
 	l.insert(durableSpace, 100, 0)
 	l.settle()
 	f(l, l.W.Nodes)
-	l.conclusion()
+	l.settleAndAudit()
 	if l.W.Err != nil {
 		t.Fatal(l.W.Err)
 	}
@@ -77,8 +77,9 @@ func newAPTimeline(nodes int, seed uint64, log func(string)) *timeline {
 	return startTimeline(Config{Nodes: nodes, Seed: seed, Log: log}, []SpaceConfig{{RF: 2, DeviceConfig: timelineDevices}})
 }
 
-// conclusion fails unless the cluster settles with no replica set aside, and all records are as expected.
-func (t *timeline) conclusion() {
+// settleAndAudit fails unless the cluster settles with no replica set aside, and all records are as
+// expected.
+func (t *timeline) settleAndAudit() {
 	t.settle()
 	t.settle() // old replicas take a second view
 	t.expectNothingSetAside()
@@ -123,7 +124,7 @@ func runRollbacks(seed uint64, log func(string)) (*Data, int, error) {
 		t.rollBack(s)
 		t.run(time.Duration(r.IntN(2)) * time.Second)
 		n.Start()
-		t.conclusion()
+		t.settleAndAudit()
 	}
 	return t.Data, len(ages), t.W.Err
 }

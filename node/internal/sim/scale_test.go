@@ -15,18 +15,18 @@ import (
 	"headroom/node/wire"
 )
 
-var figuresFlag = flag.Bool("figures", false, "measure the figures of clustering at full size (make sim-figures, minutes)")
+var figuresFlag = flag.Bool("figures", false, "measure the control plane at full size (make sim-figures; takes minutes)")
 
-// quantiles of a sample.
+// quantiles sorts a sample, and returns its median, 99th percentile and maximum.
 func quantiles(ds []time.Duration) (p50, p99, worst time.Duration) {
 	slices.Sort(ds)
 	return ds[len(ds)/2], ds[len(ds)*99/100], ds[len(ds)-1]
 }
 
-// sightings notes when nodes notice others, and lose them.
+// sightings records when nodes discover their peers and detect the victim's failure.
 type sightings struct {
-	appeared cluster.Instant // last
-	first    cluster.Instant // loss of the victim; zero: none
+	appeared cluster.Instant // the last discovery of a peer
+	first    cluster.Instant // the first detection of the victim's failure, or zero
 	last     cluster.Instant
 }
 
@@ -44,8 +44,8 @@ func (s *sightings) watch(w *World, victim cluster.NodeID) {
 	}
 }
 
-// agreement is the time from the instant at which it could begin to the last
-// commit of the one View that follows.
+// agreement returns the time to detect the event what, and the time from the detection to the last
+// commit of the resulting view.
 func agreement(t *testing.T, seed uint64, what string) (detected, agreed time.Duration) {
 	w := NewWorld(Config{Nodes: 4, Seed: seed, Net: NetConfig{Latency: time.Millisecond, Refuse: what == "crash, port refuses"}})
 	victim := w.Nodes[int(seed)%4]
@@ -54,7 +54,7 @@ func agreement(t *testing.T, seed uint64, what string) (detected, agreed time.Du
 	up := func(members int) bool { return w.OneView() && len(w.Nodes[(int(seed)+1)%4].View().Members) == members }
 	await := func(members int) {
 		if !w.RunUntil(w.Now().Add(5*time.Second), func() bool { return up(members) }) {
-			t.Fatalf("%s, seed %d: %v %s", what, seed, w.Err, w.describe())
+			t.Fatalf("%s, seed %d: no common view within 5 s: %v %s", what, seed, w.Err, w.describe())
 		}
 	}
 	for i, n := range w.Nodes {
@@ -97,10 +97,10 @@ func TestOneViewComesWithin300msOfItsCause(t *testing.T) {
 		}
 		d50, d99, dmax := quantiles(detected)
 		a50, a99, amax := quantiles(agreed)
-		t.Logf("%-20s detected p50 %5.0f p99 %5.0f max %5.0f; from then to one View p50 %4.0f p99 %4.0f max %4.0f",
+		t.Logf("%-20s detected p50 %5.0f p99 %5.0f max %5.0f; from then to one view p50 %4.0f p99 %4.0f max %4.0f",
 			what, ms(d50), ms(d99), ms(dmax), ms(a50), ms(a99), ms(amax))
 		if a99 > 300*time.Millisecond {
-			t.Errorf("%s: one View %v after detection at p99, want at most 300 ms", what, a99)
+			t.Errorf("%s: one view %v after detection at p99, want at most 300 ms", what, a99)
 		}
 		if d50 > 600*time.Millisecond || d99 > time.Second {
 			t.Errorf("%s: detected after %v at p50 and %v at p99, want at most 600 ms and 1 s", what, d50, d99)
@@ -108,11 +108,11 @@ func TestOneViewComesWithin300msOfItsCause(t *testing.T) {
 	}
 }
 
-// cost is what the control plane of n nodes takes.
+// cost is the cost of the control plane at one cluster size.
 type cost struct {
 	bytes  float64       // sent per node and second
 	cpu    time.Duration // per node and second, codecs and simulator included
-	view   time.Duration // from a crash whose port refuses to one View
+	view   time.Duration // from a crash with a closed port to a common view
 	commit int           // bytes of a commit, one namespace
 	table  time.Duration
 }
@@ -139,18 +139,17 @@ func costOf(t *testing.T, n int) (c cost) {
 	return c
 }
 
-// agree waits for one View, which is looked for each millisecond.
+// agree waits for a common view, and checks for it once per millisecond.
 func (c *cost) agree(t *testing.T, w *World) {
 	for range 5000 {
 		if _ = w.Run(time.Millisecond); w.OneView() {
 			return
 		}
 	}
-	t.Fatalf("%d nodes: %v %s", len(w.Nodes), w.Err, w.describe())
+	t.Fatalf("%d nodes: no common view within 5 s: %v %s", len(w.Nodes), w.Err, w.describe())
 }
 
-// processTime is the CPU time of this process: other work on the machine does
-// not count.
+// processTime returns the CPU time of this process, which does not depend on the machine's other load.
 func processTime() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
@@ -159,8 +158,8 @@ func processTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// commitAfterACrash encodes what the survivors are sent, if everything had
-// settled before; and how long the table takes, the best of three.
+// commitAfterACrash returns the size of the commit after one crash in a settled cluster of n nodes, and
+// the best of three times to compute the partition table.
 func commitAfterACrash(n int) (size int, table time.Duration) {
 	old := &cluster.View{Key: cluster.ViewKey{Counter: 1 << 20, Proposer: cluster.NodeID(n), Inc: 1 << 20}}
 	for i := n; i >= 1; i-- {
@@ -188,7 +187,7 @@ func commitAfterACrash(n int) (size int, table time.Duration) {
 	return len(m.Append(nil)), table
 }
 
-// settled is what a member holds once all migrations of a View have ended.
+// settled returns a member's report after all migrations of a view have finished.
 func settled(tab *partition.Table, v *cluster.View, member uint16) *partition.Report {
 	r := &partition.Report{}
 	for pid := range cluster.Partitions {
@@ -206,7 +205,7 @@ func TestControlPlaneCostGrowsGently(t *testing.T) {
 		sizes = []int{4, 8, 16, 32, 64, 128}
 	}
 	var first cost
-	t.Log(" nodes  bytes/s sent  per peer  CPU/s      crash to one View  commit    table")
+	t.Log(" nodes  bytes/s sent  per peer  CPU/s      crash to one view  commit    table")
 	for i, n := range sizes {
 		c := costOf(t, n)
 		if i == 0 {

@@ -76,7 +76,7 @@ func (s *partitionScan) handlePage(r *wire.Reply) {
 	p := wire.ScanReply{Status: wire.StatusTimeout, Judged: true}
 	if r != nil && !r.Status.Retryable() {
 		if err := p.Parse(r.Bins); err != nil {
-			s.c.d.W.fail("a scan's reply does not parse: %v", err)
+			s.c.d.W.fail("invalid scan reply: %v", err)
 			return
 		}
 	}
@@ -104,7 +104,7 @@ func (s *partitionScan) handlePage(r *wire.Reply) {
 func (s *partitionScan) visit(it *wire.ScanItem) {
 	i := slices.IndexFunc(s.keys, func(k *key) bool { return k.digest == it.Digest })
 	if i < 0 {
-		s.c.d.W.fail("a scan of partition %d finds a record that nobody wrote: %x", s.pid, it.Digest)
+		s.c.d.W.fail("a scan of partition %d returned a record that no client wrote: %x", s.pid, it.Digest)
 		return
 	}
 	k := s.keys[i]
@@ -112,7 +112,7 @@ func (s *partitionScan) visit(it *wire.ScanItem) {
 	if it.Unreadable {
 		s.damaged = append(s.damaged, k)
 		if !s.c.d.cfg.Breaks {
-			s.c.d.W.fail("a scan is told that key %d is damaged", k.index)
+			s.c.d.W.fail("a scan reported key %d as corrupt, but no corruption was injected", k.index)
 		}
 		return
 	}

@@ -13,8 +13,8 @@ import (
 	"headroom/node/cluster"
 )
 
-// goldenCounts is false while a bug is planted: that something else is printed
-// does not show that a rule is broken.
+// goldenCounts says whether the scripts' output is compared with testdata. It is false while a bug is
+// injected, because different output does not show that a rule is broken.
 var goldenCounts = cluster.Partitions == 4096
 
 var rewrite = flag.Bool("rewrite", false, "write what the scripts print into testdata")
@@ -24,12 +24,12 @@ var rewrite = flag.Bool("rewrite", false, "write what the scripts print into tes
 //
 //	cluster N [refuse] [multicast] [seed=S] [racks=R,R…]   start of every script
 //	start|crash|lose|pause|resume|leave|quiesce|unquiesce all|ID…   lose: with its host
-//	twin ID   a second process that was given that id starts on a host of its own
-//	slow DELAY ID…   they handle what they receive up to so much later, until the end or slow 0s
+//	twin ID   start a second process with that ID on another host
+//	slow DELAY ID…   delay their handling of each message by up to DELAY; 0s ends that
 //	cut|reject|heal A B, oneway A B, split A,B C,D, heal all
 //	run DURATION, until-one-view DURATION, show
 //	await prepare|promise|accept|accepted|commit|migrate   run until one has been handled
-//	links ID…, rounds, freeze, leases ID…   see ask
+//	links ID…, rounds, freeze, leases ID…   see query
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -47,7 +47,7 @@ func TestScripts(t *testing.T) {
 					t.Fatal(err)
 				}
 			} else if got != string(in) && goldenCounts {
-				t.Errorf("%s prints something else; read the diff after go test ./node/internal/sim -run TestScripts -rewrite\ngot:\n%s", f, got)
+				t.Errorf("the output of %s has changed; review the diff after go test ./node/internal/sim -run TestScripts -rewrite\ngot:\n%s", f, got)
 			}
 		})
 	}
@@ -93,7 +93,7 @@ func scriptWorld(t *testing.T, args []string, log func(string)) *World {
 			cfg.Racks = racks(t, s)
 		}
 		cfg.Net.Refuse = cfg.Net.Refuse || a == "refuse"
-		if a == "multicast" { // alone: each node knows one seed, itself
+		if a == "multicast" { // nodes discover each other only by multicast
 			cfg.Multicast, cfg.NoSeeds = true, true
 		}
 	}
@@ -132,13 +132,13 @@ func command(t *testing.T, w *World, f []string, log func(string)) {
 	case "cut", "reject", "split", "oneway", "heal":
 		links(t, w, f)
 	case "run":
-		_ = w.Run(duration(t, f[1])) // an error shows in w.Err
+		_ = w.Run(duration(t, f[1])) // errors are in w.Err
 	case "await":
 		await(t, w, f[1])
 	case "until-one-view":
 		from := w.Now()
 		if !w.RunUntil(from.Add(duration(t, f[1])), w.OneView) {
-			t.Errorf("no one view: %s", w.describe())
+			t.Errorf("no common view: %s", w.describe())
 		}
 		log(fmt.Sprintf("one view after %.1f ms", float64(w.Now().Sub(from))/1e6))
 	case "show":
@@ -148,7 +148,7 @@ func command(t *testing.T, w *World, f []string, log func(string)) {
 			}
 		}
 	default:
-		if !ask(t, w, f, log) {
+		if !query(t, w, f, log) {
 			t.Fatalf("unknown command %q", f[0])
 		}
 	}
@@ -196,7 +196,7 @@ func number(t *testing.T, s string) uint64 {
 	return v
 }
 
-// racks reads 1,1,2: the rack of each node.
+// racks parses a list of each node's rack, such as 1,1,2.
 func racks(t *testing.T, s string) (list []cluster.RackID) {
 	for v := range strings.SplitSeq(s, ",") {
 		list = append(list, cluster.RackID(number(t, v)))

@@ -8,8 +8,8 @@ import (
 	"headroom/node/cluster"
 )
 
-// runViews lets random faults happen to a random cluster without data, then
-// ends them and demands one View of all nodes within the bound.
+// runViews injects random faults into a random cluster without data. After the faults end, all nodes
+// must share one view.
 func runViews(seed uint64, log func(string)) (result, error) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	w := NewWorld(Config{Nodes: 3 + r.IntN(7), Seed: seed, Net: RandomNet(r), Seeds: 1 + r.IntN(3), Log: log})
@@ -25,7 +25,7 @@ func runViews(seed uint64, log func(string)) (result, error) {
 	return result{w: w, faults: w.fired()}, err
 }
 
-// agree ends all faults and demands one View of all nodes that lasts.
+// agree ends all faults, and checks that all nodes reach one stable view.
 func (w *World) agree() error {
 	w.Recover()
 	const bound = 3 * time.Second
@@ -33,16 +33,16 @@ func (w *World) agree() error {
 		return err
 	}
 	if !w.OneView() {
-		w.fail("no View of all %v after the faults ended: %s", bound, w.describe())
+		w.fail("no common view %v after the faults ended: %s", bound, w.describe())
 		return w.Err
 	}
-	// It stays.
+	// The view must not change again.
 	commits := w.commits()
 	if err := w.Run(2 * time.Second); err != nil {
 		return err
 	}
 	if !w.OneView() || w.commits() != commits {
-		w.fail("the View does not last: %d commits, then %d; %s", commits, w.commits(), w.describe())
+		w.fail("the view changed without a fault: %d commits, then %d; %s", commits, w.commits(), w.describe())
 	}
 	return w.Err
 }
@@ -62,12 +62,12 @@ func form(t *testing.T, cfg Config) *World {
 		n.Start()
 	}
 	if !w.RunUntil(w.Now().Add(5*time.Second), w.OneView) {
-		t.Fatalf("seed %d: no View: %v %s", cfg.Seed, w.Err, w.describe())
+		t.Fatalf("seed %d: no view: %v %s", cfg.Seed, w.Err, w.describe())
 	}
 	return w
 }
 
-// commitTime is when the last survivor of dead's loss committed its latest View.
+// commitTime returns when the last running node other than dead committed its latest view.
 func (w *World) commitTime(dead cluster.NodeID) (last cluster.Instant) {
 	for _, n := range w.Nodes {
 		if n.Up && n.ID != dead {

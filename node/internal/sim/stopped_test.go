@@ -9,8 +9,8 @@ import (
 	"headroom/node/wire"
 )
 
-// putAll puts every key once, a few at a time, and returns how many were
-// refused for want of room.
+// putAll puts or deletes every key once, a few at a time, and returns how many writes were rejected for
+// lack of space.
 func putAll(t *testing.T, d *Data, kind wire.Kind, keys []*key) (refused int) {
 	t.Helper()
 	before := d.Stats.Stopped
@@ -27,16 +27,16 @@ func putAll(t *testing.T, d *Data, kind wire.Kind, keys []*key) (refused int) {
 		}
 	}
 	more()
-	if err := d.Await("every key is written or refused", time.Minute, func() bool { return running == 0 && next == len(keys) }); err != nil {
+	if err := d.Await("every write has ended", time.Minute, func() bool { return running == 0 && next == len(keys) }); err != nil {
 		t.Fatal(err)
 	}
 	return d.Stats.Stopped - before
 }
 
-// One node has half of the room that its load needs. It says so, and from then
-// on masters refuse what it would have to take: no write ends in doubt, no copy
-// lacks one. When records are deleted, writes go on.
-func TestWritesStopWhereAReplicaHasNoRoom(t *testing.T) {
+// One node has half of the space that its load needs. Once it reports that it is full, masters reject
+// the writes that it would have to store. No write may end in doubt, and no replica may miss one. Writes
+// resume after records are deleted.
+func TestMastersRejectWritesWhileAReplicaIsFull(t *testing.T) {
 	const small = cluster.NodeID(1)
 	d := NewData(Config{Nodes: 3, Seed: 5}, DataConfig{Keys: 4500, Mortal: 4500, Pad: 4000,
 		Limits: map[cluster.NodeID]int64{small: 8 << 20}})
@@ -54,18 +54,18 @@ func TestWritesStopWhereAReplicaHasNoRoom(t *testing.T) {
 		n.proc.spaces[0].EachShard(func(s txn.Stats) { elsewhere += s.Stopped })
 	}
 	if refused < 300 || elsewhere < 100 || d.Stats.InDoubt > 0 || d.Stats.Acked < 1500 {
-		t.Errorf("%d refused, %d of them by masters with room, %d in doubt, %d acknowledged", refused, elsewhere, d.Stats.InDoubt, d.Stats.Acked)
+		t.Errorf("%d writes rejected, %d of them by masters with free space, %d in doubt, %d acknowledged", refused, elsewhere, d.Stats.InDoubt, d.Stats.Acked)
 	}
-	t.Logf("%d refused, %d of them by masters with room, %d acknowledged", refused, elsewhere, d.Stats.Acked)
+	t.Logf("%d writes rejected, %d of them by masters with free space, %d acknowledged", refused, elsewhere, d.Stats.Acked)
 	_ = d.W.Run(time.Second)
 	if err := d.CheckCopies(); err != nil {
 		t.Fatal(err)
 	}
 	if n := putAll(t, d, wire.KindDelete, d.keys[:1500]); n > 0 || d.Stats.InDoubt > 0 {
-		t.Errorf("%d deletes refused, %d in doubt", n, d.Stats.InDoubt)
+		t.Errorf("%d deletes were rejected and %d are in doubt, want none", n, d.Stats.InDoubt)
 	}
 	_ = d.W.Run(time.Second)
 	if n := putAll(t, d, wire.KindPut, d.keys[:200]); n > 0 || d.Stats.InDoubt > 0 {
-		t.Errorf("after the deletes %d writes are refused, %d in doubt", n, d.Stats.InDoubt)
+		t.Errorf("after the deletes, %d writes were rejected and %d are in doubt, want none", n, d.Stats.InDoubt)
 	}
 }

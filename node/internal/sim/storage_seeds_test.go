@@ -13,22 +13,21 @@ import (
 	"headroom/node/wire"
 )
 
-// brokenDisks lets devices of one node at a time fail for good, records on them
-// be damaged, and data directories be lost, between crashes and pauses: each
-// time the others still have everything, so nothing may be lost, stale or wrong,
-// and a node with one device left goes on.
+// brokenDisks fails devices, corrupts records and wipes data directories on one node at a time, between
+// crashes and pauses. The other nodes still have all data, so no write may be lost and no read may be
+// stale or wrong. A node with one working device must keep serving.
 func brokenDisks(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorldOn(seed, log, func(r *rand.Rand, s *SpaceConfig) {
 		s.DeviceConfig = DeviceConfig{Devices: 2, Blocks: 32 + r.IntN(32), WriteBlock: 4096 << r.IntN(2), CommitToDevice: r.IntN(2) == 0,
 			InMemory: r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*3))}
 	})
 	d.cfg.Breaks, d.cfg.Skew = true, max(d.cfg.Skew, 2*time.Second) // without records that expire
-	if err := beginActs(d, r); err != nil {
+	if err := beginMixedLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	faults := 0
-	// a device may fail in a way that shows in nothing
-	for end := d.W.now.Add(atLeast); d.W.now < end || d.W.fired() == 0 && faults < 100; faults++ {
+	// A device fault may go unnoticed, so continue until a fault has been counted.
+	for end := d.W.now.Add(minRunTime); d.W.now < end || d.W.fired() == 0 && faults < 100; faults++ {
 		_ = d.W.Run(time.Duration(r.Int64N(int64(3 * time.Second))))
 		if err := d.Await("redundancy after the fault", 20*time.Second, d.Settled); err != nil {
 			return d, faults, err
@@ -38,7 +37,7 @@ func brokenDisks(seed uint64, log func(string)) (*Data, int, error) {
 		case x < 3:
 			d.failDevice(n, r)
 		case x < 4 && !slices.ContainsFunc(d.cfg.Spaces, func(s SpaceConfig) bool { return s.InMemory }):
-			d.damagedAlone(n, r)
+			d.corruptNewestVersions(n, r)
 		case x < 5:
 			d.damage(n, r)
 		case x < 6:
@@ -47,11 +46,11 @@ func brokenDisks(seed uint64, log func(string)) (*Data, int, error) {
 			d.singleFault(r)
 		}
 	}
-	return d, faults, d.judgeActs()
+	return d, faults, d.stopAndCheckOperations()
 }
 
-// failDevice makes a device fail until it is given up, and some time after its
-// copies were made again replaces it by an empty one.
+// failDevice makes a device fail until its node marks it failed. After re-replication, it replaces the
+// device with an empty one.
 func (d *Data) failDevice(n *Node, r *rand.Rand) {
 	w, slot := d.W, r.IntN(2)
 	n.Break(slot, []faulty.OpKind{faulty.OpRead, faulty.OpWrite, faulty.OpSync}[r.IntN(3)])
@@ -68,12 +67,12 @@ func (d *Data) failDevice(n *Node, r *rand.Rand) {
 		w.note(FaultDevice)
 	}
 	before := n.View().Key
-	_ = w.Run(time.Millisecond) // the node is told
+	_ = w.Run(time.Millisecond) // the engine notifies the node
 	told := func() bool { return !noticed || n.View().Key != before }
 	if d.Await("redundancy after a device failed", 20*time.Second, func() bool { return told() && d.repaired() }) != nil {
 		return
 	}
-	if noticed && r.IntN(2) == 0 { // it has those copies again, or they are elsewhere: another may go
+	if noticed && r.IntN(2) == 0 { // redundancy is restored, so another node may crash
 		o := w.other(n)
 		w.note(FaultCrash)
 		o.Crash(r.IntN(2) == 0)
@@ -84,7 +83,7 @@ func (d *Data) failDevice(n *Node, r *rand.Rand) {
 		}
 	}
 	_ = w.Run(time.Duration(r.Int64N(int64(2 * time.Second))))
-	if !noticed && gone() > 0 { // late, by a namespace that keeps next to nothing there
+	if !noticed && gone() > 0 { // noticed late, by a namespace that rarely uses the device
 		w.note(FaultDevice)
 	}
 	n.Crash(false)
@@ -96,8 +95,7 @@ func (d *Data) failDevice(n *Node, r *rand.Rand) {
 	n.Start()
 }
 
-// repaired reports whether the View has been told of all that was lost, and
-// redundancy is complete.
+// repaired reports whether all losses have been reported in a view, and redundancy is complete.
 func (d *Data) repaired() bool {
 	for _, n := range d.W.Nodes {
 		if a := n.proc; a != nil && n.Up {
@@ -111,7 +109,7 @@ func (d *Data) repaired() bool {
 	return d.Settled()
 }
 
-// damage flips bits of what a node's devices hold, and has every record read.
+// damage flips bits on a node's devices, and reads every record.
 func (d *Data) damage(n *Node, r *rand.Rand) {
 	hit := 0
 	for _, s := range n.proc.spaces {
@@ -122,16 +120,16 @@ func (d *Data) damage(n *Node, r *rand.Rand) {
 	}
 	d.W.note(FaultDamage)
 	d.W.logf("node%d: %d bits of its devices are flipped", n.ID, hit)
-	if r.IntN(2) == 0 { // found while it runs
-		d.mend(n)
+	if r.IntN(2) == 0 { // the running node detects the corruption
+		d.scrubAndRepair(n)
 	}
 	n.Crash(r.IntN(2) == 0)
 	_ = d.W.Run(time.Duration(r.Int64N(int64(time.Second))))
-	n.Start() // without the buffers that hid the rest
-	d.mend(n)
+	n.Start() // a restart empties the buffers that hide the corruption
+	d.scrubAndRepair(n)
 }
 
-// damage flips bits anywhere behind the superblocks, and returns how many were in use.
+// damage flips random bits after the superblocks, and returns how many were in use.
 func (m *media) damage(bits int, r *rand.Rand) (hit int) {
 	const supers = 128 << 10
 	for range bits {
@@ -142,11 +140,11 @@ func (m *media) damage(bits int, r *rand.Rand) (hit int) {
 	return hit
 }
 
-// mend has every record of a node read, and waits until those that are damaged are repaired.
-func (d *Data) mend(n *Node) {
+// scrubAndRepair reads every record of a node, and waits until the corrupt ones are repaired.
+func (d *Data) scrubAndRepair(n *Node) {
 	d.scrub(n)
 	_ = d.W.Run(10 * time.Millisecond)
-	_ = d.Await("every damaged record is repaired", 20*time.Second, func() bool { return d.repaired() && d.scrub(n) == 0 }) // an error is in W.Err
+	_ = d.Await("every corrupt record is repaired", 20*time.Second, func() bool { return d.repaired() && d.scrub(n) == 0 }) // an error is in W.Err
 }
 
 // scrub reads all records of a node and returns how many cannot be read.
@@ -163,8 +161,8 @@ func (d *Data) scrub(n *Node) (bad int) {
 	return bad
 }
 
-// loseDataDir lets a node come back without anything that it ever kept, devices
-// and node file: its incarnations begin anew, by the clock.
+// loseDataDir restarts a node without its devices and its node file. Its incarnation is then derived
+// from the clock.
 func (d *Data) loseDataDir(n *Node, r *rand.Rand) {
 	w := d.W
 	w.note(FaultWipedDir)
@@ -179,18 +177,18 @@ func (d *Data) loseDataDir(n *Node, r *rand.Rand) {
 	n.Start()
 }
 
-// fullNodes lets the records of a cluster grow until nodes have no room for
-// more, once for longer than a write in doubt goes on, and shrink again: a write
-// is refused before it does anything, or in doubt; reads and deletes go on, and
-// afterwards writes do, and the copies are equal.
+// fullNodes grows the records until nodes run out of space, and shrinks them again. Once, the nodes stay
+// full for longer than a master retries an in-doubt write. A write must be either rejected without
+// effect or in doubt. Reads and deletes must continue. Afterwards writes must resume, and the replicas
+// must be identical.
 func fullNodes(seed uint64, log func(string)) (*Data, int, error) {
 	d, r, pad := fullWorld(seed, log)
-	if err := beginActs(d, r); err != nil {
+	if err := beginMixedLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	w, faults := d.W, 0
 	d.staysFull(r, pad, 62*time.Second)
-	for ; faults < 2 || w.now < cluster.Instant(atLeast); faults++ {
+	for ; faults < 2 || w.now < cluster.Instant(minRunTime); faults++ {
 		for _, c := range d.Clients {
 			c.Load.Pad, c.Load.Mix.Put, c.Load.Mix.Delete = pad, 0.6, 0.02
 		}
@@ -202,19 +200,18 @@ func fullNodes(seed uint64, log func(string)) (*Data, int, error) {
 		for _, c := range d.Clients {
 			c.Load.Pad, c.Load.Mix.Put, c.Load.Mix.Delete = padDefault, 0.3, 0.3
 		}
-		if err := d.FillRecorded(d.Clients[0]); err != nil { // there is room for each again
+		if err := d.FillRecorded(d.Clients[0]); err != nil { // all keys fit again
 			return d, faults, err
 		}
 	}
 	if w.Fired[FaultFull] == 0 {
-		w.fail("no node was ever full: proves nothing; %+v", d.Stats)
+		w.fail("proves nothing: no node was ever full; %+v", d.Stats)
 	}
-	return d, faults, d.judgeActs()
+	return d, faults, d.stopAndCheckOperations()
 }
 
-// staysFull lets a node that nobody hears of its want of room have none for more
-// than a minute. When there is room again, and before all records are written
-// again, the copies must be equal.
+// staysFull keeps the cluster full for at least the given time, while one node's reports of that are
+// dropped. When space is free again, the replicas must converge without the records being rewritten.
 func (d *Data) staysFull(r *rand.Rand, pad int, least time.Duration) {
 	w, mute := d.W, d.W.Nodes[r.IntN(len(d.W.Nodes))].ID
 	w.Net.Drop = func(from, _ cluster.NodeID, k wire.Kind, _ []byte) bool {
@@ -235,11 +232,11 @@ func (d *Data) staysFull(r *rand.Rand, pad int, least time.Duration) {
 	_ = w.Run(2 * opTimeout)
 	equal := slices.DeleteFunc(slices.Clone(d.keys), d.differs)
 	if len(equal) < len(d.keys) {
-		w.note(FaultGivenUp)
+		w.note(FaultAbandoned)
 	}
 	_ = d.doAll(d.Clients[0], opDelete, equal)
 	_ = w.Run(time.Second)
-	_ = d.Await("the copies are compared when there is room", 20*time.Second, func() bool { return d.Settled() && !d.wantsComparison() })
+	_ = d.Await("the replicas are compared once space is free", 20*time.Second, func() bool { return d.Settled() && !d.wantsComparison() })
 	if d.Stop() == nil {
 		_ = d.CheckCopies()
 	}
@@ -248,14 +245,14 @@ func (d *Data) staysFull(r *rand.Rand, pad int, least time.Duration) {
 	}
 }
 
-// The scenario full rarely keeps a node full for long enough that a write is given up.
+// The scenario full rarely keeps a node full for long enough that a master abandons a write.
 func TestAWriteThatAReplicaHadNoSpaceForIsComparedLater(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
 	for seed := range uint64(3) {
 		d, r, pad := fullWorld(seed+1, nil)
-		if beginActs(d, r) == nil {
+		if beginMixedLoad(d, r) == nil {
 			d.staysFull(r, pad, 2*time.Minute)
 		}
 		if d.Close(); d.W.Err != nil {
@@ -277,7 +274,7 @@ func (d *Data) differs(k *key) (yes bool) {
 	return yes
 }
 
-// wantsComparison reports whether a node knows of copies that may differ.
+// wantsComparison reports whether a node knows of replicas that may differ.
 func (d *Data) wantsComparison() (wants bool) {
 	d.eachSpace(func(s *space) { wants = wants || s.WantsComparison() })
 	return wants
@@ -293,8 +290,8 @@ func (d *Data) eachSpace(f func(s *space)) {
 	}
 }
 
-// fullWorld has little room for records padded to so many bytes: two thirds of
-// them fit. What replaces or follows them there is small.
+// fullWorld returns a cluster that has space for two thirds of its records if they are padded to pad
+// bytes.
 func fullWorld(seed uint64, log func(string)) (d *Data, r *rand.Rand, pad int) {
 	r = rand.New(rand.NewPCG(seed, 4))
 	nodes := 3 + r.IntN(4)

@@ -27,18 +27,18 @@ func (s *space) checkStore() {
 	for pid := range cluster.Partitions {
 		got, want := s.scan(pid), s.store.Partition(pid)
 		if got != want {
-			s.p.d.W.fail("node%d: a scan of partition %d finds %+v, its counters say %+v", s.p.n.ID, pid, got, want)
+			s.p.d.W.fail("node%d: a scan of partition %d found %+v, but the partition's counters are %+v", s.p.n.ID, pid, got, want)
 		}
 		records, tombstones = records+got.Records, tombstones+got.Tombstones
 	}
 	if st := s.store.Stats(); st.Records != records || st.Tombstones != tombstones {
-		s.p.d.W.fail("node%d: %d records and %d tombstones are in its partitions, its counters say %d and %d",
+		s.p.d.W.fail("node%d: the partitions hold %d records and %d tombstones, but the engine's counters are %d and %d",
 			s.p.n.ID, records, tombstones, st.Records, st.Tombstones)
 	}
 	for _, v := range s.store.Devices() {
 		// checkRecovery has evaluated what the start found.
 		if (v.Err != nil || v.Corrupt > uint64(s.store.Recovery().Corrupt)) && !s.p.d.cfg.Breaks {
-			s.p.d.W.fail("node%d: device %d is not well: %v, %d damaged", s.p.n.ID, v.Slot, v.Err, v.Corrupt)
+			s.p.d.W.fail("node%d: device %d has the error %v and %d corrupt records, but no device fault was injected", s.p.n.ID, v.Slot, v.Err, v.Corrupt)
 		}
 	}
 }
@@ -73,6 +73,6 @@ func (d *Data) checkBudget(p *process) {
 		held += s.HeldBytes()
 	}
 	if used := p.budget.Stats().Used; used != 0 || held != 0 {
-		d.W.fail("node%d is idle and counts %d bytes in flight, its transactions %d", p.n.ID, used, held)
+		d.W.fail("node%d leaked in-flight bytes: it is idle, but its budget counts %d and its transactions %d", p.n.ID, used, held)
 	}
 }

@@ -24,7 +24,7 @@ var stripedScenarios = []scenario{
 // stripedSeeds limits the striped histories of one run of TestSeeds. -scenario striped runs more.
 const stripedSeeds = 56
 
-// stripedSeed marks a seed for which dataWorldOn draws stripes.
+// stripedSeed marks a seed for which dataWorldOn configures stripes.
 const stripedSeed = 1 << 61
 
 func withStripes(run dataScenario) dataScenario {
@@ -70,7 +70,7 @@ func TestOneHungStripeIsReplacedWithoutAViewChange(t *testing.T) {
 	if err := d.Await("new connections", 1500*time.Millisecond, func() bool { return w.Net.stripes[hung] == stripeOpen }); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(d.conclude(), d.checkLinear()); err != nil {
+	if err := errors.Join(d.stopAndCheck(), d.checkLinear()); err != nil {
 		t.Fatal(err)
 	}
 	if w.commits() != commits || d.failed() > 0 {

@@ -9,10 +9,10 @@ import (
 	"headroom/node/wire"
 )
 
-// Directed faults of strong namespaces. In each, clients do all they can all the time,
-// and what they are told of each record must fit one order.
+// This file has the directed faults for strong-consistency namespaces. In each, clients run under
+// continuous load, and the history of each record must be linearizable.
 
-// strongWorld is five nodes with a strong namespace under load.
+// strongWorld starts five nodes with a strong-consistency namespace under load.
 func strongWorld(seed uint64, rf, parts int) (*Data, error) {
 	d := NewData(Config{Nodes: 5, Seed: seed, Unchecked: true},
 		DataConfig{Spaces: []SpaceConfig{{RF: rf, Strong: true}}, Keys: 2 * parts, Parts: parts})
@@ -28,8 +28,8 @@ func strongWorld(seed uint64, rf, parts int) (*Data, error) {
 	return d, d.W.Err
 }
 
-// groups lets each node hear those of its own group only. The first client reaches the
-// first group, and the second the second.
+// groups partitions the network into the given groups. The first client reaches only the first group,
+// and the second client only the second.
 func (d *Data) groups(list ...[]cluster.NodeID) {
 	d.W.Net.HealAll()
 	for i, a := range list {
@@ -53,9 +53,9 @@ func (d *Data) groups(list ...[]cluster.NodeID) {
 	}
 }
 
-// alike waits until the nodes of a group have a View of their own with all copies.
-func (d *Data) alike(group ...cluster.NodeID) error {
-	return d.Await("a group has all copies", 20*time.Second, func() bool {
+// awaitGroup waits until the nodes of a group have their own view and have restored all replicas.
+func (d *Data) awaitGroup(group ...cluster.NodeID) error {
+	return d.Await("the group has restored all replicas", 20*time.Second, func() bool {
 		for _, id := range group {
 			n := d.W.Node(id)
 			v := n.View()
@@ -70,20 +70,20 @@ func (d *Data) alike(group ...cluster.NodeID) error {
 	})
 }
 
-// reunite ends all faults, and judges what clients were told.
-func (d *Data) reunite() error {
+// healAndCheck ends all faults, and runs the final checks.
+func (d *Data) healAndCheck() error {
 	d.W.Net.Drop = nil
 	d.W.Recover()
 	if err := d.Await("redundancy after the fault", 40*time.Second, d.Settled); err != nil {
 		return err
 	}
-	return d.judgeActs()
+	return d.stopAndCheckOperations()
 }
 
-// forgetful: node 3 takes part in a View with 2 and 4, and comes back to 1 and 5 with
-// its data directory lost, or as it was before. With its vote they would be a majority,
-// and 1 has complete copies as far as the three know.
-func forgetful(seed uint64, old bool) error {
+// voterLosesState makes node 3 serve in a view with nodes 2 and 4, and then join nodes 1 and 5 with its
+// data directory wiped or, if old is set, rolled back. Its vote must not count: the three would be a
+// majority, and would take node 1's replicas for current.
+func voterLosesState(seed uint64, old bool) error {
 	d, err := strongWorld(seed, 3, 8)
 	if err != nil {
 		return err
@@ -94,12 +94,12 @@ func forgetful(seed uint64, old bool) error {
 		before = faulty.NewDir()
 	}
 	d.groups([]cluster.NodeID{1, 2, 3}, []cluster.NodeID{4, 5})
-	if err := d.alike(1, 2, 3); err != nil {
+	if err := d.awaitGroup(1, 2, 3); err != nil {
 		return err
 	}
 	_ = d.W.Run(300 * time.Millisecond) // an error is in W.Err
 	d.groups([]cluster.NodeID{2, 3, 4}, []cluster.NodeID{1}, []cluster.NodeID{5})
-	if err := d.alike(2, 3, 4); err != nil {
+	if err := d.awaitGroup(2, 3, 4); err != nil {
 		return err
 	}
 	_ = d.W.Run(time.Second)
@@ -108,18 +108,18 @@ func forgetful(seed uint64, old bool) error {
 	d.groups([]cluster.NodeID{1, 3, 5}, []cluster.NodeID{2}, []cluster.NodeID{4})
 	d.W.Node(3).Start()
 	_ = d.W.Run(4 * time.Second)
-	return d.reunite()
+	return d.healAndCheck()
 }
 
-// halfCommitted: a View without node 5 is committed by 3 and 4 only, which then part
-// from the others. These go on with 5, whose copies nobody has outdated. With wish, it
-// is a View of all that 4 and 5 commit, and makes them a majority of the next roster.
+// halfCommitted makes only nodes 3 and 4 commit a view without node 5, and then separates them from the
+// others. Those continue with node 5, whose replicas are still current. If wish is set, nodes 4 and 5
+// instead commit a view of all nodes, which makes them a majority of the next roster.
 func halfCommitted(seed uint64, wish bool) error {
 	d, err := strongWorld(seed, 2, 32)
 	if err != nil {
 		return err
 	}
-	w, first := d.W, cluster.NodeID(3) // who commits
+	w, first := d.W, cluster.NodeID(3) // the lowest node that receives the commit
 	if wish {
 		first = 4
 	}
@@ -132,7 +132,7 @@ func halfCommitted(seed uint64, wish bool) error {
 		d.groups([]cluster.NodeID{1, 2, 3, 4}, []cluster.NodeID{5})
 	}
 	was := w.Node(4).View().Key
-	if err := d.Await("a View comes to some of its members", 5*time.Second,
+	if err := d.Await("some members commit the view", 5*time.Second,
 		func() bool { return w.Node(first).View().Key != was && w.Node(first+1).View().Key != was }); err != nil {
 		return err
 	}
@@ -144,11 +144,11 @@ func halfCommitted(seed uint64, wish bool) error {
 		d.groups([]cluster.NodeID{1, 2, 5}, []cluster.NodeID{3, 4})
 	}
 	_ = w.Run(4 * time.Second)
-	return d.reunite()
+	return d.healAndCheck()
 }
 
-// halves: of four voters, two are on each side of a split.
-func halves(seed uint64) error {
+// evenSplit puts two of four voters on each side of a network partition.
+func evenSplit(seed uint64) error {
 	d, err := strongWorld(seed, 3, 8)
 	if err != nil {
 		return err
@@ -157,12 +157,12 @@ func halves(seed uint64) error {
 	_ = d.W.Run(time.Second)
 	d.groups([]cluster.NodeID{1, 2, 5}, []cluster.NodeID{3, 4})
 	_ = d.W.Run(3 * time.Second)
-	return d.reunite()
+	return d.healAndCheck()
 }
 
-// behind: a node stands still with all its clocks while the others go on without it. A
-// client that hears nobody else reads from it when it is back.
-func behind(seed uint64) error {
+// readFromSuspendedNode suspends a node, including its clocks, while the others continue without it.
+// When it resumes, a client that reaches no other node reads from it.
+func readFromSuspendedNode(seed uint64) error {
 	d, err := strongWorld(seed, 2, 8)
 	if err != nil {
 		return err
@@ -170,7 +170,7 @@ func behind(seed uint64) error {
 	n, c := d.W.Node(1+cluster.NodeID(seed%5)), d.Clients[1]
 	c.Load.Mix = &Mix{}
 	c.Load.Pause = time.Millisecond
-	_ = d.W.Run(100 * time.Millisecond) // it hears the votes of all
+	_ = d.W.Run(100 * time.Millisecond) // the client receives votes from all nodes
 	for _, o := range d.W.allBut(n) {
 		d.W.Net.Cut(c.ID, o.ID)
 		d.W.Net.Cut(o.ID, c.ID)
@@ -181,12 +181,12 @@ func behind(seed uint64) error {
 	_ = d.W.Run(3 * time.Second)
 	n.Resume()
 	_ = d.W.Run(500 * time.Millisecond)
-	return d.reunite()
+	return d.healAndCheck()
 }
 
-// toldTooSoon: a write comes to one of two replicas before its master is lost. Who
-// reads it from there must not lose it with that replica.
-func toldTooSoon(seed uint64) error {
+// readOfPartialWrite crashes a master after a write has reached only one of its two replicas. Once a
+// client has read the write from that replica, it must survive the replica's crash.
+func readOfPartialWrite(seed uint64) error {
 	d, err := strongWorld(seed, 3, 128)
 	if err != nil {
 		return err
@@ -214,12 +214,12 @@ func toldTooSoon(seed uint64) error {
 	w.Node(2).Crash(false)
 	_ = w.Run(time.Second)
 	w.Net.Drop = nil
-	return d.reunite()
+	return d.healAndCheck()
 }
 
-// torn: all nodes crash with writes that they have acknowledged and not synced. What is
-// left of them must not answer.
-func torn(seed uint64) error {
+// crashBeforeSync crashes all nodes with acknowledged writes that are not synced. The incomplete
+// replicas must not serve.
+func crashBeforeSync(seed uint64) error {
 	d := NewData(Config{Nodes: 3, Seed: seed, Unchecked: true}, DataConfig{Spaces: []SpaceConfig{{RF: 2, Strong: true,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond}}}})
 	defer d.Close()
@@ -229,7 +229,7 @@ func torn(seed uint64) error {
 	if err := d.FillRecorded(d.Clients[0]); err != nil {
 		return err
 	}
-	_ = d.W.Run(3 * time.Second) // all of that is synced; errors are in W.Err
+	_ = d.W.Run(3 * time.Second) // all records are synced; errors are in W.Err
 	for _, c := range d.Clients {
 		c.Load = Load{Pause: 5 * time.Millisecond, Mix: &Mix{Put: 0.5}}
 	}
@@ -238,11 +238,11 @@ func torn(seed uint64) error {
 		n.Crash(true)
 		for _, s := range n.proc.spaces {
 			s.vol.shut = true
-			s.reopen(nil) // nothing is there but what was synced
+			s.reopen(nil) // only synced data survives
 		}
 	}
 	d.W.startAll(d.W.Nodes...)
 	_ = d.W.Run(3 * time.Second)
 	_ = d.Stop()
-	return d.checkActs()
+	return d.checkOperations()
 }

@@ -9,11 +9,11 @@ import (
 	"headroom/node/internal/member"
 )
 
-// What an operator does after a disaster: each command says first what it gives up,
-// and the namespace serves again afterwards.
+// This file tests disaster recovery: each command first reports the data that it will lose, and the
+// namespace serves again afterwards.
 
-// commander returns the node that takes commands, among those that live.
-func (d *Data) commander() *member.Node {
+// principal returns the principal of the first running node that has a view.
+func (d *Data) principal() *member.Node {
 	for _, n := range d.W.Nodes {
 		if n.Up && n.View() != nil {
 			return d.W.Node(n.View().Principal()).proc.core
@@ -22,12 +22,12 @@ func (d *Data) commander() *member.Node {
 	return nil
 }
 
-// command does what a command did, and lets all nodes take their turns.
+// command runs an operator's command on the principal, and then a turn on every node.
 func (d *Data) command(t *testing.T, do func(n *member.Node) (string, error)) {
 	t.Helper()
-	text, err := do(d.commander())
+	text, err := do(d.principal())
 	if err != nil {
-		t.Fatalf("the command is refused: %v", err)
+		t.Fatalf("the command was rejected: %v", err)
 	}
 	d.W.logf("operator: %s", text)
 	for _, n := range d.W.Nodes {
@@ -38,11 +38,10 @@ func (d *Data) command(t *testing.T, do func(n *member.Node) (string, error)) {
 	}
 }
 
-// state is that of the first namespace on the node that takes commands.
-func (d *Data) state() *member.Strong { return d.commander().Spaces()[0].Strong() }
+// state returns the roster state of the first namespace on the principal.
+func (d *Data) state() *member.Strong { return d.principal().Spaces()[0].Strong() }
 
-// readable counts the keys that can be read. A device may take its time, so what got no
-// answer is read again.
+// readable counts the keys that exist. It retries failed reads, because a device may be slow.
 func (d *Data) readable(t *testing.T) int {
 	t.Helper()
 	found, left := 0, len(d.keys)
@@ -90,9 +89,9 @@ func (d *Data) restart(t *testing.T) {
 	for _, n := range d.W.Nodes {
 		n.Crash(true)
 	}
-	_ = d.W.Run(time.Second) // an error shows below
+	_ = d.W.Run(time.Second) // a later call returns any error
 	d.W.startAll(d.W.Nodes...)
-	if err := d.Await("the View is open", 20*time.Second, func() bool { return d.W.OneView() && d.state().Open }); err != nil {
+	if err := d.Await("the view is open", 20*time.Second, func() bool { return d.W.OneView() && d.state().Open }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -100,33 +99,33 @@ func (d *Data) restart(t *testing.T) {
 func TestAllCrashInMemory(t *testing.T) {
 	d := disasterWorld(t, SpaceConfig{RF: 2})
 	d.restart(t)
-	loss, err := d.commander().ReviveLoss(spaceName(0))
+	loss, err := d.principal().ReviveLoss(spaceName(0))
 	if err != nil || loss.Partitions < len(d.pids) || loss.Empty != loss.Partitions {
 		t.Fatalf("after a restart of all without devices: %+v, %v; want all partitions with records lost", loss, err)
 	}
 	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
-	if err := d.Await("all partitions are served", 10*time.Second, d.undivided); err != nil {
+	if err := d.Await("all partitions are served", 10*time.Second, d.settledWithAllVotes); err != nil {
 		t.Fatal(err)
 	}
 	if n := d.readable(t); n != 0 {
-		t.Errorf("%d records came out of nowhere", n)
+		t.Errorf("%d records exist after all data was lost, want none", n)
 	}
 	if d.state().LossMS == 0 {
-		t.Error("the date of the loss is forgotten")
+		t.Error("the time of the data loss is not recorded")
 	}
 }
 
 func TestAllCrashWithoutCommitToDevice(t *testing.T) {
 	d := disasterWorld(t, SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10,
 		Latency: time.Millisecond}})
-	_ = d.W.Run(5 * time.Second) // all is synced; an error shows below
+	_ = d.W.Run(5 * time.Second) // all is synced; a later call returns any error
 	d.restart(t)
-	loss, err := d.commander().ReviveLoss(spaceName(0))
+	loss, err := d.principal().ReviveLoss(spaceName(0))
 	if err != nil || loss.Partitions < len(d.pids) || loss.Empty > loss.Partitions-len(d.pids) || loss.SinceMS < wallStart/1e6 {
-		t.Fatalf("after a crash of all: %+v, %v; want torn copies of all partitions with records", loss, err)
+		t.Fatalf("after a crash of all nodes: %+v, %v; want incomplete replicas of all partitions with records", loss, err)
 	}
 	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
-	if err := d.Await("all partitions are served", 10*time.Second, d.undivided); err != nil {
+	if err := d.Await("all partitions are served", 10*time.Second, d.settledWithAllVotes); err != nil {
 		t.Fatal(err)
 	}
 	if n := d.readable(t); n != len(d.keys) {
@@ -134,28 +133,28 @@ func TestAllCrashWithoutCommitToDevice(t *testing.T) {
 	}
 }
 
-func TestAForcedRosterGoesOnWithoutTheMajority(t *testing.T) {
+func TestAForcedRosterServesWithoutTheMajority(t *testing.T) {
 	d := disasterWorld(t, SpaceConfig{RF: 3})
 	for _, id := range []cluster.NodeID{3, 4, 5} {
 		d.W.Node(id).Crash(true)
 	}
-	if err := d.Await("the others have a View", 10*time.Second, func() bool { return d.W.OneView() }); err != nil {
+	if err := d.Await("the others have a view", 10*time.Second, func() bool { return d.W.OneView() }); err != nil {
 		t.Fatal(err)
 	}
 	two := member.RosterChange{Nodes: []cluster.NodeID{1, 2}}
-	if _, err := d.commander().SetRoster(spaceName(0), two); err == nil || !strings.Contains(err.Error(), "no majority: 2 of 5") {
+	if _, err := d.principal().SetRoster(spaceName(0), two); err == nil || !strings.Contains(err.Error(), "no majority: 2 of 5") {
 		t.Fatalf("a change without a majority: %v", err)
 	}
 	two.Force = true
 	d.command(t, func(n *member.Node) (string, error) { return n.SetRoster(spaceName(0), two) })
-	if err := d.Await("the View is open", 10*time.Second, func() bool { return d.state().Open }); err != nil {
+	if err := d.Await("the view is open", 10*time.Second, func() bool { return d.state().Open }); err != nil {
 		t.Fatal(err)
 	}
 	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
 	if err := d.Await("all partitions are served", 10*time.Second, d.Settled); err != nil {
 		t.Fatal(err)
 	}
-	before := d.readable(t) // 9 of 10 partitions have a copy on one of two nodes
+	before := d.readable(t) // 9 of 10 partitions have a replica on one of the two nodes
 	if before < len(d.keys)*7/10 {
 		t.Errorf("%d of %d records are left", before, len(d.keys))
 	}
@@ -164,18 +163,18 @@ func TestAForcedRosterGoesOnWithoutTheMajority(t *testing.T) {
 		t.Fatal(err)
 	}
 	if after := d.readable(t); after != before {
-		t.Errorf("%d records after the others came back, %d before: their copies are of a history that was given up", after, before)
+		t.Errorf("%d records after the other nodes returned, %d before: replicas of the abandoned history were merged", after, before)
 	}
 }
 
-func TestAForcedRosterBesideAMajorityEnds(t *testing.T) {
+func TestNodesOfAForcedRosterLeaveWhenTheyMeetTheMajority(t *testing.T) {
 	d := disasterWorld(t, SpaceConfig{RF: 3}, SpaceConfig{RF: 4})
 	d.W.rostersConflict = true
 	d.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3, 4, 5})
-	if err := d.alike(3, 4, 5); err != nil {
+	if err := d.awaitGroup(3, 4, 5); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Await("a View of the smaller side", 10*time.Second, func() bool { return d.W.Node(2).View().Principal() == 2 }); err != nil {
+	if err := d.Await("a view of the smaller side", 10*time.Second, func() bool { return d.W.Node(2).View().Principal() == 2 }); err != nil {
 		t.Fatal(err)
 	}
 	d.command(t, func(*member.Node) (string, error) {
@@ -184,7 +183,7 @@ func TestAForcedRosterBesideAMajorityEnds(t *testing.T) {
 	if err := d.Await("the smaller side serves by force", 10*time.Second, func() bool { return d.W.Node(1).proc.spaces[0].Strong().Open }); err != nil {
 		t.Fatal(err)
 	}
-	written := map[*key]uint64{} // in the available namespace, and only on the smaller side
+	written := map[*key]uint64{} // in the AP namespace, and only on the smaller side
 	for _, k := range d.keys {
 		if k.space == 1 && (d.serves(d.W.Node(1), k) || d.serves(d.W.Node(2), k)) {
 			if err := d.doAll(d.Clients[0], opPut, []*key{k}); err != nil {
@@ -207,6 +206,6 @@ func TestAForcedRosterBesideAMajorityEnds(t *testing.T) {
 		}
 	}
 	if lost > 0 || len(written) == 0 {
-		t.Errorf("the available namespace has lost %d of the %d writes of the smaller side", lost, len(written))
+		t.Errorf("the AP namespace has lost %d of the %d writes of the smaller side", lost, len(written))
 	}
 }

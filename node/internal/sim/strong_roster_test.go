@@ -9,9 +9,8 @@ import (
 	"headroom/node/internal/member"
 )
 
-// A change of the roster that comes at any moment of a View change is refused, or
-// carried out.
-func TestAChangeOfTheRosterIsNeverForgotten(t *testing.T) {
+// A roster change at any moment of a view change must be either rejected or carried out.
+func TestAnAcceptedRosterChangeIsNeverLost(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -23,8 +22,8 @@ func TestAChangeOfTheRosterIsNeverForgotten(t *testing.T) {
 		}
 		want := []cluster.NodeID{1, 2, 3}
 		d.W.Node(4).Crash(false)
-		d.W.step("the View changes", func() bool { return d.W.Node(5).Membership.Frozen() || d.W.Node(5).View().Index(4) < 0 })
-		_ = d.W.Run(time.Duration(seed) * time.Millisecond / 2) // an error shows in W.Err
+		d.W.step("the view changes", func() bool { return d.W.Node(5).Membership.Frozen() || d.W.Node(5).View().Index(4) < 0 })
+		_ = d.W.Run(time.Duration(seed) * time.Millisecond / 2) // errors are in W.Err
 		n := d.W.Node(d.W.Node(5).View().Principal())
 		_, err = n.proc.core.SetRoster(spaceName(0), member.RosterChange{Nodes: want})
 		n.turn()
@@ -44,6 +43,6 @@ func TestAChangeOfTheRosterIsNeverForgotten(t *testing.T) {
 		d.Close()
 	}
 	if accepted < 12 {
-		t.Errorf("%d changes were accepted and %d refused: that proves little", accepted, refused)
+		t.Errorf("proves nothing: only %d changes were accepted, and %d rejected", accepted, refused)
 	}
 }

@@ -9,11 +9,10 @@ import (
 	"headroom/node/disk/faulty"
 )
 
-// strongFaults lets everything happen to a strong namespace that takes no data away:
-// pauses, cuts and splits of any kind at any time, clocks that jump. With full
-// redundancy one node crashes now and then, loses its disk, or finds an old copy of it;
-// the roster changes; and where writes are acknowledged when they are synced, the power
-// of all fails. What clients are told of each record must fit one order.
+// strongFaults injects all faults that lose no data into a strong-consistency namespace: pauses, link
+// failures, network partitions and clock jumps. At full redundancy, it also crashes one node, wipes or
+// rolls back its disk, or changes the roster. With commit-to-device, all nodes also lose power. The
+// history of each record must be linearizable.
 func strongFaults(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorldOn(seed, log, func(r *rand.Rand, s *SpaceConfig) {
 		if s.Strong = true; r.IntN(2) == 0 {
@@ -25,7 +24,7 @@ func strongFaults(seed uint64, log func(string)) (*Data, int, error) {
 	d.W.cfg.Suspends, d.W.cfg.Unchecked = true, true       // no clock is trusted
 	d.cfg.Skew, d.cfg.Horizon = time.Second, 3*time.Second // so that records expire, and tombstones go
 	d.cfg.Breaks = d.durable()
-	if err := beginActs(d, r); err != nil {
+	if err := beginMixedLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	d.cfg.ReapEvery = min(d.cfg.ReapEvery, 2*time.Second)
@@ -33,27 +32,27 @@ func strongFaults(seed uint64, log func(string)) (*Data, int, error) {
 	plan.Crash, plan.Restart, plan.Storm, plan.Leave = 0, 0, 0, 0
 	plan.Jump, plan.Pause, plan.Every = 2, 8, time.Duration(300+r.IntN(1500))*time.Millisecond
 	faults := 0
-	var old saved
-	for end := d.W.now.Add(atLeast); d.W.now < end; faults++ {
+	var old diskImage
+	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
 		d.W.recovered = false
 		last := time.Duration(2+r.IntN(8)) * time.Second
 		d.W.Schedule(plan, last)
 		_ = d.W.Run(last + time.Duration(r.Int64N(int64(time.Second))))
 		d.W.Recover()
-		if err := d.Await("redundancy after faults", 40*time.Second, d.undivided); err != nil {
+		if err := d.Await("redundancy after faults", 40*time.Second, d.settledWithAllVotes); err != nil {
 			return d, faults, err
 		}
 		d.W.recovered = false
 		d.strongFault(r, &old)
-		if err := d.Await("redundancy after one fault", 40*time.Second, d.undivided); err != nil {
+		if err := d.Await("redundancy after one fault", 40*time.Second, d.settledWithAllVotes); err != nil {
 			return d, faults, err
 		}
 	}
-	return d, faults, d.judgeActs()
+	return d, faults, d.stopAndCheckOperations()
 }
 
-// undivided reports whether all is as redundant as it can be, votes included.
-func (d *Data) undivided() bool {
+// settledWithAllVotes reports whether the cluster has settled, and every voter's vote counts.
+func (d *Data) settledWithAllVotes() bool {
 	if !d.Settled() {
 		return false
 	}
@@ -67,8 +66,8 @@ func (d *Data) undivided() bool {
 	return true
 }
 
-// strongFault does one fault that needs the others whole.
-func (d *Data) strongFault(r *rand.Rand, old *saved) {
+// strongFault injects one fault that requires all other nodes to be healthy.
+func (d *Data) strongFault(r *rand.Rand, old *diskImage) {
 	w := d.W
 	n := w.Nodes[r.IntN(len(w.Nodes))]
 	if r.IntN(3) == 0 {
@@ -79,7 +78,7 @@ func (d *Data) strongFault(r *rand.Rand, old *saved) {
 		d.singleFault(r)
 	case x < 5 && d.cfg.Breaks:
 		d.damage(n, r)
-	case x < 7 && d.durable() && w.Fired[FaultDamage] == 0: // else copies may have suffered on two nodes at once
+	case x < 7 && d.durable() && w.Fired[FaultDamage] == 0: // otherwise two replicas may be corrupt at once
 		d.powerCut(r)
 	case x < 9:
 		w.note(FaultWiped)
@@ -92,7 +91,7 @@ func (d *Data) strongFault(r *rand.Rand, old *saved) {
 		w.note(FaultStale)
 		n = w.Node(old.node)
 		n.Crash(r.IntN(2) == 0)
-		_ = w.Run(time.Second + time.Duration(r.Int64N(int64(2*time.Second)))) // nobody puts a copy back before the others notice
+		_ = w.Run(time.Second + time.Duration(r.Int64N(int64(2*time.Second)))) // the others detect the crash before the rollback
 		d.unplug(n)
 		d.putDisk(n, old)
 		n.Start()
@@ -102,7 +101,7 @@ func (d *Data) strongFault(r *rand.Rand, old *saved) {
 }
 
 // putDisk gives a node that is down another disk: a new one, or an old copy of its own.
-func (d *Data) putDisk(n *Node, old *saved) {
+func (d *Data) putDisk(n *Node, old *diskImage) {
 	for i := range d.cfg.Spaces {
 		switch {
 		case d.cfg.Spaces[i].Devices > 0 && old != nil:
@@ -117,7 +116,7 @@ func (d *Data) putDisk(n *Node, old *saved) {
 	}
 }
 
-// changeRoster lets some nodes vote, or all.
+// changeRoster sets the roster to random nodes, or to all.
 func (d *Data) changeRoster(r *rand.Rand) {
 	d.W.note(FaultRoster)
 	var list []cluster.NodeID
@@ -126,18 +125,19 @@ func (d *Data) changeRoster(r *rand.Rand) {
 			list = append(list, n.ID)
 		}
 	}
-	if len(list) < 3 || r.IntN(3) == 0 { // of fewer none may lose its disk
+	if len(list) < 3 || r.IntN(3) == 0 { // a smaller roster would not survive the loss of a disk
 		list = nil
 	}
 	for i := range d.cfg.Spaces {
 		d.setRoster(i, list...)
 	}
 	if list != nil {
-		_ = d.Await("the roster is in force", 10*time.Second, func() bool { return d.undivided() && slices.Equal(d.voters(0), list) }) // an error is in W.Err
+		inForce := func() bool { return d.settledWithAllVotes() && slices.Equal(d.voters(0), list) }
+		_ = d.Await("the roster is in force", 10*time.Second, inForce) // an error is in W.Err
 	}
 }
 
-// voters are those whom the first node knows.
+// voters returns the voters according to the first node.
 func (d *Data) voters(space int) []cluster.NodeID {
 	return votersOf(d.W.Nodes[0].proc.spaces[space].Strong().Roster.Voters)
 }

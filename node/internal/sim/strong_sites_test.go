@@ -7,8 +7,8 @@ import (
 	"headroom/node/cluster"
 )
 
-// Two sites of three nodes and a witness at a third: whatever single site is lost, all
-// goes on, and no acknowledged write is missing.
+// Two sites have three nodes each, and a third has a witness. After the loss of any one site, all
+// partitions must be served, and no acknowledged write may be missing.
 func TestTheLossOfASiteCostsNoAcknowledgedWrite(t *testing.T) {
 	sites := [][]cluster.NodeID{{1, 2, 3}, {4, 5, 6}, {7}}
 	for lost := range sites {
@@ -31,21 +31,21 @@ func TestTheLossOfASiteCostsNoAcknowledgedWrite(t *testing.T) {
 		for _, c := range d.Clients {
 			c.Load = Load{Pause: 20 * time.Millisecond, Mix: &Mix{Put: 0.3, Add: 0.1}}
 		}
-		_ = d.W.Run(time.Second) // errors show below
+		_ = d.W.Run(time.Second) // a later call returns any error
 		for _, id := range sites[lost] {
 			d.W.Node(id).Crash(true)
 		}
 		at := d.W.now
 		if err := d.Await("the other sites serve all partitions", 5*time.Second, func() bool {
-			s := d.commander().Spaces()[0]
+			s := d.principal().Spaces()[0]
 			return d.W.OneView() && s.Strong().Open && s.Progress().Unavailable == 0
 		}); err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("without site %d all is served after %v", lost+1, d.W.now.Sub(at))
+		t.Logf("without site %d, all partitions are served after %v", lost+1, d.W.now.Sub(at))
 		_ = d.W.Run(2 * time.Second)
 		d.W.startAll(d.W.Nodes...)
-		if err := d.reunite(); err != nil {
+		if err := d.healAndCheck(); err != nil {
 			t.Errorf("site %d lost: %v", lost+1, err)
 		}
 		d.Close()

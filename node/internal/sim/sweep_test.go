@@ -19,30 +19,29 @@ import (
 )
 
 var (
-	seedFlag     = flag.Uint64("seed", 0, "run only this seed, and print what happens")
-	keyFlag      = flag.Int("key", -1, "with -seed: print the life of this key, too")
+	seedFlag     = flag.Uint64("seed", 0, "run only this seed, and print its events")
+	keyFlag      = flag.Int("key", -1, "with -seed: also trace the key with this index")
 	seedCount    = flag.Int("seeds", 40, "how many seeds TestSeeds runs")
 	strongCount  = flag.Int("strong", -1, "how many of them run in the scenario strong, too; -1: an eighth")
 	linkedCount  = flag.Int("linked", -1, "how many of them run as linked clusters, too; -1: a third")
 	seedFirst    = flag.Uint64("first", 1, "the first seed of TestSeeds")
-	scenarioFlag = flag.String("scenario", "", "run every seed in the scenarios whose names begin so, not in the one its number names")
+	scenarioFlag = flag.String("scenario", "", "run every seed in the scenarios whose names have this prefix, instead of the scenario that its number selects")
 	twiceFlag    = flag.Int("twice", 2, "how many seeds are run twice and must give the same trace")
 	firstFailure = flag.Bool("first-failure", false, "stop at the first seed that fails")
-	soakFile     = flag.String("soak", "", "run seeds until told to stop, and append those that fail to this file")
+	soakFile     = flag.String("soak", "", "run seeds until interrupted, and append the failures to this file")
 )
 
-// scenario is one way to treat a cluster for at least atLeast of virtual time.
-// It returns the world even if it fails.
+// scenario runs a cluster with faults for at least minRunTime. run returns the world even if it fails.
 type scenario struct {
 	name string
 	run  func(seed uint64, log func(string)) (result, error)
 }
 
-// result is what a seed did.
+// result is the outcome of one seed.
 type result struct {
 	w      *World
 	d      *Data     // nil in a scenario without data
-	linked *Clusters // nil but in those of linked clusters; w is the first of them
+	linked *Clusters // nil except in XDR scenarios; w is then the first cluster
 	faults int
 }
 
@@ -55,7 +54,7 @@ func (r *result) close() {
 	}
 }
 
-// scenarios are the ways there are.
+// scenarios lists all scenarios.
 var scenarios = slices.Concat([]scenario{
 	{"views", runViews},
 	{"single", onData(singleFaults)},
@@ -73,12 +72,12 @@ var scenarios = slices.Concat([]scenario{
 	powerCuts,
 	rollbacksScenario,
 	otherCluster,
-}, linkedOnes, crowdedOnes, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios)
+}, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios)
 
-// strong and linkedOnes are not in rounds: seeds run in them beside those.
+// strong and linkedScenarios are not in rounds: seeds run them in addition.
 var (
-	strong     = scenario{"strong", onData(strongFaults)}
-	linkedOnes = []scenario{
+	strong          = scenario{"strong", onData(strongFaults)}
+	linkedScenarios = []scenario{
 		{"linked-faults", onClusters(runClusters)},
 		{"linked-one-fault", onClusters(runOneFault)},
 		{"linked-last-writes", onClusters(runLastWrites)},
@@ -87,15 +86,15 @@ var (
 )
 
 const (
-	atLeast = 30 * time.Second // of virtual time in each seed
-	minOps  = 20               // acknowledged beyond the first writes, and read: less proves nothing
+	minRunTime = 30 * time.Second // the minimum virtual time of each seed
+	minOps     = 20               // the minimum number of reads, and of acknowledged writes after the initial fill
 )
 
 func onData(run func(seed uint64, log func(string)) (*Data, int, error)) func(uint64, func(string)) (result, error) {
 	return func(seed uint64, log func(string)) (result, error) {
 		d, faults, err := run(seed, log)
 		if err == nil && (faults == 0 || d.W.fired() == 0 || d.Stats.Acked < len(d.keys)+minOps || d.Stats.Reads < minOps) {
-			err = fmt.Errorf("proves nothing: %d faults, %+v", faults, d.Stats)
+			err = fmt.Errorf("proves nothing: too few faults or operations: %d faults, %+v", faults, d.Stats)
 		}
 		return result{w: d.W, d: d, faults: faults}, err
 	}
@@ -105,7 +104,7 @@ func onClusters(run func(seed uint64, log func(string)) (*Clusters, error)) func
 	return func(seed uint64, log func(string)) (result, error) {
 		s, err := run(seed, log)
 		if err == nil && s.Acked < minOps {
-			err = fmt.Errorf("proves nothing: %d writes", s.Acked)
+			err = fmt.Errorf("proves nothing: only %d writes were acknowledged", s.Acked)
 		}
 		return result{w: s.all[0].W, linked: s}, err
 	}
@@ -118,7 +117,7 @@ func scenarioOf(seed uint64) scenario {
 	return rounds[seed%uint64(len(rounds))]
 }
 
-// chosenScenarios are those whose names begin as -scenario says; nil without it.
+// chosenScenarios returns the scenarios that -scenario selects, or nil without that flag.
 func chosenScenarios() (list []scenario) {
 	for _, s := range scenarios {
 		if *scenarioFlag != "" && strings.HasPrefix(s.name, *scenarioFlag) {
@@ -128,9 +127,8 @@ func chosenScenarios() (list []scenario) {
 	return list
 }
 
-// rounds are the scenarios that seeds go through in turn: three times the first
-// six, then others, so that a seed keeps its meaning when one is added to
-// those.
+// rounds is the cycle of scenarios from which a seed's number selects one: the first six scenarios three
+// times, followed by others.
 var rounds = slices.Concat(usual, others)
 
 var usual = slices.Repeat(scenarios[:6], 3)
@@ -144,7 +142,7 @@ var others = []scenario{
 	{"broken-disks", onData(brokenDisks)},
 }
 
-// tally sums up what seeds did. It is shared by the workers.
+// tally sums the results of all seeds. The workers share it.
 type tally struct {
 	mu       sync.Mutex
 	seeds    int
@@ -156,18 +154,18 @@ type tally struct {
 	failures []string
 }
 
-// history is what one seed does in one scenario.
+// history is one run: a seed in a scenario.
 type history struct {
 	seed uint64
 	scenario
 }
 
-// one runs a history and adds it up.
+// one runs a history and adds its result to the tally.
 func (t *tally) one(h history) {
 	r, err := h.run(h.seed, nil)
 	defer r.close()
-	if err == nil && r.linked == nil && r.w.now.Sub(0) < atLeast {
-		err = fmt.Errorf("proves nothing: %v of virtual time, want %v", r.w.now, atLeast)
+	if err == nil && r.linked == nil && r.w.now.Sub(0) < minRunTime {
+		err = fmt.Errorf("proves nothing: %v of virtual time, want %v", r.w.now, minRunTime)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -212,11 +210,11 @@ func noteFailure(f string) {
 		out.Close()
 	}
 	if err != nil {
-		fmt.Println("not kept:", err)
+		fmt.Println("cannot record the failure:", err)
 	}
 }
 
-// tagged is what the command that repeats a history needs, too.
+// tagged returns the build tag argument for the replay command, if it needs one.
 func tagged() string {
 	if cluster.Partitions != 4096 {
 		return fmt.Sprintf(" -tags partitions%d", cluster.Partitions)
@@ -247,15 +245,15 @@ func sweep(next func() (h history, ok bool)) *tally {
 	return t
 }
 
-// TestMain lets a test use some memory before anything collects it: worlds are small and
-// short-lived. So are the engines of their nodes, which would have the system clear 2 MiB
-// for a few records. Stacks of allocations are noted only with -memprofilerate.
+// TestMain defers garbage collection until a memory limit, because worlds are small and short-lived. It
+// also disables huge pages, for which the kernel would clear 2 MiB for an engine with a few records.
+// Allocation stacks are recorded only with -memprofilerate.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	debug.SetGCPercent(-1)
 	debug.SetMemoryLimit(400 << 20)
 	runtime.MemProfileRate = 0
-	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0) // without it, all takes longer
+	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0) // this only saves time
 	plant()
 	m.Run()
 }
@@ -283,7 +281,7 @@ func TestSeeds(t *testing.T) {
 		t.Error(f)
 	}
 	cpu = processorTime() - cpu
-	t.Logf("%d histories, %.0f virtual seconds, %d operations, %d events in %v: %.0f virtual seconds per second of processor",
+	t.Logf("%d histories, %.0f virtual seconds, %d operations, %d events in %v: %.0f virtual seconds per CPU second",
 		sum.seeds, sum.virtual.Seconds(), sum.ops, sum.events, time.Since(began).Round(time.Millisecond),
 		sum.virtual.Seconds()/cpu.Seconds())
 	t.Logf("faults: %s", describeFired(sum.fired))
@@ -291,14 +289,14 @@ func TestSeeds(t *testing.T) {
 	if *seedCount >= 200 && *strongCount != 0 && *scenarioFlag == "" && !*firstFailure {
 		for _, k := range faultKinds {
 			if sum.fired[k] == 0 {
-				t.Errorf("no seed had the fault %q: the seeds prove nothing about it", k)
+				t.Errorf("proves nothing: no seed injected the fault %q", k)
 			}
 		}
 	}
 }
 
-// historiesOf is what the seed at place i does. The long ones come first, so that the
-// processors end together.
+// historiesOf returns the runs of the seed at position i of the sweep. The long ones come first, so that
+// the workers finish together.
 func historiesOf(seed uint64, i int) (list []history) {
 	if chosen := chosenScenarios(); len(chosen) > 0 {
 		for _, s := range chosen {
@@ -315,10 +313,10 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if among(*linkedCount, 3) {
 		kind := []int{0, 1, 3, 0, 2}[seed%5] // two in five with many faults
-		list = append(list, history{seed, linkedOnes[kind]})
+		list = append(list, history{seed, linkedScenarios[kind]})
 	}
 	if i%8 == 0 {
-		list = append(list, history{seed, crowdedOnes[i/8%len(crowdedOnes)]})
+		list = append(list, history{seed, crowdedScenarios[i/8%len(crowdedScenarios)]})
 	}
 	if i%8 == 3 {
 		list = append(list, history{seed, replicaScenarios[i/8%len(replicaScenarios)]})
@@ -355,15 +353,15 @@ func replay(t *testing.T, seed uint64) {
 	}
 }
 
-// Seeds beyond those of every run that found a fault stay in every run.
+// These seeds have found bugs, and are outside the default range of TestSeeds.
 func TestSeedsThatOnceFailed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
 	for _, seed := range []uint64{
-		1419, // splits: what a side of a split is
+		1419, // splits: the definition of a side of a network partition
 		1778, // pauses: a read of a write that was then lost
-		1787, // disks: a crash in an opening without any header was called damage
+		1787, // disks: a crash before any header was written was reported as corruption
 	} {
 		if _, err := scenarioOf(seed).run(seed, nil); err != nil {
 			t.Errorf("seed %d (%s): %v", seed, scenarioOf(seed).name, err)
@@ -388,8 +386,7 @@ func describeFired(fired map[string]int) string {
 	return strings.Join(list, ", ")
 }
 
-// processorTime is what this process has used: unlike the time on the wall it
-// does not depend on what else the machine does.
+// processorTime returns the CPU time of this process, which does not depend on the machine's other load.
 func processorTime() time.Duration {
 	var r syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &r) != nil {
@@ -407,7 +404,7 @@ func TestSameSeedGivesSameTrace(t *testing.T) {
 			a, _ := h.run(seed, nil)
 			b, _ := h.run(seed, nil)
 			if a.w.Trace() != b.w.Trace() || a.w.Events != b.w.Events {
-				t.Errorf("seed %d (%s): trace %x after %d events, then %x after %d", seed, h.name, a.w.Trace(), a.w.Events, b.w.Trace(), b.w.Events)
+				t.Errorf("seed %d (%s) is not deterministic: trace %x after %d events, then %x after %d", seed, h.name, a.w.Trace(), a.w.Events, b.w.Trace(), b.w.Events)
 			}
 			a.close()
 			b.close()
@@ -415,8 +412,8 @@ func TestSameSeedGivesSameTrace(t *testing.T) {
 	}
 }
 
-// BenchmarkFiveNodesUnderLoad is how fast virtual time passes on one core for
-// five nodes that serve 100 operations a second: puts and gets, or of all kinds.
+// BenchmarkFiveNodesUnderLoad measures the ratio of virtual time to CPU time for five nodes that serve
+// 100 operations per second: puts and gets, or all kinds.
 func BenchmarkFiveNodesUnderLoad(b *testing.B) {
 	b.Run("puts-gets", func(b *testing.B) { fiveNodes(b, Load{Writes: 0.3, Pause: 80 * time.Millisecond}) })
 	b.Run("all-kinds", func(b *testing.B) {
@@ -432,7 +429,7 @@ func fiveNodes(b *testing.B, load Load) {
 		b.Fatal(err)
 	}
 	c := d.NewClient(8)
-	_ = d.W.Run(time.Second) // an error shows below
+	_ = d.W.Run(time.Second) // a later call returns any error
 	c.Load = load
 	began := processorTime()
 	start := d.W.now

@@ -149,8 +149,8 @@ func (t *timeline) settle() {
 		t.run(10 * time.Millisecond)
 		for n := range t.W.live() {
 			p := n.proc.core.OwnProgress()
-			if p.Declined && t.W.Fired[FaultNoRoom] == 0 {
-				t.W.note(FaultNoRoom)
+			if p.Declined && t.W.Fired[FaultNoSpace] == 0 {
+				t.W.note(FaultNoSpace)
 			}
 			if p.Moving || p.Unavailable > 0 || n.View() == nil || p.View != n.View().Key {
 				return false
@@ -310,11 +310,11 @@ func (t *timeline) audit(records []*expected) (evicted []*expected) {
 			case !found && x.live(now):
 				t.W.fail("%v is lost", x)
 			case found && x.value == 0:
-				t.W.fail("%v was deleted or evicted, and has come back", x)
+				t.W.fail("%v was deleted or evicted, but a read returned it", x)
 			case found && got.id != x.value:
 				t.W.fail("%v has value %d, want %d", x, got.id, x.value)
 			case found && now > t.visibleUntil(x):
-				t.W.fail("%v is still there, although it expired at %v", x, x.expiresAt)
+				t.W.fail("a read returned %v, which expired at %v", x, x.expiresAt)
 			}
 		}})
 	}
@@ -357,7 +357,7 @@ func (t *timeline) checkMemory(slack int) {
 			}
 		}
 		if overdue > live/2+slack {
-			t.W.fail("node%d stores %d dead entries of namespace %d beside %d others, such as %+v", s.p.n.ID, overdue, s.id, live, example)
+			t.W.fail("node%d stores %d overdue expired records or tombstones in namespace %d, and %d other entries; for example %+v", s.p.n.ID, overdue, s.id, live, example)
 		}
 	})
 }
@@ -365,7 +365,8 @@ func (t *timeline) checkMemory(slack int) {
 // verdict is the state of a node's clock.
 func (n *Node) verdict() wallclock.Verdict { return n.proc.core.Clock().Verdict }
 
-// expectWithdrawn fails unless a node is out of service, says why, and is in no other node's view.
+// expectWithdrawn fails unless a node is out of service, reports the reason, and is in no other node's
+// view.
 func (t *timeline) expectWithdrawn(n *Node, want wallclock.Verdict) {
 	state := n.proc.core.Clock()
 	if state.Verdict != want || n.Serves() || member.ClockProblem(&state) == "" {
@@ -373,7 +374,7 @@ func (t *timeline) expectWithdrawn(n *Node, want wallclock.Verdict) {
 	}
 	for o := range t.W.live() {
 		if o.Serves() && o.View().Index(n.ID) >= 0 {
-			t.W.fail("node%d serves in %v, with node%d", o.ID, o.View(), n.ID)
+			t.W.fail("node%d serves in view %v, which includes the withdrawn node%d", o.ID, o.View(), n.ID)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func (x *linkedCluster) ask(kind wire.Kind, q wire.Request, reply replyFunc) boo
 	return true
 }
 
-// truncate gives a node the operator's command.
+// truncate runs the operator's truncate command on a node.
 func (x *linkedCluster) truncate(n *Node, set string, done func(error)) {
 	x.W.note(actionTruncate)
 	n.proc.spaces[0].Truncate(set, 0, done)
@@ -177,9 +177,9 @@ func (c *counterLoad) truncate(set string, acked func(n *Node)) {
 	})
 }
 
-// runTruncation truncates sets of counters under load, in an available or strong namespace, in
-// memory or on devices. Nodes crash or pause before, during and after a truncation. The node
-// that acknowledged it may crash at once, and with commit-to-device all nodes may.
+// runTruncation truncates sets of counters under load, in an AP or strong-consistency namespace, in
+// memory or on devices. Nodes crash or pause before, during and after a truncation. The node that
+// acknowledged it may crash immediately, and with commit-to-device all nodes may.
 func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 80))
 	space := SpaceConfig{RF: 2, Strong: r.IntN(3) == 0}
@@ -195,7 +195,7 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 	}
 	x := s.all[0]
 	c := &counterLoad{x, make([][]*interval, len(s.keys)), map[string][]*truncationRun{}, make([]cluster.Instant, len(s.keys))}
-	healthy := func() bool { return x.whole() && (!space.Strong || x.undivided()) }
+	healthy := func() bool { return x.isHealthy() && (!space.Strong || x.settledWithAllVotes()) }
 	if err := s.Run(time.Second); err != nil { // a strong namespace gets its roster
 		return s, err
 	}
@@ -309,7 +309,7 @@ func runExpiryDuringCut(seed uint64, log func(string)) (*Clusters, error) {
 // actDuringCut lets the clients and the operator of one cluster act. For each acknowledged
 // truncation it adds the versions that were acknowledged before to truncated.
 func (s *Clusters) actDuringCut(r *rand.Rand, x *linkedCluster, truncated *[]map[record.Digest]record.Version) error {
-	if x.whole() && r.IntN(2) == 0 {
+	if x.isHealthy() && r.IntN(2) == 0 {
 		x.oneFault(r)
 	}
 	s.TTL = uint32(r.IntN(3)) // zero: never expires

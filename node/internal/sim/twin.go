@@ -47,7 +47,7 @@ func (w *World) processOf(n *Node, id cluster.NodeID) *Node {
 // stopDuplicate ends a process that has learned of an older one with its ID.
 func (n *Node) stopDuplicate(reason string) {
 	if len(n.w.Nodes) == n.w.cfg.Nodes {
-		n.w.fail("node%d stops, and there is no second process of its id: %s", n.ID, reason)
+		n.w.fail("node%d stopped as a duplicate, but no other process has its ID: %s", n.ID, reason)
 	}
 	n.w.logf("node%d at %s stops: %s", n.ID, n.addr(), reason)
 	n.Crash(false)
@@ -75,7 +75,7 @@ func (w *World) checkTwins() {
 			}
 			always := since.Sub(t.Started) <= maxTwinDiscovery/100
 			if t.Serves() && (always || w.now.Sub(since) > maxTwinDiscovery) {
-				w.fail("the second process of node%d serves in %v, though node%d, which it has reached since %v, hears the first",
+				w.fail("a duplicate process of node%d serves in view %v, although node%d hears the original and has been able to notify it since %v",
 					t.ID, t.View(), m.ID, since)
 			}
 		}

@@ -8,22 +8,21 @@ import (
 
 const twinSeeds = 300
 
-// secondProcess starts a second process of a node's id on a host of its own,
-// which reaches at least one of the members, perhaps only after it has been on
-// its own for a while. checkTwins judges when it may serve.
+// secondProcess starts a duplicate process with a node's ID on another host. It reaches at least one
+// member, possibly after a time in isolation. checkTwins checks when it may serve.
 func secondProcess(seed uint64) error {
 	_, err := twinRun(seed)
 	return err
 }
 
-// twinRun says whether the second process was alone at first, and served.
+// twinRun implements secondProcess. It reports whether the duplicate served while it was isolated.
 func twinRun(seed uint64) (served bool, err error) {
 	r := rand.New(rand.NewPCG(seed, 31))
 	w := NewWorld(Config{Nodes: 2 + r.IntN(5), Seed: seed, Multicast: r.IntN(4) == 0, Net: NetConfig{Refuse: r.IntN(2) == 0,
 		Duplicate: r.Float64() * 0.2, Jitter: time.Duration(1+r.IntN(5000)) * time.Microsecond}})
 	nodes := w.Nodes
 	w.startAll(nodes...)
-	_ = w.Run(time.Duration(r.IntN(1000)) * time.Millisecond) // errors show in w.Err
+	_ = w.Run(time.Duration(r.IntN(1000)) * time.Millisecond) // errors are in w.Err
 	before := 0
 	for _, n := range nodes {
 		before += len(n.Commits)
@@ -42,7 +41,7 @@ func twinRun(seed uint64) (served bool, err error) {
 		w.Net.Heal(open.endpoint(), t.endpoint())
 		w.Net.Heal(t.endpoint(), open.endpoint())
 	}
-	if o := nodes[r.IntN(len(nodes))]; r.IntN(2) == 0 { // shorter than what makes silence a verdict
+	if o := nodes[r.IntN(len(nodes))]; r.IntN(2) == 0 { // a pause shorter than the failure detector's timeout
 		at := time.Duration(r.IntN(1000)) * time.Millisecond
 		w.After(at, o.Pause)
 		w.After(at+time.Duration(r.IntN(300))*time.Millisecond, o.Resume)
@@ -50,18 +49,18 @@ func twinRun(seed uint64) (served bool, err error) {
 	_ = w.Run(4 * time.Second)
 	w.Net.HealAll()
 	w.step("the second process stops", func() bool { return !t.Up })
-	w.step("one View", w.OneView)
+	w.step("one view", w.OneView)
 	after := 0
 	for _, n := range nodes {
 		after += len(n.Commits)
 	}
 	if before != after {
-		w.fail("a second process of node%d, which was told of the first, costs %d commits", t.ID, after-before)
+		w.fail("a duplicate process of node%d caused %d view commits, want none", t.ID, after-before)
 	}
 	return served, w.Err
 }
 
-func TestASecondProcessOfOneIDServesNothingWhereAMemberCouldTellIt(t *testing.T) {
+func TestADuplicateProcessDoesNotServeIfAMemberCanNotifyIt(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -75,19 +74,18 @@ func TestASecondProcessOfOneIDServesNothingWhereAMemberCouldTellIt(t *testing.T)
 			alone++
 		}
 	}
-	t.Logf("%d second processes, %d of which served alone before they reached anybody", twinSeeds, alone)
+	t.Logf("%d duplicate processes, %d of which served alone before they reached a member", twinSeeds, alone)
 	if alone < twinSeeds/10 {
-		t.Errorf("%d second processes served alone: that they stop is hardly tested", alone)
+		t.Errorf("proves nothing: only %d duplicate processes served alone", alone)
 	}
 }
 
-// twinStorm is a second process among members that stand still and restart: it
-// may take the place of the first when that is taken for lost, and in the end one
-// of the two is left.
+// twinStorm starts a duplicate process while members pause and restart. It may replace the original if
+// that is declared dead. In the end, exactly one of the two must be running.
 func twinStorm(seed uint64) error {
 	r := rand.New(rand.NewPCG(seed, 37))
 	w := NewWorld(Config{Nodes: 2 + r.IntN(5), Seed: seed, Net: RandomNet(r)})
-	w.Net.cfg.Loss = 0 // else a path that works may yet tell nothing
+	w.Net.cfg.Loss = 0 // with packet loss, an open path may fail to notify the duplicate
 	nodes := w.Nodes
 	w.startAll(nodes...)
 	t, open := w.Twin(nodes[r.IntN(len(nodes))].ID), nodes[r.IntN(len(nodes))]
@@ -108,16 +106,16 @@ func twinStorm(seed uint64) error {
 		w.After(at, down)
 		w.After(at+last, up)
 	}
-	_ = w.Run(9 * time.Second) // errors show in w.Err
+	_ = w.Run(9 * time.Second) // errors are in w.Err
 	w.Net.HealAll()
 	w.Net.Quiet()
 	first := w.Node(t.ID)
 	w.step("one of two processes stops", func() bool { return first.Up != t.Up })
-	w.step("one View", w.OneView)
+	w.step("one view", w.OneView)
 	return w.Err
 }
 
-func TestOneOfTwoProcessesOfAnIDIsLeftAfterAnyStorm(t *testing.T) {
+func TestOneOfTwoDuplicateProcessesRemainsAfterRandomFaults(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

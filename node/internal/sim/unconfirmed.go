@@ -45,7 +45,7 @@ func (l *link) handleVote(h wire.Header, payload []byte) {
 	if h.Kind == wire.KindVoters {
 		v := &wire.Voters{}
 		if err := v.Parse(payload); err != nil {
-			l.c.d.W.fail("node%d: voters do not parse: %v", l.to.ID, err)
+			l.c.d.W.fail("node%d sent an invalid voter list: %v", l.to.ID, err)
 		}
 		l.voters[v.Namespace] = v
 		return

@@ -2,5 +2,5 @@
 
 package sim
 
-// plant plants nothing: see planted_test.go.
+// plant does nothing without the build tag planted; see planted_test.go.
 func plant() {}

@@ -39,7 +39,7 @@ func (d *Data) setInitialRosters() error {
 		if !d.cfg.Spaces[i].Strong {
 			continue
 		}
-		if err := d.Await("one View of all nodes", 10*time.Second, d.W.OneView); err != nil {
+		if err := d.Await("one view of all nodes", 10*time.Second, d.W.OneView); err != nil {
 			return err
 		}
 		var all []cluster.NodeID
@@ -62,7 +62,7 @@ func votersOf(voters []roster.Voter) (list []cluster.NodeID) {
 func (d *Data) setRoster(space int, nodes ...cluster.NodeID) {
 	principal := d.W.Node(d.W.Nodes[0].View().Principal())
 	if _, err := principal.proc.core.SetRoster(spaceName(space), member.RosterChange{Nodes: nodes}); err != nil {
-		d.W.fail("no roster: %v", err)
+		d.W.fail("cannot set the roster: %v", err)
 	}
 	principal.turn()
 	principal.scheduleTick()

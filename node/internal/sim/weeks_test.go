@@ -39,8 +39,9 @@ type weeksRun struct {
 	cacheFloor int
 }
 
-// runWeeks runs a cluster for three weeks, through all faults that involve the passing of time.
-// After each fault, every record must be as its last acknowledged write and the true time say.
+// runWeeks runs a cluster for three weeks, through all faults that involve the passing of time. After
+// each fault, every record must match its last acknowledged write, and be expired only if it is by the
+// true time.
 func runWeeks(seed uint64, log func(string)) (*Data, int, error) {
 	nodes := 3 + int(seed%2)
 	w := &weeksRun{timeline: newTimeline(nodes, seed, log, weeksCacheLimit)}
@@ -112,7 +113,7 @@ func (w *weeksRun) clockError() time.Duration {
 	return []time.Duration{2 * day, 2 * day, 400 * day, 2 * time.Hour, -2 * day, -30 * 365 * day}[w.r.IntN(6)]
 }
 
-// correct sets a node's clock right, with or without a restart.
+// correct corrects a node's clock, with or without a restart.
 func (w *weeksRun) correct(n *Node) {
 	if n.Wall = 0; w.r.IntN(2) == 0 {
 		w.restart(0, n)
@@ -197,7 +198,7 @@ func (w *weeksRun) coldStart() {
 	w.correct(first)
 }
 
-// quietDays lets two days pass without faults. Then little but live records may be left.
+// quietDays lets two days pass without faults. Few entries other than live records may remain.
 func (w *weeksRun) quietDays() {
 	w.idle(2*day + wallclock.Probation)
 	w.checkMemory(timelineBlock / 64) // a block of tombstones
@@ -215,9 +216,9 @@ func TestWeeksOfVirtualTime(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Logf("%v of virtual time, faults %v, %+v", d.W.now.Sub(0).Round(time.Hour), d.W.Fired, d.Stats)
-			if d.W.Fired[faultLongAbsence] == 0 || d.W.Fired[FaultNoRoom] == 0 || d.Stats.Reaped == 0 ||
+			if d.W.Fired[faultLongAbsence] == 0 || d.W.Fired[FaultNoSpace] == 0 || d.Stats.Reaped == 0 ||
 				d.Stats.InDoubt > d.Stats.Acked/100 {
-				t.Error("the run proves nothing")
+				t.Error("proves nothing: the run lacks a long absence, a declined replica or reaping, or too many writes are in doubt")
 			}
 		})
 	}

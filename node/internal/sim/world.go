@@ -151,7 +151,7 @@ func (w *World) RunUntil(end cluster.Instant, done func() bool) bool {
 		}
 		w.eventsNow++
 		if w.eventsNow > maxEventsPerInstant {
-			w.fail("time stands still: %d events at one instant; a Deadline stays in the past", maxEventsPerInstant)
+			w.fail("livelock: %d events ran without virtual time advancing; a core probably returns a Deadline in the past", maxEventsPerInstant)
 		}
 		e.fn()
 		if w.acted && !w.cfg.Unchecked { // only a turn of a control plane can break these invariants
