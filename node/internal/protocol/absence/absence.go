@@ -39,7 +39,7 @@ type Time struct {
 // absenceStart is the moment from which some replicas have missed deletes.
 type absenceStart struct {
 	atMS int64 // the node time of that moment
-	// grace is how much longer the cluster must run before the absenceStart can count as too long ago.
+	// grace is how much longer the cluster must run before the absence can count as too long.
 	// When a whole cluster stops and starts a week later, its nodes leave and return one after
 	// another. They keep their tombstones during the grace period, and can merge their replicas.
 	grace time.Duration
@@ -54,7 +54,7 @@ type Tracker struct {
 	// committed it.
 	last    cluster.ViewKey
 	members []cluster.NodeID
-	// views has the absenceStart from each view in the history, except the last.
+	// views has the time at which this node left each view in the history, except the last.
 	views map[cluster.ViewKey]absenceStart
 	// departed has the absence starts of former members that have not returned. All members of a view
 	// share them, so a node that joins later knows them too.
@@ -66,7 +66,7 @@ type Tracker struct {
 	tickedAt cluster.Instant
 
 	// returnedIn is the counter of the view in which this node returned to the cluster, and unmerged
-	// is its absenceStart before that. returnedIn is zero once the node's replicas are merged.
+	// is the start of that absence. returnedIn is zero once the node's replicas are merged.
 	returnedIn uint64
 	unmerged   absenceStart
 
@@ -164,7 +164,7 @@ func (a *Tracker) Report(now Time, r *partition.MemberReport, current *cluster.V
 	r.Settings.DataAge = a.reportDataAge(now, r.History, current, members)
 }
 
-// reportAbsenceStart returns an absenceStart as other members see it. An absenceStart that is too old only by an
+// reportAbsenceStart returns p as other members see it. An absence that is too long only by an
 // unproven time stays in its grace period. The tombstones that a merge needs still exist then,
 // because they are removed by the safe time.
 func (a *Tracker) reportAbsenceStart(now Time, p absenceStart) partition.AbsenceStart {
@@ -217,7 +217,7 @@ func (a *Tracker) Commit(now Time, c *Commit) {
 // before records are removed by the new time. v is the view that this process has committed, or nil,
 // and leased is set if the node holds a lease.
 //
-// It reports whether an absenceStart is older than the limit but still in its grace period. All tombstones
+// It reports whether an absence is longer than the limit but still in its grace period. All tombstones
 // must be kept while that is so.
 func (a *Tracker) Tick(now Time, v *cluster.View, leased bool) (inGrace bool) {
 	elapsed := max(now.Mono.Sub(a.tickedAt), 0)
@@ -305,7 +305,7 @@ func (a *Tracker) isTooOld(p partition.AbsenceStart) bool {
 	return time.Duration(p.Counted())*time.Second > a.limit
 }
 
-// report converts the absenceStart to an age, which does not depend on this node's clock.
+// report converts p to an age, which does not depend on this node's clock.
 func (p absenceStart) report(nowMS int64) partition.AbsenceStart {
 	return partition.AbsenceStart{Age: seconds(nowMS - p.atMS), Grace: seconds(p.grace.Milliseconds())}
 }

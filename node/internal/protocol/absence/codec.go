@@ -11,8 +11,8 @@ import (
 )
 
 // Encode returns the state for the next process. It consists of the safe time, the service counter, the
-// unmerged absenceStart, the awaited nodes, the members, those from views and from nodes, and the
-// dataAges. A later release may append fields.
+// unmerged absence, the awaited nodes, the members, the absences from views and of departed nodes,
+// and the dataAges. A later release may append fields.
 func (a *Tracker) Encode(safeMS int64) []byte {
 	b := wire.AppendU64(nil, uint64(safeMS))
 	b = wire.AppendU64(b, uint64(a.service))

@@ -1,0 +1,93 @@
+package evict
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/storage"
+)
+
+// exchangeCluster runs the members of one view on a network that loses, duplicates and reorders messages.
+type exchangeCluster struct {
+	rand    *rand.Rand
+	members []Exchange // by node ID - 1
+	packets []packet
+}
+
+type packet struct {
+	from cluster.NodeID
+	Send
+}
+
+func newExchangeCluster(seed uint64) *exchangeCluster {
+	c := &exchangeCluster{rand: rand.New(rand.NewPCG(seed, 2)), members: make([]Exchange, 2+seed%3)}
+	var v cluster.View
+	for i := range c.members {
+		v.Members = append(v.Members, cluster.Member{Node: cluster.NodeID(i + 1)})
+	}
+	for i := range c.members {
+		c.members[i].Commit(cluster.NodeID(i+1), &v, Reported{})
+	}
+	return c
+}
+
+// tick delivers some messages, and then runs the Tick of member i.
+func (c *exchangeCluster) tick(t *testing.T, now cluster.Instant, i int) Round {
+	c.packets = slices.DeleteFunc(c.packets, func(p packet) bool {
+		if c.rand.IntN(4) > 0 {
+			return false
+		}
+		cutoffs, err := storage.ParseCutoffs(p.Msg.Cutoffs)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.members[p.To-1].Receive(p.from, cutoffs, p.Msg.WantReply)
+		return true
+	})
+	round := c.members[i].Tick(now)
+	for _, s := range round.Sends {
+		for range c.rand.IntN(3) {
+			c.packets = append(c.packets, packet{cluster.NodeID(i + 1), s})
+		}
+	}
+	return round
+}
+
+func TestCutoffsTakeEffectOnlyWhenAllMembersKnowThem(t *testing.T) {
+	for seed := range uint64(50) {
+		c := newExchangeCluster(seed)
+		var proposed storage.Cutoffs
+		agreed := make([]storage.Cutoffs, len(c.members))
+		for step := range 1000 {
+			i := c.rand.IntN(len(c.members))
+			if step < 100 && step%10 == 0 {
+				cutoff := storage.Cutoff{Expiry: 1 + c.rand.Uint32N(100), Before: hlc.Stamp(1 + c.rand.IntN(100))}
+				proposed = proposed.Union(cutoff)
+				c.members[i].Propose(storage.Cutoffs{cutoff})
+			}
+			agreed[i] = c.tick(t, cluster.Instant(time.Duration(step)*20*time.Millisecond), i).Agreed
+			for j := range c.members {
+				if known := c.members[j].Propose(nil); !known.Includes(agreed[i]) {
+					t.Fatalf("seed %d: node%d puts %v in force, but node%d knows only %v", seed, i+1, agreed[i], j+1, known)
+				}
+			}
+		}
+		for i, got := range agreed {
+			if !slices.Equal(got, proposed) {
+				t.Fatalf("seed %d: node%d ends with %v in force, want all proposals: %v", seed, i+1, got, proposed)
+			}
+		}
+	}
+}
+
+func TestCutoffsFromOutsideTheViewAreIgnored(t *testing.T) {
+	x := &newExchangeCluster(0).members[0]
+	x.Receive(9, storage.Cutoffs{{Expiry: 1, Before: 1}}, true)
+	if round := x.Tick(0); len(round.Sends) > 0 || len(x.Propose(nil)) > 0 {
+		t.Errorf("the node knows %v and sends %v, want nothing", x.Propose(nil), round.Sends)
+	}
+}
