@@ -10,9 +10,9 @@ import (
 
 // An alert or a panel that uses a nonexistent metric reports no error; it just never fires or shows data.
 func TestRulesAndDashboardNameMetricsThatExist(t *testing.T) {
-	known := metrics(t)
+	known := metricNames(t)
 	for _, name := range []string{"hack/deploy/alerts.yaml", "hack/deploy/dashboard.json"} {
-		found := regexp.MustCompile(`headroom_[a-z0-9_]+`).FindAllString(page(t, name), -1)
+		found := regexp.MustCompile(`headroom_[a-z0-9_]+`).FindAllString(readPage(t, name), -1)
 		if len(found) < 10 {
 			t.Errorf("%s names %d metrics only", name, len(found))
 		}

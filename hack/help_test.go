@@ -14,8 +14,8 @@ func TestEveryCommandHasAnExampleThatParses(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	for _, program := range []string{"node", "loadgen", "planner", "reports"} {
-		for _, v := range verbs(t, program) {
-			help, err := call(t, program, "help", v)
+		for _, v := range listSubcommands(t, program) {
+			help, err := runProgram(t, program, "help", v)
 			if err != nil {
 				t.Errorf("%s help %s: %v", program, v, err)
 			}

@@ -27,8 +27,8 @@ func readPages(t *testing.T) []pages.Page {
 	return list
 }
 
-// page returns the text of one page.
-func page(t *testing.T, name string) string {
+// readPage returns the text of one page.
+func readPage(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", name))
 	if err != nil {
@@ -64,10 +64,10 @@ func TestLinksOfPagesResolve(t *testing.T) {
 // TestEveryPageIsInAnIndex requires a link to each page from README.md, or from the README of
 // its top folder.
 func TestEveryPageIsInAnIndex(t *testing.T) {
-	top := page(t, "README.md")
+	top := readPage(t, "README.md")
 	for _, p := range readPages(t) {
 		folder, rest, nested := strings.Cut(p.Path, "/")
-		if nested && !strings.Contains(top, "("+p.Path) && !strings.Contains(page(t, folder+"/README.md"), "("+rest) {
+		if nested && !strings.Contains(top, "("+p.Path) && !strings.Contains(readPage(t, folder+"/README.md"), "("+rest) {
 			t.Errorf("neither README.md nor %s/README.md links to %s", folder, p.Path)
 		}
 	}
@@ -92,8 +92,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// call runs a program of the project and returns what it prints.
-func call(t *testing.T, program string, args ...string) (string, error) {
+// runProgram runs a program of the project and returns what it prints.
+func runProgram(t *testing.T, program string, args ...string) (string, error) {
 	t.Helper()
 	dir, err := programDir()
 	if err != nil {
@@ -140,10 +140,10 @@ func TestAWrongCommandIsNoticed(t *testing.T) {
 func checkMarks(t *testing.T, p *pages.Page, b *pages.Block) {
 	t.Helper()
 	if by := b.Value("by"); by != "" {
-		if strings.HasSuffix(by, "_test.go") && strings.Contains(page(t, by), `"`+p.Path+`"`) {
+		if strings.HasSuffix(by, "_test.go") && strings.Contains(readPage(t, by), `"`+p.Path+`"`) {
 			return // the test reads its commands from the page
 		}
-		if !strings.HasSuffix(by, ".sh") || !scriptRuns(page(t, by), p.Path, b) {
+		if !strings.HasSuffix(by, ".sh") || !scriptRuns(readPage(t, by), p.Path, b) {
 			t.Errorf("%s:%d: %s does not run these exact commands; mark the block run, e2e or example (hack/README.md)", p.Path, b.Line, by)
 		}
 		return
@@ -200,46 +200,46 @@ func checkCommand(t *testing.T, line string) error {
 			args[i] = strings.ReplaceAll(a, "$i", "1")
 		}
 		if i := slices.Index(args, "--"); i > 0 { // matrix passes the arguments after "--" to run
-			if err := parses(t, c.Program, append([]string{"run", "ycsb-a"}, args[i+1:]...)); err != nil {
+			if err := checkParses(t, c.Program, append([]string{"run", "ycsb-a"}, args[i+1:]...)); err != nil {
 				return err
 			}
 			args = args[:i]
 		}
-		if err := parses(t, c.Program, args); err != nil {
+		if err := checkParses(t, c.Program, args); err != nil {
 			return err
 		}
 	}
-	return checkOther(t, line)
+	return checkReferences(t, line)
 }
 
-var parsed = map[string]bool{} // caches the invocations that parsed successfully
+var parsedInvocations = map[string]bool{} // caches the invocations that parsed successfully
 
-func parses(t *testing.T, program string, args []string) error {
+func checkParses(t *testing.T, program string, args []string) error {
 	t.Helper()
 	key := program + "\n" + strings.Join(args, "\n")
-	if parsed[key] {
+	if parsedInvocations[key] {
 		return nil
 	}
-	if out, err := call(t, program, append(slices.Clone(args), "--help")...); err != nil {
+	if out, err := runProgram(t, program, append(slices.Clone(args), "--help")...); err != nil {
 		return fmt.Errorf("%w: %s", err, out[:min(len(out), 400)])
 	}
-	parsed[key] = true
+	parsedInvocations[key] = true
 	return nil
 }
 
 var (
-	makeTarget = regexp.MustCompile(`^make ([a-z][a-z0-9-]*)`)
-	owned      = regexp.MustCompile(`(?:^|\s)((?:node|loadgen|planner|reports|workloads|hack|\.ci)/[\w/.-]+)`)
-	goTest     = regexp.MustCompile(`^go test (?:-\S+ )*\./(\S+)(?:.* -run '?([\w|]+))?`)
+	makeTarget      = regexp.MustCompile(`^make ([a-z][a-z0-9-]*)`)
+	repoPathPattern = regexp.MustCompile(`(?:^|\s)((?:node|loadgen|planner|reports|workloads|hack|\.ci)/[\w/.-]+)`)
+	goTest          = regexp.MustCompile(`^go test (?:-\S+ )*\./(\S+)(?:.* -run '?([\w|]+))?`)
 )
 
-// checkOther checks that the make targets, files and tests named in a command line exist.
-func checkOther(t *testing.T, line string) error {
+// checkReferences checks that the make targets, files and tests named in a command line exist.
+func checkReferences(t *testing.T, line string) error {
 	t.Helper()
-	if m := makeTarget.FindStringSubmatch(line); m != nil && !strings.Contains(page(t, "Makefile"), "\n"+m[1]+":") {
+	if m := makeTarget.FindStringSubmatch(line); m != nil && !strings.Contains(readPage(t, "Makefile"), "\n"+m[1]+":") {
 		return fmt.Errorf("the Makefile has no target %s", m[1])
 	}
-	for _, m := range owned.FindAllStringSubmatch(line, -1) {
+	for _, m := range repoPathPattern.FindAllStringSubmatch(line, -1) {
 		if _, err := os.Stat(filepath.Join("..", m[1])); err != nil {
 			return err
 		}
@@ -268,15 +268,15 @@ func checkOther(t *testing.T, line string) error {
 	return nil
 }
 
-var functions = regexp.MustCompile("`([\\w/]+\\.go)`: ((?:`\\w+`(?:, )?)+)")
+var citedFunctionsPattern = regexp.MustCompile("`([\\w/]+\\.go)`: ((?:`\\w+`(?:, )?)+)")
 
 // TestFunctionsOfPagesExist checks references of the form "`a/b.go`: `f`, `T`" in the documentation: the file
 // must declare each function or type.
 func TestFunctionsOfPagesExist(t *testing.T) {
 	found := 0
 	for _, p := range readPages(t) {
-		for _, m := range functions.FindAllStringSubmatch(p.Text, -1) {
-			text := page(t, m[1])
+		for _, m := range citedFunctionsPattern.FindAllStringSubmatch(p.Text, -1) {
+			text := readPage(t, m[1])
 			for _, name := range strings.FieldsFunc(m[2], func(r rune) bool { return strings.ContainsRune("`, ", r) }) {
 				found++
 				if !regexp.MustCompile(`(?m)^(func|type)\b.*\b` + name + `\b`).MatchString(text) {
@@ -290,18 +290,18 @@ func TestFunctionsOfPagesExist(t *testing.T) {
 	}
 }
 
-var verb = regexp.MustCompile(`(?m)^\s+(?:headroom-\w+ )?([a-z][a-z|-]+)(?:\s|$)`)
+var subcommandPattern = regexp.MustCompile(`(?m)^\s+(?:headroom-\w+ )?([a-z][a-z|-]+)(?:\s|$)`)
 
-// verbs returns the subcommands listed in a program's help.
-func verbs(t *testing.T, program string) (list []string) {
+// listSubcommands returns the subcommands listed in a program's help.
+func listSubcommands(t *testing.T, program string) (list []string) {
 	t.Helper()
-	help, err := call(t, program, "--help")
+	help, err := runProgram(t, program, "--help")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range verb.FindAllStringSubmatch(help, -1) {
+	for _, m := range subcommandPattern.FindAllStringSubmatch(help, -1) {
 		for v := range strings.SplitSeq(m[1], "|") {
-			if _, err := call(t, program, v, "--help"); err == nil && !slices.Contains(list, v) {
+			if _, err := runProgram(t, program, v, "--help"); err == nil && !slices.Contains(list, v) {
 				list = append(list, v)
 			}
 		}
@@ -319,7 +319,7 @@ var (
 func TestPagesNameAllThereIs(t *testing.T) {
 	named := func(file, what string, least int, names []string) {
 		t.Helper()
-		text := page(t, file)
+		text := readPage(t, file)
 		if len(names) < least {
 			t.Errorf("%s: found %d only: %v", what, len(names), names)
 		}
@@ -330,9 +330,9 @@ func TestPagesNameAllThereIs(t *testing.T) {
 		}
 	}
 	for program, least := range map[string]int{"node": 7, "loadgen": 9, "planner": 10, "reports": 10} {
-		named(program+"/README.md", "the command", least, verbs(t, program))
+		named(program+"/README.md", "the command", least, listSubcommands(t, program))
 	}
-	help, err := call(t, "node", "run", "--help")
+	help, err := runProgram(t, "node", "run", "--help")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -341,12 +341,12 @@ func TestPagesNameAllThereIs(t *testing.T) {
 		keys = append(keys, m[1])
 	}
 	named("node/docs/configuration.md", "the key", 30, keys)
-	named("node/docs/monitoring.md", "the metric", 20, metrics(t))
+	named("node/docs/monitoring.md", "the metric", 20, metricNames(t))
 	named("workloads/README.md", "the key", 20, workloads.Keys())
 }
 
-// metrics lists the names of the node's metrics in the code.
-func metrics(t *testing.T) (list []string) {
+// metricNames lists the names of the node's metrics in the code.
+func metricNames(t *testing.T) (list []string) {
 	t.Helper()
 	eachFile(t, func(path string) {
 		if !strings.HasPrefix(path, filepath.Join("..", "node")) || strings.HasSuffix(path, "_test.go") {

@@ -13,8 +13,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the generated blocks of the README")
 
-// between returns the text between the first begin and the next end.
-func between(t *testing.T, text, begin, end string) string {
+// textBetween returns the text between the first begin and the next end.
+func textBetween(t *testing.T, text, begin, end string) string {
 	t.Helper()
 	_, rest, found := strings.Cut(text, begin)
 	inner, _, closed := strings.Cut(rest, end)
@@ -28,11 +28,11 @@ func between(t *testing.T, text, begin, end string) string {
 // its requirements.
 func TestTheReadmeShowsARealPlan(t *testing.T) {
 	t.Setenv("SOURCE_DATE_EPOCH", "1798243200") // fix the date so that the prices are less than a year old
-	readme, file := page(t, "README.md"), filepath.Join(t.TempDir(), "needs.yaml")
-	if err := os.WriteFile(file, []byte(between(t, readme, "```yaml file=needs.yaml\n", "```")), 0o644); err != nil {
+	readme, file := readPage(t, "README.md"), filepath.Join(t.TempDir(), "needs.yaml")
+	if err := os.WriteFile(file, []byte(textBetween(t, readme, "```yaml file=needs.yaml\n", "```")), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	out, err := call(t, "planner", "plan", file)
+	out, err := runProgram(t, "planner", "plan", file)
 	if err != nil {
 		t.Fatal(err, out)
 	}
@@ -42,7 +42,7 @@ func TestTheReadmeShowsARealPlan(t *testing.T) {
 		}
 	}
 	marker := "<!-- go test ./hack -run " + t.Name() + " -rewrite -->\n```\n"
-	got, want := between(t, readme, marker, "```"), "Recommendation\n"+between(t, out, "\nRecommendation\n", "\nFailure tolerance\n")
+	got, want := textBetween(t, readme, marker, "```"), "Recommendation\n"+textBetween(t, out, "\nRecommendation\n", "\nFailure tolerance\n")
 	if *rewrite {
 		if err := os.WriteFile("../README.md", []byte(strings.Replace(readme, marker+got, marker+want, 1)), 0o644); err != nil {
 			t.Fatal(err)

@@ -20,8 +20,8 @@ var cores = []string{"heartbeat", "membership", "migrate", "txn"}
 // ruleFrames lists the messages that only node/internal/member may handle.
 var ruleFrames = []string{"Replicate", "Resolve", "Resolved", "Migrate", "Progress", "Prepare", "Promise", "Accept", "Accepted"}
 
-// ownRules describes each construct in a file of server or sim that is reserved for node/internal/member.
-func ownRules(f *ast.File) (list []string) {
+// memberOnlyConstructs describes each construct in a file of server or sim that is reserved for node/internal/member.
+func memberOnlyConstructs(f *ast.File) (list []string) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		s, ok := n.(*ast.SelectorExpr)
 		if !ok {
@@ -57,7 +57,7 @@ func TestRulesStandInMemberAlone(t *testing.T) {
 			if filepath.Base(path) == "falsepositives.go" {
 				continue // simulates thousands of hours of heartbeats only, without a full node
 			}
-			for _, what := range ownRules(f) {
+			for _, what := range memberOnlyConstructs(f) {
 				t.Errorf("%s %s; that belongs to node/internal/member", path, what)
 			}
 		}
@@ -71,7 +71,7 @@ func TestACopiedRuleIsNoticed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := ownRules(file); len(got) != want {
+		if got := memberOnlyConstructs(file); len(got) != want {
 			t.Errorf("%q: found %q, want %d", src, got, want)
 		}
 	}

@@ -73,7 +73,7 @@ func TestSDKRecipeWorksWithAHostedRepository(t *testing.T) {
 // sdkBlock returns the first code block of node/docs/sdk.md that contains a text.
 func sdkBlock(t *testing.T, text string) string {
 	t.Helper()
-	for _, b := range pages.Parse("sdk.md", page(t, "node/docs/sdk.md")).Blocks {
+	for _, b := range pages.Parse("sdk.md", readPage(t, "node/docs/sdk.md")).Blocks {
 		if strings.Contains(b.Text, text) {
 			return b.Text
 		}

@@ -14,9 +14,9 @@ import (
 	"headroom/planner/store/registry"
 )
 
-// knowsStores matches the files that may depend on a specific store: the store packages and their registry,
+// storeSpecificFiles matches the files that may depend on a specific store: the store packages and their registry,
 // and the code that implements one store's protocol or starts its server.
-var knowsStores = regexp.MustCompile(`^(planner/store/\w+/|planner/internal/observe/|loadgen/target/|loadgen/serverstats/|loadgen/testbed/(headroom|valkey)|hack/)`)
+var storeSpecificFiles = regexp.MustCompile(`^(planner/store/\w+/|planner/internal/observe/|loadgen/target/|loadgen/serverstats/|loadgen/testbed/(headroom|valkey)|hack/)`)
 
 // storeNames finds the expressions that evaluate to the name of a store.
 type storeNames struct {
@@ -30,7 +30,7 @@ func (s *storeNames) collect(f *ast.File) (found bool) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		if spec, ok := n.(*ast.ValueSpec); ok && len(spec.Names) == len(spec.Values) {
 			for i, name := range spec.Names {
-				if key := f.Name.Name + "." + name.Name; s.is(f, spec.Values[i]) && !s.constants[key] {
+				if key := f.Name.Name + "." + name.Name; s.isName(f, spec.Values[i]) && !s.constants[key] {
 					s.constants[key], found = true, true
 				}
 			}
@@ -40,8 +40,8 @@ func (s *storeNames) collect(f *ast.File) (found bool) {
 	return found
 }
 
-// is reports whether e is a store's name, or a literal that contains one.
-func (s *storeNames) is(f *ast.File, e ast.Expr) bool {
+// isName reports whether e is a store's name, or a literal that contains one.
+func (s *storeNames) isName(f *ast.File, e ast.Expr) bool {
 	switch e := ast.Unparen(e).(type) {
 	case *ast.BasicLit:
 		text, _ := strconv.Unquote(e.Value)
@@ -53,9 +53,9 @@ func (s *storeNames) is(f *ast.File, e ast.Expr) bool {
 		pkg, ok := e.X.(*ast.Ident)
 		return ok && s.constants[pkg.Name+"."+e.Sel.Name]
 	case *ast.KeyValueExpr:
-		return s.is(f, e.Value)
+		return s.isName(f, e.Value)
 	case *ast.CompositeLit:
-		return slices.ContainsFunc(e.Elts, func(e ast.Expr) bool { return s.is(f, e) })
+		return slices.ContainsFunc(e.Elts, func(e ast.Expr) bool { return s.isName(f, e) })
 	}
 	return false
 }
@@ -85,7 +85,7 @@ func (s *storeNames) comparisons(f *ast.File) (list []token.Pos) {
 				operands = n.Args
 			}
 		}
-		if slices.ContainsFunc(operands, func(e ast.Expr) bool { return s.is(f, e) }) {
+		if slices.ContainsFunc(operands, func(e ast.Expr) bool { return s.isName(f, e) }) {
 			list = append(list, n.Pos())
 		}
 		return true
@@ -121,7 +121,7 @@ func TestOnlyStorePackagesKnowAStoreByName(t *testing.T) {
 	names := newStoreNames(files...)
 	for _, f := range files {
 		path := strings.TrimPrefix(set.Position(f.Pos()).Filename, "../")
-		if knowsStores.MatchString(path) {
+		if storeSpecificFiles.MatchString(path) {
 			continue
 		}
 		for _, pos := range names.comparisons(f) {

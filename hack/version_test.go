@@ -30,12 +30,12 @@ func builtVersion(t *testing.T, program string) string {
 
 func TestEverythingReportsOneVersion(t *testing.T) {
 	for _, program := range []string{"node", "loadgen", "planner", "reports"} {
-		got, err := call(t, program, "version")
+		got, err := runProgram(t, program, "version")
 		if want := builtVersion(t, program); err != nil || !strings.HasPrefix(got, "headroom-"+program+" "+want) {
 			t.Errorf("%s version = %q, %v; want %s", program, got, err, want)
 		}
 	}
-	chart := page(t, "hack/deploy/chart/Chart.yaml")
+	chart := readPage(t, "hack/deploy/chart/Chart.yaml")
 	for _, key := range []string{"version", "appVersion"} {
 		if line := "\n" + key + ": " + version.Number + "\n"; !strings.Contains(chart, line) {
 			t.Errorf("Chart.yaml lacks %q", line)
@@ -44,7 +44,7 @@ func TestEverythingReportsOneVersion(t *testing.T) {
 }
 
 func TestTheTableOfReleasesIsComplete(t *testing.T) {
-	text := page(t, "node/docs/compatibility.md")
+	text := readPage(t, "node/docs/compatibility.md")
 	rows := []string{"| " + version.Number[:strings.LastIndexByte(version.Number, '.')] + " | the current version |"}
 	for i, r := range release.All() {
 		rows = append(rows, fmt.Sprintf("| 0.%d | `%v` |", i+1, r))

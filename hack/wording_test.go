@@ -32,12 +32,12 @@ var foreignText = []string{
 var notMessages = []string{"<svg ", "migrate-rate: "}
 
 var (
-	// prose matches a literal that looks like part of a sentence.
-	prose = regexp.MustCompile(`^[A-Z][a-z]+$|\pL{2}:? | \pL{2}`)
-	// matchers are the functions of package strings that search their first argument for the second.
-	matchers = regexp.MustCompile(`^(Contains|HasPrefix|HasSuffix|Cut|CutPrefix|CutSuffix|TrimPrefix|TrimSuffix|Index|LastIndex|EqualFold|Replace|ReplaceAll|Split|Count)$`)
-	// messages are the fields and methods that hold sentences.
-	messages = []string{"Text", "Reason", "Summary", "About", "Why", "Error", "text", "reason"}
+	// prosePattern matches a literal that looks like part of a sentence.
+	prosePattern = regexp.MustCompile(`^[A-Z][a-z]+$|\pL{2}:? | \pL{2}`)
+	// searchFuncs are the functions of package strings that search their first argument for the second.
+	searchFuncs = regexp.MustCompile(`^(Contains|HasPrefix|HasSuffix|Cut|CutPrefix|CutSuffix|TrimPrefix|TrimSuffix|Index|LastIndex|EqualFold|Replace|ReplaceAll|Split|Count)$`)
+	// messageFields are the fields and methods that hold sentences.
+	messageFields = []string{"Text", "Reason", "Summary", "About", "Why", "Error", "text", "reason"}
 )
 
 // wordingMatches returns the expressions in a file that depend on the wording of a message. These are
@@ -49,8 +49,8 @@ func wordingMatches(f *ast.File) (found []ast.Node) {
 			subject = call.Fun
 		}
 		field, ok := subject.(*ast.SelectorExpr)
-		isMessage := ok && slices.Contains(messages, field.Sel.Name)
-		if text := literal(pattern); prose.MatchString(text) && !slices.Contains(notMessages, text) ||
+		isMessage := ok && slices.Contains(messageFields, field.Sel.Name)
+		if text := stringLiteral(pattern); prosePattern.MatchString(text) && !slices.Contains(notMessages, text) ||
 			isMessage && strings.Trim(text, ".\n") != "" {
 			found = append(found, n)
 		}
@@ -58,7 +58,7 @@ func wordingMatches(f *ast.File) (found []ast.Node) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.CallExpr:
-			if fun, ok := n.Fun.(*ast.SelectorExpr); ok && len(n.Args) > 1 && matchers.MatchString(fun.Sel.Name) {
+			if fun, ok := n.Fun.(*ast.SelectorExpr); ok && len(n.Args) > 1 && searchFuncs.MatchString(fun.Sel.Name) {
 				check(n, n.Args[0], n.Args[1])
 			}
 		case *ast.BinaryExpr:
@@ -78,8 +78,8 @@ func wordingMatches(f *ast.File) (found []ast.Node) {
 	return found
 }
 
-// literal returns the text of a string literal, or of a constant that the same file declares.
-func literal(e ast.Expr) string {
+// stringLiteral returns the text of a string literal, or of a constant that the same file declares.
+func stringLiteral(e ast.Expr) string {
 	if id, ok := e.(*ast.Ident); ok && id.Obj != nil && id.Obj.Kind == ast.Con { //nolint:staticcheck // one file's scope is enough
 		if spec := id.Obj.Decl.(*ast.ValueSpec); spec.Type == nil && len(spec.Values) == 1 {
 			e = spec.Values[0]
@@ -149,7 +149,7 @@ func TestTheSearchWritesNoSentences(t *testing.T) {
 					return (!ok || last.Name != "error") && n.Name.Name != "typeHint" // typeHint builds part of an error message
 				}
 			case *ast.BasicLit:
-				if prose.MatchString(literal(n)) {
+				if prosePattern.MatchString(stringLiteral(n)) {
 					t.Errorf("%s: %s belongs in planner/explain", fset.Position(n.Pos()), n.Value)
 				}
 			}

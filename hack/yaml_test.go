@@ -97,7 +97,7 @@ func checkNodeConfig(t *testing.T, text []byte) error {
 		return err
 	}
 	for _, args := range commands {
-		if out, err := call(t, "node", args...); err != nil {
+		if out, err := runProgram(t, "node", args...); err != nil {
 			return errors.New(strings.TrimSpace(out))
 		}
 	}

@@ -6,18 +6,18 @@ import (
 	"testing"
 )
 
-var quiet = flag.Bool("accuracy", false, "run the tests that assert measured times and rates; needs a quiet machine and implies -e2e")
+var accuracyFlag = flag.Bool("accuracy", false, "run the tests that assert measured times and rates; needs a quiet machine and implies -e2e")
 
 // accuracyPrefix begins the name of every test that make accuracy runs.
 const accuracyPrefix = "TestAccuracy"
 
-// accuracy skips a test that asserts a measured time or rate, unless -accuracy is set.
-func accuracy(t *testing.T) {
+// needsAccuracy skips a test that asserts a measured time or rate, unless -accuracy is set.
+func needsAccuracy(t *testing.T) {
 	t.Helper()
 	if !strings.HasPrefix(t.Name(), accuracyPrefix) {
 		t.Fatalf("make accuracy runs only the tests whose names begin with %s", accuracyPrefix)
 	}
-	if !*quiet {
+	if !*accuracyFlag {
 		t.Skip("asserts a measured time or rate: run make accuracy")
 	}
 }
@@ -36,7 +36,7 @@ func missedTarget(t *testing.T, format string, args ...any) {
 
 // TestAccuracyOfScenarios repeats scenarios of make e2e and also asserts their times and rates.
 func TestAccuracyOfScenarios(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	t.Run("observe", TestObserveFindsWhatIsThere)
 	t.Run("paused server", TestAPausedServerIsAnOutage)
 	t.Run("killed node", TestAKilledNodeOfARemoteClusterIsAnOutage)

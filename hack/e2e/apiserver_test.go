@@ -29,7 +29,7 @@ func startAPIServer(t *testing.T) *apiServer {
 			t.Skipf("needs %s", tool)
 		}
 	}
-	a := &apiServer{t, scratch(t)}
+	a := &apiServer{t, scratchDir(t)}
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)

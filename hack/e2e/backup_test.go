@@ -17,59 +17,59 @@ import (
 	"headroom/node/record"
 )
 
-// shop is a cluster of three nodes with devices. Each record has one bin, which holds the number of the round
+// backupCluster is a cluster of three nodes with devices. Each record has one bin, which holds the number of the round
 // that wrote it.
-type shop struct {
+type backupCluster struct {
 	*testbed.Cluster
 	ctx context.Context
 }
 
-const shopRecords = 500
+const backupRecords = 500
 
-func openShop(t *testing.T) *shop {
+func startBackupCluster(t *testing.T) *backupCluster {
 	t.Helper()
 	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
-	c, err := testbed.Start(ctx, testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratch(t), Device: new(string),
+	c, err := testbed.Start(ctx, testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratchDir(t), Device: new(string),
 		Flags: map[string]string{"device-size": "16MiB", "write-block-size": "128KiB"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	return &shop{c, ctx}
+	return &backupCluster{c, ctx}
 }
 
-func (s *shop) inject(t *testing.T, a testbed.Action, node string) {
+func (s *backupCluster) inject(t *testing.T, a testbed.Action, node string) {
 	t.Helper()
 	if _, err := s.Inject(s.ctx, testbed.Fault{Action: a, Node: node}, rand.New(rand.NewPCG(1, 1))); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// each connects a new client and calls f with it for the key of every record.
-func (s *shop) each(t *testing.T, f func(c *client.Client, k client.Key) error) {
+// forEachKey connects a new client and calls f with it for the key of every record.
+func (s *backupCluster) forEachKey(t *testing.T, f func(c *client.Client, k client.Key) error) {
 	t.Helper()
 	c := dial(s.ctx, t, s.Cluster)
-	for i := range shopRecords {
+	for i := range backupRecords {
 		if err := f(c, client.Key{Set: "orders", Value: record.Int(int64(i))}); err != nil {
 			t.Fatalf("record %d: %v", i, err)
 		}
 	}
 }
 
-func (s *shop) write(t *testing.T, round int64) {
+func (s *backupCluster) write(t *testing.T, round int64) {
 	t.Helper()
-	s.each(t, func(c *client.Client, k client.Key) error {
+	s.forEachKey(t, func(c *client.Client, k client.Key) error {
 		return c.Put(s.ctx, k, []record.Bin{{Name: "round", Value: record.Int(round)}})
 	})
 }
 
-// safe polls "headroom-node safe-to-stop" until it succeeds for node i, as an operator would.
-func (s *shop) safe(t *testing.T, i int) {
+// awaitSafeToStop polls "headroom-node safe-to-stop" until it succeeds for node i, as an operator would.
+func (s *backupCluster) awaitSafeToStop(t *testing.T, i int) {
 	t.Helper()
 	for s.ctx.Err() == nil {
-		if _, code := command(t, 10*time.Second, program("node"), "safe-to-stop", "--addr", s.Addrs()[i], "--credentials", s.Credentials()); code == 0 {
+		if _, code := runCommand(t, 10*time.Second, program("node"), "safe-to-stop", "--addr", s.Addrs()[i], "--credentials", s.Credentials()); code == 0 {
 			return
 		}
 		wait(t, 200*time.Millisecond)
@@ -78,7 +78,7 @@ func (s *shop) safe(t *testing.T, i int) {
 }
 
 // copyFiles copies a node's files from one directory to another.
-func (s *shop) copyFiles(t *testing.T, node, from, to string) {
+func (s *backupCluster) copyFiles(t *testing.T, node, from, to string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(from, node+"*"))
 	if err != nil || len(files) < 2 {
@@ -98,28 +98,28 @@ func (s *shop) copyFiles(t *testing.T, node, from, to string) {
 // TestCopiesOfStoppedNodesAreABackup follows the file-level backup procedure in node/docs/backup.md: the
 // nodes are stopped and copied one at a time, while the others keep serving.
 func TestCopiesOfStoppedNodesAreABackup(t *testing.T) {
-	s := openShop(t)
+	s := startBackupCluster(t)
 	backup := t.TempDir()
 	for i, name := range s.Names() {
 		s.write(t, int64(i+1))
-		s.safe(t, i)
+		s.awaitSafeToStop(t, i)
 		s.inject(t, testbed.Term, name)
-		s.awaitEnd(t, name)
+		s.awaitExit(t, name)
 		s.copyFiles(t, name, s.Dir(), backup)
 		s.inject(t, testbed.Restart, name)
 	}
-	s.safe(t, 0)
-	s.each(t, func(c *client.Client, k client.Key) error { return c.Delete(s.ctx, k) }) // the operator error to recover from
+	s.awaitSafeToStop(t, 0)
+	s.forEachKey(t, func(c *client.Client, k client.Key) error { return c.Delete(s.ctx, k) }) // the operator error to recover from
 
 	s.inject(t, testbed.Term, "all")
 	for _, name := range s.Names() {
-		s.awaitEnd(t, name)
+		s.awaitExit(t, name)
 		s.copyFiles(t, name, backup, s.Dir())
 	}
 	s.inject(t, testbed.Restart, "all")
 	s.revive(t)
 	rounds := map[int64]int{}
-	s.each(t, func(c *client.Client, k client.Key) error {
+	s.forEachKey(t, func(c *client.Client, k client.Key) error {
 		r, err := c.Get(s.ctx, k)
 		if errors.Is(err, client.ErrNotFound) {
 			rounds[0]++
@@ -138,24 +138,24 @@ func TestCopiesOfStoppedNodesAreABackup(t *testing.T) {
 	t.Logf("records by the round that came back: %v", rounds)
 	// At least one of each record's two replicas was copied after the second round of writes.
 	if rounds[0]+rounds[1] > 0 {
-		t.Errorf("%d of %d records are gone, %d are older than their last copy", rounds[0], shopRecords, rounds[1])
+		t.Errorf("%d of %d records are gone, %d are older than their last copy", rounds[0], backupRecords, rounds[1])
 	}
 }
 
 // revive waits until the nodes have formed one cluster, and then runs "headroom-node revive", which makes
 // them serve the data that they have.
-func (s *shop) revive(t *testing.T) {
+func (s *backupCluster) revive(t *testing.T) {
 	t.Helper()
 	for said := ""; ; wait(t, 200*time.Millisecond) {
 		if s.ctx.Err() != nil {
 			t.Fatalf("nothing is revived: %s", said)
 		}
-		out, _ := command(t, 10*time.Second, program("node"), "status", "--addr", s.Addrs()[0], "--credentials", s.Credentials())
+		out, _ := runCommand(t, 10*time.Second, program("node"), "status", "--addr", s.Addrs()[0], "--credentials", s.Credentials())
 		if strings.Count(out, "  up") < len(s.Names()) {
 			continue
 		}
 		var code int
-		said, code = command(t, 10*time.Second, program("node"), "revive", "--namespace", "default", "--addr", s.Addrs()[0], "--credentials", s.Credentials())
+		said, code = runCommand(t, 10*time.Second, program("node"), "revive", "--namespace", "default", "--addr", s.Addrs()[0], "--credentials", s.Credentials())
 		if code == 0 {
 			t.Log(said)
 			return
@@ -163,8 +163,8 @@ func (s *shop) revive(t *testing.T) {
 	}
 }
 
-// awaitEnd waits until a stopping node has exited and released its lock file.
-func (s *shop) awaitEnd(t *testing.T, name string) {
+// awaitExit waits until a stopping node has exited and released its lock file.
+func (s *backupCluster) awaitExit(t *testing.T, name string) {
 	t.Helper()
 	lock := filepath.Join(s.Dir(), name, "lock")
 	for s.ctx.Err() == nil {

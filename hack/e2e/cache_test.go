@@ -14,15 +14,15 @@ import (
 	"headroom/node/record"
 )
 
-// cache is a cluster of two nodes whose namespace holds some 5,000 records before it evicts.
-type cache struct {
+// cacheCluster is a cluster of two nodes whose namespace holds some 5,000 records before it evicts.
+type cacheCluster struct {
 	*testbed.Cluster
 	t       *testing.T
 	db      *client.Client
 	written int
 }
 
-func startCache(t *testing.T, binary string, device *string) *cache {
+func startCache(t *testing.T, binary string, device *string) *cacheCluster {
 	t.Helper()
 	needsLong(t)
 	flags := map[string]string{"replication-factor": "2", "memory-limit": "8MiB", "evict-used": "50"}
@@ -34,12 +34,12 @@ func startCache(t *testing.T, binary string, device *string) *cache {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	return &cache{Cluster: c, t: t, db: dial(t.Context(), t, c)}
+	return &cacheCluster{Cluster: c, t: t, db: dial(t.Context(), t, c)}
 }
 
 // insert writes n new records. After each 1,000 it waits for eviction to catch up, so that the
 // result does not depend on the speed of the machine.
-func (c *cache) insert(n int) {
+func (c *cacheCluster) insert(n int) {
 	c.t.Helper()
 	bins := []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 500))}}
 	for end := c.written + n; c.written < end; {
@@ -70,7 +70,7 @@ type cacheStatus struct {
 }
 
 // await waits until ok holds for the status of both nodes.
-func (c *cache) await(what string, ok func(s *cacheStatus) bool) {
+func (c *cacheCluster) await(what string, ok func(s *cacheStatus) bool) {
 	c.t.Helper()
 	deadline := time.Now().Add(settleLimit)
 	for _, name := range c.Names() {
@@ -92,7 +92,7 @@ func (c *cache) await(what string, ok func(s *cacheStatus) bool) {
 }
 
 // restart ends nodes with the given action, starts them again, and waits for redundancy.
-func (c *cache) restart(end testbed.Action, names ...string) {
+func (c *cacheCluster) restart(end testbed.Action, names ...string) {
 	c.t.Helper()
 	for _, action := range []testbed.Action{end, testbed.Restart} {
 		for _, name := range names {
@@ -105,7 +105,7 @@ func (c *cache) restart(end testbed.Action, names ...string) {
 }
 
 // size returns the number of records that can be read.
-func (c *cache) size() (n int) {
+func (c *cacheCluster) size() (n int) {
 	c.t.Helper()
 	if err := c.db.Scan(c.t.Context(), "", func(client.Record) error { n++; return nil }); err != nil {
 		c.t.Fatal(err)
@@ -113,7 +113,7 @@ func (c *cache) size() (n int) {
 	return n
 }
 
-func (c *cache) wantSize(when string, about int) {
+func (c *cacheCluster) wantSize(when string, about int) {
 	c.t.Helper()
 	if n := c.size(); n < about*8/10 || n > about*12/10 || about < 2000 {
 		c.t.Errorf("%s, the cache holds %d of %d records, want about %d as before", when, n, c.written, about)
@@ -139,7 +139,7 @@ func TestAFullCacheTakesWritesDuringAnUpgrade(t *testing.T) {
 }
 
 func upgradeFullCache(t *testing.T, from release.Commit) {
-	u := &upgrade{link: filepath.Join(scratch(t), "headroom-node")}
+	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node")}
 	u.install(t, releasedProgram(t, from, "node"))
 	c := startCache(t, u.link, nil)
 	c.insert(4000)

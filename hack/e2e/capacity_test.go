@@ -18,24 +18,24 @@ import (
 	"headroom/node/server"
 )
 
-// threeNodes starts a cluster for a long scenario. The returned function runs a subcommand of
+// startThreeNodes starts a cluster for a long scenario. The returned function runs a subcommand of
 // headroom-node against node i.
-func threeNodes(t *testing.T, cfg testbed.Config) (*testbed.Cluster, func(i int, args ...string) (string, int)) {
+func startThreeNodes(t *testing.T, cfg testbed.Config) (*testbed.Cluster, func(i int, args ...string) (string, int)) {
 	t.Helper()
 	needsLong(t)
-	cfg.Nodes, cfg.Binary, cfg.Dir = 3, program("node"), scratch(t)
+	cfg.Nodes, cfg.Binary, cfg.Dir = 3, program("node"), scratchDir(t)
 	c, err := testbed.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
 	return c, func(i int, args ...string) (string, int) {
-		return command(t, redundant, program("node"), append(args, "--addr", c.Addrs()[i], "--credentials", filepath.Join(c.Credentials(), "client"))...)
+		return runCommand(t, redundancyTimeout, program("node"), append(args, "--addr", c.Addrs()[i], "--credentials", filepath.Join(c.Credentials(), "client"))...)
 	}
 }
 
 func TestCommandsWarnThatANodeCannotBeAbsorbed(t *testing.T) {
-	c, run := threeNodes(t, testbed.Config{Flags: map[string]string{"memory-limit": "8MiB"}})
+	c, run := startThreeNodes(t, testbed.Config{Flags: map[string]string{"memory-limit": "8MiB"}})
 	cl, value := dial(t.Context(), t, c), []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 7000))}}
 	for n := range 1100 { // 70 % of the stop-writes limit
 		if err := cl.Put(t.Context(), numberKey(t, n), value); err != nil {
@@ -44,7 +44,7 @@ func TestCommandsWarnThatANodeCannotBeAbsorbed(t *testing.T) {
 	}
 	expect := func(code int, text string, i int, args ...string) {
 		t.Helper()
-		for end := time.Now().Add(redundant); ; wait(t, 200*time.Millisecond) {
+		for end := time.Now().Add(redundancyTimeout); ; wait(t, 200*time.Millisecond) {
 			out, got := run(i, args...)
 			if got == code && strings.Contains(out, text) {
 				return
@@ -64,7 +64,7 @@ func TestCommandsWarnThatANodeCannotBeAbsorbed(t *testing.T) {
 }
 
 func TestOverloadDoesNotOutgrowTheMemory(t *testing.T) {
-	c, run := threeNodes(t, testbed.Config{Device: new(string), Flags: map[string]string{"memory-limit": "256MiB", "device-size": "512MiB"}})
+	c, run := startThreeNodes(t, testbed.Config{Device: new(string), Flags: map[string]string{"memory-limit": "256MiB", "device-size": "512MiB"}})
 	cl, value := dial(t.Context(), t, c), []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 500_000))}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

@@ -27,7 +27,7 @@ func renderChart(t *testing.T, values string) (string, int) {
 	if err := os.WriteFile(path, []byte(values), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return command(t, time.Minute, "helm", "template", "db", chartDir, "--values", path)
+	return runCommand(t, time.Minute, "helm", "template", "db", chartDir, "--values", path)
 }
 
 func TestTheChartPrintsNumbersExactly(t *testing.T) {
@@ -67,7 +67,7 @@ func TestTheChartGuidesThroughGrowingTheVolumes(t *testing.T) {
 	needsHelm(t)
 	a := startAPIServer(t)
 	helm := func(args ...string) (string, int) {
-		return command(t, 2*time.Minute, "helm", append([]string{"--namespace=lab", "upgrade", "--install", "headroom", chartDir}, args...)...)
+		return runCommand(t, 2*time.Minute, "helm", append([]string{"--namespace=lab", "upgrade", "--install", "headroom", chartDir}, args...)...)
 	}
 	for range 2 { // the API server normalizes this size, which must not count as a change
 		if out, code := helm("--set=replicas=2,persistence.size=9.9Gi"); code != 0 {
@@ -100,7 +100,7 @@ func TestTheChartGuidesThroughGrowingTheVolumes(t *testing.T) {
 		if strings.Contains(step, " delete ") {
 			step += " --wait=false"
 		}
-		if out, code := command(t, time.Minute, "sh", "-c", step); code != 0 {
+		if out, code := runCommand(t, time.Minute, "sh", "-c", step); code != 0 {
 			t.Fatalf("%s: %s", step, out)
 		}
 	}

@@ -104,8 +104,8 @@ func eval[T any](t *testing.T, b *tab, expression string) T {
 	return v
 }
 
-// clean fails the test if the page logged an error, or requested a URL outside of page.
-func (b *tab) clean(t *testing.T, page string) {
+// checkNoErrors fails the test if the page logged an error, or requested a URL outside of page.
+func (b *tab) checkNoErrors(t *testing.T, page string) {
 	t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -15,9 +15,9 @@ import (
 // and later a node of the second cluster is killed.
 func TestTwoClustersEndUpEqual(t *testing.T) {
 	needsLong(t)
-	dir := scratch(t)
+	dir := scratchDir(t)
 	run := filepath.Join(dir, "run")
-	out, code := command(t, 3*time.Minute, program("loadgen"), "run", "ycsb-a", "--clusters", "2", "--local-nodes", "2", "--rate", "1k/s",
+	out, code := runCommand(t, 3*time.Minute, program("loadgen"), "run", "ycsb-a", "--clusters", "2", "--local-nodes", "2", "--rate", "1k/s",
 		"--warmup", "1s", "--duration", "18s", "--set", "records=5k", "--fault", "cut link @4s", "--fault", "heal link @10s",
 		"--fault", "kill node3 @12s", "--fault", "start node3 @14s", "--out", run)
 	if code != 0 {
@@ -27,7 +27,7 @@ func TestTwoClustersEndUpEqual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	clean(t, r.Summary.Audit)
+	checkAuditClean(t, r.Summary.Audit)
 	l := r.Links
 	if l == nil || l.EqualAfterSec == nil || len(l.Lag) != 2 || len(l.Faults) != 4 {
 		t.Fatalf("links.json: %+v", l)
@@ -37,7 +37,7 @@ func TestTwoClustersEndUpEqual(t *testing.T) {
 		dataError(t, "the clusters differ, or too little was compared")
 	}
 	for _, x := range l.Lag {
-		t.Logf("lag %s: p50 %s ms, p99 %s ms, max %s ms; %d markers, %d held up by the cut", x.Link, number(x.P50MS), number(x.P99MS), number(x.MaxMS), x.Markers, x.Cut)
+		t.Logf("lag %s: p50 %s ms, p99 %s ms, max %s ms; %d markers, %d held up by the cut", x.Link, formatOptional(x.P50MS), formatOptional(x.P99MS), formatOptional(x.MaxMS), x.Markers, x.Cut)
 		if x.Cut == 0 || x.Markers == 0 || x.Missing != 0 {
 			t.Errorf("the markers do not show the cut: %+v", x)
 		}
@@ -50,11 +50,11 @@ func TestTwoClustersEndUpEqual(t *testing.T) {
 		t.Error("the clusters did not catch up after the heal")
 	}
 	page := filepath.Join(dir, "report.html")
-	if out, code := command(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
 		t.Fatalf("report: exit code %d:\n%s", code, out)
 	}
-	selfContained(t, page)
-	recomputed(t, run)
+	checkSelfContained(t, page)
+	checkRecomputable(t, run)
 }
 
 // checkMarkersWaited checks that the markers that were written during the cut arrived only after it.

@@ -23,9 +23,9 @@ import (
 // tests, in a separate network namespace.
 const networkShell = "HEADROOM_NETWORK_SHELL"
 
-// beShell brings up the loopback device of a new network namespace and assigns it 10.0.0.0/8, which the
+// runAsNetworkShell brings up the loopback device of a new network namespace and assigns it 10.0.0.0/8, which the
 // documentation uses. It then replaces this process with a shell that runs script.
-func beShell(script string) error {
+func runAsNetworkShell(script string) error {
 	if err := isolate.LoopbackUp(); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func TestCommandsOfPagesRun(t *testing.T) {
 	ran := 0
 	for i := range list {
 		p := &list[i]
-		script := pageScript(p, *long)
+		script := pageScript(p, *longTests)
 		if !strings.Contains(script, "\nstep ") {
 			continue
 		}
@@ -70,7 +70,7 @@ func TestCommandsOfPagesRun(t *testing.T) {
 
 func runPage(t *testing.T, p *pages.Page, script string) {
 	t.Parallel() // each page has its own network namespace, and no timing is asserted
-	dir := scratch(t)
+	dir := scratchDir(t)
 	if err := os.Symlink(bin, filepath.Join(dir, "bin")); err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 		t.Fatal(err)
 	}
 	limit := 5 * time.Minute
-	if *long {
+	if *longTests {
 		limit = 15 * time.Minute
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -114,9 +114,9 @@ func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 	}
 }
 
-// prelude starts the script of every page. It accepts exit code 3, which reports a missed target. Servers run
+// scriptPrelude starts the script of every page. It accepts exit code 3, which reports a missed target. Servers run
 // in the background, and the script waits for their first output.
-const prelude = `set -o pipefail
+const scriptPrelude = `set -o pipefail
 servers=()
 finish() { code=$?; for p in "${servers[@]}"; do kill "$p" 2>/dev/null; done; wait; exit $code; }
 trap finish EXIT
@@ -136,7 +136,7 @@ speaks() {
 // marked e2e.
 func pageScript(p *pages.Page, whole bool) string {
 	var s strings.Builder
-	s.WriteString(prelude)
+	s.WriteString(scriptPrelude)
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
 		if !b.Has("run") && (!b.Has("e2e") || !whole) {
@@ -145,7 +145,7 @@ func pageScript(p *pages.Page, whole bool) string {
 		for _, c := range b.Commands() {
 			fmt.Fprintf(&s, "step %d %s\n", c.Line, quote(c.Text))
 			calls := pages.Invocations(c.Text)
-			if len(calls) == 1 && len(calls[0].Args) > 0 && serves(&calls[0]) {
+			if len(calls) == 1 && len(calls[0].Args) > 0 && startsServer(&calls[0]) {
 				text, _, _ := strings.Cut(c.Text, " #")
 				fmt.Fprintf(&s, "%s >.out.%d 2>.out.%d.err &\nservers+=($!)\nspeaks .out.%d\n", text, c.Line, c.Line, c.Line)
 				continue
@@ -156,7 +156,7 @@ func pageScript(p *pages.Page, whole bool) string {
 	return s.String()
 }
 
-func serves(c *pages.Invocation) bool {
+func startsServer(c *pages.Invocation) bool {
 	return c.Program == "node" && c.Args[0] == "run" || c.Program == "reports" && c.Args[0] == "serve"
 }
 

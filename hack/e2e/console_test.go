@@ -13,25 +13,25 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// seen is a snapshot of the console's page.
-type seen struct {
+// consoleSnapshot is a snapshot of the console's page.
+type consoleSnapshot struct {
 	State    string            `json:"state"`
 	Findings []string          `json:"findings"`
 	Nodes    map[string]string `json:"nodes"` // state by name
 	Width    int               `json:"width"` // scroll width of the page, in CSS pixels
 }
 
-const look = `({state: document.getElementById("state").textContent,
+const snapshotScript = `({state: document.getElementById("state").textContent,
 	findings: [...document.querySelectorAll(".finding b")].map(e => e.textContent),
 	nodes: Object.fromEntries([...document.querySelectorAll("article")].map(e => [e.dataset.node, e.dataset.state])),
 	width: document.documentElement.scrollWidth})`
 
 // await polls the page until ok returns true, and returns how long that took.
-func (b *tab) await(t *testing.T, what string, limit time.Duration, ok func(seen) bool) time.Duration {
+func (b *tab) await(t *testing.T, what string, limit time.Duration, ok func(consoleSnapshot) bool) time.Duration {
 	t.Helper()
 	began := time.Now()
 	for {
-		s := eval[seen](t, b, look)
+		s := eval[consoleSnapshot](t, b, snapshotScript)
 		took := time.Since(began)
 		switch {
 		case ok(s):
@@ -43,8 +43,8 @@ func (b *tab) await(t *testing.T, what string, limit time.Duration, ok func(seen
 	}
 }
 
-// shot saves a screenshot in the directory $SHOTS, if set, for manual inspection.
-func (b *tab) shot(t *testing.T, name string) {
+// saveScreenshot saves a screenshot in the directory $SHOTS, if set, for manual inspection.
+func (b *tab) saveScreenshot(t *testing.T, name string) {
 	t.Helper()
 	dir := os.Getenv("SHOTS")
 	if dir == "" {
@@ -65,7 +65,7 @@ func TestTheConsoleSaysThatANodeDied(t *testing.T) {
 	b := openTab(t, phone)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*settleLimit)
 	defer cancel()
-	c, err := testbed.Start(ctx, testbed.Config{Nodes: 4, Binary: program("node"), Dir: scratch(t)})
+	c, err := testbed.Start(ctx, testbed.Config{Nodes: 4, Binary: program("node"), Dir: scratchDir(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,24 +73,26 @@ func TestTheConsoleSaysThatANodeDied(t *testing.T) {
 	url := "http://" + c.HTTP("node1") + "/"
 	b.do(t, chromedp.EmulateViewport(phone, 900, chromedp.EmulateMobile))
 	b.visit(t, url)
-	b.await(t, "four nodes serve", time.Minute, func(s seen) bool { return strings.HasPrefix(s.State, "4 of 4 nodes serving") && len(s.Nodes) == 4 })
-	b.shot(t, "healthy")
+	b.await(t, "four nodes serve", time.Minute, func(s consoleSnapshot) bool {
+		return strings.HasPrefix(s.State, "4 of 4 nodes serving") && len(s.Nodes) == 4
+	})
+	b.saveScreenshot(t, "healthy")
 
 	if _, err := c.Inject(ctx, testbed.Fault{Action: testbed.Kill, Node: "node3"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	took := b.await(t, "the page says that node3 died", settleLimit, func(s seen) bool {
+	took := b.await(t, "the page says that node3 died", settleLimit, func(s consoleSnapshot) bool {
 		return s.Nodes["node3"] == "silent" && strings.HasPrefix(s.State, "3 of 4 nodes serving") && len(s.Findings) > 0 && s.Findings[0] == "node3 does not respond" && s.Width <= phone
 	})
 	t.Logf("the page says so after %v", took.Round(time.Millisecond))
-	b.shot(t, "killed")
-	if out, code := command(t, time.Minute, program("node"), "diagnose", "--for", "1s",
+	b.saveScreenshot(t, "killed")
+	if out, code := runCommand(t, time.Minute, program("node"), "diagnose", "--for", "1s",
 		"--addr", c.Addrs()[3], "--credentials", c.Credentials()); code != 3 || !strings.HasPrefix(out, "now   node3 does not respond") {
 		t.Errorf("diagnose: exit code %d: %s", code, out)
 	}
 	if _, err := c.Inject(ctx, testbed.Fault{Action: testbed.Restart, Node: "node3"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	b.await(t, "four nodes serve again", time.Minute, func(s seen) bool { return strings.HasPrefix(s.State, "4 of 4 nodes serving") })
-	b.clean(t, url)
+	b.await(t, "four nodes serve again", time.Minute, func(s consoleSnapshot) bool { return strings.HasPrefix(s.State, "4 of 4 nodes serving") })
+	b.checkNoErrors(t, url)
 }

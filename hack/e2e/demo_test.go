@@ -32,7 +32,7 @@ type demoRun struct {
 	text, report string
 	plan         *planfile.Plan
 	sizing       *planfile.Sizing
-	answer       planfile.Option // zero if no option is feasible
+	recommended  planfile.Option // zero if no option is feasible
 }
 
 // runDemo runs hack/demo.sh, which has the command of the README, and requires exit code 0.
@@ -47,7 +47,7 @@ func runDemo(t *testing.T, dir, name string) *demoRun {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	text, code := command(t, 30*time.Minute, "bash", script)
+	text, code := runCommand(t, 30*time.Minute, "bash", script)
 	p, err := planfile.Read(filepath.Join(out, planfile.PlanFile))
 	report, err2 := os.ReadFile(filepath.Join(out, size.ReportFile))
 	if code != 0 || err != nil || err2 != nil {
@@ -63,7 +63,7 @@ func runDemo(t *testing.T, dir, name string) *demoRun {
 		sizing: p.Sizing,
 	}
 	if i := p.Sizing.Recommended; i != nil {
-		r.answer = p.Sizing.Options[*i]
+		r.recommended = p.Sizing.Options[*i]
 	}
 	t.Logf("demo %s took %v:\n%s", name, r.took, text[max(strings.Index(text, "What was measured"), 0):])
 	return r
@@ -71,17 +71,17 @@ func runDemo(t *testing.T, dir, name string) *demoRun {
 
 func TestTheDemoSizesACluster(t *testing.T) {
 	needsLong(t)
-	r := runDemo(t, scratch(t), "demo")
+	r := runDemo(t, scratchDir(t), "demo")
 	out, best := filepath.Join(r.root, "out", "demo"), r.plan.Best()
-	if best == nil || best.Nodes != r.answer.Nodes || best.Type != r.answer.Type || r.answer.USDPerMonth == nil {
-		t.Fatalf("the plan has %+v, but the comparison recommends %+v", best, r.answer)
+	if best == nil || best.Nodes != r.recommended.Nodes || best.Type != r.recommended.Type || r.recommended.USDPerMonth == nil {
+		t.Fatalf("the plan has %+v, but the comparison recommends %+v", best, r.recommended)
 	}
 
 	var devices []string
 	for _, c := range r.sizing.Curves {
 		devices = append(devices, c.Name)
 		if reads := c.Points[len(c.Points)-1].DeviceReadsPerGet; (reads != nil && *reads > 0) != (c.Name != "dram") {
-			t.Errorf("%s: %s device reads per get", c.Name, number(reads))
+			t.Errorf("%s: %s device reads per get", c.Name, formatOptional(reads))
 		}
 	}
 	if want := []string{"dram", "file", "emulated:sata-ssd"}; !slices.Equal(devices, want) {
@@ -94,8 +94,8 @@ func TestTheDemoSizesACluster(t *testing.T) {
 			continue
 		}
 		checkCartsCluster(t, &o, filepath.Join(out, o.Plan))
-		if *o.USDPerMonth < *r.answer.USDPerMonth && !o.TooSlow() {
-			t.Errorf("%+v is cheaper than the recommended %+v", o, r.answer)
+		if *o.USDPerMonth < *r.recommended.USDPerMonth && !o.TooSlow() {
+			t.Errorf("%+v is cheaper than the recommended %+v", o, r.recommended)
 		}
 	}
 
@@ -109,7 +109,7 @@ func TestTheDemoSizesACluster(t *testing.T) {
 	// The program prints x, and the report a multiplication sign.
 	wantTexts(t, strings.Join(strings.Fields(r.text), " "), fmt.Sprintf("%d x %s", best.Nodes, best.Type), card.Headline())
 	wantTexts(t, html.UnescapeString(r.report), fmt.Sprintf("Recommended: Headroom on %d × %s", best.Nodes, best.Type), "What was measured", "What to buy")
-	selfContained(t, filepath.Join(out, size.ReportFile))
+	checkSelfContained(t, filepath.Join(out, size.ReportFile))
 }
 
 // checkCartsCluster compares a cluster of catalog machines with the example carts: 50 million records
@@ -152,7 +152,7 @@ func checkCartsCluster(t *testing.T, o *planfile.Option, planFile string) {
 
 // agrees reports whether two runs recommend the same machine type, with counts within one.
 func (r *demoRun) agrees(other *demoRun) bool {
-	a, b := &r.answer, &other.answer
+	a, b := &r.recommended, &other.recommended
 	return a.Nodes > 0 && a.Type == b.Type && a.Nodes <= b.Nodes+1 && b.Nodes <= a.Nodes+1
 }
 
@@ -168,8 +168,8 @@ func (r *demoRun) estimates() map[string]*result.Estimate {
 	return all
 }
 
-// insideShare returns how often a result of one run lies inside the interval of another run.
-func insideShare(runs []*demoRun, name string) float64 {
+// intervalCoverage returns how often a result of one run lies inside the interval of another run.
+func intervalCoverage(runs []*demoRun, name string) float64 {
 	inside, pairs := 0.0, 0.0
 	for _, a := range runs {
 		for _, b := range runs {
@@ -199,10 +199,10 @@ func demoTable(calm []*demoRun, busy *demoRun, names []string) string {
 	}
 	row("run", "inside", func(r *demoRun) any { return r.name })
 	row("time", "", func(r *demoRun) any { return r.took })
-	row("answer", "", func(r *demoRun) any { return fmt.Sprint(r.answer.Nodes, " x ", r.answer.Type) })
+	row("answer", "", func(r *demoRun) any { return fmt.Sprint(r.recommended.Nodes, " x ", r.recommended.Type) })
 	row("disturbed", "", func(r *demoRun) any { return r.sizing.Disturbed })
 	for _, name := range names {
-		row(name, fmt.Sprintf("%.0f %%", 100*insideShare(calm, name)), func(r *demoRun) any {
+		row(name, fmt.Sprintf("%.0f %%", 100*intervalCoverage(calm, name)), func(r *demoRun) any {
 			e := r.estimates()[name]
 			if e == nil {
 				return "-"
@@ -235,9 +235,9 @@ func busyLoop(t *testing.T) (stop func()) {
 // TestAccuracyOfTheDemo checks that the demo gives the same answer five times, and that it keeps
 // the answer or says that it was disturbed when a busy loop takes one core.
 func TestAccuracyOfTheDemo(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	const maxTime, minInside = 6 * time.Minute, 0.8
-	dir := scratch(t)
+	dir := scratchDir(t)
 	var calm []*demoRun
 	var names []string
 	for i := range 5 {
@@ -254,19 +254,19 @@ func TestAccuracyOfTheDemo(t *testing.T) {
 
 	for _, r := range calm {
 		if slices.ContainsFunc(calm, func(other *demoRun) bool { return !r.agrees(other) }) {
-			t.Errorf("run %s recommends %d x %s, unlike another run", r.name, r.answer.Nodes, r.answer.Type)
+			t.Errorf("run %s recommends %d x %s, unlike another run", r.name, r.recommended.Nodes, r.recommended.Type)
 		}
 		if r.took > maxTime {
 			t.Errorf("run %s took %v, want about five minutes", r.name, r.took)
 		}
 	}
 	for _, name := range names {
-		if share := insideShare(calm, name); share < minInside {
+		if share := intervalCoverage(calm, name); share < minInside {
 			t.Errorf("%s lies inside another run's interval in %.0f %% of the pairs, want %.0f %%", name, 100*share, 100*minInside)
 		}
 	}
 	said := busy.sizing.Disturbed && strings.Contains(busy.text, "DISTURBED") && strings.Contains(busy.report, "Disturbed")
 	if !said && !busy.agrees(calm[0]) {
-		t.Errorf("a busy loop changed the answer to %d x %s, and the result does not say that it was disturbed", busy.answer.Nodes, busy.answer.Type)
+		t.Errorf("a busy loop changed the answer to %d x %s, and the result does not say that it was disturbed", busy.recommended.Nodes, busy.recommended.Type)
 	}
 }

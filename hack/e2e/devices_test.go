@@ -16,31 +16,31 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// onDevices starts three nodes under load, with two device files each. odd overrides the kind of device for
+// startWithDevices starts three nodes under load, with two device files each. odd overrides the kind of device for
 // individual files; see testbed.Config.DeviceAt.
-func onDevices(t *testing.T, odd map[string]string, flags map[string]string) *rig.Rig {
+func startWithDevices(t *testing.T, odd map[string]string, flags map[string]string) *rig.Rig {
 	t.Helper()
 	needsLong(t)
 	all := map[string]string{"replication-factor": "2", "device-size": "96MiB", "heartbeat-interval": slowHeartbeats}
 	for k, v := range flags {
 		all[k] = v
 	}
-	return underLoad(t, rig.Config{Binary: program("node"), Nodes: 3, Device: new(string), Devices: 2, Odd: odd, Flags: all,
+	return startUnderLoad(t, rig.Config{Binary: program("node"), Nodes: 3, Device: new(string), Devices: 2, Odd: odd, Flags: all,
 		Rate: 1000, Seed: 1, Set: []string{"records", "10k", "value-size", "1KiB"}})
 }
 
-// page returns the body of an HTTP GET of path from a node. It fails the test unless the status is 200.
-func page(t *testing.T, r *rig.Rig, node, path string) string {
+// httpBody returns the body of an HTTP GET of path from a node. It fails the test unless the status is 200.
+func httpBody(t *testing.T, r *rig.Rig, node, path string) string {
 	t.Helper()
-	b, code := ask(t, r, node, path)
+	b, code := httpGet(t, r, node, path)
 	if code != http.StatusOK {
 		t.Fatalf("%s%s: %d\n%s", node, path, code, b)
 	}
 	return b
 }
 
-// ask is like page, but accepts any status code and returns it.
-func ask(t *testing.T, r *rig.Rig, node, path string) (string, int) {
+// httpGet is like httpBody, but accepts any status code and returns it.
+func httpGet(t *testing.T, r *rig.Rig, node, path string) (string, int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), settleLimit)
 	defer cancel()
@@ -73,29 +73,29 @@ func devicesOf(t *testing.T, r *rig.Rig, node string) []deviceState {
 	var s struct {
 		Devices []deviceState `json:"devices"`
 	}
-	if err := json.Unmarshal([]byte(page(t, r, node, "/status")), &s); err != nil {
+	if err := json.Unmarshal([]byte(httpBody(t, r, node, "/status")), &s); err != nil {
 		t.Fatal(err)
 	}
 	return s.Devices
 }
 
-// until polls ok until it returns true. It fails the test after the timeout redundant.
-func until(t *testing.T, r *rig.Rig, what string, ok func() bool) {
+// pollUntil polls ok until it returns true. It fails the test after the timeout redundant.
+func pollUntil(t *testing.T, r *rig.Rig, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(redundant); !ok(); {
+	for end := time.Now().Add(redundancyTimeout); !ok(); {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s%s", redundant, what, status(t, r))
+			t.Fatalf("not within %v: %s%s", redundancyTimeout, what, statusOfAll(t, r))
 		}
 		wait(t, 100*time.Millisecond)
 	}
 }
 
-// failed waits until the device at path is marked failed, with an error that contains why. It checks that
+// awaitDeviceFailed waits until the device at path is marked failed, with an error that contains why. It checks that
 // /readyz and /metrics name the device, and that the node stays ready and its other device healthy.
-func failed(t *testing.T, r *rig.Rig, node, path, why string) {
+func awaitDeviceFailed(t *testing.T, r *rig.Rig, node, path, why string) {
 	t.Helper()
 	var d deviceState
-	until(t, r, "the device is given up", func() bool {
+	pollUntil(t, r, "the device is given up", func() bool {
 		for _, d = range devicesOf(t, r, node) {
 			if d.Path == path && d.State == "failed" {
 				return true
@@ -107,11 +107,11 @@ func failed(t *testing.T, r *rig.Rig, node, path, why string) {
 	if !strings.Contains(d.Error, why) {
 		t.Errorf("the device failed with %q, want %q", d.Error, why)
 	}
-	until(t, r, "/readyz says ready and names the device", func() bool { // the view change briefly freezes the node
-		ready, code := ask(t, r, node, "/readyz")
+	pollUntil(t, r, "/readyz says ready and names the device", func() bool { // the view change briefly freezes the node
+		ready, code := httpGet(t, r, node, "/readyz")
 		return code == http.StatusOK && strings.HasPrefix(ready, "ready") && strings.Contains(ready, path)
 	})
-	if m := page(t, r, node, "/metrics"); !strings.Contains(m, "headroom_device_failed{class=\"") || !strings.Contains(m, fmt.Sprintf("path=%q} 1\n", path)) {
+	if m := httpBody(t, r, node, "/metrics"); !strings.Contains(m, "headroom_device_failed{class=\"") || !strings.Contains(m, fmt.Sprintf("path=%q} 1\n", path)) {
 		t.Errorf("no metric says that %s failed", path)
 	}
 	for _, other := range devicesOf(t, r, node) {
@@ -122,30 +122,30 @@ func failed(t *testing.T, r *rig.Rig, node, path, why string) {
 }
 
 func TestAFailedDeviceCostsItsOwnCopiesOnly(t *testing.T) {
-	r := onDevices(t, nil, nil)
-	f := do(t, r, testbed.FailDevice, "node2")
-	failed(t, r, "node2", r.Cluster.Devices("node2")[0], "truncated")
+	r := startWithDevices(t, nil, nil)
+	f := injectFault(t, r, testbed.FailDevice, "node2")
+	awaitDeviceFailed(t, r, "node2", r.Cluster.Devices("node2")[0], "truncated")
 	awaitRedundancy(t, r)
 	wait(t, 2*time.Second)
-	finish(t, r, []rig.Fault{f})
+	finishLoad(t, r, []rig.Fault{f})
 }
 
 func TestARemovedDeviceIsGivenUp(t *testing.T) {
-	r := onDevices(t, nil, nil)
+	r := startWithDevices(t, nil, nil)
 	path := r.Cluster.Devices("node3")[1]
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	failed(t, r, "node3", path, "removed")
+	awaitDeviceFailed(t, r, "node3", path, "removed")
 	wait(t, 5*time.Second)
-	finish(t, r, nil)
+	finishLoad(t, r, nil)
 }
 
-// profileOf writes the profile of a fast device with one additional line, and returns the path prefix that
+// writeProfile writes the profile of a fast device with one additional line, and returns the path prefix that
 // emulates a device with that profile.
-func profileOf(t *testing.T, line string) string {
+func writeProfile(t *testing.T, line string) string {
 	t.Helper()
-	path := filepath.Join(scratch(t), "odd.yaml")
+	path := filepath.Join(scratchDir(t), "odd.yaml")
 	text := "version: 1\nname: odd\nclass: ssd\nchannels: 8\nservice: [{op: read, size: 4KiB, p50: 500us}, {op: write, size: 4KiB, p50: 500us}, {op: sync, p50: 1ms}]\n" + line + "\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -154,42 +154,42 @@ func profileOf(t *testing.T, line string) string {
 }
 
 func TestADeviceThatHangsIsGivenUp(t *testing.T) {
-	prefix := profileOf(t, "hang-after: 25s")
-	r := onDevices(t, map[string]string{"node2.device2": prefix}, map[string]string{"device-timeout": "6s"})
-	failed(t, r, "node2", prefix+r.Cluster.Devices("node2")[1], "longer than 6s")
+	prefix := writeProfile(t, "hang-after: 25s")
+	r := startWithDevices(t, map[string]string{"node2.device2": prefix}, map[string]string{"device-timeout": "6s"})
+	awaitDeviceFailed(t, r, "node2", prefix+r.Cluster.Devices("node2")[1], "longer than 6s")
 	wait(t, 5*time.Second)
-	finish(t, r, nil)
+	finishLoad(t, r, nil)
 }
 
 func TestADeviceThatDiesIsGivenUp(t *testing.T) {
-	prefix := profileOf(t, "die-after: 25s")
-	r := onDevices(t, map[string]string{"node1.device": prefix}, nil)
-	failed(t, r, "node1", prefix+r.Cluster.Devices("node1")[0], "as its profile specifies")
+	prefix := writeProfile(t, "die-after: 25s")
+	r := startWithDevices(t, map[string]string{"node1.device": prefix}, nil)
+	awaitDeviceFailed(t, r, "node1", prefix+r.Cluster.Devices("node1")[0], "as its profile specifies")
 	wait(t, 5*time.Second)
-	finish(t, r, nil)
+	finishLoad(t, r, nil)
 }
 
 // A node whose devices have all failed holds no replicas, and other nodes take over the partitions that it
 // was master of.
 func TestANodeWithoutADeviceHandsOver(t *testing.T) {
-	r := onDevices(t, nil, nil)
-	f := do(t, r, testbed.FailDevice, "node2")
+	r := startWithDevices(t, nil, nil)
+	f := injectFault(t, r, testbed.FailDevice, "node2")
 	if err := os.Truncate(r.Cluster.Devices("node2")[1], 0); err != nil {
 		t.Fatal(err)
 	}
 	awaitRedundancy(t, r)
-	until(t, r, "the node is quiesced and holds nothing", func() bool {
+	pollUntil(t, r, "the node is quiesced and holds nothing", func() bool {
 		s, ok := r.Samples.Node("node2")
 		return ok && s.Up && s.Masters == 0 && s.Copies == 0 && s.DevicesFailed == 2
 	})
-	finish(t, r, []rig.Fault{f})
+	finishLoad(t, r, []rig.Fault{f})
 }
 
 func TestFlippedBytesAreCountedAndRepaired(t *testing.T) {
-	r := onDevices(t, nil, nil)
-	do(t, r, testbed.CorruptDevice, "node1")
+	r := startWithDevices(t, nil, nil)
+	injectFault(t, r, testbed.CorruptDevice, "node1")
 	path := r.Cluster.Devices("node1")[0]
-	until(t, r, "damage is counted", func() bool {
+	pollUntil(t, r, "damage is counted", func() bool {
 		for _, d := range devicesOf(t, r, "node1") {
 			if d.Path == path && d.Corrupt > 0 {
 				t.Logf("status: %s: %d damaged", d.Path, d.Corrupt)
@@ -198,11 +198,11 @@ func TestFlippedBytesAreCountedAndRepaired(t *testing.T) {
 		}
 		return false
 	})
-	if m := page(t, r, "node1", "/metrics"); !strings.Contains(m, "headroom_device_damaged_total{class=") {
+	if m := httpBody(t, r, "node1", "/metrics"); !strings.Contains(m, "headroom_device_damaged_total{class=") {
 		t.Error("no metric counts damage")
 	}
 	wait(t, 3*time.Second)
-	finish(t, r, nil)
+	finishLoad(t, r, nil)
 }
 
 // powerLoops is the number of kill-and-restart rounds. Every third round kills one random node, and the
@@ -210,7 +210,7 @@ func TestFlippedBytesAreCountedAndRepaired(t *testing.T) {
 const powerLoops = 10
 
 func TestKilledNodesKeepWhatTheyAcknowledged(t *testing.T) {
-	r := onDevices(t, nil, map[string]string{"commit-to-device": "true"})
+	r := startWithDevices(t, nil, map[string]string{"commit-to-device": "true"})
 	var faults []rig.Fault
 	for i := range powerLoops {
 		wait(t, 2*time.Second)
@@ -218,14 +218,14 @@ func TestKilledNodesKeepWhatTheyAcknowledged(t *testing.T) {
 		if i%3 == 0 {
 			node = "random"
 		}
-		kill := do(t, r, testbed.Kill, node)
+		kill := injectFault(t, r, testbed.Kill, node)
 		if node == "random" {
 			node = kill.Node
 		}
-		start := do(t, r, testbed.Restart, node)
+		start := injectFault(t, r, testbed.Restart, node)
 		awaitRedundancy(t, r)
 		faults = append(faults, kill, start)
 	}
 	wait(t, time.Second)
-	finish(t, r, faults)
+	finishLoad(t, r, faults)
 }

@@ -28,8 +28,8 @@ import (
 	"headroom/node/client"
 )
 
-// scratch returns a temporary directory that is kept if the test fails.
-func scratch(t *testing.T) string {
+// scratchDir returns a temporary directory that is kept if the test fails.
+func scratchDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "headroom-e2e-")
 	if err != nil {
@@ -45,9 +45,9 @@ func scratch(t *testing.T) string {
 	return dir
 }
 
-// command runs a program until it exits, and returns its output and exit code. The limit only guards against
+// runCommand runs a program until it exits, and returns its output and exit code. The limit only guards against
 // a hang. It is extended for slow machines, where a plan can take ten times as long as usual.
-func command(t *testing.T, limit time.Duration, name string, args ...string) (string, int) {
+func runCommand(t *testing.T, limit time.Duration, name string, args ...string) (string, int) {
 	t.Helper()
 	limit += 4 * time.Minute
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -76,8 +76,8 @@ func dial(ctx context.Context, t *testing.T, c *testbed.Cluster) *client.Client 
 	return cl
 }
 
-// smallDisk mounts a tmpfs of the given size. It skips the test if the mount fails, as it does without root.
-func smallDisk(t *testing.T, size string) (dir string) {
+// mountSmallDisk mounts a tmpfs of the given size. It skips the test if the mount fails, as it does without root.
+func mountSmallDisk(t *testing.T, size string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	if err := syscall.Mount("headroom-e2e", dir, "tmpfs", 0, "size="+size); err != nil {
@@ -93,8 +93,8 @@ func dataError(t *testing.T, format string, args ...any) {
 	t.Errorf("DATA ERROR: "+format, args...)
 }
 
-// clean fails the test unless the audit found nothing.
-func clean(t *testing.T, a result.Audit) {
+// checkAuditClean fails the test unless the audit found nothing.
+func checkAuditClean(t *testing.T, a result.Audit) {
 	t.Helper()
 	t.Logf("audit: %d writes acknowledged, %d in doubt; lost %d, stale %d, corrupt %d, false not found %d; %d of %d written keys read back",
 		a.AcknowledgedWrites, a.InDoubtWrites, a.Lost, a.StaleReads, a.Corrupt, a.FalseNotFound, a.ReadBack, a.KeysWritten)
@@ -113,9 +113,9 @@ func clean(t *testing.T, a result.Audit) {
 var _ = TestARunSurvivesAKill
 
 func TestARunSurvivesAKill(t *testing.T) {
-	dir := scratch(t)
+	dir := scratchDir(t)
 	run, page := filepath.Join(dir, "run"), filepath.Join(dir, "report.html")
-	out, code := command(t, 2*time.Minute, program("loadgen"), "run", "ycsb-b", "--local-nodes", "4", "--rate", "1k/s",
+	out, code := runCommand(t, 2*time.Minute, program("loadgen"), "run", "ycsb-b", "--local-nodes", "4", "--rate", "1k/s",
 		"--warmup", "1s", "--duration", "10s", "--seed", "1", "--set", "replication-factor=2", "--set", "records=5k",
 		"--set", "mix.get=50", "--set", "mix.update=50", "--fault", "kill node3 @3s", "--fault", "start node3 @7s", "--out", run)
 	if code != 0 {
@@ -125,34 +125,34 @@ func TestARunSurvivesAKill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	clean(t, r.Summary.Audit)
+	checkAuditClean(t, r.Summary.Audit)
 	if len(r.Summary.Faults) != 2 {
 		t.Fatalf("%d faults were injected, want 2", len(r.Summary.Faults))
 	}
 	for _, f := range r.Summary.Faults {
-		t.Logf("%s %s: gap %s ms, one view %s ms, redundancy %s s", f.What, f.Node, number(f.GapMS), number(f.OneViewMS), number(f.RedundancyRestoredSec))
+		t.Logf("%s %s: gap %s ms, one view %s ms, redundancy %s s", f.What, f.Node, formatOptional(f.GapMS), formatOptional(f.OneViewMS), formatOptional(f.RedundancyRestoredSec))
 		if f.RedundancyRestoredSec == nil {
 			t.Errorf("redundancy was not restored after %s %s", f.What, f.Node)
 		}
 	}
-	if out, code := command(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
 		t.Fatalf("report: exit code %d:\n%s", code, out)
 	}
-	selfContained(t, page)
-	recomputed(t, run)
+	checkSelfContained(t, page)
+	checkRecomputable(t, run)
 }
 
-// recomputed fails the test unless every result of a run can be recomputed from its raw files.
-func recomputed(t *testing.T, run string) {
+// checkRecomputable fails the test unless every result of a run can be recomputed from its raw files.
+func checkRecomputable(t *testing.T, run string) {
 	t.Helper()
-	out, code := command(t, time.Minute, program("reports"), "verify", run)
+	out, code := runCommand(t, time.Minute, program("reports"), "verify", run)
 	if code != 0 || !strings.Contains(out, ", 0 differ") || strings.Contains(out, "no raw file") || strings.Contains(out, "older version") || strings.Contains(out, "within the bounds") {
 		t.Errorf("headroom-reports verify: exit code %d:\n%s", code, out)
 	}
 }
 
-// selfContained checks that an HTML page refers to no external resources.
-func selfContained(t *testing.T, path string) {
+// checkSelfContained checks that an HTML page refers to no external resources.
+func checkSelfContained(t *testing.T, path string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -168,7 +168,7 @@ func selfContained(t *testing.T, path string) {
 	}
 }
 
-func number(v *float64) string {
+func formatOptional(v *float64) string {
 	if v == nil {
 		return "unknown"
 	}
@@ -180,31 +180,31 @@ func number(v *float64) string {
 // namespace may serve stale records and fail operations.
 const slowHeartbeats = "500ms"
 
-// inMemory describes four nodes without devices, and their load.
-func inMemory() rig.Config {
+// inMemoryConfig describes four nodes without devices, and their load.
+func inMemoryConfig() rig.Config {
 	return rig.Config{Binary: program("node"), Nodes: 4, Rate: 2000, Seed: 1, Deadline: drive.DefaultDeadline,
 		Flags: map[string]string{"replication-factor": "2", "heartbeat-interval": slowHeartbeats},
 		Set:   []string{"records", "20k", "value-size", "500B"}}
 }
 
-// scenario starts the nodes of inMemory under load, for a long test.
-func scenario(t *testing.T) *rig.Rig {
+// startScenario starts the nodes of inMemoryConfig under load, for a long test.
+func startScenario(t *testing.T) *rig.Rig {
 	t.Helper()
-	return scenarioWithDeadline(t, drive.DefaultDeadline)
+	return startScenarioWithDeadline(t, drive.DefaultDeadline)
 }
 
-// scenarioWithDeadline is like scenario, but sets the deadline of each operation.
-func scenarioWithDeadline(t *testing.T, deadline time.Duration) *rig.Rig {
+// startScenarioWithDeadline is like startScenario, but sets the deadline of each operation.
+func startScenarioWithDeadline(t *testing.T, deadline time.Duration) *rig.Rig {
 	t.Helper()
 	needsLong(t)
-	cfg := inMemory()
+	cfg := inMemoryConfig()
 	cfg.Deadline = deadline
-	return underLoad(t, cfg)
+	return startUnderLoad(t, cfg)
 }
 
-// underLoad starts a rig, loads its records and starts the background load. The nodes' logs and data are kept
+// startUnderLoad starts a rig, loads its records and starts the background load. The nodes' logs and data are kept
 // if the test fails.
-func underLoad(t *testing.T, cfg rig.Config) *rig.Rig {
+func startUnderLoad(t *testing.T, cfg rig.Config) *rig.Rig {
 	t.Helper()
 	r, err := rig.Start(t.Context(), cfg)
 	if err != nil {
@@ -235,11 +235,11 @@ func wait(t *testing.T, d time.Duration) {
 	}
 }
 
-// redundant is the timeout for restoring full redundancy. It only guards against a hang; the actual recovery
+// redundancyTimeout is the timeout for restoring full redundancy. It only guards against a hang; the actual recovery
 // time is reported separately.
-const redundant = 4 * time.Minute
+const redundancyTimeout = 4 * time.Minute
 
-func do(t *testing.T, r *rig.Rig, a testbed.Action, node string) rig.Fault {
+func injectFault(t *testing.T, r *rig.Rig, a testbed.Action, node string) rig.Fault {
 	t.Helper()
 	f, err := r.Do(t.Context(), a, node)
 	if err != nil {
@@ -250,32 +250,32 @@ func do(t *testing.T, r *rig.Rig, a testbed.Action, node string) rig.Fault {
 
 func awaitRedundancy(t *testing.T, r *rig.Rig) {
 	t.Helper()
-	if err := r.AwaitRedundancy(t.Context(), redundant); err != nil {
-		t.Fatal(err, status(t, r))
+	if err := r.AwaitRedundancy(t.Context(), redundancyTimeout); err != nil {
+		t.Fatal(err, statusOfAll(t, r))
 	}
 }
 
-// status returns the status output of every node, for use in a failure message.
-func status(t *testing.T, r *rig.Rig) string {
+// statusOfAll returns the status output of every node, for use in a failure message.
+func statusOfAll(t *testing.T, r *rig.Rig) string {
 	t.Helper()
 	var b strings.Builder
 	for _, addr := range r.Cluster.Addrs() {
-		out, _ := command(t, 10*time.Second, program("node"), "status", "--addr", addr, "--credentials", r.Cluster.Credentials())
+		out, _ := runCommand(t, 10*time.Second, program("node"), "status", "--addr", addr, "--credentials", r.Cluster.Credentials())
 		fmt.Fprintf(&b, "\n--- %s\n%s", addr, out)
 	}
 	return b.String()
 }
 
-// finish stops the load, reads all written keys back, checks the audit, and logs the impact of each fault. It
+// finishLoad stops the load, reads all written keys back, checks the audit, and logs the impact of each fault. It
 // returns the numbers of failed and in-doubt operations.
-func finish(t *testing.T, r *rig.Rig, faults []rig.Fault) (failed, inDoubt int64) {
+func finishLoad(t *testing.T, r *rig.Rig, faults []rig.Fault) (failed, inDoubt int64) {
 	t.Helper()
-	_, failed, inDoubt = finishReport(t, r, faults)
+	_, failed, inDoubt = finishLoadWithReport(t, r, faults)
 	return failed, inDoubt
 }
 
-// finishReport is like finish, but also returns the driver's report.
-func finishReport(t *testing.T, r *rig.Rig, faults []rig.Fault) (report *drive.Report, failed, inDoubt int64) {
+// finishLoadWithReport is like finishLoad, but also returns the driver's report.
+func finishLoadWithReport(t *testing.T, r *rig.Rig, faults []rig.Fault) (report *drive.Report, failed, inDoubt int64) {
 	t.Helper()
 	report, err := r.Stop()
 	if err != nil {
@@ -291,7 +291,7 @@ func finishReport(t *testing.T, r *rig.Rig, faults []rig.Fault) (report *drive.R
 	}
 	var count int64
 	for name, op := range report.Operations {
-		t.Logf("%s: %d, failed %d, in doubt %d, p99 %s us, max %s us", name, op.Count, op.Failed, op.InDoubt, number(op.Response.P99), number(op.Response.Max))
+		t.Logf("%s: %d, failed %d, in doubt %d, p99 %s us, max %s us", name, op.Count, op.Failed, op.InDoubt, formatOptional(op.Response.P99), formatOptional(op.Response.Max))
 		count, failed, inDoubt = count+op.Count, failed+op.Failed, inDoubt+op.InDoubt
 	}
 	for text, n := range r.Driver.Errors() {
@@ -303,7 +303,7 @@ func finishReport(t *testing.T, r *rig.Rig, faults []rig.Fault) (report *drive.R
 	if count == 0 {
 		t.Error("nothing was measured")
 	}
-	clean(t, r.Driver.Audit())
+	checkAuditClean(t, r.Driver.Audit())
 	return report, failed, inDoubt
 }
 

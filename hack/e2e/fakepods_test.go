@@ -27,7 +27,7 @@ func fakePods(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := scratch(t)
+	dir := scratchDir(t)
 	t.Setenv("PATH", strings.Join([]string{fake, bin, os.Getenv("PATH")}, string(os.PathListSeparator)))
 	t.Setenv("FAKE_SWITCH", name)
 	t.Setenv("FAKE_DIR", dir)
@@ -39,7 +39,7 @@ func TestPodsOfAFakeKubectl(t *testing.T) {
 	measure := func(t *testing.T, verb string, args ...string) string {
 		t.Helper()
 		out := filepath.Join(dir, verb)
-		text, code := command(t, 5*time.Minute, program("loadgen"), append([]string{verb, "--kubernetes", "bench", "--out", out}, args...)...)
+		text, code := runCommand(t, 5*time.Minute, program("loadgen"), append([]string{verb, "--kubernetes", "bench", "--out", out}, args...)...)
 		t.Log(text)
 		checkExitCode(t, code, out, generatorLimited)
 		return out
@@ -50,7 +50,7 @@ func TestPodsOfAFakeKubectl(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		clean(t, r.Summary.Audit)
+		checkAuditClean(t, r.Summary.Audit)
 		if f := r.Summary.Faults; len(f) != 2 || f[0].GapMS == nil || f[1].RedundancyRestoredSec == nil {
 			t.Errorf("faults %+v, want a failover time, and restored redundancy after the start", f)
 		}

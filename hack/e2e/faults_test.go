@@ -8,86 +8,86 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// kills is how many nodes TestRandomKillsLoseNothing kills, one at a time.
-const kills = 30
+// numKills is how many nodes TestRandomKillsLoseNothing kills, one at a time.
+const numKills = 30
 
 func TestRandomKillsLoseNothing(t *testing.T) {
-	r := scenario(t)
+	r := startScenario(t)
 	var faults []rig.Fault
-	for range kills {
-		kill := do(t, r, testbed.Kill, "random")
+	for range numKills {
+		kill := injectFault(t, r, testbed.Kill, "random")
 		awaitRedundancy(t, r) // the three survivors must restore it automatically
-		start := do(t, r, testbed.Restart, kill.Node)
+		start := injectFault(t, r, testbed.Restart, kill.Node)
 		awaitRedundancy(t, r)
 		faults = append(faults, kill, start)
 	}
-	finish(t, r, faults)
+	finishLoad(t, r, faults)
 }
 
 // A node that restarts before its failure is detected comes back empty. The cluster must not mistake it for
 // its previous incarnation.
 func TestAKillWithAnImmediateRestartLosesNothing(t *testing.T) {
-	r := scenario(t)
+	r := startScenario(t)
 	var faults []rig.Fault
 	for range 5 {
-		kill := do(t, r, testbed.Kill, "random")
-		start := do(t, r, testbed.Restart, kill.Node)
+		kill := injectFault(t, r, testbed.Kill, "random")
+		start := injectFault(t, r, testbed.Restart, kill.Node)
 		awaitRedundancy(t, r)
 		faults = append(faults, kill, start)
 	}
-	finish(t, r, faults)
+	finishLoad(t, r, faults)
 }
 
 func TestAGracefulStopFailsNoOperation(t *testing.T) {
-	r := scenarioWithDeadline(t, patience)
-	term := do(t, r, testbed.Term, "node2")
+	r := startScenarioWithDeadline(t, generousDeadline)
+	term := injectFault(t, r, testbed.Term, "node2")
 	awaitRedundancy(t, r)
-	start := do(t, r, testbed.Restart, "node2")
+	start := injectFault(t, r, testbed.Restart, "node2")
 	awaitRedundancy(t, r)
-	if failed, doubt := finish(t, r, []rig.Fault{term, start}); failed+doubt != 0 {
+	if failed, doubt := finishLoad(t, r, []rig.Fault{term, start}); failed+doubt != 0 {
 		t.Errorf("%d operations failed and %d are in doubt, want none", failed, doubt)
 	}
 }
 
 func TestARollingRestartFailsNoOperation(t *testing.T) {
-	r := scenarioWithDeadline(t, patience)
+	r := startScenarioWithDeadline(t, generousDeadline)
 	var faults []rig.Fault
 	for _, node := range r.Cluster.Names() {
-		faults = append(faults, do(t, r, testbed.Term, node))
+		faults = append(faults, injectFault(t, r, testbed.Term, node))
 		awaitRedundancy(t, r)
-		faults = append(faults, do(t, r, testbed.Restart, node))
+		faults = append(faults, injectFault(t, r, testbed.Restart, node))
 		awaitRedundancy(t, r)
 	}
-	if failed, doubt := finish(t, r, faults); failed+doubt != 0 {
+	if failed, doubt := finishLoad(t, r, faults); failed+doubt != 0 {
 		t.Errorf("%d operations failed and %d are in doubt, want none", failed, doubt)
 	}
 }
 
 func TestAPausedNodeServesNothingStale(t *testing.T) {
-	r := scenario(t)
+	r := startScenario(t)
 	var faults []rig.Fault
 	for _, node := range []string{"node4", "node1"} {
-		faults = append(faults, do(t, r, testbed.Stop, node))
+		faults = append(faults, injectFault(t, r, testbed.Stop, node))
 		wait(t, 10*time.Second)
-		faults = append(faults, do(t, r, testbed.Cont, node))
+		faults = append(faults, injectFault(t, r, testbed.Cont, node))
 		awaitRedundancy(t, r)
 	}
 	wait(t, 2*time.Second)
-	finish(t, r, faults)
+	finishLoad(t, r, faults)
 }
 
 // The pauses end near the default failure timeout, where mistakes about a lease or a view are most likely.
 func TestShortPausesServeNothingStale(t *testing.T) {
 	needsLong(t)
-	cfg := inMemory()
+	cfg := inMemoryConfig()
 	delete(cfg.Flags, "heartbeat-interval")
-	r := underLoad(t, cfg)
+	r := startUnderLoad(t, cfg)
 	for i := range 20 {
-		f := do(t, r, testbed.Stop, "random")
+		f := injectFault(t, r, testbed.Stop, "random")
 		wait(t, 100*time.Millisecond+time.Duration(i)*60*time.Millisecond)
-		do(t, r, testbed.Cont, f.Node)
+		injectFault(t, r, testbed.Cont, f.Node)
 		wait(t, 300*time.Millisecond)
 	}
 	wait(t, 5*time.Second)
-	finish(t, r, nil)
+	finishLoad(t, r, nil)
 }

@@ -21,7 +21,7 @@ import (
 func TestIdleConnectionsLeaveANodeItsFileDescriptors(t *testing.T) {
 	needsLong(t)
 	const limit, records = 128, 200
-	dir := scratch(t)
+	dir := scratchDir(t)
 	limited := filepath.Join(dir, "limited")
 	if err := os.WriteFile(limited, fmt.Appendf(nil, "#!/bin/sh\nulimit -n %d\nexec '%s' \"$@\"\n", limit, program("node")), 0o755); err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func TestIdleConnectionsLeaveANodeItsFileDescriptors(t *testing.T) {
 				defer conn.Close()
 			}
 		}
-		out, _ := command(t, time.Minute, program("node"), "diagnose", "--addr", c.Addrs()[0], "--credentials", c.Credentials())
+		out, _ := runCommand(t, time.Minute, program("node"), "diagnose", "--addr", c.Addrs()[0], "--credentials", c.Credentials())
 		if !strings.Contains(out, "open files is "+strconv.Itoa(limit)) {
 			return fmt.Errorf("diagnose prints:\n%s", out)
 		}
@@ -82,7 +82,7 @@ func TestIdleConnectionsLeaveANodeItsFileDescriptors(t *testing.T) {
 // gatewayOf returns the address at which node i serves Aerospike clients.
 func gatewayOf(t *testing.T, c *testbed.Cluster, i int) string {
 	t.Helper()
-	out, _ := command(t, time.Minute, program("node"), "status", "--json", "--addr", c.Addrs()[i], "--credentials", c.Credentials())
+	out, _ := runCommand(t, time.Minute, program("node"), "status", "--json", "--addr", c.Addrs()[i], "--credentials", c.Credentials())
 	var s struct {
 		ClientProtocol struct{ Addr string } `json:"client_protocol"`
 	}

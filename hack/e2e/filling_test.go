@@ -16,11 +16,11 @@ import (
 // TestAccuracyOfTheTimeUntilFull observes a Redis that gains 500 keys of 2 kB a second, and waits
 // until it rejects a write.
 func TestAccuracyOfTheTimeUntilFull(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		t.Skip("Redis is not installed")
 	}
-	dir, addr := scratch(t), freeAddr(t)
+	dir, addr := scratchDir(t), freeAddr(t)
 	server := exec.Command("redis-server", "--bind", "127.0.0.1", "--port", addr[strings.LastIndexByte(addr, ':')+1:], "--save", "", "--maxmemory", "50mb")
 	if server.Dir = dir; server.Start() != nil {
 		t.Fatal("cannot start redis-server")
@@ -37,11 +37,11 @@ func TestAccuracyOfTheTimeUntilFull(t *testing.T) {
 	<-started
 
 	needs, file := filepath.Join(dir, "needs.yaml"), filepath.Join(dir, "plan.json")
-	if out, code := command(t, time.Minute, program("planner"), "observe", "redis://"+addr, "--watch", "10s", "-o", needs); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("planner"), "observe", "redis://"+addr, "--watch", "10s", "-o", needs); code != 0 {
 		t.Fatalf("observe: exit code %d\n%s", code, out)
 	}
 	observed := time.Now()
-	out, _ := command(t, time.Minute, program("planner"), "plan", needs, "--store", "redis", "--set", "catalog.types=r6g.large", "-o", file)
+	out, _ := runCommand(t, time.Minute, program("planner"), "plan", needs, "--store", "redis", "--set", "catalog.types=r6g.large", "-o", file)
 	p, err := planfile.Read(file)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)

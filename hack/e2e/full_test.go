@@ -18,10 +18,10 @@ import (
 
 func TestAFullFileSystemStopsWritesAndNothingElse(t *testing.T) {
 	needsLong(t)
-	dir := smallDisk(t, "72m") // space for one node and little else
+	dir := mountSmallDisk(t, "72m") // space for one node and little else
 	c := startOne(t, dir)
 	defer c.Close()
-	fillUp(t, filepath.Join(dir, "ballast"))
+	fillFileSystem(t, filepath.Join(dir, "ballast"))
 
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -84,8 +84,8 @@ func startOne(t *testing.T, dir string) *testbed.Cluster {
 	return c
 }
 
-// fillUp writes to path until the file system is full.
-func fillUp(t *testing.T, path string) {
+// fillFileSystem writes to path until the file system is full.
+func fillFileSystem(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.Create(path)
 	if err != nil {

@@ -25,7 +25,7 @@ import (
 // TestBadInputIsRefusedAndTheNodesGoOn gives a two-node cluster several kinds of bad input, and checks after
 // each that both nodes still serve requests.
 func TestBadInputIsRefusedAndTheNodesGoOn(t *testing.T) {
-	b := &bad{dir: scratch(t)}
+	b := &badInputTest{dir: scratchDir(t)}
 	var err error
 	b.c, err = testbed.Start(t.Context(), testbed.Config{Nodes: 2, Binary: program("node"), Dir: filepath.Join(b.dir, "cluster")})
 	if err != nil {
@@ -33,32 +33,32 @@ func TestBadInputIsRefusedAndTheNodesGoOn(t *testing.T) {
 	}
 	t.Cleanup(func() { b.c.Close() })
 	for name, f := range map[string]func(*testing.T){
-		"a second node with the same id": b.duplicate, "a port in use": b.portInUse, "a wrong cluster certificate": b.wrongCertificate,
-		"a config with a typo": b.typo, "an unknown namespace": b.unknownNamespace, "garbage datagrams": b.garbage,
-		"a record that is too big": b.tooBig, "an address beyond loopback without certificates": b.bare,
+		"a second node with the same id": b.testDuplicateID, "a port in use": b.testPortInUse, "a wrong cluster certificate": b.testWrongCertificate,
+		"a config with a typo": b.testTypo, "an unknown namespace": b.testUnknownNamespace, "garbage datagrams": b.testGarbage,
+		"a record that is too big": b.testTooBig, "an address beyond loopback without certificates": b.testNoCertificates,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f(t)
-			b.goesOn(t)
+			b.checkStillServing(t)
 		})
 	}
 }
 
-type bad struct {
-	dir string
-	c   *testbed.Cluster
-	n   int64 // number of writes so far
+type badInputTest struct {
+	dir       string
+	c         *testbed.Cluster
+	numWrites int64 // number of writes so far
 }
 
 // run runs "headroom-node run" with additional flags until it exits, and returns its output and exit code.
-func (b *bad) run(t *testing.T, args ...string) (string, int) {
+func (b *badInputTest) run(t *testing.T, args ...string) (string, int) {
 	t.Helper()
 	data := filepath.Join(b.dir, "extra-"+strconv.FormatInt(rand.Int64(), 36))
-	return command(t, time.Minute, program("node"), append([]string{"run", "--http", "off", "--data-dir", data}, args...)...)
+	return runCommand(t, time.Minute, program("node"), append([]string{"run", "--http", "off", "--data-dir", data}, args...)...)
 }
 
-// says fails the test unless the exit code is nonzero and the output contains every string in want.
-func says(t *testing.T, out string, code int, want ...string) {
+// wantFailureWith fails the test unless the exit code is nonzero and the output contains every string in want.
+func wantFailureWith(t *testing.T, out string, code int, want ...string) {
 	t.Helper()
 	t.Logf("exit code %d: %s", code, strings.TrimSpace(out))
 	if code == 0 {
@@ -75,9 +75,9 @@ func says(t *testing.T, out string, code int, want ...string) {
 // bug, because damage from bad input would be permanent.
 const settleLimit = 2 * time.Minute
 
-// settled waits until both nodes are serving in a view of two members. On timeout, it fails the test with the
+// awaitSettled waits until both nodes are serving in a view of two members. On timeout, it fails the test with the
 // status of a node that is not.
-func (b *bad) settled(t *testing.T) {
+func (b *badInputTest) awaitSettled(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), settleLimit)
 	defer cancel()
@@ -101,33 +101,33 @@ func (b *bad) settled(t *testing.T) {
 	}
 }
 
-// goesOn checks that both nodes are in one view and serve reads and writes. On a machine that is busy with
+// checkStillServing checks that both nodes are in one view and serve reads and writes. On a machine that is busy with
 // other tests, the nodes may lose their view temporarily. That is not under test, so they get settleLimit to
 // recover.
-func (b *bad) goesOn(t *testing.T) {
+func (b *badInputTest) checkStillServing(t *testing.T) {
 	t.Helper()
-	b.settled(t)
+	b.awaitSettled(t)
 	c := dial(t.Context(), t, b.c)
 	for range 64 { // enough keys that each node is master of some
-		b.n++
-		key := client.Key{Value: record.Int(b.n)}
-		if err := c.Put(t.Context(), key, []record.Bin{{Name: "n", Value: record.Int(b.n)}}); err != nil {
+		b.numWrites++
+		key := client.Key{Value: record.Int(b.numWrites)}
+		if err := c.Put(t.Context(), key, []record.Bin{{Name: "n", Value: record.Int(b.numWrites)}}); err != nil {
 			t.Fatal("put:", err)
 		}
 		r, err := c.Get(t.Context(), key)
 		if err != nil {
 			t.Fatal("get:", err)
 		}
-		if v, _ := r.Get("n"); !v.Equal(record.Int(b.n)) {
-			t.Fatalf("read %v, wrote %d", v, b.n)
+		if v, _ := r.Get("n"); !v.Equal(record.Int(b.numWrites)) {
+			t.Fatalf("read %v, wrote %d", v, b.numWrites)
 		}
 	}
-	b.settled(t)
+	b.awaitSettled(t)
 }
 
-func (b *bad) status(t *testing.T, addr string) nodeStatus {
+func (b *badInputTest) status(t *testing.T, addr string) nodeStatus {
 	t.Helper()
-	out, code := command(t, settleLimit, program("node"), "status", "--timeout", "10s", "--json", "--addr", addr, "--credentials", b.c.Credentials())
+	out, code := runCommand(t, settleLimit, program("node"), "status", "--timeout", "10s", "--json", "--addr", addr, "--credentials", b.c.Credentials())
 	if code != 0 {
 		t.Fatalf("status of %s: exit code %d: %s", addr, code, out)
 	}
@@ -149,37 +149,37 @@ func freeAddr(t *testing.T) string {
 	return list[0]
 }
 
-func (b *bad) portInUse(t *testing.T) {
+func (b *badInputTest) testPortInUse(t *testing.T) {
 	addr := b.c.Addrs()[0]
 	out, code := b.run(t, "--node-id", "7", "--listen", addr, "--credentials", b.c.Credentials())
-	says(t, out, code, addr, "in use")
+	wantFailureWith(t, out, code, addr, "in use")
 }
 
-func (b *bad) bare(t *testing.T) {
+func (b *badInputTest) testNoCertificates(t *testing.T) {
 	_, port, err := net.SplitHostPort(freeAddr(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	out, code := b.run(t, "--node-id", "7", "--listen", "0.0.0.0:"+port, "--advertise", "127.0.0.1:"+port)
-	says(t, out, code, "--insecure")
+	wantFailureWith(t, out, code, "--insecure")
 }
 
-func (b *bad) typo(t *testing.T) {
+func (b *badInputTest) testTypo(t *testing.T) {
 	path := filepath.Join(b.dir, "node.yaml")
 	if err := os.WriteFile(path, []byte("node-id: 7\nclustername: e2e\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	out, code := b.run(t, "--config", path)
-	says(t, out, code, path+":2:1", "clustername", "cluster-name")
+	wantFailureWith(t, out, code, path+":2:1", "clustername", "cluster-name")
 	if code != 2 {
 		t.Errorf("exit code %d, want 2: wrong usage", code)
 	}
 }
 
-func (b *bad) unknownNamespace(t *testing.T) {
-	out, code := command(t, time.Minute, program("loadgen"), "run", "ycsb-b", "--target", "quic://"+b.c.Addrs()[0], "--namespace", "nowhere",
+func (b *badInputTest) testUnknownNamespace(t *testing.T) {
+	out, code := runCommand(t, time.Minute, program("loadgen"), "run", "ycsb-b", "--target", "quic://"+b.c.Addrs()[0], "--namespace", "nowhere",
 		"--credentials", filepath.Join(b.c.Credentials(), "client"), "--rate", "10/s", "--duration", "1s", "--out", filepath.Join(b.dir, "run"))
-	says(t, out, code, "nowhere")
+	wantFailureWith(t, out, code, "nowhere")
 	err := dial(t.Context(), t, b.c).Put(t.Context(), client.Key{Value: record.Int(1)},
 		[]record.Bin{{Name: "n", Value: record.Int(1)}}, client.WithNamespace("nowhere"))
 	if !errors.Is(err, client.ErrNoNamespace) {
@@ -187,7 +187,7 @@ func (b *bad) unknownNamespace(t *testing.T) {
 	}
 }
 
-func (b *bad) tooBig(t *testing.T) {
+func (b *badInputTest) testTooBig(t *testing.T) {
 	c := dial(t.Context(), t, b.c)
 	err := c.Put(t.Context(), client.Key{Value: record.Int(1)}, []record.Bin{{Name: "n", Value: record.Bytes(make([]byte, 1<<20))}})
 	if !errors.Is(err, client.ErrTooBig) {
@@ -200,16 +200,16 @@ func (b *bad) tooBig(t *testing.T) {
 	t.Log(err)
 }
 
-// extra is an additional node process whose log the test watches.
-type extra struct {
+// extraNode is an additional node process whose log the test watches.
+type extraNode struct {
 	cmd  *exec.Cmd
 	log  string
 	addr string
 }
 
-func (b *bad) extra(t *testing.T, args ...string) *extra {
+func (b *badInputTest) startExtraNode(t *testing.T, args ...string) *extraNode {
 	t.Helper()
-	e := &extra{log: filepath.Join(b.dir, fmt.Sprintf("extra-%s.log", strings.ReplaceAll(t.Name(), "/", "-"))), addr: freeAddr(t)}
+	e := &extraNode{log: filepath.Join(b.dir, fmt.Sprintf("extra-%s.log", strings.ReplaceAll(t.Name(), "/", "-"))), addr: freeAddr(t)}
 	log, err := os.Create(e.log)
 	if err != nil {
 		t.Fatal(err)
@@ -228,8 +228,8 @@ func (b *bad) extra(t *testing.T, args ...string) *extra {
 	return e
 }
 
-// says waits until the node's log contains one of the given strings.
-func (e *extra) says(t *testing.T, any ...string) {
+// awaitLog waits until the node's log contains one of the given strings.
+func (e *extraNode) awaitLog(t *testing.T, any ...string) {
 	t.Helper()
 	var text []byte
 	for began := time.Now(); time.Since(began) < settleLimit; {
@@ -247,23 +247,23 @@ func (e *extra) says(t *testing.T, any ...string) {
 	t.Errorf("the node does not say any of %q:\n%s", any, text)
 }
 
-func (b *bad) duplicate(t *testing.T) {
-	e := b.extra(t, "--node-id", "2", "--credentials", b.c.Credentials())
-	e.says(t, "duplicate node id")
+func (b *badInputTest) testDuplicateID(t *testing.T) {
+	e := b.startExtraNode(t, "--node-id", "2", "--credentials", b.c.Credentials())
+	e.awaitLog(t, "duplicate node id")
 }
 
-func (b *bad) wrongCertificate(t *testing.T) {
-	before := b.dropped(t)
-	e := b.extra(t, "--node-id", "7") // without --credentials, it creates its own CA
-	b.drops(t, before, "a node with a wrong certificate")
-	out, code := command(t, time.Minute, program("node"), "status", "--addr", b.c.Addrs()[0], "--credentials", filepath.Join(e.log+".data", "certs"))
-	says(t, out, code, "certificate")
+func (b *badInputTest) testWrongCertificate(t *testing.T) {
+	before := b.droppedTotal(t)
+	e := b.startExtraNode(t, "--node-id", "7") // without --credentials, it creates its own CA
+	b.awaitDrops(t, before, "a node with a wrong certificate")
+	out, code := runCommand(t, time.Minute, program("node"), "status", "--addr", b.c.Addrs()[0], "--credentials", filepath.Join(e.log+".data", "certs"))
+	wantFailureWith(t, out, code, "certificate")
 }
 
-// garbage sends random datagrams of 1 to 1500 bytes. Some have a first byte that resembles a QUIC packet or a
+// testGarbage sends random datagrams of 1 to 1500 bytes. Some have a first byte that resembles a QUIC packet or a
 // heartbeat.
-func (b *bad) garbage(t *testing.T) {
-	before := b.dropped(t)
+func (b *badInputTest) testGarbage(t *testing.T) {
+	before := b.droppedTotal(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, addr := range b.c.Addrs() {
 		conn, err := net.Dial("udp", addr)
@@ -285,21 +285,21 @@ func (b *bad) garbage(t *testing.T) {
 		}
 		conn.Close()
 	}
-	b.drops(t, before, "the garbage")
+	b.awaitDrops(t, before, "the garbage")
 }
 
-// drops waits until the nodes' headroom_dropped_total exceeds before.
-func (b *bad) drops(t *testing.T, before float64, what string) {
+// awaitDrops waits until the nodes' headroom_dropped_total exceeds before.
+func (b *badInputTest) awaitDrops(t *testing.T, before float64, what string) {
 	t.Helper()
-	for began := time.Now(); b.dropped(t) <= before; wait(t, 100*time.Millisecond) {
+	for began := time.Now(); b.droppedTotal(t) <= before; wait(t, 100*time.Millisecond) {
 		if time.Since(began) > settleLimit {
 			t.Fatalf("headroom_dropped_total is %v still: nothing of %s was counted", before, what)
 		}
 	}
 }
 
-// dropped returns the sum of headroom_dropped_total over all nodes.
-func (b *bad) dropped(t *testing.T) (sum float64) {
+// droppedTotal returns the sum of headroom_dropped_total over all nodes.
+func (b *badInputTest) droppedTotal(t *testing.T) (sum float64) {
 	t.Helper()
 	for _, name := range b.c.Names() {
 		addr := b.c.HTTP(name)

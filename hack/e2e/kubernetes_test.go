@@ -22,13 +22,13 @@ import (
 
 var kubernetesImage = flag.String("kubernetes-image", "", "run the Kubernetes tests with this image (default: that of make image) on the cluster of $KUBECONFIG")
 
-// kubeLimit bounds each step. The lab's kubelet runs in an emulated machine.
-const kubeLimit = 20 * time.Minute
+// kubeTimeout bounds each step. The lab's kubelet runs in an emulated machine.
+const kubeTimeout = 20 * time.Minute
 
-// namespace is a Kubernetes namespace that enforces the restricted Pod Security Standard.
-type namespace struct{ name, image, dir string }
+// kubeNamespace is a Kubernetes namespace that enforces the restricted Pod Security Standard.
+type kubeNamespace struct{ name, image, dir string }
 
-func newNamespace(t *testing.T) *namespace {
+func newKubeNamespace(t *testing.T) *kubeNamespace {
 	t.Helper()
 	if *kubernetesImage == "" {
 		t.Skip("needs -kubernetes-image; run make e2e-kubernetes")
@@ -36,7 +36,7 @@ func newNamespace(t *testing.T) *namespace {
 	if os.Getenv("KUBECONFIG") == "" {
 		t.Fatal("set KUBECONFIG: these tests do not use the default cluster")
 	}
-	n := &namespace{name: "e2e-" + strings.ToLower(rand.Text()[:6]), image: *kubernetesImage, dir: scratch(t)}
+	n := &kubeNamespace{name: "e2e-" + strings.ToLower(rand.Text()[:6]), image: *kubernetesImage, dir: scratchDir(t)}
 	if n.image == "default" {
 		n.image = host.DefaultImage
 	}
@@ -46,26 +46,26 @@ func newNamespace(t *testing.T) *namespace {
 	return n
 }
 
-func (n *namespace) must(t *testing.T, tool string, args ...string) string {
+func (n *kubeNamespace) mustRun(t *testing.T, tool string, args ...string) string {
 	t.Helper()
-	out, code := command(t, kubeLimit, tool, append([]string{"--namespace", n.name}, args...)...)
+	out, code := runCommand(t, kubeTimeout, tool, append([]string{"--namespace", n.name}, args...)...)
 	if code != 0 {
-		events, _ := command(t, time.Minute, "kubectl", "--namespace", n.name, "get", "events,pods")
+		events, _ := runCommand(t, time.Minute, "kubectl", "--namespace", n.name, "get", "events,pods")
 		t.Fatalf("%s %q: exit code %d:\n%s\n%s", tool, args, code, out, events)
 	}
 	return out
 }
 
-func (n *namespace) kubectl(t *testing.T, args ...string) string {
+func (n *kubeNamespace) kubectl(t *testing.T, args ...string) string {
 	t.Helper()
-	return n.must(t, "kubectl", args...)
+	return n.mustRun(t, "kubectl", args...)
 }
 
-func (n *namespace) await(t *testing.T, what string, done func() bool) {
+func (n *kubeNamespace) await(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	began := time.Now()
 	for ; !done(); time.Sleep(2 * time.Second) {
-		if time.Since(began) > kubeLimit {
+		if time.Since(began) > kubeTimeout {
 			t.Fatalf("timed out waiting for %s:\n%s", what, n.kubectl(t, "get", "events,pods"))
 		}
 	}
@@ -73,21 +73,21 @@ func (n *namespace) await(t *testing.T, what string, done func() bool) {
 }
 
 // objects lists the objects that a benchmark has in the namespace.
-func (n *namespace) objects(t *testing.T) string {
+func (n *kubeNamespace) objects(t *testing.T) string {
 	t.Helper()
 	return n.kubectl(t, "get", "jobs,statefulsets,pods,persistentvolumeclaims", "--selector=headroom/run", "--output=name")
 }
 
 // args returns the command line of a light load.
-func (n *namespace) args(out string, more ...string) []string {
+func (n *kubeNamespace) args(out string, more ...string) []string {
 	return append([]string{"run", "ycsb-a", "--kubernetes", n.name, "--image", n.image, "--out", filepath.Join(n.dir, out), "--rate", "5/s",
 		"--set", "records=50", "--deadline", "1m", "--lanes", "1", "--clients", "1", "--warmup", "1s", "--read-back", "5m"}, more...)
 }
 
 // measure runs a load that may miss a target on a slow machine, but must not fail or lose a write.
-func (n *namespace) measure(t *testing.T, out string, more ...string) (*result.Run, string) {
+func (n *kubeNamespace) measure(t *testing.T, out string, more ...string) (*result.Run, string) {
 	t.Helper()
-	text, code := command(t, kubeLimit, program("loadgen"), n.args(out, more...)...)
+	text, code := runCommand(t, kubeTimeout, program("loadgen"), n.args(out, more...)...)
 	if t.Log(text); code != 0 && code != 3 {
 		t.Fatalf("exit code %d", code)
 	}
@@ -95,7 +95,7 @@ func (n *namespace) measure(t *testing.T, out string, more ...string) (*result.R
 	if err != nil {
 		t.Fatal(err)
 	}
-	clean(t, r.Summary.Audit)
+	checkAuditClean(t, r.Summary.Audit)
 	return r, text
 }
 
@@ -104,7 +104,7 @@ const slowHeartbeat = "heartbeat-interval=2s"
 
 // The clusters have two nodes, because three overload the emulated machine while they rebalance.
 func TestKubernetesRunWithAPodKill(t *testing.T) {
-	n := newNamespace(t)
+	n := newKubeNamespace(t)
 	r, out := n.measure(t, "run", "--pods", "nodes=2", "--pods", "memory=1Gi", "--set", slowHeartbeat, "--device", "file", "--set", "device-size=64MiB",
 		"--duration", "150s", "--settle", "10m", "--fault", "kill node1 @5s", "--fault", "start node1 @45s")
 	s := &r.Summary
@@ -128,14 +128,14 @@ func TestKubernetesRunWithAPodKill(t *testing.T) {
 	if left := n.objects(t); left != "" {
 		t.Errorf("left behind:\n%s", left)
 	}
-	recomputed(t, filepath.Join(n.dir, "run"))
+	checkRecomputable(t, filepath.Join(n.dir, "run"))
 }
 
 func TestKubernetesReportsWhyPodsDoNotStart(t *testing.T) {
-	n := newNamespace(t)
+	n := newKubeNamespace(t)
 	f := func(want string, more ...string) {
 		t.Helper()
-		out, code := command(t, kubeLimit, program("loadgen"), n.args("run", append(more, "--pods", "nodes=1")...)...)
+		out, code := runCommand(t, kubeTimeout, program("loadgen"), n.args("run", append(more, "--pods", "nodes=1")...)...)
 		if t.Log(out); code != 1 || !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("exit code %d, want 1 and %q", code, want)
 		}
@@ -151,7 +151,7 @@ func TestKubernetesReportsWhyPodsDoNotStart(t *testing.T) {
 }
 
 func TestKubernetesCleansUp(t *testing.T) {
-	n := newNamespace(t)
+	n := newKubeNamespace(t)
 	for _, c := range []struct {
 		name   string
 		signal syscall.Signal
@@ -184,7 +184,7 @@ func TestKubernetesCleansUp(t *testing.T) {
 }
 
 func TestKubernetesKeepsACluster(t *testing.T) {
-	n := newNamespace(t)
+	n := newKubeNamespace(t)
 	r, out := n.measure(t, "run", "--pods", "nodes=1", "--pods", "generators=2", "--duration", "10s", "--keep")
 	if len(r.Summary.Merged) != 2 {
 		t.Errorf("the result has %d generators, want 2", len(r.Summary.Merged))
@@ -199,29 +199,29 @@ func TestKubernetesKeepsACluster(t *testing.T) {
 	n.await(t, "the removal", func() bool { return n.objects(t) == "" })
 }
 
-// node runs a command of headroom-node in a pod of the chart.
-func (n *namespace) node(t *testing.T, ordinal int, args ...string) (string, int) {
+// runNodeCommand runs a command of headroom-node in a pod of the chart.
+func (n *kubeNamespace) runNodeCommand(t *testing.T, ordinal int, args ...string) (string, int) {
 	t.Helper()
-	return command(t, kubeLimit, "kubectl", append([]string{"--namespace", n.name, "exec", fmt.Sprint("headroom-", ordinal), "--", "headroom-node"}, args...)...)
+	return runCommand(t, kubeTimeout, "kubectl", append([]string{"--namespace", n.name, "exec", fmt.Sprint("headroom-", ordinal), "--", "headroom-node"}, args...)...)
 }
 
 // install installs or upgrades the chart, and waits until node1 sees all nodes and no migration.
-func (n *namespace) install(t *testing.T, replicas int, zone string) {
+func (n *kubeNamespace) install(t *testing.T, replicas int, zone string) {
 	t.Helper()
 	colon := strings.LastIndexByte(n.image, ':')
-	n.must(t, "helm", "upgrade", "--install", "headroom", "../deploy/chart", "--wait", "--timeout", "19m", "--set", fmt.Sprint("replicas=", replicas),
+	n.mustRun(t, "helm", "upgrade", "--install", "headroom", "../deploy/chart", "--wait", "--timeout", "19m", "--set", fmt.Sprint("replicas=", replicas),
 		"--set", "image.repository="+n.image[:colon], "--set-string", "image.tag="+n.image[colon+1:], "--set", "zones={elsewhere,"+zone+"}", "--set", "handoverSeconds=600",
 		"--set", "resources.limits.memory=512Mi", "--set", "namespaces.default.device-size=64MiB", "--set", "config."+slowHeartbeat)
 	n.await(t, fmt.Sprint("a cluster of ", replicas), func() bool {
-		out, _ := n.node(t, 0, "status", "--json", "--timeout", "1m")
+		out, _ := n.runNodeCommand(t, 0, "status", "--json", "--timeout", "1m")
 		return strings.Count(out, `"up": true`) == replicas
 	})
 }
 
-func (n *namespace) wantRecord(t *testing.T, ordinal int) {
+func (n *kubeNamespace) wantRecord(t *testing.T, ordinal int) {
 	t.Helper()
 	n.await(t, "reading the record", func() bool {
-		out, code := n.node(t, ordinal, "get", "7", "--timeout", "1m")
+		out, code := n.runNodeCommand(t, ordinal, "get", "7", "--timeout", "1m")
 		if code == 0 && (!strings.Contains(out, "Ada") || strings.Contains(out, "quic-go")) {
 			t.Fatalf("get: %s", out)
 		}
@@ -230,14 +230,14 @@ func (n *namespace) wantRecord(t *testing.T, ordinal int) {
 }
 
 func TestKubernetesChart(t *testing.T) {
-	n := newNamespace(t)
+	n := newKubeNamespace(t)
 	t.Cleanup(func() { _ = exec.Command("helm", "--namespace", n.name, "uninstall", "headroom").Run() }) // it has a ClusterRole
 	zone := n.kubectl(t, "get", "nodes", `--output=jsonpath={.items[0].metadata.labels.topology\.kubernetes\.io/zone}`)
 	n.install(t, 1, zone)
-	if out, code := n.node(t, 0, "put", "7", "name=Ada", "--timeout", "1m"); code != 0 {
+	if out, code := n.runNodeCommand(t, 0, "put", "7", "name=Ada", "--timeout", "1m"); code != 0 {
 		t.Fatalf("put: %s", out)
 	}
-	status, _ := n.node(t, 0, "status", "--json", "--timeout", "1m")
+	status, _ := n.runNodeCommand(t, 0, "status", "--json", "--timeout", "1m")
 	wantTexts(t, status, `"memory_bytes": 536870912`, `"rack": 2`)
 
 	began := time.Now()
@@ -259,7 +259,7 @@ func TestKubernetesChart(t *testing.T) {
 }
 
 // checkKeyIsolation checks each node's mounts, and from inside that it cannot issue certificates.
-func (n *namespace) checkKeyIsolation(t *testing.T) {
+func (n *kubeNamespace) checkKeyIsolation(t *testing.T) {
 	var list struct {
 		Items []struct {
 			Spec struct {
@@ -283,14 +283,14 @@ func (n *namespace) checkKeyIsolation(t *testing.T) {
 		wantTexts(t, n.kubectl(t, "logs", fmt.Sprint("headroom-", i), "--container=init"), fmt.Sprint("credentials of node", i+1))
 	}
 	for dir, want := range map[string]string{"/ca": "no certificate authority", "/pod/headroom-data/certs": "ca.key"} {
-		if out, code := n.node(t, 0, "certs", "node", "--ca", dir, "--node-id", "2", "--out", "/data/node2"); code == 0 || !strings.Contains(out, want) {
+		if out, code := n.runNodeCommand(t, 0, "certs", "node", "--ca", dir, "--node-id", "2", "--out", "/data/node2"); code == 0 || !strings.Contains(out, want) {
 			t.Errorf("issuing a certificate from %s: exit code %d: %s", dir, code, out)
 		}
 	}
 }
 
 // clientCredentials issues a client certificate as the chart's notes describe.
-func (n *namespace) clientCredentials(t *testing.T) string {
+func (n *kubeNamespace) clientCredentials(t *testing.T) string {
 	files := map[string][]byte{}
 	for _, name := range []string{"ca.crt", "ca.key", "secret"} {
 		data, err := base64.StdEncoding.DecodeString(n.kubectl(t, "get", "secret", "headroom-ca", fmt.Sprintf(`--output=go-template={{index .data %q}}`, name)))
@@ -302,7 +302,7 @@ func (n *namespace) clientCredentials(t *testing.T) string {
 	if err := host.WriteFiles(ca, files); err != nil {
 		t.Fatal(err)
 	}
-	if out, code := command(t, time.Minute, program("node"), "certs", "client", "--ca", ca, "--name", "app", "--out", app); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("node"), "certs", "client", "--ca", ca, "--name", "app", "--out", app); code != 0 {
 		t.Fatal(out)
 	}
 	return app

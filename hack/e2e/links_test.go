@@ -31,11 +31,11 @@ const (
 
 // linkCluster is one of the two clusters, with its client.
 type linkCluster struct {
-	m       *machines
-	number  int
-	nodes   []int
-	earlier map[int]string // by node: the path of an older binary to run, if any
-	c       *client.Client
+	m           *machines
+	number      int
+	nodes       []int
+	oldBinaries map[int]string // by node: the path of an older binary to run, if any
+	c           *client.Client
 
 	mu    sync.Mutex        // guards last
 	last  map[int]linkWrite // by key: the last write that was acknowledged, or is in doubt
@@ -44,11 +44,11 @@ type linkCluster struct {
 }
 
 type linkWrite struct {
-	value  string
-	began  time.Time
-	ended  time.Time
-	remove bool
-	doubt  bool
+	value   string
+	began   time.Time
+	ended   time.Time
+	remove  bool
+	inDoubt bool
 }
 
 func (x *linkCluster) dir(name string) string {
@@ -64,7 +64,7 @@ func (x *linkCluster) start(t *testing.T, n int) *exec.Cmd {
 	}
 	defer log.Close()
 	runs, config := program("node"), fmt.Sprintf("node%d.yaml", n)
-	if old := x.earlier[n]; old != "" {
+	if old := x.oldBinaries[n]; old != "" {
 		runs, config = old, fmt.Sprintf("node%d-alone.yaml", n)
 	}
 	cmd := exec.Command("ip", "netns", "exec", x.m.name(n), runs, "run", "--config", x.dir(config))
@@ -78,10 +78,10 @@ func (x *linkCluster) start(t *testing.T, n int) *exec.Cmd {
 	return cmd
 }
 
-// newLinked starts two clusters that replicate to each other. If earlier is not empty, the second node of
+// startXDRClusters starts two clusters that replicate to each other. If earlier is not empty, the second node of
 // each cluster runs that older binary.
-func newLinked(t *testing.T, earlier string) (m *machines, clusters [2]*linkCluster) {
-	m = newMachines(t, nodesOfSplit)
+func startXDRClusters(t *testing.T, earlier string) (m *machines, clusters [2]*linkCluster) {
+	m = newMachines(t, splitTestNodes)
 	run := func(dir string, args ...string) {
 		t.Helper()
 		cmd := exec.Command(program("node"), args...)
@@ -92,11 +92,11 @@ func newLinked(t *testing.T, earlier string) (m *machines, clusters [2]*linkClus
 	}
 	for i := range clusters {
 		x := &linkCluster{
-			m:       m,
-			number:  i + 1,
-			nodes:   []int{2*i + 1, 2*i + 2},
-			last:    map[int]linkWrite{},
-			earlier: map[int]string{2*i + 2: earlier},
+			m:           m,
+			number:      i + 1,
+			nodes:       []int{2*i + 1, 2*i + 2},
+			last:        map[int]linkWrite{},
+			oldBinaries: map[int]string{2*i + 2: earlier},
 		}
 		clusters[i] = x
 		if err := os.Mkdir(x.dir(""), 0o700); err != nil {
@@ -167,8 +167,8 @@ func (x *linkCluster) write(ctx context.Context, wg *sync.WaitGroup) {
 	}
 }
 
-// sentAgainAfter is a lower bound on the time that a client waits before it retries a delete.
-const sentAgainAfter = 100 * time.Millisecond
+// minRetryDelay is a lower bound on the time that a client waits before it retries a delete.
+const minRetryDelay = 100 * time.Millisecond
 
 func (x *linkCluster) writeOne(key int, value string, remove bool) {
 	w := linkWrite{value: value, remove: remove, began: time.Now()}
@@ -183,13 +183,13 @@ func (x *linkCluster) writeOne(key int, value string, remove bool) {
 	w.ended = time.Now()
 	x.slow.Store(max(x.slow.Load(), w.ended.Sub(w.began).Milliseconds()))
 	if errors.Is(err, client.ErrNotFound) {
-		if w.ended.Sub(w.began) < sentAgainAfter {
+		if w.ended.Sub(w.began) < minRetryDelay {
 			return
 		}
 		err = nil // the first attempt may have deleted the record, and its response been lost with a killed node
-		w.doubt = true
+		w.inDoubt = true
 	}
-	w.doubt = w.doubt || err != nil
+	w.inDoubt = w.inDoubt || err != nil
 	x.mu.Lock()
 	x.last[key] = w
 	x.mu.Unlock()
@@ -214,7 +214,7 @@ func (x *linkCluster) read(t *testing.T, key int) string {
 	return s
 }
 
-type linksOf map[string][]struct {
+type linksStatus map[string][]struct {
 	State      string `json:"state"`
 	Why        string `json:"why"`
 	LagMS      int64  `json:"lag_ms"`
@@ -228,7 +228,7 @@ type linksOf map[string][]struct {
 
 // links queries the state of a cluster's XDR links through the node on machine from. It also returns the
 // largest lag, and whether every link is in the state "current".
-func (x *linkCluster) links(t *testing.T, from int) (l linksOf, lagMS int64, current bool) {
+func (x *linkCluster) links(t *testing.T, from int) (l linksStatus, lagMS int64, current bool) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", x.m.name(from), program("node"),
 		"links", "--json", "--addr", fmt.Sprintf("%s:%d", addrOf(from), port), "--credentials", x.dir("client"))
@@ -282,10 +282,10 @@ func awaitCurrent(t *testing.T, clusters [2]*linkCluster) time.Duration {
 	}
 }
 
-// audit reads every key from both clusters, which must return the same value. That value must be the last
+// checkConverged reads every key from both clusters, which must return the same value. That value must be the last
 // write to one of the clusters, unless a last write is in doubt. If the two writes did not overlap in time,
 // the later one must have won.
-func audit(t *testing.T, clusters [2]*linkCluster) {
+func checkConverged(t *testing.T, clusters [2]*linkCluster) {
 	t.Helper()
 	a, b := clusters[0], clusters[1]
 	keys := maps.Clone(a.last)
@@ -299,7 +299,7 @@ func audit(t *testing.T, clusters [2]*linkCluster) {
 			}
 			continue
 		}
-		if !explained(va, a.last[key], b.last[key]) {
+		if !explainedByWrites(va, a.last[key], b.last[key]) {
 			if lost++; lost < 5 {
 				t.Logf("key %d is %q; the last writes were %+v and %+v", key, va, a.last[key], b.last[key])
 			}
@@ -311,8 +311,8 @@ func audit(t *testing.T, clusters [2]*linkCluster) {
 	}
 }
 
-func explained(v string, a, b linkWrite) bool {
-	if a.doubt || b.doubt {
+func explainedByWrites(v string, a, b linkWrite) bool {
+	if a.inDoubt || b.inDoubt {
 		return true
 	}
 	is := func(w linkWrite) bool { return !w.began.IsZero() && (w.remove && v == "" || !w.remove && v == w.value) }
@@ -330,7 +330,7 @@ func explained(v string, a, b linkWrite) bool {
 
 func TestTwoClustersKeepEachOtherUpToDate(t *testing.T) {
 	needsLong(t)
-	m, clusters := newLinked(t, "")
+	m, clusters := startXDRClusters(t, "")
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("logs in %s", m.dir)
@@ -343,11 +343,11 @@ func TestTwoClustersKeepEachOtherUpToDate(t *testing.T) {
 	for _, x := range clusters {
 		x.write(ctx, &wg)
 	}
-	t.Logf("lag of a record, measured from outside: %s", clusters[0].lag(t, clusters[1], 8*time.Second))
-	m.side(t, "right")
+	t.Logf("lag of a record, measured from outside: %s", clusters[0].measureLag(t, clusters[1], 8*time.Second))
+	m.attachToSide(t, "right")
 	wait(t, 15*time.Second)
 	_, lag, _ := clusters[0].links(t, 1)
-	m.side(t, "left")
+	m.attachToSide(t, "left")
 	t.Logf("cut for 15 s: lag %d ms before it was healed, backlog shipped after %v", lag, awaitBacklog(t, clusters))
 	victim := m.procs[3]
 	if err := syscall.Kill(-victim.Process.Pid, syscall.SIGKILL); err != nil {
@@ -363,12 +363,12 @@ func TestTwoClustersKeepEachOtherUpToDate(t *testing.T) {
 	for _, x := range clusters {
 		t.Logf("cluster%d: %d writes acknowledged, %.0f a second, the longest took %d ms", x.number, x.acked.Load(), float64(x.acked.Load())/time.Since(began).Seconds(), x.slow.Load())
 	}
-	audit(t, clusters)
+	checkConverged(t, clusters)
 }
 
-// lag measures the replication lag for the duration last, by writing marker records to x and polling for them
+// measureLag measures the replication lag for the duration last, by writing marker records to x and polling for them
 // in the other cluster. It returns the percentiles as text.
-func (x *linkCluster) lag(t *testing.T, there *linkCluster, last time.Duration) string {
+func (x *linkCluster) measureLag(t *testing.T, there *linkCluster, last time.Duration) string {
 	t.Helper()
 	var all []time.Duration
 	for end := time.Now().Add(last); time.Now().Before(end); {

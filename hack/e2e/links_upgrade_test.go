@@ -17,7 +17,7 @@ import (
 // shipped while such a node is its master in either cluster, and must be shipped after the upgrade.
 func TestLinksDuringARollingUpgrade(t *testing.T) {
 	needsLong(t)
-	m, clusters := newLinked(t, releasedProgram(t, release.First, "node"))
+	m, clusters := startXDRClusters(t, releasedProgram(t, release.First, "node"))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("logs in %s", m.dir)
@@ -30,7 +30,7 @@ func TestLinksDuringARollingUpgrade(t *testing.T) {
 	}
 	wait(t, 5*time.Second)
 	for i, x := range clusters {
-		says := x.says(t, x.nodes[0], "links")
+		says := x.runCommand(t, x.nodes[0], "links")
 		t.Logf("cluster%d:\n%s", i+1, says)
 		for _, want := range []string{"has no XDR link", "1 nodes of the remote cluster are unreachable", "behind"} {
 			if !strings.Contains(says, want) {
@@ -46,18 +46,18 @@ func TestLinksDuringARollingUpgrade(t *testing.T) {
 		if err := old.Wait(); err != nil {
 			t.Errorf("the node of the earlier version did not leave in order: %v", err)
 		}
-		delete(x.earlier, x.nodes[1])
+		delete(x.oldBinaries, x.nodes[1])
 		x.start(t, x.nodes[1])
 	}
 	wait(t, 5*time.Second)
 	stop()
 	wg.Wait()
 	t.Logf("all nodes upgraded: current after %v", awaitCurrent(t, clusters))
-	audit(t, clusters)
+	checkConverged(t, clusters)
 }
 
-// says runs a headroom-node subcommand against a node and returns its output.
-func (x *linkCluster) says(t *testing.T, node int, command string) string {
+// runCommand runs a headroom-node subcommand against a node and returns its output.
+func (x *linkCluster) runCommand(t *testing.T, node int, command string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", x.m.name(node), program("node"), command,
 		"--addr", fmt.Sprintf("%s:%d", addrOf(node), port), "--credentials", x.dir("client"))

@@ -29,8 +29,8 @@ type machines struct {
 }
 
 const (
-	nodesOfSplit = 4
-	port         = 4300
+	splitTestNodes = 4
+	port           = 4300
 )
 
 // clientA returns the machine of the client on the side of machines 1 and 2. clientB returns the machine of
@@ -52,7 +52,7 @@ func newMachines(t *testing.T, nodes int, flags ...string) *machines {
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("needs ip (package iproute2)")
 	}
-	m := &machines{dir: scratch(t), tag: fmt.Sprintf("he%d", os.Getpid()), nodes: nodes, flags: flags}
+	m := &machines{dir: scratchDir(t), tag: fmt.Sprintf("he%d", os.Getpid()), nodes: nodes, flags: flags}
 	if out, err := exec.Command("ip", "netns", "add", m.tag+"-sw").CombinedOutput(); err != nil {
 		t.Skipf("this machine forbids network namespaces: %s", out)
 	}
@@ -64,7 +64,7 @@ func newMachines(t *testing.T, nodes int, flags ...string) *machines {
 	for n := 1; n <= m.clientB(); n++ {
 		m.ip(t, "netns", "add", m.name(n))
 		m.ip(t, "-n", m.name(n), "link", "add", "eth0", "type", "veth", "peer", "name", fmt.Sprintf("p%d", n), "netns", m.tag+"-sw")
-		m.plug(t, n, "left")
+		m.attach(t, n, "left")
 		m.ip(t, "-n", m.name(n), "addr", "add", addrOf(n)+"/24", "dev", "eth0")
 		m.ip(t, "-n", m.name(n), "link", "set", "lo", "up")
 		m.ip(t, "-n", m.name(n), "link", "set", "eth0", "up")
@@ -79,18 +79,18 @@ func (m *machines) ip(t *testing.T, args ...string) {
 	}
 }
 
-func (m *machines) plug(t *testing.T, n int, bridge string) {
+func (m *machines) attach(t *testing.T, n int, bridge string) {
 	t.Helper()
 	m.ip(t, "-n", m.tag+"-sw", "link", "set", fmt.Sprintf("p%d", n), "master", bridge, "up")
 }
 
-// side attaches machines 3 and higher, except clientA, to a bridge. The bridge "right" partitions the
+// attachToSide attaches machines 3 and higher, except clientA, to a bridge. The bridge "right" partitions the
 // network, and "left" heals it.
-func (m *machines) side(t *testing.T, bridge string) {
+func (m *machines) attachToSide(t *testing.T, bridge string) {
 	t.Helper()
 	for n := 3; n <= m.clientB(); n++ {
 		if n != m.clientA() {
-			m.plug(t, n, bridge)
+			m.attach(t, n, bridge)
 		}
 	}
 }
@@ -102,13 +102,13 @@ func (m *machines) heal(t *testing.T, late time.Duration) {
 	t.Helper()
 	way := func(what string) { m.ip(t, "-n", m.name(2), "route", what, "blackhole", addrOf(4)+"/32") }
 	if late == 0 {
-		m.side(t, "left")
+		m.attachToSide(t, "left")
 		return
 	}
 	firstSteps := func() int { return strings.Count(m.logs(), "[node4 node3 node1]") }
 	before := firstSteps() // the cluster may have passed through this view while it formed
 	way("add")
-	m.side(t, "left")
+	m.attachToSide(t, "left")
 	wait(t, late)
 	for deadline := time.Now().Add(settleLimit); firstSteps() == before; wait(t, 50*time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -207,7 +207,7 @@ func (m *machines) await(t *testing.T, limit time.Duration) {
 		if time.Since(began) > limit {
 			t.Fatalf("the nodes did not settle within %v: %s", limit, why)
 		}
-		if why = m.unsettled(t); why == "" {
+		if why = m.whyUnsettled(t); why == "" {
 			calm++
 		} else {
 			calm = 0
@@ -216,7 +216,7 @@ func (m *machines) await(t *testing.T, limit time.Duration) {
 	}
 }
 
-func (m *machines) unsettled(t *testing.T) string {
+func (m *machines) whyUnsettled(t *testing.T) string {
 	key := ""
 	for n := 1; n <= m.nodes; n++ {
 		s, err := m.status(t, n)

@@ -17,15 +17,15 @@ import (
 )
 
 var (
-	long     = flag.Bool("e2e", false, "run the long tests too")
-	parallel = flag.Int("at-once", runtime.NumCPU()+1, "with -e2e, the number of tests that run at once")
+	longTests = flag.Bool("e2e", false, "run the long tests too")
+	parallel  = flag.Int("at-once", runtime.NumCPU()+1, "with -e2e, the number of tests that run at once")
 
 	// TestMain sets the directories of the repository and of the programs.
 	sourceRoot, bin string
 )
 
-// longest are the tests that take minutes, longest first. make e2e prints the time of each test.
-var longest = []string{
+// longestTests are the tests that take minutes, longest first. make e2e prints the time of each test.
+var longestTests = []string{
 	"TestTheDemoSizesACluster",
 	"TestCommandsOfPagesRun",
 	"TestRandomKillsLoseNothing",
@@ -41,12 +41,12 @@ var longest = []string{
 
 func TestMain(m *testing.M) {
 	if script := os.Getenv(networkShell); script != "" {
-		fmt.Fprintln(os.Stderr, "e2e:", beShell(script)) // beShell returns only on error
+		fmt.Fprintln(os.Stderr, "e2e:", runAsNetworkShell(script)) // runAsNetworkShell returns only on error
 		os.Exit(1)
 	}
 	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: fixed, because the planner warns about old prices
 	flag.Parse()
-	*long = *long || *quiet
+	*longTests = *longTests || *accuracyFlag
 	code, err := runTests(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
@@ -76,13 +76,13 @@ func runTests(m *testing.M) (int, error) {
 	os.Setenv(programs.Env, bin) // for the isolated tests and the scripts of hack/netns
 
 	// Measurements need the machine to themselves, and the Kubernetes tests need its network.
-	if child || !*long || *quiet || *kubernetesImage != "" {
+	if child || !*longTests || *accuracyFlag || *kubernetesImage != "" {
 		return m.Run(), nil
 	}
 	if err := downloadReleaseModules(); err != nil {
 		return 1, err
 	}
-	totals, err := isolate.Run(os.Stdout, isolate.Config{Parallel: *parallel, First: longest, Verbose: testing.Verbose()})
+	totals, err := isolate.Run(os.Stdout, isolate.Config{Parallel: *parallel, First: longestTests, Verbose: testing.Verbose()})
 	if err == nil && totals == (isolate.Totals{}) {
 		err = errors.New("no test matches the selection")
 	}
@@ -123,7 +123,7 @@ func program(name string) string {
 // needsLong skips a long test unless -e2e is set.
 func needsLong(t *testing.T) {
 	t.Helper()
-	if !*long {
+	if !*longTests {
 		t.Skip("a long test: run make e2e, or go test ./hack/e2e -e2e")
 	}
 }

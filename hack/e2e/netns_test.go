@@ -14,13 +14,13 @@ func TestMachinesInNetworkNamespaces(t *testing.T) {
 }
 
 func TestAccuracyOfAKneeOnASlowLink(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	runNetnsScript(t, "slow-link")
 }
 
 // runNetnsScript runs a script of hack/netns, which prints the reason if it skips itself.
 func runNetnsScript(t *testing.T, name string) {
-	out, code := command(t, 10*time.Minute, "../netns/"+name+".sh")
+	out, code := runCommand(t, 10*time.Minute, "../netns/"+name+".sh")
 	switch {
 	case code != 0:
 		t.Errorf("exit code %d:\n%s", code, out)

@@ -26,7 +26,7 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 			if err != nil {
 				t.Skip(name + " is not installed")
 			}
-			dir, addr := scratch(t), freeAddr(t)
+			dir, addr := scratchDir(t), freeAddr(t)
 			server := exec.Command(path, args(addr[strings.LastIndexByte(addr, ':')+1:])...)
 			server.Dir = dir
 			if err := server.Start(); err != nil {
@@ -40,7 +40,7 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 				}
 				wait(t, 100*time.Millisecond)
 			}
-			observed(t, dir, scheme+"://"+addr)
+			checkObserved(t, dir, scheme+"://"+addr)
 		})
 	}
 	f("redis", "redis-server", func(port string) []string { return []string{"--bind", "127.0.0.1", "--port", port, "--save", ""} })
@@ -51,7 +51,7 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 		c, err := testbed.Start(t.Context(), testbed.Config{
 			Nodes:     1,
 			Binary:    program("node"),
-			Dir:       scratch(t),
+			Dir:       scratchDir(t),
 			Namespace: namespace,
 			Flags:     flags,
 		})
@@ -63,18 +63,18 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 	}
 	t.Run("quic", func(t *testing.T) {
 		c := node(t, "", nil)
-		observed(t, scratch(t), "quic://"+c.Addrs()[0], "--credentials", filepath.Join(c.Credentials(), "client"))
+		checkObserved(t, scratchDir(t), "quic://"+c.Addrs()[0], "--credentials", filepath.Join(c.Credentials(), "client"))
 	})
 	t.Run("aerospike", func(t *testing.T) {
 		addr := freeAddr(t)
 		node(t, "shop", map[string]string{"client-protocol": addr})
-		observed(t, scratch(t), "aerospike://"+addr+"/shop")
+		checkObserved(t, scratchDir(t), "aerospike://"+addr+"/shop")
 	})
 }
 
-// observed loads a target with 30,000 records and 2,000 operations per second, and checks that observe
+// checkObserved loads a target with 30,000 records and 2,000 operations per second, and checks that observe
 // reports this workload.
-func observed(t *testing.T, dir, target string, login ...string) {
+func checkObserved(t *testing.T, dir, target string, login ...string) {
 	t.Helper()
 	const records, bytes, rate, writes = 30_000, 500.0, 2000.0, 0.3
 	metrics := freeAddr(t)
@@ -94,7 +94,7 @@ func observed(t *testing.T, dir, target string, login ...string) {
 		return nil
 	})
 	file := filepath.Join(dir, "needs.yaml")
-	if out, code := command(t, time.Minute, program("planner"), append([]string{"observe", target, "--watch", "8s", "-o", file}, login...)...); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("planner"), append([]string{"observe", target, "--watch", "8s", "-o", file}, login...)...); code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}
 	r, err := requirements.Load(file)
@@ -119,7 +119,7 @@ func observed(t *testing.T, dir, target string, login ...string) {
 	if math.Abs(n.Reads.P50/(rate*(1-writes))-1) > 0.05 || math.Abs(n.Writes.P50/(rate*writes)-1) > 0.05 {
 		missedTarget(t, "%v reads and %v writes a second, want %v and %v within 5 %%", n.Reads, n.Writes, rate*(1-writes), rate*writes)
 	}
-	if out, code := command(t, time.Minute, program("planner"), "plan", file, "--set", "today.type=i4i.xlarge", "--set", "catalog.types=i4i.*"); code != 0 || !strings.Contains(out, "Today: ") {
+	if out, code := runCommand(t, time.Minute, program("planner"), "plan", file, "--set", "today.type=i4i.xlarge", "--set", "catalog.types=i4i.*"); code != 0 || !strings.Contains(out, "Today: ") {
 		t.Errorf("plan: exit code %d\n%s", code, out)
 	}
 }

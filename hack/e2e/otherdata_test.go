@@ -22,8 +22,8 @@ import (
 	"headroom/workloads"
 )
 
-// occupied is a running server with little memory that holds a user's data.
-type occupied struct {
+// occupiedServer is a running server with little memory that holds a user's data.
+type occupiedServer struct {
 	flags   []string                 // flags that select the server as the target
 	scans   bool                     // whether it supports the scans of ycsb-e
 	dump    func() map[string]string // returns all of its data
@@ -34,8 +34,8 @@ const userRecords = 500
 
 func userValue(i int) string { return fmt.Sprintf("user value %0200d", i) }
 
-// lookalikes are user keys that resemble the generator's keys.
-var lookalikes = []string{"7", "headroom", "headroom:", "headroom:config", "headroom:007", "headroom:7:x", "headroom2:7"}
+// lookalikeKeys are user keys that resemble the generator's keys.
+var lookalikeKeys = []string{"7", "headroom", "headroom:", "headroom:config", "headroom:007", "headroom:7:x", "headroom2:7"}
 
 // startOwnServer starts an installed server on a free port and returns its address.
 func startOwnServer(t *testing.T, name string, args ...string) string {
@@ -46,7 +46,7 @@ func startOwnServer(t *testing.T, name string, args ...string) string {
 	addr := freeAddr(t)
 	_, port, _ := net.SplitHostPort(addr)
 	server := exec.Command(path, append(args, port)...)
-	server.Dir = scratch(t)
+	server.Dir = scratchDir(t)
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func startOwnServer(t *testing.T, name string, args ...string) string {
 	return addr
 }
 
-func occupiedRedis(t *testing.T) occupied {
+func occupiedRedis(t *testing.T) occupiedServer {
 	addr := startOwnServer(t, "redis-server", "--bind", "127.0.0.1", "--save", "", "--maxmemory", "16mb", "--maxmemory-policy", "allkeys-lru", "--port")
 	consoles, err := redis.Consoles(t.Context(), &target.Spec{Scheme: "redis", Addrs: []string{addr}})
 	if err != nil {
@@ -78,10 +78,10 @@ func occupiedRedis(t *testing.T) occupied {
 	for i := range userRecords {
 		do("SET", fmt.Sprint("user:", i), userValue(i))
 	}
-	for _, key := range lookalikes {
+	for _, key := range lookalikeKeys {
 		do("SET", key, "1")
 	}
-	return occupied{flags: []string{"--target", "redis://" + addr}, collide: func() { do("DEL", "headroom:7"); do("HSET", "headroom:7", "name", "Ada") },
+	return occupiedServer{flags: []string{"--target", "redis://" + addr}, collide: func() { do("DEL", "headroom:7"); do("HSET", "headroom:7", "name", "Ada") },
 		dump: func() map[string]string {
 			all := map[string]string{}
 			for _, key := range do("KEYS", "*").Words() {
@@ -91,7 +91,7 @@ func occupiedRedis(t *testing.T) occupied {
 		}}
 }
 
-func occupiedMemcached(t *testing.T) occupied {
+func occupiedMemcached(t *testing.T) occupiedServer {
 	addr := startOwnServer(t, "memcached", "-u", "nobody", "-l", "127.0.0.1", "-U", "0", "-m", "32", "-p")
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -117,10 +117,10 @@ func occupiedMemcached(t *testing.T) occupied {
 	for i := range userRecords {
 		set(fmt.Sprint("user:", i), strings.Repeat(userValue(i), 5)[:1000]) // in the slab class of the generator's values
 	}
-	for _, key := range lookalikes {
+	for _, key := range lookalikeKeys {
 		set(key, "1")
 	}
-	return occupied{flags: []string{"--target", "memcached://" + addr}, collide: func() { set("headroom:7", "Ada") },
+	return occupiedServer{flags: []string{"--target", "memcached://" + addr}, collide: func() { set("headroom:7", "Ada") },
 		dump: func() map[string]string {
 			_, items, _ := strings.Cut(do("stats", "END"), "STAT curr_items ")
 			all := map[string]string{"number of items": strings.Fields(items)[0]}
@@ -132,9 +132,9 @@ func occupiedMemcached(t *testing.T) occupied {
 }
 
 // occupiedNode starts a Headroom node that is reached natively or by the Aerospike protocol.
-func occupiedNode(t *testing.T, aerospike bool) occupied {
+func occupiedNode(t *testing.T, aerospike bool) occupiedServer {
 	gateway := freeAddr(t)
-	cluster, err := testbed.Start(t.Context(), testbed.Config{Nodes: 1, Binary: program("node"), Dir: scratch(t),
+	cluster, err := testbed.Start(t.Context(), testbed.Config{Nodes: 1, Binary: program("node"), Dir: scratchDir(t),
 		Flags: map[string]string{"client-protocol": gateway, "memory-limit": "16MiB"}})
 	if err != nil {
 		t.Fatal(err)
@@ -151,7 +151,7 @@ func occupiedNode(t *testing.T, aerospike bool) occupied {
 		put([]string{"", "users", "shard0"}[i%3], record.Int(int64(i/3)), userValue(i))
 	}
 	put("headroom", record.String("7"), "1")
-	s := occupied{flags: []string{"--target", cluster.Addrs()[0], "--credentials", cluster.Credentials()}, scans: true,
+	s := occupiedServer{flags: []string{"--target", cluster.Addrs()[0], "--credentials", cluster.Credentials()}, scans: true,
 		collide: func() { put("headroom", record.Int(7), "Ada") },
 		dump: func() map[string]string {
 			all := map[string]string{}
@@ -171,11 +171,11 @@ func occupiedNode(t *testing.T, aerospike bool) occupied {
 }
 
 // onOccupiedServers runs test against each kind of server.
-func onOccupiedServers(t *testing.T, test func(*testing.T, occupied)) {
+func onOccupiedServers(t *testing.T, test func(*testing.T, occupiedServer)) {
 	needsLong(t)
-	for name, start := range map[string]func(*testing.T) occupied{"redis": occupiedRedis, "memcached": occupiedMemcached,
-		"headroom":  func(t *testing.T) occupied { return occupiedNode(t, false) },
-		"aerospike": func(t *testing.T) occupied { return occupiedNode(t, true) }} {
+	for name, start := range map[string]func(*testing.T) occupiedServer{"redis": occupiedRedis, "memcached": occupiedMemcached,
+		"headroom":  func(t *testing.T) occupiedServer { return occupiedNode(t, false) },
+		"aerospike": func(t *testing.T) occupiedServer { return occupiedNode(t, true) }} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, start(t))
@@ -186,16 +186,16 @@ func onOccupiedServers(t *testing.T, test func(*testing.T, occupied)) {
 // loadgen runs a headroom-loadgen command line against the server. It checks that the output contains want,
 // and that the command fails if and only if fails is set. Exit code 3 counts as success, because a busy
 // machine may limit the generator.
-func (s *occupied) loadgen(t *testing.T, fails bool, want, line string) {
+func (s *occupiedServer) loadgen(t *testing.T, fails bool, want, line string) {
 	t.Helper()
-	out, code := command(t, 3*time.Minute, program("loadgen"), append(strings.Fields(line), s.flags...)...)
+	out, code := runCommand(t, 3*time.Minute, program("loadgen"), append(strings.Fields(line), s.flags...)...)
 	if (code != 0 && code != 3) != fails || !strings.Contains(out, want) {
 		t.Fatalf("%s: exit code %d, want %q in:\n%s", line, code, want, out)
 	}
 }
 
-// holds checks that the server holds exactly the given data.
-func (s *occupied) holds(t *testing.T, want map[string]string) {
+// checkHolds checks that the server holds exactly the given data.
+func (s *occupiedServer) checkHolds(t *testing.T, want map[string]string) {
 	t.Helper()
 	if got := s.dump(); !maps.Equal(got, want) || len(want) < userRecords {
 		n := len(got)
@@ -205,31 +205,31 @@ func (s *occupied) holds(t *testing.T, want map[string]string) {
 	}
 }
 
-const briefly = " --rate 300/s --warmup 0s --duration 1s --deadline 20s --replace --out "
+const shortRunFlags = " --rate 300/s --warmup 0s --duration 1s --deadline 20s --replace --out "
 
 func TestEveryWorkloadAndCleanLeaveTheOriginalData(t *testing.T) {
-	onOccupiedServers(t, func(t *testing.T, s occupied) {
-		original, dir := s.dump(), filepath.Join(scratch(t), "run")
+	onOccupiedServers(t, func(t *testing.T, s occupiedServer) {
+		original, dir := s.dump(), filepath.Join(scratchDir(t), "run")
 		for _, name := range workloads.Names() {
 			if name == "ycsb-e" && !s.scans {
 				continue
 			}
-			s.loadgen(t, false, "remove them with: headroom-loadgen clean --target", "run "+name+" --set records=300"+briefly+dir)
+			s.loadgen(t, false, "remove them with: headroom-loadgen clean --target", "run "+name+" --set records=300"+shortRunFlags+dir)
 			run, err := result.Open(dir)
 			if err != nil {
 				t.Fatal(err)
 			}
-			clean(t, run.Summary.Audit)
+			checkAuditClean(t, run.Summary.Audit)
 		}
-		recomputed(t, dir)
+		checkRecomputable(t, dir)
 		s.loadgen(t, false, "removed", "clean")
-		s.holds(t, original)
+		s.checkHolds(t, original)
 	})
 }
 
 func TestLoadIsReusedAndOtherDataUnderItsKeysIsKept(t *testing.T) {
-	onOccupiedServers(t, func(t *testing.T, s occupied) {
-		run := "run ycsb-a --no-load --set records=300" + briefly + filepath.Join(scratch(t), "run")
+	onOccupiedServers(t, func(t *testing.T, s occupiedServer) {
+		run := "run ycsb-a --no-load --set records=300" + shortRunFlags + filepath.Join(scratchDir(t), "run")
 		s.loadgen(t, true, "holds no data set", run)
 		s.loadgen(t, false, "300 were written", "load ycsb-c --set records=300")
 		s.loadgen(t, false, "; 0 were written", "load ycsb-c --set records=300")
@@ -243,20 +243,20 @@ func TestLoadIsReusedAndOtherDataUnderItsKeysIsKept(t *testing.T) {
 		s.loadgen(t, false, "300 were written", "load ycsb-c --set records=900 --key-space other --shard 1/3")
 		s.loadgen(t, false, "kept 1 keys", "clean ycsb-c --set records=300")
 		s.loadgen(t, false, "shard1", "clean ycsb-c --set records=300 --key-space other")
-		s.holds(t, original)
+		s.checkHolds(t, original)
 	})
 }
 
 func TestALoadThatWouldFillTheServerIsRefusedOrStopped(t *testing.T) {
-	onOccupiedServers(t, func(t *testing.T, s occupied) {
-		original, out := s.dump(), " --out "+filepath.Join(scratch(t), "run")
-		s.loadgen(t, true, "--ignore-capacity", "run ycsb-c --set records=50k"+briefly+filepath.Join(scratch(t), "run"))
-		s.holds(t, original)
+	onOccupiedServers(t, func(t *testing.T, s occupiedServer) {
+		original, out := s.dump(), " --out "+filepath.Join(scratchDir(t), "run")
+		s.loadgen(t, true, "--ignore-capacity", "run ycsb-c --set records=50k"+shortRunFlags+filepath.Join(scratchDir(t), "run"))
+		s.checkHolds(t, original)
 		s.loadgen(t, true, "refusing to write", "run ycsb-d --set records=100 --rate 10k/s --duration 10m"+out)
 		// A closed loop has no fixed rate, so its number of inserts cannot be predicted.
 		s.loadgen(t, true, "stopped to protect", "run ycsb-d --set records=10 --set value-size=32KiB --set mix=touch:99.5,insert:0.5 --closed 16 --think 1ms "+
 			"--warmup 0s --duration 150s --deadline 20s"+out)
 		s.loadgen(t, false, "removed", "clean")
-		s.holds(t, original)
+		s.checkHolds(t, original)
 	})
 }

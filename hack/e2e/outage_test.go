@@ -31,7 +31,7 @@ func startStore(t *testing.T, scheme, addr string, more ...string) int {
 		t.Skip(args[0] + " is not installed")
 	}
 	server := exec.Command(args[0], append(args[1:], more...)...)
-	server.Dir = scratch(t)
+	server.Dir = scratchDir(t)
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -49,8 +49,8 @@ func startStore(t *testing.T, scheme, addr string, more ...string) int {
 // loadWithFault runs for 10 s, with a shell command at 3 s, and verifies the run folder.
 func loadWithFault(t *testing.T, target, fault string, more ...string) *result.Run {
 	t.Helper()
-	dir := filepath.Join(scratch(t), "run")
-	out, code := command(t, 3*time.Minute, program("loadgen"), append([]string{"run", "ycsb-a", "--target", target, "--set", "records=500", "--rate", "300/s",
+	dir := filepath.Join(scratchDir(t), "run")
+	out, code := runCommand(t, 3*time.Minute, program("loadgen"), append([]string{"run", "ycsb-a", "--target", target, "--set", "records=500", "--rate", "300/s",
 		"--warmup", "1s", "--duration", "10s", "--read-back", "0s", "--fault", "exec " + fault + " @3s", "--out", dir}, more...)...)
 	t.Log(out)
 	checkExitCode(t, code, dir, generatorLimited)
@@ -58,8 +58,8 @@ func loadWithFault(t *testing.T, target, fault string, more ...string) *result.R
 	if err != nil || run.Summary.Outages == nil || len(run.Summary.Outages.List) == 0 || !strings.Contains(out, "outage at") {
 		t.Fatalf("no outage was detected: %v", err)
 	}
-	recomputed(t, dir)
-	summary, _ := command(t, time.Minute, program("reports"), "summary", dir)
+	checkRecomputable(t, dir)
+	summary, _ := runCommand(t, time.Minute, program("reports"), "summary", dir)
 	if t.Log(summary); !strings.Contains(summary, "outage from") {
 		t.Error("the summary names no outage")
 	}
@@ -169,12 +169,12 @@ func TestAKilledRedisClusterMasterIsAnOutage(t *testing.T) {
 		addrs, pid = append(addrs, addr), startStore(t, "redis", addr, "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-node-timeout", "2000",
 			"--cluster-require-full-coverage", "no")
 	}
-	if out, code := command(t, time.Minute, "redis-cli", append([]string{"--cluster-yes", "--cluster", "create"}, addrs...)...); code != 0 {
+	if out, code := runCommand(t, time.Minute, "redis-cli", append([]string{"--cluster-yes", "--cluster", "create"}, addrs...)...); code != 0 {
 		t.Fatal(out)
 	}
 	for _, addr := range addrs {
 		poll(t, "the cluster is up", func() error {
-			if out, _ := command(t, time.Minute, "redis-cli", "-u", "redis://"+addr, "cluster", "info"); !strings.Contains(out, "cluster_state:ok") {
+			if out, _ := runCommand(t, time.Minute, "redis-cli", "-u", "redis://"+addr, "cluster", "info"); !strings.Contains(out, "cluster_state:ok") {
 				return fmt.Errorf("%s", out)
 			}
 			return nil
@@ -189,7 +189,7 @@ func TestAKilledRedisClusterMasterIsAnOutage(t *testing.T) {
 
 func TestAKilledNodeOfARemoteClusterIsAnOutage(t *testing.T) {
 	needsLong(t)
-	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratch(t)})
+	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratchDir(t)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,8 +28,8 @@ func sampleRun(t *testing.T) string {
 	return dir
 }
 
-// report makes a page by the command a user has.
-func report(t *testing.T, args ...string) string {
+// renderReport makes a page by the command a user has.
+func renderReport(t *testing.T, args ...string) string {
 	t.Helper()
 	page := filepath.Join(t.TempDir(), "r.html")
 	out, err := exec.Command(filepath.Join(bin, "headroom-reports"), append(args, "-o", page)...).CombinedOutput()
@@ -71,10 +71,10 @@ func rawPercentile(t *testing.T, dir string, from, to int) float64 {
 	return ns
 }
 
-// chosen is the stretch and the p99 that the page shows.
-type chosen struct{ Choice, P99 string }
+// shownSelection is the stretch and the p99 that the page shows.
+type shownSelection struct{ Choice, P99 string }
 
-const readChosen = `(async () => { const c = document.querySelector(".chooser"); for (let i = 0; i < 2000; i++) {
+const readSelectionScript = `(async () => { const c = document.querySelector(".chooser"); for (let i = 0; i < 2000; i++) {
   const cell = c.querySelector("td[data-label=p99]");
   if (!c.hidden && cell && cell.textContent !== %q)
     return {Choice: c.querySelector(".choice").textContent, P99: cell.textContent};
@@ -83,7 +83,7 @@ const readChosen = `(async () => { const c = document.querySelector(".chooser");
 func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
 	needsLong(t)
 	dir := sampleRun(t)
-	page := report(t, "html", dir)
+	page := renderReport(t, "html", dir)
 	b := openTab(t, 1200)
 	for _, width := range []int{1200, 390} {
 		b.resize(t, width)
@@ -101,7 +101,7 @@ func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
 				chromedp.MouseEvent("mouseMoved", (from+to)/2, y, chromedp.ButtonLeft),
 				chromedp.MouseEvent("mouseMoved", to, y, chromedp.ButtonLeft),
 				chromedp.MouseEvent("mouseReleased", to, y, chromedp.ButtonLeft, chromedp.ClickCount(1)))
-			got := eval[chosen](t, b, fmt.Sprintf(readChosen, last))
+			got := eval[shownSelection](t, b, fmt.Sprintf(readSelectionScript, last))
 			want := display.Micros(rawPercentile(t, dir, w[0], w[1]) / 1e3)
 			if !strings.Contains(got.Choice, fmt.Sprintf("from %d s to %d s", w[0], w[1])) || got.P99 != want {
 				t.Errorf("width %d: the page shows %q with p99 %s, the raw files give %s for %d to %d s", width, got.Choice, got.P99, want, w[0], w[1])
@@ -113,17 +113,17 @@ func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
 			t.Fatalf("the second of the kill has a finite p99 of %g ns: nothing is tested", ns)
 		}
 		eval[int](t, b, "headroom.choose(10.2, 10.8), 1")
-		infinite := eval[chosen](t, b, fmt.Sprintf(readChosen, last))
+		infinite := eval[shownSelection](t, b, fmt.Sprintf(readSelectionScript, last))
 		if infinite.P99 != "∞" {
 			t.Errorf("the second of the kill shows %q, want ∞", infinite.P99)
 		}
-		b.clean(t, page)
+		b.checkNoErrors(t, page)
 	}
 }
 
 func TestSeriesAreSwitchedOffAndValuesShown(t *testing.T) {
 	needsLong(t)
-	page := report(t, "html", sampleRun(t))
+	page := renderReport(t, "html", sampleRun(t))
 	b := openTab(t, 1200)
 	b.navigate(t, page)
 	const toggle = `(() => { const f = document.getElementById("plot-latency"); f.querySelectorAll("button.series")[1].click();
@@ -139,7 +139,7 @@ func TestSeriesAreSwitchedOffAndValuesShown(t *testing.T) {
 	if !strings.Contains(text, "second ") || !strings.Contains(text, "ms") {
 		t.Errorf("a pointer in the middle of the figure shows %q", text)
 	}
-	b.clean(t, page)
+	b.checkNoErrors(t, page)
 }
 
 // kneeFolder writes the result of a rate search with synthetic probes, and returns its directory.
@@ -175,8 +175,8 @@ func kneeFolder(t *testing.T) string {
 func TestPagesAreWholeWithoutScriptsAndWiderThanNoScreen(t *testing.T) {
 	needsLong(t)
 	dir := sampleRun(t)
-	pages := map[string]string{"run": report(t, "html", dir), "compare": report(t, "compare", dir, dir), "trend": report(t, "trend", dir, dir, dir),
-		"knee": report(t, "html", kneeFolder(t)), "plan": report(t, "html", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))}
+	pages := map[string]string{"run": renderReport(t, "html", dir), "compare": renderReport(t, "compare", dir, dir), "trend": renderReport(t, "trend", dir, dir, dir),
+		"knee": renderReport(t, "html", kneeFolder(t)), "plan": renderReport(t, "html", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))}
 	b := openTab(t, 1200)
 	if _, err := chromedp.Call(b.ctx, emulation.SetScriptExecutionDisabled,
 		emulation.SetScriptExecutionDisabledParams{Value: true}); err != nil {
@@ -193,21 +193,21 @@ func TestPagesAreWholeWithoutScriptsAndWiderThanNoScreen(t *testing.T) {
 			if r.Overflow > 0 || r.Figures < 2 || r.Tables < 1 {
 				t.Errorf("%s at %d: %g pixels wider than the screen, %g figures, %g tables", name, width, r.Overflow, r.Figures, r.Tables)
 			}
-			b.clean(t, page)
+			b.checkNoErrors(t, page)
 		}
 	}
 }
 
 func TestTheCapacitySummaryFitsOneScreenAndOnePrintedPage(t *testing.T) {
 	needsLong(t)
-	page := report(t, "html", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))
+	page := renderReport(t, "html", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))
 	b := openTab(t, 1280)
 	b.navigate(t, page)
 	const visible = `[...document.querySelectorAll(".figures dt, figure")].filter(e => e.getBoundingClientRect().bottom <= innerHeight).map(e => e.id || e.textContent).join(", ")`
 	if got, want := eval[string](t, b, visible), "Servers, Cost per month, Survives the loss of, Confidence, Verification, plot-options, plot-utilization"; got != want {
 		t.Errorf("the first screen has %q, want %q", got, want)
 	}
-	b.clean(t, page)
+	b.checkNoErrors(t, page)
 	wantOnePrintedPage(t, b)
 }
 

@@ -12,10 +12,10 @@ import (
 // TestTheNodeTakesWhatAPlanConfigures checks that the node accepts the configuration that the planner
 // generates for each of its examples, once the device placeholder is filled in.
 func TestTheNodeTakesWhatAPlanConfigures(t *testing.T) {
-	dir := scratch(t)
+	dir := scratchDir(t)
 	placeholder := regexp.MustCompile(`(?m)^(\s+)device: DEVICE .*$`)
 	for _, example := range []string{"local", "sessions", "profiles", "fraud", "every-key"} {
-		out, code := command(t, time.Minute, program("planner"), "plan", example, "--json", "--set", "draws=100", "--set", "catalog.types=i4i.*")
+		out, code := runCommand(t, time.Minute, program("planner"), "plan", example, "--json", "--set", "draws=100", "--set", "catalog.types=i4i.*")
 		var plan struct {
 			Config string `json:"node_config"`
 		}
@@ -27,7 +27,7 @@ func TestTheNodeTakesWhatAPlanConfigures(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if out, code := command(t, time.Minute, program("node"), "check", "--config", file); code != 0 {
+		if out, code := runCommand(t, time.Minute, program("node"), "check", "--config", file); code != 0 {
 			t.Errorf("%s: exit code %d: %s\n%s", example, code, out, text)
 		}
 	}

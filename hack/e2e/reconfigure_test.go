@@ -52,7 +52,7 @@ func TestNamespacesChangeByRollingRestart(t *testing.T) {
 
 func changeNamespaces(t *testing.T, clients release.Commit) {
 	old, current := releasedProgram(t, clients, "node"), program("node")
-	regions := newRegions(t, current, scratch(t), [2]int{3, 2})
+	regions := newRegions(t, current, scratchDir(t), [2]int{3, 2})
 	a, b := regions[0], regions[1]
 	var gateway string
 	for _, r := range []*region{b, a} {
@@ -64,7 +64,7 @@ func changeNamespaces(t *testing.T, clients release.Commit) {
 		r.awaitSettled(t)
 	}
 	a.await(t, 0, nil, "roster", "set", "--nodes", "all")
-	a.must(t, current, "put", "1", "v=1", "--namespace", "cache")
+	a.mustRun(t, current, "put", "1", "v=1", "--namespace", "cache")
 	connected := a.dial(t, "orders")
 	writers := []*modelWriter{
 		startCounters(t, a, "orders", "of-1"), startCounters(t, b, "orders", "of-2"), startCounters(t, a, "bank", "of-1"),
@@ -115,7 +115,7 @@ func startAerospikeWriter(t *testing.T, addr, namespace string) *modelWriter {
 	}
 	t.Cleanup(c.Close)
 	p := as.NewWritePolicy(0, 0)
-	p.SendKey, p.TotalTimeout, p.MaxRetries, p.SleepBetweenRetries = true, patience, 100, 100*time.Millisecond
+	p.SendKey, p.TotalTimeout, p.MaxRetries, p.SleepBetweenRetries = true, generousDeadline, 100, 100*time.Millisecond
 	w := &modelWriter{namespace: namespace, set: "aerospike"}
 	w.run(t, func() error {
 		n := int64(w.operations)
@@ -133,26 +133,26 @@ func startAerospikeWriter(t *testing.T, addr, namespace string) *modelWriter {
 // region, its XDR destination, stays down.
 func twoNodes(t *testing.T, path string) *region {
 	t.Helper()
-	r := newRegions(t, path, scratch(t), [2]int{1, 2})[1]
+	r := newRegions(t, path, scratchDir(t), [2]int{1, 2})[1]
 	r.start(t, 0, path)
 	r.start(t, 1, path)
 	r.awaitSettled(t)
-	r.must(t, path, "put", "1", "balance=100", "--namespace", "orders")
+	r.mustRun(t, path, "put", "1", "balance=100", "--namespace", "orders")
 	return r
 }
 
-// saying returns a predicate that reports whether an output contains text.
-func saying(text string) func(string) bool {
+// outputContains returns a predicate that reports whether an output contains text.
+func outputContains(text string) func(string) bool {
 	return func(out string) bool { return strings.Contains(out, text) }
 }
 
-// refusesToJoin runs node n, which must exit with an error that contains why.
-func (r *region) refusesToJoin(t *testing.T, n int, why string) {
+// checkJoinRejected runs node n, which must exit with an error that contains why.
+func (r *region) checkJoinRejected(t *testing.T, n int, why string) {
 	t.Helper()
 	r.start(t, n, program("node"))
 	cmd := r.procs[n]
 	r.procs[n] = nil
-	hung := time.AfterFunc(patience, func() { cmd.Process.Kill() })
+	hung := time.AfterFunc(generousDeadline, func() { cmd.Process.Kill() })
 	defer hung.Stop()
 	cmd.Wait()
 	log, _ := os.ReadFile(filepath.Join(r.dir, fmt.Sprintf("node%d.log", n+1)))
@@ -168,8 +168,8 @@ func TestNamespacesDoNotChangeBesideAnOlderRelease(t *testing.T) {
 	r := twoNodes(t, old)
 	r.stop(t, 0)
 	r.edit(t, 0, namespacesKey, withArchive)
-	r.refusesToJoin(t, 0, "upgrade all nodes before adding or removing a namespace")
-	r.await(t, 1, saying(`"balance":100`), "get", "1", "--namespace", "orders")
+	r.checkJoinRejected(t, 0, "upgrade all nodes before adding or removing a namespace")
+	r.await(t, 1, outputContains(`"balance":100`), "get", "1", "--namespace", "orders")
 
 	// Now the reverse case: the older node restarts, and the running node rejects it.
 	r.stop(t, 1)
@@ -178,36 +178,36 @@ func TestNamespacesDoNotChangeBesideAnOlderRelease(t *testing.T) {
 	r.awaitSettled(t)
 	r.stop(t, 1)
 	r.start(t, 1, old)
-	r.await(t, 0, saying("node2, of an older release"), "status")
+	r.await(t, 0, outputContains("node2, of an older release"), "status")
 	r.await(t, 0, nil, "put", "1", "balance=0", "--namespace", "orders")
 	r.stop(t, 1)
 	r.start(t, 1, current)
 	r.awaitSettled(t)
-	r.await(t, 1, saying(`"balance":0`), "get", "1", "--namespace", "orders")
+	r.await(t, 1, outputContains(`"balance":0`), "get", "1", "--namespace", "orders")
 }
 
 func TestANodeWithConflictingSettingsRefusesToJoin(t *testing.T) {
 	r := twoNodes(t, program("node"))
 	r.stop(t, 1)
 	r.edit(t, 1, "{name: orders, device: orders2.dev, device-size: 16MiB, write-block-size: 128KiB}", "{name: orders, consistency: strong}", ", namespaces: [orders]", "", "data2", "other2")
-	r.refusesToJoin(t, 1, `namespace "orders" has consistency strong here and available on node1`)
-	r.await(t, 0, saying(`"balance":100`), "get", "1", "--namespace", "orders")
+	r.checkJoinRejected(t, 1, `namespace "orders" has consistency strong here and available on node1`)
+	r.await(t, 0, outputContains(`"balance":100`), "get", "1", "--namespace", "orders")
 }
 
 func TestTheFirstNodeBackWaitsForTheLastOneOut(t *testing.T) {
 	node := program("node")
 	r := twoNodes(t, node)
 	r.stop(t, 1)
-	r.must(t, node, "put", "1", "balance=0", "--namespace", "orders")
+	r.mustRun(t, node, "put", "1", "balance=0", "--namespace", "orders")
 	r.stop(t, 0)
 	r.start(t, 1, node)
-	r.await(t, 1, saying("node1 may have newer records"), "status")
-	if out, code := command(t, redundant, node, append([]string{"get", "1", "--namespace", "orders"}, append(r.flags(1), "--timeout", "2s")...)...); code == 0 {
+	r.await(t, 1, outputContains("node1 may have newer records"), "status")
+	if out, code := runCommand(t, redundancyTimeout, node, append([]string{"get", "1", "--namespace", "orders"}, append(r.flags(1), "--timeout", "2s")...)...); code == 0 {
 		t.Errorf("node 2 serves what it had handed over: %s", out)
 	}
 	r.await(t, 1, nil, "revive", "--namespace", "orders")
-	r.await(t, 1, saying(`"balance":100`), "get", "1", "--namespace", "orders")
+	r.await(t, 1, outputContains(`"balance":100`), "get", "1", "--namespace", "orders")
 	r.start(t, 0, node) // the node returns after all, and the later write wins
 	r.awaitSettled(t)
-	r.await(t, 1, saying(`"balance":0`), "get", "1", "--namespace", "orders")
+	r.await(t, 1, outputContains(`"balance":0`), "get", "1", "--namespace", "orders")
 }

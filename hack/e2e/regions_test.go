@@ -25,9 +25,9 @@ type region struct {
 	procs  []*exec.Cmd // nil: the node is stopped
 }
 
-// regionLimit only guards against a hang. A restart takes seconds, but rebalancing yields to other work, so
+// regionTimeout only guards against a hang. A restart takes seconds, but rebalancing yields to other work, so
 // it can take minutes on a busy machine.
-const regionLimit = 5 * time.Minute
+const regionTimeout = 5 * time.Minute
 
 // regionNamespaces holds the namespace configuration of each region, with # as a placeholder for the node
 // number. Region 2 has fewer namespaces, so "orders" has a different position in the two lists.
@@ -49,11 +49,11 @@ func newRegions(t *testing.T, tool, dir string, nodes [2]int) (regions [2]*regio
 		if err := os.MkdirAll(r.dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		r.certs(t, tool, "init")
-		r.certs(t, tool, "client", "--name", "e2e", "--out", "client")
-		r.certs(t, tool, "link", "--cluster-number", fmt.Sprint(2-i), "--out", "link")
+		r.runCerts(t, tool, "init")
+		r.runCerts(t, tool, "client", "--name", "e2e", "--out", "client")
+		r.runCerts(t, tool, "link", "--cluster-number", fmt.Sprint(2-i), "--out", "link")
 		for n := range nodes[i] {
-			r.certs(t, tool, "node", "--node-id", fmt.Sprint(n+1), "--out", fmt.Sprintf("certs%d", n+1))
+			r.runCerts(t, tool, "node", "--node-id", fmt.Sprint(n+1), "--out", fmt.Sprintf("certs%d", n+1))
 			r.addrs = append(r.addrs, freeAddr(t))
 		}
 		t.Cleanup(r.kill)
@@ -66,7 +66,7 @@ func newRegions(t *testing.T, tool, dir string, nodes [2]int) (regions [2]*regio
 	return regions
 }
 
-func (r *region) certs(t *testing.T, tool string, args ...string) {
+func (r *region) runCerts(t *testing.T, tool string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(tool, append([]string{"certs"}, args...)...)
 	cmd.Dir = r.dir
@@ -120,7 +120,7 @@ func (r *region) stop(t *testing.T, n int) {
 	t.Helper()
 	cmd := r.procs[n]
 	r.procs[n] = nil
-	hung := time.AfterFunc(regionLimit, func() { cmd.Process.Kill() })
+	hung := time.AfterFunc(regionTimeout, func() { cmd.Process.Kill() })
 	defer hung.Stop()
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Error(err)
@@ -142,13 +142,13 @@ func (r *region) kill() {
 
 // flags returns the flags with which a command reaches node n.
 func (r *region) flags(n int) []string {
-	return []string{"--addr", r.addrs[n], "--credentials", filepath.Join(r.dir, "client"), "--timeout", patience.String()}
+	return []string{"--addr", r.addrs[n], "--credentials", filepath.Join(r.dir, "client"), "--timeout", generousDeadline.String()}
 }
 
-// must runs a command of tool against the first node and returns its output.
-func (r *region) must(t *testing.T, tool string, args ...string) string {
+// mustRun runs a command of tool against the first node and returns its output.
+func (r *region) mustRun(t *testing.T, tool string, args ...string) string {
 	t.Helper()
-	out, code := command(t, regionLimit, tool, append(args, r.flags(0)...)...)
+	out, code := runCommand(t, regionTimeout, tool, append(args, r.flags(0)...)...)
 	if code != 0 {
 		t.Fatalf("region %d: %s %v: exit code %d:\n%s", r.number, tool, args, code, out)
 	}
@@ -159,13 +159,13 @@ func (r *region) must(t *testing.T, tool string, args ...string) string {
 // A nil ok accepts any output.
 func (r *region) await(t *testing.T, n int, ok func(out string) bool, args ...string) {
 	t.Helper()
-	for end := time.Now().Add(regionLimit); ; wait(t, 200*time.Millisecond) {
-		out, code := command(t, regionLimit, program("node"), append(args, r.flags(n)...)...)
+	for end := time.Now().Add(regionTimeout); ; wait(t, 200*time.Millisecond) {
+		out, code := runCommand(t, regionTimeout, program("node"), append(args, r.flags(n)...)...)
 		if code == 0 && (ok == nil || ok(out)) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("region %d, node %d: %v after %v:\n%s", r.number, n+1, args, regionLimit, out)
+			t.Fatalf("region %d, node %d: %v after %v:\n%s", r.number, n+1, args, regionTimeout, out)
 		}
 	}
 }
@@ -189,7 +189,7 @@ func (r *region) awaitSettled(t *testing.T) {
 func (r *region) awaitShipped(t *testing.T) {
 	t.Helper()
 	r.await(t, 0, func(out string) bool {
-		var nodes linksOf
+		var nodes linksStatus
 		shipped := json.Unmarshal([]byte(out), &nodes) == nil && len(nodes) == len(r.addrs)
 		for _, links := range nodes {
 			shipped = shipped && len(links) == 1 && links[0].State == "current" && links[0].LagMS < 1000
@@ -205,13 +205,13 @@ func (r *region) awaitShipped(t *testing.T) {
 
 func (r *region) dial(t *testing.T, namespace string) *client.Client {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), generousDeadline)
 	defer cancel()
 	c, err := client.Dial(ctx, client.Config{
 		Seeds:       r.addrs,
 		Credentials: filepath.Join(r.dir, "client"),
 		Namespace:   namespace,
-		Timeout:     patience,
+		Timeout:     generousDeadline,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -223,9 +223,9 @@ func (r *region) dial(t *testing.T, namespace string) *client.Client {
 // restoreAlone restores backups of "orders" into a new single node and returns a client of it.
 func restoreAlone(t *testing.T, backups ...string) *client.Client {
 	t.Helper()
-	r := newRegions(t, program("node"), scratch(t), [2]int{1, 1})[1]
+	r := newRegions(t, program("node"), scratchDir(t), [2]int{1, 1})[1]
 	r.start(t, 0, program("node"))
 	r.awaitSettled(t)
-	r.must(t, program("node"), append([]string{"restore", "--rate", "0"}, backups...)...)
+	r.mustRun(t, program("node"), append([]string{"restore", "--rate", "0"}, backups...)...)
 	return r.dial(t, "orders")
 }

@@ -164,7 +164,7 @@ func knownLoad(c redisConsole, requests int) (hitRatio float64) {
 
 func TestACaptureReplaysTheOriginalLoad(t *testing.T) {
 	const requests = 6000
-	source, dest, dir := startRedisConsole(t), startRedisConsole(t), scratch(t)
+	source, dest, dir := startRedisConsole(t), startRedisConsole(t), scratchDir(t)
 	for i := range 400 {
 		source.do("SET", fmt.Sprint("private:", i), strings.Repeat("x", 50+i))
 	}
@@ -178,7 +178,7 @@ func TestACaptureReplaysTheOriginalLoad(t *testing.T) {
 	dest.do("SET", "user:1", "theirs")
 	run := filepath.Join(dir, "run")
 	replay := func() (string, int) {
-		return command(t, 2*time.Minute, program("loadgen"), "run", "--replay", file, "--target", "redis://"+dest.Addr, "--rate", "3k/s", "--deadline", "30s", "--out", run)
+		return runCommand(t, 2*time.Minute, program("loadgen"), "run", "--replay", file, "--target", "redis://"+dest.Addr, "--rate", "3k/s", "--deadline", "30s", "--out", run)
 	}
 	for range 2 { // the records of the first replay must not change the second
 		var out string
@@ -196,7 +196,7 @@ func TestACaptureReplaysTheOriginalLoad(t *testing.T) {
 		}
 		t.Logf("original %v\nreplay %v", want, got)
 	}
-	recomputed(t, run)
+	checkRecomputable(t, run)
 
 	source.do("DEL", "private:list")
 	touched := map[string]bool{}
@@ -216,17 +216,17 @@ func TestACaptureReplaysTheOriginalLoad(t *testing.T) {
 	if out, code := replay(); code != 1 || !strings.Contains(out, "refusing to write") {
 		dataError(t, "a replay over other data: exit code %d\n%s", code, out)
 	}
-	command(t, time.Minute, program("loadgen"), "clean", "--target", "redis://"+dest.Addr)
+	runCommand(t, time.Minute, program("loadgen"), "clean", "--target", "redis://"+dest.Addr)
 	if keys := dest.do("KEYS", "*").Words(); len(keys) != 2 || dest.do("GET", "headroom:3").Text != "theirs" {
 		dataError(t, "after clean, the server holds %q", keys)
 	}
 
 	dest.do("DEL", "headroom:3")
 	workload := filepath.Join(dir, "workload.yaml")
-	if out, code := command(t, time.Minute, program("loadgen"), "convert", file, "-o", workload); code != 0 || !strings.Contains(out, "6000 requests") {
+	if out, code := runCommand(t, time.Minute, program("loadgen"), "convert", file, "-o", workload); code != 0 || !strings.Contains(out, "6000 requests") {
 		t.Errorf("convert: exit code %d\n%s", code, out)
 	}
-	out, _ := command(t, 2*time.Minute, program("loadgen"), "knee", "--replay", file, "--target", "redis://"+dest.Addr, "--slo", "p50=20s", "--deadline", "30s",
+	out, _ := runCommand(t, 2*time.Minute, program("loadgen"), "knee", "--replay", file, "--target", "redis://"+dest.Addr, "--slo", "p50=20s", "--deadline", "30s",
 		"--start", "500/s", "--max", "500/s", "--probe", "5s", "--confirm", "0s", "--hysteresis=false", "--out", filepath.Join(dir, "knee"))
 	if !strings.Contains(out, "at speed") || !strings.Contains(out, "hit ratio") {
 		t.Errorf("knee:\n%s", out)

@@ -20,7 +20,7 @@ import (
 // nodesInMemory starts a cluster and a client of it.
 func nodesInMemory(ctx context.Context, t *testing.T, nodes int) (*testbed.Cluster, *client.Client) {
 	t.Helper()
-	c, err := testbed.Start(ctx, testbed.Config{Nodes: nodes, Binary: program("node"), Dir: scratch(t)})
+	c, err := testbed.Start(ctx, testbed.Config{Nodes: nodes, Binary: program("node"), Dir: scratchDir(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,14 +92,14 @@ func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "backup.json")); err == nil {
 		t.Error("a backup that was killed looks finished")
 	}
-	if out, code := command(t, time.Minute, program("node"), backup("1MiB/s")...); code != 0 || !strings.Contains(out, ": 10000 records") {
+	if out, code := runCommand(t, time.Minute, program("node"), backup("1MiB/s")...); code != 0 || !strings.Contains(out, ": 10000 records") {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
 	stop.Store(true)
 	wg.Wait()
 
 	small, other := nodesInMemory(ctx, t, 2)
-	out, code := command(t, time.Minute, program("node"), "restore", dir, "--rate", "0", "--addr", small.Addrs()[1], "--credentials", small.Credentials())
+	out, code := runCommand(t, time.Minute, program("node"), "restore", dir, "--rate", "0", "--addr", small.Addrs()[1], "--credentials", small.Credentials())
 	if code != 0 || !strings.Contains(out, "10000 records written") {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
@@ -116,7 +116,7 @@ func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 
 func TestABackupWithoutRoomIsNoBackup(t *testing.T) {
 	needsLong(t)
-	dir := smallDisk(t, "2m")
+	dir := mountSmallDisk(t, "2m")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, cl := nodesInMemory(ctx, t, 1)
@@ -126,11 +126,11 @@ func TestABackupWithoutRoomIsNoBackup(t *testing.T) {
 		}
 	}
 	to := filepath.Join(dir, "b")
-	out, code := command(t, time.Minute, program("node"), "backup", "-o", to, "--rate", "0", "--addr", c.Addrs()[0], "--credentials", c.Credentials())
+	out, code := runCommand(t, time.Minute, program("node"), "backup", "-o", to, "--rate", "0", "--addr", c.Addrs()[0], "--credentials", c.Credentials())
 	if code != 1 || !strings.Contains(out, "no space left") || !strings.Contains(out, "is incomplete") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
-	if out, code := command(t, time.Minute, program("node"), "restore", to, "--check"); code != 1 || !strings.Contains(out, "is incomplete") {
+	if out, code := runCommand(t, time.Minute, program("node"), "restore", to, "--check"); code != 1 || !strings.Contains(out, "is incomplete") {
 		t.Errorf("restore: exit code %d: %s", code, out)
 	}
 }

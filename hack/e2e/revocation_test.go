@@ -18,10 +18,10 @@ func TestRevocationsCrossAnUpgrade(t *testing.T) {
 
 func revokeAcrossUpgrade(t *testing.T, from release.Commit) {
 	old, current := releasedProgram(t, from, "node"), program("node")
-	t.Chdir(scratch(t))
+	t.Chdir(scratchDir(t))
 	run := func(name string, args ...string) {
 		t.Helper()
-		if out, code := command(t, time.Minute, name, args...); code != 0 {
+		if out, code := runCommand(t, time.Minute, name, args...); code != 0 {
 			t.Fatalf("%v: %s", args, out)
 		}
 	}
@@ -44,7 +44,7 @@ func revokeAcrossUpgrade(t *testing.T, from release.Commit) {
 		return kill
 	}
 	status := func(id int, client string) (string, int) {
-		return command(t, time.Minute, current, "status", "--addr", addrs[id-1], "--credentials", client, "--timeout", "20s")
+		return runCommand(t, time.Minute, current, "status", "--addr", addrs[id-1], "--credentials", client, "--timeout", "20s")
 	}
 	await := func(id int, client, want string) {
 		t.Helper()

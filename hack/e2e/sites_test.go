@@ -17,14 +17,14 @@ import (
 func TestASiteIsCutOff(t *testing.T) {
 	needsLong(t)
 	for _, consistency := range []string{"strong", "available"} {
-		t.Run(consistency, func(t *testing.T) { cutASite(t, consistency) })
+		t.Run(consistency, func(t *testing.T) { isolateSite(t, consistency) })
 	}
 }
 
-func cutASite(t *testing.T, consistency string) {
-	dir := scratch(t)
+func isolateSite(t *testing.T, consistency string) {
+	dir := scratchDir(t)
 	run := filepath.Join(dir, "run")
-	out, code := command(t, 3*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "3", "--sites", "3", "--site-latency", "5ms",
+	out, code := runCommand(t, 3*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "3", "--sites", "3", "--site-latency", "5ms",
 		"--set", "consistency="+consistency, "--rate", "600/s", "--duration", "21s", "--set", "records=2k", "--fault", "cut site2 @6s",
 		"--fault", "heal site2 @18s", "--out", run)
 	t.Logf("%s", out)
@@ -54,17 +54,17 @@ func cutASite(t *testing.T, consistency string) {
 	}
 	checkServiceDuringCut(t, r, consistency == "strong")
 	if consistency == "strong" {
-		clean(t, a)
+		checkAuditClean(t, a)
 		if a.Linear == nil || !a.Linear.Promised || a.Linear.Violations != 0 {
 			dataError(t, "linearizability: %+v", a.Linear)
 		}
 	}
 	page := filepath.Join(dir, "report.html")
-	if out, code := command(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
 		t.Fatalf("report: exit code %d:\n%s", code, out)
 	}
-	selfContained(t, page)
-	recomputed(t, run)
+	checkSelfContained(t, page)
+	checkRecomputable(t, run)
 }
 
 // checkServiceDuringCut checks the share of its requests that each site served in its best second while
@@ -108,7 +108,7 @@ func checkServiceDuringCut(t *testing.T, r *result.Run, strong bool) {
 
 func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
 	needsLong(t)
-	c, _ := threeNodes(t, testbed.Config{Flags: map[string]string{"consistency": "strong", "rack": "1"}})
+	c, _ := startThreeNodes(t, testbed.Config{Flags: map[string]string{"consistency": "strong", "rack": "1"}})
 	dir := t.TempDir() // with an ssh that always fails: the flag must be rejected before any login
 	hosts := filepath.Join(dir, "hosts.yaml")
 	if err := errors.Join(os.WriteFile(hosts, []byte("nodes: [db1, db2]\ngenerators: [load1]\n"), 0o600),
@@ -121,7 +121,7 @@ func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
 		{"--read-from", "rack1", "--hosts", hosts, "--set", "consistency=strong"},
 		{"--read-from", "local", "--local-nodes", "2", "--sites", "2", "--set", "consistency=strong"},
 	} {
-		out, code := command(t, 2*time.Minute, program("loadgen"), append([]string{"run", "ycsb-c", "--set", "records=100", "--rate", "100/s",
+		out, code := runCommand(t, 2*time.Minute, program("loadgen"), append([]string{"run", "ycsb-c", "--set", "records=100", "--rate", "100/s",
 			"--duration", "1s", "--out", filepath.Join(t.TempDir(), "run")}, where...)...)
 		if code != 1 || !strings.Contains(out, "only masters serve the reads") {
 			t.Errorf("%v: exit code %d:\n%s", where, code, out)
@@ -132,15 +132,15 @@ func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
 // Two sites have a replica of every record each, so no read has to reach the other site.
 func TestClientsReadAtTheirOwnSite(t *testing.T) {
 	needsLong(t)
-	run := filepath.Join(scratch(t), "run")
-	out, code := command(t, 2*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "2", "--sites", "2", "--site-latency", "5ms",
+	run := filepath.Join(scratchDir(t), "run")
+	out, code := runCommand(t, 2*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "2", "--sites", "2", "--site-latency", "5ms",
 		"--read-from", "local", "--rate", "400/s", "--warmup", "1s", "--duration", "12s", "--set", "records=4k",
 		"--set", "keys.distribution=uniform", "--out", run)
 	r, err := result.Open(run)
 	if code != 0 || err != nil {
 		t.Fatalf("exit code %d, %v:\n%s", code, err, out)
 	}
-	clean(t, r.Summary.Audit)
+	checkAuditClean(t, r.Summary.Audit)
 	local, remote := map[int]int64{}, map[int]int64{} // by the site of the client
 	for _, x := range r.Sites.Latency {
 		if x.Op == "get" && x.Client == x.Node {

@@ -23,7 +23,7 @@ import (
 // comparison of stores for that workload, interrupts the comparison, and resumes it.
 func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	needsLong(t)
-	dir := scratch(t)
+	dir := scratchDir(t)
 	needs, out := filepath.Join(dir, "needs.yaml"), filepath.Join(dir, "sizing")
 	observeLoadedRedis(t, dir, needs)
 
@@ -44,7 +44,7 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 		t.Fatalf("interrupted size: exit code %d\n%s", first.ProcessState.ExitCode(), said)
 	}
 
-	text, code := command(t, 20*time.Minute, program("planner"), args...)
+	text, code := runCommand(t, 20*time.Minute, program("planner"), args...)
 	if code != 0 || strings.Count(text, "reusing") < 2 {
 		t.Fatalf("resumed size: exit code %d, want a result and two reused steps\n%s", code, text)
 	}
@@ -70,7 +70,7 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 // TestAccuracyOfSize repeats the sizing test and also asserts the timings, which a busy machine may fail to
 // measure.
 func TestAccuracyOfSize(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	TestSizeTakesAnObservedRedisAndResumes(t)
 }
 
@@ -178,14 +178,14 @@ func observeLoadedRedis(t *testing.T, dir, file string) {
 	}
 	defer background("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--maxmemory", "256mb")()
 	for range 100 {
-		if text, _ := command(t, time.Minute, "redis-cli", "-p", port, "ping"); strings.Contains(text, "PONG") {
+		if text, _ := runCommand(t, time.Minute, "redis-cli", "-p", port, "ping"); strings.Contains(text, "PONG") {
 			break
 		}
 		wait(t, 100*time.Millisecond)
 	}
-	command(t, time.Minute, "redis-benchmark", "-p", port, "-t", "set", "-d", "300", "-r", "20000", "-n", "60000", "-P", "16", "-q")
+	runCommand(t, time.Minute, "redis-benchmark", "-p", port, "-t", "set", "-d", "300", "-r", "20000", "-n", "60000", "-P", "16", "-q")
 	defer background("redis-benchmark", "-p", port, "-t", "get", "-r", "20000", "-n", "1000000", "-c", "1", "-q")()
-	if text, code := command(t, time.Minute, program("planner"), "observe", "redis://"+addr, "--watch", "2s", "-o", file); code != 0 {
+	if text, code := runCommand(t, time.Minute, program("planner"), "observe", "redis://"+addr, "--watch", "2s", "-o", file); code != 0 {
 		t.Fatalf("observe: exit code %d\n%s", code, text)
 	}
 }

@@ -21,11 +21,11 @@ import (
 // throughout the test. The test therefore knows every acknowledged write that a merge discards: it is the
 // older of two writes to a shared key.
 const (
-	sharedKeys   = 600
-	ownKeys      = 300 // per side
-	workersASide = 50
-	opTimeout    = 400 * time.Millisecond // short, because a third of the data partitions are on the other side
-	splitFor     = 10 * time.Second
+	sharedKeys        = 600
+	ownKeys           = 300 // per side
+	workersPerSide    = 50
+	opTimeout         = 400 * time.Millisecond // short, because a third of the data partitions are on the other side
+	partitionDuration = 10 * time.Second
 )
 
 // value is the content of a record: the side that wrote it, and that side's sequence number for the key.
@@ -49,11 +49,11 @@ func valueOf(r *client.Record) (v value, err error) {
 	return v, nil
 }
 
-// writes tracks one side's writes to one key.
-type writes struct {
+// keyWrites tracks one side's writes to one key.
+type keyWrites struct {
 	sent, acked int64
 	ackedAt     time.Time // comparable across sides, which share one wall clock in this test
-	maybe       bool      // a write is in doubt
+	inDoubt     bool      // a write is in doubt
 	cutting     bool      // a write was in flight while the network was cut
 }
 
@@ -64,32 +64,32 @@ type side struct {
 	members []int
 
 	mu     sync.Mutex // guards the fields below
-	shared [sharedKeys]writes
-	own    [ownKeys]writes
+	shared [sharedKeys]keyWrites
+	own    [ownKeys]keyWrites
 	after  [sharedKeys]value // first value read for each shared key after the merge
 	finds  map[string]int
 	notes  []string
 	ops    map[string]int
 }
 
-// apart holds the test's options and its current phase, which the workers follow.
-type apart struct {
-	phase atomic.Int32
-	calm  bool          // pause writes while the cut takes effect, so that no write is ambiguous
-	late  time.Duration // minimum delay before node 2 can reach node 4 again; zero heals all links at once
-	sides [2]*side
+// splitTest holds the test's options and its current phase, which the workers follow.
+type splitTest struct {
+	phase       atomic.Int32
+	pauseWrites bool          // pause writes while the cut takes effect, so that no write is ambiguous
+	healDelay   time.Duration // minimum delay before node 2 can reach node 4 again; zero heals all links at once
+	sides       [2]*side
 }
 
 const (
-	together int32 = iota // before the network is cut
-	cutting               // the network is being cut, and the sides have not formed their own views yet
-	divided               // each side has its own view, and writes the shared keys
-	healing               // writes to the shared keys have stopped
-	merged                // both clients see one view of four nodes
-	over
+	phaseConnected   int32 = iota // before the network is cut
+	phaseCutting                  // the network is being cut, and the sides have not formed their own views yet
+	phasePartitioned              // each side has its own view, and writes the shared keys
+	phaseHealing                  // writes to the shared keys have stopped
+	phaseMerged                   // both clients see one view of four nodes
+	phaseDone
 )
 
-func (s *side) find(what, format string, args ...any) {
+func (s *side) addFinding(what, format string, args ...any) {
 	s.finds[what]++
 	if len(s.notes) < 20 {
 		s.notes = append(s.notes, what+": "+fmt.Sprintf(format, args...))
@@ -105,7 +105,7 @@ func (s *side) ownKey(i int) client.Key {
 }
 
 // write writes the next value of one of this worker's keys and records the outcome in w.
-func (s *side) write(ctx context.Context, a *apart, key client.Key, w *writes) {
+func (s *side) write(ctx context.Context, a *splitTest, key client.Key, w *keyWrites) {
 	s.mu.Lock()
 	w.sent++
 	v := value{s.name, w.sent}
@@ -116,7 +116,7 @@ func (s *side) write(ctx context.Context, a *apart, key client.Key, w *writes) {
 	err := s.c.Put(ctx, key, v.bins())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if began == cutting || !a.calm && began == together && a.phase.Load() != together {
+	if began == phaseCutting || !a.pauseWrites && began == phaseConnected && a.phase.Load() != phaseConnected {
 		w.cutting = true
 	}
 	switch {
@@ -124,7 +124,7 @@ func (s *side) write(ctx context.Context, a *apart, key client.Key, w *writes) {
 		w.acked, w.ackedAt = v.seq, time.Now()
 		s.ops["write"]++
 	case errors.Is(err, client.ErrInDoubt):
-		w.maybe = true
+		w.inDoubt = true
 		s.ops["write in doubt"]++
 	default:
 		s.ops["write failed"]++
@@ -140,7 +140,7 @@ func (s *side) read(ctx context.Context, key client.Key) (value, bool) {
 	defer s.mu.Unlock()
 	switch {
 	case errors.Is(err, client.ErrNotFound):
-		s.find("false not found", "%v on side %s", key.Value, s.name)
+		s.addFinding("false not found", "%v on side %s", key.Value, s.name)
 		return value{}, false
 	case err != nil:
 		s.ops["read failed"]++
@@ -148,16 +148,16 @@ func (s *side) read(ctx context.Context, key client.Key) (value, bool) {
 	}
 	v, err := valueOf(&r)
 	if err != nil {
-		s.find("corrupt", "%v: %v", key.Value, err)
+		s.addFinding("corrupt", "%v: %v", key.Value, err)
 		return value{}, false
 	}
 	s.ops["read"]++
 	return v, true
 }
 
-// fresh reads a key that only this side can currently change. It reports a stale read if the value is older
+// checkFreshRead reads a key that only this side can currently change. It reports a stale read if the value is older
 // than the last write acknowledged before the read began.
-func (s *side) fresh(ctx context.Context, key client.Key, w *writes) {
+func (s *side) checkFreshRead(ctx context.Context, key client.Key, w *keyWrites) {
 	s.mu.Lock()
 	acked := w.acked
 	s.mu.Unlock()
@@ -168,13 +168,13 @@ func (s *side) fresh(ctx context.Context, key client.Key, w *writes) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if v.side != s.name || v.seq < acked {
-		s.find("stale read", "%v on side %s: read %v, acknowledged %d", key.Value, s.name, v, acked)
+		s.addFinding("stale read", "%v on side %s: read %v, acknowledged %d", key.Value, s.name, v, acked)
 	}
 }
 
-// settledRead reads a shared key after the merge. Writes to the key have stopped, so all reads on both sides
+// checkReadAfterMerge reads a shared key after the merge. Writes to the key have stopped, so all reads on both sides
 // must return the same value.
-func (s *side) settledRead(ctx context.Context, a *apart, i int) {
+func (s *side) checkReadAfterMerge(ctx context.Context, a *splitTest, i int) {
 	v, ok := s.read(ctx, sharedKey(i))
 	if !ok {
 		return
@@ -188,42 +188,42 @@ func (s *side) settledRead(ctx context.Context, a *apart, i int) {
 		o.mu.Unlock()
 		if first.side != "" && first != v {
 			s.mu.Lock()
-			s.find("stale read after the merge", "shared%d on side %s: %v, before %v on side %s", i, s.name, v, first, o.name)
+			s.addFinding("stale read after the merge", "shared%d on side %s: %v, before %v on side %s", i, s.name, v, first, o.name)
 			s.mu.Unlock()
 		}
 	}
 }
 
-// work runs one worker, which owns every key i with i % workersASide == id.
-func (s *side) work(ctx context.Context, a *apart, id int) {
+// work runs one worker, which owns every key i with i % workersPerSide == id.
+func (s *side) work(ctx context.Context, a *splitTest, id int) {
 	r := rand.New(rand.NewPCG(uint64(id), uint64(len(s.name))<<8|uint64(s.name[0])))
-	pick := func(n int) int { return r.IntN(n/workersASide)*workersASide + id }
+	pick := func(n int) int { return r.IntN(n/workersPerSide)*workersPerSide + id }
 	for ctx.Err() == nil {
 		phase := a.phase.Load()
 		i, j := pick(sharedKeys), pick(ownKeys)
 		switch r.IntN(4) {
 		case 0:
-			if phase != cutting || !a.calm {
+			if phase != phaseCutting || !a.pauseWrites {
 				s.write(ctx, a, s.ownKey(j), &s.own[j])
 			}
 		case 1:
-			s.fresh(ctx, s.ownKey(j), &s.own[j])
+			s.checkFreshRead(ctx, s.ownKey(j), &s.own[j])
 		case 2:
-			if phase == divided {
+			if phase == phasePartitioned {
 				s.write(ctx, a, sharedKey(i), &s.shared[i])
 			}
 		case 3:
 			switch phase {
-			case divided:
-				s.fresh(ctx, sharedKey(i), &s.shared[i])
-			case merged:
-				s.settledRead(ctx, a, i)
+			case phasePartitioned:
+				s.checkFreshRead(ctx, sharedKey(i), &s.shared[i])
+			case phaseMerged:
+				s.checkReadAfterMerge(ctx, a, i)
 			default:
 				s.read(ctx, sharedKey(i))
 			}
 		}
 		_ = sleep(ctx, 10*time.Millisecond)
-		if a.phase.Load() == over {
+		if a.phase.Load() == phaseDone {
 			return
 		}
 	}
@@ -240,8 +240,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// sees waits until the side's client has a view of n members.
-func (s *side) sees(t *testing.T, n int, limit time.Duration) {
+// awaitViewSize waits until the side's client has a view of n members.
+func (s *side) awaitViewSize(t *testing.T, n int, limit time.Duration) {
 	t.Helper()
 	began := time.Now()
 	for len(s.c.Members()) != n {
@@ -266,7 +266,7 @@ func (s *side) prepare(t *testing.T) {
 		}
 	}
 	for i := range ownKeys {
-		s.own[i] = writes{sent: 1, acked: 1}
+		s.own[i] = keyWrites{sent: 1, acked: 1}
 		put(s.ownKey(i), value{s.name, 1})
 	}
 	if s.name == "A" {
@@ -276,27 +276,29 @@ func (s *side) prepare(t *testing.T) {
 	}
 }
 
-func TestASplitHealsWithEveryDiscardedWriteCounted(t *testing.T) { split(t, &apart{calm: true}) }
+func TestASplitHealsWithEveryDiscardedWriteCounted(t *testing.T) {
+	runSplitTest(t, &splitTest{pauseWrites: true})
+}
 
 // Node 1 joins the other side before node 2 does. Node 2 has writes in flight at that moment,
 // which their clients resend to the other side. heal fails the test if that view does not form.
 func TestASplitThatHealsInTwoViewsIsNotCountedTooLow(t *testing.T) {
-	split(t, &apart{calm: true, late: 1500 * time.Millisecond})
+	runSplitTest(t, &splitTest{pauseWrites: true, healDelay: 1500 * time.Millisecond})
 }
 
 // A write that is in flight when the network is cut may be applied on both sides, so the expected conflict
 // count is a range. The test mainly checks that no write is lost, and that no read is stale or falsely "not
 // found".
-func TestASplitUnderWritesLosesNothing(t *testing.T) { split(t, &apart{}) }
+func TestASplitUnderWritesLosesNothing(t *testing.T) { runSplitTest(t, &splitTest{}) }
 
-// copiesOfSplit is the default replication factor.
-const copiesOfSplit = 2
+// defaultReplicas is the default replication factor.
+const defaultReplicas = 2
 
 var threeMembers = regexp.MustCompile(`\[node\d node\d node\d\]`)
 
-// inSteps reports whether the sides merged in two views, whichever node joined last. It reads
+// mergedInTwoViews reports whether the sides merged in two views, whichever node joined last. It reads
 // each node's log from the last view of the node's own side.
-func (m *machines) inSteps() bool {
+func (m *machines) mergedInTwoViews() bool {
 	for log := range strings.SplitSeq(m.logs(), "--- node") {
 		apart := max(strings.LastIndex(log, "[node2 node1]"), strings.LastIndex(log, "[node4 node3]"))
 		if apart >= 0 && threeMembers.MatchString(log[apart:]) {
@@ -306,79 +308,79 @@ func (m *machines) inSteps() bool {
 	return false
 }
 
-func split(t *testing.T, a *apart) {
+func runSplitTest(t *testing.T, a *splitTest) {
 	t.Helper()
 	needsLong(t)
-	m := newMachines(t, nodesOfSplit)
+	m := newMachines(t, splitTestNodes)
 	m.startNodes(t)
 	m.await(t, time.Minute)
 	a.sides = [2]*side{newSide(t, m, "A", m.clientA(), 1, 2), newSide(t, m, "B", m.clientB(), 3, 4)}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer a.phase.Store(over)
+	defer a.phase.Store(phaseDone)
 	for _, s := range a.sides {
-		s.sees(t, nodesOfSplit, settleLimit)
+		s.awaitViewSize(t, splitTestNodes, settleLimit)
 		s.prepare(t)
 	}
 	for _, s := range a.sides {
-		for id := range workersASide {
+		for id := range workersPerSide {
 			wg.Go(func() { s.work(t.Context(), a, id) })
 		}
 	}
 	wait(t, time.Second)
-	course(t, m, a)
-	a.phase.Store(over)
+	partitionAndHeal(t, m, a)
+	a.phase.Store(phaseDone)
 	wg.Wait()
-	m.await(t, redundant)
-	judge(t, m, a)
+	m.await(t, redundancyTimeout)
+	checkFinalValues(t, m, a)
 }
 
-// course partitions the network, lets both sides write, heals the partition and waits for the merge.
-func course(t *testing.T, m *machines, a *apart) {
+// partitionAndHeal partitions the network, lets both sides write, heals the partition and waits for the merge.
+func partitionAndHeal(t *testing.T, m *machines, a *splitTest) {
 	t.Helper()
-	a.phase.Store(cutting)
-	if a.calm {
+	a.phase.Store(phaseCutting)
+	if a.pauseWrites {
 		wait(t, 2*opTimeout) // let in-flight operations finish
 	}
 	began := time.Now()
-	m.side(t, "right")
+	m.attachToSide(t, "right")
 	for _, s := range a.sides {
-		s.sees(t, 2, settleLimit)
+		s.awaitViewSize(t, 2, settleLimit)
 	}
 	t.Logf("two Views %v after the cut", time.Since(began).Round(time.Millisecond))
-	a.phase.Store(divided)
-	wait(t, splitFor)
-	a.phase.Store(healing)
+	a.phase.Store(phasePartitioned)
+	wait(t, partitionDuration)
+	a.phase.Store(phaseHealing)
 	wait(t, 2*opTimeout) // let in-flight writes to shared keys finish
 	began = time.Now()
-	m.heal(t, a.late)
+	m.heal(t, a.healDelay)
 	for _, s := range a.sides {
-		s.sees(t, nodesOfSplit, settleLimit)
+		s.awaitViewSize(t, splitTestNodes, settleLimit)
 	}
 	t.Logf("one View %v after the heal", time.Since(began).Round(time.Millisecond))
-	a.phase.Store(merged)
-	m.await(t, redundant)
+	a.phase.Store(phaseMerged)
+	m.await(t, redundancyTimeout)
 	t.Logf("full redundancy %v after the heal", time.Since(began).Round(10*time.Millisecond))
 	wait(t, 2*time.Second)
 }
 
-// verdict counts the outcomes of the writes made during the network partition.
-type verdict struct {
+// writeOutcomes counts the outcomes of the writes made during the network partition.
+type writeOutcomes struct {
 	both, atLeast, atMost, olderWon, wonByA, lost int
 
 	olderBy time.Duration // largest margin by which a winning write was acknowledged before the losing one
 }
 
-// judge reads all keys back and compares them with the acknowledged writes.
-func judge(t *testing.T, m *machines, a *apart) {
+// checkFinalValues reads all keys back and compares them with the acknowledged writes.
+func checkFinalValues(t *testing.T, m *machines, a *splitTest) {
 	t.Helper()
-	var v verdict
+	var v writeOutcomes
 	for i := range sharedKeys {
-		v.sharedKey(t, a, i)
+		v.checkSharedKey(t, a, i)
 	}
 	for _, s := range a.sides {
 		for i := range ownKeys {
-			v.ownKey(t, s, i)
+			v.checkOwnKey(t, s, i)
 		}
 		t.Logf("side %s: %v", s.name, s.ops)
 		for what, n := range s.finds {
@@ -394,8 +396,8 @@ func judge(t *testing.T, m *machines, a *apart) {
 	if v.olderBy > opTimeout { // within opTimeout, the write acknowledged later may have the earlier timestamp
 		t.Errorf("a write won against one that was acknowledged %v later", v.olderBy)
 	}
-	if m.inSteps() { // each merge may count a record once per replica that it reconciles
-		v.atMost *= copiesOfSplit
+	if m.mergedInTwoViews() { // each merge may count a record once per replica that it reconciles
+		v.atMost *= defaultReplicas
 	}
 	if got < v.atLeast || got > v.atMost {
 		t.Errorf("conflicts_discarded = %d, want %d to %d", got, v.atLeast, v.atMost)
@@ -425,7 +427,7 @@ func readFinal(t *testing.T, s *side, key client.Key) value {
 	return v
 }
 
-func (v *verdict) sharedKey(t *testing.T, a *apart, i int) {
+func (v *writeOutcomes) checkSharedKey(t *testing.T, a *splitTest, i int) {
 	t.Helper()
 	final := readFinal(t, a.sides[i%2], sharedKey(i))
 	wrote, might := 0, 0
@@ -434,7 +436,7 @@ func (v *verdict) sharedKey(t *testing.T, a *apart, i int) {
 		if w.acked > 0 {
 			wrote++
 		}
-		if w.acked > 0 || w.maybe {
+		if w.acked > 0 || w.inDoubt {
 			might++
 		}
 		if first := s.after[i]; first.side != "" && first != final {
@@ -463,14 +465,14 @@ func (v *verdict) sharedKey(t *testing.T, a *apart, i int) {
 		wA, wB := a.sides[0].shared[i].ackedAt, a.sides[1].shared[i].ackedAt
 		if by := wB.Sub(wA); final.side == "A" && by > 0 || final.side == "B" && by < 0 {
 			v.olderWon++
-			if !a.sides[0].shared[i].maybe && !a.sides[1].shared[i].maybe { // an in-doubt write may have won, and be later than ackedAt
+			if !a.sides[0].shared[i].inDoubt && !a.sides[1].shared[i].inDoubt { // an in-doubt write may have won, and be later than ackedAt
 				v.olderBy = max(v.olderBy, by.Abs())
 			}
 		}
 	}
 }
 
-func (v *verdict) ownKey(t *testing.T, s *side, i int) {
+func (v *writeOutcomes) checkOwnKey(t *testing.T, s *side, i int) {
 	t.Helper()
 	w := &s.own[i]
 	if final := readFinal(t, s, s.ownKey(i)); final.side != s.name || final.seq < w.acked {

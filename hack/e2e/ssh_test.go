@@ -37,9 +37,9 @@ func TestHostsOverSSH(t *testing.T) {
 		name string
 		run  func(*testing.T)
 	}{
-		{"preflight", l.preflight}, {"faults", l.faults}, {"cut", l.cut}, {"valkey", l.valkey},
-		{"knee", l.knee}, {"overload", l.overload}, {"matrix", l.matrix}, {"keep", l.keep}, {"interrupt", l.interrupt},
-		{"killed controller", l.killedController}, {"lost generator", l.lostGenerator}, {"lost connection", l.lostConnection},
+		{"preflight", l.testPreflight}, {"faults", l.testFaults}, {"cut", l.testIsolation}, {"valkey", l.testValkey},
+		{"knee", l.testKnee}, {"overload", l.testOverload}, {"matrix", l.testMatrix}, {"keep", l.testKeep}, {"interrupt", l.testInterrupt},
+		{"killed controller", l.testKilledController}, {"lost generator", l.testLostGenerator}, {"lost connection", l.testLostConnection},
 	} {
 		if !t.Run(s.name, func(t *testing.T) {
 			s.run(t)
@@ -58,7 +58,7 @@ func (l *sshLab) args(verb, out string, more ...string) []string {
 // measure runs a command that may be limited by its generators on a busy machine, but must not fail otherwise.
 func (l *sshLab) measure(t *testing.T, args ...string) string {
 	t.Helper()
-	out, code := l.control(t, "loadgen", args...)
+	out, code := l.runOnController(t, "loadgen", args...)
 	t.Log(out)
 	checkExitCode(t, code, args[slices.Index(args, "--out")+1], generatorLimited)
 	return out
@@ -84,16 +84,16 @@ func wantTexts(t *testing.T, out string, texts ...string) {
 	}
 }
 
-func (l *sshLab) preflight(t *testing.T) {
+func (l *sshLab) testPreflight(t *testing.T) {
 	data := l.write(t, "data", "precious")
 	file := l.write(t, "bad.yaml", strings.NewReplacer("rack: a", "rack: a, port: 2222", "rack: b", "rack: b, devices: ["+data+"]", "load2", "closed").Replace(labInventory))
-	if out, err := l.on("db3", "nft", "add table inet lab; add chain inet lab in { type filter hook input priority 0; }; add rule inet lab in udp dport 4300 drop").CombinedOutput(); err != nil {
+	if out, err := l.commandOn("db3", "nft", "add table inet lab; add chain inet lab in { type filter hook input priority 0; }; add rule inet lab in udp dport 4300 drop").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	defer l.on("db3", "nft", "delete table inet lab").Run()
+	defer l.commandOn("db3", "nft", "delete table inet lab").Run()
 	l.setMTU(t, "db2", 1200)
 	defer l.setMTU(t, "db2", 1500)
-	out, code := l.control(t, "loadgen", "hosts", "check", file)
+	out, code := l.runOnController(t, "loadgen", "hosts", "check", file)
 	wantTexts(t, out, "load1: the path to 10.77.0.2:4300 drops large UDP datagrams")
 	wantTexts(t, out, "closed: no login", "db1: listen tcp 10.77.0.1:2222", "db2: device "+data, "load1: cannot reach 10.77.0.3:4300 over UDP")
 	if text, _ := os.ReadFile(data); string(text) != "precious" {
@@ -104,7 +104,7 @@ func (l *sshLab) preflight(t *testing.T) {
 	}
 }
 
-func (l *sshLab) faults(t *testing.T) {
+func (l *sshLab) testFaults(t *testing.T) {
 	dir := l.path(`run's "out"`)
 	out := l.measure(t, l.args("run", `run's "out"`, "--rate", "300/s", "--warmup", "1s", "--duration", "16s", "--device", "file", "--set", "device-size=128MiB",
 		"--fault", "kill rack3 @2s", "--fault", "start node3 @6s", "--fault", "cut node1 @11s", "--fault", "heal node1 @15s")...)
@@ -114,7 +114,7 @@ func (l *sshLab) faults(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &r.Summary
-	clean(t, s.Audit)
+	checkAuditClean(t, s.Audit)
 	if len(s.Merged) != 2 || s.OfferedOpsPerSec < 250 || s.OfferedOpsPerSec > 350 || len(s.Faults) != 4 { // offered, not achieved
 		t.Fatalf("%d shards offered %.0f/s with %d faults, want 2, about 300 and 4", len(s.Merged), s.OfferedOpsPerSec, len(s.Faults))
 	}
@@ -131,17 +131,17 @@ func (l *sshLab) faults(t *testing.T) {
 		t.Errorf("no log of node3: %v", err)
 	}
 	for _, args := range [][]string{{"verify", dir}, {"html", dir, "--out", l.path("report.html")}} {
-		if out, code := command(t, time.Minute, program("reports"), args...); code != 0 {
+		if out, code := runCommand(t, time.Minute, program("reports"), args...); code != 0 {
 			t.Errorf("headroom-reports %s: exit code %d:\n%s", args[0], code, out)
 		}
 	}
 }
 
-// cut checks from another host that no packet of an isolated node arrives, even if a generator shares the
+// testIsolation checks from another host that no packet of an isolated node arrives, even if a generator shares the
 // node's host.
-func (l *sshLab) cut(t *testing.T) {
+func (l *sshLab) testIsolation(t *testing.T) {
 	nft := func(script string) string {
-		out, err := l.on("db2", "nft", script).CombinedOutput()
+		out, err := l.commandOn("db2", "nft", script).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -161,7 +161,7 @@ func (l *sshLab) cut(t *testing.T) {
 	}
 }
 
-func (l *sshLab) knee(t *testing.T) {
+func (l *sshLab) testKnee(t *testing.T) {
 	l.measure(t, l.args("knee", "knee", "--slo", "p50=5s", "--start", "200/s", "--max", "400/s", "--probe", "5s", "--confirm", "0s", "--hysteresis=false")...)
 	var k result.Knee
 	readDocument(t, l.path("knee/knee.json"), &k)
@@ -174,10 +174,10 @@ func (l *sshLab) knee(t *testing.T) {
 			t.Errorf("probe %d does not count the operations of both generators (%v): %+v", p.N, err, p)
 		}
 	}
-	clean(t, k.Audit)
+	checkAuditClean(t, k.Audit)
 }
 
-func (l *sshLab) overload(t *testing.T) {
+func (l *sshLab) testOverload(t *testing.T) {
 	l.measure(t, l.args("overload", "overload", "--rate", "200/s", "--over", "200%", "--before", "5s", "--over-for", "5s", "--after", "5s", "--slo", "p99=10s")...)
 	var doc result.Overload
 	if readDocument(t, l.path("overload/overload.json"), &doc); doc.BaselineP99US == nil || doc.OverP99US == nil || doc.RecoverSec == nil {
@@ -185,7 +185,7 @@ func (l *sshLab) overload(t *testing.T) {
 	}
 }
 
-func (l *sshLab) matrix(t *testing.T) {
+func (l *sshLab) testMatrix(t *testing.T) {
 	l.measure(t, "matrix", "--hosts", l.path("my hosts.yaml"), "--out", l.path("matrix"), "--workload", "ycsb-a", "--nodes", "2", "--replication-factor", "2",
 		"--value-size", "100B", "--", "--rate", "200/s", "--warmup", "0s", "--duration", "2s", "--set", "records=500", "--set", "consistency=strong")
 	var m result.Matrix
@@ -194,8 +194,8 @@ func (l *sshLab) matrix(t *testing.T) {
 	}
 }
 
-// keep tests --keep: it checks each host's private key, and uses the kept cluster as a --target.
-func (l *sshLab) keep(t *testing.T) {
+// testKeep tests --keep: it checks each host's private key, and uses the kept cluster as a --target.
+func (l *sshLab) testKeep(t *testing.T) {
 	short := []string{"--rate", "200/s", "--warmup", "0s", "--duration", "2s"}
 	wantTexts(t, l.measure(t, l.args("run", "kept", append(short, "--keep")...)...), "headroom-loadgen hosts clean '")
 	var keys []string
@@ -215,8 +215,8 @@ func (l *sshLab) keep(t *testing.T) {
 	if err != nil || len(r.Summary.Merged) != 2 || len(r.Nodes) != 3 {
 		t.Fatalf("the run on the kept cluster (%v) lacks 2 shards or 3 nodes", err)
 	}
-	clean(t, r.Summary.Audit)
-	if out, code := l.control(t, "loadgen", "hosts", "clean", l.path("my hosts.yaml")); code != 0 || !strings.Contains(out, "removed: 5") {
+	checkAuditClean(t, r.Summary.Audit)
+	if out, code := l.runOnController(t, "loadgen", "hosts", "clean", l.path("my hosts.yaml")); code != 0 || !strings.Contains(out, "removed: 5") {
 		t.Errorf("hosts clean: exit code %d:\n%s", code, out)
 	}
 }
@@ -225,7 +225,7 @@ func (l *sshLab) keep(t *testing.T) {
 // returns the controller's output and exit code.
 func (l *sshLab) disturb(t *testing.T, name string, do func(controller *os.Process)) (string, int) {
 	args := l.args("run", name, "--rate", "50/s", "--warmup", "0s", "--duration", "10m", "--deadline", "1s", "--fault", "stop node2 @1s", "--fault", "cut node1 @1s")
-	cmd := l.on("controller", append([]string{program("loadgen")}, args...)...)
+	cmd := l.commandOn("controller", append([]string{program("loadgen")}, args...)...)
 	output := l.start(t, cmd, name+".log")
 	l.await(t, "the partition", 3*time.Minute, func() bool { return strings.Contains(output(), "cut node1") })
 	if left := strings.Join(l.leftovers(), "\n"); !strings.Contains(left, "table inet headroom_run") || !strings.Contains(left, "--node-id 2") {
@@ -238,18 +238,18 @@ func (l *sshLab) disturb(t *testing.T, name string, do func(controller *os.Proce
 	return output(), cmd.ProcessState.ExitCode()
 }
 
-func (l *sshLab) interrupt(t *testing.T) {
+func (l *sshLab) testInterrupt(t *testing.T) {
 	out, _ := l.disturb(t, "interrupted", func(p *os.Process) { p.Signal(os.Interrupt) })
 	if r, err := result.Open(l.path("interrupted")); err != nil || !r.Summary.Interrupted || len(r.Summary.Merged) != 2 {
 		t.Errorf("want a merged run that is marked as interrupted (%v):\n%s", err, out)
 	}
 }
 
-func (l *sshLab) killedController(t *testing.T) {
+func (l *sshLab) testKilledController(t *testing.T) {
 	l.disturb(t, "killed", func(p *os.Process) { p.Kill() })
 }
 
-func (l *sshLab) lostGenerator(t *testing.T) {
+func (l *sshLab) testLostGenerator(t *testing.T) {
 	out, code := l.disturb(t, "lost-generator", func(*os.Process) {
 		for pid, line := range l.processes("load2") {
 			if strings.HasSuffix(line, " agent ") {
@@ -262,7 +262,7 @@ func (l *sshLab) lostGenerator(t *testing.T) {
 	}
 }
 
-func (l *sshLab) lostConnection(t *testing.T) {
+func (l *sshLab) testLostConnection(t *testing.T) {
 	defer l.ip(t, "jump", "link set wan up")
 	out, code := l.disturb(t, "lost-connection", func(*os.Process) { l.ip(t, "jump", "link set wan down") })
 	if wantTexts(t, out, "the run is invalid: lost the connection"); code != 1 {
@@ -274,10 +274,10 @@ func TestVerifyOverSSH(t *testing.T) {
 	needsLong(t)
 	l := newSSHLab(t)
 	needs := l.write(t, "needs.yaml", strings.NewReplacer("dram", "flash", "600/s", "300k/s").Replace(labRequirements))
-	if out, code := command(t, time.Minute, program("planner"), "plan", needs, "--set", "catalog.types=i4i.large", "--out", l.path("plan.json")); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("planner"), "plan", needs, "--set", "catalog.types=i4i.large", "--out", l.path("plan.json")); code != 0 {
 		t.Fatal(out)
 	}
-	text, code := l.control(t, "planner", "verify", l.path("plan.json"), "--quick", "--hosts", l.write(t, "hosts.yaml", labInventory), "--device", "file",
+	text, code := l.runOnController(t, "planner", "verify", l.path("plan.json"), "--quick", "--hosts", l.write(t, "hosts.yaml", labInventory), "--device", "file",
 		"--only", "device_bytes,redundancy", "--rate", "300/s", "--out", l.path("verify"))
 	if t.Log(text); code != 0 {
 		t.Fatalf("exit code %d", code)
@@ -297,7 +297,7 @@ func TestSizeOverSSH(t *testing.T) {
 	if err := errors.Join(os.Mkdir(device, 0o700), os.Chmod(device, 0o777)); err != nil {
 		t.Fatal(err)
 	}
-	text, code := l.control(t, "planner", "size", needs, "--quick", "--device", "dram,file:"+device, "--hosts", l.write(t, "hosts.yaml", labInventory), "--price", "0.1", "--out", l.path("size"))
+	text, code := l.runOnController(t, "planner", "size", needs, "--quick", "--device", "dram,file:"+device, "--hosts", l.write(t, "hosts.yaml", labInventory), "--price", "0.1", "--out", l.path("size"))
 	if t.Log(text); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}

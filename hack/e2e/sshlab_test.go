@@ -23,7 +23,7 @@ type sshLab struct {
 	dir, tag string
 }
 
-const nobody = 65534
+const nobodyUID = 65534
 
 func newSSHLab(t *testing.T) *sshLab {
 	needsLong(t)
@@ -32,7 +32,7 @@ func newSSHLab(t *testing.T) *sshLab {
 			t.Skipf("needs %s", tool)
 		}
 	}
-	l := &sshLab{dir: scratch(t), tag: fmt.Sprintf("hrssh%d-", os.Getpid())}
+	l := &sshLab{dir: scratchDir(t), tag: fmt.Sprintf("hrssh%d-", os.Getpid())}
 	for _, name := range append([]string{"switch", "controller"}, labHosts...) {
 		if out, err := exec.Command("ip", "netns", "add", l.tag+name).CombinedOutput(); err != nil {
 			t.Skipf("needs network namespaces: %v: %s", err, out)
@@ -85,7 +85,7 @@ func (l *sshLab) write(t *testing.T, name, text string) string {
 
 func (l *sshLab) writeConfiguration(t *testing.T) {
 	for _, key := range []string{"host-key", "user-key"} {
-		if out, code := command(t, time.Minute, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", l.path(key)); code != 0 {
+		if out, code := runCommand(t, time.Minute, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", l.path(key)); code != 0 {
 			t.Fatal(out)
 		}
 	}
@@ -95,7 +95,7 @@ func (l *sshLab) writeConfiguration(t *testing.T) {
 	}
 	os.Chmod(l.dir, 0o755)
 	os.Chmod(l.path("user-key.pub"), 0o644)
-	os.Chown(l.path("host-key"), nobody, nobody)
+	os.Chown(l.path("host-key"), nobodyUID, nobodyUID)
 	l.write(t, "nsswitch.conf", "passwd: files\ngroup: files\nshadow: files\nhosts: files\n") // only the lab's passwd file counts
 	l.write(t, "known_hosts", "lab "+string(hostKey))
 	l.write(t, "sshd_config", fmt.Sprintf("Port 2222\nHostKey %s\nAuthorizedKeysFile %s\nStrictModes no\nPidFile none\nUsePAM no\nPasswordAuthentication no\n",
@@ -113,20 +113,20 @@ func (l *sshLab) startSSHD(t *testing.T, name string) {
 	if err := os.Mkdir(l.path(name), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	os.Chown(l.path(name), nobody, nobody)
-	passwd := l.write(t, name+".passwd", fmt.Sprintf("root:x:0:0::/:/bin/false\nnobody:*:%d:%[1]d::%s:/bin/sh\n", nobody, l.path(name)))
+	os.Chown(l.path(name), nobodyUID, nobodyUID)
+	passwd := l.write(t, name+".passwd", fmt.Sprintf("root:x:0:0::/:/bin/false\nnobody:*:%d:%[1]d::%s:/bin/sh\n", nobodyUID, l.path(name)))
 	caps := "-all"
 	if strings.HasPrefix(name, "db") {
 		caps = "+net_admin"
 	}
 	const script = `mount --bind "$1" /etc/passwd && mount --bind "$4" /etc/nsswitch.conf &&
 exec setpriv --reuid 65534 --regid 65534 --clear-groups --inh-caps "$2" --ambient-caps "$2" /usr/sbin/sshd -D -e -f "$3"`
-	cmd := l.on(name, "unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", passwd, caps, l.path("sshd_config"), l.path("nsswitch.conf"))
+	cmd := l.commandOn(name, "unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", passwd, caps, l.path("sshd_config"), l.path("nsswitch.conf"))
 	log := l.start(t, cmd, name+".log")
 	l.await(t, "sshd on "+name, time.Minute, func() bool { return strings.Contains(log(), "Server listening") })
 }
 
-func (l *sshLab) on(name string, args ...string) *exec.Cmd {
+func (l *sshLab) commandOn(name string, args ...string) *exec.Cmd {
 	return exec.Command("ip", append([]string{"netns", "exec", l.tag + name}, args...)...)
 }
 
@@ -146,10 +146,10 @@ func (l *sshLab) start(t *testing.T, cmd *exec.Cmd, log string) (output func() s
 	return func() string { text, _ := os.ReadFile(l.path(log)); return string(text) }
 }
 
-// control runs a program on the controller.
-func (l *sshLab) control(t *testing.T, name string, args ...string) (string, int) {
+// runOnController runs a program on the controller.
+func (l *sshLab) runOnController(t *testing.T, name string, args ...string) (string, int) {
 	t.Helper()
-	return command(t, 15*time.Minute, "ip", append([]string{"netns", "exec", l.tag + "controller", program(name)}, args...)...)
+	return runCommand(t, 15*time.Minute, "ip", append([]string{"netns", "exec", l.tag + "controller", program(name)}, args...)...)
 }
 
 func (l *sshLab) await(t *testing.T, what string, limit time.Duration, done func() bool) {
@@ -182,7 +182,7 @@ func (l *sshLab) leftovers() (list []string) {
 				list = append(list, name+": "+line)
 			}
 		}
-		if tables, _ := l.on(name, "nft", "list", "tables").Output(); len(tables) > 0 {
+		if tables, _ := l.commandOn(name, "nft", "list", "tables").Output(); len(tables) > 0 {
 			list = append(list, name+": "+string(tables))
 		}
 		dirs, _ := filepath.Glob(filepath.Join(l.path(name), "*", "headroom-run-*"))

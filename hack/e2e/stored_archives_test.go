@@ -29,16 +29,16 @@ func archiveOf(c release.Commit, kind string) string {
 	return filepath.Join(sourceRoot, "hack", "e2e", "testdata", c.Number()+"-"+kind+".tar.zst")
 }
 
-// unpacked returns a new directory with the files of an archive. With -remake, it first replaces
+// unpackArchive returns a new directory with the files of an archive. With -remake, it first replaces
 // the archive by the files that write leaves in an empty directory.
-func unpacked(t *testing.T, archive string, write func(dir string)) (dir string) {
+func unpackArchive(t *testing.T, archive string, write func(dir string)) (dir string) {
 	t.Helper()
 	if *remake {
-		from := scratch(t)
+		from := scratchDir(t)
 		write(from)
 		pack(t, archive, from)
 	}
-	dir = scratch(t)
+	dir = scratchDir(t)
 	if err := stored.Unpack(archive, dir); err != nil {
 		t.Fatal(err)
 	}

@@ -24,10 +24,10 @@ var azurePrices = fmt.Sprintf(`{"Items": [
 func TestStoredCatalogsPriceAPlan(t *testing.T) {
 	needsLong(t)
 	forEachRelease(t, archivedReleases(), func(t *testing.T, c release.Commit) {
-		dir := unpacked(t, archiveOf(c, "catalog"), func(dir string) { writeCatalog(t, releasedProgram(t, c, "planner"), dir) })
+		dir := unpackArchive(t, archiveOf(c, "catalog"), func(dir string) { writeCatalog(t, releasedProgram(t, c, "planner"), dir) })
 		for price, usdPerHour := range map[string]float64{"on-demand": 0.3, "spot": 0.05, "reserved-1y": 0.2, "reserved-3y": 0.1} {
 			path := filepath.Join(dir, price+".json")
-			succeeds(t, "", program("planner"), "plan", "local", "--catalog", filepath.Join(dir, "brazil.csv"), "--provider", "azure",
+			wantSuccessWith(t, "", program("planner"), "plan", "local", "--catalog", filepath.Join(dir, "brazil.csv"), "--provider", "azure",
 				"--set", "catalog.price="+price, "--set", "draws=100", "-o", path)
 			best := readStoredPlan(t, path).Best()
 			if best == nil || best.USDPerHour == nil {
@@ -47,5 +47,5 @@ func writeCatalog(t *testing.T, planner, dir string) {
 	if err := os.WriteFile(prices, []byte(azurePrices), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	succeeds(t, "1 machine type", planner, "catalog", "import", prices, "-o", filepath.Join(dir, "brazil.csv"))
+	wantSuccessWith(t, "1 machine type", planner, "catalog", "import", prices, "-o", filepath.Join(dir, "brazil.csv"))
 }

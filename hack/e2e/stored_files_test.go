@@ -30,30 +30,30 @@ func TestStoredRunsModelsAndPlansAreRead(t *testing.T) {
 }
 
 func checkStoredFiles(t *testing.T, c release.Commit) {
-	dir := unpacked(t, archiveOf(c, "files"), func(dir string) { writeFiles(t, c, dir) })
+	dir := unpackArchive(t, archiveOf(c, "files"), func(dir string) { writeFiles(t, c, dir) })
 	file := func(name string) string { return filepath.Join(dir, name) }
 	run, err := result.Open(file("run"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	keepsFields(t, file("run/run.json"), run.Summary)
-	clean(t, run.Summary.Audit)
+	checkKeepsFields(t, file("run/run.json"), run.Summary)
+	checkAuditClean(t, run.Summary.Audit)
 	if len(run.Summary.Faults) != 2 || run.Summary.Operations["get"].Count == 0 {
 		t.Errorf("the run has %d faults and operations %v", len(run.Summary.Faults), run.Summary.Operations)
 	}
-	recomputed(t, file("run"))
-	recomputed(t, file("device"))
+	checkRecomputable(t, file("run"))
+	checkRecomputable(t, file("device"))
 	for _, folder := range []string{"run", "device"} {
-		succeeds(t, "", program("reports"), "html", file(folder), "-o", file(folder+".html"))
-		selfContained(t, file(folder+".html"))
+		wantSuccessWith(t, "", program("reports"), "html", file(folder), "-o", file(folder+".html"))
+		checkSelfContained(t, file(folder+".html"))
 	}
-	succeeds(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
-	succeeds(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge", "--set", "draws=200", "-o", file("new-plan.json"))
-	succeeds(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", "redundancy.fail-nodes=2")
-	succeeds(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
-	succeeds(t, "", program("reports"), "html", file("plan.json"), "-o", file("plan.html"))
+	wantSuccessWith(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
+	wantSuccessWith(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge", "--set", "draws=200", "-o", file("new-plan.json"))
+	wantSuccessWith(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", "redundancy.fail-nodes=2")
+	wantSuccessWith(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
+	wantSuccessWith(t, "", program("reports"), "html", file("plan.json"), "-o", file("plan.html"))
 	checkModelAndPlan(t, dir, run.Summary.ID)
-	succeeds(t, "class", program("loadgen"), "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
+	wantSuccessWith(t, "class", program("loadgen"), "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
 		"--limit", "99%>30s", "--fit=false", "--out", file("again"))
 
 	metrics, err := os.ReadFile(file("metrics.txt"))
@@ -62,7 +62,7 @@ func checkStoredFiles(t *testing.T, c release.Commit) {
 	}
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(metrics) }))
 	defer node.Close()
-	if out, code := command(t, time.Minute, program("planner"), "drift", file("plan.json"),
+	if out, code := runCommand(t, time.Minute, program("planner"), "drift", file("plan.json"),
 		"--metrics", node.URL+"/metrics", "--interval", "1s"); code != 0 && code != 3 || !strings.Contains(out, "profiles") {
 		t.Errorf("drift: exit code %d:\n%s", code, out)
 	}
@@ -77,12 +77,12 @@ func checkModelAndPlan(t *testing.T, dir, runID string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keepsFields(t, file("model.json"), m)
+	checkKeepsFields(t, file("model.json"), m)
 	if runs := readStoredPlan(t, file("new-plan.json")).Model.Runs; !slices.Contains(runs, runID) {
 		t.Errorf("the new plan's model was fitted to %v, want the archived run %s", runs, runID)
 	}
 	p := readStoredPlan(t, file("plan.json"))
-	keepsFields(t, file("plan.json"), p)
+	checkKeepsFields(t, file("plan.json"), p)
 	if p.Best() == nil || !strings.Contains(string(readFile(t, file("plan.html"))), p.Best().Type) {
 		t.Errorf("the report does not show the recommendation %+v", p.Best())
 	}
@@ -97,8 +97,8 @@ func readStoredPlan(t *testing.T, path string) *planfile.Plan {
 	return p
 }
 
-// keepsFields checks that decoded, which was read from a JSON file, has every value of the file.
-func keepsFields(t *testing.T, path string, decoded any) {
+// checkKeepsFields checks that decoded, which was read from a JSON file, has every value of the file.
+func checkKeepsFields(t *testing.T, path string, decoded any) {
 	t.Helper()
 	var got, want any
 	text, err := json.Marshal(decoded)

@@ -39,7 +39,7 @@ func startSingleNode(t *testing.T, program, dir string) *singleNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { n.end(syscall.SIGKILL) })
+	t.Cleanup(func() { n.stop(syscall.SIGKILL) })
 	if n.Client, err = client.Dial(t.Context(), client.Config{Seeds: []string{n.addr}, Insecure: true, Timeout: settleLimit}); err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func startSingleNode(t *testing.T, program, dir string) *singleNode {
 	return n
 }
 
-func (n *singleNode) end(s syscall.Signal) {
+func (n *singleNode) stop(s syscall.Signal) {
 	_ = n.process.Process.Signal(s) // it may have exited already
 	_ = n.process.Wait()
 }
@@ -57,9 +57,9 @@ func (n *singleNode) dataSet(subcommand string) []string {
 	return []string{subcommand, "ycsb-c", "--target", "quic://" + n.addr, "--insecure", "--set", "records=100", "--set", "value-size=50B"}
 }
 
-func succeeds(t *testing.T, says, path string, args ...string) {
+func wantSuccessWith(t *testing.T, says, path string, args ...string) {
 	t.Helper()
-	if out, code := command(t, 5*time.Minute, path, args...); code != 0 || !strings.Contains(out, says) {
+	if out, code := runCommand(t, 5*time.Minute, path, args...); code != 0 || !strings.Contains(out, says) {
 		t.Errorf("%s %v: exit code %d, want 0 and %q:\n%s", filepath.Base(path), args, code, says, out)
 	}
 }
@@ -73,7 +73,7 @@ func TestStoredTruncationsAndDataSetsOpen(t *testing.T) {
 }
 
 func checkStoredNode(t *testing.T, c release.Commit) {
-	dir := unpacked(t, archiveOf(c, "node"), func(dir string) { writeNode(t, c, dir) })
+	dir := unpackArchive(t, archiveOf(c, "node"), func(dir string) { writeNode(t, c, dir) })
 	// Later starts open what the current version wrote.
 	for _, end := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} {
 		n := startSingleNode(t, program("node"), dir)
@@ -85,8 +85,8 @@ func checkStoredNode(t *testing.T, c release.Commit) {
 		if err := n.Scan(t.Context(), "counters", func(client.Record) error { return errors.New("a truncated record is back") }); err != nil {
 			dataError(t, "%v", err)
 		}
-		succeeds(t, "; 0 were written", program("loadgen"), n.dataSet("load")...)
-		n.end(end)
+		wantSuccessWith(t, "; 0 were written", program("loadgen"), n.dataSet("load")...)
+		n.stop(end)
 	}
 }
 
@@ -99,9 +99,9 @@ func writeNode(t *testing.T, c release.Commit, dir string) {
 			t.Fatal(err)
 		}
 	}
-	succeeds(t, "100 were written", releasedProgram(t, c, "loadgen"), n.dataSet("load")...)
+	wantSuccessWith(t, "100 were written", releasedProgram(t, c, "loadgen"), n.dataSet("load")...)
 	truncateCounters(t, n.gateway)
-	n.end(syscall.SIGKILL)
+	n.stop(syscall.SIGKILL)
 }
 
 // TestStoredCapturesAndSizingFoldersAreRead reads the archive of kind "sizing", which holds a
@@ -113,15 +113,15 @@ func TestStoredCapturesAndSizingFoldersAreRead(t *testing.T) {
 }
 
 func checkStoredSizing(t *testing.T, c release.Commit) {
-	dir := unpacked(t, archiveOf(c, "sizing"), func(dir string) {
+	dir := unpackArchive(t, archiveOf(c, "sizing"), func(dir string) {
 		t.Run("remake", func(t *testing.T) { writeSizing(t, c, dir) }) // a subtest, to restore the PATH afterwards
 	})
 	file := func(name string) string { return filepath.Join(dir, name) }
-	succeeds(t, fmt.Sprint(capturedRequests, " requests"), program("loadgen"), "convert", file("capture.csv"), "-o", file("workload.yaml"))
-	succeeds(t, "", program("reports"), "html", file("sizing/plan.json"), "-o", file("report.html"))
-	selfContained(t, file("report.html"))
-	succeeds(t, "Recommended", program("planner"), "plan", "local", "--model", file("sizing/model.json"), "-o", file("plan.json"))
-	succeeds(t, "", program("planner"), "diff", file("sizing/plan.json"), file("plan.json"))
+	wantSuccessWith(t, fmt.Sprint(capturedRequests, " requests"), program("loadgen"), "convert", file("capture.csv"), "-o", file("workload.yaml"))
+	wantSuccessWith(t, "", program("reports"), "html", file("sizing/plan.json"), "-o", file("report.html"))
+	checkSelfContained(t, file("report.html"))
+	wantSuccessWith(t, "Recommended", program("planner"), "plan", "local", "--model", file("sizing/model.json"), "-o", file("plan.json"))
+	wantSuccessWith(t, "", program("planner"), "diff", file("sizing/plan.json"), file("plan.json"))
 	runs, _ := filepath.Glob(file("sizing/*/*/run.json"))
 	if len(runs) < 5 {
 		t.Fatalf("the sizing folder has only the runs %v", runs)
@@ -131,7 +131,7 @@ func checkStoredSizing(t *testing.T, c release.Commit) {
 			t.Error(err)
 		}
 	}
-	succeeds(t, "", program("planner"), "fit", file("sizing/runs"), "-o", file("model.json"))
+	wantSuccessWith(t, "", program("planner"), "fit", file("sizing/runs"), "-o", file("model.json"))
 }
 
 // writeSizing makes a release write an archive of kind "sizing" to dir.
@@ -156,7 +156,7 @@ func writeSizing(t *testing.T, c release.Commit, dir string) {
 	if rest, _ := io.ReadAll(messages); capture.Wait() != nil {
 		t.Fatalf("capture: %s", rest)
 	}
-	if out, code := command(t, 20*time.Minute, "headroom-planner", "size", "local", "--device", "dram", "--quick", "--out", "sizing"); code != 0 && code != 3 {
+	if out, code := runCommand(t, 20*time.Minute, "headroom-planner", "size", "local", "--device", "dram", "--quick", "--out", "sizing"); code != 0 && code != 3 {
 		t.Fatal(out)
 	}
 	if err := os.Remove("sizing/report.html"); err != nil {

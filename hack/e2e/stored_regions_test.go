@@ -45,7 +45,7 @@ func TestStoredRegionsAndBackupsOpen(t *testing.T) {
 }
 
 func checkStoredRegions(t *testing.T, c release.Commit) {
-	dir := unpacked(t, archiveOf(c, "regions"), func(dir string) { writeRegions(t, releasedProgram(t, c, "node"), dir) })
+	dir := unpackArchive(t, archiveOf(c, "regions"), func(dir string) { writeRegions(t, releasedProgram(t, c, "node"), dir) })
 	regions := newRegions(t, program("node"), dir, [2]int{1, 1})
 	a, b := regions[0], regions[1]
 	for range 2 { // the second start opens what the current version has written
@@ -73,7 +73,7 @@ func writeRegions(t *testing.T, old, dir string) {
 		r.start(t, 0, old)
 		r.awaitSettled(t)
 	}
-	a.must(t, old, "roster", "set", "--nodes", "all")
+	a.mustRun(t, old, "roster", "set", "--nodes", "all")
 	write := func(c *client.Client, list []storedRecord, deleted bool) {
 		for _, r := range list {
 			if r.deleted == deleted {
@@ -93,12 +93,12 @@ func writeRegions(t *testing.T, old, dir string) {
 			write(orders, []storedRecord{r}, false)
 		}
 	}
-	a.must(t, old, "backup", "--namespace", "orders", "--rate", "0", "--out", filepath.Join(dir, "full"))
+	a.mustRun(t, old, "backup", "--namespace", "orders", "--rate", "0", "--out", filepath.Join(dir, "full"))
 	write(orders, list, true)
 	a.awaitShipped(t)
 	b.stop(t, 0)
 	write(orders, list[150:], false)
-	a.must(t, old, "backup", "--namespace", "orders", "--rate", "0", "--out", filepath.Join(dir, "incremental"), "--since", filepath.Join(dir, "full"))
+	a.mustRun(t, old, "backup", "--namespace", "orders", "--rate", "0", "--out", filepath.Join(dir, "incremental"), "--since", filepath.Join(dir, "full"))
 	a.stop(t, 0)
 	keepOnly(t, dir, "data1", "bank1.dev", "orders1.dev")
 }

@@ -45,12 +45,12 @@ func stateRegion(t *testing.T, tool, dir string) *region {
 func TestStoredCutoffsAbsencesAndRevocationsAreKept(t *testing.T) {
 	needsLong(t)
 	forEachRelease(t, archivedReleases(), func(t *testing.T, c release.Commit) {
-		dir := unpacked(t, archiveOf(c, "state"), func(dir string) { writeState(t, releasedProgram(t, c, "node"), dir) })
+		dir := unpackArchive(t, archiveOf(c, "state"), func(dir string) { writeState(t, releasedProgram(t, c, "node"), dir) })
 		r := stateRegion(t, program("node"), dir)
 		times, revoked := filepath.Join(r.dir, "data1", "node.times"), filepath.Join(r.dir, "data1", "revoked")
 		storedTimes, storedRevoked := readTimes(t, times), string(readFile(t, revoked))
 		r.start(t, 0, program("node"))
-		r.await(t, 0, saying(`"serving"`), "status", "--json")
+		r.await(t, 0, outputContains(`"serving"`), "status", "--json")
 		t.Run("cutoffs", func(t *testing.T) { checkCutoffs(t, r, filepath.Join(dir, cacheKeysFile)) })
 		t.Run("absences", func(t *testing.T) { checkAbsences(t, times, storedTimes) })
 		t.Run("revocations", func(t *testing.T) { checkRevocations(t, r, revoked, storedRevoked) })
@@ -157,8 +157,8 @@ func readTimes(t *testing.T, path string) nodeTimes {
 // was undone.
 func checkRevocations(t *testing.T, r *region, path, stored string) {
 	for name, want := range map[string]string{"former": "does not accept the certificates", "pardoned": "node1 in cluster"} {
-		r.certs(t, program("node"), "client", "--name", name, "--out", name)
-		out, _ := command(t, regionLimit, program("node"), append(append([]string{"status"}, r.flags(0)...), "--credentials", filepath.Join(r.dir, name))...)
+		r.runCerts(t, program("node"), "client", "--name", name, "--out", name)
+		out, _ := runCommand(t, regionTimeout, program("node"), append(append([]string{"status"}, r.flags(0)...), "--credentials", filepath.Join(r.dir, name))...)
 		if !strings.Contains(out, want) {
 			t.Errorf("the status for the client %s lacks %q:\n%s", name, want, out)
 		}
@@ -166,7 +166,7 @@ func checkRevocations(t *testing.T, r *region, path, stored string) {
 	if !strings.Contains(stored, " undone client pardoned\n") {
 		t.Fatalf("the release stored no undone revocation:\n%s", stored)
 	}
-	r.must(t, program("node"), "certs", "revoke", "--name", "another")
+	r.mustRun(t, program("node"), "certs", "revoke", "--name", "another")
 	got := slices.Collect(strings.Lines(string(readFile(t, path))))
 	for line := range strings.Lines(stored + "client another\n") {
 		if !slices.Contains(got, line) {
@@ -181,9 +181,9 @@ func writeState(t *testing.T, old, dir string) {
 	r.start(t, 0, old)
 	r.start(t, 1, old)
 	r.awaitSettled(t)
-	r.must(t, old, "certs", "revoke", "--name", "former")
-	r.must(t, old, "certs", "revoke", "--name", "pardoned")
-	r.must(t, old, "certs", "revoke", "--name", "pardoned", "--undo")
+	r.mustRun(t, old, "certs", "revoke", "--name", "former")
+	r.mustRun(t, old, "certs", "revoke", "--name", "pardoned")
+	r.mustRun(t, old, "certs", "revoke", "--name", "pardoned", "--undo")
 	r.stop(t, 1)
 	r.addrs = r.addrs[:1]
 	poll(t, "the absence of node 2 is stored", func() error {

@@ -178,7 +178,7 @@ func TestStoredDevicesOfTheFirstReleaseOpen(t *testing.T) {
 	for kind := range storedNodes {
 		t.Run(kind, func(t *testing.T) {
 			archive := filepath.Join(storedDir, "node-"+kind+".tar.zst")
-			dir := unpacked(t, archive, func(dir string) { writeDevices(t, kind, dir) })
+			dir := unpackArchive(t, archive, func(dir string) { writeDevices(t, kind, dir) })
 			c, end := storedNode(t, program("node"), dir, kind)
 			checkStored(t, c)
 			extra := client.Key{Value: record.String("written by today's node")}

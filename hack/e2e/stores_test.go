@@ -60,7 +60,7 @@ func checkFailover(t *testing.T, dir, product string, nodes int) {
 	if !promoted {
 		t.Error("no node took over slots")
 	}
-	recomputed(t, dir)
+	checkRecomputable(t, dir)
 }
 
 // quickFailover are the settings of a test that waits for a failover.
@@ -76,8 +76,8 @@ func TestStoresFailOver(t *testing.T) {
 	}{"cluster": {stores[0], 3}, "sentinel": {stores[len(stores)-1], 2}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir := filepath.Join(scratch(t), "run")
-			out, code := command(t, 5*time.Minute, program("loadgen"), append([]string{"run", "ycsb-a", "--store", c.store, "--local-nodes", strconv.Itoa(c.nodes),
+			dir := filepath.Join(scratchDir(t), "run")
+			out, code := runCommand(t, 5*time.Minute, program("loadgen"), append([]string{"run", "ycsb-a", "--store", c.store, "--local-nodes", strconv.Itoa(c.nodes),
 				"--set", "records=2000", "--duration", "14s", "--fault", "kill node1 @1s", "--fault", "start node1 @13s", "--out", dir}, quickFailover...)...)
 			t.Log(out)
 			checkExitCode(t, code, dir, auditFailed) // a failover with asynchronous replication may lose writes
@@ -123,7 +123,7 @@ func TestStoreErrorsSayWhatToDo(t *testing.T) {
 	name := installedStores(t)[0]
 	fails := func(want string, args ...string) {
 		t.Helper()
-		out, code := command(t, time.Minute, program(args[0]), append(args[1:], "--out", filepath.Join(t.TempDir(), "out"))...)
+		out, code := runCommand(t, time.Minute, program(args[0]), append(args[1:], "--out", filepath.Join(t.TempDir(), "out"))...)
 		if code == 0 || !strings.Contains(out, want) {
 			t.Errorf("%v: exit code %d, want an error with %q:\n%s", args, code, want, out)
 		}
@@ -138,11 +138,11 @@ func TestStoreErrorsSayWhatToDo(t *testing.T) {
 	fails("apt install "+name+"-server", "planner", "size", "local", "--store", "headroom,"+name)
 }
 
-// valkey partitions a cluster on the hosts. The controller cannot reach the servers itself.
-func (l *sshLab) valkey(t *testing.T) {
+// testValkey partitions a cluster on the hosts. The controller cannot reach the servers itself.
+func (l *sshLab) testValkey(t *testing.T) {
 	name := l.installedStore(t)
 	args := l.args("run", "valkey", "--store", name, "--duration", "14s", "--fault", "cut node1 @1s", "--fault", "heal node1 @13s")
-	out, code := l.control(t, "loadgen", append(args, quickFailover...)...)
+	out, code := l.runOnController(t, "loadgen", append(args, quickFailover...)...)
 	t.Log(out)
 	checkExitCode(t, code, l.path("valkey"), auditFailed, generatorLimited) // the isolated primary loses its writes
 	wantTexts(t, out, "a cluster of 3 shards", "the partition dropped")
@@ -153,7 +153,7 @@ func (l *sshLab) valkey(t *testing.T) {
 // not the PATH of the test.
 func (l *sshLab) installedStore(t *testing.T) string {
 	for _, name := range installedStores(t) {
-		path, err := l.on("controller", "ssh", "-F", l.path("ssh_config"), "db1", "command -v "+name+"-server || true").Output()
+		path, err := l.commandOn("controller", "ssh", "-F", l.path("ssh_config"), "db1", "command -v "+name+"-server || true").Output()
 		if err != nil {
 			t.Fatalf("ssh db1: %v", err)
 		}
@@ -168,11 +168,11 @@ func (l *sshLab) installedStore(t *testing.T) string {
 // newShardRig returns a rig for the installed store, with machines of 4 vCPUs and 16 GiB.
 func newShardRig(t *testing.T) *verifyRig {
 	name := installedStores(t)[0]
-	version, _ := command(t, time.Minute, name+"-server", "--version")
+	version, _ := runCommand(t, time.Minute, name+"-server", "--version")
 	_, version, _ = strings.Cut(version, " v=")
 	r := newVerifyRig(t)
 	r.model.Store, r.model.StoreVersion, r.model.Unmeasured = name, strings.Fields(version)[0], []string{"failover_s"}
-	r.model.EmptyBytes, r.kind.VCPU, r.kind.RAMBytes = 12e6, 4, 16<<30
+	r.model.EmptyBytes, r.machineType.VCPU, r.machineType.RAMBytes = 12e6, 4, 16<<30
 	return r
 }
 
@@ -189,7 +189,7 @@ func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
 		t.Errorf("memory is %s and the plan is %s, want confirmed memory, a kill and an extrapolated capacity: %+v", check.Verdict, card.Outcome, card)
 	}
 	if e := card.Compared[0].Error; e == nil || *e < -0.05 || *e > 0.05 {
-		t.Errorf("the predicted memory per key is off by %s, want at most 5 %%", number(e))
+		t.Errorf("the predicted memory per key is off by %s, want at most 5 %%", formatOptional(e))
 	}
 
 	// One shard does not fit on one of these machines.
@@ -200,9 +200,9 @@ func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesAValkeyPlanWithTooFewShards(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newShardRig(t)
-	r.kind.NetBase = 1e12
+	r.machineType.NetBase = 1e12
 	r.model.ReadCPU = r.model.ReadCPU.Times(100) // 10 ns, so that one shard seems to suffice
 	p := r.plan("a.reads=30M/s")
 	if shards := p.Best().Sharding.Shards; shards != 1 {

@@ -107,7 +107,7 @@ func awaitReplicationConns(t *testing.T, addrs []string, want int) {
 	t.Helper()
 	for i, addr := range addrs {
 		poll(t, fmt.Sprintf("%d replication connections", want), func() error {
-			out, _ := command(t, time.Minute, program("node"), "status", "--addr", addr, "--insecure", "--json")
+			out, _ := runCommand(t, time.Minute, program("node"), "status", "--addr", addr, "--insecure", "--json")
 			var s server.Status
 			if json.Unmarshal([]byte(out), &s) != nil || len(s.Members) != 2 ||
 				s.Members[0].ReplicationConns+s.Members[1].ReplicationConns != want || s.Namespaces[0].Migrations.PartitionsLeft > 0 {
@@ -136,7 +136,7 @@ func TestLargeNodesSurviveTheLossOfOneConnection(t *testing.T) {
 		nodes = append(nodes, node)
 	}
 	awaitReplicationConns(t, addrs, 4)
-	if out, code := command(t, time.Minute, program("node"), run(3, addrs[0], addrs[0])...); code == 0 || !strings.Contains(out, "address already in use") {
+	if out, code := runCommand(t, time.Minute, program("node"), run(3, addrs[0], addrs[0])...); code == 0 || !strings.Contains(out, "address already in use") {
 		t.Errorf("a second node on the port exits with code %d:\n%s", code, out)
 	}
 	c, err := client.Dial(t.Context(), client.Config{Seeds: addrs[:1], Insecure: true, Timeout: settleLimit})

@@ -19,7 +19,7 @@ const killsSlack = 250 * time.Millisecond
 // After a node is killed, a strong-consistency namespace resumes serving reads nearly as fast as an AP
 // namespace.
 func TestAccuracyOfStrongFailoverTime(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	longest := map[string]time.Duration{} // by consistency: the median over the kills of the longest read
 	for _, consistency := range []string{"available", "strong"} {
 		t.Run(consistency, func(t *testing.T) {
@@ -29,10 +29,10 @@ func TestAccuracyOfStrongFailoverTime(t *testing.T) {
 			var gaps []time.Duration
 			for _, n := range r.Cluster.Names() {
 				most.Store(0)
-				do(t, r, testbed.Kill, n)
+				injectFault(t, r, testbed.Kill, n)
 				wait(t, 3*time.Second)
 				gaps = append(gaps, time.Duration(most.Load()))
-				do(t, r, testbed.Restart, n)
+				injectFault(t, r, testbed.Restart, n)
 				awaitRedundancy(t, r)
 			}
 			slices.Sort(gaps)

@@ -30,29 +30,29 @@ func TestAMasterThatStoodStillForAMinuteMisleadsNobody(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		s := &strongSide{name: addr, c: c, patience: 2 * time.Minute}
+		s := &strongSide{name: addr, c: c, timeout: 2 * time.Minute}
 		sides = append(sides, s)
 		for w := range 8 {
 			wg.Go(func() { s.work(ctx, uint64(100*i+w), keys, apart) })
 		}
 	}
 	wait(t, 2*time.Second)
-	stop := do(t, r, testbed.Stop, "node2")
+	stop := injectFault(t, r, testbed.Stop, "node2")
 	wait(t, 5*time.Second)
 	apart.Store(true)
 	wait(t, 50*time.Second)
 	apart.Store(false)
 	wait(t, 5*time.Second)
-	cont := do(t, r, testbed.Cont, "node2")
+	cont := injectFault(t, r, testbed.Cont, "node2")
 	awaitRedundancy(t, r)
 	wait(t, 2*time.Second)
 	cancel()
 	wg.Wait()
-	judgeRegisters(t, sides, keys)
+	checkRegisters(t, sides, keys)
 	for _, s := range sides {
-		if s.apartWritten.Load() == 0 || s.apartRead.Load() == 0 {
+		if s.writtenInPartition.Load() == 0 || s.readInPartition.Load() == 0 {
 			t.Errorf("client of %s: nothing was written or read while node2 stood still", s.name)
 		}
 	}
-	linearizable(t, r, []rig.Fault{stop, cont})
+	checkLinearizable(t, r, []rig.Fault{stop, cont})
 }

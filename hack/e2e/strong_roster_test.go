@@ -13,24 +13,24 @@ import (
 // acknowledged write must survive, and the history across the restart must be linearizable.
 func TestAStrongNamespaceOnDevicesSurvivesTheKillOfAllNodes(t *testing.T) {
 	r := strongRig(t, rig.Config{Nodes: 4, Device: new(string), Flags: map[string]string{"device-size": "96MiB", "commit-to-device": "true"}, Rate: 500})
-	kill := do(t, r, testbed.Kill, "all")
+	kill := injectFault(t, r, testbed.Kill, "all")
 	wait(t, time.Second)
-	start := do(t, r, testbed.Restart, "all")
+	start := injectFault(t, r, testbed.Restart, "all")
 	awaitRedundancy(t, r)
 	wait(t, 3*time.Second)
-	linearizable(t, r, []rig.Fault{kill, start})
+	checkLinearizable(t, r, []rig.Fault{kill, start})
 }
 
 func TestAChangeOfTheRosterUnderLoadFailsNothing(t *testing.T) {
-	r := strongRig(t, rig.Config{Nodes: 4, Rate: 1000, Deadline: patience})
+	r := strongRig(t, rig.Config{Nodes: 4, Rate: 1000, Deadline: generousDeadline})
 	for _, nodes := range []string{"1,2,3", "2,3,4", "4", "all"} {
-		out, code := command(t, time.Minute, program("node"), "roster", "set", "--nodes", nodes, "--addr", r.Cluster.Addrs()[1], "--credentials", r.Cluster.Credentials())
+		out, code := runCommand(t, time.Minute, program("node"), "roster", "set", "--nodes", nodes, "--addr", r.Cluster.Addrs()[1], "--credentials", r.Cluster.Credentials())
 		if code != 0 || !strings.Contains(out, "available since") {
 			t.Errorf("roster set --nodes %s: exit code %d:\n%s", nodes, code, out)
 		}
 		wait(t, 2*time.Second)
 	}
-	if failed, inDoubt := linearizable(t, r, nil); failed+inDoubt > 0 {
+	if failed, inDoubt := checkLinearizable(t, r, nil); failed+inDoubt > 0 {
 		t.Errorf("%d operations failed and %d are in doubt; want none", failed, inDoubt)
 	}
 }

@@ -26,14 +26,14 @@ func strongRig(t *testing.T, cfg rig.Config) *rig.Rig {
 	maps.Copy(flags, cfg.Flags)
 	cfg.Binary, cfg.Flags, cfg.Seed = program("node"), flags, 1
 	cfg.Set = []string{"records", "5k", "value-size", "200B", "mix.get", "50", "mix.update", "50"}
-	return underLoad(t, cfg)
+	return startUnderLoad(t, cfg)
 }
 
-// linearizable stops the load and fails the test unless the recorded history is linearizable. It returns the
+// checkLinearizable stops the load and fails the test unless the recorded history is linearizable. It returns the
 // numbers of failed and in-doubt operations.
-func linearizable(t *testing.T, r *rig.Rig, faults []rig.Fault) (failed, inDoubt int64) {
+func checkLinearizable(t *testing.T, r *rig.Rig, faults []rig.Fault) (failed, inDoubt int64) {
 	t.Helper()
-	report, failed, inDoubt := finishReport(t, r, faults)
+	report, failed, inDoubt := finishLoadWithReport(t, r, faults)
 	var s result.Summary
 	r.Driver.Summarize(report, &s)
 	l := s.Audit.Linear
@@ -49,24 +49,24 @@ func linearizable(t *testing.T, r *rig.Rig, faults []rig.Fault) (failed, inDoubt
 
 func TestAStoppedMasterOfAStrongNamespaceMisleadsNobody(t *testing.T) {
 	r := strongRig(t, rig.Config{Nodes: 3, Rate: 1000})
-	stop := do(t, r, testbed.Stop, "node2")
+	stop := injectFault(t, r, testbed.Stop, "node2")
 	wait(t, 10*time.Second)
-	cont := do(t, r, testbed.Cont, "node2")
+	cont := injectFault(t, r, testbed.Cont, "node2")
 	awaitRedundancy(t, r)
 	wait(t, 2*time.Second)
-	linearizable(t, r, []rig.Fault{stop, cont})
+	checkLinearizable(t, r, []rig.Fault{stop, cont})
 }
 
 func TestAnyNodeOfAStrongNamespaceMayBeKilled(t *testing.T) {
 	r := strongRig(t, rig.Config{Nodes: 3, Rate: 1000})
 	var faults []rig.Fault
 	for _, n := range r.Cluster.Names() {
-		faults = append(faults, do(t, r, testbed.Kill, n))
+		faults = append(faults, injectFault(t, r, testbed.Kill, n))
 		wait(t, 2*time.Second)
-		faults = append(faults, do(t, r, testbed.Restart, n))
+		faults = append(faults, injectFault(t, r, testbed.Restart, n))
 		awaitRedundancy(t, r)
 	}
-	linearizable(t, r, faults)
+	checkLinearizable(t, r, faults)
 }
 
 // register tracks a record that clients on both sides of a network partition write. The record's value is the
@@ -85,12 +85,12 @@ func registerKey(i int) client.Key {
 
 // strongSide is the client on one side of a network partition, with its operation counts.
 type strongSide struct {
-	name                    string
-	c                       *client.Client
-	patience                time.Duration // timeout of each operation
-	written, read           atomic.Int64
-	apartWritten, apartRead atomic.Int64 // successful operations during the network partition
-	stale, doubt, other     atomic.Int64
+	name                                string
+	c                                   *client.Client
+	timeout                             time.Duration // timeout of each operation
+	written, read                       atomic.Int64
+	writtenInPartition, readInPartition atomic.Int64 // successful operations during the network partition
+	stale, doubt, other                 atomic.Int64
 }
 
 // work reads and writes registers until ctx ends.
@@ -101,7 +101,7 @@ func (s *strongSide) work(ctx context.Context, seed uint64, keys []register, apa
 		if k := &keys[i]; r.IntN(2) == 0 {
 			s.write(ctx, registerKey(i), k, apart)
 		} else {
-			s.look(ctx, registerKey(i), k, apart)
+			s.checkRead(ctx, registerKey(i), k, apart)
 		}
 		_ = sleep(ctx, 5*time.Millisecond)
 	}
@@ -115,7 +115,7 @@ func (s *strongSide) write(ctx context.Context, key client.Key, k *register, apa
 	}
 	defer k.mu.Unlock()
 	began := apart.Load()
-	ctx, cancel := context.WithTimeout(ctx, s.patience)
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	old, err := s.c.Get(ctx, key)
 	if err != nil && !errors.Is(err, client.ErrNotFound) {
@@ -128,7 +128,7 @@ func (s *strongSide) write(ctx context.Context, key client.Key, k *register, apa
 		k.acked.Store(k.last)
 		s.written.Add(1)
 		if began && apart.Load() {
-			s.apartWritten.Add(1)
+			s.writtenInPartition.Add(1)
 		}
 	case errors.Is(err, client.ErrInDoubt):
 		s.doubt.Add(1)
@@ -137,9 +137,9 @@ func (s *strongSide) write(ctx context.Context, key client.Key, k *register, apa
 	}
 }
 
-func (s *strongSide) look(ctx context.Context, key client.Key, k *register, apart *atomic.Bool) {
+func (s *strongSide) checkRead(ctx context.Context, key client.Key, k *register, apart *atomic.Bool) {
 	acked, began := k.acked.Load(), apart.Load()
-	ctx, cancel := context.WithTimeout(ctx, s.patience)
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	r, err := s.c.Get(ctx, key)
 	if err != nil && !errors.Is(err, client.ErrNotFound) {
@@ -148,7 +148,7 @@ func (s *strongSide) look(ctx context.Context, key client.Key, k *register, apar
 	}
 	s.read.Add(1)
 	if began && apart.Load() {
-		s.apartRead.Add(1)
+		s.readInPartition.Add(1)
 	}
 	v, _ := r.Get("seq")
 	if n, _ := v.Int(); n < acked {
@@ -165,7 +165,7 @@ func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
 	m.await(t, time.Minute)
 	m.command(t, 1, "roster", "set", "--nodes", "all")
 	m.await(t, time.Minute)
-	sides := []*strongSide{{name: "two", patience: opTimeout}, {name: "three", patience: opTimeout}}
+	sides := []*strongSide{{name: "two", timeout: opTimeout}, {name: "three", timeout: opTimeout}}
 	keys, apart := make([]register, strongKeys), &atomic.Bool{}
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -178,22 +178,24 @@ func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
 		}
 	}
 	wait(t, 2*time.Second)
-	m.side(t, "right") // isolates machines 3 to 5 from the others
+	m.attachToSide(t, "right") // isolates machines 3 to 5 from the others
 	wait(t, 3*time.Second)
 	apart.Store(true)
 	wait(t, 5*time.Second)
-	majorityServed := func() bool { return sides[1].apartWritten.Load() >= 100 && sides[1].apartRead.Load() >= 100 }
+	majorityServed := func() bool {
+		return sides[1].writtenInPartition.Load() >= 100 && sides[1].readInPartition.Load() >= 100
+	}
 	for deadline := time.Now().Add(settleLimit); !majorityServed() && time.Now().Before(deadline); {
 		wait(t, 100*time.Millisecond)
 	}
 	apart.Store(false)
-	m.side(t, "left")
+	m.attachToSide(t, "left")
 	m.await(t, time.Minute)
 	wait(t, time.Second)
 	cancel()
 	wg.Wait()
-	judgeRegisters(t, sides, keys)
-	if sides[0].apartWritten.Load()+sides[0].apartRead.Load() != 0 || !majorityServed() {
+	checkRegisters(t, sides, keys)
+	if sides[0].writtenInPartition.Load()+sides[0].readInPartition.Load() != 0 || !majorityServed() {
 		t.Error("while apart, the side of three should answer, and the side of two nothing")
 	}
 	if t.Failed() {
@@ -201,11 +203,13 @@ func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
 	}
 }
 
-// judgeRegisters fails the test if a read was stale, or an acknowledged write is lost.
-func judgeRegisters(t *testing.T, sides []*strongSide, keys []register) {
+// checkRegisters fails the test if a read was stale, or an acknowledged write is lost.
+func checkRegisters(t *testing.T, sides []*strongSide, keys []register) {
 	t.Helper()
 	for _, s := range sides {
-		t.Logf("side of %s: %d written, %d read; apart %d and %d; in doubt %d, refused %d", s.name, s.written.Load(), s.read.Load(), s.apartWritten.Load(), s.apartRead.Load(), s.doubt.Load(), s.other.Load())
+		t.Logf("side of %s: %d written, %d read; apart %d and %d; in doubt %d, refused %d",
+			s.name, s.written.Load(), s.read.Load(), s.writtenInPartition.Load(), s.readInPartition.Load(),
+			s.doubt.Load(), s.other.Load())
 		if n := s.stale.Load(); n > 0 {
 			t.Errorf("side of %s: %d stale reads", s.name, n)
 		}

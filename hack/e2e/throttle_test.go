@@ -32,10 +32,10 @@ func loadedNodes(t *testing.T, migrateRate string) *rig.Rig {
 	return r
 }
 
-// rebuild kills a node, and returns the times of the next view and of full redundancy.
-func rebuild(t *testing.T, r *rig.Rig) (from, to time.Time) {
+// measureRebuild kills a node, and returns the times of the next view and of full redundancy.
+func measureRebuild(t *testing.T, r *rig.Rig) (from, to time.Time) {
 	t.Helper()
-	kill := do(t, r, testbed.Kill, "node3")
+	kill := injectFault(t, r, testbed.Kill, "node3")
 	awaitRedundancy(t, r)
 	seen := r.Observed(kill)
 	return kill.Wall.Add(seen.OneView), kill.Wall.Add(seen.Restored)
@@ -56,12 +56,12 @@ func medianOfTrials(t *testing.T, name string, trial func(t *testing.T) float64)
 }
 
 func TestAccuracyOfTheThrottleOnAnIdleCluster(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	seconds := func(migrateRate string) func(t *testing.T) float64 {
 		return func(t *testing.T) float64 {
 			r := loadedNodes(t, migrateRate)
 			wait(t, 3*time.Second)
-			from, to := rebuild(t, r)
+			from, to := measureRebuild(t, r)
 			t.Logf("rebuild in %v", to.Sub(from))
 			return to.Sub(from).Seconds()
 		}
@@ -74,7 +74,7 @@ func TestAccuracyOfTheThrottleOnAnIdleCluster(t *testing.T) {
 }
 
 func TestAccuracyOfTheThrottleUnderLoad(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	ratio := medianOfTrials(t, "default", func(t *testing.T) float64 {
 		r := loadedNodes(t, "")
 		p, err := r.Probe(t.Context(), 2000, 1000)
@@ -86,7 +86,7 @@ func TestAccuracyOfTheThrottleUnderLoad(t *testing.T) {
 		began := time.Now()
 		wait(t, 5*time.Second)
 		before, _ := p.P99(began, time.Now())
-		from, to := rebuild(t, r)
+		from, to := measureRebuild(t, r)
 		during, count := p.P99(from, to)
 		if count < 1000 || p.Failed() > 0 {
 			t.Fatalf("%d operations during the rebuild, and %d failed; want at least 1,000 and none", count, p.Failed())

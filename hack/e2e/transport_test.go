@@ -37,7 +37,7 @@ func TestStatusShowsTheReplicationProtocol(t *testing.T) {
 	start(1)
 	stopNode3 := start(2)
 	status := func(i int, more ...string) string {
-		out, _ := command(t, time.Minute, program("node"), append([]string{"status", "--addr", addrs[i], "--insecure"}, more...)...)
+		out, _ := runCommand(t, time.Minute, program("node"), append([]string{"status", "--addr", addrs[i], "--insecure"}, more...)...)
 		return out
 	}
 	want := []string{"map[node1: node2:quic node3:tcp]", "map[node1:quic node2: node3:tcp]", "map[node1:tcp node2:tcp node3:]"}

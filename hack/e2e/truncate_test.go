@@ -28,7 +28,7 @@ func TestATruncateIsAPointInTimeAndOutlivesItsNode(t *testing.T) {
 	nodes, addrs, gateway := threeNodesOneGateway(t, program("node"))
 	awaitRedundancy := func() {
 		for ctx.Err() == nil {
-			out, _ := command(t, time.Minute, program("node"), "status", "--addr", addrs[1], "--insecure")
+			out, _ := runCommand(t, time.Minute, program("node"), "status", "--addr", addrs[1], "--insecure")
 			if strings.Contains(out, ", full redundancy") && strings.Count(out, " up\n") == len(addrs) {
 				return
 			}
@@ -121,7 +121,7 @@ func TestATruncateWorksDuringARollingUpgrade(t *testing.T) {
 // other nodes run the program others.
 func threeNodesOneGateway(t *testing.T, others string) (nodes []*exec.Cmd, addrs []string, gateway string) {
 	t.Helper()
-	dir, addrs, gateway := scratch(t), []string{freeAddr(t), freeAddr(t), freeAddr(t)}, freeAddr(t)
+	dir, addrs, gateway := scratchDir(t), []string{freeAddr(t), freeAddr(t), freeAddr(t)}, freeAddr(t)
 	for i, addr := range addrs {
 		args := []string{"run", "--node-id", fmt.Sprint(i + 1), "--listen", addr, "--http", "off",
 			"--insecure", "--seed", strings.Join(addrs, ","), "--data-dir", filepath.Join(dir, fmt.Sprint(i))}

@@ -26,7 +26,7 @@ func TestTheTutorialLeadsFromAServerToAReport(t *testing.T) {
 
 // TestAccuracyOfTheTutorial follows the tutorial exactly as it is written.
 func TestAccuracyOfTheTutorial(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	followTutorial(t, "headroom")
 }
 
@@ -39,11 +39,11 @@ func followTutorial(t *testing.T, second string) {
 		t.Fatal(err)
 	}
 	stores := strings.NewReplacer("valkey,headroom", name+","+second, "valkey", name)
-	page, dir := pages.Parse(tutorialPage, stores.Replace(string(text))), scratch(t)
+	page, dir := pages.Parse(tutorialPage, stores.Replace(string(text))), scratchDir(t)
 	edit := slices.IndexFunc(page.Blocks, func(b pages.Block) bool { return b.Lang == "yaml" })
 	run := func(blocks []pages.Block) {
 		// A failed step must not leave the practice server running.
-		script := prelude + "trap 'code=$?; kill $(jobs -p) 2>/dev/null; wait; exit $code' EXIT\n"
+		script := scriptPrelude + "trap 'code=$?; kill $(jobs -p) 2>/dev/null; wait; exit $code' EXIT\n"
 		for _, b := range blocks {
 			for _, c := range b.Commands() {
 				script += fmt.Sprintf("step %d %s\n%s\ncode=$?; [ $code = 0 ] || exit $code\n", c.Line, quote(c.Text), c.Text)

@@ -27,7 +27,7 @@ func TestARollingUpgradeOfTwoRegionsLosesNoWrite(t *testing.T) {
 // directions. Clients of both versions stay connected throughout, and a chain of backups is
 // taken before, during and after the upgrade.
 func upgradeRegions(t *testing.T, from release.Commit) {
-	old, current, dir := releasedProgram(t, from, "node"), program("node"), scratch(t)
+	old, current, dir := releasedProgram(t, from, "node"), program("node"), scratchDir(t)
 	regions := newRegions(t, old, dir, [2]int{3, 2})
 	a, b := regions[0], regions[1]
 	for _, r := range regions {
@@ -47,7 +47,7 @@ func upgradeRegions(t *testing.T, from release.Commit) {
 		if len(backups) > 0 {
 			args = append(args, "--since", backups[len(backups)-1])
 		}
-		a.must(t, tool, args...)
+		a.mustRun(t, tool, args...)
 		backups = append(backups, args[6])
 	}
 	wait(t, time.Second)

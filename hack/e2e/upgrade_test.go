@@ -16,35 +16,36 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// patience is the deadline of an operation in tests that allow no operation to fail. On a busy
+// generousDeadline is the deadline of an operation in tests that allow no operation to fail. On a busy
 // machine, even a healthy cluster takes longer than the default of 2 s for some.
-const patience = 30 * time.Second
+const generousDeadline = 30 * time.Second
 
-// upgrade is a cluster under load whose nodes are started through a symbolic link, so that the test can
+// upgradeTest is a cluster under load whose nodes are started through a symbolic link, so that the test can
 // switch the binary between restarts.
-type upgrade struct {
+type upgradeTest struct {
 	*rig.Rig
 	link     string
 	old, new string // paths of the two binaries
 	faults   []rig.Fault
 }
 
-// beforeUpgrade starts four nodes of a release under load.
-func beforeUpgrade(t *testing.T, from release.Commit, device *string) *upgrade {
+// startUpgradeTest starts four nodes of a release under load.
+func startUpgradeTest(t *testing.T, from release.Commit, device *string) *upgradeTest {
 	t.Helper()
-	u := &upgrade{link: filepath.Join(scratch(t), "headroom-node"), old: releasedProgram(t, from, "node"), new: program("node")}
+	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node"), old: releasedProgram(t, from, "node"), new: program("node")}
 	u.install(t, u.old)
 	flags := map[string]string{"replication-factor": "2", "heartbeat-interval": slowHeartbeats}
 	if device != nil {
 		flags["device-size"] = "96MiB"
 	}
-	u.Rig = underLoad(t, rig.Config{Binary: u.link, Nodes: 4, Device: device, Flags: flags, Rate: 500, Seed: 1, Deadline: patience,
+	u.Rig = startUnderLoad(t, rig.Config{Binary: u.link, Nodes: 4, Device: device, Flags: flags,
+		Rate: 500, Seed: 1, Deadline: generousDeadline,
 		Set: []string{"records", "10k", "value-size", "500B"}})
 	return u
 }
 
 // install points the symbolic link at path, so that nodes started afterwards run that binary.
-func (u *upgrade) install(t *testing.T, path string) {
+func (u *upgradeTest) install(t *testing.T, path string) {
 	t.Helper()
 	next := u.link + ".next"
 	if err := os.Symlink(path, next); err != nil {
@@ -57,12 +58,12 @@ func (u *upgrade) install(t *testing.T, path string) {
 
 // replace stops a node once that is safe, restarts it on the same data with the binary at path, and waits for
 // full redundancy.
-func (u *upgrade) replace(t *testing.T, node, path string) {
+func (u *upgradeTest) replace(t *testing.T, node, path string) {
 	t.Helper()
-	u.safeToStop(t, node)
-	u.faults = append(u.faults, do(t, u.Rig, testbed.Term, node))
+	u.awaitSafeToStop(t, node)
+	u.faults = append(u.faults, injectFault(t, u.Rig, testbed.Term, node))
 	u.install(t, path)
-	u.faults = append(u.faults, do(t, u.Rig, testbed.Restart, node))
+	u.faults = append(u.faults, injectFault(t, u.Rig, testbed.Restart, node))
 	awaitRedundancy(t, u.Rig)
 	pid, err := u.PID(node)
 	if err != nil {
@@ -73,8 +74,8 @@ func (u *upgrade) replace(t *testing.T, node, path string) {
 	}
 }
 
-// safeToStop polls "headroom-node safe-to-stop" until it succeeds for the node, as an operator would.
-func (u *upgrade) safeToStop(t *testing.T, node string) {
+// awaitSafeToStop polls "headroom-node safe-to-stop" until it succeeds for the node, as an operator would.
+func (u *upgradeTest) awaitSafeToStop(t *testing.T, node string) {
 	t.Helper()
 	said := ""
 	defer func() {
@@ -84,20 +85,20 @@ func (u *upgrade) safeToStop(t *testing.T, node string) {
 	}()
 	for i, name := range u.Cluster.Names() {
 		if name == node {
-			until(t, u.Rig, node+" may be stopped", func() bool {
+			pollUntil(t, u.Rig, node+" may be stopped", func() bool {
 				code := 0
-				said, code = command(t, 30*time.Second, u.new, "safe-to-stop", "--addr", u.Cluster.Addrs()[i], "--credentials", u.Cluster.Credentials(), "--timeout", "10s")
+				said, code = runCommand(t, 30*time.Second, u.new, "safe-to-stop", "--addr", u.Cluster.Addrs()[i], "--credentials", u.Cluster.Credentials(), "--timeout", "10s")
 				return code == 0
 			})
 		}
 	}
 }
 
-// oneView waits until all nodes report the same view with the given number of members, and no pending
+// awaitOneView waits until all nodes report the same view with the given number of members, and no pending
 // migrations.
-func (u *upgrade) oneView(t *testing.T, members int) {
+func (u *upgradeTest) awaitOneView(t *testing.T, members int) {
 	t.Helper()
-	until(t, u.Rig, fmt.Sprintf("one View of %d nodes", members), func() bool {
+	pollUntil(t, u.Rig, fmt.Sprintf("one View of %d nodes", members), func() bool {
 		key := ""
 		for _, name := range u.Cluster.Names() {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -117,10 +118,10 @@ func (u *upgrade) oneView(t *testing.T, members int) {
 	})
 }
 
-// nothingFailed stops the load and checks that every operation succeeded and no write was lost.
-func (u *upgrade) nothingFailed(t *testing.T) {
+// checkNothingFailed stops the load and checks that every operation succeeded and no write was lost.
+func (u *upgradeTest) checkNothingFailed(t *testing.T) {
 	t.Helper()
-	if failed, doubt := finish(t, u.Rig, u.faults); failed+doubt != 0 {
+	if failed, doubt := finishLoad(t, u.Rig, u.faults); failed+doubt != 0 {
 		t.Errorf("%d operations failed and %d are in doubt, want none", failed, doubt)
 	}
 }
@@ -128,25 +129,25 @@ func (u *upgrade) nothingFailed(t *testing.T) {
 func TestARollingUpgradeInMemoryFailsNoOperation(t *testing.T) {
 	needsLong(t)
 	asLargeMachines(t) // the new nodes offer connections that releases before 0.4 decline
-	forEachRelease(t, release.All(), func(t *testing.T, from release.Commit) { beforeUpgrade(t, from, nil).upgradeAll(t) })
+	forEachRelease(t, release.All(), func(t *testing.T, from release.Commit) { startUpgradeTest(t, from, nil).upgradeAll(t) })
 }
 
 func TestARollingUpgradeOnDevicesFailsNoOperation(t *testing.T) {
 	needsLong(t)
-	forEachRelease(t, release.All(), func(t *testing.T, from release.Commit) { beforeUpgrade(t, from, new(string)).upgradeAll(t) })
+	forEachRelease(t, release.All(), func(t *testing.T, from release.Commit) { startUpgradeTest(t, from, new(string)).upgradeAll(t) })
 }
 
 // upgradeAll replaces the nodes one at a time, and checks that no operation failed.
-func (u *upgrade) upgradeAll(t *testing.T) {
+func (u *upgradeTest) upgradeAll(t *testing.T) {
 	for i, node := range u.Cluster.Names() {
 		u.replace(t, node, u.new)
 		if i == 1 { // an old node may restart among new ones
 			u.replace(t, "node4", u.old)
 		}
 	}
-	u.oneView(t, 4)
+	u.awaitOneView(t, 4)
 	wait(t, 2*time.Second)
-	u.nothingFailed(t)
+	u.checkNothingFailed(t)
 }
 
 func TestANewNodeJoinsAnOldClusterAndLeavesAgain(t *testing.T) {
@@ -155,7 +156,7 @@ func TestANewNodeJoinsAnOldClusterAndLeavesAgain(t *testing.T) {
 }
 
 func joinAndLeave(t *testing.T, from release.Commit) {
-	u := beforeUpgrade(t, from, nil)
+	u := startUpgradeTest(t, from, nil)
 	log, err := os.Create(filepath.Join(u.Dir(), "node5.log"))
 	if err != nil {
 		t.Fatal(err)
@@ -168,7 +169,7 @@ func joinAndLeave(t *testing.T, from release.Commit) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { cmd.Process.Kill() }) // it may have exited already
-	u.oneView(t, 5)
+	u.awaitOneView(t, 5)
 	wait(t, 3*time.Second)
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -176,7 +177,7 @@ func joinAndLeave(t *testing.T, from release.Commit) {
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("the node did not leave in order: %v", err)
 	}
-	u.oneView(t, 4)
+	u.awaitOneView(t, 4)
 	wait(t, 2*time.Second)
-	u.nothingFailed(t)
+	u.checkNothingFailed(t)
 }

@@ -23,10 +23,10 @@ import (
 // verifyRig plans for one small machine type and verifies the plans with the real command.
 type verifyRig struct {
 	*testing.T
-	dir   string
-	model *model.Model
-	kind  catalog.Type
-	runs  int
+	dir         string
+	model       *model.Model
+	machineType catalog.Type
+	runs        int
 }
 
 // newVerifyRig returns a rig whose model has exact costs. They are so low that only an input which a
@@ -47,7 +47,7 @@ func newVerifyRig(t *testing.T) *verifyRig {
 	}
 	kind := types[slices.IndexFunc(types, func(t catalog.Type) bool { return t.Name == "i4i.xlarge" })]
 	kind.Name, kind.VCPU, kind.RAMBytes, kind.NetBase = "small", 1, 64<<30, 1e11
-	return &verifyRig{T: t, dir: scratch(t), model: m, kind: kind}
+	return &verifyRig{T: t, dir: scratchDir(t), model: m, machineType: kind}
 }
 
 // plan plans a million records of 100 bytes in memory, with changes as --set takes them.
@@ -64,7 +64,7 @@ func (r *verifyRig) plan(sets ...string) *planfile.Plan {
 	if err != nil {
 		r.Fatal(err)
 	}
-	p, err := analysis.Make(r.Context(), plan.Input{Requirements: needs, Model: r.model, Types: []catalog.Type{r.kind}})
+	p, err := analysis.Make(r.Context(), plan.Input{Requirements: needs, Model: r.model, Types: []catalog.Type{r.machineType}})
 	if err != nil || p.Best() == nil {
 		r.Fatalf("%v: no plan: %v %+v", sets, err, p)
 	}
@@ -79,7 +79,7 @@ func (r *verifyRig) verify(p *planfile.Plan, resource string, flags ...string) (
 	if err := p.Write(name + ".json"); err != nil {
 		r.Fatal(err)
 	}
-	out, code := command(r.T, 5*time.Minute, program("planner"), append([]string{"verify", name + ".json", "--quick", "--only", resource, "--out", name}, flags...)...)
+	out, code := runCommand(r.T, 5*time.Minute, program("planner"), append([]string{"verify", name + ".json", "--quick", "--only", resource, "--out", name}, flags...)...)
 	p, err := planfile.Read(name + ".json")
 	if err != nil || p.Verification == nil {
 		r.Fatalf("exit code %d, %v:\n%s", code, err, out)
@@ -138,8 +138,8 @@ func (r *verifyRig) skipIfBusy(dir string) {
 	}
 }
 
-// passes checks that verification does not refute a plan made from an accurate model.
-func (r *verifyRig) passes(p *planfile.Plan, resource string, flags ...string) {
+// checkPasses checks that verification does not refute a plan made from an accurate model.
+func (r *verifyRig) checkPasses(p *planfile.Plan, resource string, flags ...string) {
 	r.Helper()
 	if _, c := r.verify(p, resource, flags...); c.Verdict == planfile.Refuted {
 		r.Errorf("the true model was refuted: %s", c.Text)
@@ -148,9 +148,9 @@ func (r *verifyRig) passes(p *planfile.Plan, resource string, flags ...string) {
 
 var busyMachine = regexp.MustCompile("other programs used|disturbed the run|shared a machine|shared a core")
 
-// refutes checks that verification refutes a plan made from a wrong model. It skips the test if a busy
+// checkRefutes checks that verification refutes a plan made from a wrong model. It skips the test if a busy
 // machine makes a timing inconclusive.
-func (r *verifyRig) refutes(p *planfile.Plan, resource string, flags ...string) {
+func (r *verifyRig) checkRefutes(p *planfile.Plan, resource string, flags ...string) {
 	r.Helper()
 	switch _, c := r.verify(p, resource, flags...); {
 	case c.Verdict == planfile.NotChecked && busyMachine.MatchString(c.Text):
@@ -160,8 +160,8 @@ func (r *verifyRig) refutes(p *planfile.Plan, resource string, flags ...string) 
 	}
 }
 
-// third divides a model input by three while f runs, which makes the model too optimistic.
-func third(input *model.Triple, f func()) {
+// withInputDividedByThree divides a model input by three while f runs, which makes the model too optimistic.
+func withInputDividedByThree(input *model.Triple, f func()) {
 	was := *input
 	*input = was.Times(1.0 / 3)
 	defer func() { *input = was }()
@@ -173,63 +173,63 @@ const cpuPerOperation = "CPU time per operation"
 // cpuLoad returns a rate that keeps about twelve cores at their limit, given the CPU time in us.
 func cpuLoad(key string, us float64) string { return fmt.Sprintf("a.%s=%.0f/s", key, 12*0.6/us*1e6) }
 
-var singleCopy = []string{"redundancy.replication-factor=1", "redundancy.fail-nodes=0"}
+var singleReplica = []string{"redundancy.replication-factor=1", "redundancy.fail-nodes=0"}
 
 func TestAccuracyVerifyRefutesAFalseReadCost(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
-	us := r.measure(r.plan(append(singleCopy, "a.reads=50M/s")...), "cpu", cpuPerOperation)
+	us := r.measure(r.plan(append(singleReplica, "a.reads=50M/s")...), "cpu", cpuPerOperation)
 	r.model.ReadCPU = model.Point(us)
-	needs := append(singleCopy, cpuLoad("reads", us))
-	r.passes(r.plan(needs...), "cpu")
-	third(&r.model.ReadCPU, func() { r.refutes(r.plan(needs...), "cpu") })
+	needs := append(singleReplica, cpuLoad("reads", us))
+	r.checkPasses(r.plan(needs...), "cpu")
+	withInputDividedByThree(&r.model.ReadCPU, func() { r.checkRefutes(r.plan(needs...), "cpu") })
 	r.model.Host.Type = "another"
-	third(&r.model.Transfer, func() { r.refutes(r.plan(needs...), "cpu") })
+	withInputDividedByThree(&r.model.Transfer, func() { r.checkRefutes(r.plan(needs...), "cpu") })
 }
 
 func TestAccuracyVerifyRefutesFalseWriteAndReplicaCosts(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
 	const flood, threeCopies = "a.writes=50M/s", "redundancy.replication-factor=3"
-	alone := r.measure(r.plan(append(singleCopy, flood)...), "cpu", cpuPerOperation)
+	alone := r.measure(r.plan(append(singleReplica, flood)...), "cpu", cpuPerOperation)
 	replicated := r.measure(r.plan(threeCopies, flood), "cpu", cpuPerOperation)
 	r.model.WriteCPU, r.model.ReplicaCPU = model.Point(alone), model.Point((replicated-alone)/2)
-	third(&r.model.WriteCPU, func() { r.refutes(r.plan(append(singleCopy, cpuLoad("writes", alone))...), "cpu") })
-	third(&r.model.ReplicaCPU, func() { r.refutes(r.plan(threeCopies, cpuLoad("writes", replicated/3)), "cpu") })
+	withInputDividedByThree(&r.model.WriteCPU, func() { r.checkRefutes(r.plan(append(singleReplica, cpuLoad("writes", alone))...), "cpu") })
+	withInputDividedByThree(&r.model.ReplicaCPU, func() { r.checkRefutes(r.plan(threeCopies, cpuLoad("writes", replicated/3)), "cpu") })
 }
 
 func TestAccuracyVerifyRefutesAFalseCostPerKiB(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
-	large := append(singleCopy, "a.value-size=64KiB", "a.records=100k")
+	large := append(singleReplica, "a.value-size=64KiB", "a.records=100k")
 	us := r.measure(r.plan(append(large, "a.reads=500k/s")...), "cpu", cpuPerOperation)
 	r.model.PerKiBCPU = model.Point(us / 64)
-	third(&r.model.PerKiBCPU, func() { r.refutes(r.plan(append(large, cpuLoad("reads", us))...), "cpu") })
+	withInputDividedByThree(&r.model.PerKiBCPU, func() { r.checkRefutes(r.plan(append(large, cpuLoad("reads", us))...), "cpu") })
 }
 
 func TestAccuracyVerifyRefutesFalseRequestBytes(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
-	needs := append(singleCopy, "a.value-size=40B", "a.reads=20k/s")
-	r.kind.NetBase = 300e3
+	needs := append(singleReplica, "a.value-size=40B", "a.reads=20k/s")
+	r.machineType.NetBase = 300e3
 	r.model.RequestBytes = model.Point(r.measure(r.plan(needs...), "network", "network traffic per operation") - 45)
-	r.passes(r.plan(needs...), "network")
-	third(&r.model.RequestBytes, func() { r.refutes(r.plan(needs...), "network") })
+	r.checkPasses(r.plan(needs...), "network")
+	withInputDividedByThree(&r.model.RequestBytes, func() { r.checkRefutes(r.plan(needs...), "network") })
 }
 
 func TestAccuracyVerifyRefutesAFalseEmptyNodeSize(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
 	needs := []string{"limits.memory-reserve=0"}
 	r.model.EmptyBytes = 1e6 * r.measure(r.plan(), "memory", "the resident size of an empty node")
-	r.kind.RAMBytes = 70e6
-	r.passes(r.plan(needs...), "memory")
+	r.machineType.RAMBytes = 70e6
+	r.checkPasses(r.plan(needs...), "memory")
 	r.model.EmptyBytes /= 3
-	r.refutes(r.plan(needs...), "memory")
+	r.checkRefutes(r.plan(needs...), "memory")
 }
 
 func TestAccuracyVerifyRefutesAFalseRebuildRate(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
 	// With these costs the plan's migrate-rate is out of reach, so the test measures the capacity.
 	r.model.MigrateRecords, r.model.MigrateBytes, r.model.MigrateCPU = model.Point(1e12), model.Point(1e12), model.Point(0.01)
@@ -237,44 +237,44 @@ func TestAccuracyVerifyRefutesAFalseRebuildRate(t *testing.T) {
 	needs := []string{fmt.Sprintf("a.records=%.0f", 1000*records), "targets.rebuild=30s"}
 	fast, bytes := model.Point(1e12), 105*records
 	r.model.MigrateRecords, r.model.MigrateBytes = model.Point(records), fast
-	r.passes(r.plan(needs...), "rebuild")
+	r.checkPasses(r.plan(needs...), "rebuild")
 	r.model.MigrateRecords = model.Point(3 * records)
-	r.refutes(r.plan(needs...), "rebuild")
+	r.checkRefutes(r.plan(needs...), "rebuild")
 	r.model.MigrateRecords, r.model.MigrateBytes = fast, model.Point(3*bytes)
-	r.refutes(r.plan(needs...), "rebuild")
+	r.checkRefutes(r.plan(needs...), "rebuild")
 }
 
 func TestAccuracyVerifyRefutesAFalseMigrationCost(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
 	r.model.MigrateRecords = model.Point(1e7)
 	needs := []string{"a.records=1G", "targets.rebuild=30s"}
 	r.model.MigrateCPU = model.Point(r.measure(r.plan("targets.rebuild=1h"), "cpu", "CPU time per migrated record"))
 	r.model.MigrateBytes = model.Point(1e12)
-	third(&r.model.MigrateCPU, func() { r.refutes(r.plan(needs...), "cpu") })
+	withInputDividedByThree(&r.model.MigrateCPU, func() { r.checkRefutes(r.plan(needs...), "cpu") })
 }
 
 func TestAccuracyVerifyRefutesAFalseFailoverTime(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
 	// Failovers take 100 to 200 ms. A third of a slow one could be within the tolerance of a fast one.
 	r.model.Failover = model.Point(min(r.measure(r.plan(), "failover", "failover time"), 100) / 1e3)
-	third(&r.model.Failover, func() {
+	withInputDividedByThree(&r.model.Failover, func() {
 		const down = "redundancy.node-downtime=1s"
 		allowed := 1.05 * *r.plan(down).Best().Unavailable
-		r.refutes(r.plan(down, fmt.Sprintf("targets.unavailable-per-year=%.0fus", allowed*1e6)), "failover")
+		r.checkRefutes(r.plan(down, fmt.Sprintf("targets.unavailable-per-year=%.0fus", allowed*1e6)), "failover")
 	})
 }
 
 func TestAccuracyVerifyRefutesAFalseLatency(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
 	for op, load := range map[string]string{"read": "a.reads=3k/s", "write": "a.writes=3k/s"} {
 		r.model.Read, r.model.Write = model.Dist{}, model.Dist{}
 		us := r.bestSecond(r.plan(load, "targets."+op+"-p99=1us"), map[string]string{"read": "get", "write": "put"}[op])
 		r.model.Read = model.Lognormal(us/3/model.Lognormal(1, 0.3).Quantile(0.99), 0.3)
 		r.model.Write = r.model.Read
-		r.refutes(r.plan(load, fmt.Sprintf("targets.%s-p99=%.0fus", op, 1.1*us/3)), "latency")
+		r.checkRefutes(r.plan(load, fmt.Sprintf("targets.%s-p99=%.0fus", op, 1.1*us/3)), "latency")
 	}
 }
 
@@ -292,23 +292,23 @@ func (r *verifyRig) withDevice(name string, change func(*model.Device)) {
 }
 
 func TestAccuracyVerifyRefutesFalseDeviceReadLimits(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
 	small, large := []string{"a.storage=flash", "a.reads=500k/s"}, []string{"a.storage=flash", "a.value-size=64KiB", "a.reads=60k/s"}
 	r.withDevice("sata-ssd", func(*model.Device) {})
-	r.passes(r.plan(append(small, "a.writes=50k/s")...), "device_io")
+	r.checkPasses(r.plan(append(small, "a.writes=50k/s")...), "device_io")
 	r.withDevice("sata-ssd", func(d *model.Device) { d.ReadIOPS, d.ReadBytes = 3*d.ReadIOPS, 3*d.ReadBytes })
-	r.refutes(r.plan(small...), "device_io")
+	r.checkRefutes(r.plan(small...), "device_io")
 	r.withDevice("sata-ssd", func(d *model.Device) { d.ReadBytes *= 3 })
-	r.refutes(r.plan(large...), "device_io")
+	r.checkRefutes(r.plan(large...), "device_io")
 }
 
 func TestAccuracyVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
-	accuracy(t)
+	needsAccuracy(t)
 	r := newVerifyRig(t)
 	needs := []string{"a.storage=flash", "a.value-size=16KiB", "a.reads=0/s", "a.writes=60k/s"}
 	r.withDevice("sata-ssd", func(d *model.Device) { d.WriteBytes *= 3 })
-	r.refutes(r.plan(needs...), "device_io")
+	r.checkRefutes(r.plan(needs...), "device_io")
 }
 
 func TestVerifyKillsAWholeRack(t *testing.T) {
@@ -360,7 +360,7 @@ func checkSurvival(t *testing.T, card *planfile.Verification, dir string) *resul
 			t.Errorf("fault %+v, want a kill and restored redundancy", f)
 		}
 	}
-	clean(t, run.Summary.Audit)
+	checkAuditClean(t, run.Summary.Audit)
 	const failoverEndSec = 4 // verify kills at 2 s, and allows 2 s for the failover
 	ok, failed := countOperations(run, failoverEndSec, math.MaxInt)
 	if ok == 0 {

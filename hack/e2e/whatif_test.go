@@ -42,7 +42,7 @@ func TestTheSelectorsOfTheCapacityReportShowWhatPlanComputes(t *testing.T) {
 	needsLong(t)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	planned := plannedJSON(t, "--set", "reads=100k/s", "--set", "writes=20k/s", "-o", file)
-	page := report(t, "html", file)
+	page := renderReport(t, "html", file)
 	b := openTab(t, 1280)
 	b.navigate(t, page)
 	check := func(want []string, options ...string) {
@@ -69,7 +69,7 @@ func TestTheSelectorsOfTheCapacityReportShowWhatPlanComputes(t *testing.T) {
 	wantTexts(t, eval[string](t, b, fmt.Sprintf(download, "plan.json")), `"format":"headroom-plan/1"`)
 	wantTexts(t, eval[string](t, b, fmt.Sprintf(download, "node.yaml")), "replication-factor: 2")
 	wantTexts(t, eval[string](t, b, fmt.Sprintf(download, "what-if.csv")), "Load,Survives,Price,Servers,Per month")
-	b.clean(t, page)
+	b.checkNoErrors(t, page)
 
 	// In print, and with JavaScript disabled, the page shows the table instead of the selectors.
 	const shown = `[".selector", "#table-what-if", "#table-requirements"].map(s => document.querySelector(s).checkVisibility())`
@@ -145,6 +145,6 @@ func TestAVerifiedPlanPrintsWithWholeWords(t *testing.T) {
 	if _, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Media: "print"}); err != nil {
 		t.Fatal(err)
 	}
-	b.navigate(t, report(t, "html", file))
+	b.navigate(t, renderReport(t, "html", file))
 	wantWholeWords(t, b)
 }
