@@ -12,7 +12,7 @@ import (
 	"headroom/planner/planfile"
 )
 
-const typical = `version: 1
+const typicalRequirements = `version: 1
 draws: 100
 namespaces: [{name: a, records: 100M, value-size: 1KiB, key-bytes: 20, reads: 5k/s, writes: 1k/s}]
 `
@@ -24,21 +24,21 @@ func hasWarning(p *planfile.Plan, text string) bool {
 func TestLargerShardsRemedyTheProcessLimit(t *testing.T) {
 	t.Parallel()
 	sets := []string{"catalog.types=r7g.16xlarge", "store.max-shard-size=150MB", "max-nodes=20"}
-	p, err := Make(t.Context(), shippedInput(t, typical, "valkey", sets...))
+	p, err := Make(t.Context(), shippedInput(t, typicalRequirements, "valkey", sets...))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(p.Remedies) == 0 || p.Remedies[0].Set != "store.max-shard-size=0.3GB" || !strings.Contains(p.Summary, "1,000 processes") {
 		t.Fatalf("remedies %+v: %s", p.Remedies, p.Summary)
 	}
-	mustMake(t, shippedInput(t, typical, "valkey", append(sets, p.Remedies[0].Set)...))
+	mustMake(t, shippedInput(t, typicalRequirements, "valkey", append(sets, p.Remedies[0].Set)...))
 }
 
 func TestPlanWithinFreeEditionIsSuggested(t *testing.T) {
 	t.Parallel()
 	f := func(enterprise, suggested bool, sets ...string) {
 		t.Helper()
-		p := mustMake(t, shippedInput(t, typical, "aerospike", append([]string{"catalog.types=x2gd.large"}, sets...)...))
+		p := mustMake(t, shippedInput(t, typicalRequirements, "aerospike", append([]string{"catalog.types=x2gd.large"}, sets...)...))
 		if hasWarning(p, "Enterprise") != enterprise || hasWarning(p, "--set max-nodes=8") != suggested {
 			t.Errorf("%v: %d nodes with warnings %v", sets, p.Best().Nodes, p.Warnings)
 		}
@@ -56,7 +56,7 @@ func TestPricesOfTwoRegionsAreNotCompared(t *testing.T) {
 		if err := os.WriteFile(file, []byte("type,region,od_usd_h\n"+strings.Join(rows, "\n")), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		p := mustMake(t, shippedInput(t, typical, "valkey", "records=10M", "catalog.files=aws,elasticache,"+file, "catalog.types=r6g.xlarge",
+		p := mustMake(t, shippedInput(t, typicalRequirements, "valkey", "records=10M", "catalog.files=aws,elasticache,"+file, "catalog.types=r6g.xlarge",
 			"today.type=cache.r7g.large", "today.servers=4", "today.store=redis@7.0"))
 		managed, compared := explain.Managed(p), missing == ""
 		if strings.Contains(managed, " times ") != compared || (p.Instead.SavesUSD != nil) != compared ||
@@ -84,12 +84,12 @@ func TestLimitsOfManagedNodesAreReported(t *testing.T) {
 			t.Errorf("Redis %s with %v: warnings %v, want %q: %v", version, sets, p.Warnings, warning, want)
 		}
 	}
-	f("8.2", typical, "does not offer Redis 8.2", true)
-	f("7.1", typical, "does not offer", false)
-	f("7.1", typical, "store.io-threads is 8", true, "store.io-threads=8")
-	f("7.1", typical, "store.io-threads is", false, "store.io-threads=2")
+	f("8.2", typicalRequirements, "does not offer Redis 8.2", true)
+	f("7.1", typicalRequirements, "does not offer", false)
+	f("7.1", typicalRequirements, "store.io-threads is 8", true, "store.io-threads=8")
+	f("7.1", typicalRequirements, "store.io-threads is", false, "store.io-threads=2")
 	f("7.1", cpuBound, "I/O threads are not modeled", true)
-	f("7.1", typical, "I/O threads are not modeled", false)
+	f("7.1", typicalRequirements, "I/O threads are not modeled", false)
 
 	p := &planfile.Plan{Store: model.StoreID{Name: "redis", Version: "8.2"}, Managed: &planfile.Offer{Service: "ElastiCache", CPUBound: true}}
 	if text := explain.Managed(p); !strings.Contains(text, "does not offer") || !strings.Contains(text, "I/O threads") {
@@ -98,7 +98,7 @@ func TestLimitsOfManagedNodesAreReported(t *testing.T) {
 }
 
 func TestOneIsSingular(t *testing.T) {
-	p := mustMake(t, shippedInput(t, typical, "valkey", "catalog.types=r7g.4xlarge", "connections=1"))
+	p := mustMake(t, shippedInput(t, typicalRequirements, "valkey", "catalog.types=r7g.4xlarge", "connections=1"))
 	got := p.Conditions + describeShare(1, 2, "keys") + describeShare(1, 0, "reads a second") + describeShare(2, 0, "keys")
 	for _, want := range []string{" 1 connection per server", "1 key,", "1 read a second", "2 keys"} {
 		if !strings.Contains(got, want) {

@@ -14,17 +14,17 @@ import (
 	"headroom/workloads/display"
 )
 
-// twoBillion is a load that wears out small devices: 2,000 million records of
+// twoBillionRecords is a load that wears out small devices: 2,000 million records of
 // 1 KiB, 200,000 reads and 100,000 writes a second, two copies.
-const twoBillion = `version: 1
+const twoBillionRecords = `version: 1
 pipeline: 16
 namespaces:
   - {name: records, storage: flash, records: 2G, value-size: 1KiB, reads: 200k/s, writes: 100k/s}
 redundancy: {replication-factor: 2}
 `
 
-// ofCatalog plans over the shipped catalogs.
-func ofCatalog(t *testing.T, text string, sets ...string) *planfile.Plan {
+// planWithCatalogs plans over the shipped catalogs.
+func planWithCatalogs(t *testing.T, text string, sets ...string) *planfile.Plan {
 	t.Helper()
 	r := parse(t, text)
 	if len(sets) > 0 {
@@ -32,7 +32,7 @@ func ofCatalog(t *testing.T, text string, sets ...string) *planfile.Plan {
 			t.Fatal(err)
 		}
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Shapes: pool})
+	p, err := Make(t.Context(), plan.Input{Requirements: r, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestWearOfRentedDevicesIsShownNotJudged(t *testing.T) {
 	t.Parallel()
 	f := func(want string, nodes int, usd float64, sets ...string) {
 		t.Helper()
-		best := ofCatalog(t, twoBillion, sets...).Best()
+		best := planWithCatalogs(t, twoBillionRecords, sets...).Best()
 		if best == nil || best.Type != want || best.Nodes != nodes || math.Abs(*best.USDPerHour-usd) > 0.01 {
 			t.Errorf("%v: %+v, want %d x %s at $%.2f", sets, best, nodes, want, usd)
 		}
@@ -55,7 +55,7 @@ func TestWearOfRentedDevicesIsShownNotJudged(t *testing.T) {
 	f("i4i.2xlarge", 7, 4.80, same)
 	f("i3en.2xlarge", 8, 7.23, same, "limits.drive-writes-per-day=1")
 
-	p := ofCatalog(t, twoBillion)
+	p := planWithCatalogs(t, twoBillionRecords)
 	if usd := *p.Best().USDPerHour; usd > 4.80 {
 		t.Errorf("the whole catalog answers $%.2f, a part of it $4.80", usd)
 	}
@@ -80,7 +80,7 @@ func TestFewerLargerMachinesAreNamed(t *testing.T) {
 	}
 	f := func(want bool, sets ...string) {
 		t.Helper()
-		if p := ofCatalog(t, twoBillion, sets...); strings.Contains(p.Summary, "With fewer, larger machines: 5 x ") != want {
+		if p := planWithCatalogs(t, twoBillionRecords, sets...); strings.Contains(p.Summary, "With fewer, larger machines: 5 x ") != want {
 			t.Errorf("%v: %s", sets, p.Summary)
 		}
 	}
@@ -93,7 +93,7 @@ func TestTooDearOnesAreNotWorkedOut(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	p := ofCatalog(t, twoBillion, "redundancy.replication-factor=2,3")
+	p := planWithCatalogs(t, twoBillionRecords, "redundancy.replication-factor=2,3")
 	dear := 0
 	for i := range p.Candidates {
 		if c := &p.Candidates[i]; c.TooDear {
@@ -111,10 +111,10 @@ func TestTooDearOnesAreNotWorkedOut(t *testing.T) {
 func TestWearOfOwnDevicesBinds(t *testing.T) {
 	nodes := func(change func(*catalog.Type), sets ...string) int {
 		t.Helper()
-		machines := types(t)[:1]
+		machines := testCatalog(t)[:1]
 		change(&machines[0])
-		q := question{text: twoBillion, kinds: machines, sets: append([]string{"records=400M"}, sets...)}
-		return fewestOf(q.plan(t), machines[0].Name)
+		q := randomCase{text: twoBillionRecords, typeNames: machines, sets: append([]string{"records=400M"}, sets...)}
+		return fewestNodesOf(q.plan(t), machines[0].Name)
 	}
 	rented := nodes(func(*catalog.Type) {})
 	owned := nodes(func(k *catalog.Type) { k.Owned = true })
@@ -132,12 +132,12 @@ func TestAnAssumptionCostsWhatItSays(t *testing.T) {
 	lift := map[string]string{"limits.memory": "100%", "limits.memory-reserve": "0B", "limits.device-iops": "100%", "limits.device-bandwidth": "100%",
 		"limits.cpu": "100%", "limits.network": "100%", "probability": "50%"}
 	tried := map[string]int{}
-	for seed := range uint64(2 * questions) {
+	for seed := range uint64(2 * numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 10))
-		q := randomQuestion(rng)
-		kind := types(t)[rng.IntN(3)]
-		q.kinds = []catalog.Type{kind}
-		pl, choices := q.judged(t)
+		q := newRandomCase(rng)
+		kind := testCatalog(t)[rng.IntN(3)]
+		q.typeNames = []catalog.Type{kind}
+		pl, choices := q.choices(t)
 		for _, a := range priceAssumptions(pl, &choices[0], pl.Machines(&kind, pl.Samples)) {
 			if said := strings.Contains(a.Text, fmt.Sprintf("costs %s", display.Plural(a.Saves, "server"))); said != (a.Saves > 0) {
 				t.Errorf("seed %d: %+v", seed, a)
@@ -145,7 +145,7 @@ func TestAnAssumptionCostsWhatItSays(t *testing.T) {
 			if value := lift[a.Input]; value != "" && a.Saves > 0 {
 				tried[a.Input]++
 				q.sets = []string{a.Input + "=" + value}
-				if got, want := q.need(t)[kind.Name], choices[0].Layout.Nodes-a.Saves; got != want {
+				if got, want := q.nodesNeeded(t)[kind.Name], choices[0].Layout.Nodes-a.Saves; got != want {
 					t.Errorf("seed %d: %d nodes with %s, want %d\n%s", seed, got, q.sets[0], want, q.text)
 				}
 			}
@@ -157,7 +157,7 @@ func TestAnAssumptionCostsWhatItSays(t *testing.T) {
 }
 
 func TestNotKnowingTheCPUCosts(t *testing.T) {
-	q := question{text: twoBillion, kinds: types(t)[:1], sets: []string{"storage=dram", "records=1M", "value-size=100B", "reads=3M/s", "writes=0/s"}}
+	q := randomCase{text: twoBillionRecords, typeNames: testCatalog(t)[:1], sets: []string{"storage=dram", "records=1M", "value-size=100B", "reads=3M/s", "writes=0/s"}}
 	a := q.plan(t).Assumptions
 	i := slices.IndexFunc(a, func(a planfile.Assumption) bool { return a.Input == "model.cpu" })
 	if i < 0 || a[i].Saves < 1 || !a[i].Prior {
@@ -166,14 +166,14 @@ func TestNotKnowingTheCPUCosts(t *testing.T) {
 }
 
 func TestUncheckedRowsWinOnlyAloud(t *testing.T) {
-	machines := types(t)[:2]
+	machines := testCatalog(t)[:2]
 	machines[0].Confidence = catalog.Uncertain
-	p := question{text: twoBillion, kinds: machines, sets: []string{"records=100M"}}.plan(t)
+	p := randomCase{text: twoBillionRecords, typeNames: machines, sets: []string{"records=100M"}}.plan(t)
 	if p.Best().Type != "even" || !strings.Contains(p.Summary, "not checked against its provider's page") || !strings.Contains(p.Summary, " x cores") {
 		t.Errorf("%s: %q", p.Best().Type, p.Summary)
 	}
 	machines[0].Confidence = catalog.Derived
-	if p := (question{text: twoBillion, kinds: machines, sets: []string{"records=100M"}}).plan(t); strings.Contains(p.Summary, "not checked") {
+	if p := (randomCase{text: twoBillionRecords, typeNames: machines, sets: []string{"records=100M"}}).plan(t); strings.Contains(p.Summary, "not checked") {
 		t.Error(p.Summary)
 	}
 }
@@ -183,23 +183,23 @@ func TestThePriceIsThatOfTheContract(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	for price, want := range map[string]float64{"on-demand": 0.686, "reserved-1y": 0.4158, "reserved-3y": 0.2764, "spot": 0.2966} {
-		p := ofCatalog(t, twoBillion, "catalog.types=i4i.2xlarge", "catalog.price="+price)
+		p := planWithCatalogs(t, twoBillionRecords, "catalog.types=i4i.2xlarge", "catalog.price="+price)
 		if got := *p.Best().USDPerHour / float64(p.Best().Nodes); math.Abs(got-want) > 1e-4 ||
 			strings.Contains(p.Summary, "reserved for three years") != (price == "reserved-3y") {
 			t.Errorf("%s: $%g a node, want $%g", price, got, want)
 		}
 	}
 	// Where nobody published a price the one on demand says which is cheapest.
-	onDemand := ofCatalog(t, twoBillion, "catalog.types=L*s_v4").Best()
-	p := ofCatalog(t, twoBillion, "catalog.types=L*s_v4", "catalog.price=spot")
+	onDemand := planWithCatalogs(t, twoBillionRecords, "catalog.types=L*s_v4").Best()
+	p := planWithCatalogs(t, twoBillionRecords, "catalog.types=L*s_v4", "catalog.price=spot")
 	if best := p.Best(); best.USDPerHour != nil || best.Type != onDemand.Type || best.Nodes != onDemand.Nodes ||
 		!strings.Contains(p.Summary, "on demand it is") {
 		t.Errorf("%d x %s for %v: %s", best.Nodes, best.Type, best.USDPerHour, p.Summary)
 	}
-	if p := ofCatalog(t, twoBillion, "catalog.types=L8s_v4,c4-highmem-8-lssd", "catalog.price=spot"); !strings.Contains(p.Summary, "1 of 2 machine types without a published price") {
+	if p := planWithCatalogs(t, twoBillionRecords, "catalog.types=L8s_v4,c4-highmem-8-lssd", "catalog.price=spot"); !strings.Contains(p.Summary, "1 of 2 machine types without a published price") {
 		t.Error(p.Summary)
 	}
-	if err := parse(t, twoBillion).Set("catalog.price=cheap"); err == nil || !strings.Contains(err.Error(), "reserved-1y") {
+	if err := parse(t, twoBillionRecords).Set("catalog.price=cheap"); err == nil || !strings.Contains(err.Error(), "reserved-1y") {
 		t.Errorf("error %v does not list the prices", err)
 	}
 }

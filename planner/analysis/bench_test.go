@@ -42,7 +42,7 @@ func BenchmarkMeasuredCatalog(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		if _, err := Make(b.Context(), plan.Input{Requirements: r, Model: measured(), Types: types}); err != nil {
+		if _, err := Make(b.Context(), plan.Input{Requirements: r, Model: measuredModel(), Types: types}); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -37,7 +37,7 @@ func wantDollars(t *testing.T, what string, got, want float64) {
 //	clients      300,000/s x 2,267 B x 2/3 remote = 453.4 MB/s = 1,109,703 GiB x $0.02 = $22,194
 //	machines     15 x $0.686 x 730 h = $7,512
 func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
-	p := ofCatalog(t, threeZones, "catalog.types=i4i.2xlarge")
+	p := planWithCatalogs(t, threeZones, "catalog.types=i4i.2xlarge")
 	best := p.Best()
 	if best.Nodes != 15 {
 		t.Fatalf("%d nodes, want 15", best.Nodes)
@@ -63,7 +63,7 @@ func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
 func TestTrafficFollowsProviderAndLayout(t *testing.T) {
 	f := func(replication, clients, xdr float64, sets ...string) *planfile.Plan {
 		t.Helper()
-		p := ofCatalog(t, threeZones, append([]string{"catalog.types=i4i.4xlarge"}, sets...)...)
+		p := planWithCatalogs(t, threeZones, append([]string{"catalog.types=i4i.4xlarge"}, sets...)...)
 		b := p.Best().Cost
 		wantDollars(t, fmt.Sprint(sets, " replication"), b.Replication, replication)
 		wantDollars(t, fmt.Sprint(sets, " clients"), b.Clients, clients)
@@ -100,7 +100,7 @@ func TestTrafficFollowsProviderAndLayout(t *testing.T) {
 }
 
 func TestCandidatesRankByTheirTotal(t *testing.T) {
-	p := ofCatalog(t, threeZones, "catalog.types=i4g.2xlarge,L64s_v4")
+	p := planWithCatalogs(t, threeZones, "catalog.types=i4g.2xlarge,L64s_v4")
 	a, b := &p.Candidates[0], &p.Candidates[1]
 	if a.Type != "L64s_v4" || a.Cost.Machines <= b.Cost.Machines || a.Cost.USDPerMonth >= b.Cost.USDPerMonth {
 		t.Errorf("%s %+v before %s %+v: want the more expensive machines with free traffic first", a.Type, a.Cost, b.Type, b.Cost)
@@ -109,7 +109,7 @@ func TestCandidatesRankByTheirTotal(t *testing.T) {
 
 func TestTheBudgetCoversTheWholeBill(t *testing.T) {
 	r := parse(t, threeZones+"catalog: {types: [i4i.2xlarge]}\nbudget-usd-per-hour: 20\n") // the machines cost $10.29
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Shapes: pool})
+	p, err := Make(t.Context(), plan.Input{Requirements: r, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func TestTheBudgetCoversTheWholeBill(t *testing.T) {
 }
 
 func TestASmallCacheGetsSmallMachines(t *testing.T) {
-	p := ofCatalog(t, "version: 1\nnamespaces: [{name: r, records: 2M, value-size: 1kB, reads: 5k/s, writes: 1k/s}]\n",
+	p := planWithCatalogs(t, "version: 1\nnamespaces: [{name: r, records: 2M, value-size: 1kB, reads: 5k/s, writes: 1k/s}]\n",
 		"catalog.files=aws", "today.servers=2", "today.type=r6g.large")
 	if best := p.Best(); best.Nodes != 3 || best.Cost.USDPerMonth > 221 {
 		t.Errorf("%d x %s for $%.0f, want at most the $221 of 3 x r6g.large", best.Nodes, best.Type, best.Cost.USDPerMonth)
@@ -128,32 +128,32 @@ func TestASmallCacheGetsSmallMachines(t *testing.T) {
 
 func TestNetworkDisksAreProvisionedForTheLoad(t *testing.T) {
 	const archive = "version: 1\nnamespaces: [{name: a, storage: flash, records: 20M, value-size: 10kB, reads: 500/s, writes: 100/s}]\n"
-	quiet := ofCatalog(t, archive, "catalog.types=r7g.large").Best()
+	quiet := planWithCatalogs(t, archive, "catalog.types=r7g.large").Best()
 	// Of three nodes, two hold a whole replica of 202 GB after a failure. That is 65 % of 290 GiB.
 	if v := quiet.Volume; quiet.Type != "r7g.large+gp3" || quiet.Nodes != 3 || v.Bytes != 290*plan.GiB || v.IOPS != 3000 {
 		t.Fatalf("%d x %s with %+v", quiet.Nodes, quiet.Type, v)
 	}
 	wantDollars(t, "disks", quiet.Cost.Disks, 3*290*0.08)
 
-	busy := ofCatalog(t, archive, "catalog.types=r7g.8xlarge", "reads=20k/s").Best()
+	busy := planWithCatalogs(t, archive, "catalog.types=r7g.8xlarge", "reads=20k/s").Best()
 	// Two nodes serve 10,000 reads a second each, on 60 % of their IOPS.
 	if v := busy.Volume; busy.Nodes != 3 || v.IOPS < 10_000/0.6 || v.IOPS > 1.5*10_000/0.6 || busy.PFeasible < 0.9 {
 		t.Errorf("%d nodes with %+v, probability %g", busy.Nodes, v, busy.PFeasible)
 	}
-	capped := ofCatalog(t, archive, "catalog.types=r7g.large", "value-size=1kB", "reads=20k/s").Best()
+	capped := planWithCatalogs(t, archive, "catalog.types=r7g.large", "value-size=1kB", "reads=20k/s").Best()
 	if capped.Volume.IOPS > 3600 || capped.Nodes < 11 || capped.WhyNotFewer.Resource != "device_iops" {
 		t.Errorf("%d nodes with %+v, limited by %s: want the instance's 3,600 IOPS to set the count", capped.Nodes, capped.Volume, capped.WhyNotFewer.Resource)
 	}
 }
 
 func TestAHyperthreadDoesLessThanACore(t *testing.T) {
-	cores, threads := types(t)[0], types(t)[0]
+	cores, threads := testCatalog(t)[0], testCatalog(t)[0]
 	threads.Name, threads.Cores = "threads", threads.VCPU/2
 	f := func(measured string, want ...float64) {
 		t.Helper()
 		mo := model.Priors()
 		mo.Host.Type = measured
-		pl, err := plan.New(plan.Input{Requirements: parse(t, small), Model: mo, Types: []catalog.Type{cores, threads}})
+		pl, err := plan.New(plan.Input{Requirements: parse(t, smallRequirements), Model: mo, Types: []catalog.Type{cores, threads}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,12 +170,12 @@ func TestAHyperthreadDoesLessThanACore(t *testing.T) {
 // Each row of the trade-off table is what a plan for that redundancy recommends.
 func TestTradeOffsAgreeWithSeparatePlans(t *testing.T) {
 	for _, kind := range []string{"i4i.4xlarge", "r7g.16xlarge+gp3"} {
-		p := ofCatalog(t, threeZones, "catalog.types="+kind)
+		p := planWithCatalogs(t, threeZones, "catalog.types="+kind)
 		if len(p.TradeOffs) != 5 || !p.TradeOffs[3].Chosen || !slices.Equal(p.TradeOffs[0].Misses, []string{"fail-zones"}) {
 			t.Fatalf("%+v", p.TradeOffs)
 		}
 		for _, o := range p.TradeOffs {
-			want := ofCatalog(t, threeZones, "catalog.types="+kind, fmt.Sprint("redundancy.replication-factor=", o.Copies), fmt.Sprint("redundancy.zones=", o.Racks),
+			want := planWithCatalogs(t, threeZones, "catalog.types="+kind, fmt.Sprint("redundancy.replication-factor=", o.Copies), fmt.Sprint("redundancy.zones=", o.Racks),
 				fmt.Sprint("redundancy.fail-zones=", o.FailRacks), fmt.Sprint("redundancy.fail-nodes=", o.FailNodes)).Best()
 			if o.Nodes != want.Nodes || *o.Cost != *want.Cost || *o.MTTDLYears != *want.MTTDLYears {
 				t.Errorf("%s, %s, RF %d: %d nodes for %+v, its own plan has %d for %+v", kind, o.Tolerates, o.Copies, o.Nodes, o.Cost, want.Nodes, want.Cost)
@@ -202,10 +202,10 @@ func TestTheWholeCatalogFindsWhatItsPartsFind(t *testing.T) {
 	}
 	wantUSD, wantNodes := math.Inf(1), math.MaxInt
 	for _, part := range []string{"[ir]*.*", "[cm]*.*", "[A-Z]*", "[cnz]*-*"} { // each of at most many combinations
-		usd, nodes := best(ofCatalog(t, load, "catalog.types="+part))
+		usd, nodes := best(planWithCatalogs(t, load, "catalog.types="+part))
 		wantUSD, wantNodes = min(wantUSD, usd), min(wantNodes, nodes)
 	}
-	if usd, nodes := best(ofCatalog(t, load)); usd != wantUSD || nodes != wantNodes {
+	if usd, nodes := best(planWithCatalogs(t, load)); usd != wantUSD || nodes != wantNodes {
 		t.Errorf("cheapest $%.0f and fewest %d nodes, want $%.0f and %d", usd, nodes, wantUSD, wantNodes)
 	}
 }

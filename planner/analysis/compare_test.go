@@ -23,11 +23,11 @@ func wantSame[T any](t *testing.T, name string, got, want T) {
 // smallWith returns the requirements small, with changes as --set takes them.
 func smallWith(t *testing.T, sets ...string) *requirements.Requirements {
 	t.Helper()
-	return shippedInput(t, small, "", sets...).Requirements
+	return shippedInput(t, smallRequirements, "", sets...).Requirements
 }
 
-// recommending returns a plan whose answer is its first candidate.
-func recommending(r *requirements.Requirements, list ...planfile.Candidate) *planfile.Plan {
+// planRecommending returns a plan whose answer is its first candidate.
+func planRecommending(r *requirements.Requirements, list ...planfile.Candidate) *planfile.Plan {
 	return &planfile.Plan{Requirements: r, Answer: new(0), Candidates: list}
 }
 
@@ -44,8 +44,8 @@ func TestCompareListsEachDifferenceWithBothValues(t *testing.T) {
 	y.WhyNotFewer = &planfile.Fewer{Resource: "memory", State: "s4"}
 	y.USDPerHour, y.PFeasible, y.BytesPerNode = new(2.5), 0.9, 5<<20
 
-	a := recommending(smallWith(t), x, option("y", 0, 3, 2), option("same", 4, 2, 1), option("z", 7, 2, 1))
-	b := recommending(smallWith(t), y, option("x", 8, 2, 1), option("same", 4, 2, 1), option("z", 9, 3, 1), option("z", 9, 2, 3))
+	a := planRecommending(smallWith(t), x, option("y", 0, 3, 2), option("same", 4, 2, 1), option("z", 7, 2, 1))
+	b := planRecommending(smallWith(t), y, option("x", 8, 2, 1), option("same", 4, 2, 1), option("z", 9, 3, 1), option("z", 9, 2, 3))
 	a.Model.Name, b.Model.Name = "old", "new"
 	a.Store, b.Store = model.StoreID{Name: "redis"}, model.StoreID{Name: "valkey"}
 	got, err := Compare(a, b)

@@ -16,8 +16,8 @@ func driftLine(what string, planned, found float64, over bool, text string) plan
 	return planfile.DriftLine{What: what, Planned: planfile.Finite(planned), Found: planfile.Finite(found), Over: over, Text: text}
 }
 
-// exceeded returns the names of the lines that exceed the plan.
-func exceeded(lines []planfile.DriftLine) string {
+// exceededLines returns the names of the lines that exceed the plan.
+func exceededLines(lines []planfile.DriftLine) string {
 	var names []string
 	for _, l := range lines {
 		if l.Over {
@@ -39,7 +39,7 @@ func wantLine(t *testing.T, lines []planfile.DriftLine, want planfile.DriftLine)
 
 func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 	nan := math.NaN()
-	p := recommending(parse(t, `{version: 1, namespaces: [{name: a, records: 1M, reads: 10k/s, writes: 2k/s, peak-factor: 2},
+	p := planRecommending(parse(t, `{version: 1, namespaces: [{name: a, records: 1M, reads: 10k/s, writes: 2k/s, peak-factor: 2},
 		{name: b, records: 3M, reads: 500/s}]}`),
 		planfile.Candidate{Nodes: 6, Copies: 2, BytesPerNode: 4000, States: []planfile.StateLoad{
 			{State: planfile.NodesLost.Key(), Resources: map[string]*float64{"memory": new(0.9)}},
@@ -70,7 +70,7 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 		driftLine("bytes per node", 4000, 500+700+1800, false, bytes+"; a record takes 1.5 times the planned bytes")})
 
 	for factor, want := range map[float64]string{1.049: "", 1.051: "a records, a reads, a writes, bytes per node"} {
-		wantSame(t, "lines over the plan", exceeded(drift(func(o *Observed, a *Seen) {
+		wantSame(t, "lines over the plan", exceededLines(drift(func(o *Observed, a *Seen) {
 			*a, o.DeviceBytes = Seen{Records: factor * 2e6, ReadsPerSec: factor * 20e3, WritesPerS: factor * 4e3}, factor*4000-700
 		})), want)
 	}
@@ -89,7 +89,7 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 		"1 partitions are being migrated, so the results per node are temporary"))
 	wantLine(t, lines, driftLine("b", nan, nan, true, `the cluster has no namespace "b"`))
 	wantLine(t, lines, driftLine("c", nan, 1, true, `namespace "c" is not in the plan and holds records`))
-	wantSame(t, "lines over the plan", exceeded(lines), "nodes, a unavailable, b, c")
+	wantSame(t, "lines over the plan", exceededLines(lines), "nodes, a unavailable, b, c")
 	wantLine(t, drift(func(o *Observed, _ *Seen) { o.Nodes, o.Members = 5, 5 }),
 		driftLine("nodes", 6, 5, true, "6 planned, 5 in the cluster"))
 	if _, err := Drift(&planfile.Plan{}, Observed{}); err == nil {
@@ -115,7 +115,7 @@ const hour = 3600
 // compares the two after a change to the measurements.
 func threeShards(t *testing.T) (p *planfile.Plan, seen *requirements.Requirements, drift func(func(*today)) []planfile.DriftLine) {
 	// A process is planned with 189 MiB of keys, a backlog of 10 MiB and 1 MiB of its own.
-	p = recommending(smallWith(t, "peak-factor=2", "limits.cpu=0.6"), planfile.Candidate{Nodes: 6,
+	p = planRecommending(smallWith(t, "peak-factor=2", "limits.cpu=0.6"), planfile.Candidate{Nodes: 6,
 		Sharding: &planfile.Sharding{Shards: 3, Replicas: 1, Keys: 400e3, DataBytes: 189 * mib, BacklogBytes: 10 * mib,
 			MaxMemory: 250 * mib}})
 	p.Requirements.Targets.HitRatio = 0.8
@@ -125,7 +125,7 @@ func threeShards(t *testing.T) (p *planfile.Plan, seen *requirements.Requirement
 			DataUsed: 150 * mib, DataLimit: 300 * mib, DataGrowth: model.Triple{P10: 5 * mib, P50: 6 * mib, P90: 10 * mib},
 			Watched: 16, Hits: 90, Misses: 10}
 		change(&seen.Today)
-		return ShardDrift(open(t, "valkey"), p, seen, 2*hour)
+		return ShardDrift(openStore(t, "valkey"), p, seen, 2*hour)
 	}
 	return p, seen, drift
 }
@@ -178,7 +178,7 @@ func TestShardDriftAtEachThreshold(t *testing.T) {
 	p, seen, drift := threeShards(t)
 	over := func(want string, change func(*today)) {
 		t.Helper()
-		wantSame(t, "lines over the plan", exceeded(drift(change)), want)
+		wantSame(t, "lines over the plan", exceededLines(drift(change)), want)
 	}
 	over("", func(d *today) { d.Servers, d.Shards, d.Copies, d.CPUUsed = 6, 3, 2, 0.6 })
 	over("nodes, shards, replicas per shard, CPU", func(d *today) { d.Servers, d.Shards, d.Copies, d.CPUUsed = 5, 2, 1, 0.61 })

@@ -18,14 +18,14 @@ import (
 func TestTheArithmeticGivesWhatIsJudged(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
-	for seed := range uint64(2 * questions) {
+	for seed := range uint64(2 * numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 11))
-		q := randomQuestion(rng)
+		q := newRandomCase(rng)
 		r := parse(t, q.text)
 		if err := r.Set("limits.drive-writes-per-day=3", "budget-usd-per-hour=90", fmt.Sprintf("xdr.targets=%d", seed%3)); err != nil {
 			t.Fatal(err)
 		}
-		pl, err := plan.New(plan.Input{Requirements: r, Types: types(t)[:3], Shapes: pool})
+		pl, err := plan.New(plan.Input{Requirements: r, Types: testCatalog(t)[:3], Shapes: sharedShapes})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,7 @@ func TestLargeClustersFarFromTheAnswerAreLeftOnPaper(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	p := question{text: flashy, sets: []string{"a.records=30G", "max-nodes=900", "draws=100"}, kinds: withExpensiveTwin(types(t)[:1])}.plan(t)
+	p := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=900", "draws=100"}, typeNames: withExpensiveTwin(testCatalog(t)[:1])}.plan(t)
 	if p.Best() == nil || p.Best().Nodes <= plan.ExactUpTo {
 		t.Fatalf("answer of %d nodes at most", plan.ExactUpTo)
 	}
@@ -42,14 +42,14 @@ func withExpensiveTwin(machines []catalog.Type) []catalog.Type {
 
 // Types without a price cannot say what is too dear: they must not be all that is tried.
 func TestTypesWithoutAPriceHideNoPrice(t *testing.T) {
-	machines := withExpensiveTwin(types(t)[:1])
+	machines := withExpensiveTwin(testCatalog(t)[:1])
 	for i := range 8 { // two batches of the search
 		k := machines[0]
 		k.Name = fmt.Sprint("unpriced", i)
 		k.USDPerHour = math.NaN()
 		machines = append(machines, k)
 	}
-	_, choices := question{text: flashy, sets: []string{"a.records=30G", "max-nodes=256"}, kinds: machines}.judged(t)
+	_, choices := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=256"}, typeNames: machines}.choices(t)
 	if !slices.ContainsFunc(choices, func(c plan.Choice) bool { return c.TooExpensive }) {
 		t.Error("every cluster of hundreds of nodes was worked out")
 	}
@@ -57,7 +57,7 @@ func TestTypesWithoutAPriceHideNoPrice(t *testing.T) {
 
 // A budget that pays for the answer without it leaves the answer as it is.
 func TestABudgetThatIsEnoughChangesNothing(t *testing.T) {
-	q := question{text: flashy, sets: []string{"a.records=30G", "max-nodes=256"}, kinds: types(t)[:1]}
+	q := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=256"}, typeNames: testCatalog(t)[:1]}
 	free := q.plan(t).Best()
 	if free == nil || free.Nodes <= plan.ExactUpTo {
 		t.Fatalf("%+v: want more than %d nodes", free, plan.ExactUpTo)
@@ -75,11 +75,11 @@ func TestABudgetThatIsEnoughChangesNothing(t *testing.T) {
 // Feasibility comes and goes with the skew of each table: of large clusters, too, no
 // number may be passed by that does.
 func TestNoSmallerClusterWouldDo(t *testing.T) {
-	q := question{text: flashy, sets: []string{"max-nodes=256", ""}, kinds: types(t)[:1]}
+	q := randomCase{text: flashRequirements, sets: []string{"max-nodes=256", ""}, typeNames: testCatalog(t)[:1]}
 	last := 0
 	for _, records := range []string{"40G", "42G", "44G", "46G", "48G"} {
 		q.sets[1] = "a.records=" + records
-		pl, choices := q.judged(t)
+		pl, choices := q.choices(t)
 		c := &plan.Candidate{Choice: choices[0]}
 		c.Machines = func() []plan.Machine { return pl.Machines(c.Kind, pl.Samples) }
 		got := c.Layout.Nodes
@@ -112,7 +112,7 @@ func TestADipOfTheChanceIsExplained(t *testing.T) {
 }
 
 func TestTheLevelIsWhereTheClaimShowsBest(t *testing.T) {
-	p := answer(t, flashy, "a.writes=40k/s,50k/s,90k/s")
+	p := cachedPlan(t, flashRequirements, "a.writes=40k/s,50k/s,90k/s")
 	w := p.Best().WhyNotFewer
 	if w.Level <= 0 || w.Level > 1 || *w.EnoughAt >= 1 || *w.FewerAt <= 1 {
 		t.Fatalf("level %g: %v with enough nodes, %v with fewer", w.Level, w.EnoughAt, w.FewerAt)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// bulky needs its nodes for their memory alone, and hardly writes.
-const bulky = `version: 1
+// memoryBoundRequirements needs its nodes for their memory alone, and hardly writes.
+const memoryBoundRequirements = `version: 1
 namespaces:
   - name: a
     records: 100M
@@ -20,7 +20,7 @@ draws: 100
 `
 
 func TestAFillDelayThatCoversTheDowntimeSavesSpace(t *testing.T) {
-	nodes := func(sets ...string) int { return answer(t, bulky, sets...).Best().Nodes }
+	nodes := func(sets ...string) int { return cachedPlan(t, memoryBoundRequirements, sets...).Best().Nodes }
 	without := nodes()
 	if got := nodes("redundancy.migrate-fill-delay=30m"); got != without-1 {
 		t.Errorf("%d nodes with a delay of 30 min, want %d: one fewer than without", got, without-1)
@@ -31,7 +31,7 @@ func TestAFillDelayThatCoversTheDowntimeSavesSpace(t *testing.T) {
 	if got := nodes("redundancy.migrate-fill-delay=30m", "writes=90k/s"); got < without {
 		t.Errorf("%d nodes although every record is rewritten during the downtime, want at least %d", got, without)
 	}
-	p := answer(t, bulky, "redundancy.migrate-fill-delay=30m")
+	p := cachedPlan(t, memoryBoundRequirements, "redundancy.migrate-fill-delay=30m")
 	if !strings.Contains(p.NodeConfig, "migrate-fill-delay: 30m0s\n") {
 		t.Errorf("the node configuration lacks the delay:\n%s", p.NodeConfig)
 	}
@@ -39,7 +39,7 @@ func TestAFillDelayThatCoversTheDowntimeSavesSpace(t *testing.T) {
 
 // With two replicas, the time to data loss is inversely proportional to the repair time.
 func TestAFillDelayCostsDurability(t *testing.T) {
-	a, b := answer(t, bulky).Best(), answer(t, bulky, "redundancy.migrate-fill-delay=10m").Best()
+	a, b := cachedPlan(t, memoryBoundRequirements).Best(), cachedPlan(t, memoryBoundRequirements, "redundancy.migrate-fill-delay=10m").Best()
 	want := (*a.RebuildSec + 600) / *a.RebuildSec
 	if got := *a.MTTDLYears / *b.MTTDLYears; math.Abs(got/want-1) > 0.02 {
 		t.Errorf("a delay of 10 min shortens the time to data loss %.3g times, want %.3g", got, want)
@@ -47,10 +47,10 @@ func TestAFillDelayCostsDurability(t *testing.T) {
 }
 
 func TestTheRebuildTargetIncludesTheFillDelay(t *testing.T) {
-	if p := answer(t, bulky, "redundancy.migrate-fill-delay=15m", "targets.rebuild=10m"); p.Answer != nil {
+	if p := cachedPlan(t, memoryBoundRequirements, "redundancy.migrate-fill-delay=15m", "targets.rebuild=10m"); p.Answer != nil {
 		t.Errorf("a rebuild within 10 min is planned despite a delay of 15 min: %s", p.Summary)
 	}
-	if p := answer(t, bulky, "redundancy.migrate-fill-delay=15m", "targets.rebuild=2h"); p.Answer == nil {
+	if p := cachedPlan(t, memoryBoundRequirements, "redundancy.migrate-fill-delay=15m", "targets.rebuild=2h"); p.Answer == nil {
 		t.Errorf("no plan for a rebuild within 2 h: %s", p.Summary)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"headroom/planner/explain"
 )
 
-const growing = `version: 1
+const growingRequirements = `version: 1
 draws: 200
 namespaces:
   - name: a
@@ -25,14 +25,14 @@ func TestEachQuarterNamesWhatAPlanForItWould(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	machines := types(t)[:1]
-	p := question{text: growing, kinds: machines}.plan(t)
+	machines := testCatalog(t)[:1]
+	p := randomCase{text: growingRequirements, typeNames: machines}.plan(t)
 	if len(p.Growth) != numQuarters {
 		t.Fatalf("%d quarters, want %d", len(p.Growth), numQuarters)
 	}
 	steps, had := 0, p.Best().Nodes
 	for _, q := range p.Growth {
-		want := question{text: growing, kinds: machines, sets: []string{fmt.Sprintf("horizon-months=%g", q.Months)}}.plan(t).Best()
+		want := randomCase{text: growingRequirements, typeNames: machines, sets: []string{fmt.Sprintf("horizon-months=%g", q.Months)}}.plan(t).Best()
 		if q.Step != "" {
 			steps++
 			if q.Nodes != want.Nodes || q.Step != "add "+explain.Nodes(q.Nodes-had) || q.PBefore >= 0.9 {
@@ -46,27 +46,27 @@ func TestEachQuarterNamesWhatAPlanForItWould(t *testing.T) {
 	if steps == 0 || !strings.Contains(p.Summary, "The cheapest step: add ") {
 		t.Errorf("%d steps\n%s", steps, p.Summary)
 	}
-	if p := (question{text: growing, kinds: machines, sets: []string{"growth-per-month=0%"}}).plan(t); p.Growth != nil {
+	if p := (randomCase{text: growingRequirements, typeNames: machines, sets: []string{"growth-per-month=0%"}}).plan(t); p.Growth != nil {
 		t.Errorf("without growth: %+v", p.Growth)
 	}
 }
 
 func TestAStepMayReplaceTheMachinesOrNotExist(t *testing.T) {
-	small, large := types(t)[0], types(t)[0]
+	small, large := testCatalog(t)[0], testCatalog(t)[0]
 	small.Name, large.Name = "small", "large"
 	large.RAMBytes, large.USDPerHour = 16*small.RAMBytes, 4 // four times the price for more than 16 times the room
 	machines := []catalog.Type{small, large}
 	// Three of the large ones are the least there may be: small ones are cheaper at first.
-	p := question{text: growing, kinds: machines, sets: []string{"growth-per-month=10%"}}.plan(t)
+	p := randomCase{text: growingRequirements, typeNames: machines, sets: []string{"growth-per-month=10%"}}.plan(t)
 	if text := explain.Growth(p); p.Best().Type != "small" || p.Growth[numQuarters-1].Type != "large" || !strings.Contains(fmt.Sprint(p.Growth), "replace the cluster with 3 x large (the alternative, add ") {
 		t.Errorf("%s: %+v", text, p.Growth)
 	}
 	machines[0].USDPerHour = 0 // nothing is cheaper than machines that are paid for
-	p = question{text: growing, kinds: machines, sets: []string{"growth-per-month=10%"}}.plan(t)
+	p = randomCase{text: growingRequirements, typeNames: machines, sets: []string{"growth-per-month=10%"}}.plan(t)
 	if text := fmt.Sprint(p.Growth); !strings.Contains(text, "add ") || strings.Contains(text, "replace") {
 		t.Errorf("machines that cost nothing: %+v", p.Growth)
 	}
-	p = question{text: growing, kinds: machines[:1], sets: []string{"max-nodes=12"}}.plan(t)
+	p = randomCase{text: growingRequirements, typeNames: machines[:1], sets: []string{"max-nodes=12"}}.plan(t)
 	if last := p.Growth[len(p.Growth)-1]; last.Nodes != 0 || !strings.HasPrefix(last.Step, "no cluster is enough") || len(p.Growth) == numQuarters {
 		t.Errorf("12 nodes at most: %+v", p.Growth)
 	}

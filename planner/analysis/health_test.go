@@ -12,7 +12,7 @@ import (
 // measuredValkey returns a running Valkey with the measurements d, and without a shape.
 func measuredValkey(t *testing.T, d today, sets ...string) *currentCluster {
 	t.Helper()
-	return &currentCluster{Current: &plan.Current{Inputs: &plan.Inputs{Req: smallWith(t, sets...), Store: open(t, "valkey")}},
+	return &currentCluster{Current: &plan.Current{Inputs: &plan.Inputs{Req: smallWith(t, sets...), Store: openStore(t, "valkey")}},
 		today: d, modeled: true}
 }
 

@@ -14,7 +14,7 @@ import (
 // oneNamespace returns the plan for a measured model and one namespace in memory.
 func oneNamespace(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 	t.Helper()
-	q := trial{question{sets: sets, text: "version: 1\nnamespaces: [{name: n, records: 1M, value-size: 500B, reads: 20k/s, writes: 5k/s}]\ndraws: 400\nmax-nodes: 40\n"}, m}
+	q := trial{randomCase{sets: sets, text: "version: 1\nnamespaces: [{name: n, records: 1M, value-size: 500B, reads: 20k/s, writes: 5k/s}]\ndraws: 400\nmax-nodes: 40\n"}, m}
 	w, choices := q.search(t)
 	p := buildPlan(t.Context(), w, choices)
 	explain.Summarize(w, p, choices)
@@ -24,8 +24,8 @@ func oneNamespace(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 func TestZonesAddRoundTrips(t *testing.T) {
 	f := func(read, write float64, sets ...string) {
 		t.Helper()
-		a := oneNamespace(t, measured(), sets...).Best().States[0]
-		b := oneNamespace(t, measured(), append(sets, "redundancy.zones=3")...).Best().States[0]
+		a := oneNamespace(t, measuredModel(), sets...).Best().States[0]
+		b := oneNamespace(t, measuredModel(), append(sets, "redundancy.zones=3")...).Best().States[0]
 		within(t, "read p50 in three zones", *b.P50, *a.P50+read, 0.02)
 		within(t, "write p50 in three zones", *b.WriteP50, *a.WriteP50+write, 0.02)
 	}
@@ -39,7 +39,7 @@ func TestZonesAddRoundTrips(t *testing.T) {
 func TestATargetIsEvaluatedWithTheAssumedRoundTrip(t *testing.T) {
 	f := func(feasible, assumed bool, sets ...string) {
 		t.Helper()
-		p := oneNamespace(t, measured(), append([]string{"redundancy.zones=3"}, sets...)...)
+		p := oneNamespace(t, measuredModel(), append([]string{"redundancy.zones=3"}, sets...)...)
 		if (p.Answer != nil) != feasible || strings.Contains(p.Summary, "an assumed round trip") != assumed || len(p.Unevaluated) > 0 {
 			t.Errorf("%v: %s", sets, p.Summary)
 		}
@@ -54,7 +54,7 @@ func TestStatedRoundTripsRuleOutATargetWithoutAModel(t *testing.T) {
 	f := func(feasible bool, sets ...string) {
 		t.Helper()
 		p := oneNamespace(t, model.Priors(), append([]string{"redundancy.zones=3", "redundancy.zone-round-trip=5ms"}, sets...)...)
-		why, err := WhyTooDistant(plan.Input{Requirements: p.Requirements, Types: types(t)})
+		why, err := WhyTooDistant(plan.Input{Requirements: p.Requirements, Types: testCatalog(t)})
 		if (p.Answer != nil) != feasible || strings.Contains(p.Summary, "Not evaluated") != feasible || (why == "") != feasible || err != nil {
 			t.Errorf("%v: %q, %v: %s", sets, why, err, p.Summary)
 		}
@@ -73,7 +73,7 @@ func TestStatedRoundTripsRuleOutATargetWithoutAModel(t *testing.T) {
 
 func TestARareStallWidensTheRangeButDoesNotSetTheCount(t *testing.T) {
 	f := func(longest float64) *planfile.Plan {
-		m := measured()
+		m := measuredModel()
 		d := m.Devices["nvme"]
 		d.Channels, d.ReadIOPS = 2, 30e3
 		d.Read, _ = model.NewDist([]float64{0, 0.5, 0.99, 0.999, 1}, []float64{30, 60, 120, 300, longest})
@@ -93,13 +93,13 @@ func TestARareStallWidensTheRangeButDoesNotSetTheCount(t *testing.T) {
 func TestTheProbabilityIncludesTheModelsError(t *testing.T) {
 	f := func(e model.Errors, says string, sets ...string) int {
 		t.Helper()
-		m := measured()
+		m := measuredModel()
 		m.Errors = e
 		p := oneNamespace(t, m, sets...)
 		if !strings.Contains(p.Conditions, says) || p.Answer != nil && !strings.Contains(p.Summary, p.Conditions) {
 			t.Errorf("want %q in the conditions and the summary: %s", says, p.Summary)
 		}
-		return fewestOf(p, "even")
+		return fewestNodesOf(p, "even")
 	}
 	// With an error of 30 % at its p90, a probability of 90 % needs 30 % more CPU.
 	exact, rough := f(model.Errors{}, "was not measured", "reads=3M/s"), f(model.Errors{Throughput: 0.3}, "30% in CPU time", "reads=3M/s")
@@ -111,9 +111,9 @@ func TestTheProbabilityIncludesTheModelsError(t *testing.T) {
 
 func TestCPUDependsOnClientsAndLoad(t *testing.T) {
 	for _, name := range registry.Names() {
-		m := open(t, name).Defaults()
+		m := openStore(t, name).Defaults()
 		planWith := func(sets ...string) *planfile.Plan {
-			if !replicates(open(t, name)) {
+			if !replicates(openStore(t, name)) {
 				sets = append(sets, "redundancy.replication-factor=1")
 			}
 			return oneNamespace(t, m, sets...)
@@ -132,14 +132,14 @@ func TestCPUDependsOnClientsAndLoad(t *testing.T) {
 		if light < 2*busy || busy < 1.5*shared || busy < 3*pipelined {
 			t.Errorf("%s: a get takes %.3g s at light load, %.3g under load, %.3g on two connections and %.3g pipelined", name, light, busy, shared, pipelined)
 		}
-		if a, b := fewestOf(planWith("reads=2M/s"), "even"), fewestOf(planWith("reads=2M/s", "pipeline=16"), "even"); b >= a {
+		if a, b := fewestNodesOf(planWith("reads=2M/s"), "even"), fewestNodesOf(planWith("reads=2M/s", "pipeline=16"), "even"); b >= a {
 			t.Errorf("%s: %d nodes without pipelining, and %d with it", name, a, b)
 		}
 	}
 }
 
 func TestAModelWithoutBatchCostsIgnoresTheClientsAndSaysSo(t *testing.T) {
-	m := measured()
+	m := measuredModel()
 	m.BatchCPU = model.Triple{}
 	m.ReplicaBatchCPU = model.Triple{}
 	m.WakeCPU = model.Triple{}

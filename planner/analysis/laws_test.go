@@ -17,23 +17,23 @@ import (
 
 // trial is a random question with latency targets, and a random measured model of one store.
 type trial struct {
-	question
+	randomCase
 	model *model.Model
 }
 
 func randomTrial(rng *rand.Rand, s store.Store) trial {
-	m := s.Defaults().ScaleCPU(between(rng, 0.5, 2))
+	m := s.Defaults().ScaleCPU(logUniform(rng, 0.5, 2))
 	m.Prior, m.Host.Type = false, "even"
 	m.Errors = model.Errors{Throughput: 0.2 * rng.Float64(), P99: 0.4 * rng.Float64(), Bytes: 0.05 * rng.Float64()}
-	m.Read, m.Write = model.Lognormal(between(rng, 80, 300), 0.5), model.Lognormal(between(rng, 200, 600), 0.5)
-	us := between(rng, 40, 400)
-	read, _ := model.NewDist([]float64{0, 0.5, 0.99, 0.9999, 1}, []float64{us / 2, us, 3 * us, 8 * us, between(rng, 8*us, 1000*us)})
+	m.Read, m.Write = model.Lognormal(logUniform(rng, 80, 300), 0.5), model.Lognormal(logUniform(rng, 200, 600), 0.5)
+	us := logUniform(rng, 40, 400)
+	read, _ := model.NewDist([]float64{0, 0.5, 0.99, 0.9999, 1}, []float64{us / 2, us, 3 * us, 8 * us, logUniform(rng, 8*us, 1000*us)})
 	m.Devices = map[string]model.Device{"nvme": {Channels: 4, Read: read, Write: model.Lognormal(4*us, 0.5),
 		ReadIOPS: 3e6 / us, WriteIOPS: 2e6 / us, ReadBytes: 6e4 * 1e6 / us, WriteBytes: 3e4 * 1e6 / us}}
 	racks := 1 + 2*rng.IntN(2)
 	// The targets lie near the idle latency, so that they often set the node count.
 	target := func(idle model.Dist) float64 {
-		return (idle.Quantile(0.99)+3*us)*between(rng, 1.3, 4) + float64(racks-1)*1000
+		return (idle.Quantile(0.99)+3*us)*logUniform(rng, 1.3, 4) + float64(racks-1)*1000
 	}
 	text := fmt.Sprintf(`version: 1
 draws: 100
@@ -45,15 +45,15 @@ namespaces:
 redundancy: {replication-factor: 3, fail-nodes: %d, racks: %d}
 limits: {cpu: 90%%, device-iops: 90%%, device-bandwidth: 90%%}
 targets: {read-p99: %.0fus, write-p99: %.0fus}
-`, between(rng, 2, 5000), one(rng, "1", "1", "4", "32"), one(rng, "dram", "flash"), between(rng, 1e4, 3e7), between(rng, 10, 3000),
-		between(rng, 1e4, 5e5), between(rng, 10, 3e4), one(rng, "0", "0.7"), rng.IntN(2), racks, target(m.Read), target(m.Write))
+`, logUniform(rng, 2, 5000), pickOne(rng, "1", "1", "4", "32"), pickOne(rng, "dram", "flash"), logUniform(rng, 1e4, 3e7), logUniform(rng, 10, 3000),
+		logUniform(rng, 1e4, 5e5), logUniform(rng, 10, 3e4), pickOne(rng, "0", "0.7"), rng.IntN(2), racks, target(m.Read), target(m.Write))
 	if !s.Traits().Storage.Flash && !s.Traits().Storage.Snapshots {
 		text = strings.Replace(text, "storage: flash", "storage: dram", 1)
 	}
 	if !replicates(s) {
 		text = strings.Replace(text, "replication-factor: 3", "replication-factor: 1", 1)
 	}
-	return trial{question{text: text}, m}
+	return trial{randomCase{text: text}, m}
 }
 
 // replicates reports whether a store can keep several replicas of a record.
@@ -68,7 +68,7 @@ func forEveryStore(t *testing.T, stream uint64, law func(t *testing.T, rng *rand
 			applied := 0
 			for seed := range uint64(trials) {
 				rng := rand.New(rand.NewPCG(seed, stream<<8+uint64(i)))
-				if law(t, rng, randomTrial(rng, open(t, name))) {
+				if law(t, rng, randomTrial(rng, openStore(t, name))) {
 					applied++
 				}
 			}
@@ -84,7 +84,7 @@ func (q trial) String() string { return q.text + strings.Join(q.sets, " ") }
 // search returns the only choice of a trial.
 func (q trial) search(t *testing.T) (*plan.Planner, []plan.Choice) {
 	t.Helper()
-	q.kinds = types(t)[:1]
+	q.typeNames = testCatalog(t)[:1]
 	in := q.input(t)
 	in.Model = q.model
 	pl, err := plan.New(in)
@@ -115,7 +115,7 @@ func (q trial) withSlowerDevice(times, rates float64) trial {
 
 // harderTrials returns variants of a trial that each demand more.
 func (q trial) harderTrials(rng *rand.Rand, r *requirements.Requirements) []trial {
-	more, n := between(rng, 1.01, 2), &r.Namespaces[0]
+	more, n := logUniform(rng, 1.01, 2), &r.Namespaces[0]
 	return []trial{
 		q.with(fmt.Sprintf("reads=%.0f/s", math.Ceil(n.Reads.P50*more))), q.with(fmt.Sprintf("writes=%.0f/s", math.Ceil(n.Writes.P50*more))),
 		q.with(fmt.Sprint("peak-factor=", more)), q.with(fmt.Sprintf("connections=%.0f", math.Ceil(r.Connections.P50*more))),
@@ -150,12 +150,12 @@ func TestDemandingMoreNeverSavesNodesOrLatency(t *testing.T) {
 	t.Parallel()
 	forEveryStore(t, 1, func(t *testing.T, rng *rand.Rand, q trial) bool {
 		pl, choices := q.search(t)
-		nodes := needOf(choices)["even"]
+		nodes := nodesByTypeOf(choices)["even"]
 		const size = 12 // any size that suits all numbers of racks
 		before := percentilesOf(pl, &choices[0], size)
 		for _, harder := range q.harderTrials(rng, pl.Req) {
 			w, other := harder.search(t)
-			if got := needOf(other)["even"]; got < nodes {
+			if got := nodesByTypeOf(other)["even"]; got < nodes {
 				t.Errorf("%d nodes, but %d for the easier question\n%v", got, nodes, harder)
 			}
 			after := percentilesOf(w, &other[0], size)

@@ -11,13 +11,13 @@ import (
 	"headroom/planner/planfile"
 )
 
-// leverPlanner returns a planner for the requirements small on the test catalog.
-func leverPlanner(t *testing.T, sets ...string) *plan.Planner {
+// smallPlanner returns a planner for the requirements small on the test catalog.
+func smallPlanner(t *testing.T, sets ...string) *plan.Planner {
 	t.Helper()
-	return mustPlanner(t, plan.Input{Requirements: smallWith(t, append(sets, "draws=100")...), Types: types(t), Shapes: pool})
+	return mustPlanner(t, plan.Input{Requirements: smallWith(t, append(sets, "draws=100")...), Types: testCatalog(t), Shapes: sharedShapes})
 }
 
-func leverInputs(list []assumption) (inputs []string) {
+func assumptionInputs(list []assumption) (inputs []string) {
 	for _, l := range list {
 		inputs = append(inputs, l.input)
 	}
@@ -27,7 +27,7 @@ func leverInputs(list []assumption) (inputs []string) {
 func TestEachLeverLiftsOnlyItsOwnLimit(t *testing.T) {
 	type eases = []planfile.Resource
 	memory := eases{planfile.IndexMemory, planfile.Memory}
-	pl := leverPlanner(t, "storage=flash", "limits.device=0.5", "limits.device-iops=0.6", "limits.device-bandwidth=0.7")
+	pl := smallPlanner(t, "storage=flash", "limits.device=0.5", "limits.device-iops=0.6", "limits.device-bandwidth=0.7")
 	list := limitAssumptions(pl)
 	want := []struct {
 		input, value string
@@ -44,7 +44,7 @@ func TestEachLeverLiftsOnlyItsOwnLimit(t *testing.T) {
 		{"limits.network", "1", eases{planfile.Network, planfile.Serial, planfile.Packets}},
 	}
 	if len(list) != len(want) {
-		t.Fatalf("levers %v, want %v", leverInputs(list), want)
+		t.Fatalf("levers %v, want %v", assumptionInputs(list), want)
 	}
 	for i, w := range want {
 		got, lifted := pl.Req.Clone(), pl.Req.Clone()
@@ -58,7 +58,7 @@ func TestEachLeverLiftsOnlyItsOwnLimit(t *testing.T) {
 			[]any{w.input, w.eases, lifted.Limits, lifted.Probability, lifted.Redundancy})
 	}
 	for _, c := range [][]string{{"redundancy.fail-nodes", "redundancy.fail-nodes=0"}, {"limits.device", "storage=dram"}} {
-		if slices.Contains(leverInputs(limitAssumptions(leverPlanner(t, c[1]))), c[0]) {
+		if slices.Contains(assumptionInputs(limitAssumptions(smallPlanner(t, c[1]))), c[0]) {
 			t.Errorf("%s is a lever with %s", c[0], c[1])
 		}
 	}
@@ -66,10 +66,10 @@ func TestEachLeverLiftsOnlyItsOwnLimit(t *testing.T) {
 
 func TestUnknownRatesOfAMachineAreLevers(t *testing.T) {
 	nan := math.NaN()
-	memory, flash := leverPlanner(t), leverPlanner(t, "storage=flash")
-	known := types(t)[0]
+	memory, flash := smallPlanner(t), smallPlanner(t, "storage=flash")
+	known := testCatalog(t)[0]
 	known.ReadBytes, known.WriteBytes, known.NetPackets, known.NetBurst = 2e9, 1e9, 1e6, 5e9
-	wantSame(t, "levers", leverInputs(defaultAssumptions(flash, &known)), []string{"model.cpu", "model.migration", "catalog.device_iops"})
+	wantSame(t, "levers", assumptionInputs(defaultAssumptions(flash, &known)), []string{"model.cpu", "model.migration", "catalog.device_iops"})
 	for i, l := range defaultAssumptions(flash, &known) {
 		wantSame(t, l.input+" is a default estimate", l.isDefault, i < 2)
 	}
@@ -80,7 +80,7 @@ func TestUnknownRatesOfAMachineAreLevers(t *testing.T) {
 		change(&k)
 		list := defaultAssumptions(flash, &k)
 		if len(list) != 4 {
-			t.Fatalf("levers %v, want %s as the fourth and last", leverInputs(list), input)
+			t.Fatalf("levers %v, want %s as the fourth and last", assumptionInputs(list), input)
 		}
 		l := list[3]
 		wantSame(t, input, []any{l.input, l.isDefault, l.alwaysListed, l.relieves}, []any{input, prior, always, []planfile.Resource{eases}})

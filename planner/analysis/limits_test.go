@@ -16,20 +16,20 @@ import (
 // planOn plans the small requirements for a store on one type of the shipped catalog.
 func planOn(t *testing.T, name, machine string, sets ...string) *planfile.Plan {
 	t.Helper()
-	r := parse(t, small)
+	r := parse(t, smallRequirements)
 	id, err := registry.Parse(name)
 	if err := errors.Join(err, r.Set(append([]string{"draws=100", "key-bytes=16", "max-nodes=24", "catalog.types=" + machine}, sets...)...)); err != nil {
 		t.Fatal(err)
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Store: id, Shapes: pool})
+	p, err := Make(t.Context(), plan.Input{Requirements: r, Store: id, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-// oneProcess returns the most operations per second of a single primary.
-func oneProcess(t *testing.T, name, machine, settings string) float64 {
+// singlePrimaryRate returns the most operations per second of a single primary.
+func singlePrimaryRate(t *testing.T, name, machine, settings string) float64 {
 	t.Helper()
 	ratio, _ := benchmark{store: name, nodes: 1, machine: machine, ops: 1e5, settings: "store.shards=1 records=1M " + settings}.replay(t, noMargins)
 	return 1e5 * ratio
@@ -79,7 +79,7 @@ func TestReplicatedWritesCannotUseAllCoresOfALargeNode(t *testing.T) {
 
 func TestIOThreadsRaiseTheRateUntilTheMainThreadIsBusy(t *testing.T) {
 	t.Parallel()
-	rate := func(name, settings string) float64 { return oneProcess(t, name, "c7g.16xlarge", settings) }
+	rate := func(name, settings string) float64 { return singlePrimaryRate(t, name, "c7g.16xlarge", settings) }
 	var last float64
 	for _, threads := range []int{1, 2, 4, 8} {
 		got := rate("valkey", fmt.Sprint("store.io-threads=", threads))
@@ -90,8 +90,8 @@ func TestIOThreadsRaiseTheRateUntilTheMainThreadIsBusy(t *testing.T) {
 	}
 	within(t, "32 threads against 16", rate("valkey", "store.io-threads=32"), rate("valkey", "store.io-threads=16"), 1e-3)
 	within(t, "Redis 7 with TLS and threads", rate("redis@7.0", "store.tls=true store.io-threads=8"), rate("redis@7.0", "store.tls=true"), 1e-3)
-	within(t, "more threads than vCPUs", oneProcess(t, "valkey", "c7g.large", "store.io-threads=8 limits.memory-reserve=0B"),
-		oneProcess(t, "valkey", "c7g.large", "store.io-threads=2 limits.memory-reserve=0B"), 1e-3)
+	within(t, "more threads than vCPUs", singlePrimaryRate(t, "valkey", "c7g.large", "store.io-threads=8 limits.memory-reserve=0B"),
+		singlePrimaryRate(t, "valkey", "c7g.large", "store.io-threads=2 limits.memory-reserve=0B"), 1e-3)
 	slow := "collection-share=100% observed-read-cpu=50us "
 	if gain := rate("valkey", slow+"store.io-threads=8") / rate("valkey", slow); gain > 1.15 {
 		t.Errorf("threads speed up slow commands %.2f times, although only the main thread runs commands", gain)
@@ -117,7 +117,7 @@ func TestAHotKeyNeedsThreadsRatherThanShards(t *testing.T) {
 
 func TestAProcessAloneOnItsCoreGetsTheWholeCore(t *testing.T) {
 	t.Parallel()
-	alone := oneProcess(t, "valkey", "m5.4xlarge", "connections=20k pipeline=8")
+	alone := singlePrimaryRate(t, "valkey", "m5.4xlarge", "connections=20k pipeline=8")
 	ratio, _ := benchmark{store: "valkey", nodes: 1, machine: "m5.4xlarge", ops: 1e5, settings: "store.shards=16 records=1M connections=20k pipeline=8"}.replay(t, noMargins)
 	within(t, "one of 16 processes on 8 cores, against a single one", ratio*1e5/16/alone, catalog.ThreadShare, 0.05)
 }

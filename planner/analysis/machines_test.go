@@ -28,7 +28,7 @@ func shippedInput(t *testing.T, text, store string, sets ...string) plan.Input {
 	if err := r.Set(sets...); err != nil {
 		t.Fatal(err)
 	}
-	return plan.Input{Requirements: r, Store: model.StoreID{Name: store}, Shapes: pool}
+	return plan.Input{Requirements: r, Store: model.StoreID{Name: store}, Shapes: sharedShapes}
 }
 
 func mustMake(t *testing.T, in plan.Input) *planfile.Plan {
@@ -49,8 +49,8 @@ func mustPlanner(t *testing.T, in plan.Input) *plan.Planner {
 	return pl
 }
 
-// rateOn returns the multiple of the load that a cluster carries.
-func rateOn(t *testing.T, in plan.Input, kind string, nodes int) float64 {
+// loadMultipleOn returns the multiple of the load that a cluster carries.
+func loadMultipleOn(t *testing.T, in plan.Input, kind string, nodes int) float64 {
 	t.Helper()
 	list, err := Reverse(t.Context(), in, kind, 0, 0, []int{nodes})
 	if err != nil {
@@ -63,7 +63,7 @@ func TestAFasterProcessorCarriesMore(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"headroom", "valkey"} {
 		in := shippedInput(t, cpuBound, store, "pipeline=4", "limits.network=100%")
-		if old, next := rateOn(t, in, "c6g.xlarge", 6), rateOn(t, in, "c8g.xlarge", 6); next < 1.4*old {
+		if old, next := loadMultipleOn(t, in, "c6g.xlarge", 6), loadMultipleOn(t, in, "c8g.xlarge", 6); next < 1.4*old {
 			t.Errorf("%s: c6g carries %.3g times the load, and c8g only %.3g times", store, old, next)
 		}
 	}
@@ -72,7 +72,7 @@ func TestAFasterProcessorCarriesMore(t *testing.T) {
 func TestTheMeasuredMachineIsPlacedByItsTypeOrItsProcessor(t *testing.T) {
 	t.Parallel()
 	transfer := func(host model.Host, to string) model.Triple {
-		in := shippedInput(t, small, "", "catalog.files=gcp,aws")
+		in := shippedInput(t, smallRequirements, "", "catalog.files=gcp,aws")
 		in.Model = model.Priors()
 		in.Model.Prior, in.Model.Host = false, host
 		pl := mustPlanner(t, in)
@@ -121,13 +121,13 @@ func TestAProfileOfAnotherDeviceNeverLiftsARate(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(8) {
 		rng := rand.New(rand.NewPCG(seed, 21))
-		in := shippedInput(t, small, "", "storage=flash")
+		in := shippedInput(t, smallRequirements, "", "storage=flash")
 		in.Model = model.Priors()
-		in.Model.Host.Type = one(rng, "", "i4i.large", "unknown")
+		in.Model.Host.Type = pickOne(rng, "", "i4i.large", "unknown")
 		in.Model.Devices = map[string]model.Device{"ssd": {
 			Channels: 4096, Read: model.Lognormal(100, 0.5), Write: model.Lognormal(100, 0.5),
-			Origin: model.Emulated, ReadIOPS: between(rng, 1e4, 1e7), WriteIOPS: between(rng, 1e4, 1e7),
-			ReadBytes: between(rng, 1e8, 1e10), WriteBytes: between(rng, 1e8, 1e10),
+			Origin: model.Emulated, ReadIOPS: logUniform(rng, 1e4, 1e7), WriteIOPS: logUniform(rng, 1e4, 1e7),
+			ReadBytes: logUniform(rng, 1e8, 1e10), WriteBytes: logUniform(rng, 1e8, 1e10),
 		}}
 		pl := mustPlanner(t, in)
 		for i := range pl.Listed {
@@ -149,7 +149,7 @@ func TestAProfileOfAnotherDeviceNeverLiftsARate(t *testing.T) {
 
 func TestPacketsLimitSmallRequestsUnlessTheyArePipelined(t *testing.T) {
 	t.Parallel()
-	machines := types(t)[1:2]
+	machines := testCatalog(t)[1:2]
 	machines[0].NetPackets = 50e3
 	for _, store := range []string{"headroom", "valkey"} {
 		in := shippedInput(t, cpuBound, store, "reads=300k/s", "writes=1k/s")
@@ -170,7 +170,7 @@ func TestAPlanStaysWithOneProvider(t *testing.T) {
 	f := func(want string, sets ...string) {
 		t.Helper()
 		var got []string
-		for _, k := range mustPlanner(t, shippedInput(t, small, "", sets...)).Types {
+		for _, k := range mustPlanner(t, shippedInput(t, smallRequirements, "", sets...)).Types {
 			got = append(got, k.Provider+k.Service)
 		}
 		if slices.Sort(got); strings.Join(slices.Compact(got), " ") != want {
@@ -207,7 +207,7 @@ func TestCloseCostsPreferFewerServersAndNewerProcessors(t *testing.T) {
 	t.Parallel()
 	f := func(rows, want, cheapest string) {
 		t.Helper()
-		in := shippedInput(t, small, "", "records=300M", "draws=100")
+		in := shippedInput(t, smallRequirements, "", "records=300M", "draws=100")
 		var err error
 		head := "type,processor,ram_gib,od_usd_h,vcpu,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,confidence,source,date\n"
 		if in.Types, err = catalog.Parse("x.csv", strings.NewReader(head+strings.ReplaceAll(rows, ";", ",16,0,,,,10,10,published,test,undated\n"))); err != nil {
@@ -224,8 +224,8 @@ func TestCloseCostsPreferFewerServersAndNewerProcessors(t *testing.T) {
 	f("old,Graviton2,512,1;new,Graviton4,512,1.04;", "new", "old")
 	f("old,Graviton2,512,1;new,Graviton4,512,1.06;", "old", "")
 	f("own,,512,1;new,Graviton4,512,1.04;", "own", "")
-	in := shippedInput(t, small, "", "records=300M", "draws=100")
-	in.Types = types(t)[:1]
+	in := shippedInput(t, smallRequirements, "", "records=300M", "draws=100")
+	in.Types = testCatalog(t)[:1]
 	in.Types[0].RAMBytes = 32 << 30
 	n := float64(mustMake(t, in).Best().Nodes)
 	f(fmt.Sprintf("small,Graviton4,32,1;large,Graviton2,512,%g;", 1.04*n/3), "large", "small")
@@ -240,7 +240,7 @@ func TestNoClusterOfCloseCostHasFewerServers(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(3) {
 		rng := rand.New(rand.NewPCG(seed, 22))
-		sets := []string{"catalog.provider=aws", fmt.Sprintf("records=%.0f", between(rng, 1e9, 6e9)), fmt.Sprintf("reads=%.0f/s", between(rng, 1e5, 3e6))}
+		sets := []string{"catalog.provider=aws", fmt.Sprintf("records=%.0f", logUniform(rng, 1e9, 6e9)), fmt.Sprintf("reads=%.0f/s", logUniform(rng, 1e5, 3e6))}
 		pl := mustPlanner(t, shippedInput(t, cpuBound, "", sets...))
 		choices, err := pl.Search(t.Context())
 		if err != nil {
@@ -293,7 +293,7 @@ catalog: {types: [r7g.*]}
 func TestLicensesAreBilledAndChangeTheChoice(t *testing.T) {
 	t.Parallel()
 	with := func(sets ...string) *planfile.Plan {
-		return mustMake(t, shippedInput(t, small, "", append(sets, "records=1G", "draws=100", "catalog.types=r7g.*")...))
+		return mustMake(t, shippedInput(t, smallRequirements, "", append(sets, "records=1G", "draws=100", "catalog.types=r7g.*")...))
 	}
 	free, perNode := with(), with("license.usd-per-node-month=$5000")
 	if b := perNode.Best(); b.Nodes >= free.Best().Nodes || b.Cost.Licenses != 5000*float64(b.Nodes) ||
@@ -312,7 +312,7 @@ func TestLicensesAreBilledAndChangeTheChoice(t *testing.T) {
 func TestStalePricesDependOnlyOnTheGivenDate(t *testing.T) {
 	t.Parallel()
 	for year, want := range map[int]bool{1: false, 2027: false, 2028: true} {
-		in := shippedInput(t, small, "", "catalog.types=r7g.large", "draws=100")
+		in := shippedInput(t, smallRequirements, "", "catalog.types=r7g.large", "draws=100")
 		in.Now = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
 		if got := slices.ContainsFunc(mustMake(t, in).Warnings,
 			func(n planfile.Note) bool { return n.Code == planfile.CodeStalePrice }); got != want {

@@ -14,7 +14,7 @@ func observedPlan(t *testing.T, name string, sets ...string) *planfile.Plan {
 	return storePlan(t, name, append([]string{"today.store=redis@7.0", "today.servers=1", "today.shards=1", "today.replication-factor=1", "today.watched=30s"}, sets...)...)
 }
 
-func warns(p *planfile.Plan, code planfile.Code) bool {
+func hasWarningCode(p *planfile.Plan, code planfile.Code) bool {
 	return slices.ContainsFunc(p.Warnings, func(n planfile.Note) bool { return n.Code == code })
 }
 
@@ -41,7 +41,7 @@ func TestAStoreThatCannotServeTheApplicationHasNoAnswer(t *testing.T) {
 
 func TestWhatRestrictsShardingLimitsTheLayout(t *testing.T) {
 	large := []string{"records=100M", "store.max-shard-size=5GB"}
-	if p := observedPlan(t, "redis", large...); p.Best().Sharding.Shards < 3 || !warns(p, planfile.CodeApplication) {
+	if p := observedPlan(t, "redis", large...); p.Best().Sharding.Shards < 3 || !hasWarningCode(p, planfile.CodeApplication) {
 		t.Errorf("want a cluster, and a warning about its clients: %s", p.Summary)
 	}
 	for _, set := range []string{"application.cross-slot=databases", "application.largest-key=6GB"} {
@@ -61,7 +61,8 @@ func TestWhatRestrictsShardingLimitsTheLayout(t *testing.T) {
 func TestGuaranteesAreKeptOrNamed(t *testing.T) {
 	f := func(name, config string, named bool, sets ...string) {
 		t.Helper()
-		if p := observedPlan(t, name, sets...); !strings.Contains(p.NodeConfig, config) || warns(p, planfile.CodeGuarantee) != named {
+		p := observedPlan(t, name, sets...)
+		if !strings.Contains(p.NodeConfig, config) || hasWarningCode(p, planfile.CodeGuarantee) != named {
 			t.Errorf("%s with %q: want %q, and a change named: %v\n%s%v", name, sets, config, named, p.NodeConfig, p.Warnings)
 		}
 	}
@@ -80,10 +81,10 @@ func TestMeasurementsOutrankTheModel(t *testing.T) {
 	if s := observedPlan(t, "redis", "observed-read-cpu=200us").Best().Sharding; s.Shards < 4 {
 		t.Errorf("%d shards for scripts that need two cores", s.Shards)
 	}
-	if p := observedPlan(t, "redis", "today.cores-used=0.95"); p.Best().Sharding.Shards == 1 || !warns(p, planfile.CodeUnexplained) {
+	if p := observedPlan(t, "redis", "today.cores-used=0.95"); p.Best().Sharding.Shards == 1 || !hasWarningCode(p, planfile.CodeUnexplained) {
 		t.Errorf("a saturated server is replaced by its like: %s", p.Summary)
 	}
-	if p := observedPlan(t, "redis", "today.cores-used=0.05"); p.Best().Sharding.Shards != 1 || warns(p, planfile.CodeUnexplained) {
+	if p := observedPlan(t, "redis", "today.cores-used=0.05"); p.Best().Sharding.Shards != 1 || hasWarningCode(p, planfile.CodeUnexplained) {
 		t.Errorf("an idle server is sharded: %s", p.Summary)
 	}
 	p := observedPlan(t, "redis", "records=10k", "today.memory=512MiB", "today.data-used=50MiB", "today.resident=419MiB", "today.fragmentation=369MiB")
@@ -115,14 +116,14 @@ func TestTheHealthOfAnObservedCluster(t *testing.T) {
 	f(planfile.Incomplete, "incomplete", "today.unknown=topology")
 	f(planfile.Failing, "cannot be evicted", "today.data-used=1GB", "today.rejected-writes=200/s", "today.faults=writes-stopped", "store.maxmemory-policy=volatile-lru")
 	p := f(planfile.AtRisk, "reaches maxmemory in 12 min to 36 min", "today.data-growth-per-hour=[1GB, 2GB, 3GB]", "growth-per-month=3%")
-	if *p.Headroom.Months > 0.001 || !warns(p, planfile.CodeGrowing) {
+	if *p.Headroom.Months > 0.001 || !hasWarningCode(p, planfile.CodeGrowing) {
 		t.Errorf("%v months are left; warnings %v", *p.Headroom.Months, p.Warnings)
 	}
 
 	cache := []string{"today.data-used=1GB", "today.evicting=true", "store.maxmemory-policy=allkeys-lru", "today.hits=100/s"}
 	hits := f(planfile.Sound, "needs no more memory", cache...)
 	misses := f(planfile.Sound, "More memory may raise", append(cache, "today.misses=900/s", "today.evictions=900/s")...)
-	if warns(hits, planfile.CodeFullCache) || !warns(misses, planfile.CodeFullCache) {
+	if hasWarningCode(hits, planfile.CodeFullCache) || !hasWarningCode(misses, planfile.CodeFullCache) {
 		t.Errorf("only the cache with misses is too small: %v, %v", hits.Warnings, misses.Warnings)
 	}
 

@@ -13,7 +13,7 @@ import (
 )
 
 func TestADeviceProfileSetsTheLimitsAheadOfTheCatalog(t *testing.T) {
-	m := measured()
+	m := measuredModel()
 	slow := m.Devices["nvme"]
 	slow.ReadIOPS, slow.Origin, slow.Source = 10e3, model.Emulated, "emulated:slow"
 	m.Devices["slow"] = slow
@@ -50,7 +50,7 @@ func TestOtherTypesKeepLowerCatalogRates(t *testing.T) {
 	row := func(name string, iops float64) catalog.Type {
 		return catalog.Type{Name: name, Devices: 2, ReadIOPS: iops, WriteIOPS: iops, ReadBytes: math.NaN(), WriteBytes: math.NaN()}
 	}
-	pl, err := plan.New(plan.Input{Requirements: parse(t, small), Model: measured(),
+	pl, err := plan.New(plan.Input{Requirements: parse(t, smallRequirements), Model: measuredModel(),
 		Types: []catalog.Type{row("even", 1e3), row("small", 100e3), row("large", 9e6), row("unknown", math.NaN())}})
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestOtherTypesKeepLowerCatalogRates(t *testing.T) {
 }
 
 func TestTheSummaryNamesTargetsThatWereNotEvaluated(t *testing.T) {
-	noDevice := measured()
+	noDevice := measuredModel()
 	noDevice.Devices = nil
 	f := func(m *model.Model, set string, ignored bool) {
 		t.Helper()
@@ -78,7 +78,7 @@ func TestTheSummaryNamesTargetsThatWereNotEvaluated(t *testing.T) {
 	f(nil, "targets.degraded-write-p99=5ms", true)
 	f(noDevice, "targets.read-p99=50ms", true)
 	f(noDevice, "targets.write-p99=50ms", false)
-	f(measured(), "targets.read-p99=50ms", false)
+	f(measuredModel(), "targets.read-p99=50ms", false)
 }
 
 func TestTheSummarySeparatesMeasurementsFromDefaults(t *testing.T) {
@@ -91,7 +91,7 @@ func TestTheSummarySeparatesMeasurementsFromDefaults(t *testing.T) {
 		}
 	}
 	f(nil, "No benchmark was run", "Measured: nothing.", "Default estimates: CPU per read;")
-	m := measured()
+	m := measuredModel()
 	m.Unmeasured = []string{"read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us"}
 	f(m, "all its costs are still default estimates")
 	m.Unmeasured = []string{"per_kib_cpu_us"}
@@ -100,7 +100,7 @@ func TestTheSummarySeparatesMeasurementsFromDefaults(t *testing.T) {
 
 func TestTheEvaluatorReproducesThePlanFromItsFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "plan.json")
-	if err := withModel(t, measured(), "targets.rebuild=2h").Write(file); err != nil {
+	if err := withModel(t, measuredModel(), "targets.rebuild=2h").Write(file); err != nil {
 		t.Fatal(err)
 	}
 	p, err := planfile.Read(file)

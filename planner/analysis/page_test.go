@@ -22,7 +22,7 @@ func TestThePageToSignHasAllThatOneAgreesTo(t *testing.T) {
 		}
 		return list
 	}
-	p := answer(t, flashy, "a.growth-per-month=3%", "a.writes=20k/s,50k/s,90k/s")
+	p := cachedPlan(t, flashRequirements, "a.growth-per-month=3%", "a.writes=20k/s,50k/s,90k/s")
 	if got := abouts(p); !slices.Equal(got, []string{"Recommendation", "Origin of the inputs", "Cost", "Failure tolerance", "Assumptions", "Sensitivity"}) {
 		t.Errorf("sections %q", got)
 	}
@@ -38,7 +38,7 @@ func TestThePageToSignHasAllThatOneAgreesTo(t *testing.T) {
 	if costly == 0 {
 		t.Error("no assumption costs anything: the test says nothing")
 	}
-	none := answer(t, flashy, "budget-usd-per-hour=0.1")
+	none := cachedPlan(t, flashRequirements, "budget-usd-per-hour=0.1")
 	if got := abouts(none); !slices.Equal(got, []string{"Recommendation", "Changes that would allow a plan"}) {
 		t.Errorf("sections %q", got)
 	}
@@ -49,7 +49,7 @@ func TestThePageToSignHasAllThatOneAgreesTo(t *testing.T) {
 func TestNoPageCallsAnythingCertain(t *testing.T) {
 	certain := regexp.MustCompile(`100% probability|: 100%|probability (of )?(1|100)\b`)
 	for _, sets := range [][]string{{"catalog.types=memory"}, {"probability=99.9%", "a.reads=100k/s,150k/s,250k/s"}, {"max-nodes=3"}} {
-		p := answer(t, flashy, sets...)
+		p := cachedPlan(t, flashRequirements, sets...)
 		text := p.Summary
 		for _, c := range p.Curve {
 			text += fmt.Sprintf(", %d: %s", c.Nodes, display.Odds(c.PFeasible))

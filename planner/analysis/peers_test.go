@@ -11,7 +11,7 @@ import (
 
 // Loads for which other systems' planners published an answer. README.md of
 // headroom-planner says why the answers differ.
-var peers = []struct {
+var peerCases = []struct {
 	who, says string // with the address of the page
 	types     string // a catalog row, or patterns of shipped types
 	load      string
@@ -54,9 +54,9 @@ func TestLoadsOfPeersPlanners(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	t.Parallel()
-	for _, p := range peers {
+	for _, p := range peerCases {
 		r := parse(t, "version: 1\nnamespaces:\n  - {name: a, "+strings.TrimPrefix(p.load, "{")+"\ncatalog: {price: reserved-3y, files: [aws]}\n")
-		in := plan.Input{Requirements: r, Shapes: pool}
+		in := plan.Input{Requirements: r, Shapes: sharedShapes}
 		if strings.Contains(p.types, ",") {
 			r.Price = catalog.OnDemand
 			in.Types = peerType(t, p.types)

@@ -18,10 +18,10 @@ import (
 	"headroom/planner/requirements"
 )
 
-// pool is shared by the tests: most ask for the same layouts.
-var pool = plan.NewShapes()
+// sharedShapes is shared by the tests: most ask for the same layouts.
+var sharedShapes = plan.NewShapes()
 
-const small = `version: 1
+const smallRequirements = `version: 1
 namespaces:
   - name: a
     records: 1M
@@ -38,8 +38,8 @@ func parse(t testing.TB, text string) *requirements.Requirements {
 	return r
 }
 
-// types is a small catalog: one type for each thing that may bind.
-func types(t testing.TB) []catalog.Type {
+// testCatalog is a small catalog: one type for each thing that may bind.
+func testCatalog(t testing.TB) []catalog.Type {
 	t.Helper()
 	const text = `type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date
 even,8,64,1,1000,200000,100000,10,10,1,published,test,undated
@@ -59,17 +59,17 @@ unpriced,8,64,1,1000,200000,100000,10,10,,published,test,undated
 	return list
 }
 
-// answers remembers plans by their overrides: many tests begin from one.
-var answers = map[string]*planfile.Plan{}
+// planCache remembers plans by their overrides: many tests begin from one.
+var planCache = map[string]*planfile.Plan{}
 
-func answer(t testing.TB, text string, sets ...string) *planfile.Plan {
+func cachedPlan(t testing.TB, text string, sets ...string) *planfile.Plan {
 	t.Helper()
 	key := text + strings.Join(sets, " ")
-	if p := answers[key]; p != nil {
+	if p := planCache[key]; p != nil {
 		return p
 	}
 	p := makePlan(t, text, sets...)
-	answers[key] = p
+	planCache[key] = p
 	return p
 }
 
@@ -81,15 +81,15 @@ func makePlan(t testing.TB, text string, sets ...string) *planfile.Plan {
 			t.Fatalf("--set %s: %v", s, err)
 		}
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool})
+	p, err := Make(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-// fewestOf is the fewest nodes of a type, a large number for none.
-func fewestOf(p *planfile.Plan, kind string) int {
+// fewestNodesOf is the fewest nodes of a type, a large number for none.
+func fewestNodesOf(p *planfile.Plan, kind string) int {
 	best := math.MaxInt
 	for i := range p.Candidates {
 		if c := &p.Candidates[i]; c.Type == kind && c.Feasible {
@@ -99,7 +99,7 @@ func fewestOf(p *planfile.Plan, kind string) int {
 	return best
 }
 
-const flashy = `version: 1
+const flashRequirements = `version: 1
 namespaces:
   - name: a
     storage: flash
@@ -117,7 +117,7 @@ max-nodes: 64
 `
 
 func TestAnswerIsMinimalAndSaysWhy(t *testing.T) {
-	p := answer(t, flashy)
+	p := cachedPlan(t, flashRequirements)
 	best := p.Best()
 	if best == nil || !best.Feasible || best.PFeasible < 0.9 {
 		t.Fatalf("answer %+v", best)
@@ -151,16 +151,16 @@ func TestAnswerIsMinimalAndSaysWhy(t *testing.T) {
 }
 
 func TestOneNodeFewerFailsWhenAskedDirectly(t *testing.T) {
-	p := answer(t, flashy)
+	p := cachedPlan(t, flashRequirements)
 	best := p.Best()
-	q := answer(t, flashy, fmt.Sprintf("max-nodes=%d", best.Nodes-1))
-	if n := fewestOf(q, best.Type); n != math.MaxInt {
+	q := cachedPlan(t, flashRequirements, fmt.Sprintf("max-nodes=%d", best.Nodes-1))
+	if n := fewestNodesOf(q, best.Type); n != math.MaxInt {
 		t.Errorf("%d nodes were called the least, but %d do", best.Nodes, n)
 	}
 }
 
 func TestWithoutModelNoPercentileAndEveryFigureIsMarked(t *testing.T) {
-	p := answer(t, flashy)
+	p := cachedPlan(t, flashRequirements)
 	if !p.Model.Prior {
 		t.Error("the model is not marked as prior")
 	}
@@ -183,7 +183,7 @@ func TestWithoutModelNoPercentileAndEveryFigureIsMarked(t *testing.T) {
 }
 
 func TestUnfitTypesSayWhy(t *testing.T) {
-	p := answer(t, flashy)
+	p := cachedPlan(t, flashRequirements)
 	for _, c := range p.Candidates {
 		want := map[string]string{"nodisk": "no local device", "blind": "unknown"}[c.Type]
 		if want != "" && (c.Feasible || !strings.Contains(c.Reason, want)) {
@@ -200,7 +200,7 @@ func TestUnfitTypesSayWhy(t *testing.T) {
 
 func TestPlanFileRoundTripsWithoutNaN(t *testing.T) {
 	for _, sets := range [][]string{nil, {"max-nodes=3"}, {"a.records=10G", "max-nodes=5"}} {
-		p := answer(t, flashy, sets...)
+		p := cachedPlan(t, flashRequirements, sets...)
 		path := filepath.Join(t.TempDir(), "plan.json")
 		if err := p.Write(path); err != nil {
 			t.Fatal(err)
@@ -221,7 +221,7 @@ func TestPlanFileRoundTripsWithoutNaN(t *testing.T) {
 }
 
 func TestNothingFeasibleIsAnAnswer(t *testing.T) {
-	p := answer(t, flashy, "a.records=100G", "max-nodes=20")
+	p := cachedPlan(t, flashRequirements, "a.records=100G", "max-nodes=20")
 	if p.Answer != nil || p.Summary == "" {
 		t.Errorf("answer %v, %q", p.Answer, p.Summary)
 	}
@@ -237,8 +237,8 @@ func TestHarderRequirementsNeverNeedFewerNodes(t *testing.T) {
 	t.Parallel()
 	f := func(base []string, harder ...string) {
 		t.Helper()
-		a := question{text: flashy, sets: base}.need(t)
-		b := question{text: flashy, sets: append(slices.Clone(base), harder...)}.need(t)
+		a := randomCase{text: flashRequirements, sets: base}.nodesNeeded(t)
+		b := randomCase{text: flashRequirements, sets: append(slices.Clone(base), harder...)}.nodesNeeded(t)
 		for _, kind := range []string{"even", "cores", "memory"} {
 			if x, y := a[kind], b[kind]; y < x {
 				t.Errorf("%s: %d nodes, with %v only %d", kind, x, harder, y)
@@ -268,16 +268,16 @@ func TestHarderRequirementsNeverNeedFewerNodes(t *testing.T) {
 }
 
 func TestBiggerMachinesNeverNeedMore(t *testing.T) {
-	r := parse(t, flashy)
-	base := types(t)[:1]
+	r := parse(t, flashRequirements)
+	base := testCatalog(t)[:1]
 	count := func(change func(*catalog.Type)) int {
 		k := base[0]
 		change(&k)
-		p, err := Make(t.Context(), plan.Input{Requirements: r, Types: []catalog.Type{k}, Shapes: pool})
+		p, err := Make(t.Context(), plan.Input{Requirements: r, Types: []catalog.Type{k}, Shapes: sharedShapes})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return fewestOf(p, k.Name)
+		return fewestNodesOf(p, k.Name)
 	}
 	n := count(func(*catalog.Type) {})
 	for name, change := range map[string]func(*catalog.Type){
@@ -292,12 +292,12 @@ func TestBiggerMachinesNeverNeedMore(t *testing.T) {
 }
 
 func TestScalingEverythingScalesTheNodes(t *testing.T) {
-	a := answer(t, flashy)
+	a := cachedPlan(t, flashRequirements)
 	for _, k := range []int{2, 4} {
-		b := answer(t, flashy, fmt.Sprintf("a.records=%dM", 400*k), fmt.Sprintf("b.records=%dM", 50*k), fmt.Sprintf("a.reads=%dk/s", 150*k),
+		b := cachedPlan(t, flashRequirements, fmt.Sprintf("a.records=%dM", 400*k), fmt.Sprintf("b.records=%dM", 50*k), fmt.Sprintf("a.reads=%dk/s", 150*k),
 			fmt.Sprintf("b.reads=%dk/s", 50*k), fmt.Sprintf("a.writes=%dk/s", 50*k))
 		for _, kind := range []string{"even", "memory"} {
-			x, y := fewestOf(a, kind), fewestOf(b, kind)
+			x, y := fewestNodesOf(a, kind), fewestNodesOf(b, kind)
 			// What one node more or less carries, on both sides, and what the
 			// lost node weighs: a few nodes, not a share.
 			if y > k*x || y < k*(x-2) {
@@ -308,16 +308,16 @@ func TestScalingEverythingScalesTheNodes(t *testing.T) {
 }
 
 func TestSameSeedSamePlan(t *testing.T) {
-	a, _ := json.Marshal(makePlan(t, flashy, "a.records=300M,400M,600M"))
-	b, _ := json.Marshal(makePlan(t, flashy, "a.records=300M,400M,600M"))
+	a, _ := json.Marshal(makePlan(t, flashRequirements, "a.records=300M,400M,600M"))
+	b, _ := json.Marshal(makePlan(t, flashRequirements, "a.records=300M,400M,600M"))
 	if string(a) != string(b) {
 		t.Error("two plans of the same requirements differ")
 	}
 }
 
 func TestUncertaintyNeedsNoFewerAndShowsInTheTornado(t *testing.T) {
-	a, b := answer(t, flashy), answer(t, flashy, "a.writes=40k/s,50k/s,90k/s")
-	if x, y := fewestOf(a, "even"), fewestOf(b, "even"); y < x {
+	a, b := cachedPlan(t, flashRequirements), cachedPlan(t, flashRequirements, "a.writes=40k/s,50k/s,90k/s")
+	if x, y := fewestNodesOf(a, "even"), fewestNodesOf(b, "even"); y < x {
 		t.Errorf("%d nodes for a point, %d for a range above it", x, y)
 	}
 	found := false
@@ -339,7 +339,7 @@ func TestUncertaintyNeedsNoFewerAndShowsInTheTornado(t *testing.T) {
 func TestTrapsGiveAnAnswerOrAReason(t *testing.T) {
 	f := func(feasible bool, reason string, sets ...string) {
 		t.Helper()
-		p := answer(t, flashy, sets...)
+		p := cachedPlan(t, flashRequirements, sets...)
 		if (p.Answer != nil) != feasible || !strings.Contains(p.Summary, reason) {
 			t.Errorf("%v: answer %v, %q", sets, p.Answer, p.Summary)
 		}
@@ -360,8 +360,8 @@ func TestTrapsGiveAnAnswerOrAReason(t *testing.T) {
 	f(false, "at", "budget-usd-per-hour=0.1")
 }
 
-// measured is a model as fit would write it, of the type "even".
-func measured() *model.Model {
+// measuredModel is a model as fit would write it, of the type "even".
+func measuredModel() *model.Model {
 	m := model.Priors()
 	m.Prior, m.Name, m.Host.Type = false, "test", "even"
 	for _, t := range append(m.CPUCosts(), &m.MigrateCPU) {
@@ -375,13 +375,13 @@ func measured() *model.Model {
 
 func withModel(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 	t.Helper()
-	r := parse(t, flashy)
+	r := parse(t, flashRequirements)
 	for _, s := range sets {
 		if err := r.Set(s); err != nil {
 			t.Fatal(err)
 		}
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Model: m, Types: types(t)[:1], Shapes: pool})
+	p, err := Make(t.Context(), plan.Input{Requirements: r, Model: m, Types: testCatalog(t)[:1], Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -389,7 +389,7 @@ func withModel(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 }
 
 func TestMeasuredModelPredictsPercentiles(t *testing.T) {
-	p := withModel(t, measured(), "targets.read-p99=2ms", "targets.write-p99=4ms")
+	p := withModel(t, measuredModel(), "targets.read-p99=2ms", "targets.write-p99=4ms")
 	best := p.Best()
 	if best == nil {
 		t.Fatal(p.Summary)
@@ -409,7 +409,7 @@ func TestMeasuredModelPredictsPercentiles(t *testing.T) {
 }
 
 func TestAModelThatKnowsLittleMarksWhatRestsOnPriors(t *testing.T) {
-	mo := measured()
+	mo := measuredModel()
 	if text := withModel(t, mo).Summary; strings.Contains(text, "(default estimate)") {
 		t.Errorf("all was measured, but: %q", text)
 	}
@@ -424,7 +424,7 @@ func TestTighterSLONeverNeedsFewer(t *testing.T) {
 	t.Parallel()
 	last := 0
 	for _, slo := range []string{"10ms", "2ms", "900us", "800us", "700us"} {
-		n := fewestOf(withModel(t, measured(), "targets.read-p99="+slo, "max-nodes=24"), "even")
+		n := fewestNodesOf(withModel(t, measuredModel(), "targets.read-p99="+slo, "max-nodes=24"), "even")
 		if n < last {
 			t.Errorf("p99 %s needs %d nodes, a looser one %d", slo, n, last)
 		}
@@ -436,8 +436,8 @@ func TestTighterSLONeverNeedsFewer(t *testing.T) {
 }
 
 func TestPapersAreMarked(t *testing.T) {
-	p := answer(t, flashy, "redundancy.sites=2", "xdr.targets=1", "xdr.link=10Gbps", "xdr.outage=1h")
-	if strong := answer(t, flashy, "redundancy.mode=sc", "redundancy.sites=2"); strong.Answer != nil || !strings.Contains(strong.Summary, "XDR cannot ship") {
+	p := cachedPlan(t, flashRequirements, "redundancy.sites=2", "xdr.targets=1", "xdr.link=10Gbps", "xdr.outage=1h")
+	if strong := cachedPlan(t, flashRequirements, "redundancy.mode=sc", "redundancy.sites=2"); strong.Answer != nil || !strings.Contains(strong.Summary, "XDR cannot ship") {
 		t.Errorf("strong consistency with XDR: %s", strong.Summary)
 	}
 	if len(p.OnPaper) != 2 {
@@ -455,7 +455,7 @@ func TestPapersAreMarked(t *testing.T) {
 func TestTheConfiguredRateRebuildsARackInTime(t *testing.T) {
 	rate := func(sets ...string) float64 {
 		t.Helper()
-		p := answer(t, flashy, append([]string{"a.records=1200M", "redundancy.racks=3", "targets.rebuild=1h"}, sets...)...)
+		p := cachedPlan(t, flashRequirements, append([]string{"a.records=1200M", "redundancy.racks=3", "targets.rebuild=1h"}, sets...)...)
 		rebuild := *p.Best().RebuildSec
 		// All nodes together restore at least one node's records, which take 1 KiB or more each.
 		lost := 1200e6 * float64(p.Best().Copies) / float64(p.Best().Nodes) * 1000
@@ -472,7 +472,7 @@ func TestTheConfiguredRateRebuildsARackInTime(t *testing.T) {
 func TestThePlanFixesTheMigrationRateUnlessOnlyLatencyHasATarget(t *testing.T) {
 	f := func(fixed bool, sets ...string) {
 		t.Helper()
-		if p := answer(t, small, sets...); (p.MigrateRate() > 0) != fixed || !strings.Contains(p.NodeConfig, "migrate-rate: ") {
+		if p := cachedPlan(t, smallRequirements, sets...); (p.MigrateRate() > 0) != fixed || !strings.Contains(p.NodeConfig, "migrate-rate: ") {
 			t.Errorf("%v: want a fixed rate %v in\n%s", sets, fixed, p.NodeConfig)
 		}
 	}
@@ -483,32 +483,32 @@ func TestThePlanFixesTheMigrationRateUnlessOnlyLatencyHasATarget(t *testing.T) {
 
 func TestShippingTakesNetworkAndALinkThatCarriesIt(t *testing.T) {
 	busy := []string{"writes=500k/s", "value-size=2KiB"}
-	a, b := answer(t, small, busy...), answer(t, small, append(busy, "xdr.targets=3")...)
-	if x, y := fewestOf(a, "cores"), fewestOf(b, "cores"); y <= x || y == math.MaxInt {
+	a, b := cachedPlan(t, smallRequirements, busy...), cachedPlan(t, smallRequirements, append(busy, "xdr.targets=3")...)
+	if x, y := fewestNodesOf(a, "cores"), fewestNodesOf(b, "cores"); y <= x || y == math.MaxInt {
 		t.Errorf("%d nodes, with three clusters to ship to %d: want more, their network binds", x, y)
 	}
-	p := answer(t, flashy, "xdr.targets=1", "xdr.link=100Mbps")
+	p := cachedPlan(t, flashRequirements, "xdr.targets=1", "xdr.link=100Mbps")
 	if p.Answer != nil || !strings.Contains(p.Summary, "raise xdr.link") {
 		t.Errorf("a link of 12.5 MB/s carries 50,000 writes of 1 KiB a second: %q", p.Summary)
 	}
 }
 
 func TestABudgetIsForAllSites(t *testing.T) {
-	one := answer(t, flashy)
+	one := cachedPlan(t, flashRequirements)
 	budget := fmt.Sprintf("budget-usd-per-hour=%g", *one.Best().USDPerHour*1.5)
-	if p := answer(t, flashy, budget); p.Answer == nil {
+	if p := cachedPlan(t, flashRequirements, budget); p.Answer == nil {
 		t.Error(p.Summary)
 	}
-	if p := answer(t, flashy, budget, "redundancy.sites=2"); p.Answer != nil || !strings.Contains(p.Summary, "budget") {
+	if p := cachedPlan(t, flashRequirements, budget, "redundancy.sites=2"); p.Answer != nil || !strings.Contains(p.Summary, "budget") {
 		t.Errorf("two sites for the price of one and a half: %q", p.Summary)
 	}
-	if p := answer(t, flashy, "redundancy.sites=2"); !strings.Contains(p.Summary, "for all 2 sites") || p.Best().Cost.Machines != 2*one.Best().Cost.Machines {
+	if p := cachedPlan(t, flashRequirements, "redundancy.sites=2"); !strings.Contains(p.Summary, "for all 2 sites") || p.Best().Cost.Machines != 2*one.Best().Cost.Machines {
 		t.Error(p.Summary)
 	}
 }
 
 func TestDriftNamesWhatIsBeyondThePlan(t *testing.T) {
-	p := answer(t, strings.ReplaceAll(small, "name: a", "name: default"))
+	p := cachedPlan(t, strings.ReplaceAll(smallRequirements, "name: a", "name: default"))
 	best := p.Best()
 	seen := Seen{Records: 2e6, ReadsPerSec: 9_000, WritesPerS: 1_500, MaxNodeBytes: best.BytesPerNode}
 	lines, err := Drift(p, Observed{Nodes: best.Nodes, Members: best.Nodes, Namespaces: map[string]Seen{"default": seen}})
@@ -535,10 +535,10 @@ func TestDriftNamesWhatIsBeyondThePlan(t *testing.T) {
 }
 
 func TestReverseInvertsThePlan(t *testing.T) {
-	p := answer(t, flashy)
+	p := cachedPlan(t, flashRequirements)
 	best := p.Best()
-	r := parse(t, flashy)
-	list, err := Reverse(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool}, best.Type, best.Copies,
+	r := parse(t, flashRequirements)
+	list, err := Reverse(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}, best.Type, best.Copies,
 		best.Racks, []int{best.Nodes, best.Nodes - 1, 2 * best.Nodes})
 	if err != nil {
 		t.Fatal(err)
@@ -549,28 +549,29 @@ func TestReverseInvertsThePlan(t *testing.T) {
 	if err := r.Set("redundancy.replication-factor=choose", "targets.durability-nines=7"); err != nil {
 		t.Fatal(err)
 	}
-	q := answer(t, flashy, "redundancy.replication-factor=choose", "targets.durability-nines=7").Best()
-	if list, err = Reverse(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool}, q.Type, 0, 0,
+	q := cachedPlan(t, flashRequirements, "redundancy.replication-factor=choose", "targets.durability-nines=7").Best()
+	if list, err = Reverse(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}, q.Type, 0, 0,
 		[]int{q.Nodes}); err != nil || *list[0].Both < 1 || list[0].Copies < q.Copies {
 		t.Errorf("a plan for %d nodes with RF %d, in reverse: %+v, %v", q.Nodes, q.Copies, list, err)
 	}
-	if _, err := Reverse(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool}, "none", 2, 1, []int{5}); err == nil {
+	input := plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}
+	if _, err := Reverse(t.Context(), input, "none", 2, 1, []int{5}); err == nil {
 		t.Error("an unknown type: no error")
 	}
-	if _, err := Reverse(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool}, "even", 2, 1, []int{2}); err == nil {
+	if _, err := Reverse(t.Context(), input, "even", 2, 1, []int{2}); err == nil {
 		t.Error("two nodes for two copies and one failure: no error")
 	}
 }
 
 func TestTargetsThatAreNotJudgedAreNamed(t *testing.T) {
-	got := answer(t, flashy, "targets.read-p99=2ms")
+	got := cachedPlan(t, flashRequirements, "targets.read-p99=2ms")
 	if !slices.ContainsFunc(got.Assumptions, func(a planfile.Assumption) bool { return strings.Contains(a.Text, "p99 targets were not evaluated") }) {
 		t.Errorf("no word about the p99 targets in %v", got.Assumptions)
 	}
 }
 
 func TestHottestRecordBoundsTheCluster(t *testing.T) {
-	p := answer(t, flashy, "a.zipf=1.2", "a.reads=30M/s")
+	p := cachedPlan(t, flashRequirements, "a.zipf=1.2", "a.reads=30M/s")
 	if p.Answer != nil {
 		t.Errorf("%d nodes serve 30 million reads a second of which a fifth go to one record", p.Best().Nodes)
 	}

@@ -16,40 +16,40 @@ import (
 	"headroom/planner/requirements"
 )
 
-// question is requirements made at random, with what makes them harder.
-type question struct {
-	text  string
-	sets  []string
-	kinds []catalog.Type // nil: even, cores and memory
+// randomCase is requirements made at random, with what makes them harder.
+type randomCase struct {
+	text      string
+	sets      []string
+	typeNames []catalog.Type // nil: even, cores and memory
 }
 
-// one draws one of the words.
-func one(rng *rand.Rand, words ...string) string { return words[rng.IntN(len(words))] }
+// pickOne draws one of the words.
+func pickOne(rng *rand.Rand, words ...string) string { return words[rng.IntN(len(words))] }
 
-// between draws a number of the range, evenly in its logarithm.
-func between(rng *rand.Rand, low, high float64) float64 {
+// logUniform draws a number of the range, evenly in its logarithm.
+func logUniform(rng *rand.Rand, low, high float64) float64 {
 	return low * math.Pow(high/low, rng.Float64())
 }
 
-// randomQuestion spans the traps too: RF above what nodes there are, no writes,
+// newRandomCase spans the traps too: RF above what nodes there are, no writes,
 // records of a byte, more failures than copies.
-func randomQuestion(rng *rand.Rand) question {
+func newRandomCase(rng *rand.Rand) randomCase {
 	var b strings.Builder
 	b.WriteString("version: 1\ndraws: 100\nmax-nodes: 32\nnamespaces:\n")
 	for i := range 1 + rng.IntN(2) {
 		fmt.Fprintf(&b, "  - name: n%d\n    storage: %s\n    records: %.0f\n    value-size: %.0fB\n    reads: %.0f/s\n    writes: %s\n    updates: %s\n", i,
-			one(rng, "dram", "flash"), between(rng, 1e3, 3e9), between(rng, 1, 20e3), between(rng, 1, 3e6),
-			one(rng, "0/s", fmt.Sprintf("%.0f/s", between(rng, 1, 3e5))), one(rng, "0/s", fmt.Sprintf("%.0f/s", between(rng, 1, 1e5))))
+			pickOne(rng, "dram", "flash"), logUniform(rng, 1e3, 3e9), logUniform(rng, 1, 20e3), logUniform(rng, 1, 3e6),
+			pickOne(rng, "0/s", fmt.Sprintf("%.0f/s", logUniform(rng, 1, 3e5))), pickOne(rng, "0/s", fmt.Sprintf("%.0f/s", logUniform(rng, 1, 1e5))))
 	}
-	fmt.Fprintf(&b, "redundancy: {replication-factor: [%s], fail-nodes: %d, racks: %d}\n", one(rng, "1", "2", "2,3", "3", "4"), rng.IntN(3), 1+rng.IntN(3))
-	fmt.Fprintf(&b, "targets: {rebuild: %s, durability-nines: %s}\n", one(rng, "0s", "10m", "2h"), one(rng, "0", "3", "6"))
-	return question{text: b.String()}
+	fmt.Fprintf(&b, "redundancy: {replication-factor: [%s], fail-nodes: %d, racks: %d}\n", pickOne(rng, "1", "2", "2,3", "3", "4"), rng.IntN(3), 1+rng.IntN(3))
+	fmt.Fprintf(&b, "targets: {rebuild: %s, durability-nines: %s}\n", pickOne(rng, "0s", "10m", "2h"), pickOne(rng, "0", "3", "6"))
+	return randomCase{text: b.String()}
 }
 
-// harder are changes of which each asks for more.
-func harder(rng *rand.Rand, r *requirements.Requirements) []string {
+// stricterChanges are changes of which each asks for more.
+func stricterChanges(rng *rand.Rand, r *requirements.Requirements) []string {
 	n := &r.Namespaces[rng.IntN(len(r.Namespaces))]
-	more := between(rng, 1.001, 4)
+	more := logUniform(rng, 1.001, 4)
 	grow := func(key, form string, t model.Triple) string {
 		return n.Name + "." + key + "=" + fmt.Sprintf(form, math.Ceil(t.P50*more))
 	}
@@ -61,7 +61,7 @@ func harder(rng *rand.Rand, r *requirements.Requirements) []string {
 	}
 }
 
-func (q question) input(t *testing.T) plan.Input {
+func (q randomCase) input(t *testing.T) plan.Input {
 	t.Helper()
 	r := parse(t, q.text)
 	for _, s := range q.sets {
@@ -69,14 +69,14 @@ func (q question) input(t *testing.T) plan.Input {
 			t.Fatalf("--set %s: %v\n%s", s, err, q.text)
 		}
 	}
-	machines := q.kinds
+	machines := q.typeNames
 	if machines == nil {
-		machines = types(t)[:3]
+		machines = testCatalog(t)[:3]
 	}
-	return plan.Input{Requirements: r, Types: machines, Shapes: pool}
+	return plan.Input{Requirements: r, Types: machines, Shapes: sharedShapes}
 }
 
-func (q question) plan(t *testing.T) *planfile.Plan {
+func (q randomCase) plan(t *testing.T) *planfile.Plan {
 	t.Helper()
 	p, err := Make(t.Context(), q.input(t))
 	if err != nil {
@@ -85,8 +85,8 @@ func (q question) plan(t *testing.T) *planfile.Plan {
 	return p
 }
 
-// judged is what a plan is made of: every choice, best first.
-func (q question) judged(t *testing.T) (*plan.Planner, []plan.Choice) {
+// choices is what a plan is made of: every choice, best first.
+func (q randomCase) choices(t *testing.T) (*plan.Planner, []plan.Choice) {
 	t.Helper()
 	in := q.input(t)
 	pl, err := plan.New(in)
@@ -100,17 +100,17 @@ func (q question) judged(t *testing.T) (*plan.Planner, []plan.Choice) {
 	return pl, choices
 }
 
-// need is the fewest nodes of each type, a large number for none.
-type need map[string]int
+// nodesByType is the fewest nodes of each type, a large number for none.
+type nodesByType map[string]int
 
-func (q question) need(t *testing.T) need {
+func (q randomCase) nodesNeeded(t *testing.T) nodesByType {
 	t.Helper()
-	_, choices := q.judged(t)
-	return needOf(choices)
+	_, choices := q.choices(t)
+	return nodesByTypeOf(choices)
 }
 
-func needOf(choices []plan.Choice) need {
-	n := need{}
+func nodesByTypeOf(choices []plan.Choice) nodesByType {
+	n := nodesByType{}
 	for i := range choices {
 		c, nodes := &choices[i], math.MaxInt
 		if c.Feasible {
@@ -123,7 +123,7 @@ func needOf(choices []plan.Choice) need {
 	return n
 }
 
-const questions = 15 // with a dozen harder ones each; 5 s on one core
+const numRandomCases = 15 // with a dozen harder ones each; 5 s on one core
 
 // TestHarderQuestionsNeverNeedFewerNodes asks at random: whatever the answer
 // is, more data, more load, more failures, less time or less of a resource
@@ -134,10 +134,10 @@ func TestHarderQuestionsNeverNeedFewerNodes(t *testing.T) {
 	}
 	t.Parallel()
 	answered := 0
-	for seed := range uint64(questions) {
+	for seed := range uint64(numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 6))
-		q := randomQuestion(rng)
-		pl, choices := q.judged(t)
+		q := newRandomCase(rng)
+		pl, choices := q.choices(t)
 		base := buildPlan(t.Context(), pl, choices)
 		explain.Summarize(pl, base, choices)
 		if text, err := json.Marshal(base); err != nil || strings.Contains(string(text), "NaN") || base.Summary == "" {
@@ -147,38 +147,38 @@ func TestHarderQuestionsNeverNeedFewerNodes(t *testing.T) {
 			continue
 		}
 		answered++
-		for _, s := range harder(rng, base.Requirements) {
-			need := question{text: q.text, sets: []string{s}}.need(t)
+		for _, s := range stricterChanges(rng, base.Requirements) {
+			need := randomCase{text: q.text, sets: []string{s}}.nodesNeeded(t)
 			for _, kind := range []string{"even", "cores", "memory"} {
-				if x, y := fewestOf(base, kind), need[kind]; y < x {
+				if x, y := fewestNodesOf(base, kind), need[kind]; y < x {
 					t.Errorf("seed %d: %s needs %d nodes, with %s only %d\n%s", seed, kind, x, s, y, q.text)
 				}
 			}
 		}
 	}
-	if answered < questions/3 {
-		t.Errorf("%d of %d questions have an answer: the test asks too much to say anything", answered, questions)
+	if answered < numRandomCases/3 {
+		t.Errorf("%d of %d questions have an answer: the test asks too much to say anything", answered, numRandomCases)
 	}
 }
 
 // TestMoreOfAMachineNeverNeedsMoreNodes asks the same of machines at random.
 func TestMoreOfAMachineNeverNeedsMoreNodes(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(questions) {
+	for seed := range uint64(numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 7))
-		q := randomQuestion(rng)
-		base := q.need(t)
-		more := between(rng, 1.01, 4)
+		q := newRandomCase(rng)
+		base := q.nodesNeeded(t)
+		more := logUniform(rng, 1.01, 4)
 		for name, grow := range map[string]func(*catalog.Type){
 			"device": func(k *catalog.Type) { k.DeviceBytes *= more }, "memory": func(k *catalog.Type) { k.RAMBytes *= more },
 			"cores": func(k *catalog.Type) { k.VCPU *= more }, "IOPS": func(k *catalog.Type) { k.ReadIOPS *= more; k.WriteIOPS *= more },
 			"network": func(k *catalog.Type) { k.NetBase *= more },
 		} {
-			machines := types(t)[:3]
+			machines := testCatalog(t)[:3]
 			for i := range machines {
 				grow(&machines[i])
 			}
-			need := question{text: q.text, kinds: machines}.need(t)
+			need := randomCase{text: q.text, typeNames: machines}.nodesNeeded(t)
 			for _, kind := range []string{"even", "cores", "memory"} {
 				if x, y := base[kind], need[kind]; y > x {
 					t.Errorf("seed %d: %s needs %d nodes, with %.3g times the %s %d\n%s", seed, kind, x, more, name, y, q.text)
@@ -196,12 +196,12 @@ func TestWhatASavingCostsIsEnough(t *testing.T) {
 	}
 	t.Parallel()
 	tried := map[string]int{}
-	for seed := range uint64(3 * questions) {
+	for seed := range uint64(3 * numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 8))
-		q := randomQuestion(rng)
-		kind := types(t)[rng.IntN(3)]
-		q.kinds = []catalog.Type{kind}
-		pl, choices := q.judged(t)
+		q := newRandomCase(rng)
+		kind := testCatalog(t)[rng.IntN(3)]
+		q.typeNames = []catalog.Type{kind}
+		pl, choices := q.choices(t)
 		base := buildPlan(t.Context(), pl, choices)
 		if base.Answer == nil {
 			continue
@@ -209,11 +209,11 @@ func TestWhatASavingCostsIsEnough(t *testing.T) {
 		const exact = 1e-6
 		for i, s := range base.Shadow {
 			if i == 0 || !s.Together {
-				q.sets, q.kinds = nil, []catalog.Type{kind}
+				q.sets, q.typeNames = nil, []catalog.Type{kind}
 			}
 			more := s.More + exact
 			tried[s.Resource]++
-			switch k := &q.kinds[0]; s.Resource {
+			switch k := &q.typeNames[0]; s.Resource {
 			case "memory", "index_memory":
 				k.RAMBytes += (k.RAMBytes - 4<<30) * more
 			case "device_bytes":
@@ -234,7 +234,7 @@ func TestWhatASavingCostsIsEnough(t *testing.T) {
 			if s.Together && i+1 < len(base.Shadow) {
 				continue
 			}
-			if got, want := q.need(t)[kind.Name], base.Best().Nodes-s.Saves; got > want {
+			if got, want := q.nodesNeeded(t)[kind.Name], base.Best().Nodes-s.Saves; got > want {
 				t.Errorf("seed %d: %s with %+v needs %d nodes, want %d\n%s", seed, kind.Name, base.Shadow, got, want, q.text)
 			}
 		}
@@ -253,9 +253,9 @@ func TestTwiceOfAllNeedsTwiceTheNodes(t *testing.T) {
 	}
 	t.Parallel()
 	compared := 0
-	for seed := range uint64(questions) {
+	for seed := range uint64(numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 9))
-		q := randomQuestion(rng)
+		q := newRandomCase(rng)
 		// More nodes fail more often, and as many nodes as copies rebuild nothing.
 		q.sets = []string{"targets.durability-nines=0", "targets.rebuild=0s"}
 		base := q.plan(t)
@@ -269,9 +269,9 @@ func TestTwiceOfAllNeedsTwiceTheNodes(t *testing.T) {
 				q.sets = append(q.sets, fmt.Sprintf("%s.%s=%.0f", n.Name, key, 2*v))
 			}
 		}
-		twice, red := q.need(t), &base.Requirements.Redundancy
+		twice, red := q.nodesNeeded(t), &base.Requirements.Redundancy
 		for _, kind := range []string{"even", "cores", "memory"} {
-			x, y := fewestOf(base, kind), twice[kind]
+			x, y := fewestNodesOf(base, kind), twice[kind]
 			if x == math.MaxInt {
 				continue
 			}
@@ -282,7 +282,7 @@ func TestTwiceOfAllNeedsTwiceTheNodes(t *testing.T) {
 			}
 		}
 	}
-	if compared < questions/2 {
+	if compared < numRandomCases/2 {
 		t.Errorf("%d comparisons: too few to say anything", compared)
 	}
 }

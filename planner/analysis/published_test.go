@@ -45,7 +45,7 @@ func (b benchmark) replay(t *testing.T, m margins) (ratio float64, bottleneck st
 	if err := errors.Join(err, r.Set(append(strings.Fields(b.settings), cluster...)...)); err != nil {
 		t.Fatal(err)
 	}
-	pl, err := plan.New(plan.Input{Requirements: r, Store: id, Shapes: pool})
+	pl, err := plan.New(plan.Input{Requirements: r, Store: id, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,8 +15,8 @@ import (
 // type that have as many nodes.
 func TestAMixtureTakesWhatItsWeakerTypeDoes(t *testing.T) {
 	t.Parallel()
-	r := parse(t, flashy)
-	in := plan.Input{Requirements: r, Types: types(t), Shapes: pool}
+	r := parse(t, flashRequirements)
+	in := plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}
 	way, err := Replace(t.Context(), in, planfile.Machines{Nodes: 9, Type: "Even"}, planfile.Machines{Nodes: 7, Type: "memory"})
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func TestAReplacementHasAtMostTwelveStepsOfWholeRacks(t *testing.T) {
 
 func TestAReplacementKeepsTheFirstOfEquallyGoodReplicationFactors(t *testing.T) {
 	// One record without load has no limit within reach.
-	pl := mustPlanner(t, shippedInput(t, small, "", "records=1", "reads=0/s", "writes=0/s", "draws=100",
+	pl := mustPlanner(t, shippedInput(t, smallRequirements, "", "records=1", "reads=0/s", "writes=0/s", "draws=100",
 		"redundancy.replication-factor=2,3"))
 	machines := planfile.Machines{Nodes: 4, Type: "r6g.xlarge"}
 	l, _, err := replaceLayout(pl, machines, machines)

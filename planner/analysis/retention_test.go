@@ -11,13 +11,13 @@ import (
 
 // node/internal/program compares these counts with a real node. The tests here cover full-size plans.
 
-const churn = "version: 1\nnamespaces: [{name: s, records: 10M, value-size: 200B, writes: 5k/s, deletes: 5k/s}]\ndraws: 100\n"
+const churnRequirements = "version: 1\nnamespaces: [{name: s, records: 10M, value-size: 200B, writes: 5k/s, deletes: 5k/s}]\ndraws: 100\n"
 
 func TestTombstonesLastAsLongAsTheEmittedConfigurationKeepsThem(t *testing.T) {
 	f := func(hours float64, config string, sets ...string) {
 		t.Helper()
-		p := ofCatalog(t, churn, append(sets, "catalog.types=r6gd.2xlarge")...)
-		d := plan.Resolve(p.Requirements, open(t, p.Store.Name), plan.P50, 0)
+		p := planWithCatalogs(t, churnRequirements, append(sets, "catalog.types=r6gd.2xlarge")...)
+		d := plan.Resolve(p.Requirements, openStore(t, p.Store.Name), plan.P50, 0)
 		if got := (d.Records - 10e6) / 5000 / 3600; math.Abs(got-hours) > 0.01 {
 			t.Errorf("%v: tombstones of %.3f hours, want %g", sets, got, hours)
 		}
@@ -34,7 +34,7 @@ func TestTombstonesLastAsLongAsTheEmittedConfigurationKeepsThem(t *testing.T) {
 
 func TestDeadRecordsOnLargeDevicesAreCountedAndNamed(t *testing.T) {
 	for _, kind := range []string{"i4i.2xlarge", "r7g.2xlarge+gp3"} {
-		p := ofCatalog(t, churn, "storage=flash", "value-size=4kB", "records=100M", "writes=500/s", "deletes=500/s", "catalog.types="+kind)
+		p := planWithCatalogs(t, churnRequirements, "storage=flash", "value-size=4kB", "records=100M", "writes=500/s", "deletes=500/s", "catalog.types="+kind)
 		best := p.Best()
 		if best == nil {
 			t.Fatal(p.Summary)
@@ -50,7 +50,7 @@ func TestDeadRecordsOnLargeDevicesAreCountedAndNamed(t *testing.T) {
 }
 
 func TestRecordsBeyondTheDefaultWriteBlockGetALargerOne(t *testing.T) {
-	p := ofCatalog(t, churn, "storage=flash", "value-size=1048500B", "records=100k", "writes=1/s", "deletes=0/s", "catalog.types=i4i.2xlarge")
+	p := planWithCatalogs(t, churnRequirements, "storage=flash", "value-size=1048500B", "records=100k", "writes=1/s", "deletes=0/s", "catalog.types=i4i.2xlarge")
 	if !strings.Contains(p.NodeConfig, "write-block-size: 8MiB") {
 		t.Error(p.NodeConfig)
 	}
@@ -58,7 +58,7 @@ func TestRecordsBeyondTheDefaultWriteBlockGetALargerOne(t *testing.T) {
 
 func TestTheConfigurationKeepsAnyNamespaceName(t *testing.T) {
 	for _, name := range []string{"a: b", "a #b", "[a]", "*a", "null", "a\nb"} {
-		p := answer(t, fmt.Sprintf("version: 1\nnamespaces: [{name: %q, records: 1M}]\ndraws: 100\ncatalog: {types: [even]}\n", name))
+		p := cachedPlan(t, fmt.Sprintf("version: 1\nnamespaces: [{name: %q, records: 1M}]\ndraws: 100\ncatalog: {types: [even]}\n", name))
 		if want := fmt.Sprintf("- name: %q\n", name); !strings.Contains(p.NodeConfig, want) {
 			t.Errorf("want %s in\n%s", want, p.NodeConfig)
 		}

@@ -29,7 +29,7 @@ func TestEveryScenarioIsTheAnswerOfItsOwnPlan(t *testing.T) {
 	t.Parallel()
 	answerTo := func(sets ...string) (plan.Input, *planfile.Plan) {
 		t.Helper()
-		in := plan.Input{Requirements: parse(t, scenarioBase), Shapes: pool}
+		in := plan.Input{Requirements: parse(t, scenarioBase), Shapes: sharedShapes}
 		if err := in.Requirements.Set(sets...); err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func TestScenariosSearchTheProvidersOfThePlan(t *testing.T) {
 	t.Parallel()
 	answerTo := func(sets ...string) (plan.Input, *planfile.Plan) {
 		t.Helper()
-		in := plan.Input{Requirements: parse(t, scenarioBase), Shapes: pool, Now: time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC)}
+		in := plan.Input{Requirements: parse(t, scenarioBase), Shapes: sharedShapes, Now: time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC)}
 		if err := in.Requirements.Set(append(sets, "catalog.types=E4ps_v6,r7g.xlarge,c4a-highmem-4")...); err != nil {
 			t.Fatal(err)
 		}
@@ -117,7 +117,7 @@ func TestBestByPriceIsTheRecommendationOfSearch(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return mustPlanner(t, plan.Input{Requirements: r, Shapes: pool})
+			return mustPlanner(t, plan.Input{Requirements: r, Shapes: sharedShapes})
 		}
 		for i, got := range planner(catalog.Prices[0]).BestByPrice(t.Context(), catalog.Prices) {
 			want, err := planner(catalog.Prices[i]).Search(t.Context())
@@ -132,7 +132,7 @@ func TestBestByPriceIsTheRecommendationOfSearch(t *testing.T) {
 }
 
 func TestAStoredPlanIsReproducedWithItsModel(t *testing.T) {
-	m := measured()
+	m := measuredModel()
 	m.Errors.Rebuild = 0.5 // widening it twice would lower the probability
 	file := filepath.Join(t.TempDir(), "plan.json")
 	first := withModel(t, m, "targets.rebuild=20m")
@@ -147,7 +147,7 @@ func TestAStoredPlanIsReproducedWithItsModel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in.Types, in.Shapes = types(t)[:1], pool
+	in.Types, in.Shapes = testCatalog(t)[:1], sharedShapes
 	again, err := Make(t.Context(), in)
 	if err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestScenariosCoverFourLoadsOfEachTolerance(t *testing.T) {
 	r := smallWith(t, "updates=30/s", "deletes=20/s", "budget-usd-per-hour=1", "redundancy.fail-nodes=0",
 		"redundancy.replication-factor=1")
 	r.Namespaces[0].InsertRate = model.Point(7)
-	pl := &plan.Planner{Inputs: &plan.Inputs{Req: r, Store: open(t, "headroom")}}
+	pl := &plan.Planner{Inputs: &plan.Inputs{Req: r, Store: openStore(t, "headroom")}}
 	list := scenarioSearches(pl, planfile.Tolerance{})
 	wantSame(t, "scenarios with a further tolerance", len(list), 4*4)
 	wantSame(t, "scenarios", len(scenarioSearches(pl, planfile.Tolerance{FailNodes: 2})), 3*4)

@@ -15,11 +15,12 @@ import (
 func atLeast(a, b *catalog.Type) bool {
 	return a.Confidence == b.Confidence && a.VCPU >= b.VCPU && a.VCPUShare() >= b.VCPUShare() && a.RAMBytes >= b.RAMBytes &&
 		a.Bytes() >= b.Bytes() && a.ReadIOPS >= b.ReadIOPS &&
-		a.WriteIOPS >= b.WriteIOPS && a.NetBase >= b.NetBase && alike(a.ReadBytes, b.ReadBytes) && alike(a.WriteBytes, b.WriteBytes)
+		a.WriteIOPS >= b.WriteIOPS && a.NetBase >= b.NetBase &&
+		atLeastOrUnknown(a.ReadBytes, b.ReadBytes) && atLeastOrUnknown(a.WriteBytes, b.WriteBytes)
 }
 
-// alike reports whether a is at least b, or both are unknown.
-func alike(a, b float64) bool { return a >= b || math.IsNaN(a) && math.IsNaN(b) }
+// atLeastOrUnknown reports whether a is at least b, or both are unknown.
+func atLeastOrUnknown(a, b float64) bool { return a >= b || math.IsNaN(a) && math.IsNaN(b) }
 
 // TestTheShippedMachinesKeepTheirOrder asks at random over the shipped catalogue:
 // a bigger machine never needs more servers than a smaller one, and twice the
@@ -34,15 +35,15 @@ func TestTheShippedMachinesKeepTheirOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	pairs, doubled := 0, 0
-	for seed := range uint64(questions) {
-		q := randomQuestion(rand.New(rand.NewPCG(seed, 13)))
-		q.kinds = machines
-		pl, choices := q.judged(t)
+	for seed := range uint64(numRandomCases) {
+		q := newRandomCase(rand.New(rand.NewPCG(seed, 13)))
+		q.typeNames = machines
+		pl, choices := q.choices(t)
 		for _, n := range pl.Req.Namespaces {
 			q.sets = append(q.sets, fmt.Sprintf("%s.records=%.0f", n.Name, 2*n.Records.P50))
 		}
-		_, doubleData := q.judged(t)
-		need, twice := judgedOf(choices), judgedOf(doubleData)
+		_, doubleData := q.choices(t)
+		need, twice := evaluatedNodesByType(choices), evaluatedNodesByType(doubleData)
 		for i := range machines {
 			a := &machines[i]
 			x, ok := need[a.Name]
@@ -66,9 +67,9 @@ func TestTheShippedMachinesKeepTheirOrder(t *testing.T) {
 	}
 }
 
-// judgedOf is the need of each type of which every layout was worked out.
-func judgedOf(choices []plan.Choice) need {
-	n := needOf(choices)
+// evaluatedNodesByType is the need of each type of which every layout was worked out.
+func evaluatedNodesByType(choices []plan.Choice) nodesByType {
+	n := nodesByTypeOf(choices)
 	for i := range choices {
 		if c := &choices[i]; c.TooExpensive {
 			delete(n, c.Kind.Name)

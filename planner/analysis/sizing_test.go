@@ -55,7 +55,7 @@ func sizedCandidate() planfile.Candidate {
 }
 
 func TestAnOptionDescribesItsPlanAndItsWeakestOrigin(t *testing.T) {
-	p := recommending(smallWith(t, "storage=flash", "redundancy.replication-factor=3,4"), sizedCandidate())
+	p := planRecommending(smallWith(t, "storage=flash", "redundancy.replication-factor=3,4"), sizedCandidate())
 	curve := &result.Curve{Name: "nvme", Device: &result.Device{}}
 	want := planfile.Option{Device: "nvme", Type: "box", Copies: 3, Nodes: 5, Flash: true, Bottleneck: "memory",
 		USDPerMonth: new(900.0),
@@ -87,7 +87,7 @@ func TestAnOptionDescribesItsPlanAndItsWeakestOrigin(t *testing.T) {
 }
 
 func TestAStoreResultSummarizesItsPlan(t *testing.T) {
-	p := recommending(nil, sizedCandidate())
+	p := planRecommending(nil, sizedCandidate())
 	p.Store, p.Guarantees, p.OnPaper = model.StoreID{Name: "valkey", Version: "8"}, []string{"g"}, []planfile.Note{{Text: "zones"}}
 	want := planfile.StoreResult{Store: "valkey", Version: "8", Servers: 5, Type: "box", Copies: 3, Bottleneck: "memory",
 		USDPerMonth: new(900.0),

@@ -18,7 +18,7 @@ import (
 
 func storePlan(t *testing.T, name string, sets ...string) *planfile.Plan {
 	t.Helper()
-	r := parse(t, small)
+	r := parse(t, smallRequirements)
 	if err := r.Set(append([]string{"draws=200", "key-bytes=16", "catalog.types=even"}, sets...)...); err != nil {
 		t.Fatal(err)
 	}
@@ -26,14 +26,14 @@ func storePlan(t *testing.T, name string, sets ...string) *planfile.Plan {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool, Store: s})
+	p, err := Make(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes, Store: s})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-func open(t testing.TB, name string) store.Store {
+func openStore(t testing.TB, name string) store.Store {
 	t.Helper()
 	s, err := registry.Open(model.StoreID{Name: name})
 	if err != nil {
@@ -146,7 +146,7 @@ namespaces:
   - {name: profiles, records: 10k, value-size: 556B, bins: 2, bin-name-bytes: 1, set-bytes: 8, ttl: 720h}
   - {name: counters, records: 10k, value-size: 8B, bin-name-bytes: 1, set-bytes: 8}
 `)
-	d := plan.Resolve(r, open(t, "aerospike"), plan.P50, 0)
+	d := plan.Resolve(r, openStore(t, "aerospike"), plan.P50, 0)
 	within(t, "data_used_bytes", 2*d.Memory, 43_840_000, 0)
 	within(t, "index_used_bytes", 2*d.Index, 6_400_000, 0)
 }
@@ -162,7 +162,7 @@ func TestAerospikeFillsHalfOfADevice(t *testing.T) {
 
 func TestAModelIsOnlyUsedForItsStore(t *testing.T) {
 	_, err := Make(t.Context(), plan.Input{
-		Requirements: parse(t, small), Types: types(t), Model: model.Priors(),
+		Requirements: parse(t, smallRequirements), Types: testCatalog(t), Model: model.Priors(),
 		Store: model.StoreID{Name: "valkey"},
 	})
 	if err == nil || !strings.Contains(err.Error(), "describes headroom") {
@@ -254,7 +254,7 @@ func TestAFullCacheKeepsItsEvictionPolicy(t *testing.T) {
 }
 
 func TestMeasuredUseIsScaledToChangedRequirements(t *testing.T) {
-	r := parse(t, small)
+	r := parse(t, smallRequirements)
 	for _, sets := range [][]string{
 		{"draws=100", "catalog.types=even", "records=1M", "reads=1000/s", "writes=0/s", "peak-factor=1"},
 		{"today.store=redis", "today.servers=1", "today.data-limit=1GiB", "today.data-used=256MiB", "today.cores-used=0.06"},
@@ -264,7 +264,7 @@ func TestMeasuredUseIsScaledToChangedRequirements(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool})
+	p, err := Make(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}

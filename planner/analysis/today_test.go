@@ -10,14 +10,14 @@ import (
 )
 
 func TestTheAnswerStandsBesideWhatRunsToday(t *testing.T) {
-	bare := answer(t, flashy, "catalog.types=even")
+	bare := cachedPlan(t, flashRequirements, "catalog.types=even")
 	if bare.Instead != nil {
 		t.Errorf("nobody said what runs today: %+v", bare.Instead)
 	}
 	nodes, usd := bare.Best().Nodes, *bare.Best().USDPerHour
 	f := func(saves int, dollars float64, text string, sets ...string) {
 		t.Helper()
-		p := answer(t, flashy, append(sets, "catalog.types=even")...)
+		p := cachedPlan(t, flashRequirements, append(sets, "catalog.types=even")...)
 		got := p.Instead
 		if got == nil || got.SavesNodes != saves || !strings.Contains(p.Summary, got.Text) || !strings.Contains(got.Text, text) {
 			t.Fatalf("%v: %+v, want %d nodes fewer and %q\n%s", sets, got, saves, text, p.Summary)
@@ -34,11 +34,11 @@ func TestTheAnswerStandsBesideWhatRunsToday(t *testing.T) {
 	f(1-nodes, 0.5-usd, "% more", "today.servers=1", "today.usd-per-hour=0.5")
 	f(20-nodes, math.NaN(), "at an unknown price", "today.servers=20", "today.type=unpriced")
 	f(20-2*nodes, 40-2*usd, "fewer", "today.servers=20", "today.type=memory", "redundancy.sites=2")
-	r := parse(t, flashy)
+	r := parse(t, flashRequirements)
 	if err := r.Set("today.servers=3", "today.type=memry"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Make(context.Background(), plan.Input{Requirements: r, Types: types(t)}); err == nil ||
+	if _, err := Make(context.Background(), plan.Input{Requirements: r, Types: testCatalog(t)}); err == nil ||
 		!strings.Contains(err.Error(), `did you mean "memory"`) {
 		t.Errorf("an unknown type: %v", err)
 	}

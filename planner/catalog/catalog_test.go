@@ -55,8 +55,8 @@ func TestDefaultRowsWereChecked(t *testing.T) {
 	}
 }
 
-// family is what the sizes of a type have in common: its name without them.
-func family(name string) string {
+// familyOf is what the sizes of a type have in common: its name without them.
+func familyOf(name string) string {
 	if f, _, ok := strings.Cut(name, "."); ok {
 		return f // i4i.2xlarge
 	}
@@ -74,7 +74,7 @@ func TestFiguresOfAFamilyFitTogether(t *testing.T) {
 	first, last, sizes := map[string]*Type{}, map[string]*Type{}, 0
 	for i := range types {
 		ty := &types[i]
-		f := family(ty.Name)
+		f := familyOf(ty.Name)
 		if first[f] == nil {
 			first[f], last[f] = ty, ty
 			continue
@@ -114,7 +114,7 @@ func TestFiguresOfAFamilyFitTogether(t *testing.T) {
 func TestDevicesThatAreOwnedAreToldFromRentedOnes(t *testing.T) {
 	f := func(owned, dwpd string, want bool) {
 		t.Helper()
-		head := strings.TrimSuffix(good, "\n") + ",owned,dwpd\n"
+		head := strings.TrimSuffix(validCSV, "\n") + ",owned,dwpd\n"
 		types, err := Parse("x.csv", strings.NewReader(head+"a,4,32,1,1000,,,,10,,published,me,undated,"+owned+","+dwpd+"\n"))
 		if err != nil || types[0].Owned != want {
 			t.Errorf("owned %q, dwpd %q: %+v, %v; want %v", owned, dwpd, types, err, want)
@@ -126,10 +126,10 @@ func TestDevicesThatAreOwnedAreToldFromRentedOnes(t *testing.T) {
 	f("no", "3", false)
 }
 
-const good = "type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date\n"
+const validCSV = "type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date\n"
 
 func TestEmptyCellIsUnknownNotZero(t *testing.T) {
-	types, err := Parse("x.csv", strings.NewReader(good+"a,4,32,1,1000,,,,10,,published,me,undated\n"))
+	types, err := Parse("x.csv", strings.NewReader(validCSV+"a,4,32,1,1000,,,,10,,published,me,undated\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,29 +154,29 @@ func TestFaultsAreNamed(t *testing.T) {
 		}
 	}
 	f("", "x.csv", "empty")
-	f(good, "no machine types")
-	f(strings.Replace(good, ",ram_gib", "", 1)+"a,4\n", "x.csv:1", "ram_gib", "missing")
-	f(strings.Replace(good, "ram_gib", "ram_gb", 1), "unknown column", "did you mean \"ram_gib\"")
-	f(strings.Replace(good, "date", "date,cores", 1)+"a,4,32,0,,,,,10,,published,me,undated,8\n", "8 cores", "4 vCPUs")
-	f(good+"a,4,32,0,,,,,10,$,published,me,undated\n", "od_usd_h")
-	f(good+"a,$4,32,0,,,,,10,1,published,me,undated\n", "vcpu")
-	f(good+"a,4,32,1,1000,,,,10,,published,me\n", "x.csv", "wrong number of fields")
-	f(good+"a,four,32,1,1000,,,,10,,published,me,undated\n", "x.csv:2", "vcpu", "four")
-	f(good+"a,4,32,1,1000,-1,,,10,,published,me,undated\n", "read_iops")
-	f(good+"a,4,32,1,1000,,,,10,,perhaps,me,undated\n", "confidence")
-	f(good+"a,4,32,1,1000,,,,10,,published,,\n", "source and date")
-	f(good+"a,,32,1,1000,,,,10,,published,me,undated\n", "vcpu", "empty")
-	f(good+"a,4,32,1,,,,,10,,published,me,undated\n", "nvme_gb")
-	f(good+"a,4,32,0,,,,,10,,published,me,undated\na,4,32,0,,,,,10,,published,me,undated\n", "x.csv:3", "twice")
-	f(strings.Replace(good, "date", "date,owned", 1)+"a,4,32,0,,,,,10,,published,me,undated,maybe\n", "owned", "maybe", "yes, no")
-	f(good+"a,NaN,32,0,,,,,10,,published,me,undated\n", "vcpu")
-	f(good+"a,4,1e300,0,,,,,10,,published,me,undated\n", "ram_gib", "1e+12")
+	f(validCSV, "no machine types")
+	f(strings.Replace(validCSV, ",ram_gib", "", 1)+"a,4\n", "x.csv:1", "ram_gib", "missing")
+	f(strings.Replace(validCSV, "ram_gib", "ram_gb", 1), "unknown column", "did you mean \"ram_gib\"")
+	f(strings.Replace(validCSV, "date", "date,cores", 1)+"a,4,32,0,,,,,10,,published,me,undated,8\n", "8 cores", "4 vCPUs")
+	f(validCSV+"a,4,32,0,,,,,10,$,published,me,undated\n", "od_usd_h")
+	f(validCSV+"a,$4,32,0,,,,,10,1,published,me,undated\n", "vcpu")
+	f(validCSV+"a,4,32,1,1000,,,,10,,published,me\n", "x.csv", "wrong number of fields")
+	f(validCSV+"a,four,32,1,1000,,,,10,,published,me,undated\n", "x.csv:2", "vcpu", "four")
+	f(validCSV+"a,4,32,1,1000,-1,,,10,,published,me,undated\n", "read_iops")
+	f(validCSV+"a,4,32,1,1000,,,,10,,perhaps,me,undated\n", "confidence")
+	f(validCSV+"a,4,32,1,1000,,,,10,,published,,\n", "source and date")
+	f(validCSV+"a,,32,1,1000,,,,10,,published,me,undated\n", "vcpu", "empty")
+	f(validCSV+"a,4,32,1,,,,,10,,published,me,undated\n", "nvme_gb")
+	f(validCSV+"a,4,32,0,,,,,10,,published,me,undated\na,4,32,0,,,,,10,,published,me,undated\n", "x.csv:3", "twice")
+	f(strings.Replace(validCSV, "date", "date,owned", 1)+"a,4,32,0,,,,,10,,published,me,undated,maybe\n", "owned", "maybe", "yes, no")
+	f(validCSV+"a,NaN,32,0,,,,,10,,published,me,undated\n", "vcpu")
+	f(validCSV+"a,4,1e300,0,,,,,10,,published,me,undated\n", "ram_gib", "1e+12")
 	rows := ""
 	for i := range maxRows + 1 {
 		rows += fmt.Sprintf("t%d,4,32,0,,,,,10,,published,me,undated\n", i)
 	}
-	f(good+rows, "at most 10000 types")
-	f(good+"# "+strings.Repeat("x", maxFileBytes)+"\na,4,32,0,,,,,10,,published,me,undated\n", "4 MiB")
+	f(validCSV+rows, "at most 10000 types")
+	f(validCSV+"# "+strings.Repeat("x", maxFileBytes)+"\na,4,32,0,,,,,10,,published,me,undated\n", "4 MiB")
 }
 
 func TestOwnRowsOverrideShippedOnes(t *testing.T) {
@@ -251,11 +251,11 @@ func TestPriceListsMayHaveCurrencySignsAndExtraColumns(t *testing.T) {
 	f("type;od_usd_h\nr6g.large;0,77 €\n", "prices in € are read as US dollars")
 	f("Region,Type,OD USD h,Remarks,Remarks\neu-west-1,r6g.large,$0.77,a,b\n", `ignored columns "remarks"`)
 	f("type,od_usd_h,spot_usd\nr6g.large,0.77,0.1\n", `"spot_usd" (did you mean "spot_usd_h"?)`)
-	f(strings.Replace(good, "date", "date,sku", 1)+"r6g.large,2,16,0,,,,1,10,$0.77,published,me,undated,x\n", `ignored columns "sku"`)
+	f(strings.Replace(validCSV, "date", "date,sku", 1)+"r6g.large,2,16,0,,,,1,10,$0.77,published,me,undated,x\n", `ignored columns "sku"`)
 	// Without its provider, a machine's traffic would be free.
 	f("type,provider,od_usd_h\nr6g.large,Our reseller,0.77\n", "")
 	f("type,provider,od_usd_h,date\nR6G.Large,,0.77,\n", "")
-	f(strings.Replace(good, "date", "date,provider", 1)+"r6g.large,2,16,0,,,,1,10,$0.77,published,me,undated,Amazon EC2\n", "")
+	f(strings.Replace(validCSV, "date", "date,provider", 1)+"r6g.large,2,16,0,,,,1,10,$0.77,published,me,undated,Amazon EC2\n", "")
 	f("type,vcpu,ram_gib,od_usd_h\nr6g.large,2,16,0.77\n", "")
 	f("type,od_usd_h,spot_usd_h\nr6g.large,0.77,N/A\n", "")
 	f("type,od_usd_h\nr6g.large,0.77\nt3.micro,0.01\n", `ignored 1 of 2 rows with unknown types, first "t3.micro" in line 3`)
@@ -275,8 +275,8 @@ func TestPatternsSelectTypes(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(good + "a,4,32,1,1000,,,,10,,published,me,undated\n")
-	f.Add(strings.ReplaceAll(good+"a,4,32,1,1000,,,,10,,published,me,undated\n", ",", ";"))
+	f.Add(validCSV + "a,4,32,1,1000,,,,10,,published,me,undated\n")
+	f.Add(strings.ReplaceAll(validCSV+"a,4,32,1,1000,,,,10,,published,me,undated\n", ",", ";"))
 	f.Fuzz(func(t *testing.T, text string) {
 		types, err := Parse("x.csv", strings.NewReader(text))
 		if err != nil && !strings.HasPrefix(err.Error(), "x.csv") || err == nil && (len(types) == 0 || types[0].VCPU < 1) {

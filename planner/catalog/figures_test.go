@@ -63,7 +63,7 @@ func TestEveryDefaultRowHasAProcessorARegionAndADatedPrice(t *testing.T) {
 
 func TestRowsStateOrInheritTheirSpeed(t *testing.T) {
 	const rest = ",4,32,0,,,,10,10,1,published,me,undated"
-	head := strings.TrimSuffix(good, "\n")
+	head := strings.TrimSuffix(validCSV, "\n")
 	list := loadWith(t, head+",cores,processor,cpu_speed\nthreads"+rest+",2,AMD EPYC 7R13,\nstated"+rest+",2,Milan,1.5\nnew"+rest+",,Zen 9,\n")
 	for name, want := range map[string]float64{"threads": ThreadShare, "stated": 1.5, "new": 1} {
 		if k := find(t, list, name); math.Abs(k.VCPUSpeed()-want) > 1e-9 || k.KnownSpeed() != (name != "new") ||
@@ -72,7 +72,7 @@ func TestRowsStateOrInheritTheirSpeed(t *testing.T) {
 		}
 	}
 	shipped := find(t, nil, "r7i.xlarge").VCPUSpeed()
-	for _, text := range []string{good + "r7i.xlarge" + rest, "type,od_usd_h\nr7i.xlarge,1"} {
+	for _, text := range []string{validCSV + "r7i.xlarge" + rest, "type,od_usd_h\nr7i.xlarge,1"} {
 		if got := find(t, loadWith(t, text), "r7i.xlarge").VCPUSpeed(); got != shipped {
 			t.Errorf("%q: speed %g, want the shipped %g", text, got, shipped)
 		}
@@ -81,7 +81,7 @@ func TestRowsStateOrInheritTheirSpeed(t *testing.T) {
 
 func TestDevicesWithoutARatingAreDerated(t *testing.T) {
 	const row = ",4,32,1,1000,400000,100000,10,10,1,"
-	list := loadWith(t, good+"sheet"+row+"published,me,undated\nown"+row+"measured,me,undated\n")
+	list := loadWith(t, validCSV+"sheet"+row+"published,me,undated\nown"+row+"measured,me,undated\n")
 	for name, want := range map[string]float64{"sheet": DefaultInterference, "i8g.xlarge": DefaultInterference, "own": 0, "r7g.large": 0} {
 		if got := find(t, list, name).Interference; got != want {
 			t.Errorf("%s: interference %g, want %g", name, got, want)
@@ -152,7 +152,7 @@ func TestManagedNodesReserveMemoryAndPriceEachEngine(t *testing.T) {
 
 func TestInvalidNewColumnsAreRejected(t *testing.T) {
 	for column, value := range map[string]string{"cpu_speed": "0", "act_ops": "0", "net_pps": "0", "reserved_memory_pct": "25", "engines": "valkey=-1"} {
-		_, err := Parse("x.csv", strings.NewReader(strings.Replace(good, "date", "date,"+column, 1)+"a,4,32,0,,,,,10,,published,me,undated,"+value))
+		_, err := Parse("x.csv", strings.NewReader(strings.Replace(validCSV, "date", "date,"+column, 1)+"a,4,32,0,,,,,10,,published,me,undated,"+value))
 		if err == nil || !strings.Contains(err.Error(), column) {
 			t.Errorf("%s=%s: error %v", column, value, err)
 		}

@@ -11,8 +11,8 @@ import (
 	"headroom/workloads/expect"
 )
 
-// ownRow parses a row in which every number differs. changes has the form "column=value ...".
-func ownRow(changes string) (Type, map[string]string, error) {
+// parseDistinctRow parses a row in which every number differs. changes has the form "column=value ...".
+func parseDistinctRow(changes string) (Type, map[string]string, error) {
 	cells := map[string]string{}
 	for _, cell := range strings.Fields("type=own confidence=published source=s date=2025-03-10 service=Cache vcpu=8 cores=4 ram_gib=3 " +
 		"nvme_n=2 nvme_gb=500 read_iops=7000 write_iops=6000 read_mbps=900 write_mbps=400 dwpd=1.5 act_ops=50000 disk_iops=5000 " +
@@ -32,9 +32,9 @@ func ownRow(changes string) (Type, map[string]string, error) {
 	return types[0], cells, nil
 }
 
-func ownType(t *testing.T, changes string) *Type {
+func distinctType(t *testing.T, changes string) *Type {
 	t.Helper()
-	k, _, err := ownRow(changes)
+	k, _, err := parseDistinctRow(changes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func pricesOf(k Type) []float64 {
 }
 
 func TestColumnsAreConvertedToBytesAndBack(t *testing.T) {
-	k, cells, err := ownRow("")
+	k, cells, err := parseDistinctRow("")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,10 +76,10 @@ func TestRowsAreValidUpToEachLimit(t *testing.T) {
 		"reserved_memory_pct=99": "reserved_memory_pct=100", "service= reserved_memory_pct=0": "service= reserved_memory_pct=1",
 		"dwpd=1000000000000": "dwpd=1000000000001", "engines=redis=100": "engines=redis=101",
 		"engines=redis=0.01": "engines=redis=0"} {
-		if _, _, err := ownRow(valid); err != nil {
+		if _, _, err := parseDistinctRow(valid); err != nil {
 			t.Errorf("%s: %v", valid, err)
 		}
-		if _, _, err := ownRow(invalid); err == nil {
+		if _, _, err := parseDistinctRow(invalid); err == nil {
 			t.Errorf("%s was accepted", invalid)
 		}
 	}
@@ -92,30 +92,30 @@ func TestADeviceIsSaturatedAtItsRating(t *testing.T) {
 	f := func(changes string, readBytes, writeBytes float64) {
 		t.Helper()
 		reads, writes := 50e3*(5616*2/3+1024)/readBytes, 50e3*1024/writeBytes
-		expect.Digits(t, "interference with "+changes, ownType(t, changes).Interference, (1-reads-writes)/math.Sqrt(reads*writes))
+		expect.Digits(t, "interference with "+changes, distinctType(t, changes).Interference, (1-reads-writes)/math.Sqrt(reads*writes))
 	}
 	f("", 900e6, 400e6)
 	f("confidence=measured read_mbps= write_mbps= read_iops=200000 write_iops=100000", 200e3*4096, 100e3*4096)
 	for changes, want := range map[string]float64{"act_ops=": 1.9, "act_ops= confidence=measured": 0, "nvme_n=0": 0,
 		"write_iops=": 0, "act_ops=900000": 0} {
-		expect.Digits(t, "interference with "+changes, ownType(t, changes).Interference, want)
+		expect.Digits(t, "interference with "+changes, distinctType(t, changes).Interference, want)
 	}
 }
 
 func TestNetworkRanges(t *testing.T) {
 	const perVCPU = 0.39e9 / 8
-	expect.Digits(t, "stated", []Range{ownType(t, "").Baseline(), ownType(t, "").Packets()},
+	expect.Digits(t, "stated", []Range{distinctType(t, "").Baseline(), distinctType(t, "").Packets()},
 		[]Range{{2e9, 2e9, 2e9}, {70e3, 70e3, 70e3}})
-	expect.Digits(t, "own machine", ownType(t, "net_base_gbps=").Baseline(), Range{0.17 * 3e9, 0.4 * 3e9, 3e9})
-	expect.Digits(t, "ceiling", ownType(t, "provider=gcp net_base_gbps= net_burst_gbps=12.48").Baseline(),
+	expect.Digits(t, "own machine", distinctType(t, "net_base_gbps=").Baseline(), Range{0.17 * 3e9, 0.4 * 3e9, 3e9})
+	expect.Digits(t, "ceiling", distinctType(t, "provider=gcp net_base_gbps= net_burst_gbps=12.48").Baseline(),
 		Range{8 * perVCPU, 16 * perVCPU, 32 * perVCPU})
-	expect.Digits(t, "low ceiling", ownType(t, "provider=gcp net_base_gbps= net_burst_gbps=2").Baseline(), Range{250e6, 250e6, 250e6})
+	expect.Digits(t, "low ceiling", distinctType(t, "provider=gcp net_base_gbps= net_burst_gbps=2").Baseline(), Range{250e6, 250e6, 250e6})
 	// 16 vCPUs carry 16^0.75 = 8 times 250,000 packets/s, and twice that with four times the usual 6.24 Gbit/s.
-	expect.Digits(t, "packets", ownType(t, "provider=aws vcpu=16 net_pps= net_base_gbps=3").Packets(), Range{1e6, 2e6, 4e6})
-	expect.Digits(t, "packets of a fast link", ownType(t, "provider=aws vcpu=16 net_pps= net_base_gbps=24.96").Packets(),
+	expect.Digits(t, "packets", distinctType(t, "provider=aws vcpu=16 net_pps= net_base_gbps=3").Packets(), Range{1e6, 2e6, 4e6})
+	expect.Digits(t, "packets of a fast link", distinctType(t, "provider=aws vcpu=16 net_pps= net_base_gbps=24.96").Packets(),
 		Range{2e6, 4e6, 8e6})
-	expect.Digits(t, "limits", []float64{ownType(t, "net_pps=").Packets().P10, ownType(t, "").FlowBytes(),
-		ownType(t, "provider=aws").FlowBytes()},
+	expect.Digits(t, "limits", []float64{distinctType(t, "net_pps=").Packets().P10, distinctType(t, "").FlowBytes(),
+		distinctType(t, "provider=aws").FlowBytes()},
 		[]float64{math.Inf(1), math.Inf(1), 625e6})
 }
 
@@ -131,14 +131,14 @@ func TestPublishedPricesOfTraffic(t *testing.T) {
 }
 
 func TestAnEngineScalesEveryPriceOnce(t *testing.T) {
-	k := ownType(t, "engines=valkey=0.5")
+	k := distinctType(t, "engines=valkey=0.5")
 	expect.Digits(t, "Valkey", pricesOf(k.ForEngine("valkey").ForEngine("valkey")), []float64{0.45, 0.3, 0.2, 0.1})
 	expect.Digits(t, "Redis", pricesOf(k.ForEngine("redis")), pricesOf(*k))
 	expect.Digits(t, "memory", k.ForEngine("valkey").RAMBytes, float64(3<<30))
 }
 
 func TestAPriceIsStaleAYearAfterTheEndOfItsDate(t *testing.T) {
-	k := ownType(t, "ri1y_date=2024-02 ri3y_date=2023 spot_usd_h=")
+	k := distinctType(t, "ri1y_date=2024-02 ri3y_date=2023 spot_usd_h=")
 	for p, from := range map[Price]string{OnDemand: "2026-03-11", Reserved1Yr: "2025-03-01", Reserved3Yr: "2025-01-01"} {
 		at, _ := time.Parse(time.DateOnly, from) // a valid constant
 		if k.StalePrice(p, at.Add(-time.Second)) || !k.StalePrice(p, at) || k.StalePrice(Spot, at) {
@@ -153,7 +153,7 @@ func TestSpeedOfAVCPU(t *testing.T) {
 		"processor=Milan cores=8": 1,
 		"processor=Rome":          0.66 * 18200 / 21000, "processor=Graviton3 cores=": 0.66 * 25600 / 21000,
 		"processor=Neoverse-N2": 0.66} {
-		expect.Digits(t, changes, ownType(t, "cpu_speed= "+changes).VCPUSpeed(), want)
+		expect.Digits(t, changes, distinctType(t, "cpu_speed= "+changes).VCPUSpeed(), want)
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 	"headroom/planner/store/valkey"
 )
 
-// twice adds a copy of the namespace, which doubles every sum.
-func (f *fixture) twice() *fixture {
+// duplicateNamespace adds a copy of the namespace, which doubles every sum.
+func (f *fixture) duplicateNamespace() *fixture {
 	n := *f.namespace()
 	n.Name = "b"
 	f.Requirements.Namespaces = append(f.Requirements.Namespaces, n)
@@ -27,7 +27,7 @@ func TestDemandOfTwoNamespacesOnFlash(t *testing.T) {
 	f := flashFixture(t, "records=10M", "ttl=100000s", "reads=3000/s", "writes=500/s", "updates=200/s", "deletes=70/s", "peak-factor=3",
 		"growth-per-month=0.1", "horizon-months=2", "commit-to-device=true", "redundancy.mode=sc", "hot-key-share=0.04")
 	f.namespace().ValueSizes = []requirements.SizeShare{{Bytes: 1148, Share: 0.75}, {Bytes: 4348, Share: 0.25}}
-	f.twice()
+	f.duplicateNamespace()
 	const (
 		grown      = 2 * 1.1 * 1.1
 		peak       = 3 * grown
@@ -77,7 +77,7 @@ func TestDemandOfRecordsInMemory(t *testing.T) {
 	// 300 inserts a second live for 1,000 s, twice as many at the peak of the data. Expired records
 	// stay for a minute.
 	d, _ := aerospikeFixture(t, "records=0", "insert-rate=300/s", "ttl=1000s", "writes=500/s", "value-size=1948", "data-peak-factor=2",
-		"observed-read-size=3000", "observed-write-size=2500").twice().medians()
+		"observed-read-size=3000", "observed-write-size=2500").duplicateNamespace().medians()
 	const records = 2 * (600e3 + 600*60)
 	equal(t, "Records", d.Records, records)
 	equal(t, "Memory", d.Memory, records*2000)
@@ -92,7 +92,7 @@ func TestDemandOfRecordsInMemory(t *testing.T) {
 
 	// Valkey changes a value in place, so an update is one write, and the observed sizes apply.
 	d, _ = valkeyFixture(t, "updates=7k/s", "deletes=3k/s", "peak-factor=2", "observed-read-size=300", "observed-write-size=70",
-		"observed-read-cpu=4us", "observed-write-cpu=6us").twice().medians()
+		"observed-read-cpu=4us", "observed-write-cpu=6us").duplicateNamespace().medians()
 	equal(t, "Reads", d.Reads, 4*160e3)
 	equal(t, "Writes", d.Writes, 4*50e3)
 	equal(t, "ReadBytes", d.ReadBytes, 4*160e3*300)
@@ -101,7 +101,7 @@ func TestDemandOfRecordsInMemory(t *testing.T) {
 	equal(t, "cores for reads of collections", scaled.commandReads, 7*4*160e3*3e-6)
 	equal(t, "cores for writes of collections", scaled.commandWrites, 7*4*50e3*5e-6)
 
-	d, _ = newFixture(t, "redis", "expiring-share=0.25").twice().medians()
+	d, _ = newFixture(t, "redis", "expiring-share=0.25").duplicateNamespace().medians()
 	scaled = d.Scaled(5, 7)
 	equal(t, "keys in the main table", scaled.tableKeys, 5*2e6)
 	equal(t, "keys in the table of expiry times", scaled.expiringKeys, 5*0.5e6)
@@ -178,8 +178,8 @@ func TestStatedBytes(t *testing.T) {
 	f := aerospikeFixture(t, "records=0", "insert-rate=300/s", "ttl=1000s", "growth-per-month=0.1", "horizon-months=2")
 	f.namespace().ValueSizes = []requirements.SizeShare{{Bytes: 1100, Share: 0.75}, {Bytes: 4300, Share: 0.25}}
 	// A default key adds 26 bytes, so the records take 1,184 and 4,384.
-	equal(t, "Aerospike", StatedBytes(aerospike.New(""), f.twice().Requirements), 2*300e3*(1984+64))
-	equal(t, "observed keys", StatedBytes(valkey.New(""), valkeyFixture(t).twice().Requirements), 200e9)
+	equal(t, "Aerospike", StatedBytes(aerospike.New(""), f.duplicateNamespace().Requirements), 2*300e3*(1984+64))
+	equal(t, "observed keys", StatedBytes(valkey.New(""), valkeyFixture(t).duplicateNamespace().Requirements), 200e9)
 }
 
 func TestSamplesCoverEachSliceOnce(t *testing.T) {

@@ -149,10 +149,10 @@ func within(t *testing.T, what string, got, want, tolerance float64) {
 	}
 }
 
-// uses holds the utilization of each resource in one state.
-type uses = [planfile.NumResources]float64
+// utilizations holds the utilization of each resource in one state.
+type utilizations = [planfile.NumResources]float64
 
-func equalUses(t *testing.T, l *Loads, state planfile.State, want uses) {
+func wantUtilizations(t *testing.T, l *Loads, state planfile.State, want utilizations) {
 	t.Helper()
 	for r := range planfile.NumResources {
 		equal(t, state.Key()+" "+r.Key(), l.Use[state][r], want[r])

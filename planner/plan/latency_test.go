@@ -32,7 +32,7 @@ func (f *fixture) withLatency() *fixture {
 }
 
 // checkP99 checks the p99 of the healthy state in microseconds. The plan interpolates it in a table.
-func checkP99(t *testing.T, f *fixture, s *Shape, use uses, wantRead, wantWrite float64) {
+func checkP99(t *testing.T, f *fixture, s *Shape, use utilizations, wantRead, wantWrite float64) {
 	t.Helper()
 	d, k := f.withLatency().medians()
 	l := Loads{Mark: 0.5}
@@ -48,7 +48,7 @@ func waitP99(chance, mean float64) float64 { return mean * math.Log(chance/0.01)
 func TestLatencyBehindTheCPU(t *testing.T) {
 	// Seven servers at 80% make a request wait with a probability of 0.8^3 (Sakasegawa), for the
 	// time of a batch divided by 7 x 0.2. A read takes 2 + 2 us, a write 3 + 6 us, and a batch 20 us more.
-	busy, s := uses{planfile.CPU: 0.8 / 0.5}, skewedShape()
+	busy, s := utilizations{planfile.CPU: 0.8 / 0.5}, skewedShape()
 	seven := func(f *fixture) *fixture {
 		f.set("pipeline=4").machineType().VCPU = 7
 		f.Model.BatchCPU = model.Point(20)
@@ -76,7 +76,7 @@ func TestLatencyBehindTheDevice(t *testing.T) {
 	// Seven channels are 75% busy, of which reads cause 11,000 / 35,000. An arrival finds half of a
 	// request's time left.
 	const reads = 11.0 / 35
-	busy := uses{planfile.DeviceIOPS: 0.75 / 0.6}
+	busy := utilizations{planfile.DeviceIOPS: 0.75 / 0.6}
 	wait := waitP99(reads*0.75*0.75, 100/1.75) + waitP99((0.75-reads)*0.75*0.75, 500/1.75)
 	checkP99(t, device(), skewedShape(), busy, 100+200+wait, 300)
 	checkP99(t, device("commit-to-device=true"), skewedShape(), busy, 100+200+wait, 300+200+wait)
@@ -88,7 +88,7 @@ func TestRoundTripsBetweenZones(t *testing.T) {
 		t.Helper()
 		s := skewedShape()
 		s.Racks, s.Copies = racks, copies
-		checkP99(t, aerospikeFixture(t, sets...), s, uses{}, 100+read, 300+write)
+		checkP99(t, aerospikeFixture(t, sets...), s, utilizations{}, 100+read, 300+write)
 	}
 	const stated = "redundancy.zone-round-trip=700us"
 	f(1, 3, 0, 0, stated)

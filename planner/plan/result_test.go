@@ -36,7 +36,7 @@ func TestResultReportsTheLoadsOfAChoice(t *testing.T) {
 }
 
 func TestStoreClusterDescribesTheDataAndTheRebuild(t *testing.T) {
-	f := flashFixture(t, "reads=16k/s", "writes=4k/s").twice()
+	f := flashFixture(t, "reads=16k/s", "writes=4k/s").duplicateNamespace()
 	f.Requirements.Namespaces[1].Flash, f.Requirements.Namespaces[1].Records = false, model.Point(10e6)
 	pl, c := f.choice(3)
 	got := pl.StoreCluster(c)

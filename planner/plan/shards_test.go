@@ -31,9 +31,10 @@ func TestValkeyStatesOfFourMachines(t *testing.T) {
 	// synchronizes with at most two primaries of one machine.
 	_, c := valkeyFixture(t, "store.shards=8", "targets.rebuild=500s").choice(4)
 	const sent = 160e6 + 200e3*60 + 40e6 + 40e3*60 // responses and the replication stream of all shards
-	equalUses(t, &c.Loads, planfile.Healthy, uses{planfile.Memory: 4 * shardProcess / 96e9, planfile.CPU: primaryCores / 0.5,
+	wantUtilizations(t, &c.Loads, planfile.Healthy, utilizations{planfile.Memory: 4 * shardProcess / 96e9, planfile.CPU: primaryCores / 0.5,
 		planfile.Network: 2.0 / 8 * sent / 400e6, planfile.Packets: 2.0 / 8 * 200e3 / 400e3, planfile.ShardSize: shardData / 25e9})
-	equalUses(t, &c.Loads, planfile.NodesLost, uses{planfile.Memory: 4 * shardProcess / 96e9, planfile.CPU: primaryCores / 0.5,
+	wantUtilizations(t, &c.Loads, planfile.NodesLost, utilizations{planfile.Memory: 4 * shardProcess / 96e9,
+		planfile.CPU:     primaryCores / 0.5,
 		planfile.Network: 3.0 / 8 * sent / 400e6, planfile.Packets: 3.0 / 8 * 200e3 / 400e3})
 	for _, state := range []planfile.State{planfile.NodesLostMigrating, planfile.RollingRestart} {
 		use := &c.Loads.Use[state]
@@ -41,8 +42,8 @@ func TestValkeyStatesOfFourMachines(t *testing.T) {
 		equal(t, "rebuild time", c.Loads.Rebuild[state], 5+shardSync)
 		equal(t, "share of targets.rebuild", use[planfile.Migration], (5+shardSync)/500)
 	}
-	equalUses(t, &c.Loads, planfile.Restored, uses{})
-	equalUses(t, &c.Loads, planfile.RackLost, uses{})
+	wantUtilizations(t, &c.Loads, planfile.Restored, utilizations{})
+	wantUtilizations(t, &c.Loads, planfile.RackLost, utilizations{})
 	equal(t, "bytes per node", c.Loads.stored, 4*shardData)
 }
 

@@ -43,14 +43,14 @@ func TestStatesOfRecordsInMemory(t *testing.T) {
 	// receives 18 GB and another sends 16 GB.
 	const memory, rate = 0.7 * 120e9, 18e6
 	l := aerospikeFixture(t, "targets.rebuild=1004s").loads(skewedShape())
-	equalUses(t, l, planfile.Healthy, uses{planfile.IndexMemory: (30e6 + 0.63*3.2e9) / memory,
+	wantUtilizations(t, l, planfile.Healthy, utilizations{planfile.IndexMemory: (30e6 + 0.63*3.2e9) / memory,
 		planfile.Memory: (30e6 + 0.63*103.2e9) / memory,
 		planfile.CPU:    nodeCores(0.22, 0.62) / 4, planfile.Network: 0.22 * sentBytes / 400e6, planfile.Packets: packets(0.22)})
-	equalUses(t, l, rebuilding, uses{planfile.IndexMemory: (30e6 + 0.78*3.2e9) / memory,
+	wantUtilizations(t, l, rebuilding, utilizations{planfile.IndexMemory: (30e6 + 0.78*3.2e9) / memory,
 		planfile.Memory: (30e6 + 0.78*103.2e9) / memory,
 		planfile.CPU:    (nodeCores(0.3, 0.8) + rate*migratedByteCPU) / 4, planfile.Network: (0.3*sentBytes + rate) / 400e6,
 		planfile.Packets: packets(0.3), planfile.Migration: 16e6 / 50e6})
-	equalUses(t, l, planfile.NodesLost, uses{})
+	wantUtilizations(t, l, planfile.NodesLost, utilizations{})
 	equal(t, "rebuild time", l.Rebuild[rebuilding], 4+16e9/50e6)
 	equal(t, "migration rate", l.Moves[rebuilding], rate)
 	equal(t, "bytes when healthy", l.stored, 0.63*103.2e9)

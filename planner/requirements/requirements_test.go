@@ -13,7 +13,7 @@ import (
 	"headroom/planner/examples"
 )
 
-const small = `version: 1
+const smallRequirements = `version: 1
 namespaces:
   - name: a
     records: 1M
@@ -107,32 +107,32 @@ func TestFaultsNamePlaceAndRemedy(t *testing.T) {
 	f("version: 2\n", "version 1")
 	f("version: 1\n", "namespaces: missing")
 	f("version: 1\n---\nversion: 1\n", "second document")
-	f(strings.Replace(small, "reads", "raeds", 1), "r.yaml:5:5", `did you mean "reads"`)
-	f(small+"redundancy:\n  fail-node: 1\n", "r.yaml:8:3", `did you mean "fail-nodes"`)
-	f(small+"fail-nodes: 1\n", `belongs below "redundancy:"`)
-	f(small+"writes: 1/s\n", "belongs to a namespace")
-	f(strings.Replace(small, "10k/s", "ten", 1), "r.yaml:5:12", "reads", "rate")
-	f(strings.Replace(small, "1M", "1MiX", 1), "records", "count")
-	f(strings.Replace(small, "1M", "[3M, 2M, 1M]", 1), "p10 <= p50 <= p90")
-	f(strings.Replace(small, "1M", "[1M, 2M]", 1), "three")
-	f(strings.Replace(small, "1M", "{p10: 1, p50: 2}", 1), "p10, p50 and p90")
-	f(strings.Replace(small, "1M", "{p10: 1, p50: 2, p99: 3}", 1), "p10, p50 and p90")
-	f(small+"    value-size: 0B\n", "value-size")
-	f(small+"    reads: 5/s\n", "reads", "already defined")
-	f(small+"    insert-rate: 1k/s\n", "records and insert-rate")
-	f(strings.Replace(small, "records: 1M", "insert-rate: 1k/s", 1), "ttl")
-	f(strings.Replace(small, "    records: 1M\n", "", 1), "records: missing")
-	f(small+"    peak-factor: 0.5\n", "peak-factor")
-	f(small+"    commit-to-device: true\n", "storage: flash")
-	f(small+"redundancy: {replication-factor: 17}\n", "replication-factor", "1 to 16")
-	f(small+"redundancy: {replication-factor: 4}\nmax-nodes: 3\n", "4 replicas")
-	f(small+"redundancy: {fail-nodes: 3}\nmax-nodes: 3\n", "fail-nodes")
-	f(small+"redundancy: {fail-racks: 1}\n", "fail-racks", "racks")
-	f(small+"probability: 120%\n", "probability")
-	f(small+"targets: {read-p99: 2}\n", "read-p99", "duration")
-	f(small+"limits: {cpu: 600}\n", "limits.cpu")
-	f(strings.Replace(small, "1M", "\"1,200,300\"", 1), "is ambiguous")
-	f(strings.Replace(small, "1M", "\"1,5\"", 1), `"1,5" may be 1.5 or 15`)
+	f(strings.Replace(smallRequirements, "reads", "raeds", 1), "r.yaml:5:5", `did you mean "reads"`)
+	f(smallRequirements+"redundancy:\n  fail-node: 1\n", "r.yaml:8:3", `did you mean "fail-nodes"`)
+	f(smallRequirements+"fail-nodes: 1\n", `belongs below "redundancy:"`)
+	f(smallRequirements+"writes: 1/s\n", "belongs to a namespace")
+	f(strings.Replace(smallRequirements, "10k/s", "ten", 1), "r.yaml:5:12", "reads", "rate")
+	f(strings.Replace(smallRequirements, "1M", "1MiX", 1), "records", "count")
+	f(strings.Replace(smallRequirements, "1M", "[3M, 2M, 1M]", 1), "p10 <= p50 <= p90")
+	f(strings.Replace(smallRequirements, "1M", "[1M, 2M]", 1), "three")
+	f(strings.Replace(smallRequirements, "1M", "{p10: 1, p50: 2}", 1), "p10, p50 and p90")
+	f(strings.Replace(smallRequirements, "1M", "{p10: 1, p50: 2, p99: 3}", 1), "p10, p50 and p90")
+	f(smallRequirements+"    value-size: 0B\n", "value-size")
+	f(smallRequirements+"    reads: 5/s\n", "reads", "already defined")
+	f(smallRequirements+"    insert-rate: 1k/s\n", "records and insert-rate")
+	f(strings.Replace(smallRequirements, "records: 1M", "insert-rate: 1k/s", 1), "ttl")
+	f(strings.Replace(smallRequirements, "    records: 1M\n", "", 1), "records: missing")
+	f(smallRequirements+"    peak-factor: 0.5\n", "peak-factor")
+	f(smallRequirements+"    commit-to-device: true\n", "storage: flash")
+	f(smallRequirements+"redundancy: {replication-factor: 17}\n", "replication-factor", "1 to 16")
+	f(smallRequirements+"redundancy: {replication-factor: 4}\nmax-nodes: 3\n", "4 replicas")
+	f(smallRequirements+"redundancy: {fail-nodes: 3}\nmax-nodes: 3\n", "fail-nodes")
+	f(smallRequirements+"redundancy: {fail-racks: 1}\n", "fail-racks", "racks")
+	f(smallRequirements+"probability: 120%\n", "probability")
+	f(smallRequirements+"targets: {read-p99: 2}\n", "read-p99", "duration")
+	f(smallRequirements+"limits: {cpu: 600}\n", "limits.cpu")
+	f(strings.Replace(smallRequirements, "1M", "\"1,200,300\"", 1), "is ambiguous")
+	f(strings.Replace(smallRequirements, "1M", "\"1,5\"", 1), `"1,5" may be 1.5 or 15`)
 	f("version: 1\nnamespaces: 3\n", "want a list")
 	f("version: 1\nnamespaces:\n  - name: ''\n    records: 1\n", "name")
 	f("a: [", "r.yaml")
@@ -143,26 +143,26 @@ func TestOneNumberMayHaveCommasToo(t *testing.T) {
 		if text[0] != '[' {
 			text = strconv.Quote(text)
 		}
-		r := parse(t, strings.Replace(small, "1M", text, 1)+"limits: {cpu: 60}\n")
+		r := parse(t, strings.Replace(smallRequirements, "1M", text, 1)+"limits: {cpu: 60}\n")
 		if n := r.Namespaces[0]; n.Records.P10 != 2e7 || n.Records.P90 != 2e7 || r.Limits.CPU.P50 != 0.6 {
 			t.Errorf("%s: %+v, %+v", text, n.Records, r.Limits.CPU)
 		}
 	}
-	r := parse(t, strings.Replace(small, "1M", "[\"1,000\", \"2,000\", \"3,000\"]", 1))
+	r := parse(t, strings.Replace(smallRequirements, "1M", "[\"1,000\", \"2,000\", \"3,000\"]", 1))
 	if n := r.Namespaces[0]; n.Records.P10 != 1000 || n.Records.P90 != 3000 {
 		t.Errorf("%+v", n.Records)
 	}
 }
 
 func TestZeroWritesAndOneByteAreAllowed(t *testing.T) {
-	r := parse(t, strings.Replace(small, "1k/s", "0/s", 1)+"    value-size: 1B\n")
+	r := parse(t, strings.Replace(smallRequirements, "1k/s", "0/s", 1)+"    value-size: 1B\n")
 	if n := r.Namespaces[0]; n.Writes.P90 != 0 || n.ValueBytes.P50 != 1 {
 		t.Errorf("%+v", n)
 	}
 }
 
 func TestSetChangesOneKey(t *testing.T) {
-	r := parse(t, small)
+	r := parse(t, smallRequirements)
 	for key, value := range map[string]string{"reads": "20k/s", "a.writes": "1/s,2/s,3/s", "redundancy.fail-nodes": "0", "limits.cpu": "50%"} {
 		if err := r.Set(key + "=" + value); err != nil {
 			t.Errorf("Set(%s, %s): %v", key, value, err)
@@ -189,7 +189,7 @@ func TestSetChangesOneKey(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add([]byte(small))
+	f.Add([]byte(smallRequirements))
 	f.Add([]byte("version: 1\nnamespaces: [{name: a, records: [1, 2, 3]}]"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		r, err := Parse("r.yaml", text)
@@ -222,24 +222,24 @@ func TestSpellingDoesNotChangeRequirements(t *testing.T) {
 }
 
 func TestDollarsMayHaveTheirSign(t *testing.T) {
-	r := parse(t, small+"budget-usd-per-hour: $5\ntoday: {servers: 2, usd-per-hour: $1.50}\n")
+	r := parse(t, smallRequirements+"budget-usd-per-hour: $5\ntoday: {servers: 2, usd-per-hour: $1.50}\n")
 	if r.Budget.P50 != 5 || r.Today.USD != 1.5 {
 		t.Errorf("budget %v and today %g, want 5 and 1.5", r.Budget, r.Today.USD)
 	}
 }
 
 func TestZonesAreRacks(t *testing.T) {
-	want := parse(t, small+"redundancy: {racks: 3, fail-racks: 1}\n")
-	set := parse(t, small)
+	want := parse(t, smallRequirements+"redundancy: {racks: 3, fail-racks: 1}\n")
+	set := parse(t, smallRequirements)
 	if err := set.Set("redundancy.fail-zones=1", "redundancy.zones=3"); err != nil {
 		t.Fatal(err)
 	}
-	for _, got := range []*Requirements{set, parse(t, small+"redundancy: {zones: 3, fail-zones: 1}\n")} {
+	for _, got := range []*Requirements{set, parse(t, smallRequirements+"redundancy: {zones: 3, fail-zones: 1}\n")} {
 		if d := cmp.Diff(want, got); d != "" {
 			t.Error(d)
 		}
 	}
-	if _, err := Parse("r.yaml", []byte(small+"redundancy: {zones: 3, racks: 2}\n")); err == nil || !strings.Contains(err.Error(), "same setting") {
+	if _, err := Parse("r.yaml", []byte(smallRequirements+"redundancy: {zones: 3, racks: 2}\n")); err == nil || !strings.Contains(err.Error(), "same setting") {
 		t.Errorf("zones and racks together: error %v", err)
 	}
 }
@@ -260,7 +260,7 @@ namespaces:
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}
-	if _, err := Parse("r.yaml", []byte(small+"limit: &unused {cpu: 50%}\n")); err == nil || !strings.Contains(err.Error(), `did you mean "limits"`) {
+	if _, err := Parse("r.yaml", []byte(smallRequirements+"limit: &unused {cpu: 50%}\n")); err == nil || !strings.Contains(err.Error(), `did you mean "limits"`) {
 		t.Errorf("a misspelled key with an unused anchor: error %v", err)
 	}
 }
@@ -268,7 +268,7 @@ namespaces:
 func TestAShareWithTwoReadingsWarns(t *testing.T) {
 	f := func(line, want string) {
 		t.Helper()
-		if got := strings.Join(parse(t, small+line+"\n").Warnings, "|"); got != want {
+		if got := strings.Join(parse(t, smallRequirements+line+"\n").Warnings, "|"); got != want {
 			t.Errorf("%q warns %q, want %q", line, got, want)
 		}
 	}
@@ -279,7 +279,7 @@ func TestAShareWithTwoReadingsWarns(t *testing.T) {
 	for _, clear := range []string{"    growth-per-month: 1%", "    growth-per-month: 0.03", "    growth-per-month: 0", "limits: {cpu: 60, memory: 0.7}"} {
 		f(clear, "")
 	}
-	r := parse(t, small)
+	r := parse(t, smallRequirements)
 	if err := r.Set("growth-per-month=1"); err != nil || len(r.Warnings) != 1 {
 		t.Errorf("--set: error %v, warnings %q", err, r.Warnings)
 	}
@@ -296,7 +296,7 @@ func TestSetAcceptsTheListsAndMappingsOfTheFile(t *testing.T) {
 		"catalog.types=[]":                         "catalog.types=",
 		"catalog.types=[rc]7[gi]":                  "catalog.types=[rc]7[gi],",
 	} {
-		got, want := parse(t, small), parse(t, small)
+		got, want := parse(t, smallRequirements), parse(t, smallRequirements)
 		if err := errors.Join(got.Set(flow), want.Set(plain)); err != nil {
 			t.Error(err)
 		} else if d := cmp.Diff(want, got); d != "" {
@@ -304,15 +304,15 @@ func TestSetAcceptsTheListsAndMappingsOfTheFile(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"reads=[1/s, 2/s]", "reads=[1/s, 2/s, 3/s", "reads=[[1/s]]", "reads=[]", "reads={}"} {
-		if parse(t, small).Set(bad) == nil {
+		if parse(t, smallRequirements).Set(bad) == nil {
 			t.Errorf("%s was accepted", bad)
 		}
 	}
 }
 
 func TestStrongConsistencyRejectsCommitMasterExceptInAStoredPlan(t *testing.T) {
-	r := parse(t, small)
-	_, inFile := Parse("r.yaml", []byte(small+"    commit: master\nredundancy: {mode: sc}\n"))
+	r := parse(t, smallRequirements)
+	_, inFile := Parse("r.yaml", []byte(smallRequirements+"    commit: master\nredundancy: {mode: sc}\n"))
 	for _, err := range []error{inFile, r.Set("redundancy.mode=sc", "commit=master")} {
 		if err == nil || !strings.Contains(err.Error(), "set commit: all") {
 			t.Errorf("error %v", err)

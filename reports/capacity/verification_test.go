@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-const card = `{"when":"2026-11-23T00:00:00Z","host":"h","verdict":"confirmed","text":"5 nodes held and 4 failed in the state that binds (nodes_lost_migrating, index_memory)",
+const verificationJSON = `{"when":"2026-11-23T00:00:00Z","host":"h","verdict":"confirmed","text":"5 nodes held and 4 failed in the state that binds (nodes_lost_migrating, index_memory)",
  "miniature":{"nodes":5,"ops_per_s":500,"records":695809,"value_size":"100B","rates_divided_by":100,"bytes_divided_by":1290,"emulates":"memory: each node may use 76 MiB"},
  "trials":[{"nodes":5,"killed":1,"holds":true,"why":"holds","run":"r/nodes-5"},{"nodes":4,"killed":1,"holds":false,"why":"fails: <b>89 %</b>","run":"r/nodes-4"}],
  "compared":[{"name":"bytes of the fullest node","unit":"bytes","predicted":50680598,"measured":50788496,"error":-0.0021},
@@ -14,7 +14,7 @@ const card = `{"when":"2026-11-23T00:00:00Z","host":"h","verdict":"confirmed","t
 
 func TestAVerifiedPlanShowsPredictedBesideMeasured(t *testing.T) {
 	p := load(t)
-	if err := json.Unmarshal([]byte(card), &p.Verification); err != nil {
+	if err := json.Unmarshal([]byte(verificationJSON), &p.Verification); err != nil {
 		t.Fatal(err)
 	}
 	html, md := render(t, p)

@@ -9,21 +9,22 @@ import (
 	"headroom/reports/internal/chart"
 )
 
-const evil = `</script><script>alert(1)</script>|*_[x](y)` + "\x1b[31m\n# h"
+const hostileText = `</script><script>alert(1)</script>|*_[x](y)` + "\x1b[31m\n# h"
 
 func document() *Document {
-	d := &Document{Kind: "Kind", Title: evil, Lead: evil, Meta: evil, Stamp: evil, Footer: evil}
-	f := chart.Panel{To: 9, Unit: evil, Alt: evil,
-		Series: []chart.Series{{Name: evil, Ink: chart.Blue, Points: []chart.Point{{X: 1, Y: 1}, {X: 2, Y: 3}}}}}
-	d.Add("a", "A", Text(evil), Note(evil), Absent(evil), Heading("H"), Code(evil),
-		Verdicts{{Level: "fail", Rule: evil, Text: evil}}, Values{{Label: evil, Text: evil, Note: evil}},
-		&Figure{Name: "fig", Caption: evil, Wide: f.Draw(chart.Wide), Narrow: f.Draw(chart.Narrow),
-			Hover: &Hover{X: []float64{1}, Labels: []string{evil}, Names: []string{evil}, Values: [][]string{{evil}}}},
-		&Table{Name: "tab", Label: evil, Head: []string{"x", "y"},
-			Rows: [][]Cell{{{Text: evil}, {Text: "1.2 ms", Raw: "1200", Note: evil, Bad: true}}}},
-		Key{{Class: "k-line", Text: evil}}, Details{Summary: evil,
-			Blocks: []Block{&Table{Name: "inner", Head: []string{"z"}, Rows: [][]Cell{{{Text: "1"}}}}}}, Chooser{Note: evil}, Sign{evil})
-	d.AddWindows(evil, 1, []byte{1, 2, 3})
+	d := &Document{Kind: "Kind", Title: hostileText, Lead: hostileText, Meta: hostileText, Stamp: hostileText, Footer: hostileText}
+	f := chart.Panel{To: 9, Unit: hostileText, Alt: hostileText,
+		Series: []chart.Series{{Name: hostileText, Ink: chart.Blue, Points: []chart.Point{{X: 1, Y: 1}, {X: 2, Y: 3}}}}}
+	d.Add("a", "A", Text(hostileText), Note(hostileText), Absent(hostileText), Heading("H"), Code(hostileText),
+		Verdicts{{Level: "fail", Rule: hostileText, Text: hostileText}}, Values{{Label: hostileText, Text: hostileText, Note: hostileText}},
+		&Figure{Name: "fig", Caption: hostileText, Wide: f.Draw(chart.Wide), Narrow: f.Draw(chart.Narrow),
+			Hover: &Hover{X: []float64{1}, Labels: []string{hostileText}, Names: []string{hostileText}, Values: [][]string{{hostileText}}}},
+		&Table{Name: "tab", Label: hostileText, Head: []string{"x", "y"},
+			Rows: [][]Cell{{{Text: hostileText}, {Text: "1.2 ms", Raw: "1200", Note: hostileText, Bad: true}}}},
+		Key{{Class: "k-line", Text: hostileText}}, Details{Summary: hostileText,
+			Blocks: []Block{&Table{Name: "inner", Head: []string{"z"}, Rows: [][]Cell{{{Text: "1"}}}}}},
+		Chooser{Note: hostileText}, Sign{hostileText})
+	d.AddWindows(hostileText, 1, []byte{1, 2, 3})
 	return d
 }
 

@@ -17,10 +17,10 @@ import (
 	"headroom/node/cluster"
 )
 
-// recorded replays three nodes of Aerospike Community Edition 8.1 with replication factor 2.
+// recordedCluster replays three nodes of Aerospike Community Edition 8.1 with replication factor 2.
 // testdata/aerospike has their responses, shortened, before and after 30 s of 950 reads,
 // 220 writes and 20 deletes a second.
-type recorded struct {
+type recordedCluster struct {
 	began   time.Time
 	dead    string        // a node that stops responding
 	deadAt  time.Duration // at this time
@@ -42,7 +42,7 @@ var recordedSets = []struct {
 	{10_000, aerospike.SampledRecord{Set: "counters", Bins: bins(1, 1, 8, "int")}},
 }
 
-func (r *recorded) Servers() []string { return []string{"node1", "node2", "node3"} }
+func (r *recordedCluster) Servers() []string { return []string{"node1", "node2", "node3"} }
 
 func readRecorded(node, when string) serverstats.Table {
 	text, _ := os.ReadFile(fmt.Sprintf("testdata/aerospike/%s-%s.txt", node, when))
@@ -50,7 +50,7 @@ func readRecorded(node, when string) serverstats.Table {
 }
 
 // ServerInfo lets the counters rise evenly from one recording to the other.
-func (r *recorded) ServerInfo(_ context.Context, node string, _ ...string) (map[string]string, error) {
+func (r *recordedCluster) ServerInfo(_ context.Context, node string, _ ...string) (map[string]string, error) {
 	if node == r.dead && time.Since(r.began) >= r.deadAt {
 		return nil, errors.New("connection refused")
 	}
@@ -67,7 +67,7 @@ func (r *recorded) ServerInfo(_ context.Context, node string, _ ...string) (map[
 	return responses, nil
 }
 
-func (r *recorded) Sample(_ context.Context, q aerospike.SampleRequest) (list []aerospike.SampledRecord, _ error) {
+func (r *recordedCluster) Sample(_ context.Context, q aerospike.SampleRequest) (list []aerospike.SampledRecord, _ error) {
 	if r.noScans {
 		return nil, errors.New("role violation")
 	}
@@ -79,7 +79,7 @@ func (r *recorded) Sample(_ context.Context, q aerospike.SampleRequest) (list []
 	return list, nil
 }
 
-func (r *recorded) observe(t *testing.T, namespace string) (seen *Seen, err error) {
+func (r *recordedCluster) observe(t *testing.T, namespace string) (seen *Seen, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		r.began = time.Now()
 		seen, err = (&aerospikeNamespace{cluster: r, name: namespace}).observe(t.Context(), &Config{
@@ -90,13 +90,13 @@ func (r *recorded) observe(t *testing.T, namespace string) (seen *Seen, err erro
 }
 
 func TestARecordedAerospikeCluster(t *testing.T) {
-	f := func(r *recorded, bytesOff, ratesOff float64, warned ...string) *Seen {
+	f := func(r *recordedCluster, bytesOff, ratesOff float64, warned ...string) *Seen {
 		t.Helper()
 		seen, err := r.observe(t, "test")
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := needs(t, seen)
+		got := parsedRequirements(t, seen)
 		n := &got.Namespaces[0]
 		near(t, "records", n.Records.P50, 50_000, bytesOff)
 		near(t, "mean value", bytesOf(n), 352.8, bytesOff)
@@ -109,12 +109,12 @@ func TestARecordedAerospikeCluster(t *testing.T) {
 		wantText(t, warnings(seen), warned...)
 		return seen
 	}
-	wantText(t, string(f(&recorded{}, 0.01, 0.01).Requirements(time.Now())), "40 % of the records expire", "bins: 3 ", "list+map 20 %", "set-bytes: 6 ",
+	wantText(t, string(f(&recordedCluster{}, 0.01, 0.01).Requirements(time.Now())), "40 % of the records expire", "bins: 3 ", "list+map 20 %", "set-bytes: 6 ",
 		`store: "aerospike"`, "expiring-share: 40%", "data-limit: 751619277B")
-	f(&recorded{noScans: true}, 0.15, 0.01, "role violation", "could not be measured", "TTLs are not measured")
-	f(&recorded{dead: "node2", deadAt: 19 * time.Second}, 0.01, 0.06, "counters of node2 are incomplete")
-	f(&recorded{dead: "node2"}, 0.05, 0.4, "node2 does not respond", "rates may be too low")
-	if _, err := (&recorded{}).observe(t, "tset"); err == nil || !strings.Contains(err.Error(), `no namespace "tset"; it has test`) {
+	f(&recordedCluster{noScans: true}, 0.15, 0.01, "role violation", "could not be measured", "TTLs are not measured")
+	f(&recordedCluster{dead: "node2", deadAt: 19 * time.Second}, 0.01, 0.06, "counters of node2 are incomplete")
+	f(&recordedCluster{dead: "node2"}, 0.05, 0.4, "node2 does not respond", "rates may be too low")
+	if _, err := (&recordedCluster{}).observe(t, "tset"); err == nil || !strings.Contains(err.Error(), `no namespace "tset"; it has test`) {
 		t.Errorf("a misspelt namespace: %v", err)
 	}
 }

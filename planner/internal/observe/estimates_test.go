@@ -125,8 +125,8 @@ func TestACacheIsFullFromNineTenthsOfItsLimit(t *testing.T) {
 	}
 }
 
-// growing returns a process that gains 10 keys with a TTL a second.
-func growing(used, limit, bytesPerSec float64) process {
+// growingProcess returns a process that gains 10 keys with a TTL a second.
+func growingProcess(used, limit, bytesPerSec float64) process {
 	return process{gauges: gauges{used: used, limit: limit, keys: 9000, expiring: 1100}, rates: counts{},
 		growth: growth{known: true, bytes: model.Between(0.5, 1, 1.5).Times(bytesPerSec), keys: 10, expiring: 10}}
 }
@@ -134,13 +134,13 @@ func growing(used, limit, bytesPerSec float64) process {
 func TestGrowthIsThatOfTheProcessThatFillsFirst(t *testing.T) {
 	// The second process has four times the free memory, so its 2,000 bytes/s count as 500.
 	s := &Seen{}
-	s.describeProcesses([]process{growing(9e6, 10e6, 400), growing(6e6, 10e6, 2000)}, &Space{longestTTL: 100})
+	s.describeProcesses([]process{growingProcess(9e6, 10e6, 400), growingProcess(6e6, 10e6, 2000)}, &Space{longestTTL: 100})
 	expect.Digits(t, "growth per hour", s.Today.DataGrowth, model.Between(250, 500, 750).Times(3600))
 	expect.Digits(t, "ceiling", s.Today.DataCeiling, 9e6+750*100)
 
 	f := func(expiringPerSec, expiredPerSec, want float64) {
 		t.Helper()
-		p := growing(1, 0, 2000)
+		p := growingProcess(1, 0, 2000)
 		p.growth.expiring, p.rates[expirations] = expiringPerSec, expiredPerSec
 		bytes, ends := p.growthUntilExpiry(100, &Space{})
 		expect.Equal(t, "bytes until the growth ends", fmt.Sprint(bytes, ends), fmt.Sprint(want, want > 0))
@@ -165,8 +165,8 @@ func TestAPeakIsPlannedForFromATenthAndSixteenMiB(t *testing.T) {
 	f("", past(32, 39.9), 0, 0)
 	f("", past(200, 220.5), 82*mib, 1.5)
 	f("", past(200, 219.5), 0, 0)
-	f("", growing(100*mib, 125*mib, mib), 0, 2)
-	f("allkeys-lru", growing(100*mib, 125*mib, mib), 0, 1.25) // a cache stops at its limit
+	f("", growingProcess(100*mib, 125*mib, mib), 0, 2)
+	f("allkeys-lru", growingProcess(100*mib, 125*mib, mib), 0, 1.25) // a cache stops at its limit
 }
 
 func TestShapeAndTTLOfAWeightedSample(t *testing.T) {
@@ -254,7 +254,7 @@ func TestRequirementsCarryEveryNumber(t *testing.T) {
 		ScriptMemory: 2e6, Buffers: 7e6,
 		Fork: 9e7, ForkTime: 11, Watched: 30, CPUUsed: 0.25, NetworkUsed: 6e6, RejectedWrites: 13, Hits: 900, Misses: 100,
 		Evictions: 17}
-	r := needs(t, &Seen{Name: "n", Spaces: []Space{space}, Today: today, Servers: Number{6, "x"}, Copies: Number{3, "x"},
+	r := parsedRequirements(t, &Seen{Name: "n", Spaces: []Space{space}, Today: today, Servers: Number{6, "x"}, Copies: Number{3, "x"},
 		Clients: Clients{Number{40, "x"}, Number{2.54, "x"}}, Settings: requirements.Store{NodeTimeout: 1.5}})
 	n, o, d := &r.Namespaces[0], &r.Namespaces[0].Observed, &r.Today
 	expect.Digits(t, "namespace", []float64{n.Records.P50, bytesOf(n), n.Bins.P50, n.BinName.P50, n.TTL.P50, n.Reads.P50, n.Writes.P50,

@@ -66,7 +66,7 @@ func TestHeadroomWithSkewedContents(t *testing.T) {
 			t.Parallel()
 			node, c, want := startNode(t, ns)
 			for _, url := range []string{"quic://" + node.Addr(), "aerospike://" + node.GatewayAddr() + "/default"} {
-				n, text := observed(t, url)
+				n, text := observeServer(t, url)
 				near(t, url+": records", n.Records.P50, 40_000, 0)
 				near(t, url+": bytes", totalBytes(n), want, 0.05)
 				near(t, url+": ttl", n.TTL.P50, 3600, 0.1)

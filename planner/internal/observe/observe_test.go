@@ -125,7 +125,7 @@ func TestRequirementsKeepTheTotalOfAnySample(t *testing.T) {
 		s.scaleTo(space.Records.Value)
 		want := s.valueBytes() * math.Exp(r.NormFloat64())
 		s.reconcile(serverTotal{bytes: want + 10*space.Records.Value, name: "bytes"}, r.IntN(2) == 0, &space.Remarks).describe(&space, "a test")
-		n := &needs(t, &Seen{Spaces: []Space{space}}).Namespaces[0]
+		n := &parsedRequirements(t, &Seen{Spaces: []Space{space}}).Namespaces[0]
 		near(t, "bytes", n.Records.P50*bytesOf(n), want, 0.03)
 		if len(n.ValueSizes) > maxClasses+1 {
 			t.Errorf("%d classes of sizes", len(n.ValueSizes))
@@ -152,13 +152,13 @@ func TestATotalCorrectsTheShareOfLargeRecords(t *testing.T) {
 func TestTextFromAServerStaysInItsComment(t *testing.T) {
 	space := Space{Name: "a", Records: Number{5, "x\nttl: 1s"}}
 	space.warn("set %s", "y\n    reads: 9/s\u2028\x1b")
-	if n := needs(t, &Seen{Name: "n\nnamespaces:", Spaces: []Space{space}}).Namespaces[0]; n.Reads.P50 != 0 || n.TTL.P50 != 0 {
+	if n := parsedRequirements(t, &Seen{Name: "n\nnamespaces:", Spaces: []Space{space}}).Namespaces[0]; n.Reads.P50 != 0 || n.TTL.P50 != 0 {
 		t.Errorf("the comments set keys: %+v", n)
 	}
 }
 
-// needs parses what a system's requirements are written as.
-func needs(t *testing.T, s *Seen) *requirements.Requirements {
+// parsedRequirements parses what a system's requirements are written as.
+func parsedRequirements(t *testing.T, s *Seen) *requirements.Requirements {
 	t.Helper()
 	text := s.Requirements(time.Now())
 	r, err := requirements.Parse("seen.yaml", text)

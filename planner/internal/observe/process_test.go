@@ -26,7 +26,7 @@ func watchProcesses(t *testing.T, space Space, servers ...func(seconds float64) 
 		}
 		seen.describeProcesses(w.processes(), &seen.Spaces[0])
 		seen.finish()
-		r, warned = needs(t, seen), warnings(seen)
+		r, warned = parsedRequirements(t, seen), warnings(seen)
 	})
 	return r, warned
 }

@@ -59,8 +59,8 @@ func TestSeveralSystemsAreListed(t *testing.T) {
 	wantText(t, fmt.Sprint(err), `--selector 'job="sessions"'   redis, 1000 records`, `--selector 'job="other-team"'   redis, 50000000 records`)
 }
 
-// line is a series with a start value and a rise per second.
-func line(start, rise float64) func(float64) float64 {
+// linearSeries is a series with a start value and a rise per second.
+func linearSeries(start, rise float64) func(float64) float64 {
 	return func(s float64) float64 { return start + rise*s }
 }
 
@@ -113,7 +113,7 @@ func TestQueriesOnARealPrometheus(t *testing.T) {
 	}
 	lines := map[string]func(float64) float64{}
 	for name, v := range series {
-		lines[name] = line(v[0], v[1])
+		lines[name] = linearSeries(v[0], v[1])
 	}
 	url := startPrometheus(t, time.Hour, 30*time.Second, lines)
 	observe := func(selector string) (*Seen, error) {
@@ -129,7 +129,7 @@ func TestQueriesOnARealPrometheus(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := needs(t, seen)
+		r := parsedRequirements(t, seen)
 		n := &r.Namespaces[0]
 		near(t, selector+": servers", float64(r.Today.Servers), float64(servers), 0)
 		near(t, selector+": records", n.Records.P50, records, 0)
@@ -160,13 +160,13 @@ func TestPeaksAndTrendsOfAPrometheusHistory(t *testing.T) {
 	}
 	series := map[string]func(float64) float64{}
 	for job, metrics := range map[string]map[string]func(float64) float64{
-		"queue": {"redis_db_keys{": nightly(5e5, 8e6), "redis_memory_used_bytes{": nightly(5e8, 8e9), "redis_memory_max_bytes{": line(9e9, 0),
-			`redis_commands_total{cmd="lpush",`: line(0, 50), `redis_errors_total{err="OOM",`: line(0, 7)},
-		"log": {"redis_db_keys{": line(1e6, 1), "redis_memory_used_bytes{": line(1e9, 1e8/day), "redis_memory_max_bytes{": line(2.5e9, 0)},
-		"cache": {"redis_db_keys{": line(4e6, 0), "redis_memory_used_bytes{": line(4e9, 0), "redis_memory_max_bytes{": line(4e9, 0),
-			"redis_evicted_keys_total{": line(0, 500), "redis_keyspace_hits_total{": line(0, 100), "redis_keyspace_misses_total{": line(0, 900),
-			"redis_cpu_sys_seconds_total{": line(0, 0.1), "redis_cpu_user_seconds_total{": line(0, 0.3)},
-		"part": {"redis_db_keys{": line(1e6, 0), "redis_memory_used_bytes{": line(1e9, 0), "redis_cluster_size{": line(3, 0)},
+		"queue": {"redis_db_keys{": nightly(5e5, 8e6), "redis_memory_used_bytes{": nightly(5e8, 8e9), "redis_memory_max_bytes{": linearSeries(9e9, 0),
+			`redis_commands_total{cmd="lpush",`: linearSeries(0, 50), `redis_errors_total{err="OOM",`: linearSeries(0, 7)},
+		"log": {"redis_db_keys{": linearSeries(1e6, 1), "redis_memory_used_bytes{": linearSeries(1e9, 1e8/day), "redis_memory_max_bytes{": linearSeries(2.5e9, 0)},
+		"cache": {"redis_db_keys{": linearSeries(4e6, 0), "redis_memory_used_bytes{": linearSeries(4e9, 0), "redis_memory_max_bytes{": linearSeries(4e9, 0),
+			"redis_evicted_keys_total{": linearSeries(0, 500), "redis_keyspace_hits_total{": linearSeries(0, 100), "redis_keyspace_misses_total{": linearSeries(0, 900),
+			"redis_cpu_sys_seconds_total{": linearSeries(0, 0.1), "redis_cpu_user_seconds_total{": linearSeries(0, 0.3)},
+		"part": {"redis_db_keys{": linearSeries(1e6, 0), "redis_memory_used_bytes{": linearSeries(1e9, 0), "redis_cluster_size{": linearSeries(3, 0)},
 	} {
 		for name, f := range metrics {
 			series[fmt.Sprintf(`%sjob=%q,instance="%[2]s:9121"}`, name, job)] = f
@@ -183,7 +183,7 @@ func TestPeaksAndTrendsOfAPrometheusHistory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return needs(t, seen)
+		return parsedRequirements(t, seen)
 	}
 	queue, log, cache := observe("queue"), observe("log").Today, observe("cache").Today
 	near(t, "peak of the queue", queue.Namespaces[0].Observed.DataPeak, 16, 0.01)

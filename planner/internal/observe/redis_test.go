@@ -68,8 +68,8 @@ func (r *realRedis) fill(n, size int, command string) {
 	r.do("EVAL", fmt.Sprintf("local v=string.rep('x',%d) for i=1,%d do redis.call(%s) end", size, n, command), "0")
 }
 
-// without returns the URL of a user who may not write, nor use the given commands.
-func (r *realRedis) without(commands string) string {
+// urlWithout returns the URL of a user who may not write, nor use the given commands.
+func (r *realRedis) urlWithout(commands string) string {
 	r.Helper()
 	rules := []string{"ACL", "SETUSER", "observer", "reset", "on", ">secret", "~*", "+@all", "-@write"}
 	for _, name := range strings.Fields(commands) {
@@ -84,12 +84,12 @@ func TestRedisWithAFewHugeKeys(t *testing.T) {
 		r.fill(40_000, 100, "'set','k'..i,v")
 		r.fill(20_000, 1000, "'rpush','q'..(i%2),v")
 		for _, denied := range []string{"", "memory"} {
-			n, text := observed(r.T, r.without(denied))
+			n, text := observeServer(r.T, r.urlWithout(denied))
 			near(r.T, "bytes without "+denied, totalBytes(n), 24e6, 0.02)
 			near(r.T, "the typical size", n.ValueSizes[0].Bytes, 100, 0)
 			wantText(r.T, text, "larger than Headroom's record limit")
 		}
-		n, text := observed(r.T, r.without("scan")) // random keys may miss the lists, but the total has them
+		n, text := observeServer(r.T, r.urlWithout("scan")) // random keys may miss the lists, but the total has them
 		near(r.T, "bytes without SCAN", totalBytes(n), 24e6, 0.2)
 		wantText(r.T, text, "rejects SCAN", "The sample explains")
 	})
@@ -116,7 +116,7 @@ func TestRedisDatabasesAreWeightedByTheirSize(t *testing.T) {
 		r.fill(30_000, 100, "'set',string.format('session:%012d',i),v,'ex',3600")
 		r.do("SELECT", "1")
 		r.fill(10, 100_000, "'set','k'..i,v")
-		n, _ := observed(r.T, r.without("")+"/1")
+		n, _ := observeServer(r.T, r.urlWithout("")+"/1")
 		near(r.T, "records", n.Records.P50, 30_010, 0)
 		near(r.T, "bytes", totalBytes(n), 4e6, 0.02)
 		near(r.T, "key bytes", n.Key.P50, 20, 0)
@@ -133,7 +133,7 @@ func TestRedisCommandsThatAreDeniedAreNotMissingKeys(t *testing.T) {
 		const want = 20e3 + 8e6 + 20e3*51 + 20e3*59
 		f := func(denied string, off float64, says ...string) {
 			r.Helper()
-			n, text := observed(r.T, r.without(denied))
+			n, text := observeServer(r.T, r.urlWithout(denied))
 			near(r.T, "records without "+denied, n.Records.P50, 2200, 0)
 			near(r.T, "bytes without "+denied, totalBytes(n), want, off)
 			wantText(r.T, text, says...)
@@ -178,7 +178,7 @@ func TestRedisOperationsOfEachKind(t *testing.T) {
 func TestTheShareOfHashesIsRecorded(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
 		r.fill(500, 50, `'hset','user:'..i,'a',v,'b',v,'c',v`)
-		if n, text := observed(r.T, "redis://"+r.addr); n.Observed.Hashes != 1 || n.Observed.Collections != 1 || n.Bins.P50 != 3 {
+		if n, text := observeServer(r.T, "redis://"+r.addr); n.Observed.Hashes != 1 || n.Observed.Collections != 1 || n.Bins.P50 != 3 {
 			r.Errorf("want only hashes with 3 fields:\n%s", text)
 		}
 	})
@@ -187,7 +187,7 @@ func TestTheShareOfHashesIsRecorded(t *testing.T) {
 func TestRedisStoreAndLimitsAreRecorded(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
 		r.fill(30_000, 700, `'set','key:'..(100000+i),v`)
-		n, text := observed(r.T, "redis://"+r.addr)
+		n, text := observeServer(r.T, "redis://"+r.addr)
 		wantText(r.T, text, "shards: 1 ", "single-point-of-failure: true", "data-limit: 1073741824B", "snapshots: false", "key-bytes: 10 ")
 		if n.Observed.MemoryPerKey != 0 && strings.Contains(text, "redis@7.0") {
 			r.Errorf("the formula describes these strings, but the requirements replace it: %+v", n.Observed)
@@ -195,7 +195,7 @@ func TestRedisStoreAndLimitsAreRecorded(t *testing.T) {
 
 		r.do("CONFIG", "SET", "save", "3600 1")
 		r.fill(10_000, 100, `'zadd','set:'..i,1,v,2,v..'b',3,v..'c'`)
-		n, text = observed(r.T, "redis://"+r.addr)
+		n, text = observeServer(r.T, "redis://"+r.addr)
 		wantText(r.T, text, "snapshots: true")
 		near(r.T, "share of collections", n.Observed.Collections, 0.25, 0.05)
 		needs, err := requirements.Parse("observed", []byte(text))
@@ -232,7 +232,7 @@ func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
 			s.info, _, _ = s.readInfo()
 			seen := &Seen{Name: "test", Spaces: []Space{{Name: "redis", Records: Number{1, "the test"}}}}
 			seen.setRedisClients([]*redisServer{s}, rates)
-			got := needs(r.T, seen)
+			got := parsedRequirements(r.T, seen)
 			near(r.T, "pipeline", got.Pipeline.P50, float64(depth), 0.05)
 			near(r.T, "connections", got.Connections.P50, 5, 0.4) // the probe for the server's start may still be open
 		}
@@ -266,7 +266,7 @@ func TestAnEvictingCacheIsRecorded(t *testing.T) {
 		r.fill(10_000, 1000, `'set','key:'..i,v`)
 		r.do("CONFIG", "SET", "maxmemory", "8mb")
 		r.do("SET", "one", "more")
-		_, text := observed(r.T, "redis://"+r.addr)
+		_, text := observeServer(r.T, "redis://"+r.addr)
 		needs, err := requirements.Parse("observed", []byte(text))
 		if err != nil || needs.Store.Policy != "allkeys-lru" || !needs.Today.Evicting {
 			r.Fatalf("%v:\n%s", err, text)

@@ -19,7 +19,7 @@ func (r *realRedis) observe(url string) (*requirements.Requirements, string) {
 	if err != nil {
 		r.Fatal(err)
 	}
-	return needs(r.T, seen), string(seen.Requirements(time.Now()))
+	return parsedRequirements(r.T, seen), string(seen.Requirements(time.Now()))
 }
 
 // repeat sends commands often enough to be a dependency.
@@ -39,8 +39,8 @@ func (r *realRedis) reset() {
 	r.do("CONFIG", "RESETSTAT")
 }
 
-// during observes the server while a command is sent repeatedly.
-func (r *realRedis) during(words ...string) *requirements.Requirements {
+// observeDuring observes the server while a command is sent repeatedly.
+func (r *realRedis) observeDuring(words ...string) *requirements.Requirements {
 	r.Helper()
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -128,11 +128,11 @@ func TestGuaranteesAreRecordedOrAssumed(t *testing.T) {
 			r.Errorf("want the settings of the server:\n%s", text)
 		}
 		r.do("CONFIG", "SET", "save", "")
-		got, text = r.observe(r.without("config"))
+		got, text = r.observe(r.urlWithout("config"))
 		if s := got.Store; s.AOF != "always" || !s.Snapshots || !got.Today.IsUnknown(requirements.UnknownPersistence) {
 			r.Errorf("want the strongest settings, marked as unknown:\n%s", text)
 		}
-		got, text = r.observe(r.without("info"))
+		got, text = r.observe(r.urlWithout("info"))
 		if !got.Application.Uses(requirements.OtherCommands) || !got.Today.IsUnknown(requirements.UnknownRates) {
 			r.Errorf("want unknown commands and rates:\n%s", text)
 		}
@@ -144,7 +144,7 @@ func TestRejectedWritesAreLoadAndNotEviction(t *testing.T) {
 		r.fill(100, 1000, "'set','page'..i,v,'ex',3600")
 		r.fill(6000, 1000, "'set','index'..i,v")
 		r.do("CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", "4mb")
-		got := r.during("SET", "new", "value")
+		got := r.observeDuring("SET", "new", "value")
 		if t := got.Today; t.Evicting || t.RejectedWrites == 0 || got.Namespaces[0].Writes.P50 != t.RejectedWrites ||
 			!slices.Contains(t.Faults, requirements.WritesStopped) {
 			r.Errorf("%+v with %v writes", t, got.Namespaces[0].Writes)
@@ -155,7 +155,7 @@ func TestRejectedWritesAreLoadAndNotEviction(t *testing.T) {
 func TestTheHitRatioLeavesOutOurOwnLookups(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
 		r.fill(2000, 10, "'set','k'..i,v")
-		if ratio, ok := r.during("GET", "missing").Today.HitRatio(); !ok || ratio != 0 {
+		if ratio, ok := r.observeDuring("GET", "missing").Today.HitRatio(); !ok || ratio != 0 {
 			r.Errorf("hit ratio %v, %v, want 0", ratio, ok)
 		}
 	})
@@ -194,8 +194,8 @@ func TestReplicasAreObservedAndSentinelIsNoDependency(t *testing.T) {
 			}
 		}
 		for _, denied := range []string{"", "pubsub"} {
-			replica.without(denied) // users are not replicated
-			if got, text := r.observe(r.without(denied)); requirements.Join(got.Application.Features) != "sorted-sets" ||
+			replica.urlWithout(denied) // users are not replicated
+			if got, text := r.observe(r.urlWithout(denied)); requirements.Join(got.Application.Features) != "sorted-sets" ||
 				got.Today.IsUnknown(requirements.UnknownReplicas) {
 				r.Errorf("without %q, want only the replica's sorted sets:\n%s", denied, text)
 			}
@@ -223,6 +223,6 @@ func TestAPartOfAClusterIsNeverTheWhole(t *testing.T) {
 	if got, text := r.observe("redis://" + r.addr); !slices.Contains(got.Today.Faults, requirements.Unavailable) {
 		t.Errorf("want the slots that no node serves:\n%s", text)
 	}
-	_, err = Run(t.Context(), Config{Target: specOf(t, r.without("cluster")), Watch: time.Second})
+	_, err = Run(t.Context(), Config{Target: specOf(t, r.urlWithout("cluster")), Watch: time.Second})
 	wantText(t, fmt.Sprint(err), "CLUSTER SLOTS")
 }

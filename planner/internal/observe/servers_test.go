@@ -68,8 +68,8 @@ func specOf(t *testing.T, url string) target.Spec {
 	return spec
 }
 
-// observed observes a server, and returns the first namespace and the text of the file.
-func observed(t *testing.T, url string) (*requirements.Namespace, string) {
+// observeServer observes a server, and returns the first namespace and the text of the file.
+func observeServer(t *testing.T, url string) (*requirements.Namespace, string) {
 	t.Helper()
 	seen, err := Run(t.Context(), Config{Target: specOf(t, url), Headroom: headroom.Config{Insecure: true}, Watch: 100 * time.Millisecond})
 	if err != nil {
@@ -77,7 +77,7 @@ func observed(t *testing.T, url string) (*requirements.Namespace, string) {
 	}
 	text := string(seen.Requirements(time.Now()))
 	t.Log(text)
-	return &needs(t, seen).Namespaces[0], text
+	return &parsedRequirements(t, seen).Namespaces[0], text
 }
 
 func totalBytes(n *requirements.Namespace) float64 { return n.Records.P50 * bytesOf(n) }
@@ -111,7 +111,7 @@ func TestMemcachedWithSkewedContents(t *testing.T) {
 			if _, err := bufio.NewReader(c).ReadString('\n'); err != nil {
 				t.Fatal(err)
 			}
-			n, text := observed(t, "memcached://"+addr)
+			n, text := observeServer(t, "memcached://"+addr)
 			near(t, "records", n.Records.P50, 30_000, 0)
 			near(t, "bytes", totalBytes(n), float64(want), 0.06)
 			if option == "-X" {

@@ -11,8 +11,8 @@ import (
 	"headroom/workloads/expect"
 )
 
-// table parses statistics of the form "key:value key:value".
-func table(text string) serverstats.Table {
+// parseTable parses statistics of the form "key:value key:value".
+func parseTable(text string) serverstats.Table {
 	t := serverstats.Table{}
 	for _, field := range strings.Fields(text) {
 		key, value, _ := strings.Cut(field, ":")
@@ -30,7 +30,7 @@ func wantCounts(t *testing.T, got, want counts) {
 }
 
 func TestGaugesAndCountersOfRedis(t *testing.T) {
-	info := table(`used_memory:10000 mem_not_counted_for_evict:300 maxmemory:9700 used_memory_peak:12000 used_memory_rss:15000
+	info := parseTable(`used_memory:10000 mem_not_counted_for_evict:300 maxmemory:9700 used_memory_peak:12000 used_memory_rss:15000
 		mem_clients_normal:1 mem_aof_buffer:2 mem_cluster_links:4 mem_replication_backlog:8 mem_clients_slaves:16 used_memory_lua:70
 		rdb_last_cow_size:50 aof_last_cow_size:60 rdb_last_bgsave_time_sec:7 aof_last_rewrite_time_sec:-1 maxmemory_policy:noeviction
 		db0:keys=30,expires=5 db3:keys=12,expires=4 keyspace_hits:21 keyspace_misses:22 evicted_keys:23 expired_keys:24
@@ -60,7 +60,7 @@ func TestCommandsAddToTheirCounters(t *testing.T) {
 	for name, n := range map[string]int{"set": 1, "mset": 2, "expire": 4, "hset": 8, "hget": 16, "del": 32, "scan": 64,
 		"eval": 128, "exec": 256, "ping": 512} {
 		u, _ := classifyRedis(name)
-		u.count(c, "a", name, u.calls(table(fmt.Sprintf("calls:%d failed_calls:1", n))))
+		u.count(c, "a", name, u.calls(parseTable(fmt.Sprintf("calls:%d failed_calls:1", n))))
 		u.countTime(c, name, float64(10*n))
 	}
 	wantCounts(t, c, counts{{"a", write, ""}: 3, {"a", update, ""}: 12, {"a", remove, ""}: 32,
@@ -76,7 +76,7 @@ func TestKeysOfMSETAndDELAreCountedFromTheChanges(t *testing.T) {
 	f := func(saved, changes, msets, dels, updates int, wantWrites, wantDeletes, uncounted float64) {
 		t.Helper()
 		c := counts{writes: float64(msets), deletes: float64(dels), {"redis", update, ""}: float64(updates)}
-		b.addExtraKeys(c, table(fmt.Sprintf(
+		b.addExtraKeys(c, parseTable(fmt.Sprintf(
 			"rdb_last_save_time:%d rdb_changes_since_last_save:%d cmdstat_mset:calls=%d cmdstat_unlink:calls=%d",
 			saved, changes, msets, dels)))
 		expect.Digits(t, "writes, deletes and uncounted calls", []float64{c[writes], c[deletes], b.uncounted},
@@ -135,7 +135,7 @@ func TestHotShareIsTheExcessOverAnEvenShare(t *testing.T) {
 }
 
 func TestConnectionsAndPipelineOfRedis(t *testing.T) {
-	primaries := []*redisServer{{info: table("connected_clients:11")}, {info: table("connected_clients:31")}}
+	primaries := []*redisServer{{info: parseTable("connected_clients:11")}, {info: parseTable("connected_clients:31")}}
 	for _, c := range [][4]float64{{200, 43, 20, 5}, {200, 42, 20, 0}, {10, 43, 20, 1}, {0, 43, 0, 0}} {
 		s := &Seen{Spaces: []Space{{}}}
 		s.setRedisClients(primaries, counts{{class: read}: c[0], socketReads: c[1], infoCalls: 3})
@@ -193,7 +193,7 @@ func TestEstimateOfAKeyspace(t *testing.T) {
 }
 
 func TestStatisticsOfMemcached(t *testing.T) {
-	stats := table(`cmd_get:900 cmd_set:70 store_no_memory:5 incr_hits:1 incr_misses:2 decr_hits:4
+	stats := parseTable(`cmd_get:900 cmd_set:70 store_no_memory:5 incr_hits:1 incr_misses:2 decr_hits:4
 		decr_misses:8 cmd_touch:16 delete_hits:30
 		delete_misses:3 cmd_flush:6 rejected_connections:40 listen_disabled_num:4 get_hits:800 get_misses:100 evictions:1 bytes_read:12
 		bytes_written:13 rusage_user:1.5 rusage_system:0.25 limit_maxbytes:5000 curr_items:14 bytes:1000 time:10000 uptime:600`)
@@ -213,7 +213,7 @@ func TestStatisticsOfMemcached(t *testing.T) {
 }
 
 func TestStatisticsOfAerospike(t *testing.T) {
-	stats := table(`client_read_success:100 client_read_not_found:20
+	stats := parseTable(`client_read_success:100 client_read_not_found:20
 		client_read_filtered_out:3 batch_sub_read_success:400 client_write_success:50
 		client_write_error:6 from_proxy_write_timeout:1 client_delete_success:9 client_udf_complete:70 client_lang_read_success:30
 		read_touch_success:2 evicted_objects:11 expired_objects:12 data_used_bytes:300 data_total_bytes:1000 objects:90
@@ -221,11 +221,11 @@ func TestStatisticsOfAerospike(t *testing.T) {
 	wantCounts(t, aerospikeCounts("a", stats), counts{{"a", read, ""}: 553, {"a", write, ""}: 57, {"a", update, ""}: 42,
 		{"a", remove, ""}: 9,
 		hits:              500, misses: 20, failedWrites: 6, evictions: 11, expirations: 12})
-	g := aerospikeGauges(stats, table("process_cpu_pct:250"))
+	g := aerospikeGauges(stats, parseTable("process_cpu_pct:250"))
 	expect.Digits(t, "gauges", []float64{g.used, g.limit, g.keys, g.cores}, []float64{300, 800, 90, 2.5})
 	a := &aerospikeNamespace{nodes: []serverstats.Table{stats, stats},
-		sets: []serverstats.Table{table("set:x objects:10 data_used_bytes:40"),
-			table("set:y objects:5 data_used_bytes:200"), table("set:x objects:20 data_used_bytes:60"), table("set:empty objects:0")}}
+		sets: []serverstats.Table{parseTable("set:x objects:10 data_used_bytes:40"),
+			parseTable("set:y objects:5 data_used_bytes:200"), parseTable("set:x objects:20 data_used_bytes:60"), parseTable("set:empty objects:0")}}
 	expect.Equal(t, "sets and the rest", fmt.Sprint(a.strata()), "[{y 5 200} {x 30 100} { 145 300}]")
 }
 

@@ -146,7 +146,7 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 func TestFailureTestRecordsItsScale(t *testing.T) {
 	v := roundVerifier(t)
 	v.failureRate, v.eval.Demand.Reads, v.eval.Demand.Writes = 4000, 114e3, 6e3
-	requests := supply(t, v, map[string]*rig.Run{"node-failure": survivedRun()})
+	requests := supplyRuns(t, v, map[string]*rig.Run{"node-failure": survivedRun()})
 	runFindings(t, v.failureTests()[0])
 	// 16 MiB hold 15,650 records. A tenth of the operations are writes, although the plan has fewer.
 	wantText(t, requests["node-failure"].setup, "node6", " 15650 ", "[90 10 ")
@@ -197,7 +197,7 @@ func TestRebuildRateAndCPUTimePerMigratedRecord(t *testing.T) {
 
 	for quick, records := range map[bool]string{false: " 375609 ", true: " 250406 "} { // 384 and 256 MiB
 		v.Quick = quick
-		requests := supply(t, v, map[string]*rig.Run{"rebuild": rebuildRun(20e3, 0.3)})
+		requests := supplyRuns(t, v, map[string]*rig.Run{"rebuild": rebuildRun(20e3, 0.3)})
 		runFindings(t, v.rebuildTests()[0])
 		wantText(t, requests["rebuild"].setup, "3 map[", records)
 		wantNear(t, "load", requests["rebuild"].rate, 1000)

@@ -38,7 +38,7 @@ func roundRuns(saturated, offered *rig.Run) *loadRuns {
 func TestLoadTestOffersThePlannedLoadPerCore(t *testing.T) {
 	f := func(v *verifier, highest int64, wantRate float64) request {
 		t.Helper()
-		requests := supply(t, v, map[string]*rig.Run{"load-saturated": loadRun(highest, 1), "load-planned": loadRun(12000, 1.1)})
+		requests := supplyRuns(t, v, map[string]*rig.Run{"load-saturated": loadRun(highest, 1), "load-planned": loadRun(12000, 1.1)})
 		runFindings(t, v.loadTest())
 		wantNear(t, fmt.Sprint("offered rate below a maximum of ", highest), requests["load-planned"].rate, wantRate)
 		return requests["load-saturated"]
@@ -248,7 +248,7 @@ func TestAMissedLatencyTargetIsRetriedAtALightLoad(t *testing.T) {
 	}{{40000, 0.004, 2000}, {8000, 0.004, 800}, {40000, 0.006, 0}, {2220, 0.004, 0}} { // 90% of 2,220/s is a light load
 		v, m := roundVerifier(t), timedGets(t, 5*time.Millisecond, time.Millisecond, time.Millisecond)
 		v.Plan.Requirements.Targets.ReadP99 = c.target
-		requests := supply(t, v, map[string]*rig.Run{"load-saturated": loadRun(c.highest, 1), "load-planned": m, "load-light": m})
+		requests := supplyRuns(t, v, map[string]*rig.Run{"load-saturated": loadRun(c.highest, 1), "load-planned": m, "load-light": m})
 		expect.Equal(t, "findings", len(runFindings(t, v.loadTest())), 3)
 		expect.Equal(t, fmt.Sprintf("light load for %+v", c), requests["load-light"].rate, c.light)
 	}

@@ -31,10 +31,10 @@ const fakeNode = "testdata/node.sh"
 // tests take the true costs from the same folders, so they do not depend on the recorded speed.
 type replay struct {
 	*testing.T
-	scenario string
-	model    *model.Model
-	kind     catalog.Type
-	cfg      Config
+	scenario    string
+	model       *model.Model
+	machineType catalog.Type
+	cfg         Config
 	// others is the share of the machine that other programs appear to use. It replaces the
 	// recorded share.
 	others float64
@@ -67,7 +67,7 @@ func newReplay(t *testing.T, scenario string) *replay {
 	kind := types[slices.IndexFunc(types, func(t catalog.Type) bool { return t.Name == "i4i.xlarge" })]
 	kind.Name, kind.VCPU, kind.Cores, kind.RAMBytes, kind.NetBase = "small", recordedCores, recordedCores, 64<<30, 1e11
 	kind.NetPackets, kind.Interference = 1e12, 0
-	return &replay{T: t, scenario: scenario, model: m, kind: kind}
+	return &replay{T: t, scenario: scenario, model: m, machineType: kind}
 }
 
 // plan plans a million records of 100 bytes in memory, with changes as --set takes them.
@@ -80,7 +80,8 @@ func (r *replay) plan(sets ...string) *planfile.Plan {
 	if err != nil {
 		r.Fatal(err)
 	}
-	p, err := analysis.Make(r.Context(), plan.Input{Requirements: needs, Model: r.model, Types: []catalog.Type{r.kind}, Shapes: shapes})
+	p, err := analysis.Make(r.Context(),
+		plan.Input{Requirements: needs, Model: r.model, Types: []catalog.Type{r.machineType}, Shapes: shapes})
 	if err != nil || p.Best() == nil {
 		r.Fatalf("%v: no plan: %v %+v", sets, err, p)
 	}
@@ -177,8 +178,8 @@ func (r *replay) measure(p *planfile.Plan, resource, name string) float64 {
 	return *result.Compared[i].Measured
 }
 
-// want checks the verdict on a resource, and that the outcome agrees with a refutation.
-func (r *replay) want(verdict planfile.Verdict, p *planfile.Plan, resource string) *planfile.Verification {
+// wantVerdict checks the verdict on a resource, and that the outcome agrees with a refutation.
+func (r *replay) wantVerdict(verdict planfile.Verdict, p *planfile.Plan, resource string) *planfile.Verification {
 	r.Helper()
 	result, c := r.verify(p, resource)
 	if c.Verdict != verdict || (result.Verdict == planfile.Refuted) != (verdict == planfile.Refuted) {
@@ -187,11 +188,11 @@ func (r *replay) want(verdict planfile.Verdict, p *planfile.Plan, resource strin
 	return result
 }
 
-// refutes checks that a plan of a false model is refuted, and that the plan with the raised costs
+// checkRefutes checks that a plan of a false model is refuted, and that the plan with the raised costs
 // is not and has no higher cost left.
-func (r *replay) refutes(resource string, needs ...string) {
+func (r *replay) checkRefutes(resource string, needs ...string) {
 	r.Helper()
-	if r.want(planfile.Refuted, r.plan(needs...), resource); r.raised == nil {
+	if r.wantVerdict(planfile.Refuted, r.plan(needs...), resource); r.raised == nil {
 		r.Fatalf("%v: no cost was raised", needs)
 	}
 	was := r.model
@@ -202,8 +203,8 @@ func (r *replay) refutes(resource string, needs ...string) {
 	}
 }
 
-// third makes an input three times too favourable while f runs.
-func third(input *model.Triple, f func()) {
+// withInputDividedByThree makes an input three times too favourable while f runs.
+func withInputDividedByThree(input *model.Triple, f func()) {
 	was := *input
 	*input = was.Times(1.0 / 3)
 	defer func() { *input = was }()

@@ -34,7 +34,7 @@ func TestMemoryPerRecordAndOfAnEmptyNode(t *testing.T) {
 		m := steadyRun(200, 0, nodeUse{usedBytes: int64(math.Round(perRecord * records))})
 		m.Nodes["node1"][0].RSSBytes, m.Nodes["node1"][0].UsedBytes = int64(emptyBytes), 0
 		m.Nodes["loaded"] = []result.NodeSample{{RSSBytes: 1, UsedBytes: 1}}
-		supply(t, v, map[string]*rig.Run{"memory": m})
+		supplyRuns(t, v, map[string]*rig.Run{"memory": m})
 		return runFindings(t, v.memoryTests()[0])
 	}
 	list := find(1200, 30e6)
@@ -72,7 +72,7 @@ const bytesPerRead = 4096 + 1072 - 16
 
 // deviceReads returns the findings of 10,000 gets/s on the 125,203 records that 128 MiB hold.
 func deviceReads(t *testing.T, v *verifier, perRecord float64, s result.DeviceSample) []finding {
-	supply(t, v, map[string]*rig.Run{"device-reads": withDeviceUse(steadyRun(10e3, 0,
+	supplyRuns(t, v, map[string]*rig.Run{"device-reads": withDeviceUse(steadyRun(10e3, 0,
 		nodeUse{usedBytes: int64(perRecord * 125203)}), s)})
 	return runFindings(t, v.deviceTests()[0])
 }
@@ -123,7 +123,7 @@ func TestEmulatedDeviceIsOfferedThePlannedReadsOfOneDevice(t *testing.T) {
 		v := flashVerifier(t)
 		v.Device, v.storage.Profile, v.storage.Dilation, v.Plan.Requirements.Targets.ReadP99 = "emulated:nvme", "nvme", dilation, 1
 		m := timedGets(t, time.Millisecond, time.Millisecond, time.Millisecond)
-		requests := supply(t, v, map[string]*rig.Run{"device-reads": m, "device-latency": m})
+		requests := supplyRuns(t, v, map[string]*rig.Run{"device-reads": m, "device-latency": m})
 		list := runFindings(t, v.deviceTests()[0])
 		wantNear(t, "offered rate", requests["device-latency"].rate, want)
 		expect.Equal(t, fmt.Sprint("consistent at a dilation of ", dilation), list[4].verdict == planfile.Consistent, dilation > 5)
@@ -139,7 +139,7 @@ func TestDeviceCostsOfAWrite(t *testing.T) {
 			w.Status("node1", fmt.Appendf(nil, `{"devices":[{"written_bytes":%f,"user_bytes":%d,"queued_blocks":4}]}`,
 				written*(8<<20)-4<<20, 8<<20))
 		})
-		supply(t, v, map[string]*rig.Run{"device-writes": m})
+		supplyRuns(t, v, map[string]*rig.Run{"device-writes": m})
 		return runFindings(t, v.deviceTests()[1])
 	}
 	// A block of 1 MiB holds 978 records, and a low-water mark of a half doubles the writes.
@@ -201,7 +201,7 @@ func TestKeyMemoryOfValkey(t *testing.T) {
 		m := withFiles(t, steadyRun(1, 0, nodeUse{}), func(w *result.Writer) {
 			w.Status("node1", fmt.Appendf(nil, `{"servers":[{"db0":"keys=1000,expires=0,","used_memory":"%f"}]}`, 1000*perKey))
 		})
-		requests := supply(t, v, map[string]*rig.Run{"memory": m})
+		requests := supplyRuns(t, v, map[string]*rig.Run{"memory": m})
 		list := runFindings(t, v.memoryTests()[0])
 		wantText(t, requests["memory"].setup, "replication-factor:1", " 100000 ")
 		return list[0]

@@ -34,7 +34,7 @@ func roundVerifier(t *testing.T) *verifier {
 		}
 		r.model.ReadCPU, r.model.WriteCPU, r.model.ReplicaCPU = model.Point(10), model.Point(20), model.Point(30)
 		r.model.PerKiBCPU = model.Point(1.024) // 1 us for 1,000 bytes
-		r.kind.VCPU, r.kind.Cores, r.model.Host.Cores = 4, 4, 4
+		r.machineType.VCPU, r.machineType.Cores, r.model.Host.Cores = 4, 4, 4
 		roundOriginal = newTestVerifier(t, Config{Plan: r.plan("a.reads=10k/s"), NodeBinary: fakeNode})
 	}
 	v := new(*roundOriginal)
@@ -158,8 +158,8 @@ type request struct {
 	rate  float64 // zero for a closed loop
 }
 
-// supply makes v use the runs of these names, and returns the requests that v then makes.
-func supply(t *testing.T, v *verifier, runs map[string]*rig.Run) map[string]request {
+// supplyRuns makes v use the runs of these names, and returns the requests that v then makes.
+func supplyRuns(t *testing.T, v *verifier, runs map[string]*rig.Run) map[string]request {
 	requests := map[string]request{}
 	v.lookupOrRun = func(key runKey, _ func() (*rig.Run, error)) (*rig.Run, error) {
 		setup, rateText, _ := strings.Cut(key.conditions, "\n")

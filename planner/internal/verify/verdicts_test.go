@@ -15,8 +15,8 @@ import (
 	"headroom/workloads"
 )
 
-// single returns the settings of a cluster without replicas, and more.
-func single(more ...string) []string {
+// singleReplicaSettings returns the settings of a cluster without replicas, and more.
+func singleReplicaSettings(more ...string) []string {
 	return append([]string{"redundancy.replication-factor=1", "redundancy.fail-nodes=0"}, more...)
 }
 
@@ -47,18 +47,18 @@ func sameCostAtAnyLoad(us float64) func(string, *rig.Run) {
 
 func TestAFalseReadCostIsRefuted(t *testing.T) {
 	r := newReplay(t, "reads")
-	us := r.measure(r.plan(single("a.reads=50M/s")...), cpu, cpuFindingName)
+	us := r.measure(r.plan(singleReplicaSettings("a.reads=50M/s")...), cpu, cpuFindingName)
 	r.model.ReadCPU, r.change = model.Point(us), sameCostAtAnyLoad(us)
-	needs := single(cpuLoad("reads", us))
+	needs := singleReplicaSettings(cpuLoad("reads", us))
 	if _, c := r.verify(r.plan(needs...), cpu); c.Verdict == planfile.Refuted || c.Verdict == planfile.NotChecked || r.raised != nil {
 		t.Errorf("the true model is %s: %s", c.Verdict, c.Text)
 	}
-	third(&r.model.ReadCPU, func() { r.refutes(cpu, needs...) })
+	withInputDividedByThree(&r.model.ReadCPU, func() { r.checkRefutes(cpu, needs...) })
 	r.model.Host.Type = "another"
-	third(&r.model.Transfer, func() { r.refutes(cpu, needs...) })
+	withInputDividedByThree(&r.model.Transfer, func() { r.checkRefutes(cpu, needs...) })
 
 	r.model.ReadCPU, r.others = model.Point(us/1.8), 0.5
-	if r.want(planfile.NotChecked, r.plan(needs...), cpu); r.raised != nil {
+	if r.wantVerdict(planfile.NotChecked, r.plan(needs...), cpu); r.raised != nil {
 		t.Error("a disturbed run raised a cost")
 	}
 }
@@ -66,27 +66,27 @@ func TestAFalseReadCostIsRefuted(t *testing.T) {
 func TestFalseWriteAndReplicaCostsAreRefuted(t *testing.T) {
 	r := newReplay(t, "writes")
 	const flood, threeCopies, noReads = "a.writes=50M/s", "redundancy.replication-factor=3", "a.reads=0/s"
-	alone := r.measure(r.plan(single(flood, noReads)...), cpu, cpuFindingName)
+	alone := r.measure(r.plan(singleReplicaSettings(flood, noReads)...), cpu, cpuFindingName)
 	r.model.WriteCPU, r.change = model.Point(alone), sameCostAtAnyLoad(alone)
-	third(&r.model.WriteCPU, func() { r.refutes(cpu, single(cpuLoad("writes", alone), noReads)...) })
+	withInputDividedByThree(&r.model.WriteCPU, func() { r.checkRefutes(cpu, singleReplicaSettings(cpuLoad("writes", alone), noReads)...) })
 
 	r.scenario, r.change, r.model.WriteCPU = "replicas", nil, model.Point(1e-4)
 	replicated := r.measure(r.plan(threeCopies, flood, noReads), cpu, cpuFindingName)
 	r.model.ReplicaCPU, r.change = model.Point(replicated/2), sameCostAtAnyLoad(replicated)
-	third(&r.model.ReplicaCPU, func() { r.refutes(cpu, threeCopies, cpuLoad("writes", replicated), noReads) })
+	withInputDividedByThree(&r.model.ReplicaCPU, func() { r.checkRefutes(cpu, threeCopies, cpuLoad("writes", replicated), noReads) })
 }
 
 func TestAFalseCostPerKiBIsRefuted(t *testing.T) {
 	r := newReplay(t, "large")
 	const size, records = "a.value-size=64KiB", "a.records=100k"
-	us := r.measure(r.plan(single(size, records, "a.reads=500k/s")...), cpu, cpuFindingName)
+	us := r.measure(r.plan(singleReplicaSettings(size, records, "a.reads=500k/s")...), cpu, cpuFindingName)
 	r.model.PerKiBCPU, r.change = model.Point(us/64), sameCostAtAnyLoad(us)
-	third(&r.model.PerKiBCPU, func() { r.refutes(cpu, single(size, records, cpuLoad("reads", us))...) })
+	withInputDividedByThree(&r.model.PerKiBCPU, func() { r.checkRefutes(cpu, singleReplicaSettings(size, records, cpuLoad("reads", us))...) })
 }
 
 func TestARateIsConfirmedOnlyOnThePlannedMachineAtThePlannedLoad(t *testing.T) {
 	r := newReplay(t, "light")
-	light := single("a.reads=2k/s")
+	light := singleReplicaSettings("a.reads=2k/s")
 	r.model.ReadCPU = model.Point(r.measure(r.plan(light...), cpu, cpuFindingName))
 	f := func(p *planfile.Plan, outcome planfile.Verdict, says ...string) {
 		t.Helper()
@@ -98,12 +98,12 @@ func TestARateIsConfirmedOnlyOnThePlannedMachineAtThePlannedLoad(t *testing.T) {
 		wantText(t, result.Text+c.Text, says...)
 	}
 	f(r.plan(light...), planfile.Confirmed, "Confirmed: CPU time per operation", "for the planned 1000")
-	f(r.plan(single("a.reads=3k/s")...), planfile.Consistent, "extrapolated: the CPU test reached 6", "% of the planned load per core")
+	f(r.plan(singleReplicaSettings("a.reads=3k/s")...), planfile.Consistent, "extrapolated: the CPU test reached 6", "% of the planned load per core")
 	r.model.Host.CPU = "another processor"
 	f(r.plan(light...), planfile.Consistent, "extrapolated: the tests ran on 2 cores of test processor", "Confirmed: CPU time per operation under")
-	r.model.Host.CPU, r.kind.VCPU, r.kind.Cores = recordedCPU, 4, 4
-	f(r.plan(single("a.reads=4k/s")...), planfile.Consistent, "not on the planned small with 4 cores")
-	r.model.Host.Type, r.kind.VCPU, r.kind.Cores = "another", 2, 2
+	r.model.Host.CPU, r.machineType.VCPU, r.machineType.Cores = recordedCPU, 4, 4
+	f(r.plan(singleReplicaSettings("a.reads=4k/s")...), planfile.Consistent, "not on the planned small with 4 cores")
+	r.model.Host.Type, r.machineType.VCPU, r.machineType.Cores = "another", 2, 2
 	p := r.plan(light...)
 	f(p, planfile.Consistent, "not on small")
 
@@ -115,9 +115,9 @@ func TestARateIsConfirmedOnlyOnThePlannedMachineAtThePlannedLoad(t *testing.T) {
 
 func TestAHigherCostWithinTheLimitIsReportedAndRaised(t *testing.T) {
 	r := newReplay(t, "light")
-	us := r.measure(r.plan(single("a.reads=2k/s")...), cpu, cpuFindingName)
+	us := r.measure(r.plan(singleReplicaSettings("a.reads=2k/s")...), cpu, cpuFindingName)
 	r.model.ReadCPU = model.Point(us / 7)
-	result, _ := r.verify(r.plan(single("a.reads=2k/s")...), cpu)
+	result, _ := r.verify(r.plan(singleReplicaSettings("a.reads=2k/s")...), cpu)
 	if wantText(t, result.Text, "Worse than planned: CPU time per operation of", "operations/s (planned:"); len(result.Confirmed) > 0 {
 		t.Errorf("confirmed: %v", result.Confirmed)
 	}
@@ -125,37 +125,37 @@ func TestAHigherCostWithinTheLimitIsReportedAndRaised(t *testing.T) {
 		t.Errorf("the raised model does not have the measured %.3g us: %+v", us, r.raised)
 	}
 	r.others = 0.5
-	if _, c := r.verify(r.plan(single("a.reads=2k/s")...), cpu); r.raised != nil || !strings.Contains(c.Text, "while other programs used") {
+	if _, c := r.verify(r.plan(singleReplicaSettings("a.reads=2k/s")...), cpu); r.raised != nil || !strings.Contains(c.Text, "while other programs used") {
 		t.Errorf("a disturbed run raised the cost, or does not say that it was disturbed: %s", c.Text)
 	}
 }
 
 func TestFalseRequestBytesAreRefutedAndLoopbackConfirmsNoLink(t *testing.T) {
 	r := newReplay(t, "small")
-	needs := single("a.value-size=40B", "a.reads=20k/s")
-	r.kind.NetBase = 300e3
+	needs := singleReplicaSettings("a.value-size=40B", "a.reads=20k/s")
+	r.machineType.NetBase = 300e3
 	r.model.RequestBytes = model.Point(r.measure(r.plan(needs...), network, "network traffic per operation") - 45)
-	result := r.want(planfile.Consistent, r.plan(needs...), network)
+	result := r.wantVerdict(planfile.Consistent, r.plan(needs...), network)
 	if wantText(t, result.Text, "loopback, which confirms no link", "Confirmed: network traffic per operation"); result.Outcome != planfile.Consistent {
 		t.Errorf("the plan is %s", result.Outcome)
 	}
-	third(&r.model.RequestBytes, func() { r.refutes(network, needs...) })
+	withInputDividedByThree(&r.model.RequestBytes, func() { r.checkRefutes(network, needs...) })
 }
 
 func TestFalseMemorySizesAreRefuted(t *testing.T) {
 	r := newReplay(t, "memory")
 	const noReserve = "limits.memory-reserve=0"
 	empty := 1e6 * r.measure(r.plan(), memory, "the resident size of an empty node")
-	r.model.EmptyBytes, r.kind.RAMBytes = empty, 3*empty
-	result := r.want(planfile.Confirmed, r.plan(noReserve), memory)
+	r.model.EmptyBytes, r.machineType.RAMBytes = empty, 3*empty
+	result := r.wantVerdict(planfile.Confirmed, r.plan(noReserve), memory)
 	if wantText(t, result.Text, "Confirmed: memory per record", "extrapolated: the CPU was not checked"); result.Outcome != planfile.Consistent {
 		t.Errorf("without a CPU test the plan is %s", result.Outcome)
 	}
 	r.model.EmptyBytes = empty / 3
-	r.refutes(memory, noReserve)
+	r.checkRefutes(memory, noReserve)
 
-	r.model.EmptyBytes, r.kind.RAMBytes, r.change = empty, 8<<30, usedBytesTimes(1.5)
-	r.refutes(memory, "a.records=100M")
+	r.model.EmptyBytes, r.machineType.RAMBytes, r.change = empty, 8<<30, usedBytesTimes(1.5)
+	r.checkRefutes(memory, "a.records=100M")
 }
 
 func usedBytesTimes(factor float64) func(string, *rig.Run) {
@@ -174,13 +174,13 @@ func TestAFalseRebuildRateIsRefuted(t *testing.T) {
 	needs := []string{fmt.Sprintf("a.records=%.0f", 150*records), "targets.rebuild=30s"}
 	fast, bytes := model.Point(1e12), 105*records
 	r.model.MigrateRecords, r.model.MigrateBytes = model.Point(records), fast
-	r.want(planfile.Confirmed, r.plan(needs...), rebuild)
+	r.wantVerdict(planfile.Confirmed, r.plan(needs...), rebuild)
 	r.model.MigrateRecords = model.Point(3 * records)
-	r.refutes(rebuild, needs...)
+	r.checkRefutes(rebuild, needs...)
 	r.model.MigrateRecords, r.model.MigrateBytes = fast, model.Point(3*bytes)
-	r.refutes(rebuild, needs...)
+	r.checkRefutes(rebuild, needs...)
 	r.model.MigrateBytes, r.model.Host.Type = model.Point(bytes), "another"
-	r.want(planfile.Consistent, r.plan(needs...), rebuild)
+	r.wantVerdict(planfile.Consistent, r.plan(needs...), rebuild)
 }
 
 func TestAFalseMigrationCostIsRefuted(t *testing.T) {
@@ -189,7 +189,7 @@ func TestAFalseMigrationCostIsRefuted(t *testing.T) {
 	const name = "CPU time per migrated record"
 	us := r.measure(r.plan("targets.rebuild=1h"), cpu, name)
 	r.model.MigrateCPU = model.Point(us / 3)
-	result := r.want(planfile.Refuted, r.plan(fmt.Sprintf("a.records=%.0f", 600e6/us), "targets.rebuild=30s"), cpu)
+	result := r.wantVerdict(planfile.Refuted, r.plan(fmt.Sprintf("a.records=%.0f", 600e6/us), "targets.rebuild=30s"), cpu)
 	wantText(t, result.Text, name)
 	if math.Abs(r.raised.MigrateCPU.P50/us-1) > 0.01 {
 		t.Errorf("the raised cost is %v, want %.3g us", r.raised.MigrateCPU, us)
@@ -203,11 +203,11 @@ func TestAFalseFailoverTimeIsRefuted(t *testing.T) {
 	const down = "redundancy.node-downtime=1s"
 	allowed := 1.05 * *r.plan(down).Best().Unavailable
 	p := r.plan(down, fmt.Sprintf("targets.unavailable-per-year=%.0fus", allowed*1e6))
-	if r.want(planfile.Refuted, p, failover); math.Abs(r.raised.Failover.P50/seconds-1) > 0.01 {
+	if r.wantVerdict(planfile.Refuted, p, failover); math.Abs(r.raised.Failover.P50/seconds-1) > 0.01 {
 		t.Errorf("the raised failover time is %v, want %.3g s", r.raised.Failover, seconds)
 	}
 	r.others = 0.5
-	r.want(planfile.NotChecked, p, failover)
+	r.wantVerdict(planfile.NotChecked, p, failover)
 }
 
 func TestAFalseLatencyIsRefutedAndTheWholeRunIsQuoted(t *testing.T) {
@@ -215,7 +215,7 @@ func TestAFalseLatencyIsRefutedAndTheWholeRunIsQuoted(t *testing.T) {
 	for name, op := range map[string]workloads.Op{"read": workloads.Get, "write": workloads.Put} {
 		f := func(verdict planfile.Verdict, targetUS float64) *planfile.Verification {
 			t.Helper()
-			return r.want(verdict, r.plan(single("a.reads=1k/s", "a.writes=1k/s", fmt.Sprintf("targets.%s-p99=%.0fus", name, targetUS))...), latency)
+			return r.wantVerdict(verdict, r.plan(singleReplicaSettings("a.reads=1k/s", "a.writes=1k/s", fmt.Sprintf("targets.%s-p99=%.0fus", name, targetUS))...), latency)
 		}
 		f(planfile.Consistent, 10e6)
 		m, err := r.open(runKey{name: "load-planned"}, nil)
@@ -232,7 +232,9 @@ func TestAFalseLatencyIsRefutedAndTheWholeRunIsQuoted(t *testing.T) {
 
 // withDevice gives the model a shipped device profile, as fit --device does, after a change.
 func (r *replay) withDevice(change func(*model.Device)) {
-	r.kind.ReadIOPS, r.kind.WriteIOPS, r.kind.ReadBytes, r.kind.WriteBytes = 1e9, 1e9, 1e12, 1e12 // only the profile limits it
+	// Only the profile limits the device.
+	r.machineType.ReadIOPS, r.machineType.WriteIOPS = 1e9, 1e9
+	r.machineType.ReadBytes, r.machineType.WriteBytes = 1e12, 1e12
 	r.Helper()
 	const name = "sata-ssd"
 	m, _, err := fit.Make(fit.Config{Devices: []string{name}})
@@ -247,40 +249,40 @@ func (r *replay) withDevice(change func(*model.Device)) {
 
 func TestFalseDeviceReadLimitsAreRefuted(t *testing.T) {
 	r := newReplay(t, "device")
-	r.kind.VCPU, r.kind.Cores = 16, 16 // with fewer, the single reader of a device is the bottleneck
+	r.machineType.VCPU, r.machineType.Cores = 16, 16 // with fewer, the single reader of a device is the bottleneck
 	small := []string{"a.storage=flash", "a.reads=500k/s"}
 	r.withDevice(func(*model.Device) {})
-	wantText(t, r.want(planfile.Consistent, r.plan(small...), deviceIO).Text, "the device was emulated")
-	r.want(planfile.Confirmed, r.plan(small...), deviceSpace)
+	wantText(t, r.wantVerdict(planfile.Consistent, r.plan(small...), deviceIO).Text, "the device was emulated")
+	r.wantVerdict(planfile.Confirmed, r.plan(small...), deviceSpace)
 	r.withDevice(func(d *model.Device) { d.ReadIOPS, d.ReadBytes = 3*d.ReadIOPS, 3*d.ReadBytes })
-	r.refutes(deviceIO, small...)
-	r.change, r.kind.DeviceBytes = usedBytesTimes(1.5), 10e9
-	r.refutes(deviceSpace, "a.storage=flash", "a.records=200M")
+	r.checkRefutes(deviceIO, small...)
+	r.change, r.machineType.DeviceBytes = usedBytesTimes(1.5), 10e9
+	r.checkRefutes(deviceSpace, "a.storage=flash", "a.records=200M")
 
-	r.scenario, r.change, r.kind.DeviceBytes = "device-large", nil, 1e12
+	r.scenario, r.change, r.machineType.DeviceBytes = "device-large", nil, 1e12
 	r.withDevice(func(d *model.Device) { d.ReadBytes *= 3 })
-	r.refutes(deviceIO, "a.storage=flash", "a.value-size=64KiB", "a.reads=30k/s")
+	r.checkRefutes(deviceIO, "a.storage=flash", "a.value-size=64KiB", "a.reads=30k/s")
 }
 
 func TestAFalseDeviceWriteLimitIsRefuted(t *testing.T) {
 	r := newReplay(t, "device-16k")
 	needs := []string{"a.storage=flash", "a.value-size=16KiB", "a.reads=0/s", "a.writes=60k/s"}
 	r.withDevice(func(*model.Device) {})
-	r.want(planfile.Consistent, r.plan(needs...), deviceIO)
+	r.wantVerdict(planfile.Consistent, r.plan(needs...), deviceIO)
 	r.withDevice(func(d *model.Device) { d.WriteBytes *= 3 })
-	r.refutes(deviceIO, needs...)
+	r.checkRefutes(deviceIO, needs...)
 }
 
 func TestAFailureTestStatesItsShareOfThePlannedLoad(t *testing.T) {
 	r := newReplay(t, "failure")
 	r.cfg.OpsPerSec = 1000
 	for reads, want := range map[string]string{"3k": "(the planned load per core)", "30k": "(10% of the planned load per core)", "600k": "(less than 1% of"} {
-		result := r.want(planfile.Confirmed, r.plan("a.reads="+reads+"/s"), redundancy)
+		result := r.wantVerdict(planfile.Confirmed, r.plan("a.reads="+reads+"/s"), redundancy)
 		wantText(t, result.Trials[0].Why, "at 1000 operations/s "+want)
 		wantText(t, result.Text, "recovery from the loss of 1 of 3 nodes at 1000 operations/s "+want)
 	}
 	r.change = func(_ string, m *rig.Run) { m.Summary.Audit.Lost = 1 }
-	r.want(planfile.Refuted, r.plan(), redundancy)
+	r.wantVerdict(planfile.Refuted, r.plan(), redundancy)
 
 	for reads, want := range map[string]float64{"100": minFailureRate, "4500": 1500, "1M": 2 * maxFailureRate} {
 		if got := newTestVerifier(t, Config{Plan: r.plan("a.reads=" + reads + "/s")}).localFailureRate(2); got != want {
@@ -292,12 +294,12 @@ func TestAFailureTestStatesItsShareOfThePlannedLoad(t *testing.T) {
 func TestAValkeyPlanWithTooFewShardsIsRefuted(t *testing.T) {
 	r := newReplay(t, "valkey")
 	r.model.Store, r.model.StoreVersion, r.model.Unmeasured = "valkey", "9.1.0", []string{"failover_s"}
-	r.model.EmptyBytes, r.kind.RAMBytes, r.kind.NetBase = 12e6, 16<<30, 1e12
+	r.model.EmptyBytes, r.machineType.RAMBytes, r.machineType.NetBase = 12e6, 16<<30, 1e12
 	p := r.plan("a.reads=30M/s")
 	if shards := p.Best().Sharding.Shards; shards != 1 {
 		t.Fatalf("the plan has %d shards, want 1", shards)
 	}
-	r.want(planfile.Refuted, p, cpu)
+	r.wantVerdict(planfile.Refuted, p, cpu)
 }
 
 func TestSettingsWithoutEffectAreFound(t *testing.T) {

@@ -23,8 +23,8 @@ func contrast(a, b color.NRGBA) float64 {
 	return max(x, y) / min(x, y)
 }
 
-// readable fails where text in one ink on another has less than 4.5:1.
-func readable(t *testing.T, ink, ground Ink) {
+// checkContrast fails where text in one ink on another has less than 4.5:1.
+func checkContrast(t *testing.T, ink, ground Ink) {
 	t.Helper()
 	if r := contrast(ink.Light, ground.Light); r < 4.5 {
 		t.Errorf("%s on %s, light: contrast %.2f, want 4.5", ink.Name, ground.Name, r)
@@ -36,13 +36,13 @@ func readable(t *testing.T, ink, ground Ink) {
 
 func TestInksAreReadableOnBothPages(t *testing.T) {
 	for _, i := range append([]Ink{Text, Muted, Grey}, Lines...) {
-		readable(t, i, Paper)
+		checkContrast(t, i, Paper)
 	}
 	for _, wash := range []Ink{BlueWash, GreenWash, RedWash, DownWash, AmberWash} {
-		readable(t, Text, wash)
+		checkContrast(t, Text, wash)
 	}
 	for _, i := range []Ink{Muted, Blue, Green, Red, Amber} { // labels of curves and bands that cross a time with a node down
-		readable(t, i, DownWash)
+		checkContrast(t, i, DownWash)
 	}
 }
 
@@ -53,7 +53,7 @@ func TestEveryShadeOfAMatrixCarriesReadableText(t *testing.T) {
 		if !slices.Contains(seen, ground.Name) {
 			seen = append(seen, ground.Name)
 		}
-		readable(t, ink, ground)
+		checkContrast(t, ink, ground)
 	}
 	if len(seen) < 6 {
 		t.Errorf("only %d shades: %v", len(seen), seen)

@@ -15,8 +15,8 @@ import (
 	"headroom/reports/sample"
 )
 
-// fresh writes and reads a run of 20 s whose latencies are scaled.
-func fresh(t *testing.T, name string, scale float64, seed uint64) *Run {
+// newScaledRun writes and reads a run of 20 s whose latencies are scaled.
+func newScaledRun(t *testing.T, name string, scale float64, seed uint64) *Run {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), name)
 	size := sample.Size{Seconds: 20, Operations: 1, Nodes: 1, Samples: 800, Scale: scale, Seed: seed, Fresh: true}
@@ -30,9 +30,9 @@ func fresh(t *testing.T, name string, scale float64, seed uint64) *Run {
 	return r
 }
 
-// apart fails where a text of a figure leaves it or touches another, and where
+// checkLabelsApart fails where a text of a figure leaves it or touches another, and where
 // one of the named figures is missing.
-func apart(t *testing.T, d *page.Document, names ...string) {
+func checkLabelsApart(t *testing.T, d *page.Document, names ...string) {
 	t.Helper()
 	for _, f := range d.Figures() {
 		for _, x := range append(f.Wide.Flaws(), f.Narrow.Flaws()...) {
@@ -46,7 +46,7 @@ func apart(t *testing.T, d *page.Document, names ...string) {
 	}
 }
 
-func at(s Shift, p float64) Difference {
+func differenceAt(s Shift, p float64) Difference {
 	for _, d := range s.Points {
 		if d.P == p {
 			return d
@@ -56,13 +56,13 @@ func at(s Shift, p float64) Difference {
 }
 
 func TestAShiftIsFoundWithItsSize(t *testing.T) {
-	a, b := fresh(t, "a", 1, 1), fresh(t, "b", 1.2, 2)
+	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1.2, 2)
 	r, err := Compare([]*Run{a, b}, Options{Threshold: 0.05})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range []float64{0.5, 0.9, 0.99} {
-		d := at(r.Shifts[0], p)
+		d := differenceAt(r.Shifts[0], p)
 		if !d.Known() || d.ChangeLo > 0.2 || d.ChangeHi < 0.2 || d.ChangeLo < 0 {
 			t.Errorf("p%g changed by %.3f in [%.3f, %.3f], want an interval around 0.2 above 0", p*100, d.Change, d.ChangeLo, d.ChangeHi)
 		}
@@ -70,12 +70,12 @@ func TestAShiftIsFoundWithItsSize(t *testing.T) {
 	if got := verdictSentence(r.Shifts[0]); !strings.HasPrefix(got, "b is slower than a at ") {
 		t.Errorf("sentence = %q", got)
 	}
-	apart(t, Document(r, true), "shift", "percentiles")
+	checkLabelsApart(t, Document(r, true), "shift", "percentiles")
 	a.Name, b.Name = strings.Repeat("a-long-name-", 12), strings.Repeat("another-name-", 12)
 	if r, err = Compare([]*Run{a, b, b, b}, Options{}); err != nil {
 		t.Fatal(err)
 	}
-	apart(t, Document(r, true), "shift1", "shift2", "shift3", "percentiles")
+	checkLabelsApart(t, Document(r, true), "shift1", "shift2", "shift3", "percentiles")
 	a.Name, b.Name = "a", "b"
 	if whole, _ := r.Gate(); whole != Fail {
 		t.Errorf("gate = %s, want fail", whole)
@@ -93,7 +93,7 @@ func TestAShiftIsFoundWithItsSize(t *testing.T) {
 }
 
 func TestEqualRunsShowNoDifference(t *testing.T) {
-	r, err := Compare([]*Run{fresh(t, "a", 1, 1), fresh(t, "b", 1, 9)}, Options{Threshold: 0.5})
+	r, err := Compare([]*Run{newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 9)}, Options{Threshold: 0.5})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func TestAGateSaysWhatChangedInItsOwnDirection(t *testing.T) {
 }
 
 func TestOtherWorkloadsAreRefusedUnlessForced(t *testing.T) {
-	a, b := fresh(t, "a", 1, 1), fresh(t, "b", 1, 2)
+	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 2)
 	b.Folder.Summary.Workload = result.Workload{Name: "other", SHA256: "ffff"}
 	if _, err := Compare([]*Run{a, b}, Options{}); !errors.Is(err, ErrWorkloads) || !strings.Contains(err.Error(), "--force") {
 		t.Errorf("Compare = %v, want a refusal that names --force", err)
@@ -167,7 +167,7 @@ func TestOtherWorkloadsAreRefusedUnlessForced(t *testing.T) {
 func TestFewPairsAreUndecidedAndSayHowManyMore(t *testing.T) {
 	var runs []*Run
 	for i := range 6 {
-		runs = append(runs, fresh(t, fmt.Sprintf("a%d", i), 1, uint64(10+i)), fresh(t, fmt.Sprintf("b%d", i), 1.2, uint64(20+i)))
+		runs = append(runs, newScaledRun(t, fmt.Sprintf("a%d", i), 1, uint64(10+i)), newScaledRun(t, fmt.Sprintf("b%d", i), 1.2, uint64(20+i)))
 		switch i {
 		case 2:
 			r, err := Compare(runs, Options{Pairs: true, Threshold: 0.05})
@@ -182,7 +182,7 @@ func TestFewPairsAreUndecidedAndSayHowManyMore(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			d := at(r.Shifts[0], 0.5)
+			d := differenceAt(r.Shifts[0], 0.5)
 			if !d.Known() || d.ChangeLo > 0.2 || d.ChangeHi < 0.2 {
 				t.Errorf("six pairs: p50 changed by [%.3f, %.3f], want around 0.2", d.ChangeLo, d.ChangeHi)
 			}
@@ -194,7 +194,7 @@ func TestFewPairsAreUndecidedAndSayHowManyMore(t *testing.T) {
 				x.Folder.Environment.Kernel = []string{"6.1", "6.2"}[k%2]
 			}
 			doc := Document(r, true)
-			apart(t, doc, "shift", "percentiles")
+			checkLabelsApart(t, doc, "shift", "percentiles")
 			var b bytes.Buffer
 			if err := page.Markdown(&b, doc); err != nil {
 				t.Fatal(err)
@@ -288,7 +288,7 @@ func TestTrendFollowsRunsAndLeavesOthersOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	apart(t, d, "trend-p50", "trend-p99", "trend-throughput")
+	checkLabelsApart(t, d, "trend-p50", "trend-p99", "trend-throughput")
 	if want := "Over 15 runs p50 changed once, p99 changed once."; d.Lead != want {
 		t.Errorf("title = %q, want %q", d.Lead, want)
 	}
@@ -312,7 +312,7 @@ func TestShortRunsHaveNoInterval(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := Compare([]*Run{fresh(t, "a", 1, 1), short}, Options{Threshold: 0.05})
+	r, err := Compare([]*Run{newScaledRun(t, "a", 1, 1), short}, Options{Threshold: 0.05})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -334,14 +334,14 @@ func TestNothingToCompareIsAnError(t *testing.T) {
 	if _, err := Read(t.TempDir()); err == nil {
 		t.Error("an empty folder was read")
 	}
-	a := fresh(t, "a", 1, 1)
+	a := newScaledRun(t, "a", 1, 1)
 	if _, err := Compare([]*Run{a}, Options{}); err == nil {
 		t.Error("one run was compared")
 	}
 }
 
 func TestRunsOfDifferentDilationAreNotCompared(t *testing.T) {
-	a, b := fresh(t, "a", 1, 1), fresh(t, "b", 1, 2)
+	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 2)
 	b.Folder.Summary.Device = &result.Device{Spec: "emulated:nvme@20", Dilation: 20}
 	if _, err := Compare([]*Run{a, b}, Options{}); !errors.Is(err, ErrWorkloads) || !strings.Contains(err.Error(), "time-dilated 1 times, and those of b 20 times") {
 		t.Errorf("Compare = %v, want a refusal that names the dilations", err)
@@ -353,7 +353,7 @@ func TestRunsOfDifferentDilationAreNotCompared(t *testing.T) {
 }
 
 func TestWhatTheRecordsWereOnIsAmongTheDifferences(t *testing.T) {
-	a, b := fresh(t, "a", 1, 1), fresh(t, "b", 1, 1)
+	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 1)
 	a.Folder.Summary.Device = &result.Device{Spec: "dram", Class: "dram", Dilation: 1}
 	b.Folder.Summary.Device = &result.Device{Spec: "emulated:sata-ssd@1", Class: "ssd", Dilation: 1}
 	x := environmentDiff([]*Run{a, b}, false)
@@ -372,7 +372,7 @@ func TestFailedOperationsAreNotTakenForTooFewSamples(t *testing.T) {
 	if c := percentileCell(p, "p99_9", nil); c.Text != "not enough samples" {
 		t.Errorf("an unsupported p99.9: %+v", c)
 	}
-	good, bad := fresh(t, "a", 1, 1), fresh(t, "b", 1, 2)
+	good, bad := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 2)
 	list := []trendRun{
 		{dir: "a", run: good.Folder, values: []float64{400, 900, 80}},
 		{
@@ -395,7 +395,7 @@ func TestFailedOperationsAreNotTakenForTooFewSamples(t *testing.T) {
 }
 
 func TestPanelsOfATrendStandBelowEachOther(t *testing.T) {
-	r := fresh(t, "a", 1, 1)
+	r := newScaledRun(t, "a", 1, 1)
 	var list []trendRun
 	for i := range 5 {
 		p99 := 900.0

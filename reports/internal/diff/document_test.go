@@ -11,8 +11,8 @@ import (
 	"headroom/reports/sample"
 )
 
-// mixed is a comparison in which b has a better median, a worse tail and less throughput.
-func mixed() *Result {
+// mixedComparison is a comparison in which b has a better median, a worse tail and less throughput.
+func mixedComparison() *Result {
 	a, b := inMemory("a", sample.Ladder(1), 0), inMemory("b", sample.Ladder(2), 0)
 	operation := func(p50, p99 float64) result.Operation {
 		return result.Operation{Response: result.Percentiles{P50: &p50, P99: &p99}}
@@ -20,13 +20,13 @@ func mixed() *Result {
 	a.Folder.Summary.Operations = map[string]result.Operation{"get": operation(110, 120), "put": operation(130, 140)}
 	b.Folder.Summary.Operations = map[string]result.Operation{"get": operation(210, 220), "put": operation(230, 240)}
 	return &Result{Runs: []*Run{a, b}, Options: Options{Threshold: 0.1},
-		Shifts: []Shift{{A: "a", B: "b", Rate: changed(0, 8000, -0.25, -0.3, -0.2),
-			Points: []Difference{changed(0.5, 400, -0.2, -0.24, -0.16), changed(0.9, 700, 0.01, 0, 0.12),
-				changed(0.99, 1500, 0.5, 0.4, 0.6), {P: 0.999}}}}}
+		Shifts: []Shift{{A: "a", B: "b", Rate: relativeDifference(0, 8000, -0.25, -0.3, -0.2),
+			Points: []Difference{relativeDifference(0.5, 400, -0.2, -0.24, -0.16), relativeDifference(0.9, 700, 0.01, 0, 0.12),
+				relativeDifference(0.99, 1500, 0.5, 0.4, 0.6), {P: 0.999}}}}}
 }
 
 func TestComparisonShowsEachNumberUnderItsLabel(t *testing.T) {
-	d := Document(mixed(), true)
+	d := Document(mixedComparison(), true)
 	reporttest.Lines(t, "lead and stamp", []string{d.Lead, d.Stamp},
 		"b is slower than a at p99 (+50%), and faster at p50 (−20%).", "Gate: fail")
 	reporttest.Lines(t, "key numbers", reporttest.KeyNumbers(d),
@@ -66,7 +66,11 @@ func TestComparisonShowsEachNumberUnderItsLabel(t *testing.T) {
 func TestKeyNumbersAreColoredOnlyIfTheirIntervalExcludesZero(t *testing.T) {
 	f := func(lo, hi float64, confounded, throughput, latency string) {
 		t.Helper()
-		s := Shift{Confounded: confounded, Rate: changed(0, 10, 0, lo, hi), Points: []Difference{{P: 0.5}, changed(0.99, 100, 0, lo, hi)}}
+		s := Shift{
+			Confounded: confounded,
+			Rate:       relativeDifference(0, 10, 0, lo, hi),
+			Points:     []Difference{{P: 0.5}, relativeDifference(0.99, 100, 0, lo, hi)},
+		}
 		reporttest.Lines(t, fmt.Sprint(lo, " to ", hi), reporttest.Values(keyChanges(s)...),
 			"Throughput: 0% (10 to 10 ops/s)"+throughput, "Latency p99: 0% (100 µs to 100 µs)"+latency)
 	}
@@ -78,8 +82,10 @@ func TestKeyNumbersAreColoredOnlyIfTheirIntervalExcludesZero(t *testing.T) {
 }
 
 func TestSentenceQuotesTheP99OrElseTheWidestChange(t *testing.T) {
-	p50, p90, p99 := changed(0.5, 400, 0.25, 0.2, 0.3), changed(0.9, 600, 0.5, 0.4, 0.6), changed(0.99, 800, 0.1, 0.05, 0.15)
-	p5, p10 := changed(0.05, 200, -0.1, -0.2, -0.05), changed(0.1, 300, -0.5, -0.6, -0.4)
+	p50 := relativeDifference(0.5, 400, 0.25, 0.2, 0.3)
+	p90 := relativeDifference(0.9, 600, 0.5, 0.4, 0.6)
+	p99 := relativeDifference(0.99, 800, 0.1, 0.05, 0.15)
+	p5, p10 := relativeDifference(0.05, 200, -0.1, -0.2, -0.05), relativeDifference(0.1, 300, -0.5, -0.6, -0.4)
 	f := func(describe func(Shift) string, want string, points ...Difference) {
 		t.Helper()
 		reporttest.Equal(t, "sentence", describe(Shift{A: "a", B: "b", Points: points}), want)
@@ -92,7 +98,7 @@ func TestSentenceQuotesTheP99OrElseTheWidestChange(t *testing.T) {
 		"and faster at p5: p5 −10% (200 µs to 180 µs), interval −20% to −5.0%.", p5, p50)
 	f(headline, "b is slower than a at p50 and p90 (p90 +50%), and faster at p5 (−10%)", p5, p50, p90)
 	f(verdictSentence, "No significant difference between a and b: the change in p99 is between −10% and 0%.",
-		changed(0.5, 1, 0, 0, 0.3), changed(0.99, 1, 0, -0.1, 0))
+		relativeDifference(0.5, 1, 0, 0, 0.3), relativeDifference(0.99, 1, 0, -0.1, 0))
 	f(verdictSentence, "No significant difference between a and b.", Difference{P: 0.9, A: inf, B: inf, Supported: true},
 		Difference{P: 0.99, B: inf, ChangeLo: nan})
 
@@ -106,8 +112,8 @@ func TestChangesBeyondTenTimesAreDrawnAsLogarithms(t *testing.T) {
 	for change, want := range map[float64]bool{9: false, 9.1: true, -0.89: false, -0.91: true} {
 		reporttest.Equal(t, fmt.Sprint("far at ", change), needsLogScale(Shift{Rate: Difference{Change: change}}), want)
 	}
-	s := Shift{Points: []Difference{changed(0.5, 1, 99, 9, 999),
-		{P: 0.9, A: 5, B: inf, Change: nan, ChangeLo: nan, Supported: true}}, Rate: changed(0, 10, -0.9, nan, nan)}
+	s := Shift{Points: []Difference{relativeDifference(0.5, 1, 99, 9, 999),
+		{P: 0.9, A: 5, B: inf, Change: nan, ChangeLo: nan, Supported: true}}, Rate: relativeDifference(0, 10, -0.9, nan, nan)}
 	reporttest.Lines(t, "chart", reporttest.Chart(shiftFigure(&Result{}, s, "")), "p50: 1.00 µs to 100 µs, span 1 to 3, dot 2",
 		"throughput: 10 to 1/s, dot -1")
 	reporttest.Equal(t, "infinite percentile", reporttest.Table(shiftTable(s, ""))[2],

@@ -8,8 +8,8 @@ import (
 	"headroom/reports/internal/reporttest"
 )
 
-// changed returns a difference from a to a*(1+change) at the share p, which is 0 for the throughput.
-func changed(p, a, change, lo, hi float64) Difference {
+// relativeDifference returns a difference from a to a*(1+change) at the share p, which is 0 for the throughput.
+func relativeDifference(p, a, change, lo, hi float64) Difference {
 	return Difference{P: p, A: a, B: a * (1 + change), Change: change, ChangeLo: lo, ChangeHi: hi, Supported: true}
 }
 
@@ -23,7 +23,7 @@ func TestGateComparesTheWholeIntervalWithTheThreshold(t *testing.T) {
 		// 20 % less throughput is 25 % more time for each operation.
 		{0, -0.199, -0.1, Pass}, {0, -0.201, -0.1, Undecided}, {0, -0.3, -0.199, Undecided}, {0, -0.3, -0.201, Fail},
 	} {
-		if j := evaluateMetric(Shift{}, changed(c.p, 1000, 0, c.lo, c.hi), "", 0.25); j.Decision != c.want {
+		if j := evaluateMetric(Shift{}, relativeDifference(c.p, 1000, 0, c.lo, c.hi), "", 0.25); j.Decision != c.want {
 			t.Errorf("share %v, interval %v to %v: %s, want %s", c.p, c.lo, c.hi, j.Decision, c.want)
 		}
 	}
@@ -40,9 +40,9 @@ func TestGateTakesTheWorstOfFourPercentilesAndTheThroughput(t *testing.T) {
 	interval := map[Decision][2]float64{"": {0, 0}, Undecided: {0, 0.2}, Fail: {0.1, 0.2}}
 	f := func(want Decision, by map[float64]Decision) {
 		t.Helper()
-		s := Shift{Rate: changed(0, 1000, 0, -interval[by[0]][1], -interval[by[0]][0])}
+		s := Shift{Rate: relativeDifference(0, 1000, 0, -interval[by[0]][1], -interval[by[0]][0])}
 		for _, p := range comparedQuantiles {
-			s.Points = append(s.Points, changed(p, 1000, 0, interval[by[p]][0], interval[by[p]][1]))
+			s.Points = append(s.Points, relativeDifference(p, 1000, 0, interval[by[p]][0], interval[by[p]][1]))
 		}
 		got, list := (&Result{Shifts: []Shift{s}, Options: Options{Threshold: 0.05}}).Gate()
 		if got != want || len(list) != 5 {
@@ -68,7 +68,7 @@ func TestMorePairsFollowFromTheSquareOfTheWidth(t *testing.T) {
 	} {
 		half := 0.1 * math.Sqrt(squared)
 		for _, threshold := range []float64{0.2, 0.4} {
-			d := changed(0.99, 1, math.Expm1(0.3), math.Expm1(0.3-half), math.Expm1(0.3+half))
+			d := relativeDifference(0.99, 1, math.Expm1(0.3), math.Expm1(0.3-half), math.Expm1(0.3+half))
 			reporttest.Contains(t, morePairsAdvice(Shift{Pairs: 10}, d, math.Expm1(threshold)), want)
 		}
 	}

@@ -59,7 +59,7 @@ func TestFailedOperationsCountAsInfinitelySlow(t *testing.T) {
 		sample.Second{T: 1, Op: "get", OK: sample.Latencies{400: 489}, Failed: 2, InDoubt: 5})
 	reporttest.Equal(t, "failed operations", []int64{b.Blocks[0].Infinite, b.Blocks[1].Infinite, b.All.Infinite}, []int64{4, 7, 11})
 	r := compare(t, Options{Threshold: 0.05}, a, b)
-	reporttest.Equal(t, "p95 and p99", []float64{at(r.Shifts[0], 0.95).B, at(r.Shifts[0], 0.99).B}, []float64{400, inf})
+	reporttest.Equal(t, "p95 and p99", []float64{differenceAt(r.Shifts[0], 0.95).B, differenceAt(r.Shifts[0], 0.99).B}, []float64{400, inf})
 	decision, list := r.Gate()
 	reporttest.Equal(t, "gate", decision, Fail)
 	reporttest.Contains(t, fmt.Sprint(list), "p99 of b is infinite")
@@ -134,7 +134,7 @@ func TestAnIntervalNeedsTenBlocksOfEachRun(t *testing.T) {
 			t.Errorf("%v blocks: %q and %+v, want an interval: %v", blocks, s.Why, s.Rate, known)
 		}
 		if known { // all blocks are equal, so resampling changes nothing
-			reporttest.Equal(t, "p50 and throughput", append(ratios(at(s, 0.5)), ratios(s.Rate)...),
+			reporttest.Equal(t, "p50 and throughput", append(ratios(differenceAt(s, 0.5)), ratios(s.Rate)...),
 				[]float64{1.5, 1.5, 1.5, 0.8, 0.8, 0.8})
 		}
 	}
@@ -198,12 +198,13 @@ func pairs(n int) (runs []*Run) {
 func TestPairsGiveTheGeometricMeanWithASignFlipInterval(t *testing.T) {
 	for n, half := range map[int]float64{4: nan, 6: 4 / math.Sqrt(36-16), 16: 8 / math.Sqrt(256-64)} {
 		s := compare(t, Options{Pairs: true}, pairs(n)...).Shifts[0]
-		reporttest.Equal(t, "p99", ratios(at(s, 0.99)), []float64{1.2, math.Pow(1.2, 1-half), math.Pow(1.2, 1+half)})
+		reporttest.Equal(t, "p99", ratios(differenceAt(s, 0.99)), []float64{1.2, math.Pow(1.2, 1-half), math.Pow(1.2, 1+half)})
 		reporttest.Equal(t, "throughput", ratios(s.Rate), []float64{0.8, math.Pow(0.8, 1+half), math.Pow(0.8, 1-half)})
 		// Of each 2,000 operations of B, 1,980 take at most 1,500 µs * 1.44.
-		reporttest.Equal(t, "pooled", []float64{at(s, 0.99).A, at(s, 0.99).B, s.Rate.A, s.Rate.B}, []float64{1500, 2160, 1000, 820})
+		reporttest.Equal(t, "pooled", []float64{differenceAt(s, 0.99).A, differenceAt(s, 0.99).B, s.Rate.A, s.Rate.B},
+			[]float64{1500, 2160, 1000, 820})
 		reporttest.Equal(t, "pairs and missing pairs", []int{s.Pairs, s.Rate.MorePairsToTell}, []int{n, max(6-n, 0)})
-		if d := at(s, 0.995); d.Supported || d.Known() {
+		if d := differenceAt(s, 0.995); d.Supported || d.Known() {
 			t.Errorf("p99.5 needs 1,321 samples in each run, but 1,000 give %+v", d)
 		}
 	}
@@ -216,7 +217,7 @@ func TestOneUnusableRunAffectsAllPairs(t *testing.T) {
 		runs[4+side] = inMemory("short", sample.Latencies{400: 656}, 1000)
 		runs[4+side].Folder.Summary.OfferedOpsPerSec, runs[4+side].Folder.Summary.Schedule = 5, "other"
 		s := compare(t, Options{Pairs: true}, runs...).Shifts[0]
-		reporttest.Equal(t, "p95 and p99 are known", []bool{at(s, 0.95).Known(), at(s, 0.99).Known()}, []bool{true, false})
+		reporttest.Equal(t, "p95 and p99 are known", []bool{differenceAt(s, 0.95).Known(), differenceAt(s, 0.99).Known()}, []bool{true, false})
 		reporttest.Contains(t, s.Confounded, "short", "different rates")
 
 		runs = pairs(3)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestOnlyValidAndComparableRunsPassAGate(t *testing.T) {
-	a, b := fresh(t, "a", 1, 1), fresh(t, "b", 1, 9)
+	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 9)
 	f := func(want Decision, says string, change func(baseline, candidate *result.Summary)) {
 		t.Helper()
 		x, y := a.Folder.Summary, b.Folder.Summary
@@ -35,7 +35,7 @@ func TestOnlyValidAndComparableRunsPassAGate(t *testing.T) {
 }
 
 func TestALowerOfferedRateIsNoRegression(t *testing.T) {
-	a, b := fresh(t, "a", 1, 1), fresh(t, "b", 1, 9)
+	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 9)
 	b.Folder.Summary.OfferedOpsPerSec /= 2
 	for i := range b.Rates {
 		b.Rates[i] /= 2
@@ -52,7 +52,7 @@ func TestALowerOfferedRateIsNoRegression(t *testing.T) {
 func TestRepeatedRunsCountAsOnePair(t *testing.T) {
 	var runs []*Run
 	for range minPairs { // copies in folders of their own
-		runs = append(runs, fresh(t, "a", 1, 1), fresh(t, "b", 1, 9))
+		runs = append(runs, newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 9))
 	}
 	r, err := Compare(runs, Options{Pairs: true, Threshold: 10})
 	if err != nil {

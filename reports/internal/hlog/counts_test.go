@@ -90,7 +90,7 @@ func varints(values ...int64) (out []byte) {
 	return out
 }
 
-func first(t *testing.T, log string) (*Interval, error) {
+func firstInterval(t *testing.T, log string) (*Interval, error) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "x.hlog")
 	if err := os.WriteFile(path, []byte(log), 0o644); err != nil {
@@ -107,7 +107,7 @@ func first(t *testing.T, log string) (*Interval, error) {
 func TestAnIntervalIsDecodedAsTheLogFormatDefines(t *testing.T) {
 	check := func(log string, want Interval) {
 		t.Helper()
-		if got, err := first(t, log); err != nil || !reflect.DeepEqual(*got, want) {
+		if got, err := firstInterval(t, log); err != nil || !reflect.DeepEqual(*got, want) {
 			t.Errorf("Next = %+v, %v; want %+v", got, err, want)
 		}
 	}
@@ -141,7 +141,7 @@ func TestInvalidIntervalsAreRejectedWithTheirCause(t *testing.T) {
 		"overflows":                 {"1,1,0," + encode(t, slices.Concat(huge, huge), nil)},
 	} {
 		for _, log := range logs {
-			if _, err := first(t, log); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := firstInterval(t, log); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("Next of %.40q = %v, want %q", log, err, want)
 			}
 		}
@@ -166,7 +166,7 @@ func TestEachParameterOfAnotherHistogramCausesAConversion(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := Interval{Total: 9, Beyond: c.beyond, Bins: []Bin{{7, 5}, {15, 4}}}
-		if got, err := first(t, "0,0,0,"+string(text)); err != nil || !reflect.DeepEqual(*got, want) {
+		if got, err := firstInterval(t, "0,0,0,"+string(text)); err != nil || !reflect.DeepEqual(*got, want) {
 			t.Errorf("Next = %+v, %v; want %+v", got, err, want)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// random returns a histogram of n log-normal samples as the library holds it.
-func random(seed uint64, n int) *hdr.Histogram {
+// randomHistogram returns a histogram of n log-normal samples as the library holds it.
+func randomHistogram(seed uint64, n int) *hdr.Histogram {
 	r := rand.New(rand.NewPCG(seed, 1))
 	h := result.NewHistogram()
 	for range n {
@@ -70,7 +70,7 @@ func read(t *testing.T, path string) (*Counts, int, error) {
 
 func TestReaderAgreesWithTheLibrary(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x.hlog")
-	list := []*hdr.Histogram{random(1, 10_000), random(2, 1), result.NewHistogram(), random(3, 500)}
+	list := []*hdr.Histogram{randomHistogram(1, 10_000), randomHistogram(2, 1), result.NewHistogram(), randomHistogram(3, 500)}
 	_ = list[3].RecordValues(int64(result.MaxLatency/time.Nanosecond), 3)
 	_ = list[3].RecordValues(0, 2)
 	write(t, path, list...)
@@ -124,7 +124,7 @@ func TestOtherShapesAreRecordedAnew(t *testing.T) {
 
 func TestDamageIsAnErrorAndNeverAPanic(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x.hlog")
-	write(t, path, random(1, 300), random(2, 300))
+	write(t, path, randomHistogram(1, 300), randomHistogram(2, 300))
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -165,7 +165,7 @@ func BenchmarkNext(b *testing.B) {
 	var buf bytes.Buffer
 	w := hdr.NewHistogramLogWriter(&buf)
 	for i := range 200 {
-		if err := w.OutputIntervalHistogram(random(uint64(i), 500)); err != nil {
+		if err := w.OutputIntervalHistogram(randomHistogram(uint64(i), 500)); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"headroom/reports/page"
 )
 
-// binned is a run of four seconds in two bins, and a third bin for the operations that ended later.
-func binned() *stats.Facts {
-	f := summarized(result.Summary{DurationSec: 4, SLO: []result.LimitTest{
+// binnedRun is a run of four seconds in two bins, and a third bin for the operations that ended later.
+func binnedRun() *stats.Facts {
+	f := factsOfSummary(result.Summary{DurationSec: 4, SLO: []result.LimitTest{
 		{Limit: result.Limit{P: 0.99, LatencyUS: 2000}}, {Limit: result.Limit{Op: "put", P: 0.99, LatencyUS: 5000}}}})
 	f.Step, f.Total = 2, result.Operation{Failed: 4, InDoubt: 3}
 	f.Seconds = []stats.Second{{T: 0, Offered: 100, OK: 90, P99: 250}, {T: 1, Offered: 200, OK: 110, P99: 350},
@@ -25,7 +25,7 @@ func binned() *stats.Facts {
 }
 
 func TestTimeSeriesShowEachBinAtItsMiddle(t *testing.T) {
-	f := binned()
+	f := binnedRun()
 	f.Heat = &stats.Heat{Step: 2, First: 12, Rows: 3,
 		Column: []stats.HeatColumn{{T: 0, Counts: []int64{30, 40, 0}}, {T: 2, Counts: []int64{0, 10, 45}}}}
 	got := drawTimeFigures(f)
@@ -56,7 +56,7 @@ func TestTimeSeriesShowEachBinAtItsMiddle(t *testing.T) {
 }
 
 func TestBandsCoverTheirEvents(t *testing.T) {
-	f := summarized(result.Summary{DurationSec: 100, Faults: []result.Fault{
+	f := factsOfSummary(result.Summary{DurationSec: 100, Faults: []result.Fault{
 		{AtSec: 10, What: "kill", Node: "a", GapMS: new(1500.0)}, {AtSec: 20, What: "start", Node: "a", GapMS: new(900.0)}}})
 	f.Run.Events = []result.Event{{TSec: -1, Kind: result.EventView}, {TSec: 11, Kind: result.EventView},
 		{TSec: 12, Kind: result.EventFault}}
@@ -76,7 +76,7 @@ func TestBandsCoverTheirEvents(t *testing.T) {
 }
 
 func TestPercentileChartNamesEachCurve(t *testing.T) {
-	f := binned()
+	f := binnedRun()
 	for i, kind := range result.Kinds {
 		f.Curves = append(f.Curves, stats.Curve{Kind: kind, Supported: 0.9, FiniteTo: 0.99937 - float64(i)/10,
 			Points: []stats.Quantile{{P: 0.5, US: 300 - 100*float64(i)}}})
@@ -93,7 +93,7 @@ func TestPercentileChartNamesEachCurve(t *testing.T) {
 }
 
 func TestGeneratorChartsShowTheLatestSampleOfEachBin(t *testing.T) {
-	f := binned()
+	f := binnedRun()
 	f.Bins[2].T = 6
 	f.Run.Generator = []result.GeneratorSample{{TSec: -1, InFlight: 99},
 		{TSec: 1, CPUPct: 11, HostCPUPct: 12, StealPct: 13, InFlight: 14},

@@ -46,7 +46,7 @@ func sectionIDs(d *page.Document) string {
 }
 
 func TestEverySectionOfARunAppearsInOrder(t *testing.T) {
-	f := facts(t, func(s *result.Summary) {
+	f := sampleFacts(t, func(s *result.Summary) {
 		s.SLO = []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 1000}}}
 		s.Servers = []result.Server{{Addr: "node1"}}
 		s.Verdicts = append(s.Verdicts, result.Verdict{Rule: "SLO", Level: result.Fail})
@@ -72,7 +72,7 @@ func TestEverySectionOfARunAppearsInOrder(t *testing.T) {
 }
 
 func TestARunWithoutDataExplainsWhatIsMissing(t *testing.T) {
-	f := summarized(result.Summary{})
+	f := factsOfSummary(result.Summary{})
 	d := Document(f)
 	reporttest.Lines(t, "outline", outline(d), "figures:", "time: absent absent", "verdicts:", "percentiles: absent",
 		"stages: absent",
@@ -89,7 +89,7 @@ func TestARunWithoutDataExplainsWhatIsMissing(t *testing.T) {
 
 func TestTheLineAboveTheTitleHasTheTargetDateAndDuration(t *testing.T) {
 	started := time.Date(2026, 3, 4, 7, 8, 0, 0, time.FixedZone("", 2*3600))
-	reporttest.Equal(t, "line", Document(summarized(result.Summary{Target: "3 nodes", Started: started, DurationSec: 0.5})).Meta,
+	reporttest.Equal(t, "line", Document(factsOfSummary(result.Summary{Target: "3 nodes", Started: started, DurationSec: 0.5})).Meta,
 		"3 nodes · 4 March 2026 05:08 UTC · 500 ms measured")
 }
 
@@ -100,7 +100,7 @@ func TestTheStampNamesTheGravestFinding(t *testing.T) {
 		for _, rule := range failed {
 			s.Verdicts = append(s.Verdicts, result.Verdict{Rule: result.Rule(rule), Level: result.Fail})
 		}
-		reporttest.Equal(t, "stamp", statusLabel(summarized(s)), want)
+		reporttest.Equal(t, "stamp", statusLabel(factsOfSummary(s)), want)
 	}
 	f("", result.Audit{Lost: 1, Corrupt: 1})
 	f("Target missed", result.Audit{Enabled: true}, "LIMITS")

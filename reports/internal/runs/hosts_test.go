@@ -30,7 +30,7 @@ func omits(t *testing.T, text string, unwanted ...string) {
 
 func TestHostsAreListedWithTheirUsageInTheMeasuredPhase(t *testing.T) {
 	withHosts := func(doc string) *stats.Facts {
-		return facts(t, nil, func(dir string) {
+		return sampleFacts(t, nil, func(dir string) {
 			samples := "t_s,role,cpu_pct,mem_used_bytes,net_received_bytes_per_s,net_sent_bytes_per_s,disk_read_bytes_per_s,disk_write_bytes_per_s\n" +
 				"-1,node1,99,9000,9000,9000,9000,9000\n1,node1,30,700,100,10,,1\n2,node1,50,500,300,30,,3\n"
 			for name, text := range map[string]string{"hosts.json": doc, "hosts.csv": samples} {
@@ -55,7 +55,7 @@ func TestHostsAreListedWithTheirUsageInTheMeasuredPhase(t *testing.T) {
 }
 
 func TestNodeChartsNameTheMeasuredResource(t *testing.T) {
-	f := facts(t, nil, nil)
+	f := sampleFacts(t, nil, nil)
 	samples := map[string][]stats.Sample{"node1": {{T: 1, Value: 3}, {T: 2, Value: 4}}}
 	f.Extras = []stats.Extra{{Column: "cpu_busy_pct", Nodes: samples}, {Column: "net_busy_pct", Nodes: samples}}
 	contains(t, html(t, f), "highest process CPU utilization", "highest network utilization")
@@ -66,7 +66,7 @@ func TestNodeChartsNameTheMeasuredResource(t *testing.T) {
 }
 
 func TestTitleNamesTheStoreOnHosts(t *testing.T) {
-	f := facts(t, nil, nil)
+	f := sampleFacts(t, nil, nil)
 	f.Run.Summary.Target, f.Run.Summary.Servers = "hosts:3", []result.Server{{Product: "redis"}, {Product: "redis"}, {Product: "redis"}}
 	contains(t, Title(f), "3 Redis nodes sustained")
 }

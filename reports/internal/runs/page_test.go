@@ -18,16 +18,16 @@ import (
 	"headroom/workloads/display"
 )
 
-// whole is the sample run, written once and copied by each test that needs it.
-var whole string
+// sampleRunDir is the sample run, written once and copied by each test that needs it.
+var sampleRunDir string
 
-func TestMain(m *testing.M) { os.Exit(sample.Main(&whole, m.Run)) }
+func TestMain(m *testing.M) { os.Exit(sample.Main(&sampleRunDir, m.Run)) }
 
-// facts copies the sample run with change, lets spoil damage it and derives it.
-func facts(t *testing.T, change func(*result.Summary), spoil func(dir string)) *stats.Facts {
+// sampleFacts copies the sample run with change, lets spoil damage it and derives it.
+func sampleFacts(t *testing.T, change func(*result.Summary), spoil func(dir string)) *stats.Facts {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "run")
-	if err := os.CopyFS(dir, os.DirFS(whole)); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(sampleRunDir)); err != nil {
 		t.Fatal(err)
 	}
 	if change != nil {
@@ -52,12 +52,12 @@ func html(t *testing.T, f *stats.Facts) string {
 	if err := page.HTML(&b, d); err != nil {
 		t.Fatal(err)
 	}
-	apart(t, d)
+	checkLabelsApart(t, d)
 	return b.String()
 }
 
-// apart fails where a text of a figure leaves it or touches another.
-func apart(t *testing.T, d *page.Document) {
+// checkLabelsApart fails where a text of a figure leaves it or touches another.
+func checkLabelsApart(t *testing.T, d *page.Document) {
 	t.Helper()
 	for _, f := range d.Figures() {
 		for _, x := range append(f.Wide.Flaws(), f.Narrow.Flaws()...) {
@@ -74,7 +74,7 @@ func apart(t *testing.T, d *page.Document) {
 func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
 	slo := []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 1000}},
 		{Limit: result.Limit{P: 0.999, LatencyUS: 1010}}} // labels that want one place
-	f := facts(t, func(s *result.Summary) { s.SLO = slo }, func(dir string) {
+	f := sampleFacts(t, func(s *result.Summary) { s.SLO = slo }, func(dir string) {
 		generator := "t_s,cpu_pct,gc_cpu_pct,gc_pause_max_us,sched_p99_us,host_cpu_pct,steal_pct,in_flight,heap_bytes,wall_step_ms\n"
 		for i := range 40 {
 			generator += fmt.Sprintf("%d,38,1,90,200,%d,0.4,%d,1000000,0\n", i, 60+i%7, i%50)
@@ -84,7 +84,7 @@ func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
 		}
 	})
 	d := Document(f)
-	apart(t, d)
+	checkLabelsApart(t, d)
 	names := map[string]bool{}
 	for _, f := range d.Figures() {
 		names[f.Name] = true
@@ -97,7 +97,7 @@ func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
 	}
 	long := strings.Repeat("very-long-", 6)
 	stress := func(n int, prefix string) {
-		f := facts(t, func(s *result.Summary) {
+		f := sampleFacts(t, func(s *result.Summary) {
 			for i := range 30 {
 				s.Faults = append(s.Faults, result.Fault{AtSec: float64(i), What: "kill", Node: prefix})
 			}
@@ -112,7 +112,7 @@ func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
 			f.NodeRows = append(f.NodeRows, row)
 			f.Run.Nodes[row.Node], f.Run.Devices[row.Node] = nodes, devices
 		}
-		apart(t, Document(f))
+		checkLabelsApart(t, Document(f))
 	}
 	stress(1, "")
 	stress(6, "")
@@ -121,7 +121,7 @@ func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
 }
 
 func TestTitleIsTrueOfTheRun(t *testing.T) {
-	f := facts(t, nil, nil)
+	f := sampleFacts(t, nil, nil)
 	base := f.Run.Summary
 	check := func(want string, change func(s *result.Summary)) {
 		t.Helper()
@@ -173,7 +173,7 @@ func TestTitleIsTrueOfTheRun(t *testing.T) {
 }
 
 func TestThroughputIsHeldAgainstWhatWasDue(t *testing.T) {
-	f := facts(t, nil, nil)
+	f := sampleFacts(t, nil, nil)
 	if got, want := throughputCaption(f), "In the worst second, at 10 s, 2,569 of 3,000 operations completed. 431 operations failed or are in doubt (seconds marked red)."; got != want {
 		t.Errorf("caption\n got %s\nwant %s", got, want)
 	}
@@ -195,7 +195,7 @@ func TestThroughputIsHeldAgainstWhatWasDue(t *testing.T) {
 }
 
 func TestLinesTellTheStory(t *testing.T) {
-	f := facts(t, nil, nil)
+	f := sampleFacts(t, nil, nil)
 	want := []string{
 		"Steady rate and p99       3.00k ops/s, p99 1.47 ms (median of 19 healthy seconds, 95% interval 3.00k; p99 4.71 ms over the whole 40.0 s, including faults)",
 		"Failover time             310 ms (time without service: after killing node3; worst of 2 faults)",
@@ -228,7 +228,7 @@ func TestPercentilesSayWhyTheyAreAbsent(t *testing.T) {
 }
 
 func TestPageIsSelfContained(t *testing.T) {
-	text := html(t, facts(t, nil, nil))
+	text := html(t, sampleFacts(t, nil, nil))
 	// The name of SVG's namespace is no address that anything is fetched from.
 	text = strings.ReplaceAll(text, `"http://www.w3.org/2000/svg"`, `""`)
 	outside := regexp.MustCompile(`(?i)(https?:)?//[a-z]+\.|<script [^>]*src|<link|<img|<iframe|@import|url\(|fetch\(|XMLHttpRequest|import\(`)
@@ -246,7 +246,7 @@ func TestPageIsSelfContained(t *testing.T) {
 }
 
 func TestHeadingsAreInOrder(t *testing.T) {
-	text := html(t, facts(t, nil, nil))
+	text := html(t, sampleFacts(t, nil, nil))
 	var got []string
 	level := 0
 	for _, m := range regexp.MustCompile(`<h([1-6])[^>]*>([^<]*)</h`).FindAllStringSubmatch(text, -1) {
@@ -266,7 +266,7 @@ func TestHeadingsAreInOrder(t *testing.T) {
 
 func TestNamesOfARunAreEscaped(t *testing.T) {
 	evil := `</style></title></text><script>alert("x")</script>'`
-	text := html(t, facts(t, func(s *result.Summary) {
+	text := html(t, sampleFacts(t, func(s *result.Summary) {
 		s.ID, s.Target, s.Workload.Name, s.Command = evil, address.Text(evil), evil, []string{evil}
 		s.Operations[evil] = result.Operation{Count: 1}
 		for i := range s.Faults {
@@ -334,7 +334,7 @@ func TestDamagedRunsSayWhatIsMissing(t *testing.T) {
 		{"empty run", bare, remove("*.hlog"), "The run has no operations"},
 		{"empty folder but run.json", bare, func(dir string) { remove("*.csv")(dir); remove("*.hlog")(dir); remove("nodes/*")(dir) }, "completed no operation"},
 	} {
-		f := facts(t, c.change, c.spoil)
+		f := sampleFacts(t, c.change, c.spoil)
 		text := html(t, f)
 		if !strings.Contains(text, c.want) {
 			t.Errorf("%s: the page does not say %q", c.name, c.want)
@@ -355,7 +355,7 @@ func TestDamagedRunsSayWhatIsMissing(t *testing.T) {
 }
 
 func TestLostWritesAreStamped(t *testing.T) {
-	f := facts(t, func(s *result.Summary) { s.Audit.Lost = 2 }, nil)
+	f := sampleFacts(t, func(s *result.Summary) { s.Audit.Lost = 2 }, nil)
 	text := html(t, f)
 	if !strings.Contains(text, `<p class="stamp">Acknowledged writes lost</p>`) {
 		t.Error("no stamp on a run that lost writes")
@@ -377,7 +377,7 @@ func TestCommandsCanBePasted(t *testing.T) {
 }
 
 func TestAMissedTargetIsInTheTitleAndTheStamp(t *testing.T) {
-	f := facts(t, func(s *result.Summary) {
+	f := sampleFacts(t, func(s *result.Summary) {
 		s.SLO = []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 500}, Samples: 100, Beyond: 50, Outcome: result.Fails},
 			{Limit: result.Limit{Op: "get", P: 0.5, LatencyUS: 9e5}, Samples: 100, Outcome: result.Holds}}
 		s.Verdicts = append(s.Verdicts, result.Verdict{Rule: "SLO", Level: result.Fail, Text: "missed"})

@@ -23,7 +23,7 @@ func charts(d *page.Document) map[string][]string {
 }
 
 func TestDeviceMeansAreWeightedByTimeAndByRequests(t *testing.T) {
-	f := summarized(result.Summary{DurationSec: 4})
+	f := factsOfSummary(result.Summary{DurationSec: 4})
 	f.Run.Devices = map[string][]result.DeviceSample{"a": {{TSec: -1, OverSec: 1, BusyPct: 99},
 		{TSec: 2, OverSec: 2, BusyPct: 10, Queue: 1, ReadsPerS: 300, WritesPerS: 60, SyncsPerS: 0, ReadUS: 100, WriteUS: 500,
 			SyncUS: nan, ReadBPerS: 200, WriteBPerS: 880},
@@ -48,7 +48,7 @@ func TestDeviceMeansAreWeightedByTimeAndByRequests(t *testing.T) {
 }
 
 func TestNodeChartsShowSamplesAndTheRatesOfCounters(t *testing.T) {
-	f := summarized(result.Summary{DurationSec: 9})
+	f := factsOfSummary(result.Summary{DurationSec: 9})
 	f.NodeRows = []stats.NodeRow{{Node: "a", Up: true, Masters: 10, Copies: 25}, {Node: "b", Up: true, Masters: 12, Copies: 23}}
 	f.Run.Nodes = map[string][]result.NodeSample{
 		"a": {{TSec: -1, Up: true, CPUPct: 99}, {TSec: 0, Up: true, CPUPct: 30, RSSBytes: 2048}, {TSec: 2}},
@@ -76,7 +76,7 @@ func TestNodeChartsShowSamplesAndTheRatesOfCounters(t *testing.T) {
 }
 
 func TestMoreThanSixNodesAreShownAsMedianAndRange(t *testing.T) {
-	f, curves := summarized(result.Summary{}), map[string][]chart.Point{}
+	f, curves := factsOfSummary(result.Summary{}), map[string][]chart.Point{}
 	for i := 1; i <= 7; i++ {
 		p := chart.Panel{}
 		curves[fmt.Sprint(i)] = []chart.Point{{X: 2, Y: float64(i * i)}, {X: 6, Y: nan}, {X: 8, Y: float64(10 * i)}}
@@ -101,7 +101,7 @@ func TestStagesOfAWaterfallAddUpToItsTotal(t *testing.T) {
 	reporttest.Contains(t, figure.Caption, "7 samples of get near p99 (980 µs to 1.02 ms) took 1.00 ms on average: 60% network",
 		"then 30% storage", "accounts for 98.5 µs")
 
-	f := summarized(result.Summary{Operations: map[string]result.Operation{"get": {Response: ascending(100)},
+	f := factsOfSummary(result.Summary{Operations: map[string]result.Operation{"get": {Response: ascending(100)},
 		"put": {Response: ascending(200)}}})
 	s := result.StageSummary{Every: 100, Asked: 90, Answered: 80, Samples: 70,
 		Rows:     []result.StageRow{{At: "p50", ResponseUS: 400, RestUS: -10, StagesUS: map[string]float64{"network": 410}}},
@@ -115,7 +115,7 @@ func TestStagesOfAWaterfallAddUpToItsTotal(t *testing.T) {
 }
 
 func TestAnOutageLeadsOnlyIfItIsLongerThanEveryFailover(t *testing.T) {
-	f := summarized(result.Summary{DurationSec: 60, Faults: []result.Fault{{AtSec: 5, What: "kill", Node: "a", GapMS: new(1500.0)}},
+	f := factsOfSummary(result.Summary{DurationSec: 60, Faults: []result.Fault{{AtSec: 5, What: "kill", Node: "a", GapMS: new(1500.0)}},
 		Outages: &result.Outages{List: []result.Outage{{StartSec: 40, DurationSec: 1.5, Failed: 11, InDoubt: 12, Stalled: 13,
 			LongestWaitMS: 140}}}})
 	table := reporttest.Table(outageTable(f))

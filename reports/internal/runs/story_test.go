@@ -9,7 +9,7 @@ import (
 )
 
 func TestKeyNumbersComeFromTheSteadyStateAndTheWorstFault(t *testing.T) {
-	f := summarized(result.Summary{DurationSec: 60, AchievedOpsPerSec: 1111, All: result.Operation{Response: ascending(700)},
+	f := factsOfSummary(result.Summary{DurationSec: 60, AchievedOpsPerSec: 1111, All: result.Operation{Response: ascending(700)},
 		Operations: map[string]result.Operation{"get": {OK: 400, NotFound: 100, Response: ascending(100)},
 			"put": {OK: 50, Response: ascending(200)}},
 		Audit: result.Audit{Enabled: true, AcknowledgedWrites: 50, KeysWritten: 40, ReadBack: 40},
@@ -43,7 +43,7 @@ func TestKeyNumbersComeFromTheSteadyStateAndTheWorstFault(t *testing.T) {
 func TestARateIsSustainedFrom99PercentOfTheOfferedLoad(t *testing.T) {
 	check := func(median, low float64, want string) {
 		t.Helper()
-		f := summarized(result.Summary{})
+		f := factsOfSummary(result.Summary{})
 		f.Total.Count = 1
 		f.Steady = stats.Steady{OK: true, Rate: stats.Interval{Value: median, Low: low, High: 995}, Offered: stats.Interval{Value: 1000}}
 		reporttest.Equal(t, "rate", rateClause(f), want)

@@ -24,12 +24,12 @@ func withP99Interval(p result.Percentiles, low, high float64) result.Percentiles
 	return p
 }
 
-func summarized(s result.Summary) *stats.Facts { return &stats.Facts{Run: &result.Run{Summary: s}} }
+func factsOfSummary(s result.Summary) *stats.Facts { return &stats.Facts{Run: &result.Run{Summary: s}} }
 
 func tableOf(b page.Block) []string { return reporttest.Table(b.(*page.Table)) }
 
 func TestReadsAndWritesKeepTheirOwnPercentiles(t *testing.T) {
-	f := summarized(result.Summary{Operations: map[string]result.Operation{
+	f := factsOfSummary(result.Summary{Operations: map[string]result.Operation{
 		"get": {Count: 9500, OK: 9487, Failed: 6, InDoubt: 7, NotFound: 8, Response: withP99Interval(ascending(100), 102, 104),
 			Service: ascending(300)},
 		"put": {Count: 500, OK: 500, Response: withP99Interval(ascending(200), 190, 210), Lateness: ascending(400)}}})
@@ -52,7 +52,7 @@ func TestReadsAndWritesKeepTheirOwnPercentiles(t *testing.T) {
 }
 
 func TestEachKindOfLatencyHasItsOwnRow(t *testing.T) {
-	f := summarized(result.Summary{DurationSec: 30})
+	f := factsOfSummary(result.Summary{DurationSec: 30})
 	f.Curves = []stats.Curve{{Kind: result.Response, Percentiles: ascending(300)},
 		{Kind: result.Service, Percentiles: ascending(200)}, {Kind: result.Lateness}}
 	reporttest.Lines(t, "table", reporttest.Table(latencyKindTable(f)),
@@ -64,7 +64,7 @@ func TestEachKindOfLatencyHasItsOwnRow(t *testing.T) {
 }
 
 func TestTargetsShowHowManyOperationsMayBeSlower(t *testing.T) {
-	f := summarized(result.Summary{SLO: []result.LimitTest{
+	f := factsOfSummary(result.Summary{SLO: []result.LimitTest{
 		{Limit: result.Limit{Op: "get", P: 0.99, LatencyUS: 2000}, Samples: 9590, Beyond: 12, Outcome: result.Holds},
 		{Limit: result.Limit{Op: "put", P: 0.9, LatencyUS: 5000}, Samples: 1000, Beyond: 170, Outcome: result.Fails},
 		{Limit: result.Limit{P: 0.9999, LatencyUS: 9000}, Samples: 20_000, Beyond: 1, Outcome: result.Undecided}}})
@@ -76,7 +76,7 @@ func TestTargetsShowHowManyOperationsMayBeSlower(t *testing.T) {
 }
 
 func TestFaultTableHasEachTimeInItsUnit(t *testing.T) {
-	f := summarized(result.Summary{Faults: []result.Fault{
+	f := factsOfSummary(result.Summary{Faults: []result.Fault{
 		{AtSec: 10.5, What: "kill", Node: "node3", GapMS: new(310.0), Failed: 1038, InDoubt: 12, OneViewMS: new(184.0),
 			RedundancyRestoredSec: new(4.25)},
 		{AtSec: 25, What: "start", Node: "node3"}}})
@@ -88,7 +88,7 @@ func TestFaultTableHasEachTimeInItsUnit(t *testing.T) {
 }
 
 func TestAuditTableHasEachCountInItsRow(t *testing.T) {
-	f := summarized(result.Summary{Conflicts: []result.Conflict{{Namespace: "a", Cause: "merge", Discarded: 20},
+	f := factsOfSummary(result.Summary{Conflicts: []result.Conflict{{Namespace: "a", Cause: "merge", Discarded: 20},
 		{Namespace: "b", Cause: "access", Discarded: 1}},
 		Audit: result.Audit{Enabled: true, AcknowledgedWrites: 900, Lost: 2, LostIncrements: 1, StaleReads: 3,
 			StaleAgeMaxMS: 170, Corrupt: 4, FalseNotFound: 5,
@@ -117,7 +117,7 @@ func TestAuditTableHasEachCountInItsRow(t *testing.T) {
 }
 
 func TestNodeAndHostTablesHaveEachValueInItsColumn(t *testing.T) {
-	f := summarized(result.Summary{})
+	f := factsOfSummary(result.Summary{})
 	f.NodeRows = []stats.NodeRow{{Node: "a", Up: true, Masters: 100, Copies: 250, MemoryEnd: 3 << 20, MemoryPeak: 4 << 30, CPUPct: 55},
 		{Node: "b", Copies: -1, MemoryEnd: -1, MemoryPeak: -1, CPUPct: -1}, {Node: "c", Up: true, Masters: 120}}
 	reporttest.Lines(t, "nodes", reporttest.Table(nodeTable(f))[:3],
@@ -136,7 +136,7 @@ func TestNodeAndHostTablesHaveEachValueInItsColumn(t *testing.T) {
 }
 
 func TestGeneratorTableHasEachSettingInItsUnit(t *testing.T) {
-	f := summarized(result.Summary{Loop: "open", OfferedOpsPerSec: 3000, AchievedOpsPerSec: 2900, GoodputOpsPerSec: 2800,
+	f := factsOfSummary(result.Summary{Loop: "open", OfferedOpsPerSec: 3000, AchievedOpsPerSec: 2900, GoodputOpsPerSec: 2800,
 		DurationSec: 40, Merged: make([]result.Shard, 2),
 		Generator: result.Generator{CouldOverOffered: new(4.5), WarmupSec: 3, LoadedRecs: 5000, LoadSec: 6, DeadlineMS: 700,
 			InFlightPeak: 80, InFlightMax: 900,
@@ -151,7 +151,7 @@ func TestGeneratorTableHasEachSettingInItsUnit(t *testing.T) {
 }
 
 func TestSiteTablesKeepDirectionsAndOperationsApart(t *testing.T) {
-	f := summarized(result.Summary{})
+	f := factsOfSummary(result.Summary{})
 	f.Run.Sites = &result.Sites{Sites: []result.SiteList{{Site: 1}, {Site: 2}},
 		Pairs: []result.SitePair{{A: 1, B: 1}, {A: 1, B: 2, LatencyMS: 5, AddedP50US: new(40.0), AddedP99US: new(90.0)}, {A: 2, B: 2}},
 		Latency: []result.SiteLatency{{Client: 1, Node: 2, Op: "get", Response: ascending(100)},
@@ -179,7 +179,7 @@ func TestSiteTablesKeepDirectionsAndOperationsApart(t *testing.T) {
 }
 
 func TestLinkTablesHaveEachValueInItsColumn(t *testing.T) {
-	f := summarized(result.Summary{})
+	f := factsOfSummary(result.Summary{})
 	f.Run.Links = &result.Links{Lag: []result.LinkLag{{Link: "1-2", P50MS: new(110.0), P99MS: new(120.0), MaxMS: new(130.0),
 		Markers: 14, Cut: 15, Missing: 16}},
 		Written:  result.LinkedRecords{Keys: 21, Differ: 22, Lost: 23, Resurrected: 24, Unread: 25},

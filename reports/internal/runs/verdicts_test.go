@@ -16,7 +16,7 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 	f := func(a result.Audit, wantStamp, sentence, value string) {
 		t.Helper()
 		a.Enabled, a.AcknowledgedWrites, a.KeysWritten = true, 9, 4
-		facts := summarized(result.Summary{Audit: a})
+		facts := factsOfSummary(result.Summary{Audit: a})
 		reporttest.Equal(t, "stamp", statusLabel(facts), wantStamp)
 		reporttest.Contains(t, auditSentence(facts), sentence)
 		reporttest.Contains(t, reporttest.Values(lostWritesValue(facts))[0]+".", value)
@@ -35,7 +35,7 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 	f(result.Audit{}, "", "not known: none of the 4 keys written could be read back.", "not known (of 9 acknowledged")
 	f(result.Audit{StaleReads: 1}, "", "The run saw 1 stale read. Whether a write was lost is not known", "not known")
 
-	off := summarized(result.Summary{Audit: result.Audit{Lost: 1, Corrupt: 1, Why: "off"}})
+	off := factsOfSummary(result.Summary{Audit: result.Audit{Lost: 1, Corrupt: 1, Why: "off"}})
 	reporttest.Lines(t, "without an audit", []string{statusLabel(off), auditSentence(off),
 		wrongReadsText(off.Run.Summary.Audit), lostWritesValue(off).Text},
 		"", "The run was not audited: off.", "", "not audited")
@@ -44,7 +44,7 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 }
 
 func TestVerdictsAreSortedBySeverityAndNotRepeated(t *testing.T) {
-	f := summarized(result.Summary{Loop: "closed", Interrupted: true, Generator: result.Generator{InFlightMax: 8},
+	f := factsOfSummary(result.Summary{Loop: "closed", Interrupted: true, Generator: result.Generator{InFlightMax: 8},
 		Verdicts: []result.Verdict{{Rule: "NEW", Level: "other"}, {Rule: "INTERRUPTED", Level: result.Warn},
 			{Rule: "LIMITS", Level: result.Fail}}})
 	f.Problems = []string{"a file is missing"}
@@ -65,7 +65,7 @@ func TestTitleNamesTheWorstFaultAndTheMissedTargets(t *testing.T) {
 	}
 	check := func(want string, faults ...result.Fault) {
 		t.Helper()
-		f := summarized(result.Summary{Faults: faults})
+		f := factsOfSummary(result.Summary{Faults: faults})
 		reporttest.Equal(t, "title", Title(f), "The target completed no operation; "+want+"lost writes were not audited")
 	}
 	check("", fault("start", "a", 900))
@@ -75,7 +75,7 @@ func TestTitleNamesTheWorstFaultAndTheMissedTargets(t *testing.T) {
 	check("pausing b and c, the worst of 2 faults, had a failover time of 400 ms; ", fault("kill", "a", 300), fault("stop", "b c", 400))
 	check("cutting off site2 had a failover time of 300 ms at the other sites; ", fault("cut", "site2", 300), fault("heal", "site2", 900))
 
-	f := summarized(result.Summary{Faults: []result.Fault{fault("kill", "a", 400), fault("kill", "b", 300)}})
+	f := factsOfSummary(result.Summary{Faults: []result.Fault{fault("kill", "a", 400), fault("kill", "b", 300)}})
 	f.Seconds = []stats.Second{{T: 2, Failed: 1}}
 	reporttest.Contains(t, Title(f), "killing b, the last of 2 faults, stopped all service")
 	reporttest.Contains(t, reporttest.Values(failoverValue(f))[0], "to the end", "after killing b) bad")
@@ -89,7 +89,7 @@ func TestHitRatioIsShownOnlyIfAReadMissed(t *testing.T) {
 	f := func(reads, missed int64, want ...string) {
 		t.Helper()
 		s := result.Summary{Operations: map[string]result.Operation{"get": {OK: reads, NotFound: missed}}}
-		reporttest.Lines(t, "hit ratio", reporttest.Values(headlineValues(summarized(s))[5:]...), want...)
+		reporttest.Lines(t, "hit ratio", reporttest.Values(headlineValues(factsOfSummary(s))[5:]...), want...)
 	}
 	f(0, 0)
 	f(50, 0)
@@ -100,7 +100,7 @@ func TestHitRatioIsShownOnlyIfAReadMissed(t *testing.T) {
 func TestSteadySecondsAreNamedByWhatTheyExclude(t *testing.T) {
 	check := func(faults, down, migrations int, healthy bool, want string) {
 		t.Helper()
-		f := summarized(result.Summary{Faults: make([]result.Fault, faults)})
+		f := factsOfSummary(result.Summary{Faults: make([]result.Fault, faults)})
 		f.Down, f.Migrations, f.Steady.Healthy = make([]stats.Span, down), make([]stats.Span, migrations), healthy
 		reporttest.Equal(t, "name", steadySecondNoun(f), want)
 	}
@@ -110,7 +110,7 @@ func TestSteadySecondsAreNamedByWhatTheyExclude(t *testing.T) {
 	check(1, 0, 0, true, "healthy second")
 	check(1, 0, 0, false, "fault-free second")
 
-	f := summarized(result.Summary{Steady: result.Steady{Rule: "a rule"}})
+	f := factsOfSummary(result.Summary{Steady: result.Steady{Rule: "a rule"}})
 	reporttest.Lines(t, "no steady state", reporttest.Values(steadyRate(f), steadyP99(f)),
 		"Steady throughput: no steady state", "Steady p99 latency: no steady state")
 	f.Steady = stats.Steady{OK: true}
@@ -136,7 +136,7 @@ func TestMissingPercentilesStateTheSamplesThatTheyNeed(t *testing.T) {
 }
 
 func TestRunsWithoutFaultsStateTheirOutagesAndRedundancy(t *testing.T) {
-	f := summarized(result.Summary{DurationSec: 60})
+	f := factsOfSummary(result.Summary{DurationSec: 60})
 	check := func(v page.Value, want ...string) {
 		t.Helper()
 		reporttest.Contains(t, reporttest.Values(v)[0]+".", want...)
@@ -168,7 +168,7 @@ func TestRunsWithoutFaultsStateTheirOutagesAndRedundancy(t *testing.T) {
 }
 
 func TestMetricsWithoutAChartAreListedAsZeroOrNotMeasured(t *testing.T) {
-	f := summarized(result.Summary{DurationSec: 4, Device: &result.Device{Profile: "hdd", Dilation: 1.5}})
+	f := factsOfSummary(result.Summary{DurationSec: 4, Device: &result.Device{Profile: "hdd", Dilation: 1.5}})
 	f.Run.Devices = map[string][]result.DeviceSample{"a": {{Device: "/y", ReadUS: nan, WriteUS: nan},
 		{Device: "/x", ReadUS: nan, WriteUS: nan}}}
 	f.Run.Nodes, f.NodeRows = map[string][]result.NodeSample{"a": {{Up: true, RSSBytes: -1}}}, []stats.NodeRow{{Node: "a"}}
@@ -190,7 +190,7 @@ func TestCaptionsHandleEvenAndExtremeRuns(t *testing.T) {
 	reporttest.Contains(t, balanceSentence([]stats.NodeRow{up(-1), up(-1)}), "2 nodes were up.")
 	reporttest.Contains(t, balanceSentence([]stats.NodeRow{up(0), up(-1), up(0)}), "3 nodes were up and each was master of 0 partitions")
 
-	f := summarized(result.Summary{DurationSec: 2})
+	f := factsOfSummary(result.Summary{DurationSec: 2})
 	reporttest.Equal(t, "no second", throughputCaption(f), "Less than one whole second was measured.")
 	f.Step, f.Seconds = 1, []stats.Second{{T: 0, Offered: 1, OK: 1, P99: nan}, {T: 1, P99: nan}}
 	reporttest.Equal(t, "kept up", throughputCaption(f), "Throughput kept up with the offered load in every second.")
@@ -219,7 +219,7 @@ func TestEnvironmentAndEventsAreListed(t *testing.T) {
 	reporttest.Equal(t, "no environment", Environment(result.Environment{}), nil)
 	reporttest.Equal(t, "checksum", shortHash(strings.Repeat("0123456789", 2)), "(sha256 012345678901)")
 
-	f := summarized(result.Summary{})
+	f := factsOfSummary(result.Summary{})
 	f.Run.Events = slices.Repeat([]result.Event{{TSec: 1.5, Kind: result.EventFault, Node: "a", What: "kill"}}, 203)
 	f.Run.Events[0].TSec = nan
 	got := reporttest.Table(eventTable(f))

@@ -10,7 +10,7 @@ import (
 )
 
 func TestThePageTellsWhereTheTimeGoes(t *testing.T) {
-	f := facts(t, nil, nil)
+	f := sampleFacts(t, nil, nil)
 	d := Document(f)
 	for _, name := range []string{"stages-get-p50", "stages-get-p99", "stages-put-p50"} {
 		if _, err := d.Figure(name); err != nil {
@@ -41,7 +41,7 @@ func TestAWaterfallThatCannotBeDrawnSaysWhy(t *testing.T) {
 	says := func(want string, change func(*result.Summary)) {
 		t.Helper()
 		var b bytes.Buffer
-		if err := page.Markdown(&b, Document(facts(t, change, nil))); err != nil {
+		if err := page.Markdown(&b, Document(sampleFacts(t, change, nil))); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(b.String(), want) {
@@ -61,7 +61,7 @@ func TestAWaterfallThatCannotBeDrawnSaysWhy(t *testing.T) {
 }
 
 func TestThePageTellsHowDevicesWereUsed(t *testing.T) {
-	f := facts(t, func(s *result.Summary) { s.Device = &result.Device{Profile: "nvme", Dilation: 20} }, nil)
+	f := sampleFacts(t, func(s *result.Summary) { s.Device = &result.Device{Profile: "nvme", Dilation: 20} }, nil)
 	var b bytes.Buffer
 	d := Document(f)
 	if err := page.Markdown(&b, d); err != nil {

@@ -36,7 +36,7 @@ func TestSteadyResultsComeFromTheSteadySecondsOnly(t *testing.T) {
 	got := load(t, dir).Steady
 	// Of 6,222 operations, 12 did not succeed and 120 more (1.9 %) took 1,500 µs.
 	same(t, "samples", got.Response.Samples, 6*1035+12)
-	same(t, "percentiles", listed(got.Response), []float64{400, 400, 1500, nan, nan})
+	same(t, "percentiles", percentileList(got.Response), []float64{400, 400, 1500, nan, nan})
 	got.Response = result.Percentiles{}
 	same(t, "steady state", got,
 		Steady{OK: true, Healthy: true, Seconds: 6, Rate: Interval{1035, 1010, 1060, 6}, Offered: Interval{1135, 1110, 1160, 6}})

@@ -11,8 +11,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// widen adds columns to a CSV file of the folder.
-func widen(t *testing.T, dir, node, header string, cell func(i int) string) {
+// addColumns adds columns to a CSV file of the folder.
+func addColumns(t *testing.T, dir, node, header string, cell func(i int) string) {
 	t.Helper()
 	path := filepath.Join(dir, "nodes", node+".csv")
 	b, err := os.ReadFile(path)
@@ -32,8 +32,8 @@ func widen(t *testing.T, dir, node, header string, cell func(i int) string) {
 	}
 }
 
-// refuse sets the column that says whether a node refuses writes.
-func refuse(t *testing.T, dir, node string, stopped func(line int) bool) {
+// setStopWrites sets the column that says whether a node refuses writes.
+func setStopWrites(t *testing.T, dir, node string, stopped func(line int) bool) {
 	t.Helper()
 	path := filepath.Join(dir, "nodes", node+".csv")
 	b, err := os.ReadFile(path)
@@ -56,7 +56,7 @@ func refuse(t *testing.T, dir, node string, stopped func(line int) bool) {
 
 func TestFurtherColumnsOfNodesAreShown(t *testing.T) {
 	f := derive(t, nil, func(dir string) {
-		widen(t, dir, "node2", "device_busy_pct", func(i int) string {
+		addColumns(t, dir, "node2", "device_busy_pct", func(i int) string {
 			switch {
 			case i == 7:
 				return ""
@@ -65,7 +65,7 @@ func TestFurtherColumnsOfNodesAreShown(t *testing.T) {
 			}
 			return "20"
 		})
-		refuse(t, dir, "node2", func(i int) bool { return i == 7 || i > 40 && i <= 60 })
+		setStopWrites(t, dir, "node2", func(i int) bool { return i == 7 || i > 40 && i <= 60 })
 	})
 	var busy []Sample
 	for _, e := range f.Extras {
@@ -104,7 +104,7 @@ func TestAClockThatStepsBackIsNamed(t *testing.T) {
 			for _, c := range from {
 				sec = sec*10 + int64(c-'0')
 			}
-			lines[i] = strings.Replace(lines[i], from+"."+rest, bare(sec-5)+"."+rest, 1)
+			lines[i] = strings.Replace(lines[i], from+"."+rest, formatWhole(sec-5)+"."+rest, 1)
 		}
 		if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o644); err != nil {
 			t.Fatal(err)
@@ -118,5 +118,5 @@ func TestAClockThatStepsBackIsNamed(t *testing.T) {
 	}
 }
 
-// bare prints a whole number.
-func bare(n int64) string { return strings.ReplaceAll(display.Count(n), ",", "") }
+// formatWhole prints a whole number.
+func formatWhole(n int64) string { return strings.ReplaceAll(display.Count(n), ",", "") }

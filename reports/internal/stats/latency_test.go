@@ -25,8 +25,8 @@ func same[T any](t *testing.T, name string, got, want T) {
 	reporttest.Equal(t, name, got, want)
 }
 
-// exact writes a run of the given duration and returns its folder.
-func exact(t *testing.T, durationSec float64, seconds ...sample.Second) string {
+// writeExactRun writes a run of the given duration and returns its folder.
+func writeExactRun(t *testing.T, durationSec float64, seconds ...sample.Second) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := sample.Exact(dir, result.Summary{DurationSec: durationSec}, seconds); err != nil {
@@ -44,8 +44,8 @@ func load(t *testing.T, dir string) *Facts {
 	return Derive(run, problems)
 }
 
-// listed returns p50, p90, p99, p99.9 and the maximum, with NaN for a missing one.
-func listed(p result.Percentiles) (out []float64) {
+// percentileList returns p50, p90, p99, p99.9 and the maximum, with NaN for a missing one.
+func percentileList(p result.Percentiles) (out []float64) {
 	for _, v := range []*float64{p.P50, p.P90, p.P99, p.P999, p.Max} {
 		if v == nil {
 			v = &nan
@@ -56,7 +56,7 @@ func listed(p result.Percentiles) (out []float64) {
 }
 
 func TestPercentilesOfASecondCoverAllOperations(t *testing.T) {
-	f := load(t, exact(t, 4,
+	f := load(t, writeExactRun(t, 4,
 		sample.Second{T: 0, Op: "get", OK: sample.Ladder(1), Backlog: 7},
 		// Of 200 operations, the 100th is a get and the 198th a put.
 		sample.Second{T: 1, Op: "get", OK: sample.Latencies{500: 100, 800: 50}},
@@ -84,7 +84,7 @@ func TestPercentilesOfASecondCoverAllOperations(t *testing.T) {
 
 // longRun has 401 seconds: bins of 2 s, heat map columns of 5 s, and windows of 2 s per operation.
 func longRun(t *testing.T) *Facts {
-	return load(t, exact(t, 401,
+	return load(t, writeExactRun(t, 401,
 		sample.Second{T: 2, Op: "get", OK: sample.Ladder(1), Backlog: 30},
 		sample.Second{T: 3, Op: "get", OK: sample.Latencies{300: 1497, 400: 3, 600: 1470, 1200: 3, 3000: 24, 6000: 3}, Backlog: 10},
 		sample.Second{T: 4, Op: "put", OK: sample.Latencies{500: 298}, Failed: 2},
@@ -105,7 +105,7 @@ func TestABinMergesTheHistogramsOfItsSeconds(t *testing.T) {
 }
 
 func TestHeatMapHasSixRowsPerDecade(t *testing.T) {
-	f := load(t, exact(t, 151,
+	f := load(t, writeExactRun(t, 151,
 		sample.Second{T: 2, Op: "get", OK: sample.Latencies{120: 5, 140: 6, 160: 7}, Failed: 2},
 		sample.Second{T: 3, Op: "get", OK: sample.Latencies{110: 8, 500: 3}, InDoubt: 1},
 		sample.Second{T: 5, Op: "get", OK: sample.Latencies{250: 1}}))
@@ -116,11 +116,11 @@ func TestHeatMapHasSixRowsPerDecade(t *testing.T) {
 	same(t, "edges", []float64{f.Heat.Low(0), f.Heat.Low(3), f.Heat.Low(6)}, []float64{100, 316.2, 1000})
 
 	// The shortest bucket ends at 127 ns, in the row from 0.1 µs. Ten minutes are 10^8.78 µs.
-	h := load(t, exact(t, 1, sample.Second{Op: "get", OK: sample.Latencies{0: 1, 599e6: 1}})).Heat
+	h := load(t, writeExactRun(t, 1, sample.Second{Op: "get", OK: sample.Latencies{0: 1, 599e6: 1}})).Heat
 	same(t, "extreme rows", []int{h.First, h.Rows}, []int{-6, 6 + 52 + 1})
-	h = load(t, exact(t, 1, sample.Second{Op: "get", OK: sample.Latencies{120: 1}})).Heat
+	h = load(t, writeExactRun(t, 1, sample.Second{Op: "get", OK: sample.Latencies{120: 1}})).Heat
 	same(t, "one row", []int{h.First, h.Rows}, []int{12, 1})
-	same(t, "no completed operation", load(t, exact(t, 1, sample.Second{Op: "get", Failed: 3})).Heat, nil)
+	same(t, "no completed operation", load(t, writeExactRun(t, 1, sample.Second{Op: "get", Failed: 3})).Heat, nil)
 }
 
 func TestStepIsTheSmallestRoundWidthThatFits(t *testing.T) {
@@ -175,7 +175,7 @@ func decode(t *testing.T, g WindowGroup) (out []window) {
 }
 
 func TestWindowsHoldTheHistogramsOfEachOperation(t *testing.T) {
-	f := load(t, exact(t, 361,
+	f := load(t, writeExactRun(t, 361,
 		sample.Second{T: 0, Op: "get", OK: sample.Latencies{300: 4, 900: 2}, Failed: 1},
 		sample.Second{T: 0, Op: "put", OK: sample.Latencies{900: 5}, Failed: 2},
 		sample.Second{T: 1, Op: "get", OK: sample.Latencies{300: 3}, InDoubt: 4},
@@ -191,7 +191,7 @@ func TestWindowsHoldTheHistogramsOfEachOperation(t *testing.T) {
 		"get":         {{0, 5, map[int]int{300: 7, 900: 2}}},
 		"put":         {{0, 2, map[int]int{900: 5}}, {6, 1, nil}}})
 
-	f = load(t, exact(t, 1801, sample.Second{Op: "get", OK: sample.Latencies{300: 1}}))
+	f = load(t, writeExactRun(t, 1801, sample.Second{Op: "get", OK: sample.Latencies{300: 1}}))
 	same(t, "groups and step of one operation", []int{len(f.Windows.Groups), f.Windows.Groups[0].Step}, []int{1, 2})
 }
 
@@ -217,13 +217,13 @@ func TestWindowsAreMergedUntilTheyFitTheirBudget(t *testing.T) {
 }
 
 func TestCurvesCountFailedOperationsExceptInTheSchedulingLag(t *testing.T) {
-	f := load(t, exact(t, 1,
+	f := load(t, writeExactRun(t, 1,
 		sample.Second{Op: "get", OK: sample.Latencies{4000: 5000, 8000: 4000}, Failed: 5},
 		sample.Second{Op: "put", OK: sample.Latencies{16000: 900, 40000: 80}, Failed: 6, InDoubt: 9}))
-	same(t, "response", listed(f.Curves[0].Percentiles), []float64{4000, 8000, 16000, nan, nan})
-	same(t, "service", listed(f.Curves[1].Percentiles), []float64{3000, 6000, 12000, nan, nan})
-	same(t, "scheduling lag", listed(f.Curves[2].Percentiles), []float64{1000, 2000, 4000, 10000, 10000})
-	same(t, "totals", listed(Totals(f.Run)), []float64{4000, 8000, 16000, nan, nan})
+	same(t, "response", percentileList(f.Curves[0].Percentiles), []float64{4000, 8000, 16000, nan, nan})
+	same(t, "service", percentileList(f.Curves[1].Percentiles), []float64{3000, 6000, 12000, nan, nan})
+	same(t, "scheduling lag", percentileList(f.Curves[2].Percentiles), []float64{1000, 2000, 4000, 10000, 10000})
+	same(t, "totals", percentileList(Totals(f.Run)), []float64{4000, 8000, 16000, nan, nan})
 	for i, samples := range []int64{10_000, 10_000, 9980} {
 		if c := f.Curves[i]; c.Kind != result.Kinds[i] || c.Percentiles.Samples != samples || c.FiniteTo != 9980/float64(samples) {
 			t.Errorf("%s curve has %d samples and is finite to %v, want 9,980 of %d", c.Kind, c.Percentiles.Samples, c.FiniteTo, samples)
@@ -268,7 +268,7 @@ func TestLatenciesEndBeforeTheFirstCorruptInterval(t *testing.T) {
 		seconds = append(seconds, sample.Second{T: s, Op: "get", OK: sample.Latencies{400: 100}, Failed: 2, InDoubt: 3},
 			sample.Second{T: s, Op: "put", OK: sample.Latencies{900: 10}})
 	}
-	dir := exact(t, 3, seconds...)
+	dir := writeExactRun(t, 3, seconds...)
 	edit(t, dir, "put-response.hlog", func(lines []string) []string { return append(lines[:len(lines)-1], "garbage") })
 	f := load(t, dir)
 	same(t, "samples", f.Curves[0].Percentiles.Samples, 2*(100+10+2+3))
@@ -283,7 +283,7 @@ func TestALogWithLessThan99PercentOfItsSamplesIsReported(t *testing.T) {
 		10: nil,
 		11: {"get-service.hlog holds 989 of 1,000 samples: the curves and per-second percentiles use only those."},
 	} {
-		dir := exact(t, 3, sample.Second{T: 0, Op: "get", OK: sample.Latencies{400: 600}},
+		dir := writeExactRun(t, 3, sample.Second{T: 0, Op: "get", OK: sample.Latencies{400: 600}},
 			sample.Second{T: 1, Op: "get", OK: sample.Latencies{400: 400 - lost}},
 			sample.Second{T: 2, Op: "get", OK: sample.Latencies{400: lost}})
 		edit(t, dir, "get-service.hlog", func(lines []string) []string { return lines[:len(lines)-1] })

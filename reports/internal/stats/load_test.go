@@ -28,7 +28,7 @@ var corruptFiles = map[string]string{
 }
 
 func TestACorruptFolderKeepsEachValueInItsField(t *testing.T) {
-	dir := exact(t, 1)
+	dir := writeExactRun(t, 1)
 	for name, text := range corruptFiles {
 		put(t, dir, name, text)
 	}
@@ -64,7 +64,7 @@ func TestACorruptFolderKeepsEachValueInItsField(t *testing.T) {
 }
 
 func TestMissingFilesAreListedUpToALimit(t *testing.T) {
-	dir := exact(t, 1, sample.Second{Op: "get", OK: sample.Latencies{400: 1}})
+	dir := writeExactRun(t, 1, sample.Second{Op: "get", OK: sample.Latencies{400: 1}})
 	if err := os.Remove(filepath.Join(dir, "get-service.hlog")); err != nil {
 		t.Fatal(err)
 	}

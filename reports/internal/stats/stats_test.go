@@ -12,16 +12,16 @@ import (
 	"headroom/reports/sample"
 )
 
-// whole is the sample run, written once and copied by each test that needs it.
-var whole string
+// sampleRunDir is the sample run, written once and copied by each test that needs it.
+var sampleRunDir string
 
-func TestMain(m *testing.M) { os.Exit(sample.Main(&whole, m.Run)) }
+func TestMain(m *testing.M) { os.Exit(sample.Main(&sampleRunDir, m.Run)) }
 
 // derive copies the sample run with change, lets spoil damage the folder and derives it.
 func derive(t *testing.T, change func(*result.Summary), spoil func(dir string)) *Facts {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "run")
-	if err := os.CopyFS(dir, os.DirFS(whole)); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(sampleRunDir)); err != nil {
 		t.Fatal(err)
 	}
 	if change != nil {

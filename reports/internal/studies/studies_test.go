@@ -23,8 +23,8 @@ func study() result.Study {
 		Target: "4 local nodes", Workload: result.Workload{Name: "ycsb-a"}, SpentSec: 300}
 }
 
-// drawn are the figures that the tests of this package have seen.
-var drawn = map[string]bool{}
+// seenFigures are the figures that the tests of this package have seen.
+var seenFigures = map[string]bool{}
 
 // document writes v as a study and returns its report as Markdown.
 func document(t *testing.T, dir, name string, v any) string {
@@ -37,7 +37,7 @@ func document(t *testing.T, dir, name string, v any) string {
 		t.Fatal(err)
 	}
 	for _, f := range d.Figures() {
-		drawn[f.Name] = true
+		seenFigures[f.Name] = true
 		for _, x := range append(f.Wide.Flaws(), f.Narrow.Flaws()...) {
 			t.Errorf("figure %s: %s", f.Name, x)
 		}
@@ -57,7 +57,7 @@ func document(t *testing.T, dir, name string, v any) string {
 // TestEveryFigureOfAStudyHasLabelsApart draws each kind once more; document
 // looks at the labels.
 func TestEveryFigureOfAStudyHasLabelsApart(t *testing.T) {
-	clear(drawn)
+	clear(seenFigures)
 	long := strings.Repeat("very-long-", 6)
 	k := knee()
 	for i := range 30 {
@@ -111,13 +111,13 @@ func TestEveryFigureOfAStudyHasLabelsApart(t *testing.T) {
 	}
 	document(t, t.TempDir(), result.CalibrateFile, c)
 	for _, want := range []string{"knee", "resources", "hysteresis", "throughput", "latency", "heat", "rates", "lateness"} {
-		if !drawn[want] {
+		if !seenFigures[want] {
 			t.Errorf("no figure %s: nothing is tested of it", want)
 		}
 	}
 }
 
-func says(t *testing.T, text string, list ...string) {
+func wantText(t *testing.T, text string, list ...string) {
 	t.Helper()
 	for _, want := range list {
 		if !strings.Contains(text, want) {
@@ -163,26 +163,26 @@ func knee() *result.Knee {
 }
 
 func TestAKneeIsSaidWithItsIntervalAndItsLimit(t *testing.T) {
-	says(t, document(t, t.TempDir(), result.KneeFile, knee()),
+	wantText(t, document(t, t.TempDir(), result.KneeFile, knee()),
 		"20.0k ops/s meets the SLO of p99 of all operations within 2.00 ms", "20.0k and 22.0k ops/s", "confirmed by a run of 60.0 s", "The CPU of node2 is at 96%.",
 		"the cluster recovers by itself", "generator-limited", "| 3 | bisect | 22.0k ops/s")
 	k := knee()
 	k.AnswerOpsPerSec, k.LowOpsPerSec, k.Probes, k.Hysteresis, k.During = nil, nil, nil, nil, "kill"
-	says(t, document(t, t.TempDir(), result.KneeFile, k), "No rate met the SLO of p99 of all operations within 2.00 ms while a node is killed and restarted", "Nothing to draw: no probe measured a latency", "below 22.0k ops/s")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "No rate met the SLO of p99 of all operations within 2.00 ms while a node is killed and restarted", "Nothing to draw: no probe measured a latency", "below 22.0k ops/s")
 	k = knee()
 	k.Confirmed, k.Probes[1].Outcome, k.Probes[3].Outcome = false, result.Undecided, result.Holds
-	says(t, document(t, t.TempDir(), result.KneeFile, k), "within 2.00 ms, not confirmed by a longer run.", "its probe was inconclusive", "a probe at 60.0k ops/s also passed", "with the 95% interval of its p99")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "within 2.00 ms, not confirmed by a longer run.", "its probe was inconclusive", "a probe at 60.0k ops/s also passed", "with the 95% interval of its p99")
 	k = knee() // a probe held, and not when its rate was confirmed
 	k.AnswerOpsPerSec, k.LowOpsPerSec, k.Confirmed = nil, nil, false
 	text := document(t, t.TempDir(), result.KneeFile, k)
-	says(t, text, "No rate was confirmed to meet the SLO of p99 of all operations within 2.00 ms", "20.0k ops/s passed one probe but failed the confirmation", "no rate passed twice")
+	wantText(t, text, "No rate was confirmed to meet the SLO of p99 of all operations within 2.00 ms", "20.0k ops/s passed one probe but failed the confirmation", "no rate passed twice")
 	if strings.Contains(text, "at the answer") || strings.Contains(text, "every rate tried failed") {
 		t.Errorf("a search without an answer speaks of one:\n%.1500s", text)
 	}
 	k = knee()
 	k.HighOpsPerSec = nil
-	says(t, document(t, t.TempDir(), result.KneeFile, k), "At least 20.0k ops/s meets")
-	says(t, document(t, t.TempDir(), result.KneeFile, &result.Knee{Study: result.Study{Format: result.KneeFormat}}), "No rate met")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "At least 20.0k ops/s meets")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, &result.Knee{Study: result.Study{Format: result.KneeFormat}}), "No rate met")
 }
 
 func TestAnOverloadSaysWhetherTheTargetRecovers(t *testing.T) {
@@ -205,15 +205,15 @@ func TestAnOverloadSaysWhetherTheTargetRecovers(t *testing.T) {
 		Dir:             "run",
 	}
 	o.Format = result.OverloadFormat
-	says(t, document(t, dir, result.OverloadFile, o), "After 10.0 s at 120% of 900 ops/s the latency recovered within 4.00 s", "If the loop does not close", "Throughput")
+	wantText(t, document(t, dir, result.OverloadFile, o), "After 10.0 s at 120% of 900 ops/s the latency recovered within 4.00 s", "If the loop does not close", "Throughput")
 	o.RecoverSec, o.OverP99US = ptr(0), ptr(2900)
-	says(t, document(t, dir, result.OverloadFile, o), "the latency recovered in the first second.", "at once", "mostly below the threshold of 3.00 ms: a mild overload")
+	wantText(t, document(t, dir, result.OverloadFile, o), "the latency recovered in the first second.", "at once", "mostly below the threshold of 3.00 ms: a mild overload")
 	o.RecoverSec = nil
-	says(t, document(t, dir, result.OverloadFile, o), "did not recover within 10.0 s at 80%", "**never**")
+	wantText(t, document(t, dir, result.OverloadFile, o), "did not recover within 10.0 s at 80%", "**never**")
 	o.OverloadReached = false
-	says(t, document(t, dir, result.OverloadFile, o), "did not overload the target")
+	wantText(t, document(t, dir, result.OverloadFile, o), "did not overload the target")
 	o.Dir = "../../etc"
-	says(t, document(t, dir, result.OverloadFile, o), "the run cannot be read")
+	wantText(t, document(t, dir, result.OverloadFile, o), "the run cannot be read")
 }
 
 func TestAMatrixComparesDeviceTypes(t *testing.T) {
@@ -245,8 +245,8 @@ func TestAMatrixComparesDeviceTypes(t *testing.T) {
 			m.Cells = append(m.Cells, c)
 		}
 	}
-	says(t, document(t, t.TempDir(), result.MatrixFile, m), "4 of 6 combinations completed; the highest throughput is 20.0k ops/s, reached by 2 combinations", "| device | 2 nodes | 3 nodes |", "| file | 20.0k ops/s (p99 800 µs)", "**failed** (no such device)")
-	says(t, document(t, t.TempDir(), result.MatrixFile, &result.Matrix{Study: result.Study{Format: result.MatrixFormat}}), "None of 0 combinations completed", "The matrix has no combinations")
+	wantText(t, document(t, t.TempDir(), result.MatrixFile, m), "4 of 6 combinations completed; the highest throughput is 20.0k ops/s, reached by 2 combinations", "| device | 2 nodes | 3 nodes |", "| file | 20.0k ops/s (p99 800 µs)", "**failed** (no such device)")
+	wantText(t, document(t, t.TempDir(), result.MatrixFile, &result.Matrix{Study: result.Study{Format: result.MatrixFormat}}), "None of 0 combinations completed", "The matrix has no combinations")
 }
 
 func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
@@ -257,20 +257,20 @@ func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
 			AchievedOpsPerSec: 500 * float64(i+1), P99US: ptr(4000), Device: &d, Limiting: "device", LimitingText: "node1's busiest device was used to 97%"})
 	}
 	text := document(t, t.TempDir(), result.MatrixFile, m)
-	says(t, text, "the highest throughput is 10.0k ops/s, with emulated:nvme", "10.0k ops/s (p99 200 µs; limited by device; converted to real time from an emulation 20 times slower)", "hdd")
+	wantText(t, text, "the highest throughput is 10.0k ops/s, with emulated:nvme", "10.0k ops/s (p99 200 µs; limited by device; converted to real time from an emulation 20 times slower)", "hdd")
 	m.Cells[0].Device.Dilation = 1
 	for i := range m.Cells[1:] { // each took what was offered: nothing to rank
 		m.Cells[i].AchievedOpsPerSec, m.Cells[i].OfferedOpsPerSec, m.Cells[i].P50US = 1500, 1500, ptr(900)
 	}
 	m.Cells[2].OfferedOpsPerSec, m.Cells[2].P50US = 1500, ptr(900)
-	clear(drawn)
+	clear(seenFigures)
 	same := document(t, t.TempDir(), result.MatrixFile, m)
-	says(t, same, "3 of 3 combinations completed; all reached 1.50k ops/s, so only their latencies differ", "busiest: device")
-	if strings.Contains(same, "limited by") || !drawn["latencies"] || drawn["rates"] {
-		t.Errorf("cells at the rate that was offered: figures %v\n%s", drawn, same)
+	wantText(t, same, "3 of 3 combinations completed; all reached 1.50k ops/s, so only their latencies differ", "busiest: device")
+	if strings.Contains(same, "limited by") || !seenFigures["latencies"] || seenFigures["rates"] {
+		t.Errorf("cells at the rate that was offered: figures %v\n%s", seenFigures, same)
 	}
 	m.Cells[0].AchievedOpsPerSec, m.Cells[1].AchievedOpsPerSec = 500, 1000
-	says(t, document(t, t.TempDir(), result.MatrixFile, m), "the highest throughput is 1.50k ops/s, with dram")
+	wantText(t, document(t, t.TempDir(), result.MatrixFile, m), "the highest throughput is 1.50k ops/s, with dram")
 }
 
 func TestACalibrationSaysWhatTheGeneratorCanDo(t *testing.T) {
@@ -287,7 +287,7 @@ func TestACalibrationSaysWhatTheGeneratorCanDo(t *testing.T) {
 		}},
 	}
 	c.Format = result.CalibrateFormat
-	says(t, document(t, t.TempDir(), result.CalibrateFile, c), "This generator offers up to 1.20M ops/s at 410 ns per operation", "| timer | 100k ops/s")
+	wantText(t, document(t, t.TempDir(), result.CalibrateFile, c), "This generator offers up to 1.20M ops/s at 410 ns per operation", "| timer | 100k ops/s")
 }
 
 func TestFoldersWithoutAStudyAreToldApart(t *testing.T) {
@@ -318,7 +318,7 @@ func TestADeviceIsQualifiedWithItsDilation(t *testing.T) {
 		},
 		{"kind": "block-write", "response_us": result.Percentiles{Infinite: []string{"p99"}}},
 	}
-	says(t, document(t, dir, deviceFile, map[string]any{"format": deviceFormat, "path": "/dev/x", "class": "nvme", "class_why": "its name", "size_bytes": 1 << 30, "rate_ops_per_s": 3000, "act_x": 1.0,
+	wantText(t, document(t, dir, deviceFile, map[string]any{"format": deviceFormat, "path": "/dev/x", "class": "nvme", "class_why": "its name", "size_bytes": 1 << 30, "rate_ops_per_s": 3000, "act_x": 1.0,
 		"limits": []string{"5% over 1 ms"}, "passed": true, "slices": []map[string]any{{"t_s": 0, "seconds": 5, "kinds": kinds, "over": []float64{0.013}, "passed": true}},
 		"searched": []map[string]any{{"rate_ops_per_s": 6000, "passed": false, "why": "too slow"}}, "emulation": map[string]any{"profile": "nvme-x", "dilation": 20}}),
 		"The emulated device nvme-x passes at 3.00k ops/s (1x of ACT), time-dilated 20 times", "driven at 150 ops/s: latencies and limits here are 20 times", "| 0 to 5 s (the worst) | passed | 1.3% | 700 µs |", "Limits: 5% over 1 ms.",
@@ -328,9 +328,9 @@ func TestADeviceIsQualifiedWithItsDilation(t *testing.T) {
 func TestAKneeReportsTheConfirmedRateAndContradictions(t *testing.T) {
 	k := knee() // its answer of 20,000 passed only a short probe
 	k.Probes[0].Phase, k.Probes[2].Phase, k.Probes[2].RateOpsPerSec = result.PhaseConfirm, result.PhaseConfirm, 15_000
-	says(t, document(t, t.TempDir(), result.KneeFile, k), "10.0k ops/s meets the SLO", "a probe at 20.0k ops/s also passed", "the probes contradict each other")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "10.0k ops/s meets the SLO", "a probe at 20.0k ops/s also passed", "the probes contradict each other")
 	k = knee()
 	k.AnswerOpsPerSec, k.LowOpsPerSec, k.HighOpsPerSec, k.Confirmed, k.Probes = nil, nil, nil, false, k.Probes[:1]
 	k.Probes[0].Outcome = result.Undecided
-	says(t, document(t, t.TempDir(), result.KneeFile, k), "No rate was shown to meet", "the probe at 10.0k ops/s was undecided")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "No rate was shown to meet", "the probe at 10.0k ops/s was undecided")
 }
