@@ -66,13 +66,6 @@ func TestEncodedSizeAtItsLimits(t *testing.T) {
 	f(Record{Value: 9, Tomb: true}, 0, nil)
 }
 
-func TestFullestNodeByBlomsQuantile(t *testing.T) {
-	// The quantile 3.625/4.25 of the normal distribution is 1.04913, and 1.625/2.25 is 0.58946.
-	near(t, "four nodes", Fullest(400, 0.25, 4), 100+10*1.04913, 1e-5)
-	near(t, "two nodes", Fullest(200, 0.5, 2), 100+10*0.58946, 1e-5)
-	expect.Digits(t, "no spread", []float64{Fullest(400, 0.25, 1), Fullest(400, 1.5, 3), Fullest(0, 0.5, 3)}, []float64{100, 600, 0})
-}
-
 func TestLowWaterMarkAtItsEnds(t *testing.T) {
 	least, most := 0.9*0.8/math.Log(5), 0.9*0.3/math.Log(1/0.7)
 	near(t, "highest fill", MaxPlannedFill(), most, 1e-12)

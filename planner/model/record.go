@@ -2,7 +2,6 @@ package model
 
 import (
 	"errors"
-	"math"
 	"math/bits"
 
 	"headroom/node/record"
@@ -53,17 +52,3 @@ func (r Record) BodyBytes() (int, error) {
 
 // uvarintLen returns the length of n as a base-128 varint.
 func uvarintLen(n int) int { return max((bits.Len(uint(n))+6)/7, 1) }
-
-// Fullest returns the expected number of records on the fullest node, if keys are placed at random and
-// each node is meant to hold the given share. The maximum of n independent normal deviates is near the
-// quantile (n - 0.375)/(n + 0.25) (Blom 1958). The counts have a fixed sum, which multiplies their
-// variance by n/(n - 1).
-func Fullest(records, share float64, nodes int) float64 {
-	mean := records * share
-	if nodes < 2 || share >= 1 || mean <= 0 {
-		return mean
-	}
-	p := (float64(nodes) - 0.375) / (float64(nodes) + 0.25)
-	variance := mean * (1 - share) * float64(nodes) / float64(nodes-1)
-	return mean + math.Sqrt(variance)*math.Sqrt2*math.Erfinv(2*p-1)
-}

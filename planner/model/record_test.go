@@ -2,8 +2,6 @@ package model
 
 import (
 	"errors"
-	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 
@@ -67,21 +65,4 @@ func TestLimitsAreThoseOfTheRecord(t *testing.T) {
 			t.Errorf("%+v: %v, want %v", c.r, err, c.want)
 		}
 	}
-}
-
-func TestFullestIsWhatRandomKeysGive(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 1))
-	for _, nodes := range []int{3, 5, 8} {
-		const records, rounds = 10_000, 300
-		sum := 0.0
-		for range rounds {
-			count := make([]float64, nodes)
-			for range records {
-				count[rng.IntN(nodes)]++
-			}
-			sum += slices.Max(count)
-		}
-		near(t, "records of the fullest node", Fullest(records, 1/float64(nodes), nodes), sum/rounds, 0.004)
-	}
-	near(t, "one node", Fullest(1000, 1, 1), 1000, 1e-9)
 }

@@ -118,14 +118,6 @@ func readPages(n int) float64 {
 	return float64(flashBytes(n)+model.PageBytes-flashAlignment) / model.PageBytes
 }
 
-// cachedBytes returns the bytes of records that the engine keeps in memory for a device: the most
-// recently flushed blocks, and the current block, which is half full on average. See volume.go in
-// node/storage.
-func cachedBytes(device, block int64) float64 {
-	const maxCache, deviceBytesPerCachedByte = 32 << 20, 128
-	return float64(max(min(maxCache, device/deviceBytesPerCachedByte)/block*block, block)) + float64(block)/2
-}
-
 // blockOverheadFactor returns the device bytes for each byte of flashBytes(n). No record spans two write blocks,
 // so large records leave part of each block empty.
 func blockOverheadFactor(n int) float64 {

@@ -127,11 +127,6 @@ func TestReadsTouchThePagesOfTheirRecord(t *testing.T) {
 	}
 }
 
-func TestADeviceLeavesItsLastBlocksInMemory(t *testing.T) {
-	near(t, "a small device", cachedBytes(34<<20, 128<<10), 2.5*(128<<10), 1e-9)
-	near(t, "a large one", cachedBytes(1<<40, 1<<20), 32.5*(1<<20), 1e-9)
-}
-
 func TestSizesInMemory(t *testing.T) {
 	for body, want := range map[int]int{1: 4, 125: 128, 128: 128, 129: 144, 1008: 1008, 1009: 1024, 1025: 1152, 2048: 2048,
 		2049: 2304} {
@@ -161,7 +156,4 @@ func TestSizesOnADevice(t *testing.T) {
 	expect.Digits(t, "block share", []float64{blockOverheadFactor(400e3 - 64), blockOverheadFactor(1<<19 - 64), blockOverheadFactor(1<<20 - 64)},
 		[]float64{1048576 / 800e3, 2, 8.0 / 7})
 	expect.Digits(t, "pages", readPages(1040), 1+1088.0/4096)
-	const mib = 1 << 20
-	expect.Digits(t, "cache", []float64{cachedBytes(64*mib, mib), cachedBytes(1400*mib, 2*mib), cachedBytes(1<<40, mib)},
-		[]float64{1.5 * mib, 11 * mib, 32.5 * mib})
 }
