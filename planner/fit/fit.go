@@ -4,7 +4,7 @@
 //
 // A parameter that the runs do not identify keeps its default and is listed as unmeasured.
 //
-// Start reading at Make, then observe.go (the measurements of a run), cpu.go (the regression) and
+// Start reading at Make, then observation.go (the measurements of a run), cpu.go (the regression) and
 // compare.go (the errors).
 package fit
 

@@ -3,7 +3,7 @@
 //
 // It parses flags and prints results. Packages plan, fit, observe, verify and size do the work, and
 // package reports/capacity builds the documents that describe a plan.
-// Start reading at program in verbs.go.
+// Start reading at program in commands.go.
 package program
 
 import (
