@@ -111,6 +111,11 @@ var layers = map[string][]string{
 	},
 	// parts of node/internal/member
 	"node/internal/member/framing": {"node/cluster", "node/wire"},
+	"node/internal/member/identity": {
+		"node/cluster", "node/disk", "node/internal/member/statefile", "node/internal/protocol/heartbeat",
+		"node/internal/protocol/origin", "node/internal/protocol/txn", "node/internal/protocol/viewplan",
+		"node/partition", "node/record", "node/storage", "node/wire",
+	},
 	"node/internal/member/peers": {
 		"node/cluster", "node/internal/planted", "node/internal/protocol/heartbeat",
 	},

@@ -121,7 +121,7 @@ func (n *Node) receiveHeartbeat(payload []byte, from net.Addr) {
 		n.badPulses.Add(1)
 		return
 	}
-	if !n.core.IsForeign(p) {
+	if !n.core.Identity.IsForeign(p) {
 		n.heartbeats.note(p)
 	}
 	deliver := func(now cluster.Instant) cluster.Instant {

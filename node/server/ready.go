@@ -91,7 +91,7 @@ func (n *Node) whyNotReady(check string) string {
 	switch {
 	case check == checkRejoined && n.core.JoinedRunningNodes() && !n.ready.rejoined.Load():
 		return n.core.WhyMigrating()
-	case check != checkServing && n.core.AwaitsSeeds():
+	case check != checkServing && n.core.Identity.AwaitsSeeds():
 		return n.seedsProblem()
 	case separated && (check == checkRedundant || check == checkRejoined && n.core.IsEmpty()):
 		return "this node has restarted and has not found its cluster; if it is meant to be the only node, restart it once more"
@@ -104,7 +104,7 @@ func (n *Node) whyNotReady(check string) string {
 // seedsProblem explains that the node has not found the cluster that it was started to join, or
 // returns "".
 func (n *Node) seedsProblem() string {
-	if !n.core.AwaitsSeeds() {
+	if !n.core.Identity.AwaitsSeeds() {
 		return ""
 	}
 	return "this node is new and has not found its cluster through the seeds " + strings.Join(n.cfg.Seeds, ", ") +

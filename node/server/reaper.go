@@ -57,7 +57,7 @@ const aloneAfter = 5 * time.Second
 // warnAlone warns once that no seed answers, and names possible reasons.
 func (n *Node) warnAlone() {
 	h := n.core.Heard()
-	alone := len(n.cfg.Seeds) > 0 && (h == nil || len(h.Peers) == 0) && len(n.core.ForeignNodes()) == 0
+	alone := len(n.cfg.Seeds) > 0 && (h == nil || len(h.Peers) == 0) && len(n.core.Identity.ForeignNodes()) == 0
 	if !alone || n.warnedAlone || time.Since(n.start) < aloneAfter {
 		n.warnedAlone = n.warnedAlone && alone
 		return

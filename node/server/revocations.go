@@ -314,7 +314,7 @@ func (n *Node) mergeRevocations(from cluster.NodeID, list string) mergedRevocati
 // pass revocations from one to the other. So it takes only the list of its own cluster, or a list
 // that concerns its own certificate, with which it cannot join.
 func (n *Node) mergeList(from cluster.NodeID, list string) error {
-	if !n.core.InSameCluster(from) && !n.core.IsWithdrawn() && !n.creds.RevokedBy(list) {
+	if !n.core.Identity.InSameCluster(from) && !n.core.IsWithdrawn() && !n.creds.RevokedBy(list) {
 		return nil // the lists still differ, so the exchange is repeated
 	}
 	return n.creds.MergeRevocations(list)

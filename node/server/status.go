@@ -383,7 +383,7 @@ func (n *Node) Status() *Status {
 	s.DataDirError = n.dir.problem()
 	s.Problem = cmp.Or(n.core.Problem(), n.core.Rejection(), n.revokedProblem(), n.clockProblem(), s.DataDirError, s.Problem,
 		n.expiryProblem(time.Now()), n.seedsProblem())
-	s.AwaitsSeeds = n.core.AwaitsSeeds()
+	s.AwaitsSeeds = n.core.Identity.AwaitsSeeds()
 	if p := n.revocations.failure.Load(); p != nil {
 		s.RevocationError = *p
 	}

@@ -11,7 +11,7 @@ type StatusForeign struct {
 }
 
 func (n *Node) statusForeign() (list []StatusForeign) {
-	for _, f := range n.core.ForeignNodes() {
+	for _, f := range n.core.Identity.ForeignNodes() {
 		list = append(list, StatusForeign{Node: f.Node.String(), Addr: f.Addr, Why: f.Why, Remedy: origin.Remedy})
 	}
 	return list

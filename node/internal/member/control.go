@@ -77,7 +77,7 @@ func (n *Node) Join(j Joining) {
 	for _, s := range n.spaces {
 		s.awaitComparison(&j.State.View)
 	}
-	n.startOrigin(!j.State.View.Key.IsZero())
+	n.Identity.Start(n.ctl.hb, j.Addr, !j.State.View.Key.IsZero())
 	n.loadTimes(&j.State)
 	n.checkClock(now)
 }
@@ -110,7 +110,11 @@ func (n *Node) Heard() *Heard { return n.heard.Load() }
 // now if the heartbeat changed anything. Most heartbeats only show that their sender is alive,
 // which renews the lease.
 func (n *Node) Pulse(now cluster.Instant, p *wire.Pulse, from string) (next cluster.Instant) {
-	if !n.rejectsForeign(now, p) {
+	foreign, changed := n.Identity.Receive(now, p)
+	if changed {
+		n.checkClock(now) // withdraws a node that is rejected
+	}
+	if !foreign {
 		n.ctl.hb.Receive(now, p, from)
 	}
 	if n.ctl.hb.HasEffects() {
@@ -158,7 +162,7 @@ func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
 	}
 	if now >= n.clock.checkAt || n.clock.withdrawn != n.withdrawn.Load() {
 		n.clock.checkAt = now.Add(wallclock.CheckEvery)
-		n.checkOrigin(now)
+		n.Identity.Check(now)
 		n.checkClock(now)
 		n.noteMerged()
 		n.storeTimes(now)

@@ -32,6 +32,7 @@ import (
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/identity"
 	"headroom/node/internal/member/peers"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
@@ -145,6 +146,7 @@ type Node struct {
 	spaces []*Space
 
 	// The Host may call those methods of these parts that are safe for concurrent use.
+	Identity   *identity.Tracker
 	Peers      *peers.Filter
 	Rejections peers.Rejections
 
@@ -154,7 +156,6 @@ type Node struct {
 	clients  clients
 	absent   absentees
 	arrival  arrival
-	origin   nodeOrigin
 
 	view          atomic.Pointer[cluster.View]
 	numbering     atomic.Pointer[numbering] // nil before the first View
@@ -180,6 +181,7 @@ func New(cfg Config) *Node {
 		cfg.Table = partition.NewTable
 	}
 	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
+	n.Identity = identity.New(identity.Config{Node: n, ClusterKey: clusterKey(cfg.Cluster), Dir: cfg.Dir, Log: cfg.Log})
 	n.Peers = peers.NewFilter(n.host, n.log)
 	now, wall := n.host.Clocks()
 	n.clock.core = wallclock.New(now, wall/1e6)

@@ -10,6 +10,7 @@ import (
 	"headroom/node/contention"
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/member/identity"
 	"headroom/node/internal/member/routing"
 	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/member/stats"
@@ -123,7 +124,7 @@ type Space struct {
 	provenance statefile.Provenance
 	aside      setAside
 	uptimeAtMS int64 // the node time of the last update by StoreUptime
-	origin     spaceOrigin
+	origin     *identity.Namespace
 
 	// Guarded by mig.mu; see successors.go.
 	successors map[int]absence.Successors // by partition, from an earlier process, until the partition is served
@@ -153,6 +154,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	s.Eviction = &Eviction{s: s}
 	s.Eviction.SetThreshold(c.EvictUsed)
 	s.truncation.sweep = truncate.NewSweep(&sweptSpace{Space: s}, s.store, &s.truncation.schedule)
+	s.origin = identity.NewNamespace(c.Name, c.Votes != nil, originSource{s})
 	s.newCores()
 	s.Routes.Init()
 	if c.Votes != nil {
@@ -168,7 +170,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	if err := s.loadVotes(); err != nil {
 		return nil, err
 	}
-	if err := s.loadOrigin(); err != nil {
+	if err := n.Identity.Open(s.origin, s.store); err != nil {
 		return nil, err
 	}
 	n.spaces = append(n.spaces, s)

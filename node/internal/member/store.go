@@ -60,7 +60,7 @@ type records struct {
 
 func (r records) note(m *record.Meta) {
 	r.space.markLate(m)
-	r.space.origin.note(m)
+	r.space.origin.Note(m)
 	if m.Expiry == 0 && !m.Tombstone {
 		return
 	}

@@ -29,7 +29,7 @@ func (n *Node) report(members []cluster.Member) []byte {
 		r.Namespaces = append(r.Namespaces, x)
 	}
 	n.reportAbsences(&r, members)
-	n.reportOrigins(&r)
+	n.Identity.Report(&r)
 	return r.Append(nil)
 }
 
@@ -44,7 +44,10 @@ func (n *Node) commit(c *wire.Commit) {
 	n.absent.commit(began, &v)
 	if len(n.spaces) > 0 {
 		m := n.planOf(c)
-		n.commitOrigins(m)
+		if m.Abandons(m.View.Index(n.id)) {
+			n.abandonHistory()
+		}
+		n.Identity.Commit(m)
 		n.commitAbsences(m)
 		n.commitSpaces(m)
 	}

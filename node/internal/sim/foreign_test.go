@@ -196,7 +196,7 @@ func (m *twoClusters) checkApart() {
 	m.run(3 * time.Second)
 	m.checkRecords(m.home.records)
 	for _, n := range m.home.nodes {
-		if got := n.proc.core.ForeignNodes(); n.View().Key != view || len(got) != len(m.away.nodes) {
+		if got := n.proc.core.Identity.ForeignNodes(); n.View().Key != view || len(got) != len(m.away.nodes) {
 			m.W.fail("node%d is in %v and lists %v as foreign; want the view %v, and %d nodes", n.ID, n.View(), got, view, len(m.away.nodes))
 		}
 	}

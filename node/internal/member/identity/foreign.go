@@ -1,4 +1,4 @@
-package member
+package identity
 
 import (
 	"cmp"
@@ -47,43 +47,43 @@ type foreignNodes struct {
 }
 
 // IsForeign reports whether a heartbeat comes from a foreign node. It may be called from any goroutine.
-func (n *Node) IsForeign(p *wire.Pulse) bool {
-	h, _ := n.conflictWith(p, origin.Parse([]byte(p.Origin)))
+func (t *Tracker) IsForeign(p *wire.Pulse) bool {
+	h, _ := t.conflictWith(p, origin.Parse([]byte(p.Origin)))
 	return h != origin.None
 }
 
-func (n *Node) conflictWith(p *wire.Pulse, theirs *origin.Origin) (h origin.Hazard, byThis bool) {
-	own, v := n.origin.current.Load(), n.view.Load()
+func (t *Tracker) conflictWith(p *wire.Pulse, theirs *origin.Origin) (h origin.Hazard, byThis bool) {
+	own, v := t.current.Load(), t.cfg.Node.View()
 	if own == nil || theirs == nil || v != nil && v.Has(p.Node, p.Inc) {
 		return origin.None, false
 	}
 	return origin.ConflictOfNodes(own, theirs)
 }
 
-// rejectsForeign evaluates the origin in a heartbeat. It reports whether the heartbeat is foreign,
-// and has been handled.
-func (n *Node) rejectsForeign(now cluster.Instant, p *wire.Pulse) bool {
-	f, own := &n.origin.foreign, n.origin.current.Load()
-	if p.Shared || own == nil || p.Addr == n.ctl.self.Addr || p.Cluster != clusterKey(n.cfg.Cluster) {
-		return false
+// Receive evaluates the origin in a heartbeat. foreign means that the heartbeat has been handled, and
+// must not be passed to the heartbeat core. changed means that Rejection may have changed.
+func (t *Tracker) Receive(now cluster.Instant, p *wire.Pulse) (foreign, changed bool) {
+	f, own := &t.foreign, t.current.Load()
+	if p.Shared || own == nil || p.Addr == t.addr || p.Cluster != t.cfg.ClusterKey {
+		return false, false
 	}
 	theirs := origin.Parse([]byte(p.Origin))
 	if theirs != nil && !origin.Related(own, theirs) {
-		own = n.updateOrigin()
+		own = t.update()
 	}
-	h, byThis := n.conflictWith(p, theirs)
+	h, byThis := t.conflictWith(p, theirs)
 	if h == origin.None {
 		if theirs == nil || origin.Related(own, theirs) || own.Legacy && theirs.Legacy {
-			n.noteRelative(p.Node, theirs)
+			t.noteRelative(p.Node, theirs)
 		}
 		delete(f.byAddr, p.Addr)
-		return false
+		return false, false
 	}
-	isSeed := n.ctl.hb.Reject(now, p)
+	isSeed := t.hb.Reject(now, p)
 	x := f.byAddr[p.Addr]
 	if x == nil {
 		if len(f.byAddr) >= maxForeign {
-			return true
+			return true, false
 		}
 		if f.byAddr == nil {
 			f.byAddr = map[string]*ForeignNode{}
@@ -99,22 +99,22 @@ func (n *Node) rejectsForeign(now cluster.Instant, p *wire.Pulse) bool {
 	}
 	before := x.precedent
 	x.precedent = (before || isSeed) && h != origin.Unavailable && p.Sent > now && !p.Clock.Withdrawn()
-	if x.precedent && !before {
-		n.reviewForeign(now)
-		n.checkClock(now)
+	changed = x.precedent && !before
+	if changed {
+		t.reviewForeign(now)
 	}
-	return true
+	return true, changed
 }
 
 // noteRelative records a node of this node's cluster. theirs is nil if its release reports no origin.
-func (n *Node) noteRelative(id cluster.NodeID, theirs *origin.Origin) {
-	f := &n.origin.foreign
+func (t *Tracker) noteRelative(id cluster.NodeID, theirs *origin.Origin) {
+	f := &t.foreign
 	f.metRelative = true
-	if theirs != nil && n.view.Load() == nil && n.origin.current.Load().IsEmpty() && !theirs.IsEmpty() {
+	if theirs != nil && t.cfg.Node.View() == nil && t.current.Load().IsEmpty() && !theirs.IsEmpty() {
 		// An empty node could join any cluster. It adopts this cluster's origin, so that it rejects
 		// the same foreign nodes as the other members.
-		n.origin.base.Include(theirs)
-		n.updateOrigin()
+		t.base.Include(theirs)
+		t.update()
 	}
 	old := f.relatives.Load()
 	if old != nil && (*old)[id] {
@@ -129,8 +129,8 @@ func (n *Node) noteRelative(id cluster.NodeID, theirs *origin.Origin) {
 
 // InSameCluster reports whether another node is a member of this node's view, or has shown in its
 // heartbeats that it belongs to the same cluster. It may be called from any goroutine.
-func (n *Node) InSameCluster(id cluster.NodeID) bool {
-	v, relatives := n.view.Load(), n.origin.foreign.relatives.Load()
+func (t *Tracker) InSameCluster(id cluster.NodeID) bool {
+	v, relatives := t.cfg.Node.View(), t.foreign.relatives.Load()
 	return v != nil && v.Index(id) >= 0 || relatives != nil && (*relatives)[id]
 }
 
@@ -139,14 +139,14 @@ func (n *Node) InSameCluster(id cluster.NodeID) bool {
 // A node that was started in order to join a foreign cluster stays out of service, so that clients
 // do not mistake it for a member. Such a node has heard no node of its own cluster, and has a
 // foreign seed that started before it.
-func (n *Node) reviewForeign(now cluster.Instant) {
-	f := &n.origin.foreign
-	known := n.ForeignNodes()
+func (t *Tracker) reviewForeign(now cluster.Instant) {
+	f := &t.foreign
+	known := t.ForeignNodes()
 	if len(f.byAddr) == 0 && len(known) == 0 {
 		return
 	}
 	maps.DeleteFunc(f.byAddr, func(_ string, x *ForeignNode) bool { return now.Sub(x.heardAt) > foreignFor })
-	v := n.view.Load()
+	v := t.cfg.Node.View()
 	alone := !f.metRelative && (v == nil || len(v.Members) == 1)
 	var list []ForeignNode
 	var rejection string
@@ -157,10 +157,10 @@ func (n *Node) reviewForeign(now cluster.Instant) {
 		}
 		list = append(list, *x)
 		if !slices.ContainsFunc(known, func(k ForeignNode) bool { return k.Addr == addr }) {
-			n.log.Error("ignoring a node of another cluster", "peer", x.Node.String(), "addr", addr, "why", x.Why, "next", origin.Remedy)
+			t.cfg.Log.Error("ignoring a node of another cluster", "peer", x.Node.String(), "addr", addr, "why", x.Why, "next", origin.Remedy)
 		}
 		if alone && x.precedent {
-			rejection = cmp.Or(rejection, CannotJoin+"this node has the data of another cluster than "+x.Node.String()+
+			rejection = cmp.Or(rejection, "this node has the data of another cluster than "+x.Node.String()+
 				" at "+addr+", and "+x.Why+": "+origin.Remedy)
 		}
 	}
@@ -170,8 +170,8 @@ func (n *Node) reviewForeign(now cluster.Instant) {
 
 // ForeignNodes returns the foreign nodes that are running, ordered by address. It may be called
 // from any goroutine.
-func (n *Node) ForeignNodes() []ForeignNode {
-	if list := n.origin.foreign.listed.Load(); list != nil {
+func (t *Tracker) ForeignNodes() []ForeignNode {
+	if list := t.foreign.listed.Load(); list != nil {
 		return *list
 	}
 	return nil
@@ -179,8 +179,8 @@ func (n *Node) ForeignNodes() []ForeignNode {
 
 // Rejection explains why a foreign cluster keeps this node out of service, or is empty. It may be
 // called from any goroutine.
-func (n *Node) Rejection() string {
-	if why := n.origin.foreign.rejection.Load(); why != nil {
+func (t *Tracker) Rejection() string {
+	if why := t.foreign.rejection.Load(); why != nil {
 		return *why
 	}
 	return ""

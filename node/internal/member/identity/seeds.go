@@ -1,4 +1,4 @@
-package member
+package identity
 
 import (
 	"time"
@@ -15,14 +15,14 @@ const settleAfter = 2 * time.Second
 // Established becomes permanent with the next view, through the node's report. That is early
 // enough, because a seed leaves only with a view. A write between views would stall the control
 // plane if the data directory hangs.
-func (n *Node) reviewSeeds(o *origin.Origin) {
-	v := n.view.Load()
-	longShared := o.SharedMS != 0 && n.Now().WallMS-o.SharedMS >= settleAfter.Milliseconds()
-	o.Settled = longShared && v != nil && n.ctl.hb.HasAllSeeds(v)
-	o.Established = o.Established || o.Settled && n.cfg.Dir != nil
-	n.origin.awaitsSeeds.Store(o.SharedMS == 0 && o.LoadedMS == 0 && !n.ctl.hb.IsFounder())
+func (t *Tracker) reviewSeeds(o *origin.Origin) {
+	v := t.cfg.Node.View()
+	longShared := o.SharedMS != 0 && t.cfg.Node.Now().WallMS-o.SharedMS >= settleAfter.Milliseconds()
+	o.Settled = longShared && v != nil && t.hb.HasAllSeeds(v)
+	o.Established = o.Established || o.Settled && t.cfg.Dir != nil
+	t.awaitsSeeds.Store(o.SharedMS == 0 && o.LoadedMS == 0 && !t.hb.IsFounder())
 }
 
 // AwaitsSeeds reports whether this node started empty in order to join other nodes, and has never
 // been in a view with one. It may be called from any goroutine.
-func (n *Node) AwaitsSeeds() bool { return n.origin.awaitsSeeds.Load() }
+func (t *Tracker) AwaitsSeeds() bool { return t.awaitsSeeds.Load() }

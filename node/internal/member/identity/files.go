@@ -1,0 +1,79 @@
+package identity
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"headroom/node/disk"
+	"headroom/node/internal/member/statefile"
+	"headroom/node/internal/protocol/origin"
+)
+
+// The files node.cluster and NAME.origin hold the identity of an origin, encoded as an origin.Origin.
+const (
+	nodeOriginFile    = "node.cluster"
+	spaceOriginSuffix = ".origin"
+	originMagic       = "HDRMORG1"
+)
+
+// originState is the origin of a node or a namespace. It belongs to the control plane.
+type originState struct {
+	// base is the origin as of the last view or the start. The current one also includes the
+	// records and marks that have been added since.
+	base   origin.Origin
+	stored string // the contents of the file
+}
+
+func (t *Tracker) readOrigin(name string, into *originState) error {
+	if t.cfg.Dir == nil {
+		return nil
+	}
+	b, err := statefile.Read(t.cfg.Dir, name, originMagic)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	o := origin.Parse(b)
+	if err == nil && o == nil {
+		err = fmt.Errorf("%s is corrupt", name)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: replace it with a copy from another node of the cluster", err)
+	}
+	into.base, into.stored = *o, string(b)
+	return nil
+}
+
+// store writes the file unless it is up to date. Times are reduced to flags, so that the file
+// changes only a few times in the life of a cluster.
+func (s *originState) store(dir disk.Dir, name string) error {
+	o := origin.Origin{IDs: s.base.IDs, Legacy: s.base.Legacy, Established: s.base.Established,
+		SharedMS: min(s.base.SharedMS, 1), RevokedMS: min(s.base.RevokedMS, 1)}
+	b := o.Append(nil)
+	if string(b) == s.stored {
+		return nil
+	}
+	if err := statefile.Write(dir, name, originMagic, b); err != nil {
+		return err
+	}
+	s.stored = string(b)
+	return nil
+}
+
+// storeAll writes the files that are out of date. They must be durable before the node takes
+// records from a view, or its next process would not be recognized as a member.
+func (t *Tracker) storeAll() {
+	if t.cfg.Dir == nil || t.cfg.Node.View() == nil {
+		return
+	}
+	err := t.store(t.cfg.Dir, nodeOriginFile)
+	for _, s := range t.spaces {
+		if err == nil {
+			err = s.store(t.cfg.Dir, s.name+spaceOriginSuffix)
+		}
+	}
+	if err != nil && !t.storeFailed {
+		t.cfg.Log.Error("cannot store the cluster's ID; the cluster may reject this node if it restarts before that succeeds", "err", err)
+	}
+	t.storeFailed = err != nil
+}

@@ -1,0 +1,95 @@
+package identity
+
+import (
+	"sync/atomic"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/origin"
+	"headroom/node/record"
+	"headroom/node/storage"
+)
+
+// Source supplies the parts of a namespace's origin that other packages keep.
+type Source interface {
+	// IncludeMarks adds the namespace's eviction cutoffs and truncations to o.
+	IncludeMarks(o *origin.Origin)
+	// HasRoster reports whether the namespace is strong, and has a roster or is getting one.
+	HasRoster() bool
+}
+
+// Store is the part of *storage.Engine from which Open learns the ages of the stored records.
+type Store interface {
+	Partition(p int) storage.PartitionStats
+	EachStored(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+}
+
+// visitEntries is the number of index entries visited under one lock of the engine.
+const visitEntries = 256
+
+// Namespace is the origin of a namespace.
+type Namespace struct {
+	originState
+	name   string
+	strong bool
+	source Source
+	// oldestMS and expiry are the earliest write time and expiry that this process has stored or loaded.
+	oldestMS, expiry atomic.Int64
+}
+
+// NewNamespace returns the origin of a namespace without records. Pass it to Tracker.Open.
+func NewNamespace(name string, strong bool, source Source) *Namespace {
+	return &Namespace{name: name, strong: strong, source: source}
+}
+
+// Note accounts for a version that is about to be stored. It may be called from any goroutine.
+func (s *Namespace) Note(m *record.Meta) {
+	lowerTo(&s.oldestMS, max(m.Version.Written().Millis(), 1))
+	if m.Expiry != 0 {
+		lowerTo(&s.expiry, int64(m.Expiry))
+	}
+}
+
+// lowerTo sets x to v if x is zero or greater.
+func lowerTo(x *atomic.Int64, v int64) {
+	for old := x.Load(); (old == 0 || v < old) && !x.CompareAndSwap(old, v); {
+		old = x.Load()
+	}
+}
+
+// current returns the namespace's origin.
+func (s *Namespace) current() origin.Origin {
+	o := s.base
+	o.Include(&origin.Origin{OldestMS: s.oldestMS.Load(), Expiry: uint32(s.expiry.Load())})
+	s.source.IncludeMarks(&o)
+	return o
+}
+
+// Open adds a namespace. It reads the namespace's origin, and summarizes the records that the
+// devices held.
+func (t *Tracker) Open(s *Namespace, store Store) error {
+	if len(t.spaces) == 0 {
+		if err := t.readOrigin(nodeOriginFile, &t.originState); err != nil {
+			return err
+		}
+	}
+	if err := t.readOrigin(s.name+spaceOriginSuffix, &s.originState); err != nil {
+		return err
+	}
+	newestMS := int64(0)
+	visit := func(_ *record.Digest, m *record.Meta) {
+		s.Note(m)
+		newestMS = max(newestMS, m.Version.Written().Millis())
+	}
+	for pid := range cluster.Partitions {
+		var at storage.Cursor
+		for done := store.Partition(pid).Empty(); !done; {
+			at, done = store.EachStored(pid, at, visitEntries, visit)
+		}
+	}
+	t.base.LoadedMS = max(t.base.LoadedMS, newestMS)
+	if current := s.current(); current.IsNew() && !current.IsEmpty() {
+		s.base.Legacy = true
+	}
+	t.spaces = append(t.spaces, s)
+	return nil
+}

@@ -1,0 +1,140 @@
+// Package identity keeps the origin of a node and that of each namespace: the evidence of which
+// cluster their data belongs to. Package origin defines it, and decides when two origins conflict.
+//
+// The node's origin keeps the nodes of other clusters out, before any view change (foreign.go). A
+// namespace's origin covers a namespace that was removed and created again. It is checked when a
+// view is committed (package viewplan).
+//
+// Start reading at Tracker, then Tracker.Receive.
+package identity
+
+import (
+	"log/slog"
+	"sync/atomic"
+
+	"headroom/node/cluster"
+	"headroom/node/disk"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/origin"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/partition"
+)
+
+// Node is the state of the node that a Tracker reads. *member.Node implements it.
+type Node interface {
+	Now() txn.Now
+	View() *cluster.View
+	IsFrozen() bool
+}
+
+// Config configures a Tracker. Node and Log are required.
+type Config struct {
+	Node       Node
+	ClusterKey uint64   // the hash of the cluster's name, which every heartbeat carries
+	Dir        disk.Dir // stores the origins; may be nil
+	Log        *slog.Logger
+}
+
+// Tracker holds the node's origin, and what it knows about those of other nodes. Only the control
+// plane may call its methods, unless documented otherwise.
+type Tracker struct {
+	cfg    Config
+	hb     *heartbeat.Core
+	addr   string // the node's own address
+	spaces []*Namespace
+
+	originState
+	current atomic.Pointer[origin.Origin] // the result of the last update; nil without namespaces
+	foreign foreignNodes
+
+	awaitsSeeds atomic.Bool // see AwaitsSeeds
+	revoked     bool        // the revocation list has changed, and base does not say so yet
+	storeFailed bool        // the last call of storeAll failed
+}
+
+// New returns a Tracker. Call Open for each namespace, then Start.
+func New(cfg Config) *Tracker { return &Tracker{cfg: cfg} }
+
+// update recomputes the node's origin, and passes it to heartbeat.
+func (t *Tracker) update() *origin.Origin {
+	if t.revoked && t.cfg.Node.View() != nil && !t.cfg.Node.IsFrozen() {
+		t.base.RevokedMS = t.cfg.Node.Now().WallMS
+		t.revoked = false
+	}
+	o := t.base
+	for _, s := range t.spaces {
+		o.Include(new(s.current()))
+		o.Roster = o.Roster || s.source.HasRoster()
+	}
+	t.reviewSeeds(&o)
+	t.current.Store(&o)
+	t.hb.SetOrigin(string(o.Append(nil)))
+	return &o
+}
+
+// Check does the periodic work on origins.
+func (t *Tracker) Check(now cluster.Instant) {
+	if len(t.spaces) == 0 {
+		return
+	}
+	t.update()
+	t.storeAll()
+	t.reviewForeign(now)
+}
+
+// Start completes the node's origin before its first heartbeat. addr is the node's address,
+// and wasMember says that an earlier process has committed a view.
+func (t *Tracker) Start(hb *heartbeat.Core, addr string, wasMember bool) {
+	t.hb, t.addr = hb, addr
+	if len(t.spaces) == 0 {
+		return
+	}
+	base := &t.base
+	if base.RevokedMS != 0 {
+		base.RevokedMS = t.cfg.Node.Now().WallMS
+	}
+	base.Incomplete = true
+	if base.IsNew() && (wasMember || !t.update().IsEmpty()) {
+		base.Legacy = true
+	}
+	t.update()
+}
+
+// Report adds the origins to this node's report. The namespaces are frozen.
+func (t *Tracker) Report(r *partition.MemberReport) {
+	if r.Settings == nil {
+		return
+	}
+	r.Settings.Origin = t.update().Append(nil)
+	for i, s := range t.spaces {
+		r.Namespaces[i].Origin = new(s.current()).Append(nil)
+	}
+}
+
+// Commit adopts and stores the origins of a view. Call it before the absences and the
+// namespaces install the view.
+func (t *Tracker) Commit(m *viewplan.Cluster) {
+	base := &t.base
+	*base = m.Origin()
+	if len(m.View.Members) > 1 {
+		base.SharedMS = origin.Earliest(base.SharedMS, t.cfg.Node.Now().WallMS)
+	}
+	for _, s := range t.spaces {
+		s.base = m.SpaceOrigin(s.name)
+		parts := &m.Spaces[s.name].Plan.Parts
+		for pid := 0; !s.strong && pid < len(parts) && !base.Incomplete; pid++ {
+			base.Incomplete = !parts[pid].Available
+		}
+	}
+	t.update()
+	t.storeAll()
+}
+
+// NoteRevocation records that an operator has changed the revocation list. During a view change, the
+// origin changes only after the commit: other members may already have continued with another ID,
+// and would reject this node if it restarted with its old ID and a revocation.
+func (t *Tracker) NoteRevocation(now cluster.Instant) {
+	t.revoked = true
+	t.Check(now)
+}
