@@ -126,6 +126,7 @@ today:                         # the cluster that runs now; observe fills it in;
   system: ""                   # instead of store, for a system that is evaluated only by its observed use
   processes: 0                 # on one server
   data-peak: 0B                # the highest data-used
+  max-item-size: 0B            # the largest item that memcached accepts
   data-growth-per-hour: 0B     # of data-used, or a range: [low, likely, high]
   data-ceiling: 0B             # where that growth ends, because the new keys expire
   resident: 0B                 # of the largest process

@@ -28,6 +28,8 @@ type Today struct {
 	// DataLimit is the configured limit of the fullest process in bytes, such as maxmemory, and
 	// DataUsed is the measured amount that counts against it. DataPeak is the highest DataUsed.
 	DataLimit, DataUsed, DataPeak float64
+	// MaxItemSize is the size of the largest item that the servers accept, in bytes.
+	MaxItemSize float64
 	// DataGrowth is the range by which DataUsed grows, in bytes per hour. DataCeiling is where the
 	// growth ends, because the new keys expire.
 	DataGrowth  model.Triple
@@ -182,6 +184,7 @@ var measurementFields = optional(
 		func(r *Requirements) *string { return &r.Today.System }),
 	intField("today.processes", 0, maxServers, func(r *Requirements) *int { return &r.Today.Processes }),
 	floatField("today.data-peak", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.DataPeak }),
+	floatField("today.max-item-size", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.MaxItemSize }),
 	growthField("today.data-growth-per-hour"),
 	floatField("today.data-ceiling", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.DataCeiling }),
 	floatField("today.resident", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Resident }),

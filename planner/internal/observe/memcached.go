@@ -21,6 +21,8 @@ const (
 	// itemHeader is the bytes that memcached stores in addition to key and value: a header of 48 bytes, 8 for CAS, and
 	// both terminators. An item with client flags takes 4 more.
 	itemHeader = 48 + 8 + 1 + 2
+	// chunkValue is the largest value that fits memcached's largest chunk with any key.
+	chunkValue = 512<<10 - itemHeader - 250
 )
 
 // observeMemcached observes one server.
@@ -40,7 +42,7 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 	if err != nil {
 		return nil, err
 	}
-	space := Space{Name: "memcached", Records: Number{sumStatistics(stats, "curr_items"), "curr_items of its stats"}}
+	space := Space{Name: "memcached", Records: Number{sumStatistics(stats, "curr_items"), "curr_items of its stats"}, chunkBytes: chunkValue}
 	if _, ok := stats["curr_items"]; !ok {
 		return nil, errors.New("its stats have no curr_items: if this is a proxy, observe the servers behind it")
 	} else if space.Records.Value == 0 {
@@ -85,13 +87,15 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 	return seen, nil
 }
 
-// describeMemcached records the version, the threads and whether the server evicts.
+// describeMemcached records the version, the threads, the item limit and whether the server evicts.
 func (s *Seen) describeMemcached(c *memcached.Console, stats serverstats.Table) {
 	s.Today.System, s.Today.VCPU = "memcached", sumStatistics(stats, "threads")
 	if requirements.IsName(stats["version"]) {
 		s.Today.System += " " + stats["version"]
 	}
-	if settings, _ := c.Stats("settings"); settings["evictions"] != "off" { // on by default
+	settings, _ := c.Stats("settings") // optional
+	s.Today.MaxItemSize = sumStatistics(settings, "item_size_max")
+	if settings["evictions"] != "off" { // on by default
 		s.Settings.Policy = memcachedPolicy
 	}
 }

@@ -106,6 +106,7 @@ type Space struct {
 
 	longestTTL, typicalTTL float64 // seconds, of the records that expire
 	memory                 float64 // the memory of the records in bytes; if zero, the servers' memory use applies
+	chunkBytes             float64 // the size of the chunks in which the server keeps a large value; zero if it has none
 	hasLargeValues         bool    // some values exceed the size limit of a Headroom record
 }
 

@@ -84,7 +84,7 @@ func (s sample) describe(to *Space, from string) {
 		return
 	}
 	sized.scaleTo(to.Records.Value)
-	sized.splitLarge(to)
+	sized = sized.splitLarge(to)
 	to.Sizes = sized.sizeClasses()
 	to.From = fmt.Sprintf("%s: %.0f bytes on average, %s in all", from, sized.valueBytes()/sized.records(), formatBytes(sized.valueBytes()))
 }
@@ -157,18 +157,27 @@ func (s sample) describeKinds(to *Space) {
 }
 
 // splitLarge replaces each value that no Headroom record can hold by several pieces, and adds
-// those to the number of records. The total bytes stay the same.
-func (s sample) splitLarge(to *Space) {
+// those to the number of records. The total bytes stay the same. If the server keeps such a value in
+// chunks, the pieces are those chunks, so that they take as much memory as the value does.
+func (s sample) splitLarge(to *Space) sample {
 	limit := record.MaxSize - blockOverhead - to.Bins.Value*(to.BinNameBytes.Value+4) - to.KeyBytes.Value - to.SetBytes.Value
 	var large, bytes, pieces float64
 	for i := range s {
-		if it := &s[i]; it.valueBytes > limit {
-			n := math.Ceil(it.valueBytes / pieceBytes)
-			large += it.weight
-			bytes += it.weight * it.valueBytes
-			pieces += it.weight * n
-			it.weight, it.valueBytes = it.weight*n, it.valueBytes/n
+		it := s[i]
+		if it.valueBytes <= limit {
+			continue
 		}
+		n := math.Ceil(it.valueBytes / cmp.Or(to.chunkBytes, pieceBytes))
+		large += it.weight
+		bytes += it.weight * it.valueBytes
+		pieces += it.weight * n
+		if to.chunkBytes == 0 {
+			s[i].weight, s[i].valueBytes = it.weight*n, it.valueBytes/n
+			continue
+		}
+		s[i].weight, s[i].valueBytes = it.weight*(n-1), to.chunkBytes
+		it.valueBytes -= (n - 1) * to.chunkBytes
+		s = append(s, it)
 	}
 	to.hasLargeValues = large > 0
 	if to.hasLargeValues {
@@ -176,6 +185,7 @@ func (s sample) splitLarge(to *Space) {
 		to.warn("Values larger than Headroom's record limit of 1 MiB: about %.0f, with %s in all. Their bytes are listed as %.0f records.",
 			max(large, 1), formatBytes(bytes), max(pieces, 2))
 	}
+	return s
 }
 
 // sizeClasses groups similar sizes. Each class has the mean of its members, in whole bytes.

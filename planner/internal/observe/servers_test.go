@@ -15,7 +15,9 @@ import (
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
+	"headroom/planner/model"
 	"headroom/planner/requirements"
+	"headroom/planner/store/memcached"
 )
 
 // startServer runs an installed program on a loopback port, for which PORT stands in its
@@ -122,4 +124,31 @@ func TestMemcachedWithSkewedContents(t *testing.T) {
 			near(t, "ttl", n.TTL.P50, 3600, 0.05)
 		})
 	}
+}
+
+func TestMemcachedWithLargeItems(t *testing.T) {
+	addr := startServer(t, "memcached", "-u", "nobody", "-l", "127.0.0.1", "-p", "PORT", "-U", "0", "-m", "64", "-I", "4m",
+		"-o", "no_lru_maintainer")
+	c, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	const items, size = 10, 1_200_000
+	in := bufio.NewReader(c)
+	for i := range items {
+		fmt.Fprintf(c, "set key%d 0 0 %d\r\n%s\r\n", i, size, strings.Repeat("x", size))
+		if line, err := in.ReadString('\n'); line != "STORED\r\n" {
+			t.Fatal(line, err)
+		}
+	}
+	n, text := observeServer(t, "memcached://"+addr)
+	wantText(t, text, "max-item-size: 4194304B", "large-values")
+	near(t, "bytes", totalBytes(n), items*size, 0.001)
+	// The server keeps each item in two chunks of 512 KiB, and the rest in one of the six chunks of a page.
+	memory := 0.0
+	for _, s := range n.Sizes(func(v *model.Triple) float64 { return v.P50 }) {
+		memory += n.Records.P50 * s.Share * memcached.New("").RecordSize(model.Record{Key: 4, Value: int(s.Bytes)}, 0).Memory
+	}
+	near(t, "planned memory", memory, items*(1+1.0/6)*(1<<20), 0.001)
 }

@@ -63,6 +63,7 @@ func (w *requirementsWriter) writeToday(s *Seen) {
 func (w *requirementsWriter) writeMemory(t *requirements.Today) {
 	w.writeNumber("  data-used", Number{t.DataUsed, "of the fullest process"}, "B")
 	w.writeNumber("  data-limit", Number{t.DataLimit, "where that process evicts or stops writes"}, "B")
+	w.writeNumber("  max-item-size", Number{t.MaxItemSize, "item_size_max of its settings"}, "B")
 	if t.DataPeak > t.DataUsed {
 		w.writeNumber("  data-peak", Number{t.DataPeak, "the highest use of that process"}, "B")
 	}

@@ -22,6 +22,7 @@ const Name = "memcached"
 
 const (
 	defaultVersion     = "1.6"
+	mib                = 1 << 20
 	maxKeyBytes        = 250
 	defaultItemLimit   = 1 << 20 // --max-item-size
 	maxItemLimit       = 1 << 30
@@ -123,21 +124,44 @@ func (s *server) Caveats(*requirements.Requirements) store.Caveats {
 // Deploy returns the command line of a node.
 func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	// The limit covers the slabs only. The hash table and the connections' buffers need the rest.
-	const slabShare, mib = 0.9, 1 << 20
+	const slabShare = 0.9
 	r := c.Requirements
 	slabs := c.Memory * max(slabShare, r.Limits.Memory.P50) * c.Total.Memory / (c.Total.Memory + c.Total.Index)
 	command := fmt.Sprintf("memcached --listen=ADDRESS --memory-limit=%.0f --threads=%.0f --conn-limit=%.0f",
 		math.Floor(slabs/mib), max(c.Type.VCPU, 1), max(2*r.Connections.P90, defaultConnections))
-	largest := 0
-	for i := range r.Namespaces {
-		largest = max(largest, largestItem(&r.Namespaces[i]))
+	limit, warnings := itemLimit(r, slabs)
+	if limit > defaultItemLimit {
+		command += fmt.Sprintf(" --max-item-size=%.0fm", limit/mib)
 	}
-	if largest > defaultItemLimit {
-		command += fmt.Sprintf(" --max-item-size=%dm", (largest+mib-1)/mib)
+	d := store.Deployment{
+		Config:   "# Replace ADDRESS with the node's address on a private network.\n" + command + "\n",
+		Warnings: warnings,
 	}
-	d := store.Deployment{Config: "# Replace ADDRESS with the node's address on a private network.\n" + command + "\n"}
 	if p := r.Store.MaxMemoryPolicy(); p != evictionPolicy && (r.Store.Policy != "" || r.Today.Shards > 0) {
 		d.Changes = append(d.Changes, fmt.Sprintf("today's eviction policy is %s, but a full planned node evicts any item", p))
 	}
 	return d
+}
+
+// itemLimit returns --max-item-size in bytes, a multiple of 1 MiB, for a node with the given memory limit. The sizes
+// of the namespaces are not enough, because observe lists a large value as several records.
+func itemLimit(r *requirements.Requirements, memoryLimit float64) (limit float64, warnings []string) {
+	limit = r.Today.MaxItemSize
+	for i := range r.Namespaces {
+		limit = max(limit, float64(largestItem(&r.Namespaces[i])))
+	}
+	if a := &r.Application; a.Uses(requirements.LargeValues) {
+		limit = max(limit, itemHeader+maxKeyBytes+a.LargestKey)
+		if limit <= defaultItemLimit && r.Today.MaxItemSize == 0 {
+			warnings = append(warnings, "the application has values above 1 MiB, which the planned nodes reject: "+
+				"set application.largest-key, or add --max-item-size to the command line")
+		}
+	}
+	// memcached does not start with a higher limit.
+	highest := math.Floor(min(maxItemLimit, memoryLimit/2)/mib) * mib
+	if limit > highest {
+		return highest, append(warnings, fmt.Sprintf("items of %.0f MiB may exist, but --max-item-size cannot exceed "+
+			"1 GiB or half of --memory-limit: the planned nodes reject items above %.0f MiB", math.Ceil(limit/mib), highest/mib))
+	}
+	return math.Ceil(limit/mib) * mib, warnings
 }

@@ -144,3 +144,24 @@ func TestTheReportPromisesNoReplicas(t *testing.T) {
 		}
 	}
 }
+
+func TestTheItemLimitAcceptsExistingItems(t *testing.T) {
+	const large = "application.features=[large-values]"
+	f := func(wantFlag string, wantWarning bool, sets ...string) {
+		t.Helper()
+		p := planCache(t, append([]string{"records=200", "value-size=500kB", "reads=10/s", "writes=1/s"}, sets...)...)
+		_, flag, _ := strings.Cut(strings.TrimSpace(p.NodeConfig), "--max-item-size=")
+		warned := strings.Contains(strings.Join(planfile.Texts(p.Warnings), " "), "--max-item-size")
+		if flag != wantFlag || warned != wantWarning {
+			t.Errorf("%q: limit %q and warning %v, want %q and %v", sets, flag, warned, wantFlag, wantWarning)
+		}
+	}
+	f("", true, large)
+	f("3m", false, large, "application.largest-key=2MiB")
+	f("", false, "application.largest-key=2MiB") // a group of small keys
+	f("4m", false, large, "today.max-item-size=4MiB")
+	f("", false, large, "today.max-item-size=1MiB")
+	f("1024m", true, large, "application.largest-key=2GiB")
+	// Half of the memory limit, which is 90% of 1 GiB.
+	f("460m", true, "today.max-item-size=1GiB", "limits.memory-reserve=63GiB", "connections=1")
+}
