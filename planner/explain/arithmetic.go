@@ -93,7 +93,10 @@ func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resour
 		need, empty := sp.Stored*d.Index+k.Empty, display.Bytes(k.Empty)
 		if resource == planfile.Memory {
 			w.addLine("one replica of the records in memory: %s", display.Bytes(d.Memory))
-			need += sp.Stored * d.Memory
+			need += sp.Stored*d.Memory + d.ConnectionMemory
+			if d.ConnectionMemory > 0 {
+				empty = display.Bytes(d.ConnectionMemory) + " for connections and " + empty
+			}
 		}
 		w.addLine("the fullest of %d nodes holds %.4g of a replica, plus %s of overhead: %s", sp.Alive, sp.Stored, empty, display.Bytes(need))
 		w.addLine("limit: (%s - %s for the system) x %.3g", display.Bytes(k.RAM), display.Bytes(d.Limits.Reserve), d.Limits.Memory)

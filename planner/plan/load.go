@@ -25,6 +25,8 @@ type Demand struct {
 	Memory  float64 // bytes of bodies in memory
 	Body    float64 // bytes of bodies, as they are sent
 
+	ConnectionMemory float64 // bytes that the client connections take on each node
+
 	Reads           float64 // reads per second
 	Writes          float64 // writes per second, each copied to the replicas
 	ReadBytes       float64 // bytes read per second
@@ -153,6 +155,7 @@ func Resolve(r *requirements.Requirements, s store.Store, at resolver, months fl
 	d.ZoneReads, d.zoneRoundTrip = r.Traffic.ZoneReads && !r.Redundancy.Strong, at(ZoneRoundTrip(r))
 	d.Ships, d.Sites = float64(XDRTargets(r)), float64(r.Redundancy.Sites)
 	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), Pipeline: max(at(&r.Pipeline), 1)}
+	d.ConnectionMemory = d.clients.Connections * d.traits.Limits.ConnectionBytes
 	if d.traits.API.ExclusiveConnections {
 		d.clients.Connections = 0
 	}

@@ -136,7 +136,7 @@ func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *cli
 	index := stored*d.Index + k.Empty
 	use[planfile.IndexMemory] = utilization(index, memory)
 	if d.Memory > 0 {
-		use[planfile.Memory] = utilization(index+stored*d.Memory, memory)
+		use[planfile.Memory] = utilization(index+stored*d.Memory+d.ConnectionMemory, memory)
 	}
 	l.maxStored = max(l.maxStored, stored*(d.Index+d.Memory+d.Flash))
 	if sp.Unavailable > 0 {

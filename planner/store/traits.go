@@ -87,4 +87,7 @@ type Limits struct {
 	DataLimit string
 	// EmptyData is the bytes that a process without keys counts against that limit.
 	EmptyData float64
+	// ConnectionBytes is the memory that each client connection takes on a node with one process,
+	// including the kernel's. If it is zero, limits.memory-reserve must cover the connections.
+	ConnectionBytes float64
 }

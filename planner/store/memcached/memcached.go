@@ -46,7 +46,7 @@ func New(version string) store.Store {
 				NewestManaged: map[string]string{"ElastiCache": defaultVersion}},
 			Storage: store.Storage{StoredKeys: true, Eviction: true},
 			API:     store.API{Serves: []requirements.Feature{requirements.Eviction, requirements.LargeValues}},
-			Limits:  store.Limits{DataLimit: "memory-limit"},
+			Limits:  store.Limits{DataLimit: "memory-limit", ConnectionBytes: connectionBytes},
 		},
 	}
 }
@@ -116,6 +116,7 @@ func (s *server) Caveats(*requirements.Requirements) store.Caveats {
 		},
 		Assumptions: []planfile.Assumption{
 			{Prior: true, Text: "each item takes a chunk of the smallest slab class that holds it, and the mix of sizes does not change"},
+			{Text: fmt.Sprintf("each client connection takes %.1f kB of memory, as during a small request", connectionBytes/1e3)},
 			{Prior: true, Text: "the system behind the cache can serve the additional misses after a node failure"},
 		},
 	}
@@ -123,10 +124,11 @@ func (s *server) Caveats(*requirements.Requirements) store.Caveats {
 
 // Deploy returns the command line of a node.
 func (s *server) Deploy(c *store.Cluster) store.Deployment {
-	// The limit covers the slabs only. The hash table and the connections' buffers need the rest.
+	// The limit covers the slabs only. The hash table and the connections need the rest.
 	const slabShare = 0.9
 	r := c.Requirements
-	slabs := c.Memory * max(slabShare, r.Limits.Memory.P50) * c.Total.Memory / (c.Total.Memory + c.Total.Index)
+	data := c.Memory*max(slabShare, r.Limits.Memory.P50) - r.Connections.P50*connectionBytes
+	slabs := data * c.Total.Memory / (c.Total.Memory + c.Total.Index)
 	command := fmt.Sprintf("memcached --listen=ADDRESS --memory-limit=%.0f --threads=%.0f --conn-limit=%.0f",
 		math.Floor(slabs/mib), max(c.Type.VCPU, 1), max(2*r.Connections.P90, defaultConnections))
 	limit, warnings := itemLimit(r, slabs)

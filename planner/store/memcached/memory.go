@@ -17,6 +17,9 @@ const (
 	// An item that exceeds maxChunk is a chain of chunks, each with a chainHeader.
 	minChunk, maxChunk = 96, pageBytes / 2
 	chainHeader        = 48
+	// connectionBytes is the measured memory of a connection during a request: 4.7 kB in memcached 1.6.18,
+	// and 3.7 kB for its socket in Linux. An idle connection takes only 570 bytes in memcached.
+	connectionBytes = 4700 + 3700
 )
 
 // chunkSizes lists the chunk size of each slab class. They grow by the default factor of 1.25, and

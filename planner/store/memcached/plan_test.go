@@ -57,8 +57,8 @@ func TestTheRemainingNodesHoldTheWholeCache(t *testing.T) {
 }
 
 func TestTheConfigurationIsACommandLine(t *testing.T) {
-	// The slabs get 90% of 60 GiB, times 1,184.8 / 1,195.5 to leave room for the hash table.
-	const want = "\nmemcached --listen=ADDRESS --memory-limit=54802 --threads=8 --conn-limit=6000\n"
+	// The slabs get 90% of 60 GiB less 25.2 MB for connections, times 1,184.8 / 1,195.5 to leave room for the hash table.
+	const want = "\nmemcached --listen=ADDRESS --memory-limit=54778 --threads=8 --conn-limit=6000\n"
 	if got := planCache(t, "connections=3000").NodeConfig; !strings.HasSuffix(got, want) {
 		t.Errorf("got %q, want it to end in %q", got, want)
 	}
@@ -164,4 +164,17 @@ func TestTheItemLimitAcceptsExistingItems(t *testing.T) {
 	f("1024m", true, large, "application.largest-key=2GiB")
 	// Half of the memory limit, which is 90% of 1 GiB.
 	f("460m", true, "today.max-item-size=1GiB", "limits.memory-reserve=63GiB", "connections=1")
+}
+
+func TestConnectionsTakeMemory(t *testing.T) {
+	// A million connections take 8.4 GB of each node's 42 GiB, so three nodes cannot hold the items.
+	few, many := planCache(t, "connections=10").Best(), planCache(t, "connections=1M").Best()
+	if few.Nodes != 4 || many.Nodes != 5 {
+		t.Errorf("%d nodes for 10 connections and %d for a million, want 4 and 5", few.Nodes, many.Nodes)
+	}
+	p := planCache(t, "connections=1M", "records=1000", "redundancy.fail-nodes=0")
+	got := *p.Best().States[0].Resources[planfile.Memory.Key()]
+	if want := 8.4e9 / (42 << 30); got < want || got > 1.01*want {
+		t.Errorf("a nearly empty node uses %.4f of its memory, want %.4f", got, want)
+	}
 }
