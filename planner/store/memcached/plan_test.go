@@ -21,7 +21,7 @@ import (
 func cacheInput(t *testing.T, sets ...string) plan.Input {
 	t.Helper()
 	r, err := requirements.Parse("needs.yaml", []byte(`version: 1
-namespaces: [{name: a, records: 100M, key-bytes: 16, value-size: 1024B, reads: 10k/s, writes: 1k/s}]
+namespaces: [{name: a, records: 90M, key-bytes: 16, value-size: 1024B, reads: 10k/s, writes: 1k/s}]
 redundancy: {replication-factor: 1, fail-nodes: 1}
 limits: {memory: 0.7, memory-reserve: 4GiB}
 catalog: {types: [r7g.2xlarge]}
@@ -46,8 +46,8 @@ func planCache(t *testing.T, sets ...string) *planfile.Plan {
 }
 
 func TestTheRemainingNodesHoldTheWholeCache(t *testing.T) {
-	// The items take 100M x (1,185 + 11) bytes = 111.4 GiB, and a node may hold 42 GiB. The fullest of
-	// three nodes has about 36% of them, or 40 GiB.
+	// The items take 90M x (1,185 + 11) bytes = 100.2 GiB, and a node may hold 42 GiB. In an uneven
+	// ring, the fullest of three nodes has 39% to 41% of them.
 	for failures, want := range map[string]int{"0": 3, "1": 4, "2": 5} {
 		p := planCache(t, "redundancy.fail-nodes="+failures)
 		if best := p.Best(); best == nil || best.Nodes != want || best.Copies != 1 {

@@ -13,6 +13,9 @@ import (
 	"math"
 	"slices"
 
+	"gonum.org/v1/gonum/mathext"
+	"gonum.org/v1/gonum/stat/combin"
+
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
@@ -21,6 +24,10 @@ import (
 
 // ringPoints is the number of points that each server has on the hash ring, as in ketama.
 const ringPoints = 160
+
+// ringRisk bounds the share of rings in which a node owns more than planned. The ring depends on the
+// servers' addresses, which a plan does not know.
+const ringRisk = 0.01
 
 // Topology implements topology.Topology.
 type Topology struct{ topology.ProcessPerNode }
@@ -79,30 +86,37 @@ func computeShape(l topology.Layout) *topology.Shape {
 	s := &topology.Shape{Layout: l}
 	s.Survives = func() []float64 { return []float64{1, 0} }
 	s.LostUnits = func() int { return 1 }
-	s.States[planfile.Healthy] = ringSpread(l.Nodes)
+	s.States[planfile.Healthy] = ringSpread(l.Nodes, 1)
 	if l.FailNodes > 0 && l.FailNodes < l.Nodes {
-		s.States[planfile.NodesLost] = ringSpread(l.Nodes - l.FailNodes)
+		s.States[planfile.NodesLost] = ringSpread(l.Nodes-l.FailNodes, choose(l.Nodes, l.FailNodes))
 	}
 	if lost := l.NodesInFailedRacks(); lost > 0 && lost < l.Nodes {
-		s.States[planfile.RackLost] = ringSpread(l.Nodes - lost)
+		s.States[planfile.RackLost] = ringSpread(l.Nodes-lost, choose(l.Racks, l.FailRacks))
 	}
 	return s
 }
 
-// ringSpread returns the spread of a hash ring of so many nodes, once the cache has filled.
-func ringSpread(nodes int) topology.Spread {
-	share := largestShare(nodes)
+// ringSpread returns the spread of a hash ring of so many live nodes, once the cache has filled.
+// failures is the number of different failures that leave so many nodes.
+func ringSpread(nodes int, failures float64) topology.Spread {
+	share := largestShare(nodes, failures)
 	return topology.Spread{Used: true, Alive: nodes, Masters: share, Writes: share, Stored: share}
 }
 
-// largestShare returns the expected share of the ring that the node with the largest one owns. A node
-// owns the sum of ringPoints arcs of exponentially distributed length. That sum is nearly normal, and
-// the largest of n normal deviates is near the quantile (n - 0.375)/(n + 0.25) (Blom 1958).
-func largestShare(nodes int) float64 {
+// largestShare returns a share of the ring that no live node exceeds after any of the failures, in all
+// but ringRisk of the rings. The risk is divided among the pairs of a node and a failure (the union bound).
+//
+// A node owns the sum of ringPoints arcs of exponentially distributed length. The cube root of that sum
+// is nearly normal (Wilson and Hilferty 1931).
+func largestShare(nodes int, failures float64) float64 {
 	n := float64(nodes)
-	z := math.Sqrt2 * math.Erfinv(2*(n-0.375)/(n+0.25)-1)
-	return (1 + z/math.Sqrt(ringPoints)) / n
+	variance := (n - 1) / (n*ringPoints + 1) // of a share relative to the mean share
+	z := -mathext.NormalQuantile(ringRisk / (n * failures))
+	return math.Pow(1-variance/9+z*math.Sqrt(variance)/3, 3) / n
 }
+
+// choose returns the number of ways to select k of n things.
+func choose(n, k int) float64 { return combin.GeneralizedBinomial(float64(n), float64(k)) }
 
 // Simpler returns nil, because each node runs one process.
 func (Topology) Simpler(*topology.Shape) []topology.Layout { return nil }
@@ -128,8 +142,8 @@ func (Topology) Wording() topology.Wording {
 		Tolerated:   "the remaining nodes have the capacity for all keys and the whole load",
 		Unreplicated: "There are no replicas. When a node fails, its share of the cache is lost. The clients send its keys " +
 			"to the other nodes, where reads miss until the application has written the keys again.",
-		Placement: fmt.Sprintf("clients use consistent hashing with %d points for each server, and take a failed server off the ring",
-			ringPoints),
+		Placement: fmt.Sprintf("clients use consistent hashing with %d points for each server, and take a failed server off the ring; "+
+			"the fullest node's share holds for %.0f%% of such rings", ringPoints, 100*(1-ringRisk)),
 		Existing: "The clients are assumed to use consistent hashing, and to take a failed server off the ring.",
 	}
 }

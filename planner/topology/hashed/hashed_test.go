@@ -1,7 +1,6 @@
 package hashed
 
 import (
-	"cmp"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -11,35 +10,97 @@ import (
 	"headroom/planner/topology"
 )
 
-// randomRingShare builds a hash ring and returns the largest share that one of its nodes owns.
-func randomRingShare(rng *rand.Rand, nodes int) float64 {
-	type point struct {
-		at   float64
-		node int
-	}
-	points := make([]point, nodes*160)
-	for i := range points {
-		points[i] = point{rng.Float64(), i % nodes}
-	}
-	slices.SortFunc(points, func(a, b point) int { return cmp.Compare(a.at, b.at) })
-	shares, previous := make([]float64, nodes), points[len(points)-1].at-1
-	for _, p := range points {
-		shares[p.node] += p.at - previous
-		previous = p.at
-	}
-	return slices.Max(shares)
+// point is a position of a node on a hash ring.
+type point struct {
+	at   float64
+	node int
 }
 
-func TestLargestShareIsThatOfRandomRings(t *testing.T) {
-	const rings = 60
-	rng := rand.New(rand.NewPCG(1, 2))
-	for _, nodes := range []int{1, 2, 3, 8, 40} {
-		want := 0.0
-		for range rings {
-			want += randomRingShare(rng, nodes) / rings
+func randomRing(rng *rand.Rand, nodes int) []point {
+	points := make([]point, nodes*160)
+	at := 0.0
+	for i := range points { // sorted uniform positions have exponentially distributed gaps
+		at += rng.ExpFloat64()
+		points[i] = point{at, i % nodes}
+	}
+	for i := range points {
+		points[i].at /= at
+	}
+	rng.Shuffle(len(points), func(i, j int) { points[i].node, points[j].node = points[j].node, points[i].node })
+	return points
+}
+
+// worstShare returns the largest share that a node owns after the loss of any of the sets of nodes, which are bit masks.
+func worstShare(ring []point, nodes int, losses []uint) (worst float64) {
+	for _, lost := range losses {
+		shares := make([]float64, nodes)
+		first, previous := -1, 0.0
+		for _, p := range ring {
+			if lost>>p.node&1 == 1 {
+				continue
+			}
+			if first < 0 {
+				first = p.node
+			}
+			shares[p.node] += p.at - previous
+			previous = p.at
 		}
-		if got := largestShare(nodes); math.Abs(got/want-1) > 0.02 {
-			t.Errorf("largestShare(%d) = %.4f, random rings have %.4f", nodes, got, want)
+		shares[first] += 1 - previous
+		worst = max(worst, slices.Max(shares))
+	}
+	return worst
+}
+
+func TestTheFullestNodesShareHoldsForNearlyAllRings(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	const rings = 1000
+	rng := rand.New(rand.NewPCG(1, 2))
+	f := func(l topology.Layout, state planfile.State, losses ...uint) {
+		t.Helper()
+		share, exceeded := computeShape(l).States[state].Stored, 0
+		worst := make([]float64, rings)
+		for i := range worst {
+			worst[i] = worstShare(randomRing(rng, l.Nodes), l.Nodes, losses)
+			if worst[i] > share {
+				exceeded++
+			}
+		}
+		slices.Sort(worst)
+		// 10 rings may exceed the share, and 20 are three standard deviations more.
+		p99 := worst[rings*99/100]
+		t.Logf("%d nodes, %s: %.4f is exceeded by %d rings, whose p99 is %.4f", l.Nodes, state.Key(), share, exceeded, p99)
+		if exceeded > 20 || share > 1.06*p99 {
+			t.Error("want at most 20 rings, and a share within 6% of their p99")
+		}
+	}
+	anyOne := func(nodes int) (losses []uint) {
+		for node := range nodes {
+			losses = append(losses, 1<<node)
+		}
+		return losses
+	}
+	for _, nodes := range []int{2, 3, 8} {
+		f(topology.Layout{Nodes: nodes, Racks: 1}, planfile.Healthy, 0)
+		f(topology.Layout{Nodes: nodes + 1, Racks: 1, FailNodes: 1}, planfile.NodesLost, anyOne(nodes+1)...)
+	}
+	f(topology.Layout{Nodes: 4, Racks: 1, FailNodes: 2}, planfile.NodesLost, 0b0011, 0b0101, 0b1001, 0b0110, 0b1010, 0b1100)
+	f(topology.Layout{Nodes: 6, Racks: 3, FailRacks: 1}, planfile.RackLost, 0b000011, 0b001100, 0b110000)
+	f(topology.Layout{Nodes: 41, Racks: 1, FailNodes: 1}, planfile.NodesLost, anyOne(41)...)
+}
+
+// The search for the fewest nodes depends on this.
+func TestMoreNodesNeverHaveALargerShare(t *testing.T) {
+	for failures := range 9 {
+		previous := math.Inf(1)
+		for nodes := failures + 1; nodes <= 1000; nodes++ {
+			states := computeShape(topology.Layout{Nodes: nodes, Racks: 1, FailNodes: failures}).States
+			share := max(states[planfile.Healthy].Stored, states[planfile.NodesLost].Stored)
+			if !(share < previous && share <= 1) {
+				t.Fatalf("%d nodes with %d failures: share %g after %g", nodes, failures, share, previous)
+			}
+			previous = share
 		}
 	}
 }
