@@ -7,6 +7,7 @@ import (
 
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
+	"headroom/planner/store/registry"
 	"headroom/workloads/display"
 )
 
@@ -159,6 +160,15 @@ func capacityAdvice(h *planfile.Headroom, r *requirements.Requirements) (list []
 	return list
 }
 
+// canCapture reports whether the plan may advise capturing the traffic of today's servers.
+func canCapture(r *requirements.Requirements) bool {
+	if r.Today.Store.Name == "" {
+		return r.Today.System == ""
+	}
+	s, err := registry.Open(r.Today.Store)
+	return err != nil || !s.Caveats(r).NoCapture
+}
+
 // cacheAdvice says whether more memory would help a full cache.
 func cacheAdvice(x *planfile.Health, r *requirements.Requirements) []string {
 	switch {
@@ -170,6 +180,9 @@ func cacheAdvice(x *planfile.Health, r *requirements.Requirements) []string {
 		return []string{"The cache needs no more memory: nearly all lookups are hits."}
 	case x.EvictionsPerSec == 0:
 		return []string{"The cache evicted nothing during the observation, so more memory is unlikely to help."}
+	case !canCapture(r):
+		return []string{"More memory may raise the hit ratio. To see by how much, log the requests in the application as a CSV trace " +
+			"and plan with --set cache.trace=FILE."}
 	}
 	return []string{"More memory may raise the hit ratio. To see by how much, capture the traffic (headroom-loadgen capture) and plan with --set cache.trace=FILE."}
 }

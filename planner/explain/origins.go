@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -136,14 +137,16 @@ func Unevaluated(list []planfile.Unevaluated) []string {
 
 // calibrationText says how far the CPU costs were measured. It is empty if all were.
 func calibrationText(pl *plan.Planner) string {
-	mo := pl.Model
+	mo, own := pl.Model, pl.Store.Caveats(pl.Req).Calibration
+	moreRuns := cmp.Or(own, "Run `size` or `fit` with more varied runs to calibrate them.")
 	switch allDefaults := !slices.ContainsFunc(cpuInputs, func(f string) bool { return !mo.UsesDefault(f) }); {
 	case mo.Prior:
-		return "No benchmark was run: the plan uses default performance estimates. Run `size` or `fit` to calibrate them."
+		return "No benchmark was run: the plan uses default performance estimates. " +
+			cmp.Or(own, "Run `size` or `fit` to calibrate them.")
 	case allDefaults:
-		return "No CPU cost was measured: the model was fitted, but all its costs are still default estimates. Run `size` or `fit` with more varied runs to calibrate them."
+		return "No CPU cost was measured: the model was fitted, but all its costs are still default estimates. " + moreRuns
 	case mo.UsesDefaultCPU():
-		return "Some CPU costs are still default estimates. Run `size` or `fit` with more varied runs to calibrate them."
+		return "Some CPU costs are still default estimates. " + moreRuns
 	}
 	return ""
 }

@@ -112,6 +112,10 @@ type Wait struct {
 type Caveats struct {
 	Unverified  []string // the parts of a plan that verify cannot check
 	Assumptions []planfile.Assumption
+	// Calibration is a sentence that replaces the advice to measure the CPU costs with size.
+	Calibration string
+	// NoCapture replaces the advice to capture the traffic of a running server.
+	NoCapture bool
 }
 
 // Registry lists the constructors of stores. An empty version asks for the default one.

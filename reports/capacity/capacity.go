@@ -60,7 +60,7 @@ func Document(p *Source) *page.Document {
 	addCandidates(d, p, reportCandidates)
 	if feasible {
 		addAnalysis(d, p)
-		d.Add("verification", "Verification", slices.Concat(verificationBlocks(p.Verification), measurementBlocks(p.Verification))...)
+		d.Add("verification", "Verification", slices.Concat(verificationBlocks(p.Plan), measurementBlocks(p.Verification))...)
 	}
 	addAssumptions(d, p)
 	d.Add("summary", "The planner's summary", plannerSummary(p))

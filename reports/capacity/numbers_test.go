@@ -205,7 +205,7 @@ func TestVerificationShowsPredictedBesideMeasuredValues(t *testing.T) {
 			{Name: "write p99", Unit: "us", Predicted: new(220.0), Measured: new(200.0), Error: new(0.1)},
 			{Name: "memory", Unit: "bytes", Predicted: new(3.0 * (1 << 20)), Measured: new(2.5 * (1 << 20)), Error: new(0.0004)}}}
 	d := &page.Document{}
-	d.Add("", "", append(verificationBlocks(p.Verification), measurementBlocks(p.Verification)...)...)
+	d.Add("", "", append(verificationBlocks(&planfile.Plan{Verification: p.Verification}), measurementBlocks(p.Verification)...)...)
 	reporttest.Lines(t, "comparison", reporttest.Named(t, d, "verification"), "Metric | Predicted | Measured | Error | Test load",
 		"Read p99 | 120 µs | 150 µs | −20.0% | 4,000 ops/s", "Write p99 | 220 µs | 200 µs | +10.0% | –",
 		"Memory | 3.0 MiB | 2.5 MiB | 0% | –")

@@ -235,6 +235,12 @@ func verificationValue(p *Source) page.Value {
 	return v
 }
 
+// testable reports whether verify can start the plan's store. It returns true for an unknown store.
+func testable(p *planfile.Plan) bool {
+	s, err := registry.Open(p.Store)
+	return err != nil || store.Testable(s)
+}
+
 // evidenceTable lists the origin of the plan's inputs and the results of its verification.
 func evidenceTable(p *Source) *page.Table {
 	t := &page.Table{Name: "evidence", Label: "Origin of the inputs and results of the verification",
@@ -260,7 +266,7 @@ func evidenceTable(p *Source) *page.Table {
 	}
 	if p.Verification == nil || len(p.Verification.Checks) == 0 {
 		text := "the whole plan; headroom-planner verify tests it on a running cluster"
-		if s, err := registry.Open(p.Store); err == nil && !store.Testable(s) {
+		if !testable(p.Plan) {
 			text = "the whole plan; headroom-planner verify does not start " + p.Store.Title()
 		}
 		add("Not verified", []string{text})

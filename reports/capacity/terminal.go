@@ -248,7 +248,7 @@ func (r *storeRow) results() page.List {
 // VerificationOutput returns the output of `headroom-planner verify` for a verified plan.
 func VerificationOutput(p *planfile.Plan) *page.Document {
 	d := &page.Document{}
-	d.Place(page.Bare, "verification", "", append(verificationBlocks(p.Verification), page.List(planfile.Texts(p.OnPaper)))...)
+	d.Place(page.Bare, "verification", "", append(verificationBlocks(p), page.List(planfile.Texts(p.OnPaper)))...)
 	return d
 }
 

@@ -12,8 +12,13 @@ import (
 	"headroom/workloads/display"
 )
 
-// verificationBlocks shows the outcome and the verdict on each resource. v is nil if the plan was not verified.
-func verificationBlocks(v *planfile.Verification) []page.Block {
+// verificationBlocks shows the outcome and the verdict on each resource.
+func verificationBlocks(p *planfile.Plan) []page.Block {
+	v := p.Verification
+	if v == nil && !testable(p) {
+		return []page.Block{page.Absent("This plan was not verified on a running cluster. " +
+			"headroom-planner verify does not start " + p.Store.Title() + ".")}
+	}
 	if v == nil {
 		return []page.Block{page.Absent("This plan was not verified on a running cluster. " +
 			"headroom-planner verify measures its costs on real nodes and injects the failures that it must survive.")}

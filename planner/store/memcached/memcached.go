@@ -119,6 +119,8 @@ func (s *server) Caveats(*requirements.Requirements) store.Caveats {
 			{Text: fmt.Sprintf("each client connection takes %.1f kB of memory, as during a small request", connectionBytes/1e3)},
 			{Prior: true, Text: "the system behind the cache can serve the additional misses after a node failure"},
 		},
+		Calibration: "To calibrate them, measure a server with `headroom-loadgen run --target`, then run `fit`.",
+		NoCapture:   true,
 	}
 }
 

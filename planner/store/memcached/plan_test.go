@@ -2,6 +2,7 @@ package memcached_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -176,5 +177,46 @@ func TestConnectionsTakeMemory(t *testing.T) {
 	got := *p.Best().States[0].Resources[planfile.Memory.Key()]
 	if want := 8.4e9 / (42 << 30); got < want || got > 1.01*want {
 		t.Errorf("a nearly empty node uses %.4f of its memory, want %.4f", got, want)
+	}
+}
+
+// allForms returns a plan as the terminal and the report show it, with single spaces between words.
+func allForms(t *testing.T, p *planfile.Plan) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "plan.json")
+	if err := p.Write(path); err != nil {
+		t.Fatal(err)
+	}
+	report, err := capacity.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b bytes.Buffer
+	terminal := capacity.PlanOutput(p, capacity.Detail{Verbose: true, Arithmetic: true})
+	if err := errors.Join(page.PlainText(&b, terminal), page.Markdown(&b, terminal), page.Markdown(&b, report)); err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(strings.Fields(b.String()), " ")
+}
+
+// wantPhrases checks which of the phrases a text contains.
+func wantPhrases(t *testing.T, text string, phrases map[string]bool) {
+	t.Helper()
+	for phrase, want := range phrases {
+		if got := strings.Contains(text, phrase); got != want {
+			t.Errorf("the output contains %q: %v, want %v", phrase, got, want)
+		}
+	}
+}
+
+func TestTheAdviceCanBeFollowed(t *testing.T) {
+	for _, today := range []string{"today.system=memcached 1.6.18", "today.store=memcached"} {
+		p := planCache(t, today, "today.servers=1", "today.evicting=true", "today.watched=5s", "today.data-used=60MB",
+			"today.data-limit=60MB", "today.hits=60/s", "today.misses=40/s", "today.evictions=20/s")
+		wantPhrases(t, allForms(t, p), map[string]bool{
+			"loadgen capture": false, "cache.trace=FILE": true,
+			"`size`": false, "\\`size\\`": false, "run --target": true,
+			"verify measures": false, "verify does not start Memcached": true,
+		})
 	}
 }
