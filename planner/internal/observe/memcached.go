@@ -57,6 +57,8 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 		Spaces:  []Space{space},
 		Servers: Number{1, "the server that was observed"},
 		Copies:  Number{1, "memcached does not replicate"},
+
+		cannotReplicate: true,
 	}
 	seen.Clients.Connections = Number{max(sumStatistics(stats, "curr_connections")-1, 0), "curr_connections of its stats"}
 	seen.note("memcached servers are independent. If there are several, multiply records, rates and servers by their number.")

@@ -48,7 +48,8 @@ type Seen struct {
 	Application requirements.Application
 	Settings    requirements.Store
 
-	hasEvicted bool // a server has evicted keys since it started
+	hasEvicted      bool // a server has evicted keys since it started
+	cannotReplicate bool // the system supports only a replication factor of 1
 
 	Spaces []Space
 	Remarks

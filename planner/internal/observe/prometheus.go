@@ -120,6 +120,7 @@ func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 		seen.Today.System = s.system
 		seen.Settings.Policy = memcachedPolicy
 		seen.Copies = Number{1, "memcached does not replicate"}
+		seen.cannotReplicate = true
 	} else if err := p.describeRedis(ctx, s, seen, space); err != nil {
 		return nil, err
 	}

@@ -144,6 +144,7 @@ func TestMemcachedWithLargeItems(t *testing.T) {
 	}
 	n, text := observeServer(t, "memcached://"+addr)
 	wantText(t, text, "max-item-size: 4194304B", "large-values")
+	wantText(t, text, "replication-factor: [1, 2]") // memcached needs 1, and the other stores need 2
 	near(t, "bytes", totalBytes(n), items*size, 0.001)
 	// The server keeps each item in two chunks of 512 KiB, and the rest in one of the six chunks of a page.
 	memory := 0.0

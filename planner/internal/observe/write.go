@@ -40,9 +40,12 @@ func (s *Seen) write(at time.Time, parsed *requirements.Requirements) []byte {
 	w.writeApplication(&s.Application)
 	w.writeSettings(s)
 	w.writeLine("redundancy:", "")
-	if s.Copies.Value == 1 {
+	switch {
+	case s.cannotReplicate:
+		w.writeLine("  replication-factor: [1, 2]", "a choice: "+s.Copies.From+", and other stores need 2 to tolerate a failure")
+	case s.Copies.Value == 1:
 		w.writeLine("  replication-factor: 2", "a choice: today it is 1 ("+s.Copies.From+"), so a failure loses records")
-	} else {
+	default:
 		w.writeNumber("  replication-factor", s.Copies, "")
 	}
 	if s.Strong {

@@ -20,6 +20,7 @@ import (
 	"headroom/planner/internal/observe"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
+	"headroom/planner/store/registry"
 	"headroom/workloads/command"
 	"headroom/workloads/display"
 	"headroom/workloads/text"
@@ -109,13 +110,17 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 }
 
 // suggestedStores returns the flag, with a leading space, that compares today's store with the default
-// one. Valkey stands in for a system that the planner cannot size. A list of one needs no flag.
+// one. A system that is known only by its observed use is also compared with Valkey, and is itself
+// listed if the planner can size it. A list of one needs no flag.
 func suggestedStores(t *requirements.Today) string {
-	today := t.Store.OrDefault().Name
+	names := []string{t.Store.OrDefault().Name}
 	if t.Store.Name == "" && t.System != "" {
-		today = "valkey"
+		names = []string{"valkey"}
+		if system, _, _ := strings.Cut(t.System, " "); slices.Contains(registry.Names(), system) {
+			names = slices.Insert(names, 0, system)
+		}
 	}
-	names := slices.Compact([]string{today, model.DefaultStore})
+	names = slices.Compact(append(names, model.DefaultStore))
 	if len(names) == 1 {
 		return ""
 	}

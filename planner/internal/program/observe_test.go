@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"headroom/planner/model"
+	"headroom/planner/requirements"
 )
 
 func TestObserveKeepsThePreviousFile(t *testing.T) {
@@ -23,4 +26,17 @@ func TestObserveKeepsThePreviousFile(t *testing.T) {
 			t.Errorf("%+v: file %q, backup %q, output %q", step, got, backup, out.String())
 		}
 	}
+}
+
+func TestObserveSuggestsAPlanForTodaysStore(t *testing.T) {
+	f := func(today requirements.Today, want string) {
+		t.Helper()
+		if got := suggestedStores(&today); got != want {
+			t.Errorf("%s%s: got %q, want %q", today.Store.Name, today.System, got, want)
+		}
+	}
+	f(requirements.Today{System: "memcached 1.6.18"}, " --store memcached,valkey,headroom")
+	f(requirements.Today{System: "another 2.0"}, " --store valkey,headroom")
+	f(requirements.Today{Store: model.StoreID{Name: "redis"}}, " --store redis,headroom")
+	f(requirements.Today{Store: model.StoreID{Name: "headroom"}}, "")
 }

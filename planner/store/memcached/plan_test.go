@@ -87,6 +87,12 @@ func TestUnmetRequirementsAreNamed(t *testing.T) {
 	}
 }
 
+func TestAListOfReplicationFactorsNeedsNoRemedy(t *testing.T) {
+	if p := planCache(t, "redundancy.replication-factor=[1,2]"); p.Best() == nil || p.Best().Copies != 1 {
+		t.Errorf("want a plan with one replica: %s", p.Summary)
+	}
+}
+
 func TestTheRemedyForReplicasIsToDropThem(t *testing.T) {
 	p := planCache(t, "redundancy.replication-factor=2")
 	if len(p.Remedies) != 1 || p.Remedies[0].Set != "redundancy.replication-factor=1" || p.Remedies[0].Nodes != 4 {
