@@ -7,6 +7,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/store"
 	"headroom/workloads/display"
 )
 
@@ -46,8 +47,8 @@ func Calculate(s *plan.Shape, state planfile.State, resource planfile.Resource, 
 	l *plan.Loads) Calculation {
 	if resource == planfile.Packets && !math.IsInf(k.Packets, 0) {
 		w, limit := Calculation{}, k.Packets*d.Limits.Network
-		w.addLine("one packet in each direction for each batch of requests or replica writes; limit: %s a second x %.3g",
-			display.Number(k.Packets), d.Limits.Network)
+		w.addLine("one packet in each direction for each batch of requests%s; limit: %s a second x %.3g",
+			ifReplicated(d, " or replica writes"), display.Number(k.Packets), d.Limits.Network)
 		w.setQuotient(l.Use[state][resource]*limit, limit, display.Number)
 		return w
 	}
@@ -88,17 +89,18 @@ func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resour
 	serve, take := d.Work(sp)
 	switch resource {
 	case planfile.IndexMemory, planfile.Memory:
-		w.addLine("one replica of the index: %s records of %.3g bytes = %s",
-			display.Number(d.Records), d.Index/d.Records, display.Bytes(d.Index))
+		replica := ifReplicated(d, "one replica of ")
+		w.addLine("%sthe index: %s records of %.3g bytes = %s",
+			replica, display.Number(d.Records), d.Index/d.Records, display.Bytes(d.Index))
 		need, empty := sp.Stored*d.Index+k.Empty, display.Bytes(k.Empty)
 		if resource == planfile.Memory {
-			w.addLine("one replica of the records in memory: %s", display.Bytes(d.Memory))
+			w.addLine("%sthe records in memory: %s", replica, display.Bytes(d.Memory))
 			need += sp.Stored*d.Memory + d.ConnectionMemory
 			if d.ConnectionMemory > 0 {
 				empty = display.Bytes(d.ConnectionMemory) + " for connections and " + empty
 			}
 		}
-		w.addLine("the fullest of %d nodes holds %.4g of a replica, plus %s of overhead: %s", sp.Alive, sp.Stored, empty, display.Bytes(need))
+		w.addLine("%s, plus %s of overhead: %s", storedText(sp, d), empty, display.Bytes(need))
 		w.addLine("limit: (%s - %s for the system) x %.3g", display.Bytes(k.RAM), display.Bytes(d.Limits.Reserve), d.Limits.Memory)
 		w.setQuotient(need, (k.RAM-d.Limits.Reserve)*d.Limits.Memory, display.Bytes)
 	case planfile.DeviceBytes:
@@ -106,7 +108,7 @@ func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resour
 		if limit == 0 {
 			limit = model.FillReserve * model.MaxFill(model.MaxMark)
 		}
-		w.addLine("one replica on devices: %s; the fullest of %d nodes holds %.4g of it", display.Bytes(d.Flash), sp.Alive, sp.Stored)
+		w.addLine("one replica on devices: %s; %s holds %.4g of it", display.Bytes(d.Flash), extremeNode("fullest", sp), sp.Stored)
 		w.addLine("limit: %s x %.3g, which leaves space for defragmentation", display.Bytes(k.Device), limit)
 		w.setQuotient(sp.Stored*d.Flash, k.Device*limit, display.Bytes)
 	case planfile.DeviceIOPS, planfile.DeviceBandwidth:
@@ -175,17 +177,18 @@ func (w *Calculation) addCPULines(s *plan.Shape, sp *plan.Spread, moves float64,
 	replica := max(take-serve, 0)
 	c, moved := d.NodeCPU(s.Layout, serve, take, k), moves*plan.PerMigratedByte(d, k)
 	cores := func(v float64) string { return fmt.Sprintf("%.3g cores", v) }
-	w.addLine("the busiest of %d nodes serves %.4g of all operations", sp.Alive, serve)
+	w.addLine("%s", servedText(sp, serve))
 	w.addLine("%s reads a second at %.3g us = %s",
 		display.Number(d.Reads*serve), (k.ReadCPU+d.FlashReads/max(d.Reads, 1e-9)*k.DeviceCPU)*1e6, cores(c.Reads))
-	w.addLine("%s writes at %.3g us = %s, and %s replica writes at %.3g us = %s", display.Number(d.Writes*serve), k.WriteCPU*1e6,
-		cores(c.Writes), display.Number(d.Writes*replica), k.ReplicaCPU*1e6, cores(c.Replicas))
+	w.addLine("%s writes at %.3g us = %s%s", display.Number(d.Writes*serve), k.WriteCPU*1e6, cores(c.Writes),
+		ifReplicated(d, ", and %s replica writes at %.3g us = %s", display.Number(d.Writes*replica), k.ReplicaCPU*1e6, cores(c.Replicas)))
 	if b := &k.Batch; b.Client > 0 {
-		w.addLine("%s client batches at %.3g us and %s replica batches at %.3g us = %s; wake-ups and idle work = %s",
-			display.Number(c.Count.Client), b.Client*1e6, display.Number(c.Count.Replica), b.Replica*1e6, cores(c.Batches), cores(c.Waking))
+		replicaBatches := ifReplicated(d, " and %s replica batches at %.3g us", display.Number(c.Count.Replica), b.Replica*1e6)
+		w.addLine("%s client batches at %.3g us%s = %s; wake-ups and idle work = %s",
+			display.Number(c.Count.Client), b.Client*1e6, replicaBatches, cores(c.Batches), cores(c.Waking))
 	}
-	w.addLine("%s of record data a second = %s; the rebuild = %s",
-		display.Bytes(d.ReadBytes*serve+d.WriteBytes*take), cores(c.Data), cores(moved))
+	w.addLine("%s of record data a second = %s%s",
+		display.Bytes(d.ReadBytes*serve+d.WriteBytes*take), cores(c.Data), ifReplicated(d, "; the rebuild = %s", cores(moved)))
 	if c.Shipping > 0 {
 		w.addLine("%s a second shipped to %s = %s",
 			display.Bytes(serve*d.Ships*d.Linked.Bytes), display.Plural(int(d.Ships), "other cluster"), cores(c.Shipping))
@@ -200,12 +203,52 @@ func (w *Calculation) addNetworkLines(s *plan.Shape, sp *plan.Spread, moves floa
 	write := d.WriteBytes + d.Writes*k.RequestBytes
 	out := serve * (d.ReadBytes + (d.Reads+d.Writes)*k.RequestBytes + copies*write + d.Ships*d.Linked.Bytes)
 	in := serve*(d.Reads+d.Writes)*k.RequestBytes + take*write
-	w.addLine("the busiest of %d nodes serves %.4g of all operations and receives %.4g of all writes", sp.Alive, serve, take)
-	w.addLine("out: responses, and each write to %.0f other replicas and %.0f other clusters = %s a second; in: %s",
-		copies, d.Ships, display.Bytes(out), display.Bytes(in))
+	w.addLine("%s and receives %s", servedText(sp, serve), shareOfAll(take, "writes", sp))
+	w.addLine("out: responses%s = %s a second; in: %s",
+		ifReplicated(d, ", and each write to %.0f other replicas and %.0f other clusters", copies, d.Ships), display.Bytes(out), display.Bytes(in))
 	if moves > 0 {
 		w.addLine("the rebuild: %s a second", display.Bytes(moves))
 	}
 	w.addLine("limit: %s a second x %.3g", display.Bytes(k.Network), d.Limits.Network)
 	w.setQuotient(max(in, out)+moves, k.Network*d.Limits.Network, func(v float64) string { return display.Bytes(v) + "/s" })
+}
+
+// ifReplicated formats a phrase about replicas. It returns "" for a store that has none.
+func ifReplicated(d *plan.Demand, format string, args ...any) string {
+	if !store.Replicates(d.Store) {
+		return ""
+	}
+	return fmt.Sprintf(format, args...)
+}
+
+// extremeNode names the node that a calculation describes, such as "the fullest of 3 nodes".
+func extremeNode(superlative string, sp *plan.Spread) string {
+	if sp.Alive == 1 {
+		return "the only node"
+	}
+	return fmt.Sprintf("the %s of %d nodes", superlative, sp.Alive)
+}
+
+// storedText says how much of the data the fullest node holds.
+func storedText(sp *plan.Spread, d *plan.Demand) string {
+	share := fmt.Sprintf("%.4g of the data", sp.Stored)
+	if sp.Alive == 1 && sp.Stored == 1 {
+		share = "all of the data"
+	} else if store.Replicates(d.Store) {
+		share = fmt.Sprintf("%.4g of a replica", sp.Stored)
+	}
+	return extremeNode("fullest", sp) + " holds " + share
+}
+
+// servedText says how many of the operations the busiest node serves.
+func servedText(sp *plan.Spread, share float64) string {
+	return extremeNode("busiest", sp) + " serves " + shareOfAll(share, "operations", sp)
+}
+
+// shareOfAll formats a node's share of a kind of work, such as "0.25 of all writes".
+func shareOfAll(share float64, work string, sp *plan.Spread) string {
+	if sp.Alive == 1 {
+		return "all " + work
+	}
+	return fmt.Sprintf("%.4g of all %s", share, work)
 }

@@ -95,7 +95,11 @@ func addClientAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 		add(mo.UsesDefault("batch_cpu_us"), batch, mo.BatchCPU)
 		add(mo.UsesDefault("wake_cpu_us"), wake, mo.WakeCPU)
 	}
-	add(false, "each server process has %v client connections with a pipeline depth of %v", r.Connections, r.Pipeline)
+	count, noun := connectionCount(r.Connections), "client connections"
+	if count == "1" {
+		noun = "client connection"
+	}
+	add(false, "each server process has %s %s with a pipeline depth of %v", count, noun, r.Pipeline)
 }
 
 // replicasLeftText describes the replicas of a partition that remain after the loss of the rack or site

@@ -204,6 +204,10 @@ func Exclusions(pl *plan.Planner, c *plan.Choice) []string {
 		list = append(list, fmt.Sprintf("growth in traffic, which adds $%s a month by month %.0f",
 			display.Thousands((grown.Traffic-c.Traffic)*planfile.HoursPerMonth), pl.Req.Horizon))
 	}
-	return append(list, "heartbeat, rebalancing and Internet traffic", "boot disks, backups and monitoring",
+	traffic := "Internet traffic"
+	if pl.Replicates() {
+		traffic = "heartbeat, rebalancing and Internet traffic"
+	}
+	return append(list, traffic, "boot disks, backups and monitoring",
 		"client machines and load balancers", "tax, support plans, discounts and staff")
 }

@@ -100,7 +100,7 @@ func Conditions(pl *plan.Planner) string {
 	r, mo := pl.Req, pl.Model
 	clients := "clients that batch as in the model's runs"
 	if mo.Batching() {
-		clients = fmt.Sprintf("%s, a pipeline depth of %v", Counted(r.Connections.String(), "connections per server"), r.Pipeline)
+		clients = fmt.Sprintf("%s, a pipeline depth of %v", Counted(connectionCount(r.Connections), "connections per server"), r.Pipeline)
 	}
 	scaling := "linear scaling"
 	if mo.ScaleNodes > 0 {
@@ -128,4 +128,12 @@ func Conditions(pl *plan.Planner) string {
 		text += " Between zones, the p99 targets were evaluated with " + assumedRoundTripText + "."
 	}
 	return text
+}
+
+// connectionCount formats a number of connections, or its range, without an exponent.
+func connectionCount(t model.Triple) string {
+	if t.Uncertain() {
+		return fmt.Sprintf("[%.0f, %.0f, %.0f]", t.P10, t.P50, t.P90)
+	}
+	return fmt.Sprintf("%.0f", t.P50)
 }

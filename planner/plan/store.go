@@ -51,7 +51,7 @@ func (input *Input) Open(id model.StoreID) (store.Store, error) {
 }
 
 // Replicates reports whether the store can copy data, so that replication and rebuilds have a cost.
-func (pl *Planner) Replicates() bool { return pl.Store.Topology().MaxCopies() > 1 }
+func (pl *Planner) Replicates() bool { return store.Replicates(pl.Store) }
 
 // recordSize returns the size of a namespace's record with the given value size.
 func (d *Demand) recordSize(n *requirements.Namespace, value float64, at resolver) store.Size {

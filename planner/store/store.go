@@ -162,6 +162,9 @@ func Checked(s Store) bool {
 	return Release(s.ID().Version, version) == Release("", version)
 }
 
+// Replicates reports whether a store can copy data, so that it has replicas and rebuilds.
+func Replicates(s Store) bool { return s.Topology().MaxCopies() > 1 }
+
 // CheckAll returns the first error of s.Check for the namespaces of r.
 func CheckAll(s Store, r *requirements.Requirements) error {
 	for i := range r.Namespaces {

@@ -92,6 +92,9 @@ func candidateTable(p *Source, view candidateView) *page.Table {
 		t.AddRow(row...)
 	}
 	t.Rows = t.Rows[:min(len(t.Rows), view.maxRows)]
+	if !replicates(p.Plan) {
+		t = t.Without("Rebuild time")
+	}
 	return t.Without(view.omit...)
 }
 

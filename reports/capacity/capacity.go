@@ -97,7 +97,7 @@ func addAnalysis(d *page.Document, p *Source) {
 		figureOr(stateFigure(b), "The plan lists no failure scenario."), serialNote(b),
 		collapse("Table", stateTable(b)), shadowPriceTable(p))
 	d.Add("latency", "Predicted latency", figureOr(latencyFigure(b), noLatencyText(p)), collapse("Table", latencyTable(b)))
-	d.Add("redundancy", "Recovery and durability", redundancyTable(b))
+	d.Add("redundancy", "Recovery and durability", redundancyTable(p.Plan, b))
 	d.Place(page.Half, "uncertainty", "Probability by cluster size",
 		figureOr(probabilityFigure(p), "The plan has no probabilities by cluster size."), regretNote(p),
 		collapse("Table", probabilityTable(p)))

@@ -105,11 +105,11 @@ func TestSummaryAddsUpNamespacesAndSites(t *testing.T) {
 	b.States = append(b.States, planfile.StateLoad{State: planfile.RackLost.Key(), Nodes: 2},
 		planfile.StateLoad{State: "nodes_lost", Nodes: 1, Unavailable: 1})
 	reporttest.Equal(t, "tolerance", tolerance(b), planfile.Tolerance{FailNodes: 2, FailRacks: 2})
-	reporttest.Lines(t, "durability", reporttest.Table(redundancyTable(b))[1:6], "Replication factor | 2",
+	reporttest.Lines(t, "durability", reporttest.Table(redundancyTable(&planfile.Plan{}, b))[1:6], "Replication factor | 2",
 		"Time to restore redundancy after a node failure | 12 min",
 		"Time to restore redundancy (node failure) | 15 min", "Unavailable partitions (node failure) | 1",
 		"Mean time to data loss (assumes independent failures) | 420 years")
-	reporttest.Contains(t, redundancyTable(b).String(), "31 s", "5 GiB")
+	reporttest.Contains(t, redundancyTable(&planfile.Plan{}, b).String(), "31 s", "5 GiB")
 }
 
 func TestCostsAreMonthlyAndInTheirColumns(t *testing.T) {

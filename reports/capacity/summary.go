@@ -241,6 +241,12 @@ func testable(p *planfile.Plan) bool {
 	return err != nil || store.Testable(s)
 }
 
+// replicates reports whether the plan's store has replicas. It returns true for an unknown store.
+func replicates(p *planfile.Plan) bool {
+	s, err := registry.Open(p.Store)
+	return err != nil || store.Replicates(s)
+}
+
 // evidenceTable lists the origin of the plan's inputs and the results of its verification.
 func evidenceTable(p *Source) *page.Table {
 	t := &page.Table{Name: "evidence", Label: "Origin of the inputs and results of the verification",

@@ -84,13 +84,17 @@ func latencyTable(b *planfile.Candidate) *page.Table {
 	return t
 }
 
-func redundancyTable(b *planfile.Candidate) *page.Table {
+func redundancyTable(p *planfile.Plan, b *planfile.Candidate) *page.Table {
 	t := &page.Table{Name: "redundancy", Label: "Recovery and durability", Head: []string{"Metric", "Predicted"}}
 	add := func(name, text, note string) {
 		t.Rows = append(t.Rows, []page.Cell{{Text: name, Note: note}, {Text: text, Faint: text == page.Missing}})
 	}
 	add("Replication factor", fmt.Sprint(b.Copies), "")
-	add("Time to restore redundancy after a node failure", formatDuration(b.RebuildSec), "")
+	outages := "failovers"
+	if replicates(p) {
+		outages += " and too few live replicas"
+		add("Time to restore redundancy after a node failure", formatDuration(b.RebuildSec), "")
+	}
 	for _, s := range b.States {
 		if s.RebuildSec != nil && formatDuration(s.RebuildSec) != formatDuration(b.RebuildSec) {
 			add("Time to restore redundancy", formatDuration(s.RebuildSec), planfile.StateName(s.State))
@@ -101,7 +105,7 @@ func redundancyTable(b *planfile.Candidate) *page.Table {
 	}
 	add("Mean time to data loss", formatYears(b.MTTDLYears), "assumes independent failures")
 	add("Mean downtime per record and year", formatDuration(b.Unavailable),
-		"counts only failovers and too few live replicas after independent node failures; not zone, network or operator faults")
+		"counts only "+outages+" after independent node failures; not zone, network or operator faults")
 	add("Data on the fullest server", display.Bytes(b.BytesPerNode), "index and records, healthy")
 	return t
 }

@@ -226,3 +226,21 @@ func TestTheAdviceCanBeFollowed(t *testing.T) {
 		})
 	}
 }
+
+func TestThePlanDoesNotSpeakOfReplicasThatDoNotExist(t *testing.T) {
+	absent := map[string]bool{"Rebuild time": false, "restore redundancy": false, "live replicas": false, "of a replica": false,
+		"one replica of": false, "other replicas": false, "replica writes": false, "replica batches": false, "the rebuild": false,
+		"rebalancing": false, "of 1 nodes": false, "e+04": false, "1 client connections": false}
+	f := func(want string, sets ...string) {
+		t.Helper()
+		text := allForms(t, planCache(t, sets...))
+		wantPhrases(t, text, absent)
+		wantPhrases(t, text, map[string]bool{want: true})
+	}
+	f("80000 connections per server", "connections=80k")
+	f("the only node holds all of the data", "records=1M", "reads=10/s", "writes=1/s", "connections=1")
+	f("the only node serves all operations", "records=1000", "value-size=10B", "reads=100k/s", "connections=1", "pipeline=50",
+		"limits.cpu=0.05")
+	f("out: responses = ", "records=1000", "value-size=100kB", "reads=1k/s", "writes=1/s")
+	f("for each batch of requests;", "records=1000", "value-size=10B", "reads=300k/s", "limits.cpu=1", "limits.network=0.1")
+}
