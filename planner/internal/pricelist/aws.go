@@ -53,11 +53,11 @@ func (l *List) match(p *product) (k priceKey, ok bool) {
 	return k, k.machineType != nil && isWord(k.engine) && (k.engine == "" || l.hasEngine(k.machineType.Service, k.engine))
 }
 
-// hasEngine reports whether the catalog has a node type of a managed service that runs the engine.
+// hasEngine reports whether the catalog has a node type of a managed service that lists the engine.
 // The catalog's memory sizes and reserves do not hold for other engines.
 func (l *List) hasEngine(service, engine string) bool {
 	for i := range l.cfg.Types {
-		if t := &l.cfg.Types[i]; t.Service == service {
+		if t := &l.cfg.Types[i]; t.Service == service && t.Engines != "" {
 			if _, runs := t.EnginePrice(engine); runs {
 				return true
 			}

@@ -121,7 +121,8 @@ func shippedTypes(t testing.TB) []catalog.Type {
 // imported reads the files, and returns the default catalogs as the result amends them.
 func imported(t *testing.T, cfg Config, files ...string) ([]catalog.Type, Summary, error) {
 	t.Helper()
-	cfg.Types, cfg.Now = shippedTypes(t), today
+	cfg.Types = append(shippedTypes(t), cfg.Types...)
+	cfg.Now = today
 	l := New(cfg)
 	for _, f := range files {
 		if err := l.Read(t.Context(), strings.NewReader(f)); err != nil {
@@ -198,7 +199,8 @@ func TestElastiCachePricesDependOnTheEngine(t *testing.T) {
 	lines := []line{node("Redis", "EUC1-ExtendedSupportYr1_Yr2-", "9"), node("Valkey", "SyncDurability-", "9"), node("Memcached", "EUC1-", "9"),
 		node("Valkey", "EUC1-", "0.15"), node("Redis", "EUC1-", "0.25")}
 	for _, file := range []string{asCSV("AmazonElastiCache", lines), asJSON("AmazonElastiCache", lines)} {
-		types, _, err := imported(t, Config{}, file)
+		unlisted := catalog.Type{Name: "cache.custom", Service: "ElastiCache"} // a row without engines admits no other engine
+		types, _, err := imported(t, Config{Types: []catalog.Type{unlisted}}, file)
 		if err != nil {
 			t.Fatal(err)
 		}
