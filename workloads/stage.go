@@ -119,8 +119,10 @@ func (s *Stage) validate() error {
 	switch {
 	case s.Duration <= 0:
 		return errors.New("duration: missing, want for example 30s")
-	case !(s.Factor >= 0 && s.Factor <= 1000) || s.RampToFactor > 1000:
+	case !(s.Factor >= 0 && s.Factor <= 1000):
 		return fmt.Errorf("factor: %v, want 0 to 1000 times the rate of the run", s.Factor)
+	case s.RampToFactor > 1000:
+		return fmt.Errorf("ramp-to-factor: %v, want 0 to 1000 times the rate of the run", s.RampToFactor)
 	case s.RampTo >= 0 && s.RampToFactor >= 0:
 		return errors.New("ramp-to and ramp-to-factor are mutually exclusive")
 	case s.Rate > 0 && s.RampToFactor >= 0 || s.Rate == 0 && s.Factor > 0 && s.RampTo >= 0:

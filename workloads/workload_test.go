@@ -69,6 +69,7 @@ func TestFaultsInAFileHaveTheirPlace(t *testing.T) {
 	f("version: 1\nstages:\n  - duration: 5s\n    rte: 5/s\n", `w.yaml:4:5: unknown key "rte" of a stage: did you mean "rate"?`)
 	f("version: 1\nstages:\n  - duration: 5s\n    mix: {gett: 5}\n", `w.yaml:4:11: unknown operation "gett": did you mean "get"?`)
 	f("version: 1\nstages:\n  - duration: 5s\n    rate: 5/s\n    factor: 2\n", `rate and factor are mutually exclusive`)
+	f("version: 1\nstages:\n  - duration: 5s\n    ramp-to-factor: 1001\n", `ramp-to-factor: 1001, want 0 to 1000`)
 	f("version: 1\nstages:\n  - rate: 5/s\n", `duration: missing`)
 	f("version: 1\nstages:\n  - duration: 5s\n    mix: get:50\n", `sum to 50 percent`)
 	f("version: 1\nfaults: [{a: b}]\n", `w.yaml:2:`)
