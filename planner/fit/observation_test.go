@@ -306,3 +306,12 @@ func TestMemoryPerKeyNeedsAFixedDataSetWithoutReplicas(t *testing.T) {
 	o.observeStoreMetrics(r, parseWorkload(t, "mix: {get: 100}\n"), 0, 5)
 	expect.Equal(t, "memory is unknown with replicas", math.IsNaN(o.recordBytes), true)
 }
+
+// Two nodes of a store that replicates count as two replicas unless the run says otherwise.
+func TestTwoMemcachedNodesAreNotReplicas(t *testing.T) {
+	o, err := observeRun(t, func(s *result.Summary) { s.Servers = []result.Server{{Product: "memcached"}} }, "put")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect.Equal(t, "nodes and replicas", [2]int{o.nodes, o.copies}, [2]int{2, 1})
+}

@@ -26,8 +26,8 @@ func sizeCommand(f *pflag.FlagSet) command.Run {
 	f.StringSliceVar(&cfg.Devices, "device", nil,
 		"device types to compare, as `STORAGE,…`: dram, file:DIR or emulated:PROFILE (default dram, or file if a namespace is on flash)")
 	f.StringSliceVar(&o.stores, "store", nil,
-		"measure and compare these stores, as `STORE,…`; aerospike is only calculated (default: size Headroom alone)")
-	f.StringVar(&o.model, "model", "", "model `FILE` that fit wrote from runs against Aerospike, for --store aerospike")
+		"measure and compare these stores, as `STORE,…`; aerospike and memcached are only calculated (default: size Headroom alone)")
+	f.StringVar(&o.model, "model", "", "model `FILE` that fit wrote for a store that is only calculated")
 	f.StringVar(&cfg.Dir, "out", "",
 		"`DIR` for the report, the plan, the model and the run folders; an interrupted job in it is resumed (default runs/size-NAME)")
 	f.BoolVar(&cfg.Quick, "quick", false, "measure for about 5 minutes instead of 12, with wider intervals")

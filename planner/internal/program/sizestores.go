@@ -67,7 +67,7 @@ func (o *options) calculatedModel(stores []store.Store) (*model.Model, error) {
 	}
 	m, err := readModel(o.model)
 	if err == nil && !slices.ContainsFunc(stores, func(s store.Store) bool { return s.ID().Name == m.Store && !store.Testable(s) }) {
-		err = command.Usagef("--model: want a model of Aerospike, together with --store aerospike; size measures the other stores")
+		err = command.Usagef("--model: want a model of Aerospike or memcached, together with that --store; size measures the other stores")
 	}
 	return m, err
 }

@@ -31,6 +31,3 @@ func Parse(text string) (model.StoreID, error) {
 	}
 	return id, err
 }
-
-// IsDefault reports whether id names the store that commands plan without --store.
-func IsDefault(id model.StoreID) bool { return id.OrDefault().Name == model.DefaultStore }
