@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -263,7 +262,7 @@ func TestSeeds(t *testing.T) {
 		replay(t, *seedFlag)
 		return
 	}
-	began, cpu := time.Now(), processorTime()
+	began, cpu := time.Now(), processTime()
 	var left []history
 	seed, end := *seedFirst, *seedFirst+uint64(*seedCount)
 	sum := sweep(func() (h history, ok bool) {
@@ -280,7 +279,7 @@ func TestSeeds(t *testing.T) {
 	for _, f := range sum.failures {
 		t.Error(f)
 	}
-	cpu = processorTime() - cpu
+	cpu = processTime() - cpu
 	t.Logf("%d histories, %.0f virtual seconds, %d operations, %d events in %v: %.0f virtual seconds per CPU second",
 		sum.seeds, sum.virtual.Seconds(), sum.ops, sum.events, time.Since(began).Round(time.Millisecond),
 		sum.virtual.Seconds()/cpu.Seconds())
@@ -386,15 +385,6 @@ func describeFired(fired map[string]int) string {
 	return strings.Join(list, ", ")
 }
 
-// processorTime returns the CPU time of this process, which does not depend on the machine's other load.
-func processorTime() time.Duration {
-	var r syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &r) != nil {
-		return 0
-	}
-	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
-}
-
 func TestSameSeedGivesSameTrace(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
@@ -431,7 +421,7 @@ func fiveNodes(b *testing.B, load Load) {
 	c := d.NewClient(8)
 	_ = d.W.Run(time.Second) // a later call returns any error
 	c.Load = load
-	began := processorTime()
+	began := processTime()
 	start := d.W.now
 	for b.Loop() {
 		if err := d.W.Run(10 * time.Second); err != nil {
@@ -439,6 +429,6 @@ func fiveNodes(b *testing.B, load Load) {
 		}
 	}
 	virtual := d.W.now.Sub(start).Seconds()
-	b.ReportMetric(virtual/(processorTime()-began).Seconds(), "x_real_time")
+	b.ReportMetric(virtual/(processTime()-began).Seconds(), "x_real_time")
 	b.ReportMetric(float64(d.Stats.Acked+d.Stats.Reads)/virtual, "ops/virtual_s")
 }
