@@ -1,6 +1,6 @@
 // Package store defines what the planner needs to know about a database. Each database implements
-// Store in a package of its own, and package registry lists them. No other package asks which
-// store it has: it calls a method or reads the Traits.
+// Store in a package of its own, and package registry lists them. The code that plans never asks
+// which store it has: it calls a method or reads the Traits.
 //
 // The formulas and their sources are documented in planner/docs/stores.md.
 //

@@ -1,5 +1,5 @@
 // Package drivers is the registry of load drivers. It selects a driver by the scheme of an address
-// and knows nothing else about the protocols. To add a driver, add it to the list in all.
+// and knows nothing else about the protocols. To add a driver, add it to allDrivers.
 package drivers
 
 import (
