@@ -116,6 +116,11 @@ var layers = map[string][]string{
 		"node/internal/protocol/origin", "node/internal/protocol/txn", "node/internal/protocol/viewplan",
 		"node/partition", "node/record", "node/storage", "node/wire",
 	},
+	"node/internal/member/nodetime": {
+		"node/cluster", "node/disk", "node/internal/member/statefile", "node/internal/protocol/absence",
+		"node/internal/protocol/heartbeat", "node/internal/protocol/membership", "node/internal/protocol/viewplan",
+		"node/internal/protocol/wallclock", "node/partition", "node/wire",
+	},
 	"node/internal/member/peers": {
 		"node/cluster", "node/internal/planted", "node/internal/protocol/heartbeat",
 	},

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"headroom/node/disk"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/nodetime"
 )
 
 // minDataDirTimeout allows for the several syncs of one file operation. The data-dir may also be on
@@ -35,7 +35,7 @@ type dataDirHang struct {
 }
 
 func isBackgroundFile(name string) bool {
-	return name == member.TimesFile || strings.HasSuffix(name, raidSuffix)
+	return name == nodetime.TimesFile || strings.HasSuffix(name, raidSuffix)
 }
 
 // dataDirTimeout returns the shortest device-timeout that a namespace sets, or else the default.

@@ -6,7 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/nodetime"
 	"headroom/node/retention"
 	"headroom/node/storage"
 )
@@ -24,7 +24,7 @@ func (n *Node) reap(ctx context.Context) {
 		for range int(cluster.Partitions * reapEvery / retention.ReapLap) {
 			for _, ns := range n.namespaces {
 				if ns.Mortal() {
-					ns.Reap(next, n.core.SafeWallMS(), ns.Horizon())
+					ns.Reap(next, n.core.Clock.SafeMS(), ns.Horizon())
 				}
 			}
 			next = (next + 1) % cluster.Partitions
@@ -37,7 +37,7 @@ func (n *Node) reap(ctx context.Context) {
 // to be left out.
 func (n *Node) reapable(c *NamespaceConfig, newest hlc.Stamp) storage.Watermark {
 	at := time.UnixMilli(min(newest.Millis(), time.Now().UnixMilli()))
-	if safeMS := member.StoredSafeMS(n.dir.guard); safeMS != 0 && safeMS < at.UnixMilli() {
+	if safeMS := nodetime.StoredSafeMS(n.dir.guard); safeMS != 0 && safeMS < at.UnixMilli() {
 		at = time.UnixMilli(safeMS)
 	}
 	stampAt := func(t time.Time) hlc.Stamp { return hlc.Stamp(max(t.UnixMilli(), 0)) << 16 }

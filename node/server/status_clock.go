@@ -3,7 +3,7 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/nodetime"
 )
 
 // StatusClock describes how the node's clock compares with those of the other nodes.
@@ -21,15 +21,15 @@ type StatusClock struct {
 }
 
 func (n *Node) statusClock() StatusClock {
-	c := n.core.Clock()
+	c := n.core.Clock.State()
 	return StatusClock{State: c.Verdict.String(), OffsetS: c.Offset.Seconds(), Agree: c.Agree, Disagree: c.Disagree,
 		IgnoredStepS: c.Step.Seconds(), ExpiryHeld: c.Lead > 0}
 }
 
 // clockProblem explains why the node's clock keeps it out of service, or is empty.
 func (n *Node) clockProblem() string {
-	c := n.core.Clock()
-	return member.ClockProblem(&c)
+	c := n.core.Clock.State()
+	return nodetime.Problem(&c)
 }
 
 func (c *StatusClock) collect(ch chan<- prometheus.Metric, state string) {

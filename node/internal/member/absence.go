@@ -2,84 +2,30 @@ package member
 
 import (
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/protocol/absence"
+	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/lineage"
 	"headroom/node/partition"
+	"headroom/node/wire"
 )
-
-// absences connects package absence with the node. timesfile.go stores it across restarts.
-type absences struct {
-	core absence.Tracker // belongs to the control plane
-
-	inGrace    atomic.Bool                              // the last result of core.Tick
-	merging    atomic.Bool                              // the migrations of the current view have not finished
-	missing    atomic.Pointer[[]cluster.NodeID]         // core.Missing as of the last commit
-	departures atomic.Pointer[map[cluster.NodeID]int64] // core.Departures as of the last commit
-}
-
-// absenceTime returns the node's times at now. Only the control plane may call it.
-func (n *Node) absenceTime(now cluster.Instant) absence.Time {
-	return absence.Time{Mono: now, NodeMS: n.clock.core.NowMS(now), SafeMS: n.clock.core.SafeMS(now)}
-}
-
-// AbsentNodes returns for how long each former member has been absent, for those that left within
-// MaxAbsence. It may be called from any goroutine.
-func (n *Node) AbsentNodes() map[cluster.NodeID]time.Duration {
-	nowMS := n.Now().WallMS
-	absent := map[cluster.NodeID]time.Duration{}
-	if departures := n.ctl.absences.departures.Load(); departures != nil {
-		for id, atMS := range *departures {
-			if age := time.Duration(nowMS-atMS) * time.Millisecond; age <= n.cfg.MaxAbsence {
-				absent[id] = max(age, 0)
-			}
-		}
-	}
-	return absent
-}
 
 // reportAbsences adds the absences to this node's report for a proposed view.
 func (n *Node) reportAbsences(r *partition.MemberReport, members []cluster.Member) {
-	n.ctl.absences.core.Report(n.absenceTime(n.host.Now()), r, n.view.Load(), members)
+	n.absences.Core.Report(n.absences.Time(n.host.Now()), r, n.view.Load(), members)
 	if r.Settings != nil {
 		r.Settings.DataAge.SetAside = slices.ContainsFunc(n.spaces, func(s *Space) bool { return len(s.setAsidePartitions()) > 0 })
 	}
 }
 
-// commitAbsences passes a new view to the core, and publishes the results.
-func (n *Node) commitAbsences(m *viewplan.Cluster) {
-	c := absence.Commit{View: m.View, History: n.ctl.ms.History(), MergedUpTo: m.MergedUpTo, MergesAll: true}
-	for i := range m.Members {
-		c.Absences = append(c.Absences, m.Members[i].Absences)
-		c.DataAges = append(c.DataAges, m.Members[i].DataAge)
-	}
-	for _, x := range m.Spaces {
-		c.MergesAll = c.MergesAll && (x.Policy.Strong || x.Plan.MergesAll())
-	}
-	a := &n.ctl.absences
-	now := n.absenceTime(n.host.Now())
-	a.core.Commit(now, &c)
-	for _, s := range n.spaces {
-		if age, isNew := a.core.NoteRollback(now, m.Spaces[s.cfg.Name].RolledBackIn[n.id]); isNew {
-			n.log.Warn("this node's files were rolled back, so their replicas count as incomplete", "age", age.Round(time.Minute))
-		}
-	}
-	a.missing.Store(new(a.core.Missing()))
-	a.departures.Store(new(a.core.Departures()))
-	a.merging.Store(true)
-	n.tickAbsences(n.host.Now())
-}
-
 // tickAbsences lets time pass for the core. Call it after each check of the clock, before records are
 // removed by the new time.
 func (n *Node) tickAbsences(now cluster.Instant) {
-	a := &n.ctl.absences
 	leased := cluster.Instant(n.lease.Load()) > now
-	a.inGrace.Store(a.core.Tick(n.absenceTime(now), n.view.Load(), leased))
+	n.absences.Tick(now, n.view.Load(), leased)
 	n.noteServed(now)
 }
 
@@ -89,30 +35,28 @@ func (n *Node) noteServed(now cluster.Instant) {
 	if v == nil || cluster.Instant(n.lease.Load()) <= now || len(n.spaces) == 0 {
 		return
 	}
-	if n.ctl.absences.core.NoteServing(n.absenceTime(now), v.Key) {
+	if n.absences.Core.NoteServing(n.absences.Time(now), v.Key) {
 		n.storeTimesSoon(now)
 	}
 }
 
 // noteMerged ends the waiting for merges, and for other nodes, when no replica depends on it.
 func (n *Node) noteMerged() {
-	a, v := &n.ctl.absences, n.view.Load()
+	a, v := n.absences, n.view.Load()
 	if v == nil || n.frozen.Load() {
 		return
 	}
-	if a.merging.Load() {
-		sum, silent := n.ClusterProgress(v)
-		a.merging.Store(silent != 0 || sum.Moving)
-		if !a.merging.Load() {
-			a.core.NoteMigrated(v)
+	if a.Merging() {
+		if sum, silent := n.ClusterProgress(v); silent == 0 && !sum.Moving {
+			a.NoteMigrated(v)
 		}
 	}
-	if a.core.IsUnmerged() && !slices.ContainsFunc(n.spaces, (*Space).holdsUnmerged) {
-		a.core.SetMerged()
+	if a.Core.IsUnmerged() && !slices.ContainsFunc(n.spaces, (*Space).holdsUnmerged) {
+		a.Core.SetMerged()
 	}
-	counter, awaits := a.core.Awaits()
+	counter, awaits := a.Core.Awaits()
 	if awaits && !slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.holdsFullUpTo(counter) }) {
-		a.core.StopWaiting() // the replicas were revived or replaced
+		a.Core.StopWaiting() // the replicas were revived or replaced
 	}
 }
 
@@ -146,14 +90,81 @@ func (s *Space) holdsUnmerged() (found bool) {
 // a replica that may have missed the deletes is being merged, or would be. A replica that is set
 // aside keeps its own deletes for a later merge.
 func (s *Space) keepsTombstones(pid int) bool {
-	a, c := &s.n.ctl.absences, s.Committed()
-	if c == nil || a.inGrace.Load() {
+	a, c := s.n.absences, s.Committed()
+	if c == nil || a.InGrace() {
 		return true
 	}
 	part := &c.Plan.Parts[pid]
 	setAside := len(part.Aside) > 0 && slices.Contains(part.Aside, uint16(c.View.Index(s.n.id)))
-	return setAside || a.merging.Load() && len(part.Duplicates) > 0
+	return setAside || a.Merging() && len(part.Duplicates) > 0
 }
 
-// awaitsMerges reports whether replicas that are older than MaxAbsence may still be merged.
-func (a *absences) awaitsMerges() bool { return a.inGrace.Load() || a.merging.Load() }
+// storeTimesSoon makes the next Turn check the clock and write the file.
+func (n *Node) storeTimesSoon(now cluster.Instant) {
+	n.ctl.clockCheckAt = now
+	n.absences.StoreSoon(now)
+}
+
+// storeTimes starts to write the times file if that is due.
+//
+// It requests a new view if the file has long been behind in the current one. The next process would
+// otherwise count as rolled back. Either this node cannot store the new view and stops serving, or the
+// file has no time for that view, which is no evidence.
+func (n *Node) storeTimes(now cluster.Instant) {
+	v := n.view.Load()
+	if n.cfg.Dir == nil || v == nil {
+		return
+	}
+	isStoredAP := func(s *Space) bool { return s.cfg.Dir != nil && s.votes == nil }
+	if n.absences.IsBehind(now, v.Key) && slices.ContainsFunc(n.spaces, isStoredAP) {
+		n.ctl.ms.Want(now)
+	}
+	n.absences.Store(now, v.Key)
+}
+
+// loadTimes starts the clock and the absences from the times file.
+func (n *Node) loadTimes(st *membership.State) {
+	storedMS, byOlderRelease := n.absences.Load(n.id, n.cfg.MaxAbsence, st)
+	if byOlderRelease { // if that was after a downgrade, the provenance files are outdated
+		for _, s := range n.spaces {
+			s.provenance.Add(partition.UnknownProvenance(st.View.Key.Counter))
+		}
+	}
+	n.Clock.Start(storedMS, n.absences.Core.ClusterSize(), n.empty())
+}
+
+// AbsentNodes returns for how long each former member has been absent, for those that left within
+// MaxAbsence. It may be called from any goroutine.
+func (n *Node) AbsentNodes() map[cluster.NodeID]time.Duration {
+	return n.absences.Durations(n.Now().WallMS, n.cfg.MaxAbsence)
+}
+
+// checkClock compares the node's clock with its peers'. A node whose clock is not accepted loses
+// its lease and takes no part in view changes, so it neither serves nor holds current replicas.
+func (n *Node) checkClock(now cluster.Instant) {
+	before := n.Clock.State()
+	state := n.Clock.Check(n.ctl.hb, n.view.Load() != nil)
+	if !state.Verdict.Serves() {
+		n.lease.Store(0)
+	}
+	n.tickAbsences(now)
+	report := n.Clock.Announce(now, &state)
+	n.ctl.withdrawn = n.withdrawn.Load()
+	withdrawn := n.ctl.withdrawn || n.Identity.Rejection() != ""
+	if withdrawn {
+		report.Standing = max(report.Standing, wire.ClockWithdrawn)
+	}
+	n.ctl.hb.SetClock(now, report)
+	n.ctl.ms.SetWithdrawn(now, withdrawn || !state.Verdict.Serves())
+	n.Clock.LogChange(&before, &state)
+}
+
+// admitClock reports whether the node's clock lets it install a view. Only the first view of a process
+// is checked.
+func (n *Node) admitClock(m *viewplan.Cluster) bool {
+	if n.view.Load() != nil || n.Clock.State().Verdict == wallclock.Confirmed {
+		return true
+	}
+	n.ctl.clockCheckAt = n.host.Now()
+	return n.Clock.Admit(m, n.id)
+}

@@ -82,7 +82,7 @@ func (s *Space) dispose(list []disposal) (counts [partition.Merge + 1]int) {
 		}
 	})
 	if counts[partition.Merge] > 0 {
-		s.n.ctl.absences.core.SetMerged() // otherwise the next view would find the replicas too old again
+		s.n.absences.Core.SetMerged() // otherwise the next view would find the replicas too old again
 	}
 	return counts
 }

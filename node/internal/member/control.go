@@ -22,14 +22,15 @@ type control struct {
 	hb       *heartbeat.Core
 	ms       *membership.Core
 	self     cluster.Member
-	absences absences
-	times    timesWriter
 	sealing  sealing
 	plan     *viewplan.Cluster // derived from the last commit received
 	departed []cluster.NodeID  // members that said goodbye in the current View
 	ended    bool              // this node has said goodbye
 	known    statefile.Namespaces
 	linksAt  cluster.Instant // when noteLinks is next due
+
+	clockCheckAt cluster.Instant // when the next regular check of the clock is due
+	withdrawn    bool            // Node.withdrawn as of the last check of the clock
 }
 
 // linksEvery is the interval at which the broken links are recomputed for status. They can change
@@ -160,8 +161,8 @@ func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
 	if n.ctl.hb.Deadline() <= now {
 		n.ctl.hb.Tick(now)
 	}
-	if now >= n.clock.checkAt || n.clock.withdrawn != n.withdrawn.Load() {
-		n.clock.checkAt = now.Add(wallclock.CheckEvery)
+	if now >= n.ctl.clockCheckAt || n.ctl.withdrawn != n.withdrawn.Load() {
+		n.ctl.clockCheckAt = now.Add(wallclock.CheckEvery)
 		n.Identity.Check(now)
 		n.checkClock(now)
 		n.noteMerged()

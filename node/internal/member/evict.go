@@ -135,7 +135,7 @@ func (e *Eviction) sample(now txn.Now, c *viewplan.Namespace) evict.Sample {
 		keeps := x.ByDeleting || links.NeedsTombstone(m)
 		x.Entries = append(x.Entries, evict.Entry{Meta: *m, Size: size, KeepsTombstone: keeps})
 	})
-	x.SafeMS = e.s.n.SafeWallMS()
+	x.SafeMS = e.s.n.Clock.SafeMS()
 	return x
 }
 

@@ -33,6 +33,7 @@ import (
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/member/identity"
+	"headroom/node/internal/member/nodetime"
 	"headroom/node/internal/member/peers"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
@@ -146,11 +147,12 @@ type Node struct {
 	spaces []*Space
 
 	// The Host may call those methods of these parts that are safe for concurrent use.
+	Clock      *nodetime.Clock
 	Identity   *identity.Tracker
 	Peers      *peers.Filter
 	Rejections peers.Rejections
 
-	clock    clockState
+	absences *nodetime.Absences
 	forwards forwards
 	progress progress
 	clients  clients
@@ -183,9 +185,8 @@ func New(cfg Config) *Node {
 	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
 	n.Identity = identity.New(identity.Config{Node: n, ClusterKey: clusterKey(cfg.Cluster), Dir: cfg.Dir, Log: cfg.Log})
 	n.Peers = peers.NewFilter(n.host, n.log)
-	now, wall := n.host.Clocks()
-	n.clock.core = wallclock.New(now, wall/1e6)
-	n.clock.publish()
+	n.Clock = nodetime.NewClock(n.host, n.log, cfg.ClockTolerance)
+	n.absences = nodetime.NewAbsences(n.Clock, cfg.Dir)
 	return n
 }
 
@@ -222,7 +223,7 @@ func (n *Node) Forwarded() int { return n.forwards.len() }
 // Now reads the node's clocks once.
 func (n *Node) Now() txn.Now {
 	now, wall := n.host.Clocks()
-	return txn.Now{Mono: now, WallMS: n.clock.times.Load().NowMS(now), Lease: n.leaseAt(now, wall)}
+	return txn.Now{Mono: now, WallMS: n.Clock.NowMS(now), Lease: n.leaseAt(now, wall)}
 }
 
 // inView reports whether this node, in this incarnation, is a member.

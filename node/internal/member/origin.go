@@ -37,7 +37,7 @@ func (n *Node) Rejection() string {
 
 // abandonHistory makes this node's state match that of a new node, as the plans assume.
 func (n *Node) abandonHistory() {
-	n.ctl.absences.core.Abandon()
+	n.absences.Core.Abandon()
 	n.ctl.known.ForgetRemoved()
 	for _, s := range n.spaces {
 		s.migrate(func(core *migrate.Core) {

@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk/faulty"
+	"headroom/node/internal/member/nodetime"
 	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/membership"
@@ -24,7 +25,7 @@ func TestAProvenanceFromBeforeADowngradeIsNotTrusted(t *testing.T) {
 	f := func(release string, times []byte, want partition.Provenance) {
 		t.Helper()
 		dir := faulty.NewDir()
-		if err := statefile.Write(dir, TimesFile, timesMagic, times); err != nil {
+		if err := statefile.Write(dir, nodetime.TimesFile, "HDRMTIM1", times); err != nil {
 			t.Fatal(err)
 		}
 		n := New(Config{Node: 1, Inc: 1, Dir: dir, Host: &alone{now: 1}, Log: slog.New(slog.DiscardHandler),

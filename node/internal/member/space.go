@@ -210,7 +210,7 @@ func (s *Space) newCores() {
 			Truncations:  records{s.store, s},
 			Evictions:    s.Eviction,
 			Reaped:       s.lastReaped,
-			SafeMS:       n.SafeWallMS,
+			SafeMS:       n.Clock.SafeMS,
 			RoundTrip:    n.cfg.RoundTrip,
 		})
 	}

@@ -83,7 +83,7 @@ func (r records) Put(d *record.Digest, m record.Meta, body []byte) error {
 func (r records) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
 	r.note(&m)
 	if n := r.space.n; m.Version.Node != n.id {
-		n.noteStamp(m.Version.Stamp.Millis())
+		n.Clock.NoteStamp(m.Version.Stamp.Millis())
 	}
 	applied, old, existed, err := r.Store.PutNewer(d, m, body)
 	if applied && !m.Tombstone && r.space.truncated(m.Version, body) {

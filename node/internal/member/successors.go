@@ -57,7 +57,7 @@ func (s *Space) hideOutdatedLocked(r *partition.Report, members []cluster.Member
 			hide(pid)
 		}
 	}
-	if a := &s.n.ctl.absences.core; s.votes == nil && a.LacksAwaited(members) {
+	if a := &s.n.absences.Core; s.votes == nil && a.LacksAwaited(members) {
 		counter, _ := a.Awaits()
 		for pid, k := range r.Copies {
 			if k.State == lineage.Full && k.Key.Counter <= counter {
@@ -89,8 +89,8 @@ func (s *Space) Awaited() (list []cluster.NodeID) {
 	}
 	s.mig.mu.Lock()
 	defer s.mig.mu.Unlock()
-	if missing := s.n.ctl.absences.missing.Load(); missing != nil && len(s.hidden) > 0 {
-		list = slices.Clone(*missing)
+	if len(s.hidden) > 0 {
+		list = slices.Clone(s.n.absences.Missing())
 	}
 	for _, x := range s.successors {
 		for _, id := range x.Nodes {

@@ -56,10 +56,10 @@ func (s *Space) markRetention() truncate.Retention {
 // as a tombstone, and beyond that while this node holds or misses records that it may cover.
 func (s *Space) neededMarks() []truncate.Mark {
 	list := s.truncation.marks.Load().List()
-	if len(list) == 0 || s.Truncating() || s.Progress().Unavailable > 0 || s.n.ctl.absences.awaitsMerges() {
+	if len(list) == 0 || s.Truncating() || s.Progress().Unavailable > 0 || s.n.absences.AwaitsMerges() {
 		return list
 	}
-	return s.markRetention().Unexpired(list, s.n.Now().WallMS, s.n.SafeWallMS())
+	return s.markRetention().Unexpired(list, s.n.Now().WallMS, s.n.Clock.SafeMS())
 }
 
 // reportTruncation returns partition.NamespaceReport.Truncation. The shards are frozen.

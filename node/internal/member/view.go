@@ -48,7 +48,8 @@ func (n *Node) commit(c *wire.Commit) {
 			n.abandonHistory()
 		}
 		n.Identity.Commit(m)
-		n.commitAbsences(m)
+		n.absences.Commit(m, n.ctl.ms.History(), n.id, n.spaceNames())
+		n.tickAbsences(n.host.Now())
 		n.commitSpaces(m)
 	}
 	n.storeTimesSoon(began)

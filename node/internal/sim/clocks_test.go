@@ -101,7 +101,7 @@ func TestAStepOfOneClockIsNeverFollowed(t *testing.T) {
 					l.stop(n[0], true) // the node with the wrong clock may be alone now
 					l.run(2 * time.Second)
 					l.idle(time.Hour)
-					if got := n[1].proc.core.Clock().Step; (got - off).Abs() > time.Second {
+					if got := n[1].proc.core.Clock.State().Step; (got - off).Abs() > time.Second {
 						l.W.fail("the node reports a step of %v, want %v", got, off)
 					}
 					n[0].Start()

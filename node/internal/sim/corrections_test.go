@@ -29,7 +29,7 @@ func (t *timeline) setClocks(off time.Duration, nodes ...*Node) {
 	t.run(3 * time.Second)
 	for n := range t.W.live() {
 		if (n.timeError()-off).Abs() > time.Second || !n.Serves() {
-			t.W.fail("node%d is off by %v, want %v and a node that serves: %+v", n.ID, n.timeError(), off, n.proc.core.Clock())
+			t.W.fail("node%d is off by %v, want %v and a node that serves: %+v", n.ID, n.timeError(), off, n.proc.core.Clock.State())
 		}
 	}
 }
@@ -140,12 +140,12 @@ func TestExpiryResumesAfterARealDowntime(t *testing.T) {
 				l.coldStart(3*day, off, 1)
 				l.idle(wallclock.Probation)
 				for _, m := range n[1:] {
-					if s := m.proc.core.Clock(); s.Lead != 0 {
+					if s := m.proc.core.Clock.State(); s.Lead != 0 {
 						l.W.fail("node%d has not proven its time: %+v", m.ID, s)
 					}
 				}
 				l.setClocks(0, n[0])
-				if s := n[0].proc.core.Clock(); s.Lead != 0 {
+				if s := n[0].proc.core.Clock.State(); s.Lead != 0 {
 					l.W.fail("the peers have not proven the time to node1: %+v", s)
 				}
 				l.settle()

@@ -42,7 +42,7 @@ type Node struct {
 	jumped   time.Duration // what jumpClock has added to Wall; the next Start corrects it
 
 	syncDelay time.Duration // the longest extra time that a sync in the background takes
-	timesFail bool          // writes of member.TimesFile fail
+	timesFail bool          // writes of nodetime.TimesFile fail
 
 	pausedAt  cluster.Instant
 	suspended bool            // the pause also stops its clocks

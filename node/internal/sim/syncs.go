@@ -7,7 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/nodetime"
 )
 
 // hangingSync is the delay from which a sync counts as hanging. It exceeds every failover time.
@@ -76,7 +76,7 @@ type nodeDir struct {
 
 // Create implements disk.Dir.
 func (d nodeDir) Create(name string) (disk.File, error) {
-	if d.n.timesFail && strings.HasPrefix(name, member.TimesFile) {
+	if d.n.timesFail && strings.HasPrefix(name, nodetime.TimesFile) {
 		return nil, syscall.ENOSPC
 	}
 	return d.Dir.Create(name)

@@ -11,6 +11,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/nodetime"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/record"
@@ -363,13 +364,13 @@ func (t *timeline) checkMemory(slack int) {
 }
 
 // verdict is the state of a node's clock.
-func (n *Node) verdict() wallclock.Verdict { return n.proc.core.Clock().Verdict }
+func (n *Node) verdict() wallclock.Verdict { return n.proc.core.Clock.State().Verdict }
 
 // expectWithdrawn fails unless a node is out of service, reports the reason, and is in no other node's
 // view.
 func (t *timeline) expectWithdrawn(n *Node, want wallclock.Verdict) {
-	state := n.proc.core.Clock()
-	if state.Verdict != want || n.Serves() || member.ClockProblem(&state) == "" {
+	state := n.proc.core.Clock.State()
+	if state.Verdict != want || n.Serves() || nodetime.Problem(&state) == "" {
 		t.W.fail("node%d, whose clock is off by %v, has the verdict %v and serves: %v; want %v", n.ID, n.Wall, state.Verdict, n.Serves(), want)
 	}
 	for o := range t.W.live() {

@@ -1,0 +1,103 @@
+package nodetime
+
+import (
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/disk"
+	"headroom/node/internal/protocol/absence"
+	"headroom/node/internal/protocol/viewplan"
+)
+
+// Absences runs package absence on the node's Clock, and stores its state across restarts. Only the
+// control plane may use it, unless documented otherwise.
+type Absences struct {
+	Core absence.Tracker
+
+	clock *Clock
+	dir   disk.Dir // holds the file; may be nil
+	file  timesWriter
+
+	inGrace    atomic.Bool                              // the last result of Core.Tick
+	merging    atomic.Bool                              // the migrations of the current view have not finished
+	missing    atomic.Pointer[[]cluster.NodeID]         // Core.Missing as of the last commit
+	departures atomic.Pointer[map[cluster.NodeID]int64] // Core.Departures as of the last commit
+}
+
+// NewAbsences returns Absences that are stored in dir, which may be nil. Call Load before any other
+// method of the control plane.
+func NewAbsences(clock *Clock, dir disk.Dir) *Absences { return &Absences{clock: clock, dir: dir} }
+
+// Time returns the node's times at now.
+func (a *Absences) Time(now cluster.Instant) absence.Time {
+	return absence.Time{Mono: now, NodeMS: a.clock.core.NowMS(now), SafeMS: a.clock.core.SafeMS(now)}
+}
+
+// Commit passes a new view to the core, and publishes the results. history is that of the membership
+// core, self this node, and namespaces are its namespaces.
+func (a *Absences) Commit(m *viewplan.Cluster, history []cluster.ViewKey, self cluster.NodeID, namespaces []string) {
+	c := absence.Commit{View: m.View, History: history, MergedUpTo: m.MergedUpTo, MergesAll: true}
+	for i := range m.Members {
+		c.Absences = append(c.Absences, m.Members[i].Absences)
+		c.DataAges = append(c.DataAges, m.Members[i].DataAge)
+	}
+	for _, x := range m.Spaces {
+		c.MergesAll = c.MergesAll && (x.Policy.Strong || x.Plan.MergesAll())
+	}
+	now := a.Time(a.clock.host.Now())
+	a.Core.Commit(now, &c)
+	for _, name := range namespaces {
+		if age, isNew := a.Core.NoteRollback(now, m.Spaces[name].RolledBackIn[self]); isNew {
+			a.clock.log.Warn("this node's files were rolled back, so their replicas count as incomplete", "age", age.Round(time.Minute))
+		}
+	}
+	a.missing.Store(new(a.Core.Missing()))
+	a.departures.Store(new(a.Core.Departures()))
+	a.merging.Store(true)
+}
+
+// Tick lets time pass for the core. leased says that the node holds a lease.
+func (a *Absences) Tick(now cluster.Instant, v *cluster.View, leased bool) {
+	a.inGrace.Store(a.Core.Tick(a.Time(now), v, leased))
+}
+
+// NoteMigrated records that all migrations of the current view v have finished.
+func (a *Absences) NoteMigrated(v *cluster.View) {
+	a.merging.Store(false)
+	a.Core.NoteMigrated(v)
+}
+
+// Merging reports whether the migrations of the current view have not finished. It may be called from
+// any goroutine.
+func (a *Absences) Merging() bool { return a.merging.Load() }
+
+// InGrace returns the last result of absence.Tracker.Tick. It may be called from any goroutine.
+func (a *Absences) InGrace() bool { return a.inGrace.Load() }
+
+// AwaitsMerges reports whether replicas that are older than the maximum absence may still be merged.
+// It may be called from any goroutine.
+func (a *Absences) AwaitsMerges() bool { return a.inGrace.Load() || a.merging.Load() }
+
+// Missing returns absence.Tracker.Missing as of the last commit. The caller must not modify the result.
+// It may be called from any goroutine.
+func (a *Absences) Missing() []cluster.NodeID {
+	if missing := a.missing.Load(); missing != nil {
+		return *missing
+	}
+	return nil
+}
+
+// Durations returns for how long each former member has been absent, for those that left within limit.
+// It may be called from any goroutine.
+func (a *Absences) Durations(nowMS int64, limit time.Duration) map[cluster.NodeID]time.Duration {
+	absent := map[cluster.NodeID]time.Duration{}
+	if departures := a.departures.Load(); departures != nil {
+		for id, atMS := range *departures {
+			if age := time.Duration(nowMS-atMS) * time.Millisecond; age <= limit {
+				absent[id] = max(age, 0)
+			}
+		}
+	}
+	return absent
+}

@@ -1,0 +1,192 @@
+// Package nodetime keeps a node's own time, and the absences of other nodes that are measured in it. It
+// runs the cores wallclock and absence, publishes their results to other goroutines, and stores them
+// across restarts. Package member decides what a wrong clock or a long absence means for serving.
+//
+// Start reading at Clock.Check, then Absences.
+package nodetime
+
+import (
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/internal/protocol/wallclock"
+	"headroom/node/wire"
+)
+
+// Host provides the machine's clocks, and runs writes in the background. It is part of member.Host.
+type Host interface {
+	Now() cluster.Instant
+	Clocks() (now cluster.Instant, wall int64)
+	Aside(f func()) (await func())
+}
+
+// Clock connects package wallclock with heartbeat. Only the control plane may call its methods, unless
+// documented otherwise.
+type Clock struct {
+	host      Host
+	log       *slog.Logger
+	tolerance time.Duration // the largest difference between clocks that agree
+
+	// times is core.Times for other goroutines, and vouched the latest one with which another node's
+	// stamp has agreed since the last check.
+	times, vouched atomic.Pointer[wallclock.Times]
+	// shown is the result of the last check, for other goroutines. It is nil before the first.
+	shown atomic.Pointer[wallclock.State]
+
+	core  *wallclock.Core
+	peers []wallclock.Peer // scratch space for a check
+	// reported holds, for members of older releases, their wall clock at the monotonic clock's
+	// zero, as far as their reports reveal it; see Admit.
+	reported map[process]int64
+}
+
+// NewClock returns a Clock that starts at the machine's wall time.
+func NewClock(host Host, log *slog.Logger, tolerance time.Duration) *Clock {
+	now, wall := host.Clocks()
+	k := &Clock{host: host, log: log, tolerance: tolerance, core: wallclock.New(now, wall/1e6)}
+	k.publish()
+	return k
+}
+
+// Start begins to check the clock. storedMS is the result of Absences.Load, nodes the size of the
+// cluster when the node last ran, and empty says that the node holds no records.
+func (k *Clock) Start(storedMS int64, nodes int, empty bool) {
+	k.core.Start(wallclock.Config{StoredMS: storedMS, Nodes: nodes, Empty: empty, Tolerance: k.tolerance})
+	k.publish()
+}
+
+// NowMS returns the node time at now, in milliseconds since the Unix epoch. It may be called from any
+// goroutine.
+func (k *Clock) NowMS(now cluster.Instant) int64 { return k.times.Load().NowMS(now) }
+
+// SafeMS returns a time that has certainly passed, in milliseconds since the Unix epoch.
+// Anything that is removed because of its age must be removed by this time. SafeMS may be
+// called from any goroutine.
+func (k *Clock) SafeMS() int64 {
+	now := k.host.Now()
+	return k.times.Load().SafeMS(now)
+}
+
+// State returns the state of the node's clock. It may be called from any goroutine.
+func (k *Clock) State() wallclock.State {
+	if s := k.shown.Load(); s != nil {
+		return *s
+	}
+	return wallclock.State{}
+}
+
+// publish makes a change of the core's times visible to other goroutines.
+func (k *Clock) publish() { k.times.Store(new(k.core.Times)) }
+
+// NoteStamp takes the stamp of a record that another node wrote as evidence for the node time. It
+// reads the clock only while that time is unproven, and may be called from any goroutine.
+func (k *Clock) NoteStamp(stampMS int64) {
+	if t := k.times.Load(); !t.IsProven() && t.Agrees(k.host.Now(), stampMS) {
+		k.vouched.Store(t)
+	}
+}
+
+// process identifies one run of a node.
+type process struct {
+	node cluster.NodeID
+	inc  cluster.Incarnation
+}
+
+// Check compares the node's clock with those of the peers that hb knows, and returns the new state.
+// isMember says that the node has installed a view. The caller first acts on the state, and then calls
+// Announce.
+func (k *Clock) Check(hb *heartbeat.Core, isMember bool) wallclock.State {
+	k.peers = k.peers[:0]
+	at, wall := k.host.Clocks()
+	hb.Clocks(at, func(m cluster.Member, p wallclock.Peer) {
+		if zeroMS, ok := k.reported[process{m.Node, m.Inc}]; ok && p.Standing == wire.ClockUnknown {
+			ms := zeroMS + time.Duration(at).Milliseconds()
+			p.Clock = wire.Clock{Standing: wire.ClockConfirmed, NodeMS: ms, MachineMS: ms}
+		}
+		k.peers = append(k.peers, p)
+	})
+	if t := k.vouched.Swap(nil); t != nil {
+		k.core.NoteAgreement(t)
+	}
+	k.core.Check(at, wallclock.Input{MachineMS: wall / 1e6, Member: isMember, Peers: k.peers})
+	k.publish()
+	return k.core.State()
+}
+
+// Announce publishes the result of Check to other goroutines, and returns the clock for this node's
+// heartbeats.
+func (k *Clock) Announce(now cluster.Instant, state *wallclock.State) wire.Clock {
+	k.shown.Store(state)
+	return k.core.Report(now)
+}
+
+// LogChange logs the differences between two states.
+func (k *Clock) LogChange(before, state *wallclock.State) {
+	switch why := Problem(state); {
+	case state.Verdict == before.Verdict:
+	case why != "":
+		k.log.Error("out of service because of the clock", "why", why)
+	case Problem(before) != "":
+		k.log.Info("the clock is accepted", "clock", state.Verdict.String())
+	}
+	if state.Step != 0 && before.Step == 0 {
+		k.log.Warn("the wall clock jumped; the node ignores the jump until the other machines' clocks agree or it has lasted",
+			"jump", state.Step, "for", wallclock.Probation)
+	}
+	if before.Step != 0 && state.Step == 0 {
+		k.log.Info("the node's time agrees with the wall clock again")
+	}
+}
+
+// Admit reports whether a starting node's clock lets it install its first view. Members of
+// older releases send no clock in their heartbeats, but some put a stamp into their reports. A
+// stamp can be ahead of its node's clock, so only one that is not in the future is evidence.
+func (k *Clock) Admit(m *viewplan.Cluster, self cluster.NodeID) bool {
+	tolerance := k.tolerance.Milliseconds()
+	own := m.Members[m.View.Index(self)].StampMS
+	k.reported = map[process]int64{}
+	behind := 0
+	for i, o := range m.View.Members {
+		c := &m.Members[i]
+		if c.Absences != nil || !c.Running || own == 0 || c.StampMS == 0 || c.StampMS-own > tolerance {
+			continue
+		}
+		k.reported[process{o.Node, o.Inc}] = k.core.NowMS(0) + c.StampMS - own
+		if own-c.StampMS > tolerance {
+			behind++
+		}
+	}
+	return 2*behind <= len(k.reported)
+}
+
+// Problem explains why a node with this clock is out of service. It is empty if the clock is
+// not known to be wrong.
+func Problem(s *wallclock.State) string {
+	offset := fmt.Sprint(s.Offset.Abs().Round(time.Second), " ahead of")
+	if s.Offset < 0 {
+		offset = fmt.Sprint(s.Offset.Abs().Round(time.Second), " behind")
+	}
+	switch s.Verdict {
+	case wallclock.Outvoted:
+		if s.Disagree == 0 {
+			return "the other nodes rejected this node's clock, and are unreachable now: " +
+				"correct the clock, or restart the node if it is right"
+		}
+		return fmt.Sprintf("this node's clock is %s the other nodes' clocks, and the limit is %v: "+
+			"correct the clock, and the node rejoins by itself", offset, wallclock.DefaultTolerance)
+	case wallclock.Disputed:
+		return fmt.Sprintf("this node's clock disagrees with %d of the %d other nodes by more than %v, "+
+			"and no majority shows which is right: correct the wrong clock, or stop that node",
+			s.Disagree, s.Agree+s.Disagree, wallclock.DefaultTolerance)
+	case wallclock.Rewound:
+		return fmt.Sprintf("this node's clock is %v earlier than the time at which the node last ran: correct the clock; "+
+			"if it is right, the node accepts it after %v",
+			s.Lead.Abs().Round(time.Second), wallclock.Probation)
+	}
+	return ""
+}

@@ -1,0 +1,103 @@
+package nodetime
+
+import (
+	"errors"
+	"io/fs"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/disk"
+	"headroom/node/internal/member/statefile"
+	"headroom/node/internal/protocol/absence"
+	"headroom/node/internal/protocol/membership"
+	"headroom/node/partition"
+)
+
+// The file node.times keeps the safe time and the absences for the next process: see
+// absence.Tracker.Encode.
+const (
+	// TimesFile names the file, which is written in the background. No request or view
+	// change waits for it.
+	TimesFile  = "node.times"
+	timesMagic = "HDRMTIM1"
+	// maxUnstoredTime is how long the file may stay unwritten within one view. It is well below
+	// the lag that would look like a rollback.
+	maxUnstoredTime = partition.RollbackMargin / 3
+	// unknownBeforeMS is the lowest safe time that is stored. That of a node that has never trusted
+	// its clock counts from zero, and stays below.
+	unknownBeforeMS = 365 * 24 * 3600 * 1000
+)
+
+// timesWriter writes the file in the background, so that a slow disk delays no view change.
+type timesWriter struct {
+	busy   atomic.Bool // a write is in progress
+	failed atomic.Bool // the last write failed
+
+	// These belong to the control plane.
+	dueAt   cluster.Instant
+	beganAt cluster.Instant // the start of the last write that did not follow a failed one
+	view    cluster.ViewKey // the view at beganAt
+}
+
+// StoreSoon makes the next call of Store write the file.
+func (a *Absences) StoreSoon(now cluster.Instant) { a.file.dueAt = now }
+
+// IsBehind reports whether the file has been unwritten for longer than maxUnstoredTime in the given view.
+func (a *Absences) IsBehind(now cluster.Instant, view cluster.ViewKey) bool {
+	w := &a.file
+	return (w.busy.Load() || w.failed.Load()) && now.Sub(w.beganAt) > maxUnstoredTime && view == w.view
+}
+
+// Store starts to write the file if that is due. view is the current view.
+func (a *Absences) Store(now cluster.Instant, view cluster.ViewKey) {
+	w := &a.file
+	if now < w.dueAt || !w.busy.CompareAndSwap(false, true) {
+		return
+	}
+	if !w.failed.Load() {
+		w.beganAt, w.view = now, view
+	}
+	w.dueAt = now.Add(absence.StoreEvery)
+	floorMS := a.clock.core.FloorMS(now)
+	if floorMS < unknownBeforeMS {
+		floorMS = 0
+	}
+	b := a.Core.Encode(floorMS)
+	a.clock.host.Aside(func() {
+		defer w.busy.Store(false)
+		err := statefile.Write(a.dir, TimesFile, timesMagic, b)
+		if err != nil && !w.failed.Load() {
+			a.clock.log.Warn("cannot store the time; after a restart, this node may not know how long other nodes have been absent", "err", err)
+		}
+		w.failed.Store(err != nil)
+	})
+}
+
+// Load starts the core from the file, and returns the safe time that the last process stored, or zero.
+// st is the membership state of that process. Without the file, the node learns the time and the
+// absences from the other members. byOlderRelease means that release 0.4 wrote the file.
+func (a *Absences) Load(self cluster.NodeID, maxAbsence time.Duration, st *membership.State) (storedMS int64, byOlderRelease bool) {
+	a.Core = absence.New(self, maxAbsence)
+	if a.dir != nil && !st.View.Key.IsZero() {
+		b, err := statefile.Read(a.dir, TimesFile, timesMagic)
+		if err == nil {
+			storedMS, err = a.Core.Decode(b)
+		}
+		byOlderRelease = err == nil && !a.Core.HasDataAges()
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			a.clock.log.Warn("cannot read the stored times", "err", err)
+		}
+	}
+	a.Core.Resume(a.Time(a.clock.host.Now()), storedMS, &st.View, st.History)
+	return storedMS, byOlderRelease
+}
+
+// StoredSafeMS returns the safe time that an earlier process stored in dir, or zero.
+func StoredSafeMS(dir disk.Dir) int64 {
+	b, err := statefile.Read(dir, TimesFile, timesMagic)
+	if err != nil {
+		return 0 // Absences.Load reports the error
+	}
+	return absence.DecodeSafeMS(b)
+}
