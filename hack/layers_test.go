@@ -110,6 +110,7 @@ var layers = map[string][]string{
 		"node/lineage", "node/partition", "node/record", "node/retention", "node/storage", "node/wire",
 	},
 	// parts of node/internal/member
+	"node/internal/member/durable": {"node/contention"},
 	"node/internal/member/framing": {"node/cluster", "node/wire"},
 	"node/internal/member/identity": {
 		"node/cluster", "node/disk", "node/internal/member/statefile", "node/internal/protocol/heartbeat",
@@ -123,6 +124,11 @@ var layers = map[string][]string{
 	},
 	"node/internal/member/peers": {
 		"node/cluster", "node/internal/planted", "node/internal/protocol/heartbeat",
+	},
+	"node/internal/member/quorum": {
+		"node/cluster", "node/disk", "node/internal/member/durable", "node/internal/member/framing",
+		"node/internal/protocol/barrier", "node/internal/protocol/roster", "node/internal/protocol/seal",
+		"node/internal/protocol/viewplan", "node/partition", "node/wire",
 	},
 	"node/internal/member/routing":   {"node/cluster", "node/record", "node/storage", "node/wire"},
 	"node/internal/member/statefile": {"node/disk", "node/internal/protocol/viewplan", "node/partition"},

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
 )
@@ -61,7 +61,7 @@ type SafeToStop struct {
 func (n *Node) outcome(done string, err error) Outcome {
 	o := Outcome{Node: n.id.String(), Done: done}
 	if err != nil {
-		o.Error, o.Again = err.Error(), errors.Is(err, member.ErrChanging)
+		o.Error, o.Again = err.Error(), errors.Is(err, quorum.ErrChanging)
 	}
 	return o
 }

@@ -202,7 +202,7 @@ func (ns *namespace) forwardDeviceEvents(ctx context.Context) {
 		case slot := <-ns.failing:
 			ns.DeviceFailed(slot)
 		case <-ns.durable:
-			ns.Release()
+			ns.Gate.Release()
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/quorum"
 )
 
 // validateStrong rejects settings that would break the guarantees of strong consistency.
@@ -133,7 +134,7 @@ type RosterChange struct {
 // SetRoster changes the voters of a strong-consistency namespace, with effect from the next
 // View. Only the principal can do this; other nodes return the principal's address in Ask.
 func (n *Node) SetRoster(c RosterChange) Outcome {
-	return n.principalOutcome(n.core.SetRoster(c.Namespace, member.RosterChange{
+	return n.principalOutcome(n.core.SetRoster(c.Namespace, quorum.RosterChange{
 		Nodes:     c.Nodes,
 		Casting:   c.Casting,
 		MastersAt: cluster.SiteID(c.MastersAt),

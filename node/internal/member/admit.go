@@ -12,8 +12,8 @@ import (
 // settings returns this node's Settings for its report, or nil if they must be left out.
 // They travel as one more namespace, and the first release rejects a report of more than 32.
 func (n *Node) settings() *partition.Settings {
-	strong := slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.votes != nil })
-	if len(n.spaces) == 0 || len(n.spaces) == partition.MaxNamespaces && !strong && !n.ctl.known.Upgraded {
+	hasStrong := slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.votes != nil })
+	if len(n.spaces) == 0 || len(n.spaces) == partition.MaxNamespaces && !hasStrong && !n.ctl.known.Upgraded {
 		return nil
 	}
 	return &partition.Settings{

@@ -150,7 +150,7 @@ func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m 
 	sec := uint32(space.expiryTimeMS(n.Now().WallMS) / 1000)
 	var term uint64
 	if space.votes != nil {
-		term = space.votes.barrier.term.Load()
+		term = space.votes.Barrier.Term()
 	}
 	out, full := s.out[:0], false
 	space.store.GetMany(s.digests, func(_ int, m record.Meta, body []byte, ok bool) {
@@ -172,7 +172,7 @@ func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m 
 	if space.votes != nil {
 		kept := framing.Encoded(slices.Clone(out))
 		n.reserve(c, len(kept))
-		space.whenConfirmed(term, items, len(kept), func(ok bool) {
+		space.votes.Barrier.WhenConfirmed(term, items, len(kept), func(ok bool) {
 			defer n.reserve(c, -len(kept))
 			if ok {
 				c.Reply(n.stage(wire.Header{Kind: wire.KindBatchReply, ID: id}, m, &kept))

@@ -65,7 +65,7 @@ func (s *Space) commit(now cluster.Instant, c *viewplan.Namespace) {
 	s.settleOutdatedLocked(c)
 	s.demoteRolledBackLocked(c)
 	s.mig.core.Commit(now, c.View, c.Plan)
-	if s.votes == nil { // a strong namespace does this later, in openSpace
+	if s.votes == nil { // a strong namespace does this later, in strongNamespace.Open
 		s.installViewLocked(c, uint16(self))
 	}
 	s.unlockMigration()

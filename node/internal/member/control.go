@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/heartbeat"
@@ -22,7 +23,7 @@ type control struct {
 	hb       *heartbeat.Core
 	ms       *membership.Core
 	self     cluster.Member
-	sealing  sealing
+	sealer   *quorum.Sealer
 	plan     *viewplan.Cluster // derived from the last commit received
 	departed []cluster.NodeID  // members that said goodbye in the current View
 	ended    bool              // this node has said goodbye
@@ -179,9 +180,9 @@ func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
 	if n.view.Load() != nil { // the first View can take long if many nodes start at once
 		n.Peers.Check(n.ctl.hb, now)
 	}
-	n.votesStored()
+	n.ctl.sealer.CheckStored()
 	n.answerTruncations(now)
-	return min(n.ctl.hb.Deadline(), n.ctl.ms.Deadline(), n.repeatSeal(now))
+	return min(n.ctl.hb.Deadline(), n.ctl.ms.Deadline(), n.ctl.sealer.Poll(now))
 }
 
 // settle applies the effects of both cores until none remain. The loop ends because each core
@@ -320,7 +321,7 @@ func (n *Node) Freeze(ballot cluster.ViewKey, members []cluster.Member) []byte {
 	n.lease.Store(0)
 	n.ctl.hb.Freeze() // stop granting leases: the fences sent with the report rely on that
 	n.host.Frozen(ballot)
-	n.closeStrong()
+	n.ctl.sealer.Close()
 	return n.report(members)
 }
 

@@ -115,7 +115,7 @@ const SweepEvery = 10 * time.Millisecond
 func (n *Node) Sweep() (busy bool) {
 	for _, s := range n.spaces {
 		busy = s.tick() || busy
-		busy = s.votes != nil && s.votes.barrier.tick() || busy
+		busy = s.votes != nil && s.votes.Barrier.Tick() || busy
 	}
 	n.Gone(0)
 	return busy || n.forwards.len() > 0

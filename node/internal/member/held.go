@@ -24,7 +24,7 @@ const (
 // held is a batch of one connection's responses that wait for the same confirmation round.
 type held struct {
 	space *Space
-	term  uint64 // readBarrier.term from before the first record was read
+	term  uint64 // quorum.Barrier.Term from before the first record was read
 	conn  framing.Conn
 	list  []heldReply
 	bytes []byte // the encoded replies
@@ -50,7 +50,7 @@ func (s *Session) heldFor(c framing.Conn, space *Space) *held {
 		s.held = heldPool.Get().(*held)
 		s.held.space = space
 		s.held.conn = c
-		s.held.term = space.votes.barrier.term.Load()
+		s.held.term = space.votes.Barrier.Term()
 	}
 	return s.held
 }
@@ -72,7 +72,7 @@ func (s *Session) flushHeld() {
 		return
 	}
 	h.space.n.reserve(h.conn, len(h.bytes))
-	h.space.whenConfirmed(h.term, len(h.list), len(h.bytes), h.send)
+	h.space.votes.Barrier.WhenConfirmed(h.term, len(h.list), len(h.bytes), h.send)
 }
 
 // Drained reports that Receive has been called for all frames that have arrived on a connection.

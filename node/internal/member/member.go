@@ -35,6 +35,7 @@ import (
 	"headroom/node/internal/member/identity"
 	"headroom/node/internal/member/nodetime"
 	"headroom/node/internal/member/peers"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/txn"
@@ -184,6 +185,7 @@ func New(cfg Config) *Node {
 	}
 	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
 	n.Identity = identity.New(identity.Config{Node: n, ClusterKey: clusterKey(cfg.Cluster), Dir: cfg.Dir, Log: cfg.Log})
+	n.ctl.sealer = quorum.NewSealer(n.id, n.host, func() bool { return n.ctl.ms.Frozen() })
 	n.Peers = peers.NewFilter(n.host, n.log)
 	n.Clock = nodetime.NewClock(n.host, n.log, cfg.ClockTolerance)
 	n.absences = nodetime.NewAbsences(n.Clock, cfg.Dir)

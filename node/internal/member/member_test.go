@@ -10,6 +10,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk/faulty"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/record"
@@ -19,12 +20,13 @@ import (
 
 // alone is a machine without a network, whose time the test moves.
 type alone struct {
-	now    cluster.Instant
-	node   *Node
-	pulses []*wire.Pulse
-	posted []func(cluster.Instant)
-	slow   bool // the disk hangs
-	aside  []func()
+	now      cluster.Instant
+	node     *Node
+	pulses   []*wire.Pulse
+	posted   []func(cluster.Instant)
+	slow     bool // the disk hangs
+	aside    []func()
+	finished int // the number of functions in aside that have run
 }
 
 func (h *alone) Now() cluster.Instant             { return h.now }
@@ -55,8 +57,11 @@ func (*alone) SendStriped(cluster.NodeID, framing.Class, int, wire.Header, frami
 	return false
 }
 
-func (h *alone) Aside(f func()) func() {
-	f = sync.OnceFunc(f)
+func (h *alone) Aside(write func()) func() {
+	f := sync.OnceFunc(func() {
+		write()
+		h.finished++
+	})
 	if h.aside = append(h.aside, f); !h.slow {
 		f()
 	}
@@ -191,26 +196,35 @@ func TestNoPulseGrantsALeaseAfterFreeze(t *testing.T) {
 	}
 }
 
-// The disk takes its time to store votes, and available namespaces must not wait for it.
-func TestAvailableNamespacesDoNotWaitForVotes(t *testing.T) {
-	h := startAlone(t)
+// startStoringVotes returns a node with the strong namespace bank, whose first roster waits for a
+// write of the votes that hangs.
+func startStoringVotes(t *testing.T) (h *alone, bank *Space) {
+	t.Helper()
+	h = startAlone(t)
 	n := h.node
 	store, err := storage.Open(storage.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { store.Close() })
-	bank, err := n.Open(SpaceConfig{Name: "bank", RF: 2, Store: store, Votes: faulty.NewDir()})
+	bank, err = n.Open(SpaceConfig{Name: "bank", RF: 2, Store: store, Votes: faulty.NewDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.ctl.ms.Want(h.now)
 	h.run(time.Second)
 	h.slow = true
-	if _, err := n.SetRoster("bank", RosterChange{}); err != nil {
+	if _, err := n.SetRoster("bank", quorum.RosterChange{}); err != nil {
 		t.Fatal(err)
 	}
 	h.run(time.Second)
+	return h, bank
+}
+
+// The disk takes its time to store votes, and available namespaces must not wait for it.
+func TestAvailableNamespacesDoNotWaitForVotes(t *testing.T) {
+	h, bank := startStoringVotes(t)
+	n := h.node
 	c := &caller{t: t}
 	if s := c.ask(n, wire.KindGet, wire.Request{Digest: record.Digest{1}}); s != wire.StatusNotFound ||
 		bank.Strong().Open || len(h.aside) != 1 {
@@ -224,12 +238,14 @@ func TestAvailableNamespacesDoNotWaitForVotes(t *testing.T) {
 	}
 }
 
-// What a report tells must outlast a crash, so votes that are being stored come first.
+// A report must survive a crash, so it waits for the votes that are being stored.
 func TestAReportWaitsForTheVotes(t *testing.T) {
-	h := startAlone(t)
-	stored := false
-	h.node.ctl.sealing.await = func() { stored = true }
-	if h.node.Freeze(cluster.ViewKey{Counter: 99, Proposer: 2, Inc: 1}, nil); !stored {
+	h, _ := startStoringVotes(t)
+	if len(h.aside) != 1 || h.finished != 0 {
+		t.Fatalf("%d of %d writes have finished, want 0 of 1", h.finished, len(h.aside))
+	}
+	h.node.Freeze(cluster.ViewKey{Counter: 99, Proposer: 2, Inc: 1}, nil)
+	if h.finished != 1 {
 		t.Error("the report was made while votes were being stored")
 	}
 }

@@ -17,10 +17,7 @@ func (x originSource) IncludeMarks(o *origin.Origin) {
 	}
 }
 
-func (x originSource) HasRoster() bool {
-	v := x.s.votes
-	return v != nil && (v.standing.Roster.Exists() || v.standing.Next.Exists())
-}
+func (x originSource) HasRoster() bool { return x.s.votes != nil && x.s.votes.HasRoster() }
 
 // NoteRevocation records that an operator has changed the revocation list. It may be called from any
 // goroutine, and does not block.

@@ -27,7 +27,7 @@ type seenBy struct {
 // writes, so that all readers agree. The age of a tombstone is not taken from a wall clock. Instead
 // it is removed when it is no newer than the version that was newest a while ago.
 func (s *Space) reapStrong(pid int, wallMS int64, horizon time.Duration) (removed, buried int) {
-	now, seen := s.n.host.Now(), &s.votes.seen[pid]
+	now, seen := s.n.host.Now(), &s.seen[pid]
 	ripe := seen.at != 0 && now.Sub(seen.at) >= min(horizon, retention.StrongTombstones)
 	limit, newest := seen.version, record.Version{}
 	serves := s.Routes.Serves(pid)

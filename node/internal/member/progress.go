@@ -262,7 +262,11 @@ func (n *Node) SafeToStop() (bool, string) {
 	}
 	yes := "every partition has a complete replica on another node"
 	for _, s := range n.spaces {
-		why, c := s.needsVote(), s.Committed()
+		why := ""
+		if s.votes != nil {
+			why = s.votes.NeedsVote()
+		}
+		c := s.Committed()
 		if why == "" && c.Table.RF() < 2 && s.holdsAny() {
 			why = "namespace " + s.cfg.Name + ": this node holds the only replica of its partitions"
 			if len(c.View.Members) > 1 && !n.quiesced.Load() {

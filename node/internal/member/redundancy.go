@@ -2,10 +2,8 @@ package member
 
 import (
 	"fmt"
-	"slices"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/protocol/roster"
 )
 
 // replication returns the cluster's progress under v, and the reason why some available partition
@@ -50,23 +48,9 @@ func (n *Node) WhyNotRedundant() string {
 		return why
 	}
 	for _, s := range n.spaces {
-		if s.lostVote() {
+		if s.votes != nil && s.votes.LostVote() {
 			return fmt.Sprintf("this node is on the roster of namespace %s but has no vote; see headroom-node roster", s.cfg.Name)
 		}
 	}
 	return ""
-}
-
-// lostVote reports whether the roster of a strong-consistency namespace lists this node, but its
-// vote does not count. That happens when its data directory was lost or replaced by an older copy.
-func (s *Space) lostVote() bool {
-	if s.votes == nil {
-		return false
-	}
-	x := s.votes.shown.Load()
-	if x == nil {
-		return false
-	}
-	listed := slices.ContainsFunc(x.ruling.InForce().Voters, func(v roster.Voter) bool { return v.Node == s.n.id })
-	return listed && !slices.Contains(x.ruling.Voters(x.members), s.n.id)
 }

@@ -22,7 +22,7 @@ type repairs struct {
 // DeviceFailed reports that a device was marked failed. Writes that were waiting to become durable
 // are in doubt. This node's next report lists the device's replicas as lost.
 func (s *Space) DeviceFailed(slot int) {
-	s.gate.failed()
+	s.Gate.Fail()
 	s.repairs.mu.Lock()
 	s.repairs.slots = append(s.repairs.slots, slot)
 	s.repairs.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 )
@@ -25,10 +26,6 @@ type NotPrincipal struct {
 func (e *NotPrincipal) Error() string {
 	return "only the principal can do this, " + e.Principal.String() + " at " + e.Addr
 }
-
-// ErrChanging is returned for a command that arrives during a View change. A retry may succeed a
-// moment later.
-var ErrChanging = errors.New("a view change is in progress; try again")
 
 // Revive accepts the loss of the missing data of a namespace's unavailable partitions. Each
 // restarts from the most complete remaining replica, or empty if there is none. This cannot be
@@ -72,8 +69,8 @@ func (s *Space) closed() error {
 	switch t := s.Strong(); {
 	case t.Open:
 		return nil
-	case t.Why == whySealing || t.Why == whyChanging:
-		return ErrChanging
+	case t.IsChanging():
+		return quorum.ErrChanging
 	default:
 		return errors.New(s.cfg.Name + " is unavailable: " + t.Why +
 			"; its partitions can be revived once it has a quorum, or after roster set --force")
@@ -83,7 +80,7 @@ func (s *Space) closed() error {
 // ReviveLoss returns the data of a strong namespace that Revive would lose. On a node that is not
 // the principal, the error is a *NotPrincipal.
 func (n *Node) ReviveLoss(name string) (partition.Loss, error) {
-	s, _, err := n.strongSpace(name)
+	s, err := n.strongSpace(name)
 	if err != nil {
 		return partition.Loss{}, err
 	}

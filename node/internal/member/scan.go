@@ -37,7 +37,7 @@ type scanner struct {
 	flags    uint8      // the request's scanFlags
 	q        wire.Scan
 	route    uint64
-	term     uint64 // readBarrier.term before the read, in a strong namespace
+	term     uint64 // quorum.Barrier.Term before the read, in a strong namespace
 	r        wire.ScanReply
 	items    []wire.ScanItem
 	bodies   []byte
@@ -107,7 +107,7 @@ func (p *scanner) Read() (waited int) {
 	p.full = false
 	p.last = noPlace
 	if p.space.votes != nil {
-		p.term = p.space.votes.barrier.term.Load()
+		p.term = p.space.votes.Barrier.Term()
 	}
 	p.route = p.space.Routes.Route(p.Partition())
 	if p.route&1 == 0 {

@@ -10,12 +10,13 @@ import (
 	"headroom/node/contention"
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/member/durable"
 	"headroom/node/internal/member/identity"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/member/routing"
 	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/absence"
-	"headroom/node/internal/protocol/barrier"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
@@ -108,16 +109,17 @@ type Space struct {
 	mortal atomic.Bool
 	// reaped is for each partition the greatest stamp that Reap has removed: see txn.Config.Reaped.
 	reaped [cluster.Partitions]atomic.Uint64
+	seen   [cluster.Partitions]seenBy // only the reaper of a strong namespace uses it
 
 	ships     []*xdrlink.Shipper // one per link; immutable after Join
-	gate      gate
+	Gate      *durable.Gate
 	keeping   keeping
 	repairs   repairs
 	differ    differ
 	refill    refill
-	yielded   atomic.Bool // this node has drained partitions for the next View
-	declined  atomic.Bool // this node has declined replicas in the current View
-	votes     *votes      // nil: the namespace is not strong
+	yielded   atomic.Bool   // this node has drained partitions for the next View
+	declined  atomic.Bool   // this node has declined replicas in the current View
+	votes     *quorum.Votes // nil: the namespace is not strong
 	discarded discarded
 
 	truncation truncation
@@ -150,6 +152,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 		waits:   c.Store.Waits(),
 		shards:  make([]shard, c.Shards),
 		Stats:   stats.New(),
+		Gate:    durable.NewGate(c.Store),
 	}
 	s.Eviction = &Eviction{s: s}
 	s.Eviction.SetThreshold(c.EvictUsed)
@@ -158,8 +161,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	s.newCores()
 	s.Routes.Init()
 	if c.Votes != nil {
-		core := barrier.New(barrier.Config{Self: n.id, Leased: c.Leased, Seq: n.cfg.Rand().Uint64() >> 9, Clock: n.host})
-		s.votes = &votes{barrier: readBarrier{host: n.host, space: s.id, core: core}}
+		s.votes = s.newVotes()
 	}
 	if err := s.loadCopies(); err != nil {
 		return nil, err
@@ -172,6 +174,9 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	}
 	if err := n.Identity.Open(s.origin, s.store); err != nil {
 		return nil, err
+	}
+	if s.votes != nil {
+		n.ctl.sealer.Add(s.votes)
 	}
 	n.spaces = append(n.spaces, s)
 	return s, nil

@@ -1,136 +1,140 @@
 package member
 
 import (
+	"errors"
 	"fmt"
-	"slices"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/protocol/barrier"
-	"headroom/node/internal/protocol/roster"
-	"headroom/node/partition"
+	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/quorum"
+	"headroom/node/internal/protocol/migrate"
+	"headroom/node/record"
+	"headroom/node/storage"
+	"headroom/node/wire"
 )
 
-// Strong is the status of a strong namespace.
-type Strong struct {
-	Open          bool
-	Why           string // why it is not open or, if it is, why the last roster change was rejected
-	ChangedMS     int64  // when Open last changed, in Unix milliseconds
-	Roster        roster.Roster
-	Votes         int // the roster's votes that are present in this View
-	Needed        int
-	InvalidVoters []roster.InvalidVoter // members in the roster whose vote does not count
+// strongNamespace implements quorum.Namespace.
+type strongNamespace struct{ *Space }
 
-	Served, NoCopy int   // numbers of partitions
-	LossMS         int64 // when data loss was last accepted, in Unix milliseconds; zero if never
-	Confirm        ConfirmStats
+func (s strongNamespace) Seal() { s.migrate((*migrate.Core).Seal) }
+
+func (s strongNamespace) Open() {
+	c := s.Committed()
+	s.mig.mu.Lock()
+	s.mig.core.Open(s.n.host.Now())
+	s.installViewLocked(c, uint16(c.View.Index(s.n.id)))
+	s.unlockMigration()
+	s.n.host.Wake(s.Space)
 }
 
-// Reasons why a strong namespace is briefly closed.
-const (
-	whyChanging = "a view change is in progress"
-	whySealing  = "sealing"
-)
+func (s strongNamespace) WantView(now cluster.Instant) { s.n.ctl.ms.Want(now) }
 
-// shown is an immutable snapshot of a strong namespace's state, which the control plane publishes
-// for other goroutines.
-type shown struct {
-	open      bool
-	why       string
-	changedMS int64
-	view      cluster.ViewKey
-	ruling    *roster.Decision
-	members   []roster.Member
-	standing  roster.Standing
+func (s strongNamespace) Leave(why string) {
+	if s.n.leaving.Load() {
+		return
+	}
+	s.n.log.Error("this node is handing its partitions over and stopping", "why", why)
+	s.n.BeginLeaving()
+	s.n.host.Leave(why)
 }
 
-// show publishes the current state.
-func (s *Space) show(open bool, why string) {
-	v := s.votes
-	_, wall := s.n.host.Clocks()
-	x := &shown{open: open, why: why, changedMS: wall / 1e6, standing: v.standing}
-	if old := v.shown.Load(); old != nil && old.open == open {
-		x.changedMS = old.changedMS
+// newVotes returns the state of a strong namespace.
+func (s *Space) newVotes() *quorum.Votes {
+	c := quorum.Config{
+		Self:      s.n.id,
+		Name:      s.cfg.Name,
+		ID:        s.id,
+		RF:        s.cfg.RF,
+		Leased:    s.cfg.Leased,
+		Dir:       s.cfg.Votes,
+		Namespace: strongNamespace{s},
+		Host:      s.n.host,
+		Rand:      s.n.cfg.Rand,
+		Log:       s.n.log,
 	}
-	if c := v.current; c != nil {
-		x.view = c.View.Key
-		x.ruling = c.Decision
-		x.members = c.Voting
+	if s.cfg.CommitToDevice {
+		c.Gate = s.Gate
 	}
-	v.shown.Store(x)
+	return quorum.New(c)
 }
 
-// expecting predicts the members' reports in the next View, if self requests the roster change w.
-func (x *shown) expecting(self cluster.NodeID, w *roster.ChangeRequest) []roster.Member {
-	list := x.members
-	if x.ruling.Open {
-		list = x.ruling.After(x.view, x.members)
-	}
-	out := make([]roster.Member, len(list))
-	for i, m := range list {
-		m.Request = nil
-		if m.Node == self {
-			m.Request = w
-		}
-		out[i] = m
-	}
-	return out
-}
-
-// Strong returns the status of a strong namespace, or nil for an available one. It may be called
-// from any goroutine.
-func (s *Space) Strong() *Strong {
+// loadVotes reads the votes file of a strong namespace. Without the file, the replicas are not trusted.
+func (s *Space) loadVotes() error {
 	if s.votes == nil {
 		return nil
 	}
-	x := s.votes.shown.Load()
-	if x == nil {
-		return &Strong{Why: "this node has not joined a cluster yet", NoCopy: cluster.Partitions}
+	established, err := s.votes.Load()
+	if err != nil {
+		return err
 	}
-	r := x.ruling.InForce()
-	t := &Strong{Open: x.open, Why: x.why, ChangedMS: x.changedMS, Roster: *r, Votes: x.ruling.Votes(x.members, r), Needed: r.Needed(),
-		InvalidVoters: x.ruling.InvalidVoters(x.members), LossMS: x.standing.LossMS, Confirm: s.votes.barrier.stats()}
-	if c := s.Committed(); c != nil {
-		for pid := range c.Plan.Parts {
-			if c.Plan.Parts[pid].Master == partition.NoMember {
-				t.NoCopy++
-			}
+	if established == nil {
+		s.mig.core.Distrust()
+		return s.votes.Create()
+	}
+	s.mig.core.LoadEstablished(established)
+	if s.crashed {
+		s.votes.NoteServed(s.newestMS())
+	}
+	return nil
+}
+
+// newestMS returns the write time of this node's newest record, in Unix milliseconds.
+func (s *Space) newestMS() (ms int64) {
+	visit := func(_ *record.Digest, m *record.Meta) { ms = max(ms, m.Version.Stamp.Millis()) }
+	for pid := range cluster.Partitions {
+		var at storage.Cursor
+		for done := false; !done; {
+			at, done = s.store.Each(pid, at, reapVisit, visit)
 		}
 	}
-	if x.open {
-		t.Served = cluster.Partitions - t.NoCopy
+	return ms
+}
+
+// receiveSeal handles another member's stage.
+func (n *Node) receiveSeal(c framing.Conn, from cluster.NodeID, payload []byte) {
+	var m wire.Seal
+	if err := m.Parse(payload); err != nil {
+		c.Close(err)
+		return
 	}
-	return t
+	n.host.Post(func(cluster.Instant) { n.ctl.sealer.Receive(from, m) })
 }
 
-// ConfirmStats counts the confirmation rounds that responses waited for.
-type ConfirmStats struct {
-	barrier.Stats
-	Refused uint64 // responses that were rejected because the View had ended
-}
-
-// hasNoRoster reports whether a strong namespace has no roster yet. It cannot have accepted writes, so
-// it never makes a node unsafe to stop, even during the rolling restart that adds it.
-func (s *Space) hasNoRoster() bool {
+// Strong returns the status of a strong namespace, or nil for an AP namespace.
+func (s *Space) Strong() *quorum.Status {
 	if s.votes == nil {
-		return false
+		return nil
 	}
-	x := s.votes.shown.Load()
-	return x != nil && !x.ruling.InForce().Exists()
+	return s.votes.Status(s.Committed)
 }
 
-// needsVote returns a reason if an open strong namespace would lose its quorum without this node,
-// and "" otherwise.
-func (s *Space) needsVote() string {
-	if s.votes == nil {
-		return ""
+// hasNoRoster reports whether the namespace is strong and waits for its first roster.
+func (s *Space) hasNoRoster() bool { return s.votes != nil && s.votes.AwaitsFirstRoster() }
+
+// SetRoster starts a roster change and returns a description of it, or rejects it. The next View
+// applies the change, with a majority of both the old and the new voters. Space.Strong reports the
+// outcome. On a node that is not the principal, the error is a *NotPrincipal.
+func (n *Node) SetRoster(name string, c quorum.RosterChange) (string, error) {
+	s, err := n.strongSpace(name)
+	if err != nil {
+		return "", err
 	}
-	x := s.votes.shown.Load()
-	if x == nil || !x.open {
-		return ""
+	return s.votes.SetRoster(s.Committed(), c)
+}
+
+// strongSpace looks up a strong namespace for a command that only the principal can execute.
+func (n *Node) strongSpace(name string) (*Space, error) {
+	s, err := n.spaceOf(name)
+	v := s.view()
+	switch {
+	case err != nil:
+		return nil, err
+	case s.votes == nil:
+		return nil, fmt.Errorf("namespace %s has no roster, because it does not use strong consistency", name)
+	case v == nil:
+		return nil, errors.New("this node has not joined a cluster yet")
+	case v.Principal() != n.id:
+		return nil, &NotPrincipal{v.Principal(), v.Members[0].Addr}
 	}
-	voters := x.ruling.Voters(x.members)
-	if x.ruling.InForce().Majority(func(v roster.Voter) bool { return v.Node != s.n.id && slices.Contains(voters, v.Node) }) {
-		return ""
-	}
-	return fmt.Sprintf("namespace %s would lose its quorum without this node", s.cfg.Name)
+	return s, nil
 }

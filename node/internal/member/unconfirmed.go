@@ -15,7 +15,7 @@ import (
 
 // told records what a connection's client was last sent about a namespace's voters.
 type told struct {
-	term uint64 // readBarrier.term at that time; zero if nothing was sent
+	term uint64 // quorum.Barrier.Term at that time; zero if nothing was sent
 	can  bool   // the client received a list of voters
 }
 
@@ -26,9 +26,9 @@ func (n *Node) sendVoters(c framing.Conn, s *Session, space *Space) (term uint64
 		s.told = make([]told, len(n.spaces))
 	}
 	t := &s.told[space.id]
-	if now := space.votes.barrier.term.Load(); now != t.term {
+	if now := space.votes.Barrier.Term(); now != t.term {
 		m := wire.Voters{Namespace: uint8(slices.Index(n.numbering.Load().spaces[:], space))}
-		m.View, m.Ask = space.votes.barrier.voters(now)
+		m.View, m.Ask = space.votes.Barrier.Voters(now)
 		*t = told{now, len(m.Ask) > 0}
 		if t.can {
 			c.Put(wire.Header{Kind: wire.KindVoters}, &m)
@@ -41,7 +41,7 @@ func (n *Node) sendVoters(c framing.Conn, s *Session, space *Space) (term uint64
 func (n *Node) unconfirmedGet(c framing.Conn, s *Session, space *Space, q *txn.Request, term uint64) bool {
 	r := &s.reply
 	var ok bool
-	if *r, ok = n.readNow(s, space, q); !ok || term != space.votes.barrier.term.Load() || !space.durable() {
+	if *r, ok = n.readNow(s, space, q); !ok || term != space.votes.Barrier.Term() || !space.durable() {
 		return false
 	}
 	h, m := n.single(q.From.ID, q.From.Marks, r.Status, r)

@@ -23,7 +23,9 @@ func (n *Node) report(members []cluster.Member) []byte {
 			Revive: s.reviveReported, Report: s.freeze(members), MaxRecord: uint32(s.cfg.MaxRecord), Shipped: len(s.ships) > 0}
 		x.Storing = s.cfg.Dir != nil
 		x.Provenance = s.provenance.Current()
-		s.votes.report(&x)
+		if s.votes != nil {
+			s.votes.Report(&x)
+		}
 		x.Truncation = s.reportTruncation()
 		x.Cutoffs = s.Eviction.report()
 		r.Namespaces = append(r.Namespaces, x)
@@ -71,7 +73,9 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 		old := s.reviewOldReplicas(c)
 		s.commit(n.host.Now(), c)
 		s.settleOldReplicas(c, old)
-		s.committedStrong(c)
+		if s.votes != nil {
+			s.votes.Commit(c)
+		}
 		if dropped := s.Progress().Forgotten - before; dropped > 0 {
 			n.log.Warn("replicas dropped: they are too old to merge, and are refilled from other nodes",
 				"namespace", s.cfg.Name, "partitions", dropped, "limit", n.cfg.MaxAbsence)
@@ -90,7 +94,7 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 	n.applyStored(m.View)
 	n.installNumbers(m)
 	n.noteStopped()
-	n.beginSealing(m.View.Key)
+	n.ctl.sealer.Begin(m.View.Key)
 }
 
 // logDifferences reports where the other members are configured differently, as they are

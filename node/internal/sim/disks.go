@@ -198,7 +198,7 @@ func (s *space) work(now cluster.Instant) {
 			}
 			s.store.Write()
 		}
-		s.Release()
+		s.Gate.Release()
 		s.scheduleFlush()
 	}
 	if now >= v.storeAt {

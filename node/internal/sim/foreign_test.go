@@ -9,7 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/retention"
 	"headroom/node/storage"
@@ -322,7 +322,7 @@ func (m *twoClusters) setRosterOf(c *subcluster) {
 		ids = append(ids, n.ID)
 	}
 	principal := m.W.Node(slices.Max(ids))
-	if _, err := principal.proc.core.SetRoster(spaceName(strongSpace), member.RosterChange{Nodes: ids}); err != nil {
+	if _, err := principal.proc.core.SetRoster(spaceName(strongSpace), quorum.RosterChange{Nodes: ids}); err != nil {
 		m.W.fail("cannot set the roster: %v", err)
 	}
 	principal.turn()

@@ -166,7 +166,7 @@ func (p *process) KeepNow(s *member.Space) {
 	}
 	own := p.opened[s.ID()]
 	own.storeChanged()
-	own.Release()
+	own.Gate.Release()
 }
 
 // Aside implements member.Host. It runs f after the time that a file write takes.

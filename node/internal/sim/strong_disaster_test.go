@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/quorum"
 )
 
 // This file tests disaster recovery: each command first reports the data that it will lose, and the
@@ -39,7 +40,7 @@ func (d *Data) command(t *testing.T, do func(n *member.Node) (string, error)) {
 }
 
 // state returns the roster state of the first namespace on the principal.
-func (d *Data) state() *member.Strong { return d.principal().Spaces()[0].Strong() }
+func (d *Data) state() *quorum.Status { return d.principal().Spaces()[0].Strong() }
 
 // readable counts the keys that exist. It retries failed reads, because a device may be slow.
 func (d *Data) readable(t *testing.T) int {
@@ -141,7 +142,7 @@ func TestAForcedRosterServesWithoutTheMajority(t *testing.T) {
 	if err := d.Await("the others have a view", 10*time.Second, func() bool { return d.W.OneView() }); err != nil {
 		t.Fatal(err)
 	}
-	two := member.RosterChange{Nodes: []cluster.NodeID{1, 2}}
+	two := quorum.RosterChange{Nodes: []cluster.NodeID{1, 2}}
 	if _, err := d.principal().SetRoster(spaceName(0), two); err == nil || !strings.Contains(err.Error(), "no majority: 2 of 5") {
 		t.Fatalf("a change without a majority: %v", err)
 	}
@@ -178,7 +179,7 @@ func TestNodesOfAForcedRosterLeaveWhenTheyMeetTheMajority(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.command(t, func(*member.Node) (string, error) {
-		return d.W.Node(2).proc.core.SetRoster(spaceName(0), member.RosterChange{Nodes: []cluster.NodeID{1, 2}, Force: true})
+		return d.W.Node(2).proc.core.SetRoster(spaceName(0), quorum.RosterChange{Nodes: []cluster.NodeID{1, 2}, Force: true})
 	})
 	if err := d.Await("the smaller side serves by force", 10*time.Second, func() bool { return d.W.Node(1).proc.spaces[0].Strong().Open }); err != nil {
 		t.Fatal(err)

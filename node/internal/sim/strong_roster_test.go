@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/quorum"
 )
 
 // A roster change at any moment of a view change must be either rejected or carried out.
@@ -25,7 +25,7 @@ func TestAnAcceptedRosterChangeIsNeverLost(t *testing.T) {
 		d.W.step("the view changes", func() bool { return d.W.Node(5).Membership.Frozen() || d.W.Node(5).View().Index(4) < 0 })
 		_ = d.W.Run(time.Duration(seed) * time.Millisecond / 2) // errors are in W.Err
 		n := d.W.Node(d.W.Node(5).View().Principal())
-		_, err = n.proc.core.SetRoster(spaceName(0), member.RosterChange{Nodes: want})
+		_, err = n.proc.core.SetRoster(spaceName(0), quorum.RosterChange{Nodes: want})
 		n.turn()
 		n.scheduleTick()
 		if err != nil {

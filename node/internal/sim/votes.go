@@ -6,7 +6,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/roster"
 )
 
@@ -61,7 +61,7 @@ func votersOf(voters []roster.Voter) (list []cluster.NodeID) {
 // setRoster performs the operator's command that sets a roster.
 func (d *Data) setRoster(space int, nodes ...cluster.NodeID) {
 	principal := d.W.Node(d.W.Nodes[0].View().Principal())
-	if _, err := principal.proc.core.SetRoster(spaceName(space), member.RosterChange{Nodes: nodes}); err != nil {
+	if _, err := principal.proc.core.SetRoster(spaceName(space), quorum.RosterChange{Nodes: nodes}); err != nil {
 		d.W.fail("cannot set the roster: %v", err)
 	}
 	principal.turn()

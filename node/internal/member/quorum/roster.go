@@ -1,4 +1,4 @@
-package member
+package quorum
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/roster"
+	"headroom/node/internal/protocol/viewplan"
 )
 
 // RosterChange is an operator's command to set the voters of a strong namespace.
@@ -22,21 +23,22 @@ type RosterChange struct {
 	DryRun bool // only describe what would happen
 }
 
-// SetRoster starts a roster change and returns a description of it, or rejects it. The next View
-// applies the change, with a majority of both the old and the new voters. Space.Strong reports the
-// outcome. On a node that is not the principal, the error is a *NotPrincipal.
-func (n *Node) SetRoster(name string, c RosterChange) (string, error) {
-	s, v, err := n.strongSpace(name)
-	if err != nil {
-		return "", err
-	}
-	for _, id := range s.Committed().Lacking {
+// ErrChanging is returned for a command that arrives during a View change. A retry may succeed a
+// moment later.
+var ErrChanging = errors.New("a view change is in progress; try again")
+
+// SetRoster starts a roster change and returns a description of it, or rejects it. plan is the
+// namespace's state in the current View, of which this node must be the principal. SetRoster may be
+// called from any goroutine.
+func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange) (string, error) {
+	name := v.cfg.Name
+	for _, id := range plan.Lacking {
 		if len(c.Nodes) == 0 || slices.Contains(c.Nodes, id) {
 			return "", fmt.Errorf("%v does not have namespace %s: add it to that node's configuration first", id, name)
 		}
 	}
 	if len(c.Nodes) == 0 {
-		c.Nodes = electorate(v.Members)
+		c.Nodes = electorate(plan.View.Members)
 	}
 	switch {
 	case len(c.Nodes) > roster.MaxVoters:
@@ -44,12 +46,12 @@ func (n *Node) SetRoster(name string, c RosterChange) (string, error) {
 	case c.Casting != 0 && !slices.Contains(c.Nodes, c.Casting):
 		return "", fmt.Errorf("the tie-breaker (--casting) must be in the roster, and %v is not", c.Casting)
 	}
-	w := &roster.ChangeRequest{ID: s.newLife(), Nodes: c.Nodes, TieBreaker: c.Casting, MastersAt: c.MastersAt, Force: c.Force}
-	now := s.votes.shown.Load()
+	w := &roster.ChangeRequest{ID: v.newLife(), Nodes: c.Nodes, TieBreaker: c.Casting, MastersAt: c.MastersAt, Force: c.Force}
+	now := v.snapshot.Load()
 	if now == nil {
 		return "", ErrChanging
 	}
-	r := roster.Decide(now.expecting(n.id, w))
+	r := roster.Decide(now.expecting(v.cfg.Self, w))
 	switch {
 	case r.Refused != "":
 		return "", errors.New(r.Refused)
@@ -58,35 +60,18 @@ func (n *Node) SetRoster(name string, c RosterChange) (string, error) {
 	case c.DryRun:
 		return "would be: " + describe(&r.Next), nil
 	}
-	if !n.host.Post(func(now cluster.Instant) {
-		s.votes.wish = w
-		s.votes.refused = ""
-		if s.votes.shown.Load().open { // a polling caller must not mistake an earlier rejection for the outcome
-			s.show(true, "")
+	if !v.cfg.Host.Post(func(now cluster.Instant) {
+		v.change = w
+		v.refused = ""
+		if v.snapshot.Load().open { // a polling caller must not mistake an earlier rejection for the outcome
+			v.publish(true, "")
 		}
-		n.ctl.ms.Want(now)
+		v.cfg.Namespace.WantView(now)
 	}) {
 		return "", errors.New("this node is overloaded; try again")
 	}
-	n.log.Info("roster change requested", "namespace", name, "nodes", fmt.Sprint(c.Nodes), "force", c.Force)
+	v.cfg.Log.Info("roster change requested", "namespace", name, "nodes", fmt.Sprint(c.Nodes), "force", c.Force)
 	return "becomes: " + describe(&r.Next), nil
-}
-
-// strongSpace looks up a strong namespace for a command that only the principal can execute.
-func (n *Node) strongSpace(name string) (*Space, *cluster.View, error) {
-	s, err := n.spaceOf(name)
-	v := s.view()
-	switch {
-	case err != nil:
-		return nil, nil, err
-	case s.votes == nil:
-		return nil, nil, fmt.Errorf("namespace %s has no roster, because it does not use strong consistency", name)
-	case v == nil:
-		return nil, nil, errors.New("this node has not joined a cluster yet")
-	case v.Principal() != n.id:
-		return nil, nil, &NotPrincipal{v.Principal(), v.Members[0].Addr}
-	}
-	return s, v, nil
 }
 
 // describe formats a roster's voters and quorum for the operator.

@@ -1,0 +1,151 @@
+package quorum
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member/durable"
+	"headroom/node/internal/member/framing"
+	"headroom/node/internal/protocol/barrier"
+	"headroom/node/internal/protocol/roster"
+	"headroom/node/wire"
+)
+
+// maxHeldBytes bounds the size of the responses that wait for a majority or a device. Further ones are
+// rejected.
+const maxHeldBytes = 128 << 20
+
+// Barrier connects package barrier with a strong namespace. Any goroutine may call its methods.
+type Barrier struct {
+	host    framing.Sender
+	gate    *durable.Gate // nil without commit-to-device
+	space   uint8
+	term    atomic.Uint64 // changes when a View opens and when it closes
+	refused atomic.Uint64 // counts the rejected responses
+	bytes   atomic.Int64  // the size of the responses that WhenConfirmed is holding
+
+	mu   sync.Mutex // guards core and changes of term; a leaf lock
+	core *barrier.Core
+}
+
+// Term returns a number that changes when a View opens and when it closes. Read it before the record
+// that a response depends on.
+func (b *Barrier) Term() uint64 { return b.term.Load() }
+
+func (b *Barrier) stats() ConfirmStats {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return ConfirmStats{Stats: b.core.Stats(), Refused: b.refused.Load()}
+}
+
+// Open starts confirming responses in View v.
+func (b *Barrier) Open(v cluster.ViewKey, r *roster.Roster, voters []cluster.NodeID) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.term.Add(1)
+	b.core.Open(v, r, voters)
+}
+
+// Close rejects all waiting responses, because the View may end.
+func (b *Barrier) Close() {
+	b.mu.Lock()
+	b.term.Add(1)
+	rejected := b.core.Close()
+	b.mu.Unlock()
+	for _, send := range rejected {
+		send(false)
+	}
+}
+
+// hold calls send(true) when the View is confirmed, or send(false) if it cannot be. term is the
+// value of b.term from before the record was read: a read in one View must not be confirmed by
+// another.
+func (b *Barrier) hold(term uint64, send barrier.Response) {
+	result, query := barrier.Rejected, barrier.Query{}
+	b.mu.Lock()
+	if term == b.term.Load() {
+		result, query = b.core.Hold(send)
+	}
+	b.mu.Unlock()
+	b.send(framing.Note, query)
+	if result != barrier.Held {
+		send(result == barrier.Confirmed)
+	}
+}
+
+// Receive handles a voter's reply.
+func (b *Barrier) Receive(from cluster.NodeID, seq uint64, ok bool) {
+	b.mu.Lock()
+	released, query := b.core.Receive(from, seq, ok)
+	b.mu.Unlock()
+	b.send(framing.Note, query)
+	for _, send := range released {
+		send(ok)
+	}
+}
+
+// Tick resends overdue rounds. It reports whether any round is in flight.
+func (b *Barrier) Tick() (busy bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	resend, busy := b.core.Tick()
+	for _, query := range resend {
+		b.send(framing.Replication, query)
+	}
+	return busy
+}
+
+// Voters returns the result of barrier.Core.Quorum, or nothing if the term has ended.
+func (b *Barrier) Voters(term uint64) (cluster.ViewKey, []cluster.NodeID) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if term != b.term.Load() {
+		return cluster.ViewKey{}, nil
+	}
+	return b.core.Quorum()
+}
+
+func (b *Barrier) send(class framing.Class, q barrier.Query) {
+	if len(q.To) == 0 {
+		return
+	}
+	m := framing.Encoded(wire.AppendViewKey(nil, q.View))
+	for _, to := range q.To {
+		b.host.Send(to, class, wire.Header{Kind: wire.KindConfirm, ID: q.Seq<<8 | uint64(b.space)}, &m)
+	}
+}
+
+// WhenConfirmed calls send(true) when the View is confirmed and the records read are durable, or
+// send(false) if either is impossible. The call covers the given number of responses, of size bytes
+// in total.
+func (b *Barrier) WhenConfirmed(term uint64, answers, size int, send func(ok bool)) {
+	fits := b.bytes.Add(int64(size)) <= maxHeldBytes
+	finish := func(ok bool) {
+		b.bytes.Add(-int64(size))
+		if !ok {
+			b.refused.Add(uint64(answers))
+		}
+		send(ok)
+	}
+	if !fits {
+		finish(false)
+		return
+	}
+	b.hold(term, func(ok bool) {
+		if ok && b.gate != nil {
+			waits, full := b.gate.Hold(finish)
+			if waits {
+				return
+			}
+			ok = !full
+		}
+		finish(ok)
+	})
+}
+
+// ConfirmStats counts the confirmation rounds that responses waited for.
+type ConfirmStats struct {
+	barrier.Stats
+	Refused uint64 // responses that were rejected because the View had ended
+}

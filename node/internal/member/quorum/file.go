@@ -1,0 +1,62 @@
+package quorum
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"headroom/node/disk"
+	"headroom/node/internal/protocol/roster"
+	"headroom/node/partition"
+)
+
+// fileName returns the name of the votes file.
+func (v *Votes) fileName() string { return v.cfg.Name + ".votes" }
+
+// Load reads the votes file, and returns the replica states in it, of which only Established is set.
+// If there is no file, Load returns nil, and the caller must call Create.
+func (v *Votes) Load() (*partition.Report, error) {
+	b, err := disk.ReadFile(v.cfg.Dir, v.fileName(), roster.MaxFileSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	st, copies, err := roster.Decode(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w; if you remove the file, this node cannot vote until the other voters readmit it", v.fileName(), err)
+	}
+	m, err := partition.ParseMemberReport(copies)
+	if err != nil || len(m.Namespaces) != 1 {
+		return nil, fmt.Errorf("%s: %w", v.fileName(), errors.Join(roster.ErrCorrupt, err))
+	}
+	v.standing = *st
+	return m.Namespaces[0].Report, nil
+}
+
+// Create writes the first votes file, with a new roster.Standing.Life.
+func (v *Votes) Create() error {
+	v.standing.Life = v.newLife()
+	return v.store(v.encode())
+}
+
+// NoteServed records that the last process served at least until the given Unix time in milliseconds.
+// After a crash, the file may show an earlier time.
+func (v *Votes) NoteServed(ms int64) { v.standing.ServedMS = max(v.standing.ServedMS, ms) }
+
+func (v *Votes) newLife() uint64 { return v.cfg.Rand().Uint64() | 1 }
+
+// encode returns the contents of the votes file for the current state.
+func (v *Votes) encode() []byte {
+	r := partition.MemberReport{Namespaces: []partition.NamespaceReport{{Name: v.cfg.Name, RF: v.cfg.RF}}}
+	var copies []byte
+	v.cfg.Namespace.Copies(func(now *partition.Report) {
+		r.Namespaces[0].Report = &partition.Report{Established: now.Established}
+		copies = r.Append(nil)
+	})
+	return roster.Encode(&v.standing, copies)
+}
+
+// store replaces the votes file. It is on the device when store returns.
+func (v *Votes) store(file []byte) error { return disk.Rewrite(v.cfg.Dir, v.fileName(), file) }

@@ -1,0 +1,159 @@
+package quorum
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
+	"headroom/node/internal/protocol/seal"
+	"headroom/node/wire"
+)
+
+// Sealer connects package seal with all strong namespaces of a node. It belongs to the control plane.
+// The votes are stored in the background, so that AP namespaces do not wait for a slow disk.
+type Sealer struct {
+	self   cluster.NodeID
+	host   Host
+	frozen func() bool // reports whether the node has accepted a ballot since the last commit
+	spaces []*Votes
+	core   seal.Core
+
+	await   func()         // blocks until the votes are stored; nil if no write is in flight
+	storing wire.SealStage // the stage that the write completes
+	stored  chan bool      // receives whether the write succeeded
+}
+
+// NewSealer returns a Sealer without namespaces. frozen reports whether the node has accepted a ballot
+// since the last commit.
+func NewSealer(self cluster.NodeID, host Host, frozen func() bool) *Sealer {
+	return &Sealer{self: self, host: host, frozen: frozen}
+}
+
+// Add adds a strong namespace.
+func (x *Sealer) Add(v *Votes) { x.spaces = append(x.spaces, v) }
+
+// Begin starts to open a View that was just committed.
+func (x *Sealer) Begin(k cluster.ViewKey) {
+	var others []cluster.NodeID
+	for _, v := range x.opening() {
+		for _, o := range v.current.View.Members {
+			if o.Node != x.self && !slices.Contains(others, o.Node) {
+				others = append(others, o.Node)
+			}
+		}
+	}
+	x.core.Begin(k, others)
+	if len(x.opening()) > 0 {
+		x.storeAll(wire.SealCommitted)
+	}
+}
+
+// opening returns the strong namespaces that the current View may serve.
+func (x *Sealer) opening() (list []*Votes) {
+	for _, v := range x.spaces {
+		if v.current != nil && v.current.Decision.Open {
+			list = append(list, v)
+		}
+	}
+	return list
+}
+
+// storeAll starts to write the votes files in the background. When they are written,
+// CheckStored advances this node to the given stage.
+func (x *Sealer) storeAll(stage wire.SealStage) {
+	list := x.opening()
+	if x.await != nil {
+		x.await() // the previous write uses the same files
+	}
+	files := make([][]byte, len(list))
+	stored := make(chan bool, 1)
+	for i, v := range list {
+		files[i] = v.encode()
+	}
+	x.storing = stage
+	x.stored = stored
+	x.await = x.host.Aside(func() {
+		ok := true
+		for i, v := range list {
+			if err := v.store(files[i]); err != nil {
+				v.cfg.Log.Error("cannot store the votes, so strong-consistency namespaces stay unavailable",
+					"namespace", v.cfg.Name, "err", err)
+				ok = false
+			}
+		}
+		stored <- ok
+		x.host.Post(func(cluster.Instant) {}) // triggers a Turn; if the queue is full, one follows anyway
+	})
+}
+
+// CheckStored advances the sealing if the background write has finished. If the write failed, the
+// View stays closed, and the next View tries again.
+func (x *Sealer) CheckStored() {
+	if x.await == nil {
+		return
+	}
+	select {
+	case ok := <-x.stored:
+		x.await = nil
+		if !ok {
+			x.core.Abort()
+			return
+		}
+		x.send(x.core.Stored(x.host.Now(), x.storing))
+		x.advance()
+	default:
+	}
+}
+
+func (x *Sealer) send(sends []seal.Send) {
+	for i := range sends {
+		x.host.Send(sends[i].To, framing.Control, wire.Header{Kind: wire.KindSeal}, &sends[i].Msg)
+	}
+}
+
+// advance stores the next stage, or opens the View, if all members have reached this node's stage.
+func (x *Sealer) advance() {
+	if x.await != nil || x.frozen() {
+		return
+	}
+	switch x.core.Next() {
+	case seal.StoreSealed:
+		for _, v := range x.opening() {
+			v.cfg.Namespace.Seal()
+			v.standing.Seal(x.core.View())
+		}
+		x.storeAll(wire.SealSealed)
+	case seal.Open:
+		for _, v := range x.opening() {
+			v.open()
+		}
+	}
+}
+
+// Poll polls the members that are behind, and returns when to do so next.
+func (x *Sealer) Poll(now cluster.Instant) cluster.Instant {
+	if now >= x.core.Deadline() {
+		x.send(x.core.Poll(x.host.Now()))
+	}
+	return x.core.Deadline()
+}
+
+// Receive handles another member's stage.
+func (x *Sealer) Receive(from cluster.NodeID, m wire.Seal) {
+	x.send(x.core.Receive(from, m))
+	x.advance()
+}
+
+// Close stops the strong namespaces from serving, because this node is accepting a ballot. Its report
+// must contain nothing that a crash could undo, so Close first waits for the votes that are being
+// written. The acceptance has to wait for the same disk anyway.
+func (x *Sealer) Close() {
+	x.core.Abort()
+	if x.await != nil {
+		x.await()
+		x.await = nil
+	}
+	for _, v := range x.spaces {
+		v.close()
+	}
+}

@@ -1,0 +1,144 @@
+package quorum
+
+import (
+	"fmt"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/roster"
+	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/partition"
+)
+
+// The exported methods in this file may be called from any goroutine.
+
+// Status is the status of a strong namespace.
+type Status struct {
+	Open          bool
+	Why           string // why it is not open or, if it is, why the last roster change was rejected
+	ChangedMS     int64  // when Open last changed, in Unix milliseconds
+	Roster        roster.Roster
+	Votes         int // the roster's votes that are present in this View
+	Needed        int
+	InvalidVoters []roster.InvalidVoter // members in the roster whose vote does not count
+
+	Served, NoCopy int   // numbers of partitions
+	LossMS         int64 // when data loss was last accepted, in Unix milliseconds; zero if never
+	Confirm        ConfirmStats
+}
+
+// Reasons why a strong namespace is briefly closed.
+const (
+	whyChanging = "a view change is in progress"
+	whySealing  = "sealing"
+)
+
+// snapshot is an immutable snapshot of a strong namespace's state, which the control plane publishes
+// for other goroutines.
+type snapshot struct {
+	open      bool
+	why       string
+	changedMS int64
+	view      cluster.ViewKey
+	decision  *roster.Decision
+	members   []roster.Member
+	standing  roster.Standing
+}
+
+// publish publishes the current state.
+func (v *Votes) publish(open bool, why string) {
+	_, wall := v.cfg.Host.Clocks()
+	x := &snapshot{open: open, why: why, changedMS: wall / 1e6, standing: v.standing}
+	if old := v.snapshot.Load(); old != nil && old.open == open {
+		x.changedMS = old.changedMS
+	}
+	if c := v.current; c != nil {
+		x.view = c.View.Key
+		x.decision = c.Decision
+		x.members = c.Voting
+	}
+	v.snapshot.Store(x)
+}
+
+// expecting predicts the members' reports in the next View, if self requests the roster change w.
+func (x *snapshot) expecting(self cluster.NodeID, w *roster.ChangeRequest) []roster.Member {
+	list := x.members
+	if x.decision.Open {
+		list = x.decision.After(x.view, x.members)
+	}
+	out := make([]roster.Member, len(list))
+	for i, m := range list {
+		m.Request = nil
+		if m.Node == self {
+			m.Request = w
+		}
+		out[i] = m
+	}
+	return out
+}
+
+// Status returns the namespace's status. committed returns its plan in the current View, or nil.
+func (v *Votes) Status(committed func() *viewplan.Namespace) *Status {
+	x := v.snapshot.Load()
+	if x == nil {
+		return &Status{Why: "this node has not joined a cluster yet", NoCopy: cluster.Partitions}
+	}
+	r := x.decision.InForce()
+	t := &Status{
+		Open:          x.open,
+		Why:           x.why,
+		ChangedMS:     x.changedMS,
+		Roster:        *r,
+		Votes:         x.decision.Votes(x.members, r),
+		Needed:        r.Needed(),
+		InvalidVoters: x.decision.InvalidVoters(x.members),
+		LossMS:        x.standing.LossMS,
+		Confirm:       v.Barrier.stats(),
+	}
+	if c := committed(); c != nil {
+		for pid := range c.Plan.Parts {
+			if c.Plan.Parts[pid].Master == partition.NoMember {
+				t.NoCopy++
+			}
+		}
+	}
+	if x.open {
+		t.Served = cluster.Partitions - t.NoCopy
+	}
+	return t
+}
+
+// AwaitsFirstRoster reports whether a strong namespace has no roster yet. It cannot have accepted writes, so
+// it never makes a node unsafe to stop, even during the rolling restart that adds it.
+func (v *Votes) AwaitsFirstRoster() bool {
+	x := v.snapshot.Load()
+	return x != nil && !x.decision.InForce().Exists()
+}
+
+// NeedsVote returns a reason if an open strong namespace would lose its quorum without this node,
+// and "" otherwise.
+func (v *Votes) NeedsVote() string {
+	x := v.snapshot.Load()
+	if x == nil || !x.open {
+		return ""
+	}
+	voters := x.decision.Voters(x.members)
+	if x.decision.InForce().Majority(func(o roster.Voter) bool { return o.Node != v.cfg.Self && slices.Contains(voters, o.Node) }) {
+		return ""
+	}
+	return fmt.Sprintf("namespace %s would lose its quorum without this node", v.cfg.Name)
+}
+
+// LostVote reports whether the roster of a strong-consistency namespace lists this node, but its
+// vote does not count. That happens when its data directory was lost or replaced by an older copy.
+func (v *Votes) LostVote() bool {
+	x := v.snapshot.Load()
+	if x == nil {
+		return false
+	}
+	listed := slices.ContainsFunc(x.decision.InForce().Voters, func(o roster.Voter) bool { return o.Node == v.cfg.Self })
+	return listed && !slices.Contains(x.decision.Voters(x.members), v.cfg.Self)
+}
+
+// IsChanging reports whether the namespace is closed only until the current view change has finished.
+func (t *Status) IsChanging() bool { return t.Why == whySealing || t.Why == whyChanging }

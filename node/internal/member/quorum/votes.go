@@ -1,0 +1,176 @@
+// Package quorum runs the quorum protocol of strong-consistency namespaces on one node. It stores the
+// node's votes, opens a View once all members have sealed it, holds back reads until a majority
+// confirms the View, and handles the operator's roster changes. The cores roster, seal and barrier make
+// the decisions. Package member serves the requests.
+//
+// Invariant: a namespace serves in a View only after every member has stored its votes for that View.
+//
+// Start reading at Votes.Commit, then Sealer and Barrier.
+package quorum
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+
+	"headroom/node/cluster"
+	"headroom/node/disk"
+	"headroom/node/internal/member/durable"
+	"headroom/node/internal/member/framing"
+	"headroom/node/internal/protocol/barrier"
+	"headroom/node/internal/protocol/roster"
+	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/partition"
+)
+
+// Host provides clocks and I/O. It is part of member.Host.
+type Host interface {
+	framing.Sender
+	Now() cluster.Instant
+	Clocks() (now cluster.Instant, wall int64)
+	Aside(f func()) (await func())
+	Post(f func(now cluster.Instant)) bool
+}
+
+// Namespace is the rest of the namespace to which the votes belong. Only the control plane calls it.
+type Namespace interface {
+	// Copies calls f with the states of this node's replicas.
+	Copies(f func(r *partition.Report))
+	// Seal records in those states that all members have stored the current View.
+	Seal()
+	// Open lets the namespace take requests in the View that was committed last.
+	Open()
+	// WantView requests a new View.
+	WantView(now cluster.Instant)
+	// Leave makes the node hand over its partitions and stop, for the given reason.
+	Leave(why string)
+}
+
+// Config configures the Votes of a namespace. Only Leased and Gate are optional.
+type Config struct {
+	Self      cluster.NodeID
+	Name      string        // the namespace's name
+	ID        uint8         // the namespace's position on this node
+	RF        int           // the replication factor
+	Leased    bool          // see barrier.Config.Leased
+	Gate      *durable.Gate // if not nil, reads also wait until their records are durable
+	Dir       disk.Dir      // holds the votes file
+	Namespace Namespace
+	Host      Host
+	Rand      func() *rand.Rand // returns a new source at each call
+	Log       *slog.Logger
+}
+
+// Votes is the additional state of a strong namespace. Only the control plane may call its methods,
+// unless documented otherwise.
+type Votes struct {
+	Barrier Barrier
+
+	cfg      Config
+	standing roster.Standing
+	change   *roster.ChangeRequest // an operator's roster change, until a View decides it
+	refused  string                // why the last roster change was rejected
+	current  *viewplan.Namespace
+	opened   cluster.ViewKey // the last View that was opened on this node
+	snapshot atomic.Pointer[snapshot]
+}
+
+// New returns the Votes of a namespace. Call Load before the node joins.
+func New(cfg Config) *Votes {
+	core := barrier.New(barrier.Config{Self: cfg.Self, Leased: cfg.Leased, Seq: cfg.Rand().Uint64() >> 9, Clock: cfg.Host})
+	return &Votes{cfg: cfg, Barrier: Barrier{host: cfg.Host, gate: cfg.Gate, space: cfg.ID, core: core}}
+}
+
+// HasRoster reports whether this node knows a roster, in force or proposed.
+func (v *Votes) HasRoster() bool { return v.standing.Roster.Exists() || v.standing.Next.Exists() }
+
+// Report adds this node's votes to its report.
+func (v *Votes) Report(r *partition.NamespaceReport) {
+	st := v.standing
+	st.Served = v.opened
+	r.Standing, r.Request = &st, v.change
+}
+
+// serving reports whether the current View was opened on this node.
+func (v *Votes) serving() bool { return v.current != nil && v.opened == v.current.View.Key }
+
+// Commit applies a View that was just committed to the votes.
+func (v *Votes) Commit(c *viewplan.Namespace) {
+	r := c.Decision
+	v.current = c
+	v.standing.Commit(c.View.Key, c.Voting, r)
+	if r.Next.Exists() && len(r.Next.Former) > len(r.Roster.Former) || c.Plan.Loss.Revived {
+		_, wall := v.cfg.Host.Clocks()
+		v.standing.LossMS = wall / 1e6
+		v.cfg.Log.Warn("partitions revived with data loss", "namespace", v.cfg.Name,
+			"partitions", c.Plan.Loss.Partitions, "forced_roster", r.Next.Exists())
+	}
+	switch {
+	case slices.Contains(r.Foreign, v.cfg.Self):
+		v.leaveDivergedCluster()
+	case r.Open && r.IsOld(v.cfg.Self):
+		v.standing.Life = v.newLife()
+		v.cfg.Log.Warn("the data directory is an outdated copy, or predates a forced roster: "+
+			"this node cannot vote until the other voters readmit it", "namespace", v.cfg.Name)
+		v.cfg.Namespace.WantView(v.cfg.Host.Now())
+	}
+	v.checkChange()
+	if r.Open {
+		v.publish(false, whySealing)
+		return
+	}
+	v.cfg.Log.Warn("strong-consistency namespace is unavailable", "namespace", v.cfg.Name, "why", r.Why)
+	v.publish(false, r.Why)
+	v.cfg.Namespace.Open() // so that requests are rejected as unavailable
+}
+
+// checkChange checks whether the View has applied or rejected the operator's roster change. A change
+// that arrived after this node's report waits for the next View.
+func (v *Votes) checkChange() {
+	r := v.current.Decision
+	switch {
+	case v.change == nil:
+	case r.Decided != v.change.ID:
+		if !r.Open { // otherwise open requests the View, so that a change in flight completes first
+			v.cfg.Namespace.WantView(v.cfg.Host.Now())
+		}
+	case r.Next.By != v.change.ID || v.standing.Roster.By == v.change.ID:
+		v.change, v.refused = nil, r.Refused
+	}
+}
+
+// leaveDivergedCluster stops this node because its history has diverged from the other members'. It hands
+// over its partitions first, because it may hold the only replicas of records in AP namespaces.
+func (v *Votes) leaveDivergedCluster() {
+	v.cfg.Namespace.Leave("namespace " + v.cfg.Name + ": " + v.current.Decision.Conflict +
+		"; to join the others and discard the writes that only this node has, remove " + v.fileName() + " from its data directory")
+}
+
+// open lets the namespace serve the current View.
+func (v *Votes) open() {
+	c := v.current
+	for _, m := range c.Voting {
+		if m.Node != v.cfg.Self {
+			v.standing.Opened(roster.Voter{Node: m.Node, Life: m.Standing.Life}, c.View.Key)
+		}
+	}
+	v.opened = c.View.Key
+	v.Barrier.Open(c.View.Key, c.Decision.InForce(), c.Decision.Voters(c.Voting))
+	v.cfg.Namespace.Open()
+	v.checkChange()
+	if v.change != nil {
+		v.cfg.Namespace.WantView(v.cfg.Host.Now())
+	}
+	v.publish(true, v.refused)
+}
+
+// close stops the namespace from serving, because the View may end.
+func (v *Votes) close() {
+	v.Barrier.Close()
+	if v.serving() {
+		_, wall := v.cfg.Host.Clocks()
+		v.standing.ServedMS = wall / 1e6
+		v.publish(false, whyChanging)
+	}
+}
