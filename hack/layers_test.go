@@ -125,6 +125,7 @@ var layers = map[string][]string{
 	"node/internal/member/peers": {
 		"node/cluster", "node/internal/planted", "node/internal/protocol/heartbeat",
 	},
+	"node/internal/member/progress": {"node/cluster", "node/internal/member/framing", "node/wire"},
 	"node/internal/member/quorum": {
 		"node/cluster", "node/disk", "node/internal/member/durable", "node/internal/member/framing",
 		"node/internal/protocol/barrier", "node/internal/protocol/roster", "node/internal/protocol/seal",

@@ -90,7 +90,7 @@ func (n *Node) runChoresLocked() {
 	}
 	if now >= c.nextAdjust {
 		c.nextAdjust = now.Add(throttle.Interval - member.SweepEvery/2) // the timer is never early
-		n.core.TellOthers()
+		n.core.SendProgress()
 		n.updateReadiness()
 		if n.govern(&c.governor) {
 			c.emptySweeps = 0 // the rate needs regular adjustments

@@ -49,7 +49,7 @@ func (n *Node) startGateway() error {
 	if n.gateway, err = gateway.Start(cfg); err != nil {
 		return fmt.Errorf("client-protocol: %w; choose another address with --client-protocol", err)
 	}
-	n.core.SetGateway(packGatewayAddr(n.gateway.Addr(), n.gateway.TLS()))
+	n.core.Progress.SetGateway(packGatewayAddr(n.gateway.Addr(), n.gateway.TLS()))
 	return nil
 }
 
@@ -235,7 +235,7 @@ func (b *gatewayNode) Cluster() *gateway.Cluster {
 			m := &v.Members[i]
 			if m.Node == n.id {
 				c.Rack = m.Rack.Number()
-			} else if place := n.core.GatewayOf(m.Node); place != 0 {
+			} else if place := n.core.Progress.GatewayOf(m.Node); place != 0 {
 				p := gateway.Peer{Node: aerospikeName(m.Node)}
 				p.Addr, p.TLS = unpackGatewayAddr(place, m.Addr)
 				c.Peers = append(c.Peers, p)

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/progress"
 	"headroom/node/internal/protocol/migrate"
 )
 
@@ -15,7 +15,7 @@ const (
 // of an absent node.
 const StandInPct = 100 * migrate.StandInLimit
 
-func waitingReason(sum *member.Progress) string {
+func waitingReason(sum *progress.Report) string {
 	switch {
 	case sum.Moving || sum.Partitions == 0:
 		return ""

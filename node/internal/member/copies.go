@@ -54,7 +54,7 @@ func (s *Space) StoreCopies() error {
 	s.migrate(func(core *migrate.Core) { core.Persisted(mark) })
 	s.n.host.Wake(s)
 	if !announced && !s.n.OwnProgress().View.IsZero() {
-		s.n.TellOthers()
+		s.n.SendProgress()
 	}
 	return nil
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"headroom/node/cluster"
+	"headroom/node/internal/member/progress"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/xdr"
 	"headroom/node/internal/xdrlink"
@@ -16,11 +16,6 @@ import (
 // whether its links are caught up.
 
 const (
-	// caughtUpLag is the maximum lag of a link that counts as caught up.
-	caughtUpLag = 10 * time.Second
-	// deliveredAfter is the age that a change must have, at the time of a caught-up report, to
-	// count as delivered. It is caughtUpLag plus an equal margin for delays and clock skew.
-	deliveredAfter = 2 * caughtUpLag
 	// deliveryWait is how long an expired record waits for that report before it becomes a tombstone.
 	deliveryWait = time.Minute
 )
@@ -47,29 +42,7 @@ func (n *Node) linksCaughtUp() bool {
 // lags reports whether a link is behind, or has not seen the node's current partitions yet.
 func lags(x *xdrlink.Shipper) bool {
 	st, current := x.Progress()
-	return !current || st.Behind > 0 || st.Lag > caughtUpLag && !planted.Is(planted.LinkLagIgnored)
-}
-
-// noteDelivered advances deliveredMS if all members of v are caught up. own is this node's progress.
-func (n *Node) noteDelivered(v *cluster.View, own *Progress) {
-	if !own.CaughtUp || own.View != v.Key {
-		return
-	}
-	now := n.Now()
-	oldest := now.Mono
-	n.progress.mu.Lock()
-	defer n.progress.mu.Unlock()
-	for _, m := range v.Members {
-		if m.Node == n.id {
-			continue
-		}
-		p := n.progress.of[m.Node]
-		if !p.CaughtUp || p.View != v.Key {
-			return
-		}
-		oldest = min(oldest, p.heardAt)
-	}
-	n.progress.deliveredMS.Store(now.WallMS - (now.Mono.Sub(oldest) + deliveredAfter).Milliseconds())
+	return !current || st.Behind > 0 || st.Lag > progress.CaughtUpLag && !planted.Is(planted.LinkLagIgnored)
 }
 
 // expiryLinks returns what the namespace's links have delivered, or nil if it has no links.
@@ -77,7 +50,7 @@ func (s *Space) expiryLinks() *xdr.Deliveries {
 	if !s.linked() || planted.Is(planted.LinkExpiryForgotten) {
 		return nil
 	}
-	d := &xdr.Deliveries{UntilMS: s.n.progress.deliveredMS.Load()}
+	d := &xdr.Deliveries{UntilMS: s.n.Progress.DeliveredMS()}
 	if len(s.ships) == 0 {
 		d.UntilMS = s.n.Now().WallMS
 	}

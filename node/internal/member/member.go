@@ -25,6 +25,7 @@ import (
 	"cmp"
 	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,7 @@ import (
 	"headroom/node/internal/member/identity"
 	"headroom/node/internal/member/nodetime"
 	"headroom/node/internal/member/peers"
+	"headroom/node/internal/member/progress"
 	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
@@ -150,15 +152,16 @@ type Node struct {
 	// The Host may call those methods of these parts that are safe for concurrent use.
 	Clock      *nodetime.Clock
 	Identity   *identity.Tracker
+	Progress   *progress.Exchange
 	Peers      *peers.Filter
 	Rejections peers.Rejections
 
-	absences *nodetime.Absences
-	forwards forwards
-	progress progress
-	clients  clients
-	absent   absentees
-	arrival  arrival
+	absences   *nodetime.Absences
+	forwards   forwards
+	clients    clients
+	absent     absentees
+	arrival    arrival
+	progressMu sync.Mutex // serializes SendProgress; taken before the locks of the cores
 
 	view          atomic.Pointer[cluster.View]
 	numbering     atomic.Pointer[numbering] // nil before the first View
@@ -186,6 +189,7 @@ func New(cfg Config) *Node {
 	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
 	n.Identity = identity.New(identity.Config{Node: n, ClusterKey: clusterKey(cfg.Cluster), Dir: cfg.Dir, Log: cfg.Log})
 	n.ctl.sealer = quorum.NewSealer(n.id, n.host, func() bool { return n.ctl.ms.Frozen() })
+	n.Progress = progress.New(progress.Config{Self: n.id, Sender: n.host, Stopped: n.applyStopped})
 	n.Peers = peers.NewFilter(n.host, n.log)
 	n.Clock = nodetime.NewClock(n.host, n.log, cfg.ClockTolerance)
 	n.absences = nodetime.NewAbsences(n.Clock, cfg.Dir)

@@ -4,12 +4,13 @@ import (
 	"fmt"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/progress"
 )
 
 // replication returns the cluster's progress under v, and the reason why some available partition
 // may have fewer complete replicas than v assigns to it. The reason is "" only if every member has
 // reported, under v, that it has nothing left to migrate.
-func (n *Node) replication(v *cluster.View) (sum Progress, why string) {
+func (n *Node) replication(v *cluster.View) (sum progress.Report, why string) {
 	switch {
 	case v == nil:
 		return sum, "this node is not a member of a cluster"
@@ -19,7 +20,7 @@ func (n *Node) replication(v *cluster.View) (sum Progress, why string) {
 	sum, silent := n.ClusterProgress(v)
 	switch {
 	case silent != 0:
-		return Progress{}, silent.String() + " has not reported its migration progress yet; try again in a second"
+		return progress.Report{}, silent.String() + " has not reported its migration progress yet; try again in a second"
 	case sum.Moving:
 		why = "the cluster is still copying partitions"
 	case sum.Partitions > 0 && sum.Declined:
@@ -53,4 +54,45 @@ func (n *Node) WhyNotRedundant() string {
 		}
 	}
 	return ""
+}
+
+// SafeToStop reports whether this node may be stopped, and why. It may if every partition has a
+// complete replica elsewhere. The partitions are then under-replicated only until the node returns
+// or other nodes have rebuilt the replicas.
+func (n *Node) SafeToStop() (bool, string) {
+	v := n.view.Load()
+	if v == nil {
+		return true, "this node is not a member of a cluster"
+	}
+	if why := n.whyDegraded(v); why != "" {
+		return false, why
+	}
+	if why := n.whySetAside(); why != "" {
+		return false, why
+	}
+	if why := n.quiescing(v); why != "" {
+		return false, why
+	}
+	yes := "every partition has a complete replica on another node"
+	for _, s := range n.spaces {
+		why := ""
+		if s.votes != nil {
+			why = s.votes.NeedsVote()
+		}
+		c := s.Committed()
+		if why == "" && c.Table.RF() < 2 && s.holdsAny() {
+			why = "namespace " + s.cfg.Name + ": this node holds the only replica of its partitions"
+			if len(c.View.Members) > 1 && !n.quiesced.Load() {
+				why += "; run `headroom-node quiesce --wait 5m` to move them to other nodes first"
+			}
+		}
+		switch {
+		case why == "":
+		case c.Removing:
+			yes += "; except in namespace " + s.cfg.Name + ", which is being removed and becomes unavailable"
+		default:
+			return false, why
+		}
+	}
+	return true, yes
 }

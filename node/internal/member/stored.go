@@ -2,10 +2,11 @@ package member
 
 import (
 	"headroom/node/cluster"
+	"headroom/node/internal/member/progress"
 	"headroom/node/internal/protocol/migrate"
 )
 
-// A member with devices announces in its Progress which namespaces have stored the current view.
+// A member with devices announces in its progress report which namespaces have stored the current view.
 // Only then do the other members count the view as established for that member's partitions (see
 // durable.go in package migrate).
 
@@ -24,7 +25,7 @@ func (s *Space) keepView(first bool) {
 }
 
 // applyStoredBy applies a member's announcement to the namespaces that are in the same view.
-func (n *Node) applyStoredBy(from cluster.NodeID, p *Progress) {
+func (n *Node) applyStoredBy(from cluster.NodeID, p *progress.Report) {
 	for _, s := range n.spaces {
 		if id, ok := s.idAt(from); ok && p.Stored>>id&1 == 1 {
 			s.migrate(func(core *migrate.Core) { core.Stored(p.View, from) })
@@ -35,10 +36,7 @@ func (n *Node) applyStoredBy(from cluster.NodeID, p *Progress) {
 // applyStored applies the announcements that arrived before this node committed v.
 func (n *Node) applyStored(v *cluster.View) {
 	for _, m := range v.Members {
-		n.progress.mu.Lock()
-		p := n.progress.of[m.Node]
-		n.progress.mu.Unlock()
-		if p.View == v.Key {
+		if p := n.Progress.Of(m.Node); p.View == v.Key {
 			n.applyStoredBy(m.Node, &p)
 		}
 	}

@@ -93,7 +93,7 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 	}
 	n.applyStored(m.View)
 	n.installNumbers(m)
-	n.noteStopped()
+	n.Progress.ViewChanged()
 	n.ctl.sealer.Begin(m.View.Key)
 }
 

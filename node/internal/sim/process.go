@@ -10,6 +10,7 @@ import (
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/progress"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/wire"
@@ -305,8 +306,8 @@ func (p *process) tick(now cluster.Instant) {
 		p.core.PushMap()
 	}
 	if now >= p.tellAt {
-		p.tellAt = now.Add(member.TellEvery)
-		p.core.TellOthers()
+		p.tellAt = now.Add(progress.SendEvery)
+		p.core.SendProgress()
 	}
 	if now >= p.reapAt {
 		p.reapAt = now.Add(p.d.cfg.ReapEvery)

@@ -1,0 +1,184 @@
+package progress
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
+	"headroom/node/wire"
+)
+
+const (
+	// SendEvery is the interval at which a node must offer its Report to Exchange.Send. An idle node
+	// may do so less often.
+	SendEvery = 100 * time.Millisecond
+
+	progressEvery       = time.Second
+	maxProgressInterval = 8 * time.Second
+
+	// CaughtUpLag is the maximum lag of an XDR link that counts as caught up.
+	CaughtUpLag = 10 * time.Second
+	// deliveredAfter is the age that a change must have, at the time of a caught-up report, to
+	// count as delivered. It is CaughtUpLag plus an equal margin for delays and clock skew.
+	deliveredAfter = 2 * CaughtUpLag
+)
+
+// Config configures an Exchange. All fields are required.
+type Config struct {
+	Self   cluster.NodeID
+	Sender framing.Sender
+	// Stopped is called with the latest report of each member when the members that reject writes may
+	// have changed. It is called under the Exchange's lock, and must not retain or modify reports.
+	Stopped func(reports map[cluster.NodeID]Report)
+}
+
+// Exchange sends this node's reports, and holds the latest one of each other member. Calls of Send
+// must not overlap. The other methods may be called from any goroutine.
+type Exchange struct {
+	cfg Config
+
+	// These belong to the caller of Send.
+	sent   Report          // this node's last report
+	sentAt cluster.Instant // when it was sent; zero if never
+	pause  time.Duration   // delay until an unchanged report is repeated
+
+	// gateway is sent as the report's frame ID, which nodes without gateways ignore.
+	gateway     atomic.Uint64
+	deliveredMS atomic.Int64 // see DeliveredMS
+
+	mu       sync.Mutex // guards all below
+	of       map[cluster.NodeID]Report
+	gateways map[cluster.NodeID]uint64 // only for members that have a gateway
+}
+
+// New returns an Exchange without reports.
+func New(cfg Config) *Exchange { return &Exchange{cfg: cfg} }
+
+// SetGateway sets the gateway address that this node reports to the other members, in an encoding
+// of the caller's choice. Zero means no gateway.
+func (x *Exchange) SetGateway(at uint64) { x.gateway.Store(at) }
+
+// GatewayOf returns the value that another member passed to SetGateway, or zero.
+func (x *Exchange) GatewayOf(id cluster.NodeID) uint64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.gateways[id]
+}
+
+// Of returns the latest report of another member, or a zero Report.
+func (x *Exchange) Of(id cluster.NodeID) Report {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.of[id]
+}
+
+// Send sends this node's report to the other members of v if that is due.
+func (x *Exchange) Send(now cluster.Instant, v *cluster.View, p *Report) {
+	sent := &x.sent
+	changed := p.View != sent.View || (p.Partitions == 0) != (sent.Partitions == 0) ||
+		p.Stopped != sent.Stopped || p.Stored != sent.Stored || p.flags() != sent.flags()
+	if *p != *sent {
+		x.pause = progressEvery
+	}
+	if !changed && x.sentAt != 0 && now.Sub(x.sentAt) < x.pause {
+		return
+	}
+	x.pause = min(2*x.pause, maxProgressInterval)
+	*sent = *p
+	x.sentAt = now
+	for i := range v.Members {
+		to := v.Members[i].Node
+		h := wire.Header{Kind: wire.KindProgress, Flags: p.flags(), ID: x.gateway.Load()}
+		if to != x.cfg.Self && !x.cfg.Sender.Send(to, framing.Control, h, &p.Progress) {
+			x.pause = progressEvery
+		}
+	}
+}
+
+// Receive records and returns another member's report.
+func (x *Exchange) Receive(now cluster.Instant, from cluster.NodeID, h wire.Header, payload []byte) (Report, error) {
+	p := Report{heardAt: now}
+	if err := p.Parse(payload); err != nil {
+		return p, err
+	}
+	p.setFlags(h.Flags)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	changed := x.of[from].Stopped != p.Stopped
+	if x.of == nil || len(x.of) > 2*cluster.MaxMembers {
+		x.of = map[cluster.NodeID]Report{}
+		x.gateways = map[cluster.NodeID]uint64{}
+	}
+	x.of[from] = p
+	x.gateways[from] = h.ID
+	if changed {
+		x.cfg.Stopped(x.of)
+	}
+	return p, nil
+}
+
+// ViewChanged calls Config.Stopped if a member rejects writes, because a new View may renumber the bits.
+func (x *Exchange) ViewChanged() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, p := range x.of {
+		if p.Stopped != 0 {
+			x.cfg.Stopped(x.of)
+			return
+		}
+	}
+}
+
+// Sum adds the reports of the other members of v to this node's own. silent is a member that has not
+// reported under that View yet, or zero.
+func (x *Exchange) Sum(v *cluster.View, own Report) (sum Report, silent cluster.NodeID) {
+	sum = own
+	if sum.View != v.Key {
+		return sum, x.cfg.Self
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for i := range v.Members {
+		m := v.Members[i].Node
+		if m == x.cfg.Self {
+			continue
+		}
+		p := x.of[m]
+		if p.View != v.Key {
+			silent = m
+			continue
+		}
+		sum.Partitions += p.Partitions
+		sum.Bytes += p.Bytes
+		sum.Moving = sum.Moving || p.Moving
+		sum.Delayed = sum.Delayed || p.Delayed
+		sum.Declined = sum.Declined || p.Declined
+		sum.Unavailable = max(sum.Unavailable, p.Unavailable)
+	}
+	return sum, silent
+}
+
+// DeliveredMS returns the wall time before which all members have delivered their changes to linked
+// clusters.
+func (x *Exchange) DeliveredMS() int64 { return x.deliveredMS.Load() }
+
+// NoteCaughtUp records that this node is caught up in v, and advances DeliveredMS if all other members
+// are. wallMS is the node time at now.
+func (x *Exchange) NoteCaughtUp(now cluster.Instant, wallMS int64, v *cluster.View) {
+	oldest := now
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, m := range v.Members {
+		if m.Node == x.cfg.Self {
+			continue
+		}
+		p := x.of[m.Node]
+		if !p.CaughtUp || p.View != v.Key {
+			return
+		}
+		oldest = min(oldest, p.heardAt)
+	}
+	x.deliveredMS.Store(wallMS - (now.Sub(oldest) + deliveredAfter).Milliseconds())
+}

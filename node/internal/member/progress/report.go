@@ -1,0 +1,55 @@
+// Package progress exchanges the members' progress reports.
+//
+// Every member reports to the others how much it still has to migrate, which namespaces reject
+// writes, and which have stored the View. It reports immediately when one of these conditions
+// begins or ends, and otherwise every progressEvery. It keeps reporting with backoff while nothing
+// changes, because a message can be lost with its connection.
+//
+// Every node thus knows whether all partitions are fully replicated, and whether it is safe to
+// stop. A master knows which replica nodes are out of space, and rejects the writes that need them.
+//
+// Start reading at Report, then Exchange.
+package progress
+
+import (
+	"headroom/node/cluster"
+	"headroom/node/wire"
+)
+
+// Report is the state of migration on one member, or on all. Partitions includes waiting
+// partitions only if they are under-replicated.
+type Report struct {
+	wire.Progress
+	Moving   bool // some partitions are migrating or queued
+	Delayed  bool // some fills wait for the fill delay
+	Declined bool // some nodes have no space for their replicas
+	CaughtUp bool // no migration runs, and the XDR links are caught up
+
+	heardAt cluster.Instant // when it arrived from another member
+}
+
+// Done reports whether no migration runs or waits.
+func (p *Report) Done() bool { return p.Partitions == 0 && !p.Delayed && !p.Declined }
+
+func (p *Report) flags() (f uint8) {
+	if p.Delayed {
+		f |= wire.FlagFillsDelayed
+	}
+	if p.Declined {
+		f |= wire.FlagFillsDeclined
+	}
+	if p.Partitions > 0 && !p.Moving {
+		f |= wire.FlagOnlyWaiting
+	}
+	if p.CaughtUp {
+		f |= wire.FlagCaughtUp
+	}
+	return f
+}
+
+func (p *Report) setFlags(f uint8) {
+	p.Delayed = f&wire.FlagFillsDelayed != 0
+	p.Declined = f&wire.FlagFillsDeclined != 0
+	p.CaughtUp = f&wire.FlagCaughtUp != 0
+	p.Moving = p.Partitions > 0 && f&wire.FlagOnlyWaiting == 0
+}
