@@ -131,6 +131,9 @@ var layers = map[string][]string{
 		"node/internal/protocol/barrier", "node/internal/protocol/roster", "node/internal/protocol/seal",
 		"node/internal/protocol/viewplan", "node/partition", "node/wire",
 	},
+	"node/internal/member/repair": {
+		"node/cluster", "node/internal/protocol/txn", "node/lineage", "node/partition",
+	},
 	"node/internal/member/routing":   {"node/cluster", "node/record", "node/storage", "node/wire"},
 	"node/internal/member/statefile": {"node/disk", "node/internal/protocol/viewplan", "node/partition"},
 	"node/internal/member/stats":     {"node/cluster", "node/contention", "node/record"},

@@ -34,7 +34,7 @@ func (s *Space) freeze(members []cluster.Member) *partition.Report {
 	for _, pid := range writing {
 		r.MayDiffer[pid] |= lineage.Writing
 	}
-	s.differ.tell(r)
+	s.divergence.Report(r)
 	s.hideOutdatedLocked(r, members)
 	return r
 }
@@ -56,12 +56,12 @@ func (s *Space) commit(now cluster.Instant, c *viewplan.Namespace) {
 		}
 		s.Routes.SetMaster(pid, m)
 	}
-	s.differ.committed()
+	s.divergence.Committed()
 	s.declined.Store(false)
 	s.yielded.Store(false)
 	s.mig.core.SetStandIn(s.standIn(c))
 	s.mig.core.SetStoring(c.Storing)
-	s.mig.core.DelayFills(s.n.absent.delayedUntil())
+	s.mig.core.DelayFills(s.n.absent.DelayedUntil())
 	s.settleOutdatedLocked(c)
 	s.demoteRolledBackLocked(c)
 	s.mig.core.Commit(now, c.View, c.Plan)

@@ -61,7 +61,7 @@ func (n *Node) Join(j Joining) {
 		rack = rack.OfWitness()
 	}
 	n.ctl.self = cluster.Member{Node: n.id, Inc: n.cfg.Inc, Rack: rack, Addr: j.Addr}
-	n.absent.present = activeMembers(j.State.View.Members)
+	n.absent.Resume(&j.State.View)
 	n.ctl.hb = heartbeat.New(now, heartbeat.Config{
 		Self:           n.self(),
 		Cluster:        clusterKey(n.cfg.Cluster),

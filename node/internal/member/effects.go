@@ -201,7 +201,7 @@ func (s *Space) carryOutOnceLocked(index int) (again bool) {
 		s.forward(out.Forwards[i].To, out.Forwards[i].Req)
 	}
 	if len(out.Lacking) > 0 {
-		s.differ.note(out.Lacking)
+		s.divergence.Note(out.Lacking)
 	}
 	if len(out.Drained) > 0 {
 		s.mig.drainMu.Lock()

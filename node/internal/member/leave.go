@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/repair"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 )
@@ -43,7 +44,7 @@ func (n *Node) Goodbye(now cluster.Instant) {
 // at once. Then no node takes partitions over, and a leaving node has nothing to wait for.
 func (n *Node) AllQuiesced() bool {
 	v := n.view.Load()
-	return v != nil && len(activeMembers(v.Members)) == 0
+	return v != nil && len(repair.ActiveMembers(v.Members)) == 0
 }
 
 // HandedOver reports whether the other nodes no longer need this one. That is so if it is

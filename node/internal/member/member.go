@@ -38,6 +38,7 @@ import (
 	"headroom/node/internal/member/peers"
 	"headroom/node/internal/member/progress"
 	"headroom/node/internal/member/quorum"
+	"headroom/node/internal/member/repair"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/txn"
@@ -159,7 +160,7 @@ type Node struct {
 	absences   *nodetime.Absences
 	forwards   forwards
 	clients    clients
-	absent     absentees
+	absent     repair.Absentees
 	arrival    arrival
 	progressMu sync.Mutex // serializes SendProgress; taken before the locks of the cores
 

@@ -49,9 +49,9 @@ func (n *Node) SendProgress() {
 	if v == nil {
 		return
 	}
-	if p.Done() && n.absent.delayedUntil() != 0 {
+	if p.Done() && n.absent.DelayedUntil() != 0 {
 		if sum, silent := n.ClusterProgress(v); silent == 0 && sum.Done() && sum.Unavailable == 0 {
-			n.absent.forget(v.Key)
+			n.absent.Forget(v.Key)
 		}
 	}
 	p.CaughtUp = !p.Moving && p.Unavailable == 0 && n.linksCaughtUp()

@@ -35,7 +35,7 @@ func (s *Space) DeviceFailed(slot int) {
 func (s *Space) RecordDamaged(pid int) {
 	// Without a second replica there is nothing to compare. A returning replica is compared anyway.
 	if c := s.Committed(); c != nil && len(c.Plan.Parts[pid].WriteSet) > 1 {
-		s.differ.note([]txn.Lacking{{Partition: pid}}) // names no node, so the comparison does not wait for free space
+		s.divergence.Note([]txn.Lacking{{Partition: pid}}) // names no node, so the comparison does not wait for free space
 	}
 }
 
@@ -64,6 +64,12 @@ func (n *Node) wantRepairs(now cluster.Instant) {
 			n.ctl.ms.Want(now)
 		}
 	}
+}
+
+// WantsComparison reports whether a new View is needed to compare replicas that may have diverged.
+func (s *Space) WantsComparison() bool {
+	c := s.Committed()
+	return c != nil && s.divergence.WantsComparison(c.View, s.n.id, s.refusesWrites)
 }
 
 // WantsRepair reports whether replicas were lost since this node's last report.

@@ -13,6 +13,7 @@ import (
 	"headroom/node/internal/member/durable"
 	"headroom/node/internal/member/identity"
 	"headroom/node/internal/member/quorum"
+	"headroom/node/internal/member/repair"
 	"headroom/node/internal/member/routing"
 	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/member/stats"
@@ -111,16 +112,16 @@ type Space struct {
 	reaped [cluster.Partitions]atomic.Uint64
 	seen   [cluster.Partitions]seenBy // only the reaper of a strong namespace uses it
 
-	ships     []*xdrlink.Shipper // one per link; immutable after Join
-	Gate      *durable.Gate
-	keeping   keeping
-	repairs   repairs
-	differ    differ
-	refill    refill
-	yielded   atomic.Bool   // this node has drained partitions for the next View
-	declined  atomic.Bool   // this node has declined replicas in the current View
-	votes     *quorum.Votes // nil: the namespace is not strong
-	discarded discarded
+	ships      []*xdrlink.Shipper // one per link; immutable after Join
+	Gate       *durable.Gate
+	keeping    keeping
+	repairs    repairs
+	divergence repair.Divergence
+	refill     repair.Refill
+	yielded    atomic.Bool   // this node has drained partitions for the next View
+	declined   atomic.Bool   // this node has declined replicas in the current View
+	votes      *quorum.Votes // nil: the namespace is not strong
+	discarded  discarded
 
 	truncation truncation
 	provenance statefile.Provenance
@@ -270,7 +271,7 @@ func (s *Space) SetRate(rate float64) {
 
 // setStopped sets the members that reject writes. Call it when they have changed.
 func (s *Space) setStopped(nodes []cluster.NodeID) {
-	s.differ.setStopped(nodes)
+	s.divergence.SetStopped(nodes)
 	s.eachShard(func(core *txn.Core) { core.SetStopped(nodes) })
 }
 

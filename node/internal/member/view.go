@@ -43,7 +43,7 @@ func (n *Node) commit(c *wire.Commit) {
 	n.committedMS.Store(0)
 	n.ctl.departed = nil
 	n.view.Store(&v)
-	n.absent.commit(began, &v)
+	n.absent.Commit(began, &v)
 	if len(n.spaces) > 0 {
 		m := n.planOf(c)
 		if m.Abandons(m.View.Index(n.id)) {

@@ -1,0 +1,73 @@
+package repair
+
+import (
+	"slices"
+	"sync"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/lineage"
+	"headroom/node/partition"
+)
+
+// Divergence tracks replicas that count as equal but may have diverged, because a record is corrupt
+// here or a member had no space for a write until the write was abandoned. The next report lists
+// them, and the acting master compares them. This node requests a new View as soon as a comparison
+// can help. A Divergence is safe for concurrent use.
+type Divergence struct {
+	mu       sync.Mutex       // a leaf lock; guards all below
+	lacking  []txn.Lacking    // oldest first; no duplicates since the last report
+	reported int              // number of entries of lacking that the last report included
+	stopped  []cluster.NodeID // members that reject writes
+}
+
+// Note records replicas that lack a write. An entry without a node stands for a corrupt record.
+func (d *Divergence) Note(list []txn.Lacking) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, l := range list {
+		if !slices.Contains(d.lacking[d.reported:], l) {
+			d.lacking = append(d.lacking, l)
+		}
+	}
+}
+
+// SetStopped sets the members that reject writes.
+func (d *Divergence) SetStopped(nodes []cluster.NodeID) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.stopped = nodes
+}
+
+// Report marks the affected partitions in a report.
+func (d *Divergence) Report(r *partition.Report) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.reported = len(d.lacking)
+	for _, l := range d.lacking {
+		r.MayDiffer[l.Partition] |= lineage.Uncompared
+	}
+}
+
+// Committed removes the entries that the View's reports included. The migration core tracks them
+// from here on.
+func (d *Divergence) Committed() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.lacking, d.reported = slices.Clone(d.lacking[d.reported:]), 0
+}
+
+// WantsComparison reports whether a comparison in a View after v can help: some replicas may have
+// diverged, and the members that lack writes accept writes again. A corrupt record needs a comparison
+// regardless of free space. isFull reports whether this node, self, rejects writes.
+func (d *Divergence) WantsComparison(v *cluster.View, self cluster.NodeID, isFull func() bool) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.lacking) == 0 {
+		return false
+	}
+	corrupt := slices.ContainsFunc(d.lacking, func(l txn.Lacking) bool { return l.Node == 0 })
+	return corrupt || !slices.ContainsFunc(d.lacking, func(l txn.Lacking) bool {
+		return l.Node == self && isFull() || v.Index(l.Node) >= 0 && slices.Contains(d.stopped, l.Node)
+	})
+}
