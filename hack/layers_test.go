@@ -137,6 +137,9 @@ var layers = map[string][]string{
 	"node/internal/member/routing":   {"node/cluster", "node/record", "node/storage", "node/wire"},
 	"node/internal/member/statefile": {"node/disk", "node/internal/protocol/viewplan", "node/partition"},
 	"node/internal/member/stats":     {"node/cluster", "node/contention", "node/record"},
+	"node/internal/member/truncation": {
+		"node/cluster", "node/disk", "node/internal/protocol/truncate", "node/record",
+	},
 	// parts of node/server
 	"node/internal/throttle":    {"node/cluster", "node/timer"},
 	"node/internal/machine":     {},

@@ -35,7 +35,7 @@ func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
 // sweepTruncated deletes the truncated records of a namespace until ctx ends.
 func (ns *namespace) sweepTruncated(ctx context.Context) {
 	every(ctx, sweepEvery, func() {
-		for ns.SweepTruncated() && pause(ctx, sweepPause) {
+		for ns.Truncation.Sweep() && pause(ctx, sweepPause) {
 		}
 	})
 }

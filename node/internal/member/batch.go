@@ -156,7 +156,7 @@ func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m 
 	space.store.GetMany(s.digests, func(_ int, m record.Meta, body []byte, ok bool) {
 		full = full || len(out) > batchReplyRoom
 		if !full {
-			out = appendItem(out, &m, body, ok && !space.truncated(m.Version, body), sec)
+			out = appendItem(out, &m, body, ok && !space.Truncation.Truncated(m.Version, body), sec)
 		}
 	})
 	s.out = out

@@ -47,7 +47,7 @@ func (r linkRoutes) BeginRead(d *record.Digest) (route uint64, serves bool) {
 
 func (r linkRoutes) Settled(d *record.Digest) bool { return r.s.Routes.Settled(d) }
 
-func (r linkRoutes) Unready() int { return r.s.merging() + r.s.unswept(r.s.Routes.Serves) }
+func (r linkRoutes) Unready() int { return r.s.merging() + r.s.Truncation.Unswept(r.s.Routes.Serves) }
 
 // merging counts the partitions that this node masters but must merge before it serves them. The
 // link compares them only after the merge.

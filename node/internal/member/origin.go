@@ -11,8 +11,8 @@ type originSource struct{ s *Space }
 
 func (x originSource) IncludeMarks(o *origin.Origin) {
 	s := x.s
-	viewplan.IncludeMarks(o, s.Eviction.knownCutoffs(), s.truncation.marks.Load().List())
-	if s.truncation.requests.Len() > 0 {
+	viewplan.IncludeMarks(o, s.Eviction.knownCutoffs(), s.Truncation.Marks().List())
+	if s.truncateRequests.Len() > 0 {
 		o.TruncatedMS = max(o.TruncatedMS, s.n.Now().WallMS)
 	}
 }

@@ -36,7 +36,7 @@ func (s *Space) valid(r *read, d *record.Digest, now txn.Now) bool {
 
 // reply returns the response to a get of the record.
 func (r *read) reply(now txn.Now, withBins bool) wire.Reply {
-	if r.found && r.space.truncated(r.meta.Version, r.body) {
+	if r.found && r.space.Truncation.Truncated(r.meta.Version, r.body) {
 		return wire.Reply{Status: wire.StatusNotFound}
 	}
 	if r.found && r.meta.Unreadable {

@@ -166,7 +166,10 @@ func (p *scanner) visit(from storage.Cursor, most int) (next storage.Cursor, don
 			return
 		}
 		p.visited = append(p.visited, *d)
-		if !m.Live(sec) || p.space.truncated(m.Version, body) || !m.Unreadable && p.q.Set != "" && record.Body(body).Set() != p.q.Set {
+		if !m.Live(sec) || p.space.Truncation.Truncated(m.Version, body) {
+			return
+		}
+		if !m.Unreadable && p.q.Set != "" && record.Body(body).Set() != p.q.Set {
 			return
 		}
 		if m.Unreadable && p.flags&wire.FlagUnreadable == 0 {

@@ -17,6 +17,7 @@ import (
 	"headroom/node/internal/member/routing"
 	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/member/stats"
+	"headroom/node/internal/member/truncation"
 	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/truncate"
@@ -123,11 +124,12 @@ type Space struct {
 	votes      *quorum.Votes // nil: the namespace is not strong
 	discarded  discarded
 
-	truncation truncation
-	provenance statefile.Provenance
-	aside      setAside
-	uptimeAtMS int64 // the node time of the last update by StoreUptime
-	origin     *identity.Namespace
+	Truncation       *truncation.State
+	truncateRequests truncate.Requests // belongs to the control plane
+	provenance       statefile.Provenance
+	aside            setAside
+	uptimeAtMS       int64 // the node time of the last update by StoreUptime
+	origin           *identity.Namespace
 
 	// Guarded by mig.mu; see successors.go.
 	successors map[int]absence.Successors // by partition, from an earlier process, until the partition is served
@@ -157,7 +159,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	}
 	s.Eviction = &Eviction{s: s}
 	s.Eviction.SetThreshold(c.EvictUsed)
-	s.truncation.sweep = truncate.NewSweep(&sweptSpace{Space: s}, s.store, &s.truncation.schedule)
+	s.Truncation = truncation.New(truncation.Config{Name: c.Name, Dir: c.Dir, Store: s.store, Namespace: &sweptSpace{Space: s}})
 	s.origin = identity.NewNamespace(c.Name, c.Votes != nil, originSource{s})
 	s.newCores()
 	s.Routes.Init()
@@ -167,7 +169,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	if err := s.loadCopies(); err != nil {
 		return nil, err
 	}
-	if err := s.loadTruncations(); err != nil {
+	if err := s.Truncation.Load(); err != nil {
 		return nil, err
 	}
 	if err := s.loadVotes(); err != nil {
@@ -213,7 +215,7 @@ func (s *Space) newCores() {
 			Discarded:    s.discards(lineage.Access),
 			Number:       n.cfg.Number,
 			Unsettled:    s.unsettle,
-			Truncations:  records{s.store, s},
+			Truncations:  s.Truncation,
 			Evictions:    s.Eviction,
 			Reaped:       s.lastReaped,
 			SafeMS:       n.Clock.SafeMS,

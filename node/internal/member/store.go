@@ -86,8 +86,8 @@ func (r records) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, r
 		n.Clock.NoteStamp(m.Version.Stamp.Millis())
 	}
 	applied, old, existed, err := r.Store.PutNewer(d, m, body)
-	if applied && !m.Tombstone && r.space.truncated(m.Version, body) {
-		r.space.truncation.schedule.request(d.Partition())
+	if applied && !m.Tombstone && r.space.Truncation.Truncated(m.Version, body) {
+		r.space.Truncation.RequestSweep(d.Partition())
 	}
 	return applied, old, existed, err
 }

@@ -5,20 +5,13 @@ import (
 	"sync/atomic"
 
 	"headroom/node/cluster"
+	"headroom/node/hlc"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
+	"headroom/node/wire"
 )
-
-// truncation connects package truncate with a namespace.
-type truncation struct {
-	marks    atomic.Pointer[truncate.Marks]
-	requests truncate.Requests // belongs to the control plane
-	sweep    *truncate.Sweep   // belongs to the caller of SweepTruncated
-	schedule sweepSchedule
-	file     truncationFile
-}
 
 // Truncate deletes, at one point in time and on all members, the records of a set (empty: of
 // the namespace) that were written before beforeMS (zero: until now).
@@ -31,7 +24,7 @@ func (s *Space) Truncate(set string, beforeMS int64, done func(error)) {
 		return
 	}
 	posted := s.n.host.Post(func(now cluster.Instant) {
-		requests := &s.truncation.requests
+		requests := &s.truncateRequests
 		if requests.Full() {
 			done(truncate.ErrBusy)
 			return
@@ -55,8 +48,8 @@ func (s *Space) markRetention() truncate.Retention {
 // neededMarks returns the marks that the cluster must still remember. A mark is kept as long
 // as a tombstone, and beyond that while this node holds or misses records that it may cover.
 func (s *Space) neededMarks() []truncate.Mark {
-	list := s.truncation.marks.Load().List()
-	if len(list) == 0 || s.Truncating() || s.Progress().Unavailable > 0 || s.n.absences.AwaitsMerges() {
+	list := s.Truncation.Marks().List()
+	if len(list) == 0 || s.Truncation.Pending() || s.Progress().Unavailable > 0 || s.n.absences.AwaitsMerges() {
 		return list
 	}
 	return s.markRetention().Unexpired(list, s.n.Now().WallMS, s.n.Clock.SafeMS())
@@ -64,7 +57,7 @@ func (s *Space) neededMarks() []truncate.Mark {
 
 // reportTruncation returns partition.NamespaceReport.Truncation. The shards are frozen.
 func (s *Space) reportTruncation() []byte {
-	r := s.truncation.requests.Report(s.neededMarks(), s.markRetention())
+	r := s.truncateRequests.Report(s.neededMarks(), s.markRetention())
 	now := s.n.Now()
 	r.Clock = s.store.NextStamp() // the shards have not seen the stamps of earlier processes and of migrations
 	s.eachShard(func(core *txn.Core) { r.Clock = max(r.Clock, core.NextStamp(now)) })
@@ -74,24 +67,14 @@ func (s *Space) reportTruncation() []byte {
 // commitTruncation installs and stores the marks of a View. Call it before the shards install the
 // View, and before a heartbeat shows the other members that this node has committed it.
 func (s *Space) commitTruncation(o *truncate.Outcome) {
-	t := &s.truncation
-	var storeErr error
-	if old := t.marks.Load().List(); !slices.Equal(old, o.Marks.List()) {
-		t.file.mu.Lock()
-		t.marks.Store(o.Marks)
-		if slices.ContainsFunc(o.Marks.List(), func(m truncate.Mark) bool { return !slices.Contains(old, m) }) {
-			t.schedule.requestAll()
-		}
-		storeErr = s.storeTruncationsLocked(!s.Truncating() && t.file.swept)
-		t.file.mu.Unlock()
-	}
+	storeErr := s.Truncation.Install(o.Marks)
 	if storeErr != nil {
 		s.n.log.Error("cannot store the truncations", "namespace", s.cfg.Name, "err", storeErr)
 	}
-	for _, set := range t.requests.Commit(o, s.n.id, storeErr) {
+	for _, set := range s.truncateRequests.Commit(o, s.n.id, storeErr) {
 		s.n.log.Info("truncated", "namespace", s.cfg.Name, "set", set)
 	}
-	if t.requests.WantsView() {
+	if s.truncateRequests.WantsView() {
 		s.n.ctl.ms.Want(s.n.host.Now())
 	}
 }
@@ -100,7 +83,7 @@ func (s *Space) commitTruncation(o *truncate.Outcome) {
 // that are overdue.
 func (n *Node) answerTruncations(now cluster.Instant) {
 	for _, s := range n.spaces {
-		if requests := &s.truncation.requests; requests.Len() > 0 {
+		if requests := &s.truncateRequests; requests.Len() > 0 {
 			requests.Tick(now, n.allCommitted())
 		}
 	}
@@ -115,21 +98,31 @@ func (n *Node) allCommitted() bool {
 	})
 }
 
-// Truncated implements txn.Truncations.
-func (r records) Truncated(v record.Version, body []byte) bool { return r.space.truncated(v, body) }
-
-// NeedsBody implements txn.Truncations.
-func (r records) NeedsBody(d *record.Digest) bool {
-	t := &r.space.truncation
-	marks := t.marks.Load()
-	if marks == nil || !t.schedule.Due(d.Partition()) {
-		return false
-	}
-	m, ok := r.Meta(d)
-	return ok && !m.Tombstone && marks.MayCover(m.Version) && marks.Covering(m.Version, nil) == nil
+// sweptSpace implements truncate.Namespace, and Caller for its deletes.
+type sweptSpace struct {
+	*Space
+	deletes atomic.Int64
 }
 
-// truncated reports whether a stored record counts as deleted by a truncation.
-func (s *Space) truncated(v record.Version, body []byte) bool {
-	return s.truncation.marks.Load().Covering(v, body) != nil
+func (s *sweptSpace) Now() cluster.Instant { return s.n.host.Now() }
+
+func (s *sweptSpace) ExpirySecond() uint32 { return uint32(s.expiryTimeMS(s.n.Now().WallMS) / 1000) }
+
+func (s *sweptSpace) Marks() *truncate.Marks { return s.Truncation.Marks() }
+
+func (s *sweptSpace) Serves(pid int) bool { return s.Routes.Serves(pid) }
+
+func (s *sweptSpace) Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant) {
+	s.deletes.Add(1)
+	s.deleteVersion(v, s.backdate(at), s, deadline)
+}
+
+func (s *sweptSpace) Deletes() int { return int(s.deletes.Load()) }
+
+func (s *sweptSpace) Replied(uint64, *wire.Reply) { s.deletes.Add(-1) }
+
+// backdate returns the stamp for a delete that stands for an event at the given time. The stamp
+// is recent enough that the tombstone is kept for at least half of keep-deletes.
+func (s *Space) backdate(at hlc.Stamp) hlc.Stamp {
+	return max(at, hlc.Stamp(s.n.Now().WallMS-s.deleteRetention().Milliseconds()/2)<<16)
 }

@@ -419,7 +419,7 @@ func (s *Clusters) Quiet() bool {
 	return !slices.ContainsFunc(s.all, func(x *linkedCluster) bool {
 		return !x.Settled() || slices.ContainsFunc(x.W.Nodes, func(n *Node) bool {
 			lags := func(l *linkHost) bool { return l.core.Lag() > 0 }
-			return n.Up && (slices.ContainsFunc(n.proc.links, lags) || n.proc.spaces[0].Truncating())
+			return n.Up && (slices.ContainsFunc(n.proc.links, lags) || n.proc.spaces[0].Truncation.Pending())
 		})
 	})
 }

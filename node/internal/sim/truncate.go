@@ -3,12 +3,12 @@ package sim
 // sweepTruncated runs part of the sweep of truncated records. It may stop early, so that faults can
 // hit an unfinished sweep.
 func (s *space) sweepTruncated() {
-	if !s.Truncating() {
-		s.SweepTruncated() // stores that the sweep is complete
+	if !s.Truncation.Pending() {
+		s.Truncation.Sweep() // stores that the sweep is complete
 		return
 	}
 	for range 1 + s.p.d.rand.IntN(64) {
-		if !s.SweepTruncated() {
+		if !s.Truncation.Sweep() {
 			break
 		}
 	}

@@ -1,0 +1,71 @@
+package truncation
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+
+	"headroom/node/disk"
+	"headroom/node/internal/protocol/truncate"
+)
+
+// file is the state of NAME.truncations, apart from the marks.
+type file struct {
+	mu    sync.Mutex // guards all below and changes of the marks; held while the file is written
+	swept bool       // the file says that the devices hold no truncated record
+	stale bool       // the last write failed
+}
+
+func (t *State) fileName() string { return t.cfg.Name + ".truncations" }
+
+func (t *State) storeLocked(swept bool) error {
+	if t.cfg.Dir == nil {
+		return nil
+	}
+	err := disk.Rewrite(t.cfg.Dir, t.fileName(), truncate.EncodeFile(t.marks.Load(), swept))
+	t.file.swept = swept
+	t.file.stale = err != nil
+	return err
+}
+
+// storeSwept brings the file up to date with the sweep. After an error the next call tries again.
+func (t *State) storeSwept() {
+	t.file.mu.Lock()
+	marks, swept := t.marks.Load(), !t.Pending()
+	current := swept == t.file.swept && !t.file.stale
+	t.file.mu.Unlock()
+	if t.cfg.Dir == nil || current || swept && t.cfg.Store.Flush() != nil {
+		return
+	}
+	t.file.mu.Lock()
+	defer t.file.mu.Unlock()
+	if marks == t.marks.Load() {
+		_ = t.storeLocked(swept) // sets stale
+	}
+}
+
+// Load restores the marks that the previous process stored.
+func (t *State) Load() error {
+	if t.cfg.Dir == nil {
+		return nil
+	}
+	b, err := disk.ReadFile(t.cfg.Dir, t.fileName(), truncate.MaxFileSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	marks, swept, ok := truncate.DecodeFile(b)
+	if !ok {
+		return fmt.Errorf("%s is corrupt: restore the file, or remove it while other nodes are running, which then supply its contents",
+			t.fileName())
+	}
+	t.marks.Store(marks)
+	t.file.swept = swept
+	if !swept {
+		t.schedule.requestAll()
+	}
+	return nil
+}

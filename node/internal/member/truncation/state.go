@@ -1,0 +1,119 @@
+// Package truncation keeps the truncations that are in force for a namespace on one node. It hides the
+// records that they cover, runs the sweep that frees their space, and stores both across restarts.
+// Package truncate decides what a mark covers, and package member passes an operator's request to the
+// cluster.
+//
+// Invariant: the file says that the devices hold no truncated record only after they were flushed.
+//
+// Start reading at State.
+package truncation
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"headroom/node/cluster"
+	"headroom/node/disk"
+	"headroom/node/internal/protocol/truncate"
+	"headroom/node/record"
+)
+
+// Store is the part of *storage.Engine that truncation uses.
+type Store interface {
+	truncate.Store
+	Flush() error
+}
+
+// Config configures a State. Only Dir is optional.
+type Config struct {
+	Name      string   // the namespace's name
+	Dir       disk.Dir // holds the file; nil if the records are only in memory
+	Store     Store
+	Namespace truncate.Namespace // deletes the records that the sweep finds
+}
+
+// State holds the truncations of a namespace that are in force on this node. Its methods may be called
+// from any goroutine unless documented otherwise.
+type State struct {
+	cfg      Config
+	marks    atomic.Pointer[truncate.Marks]
+	sweep    *truncate.Sweep // belongs to the caller of Sweep
+	schedule schedule
+	file     file
+}
+
+// New returns a State without marks. Call Load before the node joins.
+func New(cfg Config) *State {
+	t := &State{cfg: cfg}
+	t.sweep = truncate.NewSweep(cfg.Namespace, cfg.Store, &t.schedule)
+	return t
+}
+
+// Marks returns the marks in force, or nil.
+func (t *State) Marks() *truncate.Marks { return t.marks.Load() }
+
+// Truncated reports whether a stored record counts as deleted by a truncation. It implements
+// txn.Truncations.
+func (t *State) Truncated(v record.Version, body []byte) bool {
+	return t.marks.Load().Covering(v, body) != nil
+}
+
+// NeedsBody implements txn.Truncations.
+func (t *State) NeedsBody(d *record.Digest) bool {
+	marks := t.marks.Load()
+	if marks == nil || !t.schedule.Due(d.Partition()) {
+		return false
+	}
+	m, ok := t.cfg.Store.Meta(d)
+	return ok && !m.Tombstone && marks.MayCover(m.Version) && marks.Covering(m.Version, nil) == nil
+}
+
+// Install puts the marks of a View in force, and stores them. They are in force even if that fails.
+// Only the control plane may call it.
+func (t *State) Install(marks *truncate.Marks) error {
+	old := t.marks.Load().List()
+	if slices.Equal(old, marks.List()) {
+		return nil
+	}
+	t.file.mu.Lock()
+	defer t.file.mu.Unlock()
+	t.marks.Store(marks)
+	if slices.ContainsFunc(marks.List(), func(m truncate.Mark) bool { return !slices.Contains(old, m) }) {
+		t.schedule.requestAll()
+	}
+	return t.storeLocked(!t.Pending() && t.file.swept)
+}
+
+// RequestSweep makes the sweep visit a partition, because a truncated record was stored in it.
+func (t *State) RequestSweep(pid int) { t.schedule.request(pid) }
+
+// Pending reports whether this node may still store truncated records.
+func (t *State) Pending() bool { return t.Unswept(func(int) bool { return true }) > 0 }
+
+// Unswept counts the partitions that are due, among those for which counts returns true.
+func (t *State) Unswept(counts func(pid int) bool) (n int) {
+	if t.marks.Load() == nil {
+		return 0
+	}
+	for pid := range cluster.Partitions {
+		if t.schedule.Due(pid) && counts(pid) {
+			n++
+		}
+	}
+	return n
+}
+
+// Sweep does a bounded part of the sweep, and may block on devices. It reports whether
+// more work is ready; otherwise call it again in about a second. Calls must not overlap.
+func (t *State) Sweep() (more bool) {
+	sweep := t.sweep
+	if t.marks.Load() == nil {
+		sweep.Reset()
+		return false
+	}
+	if idle := sweep.Step(); !idle {
+		return true
+	}
+	t.storeSwept()
+	return sweep.AwaitsDeletes()
+}
