@@ -131,6 +131,13 @@ var layers = map[string][]string{
 		"node/internal/protocol/barrier", "node/internal/protocol/roster", "node/internal/protocol/seal",
 		"node/internal/protocol/viewplan", "node/partition", "node/wire",
 	},
+	"node/internal/member/reclaim": {
+		"node/cluster", "node/hlc", "node/internal/member/framing", "node/internal/member/nodetime",
+		"node/internal/member/routing", "node/internal/member/statefile", "node/internal/planted",
+		"node/internal/protocol/evict", "node/internal/protocol/txn", "node/internal/protocol/viewplan",
+		"node/internal/protocol/xdr", "node/lineage", "node/partition", "node/record", "node/retention",
+		"node/storage", "node/wire",
+	},
 	"node/internal/member/repair": {
 		"node/cluster", "node/internal/protocol/txn", "node/lineage", "node/partition",
 	},

@@ -23,8 +23,8 @@ func (n *Node) reap(ctx context.Context) {
 		n.warnAwaited()
 		for range int(cluster.Partitions * reapEvery / retention.ReapLap) {
 			for _, ns := range n.namespaces {
-				if ns.Mortal() {
-					ns.Reap(next, n.core.Clock.SafeMS(), ns.Horizon())
+				if ns.Reaper.Mortal() {
+					ns.Reaper.Reap(next, n.core.Clock.SafeMS(), ns.Horizon())
 				}
 			}
 			next = (next + 1) % cluster.Partitions

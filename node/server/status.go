@@ -463,7 +463,7 @@ func (n *Node) statusMembers(s *Status, v *cluster.View) {
 
 func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	st := ns.store.Stats()
-	live, dead := ns.CountRecords()
+	live, dead := ns.Reaper.CountRecords()
 	s := StatusNamespace{
 		Name:        ns.cfg.Name,
 		RF:          ns.cfg.ReplicationFactor,

@@ -86,19 +86,6 @@ func (s *Space) holdsUnmerged() (found bool) {
 	return found
 }
 
-// keepsTombstones reports whether a partition must keep its tombstones whatever their age, because
-// a replica that may have missed the deletes is being merged, or would be. A replica that is set
-// aside keeps its own deletes for a later merge.
-func (s *Space) keepsTombstones(pid int) bool {
-	a, c := s.n.absences, s.Committed()
-	if c == nil || a.InGrace() {
-		return true
-	}
-	part := &c.Plan.Parts[pid]
-	setAside := len(part.Aside) > 0 && slices.Contains(part.Aside, uint16(c.View.Index(s.n.id)))
-	return setAside || a.Merging() && len(part.Duplicates) > 0
-}
-
 // storeTimesSoon makes the next Turn check the clock and write the file.
 func (n *Node) storeTimesSoon(now cluster.Instant) {
 	n.ctl.clockCheckAt = now

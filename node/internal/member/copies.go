@@ -138,7 +138,7 @@ func (s *Space) loadCopies() error {
 	s.mig.core.Load(r)
 	s.keeping.loaded = true
 	s.crashed = !clean || !rec.Clean
-	s.mortal.Store(true) // the recovered records have not been checked for expiry times
+	s.Reaper.NoteMortal() // the recovered records have not been checked for expiry times
 	s.n.log.Info("records found on devices", "namespace", s.cfg.Name, "records", s.store.Stats().Records,
 		"clean", rec.Clean, "warm", rec.Warm, "torn", rec.Torn, "corrupt", rec.Corrupt, "lost_partitions", len(rec.LostPartitions))
 	return nil

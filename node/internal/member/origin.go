@@ -11,7 +11,7 @@ type originSource struct{ s *Space }
 
 func (x originSource) IncludeMarks(o *origin.Origin) {
 	s := x.s
-	viewplan.IncludeMarks(o, s.Eviction.knownCutoffs(), s.Truncation.Marks().List())
+	viewplan.IncludeMarks(o, s.Eviction.KnownCutoffs(), s.Truncation.Marks().List())
 	if s.truncateRequests.Len() > 0 {
 		o.TruncatedMS = max(o.TruncatedMS, s.n.Now().WallMS)
 	}

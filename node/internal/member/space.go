@@ -13,6 +13,7 @@ import (
 	"headroom/node/internal/member/durable"
 	"headroom/node/internal/member/identity"
 	"headroom/node/internal/member/quorum"
+	"headroom/node/internal/member/reclaim"
 	"headroom/node/internal/member/repair"
 	"headroom/node/internal/member/routing"
 	"headroom/node/internal/member/statefile"
@@ -36,7 +37,7 @@ type SpaceConfig struct {
 	CommitMaster bool
 	KeepDeletes  time.Duration // how long deletes are remembered; zero: partition.MaxAbsence
 	DefaultTTL   uint32        // seconds; zero: records never expire
-	EvictUsed    int           // the initial argument of Eviction.SetThreshold
+	EvictUsed    int           // the initial argument of Evictor.SetThreshold
 	// Fresh starts a partition from the most complete remaining replica when no member has a
 	// complete one.
 	Fresh bool
@@ -108,10 +109,6 @@ type Space struct {
 
 	Routes routing.Table
 	plan   atomic.Pointer[viewplan.Namespace]
-	mortal atomic.Bool
-	// reaped is for each partition the greatest stamp that Reap has removed: see txn.Config.Reaped.
-	reaped [cluster.Partitions]atomic.Uint64
-	seen   [cluster.Partitions]seenBy // only the reaper of a strong namespace uses it
 
 	ships      []*xdrlink.Shipper // one per link; immutable after Join
 	Gate       *durable.Gate
@@ -135,8 +132,8 @@ type Space struct {
 	successors map[int]absence.Successors // by partition, from an earlier process, until the partition is served
 	hidden     []int                      // partitions whose Full replica the last report listed as a Subset
 
-	Eviction       *Eviction
-	census         atomic.Pointer[census] // the latest result of takeCensus, or nil
+	Eviction       *reclaim.Evictor
+	Reaper         *reclaim.Reaper
 	Stats          *stats.Requests
 	reviveUntil    atomic.Int64 // the cluster.Instant at which an operator's revive command expires
 	reviveReported bool         // the last report included the command; belongs to the control plane
@@ -157,8 +154,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 		Stats:   stats.New(),
 		Gate:    durable.NewGate(c.Store),
 	}
-	s.Eviction = &Eviction{s: s}
-	s.Eviction.SetThreshold(c.EvictUsed)
+	s.newReclaimers()
 	s.Truncation = truncation.New(truncation.Config{Name: c.Name, Dir: c.Dir, Store: s.store, Namespace: &sweptSpace{Space: s}})
 	s.origin = identity.NewNamespace(c.Name, c.Votes != nil, originSource{s})
 	s.newCores()
@@ -217,7 +213,7 @@ func (s *Space) newCores() {
 			Unsettled:    s.unsettle,
 			Truncations:  s.Truncation,
 			Evictions:    s.Eviction,
-			Reaped:       s.lastReaped,
+			Reaped:       s.Reaper.LastReaped,
 			SafeMS:       n.Clock.SafeMS,
 			RoundTrip:    n.cfg.RoundTrip,
 		})
@@ -245,10 +241,6 @@ func (s *Space) Name() string { return s.cfg.Name }
 
 // Committed returns the namespace's state in the current View, or nil before the first.
 func (s *Space) Committed() *viewplan.Namespace { return s.plan.Load() }
-
-// Mortal reports whether a record with a TTL or a tombstone was ever stored. Only then
-// is there anything to Reap.
-func (s *Space) Mortal() bool { return s.mortal.Load() }
 
 // Progress returns the remaining and the completed migration work.
 func (s *Space) Progress() migrate.Progress {

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"headroom/node/hlc"
+	"headroom/node/internal/member/durable"
+	"headroom/node/internal/member/reclaim"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
@@ -15,32 +17,21 @@ import (
 // the methods.
 type Store interface {
 	txn.Store
+	reclaim.Store
 	Waits() bool
 	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
 	GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool))
 	Fetch(digests []record.Digest)
 	PrefetchSummary(d *record.Digest)
-	Each(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
 	Scan(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next storage.Cursor, done bool)
-	EachStored(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
-	Sample(n int, fn func(m *record.Meta, size int))
 	Summary(p int, sums *[wire.SubBuckets]uint64)
 	ListBucket(p, bucket int, dst []wire.DigestVersion) []wire.DigestVersion
-	Partition(p int) storage.PartitionStats
-	Remove(d *record.Digest, v record.Version) bool
-	Bury(d *record.Digest, v record.Version) bool
-	MarkReaped(p int, w storage.Watermark)
 	NextStamp() hlc.Stamp
 	Drop(p int)
 	Regimes(p int) []uint32
 	AddUptime(d time.Duration) error
-	Cutoffs() storage.Cutoffs
-	Evict(c storage.Cutoffs)
-	Usages() []storage.Usage
 
-	Mark() uint64
-	DurableMark() uint64
-	Stats() storage.Stats
+	durable.Marks
 	Fullness(p, extra int) float64
 	Size(d *record.Digest) int
 	OnDevices() bool
@@ -65,9 +56,7 @@ func (r records) note(m *record.Meta) {
 		return
 	}
 	r.space.provenance.NoteDelete(m.Version.Regime)
-	if !r.space.mortal.Load() {
-		r.space.mortal.Store(true)
-	}
+	r.space.Reaper.NoteMortal()
 }
 
 // Put implements txn.Store. It rejects a record that another member could not store.

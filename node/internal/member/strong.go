@@ -80,11 +80,12 @@ func (s *Space) loadVotes() error {
 
 // newestMS returns the write time of this node's newest record, in Unix milliseconds.
 func (s *Space) newestMS() (ms int64) {
+	const batch = 256 // index entries visited under one lock of the engine
 	visit := func(_ *record.Digest, m *record.Meta) { ms = max(ms, m.Version.Stamp.Millis()) }
 	for pid := range cluster.Partitions {
 		var at storage.Cursor
 		for done := false; !done; {
-			at, done = s.store.Each(pid, at, reapVisit, visit)
+			at, done = s.store.Each(pid, at, batch, visit)
 		}
 	}
 	return ms

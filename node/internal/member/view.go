@@ -27,7 +27,7 @@ func (n *Node) report(members []cluster.Member) []byte {
 			s.votes.Report(&x)
 		}
 		x.Truncation = s.reportTruncation()
-		x.Cutoffs = s.Eviction.report()
+		x.Cutoffs = s.Eviction.Report()
 		r.Namespaces = append(r.Namespaces, x)
 	}
 	n.reportAbsences(&r, members)
@@ -69,7 +69,7 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 			s.migrate((*migrate.Core).Distrust)
 		}
 		s.commitTruncation(&c.Truncation)
-		s.Eviction.commit(c)
+		s.Eviction.Commit(c)
 		old := s.reviewOldReplicas(c)
 		s.commit(n.host.Now(), c)
 		s.settleOldReplicas(c, old)

@@ -330,7 +330,7 @@ func (p *process) afterEvent() {
 func (p *process) reap() {
 	for _, s := range p.spaces {
 		for _, pid := range p.d.pids {
-			removed, buried := s.Reap(pid, p.core.Clock.SafeMS(), p.d.cfg.Horizon)
+			removed, buried := s.Reaper.Reap(pid, p.core.Clock.SafeMS(), p.d.cfg.Horizon)
 			p.d.Stats.Reaped += removed
 			p.d.Stats.Buried += buried
 		}

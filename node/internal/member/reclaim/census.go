@@ -1,4 +1,4 @@
-package member
+package reclaim
 
 import (
 	"math"
@@ -26,26 +26,26 @@ type census struct {
 // CountRecords splits the stored records, without tombstones, into live ones and dead ones. Dead
 // records have expired or are evicted, and wait to be removed. The sum is exact. The split may be
 // censusValid old, and is an estimate if the index has more than censusSample entries.
-func (s *Space) CountRecords() (live, dead int64) {
-	if s.Mortal() {
-		c := s.census.Load()
-		if c == nil || s.n.host.Now() >= c.until {
-			c = s.takeCensus()
-			s.census.Store(c)
+func (r *Reaper) CountRecords() (live, dead int64) {
+	if r.Mortal() {
+		c := r.census.Load()
+		if c == nil || r.cfg.Host.Now() >= c.until {
+			c = r.takeCensus()
+			r.census.Store(c)
 		}
-		all := max(s.store.Stats().Records, 0)
+		all := max(r.cfg.Store.Stats().Records, 0)
 		dead = int64(math.Round(float64(all) * c.deadShare))
 		return all - dead, dead
 	}
-	return max(s.store.Stats().Records, 0), 0
+	return max(r.cfg.Store.Stats().Records, 0), 0
 }
 
-func (s *Space) takeCensus() *census {
-	now, cutoffs := s.n.Now(), s.store.Cutoffs()
-	sec := uint32(s.expiryTimeMS(now.WallMS) / 1000)
+func (r *Reaper) takeCensus() *census {
+	now, cutoffs := r.cfg.Node.Now(), r.cfg.Store.Cutoffs()
+	sec := uint32(r.cfg.Namespace.ExpiryTimeMS(now.WallMS) / 1000)
 	var records, dead float64
 	entries := 0
-	s.store.Sample(censusSample, func(m *record.Meta, _ int) {
+	r.cfg.Store.Sample(censusSample, func(m *record.Meta, _ int) {
 		entries++
 		if !m.Tombstone {
 			records++

@@ -1,14 +1,12 @@
-package member
+package reclaim
 
 import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/retention"
 	"headroom/node/storage"
-	"headroom/node/wire"
 )
 
 const (
@@ -26,17 +24,17 @@ type seenBy struct {
 // reapStrong is Reap for a strong namespace. The master deletes expired records with ordinary
 // writes, so that all readers agree. The age of a tombstone is not taken from a wall clock. Instead
 // it is removed when it is no newer than the version that was newest a while ago.
-func (s *Space) reapStrong(pid int, wallMS int64, horizon time.Duration) (removed, buried int) {
-	now, seen := s.n.host.Now(), &s.seen[pid]
+func (r *Reaper) reapStrong(pid int, wallMS int64, horizon time.Duration) (removed, buried int) {
+	now, seen := r.cfg.Host.Now(), &r.seen[pid]
 	ripe := seen.at != 0 && now.Sub(seen.at) >= min(horizon, retention.StrongTombstones)
 	limit, newest := seen.version, record.Version{}
-	serves := s.Routes.Serves(pid)
+	serves := r.cfg.Routes.Serves(pid)
 	var dead, overdue []record.DigestVersion
 	var reaped storage.Watermark // an expired record stays until it is deleted, so Expiry remains zero
 	var cursor storage.Cursor
 	for done := false; !done; {
 		dead, overdue = dead[:0], overdue[:0]
-		cursor, done = s.store.Each(pid, cursor, reapVisit, func(d *record.Digest, m *record.Meta) {
+		cursor, done = r.cfg.Store.Each(pid, cursor, visitEntries, func(d *record.Digest, m *record.Meta) {
 			if m.Version.Newer(newest) {
 				newest = m.Version
 			}
@@ -49,17 +47,16 @@ func (s *Space) reapStrong(pid int, wallMS int64, horizon time.Duration) (remove
 		})
 		for i := range dead {
 			reaped.Tombstones = max(reaped.Tombstones, dead[i].Version.Written()+1)
-			if s.remove(&dead[i]) {
+			if r.remove(&dead[i]) {
 				removed++
 			}
 		}
 		for i := range overdue {
-			s.request(&txn.Request{Request: wire.Request{Namespace: s.id, Digest: overdue[i].Digest}, Only: overdue[i].Version,
-				Kind: wire.KindDelete, Forwarded: true, Deadline: now.Add(overdueDeadline)})
+			r.cfg.Namespace.Delete(overdue[i], 0, nil, now.Add(overdueDeadline))
 		}
 		buried += len(overdue)
 	}
-	s.store.MarkReaped(pid, reaped)
+	r.cfg.Store.MarkReaped(pid, reaped)
 	if ripe || seen.at == 0 {
 		*seen = seenBy{now, newest}
 	}

@@ -1,7 +1,6 @@
-package member
+package reclaim
 
 import (
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,57 +24,75 @@ import (
 // evictDeadline is the deadline of a delete that evicts a record.
 const evictDeadline = 2 * time.Second
 
-// Eviction connects package evict with a namespace's store and the other members.
+// Replicas is the state of a namespace's replicas that an Evictor depends on.
+type Replicas interface {
+	// Committed returns the namespace's state in the current View, or nil before the first.
+	Committed() *viewplan.Namespace
+	// Copies calls f with the states of this node's replicas.
+	Copies(f func(r *partition.Report))
+	// Declined reports whether this node has declined replicas in the current View.
+	Declined() bool
+	// Linked reports whether the namespace ships to another cluster or accepts records from one.
+	Linked() bool
+	// Backdate returns the stamp for a delete that stands for an event at the given time.
+	Backdate(at hlc.Stamp) hlc.Stamp
+}
+
+// Evictor connects package evict with a namespace's store and the other members.
 //
 // Calls of Step must not overlap. The other methods may be called from any goroutine.
-type Eviction struct {
-	s    *Space
-	core evict.Core // belongs to the caller of Step
+type Evictor struct {
+	cfg      *Config
+	reaper   *Reaper
+	replicas Replicas
+	core     evict.Core // belongs to the caller of Step
 
 	mu       sync.Mutex // guards exchange; a leaf lock
 	exchange evict.Exchange
 
-	threshold atomic.Int32  // see SetThreshold
-	evicted   atomic.Uint64 // see Evicted
-	reclaimed atomic.Uint64 // see evict.Load.Reclaimed
-	deletes   atomic.Int64  // deletes that wait for their reply
-	active    atomic.Bool   // see Active
-	stalled   atomic.Bool   // see Stalled
+	threshold atomic.Int32 // see SetThreshold
+	deletes   atomic.Int64 // deletes that wait for their reply
+	active    atomic.Bool  // see Active
+	stalled   atomic.Bool  // see Stalled
+}
+
+// NewEvictor returns an Evictor without a threshold, which frees space through r.
+func NewEvictor(r *Reaper, replicas Replicas) *Evictor {
+	return &Evictor{cfg: &r.cfg, reaper: r, replicas: replicas}
 }
 
 // SetThreshold sets the usage above which this node evicts, in percent of the memory limit or of
 // a device. With zero, the node only follows the evictions of other members.
-func (e *Eviction) SetThreshold(pct int) { e.threshold.Store(int32(pct)) }
+func (e *Evictor) SetThreshold(pct int) { e.threshold.Store(int32(pct)) }
 
 // Evicted returns the number of records that were evicted while this node was their master.
-func (e *Eviction) Evicted() uint64 { return e.evicted.Load() }
+func (e *Evictor) Evicted() uint64 { return e.reaper.evicted.Load() }
 
 // Active reports whether records were evicted within the last minute.
-func (e *Eviction) Active() bool { return e.active.Load() }
+func (e *Evictor) Active() bool { return e.active.Load() }
 
 // Stalled reports whether the usage exceeds the threshold and eviction cannot bring it back.
-func (e *Eviction) Stalled() bool { return e.stalled.Load() }
+func (e *Evictor) Stalled() bool { return e.stalled.Load() }
 
 // Floor implements txn.Evictions.
-func (e *Eviction) Floor(expiry uint32) hlc.Stamp { return e.s.store.Cutoffs().Floor(expiry) }
+func (e *Evictor) Floor(expiry uint32) hlc.Stamp { return e.cfg.Store.Cutoffs().Floor(expiry) }
 
 // EvictsTombstones implements txn.Evictions. A linked cluster needs tombstones for all of
 // keep-deletes, because it does not learn this cluster's cutoffs.
-func (e *Eviction) EvictsTombstones() bool {
-	c := e.s.Committed()
-	return e.threshold.Load() > 0 && c != nil && !c.Eviction.Unsupported && !c.Policy.Shipped && !e.s.linked()
+func (e *Evictor) EvictsTombstones() bool {
+	c := e.replicas.Committed()
+	return e.threshold.Load() > 0 && c != nil && !c.Eviction.Unsupported && !c.Policy.Shipped && !e.replicas.Linked()
 }
 
 // Step does a bounded amount of work, and returns the delay until the next call. It must be called
 // on every member, even on one without a threshold, because a cutoff needs all members' replies.
-func (e *Eviction) Step() time.Duration {
-	s := e.s
-	now := s.n.Now()
-	c := s.Committed()
-	if s.votes != nil {
+func (e *Evictor) Step() time.Duration {
+	now := e.cfg.Node.Now()
+	c := e.replicas.Committed()
+	if e.cfg.Strong {
 		return evict.IdleDelay
 	}
-	if c == nil || s.n.frozen.Load() {
+	if c == nil || e.cfg.Node.IsFrozen() {
 		e.core.Pause(now.Mono)
 		return evict.PollDelay
 	}
@@ -85,8 +102,8 @@ func (e *Eviction) Step() time.Duration {
 		e.updateFills(c)
 		load := evict.Load{
 			Threshold: threshold,
-			Usages:    s.store.Usages(),
-			Reclaimed: e.reclaimed.Load(),
+			Usages:    e.cfg.Store.Usages(),
+			Reclaimed: e.reaper.reclaimed.Load(),
 			Deletes:   int(e.deletes.Load()),
 		}
 		e.propose(e.core.Watch(now.Mono, load, func() evict.Sample { return e.sample(now, c) }))
@@ -95,26 +112,26 @@ func (e *Eviction) Step() time.Duration {
 	}
 	e.stalled.Store(e.core.Stalled())
 	waiting := e.spread(now.Mono)
-	if e.core.Enforce(s.store.Cutoffs()) {
-		e.core.Sweep(now.Mono, &evictionSweep{e, now, s.expiryLinks()})
+	if e.core.Enforce(e.cfg.Store.Cutoffs()) {
+		e.core.Sweep(now.Mono, &evictionSweep{e, now, e.cfg.Namespace.Deliveries()})
 	}
 	e.active.Store(e.core.Active(now.Mono))
 	return e.core.Delay(waiting, threshold > 0)
 }
 
 // updateFills tells the core about the replicas that this node lacks, if they matter to it.
-func (e *Eviction) updateFills(c *viewplan.Namespace) {
-	f := evict.Fills{Declined: e.s.declined.Load()}
+func (e *Evictor) updateFills(c *viewplan.Namespace) {
+	f := evict.Fills{Declined: e.replicas.Declined()}
 	if !f.Declined && !e.core.IsFreeingSpace() {
 		return
 	}
-	self := uint16(c.View.Index(e.s.n.id))
-	e.s.Copies(func(r *partition.Report) {
+	self := uint16(c.View.Index(e.cfg.Self))
+	e.replicas.Copies(func(r *partition.Report) {
 		for pid, k := range &r.Copies {
 			f.Filling = f.Filling || k.State == lineage.Subset
 			if k.State == lineage.None && slices.Contains(c.Plan.Parts[pid].Replicas, self) {
 				f.Missing++
-			} else if !e.s.store.Partition(pid).Empty() {
+			} else if !e.cfg.Store.Partition(pid).Empty() {
 				f.Held++
 			}
 		}
@@ -123,36 +140,36 @@ func (e *Eviction) updateFills(c *viewplan.Namespace) {
 }
 
 // sample takes a uniform sample of the index.
-func (e *Eviction) sample(now txn.Now, c *viewplan.Namespace) evict.Sample {
+func (e *Evictor) sample(now txn.Now, c *viewplan.Namespace) evict.Sample {
 	x := evict.Sample{
-		Known:      e.knownCutoffs(),
+		Known:      e.KnownCutoffs(),
 		Entries:    make([]evict.Entry, 0, evict.SampleSize),
 		NowMS:      now.WallMS,
 		ByDeleting: c.Eviction.Unsupported,
 	}
-	links := e.s.expiryLinks()
-	e.s.store.Sample(evict.SampleSize, func(m *record.Meta, size int) {
+	links := e.cfg.Namespace.Deliveries()
+	e.cfg.Store.Sample(evict.SampleSize, func(m *record.Meta, size int) {
 		keeps := x.ByDeleting || links.NeedsTombstone(m)
 		x.Entries = append(x.Entries, evict.Entry{Meta: *m, Size: size, KeepsTombstone: keeps})
 	})
-	x.SafeMS = e.s.n.Clock.SafeMS()
+	x.SafeMS = e.cfg.Clock.SafeMS()
 	return x
 }
 
 // evictionSweep implements evict.Replicas for one step.
 type evictionSweep struct {
-	e     *Eviction
+	e     *Evictor
 	now   txn.Now
 	links *xdr.Deliveries
 }
 
 func (w *evictionSweep) Entries(pid int) int64 {
-	st := w.e.s.store.Partition(pid)
+	st := w.e.cfg.Store.Partition(pid)
 	return st.Records + st.Tombstones
 }
 
 func (w *evictionSweep) Free(pid int, deleting storage.Cutoffs) int {
-	removed, buried := w.e.s.reapEvicted(pid, uint32(w.now.WallMS/1000), w.links)
+	removed, buried := w.e.reaper.reapEvicted(pid, uint32(w.now.WallMS/1000), w.links)
 	return removed + buried + w.e.deleteEvicted(w.now, pid, deleting)
 }
 
@@ -160,99 +177,86 @@ func (w *evictionSweep) Deletes() int { return int(w.e.deletes.Load()) }
 
 // deleteEvicted deletes the records of a partition that deleting evicts, if this node is their
 // master. It returns the number of deletes that it has started.
-func (e *Eviction) deleteEvicted(now txn.Now, pid int, deleting storage.Cutoffs) int {
-	s := e.s
-	if deleting == nil || !s.Routes.Serves(pid) {
+func (e *Evictor) deleteEvicted(now txn.Now, pid int, deleting storage.Cutoffs) int {
+	if deleting == nil || !e.cfg.Routes.Serves(pid) {
 		return 0
 	}
 	var victims []record.DigestVersion
 	var cursor storage.Cursor
 	for done := false; !done; {
-		cursor, done = s.store.Each(pid, cursor, reapVisit, func(d *record.Digest, m *record.Meta) {
+		cursor, done = e.cfg.Store.Each(pid, cursor, visitEntries, func(d *record.Digest, m *record.Meta) {
 			if deleting.Evicts(m) && m.Live(uint32(now.WallMS/1000)) {
 				victims = append(victims, record.DigestVersion{Digest: *d, Version: m.Version})
 			}
 		})
 	}
 	var backdate hlc.Stamp
-	if s.linked() { // the tombstone must not win against a later version that is still to be shipped here
-		backdate = s.backdate(0)
+	if e.replicas.Linked() { // the tombstone must not win against a later version that is still to be shipped here
+		backdate = e.replicas.Backdate(0)
 	}
 	for _, v := range victims {
 		e.deletes.Add(1)
-		s.deleteVersion(v, backdate, e, now.Mono.Add(evictDeadline))
+		e.cfg.Namespace.Delete(v, backdate, e, now.Mono.Add(evictDeadline))
 	}
 	return len(victims)
 }
 
-// Replied implements Caller for the deletes of deleteEvicted.
-func (e *Eviction) Replied(_ uint64, r *wire.Reply) {
+// Replied implements framing.Caller for the deletes of deleteEvicted.
+func (e *Evictor) Replied(_ uint64, r *wire.Reply) {
 	e.deletes.Add(-1)
 	if r.Status == wire.StatusOK {
-		e.evicted.Add(1)
-		e.reclaimed.Add(1)
+		e.reaper.evicted.Add(1)
+		e.reaper.reclaimed.Add(1)
 	}
 }
 
 // propose adds to the known cutoffs, and returns all of them.
-func (e *Eviction) propose(c storage.Cutoffs) storage.Cutoffs {
+func (e *Evictor) propose(c storage.Cutoffs) storage.Cutoffs {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.exchange.Propose(c)
 }
 
-// knownCutoffs returns the cutoffs that are in force or proposed.
-func (e *Eviction) knownCutoffs() storage.Cutoffs { return e.propose(e.s.store.Cutoffs()) }
+// KnownCutoffs returns the cutoffs that are in force or proposed.
+func (e *Evictor) KnownCutoffs() storage.Cutoffs { return e.propose(e.cfg.Store.Cutoffs()) }
 
-// report returns partition.NamespaceReport.Cutoffs.
-func (e *Eviction) report() []byte {
+// Report returns partition.NamespaceReport.Cutoffs.
+func (e *Evictor) Report() []byte {
 	if planted.Is(planted.CutoffsNotReported) {
 		return storage.Cutoffs(nil).Append(nil)
 	}
-	return e.knownCutoffs().Append(nil)
+	return e.KnownCutoffs().Append(nil)
 }
 
-// commit puts the cutoffs of all members in force. Call it before the namespace serves in the View.
-func (e *Eviction) commit(c *viewplan.Namespace) {
-	if e.s.votes != nil {
+// Commit puts the cutoffs of all members in force. Call it before the namespace serves in the View.
+func (e *Evictor) Commit(c *viewplan.Namespace) {
+	if e.cfg.Strong {
 		return
 	}
 	e.propose(c.Eviction.All)
-	e.s.store.Evict(c.Eviction.All)
+	e.cfg.Store.Evict(c.Eviction.All)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.exchange.Commit(e.s.n.id, c.View, c.Eviction)
+	e.exchange.Commit(e.cfg.Self, c.View, c.Eviction)
 }
 
 // spread sends the messages that are due, and puts the cutoffs that all members know in force. It
 // reports whether some cutoffs still wait for a member.
-func (e *Eviction) spread(now cluster.Instant) (waiting bool) {
+func (e *Evictor) spread(now cluster.Instant) (waiting bool) {
 	e.mu.Lock()
 	round := e.exchange.Tick(now)
 	e.mu.Unlock()
 	for _, x := range round.Sends {
-		x.Msg.Namespace = e.s.cfg.Name
-		e.s.n.host.Send(x.To, framing.Control, wire.Header{Kind: wire.KindCutoffs}, &x.Msg)
+		x.Msg.Namespace = e.cfg.Name
+		e.cfg.Host.Send(x.To, framing.Control, wire.Header{Kind: wire.KindCutoffs}, &x.Msg)
 	}
-	e.s.store.Evict(round.Agreed)
+	e.cfg.Store.Evict(round.Agreed)
 	return round.Waiting
 }
 
-// receiveCutoffs handles a member's KindCutoffs message.
-func (n *Node) receiveCutoffs(c framing.Conn, from cluster.NodeID, payload []byte) {
-	var m wire.Cutoffs
-	err := m.Parse(payload)
-	theirs, bad := storage.ParseCutoffs(m.Cutoffs)
-	if err = errors.Join(err, bad); err != nil {
-		c.Close(err)
-		return
-	}
-	at := slices.IndexFunc(n.spaces, func(s *Space) bool { return s.cfg.Name == m.Namespace })
-	if at < 0 {
-		return
-	}
-	e := n.spaces[at].Eviction
+// Receive handles the cutoffs of another member.
+func (e *Evictor) Receive(from cluster.NodeID, theirs storage.Cutoffs, wantReply bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.exchange.Receive(from, theirs, m.WantReply)
+	e.exchange.Receive(from, theirs, wantReply)
 }

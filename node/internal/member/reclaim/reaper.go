@@ -1,0 +1,164 @@
+package reclaim
+
+import (
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/xdr"
+	"headroom/node/record"
+	"headroom/node/storage"
+)
+
+const (
+	// visitEntries is the number of index entries visited under one lock of the engine.
+	visitEntries = 256
+	// deliveryWait is how long an expired record waits for the report that the linked clusters have
+	// received it, before it becomes a tombstone.
+	deliveryWait = time.Minute
+)
+
+// Reaper removes the dead entries of a namespace. Calls of Reap must not overlap. The other methods may
+// be called from any goroutine.
+type Reaper struct {
+	cfg    Config
+	mortal atomic.Bool                       // see Mortal
+	census atomic.Pointer[census]            // the latest result of takeCensus, or nil
+	reaped [cluster.Partitions]atomic.Uint64 // see LastReaped
+	seen   []seenBy                          // by partition; only in a strong namespace
+
+	evicted   atomic.Uint64 // see Evictor.Evicted
+	reclaimed atomic.Uint64 // see evict.Load.Reclaimed
+}
+
+// NewReaper returns the Reaper of a namespace.
+func NewReaper(cfg Config) *Reaper {
+	r := &Reaper{cfg: cfg}
+	if cfg.Strong {
+		r.seen = make([]seenBy, cluster.Partitions)
+	}
+	return r
+}
+
+// Mortal reports whether a record with a TTL or a tombstone was ever stored. Only then
+// is there anything to Reap.
+func (r *Reaper) Mortal() bool { return r.mortal.Load() }
+
+// NoteMortal records that a record with a TTL or a tombstone may have been stored.
+func (r *Reaper) NoteMortal() {
+	if !r.mortal.Load() {
+		r.mortal.Store(true)
+	}
+}
+
+// Reap removes the expired and evicted records of a partition, and the tombstones that are older
+// than horizon. It returns the number of entries that it removed, and the number of records that
+// it replaced with a tombstone.
+//
+// A version that shortened its record's life leaves a tombstone, because a replica that missed it
+// may hold an older version that lives longer. No View can rule that out, as such a replica may be
+// on a node that is not a member. A version that a linked cluster may not have received also
+// leaves a tombstone: see xdr.Deliveries.
+func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, buried int) {
+	if r.cfg.Strong {
+		return r.reapStrong(pid, wallMS, horizon)
+	}
+	if planted.Is(planted.TombstoneReapedEarly) {
+		horizon /= 8
+	}
+	sec := uint32(wallMS / 1000)
+	oldest := wallMS - horizon.Milliseconds()
+	if r.cfg.Namespace.KeepsTombstones(pid) {
+		oldest = 0
+	}
+	links := r.cfg.Namespace.Deliveries()
+	removed, buried = r.reapEvicted(pid, sec, links)
+	// Every record within the watermark is dealt with below, unless a device rejects its tombstone.
+	reaped := storage.Watermark{Expiry: sec, Tombstones: hlc.Stamp(max(oldest, 0)) << 16}
+	if links != nil {
+		reaped.Expiry -= min(sec, uint32(deliveryWait/time.Second))
+	}
+	var dead, ended []record.DigestVersion // to remove, and to replace with a tombstone
+	var cursor storage.Cursor
+	for done := false; !done; {
+		dead, ended = dead[:0], ended[:0]
+		cursor, done = r.cfg.Store.Each(pid, cursor, visitEntries, func(d *record.Digest, m *record.Meta) {
+			old := m.Version.Stamp.Millis() < oldest
+			undelivered := links != nil && !old && m.Expired(sec) && !m.Shortens && !links.Reached(m)
+			switch {
+			case undelivered && sec-m.Expiry < uint32(deliveryWait/time.Second): // left for a later pass
+			case m.Expired(sec) && (m.Shortens || undelivered) && !old && !planted.Is(planted.ExpiredForgotten):
+				ended = append(ended, record.DigestVersion{Digest: *d, Version: m.Version})
+			case m.Expired(sec) || m.Tombstone && old:
+				dead = append(dead, record.DigestVersion{Digest: *d, Version: m.Version})
+			}
+		})
+		for i := range ended {
+			if r.cfg.Store.Bury(&ended[i].Digest, ended[i].Version) {
+				buried++
+			} else {
+				reaped.Expiry = 0
+			}
+		}
+		for i := range dead {
+			if r.remove(&dead[i]) {
+				removed++
+			}
+		}
+	}
+	r.cfg.Store.MarkReaped(pid, reaped)
+	return removed, buried
+}
+
+// reapEvicted is Reap for the records and tombstones that the cutoffs in force cover. The Unix
+// time sec only decides which records count as evicted rather than expired.
+func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (removed, buried int) {
+	type victim struct {
+		record.DigestVersion
+		erase, live bool
+	}
+	cutoffs := r.cfg.Store.Cutoffs()
+	var victims []victim
+	var cursor storage.Cursor
+	for done := len(cutoffs) == 0; !done; victims = victims[:0] {
+		cursor, done = r.cfg.Store.EachStored(pid, cursor, visitEntries, func(d *record.Digest, m *record.Meta) {
+			if erase := cutoffs.Erases(m) && !links.NeedsTombstone(m); erase || cutoffs.Evicts(m) {
+				victims = append(victims, victim{record.DigestVersion{Digest: *d, Version: m.Version}, erase, m.Live(sec)})
+			}
+		})
+		for i := range victims {
+			v := &victims[i]
+			switch {
+			case v.erase && r.remove(&v.DigestVersion):
+				removed++
+			case !v.erase && r.cfg.Store.Bury(&v.Digest, v.Version):
+				buried++
+			default:
+				continue
+			}
+			r.reclaimed.Add(1)
+			if v.live && r.cfg.Routes.Serves(pid) {
+				r.evicted.Add(1)
+			}
+		}
+	}
+	return removed, buried
+}
+
+// remove removes a dead record or a tombstone from the store, and reports whether it did.
+func (r *Reaper) remove(v *record.DigestVersion) bool {
+	// A version of an earlier View loses against any new write, whatever their stamps.
+	if view := r.cfg.Node.View(); view != nil && v.Version.Regime >= uint32(view.Key.Counter) {
+		last := &r.reaped[v.Digest.Partition()]
+		for old := last.Load(); !last.CompareAndSwap(old, max(old, uint64(v.Version.Written()))); {
+			old = last.Load()
+		}
+	}
+	r.cfg.Provenance.NoteDelete(v.Version.Regime) // a crash may have lost the provenance of the write
+	return r.cfg.Store.Remove(&v.Digest, v.Version)
+}
+
+// LastReaped returns the greatest stamp that was removed from a partition: see txn.Config.Reaped.
+func (r *Reaper) LastReaped(pid int) hlc.Stamp { return hlc.Stamp(r.reaped[pid].Load()) }

@@ -1,0 +1,77 @@
+// Package reclaim frees the space of a namespace's dead entries on one node. A Reaper removes expired
+// records, evicted records and old tombstones. An Evictor runs package evict, which chooses the records
+// to evict when the node is too full. Package truncation handles truncated records.
+//
+// Invariant: an entry leaves a tombstone if a replica or a linked cluster may hold an older version
+// that would otherwise return.
+//
+// Start reading at Reaper.Reap, then Evictor.Step.
+package reclaim
+
+import (
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/nodetime"
+	"headroom/node/internal/member/routing"
+	"headroom/node/internal/member/statefile"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/xdr"
+	"headroom/node/record"
+	"headroom/node/storage"
+)
+
+// Store is the part of *storage.Engine that finds and removes dead entries.
+type Store interface {
+	Stats() storage.Stats
+	Usages() []storage.Usage
+	Partition(p int) storage.PartitionStats
+	Sample(n int, fn func(m *record.Meta, size int))
+	Each(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+	EachStored(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+	Remove(d *record.Digest, v record.Version) bool
+	Bury(d *record.Digest, v record.Version) bool
+	MarkReaped(p int, w storage.Watermark)
+	Cutoffs() storage.Cutoffs
+	Evict(c storage.Cutoffs)
+}
+
+// Host provides the monotonic clock and the connections to other nodes. It is part of member.Host.
+type Host interface {
+	framing.Sender
+	Now() cluster.Instant
+}
+
+// Node is the state of the node that reclaiming depends on. *member.Node implements it.
+type Node interface {
+	Now() txn.Now
+	View() *cluster.View
+	IsFrozen() bool
+}
+
+// Namespace is the rest of the namespace, as a Reaper sees it.
+type Namespace interface {
+	// Deliveries returns what the namespace's links have delivered, or nil if it has no links.
+	Deliveries() *xdr.Deliveries
+	// KeepsTombstones reports whether a partition must keep its tombstones whatever their age.
+	KeepsTombstones(pid int) bool
+	// ExpiryTimeMS returns the time against which a read at wallMS checks expiry.
+	ExpiryTimeMS(wallMS int64) int64
+	// Delete starts to delete a record on all replicas if it still has the given version. backdate is
+	// txn.Request.Backdate, and the reply goes to caller, which may be nil.
+	Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.Caller, deadline cluster.Instant)
+}
+
+// Config configures a Reaper and its Evictor. All fields are required.
+type Config struct {
+	Self       cluster.NodeID
+	Name       string // the namespace's name
+	Strong     bool   // the namespace has strong consistency, and therefore evicts nothing
+	Store      Store
+	Routes     *routing.Table
+	Provenance *statefile.Provenance
+	Clock      *nodetime.Clock
+	Host       Host
+	Node       Node
+	Namespace  Namespace
+}
