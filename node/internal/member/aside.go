@@ -52,7 +52,7 @@ func (s *Space) reviewOldReplicas(c *viewplan.Namespace) (list []disposal) {
 func (s *Space) settleOldReplicas(c *viewplan.Namespace, list []disposal) {
 	n := s.n
 	counts := s.dispose(list)
-	if len(list) > 0 || s.aside.decision.Load() != nil { // a decision may have come after the report
+	if len(list) > 0 || s.commands.aside.decision.Load() != nil { // a decision may have come after the report
 		n.ctl.ms.Want(n.host.Now())
 	}
 	if counts[partition.Merge] > 0 {
@@ -60,8 +60,8 @@ func (s *Space) settleOldReplicas(c *viewplan.Namespace, list []disposal) {
 			"partitions", counts[partition.Merge])
 	}
 	reported := c.Plan.SetAside.Replicas != nil && c.Plan.SetAside.Replicas[c.View.Index(n.id)] > 0
-	if counts[partition.Keep] > 0 || reported && !s.aside.logged {
-		s.aside.logged = true
+	if counts[partition.Keep] > 0 || reported && !s.commands.aside.logged {
+		s.commands.aside.logged = true
 		n.log.Error("replicas set aside: they are too old to merge, and may hold the only copy of some records", "namespace", s.cfg.Name,
 			"partitions", len(s.setAsidePartitions()), "records", s.SetAsideRecords(), "next", ResolveAdvice(s.cfg.Name, n.ctl.self.Addr))
 	}
@@ -89,7 +89,7 @@ func (s *Space) dispose(list []disposal) (counts [partition.Merge + 1]int) {
 
 // applyDecision carries out an operator's decision. Call it just before the replicas are reported.
 func (s *Space) applyDecision() {
-	d := s.aside.decision.Swap(nil)
+	d := s.commands.aside.decision.Swap(nil)
 	if d == nil {
 		return
 	}
@@ -141,7 +141,7 @@ func (n *Node) Resolve(name string, d partition.Disposal) (string, error) {
 		return "", errors.New("this node has not joined a cluster yet")
 	}
 	if !n.host.Post(func(now cluster.Instant) {
-		s.aside.decision.Store(&d)
+		s.commands.aside.decision.Store(&d)
 		n.ctl.ms.Want(now)
 	}) {
 		return "", errors.New("this node is overloaded; try again")

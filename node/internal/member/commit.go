@@ -34,7 +34,7 @@ func (s *Space) freeze(members []cluster.Member) *partition.Report {
 	for _, pid := range writing {
 		r.MayDiffer[pid] |= lineage.Writing
 	}
-	s.divergence.Report(r)
+	s.repairs.divergence.Report(r)
 	s.hideOutdatedLocked(r, members)
 	return r
 }
@@ -56,9 +56,9 @@ func (s *Space) commit(now cluster.Instant, c *viewplan.Namespace) {
 		}
 		s.Routes.SetMaster(pid, m)
 	}
-	s.divergence.Committed()
-	s.declined.Store(false)
-	s.yielded.Store(false)
+	s.repairs.divergence.Committed()
+	s.repairs.declined.Store(false)
+	s.repairs.yielded.Store(false)
 	s.mig.core.SetStandIn(s.standIn(c))
 	s.mig.core.SetStoring(c.Storing)
 	s.mig.core.DelayFills(s.n.absent.DelayedUntil())

@@ -14,13 +14,17 @@ import (
 	"headroom/node/storage"
 )
 
-// keeping tracks the contents of the replica state file.
-type keeping struct {
-	loaded    bool  // an earlier process left the file; set before the node joins
-	maybeTorn []int // partitions for awaitComparison; set before the node joins
+// replicaFiles tracks the files that describe the replicas to the next process.
+type replicaFiles struct {
+	// These are set before the node joins.
+	loaded    bool  // an earlier process left the replica state file
+	crashed   bool  // that process did not close its devices
+	maybeTorn []int // partitions for awaitComparison
+
+	uptimeAtMS int64 // the node time of the last update by StoreUptime; belongs to its caller
 
 	mu         sync.Mutex // guards all below; taken before the locks of the cores
-	stored     string     // contents of the file
+	stored     string     // contents of the replica state file
 	mark       uint64     // migrate.Core.Changes when stored was encoded
 	successors string     // contents of the successors file
 }
@@ -28,7 +32,7 @@ type keeping struct {
 // StoreCopies persists the replica states if they have changed. It first flushes the replicas'
 // records to the devices.
 func (s *Space) StoreCopies() error {
-	k := &s.keeping
+	k := &s.files
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var mark uint64
@@ -65,8 +69,8 @@ func (s *Space) Shut() error {
 	if s.cfg.Dir == nil {
 		return s.store.Shutdown()
 	}
-	s.keeping.mu.Lock()
-	defer s.keeping.mu.Unlock()
+	s.files.mu.Lock()
+	defer s.files.mu.Unlock()
 	file, _ := s.encodeCopies(true)
 	if err := errors.Join(s.storeSuccessorsLocked(true), s.storeProvenance(), s.store.Shutdown()); err != nil {
 		return err
@@ -136,8 +140,8 @@ func (s *Space) loadCopies() error {
 	clean := state == statefile.Clean
 	s.downgradeCopies(r, rec, clean && rec.Clean, state != statefile.Unsynced && s.cfg.CommitToDevice)
 	s.mig.core.Load(r)
-	s.keeping.loaded = true
-	s.crashed = !clean || !rec.Clean
+	s.files.loaded = true
+	s.files.crashed = !clean || !rec.Clean
 	s.Reaper.NoteMortal() // the recovered records have not been checked for expiry times
 	s.n.log.Info("records found on devices", "namespace", s.cfg.Name, "records", s.store.Stats().Records,
 		"clean", rec.Clean, "warm", rec.Warm, "torn", rec.Torn, "corrupt", rec.Corrupt, "lost_partitions", len(rec.LostPartitions))
@@ -167,7 +171,7 @@ func (s *Space) downgradeCopies(r *partition.Report, rec storage.Recovery, clean
 		switch {
 		case r.Copies[pid].State != lineage.Full:
 		case rec.Corrupt == rec.MaybeTorn:
-			s.keeping.maybeTorn = append(s.keeping.maybeTorn, pid)
+			s.files.maybeTorn = append(s.files.maybeTorn, pid)
 		default:
 			r.Copies[pid].State = lineage.Subset
 		}

@@ -92,7 +92,7 @@ func (s *Space) carryOutMigrationLocked() {
 	}
 	for i := range out.Sends { // the core repeats messages that are lost
 		x := &out.Sends[i]
-		if x.Msg.Declines() && !s.declined.Swap(true) {
+		if x.Msg.Declines() && !s.repairs.declined.Swap(true) {
 			s.n.log.Warn("no space for more replicas: their partitions stay under-replicated so that writes can continue; "+
 				"add a node or capacity", "namespace", s.cfg.Name)
 		}
@@ -101,7 +101,7 @@ func (s *Space) carryOutMigrationLocked() {
 			s.sendMigrateLocked(x.To, x.Msg)
 		}
 	}
-	if out.WantView && !s.yielded.Swap(true) {
+	if out.WantView && !s.repairs.yielded.Swap(true) {
 		s.n.host.Post(func(cluster.Instant) {}) // a Turn follows
 	}
 	if out.Persist {
@@ -201,7 +201,7 @@ func (s *Space) carryOutOnceLocked(index int) (again bool) {
 		s.forward(out.Forwards[i].To, out.Forwards[i].Req)
 	}
 	if len(out.Lacking) > 0 {
-		s.divergence.Note(out.Lacking)
+		s.repairs.divergence.Note(out.Lacking)
 	}
 	if len(out.Drained) > 0 {
 		s.mig.drainMu.Lock()

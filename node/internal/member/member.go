@@ -17,6 +17,22 @@
 // those of the engine and of the Host. No code blocks under a lock: records on a device are read
 // by a Fetch (fetch.go).
 //
+// The packages below this one each do one job, and do not know Node or Space:
+//
+//	framing     the connections and messages that the Host supplies
+//	routing     which partitions this node serves, for reads without a lock
+//	durable     responses that wait until a write is on the device
+//	quorum      the votes, sealing and read barrier of strong namespaces
+//	reclaim     expiry, eviction and old tombstones
+//	truncation  the truncations in force, and their sweep
+//	repair      absent nodes, and diverged or declined replicas
+//	progress    the members' reports on their migrations
+//	peers       nodes that are unreachable or configured differently
+//	identity    the cluster's origin, and nodes of other clusters
+//	nodetime    the node's time, and the absences measured in it
+//	statefile   the state files for the next process
+//	stats       request counters and latencies
+//
 // Start reading at Node, then Turn (control.go), commit (view.go), Receive (frames.go), request
 // (requests.go), and Space with its effects (effects.go).
 package member

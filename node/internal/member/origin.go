@@ -12,7 +12,7 @@ type originSource struct{ s *Space }
 func (x originSource) IncludeMarks(o *origin.Origin) {
 	s := x.s
 	viewplan.IncludeMarks(o, s.Eviction.KnownCutoffs(), s.Truncation.Marks().List())
-	if s.truncateRequests.Len() > 0 {
+	if s.commands.truncations.Len() > 0 {
 		o.TruncatedMS = max(o.TruncatedMS, s.n.Now().WallMS)
 	}
 }
@@ -39,7 +39,7 @@ func (n *Node) abandonHistory() {
 	for _, s := range n.spaces {
 		s.migrate(func(core *migrate.Core) {
 			core.Distrust()
-			s.successors, s.hidden = nil, nil
+			s.mig.successors, s.mig.hidden = nil, nil
 		})
 	}
 }

@@ -42,7 +42,7 @@ func (s *Space) newReclaimers() {
 // reclaimedSpace implements reclaim.Namespace and reclaim.Replicas.
 type reclaimedSpace struct{ *Space }
 
-func (s reclaimedSpace) Declined() bool { return s.declined.Load() }
+func (s reclaimedSpace) Declined() bool { return s.repairs.declined.Load() }
 
 func (s reclaimedSpace) Linked() bool { return s.linked() }
 

@@ -2,9 +2,11 @@ package member
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/repair"
 	"headroom/node/internal/protocol/txn"
 )
 
@@ -12,11 +14,18 @@ import (
 // may have diverged. Repairs within the interval share one View.
 const repairEvery = time.Second
 
-// repairs tracks a namespace's lost replicas until this node's next report.
+// repairs holds the reasons for which a namespace needs a new View.
 type repairs struct {
-	mu    sync.Mutex      // guards slots
-	slots []int           // failed devices
-	at    cluster.Instant // earliest time for the next View request
+	divergence repair.Divergence
+	yielded    atomic.Bool // this node has drained partitions for the next View
+	declined   atomic.Bool // this node has declined replicas in the current View
+
+	mu    sync.Mutex // guards slots
+	slots []int      // devices that have failed since this node's last report
+
+	// These belong to the control plane.
+	refill repair.Refill
+	at     cluster.Instant // earliest time for the next View request
 }
 
 // DeviceFailed reports that a device was marked failed. Writes that were waiting to become durable
@@ -35,7 +44,7 @@ func (s *Space) DeviceFailed(slot int) {
 func (s *Space) RecordDamaged(pid int) {
 	// Without a second replica there is nothing to compare. A returning replica is compared anyway.
 	if c := s.Committed(); c != nil && len(c.Plan.Parts[pid].WriteSet) > 1 {
-		s.divergence.Note([]txn.Lacking{{Partition: pid}}) // names no node, so the comparison does not wait for free space
+		s.repairs.divergence.Note([]txn.Lacking{{Partition: pid}}) // names no node, so the comparison does not wait for free space
 	}
 }
 
@@ -48,7 +57,7 @@ func (n *Node) wantRepairs(now cluster.Instant) {
 		if wants {
 			s.quiesceWithoutDevice(now)
 		}
-		if !n.frozen.Load() && s.yielded.Swap(false) { // requests wait for that View
+		if !n.frozen.Load() && s.repairs.yielded.Swap(false) { // requests wait for that View
 			n.ctl.ms.Want(now)
 		}
 		if now < r.at {
@@ -69,7 +78,7 @@ func (n *Node) wantRepairs(now cluster.Instant) {
 // WantsComparison reports whether a new View is needed to compare replicas that may have diverged.
 func (s *Space) WantsComparison() bool {
 	c := s.Committed()
-	return c != nil && s.divergence.WantsComparison(c.View, s.n.id, s.refusesWrites)
+	return c != nil && s.repairs.divergence.WantsComparison(c.View, s.n.id, s.refusesWrites)
 }
 
 // WantsRepair reports whether replicas were lost since this node's last report.

@@ -32,7 +32,7 @@ func TestCopiesAreComparedOnceThereIsRoomAndAViewHasHeard(t *testing.T) {
 	tells := func(pids ...int) {
 		t.Helper()
 		var got, want partition.Report
-		s.divergence.Report(&got)
+		s.repairs.divergence.Report(&got)
 		for _, pid := range pids {
 			want.MayDiffer[pid] = lineage.Uncompared
 		}
@@ -43,24 +43,24 @@ func TestCopiesAreComparedOnceThereIsRoomAndAViewHasHeard(t *testing.T) {
 	s.plan.Store(&viewplan.Namespace{View: &cluster.View{Members: []cluster.Member{{Node: 3}, {Node: 2}, {Node: 1}}},
 		IDs: make([]uint8, 3)})
 	wants("nothing is known", false, false)
-	s.divergence.SetStopped([]cluster.NodeID{2, 9})
-	s.divergence.Note([]txn.Lacking{{Partition: 7, Node: 2}, {Partition: 7, Node: 2}, {Partition: 8, Node: 2}})
+	s.repairs.divergence.SetStopped([]cluster.NodeID{2, 9})
+	s.repairs.divergence.Note([]txn.Lacking{{Partition: 7, Node: 2}, {Partition: 7, Node: 2}, {Partition: 8, Node: 2}})
 	wants("who lacks a write has no room", false, false)
-	s.divergence.SetStopped([]cluster.NodeID{9})
+	s.repairs.divergence.SetStopped([]cluster.NodeID{9})
 	wants("it has room", true, true)
-	s.divergence.Note([]txn.Lacking{{Partition: 8, Node: 9}})
+	s.repairs.divergence.Note([]txn.Lacking{{Partition: 8, Node: 9}})
 	wants("the other one is no member", false, true)
 	tells(7, 8)
-	s.divergence.Note([]txn.Lacking{{Partition: 9, Node: 1}}) // after the report
-	s.divergence.Committed()
+	s.repairs.divergence.Note([]txn.Lacking{{Partition: 9, Node: 1}}) // after the report
+	s.repairs.divergence.Committed()
 	wants("this node has no room", true, false)
 	wants("it has", false, true)
 	tells(9)
-	s.divergence.Committed()
+	s.repairs.divergence.Committed()
 	wants("all is told", false, false)
 	tells()
-	s.divergence.SetStopped([]cluster.NodeID{2})
-	s.divergence.Note([]txn.Lacking{{Partition: 7, Node: 2}})
+	s.repairs.divergence.SetStopped([]cluster.NodeID{2})
+	s.repairs.divergence.Note([]txn.Lacking{{Partition: 7, Node: 2}})
 	wants("who lacks a write has no room again", false, false)
 	c := *s.Committed()
 	c.Plan = &partition.Plan{}

@@ -52,7 +52,7 @@ func (n *Node) Revive(name string) (string, error) {
 		return "has nothing to revive: every partition of " + name + " is served", nil
 	}
 	if !n.host.Post(func(now cluster.Instant) {
-		s.reviveUntil.Store(int64(now.Add(reviveFor)))
+		s.commands.reviveUntil.Store(int64(now.Add(reviveFor)))
 		n.ctl.ms.Want(now)
 	}) {
 		return "", errors.New("this node is overloaded; try again")
@@ -113,14 +113,16 @@ func (s *Space) view() *cluster.View {
 }
 
 // revives reports whether an operator's revive command is pending.
-func (s *Space) revives() bool { return cluster.Instant(s.reviveUntil.Load()) > s.n.host.Now() }
+func (s *Space) revives() bool {
+	return cluster.Instant(s.commands.reviveUntil.Load()) > s.n.host.Now()
+}
 
 // revived is called after each commit. If the View accepted the loss of some partitions' data, the
 // principal requests another View, in which those partitions are served.
 func (s *Space) revived(c *viewplan.Namespace) {
 	plan := c.Plan
-	if s.reviveReported {
-		s.reviveUntil.Store(0)
+	if s.commands.reviveReported {
+		s.commands.reviveUntil.Store(0)
 	} else if s.revives() { // the command arrived after this node's report
 		s.n.ctl.ms.Want(s.n.host.Now())
 	}

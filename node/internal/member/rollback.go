@@ -26,13 +26,13 @@ func (s *Space) demoteRolledBackLocked(c *viewplan.Namespace) {
 // detects a device that was rolled back on its own. Call it every few seconds, from one goroutine.
 func (s *Space) StoreUptime() error {
 	nowMS := s.n.Now().WallMS
-	if s.uptimeAtMS == 0 {
-		s.uptimeAtMS = nowMS
+	if s.files.uptimeAtMS == 0 {
+		s.files.uptimeAtMS = nowMS
 	}
-	passed := (time.Duration(nowMS-s.uptimeAtMS) * time.Millisecond).Abs()
+	passed := (time.Duration(nowMS-s.files.uptimeAtMS) * time.Millisecond).Abs()
 	if passed < storage.UptimeEvery {
 		return nil
 	}
-	s.uptimeAtMS = nowMS
+	s.files.uptimeAtMS = nowMS
 	return s.store.AddUptime(passed)
 }

@@ -14,7 +14,6 @@ import (
 	"headroom/node/internal/member/identity"
 	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/member/reclaim"
-	"headroom/node/internal/member/repair"
 	"headroom/node/internal/member/routing"
 	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/member/stats"
@@ -89,8 +88,13 @@ type migrator struct {
 	core    *migrate.Core
 	outbox  outbox
 	storing sync.WaitGroup // calls of storeAhead; Add and Wait need mu
-	drainMu sync.Mutex
-	drained []int // partitions that the shards have finished draining
+
+	// These are guarded by mu; see successors.go.
+	successors map[int]absence.Successors // by partition, from an earlier process, until the partition is served
+	hidden     []int                      // partitions whose Full replica the last report listed as a Subset
+
+	drainMu sync.Mutex // guards drained
+	drained []int      // partitions that the shards have finished draining
 }
 
 // Space is the part of a node that belongs to one namespace. Its partitions are spread over shards,
@@ -103,40 +107,36 @@ type Space struct {
 	cfg     SpaceConfig
 	store   Store
 	waits   bool // records may have to be read from a device
-	crashed bool // the last process did not close its devices
-	shards  []shard
-	mig     migrator
 
-	Routes routing.Table
+	// The cores, and the state that they publish to readers without a lock.
+	shards []shard
+	mig    migrator
 	plan   atomic.Pointer[viewplan.Namespace]
+	Routes routing.Table
 
-	ships      []*xdrlink.Shipper // one per link; immutable after Join
+	// The parts that the Host drives or reads.
+	Stats      *stats.Requests
 	Gate       *durable.Gate
-	keeping    keeping
+	Truncation *truncation.State
+	Reaper     *reclaim.Reaper
+	Eviction   *reclaim.Evictor
+
+	votes      *quorum.Votes      // nil if the namespace is not strong
+	ships      []*xdrlink.Shipper // one per link; immutable after Join
+	origin     *identity.Namespace
+	provenance statefile.Provenance
+	files      replicaFiles
 	repairs    repairs
-	divergence repair.Divergence
-	refill     repair.Refill
-	yielded    atomic.Bool   // this node has drained partitions for the next View
-	declined   atomic.Bool   // this node has declined replicas in the current View
-	votes      *quorum.Votes // nil: the namespace is not strong
+	commands   commands
 	discarded  discarded
+}
 
-	Truncation       *truncation.State
-	truncateRequests truncate.Requests // belongs to the control plane
-	provenance       statefile.Provenance
-	aside            setAside
-	uptimeAtMS       int64 // the node time of the last update by StoreUptime
-	origin           *identity.Namespace
-
-	// Guarded by mig.mu; see successors.go.
-	successors map[int]absence.Successors // by partition, from an earlier process, until the partition is served
-	hidden     []int                      // partitions whose Full replica the last report listed as a Subset
-
-	Eviction       *reclaim.Evictor
-	Reaper         *reclaim.Reaper
-	Stats          *stats.Requests
-	reviveUntil    atomic.Int64 // the cluster.Instant at which an operator's revive command expires
-	reviveReported bool         // the last report included the command; belongs to the control plane
+// commands holds the operator's commands that wait for a View. They belong to the control plane.
+type commands struct {
+	truncations    truncate.Requests
+	aside          setAside
+	reviveUntil    atomic.Int64 // the cluster.Instant at which a revive command expires
+	reviveReported bool         // the last report included the revive command
 }
 
 // Open adds a namespace, which parks everything until the first View. Call it for all
@@ -265,7 +265,7 @@ func (s *Space) SetRate(rate float64) {
 
 // setStopped sets the members that reject writes. Call it when they have changed.
 func (s *Space) setStopped(nodes []cluster.NodeID) {
-	s.divergence.SetStopped(nodes)
+	s.repairs.divergence.SetStopped(nodes)
 	s.eachShard(func(core *txn.Core) { core.SetStopped(nodes) })
 }
 

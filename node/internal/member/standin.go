@@ -59,13 +59,13 @@ func (s *Space) checkReplicaSpace(pid int) {
 
 // wantsRefill reports whether to request a View because there is space for declined replicas.
 func (s *Space) wantsRefill(now cluster.Instant) bool {
-	if !s.declined.Load() || s.n.leaving.Load() {
+	if !s.repairs.declined.Load() || s.n.leaving.Load() {
 		return false
 	}
 	s.mig.mu.Lock()
 	fullness, ok := s.mig.core.Reclaimable()
 	s.mig.mu.Unlock()
-	if !ok || !s.refill.Try(now, fullness) {
+	if !ok || !s.repairs.refill.Try(now, fullness) {
 		return false
 	}
 	s.n.log.Info("there is space for declined replicas again: re-replication resumes", "namespace", s.cfg.Name)

@@ -18,6 +18,8 @@ import (
 type Store interface {
 	txn.Store
 	reclaim.Store
+	durable.Marks
+
 	Waits() bool
 	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
 	GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool))
@@ -31,7 +33,6 @@ type Store interface {
 	Regimes(p int) []uint32
 	AddUptime(d time.Duration) error
 
-	durable.Marks
 	Fullness(p, extra int) float64
 	Size(d *record.Digest) int
 	OnDevices() bool

@@ -17,7 +17,7 @@ import (
 func (s *Space) keepView(first bool) {
 	switch {
 	case s.cfg.Dir == nil:
-	case s.cfg.CommitToDevice, first && (s.votes != nil || !s.keeping.loaded):
+	case s.cfg.CommitToDevice, first && (s.votes != nil || !s.files.loaded):
 		s.n.host.KeepNow(s)
 	case s.votes == nil:
 		s.n.host.Keep(s)

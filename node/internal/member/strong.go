@@ -72,7 +72,7 @@ func (s *Space) loadVotes() error {
 		return s.votes.Create()
 	}
 	s.mig.core.LoadEstablished(established)
-	if s.crashed {
+	if s.files.crashed {
 		s.votes.NoteServed(s.newestMS())
 	}
 	return nil

@@ -29,30 +29,30 @@ func (s *Space) successorsName() string { return s.cfg.Name + ".successors" }
 func (s *Space) awaitComparison(last *cluster.View) {
 	s.mig.mu.Lock()
 	defer s.mig.mu.Unlock()
-	for _, pid := range s.keeping.maybeTorn {
-		x := s.successors[pid]
+	for _, pid := range s.files.maybeTorn {
+		x := s.mig.successors[pid]
 		x.Counter = max(x.Counter, s.mig.core.Copies().Copies[pid].Key.Counter)
 		for _, m := range last.Members {
 			if m.Node != s.n.id && !slices.Contains(x.Nodes, m.Node) {
 				x.Nodes = append(x.Nodes, m.Node)
 			}
 		}
-		if s.successors == nil {
-			s.successors = map[int]absence.Successors{}
+		if s.mig.successors == nil {
+			s.mig.successors = map[int]absence.Successors{}
 		}
-		s.successors[pid] = x
+		s.mig.successors[pid] = x
 	}
 }
 
 // hideOutdatedLocked turns the outdated replicas in a report into Subsets. The caller holds the
 // migration lock.
 func (s *Space) hideOutdatedLocked(r *partition.Report, members []cluster.Member) {
-	s.hidden = s.hidden[:0]
+	s.mig.hidden = s.mig.hidden[:0]
 	hide := func(pid int) {
 		r.Copies[pid].State = lineage.Subset
-		s.hidden = append(s.hidden, pid)
+		s.mig.hidden = append(s.mig.hidden, pid)
 	}
-	for pid, x := range s.successors {
+	for pid, x := range s.mig.successors {
 		if x.Outdates(r.Copies[pid], members) {
 			hide(pid)
 		}
@@ -71,12 +71,12 @@ func (s *Space) hideOutdatedLocked(r *partition.Report, members []cluster.Member
 // serves the partition. The others stay Full, in case their successors left at the same time
 // and have nothing newer. The caller holds the migration lock.
 func (s *Space) settleOutdatedLocked(c *viewplan.Namespace) {
-	for _, pid := range s.hidden {
+	for _, pid := range s.mig.hidden {
 		if c.Plan.Parts[pid].Available {
 			s.mig.core.Demote(pid)
 		}
 	}
-	maps.DeleteFunc(s.successors, func(pid int, _ absence.Successors) bool { return c.Plan.Parts[pid].Available })
+	maps.DeleteFunc(s.mig.successors, func(pid int, _ absence.Successors) bool { return c.Plan.Parts[pid].Available })
 }
 
 // Awaited lists the absent nodes that took over partitions from this node before it
@@ -89,10 +89,10 @@ func (s *Space) Awaited() (list []cluster.NodeID) {
 	}
 	s.mig.mu.Lock()
 	defer s.mig.mu.Unlock()
-	if len(s.hidden) > 0 {
+	if len(s.mig.hidden) > 0 {
 		list = slices.Clone(s.n.absences.Missing())
 	}
-	for _, x := range s.successors {
+	for _, x := range s.mig.successors {
 		for _, id := range x.Nodes {
 			if c.View.Index(id) < 0 && !slices.Contains(list, id) {
 				list = append(list, id)
@@ -110,7 +110,7 @@ func (s *Space) currentSuccessors(stopping bool) map[int]absence.Successors {
 	defer s.mig.mu.Unlock()
 	c := s.Committed()
 	all := map[int]absence.Successors{}
-	maps.Copy(all, s.successors)
+	maps.Copy(all, s.mig.successors)
 	if c == nil || s.votes != nil || !s.n.leaving.Load() && !s.n.quiesced.Load() {
 		return all
 	}
@@ -136,16 +136,16 @@ func (s *Space) currentSuccessors(stopping bool) map[int]absence.Successors {
 	return all
 }
 
-// storeSuccessorsLocked writes the successors file if it has changed. The caller holds keeping.mu.
+// storeSuccessorsLocked writes the successors file if it has changed. The caller holds files.mu.
 func (s *Space) storeSuccessorsLocked(stopping bool) error {
 	b := absence.EncodeSuccessors(s.currentSuccessors(stopping))
-	if string(b) == s.keeping.successors {
+	if string(b) == s.files.successors {
 		return nil
 	}
 	if err := statefile.Write(s.cfg.Dir, s.successorsName(), successorsMagic, b); err != nil {
 		return err
 	}
-	s.keeping.successors = string(b)
+	s.files.successors = string(b)
 	return nil
 }
 
@@ -156,8 +156,8 @@ func (s *Space) loadSuccessors() error {
 		return nil
 	}
 	all, decodeErr := absence.DecodeSuccessors(b)
-	s.successors = all
-	s.keeping.successors = string(b)
+	s.mig.successors = all
+	s.files.successors = string(b)
 	if err = errors.Join(err, decodeErr); err != nil {
 		return fmt.Errorf("%w: remove %s from the data directory, and start this node after the others", err, s.successorsName())
 	}

@@ -24,7 +24,7 @@ func (s *Space) Truncate(set string, beforeMS int64, done func(error)) {
 		return
 	}
 	posted := s.n.host.Post(func(now cluster.Instant) {
-		requests := &s.truncateRequests
+		requests := &s.commands.truncations
 		if requests.Full() {
 			done(truncate.ErrBusy)
 			return
@@ -57,7 +57,7 @@ func (s *Space) neededMarks() []truncate.Mark {
 
 // reportTruncation returns partition.NamespaceReport.Truncation. The shards are frozen.
 func (s *Space) reportTruncation() []byte {
-	r := s.truncateRequests.Report(s.neededMarks(), s.markRetention())
+	r := s.commands.truncations.Report(s.neededMarks(), s.markRetention())
 	now := s.n.Now()
 	r.Clock = s.store.NextStamp() // the shards have not seen the stamps of earlier processes and of migrations
 	s.eachShard(func(core *txn.Core) { r.Clock = max(r.Clock, core.NextStamp(now)) })
@@ -71,10 +71,10 @@ func (s *Space) commitTruncation(o *truncate.Outcome) {
 	if storeErr != nil {
 		s.n.log.Error("cannot store the truncations", "namespace", s.cfg.Name, "err", storeErr)
 	}
-	for _, set := range s.truncateRequests.Commit(o, s.n.id, storeErr) {
+	for _, set := range s.commands.truncations.Commit(o, s.n.id, storeErr) {
 		s.n.log.Info("truncated", "namespace", s.cfg.Name, "set", set)
 	}
-	if s.truncateRequests.WantsView() {
+	if s.commands.truncations.WantsView() {
 		s.n.ctl.ms.Want(s.n.host.Now())
 	}
 }
@@ -83,7 +83,7 @@ func (s *Space) commitTruncation(o *truncate.Outcome) {
 // that are overdue.
 func (n *Node) answerTruncations(now cluster.Instant) {
 	for _, s := range n.spaces {
-		if requests := &s.truncateRequests; requests.Len() > 0 {
+		if requests := &s.commands.truncations; requests.Len() > 0 {
 			requests.Tick(now, n.allCommitted())
 		}
 	}

@@ -18,9 +18,9 @@ func (n *Node) report(members []cluster.Member) []byte {
 	for _, s := range n.spaces {
 		s.noteLost()
 		s.applyDecision()
-		s.reviveReported = s.revives()
+		s.commands.reviveReported = s.revives()
 		x := partition.NamespaceReport{Name: s.cfg.Name, RF: s.cfg.RF, Fresh: s.cfg.Fresh,
-			Revive: s.reviveReported, Report: s.freeze(members), MaxRecord: uint32(s.cfg.MaxRecord), Shipped: len(s.ships) > 0}
+			Revive: s.commands.reviveReported, Report: s.freeze(members), MaxRecord: uint32(s.cfg.MaxRecord), Shipped: len(s.ships) > 0}
 		x.Storing = s.cfg.Dir != nil
 		x.Provenance = s.provenance.Current()
 		if s.votes != nil {

@@ -157,7 +157,8 @@ func (t *Tracker) reviewForeign(now cluster.Instant) {
 		}
 		list = append(list, *x)
 		if !slices.ContainsFunc(known, func(k ForeignNode) bool { return k.Addr == addr }) {
-			t.cfg.Log.Error("ignoring a node of another cluster", "peer", x.Node.String(), "addr", addr, "why", x.Why, "next", origin.Remedy)
+			t.cfg.Log.Error("ignoring a node of another cluster",
+				"peer", x.Node.String(), "addr", addr, "why", x.Why, "next", origin.Remedy)
 		}
 		if alone && x.precedent {
 			rejection = cmp.Or(rejection, "this node has the data of another cluster than "+x.Node.String()+

@@ -68,7 +68,8 @@ func (a *Absences) Store(now cluster.Instant, view cluster.ViewKey) {
 		defer w.busy.Store(false)
 		err := statefile.Write(a.dir, TimesFile, timesMagic, b)
 		if err != nil && !w.failed.Load() {
-			a.clock.log.Warn("cannot store the time; after a restart, this node may not know how long other nodes have been absent", "err", err)
+			a.clock.log.Warn("cannot store the time; after a restart, this node may not know how long other nodes have been absent",
+				"err", err)
 		}
 		w.failed.Store(err != nil)
 	})

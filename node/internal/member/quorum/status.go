@@ -33,7 +33,7 @@ const (
 	whySealing  = "sealing"
 )
 
-// snapshot is an immutable snapshot of a strong namespace's state, which the control plane publishes
+// snapshot is an immutable copy of a strong namespace's state, which the control plane publishes
 // for other goroutines.
 type snapshot struct {
 	open      bool
@@ -45,7 +45,7 @@ type snapshot struct {
 	standing  roster.Standing
 }
 
-// publish publishes the current state.
+// publish replaces the snapshot with the current state.
 func (v *Votes) publish(open bool, why string) {
 	_, wall := v.cfg.Host.Clocks()
 	x := &snapshot{open: open, why: why, changedMS: wall / 1e6, standing: v.standing}

@@ -20,8 +20,8 @@ const (
 	deliveryWait = time.Minute
 )
 
-// Reaper removes the dead entries of a namespace. Calls of Reap must not overlap. The other methods may
-// be called from any goroutine.
+// Reaper removes the dead entries of a namespace. Calls of Reap for one partition must not overlap.
+// The other methods may be called from any goroutine.
 type Reaper struct {
 	cfg    Config
 	mortal atomic.Bool                       // see Mortal
