@@ -12,7 +12,7 @@ import (
 )
 
 // OpenLink adds a link that ships the AP namespaces to another cluster. Call it after Open and before
-// Join. shipped.go receives what such a link sends.
+// Join. xdrreceive.go receives what such a link sends.
 func (n *Node) OpenLink(c xdrlink.Config) *xdrlink.Link {
 	l := xdrlink.New(c, xdrlink.Node{Cluster: n.cfg.Cluster, Number: n.cfg.Number, Mono: n.host.Now, Now: n.Now})
 	for _, s := range n.spaces {
