@@ -10,22 +10,29 @@ import (
 	"headroom/node/wire"
 )
 
-// join collects the replies to the items of a batch that could not be served immediately. It sends
+// batchReply collects the replies to the items of a batch that could not be served immediately. It sends
 // the batch reply when the last item completes.
-type join struct {
+type batchReply struct {
 	n        *Node
 	conn     framing.Conn
 	id       uint64
 	reserved int        // bytes reserved until the reply is sent
 	mu       sync.Mutex // guards all below
 	replies  replies
-	room     []byte // shared buffer for replies without bins
+	shared   []byte // one buffer for all replies without bins
 	bytes    int    // total size of the bins in replies
 	left     int    // items without a reply
 }
 
-func newJoin(n *Node, c framing.Conn, id uint64, items int) *join {
-	return &join{n: n, conn: c, id: id, replies: make(replies, items), room: make([]byte, 0, items*wire.ReplyHead), left: items}
+func newBatchReply(n *Node, c framing.Conn, id uint64, items int) *batchReply {
+	return &batchReply{
+		n:       n,
+		conn:    c,
+		id:      id,
+		replies: make(replies, items),
+		shared:  make([]byte, 0, items*wire.ReplyHead),
+		left:    items,
+	}
 }
 
 // replies is a Message: the encoded replies to the items of a batch.
@@ -41,14 +48,14 @@ func (r replies) Append(b []byte) []byte {
 // set records one item's reply. m holds the item's stage timestamps, and is nil unless the batch is
 // sampled. The batch reports the stages of the item that completes last. set may be called from any
 // goroutine.
-func (j *join) set(item int, r *wire.Reply, m *txn.Marks) {
+func (j *batchReply) set(item int, r *wire.Reply, m *txn.Marks) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.replies[item] != nil {
 		return
 	}
 	j.bytes += len(r.Bins)
-	if j.bytes > batchReplyRoom {
+	if j.bytes > maxBatchReply {
 		r = &wire.Reply{Status: wire.StatusTooBig} // the client reads the record by itself
 	}
 	// Replies with bins get their own array. If the shared buffer grew, the replies in it would
@@ -56,9 +63,9 @@ func (j *join) set(item int, r *wire.Reply, m *txn.Marks) {
 	if len(r.Bins) > 0 {
 		j.replies[item] = r.Append(make([]byte, 0, wire.ReplyHead+len(r.Bins)))
 	} else {
-		at := len(j.room)
-		j.room = r.Append(j.room)
-		j.replies[item] = j.room[at:len(j.room):len(j.room)]
+		at := len(j.shared)
+		j.shared = r.Append(j.shared)
+		j.replies[item] = j.shared[at:len(j.shared):len(j.shared)]
 	}
 	j.left--
 	if j.left == 0 {
@@ -67,9 +74,9 @@ func (j *join) set(item int, r *wire.Reply, m *txn.Marks) {
 	}
 }
 
-// batchReplyRoom limits the size of a batch reply, so that a frame never exceeds wire.MaxPayload.
+// maxBatchReply limits the size of a batch reply, so that a frame never exceeds wire.MaxPayload.
 // The client reads the items beyond the limit one at a time.
-const batchReplyRoom = wire.MaxPayload - wire.MaxBatch*16
+const maxBatchReply = wire.MaxPayload - wire.MaxBatch*16
 
 // receiveBatch handles a batch of gets or puts. Gets that this node serves are
 // answered in one pass without allocation.
@@ -83,7 +90,7 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 		n.refuseBatch(c, h.ID, len(q.Items), wire.StatusNamespace)
 		return
 	}
-	space, m := n.spaces[q.Namespace], n.asked(c, h)
+	space, m := n.spaces[q.Namespace], n.requestedMarks(c, h)
 	s.digests = s.digests[:0]
 	for i := range q.Items {
 		s.digests = append(s.digests, q.Items[i].Digest)
@@ -96,7 +103,7 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 		n.refuseBatch(c, h.ID, len(q.Items), wire.StatusTimeout)
 		return
 	}
-	j := newJoin(n, c, h.ID, len(q.Items))
+	j := newBatchReply(n, c, h.ID, len(q.Items))
 	kind := wire.KindGet
 	if h.Kind == wire.KindBatchPut {
 		kind = wire.KindPut
@@ -135,7 +142,7 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 const clockEvery = 16
 
 func (n *Node) refuseBatch(c framing.Conn, id uint64, items int, st wire.Status) {
-	j := newJoin(n, c, id, items)
+	j := newBatchReply(n, c, id, items)
 	for i := range items {
 		j.set(i, &wire.Reply{Status: st}, nil)
 	}
@@ -154,7 +161,7 @@ func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m 
 	}
 	out, full := s.out[:0], false
 	space.store.GetMany(s.digests, func(_ int, m record.Meta, body []byte, ok bool) {
-		full = full || len(out) > batchReplyRoom
+		full = full || len(out) > maxBatchReply
 		if !full {
 			out = appendItem(out, &m, body, ok && !space.Truncation.Truncated(m.Version, body), sec)
 		}

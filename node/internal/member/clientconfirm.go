@@ -13,8 +13,8 @@ import (
 // master sends it the View and the voters to query, and then responds to reads immediately. Package
 // client/route implements the client's side.
 
-// told records what a connection's client was last sent about a namespace's voters.
-type told struct {
+// sentVoters records what a connection's client was last sent about a namespace's voters.
+type sentVoters struct {
 	term uint64 // quorum.Barrier.Term at that time; zero if nothing was sent
 	can  bool   // the client received a list of voters
 }
@@ -22,14 +22,14 @@ type told struct {
 // sendVoters sends a session's client the voters to query, unless it has them already. It returns
 // the term in which they are valid, and false if clients cannot confirm the View themselves.
 func (n *Node) sendVoters(c framing.Conn, s *Session, space *Space) (term uint64, can bool) {
-	if s.told == nil {
-		s.told = make([]told, len(n.spaces))
+	if s.voters == nil {
+		s.voters = make([]sentVoters, len(n.spaces))
 	}
-	t := &s.told[space.id]
+	t := &s.voters[space.id]
 	if now := space.votes.Barrier.Term(); now != t.term {
 		m := wire.Voters{Namespace: uint8(slices.Index(n.numbering.Load().spaces[:], space))}
 		m.View, m.Ask = space.votes.Barrier.Voters(now)
-		*t = told{now, len(m.Ask) > 0}
+		*t = sentVoters{now, len(m.Ask) > 0}
 		if t.can {
 			c.Put(wire.Header{Kind: wire.KindVoters}, &m)
 		}
@@ -44,7 +44,7 @@ func (n *Node) unconfirmedGet(c framing.Conn, s *Session, space *Space, q *txn.R
 	if *r, ok = n.readNow(s, space, q); !ok || term != space.votes.Barrier.Term() || !space.durable() {
 		return false
 	}
-	h, m := n.single(q.From.ID, q.From.Marks, r.Status, r)
+	h, m := n.replyFrame(q.From.ID, q.From.Marks, r.Status, r)
 	h.Flags |= wire.FlagUnconfirmed
 	c.Put(h, m)
 	return true

@@ -240,7 +240,7 @@ func TestRepliesOfABatchTakeNoMoreThanTheirSize(t *testing.T) {
 	r := &wire.Reply{Bins: make([]byte, size)}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	j := newJoin(n, &deaf{}, 1, items)
+	j := newBatchReply(n, &deaf{}, 1, items)
 	for i := range items {
 		j.set(i, r, nil)
 	}

@@ -119,7 +119,7 @@ func (g *Get) DoneBuffered() (c framing.Conn) {
 		if c == nil {
 			n.reply(*to, &g.reply)
 		} else {
-			c.Put(n.single(to.ID, to.Marks, g.reply.Status, &g.reply))
+			c.Put(n.replyFrame(to.ID, to.Marks, g.reply.Status, &g.reply))
 			n.reserve(c, -to.Reserved)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"headroom/node/record"
 )
 
-// sliceTime limits the duration of one migration Fetch, so that it does not starve other reads. A
+// maxMigrationRead limits the duration of one migration Fetch, so that it does not starve other reads. A
 // disk that reads 80 records a second reads 4 or 5 in that time.
-const sliceTime = 50 * time.Millisecond
+const maxMigrationRead = 50 * time.Millisecond
 
 // Fetch reads records from a device. The Host calls Read, which blocks on the device, and then
 // Done, which delivers the result. It holds no lock during either call. If the Host drops a Fetch,
@@ -60,21 +60,21 @@ func (s *Space) loadLocked(shard int, loads []txn.Load) (again bool) {
 	return again
 }
 
-// slice is the Fetch that reads a batch of one partition's records for a migration.
-type slice struct {
+// migrationRead is the Fetch that reads a batch of one partition's records for a migration.
+type migrationRead struct {
 	space *Space
 	view  cluster.ViewKey
 	want  *migrate.Read
 	got   migrate.Loaded
 }
 
-func (l *slice) Partition() int { return int(l.want.Partition) }
+func (l *migrationRead) Partition() int { return int(l.want.Partition) }
 
-func (l *slice) Bulk() bool { return true }
+func (l *migrationRead) Bulk() bool { return true }
 
 // Read implements Fetch. It stops when the View changes, because the migration that needed the
 // records has ended.
-func (l *slice) Read() (waited int) {
+func (l *migrationRead) Read() (waited int) {
 	s := l.space
 	began := s.n.host.Now()
 	l.got = l.want.Load(func(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
@@ -84,12 +84,12 @@ func (l *slice) Read() (waited int) {
 		waited++
 		return s.store.Get(d, dst)
 	}, func() bool {
-		return s.Committed().View.Key != l.view || s.n.host.Now().Sub(began) > sliceTime
+		return s.Committed().View.Key != l.view || s.n.host.Now().Sub(began) > maxMigrationRead
 	})
 	return waited
 }
 
-func (l *slice) Done() {
+func (l *migrationRead) Done() {
 	l.space.migrate(func(core *migrate.Core) { core.Loaded(l.space.n.host.Now(), l.want.ID, l.got) })
 	l.space.n.host.Wake(l.space)
 }
@@ -97,7 +97,7 @@ func (l *slice) Done() {
 // readLocked submits a migration's reads to the Host. The caller holds the migration lock.
 func (s *Space) readLocked(reads []*migrate.Read) {
 	for _, r := range reads {
-		if !s.n.host.Fetch(s, &slice{space: s, view: s.Committed().View.Key, want: r}) {
+		if !s.n.host.Fetch(s, &migrationRead{space: s, view: s.Committed().View.Key, want: r}) {
 			s.mig.core.Loaded(s.n.host.Now(), r.ID, migrate.Loaded{}) // an empty result sends nothing; the core retries later
 		}
 	}

@@ -25,7 +25,7 @@ type Session struct {
 
 	epoch     uint64          // numbering.epoch of the first map that the client got
 	refusedAt cluster.Instant // see warnRepeats
-	told      []told          // per namespace, the voters last sent to the client
+	voters    []sentVoters    // per namespace, the voters last sent to the client
 	accepts   []bool          // per namespace, whether it accepts records from the linked cluster
 
 	pace    queueClock
@@ -39,9 +39,9 @@ type Session struct {
 	scan    scanner
 	migrate wire.Migrate
 	reply   wire.Reply
-	body    []byte // scratch for a record read
-	out     []byte // scratch for a batch reply
-	held    *held  // responses that wait for Drained; nil if none
+	body    []byte     // scratch for a record read
+	out     []byte     // scratch for a batch reply
+	held    *heldBatch // responses that wait for Drained; nil if none
 }
 
 // Receive handles a frame from a client or another node. payload is valid only during the call, and

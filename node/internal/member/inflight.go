@@ -45,10 +45,10 @@ func (s *Space) reserveRecord(q *txn.Request) {
 
 // batchSize is the expected size of the response to a batch of gets.
 func (s *Space) batchSize(digests []record.Digest) (bytes int) {
-	for i := 0; i < len(digests) && bytes < batchReplyRoom; i++ {
+	for i := 0; i < len(digests) && bytes < maxBatchReply; i++ {
 		bytes += wire.ReplyHead + s.store.Size(&digests[i])
 	}
-	return min(bytes, batchReplyRoom)
+	return min(bytes, maxBatchReply)
 }
 
 // sheds reports whether work of the given size is rejected as busy. It applies to frames from other

@@ -70,9 +70,9 @@ func (n *Node) isStrongWrite(k wire.Kind, payload []byte) bool {
 	return false
 }
 
-// learnFor is the grace period after the first rejection, in which writes without wire.FlagOnce
+// retryGrace is the grace period after the first rejection, in which writes without wire.FlagOnce
 // that were already in flight may still arrive.
-const learnFor = 5 * time.Second
+const retryGrace = 5 * time.Second
 
 // warnRepeats logs, once per connection, that a client keeps sending writes without wire.FlagOnce
 // after a rejection. Only clients of an older release do that.
@@ -81,7 +81,7 @@ func (n *Node) warnRepeats(s *Session) {
 	switch {
 	case s.refusedAt == 0:
 		s.refusedAt = now
-	case s.refusedAt != cluster.Never && now.Sub(s.refusedAt) > learnFor:
+	case s.refusedAt != cluster.Never && now.Sub(s.refusedAt) > retryGrace:
 		s.refusedAt = cluster.Never
 		n.log.Warn("rejecting a write to a strong-consistency namespace from a client of an older release: " +
 			"rebuild the client with this release of node/client")

@@ -67,7 +67,7 @@ func (n *Node) dueRequest(s *Session, q *txn.Request) (ok bool) {
 func (n *Node) fastGet(c framing.Conn, s *Session, space *Space, q *txn.Request) (ok bool) {
 	r := &s.reply
 	if *r, ok = n.readNow(s, space, q); ok {
-		c.Put(n.single(q.From.ID, q.From.Marks, r.Status, r))
+		c.Put(n.replyFrame(q.From.ID, q.From.Marks, r.Status, r))
 	}
 	return ok
 }
@@ -104,11 +104,11 @@ func (n *Node) readNow(s *Session, space *Space, q *txn.Request) (r wire.Reply, 
 	return read.reply(now, q.Kind == wire.KindGet), true
 }
 
-// single builds the reply frame for a single-record request with status s. It records the latency
+// replyFrame builds the reply frame for a single-record request with status s. It records the latency
 // of a sampled request, and prepends the stages if the client wants them.
-func (n *Node) single(id uint64, m *txn.Marks, s wire.Status, r framing.Message) (wire.Header, framing.Message) {
+func (n *Node) replyFrame(id uint64, m *txn.Marks, s wire.Status, r framing.Message) (wire.Header, framing.Message) {
 	if m != nil {
-		n.timed(m, s)
+		n.recordLatency(m, s)
 		if m.Private {
 			m = nil
 		}
@@ -121,8 +121,8 @@ func (n *Node) single(id uint64, m *txn.Marks, s wire.Status, r framing.Message)
 func (n *Node) reply(to txn.Origin, r *wire.Reply) {
 	switch o := to.Conn.(type) {
 	case framing.Conn:
-		o.Reply(n.single(to.ID, to.Marks, r.Status, r))
-	case *join:
+		o.Reply(n.replyFrame(to.ID, to.Marks, r.Status, r))
+	case *batchReply:
 		o.set(int(to.ID), r, to.Marks)
 	case framing.Caller:
 		o.Replied(to.ID, r)

@@ -44,7 +44,7 @@ func (n *Node) Revive(name string) (string, error) {
 	case v.Principal() != n.id:
 		return "", &NotPrincipal{v.Principal(), v.Members[0].Addr}
 	}
-	if err := s.closed(); err != nil {
+	if err := s.checkOpen(); err != nil {
 		return "", err
 	}
 	lost := s.Progress().Unavailable
@@ -61,8 +61,8 @@ func (n *Node) Revive(name string) (string, error) {
 	return fmt.Sprintf("is reviving %d partitions of %s from their remaining data", lost, name), nil
 }
 
-// closed returns the reason why a strong namespace cannot be revived now, or nil.
-func (s *Space) closed() error {
+// checkOpen returns the reason why a strong namespace cannot be revived now, or nil.
+func (s *Space) checkOpen() error {
 	if s.votes == nil {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (n *Node) ReviveLoss(name string) (partition.Loss, error) {
 	if err != nil {
 		return partition.Loss{}, err
 	}
-	if err := s.closed(); err != nil {
+	if err := s.checkOpen(); err != nil {
 		return partition.Loss{}, err
 	}
 	l := s.Committed().Plan.Loss

@@ -58,7 +58,7 @@ func (n *Node) receiveScan(c framing.Conn, s *Session, h wire.Header, payload []
 	p.n = n
 	p.conn = c
 	p.id = h.ID
-	p.marks = n.asked(c, h)
+	p.marks = n.requestedMarks(c, h)
 	p.flags = h.Flags & scanFlags
 	if int(p.q.Namespace) >= len(n.spaces) {
 		p.answer(wire.ScanReply{Status: wire.StatusNamespace, Next: p.q.Cursor})

@@ -187,7 +187,7 @@ func (s *Space) newCores() {
 	s.mig.core = migrate.New(migrate.Config{
 		Self:       n.id,
 		Namespace:  s.id,
-		Store:      copies{records{s.store, s}},
+		Store:      migrationStore{records{s.store, s}},
 		Rand:       n.cfg.Rand(),
 		Rate:       c.Rate,
 		MaxActive:  c.MaxActive,

@@ -27,9 +27,9 @@ func (n *Node) sample(c framing.Conn, s *Session, q *txn.Request, h wire.Header)
 	q.From.Marks = m
 }
 
-// timed records the latency of a request that is being answered, if it was sampled for
+// recordLatency records the latency of a request that is being answered, if it was sampled for
 // status.
-func (n *Node) timed(m *txn.Marks, st wire.Status) {
+func (n *Node) recordLatency(m *txn.Marks, st wire.Status) {
 	if !m.Timed || st != wire.StatusOK && st != wire.StatusNotFound {
 		return
 	}
@@ -48,9 +48,9 @@ func (n *Node) marks(c framing.Conn) *txn.Marks {
 	return &txn.Marks{Arrived: now.Add(-c.Waited()), Started: now}
 }
 
-// asked returns stage timestamps for a batch or scan whose client wants its stages, and nil
+// requestedMarks returns stage timestamps for a batch or scan whose client wants its stages, and nil
 // otherwise.
-func (n *Node) asked(c framing.Conn, h wire.Header) *txn.Marks {
+func (n *Node) requestedMarks(c framing.Conn, h wire.Header) *txn.Marks {
 	if h.Flags&wire.FlagStages == 0 {
 		return nil
 	}

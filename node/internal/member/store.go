@@ -82,18 +82,18 @@ func (r records) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, r
 	return applied, old, existed, err
 }
 
-// copies adapts the engine for the migration core.
-type copies struct{ records }
+// migrationStore adapts the engine for the migration core.
+type migrationStore struct{ records }
 
-func (c copies) Partition(p int) migrate.Size {
+func (c migrationStore) Partition(p int) migrate.Size {
 	st := c.Store.Partition(p)
 	return migrate.Size{Records: int(st.Records + st.Tombstones), Bytes: st.Bytes}
 }
 
 // Waits implements migrate.Store. A parallel migration reads outside its lock even from memory.
-func (c copies) Waits() bool { return c.space.waits || c.space.cfg.Parallel }
+func (c migrationStore) Waits() bool { return c.space.waits || c.space.cfg.Parallel }
 
-func (c copies) Drop(pid int) { c.space.drop(pid) }
+func (c migrationStore) Drop(pid int) { c.space.drop(pid) }
 
 // drop removes the records of a partition, unless they are on devices and the node is leaving. When
 // the node returns, migration then sends only the differences. The caller holds the migration lock.

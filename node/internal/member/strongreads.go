@@ -21,8 +21,8 @@ const (
 	maxPooledBytes = 256 << 10
 )
 
-// held is a batch of one connection's responses that wait for the same confirmation round.
-type held struct {
+// heldBatch is a batch of one connection's responses that wait for the same confirmation round.
+type heldBatch struct {
 	space *Space
 	term  uint64 // quorum.Barrier.Term from before the first record was read
 	conn  framing.Conn
@@ -35,19 +35,19 @@ type heldReply struct {
 	id     uint64
 	marks  *txn.Marks
 	status wire.Status
-	end    int // offset in held.bytes at which the reply ends
+	end    int // offset in heldBatch.bytes at which the reply ends
 }
 
-var heldPool = sync.Pool{New: func() any { return new(held) }}
+var heldPool = sync.Pool{New: func() any { return new(heldBatch) }}
 
 // heldFor returns the batch for a namespace's next response. It flushes a batch of another
 // namespace.
-func (s *Session) heldFor(c framing.Conn, space *Space) *held {
+func (s *Session) heldFor(c framing.Conn, space *Space) *heldBatch {
 	if s.held != nil && s.held.space != space {
 		s.flushHeld()
 	}
 	if s.held == nil {
-		s.held = heldPool.Get().(*held)
+		s.held = heldPool.Get().(*heldBatch)
 		s.held.space = space
 		s.held.conn = c
 		s.held.term = space.votes.Barrier.Term()
@@ -104,7 +104,7 @@ func (n *Node) strongGet(c framing.Conn, s *Session, space *Space, q *txn.Reques
 	return true
 }
 
-func (h *held) send(ok bool) {
+func (h *heldBatch) send(ok bool) {
 	n, at := h.space.n, 0
 	var b framing.Encoded
 	h.conn.ReplyAll(len(h.list), func(i int) (wire.Header, framing.Message) {
@@ -115,15 +115,15 @@ func (h *held) send(ok bool) {
 			b = (&wire.Reply{Status: x.status}).Append(nil)
 		}
 		at = x.end
-		return n.single(x.id, x.marks, x.status, &b)
+		return n.replyFrame(x.id, x.marks, x.status, &b)
 	})
 	n.reserve(h.conn, -len(h.bytes))
 	h.free()
 }
 
-func (h *held) free() {
+func (h *heldBatch) free() {
 	clear(h.list)
-	*h = held{list: h.list[:0], bytes: h.bytes[:0]}
+	*h = heldBatch{list: h.list[:0], bytes: h.bytes[:0]}
 	if cap(h.bytes) <= maxPooledBytes {
 		heldPool.Put(h)
 	}
