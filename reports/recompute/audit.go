@@ -11,11 +11,11 @@ import (
 // checkAudit recomputes the audit's counts from the rows of audit.csv.
 func (c *checker) checkAudit() {
 	if c.isMerged() {
-		return // checkShards covers it
+		return // checkShards checks the audit of a merged run
 	}
 	a := c.run.Summary.Audit
 	list, err := c.run.Audits()
-	c.noteReadError(err)
+	c.reportReadError(err)
 	if err != nil && (!errors.Is(err, os.ErrNotExist) || a.Enabled || !c.hasFileList()) {
 		return
 	}
@@ -55,7 +55,7 @@ func (c *checker) compareAudits(want, got result.Audit, from string) {
 // checkHistories recomputes the linearizability counts from histories.csv.
 func (c *checker) checkHistories(l *result.Linearity) {
 	list, err := c.run.Histories()
-	c.noteReadError(err)
+	c.reportReadError(err)
 	if err != nil && !(c.hasFileList() && errors.Is(err, os.ErrNotExist)) {
 		return
 	}
@@ -82,11 +82,11 @@ func (c *checker) compareLinearizability(want, got *result.Linearity, from strin
 // checkConflicts recomputes the number of discarded versions from events.csv.
 func (c *checker) checkConflicts() {
 	if !c.hasFileList() {
-		return // an older version also counted those of earlier runs on the same nodes
+		return // older versions also counted the conflicts of earlier runs on the same nodes
 	}
 	if c.isMerged() {
-		// The events are those of the controller in a run on hosts. In any other merged run the
-		// first shard watched the nodes, and checkShards compares its counts.
+		// In a run on remote hosts, the controller records the events. In any other merged run the
+		// first shard polled the nodes, and checkShards compares that shard's counts.
 		s := &c.run.Summary
 		if first, err := c.run.Shard(s.Merged[0].Index); err != nil || len(first.Conflicts) > 0 || len(s.Conflicts) == 0 {
 			return
@@ -104,6 +104,6 @@ func (c *checker) checkConflicts() {
 		delete(sums, k)
 	}
 	for k, n := range sums {
-		c.add("conflicts_discarded", "nothing", fmt.Sprintf("%d of %s (%s)", n, k[0], k[1]), "events.csv", Differs)
+		c.addFinding("conflicts_discarded", "nothing", fmt.Sprintf("%d of %s (%s)", n, k[0], k[1]), "events.csv", Differs)
 	}
 }

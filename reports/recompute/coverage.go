@@ -11,10 +11,10 @@ import (
 	"slices"
 )
 
-// configFields matches the numbers of run.json that are configuration, or are derived from it before
-// the run starts. A * stands for any name or index. All other numbers are measurements and must be
-// recomputed.
-var configFields = compilePatterns(
+// configFieldPatterns matches the numbers of run.json that are configuration, or are derived from
+// it before the run starts. A * stands for any name or index. All other numbers are measurements
+// and must be recomputed.
+var configFieldPatterns = compilePatterns(
 	"generator.lanes", // checked if the run has lanes.hlog
 	"generator.seed",
 	"generator.in_flight_max",
@@ -46,7 +46,7 @@ func compilePatterns(patterns ...string) (list []*regexp.Regexp) {
 var wildcardPattern = regexp.MustCompile(`\\\*`)
 
 func isConfigField(field string) bool {
-	for _, p := range configFields {
+	for _, p := range configFieldPatterns {
 		if p.MatchString(field) {
 			return true
 		}
@@ -73,11 +73,11 @@ func (c *checker) listUnchecked() error {
 		switch {
 		case seen:
 		case isConfigField(field):
-			c.add(field, number, "", "configuration", Given)
+			c.addFinding(field, number, "", "configuration", Given)
 		case c.hasFileList():
-			c.add(field, number, "", "", Unknown)
+			c.addFinding(field, number, "", "", Unknown)
 		default:
-			c.add(field, number, "", "", Older)
+			c.addFinding(field, number, "", "", Older)
 		}
 		c.report.Numbers[c.report.Findings[c.findingIndex[field]].State]++
 	})

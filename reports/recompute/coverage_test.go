@@ -52,7 +52,7 @@ func numbersOf(t reflect.Type, path string) (list []string) {
 	return []string{path}
 }
 
-// Every number of run.json must be listed in configFields, or be recomputed in one of the sample runs.
+// Every number of run.json must be listed in configFieldPatterns, or be recomputed in one of the sample runs.
 func TestNoNumberOfRunJSONIsForgotten(t *testing.T) {
 	seen := map[string]bool{}
 	for _, dir := range []string{writeCompleteRun(t), writeMergedRun(t)} {

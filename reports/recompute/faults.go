@@ -20,23 +20,24 @@ const (
 
 // Tolerances for the difference between two times in events.csv, in seconds.
 const (
-	// eventTolerance allows for rounding both times to six decimals.
-	eventTolerance = 2.1e-6
-	// oldEventTolerance allows for the three decimals that older versions wrote.
-	oldEventTolerance = 0.0021
-	// pollTolerance applies to times that the generator learns by polling the nodes. They were
+	// eventToleranceSec allows for rounding both times to six decimals.
+	eventToleranceSec = 2.1e-6
+	// oldEventToleranceSec allows for the three decimals that older versions wrote.
+	oldEventToleranceSec = 0.0021
+	// pollToleranceSec applies to times that the generator learns by polling the nodes. They were
 	// observed to differ by up to 10 ms in valid runs.
-	pollTolerance = 0.02
+	pollToleranceSec = 0.02
 )
 
-// checkFaults checks each fault against waits.csv and the settled events. Older versions wrote
-// neither, so their faults are checked only against the bounds that the per-second data gives.
+// checkFaults checks each fault against waits.csv and the events that mark recovery. Older versions
+// wrote neither, so their faults are checked only against the bounds that the per-second data
+// gives.
 func (c *checker) checkFaults() {
 	waits, err := c.run.Waits()
-	if c.isMerged() && err != nil { // only a run on hosts has faults of its own
+	if c.isMerged() && err != nil { // a merged run has its own waits.csv only if it ran on remote hosts
 		return
 	}
-	c.noteReadError(err)
+	c.reportReadError(err)
 	for i, x := range c.run.Summary.Faults {
 		name := fmt.Sprintf("faults[%d].", i)
 		c.checkFaultTime(name, x)
@@ -72,7 +73,7 @@ func (c *checker) checkWaits(name string, x result.Fault, waits []result.Wait) {
 	c.compareNullable(name+"gap_ms", x.GapMS, gap, from)
 }
 
-// checkSettledEvents compares the recovery times of the i-th fault with its settled events.
+// checkSettledEvents compares the recovery times of the i-th fault with the events that mark its recovery.
 func (c *checker) checkSettledEvents(name string, i int, x result.Fault) {
 	find := func(state result.SettledState) *float64 {
 		for _, e := range c.run.Events {
@@ -95,15 +96,15 @@ func (c *checker) checkSettledEvents(name string, i int, x result.Fault) {
 		switch {
 		case y.recorded == nil && y.seen == nil:
 		case y.recorded == nil || y.seen == nil:
-			c.add(name+y.field, formatNullable(y.recorded), formatNullable(y.seen), "events.csv", Differs)
+			c.addFinding(name+y.field, formatNullable(y.recorded), formatNullable(y.seen), "events.csv", Differs)
 		default:
-			c.compareWithin(name+y.field, *y.recorded, *y.seen/y.unit, eventTolerance/y.unit, "events.csv")
+			c.compareWithin(name+y.field, *y.recorded, *y.seen/y.unit, eventToleranceSec/y.unit, "events.csv")
 		}
 	}
 }
 
-// checkFaultBounds checks a fault against the bounds that the views, series.csv and the logs give. If
-// these are not the only source, it records only violations, so that a number that was recomputed
+// checkFaultBounds checks a fault against the bounds that the views, series.csv and the logs give.
+// Unless onlySource is set, it records only violations, so that a number that was recomputed
 // exactly is not downgraded to Within.
 func (c *checker) checkFaultBounds(name string, x result.Fault, onlySource bool) {
 	all := c.report
@@ -115,7 +116,7 @@ func (c *checker) checkFaultBounds(name string, x result.Fault, onlySource bool)
 			c.report, c.findingIndex = all, saved
 			for _, f := range found {
 				if f.State == Differs {
-					c.add(f.Field, f.Recorded, f.Recomputed, f.From, Differs)
+					c.addFinding(f.Field, f.Recorded, f.Recomputed, f.From, Differs)
 				}
 			}
 		}()
@@ -124,14 +125,14 @@ func (c *checker) checkFaultBounds(name string, x result.Fault, onlySource bool)
 	var failed, inDoubt int64
 	worst, lower := 0.0, 0.0
 	for _, r := range c.run.Series {
-		// An operation of the window may end up to its deadline later.
+		// An operation that starts in the window may complete as late as its deadline.
 		if t := float64(r.TSec); t >= math.Floor(x.AtSec-windowBeforeSec) && t <= end {
 			failed += r.Failed
 			inDoubt += r.InDoubt
 		}
 	}
 	for _, op := range stats.Operations(c.run) {
-		worst = max(worst, c.maxResponse(op, x.AtSec-windowBeforeSec, end))
+		worst = max(worst, c.maxResponseMS(op, x.AtSec-windowBeforeSec, end))
 		lower = max(lower, c.gapLowerBound(op, x.AtSec))
 	}
 	c.checkAtMost(name+"failed", float64(x.Failed), float64(failed), "series.csv")
@@ -139,7 +140,7 @@ func (c *checker) checkFaultBounds(name string, x result.Fault, onlySource bool)
 	switch {
 	case x.GapMS == nil:
 	case worst == 0 && failed+inDoubt == 0:
-		c.add(name+"gap_ms", formatNumber(*x.GapMS), "", "no response log holds an operation of its window", Older)
+		c.addFinding(name+"gap_ms", formatNumber(*x.GapMS), "", "no response log holds an operation of its window", Older)
 	default:
 		upper := worst
 		if x.Failed+x.InDoubt > 0 || failed+inDoubt > 0 {
@@ -166,13 +167,13 @@ func (c *checker) gapLowerBound(op string, at float64) (ms float64) {
 		return 0
 	}
 	defer r.Close()
-	zero := float64(c.run.Summary.MeasuredFrom.UnixMilli())
+	startMS := float64(c.run.Summary.MeasuredFrom.UnixMilli())
 	for {
 		iv, err := r.Next()
 		if err != nil {
 			return ms
 		}
-		from := (float64(iv.FromMS) - zero) / 1e3
+		from := (float64(iv.FromMS) - startMS) / 1e3
 		maxNS := (from - at + windowBeforeSec) * 1e9 // a slower operation may have started before the window
 		if from+1+maxIntervalOverrunSec > at+windowAfterSec {
 			continue
@@ -188,32 +189,33 @@ func (c *checker) gapLowerBound(op string, at float64) (ms float64) {
 
 // checkFaultTime looks for the fault in events.csv, which has one event for each affected node.
 func (c *checker) checkFaultTime(name string, x result.Fault) {
-	tolerance := oldEventTolerance
+	tolerance := oldEventToleranceSec
 	if c.hasFileList() {
-		tolerance = eventTolerance
+		tolerance = eventToleranceSec
 	}
 	node, _, _ := strings.Cut(x.Node, " ")
 	for _, e := range c.run.Events {
 		if e.Injects(x.What) && e.Node == node && math.Abs(e.TSec-x.AtSec) <= tolerance {
-			c.add(name+"at_s", formatNumber(x.AtSec), formatNumber(e.TSec), "events.csv", Same)
+			c.addFinding(name+"at_s", formatNumber(x.AtSec), formatNumber(e.TSec), "events.csv", Same)
 			return
 		}
 	}
-	c.add(name+"at_s", formatNumber(x.AtSec), "no such event", "events.csv", Differs)
+	c.addFinding(name+"at_s", formatNumber(x.AtSec), "no such event", "events.csv", Differs)
 }
 
-// maxResponse returns the highest response time, in milliseconds, of the seconds that overlap
+// maxResponseMS returns the highest response time, in milliseconds, of the seconds that overlap
 // [from, to]. It returns zero if the log cannot be read.
-func (c *checker) maxResponse(op string, from, to float64) float64 {
-	zero := float64(c.run.Summary.MeasuredFrom.UnixMilli())
-	sum, err := sumIntervals(stats.LogPath(c.dir, op, result.Response), int64(zero+(from-1)*1000), int64(zero+(to+1)*1000))
+func (c *checker) maxResponseMS(op string, from, to float64) float64 {
+	startMS := float64(c.run.Summary.MeasuredFrom.UnixMilli())
+	sum, err := sumIntervals(stats.LogPath(c.dir, op, result.Response), int64(startMS+(from-1)*1000), int64(startMS+(to+1)*1000))
 	if err != nil || sum.Total == 0 {
 		return 0
 	}
-	return maxFinite(sum) / 1e6
+	return maxFiniteValue(sum) / 1e6
 }
 
-func maxFinite(c *hlog.Counts) float64 {
+// maxFiniteValue returns the highest finite value of a histogram. It clears c.Infinite.
+func maxFiniteValue(c *hlog.Counts) float64 {
 	c.Infinite = 0
 	return c.Quantile(1)
 }
@@ -244,7 +246,7 @@ func (c *checker) checkViewTime(name string, x result.Fault) {
 			return
 		}
 	}
-	c.add(name+"one_view_ms", formatNumber(*x.OneViewMS), "", "events.csv does not hold the Views", Older)
+	c.addFinding(name+"one_view_ms", formatNumber(*x.OneViewMS), "", "events.csv does not hold the Views", Older)
 }
 
 // nextFaultTime returns the time of the first fault after at, or +Inf if there is none.
@@ -258,13 +260,13 @@ func (c *checker) nextFaultTime(at float64) float64 {
 	return next
 }
 
-// comparePolledTimes compares two durations in seconds, with pollTolerance.
+// comparePolledTimes compares two durations in seconds, with pollToleranceSec.
 func (c *checker) comparePolledTimes(field string, recorded, recomputed float64) {
 	s := Differs
-	if math.Abs(recorded-recomputed) <= pollTolerance {
+	if math.Abs(recorded-recomputed) <= pollToleranceSec {
 		s = Same
 	}
-	c.add(field, formatNumber(recorded)+" s", formatNumber(math.Round(recomputed*1000)/1000)+" s", "events.csv", s)
+	c.addFinding(field, formatNumber(recorded)+" s", formatNumber(math.Round(recomputed*1000)/1000)+" s", "events.csv", s)
 }
 
 // checkRedundancyTime recomputes redundancy_restored_s: the first moment after the fault at which all
@@ -297,19 +299,19 @@ func (c *checker) checkRedundancyTime(name string, x result.Fault) {
 			continue
 		}
 		delete(active, e.Node)
-		early = len(active) == 0 && since < view-oldEventTolerance
+		early = len(active) == 0 && since < view-oldEventToleranceSec
 		if len(active) == 0 && !early {
 			c.comparePolledTimes(name, recorded, since)
 			return
 		}
 	}
 	if !early {
-		c.add(name, formatNumber(recorded), "", "events.csv holds no migration that ended", Older)
+		c.addFinding(name, formatNumber(recorded), "", "events.csv holds no migration that ended", Older)
 		return
 	}
 	s := Within
-	if recorded < view-oldEventTolerance {
+	if recorded < view-oldEventToleranceSec {
 		s = Differs
 	}
-	c.add(name, formatNumber(recorded)+" s", "at least "+formatNumber(view)+" s", "events.csv", s)
+	c.addFinding(name, formatNumber(recorded)+" s", "at least "+formatNumber(view)+" s", "events.csv", s)
 }

@@ -68,7 +68,7 @@ func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
 		sample.Second{T: 18, Op: "get", OK: sample.Latencies{400: 9, 2.5e6: 1}, Failed: 2, InDoubt: 20},
 		sample.Second{T: 19, Op: "get", OK: sample.Latencies{9e6: 1}, Failed: 100, InDoubt: 100},
 		sample.Second{T: 10, Op: "put", OK: sample.Latencies{400: 1}})
-	reporttest.Equal(t, "slowest response from second 8 on", c.maxResponse("get", 9, 8), 0.4)
+	reporttest.Equal(t, "slowest response from second 8 on", c.maxResponseMS("get", 9, 8), 0.4)
 	reporttest.Equal(t, "certain response in second 11", c.gapLowerBound("get", 9.8), 2100)
 	f := func(x result.Fault, least, most float64) {
 		t.Helper()

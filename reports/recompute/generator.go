@@ -15,7 +15,7 @@ import (
 // checkGenerator recomputes the generator's statistics about itself.
 func (c *checker) checkGenerator() {
 	if c.isMerged() {
-		return // checkShards covers it
+		return // checkShards checks the generator statistics of a merged run
 	}
 	c.checkMeters()
 	c.checkWorkers()
@@ -53,8 +53,8 @@ func (c *checker) checkGenerator() {
 	}
 	c.compareWithin("generator.in_flight_mean", g.InFlightMean, mean, 1e-6*max(mean, 1), from)
 	if g.LittleResidual != nil && c.run.Summary.DurationSec > 0 {
-		law := sum.TargetSec / c.run.Summary.DurationSec
-		c.compareWithin("generator.little_residual", *g.LittleResidual, (mean-law)/max(mean, law), 1e-6, from)
+		expectedInFlight := sum.TargetSec / c.run.Summary.DurationSec
+		c.compareWithin("generator.little_residual", *g.LittleResidual, (mean-expectedInFlight)/max(mean, expectedInFlight), 1e-6, from)
 	}
 }
 
@@ -76,11 +76,11 @@ func (c *checker) checkUnsampledGenerator() {
 }
 
 // checkGeneratorCPUBounds checks the generator's CPU use in a run of an older version. The mean of the
-// samples in generator.csv only approximates it.
+// samples in generator.csv only approximates the recorded value.
 func (c *checker) checkGeneratorCPUBounds() {
 	g, sum, n := c.run.Summary.Generator, 0.0, 0
 	for _, x := range c.run.Generator {
-		if x.TSec > 0 && x.TSec < c.run.Summary.DurationSec+0.5 { // leaves out the read-back
+		if x.TSec > 0 && x.TSec < c.run.Summary.DurationSec+0.5 { // excludes the audit's read-back after the measured phase
 			sum += max(x.CPUPct, 0)
 			n++
 		}
@@ -92,7 +92,7 @@ func (c *checker) checkGeneratorCPUBounds() {
 	if math.Abs(mean-g.CPUPct) <= 0.25*max(mean, g.CPUPct)+5 {
 		state = Within
 	}
-	c.add("generator.cpu_pct", formatNumber(g.CPUPct), "about "+formatNumber(math.Round(mean*10)/10), "generator.csv", state)
+	c.addFinding("generator.cpu_pct", formatNumber(g.CPUPct), "about "+formatNumber(math.Round(mean*10)/10), "generator.csv", state)
 }
 
 // checkMeters recomputes the numbers that derive from counters read at both ends of a phase.
@@ -116,12 +116,12 @@ func (c *checker) checkMeters() {
 	c.compareInt("generator.loaded_records", g.LoadedRecs, int64(c.meters[result.MeterLoaded].Diff()), from)
 	c.compareFloat("generator.calibrated_ops_per_s",
 		g.CalibratedOpsPerSec, ratio(result.MeterCalibratedOK, result.MeterCalibrated, 1e9), from)
-	could := ratio(result.MeterCouldSent, result.MeterCould, 1e9)
-	c.compareFloat("generator.could_ops_per_s", g.CouldOpsPerSec, could, from)
+	maxSendRate := ratio(result.MeterCouldSent, result.MeterCould, 1e9)
+	c.compareFloat("generator.could_ops_per_s", g.CouldOpsPerSec, maxSendRate, from)
 	if g.CouldOverOffered != nil && s.OfferedOpsPerSec > 0 {
-		c.compareFloat("generator.could_over_offered", *g.CouldOverOffered, could/s.OfferedOpsPerSec, from)
+		c.compareFloat("generator.could_over_offered", *g.CouldOverOffered, maxSendRate/s.OfferedOpsPerSec, from)
 	}
-	c.compareWithin("generator.sched_p99_us", g.SchedP99US, c.schedP99(), 1e-6*g.SchedP99US, from)
+	c.compareWithin("generator.sched_p99_us", g.SchedP99US, c.schedulerDelayP99(), 1e-6*g.SchedP99US, from)
 	if c.hasFileList() {
 		a := s.Audit
 		read := ratio(result.MeterAuditRead, result.MeterAuditReads, 1)
@@ -140,8 +140,8 @@ func (c *checker) checkMeters() {
 	}
 }
 
-// schedP99 returns the upper edge of the bucket that holds the p99 of the Go scheduler's delays.
-func (c *checker) schedP99() float64 {
+// schedulerDelayP99 returns the upper edge of the bucket that holds the p99 of the Go scheduler's delays.
+func (c *checker) schedulerDelayP99() float64 {
 	type bucket struct{ us, n float64 }
 	var list []bucket
 	total := 0.0
@@ -169,7 +169,7 @@ func (c *checker) schedP99() float64 {
 func (c *checker) checkWorkers() {
 	log, err := hlog.Open(result.LanesLog(c.dir))
 	if err != nil {
-		c.noteReadError(err)
+		c.reportReadError(err)
 		return
 	}
 	defer log.Close()

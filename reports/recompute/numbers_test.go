@@ -104,8 +104,8 @@ func TestTheMoreSevereOfTwoFindingsIsKept(t *testing.T) {
 	for i, first := range order {
 		for k, second := range order {
 			c := checkerOf(&result.Run{})
-			c.add("x", "", "", "false", first)
-			c.add("x", "", "", "true", second)
+			c.addFinding("x", "", "", "false", first)
+			c.addFinding("x", "", "", "true", second)
 			reporttest.Equal(t, "findings", c.report.Findings, []Finding{{Field: "x", From: fmt.Sprint(k > i), State: order[max(i, k)]}})
 		}
 	}
@@ -270,7 +270,7 @@ func TestGeneratorResultsFollowFromItsSamples(t *testing.T) {
 	for slow, want := range map[int64]float64{2: 20, 3: 300} { // the 198th of 200
 		c.meters = map[string]result.Meter{"9": {To: 500}, result.MeterSched + "300": {To: slow},
 			result.MeterSched + "20": {To: 3 - slow}, result.MeterSched + "5": {To: 197}}
-		reporttest.Equal(t, "p99 of the scheduling delay", c.schedP99(), want)
+		reporttest.Equal(t, "p99 of the scheduling delay", c.schedulerDelayP99(), want)
 	}
 }
 
@@ -308,7 +308,7 @@ func TestUtilizationIsTheMeanOverTheMeasuredPhase(t *testing.T) {
 	c.meters = map[string]result.Meter{result.MeterDevice: {To: 30}, result.MeterDeviceOver: {To: 40}}
 	f := func(resource, node string, want float64) {
 		t.Helper()
-		got, _, ok := c.utilization(result.Use{Resource: resource, Node: node})
+		got, _, ok := c.recomputeUtilization(result.Use{Resource: resource, Node: node})
 		if ok != (want > 0) || math.Abs(got-want) > 1e-12 {
 			t.Errorf("%s of %q = %v, %v; want %v", resource, node, got, ok, want)
 		}

@@ -17,10 +17,10 @@ import (
 
 // operationData holds the raw data of one operation, or of all operations together.
 type operationData struct {
-	err    error // the error from reading the response log
-	sum    *hlog.Counts
-	blocks *runstats.Blocks
-	totals result.SeriesRow // the sum of the rows of series.csv
+	readErr         error // the error from reading the response log
+	responseTimes   *hlog.Counts
+	bootstrapBlocks *runstats.Blocks
+	seriesTotals    result.SeriesRow // the sum of the rows of series.csv
 }
 
 // secondStats describes one second of the measured phase, over all operations.
@@ -28,7 +28,7 @@ type secondStats struct {
 	p99 float64 // in microseconds
 }
 
-// logCursor is a position in a response log: the interval iv, which covers the second sec.
+// logCursor is a position in a response log: the current interval, and the second that it covers.
 type logCursor struct {
 	op       string
 	log      *hlog.Reader
@@ -36,11 +36,11 @@ type logCursor struct {
 	sec      int
 }
 
-// advance reads the next interval. zero is the start of the measured phase in Unix milliseconds.
-func (c *logCursor) advance(zero int64) (err error) {
+// advance reads the next interval. startMS is the start of the measured phase in Unix milliseconds.
+func (c *logCursor) advance(startMS int64) (err error) {
 	c.interval, err = c.log.Next()
 	if err == nil {
-		c.sec = int(math.Round(float64(c.interval.FromMS-zero) / 1000))
+		c.sec = int(math.Round(float64(c.interval.FromMS-startMS) / 1000))
 	}
 	return err
 }
@@ -48,12 +48,14 @@ func (c *logCursor) advance(zero int64) (err error) {
 // readResponseLogs fills c.ops and c.perSecond. It reads all response logs in lockstep, one second
 // at a time.
 func (c *checker) readResponseLogs() {
-	c.ops = map[string]*operationData{"": {sum: hlog.NewCounts(), blocks: &runstats.Blocks{}, totals: c.sumSeries("")}}
+	c.ops = map[string]*operationData{
+		"": {responseTimes: hlog.NewCounts(), bootstrapBlocks: &runstats.Blocks{}, seriesTotals: c.sumSeries("")},
+	}
 	infinite := map[string]map[int]int64{}
 	var list []*logCursor
-	zero := c.run.Summary.MeasuredFrom.UnixMilli()
+	startMS := c.run.Summary.MeasuredFrom.UnixMilli()
 	for _, op := range stats.Operations(c.run) {
-		o := &operationData{sum: hlog.NewCounts(), blocks: &runstats.Blocks{}, totals: c.sumSeries(op)}
+		o := &operationData{responseTimes: hlog.NewCounts(), bootstrapBlocks: &runstats.Blocks{}, seriesTotals: c.sumSeries(op)}
 		c.ops[op], infinite[op] = o, map[int]int64{}
 		for _, r := range c.run.Series {
 			if r.Op == op {
@@ -62,12 +64,12 @@ func (c *checker) readResponseLogs() {
 		}
 		log, err := hlog.Open(stats.LogPath(c.dir, op, result.Response))
 		if err != nil {
-			o.err = c.ignoreUnwrittenLog(err)
+			o.readErr = c.ignoreUnwrittenLog(err)
 			continue
 		}
 		defer log.Close()
 		x := &logCursor{op: op, log: log}
-		if o.err = x.advance(zero); o.err == nil {
+		if o.readErr = x.advance(startMS); o.readErr == nil {
 			list = append(list, x)
 		}
 	}
@@ -76,14 +78,14 @@ func (c *checker) readResponseLogs() {
 		for _, x := range list {
 			sec = min(sec, x.sec)
 		}
-		list = c.readSecond(sec, list, all, infinite, zero)
+		list = c.readSecond(sec, list, all, infinite, startMS)
 	}
 	for _, o := range c.ops {
-		if errors.Is(o.err, io.EOF) {
-			o.err = nil
+		if errors.Is(o.readErr, io.EOF) {
+			o.readErr = nil
 		}
-		if o.err != nil {
-			c.ops[""].err = o.err
+		if o.readErr != nil {
+			c.ops[""].readErr = o.readErr
 		}
 	}
 }
@@ -91,26 +93,26 @@ func (c *checker) readResponseLogs() {
 // readSecond consumes one second of every log, and returns the cursors that have further intervals.
 // infinite counts the failed and in-doubt operations by operation and second.
 func (c *checker) readSecond(sec int, list []*logCursor, all *hlog.Counts,
-	infinite map[string]map[int]int64, zero int64) (left []*logCursor) {
+	infinite map[string]map[int]int64, startMS int64) (left []*logCursor) {
 	failed := int64(0)
 	for _, x := range list {
 		o := c.ops[x.op]
-		for x.sec == sec && o.err == nil {
+		for x.sec == sec && o.readErr == nil {
 			n := infinite[x.op][sec]
-			o.sum.Add(x.interval.Bins)
+			o.responseTimes.Add(x.interval.Bins)
 			all.Add(x.interval.Bins)
-			o.blocks.AddCounts(sec, binValues(x.interval.Bins), n)
+			o.bootstrapBlocks.AddCounts(sec, binValues(x.interval.Bins), n)
 			failed += n
-			o.err = x.advance(zero)
+			o.readErr = x.advance(startMS)
 		}
-		if o.err == nil {
+		if o.readErr == nil {
 			left = append(left, x)
 		}
 	}
 	a := c.ops[""]
-	a.sum.Merge(all)
-	a.blocks.AddCounts(sec, countValues(all), failed)
-	if sec >= 0 && sec < maxSeconds {
+	a.responseTimes.Merge(all)
+	a.bootstrapBlocks.AddCounts(sec, histogramValues(all), failed)
+	if sec >= 0 && sec < maxRunSeconds {
 		for len(c.perSecond) <= sec {
 			c.perSecond = append(c.perSecond, secondStats{p99: math.NaN()})
 		}
@@ -121,8 +123,8 @@ func (c *checker) readSecond(sec int, list []*logCursor, all *hlog.Counts,
 	return left
 }
 
-// maxSeconds is one year. It bounds the memory that a corrupt timestamp can allocate.
-const maxSeconds = 366 * 86400
+// maxRunSeconds is one year. It bounds the memory that a corrupt timestamp can allocate.
+const maxRunSeconds = 366 * 86400
 
 // binValues yields the highest value and the count of each bin.
 func binValues(list []hlog.Bin) iter.Seq2[int64, int64] {
@@ -135,7 +137,7 @@ func binValues(list []hlog.Bin) iter.Seq2[int64, int64] {
 	}
 }
 
-func countValues(c *hlog.Counts) iter.Seq2[int64, int64] { return binValues(c.Sparse(nil)) }
+func histogramValues(c *hlog.Counts) iter.Seq2[int64, int64] { return binValues(c.Sparse(nil)) }
 
 // sumSeries sums series.csv over the measured phase; op "" is all operations.
 func (c *checker) sumSeries(op string) (sum result.SeriesRow) {
@@ -158,11 +160,12 @@ func (c *checker) sumSeries(op string) (sum result.SeriesRow) {
 	return sum
 }
 
-// seconds returns the duration of the measured phase, rounded up to whole seconds.
-func (c *checker) seconds() int { return int(math.Ceil(c.run.Summary.DurationSec)) }
+// measuredSeconds returns the duration of the measured phase, rounded up to whole seconds.
+func (c *checker) measuredSeconds() int { return int(math.Ceil(c.run.Summary.DurationSec)) }
 
+// checkRates recomputes the duration, the offered and achieved rates, and the goodput.
 func (c *checker) checkRates() {
-	s, sum := c.run.Summary, c.ops[""].totals
+	s, sum := c.run.Summary, c.ops[""].seriesTotals
 	if m, ok := c.meters[result.MeterMeasured]; ok {
 		c.compareFloat("duration_s", s.DurationSec, m.Diff()/1e9, "meters.csv")
 	} else if c.hasFileList() && !c.isMerged() {
@@ -184,7 +187,7 @@ func (c *checker) checkRates() {
 	c.compareFloat("achieved_ops_per_s", s.AchievedOpsPerSec, rate(sum.OK), "series.csv")
 	good := rate(sum.OK)
 	for _, l := range s.SLO {
-		samples, beyond, err := c.countBeyond(l.Limit)
+		samples, beyond, err := c.countOverLimit(l.Limit)
 		if err != nil {
 			return
 		}
@@ -199,15 +202,15 @@ func (c *checker) checkRates() {
 
 // checkDurationBounds checks the duration of a run without meters.csv against its last arrival.
 func (c *checker) checkDurationBounds() {
-	s, sum := c.run.Summary, c.ops[""].totals
-	state, quiet, seconds := Differs, 1.0, sum.TSec+1
+	s, sum := c.run.Summary, c.ops[""].seriesTotals
+	state, maxIdleSec, seconds := Differs, 1.0, sum.TSec+1
 	if rate := float64(sum.Offered) / max(s.DurationSec, 1); rate > 0 {
-		quiet += 14 / rate // a longer pause between Poisson arrivals has a chance of one in a million
+		maxIdleSec += 14 / rate // a longer pause between Poisson arrivals has a chance of one in a million
 	}
-	if diff := s.DurationSec - float64(seconds); diff >= -1 && diff <= quiet {
+	if diff := s.DurationSec - float64(seconds); diff >= -1 && diff <= maxIdleSec {
 		state = Within
 	}
-	c.add("duration_s", formatNumber(s.DurationSec), fmt.Sprintf("within %.3g of %d seconds up to the last arrival", quiet, seconds),
+	c.addFinding("duration_s", formatNumber(s.DurationSec), fmt.Sprintf("within %.3g of %d seconds up to the last arrival", maxIdleSec, seconds),
 		"series.csv", state)
 }
 
@@ -225,6 +228,7 @@ func (c *checker) checkTotalFailureStart() {
 	c.compareFloat("nothing_from_s", *c.run.Summary.NothingFromSec, float64(first), "series.csv")
 }
 
+// checkOperation checks the counts, response times, service times and scheduling lag of one operation.
 func (c *checker) checkOperation(op string) {
 	recorded := c.run.Summary.Operations[op]
 	c.checkResponses("operations."+op+".", op, recorded)
@@ -233,58 +237,58 @@ func (c *checker) checkOperation(op string) {
 		file := filepath.Base(stats.LogPath(c.dir, op, kind))
 		sum, err := c.sumLog(op, kind)
 		if err != nil {
-			c.noteUnreadableLog(field, file, err)
+			c.reportUnreadableLog(field, file, err)
 			continue
 		}
-		c.comparePercentiles(field, want, result.Summarize(sum.Histogram(), c.infiniteSamples(op, kind)), nil, file)
+		c.comparePercentiles(field, want, result.Summarize(sum.Histogram(), c.countInfiniteSamples(op, kind)), nil, file)
 	}
 }
 
 // checkResponses checks the counts and response times of an operation, or of all if op is "".
 func (c *checker) checkResponses(name, op string, want result.Operation) {
 	o := c.ops[op]
-	c.compareInt(name+"count", want.Count, o.totals.OK+o.totals.Failed+o.totals.InDoubt, "series.csv")
-	c.compareInt(name+"ok", want.OK, o.totals.OK, "series.csv")
-	c.compareInt(name+"failed", want.Failed, o.totals.Failed, "series.csv")
-	c.compareInt(name+"in_doubt", want.InDoubt, o.totals.InDoubt, "series.csv")
-	c.compareInt(name+"not_found", want.NotFound, o.totals.NotFound, "series.csv")
+	c.compareInt(name+"count", want.Count, o.seriesTotals.OK+o.seriesTotals.Failed+o.seriesTotals.InDoubt, "series.csv")
+	c.compareInt(name+"ok", want.OK, o.seriesTotals.OK, "series.csv")
+	c.compareInt(name+"failed", want.Failed, o.seriesTotals.Failed, "series.csv")
+	c.compareInt(name+"in_doubt", want.InDoubt, o.seriesTotals.InDoubt, "series.csv")
+	c.compareInt(name+"not_found", want.NotFound, o.seriesTotals.NotFound, "series.csv")
 	from := "response logs, series.csv"
 	if op != "" {
 		from = filepath.Base(stats.LogPath(c.dir, op, result.Response))
 	}
-	if o.err != nil {
-		c.noteUnreadableLog(name+"response_us", from, o.err)
+	if o.readErr != nil {
+		c.reportUnreadableLog(name+"response_us", from, o.readErr)
 		return
 	}
 	var boot map[string][2]*float64 // older versions resampled a longer period for all operations together
 	if len(want.Response.Boot95) > 0 && (op != "" || c.hasFileList()) {
-		boot = o.blocks.Percentiles(0, c.seconds()+1).Boot95
+		boot = o.bootstrapBlocks.Percentiles(0, c.measuredSeconds()+1).Boot95
 	}
 	c.comparePercentiles(name+"response_us",
-		want.Response, result.Summarize(o.sum.Histogram(), c.infiniteSamples(op, result.Response)), boot, from)
+		want.Response, result.Summarize(o.responseTimes.Histogram(), c.countInfiniteSamples(op, result.Response)), boot, from)
 }
 
-// infiniteSamples returns how many operations count as infinitely slow in a histogram of the given kind.
-func (c *checker) infiniteSamples(op string, kind result.Kind) int64 {
+// countInfiniteSamples returns how many operations count as infinitely slow in a histogram of the given kind.
+func (c *checker) countInfiniteSamples(op string, kind result.Kind) int64 {
 	if kind == result.Lateness {
 		return 0
 	}
-	return c.ops[op].totals.Failed + c.ops[op].totals.InDoubt
+	return c.ops[op].seriesTotals.Failed + c.ops[op].seriesTotals.InDoubt
 }
 
-func (c *checker) noteUnreadableLog(field, file string, err error) {
+func (c *checker) reportUnreadableLog(field, file string, err error) {
 	if errors.Is(err, os.ErrNotExist) {
-		c.add(field, "", "", file, Unknown)
+		c.addFinding(field, "", "", file, Unknown)
 		return
 	}
-	c.add(field, "", "the log is corrupt: "+err.Error(), file, Differs)
+	c.addFinding(field, "", "the log is corrupt: "+err.Error(), file, Differs)
 }
 
 // checkAllOperations checks the summary of all operations together.
 func (c *checker) checkAllOperations() {
 	s := c.run.Summary
 	if s.All.Count == 0 && !c.hasFileList() {
-		return // the first versions did not write this summary
+		return // early versions did not write this summary
 	}
 	c.checkResponses("all.", "", s.All)
 	for kind, want := range map[result.Kind]result.Percentiles{result.Service: s.All.Service, result.Lateness: s.All.Lateness} {
@@ -292,12 +296,12 @@ func (c *checker) checkAllOperations() {
 		for _, op := range stats.Operations(c.run) {
 			x, err := c.sumLog(op, kind)
 			if err != nil {
-				c.noteUnreadableLog("all."+string(kind)+"_us", filepath.Base(stats.LogPath(c.dir, op, kind)), err)
+				c.reportUnreadableLog("all."+string(kind)+"_us", filepath.Base(stats.LogPath(c.dir, op, kind)), err)
 				return
 			}
 			sum.Merge(x)
 		}
-		got := result.Summarize(sum.Histogram(), c.infiniteSamples("", kind))
+		got := result.Summarize(sum.Histogram(), c.countInfiniteSamples("", kind))
 		c.comparePercentiles("all."+string(kind)+"_us", want, got, nil, string(kind)+" logs")
 		if kind == result.Lateness {
 			c.comparePercentiles("generator.lateness_us", s.Generator.Lateness, got, nil, "lateness logs")
@@ -346,23 +350,23 @@ func sumIntervals(path string, from, to int64) (*hlog.Counts, error) {
 	}
 }
 
-// countBeyond returns the number of operations that a limit applies to, and how many exceeded it.
-func (c *checker) countBeyond(l result.Limit) (samples, beyond int64, err error) {
+// countOverLimit returns the number of operations that a limit applies to, and how many exceeded it.
+func (c *checker) countOverLimit(l result.Limit) (samples, beyond int64, err error) {
 	o := c.ops[l.Op]
 	if o == nil {
 		return 0, 0, fmt.Errorf("no operation %s", l.Op)
 	}
-	failed := o.totals.Failed + o.totals.InDoubt
-	return o.sum.Total + failed, countAbove(o.sum, 1000*l.LatencyUS) + failed, o.err
+	failed := o.seriesTotals.Failed + o.seriesTotals.InDoubt
+	return o.responseTimes.Total + failed, countAbove(o.responseTimes, 1000*l.LatencyUS) + failed, o.readErr
 }
 
 // checkSLO recounts the operations that exceeded each latency limit.
 func (c *checker) checkSLO() {
 	for i, l := range c.run.Summary.SLO {
 		name := fmt.Sprintf("slo[%d].", i)
-		samples, beyond, err := c.countBeyond(l.Limit)
+		samples, beyond, err := c.countOverLimit(l.Limit)
 		if err != nil {
-			c.add(name+"beyond", fmt.Sprint(l.Beyond), "", "a response log is missing or corrupt", Unknown)
+			c.addFinding(name+"beyond", fmt.Sprint(l.Beyond), "", "a response log is missing or corrupt", Unknown)
 			continue
 		}
 		c.compareInt(name+"samples", l.Samples, samples, "response logs, series.csv")
@@ -386,7 +390,7 @@ func (c *checker) checkSteadyState() {
 	s := c.run.Summary.Steady
 	for op, want := range s.Response {
 		if o := c.ops[op]; o != nil {
-			p := o.blocks.Percentiles(int(s.FromSec), int(s.ToSec))
+			p := o.bootstrapBlocks.Percentiles(int(s.FromSec), int(s.ToSec))
 			c.comparePercentiles("steady.response_us."+op, want, p, p.Boot95, "response log, series.csv")
 		}
 	}
@@ -395,7 +399,7 @@ func (c *checker) checkSteadyState() {
 		c.compareFloat("steady.to_s", s.ToSec, 0, "no rule")
 		return
 	}
-	if c.ops[""].err != nil || c.run.Summary.Interrupted && !c.hasFileList() {
+	if c.ops[""].readErr != nil || c.run.Summary.Interrupted && !c.hasFileList() {
 		return
 	}
 	list := make([]runstats.Second, min(len(c.perSecond), int(c.run.Summary.DurationSec)))

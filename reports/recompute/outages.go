@@ -7,18 +7,18 @@ import (
 	"headroom/loadgen/result"
 )
 
-// checkOutages repeats the detection on the raw files.
+// checkOutages reruns outage detection on the raw files.
 func (c *checker) checkOutages() {
 	const from = "timeline.csv, series.csv, nodes/*.csv"
 	timeline, err := c.run.Timeline()
-	c.noteReadError(err)
+	c.reportReadError(err)
 	want := c.run.Summary.Outages
 	got := outage.Detect(outage.Input{Summary: &c.run.Summary, Timeline: timeline, Series: c.run.Series, Nodes: c.run.Nodes})
 	if want == nil && got == nil {
 		return
 	}
 	if want == nil || got == nil {
-		c.add("outages", fmt.Sprint(want != nil), fmt.Sprint(got != nil), from, Differs)
+		c.addFinding("outages", fmt.Sprint(want != nil), fmt.Sprint(got != nil), from, Differs)
 		return
 	}
 	c.compareFloat("outages.stall_ms", want.StallMS, got.StallMS, from)

@@ -111,12 +111,12 @@ type checker struct {
 
 func (c *checker) readMeters() {
 	meters, err := c.run.Meters()
-	c.noteReadError(err)
+	c.reportReadError(err)
 	switch {
 	case err == nil:
 		c.meters = meters
 	case os.IsNotExist(err) && c.hasFileList():
-		c.meters = map[string]result.Meter{} // the run read no meter
+		c.meters = map[string]result.Meter{} // the run sampled no counters
 	}
 }
 
@@ -128,15 +128,15 @@ func (c *checker) hasFileList() bool { return len(c.run.Summary.Files) > 0 }
 // data for the numbers that cannot be added up second by second.
 func (c *checker) isMerged() bool { return len(c.run.Summary.Merged) > 0 }
 
-// noteReadError reports a raw file that exists but cannot be read.
-func (c *checker) noteReadError(err error) {
+// reportReadError reports a raw file that exists but cannot be read.
+func (c *checker) reportReadError(err error) {
 	if err != nil && !os.IsNotExist(err) {
 		c.report.Problems = append(c.report.Problems, err.Error()+".")
 	}
 }
 
-// add records the result of checking a field. If a field is checked twice, the worse result is kept.
-func (c *checker) add(field, recorded, recomputed, from string, s State) {
+// addFinding records the result of checking a field. If a field is checked twice, the worse result is kept.
+func (c *checker) addFinding(field, recorded, recomputed, from string, s State) {
 	f := Finding{field, recorded, recomputed, from, s}
 	i, ok := c.findingIndex[field]
 	switch {
@@ -161,7 +161,7 @@ func (c *checker) compareWithin(field string, recorded, recomputed, tolerance fl
 	if math.Abs(recorded-recomputed) <= tolerance {
 		s = Same
 	}
-	c.add(field, formatNumber(recorded), formatNumber(recomputed), from, s)
+	c.addFinding(field, formatNumber(recorded), formatNumber(recomputed), from, s)
 }
 
 func (c *checker) compareInt(field string, recorded, recomputed int64, from string) {
@@ -169,7 +169,7 @@ func (c *checker) compareInt(field string, recorded, recomputed int64, from stri
 	if recorded == recomputed {
 		s = Same
 	}
-	c.add(field, strconv.FormatInt(recorded, 10), strconv.FormatInt(recomputed, 10), from, s)
+	c.addFinding(field, strconv.FormatInt(recorded, 10), strconv.FormatInt(recomputed, 10), from, s)
 }
 
 // checkAtMost checks a number for which the raw files give only an upper bound.
@@ -178,7 +178,7 @@ func (c *checker) checkAtMost(field string, recorded, upper float64, from string
 	if recorded <= upper*(1+1e-9)+1e-9 {
 		s = Within
 	}
-	c.add(field, formatNumber(recorded), "at most "+formatNumber(upper), from, s)
+	c.addFinding(field, formatNumber(recorded), "at most "+formatNumber(upper), from, s)
 }
 
 // checkBetween checks a number for which the raw files give a lower and an upper bound.
@@ -187,16 +187,16 @@ func (c *checker) checkBetween(field string, recorded, lower, upper float64, fro
 	if recorded >= lower*(1-1e-9)-1e-9 && recorded <= upper*(1+1e-9)+1e-9 {
 		s = Within
 	}
-	c.add(field, formatNumber(recorded), formatNumber(lower)+" to "+formatNumber(upper), from, s)
+	c.addFinding(field, formatNumber(recorded), formatNumber(lower)+" to "+formatNumber(upper), from, s)
 }
 
 // compareNullable compares numbers that may be null.
 func (c *checker) compareNullable(field string, want, got *float64, from string) {
 	switch {
 	case want == nil && got == nil:
-		c.add(field, "null", "null", from, Same)
+		c.addFinding(field, "null", "null", from, Same)
 	case want == nil || got == nil:
-		c.add(field, formatNullable(want), formatNullable(got), from, Differs)
+		c.addFinding(field, formatNullable(want), formatNullable(got), from, Differs)
 	default:
 		c.compareFloat(field, *want, *got, from)
 	}
@@ -218,7 +218,7 @@ func (c *checker) compareSets(field string, want, got []string, from string) {
 	if strings.Join(a, ",") == strings.Join(b, ",") {
 		s = Same
 	}
-	c.add(field, strings.Join(a, ","), strings.Join(b, ","), from, s)
+	c.addFinding(field, strings.Join(a, ","), strings.Join(b, ","), from, s)
 }
 
 // checkFiles compares the raw files with the sizes and checksums that run.json recorded.
@@ -231,12 +231,12 @@ func (c *checker) checkFiles() {
 		known[f.Name] = true
 		field := fmt.Sprintf("files[%d].", i)
 		if !filepath.IsLocal(filepath.FromSlash(f.Name)) {
-			c.add(field+"sha256", f.SHA256, "no file of the folder", f.Name, Differs)
+			c.addFinding(field+"sha256", f.SHA256, "no file of the folder", f.Name, Differs)
 			continue
 		}
 		now, err := result.FileAt(c.dir, f.Name)
 		if err != nil {
-			c.add(field+"bytes", strconv.FormatInt(f.Bytes, 10), "the file is missing", f.Name, Differs)
+			c.addFinding(field+"bytes", strconv.FormatInt(f.Bytes, 10), "the file is missing", f.Name, Differs)
 			continue
 		}
 		c.compareInt(field+"bytes", f.Bytes, now.Bytes, f.Name)
@@ -244,13 +244,13 @@ func (c *checker) checkFiles() {
 		if f.SHA256 != now.SHA256 {
 			s = Differs
 		}
-		c.add(field+"sha256", f.SHA256, now.SHA256, f.Name, s)
+		c.addFinding(field+"sha256", f.SHA256, now.SHA256, f.Name, s)
 	}
 	list, err := result.Files(c.dir)
-	c.noteReadError(err)
+	c.reportReadError(err)
 	for _, f := range list {
 		if !known[f.Name] {
-			c.add("files", "", "it was not there when run.json was written", f.Name, Differs)
+			c.addFinding("files", "", "it was not there when run.json was written", f.Name, Differs)
 		}
 	}
 }
@@ -262,7 +262,7 @@ func (c *checker) checkWorkload() {
 	}
 	b, err := os.ReadFile(filepath.Join(c.dir, "workload.yaml"))
 	if err != nil {
-		c.add("workload.sha256", want, "", "workload.yaml", Unknown)
+		c.addFinding("workload.sha256", want, "", "workload.yaml", Unknown)
 		return
 	}
 	sum := sha256.Sum256(b)
@@ -271,7 +271,7 @@ func (c *checker) checkWorkload() {
 	if got == want {
 		s = Same
 	}
-	c.add("workload.sha256", want, got, "workload.yaml", s)
+	c.addFinding("workload.sha256", want, got, "workload.yaml", s)
 }
 
 // comparePercentiles compares each percentile, its intervals, and the reasons for the missing ones.

@@ -20,7 +20,7 @@ func (c *checker) checkShards() {
 		t, err := c.run.Shard(m.Index)
 		if err != nil {
 			if c.hasFileList() {
-				c.add(fmt.Sprintf("merged[%d].index", i), strconv.Itoa(m.Index), err.Error(),
+				c.addFinding(fmt.Sprintf("merged[%d].index", i), strconv.Itoa(m.Index), err.Error(),
 					fmt.Sprintf("shards/%d.json", m.Index), Differs)
 			}
 			return
@@ -43,7 +43,7 @@ func (c *checker) checkShards() {
 	c.compareFloat("duration_s", s.DurationSec, sum.DurationSec, from)
 	sum.Audit = result.SumAudits(audits)
 	c.compareAudits(s.Audit, sum.Audit, from)
-	if s.Audit.Linear != nil { // releases up to 0.4 did not merge it
+	if s.Audit.Linear != nil { // releases up to 0.4 did not merge the linearizability results
 		c.compareLinearizability(s.Audit.Linear, cmp.Or(sum.Audit.Linear, &result.Linearity{}), from)
 	}
 	costs := map[string]float64{"cost_read_ns": s.Audit.CostReadNS, "cost_write_ns": s.Audit.CostWriteNS,

@@ -17,7 +17,7 @@ func (c *checker) checkSites() {
 		return
 	}
 	seconds, err := c.run.SiteSeconds()
-	c.noteReadError(err)
+	c.reportReadError(err)
 	for i, cut := range s.Cuts {
 		got := result.CostOf(seconds, cut.AtSec, cut.HealedSec)
 		name := fmt.Sprintf("sites.json: cuts[%d].cost", i)
@@ -35,7 +35,7 @@ func (c *checker) checkSites() {
 	}
 	log, err := hlog.Open(result.SitesLog(c.dir))
 	if err != nil {
-		c.noteReadError(err)
+		c.reportReadError(err)
 		return
 	}
 	defer log.Close()

@@ -15,8 +15,8 @@ func (c *checker) checkStages() {
 	}
 	samples, err := c.run.Stages()
 	if err != nil {
-		c.add("stages", "", err.Error(), from, Unknown)
-		c.noteReadError(err)
+		c.addFinding("stages", "", err.Error(), from, Unknown)
+		c.reportReadError(err)
 		return
 	}
 	for op, want := range recorded.Operations {
@@ -24,7 +24,7 @@ func (c *checker) checkStages() {
 		field := "stages.operations." + op + "."
 		c.compareInt(field+"samples", want.Samples, got.Samples, from)
 		if want.Samples > want.Answered {
-			c.add(field+"samples", fmt.Sprint(want.Samples), fmt.Sprintf("at most %d", want.Answered), field+"answered", Differs)
+			c.addFinding(field+"samples", fmt.Sprint(want.Samples), fmt.Sprintf("at most %d", want.Answered), field+"answered", Differs)
 		}
 		c.checkSampleCounts(field, op, want)
 		c.compareInt(field+"rows", int64(len(want.Rows)), int64(len(got.Rows)), from)
@@ -42,11 +42,11 @@ func (c *checker) checkStages() {
 // checkSampleCounts recomputes how many operations were sampled.
 func (c *checker) checkSampleCounts(field, op string, want result.StageSummary) {
 	o := c.ops[op]
-	if o == nil || o.totals.StagesAsked < 0 {
+	if o == nil || o.seriesTotals.StagesAsked < 0 {
 		return // older versions did not write these columns
 	}
-	c.compareInt(field+"asked", want.Asked, o.totals.StagesAsked, "series.csv")
-	c.compareInt(field+"answered", want.Answered, o.totals.StagesAnswered, "series.csv")
+	c.compareInt(field+"asked", want.Asked, o.seriesTotals.StagesAsked, "series.csv")
+	c.compareInt(field+"answered", want.Answered, o.seriesTotals.StagesAnswered, "series.csv")
 }
 
 func (c *checker) compareStageRow(field string, want, got *result.StageRow) {

@@ -9,10 +9,10 @@ import (
 // percentTolerance is the rounding error of a share that was written as a percentage with one decimal.
 const percentTolerance = 0.00051
 
-// mean accumulates an arithmetic mean. It ignores negative values, which stand for unknown ones.
-type mean struct{ sum, n float64 }
+// runningMean accumulates an arithmetic mean. It ignores negative values, which stand for unknown ones.
+type runningMean struct{ sum, n float64 }
 
-func (m *mean) add(v float64) {
+func (m *runningMean) add(v float64) {
 	if v >= 0 {
 		m.sum += v
 		m.n++
@@ -22,12 +22,12 @@ func (m *mean) add(v float64) {
 // checkUtilization recomputes the utilization of each resource, and the device reads per get.
 func (c *checker) checkUtilization() {
 	if v := c.run.Summary.DeviceReadsPerGet; v != nil {
-		if again := result.DeviceReadsPerGet(c.run.Devices, &c.run.Summary); again != nil {
-			c.compareWithin("device_reads_per_get", *v, *again, 0.001*max(*v, 1), "devices/*.csv")
+		if recomputed := result.DeviceReadsPerGet(c.run.Devices, &c.run.Summary); recomputed != nil {
+			c.compareWithin("device_reads_per_get", *v, *recomputed, 0.001*max(*v, 1), "devices/*.csv")
 		}
 	}
 	for i, u := range c.run.Summary.Use {
-		share, from, ok := c.utilization(u)
+		share, from, ok := c.recomputeUtilization(u)
 		if !ok {
 			continue
 		}
@@ -35,12 +35,13 @@ func (c *checker) checkUtilization() {
 	}
 }
 
-// utilization recomputes u from the source named by from. ok is false if there is no raw data for it.
-func (c *checker) utilization(u result.Use) (share float64, from string, ok bool) {
+// recomputeUtilization recomputes the utilization that u records, and returns the name of its source.
+// ok is false if there is no raw data for the resource.
+func (c *checker) recomputeUtilization(u result.Use) (share float64, from string, ok bool) {
 	g := c.run.Summary.Generator
 	switch {
 	case u.Node != "":
-		m := c.nodeMean(u)
+		m := c.meanNodeUtilization(u)
 		return m.sum / max(m.n, 1), "nodes/" + u.Node + ".csv", m.n > 0
 	case u.Resource == "generator-cpu" && g.GOMAXPROCS > 0:
 		return g.CPUPct / 100 / float64(g.GOMAXPROCS), "generator.cpu_pct", true
@@ -50,13 +51,13 @@ func (c *checker) utilization(u result.Use) (share float64, from string, ok bool
 		capacity := c.meters[result.MeterDeviceOver].Diff()
 		return min(c.meters[result.MeterDevice].Diff()/max(capacity, 1), 1), "meters.csv", capacity > 0
 	}
-	m := c.hostMean(u.Resource)
+	m := c.meanHostUtilization(u.Resource)
 	return m.sum / max(m.n, 1), "generator.csv", m.n > 0
 }
 
-// nodeMean averages a node's samples over the measured phase. Each sample covers the period before
-// its timestamp.
-func (c *checker) nodeMean(u result.Use) (m mean) {
+// meanNodeUtilization averages a node's samples over the measured phase. Each sample covers the
+// period before its timestamp.
+func (c *checker) meanNodeUtilization(u result.Use) (m runningMean) {
 	cores := c.run.Environment.Cores
 	if n := c.run.Summary.Generator.LocalNodes; n > 0 {
 		cores = max(1, cores/n) // the testbed divides the cores evenly
@@ -81,7 +82,8 @@ func (c *checker) nodeMean(u result.Use) (m mean) {
 	return m
 }
 
-func (c *checker) hostMean(resource string) (m mean) {
+// meanHostUtilization averages the samples of a resource of the generator's host after the warm-up.
+func (c *checker) meanHostUtilization(resource string) (m runningMean) {
 	for _, x := range c.run.Generator {
 		if x.TSec < 1 {
 			continue
