@@ -96,9 +96,9 @@ func absences(seed uint64, log func(string)) (*Data, int, error) {
 	faults := 0
 	for end := d.W.now.Add(2 * minRunTime); d.W.now < end; faults++ {
 		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
-		d.W.note(FaultPause)
+		d.W.countFault(FaultPause)
 		n.Pause()
-		_ = d.W.Run(time.Duration(float64(most) / 8 * pow10(r.Float64()*1.3))) // up to 2.5 times MaxAbsence
+		_ = d.W.Run(time.Duration(float64(most) / 8 * approxPow10(r.Float64()*1.3))) // up to 2.5 times MaxAbsence
 		n.Resume()
 		_ = d.W.Run(time.Second)
 		if err := d.Await("redundancy after the absence", 20*time.Second, d.Settled); err != nil {

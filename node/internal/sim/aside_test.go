@@ -28,11 +28,11 @@ func (t *timeline) expectNothingSetAside() {
 
 // resolve is an operator's decision on all nodes.
 func (t *timeline) resolve(d partition.Disposal) {
-	for n := range t.W.live() {
+	for n := range t.W.liveNodes() {
 		if _, err := n.proc.core.Resolve(spaceName(durableSpace), d); err != nil {
 			t.W.fail("resolve on node%d: %v", n.ID, err)
 		}
-		n.turn()
+		n.runControlTurn()
 		n.scheduleTick()
 	}
 	t.run(time.Second)
@@ -156,10 +156,10 @@ func TestTheWritesOfTheLosingSideAreSetAside(t *testing.T) {
 		l.run(majorityLead)
 		// Only node3 accepts these writes. Its other partitions have no writes, and are refilled.
 		l.through = n[2]
-		pids := l.pids
-		l.pids = []int{held[0].digest.Partition()}
+		pids := l.usedPartitions
+		l.usedPartitions = []int{held[0].digest.Partition()}
 		written := l.insert(durableSpace, 10, 0)
-		l.through, l.pids = n[0], pids
+		l.through, l.usedPartitions = n[0], pids
 		others := slices.DeleteFunc(held, func(x *expected) bool { return x.digest.Partition() == written[0].digest.Partition() })
 		l.deleteAndWait(others, 26*time.Hour)
 		l.expectTombstonesGone()
@@ -184,10 +184,10 @@ func TestAShortReturnDoesNotCountAsAMerge(t *testing.T) {
 		l.run(majorityLead)
 		l.changeViews(n[0], 3) // the side with the newer view merges the other
 		l.through = n[2]
-		pids := l.pids
-		l.pids = []int{held[0].digest.Partition()}
+		pids := l.usedPartitions
+		l.usedPartitions = []int{held[0].digest.Partition()}
 		written := l.insert(durableSpace, 200, 0)
-		l.through, l.pids = n[0], pids
+		l.through, l.usedPartitions = n[0], pids
 
 		l.eachSpace(func(s *space) { s.SetRate(1) })
 		l.W.Net.HealAll()
@@ -258,8 +258,8 @@ func TestACrashAtTheEndOfALongPartitionRestoresNoDeletedRecord(t *testing.T) {
 		l.run(300 * time.Millisecond)
 		for _, n := range nodes {
 			n.Crash(false)
-			l.setMedia(n.ID, durableSpace, l.mediaOf(n.ID, durableSpace).crashed(nil))
-			n.proc.spaces[durableSpace].vol.shut = true
+			l.setMedia(n.ID, durableSpace, l.mediaOf(n.ID, durableSpace).afterCrash(nil))
+			n.proc.spaces[durableSpace].vol.closed = true
 			n.DelaySyncs(0)
 		}
 	}
@@ -272,14 +272,14 @@ func TestACrashAtTheEndOfALongPartitionRestoresNoDeletedRecord(t *testing.T) {
 		},
 		"before the commit arrives": func(l *timeline, n []*Node) {
 			l.changeViews(n[1], membership.HistoryLen)
-			l.W.onStep = func(x *Node, _ bool) {
+			l.W.onCrashPoint = func(x *Node, _ bool) {
 				if len(x.Disk.View.Members) == len(n) {
 					n[0].Crash(false)
 				}
 			}
 			l.W.Net.HealAll()
 			_ = l.Await("the principal commits", 10*time.Second, func() bool { return !n[0].Up })
-			l.W.onStep = nil
+			l.W.onCrashPoint = nil
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -26,6 +26,6 @@ func await(t *testing.T, w *World, kind string) {
 	w.OnFrame = func(k wire.Kind) { seen = seen || slices.Contains(kinds, k) }
 	defer func() { w.OnFrame = nil }()
 	if !w.RunUntil(w.Now().Add(10*time.Second), func() bool { return seen }) {
-		t.Errorf("no %s message was handled within 10 s: %s", kind, w.describe())
+		t.Errorf("no %s message was handled within 10 s: %s", kind, w.describeNodes())
 	}
 }

@@ -8,40 +8,40 @@ import (
 	"headroom/node/wire"
 )
 
-// chunk is one frame of a batch or scan. done receives the reply, or nil if none will arrive.
-type chunk struct{ done func(r *wire.Reply) }
+// chunk is one frame of a batch or scan. onReply receives the reply, or nil if none will arrive.
+type chunk struct{ onReply func(r *wire.Reply) }
 
 // submitTo sends a raw payload to one node, without retries. It returns false if the node is not
 // connected.
-func (c *Client) submitTo(r *remote, kind wire.Kind, payload []byte, deadline cluster.Instant, done func(r *wire.Reply)) bool {
+func (c *Client) submitTo(r *remoteNode, kind wire.Kind, payload []byte, deadline cluster.Instant, done func(r *wire.Reply)) bool {
 	l := r.link
-	if !l.carries(int(payload[0])) {
+	if !l.servesNamespace(int(payload[0])) {
 		return false
 	}
 	nature := route.Nature{Kind: kind, Strong: c.d.cfg.Spaces[payload[0]].Strong}
 	x := &call{Op: route.NewOp(nature, deadline), kind: kind, chunk: &chunk{done}, start: c.d.W.now}
 	x.Once = true
 	c.expireAt(deadline, x)
-	l.carry(x, payload)
+	l.sendCall(x, payload)
 	return true
 }
 
-// batch drives a route.Batch, which is sent in rounds.
+// batch sends a route.Batch in rounds. Each round retries the items that are still unresolved.
 type batch struct {
 	route.Batch
-	c          *Client
-	kind       wire.Kind
-	keys       []*key
-	operations []*operation
-	bodies     [][]byte
-	inFlight   int // the number of chunks in flight
-	pauses     uint8
-	deadline   cluster.Instant
-	done       func()
+	c            *Client
+	kind         wire.Kind
+	keys         []*testKey
+	operations   []*operation
+	bodies       [][]byte
+	inFlight     int // the number of chunks in flight
+	backoffCount uint8
+	deadline     cluster.Instant
+	done         func()
 }
 
 // Batch reads or writes many records of one namespace, and calls done when all outcomes are known.
-func (c *Client) Batch(kind wire.Kind, keys []*key, done func()) {
+func (c *Client) Batch(kind wire.Kind, keys []*testKey, done func()) {
 	b := &batch{
 		Batch:    route.NewBatch(kind, len(keys)),
 		c:        c,
@@ -56,29 +56,29 @@ func (c *Client) Batch(kind wire.Kind, keys []*key, done func()) {
 	}
 	for i, k := range keys {
 		a := c.d.newOperation(k, op)
-		b.operations, b.bodies = append(b.operations, a), append(b.bodies, a.body(c.pad()))
+		b.operations, b.bodies = append(b.operations, a), append(b.bodies, a.body(c.randomPadding()))
 		b.Add(i)
 	}
-	c.running++
-	b.run()
+	c.unfinishedOps++
+	b.sendRound()
 }
 
-// run sends the next round, or finishes the batch.
-func (b *batch) run() {
+// sendRound sends the next round, or finishes the batch.
+func (b *batch) sendRound() {
 	w := b.c.d.W
 	if len(b.Left()) == 0 || w.now >= b.deadline {
 		for _, i := range b.Left() {
 			outcome, _ := b.GivenUp(i)
-			b.settle(i, outcome, &wire.Reply{})
+			b.recordItem(i, outcome, &wire.Reply{})
 		}
 		if len(b.Left()) == 0 {
 			b.c.d.Stats.Batches++
 		}
-		b.c.running--
+		b.c.unfinishedOps--
 		b.done()
 		return
 	}
-	masterOf := func(i int) cluster.NodeID { return b.c.master(b.keys[i]) }
+	masterOf := func(i int) cluster.NodeID { return b.c.masterOfKey(b.keys[i]) }
 	chunks := b.Split(masterOf, func(i int) int { return len(b.bodies[i]) })
 	b.inFlight = len(chunks) + 1
 	for _, c := range chunks {
@@ -108,9 +108,9 @@ func (b *batch) encode(items []int) []byte {
 
 // handleReply handles the reply to a chunk. r is nil if no reply will arrive.
 func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
-	strong := b.c.d.strong(b.keys[0])
+	strong := b.c.d.isStrong(b.keys[0])
 	if r == nil && strong && b.kind == wire.KindBatchPut {
-		b.Ended(c, wire.StatusInDoubt, b.settle)
+		b.Ended(c, wire.StatusInDoubt, b.recordItem)
 		b.chunkDone()
 		return
 	}
@@ -128,7 +128,7 @@ func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 		return
 	}
 	before := len(b.Left())
-	b.Answered(c, r.Bins, b.settle)
+	b.Answered(c, r.Bins, b.recordItem)
 	for _, i := range b.Left()[before:] {
 		if _, last := b.GivenUp(i); last == wire.StatusNotMaster && !strong {
 			b.operations[i].inDoubtAttempts++
@@ -144,15 +144,15 @@ func (b *batch) chunkDone() {
 		return
 	}
 	if len(b.Left()) == 0 {
-		b.run()
+		b.sendRound()
 		return
 	}
-	b.c.d.W.After(route.Backoff(b.pauses), b.run)
-	b.pauses++
+	b.c.d.W.After(route.Backoff(b.backoffCount), b.sendRound)
+	b.backoffCount++
 }
 
-// settle records the outcome of item i.
-func (b *batch) settle(i int, outcome wire.Status, r *wire.Reply) {
+// recordItem records the outcome of item i.
+func (b *batch) recordItem(i int, outcome wire.Status, r *wire.Reply) {
 	if b.c.d.recordOutcome(b.operations[i], outcome, r) {
 		b.c.Failed++
 	}

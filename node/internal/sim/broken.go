@@ -12,15 +12,15 @@ func (n *Node) Break(slot int, kind faulty.OpKind) {
 	n.w.logf("node%d: %s of device%d fails from now on", n.ID, []string{"each read", "each write", "each sync"}[kind], slot)
 	for _, s := range n.proc.spaces {
 		if s.vol != nil {
-			s.vol.broken = map[string]faulty.OpKind{s.vol.devices[slot].Info().Path: kind}
+			s.vol.failingOps = map[string]faulty.OpKind{s.vol.devices[slot].Info().Path: kind}
 		}
 	}
 }
 
 // injectFault returns an error fault if op is of a kind that fails on its device.
 func (v *volume) injectFault(op faulty.Op) faulty.Fault {
-	if kind, ok := v.broken[op.Path]; ok && kind == op.Kind {
-		v.refused++
+	if kind, ok := v.failingOps[op.Path]; ok && kind == op.Kind {
+		v.failedOps++
 		return faulty.Error
 	}
 	return faulty.None
@@ -29,7 +29,7 @@ func (v *volume) injectFault(op faulty.Op) faulty.Fault {
 // deviceFailed is called when the engine marks a device as failed.
 func (s *space) deviceFailed(slot int, err error) {
 	switch {
-	case s.vol.dying != 0:
+	case s.vol.failFromOp != 0:
 		return
 	case !s.p.d.cfg.Breaks:
 		s.p.d.W.fail("node%d marked a device as failed, but no device fault was injected: %v", s.p.n.ID, err)
@@ -39,8 +39,8 @@ func (s *space) deviceFailed(slot int, err error) {
 	s.p.Post(func(cluster.Instant) { s.DeviceFailed(slot) })
 }
 
-// recordDamaged is called when the engine finds a corrupt record.
-func (s *space) recordDamaged(d record.Digest) {
+// reportCorruptRecord is called when the engine finds a corrupt record.
+func (s *space) reportCorruptRecord(d record.Digest) {
 	pid := d.Partition()
 	if !s.p.d.cfg.Breaks {
 		s.p.d.W.fail("node%d: record %x is corrupt, but no corruption was injected", s.p.n.ID, d[:])

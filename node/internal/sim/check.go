@@ -13,15 +13,16 @@ import (
 // checker holds the state of the invariant checks.
 type checker struct {
 	commits map[cluster.ViewKey]*wire.Commit
-	// told records, by pair of hosts, since when a member could have notified a twin of the
-	// original process.
-	told map[[2]int]cluster.Instant
+	// twinNotifiableSince records, for the hosts of a twin and a member, since when the member has
+	// been able to tell the twin that the original process exists. See twin.go.
+	twinNotifiableSince map[[2]int]cluster.Instant
 }
 
 func newChecker() checker {
-	return checker{commits: map[cluster.ViewKey]*wire.Commit{}, told: map[[2]int]cluster.Instant{}}
+	return checker{commits: map[cluster.ViewKey]*wire.Commit{}, twinNotifiableSince: map[[2]int]cluster.Instant{}}
 }
 
+// fail ends the run with an invariant violation. Only the first violation is kept.
 func (w *World) fail(format string, args ...any) {
 	if w.Err == nil {
 		w.Err = fmt.Errorf("at %v: %s", w.now, fmt.Sprintf(format, args...))
@@ -30,10 +31,10 @@ func (w *World) fail(format string, args ...any) {
 }
 
 // checkCommit runs when a node adopts a View. It asserts that
-//   - one key always means the same members, in the same order, with the same reports;
-//   - the node adopts the ballot that it froze for last;
-//   - the counters of a node's keys increase across all its incarnations, because they are the
-//     regimes of its writes.
+//   - a View key always stands for the same members, in the same order, with the same reports;
+//   - the node adopts the ballot that it accepted last;
+//   - the counters of a node's View keys increase across all its incarnations, because its
+//     writes use the counter as their regime.
 func (w *World) checkCommit(n *Node, m *wire.Commit) {
 	if first := w.check.commits[m.View.Key]; first == nil {
 		w.check.commits[m.View.Key] = m
@@ -41,24 +42,24 @@ func (w *World) checkCommit(n *Node, m *wire.Commit) {
 		!slices.EqualFunc(first.Payloads, m.Payloads, bytes.Equal) {
 		w.fail("view key %v was committed with two different member lists or reports: %v and %v", m.View.Key, &first.View, &m.View)
 	}
-	if n.frozen != m.View.Key {
-		w.fail("node%d last accepted ballot %v, but committed view %v", n.ID, n.frozen, m.View.Key)
+	if n.acceptedBallot != m.View.Key {
+		w.fail("node%d last accepted ballot %v, but committed view %v", n.ID, n.acceptedBallot, m.View.Key)
 	}
 	if !m.View.Has(n.ID, n.Inc) {
 		w.fail("node%d.%d committed view %v, of which it is not a member", n.ID, n.Inc, &m.View)
 	}
-	if n.newest.Counter >= m.View.Key.Counter {
-		w.fail("node%d: view counter did not increase: committed %v, then %v", n.ID, n.newest, m.View.Key)
+	if n.newestCommitted.Counter >= m.View.Key.Counter {
+		w.fail("node%d: view counter did not increase: committed %v, then %v", n.ID, n.newestCommitted, m.View.Key)
 	}
-	n.newest = m.View.Key
+	n.newestCommitted = m.View.Key
 }
 
-// checkAll runs after every event.
+// checkAll asserts the ballot, lease and twin invariants after each event that ran a control plane.
 func (w *World) checkAll() {
 	for _, m := range w.Nodes {
 		if m.Serves() {
-			if v := m.View(); v.Key.Less(m.frozen) {
-				w.fail("node%d serves in view %v after accepting the later ballot %v", m.ID, v.Key, m.frozen)
+			if v := m.View(); v.Key.Less(m.acceptedBallot) {
+				w.fail("node%d serves in view %v after accepting the later ballot %v", m.ID, v.Key, m.acceptedBallot)
 			}
 			w.checkLease(m)
 		}
@@ -66,8 +67,8 @@ func (w *World) checkAll() {
 	w.checkTwins()
 }
 
-// checkLease asserts that m, which serves reads, has no member in its View that has committed a
-// later one. If the later View includes m, m must have accepted it and frozen. Otherwise m's lease
+// checkLease asserts that no member of m's View has committed a later View while m serves reads.
+// If the later View includes m, m must have accepted it and stopped serving. Otherwise m's lease
 // must have expired.
 func (w *World) checkLease(m *Node) {
 	v := m.View()
@@ -83,20 +84,20 @@ func (w *World) checkLease(m *Node) {
 	}
 }
 
-// checkHeartbeat asserts that a node grants no lease after it has accepted a ballot. The Sent
-// fields of heartbeats from the same instant differ by a few nanoseconds.
+// checkHeartbeat asserts that a node grants no lease after it has accepted a ballot. It allows one
+// microsecond, because the Sent fields of heartbeats from the same instant differ by nanoseconds.
 func (w *World) checkHeartbeat(n *Node, p *wire.Pulse) {
-	if v := n.View(); v != nil && v.Key.Less(n.frozen) && p.Sent > n.frozenAt.Add(time.Microsecond) && !p.Frozen {
-		w.fail("node%d granted a lease in view %v after accepting the later ballot %v", n.ID, p.View, n.frozen)
+	if v := n.View(); v != nil && v.Key.Less(n.acceptedBallot) && p.Sent > n.acceptedAt.Add(time.Microsecond) && !p.Frozen {
+		w.fail("node%d granted a lease in view %v after accepting the later ballot %v", n.ID, p.View, n.acceptedBallot)
 	}
 }
 
-// OneView reports whether all nodes that are up hold the same View of exactly
-// them, unfrozen and with leases.
+// OneView reports whether all nodes that are up have committed the same View, are its only
+// members, and may serve reads.
 func (w *World) OneView() bool {
 	var first *cluster.View
 	up := 0
-	for n := range w.live() {
+	for n := range w.liveNodes() {
 		up++
 		v := n.View()
 		if v == nil || !v.Has(n.ID, n.Inc) || !n.Serves() {
@@ -112,8 +113,8 @@ func (w *World) OneView() bool {
 	return up == 0 || len(first.Members) == up
 }
 
-// describe returns the state of every node, for failure messages.
-func (w *World) describe() string {
+// describeNodes returns the state of every node, for failure messages.
+func (w *World) describeNodes() string {
 	var b bytes.Buffer
 	for _, n := range w.Nodes {
 		if !n.Up {

@@ -13,31 +13,31 @@ import (
 	"headroom/node/wire"
 )
 
-// Client is one process of an application. As in package client, package route decides which map it
-// uses, where it sends a request, and when it retries. Each of its workers runs one operation at a
-// time.
+// Client is one process of an application. As in package client, package route chooses the
+// partition map, the destination of each request, and the time of each retry. Each worker runs one
+// operation at a time.
 type Client struct {
 	d    *Data
-	ID   cluster.NodeID // identifies it in Network.Cut; higher than all node IDs
+	ID   cluster.NodeID // identifies the client in Network.Cut; higher than all node IDs
 	rand *rand.Rand
-	// Load describes the operations of its workers. They are idle while it is zero.
+	// Load describes the operations of the client's workers. The workers are idle while Load is zero.
 	Load Load
 
-	next            func() // the method value c.work, allocated once
+	workFunc        func() // the method value c.runWorker, allocated once
 	atlas           route.Atlas
 	votes           route.Votes[*unconfirmedReply]
-	lastNumber      uint64          // the last number given to a strong read or a request for votes
-	votesCheckAt    cluster.Instant // when tendVotes is scheduled to run, or zero
-	nodes           map[cluster.NodeID]*remote
-	parked          []*call
-	running         int // the number of unfinished operations
-	overdue         []timeout
-	expiryScheduled bool // expireAll is scheduled
+	lastVoteNumber  uint64          // the last number given to a strong read or a request for votes
+	voteTimeoutAt   cluster.Instant // when the event of scheduleVoteTimeout runs, or zero if none is scheduled
+	nodes           map[cluster.NodeID]*remoteNode
+	awaitingRetry   []*call
+	unfinishedOps   int // the number of unfinished operations
+	deadlines       []callDeadline
+	expiryScheduled bool // expireOverdueCalls is scheduled
 	// Failed counts operations that ended neither OK nor not found.
 	Failed int
 	// ReadZone is client.Config.ReadZone.
-	ReadZone route.Zone
-	nearby   route.Nearby
+	ReadZone       route.Zone
+	nearbyReplicas route.Nearby
 }
 
 // Load describes the operations of each worker of a client.
@@ -49,21 +49,21 @@ type Load struct {
 	Mix             *Mix          // if set, replaces Writes and Deletes with operations of all kinds
 }
 
-// remote is a node as the client sees it.
-type remote struct {
-	node     *Node
-	link     *link // nil while not connected
-	wasUp    bool
-	failures uint32
-	left     cluster.Instant // when it disappeared from the map, or zero
-	gone     bool            // the client has stopped connecting to it
+// remoteNode is a node as the client sees it.
+type remoteNode struct {
+	node          *Node
+	link          *clientLink // nil while not connected
+	everConnected bool
+	dialFailures  uint32          // the failed connection attempts since the last success
+	leftMapAt     cluster.Instant // when the node disappeared from the partition map, or zero
+	dropped       bool            // the client has stopped connecting to the node
 }
 
 // call is a request in flight.
 type call struct {
 	route.Op
 	kind      wire.Kind
-	key       *key
+	key       *testKey
 	write     *write     // set for a put or delete of Client.Do
 	operation *operation // set for an operation of Client.Execute
 	chunk     *chunk     // set for a part of a batch or scan, which is sent once
@@ -71,13 +71,13 @@ type call struct {
 	start     cluster.Instant
 	done      func()
 
-	link           *link
-	id             uint64
-	clientConfirms bool // the client, not the master, has the voters confirm the reply
+	link           *clientLink
+	id             uint64 // the request ID on link
+	clientConfirms bool   // the client, not the master, asks the voters to confirm the reply
 	ended          bool
 }
 
-// opTimeout is how long a caller waits.
+// opTimeout is the time after which a client abandons an operation.
 const opTimeout = 2 * time.Second
 
 // NewClient adds a client with some workers, which begin when Load is set.
@@ -86,31 +86,31 @@ func (d *Data) NewClient(workers int) *Client {
 		d:     d,
 		ID:    cluster.NodeID(1000 + len(d.Clients)),
 		rand:  rand.New(rand.NewPCG(d.rand.Uint64(), d.rand.Uint64())),
-		nodes: map[cluster.NodeID]*remote{},
+		nodes: map[cluster.NodeID]*remoteNode{},
 	}
-	c.next = c.work
+	c.workFunc = c.runWorker
 	if racks := d.cfg.ReadRacks; len(racks) > 0 {
 		c.ReadZone.Rack = racks[len(d.Clients)%len(racks)]
 	}
-	c.votes.Next, c.votes.Newest = c.nextNumber, c.newest
+	c.votes.Next, c.votes.Newest = c.nextVoteNumber, c.newestUnconfirmedRead
 	d.Clients = append(d.Clients, c)
 	for _, n := range d.W.Nodes {
-		c.join(n.ID)
+		c.addNode(n.ID)
 	}
 	for range workers {
-		d.W.After(time.Duration(c.rand.Int64N(int64(10*time.Millisecond))), c.next)
+		d.W.After(time.Duration(c.rand.Int64N(int64(10*time.Millisecond))), c.workFunc)
 	}
 	return c
 }
 
-// work is one worker's next step.
-func (c *Client) work() {
+// runWorker runs a worker's next operation, and schedules the following one after a random pause.
+func (c *Client) runWorker() {
 	if c.Load.Pause == 0 || c.atlas.Map() == nil {
-		c.d.W.After(10*time.Millisecond, c.next)
+		c.d.W.After(10*time.Millisecond, c.workFunc)
 		return
 	}
 	rest := c.Load.Pause
-	pause := func() { c.d.W.After(time.Duration(c.rand.Int64N(int64(2*rest))), c.next) }
+	pause := func() { c.d.W.After(time.Duration(c.rand.Int64N(int64(2*rest))), c.workFunc) }
 	to := c.Load.To
 	if to == 0 {
 		to = len(c.d.keys)
@@ -121,7 +121,7 @@ func (c *Client) work() {
 		return
 	}
 	switch x := c.rand.Float64(); {
-	case x < c.Load.Deletes && k.mortal:
+	case x < c.Load.Deletes && k.deletable:
 		c.Do(wire.KindDelete, k, pause)
 	case x < c.Load.Deletes+c.Load.Writes:
 		c.Do(wire.KindPut, k, pause)
@@ -130,58 +130,58 @@ func (c *Client) work() {
 	}
 }
 
-// Do submits one operation; done is called when its outcome is in the history.
-func (c *Client) Do(kind wire.Kind, k *key, done func()) {
+// Do submits one operation; done is called after its outcome is recorded in the key's history.
+func (c *Client) Do(kind wire.Kind, k *testKey, done func()) {
 	now := c.d.W.now
 	x := &call{
-		Op:    route.NewOp(route.Nature{Kind: kind, Strong: c.d.strong(k)}, now.Add(opTimeout)),
+		Op:    route.NewOp(route.Nature{Kind: kind, Strong: c.d.isStrong(k)}, now.Add(opTimeout)),
 		kind:  kind,
 		key:   k,
 		start: now,
 		done:  done,
 	}
 	if kind != wire.KindGet {
-		x.write = c.d.begin(k, kind == wire.KindDelete)
+		x.write = c.d.beginWrite(k, kind == wire.KindDelete)
 		x.body = nil
 		if kind == wire.KindPut {
-			x.body = body(x.write.id, cmp.Or(c.d.cfg.Pad, c.rand.IntN(64)))
+			x.body = encodeBody(x.write.id, cmp.Or(c.d.cfg.Pad, c.rand.IntN(64)))
 		}
 	}
 	c.submit(x)
 }
 
-// submit starts a call. A strong-consistency read gets a number for route.Votes.
+// submit starts a call. A strong-consistency read gets a sequence number for route.Votes.
 func (c *Client) submit(x *call) {
 	if x.Strong && x.Reads() {
 		x.Number = c.votes.Next()
 	}
-	c.running++
+	c.unfinishedOps++
 	c.expireAt(x.Deadline, x)
-	c.routeFirst(x)
+	c.sendFirstAttempt(x)
 }
 
-// routeFirst sends the first attempt of a get to a replica in ReadZone, if there is one.
-func (c *Client) routeFirst(x *call) {
-	if c.nearby != nil && x.kind == wire.KindGet && c.indexOf(x.key.space) >= 0 {
-		if i, ok := c.nearby.Replica(c.indexOf(x.key.space), x.key.pid()); ok {
-			if l := c.nodes[c.atlas.Map().Members[i].Node].link; l.carries(x.key.space) {
-				x.Master, x.AtReplica = c.master(x.key), true
+// sendFirstAttempt sends the first attempt of a get to a replica in ReadZone, if there is one.
+func (c *Client) sendFirstAttempt(x *call) {
+	if c.nearbyReplicas != nil && x.kind == wire.KindGet && c.namespaceIndex(x.key.space) >= 0 {
+		if i, ok := c.nearbyReplicas.Replica(c.namespaceIndex(x.key.space), x.key.pid()); ok {
+			if l := c.nodes[c.atlas.Map().Members[i].Node].link; l.servesNamespace(x.key.space) {
+				x.Master, x.AtReplica = c.masterOfKey(x.key), true
 				c.send(l, x)
 				return
 			}
 		}
 	}
-	c.route(x)
+	c.sendToMaster(x)
 }
 
-// offerReplicas takes the list of complete replicas that a node pushed.
-func (c *Client) offerReplicas(from cluster.NodeID, payload []byte) {
+// handleReplicaList handles the list of complete replicas that a node pushed.
+func (c *Client) handleReplicaList(from cluster.NodeID, payload []byte) {
 	r := new(wire.Replicas)
 	if err := r.Parse(payload); err != nil {
 		c.d.W.fail("node%d sent an invalid replica list: %v", from, err)
 	}
 	c.atlas.OfferReplicas(from, r)
-	c.nearby = c.atlas.Nearby(c.ReadZone)
+	c.nearbyReplicas = c.atlas.Nearby(c.ReadZone)
 }
 
 // markInDoubt records that an attempt of the call may have taken effect.
@@ -191,15 +191,15 @@ func (x *call) markInDoubt() {
 	}
 }
 
-// master returns the master of a key's partition according to the client's map, or zero.
-func (c *Client) master(k *key) cluster.NodeID { return c.masterOf(k.space, k.pid()) }
+// masterOfKey returns the master of a key's partition according to the client's map, or zero.
+func (c *Client) masterOfKey(k *testKey) cluster.NodeID { return c.masterOfPartition(k.space, k.pid()) }
 
-func (c *Client) masterOf(space, pid int) cluster.NodeID {
+func (c *Client) masterOfPartition(space, pid int) cluster.NodeID {
 	m := c.atlas.Map()
 	if m == nil {
 		return 0
 	}
-	index := c.indexOf(space)
+	index := c.namespaceIndex(space)
 	if index < 0 {
 		return 0
 	}
@@ -209,24 +209,25 @@ func (c *Client) masterOf(space, pid int) cluster.NodeID {
 	return 0
 }
 
-func (c *Client) route(x *call) {
-	m := c.master(x.key)
+// sendToMaster sends a call to the master of its key, or schedules a retry if the master is unreachable.
+func (c *Client) sendToMaster(x *call) {
+	m := c.masterOfKey(x.key)
 	if m == 0 {
 		x.Master, x.Waiting = 0, false
-		c.park(x)
+		c.scheduleRetry(x)
 		return
 	}
 	x.Master = m
-	l := c.reach(c.nodes[m])
-	if !l.carries(x.key.space) {
+	l := c.linkOrRelay(c.nodes[m])
+	if !l.servesNamespace(x.key.space) {
 		x.Waiting = true
-		c.park(x)
+		c.scheduleRetry(x)
 		return
 	}
 	c.send(l, x)
 }
 
-func (c *Client) send(l *link, x *call) {
+func (c *Client) send(l *clientLink, x *call) {
 	now := c.d.W.now
 	q := &wire.Request{
 		Namespace:  uint8(x.key.space),
@@ -238,16 +239,17 @@ func (c *Client) send(l *link, x *call) {
 		Body:       x.body,
 	}
 	if a := x.operation; a != nil {
-		q.TTL, q.CheckGen, q.Generation = a.ttl, a.check, a.gen
+		q.TTL, q.CheckGen, q.Generation = a.ttl, a.checkGen, a.expectedGen
 	}
-	l.request(x, q)
+	l.sendRequest(x, q)
 }
 
-func (c *Client) reach(r *remote) *link {
+// linkOrRelay returns the link to r, or a link to another node that can relay requests to r, or nil.
+func (c *Client) linkOrRelay(r *remoteNode) *clientLink {
 	if r.link != nil {
 		return r.link
 	}
-	if !route.Relayed(r.wasUp, r.failures) {
+	if !route.Relayed(r.everConnected, r.dialFailures) {
 		return nil
 	}
 	for _, m := range c.atlas.Map().Members {
@@ -258,65 +260,65 @@ func (c *Client) reach(r *remote) *link {
 	return nil
 }
 
-func (c *Client) park(x *call) {
+func (c *Client) scheduleRetry(x *call) {
 	x.link = nil
 	x.Pause(c.d.W.now, c.rand)
-	c.parked = append(c.parked, x)
+	c.awaitingRetry = append(c.awaitingRetry, x)
 	at := x.RetryAt
-	c.d.W.at(at, func() {
-		if !x.ended && x.RetryAt == at && c.unpark(x) {
+	c.d.W.scheduleAt(at, func() {
+		if !x.ended && x.RetryAt == at && c.cancelRetry(x) {
 			c.resend(x)
 		}
 	})
 }
 
-func (c *Client) unpark(x *call) bool {
-	i := slices.Index(c.parked, x)
+func (c *Client) cancelRetry(x *call) bool {
+	i := slices.Index(c.awaitingRetry, x)
 	if i >= 0 {
-		c.parked = slices.Delete(c.parked, i, i+1)
+		c.awaitingRetry = slices.Delete(c.awaitingRetry, i, i+1)
 	}
 	return i >= 0
 }
 
 func (c *Client) resend(x *call) {
 	if !x.ended {
-		c.route(x)
+		c.sendToMaster(x)
 	}
 }
 
 // handleReply handles a node's reply.
-func (c *Client) handleReply(l *link, id uint64, r *wire.Reply, view cluster.ViewKey) {
-	x := l.take(id)
+func (c *Client) handleReply(l *clientLink, id uint64, r *wire.Reply, view cluster.ViewKey) {
+	x := l.removeCall(id)
 	if x == nil || x.ended {
 		return
 	}
 	if x.chunk != nil {
 		x.ended = true
-		x.chunk.done(r)
+		x.chunk.onReply(r)
 		return
 	}
 	// StatusNotMaster is also the reply to a write that was applied and then superseded.
-	if r.Status == wire.StatusInDoubt || r.Status == wire.StatusNotMaster && !c.d.strong(x.key) {
+	if r.Status == wire.StatusInDoubt || r.Status == wire.StatusNotMaster && !c.d.isStrong(x.key) {
 		x.markInDoubt()
 	}
-	switch x.Replied(r.Status, c.master(x.key)) {
+	switch x.Replied(r.Status, c.masterOfKey(x.key)) {
 	case route.Resend:
 		c.resend(x)
 	case route.Park:
-		c.park(x)
+		c.scheduleRetry(x)
 	default:
 		c.finish(x, route.Outcome(x.kind, x.InDoubt, r.Status), r, view)
 	}
 }
 
-// handleLost handles a call whose reply will never arrive.
-func (c *Client) handleLost(x *call) {
+// handleLostCall handles a call whose reply will never arrive.
+func (c *Client) handleLostCall(x *call) {
 	x.markInDoubt()
 	step := x.Lost()
 	switch {
 	case x.chunk != nil:
 		x.ended = true
-		x.chunk.done(nil)
+		x.chunk.onReply(nil)
 	case step == route.Resend:
 		c.resend(x)
 	default:
@@ -324,8 +326,8 @@ func (c *Client) handleLost(x *call) {
 	}
 }
 
-// timeout is the deadline of a call.
-type timeout struct {
+// callDeadline is the deadline of a call.
+type callDeadline struct {
 	at cluster.Instant
 	x  *call
 }
@@ -333,53 +335,55 @@ type timeout struct {
 // expireAt ends x at the given time. Nearly all calls finish earlier, so calls with ascending
 // deadlines share one scheduled event.
 func (c *Client) expireAt(at cluster.Instant, x *call) {
-	if n := len(c.overdue); n > 0 && at < c.overdue[n-1].at {
-		c.d.W.at(at, func() { c.expire(x) })
+	if n := len(c.deadlines); n > 0 && at < c.deadlines[n-1].at {
+		c.d.W.scheduleAt(at, func() { c.expire(x) })
 		return
 	}
-	c.overdue = append(c.overdue, timeout{at, x})
+	c.deadlines = append(c.deadlines, callDeadline{at, x})
 	if !c.expiryScheduled {
 		c.expiryScheduled = true
-		c.d.W.at(at, c.expireAll)
+		c.d.W.scheduleAt(at, c.expireOverdueCalls)
 	}
 }
 
-// expireAll ends the calls whose deadline has passed.
-func (c *Client) expireAll() {
-	for len(c.overdue) > 0 && (c.overdue[0].x.ended || c.overdue[0].at <= c.d.W.now) {
-		x := c.overdue[0].x
-		c.overdue[0].x = nil
-		c.overdue = c.overdue[1:]
+// expireOverdueCalls ends the calls whose deadline has passed.
+func (c *Client) expireOverdueCalls() {
+	for len(c.deadlines) > 0 && (c.deadlines[0].x.ended || c.deadlines[0].at <= c.d.W.now) {
+		x := c.deadlines[0].x
+		c.deadlines[0].x = nil
+		c.deadlines = c.deadlines[1:]
 		c.expire(x)
 	}
-	c.expiryScheduled = len(c.overdue) > 0
+	c.expiryScheduled = len(c.deadlines) > 0
 	if c.expiryScheduled {
-		c.d.W.at(c.overdue[0].at, c.expireAll)
+		c.d.W.scheduleAt(c.deadlines[0].at, c.expireOverdueCalls)
 	}
 }
 
+// expire ends a call with a timeout, unless the call has already ended.
 func (c *Client) expire(x *call) {
 	if x.ended {
 		return
 	}
 	if x.chunk != nil {
-		x.link.take(x.id)
+		x.link.removeCall(x.id)
 		x.ended = true
-		x.chunk.done(nil)
+		x.chunk.onReply(nil)
 		return
 	}
-	sent := !c.unpark(x) && x.link != nil
+	sent := !c.cancelRetry(x) && x.link != nil
 	if sent {
-		x.link.take(x.id)
+		x.link.removeCall(x.id)
 		x.markInDoubt()
 	}
 	x.Expired(sent)
 	c.finish(x, x.Failed(wire.StatusTimeout), &wire.Reply{}, cluster.ViewKey{})
 }
 
+// finish ends a call, and records its outcome in the history.
 func (c *Client) finish(x *call, st wire.Status, r *wire.Reply, view cluster.ViewKey) {
 	x.ended = true
-	c.running--
+	c.unfinishedOps--
 	if x.operation != nil {
 		if c.d.recordOutcome(x.operation, st, r) {
 			c.Failed++
@@ -396,115 +400,115 @@ func (c *Client) finish(x *call, st wire.Status, r *wire.Reply, view cluster.Vie
 	}
 }
 
-// offer takes a map that a node pushed.
-func (c *Client) offer(from cluster.NodeID, m *wire.Map) {
+// handleMap handles a partition map that a node pushed.
+func (c *Client) handleMap(from cluster.NodeID, m *wire.Map) {
 	if !c.atlas.Offer(from, m) {
 		return
 	}
-	c.nearby = c.atlas.Nearby(c.ReadZone)
+	c.nearbyReplicas = c.atlas.Nearby(c.ReadZone)
 	listed := map[cluster.NodeID]bool{}
 	for _, x := range c.atlas.Map().Members {
 		listed[x.Node] = true
-		if r := c.nodes[x.Node]; r == nil || r.gone {
-			c.join(x.Node)
+		if r := c.nodes[x.Node]; r == nil || r.dropped {
+			c.addNode(x.Node)
 		}
 	}
-	for _, id := range c.ids() {
+	for _, id := range c.sortedNodeIDs() {
 		if r := c.nodes[id]; listed[id] {
-			r.left = 0
-		} else if r.left == 0 {
-			r.left = c.d.W.now
-			c.d.W.After(route.Linger, func() { c.drop(r) })
+			r.leftMapAt = 0
+		} else if r.leftMapAt == 0 {
+			r.leftMapAt = c.d.W.now
+			c.d.W.After(route.Linger, func() { c.dropDepartedNode(r) })
 		}
 	}
 	c.reroute()
 }
 
-func (c *Client) ids() []cluster.NodeID { return slices.Sorted(maps.Keys(c.nodes)) }
+func (c *Client) sortedNodeIDs() []cluster.NodeID { return slices.Sorted(maps.Keys(c.nodes)) }
 
 // reroute resends the calls that belong on another node according to the current map.
 func (c *Client) reroute() {
-	for _, id := range c.ids() {
+	for _, id := range c.sortedNodeIDs() {
 		r := c.nodes[id]
 		if r.link == nil {
 			continue
 		}
-		for _, x := range r.link.takeIf(func(x *call) bool {
+		for _, x := range r.link.removeCallsIf(func(x *call) bool {
 			m := cluster.NodeID(0)
 			if x.key != nil {
-				m = c.master(x.key)
+				m = c.masterOfKey(x.key)
 			}
-			return x.Misplaced(m, r.left != 0)
+			return x.Misplaced(m, r.leftMapAt != 0)
 		}) {
-			c.handleLost(x)
+			c.handleLostCall(x)
 		}
 	}
-	for _, x := range slices.Clone(c.parked) {
-		m := c.master(x.key)
-		if x.Moved(m, m != 0 && c.nodes[m].link != nil) && c.unpark(x) {
+	for _, x := range slices.Clone(c.awaitingRetry) {
+		m := c.masterOfKey(x.key)
+		if x.Moved(m, m != 0 && c.nodes[m].link != nil) && c.cancelRetry(x) {
 			c.resend(x)
 		}
 	}
 }
 
-func (c *Client) join(id cluster.NodeID) {
-	r := &remote{node: c.d.W.Node(id)}
+func (c *Client) addNode(id cluster.NodeID) {
+	r := &remoteNode{node: c.d.W.Node(id)}
 	c.nodes[id] = r
 	c.stayConnected(r, route.RedialMin)
 }
 
-// drop ends the connection of a node that left the map long enough ago.
-func (c *Client) drop(r *remote) {
-	if r.left == 0 || c.d.W.now.Sub(r.left) < route.Linger || r.gone {
+// dropDepartedNode disconnects from a node that has been missing from the partition map for route.Linger.
+func (c *Client) dropDepartedNode(r *remoteNode) {
+	if r.leftMapAt == 0 || c.d.W.now.Sub(r.leftMapAt) < route.Linger || r.dropped {
 		return
 	}
-	r.gone = true
+	r.dropped = true
 	if r.link != nil {
 		l := r.link
-		c.unlink(r)
-		l.lose()
+		c.forgetLink(r)
+		l.disconnect()
 	}
 	c.redialIfIsolated()
 }
 
 // redialIfIsolated dials all nodes again if none is connected, as the SDK dials its seeds.
 func (c *Client) redialIfIsolated() {
-	ids := c.ids()
+	ids := c.sortedNodeIDs()
 	if slices.ContainsFunc(ids, func(id cluster.NodeID) bool { return c.nodes[id].link != nil }) {
 		return
 	}
 	for _, id := range ids {
-		if c.nodes[id].gone {
-			c.join(id)
+		if c.nodes[id].dropped {
+			c.addNode(id)
 		}
 	}
 }
 
-func (c *Client) unlink(r *remote) {
+func (c *Client) forgetLink(r *remoteNode) {
 	r.link = nil
 	c.atlas.Forget(r.node.ID)
 }
 
 // stayConnected dials a node until it succeeds, and again whenever the link is lost.
-func (c *Client) stayConnected(r *remote, pause time.Duration) {
+func (c *Client) stayConnected(r *remoteNode, pause time.Duration) {
 	d := pause/2 + time.Duration(c.rand.Int64N(int64(pause/2)))
 	c.d.W.After(d, func() {
 		n := r.node
 		switch {
-		case r.gone:
+		case r.dropped:
 		case n.Up && !n.Paused && !c.d.W.Net.IsCut(c.ID, n.ID) && !c.d.W.Net.IsCut(n.ID, c.ID):
 			l := dial(c, n)
-			r.link, r.wasUp, r.failures = l, true, 0
-			l.ended = func() {
-				if !r.gone && r.link == l {
-					c.unlink(r)
+			r.link, r.everConnected, r.dialFailures = l, true, 0
+			l.onLost = func() {
+				if !r.dropped && r.link == l {
+					c.forgetLink(r)
 					c.stayConnected(r, route.RedialMin)
 					c.redialIfIsolated()
 				}
 			}
 			c.reroute()
 		default:
-			r.failures++
+			r.dialFailures++
 			c.stayConnected(r, min(2*pause, route.RedialMax))
 		}
 	})

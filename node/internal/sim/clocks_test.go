@@ -138,7 +138,7 @@ func TestASuspendedNodeCatchesUpOrStaysOut(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
 		onTimeline(t, nodes, func(l *timeline, n []*Node) {
 			n[0].Pause()
-			n[0].suspended = true
+			n[0].clocksSuspended = true
 			l.run(2 * time.Second)
 			l.idle(3 * time.Hour)
 			for _, m := range n {
@@ -172,7 +172,7 @@ func TestAColdStartOutvotesAWrongClock(t *testing.T) {
 					n[1].Start()
 					l.run(3 * time.Second)
 					if !n[0].Serves() || !n[1].Serves() || n[2].verdict().Serves() {
-						l.W.fail("clock verdicts are %v, %v and %v, want only node1 and node2 to serve: %s", n[0].verdict(), n[1].verdict(), n[2].verdict(), l.W.describe())
+						l.W.fail("clock verdicts are %v, %v and %v, want only node1 and node2 to serve: %s", n[0].verdict(), n[1].verdict(), n[2].verdict(), l.W.describeNodes())
 					}
 					n[2].Wall = 0
 				})
@@ -199,7 +199,7 @@ func TestTwoNodesThatStartWithDifferentClocks(t *testing.T) {
 			l.restart(0, n...)
 			l.run(12 * time.Second)
 			if n[0].verdict().Serves() || !n[1].Serves() {
-				l.W.fail("clock verdicts are %v and %v, want only node2 to serve: %s", n[0].verdict(), n[1].verdict(), l.W.describe())
+				l.W.fail("clock verdicts are %v and %v, want only node2 to serve: %s", n[0].verdict(), n[1].verdict(), l.W.describeNodes())
 			}
 			n[0].Wall = 0
 		})
@@ -247,7 +247,7 @@ func TestANodeWhoseIncarnationDecreasedRejoins(t *testing.T) {
 	w.Node(1).Inc = 0
 	w.Node(1).Start()
 	if !w.RunUntil(w.now.Add(15*time.Second), w.OneView) {
-		t.Errorf("no common view: %v; %s", w.Err, w.describe())
+		t.Errorf("no common view: %v; %s", w.Err, w.describeNodes())
 	}
 }
 

@@ -10,32 +10,32 @@ import (
 
 // configChanges holds an operator's changes to the nodes' configuration files.
 type configChanges struct {
-	lacks map[nodeSpace]bool // namespaces that a node does not have from its next start on
-	rf    map[nodeSpace]int  // replication factors that differ from SpaceConfig.RF
+	removedSpaces map[nodeSpace]bool // namespaces that a node does not have from its next start on
+	rfOverrides   map[nodeSpace]int  // replication factors that differ from SpaceConfig.RF
 }
 
-// nodeFiles is the nodeSpace.space of the directory that holds the node's own files.
-const nodeFiles = -1
+// nodeFilesSpace is the nodeSpace.space of the directory that holds the node's own files.
+const nodeFilesSpace = -1
 
 // Configure adds a namespace to the configuration of a node, or removes it. It takes effect
 // at the node's next start. The devices of a removed namespace stay as they are.
 func (d *Data) Configure(n *Node, space int, has bool) {
-	if d.lacks == nil {
-		d.lacks = map[nodeSpace]bool{}
+	if d.removedSpaces == nil {
+		d.removedSpaces = map[nodeSpace]bool{}
 	}
-	d.lacks[nodeSpace{n.ID, space}] = !has
+	d.removedSpaces[nodeSpace{n.ID, space}] = !has
 }
 
 // SetRF changes the replication factor in the configuration of a node.
 func (d *Data) SetRF(n *Node, space, rf int) {
-	if d.rf == nil {
-		d.rf = map[nodeSpace]int{}
+	if d.rfOverrides == nil {
+		d.rfOverrides = map[nodeSpace]int{}
 	}
-	d.rf[nodeSpace{n.ID, space}] = rf
+	d.rfOverrides[nodeSpace{n.ID, space}] = rf
 }
 
-// absentSpace stands in for a namespace that a process does not have, so that observers need
-// no special case. It belongs to a member that never joins: it is empty and serves nothing.
+// absentSpace stands in for a namespace that a process does not have, so that the checks need
+// no special case. The result belongs to a member that never joins, so it is empty and serves nothing.
 func absentSpace(p *process, index int) *space {
 	s := &space{p: p, id: index}
 	s.store, _ = storage.Open(storage.Config{}) // always opens
@@ -51,8 +51,8 @@ func absentSpace(p *process, index int) *space {
 	return s
 }
 
-// indexOf returns the index of a namespace in the client's map, or -1.
-func (c *Client) indexOf(space int) int {
+// namespaceIndex returns the index of a namespace in the client's map, or -1.
+func (c *Client) namespaceIndex(space int) int {
 	m, name := c.atlas.Map(), spaceName(space)
 	for i := 0; m != nil && i < len(m.Namespaces); i++ {
 		if m.Namespaces[i].Name == name {
@@ -62,11 +62,11 @@ func (c *Client) indexOf(space int) int {
 	return -1
 }
 
-// carries reports whether requests for a namespace can be sent on l, which may be nil.
-func (l *link) carries(space int) bool {
+// servesNamespace reports whether requests for a namespace can be sent on l, which may be nil.
+func (l *clientLink) servesNamespace(space int) bool {
 	if l == nil || l.dead {
 		return false
 	}
-	i := l.c.indexOf(space)
-	return i >= 0 && i < len(l.numbers) && l.numbers[i] != route.NoNumber
+	i := l.c.namespaceIndex(space)
+	return i >= 0 && i < len(l.namespaceNumbers) && l.namespaceNumbers[i] != route.NoNumber
 }

@@ -17,22 +17,22 @@ type inboundKey struct {
 	channel
 }
 
-// replier implements all of framing.Conn except Close, by passing each reply to one function.
-type replier func(h wire.Header, m framing.Message)
+// replyAdapter implements all of framing.Conn except Close, by passing each reply to one function.
+type replyAdapter func(h wire.Header, m framing.Message)
 
-func (a replier) Put(h wire.Header, m framing.Message)    { a(h, m) }
-func (a replier) Reply(h wire.Header, m framing.Message)  { a(h, m) }
-func (a replier) Answer(h wire.Header, m framing.Message) { a(h, m) }
-func (a replier) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
+func (a replyAdapter) Put(h wire.Header, m framing.Message)    { a(h, m) }
+func (a replyAdapter) Reply(h wire.Header, m framing.Message)  { a(h, m) }
+func (a replyAdapter) Answer(h wire.Header, m framing.Message) { a(h, m) }
+func (a replyAdapter) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
 	for i := range n {
 		a(answer(i))
 	}
 }
-func (replier) Waited() time.Duration { return 0 }
+func (replyAdapter) Waited() time.Duration { return 0 }
 
 // nodeConn is the framing.Conn of a connection from another node.
 type nodeConn struct {
-	replier
+	replyAdapter
 	p       *process
 	from    inboundKey
 	session member.Session
@@ -43,7 +43,7 @@ func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte) {
 	c := p.conns[from]
 	if c == nil {
 		c = &nodeConn{p: p, from: from, session: member.Session{Class: from.class, Peer: from.node, Stripe: from.stripe}}
-		c.replier = c.reply
+		c.replyAdapter = c.reply
 		p.conns[from] = c
 	}
 	h := wire.Header{Kind: kind}
@@ -51,13 +51,13 @@ func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte) {
 		r := wire.NewReader(payload)
 		h.Flags, h.ID = r.U8(), r.U64()
 		if kind == wire.KindReply {
-			p.relayed = r.ViewKey()
+			p.relayedView = r.ViewKey()
 		}
 		payload = r.Rest()
 	}
 	p.core.Receive(c, &c.session, h, payload)
 	p.core.Drained(&c.session)
-	p.relayed = cluster.ViewKey{}
+	p.relayedView = cluster.ViewKey{}
 	if from.class == framing.Replication {
 		p.scheduleSweep(true)
 	}
@@ -68,9 +68,9 @@ func (c *nodeConn) reply(h wire.Header, m framing.Message) {
 		return
 	}
 	w := c.p.n.w
-	b := w.header(c.from.class, h)
+	b := w.encodeHeader(c.from.class, h)
 	if h.Kind == wire.KindReply {
-		b = wire.AppendViewKey(b, c.p.replyView()) // for the observer
+		b = wire.AppendViewKey(b, c.p.replyView()) // lets the history checks see the View of the reply
 	}
 	c.p.n.send(c.from.node, c.from.channel, h.Kind, w.encode(b, m))
 }
@@ -82,8 +82,8 @@ func (c *nodeConn) Close(reason error) {
 
 // replyView returns the View in which the reply that is being sent was produced.
 func (p *process) replyView() (k cluster.ViewKey) {
-	if !p.relayed.IsZero() {
-		return p.relayed
+	if !p.relayedView.IsZero() {
+		return p.relayedView
 	}
 	if v := p.view(); v != nil {
 		k = v.Key
@@ -91,15 +91,15 @@ func (p *process) replyView() (k cluster.ViewKey) {
 	return k
 }
 
-// mapOf parses a partition map for a client. It caches the result, because all clients get the same
-// map.
-func (p *process) mapOf(m framing.Message) *wire.Map {
-	if m != p.pushed || p.pushedMap == nil {
+// parseMapCached parses a partition map for a client. It caches the result, because all clients get
+// the same map.
+func (p *process) parseMapCached(m framing.Message) *wire.Map {
+	if m != p.lastMapMessage || p.lastParsedMap == nil {
 		x := &wire.Map{}
 		if err := x.Parse(m.Append(nil)); err != nil {
 			p.n.w.fail("node%d sent an invalid partition map: %v", p.n.ID, err)
 		}
-		p.pushed, p.pushedMap = m, x
+		p.lastMapMessage, p.lastParsedMap = m, x
 	}
-	return p.pushedMap
+	return p.lastParsedMap
 }

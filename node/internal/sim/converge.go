@@ -15,17 +15,17 @@ import (
 	"headroom/node/wire"
 )
 
-// resetClientLinks ends the clients' connections to n's previous process, because the new one
-// responds to their packets with a reset. That affects connections with calls in flight, and those
-// without a map, which keep requesting one.
+// resetClientLinks ends the clients' connections to n's previous process, because the new
+// process responds to their packets with a reset. Only connections that send packets are affected:
+// those with calls in flight, and those that keep requesting their first partition map.
 func (d *Data) resetClientLinks(n *Node) {
 	for _, c := range d.Clients {
 		r := c.nodes[n.ID]
-		if r == nil || r.link == nil || len(r.link.calls) == 0 && r.link.numbers != nil {
+		if r == nil || r.link == nil || len(r.link.calls) == 0 && r.link.namespaceNumbers != nil {
 			continue
 		}
 		l := r.link
-		d.W.After(time.Duration(d.rand.Int64N(int64(200*time.Millisecond))), l.lose)
+		d.W.After(time.Duration(d.rand.Int64N(int64(200*time.Millisecond))), l.disconnect)
 	}
 }
 
@@ -36,38 +36,39 @@ func (d *Data) Leave(n *Node, limit time.Duration) {
 		return
 	}
 	n.leaving = true
-	d.W.record("leave", uint64(n.ID))
+	d.W.addToTrace("leave", uint64(n.ID))
 	d.W.logf("node%d is leaving", n.ID)
 	n.proc.core.BeginLeaving()
-	n.turn()
+	n.runControlTurn()
 	n.scheduleTick()
-	d.leave(n.proc, d.W.now.Add(limit), 0)
+	d.continueLeaving(n.proc, d.W.now.Add(limit), 0)
 }
 
-func (d *Data) leave(p *process, end cluster.Instant, said int) {
+// continueLeaving runs the next step of a graceful shutdown. goodbyes counts the goodbye messages sent so far.
+func (d *Data) continueLeaving(p *process, end cluster.Instant, goodbyes int) {
 	n := p.n
 	switch {
 	case !p.alive():
-	case said == member.Goodbyes:
+	case goodbyes == member.Goodbyes:
 		n.Crash(false)
 		for _, s := range p.spaces {
-			s.leave()
+			s.shutDownStore()
 		}
 		d.closeClientLinks(n)
-	case said > 0 || d.W.now >= end || !n.Paused && (p.core.HandedOver() || p.core.AllQuiesced()):
+	case goodbyes > 0 || d.W.now >= end || !n.Paused && (p.core.HandedOver() || p.core.AllQuiesced()):
 		if n.Paused {
-			d.W.After(member.LeavePoll, func() { d.leave(p, end, said) })
+			d.W.After(member.LeavePoll, func() { d.continueLeaving(p, end, goodbyes) })
 			return
 		}
-		if said == 0 {
+		if goodbyes == 0 {
 			d.W.logf("node%d says goodbye, handed over %v", n.ID, p.core.HandedOver())
 		}
 		p.core.Goodbye(n.Now())
-		n.turn()
+		n.runControlTurn()
 		n.scheduleTick()
-		d.W.After(member.GoodbyeGap, func() { d.leave(p, end, said+1) })
+		d.W.After(member.GoodbyeGap, func() { d.continueLeaving(p, end, goodbyes+1) })
 	default:
-		d.W.After(member.LeavePoll, func() { d.leave(p, end, said) })
+		d.W.After(member.LeavePoll, func() { d.continueLeaving(p, end, goodbyes) })
 	}
 }
 
@@ -77,14 +78,14 @@ func (d *Data) closeClientLinks(n *Node) {
 	for _, c := range d.Clients {
 		if r := c.nodes[n.ID]; r != nil && r.link != nil {
 			l := r.link
-			l.send(&l.down, l.lose)
+			l.send(&l.toClient, l.disconnect)
 		}
 	}
 }
 
-// checkAnswer asserts that no other node can serve the partition in a later View. The check is off
-// if both sides of a network partition may serve.
-func (d *Data) checkAnswer(s *space, pid int) {
+// checkNotStale asserts that no node other than that of s can serve the partition in a later View.
+// The check is off if both sides of a network partition may serve.
+func (d *Data) checkNotStale(s *space, pid int) {
 	n, v := s.p.n, s.p.view()
 	if d.OneSided {
 		return
@@ -105,7 +106,7 @@ func (d *Data) checkAnswer(s *space, pid int) {
 // checkMasters asserts that at most one node serves a partition in each View.
 func (d *Data) checkMasters() {
 	for space := range d.cfg.Spaces {
-		for _, pid := range d.pids {
+		for _, pid := range d.usedPartitions {
 			d.checkMaster(space, pid)
 		}
 	}
@@ -126,28 +127,28 @@ func (d *Data) checkMaster(space, pid int) {
 	}
 }
 
-// CheckCopies asserts that every partition has one master, that its replicas are Full and
+// CheckCopies asserts that every partition has one master, that its replicas are complete (Full) and
 // identical, and that no other node has its records. Call it when Settled is true.
 func (d *Data) CheckCopies() error {
 	d.checkMasters()
 	for space := range d.cfg.Spaces {
-		for _, pid := range d.pids {
-			d.checkCopies(space, pid)
+		for _, pid := range d.usedPartitions {
+			d.checkReplicas(space, pid)
 		}
 	}
 	return d.W.Err
 }
 
-func (d *Data) checkCopies(index, pid int) {
+func (d *Data) checkReplicas(index, pid int) {
 	masters := 0
 	var first *space
-	for n := range d.W.live() {
+	for n := range d.W.liveNodes() {
 		s := n.proc.spaces[index]
 		if s.Routes.Serves(pid) {
 			masters++
 		}
-		d.checkCopy(s, pid)
-		if !contains(s.part(pid).Replicas, s.self()) {
+		d.checkReplicaState(s, pid)
+		if !containsMember(s.partitionPlan(pid).Replicas, s.memberIndex()) {
 			continue
 		}
 		if first == nil {
@@ -155,15 +156,15 @@ func (d *Data) checkCopies(index, pid int) {
 		}
 		if d.contentsHash(first, pid) != d.contentsHash(s, pid) {
 			d.W.fail("replicas diverged: node%d and node%d have different record contents in partition %d: %s",
-				first.p.n.ID, n.ID, pid, d.difference(first, s, pid))
+				first.p.n.ID, n.ID, pid, d.describeDifferences(first, s, pid))
 		}
 		if d.versionsHash(first, pid) != d.versionsHash(s, pid) {
 			d.W.fail("replicas diverged: node%d and node%d have different record versions in partition %d: %s",
-				first.p.n.ID, n.ID, pid, d.difference(first, s, pid))
+				first.p.n.ID, n.ID, pid, d.describeDifferences(first, s, pid))
 		}
 	}
 	if masters != 1 {
-		d.W.fail("partition %d has %d masters, want one; %s", pid, masters, d.W.describe())
+		d.W.fail("partition %d has %d masters, want one; %s", pid, masters, d.W.describeNodes())
 	}
 }
 
@@ -196,13 +197,13 @@ func (d *Data) contentsHash(s *space, pid int) (sum uint64) {
 	return sum
 }
 
-// checkCopy asserts that a node has a Full replica of a partition if it is assigned one, and no
+// checkReplicaState asserts that a node has a Full replica of a partition if it is assigned one, and no
 // records otherwise.
-func (d *Data) checkCopy(s *space, pid int) {
+func (d *Data) checkReplicaState(s *space, pid int) {
 	st, v := s.store.Partition(pid), s.p.view()
 	var k lineage.Copy
 	s.Copies(func(r *partition.Report) { k = r.Copies[pid] })
-	if !contains(s.part(pid).Replicas, s.self()) {
+	if !containsMember(s.partitionPlan(pid).Replicas, s.memberIndex()) {
 		if !st.Empty() {
 			d.W.fail("node%d holds %d records of partition %d, which is not assigned to it in view %v; its replica state is %v",
 				s.p.n.ID, st.Records+st.Tombstones, pid, v, k)
@@ -212,14 +213,14 @@ func (d *Data) checkCopy(s *space, pid int) {
 	}
 }
 
-// part returns the plan of a partition in the current View of s.
-func (s *space) part(pid int) *partition.Part { return &s.Committed().Plan.Parts[pid] }
+// partitionPlan returns the plan of a partition in the current View of s.
+func (s *space) partitionPlan(pid int) *partition.Part { return &s.Committed().Plan.Parts[pid] }
 
-// self is the member index of s's node.
-func (s *space) self() uint16 { return uint16(s.p.view().Index(s.p.n.ID)) }
+// memberIndex returns the index of s's node among the members of its View.
+func (s *space) memberIndex() uint16 { return uint16(s.p.view().Index(s.p.n.ID)) }
 
-// difference lists the keys of partition pid whose metadata differs between two nodes.
-func (d *Data) difference(a, b *space, pid int) string {
+// describeDifferences lists the keys of partition pid whose metadata differs between two nodes.
+func (d *Data) describeDifferences(a, b *space, pid int) string {
 	var s bytes.Buffer
 	for _, k := range d.keys {
 		if k.pid() != pid || k.space != a.id {
@@ -234,20 +235,20 @@ func (d *Data) difference(a, b *space, pid int) string {
 	return s.String()
 }
 
-func contains(list []uint16, m uint16) bool { return slices.Contains(list, m) }
+func containsMember(list []uint16, m uint16) bool { return slices.Contains(list, m) }
 
 // Fill writes every key once, and then waits until all are acknowledged.
 func (d *Data) Fill(c *Client) error {
-	return d.retryEach(d.keys, 10*time.Second, func(k *key, ended func(ok bool)) {
+	return d.retryEach(d.keys, 10*time.Second, func(k *testKey, ended func(ok bool)) {
 		c.Do(wire.KindPut, k, func() { ended(k.writes[len(k.writes)-1].acked) })
 	})
 }
 
 // retryEach runs do for every key, and retries until it has succeeded for all.
-func (d *Data) retryEach(keys []*key, limit time.Duration, do func(k *key, ended func(ok bool))) error {
+func (d *Data) retryEach(keys []*testKey, limit time.Duration, do func(k *testKey, ended func(ok bool))) error {
 	left := len(keys)
-	var try func(k *key)
-	try = func(k *key) {
+	var try func(k *testKey)
+	try = func(k *testKey) {
 		do(k, func(ok bool) {
 			if ok {
 				left--
@@ -269,11 +270,11 @@ func (d *Data) Stop() error {
 	}
 	running := func() (n int) {
 		for _, c := range d.Clients {
-			n += c.running
+			n += c.unfinishedOps
 		}
 		return n
 	}
-	limit := scanPatience + opTimeout + 50*time.Millisecond
+	limit := scanTimeout + opTimeout + 50*time.Millisecond
 	if err := d.Await("every operation ends", limit, func() bool { return running() == 0 }); err != nil {
 		return err
 	}
@@ -297,10 +298,10 @@ func (d *Data) Stop() error {
 
 // ReadAll reads every key once. All reads must succeed, and are checked like any other read.
 func (d *Data) ReadAll(c *Client) error {
-	return d.readAll(c, func(k *key, done func()) { c.Do(wire.KindGet, k, done) })
+	return d.readAll(c, func(k *testKey, done func()) { c.Do(wire.KindGet, k, done) })
 }
 
-func (d *Data) readAll(c *Client, get func(k *key, done func())) error {
+func (d *Data) readAll(c *Client, get func(k *testKey, done func())) error {
 	d.noLateReads = true
 	defer func() { d.noLateReads = false }()
 	failed, left := c.Failed, len(d.keys)
@@ -311,25 +312,25 @@ func (d *Data) readAll(c *Client, get func(k *key, done func())) error {
 		return err
 	}
 	if c.Failed != failed {
-		d.W.fail("%d of the final reads failed; %s", c.Failed-failed, d.W.describe())
+		d.W.fail("%d of the final reads failed; %s", c.Failed-failed, d.W.describeNodes())
 	}
 	return d.W.Err
 }
 
-// CheckLineage asserts that no acknowledged write lost against an older write that its master must
-// have known. The final value of a key is either the latest write or from another side of a network
-// partition. Writes that were sent more than once are skipped, because they may have been applied
-// on both sides.
+// CheckLineage asserts that no acknowledged write was overridden by an older write that its master
+// must have known. The final value of a key is either the latest write or from another side of a
+// network partition. Writes that were sent more than once are skipped, because they may have been
+// applied on both sides.
 func (d *Data) CheckLineage() error {
-	clear(d.knowledge.memo)
+	clear(d.knownWrites.heldCache)
 	for _, k := range d.keys {
 		final := d.finalWrite(k)
-		if final == nil || !final.acked || final.sent > 1 {
+		if final == nil || !final.acked || final.sendCount > 1 {
 			continue
 		}
 		for _, y := range k.writes {
-			if y.acked && final.before(y) &&
-				(y.view == final.view || d.knowledge.known(d, k.space, k.slot, y.view)[final.view]) {
+			if y.acked && final.precedes(y) &&
+				(y.view == final.view || d.knownWrites.viewsKnownToMaster(d, k.space, k.partitionSlot, y.view)[final.view]) {
 				d.W.fail("lost write: key %d of partition %d has the final value of %v, but %v was acknowledged later by a master that knew it",
 					k.index, k.pid(), final, y)
 			}
@@ -339,8 +340,8 @@ func (d *Data) CheckLineage() error {
 }
 
 // finalWrite returns the write that a key's master holds, or nil if there is no record.
-func (d *Data) finalWrite(k *key) *write {
-	s := d.server(k.space, k.pid())
+func (d *Data) finalWrite(k *testKey) *write {
+	s := d.masterSpace(k.space, k.pid())
 	if s == nil {
 		return nil
 	}
@@ -348,12 +349,12 @@ func (d *Data) finalWrite(k *key) *write {
 	if !ok || m.Tombstone {
 		return nil
 	}
-	return k.find(writeID(b))
+	return k.findPut(writeID(b))
 }
 
-// server returns the namespace of the node that serves a partition, or nil if no node does.
-func (d *Data) server(space, pid int) *space {
-	for n := range d.W.live() {
+// masterSpace returns the namespace of the node that serves a partition, or nil if no node does.
+func (d *Data) masterSpace(space, pid int) *space {
+	for n := range d.W.liveNodes() {
 		if s := n.proc.spaces[space]; s.Routes.Serves(pid) {
 			return s
 		}
@@ -362,8 +363,8 @@ func (d *Data) server(space, pid int) *space {
 }
 
 // masterMeta returns a key's metadata on its master.
-func (d *Data) masterMeta(k *key) (m record.Meta, ok bool) {
-	if s := d.server(k.space, k.pid()); s != nil {
+func (d *Data) masterMeta(k *testKey) (m record.Meta, ok bool) {
+	if s := d.masterSpace(k.space, k.pid()); s != nil {
 		m, ok = s.store.Meta(&k.digest)
 	}
 	return m, ok

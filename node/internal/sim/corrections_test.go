@@ -17,7 +17,7 @@ const year = 365 * day
 
 // timeError is the node time minus the true time.
 func (n *Node) timeError() time.Duration {
-	return time.Duration(n.proc.core.Now().WallMS*1e6 - wallStart - int64(n.w.now))
+	return time.Duration(n.proc.core.Now().WallMS*1e6 - wallClockStart - int64(n.w.now))
 }
 
 // setClocks steps the clocks of running nodes, and fails unless all nodes serve by that time
@@ -27,7 +27,7 @@ func (t *timeline) setClocks(off time.Duration, nodes ...*Node) {
 		n.Wall = off
 	}
 	t.run(3 * time.Second)
-	for n := range t.W.live() {
+	for n := range t.W.liveNodes() {
 		if (n.timeError()-off).Abs() > time.Second || !n.Serves() {
 			t.W.fail("node%d is off by %v, want %v and a node that serves: %+v", n.ID, n.timeError(), off, n.proc.core.Clock.State())
 		}
@@ -62,7 +62,7 @@ func (t *timeline) truncateAll(space int) {
 			t.W.fail("truncate: %v", err)
 		}
 	})
-	n.turn()
+	n.runControlTurn()
 	n.scheduleTick()
 	_ = t.Await("the truncation", 10*time.Second, func() bool { return done })
 	for _, x := range t.records {
@@ -205,7 +205,7 @@ func TestNodesFollowTheirClocksAfterASuspension(t *testing.T) {
 					l.idle(wallclock.Probation)
 					for _, m := range n[:c[0]] {
 						m.Pause()
-						m.suspended = true
+						m.clocksSuspended = true
 					}
 					l.run(2 * time.Second)
 					l.idle(asleep)
@@ -317,7 +317,7 @@ func (r *cacheRun) restart() {
 // latestCutoff returns how far the latest cutoff of the first node is ahead of the true time.
 func (r *cacheRun) latestCutoff() time.Duration {
 	cutoffs := append(storage.Cutoffs{{}}, r.d.W.Nodes[0].proc.spaces[0].store.Cutoffs()...)
-	return time.Duration(cutoffs[len(cutoffs)-1].Before.Millis()*1e6 - wallStart - int64(r.d.W.now))
+	return time.Duration(cutoffs[len(cutoffs)-1].Before.Millis()*1e6 - wallClockStart - int64(r.d.W.now))
 }
 
 func TestACacheKeepsItsNewestRecordsAfterACorrection(t *testing.T) {

@@ -10,15 +10,15 @@ import (
 // of them on its devices. The returning nodes have older versions, which they must not serve: such a
 // record is unavailable until it is written again.
 func (d *Data) corruptNewestVersions(n *Node, r *rand.Rand) {
-	w, others := d.W, d.W.allBut(n)
-	w.note(FaultNewest)
+	w, others := d.W, d.W.nodesExcept(n)
+	w.countFault(FaultNewest)
 	_ = w.Run(opTimeout) // no write in flight may complete on the other nodes alone
 	for _, o := range others {
 		o.Pause()
 		d.forClientLinks(o, w.Net.Cut) // otherwise it may serve clients in a view of its own when it resumes
 		for _, c := range d.Clients {
 			if l := c.nodes[o.ID].link; l != nil {
-				l.lose()
+				l.disconnect()
 			}
 		}
 	}
@@ -27,7 +27,7 @@ func (d *Data) corruptNewestVersions(n *Node, r *rand.Rand) {
 		return
 	}
 	mine := d.masteredBy(n)
-	if d.doAll(d.Clients[0], opPut, mine) != nil {
+	if d.runOnAllKeys(d.Clients[0], opPut, mine) != nil {
 		return
 	}
 	d.Leave(n, time.Second)
@@ -57,34 +57,34 @@ func (d *Data) corruptNewestVersions(n *Node, r *rand.Rand) {
 	if d.Await("redundancy after all corruption is detected", 20*time.Second, d.repaired) != nil {
 		return
 	}
-	lost := slices.DeleteFunc(slices.Clone(mine), func(k *key) bool { m, _ := d.masterMeta(k); return !m.Unreadable })
+	lost := slices.DeleteFunc(slices.Clone(mine), func(k *testKey) bool { m, _ := d.masterMeta(k); return !m.Unreadable })
 	w.logf("%d of %d records are corrupt on all replicas", len(lost), len(mine))
 	d.readEach(mine) // an older version shows as a stale read
 	d.checkScansReportCorrupt(lost)
-	_ = d.doAll(d.Clients[0], opPut, lost)
+	_ = d.runOnAllKeys(d.Clients[0], opPut, lost)
 }
 
 // checkScansReportCorrupt scans all partitions. The scans must report exactly the given keys as corrupt.
-func (d *Data) checkScansReportCorrupt(damaged []*key) {
-	told, left := map[*key]bool{}, 0
+func (d *Data) checkScansReportCorrupt(damaged []*testKey) {
+	told, left := map[*testKey]bool{}, 0
 	for space := range d.cfg.Spaces {
-		for slot := range d.pids {
+		for slot := range d.usedPartitions {
 			left++
 			var s *partitionScan
 			s = d.Clients[0].Scan(space, slot, 4, func() {
 				left--
-				for _, k := range s.damaged {
+				for _, k := range s.corruptKeys {
 					told[k] = true
 				}
 			})
 		}
 	}
-	if d.Await("every scan ends", 2*scanPatience, func() bool { return left == 0 }) != nil {
+	if d.Await("every scan ends", 2*scanTimeout, func() bool { return left == 0 }) != nil {
 		return
 	}
 	for _, k := range damaged {
 		m, _ := d.masterMeta(k) // a client may have rewritten the record, or it may have expired
-		if !told[k] && m.Unreadable && m.Live(uint32(d.server(k.space, k.pid()).p.core.Now().WallMS/1000)) {
+		if !told[k] && m.Unreadable && m.Live(uint32(d.masterSpace(k.space, k.pid()).p.core.Now().WallMS/1000)) {
 			d.W.fail("no scan reported key %d as corrupt", k.index)
 		}
 		delete(told, k)
@@ -114,7 +114,7 @@ func newestVersionsCorrupt(seed uint64) error {
 }
 
 // readEach reads each key once. A read may fail.
-func (d *Data) readEach(keys []*key) {
+func (d *Data) readEach(keys []*testKey) {
 	left := len(keys)
 	for _, k := range keys {
 		d.Clients[0].Execute(k, d.newOperation(k, opGet), func() { left-- })

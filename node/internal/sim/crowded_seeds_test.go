@@ -41,7 +41,7 @@ func crowdedWorld(seed uint64, log func(string), strong, ledger bool) (*Data, *r
 		Net: NetConfig{Batch: 0.5 * float64(r.IntN(2)), Refused: 0.03 * float64(r.IntN(2))}}, dc)
 	d.Watch(*keyFlag)
 	if ledger {
-		d.ledger = newLedger(d)
+		d.ledger = newConflictLedger(d)
 	}
 	if err := beginLoad(d, r); err != nil {
 		return d, r, err
@@ -59,7 +59,7 @@ func crowdedWorld(seed uint64, log func(string), strong, ledger bool) (*Data, *r
 // declineWindow is how long after a view change writes may stop: an incomplete replica grows until the
 // replica states are stored and it can be declined. On nodes this small, the backlog after a pause can
 // fill the remaining space in that time.
-const declineWindow = 2 * keepGap
+const declineWindow = 2 * minStateStoreGap
 
 // spaceWatch is the state of watchSpace.
 type spaceWatch struct {
@@ -83,10 +83,10 @@ func (d *Data) watchSpace(w *spaceWatch) {
 		}
 		p := s.Progress()
 		if p.NoSpace > 0 && d.W.Fired[FaultNoSpace] == 0 {
-			d.W.note(FaultNoSpace)
+			d.W.countFault(FaultNoSpace)
 		}
 		if p.Delayed > 0 && d.W.Fired[FaultFillDelay] == 0 {
-			d.W.note(FaultFillDelay)
+			d.W.countFault(FaultFillDelay)
 		}
 	})
 	d.W.After(50*time.Millisecond, func() { d.watchSpace(w) })
@@ -102,10 +102,10 @@ func (d *Data) absence(r *rand.Rand) {
 	n := w.Nodes[r.IntN(len(w.Nodes))]
 	switch r.IntN(3) {
 	case 0:
-		w.note(FaultCrash)
+		w.countFault(FaultCrash)
 		n.Crash(r.IntN(2) == 0)
 	case 1:
-		w.note(FaultLeave)
+		w.countFault(FaultLeave)
 		d.Leave(n, time.Hour)
 		_ = d.Await("the node leaves without waiting for fills that cannot happen", 15*time.Second, func() bool { return !n.Up })
 	default:
@@ -113,8 +113,8 @@ func (d *Data) absence(r *rand.Rand) {
 		defer n.Unquiesce()
 	}
 	_ = w.Run(time.Duration(r.Int64N(int64(5 * time.Second)))) // an error is in w.Err
-	if o := w.other(n); len(w.Nodes) > 3 && r.IntN(3) == 0 {
-		w.note(FaultPause)
+	if o := w.randomOtherNode(n); len(w.Nodes) > 3 && r.IntN(3) == 0 {
+		w.countFault(FaultPause)
 		o.Pause()
 		_ = w.Run(time.Duration(r.Int64N(int64(2 * time.Second))))
 		o.Resume()
@@ -127,7 +127,7 @@ func (d *Data) absence(r *rand.Rand) {
 // crowdedRounds repeats a fault, each time after full redundancy is back, and runs the
 // final checks.
 func (d *Data) crowdedRounds(settled func() bool, fault func()) (faults int, err error) {
-	for end := d.W.now.Add(minRunTime); d.W.now < end || d.W.fired() == 0; faults++ {
+	for end := d.W.now.Add(minRunTime); d.W.now < end || d.W.totalFaults() == 0; faults++ {
 		fault()
 		_ = d.W.Run(500 * time.Millisecond) // a later call returns any error
 		if err := d.Await("redundancy after the fault", crowdedRecovery, settled); err != nil {
@@ -163,9 +163,9 @@ func crowdedSplits(seed uint64, log func(string)) (*Data, int, error) {
 	d.OneSided = true
 	faults, err := d.crowdedRounds(d.Settled, func() {
 		for range 1 + r.IntN(3) { // the next split may interrupt the merge
-			a, b := d.W.halves()
+			a, b := d.W.randomSplit()
 			last := time.Second + time.Duration(r.Int64N(int64(3*time.Second)))
-			d.W.noteSplit(a, b)
+			d.W.countSplit(a, b)
 			d.split(a, b, last)
 			_ = d.W.Run(last + time.Duration(r.Int64N(int64(time.Second))))
 		}
@@ -184,7 +184,7 @@ func crowdedStrong(seed uint64, log func(string)) (*Data, int, error) {
 	plan := DefaultPlan
 	plan.Crash, plan.Restart, plan.Storm, plan.Leave, plan.Every = 0, 0, 0, 0, time.Second
 	faults, err := d.crowdedRounds(d.settledWithAllVotes, func() {
-		d.W.recovered = false
+		d.W.faultsEnded = false
 		if r.IntN(2) == 0 {
 			d.absence(r)
 			return
@@ -206,7 +206,7 @@ func TestAFullNodeKeepsWritesThatOnlyItHas(t *testing.T) {
 	d := NewData(Config{Nodes: 3, Seed: 1}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}, Keys: 256, Parts: 8,
 		Pad: 15 << 10, Rate: 2000, Active: 1})
 	defer d.Close()
-	d.ledger, d.OneSided = newLedger(d), true
+	d.ledger, d.OneSided = newConflictLedger(d), true
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -30,10 +30,10 @@ type SpaceConfig struct {
 // every node. Zero fields mean the default in brackets.
 type DataConfig struct {
 	Spaces []SpaceConfig // [one of RF 2]
-	Shards int           // transaction cores of a node and namespace [4]
-	Parts  int           // partitions that have keys; the others stay empty [16]
-	Keys   int           // spread over Parts [160]
-	Mortal int           // how many of the keys are deleted, too [0]
+	Shards int           // the number of transaction cores per node and namespace [4]
+	Parts  int           // the number of partitions that have keys; the others stay empty [16]
+	Keys   int           // the number of keys, spread evenly over Parts [160]
+	Mortal int           // how many of the keys the load may also delete [0]
 	Rate   float64       // the approximate migration rate in records per second [no limit]
 	Active int           // migrate.Config.MaxActive
 	Window int           // migrate.Config.Window
@@ -52,13 +52,13 @@ type DataConfig struct {
 	ReapEvery time.Duration
 	// Pad is the number of padding bytes in a value [random, below 64].
 	Pad int
-	// Limits are the memory limits of single nodes.
+	// Limits overrides SpaceConfig.MemoryLimit for individual nodes.
 	Limits map[cluster.NodeID]int64
-	// ReadRacks are the racks in Client.ReadZone of the clients, in turn.
+	// ReadRacks are assigned round-robin to the Client.ReadZone of the clients.
 	ReadRacks []cluster.RackID
-	// FillDelay is migrate-fill-delay.
+	// FillDelay is the setting migrate-fill-delay.
 	FillDelay time.Duration
-	// MaxAbsence is how long nodes may be apart and still merge [partition.MaxAbsence].
+	// MaxAbsence is how long nodes may be separated and still merge their data [partition.MaxAbsence].
 	MaxAbsence time.Duration
 	// Horizon is how long tombstones are kept [member.TombstoneHorizon].
 	Horizon time.Duration
@@ -75,30 +75,30 @@ func (c DataConfig) withDefaults() DataConfig {
 }
 
 // Data holds the namespaces of a World, its clients, and the history of their operations. It
-// observes all nodes at once, so no node may depend on it.
+// observes all nodes at once, which no real node can, so protocol code must not depend on it.
 type Data struct {
-	W             *World
-	cfg           DataConfig
-	rand          *rand.Rand
-	keys          []*key
-	pids          []int // the partitions that have keys
-	meanings      map[cluster.ViewKey]*viewplan.Cluster
-	configChanges // how an operator has changed the configuration of nodes
-	tables        []cachedTable
-	Clients       []*Client
-	writes        uint64
+	W              *World
+	cfg            DataConfig
+	rand           *rand.Rand
+	keys           []*testKey
+	usedPartitions []int // the partitions that have keys
+	viewPlans      map[cluster.ViewKey]*viewplan.Cluster
+	configChanges  // how an operator has changed the configuration of nodes
+	tables         []cachedTable
+	Clients        []*Client
+	lastOpID       uint64
 	// OneSided is set if both sides of a network partition may acknowledge writes, so that reads
 	// may be stale.
-	OneSided    bool
-	noLateReads bool // device reads are never late, because the final reads must succeed
-	knowledge   *knowledge
-	media       []*media // by node and namespace, see mediaOf
-	votes       map[nodeSpace]*faulty.Dir
-	retired     uint64 // the conflicts counted by processes that have exited
-	watch       watch
-	ledger      *ledger        // nil unless the run has network partitions
-	linked      *linkedCluster // nil unless the cluster is linked with another
-	Stats       DataStats
+	OneSided        bool
+	noLateReads     bool // device reads are never late, because the final reads must succeed
+	knownWrites     *knownWrites
+	media           []*media // by node and namespace, see mediaOf
+	stateDirs       map[nodeSpace]*faulty.Dir
+	exitedConflicts uint64 // the conflicts counted by processes that have exited
+	tracer          keyTracer
+	ledger          *conflictLedger // nil unless the run has network partitions
+	linked          *linkedCluster  // nil unless the cluster is linked with another
+	Stats           DataStats
 }
 
 // DataStats counts the outcomes that clients have observed.
@@ -107,12 +107,12 @@ type DataStats struct {
 	Reaped                                   int                // records removed completely
 	Buried                                   int                // expired records that left a tombstone
 	Worst                                    time.Duration      // the longest latency of an operation
-	Discarded, Counted                       uint64             // puts that merges discarded, and those that nodes counted
+	Discarded, Counted                       uint64             // puts that merges discarded; puts counted as conflicts
 	Mismatches                               int                // writes rejected by the generation check
 	Stopped                                  int                // writes rejected for lack of space
 	ByKind                                   [opMasterCrash]int // finished operations by kind
 	ReplicaReads                             int                // reads that a replica served
-	Batches, Scans                           int                // those that finished with a result for every record
+	Batches, Scans                           int                // batches and scans with a result for every record
 }
 
 // cachedTable is the partition table for a list of members.
@@ -125,11 +125,11 @@ type cachedTable struct {
 // NewData returns a World whose nodes run the data plane.
 func NewData(cfg Config, dc DataConfig) *Data {
 	d := &Data{
-		cfg:       dc.withDefaults(),
-		rand:      rand.New(rand.NewPCG(cfg.Seed, 0xda7a)),
-		meanings:  map[cluster.ViewKey]*viewplan.Cluster{},
-		votes:     map[nodeSpace]*faulty.Dir{},
-		knowledge: newKnowledge(),
+		cfg:         dc.withDefaults(),
+		rand:        rand.New(rand.NewPCG(cfg.Seed, 0xda7a)),
+		viewPlans:   map[cluster.ViewKey]*viewplan.Cluster{},
+		stateDirs:   map[nodeSpace]*faulty.Dir{},
+		knownWrites: newKnownWrites(),
 	}
 	d.W = NewWorld(cfg)
 	d.W.data = d
@@ -139,28 +139,28 @@ func NewData(cfg Config, dc DataConfig) *Data {
 		}
 	}
 	used := map[int]bool{}
-	for len(d.pids) < d.cfg.Parts {
+	for len(d.usedPartitions) < d.cfg.Parts {
 		if p := d.rand.IntN(cluster.Partitions); !used[p] {
 			used[p] = true
-			d.pids = append(d.pids, p)
+			d.usedPartitions = append(d.usedPartitions, p)
 		}
 	}
 	for i := range d.cfg.Keys {
-		k := &key{index: i, mortal: i < d.cfg.Mortal}
+		k := &testKey{index: i, deletable: i < d.cfg.Mortal}
 		for j := 0; j < len(k.digest); j += 4 {
 			binary.LittleEndian.PutUint32(k.digest[j:], d.rand.Uint32())
 		}
-		k.slot, k.space = i%len(d.pids), i/len(d.pids)%len(d.cfg.Spaces)
-		pid := d.pids[k.slot]
+		k.partitionSlot, k.space = i%len(d.usedPartitions), i/len(d.usedPartitions)%len(d.cfg.Spaces)
+		pid := d.usedPartitions[k.partitionSlot]
 		k.digest[0], k.digest[1] = byte(pid), k.digest[1]&0xf0|byte(pid>>8)
-		k.writes = []*write{{absent: true}}
+		k.writes = []*write{{removesRecord: true}}
 		d.keys = append(d.keys, k)
 	}
 	return d
 }
 
-// clockTolerance is the difference between clocks at which a node is withdrawn. Skew and the
-// suspensions of Config.Suspends stay within it, so that the data plane has to cope with them.
+// clockTolerance returns the clock offset beyond which a node stops serving. It exceeds the offsets
+// caused by Skew and Config.Suspends, so that the data plane has to cope with those offsets.
 func (d *Data) clockTolerance() time.Duration {
 	if d.cfg.AnyClock || d.W.cfg.Suspends {
 		return 365 * 24 * time.Hour
@@ -179,13 +179,13 @@ func (d *Data) Start() error {
 	return d.Await("all nodes serve", 10*time.Second, d.Settled)
 }
 
-// Await runs until ok, or fails the world after limit.
+// Await runs the simulation until ok returns true, and fails the run if that takes longer than limit.
 func (d *Data) Await(what string, limit time.Duration, ok func() bool) error {
 	w := d.W
 	end := w.now.Add(limit)
 	for w.Err == nil && !ok() {
 		if w.now >= end {
-			w.fail("timed out after %v waiting for: %s; %s", limit, what, d.W.describe())
+			w.fail("timed out after %v waiting for: %s; %s", limit, what, d.W.describeNodes())
 			break
 		}
 		_ = w.Run(10 * time.Millisecond) // an error is in w.Err
@@ -199,7 +199,7 @@ func (d *Data) Settled() bool {
 	if !d.W.OneView() {
 		return false
 	}
-	for n := range d.W.live() {
+	for n := range d.W.liveNodes() {
 		if p := n.proc.core.OwnProgress(); p.View != n.View().Key || !p.Done() || p.Unavailable > 0 {
 			return false
 		}
@@ -207,21 +207,21 @@ func (d *Data) Settled() bool {
 	return true
 }
 
-// share returns the tables and plans of a View. They are computed once for all nodes.
-func (d *Data) share(c *wire.Commit, compute func() *viewplan.Cluster) *viewplan.Cluster {
-	if m := d.meanings[c.View.Key]; m != nil {
+// sharedViewPlan returns the tables and plans of a View. They are computed once for all nodes.
+func (d *Data) sharedViewPlan(c *wire.Commit, compute func() *viewplan.Cluster) *viewplan.Cluster {
+	if m := d.viewPlans[c.View.Key]; m != nil {
 		return m
 	}
 	m := compute()
-	d.meanings[c.View.Key] = m
-	d.knowledge.commits = append(d.knowledge.commits, c)
-	d.watch.committed(d, c)
+	d.viewPlans[c.View.Key] = m
+	d.knownWrites.pendingCommits = append(d.knownWrites.pendingCommits, c)
+	d.tracer.logPlan(d, c)
 	return m
 }
 
-// table returns the partition table of a View. It reuses that of an earlier View with the same
-// nodes, because placement does not depend on incarnations.
-func (d *Data) table(v *cluster.View, rf int) *partition.Table {
+// sharedTable returns the partition table of a View. It reuses the table of an earlier View with
+// the same nodes, because placement does not depend on incarnations.
+func (d *Data) sharedTable(v *cluster.View, rf int) *partition.Table {
 	for _, t := range d.tables {
 		if t.rf == rf && slices.EqualFunc(t.members, v.Members, func(a, b cluster.Member) bool {
 			return a.Node == b.Node && a.Rack == b.Rack && a.Quiesced == b.Quiesced
@@ -234,47 +234,47 @@ func (d *Data) table(v *cluster.View, rf int) *partition.Table {
 	return t
 }
 
-// Conflicts is how many discarded versions all nodes have counted.
+// Conflicts returns the total number of discarded versions that the nodes have counted.
 func (d *Data) Conflicts() uint64 {
-	sum := d.retired
-	for n := range d.W.live() {
+	sum := d.exitedConflicts
+	for n := range d.W.liveNodes() {
 		for _, s := range n.proc.spaces {
-			sum += s.conflicts()
+			sum += s.conflictCount()
 		}
 	}
 	return sum
 }
 
-// typicalRecordBytes is the approximate size of a record of the load in a migration.
+// typicalRecordBytes is the approximate number of bytes that migrating one test record transfers.
 const typicalRecordBytes = 128
 
 // bodyOverhead bounds the size of a body without its padding.
 const bodyOverhead = 32
 
-// zeros is the source of padding.
-var zeros [1 << 20]byte
+// zeroPadding is the source of padding.
+var zeroPadding [1 << 20]byte
 
-func body(id uint64, pad int) []byte {
+func encodeBody(id uint64, pad int) []byte {
 	b, err := record.AppendBody(make([]byte, 0, pad+bodyOverhead), "", record.Value{}, []record.Bin{
-		{Name: "v", Value: record.Int(int64(id))}, {Name: "pad", Value: record.Bytes(zeros[:pad])}})
+		{Name: "v", Value: record.Int(int64(id))}, {Name: "pad", Value: record.Bytes(zeroPadding[:pad])}})
 	if err != nil {
 		panic("sim: invariant: a body of two bins is valid: " + err.Error())
 	}
 	return b
 }
 
-// writeID returns the ID that body stored in a record.
+// writeID returns the write ID that encodeBody stored in a record.
 func writeID(b []byte) uint64 {
 	v, _ := record.Body(b).RawBins().Get("v")
 	id, _ := v.Int()
 	return uint64(id)
 }
 
-// retire collects the counters of a process that has ended, and releases its resources.
-func (d *Data) retire(p *process) {
+// cleanUpProcess collects the counters of a process that has ended, and releases its resources.
+func (d *Data) cleanUpProcess(p *process) {
 	for _, s := range p.spaces {
-		d.retired += s.conflicts()
-		s.die()
+		d.exitedConflicts += s.conflictCount()
+		s.crashStore()
 	}
 	p.close()
 }

@@ -62,7 +62,7 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Space
 	}
 	d.Watch(*keyFlag)
 	for _, n := range d.W.Nodes {
-		n.Drift = r.Int64N(2*maxDrift+1) - maxDrift
+		n.Drift = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
 	}
 	return d, r
 }
@@ -125,24 +125,24 @@ func singleFaults(seed uint64, log func(string)) (*Data, int, error) {
 func (d *Data) singleFault(r *rand.Rand) {
 	w := d.W
 	n := w.Nodes[r.IntN(len(w.Nodes))]
-	last := time.Duration(float64(5*time.Millisecond) * pow10(r.Float64()*3))
+	last := time.Duration(float64(5*time.Millisecond) * approxPow10(r.Float64()*3))
 	x := r.IntN(16)
 	if d.cfg.ReapEvery > 0 && x/2 == 6 {
 		x = 0 // no clock jump, because the guarantees for expiring records assume correct clocks
 	}
 	switch {
 	case x < 4:
-		w.note(FaultCrash)
+		w.countFault(FaultCrash)
 		n.Crash(r.IntN(3) == 0)
 		_ = w.Run(last)
 		n.Start()
 	case x < 6:
-		w.note(FaultRestart)
+		w.countFault(FaultRestart)
 		n.Crash(false)
 		_ = w.Run(last / 50)
 		n.Start()
 	case x < 10:
-		w.note(FaultPause)
+		w.countFault(FaultPause)
 		n.Pause()
 		pause := min(100*time.Millisecond+2*last, 8*time.Second)
 		if r.IntN(30) == 0 {
@@ -151,7 +151,7 @@ func (d *Data) singleFault(r *rand.Rand) {
 		_ = w.Run(pause)
 		n.Resume()
 	case x < 12:
-		w.slow(n, time.Duration(1+r.IntN(30))*time.Millisecond, last)
+		w.slowDownNode(n, time.Duration(1+r.IntN(30))*time.Millisecond, last)
 		_ = w.Run(last)
 	case x < 14:
 		w.jumpClock(n, r.IntN(2) == 0)
@@ -163,7 +163,7 @@ func (d *Data) singleFault(r *rand.Rand) {
 
 // leaveAndReturn stops a node gracefully and starts it again later. That must not fail any operation.
 func (d *Data) leaveAndReturn(n *Node, last time.Duration) {
-	d.W.note(FaultLeave)
+	d.W.countFault(FaultLeave)
 	d.noLateReads = true
 	defer func() { d.noLateReads = false }()
 	if d.W.cfg.Seed&narrowSeed != 0 {
@@ -223,9 +223,9 @@ func pauses(seed uint64, log func(string)) (*Data, int, error) {
 	every := time.Duration(200+r.IntN(3000)) * time.Millisecond
 	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
 		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
-		last := time.Duration(float64(20*time.Millisecond) * pow10(r.Float64()*2.5))
+		last := time.Duration(float64(20*time.Millisecond) * approxPow10(r.Float64()*2.5))
 		if d.paused() < (len(d.W.Nodes)-1)/2 {
-			d.W.note(FaultPause)
+			d.W.countFault(FaultPause)
 			n.Pause()
 			d.W.After(last, n.Resume)
 		}

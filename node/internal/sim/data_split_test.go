@@ -12,7 +12,7 @@ import (
 // it lost a conflict with another side of a network partition and was counted.
 func splits(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorld(seed, log)
-	d.ledger = newLedger(d)
+	d.ledger = newConflictLedger(d)
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
@@ -22,9 +22,9 @@ func splits(seed uint64, log func(string)) (*Data, int, error) {
 	d.W.Schedule(plan, minRunTime)
 	faults := 0
 	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
-		a, b := d.W.halves()
-		last := time.Duration(float64(20*time.Millisecond) * pow10(r.Float64()*2.5))
-		d.W.noteSplit(a, b)
+		a, b := d.W.randomSplit()
+		last := time.Duration(float64(20*time.Millisecond) * approxPow10(r.Float64()*2.5))
+		d.W.countSplit(a, b)
 		d.split(a, b, last)
 		if err := d.W.Run(last + time.Duration(r.Int64N(int64(2*time.Second)))); err != nil {
 			return d, faults, err
@@ -50,8 +50,8 @@ func (d *Data) split(a, b []*Node, last time.Duration) {
 			other = b
 		}
 		for _, n := range other {
-			d.W.cutOne(c.ID, n.ID, last)
-			d.W.cutOne(n.ID, c.ID, last)
+			d.W.cutDirection(c.ID, n.ID, last)
+			d.W.cutDirection(n.ID, c.ID, last)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func (d *Data) split(a, b []*Node, last time.Duration) {
 // record must survive, and every discarded version must be counted.
 func oneSplit(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorld(seed, log)
-	d.ledger = newLedger(d)
+	d.ledger = newConflictLedger(d)
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
@@ -69,7 +69,7 @@ func oneSplit(seed uint64, log func(string)) (*Data, int, error) {
 		return d, 0, err
 	}
 	d.OneSided = true
-	d.W.note(FaultSplit)
+	d.W.countFault(FaultSplit)
 	parted := d.W.Nodes[0].View().Key.Counter
 	cut := 1 + r.IntN(len(d.W.Nodes)-1)
 	d.split(d.W.Nodes[:cut], d.W.Nodes[cut:], time.Hour)
@@ -118,11 +118,11 @@ func (d *Data) expectMergeWinners(parted uint64) {
 			}
 			best, winner = m, nil
 			if !m.Tombstone {
-				winner = k.find(writeID(b))
+				winner = k.findPut(writeID(b))
 			}
 		}
 		if winner == nil { // a delete has won; it does not matter which one
-			winner = &write{absent: true, id: 1 << 60}
+			winner = &write{removesRecord: true, id: 1 << 60}
 			k.writes = append(k.writes, winner)
 		}
 		winner.start, winner.end, winner.acked, winner.notApplied = d.W.now, d.W.now, true, false

@@ -14,7 +14,7 @@ import (
 
 // halfWritten makes the master m of k apply a write that reaches all replicas except without. The client
 // is cut off, so it cannot retry.
-func (d *Data) halfWritten(m *Node, writer *Client, k *key, without cluster.NodeID) {
+func (d *Data) halfWritten(m *Node, writer *Client, k *testKey, without cluster.NodeID) {
 	d.W.Net.Drop = func(from, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
 		return from == m.ID && (kind == wire.KindReplicate && to == without || kind == wire.KindAdopt)
 	}
@@ -33,7 +33,7 @@ func (d *Data) healClients() {
 
 // replicasOf returns the nodes other than the master m that have a replica of k's partition, in the
 // order in which they would become master.
-func (d *Data) replicasOf(m *Node, k *key) (ids []cluster.NodeID) {
+func (d *Data) replicasOf(m *Node, k *testKey) (ids []cluster.NodeID) {
 	c := m.proc.spaces[k.space].Committed()
 	for _, i := range c.Plan.Parts[k.pid()].WriteSet {
 		if n := c.View.Members[i].Node; n != m.ID {
@@ -45,7 +45,7 @@ func (d *Data) replicasOf(m *Node, k *key) (ids []cluster.NodeID) {
 
 // masters reports whether n is the acting master of k's partition. It may still have to query other
 // replicas before it responds.
-func (d *Data) masters(n *Node, k *key) bool {
+func (d *Data) masters(n *Node, k *testKey) bool {
 	i, ok := n.proc.spaces[k.space].Routes.Master(k.pid())
 	return ok && n.View().Members[i].Node == n.ID
 }
@@ -60,7 +60,7 @@ func formerMasterLost(seed uint64) error {
 	d.halfWritten(m, d.Clients[0], k, d.replicasOf(m, k)[seed%2])
 	m.Quiesce()
 	d.W.step("another node serves the partition", func() bool {
-		return slices.ContainsFunc(d.W.allBut(m), func(n *Node) bool { return n.Serves() && d.masters(n, k) })
+		return slices.ContainsFunc(d.W.nodesExcept(m), func(n *Node) bool { return n.Serves() && d.masters(n, k) })
 	})
 	m.Crash(true)
 	_ = d.Await("redundancy after the crash", 20*time.Second, d.Settled)
@@ -106,9 +106,9 @@ func lostWhileComparing(seed uint64) (takenBack bool, err error) {
 }
 
 // holds returns the write of k that a node has stored.
-func (d *Data) holds(n *Node, k *key) *write {
+func (d *Data) holds(n *Node, k *testKey) *write {
 	_, b, _ := n.proc.spaces[k.space].store.Get(&k.digest, nil)
-	return k.find(writeID(b))
+	return k.findPut(writeID(b))
 }
 
 // twoSided starts the cluster with one client for each side of a network partition, and writes all keys.
@@ -148,7 +148,7 @@ func representedWrite(seed uint64) error {
 		}
 	}
 	d.W.step("the surviving nodes hear exactly each other", func() bool {
-		return !slices.ContainsFunc(d.W.allBut(m), func(n *Node) bool {
+		return !slices.ContainsFunc(d.W.nodesExcept(m), func(n *Node) bool {
 			ps := n.Heartbeat.Peers()
 			return len(ps) != len(d.W.Nodes)-2 || slices.ContainsFunc(ps, func(p heartbeat.Peer) bool { return p.Member.Node == m.ID })
 		})
@@ -168,7 +168,7 @@ func (d *Data) isMigrated(side []*Node) bool {
 // representable finds a key for representedWrite. Both sides serve it, and m is its master on side. In a
 // view of all nodes but m, the replica on standsFor represents the side's other replica, whose node is
 // assigned the partition.
-func (d *Data) representable(side []*Node) (k *key, m *Node, standsFor cluster.NodeID) {
+func (d *Data) representable(side []*Node) (k *testKey, m *Node, standsFor cluster.NodeID) {
 	for _, k := range d.keys {
 		i := slices.IndexFunc(side, func(n *Node) bool { return n.Serves() && d.serves(n, k) })
 		serve := 0
@@ -181,7 +181,7 @@ func (d *Data) representable(side []*Node) (k *key, m *Node, standsFor cluster.N
 			continue
 		}
 		v := &cluster.View{}
-		for _, n := range d.W.allBut(side[i]) {
+		for _, n := range d.W.nodesExcept(side[i]) {
 			v.Members = append(v.Members, cluster.Member{Node: n.ID, Inc: n.Inc, Addr: n.addr()})
 		}
 		cluster.SortMembers(v.Members)
@@ -246,7 +246,7 @@ func awayForManyViews(seed uint64) error {
 	outer := d.NewClient(0)
 	_ = d.W.Run(200 * time.Millisecond) // errors are in W.Err
 	away, alone := d.W.Nodes[seed%4], seed%3 == 0
-	others := d.W.allBut(away)
+	others := d.W.nodesExcept(away)
 	if d.OneSided = alone; alone {
 		d.splitInto(others, []*Node{away})
 	} else {
@@ -268,7 +268,7 @@ func awayForManyViews(seed uint64) error {
 		next := others[0].View().Key.Counter + 1
 		for _, n := range others {
 			n.Membership.Recluster(n.Now())
-			n.turn()
+			n.runControlTurn()
 		}
 		d.W.step("another view", func() bool { return others[0].View().Key.Counter >= next })
 		_ = d.W.Run(50 * time.Millisecond)

@@ -85,7 +85,7 @@ func TestDirectedFaultsBreakNoRule(t *testing.T) {
 // step runs until ok returns true, or fails the run after five seconds.
 func (w *World) step(what string, ok func() bool) {
 	if w.Err == nil && !w.RunUntil(w.now.Add(5*time.Second), ok) {
-		w.fail("timed out after 5s waiting for: %s; %s", what, w.describe())
+		w.fail("timed out after 5s waiting for: %s; %s", what, w.describeNodes())
 	}
 }
 
@@ -111,7 +111,7 @@ func late(seed uint64, kind wire.Kind) error {
 	w.Node(2).Crash(true)
 	w.step("the message is in flight", func() bool { return sent })
 	w.Node(5).Pause()
-	w.step("node 1 accepts another ballot", func() bool { return w.Node(1).Membership.Frozen() && w.Node(1).frozen.Proposer == 4 })
+	w.step("node 1 accepts another ballot", func() bool { return w.Node(1).Membership.Frozen() && w.Node(1).acceptedBallot.Proposer == 4 })
 	hold = false
 	_ = w.Run(50 * time.Millisecond) // errors are in w.Err
 	w.Node(5).Resume()
@@ -175,7 +175,7 @@ func overlappingPauses(seed uint64) error {
 	w.startAll(w.Nodes...)
 	live := w.Nodes[r.IntN(len(w.Nodes))]
 	last := w.now
-	for _, n := range w.allBut(live) {
+	for _, n := range w.nodesExcept(live) {
 		from := time.Duration(r.Int64N(int64(800 * time.Millisecond)))
 		d := 700*time.Millisecond + time.Duration(r.Int64N(int64(2500*time.Millisecond)))
 		w.After(from, n.Pause)
@@ -202,7 +202,7 @@ func longPause(seed uint64) error {
 	w.startAll(w.Nodes...)
 	n := w.Nodes[seed%4]
 	n.Pause()
-	w.step("a view without the paused node", func() bool { return w.allBut(n)[0].View().Index(n.ID) < 0 })
+	w.step("a view without the paused node", func() bool { return w.nodesExcept(n)[0].View().Index(n.ID) < 0 })
 	_ = w.Run(time.Second) // errors are in w.Err
 	had := len(n.Commits)
 	n.Resume()
@@ -293,20 +293,20 @@ func directedData(cfg Config, dc DataConfig) *Data {
 }
 
 // master returns the node that serves k.
-func (d *Data) master(k *key) *Node {
+func (d *Data) master(k *testKey) *Node {
 	for _, n := range d.W.Nodes {
 		if n.Up && n.proc.spaces[k.space].Routes.Serves(k.pid()) {
 			return n
 		}
 	}
-	d.W.fail("no node serves key %d; %s", k.index, d.W.describe())
+	d.W.fail("no node serves key %d; %s", k.index, d.W.describeNodes())
 	return d.W.Nodes[0]
 }
 
 // put writes k and waits until the write is acknowledged.
-func (d *Data) put(k *key) { d.putBy(d.Clients[0], k) }
+func (d *Data) put(k *testKey) { d.putBy(d.Clients[0], k) }
 
-func (d *Data) putBy(c *Client, k *key) {
+func (d *Data) putBy(c *Client, k *testKey) {
 	done := false
 	c.Do(wire.KindPut, k, func() { done = true })
 	d.W.step("the write ends", func() bool { return done })
@@ -347,8 +347,8 @@ func tornRead(seed uint64) error {
 	defer d.Close()
 	k := d.keys[0]
 	m, reader := d.master(k), d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond) // errors are in W.Err
-	for _, n := range d.W.allBut(m) {   // the reader gets no new map, so it waits for the old master
+	_ = d.W.Run(200 * time.Millisecond)    // errors are in W.Err
+	for _, n := range d.W.nodesExcept(m) { // the reader gets no new map, so it waits for the old master
 		d.W.Net.Cut(n.ID, reader.ID)
 	}
 	for range 20 { // the pause interrupts some of these between the fetch and the reply
@@ -429,7 +429,7 @@ func unsettledRead(seed uint64) error {
 	reader.Do(wire.KindGet, k, func() { left-- })
 	_ = d.W.Run(20 * time.Millisecond)
 	m.Pause()
-	d.W.step("a view without the master", func() bool { return d.W.allBut(m)[0].View().Index(m.ID) < 0 })
+	d.W.step("a view without the master", func() bool { return d.W.nodesExcept(m)[0].View().Index(m.ID) < 0 })
 	d.W.Net.Drop = nil
 	reader.Do(wire.KindGet, k, func() { left-- })
 	d.W.step("both reads end", func() bool { return left == 0 })
@@ -579,7 +579,7 @@ func receiverPowerCut(seed uint64) error {
 	to := d.W.Node(3)
 	to.Start()
 	d.W.step("a replica that migrated to node 3 is dropped by its sender", func() bool {
-		return slices.ContainsFunc(d.pids, func(pid int) bool {
+		return slices.ContainsFunc(d.usedPartitions, func(pid int) bool {
 			return to.View() != nil && to.proc.spaces[0].Routes.Serves(pid) && !slices.ContainsFunc(d.W.Nodes[:2], func(n *Node) bool {
 				return !n.proc.spaces[0].store.Partition(pid).Empty()
 			})
@@ -587,8 +587,8 @@ func receiverPowerCut(seed uint64) error {
 	})
 	to.Crash(true)
 	for _, s := range to.proc.spaces {
-		s.vol.shut = true
-		s.reopen(nil) // only synced data survives
+		s.vol.closed = true
+		s.replaceMedia(nil) // only synced data survives
 	}
 	_ = d.W.Run(time.Second)
 	to.Start()
@@ -605,7 +605,7 @@ func leaverPowerCut(seed uint64) error {
 	_ = d.Await("re-replication without node 1", 10*time.Second, func() bool { return d.W.Node(2).View().Index(1) < 0 && d.Settled() })
 	d.W.Node(1).Start()
 	_ = d.Await("node 1 has its replicas again", 10*time.Second, d.Settled)
-	for _, k := range d.keys[:len(d.pids)] {
+	for _, k := range d.keys[:len(d.usedPartitions)] {
 		d.put(k)
 	}
 	for _, n := range d.W.Nodes {
@@ -630,7 +630,7 @@ func oldReplicaReturns(seed uint64) error {
 	k := d.keys[0]
 	old := d.master(k)
 	old.Pause()
-	others := d.W.allBut(old)
+	others := d.W.nodesExcept(old)
 	d.W.step("a view without the paused node", func() bool {
 		return !slices.ContainsFunc(others, func(n *Node) bool { return n.View() == nil || n.View().Index(old.ID) >= 0 })
 	})
@@ -661,7 +661,7 @@ func clockBehind(seed uint64) error {
 	d.NewClient(0)
 	_ = d.W.Run(200 * time.Millisecond)
 	_ = d.Fill(d.Clients[0])
-	k := d.keys[slices.IndexFunc(d.keys, func(k *key) bool { return d.master(k) == m })]
+	k := d.keys[slices.IndexFunc(d.keys, func(k *testKey) bool { return d.master(k) == m })]
 	m.Crash(true)
 	_ = d.Await("redundancy after the crash", 20*time.Second, d.Settled)
 	before, _ := d.master(k).proc.spaces[k.space].store.Meta(&k.digest)
@@ -688,7 +688,7 @@ func meetingWithoutAReplica(seed uint64) error {
 	inner, outer := d.NewClient(0), d.NewClient(0)
 	_ = d.W.Run(200 * time.Millisecond)
 	_ = d.Fill(inner)
-	k := d.keys[slices.IndexFunc(d.keys, func(k *key) bool { return d.master(k) == x })]
+	k := d.keys[slices.IndexFunc(d.keys, func(k *testKey) bool { return d.master(k) == x })]
 	y, z := d.holders(k, x)
 	d.OneSided = true
 	d.splitInto([]*Node{x}, []*Node{y, z})
@@ -744,7 +744,7 @@ func (d *Data) splitInto(a, b []*Node) {
 }
 
 // holders returns the node other than x that has a replica of a key, and the third node, which has none.
-func (d *Data) holders(k *key, x *Node) (y, z *Node) {
+func (d *Data) holders(k *testKey, x *Node) (y, z *Node) {
 	for _, n := range d.W.Nodes {
 		_, ok := n.proc.spaces[k.space].store.Meta(&k.digest)
 		switch {
@@ -758,4 +758,4 @@ func (d *Data) holders(k *key, x *Node) (y, z *Node) {
 	return y, z
 }
 
-func (d *Data) serves(n *Node, k *key) bool { return n.proc.spaces[k.space].Routes.Serves(k.pid()) }
+func (d *Data) serves(n *Node, k *testKey) bool { return n.proc.spaces[k.space].Routes.Serves(k.pid()) }

@@ -24,14 +24,15 @@ type DeviceConfig struct {
 }
 
 const (
-	deviceBlock = 512
-	// flushAge equals that of package storage: how long a record may wait in a partly filled
-	// buffer.
-	flushAge = time.Second
-	// storeEvery and keepGap equal those of package server: the interval at which changed replica
-	// states are stored, and the minimum time between two stores.
-	storeEvery = time.Second
-	keepGap    = 100 * time.Millisecond
+	deviceBlockSize = 512
+	// maxFlushDelay is how long a record may wait in a partly filled buffer. The value is the same as
+	// in package storage.
+	maxFlushDelay = time.Second
+	// stateStoreInterval is the interval at which changed replica states are stored, and
+	// minStateStoreGap is the minimum time between two stores. The values are the same as in
+	// package server.
+	stateStoreInterval = time.Second
+	minStateStoreGap   = 100 * time.Millisecond
 	// maxDefragBlocks bounds the blocks that one round of device work defragments.
 	maxDefragBlocks = 8
 )
@@ -52,12 +53,12 @@ func newMedia(c *DeviceConfig) *media {
 }
 
 func newDevice(c *DeviceConfig, slot int) *disk.Memory {
-	return disk.NewMemory("device"+string(rune('0'+slot)), int64(256<<10+c.Blocks*c.WriteBlock), deviceBlock)
+	return disk.NewMemory("device"+string(rune('0'+slot)), int64(256<<10+c.Blocks*c.WriteBlock), deviceBlockSize)
 }
 
-// crashed returns the media as the next process finds them after a crash. keep decides for each
+// afterCrash returns the media as the next process finds them after a crash. keep decides for each
 // unsynced block and file whether it survives. If keep is nil, none does.
-func (m *media) crashed(keep func() bool) *media {
+func (m *media) afterCrash(keep func() bool) *media {
 	c := &media{dir: m.dir.Crashed(keep)}
 	for _, d := range m.devices {
 		c.devices = append(c.devices, d.Crashed(keep))
@@ -65,7 +66,7 @@ func (m *media) crashed(keep func() bool) *media {
 	return c
 }
 
-// mediaOf returns a node's media for a namespace, nil if it keeps all in memory.
+// mediaOf returns a node's media for a namespace, or nil if the namespace has no devices.
 func (d *Data) mediaOf(n cluster.NodeID, space int) *media {
 	c := &d.cfg.Spaces[space].DeviceConfig
 	if c.Devices == 0 {
@@ -90,16 +91,16 @@ func (d *Data) setMedia(n cluster.NodeID, space int, m *media) {
 // package server and storage.Run do in background goroutines.
 type volume struct {
 	*media
-	cfg      *DeviceConfig
-	rand     *rand.Rand
-	schedule *faulty.Schedule
-	dying    uint64          // if nonzero, the number of the first operation that fails because the process has died
-	flushAt  cluster.Instant // when the devices are next flushed and defragmented
-	storeAt  cluster.Instant // when the replica states are next stored
-	fetches  int             // reads that wait for a device
-	shut     bool
-	broken   map[string]faulty.OpKind // devices whose operations of that kind fail, by path
-	refused  int                      // operations that failed because of that
+	cfg          *DeviceConfig
+	rand         *rand.Rand
+	faults       *faulty.Schedule
+	failFromOp   uint64          // if nonzero, the number of the first operation that fails because the process has died
+	flushAt      cluster.Instant // when the devices are next flushed and defragmented
+	storeAt      cluster.Instant // when the replica states are next stored
+	pendingReads int             // the number of reads that wait for a device
+	closed       bool
+	failingOps   map[string]faulty.OpKind // the kind of operation that fails, by device path
+	failedOps    int                      // the number of operations that failingOps has failed
 }
 
 // openStore opens a space's engine, with its devices if it has any.
@@ -111,10 +112,10 @@ func (s *space) openStore() {
 			cfg:     &s.p.d.cfg.Spaces[s.id].DeviceConfig,
 			rand:    s.p.n.newRand(),
 			flushAt: cluster.Never,
-			storeAt: s.p.n.Now().Add(storeEvery + s.p.n.syncLag()),
+			storeAt: s.p.n.Now().Add(stateStoreInterval + s.p.n.randomSyncDelay()),
 		}
-		v.schedule = faulty.New(func(op faulty.Op) faulty.Fault {
-			if v.dying != 0 && op.N >= v.dying {
+		v.faults = faulty.New(func(op faulty.Op) faulty.Fault {
+			if v.failFromOp != 0 && op.N >= v.failFromOp {
 				return faulty.Error
 			}
 			return v.injectFault(op)
@@ -122,16 +123,16 @@ func (s *space) openStore() {
 		l := &storage.LogConfig{
 			Name:       spaceName(s.id),
 			Node:       uint64(s.p.n.ID),
-			Dir:        v.schedule.Dir(m.dir),
+			Dir:        v.faults.Dir(m.dir),
 			WriteBlock: v.cfg.WriteBlock,
 			InMemory:   v.cfg.InMemory,
 			Serial:     true,
 			NewID:      v.rand.Uint64,
 			Failed:     s.deviceFailed,
-			Damaged:    s.recordDamaged,
+			Damaged:    s.reportCorruptRecord,
 		}
 		for _, x := range m.devices {
-			l.Devices = append(l.Devices, v.schedule.Device(x))
+			l.Devices = append(l.Devices, v.faults.Device(x))
 		}
 		c.Log, s.vol = l, v
 	}
@@ -144,11 +145,11 @@ func (s *space) openStore() {
 	s.store = store
 }
 
-// files returns the directory of the metadata files, with faults injected.
-func (v *volume) files() disk.Dir { return v.schedule.Dir(v.dir) }
+// metadataDir returns the directory of the metadata files, with faults injected.
+func (v *volume) metadataDir() disk.Dir { return v.faults.Dir(v.dir) }
 
-// largeRecord is the size beyond which a record spans several pages of a device.
-const largeRecord = 8 << 10
+// largeRecordBytes is the size beyond which a record spans several pages of a device.
+const largeRecordBytes = 8 << 10
 
 // checkRecovery asserts that recovery does not mistake a torn write for corruption.
 func (s *space) checkRecovery() {
@@ -157,19 +158,20 @@ func (s *space) checkRecovery() {
 	}
 	w, rec := s.p.d.W, s.store.Recovery()
 	// A crash that overwrites part of a free block may leave no whole new record, most often with
-	// large records. The engine cannot tell that from corruption, and compares the replicas to be safe.
-	ambiguous := s.p.d.cfg.Pad > largeRecord && !rec.Clean
+	// large records. The engine cannot distinguish this case from corruption, so it compares the
+	// replicas.
+	ambiguous := s.p.d.cfg.Pad > largeRecordBytes && !rec.Clean
 	if rec.Corrupt > rec.MaybeTorn && !s.p.d.cfg.Breaks && !ambiguous {
 		w.fail("node%d: recovery reported corruption after a mere crash: %+v", s.p.n.ID, rec)
 	}
-	w.record("recovery", uint64(s.p.n.ID), uint64(rec.Records), uint64(rec.Torn), uint64(len(rec.LostPartitions)))
+	w.addToTrace("recovery", uint64(s.p.n.ID), uint64(rec.Records), uint64(rec.Torn), uint64(len(rec.LostPartitions)))
 	w.logf("node%d finds %d records, clean %v, torn %d, lost partitions %d",
 		s.p.n.ID, s.store.Stats().Records, rec.Clean, rec.Torn, len(rec.LostPartitions))
 }
 
-// keepSoon schedules an early store of the replica states.
-func (s *space) keepSoon() {
-	soon := time.Duration(s.vol.rand.Int64N(int64(keepGap))) + s.p.n.syncLag()
+// scheduleEarlyStore schedules an early store of the replica states.
+func (s *space) scheduleEarlyStore() {
+	soon := time.Duration(s.vol.rand.Int64N(int64(minStateStoreGap))) + s.p.n.randomSyncDelay()
 	s.vol.storeAt = min(s.vol.storeAt, s.p.n.Now().Add(soon))
 }
 
@@ -179,15 +181,15 @@ func (s *space) scheduleFlush() {
 	if v == nil || v.flushAt != cluster.Never || s.store.Mark() <= s.store.DurableMark() {
 		return
 	}
-	wait := flushAge
+	wait := maxFlushDelay
 	if v.cfg.CommitToDevice {
 		wait = time.Duration(v.rand.Int64N(int64(v.cfg.Latency))) + time.Microsecond
 	}
-	v.flushAt = s.p.n.Now().Add(wait + s.p.n.syncLag())
+	v.flushAt = s.p.n.Now().Add(wait + s.p.n.randomSyncDelay())
 }
 
-// work flushes and defragments the devices, and stores the replica states, if these are due.
-func (s *space) work(now cluster.Instant) {
+// runDeviceWork flushes and defragments the devices, and stores the replica states, if these are due.
+func (s *space) runDeviceWork(now cluster.Instant) {
 	v := s.vol
 	if now >= v.flushAt {
 		v.flushAt = cluster.Never
@@ -202,52 +204,54 @@ func (s *space) work(now cluster.Instant) {
 		s.scheduleFlush()
 	}
 	if now >= v.storeAt {
-		v.storeAt = now.Add(storeEvery + s.p.n.syncLag())
+		v.storeAt = now.Add(stateStoreInterval + s.p.n.randomSyncDelay())
 		_ = s.StoreUptime() // a failed device is reported by deviceFailed
-		s.storeChanged()
+		s.storeReplicaStates()
 	}
 }
 
-// storeChanged stores the replica states if they have changed. If a device has failed, the next
+// storeReplicaStates stores the replica states if they have changed. If a device has failed, the next
 // call tries again.
-func (s *space) storeChanged() {
-	if err := s.StoreCopies(); err != nil && s.vol.refused == 0 {
+func (s *space) storeReplicaStates() {
+	if err := s.StoreCopies(); err != nil && s.vol.failedOps == 0 {
 		s.p.d.W.fail("node%d cannot store its replica states: %v", s.p.n.ID, err)
 	}
 }
 
-func (s *space) commits() bool { return s.vol != nil && s.vol.cfg.CommitToDevice }
+func (s *space) commitsToDevice() bool { return s.vol != nil && s.vol.cfg.CommitToDevice }
 
-// leave closes the engine so that the next process finds everything as it is now.
-func (s *space) leave() {
-	if s.vol == nil || s.vol.shut {
+// shutDownStore closes the engine gracefully, so that the next process finds all data.
+func (s *space) shutDownStore() {
+	if s.vol == nil || s.vol.closed {
 		return
 	}
-	s.vol.shut = true
+	s.vol.closed = true
 	if err := s.Shut(); err != nil {
 		s.p.d.W.fail("node%d: graceful shutdown of the storage engine failed: %v", s.p.n.ID, err)
 	}
-	s.reopen(func() bool { return true })
+	s.replaceMedia(func() bool { return true })
 }
 
-// die leaves the devices as a sudden exit would, half of the time in the middle of a flush. None,
-// some or all of the unsynced data survives, because either the machine or only the process may
-// have died.
-func (s *space) die() {
+// crashStore simulates the effect of a crash on the devices, half of the time in the middle of a
+// flush. None, some or all of the unsynced data survives, because either the machine or only the
+// process may have died.
+func (s *space) crashStore() {
 	v := s.vol
-	if v == nil || v.shut {
+	if v == nil || v.closed {
 		return
 	}
-	v.shut = true
+	v.closed = true
 	if v.rand.IntN(2) == 0 {
-		v.dying = v.schedule.Count() + 1 + uint64(v.rand.IntN(12))
+		v.failFromOp = v.faults.Count() + 1 + uint64(v.rand.IntN(12))
 		if s.store.Flush() == nil && s.Committed() != nil {
 			_ = s.StoreCopies() // this may be interrupted too
 		}
 	}
 	share := []float64{0, 0.5, 0.9, 1}[v.rand.IntN(4)]
-	s.reopen(func() bool { return v.rand.Float64() < share })
+	s.replaceMedia(func() bool { return v.rand.Float64() < share })
 }
 
-// reopen replaces the media with those that the next process will find.
-func (s *space) reopen(keep func() bool) { s.p.d.setMedia(s.p.n.ID, s.id, s.vol.crashed(keep)) }
+// replaceMedia replaces the media with those that the next process will find.
+func (s *space) replaceMedia(keep func() bool) {
+	s.p.d.setMedia(s.p.n.ID, s.id, s.vol.afterCrash(keep))
+}

@@ -55,7 +55,7 @@ func diskWorld(seed uint64, log func(string)) (*Data, *rand.Rand) {
 	return dataWorldOn(seed, log, func(r *rand.Rand, s *SpaceConfig) {
 		s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 32 + r.IntN(64), WriteBlock: 4096 << r.IntN(3),
 			CommitToDevice: r.IntN(3) > 0,
-			InMemory:       r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*3))}
+			InMemory:       r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * approxPow10(r.Float64()*3))}
 	})
 }
 
@@ -83,11 +83,11 @@ func (d *Data) save(n *Node) diskImage {
 	for i := range d.cfg.Spaces {
 		var m *media
 		if now := d.mediaOf(n.ID, i); now != nil {
-			m = now.crashed(func() bool { return true })
+			m = now.afterCrash(func() bool { return true })
 		}
 		s.media = append(s.media, m)
 		var votes *faulty.Dir
-		if now := d.votes[nodeSpace{n.ID, i}]; now != nil {
+		if now := d.stateDirs[nodeSpace{n.ID, i}]; now != nil {
 			votes = now.Crashed(func() bool { return true })
 		}
 		s.votes = append(s.votes, votes)
@@ -99,7 +99,7 @@ func (d *Data) save(n *Node) diskImage {
 // change the disk.
 func (d *Data) unplug(n *Node) {
 	for _, s := range n.proc.spaces {
-		s.die()
+		s.crashStore()
 	}
 }
 
@@ -107,13 +107,13 @@ func (d *Data) unplug(n *Node) {
 func (d *Data) diskFault(r *rand.Rand, backup *diskImage) {
 	w := d.W
 	n := w.Nodes[r.IntN(len(w.Nodes))]
-	last := time.Duration(float64(5*time.Millisecond) * pow10(r.Float64()*3))
+	last := time.Duration(float64(5*time.Millisecond) * approxPow10(r.Float64()*3))
 	if r.IntN(3) == 0 {
 		*backup = d.save(n)
 	}
 	switch x := r.IntN(16); {
 	case x < 3:
-		w.note(FaultWiped)
+		w.countFault(FaultWiped)
 		n.Crash(r.IntN(2) == 0)
 		_ = w.Run(last)
 		d.unplug(n)
@@ -122,7 +122,7 @@ func (d *Data) diskFault(r *rand.Rand, backup *diskImage) {
 		}
 		n.Start()
 	case x < 7 && backup.node != 0:
-		w.note(FaultStale)
+		w.countFault(FaultStale)
 		n = w.Node(backup.node)
 		n.Crash(r.IntN(2) == 0)
 		_ = w.Run(last)
@@ -132,7 +132,7 @@ func (d *Data) diskFault(r *rand.Rand, backup *diskImage) {
 	case x < 9:
 		d.singleFault(r)
 	default:
-		w.note(FaultCrash)
+		w.countFault(FaultCrash)
 		n.Crash(r.IntN(3) == 0)
 		_ = w.Run(last / time.Duration(1+r.IntN(50)))
 		n.Start()
@@ -144,7 +144,7 @@ func (d *Data) diskFault(r *rand.Rand, backup *diskImage) {
 // the engine's error tells an operator to do.
 func (d *Data) putBack(n *Node, old *diskImage, only bool) {
 	for i, m := range old.media {
-		c := m.crashed(nil)
+		c := m.afterCrash(nil)
 		if only {
 			now := d.mediaOf(n.ID, i)
 			if c.dir = now.dir; old.inc != n.Inc || uptimeFile(m, i) != uptimeFile(now, i) {
@@ -164,7 +164,7 @@ func uptimeFile(m *media, space int) string {
 // powerCut ends all processes at once, and starts them again.
 func (d *Data) powerCut(r *rand.Rand) {
 	w := d.W
-	w.note(FaultPowerCut)
+	w.countFault(FaultPowerCut)
 	for _, n := range w.Nodes {
 		n.Crash(true)
 	}

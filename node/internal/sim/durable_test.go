@@ -44,7 +44,7 @@ func TestADemotedReplicaOutlastsAMasterThatHasNotStoredTheView(t *testing.T) {
 		_ = o.W.Run(time.Second)
 		second.Start()
 		_ = o.Await("the node has joined", time.Second, o.W.OneView)
-		_ = o.W.Run(2 * keepGap)
+		_ = o.W.Run(2 * minStateStoreGap)
 		second.DelaySyncs(time.Hour)
 		_ = o.Await("the node is filled", 10*time.Second, o.Settled)
 		first.Crash(false)
@@ -178,8 +178,8 @@ func TestABlockThatMayBeTornOnEveryReplicaNeedsNoOperator(t *testing.T) {
 
 // tearFirstBlock overwrites the second sector of a device's first write block.
 func tearFirstBlock(device *disk.Memory) error {
-	sector := disk.Aligned(deviceBlock)
-	copy(sector, bytes.Repeat([]byte{0xa5}, deviceBlock))
+	sector := disk.Aligned(deviceBlockSize)
+	copy(sector, bytes.Repeat([]byte{0xa5}, deviceBlockSize))
 	const superblocks = 128 << 10
-	return errors.Join(device.WriteAt(sector, superblocks+deviceBlock), device.Sync())
+	return errors.Join(device.WriteAt(sector, superblocks+deviceBlockSize), device.Sync())
 }

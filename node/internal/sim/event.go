@@ -2,14 +2,14 @@ package sim
 
 import "headroom/node/cluster"
 
-// event is something that happens at an instant.
+// event is a function that is scheduled to run at an instant of virtual time.
 type event struct {
-	at    cluster.Instant
-	order uint64 // breaks ties, so that simultaneous events run in the order of scheduling
-	fn    func()
+	at  cluster.Instant
+	seq uint64 // breaks ties, so that simultaneous events run in the order of scheduling
+	fn  func()
 }
 
-func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.order < o.order }
+func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
 
 // eventHeap is a heap with the next event first. container/heap would allocate twice
 // for each event, of which a run has hundreds of thousands.

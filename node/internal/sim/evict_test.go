@@ -63,7 +63,7 @@ func newCacheRun(t *testing.T, nodes int, c SpaceConfig, threshold, pad int) *ca
 }
 
 func (r *cacheRun) digest(key int) (k record.Digest) {
-	binary.LittleEndian.PutUint16(k[:], uint16(r.d.pids[key%len(r.d.pids)]))
+	binary.LittleEndian.PutUint16(k[:], uint16(r.d.usedPartitions[key%len(r.d.usedPartitions)]))
 	binary.BigEndian.PutUint64(k[4:], uint64(key)*0x9e3779b97f4a7c15)
 	return k
 }
@@ -89,7 +89,7 @@ func (r *cacheRun) send(kind wire.Kind, q wire.Request) {
 func (r *cacheRun) put(key int, ttl uint32) {
 	r.writes++
 	r.last[key] = r.writes
-	r.send(wire.KindPut, wire.Request{Digest: r.digest(key), TTL: ttl, Body: body(r.writes, r.pad)})
+	r.send(wire.KindPut, wire.Request{Digest: r.digest(key), TTL: ttl, Body: encodeBody(r.writes, r.pad)})
 }
 
 func (r *cacheRun) delete(key int) {

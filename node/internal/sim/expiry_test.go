@@ -38,9 +38,9 @@ var expiryCases = []struct {
 }
 
 // do runs one operation, and fails the run unless it succeeds.
-func (d *Data) do(k *key, v opKind, ttl uint32) { d.doBy(d.Clients[0], k, v, ttl) }
+func (d *Data) do(k *testKey, v opKind, ttl uint32) { d.doBy(d.Clients[0], k, v, ttl) }
 
-func (d *Data) doBy(c *Client, k *key, v opKind, ttl uint32) {
+func (d *Data) doBy(c *Client, k *testKey, v opKind, ttl uint32) {
 	a, over := d.newOperation(k, v), false
 	a.ttl, a.delta = ttl, 1
 	c.Execute(k, a, func() { over = true })
@@ -52,7 +52,7 @@ func (d *Data) doBy(c *Client, k *key, v opKind, ttl uint32) {
 
 // expiring starts a cluster and writes k with the TTL first. away is the node that has a replica of k
 // and is not its master.
-func expiring(seed uint64, first uint32, dev DeviceConfig) (d *Data, k *key, away *Node) {
+func expiring(seed uint64, first uint32, dev DeviceConfig) (d *Data, k *testKey, away *Node) {
 	d = NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 8, Parts: 2, ReapEvery: time.Second,
 		MaxAbsence: 30 * time.Second, Horizon: 32 * time.Second, Spaces: []SpaceConfig{{RF: 2, DeviceConfig: dev}}})
 	_ = d.Start() // errors are in W.Err
@@ -63,7 +63,7 @@ func expiring(seed uint64, first uint32, dev DeviceConfig) (d *Data, k *key, awa
 	_ = d.W.Run(2 * time.Second) // the record reaches the devices
 	m := d.master(k)
 	for _, n := range d.W.Nodes {
-		if s := n.proc.spaces[0]; n != m && contains(s.part(k.pid()).Replicas, s.self()) {
+		if s := n.proc.spaces[0]; n != m && containsMember(s.partitionPlan(k.pid()).Replicas, s.memberIndex()) {
 			return d, k, n
 		}
 	}
@@ -73,7 +73,7 @@ func expiring(seed uint64, first uint32, dev DeviceConfig) (d *Data, k *key, awa
 
 // checkExpired asserts that no node holds a live version of k, that the replicas are identical, and that
 // no entry is left after the tombstone horizon.
-func (d *Data) checkExpired(k *key) error {
+func (d *Data) checkExpired(k *testKey) error {
 	_ = d.Await("redundancy at the end", 20*time.Second, d.Settled) // errors are in W.Err
 	_ = d.W.Run(3 * time.Second)
 	if d.W.Err == nil && d.CheckCopies() == nil && d.CheckStores() == nil {
@@ -91,7 +91,7 @@ func (d *Data) checkExpired(k *key) error {
 }
 
 // checkEntries asserts that ok accepts the entry of k on every node that has one.
-func (d *Data) checkEntries(k *key, ok func(m *record.Meta, sec uint32) bool) {
+func (d *Data) checkEntries(k *testKey, ok func(m *record.Meta, sec uint32) bool) {
 	for _, n := range d.W.Nodes {
 		s := n.proc.spaces[0]
 		if m, found := s.store.Meta(&k.digest); found && !ok(&m, uint32(s.p.core.Now().WallMS/1000)) && d.W.Err == nil {
@@ -109,7 +109,7 @@ func missExpiry(seed uint64, how string, first uint32, writes []ttlWrite) error 
 	}
 	d, k, away := expiring(seed, first, dev)
 	defer d.Close()
-	others := d.W.allBut(away)
+	others := d.W.nodesExcept(away)
 	switch how {
 	case "paused":
 		away.Pause()

@@ -19,12 +19,12 @@ type Conditions struct {
 }
 
 // FalsePositives runs a healthy cluster for the duration d, and returns how often a node was
-// declared dead. That takes thousands of simulated hours, so only package heartbeat runs, without
-// encoding its messages. The View never changes.
+// declared dead. A useful count needs thousands of simulated hours, so only package heartbeat runs,
+// without encoding its messages. The View never changes.
 func FalsePositives(nodes int, seed uint64, d time.Duration, w Conditions) (verdicts int) {
 	s := newDetectorCluster(nodes, seed, w)
-	if err := s.time.Run(d); err != nil {
-		panic(err) // a deadline stays in the past, so the rest of d would not be tested
+	if err := s.world.Run(d); err != nil {
+		panic(err) // the simulation has livelocked, so the rest of d would not be tested
 	}
 	return s.falsePositives
 }
@@ -33,7 +33,7 @@ func FalsePositives(nodes int, seed uint64, d time.Duration, w Conditions) (verd
 type detectorCluster struct {
 	Conditions
 	rand           *rand.Rand
-	time           *World // provides only the clock and the event queue
+	world          *World // provides only the clock and the event queue
 	nodes          []*detectorNode
 	falsePositives int
 }
@@ -47,7 +47,7 @@ type detectorNode struct {
 }
 
 func newDetectorCluster(nodes int, seed uint64, w Conditions) *detectorCluster {
-	s := &detectorCluster{Conditions: w, time: NewWorld(Config{}), rand: rand.New(rand.NewPCG(seed, 0xbad))}
+	s := &detectorCluster{Conditions: w, world: NewWorld(Config{}), rand: rand.New(rand.NewPCG(seed, 0xbad))}
 	v := &cluster.View{Key: cluster.ViewKey{Counter: 1, Proposer: cluster.NodeID(nodes), Inc: 1}}
 	var seeds []string
 	for i := nodes; i >= 1; i-- {
@@ -63,7 +63,7 @@ func newDetectorCluster(nodes int, seed uint64, w Conditions) *detectorCluster {
 	for _, n := range s.nodes {
 		s.applyEffects(n)
 		if s.Pause > 0 {
-			s.time.After(time.Duration(s.rand.Int64N(int64(s.Every-s.Pause))), func() { s.pause(n) })
+			s.world.After(time.Duration(s.rand.Int64N(int64(s.Every-s.Pause))), func() { s.pause(n) })
 		}
 	}
 	return s
@@ -74,15 +74,15 @@ func detectorAddr(i int) string { return string(rune('a' + i)) }
 // pause pauses a node, and schedules its next pause.
 func (s *detectorCluster) pause(n *detectorNode) {
 	n.paused = true
-	s.time.After(s.Pause, func() {
+	s.world.After(s.Pause, func() {
 		n.paused = false
 		for _, p := range n.inbox {
-			n.core.Receive(s.time.now, p, "")
+			n.core.Receive(s.world.now, p, "")
 		}
 		n.inbox = n.inbox[:0]
-		n.core.Tick(s.time.now)
+		n.core.Tick(s.world.now)
 		s.applyEffects(n)
-		s.time.After(s.Every/2+time.Duration(s.rand.Int64N(int64(s.Every))), func() { s.pause(n) })
+		s.world.After(s.Every/2+time.Duration(s.rand.Int64N(int64(s.Every))), func() { s.pause(n) })
 	})
 }
 
@@ -92,7 +92,7 @@ func (s *detectorCluster) applyEffects(n *detectorNode) {
 	for _, o := range out.Heartbeats {
 		if to := s.nodes[o.Addr[0]-'a']; to != n && s.rand.Float64() >= s.Loss {
 			p := o.Pulse
-			s.time.After(200*time.Microsecond+time.Duration(s.rand.Int64N(int64(s.Jitter)+1)), func() { s.arrive(to, p) })
+			s.world.After(200*time.Microsecond+time.Duration(s.rand.Int64N(int64(s.Jitter)+1)), func() { s.deliverHeartbeat(to, p) })
 		}
 	}
 	for _, e := range out.Events {
@@ -104,12 +104,12 @@ func (s *detectorCluster) applyEffects(n *detectorNode) {
 	s.armTimer(n)
 }
 
-func (s *detectorCluster) arrive(to *detectorNode, p *wire.Pulse) {
+func (s *detectorCluster) deliverHeartbeat(to *detectorNode, p *wire.Pulse) {
 	if to.paused {
 		to.inbox = append(to.inbox, p)
 		return
 	}
-	to.core.Receive(s.time.now, p, "")
+	to.core.Receive(s.world.now, p, "")
 	s.applyEffects(to)
 }
 
@@ -118,7 +118,7 @@ func (s *detectorCluster) arrive(to *detectorNode, p *wire.Pulse) {
 func (s *detectorCluster) armTimer(n *detectorNode) {
 	if d := n.core.Deadline(); d < n.timerAt {
 		n.timerAt = d
-		s.time.After(d.Sub(s.time.now), func() { s.onTimer(n, d) })
+		s.world.After(d.Sub(s.world.now), func() { s.onTimer(n, d) })
 	}
 }
 
@@ -130,10 +130,10 @@ func (s *detectorCluster) onTimer(n *detectorNode, at cluster.Instant) {
 	n.timerAt = cluster.Never
 	switch {
 	case n.paused:
-	case n.core.Deadline() > s.time.now:
+	case n.core.Deadline() > s.world.now:
 		s.armTimer(n)
 	default:
-		n.core.Tick(s.time.now)
+		n.core.Tick(s.world.now)
 		s.applyEffects(n)
 	}
 }

@@ -15,7 +15,7 @@ type Plan struct {
 	Every                                             time.Duration // mean time between faults
 }
 
-// The kinds of faults, as World.Fired counts them. World.note hashes the text into the trace.
+// The kinds of faults, as World.Fired counts them. World.countFault hashes the text into the trace.
 const (
 	FaultCrash   = "crash"
 	FaultRestart = "restart within the timeout"
@@ -66,31 +66,31 @@ var faultKinds = []string{
 	FaultSlowSync, FaultHungSync, FaultNarrow,
 }
 
-// maxDrift is the largest clock drift in parts per million, twice that of a bad crystal.
-const maxDrift = 200
+// maxDriftPPM is the largest clock drift in parts per million, twice that of a bad crystal.
+const maxDriftPPM = 200
 
-// note counts a fault that is happening.
-func (w *World) note(kind string) {
+// countFault counts one occurrence of a fault in Fired, and adds it to the trace.
+func (w *World) countFault(kind string) {
 	w.Fired[kind]++
-	w.record(kind)
+	w.addToTrace(kind)
 }
 
-// noteSplit counts a network partition if both sides have nodes.
-func (w *World) noteSplit(a, b []*Node) {
+// countSplit counts a network partition if both sides have nodes.
+func (w *World) countSplit(a, b []*Node) {
 	if len(a) > 0 && len(b) > 0 {
-		w.note(FaultSplit)
+		w.countFault(FaultSplit)
 	}
 }
 
-// fired returns the total number of faults so far.
-func (w *World) fired() (sum int) {
+// totalFaults returns the total number of faults so far.
+func (w *World) totalFaults() (sum int) {
 	for _, n := range w.Fired {
 		sum += n
 	}
 	return sum
 }
 
-// DefaultPlan has every fault.
+// DefaultPlan includes every kind of fault that a Plan can select.
 var DefaultPlan = Plan{Crash: 4, Pause: 4, OneWay: 3, Split: 2, Isolate: 2, Flap: 1, Leave: 1,
 	Bridge: 1, Ring: 1, Clog: 2, Slow: 1, Jump: 1, Restart: 2, Storm: 1, Swizzle: 1, Hang: 2, Every: 900 * time.Millisecond}
 
@@ -110,7 +110,7 @@ func RandomNet(r *rand.Rand) NetConfig {
 	if r.IntN(3) == 0 {
 		c.SlowFrame = r.Float64() * 0.6
 	}
-	if r.IntN(8) == 0 { // between continents
+	if r.IntN(8) == 0 { // the latency of a wide-area network
 		c.Latency = time.Duration(r.IntN(30)) * time.Millisecond
 	}
 	return c
@@ -124,15 +124,15 @@ func (w *World) Schedule(p Plan, d time.Duration) {
 		if t >= d {
 			return
 		}
-		w.After(t, func() { w.fault(p) })
+		w.After(t, func() { w.injectRandomFault(p) })
 	}
 }
 
-// fault injects one random fault.
-func (w *World) fault(p Plan) {
+// injectRandomFault injects one random fault.
+func (w *World) injectRandomFault(p Plan) {
 	n := w.Nodes[w.rand.IntN(len(w.Nodes))]
 	// Durations range from 5 ms to 5 s: from below a heartbeat interval to above every timeout.
-	last := time.Duration(float64(5*time.Millisecond) * pow10(w.rand.Float64()*3))
+	duration := time.Duration(float64(5*time.Millisecond) * approxPow10(w.rand.Float64()*3))
 	up, running := n.Up, n.Up && !n.Paused
 	kinds := []struct {
 		weight int
@@ -142,36 +142,36 @@ func (w *World) fault(p Plan) {
 	}{
 		{p.Crash, FaultCrash, up, func() {
 			n.Crash(w.rand.IntN(3) == 0)
-			w.After(last, n.Start)
+			w.After(duration, n.Start)
 		}},
 		{p.Pause, FaultPause, running, func() {
 			n.Pause()
-			w.After(last, n.Resume)
+			w.After(duration, n.Resume)
 		}},
-		{p.OneWay, FaultOneWay, true, func() { w.cutFor(last, []*Node{n}, []*Node{w.other(n)}, false) }},
-		{p.Bridge, FaultBridge, true, func() { w.cutFor(last, []*Node{n}, []*Node{w.other(n)}, true) }},
-		{p.Ring, FaultRing, len(w.Nodes) > 3, func() { w.ring(last) }}, // with three nodes, a ring is fully connected
+		{p.OneWay, FaultOneWay, true, func() { w.cutFor(duration, []*Node{n}, []*Node{w.randomOtherNode(n)}, false) }},
+		{p.Bridge, FaultBridge, true, func() { w.cutFor(duration, []*Node{n}, []*Node{w.randomOtherNode(n)}, true) }},
+		{p.Ring, FaultRing, len(w.Nodes) > 3, func() { w.cutToRing(duration) }}, // with three nodes, a ring is fully connected
 		{p.Split, FaultSplit, false, func() {
-			a, b := w.halves()
-			w.noteSplit(a, b)
-			w.cutFor(last, a, b, true)
+			a, b := w.randomSplit()
+			w.countSplit(a, b)
+			w.cutFor(duration, a, b, true)
 		}},
-		{p.Isolate, FaultIsolate, true, func() { w.cutFor(last, []*Node{n}, w.allBut(n), true) }},
-		{p.Flap, FaultFlap, true, func() { w.flap(n, w.other(n), 1+w.rand.IntN(8)) }},
+		{p.Isolate, FaultIsolate, true, func() { w.cutFor(duration, []*Node{n}, w.nodesExcept(n), true) }},
+		{p.Flap, FaultFlap, true, func() { w.flapLink(n, w.randomOtherNode(n), 1+w.rand.IntN(8)) }},
 		{p.Leave, FaultLeave, running, func() {
-			n.Leave(last / 4)
-			w.After(last+time.Second, n.Start)
+			n.Leave(duration / 4)
+			w.After(duration+time.Second, n.Start)
 		}},
-		{p.Clog, FaultClog, true, func() { w.clog(last) }},
-		{p.Slow, FaultSlow, up, func() { w.slow(n, time.Duration(1+w.rand.IntN(100))*time.Millisecond, last) }},
+		{p.Clog, FaultClog, true, func() { w.delayRandomPaths(duration) }},
+		{p.Slow, FaultSlow, up, func() { w.slowDownNode(n, time.Duration(1+w.rand.IntN(100))*time.Millisecond, duration) }},
 		{p.Jump, FaultJump, true, func() { w.jumpClock(n, w.rand.IntN(2) == 0) }},
 		{p.Restart, FaultRestart, up, func() {
 			n.Crash(false)
-			w.After(last/50, n.Start)
+			w.After(duration/50, n.Start)
 		}},
-		{p.Storm, FaultStorm, true, func() { w.storm(last / 10) }},
-		{p.Swizzle, FaultSwizzle, true, func() { w.swizzle(last) }},
-		{p.Hang, FaultHang, true, func() { w.hang(n, w.other(n), 2*last) }},
+		{p.Storm, FaultStorm, true, func() { w.restartAllNodes(duration / 10) }},
+		{p.Swizzle, FaultSwizzle, true, func() { w.delayNodesInTurn(duration) }},
+		{p.Hang, FaultHang, true, func() { w.hangConnections(n, w.randomOtherNode(n), 2*duration) }},
 	}
 	total := 0
 	for _, k := range kinds {
@@ -182,7 +182,7 @@ func (w *World) fault(p Plan) {
 		pick -= k.weight
 		if pick < 0 {
 			if k.able && k.kind != FaultSlow && k.kind != FaultJump { // these and FaultSplit count themselves
-				w.note(k.kind)
+				w.countFault(k.kind)
 			}
 			k.do()
 			return
@@ -190,19 +190,19 @@ func (w *World) fault(p Plan) {
 	}
 }
 
-// hang stalls the connections between two nodes, while their heartbeats pass. Half of the time, new
-// connections fail too.
-func (w *World) hang(a, b *Node, d time.Duration) {
-	if w.recovered {
+// hangConnections stalls the connections between two nodes, while their heartbeats pass. Half of
+// the time, new connections fail too.
+func (w *World) hangConnections(a, b *Node, d time.Duration) {
+	if w.faultsEnded {
 		return
 	}
 	w.logf("connections of node%d and node%d hang", a.ID, b.ID)
-	w.Net.hang(a.ID, b.ID, pathFault{blocksDials: w.rand.IntN(2) == 0})
-	w.After(d, func() { w.Net.unhang(a, b) })
+	w.Net.startPathFault(a.ID, b.ID, pathFault{blocksDials: w.rand.IntN(2) == 0})
+	w.After(d, func() { w.Net.endPathFault(a, b) })
 }
 
-// ring cuts links so that each node hears a majority, but no two the same one.
-func (w *World) ring(d time.Duration) {
+// cutToRing cuts links so that each node reaches a majority, but no two nodes reach the same majority.
+func (w *World) cutToRing(d time.Duration) {
 	n := len(w.Nodes)
 	for i, a := range w.Nodes {
 		for j, b := range w.Nodes {
@@ -213,43 +213,43 @@ func (w *World) ring(d time.Duration) {
 	}
 }
 
-// clog delays the traffic on a random set of paths. Each path clogs and clears at its own random
-// times.
-func (w *World) clog(d time.Duration) {
+// delayRandomPaths delays the traffic on a random set of paths. The delay of each path starts
+// and ends at random times.
+func (w *World) delayRandomPaths(d time.Duration) {
 	for range 1 + w.rand.IntN(2*len(w.Nodes)) {
 		a := w.Nodes[w.rand.IntN(len(w.Nodes))]
-		path := [2]cluster.NodeID{a.ID, w.other(a).ID}
-		most := time.Duration(1+w.rand.IntN(400)) * time.Millisecond
+		path := [2]cluster.NodeID{a.ID, w.randomOtherNode(a).ID}
+		maxDelay := time.Duration(1+w.rand.IntN(400)) * time.Millisecond
 		w.After(time.Duration(w.rand.Int64N(int64(d))), func() {
-			if !w.recovered {
-				w.Net.clogged[path] = most
-				w.After(time.Duration(w.rand.Int64N(int64(d)))+time.Millisecond, func() { delete(w.Net.clogged, path) })
+			if !w.faultsEnded {
+				w.Net.extraDelays[path] = maxDelay
+				w.After(time.Duration(w.rand.Int64N(int64(d)))+time.Millisecond, func() { delete(w.Net.extraDelays, path) })
 			}
 		})
 	}
 }
 
-// swizzle clogs all paths of some nodes, one node at a time, and clears them in another order.
-// Traffic on one path can then overtake traffic that was sent earlier on another.
-func (w *World) swizzle(d time.Duration) {
+// delayNodesInTurn delays all paths of some nodes, one node at a time, and restores them in another
+// order. Traffic on one path can then overtake traffic that was sent earlier on another.
+func (w *World) delayNodesInTurn(d time.Duration) {
 	some := w.rand.Perm(len(w.Nodes))[:2+w.rand.IntN(len(w.Nodes)-1)]
 	clear := w.rand.Perm(len(some))
 	step := d / time.Duration(2*len(some))
 	for i, at := range some {
-		n, most := w.Nodes[at], time.Duration(50+w.rand.IntN(400))*time.Millisecond
-		w.After(time.Duration(i)*step, func() { w.clogNode(n, most) })
-		w.After(d/2+time.Duration(clear[i])*step, func() { w.clogNode(n, 0) })
+		n, maxDelay := w.Nodes[at], time.Duration(50+w.rand.IntN(400))*time.Millisecond
+		w.After(time.Duration(i)*step, func() { w.delayNodeTraffic(n, maxDelay) })
+		w.After(d/2+time.Duration(clear[i])*step, func() { w.delayNodeTraffic(n, 0) })
 	}
 }
 
-// clogNode delays the traffic to and from a node by up to most. Zero ends the delay.
-func (w *World) clogNode(n *Node, most time.Duration) {
-	for _, o := range w.allBut(n) {
+// delayNodeTraffic delays the traffic to and from a node by up to maxDelay. Zero ends the delay.
+func (w *World) delayNodeTraffic(n *Node, maxDelay time.Duration) {
+	for _, o := range w.nodesExcept(n) {
 		for _, path := range [][2]cluster.NodeID{{n.ID, o.ID}, {o.ID, n.ID}} {
-			if most == 0 || w.recovered {
-				delete(w.Net.clogged, path)
+			if maxDelay == 0 || w.faultsEnded {
+				delete(w.Net.extraDelays, path)
 			} else {
-				w.Net.clogged[path] = most
+				w.Net.extraDelays[path] = maxDelay
 			}
 		}
 	}
@@ -258,9 +258,9 @@ func (w *World) clogNode(n *Node, most time.Duration) {
 // countNetworkFaults adds the lost, duplicated and late packets and the drifting clocks to Fired.
 func (w *World) countNetworkFaults() {
 	n := w.Net
-	w.Fired[FaultLoss] += n.lost
-	w.Fired[FaultDuplicate] += n.doubled
-	w.Fired[FaultLate] += n.late
+	w.Fired[FaultLoss] += n.lostDatagrams
+	w.Fired[FaultDuplicate] += n.duplicatedDatagrams
+	w.Fired[FaultLate] += n.latePackets
 	for _, m := range w.Nodes {
 		if m.Drift != 0 {
 			w.Fired[FaultDrift]++
@@ -268,42 +268,42 @@ func (w *World) countNetworkFaults() {
 	}
 }
 
-// slow delays a node's handling of each message by up to by, for the duration d.
-func (w *World) slow(n *Node, by, d time.Duration) {
-	if w.recovered {
+// slowDownNode delays a node's handling of each message by up to by, for the duration d.
+func (w *World) slowDownNode(n *Node, by, d time.Duration) {
+	if w.faultsEnded {
 		return
 	}
-	w.note(FaultSlow)
+	w.countFault(FaultSlow)
 	w.logf("node%d is slow", n.ID)
-	n.slowBy = by
-	w.After(d, func() { n.slowBy = 0 })
+	n.maxHandlingDelay = by
+	w.After(d, func() { n.maxHandlingDelay = 0 })
 }
 
 // jumpClock steps a host's wall clock by between a second and a day. If back is set, it corrects
 // the clock a few seconds later.
 func (w *World) jumpClock(n *Node, back bool) {
-	w.note(FaultJump)
+	w.countFault(FaultJump)
 	by := []time.Duration{time.Second, time.Minute, time.Hour, 24 * time.Hour}[w.rand.IntN(4)]
 	if w.rand.IntN(2) == 0 {
 		by = -by
 	}
 	w.logf("node%d: the wall clock jumps by %v", n.ID, by)
-	n.jumped += by
+	n.clockJump += by
 	if back {
 		inc := n.Inc
 		w.After(time.Duration(w.rand.Int64N(int64(5*time.Second))), func() {
-			if n.Inc == inc && !w.recovered {
-				n.jumped -= by
+			if n.Inc == inc && !w.faultsEnded {
+				n.clockJump -= by
 			}
 		})
 	}
 }
 
-// storm restarts all nodes, each some time within d.
-func (w *World) storm(d time.Duration) {
+// restartAllNodes restarts all nodes, each at a random time within d.
+func (w *World) restartAllNodes(d time.Duration) {
 	for _, n := range w.Nodes {
 		w.After(time.Duration(w.rand.Int64N(int64(d))), func() {
-			if !w.recovered {
+			if !w.faultsEnded {
 				n.Crash(false)
 				w.After(time.Duration(w.rand.Int64N(int64(d))), n.Start)
 			}
@@ -311,7 +311,7 @@ func (w *World) storm(d time.Duration) {
 	}
 }
 
-func pow10(x float64) float64 {
+func approxPow10(x float64) float64 {
 	r := 1.0
 	for ; x >= 1; x-- {
 		r *= 10
@@ -319,12 +319,12 @@ func pow10(x float64) float64 {
 	return r * (1 + 9*x*x) // close enough to 10^x, and exact on every machine
 }
 
-func (w *World) other(n *Node) *Node {
-	o := w.allBut(n)
+func (w *World) randomOtherNode(n *Node) *Node {
+	o := w.nodesExcept(n)
 	return o[w.rand.IntN(len(o))]
 }
 
-func (w *World) allBut(n *Node) []*Node {
+func (w *World) nodesExcept(n *Node) []*Node {
 	var o []*Node
 	for _, m := range w.Nodes {
 		if m != n {
@@ -334,7 +334,7 @@ func (w *World) allBut(n *Node) []*Node {
 	return o
 }
 
-func (w *World) halves() (a, b []*Node) {
+func (w *World) randomSplit() (a, b []*Node) {
 	for _, n := range w.Nodes {
 		if w.rand.IntN(2) == 0 {
 			a = append(a, n)
@@ -345,52 +345,52 @@ func (w *World) halves() (a, b []*Node) {
 	return a, b
 }
 
-// cutFor cuts every link from a to b for d, and the way back if both is set. The links
+// cutFor cuts every link from a to b for d, and the opposite direction if both is set. The links
 // heal one by one, in a random order.
 func (w *World) cutFor(d time.Duration, a, b []*Node, both bool) {
 	for _, x := range a {
 		for _, y := range b {
-			w.cutOne(x.ID, y.ID, d)
+			w.cutDirection(x.ID, y.ID, d)
 			if both {
-				w.cutOne(y.ID, x.ID, d)
+				w.cutDirection(y.ID, x.ID, d)
 			}
 		}
 	}
 }
 
-func (w *World) cutOne(from, to cluster.NodeID, d time.Duration) {
-	if w.recovered {
+func (w *World) cutDirection(from, to cluster.NodeID, d time.Duration) {
+	if w.faultsEnded {
 		return
 	}
-	w.record("cut", uint64(from), uint64(to))
+	w.addToTrace("cut", uint64(from), uint64(to))
 	w.logf("cut node%d -> node%d", from, to)
 	w.Net.Cut(from, to)
 	w.After(d+time.Duration(w.rand.Int64N(int64(d/4)+1)), func() {
-		w.record("heal", uint64(from), uint64(to))
+		w.addToTrace("heal", uint64(from), uint64(to))
 		w.Net.Heal(from, to)
 	})
 }
 
-// flap cuts and heals a link several times, with periods close to the timeouts.
-func (w *World) flap(a, b *Node, times int) {
-	if times == 0 || w.recovered {
+// flapLink cuts and heals a link several times, with periods close to the timeouts.
+func (w *World) flapLink(a, b *Node, times int) {
+	if times == 0 || w.faultsEnded {
 		return
 	}
 	d := time.Duration(20+w.rand.IntN(800)) * time.Millisecond
 	w.cutFor(d, []*Node{a}, []*Node{b}, true)
-	w.After(2*d, func() { w.flap(a, b, times-1) })
+	w.After(2*d, func() { w.flapLink(a, b, times-1) })
 }
 
 // Recover ends all faults: links heal, paused nodes resume, crashed ones
 // start.
 func (w *World) Recover() {
-	w.record("recover")
+	w.addToTrace("recover")
 	w.logf("all faults end")
-	w.recovered = true
+	w.faultsEnded = true
 	w.Net.HealAll()
 	w.Net.Quiet()
 	for _, n := range w.Nodes {
-		n.slowBy, n.jumped = 0, 0
+		n.maxHandlingDelay, n.clockJump = 0, 0
 		n.Resume()
 		if n.leaving {
 			n.Crash(false)

@@ -108,7 +108,7 @@ func faultOnce(t *testing.T, row *faultRow, seed uint64) (r faultResult) {
 		_ = w.Run(10 * time.Second)
 		r.view = -1
 	} else if !w.RunUntil(at.Add(10*time.Second), func() bool { return w.agreed(at, row.view) }) {
-		t.Fatalf("%s, seed %d: the expected view did not form: %v %s", row.name, seed, w.Err, w.describe())
+		t.Fatalf("%s, seed %d: the expected view did not form: %v %s", row.name, seed, w.Err, w.describeNodes())
 	} else {
 		r.view = w.Now().Sub(at)
 		_ = w.RunUntil(at.Add(5*time.Second), func() bool { return false })
@@ -124,7 +124,7 @@ func faultOnce(t *testing.T, row *faultRow, seed uint64) (r faultResult) {
 	at = w.Now()
 	row.back(w)
 	if !w.RunUntil(at.Add(10*time.Second), func() bool { return w.OneView() && len(w.Node(5).View().Members) == 5 }) {
-		t.Fatalf("%s, seed %d: no common view after the repair: %v %s", row.name, seed, w.Err, w.describe())
+		t.Fatalf("%s, seed %d: no common view after the repair: %v %s", row.name, seed, w.Err, w.describeNodes())
 	}
 	r.back = w.Now().Sub(at)
 	return r

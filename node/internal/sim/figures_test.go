@@ -35,7 +35,7 @@ func TestFourNodesFormOneViewWithinASecond(t *testing.T) {
 		}
 		if !w.RunUntil(w.Now().Add(5*time.Second),
 			func() bool { return w.Nodes[3].Up && w.OneView() && len(w.Nodes[0].View().Members) == 4 }) {
-			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describe())
+			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describeNodes())
 		}
 		return w.Now().Sub(0)
 	})
@@ -56,7 +56,7 @@ func failoverTime(t *testing.T, seed uint64, refuse bool) time.Duration {
 	dead := w.Nodes[r.IntN(4)]
 	dead.Crash(!refuse)
 	if !w.RunUntil(at.Add(5*time.Second), w.OneView) {
-		t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describe())
+		t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describeNodes())
 	}
 	return w.commitTime(dead.ID).Sub(at)
 }
@@ -83,7 +83,7 @@ func TestRejoinIsFast(t *testing.T) {
 		at := w.Now()
 		w.Nodes[2].Start()
 		if !w.RunUntil(at.Add(5*time.Second), w.OneView) {
-			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describe())
+			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describeNodes())
 		}
 		return w.Now().Sub(at)
 	})
@@ -105,7 +105,7 @@ func TestMergeIsFast(t *testing.T) {
 		w.Net.HealAll()
 		at := w.Now()
 		if !w.RunUntil(at.Add(5*time.Second), w.OneView) {
-			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describe())
+			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describeNodes())
 		}
 		return w.Now().Sub(at)
 	})

@@ -167,7 +167,7 @@ func runEncounter(e encounter, seed uint64, log func(string)) (*Data, int, error
 	}
 	e.prepare(m)
 	m.use(m.home)
-	m.W.note(faultOtherCluster)
+	m.W.countFault(faultOtherCluster)
 	m.connect()
 	if !e.merges {
 		m.checkApart()
@@ -310,7 +310,7 @@ func (m *twoClusters) truncate(c *subcluster) {
 			m.W.fail("truncate: %v", err)
 		}
 	})
-	n.turn()
+	n.runControlTurn()
 	n.scheduleTick()
 	_ = m.Await("the truncation", 10*time.Second, func() bool { return done })
 }
@@ -325,7 +325,7 @@ func (m *twoClusters) setRosterOf(c *subcluster) {
 	if _, err := principal.proc.core.SetRoster(spaceName(strongSpace), quorum.RosterChange{Nodes: ids}); err != nil {
 		m.W.fail("cannot set the roster: %v", err)
 	}
-	principal.turn()
+	principal.runControlTurn()
 	principal.scheduleTick()
 	m.run(2 * time.Second)
 }
@@ -336,7 +336,7 @@ func (m *twoClusters) age(c *subcluster) {
 		m.use(c)
 		for _, n := range c.nodes {
 			n.Membership.Recluster(n.Now())
-			n.turn()
+			n.runControlTurn()
 			n.scheduleTick()
 		}
 	}
@@ -363,8 +363,8 @@ func (m *twoClusters) wipe(n *Node) {
 	for i := range m.cfg.Spaces {
 		m.wipeSpace(n, i)
 	}
-	delete(m.votes, nodeSpace{n.ID, nodeFiles})
-	n.Disk, n.newest = membership.State{}, cluster.ViewKey{}
+	delete(m.stateDirs, nodeSpace{n.ID, nodeFilesSpace})
+	n.Disk, n.newestCommitted = membership.State{}, cluster.ViewKey{}
 	n.Inc += 1 << 10
 }
 
@@ -373,12 +373,12 @@ func (m *twoClusters) wipeSpace(n *Node, space int) {
 	if m.devices {
 		m.setMedia(n.ID, space, newMedia(&m.cfg.Spaces[space].DeviceConfig))
 	}
-	delete(m.votes, nodeSpace{n.ID, space})
+	delete(m.stateDirs, nodeSpace{n.ID, space})
 	m.removeFile(n, spaceName(space)+".origin")
 }
 
 func (m *twoClusters) removeFile(n *Node, name string) {
-	dir := m.votes[nodeSpace{n.ID, nodeFiles}]
+	dir := m.stateDirs[nodeSpace{n.ID, nodeFilesSpace}]
 	_ = dir.Remove(name) // it may not exist
 	_ = dir.Sync()
 }
@@ -503,7 +503,7 @@ func TestARevocationDuringAViewChangeKeepsNoMemberOut(t *testing.T) {
 		m.W.fail("proves nothing: node%d is never frozen", n.ID)
 	}
 	n.proc.core.NoteRevocation()
-	n.turn()
+	n.runControlTurn()
 	n.Crash(false)
 	m.unplug(n)
 	n.Start()

@@ -13,7 +13,7 @@ func foundedTooSoon(seed uint64) error {
 	w := NewWorld(Config{Nodes: 3, Seed: seed, Net: NetConfig{Refuse: true}})
 	w.startAll(w.Nodes...)
 	n := w.Node(3) // the principal
-	w.cutFor(3*time.Second, []*Node{n}, w.allBut(n), true)
+	w.cutFor(3*time.Second, []*Node{n}, w.nodesExcept(n), true)
 	n.Crash(false)
 	n.Start()
 	alone := w.RunUntil(w.now.Add(3*time.Second), func() bool { return n.View() != nil })
@@ -30,7 +30,7 @@ func timeToServe(t *testing.T, w *World, n *Node) time.Duration {
 	at := w.Now()
 	n.Start()
 	if !w.RunUntil(at.Add(time.Minute), n.Serves) {
-		t.Fatalf("no view within a minute: %v %s", w.Err, w.describe())
+		t.Fatalf("no view within a minute: %v %s", w.Err, w.describeNodes())
 	}
 	return w.Now().Sub(at)
 }

@@ -9,7 +9,7 @@ import (
 	"headroom/node/wire"
 )
 
-// A connection stalls when it loses a frame that it cannot deliver: it accepts further frames and
+// A connection stalls at the first frame that cannot pass: it accepts further frames but
 // delivers none. The sender then runs the watchdog, as package transport does.
 
 // FaultNarrow is a link that drops only large packets.
@@ -22,11 +22,11 @@ type pathFault struct {
 	// blocksDials makes new connections fail, as a path MTU below 1280 bytes does. Otherwise they work.
 	blocksDials bool
 
-	closed   bool          // the connections were closed, and blocksDials keeps them so
+	closed   bool          // the connections were closed, and blocksDials prevents new ones
 	replaced map[flow]bool // connections that were opened after the fault began
 }
 
-// drops reports whether a frame with a payload of that size cannot pass. The packets of a control
+// drops reports whether a frame with a payload of the given size cannot pass. The packets of a control
 // connection are no larger than those of a handshake.
 func (f *pathFault) drops(d flow, size int) bool {
 	if f.replaced[d] || d.class == framing.Control && f.maxFrame > 0 && !f.blocksDials {
@@ -41,26 +41,26 @@ type flow struct {
 	channel
 }
 
-// stall is the state of a stalled connection at its sender.
-type stall struct {
+// stalledConn is the state of a stalled connection at its sender.
+type stalledConn struct {
 	monitor        watchdog.Monitor
 	fromInc, toInc cluster.Incarnation
 }
 
-// pairOf returns the key of a pair of nodes.
-func pairOf(a, b cluster.NodeID) [2]cluster.NodeID { return [2]cluster.NodeID{min(a, b), max(a, b)} }
+// nodePair returns a map key for two nodes that does not depend on their order.
+func nodePair(a, b cluster.NodeID) [2]cluster.NodeID { return [2]cluster.NodeID{min(a, b), max(a, b)} }
 
-// hang starts a fault between two nodes, which lasts until unhang.
-func (n *Network) hang(a, b cluster.NodeID, f pathFault) {
-	old := n.faults[pairOf(a, b)]
+// startPathFault starts a fault between two nodes, which lasts until endPathFault.
+func (n *Network) startPathFault(a, b cluster.NodeID, f pathFault) {
+	old := n.pathFaults[nodePair(a, b)]
 	f.closed = f.blocksDials && old != nil && old.closed
 	f.replaced = map[flow]bool{}
-	n.faults[pairOf(a, b)] = &f
+	n.pathFaults[nodePair(a, b)] = &f
 }
 
-// unhang ends the fault between two nodes, and replaces their stalled connections.
-func (n *Network) unhang(a, b *Node) {
-	delete(n.faults, pairOf(a.ID, b.ID))
+// endPathFault ends the fault between two nodes, and replaces their stalled connections.
+func (n *Network) endPathFault(a, b *Node) {
+	delete(n.pathFaults, nodePair(a.ID, b.ID))
 	for _, d := range n.connsBetween(a.ID, b.ID) {
 		if n.stalls[d] != nil {
 			n.closeConn(d)
@@ -79,12 +79,12 @@ func (n *Network) connsBetween(a, b cluster.NodeID) (list []flow) {
 
 // isClosed reports whether two nodes have no connections and cannot open any.
 func (n *Network) isClosed(a, b cluster.NodeID) bool {
-	f := n.faults[pairOf(a, b)]
+	f := n.pathFaults[nodePair(a, b)]
 	return f != nil && f.closed
 }
 
-// reaches implements member.Host.Reaches.
-func (n *Network) reaches(from, to cluster.NodeID) bool {
+// canReach implements member.Host.Reaches.
+func (n *Network) canReach(from, to cluster.NodeID) bool {
 	for d, s := range n.stalls { // the result does not depend on the order
 		if d.from == from && d.to == to && s.monitor.Unreachable() {
 			return false
@@ -93,28 +93,28 @@ func (n *Network) reaches(from, to cluster.NodeID) bool {
 	return !n.isClosed(from, to)
 }
 
-// swallows reports whether a connection loses a frame with a payload of that size.
-func (n *Network) swallows(d flow, size int) bool {
+// stallsOnFrame reports whether a connection is stalled, or stalls now on a payload of the given size.
+func (n *Network) stallsOnFrame(d flow, size int) bool {
 	if n.stalls[d] != nil {
 		return true
 	}
-	f := n.faults[pairOf(d.from, d.to)]
+	f := n.pathFaults[nodePair(d.from, d.to)]
 	tooLarge := f != nil && f.drops(d, size)
-	if !tooLarge && n.stripes[stripeOf{pairOf(d.from, d.to), d.stripe}] != stripeHung {
+	if !tooLarge && n.stripes[stripeKey{nodePair(d.from, d.to), d.stripe}] != stripeHung {
 		return false
 	}
 	if tooLarge && f.maxFrame > 0 {
-		n.w.note(FaultNarrow)
+		n.w.countFault(FaultNarrow)
 	}
 	n.w.logf("the %v connection %d from node%d to node%d stalls", d.class, d.stripe, d.from, d.to)
-	s := &stall{watchdog.Monitor{Patience: watchdog.NodePatience}, n.w.Node(d.from).Inc, n.w.Node(d.to).Inc}
+	s := &stalledConn{watchdog.Monitor{Patience: watchdog.NodePatience}, n.w.Node(d.from).Inc, n.w.Node(d.to).Inc}
 	n.stalls[d] = s
-	n.w.After(watchdog.Interval, func() { n.watch(d, s) })
+	n.w.After(watchdog.Interval, func() { n.runWatchdog(d, s) })
 	return true
 }
 
-// watch runs the watchdog of a stalled connection once per interval, until the connection is closed.
-func (n *Network) watch(d flow, s *stall) {
+// runWatchdog runs the watchdog of a stalled connection once per interval, until the connection is closed.
+func (n *Network) runWatchdog(d flow, s *stalledConn) {
 	if n.stalls[d] != s {
 		return
 	}
@@ -125,7 +125,8 @@ func (n *Network) watch(d flow, s *stall) {
 	}
 	if !from.Paused {
 		sample := watchdog.Sample{Now: time.Duration(n.w.now), Silent: true, Probe: watchdog.Succeeded}
-		if f := n.faults[pairOf(d.from, d.to)]; f != nil && f.blocksDials || to.Paused || n.IsCut(d.from, d.to) || n.IsCut(d.to, d.from) {
+		f := n.pathFaults[nodePair(d.from, d.to)]
+		if f != nil && f.blocksDials || to.Paused || n.IsCut(d.from, d.to) || n.IsCut(d.to, d.from) {
 			sample.Probe = watchdog.Failed
 		}
 		backoff := n.backoffs[d]
@@ -136,7 +137,7 @@ func (n *Network) watch(d flow, s *stall) {
 			return
 		}
 	}
-	n.w.After(watchdog.Interval, func() { n.watch(d, s) })
+	n.w.After(watchdog.Interval, func() { n.runWatchdog(d, s) })
 }
 
 // reconnect implements member.Host.Reconnect.
@@ -151,15 +152,15 @@ func (n *Network) reconnect(a, b cluster.NodeID) {
 // closeConn closes a connection with the frames on it, and opens a new one if that is possible.
 // Only a replication connection carries frames in both directions.
 func (n *Network) closeConn(d flow) {
-	pair, ways := pairOf(d.from, d.to), []flow{d}
+	pair, ways := nodePair(d.from, d.to), []flow{d}
 	if d.class == framing.Replication {
 		ways = append(ways, flow{d.to, d.from, d.channel})
 	}
-	if id := (stripeOf{pair, d.stripe}); n.stripes[id] == stripeHung {
+	if id := (stripeKey{pair, d.stripe}); n.stripes[id] == stripeHung {
 		delete(n.stripes, id)
 	}
 	for _, d := range ways {
-		if f := n.faults[pair]; f != nil {
+		if f := n.pathFaults[pair]; f != nil {
 			f.replaced[d], f.closed = true, f.blocksDials
 		}
 		from := n.w.Node(d.from)

@@ -9,48 +9,49 @@ import (
 	"headroom/node/wire"
 )
 
-// key is one record with the history of its operations.
-type key struct {
-	index      int
-	space      int // the index of its namespace
-	slot       int // the index of its partition in Data.pids
-	digest     record.Digest
-	mortal     bool // may be deleted
-	writes     []*write
-	reads      []read
-	operations []*operation
-	gen        uint16 // the generation that an operation observed last
+// testKey is one record with the history of its operations.
+type testKey struct {
+	index         int
+	space         int // the index of its namespace
+	partitionSlot int // the index of its partition in Data.usedPartitions
+	digest        record.Digest
+	deletable     bool // the load may delete the record
+	writes        []*write
+	reads         []completedRead
+	operations    []*operation
+	lastSeenGen   uint16 // the generation that an operation observed last
 
-	// The first counted operations have all ended, and inDoubt of them ended in doubt.
-	counted, inDoubt int
+	// The first endedPrefixLen operations have all ended, and inDoubtInPrefix of them ended in doubt.
+	endedPrefixLen, inDoubtInPrefix int
 }
 
-// read is a get that was answered, or a delete that found nothing.
-type read struct {
+// completedRead is a get that was answered, or a delete that found nothing.
+type completedRead struct {
 	start, end cluster.Instant
 	id         uint64 // the ID of the write that it returned, or zero for not found
 }
 
-func (k *key) pid() int { return k.digest.Partition() }
+func (k *testKey) pid() int { return k.digest.Partition() }
 
 // write is one put or delete as its client saw it.
 type write struct {
-	id         uint64
-	start      cluster.Instant
-	end        cluster.Instant // when it was acknowledged, or Never
-	absent     bool            // it is a delete, or stands for the state before the first write
-	acked      bool
-	sent       int             // how often its client sent it
-	notApplied bool            // the reply said that it was certainly not applied
-	view       cluster.ViewKey // the View of the node that acknowledged it
+	id            uint64
+	start         cluster.Instant
+	end           cluster.Instant // when it was acknowledged, or Never
+	removesRecord bool            // the write is a delete, or stands for the state before the first write
+	acked         bool
+	sendCount     int             // how often its client sent it
+	notApplied    bool            // the reply guaranteed that the write was not applied
+	view          cluster.ViewKey // the View of the node that acknowledged it
 }
 
-// before reports whether w had been acknowledged when o began.
-func (w *write) before(o *write) bool { return w.acked && w.end < o.start || w.id == 0 && o.id != 0 }
+// precedes reports whether w had been acknowledged when o began.
+func (w *write) precedes(o *write) bool { return w.acked && w.end < o.start || w.id == 0 && o.id != 0 }
 
-func (d *Data) begin(k *key, absent bool) *write {
-	d.writes++
-	w := &write{id: d.writes, start: d.W.now, end: cluster.Never, absent: absent}
+// beginWrite adds a put, or a delete if absent is set, to the history of k.
+func (d *Data) beginWrite(k *testKey, absent bool) *write {
+	d.lastOpID++
+	w := &write{id: d.lastOpID, start: d.W.now, end: cluster.Never, removesRecord: absent}
 	k.writes = append(k.writes, w)
 	return w
 }
@@ -60,17 +61,17 @@ func (d *Data) finishCall(c *Client, x *call, st wire.Status, bins record.Bins, 
 	now := d.W.now
 	took := now.Sub(x.start)
 	d.Stats.Worst = max(d.Stats.Worst, took)
-	d.W.record("op", uint64(x.kind), uint64(x.key.index), uint64(st))
+	d.W.addToTrace("op", uint64(x.kind), uint64(x.key.index), uint64(st))
 	if d.W.cfg.Log != nil && (took > time.Second || st == wire.StatusInDoubt) {
 		d.W.logf("client%d: %v of key %d in partition %d ends as %v after %v",
 			c.ID, kindName(x.kind), x.key.index, x.key.pid(), st, took)
 	}
-	d.watch.ended(d, c, x, st, view)
+	d.tracer.logOutcome(d, c, x, st, view)
 	switch {
 	case st == wire.StatusInDoubt:
 		d.Stats.InDoubt++
-	case st == wire.StatusNotFound && x.write != nil && x.write.sent > 1 && !x.Strong:
-		// An earlier attempt may have deleted the record, and then been answered as superseded.
+	case st == wire.StatusNotFound && x.write != nil && x.write.sendCount > 1 && !x.Strong:
+		// An earlier attempt may have deleted the record, although its reply reported it as superseded.
 		d.Stats.NotFound++
 	case x.kind == wire.KindGet && st == wire.StatusOK, st == wire.StatusNotFound:
 		d.Stats.Reads++
@@ -84,7 +85,7 @@ func (d *Data) finishCall(c *Client, x *call, st wire.Status, bins record.Bins, 
 	case st == wire.StatusStopWrites:
 		d.Stats.Stopped++
 		x.write.notApplied = true
-	case retryableOrTimeout(st), st == wire.StatusNamespace && d.lacks != nil:
+	case retryableOrTimeout(st), st == wire.StatusNamespace && d.removedSpaces != nil:
 		d.Stats.Refused++
 		if x.write != nil {
 			x.write.notApplied = true
@@ -113,14 +114,14 @@ func (d *Data) checkRead(x *call, st wire.Status, bins record.Bins, view cluster
 	}
 	if st == wire.StatusNotFound {
 		d.Stats.NotFound++
-		x.noteRead(d.W.now, 0)
+		x.recordRead(d.W.now, 0)
 		d.checkNotFound(x, view)
 		return
 	}
 	v, _ := bins.Get("v")
 	id, ok := v.Int()
-	w := x.key.find(uint64(id))
-	x.noteRead(d.W.now, uint64(id))
+	w := x.key.findPut(uint64(id))
+	x.recordRead(d.W.now, uint64(id))
 	switch {
 	case !ok || w == nil:
 		d.W.fail("a read of key %d returned a value that no client wrote: %v", x.key.index, bins)
@@ -134,11 +135,11 @@ func (d *Data) checkRead(x *call, st wire.Status, bins record.Bins, view cluster
 	}
 }
 
-// noteRead adds a read to the history that must be linearizable. A read from a replica must not
-// be stale, but it may return a write early, so it stays out.
-func (x *call) noteRead(now cluster.Instant, id uint64) {
+// recordRead adds a read to the history that must be linearizable. A read from a replica must not
+// be stale, but it may return a write earlier than the master would, so it is not recorded.
+func (x *call) recordRead(now cluster.Instant, id uint64) {
 	if !x.AtReplica {
-		x.key.reads = append(x.key.reads, read{start: x.start, end: now, id: id})
+		x.key.reads = append(x.key.reads, completedRead{start: x.start, end: now, id: id})
 	}
 }
 
@@ -146,7 +147,7 @@ func (x *call) noteRead(now cluster.Instant, id uint64) {
 func (d *Data) checkNotFound(x *call, view cluster.ViewKey) {
 	var last *write
 	for _, w := range x.key.writes {
-		if !w.absent || w.notApplied || w == x.write || w.start > d.W.now {
+		if !w.removesRecord || w.notApplied || w == x.write || w.start > d.W.now {
 			continue
 		}
 		if last = d.missedWrite(x, w, view); last == nil {
@@ -156,7 +157,7 @@ func (d *Data) checkNotFound(x *call, view cluster.ViewKey) {
 	if last == nil {
 		last = x.key.writes[len(x.key.writes)-1]
 	}
-	if d.OneSided && x.key.mortal {
+	if d.OneSided && x.key.deletable {
 		return
 	}
 	d.W.fail("lost write: key %d of partition %d was not found in view %v, but %v was acknowledged before the request began at %v",
@@ -164,14 +165,14 @@ func (d *Data) checkNotFound(x *call, view cluster.ViewKey) {
 }
 
 // missedWrite returns an acknowledged write that the reader should have seen instead of w, or nil
-// if w is a correct result. While both sides of a network partition serve, only writes that the
-// reader's own View acknowledged count, and none do if w may have arrived late.
+// if w is a correct result. While both sides of a network partition serve, it considers only writes
+// acknowledged in the reader's own View, and no write at all if w may have arrived late.
 func (d *Data) missedWrite(x *call, w *write, view cluster.ViewKey) *write {
 	for _, y := range x.key.writes {
-		if y == w || !y.acked || y.end >= x.start || !w.before(y) {
+		if y == w || !y.acked || y.end >= x.start || !w.precedes(y) {
 			continue
 		}
-		if d.OneSided && y.id != 0 && w.id != 0 && (y.view != view || view.IsZero() || d.mayBeLate(x.key, w, view)) {
+		if d.OneSided && y.id != 0 && w.id != 0 && (y.view != view || view.IsZero() || d.mayHaveArrivedLate(x.key, w, view)) {
 			continue
 		}
 		return y
@@ -179,20 +180,20 @@ func (d *Data) missedWrite(x *call, w *write, view cluster.ViewKey) *write {
 	return nil
 }
 
-// mayBeLate reports whether w may have reached this View late, after its client had resent it and
-// another side had acknowledged it. The master of this View knows nothing of that side, and treats
-// w as a new write.
-func (d *Data) mayBeLate(k *key, w *write, view cluster.ViewKey) bool {
-	if w.sent < 2 || w.view == view {
+// mayHaveArrivedLate reports whether w may have reached this View late, after its client had resent
+// it and the other side of a network partition had acknowledged it. The master of this View then
+// treats w as a new write.
+func (d *Data) mayHaveArrivedLate(k *testKey, w *write, view cluster.ViewKey) bool {
+	if w.sendCount < 2 || w.view == view {
 		return false
 	}
-	clear(d.knowledge.memo)
-	return !d.knowledge.known(d, k.space, k.slot, view)[w.view]
+	clear(d.knownWrites.heldCache)
+	return !d.knownWrites.viewsKnownToMaster(d, k.space, k.partitionSlot, view)[w.view]
 }
 
-func (k *key) find(id uint64) *write {
+func (k *testKey) findPut(id uint64) *write {
 	for _, w := range k.writes {
-		if w.id == id && !w.absent {
+		if w.id == id && !w.removesRecord {
 			return w
 		}
 	}
@@ -202,7 +203,7 @@ func (k *key) find(id uint64) *write {
 // String describes the write for failure messages.
 func (w *write) String() string {
 	what := "put"
-	if w.absent {
+	if w.removesRecord {
 		what = "delete"
 	}
 	if !w.acked {

@@ -16,7 +16,7 @@ func hungConnections(seed uint64, how pathFault) error {
 	}
 	w := d.W
 	before := w.commits()
-	w.Net.hang(1, 2, how)
+	w.Net.startPathFault(1, 2, how)
 	limit := 2 * time.Second
 	if how.blocksDials {
 		limit = 8 * time.Second
@@ -32,7 +32,7 @@ func hungConnections(seed uint64, how pathFault) error {
 	if n := w.commits() - before; !how.blocksDials && n > 0 || n > 4 {
 		w.fail("stalled connections caused %d view commits, want none if they can be replaced and otherwise at most 4", n)
 	}
-	w.Net.unhang(w.Node(1), w.Node(2))
+	w.Net.endPathFault(w.Node(1), w.Node(2))
 	if err := d.Await("redundancy when connections work again", 5*time.Second, d.Settled); err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (d *Data) checkLinear() error {
 	return d.W.Err
 }
 
-func (k *key) history() []porcupine.Operation {
+func (k *testKey) history() []porcupine.Operation {
 	var h []porcupine.Operation
 	add := func(t registerOp, call, ret int64) {
 		h = append(h, porcupine.Operation{ClientId: len(h), Input: t, Call: call, Return: ret})
@@ -61,7 +61,7 @@ func (k *key) history() []porcupine.Operation {
 	}
 	for _, w := range k.writes {
 		t := registerOp{id: w.id}
-		if w.absent {
+		if w.removesRecord {
 			t.id = 0
 		}
 		end := int64(math.MaxInt64)
@@ -69,7 +69,7 @@ func (k *key) history() []porcupine.Operation {
 			end = int64(w.end)
 			add(t, int64(w.start), end)
 		}
-		again := w.sent
+		again := w.sendCount
 		if w.acked {
 			again--
 		}

@@ -22,7 +22,7 @@ type Clusters struct {
 	all  []*linkedCluster
 	rand *rand.Rand
 	now  cluster.Instant
-	// Ships says which cluster ships to which, both by index.
+	// Ships reports whether the cluster with index from replicates to the cluster with index to.
 	Ships func(from, to int) bool
 	// Delay is how long a frame takes from one cluster to another, at least clustersStep.
 	Delay     time.Duration
@@ -37,17 +37,17 @@ type Clusters struct {
 	Acked  int
 }
 
-// clustersStep is how far a cluster runs ahead of the others at most.
+// clustersStep is the longest time by which one cluster's clock may lead the others.
 const clustersStep = time.Millisecond
 
 // linkedCluster is one element of Clusters.
 type linkedCluster struct {
 	*Data
-	s     *Clusters
+	group *Clusters
 	index int
-	// floor is for each key the latest version of an acknowledged write.
-	floor map[record.Digest]record.Version
-	busy  map[record.Digest]bool // a client of this cluster writes the key
+	// latestAcked holds the version of the latest write that this cluster acknowledged, by key.
+	latestAcked   map[record.Digest]record.Version
+	writeInFlight map[record.Digest]bool // the keys that a client of this cluster is writing
 }
 
 // NewClusters returns clusters that are down. cfg and dc describe each of them.
@@ -66,15 +66,15 @@ func NewClusters(n int, cfg Config, dc DataConfig) *Clusters {
 			c.Log = func(line string) { log(fmt.Sprintf("cluster%d %s", i+1, line)) }
 		}
 		x := &linkedCluster{
-			Data:  NewData(c, dc),
-			s:     s,
-			index: i,
-			floor: map[record.Digest]record.Version{},
-			busy:  map[record.Digest]bool{},
+			Data:          NewData(c, dc),
+			group:         s,
+			index:         i,
+			latestAcked:   map[record.Digest]record.Version{},
+			writeInFlight: map[record.Digest]bool{},
 		}
 		x.linked = x
 		if i > 0 { // all have the same keys
-			x.Data.keys, x.Data.pids = s.all[0].Data.keys, s.all[0].Data.pids
+			x.Data.keys, x.Data.usedPartitions = s.all[0].Data.keys, s.all[0].Data.usedPartitions
 		}
 		s.all = append(s.all, x)
 	}
@@ -112,13 +112,13 @@ func (s *Clusters) Run(d time.Duration) error {
 // Cut blocks or unblocks all frames from one cluster to another, and their replies.
 func (s *Clusters) Cut(from, to int, cut bool) { s.cut[[2]int{from, to}] = cut }
 
-// identity returns the cluster's number, and the clusters from which it accepts changes.
-func (x *linkedCluster) identity() (number uint8, accepts []member.Accept) {
+// xdrIdentity returns the cluster's number, and the clusters from which it accepts changes.
+func (x *linkedCluster) xdrIdentity() (number uint8, accepts []member.Accept) {
 	if x == nil {
 		return 0, nil
 	}
-	for i := range x.s.all {
-		if i != x.index && x.s.Ships(i, x.index) {
+	for i := range x.group.all {
+		if i != x.index && x.group.Ships(i, x.index) {
 			accepts = append(accepts, member.Accept{Cluster: uint8(i + 1)})
 		}
 	}
@@ -130,10 +130,10 @@ func (x *linkedCluster) openLinks(p *process) {
 	if x == nil {
 		return
 	}
-	for _, to := range x.s.all {
-		if to != x && x.s.Ships(x.index, to.index) {
+	for _, to := range x.group.all {
+		if to != x && x.group.Ships(x.index, to.index) {
 			l := &linkHost{p: p, from: x, to: to, conns: map[cluster.NodeID]*xdrConn{}}
-			l.core = p.core.OpenLink(xdrlink.Config{Name: fmt.Sprintf("cluster%d", to.index+1), Host: l, QueueSize: x.s.QueueSize})
+			l.core = p.core.OpenLink(xdrlink.Config{Name: fmt.Sprintf("cluster%d", to.index+1), Host: l, QueueSize: x.group.QueueSize})
 			p.links = append(p.links, l)
 		}
 	}
@@ -168,20 +168,21 @@ func (l *linkHost) Send(to cluster.NodeID, h wire.Header, m framing.Message) boo
 	if c == nil || !l.p.alive() || l.p.n.w.Net.chance(l.p.n.w.Net.cfg.Refused) {
 		return false
 	}
-	c.send(&c.up, l.to, h, l.from.W.encode(nil, m))
+	c.send(&c.requests, l.to, h, l.from.W.encode(nil, m))
 	return true
 }
 
-// dialEvery is how often a linkHost tries to reach the nodes that it has no connection to.
-const dialEvery = 200 * time.Millisecond
+// dialInterval is how often a linkHost tries to reach the nodes that it has no connection to.
+const dialInterval = 200 * time.Millisecond
 
+// tick dials the unconnected nodes of the remote cluster, and runs the link's turn, if these are due.
 func (l *linkHost) tick(now cluster.Instant) {
 	if now >= l.dialAt {
-		l.dialAt = now.Add(dialEvery)
+		l.dialAt = now.Add(dialInterval)
 		for _, n := range l.to.W.Nodes {
-			if l.conns[n.ID] == nil && n.Up && !l.from.s.cut[[2]int{l.from.index, l.to.index}] {
+			if l.conns[n.ID] == nil && n.Up && !l.from.group.cut[[2]int{l.from.index, l.to.index}] {
 				c := &xdrConn{l: l, to: n, inc: n.Inc, session: member.Session{Class: framing.Client}}
-				c.replier = c.reply
+				c.replyAdapter = c.reply
 				l.conns[n.ID] = c
 				l.core.Opened(n.ID)
 			}
@@ -196,21 +197,21 @@ func (l *linkHost) tick(now cluster.Instant) {
 
 // xdrConn is a connection from a process of one cluster to a process of another.
 type xdrConn struct {
-	replier
-	l       *linkHost
-	to      *Node
-	inc     cluster.Incarnation
-	session member.Session
-	up      xdrPipe
-	down    xdrPipe
-	dead    bool
+	replyAdapter
+	l        *linkHost
+	to       *Node
+	inc      cluster.Incarnation
+	session  member.Session
+	requests xdrPipe
+	replies  xdrPipe
+	dead     bool
 }
 
 // xdrPipe holds the frames in flight in one direction, in order.
 type xdrPipe struct {
-	queue []xdrFrame
-	last  cluster.Instant
-	stuck cluster.Instant // since when a cut has blocked the first frame, or zero
+	queue         []xdrFrame
+	lastArrivalAt cluster.Instant
+	blockedSince  cluster.Instant // since when a cut has blocked the first frame, or zero
 }
 
 type xdrFrame struct {
@@ -220,46 +221,46 @@ type xdrFrame struct {
 }
 
 // send queues a frame for the cluster to.
-func (c *xdrConn) send(way *xdrPipe, to *linkedCluster, h wire.Header, payload []byte) {
-	s := c.l.from.s
+func (c *xdrConn) send(direction *xdrPipe, to *linkedCluster, h wire.Header, payload []byte) {
+	s := c.l.from.group
 	delay := s.Delay + time.Duration(s.rand.Int64N(int64(s.Delay)))
-	way.last = max(way.last, to.W.now, s.now.Add(clustersStep+delay))
-	way.queue = append(way.queue, xdrFrame{way.last, h, payload})
+	direction.lastArrivalAt = max(direction.lastArrivalAt, to.W.now, s.now.Add(clustersStep+delay))
+	direction.queue = append(direction.queue, xdrFrame{direction.lastArrivalAt, h, payload})
 	s.Frames[h.Kind]++
-	to.W.at(way.last, func() { c.arrive(way, to) })
+	to.W.scheduleAt(direction.lastArrivalAt, func() { c.deliverDue(direction, to) })
 }
 
-// arrive delivers the frames that are due.
-func (c *xdrConn) arrive(way *xdrPipe, to *linkedCluster) {
-	if c.dead || len(way.queue) == 0 || way.queue[0].at > to.W.now {
+// deliverDue delivers the frames that are due.
+func (c *xdrConn) deliverDue(direction *xdrPipe, to *linkedCluster) {
+	if c.dead || len(direction.queue) == 0 || direction.queue[0].at > to.W.now {
 		return
 	}
 	if !c.l.p.alive() || !c.to.Up || c.to.Inc != c.inc {
-		c.lose()
+		c.disconnect()
 		return
 	}
-	if c.l.from.s.cut[[2]int{c.l.from.index, c.l.to.index}] {
-		if way.stuck == 0 {
-			way.stuck = to.W.now
+	if c.l.from.group.cut[[2]int{c.l.from.index, c.l.to.index}] {
+		if direction.blockedSince == 0 {
+			direction.blockedSince = to.W.now
 		}
-		if to.W.now.Sub(way.stuck) > connTimeout {
-			c.lose()
+		if to.W.now.Sub(direction.blockedSince) > connTimeout {
+			c.disconnect()
 			return
 		}
-		to.W.After(retransmit, func() { c.arrive(way, to) })
+		to.W.After(retransmitDelay, func() { c.deliverDue(direction, to) })
 		return
 	}
-	way.stuck = 0
-	for len(way.queue) > 0 && way.queue[0].at <= to.W.now {
-		f := way.queue[0]
-		way.queue = way.queue[1:]
-		c.deliver(way, f)
+	direction.blockedSince = 0
+	for len(direction.queue) > 0 && direction.queue[0].at <= to.W.now {
+		f := direction.queue[0]
+		direction.queue = direction.queue[1:]
+		c.deliver(direction, f)
 	}
 }
 
-func (c *xdrConn) deliver(way *xdrPipe, f xdrFrame) {
+func (c *xdrConn) deliver(direction *xdrPipe, f xdrFrame) {
 	n, take := c.to, func() { c.to.proc.core.Receive(c, &c.session, f.h, f.payload) }
-	if way == &c.down {
+	if direction == &c.replies {
 		n = c.l.p.n
 		take = func() {
 			if err := c.l.core.Receive(c.to.ID, f.h, f.payload); err != nil {
@@ -277,8 +278,8 @@ func (c *xdrConn) deliver(way *xdrPipe, f xdrFrame) {
 	})
 }
 
-// lose ends the connection at both sides.
-func (c *xdrConn) lose() {
+// disconnect ends the connection at both sides.
+func (c *xdrConn) disconnect() {
 	if c.dead {
 		return
 	}
@@ -300,7 +301,7 @@ func (c *xdrConn) lose() {
 
 func (c *xdrConn) reply(h wire.Header, m framing.Message) {
 	if !c.dead && c.to.Up && c.to.Inc == c.inc {
-		c.send(&c.down, c.l.from, h, c.to.w.encode(nil, m))
+		c.send(&c.replies, c.l.from, h, c.to.w.encode(nil, m))
 	}
 }
 
@@ -313,7 +314,7 @@ func (c *xdrConn) Close(reason error) {
 func (s *Clusters) Write(index int, d record.Digest, remove bool) {
 	x := s.all[index]
 	n := x.W.Nodes[s.rand.IntN(len(x.W.Nodes))]
-	if x.busy[d] || !n.Up || n.Paused {
+	if x.writeInFlight[d] || !n.Up || n.Paused {
 		return
 	}
 	s.writes++
@@ -323,18 +324,18 @@ func (s *Clusters) Write(index int, d record.Digest, remove bool) {
 		From:    txn.Origin{Conn: w},
 		Request: wire.Request{Digest: d, TTL: cmp.Or(s.TTL, wire.TTLNever)},
 	}
-	q.Body = body(w.id, s.rand.IntN(64))
+	q.Body = encodeBody(w.id, s.rand.IntN(64))
 	if remove {
 		q.Kind, q.Body = wire.KindDelete, nil
 	}
-	x.busy[d] = true
-	x.W.After(opTimeout+time.Second, func() { w.end() }) // its node may be gone
+	x.writeInFlight[d] = true
+	x.W.After(opTimeout+time.Second, func() { w.end() }) // ends the write if its node never replies
 	n.proc.core.Ask(q)
 	n.proc.scheduleSweep(true)
 	n.scheduleTick()
 }
 
-// linkedWrite is a write of a client.
+// linkedWrite is a put or delete that Clusters.Write has submitted.
 type linkedWrite struct {
 	x      *linkedCluster
 	digest record.Digest
@@ -346,11 +347,11 @@ type linkedWrite struct {
 func (w *linkedWrite) end() {
 	if !w.ended {
 		w.ended = true
-		w.x.busy[w.digest] = false
+		w.x.writeInFlight[w.digest] = false
 	}
 }
 
-// Replied implements framing.Caller: it notes which version was acknowledged.
+// Replied implements framing.Caller. It records the acknowledged version in latestAcked.
 func (w *linkedWrite) Replied(_ uint64, r *wire.Reply) {
 	if w.ended {
 		return
@@ -359,12 +360,12 @@ func (w *linkedWrite) Replied(_ uint64, r *wire.Reply) {
 	if r.Status != wire.StatusOK {
 		return
 	}
-	w.x.s.Acked++
-	for n := range w.x.W.live() {
+	w.x.group.Acked++
+	for n := range w.x.W.liveNodes() {
 		m, b, ok := n.proc.spaces[0].store.Get(&w.digest, nil)
 		if ok && m.Tombstone == w.remove && (w.remove || writeID(b) == w.id) {
-			if v := m.Version.Global(uint8(w.x.index + 1)); v.Later(w.x.floor[w.digest]) {
-				w.x.floor[w.digest] = v
+			if v := m.Version.Global(uint8(w.x.index + 1)); v.Later(w.x.latestAcked[w.digest]) {
+				w.x.latestAcked[w.digest] = v
 			}
 		}
 	}
@@ -373,11 +374,12 @@ func (w *linkedWrite) Replied(_ uint64, r *wire.Reply) {
 // keyState is the state of a key in one cluster.
 type keyState struct {
 	version record.Version
-	id      uint64 // zero: a tombstone, an expired record, or nothing
+	id      uint64 // the write's ID, or zero if the record is deleted, expired or missing
 }
 
-func (x *linkedCluster) held(d *record.Digest) (h keyState) {
-	s := x.server(0, d.Partition())
+// stateOfKey returns the state of a key on its master in this cluster.
+func (x *linkedCluster) stateOfKey(d *record.Digest) (h keyState) {
+	s := x.masterSpace(0, d.Partition())
 	if s == nil {
 		return h
 	}
@@ -390,14 +392,14 @@ func (x *linkedCluster) held(d *record.Digest) (h keyState) {
 	return h
 }
 
-// Check asserts that all clusters have the same records, and that an acknowledged write has lost
-// only against a later one.
+// Check asserts that all clusters have the same records, and that an acknowledged write was
+// replaced only by a later write.
 func (s *Clusters) Check() error {
 	for i := range s.keys {
 		d := &s.keys[i]
-		first := s.all[0].held(d)
+		first := s.all[0].stateOfKey(d)
 		for _, x := range s.all {
-			h := x.held(d)
+			h := x.stateOfKey(d)
 			if s.Expires && h.id == 0 && first.id == 0 {
 				continue
 			}
@@ -405,16 +407,16 @@ func (s *Clusters) Check() error {
 				return fmt.Errorf("clusters diverged: key %d of partition %d: cluster1 has %+v, cluster%d has %+v",
 					i, d.Partition(), first, x.index+1, h)
 			}
-			if x.floor[*d].Later(h.version) {
+			if x.latestAcked[*d].Later(h.version) {
 				return fmt.Errorf("lost write: key %d of partition %d: %+v was acknowledged by cluster%d, but all clusters have the older %+v",
-					i, d.Partition(), x.floor[*d], x.index+1, h)
+					i, d.Partition(), x.latestAcked[*d], x.index+1, h)
 			}
 		}
 	}
 	return nil
 }
 
-// Quiet reports whether no link has anything to do.
+// Quiet reports whether all clusters have settled, with no replication lag and no pending truncation.
 func (s *Clusters) Quiet() bool {
 	return !slices.ContainsFunc(s.all, func(x *linkedCluster) bool {
 		return !x.Settled() || slices.ContainsFunc(x.W.Nodes, func(n *Node) bool {

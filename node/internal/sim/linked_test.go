@@ -81,7 +81,7 @@ func (x *linkedCluster) oneFault(r *rand.Rand) {
 	n, last := x.W.Nodes[r.IntN(len(x.W.Nodes))], time.Duration(20+r.IntN(1500))*time.Millisecond
 	switch r.IntN(4) {
 	case 0:
-		x.W.slow(n, time.Duration(1+r.IntN(30))*time.Millisecond, last)
+		x.W.slowDownNode(n, time.Duration(1+r.IntN(30))*time.Millisecond, last)
 	case 1:
 		n.Pause()
 		x.W.After(last, n.Resume)
@@ -314,13 +314,13 @@ func TestLinkedClustersDoNotRestoreTheLoserOfAnExpiredRecord(t *testing.T) {
 	fail(s.Run(time.Second))
 	s.Cut(1, 0, false)
 	fail(s.Run(2 * time.Second)) // the older write arrives and loses
-	if got := s.all[0].held(&d); got.id != 2 {
+	if got := s.all[0].stateOfKey(&d); got.id != 2 {
 		t.Fatalf("cluster1 has write %d, want its own, 2", got.id)
 	}
 	fail(s.Run(70 * time.Second))
 	s.all[0].W.Nodes[0].Crash(false) // so that the partitions are compared
 	fail(s.Run(5 * time.Second))
-	if got := s.all[0].held(&d); got.id != 0 {
+	if got := s.all[0].stateOfKey(&d); got.id != 0 {
 		t.Errorf("cluster1 has write %d again, which a later one had replaced", got.id)
 	}
 }
@@ -351,7 +351,7 @@ func TestLinkedClustersAgreeAfterAnExpiryDuringACut(t *testing.T) {
 			do(s.Run(4 * time.Second))
 		}
 		do(s.settle())
-		if got := s.all[0].held(&s.keys[0]); s.Acked != 2 || got.id != 0 {
+		if got := s.all[0].stateOfKey(&s.keys[0]); s.Acked != 2 || got.id != 0 {
 			t.Errorf("reaping every %v: after %d writes both clusters have write %d, want none", reapEvery, s.Acked, got.id)
 		}
 	}

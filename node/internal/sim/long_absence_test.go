@@ -24,7 +24,7 @@ func (t *timeline) deleteWhileAway(away ...*Node) {
 // expectTombstonesGone fails unless most tombstones are removed, so that records could come back.
 func (t *timeline) expectTombstonesGone() {
 	t.raid()
-	for n := range t.W.live() {
+	for n := range t.W.liveNodes() {
 		if left := n.proc.spaces[durableSpace].store.Stats().Tombstones; left > 40 {
 			t.W.fail("proves nothing: node%d has %d tombstones", n.ID, left)
 		}
@@ -121,7 +121,7 @@ func TestANodeServesNothingIfItStartsFirstAfterALongAbsence(t *testing.T) {
 			l.restart(0, n[2])
 			l.run(2 * time.Second)
 			s := n[2].proc.spaces[durableSpace]
-			if s.Progress().Unavailable == 0 || len(s.Awaited()) != 2 || masterOf(l.Data, l.pids[0]) != nil {
+			if s.Progress().Unavailable == 0 || len(s.Awaited()) != 2 || masterOf(l.Data, l.usedPartitions[0]) != nil {
 				l.W.fail("node3 serves outdated replicas, and awaits %v", s.Awaited())
 			}
 		}
@@ -205,7 +205,7 @@ func TestANodeWhosePeersAreLostAfterALongDowntimeCanBeRevived(t *testing.T) {
 	l.stop(n[1], true)
 	l.restart(2*day, n[0])
 	l.run(2 * time.Second)
-	if _, err := n[0].proc.core.Revive(spaceName(durableSpace)); err != nil || masterOf(l.Data, l.pids[0]) != nil {
+	if _, err := n[0].proc.core.Revive(spaceName(durableSpace)); err != nil || masterOf(l.Data, l.usedPartitions[0]) != nil {
 		t.Fatalf("revive: %v; want it to find unavailable partitions", err)
 	}
 	l.run(3 * time.Second)

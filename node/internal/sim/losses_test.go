@@ -18,9 +18,9 @@ func (d *Data) setRate(records float64) {
 
 // discardWorld returns a cluster in a network partition, with one client for each side. Migration is so
 // slow that only requests copy records. The first node is the master of the returned key.
-func discardWorld(seed uint64, commitMaster bool) (*Data, *key) {
+func discardWorld(seed uint64, commitMaster bool) (*Data, *testKey) {
 	d := NewData(Config{Nodes: 4, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 4, CommitMaster: commitMaster}}, Rate: 1})
-	d.ledger = newLedger(d)
+	d.ledger = newConflictLedger(d)
 	d.twoSided()
 	d.splitInto(d.W.Nodes[:2], d.W.Nodes[2:])
 	return d, d.masteredBy(d.W.Nodes[0])[0]
@@ -68,7 +68,7 @@ func acknowledgedByMaster(seed uint64) error {
 
 // laterElsewhere writes k on the other side of the network partition, and heals it. Exactly one version
 // must be discarded.
-func (d *Data) laterElsewhere(k *key) error {
+func (d *Data) laterElsewhere(k *testKey) error {
 	n := d.W.Nodes
 	d.putBy(d.Clients[1], k)
 	_ = d.W.Run(10 * time.Millisecond) // errors are in W.Err

@@ -16,7 +16,7 @@ type Mix struct {
 	TTL                             uint32  // the longest such time in seconds
 }
 
-// maxBatchKeys bounds the records of one batch of the load.
+// maxBatchKeys is the largest number of keys in a generated batch.
 const maxBatchKeys = 12
 
 // maxInDoubt is the number of in-doubt writes after which a record is only read. Each may have
@@ -25,7 +25,7 @@ const maxBatchKeys = 12
 const maxInDoubt = 8
 
 // runMixed runs one operation of the client's mix, and calls done when it has ended.
-func (c *Client) runMixed(k *key, done func()) {
+func (c *Client) runMixed(k *testKey, done func()) {
 	m := c.Load.Mix
 	if k.countInDoubt() >= maxInDoubt {
 		c.Execute(k, c.d.newOperation(k, opGet), done)
@@ -40,31 +40,31 @@ func (c *Client) runMixed(k *key, done func()) {
 	case pick(m.Header):
 		c.Execute(k, c.d.newOperation(k, opHeader), done)
 	case pick(m.Put):
-		c.write(k, opPut, done)
+		c.runMixedWrite(k, opPut, done)
 	case pick(m.Delete):
-		c.write(k, opDelete, done)
+		c.runMixedWrite(k, opDelete, done)
 	case pick(m.Touch):
-		c.write(k, opTouch, done)
+		c.runMixedWrite(k, opTouch, done)
 	case pick(m.Add):
-		c.write(k, opAdd, done)
+		c.runMixedWrite(k, opAdd, done)
 	case pick(m.Batch):
-		c.batch(k, done)
+		c.runMixedBatch(k, done)
 	case pick(m.Scan):
-		c.Scan(k.space, k.slot, 1+c.rand.IntN(16), done)
+		c.Scan(k.space, k.partitionSlot, 1+c.rand.IntN(16), done)
 	default:
 		c.Execute(k, c.d.newOperation(k, opGet), done)
 	}
 }
 
 // countInDoubt counts the operations on a key that ended in doubt.
-func (k *key) countInDoubt() int {
-	for ; k.counted < len(k.operations) && k.operations[k.counted].end != cluster.Never; k.counted++ {
-		if k.operations[k.counted].outcome == outcomeInDoubt {
-			k.inDoubt++
+func (k *testKey) countInDoubt() int {
+	for ; k.endedPrefixLen < len(k.operations) && k.operations[k.endedPrefixLen].end != cluster.Never; k.endedPrefixLen++ {
+		if k.operations[k.endedPrefixLen].outcome == outcomeInDoubt {
+			k.inDoubtInPrefix++
 		}
 	}
-	n := k.inDoubt
-	for _, a := range k.operations[k.counted:] { // these follow an operation that has not ended
+	n := k.inDoubtInPrefix
+	for _, a := range k.operations[k.endedPrefixLen:] { // these follow an operation that has not ended
 		if a.outcome == outcomeInDoubt && a.end != cluster.Never {
 			n++
 		}
@@ -72,8 +72,8 @@ func (k *key) countInDoubt() int {
 	return n
 }
 
-// write does a single write of the mix.
-func (c *Client) write(k *key, v opKind, done func()) {
+// runMixedWrite runs one write of kind v, with a generation check and a TTL as often as the mix specifies.
+func (c *Client) runMixedWrite(k *testKey, v opKind, done func()) {
 	m := c.Load.Mix
 	a := c.d.newOperation(k, v)
 	a.delta = 1 + c.rand.Int64N(1000)
@@ -81,26 +81,26 @@ func (c *Client) write(k *key, v opKind, done func()) {
 		a.ttl = wire.TTLKeep
 	}
 	if v != opTouch && c.rand.Float64() < m.Check {
-		a.check, a.gen = true, k.gen
+		a.checkGen, a.expectedGen = true, k.lastSeenGen
 	}
 	if v != opDelete && c.rand.Float64() < m.Mortal {
 		a.ttl = 1 + c.rand.Uint32N(m.TTL)
 	}
 	c.Execute(k, a, func() {
 		if a.outcome != outcomeInDoubt {
-			k.gen = a.saw.gen
+			k.lastSeenGen = a.observed.gen
 		}
 		done()
 	})
 }
 
-// batch reads or writes some keys of k's namespace, k among them.
-func (c *Client) batch(k *key, done func()) {
+// runMixedBatch reads or writes some keys of k's namespace, k among them.
+func (c *Client) runMixedBatch(k *testKey, done func()) {
 	kind := wire.KindBatchGet
 	if c.rand.IntN(3) == 0 {
 		kind = wire.KindBatchPut
 	}
-	keys := []*key{k}
+	keys := []*testKey{k}
 	for range c.rand.IntN(maxBatchKeys) {
 		o := c.d.keys[c.rand.IntN(len(c.d.keys))]
 		if o.space == k.space && !slices.Contains(keys, o) {
@@ -110,22 +110,22 @@ func (c *Client) batch(k *key, done func()) {
 	c.Batch(kind, keys, done)
 }
 
-// padDefault is how long a put's padding is at most, in bytes.
-const padDefault = 64
+// maxRandomPadding bounds the random part of a put's padding, in bytes.
+const maxRandomPadding = 64
 
-func (c *Client) pad() int {
+func (c *Client) randomPadding() int {
 	if c.Load.Pad > 0 {
-		return c.Load.Pad - c.rand.IntN(padDefault)
+		return c.Load.Pad - c.rand.IntN(maxRandomPadding)
 	}
-	return c.rand.IntN(padDefault)
+	return c.rand.IntN(maxRandomPadding)
 }
 
 // FillRecorded puts every key once, and waits until all are acknowledged.
-func (d *Data) FillRecorded(c *Client) error { return d.doAll(c, opPut, d.keys) }
+func (d *Data) FillRecorded(c *Client) error { return d.runOnAllKeys(c, opPut, d.keys) }
 
-// doAll runs one operation on each key, and retries until all have succeeded.
-func (d *Data) doAll(c *Client, v opKind, keys []*key) error {
-	return d.retryEach(keys, 40*opTimeout, func(k *key, ended func(ok bool)) {
+// runOnAllKeys runs one operation on each key, and retries until all have succeeded.
+func (d *Data) runOnAllKeys(c *Client, v opKind, keys []*testKey) error {
+	return d.retryEach(keys, 40*opTimeout, func(k *testKey, ended func(ok bool)) {
 		a := d.newOperation(k, v)
 		c.Execute(k, a, func() { ended(a.outcome == outcomeDone || a.outcome == outcomeNotFound) })
 	})
@@ -133,5 +133,5 @@ func (d *Data) doAll(c *Client, v opKind, keys []*key) error {
 
 // ReadAllRecorded is ReadAll with the reads recorded as operations.
 func (d *Data) ReadAllRecorded(c *Client) error {
-	return d.readAll(c, func(k *key, done func()) { c.Execute(k, d.newOperation(k, opGet), done) })
+	return d.readAll(c, func(k *testKey, done func()) { c.Execute(k, d.newOperation(k, opGet), done) })
 }

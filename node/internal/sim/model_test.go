@@ -78,7 +78,7 @@ var records = porcupine.NondeterministicModel{
 			}
 			next, ok := old.after(i)
 			for more := 0; ok && more <= i.again; more++ {
-				if next == old && (live || !i.once) { // a record that has expired on one node may be live on another
+				if next == old && (live || !i.neverRetried) { // a record that has expired on one node may be live on another
 					next = m.recordState
 				}
 				out = append(out, m.with(next, i).state())
@@ -113,7 +113,7 @@ func (m modelState) with(c recordState, i input) modelState {
 		return m
 	}
 	switch {
-	case !i.losable:
+	case !i.mayBeLost:
 		m = modelState{}
 	case m.depth < maxLostWrites:
 		m.before[m.depth] = m.recordState
@@ -124,14 +124,14 @@ func (m modelState) with(c recordState, i input) modelState {
 }
 
 func (c recordState) mayLive(i input) bool {
-	if i.once {
+	if i.neverRetried {
 		return c.live // until its master deletes it, whenever that is
 	}
 	return c.live && (c.hi == 0 || i.from-i.lead < int64(c.hi)*1000)
 }
 
 func (c recordState) mayBeDead(i input) bool {
-	if i.once {
+	if i.neverRetried {
 		return !c.live || c.hi != 0
 	}
 	return !c.live || c.hi != 0 && i.to+i.lead >= int64(c.lo)*1000
@@ -139,7 +139,7 @@ func (c recordState) mayBeDead(i input) bool {
 
 // after returns the state after an operation, and whether the operation's result is consistent with c.
 func (c recordState) after(i input) (recordState, bool) {
-	if i.check && (c.live && c.gen != i.gen || !c.live && i.gen != 0) {
+	if i.checkGen && (c.live && c.gen != i.expectedGen || !c.live && i.expectedGen != 0) {
 		return c, i.outcome == outcomeMismatch
 	}
 	if i.outcome == outcomeMismatch {
@@ -156,7 +156,7 @@ func (c recordState) after(i input) (recordState, bool) {
 		if !c.live {
 			return c, i.may || i.inDoubtAttempts > 0
 		}
-		return recordState{}, !exact || i.inDoubtAttempts > 0 || i.saw.gen == c.next()
+		return recordState{}, !exact || i.inDoubtAttempts > 0 || i.observed.gen == c.next()
 	case opTouch:
 		if i.outcome == outcomeNotFound && !i.may || !c.live {
 			return c, !c.live && (i.may || i.outcome == outcomeNotFound)
@@ -172,10 +172,10 @@ func (c recordState) after(i input) (recordState, bool) {
 	if !exact {
 		return c, true
 	}
-	if i.kind == opAdd && (i.saw.n != c.n || i.saw.log != c.log) || i.saw.gen != c.gen {
+	if i.kind == opAdd && (i.observed.counter != c.n || i.observed.log != c.log) || i.observed.gen != c.gen {
 		return c, false
 	}
-	return c.narrowed(i.saw.expiry, !i.once)
+	return c.narrowed(i.observed.expiry, !i.neverRetried)
 }
 
 // seen is like after, for a read.
@@ -183,11 +183,11 @@ func (c recordState) seen(i input) (recordState, bool) {
 	if i.outcome == outcomeNotFound {
 		return c, !c.live
 	}
-	whole := i.kind == opHeader || i.saw.id == c.id && i.saw.n == c.n && i.saw.log == c.log
-	if !c.live || !whole || i.saw.gen != c.gen {
+	whole := i.kind == opHeader || i.observed.putID == c.id && i.observed.counter == c.n && i.observed.log == c.log
+	if !c.live || !whole || i.observed.gen != c.gen {
 		return c, false
 	}
-	return c.narrowed(i.saw.expiry, !i.once)
+	return c.narrowed(i.observed.expiry, !i.neverRetried)
 }
 
 func (c recordState) next() uint16 {
@@ -238,7 +238,7 @@ func (d *Data) checkOperations() error {
 	return d.W.Err
 }
 
-func (k *key) describeOperations() string {
+func (k *testKey) describeOperations() string {
 	var b strings.Builder
 	for _, a := range k.operations {
 		fmt.Fprintf(&b, "  %v\n", a)
@@ -246,12 +246,12 @@ func (k *key) describeOperations() string {
 	return b.String()
 }
 
-func (d *Data) historyOf(k *key) []porcupine.Operation {
+func (d *Data) historyOf(k *testKey) []porcupine.Operation {
 	h := make([]porcupine.Operation, 0, len(k.operations))
 	lead := d.cfg.Skew.Milliseconds() + 1000
 	add := func(a *operation, may bool, end cluster.Instant, again int) {
-		i := input{operation: a, may: may, again: again, lead: lead, from: (wallStart + int64(a.start)) / 1e6,
-			to: (wallStart + int64(min(end, a.start.Add(inDoubtWindow)))) / 1e6}
+		i := input{operation: a, may: may, again: again, lead: lead, from: (wallClockStart + int64(a.start)) / 1e6,
+			to: (wallClockStart + int64(min(end, a.start.Add(inDoubtWindow)))) / 1e6}
 		h = append(h, porcupine.Operation{ClientId: len(h), Input: i, Call: int64(a.start), Return: int64(end)})
 	}
 	for _, a := range k.operations {
@@ -266,7 +266,7 @@ func (d *Data) historyOf(k *key) []porcupine.Operation {
 		case a.outcome != outcomeInDoubt:
 			add(a, false, a.end, 0)
 		}
-		once := a.check || a.kind == opAdd || a.once
+		once := a.checkGen || a.kind == opAdd || a.neverRetried
 		if !writes || once && a.outcome != outcomeInDoubt {
 			continue // it was retried only after attempts that certainly had no effect
 		}

@@ -2,9 +2,9 @@ package sim
 
 import "headroom/node/wire"
 
-// announce sends a heartbeat to all other nodes, as a multicast group does. Only CutGroup blocks
-// it. Cut and Reject do not, because multicast may take another route than unicast.
-func (n *Node) announce(p *wire.Pulse) {
+// multicastHeartbeat sends a heartbeat to all other nodes, as a multicast group does. Only CutGroup
+// blocks it. Cut and Reject do not, because multicast may take another route than unicast.
+func (n *Node) multicastHeartbeat(p *wire.Pulse) {
 	if p == nil {
 		return
 	}
@@ -14,9 +14,9 @@ func (n *Node) announce(p *wire.Pulse) {
 		if to == n || n.w.Net.chance(n.w.Net.cfg.Loss) {
 			continue
 		}
-		n.w.After(n.w.Net.latency(), func() {
+		n.w.After(n.w.Net.randomLatency(), func() {
 			if to.Up && !n.w.Net.groupCut[n.ID] && !n.w.Net.groupCut[to.ID] {
-				to.deliver(datagrams, func() { to.receiveHeartbeat(b, n.addr()) })
+				to.deliver(datagramStream, func() { to.receiveHeartbeat(b, n.addr()) })
 			}
 		})
 	}

@@ -39,22 +39,22 @@ func (d *Data) narrowPaths(r *rand.Rand, mayBlock bool) {
 // narrowPath lowers the MTU of one link. The simulator's frames are small, so the limits are as well.
 func (d *Data) narrowPath(r *rand.Rand, mayBlock bool) {
 	w := d.W
-	if w.recovered || d.noLateReads { // no operation may fail at present
+	if w.faultsEnded || d.noLateReads { // no operation may fail at present
 		return
 	}
 	pair := r.Perm(w.cfg.Nodes)
 	a, b := w.Nodes[pair[0]], w.Nodes[pair[1]]
 	f := pathFault{maxFrame: 40 << r.IntN(4), blocksDials: mayBlock && r.IntN(3) == 0}
 	w.logf("the link between node%d and node%d narrows: %+v", a.ID, b.ID, f)
-	w.Net.hang(a.ID, b.ID, f)
-	w.After(time.Duration(r.Int64N(int64(8*time.Second))), func() { w.Net.unhang(a, b) })
+	w.Net.startPathFault(a.ID, b.ID, f)
+	w.After(time.Duration(r.Int64N(int64(8*time.Second))), func() { w.Net.endPathFault(a, b) })
 }
 
 // widenPaths ends the faults of narrowPaths, and waits until they can fail no further operation.
 func (d *Data) widenPaths() {
 	for _, a := range d.W.Nodes {
 		for _, b := range d.W.Nodes[:a.ID-1] {
-			d.W.Net.unhang(a, b)
+			d.W.Net.endPathFault(a, b)
 		}
 	}
 	_ = d.W.Run(3 * time.Second) // a cut link is restored; errors stay in World.Err
@@ -72,7 +72,7 @@ func failoverOnFaultyPaths(seed uint64, f pathFault) error {
 	w := d.W
 	for _, a := range w.Nodes {
 		for _, b := range w.Nodes[:a.ID-1] {
-			w.Net.hang(a.ID, b.ID, f)
+			w.Net.startPathFault(a.ID, b.ID, f)
 		}
 	}
 	w.Node(3).Crash(false)
@@ -91,10 +91,10 @@ func TestRepeatedCutsOfALinkBackOff(t *testing.T) {
 	w := form(t, Config{Nodes: 3, Seed: 1})
 	outage := func() (commits int) {
 		before := w.commits()
-		w.Net.hang(1, 2, pathFault{blocksDials: true})
+		w.Net.startPathFault(1, 2, pathFault{blocksDials: true})
 		w.Net.reconnect(1, 2)
 		err := w.Run(6500 * time.Millisecond)
-		w.Net.unhang(w.Node(1), w.Node(2))
+		w.Net.endPathFault(w.Node(1), w.Node(2))
 		if err := errors.Join(err, w.Run(4*time.Second)); err != nil {
 			t.Fatal(err)
 		}

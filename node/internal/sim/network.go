@@ -21,7 +21,7 @@ type NetConfig struct {
 	Duplicate float64       // the probability that a heartbeat arrives twice [0]
 	Spike     float64       // probability that a heartbeat or frame is late by up to SpikeMax [0]
 	SpikeMax  time.Duration // [20 ms]
-	SlowFrame float64       // probability that a frame is late by up to 100 ms, which spreads rounds [0]
+	SlowFrame float64       // probability that a frame is late by up to 100 ms, which prolongs view changes [0]
 	// Refused is the probability that a data plane frame cannot be sent, because its connection is
 	// down or full [0].
 	Refused float64
@@ -41,16 +41,16 @@ func (c NetConfig) withDefaults() NetConfig {
 }
 
 const (
-	// retransmit is the delay of a frame after a lost packet or on a cut link: about one QUIC probe
-	// timeout.
-	retransmit = 15 * time.Millisecond
-	// slowFrameMax is as long as a phase of a round may take.
-	slowFrameMax = 100 * time.Millisecond
+	// retransmitDelay is the delay of a frame after a lost packet or on a cut link: about one QUIC
+	// probe timeout.
+	retransmitDelay = 15 * time.Millisecond
+	// maxSlowFrameDelay is the longest delay of a slow frame: as long as one phase of a view change may take.
+	maxSlowFrameDelay = 100 * time.Millisecond
 	// connTimeout is how long a connection survives a cut link. Frames sent
 	// on it are lost when it breaks.
 	connTimeout = 1500 * time.Millisecond
-	// holdRetry is the interval at which Hold is called again for a held frame.
-	holdRetry = time.Millisecond
+	// holdRetryInterval is the interval at which Hold is called again for a held frame.
+	holdRetryInterval = time.Millisecond
 )
 
 // Network carries heartbeats (lossy, unordered) and frames (in order per
@@ -59,47 +59,49 @@ type Network struct {
 	w   *World
 	cfg NetConfig
 	cut map[[2]cluster.NodeID]bool // from, to
-	// clogged holds the longest extra delay of each clogged direction.
-	clogged map[[2]cluster.NodeID]time.Duration
-	// reject are directions in which a firewall answers heartbeats with "port
+	// extraDelays holds the longest extra delay of each congested direction.
+	extraDelays map[[2]cluster.NodeID]time.Duration
+	// rejecting holds the directions in which a firewall answers heartbeats with "port
 	// closed" and stops everything else.
-	reject map[[2]cluster.NodeID]bool
-	// faults holds the pairs of nodes whose connections stall. See hangs.go.
-	faults   map[[2]cluster.NodeID]*pathFault
-	stalls   map[flow]*stall
-	backoffs map[flow]watchdog.Backoff
+	rejecting map[[2]cluster.NodeID]bool
+	// pathFaults holds the pairs of nodes whose connections stall. See hangs.go.
+	pathFaults map[[2]cluster.NodeID]*pathFault
+	stalls     map[flow]*stalledConn
+	backoffs   map[flow]watchdog.Backoff
 	// stripes holds the optional stripes that are not open.
-	stripes map[stripeOf]stripeState
-	// groupCut are the nodes that the multicast group does not reach.
+	stripes map[stripeKey]stripeState
+	// groupCut holds the nodes that the multicast group does not reach.
 	groupCut map[cluster.NodeID]bool
-	// conns holds, per direction and class, when the last frame arrives.
+	// conns holds the connections between nodes, one for each direction and channel.
 	conns map[connKey]*conn
 	// Hold, if not nil, is called for each frame that is about to arrive. While it returns true,
 	// that frame and the later ones on its connection wait.
 	Hold func(from, to cluster.NodeID, kind wire.Kind) bool
 	// Drop, if not nil, selects frames that cannot be sent.
 	Drop func(from, to cluster.NodeID, kind wire.Kind, payload []byte) bool
-	// Bytes and Heartbeats count what was sent.
+	// Bytes, Heartbeats and Frames count the traffic sent.
 	Bytes, Heartbeats, Frames uint64
 
-	lost, doubled, late int // lost and duplicated datagrams; late datagrams and frames
-	striped             int // frames sent on optional stripes
+	lostDatagrams, duplicatedDatagrams, latePackets int // counted for World.Fired
+	stripedFrames                                   int // frames sent on optional stripes
 }
 
+// connKey identifies one direction of a connection between two hosts.
 type connKey struct {
-	from, to int // hosts
+	from, to int // indexes in World.Nodes
 	channel      // frames are ordered within a channel, but not between channels
 }
 
+// conn is one direction of a connection between two processes, with its frames in flight.
 type conn struct {
-	key            any    // its connKey, which identifies the stream for Node.deliver
-	arrive         func() // tries to deliver
-	fromInc, toInc cluster.Incarnation
-	queue, spare   []frame // spare is a buffer that the queue reuses
-	busy           bool
-	heldAtSender   bool // the first frame is delayed at its sender, and is lost if the sender dies
-	last           cluster.Instant
-	stalledAt      cluster.Instant // when the first frame first found the link cut, or zero
+	key               any    // the connection's connKey, which identifies the stream for Node.deliver
+	deliverFunc       func() // calls tryDeliver for this connection; allocated once
+	fromInc, toInc    cluster.Incarnation
+	queue, spareQueue []frame // spareQueue is a buffer that queue reuses
+	deliveryScheduled bool
+	heldAtSender      bool // the first frame is delayed at its sender, and is lost if the sender dies
+	lastDeliveryAt    cluster.Instant
+	stalledAt         cluster.Instant // since when a cut link has blocked the first frame, or zero
 }
 
 type frame struct {
@@ -109,17 +111,17 @@ type frame struct {
 
 func newNetwork(w *World, cfg NetConfig) *Network {
 	return &Network{
-		w:        w,
-		cfg:      cfg,
-		cut:      map[[2]cluster.NodeID]bool{},
-		reject:   map[[2]cluster.NodeID]bool{},
-		clogged:  map[[2]cluster.NodeID]time.Duration{},
-		faults:   map[[2]cluster.NodeID]*pathFault{},
-		groupCut: map[cluster.NodeID]bool{},
-		conns:    map[connKey]*conn{},
-		stripes:  map[stripeOf]stripeState{},
-		stalls:   map[flow]*stall{},
-		backoffs: map[flow]watchdog.Backoff{},
+		w:           w,
+		cfg:         cfg,
+		cut:         map[[2]cluster.NodeID]bool{},
+		rejecting:   map[[2]cluster.NodeID]bool{},
+		extraDelays: map[[2]cluster.NodeID]time.Duration{},
+		pathFaults:  map[[2]cluster.NodeID]*pathFault{},
+		groupCut:    map[cluster.NodeID]bool{},
+		conns:       map[connKey]*conn{},
+		stripes:     map[stripeKey]stripeState{},
+		stalls:      map[flow]*stalledConn{},
+		backoffs:    map[flow]watchdog.Backoff{},
 	}
 }
 
@@ -129,28 +131,28 @@ func (n *Network) Cut(from, to cluster.NodeID) { n.cut[[2]cluster.NodeID{from, t
 // Heal undoes Cut.
 func (n *Network) Heal(from, to cluster.NodeID) {
 	delete(n.cut, [2]cluster.NodeID{from, to})
-	delete(n.reject, [2]cluster.NodeID{from, to})
+	delete(n.rejecting, [2]cluster.NodeID{from, to})
 }
 
 // Reject is Cut by a firewall that rejects packets, so that the port of a live node appears closed.
 func (n *Network) Reject(from, to cluster.NodeID) {
 	n.Cut(from, to)
-	n.reject[[2]cluster.NodeID{from, to}] = true
+	n.rejecting[[2]cluster.NodeID{from, to}] = true
 }
 
 // HealAll undoes all cuts.
 func (n *Network) HealAll() {
 	clear(n.cut)
-	clear(n.clogged)
-	clear(n.reject)
+	clear(n.extraDelays)
+	clear(n.rejecting)
 	for _, a := range n.w.Nodes {
 		for _, b := range n.w.Nodes[:a.ID-1] {
-			n.unhang(a, b)
+			n.endPathFault(a, b)
 		}
 	}
 }
 
-// Quiet stops loss, duplication and lateness.
+// Quiet stops packet loss, duplication, random delays and send failures.
 func (n *Network) Quiet() {
 	n.cfg.Loss, n.cfg.Duplicate, n.cfg.Spike, n.cfg.SlowFrame, n.cfg.Refused = 0, 0, 0, 0, 0
 }
@@ -158,19 +160,19 @@ func (n *Network) Quiet() {
 // IsCut reports whether that direction is cut.
 func (n *Network) IsCut(from, to cluster.NodeID) bool { return n.cut[[2]cluster.NodeID{from, to}] }
 
-func (n *Network) latency() time.Duration {
+func (n *Network) randomLatency() time.Duration {
 	d := n.cfg.Latency + time.Duration(-math.Log(1-n.w.rand.Float64())*float64(n.cfg.Jitter))
 	if n.chance(n.cfg.Spike) {
-		n.late++
+		n.latePackets++
 		d += time.Duration(n.w.rand.Int64N(int64(n.cfg.SpikeMax)))
 	}
 	return d
 }
 
-// lag returns the extra delay of a clogged direction.
-func (n *Network) lag(from, to cluster.NodeID) time.Duration {
-	if most := n.clogged[[2]cluster.NodeID{from, to}]; most > 0 {
-		return time.Duration(n.w.rand.Int64N(int64(most)))
+// randomExtraDelay returns a random delay for a direction in extraDelays, and zero for any other.
+func (n *Network) randomExtraDelay(from, to cluster.NodeID) time.Duration {
+	if maxDelay := n.extraDelays[[2]cluster.NodeID{from, to}]; maxDelay > 0 {
+		return time.Duration(n.w.rand.Int64N(int64(maxDelay)))
 	}
 	return 0
 }
@@ -181,40 +183,40 @@ func (n *Network) chance(p float64) bool { return p > 0 && n.w.rand.Float64() < 
 func (n *Network) sendHeartbeat(from *Node, to *Node, known cluster.NodeID, b []byte) {
 	n.Heartbeats++
 	n.Bytes += uint64(len(b))
-	n.datagram(from, to, func() { n.arrive(from, to, known, b) })
+	n.sendDatagram(from, to, func() { n.deliverHeartbeat(from, to, known, b) })
 }
 
-// datagram calls arrive when a datagram is delivered, which may happen twice or never.
-func (n *Network) datagram(from, to *Node, arrive func()) {
+// sendDatagram calls arrive when a datagram is delivered, which may happen twice or never.
+func (n *Network) sendDatagram(from, to *Node, arrive func()) {
 	copies := 1
 	if n.chance(n.cfg.Duplicate) {
-		n.doubled++
+		n.duplicatedDatagrams++
 		copies = 2
 	}
 	for range copies {
 		if n.chance(n.cfg.Loss) {
-			n.lost++
+			n.lostDatagrams++
 			continue
 		}
-		n.w.After(n.latency()+n.lag(from.ID, to.ID), arrive)
+		n.w.After(n.randomLatency()+n.randomExtraDelay(from.ID, to.ID), arrive)
 	}
 }
 
-func (n *Network) arrive(from, to *Node, known cluster.NodeID, b []byte) {
+func (n *Network) deliverHeartbeat(from, to *Node, known cluster.NodeID, b []byte) {
 	cut := n.IsCut(from.endpoint(), to.endpoint())
 	if to.Up && !cut {
 		if addr := from.addr(); to.deliversNow() {
 			to.receiveHeartbeat(b, addr)
 		} else {
-			to.deliver(datagrams, func() { to.receiveHeartbeat(b, addr) })
+			to.deliver(datagramStream, func() { to.receiveHeartbeat(b, addr) })
 		}
 		return
 	}
 	closed := !cut && !to.Up && n.cfg.Refuse && !to.HostDown && !n.IsCut(to.endpoint(), from.endpoint())
-	if known != 0 && (closed || n.reject[[2]cluster.NodeID{from.ID, to.ID}]) {
-		n.w.After(n.latency(), func() {
+	if known != 0 && (closed || n.rejecting[[2]cluster.NodeID{from.ID, to.ID}]) {
+		n.w.After(n.randomLatency(), func() {
 			if from.Up {
-				from.deliver(datagrams, func() { from.refused(known) })
+				from.deliver(datagramStream, func() { from.handlePortClosed(known) })
 			}
 		})
 	}
@@ -223,47 +225,49 @@ func (n *Network) arrive(from, to *Node, known cluster.NodeID, b []byte) {
 // sendFrame queues a frame on a connection.
 func (n *Network) sendFrame(from, to *Node, ch channel, kind wire.Kind, payload []byte) {
 	if ch.stripe > 0 {
-		if n.stripes[stripeOf{pairOf(from.ID, to.ID), ch.stripe}] != stripeOpen {
+		if n.stripes[stripeKey{nodePair(from.ID, to.ID), ch.stripe}] != stripeOpen {
 			return
 		}
-		n.striped++
+		n.stripedFrames++
 	}
 	k := connKey{from.host, to.host, ch}
 	c := n.conns[k]
 	if c == nil || c.fromInc != from.Inc || c.toInc != to.Inc || !to.Up {
 		c = &conn{key: k, fromInc: from.Inc, toInc: to.Inc}
-		c.arrive = func() { n.tryDeliver(k, c) }
+		c.deliverFunc = func() { n.tryDeliver(k, c) }
 		n.conns[k] = c
 	}
 	n.Frames++
 	n.Bytes += uint64(len(payload)) + wire.HeaderSize
 	c.queue = append(c.queue, frame{kind, payload})
-	if !c.busy {
-		n.next(k, c)
+	if !c.deliveryScheduled {
+		n.scheduleNextFrame(k, c)
 	}
 }
 
-// next schedules the arrival of the first queued frame.
-func (n *Network) next(k connKey, c *conn) {
-	c.busy = len(c.queue) > 0
-	if !c.busy {
+// scheduleNextFrame schedules the arrival of the first queued frame.
+func (n *Network) scheduleNextFrame(k connKey, c *conn) {
+	c.deliveryScheduled = len(c.queue) > 0
+	if !c.deliveryScheduled {
 		return
 	}
-	d := n.latency() + n.lag(n.w.Nodes[k.from].ID, n.w.Nodes[k.to].ID)
+	d := n.randomLatency() + n.randomExtraDelay(n.w.Nodes[k.from].ID, n.w.Nodes[k.to].ID)
 	c.heldAtSender = false
 	for i := 0; i < 5 && n.chance(n.cfg.Loss); i++ {
-		d += retransmit
+		d += retransmitDelay
 		c.heldAtSender = true
 	}
 	if n.chance(n.cfg.SlowFrame) {
 		c.heldAtSender = true
-		d += time.Duration(n.w.rand.Int64N(int64(slowFrameMax)))
+		d += time.Duration(n.w.rand.Int64N(int64(maxSlowFrameDelay)))
 	}
 	// Frames follow each other without waiting for a round trip, and never overtake
 	// each other.
-	n.w.at(max(n.w.now.Add(d), c.last), c.arrive)
+	n.w.scheduleAt(max(n.w.now.Add(d), c.lastDeliveryAt), c.deliverFunc)
 }
 
+// tryDeliver delivers the queued frames. It retries later if the link is cut, and drops the frames
+// if the connection has broken.
 func (n *Network) tryDeliver(k connKey, c *conn) {
 	from, to := n.w.Nodes[k.from], n.w.Nodes[k.to]
 	broken := n.conns[k] != c || !to.Up || to.Inc != c.toInc || from.Up && from.Inc != c.fromInc ||
@@ -273,13 +277,13 @@ func (n *Network) tryDeliver(k connKey, c *conn) {
 			c.stalledAt = n.w.now
 		}
 		if n.w.now.Sub(c.stalledAt) < connTimeout && from.Up {
-			n.w.After(retransmit, c.arrive)
+			n.w.After(retransmitDelay, c.deliverFunc)
 			return
 		}
 		broken = true
 	}
 	if broken {
-		c.queue, c.busy = nil, false
+		c.queue, c.deliveryScheduled = nil, false
 		if n.conns[k] == c {
 			delete(n.conns, k)
 		}
@@ -294,14 +298,14 @@ func (n *Network) tryDeliver(k connKey, c *conn) {
 	burst := c.queue
 	held := slices.IndexFunc(burst, func(f frame) bool { return n.Hold != nil && n.Hold(from.ID, to.ID, f.kind) })
 	if held == 0 {
-		n.w.After(holdRetry, c.arrive)
+		n.w.After(holdRetryInterval, c.deliverFunc)
 		return
 	}
-	c.queue = c.spare[:0]
+	c.queue = c.spareQueue[:0]
 	if held > 0 {
 		burst, c.queue = burst[:held], append(c.queue, burst[held:]...)
 	}
-	c.last = n.w.now
+	c.lastDeliveryAt = n.w.now
 	source := inboundKey{from.ID, c.fromInc, k.channel}
 	for _, f := range burst {
 		if to.deliversNow() {
@@ -310,6 +314,6 @@ func (n *Network) tryDeliver(k connKey, c *conn) {
 			to.deliver(c.key, func() { to.receiveFrame(source, f.kind, f.payload) })
 		}
 	}
-	c.spare = burst
-	n.next(k, c)
+	c.spareQueue = burst
+	n.scheduleNextFrame(k, c)
 }

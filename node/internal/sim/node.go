@@ -18,14 +18,14 @@ import (
 type Node struct {
 	w    *World
 	ID   cluster.NodeID
-	host int // its index in World.Nodes and World.addrs
+	host int // the node's index in World.Nodes and World.addrs
 
 	Up       bool
 	Paused   bool
 	leaving  bool
 	HostDown bool // the whole host has crashed, so the closed port is not reported
 	Inc      cluster.Incarnation
-	Started  cluster.Instant // world time; the node's clock counts from here
+	Started  cluster.Instant // the world time at which the node's monotonic clock started
 
 	Heartbeat  *heartbeat.Core
 	Membership *membership.Core
@@ -35,58 +35,58 @@ type Node struct {
 	// Seeds, if set, replaces the seeds of the World from the next Start on.
 	Seeds []string
 	// Drift is how much faster than true time the host's clock runs, in parts
-	// per million, at most maxDrift either way. Set it before Start.
-	Drift    int64
-	Interval time.Duration // the heartbeat interval from the next Start on; zero means Config.Interval
-	Wall     time.Duration // how far the host's wall clock is ahead of the true time
-	jumped   time.Duration // what jumpClock has added to Wall; the next Start corrects it
+	// per million, at most maxDriftPPM either way. Set it before Start.
+	Drift     int64
+	Interval  time.Duration // the heartbeat interval from the next Start on; zero means Config.Interval
+	Wall      time.Duration // how far the host's wall clock is ahead of the true time
+	clockJump time.Duration // the offset that jumpClock has added to Wall; Start resets it
 
-	syncDelay time.Duration // the longest extra time that a sync in the background takes
-	timesFail bool          // writes of nodetime.TimesFile fail
+	syncDelay           time.Duration // the longest extra time that a sync in the background takes
+	failTimesFileWrites bool          // writes of nodetime.TimesFile fail
 
-	pausedAt  cluster.Instant
-	suspended bool            // the pause also stops its clocks
-	inbox     []arrival       // the messages that arrived during a pause
-	slowBy    time.Duration   // the longest delay before it handles a message
-	slowUntil cluster.Instant // when it handles the last delayed message
-	dueAt     cluster.Instant // the world time of the next tick, or Never
-	timerAt   cluster.Instant // the world time of the next scheduled onTimer, or Never
-	timerFunc func()          // the method value n.onTimer, allocated once
-	frozen    cluster.ViewKey // the newest ballot accepted in this incarnation
-	frozenAt  cluster.Instant // when it was accepted, on the node's own clock
-	newest    cluster.ViewKey // the newest View committed in any incarnation
+	pausedAt         cluster.Instant
+	clocksSuspended  bool            // the current pause also stops the node's clocks
+	inbox            []queuedMessage // the messages that arrived during a pause
+	maxHandlingDelay time.Duration   // the longest delay before the node handles a message
+	backlogEndsAt    cluster.Instant // when the node handles the last delayed message
+	nextTickAt       cluster.Instant // the world time of the next tick, or Never
+	timerAt          cluster.Instant // the world time of the next scheduled onTimer, or Never
+	timerFunc        func()          // the method value n.onTimer, allocated once
+	acceptedBallot   cluster.ViewKey // the newest ballot accepted in this incarnation
+	acceptedAt       cluster.Instant // when acceptedBallot was accepted, on the node's own clock
+	newestCommitted  cluster.ViewKey // the newest View committed in any incarnation
 	// Lost counts the failure detector's events by kind.
 	Lost    map[heartbeat.EventKind]int
 	Commits []Committed   // the commits of this incarnation
 	Froze   time.Duration // longest time from an acceptance to a commit
 }
 
-// Committed notes when a node adopted a View.
+// Committed records when a node adopted a View.
 type Committed struct {
 	At   cluster.Instant // world time
 	View *cluster.View
 }
 
 // maxInbox bounds the datagrams and frames kept for a paused node, as socket
-// buffers do. Beyond it heartbeats get lost; frames are never dropped, as their
-// connection holds the sender back.
+// buffers do. Heartbeats beyond the limit are lost. Frames are never dropped, because
+// flow control blocks their sender.
 const maxInbox = 4096
 
 func (n *Node) addr() string { return n.w.addrs[n.host] }
 
-// Now is the node's own monotonic clock.
+// Now returns the time on the node's own monotonic clock.
 func (n *Node) Now() cluster.Instant {
 	d := int64(n.w.now.Sub(n.Started))
-	return cluster.Instant(d+d/ppm*n.Drift+d%ppm*n.Drift/ppm) + 1
+	return cluster.Instant(d+d/partsPerMillion*n.Drift+d%partsPerMillion*n.Drift/partsPerMillion) + 1
 }
 
-const ppm = 1_000_000
+const partsPerMillion = 1_000_000
 
 // worldTime returns the world time at which the node's clock shows at, rounded up.
 func (n *Node) worldTime(at cluster.Instant) cluster.Instant {
 	d := int64(at - 1)
 	if n.Drift != 0 {
-		d = d/(ppm+n.Drift)*ppm + d%(ppm+n.Drift)*ppm/(ppm+n.Drift) + 2
+		d = d/(partsPerMillion+n.Drift)*partsPerMillion + d%(partsPerMillion+n.Drift)*partsPerMillion/(partsPerMillion+n.Drift) + 2
 	}
 	return n.Started.Add(time.Duration(d))
 }
@@ -100,8 +100,8 @@ func (n *Node) Start() {
 	n.Up, n.Paused, n.HostDown, n.leaving = true, false, false, false
 	n.Started = n.w.now
 	n.inbox, n.Commits = nil, nil
-	n.frozen = cluster.ViewKey{}
-	n.jumped = 0
+	n.acceptedBallot = cluster.ViewKey{}
+	n.clockJump = 0
 	n.Lost = map[heartbeat.EventKind]int{}
 	n.proc = newProcess(n)
 	n.proc.core.Join(member.Joining{
@@ -112,9 +112,9 @@ func (n *Node) Start() {
 		State:    n.Disk,
 	})
 	n.Heartbeat, n.Membership = n.proc.core.Heartbeat(), n.proc.core.Membership()
-	n.w.record("start", uint64(n.ID), uint64(n.Inc))
+	n.w.addToTrace("start", uint64(n.ID), uint64(n.Inc))
 	n.w.logf("node%d starts, incarnation %d", n.ID, n.Inc)
-	n.turn()
+	n.runControlTurn()
 	n.scheduleTick()
 }
 
@@ -143,8 +143,8 @@ func (n *Node) Crash(host bool) {
 		return
 	}
 	n.Up, n.Paused, n.HostDown, n.inbox = false, false, host, nil
-	n.dueAt = cluster.Never
-	n.w.record("crash", uint64(n.ID))
+	n.nextTickAt = cluster.Never
+	n.w.addToTrace("crash", uint64(n.ID))
 	n.w.logf("node%d crashes", n.ID)
 }
 
@@ -152,9 +152,9 @@ func (n *Node) Crash(host bool) {
 func (n *Node) Pause() {
 	if n.Up && !n.Paused {
 		n.Paused, n.pausedAt = true, n.w.now
-		n.suspended = n.w.cfg.Suspends && n.w.rand.IntN(2) == 0
-		n.dueAt = cluster.Never
-		n.w.record("pause", uint64(n.ID))
+		n.clocksSuspended = n.w.cfg.Suspends && n.w.rand.IntN(2) == 0
+		n.nextTickAt = cluster.Never
+		n.w.addToTrace("pause", uint64(n.ID))
 		n.w.logf("node%d is paused", n.ID)
 	}
 }
@@ -165,12 +165,12 @@ func (n *Node) Resume() {
 		return
 	}
 	n.Paused = false
-	if n.suspended {
+	if n.clocksSuspended {
 		n.Started = n.Started.Add(n.w.now.Sub(n.pausedAt))
 		n.Wall -= n.w.now.Sub(n.pausedAt)
 		n.w.logf("node%d did not notice that it was paused", n.ID)
 	}
-	n.w.record("resume", uint64(n.ID))
+	n.w.addToTrace("resume", uint64(n.ID))
 	n.w.logf("node%d resumes", n.ID)
 	waiting := n.inbox
 	n.inbox = nil
@@ -182,25 +182,25 @@ func (n *Node) Resume() {
 			a.fn()
 		}
 	}
-	n.turn()
+	n.runControlTurn()
 	n.scheduleTick()
 }
 
 // interleave shuffles the queued messages, keeping their order within each connection, as in a
 // process that has one goroutine per connection. Half of the time, the timers fire first.
-func (n *Node) interleave(waiting []arrival) []arrival {
+func (n *Node) interleave(waiting []queuedMessage) []queuedMessage {
 	if n.w.rand.IntN(2) == 0 {
 		n.tick()
 	}
 	var streams []any
-	queues := map[any][]arrival{}
+	queues := map[any][]queuedMessage{}
 	for _, a := range waiting {
 		if queues[a.stream] == nil {
 			streams = append(streams, a.stream)
 		}
 		queues[a.stream] = append(queues[a.stream], a)
 	}
-	out := make([]arrival, 0, len(waiting))
+	out := make([]queuedMessage, 0, len(waiting))
 	for len(streams) > 0 {
 		i := n.w.rand.IntN(len(streams))
 		q := queues[streams[i]]
@@ -213,7 +213,7 @@ func (n *Node) interleave(waiting []arrival) []arrival {
 	return out
 }
 
-// Leave stops the process as SIGTERM does, after drain.
+// Leave stops the process as SIGTERM does. The process exits after the duration drain.
 func (n *Node) Leave(drain time.Duration) {
 	if !n.Up || n.Paused {
 		return
@@ -221,27 +221,27 @@ func (n *Node) Leave(drain time.Duration) {
 	n.leaving = true
 	n.w.logf("node%d is leaving", n.ID)
 	n.proc.core.BeginLeaving()
-	n.turn()
+	n.runControlTurn()
 	n.scheduleTick()
 	inc := n.Inc
 	n.w.After(drain, func() {
 		if n.Up && n.Inc == inc && !n.Paused {
 			n.proc.core.Goodbye(n.Now())
-			n.turn()
+			n.runControlTurn()
 			n.Crash(false)
 		}
 	})
 }
 
-// arrival is a message that is queued for a paused process. Arrivals of one stream keep their
+// queuedMessage is a message that is queued for a paused process. Arrivals of one stream keep their
 // order.
-type arrival struct {
+type queuedMessage struct {
 	stream any
 	fn     func()
 }
 
-// datagrams is the stream of heartbeats and notes, the only one that drops messages on overflow.
-const datagrams = "datagrams"
+// datagramStream is the stream of heartbeats and notes, the only one that drops messages on overflow.
+const datagramStream = "datagrams"
 
 // deliver runs fn in the process: now, or when it is resumed.
 func (n *Node) deliver(stream any, fn func()) {
@@ -249,33 +249,35 @@ func (n *Node) deliver(stream any, fn func()) {
 		n.runOrDelay(stream, fn)
 		return
 	}
-	if stream != datagrams || len(n.inbox) < maxInbox {
-		n.inbox = append(n.inbox, arrival{stream, fn})
+	if stream != datagramStream || len(n.inbox) < maxInbox {
+		n.inbox = append(n.inbox, queuedMessage{stream, fn})
 	}
 }
 
 // deliversNow reports whether deliver would run its function immediately. Hot paths check this
 // first to avoid allocating a closure.
-func (n *Node) deliversNow() bool { return !n.Paused && n.slowBy == 0 && n.w.now >= n.slowUntil }
+func (n *Node) deliversNow() bool {
+	return !n.Paused && n.maxHandlingDelay == 0 && n.w.now >= n.backlogEndsAt
+}
 
 // runOrDelay runs fn immediately or, on a slow node, after a delay.
 func (n *Node) runOrDelay(stream any, fn func()) {
-	if n.slowBy == 0 && n.w.now >= n.slowUntil {
+	if n.maxHandlingDelay == 0 && n.w.now >= n.backlogEndsAt {
 		fn()
 		return
 	}
 	at := n.w.now
-	if n.slowBy > 0 {
-		at = at.Add(time.Duration(n.w.rand.Int64N(int64(n.slowBy))))
+	if n.maxHandlingDelay > 0 {
+		at = at.Add(time.Duration(n.w.rand.Int64N(int64(n.maxHandlingDelay))))
 	}
-	// One queue for all keeps every stream in order, as a starved process does.
-	n.slowUntil = max(n.slowUntil, at)
+	// All streams share one queue, which keeps each stream in order, as in a process short of CPU.
+	n.backlogEndsAt = max(n.backlogEndsAt, at)
 	inc := n.Inc
-	n.w.at(n.slowUntil, func() {
+	n.w.scheduleAt(n.backlogEndsAt, func() {
 		switch {
 		case !n.Up || n.Inc != inc:
 		case n.Paused:
-			n.inbox = append(n.inbox, arrival{stream, fn})
+			n.inbox = append(n.inbox, queuedMessage{stream, fn})
 		default:
 			fn()
 		}
@@ -288,31 +290,32 @@ func (n *Node) receiveHeartbeat(b []byte, from string) {
 		n.w.fail("node%d received an invalid heartbeat: %v", n.ID, err)
 		return
 	}
-	n.w.record("pulse", uint64(n.ID), uint64(p.Node), p.Seq)
+	n.w.addToTrace("pulse", uint64(n.ID), uint64(p.Node), p.Seq)
 	if n.proc.receiveHeartbeat(p, from) {
-		n.turnSoon()
+		n.runOrDelayTurn()
 	} else {
 		n.scheduleTick()
 	}
 }
 
-func (n *Node) refused(to cluster.NodeID) {
-	n.w.record("refused", uint64(n.ID), uint64(to))
+// handlePortClosed tells the process that a heartbeat to a peer met a closed port.
+func (n *Node) handlePortClosed(to cluster.NodeID) {
+	n.w.addToTrace("refused", uint64(n.ID), uint64(to))
 	n.proc.core.Refused(n.Now(), to)
-	n.turnSoon()
+	n.runOrDelayTurn()
 }
 
 func (n *Node) receiveFrame(from inboundKey, kind wire.Kind, payload []byte) {
-	n.w.record("frame", uint64(n.ID), uint64(from.node), uint64(kind))
+	n.w.addToTrace("frame", uint64(n.ID), uint64(from.node), uint64(kind))
 	n.proc.receive(from, kind, payload)
 	if n.w.OnFrame != nil {
 		n.w.OnFrame(kind)
 	}
 	if from.class == framing.Control && kind != wire.KindProgress || from.class == framing.Bulk {
-		n.step(from.class == framing.Bulk)
+		n.markCrashPoint(from.class == framing.Bulk)
 	}
 	if from.class == framing.Control {
-		n.turnSoon()
+		n.runOrDelayTurn()
 	} else {
 		n.scheduleTick()
 	}
@@ -334,65 +337,65 @@ func (n *Node) send(to cluster.NodeID, ch channel, kind wire.Kind, payload []byt
 	if n.w.Net.isClosed(n.ID, to) {
 		return false
 	}
-	if n.w.Net.swallows(flow{n.ID, to, ch}, len(payload)) {
+	if n.w.Net.stallsOnFrame(flow{n.ID, to, ch}, len(payload)) {
 		return true
 	}
-	n.w.Net.sendFrame(n, n.w.processOf(n, to), ch, kind, payload)
+	n.w.Net.sendFrame(n, n.w.resolveDestination(n, to), ch, kind, payload)
 	return true
 }
 
-// froze notes that the node has accepted a ballot.
-func (n *Node) froze(ballot cluster.ViewKey) {
-	if ballot.Compare(n.frozen) <= 0 {
-		n.w.fail("node%d accepted ballot %v, which is not higher than its accepted ballot %v", n.ID, ballot, n.frozen)
+// recordAccept records that the node has accepted a ballot, and asserts that ballots increase.
+func (n *Node) recordAccept(ballot cluster.ViewKey) {
+	if ballot.Compare(n.acceptedBallot) <= 0 {
+		n.w.fail("node%d accepted ballot %v, which is not higher than its accepted ballot %v", n.ID, ballot, n.acceptedBallot)
 	}
-	n.frozen, n.frozenAt = ballot, n.Now()
+	n.acceptedBallot, n.acceptedAt = ballot, n.Now()
 }
 
-// turnSoon runs a turn of the control plane, either immediately or after a short delay. The delay
+// runOrDelayTurn runs a turn of the control plane, either immediately or after a short delay. The delay
 // models a node that takes a burst of events from its queue before it acts on them.
-func (n *Node) turnSoon() {
+func (n *Node) runOrDelayTurn() {
 	if !n.w.Net.chance(n.w.Net.cfg.Batch) {
-		n.turn()
+		n.runControlTurn()
 		n.scheduleTick()
 		return
 	}
 	inc := n.Inc
-	n.w.After(time.Duration(n.w.rand.Int64N(int64(maxBatch))), func() {
+	n.w.After(time.Duration(n.w.rand.Int64N(int64(maxBatchDelay))), func() {
 		if n.Up && n.Inc == inc && !n.Paused {
-			n.turn()
+			n.runControlTurn()
 			n.scheduleTick()
 		}
 	})
 }
 
-// maxBatch is how long effects wait at most in a batch.
-const maxBatch = 3 * time.Millisecond
+// maxBatchDelay is the longest time by which runOrDelayTurn delays a turn.
+const maxBatchDelay = 3 * time.Millisecond
 
-// turn runs one turn of the control plane.
-func (n *Node) turn() {
+// runControlTurn runs one turn of the control plane.
+func (n *Node) runControlTurn() {
 	if n.Up && n.w.Err == nil {
-		n.w.acted = true
-		n.proc.turn()
+		n.w.needsCheck = true
+		n.proc.runControlTurn()
 	}
 }
 
-// committed notes that the node adopts a View.
-func (n *Node) committed(c *wire.Commit) {
+// recordCommit records that the node adopts a View, and checks the commit.
+func (n *Node) recordCommit(c *wire.Commit) {
 	v := c.View
 	n.Commits = append(n.Commits, Committed{At: n.w.now, View: &v})
-	n.Froze = max(n.Froze, n.Now().Sub(n.frozenAt))
-	n.w.record("commit", uint64(n.ID), v.Key.Counter, uint64(v.Key.Proposer))
+	n.Froze = max(n.Froze, n.Now().Sub(n.acceptedAt))
+	n.w.addToTrace("commit", uint64(n.ID), v.Key.Counter, uint64(v.Key.Proposer))
 	n.w.logf("node%d commits %v", n.ID, &v)
 	n.w.checkCommit(n, c)
 }
 
-func (n *Node) noteEvent(e heartbeat.Event) {
+func (n *Node) recordDetectorEvent(e heartbeat.Event) {
 	n.Lost[e.Kind]++
 	if n.w.OnEvent != nil {
 		n.w.OnEvent(n, e)
 	}
-	n.w.record("event", uint64(n.ID), uint64(e.Node), uint64(e.Kind))
+	n.w.addToTrace("event", uint64(n.ID), uint64(e.Node), uint64(e.Kind))
 	if e.Kind != heartbeat.Appeared {
 		n.w.logf("node%d: %v %v", n.ID, e.Node, e.Kind)
 	}
@@ -412,18 +415,18 @@ func (n *Node) scheduleTick() {
 		return
 	}
 	n.proc.afterEvent()
-	n.dueAt = n.proc.deadline()
-	if n.dueAt != cluster.Never {
-		n.dueAt = max(n.w.now, n.worldTime(n.dueAt))
+	n.nextTickAt = n.proc.deadline()
+	if n.nextTickAt != cluster.Never {
+		n.nextTickAt = max(n.w.now, n.worldTime(n.nextTickAt))
 	}
-	n.armTimer(n.dueAt)
+	n.armTimer(n.nextTickAt)
 }
 
 // armTimer ensures that onTimer is called no later than at.
 func (n *Node) armTimer(at cluster.Instant) {
 	if at < n.timerAt {
 		n.timerAt = at
-		n.w.at(at, n.timerFunc)
+		n.w.scheduleAt(at, n.timerFunc)
 	}
 }
 
@@ -433,8 +436,8 @@ func (n *Node) onTimer() {
 		return // the timer was rearmed for an earlier time
 	}
 	n.timerAt = cluster.Never
-	if n.dueAt > n.w.now {
-		n.armTimer(n.dueAt)
+	if n.nextTickAt > n.w.now {
+		n.armTimer(n.nextTickAt)
 		return
 	}
 	n.tick()
@@ -445,7 +448,7 @@ func (n *Node) tick() {
 	n.scheduleTick()
 }
 
-// Quiesce performs the operator's command of that name.
+// Quiesce runs the admin command quiesce on the node.
 func (n *Node) Quiesce() { n.quiesce(true) }
 
 // Unquiesce undoes Quiesce.
@@ -459,10 +462,10 @@ func (n *Node) quiesce(on bool) {
 	if !on {
 		what = "unquiesced"
 	}
-	n.w.record(what, uint64(n.ID))
+	n.w.addToTrace(what, uint64(n.ID))
 	n.w.logf("node%d is %s", n.ID, what)
 	_, _ = n.proc.core.Quiesce(on) // fails only if the node has no working device or is leaving
-	n.turn()
+	n.runControlTurn()
 	n.scheduleTick()
 }
 

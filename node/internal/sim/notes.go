@@ -6,9 +6,9 @@ import (
 	"headroom/node/wire"
 )
 
-// noteConn is a framing.Conn that sends its replies as notes.
+// noteConn is a framing.Conn that sends its replies as notes, which are frames in single datagrams.
 type noteConn struct {
-	replier
+	replyAdapter
 	p  *process
 	to cluster.NodeID
 }
@@ -25,10 +25,10 @@ func (p *process) sendNote(to cluster.NodeID, h wire.Header, m framing.Message) 
 		return false
 	}
 	b, from := p.n.w.encode(nil, m), p.n.ID
-	at := p.n.w.processOf(p.n, to)
-	p.n.w.Net.datagram(p.n, at, func() {
+	at := p.n.w.resolveDestination(p.n, to)
+	p.n.w.Net.sendDatagram(p.n, at, func() {
 		if at.Up && !p.n.w.Net.IsCut(p.n.endpoint(), at.endpoint()) {
-			at.deliver(datagrams, func() {
+			at.deliver(datagramStream, func() {
 				reply := func(h wire.Header, m framing.Message) { at.proc.sendNote(from, h, m) }
 				at.proc.core.Note(&noteConn{reply, at.proc, from}, from, h, b)
 				at.proc.scheduleSweep(true)

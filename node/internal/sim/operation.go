@@ -22,7 +22,7 @@ const (
 	opDelete
 	opTouch       // sets a new time to live
 	opAdd         // operate: adds to a counter, appends to a log, and reads both
-	opMasterCrash // a pseudo-operation: a master that acknowledged writes alone has crashed
+	opMasterCrash // not a request: a master has crashed, and may have lost writes that it had not replicated
 )
 
 var opKindNames = [...]string{"get", "header", "put", "delete", "touch", "add", "crash of the master"}
@@ -45,39 +45,39 @@ var outcomeNames = [...]string{"in doubt", "done", "not found", "generation mism
 type operation struct {
 	id              uint64
 	kind            opKind
-	check           bool   // the write is conditional on gen
-	gen             uint16 // the expected generation; zero means that the record must not exist
+	checkGen        bool   // the write is conditional on expectedGen
+	expectedGen     uint16 // the expected generation; zero means that the record must not exist
 	ttl             uint32 // as in wire.Request
 	delta           int64  // the increment of an add
 	start, end      cluster.Instant
 	inDoubtAttempts int  // how many unacknowledged attempts may have taken effect
-	once            bool // the namespace has strong consistency, so an in-doubt attempt is never retried
+	neverRetried    bool // the namespace has strong consistency, so an in-doubt attempt is never retried
 	outcome         opOutcome
-	saw             observation
-	losable         bool // the namespace has commit: master, so a crash may lose an acknowledged write
+	observed        observation
+	mayBeLost       bool // a master crash under "commit: master" may have lost the acknowledged write
 }
 
 // observation is the record's state that an operation read or produced. A get observes all fields,
 // an add the counter and the log, and the others the generation and expiry.
 type observation struct {
-	id     uint64 // the ID of the put that created the record, or zero if an add did
-	n      int64
-	log    string
-	gen    uint16
-	expiry uint32
+	putID   uint64 // the ID of the put that created the record, or zero if an add did
+	counter int64
+	log     string
+	gen     uint16
+	expiry  uint32
 }
 
 // String describes the operation for failure messages.
 func (a *operation) String() string {
 	s := fmt.Sprintf("%s %d [%v, %v] %s",
 		opKindNames[a.kind], a.id, time.Duration(a.start), time.Duration(a.end), outcomeNames[a.outcome])
-	if a.check {
-		s += fmt.Sprintf(" if generation %d", a.gen)
+	if a.checkGen {
+		s += fmt.Sprintf(" if generation %d", a.expectedGen)
 	}
 	if a.inDoubtAttempts > 0 {
 		s += fmt.Sprintf(" with %d in-doubt attempts", a.inDoubtAttempts)
 	}
-	return s + fmt.Sprintf(" %+v", a.saw)
+	return s + fmt.Sprintf(" %+v", a.observed)
 }
 
 var opFrameKinds = [...]wire.Kind{
@@ -85,9 +85,9 @@ var opFrameKinds = [...]wire.Kind{
 }
 
 // newOperation adds an operation that starts at the current time to the history of k.
-func (d *Data) newOperation(k *key, v opKind) *operation {
-	d.writes++
-	a := &operation{id: d.writes, kind: v, start: d.W.now, end: cluster.Never, ttl: wire.TTLNever, once: d.strong(k)}
+func (d *Data) newOperation(k *testKey, v opKind) *operation {
+	d.lastOpID++
+	a := &operation{id: d.lastOpID, kind: v, start: d.W.now, end: cluster.Never, ttl: wire.TTLNever, neverRetried: d.isStrong(k)}
 	k.operations = append(k.operations, a)
 	return a
 }
@@ -96,7 +96,7 @@ func (d *Data) newOperation(k *key, v opKind) *operation {
 func (a *operation) body(pad int) []byte {
 	switch a.kind {
 	case opPut:
-		return body(a.id, pad)
+		return encodeBody(a.id, pad)
 	case opAdd:
 		b, err := wire.AppendOps(nil, "", record.Value{}, []record.Op{
 			{Kind: record.OpAdd, Bin: "n", Value: record.Int(a.delta)},
@@ -114,15 +114,15 @@ func (a *operation) body(pad int) []byte {
 func (a *operation) logEntry() string { return strconv.FormatUint(a.id, 36) + "," }
 
 // Execute submits an operation, and calls done when its outcome is known.
-func (c *Client) Execute(k *key, a *operation, done func()) {
+func (c *Client) Execute(k *testKey, a *operation, done func()) {
 	kind := opFrameKinds[a.kind]
-	nature := route.Nature{Kind: kind, CheckGen: a.check || a.once, Strong: c.d.strong(k)}
+	nature := route.Nature{Kind: kind, CheckGen: a.checkGen || a.neverRetried, Strong: c.d.isStrong(k)}
 	c.submit(&call{
 		Op:        route.NewOp(nature, a.start.Add(opTimeout)),
 		kind:      kind,
 		key:       k,
 		operation: a,
-		body:      a.body(c.pad()),
+		body:      a.body(c.randomPadding()),
 		start:     a.start,
 		done:      done,
 	})
@@ -132,11 +132,11 @@ func (c *Client) Execute(k *key, a *operation, done func()) {
 func (d *Data) recordOutcome(a *operation, st wire.Status, r *wire.Reply) (failed bool) {
 	a.end = d.W.now
 	d.Stats.Worst = max(d.Stats.Worst, a.end.Sub(a.start))
-	d.W.record("act", a.id, uint64(a.kind), uint64(st))
+	d.W.addToTrace("act", a.id, uint64(a.kind), uint64(st))
 	d.Stats.ByKind[a.kind]++
 	switch {
 	case st == wire.StatusOK:
-		a.outcome, a.saw = outcomeDone, a.observe(r)
+		a.outcome, a.observed = outcomeDone, a.observe(r)
 	case st == wire.StatusNotFound:
 		a.outcome = outcomeNotFound
 		d.Stats.NotFound++
@@ -147,7 +147,7 @@ func (d *Data) recordOutcome(a *operation, st wire.Status, r *wire.Reply) (faile
 		d.Stats.InDoubt++
 		d.W.logf("%v is in doubt", a)
 		// This is a failure only if the client was allowed to retry the operation.
-		return !a.check && a.kind != opAdd && !a.once
+		return !a.checkGen && a.kind != opAdd && !a.neverRetried
 	case st == wire.StatusStopWrites:
 		a.outcome = outcomeNoEffect
 		d.Stats.Stopped++
@@ -192,9 +192,9 @@ func (s *observation) addBin(b record.Bin) {
 	switch b.Name {
 	case "v":
 		id, _ := b.Value.Int()
-		s.id = uint64(id)
+		s.putID = uint64(id)
 	case "n":
-		s.n, _ = b.Value.Int()
+		s.counter, _ = b.Value.Int()
 	case "log":
 		v, _ := b.Value.Str()
 		s.log = strings.Clone(v)

@@ -18,7 +18,7 @@ const keptSpace = 1
 
 func someDevices(r *rand.Rand) DeviceConfig {
 	return DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 64 + r.IntN(32), WriteBlock: 4096 << r.IntN(2), CommitToDevice: r.IntN(2) == 0,
-		InMemory: r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*2))}
+		InMemory: r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * approxPow10(r.Float64()*2))}
 }
 
 // operatorWorld returns a random cluster of at most five nodes with the given namespaces.
@@ -95,14 +95,14 @@ func (x *roller) begin() error {
 
 // load returns the load of a namespace's client.
 func (x *roller) load(space int) Load {
-	from := slices.IndexFunc(x.keys, func(k *key) bool { return k.space == space })
+	from := slices.IndexFunc(x.keys, func(k *testKey) bool { return k.space == space })
 	return Load{Writes: 0.5, Deletes: 0.05, Pause: 100 * time.Millisecond, From: from, To: from + len(x.keys)/len(x.cfg.Spaces)}
 }
 
 // holders counts the nodes that are configured with a namespace.
 func (x *roller) holders(space int) (count int) {
 	for _, n := range x.W.Nodes {
-		if !x.lacks[nodeSpace{n.ID, space}] {
+		if !x.removedSpaces[nodeSpace{n.ID, space}] {
 			count++
 		}
 	}
@@ -137,14 +137,14 @@ func (x *roller) forget(space int) {
 	_ = x.W.Run(opTimeout + 100*time.Millisecond) // an error is in W.Err
 	for _, k := range x.keys {
 		if k.space == space {
-			k.writes, k.reads = []*write{{absent: true}}, nil
+			k.writes, k.reads = []*write{{removesRecord: true}}, nil
 		}
 	}
 }
 
 // restart restarts a node as an operator does.
 func (x *roller) restart(n *Node) {
-	x.W.note(FaultLeave)
+	x.W.countFault(FaultLeave)
 	if x.Await("safe-to-stop allows the restart", 20*time.Second, func() bool { ok, _ := n.proc.core.SafeToStop(); return ok }) != nil {
 		return
 	}
@@ -168,18 +168,18 @@ func (x *roller) restart(n *Node) {
 func (x *roller) fault() {
 	n, last := x.W.Nodes[x.r.IntN(len(x.W.Nodes))], time.Duration(x.r.Int64N(int64(2*time.Second)))
 	if x.r.IntN(2) == 0 {
-		x.W.note(FaultCrash)
+		x.W.countFault(FaultCrash)
 		n.Crash(x.r.IntN(3) == 0)
 		x.W.After(last, n.Start)
 	} else {
-		x.W.note(FaultPause)
+		x.W.countFault(FaultPause)
 		n.Pause()
 		x.W.After(last, n.Resume)
 	}
 	_ = x.W.Run(last + opTimeout + time.Second) // an error is in W.Err, as below
 	for _, c := range x.Clients {               // an idle connection to the crashed process would fail a write in a later restart
 		if r := c.nodes[n.ID]; r != nil && r.link != nil && r.link.inc != n.Inc {
-			r.link.lose()
+			r.link.disconnect()
 		}
 	}
 	_ = x.Await("redundancy after the fault", 20*time.Second, x.Settled)
@@ -219,7 +219,7 @@ func restartOrder(seed uint64, log func(string)) (*Data, int, error) {
 
 // somePause returns a random duration between a millisecond and three seconds.
 func somePause(r *rand.Rand) time.Duration {
-	return time.Duration(float64(time.Millisecond) * pow10(r.Float64()*3.5))
+	return time.Duration(float64(time.Millisecond) * approxPow10(r.Float64()*3.5))
 }
 
 // stopInAnyOrder sends SIGTERM to some nodes or to all, and returns them when they have ended.
@@ -231,7 +231,7 @@ func (d *Data) stopInAnyOrder(r *rand.Rand) (down []*Node) {
 	ended := func() bool { return !slices.ContainsFunc(down, func(n *Node) bool { return n.Up }) }
 	for _, i := range order {
 		n := d.W.Nodes[i]
-		d.W.note(FaultLeave)
+		d.W.countFault(FaultLeave)
 		if r.IntN(5) == 0 {
 			n.Quiesce()
 			_ = d.W.Run(somePause(r)) // an error is in W.Err, as below

@@ -150,7 +150,7 @@ func TestALongerHeartbeatIntervalIsWaitedFor(t *testing.T) {
 	if x.must(x.W.Run(10 * time.Second)); len(slow.Commits) != views || x.countServed() != len(x.keys) {
 		t.Errorf("different heartbeat intervals caused %d view changes or failed reads, want neither", len(slow.Commits)-views)
 	}
-	x.W.cutFor(time.Minute, []*Node{slow}, x.W.allBut(slow), true)
+	x.W.cutFor(time.Minute, []*Node{slow}, x.W.nodesExcept(slow), true)
 	x.must(x.Await("a view without the slow node", 10*time.Second, func() bool { return len(x.W.Node(3).View().Members) == 2 }))
 }
 

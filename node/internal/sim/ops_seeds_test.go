@@ -15,7 +15,7 @@ func operations(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorldOn(seed, log, func(r *rand.Rand, s *SpaceConfig) {
 		if r.IntN(2) == 0 {
 			s.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 48 + r.IntN(32), WriteBlock: 4096 << r.IntN(2), InMemory: r.IntN(3) == 0,
-				Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*3))}
+				Latency: time.Duration(float64(20*time.Microsecond) * approxPow10(r.Float64()*3))}
 		}
 	})
 	if err := beginMixedLoad(d, r); err != nil {
@@ -28,7 +28,7 @@ func operations(seed uint64, log func(string)) (*Data, int, error) {
 			return d, faults, err
 		}
 		if n := d.W.Nodes[r.IntN(len(d.W.Nodes))]; r.IntN(8) == 0 {
-			d.isolateFor(n, time.Duration(float64(20*time.Millisecond)*pow10(r.Float64()*3)))
+			d.isolateFor(n, time.Duration(float64(20*time.Millisecond)*approxPow10(r.Float64()*3)))
 			continue
 		}
 		d.singleFault(r)
@@ -40,12 +40,12 @@ func operations(seed uint64, log func(string)) (*Data, int, error) {
 // cut off from it, from before the isolation until all nodes share a view again.
 func (d *Data) isolateFor(n *Node, last time.Duration) {
 	w := d.W
-	w.note(FaultIsolate)
+	w.countFault(FaultIsolate)
 	d.OneSided = true
 	defer func() { d.OneSided = false }()
 	d.forClientLinks(n, w.Net.Cut)
 	_ = w.Run(opTimeout) // an error is in W.Err
-	w.cutFor(last, []*Node{n}, w.allBut(n), true)
+	w.cutFor(last, []*Node{n}, w.nodesExcept(n), true)
 	_ = w.Run(last + last/4 + time.Millisecond)
 	_ = d.Await("redundancy after the isolation", 20*time.Second, d.Settled)
 	_ = w.Run(opTimeout)
@@ -130,7 +130,7 @@ func (d *Data) awaitExpiry(ttl time.Duration) {
 // hasExpiringRecords reports whether any node has a record with a TTL.
 func (d *Data) hasExpiringRecords() (yes bool) {
 	d.eachSpace(func(s *space) {
-		yes = yes || slices.ContainsFunc(d.keys, func(k *key) bool {
+		yes = yes || slices.ContainsFunc(d.keys, func(k *testKey) bool {
 			m, ok := s.store.Meta(&k.digest)
 			return k.space == s.id && ok && !m.Tombstone && m.Expiry != 0
 		})
@@ -156,14 +156,14 @@ func commitMaster(seed uint64, log func(string)) (*Data, int, error) {
 			return d, faults, err
 		}
 		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
-		last := time.Duration(float64(5*time.Millisecond) * pow10(r.Float64()*3))
+		last := time.Duration(float64(5*time.Millisecond) * approxPow10(r.Float64()*3))
 		if r.IntN(4) == 0 {
 			d.leaveAndReturn(n, last)
 			continue
 		}
 		lose := d.masteredBy(n)
 		at := d.W.now
-		d.W.note(FaultCrash)
+		d.W.countFault(FaultCrash)
 		n.Crash(r.IntN(3) == 0)
 		_ = d.W.Run(last)
 		n.Start()
@@ -178,16 +178,16 @@ func commitMaster(seed uint64, log func(string)) (*Data, int, error) {
 }
 
 // masteredBy lists the keys that a node serves.
-func (d *Data) masteredBy(n *Node) []*key {
+func (d *Data) masteredBy(n *Node) []*testKey {
 	a := n.proc
-	return slices.DeleteFunc(slices.Clone(d.keys), func(k *key) bool { return !a.spaces[k.space].Routes.Serves(k.pid()) })
+	return slices.DeleteFunc(slices.Clone(d.keys), func(k *testKey) bool { return !a.spaces[k.space].Routes.Serves(k.pid()) })
 }
 
 // noteMasterCrash records that the master of k crashed at the given time, and marks the writes that the
 // crash may lose.
-func (d *Data) noteMasterCrash(k *key, at cluster.Instant) {
+func (d *Data) noteMasterCrash(k *testKey, at cluster.Instant) {
 	for _, a := range k.operations {
-		a.losable = a.losable || a.start <= at && a.end > at.Add(-loseWindow)
+		a.mayBeLost = a.mayBeLost || a.start <= at && a.end > at.Add(-loseWindow)
 	}
 	lost := d.newOperation(k, opMasterCrash)
 	lost.start, lost.end, lost.outcome = at, d.W.now, outcomeDone

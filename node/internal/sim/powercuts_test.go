@@ -22,7 +22,7 @@ func runPowerCuts(seed uint64, log func(string)) (*Data, int, error) {
 		dc.Spaces = append(dc.Spaces, s)
 	}
 	if r.IntN(8) == 0 { // a crash tears most records of this size
-		dc.Spaces, dc.Keys, dc.Pad = dc.Spaces[:1], 32, largeRecord+4<<10
+		dc.Spaces, dc.Keys, dc.Pad = dc.Spaces[:1], 32, largeRecordBytes+4<<10
 		dc.Spaces[0].WriteBlock, dc.Rate = 32<<10, 100*dc.Rate
 	}
 	d := NewData(cfg, dc)
@@ -57,14 +57,14 @@ func (d *Data) beginOutage() *outage {
 	for _, c := range d.Clients {
 		c.Load = Load{Writes: 1, Pause: 150 * time.Millisecond}
 	}
-	_ = d.W.Run(2 * flushAge) // errors are in W.Err, here and below
+	_ = d.W.Run(2 * maxFlushDelay) // errors are in W.Err, here and below
 	return o
 }
 
 func (o *outage) delaySyncs(r *rand.Rand) {
 	for _, n := range o.W.Nodes {
 		if x := r.IntN(6); x < 3 {
-			n.DelaySyncs([]time.Duration{50 * time.Millisecond, time.Second, 4 * hangingSync}[x])
+			n.DelaySyncs([]time.Duration{50 * time.Millisecond, time.Second, 4 * hungSyncThreshold}[x])
 		}
 	}
 }
@@ -87,7 +87,7 @@ func (o *outage) changeView(r *rand.Rand) {
 	case x < 6:
 		o.Leave(n, somePause(r))
 	default:
-		o.split([]*Node{n}, w.allBut(n), time.Hour)
+		o.split([]*Node{n}, w.nodesExcept(n), time.Hour)
 		if _ = w.Run(3 * time.Second); x == 7 {
 			n.Quiesce() // so its replicas are merged and dropped
 		}
@@ -100,12 +100,12 @@ func (o *outage) crashSome(r *rand.Rand) {
 	w, migration := o.W, r.IntN(2) == 0
 	steps := 1 + r.IntN(10*len(w.Nodes))
 	if migration {
-		steps = int(pow10(r.Float64() * 2.5))
+		steps = int(approxPow10(r.Float64() * 2.5))
 	}
 	if !o.runToStep(steps, migration, func(n *Node) { n.Crash(r.IntN(2) == 0) }) {
 		return
 	}
-	w.note(FaultCascade)
+	w.countFault(FaultCascade)
 	share := []float64{0.3, 0.7, 1}[r.IntN(3)]
 	for _, i := range r.Perm(len(w.Nodes)) {
 		if r.Float64() < share {
@@ -120,7 +120,7 @@ func (o *outage) crashSome(r *rand.Rand) {
 // It calls at with the node that takes the last one. It reports whether that happened within 2 s.
 func (o *outage) runToStep(steps int, migration bool, at func(n *Node)) bool {
 	w := o.W
-	w.onStep = func(n *Node, m bool) {
+	w.onCrashPoint = func(n *Node, m bool) {
 		if m != migration {
 			return
 		}
@@ -128,7 +128,7 @@ func (o *outage) runToStep(steps int, migration bool, at func(n *Node)) bool {
 			at(n)
 		}
 	}
-	defer func() { w.onStep = nil }()
+	defer func() { w.onCrashPoint = nil }()
 	return w.RunUntil(w.now.Add(2*time.Second), func() bool { return steps <= 0 })
 }
 
@@ -158,7 +158,7 @@ func (o *outage) checkRecovered() {
 	}
 	for _, k := range o.keys {
 		for _, w := range k.writes {
-			if !o.cfg.Spaces[k.space].CommitToDevice && w.acked && w.end > o.began.Add(flushAge/2) {
+			if !o.cfg.Spaces[k.space].CommitToDevice && w.acked && w.end > o.began.Add(maxFlushDelay/2) {
 				w.acked, w.end = false, cluster.Never
 			}
 		}
@@ -171,9 +171,9 @@ func (o *outage) checkRecovered() {
 // keep-alives would.
 func (d *Data) dropDeadLinks() {
 	for _, c := range d.Clients {
-		for _, id := range c.ids() {
+		for _, id := range c.sortedNodeIDs() {
 			if l := c.nodes[id].link; l != nil && !l.alive() {
-				l.lose()
+				l.disconnect()
 			}
 		}
 	}

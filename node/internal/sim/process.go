@@ -17,57 +17,57 @@ import (
 )
 
 // process is one incarnation of a node. It holds the member.Node, which has all the protocol logic,
-// and implements its Host with a virtual machine. Work that has its own goroutine in production
-// runs here as scheduled events.
+// and implements member.Host on the simulated clock, network and disks. Work that has its own
+// goroutine in production runs here as scheduled events.
 type process struct {
-	n      *Node
-	d      *Data // nil: the node has no namespaces
-	inc    cluster.Incarnation
-	core   *member.Node
-	spaces []*space         // by index in DataConfig.Spaces
-	opened []*space         // by member.Space.ID: without those that the node is configured to lack
-	budget *inflight.Budget // never exhausted; CheckStores looks for leaks
-	links  []*linkHost      // to other clusters
+	n            *Node
+	d            *Data // nil if the node has no namespaces
+	inc          cluster.Incarnation
+	core         *member.Node
+	spaces       []*space         // by index in DataConfig.Spaces
+	openedSpaces []*space         // by member.Space.ID; omits the namespaces removed from the configuration
+	budget       *inflight.Budget // never exhausted; CheckStores looks for leaks
+	links        []*linkHost      // the XDR links to other clusters
 
-	turnAt  cluster.Instant // the control plane's next turn
-	migAt   cluster.Instant // the next turn of migrations
-	sweepAt cluster.Instant // Never while nothing is in flight
-	pushAt  cluster.Instant // when the map is next pushed to the clients
-	tellAt  cluster.Instant // when the node next reports its progress to the others
-	reapAt  cluster.Instant // the reaper's next pass
+	turnAt         cluster.Instant // the control plane's next turn
+	migrateAt      cluster.Instant // the next turn of migrations
+	sweepAt        cluster.Instant // the next sweep of requests in flight, or Never if there are none
+	pushMapAt      cluster.Instant // when the map is next pushed to the clients
+	sendProgressAt cluster.Instant // when the node next reports its progress to the others
+	reapAt         cluster.Instant // the reaper's next pass
 
-	posted    []func(now cluster.Instant)
-	delayed   []func() // complete the calls of Aside that Node.DelaySyncs has delayed
-	conns     map[inboundKey]*nodeConn
-	relayed   cluster.ViewKey     // the View of the reply that is being relayed, or zero
-	pushed    framing.Message     // the last map that went to a client
-	pushedMap *wire.Map           // that map, parsed
-	tearing   func(struct{}) bool // see tear
-	reads     map[any]func()      // by connection: cancels an interrupted read
-	moved     bool                // a master has changed since the last checkMasters
+	posted           []func(now cluster.Instant)
+	delayedSyncs     []func() // each completes a call of Aside that Node.DelaySyncs has delayed
+	conns            map[inboundKey]*nodeConn
+	relayedView      cluster.ViewKey     // the View of the reply that is being relayed, or zero
+	lastMapMessage   framing.Message     // the last partition map sent to a client
+	lastParsedMap    *wire.Map           // the parsed form of lastMapMessage
+	yieldRead        func(struct{}) bool // suspends the current read, or nil; see torn.go
+	interruptedReads map[any]func()      // the function that cancels each interrupted read, by connection
+	mastersChanged   bool                // a master has changed since the last checkMasters
 }
 
-// wallStart is the true time at the start of the world, in nanoseconds since the
+// wallClockStart is the true time at the start of the world, in nanoseconds since the
 // epoch.
-const wallStart = int64(1_800_000_000) * int64(time.Second)
+const wallClockStart = int64(1_800_000_000) * int64(time.Second)
 
 func newProcess(n *Node) *process {
 	d := n.w.data
 	if n.proc != nil && d != nil {
-		d.retire(n.proc)
+		d.cleanUpProcess(n.proc)
 	}
 	p := &process{
-		n:       n,
-		d:       d,
-		inc:     n.Inc,
-		conns:   map[inboundKey]*nodeConn{},
-		reads:   map[any]func(){},
-		budget:  inflight.New(1 << 40),
-		migAt:   cluster.Never,
-		sweepAt: cluster.Never,
-		pushAt:  cluster.Never,
-		tellAt:  cluster.Never,
-		reapAt:  cluster.Never,
+		n:                n,
+		d:                d,
+		inc:              n.Inc,
+		conns:            map[inboundKey]*nodeConn{},
+		interruptedReads: map[any]func(){},
+		budget:           inflight.New(1 << 40),
+		migrateAt:        cluster.Never,
+		sweepAt:          cluster.Never,
+		pushMapAt:        cluster.Never,
+		sendProgressAt:   cluster.Never,
+		reapAt:           cluster.Never,
 	}
 	cfg := member.Config{
 		Node:     n.ID,
@@ -84,15 +84,15 @@ func newProcess(n *Node) *process {
 	cfg.InFlight = p.budget
 	cfg.Witness = n.w.cfg.Witness == n.ID
 	if d != nil {
-		p.tellAt = 0
-		cfg.MaxAbsence, cfg.Share, cfg.Table = d.cfg.MaxAbsence, d.share, d.table
+		p.sendProgressAt = 0
+		cfg.MaxAbsence, cfg.Share, cfg.Table = d.cfg.MaxAbsence, d.sharedViewPlan, d.sharedTable
 		cfg.ClockTolerance = d.clockTolerance()
-		cfg.Number, cfg.Accepts = d.linked.identity()
-		cfg.Dir = nodeDir{d.votesDir(n, nodeFiles), n}
+		cfg.Number, cfg.Accepts = d.linked.xdrIdentity()
+		cfg.Dir = nodeDir{d.reopenStateDir(n, nodeFilesSpace), n}
 	}
 	p.core = member.New(cfg)
 	if d != nil {
-		d.open(p)
+		d.openSpaces(p)
 		if d.cfg.FillDelay > 0 {
 			p.core.SetFillDelay(d.cfg.FillDelay)
 		}
@@ -108,13 +108,13 @@ func newProcess(n *Node) *process {
 // alive reports whether the process runs, or is paused.
 func (p *process) alive() bool { return p.n.Up && p.n.Inc == p.inc }
 
-// view is the View that the process has committed.
+// view returns the View that the process has committed.
 func (p *process) view() *cluster.View { return p.core.View() }
 
 func (p *process) Now() cluster.Instant { return p.n.Now() }
 
 func (p *process) Clocks() (cluster.Instant, int64) {
-	return p.n.Now(), wallStart + int64(p.n.w.now) + int64(p.n.Wall+p.n.jumped)
+	return p.n.Now(), wallClockStart + int64(p.n.w.now) + int64(p.n.Wall+p.n.clockJump)
 }
 
 func (p *process) SendPulse(o *heartbeat.Outgoing) {
@@ -123,7 +123,7 @@ func (p *process) SendPulse(o *heartbeat.Outgoing) {
 	}
 }
 
-func (p *process) Announce(b *wire.Pulse) { p.n.announce(b) }
+func (p *process) Announce(b *wire.Pulse) { p.n.multicastHeartbeat(b) }
 
 // Connect implements member.Host. Simulated connections open on first use.
 func (p *process) Connect(map[cluster.NodeID]string) {}
@@ -143,10 +143,10 @@ func (p *process) send(to cluster.NodeID, ch channel, h wire.Header, m framing.M
 	if ch.class == framing.Note {
 		return p.sendNote(to, h, m)
 	}
-	return p.n.send(to, ch, h.Kind, p.n.w.encode(p.n.w.header(ch.class, h), m))
+	return p.n.send(to, ch, h.Kind, p.n.w.encode(p.n.w.encodeHeader(ch.class, h), m))
 }
 
-func (p *process) Reaches(peer cluster.NodeID) bool { return p.n.w.Net.reaches(p.n.ID, peer) }
+func (p *process) Reaches(peer cluster.NodeID) bool { return p.n.w.Net.canReach(p.n.ID, peer) }
 
 func (p *process) Reconnect(peer cluster.NodeID) { p.n.w.Net.reconnect(p.n.ID, peer) }
 
@@ -154,19 +154,19 @@ func (p *process) Persist(st *membership.State, durable bool) bool {
 	if !durable {
 		return true // assume that an unsynced write is always lost
 	}
-	if !p.survivesStep() {
+	if !p.survivesCrashPoint() {
 		return false
 	}
 	p.n.Disk = *st
-	return p.survivesStep()
+	return p.survivesCrashPoint()
 }
 
 func (p *process) KeepNow(s *member.Space) {
-	if !p.survivesStep() {
+	if !p.survivesCrashPoint() {
 		return
 	}
-	own := p.opened[s.ID()]
-	own.storeChanged()
+	own := p.openedSpaces[s.ID()]
+	own.storeReplicaStates()
 	own.Gate.Release()
 }
 
@@ -184,9 +184,9 @@ func (p *process) Aside(f func()) (await func()) {
 			}
 		})
 	}
-	p.n.w.After(fileWriteTime+p.n.syncLag(), finish)
+	p.n.w.After(fileWriteTime+p.n.randomSyncDelay(), finish)
 	if p.n.syncDelay > 0 {
-		p.delayed = append(p.delayed, finish)
+		p.delayedSyncs = append(p.delayedSyncs, finish)
 	}
 	return once
 }
@@ -194,7 +194,9 @@ func (p *process) Aside(f func()) (await func()) {
 // fileWriteTime is the time that storing a file takes.
 const fileWriteTime = 2 * time.Millisecond
 
-func (p *process) Fetch(s *member.Space, f member.Fetch) bool { return p.opened[s.ID()].fetch(f) }
+func (p *process) Fetch(s *member.Space, f member.Fetch) bool {
+	return p.openedSpaces[s.ID()].startFetch(f)
+}
 
 func (p *process) Post(f func(now cluster.Instant)) bool {
 	p.posted = append(p.posted, f)
@@ -202,7 +204,9 @@ func (p *process) Post(f func(now cluster.Instant)) bool {
 	return true
 }
 
-func (p *process) Wake(*member.Space) { p.migAt = min(p.migAt, p.n.Now().Add(p.yieldTime())) }
+func (p *process) Wake(*member.Space) {
+	p.migrateAt = min(p.migrateAt, p.n.Now().Add(p.randomYieldTime()))
+}
 
 func (p *process) PushMap(urgent bool) {
 	if p.d == nil {
@@ -212,17 +216,17 @@ func (p *process) PushMap(urgent bool) {
 	if urgent {
 		d = 0
 	}
-	p.pushAt = min(p.pushAt, p.n.Now().Add(d))
-	p.moved = true
+	p.pushMapAt = min(p.pushMapAt, p.n.Now().Add(d))
+	p.mastersChanged = true
 }
 
-func (p *process) Keep(s *member.Space) { p.opened[s.ID()].keepSoon() }
+func (p *process) Keep(s *member.Space) { p.openedSpaces[s.ID()].scheduleEarlyStore() }
 
-func (p *process) Event(e *heartbeat.Event) { p.n.noteEvent(*e) }
+func (p *process) Event(e *heartbeat.Event) { p.n.recordDetectorEvent(*e) }
 
-func (p *process) Frozen(ballot cluster.ViewKey) { p.n.froze(ballot) }
+func (p *process) Frozen(ballot cluster.ViewKey) { p.n.recordAccept(ballot) }
 
-func (p *process) Commit(c *wire.Commit) { p.n.committed(c) }
+func (p *process) Commit(c *wire.Commit) { p.n.recordCommit(c) }
 
 // Stop implements member.Host: the process ends when it is done with this turn.
 func (p *process) Stop(reason string) {
@@ -252,8 +256,8 @@ func (p *process) receiveHeartbeat(m *wire.Pulse, from string) bool {
 	return p.core.Pulse(p.n.Now(), m, from) < p.turnAt
 }
 
-// turn runs one turn of the control plane.
-func (p *process) turn() {
+// runControlTurn runs one turn of the control plane.
+func (p *process) runControlTurn() {
 	p.core.Awake(p.Clocks())
 	for len(p.posted) > 0 {
 		f := p.posted[0]
@@ -267,9 +271,9 @@ func (p *process) turn() {
 	}
 }
 
-// deadline is when tick is to be called next.
+// deadline returns the time at which tick must next be called.
 func (p *process) deadline() cluster.Instant {
-	at := min(p.turnAt, p.migAt, p.sweepAt, p.pushAt, p.tellAt, p.reapAt)
+	at := min(p.turnAt, p.migrateAt, p.sweepAt, p.pushMapAt, p.sendProgressAt, p.reapAt)
 	for _, s := range p.spaces {
 		if s.vol != nil {
 			at = min(at, s.vol.flushAt, s.vol.storeAt)
@@ -281,12 +285,12 @@ func (p *process) deadline() cluster.Instant {
 	return at
 }
 
-// tick runs the work of production's background loops that is due.
+// tick runs all due work that background goroutines perform in a real node.
 func (p *process) tick(now cluster.Instant) {
 	if now >= p.turnAt {
-		p.n.turn()
+		p.n.runControlTurn()
 	}
-	if now >= p.migAt {
+	if now >= p.migrateAt {
 		p.migrate()
 	}
 	if now >= p.sweepAt {
@@ -295,18 +299,18 @@ func (p *process) tick(now cluster.Instant) {
 	}
 	for _, s := range p.spaces {
 		if s.vol != nil {
-			s.work(now)
+			s.runDeviceWork(now)
 		}
 	}
 	for _, l := range p.links {
 		l.tick(now)
 	}
-	if now >= p.pushAt {
-		p.pushAt = cluster.Never
+	if now >= p.pushMapAt {
+		p.pushMapAt = cluster.Never
 		p.core.PushMap()
 	}
-	if now >= p.tellAt {
-		p.tellAt = now.Add(progress.SendEvery)
+	if now >= p.sendProgressAt {
+		p.sendProgressAt = now.Add(progress.SendEvery)
 		p.core.SendProgress()
 	}
 	if now >= p.reapAt {
@@ -317,8 +321,8 @@ func (p *process) tick(now cluster.Instant) {
 
 // afterEvent runs at the end of each event. It checks the masters and schedules flushes.
 func (p *process) afterEvent() {
-	if p.moved {
-		p.moved = false
+	if p.mastersChanged {
+		p.mastersChanged = false
 		p.d.checkMasters()
 	}
 	for _, s := range p.spaces {
@@ -329,7 +333,7 @@ func (p *process) afterEvent() {
 // reap runs a whole pass of the reaper at once.
 func (p *process) reap() {
 	for _, s := range p.spaces {
-		for _, pid := range p.d.pids {
+		for _, pid := range p.d.usedPartitions {
 			removed, buried := s.Reaper.Reap(pid, p.core.Clock.SafeMS(), p.d.cfg.Horizon)
 			p.d.Stats.Reaped += removed
 			p.d.Stats.Buried += buried
@@ -345,37 +349,37 @@ func (p *process) scheduleSweep(busy bool) {
 	}
 }
 
-// migrate is one turn of the migration loops.
+// migrate advances the migrations of all namespaces, and schedules their next turn.
 func (p *process) migrate() {
 	now := p.n.Now()
-	p.migAt = cluster.Never
+	p.migrateAt = cluster.Never
 	for _, s := range p.spaces {
 		busy, deadline := s.TickMigration(now)
 		if busy {
-			deadline = now.Add(p.yieldTime())
+			deadline = now.Add(p.randomYieldTime())
 		} else if deadline != cluster.Never {
 			deadline = max(deadline, now.Add(time.Millisecond))
 		}
-		p.migAt = min(p.migAt, deadline)
+		p.migrateAt = min(p.migrateAt, deadline)
 	}
 }
 
-// yieldTime returns a random time for which other work runs between two turns.
-func (p *process) yieldTime() time.Duration {
+// randomYieldTime returns a random time for which other work runs between two turns.
+func (p *process) randomYieldTime() time.Duration {
 	return time.Duration(10+p.d.rand.IntN(200)) * time.Microsecond
 }
 
 func (p *process) close() {
-	for _, end := range p.reads {
+	for _, end := range p.interruptedReads {
 		end()
 	}
-	clear(p.reads)
+	clear(p.interruptedReads)
 	for _, s := range p.spaces {
 		s.store.Close()
 	}
 }
 
-// logHandler writes a node's log into that of the World.
+// logHandler forwards a node's log records to the log of the World.
 type logHandler struct {
 	n *Node
 }

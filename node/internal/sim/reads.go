@@ -7,34 +7,34 @@ import (
 )
 
 const (
-	// maxFetches bounds the reads that wait for a namespace's devices. It is small, so that
+	// maxPendingReads bounds the reads that wait for a namespace's devices. It is small, so that
 	// rejections are tested too.
-	maxFetches = 12
-	// lateRead is the fraction of reads that take up to maxReadDelay. That exceeds the deadline of
-	// some requests, and the lifetime of most Views.
-	lateRead     = 0.01
-	maxReadDelay = 3 * time.Second
+	maxPendingReads = 12
+	// lateReadFraction is the fraction of reads that take up to maxReadDelay. That delay exceeds the
+	// deadline of some requests, and the lifetime of most Views.
+	lateReadFraction = 0.01
+	maxReadDelay     = 3 * time.Second
 )
 
-// fetch reads a record in one event and delivers it in a later one, so that reads overtake each
+// startFetch reads a record in one event and delivers it in a later one, so that reads overtake each
 // other and other events occur in between. The read is dropped if the process ends.
-func (s *space) fetch(f member.Fetch) bool {
+func (s *space) startFetch(f member.Fetch) bool {
 	v := s.vol
 	if v == nil {
 		s.fetchFromMemory(f)
 		return true
 	}
-	if v.fetches >= maxFetches {
+	if v.pendingReads >= maxPendingReads {
 		return false
 	}
-	v.fetches++
+	v.pendingReads++
 	w := s.p.d.W
-	late := v.readTime()
-	if v.rand.Float64() < lateRead && !s.p.d.noLateReads {
-		w.note(FaultLateRead)
+	late := v.randomReadTime()
+	if v.rand.Float64() < lateReadFraction && !s.p.d.noLateReads {
+		w.countFault(FaultLateRead)
 		late += time.Duration(v.rand.Int64N(int64(maxReadDelay)))
 	}
-	w.After(v.readTime(), func() {
+	w.After(v.randomReadTime(), func() {
 		if !s.p.alive() {
 			return
 		}
@@ -44,17 +44,20 @@ func (s *space) fetch(f member.Fetch) bool {
 	return true
 }
 
-// fetchFromMemory runs a read of a parallel migration. Other events come between its two halves.
+// fetchFromMemory runs a read of a parallel migration. Other events may run between the read
+// and the delivery of its result.
 func (s *space) fetchFromMemory(f member.Fetch) {
-	s.p.d.W.After(s.p.yieldTime(), func() {
+	s.p.d.W.After(s.p.randomYieldTime(), func() {
 		if s.p.alive() {
 			f.Read()
-			s.p.d.W.After(s.p.yieldTime(), func() { s.finishFetch(f) })
+			s.p.d.W.After(s.p.randomYieldTime(), func() { s.finishFetch(f) })
 		}
 	})
 }
 
-func (v *volume) readTime() time.Duration { return time.Duration(v.rand.Int64N(int64(v.cfg.Latency))) }
+func (v *volume) randomReadTime() time.Duration {
+	return time.Duration(v.rand.Int64N(int64(v.cfg.Latency)))
+}
 
 // finishFetch delivers the result of a read as soon as the process is not paused.
 func (s *space) finishFetch(f member.Fetch) {
@@ -63,7 +66,7 @@ func (s *space) finishFetch(f member.Fetch) {
 	}
 	s.p.n.deliver(f, func() {
 		if s.vol != nil {
-			s.vol.fetches--
+			s.vol.pendingReads--
 		}
 		f.Done()
 		s.p.scheduleSweep(true)

@@ -52,7 +52,7 @@ func TestADelayedDeviceReadIsRevalidated(t *testing.T) {
 	}
 	m, _ := s.store.Meta(k)
 	m.Version.Stamp++
-	if err := s.store.Put(k, m, body(77, 0)); err != nil {
+	if err := s.store.Put(k, m, encodeBody(77, 0)); err != nil {
 		t.Fatal(err)
 	}
 	evict()

@@ -1,18 +1,18 @@
 package sim
 
-// Revive performs the operator's command of that name in all namespaces. n must be the principal.
+// Revive runs the admin command revive in all namespaces. n must be the principal.
 func (d *Data) Revive(n *Node) {
 	if !n.Up {
 		return
 	}
-	d.W.record("revive", uint64(n.ID))
+	d.W.addToTrace("revive", uint64(n.ID))
 	d.W.logf("node%d receives the command revive", n.ID)
 	for _, s := range n.proc.spaces {
 		if _, err := n.proc.core.Revive(s.Name()); err != nil {
 			d.W.logf("node%d: %v", n.ID, err)
 		}
 	}
-	n.turn()
+	n.runControlTurn()
 	n.scheduleTick()
 }
 

@@ -25,7 +25,7 @@ type snapshot struct {
 }
 
 func (t *timeline) snapshot(n *Node) *snapshot {
-	files := t.votes[nodeSpace{n.ID, nodeFiles}].Crashed(func() bool { return true })
+	files := t.stateDirs[nodeSpace{n.ID, nodeFilesSpace}].Crashed(func() bool { return true })
 	return &snapshot{diskImage: t.save(n), files: files, state: n.Disk}
 }
 
@@ -33,11 +33,11 @@ func (t *timeline) snapshot(n *Node) *snapshot {
 func (t *timeline) rollBack(snapshots ...*snapshot) {
 	for _, s := range snapshots {
 		n := t.W.Node(s.node)
-		t.W.note(FaultStale)
+		t.W.countFault(FaultStale)
 		n.Crash(false)
 		t.unplug(n)
 		t.putBack(n, &s.diskImage, false)
-		t.votes[nodeSpace{n.ID, nodeFiles}], n.Disk = s.files.Crashed(nil), s.state
+		t.stateDirs[nodeSpace{n.ID, nodeFilesSpace}], n.Disk = s.files.Crashed(nil), s.state
 	}
 }
 
@@ -119,7 +119,7 @@ func runRollbacks(seed uint64, log func(string)) (*Data, int, error) {
 		}
 		t.changeViews(anyNode(), []int{0, 0, 2, membership.HistoryLen}[r.IntN(4)])
 		if t.raid(); ages[i] > day {
-			t.W.note(faultOldSnapshot)
+			t.W.countFault(faultOldSnapshot)
 		}
 		t.rollBack(s)
 		t.run(time.Duration(r.IntN(2)) * time.Second)
@@ -176,7 +176,7 @@ func TestARolledBackNodeThatStartsAloneServesNothing(t *testing.T) {
 		l.run(2 * time.Second)
 		l.restart(0, n[2]) // its times file is recent from here on
 		l.run(2 * time.Second)
-		if slices.ContainsFunc(l.pids, func(pid int) bool { return masterOf(l.Data, pid) != nil }) {
+		if slices.ContainsFunc(l.usedPartitions, func(pid int) bool { return masterOf(l.Data, pid) != nil }) {
 			l.W.fail("node3 serves replicas from its snapshot")
 		}
 		n[0].Start()
@@ -239,7 +239,7 @@ func TestARolledBackReplicaStaysOldWhenItsViewIsForgotten(t *testing.T) {
 
 func TestNodesThatCouldNotStoreTheirTimesAreNotRolledBack(t *testing.T) {
 	for name, fault := range map[string]func(n *Node, on bool){
-		"writes fail": func(n *Node, on bool) { n.timesFail = on },
+		"writes fail": func(n *Node, on bool) { n.failTimesFileWrites = on },
 		"writes hang": func(n *Node, on bool) { n.DelaySyncs(map[bool]time.Duration{true: day}[on]) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -302,7 +302,7 @@ func TestOldDataAloneCausesNoRefill(t *testing.T) {
 			for _, x := range n {
 				x.Wall = 3 * day
 			}
-			_ = l.Await("node1 follows the step", time.Minute, func() bool { return n[0].proc.core.Now().WallMS > wallStart/1e6+day.Milliseconds() })
+			_ = l.Await("node1 follows the step", time.Minute, func() bool { return n[0].proc.core.Now().WallMS > wallClockStart/1e6+day.Milliseconds() })
 			l.restart(0, n[1:]...)
 		},
 		"a node starts hours after the others after a week": func(l *timeline, n []*Node) {

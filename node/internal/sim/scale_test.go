@@ -54,7 +54,7 @@ func agreement(t *testing.T, seed uint64, what string) (detected, agreed time.Du
 	up := func(members int) bool { return w.OneView() && len(w.Nodes[(int(seed)+1)%4].View().Members) == members }
 	await := func(members int) {
 		if !w.RunUntil(w.Now().Add(5*time.Second), func() bool { return up(members) }) {
-			t.Fatalf("%s, seed %d: no common view within 5 s: %v %s", what, seed, w.Err, w.describe())
+			t.Fatalf("%s, seed %d: no common view within 5 s: %v %s", what, seed, w.Err, w.describeNodes())
 		}
 	}
 	for i, n := range w.Nodes {
@@ -146,7 +146,7 @@ func (c *cost) agree(t *testing.T, w *World) {
 			return
 		}
 	}
-	t.Fatalf("%d nodes: no common view within 5 s: %v %s", len(w.Nodes), w.Err, w.describe())
+	t.Fatalf("%d nodes: no common view within 5 s: %v %s", len(w.Nodes), w.Err, w.describeNodes())
 }
 
 // processTime returns the CPU time of this process, which does not depend on the machine's other load.

@@ -9,43 +9,43 @@ import (
 	"headroom/node/wire"
 )
 
-// scanPatience is the time for which a scan retries a partition. Package client retries until its
+// scanTimeout is the time for which a scan retries a partition. Package client retries until its
 // caller cancels.
-const scanPatience = 5 * opTimeout
+const scanTimeout = 5 * opTimeout
 
 // partitionScan scans one partition with route.Pages. It is recorded as a get of each key of the
 // partition: a record that exists throughout the scan must be visited, so a key that is not visited
 // was absent at some moment.
 type partitionScan struct {
-	c       *Client
-	space   int
-	pid     int
-	slot    int
-	page    int // the records per page
-	begin   cluster.Instant
-	pages   route.Pages
-	keys    []*key // of the partition
-	visited map[*key]bool
-	damaged []*key // the keys that are corrupt on all replicas
-	pauses  uint8
-	done    func()
+	c             *Client
+	space         int
+	pid           int
+	partitionSlot int
+	pageSize      int // the records per page
+	startedAt     cluster.Instant
+	pages         route.Pages
+	keys          []*testKey // all keys of the partition
+	visited       map[*testKey]bool
+	corruptKeys   []*testKey // the keys that are corrupt on all replicas
+	backoffCount  uint8
+	done          func()
 }
 
 // Scan reads all keys of a partition, page records at a time.
 func (c *Client) Scan(space, slot, page int, done func()) *partitionScan {
-	c.running++
+	c.unfinishedOps++
 	s := &partitionScan{
-		c:       c,
-		space:   space,
-		pid:     c.d.pids[slot],
-		slot:    slot,
-		page:    page,
-		begin:   c.d.W.now,
-		visited: map[*key]bool{},
-		done:    done,
+		c:             c,
+		space:         space,
+		pid:           c.d.usedPartitions[slot],
+		partitionSlot: slot,
+		pageSize:      page,
+		startedAt:     c.d.W.now,
+		visited:       map[*testKey]bool{},
+		done:          done,
 	}
 	for _, k := range c.d.keys {
-		if k.space == space && k.slot == slot {
+		if k.space == space && k.partitionSlot == slot {
 			s.keys = append(s.keys, k)
 		}
 	}
@@ -55,20 +55,20 @@ func (c *Client) Scan(space, slot, page int, done func()) *partitionScan {
 
 func (s *partitionScan) requestPage() {
 	w := s.c.d.W
-	if w.now.Sub(s.begin) > scanPatience { // the visited keys are recorded, and nothing is known of the rest
-		s.end()
+	if w.now.Sub(s.startedAt) > scanTimeout { // the visited keys are recorded, and nothing is known of the rest
+		s.finish()
 		return
 	}
-	m := s.c.masterOf(s.space, s.pid)
-	q := wire.Scan{Namespace: uint8(s.space), Partition: uint16(s.pid), Cursor: s.pages.Cursor(m), Max: uint16(s.page)}
+	m := s.c.masterOfPartition(s.space, s.pid)
+	q := wire.Scan{Namespace: uint8(s.space), Partition: uint16(s.pid), Cursor: s.pages.Cursor(m), Max: uint16(s.pageSize)}
 	if m == 0 || !s.c.submitTo(s.c.nodes[m], wire.KindScan, q.Append(nil), w.now.Add(opTimeout), s.handlePage) {
 		s.retry()
 	}
 }
 
 func (s *partitionScan) retry() {
-	s.c.d.W.After(route.Backoff(s.pauses), s.requestPage)
-	s.pauses++
+	s.c.d.W.After(route.Backoff(s.backoffCount), s.requestPage)
+	s.backoffCount++
 }
 
 // handlePage handles one page. r is nil if no reply arrived.
@@ -87,7 +87,7 @@ func (s *partitionScan) handlePage(r *wire.Reply) {
 	for i := range p.Items {
 		s.visit(&p.Items[i])
 	}
-	s.pauses = 0
+	s.backoffCount = 0
 	if !p.Done {
 		s.requestPage()
 		return
@@ -98,11 +98,11 @@ func (s *partitionScan) handlePage(r *wire.Reply) {
 		}
 	}
 	s.c.d.Stats.Scans++
-	s.end()
+	s.finish()
 }
 
 func (s *partitionScan) visit(it *wire.ScanItem) {
-	i := slices.IndexFunc(s.keys, func(k *key) bool { return k.digest == it.Digest })
+	i := slices.IndexFunc(s.keys, func(k *testKey) bool { return k.digest == it.Digest })
 	if i < 0 {
 		s.c.d.W.fail("a scan of partition %d returned a record that no client wrote: %x", s.pid, it.Digest)
 		return
@@ -110,7 +110,7 @@ func (s *partitionScan) visit(it *wire.ScanItem) {
 	k := s.keys[i]
 	s.visited[k] = true
 	if it.Unreadable {
-		s.damaged = append(s.damaged, k)
+		s.corruptKeys = append(s.corruptKeys, k)
 		if !s.c.d.cfg.Breaks {
 			s.c.d.W.fail("a scan reported key %d as corrupt, but no corruption was injected", k.index)
 		}
@@ -121,13 +121,13 @@ func (s *partitionScan) visit(it *wire.ScanItem) {
 }
 
 // recordGet records the scan's result for a key, as a get that started with the scan.
-func (s *partitionScan) recordGet(k *key, st wire.Status, r *wire.Reply) {
+func (s *partitionScan) recordGet(k *testKey, st wire.Status, r *wire.Reply) {
 	a := s.c.d.newOperation(k, opGet)
-	a.start = s.begin
+	a.start = s.startedAt
 	s.c.d.recordOutcome(a, st, r)
 }
 
-func (s *partitionScan) end() {
-	s.c.running--
+func (s *partitionScan) finish() {
+	s.c.unfinishedOps--
 	s.done()
 }

@@ -119,7 +119,7 @@ func command(t *testing.T, w *World, f []string, log func(string)) {
 		each((*Node).Resume)
 	case "slow":
 		for _, n := range nodesOf(t, w, strings.Join(f[2:], ",")) {
-			n.slowBy = duration(t, f[1])
+			n.maxHandlingDelay = duration(t, f[1])
 		}
 	case "leave":
 		each(func(n *Node) { n.Leave(500 * time.Millisecond) })
@@ -138,7 +138,7 @@ func command(t *testing.T, w *World, f []string, log func(string)) {
 	case "until-one-view":
 		from := w.Now()
 		if !w.RunUntil(from.Add(duration(t, f[1])), w.OneView) {
-			t.Errorf("no common view: %s", w.describe())
+			t.Errorf("no common view: %s", w.describeNodes())
 		}
 		log(fmt.Sprintf("one view after %.1f ms", float64(w.Now().Sub(from))/1e6))
 	case "show":

@@ -15,14 +15,14 @@ func runViews(seed uint64, log func(string)) (result, error) {
 	w := NewWorld(Config{Nodes: 3 + r.IntN(7), Seed: seed, Net: RandomNet(r), Seeds: 1 + r.IntN(3), Log: log})
 	for _, n := range w.Nodes {
 		w.After(time.Duration(r.Int64N(int64(300*time.Millisecond))), n.Start)
-		n.Drift = r.Int64N(2*maxDrift+1) - maxDrift
+		n.Drift = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
 	}
 	w.Schedule(DefaultPlan, 25*time.Second)
 	err := w.Run(26 * time.Second)
 	if err == nil {
 		err = w.agree()
 	}
-	return result{w: w, faults: w.fired()}, err
+	return result{w: w, faults: w.totalFaults()}, err
 }
 
 // agree ends all faults, and checks that all nodes reach one stable view.
@@ -33,7 +33,7 @@ func (w *World) agree() error {
 		return err
 	}
 	if !w.OneView() {
-		w.fail("no common view %v after the faults ended: %s", bound, w.describe())
+		w.fail("no common view %v after the faults ended: %s", bound, w.describeNodes())
 		return w.Err
 	}
 	// The view must not change again.
@@ -42,7 +42,7 @@ func (w *World) agree() error {
 		return err
 	}
 	if !w.OneView() || w.commits() != commits {
-		w.fail("the view changed without a fault: %d commits, then %d; %s", commits, w.commits(), w.describe())
+		w.fail("the view changed without a fault: %d commits, then %d; %s", commits, w.commits(), w.describeNodes())
 	}
 	return w.Err
 }
@@ -62,7 +62,7 @@ func form(t *testing.T, cfg Config) *World {
 		n.Start()
 	}
 	if !w.RunUntil(w.Now().Add(5*time.Second), w.OneView) {
-		t.Fatalf("seed %d: no view: %v %s", cfg.Seed, w.Err, w.describe())
+		t.Fatalf("seed %d: no view: %v %s", cfg.Seed, w.Err, w.describeNodes())
 	}
 	return w
 }

@@ -16,42 +16,42 @@ type space struct {
 	p     *process
 	id    int
 	store *storage.Engine
-	vol   *volume // nil: in memory
+	vol   *volume // nil if the namespace has no devices
 }
 
 func spaceName(i int) string { return "space" + strconv.Itoa(i) }
 
-// open opens the namespaces of a process.
-func (d *Data) open(p *process) {
+// openSpaces opens the namespaces of a process.
+func (d *Data) openSpaces(p *process) {
 	for i, cfg := range d.cfg.Spaces {
-		if d.lacks[nodeSpace{p.n.ID, i}] {
+		if d.removedSpaces[nodeSpace{p.n.ID, i}] {
 			p.spaces = append(p.spaces, absentSpace(p, i))
 			continue
 		}
 		s := &space{p: p, id: i}
 		s.openStore()
-		p.spaces, p.opened = append(p.spaces, s), append(p.opened, s)
+		p.spaces, p.openedSpaces = append(p.spaces, s), append(p.openedSpaces, s)
 		c := member.SpaceConfig{
 			Name:           spaceName(i),
-			RF:             cmp.Or(d.rf[nodeSpace{p.n.ID, i}], cfg.RF),
+			RF:             cmp.Or(d.rfOverrides[nodeSpace{p.n.ID, i}], cfg.RF),
 			CommitMaster:   cfg.CommitMaster,
 			Fresh:          d.cfg.Fresh,
 			Store:          watchedStore{s.store, s},
-			CommitToDevice: s.commits(),
+			CommitToDevice: s.commitsToDevice(),
 			Shards:         d.cfg.Shards,
 			Parallel:       d.cfg.Parallel,
 			Rate:           d.cfg.Rate * typicalRecordBytes,
 			MaxActive:      d.cfg.Active,
 			Window:         d.cfg.Window,
-			Discarded:      s.discarded,
+			Discarded:      s.onDiscarded,
 		}
 		if s.vol != nil {
-			c.Dir = s.vol.files()
+			c.Dir = s.vol.metadataDir()
 		}
 		if cfg.Strong && s.vol != nil {
 			c.Votes = c.Dir
 		} else if cfg.Strong {
-			c.Votes = d.votesDir(p.n, i)
+			c.Votes = d.reopenStateDir(p.n, i)
 		}
 		var err error
 		if s.Space, err = p.core.Open(c); err != nil {
@@ -62,22 +62,24 @@ func (d *Data) open(p *process) {
 	}
 }
 
-// discarded notifies the observers of a version that the node counts as discarded.
-func (s *space) discarded(digest record.Digest, v record.Version, _ lineage.Cause) {
+// onDiscarded passes a version that the node counts as discarded to the ledger and the tracer.
+func (s *space) onDiscarded(digest record.Digest, v record.Version, _ lineage.Cause) {
 	d := s.p.d
 	if d.ledger != nil {
-		d.ledger.noteCounted(s, &digest, v)
+		d.ledger.recordConflict(s, &digest, v)
 	}
-	if d.watches(&digest, s.id) {
+	if d.isWatched(&digest, s.id) {
 		d.W.logf("  node%d counts stamp %d node%d as discarded", s.p.n.ID, v.Stamp, v.Node)
 	}
 }
 
-// conflicts is how many versions the node has counted as discarded.
-func (s *space) conflicts() uint64 { return s.Discarded(lineage.Merge) + s.Discarded(lineage.Access) }
+// conflictCount returns the number of versions that the node has counted as discarded.
+func (s *space) conflictCount() uint64 {
+	return s.Discarded(lineage.Merge) + s.Discarded(lineage.Access)
+}
 
-// watchedStore is a member.Store that reports its changes to the observers. Its reads may be
-// interrupted; see torn.go.
+// watchedStore is a member.Store that reports its changes to the ledger and the tracer. Its reads
+// may be interrupted; see torn.go.
 type watchedStore struct {
 	*storage.Engine
 	s *space
@@ -85,39 +87,39 @@ type watchedStore struct {
 
 func (w watchedStore) Get(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
 	m, body, ok := w.Engine.Get(d, dst)
-	w.s.p.tear()
+	w.s.p.maybeInterruptRead()
 	return m, body, ok
 }
 
 func (w watchedStore) Drop(pid int) {
-	w.s.p.d.watch.dropped(w.s, pid)
+	w.s.p.d.tracer.logDrop(w.s, pid)
 	w.Engine.Drop(pid)
 }
 
 func (w watchedStore) Put(d *record.Digest, m record.Meta, body []byte) error {
-	was := w.before(d)
+	was := w.previousVersion(d)
 	err := w.Engine.Put(d, m, body)
 	if err == nil {
-		w.s.p.d.stored(w.s, d, "stores", was, version{m, body, true})
+		w.s.p.d.notifyStored(w.s, d, "stores", was, storedVersion{m, body, true})
 	}
 	return err
 }
 
 func (w watchedStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
-	was := w.before(d)
+	was := w.previousVersion(d)
 	applied, old, existed, err := w.Engine.PutNewer(d, m, body)
 	how := "has as new as"
 	if applied {
 		how = "takes"
 	}
-	w.s.p.d.stored(w.s, d, how, was, version{m, body, true})
+	w.s.p.d.notifyStored(w.s, d, how, was, storedVersion{m, body, true})
 	return applied, old, existed, err
 }
 
-// before returns the stored version of a record, if the ledger needs it.
-func (w watchedStore) before(d *record.Digest) (v version) {
+// previousVersion returns the stored version of a record, if the ledger needs it.
+func (w watchedStore) previousVersion(d *record.Digest) (v storedVersion) {
 	if w.s.p.d.ledger != nil {
-		v.meta, v.ok = w.Engine.Meta(d)
+		v.meta, v.exists = w.Engine.Meta(d)
 	}
 	return v
 }

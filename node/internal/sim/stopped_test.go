@@ -11,7 +11,7 @@ import (
 
 // putAll puts or deletes every key once, a few at a time, and returns how many writes were rejected for
 // lack of space.
-func putAll(t *testing.T, d *Data, kind wire.Kind, keys []*key) (refused int) {
+func putAll(t *testing.T, d *Data, kind wire.Kind, keys []*testKey) (refused int) {
 	t.Helper()
 	before := d.Stats.Stopped
 	next, running := 0, 0

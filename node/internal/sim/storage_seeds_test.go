@@ -19,7 +19,7 @@ import (
 func brokenDisks(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorldOn(seed, log, func(r *rand.Rand, s *SpaceConfig) {
 		s.DeviceConfig = DeviceConfig{Devices: 2, Blocks: 32 + r.IntN(32), WriteBlock: 4096 << r.IntN(2), CommitToDevice: r.IntN(2) == 0,
-			InMemory: r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*3))}
+			InMemory: r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * approxPow10(r.Float64()*3))}
 	})
 	d.cfg.Breaks, d.cfg.Skew = true, max(d.cfg.Skew, 2*time.Second) // without records that expire
 	if err := beginMixedLoad(d, r); err != nil {
@@ -27,7 +27,7 @@ func brokenDisks(seed uint64, log func(string)) (*Data, int, error) {
 	}
 	faults := 0
 	// A device fault may go unnoticed, so continue until a fault has been counted.
-	for end := d.W.now.Add(minRunTime); d.W.now < end || d.W.fired() == 0 && faults < 100; faults++ {
+	for end := d.W.now.Add(minRunTime); d.W.now < end || d.W.totalFaults() == 0 && faults < 100; faults++ {
 		_ = d.W.Run(time.Duration(r.Int64N(int64(3 * time.Second))))
 		if err := d.Await("redundancy after the fault", 20*time.Second, d.Settled); err != nil {
 			return d, faults, err
@@ -64,7 +64,7 @@ func (d *Data) failDevice(n *Node, r *rand.Rand) {
 	}
 	noticed := w.RunUntil(w.now.Add(5*time.Second), func() bool { return gone() == len(d.cfg.Spaces) })
 	if noticed {
-		w.note(FaultDevice)
+		w.countFault(FaultDevice)
 	}
 	before := n.View().Key
 	_ = w.Run(time.Millisecond) // the engine notifies the node
@@ -73,8 +73,8 @@ func (d *Data) failDevice(n *Node, r *rand.Rand) {
 		return
 	}
 	if noticed && r.IntN(2) == 0 { // redundancy is restored, so another node may crash
-		o := w.other(n)
-		w.note(FaultCrash)
+		o := w.randomOtherNode(n)
+		w.countFault(FaultCrash)
 		o.Crash(r.IntN(2) == 0)
 		_ = w.Run(time.Duration(r.Int64N(int64(time.Second))))
 		o.Start()
@@ -84,7 +84,7 @@ func (d *Data) failDevice(n *Node, r *rand.Rand) {
 	}
 	_ = w.Run(time.Duration(r.Int64N(int64(2 * time.Second))))
 	if !noticed && gone() > 0 { // noticed late, by a namespace that rarely uses the device
-		w.note(FaultDevice)
+		w.countFault(FaultDevice)
 	}
 	n.Crash(false)
 	_ = w.Run(time.Duration(r.Int64N(int64(2 * time.Second))))
@@ -118,7 +118,7 @@ func (d *Data) damage(n *Node, r *rand.Rand) {
 	if hit == 0 {
 		return
 	}
-	d.W.note(FaultDamage)
+	d.W.countFault(FaultDamage)
 	d.W.logf("node%d: %d bits of its devices are flipped", n.ID, hit)
 	if r.IntN(2) == 0 { // the running node detects the corruption
 		d.scrubAndRepair(n)
@@ -165,7 +165,7 @@ func (d *Data) scrub(n *Node) (bad int) {
 // from the clock.
 func (d *Data) loseDataDir(n *Node, r *rand.Rand) {
 	w := d.W
-	w.note(FaultWipedDir)
+	w.countFault(FaultWipedDir)
 	n.Crash(r.IntN(2) == 0)
 	_ = w.Run(time.Duration(r.Int64N(int64(3 * time.Second))))
 	d.unplug(n)
@@ -194,11 +194,11 @@ func fullNodes(seed uint64, log func(string)) (*Data, int, error) {
 		}
 		before := d.Stats.Stopped
 		if w.RunUntil(w.now.Add(30*time.Second), func() bool { return d.Stats.Stopped > before+5 }) {
-			w.note(FaultFull)
+			w.countFault(FaultFull)
 		}
 		_ = w.Run(time.Duration(r.Int64N(int64(3 * time.Second))))
 		for _, c := range d.Clients {
-			c.Load.Pad, c.Load.Mix.Put, c.Load.Mix.Delete = padDefault, 0.3, 0.3
+			c.Load.Pad, c.Load.Mix.Put, c.Load.Mix.Delete = maxRandomPadding, 0.3, 0.3
 		}
 		if err := d.FillRecorded(d.Clients[0]); err != nil { // all keys fit again
 			return d, faults, err
@@ -232,9 +232,9 @@ func (d *Data) staysFull(r *rand.Rand, pad int, least time.Duration) {
 	_ = w.Run(2 * opTimeout)
 	equal := slices.DeleteFunc(slices.Clone(d.keys), d.differs)
 	if len(equal) < len(d.keys) {
-		w.note(FaultAbandoned)
+		w.countFault(FaultAbandoned)
 	}
-	_ = d.doAll(d.Clients[0], opDelete, equal)
+	_ = d.runOnAllKeys(d.Clients[0], opDelete, equal)
 	_ = w.Run(time.Second)
 	_ = d.Await("the replicas are compared once space is free", 20*time.Second, func() bool { return d.Settled() && !d.wantsComparison() })
 	if d.Stop() == nil {
@@ -262,10 +262,10 @@ func TestAWriteThatAReplicaHadNoSpaceForIsComparedLater(t *testing.T) {
 }
 
 // differs reports whether two replicas hold k in different versions.
-func (d *Data) differs(k *key) (yes bool) {
+func (d *Data) differs(k *testKey) (yes bool) {
 	var first *record.Version
 	d.eachSpace(func(s *space) {
-		if s.id == k.space && contains(s.part(k.pid()).Replicas, s.self()) {
+		if s.id == k.space && containsMember(s.partitionPlan(k.pid()).Replicas, s.memberIndex()) {
 			m, _ := s.store.Meta(&k.digest)
 			yes = yes || first != nil && *first != m.Version
 			first = &m.Version

@@ -6,14 +6,14 @@ import (
 	"headroom/node/storage"
 )
 
-// scanSome is how many records a scan visits at a time. It is small, so that scans of
+// scanStepRecords is how many records a scan visits at a time. It is small, so that scans of
 // small partitions have several steps.
-const scanSome = 16
+const scanStepRecords = 16
 
 // CheckStores asserts for each node that is up that a scan of its records, the
 // counters of each partition and those of the engine agree.
 func (d *Data) CheckStores() error {
-	for n := range d.W.live() {
+	for n := range d.W.liveNodes() {
 		for _, s := range n.proc.spaces {
 			s.checkStore()
 		}
@@ -25,7 +25,7 @@ func (d *Data) CheckStores() error {
 func (s *space) checkStore() {
 	var records, tombstones int64
 	for pid := range cluster.Partitions {
-		got, want := s.scan(pid), s.store.Partition(pid)
+		got, want := s.countByScan(pid), s.store.Partition(pid)
 		if got != want {
 			s.p.d.W.fail("node%d: a scan of partition %d found %+v, but the partition's counters are %+v", s.p.n.ID, pid, got, want)
 		}
@@ -36,21 +36,21 @@ func (s *space) checkStore() {
 			s.p.n.ID, records, tombstones, st.Records, st.Tombstones)
 	}
 	for _, v := range s.store.Devices() {
-		// checkRecovery has evaluated what the start found.
+		// Ignore the corrupt records that recovery found at startup, because checkRecovery covers them.
 		if (v.Err != nil || v.Corrupt > uint64(s.store.Recovery().Corrupt)) && !s.p.d.cfg.Breaks {
 			s.p.d.W.fail("node%d: device %d has the error %v and %d corrupt records, but no device fault was injected", s.p.n.ID, v.Slot, v.Err, v.Corrupt)
 		}
 	}
 }
 
-// scan counts the records of a partition.
-func (s *space) scan(pid int) (st storage.PartitionStats) {
+// countByScan counts the records of a partition.
+func (s *space) countByScan(pid int) (st storage.PartitionStats) {
 	if s.store.Partition(pid).Empty() {
 		return s.store.Partition(pid)
 	}
 	var c storage.Cursor
 	for done := false; !done; {
-		c, done = s.store.Scan(pid, c, scanSome, func(d *record.Digest, m *record.Meta, body []byte) {
+		c, done = s.store.Scan(pid, c, scanStepRecords, func(d *record.Digest, m *record.Meta, body []byte) {
 			if m.Tombstone {
 				st.Tombstones++
 			} else {
@@ -67,7 +67,7 @@ func (s *space) scan(pid int) (st storage.PartitionStats) {
 func (d *Data) checkBudget(p *process) {
 	held := 0
 	for _, s := range p.spaces {
-		if s.Busy() || s.vol != nil && s.vol.fetches > 0 {
+		if s.Busy() || s.vol != nil && s.vol.pendingReads > 0 {
 			return
 		}
 		held += s.HeldBytes()

@@ -16,8 +16,9 @@ type channel struct {
 	stripe int
 }
 
-// stripeOf identifies an optional stripe between two nodes, in both directions and of both classes.
-type stripeOf struct {
+// stripeKey identifies an optional stripe between two nodes, which is any stripe but 0.
+// It covers both directions, and both replication and migration.
+type stripeKey struct {
 	pair   [2]cluster.NodeID
 	stripe int
 }
@@ -27,15 +28,15 @@ type stripeState uint8
 
 const (
 	stripeOpen   stripeState = iota
-	stripeClosed             // its frames take stripe 0
-	stripeHung               // it takes frames and delivers none, until it is replaced
+	stripeClosed             // frames for this stripe are sent on stripe 0
+	stripeHung               // the stripe accepts frames but delivers none until it is replaced
 )
 
-// stripeFor returns the stripe that carries the frames with a key between two nodes. It differs
-// between pairs, so that even a single partition uses optional stripes.
+// stripeFor returns the stripe that carries the frames with a key between two nodes. The choice differs
+// between pairs of nodes, so that even a single partition uses optional stripes.
 func (n *Network) stripeFor(a, b cluster.NodeID, key int) int {
 	stripe := (key + int(a+b)) % max(n.cfg.Stripes, 1)
-	if stripe == 0 || n.stripes[stripeOf{pairOf(a, b), stripe}] == stripeClosed {
+	if stripe == 0 || n.stripes[stripeKey{nodePair(a, b), stripe}] == stripeClosed {
 		return 0
 	}
 	return stripe
@@ -43,9 +44,9 @@ func (n *Network) stripeFor(a, b cluster.NodeID, key int) int {
 
 // loseStripe closes an optional stripe, with the frames on it, and opens it again after d.
 func (n *Network) loseStripe(a, b *Node, stripe int, d time.Duration) {
-	n.w.note(FaultStripe)
+	n.w.countFault(FaultStripe)
 	n.w.logf("node%d and node%d lose stripe %d", a.ID, b.ID, stripe)
-	id := stripeOf{pairOf(a.ID, b.ID), stripe}
+	id := stripeKey{nodePair(a.ID, b.ID), stripe}
 	n.stripes[id] = stripeClosed
 	n.w.After(d, func() { delete(n.stripes, id) })
 	for _, x := range [][2]*Node{{a, b}, {b, a}} {

@@ -30,8 +30,8 @@ const stripedSeed = 1 << 61
 func withStripes(run dataScenario) dataScenario {
 	return func(seed uint64, log func(string)) (*Data, int, error) {
 		d, faults, err := run(seed|stripedSeed, log)
-		if err == nil && (d.W.Net.striped == 0 || d.W.Fired[FaultStripe] == 0) {
-			err = fmt.Errorf("proves nothing: %d frames on optional stripes, %d stripes lost", d.W.Net.striped, d.W.Fired[FaultStripe])
+		if err == nil && (d.W.Net.stripedFrames == 0 || d.W.Fired[FaultStripe] == 0) {
+			err = fmt.Errorf("proves nothing: %d frames on optional stripes, %d stripes lost", d.W.Net.stripedFrames, d.W.Fired[FaultStripe])
 		}
 		return d, faults, err
 	}
@@ -65,7 +65,7 @@ func TestOneHungStripeIsReplacedWithoutAViewChange(t *testing.T) {
 	if err := w.Run(time.Second); err != nil {
 		t.Fatal(err)
 	}
-	hung, commits := stripeOf{pairOf(1, 2), 3}, w.commits()
+	hung, commits := stripeKey{nodePair(1, 2), 3}, w.commits()
 	w.Net.stripes[hung] = stripeHung
 	if err := d.Await("new connections", 1500*time.Millisecond, func() bool { return w.Net.stripes[hung] == stripeOpen }); err != nil {
 		t.Fatal(err)

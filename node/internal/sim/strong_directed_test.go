@@ -89,7 +89,7 @@ func voterLosesState(seed uint64, old bool) error {
 		return err
 	}
 	votes := nodeSpace{3, 0}
-	before := d.votes[votes].Crashed(func() bool { return true })
+	before := d.stateDirs[votes].Crashed(func() bool { return true })
 	if !old {
 		before = faulty.NewDir()
 	}
@@ -104,7 +104,7 @@ func voterLosesState(seed uint64, old bool) error {
 	}
 	_ = d.W.Run(time.Second)
 	d.W.Node(3).Crash(false)
-	d.votes[votes] = before
+	d.stateDirs[votes] = before
 	d.groups([]cluster.NodeID{1, 3, 5}, []cluster.NodeID{2}, []cluster.NodeID{4})
 	d.W.Node(3).Start()
 	_ = d.W.Run(4 * time.Second)
@@ -171,13 +171,13 @@ func readFromSuspendedNode(seed uint64) error {
 	c.Load.Mix = &Mix{}
 	c.Load.Pause = time.Millisecond
 	_ = d.W.Run(100 * time.Millisecond) // the client receives votes from all nodes
-	for _, o := range d.W.allBut(n) {
+	for _, o := range d.W.nodesExcept(n) {
 		d.W.Net.Cut(c.ID, o.ID)
 		d.W.Net.Cut(o.ID, c.ID)
 	}
 	_ = d.W.Run(100 * time.Millisecond)
 	n.Pause()
-	n.suspended = true
+	n.clocksSuspended = true
 	_ = d.W.Run(3 * time.Second)
 	n.Resume()
 	_ = d.W.Run(500 * time.Millisecond)
@@ -237,8 +237,8 @@ func crashBeforeSync(seed uint64) error {
 	for _, n := range d.W.Nodes {
 		n.Crash(true)
 		for _, s := range n.proc.spaces {
-			s.vol.shut = true
-			s.reopen(nil) // only synced data survives
+			s.vol.closed = true
+			s.replaceMedia(nil) // only synced data survives
 		}
 	}
 	d.W.startAll(d.W.Nodes...)

@@ -33,7 +33,7 @@ func (d *Data) command(t *testing.T, do func(n *member.Node) (string, error)) {
 	d.W.logf("operator: %s", text)
 	for _, n := range d.W.Nodes {
 		if n.Up {
-			n.turn()
+			n.runControlTurn()
 			n.scheduleTick()
 		}
 	}
@@ -46,8 +46,8 @@ func (d *Data) state() *quorum.Status { return d.principal().Spaces()[0].Strong(
 func (d *Data) readable(t *testing.T) int {
 	t.Helper()
 	found, left := 0, len(d.keys)
-	var read func(k *key)
-	read = func(k *key) {
+	var read func(k *testKey)
+	read = func(k *testKey) {
 		a := d.newOperation(k, opGet)
 		d.Clients[0].Execute(k, a, func() {
 			switch a.outcome {
@@ -101,7 +101,7 @@ func TestAllCrashInMemory(t *testing.T) {
 	d := disasterWorld(t, SpaceConfig{RF: 2})
 	d.restart(t)
 	loss, err := d.principal().ReviveLoss(spaceName(0))
-	if err != nil || loss.Partitions < len(d.pids) || loss.Empty != loss.Partitions {
+	if err != nil || loss.Partitions < len(d.usedPartitions) || loss.Empty != loss.Partitions {
 		t.Fatalf("after a restart of all without devices: %+v, %v; want all partitions with records lost", loss, err)
 	}
 	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
@@ -122,7 +122,8 @@ func TestAllCrashWithoutCommitToDevice(t *testing.T) {
 	_ = d.W.Run(5 * time.Second) // all is synced; a later call returns any error
 	d.restart(t)
 	loss, err := d.principal().ReviveLoss(spaceName(0))
-	if err != nil || loss.Partitions < len(d.pids) || loss.Empty > loss.Partitions-len(d.pids) || loss.SinceMS < wallStart/1e6 {
+	if err != nil || loss.Partitions < len(d.usedPartitions) || loss.Empty > loss.Partitions-len(d.usedPartitions) ||
+		loss.SinceMS < wallClockStart/1e6 {
 		t.Fatalf("after a crash of all nodes: %+v, %v; want incomplete replicas of all partitions with records", loss, err)
 	}
 	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
@@ -184,10 +185,10 @@ func TestNodesOfAForcedRosterLeaveWhenTheyMeetTheMajority(t *testing.T) {
 	if err := d.Await("the smaller side serves by force", 10*time.Second, func() bool { return d.W.Node(1).proc.spaces[0].Strong().Open }); err != nil {
 		t.Fatal(err)
 	}
-	written := map[*key]uint64{} // in the AP namespace, and only on the smaller side
+	written := map[*testKey]uint64{} // in the AP namespace, and only on the smaller side
 	for _, k := range d.keys {
 		if k.space == 1 && (d.serves(d.W.Node(1), k) || d.serves(d.W.Node(2), k)) {
-			if err := d.doAll(d.Clients[0], opPut, []*key{k}); err != nil {
+			if err := d.runOnAllKeys(d.Clients[0], opPut, []*testKey{k}); err != nil {
 				t.Fatal(err)
 			}
 			written[k] = k.operations[len(k.operations)-1].id
@@ -202,7 +203,7 @@ func TestNodesOfAForcedRosterLeaveWhenTheyMeetTheMajority(t *testing.T) {
 	}
 	lost := 0
 	for k, id := range written {
-		if k.operations[len(k.operations)-1].saw.id != id {
+		if k.operations[len(k.operations)-1].observed.putID != id {
 			lost++
 		}
 	}

@@ -26,7 +26,7 @@ func TestAnAcceptedRosterChangeIsNeverLost(t *testing.T) {
 		_ = d.W.Run(time.Duration(seed) * time.Millisecond / 2) // errors are in W.Err
 		n := d.W.Node(d.W.Node(5).View().Principal())
 		_, err = n.proc.core.SetRoster(spaceName(0), quorum.RosterChange{Nodes: want})
-		n.turn()
+		n.runControlTurn()
 		n.scheduleTick()
 		if err != nil {
 			refused++
@@ -35,7 +35,7 @@ func TestAnAcceptedRosterChangeIsNeverLost(t *testing.T) {
 		accepted++
 		_ = d.Await("the roster is in force", 5*time.Second, func() bool {
 			s := n.proc.spaces[0].Strong()
-			return s.Open && slices.Equal(votersOf(s.Roster.Voters), want)
+			return s.Open && slices.Equal(voterIDs(s.Roster.Voters), want)
 		})
 		if d.W.Err != nil {
 			t.Errorf("seed %d: %v", seed+1, d.W.Err)

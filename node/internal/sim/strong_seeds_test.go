@@ -18,7 +18,7 @@ func strongFaults(seed uint64, log func(string)) (*Data, int, error) {
 		if s.Strong = true; r.IntN(2) == 0 {
 			s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 48 + r.IntN(64), WriteBlock: 4096 << r.IntN(2),
 				CommitToDevice: r.IntN(3) > 0,
-				InMemory:       r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*2))}
+				InMemory:       r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * approxPow10(r.Float64()*2))}
 		}
 	})
 	d.W.cfg.Suspends, d.W.cfg.Unchecked = true, true       // no clock is trusted
@@ -34,7 +34,7 @@ func strongFaults(seed uint64, log func(string)) (*Data, int, error) {
 	faults := 0
 	var old diskImage
 	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
-		d.W.recovered = false
+		d.W.faultsEnded = false
 		last := time.Duration(2+r.IntN(8)) * time.Second
 		d.W.Schedule(plan, last)
 		_ = d.W.Run(last + time.Duration(r.Int64N(int64(time.Second))))
@@ -42,7 +42,7 @@ func strongFaults(seed uint64, log func(string)) (*Data, int, error) {
 		if err := d.Await("redundancy after faults", 40*time.Second, d.settledWithAllVotes); err != nil {
 			return d, faults, err
 		}
-		d.W.recovered = false
+		d.W.faultsEnded = false
 		d.strongFault(r, &old)
 		if err := d.Await("redundancy after one fault", 40*time.Second, d.settledWithAllVotes); err != nil {
 			return d, faults, err
@@ -81,14 +81,14 @@ func (d *Data) strongFault(r *rand.Rand, old *diskImage) {
 	case x < 7 && d.durable() && w.Fired[FaultDamage] == 0: // otherwise two replicas may be corrupt at once
 		d.powerCut(r)
 	case x < 9:
-		w.note(FaultWiped)
+		w.countFault(FaultWiped)
 		n.Crash(r.IntN(2) == 0)
 		_ = w.Run(time.Duration(r.Int64N(int64(2 * time.Second)))) // an error is in w.Err
 		d.unplug(n)
 		d.putDisk(n, nil)
 		n.Start()
 	case x < 10 && old.node != 0:
-		w.note(FaultStale)
+		w.countFault(FaultStale)
 		n = w.Node(old.node)
 		n.Crash(r.IntN(2) == 0)
 		_ = w.Run(time.Second + time.Duration(r.Int64N(int64(2*time.Second)))) // the others detect the crash before the rollback
@@ -105,20 +105,20 @@ func (d *Data) putDisk(n *Node, old *diskImage) {
 	for i := range d.cfg.Spaces {
 		switch {
 		case d.cfg.Spaces[i].Devices > 0 && old != nil:
-			d.setMedia(n.ID, i, old.media[i].crashed(nil))
+			d.setMedia(n.ID, i, old.media[i].afterCrash(nil))
 		case d.cfg.Spaces[i].Devices > 0:
 			d.setMedia(n.ID, i, newMedia(&d.cfg.Spaces[i].DeviceConfig))
 		case old != nil:
-			d.votes[nodeSpace{n.ID, i}] = old.votes[i].Crashed(nil)
+			d.stateDirs[nodeSpace{n.ID, i}] = old.votes[i].Crashed(nil)
 		default:
-			d.votes[nodeSpace{n.ID, i}] = faulty.NewDir()
+			d.stateDirs[nodeSpace{n.ID, i}] = faulty.NewDir()
 		}
 	}
 }
 
 // changeRoster sets the roster to random nodes, or to all.
 func (d *Data) changeRoster(r *rand.Rand) {
-	d.W.note(FaultRoster)
+	d.W.countFault(FaultRoster)
 	var list []cluster.NodeID
 	for _, n := range d.W.Nodes {
 		if r.IntN(3) > 0 {
@@ -139,5 +139,5 @@ func (d *Data) changeRoster(r *rand.Rand) {
 
 // voters returns the voters according to the first node.
 func (d *Data) voters(space int) []cluster.NodeID {
-	return votersOf(d.W.Nodes[0].proc.spaces[space].Strong().Roster.Voters)
+	return voterIDs(d.W.Nodes[0].proc.spaces[space].Strong().Roster.Voters)
 }

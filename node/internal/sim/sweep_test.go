@@ -92,7 +92,7 @@ const (
 func onData(run func(seed uint64, log func(string)) (*Data, int, error)) func(uint64, func(string)) (result, error) {
 	return func(seed uint64, log func(string)) (result, error) {
 		d, faults, err := run(seed, log)
-		if err == nil && (faults == 0 || d.W.fired() == 0 || d.Stats.Acked < len(d.keys)+minOps || d.Stats.Reads < minOps) {
+		if err == nil && (faults == 0 || d.W.totalFaults() == 0 || d.Stats.Acked < len(d.keys)+minOps || d.Stats.Reads < minOps) {
 			err = fmt.Errorf("proves nothing: too few faults or operations: %d faults, %+v", faults, d.Stats)
 		}
 		return result{w: d.W, d: d, faults: faults}, err

@@ -10,17 +10,17 @@ import (
 	"headroom/node/internal/member/nodetime"
 )
 
-// hangingSync is the delay from which a sync counts as hanging. It exceeds every failover time.
-const hangingSync = 5 * time.Second
+// hungSyncThreshold is the shortest delay at which a sync counts as hung. It exceeds every failover time.
+const hungSyncThreshold = 5 * time.Second
 
 // DelaySyncs makes each background sync of the node take between half of d and d longer, also in
 // its later processes. Zero ends the delay, and completes the syncs that are in flight.
 func (n *Node) DelaySyncs(d time.Duration) {
 	switch {
-	case d >= hangingSync:
-		n.w.note(FaultHungSync)
+	case d >= hungSyncThreshold:
+		n.w.countFault(FaultHungSync)
 	case d > 0:
-		n.w.note(FaultSlowSync)
+		n.w.countFault(FaultSlowSync)
 	}
 	n.w.logf("node%d: syncs take up to %v longer", n.ID, d)
 	n.syncDelay = d
@@ -28,42 +28,42 @@ func (n *Node) DelaySyncs(d time.Duration) {
 		return
 	}
 	if d == 0 {
-		for _, finish := range n.proc.delayed {
+		for _, finish := range n.proc.delayedSyncs {
 			n.w.After(0, finish)
 		}
-		n.proc.delayed = nil
+		n.proc.delayedSyncs = nil
 	}
-	for _, s := range n.proc.opened {
+	for _, s := range n.proc.openedSpaces {
 		if v := s.vol; v != nil {
-			v.storeAt = n.Now().Add(n.syncLag())
+			v.storeAt = n.Now().Add(n.randomSyncDelay())
 			if v.flushAt != cluster.Never {
-				v.flushAt = n.Now().Add(n.syncLag())
+				v.flushAt = n.Now().Add(n.randomSyncDelay())
 			}
 		}
 	}
 	n.scheduleTick()
 }
 
-// syncLag returns the extra time that the node's next sync takes.
-func (n *Node) syncLag() time.Duration {
+// randomSyncDelay returns the extra time that the node's next sync takes.
+func (n *Node) randomSyncDelay() time.Duration {
 	if n.syncDelay == 0 {
 		return 0
 	}
 	return n.syncDelay - time.Duration(n.w.rand.Int64N(int64(n.syncDelay/2)+1))
 }
 
-// step marks a point at which a scenario may crash nodes: the node has handled a message of a view
-// change or of a migration, or is just before or after a sync that it waits for.
-func (n *Node) step(migration bool) {
-	if n.w.onStep != nil {
-		n.w.onStep(n, migration)
+// markCrashPoint marks a point at which a scenario may crash nodes: the node has handled a message
+// of a view change or of a migration, or is just before or after a sync that it waits for.
+func (n *Node) markCrashPoint(migration bool) {
+	if n.w.onCrashPoint != nil {
+		n.w.onCrashPoint(n, migration)
 	}
 }
 
-// survivesStep marks a step of a view change, and reports whether the process is still running.
-func (p *process) survivesStep() bool {
+// survivesCrashPoint marks a crash point in a view change, and reports whether the process is still running.
+func (p *process) survivesCrashPoint() bool {
 	if p.alive() {
-		p.n.step(false)
+		p.n.markCrashPoint(false)
 	}
 	return p.alive()
 }
@@ -76,7 +76,7 @@ type nodeDir struct {
 
 // Create implements disk.Dir.
 func (d nodeDir) Create(name string) (disk.File, error) {
-	if d.n.timesFail && strings.HasPrefix(name, nodetime.TimesFile) {
+	if d.n.failTimesFileWrites && strings.HasPrefix(name, nodetime.TimesFile) {
 		return nil, syscall.ENOSPC
 	}
 	return d.Dir.Create(name)

@@ -89,8 +89,9 @@ func startTimeline(cfg Config, spaces []SpaceConfig) *timeline {
 	cfg.Net.Refuse = true
 	d := NewData(cfg, DataConfig{Spaces: spaces, Shards: 1, ReapEvery: retention.ReapLap})
 	d.noLateReads = true
-	d.pids = slices.DeleteFunc(d.pids, func(pid int) bool { return pid == 0 }) // raid uses it
-	_ = d.Start()                                                              // errors of the timeline's methods are in W.Err
+	// Partition 0 is reserved for raid.
+	d.usedPartitions = slices.DeleteFunc(d.usedPartitions, func(pid int) bool { return pid == 0 })
+	_ = d.Start() // errors of the timeline's methods are in W.Err
 	return &timeline{Data: d, r: rand.New(rand.NewPCG(cfg.Seed, 0xc10c))}
 }
 
@@ -107,7 +108,7 @@ func (t *timeline) run(d time.Duration) {
 // skip lets d pass without the cost of its heartbeats: all nodes are paused meanwhile, and their
 // clocks run. Afterwards they run until their timers have fired.
 func (t *timeline) skip(d time.Duration) {
-	nodes := slices.DeleteFunc(slices.Collect(t.W.live()), func(n *Node) bool { return n.Paused })
+	nodes := slices.DeleteFunc(slices.Collect(t.W.liveNodes()), func(n *Node) bool { return n.Paused })
 	for _, n := range nodes {
 		n.Pause()
 	}
@@ -129,11 +130,11 @@ func (t *timeline) idle(d time.Duration) {
 // raid frees the index entries that the reaper had to keep because an older version of the record
 // was on a device. First it overwrites the devices' free blocks, as a busy node would.
 func (t *timeline) raid() {
-	filler, data := record.Digest{19: 1}, body(0, timelineBlock/2)
+	filler, data := record.Digest{19: 1}, encodeBody(0, timelineBlock/2)
 	t.eachSpace(func(s *space) {
 		for range 2 * timelineBlocks {
-			t.writes++
-			m := record.Meta{Version: record.Version{Stamp: hlc.Stamp(t.writes)}, Expiry: 1}
+			t.lastOpID++
+			m := record.Meta{Version: record.Version{Stamp: hlc.Stamp(t.lastOpID)}, Expiry: 1}
 			_ = s.store.Put(&filler, m, data) // a full node overwrites less
 			_ = s.store.Flush()
 			s.store.Defragment()
@@ -148,10 +149,10 @@ func (t *timeline) raid() {
 func (t *timeline) settle() {
 	_ = t.Await("one view without migrations", time.Minute, func() bool {
 		t.run(10 * time.Millisecond)
-		for n := range t.W.live() {
+		for n := range t.W.liveNodes() {
 			p := n.proc.core.OwnProgress()
 			if p.Declined && t.W.Fired[FaultNoSpace] == 0 {
-				t.W.note(FaultNoSpace)
+				t.W.countFault(FaultNoSpace)
 			}
 			if p.Moving || p.Unavailable > 0 || n.View() == nil || p.View != n.View().Key {
 				return false
@@ -165,11 +166,11 @@ func (t *timeline) settle() {
 // stop ends a node by a crash or gracefully.
 func (t *timeline) stop(n *Node, crash bool) {
 	if crash {
-		t.W.note(FaultCrash)
+		t.W.countFault(FaultCrash)
 		n.Crash(false)
 		return
 	}
-	t.W.note(FaultLeave)
+	t.W.countFault(FaultLeave)
 	t.Leave(n, 2*time.Second)
 	_ = t.Await("the node leaves", 10*time.Second, func() bool { return !n.Up })
 }
@@ -208,7 +209,7 @@ func (t *timeline) send(list []request) {
 		list = slices.Clip(list[len(batch):])
 		var serving []*Node
 		if t.Await("a node serves", 10*time.Second, func() bool {
-			serving = slices.DeleteFunc(slices.Collect(t.W.live()), func(n *Node) bool {
+			serving = slices.DeleteFunc(slices.Collect(t.W.liveNodes()), func(n *Node) bool {
 				return n.Paused || !n.Serves() || t.side != nil && !slices.Contains(t.side, n)
 			})
 			return len(serving) > 0
@@ -223,7 +224,7 @@ func (t *timeline) send(list []request) {
 				r.TTL = uint32(q.ttl / time.Second)
 			}
 			if q.kind == wire.KindPut {
-				r.Body = body(q.value, timelinePads[q.space])
+				r.Body = encodeBody(q.value, timelinePads[q.space])
 			}
 			n.proc.core.Ask(&txn.Request{Kind: q.kind, Request: r, Deadline: n.Now().Add(opTimeout),
 				From: txn.Origin{Conn: replyFunc(func(r *wire.Reply) {
@@ -243,8 +244,8 @@ func (t *timeline) send(list []request) {
 // change returns a put or delete that updates the expectation.
 func (t *timeline) change(x *expected, kind wire.Kind, ttl time.Duration) request {
 	before := *x
-	t.writes++
-	x.value, x.writtenAt, x.expiresAt, x.unknown = t.writes, t.W.now, cluster.Never, false
+	t.lastOpID++
+	x.value, x.writtenAt, x.expiresAt, x.unknown = t.lastOpID, t.W.now, cluster.Never, false
 	if kind == wire.KindDelete {
 		x.value = 0
 	} else if ttl != 0 {
@@ -273,7 +274,7 @@ func (t *timeline) insert(space, count int, ttl time.Duration) (added []*expecte
 	var list []request
 	for range count {
 		x := &expected{space: space}
-		binary.LittleEndian.PutUint16(x.digest[:], uint16(t.pids[t.r.IntN(len(t.pids))]))
+		binary.LittleEndian.PutUint16(x.digest[:], uint16(t.usedPartitions[t.r.IntN(len(t.usedPartitions))]))
 		binary.LittleEndian.PutUint64(x.digest[4:], t.r.Uint64())
 		added, list = append(added, x), append(list, t.change(x, wire.KindPut, ttl))
 	}
@@ -312,8 +313,8 @@ func (t *timeline) audit(records []*expected) (evicted []*expected) {
 				t.W.fail("%v is lost", x)
 			case found && x.value == 0:
 				t.W.fail("%v was deleted or evicted, but a read returned it", x)
-			case found && got.id != x.value:
-				t.W.fail("%v has value %d, want %d", x, got.id, x.value)
+			case found && got.putID != x.value:
+				t.W.fail("%v has value %d, want %d", x, got.putID, x.value)
 			case found && now > t.visibleUntil(x):
 				t.W.fail("a read returned %v, which expired at %v", x, x.expiresAt)
 			}
@@ -340,11 +341,11 @@ func (t *timeline) visibleUntil(x *expected) cluster.Instant {
 // the live records, plus slack. Call it when the nodes have run for longer than wallclock.Probation.
 func (t *timeline) checkMemory(slack int) {
 	t.raid()
-	nowMS := (wallStart + int64(t.W.now)) / 1e6
+	nowMS := (wallClockStart + int64(t.W.now)) / 1e6
 	t.eachSpace(func(s *space) {
 		live, overdue := 0, 0
 		var example record.Meta
-		for _, pid := range t.pids {
+		for _, pid := range t.usedPartitions {
 			var cursor storage.Cursor
 			for done := false; !done; {
 				cursor, done = s.store.Each(pid, cursor, 256, func(_ *record.Digest, m *record.Meta) {
@@ -373,7 +374,7 @@ func (t *timeline) expectWithdrawn(n *Node, want wallclock.Verdict) {
 	if state.Verdict != want || n.Serves() || nodetime.Problem(&state) == "" {
 		t.W.fail("node%d, whose clock is off by %v, has the verdict %v and serves: %v; want %v", n.ID, n.Wall, state.Verdict, n.Serves(), want)
 	}
-	for o := range t.W.live() {
+	for o := range t.W.liveNodes() {
 		if o.Serves() && o.View().Index(n.ID) >= 0 {
 			t.W.fail("node%d serves in view %v, which includes the withdrawn node%d", o.ID, o.View(), n.ID)
 		}

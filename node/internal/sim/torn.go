@@ -12,16 +12,16 @@ import (
 // processExited is the panic value that unwinds a read whose process has ended.
 type processExited struct{}
 
-// tear yields to other events if the current read was chosen to be interrupted.
-func (p *process) tear() {
-	yield := p.tearing
-	p.tearing = nil
+// maybeInterruptRead yields to other events if the current read was chosen to be interrupted.
+func (p *process) maybeInterruptRead() {
+	yield := p.yieldRead
+	p.yieldRead = nil
 	if yield != nil && !yield(struct{}{}) {
 		panic(processExited{})
 	}
 }
 
-// runInterruptible runs f, which tear may interrupt once, and then calls done.
+// runInterruptible runs f, which maybeInterruptRead may interrupt once, and then calls done.
 func (p *process) runInterruptible(stream any, f, done func()) {
 	next, stop := iter.Pull(func(yield func(struct{}) bool) {
 		defer func() {
@@ -29,24 +29,24 @@ func (p *process) runInterruptible(stream any, f, done func()) {
 				panic(x)
 			}
 		}()
-		p.tearing = yield
+		p.yieldRead = yield
 		f()
-		p.tearing = nil
+		p.yieldRead = nil
 	})
 	if _, more := next(); !more {
 		done()
 		return
 	}
-	p.reads[stream] = stop
+	p.interruptedReads[stream] = stop
 	p.n.w.After(time.Duration(p.d.rand.Int64N(int64(2*time.Millisecond))), func() {
 		if !p.alive() {
 			return
 		}
 		p.n.deliver(stream, func() {
-			delete(p.reads, stream)
+			delete(p.interruptedReads, stream)
 			next()
 			done()
-			p.scheduleSweep(true) // the read may have asked voters, which is repeated by the sweep
+			p.scheduleSweep(true) // the sweep resends any requests for votes that the read has sent
 			p.n.scheduleTick()
 		})
 	})

@@ -4,7 +4,7 @@ package sim
 // hit an unfinished sweep.
 func (s *space) sweepTruncated() {
 	if !s.Truncation.Pending() {
-		s.Truncation.Sweep() // stores that the sweep is complete
+		s.Truncation.Sweep() // persists the completion of the sweep
 		return
 	}
 	for range 1 + s.p.d.rand.IntN(64) {

@@ -28,7 +28,7 @@ func (f replyFunc) Replied(_ uint64, r *wire.Reply) { f(r) }
 
 // anyNode returns a random node if it is running, else nil.
 func (x *linkedCluster) anyNode() *Node {
-	if n := x.W.Nodes[x.s.rand.IntN(len(x.W.Nodes))]; n.Up && !n.Paused {
+	if n := x.W.Nodes[x.group.rand.IntN(len(x.W.Nodes))]; n.Up && !n.Paused {
 		return n
 	}
 	return nil
@@ -48,9 +48,9 @@ func (x *linkedCluster) ask(kind wire.Kind, q wire.Request, reply replyFunc) boo
 
 // truncate runs the operator's truncate command on a node.
 func (x *linkedCluster) truncate(n *Node, set string, done func(error)) {
-	x.W.note(actionTruncate)
+	x.W.countFault(actionTruncate)
 	n.proc.spaces[0].Truncate(set, 0, done)
-	n.turn()
+	n.runControlTurn()
 	n.scheduleTick()
 }
 
@@ -102,7 +102,7 @@ func (c *counterLoad) access(key int, increment bool) {
 		return
 	}
 	at := &interval{w.now, cluster.Never}
-	kind, q := wire.KindGet, wire.Request{Digest: c.x.s.keys[key], TTL: wire.TTLNever}
+	kind, q := wire.KindGet, wire.Request{Digest: c.x.group.keys[key], TTL: wire.TTLNever}
 	if increment {
 		kind, c.increments[key] = wire.KindOperate, append(c.increments[key], at)
 		q.Body, _ = wire.AppendOps(nil, setOf(key), record.Value{},
@@ -117,7 +117,7 @@ func (c *counterLoad) access(key int, increment bool) {
 			c.forget(key, at)
 			return
 		}
-		c.x.s.Acked++
+		c.x.group.Acked++
 		got := counterIn(kind, r)
 		if least, most := c.bounds(key, *at); got < least || got > most {
 			w.fail("counter %d of set %q is %d, want %d to %d", key, setOf(key), got, least, most)
@@ -148,7 +148,7 @@ func (c *counterLoad) forget(key int, inc *interval) {
 
 // load runs random requests for d.
 func (c *counterLoad) load(d time.Duration) error {
-	s := c.x.s
+	s := c.x.group
 	for end := s.now.Add(d); s.now < end; {
 		c.access(s.rand.IntN(len(s.keys)), s.rand.IntN(3) > 0)
 		if err := s.Run(time.Duration(1+s.rand.IntN(4)) * time.Millisecond); err != nil {
@@ -167,7 +167,7 @@ func (c *counterLoad) truncate(set string, acked func(n *Node)) {
 	t := &truncationRun{interval{w.now, cluster.Never}, w.now.Add(10 * time.Second)}
 	c.truncations[set] = append(c.truncations[set], t)
 	for key := range c.increments { // so that the truncation overtakes writes in flight
-		w.After(time.Duration(c.x.s.rand.IntN(8000))*time.Microsecond, func() { c.access(key, true) })
+		w.After(time.Duration(c.x.group.rand.IntN(8000))*time.Microsecond, func() { c.access(key, true) })
 	}
 	c.x.truncate(n, set, func(err error) {
 		if err == nil {
@@ -231,7 +231,7 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 				break
 			}
 			if s.now > end {
-				return s, fmt.Errorf("no full redundancy 40 s after a truncation: %s", x.W.describe())
+				return s, fmt.Errorf("no full redundancy 40 s after a truncation: %s", x.W.describeNodes())
 			}
 		}
 	}
@@ -279,7 +279,7 @@ func runExpiryDuringCut(seed uint64, log func(string)) (*Clusters, error) {
 		for i := range n * n {
 			s.Cut(i/n, i%n, true)
 		}
-		s.all[0].W.note(actionExpiry)
+		s.all[0].W.countFault(actionExpiry)
 		for range 4 {
 			if err := s.actDuringCut(r, s.all[r.IntN(n)], &truncated); err != nil {
 				return s, err
@@ -298,7 +298,7 @@ func runExpiryDuringCut(seed uint64, log func(string)) (*Clusters, error) {
 	}
 	for _, versions := range truncated {
 		for i, d := range s.keys {
-			if h := s.all[0].held(&d); h.id != 0 && !h.version.Later(versions[d]) {
+			if h := s.all[0].stateOfKey(&d); h.id != 0 && !h.version.Later(versions[d]) {
 				return s, fmt.Errorf("key %d has write %d, which was truncated", i, h.id)
 			}
 		}
@@ -321,7 +321,7 @@ func (s *Clusters) actDuringCut(r *rand.Rand, x *linkedCluster, truncated *[]map
 			TTL: []uint32{1, 2, wire.TTLNever}[r.IntN(3)]}, func(*wire.Reply) {})
 	}
 	if n := x.anyNode(); n != nil && r.IntN(4) == 0 {
-		before := maps.Clone(x.floor)
+		before := maps.Clone(x.latestAcked)
 		x.truncate(n, "", func(err error) {
 			if err == nil {
 				*truncated = append(*truncated, before)

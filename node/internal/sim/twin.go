@@ -9,9 +9,10 @@ import (
 	"headroom/node/internal/protocol/heartbeat"
 )
 
-// twinIncarnation is where the incarnations of a twin, a second process with a node's ID, begin. It
-// is far from those of the original. In production, random bits keep them apart.
-const twinIncarnation = 1000
+// firstTwinIncarnation is the initial incarnation of a twin, which is a second process with a
+// node's ID. It is far above the original's incarnations. In production, random bits keep the two
+// distinct.
+const firstTwinIncarnation = 1000
 
 // firstTwinEndpoint is the first ID for twins in Network.Cut, above those of nodes and clients.
 const firstTwinEndpoint = 5000
@@ -27,14 +28,14 @@ func (n *Node) endpoint() cluster.NodeID {
 // Twin adds a second process that was given the id of a node, on a host of its
 // own. It is down; Start it.
 func (w *World) Twin(id cluster.NodeID) *Node {
-	n := w.add(id, fmt.Sprintf("10.0.1.%d:3000", len(w.Nodes)+1))
-	n.Inc = twinIncarnation
+	n := w.addNode(id, fmt.Sprintf("10.0.1.%d:3000", len(w.Nodes)+1))
+	n.Inc = firstTwinIncarnation
 	return n
 }
 
-// processOf returns the process to which n sends frames for the given ID: the one whose heartbeats
-// it hears.
-func (w *World) processOf(n *Node, id cluster.NodeID) *Node {
+// resolveDestination returns the process to which n sends frames for the given ID: the one whose
+// heartbeats it hears.
+func (w *World) resolveDestination(n *Node, id cluster.NodeID) *Node {
 	if len(w.Nodes) > w.cfg.Nodes {
 		peers := n.Heartbeat.Peers()
 		if i := slices.IndexFunc(peers, func(p heartbeat.Peer) bool { return p.Member.Node == id }); i >= 0 {
@@ -57,21 +58,21 @@ func (n *Node) stopDuplicate(reason string) {
 // contact each other at the rate used for unresponsive nodes.
 const maxTwinDiscovery = time.Second
 
-// checkTwins asserts that no twin serves while it can reach a member that hears the original. If it
-// could from its start, it must never serve. If the path opened later, it must stop within
-// maxTwinDiscovery.
+// checkTwins asserts that no twin serves while it can reach a member that hears the original. A twin
+// that could reach such a member from its start must never serve. If the path opened later, the twin
+// must stop within maxTwinDiscovery.
 func (w *World) checkTwins() {
 	for _, t := range w.Nodes[w.cfg.Nodes:] {
 		for _, m := range w.Nodes[:w.cfg.Nodes] {
 			path := [2]int{t.host, m.host}
-			if !w.couldNotify(m, t) {
-				delete(w.check.told, path)
+			if !w.canNotifyTwin(m, t) {
+				delete(w.check.twinNotifiableSince, path)
 				continue
 			}
-			since, ok := w.check.told[path]
+			since, ok := w.check.twinNotifiableSince[path]
 			if !ok {
 				since = w.now
-				w.check.told[path] = since
+				w.check.twinNotifiableSince[path] = since
 			}
 			always := since.Sub(t.Started) <= maxTwinDiscovery/100
 			if t.Serves() && (always || w.now.Sub(since) > maxTwinDiscovery) {
@@ -82,9 +83,9 @@ func (w *World) checkTwins() {
 	}
 }
 
-// couldNotify reports whether m can notify the twin t of the original. That requires that m shares
-// a View with the original, is the original or hears it, and can reach t.
-func (w *World) couldNotify(m, t *Node) bool {
+// canNotifyTwin reports whether m can tell the twin t that the original exists. For that, m must share
+// a View with the original, be the original or receive its heartbeats, and be able to reach t.
+func (w *World) canNotifyTwin(m, t *Node) bool {
 	first := w.Node(t.ID)
 	for _, n := range []*Node{m, t, first} {
 		if !n.Up || n.Paused {

@@ -98,7 +98,7 @@ func twinStorm(seed uint64) error {
 	w.After(time.Duration(r.IntN(2000))*time.Millisecond, t.Start)
 	for range 2 + r.IntN(8) {
 		n, at := nodes[r.IntN(len(nodes))], time.Duration(r.IntN(6000))*time.Millisecond
-		last := time.Duration(float64(20*time.Millisecond) * pow10(r.Float64()*2))
+		last := time.Duration(float64(20*time.Millisecond) * approxPow10(r.Float64()*2))
 		down, up := n.Pause, n.Resume
 		if r.IntN(3) == 0 {
 			down, up = func() { n.Crash(r.IntN(2) == 0) }, n.Start

@@ -16,21 +16,21 @@ type nodeSpace struct {
 	space int
 }
 
-// votesDir returns the directory of a node's roster state as the next process finds it. Unsynced
-// changes of the last process may be lost.
-func (d *Data) votesDir(n *Node, space int) disk.Dir {
+// reopenStateDir returns the directory of a namespace's roster state, or of the node's own files,
+// as the next process finds it. Unsynced changes of the last process may be lost.
+func (d *Data) reopenStateDir(n *Node, space int) disk.Dir {
 	at := nodeSpace{n.ID, space}
 	dir := faulty.NewDir()
-	if old := d.votes[at]; old != nil {
+	if old := d.stateDirs[at]; old != nil {
 		dir = old.Crashed(func() bool { return d.rand.IntN(2) == 0 })
 	}
-	d.votes[at] = dir
+	d.stateDirs[at] = dir
 	return dir
 }
 
-// strong reports whether a key's namespace has strong consistency. It is false for nil, the key of
+// isStrong reports whether a key's namespace has strong consistency. It is false for nil, the key of
 // a batch or scan.
-func (d *Data) strong(k *key) bool { return k != nil && d.cfg.Spaces[k.space].Strong }
+func (d *Data) isStrong(k *testKey) bool { return k != nil && d.cfg.Spaces[k.space].Strong }
 
 // setInitialRosters sets the roster of each strong-consistency namespace to all nodes, as an
 // operator would.
@@ -51,19 +51,19 @@ func (d *Data) setInitialRosters() error {
 	return d.W.Err
 }
 
-func votersOf(voters []roster.Voter) (list []cluster.NodeID) {
+func voterIDs(voters []roster.Voter) (list []cluster.NodeID) {
 	for _, v := range voters {
 		list = append(list, v.Node)
 	}
 	return list
 }
 
-// setRoster performs the operator's command that sets a roster.
+// setRoster runs the admin command that sets a roster.
 func (d *Data) setRoster(space int, nodes ...cluster.NodeID) {
 	principal := d.W.Node(d.W.Nodes[0].View().Principal())
 	if _, err := principal.proc.core.SetRoster(spaceName(space), quorum.RosterChange{Nodes: nodes}); err != nil {
 		d.W.fail("cannot set the roster: %v", err)
 	}
-	principal.turn()
+	principal.runControlTurn()
 	principal.scheduleTick()
 }

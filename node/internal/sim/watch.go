@@ -11,44 +11,44 @@ import (
 	"headroom/node/wire"
 )
 
-// watch logs the history of one key: the clients' operations, each store's changes, and the plan
+// keyTracer logs the history of one key: the clients' operations, each store's changes, and the plan
 // and replicas of its partition in each View. It is the trace to read when a history check fails.
-type watch struct {
-	key  *key // nil: none
-	seen map[cluster.ViewKey]bool
+type keyTracer struct {
+	key         *testKey // nil if no key is traced
+	loggedViews map[cluster.ViewKey]bool
 }
 
 // Watch logs the history of the key with the given index. A negative index selects no key.
 func (d *Data) Watch(index int) {
 	if index >= 0 && index < len(d.keys) {
-		d.watch = watch{key: d.keys[index], seen: map[cluster.ViewKey]bool{}}
+		d.tracer = keyTracer{key: d.keys[index], loggedViews: map[cluster.ViewKey]bool{}}
 	}
 }
 
-// version is the state of a record in a store.
-type version struct {
-	meta record.Meta
-	body []byte
-	ok   bool
+// storedVersion is the state of a record in a store.
+type storedVersion struct {
+	meta   record.Meta
+	body   []byte
+	exists bool
 }
 
-// stored notifies the observers that a node's store was given a version.
-func (d *Data) stored(s *space, digest *record.Digest, how string, old, v version) {
-	if d.watches(digest, s.id) {
-		d.watch.stored(s, how, v.meta, v.body)
+// notifyStored notifies the tracer and the ledger that a node's store was given a version.
+func (d *Data) notifyStored(s *space, digest *record.Digest, how string, old, v storedVersion) {
+	if d.isWatched(digest, s.id) {
+		d.tracer.logStore(s, how, v.meta, v.body)
 	}
 	if d.ledger != nil {
-		d.ledger.stored(s, digest, how == "stores", old, v)
+		d.ledger.recordStore(s, digest, how == "stores", old, v)
 	}
 }
 
-func (d *Data) watches(digest *record.Digest, space int) bool {
-	k := d.watch.key
+func (d *Data) isWatched(digest *record.Digest, space int) bool {
+	k := d.tracer.key
 	return k != nil && k.space == space && k.digest == *digest
 }
 
-// stored logs a change of the key in a store.
-func (w *watch) stored(s *space, how string, m record.Meta, body []byte) {
+// logStore logs a change of the key in a store.
+func (w *keyTracer) logStore(s *space, how string, m record.Meta, body []byte) {
 	what := "a tombstone"
 	if !m.Tombstone {
 		what = fmt.Sprintf("write %d", writeID(body))
@@ -57,22 +57,22 @@ func (w *watch) stored(s *space, how string, m record.Meta, body []byte) {
 		s.p.n.ID, how, what, m.Version.Regime, m.Version.Stamp, m.Version.Node)
 }
 
-// dropped logs that a store dropped the key's partition.
-func (w *watch) dropped(s *space, pid int) {
+// logDrop logs that a store dropped the key's partition.
+func (w *keyTracer) logDrop(s *space, pid int) {
 	if w.key == nil || w.key.pid() != pid || w.key.space != s.id {
 		return
 	}
 	if m, b, ok := s.store.Get(&w.key.digest, nil); ok {
-		w.stored(s, "drops", m, b)
+		w.logStore(s, "drops", m, b)
 	}
 }
 
-// committed logs the plan of the key's partition, once for each View.
-func (w *watch) committed(d *Data, m *wire.Commit) {
-	if w.key == nil || w.seen[m.View.Key] {
+// logPlan logs the plan of the key's partition, once for each View.
+func (w *keyTracer) logPlan(d *Data, m *wire.Commit) {
+	if w.key == nil || w.loggedViews[m.View.Key] {
 		return
 	}
-	w.seen[m.View.Key] = true
+	w.loggedViews[m.View.Key] = true
 	pid, name := w.key.pid(), spaceName(w.key.space)
 	for i, p := range m.Payloads {
 		r, err := partition.ParseMemberReport(p)
@@ -81,9 +81,9 @@ func (w *watch) committed(d *Data, m *wire.Commit) {
 		}
 		n := r.Namespace(name).Report
 		d.W.logf("  %v: node%d reports %v, established %v, history %s", m.View.Key, m.View.Members[i].Node,
-			describeCopy(n.Copies[pid]), n.Established[pid], counters(r.History))
+			describeReplica(n.Copies[pid]), n.Established[pid], formatViewKeys(r.History))
 	}
-	c := d.meanings[m.View.Key].Spaces[name]
+	c := d.viewPlans[m.View.Key].Spaces[name]
 	if c == nil {
 		return
 	}
@@ -94,14 +94,14 @@ func (w *watch) committed(d *Data, m *wire.Commit) {
 		names(part.WriteSet), names(part.Duplicates), names(part.Represented), names(part.Fill), names(part.Spares))
 }
 
-func describeCopy(c lineage.Copy) string {
+func describeReplica(c lineage.Copy) string {
 	if c.Empty {
 		return fmt.Sprintf("%v@%v empty", c.State, c.Key)
 	}
 	return fmt.Sprintf("%v@%v", c.State, c.Key)
 }
 
-func counters(keys []cluster.ViewKey) string {
+func formatViewKeys(keys []cluster.ViewKey) string {
 	var b strings.Builder
 	for _, k := range keys {
 		fmt.Fprintf(&b, "%d.%d ", k.Counter, k.Proposer)
@@ -119,8 +119,8 @@ func nodeNames(v *cluster.View, list []uint16) string {
 	return "[" + strings.Join(names, " ") + "]"
 }
 
-// ended logs the outcome of a client's call.
-func (w *watch) ended(d *Data, c *Client, x *call, st wire.Status, view cluster.ViewKey) {
+// logOutcome logs the outcome of a client's call.
+func (w *keyTracer) logOutcome(d *Data, c *Client, x *call, st wire.Status, view cluster.ViewKey) {
 	if x.key == w.key {
 		id := uint64(0)
 		if x.write != nil {

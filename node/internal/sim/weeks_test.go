@@ -46,7 +46,7 @@ func runWeeks(seed uint64, log func(string)) (*Data, int, error) {
 	nodes := 3 + int(seed%2)
 	w := &weeksRun{timeline: newTimeline(nodes, seed, log, weeksCacheLimit)}
 	w.step = func() {
-		for n := range w.W.live() {
+		for n := range w.W.liveNodes() {
 			if e := n.proc.spaces[cacheSpace].Eviction; !n.Paused {
 				e.SetThreshold(weeksEvictUsed)
 				e.Step()
@@ -131,7 +131,7 @@ func (w *weeksRun) prolongDoubt(began cluster.Instant) {
 // wrongBoot restarts a node with a wrong clock, which is corrected a minute or an hour later.
 func (w *weeksRun) wrongBoot() {
 	defer w.prolongDoubt(w.W.now)
-	w.W.note(faultWrongBoot)
+	w.W.countFault(faultWrongBoot)
 	n := w.anyNode()
 	w.bootWith(w.clockError(), n)
 	w.idle(time.Duration(w.r.IntN(2)) * time.Hour)
@@ -142,7 +142,7 @@ func (w *weeksRun) wrongBoot() {
 // clockStep sets the clock of a running node wrong for an hour.
 func (w *weeksRun) clockStep() {
 	defer w.prolongDoubt(w.W.now)
-	w.W.note(FaultJump)
+	w.W.countFault(FaultJump)
 	n := w.anyNode()
 	n.Wall = w.clockError()
 	w.run(2 * time.Second)
@@ -155,14 +155,14 @@ func (w *weeksRun) clockStep() {
 func (w *weeksRun) absence() {
 	away := []time.Duration{10 * time.Hour, 26 * time.Hour, 2 * day, 4 * day}[w.r.IntN(4)]
 	if away > day {
-		w.W.note(faultLongAbsence)
+		w.W.countFault(faultLongAbsence)
 	}
 	w.stop(w.anyNode(), w.r.IntN(2) == 0)
 	w.settle()
 	w.load()
 	w.load()
 	w.idle(away - time.Hour)
-	w.restart(0, slices.Collect(w.W.live())...)
+	w.restart(0, slices.Collect(w.W.liveNodes())...)
 	w.settle()
 	w.idle(time.Hour)
 	w.raid()
@@ -174,7 +174,7 @@ func (w *weeksRun) absence() {
 // coldStart stops all nodes for a minute to 3 days, and starts them in random order. The first one
 // runs alone for a minute, and may have a wrong clock.
 func (w *weeksRun) coldStart() {
-	w.W.note(faultColdStart)
+	w.W.countFault(faultColdStart)
 	crash := w.r.IntN(2) == 0
 	for _, n := range w.W.Nodes {
 		w.stop(n, crash)
@@ -183,7 +183,7 @@ func (w *weeksRun) coldStart() {
 	order := w.r.Perm(len(w.W.Nodes))
 	first := w.W.Nodes[order[0]]
 	if w.r.IntN(2) == 0 {
-		w.W.note(faultWrongBoot)
+		w.W.countFault(faultWrongBoot)
 		first.Wall = w.clockError()
 	}
 	w.bootedAt = w.W.now

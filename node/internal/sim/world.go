@@ -6,7 +6,7 @@
 // Invariant: everything that happens is an event in one heap, and every random choice comes from
 // the World's Rand, so a run does not depend on the host machine.
 //
-// Start reading at World, then Node (node.go), process.go (a node's machine), Network
+// Start reading at World, then Node (node.go), process.go (a node's simulated host), Network
 // (network.go), Plan (fault.go) and check.go. For the data plane, read Data (data.go), client.go
 // and link.go, and the checks in history.go and converge.go.
 package sim
@@ -30,16 +30,16 @@ type Config struct {
 	Seed      uint64
 	Net       NetConfig
 	Interval  time.Duration // the heartbeat interval; zero means the default
-	Seeds     int           // how many nodes every node has as seeds; zero: all
+	Seeds     int           // the number of nodes in each node's seed list; zero means all
 	Multicast bool          // nodes announce themselves to a multicast group
 	NoSeeds   bool
-	// Unchecked leaves out the invariants that are checked after each event. They cost
-	// the square of the number of nodes, which matters where cost is measured.
+	// Unchecked leaves out the invariants that are checked after each event. Their cost is
+	// quadratic in the number of nodes, which would distort measurements of CPU time.
 	Unchecked bool
 	// Suspends makes half of the pauses stop the node's clocks too, as when its machine is
 	// suspended. Leases give no guarantee then, so set Unchecked.
 	Suspends bool
-	Racks    []cluster.RackID // by id − 1; missing: a rack of its own
+	Racks    []cluster.RackID // by node ID − 1; a node without an entry has its own rack
 	Witness  cluster.NodeID   // the node that votes but holds no replicas, or zero
 	// Log, if not nil, receives a line for each notable event.
 	Log func(line string)
@@ -51,26 +51,26 @@ type World struct {
 	now             cluster.Instant
 	rand            *rand.Rand
 	queue           eventHeap
-	order           uint64
+	lastEventSeq    uint64
 	Nodes           []*Node // by ID − 1, followed by the twins
 	addrs           []string
 	Net             *Network
-	data            *Data // nil: nodes have no namespaces
+	data            *Data // nil if the nodes have no namespaces
 	check           checker
 	trace           uint64
-	frame           []byte // the buffer in which frames are encoded
-	head            []byte // the buffer for frame headers
+	frameBuf        []byte // the buffer in which frames are encoded
+	headerBuf       []byte // the buffer for frame headers
 	arena           []byte // the free memory for encoded frames
-	eventsNow       int    // the number of events at the current instant
-	acted           bool   // a control plane carried out effects since the last checkAll
-	recovered       bool   // Recover was called, so scheduled faults have no effect
+	eventsAtInstant int    // the number of events at the current instant
+	needsCheck      bool   // a control plane carried out effects since the last checkAll
+	faultsEnded     bool   // Recover was called, so scheduled faults have no effect
 	rostersConflict bool   // nodes may leave because conflicting rosters were forced
 	// OnEvent, if not nil, is called for each event of a node's failure detector.
 	OnEvent func(n *Node, e heartbeat.Event)
 	// OnFrame, if not nil, is called with the kind of each frame that a node has handled.
 	OnFrame func(k wire.Kind)
-	// onStep, if not nil, is called at each step of a view change or a migration: see Node.step.
-	onStep func(n *Node, migration bool)
+	// onCrashPoint, if not nil, is called at each step of a view change or a migration: see Node.markCrashPoint.
+	onCrashPoint func(n *Node, migration bool)
 	// Fired counts the faults that happened, by kind.
 	Fired map[string]int
 	// Events counts dispatched events.
@@ -82,36 +82,36 @@ type World struct {
 // NewWorld returns a World whose nodes are all down; Start them.
 func NewWorld(cfg Config) *World {
 	w := &World{
-		cfg:   cfg,
-		rand:  rand.New(rand.NewPCG(cfg.Seed, 0x5eed)),
-		check: newChecker(),
-		trace: fnvOffset,
-		head:  make([]byte, 0, 64),
-		Fired: map[string]int{},
+		cfg:       cfg,
+		rand:      rand.New(rand.NewPCG(cfg.Seed, 0x5eed)),
+		check:     newChecker(),
+		trace:     fnvOffset,
+		headerBuf: make([]byte, 0, 64),
+		Fired:     map[string]int{},
 	}
 	w.Net = newNetwork(w, cfg.Net.withDefaults())
 	for i := range cfg.Nodes {
-		w.add(cluster.NodeID(i+1), fmt.Sprintf("10.0.0.%d:3000", i+1))
+		w.addNode(cluster.NodeID(i+1), fmt.Sprintf("10.0.0.%d:3000", i+1))
 	}
 	return w
 }
 
-// add adds a node that is down, on a host of its own.
-func (w *World) add(id cluster.NodeID, addr string) *Node {
-	n := &Node{w: w, ID: id, host: len(w.Nodes), dueAt: cluster.Never, timerAt: cluster.Never}
+// addNode adds a node that is down, on a host of its own.
+func (w *World) addNode(id cluster.NodeID, addr string) *Node {
+	n := &Node{w: w, ID: id, host: len(w.Nodes), nextTickAt: cluster.Never, timerAt: cluster.Never}
 	n.timerFunc = n.onTimer
 	w.addrs, w.Nodes = append(w.addrs, addr), append(w.Nodes, n)
 	return n
 }
 
-// Now is virtual time since the start of the world.
+// Now returns the virtual time since the start of the world.
 func (w *World) Now() cluster.Instant { return w.now }
 
 // Node returns the node with that id.
 func (w *World) Node(id cluster.NodeID) *Node { return w.Nodes[id-1] }
 
-// live are the nodes that are up.
-func (w *World) live() iter.Seq[*Node] {
+// liveNodes yields the nodes that are up.
+func (w *World) liveNodes() iter.Seq[*Node] {
 	return func(yield func(*Node) bool) {
 		for _, n := range w.Nodes {
 			if n.Up && !yield(n) {
@@ -123,11 +123,11 @@ func (w *World) live() iter.Seq[*Node] {
 
 // After schedules fn; events at the same instant run in the order they were
 // scheduled.
-func (w *World) After(d time.Duration, fn func()) { w.at(w.now.Add(max(d, 0)), fn) }
+func (w *World) After(d time.Duration, fn func()) { w.scheduleAt(w.now.Add(max(d, 0)), fn) }
 
-func (w *World) at(t cluster.Instant, fn func()) {
-	w.order++
-	w.queue.push(event{at: t, order: w.order, fn: fn})
+func (w *World) scheduleAt(t cluster.Instant, fn func()) {
+	w.lastEventSeq++
+	w.queue.push(event{at: t, seq: w.lastEventSeq, fn: fn})
 }
 
 // maxEventsPerInstant detects a livelock. A legitimate burst has a few hundred events.
@@ -141,21 +141,21 @@ func (w *World) Run(d time.Duration) error {
 	return w.Err
 }
 
-// RunUntil runs until done returns true or the time reaches end, and reports whether done did.
+// RunUntil runs until done returns true or the time reaches end, and reports whether done returned true.
 func (w *World) RunUntil(end cluster.Instant, done func() bool) bool {
 	for w.Err == nil && len(w.queue) > 0 && w.queue[0].at <= end {
 		e := w.queue.pop()
 		w.Events++
 		if e.at > w.now {
-			w.now, w.eventsNow = e.at, 0
+			w.now, w.eventsAtInstant = e.at, 0
 		}
-		w.eventsNow++
-		if w.eventsNow > maxEventsPerInstant {
+		w.eventsAtInstant++
+		if w.eventsAtInstant > maxEventsPerInstant {
 			w.fail("livelock: %d events ran without virtual time advancing; a core probably returns a Deadline in the past", maxEventsPerInstant)
 		}
 		e.fn()
-		if w.acted && !w.cfg.Unchecked { // only a turn of a control plane can break these invariants
-			w.acted = false
+		if w.needsCheck && !w.cfg.Unchecked { // only a turn of a control plane can break these invariants
+			w.needsCheck = false
 			w.checkAll()
 		}
 		if done() {
@@ -168,11 +168,11 @@ func (w *World) RunUntil(end cluster.Instant, done func() bool) bool {
 	return false
 }
 
-// Trace is a hash of everything that happened so far.
+// Trace returns a hash of everything that happened so far.
 func (w *World) Trace() uint64 { return w.trace }
 
-// record folds what happened into the trace.
-func (w *World) record(what string, args ...uint64) {
+// addToTrace mixes an event's name, arguments and time into the trace hash.
+func (w *World) addToTrace(what string, args ...uint64) {
 	h := fnvWord(fnvWord(fnvOffset, w.trace), uint64(w.now))
 	for i := range len(what) {
 		h = (h ^ uint64(what[i])) * fnvPrime
@@ -183,7 +183,7 @@ func (w *World) record(what string, args ...uint64) {
 	w.trace = h
 }
 
-// FNV-1a, of bytes and of words.
+// The parameters of the 64-bit FNV-1a hash.
 const (
 	fnvOffset = 14695981039346656037
 	fnvPrime  = 1099511628211
@@ -197,29 +197,29 @@ func fnvWord(h, v uint64) uint64 {
 // arenaSize is the size of one allocation for frames, enough for hundreds of them.
 const arenaSize = 16 << 10
 
-// header returns the prefix for the kinds of frames that need their flags and ID. The result is
+// encodeHeader returns the prefix for the kinds of frames that need their flags and ID. The result is
 // valid until the next call.
-func (w *World) header(c framing.Class, h wire.Header) []byte {
-	w.head = w.head[:0]
+func (w *World) encodeHeader(c framing.Class, h wire.Header) []byte {
+	w.headerBuf = w.headerBuf[:0]
 	if c == framing.Replication || h.Kind == wire.KindProgress {
-		w.head = wire.AppendU64(append(w.head, h.Flags), h.ID)
+		w.headerBuf = wire.AppendU64(append(w.headerBuf, h.Flags), h.ID)
 	}
-	return w.head
+	return w.headerBuf
 }
 
 // encode returns head followed by the encoding of m.
 func (w *World) encode(head []byte, m framing.Message) []byte {
-	w.frame = m.Append(append(w.frame[:0], head...))
-	n := len(w.frame)
+	w.frameBuf = m.Append(append(w.frameBuf[:0], head...))
+	n := len(w.frameBuf)
 	if n > arenaSize/8 {
-		return bytes.Clone(w.frame)
+		return bytes.Clone(w.frameBuf)
 	}
 	if n > len(w.arena) {
 		w.arena = make([]byte, arenaSize)
 	}
 	b := w.arena[:n:n]
 	w.arena = w.arena[n:]
-	copy(b, w.frame)
+	copy(b, w.frameBuf)
 	return b
 }
 
