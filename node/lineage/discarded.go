@@ -12,8 +12,8 @@ const (
 	numCauses
 )
 
-// maxRecent bounds each of the two generations of versions that a Discarded remembers: 4 MiB.
-const maxRecent = 1 << 15
+// maxRecentVersions bounds each of the two generations of versions that a Discarded remembers, to 4 MiB.
+const maxRecentVersions = 1 << 15
 
 // Discarded counts the versions that one node has discarded. Migration and requests may find the
 // same version several times. It is counted once, as long as it is among the last 32,768. The zero
@@ -25,13 +25,13 @@ type Discarded struct {
 
 // Add counts a version, and reports false if it has been counted before.
 func (n *Discarded) Add(d record.Digest, v record.Version, c Cause) bool {
-	v.Regime = 0 // a merge may change it
+	v.Regime = 0 // a merge may change the regime, so it is not part of the key
 	k := record.DigestVersion{Digest: d, Version: v}
 	_, again := n.recent[k]
 	if _, before := n.older[k]; again || before {
 		return false
 	}
-	if n.recent == nil || len(n.recent) == maxRecent {
+	if n.recent == nil || len(n.recent) == maxRecentVersions {
 		n.recent, n.older = map[record.DigestVersion]struct{}{}, n.recent
 	}
 	n.recent[k] = struct{}{}

@@ -25,13 +25,13 @@ func TestAVersionCountsOnceWhoeverMeetsIt(t *testing.T) {
 
 func TestWhatIsRememberedOfDiscardedVersionsIsBounded(t *testing.T) {
 	var n Discarded
-	for i := range 5 * maxRecent {
+	for i := range 5 * maxRecentVersions {
 		n.Add(record.Digest{}, record.Version{Stamp: hlc.Stamp(i + 1)}, Merge)
-		if len(n.recent)+len(n.older) > 2*maxRecent {
+		if len(n.recent)+len(n.older) > 2*maxRecentVersions {
 			t.Fatalf("%d versions are remembered", len(n.recent)+len(n.older))
 		}
 	}
-	if last := 4*maxRecent + 1; n.Add(record.Digest{}, record.Version{Stamp: hlc.Stamp(last)}, Merge) {
-		t.Errorf("the version before the last %d counts again", maxRecent)
+	if last := 4*maxRecentVersions + 1; n.Add(record.Digest{}, record.Version{Stamp: hlc.Stamp(last)}, Merge) {
+		t.Errorf("the version before the last %d counts again", maxRecentVersions)
 	}
 }

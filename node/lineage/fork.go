@@ -10,9 +10,9 @@ type Fork struct {
 	// First and Last are the counters of the oldest and the newest view that both replicas went
 	// through. They are zero if there is no such view.
 	First, Last uint64
-	// apart lists the counters of the views that only the outdated replica went through, and merged
-	// those of the views whose records only it has merged.
-	apart, merged []uint64
+	// divergedViews lists the counters of the views that only the outdated replica went through.
+	// mergedViews lists the counters of the views whose records only the outdated replica has merged.
+	divergedViews, mergedViews []uint64
 }
 
 // NewFork returns the Fork of two lineages. A lineage forgets old views, and starts anew when an
@@ -25,15 +25,16 @@ func NewFork(outdated, serving Views, lastShared uint64) (f Fork) {
 		begin = theirs[0].key.Counter
 	}
 	for _, p := range outdated.entries() {
-		// A merged view may stem from an incomplete replica, so it is no proof for a replica that was there.
+		// The serving replica may have merged a view from an incomplete replica. A merged entry therefore
+		// does not cover a view in which the outdated replica took part.
 		known := slices.ContainsFunc(theirs, func(o viewEntry) bool { return o.key == p.key && (p.merged || !o.merged) })
 		known = known || p.key.Counter < begin && p.key.Counter <= lastShared
 		switch {
 		case p.merged && !known:
-			f.merged = append(f.merged, p.key.Counter)
+			f.mergedViews = append(f.mergedViews, p.key.Counter)
 		case p.merged:
 		case !known:
-			f.apart = append(f.apart, p.key.Counter)
+			f.divergedViews = append(f.divergedViews, p.key.Counter)
 		case f.First == 0:
 			f.First, f.Last = p.key.Counter, p.key.Counter
 		default:
@@ -44,11 +45,11 @@ func NewFork(outdated, serving Views, lastShared uint64) (f Fork) {
 }
 
 // Diverged reports whether the outdated replica may hold writes that never reached the serving side.
-// regimes are those of its records. A complete replica was in sync in the view Last, whereas an
-// incomplete one may have waited for a merge.
+// regimes lists the regimes of the outdated replica's records. A complete replica was in sync in the view
+// Last, whereas an incomplete one may have waited for a merge.
 func (f *Fork) Diverged(regimes []uint32, complete bool) bool {
 	return slices.ContainsFunc(regimes, func(regime uint32) bool {
 		counter := uint64(regime)
-		return counter > f.Last || slices.Contains(f.merged, counter) || !complete && slices.Contains(f.apart, counter)
+		return counter > f.Last || slices.Contains(f.mergedViews, counter) || !complete && slices.Contains(f.divergedViews, counter)
 	})
 }

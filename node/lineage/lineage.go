@@ -50,7 +50,7 @@ func (c Copy) HoldsRecords() bool { return c.State != None && !c.Empty }
 
 // Torn reports whether the replica was recovered after a crash that may have lost some of its
 // writes.
-func (c Copy) Torn() bool { return isApart(c.Key) }
+func (c Copy) Torn() bool { return isRecoveredKey(c.Key) }
 
 // SetAside returns the state of c after it is set aside: a Subset whose key names no node.
 func (c Copy) SetAside() Copy {
@@ -58,7 +58,7 @@ func (c Copy) SetAside() Copy {
 }
 
 // IsSetAside reports whether the replica is too old to merge and waits for an operator's decision.
-func (c Copy) IsSetAside() bool { return c.State == Subset && c.Key.Proposer == apartBit }
+func (c Copy) IsSetAside() bool { return c.State == Subset && c.Key.Proposer == recoveredKeyBit }
 
 // KnowsMore reports whether the Full replica c is a better master than another. It prefers a
 // replica with records, then the newer View, and within one View a replica that did not crash.
@@ -66,7 +66,7 @@ func (c Copy) KnowsMore(than Copy) bool {
 	if c.Empty != than.Empty {
 		return than.Empty
 	}
-	if a, b := isApart(c.Key), isApart(than.Key); a != b && c.Key.Counter == than.Key.Counter {
+	if a, b := isRecoveredKey(c.Key), isRecoveredKey(than.Key); a != b && c.Key.Counter == than.Key.Counter {
 		return b
 	}
 	return than.Key.Less(c.Key)
@@ -87,10 +87,10 @@ func (c Copy) Fuller(than Copy) bool {
 	return than.Key.Less(c.Key)
 }
 
-// apartBit marks the proposer of a key that Apart returned. No node ID has this bit.
-const apartBit = 1 << 63
+// recoveredKeyBit marks the proposer of a key that Apart returned. No node ID has this bit.
+const recoveredKeyBit = 1 << 63
 
-func isApart(k cluster.ViewKey) bool { return k.Proposer&apartBit != 0 }
+func isRecoveredKey(k cluster.ViewKey) bool { return k.Proposer&recoveredKeyBit != 0 }
 
 // Apart returns the key for a replica of View k that incarnation inc of node self recovers after a
 // crash, which may have lost writes that were not durable. The key has these properties, which
@@ -100,7 +100,7 @@ func isApart(k cluster.ViewKey) bool { return k.Proposer&apartBit != 0 }
 //     counters strictly increase.
 //   - It counts as k, so the replica serves if there was no later View.
 func Apart(k cluster.ViewKey, self cluster.NodeID, inc cluster.Incarnation) cluster.ViewKey {
-	return cluster.ViewKey{Counter: k.Counter, Proposer: self | apartBit, Inc: inc}
+	return cluster.ViewKey{Counter: k.Counter, Proposer: self | recoveredKeyBit, Inc: inc}
 }
 
 // MayDiffer is a set of reasons why replicas with equal Copy values may still hold different

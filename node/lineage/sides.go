@@ -11,15 +11,15 @@ import (
 // Sides holds the lineages of the acting master's replica and of a replica that it merges.
 type Sides struct {
 	ours, theirs []viewEntry
-	now          viewEntry // the View in which they are merged
-	related      bool      // the lineages have an earlier View in common
+	mergeView    viewEntry // the View in which the replicas are merged
+	shareView    bool      // the lineages have an earlier View in common
 }
 
 // NewSides returns the Sides of two replicas in View k. The master has the lineage ours, and
 // queries the other replica for each record before writing it.
 func NewSides(ours, theirs Views, k cluster.ViewKey, members []cluster.Member) *Sides {
-	s := &Sides{ours: ours.entries(), theirs: theirs.entries(), now: newViewEntry(k, members)}
-	s.related = slices.ContainsFunc(s.ours, func(p viewEntry) bool {
+	s := &Sides{ours: ours.entries(), theirs: theirs.entries(), mergeView: newViewEntry(k, members)}
+	s.shareView = slices.ContainsFunc(s.ours, func(p viewEntry) bool {
 		return slices.ContainsFunc(s.theirs, func(o viewEntry) bool { return o.key == p.key })
 	})
 	return s
@@ -34,31 +34,31 @@ func NewSides(ours, theirs Views, k cluster.ViewKey, members []cluster.Member) *
 // separated.
 func (s *Sides) Conflict(ours, theirs record.Version) bool {
 	switch {
-	case s == nil || ours.SameWrite(theirs) || planted.Is(planted.LineageIgnored) || s.now.wrote(ours):
+	case s == nil || ours.SameWrite(theirs) || planted.Is(planted.LineageIgnored) || s.mergeView.containsWrite(ours):
 		return false
 	case ours.Newer(theirs):
-		return !s.knows(s.ours, theirs) && !(wasIn(s.theirs, ours) && wasIn(s.theirs, theirs))
+		return !s.hasWritesOfView(s.ours, theirs) && !(tookPartInView(s.theirs, ours) && tookPartInView(s.theirs, theirs))
 	}
-	return !s.knows(s.theirs, ours) && !(wasIn(s.ours, theirs) && wasIn(s.ours, ours))
+	return !s.hasWritesOfView(s.theirs, ours) && !(tookPartInView(s.ours, theirs) && tookPartInView(s.ours, ours))
 }
 
-// knows reports whether a replica has received or merged every acknowledged write of the View in
+// hasWritesOfView reports whether a replica has received or merged every acknowledged write of the View in
 // which v was written.
-func (s *Sides) knows(copy []viewEntry, v record.Version) bool {
-	if s.related && uint64(v.Regime) < copy[0].key.Counter {
-		return true // v is older than the lineages reach back
+func (s *Sides) hasWritesOfView(copy []viewEntry, v record.Version) bool {
+	if s.shareView && uint64(v.Regime) < copy[0].key.Counter {
+		return true // v is older than the oldest View in the lineage
 	}
-	return slices.ContainsFunc(copy, func(p viewEntry) bool { return p.wrote(v) })
+	return slices.ContainsFunc(copy, func(p viewEntry) bool { return p.containsWrite(v) })
 }
 
-// wasIn reports whether a replica took part in the View in which v was written. If it did for two
-// versions, the newer one was written with knowledge of the other. Merged Views do not count,
-// because their records may have arrived later.
-func wasIn(copy []viewEntry, v record.Version) bool {
-	return slices.ContainsFunc(copy, func(p viewEntry) bool { return p.wrote(v) && !p.merged })
+// tookPartInView reports whether a replica took part in the View in which v was written. If one replica
+// took part in the Views of two versions, the newer version was written with knowledge of the older.
+// Merged Views do not count, because their records may have arrived later.
+func tookPartInView(copy []viewEntry, v record.Version) bool {
+	return slices.ContainsFunc(copy, func(p viewEntry) bool { return p.containsWrite(v) && !p.merged })
 }
 
-// wrote reports whether v was written in the entry's View.
-func (p viewEntry) wrote(v record.Version) bool {
-	return p.key.Counter == uint64(v.Regime) && p.members&memberBit(v.Node) != 0
+// containsWrite reports whether v was written in the entry's View.
+func (p viewEntry) containsWrite(v record.Version) bool {
+	return p.key.Counter == uint64(v.Regime) && p.memberBits&memberBit(v.Node) != 0
 }

@@ -17,9 +17,9 @@ type Views string
 
 // viewEntry is one View of a lineage.
 type viewEntry struct {
-	key     cluster.ViewKey
-	members uint64 // the memberBit of each member
-	merged  bool   // the replica was not in the View, but has merged all its acknowledged writes
+	key        cluster.ViewKey
+	memberBits uint64 // the memberBit of each member
+	merged     bool   // the replica was not in the View, but has merged all its acknowledged writes
 }
 
 // memberBit maps a node to one of 64 bits. Two Views with the same counter, on different sides of a
@@ -30,21 +30,21 @@ func memberBit(n cluster.NodeID) uint64 { return 1 << (n % 64) }
 func newViewEntry(k cluster.ViewKey, members []cluster.Member) viewEntry {
 	x := viewEntry{key: k}
 	for _, m := range members {
-		x.members |= memberBit(m.Node)
+		x.memberBits |= memberBit(m.Node)
 	}
 	return x
 }
 
-// completeView marks an encoded View of which the replica has all writes. Earlier releases also
-// list Views of which it may have only some.
-const completeView = 4
+// completeViewTag marks an encoded View whose writes the replica has completely. Earlier releases also
+// encode Views, with other tags, of which the replica may have only some writes.
+const completeViewTag = 4
 
 // entries decodes v, which must have passed Valid or come from this package.
 func (v Views) entries() []viewEntry {
 	list := make([]viewEntry, 0, MaxViews+1)
 	in := wire.NewReader([]byte(v))
 	for in.Len() > 0 {
-		if p, part := readViewEntry(&in); part == completeView {
+		if p, part := readViewEntry(&in); part == completeViewTag {
 			list = append(list, p)
 		}
 	}
@@ -58,22 +58,22 @@ func readViewEntry(in *wire.Reader) (p viewEntry, part uint64) {
 		Proposer: cluster.NodeID(in.Uvarint()),
 		Inc:      cluster.Incarnation(in.Uvarint()),
 	}
-	p.members = in.Uvarint()
+	p.memberBits = in.Uvarint()
 	p.merged = in.Uvarint() != 0
 	return p, x & 7
 }
 
-// encode sorts the entries and encodes the newest MaxViews. Of several entries for one View, it
+// encodeViews sorts the entries and encodes the newest MaxViews. Of several entries for one View, it
 // keeps the first, so callers list a replica's own entries before merged ones.
-func encode(list []viewEntry) Views {
+func encodeViews(list []viewEntry) Views {
 	slices.SortStableFunc(list, func(a, b viewEntry) int { return a.key.Compare(b.key) })
 	list = slices.CompactFunc(list, func(a, b viewEntry) bool { return a.key == b.key })
 	var b []byte
 	for _, p := range list[max(len(list)-MaxViews, 0):] {
-		b = wire.AppendUvarint(b, p.key.Counter<<3|completeView)
+		b = wire.AppendUvarint(b, p.key.Counter<<3|completeViewTag)
 		b = wire.AppendUvarint(b, uint64(p.key.Proposer))
 		b = wire.AppendUvarint(b, uint64(p.key.Inc))
-		b = wire.AppendUvarint(b, p.members)
+		b = wire.AppendUvarint(b, p.memberBits)
 		b = append(b, 0)
 		if p.merged {
 			b[len(b)-1] = 1
@@ -84,7 +84,7 @@ func encode(list []viewEntry) Views {
 
 // Then returns the lineage after the replica has taken part in one more View.
 func (v Views) Then(k cluster.ViewKey, members []cluster.Member) Views {
-	return encode(append(v.entries(), newViewEntry(k, members)))
+	return encodeViews(append(v.entries(), newViewEntry(k, members)))
 }
 
 // Merge returns the lineage after the replica has merged one with the lineage o.
@@ -93,7 +93,7 @@ func (v Views) Merge(o Views) Views {
 	for i := range theirs {
 		theirs[i].merged = true
 	}
-	return encode(append(v.entries(), theirs...))
+	return encodeViews(append(v.entries(), theirs...))
 }
 
 // MaxBytes is the maximum length of a Views value.
@@ -106,7 +106,7 @@ func (v Views) Valid() bool {
 	n := 0
 	for ; in.Len() > 0 && in.Err() == nil; n++ {
 		p, part := readViewEntry(&in)
-		if part > completeView || !last.Less(p.key) {
+		if part > completeViewTag || !last.Less(p.key) {
 			return false
 		}
 		last = p.key

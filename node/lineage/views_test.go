@@ -89,7 +89,7 @@ func TestAWriteThatWasNotAcknowledgedIsNotKnownToWhoAbsorbedItsView(t *testing.T
 // An earlier release also lists Views of which a copy has a part, and since when.
 func TestALineageOfAnEarlierReleaseIsRead(t *testing.T) {
 	v := Views("\x08\x02\x01\x06\x00" + "\x11\x02\x01\x06\x00" + "\x1c\x02\x01\x06\x05") // few, some, all of Views 1, 2, 3
-	want := []viewEntry{{key: cluster.ViewKey{Counter: 3, Proposer: 2, Inc: 1}, members: 6, merged: true}}
+	want := []viewEntry{{key: cluster.ViewKey{Counter: 3, Proposer: 2, Inc: 1}, memberBits: 6, merged: true}}
 	if got := v.entries(); !v.Valid() || !slices.Equal(got, want) {
 		t.Errorf("valid %v, %+v; want %+v", v.Valid(), got, want)
 	}

@@ -15,18 +15,18 @@ import (
 // aside.go).
 const MaxAbsence = retention.KeepDeletes
 
-// historyFull equals membership.HistoryLen. A history of this length may have lost older Views.
-const historyFull = 32
+// fullHistoryLen equals membership.HistoryLen. A history of this length may have lost older Views.
+const fullHistoryLen = 32
 
 // Absence records which members of a view have been separated for too long. Nil means that none
 // have.
 type Absence struct {
-	n     int
-	apart []bool // by pair of member indexes
+	memberCount    int
+	separatedPairs []bool // by pair of member indexes: the two members have been separated for too long
 
 	// The fields below are by member index, and zero unless all members report Absences.
-	service  []uint64 // Absences.Service
-	unmerged []uint64 // Absences.Returned, if the absence began too long ago
+	serviceMS      []uint64 // Absences.Service
+	overdueReturns []uint64 // Absences.Returned, if the absence began too long ago
 
 	ages *Ages // nil unless all members report a DataAge
 }
@@ -53,7 +53,7 @@ func AbsenceOf(members []*MemberReport, limit time.Duration) *Absence {
 					apart = max(m.historySpan(), o.historySpan())
 				}
 				far := apart > seconds
-				a.apart[i*a.n+j], a.apart[j*a.n+i] = far, far
+				a.separatedPairs[i*a.memberCount+j], a.separatedPairs[j*a.memberCount+i] = far, far
 			}
 		}
 	}
@@ -61,12 +61,12 @@ func AbsenceOf(members []*MemberReport, limit time.Duration) *Absence {
 }
 
 func newAbsence(n int) *Absence {
-	return &Absence{n: n, apart: make([]bool, n*n), service: make([]uint64, n), unmerged: make([]uint64, n)}
+	return &Absence{memberCount: n, separatedPairs: make([]bool, n*n), serviceMS: make([]uint64, n), overdueReturns: make([]uint64, n)}
 }
 
-// AbsenceIn is AbsenceOf with the members' Absences: a member that the cluster has missed for too
-// long is also apart from all members that it has not missed. Every member must compute the same
-// plan, so Absences count only if all members report them.
+// AbsenceIn is like AbsenceOf, but also uses the members' Absences. A member that has been absent from
+// the cluster for too long counts as separated from all members that have not. Every member must compute
+// the same plan, so Absences count only if all members report them.
 func AbsenceIn(v *cluster.View, members []*MemberReport, limit time.Duration) *Absence {
 	a, seconds := AbsenceOf(members, limit), uint32(limit/time.Second)
 	all := make([]*Absences, len(members))
@@ -89,12 +89,12 @@ func AbsenceIn(v *cluster.View, members []*MemberReport, limit time.Duration) *A
 		a = newAbsence(len(members))
 	}
 	for i, x := range all {
-		a.service[i] = x.Service
+		a.serviceMS[i] = x.Service
 		if overdue(x) {
-			a.unmerged[i] = x.Returned
+			a.overdueReturns[i] = x.Returned
 		}
 		for j := range all {
-			a.apart[i*a.n+j] = a.apart[i*a.n+j] || missed[i] != missed[j]
+			a.separatedPairs[i*a.memberCount+j] = a.separatedPairs[i*a.memberCount+j] || missed[i] != missed[j]
 		}
 	}
 	return a
@@ -111,21 +111,23 @@ func (r *MemberReport) secondsSince(k cluster.ViewKey) uint32 {
 // historySpan returns how many seconds a full history reaches back. It is zero if the history is
 // not full.
 func (r *MemberReport) historySpan() uint32 {
-	if len(r.History) < historyFull || len(r.Ages) == 0 {
+	if len(r.History) < fullHistoryLen || len(r.Ages) == 0 {
 		return 0
 	}
 	return slices.Max(r.Ages)
 }
 
 // separated reports whether two members, by index, have been separated for too long.
-func (a *Absence) separated(i, j uint16) bool { return a != nil && a.apart[int(i)*a.n+int(j)] }
+func (a *Absence) separated(i, j uint16) bool {
+	return a != nil && a.separatedPairs[int(i)*a.memberCount+int(j)]
+}
 
 // tooOld reports whether the replica c of a member must not be merged into that of part.Master.
 func (a *Absence) tooOld(part *Part, member uint16, c lineage.Copy) bool {
-	master, returned := part.Master, a.unmerged[member]
+	master, returned := part.Master, a.overdueReturns[member]
 	if a.ages.predatesReturn(member, c) {
 		// A master that returned with the member may have been refilled from the other side since.
-		sameSide := a.ages.returnedTogether(master, member) && a.ages.predatesReturn(master, part.best)
+		sameSide := a.ages.returnedTogether(master, member) && a.ages.predatesReturn(master, part.masterReplica)
 		if !sameSide {
 			return true
 		}
@@ -135,32 +137,32 @@ func (a *Absence) tooOld(part *Part, member uint16, c lineage.Copy) bool {
 }
 
 // preferLongerService chooses between sides that have been apart for too long, of which only one
-// keeps its replicas. The survey prefers the side with the newer view, but a single node that
+// keeps its replicas. findBestReplica prefers the side with the newer view, but a single node that
 // restarts often has newer views than a cluster that runs for days. So the side that has served
-// more wins, if it has a complete replica. An empty one counts only if the other side can set its
+// more wins, if it has a complete replica. An empty replica counts only if the other side can set its
 // records aside.
-func (b *planner) preferLongerService(pid int, row []uint16, s survey) survey {
+func (b *planner) preferLongerService(pid int, row []uint16, s replicaSummary) replicaSummary {
 	a, best := b.absence, s.master
 	if best == NoMember {
 		return s
 	}
-	if a.ages.predatesReturn(best, s.best) { // its side has already lost against the other side
-		side := b.survey(pid, row, func(m uint16) bool { return a.ages.returnedTogether(best, m) })
-		if side.master != NoMember && !a.ages.predatesReturn(side.master, side.best) {
+	if a.ages.predatesReturn(best, s.bestReplica) { // the side of best has already lost against the other side
+		side := b.findBestReplica(pid, row, func(m uint16) bool { return a.ages.returnedTogether(best, m) })
+		if side.master != NoMember && !a.ages.predatesReturn(side.master, side.bestReplica) {
 			return side
 		}
 	}
 	for _, m := range row {
-		c := b.copies[m]
+		c := b.replicas[m]
 		eligible := c.State == lineage.Full && (!c.Empty || a.ages != nil)
-		if eligible && a.separated(s.master, m) && a.service[m] > a.service[best] {
+		if eligible && a.separated(s.master, m) && a.serviceMS[m] > a.serviceMS[best] {
 			best = m
 		}
 	}
 	if best == s.master {
 		return s
 	}
-	if side := b.survey(pid, row, func(m uint16) bool { return a.separated(best, m) }); side.master != NoMember {
+	if side := b.findBestReplica(pid, row, func(m uint16) bool { return a.separated(best, m) }); side.master != NoMember {
 		return side
 	}
 	return s

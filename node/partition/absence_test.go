@@ -32,8 +32,8 @@ func TestMembersAreApartSinceTheirLastCommonView(t *testing.T) {
 	f(false, with(1, 900, 2, 5), with(1, 900, 2, 7)) // parted a moment ago
 	full := func(age uint64) *MemberReport {
 		var pairs []uint64
-		for i := range uint64(historyFull) {
-			pairs = append(pairs, 100+i, age*(historyFull-1-i)/(historyFull-1))
+		for i := range uint64(fullHistoryLen) {
+			pairs = append(pairs, 100+i, age*(fullHistoryLen-1-i)/(fullHistoryLen-1))
 		}
 		return with(pairs...)
 	}

@@ -48,8 +48,8 @@ type Served struct {
 // LastView is what a cluster remembers about the views of a node.
 type LastView struct {
 	Node cluster.NodeID
-	// Counter is that of the last view up to which the cluster has the writes of all the node's views.
-	// It is the node's last view in the cluster, unless a merge was unfinished: see MergedUpTo.
+	// Counter is the counter of the view up to which the cluster has all of the node's writes. That is
+	// the node's last view in the cluster, unless a merge was unfinished: see MergedUpTo.
 	Counter uint64
 	// Returned is the counter of the last view in which the node returned from more than MaxAbsence,
 	// or zero. Its replicas of earlier views stay too old, even if a crash makes the node forget that.
@@ -100,9 +100,9 @@ func readDataAge(outer *wire.Reader) *DataAge {
 	return d
 }
 
-// served returns the times of the i-th view of the history, or zeros. A time in the future stems
+// servedTimes returns the times of the i-th view of the history, or zeros. A time in the future stems
 // from a clock that was ahead, and is no evidence.
-func (r *MemberReport) served(i int) (until, settled int64) {
+func (r *MemberReport) servedTimes(i int) (until, settled int64) {
 	d := r.Settings.DataAge
 	if i < 0 || i >= len(d.Served) {
 		return 0, 0
@@ -113,10 +113,10 @@ func (r *MemberReport) served(i int) (until, settled int64) {
 	return int64(d.Served[i].Until), int64(d.Served[i].Settled)
 }
 
-// servedUpTo returns the last time at which the member served in a view up to counter, or zero.
-func (r *MemberReport) servedUpTo(counter uint64) (at int64) {
+// lastServedTime returns the last time at which the member served in a view up to counter, or zero.
+func (r *MemberReport) lastServedTime(counter uint64) (at int64) {
 	for i, k := range r.History {
-		if until, _ := r.served(i); k.Counter <= counter {
+		if until, _ := r.servedTimes(i); k.Counter <= counter {
 			at = max(at, until)
 		}
 	}
@@ -125,14 +125,15 @@ func (r *MemberReport) servedUpTo(counter uint64) (at int64) {
 
 // Ages evaluates the DataAge of all members of a view. A nil *Ages finds nothing.
 type Ages struct {
-	members       []*MemberReport
-	limit, margin int64    // seconds
-	rolledBack    []uint64 // by member index; see RolledBack
-	returned      []uint64 // by member index; see LastView.Returned
-	outdated      map[agedReplica]bool
+	members                                  []*MemberReport
+	maxAbsenceSeconds, rollbackMarginSeconds int64    // the AgeLimits, in seconds
+	rollbackCounters                         []uint64 // by member index; see RolledBack
+	returnCounters                           []uint64 // by member index; see LastView.Returned
+	tooOldCache                              map[agedReplica]bool
 }
 
-// agedReplica is a replica of a member, with its view's counter, that master would merge.
+// agedReplica identifies a possible merge: master would merge the replica of member, which belongs to the
+// view with the given counter.
 type agedReplica struct {
 	master, member uint16
 	counter        uint64
@@ -152,23 +153,27 @@ func AgesOf(v *cluster.View, members []*MemberReport, limits AgeLimits) *Ages {
 			return nil
 		}
 		for i, k := range m.History {
-			_, settled := m.served(i)
+			_, settled := m.servedTimes(i)
 			latest[k] = max(latest[k], settled)
 		}
 	}
-	a := &Ages{members: members, limit: int64(limits.Absence.Seconds()), margin: int64(limits.Rollback.Seconds())}
-	a.outdated = map[agedReplica]bool{}
+	a := &Ages{
+		members:               members,
+		maxAbsenceSeconds:     int64(limits.Absence.Seconds()),
+		rollbackMarginSeconds: int64(limits.Rollback.Seconds()),
+	}
+	a.tooOldCache = map[agedReplica]bool{}
 	longest := longestServingMember(members)
 	for index, m := range members {
 		last, _ := longest.lastView(v.Members[index].Node)
-		a.returned = append(a.returned, last.Returned)
+		a.returnCounters = append(a.returnCounters, last.Returned)
 		counter := m.Settings.DataAge.RolledBack
 		for i, k := range m.History {
-			if at, _ := m.served(i); at != 0 && latest[k]-at > a.margin && !planted.Is(planted.RollbackUnnoticed) {
+			if at, _ := m.servedTimes(i); at != 0 && latest[k]-at > a.rollbackMarginSeconds && !planted.Is(planted.RollbackUnnoticed) {
 				counter = max(counter, k.Counter)
 			}
 		}
-		a.rolledBack = append(a.rolledBack, counter)
+		a.rollbackCounters = append(a.rollbackCounters, counter)
 	}
 	return a
 }
@@ -179,7 +184,7 @@ func (a *Ages) RolledBack(member int) uint64 {
 	if a == nil {
 		return 0
 	}
-	return a.rolledBack[member]
+	return a.rollbackCounters[member]
 }
 
 // DemoteRolledBack turns the Full replicas of rolled-back members into Subsets, so that none of them
@@ -196,9 +201,10 @@ func (a *Ages) DemoteRolledBack(reports []*Report) {
 	}
 }
 
-// isOld reports whether a time that member m has reported is known, and longer ago than the limit.
+// isOld reports whether the time at, which member m has reported, is known and more than the maximum
+// absence ago.
 func (a *Ages) isOld(m *MemberReport, at int64) bool {
-	return at != 0 && int64(m.Settings.DataAge.Now)-at > a.limit
+	return at != 0 && int64(m.Settings.DataAge.Now)-at > a.maxAbsenceSeconds
 }
 
 // tooOld reports whether a replica is too old to merge, judging by its own age.
@@ -206,49 +212,49 @@ func (a *Ages) tooOld(r agedReplica) bool {
 	if a == nil || planted.Is(planted.RollbackUnnoticed) {
 		return false
 	}
-	old, ok := a.outdated[r]
+	old, ok := a.tooOldCache[r]
 	if !ok {
 		holder, master := a.members[r.member], a.members[r.master]
-		at := holder.servedUpTo(r.counter)
-		newer := master.servedUpTo(math.MaxUint64)-at > a.margin
-		if r.counter <= a.rolledBack[r.member] {
+		at := holder.lastServedTime(r.counter)
+		newer := master.lastServedTime(math.MaxUint64)-at > a.rollbackMarginSeconds
+		if r.counter <= a.rollbackCounters[r.member] {
 			old = at == 0 || a.isOld(holder, at) // the history may have forgotten the view
 		} else {
 			old = a.isOld(holder, at) && newer && !a.keptTombstones(r)
 		}
-		a.outdated[r] = old
+		a.tooOldCache[r] = old
 	}
 	return old
 }
 
 // predatesReturn reports whether a member's replica is of a view before its return from a long absence.
 func (a *Ages) predatesReturn(member uint16, c lineage.Copy) bool {
-	return a != nil && c.Key.Counter < a.returned[member]
+	return a != nil && c.Key.Counter < a.returnCounters[member]
 }
 
 // returnedTogether reports whether two members came back from a long absence in the same view.
-func (a *Ages) returnedTogether(i, j uint16) bool { return a.returned[i] == a.returned[j] }
+func (a *Ages) returnedTogether(i, j uint16) bool { return a.returnCounters[i] == a.returnCounters[j] }
 
-// keptTombstones reports whether the master has all tombstones since it shared a view with the
-// replica. That can be longer ago than the limit if the whole cluster was down.
+// keptTombstones reports whether the master has kept all tombstones since it last shared a view with the
+// replica. If the whole cluster was down, that view can be older than the maximum absence.
 func (a *Ages) keptTombstones(r agedReplica) bool {
 	master := a.members[r.master]
 	return slices.ContainsFunc(a.members[r.member].History, func(k cluster.ViewKey) bool {
-		return k.Counter <= r.counter && slices.Contains(master.History, k) && int64(master.secondsSince(k)) <= a.limit
+		return k.Counter <= r.counter && slices.Contains(master.History, k) && int64(master.secondsSince(k)) <= a.maxAbsenceSeconds
 	})
 }
 
-// apart reports whether member i was rolled back by more than the limit, and has not shared a view
+// separatedByRollback reports whether member i was rolled back by more than the limit, and has not shared a view
 // with member j since. Member i may have served its old replicas in later views.
-func (a *Ages) apart(i, j int) bool {
-	if a.rolledBack[i] == 0 {
+func (a *Ages) separatedByRollback(i, j int) bool {
+	if a.rollbackCounters[i] == 0 {
 		return false
 	}
 	m, o := a.members[i], a.members[j]
 	k := CommonAncestor(m.History, o.History)
-	at, _ := m.served(slices.Index(m.History, k))
-	_, settled := o.served(slices.Index(o.History, k))
-	return a.isOld(m, at) && settled-at > a.margin
+	at, _ := m.servedTimes(slices.Index(m.History, k))
+	_, settled := o.servedTimes(slices.Index(o.History, k))
+	return a.isOld(m, at) && settled-at > a.rollbackMarginSeconds
 }
 
 // With returns the Absence a, which may be nil, extended by the ages of the members' data. Under the
@@ -262,7 +268,7 @@ func (a *Absence) With(ages *Ages) *Absence {
 		isOld := func(s Served) bool { return ages.isOld(m, int64(s.Until)) }
 		return d.SetAside || d.RolledBack != 0 || slices.ContainsFunc(d.Served, isOld)
 	}
-	if a == nil && !slices.ContainsFunc(ages.members, matters) && slices.Max(ages.returned) == 0 {
+	if a == nil && !slices.ContainsFunc(ages.members, matters) && slices.Max(ages.returnCounters) == 0 {
 		return nil
 	}
 	if a == nil {
@@ -270,10 +276,10 @@ func (a *Absence) With(ages *Ages) *Absence {
 	}
 	a.ages = ages
 	for i, m := range ages.members {
-		a.service[i] = cmp.Or(m.Settings.Absences, &Absences{}).Service
+		a.serviceMS[i] = cmp.Or(m.Settings.Absences, &Absences{}).Service
 		for j := range ages.members {
-			if ages.apart(i, j) {
-				a.apart[i*a.n+j], a.apart[j*a.n+i] = true, true
+			if ages.separatedByRollback(i, j) {
+				a.separatedPairs[i*a.memberCount+j], a.separatedPairs[j*a.memberCount+i] = true, true
 			}
 		}
 	}

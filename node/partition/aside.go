@@ -14,12 +14,12 @@ import (
 // Invariant: a replica with records is dropped without an operator only if the serving replica
 // descends from it.
 
-// setAside fills part.Aside, and returns the row without those members.
-func (b *planner) setAside(row []uint16, part *Part, s *survey) []uint16 {
+// setOldReplicasAside fills part.Aside, and returns the row without those members.
+func (b *planner) setOldReplicasAside(row []uint16, part *Part, s *replicaSummary) []uint16 {
 	if b.absence.ages == nil {
 		return row
 	}
-	part.Aside = b.pick(row, func(m uint16, c lineage.Copy) bool {
+	part.Aside = b.selectMembers(row, func(m uint16, c lineage.Copy) bool {
 		return c.HoldsRecords() && !part.InSync(c) && (c.IsSetAside() || b.absence.tooOld(part, m, c))
 	})
 	if len(part.Aside) == 0 {
@@ -27,10 +27,10 @@ func (b *planner) setAside(row []uint16, part *Part, s *survey) []uint16 {
 	}
 	b.anyAside = true
 	for _, m := range part.Aside {
-		if b.copies[m].State != lineage.Spare {
-			s.copies--
+		if b.replicas[m].State != lineage.Spare {
+			s.replicaCount--
 		}
-		b.copies[m] = lineage.Copy{}
+		b.replicas[m] = lineage.Copy{}
 	}
 	var replicas, rest []uint16
 	for i, m := range row {
@@ -66,7 +66,7 @@ const (
 type OldReplica struct {
 	Partition int
 	Member    uint16
-	Copy      lineage.Copy // its state on the member, which may be better than the reported one
+	Copy      lineage.Copy // the replica's state on the member, which may be better than the reported state
 	Regimes   []uint32     // the regimes of its records
 }
 
@@ -77,9 +77,9 @@ func (p *Plan) Dispose(name string, r *OldReplica) Disposal {
 	if r.Copy.IsSetAside() || serving.Provenance == nil {
 		return Keep
 	}
-	lastShared := p.ages.members[master].lastShared(p.members[r.Member].Node, p.ages.members[r.Member])
+	lastShared := p.ages.members[master].lastSharedCounter(p.members[r.Member].Node, p.ages.members[r.Member])
 	fork := lineage.NewFork(own.Report.Lineages[r.Partition], serving.Report.Lineages[r.Partition], lastShared)
-	if r.Copy.State == lineage.Spare { // it has no lineage
+	if r.Copy.State == lineage.Spare { // a Spare has no lineage
 		shared := min(r.Copy.Key.Counter, lastShared)
 		fork = lineage.Fork{First: shared, Last: shared}
 	}

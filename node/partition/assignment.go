@@ -16,55 +16,56 @@ type Pool struct {
 // NewPool ranks the members of v, which are at most MaxRanked. None may be quiesced or a witness.
 func NewPool(v *cluster.View) *Pool {
 	p := &Pool{nodes: v.Members, rows: make([]uint16, cluster.Partitions*len(v.Members))}
-	newRanking(v.Members).fill(p.rows)
+	newRanking(v.Members).fillRows(p.rows)
 	return p
 }
 
 // Assign returns the replicas of NewTable(v, rf). v must have at least one member. All must be in
 // the pool, and none may be quiesced or a witness.
 func (p *Pool) Assign(v *cluster.View, rf int) *Assignment {
-	order := candidates{rows: p.rows, stride: len(p.nodes), width: len(p.nodes), member: make([]uint16, len(p.nodes))}
+	order := candidates{rows: p.rows, stride: len(p.nodes), width: len(p.nodes), memberIndex: make([]uint16, len(p.nodes))}
 	found := 0
 	for i, node := range p.nodes { // both lists are sorted
-		order.member[i] = NoMember
+		order.memberIndex[i] = NoMember
 		if found < len(v.Members) && v.Members[found].Node == node.Node {
-			order.member[i] = uint16(found)
+			order.memberIndex[i] = uint16(found)
 			found++
 		}
 	}
 	if found != len(v.Members) {
 		panic("partition: a member of the view is not in the pool")
 	}
-	return assign(newRanking(v.Members), order, max(rf, 1))
+	return assignReplicas(newRanking(v.Members), order, max(rf, 1))
 }
 
 // candidates lists the active members for each partition, best first.
 type candidates struct {
 	rows          []uint16 // one row per partition; rows are stride apart, and width entries of each are used
 	stride, width int
-	member        []uint16 // the member index of each entry of a row, or NoMember
+	memberIndex   []uint16 // the member index of each entry of a row, or NoMember
 }
 
 func (c *candidates) row(p int) []uint16 { return c.rows[p*c.stride : p*c.stride+c.width] }
 
 // Assignment holds the replicas of a Table, without the rest of its rows. It is immutable.
 type Assignment struct {
-	rank   *ranking
-	rf     int
-	chosen []uint16 // rf member indexes for each partition
+	rank        *ranking
+	rf          int
+	replicaSets []uint16 // rf member indexes for each partition
 }
 
-// assign places up to rf replicas of each partition on the active members.
-func assign(r *ranking, order candidates, rf int) *Assignment {
-	pl := newPlacement(r, order, min(rf, r.active))
+// assignReplicas places up to rf replicas of each partition on the active members.
+func assignReplicas(r *ranking, order candidates, rf int) *Assignment {
+	pl := newPlacement(r, order, min(rf, r.activeCount))
 	pl.run()
-	return &Assignment{rank: r, rf: pl.rf, chosen: pl.chosen}
+	return &Assignment{rank: r, rf: pl.rf, replicaSets: pl.replicaSets}
 }
 
 // Replicas returns the replicas of partition p, the final master first. The slice is read-only.
-func (a *Assignment) Replicas(p int) []uint16 { return a.chosen[p*a.rf : (p+1)*a.rf : (p+1)*a.rf] }
+func (a *Assignment) Replicas(p int) []uint16 { return a.replicaSets[p*a.rf : (p+1)*a.rf : (p+1)*a.rf] }
 
-// First returns the one of the members that comes first in the Table's Row(p), or NoMember if there is none.
+// First returns the element of members that comes first in the Table's Row(p), or NoMember if members is
+// empty.
 func (a *Assignment) First(p int, members []uint16) uint16 {
 	for _, m := range a.Replicas(p) {
 		if slices.Contains(members, m) {
@@ -81,4 +82,4 @@ func (a *Assignment) First(p int, members []uint16) uint16 {
 }
 
 // Balance counts the masters and replicas of each member.
-func (a *Assignment) Balance() Balance { return balance(a.rank.members, a.Replicas) }
+func (a *Assignment) Balance() Balance { return computeBalance(a.rank.members, a.Replicas) }

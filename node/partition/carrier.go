@@ -16,17 +16,17 @@ import (
 // carrierName is the carrier's name, which is longer than that of any real namespace.
 const carrierName = "votes of the strong namespaces here"
 
-const keyBytes = 24 // wire.AppendViewKey
+const viewKeyBytes = 24 // the size of a key as wire.AppendViewKey encodes it
 
 // MaxTruncationBytes bounds the Truncation fields of a report in total: half of what the carrier
 // holds.
-const MaxTruncationBytes = cluster.Partitions * keyBytes / 2
+const MaxTruncationBytes = cluster.Partitions * viewKeyBytes / 2
 
-// carrier returns the pseudo-namespace with the rosters, truncations and settings, or nil if there
+// buildCarrier returns the pseudo-namespace with the rosters, truncations and settings, or nil if there
 // are none. It holds two lists, each terminated by a zero. Every entry begins with its namespace's
 // index plus one. In the first list, Standing and Request follow. In the second, which earlier
 // releases ignore, Truncation follows as a byte string. The settings come last; see settings.go.
-func (r *MemberReport) carrier() *NamespaceReport {
+func (r *MemberReport) buildCarrier() *NamespaceReport {
 	var b []byte
 	for i := range r.Namespaces {
 		if n := &r.Namespaces[i]; n.Standing != nil {
@@ -45,10 +45,10 @@ func (r *MemberReport) carrier() *NamespaceReport {
 	if r.Settings != nil {
 		b = r.appendSettings(append(b, 0))
 	}
-	b = append(b, make([]byte, keyBytes)...) // fills the last key
+	b = append(b, make([]byte, viewKeyBytes)...) // pad b to fill the last key
 	x := &Report{}
-	for i := range min(len(b)/keyBytes, cluster.Partitions) {
-		in := wire.NewReader(b[i*keyBytes:])
+	for i := range min(len(b)/viewKeyBytes, cluster.Partitions) {
+		in := wire.NewReader(b[i*viewKeyBytes:])
 		x.Established[i] = in.ViewKey()
 	}
 	return &NamespaceReport{Name: carrierName, RF: 1, Report: x}
@@ -56,7 +56,7 @@ func (r *MemberReport) carrier() *NamespaceReport {
 
 // readCarrier unpacks the carrier x into r, whose real namespaces must already have been read.
 func (r *MemberReport) readCarrier(in *wire.Reader, x *Report) {
-	b := make([]byte, 0, cluster.Partitions*keyBytes)
+	b := make([]byte, 0, cluster.Partitions*viewKeyBytes)
 	for i := range x.Established {
 		b = wire.AppendViewKey(b, x.Established[i])
 	}

@@ -30,7 +30,7 @@ func appendColumn[T comparable](b []byte, column *[cluster.Partitions]T, put fun
 	short := len(places)+1 < cluster.Partitions*indexWidth(len(values))/8
 	if short {
 		b = append(b, 0)
-		toFront(values, background)
+		moveToFront(values, background)
 	}
 	b = wire.AppendUvarint(b, uint64(len(values)))
 	for _, v := range values {
@@ -39,7 +39,7 @@ func appendColumn[T comparable](b []byte, column *[cluster.Partitions]T, put fun
 	if short {
 		return append(b, places...)
 	}
-	return pack(b, &indexes, indexWidth(len(values)))
+	return packIndexes(b, &indexes, indexWidth(len(values)))
 }
 
 // readColumn reads what appendColumn wrote.
@@ -56,7 +56,7 @@ func readColumn[T comparable](in *wire.Reader, column *[cluster.Partitions]T, ge
 	var indexes [cluster.Partitions]uint16
 	if sparse {
 		readSparse(in, &indexes, n)
-	} else if used := unpack(in, &indexes, indexWidth(n)); used != n {
+	} else if used := unpackIndexes(in, &indexes, indexWidth(n)); used != n {
 		in.Fail("dictionary does not match its indexes")
 	}
 	if n == 0 {
@@ -70,8 +70,8 @@ func readColumn[T comparable](in *wire.Reader, column *[cluster.Partitions]T, ge
 	}
 }
 
-// toFront moves the element at i before all others.
-func toFront[T any](list []T, i int) {
+// moveToFront moves the element at i before all others.
+func moveToFront[T any](list []T, i int) {
 	first := list[i]
 	copy(list[1:], list[:i])
 	list[0] = first
@@ -114,9 +114,9 @@ func readSparse(in *wire.Reader, indexes *[cluster.Partitions]uint16, values int
 // indexWidth returns the number of bits needed to distinguish n values.
 func indexWidth(n int) int { return bits.Len(uint(max(n, 1) - 1)) }
 
-// pack appends the low w bits of each index, low bits first. 4096 indexes of
+// packIndexes appends the low w bits of each index, low bits first. 4096 indexes of
 // any width fill whole bytes.
-func pack(b []byte, indexes *[cluster.Partitions]uint16, w int) []byte {
+func packIndexes(b []byte, indexes *[cluster.Partitions]uint16, w int) []byte {
 	var acc uint64
 	have := 0
 	for _, x := range indexes {
@@ -130,9 +130,9 @@ func pack(b []byte, indexes *[cluster.Partitions]uint16, w int) []byte {
 	return b
 }
 
-// unpack reads what pack wrote, and returns the number of distinct indexes. It fails unless the
+// unpackIndexes reads what pack wrote, and returns the number of distinct indexes. It fails unless the
 // indexes first appear in ascending order, which bounds every index.
-func unpack(in *wire.Reader, indexes *[cluster.Partitions]uint16, w int) int {
+func unpackIndexes(in *wire.Reader, indexes *[cluster.Partitions]uint16, w int) int {
 	var acc uint64
 	have, used := 0, 0
 	mask := uint64(1)<<w - 1

@@ -12,7 +12,7 @@ import (
 // maxDepartures bounds Absences.Departed, which every member sends in every view change.
 const maxDepartures = 64
 
-// Absences is what a member remembers about separations, beyond its history of views. The history
+// Absences records a member's separations from other nodes, in addition to its history of views. The history
 // is not enough: it forgets old views, and a node that joins does not inherit it.
 type Absences struct {
 	// Service is the time in milliseconds for which the member's cluster has served, summed over

@@ -112,7 +112,7 @@ type movement struct {
 // NodeID.
 func moves(from, to *Table) movement {
 	var mv movement
-	index := make([]int, to.n) // of to's members in from
+	index := make([]int, to.memberCount) // of to's members in from
 	old := &cluster.View{Members: from.members}
 	before, after := from.Balance(), to.Balance()
 	for m := range index {

@@ -10,13 +10,14 @@ import (
 // that node's writes (LastView). Being a member is not enough for that. A node that returns from a
 // network partition brings writes of its own views, and may leave again before they are merged.
 
-// MergedUpTo returns LastView.Counter for the members of v, until its migrations have finished. That
-// is v's counter, unless a member has been in a view that is not merged yet. Either side's writes
-// may then be missing on the other, so the last view before they parted applies to all members.
+// MergedUpTo returns the LastView.Counter that applies to the members of v until v's migrations have
+// finished. Normally that is v's counter. If a member has been in a view that is not merged yet, each
+// side may lack writes of the other. The counter of the last view before the sides separated then applies
+// to all members.
 func MergedUpTo(v *cluster.View, members []*MemberReport) uint64 {
 	merged, longest := v.Key.Counter, longestServingMember(members)
 	for i, m := range members {
-		last := longest.lastShared(v.Members[i].Node, m)
+		last := longest.lastSharedCounter(v.Members[i].Node, m)
 		if slices.ContainsFunc(m.History, func(k cluster.ViewKey) bool { return k.Counter > last }) {
 			merged = min(merged, last)
 		}
@@ -66,8 +67,9 @@ func (r *MemberReport) lastView(id cluster.NodeID) (LastView, bool) {
 	return LastView{}, false
 }
 
-// lastShared returns LastView.Counter in the cluster of r for the node id, whose report is other.
-func (r *MemberReport) lastShared(id cluster.NodeID, other *MemberReport) uint64 {
+// lastSharedCounter returns the LastView.Counter that the cluster of r has for the node id. other is the
+// report of that node.
+func (r *MemberReport) lastSharedCounter(id cluster.NodeID, other *MemberReport) uint64 {
 	if v, ok := r.lastView(id); ok {
 		return v.Counter
 	}

@@ -7,9 +7,9 @@ import (
 	"headroom/node/cluster"
 )
 
-// masterSweeps limits the passes over all members. One pass is enough with equal racks. With
+// maxBalancePasses limits the passes over all members. One pass is enough with equal racks. With
 // irregular rack layouts, a second pass moves one or two more masters.
-const masterSweeps = 3
+const maxBalancePasses = 3
 
 // masterBalancer evens out the number of masters per member. Making another replica the master
 // moves no data. The balancer starts with the best-ranked replica of each partition. It then shifts
@@ -17,88 +17,88 @@ const masterSweeps = 3
 // uses the partition that loses the least rank. When no such path remains, the distribution is as
 // even as possible.
 type masterBalancer struct {
-	pl       *placement
-	masterOf []uint16 // the master of each partition
-	held     [][]int  // by member: the partitions of which it is the master
-	count    []int    // by member: the number of those partitions
+	placement   *placement
+	masterOf    []uint16 // the master of each partition
+	mastered    [][]int  // by member: the partitions of which it is the master
+	masterCount []int    // by member: the number of partitions of which it is the master
 
-	// The state of the breadth-first search in relieve, by member.
-	seen   []bool
-	via    []uint16 // the previous member on the path
-	handed []int    // the partition that the previous member hands over
-	loss   []int64  // the rank that this partition loses by the handover
-	queue  []uint16
+	// The state of the breadth-first search in moveOneMasterFrom, by member.
+	visited         []bool
+	previousMember  []uint16 // the previous member on the path
+	handedPartition []int    // the partition that the previous member hands over
+	scoreLoss       []int64  // the score that handedPartition loses by the handover
+	queue           []uint16
 }
 
 func newMasterBalancer(pl *placement) *masterBalancer {
 	ms := &masterBalancer{
-		pl:       pl,
-		masterOf: make([]uint16, cluster.Partitions),
-		held:     make([][]int, pl.n),
-		count:    make([]int, pl.n),
-		seen:     make([]bool, pl.n),
-		via:      make([]uint16, pl.n),
-		handed:   make([]int, pl.n),
-		loss:     make([]int64, pl.n),
+		placement:       pl,
+		masterOf:        make([]uint16, cluster.Partitions),
+		mastered:        make([][]int, pl.memberCount),
+		masterCount:     make([]int, pl.memberCount),
+		visited:         make([]bool, pl.memberCount),
+		previousMember:  make([]uint16, pl.memberCount),
+		handedPartition: make([]int, pl.memberCount),
+		scoreLoss:       make([]int64, pl.memberCount),
 	}
 	for p := range cluster.Partitions {
 		set := pl.replicas(p)
 		slices.SortFunc(set, func(a, b uint16) int {
-			if pl.loss(p, a, b) > 0 {
+			if pl.scoreLoss(p, a, b) > 0 {
 				return -1
 			}
 			return 1
 		})
-		ms.give(p, set[0])
+		ms.addMastership(p, set[0])
 	}
 	return ms
 }
 
-func (ms *masterBalancer) give(p int, m uint16) {
+func (ms *masterBalancer) addMastership(p int, m uint16) {
 	ms.masterOf[p] = m
-	ms.held[m] = append(ms.held[m], p)
-	ms.count[m]++
+	ms.mastered[m] = append(ms.mastered[m], p)
+	ms.masterCount[m]++
 }
 
-func (ms *masterBalancer) take(p int, m uint16) {
-	i := slices.Index(ms.held[m], p)
-	last := len(ms.held[m]) - 1
-	ms.held[m][i] = ms.held[m][last]
-	ms.held[m] = ms.held[m][:last]
-	ms.count[m]--
+func (ms *masterBalancer) removeMastership(p int, m uint16) {
+	i := slices.Index(ms.mastered[m], p)
+	last := len(ms.mastered[m]) - 1
+	ms.mastered[m][i] = ms.mastered[m][last]
+	ms.mastered[m] = ms.mastered[m][:last]
+	ms.masterCount[m]--
 }
 
 // run balances the masters, and moves each to the front of its replica set.
 func (ms *masterBalancer) run() {
-	for moved, sweep := true, 0; moved && sweep < masterSweeps; sweep++ {
-		moved = ms.sweep()
+	for moved, sweep := true, 0; moved && sweep < maxBalancePasses; sweep++ {
+		moved = ms.balanceOnce()
 	}
 	for p, m := range ms.masterOf {
-		set := ms.pl.replicas(p)
-		toFront(set, slices.Index(set, m))
+		set := ms.placement.replicas(p)
+		moveToFront(set, slices.Index(set, m))
 	}
 }
 
-// sweep repeatedly relieves the member with the most masters, skipping those that cannot be
-// relieved. It reports whether any master moved.
-func (ms *masterBalancer) sweep() bool {
+// balanceOnce repeatedly moves a mastership away from the member with the most masters, and skips members
+// for which no such move exists. It reports whether any master moved.
+func (ms *masterBalancer) balanceOnce() bool {
 	moved := false
-	done := make([]bool, ms.pl.n)
+	done := make([]bool, ms.placement.memberCount)
 	for {
 		from, least := -1, math.MaxInt
-		for m, c := range ms.count {
-			if ms.pl.rank.members[m].Quiesced {
+		for m, c := range ms.masterCount {
+			if ms.placement.rank.members[m].Quiesced {
 				continue
 			}
 			least = min(least, c)
-			if !done[m] && (from < 0 || c > ms.count[from]) {
+			if !done[m] && (from < 0 || c > ms.masterCount[from]) {
 				from = m
 			}
 		}
-		if from < 0 || ms.count[from]-least < 2 {
+		if from < 0 || ms.masterCount[from]-least < 2 {
 			return moved
 		}
-		if ms.relieve(uint16(from)) {
+		if ms.moveOneMasterFrom(uint16(from)) {
 			moved = true
 		} else {
 			done[from] = true
@@ -106,21 +106,21 @@ func (ms *masterBalancer) sweep() bool {
 	}
 }
 
-// relieve lowers from's number of masters by one, and reports whether it could. It uses the
-// shortest path to a member with at least two fewer masters, and among those the member with the
-// fewest.
-func (ms *masterBalancer) relieve(from uint16) bool {
-	clear(ms.seen)
-	ms.seen[from] = true
+// moveOneMasterFrom lowers the number of masters on the member from by one, and reports whether it could.
+// It uses the shortest path to a member with at least two fewer masters. Among such members, it chooses
+// the one with the fewest.
+func (ms *masterBalancer) moveOneMasterFrom(from uint16) bool {
+	clear(ms.visited)
+	ms.visited[from] = true
 	ms.queue = append(ms.queue[:0], from)
 	for begin := 0; begin < len(ms.queue); {
 		end := len(ms.queue)
 		for _, m := range ms.queue[begin:end] {
-			ms.expand(m)
+			ms.visitNeighbors(m)
 		}
 		to := from
 		for _, m := range ms.queue[end:] {
-			if ms.count[m] <= ms.count[from]-2 && ms.count[m] < ms.count[to] {
+			if ms.masterCount[m] <= ms.masterCount[from]-2 && ms.masterCount[m] < ms.masterCount[to] {
 				to = m
 			}
 		}
@@ -133,23 +133,23 @@ func (ms *masterBalancer) relieve(from uint16) bool {
 	return false
 }
 
-// expand queues the members to which m can hand a partition, and records the cheapest partition for
+// visitNeighbors queues the members to which m can hand a partition, and records the cheapest partition for
 // each.
-func (ms *masterBalancer) expand(m uint16) {
+func (ms *masterBalancer) visitNeighbors(m uint16) {
 	first := len(ms.queue)
-	for _, p := range ms.held[m] {
-		for _, to := range ms.pl.replicas(p) {
-			if ms.seen[to] && !slices.Contains(ms.queue[first:], to) {
+	for _, p := range ms.mastered[m] {
+		for _, to := range ms.placement.replicas(p) {
+			if ms.visited[to] && !slices.Contains(ms.queue[first:], to) {
 				continue
 			}
-			loss := ms.pl.loss(p, m, to)
-			if !ms.seen[to] {
-				ms.seen[to] = true
+			loss := ms.placement.scoreLoss(p, m, to)
+			if !ms.visited[to] {
+				ms.visited[to] = true
 				ms.queue = append(ms.queue, to)
-			} else if loss >= ms.loss[to] {
+			} else if loss >= ms.scoreLoss[to] {
 				continue
 			}
-			ms.via[to], ms.handed[to], ms.loss[to] = m, p, loss
+			ms.previousMember[to], ms.handedPartition[to], ms.scoreLoss[to] = m, p, loss
 		}
 	}
 }
@@ -157,9 +157,9 @@ func (ms *masterBalancer) expand(m uint16) {
 // shiftAlongPath hands over one partition at every step of the path.
 func (ms *masterBalancer) shiftAlongPath(from, to uint16) {
 	for to != from {
-		p, m := ms.handed[to], ms.via[to]
-		ms.take(p, m)
-		ms.give(p, to)
+		p, m := ms.handedPartition[to], ms.previousMember[to]
+		ms.removeMastership(p, m)
+		ms.addMastership(p, to)
 		to = m
 	}
 }

@@ -13,9 +13,9 @@ import (
 type Plan struct {
 	Key   cluster.ViewKey // the key of the View
 	Parts [cluster.Partitions]Part
-	// Revive means that the heirs of unavailable partitions declare their replicas Full, because an
-	// operator or the configuration accepts the data loss. The partitions are served from the next
-	// View on, which finds those replicas.
+	// Revive means that the best replica of each unavailable partition (Part.BestReplica) is declared
+	// Full, because an operator or the configuration accepts the data loss. The partitions are served
+	// from the next View on, which finds those replicas.
 	Revive bool
 	// Loss describes the partitions of a strong-consistency namespace that have no complete
 	// replica.
@@ -25,9 +25,9 @@ type Plan struct {
 
 	ages    *Ages            // nil unless some Part.Aside is set
 	members []cluster.Member // the members of the View
-	// lineages caches the results of LineageAfter. Thousands of replicas share a few lineages, and
+	// lineageCache caches the results of LineageAfter. Thousands of replicas share a few lineages, and
 	// computing each separately takes 15 ms per commit.
-	lineages map[lineage.Views]lineage.Views
+	lineageCache map[lineage.Views]lineage.Views
 }
 
 // Part is the plan of one partition. The slices are read-only and hold member
@@ -90,32 +90,32 @@ type Part struct {
 	// records. The master compares them first.
 	MayDiffer bool
 
-	// revived is the best replica of a revived strong-consistency partition. Equally full replicas
+	// revivedReplica is the best replica of a revived strong-consistency partition. Equally full replicas
 	// count as complete, because the loss of the missing writes is accepted.
-	revived lineage.Copy
+	revivedReplica lineage.Copy
 
-	// best is the replica that the acting master reported. Equal replicas are in sync with it.
-	best lineage.Copy
+	// masterReplica is the replica that the acting master reported. Equal replicas are in sync with it.
+	masterReplica lineage.Copy
 }
 
 // InSync reports whether a member that reported c is in sync with the acting master at the commit.
 func (p *Part) InSync(c lineage.Copy) bool {
-	return p.Available && c.State == lineage.Full && c == p.best
+	return p.Available && c.State == lineage.Full && c == p.masterReplica
 }
 
 // NewPlan computes the plan of View v from the reports, which are by member index. The table t must
 // be for the same View. A missing or nil report means that the member has no replicas and no
 // history. absence may be nil if no members have been separated for too long.
 func NewPlan(absence *Absence, v *cluster.View, t *Table, reports []*Report) *Plan {
-	b := planner{key: v.Key, table: t, reports: reports, absence: absence, copies: make([]lineage.Copy, len(v.Members))}
-	for m, r := range reports[:min(len(reports), len(b.copies))] {
+	b := planner{key: v.Key, table: t, reports: reports, absence: absence, replicas: make([]lineage.Copy, len(v.Members))}
+	for m, r := range reports[:min(len(reports), len(b.replicas))] {
 		if r != nil && r.mayDiffer() {
-			b.mayDiffer = append(b.mayDiffer, uint16(m))
+			b.mayDifferMembers = append(b.mayDifferMembers, uint16(m))
 		}
 	}
 	p := &Plan{Key: v.Key, members: v.Members}
 	for pid := range p.Parts {
-		b.plan(pid, &p.Parts[pid])
+		b.planPartition(pid, &p.Parts[pid])
 	}
 	if b.anyAside {
 		p.ages, p.SetAside = absence.ages, b.countSetAside(p)
@@ -126,15 +126,15 @@ func NewPlan(absence *Absence, v *cluster.View, t *Table, reports []*Report) *Pl
 // planner holds the state that is shared while planning all partitions. It slices the short member
 // lists from one growing arena instead of allocating each.
 type planner struct {
-	key       cluster.ViewKey
-	table     *Table
-	reports   []*Report
-	absence   *Absence
-	anyAside  bool           // some Part.Aside is set
-	strong    bool           // see NewStrongPlan
-	mayDiffer []uint16       // the members that report MayDiffer for any partition
-	copies    []lineage.Copy // by member: its replica of the partition being planned
-	arena     []uint16
+	key              cluster.ViewKey
+	table            *Table
+	reports          []*Report
+	absence          *Absence
+	anyAside         bool           // some Part.Aside is set
+	strong           bool           // the namespace has strong consistency; see NewStrongPlan
+	mayDifferMembers []uint16       // the members that report MayDiffer for any partition
+	replicas         []lineage.Copy // by member: its replica of the partition being planned
+	arena            []uint16
 }
 
 // listSince returns the elements appended to the arena since mark, or nil if there are none.
@@ -145,26 +145,26 @@ func (b *planner) listSince(mark int) []uint16 {
 	return b.arena[mark:len(b.arena):len(b.arena)]
 }
 
-// pick returns the members of row for which wanted returns true.
-func (b *planner) pick(row []uint16, wanted func(m uint16, c lineage.Copy) bool) []uint16 {
+// selectMembers returns the members of row for which wanted returns true.
+func (b *planner) selectMembers(row []uint16, wanted func(m uint16, c lineage.Copy) bool) []uint16 {
 	mark := len(b.arena)
 	for _, m := range row {
-		if wanted(m, b.copies[m]) {
+		if wanted(m, b.replicas[m]) {
 			b.arena = append(b.arena, m)
 		}
 	}
 	return b.listSince(mark)
 }
 
-// load fills b.copies with the reported replicas of partition pid. It returns the newest View in
+// loadReplicas fills b.replicas with the reported replicas of partition pid. It returns the newest View in
 // which the partition was established, according to the members that are not ignored.
-func (b *planner) load(pid int, ignored func(m uint16) bool) cluster.ViewKey {
+func (b *planner) loadReplicas(pid int, ignored func(m uint16) bool) cluster.ViewKey {
 	var newest cluster.ViewKey
-	for m, r := range b.reports[:min(len(b.reports), len(b.copies))] {
+	for m, r := range b.reports[:min(len(b.reports), len(b.replicas))] {
 		if r == nil {
 			continue
 		}
-		b.copies[m] = r.Copies[pid]
+		b.replicas[m] = r.Copies[pid]
 		if e := r.Established[pid]; e != newest && newest.Less(e) && (ignored == nil || !ignored(uint16(m))) {
 			newest = e
 		}
@@ -172,7 +172,7 @@ func (b *planner) load(pid int, ignored func(m uint16) bool) cluster.ViewKey {
 	return newest
 }
 
-func (b *planner) plan(pid int, part *Part) {
+func (b *planner) planPartition(pid int, part *Part) {
 	row := b.table.Row(pid)
 	part.Master, part.Replicas = NoMember, b.table.Replicas(pid)
 	if len(part.Replicas) == 0 { // the View has only witnesses, which hold no replicas
@@ -180,49 +180,49 @@ func (b *planner) plan(pid int, part *Part) {
 		return
 	}
 	part.Final = row[0]
-	s := b.survey(pid, row, nil)
+	s := b.findBestReplica(pid, row, nil)
 	if b.absence != nil {
 		s = b.preferLongerService(pid, row, s)
 	}
 	part.Proven = s.established
 	switch {
-	case s.master == NoMember && (!s.established.IsZero() && !planted.Is(planted.MissingStartsFresh) || s.records):
-		part.Established, part.BestReplica = s.established, b.heir(row)
+	case s.master == NoMember && (!s.established.IsZero() && !planted.Is(planted.MissingStartsFresh) || s.hasRecords):
+		part.Established, part.BestReplica = s.established, b.mostCompleteMember(row)
 		return
-	case !s.records:
+	case !s.hasRecords:
 		part.Available, part.Fresh = true, true
 		part.Master, part.WriteSet, part.Established = part.Final, part.Replicas, b.key
 		return
 	}
 	part.Available = true
-	part.Master, part.best = s.master, s.best
+	part.Master, part.masterReplica = s.master, s.bestReplica
 	part.Established = b.key
 	if b.strong {
 		part.Master = b.strongMaster(pid, row, &s)
 	}
 	if b.absence != nil && !planted.Is(planted.AbsenceForgotten) {
-		row = b.setAside(row, part, &s)
-		b.forget(row, part, &s)
+		row = b.setOldReplicasAside(row, part, &s)
+		b.forgetOldReplicas(row, part, &s)
 	}
-	part.MayDiffer = b.differs(pid, part, part.best)
-	part.Fill = b.pick(part.Replicas, func(_ uint16, c lineage.Copy) bool { return !part.InSync(c) })
-	part.WriteSet = b.writeSet(row, part)
-	if s.inSync != s.copies { // rare
-		b.duplicates(pid, row, part)
-		part.Represented = b.pick(row, func(m uint16, c lineage.Copy) bool {
-			return c.State == lineage.Full && b.mergeable(part, c) && !slices.Contains(part.Duplicates, m)
+	part.MayDiffer = b.reportedMayDiffer(pid, part, part.masterReplica)
+	part.Fill = b.selectMembers(part.Replicas, func(_ uint16, c lineage.Copy) bool { return !part.InSync(c) })
+	part.WriteSet = b.buildWriteSet(row, part)
+	if s.inSyncCount != s.replicaCount { // in this rare case, some replicas are not in sync
+		b.selectDuplicates(pid, row, part)
+		part.Represented = b.selectMembers(row, func(m uint16, c lineage.Copy) bool {
+			return c.State == lineage.Full && b.needsMerge(part, c) && !slices.Contains(part.Duplicates, m)
 		})
 	}
-	part.Spares = b.pick(row[len(part.Replicas):], func(m uint16, c lineage.Copy) bool {
+	part.Spares = b.selectMembers(row[len(part.Replicas):], func(m uint16, c lineage.Copy) bool {
 		return m != part.Master && c.State != lineage.None
 	})
-	if s.inSync != s.copies || len(part.Fill) > 0 {
-		part.Lineages = b.lineages(pid, part)
+	if s.inSyncCount != s.replicaCount || len(part.Fill) > 0 {
+		part.Lineages = b.collectLineages(pid, part)
 	}
 }
 
-// lineages returns the value of Part.Lineages.
-func (b *planner) lineages(pid int, part *Part) []lineage.Views {
+// collectLineages returns the value of Part.Lineages.
+func (b *planner) collectLineages(pid int, part *Part) []lineage.Views {
 	list := make([]lineage.Views, 0, 1+len(part.Duplicates))
 	for _, m := range append([]uint16{part.Master}, part.Duplicates...) {
 		list = append(list, b.reports[m].Lineages[pid])
@@ -230,39 +230,39 @@ func (b *planner) lineages(pid int, part *Part) []lineage.Views {
 	return list
 }
 
-// forget fills part.Forget with the members whose replicas are too old to merge, and removes those
-// replicas from the survey.
-func (b *planner) forget(row []uint16, part *Part, s *survey) {
-	part.Forget = b.pick(row, func(m uint16, c lineage.Copy) bool {
+// forgetOldReplicas fills part.Forget with the members whose replicas are too old to merge, and removes those
+// replicas from the summary s.
+func (b *planner) forgetOldReplicas(row []uint16, part *Part, s *replicaSummary) {
+	part.Forget = b.selectMembers(row, func(m uint16, c lineage.Copy) bool {
 		return c.State != lineage.None && !part.InSync(c) && b.absence.tooOld(part, m, c)
 	})
 	for _, m := range part.Forget {
-		if k := b.copies[m].State; k == lineage.Full || k == lineage.Subset {
-			s.copies--
+		if k := b.replicas[m].State; k == lineage.Full || k == lineage.Subset {
+			s.replicaCount--
 		}
-		b.copies[m] = lineage.Copy{}
+		b.replicas[m] = lineage.Copy{}
 	}
 }
 
-// survey summarizes the reports about one partition.
-type survey struct {
-	established cluster.ViewKey
-	master      uint16 // the first member in row order with the best replica, or NoMember
-	best        lineage.Copy
-	records     bool // some member holds records, even if only in a Spare
-	copies      int  // the number of Full and Subset replicas
-	inSync      int  // the number of replicas equal to best
+// replicaSummary summarizes the reports about one partition.
+type replicaSummary struct {
+	established  cluster.ViewKey
+	master       uint16 // the first member in row order with the best replica, or NoMember
+	bestReplica  lineage.Copy
+	hasRecords   bool // some member holds records, even if only in a Spare
+	replicaCount int  // the number of Full and Subset replicas
+	inSyncCount  int  // the number of replicas equal to bestReplica
 }
 
-// survey finds the best replica of a partition. If ignored is not nil, it names the members that
-// cannot be chosen and whose knowledge of newer views does not count.
-func (b *planner) survey(pid int, row []uint16, ignored func(m uint16) bool) survey {
-	s := survey{master: NoMember, established: b.load(pid, ignored)}
+// findBestReplica finds the best replica of a partition, and summarizes the others. If ignored is not
+// nil, it selects members that cannot be chosen, and whose knowledge of newer views does not count.
+func (b *planner) findBestReplica(pid int, row []uint16, ignored func(m uint16) bool) replicaSummary {
+	s := replicaSummary{master: NoMember, established: b.loadReplicas(pid, ignored)}
 	for _, m := range row {
-		c := b.copies[m]
-		s.records = s.records || c.HoldsRecords()
+		c := b.replicas[m]
+		s.hasRecords = s.hasRecords || c.HoldsRecords()
 		if c.State == lineage.Full || c.State == lineage.Subset {
-			s.copies++
+			s.replicaCount++
 		}
 		if c.State != lineage.Full || ignored != nil && ignored(m) {
 			continue
@@ -271,30 +271,30 @@ func (b *planner) survey(pid int, row []uint16, ignored func(m uint16) bool) sur
 			continue
 		}
 		switch {
-		case s.master == NoMember || c.KnowsMore(s.best):
-			s.master, s.best, s.inSync = m, c, 1
-		case c == s.best:
-			s.inSync++
+		case s.master == NoMember || c.KnowsMore(s.bestReplica):
+			s.master, s.bestReplica, s.inSyncCount = m, c, 1
+		case c == s.bestReplica:
+			s.inSyncCount++
 		}
 	}
 	return s
 }
 
-// heir returns the first member of the row that has the most complete replica.
-func (b *planner) heir(row []uint16) uint16 {
+// mostCompleteMember returns the first member of the row that has the most complete replica.
+func (b *planner) mostCompleteMember(row []uint16) uint16 {
 	heir := row[0]
 	for _, m := range row {
-		if b.copies[m].Fuller(b.copies[heir]) {
+		if b.replicas[m].Fuller(b.replicas[heir]) {
 			heir = m
 		}
 	}
 	return heir
 }
 
-// writeSet returns the value of Part.WriteSet. In-sync members outside the replica set stay in the
+// buildWriteSet returns the value of Part.WriteSet. In-sync members outside the replica set stay in the
 // write set until the fills are done, as far as they are needed for RF Full replicas. The acting
 // master's replica is therefore not the only complete one if a second failure occurs.
-func (b *planner) writeSet(row []uint16, part *Part) []uint16 {
+func (b *planner) buildWriteSet(row []uint16, part *Part) []uint16 {
 	lacking := len(part.Fill)
 	if lacking == 0 {
 		return part.Replicas
@@ -303,7 +303,7 @@ func (b *planner) writeSet(row []uint16, part *Part) []uint16 {
 	b.arena = append(b.arena, part.Master)
 	for i, m := range row {
 		if i >= len(part.Replicas) {
-			if lacking == 0 || !part.InSync(b.copies[m]) {
+			if lacking == 0 || !part.InSync(b.replicas[m]) {
 				continue
 			}
 			lacking--
@@ -315,36 +315,36 @@ func (b *planner) writeSet(row []uint16, part *Part) []uint16 {
 	return b.listSince(mark)
 }
 
-// duplicates fills part.Duplicates. It takes every Subset with records, because two Subsets of one
+// selectDuplicates fills part.Duplicates. It takes every Subset with records, because two Subsets of one
 // View can lack different records. Of several equal Full replicas with records it takes the first,
 // unless they may differ: a failed master may have left a write on only one of them.
-func (b *planner) duplicates(pid int, row []uint16, part *Part) {
+func (b *planner) selectDuplicates(pid int, row []uint16, part *Part) {
 	mark := len(b.arena)
 	for _, m := range row {
-		c := b.copies[m]
+		c := b.replicas[m]
 		represented := c.State == lineage.Full && b.anyHolds(b.arena[mark:], c) &&
-			(!b.differs(pid, part, c) || planted.Is(planted.RepresentedNotCompared))
-		if b.mergeable(part, c) && !represented {
+			(!b.reportedMayDiffer(pid, part, c) || planted.Is(planted.RepresentedNotCompared))
+		if b.needsMerge(part, c) && !represented {
 			b.arena = append(b.arena, m)
 		}
 	}
 	part.Duplicates = b.listSince(mark)
 }
 
-// mergeable reports whether c may hold records that the acting master lacks.
-func (b *planner) mergeable(part *Part, c lineage.Copy) bool {
+// needsMerge reports whether c may hold records that the acting master lacks.
+func (b *planner) needsMerge(part *Part, c lineage.Copy) bool {
 	return (c.State == lineage.Full || c.State == lineage.Subset) && !c.Empty && !part.InSync(c)
 }
 
-// differs reports whether any member whose replica equals c has reported MayDiffer. The acting
+// reportedMayDiffer reports whether any member whose replica equals c has reported MayDiffer. The acting
 // master's own writes in flight do not count, because it replicates them again.
-func (b *planner) differs(pid int, part *Part, c lineage.Copy) bool {
-	for _, m := range b.mayDiffer {
+func (b *planner) reportedMayDiffer(pid int, part *Part, c lineage.Copy) bool {
+	for _, m := range b.mayDifferMembers {
 		u := b.reports[m].MayDiffer[pid]
 		if m == part.Master {
 			u &^= lineage.Writing
 		}
-		if u != 0 && b.copies[m] == c {
+		if u != 0 && b.replicas[m] == c {
 			return true
 		}
 	}
@@ -353,7 +353,7 @@ func (b *planner) differs(pid int, part *Part, c lineage.Copy) bool {
 
 // anyHolds reports whether the replica of one of the members equals c.
 func (b *planner) anyHolds(members []uint16, c lineage.Copy) bool {
-	return slices.ContainsFunc(members, func(m uint16) bool { return b.copies[m] == c })
+	return slices.ContainsFunc(members, func(m uint16) bool { return b.replicas[m] == c })
 }
 
 // CopyAfter returns the state of the member's replica once the View is committed. before must be
@@ -406,8 +406,8 @@ func (p *Plan) CopyAfterMerge(pid int, member uint16, c lineage.Copy) lineage.Co
 	return lineage.Copy{State: lineage.Spare, Empty: c.Empty, Key: p.Key}
 }
 
-// LineageAfter returns the lineage of the member's replica once the View is committed. before and
-// of are the reported state and lineage, and after is the result of CopyAfter. It caches results in
+// LineageAfter returns the lineage of the member's replica once the View is committed. before is the
+// reported state, of is the reported lineage, and after is the result of CopyAfter. It caches results in
 // the Plan, so it is not safe for concurrent use.
 func (p *Plan) LineageAfter(pid int, of lineage.Views, before, after lineage.Copy) lineage.Views {
 	part := &p.Parts[pid]
@@ -426,13 +426,13 @@ func (p *Plan) LineageAfter(pid int, of lineage.Views, before, after lineage.Cop
 			of = of.Merge(part.Lineages[0]) // all its records will come from the acting master
 		}
 	}
-	v, ok := p.lineages[of]
+	v, ok := p.lineageCache[of]
 	if !ok {
 		v = of.Then(p.Key, p.members)
-		if p.lineages == nil {
-			p.lineages = make(map[lineage.Views]lineage.Views)
+		if p.lineageCache == nil {
+			p.lineageCache = make(map[lineage.Views]lineage.Views)
 		}
-		p.lineages[of] = v
+		p.lineageCache[of] = v
 	}
 	return v
 }

@@ -5,37 +5,37 @@ import "headroom/node/cluster"
 // ranking scores members for partitions by a rendezvous hash, so that a member that joins or leaves
 // does not change the order of the others.
 type ranking struct {
-	members []cluster.Member
-	active  int // members that are not quiesced
-	scorers []scorer
+	members     []cluster.Member
+	activeCount int // members that are not quiesced
+	scorers     []scorer
 }
 
 // scorer computes the scores of one member.
 type scorer struct {
-	hash uint64 // of the node ID
-	mask uint64 // the bits of a score that come from the hash
-	tag  uint64 // the other bits: the member index, and activeBit
+	nodeHash  uint64 // the hash of the node ID
+	hashMask  uint64 // the bits of a score that come from the hash
+	fixedBits uint64 // the other bits of a score: the member index and activeBit
 }
 
 func newRanking(members []cluster.Member) *ranking {
 	r := &ranking{members: members, scorers: make([]scorer, len(members))}
 	for i, m := range members {
-		s := scorer{hash: mix(uint64(m.Node)), mask: ^uint64(indexMask), tag: uint64(i)}
+		s := scorer{nodeHash: mix64(uint64(m.Node)), hashMask: ^uint64(indexMask), fixedBits: uint64(i)}
 		if !m.Quiesced {
-			r.active++
-			s.tag |= activeBit
+			r.activeCount++
+			s.fixedBits |= activeBit
 		}
 		if m.Rack.Witness() {
-			s = scorer{tag: uint64(i)} // it ranks last
+			s = scorer{fixedBits: uint64(i)} // a witness ranks last
 		}
 		r.scorers[i] = s
 	}
 	return r
 }
 
-// mix is a bijection of 64 bits in which each input bit changes each output
+// mix64 is a bijection of 64 bits in which each input bit changes each output
 // bit with probability 1/2 (the finaliser of SplitMix64).
-func mix(x uint64) uint64 {
+func mix64(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
@@ -43,21 +43,22 @@ func mix(x uint64) uint64 {
 }
 
 const (
-	indexBits = 10      // MaxRanked members fit
+	indexBits = 10      // the number of low bits of a score that hold the member index
 	activeBit = 1 << 63 // set in the scores of active members, which therefore outrank all quiesced ones
 	indexMask = 1<<indexBits - 1
-	// bucketBits of a score choose its bucket. All active members share the top bit.
+	// bucketBits is the number of top bits of a score that select its bucket in bucketSort. All active
+	// members share the top bit.
 	bucketBits = 7
 )
 
 // score ranks the member for partition p. Greater is better, and no two members have the same.
-func (s *scorer) score(p int) uint64 { return mix(s.hash^uint64(p))>>1&s.mask | s.tag }
+func (s *scorer) score(p int) uint64 { return mix64(s.nodeHash^uint64(p))>>1&s.hashMask | s.fixedBits }
 
 // score ranks member m for partition p.
 func (r *ranking) score(p int, m uint16) uint64 { return r.scorers[m].score(p) }
 
-// fill writes every row in descending order of score.
-func (r *ranking) fill(rows []uint16) {
+// fillRows writes every row in descending order of score.
+func (r *ranking) fillRows(rows []uint16) {
 	n := len(r.members)
 	scores, sorted := make([]uint64, n), make([]uint64, n)
 	for p := range cluster.Partitions {

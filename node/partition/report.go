@@ -25,8 +25,8 @@ const (
 
 // MemberReport is the description of its data that a member sends when it accepts a View.
 type MemberReport struct {
-	History    []cluster.ViewKey // the Views that it committed, oldest first; only MaxHistory are sent
-	Ages       []uint32          // the seconds since it left each View; zero or missing if it has not
+	History    []cluster.ViewKey // the Views that the member committed, oldest first; only MaxHistory are sent
+	Ages       []uint32          // the seconds since the member left each View; zero or missing if it has not
 	Namespaces []NamespaceReport // at most MaxNamespaces
 	Settings   *Settings         // nil: the member is of an older release
 }
@@ -46,7 +46,7 @@ type NamespaceReport struct {
 	Truncation []byte
 	Report     *Report
 
-	// The fields below are sent with MemberReport.Settings only.
+	// The fields below are sent only if MemberReport.Settings is set.
 	MaxRecord uint32 // bytes of the largest record that the member can store; zero: not known
 	Shipped   bool   // the member ships the namespace to another cluster
 	// Cutoffs is the member's eviction cutoffs, encoded by package storage. It is empty if the
@@ -80,7 +80,7 @@ func (r *MemberReport) Append(b []byte) []byte {
 		b = wire.AppendUvarint(b, uint64(age))
 	}
 	list := r.Namespaces
-	if v := r.carrier(); v != nil {
+	if v := r.buildCarrier(); v != nil {
 		list = append(slices.Clone(list), *v)
 	}
 	b = wire.AppendUvarint(b, uint64(len(list)))
@@ -211,7 +211,7 @@ func readKey(in *wire.Reader) cluster.ViewKey {
 	}
 }
 
-const emptyBit = 0x80 // of the byte that holds the State
+const emptyBit = 0x80 // emptyBit encodes Copy.Empty in the byte that holds the State
 
 func appendCopy(b []byte, c lineage.Copy) []byte {
 	if c.State == lineage.None {

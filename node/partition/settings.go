@@ -9,10 +9,10 @@ import (
 
 // Settings is the part of a member's configuration that the other members must know.
 type Settings struct {
-	Cluster uint8         // cluster-number; zero: none
+	Cluster uint8         // the cluster-number setting, or zero if it is not set
 	Lease   time.Duration // how long a lease of this member lasts, in whole milliseconds
-	Running bool          // its process has committed a View
-	Empty   bool          // it holds no records
+	Running bool          // the member's process has committed a View
+	Empty   bool          // the member holds no records
 	// Numbers lists namespace names by the number that clients use for them, as the member
 	// last knew it. An empty name is an unused number.
 	Numbers []string

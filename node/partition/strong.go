@@ -41,7 +41,7 @@ func (r *Report) Distrust() {
 // Loss describes the partitions that have no complete replica, or had none when they were revived.
 type Loss struct {
 	Partitions int
-	Empty      int   // how many of them have no record on any member
+	Empty      int   // the number of those partitions that have no record on any member
 	SinceMS    int64 // the Unix time in milliseconds from which writes may be missing; zero if unknown
 	Revived    bool  // the View has revived them
 }
@@ -55,28 +55,28 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, s Strong) *Plan
 		}
 		return p
 	}
-	b := planner{key: v.Key, table: t, reports: reports, strong: true, copies: make([]lineage.Copy, len(v.Members))}
+	b := planner{key: v.Key, table: t, reports: reports, strong: true, replicas: make([]lineage.Copy, len(v.Members))}
 	for pid := range p.Parts {
-		w := surveyStrong(reports, pid)
-		if !w.served.IsZero() && !w.complete {
-			p.Loss.add(s.ServedMS, reports, pid, w.best)
+		w := summarizeStrong(reports, pid)
+		if !w.newestServed.IsZero() && !w.hasComplete {
+			p.Loss.add(s.ServedMS, reports, pid, w.bestReplica)
 			w.revived, p.Loss.Revived = s.Revive, s.Revive
 		}
-		w.normalize(reports, pid)
-		b.plan(pid, &p.Parts[pid])
+		w.normalizeReports(reports, pid)
+		b.planPartition(pid, &p.Parts[pid])
 		if w.revived {
-			p.Parts[pid].revived, p.Parts[pid].Proven = w.best, w.served
+			p.Parts[pid].revivedReplica, p.Parts[pid].Proven = w.bestReplica, w.newestServed
 		}
 	}
 	return p
 }
 
-// strongSurvey summarizes the replicas of a strong-consistency partition.
-type strongSurvey struct {
-	served   cluster.ViewKey // the newest View known to be sealed in which the partition was served
-	complete bool            // some member has a complete replica
-	best     lineage.Copy    // the most complete replica with records; its State is None if there is none
-	revived  bool            // the replicas that are as full as best count as complete
+// strongSummary summarizes the replicas of a strong-consistency partition.
+type strongSummary struct {
+	newestServed cluster.ViewKey // the newest View known to be sealed in which the partition was served
+	hasComplete  bool            // some member has a complete replica
+	bestReplica  lineage.Copy    // the most complete replica with records; its State is None if there is none
+	revived      bool            // the replicas that are as full as bestReplica count as complete
 }
 
 // equallyFull reports whether c is as complete as best, according to their states and Views.
@@ -84,10 +84,10 @@ func equallyFull(c, best lineage.Copy) bool {
 	return c.HoldsRecords() && c.State == best.State && c.Key.Counter == best.Key.Counter
 }
 
-func surveyStrong(reports []*Report, pid int) (w strongSurvey) {
+func summarizeStrong(reports []*Report, pid int) (w strongSummary) {
 	for _, r := range reports {
-		if r != nil && w.served.Less(r.Established[pid]) {
-			w.served = r.Established[pid]
+		if r != nil && w.newestServed.Less(r.Established[pid]) {
+			w.newestServed = r.Established[pid]
 		}
 	}
 	for _, r := range reports {
@@ -95,26 +95,26 @@ func surveyStrong(reports []*Report, pid int) (w strongSurvey) {
 			continue
 		}
 		c := r.Copies[pid]
-		w.complete = w.complete || isComplete(c, r.Established[pid], w.served)
-		if c.Fuller(w.best) {
-			w.best = c
+		w.hasComplete = w.hasComplete || isComplete(c, r.Established[pid], w.newestServed)
+		if c.Fuller(w.bestReplica) {
+			w.bestReplica = c
 		}
 	}
 	return w
 }
 
-// normalize rewrites the reports so that all complete replicas of the partition are equal, and all
+// normalizeReports rewrites the reports so that all complete replicas of the partition are equal, and all
 // others are Spares. Complete replicas differ at most by unacknowledged writes.
-func (w *strongSurvey) normalize(reports []*Report, pid int) {
-	best := lineage.Copy{State: lineage.Full, Empty: true, Key: w.served}
-	if w.served.IsZero() {
+func (w *strongSummary) normalizeReports(reports []*Report, pid int) {
+	best := lineage.Copy{State: lineage.Full, Empty: true, Key: w.newestServed}
+	if w.newestServed.IsZero() {
 		best.Key = cluster.ViewKey{Counter: 1} // every replica needs a nonzero key
 	}
 	counts := func(r *Report) bool {
 		if w.revived {
-			return equallyFull(r.Copies[pid], w.best)
+			return equallyFull(r.Copies[pid], w.bestReplica)
 		}
-		return isComplete(r.Copies[pid], r.Established[pid], w.served)
+		return isComplete(r.Copies[pid], r.Established[pid], w.newestServed)
 	}
 	full := make([]bool, len(reports))
 	for i, r := range reports {
@@ -131,8 +131,8 @@ func (w *strongSurvey) normalize(reports []*Report, pid int) {
 		case r.Copies[pid].State != lineage.None:
 			r.Copies[pid].State = lineage.Spare
 		}
-		if r != nil && w.revived && w.best.State == lineage.None {
-			r.Established[pid] = cluster.ViewKey{} // it starts as if it never had records
+		if r != nil && w.revived && w.bestReplica.State == lineage.None {
+			r.Established[pid] = cluster.ViewKey{} // the partition starts as if it never had records
 		}
 	}
 }
@@ -166,19 +166,19 @@ func isComplete(c lineage.Copy, own, newest cluster.ViewKey) bool {
 
 // countsAsComplete reports whether a member's replica is complete or was revived by this plan.
 func (part *Part) countsAsComplete(c lineage.Copy, established cluster.ViewKey) bool {
-	if part.revived.State != lineage.None {
-		return equallyFull(c, part.revived)
+	if part.revivedReplica.State != lineage.None {
+		return equallyFull(c, part.revivedReplica)
 	}
 	return isComplete(c, established, part.Proven)
 }
 
-// strongBefore returns the state that the plan assumed for a member's replica c. established is the
+// assumedStrongState returns the state that the plan assumed for a member's replica c. established is the
 // View that the member reported.
-func (p *Plan) strongBefore(pid int, c lineage.Copy, established cluster.ViewKey) lineage.Copy {
+func (p *Plan) assumedStrongState(pid int, c lineage.Copy, established cluster.ViewKey) lineage.Copy {
 	part := &p.Parts[pid]
 	switch {
 	case part.countsAsComplete(c, established):
-		return part.best
+		return part.masterReplica
 	case c.State != lineage.None:
 		c.State = lineage.Spare
 	}
@@ -192,7 +192,7 @@ func (p *Plan) StrongCommitted(pid int, member uint16, c lineage.Copy, establish
 	if !part.Available {
 		return c
 	}
-	after := p.CopyAfter(pid, member, p.strongBefore(pid, c, established))
+	after := p.CopyAfter(pid, member, p.assumedStrongState(pid, c, established))
 	if after.State != lineage.Full && part.countsAsComplete(c, established) {
 		return c
 	}
@@ -213,9 +213,9 @@ func (p *Plan) StrongSealed(pid int, c lineage.Copy) lineage.Copy {
 
 // strongMaster returns the acting master of a strong-consistency partition. It prefers a member
 // with a complete replica and writes in flight, so that this member can finish them.
-func (b *planner) strongMaster(pid int, row []uint16, s *survey) uint16 {
+func (b *planner) strongMaster(pid int, row []uint16, s *replicaSummary) uint16 {
 	for _, m := range row {
-		if b.copies[m] == s.best && b.reports[m].MayDiffer[pid]&lineage.Writing != 0 {
+		if b.replicas[m] == s.bestReplica && b.reports[m].MayDiffer[pid]&lineage.Writing != 0 {
 			return m
 		}
 	}

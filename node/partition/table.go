@@ -10,9 +10,9 @@ import (
 // Table is the final placement of every partition for one View and one replication factor: where
 // the replicas belong once all migrations are done. It is immutable and may be shared.
 type Table struct {
-	members []cluster.Member
-	n, rf   int
-	rows    []uint16 // cluster.Partitions rows of n member indexes
+	members         []cluster.Member
+	memberCount, rf int
+	rows            []uint16 // cluster.Partitions rows of n member indexes
 }
 
 // MaxRanked bounds the members of a Table. It is more than a View may have
@@ -35,24 +35,24 @@ func NewTable(v *cluster.View, rf int) *Table {
 			witnesses++
 		}
 	}
-	t := &Table{members: effectiveMembers(v.Members), n: n, rf: min(max(rf, 1), n-witnesses)}
+	t := &Table{members: effectiveMembers(v.Members), memberCount: n, rf: min(max(rf, 1), n-witnesses)}
 	t.rows = make([]uint16, cluster.Partitions*n)
 	if t.rf == 0 {
 		return t
 	}
 	r := newRanking(t.members)
-	r.fill(t.rows)
-	order := candidates{rows: t.rows, stride: n, width: r.active, member: make([]uint16, n)}
-	for m := range order.member {
-		order.member[m] = uint16(m)
+	r.fillRows(t.rows)
+	order := candidates{rows: t.rows, stride: n, width: r.activeCount, memberIndex: make([]uint16, n)}
+	for m := range order.memberIndex {
+		order.memberIndex[m] = uint16(m)
 	}
-	t.arrange(assign(r, order, t.rf))
+	t.moveReplicasFirst(assignReplicas(r, order, t.rf))
 	return t
 }
 
-// arrange moves the replicas to the front of each row.
-func (t *Table) arrange(a *Assignment) {
-	rest := make([]uint16, 0, t.n)
+// moveReplicasFirst moves the replicas to the front of each row.
+func (t *Table) moveReplicasFirst(a *Assignment) {
+	rest := make([]uint16, 0, t.memberCount)
 	for p := range cluster.Partitions {
 		row, set := t.Row(p), a.Replicas(p)
 		if slices.Equal(row[:len(set)], set) {
@@ -68,8 +68,8 @@ func (t *Table) arrange(a *Assignment) {
 	}
 }
 
-// effectiveMembers returns the members for placement. If all are quiesced, only the witnesses stay
-// so.
+// effectiveMembers returns the members to use for placement. If all members are quiesced, it returns a
+// copy in which only the witnesses are quiesced.
 func effectiveMembers(members []cluster.Member) []cluster.Member {
 	if slices.ContainsFunc(members, func(m cluster.Member) bool { return !m.Quiesced }) {
 		return members
@@ -95,7 +95,7 @@ func (t *Table) MastersAt(site cluster.SiteID) *Table {
 			return t.members[m].Rack.Site() == site && !t.members[m].Quiesced
 		})
 		if i > 0 {
-			toFront(set, i)
+			moveToFront(set, i)
 		}
 	}
 	return &moved
@@ -108,10 +108,14 @@ func (t *Table) RF() int { return t.rf }
 // Row ranks all members for partition p, best first: the first RF hold its
 // replicas, Row[0] is the final master. The rest is the order in which members
 // take over. The slice is read-only.
-func (t *Table) Row(p int) []uint16 { return t.rows[p*t.n : (p+1)*t.n : (p+1)*t.n] }
+func (t *Table) Row(p int) []uint16 {
+	return t.rows[p*t.memberCount : (p+1)*t.memberCount : (p+1)*t.memberCount]
+}
 
 // Replicas returns the first RF elements of Row(p). The slice is read-only.
-func (t *Table) Replicas(p int) []uint16 { return t.rows[p*t.n : p*t.n+t.rf : p*t.n+t.rf] }
+func (t *Table) Replicas(p int) []uint16 {
+	return t.rows[p*t.memberCount : p*t.memberCount+t.rf : p*t.memberCount+t.rf]
+}
 
 // Balance says how evenly a Table spreads over the members.
 type Balance struct {
@@ -120,9 +124,9 @@ type Balance struct {
 }
 
 // Balance counts the masters and replicas of each member.
-func (t *Table) Balance() Balance { return balance(t.members, t.Replicas) }
+func (t *Table) Balance() Balance { return computeBalance(t.members, t.Replicas) }
 
-func balance(members []cluster.Member, replicas func(p int) []uint16) Balance {
+func computeBalance(members []cluster.Member, replicas func(p int) []uint16) Balance {
 	b := Balance{Masters: make([]int, len(members)), Copies: make([]int, len(members))}
 	for p := range cluster.Partitions {
 		for i, m := range replicas(p) {
@@ -132,11 +136,11 @@ func balance(members []cluster.Member, replicas func(p int) []uint16) Balance {
 			}
 		}
 	}
-	b.MasterSpread, b.CopySpread = spread(members, b.Masters), spread(members, b.Copies)
+	b.MasterSpread, b.CopySpread = countSpread(members, b.Masters), countSpread(members, b.Copies)
 	return b
 }
 
-func spread(members []cluster.Member, counts []int) int {
+func countSpread(members []cluster.Member, counts []int) int {
 	least, most := math.MaxInt, -1
 	for m, c := range counts {
 		if !members[m].Quiesced {

@@ -8,7 +8,7 @@ import "encoding/binary"
 // Earlier releases reject a heartbeat with unknown fields, but ignore an Endpoint that names the
 // sender. So a Clock travels as the address of a last Endpoint with the sender's ID: the standing
 // as one byte, NodeMS as a varint, and MachineMS minus NodeMS as a varint. If GapMS or AgeMS is
-// set, another Endpoint with the sender's ID precedes it. Its address is proofTag and a varint:
+// set, another Endpoint with the sender's ID precedes it. Its address is clockProofTag and a varint:
 // GapMS, or the negated AgeMS.
 type Clock struct {
 	Standing  ClockStanding
@@ -22,8 +22,8 @@ type Clock struct {
 	AgeMS int64
 }
 
-// proofTag precedes GapMS or AgeMS in the address of their Endpoint. No address begins with it.
-const proofTag = 0xfe
+// clockProofTag precedes GapMS or AgeMS in the address of their Endpoint. No address begins with it.
+const clockProofTag = 0xfe
 
 // ClockStanding is what a node has concluded about its own clock.
 type ClockStanding uint8
@@ -37,7 +37,7 @@ const (
 	ClockAbstains                         // the node is withdrawn, and knows that its clock is wrong
 )
 
-// MaxClock is the most that a Clock adds to an encoded heartbeat.
+// MaxClock is the maximum number of bytes that a Clock adds to an encoded heartbeat.
 const MaxClock = 2*(8+1+1) + 3*binary.MaxVarintLen64
 
 // Withdrawn reports whether the node must not be a member of a view.
@@ -63,7 +63,7 @@ func parseClock(b []byte) (c Clock, ok bool) {
 func (c Clock) hasProof() bool { return c.GapMS != 0 || c.AgeMS != 0 }
 
 func (c Clock) appendProof(b []byte) []byte {
-	return binary.AppendVarint(append(b, proofTag), c.GapMS-c.AgeMS)
+	return binary.AppendVarint(append(b, clockProofTag), c.GapMS-c.AgeMS)
 }
 
 // withProof returns c with the GapMS or AgeMS in addr. It reports false unless addr is exactly what

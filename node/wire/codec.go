@@ -36,7 +36,7 @@ type Header struct {
 	ID     uint64 // chosen by the sender, to pair a reply with its request
 }
 
-// Kind says what a frame's payload is.
+// Kind identifies the type of a frame's payload.
 type Kind uint8
 
 // ErrFrame is wrapped by every error of a frame or message that does not
@@ -77,19 +77,19 @@ func ParseHeader(b []byte) (Header, error) {
 // Reader takes values off the front of a payload. After the first short read
 // every further call gives zero values; check Done once at the end.
 type Reader struct {
-	b   []byte
-	err error
+	unread []byte
+	err    error
 }
 
 // NewReader reads from b, which it does not copy: byte slices it returns
 // alias b.
-func NewReader(b []byte) Reader { return Reader{b: b} }
+func NewReader(b []byte) Reader { return Reader{unread: b} }
 
 func (r *Reader) fail(what string) {
 	if r.err == nil {
 		r.err = fmt.Errorf("%w: %s", ErrFrame, what)
 	}
-	r.b = nil
+	r.unread = nil
 }
 
 // Fail marks the payload as malformed, for rules the caller checks itself.
@@ -99,15 +99,15 @@ func (r *Reader) Fail(what string) { r.fail(what) }
 func (r *Reader) Err() error { return r.err }
 
 // Len returns how many bytes are left.
-func (r *Reader) Len() int { return len(r.b) }
+func (r *Reader) Len() int { return len(r.unread) }
 
 func (r *Reader) take(n int) []byte {
-	if n < 0 || len(r.b) < n {
+	if n < 0 || len(r.unread) < n {
 		r.fail("truncated")
 		return nil
 	}
-	v := r.b[:n:n]
-	r.b = r.b[n:]
+	v := r.unread[:n:n]
+	r.unread = r.unread[n:]
 	return v
 }
 
@@ -154,17 +154,17 @@ func (r *Reader) U64() uint64 {
 
 // Uvarint reads a variable-length integer in its shortest form.
 func (r *Reader) Uvarint() uint64 {
-	if len(r.b) > 0 && r.b[0] < 0x80 {
-		v := r.b[0]
-		r.b = r.b[1:]
+	if len(r.unread) > 0 && r.unread[0] < 0x80 {
+		v := r.unread[0]
+		r.unread = r.unread[1:]
 		return uint64(v)
 	}
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 || n > 1 && r.b[n-1] == 0 {
+	v, n := binary.Uvarint(r.unread)
+	if n <= 0 || n > 1 && r.unread[n-1] == 0 {
 		r.fail("bad uvarint")
 		return 0
 	}
-	r.b = r.b[n:]
+	r.unread = r.unread[n:]
 	return v
 }
 
@@ -173,7 +173,7 @@ func (r *Reader) Uvarint() uint64 {
 // exceed limit.
 func (r *Reader) Count(limit, minSize int) int {
 	n := r.Uvarint()
-	if n > uint64(limit) || n*uint64(max(minSize, 1)) > uint64(len(r.b)) {
+	if n > uint64(limit) || n*uint64(max(minSize, 1)) > uint64(len(r.unread)) {
 		r.fail("count beyond the limit or the payload")
 		return 0
 	}
@@ -198,12 +198,12 @@ func (r *Reader) String(limit int) string { return string(r.Bytes(limit)) }
 func (r *Reader) Fixed(dst []byte) { copy(dst, r.take(len(dst))) }
 
 // Rest returns everything left; it aliases the payload.
-func (r *Reader) Rest() []byte { return r.take(len(r.b)) }
+func (r *Reader) Rest() []byte { return r.take(len(r.unread)) }
 
 // Done returns the first error, or an error if bytes are left over.
 func (r *Reader) Done() error {
-	if r.err == nil && len(r.b) > 0 {
-		r.fail(fmt.Sprintf("%d bytes left over", len(r.b)))
+	if r.err == nil && len(r.unread) > 0 {
+		r.fail(fmt.Sprintf("%d bytes left over", len(r.unread)))
 	}
 	return r.err
 }
@@ -211,7 +211,7 @@ func (r *Reader) Done() error {
 // readStruct reads what appendStruct wrote. v is a pointer or a slice.
 func (r *Reader) readStruct(v any) {
 	if p := r.take(binary.Size(v)); p != nil {
-		_, _ = binary.Decode(p, binary.LittleEndian, v) // p is as long as v
+		_, _ = binary.Decode(p, binary.LittleEndian, v) // cannot fail, because p has the encoded size of v
 	}
 }
 

@@ -38,8 +38,8 @@ func metaFlags(m *record.Meta) uint8 {
 	return 0
 }
 
-// metaFlags reads what the function of that name returned.
-func (r *Reader) metaFlags(m *record.Meta) {
+// readMetaFlags decodes into m the byte that metaFlags returns.
+func (r *Reader) readMetaFlags(m *record.Meta) {
 	f := r.U8()
 	if f > metaShortens {
 		r.fail("unknown flag of a record")
@@ -51,7 +51,7 @@ func (r *Reader) metaFlags(m *record.Meta) {
 func (r *Reader) Meta() record.Meta {
 	v, extra := r.versionAndExtra()
 	m := record.Meta{Version: v, Generation: r.U16(), Expiry: r.U32()}
-	r.metaFlags(&m)
+	r.readMetaFlags(&m)
 	m.AlwaysHadTTL = extra == metaAlwaysHadTTL && (m.Tombstone || m.Shortens)
 	m.Unreadable = m.Version.IsDamaged() && !m.Tombstone
 	return m
@@ -69,8 +69,8 @@ func (r *Reader) version() record.Version {
 	return v
 }
 
-// versionAndExtra reads a version and its last byte, in which the first release sent the amount
-// by which a merge had raised the regime.
+// versionAndExtra reads a version and the extra byte that follows it. The first release used that byte
+// for the amount by which a merge had raised the regime.
 func (r *Reader) versionAndExtra() (record.Version, uint8) {
 	return record.Version{Regime: r.U32(), Stamp: hlc.Stamp(r.U64()), Node: cluster.NodeID(r.U64())}, r.U8()
 }

@@ -18,7 +18,7 @@ const (
 	KindConfirm   Kind = 37
 	KindConfirmed Kind = 38
 
-	// Between nodes, bulk connections: migration, one message a partition.
+	// Between nodes, on bulk connections. Each migration message is about one partition.
 	KindMigrate Kind = 40 // Migrate, in both directions; pairs by Migrate.Step
 
 	// Between nodes, control connections.
@@ -89,12 +89,12 @@ const (
 	StatusBusy                // retryable: too many requests wait for this record
 	StatusInDoubt             // the write may or may not take effect
 	StatusTimeout             // deadline passed, not applied
-	StatusGeneration          // the generation the caller asked for is not the record's
+	StatusGeneration          // the record's generation differs from the one that the request requires
 	StatusTooBig              // record beyond 1 MiB
 	StatusBinType             // operation does not fit the bin's type
 	StatusStopWrites          // the node has no free space; reads and deletes still work
 	StatusNamespace           // no such namespace
-	StatusBadRequest          // does not parse, or breaks a limit
+	StatusBadRequest          // the request does not parse, or exceeds a limit
 	StatusStaleView           // between nodes: the message is of another View, and the sender must redo it
 	StatusShuttingDown        // retryable: the node is leaving
 	StatusExists              // the record exists, but the request required that it does not

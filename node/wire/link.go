@@ -104,7 +104,7 @@ func (s *Ship) Append(b []byte) []byte {
 	b = append(b, s.Namespace)
 	for i := range s.Records {
 		x := &s.Records[i]
-		b = appendGlobal(append(b, x.Digest[:]...), x.Meta.Version)
+		b = appendGlobalVersion(append(b, x.Digest[:]...), x.Meta.Version)
 		b = AppendU32(AppendU16(b, x.Meta.Generation), x.Meta.Expiry)
 		b = AppendBytes(append(b, metaFlags(&x.Meta)), x.Body)
 	}
@@ -118,21 +118,21 @@ func (s *Ship) Parse(p []byte) error {
 	for r.Len() > 0 && len(s.Records) < MaxShip {
 		var x Shipment
 		r.Fixed(x.Digest[:])
-		x.Meta.Version = r.global()
+		x.Meta.Version = r.globalVersion()
 		x.Meta.Generation, x.Meta.Expiry = r.U16(), r.U32()
-		r.metaFlags(&x.Meta)
+		r.readMetaFlags(&x.Meta)
 		x.Body = r.Bytes(record.MaxSize)
 		s.Records = append(s.Records, x)
 	}
 	return r.Done()
 }
 
-// appendGlobal appends a global version.
-func appendGlobal(b []byte, v record.Version) []byte {
+// appendGlobalVersion appends a global version.
+func appendGlobalVersion(b []byte, v record.Version) []byte {
 	return AppendU64(AppendU64(b, uint64(v.Stamp)), uint64(v.Node))
 }
 
-func (r *Reader) global() record.Version {
+func (r *Reader) globalVersion() record.Version {
 	v := record.Version{Stamp: hlc.Stamp(r.U64()), Node: cluster.NodeID(r.U64())}
 	if !v.IsGlobal() {
 		r.fail("version has no cluster number")
@@ -175,7 +175,7 @@ type Offer struct {
 func (o *Offer) Append(b []byte) []byte {
 	b = append(b, o.Namespace)
 	for i := range o.Versions {
-		b = appendGlobal(append(b, o.Versions[i].Digest[:]...), o.Versions[i].Version)
+		b = appendGlobalVersion(append(b, o.Versions[i].Digest[:]...), o.Versions[i].Version)
 	}
 	return b
 }
@@ -187,7 +187,7 @@ func (o *Offer) Parse(p []byte) error {
 	for r.Len() > 0 && len(o.Versions) < MaxOffer {
 		var x record.DigestVersion
 		r.Fixed(x.Digest[:])
-		x.Version = r.global()
+		x.Version = r.globalVersion()
 		o.Versions = append(o.Versions, x)
 	}
 	return r.Done()

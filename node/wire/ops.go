@@ -31,12 +31,12 @@ func ParseOps(p []byte) (ops []record.Op, set string, key record.Value, err erro
 	}
 	for r.Len() > 0 && len(ops) < record.MaxRequestOps {
 		op := record.Op{Kind: record.OpKind(r.U8()), Bin: r.String(record.MaxBinName)}
-		bin, rest, err := record.ReadBin(r.b)
+		bin, rest, err := record.ReadBin(r.unread)
 		if r.err != nil || err != nil || bin.Name != "v" {
 			r.Fail("corrupt operation")
 			break
 		}
-		r.b, op.Value = rest, bin.Value
+		r.unread, op.Value = rest, bin.Value
 		ops = append(ops, op)
 	}
 	return ops, set, key, r.Done()

@@ -7,13 +7,13 @@ import (
 // Limits of a heartbeat. It must fit in a datagram that no path fragments (1280 bytes is the
 // smallest IPv6 MTU), including the transport's signature.
 const (
-	MaxPulse     = 1200
-	MinPulse     = 32  // some QUIC stacks do not respond to shorter datagrams
-	MaxAddr      = 120 // the length of host:port; the certificates that Headroom issues have no longer names
-	MaxListed    = 64  // the node IDs in Pulse.Hears, which take 512 bytes
-	MaxDoubted   = 16  // more suspects at once mean a network partition, which timeouts detect anyway
-	MaxEndpoints = 8   // the endpoints in one heartbeat; the next heartbeat carries the rest
-	maxBitmap    = cluster.MaxMembers / 8
+	MaxPulse       = 1200
+	MinPulse       = 32  // some QUIC stacks do not respond to shorter datagrams
+	MaxAddr        = 120 // the maximum length of host:port; the certificates that Headroom issues allow no longer names
+	MaxListed      = 64  // the node IDs in Pulse.Hears, which take 512 bytes
+	MaxDoubted     = 16  // more suspects at once mean a network partition, which timeouts detect anyway
+	MaxEndpoints   = 8   // the endpoints in one heartbeat; the next heartbeat carries the rest
+	maxBitmapBytes = cluster.MaxMembers / 8
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 	pulseAsk
 	pulsePartial
 	pulseShared
-	pulseKnown // all bits a receiver understands are below this one
+	pulseFlagsEnd // all flag bits that a receiver understands are below this one
 )
 
 // Pulse is a heartbeat from one node to another. It is unicast, because it echoes the last
@@ -62,7 +62,7 @@ type Pulse struct {
 	HearsBits []byte
 	DoubtBits []byte
 	Hears     []cluster.NodeID // the nodes whose heartbeats the sender receives
-	Doubts    []cluster.NodeID // the nodes that it suspects, because they are silent or their port is closed
+	Doubts    []cluster.NodeID // the nodes that the sender suspects, because they are silent or their port is closed
 	Known     []Endpoint       // the addresses of nodes that the destination does not hear
 
 	// Origin is the sender's cluster as package origin encodes it, in at most MaxOrigin bytes. It is
@@ -90,7 +90,7 @@ type Endpoint struct {
 // seed.
 func (p *Pulse) IsAnnouncement() bool { return p.To == 0 && p.Called == "" }
 
-func (p *Pulse) flags() (f uint8) {
+func (p *Pulse) encodeFlags() (f uint8) {
 	for i, on := range []bool{p.Quiesced, p.Leaving, p.Goodbye, p.Frozen, p.Ask, p.Partial, p.Shared} {
 		if on {
 			f |= 1 << i
@@ -107,7 +107,7 @@ func (p *Pulse) Append(b []byte) []byte {
 	b = AppendU64(b, uint64(p.Node))
 	b = AppendU64(b, uint64(p.Inc))
 	b = AppendU32(b, uint32(p.Rack))
-	b = append(b, p.flags())
+	b = append(b, p.encodeFlags())
 	b = AppendU64(b, p.Seq)
 	b = AppendU64(b, uint64(p.Sent))
 	b = AppendU64(b, uint64(p.EchoInc))
@@ -161,7 +161,7 @@ func ParsePulse(b []byte) (*Pulse, error) {
 		Rack:    cluster.RackID(r.U32()),
 	}
 	f := r.U8()
-	if f >= pulseKnown {
+	if f >= pulseFlagsEnd {
 		r.Fail("unknown heartbeat flag")
 	}
 	p.Quiesced = f&pulseQuiesced != 0
@@ -176,8 +176,8 @@ func ParsePulse(b []byte) (*Pulse, error) {
 	p.View = r.ViewKey()
 	p.Addr, p.Called = r.String(MaxAddr), r.String(MaxAddr)
 	if p.Shared {
-		p.HearsBits = append([]byte(nil), r.Bytes(maxBitmap)...)
-		p.DoubtBits = append([]byte(nil), r.Bytes(maxBitmap)...)
+		p.HearsBits = append([]byte(nil), r.Bytes(maxBitmapBytes)...)
+		p.DoubtBits = append([]byte(nil), r.Bytes(maxBitmapBytes)...)
 	}
 	p.Hears, p.Doubts = readNodes(&r, MaxListed), readNodes(&r, MaxDoubted)
 	for left := r.Count(MaxEndpoints, 9); left > 0; left-- {
@@ -190,7 +190,7 @@ func ParsePulse(b []byte) (*Pulse, error) {
 		if left == 1 && node == p.Node {
 			if clock, ok := parseClock(addr); ok {
 				p.Clock = clock
-				p.takeProof()
+				p.extractClockProof()
 				break
 			}
 		}
@@ -202,8 +202,8 @@ func ParsePulse(b []byte) (*Pulse, error) {
 	return p, r.Done()
 }
 
-// takeProof moves the last known endpoint into the Clock, if it carries GapMS or AgeMS.
-func (p *Pulse) takeProof() {
+// extractClockProof moves the last known endpoint into the Clock, if it carries GapMS or AgeMS.
+func (p *Pulse) extractClockProof() {
 	last := len(p.Known) - 1
 	if last < 0 || p.Known[last].Node != p.Node {
 		return

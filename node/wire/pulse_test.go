@@ -38,7 +38,7 @@ func TestPulseSizes(t *testing.T) {
 	// Without gossip, for which the sender keeps what room is left.
 	p := fullPulse()
 	p.Addr, p.Called, p.Known = strings.Repeat("a", MaxAddr), strings.Repeat("b", MaxAddr), nil
-	p.HearsBits, p.DoubtBits = make([]byte, maxBitmap), make([]byte, maxBitmap)
+	p.HearsBits, p.DoubtBits = make([]byte, maxBitmapBytes), make([]byte, maxBitmapBytes)
 	p.Hears, p.Doubts = make([]cluster.NodeID, MaxListed), make([]cluster.NodeID, MaxDoubted)
 	if n := len(p.Append(nil)); n > MaxPulse {
 		t.Errorf("largest pulse has %d bytes, want ≤ %d", n, MaxPulse)

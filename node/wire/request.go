@@ -14,8 +14,8 @@ import (
 const (
 	MaxBatch      = 4096   // records of one batch; bounds the work of one frame
 	MaxScan       = 4096   // records of one scan reply
-	MaxNamespaces = 32     // namespaces of a cluster; their index travels in a byte
-	MaxName       = 255    // cluster and client names
+	MaxNamespaces = 32     // the namespaces of a cluster; a namespace's index is encoded in one byte
+	MaxName       = 255    // the length of cluster and client names, in bytes
 	NoMaster      = 0xFFFF // the Map.Masters entry of a partition that no node serves
 	ProtocolV1    = uint16(1)
 )
@@ -39,7 +39,7 @@ type Request struct {
 	// SentMS is the send time on the sender's clock, in milliseconds, and wraps around. It shows
 	// the receiver how long the request was queued.
 	SentMS     uint32
-	DeadlineMS uint32 // how long the caller waits from then on; zero means the node's default
+	DeadlineMS uint32 // how long the caller waits after SentMS; zero means the node's default
 	TTL        uint32 // seconds, or TTLDefault, TTLNever, TTLKeep
 	CheckGen   bool   // apply only if the record's generation is Generation (zero: only if there is none)
 	Generation uint16
@@ -147,7 +147,7 @@ type BatchItem struct {
 	Body   []byte
 }
 
-// Append appends the payload to b; puts says whether bodies travel.
+// Append appends the payload to b. The bodies of the items are included only if puts is true.
 func (q *Batch) Append(b []byte, puts bool) []byte {
 	b = q.AppendHead(b, len(q.Items))
 	for i := range q.Items {
@@ -159,8 +159,8 @@ func (q *Batch) Append(b []byte, puts bool) []byte {
 	return b
 }
 
-// AppendHead appends what precedes the items, of which there are n. Each is a digest, and
-// a byte string with the body if bodies travel.
+// AppendHead appends the part of the payload that precedes the n items. The caller appends each item as a
+// digest, followed in a batch of puts by a byte string with the body.
 func (q *Batch) AppendHead(b []byte, n int) []byte {
 	b = append(b, q.Namespace)
 	b = AppendU64(b, q.View)
@@ -198,9 +198,9 @@ func (q *Batch) Parse(p []byte, puts bool) error {
 type Scan struct {
 	Namespace uint8
 	Partition uint16
-	Cursor    uint64 // zero to begin
+	Cursor    uint64 // the position at which the scan continues; zero for the beginning
 	Max       uint16
-	Set       string // empty: all
+	Set       string // the set to scan; empty for all sets
 }
 
 // Append appends the payload to b.

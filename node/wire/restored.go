@@ -13,7 +13,7 @@ import (
 // No flat record begins with 0x80. So a node that does not know the prefix rejects such a put
 // with StatusBadRequest, and still forwards it unchanged. It ignores the Body of a delete.
 const (
-	restoredMark = 0x80
+	restoredPrefixByte = 0x80
 	// RestoredSize is the length of the prefix in bytes.
 	RestoredSize = 9
 )
@@ -21,13 +21,13 @@ const (
 // AppendRestored appends the Body of a restore's request. written is the record's original
 // write time.
 func AppendRestored(b []byte, written hlc.Stamp, body []byte) []byte {
-	return append(AppendU64(append(b, restoredMark), uint64(written)), body...)
+	return append(AppendU64(append(b, restoredPrefixByte), uint64(written)), body...)
 }
 
 // CutRestored splits a Body that AppendRestored made. It returns any other Body unchanged,
 // with ok false.
 func CutRestored(b []byte) (written hlc.Stamp, body []byte, ok bool) {
-	if len(b) < RestoredSize || b[0] != restoredMark {
+	if len(b) < RestoredSize || b[0] != restoredPrefixByte {
 		return 0, b, false
 	}
 	return hlc.Stamp(binary.LittleEndian.Uint64(b[1:])), b[RestoredSize:], true

@@ -14,8 +14,8 @@ type SealStage uint8
 
 // The stages.
 const (
-	SealCommitted SealStage = iota + 1 // it has committed the View
-	SealSealed                         // it knows that all members have
+	SealCommitted SealStage = iota + 1 // the member has committed the View
+	SealSealed                         // the member knows that all members have committed the View
 	sealEnd
 )
 

@@ -9,19 +9,19 @@ type Stages struct {
 	Queue       time.Duration // waiting behind earlier requests, or for a goroutine that reads devices
 	Admission   time.Duration // waiting for the partition's lock, an earlier write, a View, a lease or unmerged replicas
 	Storage     time.Duration // reading or writing the record
-	Replication time.Duration // until every other member of the write set had it
-	Durable     time.Duration // until the device had it, with commit-to-device
+	Replication time.Duration // until every other member of the write set had the record
+	Durable     time.Duration // until the record was on the device, with commit-to-device
 	Reply       time.Duration // until the reply was in the send buffer
 	Forward     time.Duration // on a node that forwarded the request, and on the network to and from the master
 }
 
-func (s *Stages) each() [7]*time.Duration {
+func (s *Stages) fields() [7]*time.Duration {
 	return [7]*time.Duration{&s.Queue, &s.Admission, &s.Storage, &s.Replication, &s.Durable, &s.Reply, &s.Forward}
 }
 
 // Sum returns the total of all stages.
 func (s *Stages) Sum() (sum time.Duration) {
-	for _, d := range s.each() {
+	for _, d := range s.fields() {
 		sum += *d
 	}
 	return sum
@@ -29,23 +29,23 @@ func (s *Stages) Sum() (sum time.Duration) {
 
 // Add adds the stages of a subsequent request. The result may exceed an hour.
 func (s *Stages) Add(o *Stages) {
-	of := o.each()
-	for i, d := range s.each() {
+	of := o.fields()
+	for i, d := range s.fields() {
 		*d += *of[i]
 	}
 }
 
 // Append appends the stages to b.
 func (s *Stages) Append(b []byte) []byte {
-	for _, d := range s.each() {
+	for _, d := range s.fields() {
 		b = AppendU64(b, uint64(*d))
 	}
 	return b
 }
 
-// maxStage bounds a stage on the wire. It is far beyond any deadline, and keeps the sum from
+// maxStageDuration bounds a stage on the wire. It is far beyond any deadline, and keeps the sum from
 // overflowing.
-const maxStage = time.Hour
+const maxStageDuration = time.Hour
 
 // StagesSize is how many bytes the stages take in front of a reply.
 const StagesSize = 7 * 8
@@ -54,9 +54,9 @@ const StagesSize = 7 * 8
 // returns the reply's own payload, which aliases b.
 func (s *Stages) Parse(b []byte) ([]byte, error) {
 	r := NewReader(b)
-	for _, d := range s.each() {
+	for _, d := range s.fields() {
 		v := r.U64()
-		if v > uint64(maxStage) {
+		if v > uint64(maxStageDuration) {
 			r.Fail("stage duration exceeds an hour")
 		}
 		*d = time.Duration(v)

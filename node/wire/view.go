@@ -7,8 +7,8 @@ import (
 	"headroom/node/cluster"
 )
 
-// ViewMessage is a message of the membership core. They travel on the
-// control connection, whose peer is authenticated; none carries its sender.
+// ViewMessage is a message of the membership core. These messages are sent on the control connection,
+// whose peer is authenticated, so none of them names its sender.
 type ViewMessage interface {
 	// Kind is the frame kind of the message.
 	Kind() Kind
@@ -83,15 +83,15 @@ type Commit struct {
 // CommitPart is a piece of an encoded Commit that is too large for one frame.
 // Pieces are sent in order on one connection.
 type CommitPart struct {
-	Key         cluster.ViewKey // of the View
-	Index, Last uint16          // the first is 0
+	Key         cluster.ViewKey // the key of the committed View
+	Index, Last uint16          // the zero-based indexes of this piece and of the last piece
 	Data        []byte
 }
 
 const (
-	// commitPiece is the size of a piece: half a frame, so that other messages on the
+	// commitPartBytes is the size of a piece: half a frame, so that other messages on the
 	// connection get their turn.
-	commitPiece = 512 << 10
+	commitPartBytes = 512 << 10
 	// MaxCommitParts bounds the commit that a receiver reassembles. Its 32 MiB suffice for 128
 	// members with 32 namespaces of 8 KiB each.
 	MaxCommitParts = 64
@@ -99,7 +99,7 @@ const (
 
 // Split returns m itself if it fits a frame, or its pieces.
 func (m *Commit) Split() []ViewMessage {
-	const perMember = MaxAddr + 64 // its description and lengths
+	const perMember = MaxAddr + 64 // an upper bound for a member's description and length prefixes
 	size := 64 + len(m.View.Members)*perMember
 	for _, p := range m.Payloads {
 		size += len(p)
@@ -109,10 +109,10 @@ func (m *Commit) Split() []ViewMessage {
 	}
 	b := m.Append(nil)
 	var parts []ViewMessage
-	last := uint16((len(b) - 1) / commitPiece)
+	last := uint16((len(b) - 1) / commitPartBytes)
 	for i := uint16(0); i <= last; i++ {
-		data := b[int(i)*commitPiece:]
-		parts = append(parts, &CommitPart{Key: m.View.Key, Index: i, Last: last, Data: data[:min(len(data), commitPiece)]})
+		data := b[int(i)*commitPartBytes:]
+		parts = append(parts, &CommitPart{Key: m.View.Key, Index: i, Last: last, Data: data[:min(len(data), commitPartBytes)]})
 	}
 	return parts
 }

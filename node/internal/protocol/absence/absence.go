@@ -23,10 +23,12 @@ import (
 	"headroom/node/partition"
 )
 
-// graceDivisor is the limit divided by the grace period, which is therefore 10 minutes by default.
-const graceDivisor = 144
+// gracePeriodDivisor divides the maximum absence to give the grace period, which is 10 minutes by
+// default.
+const gracePeriodDivisor = 144
 
-// maxServiceStep is the most that one Tick adds to Tracker.service, so that a pause adds nothing.
+// maxServiceStep is the most elapsed time that one Tick counts as service, so that a long pause of the
+// process is not counted.
 const maxServiceStep = 2 * time.Second
 
 // Time is a reading of the node's clocks.
@@ -39,42 +41,44 @@ type Time struct {
 // absenceStart is the moment from which some replicas have missed deletes.
 type absenceStart struct {
 	atMS int64 // the node time of that moment
-	// grace is how much longer the cluster must run before the absence can count as too long.
+	// graceLeft is how much longer the cluster must run before the absence can count as too long.
 	// When a whole cluster stops and starts a week later, its nodes leave and return one after
 	// another. They keep their tombstones during the grace period, and can merge their replicas.
-	grace time.Duration
+	graceLeft time.Duration
 }
 
 // Tracker is what a node remembers about its separations from other nodes.
 type Tracker struct {
-	self  cluster.NodeID
-	limit time.Duration // how long nodes may be apart and still merge
+	self       cluster.NodeID
+	maxAbsence time.Duration // how long nodes may be apart and still merge
 
-	// last is the last committed view, and members are its nodes. An earlier process may have
-	// committed it.
-	last    cluster.ViewKey
-	members []cluster.NodeID
-	// views has the time at which this node left each view in the history, except the last.
-	views map[cluster.ViewKey]absenceStart
-	// departed has the absence starts of former members that have not returned. All members of a view
-	// share them, so a node that joins later knows them too.
-	departed map[cluster.NodeID]absenceStart
-	// service is the time for which the cluster has served, summed over its nodes. All members
-	// continue from the largest value. After a separation, the side that served longer has more.
-	service time.Duration
-	// tickedAt is the time up to which service and the grace periods are counted.
+	// lastView is the last committed view, and lastMembers are its nodes. An earlier process may have
+	// committed the view.
+	lastView    cluster.ViewKey
+	lastMembers []cluster.NodeID
+	// leftViews has the time at which this node left each view in the history, except the last.
+	leftViews map[cluster.ViewKey]absenceStart
+	// departedNodes has the start of the absence of each former member that has not returned. All members
+	// of a view share these times, so a node that joins later knows them too.
+	departedNodes map[cluster.NodeID]absenceStart
+	// serviceTime is the time for which the cluster has served, summed over its nodes. All members
+	// continue from the largest value. After a network partition, it identifies the side that has served
+	// longer.
+	serviceTime time.Duration
+	// tickedAt is the time up to which serviceTime and the grace periods are counted.
 	tickedAt cluster.Instant
 
-	// returnedIn is the counter of the view in which this node returned to the cluster, and unmerged
-	// is the start of that absence. returnedIn is zero once the node's replicas are merged.
-	returnedIn uint64
-	unmerged   absenceStart
+	// returnViewCounter is the counter of the view in which this node returned to the cluster, and
+	// unmergedAbsence is the start of that absence. returnViewCounter is zero once the node's replicas
+	// are merged.
+	returnViewCounter uint64
+	unmergedAbsence   absenceStart
 
-	// awaited are the members of the last view before this node was down for longer than the limit,
-	// and downAfter is that view's counter. Replicas from that time do not serve until a view contains
-	// most of these nodes.
-	awaited   []cluster.NodeID
-	downAfter uint64
+	// awaitedNodes are the members of the last view before this node was down for longer than maxAbsence,
+	// and awaitedViewCounter is that view's counter. Replicas from that time do not serve until a view
+	// contains most of these nodes.
+	awaitedNodes       []cluster.NodeID
+	awaitedViewCounter uint64
 
 	ages dataAges
 }
@@ -83,95 +87,97 @@ type Tracker struct {
 // Decode if an earlier process has stored its state, and then Resume.
 func New(self cluster.NodeID, limit time.Duration) Tracker {
 	return Tracker{
-		self:     self,
-		limit:    limit,
-		views:    map[cluster.ViewKey]absenceStart{},
-		departed: map[cluster.NodeID]absenceStart{},
+		self:          self,
+		maxAbsence:    limit,
+		leftViews:     map[cluster.ViewKey]absenceStart{},
+		departedNodes: map[cluster.NodeID]absenceStart{},
 		ages: dataAges{
-			served:    map[cluster.ViewKey]partition.Served{},
-			lastViews: map[cluster.NodeID]partition.LastView{},
+			servedByView: map[cluster.ViewKey]partition.Served{},
+			lastViews:    map[cluster.NodeID]partition.LastView{},
 		},
 	}
 }
 
-// Resume completes the state of an earlier process. That process ran until storedMS, or until an
-// unknown time if that is zero. It committed the views in history, of which last is the newest.
+// Resume completes the state that was restored from an earlier process. That process ran until storedMS,
+// or until an unknown time if storedMS is zero. history lists the views that it committed, and last is
+// the newest of them.
 func (a *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history []cluster.ViewKey) {
 	if planted.Is(planted.AbsenceNotStored) {
 		storedMS = 0
 		a.Abandon()
-		clear(a.views)
-		clear(a.departed)
+		clear(a.leftViews)
+		clear(a.departedNodes)
 	}
 	// The file is written in the background, so it may lack the last view changes.
 	unstored := a.newAbsenceStart(cmp.Or(storedMS, now.NodeMS))
 	for _, k := range history {
-		if _, ok := a.views[k]; !ok && k != last.Key {
-			a.views[k] = unstored
+		if _, ok := a.leftViews[k]; !ok && k != last.Key {
+			a.leftViews[k] = unstored
 		}
 	}
-	for _, id := range a.members {
+	for _, id := range a.lastMembers {
 		if !hasNode(last.Members, id) {
-			a.departed[id] = unstored
+			a.departedNodes[id] = unstored
 		}
 	}
-	a.last, a.members = last.Key, nodeIDs(last.Members)
+	a.lastView, a.lastMembers = last.Key, nodeIDs(last.Members)
 	a.tickedAt = now.Mono
-	for _, id := range a.members {
-		if p, ok := a.departed[id]; ok && a.isTooOld(p.report(storedMS)) {
-			a.ages.noteReturn(id, last.Key)
+	for _, id := range a.lastMembers {
+		if p, ok := a.departedNodes[id]; ok && a.isTooOld(p.toReport(storedMS)) {
+			a.ages.recordReturn(id, last.Key)
 		}
-		delete(a.departed, id)
+		delete(a.departedNodes, id)
 	}
-	if now.NodeMS-unstored.atMS > a.limit.Milliseconds() && len(a.members) > 1 && len(a.awaited) == 0 {
-		a.awaited, a.downAfter = a.members, last.Key.Counter
+	if now.NodeMS-unstored.atMS > a.maxAbsence.Milliseconds() && len(a.lastMembers) > 1 && len(a.awaitedNodes) == 0 {
+		a.awaitedNodes, a.awaitedViewCounter = a.lastMembers, last.Key.Counter
 	}
 }
 
-// Abandon forgets the node's past in a cluster whose history it gives up to join another.
+// Abandon resets the service time and this node's own absence, because the node leaves its cluster's
+// history to join another cluster.
 func (a *Tracker) Abandon() {
-	a.service = 0
-	a.returnedIn = 0
-	a.awaited = nil
+	a.serviceTime = 0
+	a.returnViewCounter = 0
+	a.awaitedNodes = nil
 }
 
-// Report adds the absences to this node's report for a proposed view of members. r has its History.
+// Report adds the absences to this node's report for a proposed view of members. r.History must be set already.
 // current is the view that this process has committed, or nil.
 func (a *Tracker) Report(now Time, r *partition.MemberReport, current *cluster.View, members []cluster.Member) {
 	r.Ages = make([]uint32, len(r.History))
 	for i, k := range r.History {
-		if p, ok := a.views[k]; ok {
+		if p, ok := a.leftViews[k]; ok {
 			r.Ages[i] = a.reportAbsenceStart(now, p).Counted()
 		}
 	}
 	if r.Settings == nil {
 		return
 	}
-	x := &partition.Absences{Service: uint64(a.service.Milliseconds()), Returned: a.returnedIn}
-	if a.returnedIn != 0 {
-		x.Unmerged = a.reportAbsenceStart(now, a.unmerged)
+	x := &partition.Absences{Service: uint64(a.serviceTime.Milliseconds()), Returned: a.returnViewCounter}
+	if a.returnViewCounter != 0 {
+		x.Unmerged = a.reportAbsenceStart(now, a.unmergedAbsence)
 	}
-	for _, id := range a.members {
+	for _, id := range a.lastMembers {
 		if !hasNode(members, id) {
-			x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: a.newAbsenceStart(now.NodeMS).report(now.NodeMS)})
+			x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: a.newAbsenceStart(now.NodeMS).toReport(now.NodeMS)})
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(a.departed)) {
-		x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: a.reportAbsenceStart(now, a.departed[id])})
+	for _, id := range slices.Sorted(maps.Keys(a.departedNodes)) {
+		x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: a.reportAbsenceStart(now, a.departedNodes[id])})
 	}
 	x.Trim()
 	r.Settings.Absences = x
 	r.Settings.DataAge = a.reportDataAge(now, r.History, current, members)
 }
 
-// reportAbsenceStart returns p as other members see it. An absence that is too long only by an
-// unproven time stays in its grace period. The tombstones that a merge needs still exist then,
-// because they are removed by the safe time.
+// reportAbsenceStart converts p for a report. If the absence exceeds maxAbsence by the node time but not
+// by the safe time, it is reported as still in its grace period. The tombstones that a merge needs still
+// exist then, because their removal follows the safe time.
 func (a *Tracker) reportAbsenceStart(now Time, p absenceStart) partition.AbsenceStart {
-	if endMS := p.atMS + a.limit.Milliseconds(); now.SafeMS <= endMS && now.NodeMS > endMS {
-		p.grace = max(p.grace, time.Second)
+	if endMS := p.atMS + a.maxAbsence.Milliseconds(); now.SafeMS <= endMS && now.NodeMS > endMS {
+		p.graceLeft = max(p.graceLeft, time.Second)
 	}
-	return p.report(now.NodeMS)
+	return p.toReport(now.NodeMS)
 }
 
 // Commit describes a view that the node has committed.
@@ -190,25 +196,25 @@ type Commit struct {
 
 // Commit records the absences that a new view causes, and adopts those that its members remember.
 func (a *Tracker) Commit(now Time, c *Commit) {
-	if !a.last.IsZero() {
-		a.views[a.last] = a.newAbsenceStart(now.NodeMS)
+	if !a.lastView.IsZero() {
+		a.leftViews[a.lastView] = a.newAbsenceStart(now.NodeMS)
 	}
-	maps.DeleteFunc(a.views, func(k cluster.ViewKey, _ absenceStart) bool { return !slices.Contains(c.History, k) })
-	a.last, a.members = c.View.Key, nodeIDs(c.View.Members)
+	maps.DeleteFunc(a.leftViews, func(k cluster.ViewKey, _ absenceStart) bool { return !slices.Contains(c.History, k) })
+	a.lastView, a.lastMembers = c.View.Key, nodeIDs(c.View.Members)
 
 	shared := partition.LongestServing(c.Absences)
-	a.service = max(a.service, time.Duration(shared.Service)*time.Millisecond)
-	clear(a.departed)
+	a.serviceTime = max(a.serviceTime, time.Duration(shared.Service)*time.Millisecond)
+	clear(a.departedNodes)
 	for _, d := range shared.Departed {
 		p := absenceStartOf(d.AbsenceStart, now.NodeMS)
 		if !hasNode(c.View.Members, d.Node) {
-			a.departed[d.Node] = p
-		} else if d.Node == a.self && a.returnedIn == 0 && !a.isTooOld(d.AbsenceStart) {
-			a.unmerged, a.returnedIn = p, c.View.Key.Counter
+			a.departedNodes[d.Node] = p
+		} else if d.Node == a.self && a.returnViewCounter == 0 && !a.isTooOld(d.AbsenceStart) {
+			a.unmergedAbsence, a.returnViewCounter = p, c.View.Key.Counter
 		}
 	}
 	if !a.LacksAwaited(c.View.Members) {
-		a.awaited = nil
+		a.awaitedNodes = nil
 	}
 	a.commitDataAges(now, c, shared)
 }
@@ -222,53 +228,58 @@ func (a *Tracker) Commit(now Time, c *Commit) {
 func (a *Tracker) Tick(now Time, v *cluster.View, leased bool) (inGrace bool) {
 	elapsed := max(now.Mono.Sub(a.tickedAt), 0)
 	a.tickedAt = now.Mono
-	if v == nil || len(a.awaited) > 0 {
+	if v == nil || len(a.awaitedNodes) > 0 {
 		elapsed = 0
 	} else if leased {
-		a.service += min(elapsed, maxServiceStep) * time.Duration(len(v.Members))
+		a.serviceTime += min(elapsed, maxServiceStep) * time.Duration(len(v.Members))
 	}
 	advance := func(p absenceStart) absenceStart {
-		p.grace = max(p.grace-elapsed, 0)
+		p.graceLeft = max(p.graceLeft-elapsed, 0)
 		if now.SafeMS == now.NodeMS {
-			p.atMS = min(p.atMS, now.NodeMS) // a clock that was ahead may have recorded it
+			p.atMS = min(p.atMS, now.NodeMS) // a clock that was ahead may have recorded a time in the future
 		}
-		inGrace = inGrace || p.grace > 0 && now.NodeMS-p.atMS > a.limit.Milliseconds()
+		inGrace = inGrace || p.graceLeft > 0 && now.NodeMS-p.atMS > a.maxAbsence.Milliseconds()
 		return p
 	}
-	for k, p := range a.views {
-		a.views[k] = advance(p)
+	for k, p := range a.leftViews {
+		a.leftViews[k] = advance(p)
 	}
-	for id, p := range a.departed {
-		a.departed[id] = advance(p)
+	for id, p := range a.departedNodes {
+		a.departedNodes[id] = advance(p)
 	}
-	if a.returnedIn != 0 {
-		a.unmerged = advance(a.unmerged)
+	if a.returnViewCounter != 0 {
+		a.unmergedAbsence = advance(a.unmergedAbsence)
 	}
 	return inGrace
 }
 
-// IsUnmerged reports whether this node has returned to the cluster, and its replicas are still ageing.
-func (a *Tracker) IsUnmerged() bool { return a.returnedIn != 0 }
+// IsUnmerged reports whether this node has returned to the cluster, and its replicas have not been merged
+// yet.
+func (a *Tracker) IsUnmerged() bool { return a.returnViewCounter != 0 }
 
-// SetMerged ends the ageing of this node's replicas after its return.
-func (a *Tracker) SetMerged() { a.returnedIn = 0 }
+// SetMerged records that this node's replicas have been merged after its return, so that their absence
+// stops growing.
+func (a *Tracker) SetMerged() { a.returnViewCounter = 0 }
 
-// Awaits reports whether this node was down for longer than the limit, and waits for the members of
-// its last view before that. counter is that view's counter.
-func (a *Tracker) Awaits() (counter uint64, ok bool) { return a.downAfter, len(a.awaited) > 0 }
+// Awaits reports whether this node was down for longer than the maximum absence, and waits for the
+// members of its last view before the downtime. counter is that view's counter.
+func (a *Tracker) Awaits() (counter uint64, ok bool) {
+	return a.awaitedViewCounter, len(a.awaitedNodes) > 0
+}
 
-// StopWaiting ends the wait that Awaits reports. Call it when no replica from that time is left.
-func (a *Tracker) StopWaiting() { a.awaited = nil }
+// StopWaiting ends the wait that Awaits reports. Call it when no replica from before the downtime is
+// left.
+func (a *Tracker) StopWaiting() { a.awaitedNodes = nil }
 
 // Missing returns the awaited nodes that are not members of the last view.
 func (a *Tracker) Missing() []cluster.NodeID {
-	return slices.DeleteFunc(slices.Clone(a.awaited), func(id cluster.NodeID) bool { return slices.Contains(a.members, id) })
+	return slices.DeleteFunc(slices.Clone(a.awaitedNodes), func(id cluster.NodeID) bool { return slices.Contains(a.lastMembers, id) })
 }
 
 // Departures returns the node time at which each former member left.
 func (a *Tracker) Departures() map[cluster.NodeID]int64 {
-	atMS := make(map[cluster.NodeID]int64, len(a.departed))
-	for id, p := range a.departed {
+	atMS := make(map[cluster.NodeID]int64, len(a.departedNodes))
+	for id, p := range a.departedNodes {
 		atMS[id] = p.atMS
 	}
 	return atMS
@@ -277,44 +288,44 @@ func (a *Tracker) Departures() map[cluster.NodeID]int64 {
 // LacksAwaited reports whether this node awaits other nodes, and members has at most half of them.
 func (a *Tracker) LacksAwaited(members []cluster.Member) bool {
 	present := 0
-	for _, id := range a.awaited {
+	for _, id := range a.awaitedNodes {
 		if hasNode(members, id) {
 			present++
 		}
 	}
-	return len(a.awaited) > 0 && 2*present <= len(a.awaited)
+	return len(a.awaitedNodes) > 0 && 2*present <= len(a.awaitedNodes)
 }
 
 // ClusterSize returns the number of members, including those that left within the grace period.
 func (a *Tracker) ClusterSize() int {
-	size := len(a.members)
-	for _, p := range a.departed {
-		if p.grace > 0 {
+	size := len(a.lastMembers)
+	for _, p := range a.departedNodes {
+		if p.graceLeft > 0 {
 			size++
 		}
 	}
-	return max(size, len(a.awaited))
+	return max(size, len(a.awaitedNodes))
 }
 
 func (a *Tracker) newAbsenceStart(nowMS int64) absenceStart {
-	return absenceStart{atMS: nowMS, grace: a.limit / graceDivisor}
+	return absenceStart{atMS: nowMS, graceLeft: a.maxAbsence / gracePeriodDivisor}
 }
 
 // isTooOld reports whether the replicas of a node that left at p are too old to merge.
 func (a *Tracker) isTooOld(p partition.AbsenceStart) bool {
-	return time.Duration(p.Counted())*time.Second > a.limit
+	return time.Duration(p.Counted())*time.Second > a.maxAbsence
 }
 
-// report converts p to an age, which does not depend on this node's clock.
-func (p absenceStart) report(nowMS int64) partition.AbsenceStart {
-	return partition.AbsenceStart{Age: seconds(nowMS - p.atMS), Grace: seconds(p.grace.Milliseconds())}
+// toReport converts p to an age, which does not depend on this node's clock.
+func (p absenceStart) toReport(nowMS int64) partition.AbsenceStart {
+	return partition.AbsenceStart{Age: clampedSeconds(nowMS - p.atMS), Grace: clampedSeconds(p.graceLeft.Milliseconds())}
 }
 
 func absenceStartOf(p partition.AbsenceStart, nowMS int64) absenceStart {
-	return absenceStart{atMS: nowMS - int64(p.Age)*1000, grace: time.Duration(p.Grace) * time.Second}
+	return absenceStart{atMS: nowMS - int64(p.Age)*1000, graceLeft: time.Duration(p.Grace) * time.Second}
 }
 
-func seconds(ms int64) uint32 { return uint32(min(max(ms/1000, 0), math.MaxUint32)) }
+func clampedSeconds(ms int64) uint32 { return uint32(min(max(ms/1000, 0), math.MaxUint32)) }
 
 func nodeIDs(members []cluster.Member) (ids []cluster.NodeID) {
 	for _, m := range members {

@@ -13,71 +13,74 @@ const (
 	// StoreEvery is the interval at which the caller stores the result of Encode. After a restart
 	// without peers, expired records are removed up to that much later.
 	StoreEvery = 10 * time.Second
-	// settleTime is how long all members of a view need to follow a jump of the time, and to store it.
+	// settleTime is how long all members of a view need to adopt and store the new time after a clock
+	// step.
 	settleTime = 5 * time.Second
 )
 
 // dataAges is the source of this node's partition.DataAge. It is stored in the data directory, so a
 // snapshot of that directory carries its own age.
 type dataAges struct {
-	// served has, for views of the history, the last node time at which this node accepted the view
+	// servedByView has, for views of the history, the last node time at which this node accepted the view
 	// or held a lease in it.
-	served map[cluster.ViewKey]partition.Served
-	// settling becomes Settled of the current view, if the node still has a lease at settlesAt.
-	settling  uint32
-	settlesAt cluster.Instant
-	// lastViews describes each member and each departed node.
-	lastViews  map[cluster.NodeID]partition.LastView
-	mergesAll  bool   // see Commit.MergesAll
-	rolledBack uint64 // see partition.DataAge.RolledBack
+	servedByView map[cluster.ViewKey]partition.Served
+	// pendingSettled is copied to Served.Settled of the current view if the node still has a lease at
+	// settlesAt.
+	pendingSettled uint32
+	settlesAt      cluster.Instant
+	// lastViews has the partition.LastView of each member and each departed node.
+	lastViews           map[cluster.NodeID]partition.LastView
+	mergesAll           bool   // see Commit.MergesAll
+	rollbackViewCounter uint64 // see partition.DataAge.RolledBack
 }
 
 // NoteServing records that this node's replicas are current, because it holds a lease in the view. It
 // reports whether the state must be stored immediately: after a pause or a clock step, a crash with the
 // old time in the file would look like a rollback.
 func (a *Tracker) NoteServing(now Time, view cluster.ViewKey) (store bool) {
-	if len(a.awaited) > 0 {
+	if len(a.awaitedNodes) > 0 {
 		return false
 	}
-	s, sec := a.ages.served[view], seconds(now.NodeMS)
+	s, sec := a.ages.servedByView[view], clampedSeconds(now.NodeMS)
 	store = time.Duration(int64(sec)-int64(s.Until))*time.Second > StoreEvery
 	s.Until = sec
 	if now.Mono >= a.ages.settlesAt {
-		s.Settled = a.ages.settling
-		a.ages.settling, a.ages.settlesAt = sec, now.Mono.Add(settleTime)
+		s.Settled = a.ages.pendingSettled
+		a.ages.pendingSettled, a.ages.settlesAt = sec, now.Mono.Add(settleTime)
 	}
-	a.ages.served[view] = s
+	a.ages.servedByView[view] = s
 	return store
 }
 
 // reportDataAge returns the DataAge for a proposed view of members, without its SetAside.
 func (a *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cluster.View, members []cluster.Member) *partition.DataAge {
 	ages := &a.ages
-	d := &partition.DataAge{Now: seconds(now.NodeMS), RolledBack: ages.rolledBack, Merged: ages.lastViews[a.self].Counter}
+	d := &partition.DataAge{Now: clampedSeconds(now.NodeMS), RolledBack: ages.rollbackViewCounter, Merged: ages.lastViews[a.self].Counter}
 	for _, k := range history {
-		d.Served = append(d.Served, ages.served[k])
+		d.Served = append(d.Served, ages.servedByView[k])
 	}
 	for _, id := range slices.Sorted(maps.Keys(ages.lastViews)) {
 		continues := slices.ContainsFunc(members, func(m cluster.Member) bool {
 			return m.Node == id && (current == nil || current.Has(id, m.Inc))
 		})
-		if _, departed := a.departed[id]; departed || !continues || ages.lastViews[id].Returned != 0 {
+		if _, departed := a.departedNodes[id]; departed || !continues || ages.lastViews[id].Returned != 0 {
 			d.LastViews = append(d.LastViews, ages.lastViews[id])
 		}
 	}
 	return d
 }
 
-// commitDataAges updates the ages for a new view. shared are the absences with which the members continue.
+// commitDataAges updates the ages for a new view. shared is the Absences of the longest serving member,
+// which all members adopt.
 func (a *Tracker) commitDataAges(now Time, c *Commit, shared *partition.Absences) {
 	ages := &a.ages
-	future := seconds(now.NodeMS + partition.RollbackMargin.Milliseconds())
-	maps.DeleteFunc(ages.served, func(k cluster.ViewKey, s partition.Served) bool {
+	future := clampedSeconds(now.NodeMS + partition.RollbackMargin.Milliseconds())
+	maps.DeleteFunc(ages.servedByView, func(k cluster.ViewKey, s partition.Served) bool {
 		return !slices.Contains(c.History, k) || max(s.Until, s.Settled) > future // the clock was ahead
 	})
-	ages.settling, ages.settlesAt = 0, 0
-	if own := c.DataAges[c.View.Index(a.self)]; own != nil && len(a.awaited) == 0 {
-		ages.served[c.View.Key] = partition.Served{Until: own.Now} // the time of the report, as a commit can arrive late
+	ages.pendingSettled, ages.settlesAt = 0, 0
+	if own := c.DataAges[c.View.Index(a.self)]; own != nil && len(a.awaitedNodes) == 0 {
+		ages.servedByView[c.View.Key] = partition.Served{Until: own.Now} // the time of the report, as a commit can arrive late
 	}
 	clear(ages.lastViews)
 	for i, d := range c.DataAges {
@@ -89,7 +92,7 @@ func (a *Tracker) commitDataAges(now Time, c *Commit, shared *partition.Absences
 	}
 	for _, d := range shared.Departed {
 		if hasNode(c.View.Members, d.Node) && a.isTooOld(d.AbsenceStart) {
-			ages.noteReturn(d.Node, c.View.Key)
+			ages.recordReturn(d.Node, c.View.Key)
 		}
 	}
 	ages.setMerged(c.View, c.MergedUpTo)
@@ -106,19 +109,19 @@ func (a *Tracker) NoteMigrated(v *cluster.View) {
 // NoteRollback records that this node's files are from the middle of the view with the given counter.
 // Call it after Commit. It returns the age of the files, and false if the rollback is already known.
 func (a *Tracker) NoteRollback(now Time, counter uint64) (age time.Duration, isNew bool) {
-	if counter <= a.ages.rolledBack {
+	if counter <= a.ages.rollbackViewCounter {
 		return 0, false
 	}
-	a.ages.rolledBack = counter
+	a.ages.rollbackViewCounter = counter
 	var servedMS int64
-	for k, s := range a.ages.served {
+	for k, s := range a.ages.servedByView {
 		if k.Counter <= counter {
 			servedMS = max(servedMS, int64(s.Until)*1000)
 		}
 	}
 	age = time.Duration(now.NodeMS-servedMS) * time.Millisecond
-	if age <= a.limit { // the replicas are merged, and go on ageing until that has finished
-		a.unmerged, a.returnedIn = absenceStart{atMS: servedMS}, a.last.Counter
+	if age <= a.maxAbsence { // the replicas will be merged, and count as absent until the merge has finished
+		a.unmergedAbsence, a.returnViewCounter = absenceStart{atMS: servedMS}, a.lastView.Counter
 	}
 	return age, true
 }
@@ -130,7 +133,7 @@ func (a *dataAges) setMerged(v *cluster.View, counter uint64) {
 	}
 }
 
-// noteReturn records that a node is a member of a view after an absence of more than the limit.
-func (a *dataAges) noteReturn(id cluster.NodeID, view cluster.ViewKey) {
+// recordReturn records that a node is a member of a view after an absence of more than the limit.
+func (a *dataAges) recordReturn(id cluster.NodeID, view cluster.ViewKey) {
 	a.lastViews[id] = partition.LastView{Node: id, Counter: a.lastViews[id].Counter, Returned: view.Counter}
 }

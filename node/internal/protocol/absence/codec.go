@@ -15,19 +15,19 @@ import (
 // and the dataAges. A later release may append fields.
 func (a *Tracker) Encode(safeMS int64) []byte {
 	b := wire.AppendU64(nil, uint64(safeMS))
-	b = wire.AppendU64(b, uint64(a.service))
-	b = wire.AppendU64(b, a.returnedIn)
-	b = a.unmerged.append(b)
-	b = wire.AppendU64(b, a.downAfter)
-	b = appendNodeIDs(b, a.awaited)
-	b = appendNodeIDs(b, a.members)
-	b = wire.AppendUvarint(b, uint64(len(a.views)))
-	for _, k := range slices.SortedFunc(maps.Keys(a.views), cluster.ViewKey.Compare) {
-		b = a.views[k].append(wire.AppendViewKey(b, k))
+	b = wire.AppendU64(b, uint64(a.serviceTime))
+	b = wire.AppendU64(b, a.returnViewCounter)
+	b = a.unmergedAbsence.append(b)
+	b = wire.AppendU64(b, a.awaitedViewCounter)
+	b = appendNodeIDs(b, a.awaitedNodes)
+	b = appendNodeIDs(b, a.lastMembers)
+	b = wire.AppendUvarint(b, uint64(len(a.leftViews)))
+	for _, k := range slices.SortedFunc(maps.Keys(a.leftViews), cluster.ViewKey.Compare) {
+		b = a.leftViews[k].append(wire.AppendViewKey(b, k))
 	}
-	b = wire.AppendUvarint(b, uint64(len(a.departed)))
-	for _, id := range slices.Sorted(maps.Keys(a.departed)) {
-		b = a.departed[id].append(wire.AppendU64(b, uint64(id)))
+	b = wire.AppendUvarint(b, uint64(len(a.departedNodes)))
+	for _, id := range slices.Sorted(maps.Keys(a.departedNodes)) {
+		b = a.departedNodes[id].append(wire.AppendU64(b, uint64(id)))
 	}
 	return a.ages.append(b)
 }
@@ -45,28 +45,28 @@ func (a *Tracker) HasDataAges() bool { return len(a.ages.lastViews) > 0 }
 func (a *Tracker) Decode(b []byte) (safeMS int64, err error) {
 	in := new(wire.NewReader(b))
 	safeMS = int64(in.U64())
-	a.service = time.Duration(in.U64())
-	a.returnedIn = in.U64()
-	a.unmerged = readAbsenceStart(in)
-	a.downAfter = in.U64()
-	a.awaited = readNodeIDs(in)
-	a.members = readNodeIDs(in)
+	a.serviceTime = time.Duration(in.U64())
+	a.returnViewCounter = in.U64()
+	a.unmergedAbsence = readAbsenceStart(in)
+	a.awaitedViewCounter = in.U64()
+	a.awaitedNodes = readNodeIDs(in)
+	a.lastMembers = readNodeIDs(in)
 	for range in.Count(2*partition.MaxHistory, 1) {
 		k := in.ViewKey()
-		a.views[k] = readAbsenceStart(in)
+		a.leftViews[k] = readAbsenceStart(in)
 	}
 	for range in.Count(2*cluster.MaxMembers, 1) {
 		id := cluster.NodeID(in.U64())
-		a.departed[id] = readAbsenceStart(in)
+		a.departedNodes[id] = readAbsenceStart(in)
 	}
 	a.ages.read(in)
 	return safeMS, in.Err()
 }
 
 func (a *dataAges) append(b []byte) []byte {
-	b = wire.AppendUvarint(wire.AppendU64(b, a.rolledBack), uint64(len(a.served)))
-	for _, k := range slices.SortedFunc(maps.Keys(a.served), cluster.ViewKey.Compare) {
-		b = wire.AppendU32(wire.AppendU32(wire.AppendViewKey(b, k), a.served[k].Until), a.served[k].Settled)
+	b = wire.AppendUvarint(wire.AppendU64(b, a.rollbackViewCounter), uint64(len(a.servedByView)))
+	for _, k := range slices.SortedFunc(maps.Keys(a.servedByView), cluster.ViewKey.Compare) {
+		b = wire.AppendU32(wire.AppendU32(wire.AppendViewKey(b, k), a.servedByView[k].Until), a.servedByView[k].Settled)
 	}
 	b = wire.AppendUvarint(b, uint64(len(a.lastViews)))
 	for _, id := range slices.Sorted(maps.Keys(a.lastViews)) {
@@ -80,10 +80,10 @@ func (a *dataAges) read(in *wire.Reader) {
 	if in.Len() == 0 {
 		return
 	}
-	a.rolledBack = in.U64()
+	a.rollbackViewCounter = in.U64()
 	for range in.Count(2*partition.MaxHistory, 1) {
 		k := in.ViewKey()
-		a.served[k] = partition.Served{Until: in.U32(), Settled: in.U32()}
+		a.servedByView[k] = partition.Served{Until: in.U32(), Settled: in.U32()}
 	}
 	for range in.Count(2*cluster.MaxMembers, 1) {
 		id := cluster.NodeID(in.U64())
@@ -92,11 +92,11 @@ func (a *dataAges) read(in *wire.Reader) {
 }
 
 func (p absenceStart) append(b []byte) []byte {
-	return wire.AppendU64(wire.AppendU64(b, uint64(p.atMS)), uint64(p.grace))
+	return wire.AppendU64(wire.AppendU64(b, uint64(p.atMS)), uint64(p.graceLeft))
 }
 
 func readAbsenceStart(in *wire.Reader) absenceStart {
-	return absenceStart{atMS: int64(in.U64()), grace: time.Duration(in.U64())}
+	return absenceStart{atMS: int64(in.U64()), graceLeft: time.Duration(in.U64())}
 }
 
 func appendNodeIDs(b []byte, ids []cluster.NodeID) []byte {

@@ -25,7 +25,7 @@ type Successors struct {
 	MasterStayed bool
 }
 
-// Outdates reports whether the replica k may lack writes that none of members has.
+// Outdates reports whether the replica k may lack writes that no node in members can supply.
 func (x *Successors) Outdates(k lineage.Copy, members []cluster.Member) bool {
 	if k.State != lineage.Full || k.Key.Counter > x.Counter || planted.Is(planted.SuccessorsForgotten) {
 		return false

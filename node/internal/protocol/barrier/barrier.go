@@ -21,12 +21,12 @@ import (
 )
 
 const (
-	resendAfter = 20 * time.Millisecond // a round may be lost, so it is then resent to all voters
-	maxWaiting  = 1 << 16               // responses that wait; further ones are rejected
-	maxRounds   = 4                     // rounds in flight
-	// One round in broadcastEvery goes to all voters. The following rounds go to those that responded
+	resendAfter         = 20 * time.Millisecond // a round without a majority after this time is resent to all voters
+	maxWaitingResponses = 1 << 16               // the most responses that may be held; further ones are rejected
+	maxRoundsInFlight   = 4                     // the most confirmation rounds that may await their votes
+	// One round in roundsPerBroadcast goes to all voters. The following rounds go to those that responded
 	// first.
-	broadcastEvery = 64
+	roundsPerBroadcast = 64
 )
 
 // Config configures a Core.
@@ -34,8 +34,8 @@ type Config struct {
 	Self cluster.NodeID
 	// Leased makes the lease replace confirmation, so that no response waits.
 	Leased bool
-	// Seq is the number before that of the first round. It is random, so that replies to an earlier
-	// process do not match.
+	// Seq is the initial value of the round counter. It is random, so that replies to an earlier process
+	// match no round.
 	Seq uint64
 	// Clock is read only when a round starts, ends or is checked.
 	Clock interface{ Now() cluster.Instant }
@@ -60,17 +60,17 @@ type Stats struct {
 // Core is the read barrier of one namespace on one node. Each round covers all responses that were
 // held before it started.
 type Core struct {
-	cfg       Config
-	view      cluster.ViewKey // zero while the namespace is closed
-	roster    roster.Roster
-	others    []cluster.NodeID // the other voters in the View, fastest first
-	isVoter   bool             // this node's vote counts
-	seq       uint64           // the number of the last round
-	rounds    []round          // in flight, oldest first
-	next      []Response       // the responses that wait for the next round to start
-	waiting   int              // the number of responses in rounds and next
-	lastVotes []cluster.NodeID // the voters that confirmed the last round
-	stats     Stats
+	cfg                Config
+	view               cluster.ViewKey // zero while the namespace is closed
+	roster             roster.Roster
+	otherVoters        []cluster.NodeID // the other voters in the View, fastest first
+	isVoter            bool             // this node's vote counts
+	lastRoundSeq       uint64           // the number of the last round
+	rounds             []round          // in flight, oldest first
+	nextRoundResponses []Response       // the responses that wait for the next round to start
+	waitingCount       int              // the total number of held responses, in rounds and nextRoundResponses
+	lastVotes          []cluster.NodeID // the voters that confirmed the last round
+	stats              Stats
 }
 
 // round is a confirmation round in flight.
@@ -82,7 +82,7 @@ type round struct {
 }
 
 // New returns a Core that is closed.
-func New(c Config) *Core { return &Core{cfg: c, seq: c.Seq} }
+func New(c Config) *Core { return &Core{cfg: c, lastRoundSeq: c.Seq} }
 
 // Stats returns the counters.
 func (c *Core) Stats() Stats { return c.stats }
@@ -92,14 +92,14 @@ func (c *Core) Open(v cluster.ViewKey, r *roster.Roster, voters []cluster.NodeID
 	c.view = v
 	c.roster = *r
 	c.isVoter = slices.Contains(voters, c.cfg.Self)
-	c.others = slices.DeleteFunc(slices.Clone(voters), func(n cluster.NodeID) bool { return n == c.cfg.Self })
+	c.otherVoters = slices.DeleteFunc(slices.Clone(voters), func(n cluster.NodeID) bool { return n == c.cfg.Self })
 }
 
 // Close stops confirming, because the View may end. The caller rejects the returned responses.
 func (c *Core) Close() []Response {
 	c.view = cluster.ViewKey{}
-	list := append(c.removeRounds(len(c.rounds)), c.next...)
-	c.next, c.waiting = nil, 0
+	list := append(c.removeRounds(len(c.rounds)), c.nextRoundResponses...)
+	c.nextRoundResponses, c.waitingCount = nil, 0
 	return list
 }
 
@@ -116,15 +116,15 @@ const (
 // Hold delays a response that was read in the open View. The caller sends the Query.
 func (c *Core) Hold(r Response) (Result, Query) {
 	switch {
-	case c.view.IsZero() || c.waiting >= maxWaiting:
+	case c.view.IsZero() || c.waitingCount >= maxWaitingResponses:
 		return Rejected, Query{}
 	case c.cfg.Leased || c.isMajority(nil):
 		return Confirmed, Query{}
 	case planted.Is(planted.ConfirmedBefore) && len(c.rounds) == 0 && c.isMajority(c.lastVotes):
 		return Confirmed, Query{}
 	}
-	c.next = append(c.next, r)
-	c.waiting++
+	c.nextRoundResponses = append(c.nextRoundResponses, r)
+	c.waitingCount++
 	return Held, c.startRound()
 }
 
@@ -158,7 +158,7 @@ func (c *Core) Tick() (resend []Query, busy bool) {
 	for i := range c.rounds {
 		if r := &c.rounds[i]; c.cfg.Clock.Now().Sub(r.sentAt) >= resendAfter {
 			r.sentAt = c.cfg.Clock.Now()
-			resend = append(resend, Query{To: slices.Clone(c.others), Seq: r.seq, View: c.view})
+			resend = append(resend, Query{To: slices.Clone(c.otherVoters), Seq: r.seq, View: c.view})
 		}
 	}
 	return resend, len(c.rounds) > 0
@@ -170,31 +170,31 @@ func (c *Core) Quorum() (cluster.ViewKey, []cluster.NodeID) {
 	if c.view.IsZero() || c.cfg.Leased {
 		return cluster.ViewKey{}, nil
 	}
-	for n := range len(c.others) + 1 {
-		if c.isMajority(c.others[:n]) {
-			return c.view, slices.Clone(c.others[:n])
+	for n := range len(c.otherVoters) + 1 {
+		if c.isMajority(c.otherVoters[:n]) {
+			return c.view, slices.Clone(c.otherVoters[:n])
 		}
 	}
 	return cluster.ViewKey{}, nil
 }
 
-// startRound starts a round for the responses in c.next, unless too many rounds are in flight.
+// startRound starts a round for the responses in c.nextRoundResponses, unless too many rounds are in flight.
 func (c *Core) startRound() Query {
-	if len(c.next) == 0 || len(c.rounds) >= maxRounds {
+	if len(c.nextRoundResponses) == 0 || len(c.rounds) >= maxRoundsInFlight {
 		return Query{}
 	}
 	now := c.cfg.Clock.Now()
-	c.seq++
-	c.rounds = append(c.rounds, round{seq: c.seq, startedAt: now, sentAt: now, responses: c.next})
-	c.next = nil
-	to := c.others
+	c.lastRoundSeq++
+	c.rounds = append(c.rounds, round{seq: c.lastRoundSeq, startedAt: now, sentAt: now, responses: c.nextRoundResponses})
+	c.nextRoundResponses = nil
+	to := c.otherVoters
 	for i := range to {
-		if c.seq%broadcastEvery != 1 && c.isMajority(to[:i]) {
+		if c.lastRoundSeq%roundsPerBroadcast != 1 && c.isMajority(to[:i]) {
 			to = to[:i]
 			break
 		}
 	}
-	return Query{To: slices.Clone(to), Seq: c.seq, View: c.view}
+	return Query{To: slices.Clone(to), Seq: c.lastRoundSeq, View: c.view}
 }
 
 // removeRounds removes the n oldest rounds, and returns the responses that waited for them.
@@ -203,7 +203,7 @@ func (c *Core) removeRounds(n int) (list []Response) {
 		list = append(list, c.rounds[i].responses...)
 	}
 	c.rounds = slices.Delete(c.rounds, 0, n)
-	c.waiting -= len(list)
+	c.waitingCount -= len(list)
 	return list
 }
 
@@ -214,12 +214,12 @@ func (c *Core) isMajority(votes []cluster.NodeID) bool {
 	})
 }
 
-// preferVoters moves the fastest voters to the front of c.others.
+// preferVoters moves the fastest voters to the front of c.otherVoters.
 func (c *Core) preferVoters(fastest []cluster.NodeID) {
 	for i, n := range fastest {
-		if at := slices.Index(c.others, n); at > i {
-			copy(c.others[i+1:at+1], c.others[i:at])
-			c.others[i] = n
+		if at := slices.Index(c.otherVoters, n); at > i {
+			copy(c.otherVoters[i+1:at+1], c.otherVoters[i:at])
+			c.otherVoters[i] = n
 		}
 	}
 }

@@ -20,7 +20,7 @@ type node struct {
 // open returns node 1 in a View of three voters. Its next round goes to as few as possible.
 func open() (*node, *Core) {
 	h := &node{}
-	h.core = New(Config{Self: 1, Seq: broadcastEvery + 1, Clock: h})
+	h.core = New(Config{Self: 1, Seq: roundsPerBroadcast + 1, Clock: h})
 	r := &roster.Roster{Number: 1, Voters: []roster.Voter{{Node: 1}, {Node: 2}, {Node: 3}}, TieBreaker: 1}
 	h.core.Open(cluster.ViewKey{Counter: 7, Proposer: 1}, r, []cluster.NodeID{1, 2, 3})
 	return h, h.core
@@ -58,7 +58,7 @@ func (h *node) receive(from cluster.NodeID, seq uint64, ok bool) {
 func TestAConfirmationServesWhatCameBefore(t *testing.T) {
 	h, c := open()
 	var done []int
-	for i := range maxRounds + 2 {
+	for i := range maxRoundsInFlight + 2 {
 		h.hold(func(ok bool) {
 			if !ok {
 				t.Errorf("answer %d was refused", i)
@@ -66,8 +66,8 @@ func TestAConfirmationServesWhatCameBefore(t *testing.T) {
 			done = append(done, i)
 		})
 	}
-	if len(h.ids) != maxRounds || slices.Contains(h.to, 3) {
-		t.Fatalf("questions %v to %v, want %d, each to node 2 alone", h.ids, h.to, maxRounds)
+	if len(h.ids) != maxRoundsInFlight || slices.Contains(h.to, 3) {
+		t.Fatalf("questions %v to %v, want %d, each to node 2 alone", h.ids, h.to, maxRoundsInFlight)
 	}
 	h.receive(2, h.ids[0]-1, true) // to an earlier round
 	if len(done) > 0 {
@@ -77,12 +77,12 @@ func TestAConfirmationServesWhatCameBefore(t *testing.T) {
 	if want := []int{0, 1}; !slices.Equal(done, want) {
 		t.Errorf("answers %v left, want %v", done, want)
 	}
-	if len(h.ids) != maxRounds+1 {
+	if len(h.ids) != maxRoundsInFlight+1 {
 		t.Fatalf("%d questions, want another for those that waited", len(h.ids))
 	}
-	h.receive(2, h.ids[maxRounds], true)
-	if len(done) != maxRounds+2 || c.waiting != 0 {
-		t.Errorf("answers %v left and %d wait, want all and none", done, c.waiting)
+	h.receive(2, h.ids[maxRoundsInFlight], true)
+	if len(done) != maxRoundsInFlight+2 || c.waitingCount != 0 {
+		t.Errorf("answers %v left and %d wait, want all and none", done, c.waitingCount)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestAClientIsToldOfAMajorityOnly(t *testing.T) {
 	if v, ask := c.Quorum(); v != view || !slices.Equal(ask, []cluster.NodeID{2}) {
 		t.Errorf("the client has to ask %v in %v, want node 2 in %v", ask, v, view)
 	}
-	c.isVoter, c.others = false, []cluster.NodeID{2}
+	c.isVoter, c.otherVoters = false, []cluster.NodeID{2}
 	if v, ask := c.Quorum(); !v.IsZero() || len(ask) > 0 {
 		t.Errorf("the client has to ask %v, who are no majority", ask)
 	}

@@ -28,23 +28,24 @@ const (
 	// cutoff is not needed immediately.
 	targetShare = 0.98
 
-	// minFillShare limits how much a node evicts at a time to make room for declined replicas.
+	// minFillShare is the lowest share of its usual target to which a node evicts to free space for
+	// replicas that it has declined.
 	minFillShare = 0.5
 
-	// sweepEntries is about how many index entries one call of Sweep visits.
-	sweepEntries = 8192
-	// replanAfter is the minimum time between two samples. replanStalled replaces it while eviction
-	// is stalled.
-	replanAfter   = 20 * time.Millisecond
-	replanStalled = 250 * time.Millisecond
-	// stallAfter is how long usage may exceed the threshold without anything being freed before
-	// eviction counts as stalled. activeFor is how long it counts as active after freeing something.
-	stallAfter = 5 * time.Second
-	activeFor  = time.Minute
+	// entriesPerSweep is about how many index entries one call of Sweep visits.
+	entriesPerSweep = 8192
+	// replanInterval is the minimum time between two samples. While eviction is stalled,
+	// stalledReplanInterval applies instead.
+	replanInterval        = 20 * time.Millisecond
+	stalledReplanInterval = 250 * time.Millisecond
+	// stallAfter is how long usage may exceed the threshold without anything being freed before eviction
+	// counts as stalled. activePeriod is how long eviction counts as active after it has freed a record.
+	stallAfter   = 5 * time.Second
+	activePeriod = time.Minute
 
-	// maxDeletes bounds the deletes that wait for their replicas. Only a cluster with members of an
+	// maxPendingDeletes bounds the deletes that wait for their replicas. Only a cluster with members of an
 	// older release evicts by deleting.
-	maxDeletes = 256
+	maxPendingDeletes = 256
 )
 
 // The delays between two steps.
@@ -60,35 +61,35 @@ const (
 // The caller runs it in steps. A step calls Watch or Disable, then Enforce with the cutoffs that the
 // Exchange has put in force, then Sweep, and finally waits for Delay.
 type Core struct {
-	// threshold is Load.Threshold of the current step, or zero after Disable.
-	threshold int
+	// thresholdPct is Load.Threshold of the current step, or zero after Disable.
+	thresholdPct int
 	// urgent is set if writes were about to stop in the current step.
 	urgent bool
 
-	// swept is the cutoffs that were in force when the latest sweep began. The sweep visits the
-	// partitions in a cycle: next is the next one, and left counts those still to visit.
-	swept      storage.Cutoffs
-	next, left int
-	// deleting holds the cutoffs whose records the sweep deletes one at a time, because a member
+	// sweepCutoffs holds the cutoffs that were in force when the latest sweep began. The sweep visits the
+	// partitions in a cycle: it continues at nextPartition, and has partitionsLeft still to visit.
+	sweepCutoffs                  storage.Cutoffs
+	nextPartition, partitionsLeft int
+	// deleteCutoffs holds the cutoffs whose records the sweep deletes one at a time, because a member
 	// does not support cutoffs. It is nil otherwise.
-	deleting storage.Cutoffs
-	// planAt is the earliest time for the next sample.
-	planAt cluster.Instant
-	// refusals is storage.Usage.Refusals at the latest sample.
-	refusals uint64
-	// progress is the value of Load.Reclaimed at progressAt, which is the last time at which that
-	// value had changed or the usage was below the threshold.
-	progress   uint64
-	progressAt cluster.Instant
+	deleteCutoffs storage.Cutoffs
+	// nextSampleAt is the earliest time for the next sample.
+	nextSampleAt cluster.Instant
+	// lastRefusals is storage.Usage.Refusals at the latest sample.
+	lastRefusals uint64
+	// lastReclaimed is the value of Load.Reclaimed at progressAt. progressAt is the last time at which
+	// that value changed or the usage was below the threshold.
+	lastReclaimed uint64
+	progressAt    cluster.Instant
 	// activeUntil is when eviction stops counting as active, unless more is evicted.
 	activeUntil cluster.Instant
 	// fillLimit is the share of the capacity above which this node evicts to make room for
 	// replicas. It is zero, except from when the node declines a replica for lack of space until
 	// all its replicas are complete.
 	fillLimit float64
-	// unreachable is set if, at the latest sample, no cutoff could bring the usage below the threshold.
-	unreachable bool
-	stalled     bool // see Stalled
+	// targetUnreachable is set if, at the latest sample, no cutoff could bring the usage below the threshold.
+	targetUnreachable bool
+	stalled           bool // see Stalled
 }
 
 // Active reports whether records were evicted within the last minute.
@@ -97,13 +98,14 @@ func (c *Core) Active(now cluster.Instant) bool { return now < c.activeUntil }
 // Stalled reports whether the usage exceeds the threshold and eviction cannot bring it back.
 func (c *Core) Stalled() bool { return c.stalled }
 
-// Pause replaces a whole step while the node has no View. That time does not count towards a stall.
+// Pause is called instead of a whole step while the node has no View. Time without a View does not count
+// towards a stall.
 func (c *Core) Pause(now cluster.Instant) { c.progressAt = now }
 
-// Disable replaces Watch on a node that only follows the evictions of other members.
+// Disable is called instead of Watch on a node that only follows the evictions of other members.
 func (c *Core) Disable(now cluster.Instant) {
 	c.progressAt = now
-	c.threshold = 0
+	c.thresholdPct = 0
 	c.urgent = false
 	c.stalled = false
 }
@@ -140,7 +142,7 @@ type Load struct {
 	Deletes int
 }
 
-// Sample is what a cutoff is chosen from.
+// Sample holds the inputs for choosing a cutoff.
 type Sample struct {
 	Known   storage.Cutoffs // the cutoffs that are in force or proposed
 	Entries []Entry         // a uniform sample of up to SampleSize index entries
@@ -153,33 +155,33 @@ type Sample struct {
 // Watch compares the usage with the threshold. If a resource is above it and a new cutoff is due, it
 // calls sample. It returns the cutoffs to pass to Exchange.Propose, which are usually none.
 func (c *Core) Watch(now cluster.Instant, l Load, sample func() Sample) (proposal storage.Cutoffs) {
-	c.threshold = l.Threshold
+	c.thresholdPct = l.Threshold
 	c.urgent = false
 	short := slices.DeleteFunc(l.Usages, func(u storage.Usage) bool {
-		threshold, halfway := c.limits(&u)
+		threshold, halfway := c.byteLimits(&u)
 		c.urgent = c.urgent || float64(u.Used) > halfway
 		return float64(u.Used) <= threshold
 	})
-	if len(short) == 0 || l.Reclaimed != c.progress {
-		c.progress, c.progressAt = l.Reclaimed, now
+	if len(short) == 0 || l.Reclaimed != c.lastReclaimed {
+		c.lastReclaimed, c.progressAt = l.Reclaimed, now
 	}
-	if len(short) > 0 && now >= c.planAt && c.deleting == nil && l.Deletes == 0 {
+	if len(short) > 0 && now >= c.nextSampleAt && c.deleteCutoffs == nil && l.Deletes == 0 {
 		proposal = c.chooseCutoffs(now, sample(), short)
 	}
-	c.unreachable = c.unreachable && len(short) > 0
-	c.stalled = c.unreachable || now.Sub(c.progressAt) > stallAfter
+	c.targetUnreachable = c.targetUnreachable && len(short) > 0
+	c.stalled = c.targetUnreachable || now.Sub(c.progressAt) > stallAfter
 	return proposal
 }
 
-// limits returns the bytes in use at which eviction starts, and the point halfway from there to
+// byteLimits returns the bytes in use at which eviction starts, and the point halfway from there to
 // stop-writes.
-func (c *Core) limits(u *storage.Usage) (threshold, halfway float64) {
-	threshold = float64(u.Capacity) * float64(c.threshold) / float64(u.StopPct)
+func (c *Core) byteLimits(u *storage.Usage) (threshold, halfway float64) {
+	threshold = float64(u.Capacity) * float64(c.thresholdPct) / float64(u.StopPct)
 	halfway = (threshold + float64(u.Capacity)) / 2
 	if c.fillLimit > 0 {
 		threshold = min(threshold, float64(u.Capacity)*c.fillLimit)
 	}
-	if u.Refusals > c.refusals { // memory is fragmented, so writes fail at the present usage
+	if u.Refusals > c.lastRefusals { // memory is fragmented, so writes fail at the present usage
 		below := float64(u.Used) * (1 + targetShare) / 2
 		return min(threshold, below), min(halfway, below)
 	}
@@ -192,61 +194,62 @@ func (c *Core) limits(u *storage.Usage) (threshold, halfway float64) {
 // If too little is evictable, evicting would only empty the cache. It then evicts just enough to
 // keep writes from stopping, or nothing if even that is impossible.
 func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usage) storage.Cutoffs {
-	p := planner{sample: s.Entries, present: hlc.Stamp(s.NowMS) << 16}
-	for _, p.before = range p.bounds(hlc.Stamp(s.SafeMS) << 16) {
-		p.known = s.Known
-		c.unreachable = false
+	p := cutoffPlanner{sample: s.Entries, nowStamp: hlc.Stamp(s.NowMS) << 16}
+	for _, p.writeTimeBound = range p.writeTimeBounds(hlc.Stamp(s.SafeMS) << 16) {
+		p.knownCutoffs = s.Known
+		c.targetUnreachable = false
 		for i := range short {
 			u := &short[i]
-			threshold, halfway := c.limits(u)
+			threshold, halfway := c.byteLimits(u)
 			p.cost = u.Cost
-			if !p.reach(u.Used, threshold) {
-				c.unreachable = true
-				p.reach(u.Used, halfway)
+			if !p.extendToLimit(u.Used, threshold) {
+				c.targetUnreachable = true
+				p.extendToLimit(u.Used, halfway)
 			}
 		}
-		if !c.unreachable {
+		if !c.targetUnreachable {
 			break
 		}
 	}
 	for i := range short {
-		c.refusals = max(c.refusals, short[i].Refusals)
+		c.lastRefusals = max(c.lastRefusals, short[i].Refusals)
 	}
-	c.planAt = now.Add(replanAfter)
-	if c.unreachable || c.stalled {
-		c.planAt = now.Add(replanStalled)
+	c.nextSampleAt = now.Add(replanInterval)
+	if c.targetUnreachable || c.stalled {
+		c.nextSampleAt = now.Add(stalledReplanInterval)
 	}
 	byDeleting := s.ByDeleting || planted.Is(planted.EvictionLeavesTombstones)
-	freed, _ := p.effect(p.known)
+	freed, _ := p.estimateEffect(p.knownCutoffs)
 	switch {
-	case byDeleting && !s.Known.Includes(p.known):
-		c.deleting = p.known
-		c.left = cluster.Partitions
-	case freed > 0 && c.left == 0: // evicted records may also have arrived after the last sweep
-		c.left = cluster.Partitions
+	case byDeleting && !s.Known.Includes(p.knownCutoffs):
+		c.deleteCutoffs = p.knownCutoffs
+		c.partitionsLeft = cluster.Partitions
+	case freed > 0 && c.partitionsLeft == 0: // evicted records may also have arrived after the last sweep
+		c.partitionsLeft = cluster.Partitions
 	}
 	if byDeleting {
 		return nil
 	}
-	return p.known
+	return p.knownCutoffs
 }
 
 // Enforce starts a new sweep if the cutoffs in force have changed. It reports whether a sweep is in
 // progress.
 func (c *Core) Enforce(inForce storage.Cutoffs) (sweeping bool) {
-	if !slices.Equal(inForce, c.swept) {
-		c.swept = inForce
-		c.left = cluster.Partitions
+	if !slices.Equal(inForce, c.sweepCutoffs) {
+		c.sweepCutoffs = inForce
+		c.partitionsLeft = cluster.Partitions
 	}
-	return c.left > 0
+	return c.partitionsLeft > 0
 }
 
 // Replicas gives Sweep access to a node's partitions.
 type Replicas interface {
 	// Entries returns the number of records and tombstones in a partition.
 	Entries(pid int) int64
-	// Free removes the evicted records of a partition. If this node is the master, it also starts to
-	// delete the records that deleting evicts. It returns the number of records in both groups.
+	// Free removes the evicted records of a partition. If this node is the master, Free also starts to
+	// delete the records that the cutoffs in deleting cover. It returns the total number of records that
+	// it has removed or started to delete.
 	Free(pid int, deleting storage.Cutoffs) int
 	// Deletes returns the number of deletes that wait for their reply.
 	Deletes() int
@@ -254,17 +257,17 @@ type Replicas interface {
 
 // Sweep frees the evicted records of the next partitions. Call it if Enforce has returned true.
 func (c *Core) Sweep(now cluster.Instant, r Replicas) {
-	for work := int64(0); c.left > 0 && work < sweepEntries && r.Deletes() < maxDeletes; c.left-- {
-		pid := c.next
-		c.next = (pid + 1) % cluster.Partitions
+	for work := int64(0); c.partitionsLeft > 0 && work < entriesPerSweep && r.Deletes() < maxPendingDeletes; c.partitionsLeft-- {
+		pid := c.nextPartition
+		c.nextPartition = (pid + 1) % cluster.Partitions
 		entries := r.Entries(pid)
 		work += 1 + entries
-		if entries > 0 && r.Free(pid, c.deleting) > 0 {
-			c.activeUntil = now.Add(activeFor)
+		if entries > 0 && r.Free(pid, c.deleteCutoffs) > 0 {
+			c.activeUntil = now.Add(activePeriod)
 		}
 	}
-	if c.left == 0 {
-		c.deleting = nil
+	if c.partitionsLeft == 0 {
+		c.deleteCutoffs = nil
 	}
 }
 
@@ -272,13 +275,13 @@ func (c *Core) Sweep(now cluster.Instant, r Replicas) {
 // hasThreshold is set if the node is configured to evict.
 func (c *Core) Delay(waiting, hasThreshold bool) time.Duration {
 	switch {
-	case c.left > 0 && c.urgent && c.deleting == nil:
+	case c.partitionsLeft > 0 && c.urgent && c.deleteCutoffs == nil:
 		return sweepDelay / 10
-	case c.left > 0:
+	case c.partitionsLeft > 0:
 		return sweepDelay
 	case waiting:
 		return exchangeDelay
-	case hasThreshold || len(c.swept) > 0:
+	case hasThreshold || len(c.sweepCutoffs) > 0:
 		return PollDelay
 	}
 	return IdleDelay

@@ -13,7 +13,7 @@ import (
 // resendAfter is how long a node waits for a member's reply before it sends its cutoffs again.
 const resendAfter = 250 * time.Millisecond
 
-// Reported is what the reports of a View say about a namespace's eviction.
+// Reported summarizes the eviction cutoffs that the members of a View have reported for a namespace.
 type Reported struct {
 	All storage.Cutoffs // the union over all members
 	// Unsupported is set if a member runs a release that does not know cutoffs.
@@ -47,11 +47,11 @@ type Exchange struct {
 
 // peer tracks the exchange with one other member.
 type peer struct {
-	node       cluster.NodeID
-	knows      storage.Cutoffs // the member knows at least these
-	sent       storage.Cutoffs // the contents of the last message to the member
-	sentAt     cluster.Instant // when that message was sent
-	wantsReply bool            // the member waits for a message
+	node         cluster.NodeID
+	knownCutoffs storage.Cutoffs // the cutoffs that the member is known to have
+	sentCutoffs  storage.Cutoffs // the contents of the last message to the member
+	sentAt       cluster.Instant // when that message was sent
+	wantsReply   bool            // the member waits for a message
 }
 
 // Propose adds to the known cutoffs, and returns all of them.
@@ -67,7 +67,7 @@ func (x *Exchange) Commit(self cluster.NodeID, v *cluster.View, r Reported) {
 	x.peers = nil
 	for _, m := range v.Members {
 		if m.Node != self && !r.Unsupported {
-			x.peers = append(x.peers, peer{node: m.Node, knows: r.All, sent: r.All})
+			x.peers = append(x.peers, peer{node: m.Node, knownCutoffs: r.All, sentCutoffs: r.All})
 		}
 	}
 }
@@ -90,13 +90,13 @@ func (x *Exchange) Tick(now cluster.Instant) Round {
 	r := Round{Agreed: x.known}
 	for i := range x.peers {
 		p := &x.peers[i]
-		lacks := !p.knows.Includes(x.known)
+		lacks := !p.knownCutoffs.Includes(x.known)
 		if lacks {
-			r.Agreed = r.Agreed.Intersect(p.knows)
+			r.Agreed = r.Agreed.Intersect(p.knownCutoffs)
 			r.Waiting = true
 		}
-		if p.wantsReply || !slices.Equal(p.sent, x.known) || lacks && now.Sub(p.sentAt) >= resendAfter {
-			p.sent, p.sentAt = x.known, now
+		if p.wantsReply || !slices.Equal(p.sentCutoffs, x.known) || lacks && now.Sub(p.sentAt) >= resendAfter {
+			p.sentCutoffs, p.sentAt = x.known, now
 			p.wantsReply = false
 			r.Sends = append(r.Sends, Send{p.node, wire.Cutoffs{WantReply: lacks, Cutoffs: x.known.Append(nil)}})
 		}
@@ -109,7 +109,7 @@ func (x *Exchange) Receive(from cluster.NodeID, theirs storage.Cutoffs, wantRepl
 	if i := slices.IndexFunc(x.peers, func(p peer) bool { return p.node == from }); i >= 0 {
 		p := &x.peers[i]
 		x.known = x.known.Union(theirs...)
-		p.knows = theirs
+		p.knownCutoffs = theirs
 		p.wantsReply = p.wantsReply || wantReply
 	}
 }

@@ -27,32 +27,31 @@ type Entry struct {
 	KeepsTombstone bool
 }
 
-// planner chooses cutoffs that free a given share of one resource.
-type planner struct {
-	sample []Entry
-	cost   func(size int) int64 // see storage.Usage.Cost
-	known  storage.Cutoffs      // records that these evict count as already freed
-	// present is the current node time.
-	present hlc.Stamp
-	// before is one of the results of bounds. Later versions are not evicted.
-	before hlc.Stamp
+// cutoffPlanner chooses cutoffs that free a given share of one resource.
+type cutoffPlanner struct {
+	sample       []Entry
+	cost         func(size int) int64 // see storage.Usage.Cost
+	knownCutoffs storage.Cutoffs      // records that these cutoffs evict count as already freed
+	// nowStamp is the current node time.
+	nowStamp hlc.Stamp
+	// writeTimeBound is one of the results of writeTimeBounds. Versions written later are not evicted.
+	writeTimeBound hlc.Stamp
 }
 
-func evictable(m *record.Meta) bool { return m.Expiry != 0 || m.AlwaysHadTTL }
+func isEvictable(m *record.Meta) bool { return m.Expiry != 0 || m.AlwaysHadTTL }
 
-// bounds returns the values of p.before to try, in ascending order.
-//
-// New writes are stamped above all cutoffs, so a cutoff from a clock that is ahead keeps the stamps
-// ahead for long after the correction. Versions written after the safe time, or stamped in the
-// future, are therefore spared unless they are the majority or nothing else frees enough space.
-func (p *planner) bounds(safe hlc.Stamp) []hlc.Stamp {
-	candidates := []hlc.Stamp{p.present}
-	if safe.Millis() < p.present.Millis()-hlc.MaxAheadMS {
-		candidates = []hlc.Stamp{safe, p.present}
+// writeTimeBounds returns the values of p.writeTimeBound to try, in ascending order. New writes are
+// stamped above all cutoffs. A cutoff from a clock that is ahead therefore keeps the stamps ahead for
+// long after the clock is corrected. To avoid that, versions written after the safe time, or stamped in
+// the future, are spared unless they are the majority or no other cutoff frees enough space.
+func (p *cutoffPlanner) writeTimeBounds(safe hlc.Stamp) []hlc.Stamp {
+	candidates := []hlc.Stamp{p.nowStamp}
+	if safe.Millis() < p.nowStamp.Millis()-hlc.MaxAheadMS {
+		candidates = []hlc.Stamp{safe, p.nowStamp}
 	}
 	var written []hlc.Stamp
 	for i := range p.sample {
-		if m := &p.sample[i].Meta; evictable(m) {
+		if m := &p.sample[i].Meta; isEvictable(m) {
 			written = append(written, m.Version.Written())
 		}
 	}
@@ -62,15 +61,15 @@ func (p *planner) bounds(safe hlc.Stamp) []hlc.Stamp {
 	slices.Sort(written)
 	median, newest := written[len(written)/2], written[len(written)-1]
 	list := slices.DeleteFunc(candidates, func(bound hlc.Stamp) bool { return bound <= median })
-	if len(list) == 0 || newest.Millis() > p.present.Millis()+hlc.MaxAheadMS {
+	if len(list) == 0 || newest.Millis() > p.nowStamp.Millis()+hlc.MaxAheadMS {
 		list = append(list, newest+1)
 	}
 	return list
 }
 
-// effect returns two shares of the resource: the share that the cutoffs free, and the share left in
+// estimateEffect returns two shares of the resource: the share that the cutoffs free, and the share left in
 // tombstones that eviction by write time could free.
-func (p *planner) effect(c storage.Cutoffs) (freed, tombstones float64) {
+func (p *cutoffPlanner) estimateEffect(c storage.Cutoffs) (freed, tombstones float64) {
 	var total, gone, left int64
 	entry := p.cost(0)
 	for i := range p.sample {
@@ -90,33 +89,34 @@ func (p *planner) effect(c storage.Cutoffs) (freed, tombstones float64) {
 	return float64(gone) / float64(max(total, 1)), float64(left) / float64(max(total, 1))
 }
 
-// plan returns the known cutoffs, extended so that they free the given share of the resource. It
+// cutoffsToFree returns the known cutoffs, extended so that they free the given share of the resource. It
 // evicts the records closest to expiry, unless their tombstones would crowd out live records. It
 // returns false if no cutoff frees that much.
-func (p *planner) plan(share float64) (storage.Cutoffs, bool) {
+func (p *cutoffPlanner) cutoffsToFree(share float64) (storage.Cutoffs, bool) {
 	anyExpiry := func(*record.Meta) uint32 { return storage.AnyExpiry }
-	if p.before > p.present {
-		// A clock was ahead, and its records would outlast all later ones if their expiry counted.
-		// The second cutoff evicts nothing, but makes all members stamp new writes after them.
-		byAge, ok := p.search(share, anyExpiry)
-		return byAge.Union(storage.Cutoff{Expiry: 1, Before: p.before}), ok
+	if p.writeTimeBound > p.nowStamp {
+		// A clock was ahead. Eviction by expiry would keep the records with its stamps longer than all
+		// later ones, so eviction goes by write time. The added cutoff evicts nothing, but makes all
+		// members stamp new writes after those records.
+		byAge, ok := p.searchCutoffs(share, anyExpiry)
+		return byAge.Union(storage.Cutoff{Expiry: 1, Before: p.writeTimeBound}), ok
 	}
-	byExpiry, ok := p.search(share, func(m *record.Meta) uint32 { return m.Expiry })
-	if _, tombstones := p.effect(byExpiry); ok && tombstones <= maxTombstoneShare {
+	byExpiry, ok := p.searchCutoffs(share, func(m *record.Meta) uint32 { return m.Expiry })
+	if _, tombstones := p.estimateEffect(byExpiry); ok && tombstones <= maxTombstoneShare {
 		return byExpiry, true
 	}
-	if byAge, ok := p.search(share, anyExpiry); ok {
+	if byAge, ok := p.searchCutoffs(share, anyExpiry); ok {
 		return byAge, true
 	}
 	return byExpiry, ok
 }
 
-// search orders the sample by expiry and then by write time, and returns the cutoffs for the
+// searchCutoffs orders the sample by expiry and then by write time, and returns the cutoffs for the
 // shortest prefix that frees share. expiry returns the expiry by which a version is ordered.
-func (p *planner) search(share float64, expiry func(m *record.Meta) uint32) (storage.Cutoffs, bool) {
+func (p *cutoffPlanner) searchCutoffs(share float64, expiry func(m *record.Meta) uint32) (storage.Cutoffs, bool) {
 	var ends []storage.Cutoff
 	for i := range p.sample {
-		if m := &p.sample[i].Meta; evictable(m) && expiry(m) != 0 && m.Version.Written() < p.before {
+		if m := &p.sample[i].Meta; isEvictable(m) && expiry(m) != 0 && m.Version.Written() < p.writeTimeBound {
 			ends = append(ends, storage.Cutoff{Expiry: expiry(m), Before: m.Version.Written() + 1})
 		}
 	}
@@ -125,14 +125,15 @@ func (p *planner) search(share float64, expiry func(m *record.Meta) uint32) (sto
 	})
 	upTo := func(i int) storage.Cutoffs {
 		if i == 0 || ends[0].Expiry == ends[i].Expiry {
-			return p.known.Union(ends[i])
+			return p.knownCutoffs.Union(ends[i])
 		}
-		// The latest sampled expiry before this one: after it, the write time decides.
+		// Records with the same expiry as ends[i] are evicted by write time. A second cutoff covers all
+		// earlier expiries.
 		first := sort.Search(i, func(j int) bool { return ends[j].Expiry == ends[i].Expiry })
-		return p.known.Union(ends[i], storage.Cutoff{Expiry: ends[first-1].Expiry, Before: p.before})
+		return p.knownCutoffs.Union(ends[i], storage.Cutoff{Expiry: ends[first-1].Expiry, Before: p.writeTimeBound})
 	}
 	i := sort.Search(len(ends), func(i int) bool {
-		freed, _ := p.effect(upTo(i))
+		freed, _ := p.estimateEffect(upTo(i))
 		return freed >= share
 	})
 	if i == len(ends) {
@@ -141,15 +142,15 @@ func (p *planner) search(share float64, expiry func(m *record.Meta) uint32) (sto
 	return upTo(i), true
 }
 
-// reach extends p.known so that a resource with used bytes in use falls to limit or a little
-// below, and reports whether that is possible.
-func (p *planner) reach(used int64, limit float64) bool {
-	if freed, _ := p.effect(p.known); float64(used)*(1-freed) <= limit {
+// extendToLimit extends p.knownCutoffs so that the usage of a resource falls from used bytes to limit or
+// a little below. It reports whether that is possible.
+func (p *cutoffPlanner) extendToLimit(used int64, limit float64) bool {
+	if freed, _ := p.estimateEffect(p.knownCutoffs); float64(used)*(1-freed) <= limit {
 		return true
 	}
 	for _, target := range [...]float64{targetShare * limit, limit} {
-		if c, ok := p.plan(1 - target/float64(used)); ok {
-			p.known = c
+		if c, ok := p.cutoffsToFree(1 - target/float64(used)); ok {
+			p.knownCutoffs = c
 			return true
 		}
 	}

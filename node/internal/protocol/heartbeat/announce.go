@@ -10,12 +10,12 @@ import (
 // hear each other, and to grant leases. If multicast works and the direct path does not, the link
 // therefore counts as broken.
 func (c *Core) receiveAnnouncement(now cluster.Instant, m *wire.Pulse) {
-	p := c.find(m.Node)
+	p := c.findPeer(m.Node)
 	switch {
 	case m.Addr == "":
 		return
 	case p == nil:
-		if p = c.add(now, m.Node, m.Addr); p != nil {
+		if p = c.addPeer(now, m.Node, m.Addr); p != nil {
 			p.wantResponse = true
 			p.sendSoon(now)
 		}
@@ -25,13 +25,13 @@ func (c *Core) receiveAnnouncement(now cluster.Instant, m *wire.Pulse) {
 	}
 	if !p.heard { // p may have a new address, which its response will confirm
 		p.member.Addr = m.Addr
-		if now.Sub(p.lastSent) >= c.cfg.Interval/2 {
+		if now.Sub(p.lastSentAt) >= c.cfg.Interval/2 {
 			p.wantResponse = true
 			p.sendSoon(now)
 		}
 	}
 	if m.Inc != p.member.Inc || m.Addr != p.member.Addr {
-		return // from a restarted or a duplicate process; its heartbeats will show which
+		return // the sender has restarted or is a duplicate; its heartbeats will show which
 	}
 	p.announceSent, p.announcedAt = m.Sent, now
 	p.refusals, p.dead = 0, false // the process is alive, so a firewall refused the packets

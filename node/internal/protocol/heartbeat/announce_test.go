@@ -32,15 +32,15 @@ func addrOf(n cluster.NodeID) string { return "a" + string(rune('0'+n)) }
 func TestAQuietPulseSpellsOutNobody(t *testing.T) {
 	b, cs := trio(t)
 	c := cs[0]
-	p := c.heartbeatTo(b.now, c.find(2))
+	p := c.heartbeatTo(b.now, c.findPeer(2))
 	if len(p.HearsBits)+len(p.DoubtBits)+len(p.Hears) != 0 || !p.Shared {
 		t.Errorf("a quiet pulse has %d+%d bytes and %v", len(p.HearsBits), len(p.DoubtBits), p.Hears)
 	}
-	if got := cs[1].find(1).hears; len(got) != 2 || got[0] != 2 || got[1] != 3 {
+	if got := cs[1].findPeer(1).hears; len(got) != 2 || got[0] != 2 || got[1] != 3 {
 		t.Errorf("node2 takes node1 to hear %v, want [2 3]", got)
 	}
-	c.find(3).timedOut = true
-	if p := c.heartbeatTo(b.now, c.find(2)); len(p.DoubtBits) != 1 {
+	c.findPeer(3).timedOut = true
+	if p := c.heartbeatTo(b.now, c.findPeer(2)); len(p.DoubtBits) != 1 {
 		t.Errorf("a doubt is not told: %v", p.DoubtBits)
 	}
 }
@@ -51,9 +51,9 @@ func TestANodeThatDoubtsMeGetsNoLeaseOfMe(t *testing.T) {
 	if c.GrantedUntil(2, 1) <= b.now {
 		t.Fatal("node1 has granted nothing to begin with")
 	}
-	c.find(2).suspects = []cluster.NodeID{1}
+	c.findPeer(2).suspects = []cluster.NodeID{1}
 	at := b.now
-	if m := c.heartbeatTo(b.now, c.find(2)); m.EchoInc != 0 || m.EchoSent != 0 {
+	if m := c.heartbeatTo(b.now, c.findPeer(2)); m.EchoInc != 0 || m.EchoSent != 0 {
 		t.Errorf("node1 echoes a node that does not hear it: %d %v", m.EchoInc, m.EchoSent)
 	}
 	c.Receive(b.now.Add(50*time.Millisecond), &wire.Pulse{Cluster: 7, To: 1, Node: 2, Inc: 1, Addr: "a2", Seq: 99,
@@ -82,7 +82,7 @@ func TestAnnouncementsDiscoverAndProveLifeOnly(t *testing.T) {
 	foreign := *air
 	foreign.Cluster, foreign.Node = 8, 9
 	c.Receive(30, &foreign, "x")
-	if c.find(9) != nil {
+	if c.findPeer(9) != nil {
 		t.Error("a node of another cluster is known")
 	}
 }
@@ -116,7 +116,7 @@ func TestADeadProcessIsNoBrokenLink(t *testing.T) {
 	c.Receive(b.now, &wire.Pulse{Cluster: 7, Node: 3, Inc: 1, Addr: "a3", Sent: 1 << 40}, "x")
 	b.down["a3"] = true
 	b.run(300 * time.Millisecond)
-	if c.find(3).heard {
+	if c.findPeer(3).heard {
 		t.Fatal("a refused port is not noticed")
 	}
 	if ls := c.BrokenLinks(b.now); len(ls) != 0 {
@@ -129,9 +129,9 @@ func TestSeveralRefusalsAtOnceMayBeAFirewall(t *testing.T) {
 	c := cs[0]
 	for range maxRefusals {
 		c.Refused(b.now, 3)
-		b.now = b.now.Add(probeGap)
+		b.now = b.now.Add(probeInterval)
 	}
-	if c.declareLost(b.now, c.find(3), Refused); c.GrantedUntil(3, 1) != 0 {
+	if c.declareLost(b.now, c.findPeer(3), Refused); c.GrantedUntil(3, 1) != 0 {
 		t.Error("one dead process is waited for")
 	}
 	c.Refused(b.now, 2)
@@ -145,17 +145,17 @@ func TestSeveralRefusalsAtOnceMayBeAFirewall(t *testing.T) {
 
 func TestAStarvedNodeJudgesLater(t *testing.T) {
 	b, cs := trio(t)
-	c, p := cs[0], cs[0].find(2)
-	quiet := c.timeout(p)
+	c, p := cs[0], cs[0].findPeer(2)
+	quiet := c.suspicionTimeout(p)
 	for range 6 {
 		b.now = b.now.Add(200 * time.Millisecond)
 		c.Tick(b.now)
 	}
-	if got := c.timeout(p); got != 2*quiet {
+	if got := c.suspicionTimeout(p); got != 2*quiet {
 		t.Errorf("timeout %v after six late calls, want twice %v", got, quiet)
 	}
-	b.run(maxHealthScore * (easeRounds + 2) * 120 * time.Millisecond)
-	if got := c.timeout(p); got > quiet+quiet/4 {
+	b.run(maxHealthScore * (healthDecayRounds + 2) * 120 * time.Millisecond)
+	if got := c.suspicionTimeout(p); got > quiet+quiet/4 {
 		t.Errorf("timeout still %v after a time without lag, want %v", got, quiet)
 	}
 }
@@ -170,7 +170,7 @@ func TestAWrongAddressIsToldRarely(t *testing.T) {
 	for now := cluster.Instant(1); now < cluster.Instant(15*time.Minute); now = now.Add(DefaultInterval) {
 		a.Receive(now, &wire.Pulse{Cluster: 7, Node: 2, Inc: 1, Sent: now, Addr: "wrong", Called: "a1", Ask: true}, "right")
 		for i := range cluster.Instant(maxRefusals) {
-			a.Refused(now+i*cluster.Instant(probeGap), 2)
+			a.Refused(now+i*cluster.Instant(probeInterval), 2)
 		}
 		for _, e := range a.Take().Events {
 			switch {
@@ -183,9 +183,9 @@ func TestAWrongAddressIsToldRarely(t *testing.T) {
 				loud++
 			}
 		}
-		a.Tick(now + cluster.Instant(maxRefusals*probeGap))
+		a.Tick(now + cluster.Instant(maxRefusals*probeInterval))
 	}
-	if len(told) != 2 || told[0] < cluster.Instant(unansweredAfter) || told[1].Sub(told[0]) < unansweredRepeat || loud > 2 {
+	if len(told) != 2 || told[0] < cluster.Instant(unansweredWarnDelay) || told[1].Sub(told[0]) < unansweredWarnInterval || loud > 2 {
 		t.Errorf("told at %v, and %d other events to be read, want two 10 minutes apart and two", told, loud)
 	}
 }

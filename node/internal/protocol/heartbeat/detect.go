@@ -13,87 +13,87 @@ import (
 func (c *Core) Tick(now cluster.Instant) {
 	c.checkPause(now)
 	c.detectFailures(now)
-	if now >= c.selfTwin.yieldUntil {
-		c.selfTwin.yieldUntil = 0
+	if now >= c.ownDuplicate.yieldUntil {
+		c.ownDuplicate.yieldUntil = 0
 	}
-	if now >= c.nextRound {
+	if now >= c.nextRoundAt {
 		c.startRound(now)
 	}
-	c.flush(now)
+	c.queueDueHeartbeats(now)
 }
 
 // Deadline returns when Tick has something to do next.
 func (c *Core) Deadline() cluster.Instant {
-	d := c.nextRound
+	d := c.nextRoundAt
 	for _, p := range c.peers {
 		if p.member.Addr != "" {
 			d = min(d, p.dueAt)
 		}
 		if p.heard {
-			d = min(d, c.nextCheck(p))
+			d = min(d, c.nextCheckAt(p))
 		}
 	}
 	return d
 }
 
-// nextCheck returns when p must next be probed, suspected or declared lost if it stays silent.
-func (c *Core) nextCheck(p *peer) cluster.Instant {
-	t := c.timeout(p)
+// nextCheckAt returns when p must next be probed, suspected or declared lost if it stays silent.
+func (c *Core) nextCheckAt(p *peer) cluster.Instant {
+	t := c.suspicionTimeout(p)
 	deaf := cluster.Never
-	if p.deafFrom != 0 && !p.deaf {
-		deaf = p.deafFrom.Add(t)
+	if p.oneWaySince != 0 && !p.oneWayConfirmed {
+		deaf = p.oneWaySince.Add(t)
 	}
 	if p.timedOut {
 		return min(deaf, p.silentSince.Add(t+t/2))
 	}
-	ask := max(p.silentSince.Add(c.cfg.Interval*probeAfterHalfIntervals/2), p.lastSent.Add(c.cfg.Interval/2))
+	ask := max(p.silentSince.Add(c.cfg.Interval*probeAfterHalfIntervals/2), p.lastSentAt.Add(c.cfg.Interval/2))
 	return min(deaf, p.silentSince.Add(t), ask)
 }
 
-// timeout returns the silence after which p is suspected. It adapts to p's jitter and loss, and
+// suspicionTimeout returns the silence after which p is suspected. It adapts to p's jitter and loss, and
 // grows when this node runs late. A peer that knows another process under this node's ID sends only
 // responses, so its timing is unknown.
-func (c *Core) timeout(p *peer) time.Duration {
+func (c *Core) suspicionTimeout(p *peer) time.Duration {
 	t := p.timing.timeout(c.cfg.Interval, c.cfg.Timeout)
-	if p.rival {
-		t = maxStretch * c.cfg.Timeout
+	if p.knowsRival {
+		t = maxTimeoutFactor * c.cfg.Timeout
 	}
 	return t + t*time.Duration(c.healthScore)/4
 }
 
 // startRound schedules the regular heartbeats to all peers and seeds.
 func (c *Core) startRound(now cluster.Instant) {
-	c.rounds++
-	if c.healthScore > 0 && c.rounds >= c.easeAt {
-		c.healthScore, c.easeAt = c.healthScore-1, c.rounds+easeRounds
+	c.roundCount++
+	if c.healthScore > 0 && c.roundCount >= c.healthDecayRound {
+		c.healthScore, c.healthDecayRound = c.healthScore-1, c.roundCount+healthDecayRounds
 	}
-	// ±10 %, so that nodes that started together do not stay in step.
+	// Vary the interval by ±10 %, so that nodes that started together do not send at the same times.
 	spread := int64(c.cfg.Interval / 10)
-	c.nextRound = now.Add(c.cfg.Interval + time.Duration(c.cfg.Rand.Int64N(2*spread+1)-spread))
+	c.nextRoundAt = now.Add(c.cfg.Interval + time.Duration(c.cfg.Rand.Int64N(2*spread+1)-spread))
 	c.out.Heartbeats = slices.Grow(c.out.Heartbeats, len(c.peers))
 	for _, p := range c.peers {
 		if p.heard {
 			p.sendSoon(now)
 			continue
 		}
-		p.misses++
-		if c.rounds%retryPeriod(p.misses) == 0 {
+		p.missedRounds++
+		if c.roundCount%roundsBetweenRetries(p.missedRounds) == 0 {
 			p.sendSoon(now)
 		}
 	}
 	c.forgetSilentPeers(now)
 	c.warnUnanswered(now)
 	if c.cfg.Announce {
-		c.out.Announce = c.header(now)
+		c.out.Announce = c.newHeartbeat(now)
 	}
 	for _, s := range c.seeds {
-		known := c.find(s.node)
+		known := c.findPeer(s.node)
 		if known != nil && known.heard {
 			continue
 		}
-		s.misses++
-		if c.rounds%retryPeriod(s.misses) == 0 {
-			c.callSeed(now, s)
+		s.missedRounds++
+		if c.roundCount%roundsBetweenRetries(s.missedRounds) == 0 {
+			c.contactSeed(now, s)
 		}
 	}
 }
@@ -103,8 +103,8 @@ func (c *Core) startRound(now cluster.Instant) {
 func (c *Core) warnUnanswered(now cluster.Instant) {
 	for _, p := range c.peers {
 		unanswered := p.firstHeardAt != 0 && !p.hasEchoed && now.Sub(p.heardAt) < 2*c.cfg.Timeout
-		warnedRecently := p.warnedAt != 0 && now.Sub(p.warnedAt) < unansweredRepeat
-		if unanswered && now.Sub(p.firstHeardAt) >= unansweredAfter && !warnedRecently {
+		warnedRecently := p.warnedAt != 0 && now.Sub(p.warnedAt) < unansweredWarnInterval
+		if unanswered && now.Sub(p.firstHeardAt) >= unansweredWarnDelay && !warnedRecently {
 			p.warnedAt = now
 			c.addEvent(now, p, Unanswered)
 		}
@@ -114,7 +114,7 @@ func (c *Core) warnUnanswered(now cluster.Instant) {
 func (c *Core) forgetSilentPeers(now cluster.Instant) {
 	c.peers = slices.DeleteFunc(c.peers, func(p *peer) bool {
 		isMember := c.view != nil && c.view.Index(p.member.Node) >= 0
-		return !p.heard && !isMember && now.Sub(max(p.heardAt, p.cut)) > forgetAfter
+		return !p.heard && !isMember && now.Sub(max(p.heardAt, p.cutAt)) > forgetAfter
 	})
 }
 
@@ -125,8 +125,8 @@ func (c *Core) detectFailures(now cluster.Instant) {
 		if !p.heard {
 			continue
 		}
-		t := c.timeout(p)
-		c.confirmDeafness(p, now.Sub(p.deafFrom) >= t)
+		t := c.suspicionTimeout(p)
+		c.confirmOneWayLink(p, now.Sub(p.oneWaySince) >= t)
 		silence := now.Sub(p.silentSince)
 		if silence >= t && !p.timedOut {
 			p.timedOut = true
@@ -135,7 +135,7 @@ func (c *Core) detectFailures(now cluster.Instant) {
 		// A late peer is probed several times, and one response is enough. Packet loss alone
 		// therefore hardly ever causes a timeout.
 		late := silence >= c.cfg.Interval*probeAfterHalfIntervals/2
-		if late && !p.timedOut && now.Sub(p.lastSent) >= c.cfg.Interval/2 {
+		if late && !p.timedOut && now.Sub(p.lastSentAt) >= c.cfg.Interval/2 {
 			p.wantResponse = true
 			p.sendSoon(now)
 		}
@@ -154,24 +154,24 @@ func (c *Core) detectFailures(now cluster.Instant) {
 	}
 }
 
-// trackDeafness records when p began to report that it does not hear this node.
-func (c *Core) trackDeafness(now cluster.Instant, p *peer) {
+// trackOneWayLink records when p began to report that it does not hear this node.
+func (c *Core) trackOneWayLink(now cluster.Instant, p *peer) {
 	switch {
 	case c.hearsMe(p):
-		p.deafFrom, p.deaf = 0, false
-	case p.deafFrom == 0:
-		p.deafFrom = now
-		p.sendSoon(now) // give it a chance to hear this node
+		p.oneWaySince, p.oneWayConfirmed = 0, false
+	case p.oneWaySince == 0:
+		p.oneWaySince = now
+		p.sendSoon(now) // give p a chance to hear this node
 	}
 }
 
-// confirmDeafness ends p's grace period if p has not heard this node for a whole timeout.
-func (c *Core) confirmDeafness(p *peer, timedOut bool) {
-	if p.deafFrom == 0 || p.deaf || !timedOut {
+// confirmOneWayLink ends p's grace period if p has not heard this node for a whole timeout.
+func (c *Core) confirmOneWayLink(p *peer, timedOut bool) {
+	if p.oneWaySince == 0 || p.oneWayConfirmed || !timedOut {
 		return
 	}
 	c.out.Changed = c.out.Changed || c.inGracePeriod(p)
-	p.deaf = true
+	p.oneWayConfirmed = true
 }
 
 // inGracePeriod reports whether p is a member of the View that has reported for less than a timeout
@@ -179,11 +179,11 @@ func (c *Core) confirmDeafness(p *peer, timedOut bool) {
 //
 // The grace period is for a process that was paused. When it resumes, it finds such reports queued,
 // from live members that will hear it again in a moment and may already serve in a View without it.
-// If it dropped them immediately, it would form a View of its own with outdated records, and two
+// If it dropped those members immediately, it would form a View of its own with outdated records, and two
 // Views would serve although their members can reach each other. The process holds no lease while
 // it waits.
 func (c *Core) inGracePeriod(p *peer) bool {
-	return p.heard && p.deafFrom != 0 && !p.deaf && !p.partial && !contains(p.hears, c.self.Node) &&
+	return p.heard && p.oneWaySince != 0 && !p.oneWayConfirmed && !p.hearsIsPartial && !containsSorted(p.hears, c.self.Node) &&
 		c.view != nil && c.view.Has(p.member.Node, p.member.Inc) && !planted.Is(planted.OldNewsOfSelfBelieved)
 }
 
@@ -195,17 +195,17 @@ func (c *Core) secondOpinion(p *peer) (others int, agree bool) {
 			continue
 		}
 		others++
-		agree = agree || contains(q.suspects, p.member.Node) || !q.partial && !contains(q.hears, p.member.Node)
+		agree = agree || containsSorted(q.suspects, p.member.Node) || !q.hearsIsPartial && !containsSorted(q.hears, p.member.Node)
 	}
 	return others, agree
 }
 
 // declareLost marks p, which was heard, as lost.
 func (c *Core) declareLost(now cluster.Instant, p *peer, why EventKind) {
-	p.heard, p.timedOut, p.misses = false, false, 0
-	p.dead, p.refused = why == Refused || why == Left, why == Refused
+	p.heard, p.timedOut, p.missedRounds = false, false, 0
+	p.dead, p.portClosed = why == Refused || why == Left, why == Refused
 	if p.dead {
-		p.announcedAt = 0 // an earlier announcement does not prove that it is alive
+		p.announcedAt = 0 // an earlier announcement does not prove that p is alive
 	}
 	c.detectFirewall(now)
 	c.addEvent(now, p, why)
@@ -227,8 +227,8 @@ func (c *Core) detectFirewall(now cluster.Instant) {
 	}
 	var refused []*peer
 	for _, m := range c.view.Members {
-		p := c.find(m.Node)
-		if p != nil && (p.refusals > 0 || p.refused) && now.Sub(p.heardAt) < 2*c.cfg.Lease {
+		p := c.findPeer(m.Node)
+		if p != nil && (p.refusals > 0 || p.portClosed) && now.Sub(p.heardAt) < 2*c.cfg.Lease {
 			refused = append(refused, p)
 		}
 	}
@@ -236,11 +236,11 @@ func (c *Core) detectFirewall(now cluster.Instant) {
 		return
 	}
 	for _, p := range refused {
-		p.dead = p.dead && !p.refused
+		p.dead = p.dead && !p.portClosed
 	}
 	if len(refused) == len(c.view.Members)-1 {
 		for _, p := range c.peers {
-			p.leaseKey = cluster.ViewKey{}
+			p.leaseView = cluster.ViewKey{}
 		}
 	}
 }
@@ -251,24 +251,24 @@ func (c *Core) peersChanged(now cluster.Instant) {
 	c.notifyPeers(now)
 }
 
-// flush queues the heartbeats that are due.
-func (c *Core) flush(now cluster.Instant) {
+// queueDueHeartbeats queues the heartbeats that are due.
+func (c *Core) queueDueHeartbeats(now cluster.Instant) {
 	for _, p := range c.peers {
 		if p.dueAt > now || p.member.Addr == "" {
 			continue
 		}
 		m := c.heartbeatTo(now, p)
-		p.dueAt, p.lastSent = cluster.Never, now
+		p.dueAt, p.lastSentAt = cluster.Never, now
 		if p.refusals > 0 && p.refusals < maxRefusals {
-			p.dueAt = now.Add(probeGap)
+			p.dueAt = now.Add(probeInterval)
 		}
 		c.out.Heartbeats = append(c.out.Heartbeats, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Pulse: m})
 	}
 }
 
-// header returns a heartbeat with the fields that do not depend on the destination.
-func (c *Core) header(now cluster.Instant) *wire.Pulse {
-	c.stamp = max(now, c.stamp+1)
+// newHeartbeat returns a heartbeat with the fields that do not depend on the destination.
+func (c *Core) newHeartbeat(now cluster.Instant) *wire.Pulse {
+	c.lastSentStamp = max(now, c.lastSentStamp+1)
 	return &wire.Pulse{
 		Cluster:  c.cfg.Cluster,
 		Node:     c.self.Node,
@@ -279,27 +279,27 @@ func (c *Core) header(now cluster.Instant) *wire.Pulse {
 		Frozen:   c.frozen,
 		Addr:     c.self.Addr,
 		Origin:   c.origin,
-		Sent:     c.stamp,
-		View:     keyOf(c.view),
-		Clock:    shift(c.clock, time.Duration(now)),
+		Sent:     c.lastSentStamp,
+		View:     viewKeyOf(c.view),
+		Clock:    advanceClock(c.clock, time.Duration(now)),
 	}
 }
 
-func (c *Core) callSeed(now cluster.Instant, s *seed) {
-	m := c.header(now)
+func (c *Core) contactSeed(now cluster.Instant, s *seed) {
+	m := c.newHeartbeat(now)
 	m.Called, m.Ask = s.addr, true
 	c.out.Heartbeats = append(c.out.Heartbeats, Outgoing{Addr: s.addr, Pulse: m})
 }
 
 // heartbeatTo builds the next heartbeat for p.
 func (c *Core) heartbeatTo(now cluster.Instant, p *peer) *wire.Pulse {
-	m := c.header(now)
+	m := c.newHeartbeat(now)
 	p.sendSeq++
 	m.To, m.Seq = p.member.Node, p.sendSeq
 	if c.hearsMe(p) {
-		m.EchoInc, m.EchoSent = p.member.Inc, p.sent
+		m.EchoInc, m.EchoSent = p.member.Inc, p.newestSent
 		if !c.frozen && !p.clock.Withdrawn() {
-			p.grantFrom = p.heardAt
+			p.grantedLeaseStart = p.heardAt
 		}
 	}
 	m.Ask, p.wantResponse = p.wantResponse, false
@@ -312,22 +312,22 @@ func (c *Core) heartbeatTo(now cluster.Instant, p *peer) *wire.Pulse {
 	if m.Shared {
 		m.Origin = ""
 	}
-	c.reportAll(m)
-	c.addKnown(m, p)
+	c.listHeardPeers(m)
+	c.addMissingAddresses(m, p)
 	return m
 }
 
 // hearsMe reports whether p, by its last report, hears this node and does not suspect it. A partial
 // report counts as hearing every node.
 func (c *Core) hearsMe(p *peer) bool {
-	return (p.partial || contains(p.hears, c.self.Node)) && !contains(p.suspects, c.self.Node)
+	return (p.hearsIsPartial || containsSorted(p.hears, c.self.Node)) && !containsSorted(p.suspects, c.self.Node)
 }
 
-// reportAll lists in m the nodes that this node hears and suspects. The list is empty if exactly
+// listHeardPeers lists in m the nodes that this node hears and suspects. The list is empty if exactly
 // the members of the shared View are heard and none is suspected. A node's traffic therefore grows
 // linearly with the number of members, not quadratically.
-func (c *Core) reportAll(m *wire.Pulse) {
-	if m.Shared && c.hearsAll() {
+func (c *Core) listHeardPeers(m *wire.Pulse) {
+	if m.Shared && c.hearsExactlyView() {
 		return
 	}
 	if m.Shared {
@@ -336,14 +336,14 @@ func (c *Core) reportAll(m *wire.Pulse) {
 	}
 	for _, q := range c.peers {
 		if q.heard {
-			c.report(m, q)
+			c.listHeardPeer(m, q)
 		}
 	}
 }
 
-// hearsAll reports whether this node hears exactly the other members of its View and suspects none.
+// hearsExactlyView reports whether this node hears exactly the other members of its View and suspects none.
 // In this usual case, a heartbeat lists no nodes.
-func (c *Core) hearsAll() bool {
+func (c *Core) hearsExactlyView() bool {
 	members := 0
 	for _, q := range c.peers {
 		if !q.heard {
@@ -360,43 +360,43 @@ func (c *Core) hearsAll() bool {
 // isSuspect reports whether p has timed out or its port has refused a packet.
 func (p *peer) isSuspect() bool { return p.timedOut || p.refusals > 0 }
 
-// addKnown adds to m the addresses of the nodes that this node hears and p does not, as many as
-// fit. The next report of p shows which are still missing.
-func (c *Core) addKnown(m *wire.Pulse, p *peer) {
-	used := fixedSize + wire.MaxClock + len(m.Addr) + len(m.Called)
+// addMissingAddresses adds to m, as far as they fit, the addresses of the nodes that this node hears and
+// p does not. The next report of p shows which nodes it still does not hear.
+func (c *Core) addMissingAddresses(m *wire.Pulse, p *peer) {
+	used := fixedHeartbeatBytes + wire.MaxClock + len(m.Addr) + len(m.Called)
 	used += 8*(len(m.Hears)+len(m.Doubts)) + 2*len(m.HearsBits)
 	free := wire.MaxPulse - used
-	slots := wire.MaxEndpoints - 2 // the clock may take two
+	slots := wire.MaxEndpoints - 2 // the clock may take two endpoint slots
 	if m.Origin != "" {
-		free -= endpointSize + len(m.Origin)
+		free -= fixedEndpointBytes + len(m.Origin)
 		slots--
 	}
 	add := func(n cluster.NodeID, addr string) {
-		if size := endpointSize + len(addr); size <= free && len(m.Known) < slots {
+		if size := fixedEndpointBytes + len(addr); size <= free && len(m.Known) < slots {
 			free -= size
 			m.Known = append(m.Known, wire.Endpoint{Node: n, Addr: addr})
 		}
 	}
-	if p.twinAddr != "" {
-		add(p.member.Node, p.twinAddr)
-		p.twinAddr = ""
+	if p.duplicateAddr != "" {
+		add(p.member.Node, p.duplicateAddr)
+		p.duplicateAddr = ""
 	}
 	for _, q := range c.peers {
-		if q.heard && q != p && !p.partial && !contains(p.hears, q.member.Node) {
+		if q.heard && q != p && !p.hearsIsPartial && !containsSorted(p.hears, q.member.Node) {
 			add(q.member.Node, q.member.Addr)
 		}
 	}
 }
 
-// Bytes of an encoded heartbeat without its variable parts (rounded up), and of
-// an endpoint without its address.
+// The encoded sizes of a heartbeat without its variable parts (rounded up), and of an endpoint without
+// its address.
 const (
-	fixedSize    = 128
-	endpointSize = 10
+	fixedHeartbeatBytes = 128
+	fixedEndpointBytes  = 10
 )
 
-// report lists in m that this node hears q, and whether it suspects q.
-func (c *Core) report(m *wire.Pulse, q *peer) {
+// listHeardPeer lists in m that this node hears q, and whether it suspects q.
+func (c *Core) listHeardPeer(m *wire.Pulse, q *peer) {
 	doubted := q.isSuspect()
 	if m.Shared {
 		if i := c.view.Index(q.member.Node); i >= 0 {
@@ -417,7 +417,7 @@ func (c *Core) report(m *wire.Pulse, q *peer) {
 	}
 }
 
-func contains(ids []cluster.NodeID, n cluster.NodeID) bool {
+func containsSorted(ids []cluster.NodeID, n cluster.NodeID) bool {
 	_, ok := slices.BinarySearch(ids, n)
 	return ok
 }

@@ -36,41 +36,41 @@ const (
 	// leaseIntervals is the default lease. It must be below timeoutIntervals, so that a silent
 	// node's lease expires before any peer declares it lost.
 	leaseIntervals = 4
-	// maxStretch bounds the adaptive timeout to this multiple of the base.
-	maxStretch = 3
+	// maxTimeoutFactor bounds the adaptive timeout to this multiple of Config.Timeout.
+	maxTimeoutFactor = 3
 	// The health score measures this node's own health, like Lifeguard's local health multiplier. Each time
 	// the node runs late, its timeouts grow by a quarter. At maxHealthScore they have doubled. They shrink
-	// by a quarter after every easeRounds punctual rounds of heartbeats. A node that is starved of CPU is
+	// by a quarter after every healthDecayRounds punctual rounds of heartbeats. A node that is starved of CPU is
 	// therefore the last to suspect others.
-	maxHealthScore = 4
-	easeRounds     = 20
-	// minGap is the minimum time between two heartbeats to one peer. It limits the burst when many
+	maxHealthScore    = 4
+	healthDecayRounds = 20
+	// minSendInterval is the minimum time between two heartbeats to one peer. It limits the burst when many
 	// nodes arrive at once.
-	minGap = 5 * time.Millisecond
-	// A port that refuses a packet is probed every probeGap, and counts as closed after maxRefusals
+	minSendInterval = 5 * time.Millisecond
+	// A port that refuses a packet is probed every probeInterval, and counts as closed after maxRefusals
 	// refusals. Reloading a firewall's rules or reopening a socket takes less time.
-	probeGap    = 10 * time.Millisecond
-	maxRefusals = 3
+	probeInterval = 10 * time.Millisecond
+	maxRefusals   = 3
 	// maxPeers bounds known nodes, members or not.
 	maxPeers = 2 * cluster.MaxMembers
-	// Unresponsive nodes and seeds are contacted in each of the first backoffAfter intervals, and
+	// Unresponsive nodes and seeds are contacted in each of the first backoffAfterRounds intervals, and
 	// then every backoffIntervals.
-	backoffIntervals = 5
-	backoffAfter     = 30
+	backoffIntervals   = 5
+	backoffAfterRounds = 30
 	// probeAfterHalfIntervals is the silence after which a peer is asked for an immediate response.
 	// A single lost heartbeat causes a shorter silence.
 	probeAfterHalfIntervals = 5
-	// The operator is warned of a peer that has sent heartbeats for unansweredAfter without
-	// receiving any response. The warning is repeated every unansweredRepeat.
-	unansweredAfter  = 5 * time.Second
-	unansweredRepeat = 10 * time.Minute
+	// The operator is warned of a peer that has sent heartbeats for unansweredWarnDelay without
+	// receiving any response. The warning is repeated every unansweredWarnInterval.
+	unansweredWarnDelay    = 5 * time.Second
+	unansweredWarnInterval = 10 * time.Minute
 	// A node that was silent for forgetAfter and is no member of the View is
 	// forgotten.
 	forgetAfter = time.Hour
-	// lateAfter is how long a node must be silent before a smaller incarnation counts as a new
-	// process and not as a late packet. A node without a data directory derives its incarnation
-	// from its clock, which may have been set back.
-	lateAfter = 5 * time.Second
+	// maxPacketDelay is how long a node must be silent before a heartbeat with a smaller incarnation
+	// counts as a new process and not as a late packet. A node without a data directory derives its
+	// incarnation from its clock, which may have been set back.
+	maxPacketDelay = 5 * time.Second
 )
 
 // Config configures a Core. A zero duration selects the default.
@@ -114,22 +114,22 @@ type Core struct {
 	self    cluster.Member
 	leaving bool
 
-	view   *cluster.View // committed; nil before the first
+	view   *cluster.View // the last committed View; nil before the first commit
 	frozen bool
 
-	peers       []*peer // sorted by node ID
-	seeds       []*seed
-	nextRound   cluster.Instant // when the next round of regular heartbeats is due
-	rounds      uint64          // the number of rounds so far
-	stamp       cluster.Instant // the Sent field of the newest heartbeat; strictly increasing
-	lastCall    cluster.Instant // when checkPause last ran
-	healthScore int             // how often this node ran late recently, at most maxHealthScore
-	easeAt      uint64          // the value of rounds at which healthScore decreases by one
-	trustFrom   cluster.Instant // echoes of heartbeats sent before this time grant no lease
-	resumedAt   cluster.Instant // when the machine last resumed from a suspension
-	selfTwin    twin
-	clock       wire.Clock // this node's time at the monotonic clock's zero; see SetClock
-	origin      string     // see SetOrigin
+	peers            []*peer // sorted by node ID
+	seeds            []*seed
+	nextRoundAt      cluster.Instant // when the next round of regular heartbeats is due
+	roundCount       uint64          // the number of rounds so far
+	lastSentStamp    cluster.Instant // the Sent field of the newest heartbeat; strictly increasing
+	lastPauseCheck   cluster.Instant // when checkPause last ran
+	healthScore      int             // how often this node ran late recently, at most maxHealthScore
+	healthDecayRound uint64          // the value of rounds at which healthScore decreases by one
+	minEchoSent      cluster.Instant // echoes of heartbeats sent before this time grant no lease
+	resumedAt        cluster.Instant // when the machine last resumed from a suspension
+	ownDuplicate     duplicateProcess
+	clock            wire.Clock // this node's time at the monotonic clock's zero; see SetClock
+	origin           string     // see SetOrigin
 
 	out Effects
 }
@@ -138,113 +138,113 @@ type Core struct {
 type peer struct {
 	// member is the newest incarnation that was heard, and the address to which heartbeats are sent.
 	// Inc is zero if the peer was never heard.
-	member  cluster.Member
-	ownAddr string // the address that this incarnation itself advertised
+	member         cluster.Member
+	advertisedAddr string // the address that this incarnation of the peer advertises in its own heartbeats
 
 	liveness
 	peerReport
-	outbound
+	outboundState
 
-	seq     uint64          // the highest sequence number received, for counting losses
-	sent    cluster.Instant // the Sent field of its newest heartbeat, which this node echoes
-	heardAt cluster.Instant // when that heartbeat arrived
-	timing  timing
+	receivedSeq uint64          // the highest sequence number received, for counting losses
+	newestSent  cluster.Instant // the Sent field of the peer's newest heartbeat, which this node echoes
+	heardAt     cluster.Instant // when the peer's newest heartbeat arrived
+	timing      arrivalStats
 
-	// grantFrom is the start of the last lease that this node may have granted to the peer: the value
+	// grantedLeaseStart is the start of the last lease that this node may have granted to the peer: the value
 	// of heardAt when this node last sent an echo.
-	grantFrom cluster.Instant
-	// The peer has granted this node a lease in the View leaseKey. It starts at leaseFrom, the send
+	grantedLeaseStart cluster.Instant
+	// The peer has granted this node a lease in the View leaseView. It starts at leaseStart, the send
 	// time of the newest heartbeat that the peer echoed in that View.
-	leaseKey  cluster.ViewKey
-	leaseFrom cluster.Instant
+	leaseView  cluster.ViewKey
+	leaseStart cluster.Instant
 
-	// clock is the peer's time at this node's monotonic zero. Its standing is that of the newest
-	// heartbeat. Its times are valid only if clockRead is set.
-	clock     wire.Clock
-	clockRead bool
+	// clock is the peer's clock reading at the zero of this node's monotonic clock. Its Standing comes
+	// from the newest heartbeat. Its times are valid only if hasClockReading is set.
+	clock           wire.Clock
+	hasClockReading bool
 
-	announceSent cluster.Instant // the Sent field of its newest announcement
-	announcedAt  cluster.Instant // when that announcement arrived, or zero
+	announceSent cluster.Instant // the Sent field of the peer's newest announcement
+	announcedAt  cluster.Instant // when the peer's newest announcement arrived, or zero
 
 	// These fields detect a peer that never receives this node's responses; see warnUnanswered.
-	hasEchoed    bool            // it has echoed a heartbeat of this process
-	firstHeardAt cluster.Instant // when it was first heard, or zero
-	wasLost      bool            // it has been declared lost at least once
+	hasEchoed    bool            // the peer has echoed a heartbeat of this process
+	firstHeardAt cluster.Instant // when the peer was first heard, or zero
+	wasLost      bool            // the peer has been declared lost at least once
 	warnedAt     cluster.Instant // when the operator was last warned
 
 	// These fields handle duplicate node IDs.
-	introducedAt cluster.Instant // when a second process with the peer's ID was last sent the peer's address
-	twinAddr     string          // that process's address, to be sent to the peer in the next heartbeat
-	rival        bool            // the peer knows another process under this node's ID; see isDuplicate
+	introducedAt  cluster.Instant // when a second process with the peer's ID was last sent the peer's address
+	duplicateAddr string          // the address of that second process, to be sent to the peer in the next heartbeat
+	knowsRival    bool            // the peer knows another process under this node's ID; see isDuplicate
 }
 
 // liveness is the failure detector's opinion of a peer, and the evidence for it.
 type liveness struct {
 	heard       bool // a heartbeat has arrived, and the peer has not been declared lost since
-	timedOut    bool // it has been silent for longer than its timeout
+	timedOut    bool // the peer has been silent for longer than its timeout
 	saidGoodbye bool // this incarnation said goodbye, so its later heartbeats are ignored
-	refused     bool // it was declared lost because its port is closed
+	portClosed  bool // the peer was declared lost because its port is closed
 	// dead means that a goodbye or a closed port shows that the process has exited. No lease that this
 	// node granted to it can be in use.
 	dead bool
 
 	// silentSince is the start of the peer's silence: heardAt, or the end of a later pause of this node.
 	silentSince cluster.Instant
-	// cut is nonzero while the peer's heartbeats are ignored (see SetCut). It is the time of the cut,
+	// cutAt is nonzero while the peer's heartbeats are ignored (see SetCut). It is the time of the cut,
 	// or of the last ignored heartbeat.
-	cut cluster.Instant
+	cutAt cluster.Instant
 
-	refusals      int             // packets that its port has refused since its last heartbeat
-	earlyRefusals int             // packets that its port refused before it was ever heard, at most maxRefusals
-	refusedAt     cluster.Instant // when the last refusal was counted
-	misses        int             // rounds of heartbeats without a response, while it is not heard
+	refusals            int             // the packets that the peer's port has refused since its last heartbeat
+	refusalsBeforeHeard int             // the packets refused before the peer was ever heard, at most maxRefusals
+	refusedAt           cluster.Instant // when the last refusal was counted
+	missedRounds        int             // the rounds of heartbeats without a response while the peer is not heard
 }
 
 // peerReport is the state that a peer has reported in its heartbeats.
 type peerReport struct {
-	view     cluster.ViewKey
-	frozen   bool
-	hears    []cluster.NodeID // the nodes that it hears, sorted
-	partial  bool             // hears may be incomplete
-	suspects []cluster.NodeID // the nodes that it suspects, sorted
-	// steadyView, if nonzero, is a View of which the peer hears exactly the members and suspects none. It
-	// saves decoding the same report again.
+	view           cluster.ViewKey
+	frozen         bool
+	hears          []cluster.NodeID // the nodes that the peer hears, sorted
+	hearsIsPartial bool             // hears may be incomplete
+	suspects       []cluster.NodeID // the nodes that the peer suspects, sorted
+	// steadyView is nonzero if the peer's last report said that it hears exactly the members of that View
+	// and suspects none. An identical report then need not be decoded again.
 	steadyView cluster.ViewKey
-	// deafFrom is when the peer began to report that it does not hear this node, or the end of a later
+	// oneWaySince is when the peer began to report that it does not hear this node, or the end of a later
 	// pause of this node. It is zero while the peer hears this node.
-	deafFrom cluster.Instant
-	deaf     bool // the peer has not heard this node for a whole timeout
+	oneWaySince     cluster.Instant
+	oneWayConfirmed bool // the peer has not heard this node for a whole timeout
 }
 
-// outbound is the state of the heartbeats that this node sends to a peer.
-type outbound struct {
+// outboundState is the state of the heartbeats that this node sends to a peer.
+type outboundState struct {
 	sendSeq      uint64          // the sequence number of the last heartbeat
-	lastSent     cluster.Instant // when it was sent
+	lastSentAt   cluster.Instant // when the last heartbeat was sent
 	dueAt        cluster.Instant // when the next heartbeat is due, or Never
 	wantResponse bool            // the next heartbeat requests an immediate response
-	seedAddr     string          // the seed address at which the peer reached this node, returned in the next heartbeat
+	seedAddr     string          // the seed address that the peer used to contact this node; the next heartbeat echoes it
 }
 
 // seed is a configured address, which is contacted until its node is heard.
 type seed struct {
-	addr   string         // one node's address, or a name for several nodes, possibly including this one
-	node   cluster.NodeID // the node that responded last, or zero
-	misses int            // rounds of heartbeats without a response
-	name   seedName
+	addr         string         // one node's address, or a name for several nodes, possibly including this one
+	node         cluster.NodeID // the node that responded last, or zero
+	missedRounds int            // rounds of heartbeats without a response
+	targets      seedTargets
 }
 
-// twin is another process that uses this node's id.
-type twin struct {
-	sent        cluster.Instant // the Sent field of its newest heartbeat, on its own clock
-	seen        int             // the number of its heartbeats in which Sent increased
-	contactedAt cluster.Instant // when it was last contacted
-	yieldUntil  cluster.Instant // if nonzero, the twin is older, and this process holds no lease until then
+// duplicateProcess tracks another process that uses this node's ID.
+type duplicateProcess struct {
+	newestSent     cluster.Instant // the Sent field of the duplicate's newest heartbeat, on the duplicate's clock
+	heartbeatCount int             // the number of the duplicate's heartbeats in which Sent increased
+	contactedAt    cluster.Instant // when this process last contacted the duplicate
+	yieldUntil     cluster.Instant // if nonzero, the duplicate is older, and this process holds no lease until then
 }
 
 // New returns a Core that contacts its seeds at the first Tick.
 func New(now cluster.Instant, cfg Config) *Core {
 	cfg = cfg.withDefaults()
-	c := &Core{cfg: cfg, self: cfg.Self, nextRound: now, lastCall: now}
+	c := &Core{cfg: cfg, self: cfg.Self, nextRoundAt: now, lastPauseCheck: now}
 	for _, a := range cfg.Seeds {
 		if a != "" && a != cfg.Self.Addr && len(a) <= wire.MaxAddr {
 			c.seeds = append(c.seeds, &seed{addr: a})
@@ -252,7 +252,7 @@ func New(now cluster.Instant, cfg Config) *Core {
 	}
 	for _, m := range cfg.Former {
 		if m.Node != cfg.Self.Node && m.Addr != "" {
-			c.add(now, m.Node, m.Addr)
+			c.addPeer(now, m.Node, m.Addr)
 		}
 	}
 	return c
@@ -261,15 +261,15 @@ func New(now cluster.Instant, cfg Config) *Core {
 // Closed reports whether node n is known not to run at its last known address, because the port
 // refuses packets or the node said goodbye.
 func (c *Core) Closed(n cluster.NodeID) bool {
-	p := c.find(n)
-	return p != nil && !p.heard && (p.dead || p.earlyRefusals >= maxRefusals)
+	p := c.findPeer(n)
+	return p != nil && !p.heard && (p.dead || p.refusalsBeforeHeard >= maxRefusals)
 }
 
 // SetView sets the last committed View (nil if there is none), and whether the node is frozen
 // between an acceptance and its commit. Call it after each call to package membership, before
 // sending that call's messages. A new View is reported to the peers immediately.
 func (c *Core) SetView(now cluster.Instant, v *cluster.View, frozen bool) {
-	changed := keyOf(v) != keyOf(c.view)
+	changed := viewKeyOf(v) != viewKeyOf(c.view)
 	if changed {
 		for _, p := range c.peers {
 			c.out.Changed = c.out.Changed || c.inGracePeriod(p) // the peer's entry in Peers depends on the View
@@ -285,7 +285,7 @@ func (c *Core) SetView(now cluster.Instant, v *cluster.View, frozen bool) {
 			p.wantResponse = true // the echo under the new View renews the lease
 		}
 	}
-	c.flush(now)
+	c.queueDueHeartbeats(now)
 }
 
 // Freeze ends the granting of leases, because the node is about to accept a
@@ -297,10 +297,10 @@ func (c *Core) Freeze() { c.frozen = true }
 // cut, its heartbeats are ignored, so the link counts as broken. The cut does not apply to a new
 // incarnation of n.
 func (c *Core) SetCut(now cluster.Instant, n cluster.NodeID, cut bool) {
-	if p := c.find(n); p != nil {
-		p.cut = 0
+	if p := c.findPeer(n); p != nil {
+		p.cutAt = 0
 		if cut {
-			p.cut = now
+			p.cutAt = now
 		}
 	}
 }
@@ -308,11 +308,11 @@ func (c *Core) SetCut(now cluster.Instant, n cluster.NodeID, cut bool) {
 // Exclude is SetCut for a process that must not share a View with this node. The process is
 // declared lost immediately.
 func (c *Core) Exclude(now cluster.Instant, n cluster.NodeID, inc cluster.Incarnation) {
-	p := c.find(n)
+	p := c.findPeer(n)
 	if p == nil || p.member.Inc != inc {
 		return
 	}
-	p.cut = now
+	p.cutAt = now
 	if p.heard {
 		c.declareLost(now, p, LinkBroken)
 	}
@@ -327,7 +327,7 @@ func (c *Core) HealthScore() int { return c.healthScore }
 // Cut returns the nodes that are cut, with their last known addresses.
 func (c *Core) Cut() (list []cluster.Member) {
 	for _, p := range c.peers {
-		if p.cut != 0 {
+		if p.cutAt != 0 {
 			list = append(list, p.member)
 		}
 	}
@@ -339,7 +339,7 @@ func (c *Core) SetQuiesced(now cluster.Instant, quiesced bool) {
 	if c.self.Quiesced != quiesced {
 		c.self.Quiesced = quiesced
 		c.notifyPeers(now)
-		c.flush(now)
+		c.queueDueHeartbeats(now)
 	}
 }
 
@@ -348,7 +348,7 @@ func (c *Core) SetLeaving(now cluster.Instant) {
 	if !c.leaving {
 		c.leaving = true
 		c.notifyPeers(now)
-		c.flush(now)
+		c.queueDueHeartbeats(now)
 	}
 }
 
@@ -366,12 +366,12 @@ func (c *Core) Goodbye(now cluster.Instant) {
 
 // Peer is a node that is heard, with the state that it reports.
 type Peer struct {
-	Member  cluster.Member // as it describes itself; Quiesced also when it is leaving
+	Member  cluster.Member // as the peer describes itself; Quiesced is also set if the peer is leaving
 	View    cluster.ViewKey
 	Frozen  bool
 	Partial bool             // Hears may be incomplete
-	Rival   bool             // it hears another process with this node's id instead of this one
-	Hears   []cluster.NodeID // sorted; do not change
+	Rival   bool             // the peer hears another process with this node's ID instead of this process
+	Hears   []cluster.NodeID // the nodes that the peer hears, sorted; read-only
 }
 
 // Peers returns every node that this node hears, in ascending order of ID. The Hears lists show
@@ -381,7 +381,7 @@ type Peer struct {
 func (c *Core) Peers() []Peer {
 	ps := make([]Peer, 0, len(c.peers))
 	for _, p := range c.peers {
-		if !p.heard || !p.eligible() {
+		if !p.heard || !p.isClockEligible() {
 			continue
 		}
 		hears := p.hears
@@ -393,8 +393,8 @@ func (c *Core) Peers() []Peer {
 			Member:  p.member,
 			View:    p.view,
 			Frozen:  p.frozen,
-			Partial: p.partial,
-			Rival:   p.rival,
+			Partial: p.hearsIsPartial,
+			Rival:   p.knowsRival,
 			Hears:   hears,
 		})
 	}
@@ -405,9 +405,8 @@ func (c *Core) Peers() []Peer {
 // node hears To, or that To announces itself to the multicast group.
 type Link struct{ From, To cluster.NodeID }
 
-// BrokenLinks lists all broken links that this node knows of, for the operator.
-// Both ends list a link, whether or not the link has cost one of them its place
-// in the View.
+// BrokenLinks lists all broken links that this node knows of, for the operator. Both ends list a broken
+// link, even if both are still members of the View.
 func (c *Core) BrokenLinks(now cluster.Instant) []Link {
 	var ls []Link
 	for _, p := range c.peers {
@@ -417,14 +416,14 @@ func (c *Core) BrokenLinks(now cluster.Instant) []Link {
 			}
 			continue
 		}
-		if p.partial {
+		if p.hearsIsPartial {
 			continue
 		}
-		if !contains(p.hears, c.self.Node) {
+		if !containsSorted(p.hears, c.self.Node) {
 			ls = append(ls, Link{From: p.member.Node, To: c.self.Node})
 		}
 		for _, q := range c.peers {
-			if q != p && q.member.Inc != 0 && (q.heard || c.heardByOthers(q)) && !contains(p.hears, q.member.Node) {
+			if q != p && q.member.Inc != 0 && (q.heard || c.heardByOthers(q)) && !containsSorted(p.hears, q.member.Node) {
 				ls = append(ls, Link{From: p.member.Node, To: q.member.Node})
 			}
 		}
@@ -435,7 +434,7 @@ func (c *Core) BrokenLinks(now cluster.Instant) []Link {
 // heardByOthers reports whether a heard node says that it hears p.
 func (c *Core) heardByOthers(p *peer) bool {
 	for _, q := range c.peers {
-		if q != p && q.heard && contains(q.hears, p.member.Node) {
+		if q != p && q.heard && containsSorted(q.hears, p.member.Node) {
 			return true
 		}
 	}
@@ -459,11 +458,11 @@ func (c *Core) LeaseUntil(v *cluster.View) cluster.Instant {
 		if m.Node == c.self.Node {
 			continue
 		}
-		p := c.find(m.Node)
-		if p == nil || p.member.Inc != m.Inc || p.leaseKey != v.Key {
+		p := c.findPeer(m.Node)
+		if p == nil || p.member.Inc != m.Inc || p.leaseView != v.Key {
 			return 0
 		}
-		until = min(until, p.leaseFrom.Add(c.cfg.Lease))
+		until = min(until, p.leaseStart.Add(c.cfg.Lease))
 	}
 	return until
 }
@@ -476,11 +475,11 @@ func (c *Core) LeaseUntil(v *cluster.View) cluster.Instant {
 // therefore expired by the time the link is declared broken, and the frozen members need not wait
 // for it.
 func (c *Core) GrantedUntil(n cluster.NodeID, inc cluster.Incarnation) cluster.Instant {
-	p := c.find(n)
-	if p == nil || p.member.Inc != inc || p.dead || p.grantFrom == 0 {
+	p := c.findPeer(n)
+	if p == nil || p.member.Inc != inc || p.dead || p.grantedLeaseStart == 0 {
 		return 0
 	}
-	return p.grantFrom.Add(c.cfg.Lease)
+	return p.grantedLeaseStart.Add(c.cfg.Lease)
 }
 
 // Effects is the work that the caller must do: send the heartbeats in any order, then pass Peers to
@@ -511,15 +510,15 @@ type EventKind uint8
 
 // The events, for logs and counters.
 const (
-	Appeared    EventKind = iota + 1 // its first heartbeat, or the first since it was lost
-	Restarted                        // another incarnation took over
-	Silent                           // lost: no node hears it
-	LinkBroken                       // lost: others hear it, this node does not
-	Refused                          // lost: its port is closed, and a second member agrees
-	Left                             // said goodbye
+	Appeared    EventKind = iota + 1 // the peer's first heartbeat, or its first since it was lost
+	Restarted                        // another incarnation of the peer has taken over
+	Silent                           // the peer is lost, and no node hears it
+	LinkBroken                       // the peer is lost to this node, but other nodes hear it
+	Refused                          // the peer is lost: its port is closed, and a second member agrees
+	Left                             // the peer has said goodbye
 	Paused                           // this node itself was paused; Node is its own ID
-	DuplicateID                      // it reports another process with this node's id
-	Unanswered                       // it keeps sending heartbeats, but never receives the responses sent to Addr
+	DuplicateID                      // the peer reports another process with this node's ID
+	Unanswered                       // the peer keeps sending heartbeats, but never receives the responses sent to Addr
 )
 
 var eventNames = [...]string{
@@ -533,9 +532,9 @@ func (k EventKind) String() string { return eventNames[k] }
 type Event struct {
 	Node    cluster.NodeID
 	Kind    EventKind
-	Silence time.Duration   // the time since its last heartbeat
-	Addr    string          // the address that it advertises
-	View    cluster.ViewKey // the last View that it reported
+	Silence time.Duration   // the time since the peer's last heartbeat
+	Addr    string          // the address that the peer advertises
+	View    cluster.ViewKey // the last View that the peer reported
 	// Again marks a node that was lost before and has never heard this node. Such a node advertises
 	// a wrong address, so it repeatedly appears, gets no response, and is lost.
 	Again bool
@@ -565,20 +564,20 @@ func (c *Core) addEvent(now cluster.Instant, p *peer, k EventKind) {
 	})
 }
 
-func (c *Core) find(n cluster.NodeID) *peer {
-	if i, ok := c.search(n); ok {
+func (c *Core) findPeer(n cluster.NodeID) *peer {
+	if i, ok := c.searchPeers(n); ok {
 		return c.peers[i]
 	}
 	return nil
 }
 
-func (c *Core) search(n cluster.NodeID) (int, bool) {
+func (c *Core) searchPeers(n cluster.NodeID) (int, bool) {
 	return slices.BinarySearchFunc(c.peers, n, func(p *peer, n cluster.NodeID) int { return cmp.Compare(p.member.Node, n) })
 }
 
-// add returns the peer n, creating it if necessary. It returns nil if that would exceed maxPeers.
-func (c *Core) add(now cluster.Instant, n cluster.NodeID, addr string) *peer {
-	i, ok := c.search(n)
+// addPeer returns the peer n, creating it if necessary. It returns nil if that would exceed maxPeers.
+func (c *Core) addPeer(now cluster.Instant, n cluster.NodeID, addr string) *peer {
+	i, ok := c.searchPeers(n)
 	if ok {
 		return c.peers[i]
 	}
@@ -586,18 +585,18 @@ func (c *Core) add(now cluster.Instant, n cluster.NodeID, addr string) *peer {
 		return nil
 	}
 	p := &peer{
-		member:   cluster.Member{Node: n, Addr: addr},
-		heardAt:  now,
-		liveness: liveness{silentSince: now},
-		outbound: outbound{dueAt: cluster.Never, lastSent: now.Add(-time.Hour)},
+		member:        cluster.Member{Node: n, Addr: addr},
+		heardAt:       now,
+		liveness:      liveness{silentSince: now},
+		outboundState: outboundState{dueAt: cluster.Never, lastSentAt: now.Add(-time.Hour)},
 	}
 	c.peers = slices.Insert(c.peers, i, p)
 	return p
 }
 
-// sendSoon schedules the next heartbeat to p as early as minGap allows.
+// sendSoon schedules the next heartbeat to p as early as minSendInterval allows.
 func (p *peer) sendSoon(now cluster.Instant) {
-	p.dueAt = min(p.dueAt, max(now, p.lastSent.Add(minGap)))
+	p.dueAt = min(p.dueAt, max(now, p.lastSentAt.Add(minSendInterval)))
 }
 
 // notifyPeers schedules a heartbeat to every heard peer, so that it learns of a change immediately.
@@ -609,7 +608,7 @@ func (c *Core) notifyPeers(now cluster.Instant) {
 	}
 }
 
-func keyOf(v *cluster.View) cluster.ViewKey {
+func viewKeyOf(v *cluster.View) cluster.ViewKey {
 	if v == nil {
 		return cluster.ViewKey{}
 	}

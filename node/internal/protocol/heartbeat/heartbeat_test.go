@@ -120,7 +120,7 @@ func TestRefusedPortNeedsThreeProbesAndASecondMember(t *testing.T) {
 	for len(ids(a)) == 2 && b.now.Sub(at) < time.Second {
 		b.run(time.Millisecond)
 	}
-	if d := b.now.Sub(at); d < 2*probeGap || d > 150*time.Millisecond {
+	if d := b.now.Sub(at); d < 2*probeInterval || d > 150*time.Millisecond {
 		t.Errorf("verdict after %v, want between two probe gaps and 150 ms", d)
 	}
 }
@@ -176,7 +176,7 @@ func TestYoungerOfTwoProcessesWithOneIDIsTold(t *testing.T) {
 		if b.dup[1] != "" {
 			t.Errorf("incarnation %d: the older process is told to yield to %q", inc, b.dup[1])
 		}
-		if p := b.cores[0].find(2); p.member.Addr != "a2" {
+		if p := b.cores[0].findPeer(2); p.member.Addr != "a2" {
 			t.Errorf("incarnation %d: node1 takes the twin at %q for node2", inc, p.member.Addr)
 		}
 	}
@@ -269,14 +269,15 @@ func TestForeignClusterAndSelfSeedAreDropped(t *testing.T) {
 			a.Receive(now, o.Pulse, "a1")
 		}
 	}
-	if most := backoffAfter + 100/backoffIntervals; len(a.Peers()) != 0 || a.Take().DuplicateSelf != "" || calls < 20 || calls > most {
+	if most := backoffAfterRounds + 100/backoffIntervals; len(a.Peers()) != 0 || a.Take().DuplicateSelf != "" ||
+		calls < 20 || calls > most {
 		t.Errorf("%d calls in 100 intervals, want 20 to %d; peers %v", calls, most, a.Peers())
 	}
 }
 
 func TestTimeoutStretchesWithLossAndJitterOnly(t *testing.T) {
 	const i, base = 100 * time.Millisecond, 600 * time.Millisecond
-	var calm, lossy, wild timing
+	var calm, lossy, wild arrivalStats
 	for k := range 1000 {
 		calm.observe(i, i, 0)
 		lossy.observe(i, i, boolInt(k%10 == 0))
@@ -285,11 +286,11 @@ func TestTimeoutStretchesWithLossAndJitterOnly(t *testing.T) {
 	if got := calm.timeout(i, base); got != base {
 		t.Errorf("timeout of a regular peer = %v, want %v", got, base)
 	}
-	if got := lossy.timeout(i, base); got <= base || got > maxStretch*base {
-		t.Errorf("timeout at 10 %% loss = %v, want in (%v, %v]", got, base, maxStretch*base)
+	if got := lossy.timeout(i, base); got <= base || got > maxTimeoutFactor*base {
+		t.Errorf("timeout at 10 %% loss = %v, want in (%v, %v]", got, base, maxTimeoutFactor*base)
 	}
-	if got := wild.timeout(i, base); got <= base || got > maxStretch*base {
-		t.Errorf("timeout with gaps up to 200 ms = %v, want in (%v, %v]", got, base, maxStretch*base)
+	if got := wild.timeout(i, base); got <= base || got > maxTimeoutFactor*base {
+		t.Errorf("timeout with gaps up to 200 ms = %v, want in (%v, %v]", got, base, maxTimeoutFactor*base)
 	}
 }
 
@@ -333,7 +334,7 @@ func TestMembersThatHaveJustLostThisNodeCountAsHearingIt(t *testing.T) {
 	heardBy := func(n cluster.NodeID) bool {
 		for _, p := range c.Peers() {
 			if p.Member.Node == n {
-				return contains(p.Hears, 2)
+				return containsSorted(p.Hears, 2)
 			}
 		}
 		t.Fatalf("node%d is not heard", n)
@@ -347,7 +348,7 @@ func TestMembersThatHaveJustLostThisNodeCountAsHearingIt(t *testing.T) {
 		t.Errorf("right after the pause: heard by the member %v, by a stranger %v; want true, false", heardBy(1), heardBy(3))
 	}
 	c.Take()
-	end := 10*beat + c.timeout(c.find(1))
+	end := 10*beat + c.suspicionTimeout(c.findPeer(1))
 	for at := 11 * beat; at < end; at += beat {
 		says(at, 1)
 	}

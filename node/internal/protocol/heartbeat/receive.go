@@ -12,11 +12,11 @@ import (
 // Receive handles a heartbeat that arrived from the address from. It does not retain m.
 func (c *Core) Receive(now cluster.Instant, m *wire.Pulse, from string) {
 	c.checkPause(now)
-	defer c.flush(now)
+	defer c.queueDueHeartbeats(now)
 	if m.Cluster != c.cfg.Cluster {
 		return
 	}
-	c.noteSeedName(m)
+	c.recordSeedTarget(m)
 	switch {
 	case m.Node == c.self.Node:
 		c.receiveOwnID(now, m)
@@ -27,28 +27,28 @@ func (c *Core) Receive(now cluster.Instant, m *wire.Pulse, from string) {
 		c.receiveAnnouncement(now, m)
 		return
 	}
-	if p := c.find(m.Node); p != nil && p.cut != 0 && p.member.Inc == m.Inc {
-		p.cut = now // the peer is alive, so forgetSilentPeers must not end the cut
+	if p := c.findPeer(m.Node); p != nil && p.cutAt != 0 && p.member.Inc == m.Inc {
+		p.cutAt = now // the peer is alive, so forgetSilentPeers must not end the cut
 		return
 	}
 	if m.Addr == "" {
 		m.Addr = from
 	}
-	p := c.add(now, m.Node, m.Addr)
-	if p == nil || !c.accept(now, p, m) {
+	p := c.addPeer(now, m.Node, m.Addr)
+	if p == nil || !c.acceptHeartbeat(now, p, m) {
 		return
 	}
 	c.storeReport(now, p, m)
-	c.readClock(now, p, m)
-	c.trackDeafness(now, p)
+	c.storePeerClock(now, p, m)
+	c.trackOneWayLink(now, p)
 	c.renewLease(now, p, m)
 	c.learnAddresses(now, m)
-	c.noteRival(now, p, m)
-	c.noteSeedResponse(p, m)
+	c.updateRival(now, p, m)
+	c.recordSeedResponse(p, m)
 	if m.Ask {
 		p.sendSoon(now)
 	}
-	if m.Seq == 0 { // m was sent to a seed address, which the response repeats
+	if m.Seq == 0 { // p contacted this node as a seed; echo the address, so that p can tell which seed responded
 		p.seedAddr = m.Called
 	}
 	if m.Goodbye {
@@ -58,31 +58,31 @@ func (c *Core) Receive(now cluster.Instant, m *wire.Pulse, from string) {
 	c.detectFailures(now)
 }
 
-// accept reports whether m is newer than the last heartbeat of p, and if so marks p as heard.
-func (c *Core) accept(now cluster.Instant, p *peer, m *wire.Pulse) bool {
-	// Compare with ownAddr, because member.Addr may have come from other nodes.
-	moved := p.member.Inc != 0 && m.Addr != p.ownAddr
-	fresh := moved && p.heard && now.Sub(p.silentSince) < c.timeout(p) // p is alive, and may hold a lease
+// acceptHeartbeat reports whether m is newer than the last heartbeat of p, and if so marks p as heard.
+func (c *Core) acceptHeartbeat(now cluster.Instant, p *peer, m *wire.Pulse) bool {
+	// Compare with advertisedAddr, because member.Addr may have come from other nodes.
+	moved := p.member.Inc != 0 && m.Addr != p.advertisedAddr
+	fresh := moved && p.heard && now.Sub(p.silentSince) < c.suspicionTimeout(p) // p is alive, and may hold a lease
 	switch {
 	case moved && (fresh || m.Inc < p.member.Inc && p.heard):
 		// p is still heard at its old address, so m comes from a second process with the same ID.
 		// The response gives that process p's address.
-		c.introduceTwins(now, p, m)
+		c.introduceDuplicates(now, p, m)
 		return false
-	case m.Inc == p.member.Inc && !moved && (m.Sent <= p.sent || p.saidGoodbye):
+	case m.Inc == p.member.Inc && !moved && (m.Sent <= p.newestSent || p.saidGoodbye):
 		return false // reordered, duplicated, or sent after a goodbye
-	case m.Inc < p.member.Inc && !moved && (p.heard || now.Sub(p.heardAt) < lateAfter):
+	case m.Inc < p.member.Inc && !moved && (p.heard || now.Sub(p.heardAt) < maxPacketDelay):
 		return false // a late packet of an earlier incarnation
 	case m.Inc != p.member.Inc && !planted.Is(planted.RestartUnnoticed) || moved:
 		c.resetPeer(now, p, m)
 	}
-	if m.Seq > p.seq && p.heard {
-		if p.seq > 0 {
-			p.timing.observe(now.Sub(p.heardAt), c.cfg.Interval, int(min(m.Seq-p.seq-1, 100)))
+	if m.Seq > p.receivedSeq && p.heard {
+		if p.receivedSeq > 0 {
+			p.timing.observe(now.Sub(p.heardAt), c.cfg.Interval, int(min(m.Seq-p.receivedSeq-1, 100)))
 		}
-		p.seq = m.Seq
+		p.receivedSeq = m.Seq
 	}
-	p.sent, p.heardAt, p.silentSince = m.Sent, now, now
+	p.newestSent, p.heardAt, p.silentSince = m.Sent, now, now
 	if p.firstHeardAt == 0 {
 		p.firstHeardAt = now
 	}
@@ -90,13 +90,13 @@ func (c *Core) accept(now cluster.Instant, p *peer, m *wire.Pulse) bool {
 	if p.isSuspect() {
 		p.sendSoon(now) // p echoes nothing until it knows that it is heard again
 	}
-	p.refusals, p.misses = 0, 0
-	p.timedOut, p.dead, p.refused = false, false, false
+	p.refusals, p.missedRounds = 0, 0
+	p.timedOut, p.dead, p.portClosed = false, false, false
 	if !p.heard {
 		p.heard = true
-		p.seq = m.Seq
-		p.timing = timing{}
-		p.deafFrom, p.deaf = 0, false
+		p.receivedSeq = m.Seq
+		p.timing = arrivalStats{}
+		p.oneWaySince, p.oneWayConfirmed = 0, false
 		c.addEvent(now, p, Appeared)
 		c.peersChanged(now)
 	}
@@ -108,16 +108,16 @@ func (c *Core) resetPeer(now cluster.Instant, p *peer, m *wire.Pulse) {
 	if p.heard {
 		c.addEvent(now, p, Restarted)
 	}
-	granted := p.grantFrom
+	granted := p.grantedLeaseStart
 	if p.member.Inc != m.Inc {
 		granted = 0 // the lease belonged to another process
 	}
 	*p = peer{
-		member:    cluster.Member{Node: m.Node, Inc: m.Inc, Addr: m.Addr},
-		ownAddr:   m.Addr,
-		grantFrom: granted,
-		liveness:  liveness{heard: p.heard},
-		outbound:  outbound{dueAt: p.dueAt, lastSent: p.lastSent, sendSeq: p.sendSeq, seedAddr: p.seedAddr},
+		member:            cluster.Member{Node: m.Node, Inc: m.Inc, Addr: m.Addr},
+		advertisedAddr:    m.Addr,
+		grantedLeaseStart: granted,
+		liveness:          liveness{heard: p.heard},
+		outboundState:     outboundState{dueAt: p.dueAt, lastSentAt: p.lastSentAt, sendSeq: p.sendSeq, seedAddr: p.seedAddr},
 	}
 	p.sendSoon(now)
 	c.peersChanged(now)
@@ -134,7 +134,7 @@ func (c *Core) storeReport(now cluster.Instant, p *peer, m *wire.Pulse) {
 	}
 	quiet := m.Shared && !m.Partial && len(m.HearsBits)+len(m.DoubtBits)+len(m.Hears)+len(m.Doubts) == 0
 	if quiet && p.steadyView == m.View {
-		return // the same as last time
+		return // the report is unchanged since the last heartbeat
 	}
 	hears, doubts := m.Hears, m.Doubts
 	if m.Shared {
@@ -143,25 +143,25 @@ func (c *Core) storeReport(now cluster.Instant, p *peer, m *wire.Pulse) {
 			// list the nodes. Until then, a peer without an earlier report counts as hearing all
 			// nodes. A process that restarted quickly gets such heartbeats, meant for its previous
 			// incarnation, and must not conclude that it is alone.
-			if p.hears == nil && !p.partial {
-				p.partial = true
+			if p.hears == nil && !p.hearsIsPartial {
+				p.hearsIsPartial = true
 				c.out.Changed = true
 			}
 			return
 		}
 		all := len(m.HearsBits) == 0
 		hears = appendMembers(c.view, hears, func(i int) bool {
-			return all && c.view.Members[i].Node != m.Node || bit(m.HearsBits, i)
+			return all && c.view.Members[i].Node != m.Node || hasBit(m.HearsBits, i)
 		})
-		doubts = appendMembers(c.view, doubts, func(i int) bool { return bit(m.DoubtBits, i) })
+		doubts = appendMembers(c.view, doubts, func(i int) bool { return hasBit(m.DoubtBits, i) })
 	}
-	hears, doubts = sorted(hears), sorted(doubts)
+	hears, doubts = sortedUnique(hears), sortedUnique(doubts)
 	p.steadyView = cluster.ViewKey{}
 	if quiet {
 		p.steadyView = m.View
 	}
-	if !slices.Equal(hears, p.hears) || m.Partial != p.partial {
-		p.hears, p.partial = hears, m.Partial
+	if !slices.Equal(hears, p.hears) || m.Partial != p.hearsIsPartial {
+		p.hears, p.hearsIsPartial = hears, m.Partial
 		c.out.Changed = true
 	}
 	if !slices.Equal(doubts, p.suspects) {
@@ -174,7 +174,7 @@ func (c *Core) storeReport(now cluster.Instant, p *peer, m *wire.Pulse) {
 // closed, this node provides the second opinion that declares it lost.
 func (c *Core) probeSuspects(now cluster.Instant, doubts []cluster.NodeID) {
 	for _, n := range doubts {
-		if q := c.find(n); q != nil && q.heard && !q.timedOut && now.Sub(q.lastSent) >= probeGap {
+		if q := c.findPeer(n); q != nil && q.heard && !q.timedOut && now.Sub(q.lastSentAt) >= probeInterval {
 			q.wantResponse = true
 			q.sendSoon(now)
 		}
@@ -183,37 +183,37 @@ func (c *Core) probeSuspects(now cluster.Instant, doubts []cluster.NodeID) {
 
 // renewLease extends this node's lease by the echo in p's heartbeat.
 func (c *Core) renewLease(now cluster.Instant, p *peer, m *wire.Pulse) {
-	if m.EchoSent < c.trustFrom {
+	if m.EchoSent < c.minEchoSent {
 		return // the heartbeat predates a suspension of the machine or a change in the clock's standing
 	}
 	other := c.view != nil && m.View != c.view.Key && !planted.Is(planted.LeaseAcrossViews)
 	frozen := m.Frozen && !planted.Is(planted.FrozenGrantsLeases)
-	if c.view == nil || other || frozen || m.EchoInc != c.self.Inc || m.EchoSent > c.stamp {
+	if c.view == nil || other || frozen || m.EchoInc != c.self.Inc || m.EchoSent > c.lastSentStamp {
 		return
 	}
 	under := m.View
 	if planted.Is(planted.LeaseAcrossViews) {
 		under = c.view.Key
 	}
-	if p.leaseKey != under {
-		p.leaseKey, p.leaseFrom = under, 0
+	if p.leaseView != under {
+		p.leaseView, p.leaseStart = under, 0
 	}
-	p.leaseFrom = max(p.leaseFrom, m.EchoSent)
+	p.leaseStart = max(p.leaseStart, m.EchoSent)
 	if planted.Is(planted.LeaseCountsFromReceipt) {
-		p.leaseFrom = now
+		p.leaseStart = now
 	}
 }
 
 // learnAddresses records the addresses of other nodes that m lists.
 func (c *Core) learnAddresses(now cluster.Instant, m *wire.Pulse) {
 	for _, e := range m.Known {
-		switch q := c.find(e.Node); {
+		switch q := c.findPeer(e.Node); {
 		case e.Node == c.self.Node:
 			if e.Addr != c.self.Addr {
-				c.callTwin(now, e.Addr)
+				c.contactDuplicate(now, e.Addr)
 			}
 		case q == nil:
-			if q = c.add(now, e.Node, e.Addr); q != nil {
+			if q = c.addPeer(now, e.Node, e.Addr); q != nil {
 				q.sendSoon(now)
 			}
 		case !q.heard:
@@ -225,62 +225,62 @@ func (c *Core) learnAddresses(now cluster.Instant, m *wire.Pulse) {
 // receiveOwnID handles a heartbeat with this node's own ID. It is this node's own heartbeat to a
 // seed, a late one from before a restart, or that of a second process.
 func (c *Core) receiveOwnID(now cluster.Instant, m *wire.Pulse) {
-	if m.Addr == c.self.Addr { // an address belongs to one process
+	if m.Addr == c.self.Addr { // two live processes cannot share an address
 		return // a seed name resolves to this node, or this node has restarted
 	}
-	t := &c.selfTwin
-	if m.Sent > t.sent {
-		t.seen++
+	t := &c.ownDuplicate
+	if m.Sent > t.newestSent {
+		t.heartbeatCount++
 	}
-	t.sent = m.Sent
-	c.callTwin(now, m.Addr)
+	t.newestSent = m.Sent
+	c.contactDuplicate(now, m.Addr)
 	// Three heartbeats with increasing Sent must come from a live process, not from an earlier
 	// process of this node at another address. Sent counts from the start of the process. The
 	// younger process yields, and the address breaks a tie.
 	older := m.Sent > now || m.Sent == now && m.Addr > c.self.Addr
 	if older {
-		t.yieldUntil = now.Add(maxStretch * c.cfg.Timeout)
+		t.yieldUntil = now.Add(maxTimeoutFactor * c.cfg.Timeout)
 	}
-	if t.seen >= 3 && older {
+	if t.heartbeatCount >= 3 && older {
 		c.out.DuplicateSelf = m.Addr
 	}
 }
 
-// callTwin contacts another process with this node's ID, so that it learns of this process.
-func (c *Core) callTwin(now cluster.Instant, addr string) {
-	t := &c.selfTwin
+// contactDuplicate contacts another process with this node's ID, so that it learns of this process.
+func (c *Core) contactDuplicate(now cluster.Instant, addr string) {
+	t := &c.ownDuplicate
 	if t.contactedAt == 0 || now.Sub(t.contactedAt) >= c.cfg.Interval/2 {
 		t.contactedAt = now
-		c.callSeed(now, &seed{addr: addr})
+		c.contactSeed(now, &seed{addr: addr})
 	}
 }
 
-// introduceTwins responds to a second process with p's ID, and gives each of the two the other's
+// introduceDuplicates responds to a second process with p's ID, and gives each of the two the other's
 // address.
-func (c *Core) introduceTwins(now cluster.Instant, p *peer, m *wire.Pulse) {
+func (c *Core) introduceDuplicates(now cluster.Instant, p *peer, m *wire.Pulse) {
 	if p.introducedAt != 0 && now.Sub(p.introducedAt) < c.cfg.Interval/2 {
 		return
 	}
 	p.introducedAt = now
-	a := c.header(now)
+	a := c.newHeartbeat(now)
 	a.To = m.Node
 	a.Known = []wire.Endpoint{{Node: p.member.Node, Addr: p.member.Addr}}
 	c.out.Heartbeats = append(c.out.Heartbeats, Outgoing{Addr: m.Addr, Pulse: a})
 	p.sendSoon(now)
-	p.twinAddr = m.Addr
+	p.duplicateAddr = m.Addr
 }
 
-// noteRival records whether p knows another process under this node's ID. Only a response from
-// introduceTwins says so. A numbered heartbeat says the opposite, because p sends those only to the
-// process that it hears.
-func (c *Core) noteRival(now cluster.Instant, p *peer, m *wire.Pulse) {
-	rival := m.Seq == 0 && (p.rival || slices.ContainsFunc(m.Known, func(e wire.Endpoint) bool {
+// updateRival records whether p knows another process under this node's ID. An unnumbered response from
+// introduceDuplicates shows that it does. A numbered heartbeat shows that it does not, because p sends
+// those only to the process that it hears.
+func (c *Core) updateRival(now cluster.Instant, p *peer, m *wire.Pulse) {
+	rival := m.Seq == 0 && (p.knowsRival || slices.ContainsFunc(m.Known, func(e wire.Endpoint) bool {
 		return e.Node == c.self.Node && e.Addr != c.self.Addr
 	}))
-	if rival == p.rival || planted.Is(planted.RivalUnnoticed) {
+	if rival == p.knowsRival || planted.Is(planted.RivalUnnoticed) {
 		return
 	}
-	p.rival, c.out.Changed = rival, true
+	p.knowsRival, c.out.Changed = rival, true
 	if rival {
 		c.addEvent(now, p, DuplicateID)
 	}
@@ -291,13 +291,13 @@ func (c *Core) noteRival(now cluster.Instant, p *peer, m *wire.Pulse) {
 // duplicate must never serve: neither before the two processes find each other, nor if they cannot
 // reach each other.
 func (c *Core) isDuplicate() bool {
-	return c.selfTwin.yieldUntil != 0 || slices.ContainsFunc(c.peers, func(p *peer) bool { return p.heard && p.rival })
+	return c.ownDuplicate.yieldUntil != 0 || slices.ContainsFunc(c.peers, func(p *peer) bool { return p.heard && p.knowsRival })
 }
 
-func (c *Core) noteSeedResponse(p *peer, m *wire.Pulse) {
+func (c *Core) recordSeedResponse(p *peer, m *wire.Pulse) {
 	for _, s := range c.seeds {
 		if s.addr == m.Addr || m.Called != "" && s.addr == m.Called {
-			s.node, s.misses = p.member.Node, 0
+			s.node, s.missedRounds = p.member.Node, 0
 		}
 	}
 }
@@ -305,9 +305,9 @@ func (c *Core) noteSeedResponse(p *peer, m *wire.Pulse) {
 // Refused reports to the Core that the port of node n refused a heartbeat.
 func (c *Core) Refused(now cluster.Instant, n cluster.NodeID) {
 	c.checkPause(now)
-	p := c.find(n)
+	p := c.findPeer(n)
 	switch {
-	case p == nil || now.Sub(p.refusedAt) < probeGap && p.refusals+p.earlyRefusals > 0:
+	case p == nil || now.Sub(p.refusedAt) < probeInterval && p.refusals+p.refusalsBeforeHeard > 0:
 		return
 	case !p.heard:
 		c.countEarlyRefusal(now, p)
@@ -316,31 +316,31 @@ func (c *Core) Refused(now cluster.Instant, n cluster.NodeID) {
 	p.refusals++
 	p.refusedAt = now
 	if p.refusals == 1 {
-		c.notifyPeers(now) // the others probe it at once
+		c.notifyPeers(now) // the other members then probe p immediately
 	}
 	if p.refusals < maxRefusals {
-		p.dueAt = now.Add(probeGap)
+		p.dueAt = now.Add(probeInterval)
 	}
 	c.detectFirewall(now)
 	c.detectFailures(now)
-	c.flush(now)
+	c.queueDueHeartbeats(now)
 }
 
 // countEarlyRefusal counts a refused heartbeat to a former member that has not been heard yet.
 func (c *Core) countEarlyRefusal(now cluster.Instant, p *peer) {
-	if p.member.Inc != 0 || p.earlyRefusals == maxRefusals {
+	if p.member.Inc != 0 || p.refusalsBeforeHeard == maxRefusals {
 		return
 	}
-	p.earlyRefusals++
+	p.refusalsBeforeHeard++
 	p.refusedAt = now
-	if p.earlyRefusals < maxRefusals {
-		p.dueAt = now.Add(probeGap)
+	if p.refusalsBeforeHeard < maxRefusals {
+		p.dueAt = now.Add(probeInterval)
 		return
 	}
 	c.out.Changed = true // membership may wait for this node
 }
 
-func bit(bits []byte, i int) bool { return i/8 < len(bits) && bits[i/8]&(1<<(i%8)) != 0 }
+func hasBit(bits []byte, i int) bool { return i/8 < len(bits) && bits[i/8]&(1<<(i%8)) != 0 }
 
 // appendMembers returns a copy of more, followed by each member i of v for which in(i) is true.
 func appendMembers(v *cluster.View, more []cluster.NodeID, in func(i int) bool) []cluster.NodeID {
@@ -353,7 +353,7 @@ func appendMembers(v *cluster.View, more []cluster.NodeID, in func(i int) bool) 
 	return ids
 }
 
-func sorted(ids []cluster.NodeID) []cluster.NodeID {
+func sortedUnique(ids []cluster.NodeID) []cluster.NodeID {
 	ids = slices.Clone(ids)
 	slices.Sort(ids)
 	return slices.Compact(ids)
@@ -362,12 +362,12 @@ func sorted(ids []cluster.NodeID) []cluster.NodeID {
 // checkPause detects that this node itself was paused. The peers' silence during a pause proves
 // nothing, and a long pause ends the lease.
 func (c *Core) checkPause(now cluster.Instant) {
-	gap := now.Sub(c.lastCall)
-	c.lastCall = now
+	gap := now.Sub(c.lastPauseCheck)
+	c.lastPauseCheck = now
 	if gap < c.cfg.Interval*3/2 {
 		return
 	}
-	c.healthScore, c.easeAt = min(c.healthScore+1, maxHealthScore), c.rounds+easeRounds
+	c.healthScore, c.healthDecayRound = min(c.healthScore+1, maxHealthScore), c.roundCount+healthDecayRounds
 	c.recoverFromPause(now, gap, gap > c.cfg.Timeout/2)
 }
 
@@ -375,7 +375,7 @@ func (c *Core) checkPause(now cluster.Instant) {
 // not advance.
 func (c *Core) Resumed(now cluster.Instant) {
 	c.recoverFromPause(now, 0, true)
-	c.trustFrom, c.resumedAt = now, now
+	c.minEchoSent, c.resumedAt = now, now
 }
 
 // recoverFromPause restarts the timeouts of all peers. After a long pause, it also discards the
@@ -383,22 +383,22 @@ func (c *Core) Resumed(now cluster.Instant) {
 func (c *Core) recoverFromPause(now cluster.Instant, gap time.Duration, long bool) {
 	for _, p := range c.peers {
 		p.silentSince = max(p.silentSince, now)
-		if p.deafFrom != 0 {
-			p.deafFrom = now // this node sent nothing that p could hear
+		if p.oneWaySince != 0 {
+			p.oneWaySince = now // this node sent nothing that p could hear
 		}
 		if long {
-			p.leaseKey = cluster.ViewKey{}
+			p.leaseView = cluster.ViewKey{}
 		}
 	}
 	if long {
 		c.out.Events = append(c.out.Events, Event{Node: c.self.Node, Kind: Paused, Silence: gap})
 	}
-	c.nextRound = now // send a round of heartbeats immediately
+	c.nextRoundAt = now // send a round of heartbeats immediately
 }
 
-// retryPeriod returns the number of rounds between two heartbeats to an unresponsive node.
-func retryPeriod(misses int) uint64 {
-	if misses > backoffAfter {
+// roundsBetweenRetries returns the number of rounds between two heartbeats to an unresponsive node.
+func roundsBetweenRetries(misses int) uint64 {
+	if misses > backoffAfterRounds {
 		return backoffIntervals
 	}
 	return 1

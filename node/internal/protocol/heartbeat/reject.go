@@ -15,12 +15,12 @@ func (c *Core) SetOrigin(origin string) { c.origin = origin }
 // which it can reach the same conclusion. Reject reports whether the sender is a seed of this node.
 func (c *Core) Reject(now cluster.Instant, m *wire.Pulse) (isSeed bool) {
 	c.checkPause(now)
-	defer c.flush(now)
-	if p := c.find(m.Node); p != nil && p.heard && p.member.Inc == m.Inc && p.ownAddr == m.Addr {
+	defer c.queueDueHeartbeats(now)
+	if p := c.findPeer(m.Node); p != nil && p.heard && p.member.Inc == m.Inc && p.advertisedAddr == m.Addr {
 		c.declareLost(now, p, LinkBroken)
 	}
 	if (m.Ask || m.Seq != 0) && m.Addr != "" { // a response has neither, so it gets no response
-		response := c.header(now)
+		response := c.newHeartbeat(now)
 		response.To = m.Node
 		if m.To == 0 {
 			response.Called = m.Called

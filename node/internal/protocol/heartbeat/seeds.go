@@ -7,35 +7,37 @@ import (
 	"headroom/node/wire"
 )
 
-// seedName records which nodes the calls to a seed have reached. A seed may be a DNS name, which
-// differs from the address that its node advertises.
-type seedName struct {
-	node    cluster.NodeID // the node that a call reached last; zero: none yet
-	several bool           // calls have reached more than one node
-	self    bool           // a call has reached this node
+// seedTargets records which nodes the heartbeats to a seed address have reached. A seed may be a DNS
+// name, which differs from the address that its node advertises.
+type seedTargets struct {
+	lastNode       cluster.NodeID // the node that was reached last, or zero
+	reachedSeveral bool           // the address has led to more than one node
+	reachedSelf    bool           // the address has led to this node
 }
 
-// noteSeedName evaluates a call to a seed, or the response to one.
-func (c *Core) noteSeedName(m *wire.Pulse) {
+// recordSeedTarget records which node a seed address leads to, if m is a heartbeat to that address or the
+// response to one.
+func (c *Core) recordSeedTarget(m *wire.Pulse) {
 	reached := m.Node
 	if m.To == 0 {
 		reached = c.self.Node
 	}
 	for _, s := range c.seeds {
-		if x := &s.name; s.addr == m.Called {
-			x.several = x.several || x.node != 0 && x.node != reached
-			x.self = x.self || reached == c.self.Node
-			x.node = reached
+		if x := &s.targets; s.addr == m.Called {
+			x.reachedSeveral = x.reachedSeveral || x.lastNode != 0 && x.lastNode != reached
+			x.reachedSelf = x.reachedSelf || reached == c.self.Node
+			x.lastNode = reached
 		}
 	}
 }
 
-// HasAllSeeds reports whether v has every node that this node is configured to look for. That is
-// never known for a multicast group, or for a name with several nodes.
+// HasAllSeeds reports whether v contains every node that this node is configured to look for. It returns
+// false with multicast discovery, or if a seed name resolves to several nodes, because the full list is
+// then unknown.
 func (c *Core) HasAllSeeds(v *cluster.View) bool {
 	isMissing := func(s *seed) bool {
 		return !slices.ContainsFunc(v.Members, func(m cluster.Member) bool {
-			return m.Addr == s.addr || m.Node == s.name.node && !s.name.several
+			return m.Addr == s.addr || m.Node == s.targets.lastNode && !s.targets.reachedSeveral
 		})
 	}
 	return !c.cfg.Announce && !slices.ContainsFunc(c.seeds, isMissing)
@@ -43,5 +45,5 @@ func (c *Core) HasAllSeeds(v *cluster.View) bool {
 
 // IsFounder reports whether this node has no seeds, or is known to be its own first seed.
 func (c *Core) IsFounder() bool {
-	return len(c.seeds) == 0 || c.cfg.Seeds[0] == c.self.Addr || c.seeds[0].name.self
+	return len(c.seeds) == 0 || c.cfg.Seeds[0] == c.self.Addr || c.seeds[0].targets.reachedSelf
 }

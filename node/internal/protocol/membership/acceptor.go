@@ -8,9 +8,9 @@ import (
 	"headroom/node/wire"
 )
 
-// maxCounter is the limit for counters received from peers. A ballot at the end of the integer
+// maxBallotCounter is the limit for counters received from peers. A ballot at the end of the integer
 // range could never be superseded.
-const maxCounter = 1 << 62
+const maxBallotCounter = 1 << 62
 
 // onPrepare promises the ballot, unless
 //   - the proposal names another incarnation of this node;
@@ -20,7 +20,7 @@ const maxCounter = 1 << 62
 //   - this node is withdrawn; or
 //   - this node is still waiting for the members of its last View (see Awaits).
 func (c *Core) onPrepare(now cluster.Instant, from cluster.NodeID, m *wire.Prepare) {
-	if !c.wellFormed(from, m.Ballot, m.Members) {
+	if !c.isValidProposal(from, m.Ballot, m.Members) {
 		return
 	}
 	c.raiseCounter(m.Ballot)
@@ -36,14 +36,14 @@ func (c *Core) onPrepare(now cluster.Instant, from cluster.NodeID, m *wire.Prepa
 	c.promised = m.Ballot
 	c.persist()
 	if c.round != nil && c.round.ballot != m.Ballot {
-		c.abortRound(now, c.backoff())
+		c.abortRound(now, c.randomBackoff())
 	}
-	c.send(from, &wire.Promise{Ballot: m.Ballot, View: c.viewKey(), Fences: c.fences(now, m.Members)})
+	c.send(from, &wire.Promise{Ballot: m.Ballot, View: c.viewKey(), Fences: c.buildFences(now, m.Members)})
 }
 
 // onAccept freezes this node and replies with its report.
 func (c *Core) onAccept(now cluster.Instant, from cluster.NodeID, m *wire.Accept) {
-	if !c.wellFormed(from, m.Ballot, m.Members) {
+	if !c.isValidProposal(from, m.Ballot, m.Members) {
 		return
 	}
 	if m.Ballot != c.promised && !planted.Is(planted.LowerBallotAccepted) {
@@ -57,12 +57,12 @@ func (c *Core) onAccept(now cluster.Instant, from cluster.NodeID, m *wire.Accept
 	c.frozenAt = now
 	payload := c.host.Freeze(m.Ballot, m.Members)
 	c.persist()
-	c.send(from, &wire.Accepted{Ballot: m.Ballot, View: c.viewKey(), Fences: c.fences(now, m.Members), Payload: payload})
+	c.send(from, &wire.Accepted{Ballot: m.Ballot, View: c.viewKey(), Fences: c.buildFences(now, m.Members), Payload: payload})
 }
 
-// fences lists the members of this node's View that the proposal excludes. For each, it gives the
+// buildFences lists the members of this node's View that the proposal excludes. For each, it gives the
 // remaining time of the leases that this node has granted to it.
-func (c *Core) fences(now cluster.Instant, members []cluster.Member) []wire.Fence {
+func (c *Core) buildFences(now cluster.Instant, members []cluster.Member) []wire.Fence {
 	if c.view == nil {
 		return nil
 	}
@@ -93,9 +93,9 @@ func (c *Core) onCommit(now cluster.Instant, m *wire.Commit) {
 
 // partialCommit collects a commit that is too large for one frame.
 type partialCommit struct {
-	key  cluster.ViewKey
-	next uint16 // the index of the next expected part
-	data []byte
+	key       cluster.ViewKey
+	nextIndex uint16 // the index of the next expected part
+	data      []byte
 }
 
 // onCommitPart reassembles the commit of the last accepted ballot. A part that arrives out of order
@@ -103,21 +103,21 @@ type partialCommit struct {
 // discarded, and the proposer resends the whole commit.
 func (c *Core) onCommitPart(now cluster.Instant, m *wire.CommitPart) {
 	if m.Index == 0 {
-		c.incoming = partialCommit{key: m.Key}
+		c.incomingCommit = partialCommit{key: m.Key}
 	}
-	p := &c.incoming
+	p := &c.incomingCommit
 	stale := m.Key != c.accepted && !planted.Is(planted.StaleCommit)
-	if stale || m.Key == c.viewKey() || m.Key != p.key || m.Index != p.next || m.Index > m.Last || m.Last >= wire.MaxCommitParts {
-		c.incoming = partialCommit{}
+	if stale || m.Key == c.viewKey() || m.Key != p.key || m.Index != p.nextIndex || m.Index > m.Last || m.Last >= wire.MaxCommitParts {
+		c.incomingCommit = partialCommit{}
 		return
 	}
 	p.data = append(p.data, m.Data...)
-	p.next++
+	p.nextIndex++
 	if m.Index < m.Last {
 		return
 	}
 	whole, err := wire.ParseViewMessage(wire.KindCommit, p.data)
-	c.incoming = partialCommit{}
+	c.incomingCommit = partialCommit{}
 	if err != nil {
 		return
 	}
@@ -126,31 +126,31 @@ func (c *Core) onCommitPart(now cluster.Instant, m *wire.CommitPart) {
 
 func (c *Core) installView(now cluster.Instant, m *wire.Commit) {
 	if c.admit != nil && !c.admit(m) {
-		c.retryAt = now.Add(outsideBackoff) // time for the conflicting member to stop
+		c.retryAt = now.Add(outsideNackBackoff) // time for the conflicting member to stop
 		c.updateDesired(now)
 		return
 	}
 	c.view = &m.View
 	c.commitFrames = m.Split()
-	c.incoming = partialCommit{}
+	c.incomingCommit = partialCommit{}
 	c.history = append(slices.Clone(c.history), m.View.Key)
 	if n := len(c.history) - HistoryLen; n > 0 {
 		c.history = c.history[n:]
 	}
-	c.stale, c.former = nil, nil
-	c.timeouts, c.outsideNacks = 0, 0
-	c.lateReply = false
-	c.refreshWanted = false
+	c.staleMembers, c.membersBeforeRestart = nil, nil
+	c.timeoutDoublings, c.outsideNacks = 0, 0
+	c.sawLateReply = false
+	c.newViewWanted = false
 	c.out.Commit = m
 	c.persist()
 	c.out.Durable = true
 	c.updateDesired(now)
 }
 
-// wellFormed reports whether a proposal was sent by its proposer, has a valid counter, and lists
+// isValidProposal reports whether a proposal was sent by its proposer, has a valid counter, and lists
 // the current incarnations of both the proposer and this node.
-func (c *Core) wellFormed(from cluster.NodeID, k cluster.ViewKey, members []cluster.Member) bool {
-	return k.Proposer == from && k.Counter < maxCounter && hasMember(members, from, k.Inc) &&
+func (c *Core) isValidProposal(from cluster.NodeID, k cluster.ViewKey, members []cluster.Member) bool {
+	return k.Proposer == from && k.Counter < maxBallotCounter && hasMember(members, from, k.Inc) &&
 		hasMember(members, c.self.Node, c.self.Inc)
 }
 

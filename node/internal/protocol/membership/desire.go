@@ -11,38 +11,38 @@ import (
 // pendingChange tracks the need for a new View. It delays the proposal, so that a burst of changes
 // results in one View.
 type pendingChange struct {
-	active  bool            // a new View is needed
-	since   cluster.Instant // when the need arose, or the current burst of changes began
-	last    cluster.Instant // when the desired members last changed
-	joining bool            // at least one desired member is new
+	active       bool            // a new View is needed
+	since        cluster.Instant // when the need arose, or the current burst of changes began
+	lastChangeAt cluster.Instant // when the desired members last changed
+	hasNewMember bool            // at least one desired member is not in the current View
 }
 
 // settlesAt returns the time at which the proposal stops waiting for further changes.
 func (p *pendingChange) settlesAt() cluster.Instant {
-	quiet := quietAfterLeave
-	if p.joining {
-		quiet = quietAfterJoin
+	quiet := settleAfterLeave
+	if p.hasNewMember {
+		quiet = settleAfterJoin
 	}
-	return min(p.last.Add(quiet), p.since.Add(maxQuiet))
+	return min(p.lastChangeAt.Add(quiet), p.since.Add(maxProposalDelay))
 }
 
 // staleMember is a desired member that is frozen, or reports a different View than this node's.
 type staleMember struct {
-	peer   *Peer
-	since  cluster.Instant // when the member was first seen in this state
-	resent cluster.Instant // when the last resend of the commit was due
+	peer     *Peer
+	since    cluster.Instant // when the member was first seen in this state
+	resentAt cluster.Instant // when the last resend of the commit was due
 }
 
 // updateDesired recomputes the desired members, and then whether a new View is needed.
 func (c *Core) updateDesired(now cluster.Instant) {
 	c.expireExclusions(now)
 	desired := c.computeDesired(now)
-	if !cluster.SameMembers(desired, c.desired) {
-		if now.Sub(c.change.last) > quietAfterJoin {
-			c.change.since = now // a new burst of changes restarts maxQuiet
+	if !cluster.SameMembers(desired, c.desiredMembers) {
+		if now.Sub(c.change.lastChangeAt) > settleAfterJoin {
+			c.change.since = now // a new burst of changes restarts maxProposalDelay
 		}
-		c.change.last = now
-		c.desired = desired
+		c.change.lastChangeAt = now
+		c.desiredMembers = desired
 		if c.outsideNacks > 0 {
 			c.outsideNacks, c.retryAt = 0, now
 		}
@@ -53,15 +53,15 @@ func (c *Core) updateDesired(now cluster.Instant) {
 // updatePendingChange decides whether a new View is needed.
 func (c *Core) updatePendingChange(now cluster.Instant) {
 	c.trackStaleMembers(now)
-	need := c.view == nil || !cluster.SameMembers(c.view.Members, c.desired) || c.refreshWanted || c.isStuck(now)
+	need := c.view == nil || !cluster.SameMembers(c.view.Members, c.desiredMembers) || c.newViewWanted || c.isStuck(now)
 	if need && !c.change.active {
-		c.change.since, c.change.last = now, now
+		c.change.since, c.change.lastChangeAt = now, now
 	}
 	c.change.active = need
-	c.change.joining = c.view == nil
-	for _, m := range c.desired {
+	c.change.hasNewMember = c.view == nil
+	for _, m := range c.desiredMembers {
 		if c.view != nil && !c.view.Has(m.Node, m.Inc) {
-			c.change.joining = true
+			c.change.hasNewMember = true
 		}
 	}
 }
@@ -74,7 +74,7 @@ func sameLinks(a, b []Peer) bool {
 }
 
 func (c *Core) isDesired(n cluster.NodeID) bool {
-	return slices.ContainsFunc(c.desired, func(m cluster.Member) bool { return m.Node == n })
+	return slices.ContainsFunc(c.desiredMembers, func(m cluster.Member) bool { return m.Node == n })
 }
 
 // hasRival reports whether a peer knows another process under this node's ID. This node then takes
@@ -111,7 +111,8 @@ func (c *Core) knowsCluster() bool {
 //   - more than half of its last View is present, because the cluster is restarting as a whole; or
 //   - formerMembersWait has passed, so that a node whose peers are permanently lost serves alone.
 func (c *Core) Awaits(now cluster.Instant) []cluster.NodeID {
-	if c.view != nil || len(c.former) == 0 || now.Sub(c.started) >= formerMembersWait || planted.Is(planted.FoundedTooSoon) {
+	if c.view != nil || len(c.membersBeforeRestart) == 0 || now.Sub(c.startedAt) >= formerMembersWait ||
+		planted.Is(planted.FoundedTooSoon) {
 		return nil
 	}
 	for _, p := range c.peers {
@@ -121,7 +122,7 @@ func (c *Core) Awaits(now cluster.Instant) []cluster.NodeID {
 	}
 	var missing []cluster.NodeID
 	present := 1
-	for _, n := range c.former {
+	for _, n := range c.membersBeforeRestart {
 		switch {
 		case c.isDesired(n):
 			present++
@@ -129,7 +130,7 @@ func (c *Core) Awaits(now cluster.Instant) []cluster.NodeID {
 			missing = append(missing, n)
 		}
 	}
-	if 2*present > len(c.former)+1 {
+	if 2*present > len(c.membersBeforeRestart)+1 {
 		return nil
 	}
 	return missing
@@ -143,7 +144,7 @@ func (c *Core) computeDesired(now cluster.Instant) []cluster.Member {
 	for i := range c.peers {
 		p := &c.peers[i]
 		_, hearsSelf := slices.BinarySearch(p.Hears, c.self.Node)
-		if (p.Partial || hearsSelf) && c.missed[p.Member.Node].excludedUntil <= now {
+		if (p.Partial || hearsSelf) && c.missedByNode[p.Member.Node].excludedUntil <= now {
 			candidates = append(candidates, p)
 		}
 	}
@@ -160,17 +161,17 @@ func (c *Core) computeDesired(now cluster.Instant) []cluster.Member {
 	return ms
 }
 
-// maxExactSearch limits the exact search, whose cost is exponential. While more nodes than this
+// maxExactSearchNodes limits the exact search, whose cost is exponential. While more nodes than this
 // have failed links, the node with the most failed links is dropped.
-const maxExactSearch = 16
+const maxExactSearchNodes = 16
 
 // largestClique returns the largest subset of ps in which all nodes hear each other. The peers must
 // be sorted by ascending ID.
 func largestClique(ps []*Peer) []*Peer {
 	g := newLinkGraph(ps)
 	broken := g.nodesWithFailedLinks()
-	for ; len(broken) > maxExactSearch; broken = g.nodesWithFailedLinks() {
-		g.dropWorst(broken)
+	for ; len(broken) > maxExactSearchNodes; broken = g.nodesWithFailedLinks() {
+		g.dropLeastConnected(broken)
 	}
 	kept := g.searchClique(broken)
 	var keep []*Peer
@@ -269,8 +270,8 @@ func (g *linkGraph) searchClique(nodes []int) []int {
 	return best
 }
 
-// dropWorst drops the node with the most failed links. In a tie, it drops the lowest ID.
-func (g *linkGraph) dropWorst(broken []int) {
+// dropLeastConnected drops the node with the most failed links. In a tie, it drops the lowest ID.
+func (g *linkGraph) dropLeastConnected(broken []int) {
 	worst, most := 0, -1
 	for _, i := range broken {
 		if n := g.failedLinks[i].countCommon(&g.remaining); n > most {
@@ -280,14 +281,14 @@ func (g *linkGraph) dropWorst(broken []int) {
 	g.remaining.remove(worst)
 }
 
-// trackStaleMembers rebuilds c.stale, and keeps the times of the members that were already stale.
+// trackStaleMembers rebuilds c.staleMembers, and keeps the times of the members that were already stale.
 func (c *Core) trackStaleMembers(now cluster.Instant) {
 	if c.view == nil {
-		c.stale = nil
+		c.staleMembers = nil
 		return
 	}
-	old := c.stale
-	c.stale = nil
+	old := c.staleMembers
+	c.staleMembers = nil
 	for i := range c.peers {
 		p := &c.peers[i]
 		if p.View == c.view.Key && !p.Frozen || !c.isDesired(p.Member.Node) {
@@ -298,15 +299,15 @@ func (c *Core) trackStaleMembers(now cluster.Instant) {
 			s = old[j]
 		}
 		s.peer = p
-		c.stale = append(c.stale, s)
+		c.staleMembers = append(c.staleMembers, s)
 	}
 }
 
 // isStuck reports whether a new round is needed, because a member has stayed frozen or in another
 // View for too long.
 func (c *Core) isStuck(now cluster.Instant) bool {
-	for _, s := range c.stale {
-		if now.Sub(s.since) >= staleAfter {
+	for _, s := range c.staleMembers {
+		if now.Sub(s.since) >= staleMemberTimeout {
 			return true
 		}
 	}
@@ -314,7 +315,7 @@ func (c *Core) isStuck(now cluster.Instant) bool {
 		return false
 	}
 	ours := c.accepted.Proposer == c.self.Node && c.accepted.Inc == c.self.Inc // this node has aborted its own round
-	return ours || now.Sub(c.frozenAt) >= staleAfter
+	return ours || now.Sub(c.frozenAt) >= staleMemberTimeout
 }
 
 func (c *Core) staleDeadline() cluster.Instant {
@@ -323,14 +324,14 @@ func (c *Core) staleDeadline() cluster.Instant {
 		return d
 	}
 	resends := c.view != nil && c.view.Principal() == c.self.Node
-	for _, s := range c.stale {
-		d = min(d, s.since.Add(staleAfter))
+	for _, s := range c.staleMembers {
+		d = min(d, s.since.Add(staleMemberTimeout))
 		if resends {
-			d = min(d, max(s.resent, s.since).Add(resendInterval))
+			d = min(d, max(s.resentAt, s.since).Add(resendInterval))
 		}
 	}
 	if c.Frozen() {
-		d = min(d, c.frozenAt.Add(staleAfter))
+		d = min(d, c.frozenAt.Add(staleMemberTimeout))
 	}
 	return d
 }
@@ -340,12 +341,12 @@ func (c *Core) resendCommit(now cluster.Instant) {
 	if c.view == nil || c.view.Principal() != c.self.Node || c.round != nil {
 		return
 	}
-	for i := range c.stale {
-		s := &c.stale[i]
-		if now.Sub(max(s.since, s.resent)) < resendInterval {
+	for i := range c.staleMembers {
+		s := &c.staleMembers[i]
+		if now.Sub(max(s.since, s.resentAt)) < resendInterval {
 			continue
 		}
-		s.resent = now
+		s.resentAt = now
 		m := &s.peer.Member
 		if c.view.Has(m.Node, m.Inc) && s.peer.View.Less(c.view.Key) && !planted.Is(planted.CommitNotResent) {
 			c.sendAll(m.Node, c.commitFrames)

@@ -10,7 +10,7 @@ func TestCliqueSearchMatchesBruteForce(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 300 {
 		n := 1 + r.IntN(12)
-		var bad [maxExactSearch]uint32
+		var bad [maxExactSearchNodes]uint32
 		g := &linkGraph{failedLinks: make([]bitSet, n)}
 		nodes := make([]int, n)
 		for i := range nodes {

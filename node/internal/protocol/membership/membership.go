@@ -12,7 +12,7 @@
 // Invariant: of two Views that share a member, the older stops serving before the newer starts.
 // A member freezes when it sends Accepted, until that ballot or a later one is committed. While
 // frozen, it serves nothing, and it installs only the newest View that it has accepted. The
-// leases of excluded members have expired when the commit is sent (see fenceEnd).
+// leases of excluded members have expired when the commit is sent (see leasesExpireAt).
 //
 // Start reading at Core and Effects, then acceptor.go, proposer.go and desire.go.
 package membership
@@ -36,39 +36,39 @@ const (
 	// before it founds a cluster without them (see Awaits). It allows some seconds for machines
 	// and networks to boot, and for DNS names to follow a node that has moved.
 	formerMembersWait = 10 * time.Second
-	// A proposal waits until the desired members have been stable for quietAfterLeave, or for
-	// quietAfterJoin if a node is joining, but no longer than maxQuiet. A rack that fails over some
+	// A proposal waits until the desired members have been stable for settleAfterLeave, or for
+	// settleAfterJoin if a node is joining, but no longer than maxProposalDelay. A rack that fails over some
 	// tens of milliseconds thus causes one View change, and a single crash is hardly delayed.
-	quietAfterLeave = 30 * time.Millisecond
-	quietAfterJoin  = 50 * time.Millisecond
-	maxQuiet        = 200 * time.Millisecond
+	settleAfterLeave = 30 * time.Millisecond
+	settleAfterJoin  = 50 * time.Millisecond
+	maxProposalDelay = 200 * time.Millisecond
 	// roundTimeout limits each of the two phases of a round. It doubles with each consecutive
 	// timeout, at most maxTimeoutDoublings times. Overloaded machines need more than 100 ms, and
 	// rounds that always time out would exclude every node in turn. A reply that arrives after its
-	// round shows that a node is slow rather than hung, and raises the limit to maxSlowDoublings.
-	roundTimeout        = 100 * time.Millisecond
-	maxTimeoutDoublings = 3
-	maxSlowDoublings    = 5
+	// round shows that a node is slow rather than hung, and raises the limit to maxDoublingsAfterLateReply.
+	roundTimeout               = 100 * time.Millisecond
+	maxTimeoutDoublings        = 3
+	maxDoublingsAfterLateReply = 5
 	// After a failed round, the proposer waits for a random time between backoffMin and
 	// backoffMax, so that two proposers do not preempt each other forever.
 	backoffMin = 10 * time.Millisecond
 	backoffMax = 60 * time.Millisecond
-	// outsideBackoff is the additional wait after an acceptor has rejected the proposer as outside
-	// its desired members. Only a change in connectivity ends such rejections, so the wait doubles
-	// with each, at most maxOutsideDoublings times. This limits the rate of rounds while a link
+	// outsideNackBackoff is the additional wait after an acceptor has rejected the proposer as outside
+	// its desired members. Only a change in connectivity ends such rejections, so the wait doubles with
+	// each rejection, at most maxNackBackoffDoublings times. This limits the rate of rounds while a link
 	// works in one direction only. A new View or a change of the desired members resets the wait.
-	outsideBackoff      = 200 * time.Millisecond
-	maxOutsideDoublings = 3
+	outsideNackBackoff      = 200 * time.Millisecond
+	maxNackBackoffDoublings = 3
 	// A node that sends heartbeats but misses maxMissedRounds consecutive rounds is excluded for
 	// exclusionPeriod: its process hangs, or its control connection is stuck. With the doubling
 	// of roundTimeout, those rounds take 2.3 s. They fail in the first phase, so no node freezes.
 	maxMissedRounds = 5
 	exclusionPeriod = time.Second
 	// The principal resends the commit every resendInterval to a member that reports an older
-	// View. After staleAfter, it starts a new round. That leaves time for several resends, even
+	// View. After staleMemberTimeout, it starts a new round. That leaves time for several resends, even
 	// on an overloaded machine.
-	resendInterval = 50 * time.Millisecond
-	staleAfter     = 400 * time.Millisecond
+	resendInterval     = 50 * time.Millisecond
+	staleMemberTimeout = 400 * time.Millisecond
 	// fenceMargin covers clock granularity and rate differences between
 	// nodes: 1 % of a lease of 400 ms.
 	fenceMargin = 4 * time.Millisecond
@@ -134,37 +134,37 @@ type Core struct {
 	rand  *rand.Rand
 	admit func(c *wire.Commit) bool
 
-	started      cluster.Instant
-	promised     cluster.ViewKey // the highest ballot promised
-	accepted     cluster.ViewKey // the highest ballot accepted
-	frozenAt     cluster.Instant // when that ballot was accepted
-	view         *cluster.View   // the last View committed since this node started, or nil
-	history      []cluster.ViewKey
-	former       []cluster.NodeID   // the other members of the last View before the restart; nil after a commit
-	counter      uint64             // the highest counter seen in any ballot or View
-	commitFrames []wire.ViewMessage // the commit of view, kept for resending
-	incoming     partialCommit
+	startedAt            cluster.Instant
+	promised             cluster.ViewKey // the highest ballot promised
+	accepted             cluster.ViewKey // the highest ballot accepted
+	frozenAt             cluster.Instant // when the highest accepted ballot was accepted
+	view                 *cluster.View   // the last View committed since this node started, or nil
+	history              []cluster.ViewKey
+	membersBeforeRestart []cluster.NodeID   // the other members of the last View before the restart; nil after a commit
+	highestCounter       uint64             // the highest counter seen in any ballot or View
+	commitFrames         []wire.ViewMessage // the commit of view, kept for resending
+	incomingCommit       partialCommit
 
-	peers        []Peer           // the last observation, ascending by ID
-	desired      []cluster.Member // the members that this node would propose; see computeDesired
-	change       pendingChange
-	round        *round          // the proposal in flight, or nil
-	retryAt      cluster.Instant // the earliest time for the next proposal
-	timeouts     int             // how often roundTimeout has doubled since the last commit
-	lateReply    bool            // a reply to an aborted round has arrived since the last timeout or commit
-	outsideNacks int             // consecutive rejections with Nack.Outside, at most maxOutsideDoublings
-	stale        []staleMember
-	missed       map[cluster.NodeID]missedRounds
+	peers            []Peer           // the last observation, ascending by ID
+	desiredMembers   []cluster.Member // the members that this node would propose; see computeDesired
+	change           pendingChange
+	round            *round          // the proposal in flight, or nil
+	retryAt          cluster.Instant // the earliest time for the next proposal
+	timeoutDoublings int             // how often roundTimeout has doubled since the last commit
+	sawLateReply     bool            // a reply to an aborted round has arrived since the last timeout or commit
+	outsideNacks     int             // consecutive rejections with Nack.Outside, at most maxNackBackoffDoublings
+	staleMembers     []staleMember
+	missedByNode     map[cluster.NodeID]missedRounds
 
-	// refreshWanted is set if a new View is needed although the members are unchanged; see Want.
-	refreshWanted bool
-	// requestAt is when this node next requests that View from the principal.
-	requestAt cluster.Instant
+	// newViewWanted is set if a new View is needed although the members are unchanged; see Want.
+	newViewWanted bool
+	// nextViewRequestAt is when this node next asks the principal for the View that Want has requested.
+	nextViewRequestAt cluster.Instant
 	// withdrawn keeps this node from proposing and promising; see SetWithdrawn.
 	withdrawn bool
 
-	out    Effects
-	rounds uint64
+	out            Effects
+	roundsProposed uint64
 }
 
 // Effects lists the work that the caller must do, in this order: store Persist, pass the View and
@@ -189,24 +189,24 @@ type Envelope struct {
 func New(now cluster.Instant, cfg Config) *Core {
 	st := cfg.State
 	c := &Core{
-		self:     cfg.Self,
-		host:     cfg.Host,
-		rand:     cfg.Rand,
-		admit:    cfg.Admit,
-		started:  now,
-		promised: st.Promised,
-		accepted: st.Accepted,
-		history:  append([]cluster.ViewKey(nil), st.History...),
-		missed:   map[cluster.NodeID]missedRounds{},
+		self:         cfg.Self,
+		host:         cfg.Host,
+		rand:         cfg.Rand,
+		admit:        cfg.Admit,
+		startedAt:    now,
+		promised:     st.Promised,
+		accepted:     st.Accepted,
+		history:      append([]cluster.ViewKey(nil), st.History...),
+		missedByNode: map[cluster.NodeID]missedRounds{},
 	}
 	for _, m := range st.View.Members {
 		if m.Node != c.self.Node {
-			c.former = append(c.former, m.Node)
+			c.membersBeforeRestart = append(c.membersBeforeRestart, m.Node)
 		}
 	}
-	c.counter = max(st.Promised.Counter, st.Accepted.Counter, st.View.Key.Counter)
+	c.highestCounter = max(st.Promised.Counter, st.Accepted.Counter, st.View.Key.Counter)
 	if planted.Is(planted.PromiseNotPersisted) {
-		c.counter, c.promised, c.accepted = 0, cluster.ViewKey{}, cluster.ViewKey{}
+		c.highestCounter, c.promised, c.accepted = 0, cluster.ViewKey{}, cluster.ViewKey{}
 	}
 	c.updateDesired(now)
 	return c
@@ -226,7 +226,7 @@ func (c *Core) Frozen() bool {
 func (c *Core) History() []cluster.ViewKey { return c.history }
 
 // Rounds returns the number of rounds that this node has proposed since New.
-func (c *Core) Rounds() uint64 { return c.rounds }
+func (c *Core) Rounds() uint64 { return c.roundsProposed }
 
 // Take returns and clears the effects accumulated since the last Take.
 func (c *Core) Take() Effects {
@@ -273,16 +273,16 @@ func (c *Core) Want(now cluster.Instant) {
 	if c.view == nil {
 		return // the first View will carry this node's report
 	}
-	c.refreshWanted, c.requestAt = true, now
+	c.newViewWanted, c.nextViewRequestAt = true, now
 	c.updatePendingChange(now)
 	c.advance(now)
 }
 
 // requestView sends the request of Want to the principal, if one is due.
 func (c *Core) requestView(now cluster.Instant) {
-	if c.refreshWanted && !c.isPrincipal() && now >= c.requestAt {
-		c.requestAt = now.Add(requestInterval)
-		c.send(c.desired[0].Node, &wire.Want{View: c.view.Key})
+	if c.newViewWanted && !c.isPrincipal() && now >= c.nextViewRequestAt {
+		c.nextViewRequestAt = now.Add(requestInterval)
+		c.send(c.desiredMembers[0].Node, &wire.Want{View: c.view.Key})
 	}
 }
 
@@ -319,12 +319,12 @@ func (c *Core) Deadline() cluster.Instant {
 		if c.round.commitAt != 0 {
 			d = min(d, c.round.commitAt)
 		}
-		if c.round.acceptAt != 0 && !c.round.accepting {
+		if c.round.acceptAt != 0 && !c.round.acceptSent {
 			d = min(d, c.round.acceptAt)
 		}
 	}
-	if c.refreshWanted && !c.isPrincipal() {
-		d = min(d, c.requestAt)
+	if c.newViewWanted && !c.isPrincipal() {
+		d = min(d, c.nextViewRequestAt)
 	}
 	return min(d, c.proposeAt(), c.staleDeadline(), c.exclusionDeadline())
 }
@@ -375,15 +375,15 @@ func (c *Core) proposeAt() cluster.Instant {
 	}
 	at := max(c.change.settlesAt(), c.retryAt)
 	if !c.knowsCluster() {
-		at = max(at, c.started.Add(listenPeriod))
+		at = max(at, c.startedAt.Add(listenPeriod))
 	}
-	if len(c.Awaits(c.started)) > 0 {
-		at = max(at, c.started.Add(formerMembersWait))
+	if len(c.Awaits(c.startedAt)) > 0 {
+		at = max(at, c.startedAt.Add(formerMembersWait))
 	}
 	return at
 }
 
-func (c *Core) isPrincipal() bool { return c.desired[0].Node == c.self.Node }
+func (c *Core) isPrincipal() bool { return c.desiredMembers[0].Node == c.self.Node }
 
 func (c *Core) send(to cluster.NodeID, m wire.ViewMessage) {
 	c.out.Send = append(c.out.Send, Envelope{To: to, Msg: m})
@@ -405,7 +405,7 @@ func (c *Core) persist() {
 
 // raiseCounter ensures that this node's next ballot is higher than k.
 func (c *Core) raiseCounter(k cluster.ViewKey) {
-	if k.Counter < maxCounter {
-		c.counter = max(c.counter, k.Counter)
+	if k.Counter < maxBallotCounter {
+		c.highestCounter = max(c.highestCounter, k.Counter)
 	}
 }

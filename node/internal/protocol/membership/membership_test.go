@@ -68,7 +68,7 @@ func formCluster(t *testing.T, n int) ([]*Core, []*host, cluster.Instant) {
 	for _, c := range cs {
 		c.Observe(second, mesh(c.self.Node, ids...))
 	}
-	now := second.Add(maxQuiet)
+	now := second.Add(maxProposalDelay)
 	exchange(now, cs, nil)
 	for _, c := range cs {
 		if c.View() == nil || len(c.View().Members) != n || c.Frozen() {
@@ -151,7 +151,7 @@ func TestMemberStaysFrozenUntilTheCommitOfThatBallot(t *testing.T) {
 	for _, c := range cs[:2] {
 		c.Observe(now, mesh(c.self.Node, 1, 2))
 	}
-	now = now.Add(quietAfterLeave)
+	now = now.Add(settleAfterLeave)
 	exchange(now, cs[:2], func(_ cluster.NodeID, e Envelope) bool {
 		_, lost := e.Msg.(*wire.Commit)
 		return lost
@@ -186,7 +186,7 @@ func TestCommitWaitsForLeasesOfThoseLeftOut(t *testing.T) {
 	for _, c := range rest {
 		c.Observe(now, mesh(c.self.Node, 2, 3, 4))
 	}
-	exchange(now.Add(quietAfterLeave), rest, nil)
+	exchange(now.Add(settleAfterLeave), rest, nil)
 	if len(cs[3].View().Members) != 4 || cs[3].Frozen() || cs[1].Frozen() {
 		t.Fatal("committed while node 1 may hold a lease, or frozen for it")
 	}
@@ -228,7 +228,7 @@ func TestACommitTooLargeForAFrameComesInPieces(t *testing.T) {
 	}
 	before := cs[0].View().Key
 	cs[2].SetSelf(now, cluster.Member{Quiesced: true, Addr: "a3"})
-	now = now.Add(maxQuiet)
+	now = now.Add(maxProposalDelay)
 	exchange(now, cs, lost)
 	if v := cs[1].View(); !before.Less(v.Key) || pieces < 6 {
 		t.Fatalf("node2 holds %v after %d pieces", v, pieces)
@@ -252,15 +252,15 @@ func TestDepartureOfANodeThatIsNotProposedDoesNotAbort(t *testing.T) {
 	cs, _, now := formCluster(t, 3)
 	p := cs[2]
 	p.Observe(now, mesh(3, 1, 3))
-	p.Tick(now.Add(quietAfterLeave))
+	p.Tick(now.Add(settleAfterLeave))
 	p.Take()
 	r := p.round
-	p.Observe(now.Add(quietAfterLeave), append(mesh(3, 1, 3), Peer{Member: member(9)}))
-	p.Observe(now.Add(quietAfterLeave), mesh(3, 1, 3))
+	p.Observe(now.Add(settleAfterLeave), append(mesh(3, 1, 3), Peer{Member: member(9)}))
+	p.Observe(now.Add(settleAfterLeave), mesh(3, 1, 3))
 	if r == nil || p.round != r {
 		t.Error("the round was given up")
 	}
-	p.Observe(now.Add(quietAfterLeave), mesh(3, 3))
+	p.Observe(now.Add(settleAfterLeave), mesh(3, 3))
 	if p.round == r {
 		t.Error("the round goes on although a proposed member is gone")
 	}

@@ -12,14 +12,14 @@ import (
 // round is this node's proposal in flight. The replies are indexed like members, and are nil
 // until they arrive.
 type round struct {
-	ballot    cluster.ViewKey
-	members   []cluster.Member
-	promised  []*reply
-	acceptAt  cluster.Instant // when to send Accept; zero until all members have promised
-	accepting bool            // Accept has been sent
-	accepted  []*reply
-	deadline  cluster.Instant // when the current phase times out
-	commitAt  cluster.Instant // when to commit; zero until all members have accepted
+	ballot      cluster.ViewKey
+	members     []cluster.Member
+	promises    []*reply
+	acceptAt    cluster.Instant // when to send Accept; zero until all members have promised
+	acceptSent  bool            // Accept has been sent
+	acceptances []*reply
+	deadline    cluster.Instant // when the current phase times out
+	commitAt    cluster.Instant // when to commit; zero until all members have accepted
 }
 
 // reply is a member's Promise or Accepted. Its fences say how long the excluded nodes may still
@@ -38,26 +38,26 @@ type missedRounds struct {
 }
 
 // phaseTimeout returns how long the members have to reply in one phase.
-func (c *Core) phaseTimeout() time.Duration { return roundTimeout << c.timeouts }
+func (c *Core) phaseTimeout() time.Duration { return roundTimeout << c.timeoutDoublings }
 
 // propose starts a round for the desired members.
 func (c *Core) propose(now cluster.Instant) {
-	c.counter++
-	n := len(c.desired)
+	c.highestCounter++
+	n := len(c.desiredMembers)
 	r := &round{
-		ballot:   cluster.ViewKey{Counter: c.counter, Proposer: c.self.Node, Inc: c.self.Inc},
-		members:  c.desired,
-		promised: make([]*reply, n),
-		accepted: make([]*reply, n),
-		deadline: now.Add(c.phaseTimeout()),
+		ballot:      cluster.ViewKey{Counter: c.highestCounter, Proposer: c.self.Node, Inc: c.self.Inc},
+		members:     c.desiredMembers,
+		promises:    make([]*reply, n),
+		acceptances: make([]*reply, n),
+		deadline:    now.Add(c.phaseTimeout()),
 	}
 	c.round = r
 	c.promised = r.ballot
 	c.persist()
-	c.rounds++
+	c.roundsProposed++
 	for i, m := range r.members {
 		if m.Node == c.self.Node {
-			r.promised[i] = &reply{now, c.viewKey(), c.fences(now, r.members), nil}
+			r.promises[i] = &reply{now, c.viewKey(), c.buildFences(now, r.members), nil}
 			continue
 		}
 		c.send(m.Node, &wire.Prepare{Ballot: r.ballot, Members: r.members})
@@ -66,20 +66,21 @@ func (c *Core) propose(now cluster.Instant) {
 }
 
 func (c *Core) onPromise(now cluster.Instant, from cluster.NodeID, m *wire.Promise) {
-	c.noteLateReply(m.Ballot)
+	c.recordLateReply(m.Ballot)
 	r := c.round
-	i := r.index(from)
-	if i < 0 || m.Ballot != r.ballot || r.accepting {
+	i := r.memberIndex(from)
+	if i < 0 || m.Ballot != r.ballot || r.acceptSent {
 		return
 	}
-	r.promised[i] = &reply{now, m.View, m.Fences, nil}
+	r.promises[i] = &reply{now, m.View, m.Fences, nil}
 	c.checkPromises(now)
 }
 
-// noteLateReply records a Promise or Accepted for ballot if its round has been aborted.
-func (c *Core) noteLateReply(ballot cluster.ViewKey) {
+// recordLateReply sets sawLateReply if a Promise or Accepted for ballot has arrived after its round was
+// aborted.
+func (c *Core) recordLateReply(ballot cluster.ViewKey) {
 	if c.round == nil || c.round.ballot != ballot {
-		c.lateReply = true
+		c.sawLateReply = true
 	}
 }
 
@@ -88,10 +89,10 @@ func (c *Core) noteLateReply(ballot cluster.ViewKey) {
 // wait instead of being frozen.
 func (c *Core) checkPromises(now cluster.Instant) {
 	r := c.round
-	if slices.Contains(r.promised, nil) {
+	if slices.Contains(r.promises, nil) {
 		return
 	}
-	r.acceptAt = fenceEnd(now, r.promised)
+	r.acceptAt = leasesExpireAt(now, r.promises)
 	r.deadline = r.acceptAt.Add(c.phaseTimeout())
 	c.sendAccepts(now)
 }
@@ -99,10 +100,10 @@ func (c *Core) checkPromises(now cluster.Instant) {
 // sendAccepts starts the second phase if acceptAt has passed.
 func (c *Core) sendAccepts(now cluster.Instant) {
 	r := c.round
-	if r == nil || r.acceptAt == 0 || r.accepting || now < r.acceptAt {
+	if r == nil || r.acceptAt == 0 || r.acceptSent || now < r.acceptAt {
 		return
 	}
-	r.accepting = true
+	r.acceptSent = true
 	r.deadline = now.Add(c.phaseTimeout())
 	for i, m := range r.members {
 		if m.Node != c.self.Node {
@@ -111,20 +112,20 @@ func (c *Core) sendAccepts(now cluster.Instant) {
 		}
 		c.accepted, c.frozenAt = r.ballot, now
 		payload := c.host.Freeze(r.ballot, r.members)
-		r.accepted[i] = &reply{now, c.viewKey(), c.fences(now, r.members), payload}
+		r.acceptances[i] = &reply{now, c.viewKey(), c.buildFences(now, r.members), payload}
 	}
 	c.persist()
 	c.checkAcceptances(now)
 }
 
 func (c *Core) onAccepted(now cluster.Instant, from cluster.NodeID, m *wire.Accepted) {
-	c.noteLateReply(m.Ballot)
+	c.recordLateReply(m.Ballot)
 	r := c.round
-	i := r.index(from)
-	if i < 0 || m.Ballot != r.ballot || !r.accepting || r.accepted[i] != nil {
+	i := r.memberIndex(from)
+	if i < 0 || m.Ballot != r.ballot || !r.acceptSent || r.acceptances[i] != nil {
 		return
 	}
-	r.accepted[i] = &reply{now, m.View, m.Fences, m.Payload}
+	r.acceptances[i] = &reply{now, m.View, m.Fences, m.Payload}
 	c.checkAcceptances(now)
 }
 
@@ -135,10 +136,10 @@ func (c *Core) checkAcceptances(now cluster.Instant) {
 	if planted.Is(planted.IntegerMajority) {
 		r.fakeMissingAcceptances(now)
 	}
-	if slices.Contains(r.accepted, nil) {
+	if slices.Contains(r.acceptances, nil) {
 		return
 	}
-	at := fenceEnd(now, r.accepted)
+	at := leasesExpireAt(now, r.acceptances)
 	if planted.Is(planted.CommitBeforeFence) {
 		at = now
 	}
@@ -147,10 +148,10 @@ func (c *Core) checkAcceptances(now cluster.Instant) {
 	c.commitRound(now)
 }
 
-// fenceEnd returns the time at which the leases of all excluded nodes have expired. A lease in a
+// leasesExpireAt returns the time at which the leases of all excluded nodes have expired. A lease in a
 // View needs the heartbeat echoes of all members of that View. A node's lease therefore ends with
 // the earliest fence that any member of the same View reports for it.
-func fenceEnd(now cluster.Instant, replies []*reply) cluster.Instant {
+func leasesExpireAt(now cluster.Instant, replies []*reply) cluster.Instant {
 	type lease struct {
 		view cluster.ViewKey
 		node cluster.NodeID
@@ -180,7 +181,7 @@ func (c *Core) commitRound(now cluster.Instant) {
 		return
 	}
 	m := &wire.Commit{View: cluster.View{Key: r.ballot, Members: r.members}}
-	for _, a := range r.accepted {
+	for _, a := range r.acceptances {
 		m.Payloads = append(m.Payloads, a.payload)
 	}
 	parts := m.Split()
@@ -188,7 +189,7 @@ func (c *Core) commitRound(now cluster.Instant) {
 		if q.Node != c.self.Node {
 			c.sendAll(q.Node, parts)
 		}
-		delete(c.missed, q.Node)
+		delete(c.missedByNode, q.Node)
 	}
 	c.round = nil
 	c.installView(now, m)
@@ -197,13 +198,13 @@ func (c *Core) commitRound(now cluster.Instant) {
 // onNack aborts the round, because a proposed member has rejected it (see onPrepare).
 func (c *Core) onNack(now cluster.Instant, from cluster.NodeID, m *wire.Nack) {
 	c.raiseCounter(m.Promised)
-	if c.round.index(from) < 0 || m.Ballot != c.round.ballot {
+	if c.round.memberIndex(from) < 0 || m.Ballot != c.round.ballot {
 		return
 	}
-	wait := c.backoff()
+	wait := c.randomBackoff()
 	if m.Outside {
-		wait += outsideBackoff << c.outsideNacks
-		c.outsideNacks = min(c.outsideNacks+1, maxOutsideDoublings)
+		wait += outsideNackBackoff << c.outsideNacks
+		c.outsideNacks = min(c.outsideNacks+1, maxNackBackoffDoublings)
 	}
 	c.abortRound(now, wait)
 }
@@ -215,17 +216,17 @@ func (c *Core) expireRound(now cluster.Instant) {
 		return
 	}
 	limit := maxTimeoutDoublings
-	if c.lateReply {
-		limit = maxSlowDoublings
+	if c.sawLateReply {
+		limit = maxDoublingsAfterLateReply
 	}
-	c.timeouts = min(c.timeouts+1, limit)
-	c.lateReply = false
+	c.timeoutDoublings = min(c.timeoutDoublings+1, limit)
+	c.sawLateReply = false
 	for i, m := range r.members {
-		if m.Node != c.self.Node && (r.promised[i] == nil || r.accepting && r.accepted[i] == nil) {
+		if m.Node != c.self.Node && (r.promises[i] == nil || r.acceptSent && r.acceptances[i] == nil) {
 			c.countMissedRound(now, m.Node)
 		}
 	}
-	c.abortRound(now, c.backoff())
+	c.abortRound(now, c.randomBackoff())
 }
 
 // abortOnChange aborts the round without a backoff if a proposed member has left. It also aborts if
@@ -237,8 +238,8 @@ func (c *Core) abortOnChange(now cluster.Instant) {
 	if r == nil {
 		return
 	}
-	waits := (!r.accepting || now < r.commitAt) && !planted.Is(planted.WaitingRoundGoesOn)
-	if lacksAny(c.desired, r.members) || waits && lacksAny(r.members, c.desired) {
+	waits := (!r.acceptSent || now < r.commitAt) && !planted.Is(planted.WaitingRoundGoesOn)
+	if lacksAny(c.desiredMembers, r.members) || waits && lacksAny(r.members, c.desiredMembers) {
 		c.abortRound(now, 0)
 	}
 }
@@ -254,12 +255,12 @@ func (c *Core) abortRound(now cluster.Instant, wait time.Duration) {
 	c.updateDesired(now)
 }
 
-func (c *Core) backoff() time.Duration {
+func (c *Core) randomBackoff() time.Duration {
 	return backoffMin + time.Duration(c.rand.Int64N(int64(backoffMax-backoffMin)))
 }
 
-// index returns the index of n in r.members, or -1. The receiver may be nil.
-func (r *round) index(n cluster.NodeID) int {
+// memberIndex returns the index of n in r.members, or -1. The receiver may be nil.
+func (r *round) memberIndex(n cluster.NodeID) int {
 	if r == nil {
 		return -1
 	}
@@ -268,17 +269,17 @@ func (r *round) index(n cluster.NodeID) int {
 
 // countMissedRound records that n has not replied in a round, and excludes n at maxMissedRounds.
 func (c *Core) countMissedRound(now cluster.Instant, n cluster.NodeID) {
-	m := c.missed[n]
+	m := c.missedByNode[n]
 	m.count++
 	if m.count >= maxMissedRounds {
 		m.excludedUntil = now.Add(exclusionPeriod)
 	}
-	c.missed[n] = m
+	c.missedByNode[n] = m
 }
 
 func (c *Core) exclusionDeadline() cluster.Instant {
 	d := cluster.Never
-	for _, m := range c.missed {
+	for _, m := range c.missedByNode {
 		if m.excludedUntil != 0 {
 			d = min(d, m.excludedUntil)
 		}
@@ -289,9 +290,9 @@ func (c *Core) exclusionDeadline() cluster.Instant {
 // expireExclusions readmits the nodes whose exclusion has ended. One more missed round excludes
 // such a node again.
 func (c *Core) expireExclusions(now cluster.Instant) {
-	for n, m := range c.missed {
+	for n, m := range c.missedByNode {
 		if m.excludedUntil != 0 && m.excludedUntil <= now {
-			c.missed[n] = missedRounds{count: maxMissedRounds - 1}
+			c.missedByNode[n] = missedRounds{count: maxMissedRounds - 1}
 		}
 	}
 }
@@ -300,14 +301,14 @@ func (c *Core) expireExclusions(now cluster.Instant) {
 // of the acceptances, rounded down, as all of them.
 func (r *round) fakeMissingAcceptances(now cluster.Instant) {
 	have, one := 0, (*reply)(nil)
-	for _, a := range r.accepted {
+	for _, a := range r.acceptances {
 		if a != nil {
 			have, one = have+1, a
 		}
 	}
-	for i := range r.accepted {
-		if r.accepted[i] == nil && have >= max(len(r.accepted)*2/3, 1) {
-			r.accepted[i] = &reply{at: now, payload: one.payload}
+	for i := range r.acceptances {
+		if r.acceptances[i] == nil && have >= max(len(r.acceptances)*2/3, 1) {
+			r.acceptances[i] = &reply{at: now, payload: one.payload}
 		}
 	}
 }

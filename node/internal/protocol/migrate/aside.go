@@ -11,11 +11,11 @@ import (
 func (c *Core) Dispose(pid int, d partition.Disposal) {
 	switch d {
 	case partition.Keep:
-		c.setCopy(pid, c.report.Copies[pid].SetAside())
+		c.setReplicaState(pid, c.report.Copies[pid].SetAside())
 	case partition.Merge:
-		c.setCopy(pid, lineage.Copy{State: lineage.Subset, Key: c.view.Key})
+		c.setReplicaState(pid, lineage.Copy{State: lineage.Subset, Key: c.view.Key})
 	case partition.Drop:
-		c.drop(pid)
+		c.dropReplica(pid)
 		c.progress.Forgotten++
 	}
 	c.out.Persist = c.cfg.Persistent

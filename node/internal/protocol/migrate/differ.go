@@ -10,15 +10,15 @@ import (
 	"headroom/node/wire"
 )
 
-// noteMayDiffer marks the partitions whose replicas may differ although their states are equal.
+// markMayDiffer marks the partitions whose replicas may differ although their states are equal.
 // That is the case if a member reports it, or if the last master is not in v: a write that it had
 // in flight may have reached only some replicas. A master that remains a member repeats its writes
 // itself.
-func (c *Core) noteMayDiffer(v *cluster.View, plan *partition.Plan) {
+func (c *Core) markMayDiffer(v *cluster.View, plan *partition.Plan) {
 	if planted.Is(planted.SurvivorsNotCompared) {
 		return
 	}
-	lost := c.mastersLost(v.Members)
+	lost := c.masterLostFunc(v.Members)
 	for pid := range plan.Parts {
 		next := &plan.Parts[pid]
 		told := next.MayDiffer && next.InSync(c.report.Copies[pid])
@@ -29,7 +29,7 @@ func (c *Core) noteMayDiffer(v *cluster.View, plan *partition.Plan) {
 // reportMayDiffer marks in r the Full replicas that, as far as this node knows, may differ from
 // others with the same state.
 func (c *Core) reportMayDiffer(r *partition.Report, members []cluster.Member) {
-	lost := c.mastersLost(members)
+	lost := c.masterLostFunc(members)
 	for pid := range r.Copies {
 		if r.Copies[pid].State == lineage.Full && (c.mayDiffer[pid] || lost(pid)) {
 			r.MayDiffer[pid] = lineage.Uncompared
@@ -37,9 +37,9 @@ func (c *Core) reportMayDiffer(r *partition.Report, members []cluster.Member) {
 	}
 }
 
-// mastersLost returns a function that reports whether the master of an available partition is
+// masterLostFunc returns a function that reports whether the master of an available partition is
 // missing from members.
-func (c *Core) mastersLost(members []cluster.Member) func(pid int) bool {
+func (c *Core) masterLostFunc(members []cluster.Member) func(pid int) bool {
 	if c.self == partition.NoMember {
 		return func(int) bool { return false }
 	}
@@ -51,7 +51,7 @@ func (c *Core) mastersLost(members []cluster.Member) func(pid int) bool {
 	}
 	return func(pid int) bool {
 		part := &c.plan.Parts[pid]
-		// Final may have taken over without this node's knowledge.
+		// The final master may have taken over without this node's knowledge, so its loss counts too.
 		return part.Available && (gone[part.Master] || gone[part.Final])
 	}
 }
@@ -65,13 +65,13 @@ func (c *Core) markIfMerging(pid int) {
 	c.mayDiffer[pid] = full && (c.mayDiffer[pid] || len(part.Duplicates) > 0)
 }
 
-// Compare returns the in-sync members whose replicas may have records that this node, the acting
-// master, lacks. They are merged before the duplicates, so that conflicts are resolved against all
-// records of this side. The newer version wins, because the lineages are equal. Call it after
-// Commit. Transactions also query these members first.
+// Compare returns the in-sync members whose replicas may have records that this node, the acting master,
+// lacks. They are merged before the duplicates, so that conflicts are resolved against all records of the
+// in-sync replicas. The newer version wins, because the lineages are equal. Call it after Commit.
+// Transactions also query these members first.
 func (c *Core) Compare(pid int) []uint16 {
 	if j := c.jobs[pid]; j != nil {
-		return j.compare
+		return j.compareMembers
 	}
 	return nil
 }
@@ -81,22 +81,22 @@ func (c *Core) membersToCompare(pid int) []uint16 {
 	if !c.mayDiffer[pid] && !c.cfg.Strong {
 		return nil
 	}
-	return inSync(&c.plan.Parts[pid])
+	return inSyncMembers(&c.plan.Parts[pid])
 }
 
-// inSync returns the members, other than the master, whose replicas are in sync with the master's.
-func inSync(part *partition.Part) []uint16 {
+// inSyncMembers returns the members, other than the master, whose replicas are in sync with the master's.
+func inSyncMembers(part *partition.Part) []uint16 {
 	return slices.DeleteFunc(slices.Clone(part.WriteSet), func(m uint16) bool {
 		return m == part.Master || slices.Contains(part.Fill, m)
 	})
 }
 
-// comparesOnly reports whether j compares in-sync replicas and has no duplicates to merge. That
+// comparesOnly reports whether j compares in-sync replicas and has no duplicates to merge. Such a job
 // transfers very little data.
-func (j *job) comparesOnly() bool { return len(j.compare) > 0 && len(j.part.Duplicates) == 0 }
+func (j *job) comparesOnly() bool { return len(j.compareMembers) > 0 && len(j.part.Duplicates) == 0 }
 
-// merges reports whether j merges any replica, so that the in-sync replicas must be filled too.
-func (j *job) merges() bool { return len(j.compare)+len(j.part.Duplicates) > 0 }
+// mergesReplicas reports whether j merges any replica, so that the in-sync replicas must be filled too.
+func (j *job) mergesReplicas() bool { return len(j.compareMembers)+len(j.part.Duplicates) > 0 }
 
 // handleMerged handles StepAbsorbed. For a duplicate, the message means that the acting master has
 // all its records. For an in-sync member, it means that all in-sync replicas are identical.
@@ -105,9 +105,9 @@ func (c *Core) handleMerged(from uint16, m *wire.Migrate) bool {
 	switch {
 	case slices.Contains(part.Duplicates, c.self) || slices.Contains(part.Represented, c.self):
 		before, of := c.report.Copies[pid], c.report.Lineages[pid]
-		c.setCopy(pid, c.plan.CopyAfterMerge(pid, c.self, before))
-		c.noteDemoted(pid, before, of)
-		c.noteMerged(pid)
+		c.setReplicaState(pid, c.plan.CopyAfterMerge(pid, c.self, before))
+		c.rememberDemoted(pid, before, of)
+		c.markMerged(pid)
 	case slices.Contains(part.WriteSet, c.self):
 		c.mayDiffer[pid] = false
 	default:

@@ -21,21 +21,21 @@ import (
 // hold a Full replica of that view or a later one. The partition is therefore available whenever
 // all nodes are members and have their devices.
 
-// demoted remembers a Full replica that the current view has demoted, until the view is
+// demotedReplica remembers a Full replica that the current view has demoted, until the view is
 // established.
-type demoted struct {
-	key     cluster.ViewKey // the replica's key when it was Full; zero: there is no such replica
-	lineage lineage.Views   // its lineage at that time
+type demotedReplica struct {
+	key     cluster.ViewKey // the replica's key when it was Full; zero if the partition has no demoted replica
+	lineage lineage.Views   // the replica's lineage when it was Full
 }
 
-// SetStoring says by member index which members of the next view announce that they have stored
-// it. For the others, which have no devices or run an older release, Confirm counts as that
-// announcement. Call it just before Commit.
-func (c *Core) SetStoring(members []bool) { c.storing = members }
+// SetStoring sets, by member index, which members of the next view will announce that they have stored
+// the view. The other members have no devices or run an older release, and for them Confirm counts as the
+// announcement. Call SetStoring just before Commit.
+func (c *Core) SetStoring(members []bool) { c.announcesStoring = members }
 
 // announcesStored reports whether a member announces that it has stored the view.
 func (c *Core) announcesStored(member uint16) bool {
-	return int(member) < len(c.storing) && c.storing[member] && !planted.Is(planted.EstablishedBeforeStored)
+	return int(member) < len(c.announcesStoring) && c.announcesStoring[member] && !planted.Is(planted.EstablishedBeforeStored)
 }
 
 // Stored records that a member has stored the replica states of a view. It reports whether that was
@@ -45,18 +45,18 @@ func (c *Core) Stored(view cluster.ViewKey, node cluster.NodeID) bool {
 		return false
 	}
 	i := c.view.Index(node)
-	return i >= 0 && c.establish(uint16(i))
+	return i >= 0 && c.establishView(uint16(i))
 }
 
 // hasStoredView reports whether this node's devices have the replica states of the current view.
 func (c *Core) hasStoredView() bool {
-	return c.cfg.Persistent && c.view != nil && c.persisted >= c.committed
+	return c.cfg.Persistent && c.view != nil && c.persistedChanges >= c.changesAtCommit
 }
 
-// establish marks the current view as established for the partitions of a master, and reports
-// whether it was not before. The master may have acknowledged writes, so only replicas of this view
-// are complete from here on.
-func (c *Core) establish(master uint16) bool {
+// establishView marks the current view as established for the partitions of a master. It returns false if
+// the view was established already. The master may have acknowledged writes, so from then on only
+// replicas of this view are complete.
+func (c *Core) establishView(master uint16) bool {
 	if c.established[master] || c.cfg.Strong {
 		return false
 	}
@@ -69,35 +69,35 @@ func (c *Core) establish(master uint16) bool {
 		ignored := planted.Is(planted.EstablishedIgnored) && master != c.self
 		if !ignored && c.report.Established[pid].Less(part.Established) {
 			c.report.Established[pid] = part.Established
-			c.changes++
+			c.changeCount++
 			c.out.Persist = c.cfg.Persistent // after a power cut, this node may start without the replicas
 		}
 		if !c.demoted[pid].key.IsZero() {
-			c.demoted[pid] = demoted{}
-			c.changes++
-			c.released = c.changes
+			c.demoted[pid] = demotedReplica{}
+			c.changeCount++
+			c.changesAtRelease = c.changeCount
 		}
 		if c.self != partition.NoMember && c.plan.Left(pid, c.self, c.report.Copies[pid]) {
-			c.drop(pid)
+			c.dropReplica(pid)
 		}
 	}
 	return true
 }
 
-// noteDemoted remembers the replica before, which had the lineage of, if the current view has
-// just demoted it and it may be the only Full replica that survives a crash.
-func (c *Core) noteDemoted(pid int, before lineage.Copy, of lineage.Views) {
+// rememberDemoted remembers a replica's previous state and lineage (before and of), if the current view
+// has just demoted the replica and it may be the only Full one that survives a crash.
+func (c *Core) rememberDemoted(pid int, before lineage.Copy, of lineage.Views) {
 	part, state := &c.plan.Parts[pid], c.report.Copies[pid].State
 	isDemoted := before.State == lineage.Full && (state == lineage.Subset || state == lineage.Spare)
 	if !isDemoted || before.Key.Less(part.Proven) {
 		return
 	}
 	if c.cfg.Persistent && c.announcesStored(part.Master) && !c.established[part.Master] && !planted.Is(planted.DemotedBeforeStored) {
-		c.demoted[pid] = demoted{key: before.Key, lineage: of}
+		c.demoted[pid] = demotedReplica{key: before.Key, lineage: of}
 	}
 }
 
-// Durable returns a copy of the replica states that the next process may rely on. They are those of
+// Durable returns a copy of the replica states that the next process may rely on. The states are those of
 // Copies, except that demoted replicas are still Full.
 func (c *Core) Durable() *partition.Report {
 	r := c.report
@@ -125,8 +125,9 @@ func (c *Core) restoreDemoted(r *partition.Report) {
 	}
 }
 
-// mustSync reports whether the stage of j may leave merged records that a crash could still lose.
-// They may not have passed through j: requests merge records too, and so did jobs of earlier views.
+// mustSync reports whether the current stage of j may leave merged records that a crash could still lose.
+// That holds even if j has merged none itself, because client requests and the jobs of earlier views
+// merge records too.
 func (c *Core) mustSync(j *job) bool {
 	merges := j.stage == merging && len(j.part.Duplicates) > 0
 	return merges && c.cfg.Persistent && !c.cfg.Strong && !planted.Is(planted.AbsorbedBeforeStored)
@@ -134,21 +135,21 @@ func (c *Core) mustSync(j *job) bool {
 
 // awaitSync parks j, without occupying a migration slot, until this node has stored its records.
 func (c *Core) awaitSync(j *job) {
-	c.deactivate(j)
-	c.changes++
-	j.syncAt = c.changes
-	c.syncing = append(c.syncing, j)
+	c.releaseSlot(j)
+	c.changeCount++
+	j.requiredChanges = c.changeCount
+	c.jobsAwaitingSync = append(c.jobsAwaitingSync, j)
 	c.out.Persist = true
 }
 
 // resumeSynced continues the jobs whose records are stored.
 func (c *Core) resumeSynced() {
-	n := slices.IndexFunc(c.syncing, func(j *job) bool { return j.syncAt > c.persisted })
+	n := slices.IndexFunc(c.jobsAwaitingSync, func(j *job) bool { return j.requiredChanges > c.persistedChanges })
 	if n < 0 {
-		n = len(c.syncing)
+		n = len(c.jobsAwaitingSync)
 	}
-	for _, j := range c.syncing[:n] {
-		c.queue(j)
+	for _, j := range c.jobsAwaitingSync[:n] {
+		c.queueJob(j)
 	}
-	c.syncing = c.syncing[n:]
+	c.jobsAwaitingSync = c.jobsAwaitingSync[n:]
 }

@@ -8,56 +8,56 @@ import (
 
 // sendScan sends the next slice of the whole partition.
 func (c *Core) sendScan(j *job) int {
-	l := &j.leg
+	l := &j.transfer
 	if c.store.Waits() {
-		return c.listScan(l, int(j.pid))
+		return c.queueScannedDigests(l, int(j.pid))
 	}
-	most := c.scanLimit(j)
-	b := newBatch(most)
-	next, done := c.store.Scan(int(j.pid), l.cursor, most, b.add)
-	l.cursor, l.scan = next, !done
+	most := c.recordsPerScan(j)
+	b := newRecordBatch(most)
+	next, done := c.store.Scan(int(j.pid), l.scanCursor, most, b.add)
+	l.scanCursor, l.fullScan = next, !done
 	c.sendRecords(j, b.records)
 	return len(b.records)
 }
 
-// scanLimit returns the number of records in one slice of a scan. It is lower for large records, so
+// recordsPerScan returns the number of records in one slice of a scan. It is lower for large records, so
 // that a slice fills about one message.
-func (c *Core) scanLimit(j *job) int {
+func (c *Core) recordsPerScan(j *job) int {
 	size := c.store.Partition(int(j.pid))
 	if size.Bytes <= 0 {
-		return sliceRecords
+		return recordsPerSlice
 	}
-	mean := size.Bytes/int64(max(size.Records, 1)) + recordOverhead
-	return c.fitSlice(j, int(min(max(wire.MaxRecordBytes/mean, 1), int64(sliceRecords))))
+	mean := size.Bytes/int64(max(size.Records, 1)) + recordOverheadBytes
+	return c.capToSliceBytes(j, int(min(max(wire.MaxRecordBytes/mean, 1), int64(recordsPerSlice))))
 }
 
 // SetSliceBytes limits the bytes that one step of a fill reads and sends, and so the time for
 // which a request can wait behind it. A step takes at least one record. Zero means no limit.
 func (c *Core) SetSliceBytes(bytes int) { c.sliceBytes = int64(bytes) }
 
-// fitSlice reduces a number of j's records to those that fit the limit of SetSliceBytes, going by
-// the partition's mean record size.
-func (c *Core) fitSlice(j *job, records int) int {
+// capToSliceBytes lowers a number of records so that they fit the limit of SetSliceBytes. It estimates
+// their size from the mean record size of j's partition.
+func (c *Core) capToSliceBytes(j *job, records int) int {
 	if c.sliceBytes == 0 {
 		return records
 	}
 	size := c.store.Partition(int(j.pid))
-	mean := size.Bytes/int64(max(size.Records, 1)) + recordOverhead
+	mean := size.Bytes/int64(max(size.Records, 1)) + recordOverheadBytes
 	return int(min(int64(records), max(c.sliceBytes/mean, 1)))
 }
 
-// batch collects records. Their bodies share append-only arrays.
-type batch struct {
+// recordBatch collects records. Their bodies share append-only arrays.
+type recordBatch struct {
 	records []wire.MigrateRecord
 	bodies  []byte
 	bytes   int
 }
 
-// newBatch returns a batch with capacity for the given number of records. Growing the arrays
+// newRecordBatch returns a batch with capacity for the given number of records. Growing the arrays
 // instead creates 260 more bytes of garbage per record (BenchmarkFill), and collecting it delays
 // responses on a node with one CPU.
-func newBatch(records int) batch {
-	return batch{
+func newRecordBatch(records int) recordBatch {
+	return recordBatch{
 		records: make([]wire.MigrateRecord, 0, records),
 		bodies:  make([]byte, 0, min(records*typicalBodyBytes, wire.MaxRecordBytes)),
 	}
@@ -67,25 +67,25 @@ func newBatch(records int) batch {
 const typicalBodyBytes = 128
 
 // add copies one record.
-func (b *batch) add(d *record.Digest, m *record.Meta, body []byte) {
+func (b *recordBatch) add(d *record.Digest, m *record.Meta, body []byte) {
 	at := len(b.bodies)
 	b.bodies = append(b.bodies, body...)
 	b.addInPlace(d, m, at)
 }
 
 // addInPlace adds a record whose body is already in b.bodies[at:].
-func (b *batch) addInPlace(d *record.Digest, m *record.Meta, at int) {
+func (b *recordBatch) addInPlace(d *record.Digest, m *record.Meta, at int) {
 	body := b.bodies[at:len(b.bodies):len(b.bodies)]
 	b.records = append(b.records, wire.MigrateRecord{Digest: *d, Meta: *m, Body: body})
-	b.bytes += recordOverhead + len(body)
+	b.bytes += recordOverheadBytes + len(body)
 }
 
 // sendRecords sends records in messages of at most wire.MaxRecordBytes.
 func (c *Core) sendRecords(j *job, records []wire.MigrateRecord) {
 	first, size := 0, 0
 	for i := range records {
-		n := recordOverhead + len(records[i].Body)
-		if i-first == batchRecords || i > first && size+n > wire.MaxRecordBytes {
+		n := recordOverheadBytes + len(records[i].Body)
+		if i-first == recordsPerMessage || i > first && size+n > wire.MaxRecordBytes {
 			c.sendBatch(j, records[first:i], size)
 			first, size = i, 0
 		}
@@ -97,30 +97,30 @@ func (c *Core) sendRecords(j *job, records []wire.MigrateRecord) {
 }
 
 func (c *Core) sendBatch(j *job, records []wire.MigrateRecord, size int) {
-	l := &j.leg
+	l := &j.transfer
 	l.seq++
 	m := &wire.Migrate{Step: wire.StepRecords, Seq: l.seq, Records: records}
-	c.send(l.to, j.pid, m)
+	c.send(l.target, j.pid, m)
 	if len(l.unacked) == 0 {
 		c.resetTimer(j)
 	}
 	l.unacked = append(l.unacked, sentBatch{m, size})
-	l.bytes += size
-	c.peers[l.to].unacked += size
+	l.unackedBytes += size
+	c.peers[l.target].unackedBytes += size
 	c.progress.RecordsSent += uint64(len(records))
 	c.countTransfer(j, size)
 }
 
 // handleApplied releases the messages up to seq, which the receiver has acknowledged.
 func (c *Core) handleApplied(j *job, from uint16, seq uint32) {
-	l := &j.leg
-	if j.stage != filling || from != l.to {
+	l := &j.transfer
+	if j.stage != filling || from != l.target {
 		return
 	}
 	n := 0
-	for n < len(l.unacked) && l.unacked[n].m.Seq <= seq {
-		l.bytes -= l.unacked[n].bytes
-		c.peers[from].unacked -= l.unacked[n].bytes
+	for n < len(l.unacked) && l.unacked[n].msg.Seq <= seq {
+		l.unackedBytes -= l.unacked[n].bytes
+		c.peers[from].unackedBytes -= l.unacked[n].bytes
 		n++
 	}
 	if n == 0 {
@@ -131,6 +131,6 @@ func (c *Core) handleApplied(j *job, from uint16, seq uint32) {
 	if len(l.unacked) > 0 || j.request != nil || l.blocked {
 		c.resetTimer(j)
 	} else {
-		j.timer = cluster.Never
+		j.retryAt = cluster.Never
 	}
 }

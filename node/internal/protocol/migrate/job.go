@@ -32,27 +32,28 @@ const (
 type job struct {
 	pid         uint16
 	part        *partition.Part
-	order       int // the priority among the jobs of this View; lower runs first
+	priority    int // the priority among the jobs of this View; lower runs first
 	stage       stage
 	targets     []uint16 // the members that the stage deals with
 	targetIndex int      // while merging or filling, the index of the current target
-	leg         leg      // the exchange with that target
-	// compare lists the in-sync members that may have different records. They are merged first.
-	compare []uint16
-	// delayed are replicas whose fill waits for the fill delay, declined those without space.
-	delayed, declined []uint16
-	yields            bool // the partition is being drained so that the next View can move it; see suspend
+	transfer    transfer // the transfer with the current target
+	// compareMembers lists the in-sync members that may have different records. They are merged first.
+	compareMembers []uint16
+	// delayedMembers are the replicas whose fill waits for the fill delay. declinedMembers are the
+	// replicas that have declined their fill for lack of space.
+	delayedMembers, declinedMembers []uint16
+	yieldsMastership                bool // the partition is being drained so that the next View can move it; see suspendJob
 
-	syncAt uint64 // the value of Core.changes that must be stored before the job continues; see awaitSync
+	requiredChanges uint64 // the value of Core.changeCount that must be stored before the job continues; see awaitSync
 
-	seq           uint32          // the sequence number of the last request
-	request       *wire.Migrate   // the request in flight, or nil
-	awaiting      []uint16        // the members that have not responded to it
-	timer         cluster.Instant // when the request is resent
-	retryInterval time.Duration   // the current retry interval
+	seq            uint32          // the sequence number of the last request
+	request        *wire.Migrate   // the request in flight, or nil
+	awaitedMembers []uint16        // the members that have not responded to the request
+	retryAt        cluster.Instant // when the request is resent
+	retryInterval  time.Duration   // the current retry interval
 
-	size      int64 // the bytes of one whole replica at the commit
-	bytesLeft int64 // an estimate of the bytes that remain to be transferred
+	replicaBytes int64 // the bytes of one whole replica at the commit
+	bytesLeft    int64 // an estimate of the bytes that the job still has to transfer
 }
 
 // newJob returns the job for partition pid if this node is its acting master and has work that can
@@ -63,29 +64,29 @@ func (c *Core) newJob(pid int) *job {
 		return nil
 	}
 	j := &job{
-		pid:     uint16(pid),
-		part:    part,
-		timer:   cluster.Never,
-		compare: c.membersToCompare(pid),
-		delayed: c.delayedFills(pid),
+		pid:            uint16(pid),
+		part:           part,
+		retryAt:        cluster.Never,
+		compareMembers: c.membersToCompare(pid),
+		delayedMembers: c.delayedFills(pid),
 	}
 	c.selectNextStage(j)
 	if j.stage == finished {
 		return nil
 	}
 	size := c.store.Partition(pid)
-	j.size = size.Bytes + int64(size.Records)*recordOverhead
-	c.register(j)
+	j.replicaBytes = size.Bytes + int64(size.Records)*recordOverheadBytes
+	c.registerJob(j)
 	if j.stage == waiting {
-		c.suspend(j)
+		c.suspendJob(j)
 		return nil
 	}
-	c.setBytesLeft(j, j.size*int64(len(part.Duplicates)+len(c.fillTargets(j))))
+	c.setBytesLeft(j, j.replicaBytes*int64(len(part.Duplicates)+len(c.fillTargets(j))))
 	return j
 }
 
-// register records j without starting it.
-func (c *Core) register(j *job) {
+// registerJob records j without starting it.
+func (c *Core) registerJob(j *job) {
 	c.jobs[j.pid] = j
 	c.progress.Partitions++
 }
@@ -94,7 +95,7 @@ func (c *Core) register(j *job) {
 func (c *Core) selectNextStage(j *job) {
 	j.targetIndex, j.targets = 0, nil
 	for j.stage++; j.stage < finished; j.stage++ {
-		j.targets = c.targets(j)
+		j.targets = c.stageTargets(j)
 		if len(j.targets) > 0 {
 			return
 		}
@@ -107,8 +108,8 @@ func (c *Core) selectNextStage(j *job) {
 // replicas that have equal states but different records.
 func (c *Core) fillTargets(j *job) []uint16 {
 	part := j.part
-	notNow := func(m uint16) bool { return m == c.self || slices.Contains(j.delayed, m) }
-	if !j.merges() || planted.Is(planted.AbsorbedNotFilled) {
+	notNow := func(m uint16) bool { return m == c.self || slices.Contains(j.delayedMembers, m) }
+	if !j.mergesReplicas() || planted.Is(planted.AbsorbedNotFilled) {
 		return slices.DeleteFunc(slices.Clone(part.Fill), notNow)
 	}
 	all := slices.DeleteFunc(slices.Clone(part.WriteSet), notNow)
@@ -126,18 +127,18 @@ func fillRank(part *partition.Part, m uint16) int {
 	return 1
 }
 
-func (c *Core) targets(j *job) []uint16 {
+func (c *Core) stageTargets(j *job) []uint16 {
 	part := j.part
 	acting := part.Master == c.self // otherwise this node is the new master
 	switch {
 	case j.stage == merging && acting:
-		return slices.Concat(j.compare, part.Duplicates)
+		return slices.Concat(j.compareMembers, part.Duplicates)
 	case j.stage == filling && acting:
 		return c.fillTargets(j)
 	case j.stage == notifying && acting:
 		return c.mergeNoticeTargets(j)
 	case j.stage == waiting && acting:
-		return slices.Concat(j.delayed, j.declined)
+		return slices.Concat(j.delayedMembers, j.declinedMembers)
 	case j.stage == draining && acting && (part.Final != c.self || len(part.WriteSet) > len(part.Replicas)):
 		return []uint16{part.Final}
 	case j.stage == handingOver && acting && part.Final != c.self:
@@ -155,9 +156,11 @@ func (c *Core) targets(j *job) []uint16 {
 // mergeNoticeTargets returns the members that are notified when a merge has finished.
 func (c *Core) mergeNoticeTargets(j *job) []uint16 {
 	list := slices.DeleteFunc(slices.Concat(j.part.Duplicates, j.part.Represented),
-		func(m uint16) bool { return slices.Contains(j.part.Replicas, m) && !slices.Contains(j.delayed, m) })
-	if j.merges() {
-		list = append(list, inSync(j.part)...)
+		func(m uint16) bool {
+			return slices.Contains(j.part.Replicas, m) && !slices.Contains(j.delayedMembers, m)
+		})
+	if j.mergesReplicas() {
+		list = append(list, inSyncMembers(j.part)...)
 	}
 	return list
 }
@@ -183,7 +186,7 @@ func (c *Core) otherMembers() []uint16 {
 
 // nextStage ends the current stage of j and begins the next.
 func (c *Core) nextStage(j *job) {
-	if j.stage == c.resolvedAfter() {
+	if j.stage == c.resolvingStage() {
 		c.out.Resolved = append(c.out.Resolved, j.pid)
 	}
 	unstored := c.mustSync(j)
@@ -195,8 +198,8 @@ func (c *Core) nextStage(j *job) {
 		c.awaitSync(j)
 		return
 	}
-	if j.stage == filling && j.comparesOnly() && j.order < c.initialJobs && !c.cfg.Strong {
-		c.requeue(j)
+	if j.stage == filling && j.comparesOnly() && j.priority < c.jobCountAtCommit && !c.cfg.Strong {
+		c.requeueAfterComparison(j)
 		return
 	}
 	c.beginStage(j)
@@ -205,14 +208,14 @@ func (c *Core) nextStage(j *job) {
 
 // beginStage starts the current stage of j.
 func (c *Core) beginStage(j *job) {
-	j.request, j.timer = nil, cluster.Never
+	j.request, j.retryAt = nil, cluster.Never
 	switch j.stage {
 	case merging, filling:
-		c.beginLeg(j)
+		c.beginTransfer(j)
 	case notifying:
 		c.sendRequest(j, j.targets, &wire.Migrate{Step: wire.StepAbsorbed})
 	case waiting:
-		c.suspend(j)
+		c.suspendJob(j)
 	case draining:
 		if planted.Is(planted.DrainSkipped) {
 			c.nextStage(j)
@@ -222,25 +225,25 @@ func (c *Core) beginStage(j *job) {
 	case handingOver:
 		c.sendRequest(j, j.targets, &wire.Migrate{Step: wire.StepHandoff})
 	case announcing:
-		c.ending = append(c.ending, j)
+		c.endingJobs = append(c.endingJobs, j)
 		c.sendRequest(j, j.targets, &wire.Migrate{Step: wire.StepMastered})
 	case persisting:
-		c.retire(j)
+		c.moveToEnding(j)
 		c.requestPersist(j)
 	case dropping:
-		c.retire(j)
+		c.moveToEnding(j)
 		c.sendRequest(j, j.targets, &wire.Migrate{Step: wire.StepAllDone})
 	case finished:
-		c.finish(j)
+		c.finishJob(j)
 	}
 }
 
-func (c *Core) finish(j *job) {
-	c.deactivate(j)
-	if i := slices.Index(c.ending, j); i >= 0 {
-		last := len(c.ending) - 1
-		c.ending[i] = c.ending[last]
-		c.ending = c.ending[:last]
+func (c *Core) finishJob(j *job) {
+	c.releaseSlot(j)
+	if i := slices.Index(c.endingJobs, j); i >= 0 {
+		last := len(c.endingJobs) - 1
+		c.endingJobs[i] = c.endingJobs[last]
+		c.endingJobs = c.endingJobs[:last]
 	}
 	c.jobs[j.pid] = nil
 	c.setBytesLeft(j, 0)
@@ -252,7 +255,7 @@ func (c *Core) finish(j *job) {
 func (c *Core) Drained(now cluster.Instant, pid int) {
 	c.now = max(c.now, now)
 	j := c.jobs[pid]
-	if j != nil && j.yields {
+	if j != nil && j.yieldsMastership {
 		c.out.WantView = true
 	}
 	if j == nil || j.stage != draining || c.frozen {
@@ -270,9 +273,9 @@ func (c *Core) sendRequest(j *job, to []uint16, m *wire.Migrate) {
 		j.seq++
 		m.Seq = j.seq
 	}
-	j.request, j.awaiting = m, slices.Clone(to)
+	j.request, j.awaitedMembers = m, slices.Clone(to)
 	for _, i := range to {
-		c.deliver(j, i, m)
+		c.deliverRequest(j, i, m)
 	}
 	c.resetTimer(j)
 }
@@ -280,52 +283,52 @@ func (c *Core) sendRequest(j *job, to []uint16, m *wire.Migrate) {
 // resetTimer restarts the retry timer of j.
 func (c *Core) resetTimer(j *job) {
 	j.retryInterval = minRetryInterval
-	if j.leg.blocked && len(j.leg.rewrite) > 0 {
-		j.retryInterval = rewriteWait
+	if j.transfer.blocked && len(j.transfer.pendingRewrites) > 0 {
+		j.retryInterval = rewritePollInterval
 	}
-	j.timer = c.now.Add(j.retryInterval)
-	c.wake = min(c.wake, j.timer)
+	j.retryAt = c.now.Add(j.retryInterval)
+	c.nextTimerAt = min(c.nextTimerAt, j.retryAt)
 }
 
 // retryOverdue resends the requests whose responses are overdue.
 func (c *Core) retryOverdue() {
-	c.wake = cluster.Never
+	c.nextTimerAt = cluster.Never
 	n := 0
-	for _, list := range [2][]*job{c.active, c.ending} {
+	for _, list := range [2][]*job{c.activeJobs, c.endingJobs} {
 		for _, j := range list {
-			if j.timer <= c.now && n < maxRetriesPerCall {
-				c.retry(j)
+			if j.retryAt <= c.now && n < maxRetriesPerCall {
+				c.retryJob(j)
 				n++
 			}
-			c.wake = min(c.wake, j.timer)
+			c.nextTimerAt = min(c.nextTimerAt, j.retryAt)
 		}
 	}
 }
 
-func (c *Core) retry(j *job) {
-	if j.leg.blocked {
-		j.leg.blocked, c.busy = false, true
-		if j.request == nil && len(j.leg.unacked) == 0 {
-			j.timer = cluster.Never
+func (c *Core) retryJob(j *job) {
+	if j.transfer.blocked {
+		j.transfer.blocked, c.busy = false, true
+		if j.request == nil && len(j.transfer.unacked) == 0 {
+			j.retryAt = cluster.Never
 			return
 		}
-		if len(j.leg.rewrite) > 0 { // nothing is overdue
-			j.timer = c.now.Add(minRetryInterval)
+		if len(j.transfer.pendingRewrites) > 0 { // nothing is overdue
+			j.retryAt = c.now.Add(minRetryInterval)
 			return
 		}
 	}
-	for i := range j.leg.unacked {
-		u := &j.leg.unacked[i]
-		c.limit.take(u.bytes)
-		c.send(j.leg.to, j.pid, u.m)
+	for i := range j.transfer.unacked {
+		u := &j.transfer.unacked[i]
+		c.rateLimiter.take(u.bytes)
+		c.send(j.transfer.target, j.pid, u.msg)
 	}
 	if j.request != nil {
-		for _, i := range j.awaiting {
-			c.deliver(j, i, j.request)
+		for _, i := range j.awaitedMembers {
+			c.deliverRequest(j, i, j.request)
 		}
 	}
 	j.retryInterval = min(2*j.retryInterval, maxRetryInterval)
-	j.timer = c.now.Add(j.retryInterval + time.Duration(c.cfg.Rand.Int64N(int64(j.retryInterval/8))))
+	j.retryAt = c.now.Add(j.retryInterval + time.Duration(c.cfg.Rand.Int64N(int64(j.retryInterval/8))))
 }
 
 // handleResponse handles a response to the request in flight. It ignores responses to earlier
@@ -340,22 +343,22 @@ func (c *Core) handleResponse(from uint16, m *wire.Migrate) {
 		return
 	}
 	if m.Declines() {
-		c.fillDeclined(j, from)
+		c.handleDeclinedFill(j, from)
 		return
 	}
-	i := slices.Index(j.awaiting, from)
-	if i < 0 || j.request == nil || m.Seq != j.request.Seq || !c.useResponse(j, m) {
+	i := slices.Index(j.awaitedMembers, from)
+	if i < 0 || j.request == nil || m.Seq != j.request.Seq || !c.applyResponse(j, m) {
 		return
 	}
-	j.awaiting = slices.Delete(j.awaiting, i, i+1)
+	j.awaitedMembers = slices.Delete(j.awaitedMembers, i, i+1)
 	c.busy = true
-	if len(j.awaiting) > 0 {
+	if len(j.awaitedMembers) > 0 {
 		return
 	}
-	j.request, j.timer = nil, cluster.Never
+	j.request, j.retryAt = nil, cluster.Never
 	switch m.Answers {
 	case wire.StepFilled:
-		c.endLeg(j)
+		c.endTransfer(j)
 	case wire.StepHandoff:
 		c.setMaster(j.pid, j.part.Final)
 		c.nextStage(j)
@@ -364,9 +367,9 @@ func (c *Core) handleResponse(from uint16, m *wire.Migrate) {
 	}
 }
 
-// useResponse processes the content of a response. It returns false if the request must be
+// applyResponse processes the content of a response. It returns false if the request must be
 // repeated.
-func (c *Core) useResponse(j *job, m *wire.Migrate) bool {
+func (c *Core) applyResponse(j *job, m *wire.Migrate) bool {
 	q := j.request.Step
 	switch m.Step {
 	case wire.StepSummary:

@@ -14,47 +14,48 @@ import (
 // ordered by timestamp, because their regimes only show which side has had more Views. A conflict
 // that the local version wins needs no fetch.
 func (c *Core) queueMissing(j *job, mine, theirs []wire.DigestVersion) {
-	other := versions(mine)
+	other := versionsByDigest(mine)
 	for i := range theirs {
 		t := &theirs[i]
 		v, ok := other[t.Digest]
-		conflict := ok && j.leg.sides.Conflict(v, t.Version)
+		conflict := ok && j.transfer.sides.Conflict(v, t.Version)
 		switch {
 		case !ok, !conflict && t.Version.Newer(v):
-			j.leg.queue = append(j.leg.queue, t.Digest)
+			j.transfer.pendingDigests = append(j.transfer.pendingDigests, t.Digest)
 		case !conflict:
 		case t.Version.Beats(v):
-			j.leg.queue = append(j.leg.queue, t.Digest) // the conflict is counted when the record arrives
+			j.transfer.pendingDigests = append(j.transfer.pendingDigests, t.Digest) // the conflict is counted when the record arrives
 		default:
-			c.keepLocal(j, lift{digest: t.Digest, ours: v, theirs: t.Version})
+			c.keepLocalVersion(j, regimeRaise{digest: t.Digest, ours: v, theirs: t.Version})
 		}
 	}
 }
 
-// keepLocal resolves a conflict that the local version wins. It schedules a lift if one is needed.
-func (c *Core) keepLocal(j *job, l lift) {
+// keepLocalVersion resolves a conflict that the local version wins. If that version needs a higher
+// regime, it schedules the raise.
+func (c *Core) keepLocalVersion(j *job, l regimeRaise) {
 	l.regime = l.theirs.Regime
 	if m, ok := c.store.Meta(&l.digest); ok && m.Version == l.ours {
 		l.regime = m.LiftFor(l.theirs, c.view.Key.Counter)
 	}
 	if l.regime <= l.ours.Regime {
-		c.discard(&l.digest, l.theirs)
+		c.reportDiscarded(&l.digest, l.theirs)
 	} else {
-		j.leg.lifts = append(j.leg.lifts, l)
+		j.transfer.regimeRaises = append(j.transfer.regimeRaises, l)
 	}
 }
 
-// lift is a conflict in which the local version needs a higher regime to win on all replicas; see
+// regimeRaise is a conflict in which the local version needs a higher regime to win on all replicas; see
 // record.Meta.LiftFor.
-type lift struct {
+type regimeRaise struct {
 	digest       record.Digest
 	ours, theirs record.Version
 	regime       uint32
 }
 
-// applyLift raises the regime of the local version, unless the record has changed. It counts the
+// applyRegimeRaise raises the regime of the local version, unless the record has changed. It counts the
 // other version as discarded if the local one has won.
-func (c *Core) applyLift(l lift, r wire.MigrateRecord, found bool) {
+func (c *Core) applyRegimeRaise(l regimeRaise, r wire.MigrateRecord, found bool) {
 	won := l.ours.Newer(l.theirs)
 	if found && r.Meta.Version == l.ours {
 		r.Meta.Raise(l.regime)
@@ -62,18 +63,18 @@ func (c *Core) applyLift(l lift, r wire.MigrateRecord, found bool) {
 		won = won || err == nil
 	}
 	if won {
-		c.discard(&l.digest, l.theirs)
+		c.reportDiscarded(&l.digest, l.theirs)
 	}
 }
 
-// Sides returns the lineages that decide whether a local version conflicts with one of
+// Sides returns the lineages that decide whether a local version conflicts with a version on the member
 // Part.Duplicates[duplicate]. Call it after Commit. Transactions use the same Sides.
 func (c *Core) Sides(pid, duplicate int) *lineage.Sides {
 	return c.plan.Sides(pid, duplicate, c.report.Lineages[pid])
 }
 
-// discard reports a version that lost a conflict.
-func (c *Core) discard(d *record.Digest, loser record.Version) {
+// reportDiscarded reports a version that lost a conflict.
+func (c *Core) reportDiscarded(d *record.Digest, loser record.Version) {
 	if c.cfg.Discarded != nil && !planted.Is(planted.ConflictNotCounted) {
 		c.cfg.Discarded(*d, loser)
 	}
@@ -102,9 +103,9 @@ func (c *Core) storeFetched(j *job, m *wire.Migrate) bool {
 		if err := c.mergeRecord(j, r); err != nil {
 			return false
 		}
-		bytes += recordOverhead + len(r.Body)
+		bytes += recordOverheadBytes + len(r.Body)
 	}
-	j.leg.queue = j.leg.queue[n:]
+	j.transfer.pendingDigests = j.transfer.pendingDigests[n:]
 	c.countTransfer(j, bytes)
 	return true
 }
@@ -112,17 +113,17 @@ func (c *Core) storeFetched(j *job, m *wire.Migrate) bool {
 // mergeRecord merges one record of a duplicate.
 func (c *Core) mergeRecord(j *job, r *wire.MigrateRecord) error {
 	old, existed := c.store.Meta(&r.Digest)
-	conflict := existed && j.leg.sides.Conflict(old.Version, r.Meta.Version)
+	conflict := existed && j.transfer.sides.Conflict(old.Version, r.Meta.Version)
 	if conflict {
 		if old.Version.Beats(r.Meta.Version) { // the local record has changed since the comparison
-			c.keepLocal(j, lift{digest: r.Digest, ours: old.Version, theirs: r.Meta.Version})
+			c.keepLocalVersion(j, regimeRaise{digest: r.Digest, ours: old.Version, theirs: r.Meta.Version})
 			return nil
 		}
 		r.Meta.Raise(r.Meta.LiftFor(old.Version, c.view.Key.Counter))
 	}
 	applied, _, _, err := c.store.PutNewer(&r.Digest, r.Meta, r.Body)
 	if err == nil && applied && conflict {
-		c.discard(&r.Digest, old.Version)
+		c.reportDiscarded(&r.Digest, old.Version)
 	}
 	return err
 }

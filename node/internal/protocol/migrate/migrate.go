@@ -34,16 +34,16 @@ import (
 	"headroom/node/wire"
 )
 
-// sliceRecords bounds the work of one call. Config.Window, Config.Reads and maxPendingFetches bound
+// The limits. recordsPerSlice bounds the work of one call. Config.Window, Config.Reads and maxPendingFetches bound
 // the memory.
 const (
-	sliceRecords      = 64                     // records read, sent or applied by one call: below 1 ms
-	batchRecords      = sliceRecords           // records of one StepRecords, so that the receiver's call is short too
-	listTarget        = 1024                   // versions of one StepList beyond which no further bucket is added
-	jobCost           = 8                      // records that starting a partition counts as
+	recordsPerSlice   = 64                     // the records that one call reads, sends or applies, in less than 1 ms
+	recordsPerMessage = recordsPerSlice        // the records in one StepRecords, which keeps the receiver's call short too
+	targetListLength  = 1024                   // no further bucket is added to a StepList with this many versions
+	jobStartCost      = 8                      // the cost of starting a job, in records
 	maxRetriesPerCall = 64                     // requests resent by one call
-	maxActive         = 32                     // default of Config.MaxActive
-	activePerPeer     = 8                      // partitions that talk to one peer at once
+	defaultMaxActive  = 32                     // default of Config.MaxActive
+	maxJobsPerPeer    = 8                      // the jobs that may exchange data with one peer at once
 	defaultWindow     = 1 << 20                // default of Config.Window
 	minRetryInterval  = 200 * time.Millisecond // the first retry interval, well above a round trip under load
 	maxRetryInterval  = 2 * time.Second        // the retry interval doubles up to this
@@ -51,9 +51,9 @@ const (
 	maxPendingFetches = 64                     // fetches that may wait for a device; further ones are ignored and resent
 )
 
-// recordOverhead is what one record takes in a StepRecords besides its body:
-// digest 20, meta 27, length 4.
-const recordOverhead = 51
+// recordOverheadBytes is the size of a record in a StepRecords without its body: 20 bytes of digest, 27
+// of metadata and 4 of length.
+const recordOverheadBytes = 51
 
 // Config configures a Core. Store, Self and Rand are required.
 type Config struct {
@@ -81,7 +81,7 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	c.MaxActive = cmp.Or(c.MaxActive, maxActive)
+	c.MaxActive = cmp.Or(c.MaxActive, defaultMaxActive)
 	c.Reads = cmp.Or(c.Reads, defaultReads)
 	c.Window = cmp.Or(c.Window, defaultWindow)
 	return c
@@ -132,68 +132,68 @@ type Core struct {
 
 	wasFilled [cluster.Partitions]bool // the master has finished filling the local replica in this View
 
-	report    partition.Report // the replica states; the Empty flags are as of the last freeze or commit
-	changes   uint64           // the number of changes to report
-	persisted uint64           // how many of those changes are known to be persisted
-	waiters   []persistWaiter  // the requests that wait for further changes to be persisted
-	view      *cluster.View
-	plan      *partition.Plan
-	self      uint16 // index in view.Members; partition.NoMember before the first commit
+	report           partition.Report // the replica states; the Empty flags are as of the last freeze or commit
+	changeCount      uint64           // the number of changes that have been made to the replica states
+	persistedChanges uint64           // the value of changeCount up to which the replica states are persisted
+	persistWaiters   []persistWaiter  // the requests that wait for further changes to be persisted
+	view             *cluster.View
+	plan             *partition.Plan
+	self             uint16 // index in view.Members; partition.NoMember before the first commit
 
-	mayDiffer   [cluster.Partitions]bool   // the local replica is Full, but may differ from others with the same state
-	master      [cluster.Partitions]uint16 // the acting master, as far as this node knows
-	appliedSeq  [cluster.Partitions]uint32 // the number of StepRecords messages applied in the incoming fill
-	jobs        [cluster.Partitions]*job   // the jobs that this node drives
-	peers       []peer                     // by member index
-	confirmed   []bool                     // by member index: has committed this View
-	initialJobs int                        // the number of jobs at the commit; orders below it belong to comparisons
-	active      []*job                     // the jobs that occupy a migration slot, by order
-	ending      []*job                     // the jobs in the announcing, persisting or dropping stage
-	wake        cluster.Instant            // no job's timer is earlier
-	busy        bool                       // Tick may have work to do regardless of timers
+	mayDiffer        [cluster.Partitions]bool   // the local replica is Full, but may differ from others with the same state
+	master           [cluster.Partitions]uint16 // the acting master, as far as this node knows
+	appliedSeq       [cluster.Partitions]uint32 // the number of StepRecords messages applied in the incoming fill
+	jobs             [cluster.Partitions]*job   // the jobs that this node drives
+	peers            []peer                     // by member index
+	memberCommitted  []bool                     // by member index: the member has committed this View
+	jobCountAtCommit int                        // the number of jobs at the commit; priorities below this value belong to comparisons
+	activeJobs       []*job                     // the jobs that occupy a migration slot, sorted by priority
+	endingJobs       []*job                     // the jobs in the announcing, persisting or dropping stage
+	nextTimerAt      cluster.Instant            // a lower bound of the retryAt of all jobs
+	busy             bool                       // Tick may have work to do regardless of timers
 
-	standIn    StandIn
-	delayUntil cluster.Instant            // when stand-in replicas may be filled
-	intake     [cluster.Partitions]intake // the state of each incomplete local replica
-	committed  uint64                     // the value of changes at the commit
+	standIn         StandIn
+	delayUntil      cluster.Instant               // when stand-in replicas may be filled
+	fillStates      [cluster.Partitions]fillState // the state of each incomplete local replica
+	changesAtCommit uint64                        // the value of changeCount at the commit
 
 	// The fields below implement the rules of durable.go.
-	storing     []bool                      // by member index: announces that it has stored the view
-	established []bool                      // by member index: the view counts for the partitions of that master
-	demoted     [cluster.Partitions]demoted // replicas that are still stored as Full
-	released    uint64                      // the value of changes when establish last removed an entry from demoted
-	syncing     []*job                      // jobs that wait until their merged records are stored, oldest first
+	announcesStoring []bool                             // by member index: the member announces when it has stored the view
+	established      []bool                             // by member index: the view is established for the partitions of that master
+	demoted          [cluster.Partitions]demotedReplica // replicas that are still stored as Full
+	changesAtRelease uint64                             // the value of changeCount when establishView last removed an entry from demoted
+	jobsAwaitingSync []*job                             // jobs that wait until their merged records are stored, oldest first
 
-	limit     limiter
-	meter     meter
-	bytesLeft int64 // the sum of job.bytesLeft
+	rateLimiter rateLimiter
+	rateMeter   rateMeter
+	bytesLeft   int64 // the sum of job.bytesLeft
 	// sliceBytes is the limit of SetSliceBytes.
 	sliceBytes    int64
 	progress      Progress
 	localVersions []wire.DigestVersion // reused by comparisons
 
-	reads    map[uint64]*pendingRead // the reads in flight, by ID
-	nextRead uint64
-	legReads int // how many of them belong to legs
+	reads         map[uint64]*pendingRead // the reads in flight, by ID
+	lastReadID    uint64
+	transferReads int // the number of reads in flight for this node's own transfers, as opposed to fetches
 }
 
 // peer is the state of the migrations with one member.
 type peer struct {
-	active  int    // jobs whose current stage talks to it
-	unacked int    // the bytes sent to it and not yet acknowledged
-	waiting []*job // the queued jobs whose first target it is, by order
+	activeJobs   int    // the number of jobs that are transferring records to or from the member
+	unackedBytes int    // the bytes sent to the member and not yet acknowledged
+	queuedJobs   []*job // the queued jobs that have the member as their first target, sorted by priority
 }
 
 // New returns a Core without replicas, as for a node that has never held data.
 func New(cfg Config) *Core {
 	c := &Core{
-		cfg:   cfg.withDefaults(),
-		store: cfg.Store,
-		self:  partition.NoMember,
-		wake:  cluster.Never,
-		reads: map[uint64]*pendingRead{},
+		cfg:         cfg.withDefaults(),
+		store:       cfg.Store,
+		self:        partition.NoMember,
+		nextTimerAt: cluster.Never,
+		reads:       map[uint64]*pendingRead{},
 	}
-	c.limit.set(cfg.Rate)
+	c.rateLimiter.setRate(cfg.Rate)
 	return c
 }
 
@@ -205,7 +205,7 @@ func (c *Core) Load(r *partition.Report) { c.report = *r }
 // Freeze, which reports the loss, and request a new View.
 func (c *Core) Lose(pids []int) {
 	for _, pid := range pids {
-		c.setCopy(pid, lineage.Copy{})
+		c.setReplicaState(pid, lineage.Copy{})
 	}
 }
 
@@ -214,7 +214,7 @@ func (c *Core) Lose(pids []int) {
 func (c *Core) Demote(pid int) {
 	if k := c.report.Copies[pid]; k.State == lineage.Full {
 		k.State = lineage.Subset
-		c.setCopy(pid, k)
+		c.setReplicaState(pid, k)
 	}
 }
 
@@ -253,7 +253,7 @@ func (c *Core) Commit(now cluster.Instant, v *cluster.View, plan *partition.Plan
 		c.updateEmptyFlags()
 	}
 	c.now = max(c.now, now)
-	c.noteMayDiffer(v, plan)
+	c.markMayDiffer(v, plan)
 	c.frozen = false
 	c.view, c.plan = v, plan
 	c.cancelAll()
@@ -266,17 +266,17 @@ func (c *Core) Commit(now cluster.Instant, v *cluster.View, plan *partition.Plan
 	var jobs []*job
 	for pid := range plan.Parts {
 		c.commitReplica(pid)
-		c.resetIntake(pid)
+		c.resetFillState(pid)
 		if j := c.newJob(pid); j != nil {
 			jobs = append(jobs, j)
 		}
 		c.markIfMerging(pid)
 	}
-	c.enqueue(jobs)
+	c.queueInitialJobs(jobs)
 	if !c.announcesStored(c.self) {
-		c.establish(c.self)
+		c.establishView(c.self)
 	}
-	c.committed = c.changes
+	c.changesAtCommit = c.changeCount
 	c.busy = true
 	c.frozen = c.cfg.Strong
 }
@@ -284,16 +284,16 @@ func (c *Core) Commit(now cluster.Instant, v *cluster.View, plan *partition.Plan
 // cancelAll discards the migration state of the previous View.
 func (c *Core) cancelAll() {
 	c.out = Effects{Dropped: c.out.Dropped}
-	c.changes++
-	c.waiters = nil
+	c.changeCount++
+	c.persistWaiters = nil
 	c.appliedSeq = [cluster.Partitions]uint32{}
 	c.wasFilled = [cluster.Partitions]bool{}
 	c.jobs = [cluster.Partitions]*job{}
 	c.peers = make([]peer, len(c.view.Members))
-	c.confirmed = make([]bool, len(c.view.Members))
+	c.memberCommitted = make([]bool, len(c.view.Members))
 	c.established = make([]bool, len(c.view.Members))
-	c.active, c.ending, c.syncing = nil, nil, nil
-	c.wake = cluster.Never
+	c.activeJobs, c.endingJobs, c.jobsAwaitingSync = nil, nil, nil
+	c.nextTimerAt = cluster.Never
 	c.bytesLeft = 0
 	c.cancelReads()
 	c.progress.Partitions, c.progress.Unavailable, c.progress.Waiting = 0, 0, Waiting{}
@@ -319,25 +319,25 @@ func (c *Core) commitReplica(pid int) {
 	after, of := c.plan.CopyAfter(pid, c.self, before), c.report.Lineages[pid]
 	c.report.Copies[pid] = after
 	c.report.Lineages[pid] = c.plan.LineageAfter(pid, of, before, after)
-	c.noteDemoted(pid, before, of)
+	c.rememberDemoted(pid, before, of)
 	if !part.Available && c.plan.Revive && part.BestReplica == c.self {
-		c.revive(pid, before)
+		c.reviveReplica(pid, before)
 		return
 	}
-	// The views of a side that is set aside do not count as established.
+	// If replicas are set aside, the views that only they went through do not count as established.
 	if c.report.Established[pid].Less(part.Proven) || len(part.Aside) > 0 {
 		c.report.Established[pid] = part.Proven
 	}
 	early := planted.Is(planted.DroppedBeforeAllDone) &&
 		part.Available && part.Master != c.self && !slices.Contains(part.Replicas, c.self)
 	if c.report.Copies[pid].State == lineage.None && before.State != lineage.None || early {
-		c.drop(pid)
+		c.dropReplica(pid)
 	}
 }
 
-// revive declares the local replica Full, because the loss of the data that it lacks has been
-// accepted. The next View serves from it, and merges the other replicas into it.
-func (c *Core) revive(pid int, before lineage.Copy) {
+// reviveReplica declares the local replica Full, because the loss of the data that it lacks has been
+// accepted. The next View serves from this replica, and merges the other replicas into it.
+func (c *Core) reviveReplica(pid int, before lineage.Copy) {
 	empty := before.Empty || before.State == lineage.None
 	c.report.Copies[pid] = lineage.Copy{State: lineage.Full, Empty: empty, Key: c.plan.Key}
 	if !c.announcesStored(c.self) { // otherwise the next view establishes itself once it is stored
@@ -352,33 +352,33 @@ func (c *Core) Confirm(node cluster.NodeID) bool {
 		return false
 	}
 	i := c.view.Index(node)
-	if i < 0 || c.confirmed[i] {
+	if i < 0 || c.memberCommitted[i] {
 		return false
 	}
-	c.confirmed[i], c.busy = true, true
+	c.memberCommitted[i], c.busy = true, true
 	if !c.announcesStored(uint16(i)) {
-		c.establish(uint16(i))
+		c.establishView(uint16(i))
 	}
 	return true
 }
 
-// drop removes the local replica.
-func (c *Core) drop(pid int) {
-	c.setCopy(pid, lineage.Copy{})
+// dropReplica removes the local replica.
+func (c *Core) dropReplica(pid int) {
+	c.setReplicaState(pid, lineage.Copy{})
 	c.store.Drop(pid)
 	c.out.Dropped = append(c.out.Dropped, uint16(pid))
 }
 
-func (c *Core) setCopy(pid int, k lineage.Copy) {
+func (c *Core) setReplicaState(pid int, k lineage.Copy) {
 	if c.report.Copies[pid] != k {
 		c.report.Copies[pid] = k
-		c.changes++
+		c.changeCount++
 	}
 	if k.State == lineage.None || k.State == lineage.Spare {
 		c.report.Lineages[pid] = ""
 	}
 	if k.State == lineage.None || k.State == lineage.Full {
-		c.demoted[pid] = demoted{}
+		c.demoted[pid] = demotedReplica{}
 	}
 }
 
@@ -394,7 +394,7 @@ func (c *Core) Receive(now cluster.Instant, from cluster.NodeID, m *wire.Migrate
 		return
 	}
 	c.Confirm(from)
-	if !c.receive(uint16(i), m) {
+	if !c.dispatchMessage(uint16(i), m) {
 		c.progress.Refused++
 	}
 }
@@ -404,9 +404,9 @@ func (c *Core) isCurrent(m *wire.Migrate) bool {
 	return c.view != nil && m.View == c.view.Key && !c.frozen && c.self != partition.NoMember && m.Namespace == c.cfg.Namespace
 }
 
-// receive returns false, and changes nothing, if the roles of sender and receiver or the state of
+// dispatchMessage returns false, and changes nothing, if the roles of sender and receiver or the state of
 // the exchange do not allow the message.
-func (c *Core) receive(from uint16, m *wire.Migrate) bool {
+func (c *Core) dispatchMessage(from uint16, m *wire.Migrate) bool {
 	switch m.Step {
 	case wire.StepSummary, wire.StepList, wire.StepApplied, wire.StepDone:
 		c.handleResponse(from, m)
@@ -427,14 +427,14 @@ func (c *Core) Tick(now cluster.Instant) {
 	if c.frozen || c.view == nil || c.self == partition.NoMember {
 		return
 	}
-	if c.now >= c.wake {
+	if c.now >= c.nextTimerAt {
 		c.retryOverdue()
 	}
 	if c.now >= c.resumeAt() {
 		c.resumeDelayed()
 	}
-	for budget := sliceRecords; budget > 0; {
-		cost := c.admit() + c.workOne()
+	for budget := recordsPerSlice; budget > 0; {
+		cost := c.startNextJob() + c.advanceMostUrgent()
 		if cost == 0 {
 			return
 		}
@@ -456,15 +456,15 @@ func (c *Core) Deadline() cluster.Instant {
 	if c.busy {
 		return c.now
 	}
-	if c.limit.allows(c.now) {
-		return min(c.wake, c.resumeAt())
+	if c.rateLimiter.allows(c.now) {
+		return min(c.nextTimerAt, c.resumeAt())
 	}
-	return min(c.wake, c.resumeAt(), c.limit.allowedAt(c.now))
+	return min(c.nextTimerAt, c.resumeAt(), c.rateLimiter.allowedAt(c.now))
 }
 
 // SetRate changes Config.Rate.
 func (c *Core) SetRate(rate float64) {
-	c.limit.set(rate)
+	c.rateLimiter.setRate(rate)
 	c.busy = true
 }
 

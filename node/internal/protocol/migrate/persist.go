@@ -13,40 +13,40 @@ import (
 // a power failure could revert a replica to its stored state after other replicas were dropped
 // because it was Full.
 type persistWaiter struct {
-	from    uint16 // the final master
-	pid     uint16
-	seq     uint32 // the sequence number of its request
-	changes uint64 // the value of Core.changes that must be persisted
-	drop    bool   // the request is StepAllDone: drop the replica once its absence is persisted
+	from            uint16 // the final master
+	pid             uint16
+	seq             uint32 // the sequence number of the request
+	requiredChanges uint64 // the value of Core.changeCount that must be persisted
+	dropsReplica    bool   // the request is StepAllDone: drop the replica once its absence is persisted
 }
 
 // Changes returns the number of changes to the replica states. Read it together with the states,
 // and pass it to Persisted once they are stored.
-func (c *Core) Changes() uint64 { return c.changes }
+func (c *Core) Changes() uint64 { return c.changeCount }
 
 // Persisted reports to the Core that the replica states and their records are stored, as of the time
 // when Changes returned changes.
 func (c *Core) Persisted(changes uint64) {
-	c.persisted = max(c.persisted, changes)
+	c.persistedChanges = max(c.persistedChanges, changes)
 	if c.frozen || c.view == nil || c.self == partition.NoMember {
 		return
 	}
 	if c.hasStoredView() {
-		c.establish(c.self)
+		c.establishView(c.self)
 	}
 	c.resumeSynced()
-	waiting := c.waiters
-	c.waiters = nil
+	waiting := c.persistWaiters
+	c.persistWaiters = nil
 	for i := range waiting {
-		if k := &waiting[i]; k.changes <= c.persisted {
+		if k := &waiting[i]; k.requiredChanges <= c.persistedChanges {
 			c.finishWaiter(k)
 		} else {
-			c.waiters = append(c.waiters, *k)
+			c.persistWaiters = append(c.persistWaiters, *k)
 		}
 	}
 }
 
-func (c *Core) isPersisted() bool { return !c.cfg.Persistent || c.persisted >= c.changes }
+func (c *Core) isPersisted() bool { return !c.cfg.Persistent || c.persistedChanges >= c.changeCount }
 
 // requestPersist asks the assigned replicas to confirm that they have persisted their Full state.
 func (c *Core) requestPersist(j *job) {
@@ -61,9 +61,9 @@ func (c *Core) requestPersist(j *job) {
 	c.sendRequest(j, to, &wire.Migrate{Step: wire.StepKeep})
 }
 
-// deliver sends a request of j to one member. The only request that a node sends to itself is
+// deliverRequest sends a request of j to one member. The only request that a node sends to itself is
 // StepKeep.
-func (c *Core) deliver(j *job, to uint16, m *wire.Migrate) {
+func (c *Core) deliverRequest(j *job, to uint16, m *wire.Migrate) {
 	if to != c.self {
 		c.send(to, j.pid, m)
 		return
@@ -78,16 +78,16 @@ func (c *Core) handlePersist(from uint16, m *wire.Migrate) bool {
 	if k := c.report.Copies[m.Partition]; k.State != lineage.Full || k.Key != c.view.Key {
 		return false
 	}
-	k := persistWaiter{from: from, pid: m.Partition, seq: m.Seq, changes: c.changes}
+	k := persistWaiter{from: from, pid: m.Partition, seq: m.Seq, requiredChanges: c.changeCount}
 	if c.isPersisted() {
 		c.finishWaiter(&k)
 		return true
 	}
 	c.out.Persist = true
-	if i := slices.IndexFunc(c.waiters, func(x persistWaiter) bool { return x.pid == k.pid && !x.drop }); i >= 0 {
-		c.waiters[i].seq = k.seq // a repeated request
+	if i := slices.IndexFunc(c.persistWaiters, func(x persistWaiter) bool { return x.pid == k.pid && !x.dropsReplica }); i >= 0 {
+		c.persistWaiters[i].seq = k.seq // a repeated request
 	} else {
-		c.waiters = append(c.waiters, k)
+		c.persistWaiters = append(c.persistWaiters, k)
 	}
 	return true
 }
@@ -96,13 +96,19 @@ func (c *Core) handlePersist(from uint16, m *wire.Migrate) bool {
 // replica is gone. Until then, the replica stays in the write set. Otherwise a power failure could
 // bring back a replica that has missed writes.
 func (c *Core) dropWhenPersisted(from uint16, m *wire.Migrate) {
-	if i := slices.IndexFunc(c.waiters, func(x persistWaiter) bool { return x.drop && x.pid == m.Partition }); i >= 0 {
-		c.waiters[i].seq = m.Seq // a repeated request
+	if i := slices.IndexFunc(c.persistWaiters, func(x persistWaiter) bool { return x.dropsReplica && x.pid == m.Partition }); i >= 0 {
+		c.persistWaiters[i].seq = m.Seq // a repeated request
 		return
 	}
-	c.changes++
+	c.changeCount++
 	c.out.Persist = true
-	c.waiters = append(c.waiters, persistWaiter{from: from, pid: m.Partition, seq: m.Seq, changes: c.changes, drop: true})
+	c.persistWaiters = append(c.persistWaiters, persistWaiter{
+		from:            from,
+		pid:             m.Partition,
+		seq:             m.Seq,
+		requiredChanges: c.changeCount,
+		dropsReplica:    true,
+	})
 }
 
 // EachLeaving calls f with each partition whose replica will be dropped as soon as its absence
@@ -112,17 +118,17 @@ func (c *Core) EachLeaving(f func(pid int)) {
 	if c.frozen {
 		return
 	}
-	for i := range c.waiters {
-		if c.waiters[i].drop {
-			f(int(c.waiters[i].pid))
+	for i := range c.persistWaiters {
+		if c.persistWaiters[i].dropsReplica {
+			f(int(c.persistWaiters[i].pid))
 		}
 	}
 }
 
 // finishWaiter responds to a request whose changes are persisted.
 func (c *Core) finishWaiter(k *persistWaiter) {
-	if k.drop {
-		c.drop(int(k.pid))
+	if k.dropsReplica {
+		c.dropReplica(int(k.pid))
 		c.send(k.from, k.pid, &wire.Migrate{Step: wire.StepDone, Answers: wire.StepAllDone, Seq: k.seq})
 		return
 	}

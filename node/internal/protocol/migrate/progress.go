@@ -11,10 +11,10 @@ import (
 type Progress struct {
 	Waiting
 	Partitions  int           // the unfinished partitions, except those in Waiting
-	BytesLeft   int64         // an estimate of the bytes that they still have to transfer
+	BytesLeft   int64         // an estimate of the bytes that the unfinished partitions still have to transfer
 	Unavailable int           // the partitions of which no member has a Full replica
 	Rate        float64       // the bytes per second over the last few seconds
-	ETA         time.Duration // BytesLeft at Rate; negative: unknown
+	ETA         time.Duration // the time to transfer BytesLeft at Rate; negative if unknown
 	Stored      bool          // the replica states of the current View are on this node's devices
 
 	BytesMoved  uint64 // the bytes sent in fills or fetched from duplicates
@@ -25,16 +25,16 @@ type Progress struct {
 
 // Waiting counts the partitions whose migration cannot continue in the current View.
 type Waiting struct {
-	Delayed         int // mastered here; a fill waits for the fill delay
-	NoSpace         int // mastered here; a member has declined its replica for lack of space
-	UnderReplicated int // of the above, those with fewer complete replicas than assigned ones
+	Delayed         int // partitions mastered by this node in which a fill waits for the fill delay
+	NoSpace         int // partitions mastered by this node in which a member has declined its replica for lack of space
+	UnderReplicated int // the Delayed and NoSpace partitions that have fewer complete replicas than assigned ones
 	Declined        int // replicas that this node has declined
 }
 
 // Progress returns the state of migration at the last call of the Core.
 func (c *Core) Progress() Progress {
 	p := c.progress
-	p.BytesLeft, p.Rate, p.ETA = c.bytesLeft, c.meter.rate(c.now), 0
+	p.BytesLeft, p.Rate, p.ETA = c.bytesLeft, c.rateMeter.rate(c.now), 0
 	p.Stored = c.hasStoredView()
 	if p.BytesLeft > 0 {
 		p.ETA = -1
@@ -47,10 +47,10 @@ func (c *Core) Progress() Progress {
 
 // countTransfer accounts for bytes that job j has sent or fetched.
 func (c *Core) countTransfer(j *job, bytes int) {
-	c.limit.take(bytes)
-	c.meter.add(c.now, bytes)
+	c.rateLimiter.take(bytes)
+	c.rateMeter.add(c.now, bytes)
 	c.progress.BytesMoved += uint64(bytes)
-	c.setBytesLeft(j, max(j.bytesLeft-int64(bytes), j.size*int64(j.legsAfter())))
+	c.setBytesLeft(j, max(j.bytesLeft-int64(bytes), j.replicaBytes*int64(j.remainingTransfers())))
 }
 
 func (c *Core) setBytesLeft(j *job, left int64) {
@@ -58,30 +58,30 @@ func (c *Core) setBytesLeft(j *job, left int64) {
 	j.bytesLeft = left
 }
 
-// meter measures a rate as an exponentially weighted moving average.
-type meter struct {
-	at             cluster.Instant // the time of the last update
+// rateMeter measures a rate as an exponentially weighted moving average.
+type rateMeter struct {
+	updatedAt      cluster.Instant // the time of the last update
 	bytes, seconds float64
 }
 
-// meterSpan is the time constant of the average. The meter is reset if it is not updated for that
+// meterTimeConstant is the time constant of the average. The meter is reset if it is not updated for that
 // long.
-const meterSpan = 5 * time.Second
+const meterTimeConstant = 5 * time.Second
 
-func (m *meter) add(now cluster.Instant, bytes int) {
-	passed := now.Sub(m.at)
-	if m.at == 0 || passed > meterSpan {
-		*m = meter{}
+func (m *rateMeter) add(now cluster.Instant, bytes int) {
+	passed := now.Sub(m.updatedAt)
+	if m.updatedAt == 0 || passed > meterTimeConstant {
+		*m = rateMeter{}
 		passed = 0
 	}
-	keep := math.Exp(-passed.Seconds() / meterSpan.Seconds())
+	keep := math.Exp(-passed.Seconds() / meterTimeConstant.Seconds())
 	m.bytes = m.bytes*keep + float64(bytes)
 	m.seconds = m.seconds*keep + passed.Seconds()
-	m.at = now
+	m.updatedAt = now
 }
 
 // rate returns the bytes per second over the last few seconds.
-func (m *meter) rate(now cluster.Instant) float64 {
+func (m *rateMeter) rate(now cluster.Instant) float64 {
 	m.add(now, 0)
 	return m.bytes / max(m.seconds, 0.25)
 }

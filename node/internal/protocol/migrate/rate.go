@@ -6,18 +6,18 @@ import (
 	"headroom/node/cluster"
 )
 
-// burst is the time for which an idle limiter accumulates tokens. It is short, so that client
+// maxBurstTime is the time for which an idle limiter accumulates tokens. It is short, so that client
 // requests never wait behind a longer burst of migration traffic.
-const burst = 5 * time.Millisecond
+const maxBurstTime = 5 * time.Millisecond
 
-// limiter is a token bucket that may go into debt. A whole batch may be sent whenever there is no
+// rateLimiter is a token bucket that may go into debt. A whole batch may be sent whenever there is no
 // debt, so a record larger than the burst still passes.
-type limiter struct {
+type rateLimiter struct {
 	rate, tokens float64 // in bytes per second and in bytes; a zero rate means no limit
-	at           cluster.Instant
+	refilledAt   cluster.Instant
 }
 
-func (l *limiter) set(rate float64) {
+func (l *rateLimiter) setRate(rate float64) {
 	l.rate = max(rate, 0)
 	l.tokens = min(l.tokens, l.capacity())
 	if l.rate > 0 {
@@ -25,24 +25,24 @@ func (l *limiter) set(rate float64) {
 	}
 }
 
-func (l *limiter) capacity() float64 { return l.rate * burst.Seconds() }
+func (l *rateLimiter) capacity() float64 { return l.rate * maxBurstTime.Seconds() }
 
-func (l *limiter) allows(now cluster.Instant) bool {
-	if now > l.at {
-		l.tokens = min(l.tokens+l.rate*now.Sub(l.at).Seconds(), l.capacity())
-		l.at = now
+func (l *rateLimiter) allows(now cluster.Instant) bool {
+	if now > l.refilledAt {
+		l.tokens = min(l.tokens+l.rate*now.Sub(l.refilledAt).Seconds(), l.capacity())
+		l.refilledAt = now
 	}
 	return l.rate == 0 || l.tokens >= 0
 }
 
-func (l *limiter) take(bytes int) {
+func (l *rateLimiter) take(bytes int) {
 	if l.rate > 0 {
 		l.tokens -= float64(bytes)
 	}
 }
 
 // allowedAt returns when the debt will be repaid.
-func (l *limiter) allowedAt(now cluster.Instant) cluster.Instant {
+func (l *rateLimiter) allowedAt(now cluster.Instant) cluster.Instant {
 	if l.allows(now) {
 		return now
 	}

@@ -26,7 +26,7 @@ type Loaded struct {
 // Load reads records with get, which may wait for a device. It stops when they fill about one
 // message, or when over reports that time is up. Call it outside the lock of the Core's owner.
 func (r *Read) Load(get func(d *record.Digest, dst []byte) (record.Meta, []byte, bool), over func() bool) Loaded {
-	b := newBatch(len(r.Digests))
+	b := newRecordBatch(len(r.Digests))
 	for i := range r.Digests {
 		if b.bytes >= wire.MaxRecordBytes || i > 0 && over() {
 			return Loaded{b.records, i}
@@ -36,8 +36,8 @@ func (r *Read) Load(get func(d *record.Digest, dst []byte) (record.Meta, []byte,
 		if !ok {
 			continue
 		}
-		if len(b.records) > 0 && b.bytes+recordOverhead+len(bodies)-at > record.MaxSize {
-			return Loaded{b.records, i} // both would not fit in one frame
+		if len(b.records) > 0 && b.bytes+recordOverheadBytes+len(bodies)-at > record.MaxSize {
+			return Loaded{b.records, i} // the record would not fit in one frame with the earlier ones
 		}
 		b.bodies = bodies
 		b.addInPlace(&r.Digests[i], &meta, at)
@@ -45,29 +45,30 @@ func (r *Read) Load(get func(d *record.Digest, dst []byte) (record.Meta, []byte,
 	return Loaded{b.records, len(r.Digests)}
 }
 
-// pendingRead identifies what a Read is for: a leg, or another node's StepFetch.
+// pendingRead identifies the purpose of a Read: one of this node's transfers, or another node's
+// StepFetch.
 type pendingRead struct {
-	job     *job          // the leg's job, or nil for a fetch
-	to      uint16        // the member that sent the fetch
-	request *wire.Migrate // its request
+	job       *job          // the transfer's job, or nil for a fetch
+	requester uint16        // the member that sent the fetch
+	request   *wire.Migrate // the StepFetch request
 
-	bytes int // the bytes charged to the rate limit in advance
+	chargedBytes int // the bytes charged to the rate limit in advance
 }
 
-// wantsRead reports whether the next step of a leg is a Read.
+// wantsRead reports whether the next step of a transfer is a Read.
 func (c *Core) wantsRead(j *job) bool {
-	return c.store.Waits() && (len(j.leg.lifts) > 0 || j.stage == filling && len(j.leg.queue) > 0)
+	return c.store.Waits() && (len(j.transfer.regimeRaises) > 0 || j.stage == filling && len(j.transfer.pendingDigests) > 0)
 }
 
 // startRead starts a Read. Records in memory are read immediately.
 func (c *Core) startRead(e *pendingRead, pid uint16, digests []record.Digest) {
-	c.nextRead++
-	c.reads[c.nextRead] = e
+	c.lastReadID++
+	c.reads[c.lastReadID] = e
 	if e.job != nil {
-		e.job.leg.read = c.nextRead
-		c.legReads++
+		e.job.transfer.readID = c.lastReadID
+		c.transferReads++
 	}
-	r := &Read{ID: c.nextRead, Partition: pid, Digests: digests}
+	r := &Read{ID: c.lastReadID, Partition: pid, Digests: digests}
 	if c.store.Waits() {
 		c.out.Reads = append(c.out.Reads, r)
 	} else {
@@ -75,37 +76,37 @@ func (c *Core) startRead(e *pendingRead, pid uint16, digests []record.Digest) {
 	}
 }
 
-// listScan queues the next records of the whole partition.
-func (c *Core) listScan(l *leg, pid int) int {
-	n := len(l.queue)
-	next, done := c.store.Each(pid, l.cursor, listTarget, func(d *record.Digest, _ *record.Meta) {
-		l.queue = append(l.queue, *d)
+// queueScannedDigests queues the next records of the whole partition.
+func (c *Core) queueScannedDigests(l *transfer, pid int) int {
+	n := len(l.pendingDigests)
+	next, done := c.store.Each(pid, l.scanCursor, targetListLength, func(d *record.Digest, _ *record.Meta) {
+		l.pendingDigests = append(l.pendingDigests, *d)
 	})
-	l.cursor, l.scan = next, !done
-	return 1 + (len(l.queue)-n)/16 // 16 entries cost what one record does
+	l.scanCursor, l.fullScan = next, !done
+	return 1 + (len(l.pendingDigests)-n)/16 // listing 16 index entries costs as much as sending one record
 }
 
-// readQueue starts reading the next records that the receiver lacks.
-func (c *Core) readQueue(j *job) int {
-	n := c.fitSlice(j, min(len(j.leg.queue), sliceRecords))
-	return c.readLeg(j, j.leg.queue[:n:n])
+// readQueuedRecords starts reading the next records that the receiver lacks.
+func (c *Core) readQueuedRecords(j *job) int {
+	n := c.capToSliceBytes(j, min(len(j.transfer.pendingDigests), recordsPerSlice))
+	return c.startTransferRead(j, j.transfer.pendingDigests[:n:n])
 }
 
-// readLifts starts reading the next local records that need a higher regime.
-func (c *Core) readLifts(j *job) int {
+// readForRegimeRaise starts reading the next local records that need a higher regime.
+func (c *Core) readForRegimeRaise(j *job) int {
 	var digests []record.Digest
-	for _, l := range j.leg.lifts[:min(len(j.leg.lifts), sliceRecords)] {
+	for _, l := range j.transfer.regimeRaises[:min(len(j.transfer.regimeRaises), recordsPerSlice)] {
 		digests = append(digests, l.digest)
 	}
-	return c.readLeg(j, digests)
+	return c.startTransferRead(j, digests)
 }
 
-func (c *Core) readLeg(j *job, digests []record.Digest) int {
+func (c *Core) startTransferRead(j *job, digests []record.Digest) int {
 	e := &pendingRead{job: j}
 	if j.stage == filling { // charge in advance, or all reads would start before the limit applies
 		size := c.store.Partition(int(j.pid))
-		e.bytes = len(digests) * (int(size.Bytes/int64(max(size.Records, 1))) + recordOverhead)
-		c.limit.take(e.bytes)
+		e.chargedBytes = len(digests) * (int(size.Bytes/int64(max(size.Records, 1))) + recordOverheadBytes)
+		c.rateLimiter.take(e.chargedBytes)
 	}
 	c.startRead(e, j.pid, digests)
 	if c.store.Waits() {
@@ -117,9 +118,9 @@ func (c *Core) readLeg(j *job, digests []record.Digest) int {
 // cancelReads abandons all reads in flight.
 func (c *Core) cancelReads() {
 	for _, e := range c.reads {
-		c.limit.take(-e.bytes)
+		c.rateLimiter.take(-e.chargedBytes)
 	}
-	c.reads, c.legReads = map[uint64]*pendingRead{}, 0
+	c.reads, c.transferReads = map[uint64]*pendingRead{}, 0
 }
 
 // handleFetch starts reading the records of a StepFetch. It ignores a fetch that is already being
@@ -129,7 +130,7 @@ func (c *Core) handleFetch(to uint16, m *wire.Migrate) {
 	for _, e := range c.reads {
 		if e.job == nil {
 			n++
-			if e.to == to && e.request.Partition == m.Partition && e.request.Seq == m.Seq {
+			if e.requester == to && e.request.Partition == m.Partition && e.request.Seq == m.Seq {
 				return
 			}
 		}
@@ -138,9 +139,9 @@ func (c *Core) handleFetch(to uint16, m *wire.Migrate) {
 		return
 	}
 	ask := *m
-	ask.Digests = slices.Clone(m.Digests[:min(len(m.Digests), sliceRecords)])
+	ask.Digests = slices.Clone(m.Digests[:min(len(m.Digests), recordsPerSlice)])
 	ask.More = len(ask.Digests) < len(m.Digests)
-	c.startRead(&pendingRead{to: to, request: &ask}, m.Partition, ask.Digests)
+	c.startRead(&pendingRead{requester: to, request: &ask}, m.Partition, ask.Digests)
 }
 
 // Loaded handles the result of a Read. If no digest was tried, the records are read later. A record
@@ -159,17 +160,17 @@ func (c *Core) Loaded(now cluster.Instant, id uint64, got Loaded) {
 		return
 	}
 	j := e.job
-	c.legReads--
-	c.limit.take(-e.bytes)
-	j.leg.read = 0
+	c.transferReads--
+	c.rateLimiter.take(-e.chargedBytes)
+	j.transfer.readID = 0
 	var progressed bool
 	if j.stage == filling {
 		progressed = c.sendLoaded(j, got)
 	} else {
-		progressed = c.liftLoaded(j, got)
+		progressed = c.raiseLoadedRegimes(j, got)
 	}
 	if !progressed {
-		j.leg.blocked = true
+		j.transfer.blocked = true
 		c.resetTimer(j)
 	}
 }
@@ -178,63 +179,64 @@ func (c *Core) Loaded(now cluster.Instant, id uint64, got Loaded) {
 type readOutcome uint8
 
 const (
-	usable readOutcome = iota
-	gone               // removed or replaced
-	failed             // the device returned an error
+	readUsable   readOutcome = iota
+	readOutdated             // the record has been removed or replaced since the read
+	readFailed               // the device returned an error
 )
 
 func (c *Core) classifyRead(r *wire.MigrateRecord) readOutcome {
 	m, ok := c.store.Meta(&r.Digest)
 	switch {
 	case !ok || m.Version != r.Meta.Version || m.Unreadable && planted.Is(planted.DamagedLeftOut):
-		return gone
+		return readOutdated
 	case r.Meta.Failed():
-		return failed
+		return readFailed
 	}
-	return usable
+	return readUsable
 }
 
-// sendLoaded sends the records that were read for a fill, and queues those that failed again. It
-// returns false if it made no progress.
+// sendLoaded sends the records that were read for a fill, and queues again those that could not be read.
+// It returns false if it made no progress.
 func (c *Core) sendLoaded(j *job, got Loaded) (progressed bool) {
-	l := &j.leg
-	c.rewriteGone(j, l.queue[:got.Tried])
-	l.queue = l.queue[got.Tried:]
+	l := &j.transfer
+	c.rewriteRemoved(j, l.pendingDigests[:got.Tried])
+	l.pendingDigests = l.pendingDigests[got.Tried:]
 	send := got.Records[:0]
 	bad := 0
 	for i := range got.Records {
 		r := &got.Records[i]
 		switch c.classifyRead(r) {
-		case usable:
+		case readUsable:
 			send = append(send, *r)
-		case failed:
+		case readFailed:
 			bad++
-			l.queue = append(l.queue, r.Digest)
+			l.pendingDigests = append(l.pendingDigests, r.Digest)
 		}
 	}
 	c.sendRecords(j, send)
 	return got.Tried > 0 && (bad == 0 || len(send) > 0)
 }
 
-// liftLoaded applies the lifts whose records were read. It returns false if it made no progress.
-func (c *Core) liftLoaded(j *job, got Loaded) (progressed bool) {
-	l := &j.leg
-	tried := l.lifts[:got.Tried]
-	l.lifts = l.lifts[got.Tried:]
+// raiseLoadedRegimes applies the regime raises whose records have been read. It returns false if it made
+// no progress.
+func (c *Core) raiseLoadedRegimes(j *job, got Loaded) (progressed bool) {
+	l := &j.transfer
+	tried := l.regimeRaises[:got.Tried]
+	l.regimeRaises = l.regimeRaises[got.Tried:]
 	bad := 0
 	list := got.Records
 	for _, t := range tried {
-		r, f := wire.MigrateRecord{}, gone
+		r, f := wire.MigrateRecord{}, readOutdated
 		if len(list) > 0 && list[0].Digest == t.digest { // both lists are in the order of the request
 			r, f = list[0], c.classifyRead(&list[0])
 			list = list[1:]
 		}
-		if f == failed {
+		if f == readFailed {
 			bad++
-			l.lifts = append(l.lifts, t)
+			l.regimeRaises = append(l.regimeRaises, t)
 			continue
 		}
-		c.applyLift(t, r, f == usable)
+		c.applyRegimeRaise(t, r, f == readUsable)
 	}
 	return got.Tried > 0 && bad < max(len(got.Records), 1)
 }
@@ -248,16 +250,16 @@ func (c *Core) respondToFetch(e *pendingRead, got Loaded) {
 	for i := range got.Records {
 		r := &got.Records[i]
 		f := c.classifyRead(r)
-		if f == failed {
+		if f == readFailed {
 			more = true
 			break
 		}
-		if f == usable {
+		if f == readUsable {
 			send = append(send, *r)
 		}
 	}
 	if got.Tried == 0 || more && len(send) == 0 {
 		return // the requester will resend the fetch
 	}
-	c.send(e.to, e.request.Partition, &wire.Migrate{Step: wire.StepRecords, Seq: e.request.Seq, Records: send, More: more})
+	c.send(e.requester, e.request.Partition, &wire.Migrate{Step: wire.StepRecords, Seq: e.request.Seq, Records: send, More: more})
 }

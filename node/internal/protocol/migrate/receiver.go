@@ -68,7 +68,7 @@ func (c *Core) handleQuery(to uint16, m *wire.Migrate) {
 // versions gets no response, but that takes 4 billion records in the namespace.
 func (c *Core) sendVersions(to uint16, m *wire.Migrate) {
 	a := &wire.Migrate{Step: wire.StepList, Seq: m.Seq}
-	for rest := m.Buckets; rest != 0 && len(a.Versions) < listTarget; {
+	for rest := m.Buckets; rest != 0 && len(a.Versions) < targetListLength; {
 		b := bits.TrailingZeros64(rest)
 		rest &^= 1 << b
 		before := len(a.Versions)
@@ -87,21 +87,21 @@ func (c *Core) sendVersions(to uint16, m *wire.Migrate) {
 	c.send(to, m.Partition, a)
 }
 
-// WouldStore reports whether Receive would store the records of m now, and change nothing before. The
-// caller may then store them first, outside its lock. It must finish before the next Freeze, Commit
-// or Store.Drop takes effect.
+// WouldStore reports whether Receive would store the records of m now, without changing any other state
+// first. If so, the caller may store the records in advance, outside its lock. The caller must finish
+// storing them before the next Freeze, Commit or Store.Drop takes effect.
 func (c *Core) WouldStore(from cluster.NodeID, m *wire.Migrate) bool {
 	pid := int(m.Partition)
 	if m.Step != wire.StepRecords || !c.isCurrent(m) || pid >= cluster.Partitions {
 		return false
 	}
 	part, i := &c.plan.Parts[pid], c.view.Index(from)
-	fromMaster := part.Available && i == int(part.Master) && part.Master != c.self && c.confirmed[i]
+	fromMaster := part.Available && i == int(part.Master) && part.Master != c.self && c.memberCommitted[i]
 	if !fromMaster || !slices.Contains(part.WriteSet, c.self) || m.Seq != c.appliedSeq[pid]+1 {
 		return false
 	}
 	foreign := slices.ContainsFunc(m.Records, func(r wire.MigrateRecord) bool { return r.Digest.Partition() != pid })
-	return !foreign && c.intake[pid] != declined && !c.lacksSpace(pid, sizeOf(m.Records), 0)
+	return !foreign && c.fillStates[pid] != fillDeclined && !c.lacksSpace(pid, encodedSize(m.Records), 0)
 }
 
 // applyRecords stores the records of a fill in the order in which they were sent. After a lost
@@ -119,7 +119,7 @@ func (c *Core) applyRecords(from uint16, m *wire.Migrate) bool {
 				return false
 			}
 			if _, _, _, err := c.store.PutNewer(&r.Digest, r.Meta, r.Body); err != nil {
-				c.storeFailed(int(m.Partition), err)
+				c.handleStoreError(int(m.Partition), err)
 				return false
 			}
 		}
@@ -143,8 +143,8 @@ func (c *Core) handleFilled(from uint16, m *wire.Migrate) bool {
 	}
 	k.State = lineage.Full
 	c.report.Lineages[pid] = lineage.Views(m.Lineage)
-	c.changes++
-	c.setCopy(pid, k)
+	c.changeCount++
+	c.setReplicaState(pid, k)
 	c.wasFilled[pid] = true
 	c.out.Complete = append(c.out.Complete, m.Partition)
 	c.acknowledge(from, m)
@@ -159,8 +159,8 @@ func (c *Core) takeOver(from uint16, m *wire.Migrate) bool {
 	}
 	if c.master[m.Partition] != c.self {
 		c.setMaster(m.Partition, c.self)
-		j := &job{pid: m.Partition, part: &c.plan.Parts[m.Partition], timer: cluster.Never, stage: handingOver}
-		c.register(j)
+		j := &job{pid: m.Partition, part: &c.plan.Parts[m.Partition], retryAt: cluster.Never, stage: handingOver}
+		c.registerJob(j)
 		c.nextStage(j)
 	}
 	c.acknowledge(from, m)
@@ -202,7 +202,7 @@ func (c *Core) handleAllDone(from uint16, m *wire.Migrate) bool {
 		c.dropWhenPersisted(from, m)
 		return true
 	default:
-		c.drop(pid)
+		c.dropReplica(pid)
 	}
 	c.acknowledge(from, m)
 	return true

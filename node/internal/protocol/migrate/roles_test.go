@@ -93,8 +93,8 @@ func TestMostEndangeredPartitionsGoFirst(t *testing.T) {
 	c := w.nodes[0].core
 	last := [3]int{}
 	for i := range c.peers {
-		for _, j := range c.peers[i].waiting {
-			at := [3]int{fullReplicas(j.part), b2i(j.part.Final == c.self), int(j.pid)}
+		for _, j := range c.peers[i].queuedJobs {
+			at := [3]int{countFullReplicas(j.part), boolToInt(j.part.Final == c.self), int(j.pid)}
 			if slices.Compare(at[:], last[:]) < 0 {
 				t.Fatalf("partition %d (%v) waits behind %v", j.pid, at, last)
 			}
@@ -121,7 +121,7 @@ func TestSmallSlicesLimitEachMessageAndStillFinish(t *testing.T) {
 		}
 		w.run(200 * time.Microsecond)
 	}
-	if largest == 0 || largest > 1000/recordOverhead {
+	if largest == 0 || largest > 1000/recordOverheadBytes {
 		t.Errorf("the largest message has %d records, want those of 1,000 bytes", largest)
 	}
 	w.settle(time.Minute)
@@ -141,7 +141,7 @@ func TestOneCallDoesBoundedWork(t *testing.T) {
 		for _, s := range e.Sends {
 			records += len(s.Msg.Records)
 		}
-		if records > 2*sliceRecords {
+		if records > 2*recordsPerSlice {
 			t.Fatalf("one Tick sent %d records", records)
 		}
 		for _, s := range e.Sends {
@@ -156,8 +156,8 @@ func TestOneCallDoesBoundedWork(t *testing.T) {
 func TestLimiterAllowsItsRateAndOneBurst(t *testing.T) {
 	f := func(rate float64, wantBytes int) {
 		t.Helper()
-		var l limiter
-		l.set(rate)
+		var l rateLimiter
+		l.setRate(rate)
 		bytes, now := 0, cluster.Instant(0)
 		for end := cluster.Instant(10 * time.Second); now < end; {
 			if l.allows(now) {
@@ -211,18 +211,18 @@ func TestRewritingRepeatsNoRecords(t *testing.T) {
 	w.commit(1, 2)
 	c := w.nodes[0].core
 	c.cfg.Strong, c.out = true, Effects{}
-	j := &job{stage: filling, leg: leg{to: 1 - c.self, rewrite: make([]record.Digest, 1),
+	j := &job{stage: filling, transfer: transfer{target: 1 - c.self, pendingRewrites: make([]record.Digest, 1),
 		unacked: []sentBatch{{&wire.Migrate{Step: wire.StepRecords, Seq: 1}, 100}}}}
 	for range 3 {
 		c.sendRewritten(j)
-		c.now = j.timer
-		if c.retry(j); len(c.out.Sends) > 0 {
+		c.now = j.retryAt
+		if c.retryJob(j); len(c.out.Sends) > 0 {
 			t.Fatal("records are sent again after the time between two looks at a rewritten one")
 		}
 	}
-	j.leg.rewrite = nil
-	c.now = j.timer
-	if c.retry(j); len(c.out.Sends) != 1 {
+	j.transfer.pendingRewrites = nil
+	c.now = j.retryAt
+	if c.retryJob(j); len(c.out.Sends) != 1 {
 		t.Errorf("%d messages, want the records that were not acknowledged", len(c.out.Sends))
 	}
 }
@@ -239,14 +239,14 @@ func TestATombstoneThatIsGoneWhenItsTurnComesIsWrittenAnew(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.cfg.Strong = true
-		j := &job{pid: 1, stage: filling, leg: leg{to: 1 - c.self, queue: []record.Digest{gone, kept}}}
+		j := &job{pid: 1, stage: filling, transfer: transfer{target: 1 - c.self, pendingDigests: []record.Digest{gone, kept}}}
 		if slow { // the records were read from a device
 			c.sendLoaded(j, Loaded{Tried: 2})
 		} else {
-			c.readQueue(j)
+			c.readQueuedRecords(j)
 		}
-		if len(j.leg.queue) != 0 || !slices.Equal(j.leg.rewrite, []record.Digest{gone}) {
-			t.Errorf("slow %v: %d are still queued, %d are written anew, want the one that is gone", slow, len(j.leg.queue), len(j.leg.rewrite))
+		if len(j.transfer.pendingDigests) != 0 || !slices.Equal(j.transfer.pendingRewrites, []record.Digest{gone}) {
+			t.Errorf("slow %v: %d are still queued, %d are written anew, want the one that is gone", slow, len(j.transfer.pendingDigests), len(j.transfer.pendingRewrites))
 		}
 	}
 }

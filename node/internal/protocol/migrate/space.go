@@ -20,10 +20,11 @@ const (
 	// StandInLimit applies to replicas that replace those of an absent node. The rest of
 	// the space is left to clients.
 	StandInLimit = 0.90
-	// ownLimit applies to all other replicas. It is higher, so that a node of a nearly full
-	// cluster gets its own share back after a restart.
-	ownLimit = 0.97
-	// No fill begins within startMargin of its limit, as it would probably be dropped again.
+	// regularFillLimit applies to all replicas that are not stand-ins. It is higher than StandInLimit, so
+	// that a node of a nearly full cluster gets its own share back after a restart.
+	regularFillLimit = 0.97
+	// startMargin is the free space below the limit that a fill needs to begin. With less, the replica
+	// would probably be dropped again.
 	startMargin = 0.02
 	// retryMargin is how far usage must fall below the limit before a declined replica is
 	// requested again.
@@ -32,45 +33,45 @@ const (
 	RefillBelow = StandInLimit - retryMargin
 )
 
-// intake is the state of an incomplete replica on its receiver, in the current View.
-type intake uint8
+// fillState is the state of an incomplete replica on its receiver, in the current View.
+type fillState uint8
 
 const (
-	redundant intake = iota // the acting master has every record of the replica
-	unmerged                // the replica may hold records that the acting master lacks
-	declined                // the replica was dropped for lack of space
+	fillRedundant fillState = iota // the acting master has every record of the replica
+	fillUnmerged                   // the replica may hold records that the acting master lacks
+	fillDeclined                   // the replica was dropped for lack of space
 )
 
-// resetIntake sets the intake of a replica at the commit.
-func (c *Core) resetIntake(pid int) {
+// resetFillState sets the fillState of a replica at the commit.
+func (c *Core) resetFillState(pid int) {
 	part := &c.plan.Parts[pid]
-	c.intake[pid] = redundant
+	c.fillStates[pid] = fillRedundant
 	if slices.Contains(part.Duplicates, c.self) || slices.Contains(part.Represented, c.self) {
-		c.intake[pid] = unmerged
+		c.fillStates[pid] = fillUnmerged
 	}
 }
 
-// noteMerged records that the acting master has all records of this node's replica.
-func (c *Core) noteMerged(pid int) {
-	if c.intake[pid] == unmerged {
-		c.intake[pid] = redundant
+// markMerged records that the acting master has all records of this node's replica.
+func (c *Core) markMerged(pid int) {
+	if c.fillStates[pid] == fillUnmerged {
+		c.fillStates[pid] = fillRedundant
 	}
 }
 
-// exceeds reports whether extra more bytes in a partition would bring this node within
+// exceedsSpaceLimit reports whether extra more bytes in a partition would bring this node within
 // margin of the limit for that replica.
-func (c *Core) exceeds(pid, extra int, margin float64) bool {
+func (c *Core) exceedsSpaceLimit(pid, extra int, margin float64) bool {
 	if c.cfg.Fullness == nil || planted.Is(planted.FillIgnoresSpace) {
 		return false
 	}
 	f := c.cfg.Fullness(pid, extra) + margin
-	return f > ownLimit || f > StandInLimit && c.isStandIn(pid, c.self)
+	return f > regularFillLimit || f > StandInLimit && c.isStandIn(pid, c.self)
 }
 
 // lacksSpace reports whether this node's replica is incomplete and has no space to grow.
 func (c *Core) lacksSpace(pid, extra int, margin float64) bool {
 	k := c.report.Copies[pid]
-	return k.State == lineage.Subset && k.Key == c.view.Key && c.exceeds(pid, extra, margin)
+	return k.State == lineage.Subset && k.Key == c.view.Key && c.exceedsSpaceLimit(pid, extra, margin)
 }
 
 // admitFill checks a message of the acting master against the free space. It returns
@@ -78,36 +79,36 @@ func (c *Core) lacksSpace(pid, extra int, margin float64) bool {
 func (c *Core) admitFill(m *wire.Migrate) bool {
 	pid := int(m.Partition)
 	switch {
-	case c.intake[pid] == declined:
+	case c.fillStates[pid] == fillDeclined:
 		c.sendDeclined(pid)
 		return false
 	case m.Step == wire.StepSummaryAsk:
 		if c.lacksSpace(pid, 0, startMargin) && c.store.Partition(pid).Records == 0 {
-			return !c.decline(pid)
+			return !c.declineReplica(pid)
 		}
 	case m.Step == wire.StepRecords:
-		c.noteMerged(pid) // a fill starts only after all merges
-		if c.lacksSpace(pid, sizeOf(m.Records), 0) {
-			c.decline(pid) // if the replica cannot be dropped yet, the master resends the message
+		c.markMerged(pid) // a fill starts only after all merges
+		if c.lacksSpace(pid, encodedSize(m.Records), 0) {
+			c.declineReplica(pid) // if the replica cannot be dropped yet, the master resends the message
 			return false
 		}
 	}
 	return true
 }
 
-func sizeOf(records []wire.MigrateRecord) (size int) {
+func encodedSize(records []wire.MigrateRecord) (size int) {
 	for i := range records {
-		size += recordOverhead + len(records[i].Body)
+		size += recordOverheadBytes + len(records[i].Body)
 	}
 	return size
 }
 
-// storeFailed declines an incomplete replica whose records the store rejects permanently. That can
+// handleStoreError declines an incomplete replica whose records the store rejects permanently. That can
 // happen below the limits if memory is fragmented.
-func (c *Core) storeFailed(pid int, err error) {
+func (c *Core) handleStoreError(pid int, err error) {
 	var transient interface{ Retryable() bool }
 	if c.cfg.Fullness != nil && !errors.As(err, &transient) && c.report.Copies[pid].State == lineage.Subset {
-		c.decline(pid)
+		c.declineReplica(pid)
 	}
 }
 
@@ -115,26 +116,26 @@ func (c *Core) storeFailed(pid int, err error) {
 // Call it after a replicated write when usage is above StandInLimit.
 func (c *Core) CheckSpace(pid int) {
 	if c.view != nil && !c.frozen && c.self != partition.NoMember && c.plan.Parts[pid].Available && c.lacksSpace(pid, 0, 0) {
-		c.decline(pid)
+		c.declineReplica(pid)
 	}
 }
 
-// decline drops an incomplete replica and reports whether it did. It keeps a replica that may
-// hold the only version of a record. It also waits while the stored state may still be Full.
-func (c *Core) decline(pid int) bool {
-	if c.intake[pid] != redundant && !planted.Is(planted.DeclinedBeforeAbsorbed) {
+// declineReplica drops an incomplete replica and reports whether it did. It keeps a replica that may hold
+// the only version of a record, and one that the devices may still record as Full.
+func (c *Core) declineReplica(pid int) bool {
+	if c.fillStates[pid] != fillRedundant && !planted.Is(planted.DeclinedBeforeAbsorbed) {
 		return false
 	}
 	if !c.demoted[pid].key.IsZero() {
 		return false
 	}
-	if c.cfg.Persistent && c.persisted < max(c.committed, c.released) {
+	if c.cfg.Persistent && c.persistedChanges < max(c.changesAtCommit, c.changesAtRelease) {
 		c.out.Persist = true
 		return false
 	}
-	c.intake[pid] = declined
+	c.fillStates[pid] = fillDeclined
 	c.progress.Declined++
-	c.drop(pid)
+	c.dropReplica(pid)
 	c.sendDeclined(pid)
 	return true
 }
@@ -151,8 +152,8 @@ func (c *Core) Reclaimable() (fullness float64, ok bool) {
 	if c.progress.Declined == 0 || c.frozen {
 		return 0, false
 	}
-	for pid, state := range &c.intake {
-		if state == declined && !c.exceeds(pid, 0, retryMargin) {
+	for pid, state := range &c.fillStates {
+		if state == fillDeclined && !c.exceedsSpaceLimit(pid, 0, retryMargin) {
 			return c.cfg.Fullness(pid, 0), true
 		}
 	}

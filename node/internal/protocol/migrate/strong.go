@@ -40,7 +40,7 @@ func (c *Core) LoadEstablished(r *partition.Report) {
 // directory is outdated or belongs to another history. Call it before Commit.
 func (c *Core) Distrust() {
 	c.report.Distrust()
-	c.changes++
+	c.changeCount++
 }
 
 // commitStrong moves one replica to its state in a View that is not sealed yet.
@@ -64,9 +64,9 @@ func (c *Core) Seal() {
 		}
 		c.report.Established[pid] = c.plan.Key
 		after := c.plan.StrongSealed(pid, c.report.Copies[pid])
-		c.setCopy(pid, after)
+		c.setReplicaState(pid, after)
 	}
-	c.changes++
+	c.changeCount++
 }
 
 // Open begins the migrations of the View.
@@ -80,9 +80,9 @@ func (c *Core) Open(now cluster.Instant) {
 	}
 }
 
-// resolvedAfter returns the stage after which the master can serve without querying other replicas.
+// resolvingStage returns the stage after which the master can serve without querying other replicas.
 // With strong consistency, the in-sync replicas must first be identical; see requeueIfResolved.
-func (c *Core) resolvedAfter() stage {
+func (c *Core) resolvingStage() stage {
 	if c.cfg.Strong {
 		return filling
 	}
@@ -93,38 +93,38 @@ func (c *Core) resolvedAfter() stage {
 // the first incomplete one. If so, it reports the partition as resolved, queues j behind the other
 // partitions' comparisons, and returns true.
 func (c *Core) requeueIfResolved(j *job) bool {
-	if j.stage != filling || j.order >= c.initialJobs || fillRank(j.part, j.targets[j.targetIndex]) == 0 {
+	if j.stage != filling || j.priority >= c.jobCountAtCommit || fillRank(j.part, j.targets[j.targetIndex]) == 0 {
 		return false
 	}
 	c.out.Resolved = append(c.out.Resolved, j.pid)
-	c.requeue(j)
+	c.requeueAfterComparison(j)
 	return true
 }
 
-// queueStrong queues the records that the receiver lacks or has in an older version. Records that
+// queueStrongFill queues the records that the receiver lacks or has in an older version. Records that
 // only the receiver has, or has in a newer version, are rewritten first, unless that version
 // belongs to this View and so arrived by replication.
-func (c *Core) queueStrong(j *job, mine, theirs []wire.DigestVersion) {
-	ours := versions(mine)
+func (c *Core) queueStrongFill(j *job, mine, theirs []wire.DigestVersion) {
+	ours := versionsByDigest(mine)
 	for i := range theirs {
 		t := &theirs[i]
 		v, ok := ours[t.Digest]
 		if (!ok || t.Version.Newer(v)) && c.isOfEarlierView(t.Version) && !planted.Is(planted.MergedNotMadeEqual) {
-			j.leg.rewrite = append(j.leg.rewrite, t.Digest)
+			j.transfer.pendingRewrites = append(j.transfer.pendingRewrites, t.Digest)
 		}
 	}
-	j.leg.queue = appendNewer(j.leg.queue, mine, theirs)
+	j.transfer.pendingDigests = appendNewer(j.transfer.pendingDigests, mine, theirs)
 }
 
-// rewriteGone schedules a rewrite of the queued records whose tombstones this node has since
+// rewriteRemoved schedules a rewrite of the queued records whose tombstones this node has since
 // removed. The receiver may still have the version from before the delete.
-func (c *Core) rewriteGone(j *job, queued []record.Digest) {
+func (c *Core) rewriteRemoved(j *job, queued []record.Digest) {
 	if !c.cfg.Strong {
 		return
 	}
 	for i := range queued {
 		if _, ok := c.store.Meta(&queued[i]); !ok {
-			j.leg.rewrite = append(j.leg.rewrite, queued[i])
+			j.transfer.pendingRewrites = append(j.transfer.pendingRewrites, queued[i])
 		}
 	}
 }
@@ -133,26 +133,26 @@ func (c *Core) rewriteGone(j *job, queued []record.Digest) {
 func (c *Core) isOfEarlierView(v record.Version) bool { return uint64(v.Regime) < c.view.Key.Counter }
 
 const (
-	maxRewrites = 16                    // the records rewritten at once; each is a write on this node
-	rewriteWait = 10 * time.Millisecond // the interval at which their completion is checked
+	maxConcurrentRewrites = 16                    // the records rewritten at once; each is a write on this node
+	rewritePollInterval   = 10 * time.Millisecond // the interval at which their completion is checked
 )
 
 // sendRewritten queues the records that have been rewritten, and requests the rewrite of the
 // others.
 func (c *Core) sendRewritten(j *job) {
-	l := &j.leg
-	l.rewrite = slices.DeleteFunc(l.rewrite, func(d record.Digest) bool {
+	l := &j.transfer
+	l.pendingRewrites = slices.DeleteFunc(l.pendingRewrites, func(d record.Digest) bool {
 		m, ok := c.store.Meta(&d)
 		done := ok && !c.isOfEarlierView(m.Version)
 		if done {
-			l.queue = append(l.queue, d)
+			l.pendingDigests = append(l.pendingDigests, d)
 		}
 		return done
 	})
-	if len(l.rewrite) == 0 {
+	if len(l.pendingRewrites) == 0 {
 		return
 	}
-	c.out.Rewrite = append(c.out.Rewrite, l.rewrite[:min(len(l.rewrite), maxRewrites)]...)
+	c.out.Rewrite = append(c.out.Rewrite, l.pendingRewrites[:min(len(l.pendingRewrites), maxConcurrentRewrites)]...)
 	l.blocked = true
 	c.resetTimer(j)
 }

@@ -31,7 +31,7 @@ func (c *Core) DelayFills(until cluster.Instant) {
 	c.busy = true
 }
 
-// delayedFills lists the replicas whose fill is postponed. None is if only quiesced members,
+// delayedFills lists the replicas whose fill is postponed. No fill is postponed if only quiesced members,
 // which are about to stop, have a complete replica.
 func (c *Core) delayedFills(pid int) (list []uint16) {
 	part := &c.plan.Parts[pid]
@@ -53,14 +53,15 @@ func (c *Core) hasActiveReplica(part *partition.Part, incomplete []uint16) bool 
 	})
 }
 
-// suspend makes j wait. A waiting job never reaches the handoff, so a quiesced master yields
-// instead: it drains the partition and requests a View, which selects another master.
-func (c *Core) suspend(j *job) {
+// suspendJob makes j wait. A waiting job never reaches the handoff, so a quiesced master gives up the
+// partition in another way: it drains the partition and requests a new View, which selects another
+// master.
+func (c *Core) suspendJob(j *job) {
 	if c.view.Members[c.self].Quiesced && c.hasActiveReplica(j.part, j.targets) {
-		j.yields = true
+		j.yieldsMastership = true
 		c.out.Drain = append(c.out.Drain, j.pid)
 	}
-	c.deactivate(j)
+	c.releaseSlot(j)
 	c.setBytesLeft(j, 0)
 	c.countWaiting(j, 1)
 }
@@ -69,13 +70,13 @@ func (c *Core) suspend(j *job) {
 func (c *Core) countWaiting(j *job, by int) {
 	p := &c.progress
 	p.Partitions -= by
-	if len(j.delayed) > 0 {
+	if len(j.delayedMembers) > 0 {
 		p.Delayed += by
 	}
-	if len(j.declined) > 0 {
+	if len(j.declinedMembers) > 0 {
 		p.NoSpace += by
 	}
-	if len(j.part.WriteSet)-len(j.delayed)-len(j.declined) < len(j.part.Replicas) {
+	if len(j.part.WriteSet)-len(j.delayedMembers)-len(j.declinedMembers) < len(j.part.Replicas) {
 		p.UnderReplicated += by
 	}
 }
@@ -93,41 +94,42 @@ func (c *Core) resumeAt() cluster.Instant {
 func (c *Core) resumeDelayed() {
 	var due []*job
 	for _, j := range &c.jobs {
-		if j != nil && j.stage == waiting && len(j.delayed) > 0 {
+		if j != nil && j.stage == waiting && len(j.delayedMembers) > 0 {
 			due = append(due, j)
 		}
 	}
-	slices.SortStableFunc(due, func(a, b *job) int { return cmp.Compare(fullReplicas(a.part), fullReplicas(b.part)) })
+	slices.SortStableFunc(due, func(a, b *job) int { return cmp.Compare(countFullReplicas(a.part), countFullReplicas(b.part)) })
 	for i, j := range due {
 		c.countWaiting(j, -1)
 		j.stage = filling
-		j.targets, j.targetIndex = j.delayed, 0
-		j.delayed = nil
-		j.order = 2*c.initialJobs + i
-		c.setBytesLeft(j, j.size*int64(len(j.targets)))
+		j.targets, j.targetIndex = j.delayedMembers, 0
+		j.delayedMembers = nil
+		j.priority = 2*c.jobCountAtCommit + i
+		c.setBytesLeft(j, j.replicaBytes*int64(len(j.targets)))
 		p := &c.peers[j.targets[0]]
-		p.waiting = append(p.waiting, j)
+		p.queuedJobs = append(p.queuedJobs, j)
 	}
 }
 
-// fillDeclined handles a member's notice that it has dropped its incomplete replica. A
-// member whose fill has not begun repeats the notice when it does.
-func (c *Core) fillDeclined(j *job, from uint16) {
-	switch i := slices.Index(j.delayed, from); {
+// handleDeclinedFill handles a member's notice that it has dropped its incomplete replica. It ignores the
+// notice if the member's fill is neither delayed nor running; the member sends the notice again when its
+// fill begins.
+func (c *Core) handleDeclinedFill(j *job, from uint16) {
+	switch i := slices.Index(j.delayedMembers, from); {
 	case j.stage == waiting && i >= 0:
 		c.countWaiting(j, -1)
-		j.delayed = slices.Delete(j.delayed, i, i+1)
-		j.declined = append(j.declined, from)
+		j.delayedMembers = slices.Delete(j.delayedMembers, i, i+1)
+		j.declinedMembers = append(j.declinedMembers, from)
 		c.countWaiting(j, 1)
-	case j.stage == filling && j.leg.to == from && slices.Contains(c.active, j):
-		j.declined = append(j.declined, from)
-		if e := c.reads[j.leg.read]; e != nil {
-			delete(c.reads, j.leg.read)
-			c.legReads--
-			c.limit.take(-e.bytes)
+	case j.stage == filling && j.transfer.target == from && slices.Contains(c.activeJobs, j):
+		j.declinedMembers = append(j.declinedMembers, from)
+		if e := c.reads[j.transfer.readID]; e != nil {
+			delete(c.reads, j.transfer.readID)
+			c.transferReads--
+			c.rateLimiter.take(-e.chargedBytes)
 		}
-		j.request, j.timer = nil, cluster.Never
+		j.request, j.retryAt = nil, cluster.Never
 		c.busy = true
-		c.endLeg(j)
+		c.endTransfer(j)
 	}
 }

@@ -432,7 +432,7 @@ func (w *world) write(group []int, pid, i, size int, tombstone bool) bool {
 	c := n.core
 	d := digest(pid, i)
 	if j := c.jobs[pid]; j != nil && j.stage <= merging {
-		for _, m := range slices.Concat(j.compare, j.part.Duplicates) {
+		for _, m := range slices.Concat(j.compareMembers, j.part.Duplicates) {
 			o := w.nodes[c.view.Members[m].Node-1]
 			if o.pending || o.core.view.Key != c.view.Key {
 				return false

@@ -8,14 +8,15 @@ import (
 // Member is a member of a view.
 type Member struct {
 	Origin
-	Running bool // its process has committed a view before
+	Running bool // the member's process has committed a view before
 }
 
 // Merger is the outcome of a view for the origins of its members.
 type Merger struct {
 	// Origin is the origin of all members once they have committed the view.
 	Origin Origin
-	// Side has, for each member, a number that it shares with exactly its related members.
+	// Side has a group number for each member. Two members have the same number if and only if they are
+	// related.
 	Side []int
 	// Abandons marks the members whose history is empty and ends with the view. They join like new
 	// nodes, so that the other nodes of that history do not become related to this one.
@@ -26,14 +27,14 @@ type Merger struct {
 
 // side is a set of related members.
 type side struct {
-	members []*Member
-	running int  // the number of members that are Running
-	empty   bool // the origins of all members are empty
+	members      []*Member
+	runningCount int  // the number of members that are Running
+	allEmpty     bool // the origins of all members are empty
 }
 
-// Merge returns the outcome of a view. Two members are related if they share an ID or haveMet
-// returns true for their indexes, and so are their relatives. If no member has an ID, the history
-// gets newID. Merge does not check for conflicts.
+// Merge returns the outcome of a view. Two members are related if they share an ID, or if haveMet returns
+// true for their indexes. The relation is transitive. If no member has an ID, the history gets newID.
+// Merge does not check for conflicts.
 func Merge(members []Member, haveMet func(i, j int) bool, newID uint64) *Merger {
 	m := &Merger{Side: findSides(members, haveMet), Abandons: make([]bool, len(members))}
 	sides := make([]side, len(members))
@@ -42,23 +43,23 @@ func Merge(members []Member, haveMet func(i, j int) bool, newID uint64) *Merger 
 		if x.IsNew() && x.IsEmpty() {
 			continue
 		}
-		s.empty = x.IsEmpty() && (s.empty || len(s.members) == 0)
+		s.allEmpty = x.IsEmpty() && (s.allEmpty || len(s.members) == 0)
 		s.members = append(s.members, x)
 		if x.Running {
-			s.running++
+			s.runningCount++
 		}
 	}
 	// If all histories are empty, the largest continues.
 	largest := 0
 	for i, s := range sides {
-		if cmp.Or(cmp.Compare(len(s.members), len(sides[largest].members)), cmp.Compare(s.running, sides[largest].running)) > 0 {
+		if cmp.Or(cmp.Compare(len(s.members), len(sides[largest].members)), cmp.Compare(s.runningCount, sides[largest].runningCount)) > 0 {
 			largest = i
 		}
 	}
-	allEmpty := !slices.ContainsFunc(sides, func(s side) bool { return len(s.members) > 0 && !s.empty })
+	allEmpty := !slices.ContainsFunc(sides, func(s side) bool { return len(s.members) > 0 && !s.allEmpty })
 	var kept []*Member
 	for i, s := range sides {
-		if len(s.members) > 0 && (!s.empty || allEmpty && i == largest) {
+		if len(s.members) > 0 && (!s.allEmpty || allEmpty && i == largest) {
 			kept = append(kept, s.members...)
 			m.Origin.Include(s.summarize())
 			m.Histories++
@@ -75,7 +76,7 @@ func Merge(members []Member, haveMet func(i, j int) bool, newID uint64) *Merger 
 	return m
 }
 
-// findSides returns for each member the lowest index among its relatives.
+// findSides returns, for each member, the lowest index among the members that are related to it.
 func findSides(members []Member, haveMet func(i, j int) bool) []int {
 	sides := make([]int, len(members))
 	for i := range members {
@@ -95,8 +96,9 @@ func findSides(members []Member, haveMet func(i, j int) bool) []int {
 	return sides
 }
 
-// summarize combines the summaries of related members. A member that restarts while the others
-// keep running is no restart of the history, so its LoadedMS and RevokedMS do not count then.
+// summarize combines the origins of related members. If one member restarts while others keep running,
+// the history itself has not restarted, so the LoadedMS and RevokedMS of the running members take
+// precedence.
 func (s *side) summarize() *Origin {
 	var all, running Origin
 	for _, x := range s.members {
@@ -112,11 +114,11 @@ func (s *side) summarize() *Origin {
 	return &all
 }
 
-// mergeIDs returns at most MaxIDs of the members' IDs. It prefers the first ID of each member, and
-// among those the ID of the oldest records.
+// mergeIDs returns at most MaxIDs of the members' IDs. It prefers the first ID of each member, and among
+// those the IDs of the members with the oldest records.
 func mergeIDs(members []*Member) (ids []uint64) {
 	slices.SortStableFunc(members, func(a, b *Member) int {
-		return cmp.Compare(cmp.Or(a.OldestMS, maxMS), cmp.Or(b.OldestMS, maxMS))
+		return cmp.Compare(cmp.Or(a.OldestMS, maxEncodedMS), cmp.Or(b.OldestMS, maxEncodedMS))
 	})
 	for rank := range MaxIDs {
 		for _, x := range members {

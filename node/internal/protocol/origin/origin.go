@@ -75,8 +75,8 @@ func Related(a, b *Origin) bool {
 	return slices.ContainsFunc(a.IDs, func(id uint64) bool { return slices.Contains(b.IDs, id) })
 }
 
-// Include extends the summary of o by that of other. It leaves the identity, Settled and
-// Incomplete unchanged.
+// Include merges the times and flags of other into o. It leaves IDs, Legacy, Settled and Incomplete
+// unchanged.
 func (o *Origin) Include(other *Origin) {
 	o.OldestMS = Earliest(o.OldestMS, other.OldestMS)
 	o.Expiry = Earliest(o.Expiry, other.Expiry)
@@ -90,7 +90,7 @@ func (o *Origin) Include(other *Origin) {
 	o.Established = o.Established || other.Established
 }
 
-// Earliest returns the earlier of two times, of which zero means none.
+// Earliest returns the earlier of two times. A zero time is unset, and is ignored.
 func Earliest[T int64 | uint32](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // Hazard is a way in which one history could harm another.
@@ -156,7 +156,8 @@ func (o *Origin) hazardTo(other *Origin) Hazard {
 	return None
 }
 
-// Describe explains a hazard that the node named by causes for the node named to.
+// Describe explains a hazard in words. by names the node that causes the hazard, and to names the node
+// that it affects.
 func (h Hazard) Describe(by, to string) string {
 	switch h {
 	case Eviction:
@@ -199,10 +200,10 @@ const (
 	flagEstablished
 )
 
-// maxMS bounds an encoded time to seven bytes.
-const maxMS = 1<<49 - 1
+// maxEncodedMS bounds an encoded time to seven bytes.
+const maxEncodedMS = 1<<49 - 1
 
-func (o *Origin) times() [6]*int64 {
+func (o *Origin) timeFields() [6]*int64 {
 	return [...]*int64{&o.OldestMS, &o.SharedMS, &o.EvictedMS, &o.TruncatedMS, &o.LoadedMS, &o.RevokedMS}
 }
 
@@ -219,8 +220,8 @@ func (o *Origin) Append(b []byte) []byte {
 	for _, id := range o.IDs {
 		b = wire.AppendU64(b, id)
 	}
-	for _, ms := range o.times() {
-		b = wire.AppendUvarint(b, uint64(min(max(*ms, 0), maxMS)))
+	for _, ms := range o.timeFields() {
+		b = wire.AppendUvarint(b, uint64(min(max(*ms, 0), maxEncodedMS)))
 	}
 	return wire.AppendU32(wire.AppendU32(b, o.Expiry), o.EvictedExpiry)
 }
@@ -240,8 +241,8 @@ func Parse(b []byte) *Origin {
 	for range in.Count(MaxIDs, 8) {
 		o.IDs = append(o.IDs, in.U64())
 	}
-	for _, ms := range o.times() {
-		*ms = int64(min(in.Uvarint(), maxMS))
+	for _, ms := range o.timeFields() {
+		*ms = int64(min(in.Uvarint(), maxEncodedMS))
 	}
 	o.Expiry, o.EvictedExpiry = in.U32(), in.U32()
 	if in.Err() != nil {

@@ -82,8 +82,8 @@ func TestTheRestartOfOneMemberIsNoRestartOfTheHistory(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	largest := Origin{IDs: make([]uint64, MaxIDs), Legacy: true, Incomplete: true, Roster: true, Settled: true, Established: true,
 		Expiry: 1, EvictedExpiry: math.MaxUint32}
-	for _, ms := range largest.times() {
-		*ms = maxMS
+	for _, ms := range largest.timeFields() {
+		*ms = maxEncodedMS
 	}
 	if got := Parse(largest.Append(nil)); !reflect.DeepEqual(got, &largest) {
 		f.Errorf("Parse(Append(%+v)) = %+v", largest, got)

@@ -61,7 +61,7 @@ func readRoster(in *wire.Reader) (r Roster) {
 		return r
 	}
 	r.Epoch, r.By = in.U64(), in.U64()
-	for range in.Count(maxFormer, 32) {
+	for range in.Count(maxFormerEpochs, 32) {
 		r.Former = append(r.Former, Past{in.U64(), in.ViewKey()})
 	}
 	for range in.Count(MaxVoters, 16) {

@@ -15,11 +15,11 @@ import (
 // If the returning nodes have served in the meantime, two histories have acknowledged writes, and
 // they cannot be merged. The nodes of the history with fewer votes must then leave.
 type history struct {
-	Roster                  // the newest roster of the epoch
-	sealed cluster.ViewKey  // Standing.Sealed of the member that reported that roster
-	votes  int              // the votes of that roster that are present
-	served cluster.ViewKey  // the newest View that the current process of any member has opened
-	nodes  []cluster.NodeID // the members that belong to this history
+	Roster                        // the newest roster of the epoch
+	newestSealed cluster.ViewKey  // Standing.Sealed of the member that reported the newest roster
+	votes        int              // the number of that roster's voters that are present and can vote
+	newestServed cluster.ViewKey  // the newest View that the current process of any member has opened
+	nodes        []cluster.NodeID // the members that belong to this history
 }
 
 // chooseHistory selects the history that the View continues, and sets r.Roster to its roster. If the
@@ -61,7 +61,7 @@ func (r *Decision) chooseHistory(members []Member) (why string) {
 
 // abandonedBy reports whether a forced roster of o has abandoned h, and h has not served since.
 func (h *history) abandonedBy(o *history) bool {
-	return slices.ContainsFunc(o.Former, func(p Past) bool { return p.Epoch == h.Epoch && !p.Sealed.Less(h.served) })
+	return slices.ContainsFunc(o.Former, func(p Past) bool { return p.Epoch == h.Epoch && !p.Sealed.Less(h.newestServed) })
 }
 
 // addToHistory adds m to the history of its epoch, which it appends to list if it is new.
@@ -73,11 +73,11 @@ func addToHistory(list []*history, m *Member) []*history {
 		list = append(list, &history{})
 	}
 	h := list[i]
-	if s.Roster.Number > h.Number || s.Roster.Number == h.Number && h.sealed.Less(s.Sealed) {
-		h.Roster, h.sealed = s.Roster, s.Sealed
+	if s.Roster.Number > h.Number || s.Roster.Number == h.Number && h.newestSealed.Less(s.Sealed) {
+		h.Roster, h.newestSealed = s.Roster, s.Sealed
 	}
-	if h.served.Less(s.Served) {
-		h.served = s.Served
+	if h.newestServed.Less(s.Served) {
+		h.newestServed = s.Served
 	}
 	h.nodes = append(h.nodes, m.Node)
 	return list
@@ -102,6 +102,6 @@ func (r *Decision) forceRoster(members []Member, w *ChangeRequest) {
 		}
 	}
 	next.Former = slices.Insert(slices.Clone(r.Roster.Former), 0, past)
-	next.Former = next.Former[:min(len(next.Former), maxFormer)]
+	next.Former = next.Former[:min(len(next.Former), maxFormerEpochs)]
 	r.Open, r.Why, r.Next = true, "", next
 }

@@ -29,14 +29,14 @@ import (
 // MaxVoters is the maximum size of a roster. A read confirmation thus queries at most 8 other nodes.
 const MaxVoters = 9
 
-// maxFormer is how many abandoned epochs a Roster remembers. Each stands for a disaster recovery,
-// so a few are enough.
-const maxFormer = 8
+// maxFormerEpochs is how many abandoned epochs a Roster remembers. Only a disaster recovery abandons an
+// epoch, so a few are enough.
+const maxFormerEpochs = 8
 
 // Roster is a list of voters. The zero value means that there is no roster.
 type Roster struct {
 	Epoch      uint64         // the random ID of the history; set by the first roster and by each forced one
-	Former     []Past         // the epochs that forced rosters have abandoned, newest first, at most maxFormer
+	Former     []Past         // the epochs that forced rosters have abandoned, newest first, at most maxFormerEpochs
 	Number     uint64         // incremented with each change; zero if there is no roster
 	By         uint64         // the ID of the ChangeRequest that created this roster; zero for an automatic change
 	Voters     []Voter        // ascending by Node, at most MaxVoters

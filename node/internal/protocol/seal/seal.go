@@ -17,7 +17,7 @@ import (
 	"headroom/node/wire"
 )
 
-// pollInterval is the interval at which members that are behind are asked for their stage.
+// pollInterval is how often this node asks lagging members which stage they have stored.
 const pollInterval = 50 * time.Millisecond
 
 // Core is one node's progress in opening its View. The zero value has nothing to open.
@@ -25,13 +25,14 @@ const pollInterval = 50 * time.Millisecond
 // The caller calls Begin and stores the first stage. It reports the end of each write with Stored, and
 // calls Next after Stored and Receive, unless a write is in flight or the node is frozen.
 type Core struct {
-	view   cluster.ViewKey
-	stage  wire.SealStage   // the last stage that this node has stored, or zero
-	active bool             // a stage is stored, and the View is not open yet but may still open
-	others []cluster.NodeID // the other members that have one of the namespaces to be opened
-	// heard holds the latest message of each node. It may be about a View that is not committed here yet.
-	heard  map[cluster.NodeID]wire.Seal
-	pollAt cluster.Instant // when to ask the other members again
+	view         cluster.ViewKey
+	storedStage  wire.SealStage   // the last stage that this node has stored, or zero
+	opening      bool             // a stage is stored, and the View is not open yet but may still open
+	otherMembers []cluster.NodeID // the other members that have one of the namespaces to be opened
+	// latestMessages holds the latest message from each node. A message may refer to a View that this
+	// node has not committed yet.
+	latestMessages map[cluster.NodeID]wire.Seal
+	pollAt         cluster.Instant // when to poll the members that are behind
 }
 
 // Send is a message to another member. A lost one is repeated.
@@ -43,38 +44,39 @@ type Send struct {
 // Begin starts to open a View that was just committed, together with the other members.
 func (c *Core) Begin(view cluster.ViewKey, others []cluster.NodeID) {
 	c.view = view
-	c.stage = 0
-	c.active = false
-	c.others = others
+	c.storedStage = 0
+	c.opening = false
+	c.otherMembers = others
 }
 
 // View returns the argument of Begin.
 func (c *Core) View() cluster.ViewKey { return c.view }
 
 // Abort leaves the View closed, because a write has failed or the node is accepting a ballot.
-func (c *Core) Abort() { c.active = false }
+func (c *Core) Abort() { c.opening = false }
 
 // Stored records that this node has persisted a stage, and returns the messages that announce it.
 func (c *Core) Stored(now cluster.Instant, stage wire.SealStage) (sends []Send) {
-	c.active = true
-	c.stage = stage
+	c.opening = true
+	c.storedStage = stage
 	c.pollAt = now.Add(pollInterval)
-	for _, id := range c.others {
-		sends = append(sends, Send{id, wire.Seal{View: c.view, Stage: c.stage}})
+	for _, id := range c.otherMembers {
+		sends = append(sends, Send{id, wire.Seal{View: c.view, Stage: c.storedStage}})
 	}
 	return sends
 }
 
-// Receive handles another member's stage, and returns the reply if the member wants one.
+// Receive records the sealing stage that another member reports in m. If the member asks for this node's
+// stage, Receive returns the reply.
 func (c *Core) Receive(from cluster.NodeID, m wire.Seal) []Send {
-	if c.heard == nil || len(c.heard) > 2*cluster.MaxMembers {
-		c.heard = map[cluster.NodeID]wire.Seal{}
+	if c.latestMessages == nil || len(c.latestMessages) > 2*cluster.MaxMembers {
+		c.latestMessages = map[cluster.NodeID]wire.Seal{}
 	}
-	if old := c.heard[from]; old.View != m.View || old.Stage < m.Stage {
-		c.heard[from] = m
+	if old := c.latestMessages[from]; old.View != m.View || old.Stage < m.Stage {
+		c.latestMessages[from] = m
 	}
-	if m.Ask && m.View == c.view && c.stage != 0 {
-		return []Send{{from, wire.Seal{View: c.view, Stage: c.stage}}}
+	if m.Ask && m.View == c.view && c.storedStage != 0 {
+		return []Send{{from, wire.Seal{View: c.view, Stage: c.storedStage}}}
 	}
 	return nil
 }
@@ -91,30 +93,30 @@ const (
 
 // Next returns what the caller must do now.
 func (c *Core) Next() Action {
-	if !c.active || slices.ContainsFunc(c.others, c.isBehind) && !planted.Is(planted.OpenBeforeSealed) {
+	if !c.opening || slices.ContainsFunc(c.otherMembers, c.isBehind) && !planted.Is(planted.OpenBeforeSealed) {
 		return Wait
 	}
-	if c.stage != wire.SealSealed {
+	if c.storedStage != wire.SealSealed {
 		return StoreSealed
 	}
-	c.active = false
+	c.opening = false
 	return Open
 }
 
 // Deadline returns when Poll is due.
 func (c *Core) Deadline() cluster.Instant {
-	if !c.active {
+	if !c.opening {
 		return cluster.Never
 	}
 	return c.pollAt
 }
 
-// Poll returns the messages that ask the members that are behind for their stage.
+// Poll returns a request for its stage to each member that is behind this node.
 func (c *Core) Poll(now cluster.Instant) (sends []Send) {
 	c.pollAt = now.Add(pollInterval)
-	for _, id := range c.others {
+	for _, id := range c.otherMembers {
 		if c.isBehind(id) {
-			sends = append(sends, Send{id, wire.Seal{View: c.view, Stage: c.stage, Ask: true}})
+			sends = append(sends, Send{id, wire.Seal{View: c.view, Stage: c.storedStage, Ask: true}})
 		}
 	}
 	return sends
@@ -122,6 +124,6 @@ func (c *Core) Poll(now cluster.Instant) (sends []Send) {
 
 // isBehind reports whether a member is not known to have reached this node's stage.
 func (c *Core) isBehind(id cluster.NodeID) bool {
-	h := c.heard[id]
-	return h.View != c.view || h.Stage < c.stage
+	h := c.latestMessages[id]
+	return h.View != c.view || h.Stage < c.storedStage
 }

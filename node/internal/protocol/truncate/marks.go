@@ -26,8 +26,8 @@ type Mark struct {
 	atMS   int64     // when the truncation took effect, in milliseconds since the Unix epoch
 }
 
-// markSize is the maximum size of an encoded mark, without its set name.
-const markSize = 1 + 4 + 8 + 8
+// fixedMarkBytes is the maximum size of an encoded mark, without its set name.
+const fixedMarkBytes = 1 + 4 + 8 + 8
 
 func (m *Mark) covers(v record.Version) bool {
 	return v.Regime < m.Regime && v.Written() < m.Before
@@ -48,7 +48,7 @@ func appendMarks(b []byte, list []Mark) []byte {
 }
 
 func readMarks(r *wire.Reader) (list []Mark) {
-	for range r.Count(partition.MaxTruncationBytes*cluster.MaxMembers/markSize, markSize) {
+	for range r.Count(partition.MaxTruncationBytes*cluster.MaxMembers/fixedMarkBytes, fixedMarkBytes) {
 		list = append(list, Mark{r.String(record.MaxSet), r.U32(), hlc.Stamp(r.U64()), int64(r.U64())})
 	}
 	return list
@@ -57,10 +57,10 @@ func readMarks(r *wire.Reader) (list []Mark) {
 // Marks is the immutable set of truncations in force in a namespace. A nil *Marks is
 // empty.
 type Marks struct {
-	list  []Mark // newest first; none includes another
-	bySet map[string][]Mark
-	all   []Mark // the marks for the whole namespace
-	outer Mark   // covers every version that any mark covers
+	list           []Mark // newest first; none includes another
+	bySet          map[string][]Mark
+	namespaceMarks []Mark // the marks for the whole namespace
+	upperBound     Mark   // a mark that covers every version that any of the marks covers
 }
 
 // newMarks sorts list, and leaves out the marks that others include.
@@ -84,10 +84,10 @@ func newMarks(list []Mark) *Marks {
 		}
 		t.list = append(t.list, m)
 		t.bySet[m.set] = append(t.bySet[m.set], m)
-		t.outer.Regime = max(t.outer.Regime, m.Regime)
-		t.outer.Before = max(t.outer.Before, m.Before)
+		t.upperBound.Regime = max(t.upperBound.Regime, m.Regime)
+		t.upperBound.Before = max(t.upperBound.Before, m.Before)
 	}
-	t.all = t.bySet[""]
+	t.namespaceMarks = t.bySet[""]
 	return t
 }
 
@@ -99,16 +99,17 @@ func (t *Marks) List() []Mark {
 	return t.list
 }
 
-// MayCover reports whether a version can be truncated, depending on its set.
-func (t *Marks) MayCover(v record.Version) bool { return t != nil && t.outer.covers(v) }
+// MayCover reports whether any mark could cover the version v. Whether one does depends on the record's
+// set; see Covering.
+func (t *Marks) MayCover(v record.Version) bool { return t != nil && t.upperBound.covers(v) }
 
-// Covering returns a mark that covers the version with that body, or nil. With a nil body it
-// finds only marks of the whole namespace.
+// Covering returns a mark that covers the record with version v and the given body, or nil. With a nil
+// body, it finds only marks for the whole namespace.
 func (t *Marks) Covering(v record.Version, body []byte) *Mark {
 	if !t.MayCover(v) {
 		return nil
 	}
-	for _, list := range [...][]Mark{t.all, t.bySet[record.Body(body).Set()]} {
+	for _, list := range [...][]Mark{t.namespaceMarks, t.bySet[record.Body(body).Set()]} {
 		for i := range list {
 			if list[i].covers(v) {
 				return &list[i]
@@ -121,22 +122,22 @@ func (t *Marks) Covering(v record.Version, body []byte) *Mark {
 // Report is a member's part in the truncations of a namespace, as it is sent in
 // partition.NamespaceReport.Truncation.
 type Report struct {
-	Clock    hlc.Stamp // greater than the stamps of all writes that the member has stored
-	Marks    []Mark    // in force on the member
-	requests []Mark    // pending on the member; only set and Before are used; zero Before means now
-	lastID   uint64    // ID of the last of requests
+	Clock         hlc.Stamp // greater than the stamps of all writes that the member has stored
+	Marks         []Mark    // the marks that are in force on the member
+	requests      []Mark    // the member's pending requests; only set and Before are used, and a zero Before means now
+	lastRequestID uint64    // the ID of the last element of requests
 }
 
 // Append appends the encoding of t to b.
 func (t *Report) Append(b []byte) []byte {
-	b = wire.AppendU64(wire.AppendU64(b, uint64(t.Clock)), t.lastID)
+	b = wire.AppendU64(wire.AppendU64(b, uint64(t.Clock)), t.lastRequestID)
 	return appendMarks(appendMarks(b, t.Marks), t.requests)
 }
 
 // ParseReport decodes a Report. It ignores trailing bytes, which a later release may add.
 func ParseReport(b []byte) (t Report, ok bool) {
 	r := wire.NewReader(b)
-	t.Clock, t.lastID = hlc.Stamp(r.U64()), r.U64()
+	t.Clock, t.lastRequestID = hlc.Stamp(r.U64()), r.U64()
 	t.Marks, t.requests = readMarks(&r), readMarks(&r)
 	return t, r.Err() == nil
 }
@@ -147,12 +148,12 @@ type Outcome struct {
 	Marks *Marks
 	// namespace is the name of the namespace.
 	namespace string
-	// lastIDs is, for each member that reported requests, the id of the last one.
-	lastIDs map[cluster.NodeID]uint64
-	// older is a member whose release knows no marks, or zero. If there is one, or if the
-	// namespace is closed, the requests were not carried out.
-	older  cluster.NodeID
-	closed bool
+	// lastRequestIDs has the ID of the last request of each member that reported requests.
+	lastRequestIDs map[cluster.NodeID]uint64
+	// olderMember is a member whose release does not support marks, or zero. If there is such a member,
+	// or if the namespace is closed, the requests were not carried out.
+	olderMember cluster.NodeID
+	closed      bool
 }
 
 // Decide merges the marks of all members, and adds a mark for each request. closed is set for a
@@ -168,23 +169,24 @@ func Decide(v *cluster.View, members []*partition.MemberReport, name string, clo
 		}
 		r, ok := ParseReport(ns.Truncation)
 		if !ok {
-			o.older = v.Members[i].Node
+			o.olderMember = v.Members[i].Node
 			continue
 		}
 		marks = append(marks, r.Marks...)
 		requests = append(requests, r.requests...)
 		clock = max(clock, r.Clock)
 		if len(r.requests) > 0 {
-			if o.lastIDs == nil {
-				o.lastIDs = map[cluster.NodeID]uint64{}
+			if o.lastRequestIDs == nil {
+				o.lastRequestIDs = map[cluster.NodeID]uint64{}
 			}
-			o.lastIDs[v.Members[i].Node] = r.lastID
+			o.lastRequestIDs[v.Members[i].Node] = r.lastRequestID
 		}
 	}
-	// Counters start again when all nodes have lost node.meta. A mark from before must not cover new writes.
+	// View counters restart when all nodes have lost node.meta. A mark from before such a restart must
+	// not cover new writes.
 	regime := uint32(v.Key.Counter)
 	marks = slices.DeleteFunc(marks, func(m Mark) bool { return m.Regime > regime })
-	if o.older == 0 && !closed {
+	if o.olderMember == 0 && !closed {
 		for _, q := range requests {
 			marks = append(marks, Mark{q.set, regime, cmp.Or(q.Before, clock), clock.Millis()})
 		}

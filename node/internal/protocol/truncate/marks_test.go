@@ -22,12 +22,12 @@ func TestAViewMergesMarksAndCarriesOutRequests(t *testing.T) {
 		return got
 	}
 	a, b, future := Mark{"a", 3, 30, 0}, Mark{"b", 4, 40, 0}, Mark{"c", 10, 5, 0}
-	asker := report(&Report{Clock: 100, Marks: []Mark{a, future}, requests: []Mark{{set: "a"}}, lastID: 7})
+	asker := report(&Report{Clock: 100, Marks: []Mark{a, future}, requests: []Mark{{set: "a"}}, lastRequestID: 7})
 	f := func(what string, other *Report, closed bool, older cluster.NodeID, want ...Mark) {
 		t.Helper()
 		o := Decide(v, []*partition.MemberReport{asker, report(other)}, "n", closed)
-		if !slices.Equal(o.Marks.List(), want) || o.older != older || o.lastIDs[2] != 7 {
-			t.Errorf("%s: marks %v, older %v, requests up to %d; want %v, %v, 7", what, o.Marks.List(), o.older, o.lastIDs[2], want, older)
+		if !slices.Equal(o.Marks.List(), want) || o.olderMember != older || o.lastRequestIDs[2] != 7 {
+			t.Errorf("%s: marks %v, older %v, requests up to %d; want %v, %v, 7", what, o.Marks.List(), o.olderMember, o.lastRequestIDs[2], want, older)
 		}
 	}
 	other := &Report{Clock: 200, Marks: []Mark{b, a}}

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	searchBatch   = 64  // records of one partition that are searched at a time
-	stepRecords   = 256 // records that one call of Step examines, roughly
-	maxDeletes    = 256 // deletes that wait for their replicas
-	deleteTimeout = 2 * time.Second
+	recordsPerSearch  = 64  // the records of one partition that one search examines
+	recordsPerStep    = 256 // records that one call of Step examines, roughly
+	maxPendingDeletes = 256 // the most deletes that may wait for their replicas
+	deleteTimeout     = 2 * time.Second
 )
 
 // Store is the part of *storage.Engine that a Sweep reads. Get may block on a device.
@@ -57,30 +57,30 @@ type Sweep struct {
 	store    Store
 	schedule Schedule
 
-	passes  map[int]*pass   // by partition
-	next    int             // the next partition to visit
-	stalled int             // partitions in a row without progress
-	sentAt  cluster.Instant // when the last delete was sent
+	passes        map[int]*partitionPass // by partition
+	nextPartition int                    // the next partition to visit
+	idleVisits    int                    // the number of consecutive partitions visited without progress
+	lastDeleteAt  cluster.Instant        // when the last delete was sent
 }
 
-// pass is one search through a partition.
-type pass struct {
-	requests uint32          // Schedule.Requests at the start of the pass
-	cursor   uint64          // where Store.Each continues
-	searched bool            // the cursor is at the end
-	found    []victim        // the truncated records that are still stored
-	retryAt  cluster.Instant // when found may be deleted again
+// partitionPass is one search through a partition.
+type partitionPass struct {
+	requestsAtStart uint32            // Schedule.Requests at the start of the pass
+	cursor          uint64            // where Store.Each continues
+	searchDone      bool              // the cursor is at the end
+	pendingRecords  []truncatedRecord // the truncated records that are still stored
+	retryAt         cluster.Instant   // when the deletes of pendingRecords may be repeated
 }
 
-// victim is a truncated record.
-type victim struct {
+// truncatedRecord is a truncated record.
+type truncatedRecord struct {
 	record.DigestVersion
 	before hlc.Stamp // Mark.Before of the covering mark
 }
 
 // NewSweep returns the Sweep of a namespace.
 func NewSweep(ns Namespace, store Store, schedule Schedule) *Sweep {
-	return &Sweep{ns: ns, store: store, schedule: schedule, passes: map[int]*pass{}}
+	return &Sweep{ns: ns, store: store, schedule: schedule, passes: map[int]*partitionPass{}}
 }
 
 // Reset abandons the passes in progress. Call it instead of Step while there are no marks.
@@ -88,22 +88,22 @@ func (w *Sweep) Reset() { clear(w.passes) }
 
 // Step does a bounded part of the sweep. It returns true if no partition can make progress.
 func (w *Sweep) Step() (idle bool) {
-	if now := w.ns.Now(); w.ns.Deletes() >= maxDeletes && now.Sub(w.sentAt) < deleteTimeout {
+	if now := w.ns.Now(); w.ns.Deletes() >= maxPendingDeletes && now.Sub(w.lastDeleteAt) < deleteTimeout {
 		return false
 	}
-	for work := 0; work < stepRecords; w.next = (w.next + 1) % cluster.Partitions {
-		w.stalled++
-		if w.stalled > cluster.Partitions {
-			w.stalled = 0
+	for work := 0; work < recordsPerStep; w.nextPartition = (w.nextPartition + 1) % cluster.Partitions {
+		w.idleVisits++
+		if w.idleVisits > cluster.Partitions {
+			w.idleVisits = 0
 			return true
 		}
-		if !w.schedule.Due(w.next) {
+		if !w.schedule.Due(w.nextPartition) {
 			continue
 		}
-		examined, progress := w.advance(w.next)
+		examined, progress := w.advancePass(w.nextPartition)
 		work += 1 + examined
 		if progress {
-			w.stalled = 0
+			w.idleVisits = 0
 		}
 	}
 	return false
@@ -111,39 +111,39 @@ func (w *Sweep) Step() (idle bool) {
 
 // AwaitsDeletes reports whether deletes are in flight that have not timed out.
 func (w *Sweep) AwaitsDeletes() bool {
-	return w.ns.Deletes() > 0 && w.ns.Now().Sub(w.sentAt) < deleteTimeout
+	return w.ns.Deletes() > 0 && w.ns.Now().Sub(w.lastDeleteAt) < deleteTimeout
 }
 
-// advance takes the pass through a partition one step further.
-func (w *Sweep) advance(pid int) (examined int, progress bool) {
+// advancePass performs the next step of the pass through a partition.
+func (w *Sweep) advancePass(pid int) (examined int, progress bool) {
 	p := w.passes[pid]
 	if p == nil {
-		p = &pass{requests: w.schedule.Requests(pid)}
+		p = &partitionPass{requestsAtStart: w.schedule.Requests(pid)}
 		w.passes[pid] = p
 	}
-	examined = len(p.found)
+	examined = len(p.pendingRecords)
 	sec := w.ns.ExpirySecond()
 	var digest record.Digest // escapes to the heap, once for all records
-	p.found = slices.DeleteFunc(p.found, func(r victim) bool {
+	p.pendingRecords = slices.DeleteFunc(p.pendingRecords, func(r truncatedRecord) bool {
 		digest = r.Digest
 		m, ok := w.store.Meta(&digest)
 		return !ok || !m.Live(sec) || m.Version != r.Version // the reaper removes expired records
 	})
-	if len(p.found) == 0 && !p.searched {
-		n, ok := w.search(pid, p)
+	if len(p.pendingRecords) == 0 && !p.searchDone {
+		n, ok := w.findTruncated(pid, p)
 		examined += n
 		progress = ok
 		p.retryAt = 0
 	}
-	if len(p.found) == 0 && p.searched { // after another request for the partition, another pass follows
-		w.schedule.Complete(pid, p.requests)
+	if len(p.pendingRecords) == 0 && p.searchDone { // a request that arrived during the pass keeps the partition due
+		w.schedule.Complete(pid, p.requestsAtStart)
 		delete(w.passes, pid)
 		return examined, true
 	}
-	if now := w.ns.Now(); len(p.found) > 0 && now >= p.retryAt && w.ns.Serves(pid) {
+	if now := w.ns.Now(); len(p.pendingRecords) > 0 && now >= p.retryAt && w.ns.Serves(pid) {
 		p.retryAt = now.Add(deleteTimeout)
-		w.sentAt = now
-		for _, r := range p.found {
+		w.lastDeleteAt = now
+		for _, r := range p.pendingRecords {
 			w.ns.Delete(r.DigestVersion, r.before-1, p.retryAt)
 		}
 		progress = true
@@ -151,12 +151,12 @@ func (w *Sweep) advance(pid int) (examined int, progress bool) {
 	return examined, progress
 }
 
-// search examines the next records of a pass. If a device fails to read one, it
+// findTruncated examines the next records of a pass. If a device fails to read one, it
 // returns false and leaves the cursor where it was.
-func (w *Sweep) search(pid int, p *pass) (examined int, ok bool) {
+func (w *Sweep) findTruncated(pid int, p *partitionPass) (examined int, ok bool) {
 	marks := w.ns.Marks()
 	var candidates []record.DigestVersion
-	next, done := w.store.Each(pid, p.cursor, searchBatch, func(d *record.Digest, m *record.Meta) {
+	next, done := w.store.Each(pid, p.cursor, recordsPerSearch, func(d *record.Digest, m *record.Meta) {
 		examined++
 		if !m.Tombstone && marks.MayCover(m.Version) {
 			candidates = append(candidates, record.DigestVersion{Digest: *d, Version: m.Version})
@@ -174,9 +174,9 @@ func (w *Sweep) search(pid int, p *pass) (examined int, ok bool) {
 			mark = marks.Covering(c.Version, body)
 		}
 		if mark != nil {
-			p.found = append(p.found, victim{c, mark.Before})
+			p.pendingRecords = append(p.pendingRecords, truncatedRecord{c, mark.Before})
 		}
 	}
-	p.cursor, p.searched = next, done
+	p.cursor, p.searchDone = next, done
 	return examined, true
 }

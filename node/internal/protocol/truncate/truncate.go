@@ -26,10 +26,10 @@ import (
 )
 
 const (
-	// timeout is how long a truncation may wait for its View and for all members.
-	timeout = 5 * time.Second
-	// maxRequests bounds the truncations of a namespace that wait on one node.
-	maxRequests = 8
+	// requestTimeout is how long a truncation may wait for its View and for all members.
+	requestTimeout = 5 * time.Second
+	// maxPendingRequests bounds the truncations of a namespace that wait on one node.
+	maxPendingRequests = 8
 )
 
 var (
@@ -45,8 +45,8 @@ var (
 // Requests holds the truncate commands of one namespace that are pending on one node. The zero
 // value is empty.
 type Requests struct {
-	list   []*request
-	lastID uint64
+	pending []*request
+	lastID  uint64
 }
 
 // request is a pending truncate command.
@@ -59,14 +59,14 @@ type request struct {
 }
 
 // Len returns the number of pending commands.
-func (r *Requests) Len() int { return len(r.list) }
+func (r *Requests) Len() int { return len(r.pending) }
 
 // Full reports whether another command must be rejected with ErrBusy.
-func (r *Requests) Full() bool { return len(r.list) >= maxRequests }
+func (r *Requests) Full() bool { return len(r.pending) >= maxPendingRequests }
 
 // WantsView reports whether a command waits for a View change.
 func (r *Requests) WantsView() bool {
-	return slices.ContainsFunc(r.list, func(q *request) bool { return !q.applied })
+	return slices.ContainsFunc(r.pending, func(q *request) bool { return !q.applied })
 }
 
 // Retention determines which marks a node reports.
@@ -75,12 +75,12 @@ type Retention struct {
 	Namespaces int           // the number of namespaces that share the space in a report
 }
 
-// Unexpired returns a copy of the marks that are not older than a tombstone can be. nowMS is the
-// node time, and safeMS a time that has certainly passed.
+// Unexpired returns a copy of marks without those that are older than k.Horizon. nowMS is the node time,
+// and safeMS a time that has certainly passed.
 func (k Retention) Unexpired(marks []Mark, nowMS, safeMS int64) []Mark {
 	list := slices.Clone(marks)
 	for i := range list {
-		if list[i].atMS > nowMS+hlc.MaxAheadMS { // set by a clock that was ahead, or by its stamps
+		if list[i].atMS > nowMS+hlc.MaxAheadMS { // the time came from a clock that was ahead, or from that clock's stamps
 			list[i].atMS = nowMS
 		}
 	}
@@ -88,12 +88,13 @@ func (k Retention) Unexpired(marks []Mark, nowMS, safeMS int64) []Mark {
 	return slices.DeleteFunc(list, func(m Mark) bool { return m.atMS < oldest })
 }
 
-// fit returns the newest marks that fit into a report beside a number of requests.
-func (k Retention) fit(list []Mark, requests int) []Mark {
-	const head = 32 // clock, id and counts
-	free := partition.MaxTruncationBytes/k.Namespaces - head - requests*(markSize+record.MaxSet)
+// marksThatFit returns the newest marks that fit into a report that also has the given number of
+// requests.
+func (k Retention) marksThatFit(list []Mark, requests int) []Mark {
+	const head = 32 // the bytes of the clock, the ID and the counts
+	free := partition.MaxTruncationBytes/k.Namespaces - head - requests*(fixedMarkBytes+record.MaxSet)
 	for i := range list {
-		free -= markSize + len(list[i].set)
+		free -= fixedMarkBytes + len(list[i].set)
 		if free < 0 {
 			return list[:i]
 		}
@@ -105,7 +106,7 @@ func (k Retention) fit(list []Mark, requests int) []Mark {
 // reports.
 func (r *Requests) CheckSpace(set string, needed []Mark, k Retention) error {
 	others := slices.DeleteFunc(slices.Clone(needed), func(m Mark) bool { return set == "" || m.set == set })
-	if len(k.fit(others, len(r.list)+1)) < len(others) {
+	if len(k.marksThatFit(others, len(r.pending)+1)) < len(others) {
 		return fmt.Errorf("%d sets were truncated in the last %v, which is the limit: wait, or truncate the whole namespace",
 			len(others), k.Horizon)
 	}
@@ -116,10 +117,10 @@ func (r *Requests) CheckSpace(set string, needed []Mark, k Retention) error {
 // beforeMS (zero: until now). The caller then requests a View change. Commit or Tick calls done once.
 func (r *Requests) Add(now cluster.Instant, set string, beforeMS int64, done func(error)) {
 	r.lastID++
-	r.list = append(r.list, &request{
+	r.pending = append(r.pending, &request{
 		Mark:     Mark{set: set, Before: hlc.Stamp(beforeMS) << 16},
 		id:       r.lastID,
-		deadline: now.Add(timeout),
+		deadline: now.Add(requestTimeout),
 		done:     done,
 	})
 }
@@ -128,14 +129,14 @@ func (r *Requests) Add(now cluster.Instant, set string, beforeMS int64, done fun
 // still remember.
 func (r *Requests) Report(needed []Mark, k Retention) Report {
 	var x Report
-	for _, q := range r.list {
+	for _, q := range r.pending {
 		if !q.applied {
 			x.requests = append(x.requests, q.Mark)
-			x.lastID = q.id
+			x.lastRequestID = q.id
 		}
 	}
 	if !planted.Is(planted.TruncationNotPassedOn) {
-		x.Marks = k.fit(needed, len(x.requests))
+		x.Marks = k.marksThatFit(needed, len(x.requests))
 	}
 	return x
 }
@@ -143,14 +144,14 @@ func (r *Requests) Report(needed []Mark, k Retention) Report {
 // Commit applies a View's outcome to the commands that the node self has reported for it. storeErr is
 // the result of storing the marks. Commit returns the sets that these commands have truncated.
 func (r *Requests) Commit(o *Outcome, self cluster.NodeID, storeErr error) (sets []string) {
-	r.finish(func(q *request) (bool, error) {
+	r.finishRequests(func(q *request) (bool, error) {
 		switch {
-		case q.applied || q.id > o.lastIDs[self]:
+		case q.applied || q.id > o.lastRequestIDs[self]:
 			return false, nil
 		case o.closed:
 			return true, fmt.Errorf("strong namespace %s has no quorum here: nothing was truncated", o.namespace)
-		case o.older != 0:
-			return true, fmt.Errorf("%v: %w", o.older, ErrOlderMember)
+		case o.olderMember != 0:
+			return true, fmt.Errorf("%v: %w", o.olderMember, ErrOlderMember)
 		}
 		q.applied = true
 		sets = append(sets, q.set)
@@ -162,7 +163,7 @@ func (r *Requests) Commit(o *Outcome, self cluster.NodeID, storeErr error) (sets
 // Tick acknowledges the applied commands if all members have committed this node's View, and fails
 // the commands that are overdue.
 func (r *Requests) Tick(now cluster.Instant, allCommitted bool) {
-	r.finish(func(q *request) (bool, error) {
+	r.finishRequests(func(q *request) (bool, error) {
 		if q.applied && allCommitted {
 			return true, nil
 		}
@@ -170,9 +171,9 @@ func (r *Requests) Tick(now cluster.Instant, allCommitted bool) {
 	})
 }
 
-// finish completes the requests for which ends returns true, with the error that it returns.
-func (r *Requests) finish(ends func(q *request) (bool, error)) {
-	r.list = slices.DeleteFunc(r.list, func(q *request) bool {
+// finishRequests completes the requests for which ends returns true, with the error that it returns.
+func (r *Requests) finishRequests(ends func(q *request) (bool, error)) {
+	r.pending = slices.DeleteFunc(r.pending, func(q *request) bool {
 		ended, err := ends(q)
 		if ended {
 			q.done(err)

@@ -17,8 +17,8 @@ func (q *Request) isRestored() bool {
 	return ok && (q.Kind == wire.KindPut || q.Kind == wire.KindDelete)
 }
 
-// keepsStamp reports whether the request's version has its stamp from elsewhere, and must
-// keep it across a View change.
+// keepsStamp reports whether the request's version was stamped by another cluster or comes from a backup.
+// Such a version keeps its stamp across a View change.
 func (q *Request) keepsStamp() bool { return q.IsShipped() || q.Kind == wire.KindPut && q.isRestored() }
 
 // isBackground reports whether the request is maintenance work that no application waits for.
@@ -56,16 +56,16 @@ func (c *Core) writeVersion(now Now, q *Request, old record.Version, expiry uint
 		floor = c.cfg.Reaped(q.Digest.Partition())
 		v.Stamp = max(v.Stamp, floor.Next()) // a replica may still hold a removed version that was stamped ahead
 	}
-	// After a cutoff from a clock that was ahead, the stamps continue from that cutoff. They keep
-	// the order of the writes, by which such a cache evicts. The cutoffs for the earliest expiry
-	// are the latest.
+	// After a cutoff from a clock that was ahead, new stamps continue from that cutoff. They must still
+	// reflect the order of the writes, because eviction then goes by write time. The cutoff for the
+	// earliest expiry has the latest stamp.
 	if latest := c.evictionFloor(min(expiry, 1)); v.Stamp < latest {
 		v.Stamp = latest.Next()
-		if latest.Millis() > now.WallMS+hlc.MaxAheadMS { // otherwise c.last could spread one record's wrong time
-			v.Stamp = max(v.Stamp, c.last.Next())
+		if latest.Millis() > now.WallMS+hlc.MaxAheadMS { // otherwise c.maxStamp could spread one record's wrong stamp to other records
+			v.Stamp = max(v.Stamp, c.maxStamp.Next())
 		}
 	}
-	c.last = max(c.last, v.Stamp)
+	c.maxStamp = max(c.maxStamp, v.Stamp)
 	written, _, restored := wire.CutRestored(q.Body)
 	if !restored || q.Kind != wire.KindPut || written > v.Stamp && written.Millis() > now.WallMS+hlc.MaxAheadMS {
 		return v // a write time far in the future would block later writes on links
@@ -75,6 +75,6 @@ func (c *Core) writeVersion(now Now, q *Request, old record.Version, expiry uint
 	if written <= floor {
 		v.Stamp = written.Reissue(floor)
 	}
-	c.last = max(c.last, v.Stamp)
+	c.maxStamp = max(c.maxStamp, v.Stamp)
 	return v
 }

@@ -22,7 +22,7 @@ func TestAWriteIsStampedJustAfterACutoffThatIsAhead(t *testing.T) {
 		w := newWorld(t, 1)
 		w.commit(1, 1, 1)
 		c := w.nodes[1].core
-		c.cfg.Evictions, c.last = cutoff(stamp(cutoffMS)), stamp(lastMS)
+		c.cfg.Evictions, c.maxStamp = cutoff(stamp(cutoffMS)), stamp(lastMS)
 		got := c.writeVersion(Now{WallMS: nowMS}, &Request{Kind: wire.KindPut}, record.Version{}, 1).Stamp
 		if got != stamp(wantMS)+1 {
 			t.Errorf("cutoff at %+d ms, latest stamp at %+d ms: stamped at %+d ms, want %+d",

@@ -10,8 +10,8 @@ import (
 // replicated. The others take effect just before it, each with a generation of its own, and share
 // its outcome. All of them are outstanding at once, so no client can observe a difference.
 
-// alwaysFits is a record size that every store accepts.
-const alwaysFits = 512
+// minRecordLimitBytes is a record size that every store accepts, whatever its configuration.
+const minRecordLimitBytes = 512
 
 // coalescedPut is a put that was coalesced into a later one, and waits for that one's outcome.
 type coalescedPut struct {
@@ -23,15 +23,15 @@ type coalescedPut struct {
 // runQueue executes the requests that were queued behind a write of their record.
 func (c *Core) runQueue(now Now, queue []*Request) {
 	if last := c.lastCoalescible(now, queue); last > 0 {
-		c.coalescing = queue[:last]
+		c.putsToCoalesce = queue[:last]
 		c.Request(now, queue[last])
-		if c.coalescing != nil { // the last put was rejected, so the others run on their own
-			c.coalescing = nil
+		if c.putsToCoalesce != nil { // the last put was rejected, so the others run on their own
+			c.putsToCoalesce = nil
 			c.requestAll(now, queue[:last])
 		}
 		queue = queue[last+1:]
 	}
-	c.requestAll(now, queue) // they queue again behind the first that starts
+	c.requestAll(now, queue) // once one request starts a write, the rest queue behind it
 }
 
 // lastCoalescible returns the index of the last put in queue that can replace all before it. That
@@ -41,7 +41,7 @@ func (c *Core) lastCoalescible(now Now, queue []*Request) (last int) {
 		return 0
 	}
 	d := &queue[0].Digest
-	if !c.Serves(d.Partition()) || len(c.part(d.Partition()).WriteSet) == 0 || c.busy[*d] != nil || c.needsBody(d) {
+	if !c.Serves(d.Partition()) || len(c.part(d.Partition()).WriteSet) == 0 || c.writesInFlight[*d] != nil || c.needsBody(d) {
 		return 0
 	}
 	largest := 0 // the size of the largest put so far, which the store must be known to accept
@@ -49,7 +49,7 @@ func (c *Core) lastCoalescible(now Now, queue []*Request) (last int) {
 		if !c.isPlainPut(now, q) {
 			break
 		}
-		if largest <= max(len(q.Body), alwaysFits) {
+		if largest <= max(len(q.Body), minRecordLimitBytes) {
 			last = i
 		}
 		largest = max(largest, len(q.Body))
@@ -60,39 +60,39 @@ func (c *Core) lastCoalescible(now Now, queue []*Request) (last int) {
 // isPlainPut reports whether q is a valid put whose result does not depend on the stored record.
 func (c *Core) isPlainPut(now Now, q *Request) bool {
 	return q.Kind == wire.KindPut && !q.CheckGen && q.TTL != wire.TTLKeep && q.Backdate == 0 && !q.IsShipped() && !q.isBackground() &&
-		(q.View == 0 || q.View == c.tag) && now.Mono < q.Deadline && record.Body(q.Body).Validate() == nil
+		(q.View == 0 || q.View == c.viewTag) && now.Mono < q.Deadline && record.Body(q.Body).Validate() == nil
 }
 
 // generationAfter returns the generation n writes after g. Generations skip zero.
 func generationAfter(g uint16, n int) uint16 { return uint16((int(g)-1+n)%0xFFFF + 1) }
 
-// coalesce attaches the puts of c.coalescing to o, which is stored. first is the generation of the
-// first of them.
+// coalesce attaches the puts in c.putsToCoalesce to o, whose write has been stored. first is the
+// generation of the first of those puts.
 func (c *Core) coalesce(now Now, o *op, first uint16) {
-	for i, q := range c.coalescing {
+	for i, q := range c.putsToCoalesce {
 		c.countWrite(q)
 		c.markExecuted(now, q)
-		o.coalesced = append(o.coalesced, coalescedPut{q.From, generationAfter(first, i), c.expiry(now, q.TTL, 0)})
+		o.coalescedPuts = append(o.coalescedPuts, coalescedPut{q.From, generationAfter(first, i), c.computeExpiry(now, q.TTL, 0)})
 	}
-	c.coalescing = nil
+	c.putsToCoalesce = nil
 }
 
-// respondCoalesced gives the puts that were coalesced into o its outcome.
+// respondCoalesced sends the outcome of o to the clients of the puts that were coalesced into o.
 func (c *Core) respondCoalesced(o *op) {
-	for _, w := range o.coalesced {
+	for _, w := range o.coalescedPuts {
 		r := wire.Reply{Status: o.reply.Status}
 		if r.Status == wire.StatusOK {
 			r.Generation, r.Expiry = w.generation, w.expiry
 		}
 		c.out.Replies = append(c.out.Replies, Reply{To: w.from, Reply: r})
 	}
-	o.coalesced = nil
+	o.coalescedPuts = nil
 }
 
 // markFinished sets Marks.Finished for the op's request and for the puts coalesced into it.
 func (o *op) markFinished(now Now) {
 	o.req.markFinished(now)
-	for _, w := range o.coalesced {
+	for _, w := range o.coalescedPuts {
 		if m := w.from.Marks; m != nil {
 			m.Finished = now.Mono
 		}

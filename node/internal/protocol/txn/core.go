@@ -16,42 +16,42 @@ import (
 type Core struct {
 	cfg   Config
 	clock hlc.Clock
-	// last is the greatest stamp of any write that this Core has stored.
-	last hlc.Stamp
+	// maxStamp is the greatest stamp of any write that this Core has stored.
+	maxStamp hlc.Stamp
 
-	// view is the committed View, or nil before the first Commit. tag is the tag of its key.
-	view *cluster.View
-	tag  uint64
+	// view is the committed View, or nil before the first Commit. viewTag is the Tag of its key.
+	view    *cluster.View
+	viewTag uint64
 	// frozen is true from Freeze until the next Commit, and before the first. A frozen Core
 	// acknowledges no write and serves no read.
 	frozen bool
 	// parts holds this node's role in each partition of the shard. Use the method part to index it.
-	parts []part
+	parts []partitionState
 
-	// ops holds the ops that have not ended, by id. nextID is the last id that was assigned.
-	ops    map[uint64]*op
-	nextID uint64
-	// order holds all of ops, oldest first, so that they are visited deterministically. It also
-	// holds ended ops until recycleEnded moves them to free.
-	order []*op
-	free  []*op
-	// busy maps a record to its write in flight.
-	busy map[record.Digest]*op
-	// readers is the total length of the ops' readers. It is at most MaxReaders.
-	readers int
-	// coalescing holds the puts that the request being executed replaces. It is nil outside runQueue.
-	coalescing []*Request
+	// ops holds the ops that have not ended, by ID. lastOpID is the last ID that was assigned.
+	ops      map[uint64]*op
+	lastOpID uint64
+	// opsByAge holds all elements of ops, oldest first, so that they are visited deterministically. It
+	// also holds ended ops until recycleEnded moves them to freeOps.
+	opsByAge []*op
+	freeOps  []*op
+	// writesInFlight maps a record's digest to the op that is writing the record.
+	writesInFlight map[record.Digest]*op
+	// waitingReads is the total length of op.waitingReads over all ops. It is at most MaxReaders.
+	waitingReads int
+	// putsToCoalesce holds the puts that the request being executed replaces. It is nil outside runQueue.
+	putsToCoalesce []*Request
 
-	// stopped lists the members that have announced stop-writes. See SetStopped.
-	stopped []cluster.NodeID
+	// stoppedNodes lists the members that have announced stop-writes. See SetStopped.
+	stoppedNodes []cluster.NodeID
 	// noSpaceUntil maps a replica that has rejected a write for lack of space to the time until
 	// which it counts as stopped.
 	noSpaceUntil map[cluster.NodeID]cluster.Instant
 
-	// parked holds the requests that wait for a View, a lease or a handover. held holds the messages
-	// that wait for a View. parkedBytes and heldBytes are the sizes of their bodies.
-	parked                 []*Request
-	held                   []heldMessage
+	// parkedRequests holds the requests that wait for a View, a lease or a handover. heldMessages holds
+	// the messages that wait for a View. parkedBytes and heldBytes are the sizes of their bodies.
+	parkedRequests         []*Request
+	heldMessages           []heldMessage
 	parkedBytes, heldBytes int
 	// opBytes is the sum of the ops' sizes, and queuedBytes is the size of their queues. See Bytes.
 	opBytes, queuedBytes int
@@ -61,21 +61,22 @@ type Core struct {
 	peerQueries      map[uint64]peerQuery
 	peerQueryOrigins map[Origin]bool
 
-	// out collects the effects until Reset. bins holds the bins of its replies, and replyBytes is their size.
+	// out collects the effects until Reset. replyBins holds the bins of the replies in out, and
+	// replyBytes is their size.
 	out        Effects
-	bins       []byte
+	replyBins  []byte
 	replyBytes int
-	// body is a scratch buffer for a record that is read from the store.
-	body  []byte
-	stats Stats
+	// scratchBody is a scratch buffer for a record that is read from the store.
+	scratchBody []byte
+	stats       Stats
 }
 
 // heldMessage is a message of a View that this node has not committed yet.
 type heldMessage struct {
-	from Origin
-	kind wire.Kind
-	rep  wire.Replicate
-	res  wire.Resolve
+	from      Origin
+	kind      wire.Kind
+	replicate wire.Replicate
+	resolve   wire.Resolve
 }
 
 // New returns a Core that parks everything until the first Commit.
@@ -87,8 +88,8 @@ func New(cfg Config) *Core {
 	return &Core{
 		cfg:              cfg,
 		frozen:           true,
-		parts:            make([]part, 1+cluster.Partitions/cfg.Shards),
-		busy:             map[record.Digest]*op{},
+		parts:            make([]partitionState, 1+cluster.Partitions/cfg.Shards),
+		writesInFlight:   map[record.Digest]*op{},
 		ops:              map[uint64]*op{},
 		peerQueries:      map[uint64]peerQuery{},
 		peerQueryOrigins: map[Origin]bool{},
@@ -98,7 +99,7 @@ func New(cfg Config) *Core {
 
 // part returns the state of a partition of the shard. It returns nil if the partition has no
 // Assignment, for example before the first Commit.
-func (c *Core) part(pid int) *part {
+func (c *Core) part(pid int) *partitionState {
 	if p := &c.parts[pid/c.cfg.Shards]; p.assigned {
 		return p
 	}
@@ -129,32 +130,32 @@ func (c *Core) Reset() {
 	o.Executed = o.Executed[:0]
 	o.Loads = o.Loads[:0]
 	o.Lacking = o.Lacking[:0]
-	c.bins, c.replyBytes = c.bins[:0], 0
-	if cap(c.bins) > maxScratch || cap(c.body) > maxScratch {
-		c.bins, c.body = nil, nil
+	c.replyBins, c.replyBytes = c.replyBins[:0], 0
+	if cap(c.replyBins) > maxScratchBytes || cap(c.scratchBody) > maxScratchBytes {
+		c.replyBins, c.scratchBody = nil, nil
 	}
-	if len(c.order) > 2*len(c.ops)+maxEnded {
+	if len(c.opsByAge) > 2*len(c.ops)+maxEndedOps {
 		c.recycleEnded()
 	}
 }
 
-// maxEnded is by how many the ended ops may outnumber the running ones before Reset recycles them. It
-// is small so that a reused op is still in the CPU's cache.
-const maxEnded = 4
+// maxEndedOps is the margin by which the ended ops may outnumber the running ones before Reset recycles
+// them. It is small, so that a reused op is still in the CPU's cache.
+const maxEndedOps = 4
 
 // SetStopped sets the nodes that currently accept no writes except deletes. A write that such a node
 // would have to replicate is rejected before it is stored anywhere. The node's remaining space is
 // reserved for the writes in flight. The Core takes ownership of the slice.
-func (c *Core) SetStopped(nodes []cluster.NodeID) { c.stopped = nodes }
+func (c *Core) SetStopped(nodes []cluster.NodeID) { c.stoppedNodes = nodes }
 
 // writeSetStopped reports whether a member of the partition's write set accepts no writes. The member
-// has either announced that, or has recently rejected a write (see noSpaceFor).
-func (c *Core) writeSetStopped(now Now, p *part) bool {
-	if len(c.stopped) == 0 && len(c.noSpaceUntil) == 0 || planted.Is(planted.StoppedReplicaIgnored) {
+// has either announced that, or has recently rejected a write (see noSpacePeriod).
+func (c *Core) writeSetStopped(now Now, p *partitionState) bool {
+	if len(c.stoppedNodes) == 0 && len(c.noSpaceUntil) == 0 || planted.Is(planted.StoppedReplicaIgnored) {
 		return false
 	}
 	return slices.ContainsFunc(p.WriteSet, func(n cluster.NodeID) bool {
-		return slices.Contains(c.stopped, n) || now.Mono < c.noSpaceUntil[n]
+		return slices.Contains(c.stoppedNodes, n) || now.Mono < c.noSpaceUntil[n]
 	})
 }
 
@@ -194,16 +195,16 @@ func (c *Core) Request(now Now, q *Request) {
 		c.out.Forwards = append(c.out.Forwards, Forward{To: p.Master, Req: q})
 	case now.Mono >= now.Lease:
 		c.park(q)
-	case !q.isRead() && q.View != 0 && q.View != c.tag && !planted.Is(planted.OldMapNotFenced):
+	case !q.isRead() && q.View != 0 && q.View != c.viewTag && !planted.Is(planted.OldMapNotFenced):
 		c.fenceWrite(q)
 	case c.cfg.Strong && p.needsResolving() && !p.reconciled[q.Digest]:
-		c.reconcileFirst(now, p, q)
+		c.queueUntilReconciled(now, p, q)
 	case q.isRead() && (c.cfg.Strong || !p.needsResolving() || planted.Is(planted.DuplicatesNotResolved)):
 		if !c.deferRead(q) {
-			c.read(now, p, q)
+			c.serveRead(now, p, q)
 		}
 	default:
-		c.start(now, p, q)
+		c.startRequest(now, p, q)
 	}
 }
 
@@ -211,22 +212,22 @@ func (c *Core) Request(now Now, q *Request) {
 // newer, the write is parked until this node commits it. If it is older, the write is rejected: it may
 // have waited in the buffers of a paused node, while its client retried elsewhere and moved on.
 func (c *Core) fenceWrite(q *Request) {
-	if q.View>>32 > c.tag>>32 {
+	if q.View>>32 > c.viewTag>>32 {
 		c.park(q)
 		return
 	}
 	c.reply(q.From, wire.StatusNotMaster)
 }
 
-// start creates an op for a write, or for a read that must resolve duplicates, and runs it. A write is
+// startRequest creates an op for a write, or for a read that must resolve duplicates, and runs it. A write is
 // queued instead if another write of the record is in flight.
-func (c *Core) start(now Now, p *part, q *Request) {
+func (c *Core) startRequest(now Now, p *partitionState, q *Request) {
 	if q.isRead() {
-		c.run(now, p, c.newOp(q))
+		c.runOp(now, p, c.newOp(q))
 		return
 	}
-	if first := c.busy[q.Digest]; first != nil {
-		c.enqueue(first, q)
+	if first := c.writesInFlight[q.Digest]; first != nil {
+		c.queueBehindWrite(first, q)
 		return
 	}
 	unreplicated := len(p.WriteSet) == 0 && !p.needsResolving() && !c.cfg.Strong
@@ -239,45 +240,45 @@ func (c *Core) start(now Now, p *part, q *Request) {
 		return
 	}
 	o := c.newOp(q)
-	c.busy[q.Digest] = o
-	c.run(now, p, o)
+	c.writesInFlight[q.Digest] = o
+	c.runOp(now, p, o)
 }
 
-func (c *Core) enqueue(first *op, q *Request) {
-	if len(first.queue) >= MaxQueue {
+func (c *Core) queueBehindWrite(first *op, q *Request) {
+	if len(first.queuedRequests) >= MaxQueue {
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
 	if !q.owned {
 		q = q.clone()
 	}
-	first.queue = append(first.queue, q)
-	c.queuedBytes += requestOverhead + len(q.Body)
+	first.queuedRequests = append(first.queuedRequests, q)
+	c.queuedBytes += requestOverheadBytes + len(q.Body)
 }
 
 // deferRead makes a read wait for its record's write in flight, or rejects it if too many reads are
 // waiting. It returns false if the read can proceed. The stored version is not on all replicas yet, so
 // the loss of this node could roll it back after the read had returned it.
 func (c *Core) deferRead(q *Request) bool {
-	first := c.busy[q.Digest]
+	first := c.writesInFlight[q.Digest]
 	if first == nil || !first.blocksReads {
 		return false
 	}
-	if c.readers >= MaxReaders {
+	if c.waitingReads >= MaxReaders {
 		c.reply(q.From, wire.StatusBusy)
 		return true
 	}
 	if !q.owned {
 		q = q.clone()
 	}
-	first.readers = append(first.readers, q)
-	c.readers++
+	first.waitingReads = append(first.waitingReads, q)
+	c.waitingReads++
 	return true
 }
 
 // park keeps a request until the next Commit, SetMaster or Tick.
 func (c *Core) park(q *Request) {
-	if len(c.parked) >= MaxParked || c.parkedBytes+len(q.Body) > MaxWaiting {
+	if len(c.parkedRequests) >= MaxParked || c.parkedBytes+len(q.Body) > MaxWaiting {
 		c.reply(q.From, wire.StatusUnavailable)
 		return
 	}
@@ -286,13 +287,13 @@ func (c *Core) park(q *Request) {
 		q = q.clone()
 	}
 	c.parkedBytes += len(q.Body)
-	c.parked = append(c.parked, q)
+	c.parkedRequests = append(c.parkedRequests, q)
 }
 
 // unpark runs all parked requests. Those that still cannot run are parked again.
 func (c *Core) unpark(now Now) {
-	todo := c.parked
-	c.parked, c.parkedBytes = nil, 0
+	todo := c.parkedRequests
+	c.parkedRequests, c.parkedBytes = nil, 0
 	c.requestAll(now, todo)
 }
 
@@ -307,14 +308,14 @@ func (c *Core) reply(to Origin, s wire.Status) {
 	c.out.Replies = append(c.out.Replies, Reply{To: to, Reply: wire.Reply{Status: s}})
 }
 
-// read serves a read from the store. It replies at once if the record is in memory.
-func (c *Core) read(now Now, p *part, q *Request) {
+// serveRead serves a read from the store. It replies at once if the record is in memory.
+func (c *Core) serveRead(now Now, p *partitionState, q *Request) {
 	if c.replyBytes > maxReplyBytes {
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
-	m, body, ok, ready := c.cfg.Store.GetNow(&q.Digest, c.body[:0])
-	c.body = body[:0]
+	m, body, ok, ready := c.cfg.Store.GetNow(&q.Digest, c.scratchBody[:0])
+	c.scratchBody = body[:0]
 	if !ready {
 		c.execute(now, p, c.newOp(q))
 		return
@@ -345,13 +346,13 @@ func (c *Core) replyToRead(now Now, q *Request, r Record) {
 
 // retainUntilReset returns a copy of b that stays valid until Reset.
 func (c *Core) retainUntilReset(b []byte) []byte {
-	if len(c.bins)+len(b) > cap(c.bins) {
-		c.bins = make([]byte, 0, max(2*cap(c.bins), len(b), 4096)) // earlier replies keep the old array
+	if len(c.replyBins)+len(b) > cap(c.replyBins) {
+		c.replyBins = make([]byte, 0, max(2*cap(c.replyBins), len(b), 4096)) // earlier replies keep the old array
 	}
-	at := len(c.bins)
+	at := len(c.replyBins)
 	c.replyBytes += len(b)
-	c.bins = append(c.bins, b...)
-	return c.bins[at:len(c.bins):len(c.bins)]
+	c.replyBins = append(c.replyBins, b...)
+	return c.replyBins[at:len(c.replyBins):len(c.replyBins)]
 }
 
 // currentRecord returns the record that the op's write replaces. It includes the body only if the write
@@ -378,10 +379,10 @@ func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body 
 	if percent, ok := q.ReadTouch(q.Kind); ok && live {
 		return c.readTouch(now, r, percent)
 	}
-	m = record.Meta{Generation: 1, Expiry: c.expiry(now, q.TTL, 0)}
+	m = record.Meta{Generation: 1, Expiry: c.computeExpiry(now, q.TTL, 0)}
 	if live {
 		m.Generation = generationAfter(old.Generation, 1)
-		m.Expiry = c.expiry(now, q.TTL, old.Expiry)
+		m.Expiry = c.computeExpiry(now, q.TTL, old.Expiry)
 	} else {
 		oldBody = nil
 	}
@@ -415,7 +416,7 @@ func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body 
 		if live {
 			before = &old
 		}
-		body, bins, changed, s = operate(before, oldBody, q.Body)
+		body, bins, changed, s = applyOperations(before, oldBody, q.Body)
 		if !changed || s != wire.StatusOK {
 			return old, nil, bins, false, s
 		}
@@ -436,7 +437,7 @@ func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body 
 // readTouch is computeWrite for a read-touch of a live record. It keeps the generation, so that a
 // client can still write the record on the condition of the generation that it has read.
 func (c *Core) readTouch(now Now, r Record, percent uint8) (m record.Meta, body, bins []byte, changed bool, s wire.Status) {
-	expiry, due := r.Meta.Renewed(now.sec(), percent)
+	expiry, due := r.Meta.Renewed(now.unixSeconds(), percent)
 	if !due {
 		return r.Meta, nil, nil, false, wire.StatusOK
 	}
@@ -478,13 +479,13 @@ func (c *Core) nextVersion(now Now, old record.Version) record.Version {
 	if planted.Is(planted.EqualVersionsOnBothSides) {
 		v = record.Version{Regime: old.Regime, Stamp: old.Stamp + 1}
 	}
-	c.last = max(c.last, v.Stamp)
+	c.maxStamp = max(c.maxStamp, v.Stamp)
 	return v
 }
 
-// operate applies the encoded operations of an operate request to the stored body old. m is nil if
+// applyOperations applies the encoded operations of an operate request to the stored body old. m is nil if
 // there is no record. If changed is true and body is nil, the record is deleted.
-func operate(m *record.Meta, old, ops []byte) (body, bins []byte, changed bool, s wire.Status) {
+func applyOperations(m *record.Meta, old, ops []byte) (body, bins []byte, changed bool, s wire.Status) {
 	list, set, key, err := wire.ParseOps(ops)
 	if err != nil {
 		return nil, nil, false, wire.StatusBadRequest

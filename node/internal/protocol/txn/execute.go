@@ -11,7 +11,7 @@ import (
 // execute runs an op whose record has been resolved: it serves a read, or applies a write and
 // starts its replication. If the record must be read from a device, Loaded calls execute again. If
 // the lease has expired in the meantime, the request is parked before anything is applied.
-func (c *Core) execute(now Now, p *part, o *op) {
+func (c *Core) execute(now Now, p *partitionState, o *op) {
 	if o.reconciling {
 		c.rewriteReplicas(now, p, o)
 		return
@@ -22,7 +22,7 @@ func (c *Core) execute(now Now, p *part, o *op) {
 	}
 	if !o.adopted && now.Mono >= now.Lease {
 		q := o.req.clone()
-		c.end(now, o)
+		c.endOp(now, o)
 		c.park(q)
 		return
 	}
@@ -30,10 +30,10 @@ func (c *Core) execute(now Now, p *part, o *op) {
 		q := o.req
 		q.owned = false // q.Body belongs to the op, so a waiting read needs a copy
 		if c.deferRead(&q) {
-			c.end(now, o)
+			c.endOp(now, o)
 		} else if r, ready := c.getOrLoad(now, o); ready {
 			c.replyToRead(now, &o.req, r)
-			c.end(now, o)
+			c.endOp(now, o)
 		}
 		return
 	}
@@ -53,24 +53,24 @@ func (c *Core) execute(now Now, p *part, o *op) {
 	c.markExecuted(now, &o.req)
 	m, body, bins, changed, s := c.computeWrite(now, &o.req, before)
 	first := m.Generation
-	if changed && c.coalescing != nil {
-		m.Generation = generationAfter(first, len(c.coalescing))
+	if changed && c.putsToCoalesce != nil {
+		m.Generation = generationAfter(first, len(c.putsToCoalesce))
 	}
 	o.reply = wire.Reply{Status: s, Generation: m.Generation, Expiry: m.Expiry, Bins: bins}
 	if !changed {
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	if !m.Tombstone && c.writeSetStopped(now, p) {
 		c.stats.Stopped++
 		o.reply = wire.Reply{Status: wire.StatusStopWrites}
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	c.blockReads(o)
 	if err := c.cfg.Store.Put(&o.req.Digest, m, body); err != nil {
 		o.reply = wire.Reply{Status: writeErrorStatus(err)}
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	c.coalesce(now, o, first)
@@ -120,7 +120,7 @@ func (c *Core) executeUnreplicated(now Now, q *Request) {
 // This node may hold a newer version, because the client may have repeated the write here and
 // others may have followed. The newer version is then replicated instead, which replaces the write
 // wherever it was applied, and the client is told to retry.
-func (c *Core) executeAdopted(now Now, p *part, o *op) {
+func (c *Core) executeAdopted(now Now, p *partitionState, o *op) {
 	cur, ok := c.cfg.Store.Meta(&o.req.Digest)
 	if ok && cur.Version.Newer(o.meta.Version) && !cur.Version.SameWrite(o.meta.Version) && !planted.Is(planted.AdoptedReplacesNewer) {
 		newer, ready := c.getOrLoad(now, o)
@@ -128,9 +128,9 @@ func (c *Core) executeAdopted(now Now, p *part, o *op) {
 			return
 		}
 		o.reply = wire.Reply{Status: wire.StatusNotMaster}
-		if newer.Meta.Unreadable { // another replica has it, and the next View repairs this one
+		if newer.Meta.Unreadable { // another replica has the newer version, and the next View repairs this replica
 			o.reply.Status = wire.StatusInDoubt
-			c.finish(now, o)
+			c.finishOp(now, o)
 			return
 		}
 		o.meta, o.body = newer.Meta, append(o.body[:0], newer.Body...)
@@ -146,7 +146,7 @@ func (c *Core) executeAdopted(now Now, p *part, o *op) {
 	c.blockReads(o)
 	if err := c.cfg.Store.Put(&o.req.Digest, o.meta, o.req.Body); err != nil {
 		o.reply.Status = storeErrorStatus(err)
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	o.body = append(o.body[:0], o.req.Body...)

@@ -31,15 +31,15 @@ type peerQuery struct {
 // getOrLoad returns the op's record if it is in memory, or if it has been loaded and its version is
 // still current. Otherwise it requests a Load and returns false; Loaded then continues the op.
 func (c *Core) getOrLoad(now Now, o *op) (r Record, ready bool) {
-	m, body, ok, ready := c.cfg.Store.GetNow(&o.req.Digest, c.body[:0])
-	c.body = body[:0]
+	m, body, ok, ready := c.cfg.Store.GetNow(&o.req.Digest, c.scratchBody[:0])
+	c.scratchBody = body[:0]
 	switch {
 	case ready:
 		return Record{m, body, ok}, true
-	case o.loaded != nil && (o.loaded.Meta.Version == m.Version || planted.Is(planted.LoadedNotLookedAtAgain)):
-		m.Unreadable = o.loaded.Meta.Unreadable
-		return Record{m, o.loaded.Body, true}, true
-	case o.loadCount == maxLoads:
+	case o.loadedRecord != nil && (o.loadedRecord.Meta.Version == m.Version || planted.Is(planted.LoadedNotLookedAtAgain)):
+		m.Unreadable = o.loadedRecord.Meta.Unreadable
+		return Record{m, o.loadedRecord.Body, true}, true
+	case o.loadCount == maxLoadAttempts:
 		m.Unreadable = true
 		return Record{m, nil, true}, true
 	}
@@ -63,10 +63,10 @@ func (c *Core) loadForPeer(from Origin, m *wire.Resolve) {
 	if c.peerQueryOrigins[from] || len(c.peerQueries) >= MaxPeerQueries {
 		return
 	}
-	c.nextID++
-	c.peerQueries[c.nextID] = peerQuery{from, m.Digest}
+	c.lastOpID++
+	c.peerQueries[c.lastOpID] = peerQuery{from, m.Digest}
 	c.peerQueryOrigins[from] = true
-	c.out.Loads = append(c.out.Loads, Load{ID: c.nextID, Digest: m.Digest})
+	c.out.Loads = append(c.out.Loads, Load{ID: c.lastOpID, Digest: m.Digest})
 }
 
 // Loaded supplies the record that a Load has requested. The Core checks that its version is still
@@ -82,9 +82,9 @@ func (c *Core) Loaded(now Now, id uint64, r *Record) {
 		return
 	}
 	o.loading = false
-	o.loaded = &Record{r.Meta, slices.Clone(r.Body), r.Found}
+	o.loadedRecord = &Record{r.Meta, slices.Clone(r.Body), r.Found}
 	c.updateSize(o)
-	if len(o.pending) > 0 { // merge needed the record and has dropped the duplicate's response, so query again
+	if len(o.awaitedNodes) > 0 { // mergeVersion dropped the duplicate's response to wait for this Load, so query again
 		o.sentAt = now.Mono
 		c.sendPending(o)
 		return
@@ -107,8 +107,8 @@ func (c *Core) replyToPeerQuery(id uint64, q peerQuery, r *Record) {
 	if c.frozen {
 		return
 	}
-	m, body, ok, ready := c.cfg.Store.GetNow(&q.digest, c.body[:0])
-	c.body = body[:0]
+	m, body, ok, ready := c.cfg.Store.GetNow(&q.digest, c.scratchBody[:0])
+	c.scratchBody = body[:0]
 	switch {
 	case ready:
 		c.replyResolved(q.from, Record{m, body, ok})
@@ -130,7 +130,7 @@ func (c *Core) Overloaded(now Now, id uint64) {
 	}
 	o.loading = false
 	o.loadCount--
-	if len(o.pending) > 0 || o.applied {
+	if len(o.awaitedNodes) > 0 || o.applied {
 		return // Tick retries
 	}
 	if o.reconciling {
@@ -139,9 +139,9 @@ func (c *Core) Overloaded(now Now, id uint64) {
 	}
 	if o.req.isRead() {
 		c.reply(o.req.From, wire.StatusBusy)
-		c.end(now, o)
+		c.endOp(now, o)
 		return
 	}
 	o.reply = wire.Reply{Status: wire.StatusBusy}
-	c.finish(now, o)
+	c.finishOp(now, o)
 }

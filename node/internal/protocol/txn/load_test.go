@@ -182,7 +182,7 @@ func TestDuplicatesOnDevicesAreResolved(t *testing.T) {
 	}
 	get := w.request(3, wire.KindGet, 7, nil)
 	w.deliver()
-	w.tick(ackRetry) // the query is repeated while the record is being read
+	w.tick(resendDelay) // the query is repeated while the record is being read
 	w.deliver()
 	if n := len(w.nodes[1].loads); n != 1 {
 		t.Fatalf("%d loads for one question, want 1", n)

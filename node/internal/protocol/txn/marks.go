@@ -20,8 +20,9 @@ type Marks struct {
 	Durable  cluster.Instant // the record was on the device
 	// Relayed holds the stages at the master, if this node has forwarded the request.
 	Relayed *wire.Stages
-	// Private means that the node has sampled the request for itself, and the client wants no stages.
-	// Timed means that the sample counts in the node's latency statistics, under Namespace and Write.
+	// Private means that the node has sampled the request for its own statistics, and the client has not
+	// asked for the stages. Timed means that the sample counts in the node's latency statistics, where
+	// Namespace and Write select the histogram.
 	Private, Timed, Write bool
 	Namespace             uint8
 }

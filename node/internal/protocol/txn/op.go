@@ -23,7 +23,7 @@ const (
 	// handingOver means that the write is stored on this node, which is no longer the master. The
 	// op has sent the write to the new master and waits for it to be replicated there.
 	handingOver
-	// ended means that the op is finished. It stays in Core.order until recycleEnded recycles it.
+	// ended means that the op is finished. It stays in Core.opsByAge until recycleEnded recycles it.
 	ended
 )
 
@@ -31,9 +31,9 @@ const (
 // replica has acknowledged it, or a read that must first query other replicas or a device.
 //
 // Invariants:
-//   - Core.ops[id] is the op, and its partition's inflight counts it, until its phase is ended.
-//   - At most one write per record runs at a time, and Core.busy maps the record's digest to it.
-//     Only that op has readers, a queue or adoptions. A read is never in Core.busy.
+//   - Core.ops[id] is the op, and its partition's opsInFlight counts it, until its phase is ended.
+//   - At most one write per record runs at a time, and Core.writesInFlight maps the record's digest to it.
+//     Only that op has waitingReads, queuedRequests or waitingAdoptions. A read is never in Core.writesInFlight.
 //   - The request gets exactly one response. Once a write is applied, the op goes on after that
 //     response until the whole write set has the write, or until it is reported as Lacking.
 type op struct {
@@ -60,17 +60,17 @@ type op struct {
 	// forceRewrite is true if a reconciling op writes the record again whatever the replicas hold.
 	forceRewrite bool
 
-	// pending lists the nodes whose response the current phase still needs. The op advances when
+	// awaitedNodes lists the nodes whose response the current phase still needs. The op advances when
 	// the last of them responds. In a frozen Core it advances only with the next Commit.
-	pending []cluster.NodeID
+	awaitedNodes []cluster.NodeID
 	// queriedDuplicates is true once the resolving phase has no replicas of Assignment.Compare left
-	// to query. From then on, pending lists duplicates only.
+	// to query. From then on, awaitedNodes lists duplicates only.
 	queriedDuplicates bool
-	// sentAt is when the op last sent its message to the nodes in pending.
+	// sentAt is when the op last sent its message to the nodes in awaitedNodes.
 	sentAt cluster.Instant
-	// resends counts how often the message was sent again since any node last responded. Each
+	// resendCount counts how often the message was sent again since any node last responded. Each
 	// resend doubles the delay before the next. It is at most maxResendDoublings.
-	resends uint8
+	resendCount uint8
 	// inTransit is true if the connections accepted the last write message and no node has rejected
 	// it. The message is then probably on its way, so resending it is less urgent.
 	inTransit bool
@@ -78,11 +78,11 @@ type op struct {
 	// loading is true while a Load of the record is outstanding. There is at most one at a time.
 	loading bool
 	// loadCount is the number of Loads so far. A load is repeated if the record has changed in the
-	// meantime. After maxLoads, the record counts as unreadable.
+	// meantime. After maxLoadAttempts, the record counts as unreadable.
 	loadCount uint8
-	// loaded is the result of the last Load, or nil. It is valid only while the store still holds
+	// loadedRecord is the result of the last Load, or nil. It is valid only while the store still holds
 	// the same version.
-	loaded *Record
+	loadedRecord *Record
 
 	// applied is true once this node has stored the write. From then on, the write may take effect
 	// even if the op fails, so a client is never told that nothing happened unless it can safely
@@ -101,49 +101,49 @@ type op struct {
 	// back. It is set before that version is stored, so no read can return it.
 	blocksReads bool
 
-	// readers are the reads of the record that arrived while blocksReads was true. They run first
+	// waitingReads are the reads of the record that arrived while blocksReads was true. They run first
 	// when the op ends.
-	readers []*Request
-	// adoptions are the adopted writes of the record that wait for this op. They run after the
-	// readers and before the queue, because the previous master has already applied them.
-	adoptions []*op
-	// queue holds the later requests for the record, in order of arrival. It has at most MaxQueue elements.
-	queue []*Request
-	// coalesced lists the earlier puts that this op's put has replaced before they were stored.
+	waitingReads []*Request
+	// waitingAdoptions are the adopted writes of the record that wait for this op. They run after
+	// waitingReads and before queuedRequests, because the previous master has already applied them.
+	waitingAdoptions []*op
+	// queuedRequests holds the later requests for the record, in order of arrival. It has at most MaxQueue elements.
+	queuedRequests []*Request
+	// coalescedPuts lists the earlier puts that this op's put has replaced before they were stored.
 	// They share its outcome. See coalesce.go.
-	coalesced []coalescedPut
+	coalescedPuts []coalescedPut
 }
 
-// repeatable reports whether a client may send the write again without knowing whether it took effect.
-func (o *op) repeatable() bool {
+// isRepeatable reports whether a client may send the write again without knowing whether it took effect.
+func (o *op) isRepeatable() bool {
 	return !o.req.CheckGen && o.req.Kind != wire.KindOperate
 }
 
 // newOp creates an op for q, with its own copy of the body, and counts it as in flight. It does
-// not enter the op in Core.busy.
+// not enter the op in Core.writesInFlight.
 func (c *Core) newOp(q *Request) *op {
 	var o *op
-	if n := len(c.free); n > 0 {
-		o, c.free = c.free[n-1], c.free[:n-1]
+	if n := len(c.freeOps); n > 0 {
+		o, c.freeOps = c.freeOps[n-1], c.freeOps[:n-1]
 	} else {
 		o = &op{}
 	}
-	c.nextID++
+	c.lastOpID++
 	kept := append(o.req.Body[:0], q.Body...)
-	*o = op{id: c.nextID, req: *q, pending: o.pending[:0], body: o.body[:0]}
+	*o = op{id: c.lastOpID, req: *q, awaitedNodes: o.awaitedNodes[:0], body: o.body[:0]}
 	o.req.Body = kept
 	c.updateSize(o)
 	c.ops[o.id] = o
-	c.order = append(c.order, o)
+	c.opsByAge = append(c.opsByAge, o)
 	if p := c.part(q.Digest.Partition()); p != nil {
-		p.inflight++
+		p.opsInFlight++
 	}
 	return o
 }
 
-// run starts an op, or starts it again, in the current View. If other replicas may hold a newer
-// version, it queries them first. A strong-consistency namespace has done so in reconcileFirst.
-func (c *Core) run(now Now, p *part, o *op) {
+// runOp starts an op, or starts it again, in the current View. If other replicas may hold a newer
+// version, it queries them first. A strong-consistency namespace has done so in queueUntilReconciled.
+func (c *Core) runOp(now Now, p *partitionState, o *op) {
 	if o.startedAt == 0 {
 		o.startedAt = now.Mono
 	}
@@ -156,27 +156,27 @@ func (c *Core) run(now Now, p *part, o *op) {
 	case o.queriedDuplicates:
 		c.queryDuplicates(now, p, o)
 	default:
-		o.pending, o.sentAt = append(o.pending[:0], p.Compare...), now.Mono
+		o.awaitedNodes, o.sentAt = append(o.awaitedNodes[:0], p.Compare...), now.Mono
 		c.sendPending(o)
 	}
 }
 
-// queryDuplicates queries the unmerged replicas for the record. It must follow the comparison with
-// the in-sync replicas, because a conflict is decided against the newest version of this side.
-func (c *Core) queryDuplicates(now Now, p *part, o *op) {
+// queryDuplicates queries the unmerged replicas for the record. It must follow the comparison with the
+// in-sync replicas, because a conflict is decided against the newest version among those replicas.
+func (c *Core) queryDuplicates(now Now, p *partitionState, o *op) {
 	o.queriedDuplicates = true
 	o.sentAt = now.Mono
-	o.pending = o.pending[:0]
+	o.awaitedNodes = o.awaitedNodes[:0]
 	for _, d := range p.Duplicates {
-		o.pending = append(o.pending, d.Node)
+		o.awaitedNodes = append(o.awaitedNodes, d.Node)
 	}
 	c.sendPending(o)
 }
 
-// sendPending sends the message of the op's phase to all nodes in pending. Repeating it is harmless.
+// sendPending sends the message of the op's phase to all nodes in awaitedNodes. Repeating it is harmless.
 func (c *Core) sendPending(o *op) {
 	o.inTransit = o.phase != resolving
-	for _, n := range o.pending {
+	for _, n := range o.awaitedNodes {
 		s := Send{To: n, ID: o.id}
 		switch o.phase {
 		case resolving:
@@ -218,10 +218,10 @@ func (c *Core) notifyUnsettled(d *record.Digest, by int32, origin uint8) {
 	}
 }
 
-// superseded returns the response to an applied write whose record has since been overwritten
+// supersededReply returns the response to an applied write whose record has since been overwritten
 // without it. The client is told to retry if that is safe. Otherwise the write is in doubt.
-func (o *op) superseded() wire.Reply {
-	if o.repeatable() {
+func (o *op) supersededReply() wire.Reply {
+	if o.isRepeatable() {
 		return wire.Reply{Status: wire.StatusNotMaster}
 	}
 	return wire.Reply{Status: wire.StatusInDoubt}
@@ -229,24 +229,24 @@ func (o *op) superseded() wire.Reply {
 
 // replicate sends a write that this node has stored to the write set. It finishes the op at once
 // if the write set is empty.
-func (c *Core) replicate(now Now, p *part, o *op) {
+func (c *Core) replicate(now Now, p *partitionState, o *op) {
 	o.phase = replicating
 	o.applied = true
-	o.sentAt, o.resends = now.Mono, 0
-	o.pending = append(o.pending[:0], p.WriteSet...)
+	o.sentAt, o.resendCount = now.Mono, 0
+	o.awaitedNodes = append(o.awaitedNodes[:0], p.WriteSet...)
 	c.updateSize(o)
 	c.sendPending(o)
-	if len(o.pending) == 0 {
-		c.finish(now, o)
+	if len(o.awaitedNodes) == 0 {
+		c.finishOp(now, o)
 	} else if (c.cfg.CommitMaster || planted.Is(planted.AckBeforeReplica)) && !o.replied {
 		o.markFinished(now)
-		c.respond(o)      // the op goes on, because the replicas count as equal to this one
+		c.respond(o)      // the op continues, because the replicas count as in sync and must get the write
 		c.unblockReads(o) // an acknowledged write may be read
 	}
 }
 
-// finish sends the response, unless it has been sent already, and ends the op.
-func (c *Core) finish(now Now, o *op) {
+// finishOp sends the response, unless it has been sent already, and ends the op.
+func (c *Core) finishOp(now Now, o *op) {
 	if o.reconciling {
 		c.endReconciling(now, o)
 		return
@@ -259,7 +259,7 @@ func (c *Core) finish(now Now, o *op) {
 		c.stats.Finished++
 		c.stats.WriteTime += now.Mono.Sub(o.startedAt)
 	}
-	c.end(now, o)
+	c.endOp(now, o)
 }
 
 // respond sends the op's response: to the previous master if the write is adopted, and otherwise
@@ -275,29 +275,29 @@ func (c *Core) respond(o *op) {
 	c.out.Replies = append(c.out.Replies, Reply{To: o.req.From, Reply: o.reply, Read: c.cfg.Strong && !o.applied})
 }
 
-// end removes an op from the Core without responding, and starts the requests that waited for it.
-func (c *Core) end(now Now, o *op) {
+// endOp removes an op from the Core without responding, and starts the requests that waited for it.
+func (c *Core) endOp(now Now, o *op) {
 	delete(c.ops, o.id)
 	c.opBytes -= o.size
 	o.phase = ended
 	o.size = 0
-	o.loaded = nil
+	o.loadedRecord = nil
 	c.unblockReads(o)
 	pid := o.req.Digest.Partition()
 	if p := c.part(pid); p != nil {
-		p.inflight--
-		if p.inflight == 0 && p.draining {
+		p.opsInFlight--
+		if p.opsInFlight == 0 && p.draining {
 			c.out.Drained = append(c.out.Drained, pid)
 		}
 	}
-	if c.busy[o.req.Digest] != o {
+	if c.writesInFlight[o.req.Digest] != o {
 		return
 	}
-	delete(c.busy, o.req.Digest)
-	readers, queue, adopted := o.readers, o.queue, o.adoptions
-	o.readers, o.queue, o.adoptions = nil, nil, nil
-	c.readers -= len(readers)
-	c.queuedBytes -= bytesOf(queue)
+	delete(c.writesInFlight, o.req.Digest)
+	readers, queue, adopted := o.waitingReads, o.queuedRequests, o.waitingAdoptions
+	o.waitingReads, o.queuedRequests, o.waitingAdoptions = nil, nil, nil
+	c.waitingReads -= len(readers)
+	c.queuedBytes -= requestBytes(queue)
 	c.requestAll(now, readers)
 	for _, a := range adopted {
 		c.startAdopted(now, a)
@@ -327,10 +327,10 @@ func (c *Core) rejectIfOverdue(now Now, q *Request) bool {
 // expireWaiting rejects the reads and writes that wait for o and whose deadline has passed.
 func (c *Core) expireWaiting(now Now, o *op) {
 	late := func(q *Request) bool { return c.rejectIfOverdue(now, q) }
-	c.queuedBytes -= bytesOf(o.queue)
-	o.queue = slices.DeleteFunc(o.queue, late)
-	c.queuedBytes += bytesOf(o.queue)
-	before := len(o.readers)
-	o.readers = slices.DeleteFunc(o.readers, late)
-	c.readers -= before - len(o.readers)
+	c.queuedBytes -= requestBytes(o.queuedRequests)
+	o.queuedRequests = slices.DeleteFunc(o.queuedRequests, late)
+	c.queuedBytes += requestBytes(o.queuedRequests)
+	before := len(o.waitingReads)
+	o.waitingReads = slices.DeleteFunc(o.waitingReads, late)
+	c.waitingReads -= before - len(o.waitingReads)
 }

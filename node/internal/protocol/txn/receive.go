@@ -22,7 +22,7 @@ func (c *Core) Receive(now Now, from Origin, kind wire.Kind, rep *wire.Replicate
 	}
 	switch {
 	case mine.Less(key) || c.frozen && key == mine:
-		c.hold(from, kind, rep, res)
+		c.holdMessage(from, kind, rep, res)
 	case key != mine && !(kind == wire.KindReplicate && planted.Is(planted.StaleWriteApplied)):
 		c.rejectStale(from, kind)
 	case kind == wire.KindReplicate:
@@ -44,16 +44,16 @@ func (c *Core) rejectStale(from Origin, kind wire.Kind) {
 	c.out.Answers = append(c.out.Answers, a)
 }
 
-// hold keeps a message until the next Commit, or rejects it if too many are held already.
-func (c *Core) hold(from Origin, kind wire.Kind, rep *wire.Replicate, res *wire.Resolve) {
-	if len(c.held) >= MaxHeld || c.heldBytes+len(rep.Body) > MaxWaiting {
+// holdMessage keeps a message until the next Commit, or rejects it if too many are held already.
+func (c *Core) holdMessage(from Origin, kind wire.Kind, rep *wire.Replicate, res *wire.Resolve) {
+	if len(c.heldMessages) >= MaxHeld || c.heldBytes+len(rep.Body) > MaxWaiting {
 		c.rejectStale(from, kind)
 		return
 	}
-	h := heldMessage{from: from, kind: kind, res: *res, rep: *rep}
-	h.rep.Body = slices.Clone(rep.Body)
+	h := heldMessage{from: from, kind: kind, resolve: *res, replicate: *rep}
+	h.replicate.Body = slices.Clone(rep.Body)
 	c.heldBytes += len(rep.Body)
-	c.held = append(c.held, h)
+	c.heldMessages = append(c.heldMessages, h)
 }
 
 // handleReplicate stores a master's write on this replica, unless the replica has a newer version,
@@ -71,8 +71,9 @@ func (c *Core) handleReplicate(now Now, from Origin, m *wire.Replicate) {
 		a.Status = storeErrorStatus(err)
 	} else {
 		c.stats.Replicas++
-		c.last = max(c.last, m.Meta.Version.Stamp)
-		_ = c.clock.Receive(m.Meta.Version.Stamp, now.WallMS) // fails if the stamp is too far ahead; nextVersion then steps over it
+		c.maxStamp = max(c.maxStamp, m.Meta.Version.Stamp)
+		// Receive fails if the stamp is too far ahead; nextVersion still returns a later stamp.
+		_ = c.clock.Receive(m.Meta.Version.Stamp, now.WallMS)
 	}
 	c.out.Answers = append(c.out.Answers, a)
 }
@@ -94,18 +95,18 @@ func (c *Core) handleAdopt(now Now, from Origin, m *wire.Replicate) {
 // startAdopted runs an adopted write, or queues it behind the record's write in flight.
 func (c *Core) startAdopted(now Now, o *op) {
 	p := c.part(o.req.Digest.Partition())
-	if first := c.busy[o.req.Digest]; first != nil {
-		first.adoptions = append(first.adoptions, o)
+	if first := c.writesInFlight[o.req.Digest]; first != nil {
+		first.waitingAdoptions = append(first.waitingAdoptions, o)
 		return
 	}
-	c.busy[o.req.Digest] = o
+	c.writesInFlight[o.req.Digest] = o
 	c.runOrReject(now, p, o)
 }
 
 // handleResolve responds to the acting master's query with this replica's version of a record.
 func (c *Core) handleResolve(from Origin, m *wire.Resolve) {
-	meta, body, ok, ready := c.cfg.Store.GetNow(&m.Digest, c.body[:0])
-	c.body = body[:0]
+	meta, body, ok, ready := c.cfg.Store.GetNow(&m.Digest, c.scratchBody[:0])
+	c.scratchBody = body[:0]
 	if !ready {
 		c.loadForPeer(from, m)
 		return
@@ -130,31 +131,31 @@ func (c *Core) replyResolved(to Origin, r Record) {
 func (c *Core) Replicated(now Now, from cluster.NodeID, id uint64, s wire.Status) {
 	o := c.ops[id]
 	if o != nil {
-		o.resends, o.inTransit = 0, o.inTransit && s == wire.StatusOK
+		o.resendCount, o.inTransit = 0, o.inTransit && s == wire.StatusOK
 	}
 	if o == nil || c.frozen || o.phase == resolving || s == wire.StatusStaleView || s == wire.StatusBusy {
 		return // the response is outdated, the View is changing, or the member is busy; Commit or Tick retries
 	}
-	i := slices.Index(o.pending, from)
+	i := slices.Index(o.awaitedNodes, from)
 	if i < 0 {
 		return
 	}
 	if s == wire.StatusNotMaster && o.phase == handingOver {
-		o.reply = o.superseded()
+		o.reply = o.supersededReply()
 	} else if s == wire.StatusNotFound && o.phase == replicating {
 		c.Left(o.req.Digest.Partition(), from)
 	} else if s != wire.StatusOK {
 		// The member ran out of space before its stop-writes notice arrived here. The client
 		// learns that the write is in doubt, and the op keeps resending it.
-		c.noSpaceUntil[from] = now.Mono.Add(noSpaceFor)
+		c.noSpaceUntil[from] = now.Mono.Add(noSpacePeriod)
 		c.respondInDoubt(o)
 		return
 	} else if len(c.noSpaceUntil) > 0 {
 		delete(c.noSpaceUntil, from)
 	}
-	o.pending = slices.Delete(o.pending, i, i+1)
-	if len(o.pending) == 0 {
-		c.finish(now, o)
+	o.awaitedNodes = slices.Delete(o.awaitedNodes, i, i+1)
+	if len(o.awaitedNodes) == 0 {
+		c.finishOp(now, o)
 	}
 }
 
@@ -165,11 +166,11 @@ func (c *Core) ResolvedBy(now Now, from cluster.NodeID, id uint64, m *wire.Resol
 	if o == nil || o.phase != resolving {
 		return
 	}
-	o.resends = 0
+	o.resendCount = 0
 	if m.Status == wire.StatusStaleView {
 		return
 	}
-	i := slices.Index(o.pending, from)
+	i := slices.Index(o.awaitedNodes, from)
 	p := c.part(o.req.Digest.Partition())
 	if i < 0 || p == nil || c.frozen {
 		return
@@ -178,22 +179,22 @@ func (c *Core) ResolvedBy(now Now, from cluster.NodeID, id uint64, m *wire.Resol
 		c.compareReplica(now, p, o, from, m)
 		return
 	}
-	if m.Status == wire.StatusOK && !c.merge(now, p, from, o, m) {
+	if m.Status == wire.StatusOK && !c.mergeVersion(now, p, from, o, m) {
 		return // Loaded repeats the query
 	}
-	o.pending = slices.Delete(o.pending, i, i+1)
-	if len(o.pending) == 0 && !o.queriedDuplicates && len(p.Duplicates) > 0 {
+	o.awaitedNodes = slices.Delete(o.awaitedNodes, i, i+1)
+	if len(o.awaitedNodes) == 0 && !o.queriedDuplicates && len(p.Duplicates) > 0 {
 		c.queryDuplicates(now, p, o)
-	} else if len(o.pending) == 0 {
+	} else if len(o.awaitedNodes) == 0 {
 		c.execute(now, p, o)
 	}
 }
 
-// merge stores another replica's version if it is newer. If the two versions conflict, the one
+// mergeVersion stores another replica's version if it is newer. If the two versions conflict, the one
 // with the later stamp wins, whatever their regimes. The winner gets a regime with which it wins on
 // every replica (record.Meta.LiftFor), and the loser counts as discarded. If the store has no space,
-// migration merges the record later. merge returns false if the local record must be loaded first.
-func (c *Core) merge(now Now, p *part, from cluster.NodeID, o *op, m *wire.Resolved) bool {
+// migration merges the record later. mergeVersion returns false if the local record must be loaded first.
+func (c *Core) mergeVersion(now Now, p *partitionState, from cluster.NodeID, o *op, m *wire.Resolved) bool {
 	d := &o.req.Digest
 	old, existed := c.cfg.Store.Meta(d)
 	i := slices.IndexFunc(p.Duplicates, func(x Duplicate) bool { return x.Node == from })
@@ -213,7 +214,7 @@ func (c *Core) merge(now Now, p *part, from cluster.NodeID, o *op, m *wire.Resol
 		}
 		winner, body = r.Meta, r.Body
 		if winner.Failed() && old.Version.Newer(loser) {
-			regime = old.Version.Regime // it wins already, and cannot be rewritten
+			regime = old.Version.Regime // the local version already wins, and is unreadable, so it cannot be rewritten
 		}
 	}
 	winner.Raise(regime)

@@ -36,9 +36,9 @@ func TestLateAnswersOfTheViewBeforeDoNotCount(t *testing.T) {
 		}
 	}
 	w.cut[1] = false
-	w.tick(ackRetry)
+	w.tick(resendDelay)
 	w.deliver()
-	w.tick(ackRetry)
+	w.tick(resendDelay)
 	w.deliver()
 	if w.status(id) != wire.StatusOK || w.stored(1, 7) != 1 {
 		t.Errorf("status %v, node 1 holds %d; want ok and 1", w.status(id), w.stored(1, 7))
@@ -60,7 +60,7 @@ func TestReadThatAskedADuplicateIsNotAnsweredWithoutALease(t *testing.T) {
 		t.Fatalf("read %v, write %v, stored %d without a lease; want both waiting", w.status(read), w.status(write), w.stored(2, 8))
 	}
 	w.now.Lease = cluster.Never
-	w.tick(ackRetry)
+	w.tick(resendDelay)
 	w.deliver()
 	if w.status(read) != wire.StatusNotFound || w.status(write) != wire.StatusOK {
 		t.Errorf("read %v, write %v; want not found and ok", w.status(read), w.status(write))
@@ -117,7 +117,7 @@ func TestAHandedWriteFollowsTheMastership(t *testing.T) {
 			w.collect(w.nodes[n])
 		}
 		w.deliver()
-		w.tick(ackRetry)
+		w.tick(resendDelay)
 		w.deliver()
 		if w.status(id) != wire.StatusOK || w.stored(1, 7) != 5 || w.stored(2, 7) != 5 {
 			t.Errorf("final master %v: write %v, nodes 1 and 2 hold %d and %d; want ok and 5",
@@ -137,7 +137,7 @@ func TestCommitMasterGoesOnUntilTheReplicasHaveTheWrite(t *testing.T) {
 		t.Fatalf("answered %v, want ok at once", w.status(first))
 	}
 	w.queue = nil // lost
-	w.tick(ackRetry)
+	w.tick(resendDelay)
 	w.deliver()
 	if w.stored(1, 7) != 1 {
 		t.Errorf("the replica holds %d after the repeat, want 1", w.stored(1, 7))
@@ -178,14 +178,14 @@ func TestAnAbandonedWriteReportsTheReplicaThatLacksIt(t *testing.T) {
 		for len(w.queue) > 0 {
 			m := w.queue[0]
 			if w.queue = w.queue[1:]; m.to == 1 {
-				w.nodes[3].core.Replicated(w.now, 1, w.nodes[3].core.nextID, wire.StatusStopWrites)
+				w.nodes[3].core.Replicated(w.now, 1, w.nodes[3].core.lastOpID, wire.StatusStopWrites)
 				continue
 			}
 			m.run()
 			w.collect(w.nodes[m.to])
 		}
 		w.collect(w.nodes[3])
-		w.now.Mono = w.now.Mono.Add(ackRetry)
+		w.now.Mono = w.now.Mono.Add(resendDelay)
 		w.nodes[3].core.Tick(w.now)
 		for _, l := range w.nodes[3].core.Take().Lacking {
 			named = append(named, l.Node)
@@ -198,12 +198,12 @@ func TestAnAbandonedWriteReportsTheReplicaThatLacksIt(t *testing.T) {
 	}
 	began := w.now.Mono
 	var named []cluster.NodeID
-	for len(named) == 0 && w.now.Mono.Sub(began) < 2*retryInDoubtFor {
+	for len(named) == 0 && w.now.Mono.Sub(began) < 2*inDoubtRetryPeriod {
 		named = refuses()
 	}
 	took := w.now.Mono.Sub(began)
-	if w.status(id) != wire.StatusInDoubt || !slices.Equal(named, []cluster.NodeID{1}) || took < retryInDoubtFor {
-		t.Errorf("after %v status %v, lacking %v; want in doubt, and node 1 after %v", took, w.status(id), named, retryInDoubtFor)
+	if w.status(id) != wire.StatusInDoubt || !slices.Equal(named, []cluster.NodeID{1}) || took < inDoubtRetryPeriod {
+		t.Errorf("after %v status %v, lacking %v; want in doubt, and node 1 after %v", took, w.status(id), named, inDoubtRetryPeriod)
 	}
 	if again := refuses(); len(again) > 0 || w.nodes[3].core.Stats().Abandoned != 1 {
 		t.Errorf("given up %d times, then %v", w.nodes[3].core.Stats().Abandoned, again)
@@ -221,10 +221,10 @@ func TestAWriteIsRepeatedWhenTheConnectionIsBack(t *testing.T) {
 		w.deliver()
 		core := w.nodes[2].core
 		for range 40 {
-			w.tick(ackRetry / 5)
+			w.tick(resendDelay / 5)
 			w.deliver()
 			if unsent {
-				core.Unsent(core.nextID)
+				core.Unsent(core.lastOpID)
 			}
 		}
 		w.cut[1] = false
@@ -232,11 +232,11 @@ func TestAWriteIsRepeatedWhenTheConnectionIsBack(t *testing.T) {
 			core.Lost(w.now.Mono, 1)
 		}
 		for range 5 {
-			w.tick(ackRetry / 5)
+			w.tick(resendDelay / 5)
 			w.deliver()
 		}
 		if got := w.status(put); got != wire.StatusOK {
-			t.Errorf("unsent %v: %v after %v with a connection, want ok", unsent, got, ackRetry)
+			t.Errorf("unsent %v: %v after %v with a connection, want ok", unsent, got, resendDelay)
 		}
 	}
 }

@@ -14,14 +14,15 @@ import (
 // IsShipped reports whether the request carries a version from another cluster.
 func (q *Request) IsShipped() bool { return q.Shipped != nil }
 
-// executeShipped executes a request that carries a version from another cluster. The response is
-// StatusOK if the version is stored, and StatusExists if it is evicted or this cluster has the same or
-// a later one. It is StatusStaleView if the stamp is so far ahead that it would drag the local clocks along.
-func (c *Core) executeShipped(now Now, p *part, o *op) {
+// executeShipped executes a request that carries a version from another cluster. The response is StatusOK
+// if the version is stored, and StatusExists if it is evicted or this cluster has the same or a later
+// one. It is StatusStaleView if the stamp is so far ahead that adopting it would make the local stamps
+// wrong.
+func (c *Core) executeShipped(now Now, p *partitionState, o *op) {
 	in, s := c.checkShipped(now, &o.req)
 	if s != wire.StatusOK {
 		o.reply = wire.Reply{Status: s}
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	c.storeShipped(now, p, o, in, o.req.Body)
@@ -57,7 +58,7 @@ func (c *Core) checkShipped(now Now, q *Request) (in record.Meta, s wire.Status)
 
 // executeShippedUnreplicated is executeShipped for a record that has no other replica. The write waits
 // for no other node, so it needs no op.
-func (c *Core) executeShippedUnreplicated(now Now, p *part, q *Request) {
+func (c *Core) executeShippedUnreplicated(now Now, p *partitionState, q *Request) {
 	in, s := c.checkShipped(now, q)
 	switch {
 	case s == wire.StatusOK && !in.Tombstone && c.writeSetStopped(now, p):
@@ -84,18 +85,18 @@ func (c *Core) shippedWins(in, old *record.Meta) bool {
 }
 
 // storeShipped stores and replicates a shipped version that checkShipped has accepted.
-func (c *Core) storeShipped(now Now, p *part, o *op, m record.Meta, body []byte) {
+func (c *Core) storeShipped(now Now, p *partitionState, o *op, m record.Meta, body []byte) {
 	if !m.Tombstone && c.writeSetStopped(now, p) {
 		c.stats.Stopped++
 		o.reply = wire.Reply{Status: wire.StatusStopWrites}
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	c.stats.Writes++
 	c.blockReads(o)
 	if err := c.cfg.Store.Put(&o.req.Digest, m, body); err != nil {
 		o.reply = wire.Reply{Status: storeErrorStatus(err)}
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	o.reply = wire.Reply{Status: wire.StatusOK}

@@ -25,23 +25,23 @@ import (
 //
 // Stamps only order the versions within one View, so they increase regardless of the clocks.
 
-// maxReconciled limits the records that a partition remembers as reconciled. At the limit, the set is
+// maxReconciledRecords limits the records that a partition remembers as reconciled. At the limit, the set is
 // cleared, and its records are compared again.
-const maxReconciled = 4096
+const maxReconciledRecords = 4096
 
-// reconcileFirst queues a request until its record is equal on all in-sync replicas.
-func (c *Core) reconcileFirst(now Now, p *part, q *Request) {
+// queueUntilReconciled queues a request until its record is equal on all in-sync replicas.
+func (c *Core) queueUntilReconciled(now Now, p *partitionState, q *Request) {
 	if len(c.ops) >= maxOps {
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
-	if first := c.busy[q.Digest]; first != nil {
-		c.enqueue(first, q)
+	if first := c.writesInFlight[q.Digest]; first != nil {
+		c.queueBehindWrite(first, q)
 		return
 	}
 	o := c.newReconcilingOp(now, q.Namespace, &q.Digest)
-	c.enqueue(o, q)
-	o.pending, o.sentAt = append(o.pending[:0], p.Compare...), now.Mono
+	c.queueBehindWrite(o, q)
+	o.awaitedNodes, o.sentAt = append(o.awaitedNodes[:0], p.Compare...), now.Mono
 	c.sendPending(o)
 }
 
@@ -53,7 +53,7 @@ func (c *Core) newReconcilingOp(now Now, namespace uint8, d *record.Digest) *op 
 	o.replied = true
 	o.phase = resolving
 	o.startedAt = now.Mono
-	c.busy[*d] = o
+	c.writesInFlight[*d] = o
 	return o
 }
 
@@ -62,7 +62,7 @@ func (c *Core) newReconcilingOp(now Now, namespace uint8, d *record.Digest) *op 
 // nothing if a write of the record is in flight, because that write has the same effect.
 func (c *Core) Rewrite(now Now, d *record.Digest) {
 	p := c.part(d.Partition())
-	if c.frozen || p == nil || p.Master != c.cfg.Self || c.busy[*d] != nil {
+	if c.frozen || p == nil || p.Master != c.cfg.Self || c.writesInFlight[*d] != nil {
 		return
 	}
 	o := c.newReconcilingOp(now, c.cfg.Namespace, d)
@@ -71,7 +71,7 @@ func (c *Core) Rewrite(now Now, d *record.Digest) {
 }
 
 // compareReplica handles an in-sync replica's version of a record that is being reconciled.
-func (c *Core) compareReplica(now Now, p *part, o *op, from cluster.NodeID, m *wire.Resolved) {
+func (c *Core) compareReplica(now Now, p *partitionState, o *op, from cluster.NodeID, m *wire.Resolved) {
 	ours, ok := c.cfg.Store.Meta(&o.req.Digest)
 	theirs := m.Status == wire.StatusOK
 	if ok != theirs || ok && ours.Version != m.Meta.Version {
@@ -83,20 +83,20 @@ func (c *Core) compareReplica(now Now, p *part, o *op, from cluster.NodeID, m *w
 			return // Tick repeats the query
 		}
 	}
-	i := slices.Index(o.pending, from)
-	o.pending = slices.Delete(o.pending, i, i+1)
-	if len(o.pending) > 0 {
+	i := slices.Index(o.awaitedNodes, from)
+	o.awaitedNodes = slices.Delete(o.awaitedNodes, i, i+1)
+	if len(o.awaitedNodes) > 0 {
 		return
 	}
 	if o.replicasDiffer && !planted.Is(planted.ToldBeforeWritten) {
 		c.rewriteReplicas(now, p, o)
 	} else {
-		c.finish(now, o)
+		c.finishOp(now, o)
 	}
 }
 
 // rewriteReplicas writes this node's version of a record, which is the newest, to all replicas.
-func (c *Core) rewriteReplicas(now Now, p *part, o *op) {
+func (c *Core) rewriteReplicas(now Now, p *partitionState, o *op) {
 	r, ready := c.getOrLoad(now, o)
 	if !ready {
 		return
@@ -108,8 +108,8 @@ func (c *Core) rewriteReplicas(now Now, p *part, o *op) {
 	case r.Found && r.Meta.Unreadable: // another in-sync replica may have an intact copy
 		c.retryRewrite(now, p, o)
 		return
-	case !r.Found && !o.forceRewrite: // a tombstone that all replicas had has been removed
-		c.finish(now, o)
+	case !r.Found && !o.forceRewrite: // all replicas had a tombstone, which has since been removed
+		c.finishOp(now, o)
 		return
 	case !r.Found:
 		r.Meta = record.Meta{Generation: 1, Tombstone: true}
@@ -126,37 +126,37 @@ func (c *Core) rewriteReplicas(now Now, p *part, o *op) {
 
 // retryRewrite makes Tick query the in-sync replicas again, unless migration has made them equal. A
 // Rewrite queries the write set for an intact copy only once, because migration repeats the Rewrite.
-func (c *Core) retryRewrite(now Now, p *part, o *op) {
+func (c *Core) retryRewrite(now Now, p *partitionState, o *op) {
 	replicas := p.Compare
 	if o.forceRewrite {
 		replicas = p.WriteSet
 	}
 	if len(replicas) == 0 || o.forceRewrite && o.replicasDiffer {
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	o.replicasDiffer = o.replicasDiffer || o.forceRewrite
-	o.pending, o.sentAt = append(o.pending[:0], replicas...), now.Mono
+	o.awaitedNodes, o.sentAt = append(o.awaitedNodes[:0], replicas...), now.Mono
 }
 
 // endReconciling marks the op's record as reconciled, and starts the requests that waited for it.
 func (c *Core) endReconciling(now Now, o *op) {
 	if p := c.part(o.req.Digest.Partition()); p != nil && p.needsResolving() && !o.forceRewrite {
-		if p.reconciled == nil || len(p.reconciled) >= maxReconciled {
+		if p.reconciled == nil || len(p.reconciled) >= maxReconciledRecords {
 			p.reconciled = map[record.Digest]bool{}
 		}
 		p.reconciled[o.req.Digest] = true
 	}
-	c.end(now, o)
+	c.endOp(now, o)
 }
 
-// rerunStrong is rerun for a strong-consistency namespace. It returns false, and leaves the op to rerun,
-// if the op is a client's request that has stored nothing yet.
+// rerunStrong is the part of rerunOp that is specific to strong-consistency namespaces. It returns false,
+// and leaves the op to rerunOp, if the op is a client's request that has stored nothing yet.
 func (c *Core) rerunStrong(now Now, o *op) bool {
 	p := c.part(o.req.Digest.Partition())
 	switch {
 	case o.reconciling:
-		c.end(now, o) // the waiting requests start over
+		c.endOp(now, o) // the waiting requests start over
 	case !o.applied:
 		return false
 	case p == nil || p.Master != c.cfg.Self: // the next master reconciles the replicas
@@ -164,7 +164,7 @@ func (c *Core) rerunStrong(now Now, o *op) bool {
 		if planted.Is(planted.DoubtToldAsRefused) {
 			o.reply.Status = wire.StatusNotMaster
 		}
-		c.finish(now, o)
+		c.finishOp(now, o)
 	default:
 		c.reassignID(o)
 		c.replicateAgain(now, p, o)
@@ -177,11 +177,11 @@ func (c *Core) isLive(now Now, m *record.Meta) bool {
 	if c.cfg.Strong && !planted.Is(planted.ExpiredByOwnClock) {
 		return !m.Tombstone
 	}
-	return m.Live(now.sec())
+	return m.Live(now.unixSeconds())
 }
 
 // nextStamp returns a stamp that is later than old's, and than all stamps that this Core has seen.
 func (c *Core) nextStamp(now Now, old record.Version) hlc.Stamp {
-	c.last = max(c.last.Next(), old.Stamp.Next(), c.clock.Now(now.WallMS))
-	return c.last
+	c.maxStamp = max(c.maxStamp.Next(), old.Stamp.Next(), c.clock.Now(now.WallMS))
+	return c.maxStamp
 }

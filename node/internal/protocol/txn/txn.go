@@ -39,30 +39,30 @@ const (
 	// dropped, and their senders repeat them.
 	MaxPeerQueries = 1024
 	// maxOps is the number of ops above which overdue writes are abandoned without waiting for
-	// retryInDoubtFor, and no further record is reconciled.
+	// inDoubtRetryPeriod, and no further record is reconciled.
 	maxOps = 8192
-	// maxLoads limits how often an op loads a record that changes during each load. The record is
+	// maxLoadAttempts limits how often an op loads a record that changes during each load. The record is
 	// then reported as unavailable.
-	maxLoads = 8
+	maxLoadAttempts = 8
 )
 
 // Retransmission of messages to other nodes.
 const (
-	// ackRetry is the delay before a message is first resent. Applying a message twice is harmless.
-	ackRetry = 50 * time.Millisecond
-	// The delay doubles with each resend, up to 0.8 s. Connections are reliable, so a silent peer
+	// resendDelay is the delay before a message is first resent. Applying a message twice is harmless.
+	resendDelay = 50 * time.Millisecond
+	// The resend delay doubles with each resend, up to 0.8 s. Connections are reliable, so a silent peer
 	// is probably busy, and duplicates would only add to its load.
 	maxResendDoublings = 4
-	// A record of at least largeRecord bytes that a connection has accepted is sent again only
-	// after largeRetry. Under overload, earlier repeats would crowd out the first transmissions.
-	largeRecord = 16 << 10
-	largeRetry  = 5 * time.Second
-	// noSpaceFor is how long a replica counts as stopped after it has rejected a write. The write
-	// is resent every ackRetry, and each rejection restarts this period.
-	noSpaceFor = 4 * ackRetry
-	// retryInDoubtFor is how long after its deadline an in-doubt write is still resent. A replica
+	// A record of at least largeRecordBytes bytes that a connection has accepted is sent again only
+	// after largeResendDelay. Under overload, earlier repeats would crowd out the first transmissions.
+	largeRecordBytes = 16 << 10
+	largeResendDelay = 5 * time.Second
+	// noSpacePeriod is how long a replica counts as stopped after it has rejected a write. The write
+	// is resent every resendDelay, and each rejection restarts this period.
+	noSpacePeriod = 4 * resendDelay
+	// inDoubtRetryPeriod is how long after its deadline an in-doubt write is still resent. A replica
 	// that stays silent for that long is no longer a member.
-	retryInDoubtFor = time.Minute
+	inDoubtRetryPeriod = time.Minute
 )
 
 // Store is the part of the storage engine that a Core uses. See storage.Engine for the contracts.
@@ -114,7 +114,7 @@ type Now struct {
 	Lease  cluster.Instant // the time until which this node may serve in its View
 }
 
-func (n Now) sec() uint32 { return uint32(n.WallMS / 1000) }
+func (n Now) unixSeconds() uint32 { return uint32(n.WallMS / 1000) }
 
 // Origin identifies the sender of a request, to which the reply goes. The Core passes it through.
 type Origin struct {
@@ -135,7 +135,7 @@ type Request struct {
 	Forwarded  bool            // already forwarded once by another node
 	Deadline   cluster.Instant // if zero, the Core derives it from DeadlineMS or Config.Deadline
 	Only       record.Version  // if not zero, the write applies only to this version
-	Backdate   hlc.Stamp       // if not zero, the write's stamp, as far as the replaced version allows
+	Backdate   hlc.Stamp       // if not zero, the write gets this stamp, unless the replaced version is later
 	Shipped    *record.Meta    // if not nil, the metadata of Body as another cluster shipped it; see ship.go
 
 	owned bool // this is the Core's own copy, including Body
@@ -199,10 +199,10 @@ type Lacking struct {
 // Stats holds the cumulative counters of a Core.
 type Stats struct {
 	Finished                uint64        // completed writes, excluding background work
-	WriteTime               time.Duration // their total time, from the first step to the last acknowledgement
+	WriteTime               time.Duration // the total time of the Finished writes, from the first step to the last acknowledgement
 	Reads, Writes, Replicas uint64
-	Background              uint64 // of Writes, those made by restores and by the node's own cleanup
-	Updates, Deletes        uint64 // of Writes, the partial updates and the deletes
+	Background              uint64 // the Writes made by restores and by the node's own cleanup
+	Updates, Deletes        uint64 // the Writes that are partial updates, and those that are deletes
 	Parked, Forwarded       uint64
 	InDoubt                 uint64
 	Stopped                 uint64 // writes rejected because a replica has stopped writes
@@ -230,13 +230,13 @@ type Assignment struct {
 // needsResolving reports whether the master must query other replicas before it uses a record.
 func (a *Assignment) needsResolving() bool { return len(a.Compare)+len(a.Duplicates) > 0 }
 
-// part is the Core's state for one partition.
-type part struct {
+// partitionState is the Core's state for one partition.
+type partitionState struct {
 	assigned bool // Assignment is valid
 	draining bool // the partition is being handed over; see Drain
 	dropped  bool // this node has dropped its replica at the final master's request
 	Assignment
-	inflight int // the partition's ops that have not ended
+	opsInFlight int // the partition's ops that have not ended
 	// reconciled holds records that are known to be equal on all in-sync replicas, while other
 	// records may still differ. Only strong-consistency namespaces use it.
 	reconciled map[record.Digest]bool

@@ -27,7 +27,7 @@ func TestWriteIsAnsweredOnlyWhenEveryReplicaHasIt(t *testing.T) {
 		t.Fatalf("answered %v while one replica is missing", w.status(id))
 	}
 	w.cut[1] = false
-	w.tick(ackRetry)
+	w.tick(resendDelay)
 	w.deliver()
 	if w.status(id) != wire.StatusOK {
 		t.Fatalf("status %v, want ok after the repeat", w.status(id))
@@ -246,7 +246,7 @@ func TestGhostWritesOfAPausedMasterAreNotApplied(t *testing.T) {
 	}
 	w.commit(3, 2, 3, 2, 1)
 	w.deliver()
-	w.tick(ackRetry)
+	w.tick(resendDelay)
 	w.deliver()
 	for n := cluster.NodeID(1); n <= 3; n++ {
 		if got := w.stored(n, 7); got != 2 {
@@ -442,7 +442,7 @@ func randomHistory(t *testing.T, seed uint64) {
 	}
 	for range 20 {
 		w.deliver()
-		w.tick(ackRetry)
+		w.tick(resendDelay)
 	}
 	w.deliver()
 	acked := map[int]int{}
@@ -487,7 +487,7 @@ func TestAReadWaitsForTheWriteInFlight(t *testing.T) {
 		t.Fatalf("get of the record %v, of another %v, %d unsettled; want none, not found and 1", w.status(get), w.status(other), count)
 	}
 	w.cut[1] = false
-	w.tick(ackRetry)
+	w.tick(resendDelay)
 	w.deliver()
 	v, _ := record.Bins(w.replies[get].Bins).Get("a")
 	if got, _ := v.Int(); w.status(put) != wire.StatusOK || w.status(get) != wire.StatusOK || got != 2 || count != 0 {
@@ -525,11 +525,11 @@ func TestEndedWritesKeepLittleMemory(t *testing.T) {
 		c.Reset()
 	}
 	kept := 0
-	for _, o := range c.free {
+	for _, o := range c.freeOps {
 		kept += cap(o.body) + cap(o.req.Body)
 	}
-	if kept > len(c.free)*128<<10 {
-		t.Errorf("%d ops that have ended keep %d bytes", len(c.free), kept)
+	if kept > len(c.freeOps)*128<<10 {
+		t.Errorf("%d ops that have ended keep %d bytes", len(c.freeOps), kept)
 	}
 }
 
@@ -560,16 +560,16 @@ func TestAWriteInDoubtGoesOnAndReadsDoNotSeeIt(t *testing.T) {
 	}
 	w.queue = nil
 	w.cut[1] = false
-	w.tick(ackRetry << maxResendDoublings)
+	w.tick(resendDelay << maxResendDoublings)
 	w.deliver()
 	if got := w.stored(1, 7); got != 1 {
 		t.Errorf("the replica holds %d, want 1", got)
 	}
 	w.cut[1] = true
 	w.request(2, wire.KindPut, 8, body(1))
-	w.tick(2*time.Second + retryInDoubtFor)
+	w.tick(2*time.Second + inDoubtRetryPeriod)
 	if n := len(w.nodes[2].core.ops); n != 0 {
-		t.Errorf("%d ops go on after %v, want none", n, retryInDoubtFor)
+		t.Errorf("%d ops go on after %v, want none", n, inDoubtRetryPeriod)
 	}
 }
 
@@ -584,8 +584,8 @@ func TestReadsThatWaitMoveToTheNewMaster(t *testing.T) {
 	w.nodes[2].core.Freeze()
 	w.commit(2, 1, 2, 1)
 	w.deliver()
-	if n := w.nodes[2].core; n.readers != 0 || len(n.ops) != 0 || w.nodes[1].core.Stats().Reads != 1 {
+	if n := w.nodes[2].core; n.waitingReads != 0 || len(n.ops) != 0 || w.nodes[1].core.Stats().Reads != 1 {
 		t.Errorf("%d reads wait and %d ops go on at the old master, %d reads at the new one; want 0, 0 and 1",
-			n.readers, len(n.ops), w.nodes[1].core.Stats().Reads)
+			n.waitingReads, len(n.ops), w.nodes[1].core.Stats().Reads)
 	}
 }

@@ -16,7 +16,7 @@ func (c *Core) Freeze() { c.frozen = true }
 // Writing calls f with the partition of each write that this node has stored, but that may not be on
 // all replicas yet. A partition may be passed more than once.
 func (c *Core) Writing(f func(pid int)) {
-	for _, o := range c.order {
+	for _, o := range c.opsByAge {
 		if o.applied && o.phase != ended && !planted.Is(planted.WritesInFlightNotTold) {
 			f(o.req.Digest.Partition())
 		}
@@ -27,44 +27,44 @@ func (c *Core) Writing(f func(pid int)) {
 // new write sets, and then runs the parked requests and the held messages. A partition without an
 // assignment has no known master.
 func (c *Core) Commit(now Now, v *cluster.View, list []Assignment) {
-	c.view, c.tag = v, v.Key.Tag()
+	c.view, c.viewTag = v, v.Key.Tag()
 	c.frozen = false
 	clear(c.peerQueries)
 	clear(c.peerQueryOrigins)
 	clear(c.parts)
 	for i := range list {
-		c.parts[list[i].Partition/c.cfg.Shards] = part{assigned: true, Assignment: list[i]}
+		c.parts[list[i].Partition/c.cfg.Shards] = partitionState{assigned: true, Assignment: list[i]}
 	}
-	running := slices.Clone(c.order)
+	running := slices.Clone(c.opsByAge)
 	for _, o := range running {
-		c.parked = append(c.parked, o.readers...) // the record may have another master in this View
-		o.readers = nil
+		c.parkedRequests = append(c.parkedRequests, o.waitingReads...) // the record may have another master in this View
+		o.waitingReads = nil
 		if o.phase != ended {
 			if p := c.part(o.req.Digest.Partition()); p != nil {
-				p.inflight++
+				p.opsInFlight++
 			}
 		}
 	}
-	c.readers = 0
+	c.waitingReads = 0
 	for _, o := range running {
-		if o.phase != ended && (c.busy[o.req.Digest] == o || o.req.isRead()) {
-			c.rerun(now, o)
+		if o.phase != ended && (c.writesInFlight[o.req.Digest] == o || o.req.isRead()) {
+			c.rerunOp(now, o)
 		}
 	}
 	c.unpark(now)
 	c.replayHeld(now)
 }
 
-// rerun continues an op in a new View, or with a new master.
-func (c *Core) rerun(now Now, o *op) {
+// rerunOp continues an op in a new View, or with a new master.
+func (c *Core) rerunOp(now Now, o *op) {
 	if c.cfg.Strong && c.rerunStrong(now, o) {
 		return
 	}
 	if o.applied && planted.Is(planted.WritesNotRunAgain) {
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
-	o.resends = 0
+	o.resendCount = 0
 	c.reassignID(o)
 	p := c.part(o.req.Digest.Partition())
 	switch {
@@ -72,20 +72,20 @@ func (c *Core) rerun(now Now, o *op) {
 		c.runOrReject(now, p, o)
 	case o.phase == resolving && !o.applied: // nothing is stored yet, so the request starts over
 		q := o.req.clone()
-		c.end(now, o)
+		c.endOp(now, o)
 		c.Request(now, q) // may reject the write as routed by an older View
 	case p == nil || p.Master == 0: // no master can take the write before the next View
-		o.pending = o.pending[:0]
+		o.awaitedNodes = o.awaitedNodes[:0]
 		c.respondInDoubt(o)
 	case p.Master != c.cfg.Self && o.req.keepsStamp(): // the sender retries at the new master
 		o.reply = wire.Reply{Status: wire.StatusNotMaster}
-		c.finish(now, o)
+		c.finishOp(now, o)
 	case p.Master != c.cfg.Self:
 		o.phase = handingOver
-		o.pending, o.sentAt = append(o.pending[:0], p.Master), now.Mono
+		o.awaitedNodes, o.sentAt = append(o.awaitedNodes[:0], p.Master), now.Mono
 		c.sendPending(o)
 	case p.needsResolving() && !o.adopted:
-		c.run(now, p, o) // an unmerged replica may hold a newer, acknowledged write, which must win
+		c.runOp(now, p, o) // an unmerged replica may hold a newer, acknowledged write, which must win
 	default:
 		c.replicateAgain(now, p, o)
 	}
@@ -94,8 +94,8 @@ func (c *Core) rerun(now Now, o *op) {
 // reassignID gives an op a new id, so that late responses to its earlier attempt are ignored.
 func (c *Core) reassignID(o *op) {
 	delete(c.ops, o.id)
-	c.nextID++
-	o.id = c.nextID
+	c.lastOpID++
+	o.id = c.lastOpID
 	c.ops[o.id] = o
 }
 
@@ -110,25 +110,25 @@ func (c *Core) respondInDoubt(o *op) {
 }
 
 // runOrReject runs an adopted write if this node is the master, and otherwise rejects it.
-func (c *Core) runOrReject(now Now, p *part, o *op) {
+func (c *Core) runOrReject(now Now, p *partitionState, o *op) {
 	if p == nil || p.Master != c.cfg.Self {
 		o.reply = wire.Reply{Status: wire.StatusStaleView}
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
-	c.run(now, p, o)
+	c.runOp(now, p, o)
 }
 
 // replicateAgain sends an applied write to the write set of the new View, with a version of that View.
 // With its old version, the write could be acknowledged and then lose against an unmerged replica.
-func (c *Core) replicateAgain(now Now, p *part, o *op) {
+func (c *Core) replicateAgain(now Now, p *partitionState, o *op) {
 	cur, ok := c.cfg.Store.Meta(&o.req.Digest)
 	if ok && cur.Version.Newer(o.meta.Version) && !cur.Version.SameWrite(o.meta.Version) {
-		o.reply = o.superseded()
+		o.reply = o.supersededReply()
 		if c.cfg.Strong {
 			o.reply.Status = wire.StatusInDoubt // other clients may have read the write
 		}
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	o.body = c.truncateInFlight(o, o.body)
@@ -137,10 +137,10 @@ func (c *Core) replicateAgain(now Now, p *part, o *op) {
 		inheritMeta(&o.meta, cur)
 	}
 	if err := c.cfg.Store.Put(&o.req.Digest, o.meta, o.body); err != nil {
-		o.pending = append(o.pending[:0], c.cfg.Self)
+		o.awaitedNodes = append(o.awaitedNodes[:0], c.cfg.Self)
 		c.reportLacking(o)
 		o.reply = wire.Reply{Status: wire.StatusInDoubt}
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return
 	}
 	c.replicate(now, p, o)
@@ -148,11 +148,11 @@ func (c *Core) replicateAgain(now Now, p *part, o *op) {
 
 // replayHeld handles the messages that were held for this View.
 func (c *Core) replayHeld(now Now) {
-	todo := c.held
-	c.held, c.heldBytes = nil, 0
+	todo := c.heldMessages
+	c.heldMessages, c.heldBytes = nil, 0
 	for i := range todo {
 		h := &todo[i]
-		c.Receive(now, h.from, h.kind, &h.rep, &h.res)
+		c.Receive(now, h.from, h.kind, &h.replicate, &h.resolve)
 	}
 }
 
@@ -164,7 +164,7 @@ func (c *Core) Drain(pid int) {
 		return
 	}
 	p.draining = true
-	if p.inflight == 0 {
+	if p.opsInFlight == 0 {
 		c.out.Drained = append(c.out.Drained, pid)
 	}
 }
@@ -184,19 +184,19 @@ func (c *Core) Become(now Now, pid int, writeSet []cluster.NodeID) {
 	p.Replica = true
 	p.Compare, p.Duplicates = nil, nil
 	p.draining = false
-	for _, o := range slices.Clone(c.order) {
+	for _, o := range slices.Clone(c.opsByAge) {
 		if o.req.Digest.Partition() != pid {
 			continue
 		}
 		if o.phase == handingOver && !c.frozen { // the previous master would reject the write
-			c.rerun(now, o)
+			c.rerunOp(now, o)
 		}
 		if o.phase != replicating {
 			continue
 		}
-		o.pending = slices.DeleteFunc(o.pending, func(n cluster.NodeID) bool { return !slices.Contains(writeSet, n) })
-		if len(o.pending) == 0 && !c.frozen {
-			c.finish(now, o)
+		o.awaitedNodes = slices.DeleteFunc(o.awaitedNodes, func(n cluster.NodeID) bool { return !slices.Contains(writeSet, n) })
+		if len(o.awaitedNodes) == 0 && !c.frozen {
+			c.finishOp(now, o)
 		}
 	}
 	c.unpark(now)
@@ -227,9 +227,9 @@ func (c *Core) SetMaster(now Now, pid int, n cluster.NodeID) {
 	p.Master = n
 	p.Compare, p.Duplicates = nil, nil
 	p.draining = false
-	for _, o := range slices.Clone(c.order) {
+	for _, o := range slices.Clone(c.opsByAge) {
 		if o.phase == handingOver && o.req.Digest.Partition() == pid && !c.frozen {
-			c.rerun(now, o)
+			c.rerunOp(now, o)
 		}
 	}
 	c.unpark(now)
@@ -246,20 +246,20 @@ func (c *Core) Resolved(pid int) {
 // Deadline returns the time at which Tick must next be called. The Core polls at a fixed interval while
 // any request is in flight or parked.
 func (c *Core) Deadline(now cluster.Instant) cluster.Instant {
-	if len(c.order) == 0 && len(c.parked) == 0 {
+	if len(c.opsByAge) == 0 && len(c.parkedRequests) == 0 {
 		return cluster.Never
 	}
-	return now.Add(ackRetry / 5)
+	return now.Add(resendDelay / 5)
 }
 
 // Tick resends the unacknowledged messages, enforces the deadlines, and retries the parked requests in
 // case the lease has been renewed.
 func (c *Core) Tick(now Now) {
 	c.recycleEnded()
-	for _, o := range slices.Clone(c.order) {
+	for _, o := range slices.Clone(c.opsByAge) {
 		c.tickOp(now, o)
 	}
-	if len(c.parked) > 0 {
+	if len(c.parkedRequests) > 0 {
 		c.unpark(now)
 	}
 }
@@ -271,44 +271,45 @@ func (c *Core) tickOp(now Now, o *op) {
 		return
 	}
 	c.expireWaiting(now, o)
-	if now.Mono >= o.req.Deadline && (c.busy[o.req.Digest] == o || o.req.isRead()) && c.expireOp(now, o) {
+	if now.Mono >= o.req.Deadline && (c.writesInFlight[o.req.Digest] == o || o.req.isRead()) && c.expireOp(now, o) {
 		return
 	}
-	if c.frozen || len(o.pending) == 0 {
+	if c.frozen || len(o.awaitedNodes) == 0 {
 		return
 	}
-	wait := ackRetry << o.resends
-	if o.inTransit && len(o.body) >= largeRecord {
-		wait = largeRetry
+	wait := resendDelay << o.resendCount
+	if o.inTransit && len(o.body) >= largeRecordBytes {
+		wait = largeResendDelay
 	}
 	if waited := now.Mono.Sub(o.sentAt); waited >= wait && !c.mayBeInTransit(o, waited) {
 		o.sentAt = now.Mono
-		o.resends = min(o.resends+1, maxResendDoublings)
+		o.resendCount = min(o.resendCount+1, maxResendDoublings)
 		c.sendPending(o)
 	}
 }
 
-// mayBeInTransit reports whether the acknowledgement of a distant node cannot be expected yet.
+// mayBeInTransit reports whether the op has waited less than two round trips to one of the awaited nodes,
+// so that the acknowledgement cannot be expected yet.
 func (c *Core) mayBeInTransit(o *op, waited time.Duration) bool {
 	return o.inTransit && c.cfg.RoundTrip != nil &&
-		slices.ContainsFunc(o.pending, func(n cluster.NodeID) bool { return waited < 2*c.cfg.RoundTrip(n) })
+		slices.ContainsFunc(o.awaitedNodes, func(n cluster.NodeID) bool { return waited < 2*c.cfg.RoundTrip(n) })
 }
 
 // Unsent records that a message of an op could not be sent. The message has put no load on its
-// receiver, so it is resent after ackRetry, without backoff.
+// receiver, so it is resent after resendDelay, without backoff.
 func (c *Core) Unsent(id uint64) {
 	if o := c.ops[id]; o != nil {
-		o.resends, o.inTransit = 0, false
+		o.resendCount, o.inTransit = 0, false
 	}
 }
 
 // Lost records that a connection to a node has ended, possibly losing messages. The next Tick resends
 // the messages that the node has not acknowledged.
 func (c *Core) Lost(now cluster.Instant, n cluster.NodeID) {
-	for _, o := range c.order {
-		if slices.Contains(o.pending, n) {
-			o.sentAt = now.Add(-ackRetry)
-			o.resends, o.inTransit = 0, false
+	for _, o := range c.opsByAge {
+		if slices.Contains(o.awaitedNodes, n) {
+			o.sentAt = now.Add(-resendDelay)
+			o.resendCount, o.inTransit = 0, false
 		}
 	}
 }
@@ -319,25 +320,25 @@ func (c *Core) expireOp(now Now, o *op) (ends bool) {
 	switch {
 	case o.req.isRead():
 		c.rejectIfOverdue(now, &o.req)
-		c.end(now, o)
+		c.endOp(now, o)
 		return true
 	case !o.applied:
 		o.reply = wire.Reply{Status: wire.StatusTimeout}
-		c.finish(now, o)
+		c.finishOp(now, o)
 		return true
 	}
 	c.respondInDoubt(o)
 	if c.cfg.Strong {
-		return false // the write is resent until the View changes; see reconcileFirst
+		return false // the write is resent until the View changes; see queueUntilReconciled
 	}
 	dropped := planted.Is(planted.DoubtfulWriteDropped)
-	if now.Mono.Sub(o.req.Deadline) < retryInDoubtFor && len(c.ops) <= maxOps && !dropped {
+	if now.Mono.Sub(o.req.Deadline) < inDoubtRetryPeriod && len(c.ops) <= maxOps && !dropped {
 		return false
 	}
 	if !dropped {
 		c.reportLacking(o)
 	}
-	c.finish(now, o)
+	c.finishOp(now, o)
 	return true
 }
 
@@ -347,32 +348,32 @@ func (c *Core) reportLacking(o *op) {
 	if planted.Is(planted.RefusedWriteForgotten) {
 		return
 	}
-	if len(o.pending) == 0 {
-		o.pending = append(o.pending, c.cfg.Self)
+	if len(o.awaitedNodes) == 0 {
+		o.awaitedNodes = append(o.awaitedNodes, c.cfg.Self)
 	}
 	c.stats.Abandoned++
-	for _, n := range o.pending {
+	for _, n := range o.awaitedNodes {
 		c.out.Lacking = append(c.out.Lacking, Lacking{o.req.Digest.Partition(), n})
 	}
 }
 
-// recycleEnded removes the ended ops from c.order, and recycles them.
+// recycleEnded removes the ended ops from c.opsByAge, and recycles them.
 func (c *Core) recycleEnded() {
-	kept := c.order[:0]
-	for _, o := range c.order {
+	kept := c.opsByAge[:0]
+	for _, o := range c.opsByAge {
 		if o.phase == ended {
-			c.recycle(o)
+			c.recycleOp(o)
 			continue
 		}
 		kept = append(kept, o)
 	}
-	clear(c.order[len(kept):])
-	c.order = kept
+	clear(c.opsByAge[len(kept):])
+	c.opsByAge = kept
 }
 
-// recycle keeps an ended op for reuse, unless the free list would hold too much memory.
-func (c *Core) recycle(o *op) {
-	if len(c.free) < MaxQueue && (len(c.free)+1)*(cap(o.body)+cap(o.req.Body)) <= maxScratch {
-		c.free = append(c.free, o)
+// recycleOp keeps an ended op for reuse, unless the free list would hold too much memory.
+func (c *Core) recycleOp(o *op) {
+	if len(c.freeOps) < MaxQueue && (len(c.freeOps)+1)*(cap(o.body)+cap(o.req.Body)) <= maxScratchBytes {
+		c.freeOps = append(c.freeOps, o)
 	}
 }

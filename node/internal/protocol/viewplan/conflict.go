@@ -23,10 +23,11 @@ func (m *Cluster) Conflict(i, j int) string {
 	for x, name := range a.Names {
 		if y := slices.Index(b.Names, name); y >= 0 && a.strong[x] != b.strong[y] {
 			return fmt.Sprintf("namespace %q has consistency %s here and %s on %v: it must be the same on all nodes",
-				name, consistency(a.strong[x]), consistency(b.strong[y]), other)
+				name, consistencyName(a.strong[x]), consistencyName(b.strong[y]), other)
 		}
 	}
-	// An older node names a namespace by its position, and expects its own on every member.
+	// A node of an older release identifies a namespace by its position, and expects its namespaces at
+	// the same positions on every member.
 	fits := b.Older && hasPrefix(a.Names, b.Names) || a.Older && hasPrefix(b.Names, a.Names)
 	if (a.Older || b.Older) && !fits {
 		return fmt.Sprintf("this node has the namespaces [%s] and %v, of an older release, has [%s]: "+
@@ -36,7 +37,7 @@ func (m *Cluster) Conflict(i, j int) string {
 	return m.originConflict(i, j)
 }
 
-func consistency(strong bool) string {
+func consistencyName(strong bool) string {
 	if strong {
 		return "strong"
 	}
@@ -58,11 +59,11 @@ func (m *Cluster) YieldsTo(i, j int) bool {
 	if order == 0 && b.Older {
 		return true
 	}
-	return cmp.Or(order, cmp.Compare(a.counter, b.counter), j-i) < 0
+	return cmp.Or(order, cmp.Compare(a.lastViewCounter, b.lastViewCounter), j-i) < 0
 }
 
-// countOpponents counts the members that conflict with member i: those that are running with
-// records, those that are running, and all.
+// countOpponents returns three counts of the members that conflict with member i: those that are running
+// and have records, those that are running, and all of them.
 func (m *Cluster) countOpponents(i int) (count [3]int) {
 	for j := range m.Members {
 		if x := &m.Members[j]; m.Conflict(i, j) != "" {

@@ -24,8 +24,8 @@ type Namespace struct {
 	// namespace was removed from the configuration of one of them.
 	Lacking  []cluster.NodeID
 	Removing bool
-	// Decision and Voting are set for a strong namespace. Voting holds the members' reports, and
-	// Decision what the View may do given those reports.
+	// Decision and Voting are set for a strong-consistency namespace. Voting holds the members' reports,
+	// and Decision says whether the View may serve, and with which roster.
 	Decision *roster.Decision
 	Voting   []roster.Member
 
@@ -37,10 +37,10 @@ type Namespace struct {
 	RolledBackIn map[cluster.NodeID]uint64
 
 	ClusterIndex []uint16 // for each member of View, its index in the cluster's View
-	IDs          []uint8  // for each member of View, the ID that the namespace has there, or NoID
+	IDs          []uint8  // for each member of View, the namespace's ID on that member, or NoID
 	Storing      []bool   // for each member of View, partition.NamespaceReport.Storing
 
-	blockedBy []cluster.NodeID // see RolledBack
+	rolledBackNodes []cluster.NodeID // see RolledBack
 }
 
 // NoID is the ID of a namespace on a node that does not have it.
@@ -48,10 +48,10 @@ const NoID = math.MaxUint8
 
 // RolledBack lists the members that have replicas of unavailable partitions, but in files that
 // were rolled back.
-func (c *Namespace) RolledBack() []cluster.NodeID { return c.blockedBy }
+func (c *Namespace) RolledBack() []cluster.NodeID { return c.rolledBackNodes }
 
-// planNamespace computes the table and the plan of a namespace. Only the members that have
-// the namespace take part: for it, the others are absent.
+// planNamespace computes the table and the plan of a namespace. Members that do not have the namespace
+// count as absent.
 func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name string) *Namespace {
 	c := m.selectMembers(name)
 	members := make([]*partition.MemberReport, len(c.ClusterIndex))
@@ -76,9 +76,9 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 	return c
 }
 
-// selectMembers returns a Namespace, still without a plan, whose View lists the members that have
-// a namespace. A node of an older release plans with all members, so if one has the
-// namespace, all are listed.
+// selectMembers returns a Namespace, still without a plan, whose View lists the members that have the
+// namespace. A node of an older release plans with all cluster members, so if such a node has the
+// namespace, the View lists all members.
 func (m *Cluster) selectMembers(name string) *Namespace {
 	c := &Namespace{View: m.View}
 	all := slices.ContainsFunc(m.Members, func(x Member) bool { return x.Older && slices.Contains(x.Names, name) })
@@ -121,12 +121,12 @@ func (c *Namespace) planAP(cfg Config, members []*partition.MemberReport, report
 		c.RolledBackIn[id] = counter
 		for pid, k := range &r.Copies {
 			if k.State == lineage.Subset && k.Key.Counter <= counter && !c.Plan.Parts[pid].Available {
-				c.blockedBy = append(c.blockedBy, id)
+				c.rolledBackNodes = append(c.rolledBackNodes, id)
 				break
 			}
 		}
 	}
-	slices.Sort(c.blockedBy)
+	slices.Sort(c.rolledBackNodes)
 }
 
 // planStrong computes the decision and the plan of a strong namespace.

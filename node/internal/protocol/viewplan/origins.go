@@ -14,8 +14,8 @@ import (
 	"headroom/node/wire"
 )
 
-// reportedOrigins holds the origins that the members of a view report, either for themselves or for
-// one namespace, and the result of merging them.
+// reportedOrigins holds one origin for each member of a view, and the result of merging these origins. It
+// is used both for the origins of the whole cluster and for those of a single namespace.
 type reportedOrigins struct {
 	*origin.Merger
 	members []origin.Member // by member index; zero for a member without the namespace
@@ -23,17 +23,17 @@ type reportedOrigins struct {
 
 // viewOrigins holds the merged origins of the cluster and of each namespace.
 type viewOrigins struct {
-	node    reportedOrigins
-	spaces  map[string]reportedOrigins
-	older   []bool // by member index: its release reports no origin
-	unknown []bool // by member index: it has no ID and remembers no view, so it may be of any cluster
+	node              reportedOrigins
+	namespaces        map[string]reportedOrigins
+	reportsNoOrigin   []bool // by member index: the member runs a release that reports no origin
+	hasUnknownCluster []bool // by member index: the member has no ID and remembers no view, so it may belong to any cluster
 }
 
 // Origin returns the origin that all members have once they have committed the View.
 func (m *Cluster) Origin() origin.Origin { return m.origins.node.Origin }
 
 // SpaceOrigin is like Origin, for a namespace.
-func (m *Cluster) SpaceOrigin(name string) origin.Origin { return m.origins.spaces[name].Origin }
+func (m *Cluster) SpaceOrigin(name string) origin.Origin { return m.origins.namespaces[name].Origin }
 
 // Abandons reports whether member i gives up its empty history. The plans treat it as a new node.
 func (m *Cluster) Abandons(i int) bool { return m.origins.node.Abandons[i] }
@@ -41,17 +41,21 @@ func (m *Cluster) Abandons(i int) bool { return m.origins.node.Abandons[i] }
 // mergeOrigins evaluates the origins in the reports of a view. If unrelated histories meet, it
 // removes from the reports the views and absences that are valid only within their own history.
 func mergeOrigins(v *cluster.View, reports []*partition.MemberReport) *viewOrigins {
-	o := &viewOrigins{spaces: map[string]reportedOrigins{}, older: make([]bool, len(reports)), unknown: make([]bool, len(reports))}
+	o := &viewOrigins{
+		namespaces:        map[string]reportedOrigins{},
+		reportsNoOrigin:   make([]bool, len(reports)),
+		hasUnknownCluster: make([]bool, len(reports)),
+	}
 	members := make([]origin.Member, len(reports))
 	for i, r := range reports {
-		members[i], o.older[i] = originOf(r)
-		o.unknown[i] = len(members[i].IDs) == 0 && len(r.History) == 0
+		members[i], o.reportsNoOrigin[i] = originOf(r)
+		o.hasUnknownCluster[i] = len(members[i].IDs) == 0 && len(r.History) == 0
 	}
 	key := v.Key
-	if !slices.Contains(o.older, false) { // no report can pass an ID on, so it must not change with each view
+	if !slices.Contains(o.reportsNoOrigin, false) { // no member can store the ID, so it must not depend on the view
 		key = cluster.ViewKey{}
 	}
-	misses := missedMembers(v, reports)
+	misses := listsAsAbsentFunc(v, reports)
 	haveMet := func(i, j int) bool {
 		return members[i].Legacy && members[j].Legacy &&
 			(!partition.CommonAncestor(reports[i].History, reports[j].History).IsZero() || misses(i, j) || misses(j, i))
@@ -59,12 +63,12 @@ func mergeOrigins(v *cluster.View, reports []*partition.MemberReport) *viewOrigi
 	o.node = reportedOrigins{origin.Merge(members, haveMet, newOriginID(key, "")), members}
 	for _, r := range reports {
 		for i := range r.Namespaces {
-			if name := r.Namespaces[i].Name; o.spaces[name].Merger == nil {
-				o.spaces[name] = o.mergeSpace(key, reports, name)
+			if name := r.Namespaces[i].Name; o.namespaces[name].Merger == nil {
+				o.namespaces[name] = o.mergeNamespace(key, reports, name)
 			}
 		}
 	}
-	if slices.Contains(o.older, true) { // that member plans with the reports as they are, and will store no ID
+	if slices.Contains(o.reportsNoOrigin, true) { // a member of an older release plans with unmodified reports, and stores no ID
 		clear(o.node.Abandons)
 		o.node.Origin.Legacy = true
 		return o
@@ -79,7 +83,8 @@ func mergeOrigins(v *cluster.View, reports []*partition.MemberReport) *viewOrigi
 	return o
 }
 
-// originOf returns the origin of a member. That of an older release is estimated from its report.
+// originOf returns the origin of a member. If the member's release reports no origin, older is true and
+// the origin is estimated from the rest of the report.
 func originOf(r *partition.MemberReport) (m origin.Member, older bool) {
 	m.Running = r.Settings == nil || r.Settings.Running
 	if r.Settings != nil {
@@ -91,7 +96,7 @@ func originOf(r *partition.MemberReport) (m origin.Member, older bool) {
 	m.Legacy = true
 	for i := range r.Namespaces {
 		x := &r.Namespaces[i]
-		cutoffs, _ := storage.ParseCutoffs(x.Cutoffs) // none if its release has no cutoffs
+		cutoffs, _ := storage.ParseCutoffs(x.Cutoffs) // empty if the member's release does not support cutoffs
 		truncations, _ := truncate.ParseReport(x.Truncation)
 		IncludeMarks(&m.Origin, cutoffs, truncations.Marks)
 		if slices.ContainsFunc(x.Report.Copies[:], lineage.Copy.HoldsRecords) {
@@ -101,10 +106,10 @@ func originOf(r *partition.MemberReport) (m origin.Member, older bool) {
 	return m, true
 }
 
-// missedMembers returns a function that reports whether member i lists member j as an absent node
+// listsAsAbsentFunc returns a function that reports whether member i lists member j as an absent node
 // of its cluster. Only the list of the longest serving member counts, because a rejected node lists
 // the cluster that it tried to join.
-func missedMembers(v *cluster.View, reports []*partition.MemberReport) func(i, j int) bool {
+func listsAsAbsentFunc(v *cluster.View, reports []*partition.MemberReport) func(i, j int) bool {
 	all := make([]*partition.Absences, len(reports))
 	for i, r := range reports {
 		if r.Settings != nil {
@@ -126,8 +131,8 @@ func newOriginID(k cluster.ViewKey, namespace string) uint64 {
 	return h.Sum64()
 }
 
-// mergeSpace merges the origins of a namespace. k is the argument for newOriginID.
-func (o *viewOrigins) mergeSpace(k cluster.ViewKey, reports []*partition.MemberReport, name string) reportedOrigins {
+// mergeNamespace merges the origins of a namespace. k is the argument for newOriginID.
+func (o *viewOrigins) mergeNamespace(k cluster.ViewKey, reports []*partition.MemberReport, name string) reportedOrigins {
 	members := make([]origin.Member, len(reports))
 	older := false
 	for i, r := range reports {
@@ -135,7 +140,7 @@ func (o *viewOrigins) mergeSpace(k cluster.ViewKey, reports []*partition.MemberR
 			if reported := origin.Parse(x.Origin); reported != nil {
 				members[i].Origin = *reported
 			}
-			older = older || o.older[i]
+			older = older || o.reportsNoOrigin[i]
 		}
 	}
 	lostID := func(m *origin.Member) bool { return m.Legacy && len(m.IDs) == 0 }
@@ -170,13 +175,13 @@ func (o *viewOrigins) clearForeignAbsences(v *cluster.View, i int, r *partition.
 	}
 }
 
-// HasForeignMembers reports whether two members have become foreign to each other since their last
-// heartbeats. The view is then not installed, and their next heartbeats separate them.
+// HasForeignMembers reports whether the origins of two members have come into conflict since their last
+// heartbeats. The view is then not installed, and the next heartbeats separate the two members.
 func (m *Cluster) HasForeignMembers() bool {
 	o := m.origins
-	for i := range o.older {
+	for i := range o.reportsNoOrigin {
 		for j := range i {
-			if o.node.Side[i] == o.node.Side[j] || o.older[i] || o.older[j] {
+			if o.node.Side[i] == o.node.Side[j] || o.reportsNoOrigin[i] || o.reportsNoOrigin[j] {
 				continue
 			}
 			if h, _ := origin.ConflictOfNodes(&o.node.members[i].Origin, &o.node.members[j].Origin); h != origin.None {
@@ -199,14 +204,14 @@ func (m *Cluster) originConflict(i, j int) string {
 		return h.DescribeHere(byThis, m.View.Members[j].Node.String())
 	}
 	if o.node.Side[i] != o.node.Side[j] {
-		withoutIDs := o.older[i] || o.older[j] || o.node.members[i].Legacy && o.node.members[j].Legacy
-		if why := describe(o.node); why != "" && withoutIDs && !o.unknown[i] && !o.unknown[j] {
+		withoutIDs := o.reportsNoOrigin[i] || o.reportsNoOrigin[j] || o.node.members[i].Legacy && o.node.members[j].Legacy
+		if why := describe(o.node); why != "" && withoutIDs && !o.hasUnknownCluster[i] && !o.hasUnknownCluster[j] {
 			return fmt.Sprintf("this node and %v have never been in one cluster, and %s: %s", m.View.Members[j].Node, why, origin.Remedy)
 		}
 		return ""
 	}
 	for _, name := range m.Members[i].Names {
-		if why := describe(o.spaces[name]); why != "" {
+		if why := describe(o.namespaces[name]); why != "" {
 			return fmt.Sprintf("namespace %q was created separately here and on %v, and %s: on the node with the outdated namespace, "+
 				"delete its devices and the files %s.* in data-dir", name, m.View.Members[j].Node, why, name)
 		}

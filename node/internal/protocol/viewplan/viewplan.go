@@ -28,7 +28,7 @@ type Config struct {
 	Table func(v *cluster.View, rf int) *partition.Table
 }
 
-// Cluster is everything that follows from a commit.
+// Cluster holds the plans and member descriptions that are derived from a commit.
 type Cluster struct {
 	View *cluster.View
 	// Members describes the members of View, by member index.
@@ -43,16 +43,16 @@ type Cluster struct {
 	origins *viewOrigins
 }
 
-// Member is what a member's report says about its configuration.
+// Member describes a member's configuration, as given in its report.
 type Member struct {
 	partition.Settings
 	Older   bool     // the member runs an older release, which reports no Settings
 	Names   []string // the member's namespaces, indexed by their ID on that member
-	StampMS int64    // the earliest time at which its namespaces would stamp a write; zero if not reported
+	StampMS int64    // the earliest stamp that any of the member's namespaces would give a write; zero if not reported
 	Err     error    // why the report could not be parsed, in which case it counts as empty
 
-	strong  []bool // whether each namespace is strongly consistent
-	counter uint64 // the counter of the last View that the member committed
+	strong          []bool // whether each namespace is strongly consistent
+	lastViewCounter uint64 // the counter of the last View that the member committed
 }
 
 // Compute returns the plan for a commit.
@@ -79,7 +79,7 @@ func Compute(c *wire.Commit, cfg Config) *Cluster {
 			}
 		}
 	}
-	m.Numbers = assignNumbers(m.Members)
+	m.Numbers = assignNamespaceNumbers(m.Members)
 	m.MergedUpTo = partition.MergedUpTo(&v, reports)
 	return m
 }
@@ -94,7 +94,7 @@ func memberOf(r *partition.MemberReport) Member {
 		}
 	}
 	for _, k := range r.History {
-		c.counter = max(c.counter, k.Counter)
+		c.lastViewCounter = max(c.lastViewCounter, k.Counter)
 	}
 	if c.Older {
 		c.Running = true
@@ -105,15 +105,15 @@ func memberOf(r *partition.MemberReport) Member {
 	return c
 }
 
-// assignNumbers merges the numbers that the members know, and gives one to each new
-// namespace. Older releases cannot change theirs, so they come first; then the members with
-// the most recent Views.
-func assignNumbers(members []Member) []string {
+// assignNamespaceNumbers merges the namespace numbers that the members know, and assigns a number to each
+// new namespace. Members of older releases cannot change their numbers, so they take precedence, followed
+// by the members with the most recent Views.
+func assignNamespaceNumbers(members []Member) []string {
 	rank := func(c *Member) uint64 {
 		if c.Older {
 			return math.MaxUint64
 		}
-		return c.counter
+		return c.lastViewCounter
 	}
 	members = slices.Clone(members)
 	slices.SortStableFunc(members, func(a, b Member) int { return cmp.Compare(rank(&b), rank(&a)) })
@@ -138,7 +138,7 @@ func assignNumbers(members []Member) []string {
 			if at < 0 { // reuse the number of a removed namespace
 				at = slices.IndexFunc(numbers, func(x string) bool { return !live[x] })
 			}
-			if at >= 0 { // otherwise clients cannot use it until all members have removed another namespace
+			if at >= 0 { // otherwise clients cannot use the namespace until all members have removed another one
 				numbers[at] = name
 			}
 		}

@@ -89,11 +89,15 @@ func TestOnlyMembersThatHaveANamespaceHoldIt(t *testing.T) {
 
 func TestNamespacesKeepTheirNumbers(t *testing.T) {
 	member := func(counter uint64, numbers, names string) Member {
-		return Member{Settings: partition.Settings{Numbers: strings.Fields(numbers)}, Names: strings.Fields(names), counter: counter}
+		return Member{
+			Settings:        partition.Settings{Numbers: strings.Fields(numbers)},
+			Names:           strings.Fields(names),
+			lastViewCounter: counter,
+		}
 	}
 	f := func(want string, configs ...Member) {
 		t.Helper()
-		if got := strings.Join(assignNumbers(configs), " "); got != want {
+		if got := strings.Join(assignNamespaceNumbers(configs), " "); got != want {
 			t.Errorf("numbers are %q, want %q", got, want)
 		}
 	}

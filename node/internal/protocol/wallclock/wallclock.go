@@ -31,15 +31,16 @@ const (
 	// rejoinMargin narrows the tolerance for a node that lost a vote, so that a clock at the limit
 	// does not cause one view change after another.
 	rejoinMargin = 2 * time.Second
-	// driftLimit separates drift from a step. NTP slews far less between two checks.
+	// driftLimit is the largest change of the machine clock that counts as drift rather than a step. NTP
+	// slews far less between two checks.
 	driftLimit = 2 * time.Second
 	// Probation is how long a time must last before it is believed without other evidence. NTP or
 	// an operator corrects a wrong clock sooner.
 	Probation = 10 * time.Minute
-	// maxSuspension is the largest forward step that is taken for a suspension of the machines.
+	// maxSuspension is the largest forward step that is attributed to a suspension of the machines.
 	maxSuspension = 7 * 24 * time.Hour
-	// listenFor is how long a node waits for the clocks of all other nodes before a majority is enough.
-	listenFor = 2 * time.Second
+	// listenPeriod is how long a node waits for the clocks of all other nodes before a majority is enough.
+	listenPeriod = 2 * time.Second
 	// CheckEvery is the longest pause between two calls of Core.Check.
 	CheckEvery = time.Second
 )
@@ -65,13 +66,14 @@ func (v Verdict) String() string {
 // Serves reports whether a node with this verdict may be a member of a view.
 func (v Verdict) Serves() bool { return v <= Confirmed }
 
-// Config is what a node knows about time when it starts.
+// Config holds the settings and the stored state with which a Core starts.
 type Config struct {
 	// StoredMS is the last result of Core.FloorMS in an earlier process, or zero.
 	StoredMS int64
 	// Nodes is the size of the cluster before the node stopped, or zero.
 	Nodes int
-	// Empty means that the node starts without records, so its own clock can destroy none.
+	// Empty means that the node starts without records, so a wrong clock cannot make it remove older
+	// records.
 	Empty bool
 	// Tolerance is the largest difference between two clocks that agree; zero: DefaultTolerance.
 	Tolerance time.Duration
@@ -103,8 +105,8 @@ type Times struct {
 	// floorMS is a lower bound of the true time at the monotonic clock's zero. It equals originMS
 	// while the node time is proven.
 	floorMS int64
-	// steps counts the steps that the node time has made.
-	steps uint64
+	// stepCount counts the steps that the node time has made.
+	stepCount uint64
 	// tolerance is Config.Tolerance, or zero before Start.
 	tolerance time.Duration
 }
@@ -112,33 +114,34 @@ type Times struct {
 // Core is the time of one node. It is not safe for concurrent use.
 type Core struct {
 	Times
-	// vouched is set if, since the last step, a record that another node had just stamped has agreed
-	// with the node time.
-	vouched bool
+	// stampAgreed is set if, since the last step, the stamp of a record that another node had just
+	// written has agreed with the node time.
+	stampAgreed bool
 
 	cfg         Config
 	verdict     Verdict
-	tally       tally // the votes of the last Check
-	started     cluster.Instant
+	tally       nodeTimeTally // the votes of the last Check
+	startedAt   cluster.Instant
 	stableSince cluster.Instant // when the node time last stepped or the node returned to service
 	// contradictedAt is the last time at which a clock suggested that the node time is ahead.
 	contradictedAt cluster.Instant
-	// startedEmpty means that the node started without records and has not met an unproven time since.
-	// All records that it can receive were written by a proven time or by its own.
+	// startedEmpty means that the node started without records, and has not met a peer with an unproven
+	// time since. Every record that the node can receive was therefore stamped by a proven time or by the
+	// node's own time.
 	startedEmpty bool
 	// provenFrom is the start of the interval for which the safe time is proven. It is less than
-	// Probation ago only in a cluster that has just started without records: see reach.
+	// Probation ago only in a cluster that has just started without records: see provenSpan.
 	provenFrom cluster.Instant
 
-	step      time.Duration   // machine time minus node time, if that is a step; else zero
-	stepSince cluster.Instant // when the machine clock made that step
-	refuted   bool            // a peer's machine clock has disagreed with that step
+	pendingStep time.Duration   // machine time minus node time, if that is a step; else zero
+	stepSince   cluster.Instant // when the machine clock made the pending step
+	stepRefuted bool            // a peer's machine clock has disagreed with the pending step
 }
 
 // New returns a Core whose node time is the machine time. Its safe time is zero until Start.
 func New(now cluster.Instant, machineMS int64) *Core {
-	c := &Core{started: now, stableSince: now, provenFrom: now.Add(-Probation)}
-	c.originMS = machineMS - millis(now)
+	c := &Core{startedAt: now, stableSince: now, provenFrom: now.Add(-Probation)}
+	c.originMS = machineMS - instantToMS(now)
 	return c
 }
 
@@ -154,15 +157,15 @@ func (c *Core) Start(cfg Config) {
 	c.floorMS = cfg.StoredMS
 }
 
-func millis(t cluster.Instant) int64 { return time.Duration(t).Milliseconds() }
+func instantToMS(t cluster.Instant) int64 { return time.Duration(t).Milliseconds() }
 
-func duration(ms int64) time.Duration {
+func durationFromMS(ms int64) time.Duration {
 	const limit = 1 << 43 // 278 years, which a Duration can hold
 	return time.Duration(min(max(ms, -limit), limit)) * time.Millisecond
 }
 
 // NowMS returns the node time in milliseconds since the Unix epoch.
-func (t *Times) NowMS(now cluster.Instant) int64 { return t.originMS + millis(now) }
+func (t *Times) NowMS(now cluster.Instant) int64 { return t.originMS + instantToMS(now) }
 
 // SafeMS returns the safe time. It is never later than NowMS.
 func (t *Times) SafeMS(now cluster.Instant) int64 {
@@ -172,8 +175,9 @@ func (t *Times) SafeMS(now cluster.Instant) int64 {
 	return min(t.NowMS(now), t.FloorMS(now))
 }
 
-// FloorMS returns the time to store for the next process. An unproven time has no part in it.
-func (t *Times) FloorMS(now cluster.Instant) int64 { return t.floorMS + millis(now) }
+// FloorMS returns a lower bound of the true time, to be stored for the next process. It never depends on
+// an unproven time.
+func (t *Times) FloorMS(now cluster.Instant) int64 { return t.floorMS + instantToMS(now) }
 
 // IsProven reports whether the safe time has caught up with the node time, so that no stamp needs to
 // be checked with Agrees.
@@ -182,20 +186,20 @@ func (t *Times) IsProven() bool { return t.floorMS == t.originMS }
 // Agrees reports whether the stamp of a record that another node has just written agrees with the
 // node time. If so, the caller passes t to Core.NoteAgreement before the next Check.
 func (t *Times) Agrees(now cluster.Instant, stampMS int64) bool {
-	return duration(stampMS-t.NowMS(now)).Abs() <= t.tolerance
+	return durationFromMS(stampMS-t.NowMS(now)).Abs() <= t.tolerance
 }
 
 // NoteAgreement records that a stamp has agreed with t. That proves the node time, unless it has stepped
 // since. Nodes of older releases give no other evidence of their clocks.
-func (c *Core) NoteAgreement(t *Times) { c.vouched = c.vouched || t.steps == c.steps }
+func (c *Core) NoteAgreement(t *Times) { c.stampAgreed = c.stampAgreed || t.stepCount == c.stepCount }
 
 // Check follows the machine clock and compares the node time with the peers' clocks. Call it every
 // CheckEvery, and whenever a peer's clock or the set of peers changes.
 func (c *Core) Check(now cluster.Instant, in Input) {
-	c.follow(now, &in)
+	c.followMachineClock(now, &in)
 	before := c.verdict
-	c.tally = c.count(c.NowMS(now), in.Peers)
-	c.verdict = c.decide(now, &in)
+	c.tally = c.tallyNodeTimeVotes(c.NowMS(now), in.Peers)
+	c.verdict = c.decideVerdict(now, &in)
 	if planted.Is(planted.ClockNotCompared) {
 		c.verdict = Unconfirmed
 	}
@@ -208,13 +212,13 @@ func (c *Core) Check(now cluster.Instant, in Input) {
 // Report returns the clock that heartbeats carry at the given moment.
 func (c *Core) Report(now cluster.Instant) wire.Clock {
 	r := wire.Clock{Standing: wire.ClockWithdrawn, NodeMS: c.NowMS(now)}
-	r.MachineMS = r.NodeMS + c.step.Milliseconds()
+	r.MachineMS = r.NodeMS + c.pendingStep.Milliseconds()
 	switch {
 	case c.startedEmpty:
-	case c.lead() > 0:
-		r.GapMS = c.lead().Milliseconds()
-	case c.reach(now) != unlimited:
-		r.AgeMS = max(c.reach(now).Milliseconds(), 1)
+	case c.unprovenLead() > 0:
+		r.GapMS = c.unprovenLead().Milliseconds()
+	case c.provenSpan(now) != unlimitedSpan:
+		r.AgeMS = max(c.provenSpan(now).Milliseconds(), 1)
 	}
 	switch c.verdict {
 	case Unconfirmed:
@@ -243,6 +247,6 @@ type State struct {
 
 // State returns the result of the last Check.
 func (c *Core) State() State {
-	return State{Verdict: c.verdict, Offset: c.tally.offset, Agree: c.tally.agree, Disagree: c.tally.disagree,
-		Step: c.step, Lead: c.lead()}
+	return State{Verdict: c.verdict, Offset: c.tally.medianOffset, Agree: c.tally.agree, Disagree: c.tally.disagree,
+		Step: c.pendingStep, Lead: c.unprovenLead()}
 }

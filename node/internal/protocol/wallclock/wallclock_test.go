@@ -20,7 +20,7 @@ type machine struct {
 	off time.Duration
 }
 
-func trueMS(now cluster.Instant) int64 { return epochMS + millis(now) }
+func trueMS(now cluster.Instant) int64 { return epochMS + instantToMS(now) }
 
 func boot(now cluster.Instant, off time.Duration, cfg Config) *machine {
 	m := &machine{New(now, trueMS(now)+off.Milliseconds()), off}
@@ -34,7 +34,7 @@ func (m *machine) check(now cluster.Instant, peers ...Peer) {
 
 // offBy is the node time minus the true time.
 func (m *machine) offBy(now cluster.Instant) time.Duration {
-	return duration(m.NowMS(now) - trueMS(now))
+	return durationFromMS(m.NowMS(now) - trueMS(now))
 }
 
 func TestASingleNodeFollowsAStepBeforeItRemovesRecordsByIt(t *testing.T) {
@@ -43,7 +43,7 @@ func TestASingleNodeFollowsAStepBeforeItRemovesRecordsByIt(t *testing.T) {
 		t.Helper()
 		now, m.off = now.Add(after), off
 		m.check(now)
-		if safe := duration(m.SafeMS(now) - trueMS(now)); m.offBy(now) != wantNode || safe != wantSafe {
+		if safe := durationFromMS(m.SafeMS(now) - trueMS(now)); m.offBy(now) != wantNode || safe != wantSafe {
 			t.Errorf("at %v the node time is off by %v and the safe time by %v, want %v and %v", now, m.offBy(now), safe, wantNode, wantSafe)
 		}
 	}
@@ -186,7 +186,7 @@ func TestAMinorityOfWrongClocksNeverAdvancesTheSafeTime(t *testing.T) {
 					m.off = errors[r.IntN(len(errors))]
 				}
 				if r.IntN(4) == 0 {
-					all[i] = boot(now, m.off, Config{StoredMS: m.FloorMS(now) - millis(now), Nodes: len(all)})
+					all[i] = boot(now, m.off, Config{StoredMS: m.FloorMS(now) - instantToMS(now), Nodes: len(all)})
 				}
 			}
 			for range 4 {
@@ -225,7 +225,7 @@ func TestAStampFromBeforeAStepProvesNothing(t *testing.T) {
 		t.Fatal("the step was not accepted")
 	}
 	c.NoteAgreement(&before)
-	if c.vouched {
+	if c.stampAgreed {
 		t.Error("a stamp that agreed with the time before the step vouches for the time after it")
 	}
 }

@@ -28,8 +28,8 @@ const (
 const (
 	// Limit is the silence after which a connection is closed although no probe has succeeded.
 	Limit = 20 * time.Second
-	// maxDoublings bounds the backoff to 4.8 s for nodes and 12.8 s for clients, both below Limit.
-	maxDoublings = 3
+	// maxPatienceDoublings bounds the backoff to 4.8 s for nodes and 12.8 s for clients, both below Limit.
+	maxPatienceDoublings = 3
 	// backoffExpiry is the time without a stall after which the backoff ends.
 	backoffExpiry = time.Minute
 )
@@ -38,11 +38,11 @@ const (
 // the Monitor of the replacement. The zero value means no recent stall.
 type Backoff struct {
 	doublings int
-	until     time.Duration
+	expiresAt time.Duration
 }
 
-// Expired reports whether b equals the zero value in effect, so that the caller can drop it.
-func (b *Backoff) Expired(now time.Duration) bool { return now >= b.until }
+// Expired reports whether the backoff has ended, so that the caller can drop b.
+func (b *Backoff) Expired(now time.Duration) bool { return now >= b.expiresAt }
 
 // ProbeState is the state of the handshake that Tick has requested.
 type ProbeState uint8
@@ -80,15 +80,16 @@ type Monitor struct {
 	// Patience is NodePatience or ClientPatience.
 	Patience int
 
-	// The other fields count the intervals of the current silence. Zero means not yet.
-	silent    int
-	probedAt  int // when the last probe began
-	retryAt   int // when the next probe begins, because the last one has failed
-	replaceAt int // when the connection is replaced, because a probe has succeeded
+	// silentTicks is the length of the current silence, in intervals. The fields after it hold values of
+	// silentTicks, and are zero until they are set.
+	silentTicks int
+	probeTick   int // when the last probe began
+	retryTick   int // when the next probe begins, because the last one has failed
+	replaceTick int // when the connection is replaced, because a probe has succeeded
 }
 
 // Unreachable reports whether the connection is stalled and no probe has succeeded yet.
-func (m *Monitor) Unreachable() bool { return m.probedAt != 0 && m.replaceAt == 0 }
+func (m *Monitor) Unreachable() bool { return m.probeTick != 0 && m.replaceTick == 0 }
 
 // Tick evaluates one interval. It may change b.
 func (m *Monitor) Tick(s Sample, b *Backoff) Action {
@@ -96,26 +97,26 @@ func (m *Monitor) Tick(s Sample, b *Backoff) Action {
 		*m = Monitor{Patience: m.Patience}
 		return Wait
 	}
-	m.silent++
+	m.silentTicks++
 	switch {
-	case m.replaceAt != 0:
-		if m.silent >= m.replaceAt {
+	case m.replaceTick != 0:
+		if m.silentTicks >= m.replaceTick {
 			return Replace
 		}
-	case m.silent >= int(Limit/Interval):
+	case m.silentTicks >= int(Limit/Interval):
 		return Abandon
-	case m.probedAt == 0:
+	case m.probeTick == 0:
 		return m.startProbing(s.Now, b)
-	case m.retryAt != 0:
-		if m.silent >= m.retryAt {
-			m.probedAt, m.retryAt = m.silent, 0
+	case m.retryTick != 0:
+		if m.silentTicks >= m.retryTick {
+			m.probeTick, m.retryTick = m.silentTicks, 0
 			return Probe
 		}
 	case s.Probe == Succeeded:
 		// The peer needs one interval to send a keepalive, which may be as slow as the handshake.
-		m.replaceAt = m.silent + 1 + (m.silent - m.probedAt)
+		m.replaceTick = m.silentTicks + 1 + (m.silentTicks - m.probeTick)
 	case s.Probe == Failed:
-		m.retryAt = m.silent + m.Patience
+		m.retryTick = m.silentTicks + m.Patience
 	}
 	return Wait
 }
@@ -125,10 +126,10 @@ func (m *Monitor) startProbing(now time.Duration, b *Backoff) Action {
 	if b.Expired(now) {
 		b.doublings = 0
 	}
-	if m.silent < m.Patience<<b.doublings {
+	if m.silentTicks < m.Patience<<b.doublings {
 		return Wait
 	}
-	b.doublings, b.until = min(b.doublings+1, maxDoublings), now+backoffExpiry
-	m.probedAt = m.silent
+	b.doublings, b.expiresAt = min(b.doublings+1, maxPatienceDoublings), now+backoffExpiry
+	m.probeTick = m.silentTicks
 	return Probe
 }

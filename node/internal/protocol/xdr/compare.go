@@ -19,60 +19,60 @@ type Comparison struct {
 	From      uint64 // the caller's cursor for the next page
 	Last      bool   // set by the caller if the current page is the last
 
-	since   cluster.Instant // the partition's missingSince when the comparison started
-	differs bool            // the remote cluster has requested at least one record
+	missingSince cluster.Instant // the partition's missingSince when the comparison started
+	differs      bool            // the remote cluster has requested at least one record
 }
 
 // scheduleComparison schedules a comparison of a partition, if this node serves it. since is the time
 // of the oldest change that may be missing, or zero for a routine comparison.
 func (c *Core) scheduleComparison(pid int, since cluster.Instant) {
 	p := &c.parts[pid]
-	if !p.serves || c.declined {
-		return // Routes or Decline schedules the comparison when that changes
+	if !p.isMaster || c.declined {
+		return // Routes or Decline schedules the comparison once the partition can be shipped
 	}
 	c.unscheduleComparison(pid)
-	c.due.add(pid)
-	c.dueCount++
+	c.comparisonsDue.add(pid)
+	c.comparisonsDueCount++
 	if since != 0 && (p.missingSince == 0 || since < p.missingSince) {
 		p.missingSince = since
 	}
 }
 
 func (c *Core) unscheduleComparison(pid int) {
-	if c.due.has(pid) {
-		c.due.remove(pid)
-		c.dueCount--
+	if c.comparisonsDue.has(pid) {
+		c.comparisonsDue.remove(pid)
+		c.comparisonsDueCount--
 	}
 }
 
 // restartComparison aborts a comparison and schedules its partition again.
 func (c *Core) restartComparison(x *Comparison) {
-	c.comparisons--
+	c.activeComparisons--
 	c.parts[x.Partition].comparing = false
-	c.scheduleComparison(x.Partition, x.since)
+	c.scheduleComparison(x.Partition, x.missingSince)
 }
 
 // NextComparison returns a comparison that is ready for its next step, or nil. The caller sends the
 // bucket hashes if Buckets is zero, and otherwise the next page of versions.
 func (c *Core) NextComparison(now cluster.Instant) *Comparison {
-	if n := len(c.offers); n > 0 {
-		x := c.offers[n-1]
-		c.offers = c.offers[:n-1]
+	if n := len(c.readyComparisons); n > 0 {
+		x := c.readyComparisons[n-1]
+		c.readyComparisons = c.readyComparisons[:n-1]
 		return x
 	}
-	if c.dueCount == 0 || c.comparisons >= maxComparisons || len(c.changes) > c.capacity/2 {
+	if c.comparisonsDueCount == 0 || c.activeComparisons >= maxComparisons || len(c.changes) > c.maxChanges/2 {
 		return nil
 	}
 	var x *Comparison
-	c.due.each(0, func(pid int) (more bool) {
+	c.comparisonsDue.each(0, func(pid int) (more bool) {
 		p := &c.parts[pid]
 		if p.comparing || !c.canSend(now, p) {
 			return true
 		}
 		c.unscheduleComparison(pid)
-		c.comparisons++
+		c.activeComparisons++
 		p.comparing = true
-		x = &Comparison{Partition: pid, To: p.remoteMaster, since: p.missingSince}
+		x = &Comparison{Partition: pid, To: p.remoteMaster, missingSince: p.missingSince}
 		return false
 	})
 	return x
@@ -96,7 +96,7 @@ func (c *Core) Differ(id uint64, buckets uint64) {
 		c.finishComparison(x)
 		return
 	}
-	c.offers = append(c.offers, x)
+	c.readyComparisons = append(c.readyComparisons, x)
 }
 
 // Postpone handles the response of a node that cannot compare the partition at the moment.
@@ -128,7 +128,7 @@ func (c *Core) Wanted(now cluster.Instant, id uint64, statuses []wire.Status) {
 		c.finishComparison(x)
 		return
 	}
-	c.offers = append(c.offers, x)
+	c.readyComparisons = append(c.readyComparisons, x)
 }
 
 func (c *Core) queueRequested(now cluster.Instant, x *Comparison, d record.Digest) {
@@ -136,15 +136,15 @@ func (c *Core) queueRequested(now cluster.Instant, x *Comparison, d record.Diges
 		k.requested = true
 		return
 	}
-	c.addChange(&change{digest: d, requested: true, since: cmp.Or(x.since, now)})
+	c.addChange(&change{digest: d, requested: true, oldestWriteAt: cmp.Or(x.missingSince, now)})
 }
 
 // finishComparison ends a comparison. The records that it found are already queued as changes.
 func (c *Core) finishComparison(x *Comparison) {
-	c.comparisons--
+	c.activeComparisons--
 	p := &c.parts[x.Partition]
 	p.comparing = false
-	if !c.due.has(x.Partition) {
+	if !c.comparisonsDue.has(x.Partition) {
 		p.missingSince = 0
 	}
 	c.counts.Compared++

@@ -7,8 +7,8 @@ import (
 	"headroom/node/wire"
 )
 
-// visitBatch is the number of index entries that are visited under one lock of the engine.
-const visitBatch = 256
+// entriesPerVisit is the number of index entries that are visited under one lock of the engine.
+const entriesPerVisit = 256
 
 // Index iterates over the metadata of a partition. *storage.Engine implements it.
 type Index interface {
@@ -20,7 +20,7 @@ type Index interface {
 func Sums(index Index, self uint8, q *wire.Sums) (sums [wire.LinkBuckets]uint64) {
 	var from uint64
 	for done := false; !done; {
-		from, done = index.Each(int(q.Partition), from, visitBatch, func(d *record.Digest, m *record.Meta) {
+		from, done = index.Each(int(q.Partition), from, entriesPerVisit, func(d *record.Digest, m *record.Meta) {
 			if isCompared(m, q.Second, q.OldestMS) {
 				sums[bucketOf(d)] ^= storage.Fingerprint(d, m.Version.Global(self))
 			}
@@ -35,7 +35,7 @@ func Sums(index Index, self uint8, q *wire.Sums) (sums [wire.LinkBuckets]uint64)
 func (c *Comparison) NextPage(index Index, self uint8, o *wire.Offer) (digests []record.Digest) {
 	const enough = wire.MaxOffer / 2 // Each may visit more entries than requested
 	for !c.Last && len(digests) < enough {
-		c.From, c.Last = index.Each(c.Partition, c.From, visitBatch, func(d *record.Digest, m *record.Meta) {
+		c.From, c.Last = index.Each(c.Partition, c.From, entriesPerVisit, func(d *record.Digest, m *record.Meta) {
 			if c.Buckets>>bucketOf(d)&1 == 1 && isShippable(m) && len(digests) < wire.MaxOffer {
 				digests = append(digests, *d)
 				o.Versions = append(o.Versions, record.DigestVersion{Digest: *d, Version: m.Version.Global(self)})

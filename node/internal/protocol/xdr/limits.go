@@ -7,11 +7,12 @@ import (
 )
 
 const (
-	// The CPUs count as busy if the link's own timer is more than maxSchedulingLag late.
+	// maxSchedulingLag is a threshold of CPU contention: the CPUs count as busy if the link's own timer
+	// is more than maxSchedulingLag late.
 	maxSchedulingLag = 2 * time.Millisecond
-	// They also count as busy if threads wait for a CPU more than 1/waitShare of the time. On two
+	// The CPUs also count as busy if threads wait for a CPU more than 1/waitShareDivisor of the time. On two
 	// CPUs the share was 6 % at 10,000 requests a second, 10 % at 60,000, and 24 % at saturation.
-	waitShare = 7
+	waitShareDivisor = 7
 	// sampleInterval is the interval at which a link samples the wait time while changes are queued. A
 	// sample costs 0.2 ms.
 	sampleInterval = 200 * time.Millisecond
@@ -22,10 +23,10 @@ const (
 
 // CPUMonitor detects CPU contention on this node, for Core.Pace. The zero value has seen none.
 type CPUMonitor struct {
-	sampledAt cluster.Instant
-	waited    time.Duration // the threads' total wait time at sampledAt
-	share     float64       // moving average of the share of time that threads wait
-	contended bool          // the share was too high at the last sample, and the link has been busy since
+	sampledAt     cluster.Instant
+	totalWait     time.Duration // the threads' total wait time at sampledAt
+	meanWaitShare float64       // moving average of the share of time that threads wait
+	contended     bool          // the share was too high at the last sample, and the link has been busy since
 }
 
 // IsShort reports whether the node is short of CPU time. lag is how late the link's timer has fired.
@@ -43,10 +44,10 @@ func (m *CPUMonitor) Observe(now cluster.Instant, busy bool, waited func() time.
 	}
 	w := waited()
 	if m.sampledAt != 0 {
-		m.share += (float64(w-m.waited)/float64(passed) - m.share) / averagedSamples
+		m.meanWaitShare += (float64(w-m.totalWait)/float64(passed) - m.meanWaitShare) / averagedSamples
 	}
-	m.contended = m.share*waitShare > 1
-	m.sampledAt, m.waited = now, w
+	m.contended = m.meanWaitShare*waitShareDivisor > 1
+	m.sampledAt, m.totalWait = now, w
 }
 
 // RateLimit is the token bucket that limits a link's rate.

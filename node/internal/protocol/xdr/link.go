@@ -32,33 +32,34 @@ const (
 	// maxComparisons limits the partitions that are compared concurrently. With a round trip of
 	// 50 ms, comparing all 4096 partitions takes 7 s.
 	maxComparisons = 32
-	// After a rejection, a partition is retried with exponential backoff from retryMin to retryMax.
-	retryMin = 10 * time.Millisecond
-	retryMax = time.Second
-	// movingDelay is how long a partition waits after the outcome Moving: about the duration of a write.
-	movingDelay = time.Millisecond
+	// After a rejection, a partition is retried with exponential backoff from minRetryDelay to maxRetryDelay.
+	minRetryDelay = 10 * time.Millisecond
+	maxRetryDelay = time.Second
+	// writeInFlightDelay is how long a partition waits after the outcome Moving. It is about the duration
+	// of a write.
+	writeInFlightDelay = time.Millisecond
 	// responseTimeout is how long a request may go without a response before it counts as lost. The
 	// remote node responds to a write within 2 s.
 	responseTimeout = 15 * time.Second
 	// ComparisonPeriod is the period in which the routine background comparison covers all partitions.
-	ComparisonPeriod = time.Hour
-	comparisonStep   = ComparisonPeriod / cluster.Partitions
+	ComparisonPeriod          = time.Hour
+	routineComparisonInterval = ComparisonPeriod / cluster.Partitions
 )
 
 // partitionState is the replication state of one partition.
 type partitionState struct {
-	route        uint64          // changes whenever this node starts or stops serving the partition; see Routes
-	serves       bool            // this node is the partition's master
-	unservedAt   cluster.Instant // when the route last changed to one that this node does not serve
-	remoteMaster cluster.NodeID  // the master in the remote cluster; zero if unknown
-	first, last  *change         // the queue of changes, oldest first; nil if it is empty
+	routeVersion         uint64          // changes whenever this node starts or stops serving the partition; see Routes
+	isMaster             bool            // this node is the partition's master
+	unservedAt           cluster.Instant // when the route last changed to one that this node does not serve
+	remoteMaster         cluster.NodeID  // the master in the remote cluster; zero if unknown
+	queueHead, queueTail *change         // the queue of changes, oldest first; nil if it is empty
 	// missingSince is the time of the oldest change that a pending comparison may find. It is zero
 	// if no change is suspected to be missing.
 	missingSince cluster.Instant
 	comparing    bool // a comparison is in progress
 	blocked      bool // nothing may be sent before retryAt
 	retryAt      cluster.Instant
-	retries      uint8 // consecutive backoffs; each doubles the delay
+	backoffCount uint8 // consecutive backoffs; each doubles the delay
 }
 
 // change is a record whose current version the remote cluster may lack.
@@ -67,7 +68,7 @@ type change struct {
 	inFlight       bool            // Next has returned the change; otherwise it is in its partition's queue
 	requested      bool            // a comparison found the record missing, so it is shipped whatever its origin
 	hot            bool            // a write was in flight when the record was read; see NoteWrite
-	since          cluster.Instant // the time of the oldest unacknowledged write
+	oldestWriteAt  cluster.Instant // the time of the oldest unacknowledged write
 	changedAgainAt cluster.Instant // the time of the first write while inFlight; zero if there was none
 	next           *change         // the next change in the queue
 	snapshot       *snapshot       // the copy that StoreSnapshot has stored, or nil
@@ -76,42 +77,42 @@ type change struct {
 // request is a message to the remote cluster that awaits its response. It is either a shipment of
 // records or one step of a comparison.
 type request struct {
-	to         cluster.NodeID
-	node       *remoteNode // the node whose framesInFlight counts this request, or nil
-	sentAt     cluster.Instant
-	shipped    []Item
-	oldest     cluster.Instant // the time of the oldest change in shipped
-	offered    []record.Digest // the records whose versions a comparison has offered
-	comparison *Comparison     // nil for a shipment
+	to             cluster.NodeID
+	node           *remoteNode // the node whose framesInFlight counts this request, or nil
+	sentAt         cluster.Instant
+	shipped        []Item
+	oldestChangeAt cluster.Instant // the time of the oldest change in shipped
+	offered        []record.Digest // the records whose versions a comparison has offered
+	comparison     *Comparison     // nil for a shipment
 }
 
 // Core schedules the replication of one namespace over one link. See the package comment.
 type Core struct {
-	capacity int  // the maximum length of changes
-	declined bool // see Decline
-	parts    [cluster.Partitions]partitionState
+	maxChanges int  // the most entries that changes may hold
+	declined   bool // see Decline
+	parts      [cluster.Partitions]partitionState
 
-	changes   map[record.Digest]*change // all changes, queued or in flight
-	marks     Marks
-	snapshots int          // the number of changes that have a snapshot
-	waiting   int          // the number of queued changes
-	queued    partitionSet // the partitions whose queue may be non-empty
-	cursor    int          // the partition that Next last took changes from
-	meanSize  int          // the moving average of the shipped bytes per record
-	pacer     pacer
-	full      bool // see Full
+	changes          map[record.Digest]*change // all changes, queued or in flight
+	marks            Marks
+	snapshotCount    int          // the number of changes that have a snapshot
+	queuedChanges    int          // the number of queued changes
+	queuedPartitions partitionSet // the partitions whose queue may be non-empty
+	lastPartition    int          // the partition that Next last took changes from
+	meanRecordBytes  int          // the moving average of the shipped bytes per record
+	pacer            pacer
+	windowFull       bool // see Full
 
-	remoteView cluster.ViewKey
-	nodes      map[cluster.NodeID]*remoteNode
-	requests   map[uint64]*request // by ID
-	nextID     uint64              // the last request ID that was assigned
+	remoteView    cluster.ViewKey
+	nodes         map[cluster.NodeID]*remoteNode
+	requests      map[uint64]*request // by ID
+	lastRequestID uint64              // the last request ID that was assigned
 
-	due         partitionSet    // the partitions scheduled for a comparison; this node serves all of them
-	dueCount    int             // the size of due
-	comparisons int             // the number of comparisons in progress
-	offers      []*Comparison   // the comparisons that are ready to send their next page of versions
-	lapAt       cluster.Instant // when the next routine comparison is due
-	lap         int             // the partition of that comparison
+	comparisonsDue       partitionSet    // the partitions scheduled for a comparison; this node serves all of them
+	comparisonsDueCount  int             // the size of due
+	activeComparisons    int             // the number of comparisons in progress
+	readyComparisons     []*Comparison   // the comparisons that are ready to send their next page of versions
+	nextRoutineAt        cluster.Instant // when the next routine comparison is due
+	nextRoutinePartition int             // the partition of the next routine comparison
 
 	counts Counts
 }
@@ -128,8 +129,8 @@ type Counts struct {
 	Bytes              uint64 // bytes sent
 	Older              uint64 // confirmed records of which the remote cluster had the same or a later version
 	Refused            uint64 // records that the remote cluster rejected, and that are sent again
-	Ahead              uint64 // of Refused, those rejected because this cluster's clock is ahead
-	Full               uint64 // of Refused, those rejected for lack of space
+	Ahead              uint64 // the Refused records that were rejected because this cluster's clock is ahead
+	Full               uint64 // the Refused records that were rejected for lack of space
 	Bad                uint64 // records rejected permanently
 	Compared, Differed uint64 // partitions compared, and those in which the remote cluster lacked records
 	Overflowed         uint64 // changes that did not fit into the queue
@@ -139,11 +140,11 @@ type Counts struct {
 // until this node serves partitions (Routes) and the remote masters are known (Masters).
 func New(capacity int, m Marks) *Core {
 	return &Core{
-		capacity: cmp.Or(capacity, MaxKeys),
-		marks:    m,
-		changes:  map[record.Digest]*change{},
-		nodes:    map[cluster.NodeID]*remoteNode{},
-		requests: map[uint64]*request{},
+		maxChanges: cmp.Or(capacity, MaxKeys),
+		marks:      m,
+		changes:    map[record.Digest]*change{},
+		nodes:      map[cluster.NodeID]*remoteNode{},
+		requests:   map[uint64]*request{},
 	}
 }
 
@@ -158,15 +159,16 @@ type Marks interface {
 // NoteWrite records that a write of the record has just completed on all replicas. fromRemote means that
 // the version came from the remote cluster, which therefore has it.
 //
-// If take is true, the caller must pass the record to StoreSnapshot before its next write begins. The record
-// is hot: a write was in flight when it was read for shipping. wake is true if the queues were empty.
+// If take is true, the caller must pass the record to StoreSnapshot before its next write begins. That
+// happens if the record is hot, which means that a write was in flight when it was read for shipping.
+// wake is true if the queues were empty.
 func (c *Core) NoteWrite(now cluster.Instant, d *record.Digest, fromRemote bool) (take, wake bool) {
 	k := c.changes[*d]
 	switch {
 	case c.declined || k == nil && fromRemote:
 		return false, false
 	case k == nil:
-		return false, c.addChange(&change{digest: *d, since: now})
+		return false, c.addChange(&change{digest: *d, oldestWriteAt: now})
 	case k.inFlight && k.changedAgainAt == 0:
 		k.changedAgainAt = now
 	}
@@ -183,16 +185,16 @@ const maxSnapshots = 64
 // snapshot is a copy of a hot record, read between two of its writes.
 type snapshot struct {
 	wire.Shipment
-	route uint64 // the route of the record's partition at that time
+	route uint64 // the routeVersion of the record's partition when the record was read
 }
 
 // StoreSnapshot keeps a snapshot of a hot record until it is sent. route is the current route of its partition.
 func (c *Core) StoreSnapshot(s wire.Shipment, route uint64) {
-	if k := c.changes[s.Digest]; k != nil && c.snapshots < maxSnapshots {
+	if k := c.changes[s.Digest]; k != nil && c.snapshotCount < maxSnapshots {
 		c.dropSnapshot(k)
 		k.hot = false
 		k.snapshot = &snapshot{s, route}
-		c.snapshots++
+		c.snapshotCount++
 		c.marks.Clear(&k.digest) // the next write must reach NoteWrite, to invalidate the snapshot
 	}
 }
@@ -213,26 +215,26 @@ func (c *Core) dropSnapshot(k *change) (had bool) {
 		return false
 	}
 	k.snapshot = nil
-	c.snapshots--
+	c.snapshotCount--
 	return true
 }
 
-// addChange queues the change of a record that has none yet, and reports whether it is the only
-// queued change. If the Core is at capacity, it schedules a comparison of the partition instead.
+// addChange starts to track and queues k, whose record must not be in c.changes yet. It reports whether k
+// is the only queued change. If c.changes is full, it schedules a comparison of the partition instead.
 func (c *Core) addChange(k *change) (first bool) {
 	if c.declined {
 		return false
 	}
-	if len(c.changes) >= c.capacity {
+	if len(c.changes) >= c.maxChanges {
 		c.counts.Overflowed++
 		if !planted.Is(planted.LinkOverflowForgotten) {
-			c.scheduleComparison(k.digest.Partition(), k.since)
+			c.scheduleComparison(k.digest.Partition(), k.oldestWriteAt)
 		}
 		return false
 	}
 	c.changes[k.digest] = k
 	c.enqueue(k, k.requested)
-	return c.waiting == 1
+	return c.queuedChanges == 1
 }
 
 // enqueue appends a change to its partition's queue. If mayBeOld is true, it inserts the change
@@ -244,19 +246,20 @@ func (c *Core) enqueue(k *change, mayBeOld bool) {
 	k.changedAgainAt = 0
 	k.next = nil
 	switch {
-	case p.first == nil:
-		p.first, p.last = k, k
-		c.queued.add(pid)
-	case mayBeOld && k.since < p.last.since:
-		at := &p.first
-		for i := 0; (*at).since < k.since && i < wire.MaxShip; i++ { // at most one frame of changes returns at once
+	case p.queueHead == nil:
+		p.queueHead, p.queueTail = k, k
+		c.queuedPartitions.add(pid)
+	case mayBeOld && k.oldestWriteAt < p.queueTail.oldestWriteAt:
+		at := &p.queueHead
+		// Bound the search; at most one frame of changes is requeued at once.
+		for i := 0; (*at).oldestWriteAt < k.oldestWriteAt && i < wire.MaxShip; i++ {
 			at = &(*at).next
 		}
 		k.next, *at = *at, k
 	default:
-		p.last.next, p.last = k, k
+		p.queueTail.next, p.queueTail = k, k
 	}
-	c.waiting++
+	c.queuedChanges++
 	if !k.hot && k.snapshot == nil {
 		c.marks.Set(&k.digest)
 	}
@@ -267,7 +270,7 @@ func (c *Core) removeChange(k *change) {
 	c.dropSnapshot(k)
 	c.marks.Clear(&k.digest)
 	delete(c.changes, k.digest)
-	if len(c.changes) == 0 && c.counts.Overflowed > 0 { // Go maps never shrink
+	if len(c.changes) == 0 && c.counts.Overflowed > 0 { // replace the map to free its memory, because Go maps never shrink
 		c.changes = map[record.Digest]*change{}
 	}
 }
@@ -295,14 +298,14 @@ func (c *Core) Settle(now cluster.Instant, it *Item, o Outcome) {
 		return
 	}
 	if o == Done {
-		k.since, k.requested = changed, false
+		k.oldestWriteAt, k.requested = changed, false
 	}
 	p := &c.parts[k.digest.Partition()]
 	switch {
 	case o == Blocked:
 		c.backOff(now, p)
 	case o == Moving && !p.blocked:
-		p.blocked, p.retryAt = true, now.Add(movingDelay)
+		p.blocked, p.retryAt = true, now.Add(writeInFlightDelay)
 	}
 	k.hot = k.hot || o == Moving
 	c.enqueue(k, o != Done)
@@ -311,8 +314,8 @@ func (c *Core) Settle(now cluster.Instant, it *Item, o Outcome) {
 // backOff blocks a partition for an exponentially growing delay, unless it is still blocked.
 func (c *Core) backOff(now cluster.Instant, p *partitionState) {
 	if !p.blocked || now >= p.retryAt {
-		p.blocked, p.retryAt = true, now.Add(min(retryMin<<min(p.retries, 10), retryMax))
-		p.retries++
+		p.blocked, p.retryAt = true, now.Add(min(minRetryDelay<<min(p.backoffCount, 10), maxRetryDelay))
+		p.backoffCount++
 	}
 }
 
@@ -325,15 +328,15 @@ func (c *Core) backOff(now cluster.Instant, p *partitionState) {
 func (c *Core) Routes(now cluster.Instant, route func(pid int) uint64) {
 	for pid := range c.parts {
 		p, r := &c.parts[pid], route(pid)
-		if r == p.route {
-			if !p.serves && p.first != nil && now.Sub(p.unservedAt) > keepUnservedFor {
+		if r == p.routeVersion {
+			if !p.isMaster && p.queueHead != nil && now.Sub(p.unservedAt) > unservedQueueRetention {
 				c.dropQueue(pid)
 			}
 			continue
 		}
-		p.route = r
-		p.serves = r&1 == 1
-		if !p.serves {
+		p.routeVersion = r
+		p.isMaster = r&1 == 1
+		if !p.isMaster {
 			p.unservedAt, p.missingSince = now, 0
 			c.unscheduleComparison(pid)
 		} else if !planted.Is(planted.LinkMasterNotCompared) {
@@ -343,28 +346,28 @@ func (c *Core) Routes(now cluster.Instant, route func(pid int) uint64) {
 }
 
 // Tick does the periodic work: it schedules the routine comparisons, one partition at a time, and
-// expires the requests that have no response. Call it at least every comparisonStep.
+// expires the requests that have no response. Call it at least every routineComparisonInterval.
 func (c *Core) Tick(now cluster.Instant) {
-	if !c.remoteView.IsZero() && now >= c.lapAt {
-		c.lapAt = max(c.lapAt.Add(comparisonStep), now)
-		c.scheduleComparison(c.lap, 0)
-		c.lap = (c.lap + 1) % cluster.Partitions
+	if !c.remoteView.IsZero() && now >= c.nextRoutineAt {
+		c.nextRoutineAt = max(c.nextRoutineAt.Add(routineComparisonInterval), now)
+		c.scheduleComparison(c.nextRoutinePartition, 0)
+		c.nextRoutinePartition = (c.nextRoutinePartition + 1) % cluster.Partitions
 	}
 	c.expireRequests(now)
 }
 
-// keepUnservedFor is how long the queue of a partition is kept after this node stops serving it. The
+// unservedQueueRetention is how long the queue of a partition is kept after this node stops serving it. The
 // delay preserves the queues across a View change, during which the node serves no partition.
-const keepUnservedFor = 3 * time.Second
+const unservedQueueRetention = 3 * time.Second
 
 // dropQueue discards the queued changes of a partition. A later comparison finds them again.
 func (c *Core) dropQueue(pid int) {
 	p := &c.parts[pid]
-	for k := p.first; k != nil; k = k.next {
+	for k := p.queueHead; k != nil; k = k.next {
 		c.removeChange(k)
-		c.waiting--
+		c.queuedChanges--
 	}
-	p.first, p.last = nil, nil
+	p.queueHead, p.queueTail = nil, nil
 }
 
 // Decline sets whether the remote cluster declines the namespace. While it does, no changes are
@@ -390,13 +393,13 @@ func (c *Core) Decline(now cluster.Instant, declined bool) {
 func (c *Core) Masters(now cluster.Instant, view cluster.ViewKey, master func(pid int) cluster.NodeID) {
 	viewChanged := view != c.remoteView && (c.remoteView.IsZero() || !planted.Is(planted.LinkFarViewIgnored))
 	if c.remoteView.IsZero() {
-		c.lapAt = now.Add(comparisonStep)
+		c.nextRoutineAt = now.Add(routineComparisonInterval)
 	}
 	c.remoteView = view
 	for pid := range c.parts {
 		p, m := &c.parts[pid], master(pid)
 		if m != p.remoteMaster {
-			p.remoteMaster, p.blocked, p.retries = m, false, 0
+			p.remoteMaster, p.blocked, p.backoffCount = m, false, 0
 		}
 		if viewChanged {
 			c.scheduleComparison(pid, now)
@@ -423,7 +426,7 @@ func (c *Core) Down(now cluster.Instant, n cluster.NodeID) {
 
 // Busy reports whether a change or a comparison is waiting, and at least one remote node is connected.
 func (c *Core) Busy() bool {
-	return len(c.nodes) > 0 && (c.waiting > 0 || c.dueCount > 0 || len(c.offers) > 0)
+	return len(c.nodes) > 0 && (c.queuedChanges > 0 || c.comparisonsDueCount > 0 || len(c.readyComparisons) > 0)
 }
 
 // State describes the progress of a Core.
@@ -436,24 +439,24 @@ type State struct {
 
 // State returns the Core's current progress.
 func (c *Core) State(now cluster.Instant) State {
-	s := State{Counts: c.counts, Waiting: c.waiting, InFlight: len(c.changes) - c.waiting}
+	s := State{Counts: c.counts, Waiting: c.queuedChanges, InFlight: len(c.changes) - c.queuedChanges}
 	oldest := now
 	for pid := range c.parts {
 		p := &c.parts[pid]
-		if !p.serves {
+		if !p.isMaster {
 			continue
 		}
 		if p.missingSince != 0 {
 			s.Behind++
 			oldest = min(oldest, p.missingSince)
 		}
-		if p.first != nil {
-			oldest = min(oldest, p.first.since)
+		if p.queueHead != nil {
+			oldest = min(oldest, p.queueHead.oldestWriteAt)
 		}
 	}
 	for _, r := range c.requests {
 		if len(r.shipped) > 0 {
-			oldest = min(oldest, r.oldest)
+			oldest = min(oldest, r.oldestChangeAt)
 		}
 	}
 	s.Lag = now.Sub(oldest)

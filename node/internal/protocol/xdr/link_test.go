@@ -119,7 +119,7 @@ func TestTheLagIsThatOfTheOldestChange(t *testing.T) {
 	lag("they are under way", 10*ms)
 	c.Shipped(21*ms, id, []wire.Status{wire.StatusStopWrites, wire.StatusStopWrites, wire.StatusStopWrites, wire.StatusOK})
 	lag("three were refused", 11*ms)
-	c.queueRequested(22*ms, &Comparison{since: 5 * ms}, digest(5+3*cluster.Partitions))
+	c.queueRequested(22*ms, &Comparison{missingSince: 5 * ms}, digest(5+3*cluster.Partitions))
 	lag("a comparison has found an older one", 5*ms)
 }
 
@@ -248,8 +248,8 @@ func TestAHotRecordIsShippedFromASnapshot(t *testing.T) {
 		}
 		c.Requeue(b.Items)
 	}
-	if _, sent := c.ship(11 * ms); len(sent) != 1 || c.snapshots != 0 {
-		t.Errorf("%d records are sent and %d kept, want one and none", len(sent), c.snapshots)
+	if _, sent := c.ship(11 * ms); len(sent) != 1 || c.snapshotCount != 0 {
+		t.Errorf("%d records are sent and %d kept, want one and none", len(sent), c.snapshotCount)
 	}
 }
 

@@ -29,47 +29,47 @@ const FrameBytes = 64 << 10
 
 // batchSize estimates how many records fill a frame. Any excess would have to be queued again.
 func (c *Core) batchSize() int {
-	if c.meanSize == 0 {
+	if c.meanRecordBytes == 0 {
 		return wire.MaxShip
 	}
-	return min(wire.MaxShip, FrameBytes*5/4/c.meanSize+1)
+	return min(wire.MaxShip, FrameBytes*5/4/c.meanRecordBytes+1)
 }
 
 // Next returns up to wire.MaxShip records to ship. ok is false if none can be sent yet.
 func (c *Core) Next(now cluster.Instant) (b Batch, ok bool) {
 	until := now.Add(-c.holdTime())
 	limit := c.batchSize()
-	c.full = false
-	if c.allFull() { // avoids scanning all partitions after each response
-		c.full = c.waiting >= limit
+	c.windowFull = false
+	if c.allWindowsFull() { // avoids scanning all partitions after each response
+		c.windowFull = c.queuedChanges >= limit
 		return b, false
 	}
-	c.queued.each((c.cursor+1)%cluster.Partitions, func(pid int) (more bool) {
+	c.queuedPartitions.each((c.lastPartition+1)%cluster.Partitions, func(pid int) (more bool) {
 		p := &c.parts[pid]
 		n := c.nodes[p.remoteMaster]
 		switch {
-		case p.first == nil:
-			c.queued.remove(pid)
+		case p.queueHead == nil:
+			c.queuedPartitions.remove(pid)
 			return true
-		case !p.serves || !c.canSend(now, p) || p.first.since > until || b.To != 0 && b.To != p.remoteMaster:
+		case !p.isMaster || !c.canSend(now, p) || p.queueHead.oldestWriteAt > until || b.To != 0 && b.To != p.remoteMaster:
 			return true
 		case n.framesInFlight >= maxFramesInFlight:
-			c.full = true
+			c.windowFull = true
 			return true
 		}
 		p.blocked = false
 		b.To = p.remoteMaster
-		c.cursor = pid
+		c.lastPartition = pid
 		if b.Items == nil {
-			b.Items = make([]Item, 0, min(c.waiting, limit))
+			b.Items = make([]Item, 0, min(c.queuedChanges, limit))
 		}
-		for p.first != nil && p.first.since <= until && len(b.Items) < limit {
-			k := p.first
+		for p.queueHead != nil && p.queueHead.oldestWriteAt <= until && len(b.Items) < limit {
+			k := p.queueHead
 			b.Items = append(b.Items, Item{k.digest, k.requested, k})
-			p.first, k.next = k.next, nil
+			p.queueHead, k.next = k.next, nil
 			k.inFlight = true
 			c.marks.Clear(&k.digest)
-			c.waiting--
+			c.queuedChanges--
 		}
 		return len(b.Items) < limit
 	})
@@ -83,8 +83,8 @@ func (c *Core) canSend(now cluster.Instant, p *partitionState) bool {
 	return n != nil && now >= n.retryAt && (!p.blocked || now >= p.retryAt)
 }
 
-// allFull reports whether nodes are connected, and each has maxFramesInFlight unacknowledged frames.
-func (c *Core) allFull() bool {
+// allWindowsFull reports whether nodes are connected, and each has maxFramesInFlight unacknowledged frames.
+func (c *Core) allWindowsFull() bool {
 	for _, n := range c.nodes {
 		if n.framesInFlight < maxFramesInFlight {
 			return false
@@ -104,7 +104,7 @@ func (c *Core) Requeue(items []Item) {
 	for i := range items {
 		c.enqueue(items[i].change, true)
 	}
-	c.cursor = items[0].Digest.Partition() + cluster.Partitions - 1
+	c.lastPartition = items[0].Digest.Partition() + cluster.Partitions - 1
 }
 
 // partitionSet is a bit set of partitions.
@@ -134,34 +134,34 @@ func (s *partitionSet) each(first int, f func(pid int) (more bool)) {
 	}
 }
 
-// Sent records that the items, of size bytes in total, are being sent to a node. It returns the request
-// ID that the response must carry. If the frame cannot be sent, call Unsent with that ID.
+// Sent records that the items are being sent to a node. size is their total size in bytes. Sent returns
+// the request ID that the response must carry. If the frame cannot be sent, call Unsent with that ID.
 func (c *Core) Sent(now cluster.Instant, to cluster.NodeID, items []Item, size int) (id uint64) {
 	n := c.nodes[to] // nil if the node has disconnected since Next
 	if n != nil {
 		n.framesInFlight++
 	}
 	c.counts.Shipped += uint64(len(items))
-	c.pacer.shipped += len(items)
+	c.pacer.recordsShipped += len(items)
 	c.counts.Bytes += uint64(size)
 	recordSize := size / max(len(items), 1)
-	if c.meanSize == 0 {
-		c.meanSize = recordSize
+	if c.meanRecordBytes == 0 {
+		c.meanRecordBytes = recordSize
 	} else {
-		c.meanSize += (recordSize - c.meanSize) / 4
+		c.meanRecordBytes += (recordSize - c.meanRecordBytes) / 4
 	}
 	oldest := now
 	for i := range items {
-		oldest = min(oldest, items[i].change.since)
+		oldest = min(oldest, items[i].change.oldestWriteAt)
 		c.dropSnapshot(items[i].change)
 	}
-	return c.addRequest(&request{to: to, node: n, sentAt: now, shipped: items, oldest: oldest})
+	return c.addRequest(&request{to: to, node: n, sentAt: now, shipped: items, oldestChangeAt: oldest})
 }
 
 func (c *Core) addRequest(r *request) (id uint64) {
-	c.nextID++
-	c.requests[c.nextID] = r
-	return c.nextID
+	c.lastRequestID++
+	c.requests[c.lastRequestID] = r
+	return c.lastRequestID
 }
 
 // removeRequest removes and returns the request with the given ID, or nil if there is none.
@@ -203,10 +203,10 @@ func (c *Core) expireRequests(now cluster.Instant) {
 }
 
 // Unsent records that a request could not be sent, typically because the node's send queue is full.
-// Nothing is sent to that node for retryMin.
+// Nothing is sent to that node for minRetryDelay.
 func (c *Core) Unsent(now cluster.Instant, id uint64) {
 	if r := c.requests[id]; r != nil && c.nodes[r.to] != nil {
-		c.nodes[r.to].retryAt = now.Add(retryMin)
+		c.nodes[r.to].retryAt = now.Add(minRetryDelay)
 	}
 	c.Lost(now, id)
 }
@@ -242,7 +242,7 @@ func (c *Core) Shipped(now cluster.Instant, id uint64, statuses []wire.Status) {
 			o = c.countResponse(statuses[i])
 		}
 		if o == Done {
-			c.parts[r.shipped[i].Digest.Partition()].retries = 0
+			c.parts[r.shipped[i].Digest.Partition()].backoffCount = 0
 		}
 		c.Settle(now, &r.shipped[i], o)
 	}

@@ -97,8 +97,8 @@ func TestALinkShipsHotRecordsRarelyUnderCongestion(t *testing.T) {
 	c.run(10*time.Second, true, quick)
 	busy := c.run(20*time.Second, true, quick)
 	t.Logf("%+v in 20 s, in 5 quiet ones %+v", busy, quiet)
-	if busy.records/20 > 8_000 || busy.lag > maxHold+200*time.Millisecond {
-		t.Errorf("%d records a second with a lag of %v, want 8,000 and %v", busy.records/20, busy.lag, maxHold)
+	if busy.records/20 > 8_000 || busy.lag > maxHoldTime+200*time.Millisecond {
+		t.Errorf("%d records a second with a lag of %v, want 8,000 and %v", busy.records/20, busy.lag, maxHoldTime)
 	}
 	c.run(5*time.Second, false, quick)
 	if after := c.run(time.Second, false, quick); after.lag > 200*time.Millisecond {
@@ -115,9 +115,9 @@ func TestThrottlingIsBounded(t *testing.T) {
 		c := newLoadedLink(t, room, 50, noRepeats)
 		r, s := c.run(30*time.Second, true, quick), c.State(c.now)
 		t.Logf("room for %d changes: %+v, %d wait", room, r, s.Waiting)
-		if r.lag > maxHold+200*time.Millisecond || s.Overflowed > 0 || s.Waiting > room*2/3 {
+		if r.lag > maxHoldTime+200*time.Millisecond || s.Overflowed > 0 || s.Waiting > room*2/3 {
 			t.Errorf("room for %d changes: lag %v, %d wait and %d had no room; want at most %v, half of them, and none",
-				room, r.lag, s.Waiting, s.Overflowed, maxHold)
+				room, r.lag, s.Waiting, s.Overflowed, maxHoldTime)
 		}
 	}
 }
@@ -128,14 +128,14 @@ func TestALinkThatShipsMuchGathersForLonger(t *testing.T) {
 	looks := func(shipped, want int) {
 		t.Helper()
 		for range 10 {
-			p.shipped = shipped
+			p.recordsShipped = shipped
 			p.update(now, false, MaxKeys)
 			now = now.Add(paceInterval)
 		}
-		if p.step != want {
-			t.Errorf("with %d records in each look the link is on step %d, want %d", shipped, p.step, want)
+		if p.level != want {
+			t.Errorf("with %d records in each look the link is on step %d, want %d", shipped, p.level, want)
 		}
 	}
-	looks(2*many, lastGatherStep)
+	looks(2*many, maxGatherOnlyLevel)
 	looks(many/2, 0)
 }

@@ -10,20 +10,20 @@ import (
 	"headroom/node/wire"
 )
 
-// Remote is what one link knows about the other cluster: the connected nodes, the namespaces that
-// they accept, and the partition map. The zero value has no connections.
+// Remote holds a link's state of the other cluster: the connected nodes, the namespaces that they accept,
+// and the partition map. The zero value has no connections.
 type Remote struct {
-	atlas route.Atlas
-	peers map[cluster.NodeID]*peer
+	partitionMaps route.Atlas
+	peers         map[cluster.NodeID]*peer
 }
 
 // peer is a connected node of the other cluster.
 type peer struct {
-	conns   int              // a new connection may open before the previous one is reported closed
-	welcome wire.LinkWelcome // its last response to a LinkHello
-	names   []string         // its namespaces by number, from its last map on this connection
-	known   bool             // the node has responded to a LinkHello
-	ahead   time.Duration    // its wall clock minus this node's
+	openConns      int              // a new connection may open before the previous one is reported closed
+	welcome        wire.LinkWelcome // the node's last response to a LinkHello
+	namespaceNames []string         // the node's namespaces by number, from its last map on this connection
+	hasWelcome     bool             // the node has responded to a LinkHello
+	clockOffset    time.Duration    // the node's wall clock minus this node's
 }
 
 // Opened records that a connection to a node has opened.
@@ -34,8 +34,8 @@ func (r *Remote) Opened(id cluster.NodeID) {
 	if r.peers[id] == nil {
 		r.peers[id] = &peer{}
 	}
-	r.peers[id].conns++
-	r.peers[id].names = nil // the node may have restarted
+	r.peers[id].openConns++
+	r.peers[id].namespaceNames = nil // the node may have restarted
 }
 
 // Closed records that a connection to a node is lost, and reports whether there was one. If another
@@ -45,12 +45,12 @@ func (r *Remote) Closed(id cluster.NodeID) bool {
 	if p == nil {
 		return false
 	}
-	p.conns--
-	if p.conns == 0 {
+	p.openConns--
+	if p.openConns == 0 {
 		delete(r.peers, id)
 	}
-	p.known = false
-	r.atlas.Forget(id)
+	p.hasWelcome = false
+	r.partitionMaps.Forget(id)
 	return true
 }
 
@@ -63,21 +63,21 @@ func (r *Remote) IsConnected(id cluster.NodeID) bool { return r.peers[id] != nil
 // ReceiveMap handles a node's partition map. It returns the map to use, or nil if that is unchanged.
 func (r *Remote) ReceiveMap(from cluster.NodeID, m *wire.Map) *wire.Map {
 	if p := r.peers[from]; p != nil {
-		p.names = p.names[:0]
+		p.namespaceNames = p.namespaceNames[:0]
 		for i := range m.Namespaces {
-			p.names = append(p.names, m.Namespaces[i].Name)
+			p.namespaceNames = append(p.namespaceNames, m.Namespaces[i].Name)
 		}
 	}
-	if len(m.Members) == 0 || !r.atlas.Offer(from, m) {
+	if len(m.Members) == 0 || !r.partitionMaps.Offer(from, m) {
 		return nil
 	}
-	return r.atlas.Map()
+	return r.partitionMaps.Map()
 }
 
 // NumberAt returns the number by which a node knows a namespace.
 func (r *Remote) NumberAt(id cluster.NodeID, namespace string) (number uint8, ok bool) {
 	if p := r.peers[id]; p != nil {
-		i := slices.Index(p.names, namespace)
+		i := slices.Index(p.namespaceNames, namespace)
 		return uint8(i), i >= 0
 	}
 	return 0, false
@@ -88,15 +88,15 @@ func (r *Remote) NumberAt(id cluster.NodeID, namespace string) (number uint8, ok
 func (r *Remote) ReceiveWelcome(from cluster.NodeID, w wire.LinkWelcome, nowMS int64, rtt time.Duration) {
 	p := r.peers[from]
 	p.welcome = w
-	p.known = true
+	p.hasWelcome = true
 	// This assumes that the node responded halfway through the round trip.
-	p.ahead = time.Duration(w.WallMS-nowMS)*time.Millisecond + rtt/2
+	p.clockOffset = time.Duration(w.WallMS-nowMS)*time.Millisecond + rtt/2
 }
 
 // Accepts reports whether a node accepts changes of a namespace.
 func (r *Remote) Accepts(id cluster.NodeID, namespace string) bool {
 	p := r.peers[id]
-	return p != nil && p.known && p.welcome.Status == wire.StatusOK && slices.Contains(p.welcome.Namespaces, namespace)
+	return p != nil && p.hasWelcome && p.welcome.Status == wire.StatusOK && slices.Contains(p.welcome.Namespaces, namespace)
 }
 
 // AnyAccepts reports whether any connected node accepts changes of a namespace.
@@ -121,13 +121,13 @@ type RemoteState struct {
 func (r *Remote) State() RemoteState {
 	s := RemoteState{Connected: len(r.peers)}
 	for _, p := range r.peers {
-		if !p.known {
+		if !p.hasWelcome {
 			continue
 		}
 		s.Number = p.welcome.Number
 		s.Refused = p.welcome.Status != wire.StatusOK
-		if p.ahead.Abs() > s.Ahead.Abs() {
-			s.Ahead = p.ahead
+		if p.clockOffset.Abs() > s.Ahead.Abs() {
+			s.Ahead = p.clockOffset
 		}
 	}
 	return s
