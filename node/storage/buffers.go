@@ -8,19 +8,19 @@ import "headroom/node/record"
 
 // append puts a record at the end of the log. Errors are ErrStopWrites,
 // ErrOverload, record.ErrTooBig and a DeviceError.
-func (v *volume) append(r *stored, why purpose) (loc uint64, err error) {
+func (v *volume) append(r *storedRecord, why appendPurpose) (loc uint64, err error) {
 	b, at, err := v.reserve(recordSpan(len(r.body)), why, r.meta.Tombstone)
 	if err != nil {
 		return 0, err
 	}
 	defer v.copying.Done()
-	r.put(b.data, at, b.seed)
+	r.encode(b.data, at, b.checksumSeed)
 	return makeLoc(v.slot, b.block, at), nil
 }
 
 // reserve accounts for a record of need bytes, and returns its buffer and offset. The caller copies
 // the record there and calls v.copying.Done.
-func (v *volume) reserve(need int, why purpose, tombstone bool) (b *buffer, at int, err error) {
+func (v *volume) reserve(need int, why appendPurpose, tombstone bool) (b *buffer, at int, err error) {
 	if need > v.blockCapacity() {
 		return nil, 0, record.ErrTooBig
 	}
@@ -29,23 +29,23 @@ func (v *volume) reserve(need int, why purpose, tombstone bool) (b *buffer, at i
 	if v.failed != nil {
 		return nil, 0, v.failed
 	}
-	b = v.open[why]
-	if b == nil || v.place(b.off, need)+need > v.size-headerSize {
+	b = v.openBuffers[why]
+	if b == nil || v.recordOffset(b.off, need)+need > v.writeBlockSize-blockHeaderSize {
 		if b, err = v.nextBufferLocked(why, tombstone); err != nil {
 			return nil, 0, err
 		}
 	}
-	at = v.place(b.off, need)
+	at = v.recordOffset(b.off, need)
 	clear(b.data[b.off:at])
 	b.off = at + need
-	v.blocks[b.block].live += uint32(need)
+	v.blocks[b.block].liveBytes += uint32(need)
 	v.countSectors(&v.blocks[b.block], at, need, 1)
 	b.records++
-	v.live += int64(need)
+	v.liveBytes += int64(need)
 	v.ticket++
 	v.log.appended.Add(1)
 	if v.eager {
-		v.kick()
+		v.wakeWorkers()
 	}
 	if why == fromDefrag {
 		v.stats.MovedBytes += uint64(need)
@@ -56,26 +56,27 @@ func (v *volume) reserve(need int, why purpose, tombstone bool) (b *buffer, at i
 	return b, at, nil
 }
 
-// Padding that aligns a record with a device block is at most 1/placeShare of the record's length.
-const placeShare = 16
+// Padding that aligns a record with a device block is at most 1/maxPaddingDivisor of the record's length.
+const maxPaddingDivisor = 16
 
-// place returns the offset for a record of need bytes in a block that is filled up to off. That is off, or the start
+// recordOffset returns the offset for a record of need bytes in a block that is filled up to off. That is off, or the start
 // of the next device block if the record then spans one device block fewer. A record of just under 4 KiB is thus read
 // from one device block instead of two.
-func (v *volume) place(off, need int) int {
-	next := (off + v.align - 1) / v.align * v.align
-	fits := next+need <= v.size-headerSize
-	if !fits || (next-off)*placeShare > need || (off+need-1)/v.align-off/v.align < (need+v.align-1)/v.align {
+func (v *volume) recordOffset(off, need int) int {
+	next := (off + v.deviceBlockSize - 1) / v.deviceBlockSize * v.deviceBlockSize
+	fits := next+need <= v.writeBlockSize-blockHeaderSize
+	if !fits || (next-off)*maxPaddingDivisor > need ||
+		(off+need-1)/v.deviceBlockSize-off/v.deviceBlockSize < (need+v.deviceBlockSize-1)/v.deviceBlockSize {
 		return off
 	}
 	return next
 }
 
-// copyOut appends a record's body to dst if its block is in memory. The caller holds the lock of the
+// copyBufferedBody appends a record's body to dst if its block is in memory. The caller holds the lock of the
 // record's partition, so the block stays in use.
-func (v *volume) copyOut(loc uint64, size uint32, dst []byte) (body []byte, ok bool) {
+func (v *volume) copyBufferedBody(loc uint64, size uint32, dst []byte) (body []byte, ok bool) {
 	_, n, off := splitLoc(loc)
-	if v.resident[n/64].Load()&(1<<(n%64)) == 0 { // most reads of a large device end here, without the lock
+	if v.inMemoryBits[n/64].Load()&(1<<(n%64)) == 0 { // most reads of a large device end here, without the lock
 		return dst, false
 	}
 	v.mu.Lock()
@@ -84,7 +85,7 @@ func (v *volume) copyOut(loc uint64, size uint32, dst []byte) (body []byte, ok b
 		v.mu.Unlock()
 		return dst, false
 	}
-	stored := b.data[off+recordHeader:][:size]
+	stored := b.data[off+recordHeaderSize:][:size]
 	v.copying.Add(1)
 	v.mu.Unlock()
 	defer v.copying.Done()
@@ -95,9 +96,9 @@ func (v *volume) copyOut(loc uint64, size uint32, dst []byte) (body []byte, ok b
 func (v *volume) setInMemoryLocked(n uint32, b *buffer) {
 	if b == nil {
 		delete(v.inMemory, n)
-		v.resident[n/64].And(^(1 << (n % 64)))
+		v.inMemoryBits[n/64].And(^(1 << (n % 64)))
 	} else {
 		v.inMemory[n] = b
-		v.resident[n/64].Or(1 << (n % 64))
+		v.inMemoryBits[n/64].Or(1 << (n % 64))
 	}
 }

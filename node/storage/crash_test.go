@@ -20,7 +20,7 @@ import (
 const (
 	crashBlock  = 8 << 10
 	crashAlign  = 512
-	crashDevice = volumeHeader + 28*crashBlock
+	crashDevice = volumeHeaderSize + 28*crashBlock
 	crashKeys   = 150
 )
 

@@ -116,12 +116,12 @@ func (c Cutoffs) Append(b []byte) []byte {
 	return b
 }
 
-var errCutoffs = errors.New("storage: eviction cutoffs are truncated or too many")
+var errBadCutoffs = errors.New("storage: eviction cutoffs are truncated or too many")
 
 // ParseCutoffs decodes what Append wrote. It ignores trailing bytes, which a later release may add.
 func ParseCutoffs(b []byte) (Cutoffs, error) {
 	if len(b) == 0 || b[0] > maxCutoffs || len(b) < 1+int(b[0])*cutoffSize {
-		return nil, errCutoffs
+		return nil, errBadCutoffs
 	}
 	list := make([]Cutoff, b[0])
 	for i := range list {

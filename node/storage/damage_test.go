@@ -99,7 +99,9 @@ func TestDamageIsNoticedAndNeverRead(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 5))
 			r := filled(t, seed, clean)
 			for range 20 {
-				alter(t, r.mem, volumeHeader+rnd.Int64N(crashDevice-volumeHeader), 1, func(b []byte) { b[0] ^= byte(1 + rnd.IntN(255)) })
+				alter(t, r.mem, volumeHeaderSize+rnd.Int64N(crashDevice-volumeHeaderSize), 1, func(b []byte) {
+					b[0] ^= byte(1 + rnd.IntN(255))
+				})
 			}
 			right, _ := verdicts(t, r)
 			if right == 0 {
@@ -107,7 +109,7 @@ func TestDamageIsNoticedAndNeverRead(t *testing.T) {
 			}
 			r = filled(t, seed, clean)
 			page := make([]byte, 4096)
-			from, to := volumeHeader+rnd.Int64N(12*crashBlock/4096)*4096, volumeHeader+rnd.Int64N(12*crashBlock/4096)*4096
+			from, to := volumeHeaderSize+rnd.Int64N(12*crashBlock/4096)*4096, volumeHeaderSize+rnd.Int64N(12*crashBlock/4096)*4096
 			alter(t, r.mem, from, len(page), func(b []byte) { copy(page, b) })
 			alter(t, r.mem, to, len(page), func(b []byte) { copy(b, page) })
 			verdicts(t, r)
@@ -125,7 +127,7 @@ func TestDamagedRecordIsRepairedByTheSameVersion(t *testing.T) {
 	d := &r.ledger.keys[3]
 	en := entryOf(e, d)
 	_, n, off := splitLoc(en.loc)
-	alter(t, r.mem, volumeHeader+int64(n)*crashBlock+int64(off)+recordHeader+5, 1, func(b []byte) { b[0] ^= 1 })
+	alter(t, r.mem, volumeHeaderSize+int64(n)*crashBlock+int64(off)+recordHeaderSize+5, 1, func(b []byte) { b[0] ^= 1 })
 	m, _, ok := e.Get(d, nil)
 	if n := e.Stats().Damaged; !ok || !m.Unreadable || n != 1 {
 		t.Fatalf("damaged record: %v %+v, %d counted", ok, m, n)
@@ -174,7 +176,7 @@ func TestDevicesThatDoNotFitAreRefusedWithAdvice(t *testing.T) {
 	refused("no state", open(good.mem.Crashed(nil), faulty.NewDir(), nil), "test.volume", "remove the file")
 	renamed := open(good.mem.Crashed(nil), good.dir.Crashed(nil), func(c *LogConfig) { c.Name = "renamed" })
 	refused("renamed namespace", renamed, "belongs to namespace test", "backup and restore")
-	if renamed != nil && strings.Contains(renamed.Error(), emptyAdvice) {
+	if renamed != nil && strings.Contains(renamed.Error(), emptyDeviceAdvice) {
 		t.Errorf("renamed namespace: the advice would destroy its records: %v", renamed)
 	}
 
@@ -191,7 +193,7 @@ func TestDevicesThatDoNotFitAreRefusedWithAdvice(t *testing.T) {
 
 	newer := good.mem.Crashed(nil)
 	alter(t, newer, 0, superSize, func(b []byte) { b[12] = 9 })
-	alter(t, newer, volumeHeader/2, superSize, func(b []byte) { b[12] = 9 })
+	alter(t, newer, volumeHeaderSize/2, superSize, func(b []byte) { b[12] = 9 })
 	refused("destroyed superblocks", open(newer, good.dir.Crashed(nil), nil), "remove the file")
 
 	old := other.mem.Crashed(nil) // a copy, then the node runs on

@@ -33,7 +33,7 @@ type aging struct {
 }
 
 func newAging(t *testing.T, inMemory bool) *aging {
-	a := &aging{t: t, dev: disk.NewMemory("dev", volumeHeader+256*(64<<10), 512), dir: faulty.NewDir(),
+	a := &aging{t: t, dev: disk.NewMemory("dev", volumeHeaderSize+256*(64<<10), 512), dir: faulty.NewDir(),
 		inMemory: inMemory, sec: 1000, last: map[int]record.Meta{}}
 	a.open()
 	t.Cleanup(func() { a.e.Close() })
@@ -150,7 +150,7 @@ func TestACrashRevivesNothingAndNeedsNoMoreMemory(t *testing.T) {
 				if rnd.IntN(6) == 0 {
 					before := a.memory()
 					a.crash()
-					if after := a.memory(); after > before+deadLimit/unsavedShare+4096 { // hash tables may differ in size
+					if after := a.memory(); after > before+deadLimit/unsavedDivisor+4096 { // hash tables may differ in size
 						t.Fatalf("round %d: %d bytes of memory after the crash, and %d before", round, after, before)
 					}
 					a.check(evicted)
@@ -177,7 +177,7 @@ func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
 			beforeCrash(a)
 			before := a.memory()
 			a.crash()
-			if after := a.memory(); after > before+deadLimit/unsavedShare {
+			if after := a.memory(); after > before+deadLimit/unsavedDivisor {
 				t.Errorf("%d bytes of memory after the crash, and %d before", after, before)
 			}
 			a.check(nil)
@@ -188,7 +188,7 @@ func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
 	f("expired", false, session, func(*aging) {})
 	f("expired under an older release", false, session, func(a *aging) {
 		work(t, a.e)
-		if err := a.dir.Remove(a.e.log.deadName()); err != nil || a.dir.Sync() != nil {
+		if err := a.dir.Remove(a.e.log.deadFileName()); err != nil || a.dir.Sync() != nil {
 			t.Fatal(err)
 		}
 	})
@@ -233,7 +233,7 @@ func TestAWatermarkFromAWrongClockHidesNoLaterWrite(t *testing.T) {
 	a := newAging(t, false)
 	a.write(1, record.Meta{Expiry: a.sec + 10}, 8)
 	a.sec += 100000
-	a.e.log.dead.unsaved.Store(maxUnsaved)
+	a.e.log.dead.unsavedBytes.Store(maxUnsavedBytes)
 	a.reap()
 	a.crash()
 	a.sec -= 100000

@@ -12,8 +12,8 @@ import (
 // When all numbers are in use, the fields of further entries go to a map. That is slower and takes
 // more memory, but storing an entry never fails.
 
-// shared is the part of an entry that is kept in the dictionary.
-type shared struct {
+// sharedFields is the part of an entry that is kept in the dictionary.
+type sharedFields struct {
 	node      uint64
 	regime    uint32
 	locHigh   uint32
@@ -35,14 +35,16 @@ const (
 	overflowRow = rowMask // row number of entries whose fields are in Engine.overflow
 )
 
-func (r *dictRow) shared() shared { return shared{r.node, r.regime, r.locHigh, r.stampHigh} }
+func (r *dictRow) shared() sharedFields {
+	return sharedFields{r.node, r.regime, r.locHigh, r.stampHigh}
+}
 
-func (e *Engine) sharedOf(en *entry) shared {
-	return shared{en.node, en.regime, uint32(e.compactLoc(en.loc) >> locBits), uint16(en.stamp >> stampBits)}
+func (e *Engine) sharedOf(en *entry) sharedFields {
+	return sharedFields{en.node, en.regime, uint32(e.compactLoc(en.loc) >> locBits), uint16(en.stamp >> stampBits)}
 }
 
 // sharedLocked returns the shared fields of the entry with handle h, which refers to row.
-func (e *Engine) sharedLocked(p, row int, h uint32) shared {
+func (e *Engine) sharedLocked(p, row int, h uint32) sharedFields {
 	if row == overflowRow {
 		return e.overflow[p][h]
 	}
@@ -55,7 +57,7 @@ func (e *Engine) retainLocked(en *entry) (row int) {
 	sh := &e.shards[p]
 	if row = sh.findRow(s); row == overflowRow {
 		if e.overflow[p] == nil {
-			e.overflow[p] = map[uint32]shared{}
+			e.overflow[p] = map[uint32]sharedFields{}
 		}
 		e.overflow[p][en.handle] = s
 		e.indexBytes.Add(rowSize)
@@ -75,7 +77,7 @@ func (e *Engine) retainLocked(en *entry) (row int) {
 }
 
 // findRow returns the row that holds s, or else the first free one, or else len(sh.rows).
-func (sh *shard) findRow(s shared) int {
+func (sh *shard) findRow(s sharedFields) int {
 	if last := int(sh.lastRow); last < len(sh.rows) && sh.rows[last].shared() == s {
 		return last
 	}

@@ -55,15 +55,15 @@ func TestRecordsOfAnEarlierVersionKeepTheirVersions(t *testing.T) {
 // Earlier versions wrote into a byte that is unused by how much a merge had raised
 // the regime.
 func TestAnUnusedByteOfARecordIsIgnored(t *testing.T) {
-	want := stored{digest: record.Digest{7}, meta: record.Meta{Version: record.Version{Regime: 12, Stamp: 9, Node: 3}, Generation: 1},
+	want := storedRecord{digest: record.Digest{7}, meta: record.Meta{Version: record.Version{Regime: 12, Stamp: 9, Node: 3}, Generation: 1},
 		body: []byte("body")}
 	block := make([]byte, 1024)
-	want.put(block, unit, 5)
-	b := block[unit:]
+	want.encode(block, recordAlignment, 5)
+	b := block[recordAlignment:]
 	b[3] = 4
-	binary.LittleEndian.PutUint32(b[4:], recordChecksum(5, b, len(want.body), unit))
-	var got stored
-	if !got.parse(block, 0, unit, 5) || got.meta != want.meta || string(got.body) != "body" {
+	binary.LittleEndian.PutUint32(b[4:], recordChecksum(5, b, len(want.body), recordAlignment))
+	var got storedRecord
+	if !got.parse(block, 0, recordAlignment, 5) || got.meta != want.meta || string(got.body) != "body" {
 		t.Errorf("%+v is read as %+v", want, got)
 	}
 }

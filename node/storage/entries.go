@@ -80,14 +80,14 @@ func (en *entry) setVersion(v record.Version) {
 	en.regime, en.stamp, en.node = v.Regime, uint64(v.Stamp), uint64(v.Node)
 }
 
-// packed is an entry as the index stores it, without loss and without pointers. The fields that
+// packedEntry is an entry as the index stores it, without loss and without pointers. The fields that
 // many records have in common are in a row of the partition's dictionary.
-type packed struct {
-	key    record.Digest // the digest, with the number of the row in place of the partition
-	next   uint32        // handle of the next entry in the bucket's chain
-	expiry uint32
-	clock  [8]byte // low 48 bits of the stamp | generation 16
-	extent [8]byte // low 37 bits of the location | size 21 | flags 6
+type packedEntry struct {
+	key          record.Digest // the digest, with the number of the row in place of the partition
+	next         uint32        // handle of the next entry in the bucket's chain
+	expiry       uint32
+	stampAndGen  [8]byte // low 48 bits of the stamp | generation 16
+	locSizeFlags [8]byte // low 37 bits of the location | size 21 | flags 6
 }
 
 const (
@@ -100,18 +100,18 @@ const (
 	rowMask   = cluster.Partitions - 1
 )
 
-var _ [entrySize]byte = [unsafe.Sizeof(packed{})]byte{}
+var _ [entrySize]byte = [unsafe.Sizeof(packedEntry{})]byte{}
 
 // hasDigest reports whether the entry belongs to d, which must be in the same partition. It compares words because Go
 // compares 20-byte arrays with a function call.
-func (pk *packed) hasDigest(d *record.Digest) bool {
+func (pk *packedEntry) hasDigest(d *record.Digest) bool {
 	le, k := binary.LittleEndian, &pk.key
 	return (le.Uint64(k[:8])^le.Uint64(d[:8]))&^rowMask == 0 &&
 		le.Uint64(k[8:16]) == le.Uint64(d[8:16]) &&
 		le.Uint32(k[16:]) == le.Uint32(d[16:])
 }
 
-func (pk *packed) row() int { return pk.key.Partition() }
+func (pk *packedEntry) row() int { return pk.key.Partition() }
 
 // setPartition replaces the bits of a digest that select its partition.
 func setPartition(d *record.Digest, n int) {
@@ -122,8 +122,8 @@ func setPartition(d *record.Digest, n int) {
 func (e *Engine) unpackLocked(p int, h uint32, en *entry) {
 	pk := e.entries.at(h)
 	s := e.sharedLocked(p, pk.row(), h)
-	clock := binary.LittleEndian.Uint64(pk.clock[:])
-	extent := binary.LittleEndian.Uint64(pk.extent[:])
+	clock := binary.LittleEndian.Uint64(pk.stampAndGen[:])
+	extent := binary.LittleEndian.Uint64(pk.locSizeFlags[:])
 	en.digest = pk.key
 	en.handle = h
 	en.expiry = pk.expiry
@@ -159,14 +159,14 @@ func (e *Engine) writePacked(en *entry, row int) {
 	pk.expiry = en.expiry
 	setPartition(&pk.key, row)
 	flags := en.flags&15 | en.flags&(flagShortens|flagHadTTL)>>1
-	binary.LittleEndian.PutUint64(pk.clock[:], en.stamp<<(64-stampBits)|uint64(en.generation))
-	binary.LittleEndian.PutUint64(pk.extent[:], e.compactLoc(en.loc)<<(64-locBits)|uint64(en.size)<<flagBits|uint64(flags))
+	binary.LittleEndian.PutUint64(pk.stampAndGen[:], en.stamp<<(64-stampBits)|uint64(en.generation))
+	binary.LittleEndian.PutUint64(pk.locSizeFlags[:], e.compactLoc(en.loc)<<(64-locBits)|uint64(en.size)<<flagBits|uint64(flags))
 }
 
 // compactLoc removes the bits of a location that are always the same.
 func (e *Engine) compactLoc(loc uint64) uint64 {
 	if e.unitBits == 0 {
-		return loc / fineStep
+		return loc / fineClassStep
 	}
 	return loc&^locOnDevice>>locUnitBits<<e.unitBits | loc&(1<<locUnitBits-1)
 }
@@ -174,7 +174,7 @@ func (e *Engine) compactLoc(loc uint64) uint64 {
 // expandLoc is the inverse of compactLoc.
 func (e *Engine) expandLoc(compact uint64) uint64 {
 	if e.unitBits == 0 {
-		return compact * fineStep
+		return compact * fineClassStep
 	}
 	return locOnDevice | compact>>e.unitBits<<locUnitBits | compact&(1<<e.unitBits-1)
 }
@@ -194,24 +194,24 @@ type entryArena struct {
 }
 
 func (a *entryArena) init(e *Engine) {
-	a.pool.init(e, maxEntryChunks, entriesAhead)
+	a.pool.init(e, maxEntryChunks, maxSpareForEntries)
 	a.class.init(&a.pool, classOf(entrySize))
 }
 
 // at returns the entry with handle h. The handle must be in use and its shard locked.
-func (a *entryArena) at(h uint32) *packed { return (*packed)(a.pool.addr(entryLoc(h))) }
+func (a *entryArena) at(h uint32) *packedEntry { return (*packedEntry)(a.pool.addr(entryLoc(h))) }
 
 // alloc returns an entry with undefined contents. Errors are ErrStopWrites,
 // unless forced, and ErrNoMemory.
 func (a *entryArena) alloc(force bool) (uint32, error) {
 	loc, err := a.class.alloc(force)
-	return handle(loc), err
+	return handleAt(loc), err
 }
 
 func (a *entryArena) free(h uint32) { a.class.free(entryLoc(h)) }
 
-// handle returns the handle of the entry at loc.
-func handle(loc uint64) uint32 {
+// handleAt returns the handle of the entry at loc.
+func handleAt(loc uint64) uint32 {
 	return uint32(loc/pageSize*entriesPerPage+loc%pageSize/entrySize) + 1
 }
 

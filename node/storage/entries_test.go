@@ -24,15 +24,15 @@ func TestPackingKeepsEveryBitOfAnEntry(t *testing.T) {
 	for _, writeBlock := range []int{0, 1024, 3 << 12, DefaultWriteBlock, maxWriteBlock} { // 0: in memory
 		e := open(t, Config{})
 		if writeBlock > 0 {
-			e.unitBits = uint8(bits.Len(uint(writeBlock/unit - 1)))
+			e.unitBits = uint8(bits.Len(uint(writeBlock/recordAlignment - 1)))
 		}
 		for n := range uint64(2000) {
 			want := entry{digest: digestIn(rng.IntN(cluster.Partitions), n), regime: rng.Uint32(), stamp: rng.Uint64(), node: rng.Uint64(),
 				expiry: rng.Uint32(), generation: uint16(rng.Uint32()), size: min(rng.Uint32N(2*record.MaxSize), record.MaxSize),
 				flags: uint8(rng.Uint32()) & (flagTombstone | flagHasOlder | flagRemovePending | flagNoOlderFound | flagShortens),
-				loc:   rng.Uint64N(maxDataChunks*chunkSize/fineStep) * fineStep}
+				loc:   rng.Uint64N(maxDataChunks*chunkSize/fineClassStep) * fineClassStep}
 			if writeBlock > 0 {
-				want.loc = makeLoc(uint16(rng.IntN(maxSlots)), rng.Uint32(), rng.IntN(writeBlock))
+				want.loc = makeLoc(uint16(rng.IntN(maxDeviceSlots)), rng.Uint32(), rng.IntN(writeBlock))
 			}
 			var err error
 			if want.handle, err = e.entries.alloc(false); err != nil {
@@ -118,11 +118,11 @@ func TestAClosedEngineHasAnEmptySummary(t *testing.T) {
 func TestHandlesCoverTheArena(t *testing.T) {
 	last := uint64(maxEntryChunks*chunkSize - pageSize + (entriesPerPage-1)*entrySize)
 	for _, loc := range []uint64{0, entrySize, (entriesPerPage - 1) * entrySize, pageSize, last} {
-		if h := handle(loc); h == 0 || entryLoc(h) != loc {
+		if h := handleAt(loc); h == 0 || entryLoc(h) != loc {
 			t.Errorf("location %d has handle %d, which leads to %d", loc, h, entryLoc(h))
 		}
 	}
-	if h := handle(last); h < math.MaxUint32-1<<20 {
+	if h := handleAt(last); h < math.MaxUint32-1<<20 {
 		t.Errorf("the last handle is %d", h)
 	}
 }

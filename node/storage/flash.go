@@ -16,7 +16,7 @@ func (e *Engine) GetNow(d *record.Digest, dst []byte) (m record.Meta, body []byt
 		m, body, ok = e.Get(d, dst)
 		return m, body, ok, true
 	}
-	return e.getLogged(d, dst, false)
+	return e.getFromLog(d, dst, false)
 }
 
 // OnDevices reports whether the engine has devices.
@@ -25,9 +25,9 @@ func (e *Engine) OnDevices() bool { return e.log != nil }
 // Waits reports whether Get may wait for a device.
 func (e *Engine) Waits() bool { return e.log != nil && !e.log.cfg.InMemory }
 
-// getLogged finds a record in the buffers or reads it from its device. It holds no lock during the read, and verifies
+// getFromLog finds a record in the buffers or reads it from its device. It holds no lock during the read, and verifies
 // afterwards that it read the right record.
-func (e *Engine) getLogged(d *record.Digest, dst []byte, wait bool) (m record.Meta, body []byte, ok, ready bool) {
+func (e *Engine) getFromLog(d *record.Digest, dst []byte, wait bool) (m record.Meta, body []byte, ok, ready bool) {
 	var at uint64 // location of the last read that failed or did not verify
 	for range readTries {
 		l, found := e.locate(d, dst, wait)
@@ -41,7 +41,7 @@ func (e *Engine) getLogged(d *record.Digest, dst []byte, wait bool) (m record.Me
 		r, body, err := v.read(l.loc, l.size, l.seq, dst)
 		var broken *DeviceError
 		switch {
-		case errors.As(err, &broken) && (v.broken() || l.loc == at && !v.passesProbe()):
+		case errors.As(err, &broken) && (v.isFailed() || l.loc == at && !v.passesProbe()):
 			l.meta.Unreadable = true
 			return l.meta, dst, true, true
 		case err == nil && r.digest == *d && r.meta.Version == l.meta.Version:
@@ -57,8 +57,8 @@ func (e *Engine) getLogged(d *record.Digest, dst []byte, wait bool) (m record.Me
 	return l.meta, l.body, found, true
 }
 
-// located is a copy of an entry, with its body if that is in memory.
-type located struct {
+// locatedRecord is a copy of an entry, with its body if that is in memory.
+type locatedRecord struct {
 	meta  record.Meta
 	loc   uint64
 	size  uint32
@@ -67,18 +67,18 @@ type located struct {
 	ready bool // body is set, or there is none to read
 }
 
-func (l *located) slot() int {
+func (l *locatedRecord) slot() int {
 	slot, _, _ := splitLoc(l.loc)
 	return int(slot)
 }
 
 // locate looks up a record. The caller sets reads if it will read a body that is not in memory from the device.
-func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l located, found bool) {
+func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l locatedRecord, found bool) {
 	var en entry
 	sh, link := e.lookup(d, &en)
 	defer sh.mu.Unlock()
 	if link == nil {
-		return located{body: dst}, false
+		return locatedRecord{body: dst}, false
 	}
 	e.readMeta(&en, &l.meta)
 	l.loc, l.size, l.body = en.loc, en.size, dst
@@ -89,10 +89,10 @@ func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l located, fo
 	v := e.log.volumes[l.slot()]
 	_, block, _ := splitLoc(en.loc)
 	l.seq = v.blocks[block].seq
-	l.body, l.ready = v.copyOut(en.loc, en.size, dst)
+	l.body, l.ready = v.copyBufferedBody(en.loc, en.size, dst)
 	switch {
 	case l.ready || !reads:
-	case v.broken():
+	case v.isFailed():
 		l.meta.Unreadable, l.ready = true, true
 	default:
 		v.reads.Add(1)
@@ -102,16 +102,16 @@ func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l located, fo
 
 // markCorrupt marks a record that failed verification twice at the same location. The record stays in the index with
 // the version that record.Version.Damaged returns.
-func (e *Engine) markCorrupt(d *record.Digest, l located) record.Meta {
+func (e *Engine) markCorrupt(d *record.Digest, l locatedRecord) record.Meta {
 	var en entry
 	sh, link := e.lookup(d, &en)
 	here := link != nil && en.loc == l.loc
 	first := here && !en.isCorrupt()
 	if first {
-		e.countLocked(d.Partition(), &en, -1)
+		e.countEntryLocked(d.Partition(), &en, -1)
 		en.setVersion(en.version().Damaged())
 		e.saveLocked(&en)
-		e.countLocked(d.Partition(), &en, 1)
+		e.countEntryLocked(d.Partition(), &en, 1)
 	}
 	if here {
 		e.readMeta(&en, &l.meta)
@@ -130,11 +130,11 @@ func (e *Engine) markCorrupt(d *record.Digest, l located) record.Meta {
 	return l.meta
 }
 
-// scanLogged collects entries under the lock, and then reads their bodies. For a record
+// scanFromLog collects entries under the lock, and then reads their bodies. For a record
 // that cannot be read, fn gets Meta.Unreadable and no body.
-func (e *Engine) scanLogged(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (Cursor, bool) {
+func (e *Engine) scanFromLog(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (Cursor, bool) {
 	digests := make([]record.Digest, 0, max+max/4)
-	next, done := e.visit(p, c, max, func(en *entry, _ *record.Meta) { digests = append(digests, en.digest) })
+	next, done := e.visitEntries(p, c, max, func(en *entry, _ *record.Meta) { digests = append(digests, en.digest) })
 	var body []byte
 	for i := range digests {
 		m, b, ok := e.Get(&digests[i], body[:0])
@@ -163,8 +163,8 @@ func (e *Engine) DurableMark() uint64 {
 	mark := e.log.appended.Load()
 	for _, v := range e.log.present {
 		v.mu.Lock()
-		if !v.lost && v.durable < v.ticket { // a failed device holds the mark back until Lost was called
-			mark = min(mark, v.mark)
+		if !v.recordsDropped && v.durableTicket < v.ticket { // a failed device holds the mark back until Lost was called
+			mark = min(mark, v.appendedAtSync)
 		}
 		v.mu.Unlock()
 	}
@@ -174,31 +174,31 @@ func (e *Engine) DurableMark() uint64 {
 // Each calls fn for about max records of partition p from c on, like Scan,
 // without their bodies and without reading devices.
 func (e *Engine) Each(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next Cursor, done bool) {
-	return e.visit(p, c, max, func(en *entry, m *record.Meta) { fn(&en.digest, m) })
+	return e.visitEntries(p, c, max, func(en *entry, m *record.Meta) { fn(&en.digest, m) })
 }
 
 // EachStored is like Each, but an evicted version has the expiry with which it was written.
 func (e *Engine) EachStored(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next Cursor, done bool) {
-	return e.visit(p, c, max, func(en *entry, m *record.Meta) {
+	return e.visitEntries(p, c, max, func(en *entry, m *record.Meta) {
 		m.Expiry = en.expiry
 		fn(&en.digest, m)
 	})
 }
 
-// stopWrites reports whether the device of partition p is too full for client writes. Writes from other nodes succeed
+// shouldStopWrites reports whether the device of partition p is too full for client writes. Writes from other nodes succeed
 // as long as there is any free space, because their master has already accepted them.
-func (l *log) stopWrites(p int) bool {
-	v, _ := l.home(p)
+func (l *log) shouldStopWrites(p int) bool {
+	v, _ := l.homeVolume(p)
 	if v == nil {
 		return false // append returns the error
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.stoppedLocked()
+	return v.writesStoppedLocked()
 }
 
-func (v *volume) stoppedLocked() bool {
-	return v.full || v.live*100 > int64(len(v.blocks))*int64(v.blockCapacity())*int64(v.log.cfg.StopUsed)
+func (v *volume) writesStoppedLocked() bool {
+	return v.fileSystemFull || v.liveBytes*100 > int64(len(v.blocks))*int64(v.blockCapacity())*int64(v.log.cfg.StopUsed)
 }
 
 // DeviceStats describes one device.
@@ -222,7 +222,7 @@ func (e *Engine) Devices() []DeviceStats {
 	var list []DeviceStats
 	for i, v := range e.log.volumes {
 		if v == nil {
-			list = append(list, DeviceStats{Slot: i, Err: errMissing})
+			list = append(list, DeviceStats{Slot: i, Err: errDeviceMissing})
 			continue
 		}
 		v.mu.Lock()
@@ -231,19 +231,19 @@ func (e *Engine) Devices() []DeviceStats {
 			VolumeStats: v.stats,
 			Slot:        i,
 			Err:         v.failed,
-			StopWrites:  v.stoppedLocked(),
-			UsedBytes:   v.live,
+			StopWrites:  v.writesStoppedLocked(),
+			UsedBytes:   v.liveBytes,
 			SizeBytes:   v.dev.Size(),
-			FreeBlocks:  len(v.free) + len(v.waiting),
+			FreeBlocks:  len(v.freeBlocks) + len(v.pendingFree),
 			Blocks:      len(v.blocks),
-			Queued:      len(v.queue),
+			Queued:      len(v.writeQueue),
 		})
 		v.mu.Unlock()
 	}
 	return list
 }
 
-var errMissing = errors.New("storage: the device was missing at startup")
+var errDeviceMissing = errors.New("storage: the device was missing at startup")
 
 // GiveUp marks a device failed although none of its requests returned an error: it hangs, or its file is gone.
 // LogConfig.Failed is called as after a failed write.
@@ -258,7 +258,7 @@ func (e *Engine) Healthy() int {
 	if e.log == nil {
 		return 0
 	}
-	return len(e.log.healthy())
+	return len(e.log.healthySlots())
 }
 
 // Lost removes the records of a failed device from the index and assigns its partitions to the other devices. It
@@ -266,10 +266,10 @@ func (e *Engine) Healthy() int {
 func (e *Engine) Lost(slot int) []int {
 	if v := e.log.volumes[slot]; v != nil {
 		v.mu.Lock()
-		v.lost = true
+		v.recordsDropped = true
 		v.mu.Unlock()
 	}
-	list := e.log.partitions(slot)
+	list := e.log.partitionsOnDevice(slot)
 	for _, p := range list {
 		e.Drop(p)
 	}

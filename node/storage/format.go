@@ -10,7 +10,7 @@ import (
 	"headroom/node/record"
 )
 
-// A device begins with two copies of its superblock, volumeHeader/2 apart;
+// A device begins with two copies of its superblock, volumeHeaderSize/2 apart;
 // write blocks follow. A write block is a header, records at multiples of
 // unit bytes, and a trailer in its last bytes once it is closed:
 //
@@ -18,13 +18,13 @@ import (
 //	| header   | record | record | 0... | record | ... 0... | trailer  |
 //
 // After a flush the next record begins at the next device block, so that no device block
-// is written twice. Zeros fill the rest of the flushed one. Zeros also precede a record that volume.place has aligned
+// is written twice. Zeros fill the rest of the flushed one. Zeros also precede a record that volume.recordOffset has aligned
 // with a device block.
 const (
-	unit         = 16
-	volumeHeader = 128 << 10 // two superblocks, each in a device block of at most 64 KiB
-	headerSize   = 64        // bytes of a block's header, and of its trailer
-	recordHeader = 64
+	recordAlignment  = 16
+	volumeHeaderSize = 128 << 10 // two superblocks, each in a device block of at most 64 KiB
+	blockHeaderSize  = 64        // bytes of a block's header, and of its trailer
+	recordHeaderSize = 64
 
 	recordMagic = 0x5248 // "HR"
 	blockMagic  = 0x42575248
@@ -41,49 +41,49 @@ type blockHead struct {
 	slot  uint16 // position of the device in its set
 	block uint32
 	seq   uint64 // epoch << 40 | count; unique to each use (filling) of a block
-	set   uint64
-	// In a header, all blocks with a seq below synced were completely durable when this block was started. In a
-	// trailer, synced is the offset at which the records end.
-	synced  uint64
-	prevSeq uint64 // seq of the previous block started on the device; 0 if none since it was opened
-	prev    uint32 // number of that block; an older filling there means that the device lost a write
+	setID uint64
+	// In a header, all blocks with a seq below syncedBelowSeq were completely durable when this block was started. In a
+	// trailer, syncedBelowSeq is the offset at which the records end.
+	syncedBelowSeq uint64
+	prevSeq        uint64 // seq of the previous block started on the device; 0 if none since it was opened
+	prevBlock      uint32 // number of that block; an older filling there means that the device lost a write
 }
 
-func (h *blockHead) put(b []byte, magic uint32) {
-	clear(b[:headerSize])
+func (h *blockHead) encode(b []byte, magic uint32) {
+	clear(b[:blockHeaderSize])
 	binary.LittleEndian.PutUint32(b[0:], magic)
 	binary.LittleEndian.PutUint16(b[8:], formatVersion)
 	binary.LittleEndian.PutUint16(b[10:], h.slot)
 	binary.LittleEndian.PutUint32(b[12:], h.block)
 	binary.LittleEndian.PutUint64(b[16:], h.seq)
-	binary.LittleEndian.PutUint64(b[24:], h.set)
-	binary.LittleEndian.PutUint64(b[32:], h.synced)
+	binary.LittleEndian.PutUint64(b[24:], h.setID)
+	binary.LittleEndian.PutUint64(b[32:], h.syncedBelowSeq)
 	binary.LittleEndian.PutUint64(b[40:], h.prevSeq)
-	binary.LittleEndian.PutUint32(b[48:], h.prev)
-	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[8:headerSize], castagnoli))
+	binary.LittleEndian.PutUint32(b[48:], h.prevBlock)
+	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[8:blockHeaderSize], castagnoli))
 }
 
 func (h *blockHead) parse(b []byte, magic uint32) bool {
-	if binary.LittleEndian.Uint32(b) != magic || binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:headerSize], castagnoli) {
+	if binary.LittleEndian.Uint32(b) != magic || binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:blockHeaderSize], castagnoli) {
 		return false
 	}
 	*h = blockHead{
-		slot:    binary.LittleEndian.Uint16(b[10:]),
-		block:   binary.LittleEndian.Uint32(b[12:]),
-		seq:     binary.LittleEndian.Uint64(b[16:]),
-		set:     binary.LittleEndian.Uint64(b[24:]),
-		synced:  binary.LittleEndian.Uint64(b[32:]),
-		prevSeq: binary.LittleEndian.Uint64(b[40:]),
-		prev:    binary.LittleEndian.Uint32(b[48:]),
+		slot:           binary.LittleEndian.Uint16(b[10:]),
+		block:          binary.LittleEndian.Uint32(b[12:]),
+		seq:            binary.LittleEndian.Uint64(b[16:]),
+		setID:          binary.LittleEndian.Uint64(b[24:]),
+		syncedBelowSeq: binary.LittleEndian.Uint64(b[32:]),
+		prevSeq:        binary.LittleEndian.Uint64(b[40:]),
+		prevBlock:      binary.LittleEndian.Uint32(b[48:]),
 	}
 	return binary.LittleEndian.Uint16(b[8:]) == formatVersion
 }
 
-// seed returns the initial value for the record checksums in this filling of this block. Records left from an earlier
+// checksumSeed returns the initial value for the record checksums in this filling of this block. Records left from an earlier
 // filling, or from another block, therefore fail verification.
-func (h *blockHead) seed() uint32 {
+func (h *blockHead) checksumSeed() uint32 {
 	var b [32]byte
-	binary.LittleEndian.PutUint64(b[0:], h.set)
+	binary.LittleEndian.PutUint64(b[0:], h.setID)
 	binary.LittleEndian.PutUint64(b[8:], h.seq)
 	binary.LittleEndian.PutUint32(b[16:], h.block)
 	binary.LittleEndian.PutUint16(b[20:], h.slot)
@@ -91,15 +91,17 @@ func (h *blockHead) seed() uint32 {
 }
 
 // recordSpan returns the bytes that a record with a body of n bytes occupies in a block.
-func recordSpan(n int) int { return (recordHeader + n + unit - 1) / unit * unit }
+func recordSpan(n int) int {
+	return (recordHeaderSize + n + recordAlignment - 1) / recordAlignment * recordAlignment
+}
 
-// stored is a record as it is stored in a block. Its checksum starts with the block's seed, covers all other fields,
+// storedRecord is a record as it is stored in a block. Its checksum starts with the block's seed, covers all other fields,
 // and is mixed with the record's offset in the block.
-type stored struct {
-	digest record.Digest
-	meta   record.Meta
-	drops  uint32 // how often the partition had been dropped; a record with an outdated count is ignored
-	body   []byte
+type storedRecord struct {
+	digest    record.Digest
+	meta      record.Meta
+	dropCount uint32 // how often the partition had been dropped; a record with an outdated count is ignored
+	body      []byte
 }
 
 const storedShortens = 2
@@ -108,12 +110,12 @@ const storedShortens = 2
 // verification.
 func recordChecksum(seed uint32, b []byte, size, at int) uint32 {
 	s := crc32.Update(seed, castagnoli, b[:4])
-	s = crc32.Update(s, castagnoli, b[8:recordHeader+size])
-	return s ^ uint32(at/unit)*0x9e3779b1
+	s = crc32.Update(s, castagnoli, b[8:recordHeaderSize+size])
+	return s ^ uint32(at/recordAlignment)*0x9e3779b1
 }
 
-// put writes the record into block at offset at. The caller ensures that it fits.
-func (r *stored) put(block []byte, at int, seed uint32) {
+// encode writes the record into block at offset at. The caller ensures that it fits.
+func (r *storedRecord) encode(block []byte, at int, seed uint32) {
 	b := block[at : at+recordSpan(len(r.body))]
 	binary.LittleEndian.PutUint16(b[0:], recordMagic)
 	b[2], b[3] = 0, 0
@@ -128,26 +130,26 @@ func (r *stored) put(block []byte, at int, seed uint32) {
 	binary.LittleEndian.PutUint64(b[24:], uint64(r.meta.Version.Node))
 	copy(b[32:52], r.digest[:])
 	binary.LittleEndian.PutUint32(b[52:], r.meta.Expiry)
-	binary.LittleEndian.PutUint32(b[56:], r.drops)
+	binary.LittleEndian.PutUint32(b[56:], r.dropCount)
 	binary.LittleEndian.PutUint16(b[60:], r.meta.Generation)
 	b[62], b[63] = 0, 0
 	if r.meta.AlwaysHadTTL {
 		b[62] = 1
 	}
-	n := copy(b[recordHeader:], r.body)
-	clear(b[recordHeader+n:])
+	n := copy(b[recordHeaderSize:], r.body)
+	clear(b[recordHeaderSize+n:])
 	binary.LittleEndian.PutUint32(b[4:], recordChecksum(seed, b, n, at))
 }
 
 // parse reads the record at offset at of a block, or of the part of a block
 // that begins at base. The body aliases block.
-func (r *stored) parse(block []byte, base, at int, seed uint32) bool {
+func (r *storedRecord) parse(block []byte, base, at int, seed uint32) bool {
 	b := block[at-base:]
-	if len(b) < recordHeader || binary.LittleEndian.Uint16(b) != recordMagic || b[2] > storedShortens {
+	if len(b) < recordHeaderSize || binary.LittleEndian.Uint16(b) != recordMagic || b[2] > storedShortens {
 		return false
 	}
 	size := int(binary.LittleEndian.Uint32(b[8:]))
-	if size > record.MaxSize || recordHeader+size > len(b) {
+	if size > record.MaxSize || recordHeaderSize+size > len(b) {
 		return false
 	}
 	if binary.LittleEndian.Uint32(b[4:]) != recordChecksum(seed, b, size, at) {
@@ -166,13 +168,13 @@ func (r *stored) parse(block []byte, base, at int, seed uint32) bool {
 		AlwaysHadTTL: b[62] == 1,
 	}
 	r.digest = record.Digest(b[32:52])
-	r.drops = binary.LittleEndian.Uint32(b[56:])
-	r.body = b[recordHeader : recordHeader+size]
+	r.dropCount = binary.LittleEndian.Uint32(b[56:])
+	r.body = b[recordHeaderSize : recordHeaderSize+size]
 	return true
 }
 
-// findings is the result of walking a block.
-type findings struct {
+// walkResult is the result of walking a block.
+type walkResult struct {
 	head        blockHead
 	used        bool // the block was written by this device set
 	closed      bool // the block has its trailer
@@ -180,14 +182,14 @@ type findings struct {
 	overwritten bool // a crash interrupted a later filling that was overwriting this one
 }
 
-// walk calls fn for each record of a block, in order. After a corrupt region it searches for the next record at every
+// walkBlock calls fn for each record of a block, in order. After a corrupt region it searches for the next record at every
 // multiple of unit.
-func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int, fn func(r *stored, at int)) findings {
-	var f findings
+func walkBlock(block []byte, set uint64, slot uint16, number uint32, deviceBlock int, fn func(r *storedRecord, at int)) walkResult {
+	var f walkResult
 	var end blockHead
-	last := len(block) - headerSize
-	f.closed = end.parse(block[last:], endMagic) && end.set == set && end.slot == slot && end.block == number
-	front := f.head.parse(block, blockMagic) && f.head.set == set && f.head.slot == slot && f.head.block == number
+	last := len(block) - blockHeaderSize
+	f.closed = end.parse(block[last:], endMagic) && end.setID == set && end.slot == slot && end.block == number
+	front := f.head.parse(block, blockMagic) && f.head.setID == set && f.head.slot == slot && f.head.block == number
 	switch {
 	case front:
 		f.overwritten = f.closed && end.seq > f.head.seq
@@ -196,14 +198,14 @@ func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int,
 		f.head = end
 		f.gaps++
 	default:
-		return findings{}
+		return walkResult{}
 	}
 	f.used = true
-	seed := f.head.seed()
-	var r stored
+	seed := f.head.checksumSeed()
+	var r storedRecord
 	lost := 0 // bytes skipped since the last record, other than zero padding
-	at := headerSize
-	for at+recordHeader <= last {
+	at := blockHeaderSize
+	for at+recordHeaderSize <= last {
 		if r.parse(block[:last], 0, at, seed) {
 			if lost > 0 {
 				f.gaps++
@@ -213,7 +215,7 @@ func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int,
 			at += recordSpan(len(r.body))
 			continue
 		}
-		if lost == 0 && f.closed && at == int(end.synced) {
+		if lost == 0 && f.closed && at == int(end.syncedBelowSeq) {
 			return f
 		}
 		next := (at + deviceBlock) / deviceBlock * deviceBlock
@@ -221,10 +223,10 @@ func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int,
 			at = next
 			continue
 		}
-		lost += unit
-		at += unit
+		lost += recordAlignment
+		at += recordAlignment
 	}
-	if f.closed && (lost > 0 || at != int(end.synced)) {
+	if f.closed && (lost > 0 || at != int(end.syncedBelowSeq)) {
 		f.gaps++
 	}
 	return f
@@ -232,18 +234,18 @@ func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int,
 
 // hasRecordOf reports whether the block holds a record from one of the n fillings with seq first, first+1, and so on.
 func (h blockHead) hasRecordOf(block []byte, first, n uint64) bool {
-	var r stored
+	var r storedRecord
 	seeds := make([]uint32, n)
 	for i := range seeds {
 		h.seq = first + uint64(i)
-		seeds[i] = h.seed()
+		seeds[i] = h.checksumSeed()
 	}
-	for at := headerSize; at+recordHeader <= len(block)-headerSize; at += unit {
+	for at := blockHeaderSize; at+recordHeaderSize <= len(block)-blockHeaderSize; at += recordAlignment {
 		if binary.LittleEndian.Uint16(block[at:]) != recordMagic {
 			continue
 		}
 		for _, seed := range seeds {
-			if r.parse(block[:len(block)-headerSize], 0, at, seed) {
+			if r.parse(block[:len(block)-blockHeaderSize], 0, at, seed) {
 				return true
 			}
 		}
@@ -286,8 +288,8 @@ const (
 	superSize  = 96
 )
 
-// encodeSummed encodes a superblock or a state, and fills in its Sum.
-func encodeSummed(v any) []byte {
+// encodeWithChecksum encodes a superblock or a state, and fills in its Sum.
+func encodeWithChecksum(v any) []byte {
 	b, err := binary.Append(nil, binary.LittleEndian, v)
 	if err != nil {
 		panic("storage: invariant: its size is fixed: " + err.Error())

@@ -6,7 +6,7 @@ import "headroom/node/record"
 // the usage at which writes stop. It considers the memory limit and the partition's device,
 // and is zero if there is neither.
 func (e *Engine) Fullness(p, extra int) (f float64) {
-	if limit := e.limit.Load(); limit > 0 {
+	if limit := e.memoryLimit.Load(); limit > 0 {
 		used := e.indexBytes.Load() + e.dataBytes.Load()
 		if !e.Waits() { // bodies are in memory
 			used += int64(extra)
@@ -16,19 +16,19 @@ func (e *Engine) Fullness(p, extra int) (f float64) {
 	if e.log == nil {
 		return f
 	}
-	v, _ := e.log.home(p)
+	v, _ := e.log.homeVolume(p)
 	if v == nil {
 		return f
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return max(f, float64(v.live+int64(extra))/v.capacityLocked())
+	return max(f, float64(v.liveBytes+int64(extra))/v.capacityLocked())
 }
 
 // capacityLocked is the number of live bytes at which clients' writes stop.
 func (v *volume) capacityLocked() float64 {
-	if v.full { // the file system has no space
-		return float64(max(v.live, 1))
+	if v.fileSystemFull { // the file system has no space
+		return float64(max(v.liveBytes, 1))
 	}
 	return v.nominalCapacity()
 }

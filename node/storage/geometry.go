@@ -17,22 +17,22 @@ type Made struct {
 // ReadMade reads a device's geometry from its superblock, and returns nil if the device is empty. It changes nothing,
 // whereas opening a device may extend its file.
 func ReadMade(path string, read func(b []byte, off int64) error) (*Made, error) {
-	s, _, err := readSuper(path, superSector, read)
+	s, _, err := readSuperblock(path, superblockReadSize, read)
 	if s == nil || err != nil {
 		return nil, err
 	}
-	return &Made{WriteBlock: int64(s.WriteBlock), Size: volumeHeader + int64(s.Blocks*s.WriteBlock)}, nil
+	return &Made{WriteBlock: int64(s.WriteBlock), Size: volumeHeaderSize + int64(s.Blocks*s.WriteBlock)}, nil
 }
 
-// superSector bytes are read of a superblock when the device's block size is not known.
-const superSector = 4096
+// superblockReadSize bytes are read of a superblock when the device's block size is not known.
+const superblockReadSize = 4096
 
 // MinSize returns the minimum size of a device with write blocks of writeBlock bytes.
-func MinSize(writeBlock int) int64 { return volumeHeader + minBlocks*int64(writeBlock) }
+func MinSize(writeBlock int) int64 { return volumeHeaderSize + minBlocks*int64(writeBlock) }
 
 // MaxBody is the size of the largest record body that fits a write block.
 func MaxBody(writeBlock int) int {
-	room := writeBlock - 2*headerSize
+	room := writeBlock - 2*blockHeaderSize
 	n := min(room, record.MaxSize)
 	for recordSpan(n) > room {
 		n--
@@ -44,13 +44,13 @@ func MaxBody(writeBlock int) int {
 // once the devices were opened.
 func StateName(namespace string) string { return namespace + ".volume" }
 
-// readSuper returns the newer intact superblock of a device, or nil if both are all zeros. If one is intact and the
+// readSuperblock returns the newer intact superblock of a device, or nil if both are all zeros. If one is intact and the
 // other cannot be read, unread is the read error.
-func readSuper(path string, blockSize int, read func(b []byte, off int64) error) (newest *superblock, unread, err error) {
+func readSuperblock(path string, blockSize int, read func(b []byte, off int64) error) (newest *superblock, unread, err error) {
 	blank := true
 	for half := range 2 {
 		b := disk.Aligned(blockSize)
-		if err := read(b, int64(half)*volumeHeader/2); err != nil {
+		if err := read(b, int64(half)*volumeHeaderSize/2); err != nil {
 			unread = fmt.Errorf("device %s: %w", path, err)
 			continue
 		}
@@ -59,7 +59,7 @@ func readSuper(path string, blockSize int, read func(b []byte, off int64) error)
 		blank = blank && isZero(b)
 		if ok && format != formatVersion {
 			return nil, nil, fmt.Errorf("device %s has format %d, this program reads %d: run the version that wrote it, or %s",
-				path, format, formatVersion, emptyAdvice)
+				path, format, formatVersion, emptyDeviceAdvice)
 		}
 		if ok && (newest == nil || newest.Epoch < s.Epoch) {
 			newest = &s
@@ -70,7 +70,7 @@ func readSuper(path string, blockSize int, read func(b []byte, off int64) error)
 	}
 	if newest == nil && !blank {
 		return nil, nil, fmt.Errorf("device %s is not a headroom device, or its superblocks are destroyed: choose another path, or %s",
-			path, emptyAdvice)
+			path, emptyDeviceAdvice)
 	}
 	return newest, unread, nil
 }

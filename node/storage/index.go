@@ -9,33 +9,33 @@ import (
 )
 
 const (
-	// minBits gives the smallest table 64 buckets (256 bytes), one for each
+	// minBucketBits gives the smallest table 64 buckets (256 bytes), one for each
 	// sub-bucket of the summary, so that a sub-bucket is a run of buckets.
-	minBits = 6
-	// maxBits keeps a table within the largest slot, 1 MiB. With more than 2^19 records
+	minBucketBits = 6
+	// maxBucketBits keeps a table within the largest slot, 1 MiB. With more than 2^19 records
 	// in a partition (two billion in all) the chains get longer instead.
-	maxBits = 18
-	// maxLoad is the mean length of the chains above which a table doubles.
-	maxLoad = 2
+	maxBucketBits = 18
+	// maxLoadFactor is the mean length of the chains above which a table doubles.
+	maxLoadFactor = 2
 )
 
 // shard is the index of one partition: a hash table of chains. The leading bits of a
 // digest's Place select the bucket, so a table of any size is ordered by Place. A scan's cursor therefore stays valid
 // when the table grows.
 type shard struct {
-	mu         contention.Mutex // guards all below, the entries in the table and Engine.sums
+	mu         contention.Mutex // guards all below, the entries in the table and Engine.bucketHashes
 	closed     bool
-	bits       uint8  // log2 of the number of buckets; 0: no table
+	bucketBits uint8  // log2 of the number of buckets; 0: no table
 	lastRow    uint16 // the row that the latest entry got
 	entries    uint32
-	table      uint64 // location of the buckets, each the u32 handle of a chain
+	tableLoc   uint64 // location of the buckets, each the u32 handle of a chain
 	rows       []dictRow
 	tombstones uint32
-	damaged    uint32
+	corrupt    uint32
 	bytes      int64
 }
 
-func (e *Engine) buckets(sh *shard) []uint32 { return e.tableAt(sh.table, sh.bits) }
+func (e *Engine) buckets(sh *shard) []uint32 { return e.tableAt(sh.tableLoc, sh.bucketBits) }
 
 func (e *Engine) tableAt(loc uint64, bits uint8) []uint32 {
 	if bits == 0 {
@@ -46,8 +46,8 @@ func (e *Engine) tableAt(loc uint64, bits uint8) []uint32 {
 
 // bucket returns the head of the chain that has the record, if there is a table.
 func (e *Engine) bucket(sh *shard, d *record.Digest) *uint32 {
-	at := d.Place() >> (32 - sh.bits)
-	return (*uint32)(unsafe.Add(e.slab.pool.addr(sh.table), uintptr(at)*4))
+	at := d.Place() >> (32 - sh.bucketBits)
+	return (*uint32)(unsafe.Add(e.slab.pool.addr(sh.tableLoc), uintptr(at)*4))
 }
 
 // lookup locks a record's partition, and copies the record's entry to en. It returns the link
@@ -56,7 +56,7 @@ func (e *Engine) lookup(d *record.Digest, en *entry) (sh *shard, link *uint32) {
 	p := d.Partition()
 	sh = &e.shards[p]
 	sh.mu.Lock()
-	if sh.bits == 0 {
+	if sh.bucketBits == 0 {
 		return sh, nil
 	}
 	for link = e.bucket(sh, d); *link != 0; {
@@ -84,7 +84,7 @@ func (e *Engine) insertLocked(p int, d *record.Digest, m *record.Meta, body []by
 
 // addEntryLocked creates the entry for a record whose body is at loc.
 func (e *Engine) addEntryLocked(p int, d *record.Digest, m *record.Meta, loc uint64, size uint32) error {
-	if err := e.needTableLocked(&e.shards[p], m.Tombstone); err != nil {
+	if err := e.ensureTableLocked(&e.shards[p], m.Tombstone); err != nil {
 		return err
 	}
 	h, err := e.entries.alloc(m.Tombstone)
@@ -99,11 +99,11 @@ func (e *Engine) addEntryLocked(p int, d *record.Digest, m *record.Meta, loc uin
 	return nil
 }
 
-func (e *Engine) needTableLocked(sh *shard, force bool) error {
-	if sh.bits != 0 {
+func (e *Engine) ensureTableLocked(sh *shard, force bool) error {
+	if sh.bucketBits != 0 {
 		return nil
 	}
-	return e.resizeLocked(sh, minBits, force)
+	return e.resizeTableLocked(sh, minBucketBits, force)
 }
 
 // linkLocked packs a new entry, puts it into its partition's table and counts it there.
@@ -114,10 +114,10 @@ func (e *Engine) linkLocked(p int, en *entry) {
 	head := e.bucket(sh, &en.digest)
 	e.entries.at(en.handle).next, *head = *head, en.handle
 	sh.entries++
-	e.countLocked(p, en, 1)
-	if sh.entries > maxLoad<<sh.bits && sh.bits < maxBits {
+	e.countEntryLocked(p, en, 1)
+	if sh.entries > maxLoadFactor<<sh.bucketBits && sh.bucketBits < maxBucketBits {
 		// Without memory for a larger table, chains get longer and searches slower.
-		_ = e.resizeLocked(sh, sh.bits+1, en.flags&flagTombstone != 0)
+		_ = e.resizeTableLocked(sh, sh.bucketBits+1, en.flags&flagTombstone != 0)
 	}
 }
 
@@ -125,7 +125,7 @@ func (e *Engine) linkLocked(p int, en *entry) {
 // the new one fits there.
 func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body []byte) error {
 	loc, size := en.loc, uint32(len(body))
-	moves := e.log != nil || !e.slab.fits(loc, en.size, size)
+	moves := e.log != nil || !e.slab.canReuseSlot(loc, en.size, size)
 	if moves {
 		var err error
 		if loc, err = e.newBody(&en.digest, m, body); err != nil {
@@ -140,7 +140,7 @@ func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body []byte) er
 	if !moves {
 		copy(e.slab.bytes(loc, uint32(len(body))), body)
 	}
-	e.countLocked(p, en, -1)
+	e.countEntryLocked(p, en, -1)
 	if moves {
 		e.freeBody(en.loc, en.size)
 	}
@@ -150,13 +150,13 @@ func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body []byte) er
 	}
 	en.loc, en.size = loc, uint32(len(body))
 	e.saveLocked(en)
-	e.countLocked(p, en, 1)
+	e.countEntryLocked(p, en, 1)
 	return nil
 }
 
 func (e *Engine) removeLocked(p int, link *uint32, en *entry) {
 	sh := &e.shards[p]
-	e.countLocked(p, en, -1)
+	e.countEntryLocked(p, en, -1)
 	*link = e.entries.at(en.handle).next
 	e.freeBody(en.loc, en.size)
 	e.freeEntryLocked(p, en.handle)
@@ -174,8 +174,8 @@ func (e *Engine) freeEntryLocked(p int, h uint32) {
 	e.indexBytes.Add(-entrySize)
 }
 
-// clearLocked frees the entries and the table of a partition. It calls freeBody for every entry.
-func (e *Engine) clearLocked(p int, freeBody func(loc uint64, size uint32)) {
+// clearPartitionLocked frees the entries and the table of a partition. It calls freeBody for every entry.
+func (e *Engine) clearPartitionLocked(p int, freeBody func(loc uint64, size uint32)) {
 	sh := &e.shards[p]
 	var en entry
 	for _, h := range e.buckets(sh) {
@@ -188,29 +188,29 @@ func (e *Engine) clearLocked(p int, freeBody func(loc uint64, size uint32)) {
 		}
 	}
 	if sh.entries > 0 {
-		e.forgetLocked(p)
+		e.resetCountersLocked(p)
 	}
 	e.freeTableLocked(sh)
 }
 
-// countLocked adds an entry to its partition's counters and bucket hashes (sign 1), or subtracts it (sign -1).
-func (e *Engine) countLocked(p int, en *entry, sign int64) {
+// countEntryLocked adds an entry to its partition's counters and bucket hashes (sign 1), or subtracts it (sign -1).
+func (e *Engine) countEntryLocked(p int, en *entry, sign int64) {
 	sh := &e.shards[p]
 	sh.bytes += sign * int64(en.size)
 	if en.flags&flagTombstone != 0 {
 		sh.tombstones += uint32(sign)
-		e.tombCount.Add(sign)
+		e.tombstoneCount.Add(sign)
 	}
 	if en.isCorrupt() {
-		sh.damaged += uint32(sign)
-		e.damageCount.Add(sign)
+		sh.corrupt += uint32(sign)
+		e.corruptCount.Add(sign)
 	}
-	e.sums[p][subBucket(&en.digest)] ^= Fingerprint(&en.digest, en.version())
+	e.bucketHashes[p][subBucket(&en.digest)] ^= Fingerprint(&en.digest, en.version())
 }
 
-// resizeLocked moves the partition to a table of 2^bits buckets. That takes about 30 ns per entry, or tens of
+// resizeTableLocked moves the partition to a table of 2^bits buckets. That takes about 30 ns per entry, or tens of
 // microseconds for a typical partition of 1,000.
-func (e *Engine) resizeLocked(sh *shard, bits uint8, force bool) error {
+func (e *Engine) resizeTableLocked(sh *shard, bits uint8, force bool) error {
 	loc, err := e.slab.alloc(4<<bits, force)
 	if err != nil {
 		return err
@@ -226,20 +226,20 @@ func (e *Engine) resizeLocked(sh *shard, bits uint8, force bool) error {
 		}
 	}
 	e.freeTableLocked(sh)
-	sh.table, sh.bits = loc, bits
+	sh.tableLoc, sh.bucketBits = loc, bits
 	return nil
 }
 
 func (e *Engine) freeTableLocked(sh *shard) {
-	if sh.bits != 0 {
-		e.slab.free(sh.table, 4<<sh.bits)
-		e.indexBytes.Add(-int64(slotSize(4 << sh.bits)))
-		sh.bits, sh.table = 0, 0
+	if sh.bucketBits != 0 {
+		e.slab.free(sh.tableLoc, 4<<sh.bucketBits)
+		e.indexBytes.Add(-int64(slotSize(4 << sh.bucketBits)))
+		sh.bucketBits, sh.tableLoc = 0, 0
 	}
 }
 
-// If a body is both in memory and on a device, its slot starts with the device location, in slotPrefix bytes.
-const slotPrefix = 8
+// If a body is both in memory and on a device, its slot starts with the device location, in slotPrefixSize bytes.
+const slotPrefixSize = 8
 
 // newBody stores a body in a slot, on the partition's device, or both. An empty one
 // needs no slot.
@@ -270,11 +270,11 @@ func (e *Engine) newSlot(body []byte, at uint64, force bool) (loc uint64, err er
 		}
 		return loc, err
 	}
-	if loc, err = e.slab.alloc(size+slotPrefix, force); err == nil {
-		b := e.slab.bytes(loc, size+slotPrefix)
+	if loc, err = e.slab.alloc(size+slotPrefixSize, force); err == nil {
+		b := e.slab.bytes(loc, size+slotPrefixSize)
 		binary.LittleEndian.PutUint64(b, at)
-		copy(b[slotPrefix:], body)
-		e.dataBytes.Add(int64(slotSize(size + slotPrefix)))
+		copy(b[slotPrefixSize:], body)
+		e.dataBytes.Add(int64(slotSize(size + slotPrefixSize)))
 	}
 	return loc, err
 }
@@ -292,7 +292,7 @@ func (e *Engine) freeSlot(loc uint64, size uint32) {
 		if !e.log.cfg.InMemory {
 			return
 		}
-		size += slotPrefix
+		size += slotPrefixSize
 	}
 	if size > 0 {
 		e.slab.free(loc, size)
@@ -303,7 +303,7 @@ func (e *Engine) freeSlot(loc uint64, size uint32) {
 // deviceLoc returns a record's location on a device, given its entry's loc.
 func (e *Engine) deviceLoc(loc uint64) uint64 {
 	if e.log.cfg.InMemory {
-		return binary.LittleEndian.Uint64(e.slab.bytes(loc, slotPrefix))
+		return binary.LittleEndian.Uint64(e.slab.bytes(loc, slotPrefixSize))
 	}
 	return loc
 }
@@ -311,7 +311,7 @@ func (e *Engine) deviceLoc(loc uint64) uint64 {
 // setDeviceLoc records a record's new device location, and saves the entry.
 func (e *Engine) setDeviceLoc(en *entry, at uint64) {
 	if e.log.cfg.InMemory {
-		binary.LittleEndian.PutUint64(e.slab.bytes(en.loc, slotPrefix), at)
+		binary.LittleEndian.PutUint64(e.slab.bytes(en.loc, slotPrefixSize), at)
 	} else {
 		en.loc = at
 	}
@@ -321,7 +321,7 @@ func (e *Engine) setDeviceLoc(en *entry, at uint64) {
 // body returns the body of a record that is kept in memory.
 func (e *Engine) body(en *entry) []byte {
 	if e.log != nil {
-		return e.slab.bytes(en.loc, en.size+slotPrefix)[slotPrefix:]
+		return e.slab.bytes(en.loc, en.size+slotPrefixSize)[slotPrefixSize:]
 	}
 	return e.slab.bytes(en.loc, en.size)
 }

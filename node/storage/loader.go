@@ -1,59 +1,59 @@
 package storage
 
-// loaderRun is how many entries a loader takes at a time.
-const loaderRun = 128
+// loaderBatchSize is how many entries a loader takes at a time.
+const loaderBatchSize = 128
 
-// loader creates index entries for one goroutine of a restart. It allocates entries in batches and keeps its own
+// indexLoader creates index entries for one goroutine of a restart. It allocates entries in batches and keeps its own
 // counters. Goroutines that shared a lock or a counter for every record would mostly wait for its cache line.
-type loader struct {
-	e       *Engine
-	run     [loaderRun]uint64 // locations of entries; those from next up to last are free
-	next    int
-	last    int
-	entered int64
+type indexLoader struct {
+	e           *Engine
+	freeEntries [loaderBatchSize]uint64 // locations of entries; those from next up to last are free
+	next        int
+	last        int
+	entriesUsed int64
 }
 
-// take returns the next free entry, the same one until use is called. Errors are
+// peekEntry returns the next free entry, the same one until consumeEntry is called. Errors are
 // those of entryArena.alloc.
-func (l *loader) take(force bool) (h uint32, err error) {
+func (l *indexLoader) peekEntry(force bool) (h uint32, err error) {
 	if l.next == l.last {
 		l.next = 0
-		if l.last, err = l.e.entries.class.allocMany(l.run[:], force); err != nil {
+		if l.last, err = l.e.entries.class.allocMany(l.freeEntries[:], force); err != nil {
 			return 0, err
 		}
 	}
-	return handle(l.run[l.next]), nil
+	return handleAt(l.freeEntries[l.next]), nil
 }
 
-// use counts the entry that take returned as used.
-func (l *loader) use() {
+// consumeEntry counts the entry that peekEntry returned as used.
+func (l *indexLoader) consumeEntry() {
 	l.next++
-	l.entered++
+	l.entriesUsed++
 }
 
 // addEntryLocked is like Engine.addEntryLocked, but uses one of the loader's entries.
-func (l *loader) addEntryLocked(p int, r *stored, loc uint64) error {
+func (l *indexLoader) addEntryLocked(p int, r *storedRecord, loc uint64) error {
 	e := l.e
-	if err := e.needTableLocked(&e.shards[p], r.meta.Tombstone); err != nil {
+	if err := e.ensureTableLocked(&e.shards[p], r.meta.Tombstone); err != nil {
 		return err
 	}
-	h, err := l.take(r.meta.Tombstone)
+	h, err := l.peekEntry(r.meta.Tombstone)
 	if err != nil {
 		return err
 	}
-	l.use()
+	l.consumeEntry()
 	en := entry{digest: r.digest, handle: h, loc: loc, size: uint32(len(r.body))}
 	en.setMeta(&r.meta)
 	e.linkLocked(p, &en)
 	return nil
 }
 
-// end frees the unused entries and adds the used ones to the engine's counters.
-func (l *loader) end() {
+// finish frees the unused entries and adds the used ones to the engine's counters.
+func (l *indexLoader) finish() {
 	for ; l.next < l.last; l.next++ {
-		l.e.entries.class.free(l.run[l.next])
+		l.e.entries.class.free(l.freeEntries[l.next])
 	}
-	l.e.indexBytes.Add(l.entered * entrySize)
-	l.e.entryCount.Add(l.entered)
-	l.entered = 0
+	l.e.indexBytes.Add(l.entriesUsed * entrySize)
+	l.e.entryCount.Add(l.entriesUsed)
+	l.entriesUsed = 0
 }

@@ -18,10 +18,10 @@ import (
 
 // Errors that only an engine with devices returns.
 var (
-	ErrOverload   error = overload{}
+	ErrOverload   error = overloadError{}
 	ErrDeviceFull       = errors.New("storage: stop writes: the device is full; delete records, add nodes, or use larger devices")
 	errCorrupt          = errors.New("storage: record is corrupt")
-	errState            = errors.New("storage: state file")
+	errStateFile        = errors.New("storage: state file")
 )
 
 // LogConfig describes the devices of an engine, and the log that it keeps on them.
@@ -50,15 +50,15 @@ type LogConfig struct {
 	MadeDurable func()                    // called after each successful sync; must not block
 }
 
-// overload is the error of a write that may succeed a moment later.
-type overload struct{}
+// overloadError is the error of a write that may succeed a moment later.
+type overloadError struct{}
 
-func (overload) Error() string {
+func (overloadError) Error() string {
 	return "storage: device overload: the write queue is full; reduce the write rate, or add devices"
 }
 
 // Retryable signals to callers that do not import this package that the write had no effect and may be retried.
-func (overload) Retryable() bool { return true }
+func (overloadError) Retryable() bool { return true }
 
 // DefaultStopUsed is the percentage of a device's capacity above which writes stop.
 // Beyond it defragmentation moves more than it frees.
@@ -69,7 +69,7 @@ const (
 	DefaultWriteBlock = 1 << 20
 	maxWriteBlock     = 8 << 20
 	defaultLowWater   = 50
-	maxSlots          = 128
+	maxDeviceSlots    = 128
 	noSlot            = 0xff
 )
 
@@ -83,7 +83,7 @@ func (c LogConfig) withDefaults() LogConfig {
 // log manages the devices of an engine. Each partition has a home, the device to which its records are appended.
 type log struct {
 	cfg      LogConfig
-	set      uint64 // identifies the devices that belong together
+	setID    uint64 // identifies the devices that belong together
 	epoch    uint64 // incremented each time the engine is opened
 	seq      atomic.Uint64
 	appended atomic.Uint64 // records appended to any device
@@ -92,22 +92,22 @@ type log struct {
 	// homes holds each partition's drop count << 8 | the slot of its device. An element changes under the shard's
 	// lock; saveState reads it without that lock.
 	homes [cluster.Partitions]atomic.Uint64
-	// maxDrops holds the highest stored.drops that the scan found for each partition, outdated records included. It
+	// maxDrops holds the highest storedRecord.dropCount that the scan found for each partition, outdated records included. It
 	// is zero after a warm start, when no record has a higher count than homes.
 	maxDrops [cluster.Partitions]atomic.Uint32
 
 	saveMu  sync.Mutex // guards the state file and saved; taken before all others
 	changed atomic.Uint64
 	saved   uint64
-	failed  [maxSlots]bool
+	failed  [maxDeviceSlots]bool
 	// The pools are pointers because the runtime retains a used Pool until the second garbage collection after its
 	// use. A Pool inside this struct would retain the whole engine, which costs the simulator 6 GB over thousands of
 	// engines.
-	buffers  *sync.Pool // buffers of smallBuffer bytes
-	blocks   *sync.Pool // buffers of WriteBlock bytes
-	recovery Recovery
-	dead     deadRecords
-	doubted  []int // slots whose newer superblock is unreadable
+	buffers       *sync.Pool // buffers of smallBufferSize bytes
+	blockBuffers  *sync.Pool // buffers of WriteBlock bytes
+	recovery      Recovery
+	dead          deadRecords
+	badSuperSlots []int // slots whose newer superblock is unreadable
 }
 
 // volumes returns the devices that are present, or nil for a memory-only engine.
@@ -120,11 +120,11 @@ func (e *Engine) volumes() []*volume {
 
 func (l *log) nextSeq() uint64 { return l.seq.Add(1) }
 
-// kick wakes the goroutines that write, sync and defragment.
-func (v *volume) kick() {
-	signal(v.wake)
-	signal(v.due)
-	signal(v.sparse)
+// wakeWorkers wakes the goroutines that write, sync and defragment.
+func (v *volume) wakeWorkers() {
+	signal(v.writeDue)
+	signal(v.syncDue)
+	signal(v.defragDue)
 }
 
 // signal sends on c, which has capacity 1, unless a signal is already pending.
@@ -135,19 +135,19 @@ func signal(c chan struct{}) {
 	}
 }
 
-// smallBuffer is the buffer size for reading records of a few KiB. Longer records use a buffer of a whole block.
-const smallBuffer = 16 << 10
+// smallBufferSize is the buffer size for reading records of a few KiB. Longer records use a buffer of a whole block.
+const smallBufferSize = 16 << 10
 
-func (l *log) pool(n int) (pool *sync.Pool, size int) {
-	if n <= smallBuffer {
-		return l.buffers, smallBuffer
+func (l *log) bufferPool(n int) (pool *sync.Pool, size int) {
+	if n <= smallBufferSize {
+		return l.buffers, smallBufferSize
 	}
-	return l.blocks, max(n, l.cfg.WriteBlock)
+	return l.blockBuffers, max(n, l.cfg.WriteBlock)
 }
 
 // takeBuffer returns a buffer of at least n bytes that is aligned for any device.
 func (l *log) takeBuffer(n int) *[]byte {
-	pool, size := l.pool(n)
+	pool, size := l.bufferPool(n)
 	if b, ok := pool.Get().(*[]byte); ok {
 		return b
 	}
@@ -157,7 +157,7 @@ func (l *log) takeBuffer(n int) *[]byte {
 
 func (l *log) putBuffer(b *[]byte) {
 	*b = (*b)[:cap(*b)]
-	pool, _ := l.pool(len(*b))
+	pool, _ := l.bufferPool(len(*b))
 	pool.Put(b)
 }
 
@@ -173,7 +173,7 @@ func (e *Engine) Home(p int) int {
 	return 0
 }
 
-func (l *log) home(p int) (v *volume, drops uint32) {
+func (l *log) homeVolume(p int) (v *volume, drops uint32) {
 	h := l.homes[p].Load()
 	if slot := uint8(h); slot != noSlot {
 		v = l.volumes[slot]
@@ -182,13 +182,13 @@ func (l *log) home(p int) (v *volume, drops uint32) {
 }
 
 // append puts a record into the log of its partition's device.
-func (l *log) append(d *record.Digest, m *record.Meta, body []byte, why purpose) (uint64, error) {
-	v, drops := l.home(d.Partition())
+func (l *log) append(d *record.Digest, m *record.Meta, body []byte, why appendPurpose) (uint64, error) {
+	v, drops := l.homeVolume(d.Partition())
 	if v == nil {
 		return 0, &DeviceError{Path: "of " + l.cfg.Name, Err: errors.New("all devices failed")}
 	}
-	l.dead.admitLocked(d.Partition(), m)
-	r := stored{digest: *d, meta: *m, drops: drops, body: body}
+	l.dead.lowerWatermarkLocked(d.Partition(), m)
+	r := storedRecord{digest: *d, meta: *m, dropCount: drops, body: body}
 	return v.append(&r, why)
 }
 
@@ -202,29 +202,29 @@ func (l *log) release(loc uint64, size uint32) {
 func (l *log) resetPartition(p int) {
 	h := l.homes[p].Load()
 	slot := uint8(h)
-	if working := l.healthy(); len(working) > 0 {
+	if working := l.healthySlots(); len(working) > 0 {
 		want := uint8(p % len(l.volumes))
-		if v := l.volumes[want]; v == nil || v.broken() {
+		if v := l.volumes[want]; v == nil || v.isFailed() {
 			want = working[p%len(working)]
 		}
 		slot = want
 	}
-	l.homes[p].Store(uint64(l.nextDrops(p))<<8 | uint64(slot))
+	l.homes[p].Store(uint64(l.nextDropCount(p))<<8 | uint64(slot))
 	l.changed.Add(1)
 }
 
-func (l *log) healthy() []uint8 {
+func (l *log) healthySlots() []uint8 {
 	var list []uint8
 	for _, v := range l.present {
-		if !v.broken() {
+		if !v.isFailed() {
 			list = append(list, uint8(v.slot))
 		}
 	}
 	return list
 }
 
-// partitions returns the partitions whose home is the device in slot.
-func (l *log) partitions(slot int) (list []int) {
+// partitionsOnDevice returns the partitions whose home is the device in slot.
+func (l *log) partitionsOnDevice(slot int) (list []int) {
 	for p := range l.homes {
 		if int(uint8(l.homes[p].Load())) == slot {
 			list = append(list, p)
@@ -233,10 +233,10 @@ func (l *log) partitions(slot int) (list []int) {
 	return list
 }
 
-func (v *volume) broken() bool { return v.hasFailed.Load() }
+func (v *volume) isFailed() bool { return v.hasFailed.Load() }
 
-// state is the contents of NAME.volume. It is stored little-endian, with the fields in this order.
-type state struct {
+// stateFile is the contents of NAME.volume. It is stored little-endian, with the fields in this order.
+type stateFile struct {
 	Magic  [8]byte // stateMagic
 	Sum    uint32  // CRC-32C of what follows
 	Format uint32
@@ -244,13 +244,13 @@ type state struct {
 	Epoch  uint64
 	Phase  uint32
 	Slots  uint32
-	Failed [maxSlots]bool
+	Failed [maxDeviceSlots]bool
 	Homes  [cluster.Partitions]uint64
 }
 
 const (
 	stateMagic = "HDRMVOL\x00"
-	stateSize  = 40 + maxSlots + 8*cluster.Partitions
+	stateSize  = 40 + maxDeviceSlots + 8*cluster.Partitions
 
 	phaseOpening = 1 // the superblocks are being written with this epoch
 	phaseOpen    = 2 // in use
@@ -258,10 +258,10 @@ const (
 )
 
 func (l *log) encodeState(phase uint32) []byte {
-	s := state{
+	s := stateFile{
 		Magic:  [8]byte([]byte(stateMagic)),
 		Format: formatVersion,
-		Set:    l.set,
+		Set:    l.setID,
 		Epoch:  l.epoch,
 		Phase:  phase,
 		Slots:  uint32(len(l.volumes)),
@@ -270,25 +270,25 @@ func (l *log) encodeState(phase uint32) []byte {
 	for p := range l.homes {
 		s.Homes[p] = l.homes[p].Load()
 	}
-	return encodeSummed(&s)
+	return encodeWithChecksum(&s)
 }
 
-func decodeState(b []byte) (*state, error) {
+func decodeState(b []byte) (*stateFile, error) {
 	if len(b) != stateSize || string(b[:8]) != stateMagic {
-		return nil, fmt.Errorf("%w is truncated or has an unknown header", errState)
+		return nil, fmt.Errorf("%w is truncated or has an unknown header", errStateFile)
 	}
 	if binary.LittleEndian.Uint32(b[8:]) != crc32.Checksum(b[12:], castagnoli) {
-		return nil, fmt.Errorf("%w is corrupt", errState)
+		return nil, fmt.Errorf("%w is corrupt", errStateFile)
 	}
-	s := new(state)
+	s := new(stateFile)
 	if _, err := binary.Decode(b, binary.LittleEndian, s); err != nil || s.Format != formatVersion {
-		return nil, fmt.Errorf("%w has format %d, this program reads %d", errState, s.Format, formatVersion)
+		return nil, fmt.Errorf("%w has format %d, this program reads %d", errStateFile, s.Format, formatVersion)
 	}
 	return s, nil
 }
 
-func (l *log) loadState() (*state, error) {
-	b, err := disk.ReadFile(l.cfg.Dir, l.stateName(), stateSize)
+func (l *log) loadState() (*stateFile, error) {
+	b, err := disk.ReadFile(l.cfg.Dir, l.stateFileName(), stateSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -298,18 +298,18 @@ func (l *log) loadState() (*state, error) {
 	s, err := decodeState(b)
 	if err != nil {
 		return nil, fmt.Errorf("%w (%s); restore the file, or remove it and the device files to start empty and be refilled by the other nodes",
-			err, l.stateName())
+			err, l.stateFileName())
 	}
 	return s, nil
 }
 
-func (l *log) stateName() string { return StateName(l.cfg.Name) }
-func (l *log) indexName() string { return l.cfg.Name + ".index" }
+func (l *log) stateFileName() string { return StateName(l.cfg.Name) }
+func (l *log) indexFileName() string { return l.cfg.Name + ".index" }
 
 // saveState stores NAME.dead if that is due, and the state file if partitions were dropped since
 // it was stored last.
 func (l *log) saveState() error {
-	if err := l.saveDead(); err != nil {
+	if err := l.saveDeadFile(); err != nil {
 		return err
 	}
 	if l.changed.Load() == atomic.LoadUint64(&l.saved) {
@@ -322,8 +322,8 @@ func (l *log) saveState() error {
 
 func (l *log) putStateLocked(phase uint32) error {
 	v := l.changed.Load()
-	if err := disk.Rewrite(l.cfg.Dir, l.stateName(), l.encodeState(phase)); err != nil {
-		return fmt.Errorf("store %s: %w", l.stateName(), err)
+	if err := disk.Rewrite(l.cfg.Dir, l.stateFileName(), l.encodeState(phase)); err != nil {
+		return fmt.Errorf("store %s: %w", l.stateFileName(), err)
 	}
 	atomic.StoreUint64(&l.saved, v)
 	return nil

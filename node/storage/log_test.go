@@ -55,7 +55,7 @@ func work(tb testing.TB, e *Engine) {
 func TestWriteAmplificationFollowsTheFormula(t *testing.T) {
 	for _, mark := range []int{20, 50} {
 		const blocks, size, body = 300, 64 << 10, 960
-		c := crashConfig(disk.NewMemory("dev", volumeHeader+blocks*size, 4096), faulty.NewDir(), false)
+		c := crashConfig(disk.NewMemory("dev", volumeHeaderSize+blocks*size, 4096), faulty.NewDir(), false)
 		c.Log.WriteBlock, c.Log.LowWater, c.Log.StopUsed = size, mark, 100
 		e, err := Open(c)
 		if err != nil {
@@ -63,7 +63,7 @@ func TestWriteAmplificationFollowsTheFormula(t *testing.T) {
 		}
 		m := float64(mark) / 100
 		fill := (1 - m) / math.Log(1/m)
-		perBlock := (size - 2*headerSize) / recordSpan(body)
+		perBlock := (size - 2*blockHeaderSize) / recordSpan(body)
 		records := int(fill * 0.96 * float64(blocks-defragReserve-deleteReserve) * float64(perBlock))
 		rnd := rand.New(rand.NewPCG(1, uint64(mark)))
 		contents := make([]byte, body)

@@ -10,9 +10,9 @@ const (
 	// lookupBatch is the number of interleaved lookups. About ten are enough to reach the processor's limit of
 	// outstanding cache misses.
 	lookupBatch = 16
-	// cacheLine is the unit in which a processor reads memory. At most prefetchLines of a body are prefetched; the
+	// cacheLineSize is the unit in which a processor reads memory. At most prefetchLines of a body are prefetched; the
 	// hardware prefetcher loads the rest.
-	cacheLine     = 64
+	cacheLineSize = 64
 	prefetchLines = 4
 )
 
@@ -24,7 +24,7 @@ const (
 func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool)) {
 	var found [lookupBatch]entry
 	for at := 0; at < len(digests); {
-		some := e.lockPrefix(digests[at:])
+		some := e.lockPartitions(digests[at:])
 		e.findLocked(some, &found)
 		for i := range some {
 			if en := &found[i]; en.handle == 0 {
@@ -35,7 +35,7 @@ func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, b
 				f(at+i, m, e.body(en), true)
 			}
 		}
-		e.unlock(some)
+		e.unlockPartitions(some)
 		at += len(some)
 	}
 }
@@ -48,9 +48,9 @@ func Prefetch(p unsafe.Pointer) { prefetch(p) }
 func (e *Engine) Fetch(digests []record.Digest) {
 	var found [lookupBatch]entry
 	for len(digests) > 0 {
-		some := e.lockPrefix(digests)
+		some := e.lockPartitions(digests)
 		e.findLocked(some, &found)
-		e.unlock(some)
+		e.unlockPartitions(some)
 		digests = digests[len(some):]
 	}
 }
@@ -58,12 +58,12 @@ func (e *Engine) Fetch(digests []record.Digest) {
 // PrefetchSummary prefetches the bucket hash that a write of the record updates.
 func (e *Engine) PrefetchSummary(d *record.Digest) {
 	// Indexing would read the table, which Close unmaps. A prefetch never faults.
-	prefetch(unsafe.Add(unsafe.Pointer(e.sums), (d.Partition()*SubBuckets+subBucket(d))*8))
+	prefetch(unsafe.Add(unsafe.Pointer(e.bucketHashes), (d.Partition()*SubBuckets+subBucket(d))*8))
 }
 
-// lockPrefix locks the partitions of a prefix of digests, and returns that prefix. It blocks only for the first lock,
+// lockPartitions locks the partitions of a prefix of digests, and returns that prefix. It blocks only for the first lock,
 // so two callers cannot deadlock.
-func (e *Engine) lockPrefix(digests []record.Digest) []record.Digest {
+func (e *Engine) lockPartitions(digests []record.Digest) []record.Digest {
 	digests = digests[:min(lookupBatch, len(digests))]
 	for i := range digests { // a lock instruction would wait for one cache miss at a time
 		prefetch(unsafe.Pointer(&e.shards[digests[i].Partition()]))
@@ -77,7 +77,7 @@ func (e *Engine) lockPrefix(digests []record.Digest) []record.Digest {
 	return digests
 }
 
-func (e *Engine) unlock(digests []record.Digest) {
+func (e *Engine) unlockPartitions(digests []record.Digest) {
 	for i := range digests {
 		e.shards[digests[i].Partition()].mu.Unlock()
 	}
@@ -132,7 +132,7 @@ func (e *Engine) prefetchEntry(h uint32) {
 
 // prefetchBody prefetches the first cache lines of a body, and its last one.
 func prefetchBody(body []byte) {
-	for at := 0; at < min(len(body), prefetchLines*cacheLine); at += cacheLine {
+	for at := 0; at < min(len(body), prefetchLines*cacheLineSize); at += cacheLineSize {
 		prefetch(unsafe.Pointer(&body[at]))
 	}
 	if len(body) > 0 {

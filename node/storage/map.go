@@ -11,24 +11,24 @@ import (
 	"headroom/node/linux"
 )
 
-// hugePage is the size and alignment of a transparent huge page on amd64 and arm64.
+// hugePageSize is the size and alignment of a transparent huge page on amd64 and arm64.
 // Huge pages save a TLB miss on each random read, and a killed process releases 3 GB in 20 ms instead of up to 1 s.
-const hugePage = 2 << 20
+const hugePageSize = 2 << 20
 
-// mapChunk maps chunkSize bytes of zeros, aligned to hugePage and outside the
+// mapChunk maps chunkSize bytes of zeros, aligned to hugePageSize and outside the
 // Go heap. Nothing is resident before it is touched.
 func mapChunk() (unsafe.Pointer, error) {
-	const span = chunkSize + hugePage // an aligned chunk is cut out of it
+	const span = chunkSize + hugePageSize // an aligned chunk is cut out of it
 	base, err := unix.MmapPtr(-1, 0, nil, span, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return nil, fmt.Errorf("map %d MiB: %w", span>>20, err)
 	}
-	before := (hugePage - uintptr(base)%hugePage) % hugePage
+	before := (hugePageSize - uintptr(base)%hugePageSize) % hugePageSize
 	chunk := unsafe.Add(base, before)
 	if before > 0 {
 		err = unix.MunmapPtr(base, before)
 	}
-	if after := hugePage - before; err == nil && after > 0 {
+	if after := hugePageSize - before; err == nil && after > 0 {
 		err = unix.MunmapPtr(unsafe.Add(chunk, chunkSize), after)
 	}
 	if err != nil {
@@ -39,10 +39,10 @@ func mapChunk() (unsafe.Pointer, error) {
 	return chunk, nil
 }
 
-// discard returns a huge page's memory to the system but keeps it mapped, so that it reads as zeros. It reports
+// releaseHugePage returns a huge page's memory to the system but keeps it mapped, so that it reads as zeros. It reports
 // whether that succeeded.
-func discard(at unsafe.Pointer) bool {
-	return unix.Madvise(unsafe.Slice((*byte)(at), hugePage), unix.MADV_DONTNEED) == nil
+func releaseHugePage(at unsafe.Pointer) bool {
+	return unix.Madvise(unsafe.Slice((*byte)(at), hugePageSize), unix.MADV_DONTNEED) == nil
 }
 
 // populator makes huge pages resident. Its zero value is ready to use, by one
@@ -62,7 +62,7 @@ func (p *populator) populate(at unsafe.Pointer) bool {
 		p.ring, _ = ring.New(-1, 0) // nil after an error
 		p.tried = true
 	}
-	page := unsafe.Slice((*byte)(at), hugePage)
+	page := unsafe.Slice((*byte)(at), hugePageSize)
 	if p.ring != nil && p.ring.Populate(page) == nil {
 		return true
 	}

@@ -357,7 +357,7 @@ func TestScanEndsSoonInAnEmptiedTable(t *testing.T) {
 	for c, done := Cursor(0), false; !done; calls++ {
 		c, done = e.Scan(p, c, 10, func(*record.Digest, *record.Meta, []byte) { seen++ })
 	}
-	if want := 32768/maxVisit + 1; seen != 1 || calls > want {
+	if want := 32768/maxBucketsPerScan + 1; seen != 1 || calls > want {
 		t.Errorf("saw %d records in %d calls, want 1 in at most %d", seen, calls, want)
 	}
 }

@@ -18,21 +18,21 @@ const (
 	// many slot sizes of a small namespace share a few huge pages.
 	pageSize      = 64 << 10
 	pagesPerChunk = chunkSize / pageSize
-	pagesPerHuge  = hugePage / pageSize // 32, a word of chunkInfo.taken
-	// maxIdle is how many free huge pages a pool keeps, 32 MiB.
-	maxIdle = 16
+	pagesPerHuge  = hugePageSize / pageSize // 32, a word of chunkInfo.takenPages
+	// maxIdleHugePages is how many free huge pages a pool keeps, 32 MiB.
+	maxIdleHugePages = 16
 	// The first touch of a huge page takes 0.3 ms, or 5 to 15 ms in a virtual machine whose host has to find the
 	// memory. A node with one processor is stalled for that time. A growing pool therefore keeps spare huge pages
 	// resident: one for every usedPerSpare in use, up to a limit. The ratio covers the failure of one node in four,
 	// which gives the others about a third more data.
 	//
-	// With fewer than minAhead spare pages, more are populated at once. Otherwise they are populated once the pool
+	// With fewer than minSpareHugePages spare pages, more are populated at once. Otherwise they are populated once the pool
 	// has not grown for populateDelay.
-	usedPerSpare  = 3
-	bodiesAhead   = 9 // limit for bodies and tables, 18 MiB
-	entriesAhead  = 3 // limit for index entries, 6 MiB
-	minAhead      = 2
-	populateDelay = time.Second
+	usedPerSpare       = 3
+	maxSpareForBodies  = 9 // limit for bodies and tables, 18 MiB
+	maxSpareForEntries = 3 // limit for index entries, 6 MiB
+	minSpareHugePages  = 2
+	populateDelay      = time.Second
 
 	noPage = ^uint32(0)
 )
@@ -40,48 +40,48 @@ const (
 // span describes a run of pages that one size class uses. Every page has a span, but only that of the run's first
 // page is filled in; the others have only back. The size class's mu guards all fields except back.
 type span struct {
-	prev, next uint32 // neighbours in the list of spans with a free slot, or noPage
-	used       uint32 // slots in use
-	fresh      uint32 // slots from here on were never used
-	unused     uint32 // index plus one of the first slot in the free list; 0 if it is empty
-	back       uint16 // distance in pages to the first page of the span
-	class      uint16 // size class of its slots
+	prev, next     uint32 // neighbours in the list of spans with a free slot, or noPage
+	usedSlots      uint32 // slots in use
+	firstFreshSlot uint32 // slots from here on were never used
+	freeListHead   uint32 // index plus one of the first slot in the free list; 0 if it is empty
+	pagesFromStart uint16 // distance in pages to the first page of the span
+	class          uint16 // size class of its slots
 }
 
 // chunkInfo is kept beside the chunk, on the heap, without pointers.
 type chunkInfo struct {
-	spans   [pagesPerChunk]span
-	taken   [pagesPerChunk / 64]uint64 // bit set: the page is in a span
-	free    int                        // pages not taken
-	touched uint16                     // bit set: the huge page may be resident
+	spans             [pagesPerChunk]span
+	takenPages        [pagesPerChunk / 64]uint64 // bit set: the page is in a span
+	freePages         int                        // pages not taken
+	residentHugePages uint16                     // bit set: the huge page may be resident
 }
 
 // pagePool allocates runs of pages. A page's number is its chunk's index times pagesPerChunk, plus its index in the
 // chunk. A location is a byte offset into the concatenated chunks.
 type pagePool struct {
-	engine   *Engine
-	maxAhead int64 // maximum number of spare huge pages to populate
+	engine            *Engine
+	maxSpareHugePages int64 // maximum number of spare huge pages to populate
 	// An element of chunks and infos is written under mu before any of its pages is allocated. A caller that obtained
 	// a location under a lock may therefore read it without mu.
 	chunks []unsafe.Pointer
 	infos  []*chunkInfo
 
-	mu            contention.Mutex // guards all below, and all in chunkInfo but spans
-	lowest        int              // no chunk below it has a free page
-	idle          int              // huge pages that are touched and all free
-	pagesIn       int64            // pages in spans
-	populating    bool             // the populate goroutine is running
-	closed        bool
-	helpers       sync.WaitGroup
-	hurry         chan struct{} // capacity 1; interrupts the populate goroutine's delay
-	populateDelay time.Duration // how long the pool must not have grown before spare pages are populated
-	pages         populator     // used only by the populate goroutine
+	mu              contention.Mutex // guards all below, and all in chunkInfo but spans
+	lowestFreeChunk int              // no chunk below it has a free page
+	idleHugePages   int              // huge pages that may be resident and are all free
+	pagesInUse      int64            // pages in spans
+	populating      bool             // the populate goroutine is running
+	closed          bool
+	helpers         sync.WaitGroup
+	populateNow     chan struct{} // capacity 1; interrupts the populate goroutine's delay
+	populateDelay   time.Duration // how long the pool must not have grown before spare pages are populated
+	populator       populator     // used only by the populate goroutine
 }
 
 func (p *pagePool) init(e *Engine, chunks int, maxAhead int64) {
 	p.engine = e
-	p.maxAhead = maxAhead
-	p.hurry = make(chan struct{}, 1)
+	p.maxSpareHugePages = maxAhead
+	p.populateNow = make(chan struct{}, 1)
 	p.populateDelay = populateDelay
 	p.chunks = make([]unsafe.Pointer, chunks)
 	p.infos = make([]*chunkInfo, chunks)
@@ -99,63 +99,63 @@ func (p *pagePool) span(id uint32) *span {
 // alloc returns the first page of a new span of n pages, the lowest that are free.
 // Errors are ErrStopWrites, unless forced, and ErrNoMemory.
 func (p *pagePool) alloc(n int, force bool) (uint32, error) {
-	if !p.engine.reserve(int64(n)*pageSize, force) {
+	if !p.engine.reserveMemory(int64(n)*pageSize, force) {
 		return 0, ErrStopWrites
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c, at, err := p.findLocked(n)
+	c, at, err := p.findFreePagesLocked(n)
 	if err != nil {
-		p.engine.held.Add(-int64(n) * pageSize)
+		p.engine.heldBytes.Add(-int64(n) * pageSize)
 		return 0, err
 	}
 	info := p.infos[c]
 	for r := at / pagesPerHuge; r <= (at+n-1)/pagesPerHuge; r++ {
-		if info.touched>>r&1 == 1 && info.hugeFree(r) {
-			p.idle--
+		if info.residentHugePages>>r&1 == 1 && info.isHugePageFree(r) {
+			p.idleHugePages--
 		}
-		info.touched |= 1 << r
+		info.residentHugePages |= 1 << r
 	}
-	info.free -= n
+	info.freePages -= n
 	for i := range n {
-		info.taken[(at+i)/64] |= 1 << ((at + i) % 64)
-		info.spans[at+i] = span{back: uint16(i)}
+		info.takenPages[(at+i)/64] |= 1 << ((at + i) % 64)
+		info.spans[at+i] = span{pagesFromStart: uint16(i)}
 	}
-	p.pagesIn += int64(n)
-	if !p.populating && p.needsSpareLocked(p.maxAhead) {
+	p.pagesInUse += int64(n)
+	if !p.populating && p.needsSpareLocked(p.maxSpareHugePages) {
 		p.populating = true
 		p.helpers.Go(p.populate)
 	}
-	if p.needsSpareLocked(minAhead) {
-		signal(p.hurry)
+	if p.needsSpareLocked(minSpareHugePages) {
+		signal(p.populateNow)
 	}
 	return uint32(c*pagesPerChunk + at), nil
 }
 
 // needsSpareLocked reports whether the pool has fewer spare huge pages than its size calls for, up to limit.
 func (p *pagePool) needsSpareLocked(limit int64) bool {
-	return !p.closed && int64(p.idle) < min(p.pagesIn/pagesPerHuge/usedPerSpare, limit)
+	return !p.closed && int64(p.idleHugePages) < min(p.pagesInUse/pagesPerHuge/usedPerSpare, limit)
 }
 
 // awaitPopulateLocked waits until the next huge page should be populated, and reports whether one is needed. It
 // releases mu while it waits.
 func (p *pagePool) awaitPopulateLocked() bool {
-	for before := int64(-1); before != p.pagesIn && !p.needsSpareLocked(minAhead) && p.needsSpareLocked(p.maxAhead); {
-		before = p.pagesIn
+	for before := int64(-1); before != p.pagesInUse && !p.needsSpareLocked(minSpareHugePages) && p.needsSpareLocked(p.maxSpareHugePages); {
+		before = p.pagesInUse
 		select {
-		case <-p.hurry: // discard a stale signal
+		case <-p.populateNow: // discard a stale signal
 		default:
 		}
 		p.mu.Unlock()
 		t := time.NewTimer(p.populateDelay)
 		select {
 		case <-t.C:
-		case <-p.hurry:
+		case <-p.populateNow:
 		}
 		t.Stop()
 		p.mu.Lock()
 	}
-	return p.needsSpareLocked(p.maxAhead)
+	return p.needsSpareLocked(p.maxSpareHugePages)
 }
 
 // populate makes the next huge pages resident until enough are ready.
@@ -163,66 +163,66 @@ func (p *pagePool) populate() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for ok := true; ok && p.awaitPopulateLocked(); {
-		c, r := p.untouchedLocked()
+		c, r := p.nextUntouchedLocked()
 		if c < 0 {
 			break
 		}
-		at := unsafe.Add(p.chunks[c], r*hugePage)
+		at := unsafe.Add(p.chunks[c], r*hugePageSize)
 		p.mu.Unlock()
-		ok = p.pages.populate(at)
+		ok = p.populator.populate(at)
 		p.mu.Lock()
 		switch info := p.infos[c]; {
-		case !ok || info.touched>>r&1 == 1: // populating failed, or the page was allocated meanwhile
-		case p.idle < maxIdle || !discard(at):
-			info.touched |= 1 << r
-			p.idle++
+		case !ok || info.residentHugePages>>r&1 == 1: // populating failed, or the page was allocated meanwhile
+		case p.idleHugePages < maxIdleHugePages || !releaseHugePage(at):
+			info.residentHugePages |= 1 << r
+			p.idleHugePages++
 		}
 	}
 	p.populating = false
 }
 
-// untouchedLocked returns the next huge page that is free and not resident, and maps a chunk if there is none. chunk
+// nextUntouchedLocked returns the next huge page that is free and not resident, and maps a chunk if there is none. chunk
 // is -1 if that fails.
-func (p *pagePool) untouchedLocked() (chunk, r int) {
-	for c := p.lowest; c < len(p.infos); c++ {
-		if p.infos[c] == nil && p.mapLocked(c) != nil {
+func (p *pagePool) nextUntouchedLocked() (chunk, r int) {
+	for c := p.lowestFreeChunk; c < len(p.infos); c++ {
+		if p.infos[c] == nil && p.mapChunkLocked(c) != nil {
 			break
 		}
-		if r := bits.TrailingZeros16(^p.infos[c].touched); r < chunkSize/hugePage {
+		if r := bits.TrailingZeros16(^p.infos[c].residentHugePages); r < chunkSize/hugePageSize {
 			return c, r
 		}
 	}
 	return -1, 0
 }
 
-// findLocked returns the first run of n free pages, mapping a chunk if there
+// findFreePagesLocked returns the first run of n free pages, mapping a chunk if there
 // is none.
-func (p *pagePool) findLocked(n int) (chunk, at int, err error) {
-	for p.lowest < len(p.infos) && p.infos[p.lowest] != nil && p.infos[p.lowest].free == 0 {
-		p.lowest++
+func (p *pagePool) findFreePagesLocked(n int) (chunk, at int, err error) {
+	for p.lowestFreeChunk < len(p.infos) && p.infos[p.lowestFreeChunk] != nil && p.infos[p.lowestFreeChunk].freePages == 0 {
+		p.lowestFreeChunk++
 	}
-	for c := p.lowest; c < len(p.infos); c++ {
+	for c := p.lowestFreeChunk; c < len(p.infos); c++ {
 		if p.infos[c] == nil {
-			return c, 0, p.mapLocked(c)
+			return c, 0, p.mapChunkLocked(c)
 		}
-		if p.infos[c].free < n {
+		if p.infos[c].freePages < n {
 			continue
 		}
-		if at := findFreeRun(&p.infos[c].taken, n); at >= 0 {
+		if at := findFreeRun(&p.infos[c].takenPages, n); at >= 0 {
 			return c, at, nil
 		}
 	}
 	return 0, 0, ErrNoMemory
 }
 
-func (p *pagePool) mapLocked(c int) error {
+func (p *pagePool) mapChunkLocked(c int) error {
 	chunk, err := mapChunk()
 	if err != nil {
 		return errors.Join(ErrNoMemory, err)
 	}
 	p.chunks[c] = chunk
-	p.infos[c] = &chunkInfo{free: pagesPerChunk}
-	p.engine.mapped.Add(chunkSize)
+	p.infos[c] = &chunkInfo{freePages: pagesPerChunk}
+	p.engine.mappedBytes.Add(chunkSize)
 	return nil
 }
 
@@ -247,50 +247,50 @@ func findFreeRun(taken *[pagesPerChunk / 64]uint64, n int) int {
 	return -1
 }
 
-// hugeFree reports whether no page of the r-th huge page is taken.
-func (i *chunkInfo) hugeFree(r int) bool {
+// isHugePageFree reports whether no page of the r-th huge page is taken.
+func (i *chunkInfo) isHugePageFree(r int) bool {
 	at := r * pagesPerHuge
-	return uint32(i.taken[at/64]>>(at%64)) == 0 // pagesPerHuge bits
+	return uint32(i.takenPages[at/64]>>(at%64)) == 0 // pagesPerHuge bits
 }
 
-// free releases a span of n pages. Huge pages that become unused are returned to the system, except for maxIdle of
+// free releases a span of n pages. Huge pages that become unused are returned to the system, except for maxIdleHugePages of
 // them.
 func (p *pagePool) free(id uint32, n int) {
-	p.engine.held.Add(-int64(n) * pageSize)
+	p.engine.heldBytes.Add(-int64(n) * pageSize)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c, at := int(id/pagesPerChunk), int(id%pagesPerChunk)
 	info := p.infos[c]
 	for i := at; i < at+n; i++ {
-		info.taken[i/64] &^= 1 << (i % 64)
+		info.takenPages[i/64] &^= 1 << (i % 64)
 	}
-	info.free += n
-	p.pagesIn -= int64(n)
-	p.lowest = min(p.lowest, c)
+	info.freePages += n
+	p.pagesInUse -= int64(n)
+	p.lowestFreeChunk = min(p.lowestFreeChunk, c)
 	for r := at / pagesPerHuge; r <= (at+n-1)/pagesPerHuge; r++ {
-		if !info.hugeFree(r) {
+		if !info.isHugePageFree(r) {
 			continue
 		}
-		if p.idle < maxIdle || !discard(unsafe.Add(p.chunks[c], r*hugePage)) {
-			p.idle++
+		if p.idleHugePages < maxIdleHugePages || !releaseHugePage(unsafe.Add(p.chunks[c], r*hugePageSize)) {
+			p.idleHugePages++
 			continue
 		}
-		info.touched &^= 1 << r
+		info.residentHugePages &^= 1 << r
 	}
 }
 
 func (p *pagePool) close() error {
 	p.mu.Lock()
 	p.closed = true
-	signal(p.hurry)
+	signal(p.populateNow)
 	p.mu.Unlock()
 	p.helpers.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	err := errors.Join(p.pages.close(), unmapAll(p.chunks, &p.engine.mapped))
-	p.pages = populator{}
+	err := errors.Join(p.populator.close(), unmapAll(p.chunks, &p.engine.mappedBytes))
+	p.populator = populator{}
 	clear(p.infos)
-	p.engine.held.Add(-p.pagesIn * pageSize)
-	p.pagesIn, p.lowest, p.idle = 0, 0, 0
+	p.engine.heldBytes.Add(-p.pagesInUse * pageSize)
+	p.pagesInUse, p.lowestFreeChunk, p.idleHugePages = 0, 0, 0
 	return err
 }

@@ -43,7 +43,7 @@ func TestPoolNeverHandsOutAPageTwice(t *testing.T) {
 	var spans []taken
 	owner := map[uint32]bool{}
 	for i := range 20_000 {
-		grow := i/2500%2 == 0 // fill and empty in turns, past maxIdle
+		grow := i/2500%2 == 0 // fill and empty in turns, past maxIdleHugePages
 		if len(spans) == 0 || rng.IntN(4) == 0 != grow {
 			n := 1 + rng.Uint32N(maxSpanPages)
 			id, err := p.alloc(int(n), false)
@@ -51,8 +51,8 @@ func TestPoolNeverHandsOutAPageTwice(t *testing.T) {
 				t.Fatal(err)
 			}
 			for q := id; q < id+n; q++ {
-				if owner[q] || uint32(p.span(q).back) != q-id {
-					t.Fatalf("step %d: page %d of span %d+%d: taken %v, back %d", i, q, id, n, owner[q], p.span(q).back)
+				if owner[q] || uint32(p.span(q).pagesFromStart) != q-id {
+					t.Fatalf("step %d: page %d of span %d+%d: taken %v, back %d", i, q, id, n, owner[q], p.span(q).pagesFromStart)
 				}
 				owner[q] = true
 			}
@@ -72,13 +72,13 @@ func TestPoolNeverHandsOutAPageTwice(t *testing.T) {
 	idle := 0
 	for _, info := range p.infos {
 		for r := 0; info != nil && r < pagesPerChunk/pagesPerHuge; r++ {
-			if info.touched>>r&1 == 1 && info.hugeFree(r) {
+			if info.residentHugePages>>r&1 == 1 && info.isHugePageFree(r) {
 				idle++
 			}
 		}
 	}
-	if idle != p.idle || idle > maxIdle || e.Stats().HeldBytes != int64(len(owner))*pageSize {
-		t.Errorf("%d huge pages are idle, pool says %d; %d pages taken, %+v", idle, p.idle, len(owner), e.Stats())
+	if idle != p.idleHugePages || idle > maxIdleHugePages || e.Stats().HeldBytes != int64(len(owner))*pageSize {
+		t.Errorf("%d huge pages are idle, pool says %d; %d pages taken, %+v", idle, p.idleHugePages, len(owner), e.Stats())
 	}
 }
 
@@ -89,8 +89,8 @@ func TestAGrowingPoolIsAheadOfItsNeeds(t *testing.T) {
 	p := &e.slab.pool
 	for used := 1; used <= 3*usedPerSpare; used++ {
 		p.helpers.Wait()
-		before := p.idle
-		if want := min((used-1)/usedPerSpare, bodiesAhead); before != want {
+		before := p.idleHugePages
+		if want := min((used-1)/usedPerSpare, maxSpareForBodies); before != want {
 			t.Fatalf("%d huge pages used: %d ready, want %d", used-1, before, want)
 		}
 		if _, err := p.alloc(pagesPerHuge, false); err != nil {
@@ -112,14 +112,15 @@ func TestAPoolThatGrowsDoesNotReplaceItsReserve(t *testing.T) {
 		more bool
 	}{
 		{"nothing is needed", func(*pagePool) {}, populateDelay, true},
-		{"it grows", func(p *pagePool) { p.pagesIn++ }, 2 * populateDelay, true},
-		{"little is left", func(p *pagePool) { p.idle = minAhead - 1; signal(p.hurry) }, populateDelay / 2, true},
-		{"it closes", func(p *pagePool) { p.closed = true; signal(p.hurry) }, populateDelay / 2, false},
+		{"it grows", func(p *pagePool) { p.pagesInUse++ }, 2 * populateDelay, true},
+		{"little is left", func(p *pagePool) { p.idleHugePages = minSpareHugePages - 1; signal(p.populateNow) }, populateDelay / 2, true},
+		{"it closes", func(p *pagePool) { p.closed = true; signal(p.populateNow) }, populateDelay / 2, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &pagePool{maxAhead: bodiesAhead, idle: minAhead, pagesIn: usedPerSpare * bodiesAhead * pagesPerHuge,
-				hurry: make(chan struct{}, 1), populateDelay: populateDelay}
-			signal(p.hurry) // long ago
+			p := &pagePool{maxSpareHugePages: maxSpareForBodies, idleHugePages: minSpareHugePages,
+				pagesInUse:  usedPerSpare * maxSpareForBodies * pagesPerHuge,
+				populateNow: make(chan struct{}, 1), populateDelay: populateDelay}
+			signal(p.populateNow) // long ago
 			time.AfterFunc(populateDelay/2, func() {
 				p.mu.Lock()
 				defer p.mu.Unlock()
@@ -148,7 +149,7 @@ func TestAGrowingPoolHurries(t *testing.T) {
 		}
 		for short := true; short; runtime.Gosched() {
 			p.mu.Lock()
-			short = p.needsSpareLocked(minAhead)
+			short = p.needsSpareLocked(minSpareHugePages)
 			p.mu.Unlock()
 		}
 	}

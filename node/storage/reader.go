@@ -8,13 +8,13 @@ import (
 // Reader reads records from one device on behalf of one goroutine. It keeps many reads in flight without a goroutine
 // for each. Only the owning goroutine may call its methods, except for Ring.
 type Reader struct {
-	e     *Engine
-	v     *volume
-	s     *disk.Stream
-	gets  [disk.StreamDepth]pendingRead
-	body  []byte // reused buffer for a body that is copied from memory
-	bytes int    // total size of the records being read
-	out   Answer // the argument of done, kept here to save an allocation
+	e             *Engine
+	v             *volume
+	stream        *disk.Stream
+	pending       [disk.StreamDepth]pendingRead
+	body          []byte // reused buffer for a body that is copied from memory
+	bytesInFlight int    // total size of the records being read
+	answer        Answer // the argument of done, kept here to save an allocation
 }
 
 // maxReadBytes is the number of bytes in flight at which a Reader starts no further read.
@@ -22,10 +22,10 @@ const maxReadBytes = 16 << 20
 
 // pendingRead is a get that waits for its device.
 type pendingRead struct {
-	tag    any
-	digest record.Digest
-	at     located
-	from   int // offset in the block at which the read begins
+	tag         any
+	digest      record.Digest
+	record      locatedRecord
+	blockOffset int // offset in the block at which the read begins
 }
 
 // Answer is the result of a get; see Engine.Get. It is valid until done returns.
@@ -51,25 +51,25 @@ func (e *Engine) Reader(slot int) *Reader {
 	if s == nil {
 		return nil
 	}
-	return &Reader{e: e, v: v, s: s}
+	return &Reader{e: e, v: v, stream: s}
 }
 
 // Quick reports whether the device is fast enough for a thread to wait for it; see disk.Stream.
-func (r *Reader) Quick() bool { return r.s.Quick() }
+func (r *Reader) Quick() bool { return r.stream.Quick() }
 
 // Room returns the number of further gets that may be started.
 func (r *Reader) Room() int {
-	if r.bytes >= maxReadBytes {
+	if r.bytesInFlight >= maxReadBytes {
 		return 0
 	}
-	return r.s.Room()
+	return r.stream.Room()
 }
 
 // Busy reports whether a get is in flight.
-func (r *Reader) Busy() bool { return r.s.Busy() }
+func (r *Reader) Busy() bool { return r.stream.Busy() }
 
 // Ready reports whether the next Wait has a completion to handle without waiting.
-func (r *Reader) Ready() bool { return r.s.Ready() }
+func (r *Reader) Ready() bool { return r.stream.Ready() }
 
 // Get starts a get. The result is passed to done, either at once or by Wait. The caller passes the same function to
 // Wait.
@@ -78,22 +78,22 @@ func (r *Reader) Get(d *record.Digest, tag any, done func(a *Answer)) {
 	switch {
 	case !found || at.ready:
 		r.body = at.body[:0]
-		r.out = Answer{Tag: tag, Meta: at.meta, Body: at.body, Found: found}
-		done(&r.out)
+		r.answer = Answer{Tag: tag, Meta: at.meta, Body: at.body, Found: found}
+		done(&r.answer)
 	case at.slot() != int(r.v.slot) || !r.startRead(d, &at, tag):
 		r.getBlocking(d, tag, done)
 	}
 }
 
 // startRead starts the device read for a record, and reports whether it could.
-func (r *Reader) startRead(d *record.Digest, at *located, tag any) bool {
+func (r *Reader) startRead(d *record.Digest, at *locatedRecord, tag any) bool {
 	v := r.v
 	_, n, off := splitLoc(at.loc)
-	from, to := v.aligned(off, int(at.size))
-	i, ok := r.s.Begin(to-from, v.base(n)+int64(from))
+	from, to := v.alignedRange(off, int(at.size))
+	i, ok := r.stream.Begin(to-from, v.blockOffset(n)+int64(from))
 	if ok {
-		r.gets[i] = pendingRead{tag: tag, digest: *d, at: *at, from: from}
-		r.bytes += int(at.size)
+		r.pending[i] = pendingRead{tag: tag, digest: *d, record: *at, blockOffset: from}
+		r.bytesInFlight += int(at.size)
 	}
 	return ok
 }
@@ -110,33 +110,33 @@ func (r *Reader) getBlocking(d *record.Digest, tag any, done func(a *Answer)) {
 // passed. It does not wait if stay returns false. A Ring from the call of stay onward is not missed. Wait calls done
 // for at most two completed gets; the next Wait reports further ones at once.
 func (r *Reader) Wait(stay func() bool, done func(a *Answer)) {
-	r.s.Wait(stay, func(i int, part []byte, err error) { r.finishRead(i, part, err, done) })
+	r.stream.Wait(stay, func(i int, part []byte, err error) { r.finishRead(i, part, err, done) })
 }
 
 // finishRead verifies the data that the device returned. If it is not the expected record, the record has moved or is
 // corrupt, and Engine.Get finds out which.
 func (r *Reader) finishRead(i int, part []byte, err error, done func(a *Answer)) {
-	g := &r.gets[i]
-	r.bytes -= int(g.at.size)
+	g := &r.pending[i]
+	r.bytesInFlight -= int(g.record.size)
 	if err != nil {
 		_ = r.v.readFailed(err) // getBlocking reports the failure
 		r.getBlocking(&g.digest, g.tag, done)
 		return
 	}
 	r.v.readSucceeded()
-	_, n, off := splitLoc(g.at.loc)
-	head := blockHead{slot: r.v.slot, block: n, seq: g.at.seq, set: r.v.log.set}
-	var s stored
-	if !s.parse(part, g.from, off, head.seed()) || s.digest != g.digest || s.meta.Version != g.at.meta.Version {
+	_, n, off := splitLoc(g.record.loc)
+	head := blockHead{slot: r.v.slot, block: n, seq: g.record.seq, setID: r.v.log.setID}
+	var s storedRecord
+	if !s.parse(part, g.blockOffset, off, head.checksumSeed()) || s.digest != g.digest || s.meta.Version != g.record.meta.Version {
 		r.getBlocking(&g.digest, g.tag, done)
 		return
 	}
-	r.out = Answer{Tag: g.tag, Meta: g.at.meta, Body: s.body, Found: true}
-	done(&r.out)
+	r.answer = Answer{Tag: g.tag, Meta: g.record.meta, Body: s.body, Found: true}
+	done(&r.answer)
 }
 
 // Ring wakes the owner if it is in Wait, and otherwise does nothing. Any goroutine may call it.
-func (r *Reader) Ring() { r.s.Ring() }
+func (r *Reader) Ring() { r.stream.Ring() }
 
 // Close releases the reader. No get may be in flight, unless the device has been marked failed.
-func (r *Reader) Close() error { return r.s.Close() }
+func (r *Reader) Close() error { return r.stream.Close() }

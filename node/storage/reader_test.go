@@ -35,7 +35,7 @@ func readerEngine(t *testing.T) (e *Engine, r *Reader, path string) {
 	t.Helper()
 	dir := t.TempDir()
 	open := func() *Engine {
-		c := fileConfig(t, dir, volumeHeader+48<<20)
+		c := fileConfig(t, dir, volumeHeaderSize+48<<20)
 		c.Log.Devices[0] = disk.NewGuard(c.Log.Devices[0], 30*time.Second)
 		e, err := Open(c)
 		if err != nil {
@@ -162,7 +162,7 @@ func TestAReaderSaysWhatCannotBeRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.WriteAt([]byte("damage"), e.log.volumes[0].base(n)+int64(off)+recordHeader); err != nil {
+	if _, err := f.WriteAt([]byte("damage"), e.log.volumes[0].blockOffset(n)+int64(off)+recordHeaderSize); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.Sync(); err != nil {
@@ -173,7 +173,7 @@ func TestAReaderSaysWhatCannotBeRead(t *testing.T) {
 			t.Errorf("record %d: %+v", k, a.Meta)
 		}
 	})
-	e.GiveUp(0, errMissing)
+	e.GiveUp(0, errDeviceMissing)
 	readAll(t, r, 20, func(k int, a *Answer) {
 		if !a.Found || !a.Meta.Unreadable {
 			t.Errorf("record %d of a device that was given up: found %v, %+v", k, a.Found, a.Meta)
@@ -188,7 +188,7 @@ func TestAReaderBoundsTheBytesInFlight(t *testing.T) {
 	const size = 200 << 10
 	dir := t.TempDir()
 	config := func() Config {
-		c := fileConfig(t, dir, volumeHeader+48<<20)
+		c := fileConfig(t, dir, volumeHeaderSize+48<<20)
 		c.Log.WriteBlock = DefaultWriteBlock
 		return c
 	}

@@ -21,7 +21,7 @@ type scanPass uint8
 
 const (
 	// passIndex reads all blocks, and indexes the newest version of each record among those that
-	// deadRecords.removed does not exclude.
+	// deadRecords.isRemoved does not exclude.
 	passIndex scanPass = iota
 	// passRemoved reads the excluded versions again. Such a version gets no entry of its own, but
 	// it replaces an older version that passIndex has indexed.
@@ -33,8 +33,8 @@ const (
 // maxScanWorkers bounds the goroutines of a scan. Each holds a block in memory.
 const maxScanWorkers = 32
 
-// errUnstable is the error of a scan whose later pass misses a record that passIndex has read.
-var errUnstable = errors.New("storage: a device returned different data when it was read again: start the node again, and replace the device if this recurs")
+// errUnstableRead is the error of a scan whose later pass misses a record that passIndex has read.
+var errUnstableRead = errors.New("storage: a device returned different data when it was read again: start the node again, and replace the device if this recurs")
 
 // scanner is the state that the goroutines of a scan share.
 type scanner struct {
@@ -45,51 +45,51 @@ type scanner struct {
 	// deferBodies makes passIndex leave bodies out of memory, because they may yet be superseded.
 	deferBodies bool
 
-	pass scanPass
-	next atomic.Int64 // the next job of this pass
+	pass    scanPass
+	nextJob atomic.Int64 // the next job of this pass
 	// overflow is set when the index has reached the memory limit. passIndex then goes on only
 	// to find the newest stamp.
 	overflow atomic.Bool
 
-	mu     sync.Mutex                // guards all below
-	found  []map[uint32]scannedBlock // by slot and block number; only passIndex changes it
-	totals scanTotals
-	err    error
+	mu           sync.Mutex                // guards all below
+	blockResults []map[uint32]scannedBlock // by slot and block number; only passIndex changes it
+	totals       scanTotals
+	err          error
 }
 
 // scannedBlock is the result of passIndex for a block that is in use.
 type scannedBlock struct {
-	findings
+	walkResult
 	hasRemoved bool // passRemoved must read the block
 }
 
 // scanTotals counts what a goroutine, or the whole scan, has read.
 type scanTotals struct {
-	records int64     // all versions
-	pending int64     // versions that passIndex has excluded and passRemoved has not read again
-	bodies  int64     // bodies that passBodies has loaded
-	newest  hlc.Stamp // the greatest stamp of any version
+	records     int64     // all versions
+	pending     int64     // versions that passIndex has excluded and passRemoved has not read again
+	bodies      int64     // bodies that passBodies has loaded
+	newestStamp hlc.Stamp // the greatest stamp of any version
 	// firstExpiry is the earliest expiry of the versions that passIndex has not excluded, or zero.
 	firstExpiry uint32
 }
 
-// scanAll rebuilds the index from the devices that are not fresh.
+// scanDevices rebuilds the index from the devices that are not fresh.
 //
 // The first attempt stays within the memory limit. It can run out of memory, or end in stop-writes,
 // if bodies are kept in memory and many are superseded, or if NAME.dead lags behind. An older
 // release does not write that file at all. The second attempt avoids both, and ignores the limit,
 // so that stored data always opens.
-func (e *Engine) scanAll(fresh []bool) error {
+func (e *Engine) scanDevices(fresh []bool) error {
 	l := e.log
 	s := e.newScanner(fresh)
 	err := s.run()
 	var w Watermark
 	if l.cfg.Reapable != nil {
-		w = l.cfg.Reapable(s.totals.newest)
+		w = l.cfg.Reapable(s.totals.newestStamp)
 	}
 	hasExpired := s.totals.firstExpiry != 0 && s.totals.firstExpiry <= w.Expiry
-	if err == nil && (s.overflow.Load() || e.stopWrites() && (hasExpired || !l.dead.found && w != Watermark{})) {
-		defer e.limit.Store(e.limit.Swap(0))
+	if err == nil && (s.overflow.Load() || e.shouldStopWrites() && (hasExpired || !l.dead.fileExisted && w != Watermark{})) {
+		defer e.memoryLimit.Store(e.memoryLimit.Swap(0))
 		e.resetIndex()
 		for p := range cluster.Partitions {
 			e.MarkReaped(p, w)
@@ -104,9 +104,9 @@ func (e *Engine) scanAll(fresh []bool) error {
 	}
 	for _, v := range l.present {
 		for n := range v.blocks {
-			v.live += int64(v.blocks[n].live)
+			v.liveBytes += int64(v.blocks[n].liveBytes)
 		}
-		e.classifyGaps(v, s.found[v.slot])
+		e.classifyGaps(v, s.blockResults[v.slot])
 		l.noteUnreadable(v)
 	}
 	l.recovery.Records = s.totals.records
@@ -114,14 +114,14 @@ func (e *Engine) scanAll(fresh []bool) error {
 }
 
 func (e *Engine) newScanner(fresh []bool) *scanner {
-	s := &scanner{e: e, found: make([]map[uint32]scannedBlock, len(e.log.volumes))}
+	s := &scanner{e: e, blockResults: make([]map[uint32]scannedBlock, len(e.log.volumes))}
 	maxBlocks := 0
 	for _, v := range e.log.present {
-		s.found[v.slot] = map[uint32]scannedBlock{}
+		s.blockResults[v.slot] = map[uint32]scannedBlock{}
 		if !fresh[v.slot] {
 			s.volumes = append(s.volumes, v)
 			maxBlocks = max(maxBlocks, len(v.blocks))
-			s.bytes += int64(len(v.blocks)) * int64(v.size)
+			s.bytes += int64(len(v.blocks)) * int64(v.writeBlockSize)
 		}
 	}
 	s.jobs = int64(maxBlocks * len(s.volumes))
@@ -142,7 +142,7 @@ func (s *scanner) run() error {
 	}
 	incomplete := s.totals.pending > 0 || s.deferBodies && s.totals.bodies != s.e.entryCount.Load()
 	if s.err == nil && !s.overflow.Load() && incomplete {
-		return errUnstable
+		return errUnstableRead
 	}
 	return s.err
 }
@@ -151,7 +151,7 @@ func (s *scanner) run() error {
 // for a device while others compute.
 func (s *scanner) runPass(pass scanPass) {
 	s.pass = pass
-	s.next.Store(0)
+	s.nextJob.Store(0)
 	workers := min(max(2*runtime.GOMAXPROCS(0), len(s.volumes)), maxScanWorkers)
 	if s.e.log.cfg.Serial {
 		workers = 1
@@ -165,27 +165,27 @@ func (s *scanner) runPass(pass scanPass) {
 
 // work reads blocks one at a time, taking them from the devices in round-robin order.
 func (s *scanner) work() {
-	w := scanWorker{s: s, loader: loader{e: s.e}}
-	defer w.end()
+	w := scanWorker{s: s, indexLoader: indexLoader{e: s.e}}
+	defer w.finish()
 	var data []byte
-	for job := s.next.Add(1) - 1; job < s.jobs; job = s.next.Add(1) - 1 {
+	for job := s.nextJob.Add(1) - 1; job < s.jobs; job = s.nextJob.Add(1) - 1 {
 		v := s.volumes[job%int64(len(s.volumes))]
 		n := uint32(job / int64(len(s.volumes)))
 		if int(n) >= len(v.blocks) {
 			continue
 		}
-		if len(data) < v.size {
-			data = disk.Aligned(v.size)
+		if len(data) < v.writeBlockSize {
+			data = disk.Aligned(v.writeBlockSize)
 		}
 		var b scannedBlock
 		var err error
 		if s.pass == passIndex {
-			b, err = w.indexBlock(v, n, data[:v.size])
+			b, err = w.indexBlock(v, n, data[:v.writeBlockSize])
 		} else {
-			err = w.revisitBlock(v, n, data[:v.size])
+			err = w.revisitBlock(v, n, data[:v.writeBlockSize])
 		}
 		if report := s.e.log.cfg.Scanned; report != nil {
-			report(int64(v.size), s.bytes)
+			report(int64(v.writeBlockSize), s.bytes)
 		}
 		if !s.recordBlock(v, n, b, err) {
 			return
@@ -201,7 +201,7 @@ func (s *scanner) recordBlock(v *volume, n uint32, b scannedBlock, err error) bo
 		s.err = fmt.Errorf("device %s: %w", v.dev.Info().Path, err)
 	}
 	if b.used {
-		s.found[v.slot][n] = b
+		s.blockResults[v.slot][n] = b
 	}
 	return s.err == nil
 }
@@ -209,21 +209,21 @@ func (s *scanner) recordBlock(v *volume, n uint32, b scannedBlock, err error) bo
 // scanWorker is the state of one goroutine in one pass.
 type scanWorker struct {
 	s *scanner
-	loader
-	totals scanTotals
-	dense  bool  // the last block was in use, so the next one is read as a whole
-	err    error // the first error of the index, other than an overflow
+	indexLoader
+	totals        scanTotals
+	lastBlockUsed bool  // the last block was in use, so the next one is read as a whole
+	err           error // the first error of the index, other than an overflow
 }
 
-func (w *scanWorker) end() {
-	w.loader.end()
+func (w *scanWorker) finish() {
+	w.indexLoader.finish()
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
 	t := &w.s.totals
 	t.records += w.totals.records
 	t.pending += w.totals.pending
 	t.bodies += w.totals.bodies
-	t.newest = max(t.newest, w.totals.newest)
+	t.newestStamp = max(t.newestStamp, w.totals.newestStamp)
 	t.noteExpiry(w.totals.firstExpiry)
 }
 
@@ -236,27 +236,27 @@ func (t *scanTotals) noteExpiry(expiry uint32) {
 // indexBlock does passIndex for one block.
 func (w *scanWorker) indexBlock(v *volume, n uint32, data []byte) (b scannedBlock, err error) {
 	written, err := w.read(v, n, data)
-	w.dense = written
+	w.lastBlockUsed = written
 	if err != nil || !written {
 		return b, err
 	}
 	var h blockHead
-	if h.parse(data, blockMagic) || h.parse(data[v.size-headerSize:], endMagic) {
+	if h.parse(data, blockMagic) || h.parse(data[v.writeBlockSize-blockHeaderSize:], endMagic) {
 		v.blocks[n].seq = h.seq // without a lock, as only this goroutine uses the block
 	}
 	l := w.e.log
-	b.findings = walk(data, l.set, v.slot, n, v.align, func(r *stored, at int) {
+	b.walkResult = walkBlock(data, l.setID, v.slot, n, v.deviceBlockSize, func(r *storedRecord, at int) {
 		w.totals.records++
-		w.totals.newest = max(w.totals.newest, r.meta.Version.Stamp)
+		w.totals.newestStamp = max(w.totals.newestStamp, r.meta.Version.Stamp)
 		l.noteDrops(r)
 		switch {
 		case !l.isCurrent(v, r) || w.s.overflow.Load():
-		case l.dead.removed(r.digest.Partition(), &r.meta):
+		case l.dead.isRemoved(r.digest.Partition(), &r.meta):
 			b.hasRemoved = true
 			w.totals.pending++
 		default:
 			w.totals.noteExpiry(r.meta.Expiry)
-			w.enter(v, n, r, at)
+			w.indexRecord(v, n, r, at)
 		}
 	})
 	if !b.used {
@@ -269,21 +269,21 @@ func (w *scanWorker) indexBlock(v *volume, n uint32, data []byte) (b scannedBloc
 func (w *scanWorker) revisitBlock(v *volume, n uint32, data []byte) error {
 	l := w.e.log
 	pass := w.s.pass
-	if pass == passRemoved && !w.s.found[v.slot][n].hasRemoved ||
-		pass == passBodies && atomic.LoadUint32(&v.blocks[n].live) == 0 {
+	if pass == passRemoved && !w.s.blockResults[v.slot][n].hasRemoved ||
+		pass == passBodies && atomic.LoadUint32(&v.blocks[n].liveBytes) == 0 {
 		return nil
 	}
-	if err := v.scanRead(data, v.base(n)); err != nil {
+	if err := v.scanRead(data, v.blockOffset(n)); err != nil {
 		return err
 	}
-	walk(data, l.set, v.slot, n, v.align, func(r *stored, at int) {
+	walkBlock(data, l.setID, v.slot, n, v.deviceBlockSize, func(r *storedRecord, at int) {
 		switch {
 		case !l.isCurrent(v, r) || w.s.overflow.Load():
 		case pass == passBodies:
 			w.loadBody(r, makeLoc(v.slot, n, at))
-		case l.dead.removed(r.digest.Partition(), &r.meta):
+		case l.dead.isRemoved(r.digest.Partition(), &r.meta):
 			w.totals.pending--
-			w.enter(v, n, r, at)
+			w.indexRecord(v, n, r, at)
 		}
 	})
 	return w.err
@@ -291,45 +291,45 @@ func (w *scanWorker) revisitBlock(v *volume, n uint32, data []byte) error {
 
 // read fills data with block n, and reports whether the block was ever written.
 func (w *scanWorker) read(v *volume, n uint32, data []byte) (written bool, err error) {
-	if w.dense {
-		if err := v.scanRead(data, v.base(n)); err != nil {
+	if w.lastBlockUsed {
+		if err := v.scanRead(data, v.blockOffset(n)); err != nil {
 			return false, err
 		}
-		return !isZero(data[:v.align]) || !isZero(data[v.size-v.align:]), nil
+		return !isZero(data[:v.deviceBlockSize]) || !isZero(data[v.writeBlockSize-v.deviceBlockSize:]), nil
 	}
-	a := v.align
-	if err := v.scanRead(data[:a], v.base(n)); err != nil {
+	a := v.deviceBlockSize
+	if err := v.scanRead(data[:a], v.blockOffset(n)); err != nil {
 		return false, err
 	}
 	if isZero(data[:a]) {
-		if err := v.scanRead(data[v.size-a:], v.base(n)+int64(v.size-a)); err != nil {
+		if err := v.scanRead(data[v.writeBlockSize-a:], v.blockOffset(n)+int64(v.writeBlockSize-a)); err != nil {
 			return false, err
 		}
-		if isZero(data[v.size-a:]) {
+		if isZero(data[v.writeBlockSize-a:]) {
 			return false, nil
 		}
 	}
-	return true, v.scanRead(data[a:], v.base(n)+int64(a))
+	return true, v.scanRead(data[a:], v.blockOffset(n)+int64(a))
 }
 
 // noteDrops raises log.seen to the drop counter of a record.
-func (l *log) noteDrops(r *stored) {
+func (l *log) noteDrops(r *storedRecord) {
 	for seen := &l.maxDrops[r.digest.Partition()]; ; {
-		if old := seen.Load(); r.drops <= old || seen.CompareAndSwap(old, r.drops) {
+		if old := seen.Load(); r.dropCount <= old || seen.CompareAndSwap(old, r.dropCount) {
 			return
 		}
 	}
 }
 
 // isCurrent reports whether a record on v was written since its partition was last dropped or moved.
-func (l *log) isCurrent(v *volume, r *stored) bool {
-	home, drops := l.home(r.digest.Partition())
-	return home == v && drops == r.drops
+func (l *log) isCurrent(v *volume, r *storedRecord) bool {
+	home, drops := l.homeVolume(r.digest.Partition())
+	return home == v && drops == r.dropCount
 }
 
-// enter makes the index point to a version at offset at of block n, if it is the newest of its
+// indexRecord makes the index point to a version at offset at of block n, if it is the newest of its
 // record so far. If the same version is in two blocks, the one in the later block counts.
-func (w *scanWorker) enter(v *volume, n uint32, r *stored, at int) {
+func (w *scanWorker) indexRecord(v *volume, n uint32, r *storedRecord, at int) {
 	e := w.e
 	var en entry
 	sh, link := e.lookup(&r.digest, &en)
@@ -353,17 +353,17 @@ func (w *scanWorker) enter(v *volume, n uint32, r *stored, at int) {
 	if w.s.deferBodies {
 		r.body = nil
 	}
-	w.fail(w.pointLocked(r.digest.Partition(), &en, r, makeLoc(v.slot, n, at)))
+	w.fail(w.pointIndexLocked(r.digest.Partition(), &en, r, makeLoc(v.slot, n, at)))
 }
 
 // loadBody loads the body of the version at the location at, if the index points to it.
-func (w *scanWorker) loadBody(r *stored, at uint64) {
+func (w *scanWorker) loadBody(r *storedRecord, at uint64) {
 	var en entry
 	sh, link := w.e.lookup(&r.digest, &en)
 	defer sh.mu.Unlock()
 	if link != nil && w.e.deviceLoc(en.loc) == at {
 		w.totals.bodies++
-		w.fail(w.pointLocked(r.digest.Partition(), &en, r, at))
+		w.fail(w.pointIndexLocked(r.digest.Partition(), &en, r, at))
 	}
 }
 
@@ -376,9 +376,9 @@ func (w *scanWorker) fail(err error) {
 	}
 }
 
-// pointLocked makes the index point to a record at the location at. en is its entry, or zero.
+// pointIndexLocked makes the index point to a record at the location at. en is its entry, or zero.
 // It changes blocks without their volume's lock, because only scan workers use them at this stage.
-func (w *scanWorker) pointLocked(p int, en *entry, r *stored, at uint64) (err error) {
+func (w *scanWorker) pointIndexLocked(p int, en *entry, r *storedRecord, at uint64) (err error) {
 	e := w.e
 	loc := at
 	if e.log.cfg.InMemory {
@@ -386,28 +386,28 @@ func (w *scanWorker) pointLocked(p int, en *entry, r *stored, at uint64) (err er
 			return err
 		}
 	}
-	e.log.countLive(at, recordSpan(len(r.body)))
+	e.log.addLiveBytes(at, recordSpan(len(r.body)))
 	if en.handle == 0 {
 		if err = w.addEntryLocked(p, r, loc); err != nil {
 			e.freeSlot(loc, uint32(len(r.body)))
 		}
 		return err
 	}
-	e.countLocked(p, en, -1)
-	e.log.countLive(e.deviceLoc(en.loc), -recordSpan(int(en.size)))
+	e.countEntryLocked(p, en, -1)
+	e.log.addLiveBytes(e.deviceLoc(en.loc), -recordSpan(int(en.size)))
 	e.freeSlot(en.loc, en.size)
 	past := en.flags & flagHasOlder
 	en.setMeta(&r.meta)
 	en.loc, en.size = loc, uint32(len(r.body))
 	en.flags |= past
 	e.saveLocked(en)
-	e.countLocked(p, en, 1)
+	e.countEntryLocked(p, en, 1)
 	return nil
 }
 
-// countLive adds to the live bytes of the block at a location. Several goroutines
+// addLiveBytes adds to the live bytes of the block at a location. Several goroutines
 // may do so at a time.
-func (l *log) countLive(at uint64, bytes int) {
+func (l *log) addLiveBytes(at uint64, bytes int) {
 	slot, n, _ := splitLoc(at)
-	atomic.AddUint32(&l.volumes[slot].blocks[n].live, uint32(bytes))
+	atomic.AddUint32(&l.volumes[slot].blocks[n].liveBytes, uint32(bytes))
 }

@@ -45,20 +45,20 @@ func (e *Engine) Recovery() Recovery {
 
 func (e *Engine) openLog(cfg LogConfig) error {
 	cfg = cfg.withDefaults()
-	l := &log{cfg: cfg, volumes: make([]*volume, len(cfg.Devices)), buffers: new(sync.Pool), blocks: new(sync.Pool)}
+	l := &log{cfg: cfg, volumes: make([]*volume, len(cfg.Devices)), buffers: new(sync.Pool), blockBuffers: new(sync.Pool)}
 	e.log = l
 	l.dead.cutoffs = e.Cutoffs
 	if err := l.check(); err != nil {
 		return err
 	}
 	if !cfg.InMemory {
-		e.unitBits = uint8(bits.Len(uint(cfg.WriteBlock/unit - 1)))
+		e.unitBits = uint8(bits.Len(uint(cfg.WriteBlock/recordAlignment - 1)))
 	}
 	st, err := l.loadState()
 	if err != nil {
 		return err
 	}
-	supers, err := l.loadSupers(st)
+	supers, err := l.loadSuperblocks(st)
 	if err != nil {
 		return err
 	}
@@ -69,23 +69,23 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	if err := l.checkUptimes(supers); err != nil {
 		return err
 	}
-	if err := e.loadDead(); err != nil {
+	if err := e.loadDeadFile(); err != nil {
 		return err
 	}
 	for i, d := range cfg.Devices {
 		if d != nil {
 			l.volumes[i] = newVolume(l, i, d, cfg.WriteBlock)
 			if s := supers[i]; s != nil {
-				l.volumes[i].align = max(l.volumes[i].align, int(s.DeviceBlock))
+				l.volumes[i].deviceBlockSize = max(l.volumes[i].deviceBlockSize, int(s.DeviceBlock))
 			}
 			l.present = append(l.present, l.volumes[i])
 		}
 	}
 	l.seq.Store((l.epoch + 1) << epochShift)
-	for _, i := range l.doubted {
-		l.volumes[i].unreadable.Add(1)
+	for _, i := range l.badSuperSlots {
+		l.volumes[i].unreadableSectors.Add(1)
 	}
-	warm := st != nil && st.Phase == phaseClean && len(l.doubted) == 0
+	warm := st != nil && st.Phase == phaseClean && len(l.badSuperSlots) == 0
 	l.recovery.Fresh = st == nil
 	l.recovery.Clean = warm
 	if warm && !cfg.InMemory {
@@ -93,25 +93,25 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	}
 	l.recovery.Warm = warm && !cfg.InMemory
 	if !l.recovery.Warm {
-		if err := e.scanAll(fresh); err != nil {
+		if err := e.scanDevices(fresh); err != nil {
 			return err
 		}
 	}
-	e.afterScan()
+	e.classifyBlocks()
 	if err := l.beginEpoch(); err != nil {
 		return err
 	}
-	if err := l.reserveDead(); err != nil {
+	if err := l.reserveDeadFile(); err != nil {
 		return err
 	}
-	return e.spread()
+	return e.rebalanceDevices()
 }
 
 func (l *log) check() error {
 	c := &l.cfg
 	switch {
-	case len(c.Devices) == 0 || len(c.Devices) > maxSlots:
-		return fmt.Errorf("storage: %d devices: must be 1 to %d", len(c.Devices), maxSlots)
+	case len(c.Devices) == 0 || len(c.Devices) > maxDeviceSlots:
+		return fmt.Errorf("storage: %d devices: must be 1 to %d", len(c.Devices), maxDeviceSlots)
 	case c.Dir == nil || c.NewID == nil || c.Name == "" || len(c.Name) > record.MaxNamespace:
 		return errors.New("storage: a log needs a name, a directory and a source of ids")
 	case c.LowWater < 0 || c.LowWater > 90 || c.StopUsed < 0 || c.StopUsed > 100:
@@ -138,14 +138,14 @@ func (l *log) check() error {
 	return nil
 }
 
-// loadSupers reads the newer intact superblock of each device. The element is nil for a missing or empty device.
-func (l *log) loadSupers(st *state) ([]*superblock, error) {
+// loadSuperblocks reads the newer intact superblock of each device. The element is nil for a missing or empty device.
+func (l *log) loadSuperblocks(st *stateFile) ([]*superblock, error) {
 	list := make([]*superblock, len(l.cfg.Devices))
 	for i, d := range l.cfg.Devices {
 		if d == nil {
 			continue
 		}
-		s, unread, err := readSuper(d.Info().Path, d.BlockSize(), d.ReadAt)
+		s, unread, err := readSuperblock(d.Info().Path, d.BlockSize(), d.ReadAt)
 		if err != nil {
 			return nil, err
 		}
@@ -155,21 +155,21 @@ func (l *log) loadSupers(st *state) ([]*superblock, error) {
 				return nil, unread
 			}
 			s.Epoch = st.Epoch
-			l.doubted = append(l.doubted, i)
+			l.badSuperSlots = append(l.badSuperSlots, i)
 		}
 		list[i] = s
 	}
 	return list, nil
 }
 
-const emptyAdvice = "remove the file (on a block device, zero the first MiB) to start empty and be refilled by the other nodes"
+const emptyDeviceAdvice = "remove the file (on a block device, zero the first MiB) to start empty and be refilled by the other nodes"
 
 // foreignAdvice returns the remedy for a device that the state file does not list. Replicas
 // can refill only a device of this namespace: emptying that of another one on every node, as
 // after a rename, would destroy its records.
 func (l *log) foreignAdvice(s *superblock, remedy string) string {
 	if s.name() == l.cfg.Name {
-		return remedy + ", or " + emptyAdvice
+		return remedy + ", or " + emptyDeviceAdvice
 	}
 	return fmt.Sprintf("give each namespace its own devices; to rename a namespace, copy its records with backup and restore; empty this device only if the records of %s are not needed",
 		s.name())
@@ -177,13 +177,13 @@ func (l *log) foreignAdvice(s *superblock, remedy string) string {
 
 // matchDevices compares the devices with the state file. It returns which devices are new or empty, or an error if
 // the devices cannot be used.
-func (l *log) matchDevices(st *state, supers []*superblock) (fresh []bool, err error) {
+func (l *log) matchDevices(st *stateFile, supers []*superblock) (fresh []bool, err error) {
 	fresh = make([]bool, len(supers))
 	if st == nil {
 		for i, s := range supers {
 			if s != nil {
 				return nil, fmt.Errorf("device %s belongs to namespace %s of node %x, but %s in the data directory does not list it: %s",
-					l.cfg.Devices[i].Info().Path, s.name(), s.Node, l.stateName(), l.foreignAdvice(s, "restore that file"))
+					l.cfg.Devices[i].Info().Path, s.name(), s.Node, l.stateFileName(), l.foreignAdvice(s, "restore that file"))
 			}
 			fresh[i] = true
 			if l.cfg.Devices[i] == nil {
@@ -191,7 +191,7 @@ func (l *log) matchDevices(st *state, supers []*superblock) (fresh []bool, err e
 					l.cfg.Name)
 			}
 		}
-		l.set = l.cfg.NewID()
+		l.setID = l.cfg.NewID()
 		l.epoch = 0
 		for p := range l.homes {
 			l.homes[p].Store(uint64(p % len(supers)))
@@ -200,9 +200,9 @@ func (l *log) matchDevices(st *state, supers []*superblock) (fresh []bool, err e
 	}
 	if int(st.Slots) > len(supers) {
 		return nil, fmt.Errorf("it has %d devices, but the configuration lists %d: list them all in their original order, including failed ones, and add new ones at the end (to use fewer, empty all of them and %s)",
-			st.Slots, len(supers), l.stateName())
+			st.Slots, len(supers), l.stateFileName())
 	}
-	l.set = st.Set
+	l.setID = st.Set
 	l.epoch = st.Epoch
 	l.failed = st.Failed
 	for p := range l.homes {
@@ -233,10 +233,10 @@ func (l *log) matchDevices(st *state, supers []*superblock) (fresh []bool, err e
 }
 
 // checkDevice returns an error if the device in slot i cannot be the one that the state file describes.
-func (l *log) checkDevice(st *state, i int, s *superblock) error {
+func (l *log) checkDevice(st *stateFile, i int, s *superblock) error {
 	d := l.cfg.Devices[i]
 	path := d.Info().Path
-	blocks := uint64(d.Size()-volumeHeader) / s.WriteBlock
+	blocks := uint64(d.Size()-volumeHeaderSize) / s.WriteBlock
 	switch {
 	case s.Set != st.Set:
 		return fmt.Errorf("device %s is foreign: it belongs to namespace %s of node %x: %s",
@@ -246,19 +246,19 @@ func (l *log) checkDevice(st *state, i int, s *superblock) error {
 			path, s.Slot+1, i+1)
 	case s.WriteBlock != uint64(l.cfg.WriteBlock):
 		return fmt.Errorf("device %s was created with write-block-size %d, but the configuration has %d: restore the setting, or %s",
-			path, s.WriteBlock, l.cfg.WriteBlock, emptyAdvice)
+			path, s.WriteBlock, l.cfg.WriteBlock, emptyDeviceAdvice)
 	case int(s.DeviceBlock) < d.BlockSize():
 		return fmt.Errorf("device %s was created with blocks of %d bytes and now has blocks of %d: %s",
-			path, s.DeviceBlock, d.BlockSize(), emptyAdvice)
+			path, s.DeviceBlock, d.BlockSize(), emptyDeviceAdvice)
 	case blocks < s.Blocks:
 		return fmt.Errorf("device %s is truncated: it had %d write blocks and has room for %d: restore it, or %s",
-			path, s.Blocks, blocks, emptyAdvice)
+			path, s.Blocks, blocks, emptyDeviceAdvice)
 	case s.Epoch > st.Epoch:
 		return fmt.Errorf("device %s (epoch %d) is newer than %s in the data directory (epoch %d): restore the matching file, or empty both",
-			path, s.Epoch, l.stateName(), st.Epoch)
+			path, s.Epoch, l.stateFileName(), st.Epoch)
 	case s.Epoch < st.Epoch && (st.Phase != phaseOpening || s.Epoch+1 < st.Epoch) && !st.Failed[i]:
 		return fmt.Errorf("device %s is an older copy (epoch %d, expected %d): restore the newest copy, or %s",
-			path, s.Epoch, st.Epoch, emptyAdvice)
+			path, s.Epoch, st.Epoch, emptyDeviceAdvice)
 	}
 	return nil
 }
@@ -276,19 +276,19 @@ func (l *log) beginEpoch() error {
 		s := superblock{
 			Magic:       [8]byte([]byte(superMagic)),
 			Format:      formatVersion,
-			Set:         l.set,
+			Set:         l.setID,
 			Node:        l.cfg.Node,
 			Epoch:       l.epoch,
 			Slot:        v.slot,
 			Slots:       uint16(len(l.volumes)),
-			DeviceBlock: uint32(v.align),
-			WriteBlock:  uint64(v.size),
+			DeviceBlock: uint32(v.deviceBlockSize),
+			WriteBlock:  uint64(v.writeBlockSize),
 			Blocks:      uint64(len(v.blocks)),
 		}
 		copy(s.Name[:], l.cfg.Name)
-		b := disk.Aligned(v.align)
-		copy(b, encodeSummed(&s))
-		err := v.dev.WriteAt(b, int64(l.epoch%2)*volumeHeader/2)
+		b := disk.Aligned(v.deviceBlockSize)
+		copy(b, encodeWithChecksum(&s))
+		err := v.dev.WriteAt(b, int64(l.epoch%2)*volumeHeaderSize/2)
 		if err == nil {
 			err = v.dev.Sync()
 		}
@@ -311,7 +311,7 @@ func (e *Engine) classifyGaps(v *volume, found map[uint32]scannedBlock) {
 	durableBelow := map[uint64]uint64{e.log.epoch: newest}
 	for _, f := range found {
 		epoch := f.head.seq >> epochShift
-		durableBelow[epoch] = max(durableBelow[epoch], f.head.synced)
+		durableBelow[epoch] = max(durableBelow[epoch], f.head.syncedBelowSeq)
 		newest = max(newest, f.head.seq)
 	}
 	if e.log.recovery.Clean {
@@ -325,16 +325,16 @@ func (e *Engine) classifyGaps(v *volume, found map[uint32]scannedBlock) {
 			bad = max(bad, 1)
 		}
 		if bad > 0 && f.head.seq < whole &&
-			(f.overwritten || e.wasBeingOverwritten(v, n, f.findings, durableBelow[newest>>epochShift], newest)) {
+			(f.overwritten || e.wasBeingOverwritten(v, n, f.walkResult, durableBelow[newest>>epochShift], newest)) {
 			torn++ // the block was empty, as it was being overwritten
 			continue
 		}
-		if f.head.prevSeq != 0 && f.head.prevSeq < whole && v.blocks[f.head.prev].seq < f.head.prevSeq {
+		if f.head.prevSeq != 0 && f.head.prevSeq < whole && v.blocks[f.head.prevBlock].seq < f.head.prevSeq {
 			corrupt++
 		}
 		if planted.Is(planted.TornIsDamage) || f.head.seq < whole {
 			corrupt += bad
-			if !e.log.recovery.Clean && v.blocks[n].live == 0 {
+			if !e.log.recovery.Clean && v.blocks[n].liveBytes == 0 {
 				e.log.recovery.MaybeTorn += bad
 			}
 		} else {
@@ -345,26 +345,26 @@ func (e *Engine) classifyGaps(v *volume, found map[uint32]scannedBlock) {
 	e.log.recovery.Corrupt += corrupt
 	v.stats.Corrupt += uint64(corrupt)
 	if corrupt > 0 {
-		e.log.recovery.Doubtful = append(e.log.recovery.Doubtful, e.log.partitions(int(v.slot))...)
+		e.log.recovery.Doubtful = append(e.log.recovery.Doubtful, e.log.partitionsOnDevice(int(v.slot))...)
 	}
 }
 
 // wasBeingOverwritten reports whether the last crash interrupted a reuse of block n whose header did not reach the
 // device. Such a filling has a seq of at least whole: it was not known to be durable, or it started after the newest
 // one found.
-func (e *Engine) wasBeingOverwritten(v *volume, n uint32, f findings, whole, newest uint64) bool {
+func (e *Engine) wasBeingOverwritten(v *volume, n uint32, f walkResult, whole, newest uint64) bool {
 	data, err := v.readBlock(n)
 	if err != nil {
 		return false
 	}
 	defer v.putBlock(data)
-	const maxPending = 256 // more blocks than maxQueue holds
+	const maxPending = 256 // more blocks than maxQueuedBytes holds
 	return f.head.hasRecordOf(data, whole, min(newest-whole, maxPending)+maxPending)
 }
 
-// afterScan classifies the blocks as used, to be defragmented or free, oldest first. It invalidates the records of
+// classifyBlocks classifies the blocks as used, to be defragmented or free, oldest first. It invalidates the records of
 // the partitions that were on lost devices.
-func (e *Engine) afterScan() {
+func (e *Engine) classifyBlocks() {
 	l := e.log
 	for _, v := range l.present {
 		order := make([]uint32, len(v.blocks))
@@ -373,9 +373,9 @@ func (e *Engine) afterScan() {
 		}
 		slices.SortStableFunc(order, func(a, b uint32) int { return cmp.Compare(v.blocks[a].seq, v.blocks[b].seq) })
 		for _, n := range order {
-			if v.blocks[n].live == 0 {
+			if v.blocks[n].liveBytes == 0 {
 				v.blocks[n].state = blockFree
-				v.free = append(v.free, n)
+				v.freeBlocks = append(v.freeBlocks, n)
 				continue
 			}
 			v.blocks[n].state = blockUsed
@@ -383,7 +383,7 @@ func (e *Engine) afterScan() {
 		}
 	}
 	for _, slot := range l.recovery.LostSlots {
-		for _, p := range l.partitions(slot) {
+		for _, p := range l.partitionsOnDevice(slot) {
 			l.resetPartition(p)
 			l.recovery.LostPartitions = append(l.recovery.LostPartitions, p)
 		}
@@ -416,14 +416,14 @@ func (e *Engine) shutdown() error {
 	}
 	for _, v := range l.present {
 		v.mu.Lock()
-		for why, b := range v.open {
+		for why, b := range v.openBuffers {
 			if b != nil {
-				v.closeLocked(b, purpose(why))
+				v.closeBufferLocked(b, appendPurpose(why))
 			}
 		}
 		v.mu.Unlock()
 	}
-	if l.dead.unsaved.Load() > 0 {
+	if l.dead.unsavedBytes.Load() > 0 {
 		l.dead.changed.Add(1)
 	}
 	if err := e.Flush(); err != nil {

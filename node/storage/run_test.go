@@ -18,7 +18,7 @@ import (
 
 const (
 	runBlock   = 16 << 10
-	runDevice  = volumeHeader + 64*runBlock
+	runDevice  = volumeHeaderSize + 64*runBlock
 	runKeys    = 300 // of each writer, some 100 KiB
 	runWriters = 2
 	runCrashes = 20

@@ -12,9 +12,9 @@ func Place(d *record.Digest) Cursor { return Cursor(d.Place()) }
 
 const (
 	scanEnd Cursor = 1 << 32
-	// maxVisit limits the buckets that one Scan examines. In a table emptied by a mass delete, that takes about 20
+	// maxBucketsPerScan limits the buckets that one Scan examines. In a table emptied by a mass delete, that takes about 20
 	// µs.
-	maxVisit = 4096
+	maxBucketsPerScan = 4096
 )
 
 // Scan calls fn for about max records of partition p, starting at c. Tombstones and expired records are included. It
@@ -31,30 +31,30 @@ const (
 // the lock. For records that cannot be read, fn gets Meta.Unreadable and no body.
 func (e *Engine) Scan(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next Cursor, done bool) {
 	if e.Waits() {
-		return e.scanLogged(p, c, max, fn)
+		return e.scanFromLog(p, c, max, fn)
 	}
-	return e.visit(p, c, max, func(en *entry, m *record.Meta) {
+	return e.visitEntries(p, c, max, func(en *entry, m *record.Meta) {
 		fn(&en.digest, m, e.body(en))
 	})
 }
 
-// visit calls fn for the entries that Scan passes, under the partition's
+// visitEntries calls fn for the entries that Scan passes, under the partition's
 // lock.
-func (e *Engine) visit(p int, c Cursor, max int, fn func(en *entry, m *record.Meta)) (next Cursor, done bool) {
+func (e *Engine) visitEntries(p int, c Cursor, max int, fn func(en *entry, m *record.Meta)) (next Cursor, done bool) {
 	sh := &e.shards[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if c >= scanEnd || sh.bits == 0 {
+	if c >= scanEnd || sh.bucketBits == 0 {
 		return scanEnd, true
 	}
 	table := e.buckets(sh)
-	shift := 32 - sh.bits
+	shift := 32 - sh.bucketBits
 	first := int(c >> shift)
 	n := 0
 	var m record.Meta
 	var en entry
 	for i := first; i < len(table); i++ {
-		if i > first && (n >= max || i-first == maxVisit) {
+		if i > first && (n >= max || i-first == maxBucketsPerScan) {
 			return Cursor(i) << shift, false
 		}
 		for h := table[i]; h != 0; n++ {
@@ -76,7 +76,7 @@ func (e *Engine) Drop(p int) {
 	sh := &e.shards[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	e.clearLocked(p, e.freeBody)
+	e.clearPartitionLocked(p, e.freeBody)
 	if e.log != nil {
 		e.log.resetPartition(p)
 	}

@@ -19,18 +19,18 @@ const (
 	// byte written, against 0.24 without the gaps. In fio, 24 reads of 12 KiB per MiB written cost as much write
 	// throughput as 49 reads of 4 KiB.
 	maxReadGap = 8 << 10
-	// A block is read as a whole if more than wholePct of it is needed.
-	wholePct = 60
-	// readsAtOnce limits the concurrent reads for one block.
-	readsAtOnce = 8
+	// A block is read as a whole if more than wholeBlockReadPct of it is needed.
+	wholeBlockReadPct = 60
+	// maxReadsPerBlock limits the concurrent reads for one block.
+	maxReadsPerBlock = 8
 )
 
 // newSectors returns the counts of an empty block, or nil.
 func (v *volume) newSectors() []uint8 {
-	if v.align > maxCountedSector {
+	if v.deviceBlockSize > maxCountedSector {
 		return nil
 	}
-	return make([]uint8, v.size/v.align)
+	return make([]uint8, v.writeBlockSize/v.deviceBlockSize)
 }
 
 // countSectors adds delta to the count of each sector that a record touches.
@@ -38,7 +38,7 @@ func (v *volume) countSectors(b *block, off, span int, delta uint8) {
 	if b.sectors == nil {
 		return
 	}
-	for s := off / v.align; s <= (off+span-1)/v.align; s++ {
+	for s := off / v.deviceBlockSize; s <= (off+span-1)/v.deviceBlockSize; s++ {
 		b.sectors[s] += delta
 	}
 }
@@ -46,7 +46,7 @@ func (v *volume) countSectors(b *block, off, span int, delta uint8) {
 // dropSectors forgets the counts of a full block with short records. Most of its
 // sectors will hold a live record until the block is defragmented.
 func (v *volume) dropSectors(b *block, records int) {
-	if records*v.align/2 > v.size {
+	if records*v.deviceBlockSize/2 > v.writeBlockSize {
 		b.sectors = nil
 	}
 }
@@ -54,9 +54,9 @@ func (v *volume) dropSectors(b *block, records int) {
 // blockRange is a range of whole sectors in a block, as byte offsets.
 type blockRange struct{ from, to int }
 
-// needed returns the parts of a block that hold all its live records, or nil if the
+// liveRanges returns the parts of a block that hold all its live records, or nil if the
 // whole block is to be read.
-func (v *volume) needed(n uint32, seq uint64) (list []blockRange) {
+func (v *volume) liveRanges(n uint32, seq uint64) (list []blockRange) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	b := &v.blocks[n]
@@ -67,7 +67,7 @@ func (v *volume) needed(n uint32, seq uint64) (list []blockRange) {
 		if live == 0 {
 			continue
 		}
-		from, to := s*v.align, (s+1)*v.align
+		from, to := s*v.deviceBlockSize, (s+1)*v.deviceBlockSize
 		if k := len(list) - 1; k >= 0 && from-list[k].to <= maxReadGap {
 			from = list[k].from
 			list = list[:k]
@@ -78,7 +78,7 @@ func (v *volume) needed(n uint32, seq uint64) (list []blockRange) {
 	for _, t := range list {
 		total += t.to - t.from
 	}
-	if total*100 > v.size*wholePct {
+	if total*100 > v.writeBlockSize*wholeBlockReadPct {
 		return nil
 	}
 	return list
@@ -87,13 +87,13 @@ func (v *volume) needed(n uint32, seq uint64) (list []blockRange) {
 // readRanges returns a buffer for a block in which only the parts in list are valid.
 // The caller gives it back with putBlock.
 func (v *volume) readRanges(s *disk.Stream, n uint32, list []blockRange) (data []byte, err error) {
-	data = (*v.log.takeBuffer(v.size))[:v.size]
+	data = (*v.log.takeBuffer(v.writeBlockSize))[:v.writeBlockSize]
 	if s != nil {
 		err = v.streamRanges(s, n, data, list)
 	} else {
-		err = worstError(v.runConcurrently(readsAtOnce, len(list), func(i int) error {
+		err = worstError(v.runConcurrently(maxReadsPerBlock, len(list), func(i int) error {
 			t := list[i]
-			return v.dev.ReadAt(data[t.from:t.to], v.base(n)+int64(t.from))
+			return v.dev.ReadAt(data[t.from:t.to], v.blockOffset(n)+int64(t.from))
 		}))
 	}
 	if err != nil {
@@ -115,7 +115,7 @@ func (v *volume) streamRanges(s *disk.Stream, n uint32, data []byte, list []bloc
 			s.Wait(nil, ended)
 		}
 		p := data[t.from:t.to]
-		off := v.base(n) + int64(t.from)
+		off := v.blockOffset(n) + int64(t.from)
 		if _, ok := s.BeginInto(p, off); !ok {
 			ended(0, nil, v.dev.ReadAt(p, off))
 		}
@@ -128,12 +128,12 @@ func (v *volume) streamRanges(s *disk.Stream, n uint32, data []byte, list []bloc
 
 // walkRange calls fn for each whole record in a part of a block. The part may
 // begin in the middle of a record.
-func (v *volume) walkRange(data []byte, t blockRange, seed uint32, fn func(r *stored, at int)) {
-	var r stored
-	to := min(t.to, v.size-headerSize)
-	for at := max(t.from, headerSize); at+recordHeader <= to; {
+func (v *volume) walkRange(data []byte, t blockRange, seed uint32, fn func(r *storedRecord, at int)) {
+	var r storedRecord
+	to := min(t.to, v.writeBlockSize-blockHeaderSize)
+	for at := max(t.from, blockHeaderSize); at+recordHeaderSize <= to; {
 		if !r.parse(data[:to], 0, at, seed) {
-			at += unit
+			at += recordAlignment
 			continue
 		}
 		fn(&r, at)

@@ -28,7 +28,7 @@ func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
 	const blocks, size, keep = 64, 1 << 20, 5
 	f := func(length int, durableBelow bool) {
 		t.Helper()
-		dev := &countingReads{Device: disk.NewMemory("dev", volumeHeader+blocks*size, 4096)}
+		dev := &countingReads{Device: disk.NewMemory("dev", volumeHeaderSize+blocks*size, 4096)}
 		c := crashConfig(dev, faulty.NewDir(), false)
 		c.Log.WriteBlock, c.Log.LowWater, c.Log.StopUsed = size, 50, 100
 		e, err := Open(c)
@@ -82,7 +82,7 @@ func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
 		}
 		for n := range e.log.volumes[0].blocks {
 			for s, live := range e.log.volumes[0].blocks[n].sectors {
-				if b := &e.log.volumes[0].blocks[n]; b.live == 0 && live != 0 {
+				if b := &e.log.volumes[0].blocks[n]; b.liveBytes == 0 && live != 0 {
 					t.Fatalf("block %d is empty and sector %d counts %d", n, s, live)
 				}
 			}
@@ -96,14 +96,14 @@ func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
 // TestRecordsBeginWhereTheyTouchFewestSectors appends to a volume of 4 KiB
 // sectors.
 func TestRecordsBeginWhereTheyTouchFewestSectors(t *testing.T) {
-	v := &volume{size: 1 << 20, align: 4096}
+	v := &volume{writeBlockSize: 1 << 20, deviceBlockSize: 4096}
 	f := func(off, need, want int) {
 		t.Helper()
-		if got := v.place(off, need); got != want {
+		if got := v.recordOffset(off, need); got != want {
 			t.Errorf("place(%d, %d) = %d, want %d", off, need, got, want)
 		}
 	}
-	f(headerSize, 4064, headerSize) // a header would cost a whole sector
+	f(blockHeaderSize, 4064, blockHeaderSize) // a header would cost a whole sector
 	f(8192, 4064, 8192)
 	f(8192+4064, 4064, 3*4096)
 	f(8192+3900, 4064, 3*4096)    // 196 bytes are left empty
@@ -113,8 +113,8 @@ func TestRecordsBeginWhereTheyTouchFewestSectors(t *testing.T) {
 	f(8192+4064, 8192, 3*4096)    // two instead of three
 	f(4096*7+4048, 176, 4096*7+4048)
 	f(4096*7+4080, 1024, 4096*8)
-	last := v.size - headerSize
+	last := v.writeBlockSize - blockHeaderSize
 	f(last-4064, 4064, last-4064) // it fits here only
-	f(headerSize, v.size-2*headerSize, headerSize)
-	f(headerSize, v.size-4096, headerSize)
+	f(blockHeaderSize, v.writeBlockSize-2*blockHeaderSize, blockHeaderSize)
+	f(blockHeaderSize, v.writeBlockSize-4096, blockHeaderSize)
 }

@@ -18,14 +18,14 @@ import (
 //
 // A location is an offset into the pool's pages.
 const (
-	fineStep    = 4
-	fineMax     = 128
-	fineSizes   = fineMax / fineStep
-	slotStep    = 16
-	smallMax    = 1 << 10
-	smallSizes  = fineSizes + (smallMax-fineMax)/slotStep
-	sizeClasses = smallSizes + 8*10
-	maxSlot     = 1 << 20 // record.MaxSize
+	fineClassStep      = 4
+	fineClassMaxBytes  = 128
+	numFineClasses     = fineClassMaxBytes / fineClassStep
+	slotStep           = 16
+	smallClassMaxBytes = 1 << 10
+	numSmallClasses    = numFineClasses + (smallClassMaxBytes-fineClassMaxBytes)/slotStep
+	numSizeClasses     = numSmallClasses + 8*10
+	maxSlotSize        = 1 << 20 // record.MaxSize
 
 	// maxDataChunks bounds the bodies and tables of a namespace on one node:
 	// 512 GiB.
@@ -37,28 +37,28 @@ const (
 	maxSpanWaste = 16
 )
 
-// classOf returns the size class for size bytes, 0 < size <= maxSlot.
+// classOf returns the size class for size bytes, 0 < size <= maxSlotSize.
 func classOf(size uint32) int {
-	if size <= fineMax {
-		return int((size - 1) / fineStep)
+	if size <= fineClassMaxBytes {
+		return int((size - 1) / fineClassStep)
 	}
-	if size <= smallMax {
-		return fineSizes + int((size-1-fineMax)/slotStep)
+	if size <= smallClassMaxBytes {
+		return numFineClasses + int((size-1-fineClassMaxBytes)/slotStep)
 	}
 	n := bits.Len32(size - 1) // 11..20
 	eighth := int((size-1)>>(n-4)) - 8
-	return smallSizes + (n-11)*8 + eighth
+	return numSmallClasses + (n-11)*8 + eighth
 }
 
-// slotOf returns the bytes of a slot of class c.
-func slotOf(c int) uint32 {
-	if c < fineSizes {
-		return uint32(c+1) * fineStep
+// classSlotSize returns the bytes of a slot of class c.
+func classSlotSize(c int) uint32 {
+	if c < numFineClasses {
+		return uint32(c+1) * fineClassStep
 	}
-	if c < smallSizes {
-		return fineMax + uint32(c+1-fineSizes)*slotStep
+	if c < numSmallClasses {
+		return fineClassMaxBytes + uint32(c+1-numFineClasses)*slotStep
 	}
-	c -= smallSizes
+	c -= numSmallClasses
 	return uint32(c%8+9) << (c/8 + 7)
 }
 
@@ -67,7 +67,7 @@ func slotSize(size uint32) uint32 {
 	if size == 0 {
 		return 0
 	}
-	return slotOf(classOf(size))
+	return classSlotSize(classOf(size))
 }
 
 // spanPages returns the number of pages in a span for this slot size: the fewest that waste at most a sixteenth, or
@@ -93,13 +93,13 @@ func spanPages(slot uint32) int {
 
 // slab hands out slots for bodies and tables.
 type slab struct {
-	pool    pagePool
-	classes [sizeClasses]sizeClass
-	lent    atomic.Int64 // slots that hold a body of a smaller class
+	pool      pagePool
+	classes   [numSizeClasses]sizeClass
+	lentSlots atomic.Int64 // slots that hold a body of a smaller class
 }
 
 func (s *slab) init(e *Engine) {
-	s.pool.init(e, maxDataChunks, bodiesAhead)
+	s.pool.init(e, maxDataChunks, maxSpareForBodies)
 	for c := range s.classes {
 		s.classes[c].init(&s.pool, c)
 	}
@@ -113,16 +113,16 @@ func (s *slab) bytes(loc uint64, size uint32) []byte {
 	return unsafe.Slice((*byte)(s.pool.addr(loc)), size)
 }
 
-// alloc returns a slot for size bytes, 0 < size <= maxSlot, with undefined
+// alloc returns a slot for size bytes, 0 < size <= maxSlotSize, with undefined
 // contents. Errors are ErrStopWrites, unless forced, and ErrNoMemory.
 func (s *slab) alloc(size uint32, force bool) (loc uint64, err error) {
 	c := classOf(size)
 	if loc, err = s.classes[c].alloc(force); err == nil {
 		return loc, nil
 	}
-	for c++; c < sizeClasses; c++ {
+	for c++; c < numSizeClasses; c++ {
 		if loc, ok := s.classes[c].lend(); ok {
-			s.lent.Add(1)
+			s.lentSlots.Add(1)
 			return loc, nil
 		}
 	}
@@ -131,16 +131,16 @@ func (s *slab) alloc(size uint32, force bool) (loc uint64, err error) {
 
 // free takes back the slot at loc that was allocated for size bytes.
 func (s *slab) free(loc uint64, size uint32) {
-	if n := s.lentAt(loc, size); n > 0 { // rarely, so that the shared cache line is rarely written
-		s.lent.Add(-n)
+	if n := s.lentCountAt(loc, size); n > 0 { // rarely, so that the shared cache line is rarely written
+		s.lentSlots.Add(-n)
 	}
 	s.classes[s.classAt(loc)].free(loc)
 }
 
-// fits reports whether a body of other bytes may reuse the slot at loc, which holds one of size bytes. A borrowed
+// canReuseSlot reports whether a body of other bytes may reuse the slot at loc, which holds one of size bytes. A borrowed
 // slot is not reused, so that it returns to its own class.
-func (s *slab) fits(loc uint64, size, other uint32) bool {
-	return slotSize(size) == slotSize(other) && (size == 0 || s.lent.Load() == 0 || s.lentAt(loc, size) == 0)
+func (s *slab) canReuseSlot(loc uint64, size, other uint32) bool {
+	return slotSize(size) == slotSize(other) && (size == 0 || s.lentSlots.Load() == 0 || s.lentCountAt(loc, size) == 0)
 }
 
 // lendAgain lends the slot at loc, which holds a body of size bytes, to a body of other bytes. It reports false if
@@ -149,12 +149,12 @@ func (s *slab) lendAgain(loc uint64, size, other uint32) bool {
 	if size == 0 || other == 0 || classOf(other) > s.classAt(loc) {
 		return false
 	}
-	s.lent.Add(s.lentAt(loc, other) - s.lentAt(loc, size))
+	s.lentSlots.Add(s.lentCountAt(loc, other) - s.lentCountAt(loc, size))
 	return true
 }
 
-// lentAt returns 1 if the slot at loc is of another class than a body of size bytes, and otherwise 0.
-func (s *slab) lentAt(loc uint64, size uint32) int64 {
+// lentCountAt returns 1 if the slot at loc is of another class than a body of size bytes, and otherwise 0.
+func (s *slab) lentCountAt(loc uint64, size uint32) int64 {
 	if s.classAt(loc) == classOf(size) {
 		return 0
 	}
@@ -164,30 +164,30 @@ func (s *slab) lentAt(loc uint64, size uint32) int64 {
 // classAt returns the size class of the slot at loc, which is in use.
 func (s *slab) classAt(loc uint64) int {
 	id := uint32(loc / pageSize)
-	return int(s.pool.span(id - uint32(s.pool.span(id).back)).class)
+	return int(s.pool.span(id - uint32(s.pool.span(id).pagesFromStart)).class)
 }
 
 // sizeClass allocates the slots of one size.
 type sizeClass struct {
 	pool *pagePool
 
-	mu      contention.Mutex // guards partial and the spans of this class
-	partial uint32           // first of the spans that have a free slot, or noPage
-	slot    uint32           // bytes of a slot
-	slots   uint32           // slots of a span
-	pages   uint32           // pages of a span
-	class   uint16           // index of this class, as classOf returns it
-	_       [30]byte         // fills a cache line
+	mu           contention.Mutex // guards partialSpans and the spans of this class
+	partialSpans uint32           // first of the spans that have a free slot, or noPage
+	slotBytes    uint32           // bytes of a slot
+	slotsPerSpan uint32           // slots of a span
+	pagesPerSpan uint32           // pages of a span
+	class        uint16           // index of this class, as classOf returns it
+	_            [30]byte         // fills a cache line
 }
 
 func (k *sizeClass) init(pool *pagePool, class int) {
-	slot := slotOf(class)
+	slot := classSlotSize(class)
 	k.pool = pool
 	k.class = uint16(class)
-	k.partial = noPage
-	k.slot = slot
-	k.pages = uint32(spanPages(slot))
-	k.slots = k.pages * pageSize / slot
+	k.partialSpans = noPage
+	k.slotBytes = slot
+	k.pagesPerSpan = uint32(spanPages(slot))
+	k.slotsPerSpan = k.pagesPerSpan * pageSize / slot
 }
 
 // alloc returns a slot with undefined contents, or the pool's error.
@@ -201,7 +201,7 @@ func (k *sizeClass) alloc(force bool) (loc uint64, err error) {
 func (k *sizeClass) lend() (loc uint64, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.partial == noPage {
+	if k.partialSpans == noPage {
 		return 0, false
 	}
 	loc, err := k.allocLocked(false)
@@ -226,25 +226,25 @@ func (k *sizeClass) allocMany(dst []uint64, force bool) (n int, err error) {
 }
 
 func (k *sizeClass) allocLocked(force bool) (loc uint64, err error) {
-	if k.partial == noPage {
-		id, err := k.pool.alloc(int(k.pages), force)
+	if k.partialSpans == noPage {
+		id, err := k.pool.alloc(int(k.pagesPerSpan), force)
 		if err != nil {
 			return 0, err
 		}
 		k.pool.span(id).class = k.class
 		k.pushLocked(id)
 	}
-	id := k.partial
+	id := k.partialSpans
 	sp := k.pool.span(id)
-	n := sp.fresh
-	if sp.unused != 0 {
-		n = sp.unused - 1
-		sp.unused = *k.freeLink(id, n)
+	n := sp.firstFreshSlot
+	if sp.freeListHead != 0 {
+		n = sp.freeListHead - 1
+		sp.freeListHead = *k.freeLink(id, n)
 	} else {
-		sp.fresh++
+		sp.firstFreshSlot++
 	}
-	sp.used++
-	if sp.used == k.slots {
+	sp.usedSlots++
+	if sp.usedSlots == k.slotsPerSpan {
 		k.unlinkLocked(id)
 	}
 	return k.loc(id, n), nil
@@ -256,23 +256,23 @@ func (k *sizeClass) free(loc uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	id := uint32(loc / pageSize)
-	id -= uint32(k.pool.span(id).back)
+	id -= uint32(k.pool.span(id).pagesFromStart)
 	sp := k.pool.span(id)
-	n := uint32(loc-uint64(id)*pageSize) / k.slot
-	*k.freeLink(id, n) = sp.unused
-	sp.unused = n + 1
-	if sp.used == k.slots {
+	n := uint32(loc-uint64(id)*pageSize) / k.slotBytes
+	*k.freeLink(id, n) = sp.freeListHead
+	sp.freeListHead = n + 1
+	if sp.usedSlots == k.slotsPerSpan {
 		k.pushLocked(id)
 	}
-	sp.used--
-	if sp.used == 0 {
+	sp.usedSlots--
+	if sp.usedSlots == 0 {
 		k.unlinkLocked(id)
-		k.pool.free(id, int(k.pages))
+		k.pool.free(id, int(k.pagesPerSpan))
 	}
 }
 
 func (k *sizeClass) loc(id, n uint32) uint64 {
-	return uint64(id)*pageSize + uint64(n)*uint64(k.slot)
+	return uint64(id)*pageSize + uint64(n)*uint64(k.slotBytes)
 }
 
 // freeLink returns the first word of a free slot, which holds the index plus one of the next free slot in its span.
@@ -283,17 +283,17 @@ func (k *sizeClass) freeLink(id, n uint32) *uint32 {
 // pushLocked inserts a span at the head of the list of spans with a free slot.
 func (k *sizeClass) pushLocked(id uint32) {
 	sp := k.pool.span(id)
-	sp.prev, sp.next = noPage, k.partial
-	if k.partial != noPage {
-		k.pool.span(k.partial).prev = id
+	sp.prev, sp.next = noPage, k.partialSpans
+	if k.partialSpans != noPage {
+		k.pool.span(k.partialSpans).prev = id
 	}
-	k.partial = id
+	k.partialSpans = id
 }
 
 func (k *sizeClass) unlinkLocked(id uint32) {
 	sp := k.pool.span(id)
 	if sp.prev == noPage {
-		k.partial = sp.next
+		k.partialSpans = sp.next
 	} else {
 		k.pool.span(sp.prev).next = sp.next
 	}

@@ -21,12 +21,12 @@ import (
 // next opening, if the state file says that the devices have not changed since. Each
 // checksum covers the bytes between the checksum before it and itself.
 const (
-	indexMagic = "HDRMIDX\x00"
-	indexHead  = 32
+	indexMagic      = "HDRMIDX\x00"
+	indexHeaderSize = 32
 )
 
 func (e *Engine) storeIndex() error {
-	return disk.Replace(e.log.cfg.Dir, e.log.indexName(), func(w io.Writer) error {
+	return disk.Replace(e.log.cfg.Dir, e.log.indexFileName(), func(w io.Writer) error {
 		out := bufio.NewWriterSize(w, 1<<20)
 		if _, err := out.Write(appendChecksum(e.indexHeader())); err != nil {
 			return err
@@ -54,10 +54,10 @@ func appendChecksum(b []byte) []byte {
 
 func (e *Engine) indexHeader() []byte {
 	l := e.log
-	b := append([]byte(indexMagic), make([]byte, indexHead-8)...)
+	b := append([]byte(indexMagic), make([]byte, indexHeaderSize-8)...)
 	binary.LittleEndian.PutUint32(b[8:], formatVersion)
 	binary.LittleEndian.PutUint32(b[12:], uint32(len(l.volumes)))
-	binary.LittleEndian.PutUint64(b[16:], l.set)
+	binary.LittleEndian.PutUint64(b[16:], l.setID)
 	binary.LittleEndian.PutUint64(b[24:], l.epoch)
 	for _, v := range l.volumes {
 		if v == nil {
@@ -67,18 +67,18 @@ func (e *Engine) indexHeader() []byte {
 		b = binary.LittleEndian.AppendUint32(b, uint32(len(v.blocks)))
 		for i := range v.blocks {
 			b = binary.LittleEndian.AppendUint64(b, v.blocks[i].seq)
-			b = binary.LittleEndian.AppendUint32(b, v.blocks[i].live)
+			b = binary.LittleEndian.AppendUint32(b, v.blocks[i].liveBytes)
 		}
 	}
 	return b
 }
 
-var errIndex = errors.New("storage: index file does not match the devices")
+var errBadIndexFile = errors.New("storage: index file does not match the devices")
 
 // loadIndex fills the engine from the index file. After an error the engine
 // is empty, and the devices have to be scanned.
 func (e *Engine) loadIndex() (err error) {
-	f, err := e.log.cfg.Dir.Open(e.log.indexName())
+	f, err := e.log.cfg.Dir.Open(e.log.indexFileName())
 	if err != nil {
 		return err
 	}
@@ -87,23 +87,23 @@ func (e *Engine) loadIndex() (err error) {
 	if err := e.loadBlocks(in); err != nil {
 		return err
 	}
-	if err = e.loadParts(in, f.Size()); err != nil {
+	if err = e.loadIndexPartitions(in, f.Size()); err != nil {
 		e.resetIndex()
 	}
 	return err
 }
 
-// indexPart is one partition of the index file.
-type indexPart struct {
+// indexPartition is one partition of the index file.
+type indexPartition struct {
 	p int
 	b []byte // entries
 }
 
-// loadParts reads the partitions sequentially, while several goroutines add them to the index. At most two
+// loadIndexPartitions reads the partitions sequentially, while several goroutines add them to the index. At most two
 // partitions per goroutine are in memory.
-func (e *Engine) loadParts(in io.Reader, maxBytes int64) error {
+func (e *Engine) loadIndexPartitions(in io.Reader, maxBytes int64) error {
 	workers := runtime.GOMAXPROCS(0)
-	parts := make(chan indexPart, workers)
+	parts := make(chan indexPartition, workers)
 	spare := make(chan []byte, 2*workers)
 	errs := make([]error, workers+1)
 	var wg sync.WaitGroup
@@ -111,23 +111,23 @@ func (e *Engine) loadParts(in io.Reader, maxBytes int64) error {
 		spare <- nil
 		spare <- nil
 		wg.Go(func() {
-			l := loader{e: e}
-			defer l.end()
+			l := indexLoader{e: e}
+			defer l.finish()
 			for t := range parts {
 				if errs[w] == nil {
-					errs[w] = l.addPart(t)
+					errs[w] = l.addPartition(t)
 				}
 				spare <- t.b
 			}
 		})
 	}
 	for p := range cluster.Partitions {
-		b, err := loadPart(in, <-spare, maxBytes)
+		b, err := readIndexPartition(in, <-spare, maxBytes)
 		errs[workers] = err
 		if err != nil {
 			break
 		}
-		parts <- indexPart{p, b}
+		parts <- indexPartition{p, b}
 	}
 	close(parts)
 	wg.Wait()
@@ -144,11 +144,11 @@ func (e *Engine) loadBlocks(in io.Reader) error {
 	if crc32.Checksum(b[:want], castagnoli) != binary.LittleEndian.Uint32(b[want:]) ||
 		string(b[:8]) != indexMagic ||
 		binary.LittleEndian.Uint32(b[8:]) != formatVersion ||
-		binary.LittleEndian.Uint64(b[16:]) != l.set ||
+		binary.LittleEndian.Uint64(b[16:]) != l.setID ||
 		binary.LittleEndian.Uint64(b[24:]) != l.epoch {
-		return errIndex
+		return errBadIndexFile
 	}
-	at := indexHead
+	at := indexHeaderSize
 	for _, v := range l.volumes {
 		n := int(binary.LittleEndian.Uint32(b[at:]))
 		at += 4
@@ -156,26 +156,26 @@ func (e *Engine) loadBlocks(in io.Reader) error {
 			continue
 		}
 		if v == nil || n != len(v.blocks) {
-			return errIndex
+			return errBadIndexFile
 		}
 		for i := range v.blocks {
-			v.blocks[i] = block{seq: binary.LittleEndian.Uint64(b[at:]), live: binary.LittleEndian.Uint32(b[at+8:])}
-			v.live += int64(v.blocks[i].live)
+			v.blocks[i] = block{seq: binary.LittleEndian.Uint64(b[at:]), liveBytes: binary.LittleEndian.Uint32(b[at+8:])}
+			v.liveBytes += int64(v.blocks[i].liveBytes)
 			at += 12
 		}
 	}
 	return nil
 }
 
-// loadPart reads the next partition, with its count and checksum, into b or a larger buffer.
-func loadPart(in io.Reader, b []byte, maxBytes int64) ([]byte, error) {
+// readIndexPartition reads the next partition, with its count and checksum, into b or a larger buffer.
+func readIndexPartition(in io.Reader, b []byte, maxBytes int64) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		return nil, err
 	}
 	n := int64(binary.LittleEndian.Uint32(head[:])) * fileEntrySize
 	if n > maxBytes {
-		return nil, errIndex
+		return nil, errBadIndexFile
 	}
 	b = slices.Grow(b[:0], int(4+n+4))[:4+n+4]
 	copy(b, head[:])
@@ -183,11 +183,11 @@ func loadPart(in io.Reader, b []byte, maxBytes int64) ([]byte, error) {
 	return b, err
 }
 
-// addPart verifies a partition of the index file and adds its entries to the index.
-func (l *loader) addPart(t indexPart) error {
+// addPartition verifies a partition of the index file and adds its entries to the index.
+func (l *indexLoader) addPartition(t indexPartition) error {
 	end := len(t.b) - 4
 	if crc32.Checksum(t.b[:end], castagnoli) != binary.LittleEndian.Uint32(t.b[end:]) {
-		return errIndex
+		return errBadIndexFile
 	}
 	entries := t.b[4:end]
 	if len(entries) == 0 {
@@ -197,21 +197,21 @@ func (l *loader) addPart(t indexPart) error {
 	sh := &e.shards[t.p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	size := uint8(bits.Len(uint(len(entries)/fileEntrySize-1) / maxLoad))
-	if err := e.resizeLocked(sh, min(max(size, minBits), maxBits), true); err != nil {
+	size := uint8(bits.Len(uint(len(entries)/fileEntrySize-1) / maxLoadFactor))
+	if err := e.resizeTableLocked(sh, min(max(size, minBucketBits), maxBucketBits), true); err != nil {
 		return err
 	}
 	for ; len(entries) > 0; entries = entries[fileEntrySize:] {
 		var en entry
 		copy((*[fileEntrySize]byte)(unsafe.Pointer(&en))[:], entries)
 		if en.digest.Partition() != t.p {
-			return fmt.Errorf("partition %d: %w", t.p, errIndex)
+			return fmt.Errorf("partition %d: %w", t.p, errBadIndexFile)
 		}
-		h, err := l.take(false)
+		h, err := l.peekEntry(false)
 		if err != nil {
 			return err
 		}
-		l.use()
+		l.consumeEntry()
 		en.handle = h
 		en.flags &^= flagNoOlderFound
 		e.linkLocked(t.p, &en)
@@ -224,11 +224,11 @@ func (e *Engine) resetIndex() {
 	for p := range e.shards {
 		sh := &e.shards[p]
 		sh.mu.Lock()
-		e.clearLocked(p, e.freeSlot)
+		e.clearPartitionLocked(p, e.freeSlot)
 		sh.mu.Unlock()
 	}
 	for _, v := range e.log.present {
 		clear(v.blocks)
-		v.live = 0
+		v.liveBytes = 0
 	}
 }

@@ -8,34 +8,34 @@ import (
 	"headroom/node/record"
 )
 
-// spreadBatch is how many partitions move to another device between two syncs. A
+// rebalanceBatch is how many partitions move to another device between two syncs. A
 // batch is durable on the new device before its records on the old one may be
 // overwritten.
-const spreadBatch = 64
+const rebalanceBatch = 64
 
-// moved is a record that was copied to another device.
-type moved struct {
+// movedRecord is a record that was copied to another device.
+type movedRecord struct {
 	digest   record.Digest
 	from, to uint64 // device locations; to is 0 until the record is copied
 	size     uint32
 }
 
-// A device that has spreadShare of its fair share of partitions gets no more. Moving 16 of 256 partitions is not
+// A device that has rebalancedShare of its fair share of partitions gets no more. Moving 16 of 256 partitions is not
 // worth a slower start.
-const spreadShare = 15.0 / 16
+const rebalancedShare = 15.0 / 16
 
-// spread moves partitions to devices that have less than their share, because they were added or have recovered from
+// rebalanceDevices moves partitions to devices that have less than their share, because they were added or have recovered from
 // a failure. Open calls it before the engine is used.
 //
 // The records of a partition are appended to the new device with a new
-// stored.drops, and synced. Only then does the state file name the new home. After
+// storedRecord.dropCount, and synced. Only then does the state file name the new home. After
 // a crash before that, the partition is where it was.
-func (e *Engine) spread() error {
+func (e *Engine) rebalanceDevices() error {
 	l := e.log
 	list := l.planMoves()
 	for len(list) > 0 {
-		n := min(spreadBatch, len(list))
-		if err := e.rehome(list[:n]); err != nil {
+		n := min(rebalanceBatch, len(list))
+		if err := e.movePartitions(list[:n]); err != nil {
 			if errors.Is(err, ErrDeviceFull) {
 				return nil // the partitions that fit have moved
 			}
@@ -46,19 +46,19 @@ func (e *Engine) spread() error {
 	return nil
 }
 
-// rehoming is one partition and the device that it moves to.
-type rehoming struct {
+// partitionMove is one partition and the device that it moves to.
+type partitionMove struct {
 	pid  int
 	slot uint8
 }
 
 // planMoves returns the moves that give all working devices equal shares.
-func (l *log) planMoves() (list []rehoming) {
-	working := l.healthy()
+func (l *log) planMoves() (list []partitionMove) {
+	working := l.healthySlots()
 	if len(working) < 2 {
 		return nil
 	}
-	var count [maxSlots]int
+	var count [maxDeviceSlots]int
 	for p := range l.homes {
 		if slot := uint8(l.homes[p].Load()); slot != noSlot {
 			count[slot]++
@@ -66,7 +66,7 @@ func (l *log) planMoves() (list []rehoming) {
 	}
 	share := cluster.Partitions / len(working)
 	for _, to := range working {
-		if float64(count[to]) >= spreadShare*float64(share) {
+		if float64(count[to]) >= rebalancedShare*float64(share) {
 			continue
 		}
 		for p := 0; p < cluster.Partitions && count[to] < share; p++ {
@@ -74,20 +74,20 @@ func (l *log) planMoves() (list []rehoming) {
 			if from != noSlot && from != to && count[from] > share {
 				count[from]--
 				count[to]++
-				list = append(list, rehoming{p, to})
+				list = append(list, partitionMove{p, to})
 			}
 		}
 	}
 	return list
 }
 
-// rehome moves partitions to other devices.
-func (e *Engine) rehome(list []rehoming) error {
-	var all []moved
-	var went []rehoming
+// movePartitions moves partitions to other devices.
+func (e *Engine) movePartitions(list []partitionMove) error {
+	var all []movedRecord
+	var went []partitionMove
 	var err error
 	for _, r := range list {
-		var m []moved
+		var m []movedRecord
 		var whole bool
 		m, whole, err = e.copyPartition(r.pid, r.slot)
 		if whole {
@@ -108,7 +108,7 @@ func (e *Engine) rehome(list []rehoming) error {
 		}
 	}
 	for _, r := range went {
-		e.log.homes[r.pid].Store(uint64(e.log.nextDrops(r.pid))<<8 | uint64(r.slot))
+		e.log.homes[r.pid].Store(uint64(e.log.nextDropCount(r.pid))<<8 | uint64(r.slot))
 	}
 	e.log.changed.Add(1)
 	if serr := e.log.saveState(); serr != nil {
@@ -122,10 +122,10 @@ func (e *Engine) rehome(list []rehoming) error {
 
 // copyPartition appends a partition's records to another device. It reports whether it
 // copied all of them. A partition with an unreadable record stays where it is.
-func (e *Engine) copyPartition(p int, slot uint8) (list []moved, whole bool, err error) {
+func (e *Engine) copyPartition(p int, slot uint8) (list []movedRecord, whole bool, err error) {
 	v := e.log.volumes[slot]
-	drops := e.log.nextDrops(p)
-	e.visitAll(p, func(en *entry) { list = append(list, moved{digest: en.digest, from: e.deviceLoc(en.loc)}) })
+	drops := e.log.nextDropCount(p)
+	e.visitAll(p, func(en *entry) { list = append(list, movedRecord{digest: en.digest, from: e.deviceLoc(en.loc)}) })
 	done := 0
 	for i := range list {
 		m, body, ok := e.Get(&list[i].digest, nil)
@@ -133,7 +133,7 @@ func (e *Engine) copyPartition(p int, slot uint8) (list []moved, whole bool, err
 			return list[:done], false, nil
 		}
 		list[i].size = uint32(len(body))
-		r := stored{digest: list[i].digest, meta: m, drops: drops, body: body}
+		r := storedRecord{digest: list[i].digest, meta: m, dropCount: drops, body: body}
 		list[i].to, err = v.append(&r, fromClients)
 		if errors.Is(err, ErrOverload) {
 			if err = v.flush(true); err == nil {
@@ -149,7 +149,7 @@ func (e *Engine) copyPartition(p int, slot uint8) (list []moved, whole bool, err
 }
 
 // commitMove points the index to a record's new location, and releases the old one.
-func (e *Engine) commitMove(x *moved) {
+func (e *Engine) commitMove(x *movedRecord) {
 	var en entry
 	sh, link := e.lookup(&x.digest, &en)
 	defer sh.mu.Unlock()
@@ -159,8 +159,8 @@ func (e *Engine) commitMove(x *moved) {
 	}
 }
 
-// nextDrops returns a stored.drops that no record of the partition has, including records left by a crash during a
+// nextDropCount returns a storedRecord.dropCount that no record of the partition has, including records left by a crash during a
 // move.
-func (l *log) nextDrops(p int) uint32 {
+func (l *log) nextDropCount(p int) uint32 {
 	return max(uint32(l.homes[p].Load()>>8), l.maxDrops[p].Load()) + 1
 }

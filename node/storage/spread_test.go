@@ -11,7 +11,7 @@ import (
 	"headroom/node/disk/faulty"
 )
 
-const spreadDevice = volumeHeader + 200*crashBlock
+const spreadDevice = volumeHeaderSize + 200*crashBlock
 
 // rack is a set of devices in memory and the directory beside them.
 type rack struct {
@@ -198,7 +198,7 @@ func TestCrashesWhileADeviceIsAdded(t *testing.T) {
 		if err := holds(e); err != nil {
 			t.Fatalf("crash at operation %d: %v", at, err)
 		}
-		if got := homesOf(e, 3); float64(got[2]) < spreadShare*cluster.Partitions/3-1 {
+		if got := homesOf(e, 3); float64(got[2]) < rebalancedShare*cluster.Partitions/3-1 {
 			t.Errorf("crash at operation %d: partitions per device %v", at, got)
 		}
 		e.Close()

@@ -50,27 +50,27 @@ type Config struct {
 type Engine struct {
 	shards [cluster.Partitions]shard // first, so that each has one cache line of its own
 
-	limit  atomic.Int64 // Config.MemoryLimit, or the latest value given to SetLimit
-	held   atomic.Int64 // bytes of pages in spans
-	mapped atomic.Int64 // bytes of address space
+	memoryLimit atomic.Int64 // Config.MemoryLimit, or the latest value given to SetLimit
+	heldBytes   atomic.Int64 // bytes of pages in spans
+	mappedBytes atomic.Int64 // bytes of address space
 
-	indexBytes  atomic.Int64 // bytes of live entries and tables
-	dataBytes   atomic.Int64 // bytes of slots that hold bodies
-	entryCount  atomic.Int64 // sum of the shards' entries
-	tombCount   atomic.Int64 // sum of the shards' tombstones
-	damageCount atomic.Int64 // sum of the shards' corrupt records
+	indexBytes     atomic.Int64 // bytes of live entries and tables
+	dataBytes      atomic.Int64 // bytes of slots that hold bodies
+	entryCount     atomic.Int64 // sum of the shards' entries
+	tombstoneCount atomic.Int64 // sum of the shards' tombstones
+	corruptCount   atomic.Int64 // sum of the shards' corrupt records
 
 	newestMS atomic.Int64            // the time of the greatest stamp that the index has held
 	refusals atomic.Uint64           // see Usage.Refusals
 	cutoffs  atomic.Pointer[Cutoffs] // the cutoffs in force; nil if there are none
 	evictMu  sync.Mutex              // serializes changes of cutoffs
 
-	// sums holds the bucket hashes. It is mapped outside the Go heap, where it would raise the garbage collector's
+	// bucketHashes holds each Summary. It is mapped outside the Go heap, where it would raise the garbage collector's
 	// heap target. The shard's mu guards a partition's part, which is valid until the shard is closed.
-	sums      *summaries
-	unmapSums func() error
+	bucketHashes      *summaries
+	unmapBucketHashes func() error
 	// overflow holds, by handle, the shared fields that have no row. The shard's mu guards it.
-	overflow [cluster.Partitions]map[uint32]shared
+	overflow [cluster.Partitions]map[uint32]sharedFields
 	unitBits uint8 // bits of a record's position in a write block; 0: locations are in memory
 	entries  entryArena
 	slab     slab
@@ -84,10 +84,10 @@ func Open(cfg Config) (*Engine, error) {
 		return nil, errors.New("storage: memory limit is negative")
 	}
 	e := &Engine{}
-	if err := e.mapSums(); err != nil {
+	if err := e.mapBucketHashes(); err != nil {
 		return nil, err
 	}
-	e.limit.Store(cfg.MemoryLimit)
+	e.memoryLimit.Store(cfg.MemoryLimit)
 	e.entries.init(e)
 	e.slab.init(e)
 	if cfg.Log == nil {
@@ -107,44 +107,44 @@ func (e *Engine) Close() error {
 		sh := &e.shards[p]
 		sh.mu.Lock()
 		sh.closed = true
-		sh.bits, sh.table = 0, 0
+		sh.bucketBits, sh.tableLoc = 0, 0
 		if sh.entries > 0 {
-			e.forgetLocked(p)
+			e.resetCountersLocked(p)
 		}
 		sh.mu.Unlock()
 	}
 	e.indexBytes.Store(0)
 	e.dataBytes.Store(0)
-	return errors.Join(e.closeDevices(), e.entries.pool.close(), e.slab.pool.close(), e.unmapSums())
+	return errors.Join(e.closeDevices(), e.entries.pool.close(), e.slab.pool.close(), e.unmapBucketHashes())
 }
 
-// forgetLocked zeroes the counters and the summary of a partition, whose entries are
+// resetCountersLocked zeroes the counters and the summary of a partition, whose entries are
 // gone.
-func (e *Engine) forgetLocked(p int) {
+func (e *Engine) resetCountersLocked(p int) {
 	sh := &e.shards[p]
 	e.entryCount.Add(-int64(sh.entries))
-	e.tombCount.Add(-int64(sh.tombstones))
-	e.damageCount.Add(-int64(sh.damaged))
-	sh.entries, sh.tombstones, sh.damaged, sh.bytes = 0, 0, 0, 0
+	e.tombstoneCount.Add(-int64(sh.tombstones))
+	e.corruptCount.Add(-int64(sh.corrupt))
+	sh.entries, sh.tombstones, sh.corrupt, sh.bytes = 0, 0, 0, 0
 	sh.rows, e.overflow[p] = nil, nil
-	e.sums[p] = [SubBuckets]uint64{}
+	e.bucketHashes[p] = [SubBuckets]uint64{}
 }
 
-// reserve counts n more bytes as held. Unless forced, it reports false and counts
+// reserveMemory counts n more bytes as held. Unless forced, it reports false and counts
 // nothing if they would exceed the memory limit.
-func (e *Engine) reserve(n int64, force bool) bool {
-	if held, limit := e.held.Add(n), e.limit.Load(); limit == 0 || force || held <= limit {
+func (e *Engine) reserveMemory(n int64, force bool) bool {
+	if held, limit := e.heldBytes.Add(n), e.memoryLimit.Load(); limit == 0 || force || held <= limit {
 		return true
 	}
-	e.held.Add(-n)
+	e.heldBytes.Add(-n)
 	return false
 }
 
 // SetLimit changes Config.MemoryLimit.
-func (e *Engine) SetLimit(bytes int64) { e.limit.Store(bytes) }
+func (e *Engine) SetLimit(bytes int64) { e.memoryLimit.Store(bytes) }
 
-func (e *Engine) stopWrites() bool {
-	limit := e.limit.Load()
+func (e *Engine) shouldStopWrites() bool {
+	limit := e.memoryLimit.Load()
 	return limit > 0 && e.indexBytes.Load()+e.dataBytes.Load() > limit/100*stopWritesPct
 }
 
@@ -155,7 +155,7 @@ func (e *Engine) stopWrites() bool {
 // if dst has room.
 func (e *Engine) Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool) {
 	if e.Waits() {
-		m, body, ok, _ = e.getLogged(d, dst, true)
+		m, body, ok, _ = e.getFromLog(d, dst, true)
 		return m, body, ok
 	}
 	var en entry
@@ -222,16 +222,16 @@ func (e *Engine) store(
 		err = ErrClosed
 	case len(body) > record.MaxSize:
 		err = record.ErrTooBig
-	case !m.Tombstone && !onlyNewer && e.stopWrites():
+	case !m.Tombstone && !onlyNewer && e.shouldStopWrites():
 		err = ErrStopWrites
-	case !m.Tombstone && !onlyNewer && e.log != nil && e.log.stopWrites(p):
+	case !m.Tombstone && !onlyNewer && e.log != nil && e.log.shouldStopWrites(p):
 		err = ErrDeviceFull
 	case link != nil:
 		err = e.replaceLocked(p, &en, m, body)
 	default:
 		err = e.insertLocked(p, d, m, body)
 	}
-	if errors.Is(err, ErrStopWrites) && !e.stopWrites() {
+	if errors.Is(err, ErrStopWrites) && !e.shouldStopWrites() {
 		e.refusals.Add(1)
 	}
 	return err == nil, old, link != nil, err
@@ -252,7 +252,7 @@ func (e *Engine) Remove(d *record.Digest, v record.Version) bool {
 		return false
 	}
 	if e.log != nil {
-		e.log.dead.unsaved.Add(entrySize + e.bodyMemory(en.size))
+		e.log.dead.unsavedBytes.Add(entrySize + e.bodyMemory(en.size))
 	}
 	e.removeLocked(d.Partition(), link, &en)
 	return true
@@ -295,11 +295,11 @@ func (e *Engine) Stats() Stats {
 	s := Stats{
 		IndexBytes: e.indexBytes.Load(),
 		DataBytes:  e.dataBytes.Load(),
-		HeldBytes:  e.held.Load(),
-		Mapped:     e.mapped.Load(),
-		StopWrites: e.stopWrites(),
+		HeldBytes:  e.heldBytes.Load(),
+		Mapped:     e.mappedBytes.Load(),
+		StopWrites: e.shouldStopWrites(),
 	}
-	s.Tombstones, s.Damaged = e.tombCount.Load(), e.damageCount.Load()
+	s.Tombstones, s.Damaged = e.tombstoneCount.Load(), e.corruptCount.Load()
 	s.Records = e.entryCount.Load() - s.Tombstones
 	for _, d := range e.Devices() {
 		s.StopWrites = s.StopWrites || d.StopWrites && d.Err == nil
@@ -329,7 +329,7 @@ func (e *Engine) Partition(p int) PartitionStats {
 		Bytes:      sh.bytes,
 	}
 	if sh.entries > 0 { // skips empty partitions, because a view change queries thousands
-		for _, sum := range e.sums[p] {
+		for _, sum := range e.bucketHashes[p] {
 			s.Digest64 ^= sum
 		}
 	}

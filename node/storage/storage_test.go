@@ -36,12 +36,12 @@ func TestLocksHaveCacheLinesOfTheirOwn(t *testing.T) {
 }
 
 func TestSlotSizesRoundUpByAnEighthAtMost(t *testing.T) {
-	for c, last := 0, uint32(0); c < sizeClasses; c++ {
-		slot := slotOf(c)
-		if slot <= last || slot%fineStep != 0 || classOf(slot) != c || classOf(last+1) != c {
+	for c, last := 0, uint32(0); c < numSizeClasses; c++ {
+		slot := classSlotSize(c)
+		if slot <= last || slot%fineClassStep != 0 || classOf(slot) != c || classOf(last+1) != c {
 			t.Fatalf("class %d: slot %d after %d, found as %d and %d", c, slot, last, classOf(slot), classOf(last+1))
 		}
-		if slot > smallMax && float64(slot) > float64(last+1)*1.126 {
+		if slot > smallClassMaxBytes && float64(slot) > float64(last+1)*1.126 {
 			t.Errorf("class %d: %d bytes take a slot of %d", c, last+1, slot)
 		}
 		span := uint32(spanPages(slot)) * pageSize
@@ -50,8 +50,8 @@ func TestSlotSizesRoundUpByAnEighthAtMost(t *testing.T) {
 		}
 		last = slot
 	}
-	if slotOf(sizeClasses-1) != maxSlot || record.MaxSize > maxSlot {
-		t.Errorf("largest slot is %d, want %d", slotOf(sizeClasses-1), maxSlot)
+	if classSlotSize(numSizeClasses-1) != maxSlotSize || record.MaxSize > maxSlotSize {
+		t.Errorf("largest slot is %d, want %d", classSlotSize(numSizeClasses-1), maxSlotSize)
 	}
 }
 
@@ -91,8 +91,8 @@ func TestRecordOf100BytesTakesAtMost165(t *testing.T) {
 	if s := e.Stats(); s.IndexBytes != 0 || s.DataBytes != 0 || s.HeldBytes != 0 {
 		t.Errorf("dropped, but still %+v", s)
 	}
-	if idle := e.slab.pool.idle + e.entries.pool.idle; idle > 2*maxIdle {
-		t.Errorf("dropped, but %d huge pages stay resident, want <= %d", idle, 2*maxIdle)
+	if idle := e.slab.pool.idleHugePages + e.entries.pool.idleHugePages; idle > 2*maxIdleHugePages {
+		t.Errorf("dropped, but %d huge pages stay resident, want <= %d", idle, 2*maxIdleHugePages)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestFragmentationCannotPassTheLimit(t *testing.T) {
 		case !errors.Is(err, ErrStopWrites):
 			t.Fatal(err)
 		}
-		lent = max(lent, e.slab.lent.Load())
+		lent = max(lent, e.slab.lentSlots.Load())
 		if m, ok := e.Meta(&d); ok && rng.IntN(2) == 0 {
 			e.Remove(&d, m.Version)
 			delete(bodies, k)
@@ -210,8 +210,8 @@ func TestFragmentationCannotPassTheLimit(t *testing.T) {
 		m, _ := e.Meta(&d)
 		e.Remove(&d, m.Version)
 	}
-	if s := e.Stats(); s.HeldBytes != 0 || e.slab.lent.Load() != 0 {
-		t.Errorf("emptied, but %d slots lent, %+v", e.slab.lent.Load(), s)
+	if s := e.Stats(); s.HeldBytes != 0 || e.slab.lentSlots.Load() != 0 {
+		t.Errorf("emptied, but %d slots lent, %+v", e.slab.lentSlots.Load(), s)
 	}
 }
 
@@ -261,8 +261,8 @@ func TestRecordsOfOneSizeDoNotKeepOthersOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s := e.Stats(); e.slab.lent.Load() != 0 || s.HeldBytes > 2<<20 {
-		t.Errorf("written again with room, but %d slots lent, %+v", e.slab.lent.Load(), s)
+	if s := e.Stats(); e.slab.lentSlots.Load() != 0 || s.HeldBytes > 2<<20 {
+		t.Errorf("written again with room, but %d slots lent, %+v", e.slab.lentSlots.Load(), s)
 	}
 }
 
@@ -282,7 +282,7 @@ func TestALentSlotTakesAnotherSize(t *testing.T) {
 		put(k, 2, nil)
 	}
 	const small = 1000
-	last, lent, taken := fill(small, 50), e.slab.lent.Load(), int64(0)
+	last, lent, taken := fill(small, 50), e.slab.lentSlots.Load(), int64(0)
 	for k := int64(small); k < last; k++ {
 		if put(k, 2, make([]byte, 300)) {
 			taken++

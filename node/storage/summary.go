@@ -20,13 +20,13 @@ const SubBuckets = 64
 // summaries holds the Summary of every partition.
 type summaries [cluster.Partitions][SubBuckets]uint64
 
-func (e *Engine) mapSums() error {
+func (e *Engine) mapBucketHashes() error {
 	b, err := unix.Mmap(-1, 0, int(unsafe.Sizeof(summaries{})), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return errors.Join(ErrNoMemory, err)
 	}
-	e.sums = (*summaries)(unsafe.Pointer(&b[0]))
-	e.unmapSums = sync.OnceValue(func() error { return unix.Munmap(b) })
+	e.bucketHashes = (*summaries)(unsafe.Pointer(&b[0]))
+	e.unmapBucketHashes = sync.OnceValue(func() error { return unix.Munmap(b) })
 	return nil
 }
 
@@ -68,7 +68,7 @@ func (e *Engine) Summary(p int, dst *[SubBuckets]uint64) {
 		clear(dst[:])
 		return
 	}
-	*dst = e.sums[p]
+	*dst = e.bucketHashes[p]
 }
 
 // ListBucket appends the records and tombstones in a bucket of partition p to dst,
@@ -77,11 +77,11 @@ func (e *Engine) ListBucket(p, bucket int, dst []record.DigestVersion) []record.
 	sh := &e.shards[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if sh.bits == 0 {
+	if sh.bucketBits == 0 {
 		return dst
 	}
 	var en entry
-	n := 1 << (sh.bits - minBits)
+	n := 1 << (sh.bucketBits - minBucketBits)
 	for _, h := range e.buckets(sh)[bucket*n : (bucket+1)*n] {
 		for h != 0 {
 			e.unpackLocked(p, h, &en)

@@ -7,9 +7,9 @@ import (
 	"headroom/node/disk"
 )
 
-// maxUnreadable limits the unreadable sectors that a scan skips on one device. A
+// maxUnreadableSectors limits the unreadable sectors that a scan skips on one device. A
 // failed read can take seconds, and a device with more should be replaced.
-const maxUnreadable = 1024
+const maxUnreadableSectors = 1024
 
 // scanRead reads a part of the device for the scan. With LogConfig.Replicated, unreadable
 // sectors are read as zeros and counted, as long as the rest of the device works.
@@ -20,14 +20,14 @@ func (v *volume) scanRead(p []byte, off int64) error {
 		return err
 	case !v.log.cfg.Replicated:
 		return fmt.Errorf("%w; with replication-factor 1 no replica can repair the records there: copy the readable sectors to a new device, or restore a backup", err)
-	case len(p) > v.align: // bisect
-		half := len(p) / v.align / 2 * v.align
+	case len(p) > v.deviceBlockSize: // bisect
+		half := len(p) / v.deviceBlockSize / 2 * v.deviceBlockSize
 		if err := v.scanRead(p[:half], off); err != nil {
 			return err
 		}
 		return v.scanRead(p[half:], off+int64(half))
 	}
-	if _, known := v.badSectors.LoadOrStore(off, true); !known && (v.unreadable.Add(1) > maxUnreadable || !v.passesProbe()) {
+	if _, known := v.badSectors.LoadOrStore(off, true); !known && (v.unreadableSectors.Add(1) > maxUnreadableSectors || !v.passesProbe()) {
 		return fmt.Errorf("%w; too much of the device is unreadable: replace it with an empty one, which the other nodes fill", err)
 	}
 	clear(p)
@@ -37,12 +37,12 @@ func (v *volume) scanRead(p []byte, off int64) error {
 // noteUnreadable reports the sectors that the scan skipped. They may have held the newest
 // version of any record, so every partition of the device is in doubt.
 func (l *log) noteUnreadable(v *volume) {
-	n := int(v.unreadable.Load())
+	n := int(v.unreadableSectors.Load())
 	if n == 0 {
 		return
 	}
 	l.recovery.Unreadable += n
 	l.recovery.Corrupt += n
 	v.stats.Corrupt += uint64(n)
-	l.recovery.Doubtful = append(l.recovery.Doubtful, l.partitions(int(v.slot))...)
+	l.recovery.Doubtful = append(l.recovery.Doubtful, l.partitionsOnDevice(int(v.slot))...)
 }

@@ -25,7 +25,7 @@ const (
 	uptimeMagic = "HDRMUPT1"
 	uptimeSize  = 36
 	// uptimeOffset lies between the superblocks. A device with larger blocks records no uptime.
-	uptimeOffset = volumeHeader / 4
+	uptimeOffset = volumeHeaderSize / 4
 )
 
 // uptime is stored on each device. NAME.uptime holds one for each slot.
@@ -56,7 +56,7 @@ func (e *Engine) AddUptime(d time.Duration) error {
 	}
 	var file []byte
 	for _, v := range l.volumes {
-		u := uptime{Magic: [8]byte([]byte(uptimeMagic)), Set: l.set, Epoch: l.epoch}
+		u := uptime{Magic: [8]byte([]byte(uptimeMagic)), Set: l.setID, Epoch: l.epoch}
 		if v != nil {
 			u.Time = v.uptime + d
 			if v.storeUptime(&u) {
@@ -64,7 +64,7 @@ func (e *Engine) AddUptime(d time.Duration) error {
 			}
 			u.Time = v.uptime
 		}
-		file = append(file, encodeSummed(&u)...)
+		file = append(file, encodeWithChecksum(&u)...)
 	}
 	return disk.Rewrite(l.cfg.Dir, UptimeName(l.cfg.Name), file)
 }
@@ -73,15 +73,15 @@ func (e *Engine) AddUptime(d time.Duration) error {
 func (v *volume) storeUptime(u *uptime) bool {
 	v.mu.Lock()
 	v.awaitTurnLocked(true) // of two concurrent syncs, only one might see an error
-	usable := v.failed == nil && v.align <= uptimeOffset
+	usable := v.failed == nil && v.deviceBlockSize <= uptimeOffset
 	v.syncing = usable
-	v.flushedC.Broadcast()
+	v.flushCond.Broadcast()
 	v.mu.Unlock()
 	if !usable {
 		return false
 	}
-	b := disk.Aligned(v.align)
-	copy(b, encodeSummed(u))
+	b := disk.Aligned(v.deviceBlockSize)
+	copy(b, encodeWithChecksum(u))
 	err := v.dev.WriteAt(b, uptimeOffset)
 	full := errors.Is(err, syscall.ENOSPC)
 	if err == nil {
@@ -93,14 +93,14 @@ func (v *volume) storeUptime(u *uptime) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.syncing = false
-	v.flushedC.Broadcast()
+	v.flushCond.Broadcast()
 	return err == nil
 }
 
 // checkUptimes returns an error if a device was rolled back within the last epoch. An uptime that is
 // unreadable or corrupt proves nothing.
 func (l *log) checkUptimes(supers []*superblock) error {
-	file, err := disk.ReadFile(l.cfg.Dir, UptimeName(l.cfg.Name), maxSlots*uptimeSize)
+	file, err := disk.ReadFile(l.cfg.Dir, UptimeName(l.cfg.Name), maxDeviceSlots*uptimeSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (l *log) checkUptimes(supers []*superblock) error {
 	for slot, s := range supers[:min(len(supers), len(file)/uptimeSize)] {
 		var want, got uptime
 		if s == nil || l.failed[slot] || !want.decode(file[slot*uptimeSize:]) ||
-			want.Set != l.set || want.Epoch != l.epoch || want.Time == 0 {
+			want.Set != l.setID || want.Epoch != l.epoch || want.Time == 0 {
 			continue
 		}
 		d := l.cfg.Devices[slot]
@@ -123,7 +123,7 @@ func (l *log) checkUptimes(supers []*superblock) error {
 		}
 		if behind := want.Time - got.Time; behind > uptimeSlack {
 			return fmt.Errorf("device %s is an older copy (about %v older than the data directory): restore the newest copy, or %s",
-				d.Info().Path, behind.Round(time.Minute), emptyAdvice)
+				d.Info().Path, behind.Round(time.Minute), emptyDeviceAdvice)
 		}
 	}
 	return nil

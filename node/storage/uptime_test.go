@@ -16,7 +16,7 @@ func TestADeviceThatWasRolledBackWithinARunIsRejected(t *testing.T) {
 		c.Log.Devices = append(c.Log.Devices, second)
 		return Open(c)
 	}
-	const size = volumeHeader + 2*minBlocks*crashBlock
+	const size = volumeHeaderSize + 2*minBlocks*crashBlock
 	dir, first, second := faulty.NewDir(), disk.NewMemory("first", size, 512), disk.NewMemory("second", size, 512)
 	e, err := open(dir, first, second)
 	if err != nil {

@@ -22,7 +22,7 @@ type Usage struct {
 
 // Usages returns the usage of the memory limit, if there is one, and of the fullest working device.
 func (e *Engine) Usages() (list []Usage) {
-	if limit := e.limit.Load(); limit > 0 {
+	if limit := e.memoryLimit.Load(); limit > 0 {
 		index := e.indexBytes.Load()
 		perEntry := index / max(e.entryCount.Load(), 1)
 		list = append(list, Usage{
@@ -36,7 +36,7 @@ func (e *Engine) Usages() (list []Usage) {
 	fullest := Usage{Cost: func(size int) int64 { return int64(recordSpan(size)) }}
 	for _, v := range e.volumes() {
 		v.mu.Lock()
-		used := v.live
+		used := v.liveBytes
 		capacity := v.nominalCapacity()
 		works := v.failed == nil
 		v.mu.Unlock()
@@ -56,7 +56,7 @@ func (e *Engine) bodyMemory(size uint32) int64 {
 	case e.log == nil:
 		return int64(slotSize(size))
 	case e.log.cfg.InMemory:
-		return int64(slotSize(size + slotPrefix))
+		return int64(slotSize(size + slotPrefixSize))
 	}
 	return 0
 }
@@ -78,7 +78,7 @@ func (e *Engine) Sample(n int, fn func(m *record.Meta, size int)) {
 	}
 	for p := range cluster.Partitions {
 		for c := Cursor(0); c < end; {
-			c, _ = e.visit(p, c, 1+n/cluster.Partitions, visit)
+			c, _ = e.visitEntries(p, c, 1+n/cluster.Partitions, visit)
 		}
 	}
 }

@@ -15,36 +15,36 @@ import (
 
 // Limits of a volume.
 const (
-	// maxQueue limits the bytes of full buffers that wait for the device. Beyond it, writes are rejected with
+	// maxQueuedBytes limits the bytes of full buffers that wait for the device. Beyond it, writes are rejected with
 	// ErrOverload.
-	maxQueue = 64 << 20
+	maxQueuedBytes = 64 << 20
 	// The blocks flushed last stay in memory for reads: cacheBytes of them, but at most
-	// one in cacheShare of the device's blocks.
-	cacheBytes = 32 << 20
-	cacheShare = 128
+	// one in cacheDivisor of the device's blocks.
+	cacheBytes   = 32 << 20
+	cacheDivisor = 128
 	// Up to poolBytes of buffers are kept for reuse, because a new buffer has to be zeroed. A flush that has fallen
 	// behind returns many at once.
 	poolBytes = 16 << 20
 	// Client writes leave deleteReserve+defragReserve blocks free, and deletes leave defragReserve. Defragmentation
 	// may use all blocks. Each reserve is enough for two buffers being filled and two being flushed.
-	defragReserve = 4
-	deleteReserve = 4
-	minBlocks     = 16 // minimum number of write blocks on a device
-	maxSlack      = 64 // see slack
+	defragReserve  = 4
+	deleteReserve  = 4
+	minBlocks      = 16 // minimum number of write blocks on a device
+	maxSlackBlocks = 64 // see slackBlocks
 	// A device is marked failed when maxReadErrors consecutive reads have failed, and at least half of probes test reads
 	// across the device fail too. A single bad sector means a corrupt record, not a dead device.
 	maxReadErrors = 3
-	probes        = 8
+	probeReads    = 8
 )
 
-// purpose is the reason for appending a record. Each purpose fills its own blocks, because records that
+// appendPurpose is the reason for appending a record. Each purpose fills its own blocks, because records that
 // defragmentation moves tend to live longer than new ones.
-type purpose uint8
+type appendPurpose uint8
 
 const (
-	fromClients purpose = iota
+	fromClients appendPurpose = iota
 	fromDefrag
-	purposes
+	numPurposes
 )
 
 // Location of a record on a device: 1 | slot 7 bits | block 32 | unit 24.
@@ -55,18 +55,18 @@ const (
 )
 
 func makeLoc(slot uint16, block uint32, off int) uint64 {
-	return locOnDevice | uint64(slot)<<locSlotShift | uint64(block)<<locUnitBits | uint64(off/unit)
+	return locOnDevice | uint64(slot)<<locSlotShift | uint64(block)<<locUnitBits | uint64(off/recordAlignment)
 }
 
 func splitLoc(loc uint64) (slot uint16, block uint32, off int) {
-	return uint16(loc >> locSlotShift & 0x7f), uint32(loc >> locUnitBits), int(loc&(1<<locUnitBits-1)) * unit
+	return uint16(loc >> locSlotShift & 0x7f), uint32(loc >> locUnitBits), int(loc&(1<<locUnitBits-1)) * recordAlignment
 }
 
 // blockState is the state of a write block.
 type blockState uint8
 
 const (
-	blockFree        blockState = iota // in volume.free
+	blockFree        blockState = iota // in volume.freeBlocks
 	blockOpen                          // its buffer is being filled or written
 	blockUsed                          // written; may be defragmented
 	blockVictim                        // waits for defragmentation
@@ -78,23 +78,23 @@ type block struct {
 	// seq identifies the block's current filling; it is 0 if the block was never written or is unreadable. It does
 	// not change while the index points into the block, so a reader that holds the record's partition lock needs no
 	// other lock.
-	seq   uint64
-	live  uint32 // bytes of records that the index points to
-	state blockState
+	seq       uint64
+	liveBytes uint32 // bytes of records that the index points to
+	state     blockState
 	// sectors counts the live records in each device block. It is nil if they are not counted.
 	sectors []uint8
 }
 
 // buffer is a block in memory that is being filled, being written, or cached for reads.
 type buffer struct {
-	data    []byte
-	block   uint32
-	records int
-	off     int // where the next record goes
-	flushed int // length of the prefix that has been written to the device
-	seed    uint32
-	head    blockHead
-	closed  bool
+	data         []byte
+	block        uint32
+	records      int
+	off          int // where the next record goes
+	flushedBytes int // length of the prefix that has been written to the device
+	checksumSeed uint32
+	head         blockHead
+	closed       bool
 }
 
 // pendingFree is an empty block that may be overwritten once all records appended up to ticket are durable. After a
@@ -106,59 +106,59 @@ type pendingFree struct {
 
 // volume is one device of a log.
 type volume struct {
-	log   *log
-	slot  uint16
-	dev   disk.Device
-	size  int // bytes of a write block
-	align int // bytes of a device block
+	log             *log
+	slot            uint16
+	dev             disk.Device
+	writeBlockSize  int // bytes of a write block
+	deviceBlockSize int // bytes of a device block
 
 	uptime time.Duration // the uptime that is durable on the device; used only by Engine.AddUptime
 
-	errors     atomic.Int32    // consecutive failed reads
-	unreadable atomic.Int32    // unreadable sectors that Open skipped
-	hasFailed  atomic.Bool     // failed is not nil
-	reads      atomic.Uint64   // VolumeStats.DeviceReads
-	resident   []atomic.Uint64 // one bit for each block of inMemory
-	copying    sync.WaitGroup  // see buffers.go; Add and Wait need mu
-	badSectors sync.Map        // offsets of the unreadable sectors, so that a scan's later passes do not count them again
+	readErrors        atomic.Int32    // consecutive failed reads
+	unreadableSectors atomic.Int32    // unreadable sectors that Open skipped
+	hasFailed         atomic.Bool     // failed is not nil
+	reads             atomic.Uint64   // VolumeStats.DeviceReads
+	inMemoryBits      []atomic.Uint64 // one bit for each block of inMemory
+	copying           sync.WaitGroup  // see buffers.go; Add and Wait need mu
+	badSectors        sync.Map        // offsets of the unreadable sectors, so that a scan's later passes do not count them again
 
 	mu contention.Mutex // guards all below; taken after shard.mu, never while reading or writing the device
 
 	// Allocation of blocks.
-	blocks  []block
-	free    []uint32      // free blocks, in the order in which they were freed
-	hand    uint32        // block at which the search for a sparse block continues
-	waiting []pendingFree // empty blocks that become free with a sync
-	victims []uint32      // blocks queued for defragmentation
+	blocks          []block
+	freeBlocks      []uint32      // free blocks, in the order in which they were freed
+	sparseSearchPos uint32        // block at which the search for a sparse block continues
+	pendingFree     []pendingFree // empty blocks that become free with a sync
+	victims         []uint32      // blocks queued for defragmentation
 
 	// Buffers.
-	open     [purposes]*buffer  // buffers being filled
-	queue    []*buffer          // closed buffers that wait to be written
-	unsynced []uint64           // seq of each block that is written but not synced
-	inMemory map[uint32]*buffer // all buffers, by block number
-	cached   []*buffer          // written buffers that are kept for reads, oldest first
-	pool     [][]byte           // memory for further buffers
+	openBuffers  [numPurposes]*buffer // buffers being filled
+	writeQueue   []*buffer            // closed buffers that wait to be written
+	unsynced     []uint64             // seq of each block that is written but not synced
+	inMemory     map[uint32]*buffer   // all buffers, by block number
+	cached       []*buffer            // written buffers that are kept for reads, oldest first
+	spareBuffers [][]byte             // memory for further buffers
 
 	// Position of the log.
-	ticket  uint64 // number of appends so far
-	durable uint64 // all appends up to this ticket survive a crash
-	mark    uint64 // log.appended at the start of the last successful sync
-	live    int64  // bytes of records that the index points to
-	last    uint32 // the block that was started last
-	lastSeq uint64 // seq of that block
+	ticket         uint64 // number of appends so far
+	durableTicket  uint64 // all appends up to this ticket survive a crash
+	appendedAtSync uint64 // log.appended at the start of the last successful sync
+	liveBytes      int64  // bytes of records that the index points to
+	lastBlock      uint32 // the block that was started last
+	lastSeq        uint64 // seq of that block
 
 	// Flushing and failure.
-	eager       bool          // every append triggers a flush
-	writing     bool          // a flush is writing
-	syncing     bool          // a flush is syncing
-	syncWaiters int           // number of syncing flushes that wait for their turn
-	full        bool          // the underlying file system has no free space
-	failed      error         // why the device was marked failed; nil if it works
-	lost        bool          // the device failed, and its records are out of the index
-	flushedC    *sync.Cond    // broadcast when writing, syncing or failed changes
-	wake        chan struct{} // capacity 1: there may be something to write
-	due         chan struct{} // capacity 1: there may be something to sync
-	sparse      chan struct{} // capacity 1: there may be something to defragment
+	eager          bool          // every append triggers a flush
+	writing        bool          // a flush is writing
+	syncing        bool          // a flush is syncing
+	syncWaiters    int           // number of syncing flushes that wait for their turn
+	fileSystemFull bool          // the underlying file system has no free space
+	failed         error         // why the device was marked failed; nil if it works
+	recordsDropped bool          // the device failed, and its records are out of the index
+	flushCond      *sync.Cond    // broadcast when writing, syncing or failed changes
+	writeDue       chan struct{} // capacity 1: there may be something to write
+	syncDue        chan struct{} // capacity 1: there may be something to sync
+	defragDue      chan struct{} // capacity 1: there may be something to defragment
 
 	stats VolumeStats
 }
@@ -176,29 +176,31 @@ type VolumeStats struct {
 
 func newVolume(l *log, slot int, dev disk.Device, writeBlock int) *volume {
 	v := &volume{
-		log:      l,
-		slot:     uint16(slot),
-		dev:      dev,
-		size:     writeBlock,
-		align:    dev.BlockSize(),
-		inMemory: map[uint32]*buffer{},
-		wake:     make(chan struct{}, 1),
-		due:      make(chan struct{}, 1),
-		sparse:   make(chan struct{}, 1),
+		log:             l,
+		slot:            uint16(slot),
+		dev:             dev,
+		writeBlockSize:  writeBlock,
+		deviceBlockSize: dev.BlockSize(),
+		inMemory:        map[uint32]*buffer{},
+		writeDue:        make(chan struct{}, 1),
+		syncDue:         make(chan struct{}, 1),
+		defragDue:       make(chan struct{}, 1),
 	}
-	v.flushedC = sync.NewCond(&v.mu)
-	v.blocks = make([]block, (dev.Size()-volumeHeader)/int64(writeBlock))
-	v.resident = make([]atomic.Uint64, len(v.blocks)/64+1)
+	v.flushCond = sync.NewCond(&v.mu)
+	v.blocks = make([]block, (dev.Size()-volumeHeaderSize)/int64(writeBlock))
+	v.inMemoryBits = make([]atomic.Uint64, len(v.blocks)/64+1)
 	return v
 }
 
-func (v *volume) base(block uint32) int64 { return volumeHeader + int64(block)*int64(v.size) }
+func (v *volume) blockOffset(block uint32) int64 {
+	return volumeHeaderSize + int64(block)*int64(v.writeBlockSize)
+}
 
 // blockCapacity returns the bytes of a block that are available for records.
-func (v *volume) blockCapacity() int { return v.size - 2*headerSize }
+func (v *volume) blockCapacity() int { return v.writeBlockSize - 2*blockHeaderSize }
 
 // nextBufferLocked closes the buffer being filled and begins another.
-func (v *volume) nextBufferLocked(why purpose, tombstone bool) (*buffer, error) {
+func (v *volume) nextBufferLocked(why appendPurpose, tombstone bool) (*buffer, error) {
 	reserve := 0
 	if why == fromClients {
 		reserve = defragReserve
@@ -207,23 +209,23 @@ func (v *volume) nextBufferLocked(why purpose, tombstone bool) (*buffer, error) 
 		}
 	}
 	switch {
-	case why == fromClients && len(v.queue)*v.size >= max(maxQueue, 2*v.size):
+	case why == fromClients && len(v.writeQueue)*v.writeBlockSize >= max(maxQueuedBytes, 2*v.writeBlockSize):
 		v.stats.Overloads++
 		return nil, ErrOverload
-	case v.full && why == fromClients && !tombstone:
+	case v.fileSystemFull && why == fromClients && !tombstone:
 		return nil, ErrDeviceFull
-	case len(v.free) <= reserve && len(v.free)+len(v.waiting)+len(v.victims) > reserve,
-		why == fromClients && !tombstone && len(v.free) <= reserve+v.slack() && v.canDefragLocked():
+	case len(v.freeBlocks) <= reserve && len(v.freeBlocks)+len(v.pendingFree)+len(v.victims) > reserve,
+		why == fromClients && !tombstone && len(v.freeBlocks) <= reserve+v.slackBlocks() && v.canDefragLocked():
 		v.stats.Overloads++ // flushing and defragmentation will free blocks
-		v.kick()
+		v.wakeWorkers()
 		return nil, ErrOverload
-	case len(v.free) <= reserve:
+	case len(v.freeBlocks) <= reserve:
 		return nil, ErrDeviceFull
 	}
-	if b := v.open[why]; b != nil {
-		v.closeLocked(b, why)
+	if b := v.openBuffers[why]; b != nil {
+		v.closeBufferLocked(b, why)
 	}
-	return v.beginLocked(why), nil
+	return v.beginBufferLocked(why), nil
 }
 
 // When free blocks run out, blocks with up to maxSparsePct percent of live bytes are defragmented too. That writes up
@@ -232,45 +234,45 @@ const maxSparsePct = 90
 
 // canDefragLocked reports whether defragmentation can free blocks.
 func (v *volume) canDefragLocked() bool {
-	used := len(v.blocks) - len(v.free) - len(v.waiting)
-	return v.live*100 < int64(used)*int64(v.blockCapacity())*maxSparsePct
+	used := len(v.blocks) - len(v.freeBlocks) - len(v.pendingFree)
+	return v.liveBytes*100 < int64(used)*int64(v.blockCapacity())*maxSparsePct
 }
 
-// slack returns the number of blocks, beyond the reserves, that client writes leave free while defragmentation can
+// slackBlocks returns the number of blocks, beyond the reserves, that client writes leave free while defragmentation can
 // free more. It lets defragmentation empty many blocks between two syncs. It is about 3% of a small device.
-func (v *volume) slack() int { return min(len(v.blocks)/32, maxSlack) }
+func (v *volume) slackBlocks() int { return min(len(v.blocks)/32, maxSlackBlocks) }
 
-func (v *volume) beginLocked(why purpose) *buffer {
-	n := v.free[0]
-	v.free = v.free[1:]
+func (v *volume) beginBufferLocked(why appendPurpose) *buffer {
+	n := v.freeBlocks[0]
+	v.freeBlocks = v.freeBlocks[1:]
 	var data []byte
-	if k := len(v.pool); k > 0 {
-		data = v.pool[k-1] // still has its old contents; append clears the gaps that it leaves
-		v.pool = v.pool[:k-1]
+	if k := len(v.spareBuffers); k > 0 {
+		data = v.spareBuffers[k-1] // still has its old contents; append clears the gaps that it leaves
+		v.spareBuffers = v.spareBuffers[:k-1]
 	} else {
-		data = disk.Aligned(v.size)
+		data = disk.Aligned(v.writeBlockSize)
 	}
-	b := &buffer{data: data, block: n, off: headerSize}
-	b.head = blockHead{slot: v.slot, block: n, seq: v.log.nextSeq(), set: v.log.set}
-	b.head.synced = v.oldestUnsyncedLocked(b.head.seq)
-	b.head.prev, b.head.prevSeq = v.last, v.lastSeq
-	v.last, v.lastSeq = n, b.head.seq
-	b.head.put(data, blockMagic)
-	b.seed = b.head.seed()
+	b := &buffer{data: data, block: n, off: blockHeaderSize}
+	b.head = blockHead{slot: v.slot, block: n, seq: v.log.nextSeq(), setID: v.log.setID}
+	b.head.syncedBelowSeq = v.oldestUnsyncedLocked(b.head.seq)
+	b.head.prevBlock, b.head.prevSeq = v.lastBlock, v.lastSeq
+	v.lastBlock, v.lastSeq = n, b.head.seq
+	b.head.encode(data, blockMagic)
+	b.checksumSeed = b.head.checksumSeed()
 	v.blocks[n] = block{seq: b.head.seq, state: blockOpen, sectors: v.newSectors()}
-	v.open[why] = b
+	v.openBuffers[why] = b
 	v.setInMemoryLocked(n, b)
 	return b
 }
 
 // oldestUnsyncedLocked returns the lowest seq of any block that is not completely durable, or seq if there is none.
 func (v *volume) oldestUnsyncedLocked(seq uint64) uint64 {
-	for _, b := range v.open {
+	for _, b := range v.openBuffers {
 		if b != nil {
 			seq = min(seq, b.head.seq)
 		}
 	}
-	for _, b := range v.queue {
+	for _, b := range v.writeQueue {
 		seq = min(seq, b.head.seq)
 	}
 	for _, s := range v.unsynced {
@@ -279,17 +281,17 @@ func (v *volume) oldestUnsyncedLocked(seq uint64) uint64 {
 	return seq
 }
 
-// closeLocked ends a buffer and queues it for writing.
-func (v *volume) closeLocked(b *buffer, why purpose) {
+// closeBufferLocked ends a buffer and queues it for writing.
+func (v *volume) closeBufferLocked(b *buffer, why appendPurpose) {
 	end := b.head
-	end.synced = uint64(b.off)
-	clear(b.data[b.off : v.size-headerSize])
-	end.put(b.data[v.size-headerSize:], endMagic)
+	end.syncedBelowSeq = uint64(b.off)
+	clear(b.data[b.off : v.writeBlockSize-blockHeaderSize])
+	end.encode(b.data[v.writeBlockSize-blockHeaderSize:], endMagic)
 	v.dropSectors(&v.blocks[b.block], b.records)
 	b.closed = true
-	v.open[why] = nil
-	v.queue = append(v.queue, b)
-	v.kick()
+	v.openBuffers[why] = nil
+	v.writeQueue = append(v.writeQueue, b)
+	v.wakeWorkers()
 }
 
 // release subtracts a record that the index has stopped pointing to from the live bytes.
@@ -300,8 +302,8 @@ func (v *volume) release(loc uint64, size uint32) {
 	span := uint32(recordSpan(int(size)))
 	b := &v.blocks[n]
 	v.countSectors(b, off, int(span), ^uint8(0))
-	b.live -= span
-	v.live -= int64(span)
+	b.liveBytes -= span
+	v.liveBytes -= int64(span)
 	v.reclaimIfSparseLocked(n)
 }
 
@@ -311,19 +313,19 @@ func (v *volume) reclaimIfSparseLocked(n uint32) {
 	b := &v.blocks[n]
 	switch {
 	case b.state != blockUsed && b.state != blockVictim && b.state != blockMoving:
-	case b.live == 0:
+	case b.liveBytes == 0:
 		v.stats.Freed++
 		b.state = blockPendingFree // nextVictim skips the block if it is in victims
-		v.waiting = append(v.waiting, pendingFree{block: n, ticket: v.ticket})
-	case b.state == blockUsed && int(b.live)*100 < v.log.cfg.LowWater*v.blockCapacity():
+		v.pendingFree = append(v.pendingFree, pendingFree{block: n, ticket: v.ticket})
+	case b.state == blockUsed && int(b.liveBytes)*100 < v.log.cfg.LowWater*v.blockCapacity():
 		b.state = blockVictim
 		v.victims = append(v.victims, n)
-		v.kick()
+		v.wakeWorkers()
 	}
 }
 
-// piece is a part of a buffer that a flush writes.
-type piece struct {
+// bufferPiece is a part of a buffer that a flush writes.
+type bufferPiece struct {
 	b        *buffer
 	from, to int
 }
@@ -339,24 +341,24 @@ func (v *volume) flush(all bool) error {
 		return v.failed
 	}
 	v.copying.Wait()
-	pieces, ticket := v.piecesLocked(all)
+	pieces, ticket := v.piecesToWriteLocked(all)
 	mark := v.log.appended.Load()
 	v.writing = true
 	v.mu.Unlock()
 
-	err := v.log.saveState() // must be stored before records with a new stored.drops
+	err := v.log.saveState() // must be stored before records with a new storedRecord.dropCount
 	if err == nil {
 		err = v.write(pieces)
 	}
 	v.mu.Lock()
 	v.writing = false
-	v.flushedC.Broadcast()
-	sync := all && err == nil && (ticket > v.durable || len(v.unsynced) > 0 || len(pieces) > 0)
+	v.flushCond.Broadcast()
+	sync := all && err == nil && (ticket > v.durableTicket || len(v.unsynced) > 0 || len(pieces) > 0)
 	if err == nil {
-		v.full = false
-		v.writtenLocked(pieces)
+		v.fileSystemFull = false
+		v.markWrittenLocked(pieces)
 	} else if errors.Is(err, syscall.ENOSPC) {
-		v.full = true
+		v.fileSystemFull = true
 		err = nil
 	}
 	v.syncing = v.syncing || sync
@@ -378,7 +380,7 @@ func (v *volume) awaitTurnLocked(all bool) {
 		v.syncWaiters++
 	}
 	for v.writing || all && v.syncing || !all && v.syncWaiters > 0 && !v.syncing {
-		v.flushedC.Wait()
+		v.flushCond.Wait()
 	}
 	if all {
 		v.syncWaiters--
@@ -391,13 +393,13 @@ func (v *volume) sync(blocks int, ticket, mark uint64) error {
 	err := v.dev.Sync()
 	v.mu.Lock()
 	v.syncing = false
-	v.flushedC.Broadcast()
+	v.flushCond.Broadcast()
 	if err == nil {
 		err = v.failed // another goroutine may have marked the device failed meanwhile
 	}
 	if err == nil {
-		v.syncedLocked(blocks, ticket)
-		v.mark = mark
+		v.markSyncedLocked(blocks, ticket)
+		v.appendedAtSync = mark
 	}
 	v.mu.Unlock()
 	if err == nil && v.log.cfg.MadeDurable != nil {
@@ -406,31 +408,31 @@ func (v *volume) sync(blocks int, ticket, mark uint64) error {
 	return err
 }
 
-// piecesLocked returns the pieces to write, and the current ticket. A partly written buffer continues at the next
+// piecesToWriteLocked returns the pieces to write, and the current ticket. A partly written buffer continues at the next
 // device block, because a flushed device block is never written again.
-func (v *volume) piecesLocked(all bool) ([]piece, uint64) {
+func (v *volume) piecesToWriteLocked(all bool) ([]bufferPiece, uint64) {
 	if all {
-		for why, b := range v.open {
-			if b == nil || b.off <= max(b.flushed, headerSize) {
+		for why, b := range v.openBuffers {
+			if b == nil || b.off <= max(b.flushedBytes, blockHeaderSize) {
 				continue
 			}
-			to := (b.off + v.align - 1) / v.align * v.align
-			if to > v.size-headerSize-recordHeader {
-				v.closeLocked(b, purpose(why))
+			to := (b.off + v.deviceBlockSize - 1) / v.deviceBlockSize * v.deviceBlockSize
+			if to > v.writeBlockSize-blockHeaderSize-recordHeaderSize {
+				v.closeBufferLocked(b, appendPurpose(why))
 			} else {
 				clear(b.data[b.off:to])
 				b.off = to
 			}
 		}
 	}
-	var list []piece
-	for _, b := range v.queue {
-		list = append(list, piece{b, b.flushed, v.size})
+	var list []bufferPiece
+	for _, b := range v.writeQueue {
+		list = append(list, bufferPiece{b, b.flushedBytes, v.writeBlockSize})
 	}
 	if all {
-		for _, b := range v.open {
-			if b != nil && b.off > max(b.flushed, headerSize) {
-				list = append(list, piece{b, b.flushed, b.off})
+		for _, b := range v.openBuffers {
+			if b != nil && b.off > max(b.flushedBytes, blockHeaderSize) {
+				list = append(list, bufferPiece{b, b.flushedBytes, b.off})
 			}
 		}
 	}
@@ -441,10 +443,10 @@ func (v *volume) piecesLocked(all bool) ([]piece, uint64) {
 const WritesAtOnce = 4
 
 // write writes pieces, in any order, several at a time.
-func (v *volume) write(pieces []piece) error {
+func (v *volume) write(pieces []bufferPiece) error {
 	return worstError(v.runConcurrently(WritesAtOnce, len(pieces), func(i int) error {
 		p := pieces[i]
-		return v.dev.WriteAt(p.b.data[p.from:p.to], v.base(p.b.block)+int64(p.from))
+		return v.dev.WriteAt(p.b.data[p.from:p.to], v.blockOffset(p.b.block)+int64(p.from))
 	}))
 }
 
@@ -458,49 +460,49 @@ func worstError(errs []error) (err error) {
 	return err
 }
 
-func (v *volume) writtenLocked(pieces []piece) {
+func (v *volume) markWrittenLocked(pieces []bufferPiece) {
 	for _, p := range pieces {
 		v.stats.Written += uint64(p.to - p.from)
-		p.b.flushed = p.to
-		if p.to != v.size {
+		p.b.flushedBytes = p.to
+		if p.to != v.writeBlockSize {
 			continue
 		}
-		v.queue = v.queue[1:] // pieces of closed buffers come first, in the queue's order
+		v.writeQueue = v.writeQueue[1:] // pieces of closed buffers come first, in the queue's order
 		v.unsynced = append(v.unsynced, p.b.head.seq)
 		v.blocks[p.b.block].state = blockUsed
 		v.cached = append(v.cached, p.b)
 		v.reclaimIfSparseLocked(p.b.block)
 	}
-	for len(v.cached)*v.size > max(min(cacheBytes, len(v.blocks)*v.size/cacheShare), v.size) {
-		v.evictLocked(v.cached[0])
+	for len(v.cached)*v.writeBlockSize > max(min(cacheBytes, len(v.blocks)*v.writeBlockSize/cacheDivisor), v.writeBlockSize) {
+		v.evictBufferLocked(v.cached[0])
 		v.cached = v.cached[1:]
 	}
 }
 
-func (v *volume) evictLocked(b *buffer) {
+func (v *volume) evictBufferLocked(b *buffer) {
 	if v.inMemory[b.block] == b {
 		v.setInMemoryLocked(b.block, nil)
 	}
 	v.copying.Wait()
-	if len(v.pool)*v.size < poolBytes {
-		v.pool = append(v.pool, b.data)
+	if len(v.spareBuffers)*v.writeBlockSize < poolBytes {
+		v.spareBuffers = append(v.spareBuffers, b.data)
 	}
 	b.data = nil
 }
 
-// syncedLocked notes that all records up to ticket are durable, and frees the
+// markSyncedLocked notes that all records up to ticket are durable, and frees the
 // blocks that waited for that.
-func (v *volume) syncedLocked(blocks int, ticket uint64) {
-	v.durable = ticket
+func (v *volume) markSyncedLocked(blocks int, ticket uint64) {
+	v.durableTicket = ticket
 	v.unsynced = slices.Delete(v.unsynced, 0, blocks)
 	n := 0
-	for n < len(v.waiting) && v.waiting[n].ticket <= ticket {
-		b := v.waiting[n].block
+	for n < len(v.pendingFree) && v.pendingFree[n].ticket <= ticket {
+		b := v.pendingFree[n].block
 		v.blocks[b].state = blockFree
-		v.free = append(v.free, b)
+		v.freeBlocks = append(v.freeBlocks, b)
 		n++
 	}
-	v.waiting = v.waiting[n:]
+	v.pendingFree = v.pendingFree[n:]
 }
 
 // fail marks the device failed. No further write is issued to it or acknowledged, even if it recovers.
@@ -511,7 +513,7 @@ func (v *volume) fail(err error) {
 		v.failed = &DeviceError{Path: v.dev.Info().Path, Err: err}
 		v.hasFailed.Store(true)
 	}
-	v.flushedC.Broadcast()
+	v.flushCond.Broadcast()
 	v.mu.Unlock()
 	if first && v.log.cfg.Failed != nil {
 		v.log.cfg.Failed(int(v.slot), err)
@@ -523,44 +525,44 @@ func (v *volume) fail(err error) {
 func (v *volume) isLost() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.failed != nil && v.lost
+	return v.failed != nil && v.recordsDropped
 }
 
 // read reads a record from the device and verifies its checksum. The caller checks
 // that it is the right record.
-func (v *volume) read(loc uint64, size uint32, seq uint64, dst []byte) (r stored, body []byte, err error) {
+func (v *volume) read(loc uint64, size uint32, seq uint64, dst []byte) (r storedRecord, body []byte, err error) {
 	_, n, off := splitLoc(loc)
-	from, to := v.aligned(off, int(size))
+	from, to := v.alignedRange(off, int(size))
 	buf := v.log.takeBuffer(to - from)
 	part := (*buf)[:to-from]
-	if err := v.dev.ReadAt(part, v.base(n)+int64(from)); err != nil {
+	if err := v.dev.ReadAt(part, v.blockOffset(n)+int64(from)); err != nil {
 		return r, dst, v.readFailed(err) // buf is not reused, because a hung device may still write into it
 	}
 	defer v.log.putBuffer(buf)
 	v.readSucceeded()
-	head := blockHead{slot: v.slot, block: n, seq: seq, set: v.log.set}
-	if !r.parse(part, from, off, head.seed()) {
+	head := blockHead{slot: v.slot, block: n, seq: seq, setID: v.log.setID}
+	if !r.parse(part, from, off, head.checksumSeed()) {
 		return r, dst, errCorrupt
 	}
 	return r, append(dst, r.body...), nil
 }
 
-// aligned is the part of a block to read for a record at off.
-func (v *volume) aligned(off, size int) (from, to int) {
-	from = off / v.align * v.align
-	return from, min((off+recordSpan(size)+v.align-1)/v.align*v.align, v.size)
+// alignedRange is the part of a block to read for a record at off.
+func (v *volume) alignedRange(off, size int) (from, to int) {
+	from = off / v.deviceBlockSize * v.deviceBlockSize
+	return from, min((off+recordSpan(size)+v.deviceBlockSize-1)/v.deviceBlockSize*v.deviceBlockSize, v.writeBlockSize)
 }
 
 func (v *volume) readSucceeded() {
-	if v.errors.Load() != 0 {
-		v.errors.Store(0)
+	if v.readErrors.Load() != 0 {
+		v.readErrors.Store(0)
 	}
 }
 
 // readFailed counts a failed read. After several in a row it marks the device failed, unless other parts of it are
 // readable.
 func (v *volume) readFailed(err error) error {
-	if errors.Is(err, disk.ErrStuck) || errors.Is(err, disk.ErrGone) || v.errors.Add(1) >= maxReadErrors && !v.passesProbe() {
+	if errors.Is(err, disk.ErrStuck) || errors.Is(err, disk.ErrGone) || v.readErrors.Add(1) >= maxReadErrors && !v.passesProbe() {
 		v.fail(err)
 	}
 	return &DeviceError{Path: v.dev.Info().Path, Err: err}
@@ -568,17 +570,17 @@ func (v *volume) readFailed(err error) error {
 
 // passesProbe reports whether the device works apart from some bad sectors: most test reads across it succeed.
 func (v *volume) passesProbe() bool {
-	buf := disk.Aligned(v.align)
+	buf := disk.Aligned(v.deviceBlockSize)
 	readable := 0
-	for i := range int64(probes) {
-		if v.broken() {
+	for i := range int64(probeReads) {
+		if v.isFailed() {
 			return false
 		}
-		if v.dev.ReadAt(buf, v.dev.Size()/probes*i/int64(v.align)*int64(v.align)) == nil {
+		if v.dev.ReadAt(buf, v.dev.Size()/probeReads*i/int64(v.deviceBlockSize)*int64(v.deviceBlockSize)) == nil {
 			readable++
 		}
 	}
-	if readable <= probes/2 {
+	if readable <= probeReads/2 {
 		return false
 	}
 	v.readSucceeded()

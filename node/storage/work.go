@@ -46,32 +46,32 @@ func (e *Engine) runVolume(ctx context.Context, v *volume, commit bool) {
 	}
 	t := time.NewTicker(flushAge)
 	defer t.Stop()
-	for ctx.Err() == nil && !v.broken() {
+	for ctx.Err() == nil && !v.isFailed() {
 		aged := false
 		select {
 		case <-ctx.Done():
 			return
-		case <-v.due:
+		case <-v.syncDue:
 		case <-t.C:
 			aged = true
 		}
 		if commit || aged || v.needsSync() {
-			_ = v.flush(true) // on an error, flush marks the device failed and calls LogConfig.Failed
-			signal(v.sparse)  // the sync may have freed blocks
+			_ = v.flush(true)   // on an error, flush marks the device failed and calls LogConfig.Failed
+			signal(v.defragDue) // the sync may have freed blocks
 		}
 	}
 }
 
 // runWrites writes full blocks, also while the device is synced.
 func (e *Engine) runWrites(ctx context.Context, v *volume) {
-	for !v.broken() {
+	for !v.isFailed() {
 		select {
 		case <-ctx.Done():
 			return
-		case <-v.wake:
+		case <-v.writeDue:
 		}
-		_ = v.flush(false) // as in runVolume
-		signal(v.sparse)   // the queue is shorter
+		_ = v.flush(false)  // as in runVolume
+		signal(v.defragDue) // the queue is shorter
 	}
 }
 
@@ -93,12 +93,12 @@ func (e *Engine) runDefrag(ctx context.Context, v *volume) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-v.sparse:
+		case <-v.defragDue:
 		}
 		for ctx.Err() == nil && !v.writesBacklogged() && e.defragment(v, s) {
-			signal(v.sparse) // for another defragmenter
+			signal(v.defragDue) // for another defragmenter
 			if v.needsSync() {
-				signal(v.due)
+				signal(v.syncDue)
 			}
 		}
 	}
@@ -108,7 +108,7 @@ func (e *Engine) runDefrag(ctx context.Context, v *volume) {
 func (v *volume) writesBacklogged() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return len(v.queue)*v.size >= max(maxQueue/2, 2*v.size)
+	return len(v.writeQueue)*v.writeBlockSize >= max(maxQueuedBytes/2, 2*v.writeBlockSize)
 }
 
 // needsSync reports whether a sync is needed to free blocks: few are free, and some are waiting for a sync.
@@ -117,10 +117,10 @@ func (v *volume) needsSync() bool {
 	defer v.mu.Unlock()
 	const reserved = defragReserve + deleteReserve
 	switch {
-	case len(v.free) <= reserved:
-		return len(v.waiting) > 0
-	case len(v.free) <= reserved+2*v.slack():
-		return 2*len(v.waiting) >= max(v.slack(), 1)
+	case len(v.freeBlocks) <= reserved:
+		return len(v.pendingFree) > 0
+	case len(v.freeBlocks) <= reserved+2*v.slackBlocks():
+		return 2*len(v.pendingFree) >= max(v.slackBlocks(), 1)
 	}
 	return false
 }
@@ -166,15 +166,15 @@ func (e *Engine) defragment(v *volume, s *disk.Stream) bool {
 		err = nil
 	}
 	if err != nil {
-		v.requeue(n, seq)
+		v.requeueVictim(n, seq)
 		var broken *DeviceError
 		return !errors.As(err, &broken)
 	}
 	switch {
-	case !v.moving(n, seq): // emptied, and freed
+	case !v.hasRecordsToMove(n, seq): // emptied, and freed
 		return true
 	case stuck: // there was no space for its records: try again later
-		v.requeue(n, seq)
+		v.requeueVictim(n, seq)
 		return false
 	}
 	e.markCorruptInBlock(v, n) // the records that are left cannot be read
@@ -184,18 +184,18 @@ func (e *Engine) defragment(v *volume, s *disk.Stream) bool {
 // emptyBlock moves the live records out of a block. If possible, it reads only the parts with live records. It
 // reports whether any record could not be moved for lack of space.
 func (e *Engine) emptyBlock(v *volume, s *disk.Stream, n uint32, seq uint64) (stuck bool, err error) {
-	move := func(r *stored, at int) { stuck = !e.move(v, r, makeLoc(v.slot, n, at)) || stuck }
-	if parts := v.needed(n, seq); parts != nil {
+	move := func(r *storedRecord, at int) { stuck = !e.moveRecord(v, r, makeLoc(v.slot, n, at)) || stuck }
+	if parts := v.liveRanges(n, seq); parts != nil {
 		data, err := v.readRanges(s, n, parts)
 		if err != nil {
 			return false, err
 		}
-		head := blockHead{slot: v.slot, block: n, seq: seq, set: v.log.set}
+		head := blockHead{slot: v.slot, block: n, seq: seq, setID: v.log.setID}
 		for _, t := range parts {
-			v.walkRange(data, t, head.seed(), move)
+			v.walkRange(data, t, head.checksumSeed(), move)
 		}
 		v.putBlock(data)
-		if stuck || !v.moving(n, seq) {
+		if stuck || !v.hasRecordsToMove(n, seq) {
 			return stuck, nil
 		}
 	}
@@ -203,13 +203,13 @@ func (e *Engine) emptyBlock(v *volume, s *disk.Stream, n uint32, seq uint64) (st
 	if err != nil {
 		return false, err
 	}
-	walk(data, e.log.set, v.slot, n, v.align, move)
+	walkBlock(data, e.log.setID, v.slot, n, v.deviceBlockSize, move)
 	v.putBlock(data)
 	return stuck, nil
 }
 
-// moving reports whether a block that is being defragmented still has live records.
-func (v *volume) moving(n uint32, seq uint64) bool {
+// hasRecordsToMove reports whether a block that is being defragmented still has live records.
+func (v *volume) hasRecordsToMove(n uint32, seq uint64) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	b := &v.blocks[n]
@@ -218,10 +218,10 @@ func (v *volume) moving(n uint32, seq uint64) bool {
 
 // emptyBlockByRecord is like emptyBlock for a block that cannot be read in full. It reads the records one at a time.
 func (e *Engine) emptyBlockByRecord(v *volume, n uint32) (stuck bool) {
-	e.eachIn(v, n, func(x *moved) {
+	e.forEachRecordInBlock(v, n, func(x *movedRecord) {
 		m, body, ok := e.Get(&x.digest, nil)
 		if ok && (!m.Unreadable || x.size == 0) {
-			stuck = !e.move(v, &stored{digest: x.digest, body: body}, x.from) || stuck
+			stuck = !e.moveRecord(v, &storedRecord{digest: x.digest, body: body}, x.from) || stuck
 		}
 	})
 	return stuck
@@ -229,17 +229,17 @@ func (e *Engine) emptyBlockByRecord(v *volume, n uint32) (stuck bool) {
 
 // markCorruptInBlock marks as corrupt the records that the index locates in block n, but that cannot be read there.
 func (e *Engine) markCorruptInBlock(v *volume, n uint32) {
-	e.eachIn(v, n, func(x *moved) { e.Get(&x.digest, nil) }) // marks the record
+	e.forEachRecordInBlock(v, n, func(x *movedRecord) { e.Get(&x.digest, nil) }) // marks the record
 }
 
-// eachIn calls f for the records that the index has in block n.
-func (e *Engine) eachIn(v *volume, n uint32, f func(x *moved)) {
-	for _, p := range e.log.partitions(int(v.slot)) {
-		var list []moved
+// forEachRecordInBlock calls f for the records that the index has in block n.
+func (e *Engine) forEachRecordInBlock(v *volume, n uint32, f func(x *movedRecord)) {
+	for _, p := range e.log.partitionsOnDevice(int(v.slot)) {
+		var list []movedRecord
 		e.visitAll(p, func(en *entry) {
 			loc := e.deviceLoc(en.loc)
 			if _, at, _ := splitLoc(loc); at == n {
-				list = append(list, moved{digest: en.digest, from: loc, size: en.size})
+				list = append(list, movedRecord{digest: en.digest, from: loc, size: en.size})
 			}
 		})
 		for i := range list {
@@ -259,8 +259,8 @@ func (v *volume) nextVictim() (n uint32, seq uint64, ok bool) {
 			return n, b.seq, true
 		}
 	}
-	if v.failed == nil && len(v.free)+len(v.waiting) <= defragReserve+deleteReserve+2+2*v.slack() && v.canDefragLocked() {
-		return v.sparsestLocked()
+	if v.failed == nil && len(v.freeBlocks)+len(v.pendingFree) <= defragReserve+deleteReserve+2+2*v.slackBlocks() && v.canDefragLocked() {
+		return v.sparsestBlockLocked()
 	}
 	return 0, 0, false
 }
@@ -268,16 +268,16 @@ func (v *volume) nextVictim() (n uint32, seq uint64, ok bool) {
 // maxSparseSearch limits the blocks that one search for a sparse block examines.
 const maxSparseSearch = 4096
 
-// sparsestLocked finds the block with the fewest live bytes among the next maxSparseSearch. It handles blocks that were
+// sparsestBlockLocked finds the block with the fewest live bytes among the next maxSparseSearch. It handles blocks that were
 // all filled at the same time, as after a bulk load. They empty at the same rate, so free space runs out before any
 // is below the low-water mark.
-func (v *volume) sparsestLocked() (n uint32, seq uint64, ok bool) {
+func (v *volume) sparsestBlockLocked() (n uint32, seq uint64, ok bool) {
 	least := uint32(v.blockCapacity() * maxSparsePct / 100)
 	for range min(maxSparseSearch, len(v.blocks)) {
-		v.hand = (v.hand + 1) % uint32(len(v.blocks))
-		if b := &v.blocks[v.hand]; b.state == blockUsed && b.live < least {
-			n, seq, ok = v.hand, b.seq, true
-			least = b.live
+		v.sparseSearchPos = (v.sparseSearchPos + 1) % uint32(len(v.blocks))
+		if b := &v.blocks[v.sparseSearchPos]; b.state == blockUsed && b.liveBytes < least {
+			n, seq, ok = v.sparseSearchPos, b.seq, true
+			least = b.liveBytes
 		}
 	}
 	if ok {
@@ -286,7 +286,7 @@ func (v *volume) sparsestLocked() (n uint32, seq uint64, ok bool) {
 	return n, seq, ok
 }
 
-func (v *volume) requeue(n uint32, seq uint64) {
+func (v *volume) requeueVictim(n uint32, seq uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if b := &v.blocks[n]; b.seq == seq && b.state == blockMoving {
@@ -297,8 +297,8 @@ func (v *volume) requeue(n uint32, seq uint64) {
 
 // readBlock returns a copy of a whole block. The caller gives it back with putBlock.
 func (v *volume) readBlock(n uint32) ([]byte, error) {
-	data := *v.log.takeBuffer(v.size)
-	data = data[:v.size]
+	data := *v.log.takeBuffer(v.writeBlockSize)
+	data = data[:v.writeBlockSize]
 	v.mu.Lock()
 	if b := v.inMemory[n]; b != nil {
 		v.copying.Wait()
@@ -311,7 +311,7 @@ func (v *volume) readBlock(n uint32) ([]byte, error) {
 		return data, nil
 	}
 	v.mu.Unlock()
-	if err := v.dev.ReadAt(data, v.base(n)); err != nil {
+	if err := v.dev.ReadAt(data, v.blockOffset(n)); err != nil {
 		return nil, v.readFailed(err)
 	}
 	v.readSucceeded()
@@ -320,9 +320,9 @@ func (v *volume) readBlock(n uint32) ([]byte, error) {
 
 func (v *volume) putBlock(b []byte) { v.log.putBuffer(&b) }
 
-// move appends a record again if the index points to it at loc. It reports false if
+// moveRecord appends a record again if the index points to it at loc. It reports false if
 // there was no space.
-func (e *Engine) move(v *volume, r *stored, loc uint64) bool {
+func (e *Engine) moveRecord(v *volume, r *storedRecord, loc uint64) bool {
 	var en entry
 	sh, link := e.lookup(&r.digest, &en)
 	defer sh.mu.Unlock()
@@ -330,7 +330,7 @@ func (e *Engine) move(v *volume, r *stored, loc uint64) bool {
 		return true
 	}
 	r.meta = en.meta()
-	_, r.drops = e.log.home(r.digest.Partition())
+	_, r.dropCount = e.log.homeVolume(r.digest.Partition())
 	to, err := v.append(r, fromDefrag)
 	if err != nil {
 		return false
@@ -341,8 +341,8 @@ func (e *Engine) move(v *volume, r *stored, loc uint64) bool {
 	return true
 }
 
-// raidSlice is the number of partitions that Raid visits between two calls of rest.
-const raidSlice = 64
+// raidBatchPartitions is the number of partitions that Raid visits between two calls of rest.
+const raidBatchPartitions = 64
 
 // Raid removes the entries that Remove had to keep, as an older version of the record
 // might lie on a device. Without the entry, a restart after a crash would bring that
@@ -368,7 +368,7 @@ func (e *Engine) Raid(rest func() bool) {
 func (e *Engine) raidEntries(remove bool, rest func() bool) bool {
 	for p := range cluster.Partitions {
 		e.raidPartition(p, remove)
-		if (p+1)%raidSlice == 0 && !rest() {
+		if (p+1)%raidBatchPartitions == 0 && !rest() {
 			return false
 		}
 	}
@@ -394,7 +394,7 @@ func (e *Engine) raidPartition(p int, remove bool) {
 
 func (e *Engine) visitAll(p int, fn func(en *entry)) {
 	for c, done := Cursor(0), false; !done; {
-		c, done = e.visit(p, c, maxVisit, func(en *entry, _ *record.Meta) { fn(en) })
+		c, done = e.visitEntries(p, c, maxBucketsPerScan, func(en *entry, _ *record.Meta) { fn(en) })
 	}
 }
 
@@ -402,7 +402,7 @@ func (e *Engine) visitAll(p int, fn func(en *entry)) {
 // read, and so might hold one.
 func (e *Engine) raidBlock(v *volume, n uint32) bool {
 	v.mu.Lock()
-	none := v.blocks[n].seq == 0 || v.lost // records on a lost device are invalid
+	none := v.blocks[n].seq == 0 || v.recordsDropped // records on a lost device are invalid
 	v.mu.Unlock()
 	if none {
 		return true
@@ -412,8 +412,8 @@ func (e *Engine) raidBlock(v *volume, n uint32) bool {
 		return false
 	}
 	defer v.putBlock(data)
-	walk(data, e.log.set, v.slot, n, v.align, func(r *stored, _ int) {
-		if _, drops := e.log.home(r.digest.Partition()); r.drops != drops {
+	walkBlock(data, e.log.setID, v.slot, n, v.deviceBlockSize, func(r *storedRecord, _ int) {
+		if _, drops := e.log.homeVolume(r.digest.Partition()); r.dropCount != drops {
 			return
 		}
 		var en entry

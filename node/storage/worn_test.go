@@ -43,8 +43,8 @@ func newWorn(t *testing.T, n int) (e *Engine, w *worn, c Config, lost map[int]bo
 		en := entryOf(e, &d)
 		_, b, off := splitLoc(en.loc)
 		v := e.log.present[0]
-		first, last := v.aligned(off, int(en.size))
-		return v.base(b) + int64(first), v.base(b) + int64(last)
+		first, last := v.alignedRange(off, int(en.size))
+		return v.blockOffset(b) + int64(first), v.blockOffset(b) + int64(last)
 	}
 	w.bad, _ = place(n / 2)
 	lost = map[int]bool{}
@@ -83,8 +83,8 @@ func TestOneBadSectorIsDamagedRecordsAndNoDeadDevice(t *testing.T) {
 	}
 	work(t, e)
 	check("defragmented")
-	b := (w.bad - volumeHeader) / crashBlock
-	if got, want := int(e.log.present[0].blocks[b].live), int(e.Stats().Damaged)*recordSpan(302); got > want {
+	b := (w.bad - volumeHeaderSize) / crashBlock
+	if got, want := int(e.log.present[0].blocks[b].liveBytes), int(e.Stats().Damaged)*recordSpan(302); got > want {
 		t.Errorf("%d bytes are left in the block with the bad sector, want %d, of damaged records", got, want)
 	}
 	for k := range lost {
