@@ -65,7 +65,7 @@ func BenchmarkStream(b *testing.B) {
 			}
 			for n := 0; n < b.N || s.Busy(); {
 				for ; n < b.N && s.Room() > StreamDepth-depth; n++ {
-					s.Begin(minBlock, rand.Int64N(size/minBlock)*minBlock)
+					s.Begin(minBlockSize, rand.Int64N(size/minBlockSize)*minBlockSize)
 				}
 				s.Wait(nil, ended)
 			}
@@ -79,9 +79,9 @@ func readAll(b *testing.B, d Device, depth int) {
 	var done atomic.Int64
 	for range depth {
 		wg.Go(func() {
-			p := Aligned(minBlock)
+			p := Aligned(minBlockSize)
 			for done.Add(1) <= int64(b.N) {
-				if err := d.ReadAt(p, rand.Int64N(d.Size()/minBlock)*minBlock); err != nil {
+				if err := d.ReadAt(p, rand.Int64N(d.Size()/minBlockSize)*minBlockSize); err != nil {
 					b.Error(err)
 					return
 				}

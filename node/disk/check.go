@@ -19,7 +19,7 @@ func (d *osDevice) Check() error {
 		return translateClosed(err)
 	}
 	if d.info.Kind == "block" {
-		return d.checkBlock()
+		return d.checkBlockDevice()
 	}
 	atPath, err := os.Stat(d.info.Path)
 	switch {
@@ -33,7 +33,7 @@ func (d *osDevice) Check() error {
 	return nil // other errors of Stat will show at reads and writes
 }
 
-func (d *osDevice) checkBlock() error {
+func (d *osDevice) checkBlockDevice() error {
 	c, err := d.f.SyscallConn()
 	if err != nil {
 		return translateClosed(err)

@@ -119,8 +119,8 @@ func ReadFile(d Dir, name string, limit int64) ([]byte, error) {
 // Aligned returns n zero bytes whose memory any device accepts.
 func Aligned(n int) []byte { return ring.Aligned(n) }
 
-// check returns ErrRange unless a request is aligned and within the device.
-func check(d Device, n int, off int64) error {
+// checkRange returns ErrRange unless a request is aligned and within the device.
+func checkRange(d Device, n int, off int64) error {
 	bs := int64(d.BlockSize())
 	if off < 0 || off%bs != 0 || int64(n)%bs != 0 || off+int64(n) > d.Size() {
 		return fmt.Errorf("%s: %d bytes at %d of %d: %w", d.Info().Path, n, off, d.Size(), ErrRange)

@@ -12,9 +12,9 @@ import (
 // The operation may still take effect, and may still use its buffer.
 var ErrAbandoned = errors.New("disk: the file system does not respond")
 
-// maxUnsynced limits the bytes that a file of a DirGuard writes between two syncs. The sync of a
+// maxUnsyncedBytes limits the bytes that a file of a DirGuard writes between two syncs. The sync of a
 // large file would otherwise exceed the limit on a healthy disk.
-const maxUnsynced = 32 << 20
+const maxUnsyncedBytes = 32 << 20
 
 // DirGuard is a Dir that reports the operations which take longer than a limit.
 //
@@ -22,10 +22,10 @@ const maxUnsynced = 32 << 20
 // later one. Its caller keeps waiting, and continues when the file system responds. Only a caller
 // that is shutting down stops waiting: see AbandonWhen.
 type DirGuard struct {
-	dir     Dir
-	limit   time.Duration
-	changed func(overdue []string)
-	running sync.WaitGroup // the operations in progress, including abandoned ones
+	dir      Dir
+	timeout  time.Duration
+	onChange func(overdue []string)
+	running  sync.WaitGroup // the operations in progress, including abandoned ones
 
 	mu        sync.Mutex // guards all below
 	overdue   []string   // the names of the overdue operations, oldest first
@@ -36,7 +36,7 @@ type DirGuard struct {
 // NewDirGuard returns a DirGuard for dir. It calls changed with the names of all overdue operations
 // whenever they change. changed must not use the DirGuard or keep the slice.
 func NewDirGuard(dir Dir, limit time.Duration, changed func(overdue []string)) *DirGuard {
-	return &DirGuard{dir: dir, limit: limit, changed: changed}
+	return &DirGuard{dir: dir, timeout: limit, onChange: changed}
 }
 
 // AbandonWhen sets the channel for the operations that begin later. Once it is closed, an overdue
@@ -87,19 +87,19 @@ func Guarded[T any](g *DirGuard, name string, f func() (T, error)) (T, error) {
 			defer close(done)
 			result, err = f()
 		})
-		if g.await(name, done, stop) {
+		if g.awaitOperation(name, done, stop) {
 			return result, err
 		}
 	}
 	return zero, fmt.Errorf("%s: %w", name, ErrAbandoned)
 }
 
-// await waits for an operation, and reports whether it has ended. It counts the time in ticks, so
+// awaitOperation waits for an operation, and reports whether it has ended. It counts the time in ticks, so
 // that a pause of the process makes no operation overdue.
-func (g *DirGuard) await(name string, done, stop <-chan struct{}) bool {
-	t := time.NewTicker(g.limit / guardTicks)
+func (g *DirGuard) awaitOperation(name string, done, stop <-chan struct{}) bool {
+	t := time.NewTicker(g.timeout / ticksPerTimeout)
 	defer t.Stop()
-	for range guardTicks {
+	for range ticksPerTimeout {
 		select {
 		case <-done:
 			return true
@@ -124,7 +124,7 @@ func (g *DirGuard) update(change func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	change()
-	g.changed(g.overdue)
+	g.onChange(g.overdue)
 }
 
 // Create implements Dir.
@@ -169,7 +169,7 @@ func (f *guardedFile) Write(p []byte) (int, error) {
 	n, err := Guarded(f.guard, f.name, func() (int, error) { return f.file.Write(p) })
 	f.size += int64(n)
 	f.unsynced += n
-	if err == nil && f.unsynced >= maxUnsynced {
+	if err == nil && f.unsynced >= maxUnsyncedBytes {
 		err = f.Sync()
 	}
 	return n, err

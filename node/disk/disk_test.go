@@ -106,8 +106,8 @@ func TestAFileGrowsByZerosAndKeepsWhatItHas(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	const want = 1<<20 + 3*minBlock
-	if err := (&osDevice{f: f, block: minBlock}).growWithZeros(int64(len(old)), want); err != nil {
+	const want = 1<<20 + 3*minBlockSize
+	if err := (&osDevice{f: f, blockSize: minBlockSize}).growWithZeros(int64(len(old)), want); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, append(old, make([]byte, want-len(old))...)) {

@@ -28,11 +28,11 @@ const (
 	// guardSlots limits the requests in flight on a device, and thus the goroutines that a hung device blocks
 	// forever. Per device, a node has 32 readers, plus flushes, defragmentation and the scan at a restart.
 	guardSlots = 64
-	// guardTicks is the number of watchdog ticks per time limit. A request's age is counted in ticks, so a pause of
+	// ticksPerTimeout is the number of watchdog ticks per time limit. A request's age is counted in ticks, so a pause of
 	// this process counts as only one tick.
-	guardTicks = 8
-	// checkEvery is how often a Checker is asked whether the device is still there.
-	checkEvery = time.Second
+	ticksPerTimeout = 8
+	// presenceCheckInterval is how often a Checker is asked whether the device is still there.
+	presenceCheckInterval = time.Second
 )
 
 // Guard is a device whose requests end within a time limit, even if the underlying device hangs. When a request
@@ -42,15 +42,15 @@ const (
 // request runs on its own goroutine. The caller waits for that goroutine, or until the device is marked failed.
 type Guard struct {
 	Device
-	ring   *ring.Ring // the ring of Device; nil if it has none
-	limit  time.Duration
-	free   chan int                 // indexes of the unused slots in began
-	began  [guardSlots]atomic.Int64 // the tick at which each slot's request began; 0 if the slot is unused
-	failed chan struct{}            // closed when the device is marked failed
-	closed chan struct{}            // closed by Close
-	tick   atomic.Int64             // the current tick, starting at 1
-	wg     sync.WaitGroup           // the watch and checkPresence goroutines
-	load   [guardOps]opLoad
+	ring       *ring.Ring // the ring of Device; nil if it has none
+	timeout    time.Duration
+	freeSlots  chan int                 // indexes of the unused slots in startTicks
+	startTicks [guardSlots]atomic.Int64 // the tick at which each slot's request began; 0 if the slot is unused
+	failed     chan struct{}            // closed when the device is marked failed
+	closed     chan struct{}            // closed by Close
+	tick       atomic.Int64             // the current tick, starting at 1
+	wg         sync.WaitGroup           // the watchTimeouts and checkPresence goroutines
+	load       [numGuardOps]opLoad
 
 	mu    sync.Mutex // guards all below
 	err   error
@@ -62,7 +62,7 @@ const (
 	guardRead = iota
 	guardWrite
 	guardSync
-	guardOps
+	numGuardOps
 )
 
 // opLoad counts one kind of requests.
@@ -79,15 +79,15 @@ type Load struct {
 // NewGuard returns a Guard for d, which it owns from now on. limit is how long a
 // request may take; it must be above zero.
 func NewGuard(d Device, limit time.Duration) *Guard {
-	g := &Guard{Device: d, limit: limit, free: make(chan int, guardSlots), failed: make(chan struct{}), closed: make(chan struct{})}
+	g := &Guard{Device: d, timeout: limit, freeSlots: make(chan int, guardSlots), failed: make(chan struct{}), closed: make(chan struct{})}
 	if o, ok := d.(*osDevice); ok {
 		g.ring = o.ring
 	}
 	for i := range guardSlots {
-		g.free <- i
+		g.freeSlots <- i
 	}
 	g.tick.Store(1)
-	g.wg.Go(g.watch)
+	g.wg.Go(g.watchTimeouts)
 	if c, ok := d.(Checker); ok {
 		g.wg.Go(func() { g.checkPresence(c) })
 	}
@@ -106,24 +106,24 @@ func (g *Guard) Err() error {
 
 // ReadAt implements Device.
 func (g *Guard) ReadAt(p []byte, off int64) error {
-	return g.request(guardRead, len(p), func() error { return g.Device.ReadAt(p, off) })
+	return g.runAndRecord(guardRead, len(p), func() error { return g.Device.ReadAt(p, off) })
 }
 
 // WriteAt implements Device.
 func (g *Guard) WriteAt(p []byte, off int64) error {
-	return g.request(guardWrite, len(p), func() error { return g.Device.WriteAt(p, off) })
+	return g.runAndRecord(guardWrite, len(p), func() error { return g.Device.WriteAt(p, off) })
 }
 
 // Sync implements Device.
-func (g *Guard) Sync() error { return g.request(guardSync, 0, g.Device.Sync) }
+func (g *Guard) Sync() error { return g.runAndRecord(guardSync, 0, g.Device.Sync) }
 
-// request runs a request, and records it in the load counters.
-func (g *Guard) request(op, bytes int, f func() error) (err error) {
+// runAndRecord runs a request, and records it in the load counters.
+func (g *Guard) runAndRecord(op, bytes int, f func() error) (err error) {
 	began := time.Now()
 	if g.ring != nil {
 		err = g.failureOr(f())
 	} else {
-		err = g.do(f)
+		err = g.runGuarded(f)
 	}
 	g.recordLoad(op, bytes, time.Since(began))
 	return err
@@ -165,25 +165,25 @@ func (g *Guard) Load() Load {
 	return l
 }
 
-// do runs f on a new goroutine, and waits until f returns or the device is marked failed.
-func (g *Guard) do(f func() error) error {
+// runGuarded runs f on a new goroutine, and waits until f returns or the device is marked failed.
+func (g *Guard) runGuarded(f func() error) error {
 	if err := g.Err(); err != nil {
 		return err
 	}
 	var place int
 	select {
-	case place = <-g.free:
+	case place = <-g.freeSlots:
 	case <-g.failed:
 		return g.Err()
 	case <-g.closed:
 		return ErrClosed
 	}
-	g.began[place].Store(g.tick.Load())
+	g.startTicks[place].Store(g.tick.Load())
 	ended := make(chan error, 1) // so that the goroutine ends even if its caller has gone
 	go func() {
 		err := f()
-		g.began[place].Store(0)
-		g.free <- place
+		g.startTicks[place].Store(0)
+		g.freeSlots <- place
 		ended <- err
 	}()
 	select {
@@ -194,23 +194,23 @@ func (g *Guard) do(f func() error) error {
 	}
 }
 
-// watch marks the device failed when a request exceeds the limit.
-func (g *Guard) watch() {
-	t := time.NewTicker(g.limit / guardTicks)
+// watchTimeouts marks the device failed when a request exceeds the limit.
+func (g *Guard) watchTimeouts() {
+	t := time.NewTicker(g.timeout / ticksPerTimeout)
 	defer t.Stop()
-	for g.next(t) {
+	for g.awaitTick(t) {
 		n := g.countOverdue(g.tick.Add(1))
 		if g.ring != nil {
-			n += g.ring.Look(guardTicks)
+			n += g.ring.Look(ticksPerTimeout)
 		}
 		if n > 0 {
-			g.markFailed(fmt.Errorf("%s: %d of its requests took longer than %v: %w", g.Info().Path, n, g.limit, ErrStuck))
+			g.markFailed(fmt.Errorf("%s: %d of its requests took longer than %v: %w", g.Info().Path, n, g.timeout, ErrStuck))
 		}
 	}
 }
 
-// next waits for the next tick. It reports false if the device is closed or marked failed.
-func (g *Guard) next(t *time.Ticker) bool {
+// awaitTick waits for the next tick. It reports false if the device is closed or marked failed.
+func (g *Guard) awaitTick(t *time.Ticker) bool {
 	select {
 	case <-g.closed:
 	case <-g.failed:
@@ -222,8 +222,8 @@ func (g *Guard) next(t *time.Ticker) bool {
 
 // countOverdue counts the requests that are older than the limit.
 func (g *Guard) countOverdue(look int64) (n int) {
-	for i := range g.began {
-		if began := g.began[i].Load(); began != 0 && look-began > guardTicks {
+	for i := range g.startTicks {
+		if began := g.startTicks[i].Load(); began != 0 && look-began > ticksPerTimeout {
 			n++
 		}
 	}
@@ -232,10 +232,10 @@ func (g *Guard) countOverdue(look int64) (n int) {
 
 // checkPresence checks once a second that the device still exists. A check that hangs counts as a hung request.
 func (g *Guard) checkPresence(c Checker) {
-	t := time.NewTicker(checkEvery)
+	t := time.NewTicker(presenceCheckInterval)
 	defer t.Stop()
-	for g.next(t) {
-		if err := g.do(c.Check); errors.Is(err, ErrGone) {
+	for g.awaitTick(t) {
+		if err := g.runGuarded(c.Check); errors.Is(err, ErrGone) {
 			g.markFailed(err)
 		}
 	}

@@ -112,12 +112,12 @@ func TestASlowDeviceIsNotGivenUp(t *testing.T) {
 func TestTimeInWhichNobodyLookedDoesNotCount(t *testing.T) {
 	g := NewGuard(NewMemory("m", 1<<20, 4096), time.Hour)
 	defer g.Close()
-	g.began[<-g.free].Store(g.tick.Load())
+	g.startTicks[<-g.freeSlots].Store(g.tick.Load())
 	if n := g.countOverdue(g.tick.Add(1)); n != 0 {
 		t.Errorf("after one look, however late, %d requests are stuck", n)
 	}
-	if n := g.countOverdue(g.tick.Add(guardTicks)); n != 1 {
-		t.Errorf("after %d looks %d requests are stuck, want 1", guardTicks+1, n)
+	if n := g.countOverdue(g.tick.Add(ticksPerTimeout)); n != 1 {
+		t.Errorf("after %d looks %d requests are stuck, want 1", ticksPerTimeout+1, n)
 	}
 }
 
@@ -219,7 +219,7 @@ func TestCallersOfARingThatHangsGoOn(t *testing.T) {
 		if err != nil {
 			t.Skip(err)
 		}
-		g := NewGuard(&osDevice{f: from, ring: r, info: Info{Path: "p", Kind: "file"}, size: 1 << 20, block: 4096}, 80*time.Millisecond)
+		g := NewGuard(&osDevice{f: from, ring: r, info: Info{Path: "p", Kind: "file"}, size: 1 << 20, blockSize: 4096}, 80*time.Millisecond)
 		errs := make(chan error)
 		const callers = 3 * ring.Depth
 		for range callers {

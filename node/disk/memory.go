@@ -12,38 +12,38 @@ const pageBytes = 64 << 10
 // Memory is a device in memory. It remembers which blocks were synced, so that
 // tests can simulate a crash at any moment.
 type Memory struct {
-	info  Info
-	size  int64
-	block int
+	info      Info
+	size      int64
+	blockSize int
 
-	mu      sync.Mutex // guards all below
-	durable map[int64][]byte
-	newer   map[int64][]byte // by block number, not synced
-	pending []write          // not synced, in order
-	closed  bool
+	mu             sync.Mutex // guards all below
+	durable        map[int64][]byte
+	unsyncedBlocks map[int64][]byte // by block number, not synced
+	unsyncedWrites []unsyncedWrite  // not synced, in order
+	closed         bool
 }
 
-// write is one block that was written and not synced.
-type write struct {
-	at   int64 // block number
-	data []byte
+// unsyncedWrite is one block that was written and not synced.
+type unsyncedWrite struct {
+	block int64 // block number
+	data  []byte
 }
 
 // NewMemory returns a device of size bytes of zeros in blocks of block bytes,
 // a power of two not above 64 KiB.
 func NewMemory(name string, size int64, block int) *Memory {
 	return &Memory{
-		info:    Info{Path: name, Kind: "memory"},
-		size:    size - size%int64(block),
-		block:   block,
-		durable: map[int64][]byte{},
-		newer:   map[int64][]byte{},
+		info:           Info{Path: name, Kind: "memory"},
+		size:           size - size%int64(block),
+		blockSize:      block,
+		durable:        map[int64][]byte{},
+		unsyncedBlocks: map[int64][]byte{},
 	}
 }
 
 // ReadAt implements Device.
 func (m *Memory) ReadAt(p []byte, off int64) error {
-	if err := check(m, len(p), off); err != nil {
+	if err := checkRange(m, len(p), off); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -51,9 +51,9 @@ func (m *Memory) ReadAt(p []byte, off int64) error {
 	if m.closed {
 		return ErrClosed
 	}
-	for i := 0; i < len(p); i += m.block {
-		to, at := p[i:i+m.block], off+int64(i)
-		if b, ok := m.newer[at/int64(m.block)]; ok {
+	for i := 0; i < len(p); i += m.blockSize {
+		to, at := p[i:i+m.blockSize], off+int64(i)
+		if b, ok := m.unsyncedBlocks[at/int64(m.blockSize)]; ok {
 			copy(to, b)
 		} else if pg := m.durable[at/pageBytes]; pg != nil {
 			copy(to, pg[at%pageBytes:])
@@ -66,7 +66,7 @@ func (m *Memory) ReadAt(p []byte, off int64) error {
 
 // WriteAt implements Device.
 func (m *Memory) WriteAt(p []byte, off int64) error {
-	if err := check(m, len(p), off); err != nil {
+	if err := checkRange(m, len(p), off); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -74,10 +74,10 @@ func (m *Memory) WriteAt(p []byte, off int64) error {
 	if m.closed {
 		return ErrClosed
 	}
-	for i := 0; i < len(p); i += m.block {
-		w := write{at: (off + int64(i)) / int64(m.block), data: slices.Clone(p[i : i+m.block])}
-		m.newer[w.at] = w.data
-		m.pending = append(m.pending, w)
+	for i := 0; i < len(p); i += m.blockSize {
+		w := unsyncedWrite{block: (off + int64(i)) / int64(m.blockSize), data: slices.Clone(p[i : i+m.blockSize])}
+		m.unsyncedBlocks[w.block] = w.data
+		m.unsyncedWrites = append(m.unsyncedWrites, w)
 	}
 	return nil
 }
@@ -89,16 +89,16 @@ func (m *Memory) Sync() error {
 	if m.closed {
 		return ErrClosed
 	}
-	for at, b := range m.newer {
+	for at, b := range m.unsyncedBlocks {
 		m.applyLocked(at, b)
 	}
-	clear(m.newer)
-	m.pending = m.pending[:0]
+	clear(m.unsyncedBlocks)
+	m.unsyncedWrites = m.unsyncedWrites[:0]
 	return nil
 }
 
 func (m *Memory) applyLocked(block int64, b []byte) {
-	at := block * int64(m.block)
+	at := block * int64(m.blockSize)
 	pg := m.durable[at/pageBytes]
 	if pg == nil {
 		pg = make([]byte, pageBytes)
@@ -113,13 +113,13 @@ func (m *Memory) applyLocked(block int64, b []byte) {
 func (m *Memory) Crashed(keep func() bool) *Memory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := NewMemory(m.info.Path, m.size, m.block)
+	c := NewMemory(m.info.Path, m.size, m.blockSize)
 	for at, pg := range m.durable {
 		c.durable[at] = slices.Clone(pg)
 	}
-	for _, w := range m.pending {
+	for _, w := range m.unsyncedWrites {
 		if keep != nil && keep() {
-			c.applyLocked(w.at, w.data)
+			c.applyLocked(w.block, w.data)
 		}
 	}
 	return c
@@ -142,7 +142,7 @@ func (m *Memory) Damage(off int64) bool {
 func (m *Memory) Size() int64 { return m.size }
 
 // BlockSize implements Device.
-func (m *Memory) BlockSize() int { return m.block }
+func (m *Memory) BlockSize() int { return m.blockSize }
 
 // Info implements Device.
 func (m *Memory) Info() Info { return m.info }

@@ -25,21 +25,21 @@ type Options struct {
 	Threads bool
 }
 
-// minBlock is the smallest unit of writing. Some drives with sectors of 4 KiB claim
+// minBlockSize is the smallest unit of writing. Some drives with sectors of 4 KiB claim
 // to have sectors of 512 bytes. For a small write they rewrite the whole sector,
 // and a power cut may then destroy the neighbours.
-const minBlock = 4096
+const minBlockSize = 4096
 
-// maxBlock is the largest block size that a device may require.
-const maxBlock = 64 << 10
+// maxBlockSize is the largest block size that a device may require.
+const maxBlockSize = 64 << 10
 
 // osDevice is the Device of a file or a block device.
 type osDevice struct {
-	f     *os.File
-	ring  *ring.Ring // nil: the system has no io_uring, and requests wait in threads
-	info  Info
-	size  int64
-	block int
+	f         *os.File
+	ring      *ring.Ring // nil: the system has no io_uring, and requests wait in threads
+	info      Info
+	size      int64
+	blockSize int
 
 	mu     sync.Mutex // guards the two below
 	users  int        // number of requests in flight and open streams
@@ -70,7 +70,7 @@ func Open(path string, o Options) (Device, error) {
 		d.info.Threads = "disabled by configuration"
 		return d, nil
 	}
-	r, err := ring.New(int(f.Fd()), lanes())
+	r, err := ring.New(int(f.Fd()), maxBlockingReaders())
 	if err != nil {
 		d.info.Threads = err.Error()
 		return d, nil
@@ -79,26 +79,26 @@ func Open(path string, o Options) (Device, error) {
 	return d, nil
 }
 
-// lanes returns the number of threads that may block on reads of a device: one fewer than GOMAXPROCS, because one
+// maxBlockingReaders returns the number of threads that may block on reads of a device: one fewer than GOMAXPROCS, because one
 // processor must serve the network. With two processors and two lanes, one datagram in ten waited 6 ms. With one
 // lane, none waited longer than without lanes.
-func lanes() int { return runtime.GOMAXPROCS(0) - 1 }
+func maxBlockingReaders() int { return runtime.GOMAXPROCS(0) - 1 }
 
 const (
 	// lockWait is how long Open waits for a device that is in use. The kernel releases the files of a killed process
 	// only after it has torn down its io_uring.
-	lockWait = 3 * time.Second
-	lockTry  = 10 * time.Millisecond
+	lockWait          = 3 * time.Second
+	lockRetryInterval = 10 * time.Millisecond
 )
 
 // lock takes the device for this process alone.
 func (d *osDevice) lock() error {
-	for waited := time.Duration(0); ; waited += lockTry {
+	for waited := time.Duration(0); ; waited += lockRetryInterval {
 		err := unix.Flock(int(d.f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if !errors.Is(err, unix.EWOULDBLOCK) || waited >= lockWait {
 			return err
 		}
-		time.Sleep(lockTry)
+		time.Sleep(lockRetryInterval)
 	}
 }
 
@@ -126,29 +126,29 @@ func (d *osDevice) prepare(o Options) error {
 	if err := d.lock(); err != nil {
 		return fmt.Errorf("%w: stop it, or choose another path (%w)", ErrInUse, err)
 	}
-	d.block = max(minBlock, linux.DirectAlign(int(d.f.Fd())))
-	if d.block > maxBlock || d.block&(d.block-1) != 0 {
-		return fmt.Errorf("its block size is %d bytes, but must be a power of two of at most %d", d.block, maxBlock)
+	d.blockSize = max(minBlockSize, linux.DirectAlign(int(d.f.Fd())))
+	if d.blockSize > maxBlockSize || d.blockSize&(d.blockSize-1) != 0 {
+		return fmt.Errorf("its block size is %d bytes, but must be a power of two of at most %d", d.blockSize, maxBlockSize)
 	}
 	switch {
 	case st.Mode().IsRegular():
-		return d.sizeFile(st.Size(), o.Size)
+		return d.setFileSize(st.Size(), o.Size)
 	case st.Mode()&os.ModeDevice != 0 && st.Mode()&os.ModeCharDevice == 0:
 		d.info.Kind = "block"
-		return d.sizeBlock(o.Size)
+		return d.setBlockDeviceSize(o.Size)
 	}
 	return ErrNotDisk
 }
 
-func (d *osDevice) sizeFile(have, want int64) error {
-	want -= want % int64(d.block)
+func (d *osDevice) setFileSize(have, want int64) error {
+	want -= want % int64(d.blockSize)
 	if want == 0 {
-		d.size = have - have%int64(d.block)
+		d.size = have - have%int64(d.blockSize)
 		return nil
 	}
 	d.size = want
 	if have >= want {
-		d.size = have - have%int64(d.block) // does not shrink, as the end may hold records
+		d.size = have - have%int64(d.blockSize) // does not shrink, as the end may hold records
 		return nil
 	}
 	err := linux.Fallocate(int(d.f.Fd()), 0, want)
@@ -168,7 +168,7 @@ func (d *osDevice) sizeFile(have, want int64) error {
 // file system is thus detected at Open, not at a later write.
 func (d *osDevice) growWithZeros(have, want int64) error {
 	b := Aligned(1 << 20)
-	at := (have + int64(d.block) - 1) / int64(d.block) * int64(d.block)
+	at := (have + int64(d.blockSize) - 1) / int64(d.blockSize) * int64(d.blockSize)
 	err := d.f.Truncate(at)
 	for ; err == nil && at < want; at += int64(len(b)) {
 		_, err = d.f.WriteAt(b[:min(int64(len(b)), want-at)], at)
@@ -179,7 +179,7 @@ func (d *osDevice) growWithZeros(have, want int64) error {
 	return nil
 }
 
-func (d *osDevice) sizeBlock(want int64) error {
+func (d *osDevice) setBlockDeviceSize(want int64) error {
 	n, err := d.f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
@@ -190,33 +190,33 @@ func (d *osDevice) sizeBlock(want int64) error {
 	if want > 0 {
 		n = want
 	}
-	d.size = n - n%int64(d.block)
+	d.size = n - n%int64(d.blockSize)
 	return nil
 }
 
 func (d *osDevice) ReadAt(p []byte, off int64) error {
 	if d.ring != nil {
-		return d.serve(p, off, d.ring.Read)
+		return d.transferAll(p, off, d.ring.Read)
 	}
-	return d.serve(p, off, d.f.ReadAt)
+	return d.transferAll(p, off, d.f.ReadAt)
 }
 
 func (d *osDevice) WriteAt(p []byte, off int64) error {
 	if d.ring != nil {
-		return d.serve(p, off, d.ring.Write)
+		return d.transferAll(p, off, d.ring.Write)
 	}
-	return d.serve(p, off, d.f.WriteAt)
+	return d.transferAll(p, off, d.f.WriteAt)
 }
 
-// serve calls do until all of p was read or written.
-func (d *osDevice) serve(p []byte, off int64, do func(p []byte, off int64) (int, error)) error {
-	if err := check(d, len(p), off); err != nil {
+// transferAll calls do until all of p was read or written.
+func (d *osDevice) transferAll(p []byte, off int64, do func(p []byte, off int64) (int, error)) error {
+	if err := checkRange(d, len(p), off); err != nil {
 		return err
 	}
-	if !d.enter() {
+	if !d.addUser() {
 		return ErrClosed
 	}
-	defer d.leave()
+	defer d.removeUser()
 	for len(p) > 0 {
 		n, err := do(p, off)
 		switch {
@@ -232,10 +232,10 @@ func (d *osDevice) serve(p []byte, off int64, do func(p []byte, off int64) (int,
 }
 
 func (d *osDevice) Sync() error {
-	if !d.enter() {
+	if !d.addUser() {
 		return ErrClosed
 	}
-	defer d.leave()
+	defer d.removeUser()
 	err := error(unix.EINTR)
 	for errors.Is(err, unix.EINTR) {
 		if d.ring != nil {
@@ -250,8 +250,8 @@ func (d *osDevice) Sync() error {
 	return nil
 }
 
-// enter registers a user, and reports false if the device is closed.
-func (d *osDevice) enter() bool {
+// addUser registers a user, and reports false if the device is closed.
+func (d *osDevice) addUser() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.closed {
@@ -260,7 +260,7 @@ func (d *osDevice) enter() bool {
 	return !d.closed
 }
 
-func (d *osDevice) leave() {
+func (d *osDevice) removeUser() {
 	d.mu.Lock()
 	d.users--
 	last := d.closed && d.users == 0
@@ -298,7 +298,7 @@ func (d *osDevice) free() error {
 
 func (d *osDevice) Size() int64 { return d.size }
 
-func (d *osDevice) BlockSize() int { return d.block }
+func (d *osDevice) BlockSize() int { return d.blockSize }
 
 func (d *osDevice) Info() Info { return d.info }
 

@@ -37,12 +37,12 @@ type pendingRead struct {
 }
 
 func (d *osDevice) Stream() *Stream {
-	if d.ring == nil || !d.enter() {
+	if d.ring == nil || !d.addUser() {
 		return nil
 	}
 	s := d.ring.Stream()
 	if s == nil {
-		d.leave()
+		d.removeUser()
 		return nil
 	}
 	return &Stream{Stream: s, device: d}
@@ -72,7 +72,7 @@ func (s *Stream) BeginInto(p []byte, off int64) (number int, ok bool) {
 }
 
 func (s *Stream) begin(into []byte, n int, off int64) (number int, ok bool) {
-	if check(s.device, n, off) != nil {
+	if checkRange(s.device, n, off) != nil {
 		return 0, false
 	}
 	if into == nil {
@@ -130,6 +130,6 @@ func (s *Stream) retry(a *pendingRead, err error) ([]byte, error) {
 // Close releases the stream. No read may be in flight, unless the device has been marked failed.
 func (s *Stream) Close() error {
 	err := s.Stream.Close()
-	s.device.leave()
+	s.device.removeUser()
 	return err
 }

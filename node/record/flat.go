@@ -36,9 +36,9 @@ import (
 // one-letter name and no set has 5 bytes of overhead.
 
 const (
-	headSet  = 0x3f // mask of the set's length
-	headKey  = 0x40
-	headZero = 0x80
+	headSetLenMask = 0x3f // mask of the set's length
+	headHasKey     = 0x40
+	headZero       = 0x80
 )
 
 // Body is a record's flat encoding. A nil Body is a record without set, key or bins. All methods
@@ -74,21 +74,21 @@ func appendHead(dst []byte, set string, key Value) ([]byte, error) {
 	if key.IsNil() {
 		return append(append(dst, byte(len(set))), set...), nil
 	}
-	if !keyKind(key.kind) {
+	if !isKeyKind(key.kind) {
 		return dst, ErrKey
 	}
 	if len(key.text) > MaxSize {
 		return dst, ErrTooBig
 	}
-	dst = append(append(dst, byte(len(set))|headKey), set...)
+	dst = append(append(dst, byte(len(set))|headHasKey), set...)
 	return appendValue(append(dst, byte(key.kind)), key), nil
 }
 
-func keyKind(k Kind) bool { return k == KindInt || k == KindString || k == KindBytes }
+func isKeyKind(k Kind) bool { return k == KindInt || k == KindString || k == KindBytes }
 
 // AppendBins appends only the bins section to dst, with the same rules and errors as AppendBody.
 func AppendBins(dst []byte, bins []Bin) ([]byte, error) {
-	if !ascending(bins) {
+	if !binsAreSorted(bins) {
 		var few [16]Bin // sorts a usual record without allocating
 		bins = append(few[:0], bins...)
 		slices.SortFunc(bins, func(a, b Bin) int { return strings.Compare(a.Name, b.Name) })
@@ -124,7 +124,7 @@ func AppendBins(dst []byte, bins []Bin) ([]byte, error) {
 	return b, nil
 }
 
-func ascending(bins []Bin) bool {
+func binsAreSorted(bins []Bin) bool {
 	for i := 1; i < len(bins); i++ {
 		if bins[i].Name <= bins[i-1].Name {
 			return false
@@ -220,13 +220,13 @@ func (b Body) Validate() error {
 	if len(b) == 0 {
 		return nil
 	}
-	at := 1 + int(b[0]&headSet)
+	at := 1 + int(b[0]&headSetLenMask)
 	if b[0]&headZero != 0 || at > len(b) {
 		return ErrCorrupt
 	}
 	rest := []byte(b[at:])
-	if b[0]&headKey != 0 {
-		if len(rest) == 0 || !keyKind(Kind(rest[0])) {
+	if b[0]&headHasKey != 0 {
+		if len(rest) == 0 || !isKeyKind(Kind(rest[0])) {
 			return ErrCorrupt
 		}
 		var ok bool
@@ -245,15 +245,15 @@ func (b Body) Set() string {
 	if len(b) == 0 {
 		return ""
 	}
-	return viewString(b[1 : 1+int(b[0]&headSet)])
+	return viewString(b[1 : 1+int(b[0]&headSetLenMask)])
 }
 
 // Key returns the stored key, absent if it was not stored.
 func (b Body) Key() Value {
-	if len(b) == 0 || b[0]&headKey == 0 {
+	if len(b) == 0 || b[0]&headHasKey == 0 {
 		return Value{}
 	}
-	at := 1 + int(b[0]&headSet)
+	at := 1 + int(b[0]&headSetLenMask)
 	v, _, _ := readValue(Kind(b[at]), b[at+1:])
 	return v
 }
@@ -263,9 +263,9 @@ func (b Body) RawBins() Bins {
 	if len(b) == 0 {
 		return nil
 	}
-	at := 1 + int(b[0]&headSet)
+	at := 1 + int(b[0]&headSetLenMask)
 	rest := []byte(b[at:])
-	if b[0]&headKey != 0 {
+	if b[0]&headHasKey != 0 {
 		_, rest, _ = readValue(Kind(rest[0]), rest[1:])
 	}
 	return rest

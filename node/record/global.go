@@ -14,11 +14,11 @@ import "headroom/node/cluster"
 // The last field is the ID, modulo 64, of the node that stored the record in this cluster.
 // Lineages need no more than that. A real node ID never has bit 63 set.
 const (
-	abroad      = 1 << 63
-	originShift = 55
-	writerBits  = 49
-	storerBits  = 6
-	storerMask  = 1<<storerBits - 1
+	remoteOriginBit = 1 << 63
+	originShift     = 55
+	writerBits      = 49
+	storerBits      = 6
+	storerMask      = 1<<storerBits - 1
 )
 
 // Global returns the form of v that all linked clusters share, given the number of the cluster
@@ -26,8 +26,8 @@ const (
 // versions, the Later one wins in every cluster.
 func (v Version) Global(number uint8) Version {
 	w := uint64(v.Node)
-	if w&abroad == 0 {
-		w = abroad | uint64(number)<<originShift | w&(1<<writerBits-1)<<storerBits
+	if w&remoteOriginBit == 0 {
+		w = remoteOriginBit | uint64(number)<<originShift | w&(1<<writerBits-1)<<storerBits
 	}
 	return Version{Stamp: v.Stamp, Node: cluster.NodeID(w &^ storerMask)}
 }
@@ -42,7 +42,7 @@ func (v Version) StoredBy(n cluster.NodeID, regime uint32) Version {
 // Origin returns the number of the cluster that originally wrote the version, or zero for the
 // local cluster.
 func (v Version) Origin() uint8 {
-	if v.Node&abroad == 0 {
+	if v.Node&remoteOriginBit == 0 {
 		return 0
 	}
 	return uint8(v.Node >> originShift)

@@ -62,7 +62,7 @@ func Apply(body Body, ops []Op, dst []byte) (newBody []byte, results []Bin, chan
 		op := &ops[i]
 		switch {
 		case op.Kind == OpRead:
-			if results, err = readOp(results, bins, op.Bin); err != nil {
+			if results, err = applyReadOp(results, bins, op.Bin); err != nil {
 				return dst, nil, false, err
 			}
 			continue
@@ -75,7 +75,7 @@ func Apply(body Body, ops []Op, dst []byte) (newBody []byte, results []Bin, chan
 			key = op.Value
 			continue
 		}
-		if bins, err = changeOp(bins, op); err != nil {
+		if bins, err = applyWriteOp(bins, op); err != nil {
 			return dst, nil, false, err
 		}
 		changed = true
@@ -126,14 +126,14 @@ func contentBytes(bins []Bin) int {
 	return n
 }
 
-// readOp appends the result of one read.
-func readOp(results, bins []Bin, name string) ([]Bin, error) {
+// applyReadOp appends the result of one read.
+func applyReadOp(results, bins []Bin, name string) ([]Bin, error) {
 	if len(name) > MaxBinName {
 		return nil, ErrBinName
 	}
 	if name == "" {
 		results = append(results, bins...)
-	} else if at, ok := find(bins, name); ok {
+	} else if at, ok := findBin(bins, name); ok {
 		results = append(results, bins[at])
 	} else {
 		results = append(results, Bin{Name: name})
@@ -144,8 +144,8 @@ func readOp(results, bins []Bin, name string) ([]Bin, error) {
 	return results, nil
 }
 
-// changeOp applies one op other than a read, and returns the bins, still sorted.
-func changeOp(bins []Bin, op *Op) ([]Bin, error) {
+// applyWriteOp applies one op other than a read, and returns the bins, still sorted.
+func applyWriteOp(bins []Bin, op *Op) ([]Bin, error) {
 	switch op.Kind {
 	case OpTouch, OpPrune:
 		return bins, nil
@@ -155,12 +155,12 @@ func changeOp(bins []Bin, op *Op) ([]Bin, error) {
 	if len(op.Bin) == 0 || len(op.Bin) > MaxBinName {
 		return bins, ErrBinName
 	}
-	at, ok := find(bins, op.Bin)
+	at, ok := findBin(bins, op.Bin)
 	var old Value
 	if ok {
 		old = bins[at].Value
 	}
-	v, err := combine(op.Kind, old, op.Value)
+	v, err := combineValues(op.Kind, old, op.Value)
 	switch {
 	case err != nil:
 		return bins, err
@@ -177,31 +177,31 @@ func changeOp(bins []Bin, op *Op) ([]Bin, error) {
 	return slices.Insert(bins, at, Bin{Name: op.Bin, Value: v}), nil
 }
 
-func find(bins []Bin, name string) (int, bool) {
+func findBin(bins []Bin, name string) (int, bool) {
 	return slices.BinarySearchFunc(bins, name, func(b Bin, name string) int { return strings.Compare(b.Name, name) })
 }
 
-// combine returns the result of applying op with the operand v to old, which may be absent.
-func combine(op OpKind, old, v Value) (Value, error) {
+// combineValues returns the result of applying op with the operand v to old, which may be absent.
+func combineValues(op OpKind, old, v Value) (Value, error) {
 	switch op {
 	case OpWrite:
 		return v, nil
 	case OpAdd:
-		return sum(old, v)
+		return addValues(old, v)
 	case OpCount:
 		if a, ok := v.Int(); ok && old.kind == KindInt {
 			return Int(int64(old.num) + a), nil
 		}
-		return sum(old, v)
+		return addValues(old, v)
 	case OpAppend:
-		return join(old, v, old.text, v.text)
+		return concatValues(old, v, old.text, v.text)
 	case OpPrepend:
-		return join(old, v, v.text, old.text)
+		return concatValues(old, v, v.text, old.text)
 	}
 	return Value{}, ErrBinType
 }
 
-func sum(old, v Value) (Value, error) {
+func addValues(old, v Value) (Value, error) {
 	if v.kind != KindInt && v.kind != KindFloat || !old.IsNil() && old.kind != v.kind {
 		return Value{}, ErrBinType
 	}
@@ -218,7 +218,7 @@ func sum(old, v Value) (Value, error) {
 	return Value{}, ErrOverflow
 }
 
-func join(old, v Value, first, second string) (Value, error) {
+func concatValues(old, v Value, first, second string) (Value, error) {
 	if v.kind != KindString && v.kind != KindBytes || !old.IsNil() && old.kind != v.kind {
 		return Value{}, ErrBinType
 	}

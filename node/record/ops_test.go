@@ -96,7 +96,7 @@ func TestFailedOperationsLeaveNoTrace(t *testing.T) {
 func TestSumsDoNotWrap(t *testing.T) {
 	f := func(a, b int64, want error) {
 		t.Helper()
-		got, err := sum(Int(a), Int(b))
+		got, err := addValues(Int(a), Int(b))
 		if !errors.Is(err, want) || err == nil && got != Int(a+b) {
 			t.Errorf("sum(%d, %d) = %v, %v, want %v", a, b, got, err, want)
 		}

@@ -112,14 +112,14 @@ func (v Version) Beats(o Version) bool {
 // SameWrite reports whether v and o come from the same write. They can still differ, because a
 // merge may have raised one regime, or two nodes may have stored the same XDR write.
 func (v Version) SameWrite(o Version) bool {
-	return v.Stamp == o.Stamp && (v.Node == o.Node || v.Node&o.Node&abroad != 0 && (v.Node^o.Node)&^storerMask == 0)
+	return v.Stamp == o.Stamp && (v.Node == o.Node || v.Node&o.Node&remoteOriginBit != 0 && (v.Node^o.Node)&^storerMask == 0)
 }
 
 // Damaged returns the version that replaces v when its contents are corrupt. It is older than v,
 // and newer than everything that v replaced. A comparison of replicas therefore restores v from
 // any intact replica, and never restores an older version.
 func (v Version) Damaged() Version {
-	return Version{Regime: v.Regime, Stamp: v.Stamp - 1, Node: v.Node | damagedNode}
+	return Version{Regime: v.Regime, Stamp: v.Stamp - 1, Node: v.Node | corruptNodeMask}
 }
 
 // Written returns the timestamp of the write. For a corrupt version, it is that of the original
@@ -132,11 +132,11 @@ func (v Version) Written() hlc.Stamp {
 }
 
 // IsDamaged reports whether v has the form that Damaged returns.
-func (v Version) IsDamaged() bool { return v.Node&damagedNode == damagedNode }
+func (v Version) IsDamaged() bool { return v.Node&corruptNodeMask == corruptNodeMask }
 
-// damagedNode is the mask that Damaged sets in Version.Node, to make it as large as possible. The
+// corruptNodeMask is the mask that Damaged sets in Version.Node, to make it as large as possible. The
 // low six bits are kept, because lineages use them to identify the writer.
-const damagedNode = ^cluster.NodeID(63)
+const corruptNodeMask = ^cluster.NodeID(63)
 
 // Meta is a record's metadata.
 type Meta struct {

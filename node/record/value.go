@@ -25,17 +25,17 @@ const (
 	KindMap     // MessagePack
 	KindGeoJSON // as clients send it: flags u8, count of cells u16, JSON
 	KindSketch  // HyperLogLog
-	kindEnd
+	numKinds
 )
 
-var kindNames = [kindEnd]string{"none", "int", "float", "string", "bytes", "bool", "list", "map", "geojson", "sketch"}
+var kindNames = [numKinds]string{"none", "int", "float", "string", "bytes", "bool", "list", "map", "geojson", "sketch"}
 
-// packed reports whether values of the kind are stored as opaque bytes.
-func (k Kind) packed() bool { return k >= KindList && k < kindEnd }
+// isPacked reports whether values of the kind are stored as opaque bytes.
+func (k Kind) isPacked() bool { return k >= KindList && k < numKinds }
 
 // String returns the name of the kind, such as "int" or "bytes".
 func (k Kind) String() string {
-	if k < kindEnd {
+	if k < numKinds {
 		return kindNames[k]
 	}
 	return "kind" + strconv.Itoa(int(k))
@@ -66,7 +66,7 @@ func Bytes(b []byte) Value { return Value{kind: KindBytes, text: viewString(b)} 
 // Packed returns a Value for an encoded list, map, GeoJSON or sketch. Like Bytes, it aliases b.
 // For any other kind, it returns the absent value.
 func Packed(kind Kind, b []byte) Value {
-	if !kind.packed() {
+	if !kind.isPacked() {
 		return Value{}
 	}
 	return Value{kind: kind, text: viewString(b)}
@@ -122,7 +122,7 @@ func (v Value) Bytes() ([]byte, bool) {
 // Packed returns the encoding of a list, map, GeoJSON or sketch, and whether v has one of those
 // kinds. The caller must not modify the slice.
 func (v Value) Packed() ([]byte, bool) {
-	if !v.kind.packed() {
+	if !v.kind.isPacked() {
 		return nil, false
 	}
 	return viewBytes(v.text), true

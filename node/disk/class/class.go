@@ -69,8 +69,8 @@ const (
 	minRotatingRead = 3 * time.Millisecond
 )
 
-// models lists the model and vendor strings by which cloud providers' drives can be classified.
-var models = []struct {
+// cloudDriveModels lists the model and vendor strings by which cloud providers' drives can be classified.
+var cloudDriveModels = []struct {
 	words string
 	class Class
 }{
@@ -88,23 +88,23 @@ var models = []struct {
 // networkFilesystems keep their files on other machines.
 var networkFilesystems = []string{"nfs", "cifs", "smb", "ceph", "9p", "afs", "gfs2", "lustre", "glusterfs", "virtiofs", "fuse"}
 
-// virtual lists substrings of the path or model of virtual drives, whose rotational flag is only a default.
-var virtual = []string{"virtio", "/vbd", "xen", "qemu", "vmware", "virtualbox", "msft", "virtual"}
+// virtualDriveNames lists substrings of the path or model of virtual drives, whose rotational flag is only a default.
+var virtualDriveNames = []string{"virtio", "/vbd", "xen", "qemu", "vmware", "virtualbox", "msft", "virtual"}
 
 // Classify returns the class that the facts describe, and the reason.
 func Classify(f *Facts) (Class, string) {
-	if c, why := byNonLocalKind(f); c != "" {
+	if c, why := classifyNonLocal(f); c != "" {
 		return c, why
 	}
 	name := strings.ToLower(f.Vendor + " " + f.Model)
-	for _, m := range models {
+	for _, m := range cloudDriveModels {
 		if strings.Contains(name, m.words) {
 			return m.class, fmt.Sprintf("model %q", strings.TrimSpace(f.Model))
 		}
 	}
-	kernel, why := byKernel(f)
+	kernel, why := classifyByKernel(f)
 	if f.Probe != nil && f.Probe.Reads > 0 {
-		return byLatency(f.Probe, kernel, why)
+		return classifyByLatency(f.Probe, kernel, why)
 	}
 	if isVirtual(f) {
 		return Unknown, "a virtual drive, not probed"
@@ -112,8 +112,8 @@ func Classify(f *Facts) (Class, string) {
 	return kernel, why
 }
 
-// byNonLocalKind recognizes memory, network storage and loop devices. It returns "" for a local drive.
-func byNonLocalKind(f *Facts) (Class, string) {
+// classifyNonLocal recognizes memory, network storage and loop devices. It returns "" for a local drive.
+func classifyNonLocal(f *Facts) (Class, string) {
 	switch {
 	case f.Filesystem == "tmpfs" || f.Filesystem == "ramfs":
 		return Tmpfs, "a file system in memory"
@@ -133,8 +133,8 @@ func byNonLocalKind(f *Facts) (Class, string) {
 	return "", ""
 }
 
-// byKernel decides by the name and the flags that the kernel gives a drive.
-func byKernel(f *Facts) (Class, string) {
+// classifyByKernel decides by the name and the flags that the kernel gives a drive.
+func classifyByKernel(f *Facts) (Class, string) {
 	switch {
 	case f.Transport == "pcie" || strings.HasPrefix(f.Device, "nvme"):
 		return NVMe, "NVMe on PCIe"
@@ -146,8 +146,8 @@ func byKernel(f *Facts) (Class, string) {
 	return Unknown, "the system has no information about it"
 }
 
-// byLatency confirms or overrides the kernel's class with the measured latency.
-func byLatency(p *Probe, kernel Class, why string) (Class, string) {
+// classifyByLatency confirms or overrides the kernel's class with the measured latency.
+func classifyByLatency(p *Probe, kernel Class, why string) (Class, string) {
 	took := fmt.Sprintf("random 4 KiB reads take %v at the median", p.P50.Round(time.Microsecond))
 	solid := kernel == NVMe || kernel == SSD
 	switch {
@@ -166,7 +166,7 @@ func byLatency(p *Probe, kernel Class, why string) (Class, string) {
 func isVirtual(f *Facts) bool {
 	path := strings.Replace(f.SysPath, "/virtual/nvme-subsystem/", "/", 1) // real drives with several paths
 	text := strings.ToLower(path + " " + f.Vendor + " " + f.Model)
-	return slices.ContainsFunc(virtual, func(v string) bool { return strings.Contains(text, v) })
+	return slices.ContainsFunc(virtualDriveNames, func(v string) bool { return strings.Contains(text, v) })
 }
 
 // Decided reports whether a probe would change nothing. Memory, networks, loop

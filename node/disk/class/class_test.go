@@ -60,7 +60,7 @@ func TestTheTransportIsFoundBelowTheSubsystem(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := transport(dir); got != want {
+		if got := nvmeTransport(dir); got != want {
 			t.Errorf("transport of %v: %q, want %q", files, got, want)
 		}
 	}
@@ -89,7 +89,7 @@ func TestEachPathHasTheMountThatItLiesIn(t *testing.T) {
 }
 
 func TestTheSchedulerIsTheOneInBrackets(t *testing.T) {
-	if got := bracketed("none [mq-deadline] kyber"); got != "mq-deadline" {
+	if got := bracketedWord("none [mq-deadline] kyber"); got != "mq-deadline" {
 		t.Errorf("scheduler %q", got)
 	}
 }

@@ -71,10 +71,10 @@ func (f *Facts) readDrive(dev uint64) {
 	if f.Firmware == "" {
 		f.Firmware = read("device/rev")
 	}
-	f.Transport = transport(filepath.Join(real, "device"))
+	f.Transport = nvmeTransport(filepath.Join(real, "device"))
 	f.Rotational = read("queue/rotational")
 	f.WriteCache = read("queue/write_cache")
-	f.Scheduler = bracketed(read("queue/scheduler"))
+	f.Scheduler = bracketedWord(read("queue/scheduler"))
 	f.Logical = int(readNumber(filepath.Join(real, "queue/logical_block_size")))
 	f.Physical = int(readNumber(filepath.Join(real, "queue/physical_block_size")))
 	if file := read("loop/backing_file"); file != "" {
@@ -86,9 +86,9 @@ func (f *Facts) readDrive(dev uint64) {
 	}
 }
 
-// transport returns the transport of an NVMe drive. On most kernels a drive belongs to a subsystem with one or more
+// nvmeTransport returns the transport of an NVMe drive. On most kernels a drive belongs to a subsystem with one or more
 // controllers, and only those report a transport. If any controller is remote, the drive counts as remote.
-func transport(device string) (found string) {
+func nvmeTransport(device string) (found string) {
 	if t := readLine(filepath.Join(device, "transport")); t != "" {
 		return t
 	}
@@ -134,8 +134,8 @@ func readNumber(path string) int64 {
 	return n
 }
 
-// bracketed returns the word in brackets, such as "none" for "[none] mq-deadline".
-func bracketed(s string) string {
+// bracketedWord returns the word in brackets, such as "none" for "[none] mq-deadline".
+func bracketedWord(s string) string {
 	if _, rest, ok := strings.Cut(s, "["); ok {
 		s, _, _ = strings.Cut(rest, "]")
 	}

@@ -20,11 +20,11 @@ import (
 const (
 	// ProbeTime is how long a probe reads. The slowest disk does 60 reads in that time.
 	ProbeTime = 2 * time.Second
-	// probeFile is the size of the file that a probe makes if there is no block
+	// probeFileSize is the size of the file that a probe makes if there is no block
 	// device to read. It is larger than what most drives read ahead, and is written
 	// in a tenth of a second.
-	probeFile = 32 << 20
-	probeRead = 4096
+	probeFileSize = 32 << 20
+	probeReadSize = 4096
 )
 
 // Detect collects the facts about a path and classifies it. If the facts are not
@@ -71,11 +71,11 @@ func RunProbe(ctx context.Context, path string, d time.Duration) (Probe, error) 
 		return Probe{}, err
 	}
 	h := hdr.New(1, int64(time.Minute/time.Microsecond), 3)
-	buf := disk.Aligned(probeRead)
+	buf := disk.Aligned(probeReadSize)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for began := time.Now(); time.Since(began) < d && ctx.Err() == nil; {
 		at := time.Now()
-		if _, err := f.ReadAt(buf, probeRead*rng.Int64N(places)); err != nil {
+		if _, err := f.ReadAt(buf, probeReadSize*rng.Int64N(places)); err != nil {
 			return Probe{}, err
 		}
 		// Microseconds are enough to tell classes apart. A read longer than a
@@ -88,13 +88,13 @@ func RunProbe(ctx context.Context, path string, d time.Duration) (Probe, error) 
 	return p, ctx.Err()
 }
 
-// countBlocks returns the size of f in units of probeRead, which must be at least one.
+// countBlocks returns the size of f in units of probeReadSize, which must be at least one.
 func countBlocks(f *os.File) (int64, error) {
 	size, err := f.Seek(0, io.SeekEnd)
-	if err == nil && size < probeRead {
+	if err == nil && size < probeReadSize {
 		err = fmt.Errorf("%s: %d bytes is too small to probe", f.Name(), size)
 	}
-	return size / probeRead, err
+	return size / probeReadSize, err
 }
 
 // probeTarget returns the file or device to read for path, and a function that removes any file that it created.
@@ -112,7 +112,7 @@ func probeTarget(path string) (string, func(), error) {
 		return "", nil, err
 	}
 	remove := func() { _ = os.Remove(f.Name()) } // if that fails, the name still identifies the file
-	err = fill(f)
+	err = fillProbeFile(f)
 	if cerr := f.Close(); err == nil {
 		err = cerr
 	}
@@ -123,10 +123,10 @@ func probeTarget(path string) (string, func(), error) {
 	return f.Name(), remove, nil
 }
 
-func fill(f *os.File) error {
+func fillProbeFile(f *os.File) error {
 	rng := rand.NewChaCha8([32]byte{1})
 	buf := make([]byte, 1<<20)
-	for range probeFile / len(buf) {
+	for range probeFileSize / len(buf) {
 		rng.Read(buf)
 		if _, err := f.Write(buf); err != nil {
 			return err

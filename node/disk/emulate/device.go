@@ -33,11 +33,11 @@ type Config struct {
 // Device is a disk.Device that completes requests no sooner than the profiled device would. The backing device stores
 // the contents and makes them durable.
 type Device struct {
-	backing disk.Device
-	p       *profile.Profile // dilated
-	real    *profile.Profile
-	epoch   time.Time
-	alarm   *alarm
+	backing   disk.Device
+	dilated   *profile.Profile // the profile with its times stretched by the dilation
+	undilated *profile.Profile
+	epoch     time.Time
+	alarm     *alarm
 
 	mu       sync.Mutex // guards all below
 	schedule *Schedule
@@ -47,7 +47,7 @@ type Device struct {
 // New makes a backing device as slow as the profile says. It owns the backing
 // device from now on, and closes it after an error.
 func New(backing disk.Device, cfg Config) (*Device, error) {
-	d := &Device{backing: backing, real: cfg.Profile}
+	d := &Device{backing: backing, undilated: cfg.Profile}
 	err := d.init(cfg)
 	if err != nil {
 		return nil, errors.Join(err, backing.Close())
@@ -72,8 +72,8 @@ func (d *Device) init(cfg Config) error {
 	if !(cfg.Dilation >= 1 && cfg.Dilation <= profile.MaxDilation) {
 		return fmt.Errorf("dilation %g: must be 1 (real time) to %d", cfg.Dilation, profile.MaxDilation)
 	}
-	d.p = cfg.Profile.Dilate(cfg.Dilation)
-	d.schedule = NewSchedule(d.p, cfg.Seed)
+	d.dilated = cfg.Profile.Dilate(cfg.Dilation)
+	d.schedule = NewSchedule(d.dilated, cfg.Seed)
 	for i := range d.stats {
 		d.stats[i] = newOpStats()
 	}
@@ -136,7 +136,7 @@ func (d *Device) BusyUS() map[string]uint64 {
 	b := d.schedule.Busy()
 	d.mu.Unlock()
 	m := map[string]uint64{"channels": uint64(b.Channels.Microseconds())}
-	for i, what := range [caps]string{capRead: "read", capWrite: "write", capTotal: "total"} {
+	for i, what := range [numCaps]string{capRead: "read", capWrite: "write", capTotal: "total"} {
 		if v := b.IOPS[i]; v > 0 {
 			m[what+"-iops"] = uint64(v.Microseconds())
 		}
@@ -150,7 +150,7 @@ func (d *Device) BusyUS() map[string]uint64 {
 // Check implements disk.Checker. The device is gone when it has died as its profile
 // says, even without requests, or when its backing device is gone.
 func (d *Device) Check() error {
-	if d.p.DieAfter > 0 && d.now() >= d.p.DieAfter {
+	if d.dilated.DieAfter > 0 && d.now() >= d.dilated.DieAfter {
 		return fmt.Errorf("%s: %w (%w)", d.backing.Info().Path, ErrDead, disk.ErrGone)
 	}
 	if c, ok := d.backing.(disk.Checker); ok {
@@ -168,7 +168,7 @@ func (d *Device) BlockSize() int { return d.backing.BlockSize() }
 // Info implements disk.Device: the backing device's path behind the profile
 // and its dilation.
 func (d *Device) Info() disk.Info {
-	s := Spec{Profile: d.real.Name, Dilation: d.p.Dilation, Backing: d.backing.Info().Path}
+	s := Spec{Profile: d.undilated.Name, Dilation: d.dilated.Dilation, Backing: d.backing.Info().Path}
 	return disk.Info{Path: s.String(), Kind: "emulated", Threads: d.backing.Info().Threads}
 }
 

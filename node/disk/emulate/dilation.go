@@ -10,16 +10,16 @@ import (
 
 const (
 	// Calibrate takes this many samples of this length, 64 ms in total.
-	calibrations  = 64
-	calibrateWait = time.Millisecond
+	calibrationSamples = 64
+	calibrateWait      = time.Millisecond
 	// The median service time must be at least minLagRatio times the lag of the machine's timers, so that the lag stays
 	// within Tolerance. It must also be at least minServiceTime: below 2 ms, the scheduler of a loaded machine would
 	// distort the tail latency.
 	minLagRatio    = 10
 	minServiceTime = 2 * time.Millisecond
 	// A log-structured engine makes small reads and large writes.
-	smallRead  = 4 << 10
-	largeWrite = 128 << 10
+	smallReadSize  = 4 << 10
+	largeWriteSize = 128 << 10
 )
 
 // dilations holds the dilations to choose from. They are few, so that similar machines
@@ -34,7 +34,7 @@ func Calibrate() (time.Duration, error) {
 		return 0, err
 	}
 	defer t.Close()
-	late := make([]time.Duration, calibrations)
+	late := make([]time.Duration, calibrationSamples)
 	for i := range late {
 		began := time.Now()
 		if err := t.Arm(calibrateWait); err != nil {
@@ -52,7 +52,7 @@ func Calibrate() (time.Duration, error) {
 // Choose returns the smallest dilation at which timers that fire this late can follow the profile. It returns 1 if no
 // dilation is needed.
 func Choose(p *profile.Profile, late time.Duration) float64 {
-	quickest := min(p.Quantile(profile.Read, smallRead, 0.5), p.Quantile(profile.Write, largeWrite, 0.5))
+	quickest := min(p.Quantile(profile.Read, smallReadSize, 0.5), p.Quantile(profile.Write, largeWriteSize, 0.5))
 	need := max(minServiceTime, minLagRatio*late)
 	for _, f := range dilations {
 		if float64(quickest)*f >= float64(need) {

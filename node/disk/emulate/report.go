@@ -61,7 +61,7 @@ type OpReport struct {
 
 // Report returns what was measured since the device was opened.
 func (d *Device) Report() Report {
-	r := Report{Profile: d.real.Name, Class: d.real.Class, Dilation: d.p.Dilation, Ops: []OpReport{}}
+	r := Report{Profile: d.undilated.Name, Class: d.undilated.Class, Dilation: d.dilated.Dilation, Ops: []OpReport{}}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for op := range profile.Ops {
@@ -106,9 +106,9 @@ func (r *Report) String() string {
 		fmt.Fprintf(&b, ", time-dilated %g times", r.Dilation)
 	}
 	for _, o := range r.Ops {
-		fmt.Fprintf(&b, "; %s p99 %s", o.Op, micros(o.MeasuredP99))
+		fmt.Fprintf(&b, "; %s p99 %s", o.Op, formatMicros(o.MeasuredP99))
 		if r.Dilation > 1 {
-			fmt.Fprintf(&b, " here, %s on the device", micros(o.RealP99))
+			fmt.Fprintf(&b, " here, %s on the device", formatMicros(o.RealP99))
 		}
 		if o.Judged {
 			fmt.Fprintf(&b, " (%+.0f %% of its schedule)", 100*o.Error)
@@ -120,6 +120,6 @@ func (r *Report) String() string {
 	return b.String()
 }
 
-func micros(us float64) string {
+func formatMicros(us float64) string {
 	return (time.Duration(us) * time.Microsecond).String()
 }

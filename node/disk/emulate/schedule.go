@@ -24,14 +24,14 @@ type Schedule struct {
 	p   *profile.Profile
 	rng *rand.Rand
 
-	last     time.Duration       // time of the latest Submit, which keeps time monotonic
-	channels []time.Duration     // when each channel is free
-	admit    [caps]time.Duration // when each cap on requests admits the next one, if they were evenly spaced
-	pipe     [caps]time.Duration // when each bandwidth is free again
-	window   time.Duration
-	stalled  time.Duration // no request starts before this time
-	written  int64         // bytes written since the last stall
-	busy     Busy
+	lastSubmit      time.Duration          // time of the latest Submit, which keeps time monotonic
+	channelFreeAt   []time.Duration        // when each channel is free
+	nextAdmitAt     [numCaps]time.Duration // when each cap on requests admits the next one, if they were evenly spaced
+	bandwidthFreeAt [numCaps]time.Duration // when each bandwidth is free again
+	window          time.Duration
+	stalledUntil    time.Duration // no request starts before this time
+	bytesSinceStall int64         // bytes written since the last stall
+	busy            Busy
 }
 
 // Busy is for how long each resource of a device was fully used since the start.
@@ -39,8 +39,8 @@ type Schedule struct {
 // without a limit stays zero.
 type Busy struct {
 	Channels  time.Duration
-	IOPS      [caps]time.Duration // indexed by reads, writes, and both together
-	Bandwidth [caps]time.Duration
+	IOPS      [numCaps]time.Duration // indexed by reads, writes, and both together
+	Bandwidth [numCaps]time.Duration
 }
 
 // Busy returns the use by the requests submitted so far.
@@ -51,7 +51,7 @@ const (
 	capRead = iota
 	capWrite
 	capTotal
-	caps
+	numCaps
 )
 
 // Slot is the place of a request in the schedule, in the time of Submit.
@@ -64,7 +64,7 @@ type Slot struct {
 // NewSchedule returns the schedule of an idle device at time zero. The
 // profile is used as it is, dilated or not, and must be valid.
 func NewSchedule(p *profile.Profile, seed uint64) *Schedule {
-	s := &Schedule{p: p, rng: rand.New(rand.NewPCG(seed, 0x64697370)), channels: make([]time.Duration, p.Channels), window: capWindow}
+	s := &Schedule{p: p, rng: rand.New(rand.NewPCG(seed, 0x64697370)), channelFreeAt: make([]time.Duration, p.Channels), window: capWindow}
 	if p.Dilation > 1 {
 		s.window = time.Duration(float64(capWindow) * p.Dilation)
 	}
@@ -74,92 +74,92 @@ func NewSchedule(p *profile.Profile, seed uint64) *Schedule {
 // Submit schedules a request of size bytes that arrives at now, and returns its slot. If now is earlier than in a
 // previous call, that call's time is used.
 func (s *Schedule) Submit(now time.Duration, op profile.Op, size int64) Slot {
-	now = max(now, s.last)
-	s.last = now
-	if s.dead(now) {
+	now = max(now, s.lastSubmit)
+	s.lastSubmit = now
+	if s.isDeadAt(now) {
 		return Slot{Start: now, End: now, Dead: true}
 	}
-	next := &s.channels[0] // the channel that is free first
-	for i := range s.channels {
-		if s.channels[i] < *next {
-			next = &s.channels[i]
+	next := &s.channelFreeAt[0] // the channel that is free first
+	for i := range s.channelFreeAt {
+		if s.channelFreeAt[i] < *next {
+			next = &s.channelFreeAt[i]
 		}
 	}
-	start := max(now, s.stalled, s.admission(now, op), *next)
-	end := max(start+s.p.Quantile(op, size, s.rng.Float64()), s.transfer(start, op, size))
+	start := max(now, s.stalledUntil, s.admissionTime(now, op), *next)
+	end := max(start+s.p.Quantile(op, size, s.rng.Float64()), s.transferEnd(start, op, size))
 	*next = end
-	s.busy.Channels += (end - start) / time.Duration(len(s.channels))
+	s.busy.Channels += (end - start) / time.Duration(len(s.channelFreeAt))
 	if op == profile.Write {
-		s.stall(start, size)
+		s.stallIfDue(start, size)
 	}
 	if s.p.HangAfter > 0 && end >= s.p.HangAfter {
 		return Slot{Start: start, End: never, Hung: true}
 	}
-	if s.dead(end) {
+	if s.isDeadAt(end) {
 		return Slot{Start: start, End: s.p.DieAfter, Dead: true}
 	}
 	return Slot{Start: start, End: end}
 }
 
-func (s *Schedule) dead(at time.Duration) bool { return s.p.DieAfter > 0 && at >= s.p.DieAfter }
+func (s *Schedule) isDeadAt(at time.Duration) bool { return s.p.DieAfter > 0 && at >= s.p.DieAfter }
 
-// admission returns when the caps on requests admit the request, not before now. It
+// admissionTime returns when the caps on requests admit the request, not before now. It
 // counts the request against the caps. A flush does not count.
-func (s *Schedule) admission(now time.Duration, op profile.Op) time.Duration {
+func (s *Schedule) admissionTime(now time.Duration, op profile.Op) time.Duration {
 	if op == profile.Sync {
 		return now
 	}
 	at := now
-	rates := s.rates(op, &s.p.IOPS)
+	rates := s.capsFor(op, &s.p.IOPS)
 	for i, rate := range rates {
 		if rate > 0 {
-			at = max(at, s.admit[i]-s.window)
+			at = max(at, s.nextAdmitAt[i]-s.window)
 		}
 	}
 	for i, rate := range rates {
 		if rate > 0 {
-			s.admit[i] = max(s.admit[i], at) + time.Duration(float64(time.Second)/rate)
+			s.nextAdmitAt[i] = max(s.nextAdmitAt[i], at) + time.Duration(float64(time.Second)/rate)
 			s.busy.IOPS[i] += time.Duration(float64(time.Second) / rate)
 		}
 	}
 	return at
 }
 
-// transfer returns when the last byte is transferred, by the caps on the bandwidth.
-func (s *Schedule) transfer(start time.Duration, op profile.Op, size int64) time.Duration {
+// transferEnd returns when the last byte is transferred, by the caps on the bandwidth.
+func (s *Schedule) transferEnd(start time.Duration, op profile.Op, size int64) time.Duration {
 	end := start
 	if op == profile.Sync {
 		return end
 	}
-	for i, rate := range s.rates(op, &s.p.Bandwidth) {
+	for i, rate := range s.capsFor(op, &s.p.Bandwidth) {
 		if rate > 0 {
 			took := time.Duration(float64(size) * float64(time.Second) / rate)
-			s.pipe[i] = max(s.pipe[i], start) + took
+			s.bandwidthFreeAt[i] = max(s.bandwidthFreeAt[i], start) + took
 			s.busy.Bandwidth[i] += took
-			end = max(end, s.pipe[i])
+			end = max(end, s.bandwidthFreeAt[i])
 		}
 	}
 	return end
 }
 
-// rates are the caps that hold for op, zero where none does.
-func (s *Schedule) rates(op profile.Op, c *profile.Caps) [caps]float64 {
+// capsFor are the caps that hold for op, zero where none does.
+func (s *Schedule) capsFor(op profile.Op, c *profile.Caps) [numCaps]float64 {
 	if op == profile.Read {
-		return [caps]float64{capRead: c.Read, capTotal: c.Total}
+		return [numCaps]float64{capRead: c.Read, capTotal: c.Total}
 	}
-	return [caps]float64{capWrite: c.Write, capTotal: c.Total}
+	return [numCaps]float64{capWrite: c.Write, capTotal: c.Total}
 }
 
-// stall counts written bytes. After every Stalls.Every bytes, the device pauses from the start of that write:
+// stallIfDue counts written bytes. After every Stalls.Every bytes, the device pauses from the start of that write:
 // requests in progress continue, and no others start.
-func (s *Schedule) stall(start time.Duration, size int64) {
+func (s *Schedule) stallIfDue(start time.Duration, size int64) {
 	every := int64(s.p.Stalls.Every)
 	if every <= 0 {
 		return
 	}
-	s.written += size
-	if rounds := s.written / every; rounds > 0 {
-		s.written -= rounds * every
-		s.stalled = max(s.stalled, start) + time.Duration(rounds)*s.p.Stalls.For
+	s.bytesSinceStall += size
+	if rounds := s.bytesSinceStall / every; rounds > 0 {
+		s.bytesSinceStall -= rounds * every
+		s.stalledUntil = max(s.stalledUntil, start) + time.Duration(rounds)*s.p.Stalls.For
 	}
 }

@@ -234,7 +234,7 @@ func TestBusyTellsTheResourceThatEndsTheRate(t *testing.T) {
 	s := NewSchedule(device(t, "channels: 2", oneMS, "iops: {read: 10000/s}", "bandwidth: {write: 40960000/s}"), 1)
 	poisson(s, 2000, 1000, 1) // a millisecond each: half of what two channels can
 	b := s.Busy()
-	share := func(d time.Duration) float64 { return d.Seconds() / s.last.Seconds() }
+	share := func(d time.Duration) float64 { return d.Seconds() / s.lastSubmit.Seconds() }
 	near := func(what string, got, want float64) {
 		t.Helper()
 		if got < 0.9*want || got > 1.1*want {
@@ -246,9 +246,9 @@ func TestBusyTellsTheResourceThatEndsTheRate(t *testing.T) {
 	if b.Bandwidth[capWrite] != 0 || b.IOPS[capTotal] != 0 {
 		t.Errorf("reads used %+v", b)
 	}
-	before := s.last
+	before := s.lastSubmit
 	for range 100 {
-		s.Submit(s.last, profile.Write, 4096)
+		s.Submit(s.lastSubmit, profile.Write, 4096)
 	}
 	if got, want := s.Busy().Bandwidth[capWrite], 10*time.Millisecond; got != want {
 		t.Errorf("100 writes of 4 KiB at 40.96 MB/s took the pipe for %v after %v, want %v", got, before, want)

@@ -66,7 +66,7 @@ func Open(text string, o disk.Options, seed uint64) (*Device, error) {
 		return nil, err
 	}
 	if memory > 0 {
-		return New(disk.NewMemory(s.Backing, memory, memoryBlock), Config{Profile: p, Dilation: s.Dilation, Seed: seed})
+		return New(disk.NewMemory(s.Backing, memory, memoryBlockSize), Config{Profile: p, Dilation: s.Dilation, Seed: seed})
 	}
 	backing, err := disk.Open(s.Backing, o)
 	if err != nil {
@@ -89,7 +89,7 @@ func (s Spec) Look(size int64) (p *profile.Profile, memory int64, err error) {
 		return p, 0, nil
 	}
 	b, err := units.ParseBytes(text)
-	if err != nil || b < memoryBlock {
+	if err != nil || b < memoryBlockSize {
 		return nil, 0, fmt.Errorf("device %q: expected %sSIZE, such as memory:256MiB", s, Memory)
 	}
 	return p, int64(b), nil
@@ -107,5 +107,5 @@ func OpenPath(path string, size int64) (disk.Device, error) {
 	return Open(path, disk.Options{Size: size}, h.Sum64())
 }
 
-// memoryBlock is the block size of devices in memory, that of most drives.
-const memoryBlock = 4096
+// memoryBlockSize is the block size of devices in memory, that of most drives.
+const memoryBlockSize = 4096

@@ -20,18 +20,18 @@ type Dir struct {
 
 type files struct {
 	mu      sync.Mutex // guards all below, and all in each file
-	now     map[string]*file
+	current map[string]*file
 	durable map[string]*file
 }
 
 type file struct {
-	data   []byte
-	synced int // how many bytes of data are durable
+	data        []byte
+	syncedBytes int // how many bytes of data are durable
 }
 
 // NewDir returns an empty directory without faults.
 func NewDir() *Dir {
-	return &Dir{&files{now: map[string]*file{}, durable: map[string]*file{}}, New(nil)}
+	return &Dir{&files{current: map[string]*file{}, durable: map[string]*file{}}, New(nil)}
 }
 
 // Dir returns a view of d whose operations fail as the schedule decides.
@@ -45,17 +45,17 @@ func (d *Dir) Crashed(keep func() bool) *Dir {
 	defer d.mu.Unlock()
 	from := d.durable
 	if keep != nil && keep() {
-		from = d.now
+		from = d.current
 	}
 	c := NewDir()
 	for _, name := range slices.Sorted(maps.Keys(from)) {
 		f := from[name]
-		n := f.synced
+		n := f.syncedBytes
 		if n < len(f.data) && keep != nil && keep() {
 			n = len(f.data)
 		}
-		g := &file{data: slices.Clone(f.data[:n]), synced: n}
-		c.now[name], c.durable[name] = g, g
+		g := &file{data: slices.Clone(f.data[:n]), syncedBytes: n}
+		c.current[name], c.durable[name] = g, g
 	}
 	return c
 }
@@ -73,7 +73,7 @@ func (d *Dir) change(name string, do func() error) error {
 func (d *Dir) Create(name string) (disk.File, error) {
 	h := &handle{dir: d, name: name, file: &file{}}
 	err := d.change(name, func() error {
-		d.now[name] = h.file
+		d.current[name] = h.file
 		return nil
 	})
 	if err != nil {
@@ -86,7 +86,7 @@ func (d *Dir) Create(name string) (disk.File, error) {
 func (d *Dir) Open(name string) (disk.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	f := d.now[name]
+	f := d.current[name]
 	if f == nil {
 		return nil, fmt.Errorf("open %s: %w", name, fs.ErrNotExist)
 	}
@@ -96,12 +96,12 @@ func (d *Dir) Open(name string) (disk.File, error) {
 // Rename implements disk.Dir.
 func (d *Dir) Rename(from, to string) error {
 	return d.change(to, func() error {
-		f := d.now[from]
+		f := d.current[from]
 		if f == nil {
 			return fmt.Errorf("rename %s: %w", from, fs.ErrNotExist)
 		}
-		delete(d.now, from)
-		d.now[to] = f
+		delete(d.current, from)
+		d.current[to] = f
 		return nil
 	})
 }
@@ -109,10 +109,10 @@ func (d *Dir) Rename(from, to string) error {
 // Remove implements disk.Dir.
 func (d *Dir) Remove(name string) error {
 	return d.change(name, func() error {
-		if d.now[name] == nil {
+		if d.current[name] == nil {
 			return fmt.Errorf("remove %s: %w", name, fs.ErrNotExist)
 		}
-		delete(d.now, name)
+		delete(d.current, name)
 		return nil
 	})
 }
@@ -120,7 +120,7 @@ func (d *Dir) Remove(name string) error {
 // Sync implements disk.Dir.
 func (d *Dir) Sync() error {
 	return d.change("names", func() error {
-		d.durable = maps.Clone(d.now)
+		d.durable = maps.Clone(d.current)
 		return nil
 	})
 }
@@ -163,7 +163,7 @@ func (h *handle) Sync() error {
 	return h.dir.schedule.do(OpSync, h.name, func() error {
 		h.dir.mu.Lock()
 		defer h.dir.mu.Unlock()
-		h.file.synced = len(h.file.data)
+		h.file.syncedBytes = len(h.file.data)
 		return nil
 	}, nil)
 }

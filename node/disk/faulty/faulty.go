@@ -51,9 +51,9 @@ const (
 // Schedule decides the fault of each operation. Several devices and directories may
 // share one.
 type Schedule struct {
-	mu     sync.Mutex // guards n, and calls of decide
-	decide func(op Op) Fault
-	n      uint64
+	mu      sync.Mutex // guards opCount, and calls of decide
+	decide  func(op Op) Fault
+	opCount uint64
 }
 
 // New returns a schedule that calls decide before each operation, one at a time; nil
@@ -65,23 +65,23 @@ func New(decide func(op Op) Fault) *Schedule { return &Schedule{decide: decide} 
 func (s *Schedule) Count() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.n
+	return s.opCount
 }
 
-func (s *Schedule) next(kind OpKind, path string) Fault {
+func (s *Schedule) nextFault(kind OpKind, path string) Fault {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.n++
+	s.opCount++
 	if s.decide == nil {
 		return None
 	}
-	return s.decide(Op{Kind: kind, N: s.n, Path: path})
+	return s.decide(Op{Kind: kind, N: s.opCount, Path: path})
 }
 
 // do carries out an operation unless it is to fail. half, if not nil, does the first
 // half of it.
 func (s *Schedule) do(kind OpKind, path string, whole, half func() error) error {
-	f := s.next(kind, path)
+	f := s.nextFault(kind, path)
 	if f == None {
 		return whole()
 	}

@@ -14,8 +14,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// kind limits the size of a profile file to what MaxRows rows of MaxPoints quantiles need.
-var kind = strict.Kind{What: "a device profile", Limit: 2 << 20}
+// profileFileKind limits the size of a profile file to what MaxRows rows of MaxPoints quantiles need.
+var profileFileKind = strict.Kind{What: "a device profile", Limit: 2 << 20}
 
 // Error is an error in a profile file, with its position.
 type Error = strict.Error
@@ -23,13 +23,13 @@ type Error = strict.Error
 // Parse parses a profile. name is the file name for errors, which are of type *Error if they have a position. An
 // unknown or repeated key is an error.
 func Parse(name string, text []byte) (*Profile, error) {
-	f, err := strict.Read(name, text, kind)
+	f, err := strict.Read(name, text, profileFileKind)
 	if err != nil {
 		return nil, err
 	}
 	p := &Profile{}
-	r := reader{File: f, p: p}
-	if err := f.Versioned("a device profile", r.known("", r.top())); err != nil {
+	r := profileParser{File: f, p: p}
+	if err := f.Versioned("a device profile", r.strictSetter("", r.topLevelKeys())); err != nil {
 		return nil, err
 	}
 	slices.SortStableFunc(p.Service, compareRows)
@@ -39,42 +39,42 @@ func Parse(name string, text []byte) (*Profile, error) {
 	return p, nil
 }
 
-type reader struct {
+type profileParser struct {
 	*strict.File
 	p *Profile
 }
 
-// keys maps each key that a block may have to the function that sets its value.
-type keys map[string]func(ast.Node) error
+// keySetters maps each key that a block may have to the function that sets its value.
+type keySetters map[string]func(ast.Node) error
 
-func (r *reader) top() keys {
+func (r *profileParser) topLevelKeys() keySetters {
 	p := r.p
-	return keys{
-		"name":   words(&p.Name),
-		"class":  words(&p.Class),
-		"about":  words(&p.About),
-		"source": words(&p.Source),
-		"channels": scalar(func(s string) error {
+	return keySetters{
+		"name":   textSetter(&p.Name),
+		"class":  textSetter(&p.Class),
+		"about":  textSetter(&p.About),
+		"source": textSetter(&p.Source),
+		"channels": scalarSetter(func(s string) error {
 			n, err := units.ParseCount(s)
 			p.Channels = int(min(n, MaxChannels+1))
 			return err
 		}),
-		"capacity":  value(&p.Capacity, units.ParseBytes),
-		"service":   r.service,
-		"bandwidth": r.block("bandwidth", rates(&p.Bandwidth, units.ParseByteRate)),
-		"iops":      r.block("iops", rates(&p.IOPS, units.ParseRate)),
-		"stalls": r.block("stalls", keys{
-			"every": value(&p.Stalls.Every, units.ParseBytes),
-			"for":   value(&p.Stalls.For, units.ParseDuration),
+		"capacity":  valueSetter(&p.Capacity, units.ParseBytes),
+		"service":   r.readServiceRows,
+		"bandwidth": r.blockSetter("bandwidth", rateKeys(&p.Bandwidth, units.ParseByteRate)),
+		"iops":      r.blockSetter("iops", rateKeys(&p.IOPS, units.ParseRate)),
+		"stalls": r.blockSetter("stalls", keySetters{
+			"every": valueSetter(&p.Stalls.Every, units.ParseBytes),
+			"for":   valueSetter(&p.Stalls.For, units.ParseDuration),
 		}),
-		"die-after":  value(&p.DieAfter, units.ParseDuration),
-		"hang-after": value(&p.HangAfter, units.ParseDuration),
-		"dilation":   value(&p.Dilation, units.ParseNumber),
+		"die-after":  valueSetter(&p.DieAfter, units.ParseDuration),
+		"hang-after": valueSetter(&p.HangAfter, units.ParseDuration),
+		"dilation":   valueSetter(&p.Dilation, units.ParseNumber),
 	}
 }
 
-// known returns a strict.Set that calls the setter for each key, and rejects unknown keys.
-func (r *reader) known(label string, known keys) strict.Set {
+// strictSetter returns a strict.Set that calls the setter for each key, and rejects unknown keys.
+func (r *profileParser) strictSetter(label string, known keySetters) strict.Set {
 	return func(t *token.Token, v ast.Node) error {
 		set := known[t.Value]
 		if set == nil && label != "" && strings.HasPrefix(t.Value, "p") {
@@ -87,12 +87,12 @@ func (r *reader) known(label string, known keys) strict.Set {
 	}
 }
 
-// mapping reads a block below the top.
-func (r *reader) mapping(label string, n ast.Node, known keys) error {
-	return r.Block(n, strict.Label{Block: label, Key: label}, r.known(label, known))
+// readMapping reads a block below the top.
+func (r *profileParser) readMapping(label string, n ast.Node, known keySetters) error {
+	return r.Block(n, strict.Label{Block: label, Key: label}, r.strictSetter(label, known))
 }
 
-func (r *reader) set(key *token.Token, v ast.Node, set func(ast.Node) error) error {
+func (r *profileParser) set(key *token.Token, v ast.Node, set func(ast.Node) error) error {
 	err := set(v)
 	var placed *Error
 	if err == nil || errors.As(err, &placed) {
@@ -102,7 +102,7 @@ func (r *reader) set(key *token.Token, v ast.Node, set func(ast.Node) error) err
 }
 
 // String lists the keys for an error.
-func (k keys) String() string {
+func (k keySetters) String() string {
 	var names []string
 	for name := range k {
 		if name == "p" {
@@ -114,18 +114,18 @@ func (k keys) String() string {
 	return strings.Join(names, ", ")
 }
 
-func (r *reader) block(name string, known keys) func(ast.Node) error {
-	return func(n ast.Node) error { return r.mapping(name+": ", n, known) }
+func (r *profileParser) blockSetter(name string, known keySetters) func(ast.Node) error {
+	return func(n ast.Node) error { return r.readMapping(name+": ", n, known) }
 }
 
-// service reads the list of rows.
-func (r *reader) service(n ast.Node) error {
+// readServiceRows reads the list of rows.
+func (r *profileParser) readServiceRows(n ast.Node) error {
 	list, ok := n.(*ast.SequenceNode)
 	if !ok {
 		return r.Fault(n.GetToken(), "service: want a list, \"- op: read\"")
 	}
 	for _, item := range list.Values {
-		row, err := r.row(item)
+		row, err := r.readRow(item)
 		if err != nil {
 			return err
 		}
@@ -143,9 +143,9 @@ func (r *reader) service(n ast.Node) error {
 	return nil
 }
 
-func (r *reader) row(item ast.Node) (Service, error) {
+func (r *profileParser) readRow(item ast.Node) (Service, error) {
 	row := Service{Op: Ops}
-	known := keys{"size": value(&row.Size, units.ParseBytes), "op": scalar(func(s string) error {
+	known := keySetters{"size": valueSetter(&row.Size, units.ParseBytes), "op": scalarSetter(func(s string) error {
 		i := slices.Index(opNames[:], s)
 		if i < 0 {
 			return fmt.Errorf("%q: want read, write or sync", s)
@@ -154,7 +154,7 @@ func (r *reader) row(item ast.Node) (Service, error) {
 		return nil
 	})}
 	known["p"] = func(ast.Node) error { return nil } // the quantiles are read below
-	if err := r.mapping("service: ", item, known); err != nil {
+	if err := r.readMapping("service: ", item, known); err != nil {
 		return row, err
 	}
 	if row.Op == Ops {
@@ -173,7 +173,7 @@ func (r *reader) row(item ast.Node) (Service, error) {
 			return row, r.Fault(key, "service: more than %d quantiles", MaxPoints)
 		}
 		pt := Point{Q: percent / 100}
-		if err := r.set(key, it.Value(), value(&pt.Time, units.ParseDuration)); err != nil {
+		if err := r.set(key, it.Value(), valueSetter(&pt.Time, units.ParseDuration)); err != nil {
 			return row, err
 		}
 		row.Points = append(row.Points, pt)
@@ -181,8 +181,8 @@ func (r *reader) row(item ast.Node) (Service, error) {
 	return row, nil
 }
 
-// scalar adapts a setter from text to one from a node.
-func scalar(set func(string) error) func(ast.Node) error {
+// scalarSetter adapts a setter from text to one from a node.
+func scalarSetter(set func(string) error) func(ast.Node) error {
 	return func(n ast.Node) error {
 		s, ok := strict.Scalar(n)
 		if !ok {
@@ -192,23 +192,23 @@ func scalar(set func(string) error) func(ast.Node) error {
 	}
 }
 
-// value returns the setter of a single value that parse reads.
-func value[T any](to *T, parse func(string) (T, error)) func(ast.Node) error {
-	return scalar(func(s string) (err error) {
+// valueSetter returns the setter of a single value that parse reads.
+func valueSetter[T any](to *T, parse func(string) (T, error)) func(ast.Node) error {
+	return scalarSetter(func(s string) (err error) {
 		*to, err = parse(s)
 		return err
 	})
 }
 
-func words(to *string) func(ast.Node) error {
-	return value(to, func(s string) (string, error) { return strings.TrimSpace(s), nil })
+func textSetter(to *string) func(ast.Node) error {
+	return valueSetter(to, func(s string) (string, error) { return strings.TrimSpace(s), nil })
 }
 
-// rates returns the keys of a block of per-second limits, whose values parse reads.
-func rates[T ~int64 | ~float64](c *Caps, parse func(string) (T, error)) keys {
+// rateKeys returns the keys of a block of per-second limits, whose values parse reads.
+func rateKeys[T ~int64 | ~float64](c *Caps, parse func(string) (T, error)) keySetters {
 	f := func(s string) (float64, error) {
 		v, err := parse(s)
 		return float64(v), err
 	}
-	return keys{"read": value(&c.Read, f), "write": value(&c.Write, f), "total": value(&c.Total, f)}
+	return keySetters{"read": valueSetter(&c.Read, f), "write": valueSetter(&c.Write, f), "total": valueSetter(&c.Total, f)}
 }

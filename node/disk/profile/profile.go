@@ -57,8 +57,8 @@ const (
 	// MaxDilation keeps a dilated run of an SSD within a day.
 	MaxDilation = 1000
 	// MaxText limits the length of About and Source.
-	MaxText = 2000
-	maxName = 100
+	MaxText    = 2000
+	maxNameLen = 100
 )
 
 // Profile describes one device.
@@ -113,9 +113,9 @@ type Stalls struct {
 // Validate reports the first field that is wrong.
 func (p *Profile) Validate() error {
 	switch {
-	case p.Name == "" || len(p.Name) > maxName:
-		return fmt.Errorf("name: want 1 to %d characters", maxName)
-	case len(p.Class) > maxName || len(p.About) > MaxText || len(p.Source) > MaxText:
+	case p.Name == "" || len(p.Name) > maxNameLen:
+		return fmt.Errorf("name: want 1 to %d characters", maxNameLen)
+	case len(p.Class) > maxNameLen || len(p.About) > MaxText || len(p.Source) > MaxText:
 		return fmt.Errorf("about or source: want at most %d characters", MaxText)
 	case p.Channels < 1 || p.Channels > MaxChannels:
 		return fmt.Errorf("channels %d: want 1 to %d", p.Channels, MaxChannels)

@@ -38,7 +38,7 @@ func Load(ref string) (*Profile, error) {
 	if ref != text.Stdin && !strings.HasSuffix(ref, ".yaml") && !strings.Contains(ref, "/") {
 		return nil, fmt.Errorf("no device profile %q: want one of %s, or a file that ends in .yaml", ref, strings.Join(Names(), ", "))
 	}
-	b, err := text.Read(ref, int64(kind.Limit))
+	b, err := text.Read(ref, int64(profileFileKind.Limit))
 	if err != nil {
 		return nil, fmt.Errorf("device profile %w", err)
 	}

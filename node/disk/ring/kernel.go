@@ -33,15 +33,15 @@ const (
 	pollIn        = 1 // for entry.flags
 	pollMultishot = 1 // for entry.len: the poll is multishot
 	cqeMore       = 2 // in completion.flags: more completions for this entry follow
-	// features are the required kernel features: one mapping for both rings, a timeout for enter, and resource tags.
+	// requiredFeatures are the required kernel features: one mapping for both rings, a timeout for enter, and resource tags.
 	// Tags are not used, but indicate Linux 5.13, which has multishot polls.
-	features = 1 | 1<<8 | 1<<10
+	requiredFeatures = 1 | 1<<8 | 1<<10
 
-	enterWaits  = 1 // flag of enter: wait for completions
-	enterLimits = 8 // flag of enter: the last argument is a limits
+	enterGetEvents = 1 // flag of enter: wait for completions
+	enterExtArg    = 8 // flag of enter: the last argument is a getEventsArg
 
-	mapRings   = 0
-	mapEntries = 0x10000000
+	ringsMmapOffset   = 0
+	entriesMmapOffset = 0x10000000
 )
 
 // params is struct io_uring_params.
@@ -59,8 +59,8 @@ type offsets struct {
 	_                         uint64
 }
 
-// entry is struct io_uring_sqe.
-type entry struct {
+// submissionEntry is struct io_uring_sqe.
+type submissionEntry struct {
 	op       uint8
 	options  uint8
 	priority uint16
@@ -81,17 +81,17 @@ type completion struct {
 }
 
 var (
-	_ [24 - unsafe.Offsetof(limits{}.time)]struct{}
-	_ [unsafe.Offsetof(limits{}.time) - 24]struct{}
+	_ [24 - unsafe.Offsetof(getEventsArg{}.time)]struct{}
+	_ [unsafe.Offsetof(getEventsArg{}.time) - 24]struct{}
 	_ [120 - unsafe.Sizeof(params{})]struct{}
 	_ [unsafe.Sizeof(params{}) - 120]struct{}
-	_ [64 - unsafe.Sizeof(entry{})]struct{}
-	_ [unsafe.Sizeof(entry{}) - 64]struct{}
+	_ [64 - unsafe.Sizeof(submissionEntry{})]struct{}
+	_ [unsafe.Sizeof(submissionEntry{}) - 64]struct{}
 )
 
-// limits is struct io_uring_getevents_arg with the time that it points to. It must
+// getEventsArg is struct io_uring_getevents_arg with the time that it points to. It must
 // not move in memory, as the kernel gets its address as a number.
-type limits struct {
+type getEventsArg struct {
 	mask  uint64
 	size  uint32
 	_     uint32
@@ -113,7 +113,7 @@ type submissions struct {
 	head, tail     *uint32
 	mask           uint32
 	array          []uint32
-	list           []entry
+	list           []submissionEntry
 }
 
 // completions is the queue from the kernel.
@@ -137,7 +137,7 @@ func (q *queues) open(depth uint32, target int) error {
 	unix.CloseOnExec(int(fd))
 	q.fd = int(fd)
 	var err error
-	if missing := features &^ p.features; missing != 0 {
+	if missing := requiredFeatures &^ p.features; missing != 0 {
 		err = fmt.Errorf("kernel version 5.13 or later is required: features %#x are missing", missing)
 	}
 	if err == nil {
@@ -161,10 +161,10 @@ func enter(fd int, n uint32) (uint32, syscall.Errno) {
 	return uint32(taken), 0
 }
 
-// enterQuickly is enter for reads of a responsive device, which the kernel submits without blocking.
+// enterNonblocking is enter for reads of a responsive device, which the kernel submits without blocking.
 // It does not notify Go's scheduler, which would move the goroutine to another thread whenever the
 // submission of a batch takes more than 20 µs.
-func enterQuickly(fd int, n uint32) (uint32, syscall.Errno) {
+func enterNonblocking(fd int, n uint32) (uint32, syscall.Errno) {
 	taken, _, errno := unix.RawSyscall6(linux.SysRingEnter, uintptr(fd), uintptr(n), 0, 0, 0, 0)
 	if errno != 0 {
 		return 0, errno
@@ -174,8 +174,8 @@ func enterQuickly(fd int, n uint32) (uint32, syscall.Errno) {
 
 // enterAndWait is like enter, but then blocks this thread until a completion arrives or the timeout passes. It
 // returns no error if the kernel consumed an entry.
-func enterAndWait(fd int, n uint32, l *limits) (uint32, syscall.Errno) {
-	taken, _, errno := unix.Syscall6(linux.SysRingEnter, uintptr(fd), uintptr(n), 1, enterWaits|enterLimits,
+func enterAndWait(fd int, n uint32, l *getEventsArg) (uint32, syscall.Errno) {
+	taken, _, errno := unix.Syscall6(linux.SysRingEnter, uintptr(fd), uintptr(n), 1, enterGetEvents|enterExtArg,
 		uintptr(unsafe.Pointer(l)), unsafe.Offsetof(l.time))
 	if errno != 0 {
 		return 0, errno
@@ -198,16 +198,17 @@ func registerFile(ring int, file int32) error {
 func (q *queues) mapQueues(p *params) (err error) {
 	size := max(p.sq.seventh+p.sqEntries*4, p.cq.sixth+p.cqEntries*uint32(unsafe.Sizeof(completion{})))
 	const prot, flags = unix.PROT_READ | unix.PROT_WRITE, unix.MAP_SHARED | linux.MapPopulate
-	if q.sq.rings, err = unix.Mmap(q.fd, mapRings, int(size), prot, flags); err != nil {
+	if q.sq.rings, err = unix.Mmap(q.fd, ringsMmapOffset, int(size), prot, flags); err != nil {
 		return err
 	}
-	if q.sq.entries, err = unix.Mmap(q.fd, mapEntries, int(p.sqEntries)*int(unsafe.Sizeof(entry{})), prot, flags); err != nil {
+	entriesSize := int(p.sqEntries) * int(unsafe.Sizeof(submissionEntry{}))
+	if q.sq.entries, err = unix.Mmap(q.fd, entriesMmapOffset, entriesSize, prot, flags); err != nil {
 		return err
 	}
 	word := func(at uint32) *uint32 { return (*uint32)(unsafe.Pointer(&q.sq.rings[at])) }
 	q.sq.head, q.sq.tail, q.sq.mask = word(p.sq.head), word(p.sq.tail), *word(p.sq.mask)
 	q.sq.array = unsafe.Slice(word(p.sq.seventh), p.sqEntries)
-	q.sq.list = unsafe.Slice((*entry)(unsafe.Pointer(&q.sq.entries[0])), p.sqEntries)
+	q.sq.list = unsafe.Slice((*submissionEntry)(unsafe.Pointer(&q.sq.entries[0])), p.sqEntries)
 	q.cq.head, q.cq.tail, q.cq.mask = word(p.cq.head), word(p.cq.tail), *word(p.cq.mask)
 	q.cq.list = unsafe.Slice((*completion)(unsafe.Pointer(&q.sq.rings[p.cq.sixth])), p.cqEntries)
 	return nil
@@ -228,7 +229,7 @@ func (q *queues) unmap() (err error) {
 func (q *submissions) push(op uint8, p []byte, off int64, slot uint32) {
 	tail := *q.tail // not atomic, as the kernel does not write it
 	at := tail & q.mask
-	e := entry{op: op, options: fixedFile, off: uint64(off), len: uint32(len(p)), user: uint64(slot)}
+	e := submissionEntry{op: op, options: fixedFile, off: uint64(off), len: uint32(len(p)), user: uint64(slot)}
 	if len(p) > 0 {
 		e.addr = uint64(uintptr(unsafe.Pointer(&p[0])))
 	}
@@ -251,9 +252,9 @@ func (q *submissions) push(op uint8, p []byte, off int64, slot uint32) {
 	atomic.StoreUint32(q.tail, tail+1)
 }
 
-// takeBack removes the entries that the kernel has not taken and returns
+// removeUnsubmitted removes the entries that the kernel has not taken and returns
 // their slots.
-func (q *submissions) takeBack() (slots []uint32) {
+func (q *submissions) removeUnsubmitted() (slots []uint32) {
 	head := atomic.LoadUint32(q.head)
 	for at := head; at != *q.tail; at++ {
 		slots = append(slots, uint32(q.list[q.array[at&q.mask]].user))
@@ -273,7 +274,7 @@ func (q *completions) pop() (a completion, ok bool) {
 	return a, true
 }
 
-// any reports whether there is a completion.
-func (q *completions) any() bool { return *q.head != atomic.LoadUint32(q.tail) }
+// hasEntries reports whether there is a completion.
+func (q *completions) hasEntries() bool { return *q.head != atomic.LoadUint32(q.tail) }
 
 func (a *completion) slot() uint32 { return uint32(a.user) }

@@ -39,37 +39,37 @@ var ErrAbandoned = errors.New("ring: abandoned with requests in flight")
 // Ring is the io_uring of one file.
 type Ring struct {
 	queues
-	target  int         // the file's descriptor
-	file    *os.File    // the ring's own descriptor, which the runtime's poller watches
-	free    chan uint32 // numbers of slots that are not in use
-	slots   [Depth]slot
-	lanes   chan *Stream  // idle streams for reads that block their thread, one per lane
-	waiting atomic.Int32  // number of streams that are blocking a thread
-	slow    atomic.Int64  // number of upcoming reads that must not block a thread
-	tick    atomic.Int64  // the current watchdog tick, starting at 1; see Look
-	gone    chan struct{} // closed by Abandon
+	targetFD         int         // the file's descriptor
+	ringFile         *os.File    // the ring's own descriptor, which the runtime's poller watches
+	freeSlots        chan uint32 // numbers of slots that are not in use
+	slots            [Depth]slot
+	idleStreams      chan *Stream  // idle streams for reads that block their thread, one per lane
+	blockedThreads   atomic.Int32  // number of streams that are blocking a thread
+	nonBlockingReads atomic.Int64  // number of upcoming reads that must not block a thread
+	tick             atomic.Int64  // the current watchdog tick, starting at 1; see Look
+	abandonedC       chan struct{} // closed by Abandon
 
-	mu       sync.Mutex // guards sq and all below
-	streams  []*Stream  // replaced as a whole
-	pending  uint32     // entries that are not submitted yet
-	entering bool       // a goroutine is submitting them, and will check for more afterwards
+	mu         sync.Mutex // guards sq and all below
+	streams    []*Stream  // replaced as a whole
+	pending    uint32     // entries that are not submitted yet
+	submitting bool       // a goroutine is submitting them, and will check for more afterwards
 
-	reaping sync.Mutex // guards cq
-	reaper  sync.WaitGroup
+	reapMu sync.Mutex // guards cq
+	reaper sync.WaitGroup
 }
 
-// maxLanes bounds the lanes of a ring.
-const maxLanes = 8
+// maxBlockingStreams bounds the lanes of a ring.
+const maxBlockingStreams = 8
 
 // New returns a ring for the file with descriptor target, which must stay open as long as the ring. A target of -1
 // supports only Populate. lanes is the number of threads that may block while the device is fast, and should be less
 // than GOMAXPROCS. If the kernel or the container has no io_uring, the error wraps ErrUnsupported.
 func New(target, lanes int) (*Ring, error) {
 	r := &Ring{
-		target: target,
-		free:   make(chan uint32, Depth),
-		gone:   make(chan struct{}),
-		lanes:  make(chan *Stream, max(0, min(lanes, maxLanes))),
+		targetFD:    target,
+		freeSlots:   make(chan uint32, Depth),
+		abandonedC:  make(chan struct{}),
+		idleStreams: make(chan *Stream, max(0, min(lanes, maxBlockingStreams))),
 	}
 	r.tick.Store(1)
 	if err := r.setup(target); err != nil {
@@ -77,14 +77,14 @@ func New(target, lanes int) (*Ring, error) {
 	}
 	for i := range r.slots {
 		r.slots[i].init()
-		r.free <- uint32(i)
+		r.freeSlots <- uint32(i)
 	}
-	for range cap(r.lanes) {
+	for range cap(r.idleStreams) {
 		s := r.Stream()
 		if s == nil {
 			break // too many open files: others wait as goroutines
 		}
-		r.lanes <- s
+		r.idleStreams <- s
 	}
 	r.reaper.Go(r.reap)
 	return r, nil
@@ -98,9 +98,9 @@ func (r *Ring) setup(target int) error {
 	if err := unix.SetNonblock(r.fd, true); err != nil { // else the runtime would not poll it
 		return errors.Join(err, unix.Close(r.fd), r.unmap())
 	}
-	r.file = os.NewFile(uintptr(r.fd), "io_uring")
-	if err := r.file.SetDeadline(time.Time{}); err != nil {
-		return errors.Join(err, r.file.Close(), r.unmap())
+	r.ringFile = os.NewFile(uintptr(r.fd), "io_uring")
+	if err := r.ringFile.SetDeadline(time.Time{}); err != nil {
+		return errors.Join(err, r.ringFile.Close(), r.unmap())
 	}
 	return nil
 }
@@ -109,11 +109,11 @@ func (r *Ring) setup(target int) error {
 // its thread. Otherwise the runtime's poller wakes the caller. That costs two thread switches, which take longer than
 // a read from a fast drive.
 func (r *Ring) Read(p []byte, off int64) (n int, err error) {
-	if int(r.waiting.Load()) < cap(r.lanes) && r.quick() {
+	if int(r.blockedThreads.Load()) < cap(r.idleStreams) && r.isDeviceFast() {
 		select {
-		case s := <-r.lanes:
+		case s := <-r.idleStreams:
 			n, err = s.read(p, off)
-			r.lanes <- s
+			r.idleStreams <- s
 			return n, err
 		default:
 		}
@@ -121,12 +121,12 @@ func (r *Ring) Read(p []byte, off int64) (n int, err error) {
 	return r.do(opRead, p, off)
 }
 
-// quick reports whether recent reads were fast enough for a thread to block on the device.
-func (r *Ring) quick() bool {
-	if r.slow.Load() <= 0 {
+// isDeviceFast reports whether recent reads were fast enough for a thread to block on the device.
+func (r *Ring) isDeviceFast() bool {
+	if r.nonBlockingReads.Load() <= 0 {
 		return true
 	}
-	r.slow.Add(-1)
+	r.nonBlockingReads.Add(-1)
 	return false
 }
 
@@ -151,8 +151,8 @@ func (r *Ring) Populate(p []byte) error {
 // ago.
 func (r *Ring) Look(maxTicks int64) (late int) {
 	look := r.tick.Add(1)
-	r.each(func(s *slot) {
-		if s.late(look, maxTicks) {
+	r.forEachSlot(func(s *slot) {
+		if s.isOverdue(look, maxTicks) {
 			late++
 		}
 	})
@@ -164,23 +164,23 @@ func (r *Ring) Look(maxTicks int64) (late int) {
 // freed.
 func (r *Ring) Abandon() {
 	r.mu.Lock()
-	if !r.abandoned() {
-		close(r.gone)
+	if !r.isAbandoned() {
+		close(r.abandonedC)
 	}
 	r.mu.Unlock()
-	r.each((*slot).abandon)
+	r.forEachSlot((*slot).abandon)
 }
 
-func (r *Ring) abandoned() bool {
+func (r *Ring) isAbandoned() bool {
 	select {
-	case <-r.gone:
+	case <-r.abandonedC:
 		return true
 	default:
 		return false
 	}
 }
 
-func (r *Ring) each(do func(s *slot)) {
+func (r *Ring) forEachSlot(do func(s *slot)) {
 	for i := range r.slots {
 		do(&r.slots[i])
 	}
@@ -197,15 +197,15 @@ func (r *Ring) each(do func(s *slot)) {
 // Close frees the ring. After Abandon it does nothing and returns ErrAbandoned. No
 // request may be in flight, and none may follow.
 func (r *Ring) Close() error {
-	if r.abandoned() {
+	if r.isAbandoned() {
 		return ErrAbandoned
 	}
-	close(r.lanes)
+	close(r.idleStreams)
 	var err error
-	for s := range r.lanes {
+	for s := range r.idleStreams {
 		err = errors.Join(err, s.Close())
 	}
-	err = errors.Join(err, r.file.Close()) // wakes the reaper
+	err = errors.Join(err, r.ringFile.Close()) // wakes the reaper
 	r.reaper.Wait()
 	return errors.Join(err, r.unmap())
 }
@@ -214,8 +214,8 @@ func (r *Ring) Close() error {
 func (r *Ring) do(op uint8, p []byte, off int64) (int, error) {
 	var i uint32
 	select {
-	case i = <-r.free:
-	case <-r.gone:
+	case i = <-r.freeSlots:
+	case <-r.abandonedC:
 		return 0, ErrAbandoned
 	}
 	s := &r.slots[i]
@@ -225,8 +225,8 @@ func (r *Ring) do(op uint8, p []byte, off int64) (int, error) {
 	r.mu.Lock()
 	r.sq.push(op, p, off, i)
 	r.pending++
-	lead := !r.entering
-	r.entering = true
+	lead := !r.submitting
+	r.submitting = true
 	r.mu.Unlock()
 	if lead {
 		runtime.Gosched() // other goroutines may add requests, which are then submitted with the same call
@@ -236,9 +236,9 @@ func (r *Ring) do(op uint8, p []byte, off int64) (int, error) {
 	res := <-s.done
 	if res != resAbandoned {
 		s.buf = nil
-		r.free <- i
+		r.freeSlots <- i
 	}
-	return outcome(res)
+	return decodeResult(res)
 }
 
 // enterTries limits the retries, about a second in total, while the kernel is short of resources.
@@ -252,7 +252,7 @@ func (r *Ring) submit() {
 		n += r.pending
 		r.pending = 0
 		if n == 0 {
-			r.entering = false
+			r.submitting = false
 			r.mu.Unlock()
 			return
 		}
@@ -279,30 +279,30 @@ func (r *Ring) failUnsubmitted(err syscall.Errno) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.pending = 0
-	for _, i := range r.sq.takeBack() {
-		r.slots[i].end(-int32(err))
+	for _, i := range r.sq.removeUnsubmitted() {
+		r.slots[i].complete(-int32(err))
 	}
 }
 
 // reap delivers completions to the callers until the ring is closed.
 func (r *Ring) reap() {
-	conn, err := r.file.SyscallConn()
+	conn, err := r.ringFile.SyscallConn()
 	if err != nil {
 		return // closed before it began
 	}
 	_ = conn.Read(func(uintptr) bool { // returns an error when the ring is closed
-		r.reaping.Lock()
+		r.reapMu.Lock()
 		r.collectLocked()
-		r.reaping.Unlock()
+		r.reapMu.Unlock()
 		return false
 	})
 }
 
 // collect does the work of the reaper at once, unless another goroutine is doing it.
 func (r *Ring) collect() {
-	if r.reaping.TryLock() {
+	if r.reapMu.TryLock() {
 		r.collectLocked()
-		r.reaping.Unlock()
+		r.reapMu.Unlock()
 	}
 }
 
@@ -312,6 +312,6 @@ func (r *Ring) collectLocked() {
 		if !ok {
 			return
 		}
-		r.slots[a.slot()].end(a.res)
+		r.slots[a.slot()].complete(a.res)
 	}
 }

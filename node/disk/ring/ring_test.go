@@ -37,7 +37,7 @@ func openFile(t *testing.T, f *os.File, lanes int) *Ring {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.lanes) != lanes {
+	if len(r.idleStreams) != lanes {
 		t.Skip("no room for all lanes")
 	}
 	return r
@@ -116,8 +116,8 @@ func TestErrorsOfTheFileReachTheirRequest(t *testing.T) {
 // may wait for ever.
 func TestRequestsEndWhenTheKernelTakesNone(t *testing.T) {
 	r, _ := open(t, 1)
-	lane := <-r.lanes
-	r.lanes <- lane
+	lane := <-r.idleStreams
+	r.idleStreams <- lane
 	good, goodLane := r.fd, lane.fd
 	r.fd, lane.fd = -1, -1
 	var wg sync.WaitGroup
@@ -239,11 +239,11 @@ func TestASlowFileIsNotWaitedForInThreads(t *testing.T) {
 	if _, err := r.Read(make([]byte, 8), 0); err != nil {
 		t.Fatal(err)
 	}
-	if n := r.slow.Load(); n != slowReads {
+	if n := r.nonBlockingReads.Load(); n != slowReads {
 		t.Errorf("after a slow read %d do not wait in a lane, want %d", n, slowReads)
 	}
-	if _, err := r.Read(make([]byte, 8), 0); err != nil || r.slow.Load() != slowReads-1 {
-		t.Errorf("the next: %v, then %d", err, r.slow.Load())
+	if _, err := r.Read(make([]byte, 8), 0); err != nil || r.nonBlockingReads.Load() != slowReads-1 {
+		t.Errorf("the next: %v, then %d", err, r.nonBlockingReads.Load())
 	}
 	if err := r.Close(); err != nil {
 		t.Error(err)

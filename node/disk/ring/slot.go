@@ -14,30 +14,30 @@ const resAbandoned = math.MinInt32
 type slot struct {
 	buf  []byte
 	done chan int32 // capacity 1; receives the request's result
-	// began is the tick at which the request began, or 0 if there is no request. It is -1 if the ring was abandoned
+	// startTick is the tick at which the request began, or 0 if there is no request. It is -1 if the ring was abandoned
 	// during the request; such a slot is never reused.
-	began atomic.Int64
+	startTick atomic.Int64
 }
 
 func (s *slot) init() { s.done = make(chan int32, 1) }
 
-// end delivers the kernel's result to the caller, if that is still waiting.
-func (s *slot) end(res int32) {
-	if b := s.began.Load(); b > 0 && s.began.CompareAndSwap(b, 0) {
+// complete delivers the kernel's result to the caller, if that is still waiting.
+func (s *slot) complete(res int32) {
+	if b := s.startTick.Load(); b > 0 && s.startTick.CompareAndSwap(b, 0) {
 		s.done <- res
 	}
 }
 
 // abandon wakes the caller with resAbandoned.
 func (s *slot) abandon() {
-	if b := s.began.Load(); b > 0 && s.began.CompareAndSwap(b, -1) {
+	if b := s.startTick.Load(); b > 0 && s.startTick.CompareAndSwap(b, -1) {
 		s.done <- resAbandoned
 	}
 }
 
-// late reports whether a request is in flight that began more than maxTicks ticks ago.
-func (s *slot) late(look, maxTicks int64) bool {
-	b := s.began.Load()
+// isOverdue reports whether a request is in flight that began more than maxTicks ticks ago.
+func (s *slot) isOverdue(look, maxTicks int64) bool {
+	b := s.startTick.Load()
 	return b > 0 && look-b > maxTicks
 }
 
@@ -46,18 +46,18 @@ func (s *slot) late(look, maxTicks int64) bool {
 func (r *Ring) begin(s *slot, p []byte) bool {
 	look := r.tick.Load()
 	s.buf = p
-	s.began.Store(look)
-	if !r.abandoned() {
+	s.startTick.Store(look)
+	if !r.isAbandoned() {
 		return true
 	}
-	if !s.began.CompareAndSwap(look, 0) {
+	if !s.startTick.CompareAndSwap(look, 0) {
 		<-s.done
 	}
 	return false
 }
 
-// outcome turns a value of done into the results of a read or write.
-func outcome(res int32) (int, error) {
+// decodeResult turns a value of done into the results of a read or write.
+func decodeResult(res int32) (int, error) {
 	switch {
 	case res == resAbandoned:
 		return 0, ErrAbandoned

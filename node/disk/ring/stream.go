@@ -17,9 +17,9 @@ import (
 const (
 	// StreamDepth is the maximum number of a Stream's reads in flight.
 	StreamDepth = 128
-	// streamBuffer is the size of the buffer that a stream has for each read.
+	// streamBufferSize is the size of the buffer that a stream has for each read.
 	// Longer reads get new memory.
-	streamBuffer = 16 << 10
+	streamBufferSize = 16 << 10
 	// streamEntries is enough for all reads at once, and for the poll of the eventfd.
 	streamEntries = 2 * StreamDepth
 	// maxCompletionsPerWait is the number of completions that one Wait handles. The next Wait first submits the reads that the
@@ -27,8 +27,8 @@ const (
 	// owner handled every completion before submitting new reads. With 32 reads in flight and 100-byte records, that
 	// gave 0.66 of fio's read rate, against 0.87 with this limit.
 	maxCompletionsPerWait = 2
-	bellSlot              = StreamDepth
-	page                  = 4096
+	wakeSlot              = StreamDepth
+	pageSize              = 4096
 	// maxWait is how often a waiting stream checks whether the ring was abandoned.
 	maxWait = 100 * time.Millisecond
 	// A blocked thread occupies one of the Go scheduler's processors. After a wait longer than slowWait, the next
@@ -45,25 +45,25 @@ const (
 // Only the owner may call its methods, except for Ring.
 type Stream struct {
 	queues
-	limits   *limits
-	ring     *Ring
-	slots    [StreamDepth]slot
-	free     []uint32    // numbers of slots that are not in use
-	memory   []byte      // streamBuffer for each slot; nil before the first Begin
-	inFlight int         // number of reads in flight
-	pending  uint32      // entries that are not submitted yet
-	tries    int         // consecutive submissions that failed for lack of kernel resources
-	inWait   atomic.Bool // the owner is in Wait, and Ring has not been called since
+	waitArgs      *getEventsArg
+	ring          *Ring
+	slots         [StreamDepth]slot
+	freeSlots     []uint32    // numbers of slots that are not in use
+	memory        []byte      // streamBufferSize for each slot; nil before the first Begin
+	inFlight      int         // number of reads in flight
+	pending       uint32      // entries that are not submitted yet
+	failedSubmits int         // consecutive submissions that failed for lack of kernel resources
+	inWait        atomic.Bool // the owner is in Wait, and Ring has not been called since
 
-	mu   sync.Mutex // guards bell
-	bell int        // eventfd that wakes the owner; -1 if there is none
+	mu     sync.Mutex // guards wakeFD
+	wakeFD int        // eventfd that wakes the owner; -1 if there is none
 }
 
 // Stream returns a stream for reads of the ring's file; nil if the system gives none.
 func (r *Ring) Stream() *Stream {
-	s := &Stream{ring: r, bell: -1, limits: &limits{time: unix.NsecToTimespec(int64(maxWait))}}
-	s.limits.until = uint64(uintptr(unsafe.Pointer(&s.limits.time)))
-	if err := s.open(streamEntries, r.target); err != nil {
+	s := &Stream{ring: r, wakeFD: -1, waitArgs: &getEventsArg{time: unix.NsecToTimespec(int64(maxWait))}}
+	s.waitArgs.until = uint64(uintptr(unsafe.Pointer(&s.waitArgs.time)))
+	if err := s.open(streamEntries, r.targetFD); err != nil {
 		return nil
 	}
 	if err := s.initSlots(); err != nil {
@@ -78,64 +78,64 @@ func (r *Ring) Stream() *Stream {
 
 // initSlots initializes the slots and the eventfd of a stream.
 func (s *Stream) initSlots() (err error) {
-	s.bell, err = linux.Eventfd()
+	s.wakeFD, err = linux.Eventfd()
 	if err != nil {
 		return err
 	}
 	for i := range s.slots {
 		s.slots[i].init()
-		s.free = append(s.free, uint32(i))
+		s.freeSlots = append(s.freeSlots, uint32(i))
 	}
-	s.pollBell()
+	s.pollWakeFD()
 	return nil
 }
 
-// pollBell queues a multishot poll of the eventfd.
-func (s *Stream) pollBell() {
-	s.sq.push(opPoll, nil, int64(s.bell), bellSlot)
+// pollWakeFD queues a multishot poll of the eventfd.
+func (s *Stream) pollWakeFD() {
+	s.sq.push(opPoll, nil, int64(s.wakeFD), wakeSlot)
 	s.pending++
 }
 
 // Quick reports whether recent reads were fast enough for a thread to block on the device. If not, Ring.Read is
 // better.
-func (s *Stream) Quick() bool { return s.ring.quick() }
+func (s *Stream) Quick() bool { return s.ring.isDeviceFast() }
 
 // Room returns the number of further reads that may be started.
-func (s *Stream) Room() int { return len(s.free) }
+func (s *Stream) Room() int { return len(s.freeSlots) }
 
 // Busy reports whether a read is in flight.
 func (s *Stream) Busy() bool { return s.inFlight > 0 }
 
 // Ready reports whether the next Wait has a completion to handle without waiting.
-func (s *Stream) Ready() bool { return s.cq.any() }
+func (s *Stream) Ready() bool { return s.cq.hasEntries() }
 
 // Begin starts a read of n bytes at off, and returns its number, which is below StreamDepth. It reports false if all
 // slots are in use, or the ring was abandoned.
 func (s *Stream) Begin(n int, off int64) (number int, ok bool) {
-	if len(s.free) == 0 {
+	if len(s.freeSlots) == 0 {
 		return 0, false
 	}
-	if n > streamBuffer {
+	if n > streamBufferSize {
 		return s.BeginInto(Aligned(n), off)
 	}
 	if s.memory == nil {
-		s.memory = Aligned(StreamDepth * streamBuffer)
+		s.memory = Aligned(StreamDepth * streamBufferSize)
 	}
-	return s.BeginInto(s.memory[s.free[len(s.free)-1]*streamBuffer:][:n], off)
+	return s.BeginInto(s.memory[s.freeSlots[len(s.freeSlots)-1]*streamBufferSize:][:n], off)
 }
 
 // BeginInto is Begin into memory of the caller. The caller must not use that memory
 // until the read has ended, and never again if it ended with ErrAbandoned.
 func (s *Stream) BeginInto(p []byte, off int64) (number int, ok bool) {
-	if len(s.free) == 0 {
+	if len(s.freeSlots) == 0 {
 		return 0, false
 	}
-	i := s.free[len(s.free)-1]
+	i := s.freeSlots[len(s.freeSlots)-1]
 	l := &s.slots[i]
 	if !s.ring.begin(l, p) {
 		return 0, false
 	}
-	s.free = s.free[:len(s.free)-1]
+	s.freeSlots = s.freeSlots[:len(s.freeSlots)-1]
 	s.inFlight++
 	s.sq.push(opRead, p, off, i)
 	s.pending++
@@ -155,8 +155,8 @@ func (s *Stream) read(p []byte, off int64) (n int, err error) {
 
 // Aligned returns n zero bytes whose memory any device accepts.
 func Aligned(n int) []byte {
-	b := make([]byte, n+page)
-	skip := -uintptr(unsafe.Pointer(&b[0])) % page
+	b := make([]byte, n+pageSize)
+	skip := -uintptr(unsafe.Pointer(&b[0])) % pageSize
 	return b[skip:][:n:n]
 }
 
@@ -173,28 +173,28 @@ func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err err
 	s.inWait.Store(true)
 	var errno syscall.Errno
 	var taken uint32
-	stays := !s.cq.any() && (stay == nil || stay())
+	stays := !s.cq.hasEntries() && (stay == nil || stay())
 	thread := stays && s.takeThread()
 	switch {
 	case thread:
 		began := time.Now()
-		taken, errno = enterAndWait(s.fd, s.pending, s.limits)
-		s.ring.waiting.Add(-1)
+		taken, errno = enterAndWait(s.fd, s.pending, s.waitArgs)
+		s.ring.blockedThreads.Add(-1)
 		if s.inFlight > 0 && time.Since(began) > slowWait {
-			s.ring.slow.Store(slowReads)
+			s.ring.nonBlockingReads.Store(slowReads)
 		}
-	case s.pending > 0 && s.ring.slow.Load() <= 0:
-		taken, errno = enterQuickly(s.fd, s.pending)
+	case s.pending > 0 && s.ring.nonBlockingReads.Load() <= 0:
+		taken, errno = enterNonblocking(s.fd, s.pending)
 	case s.pending > 0:
 		taken, errno = enter(s.fd, s.pending)
 	}
 	s.handleEnterResult(taken, errno, ended)
-	if stays && !thread && s.pending == 0 && !s.cq.any() {
+	if stays && !thread && s.pending == 0 && !s.cq.hasEntries() {
 		_, _ = s.ring.do(opPollOnce, nil, int64(s.fd)) // after an error the reads fail, too
 	}
 	s.inWait.Store(false)
 	s.collect(ended)
-	if s.ring.abandoned() {
+	if s.ring.isAbandoned() {
 		s.abandon(ended)
 	}
 }
@@ -204,10 +204,10 @@ func (s *Stream) takeThread() bool {
 	if !s.Quick() {
 		return false
 	}
-	if int(s.ring.waiting.Add(1)) <= cap(s.ring.lanes) {
+	if int(s.ring.blockedThreads.Add(1)) <= cap(s.ring.idleStreams) {
 		return true
 	}
-	s.ring.waiting.Add(-1)
+	s.ring.blockedThreads.Add(-1)
 	return false
 }
 
@@ -218,10 +218,10 @@ func (s *Stream) Ring() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.bell >= 0 {
+	if s.wakeFD >= 0 {
 		one := [8]byte{1}
 		// The write never blocks, and fails only when the counter reaches 2^64.
-		_, _, _ = unix.RawSyscall(unix.SYS_WRITE, uintptr(s.bell), uintptr(unsafe.Pointer(&one)), uintptr(len(one)))
+		_, _, _ = unix.RawSyscall(unix.SYS_WRITE, uintptr(s.wakeFD), uintptr(unsafe.Pointer(&one)), uintptr(len(one)))
 	}
 }
 
@@ -230,16 +230,16 @@ func (s *Stream) handleEnterResult(taken uint32, errno syscall.Errno, ended func
 	s.pending -= taken
 	switch {
 	case errno == 0 || errno == unix.EINTR || errno == unix.ETIME:
-		s.tries = 0
+		s.failedSubmits = 0
 		return
-	case (errno == unix.EAGAIN || errno == unix.EBUSY) && s.tries < enterTries:
-		s.tries++ // the kernel is out of memory, or the completion queue is full
+	case (errno == unix.EAGAIN || errno == unix.EBUSY) && s.failedSubmits < enterTries:
+		s.failedSubmits++ // the kernel is out of memory, or the completion queue is full
 		time.Sleep(time.Millisecond)
 		return
 	}
 	s.pending = 0
-	for _, i := range s.sq.takeBack() {
-		s.end(i, -int32(errno), ended)
+	for _, i := range s.sq.removeUnsubmitted() {
+		s.finishRead(i, -int32(errno), ended)
 	}
 }
 
@@ -250,27 +250,27 @@ func (s *Stream) collect(ended func(int, []byte, error)) {
 		if !ok {
 			return
 		}
-		if a.slot() == bellSlot && a.flags&cqeMore != 0 {
+		if a.slot() == wakeSlot && a.flags&cqeMore != 0 {
 			continue
 		}
-		s.end(a.slot(), a.res, ended)
+		s.finishRead(a.slot(), a.res, ended)
 	}
 }
 
-func (s *Stream) end(i uint32, res int32, ended func(int, []byte, error)) {
-	if i == bellSlot {
-		s.pollBell()
+func (s *Stream) finishRead(i uint32, res int32, ended func(int, []byte, error)) {
+	if i == wakeSlot {
+		s.pollWakeFD()
 		return
 	}
 	l := &s.slots[i]
-	if b := l.began.Load(); b <= 0 || !l.began.CompareAndSwap(b, 0) {
+	if b := l.startTick.Load(); b <= 0 || !l.startTick.CompareAndSwap(b, 0) {
 		return // the read has been abandoned
 	}
-	n, err := outcome(res)
+	n, err := decodeResult(res)
 	s.inFlight--
 	ended(int(i), l.buf[:n], err)
 	l.buf = nil
-	s.free = append(s.free, i)
+	s.freeSlots = append(s.freeSlots, i)
 }
 
 // abandon fails all reads of an abandoned ring. Their slots are never reused.
@@ -292,7 +292,7 @@ func (s *Stream) abandon(ended func(int, []byte, error)) {
 func (s *Stream) Close() error {
 	r := s.ring
 	r.mu.Lock()
-	gone := r.abandoned()
+	gone := r.isAbandoned()
 	if !gone {
 		r.streams = slices.DeleteFunc(slices.Clone(r.streams), func(o *Stream) bool { return o == s })
 	}
@@ -303,14 +303,14 @@ func (s *Stream) Close() error {
 	return s.release()
 }
 
-// release frees the queues and the bell.
+// release frees the queues and the eventfd.
 func (s *Stream) release() error {
 	err := errors.Join(unix.Close(s.fd), s.unmap())
 	s.mu.Lock()
-	if s.bell >= 0 {
-		err = errors.Join(err, unix.Close(s.bell))
+	if s.wakeFD >= 0 {
+		err = errors.Join(err, unix.Close(s.wakeFD))
 	}
-	s.bell = -1
+	s.wakeFD = -1
 	s.mu.Unlock()
 	return err
 }
