@@ -56,16 +56,16 @@ type carrier interface {
 	End(code quic.ApplicationErrorCode, reason string)
 }
 
-// stream is the request stream of a QUIC connection.
-type stream struct {
+// quicCarrier is the request stream of a QUIC connection.
+type quicCarrier struct {
 	*quic.Stream
 	conn *quic.Conn
 	via  *udpSocket // receives the packets of conn
 }
 
-func (s stream) State() tls.ConnectionState { return s.conn.ConnectionState().TLS }
-func (s stream) RemoteAddr() net.Addr       { return s.conn.RemoteAddr() }
-func (s stream) End(code quic.ApplicationErrorCode, reason string) {
+func (s quicCarrier) State() tls.ConnectionState { return s.conn.ConnectionState().TLS }
+func (s quicCarrier) RemoteAddr() net.Addr       { return s.conn.RemoteAddr() }
+func (s quicCarrier) End(code quic.ApplicationErrorCode, reason string) {
 	s.conn.CloseWithError(code, reason)
 }
 
@@ -73,12 +73,12 @@ func (s stream) End(code quic.ApplicationErrorCode, reason string) {
 // drops TCP, each new connection is delayed by this much.
 const tcpHeadStart = 200 * time.Millisecond
 
-// attempt is one way to connect.
-type attempt func(context.Context) (carrier, error)
+// dialAttempt is one way to connect.
+type dialAttempt func(context.Context) (carrier, error)
 
-// race runs the attempts that next returns, and returns the first success. next returns nil if it has no attempt at
+// raceAttempts runs the attempts that next returns, and returns the first success. next returns nil if it has no attempt at
 // the moment. A further attempt starts when one has failed, or after stagger.
-func (h *host) race(ctx context.Context, stagger time.Duration, next func() attempt) (carrier, error) {
+func (h *host) raceAttempts(ctx context.Context, stagger time.Duration, next func() dialAttempt) (carrier, error) {
 	type result struct {
 		carrier
 		err error
@@ -112,7 +112,7 @@ func (h *host) race(ctx context.Context, stagger time.Duration, next func() atte
 				h.wg.Go(func() { // others may succeed as well
 					for range running {
 						if r := <-results; r.err == nil {
-							drop(r.carrier)
+							closeCarrier(r.carrier)
 						}
 					}
 				})

@@ -21,18 +21,18 @@ type Conn struct {
 	// Drained and Closed. The transport never touches it.
 	State any
 
-	host       *host
-	handler    Handler
-	carrier    carrier
-	sock       *socket // the socket of a TCP connection, which any goroutine may flush; nil for QUIC
-	peer       Peer
-	accepted   bool
-	throttled  bool // see throttle.go
-	keepalives bool // both ends support keepalive frames
-	maxPending int
+	host          *host
+	handler       Handler
+	carrier       carrier
+	sock          *socket // the socket of a TCP connection, which any goroutine may flush; nil for QUIC
+	peer          Peer
+	accepted      bool
+	throttled     bool // see throttle.go
+	hasKeepalives bool // both ends support keepalive frames
+	maxPending    int
 
-	progress progress
-	watched  watched // only the host's watcher uses it
+	progress   progress
+	watchState watchState // only the host's watcher uses it
 
 	lastTraffic atomic.Pointer[Traffic] // the latest result of traffic
 
@@ -44,33 +44,33 @@ type Conn struct {
 	// since the host's start, or 0. The janitor reads it.
 	busySince atomic.Int64
 	// receivingSince is when the reader began to wait for more of a large frame, or 0.
-	receivingSince atomic.Int64
-	heavy          atomic.Bool   // the backlog is at least inflight.Large
-	handling       atomic.Bool   // the reader is handling frames, and will flush afterwards
-	flushDue       atomic.Bool   // enough is pending that the reader should flush early; see earlyFlush
-	overThreshold  atomic.Bool   // the backlog exceeds backlogThreshold
-	wake           chan struct{} // wakes the flusher; capacity 1, so wake-ups coalesce
-	readAt         time.Duration // when the last read ended, by host.now; only the reader uses it
+	receivingSince  atomic.Int64
+	hasLargeBacklog atomic.Bool   // the backlog is at least inflight.Large
+	handling        atomic.Bool   // the reader is handling frames, and will flush afterwards
+	flushDue        atomic.Bool   // enough is pending that the reader should flush early; see earlyFlushBytes
+	overThreshold   atomic.Bool   // the backlog exceeds backlogThreshold
+	wake            chan struct{} // wakes the flusher; capacity 1, so wake-ups coalesce
+	lastReadAt      time.Duration // when the last read ended, by host.now; only the reader uses it
 
 	mu         contention.Mutex // guards all below; no other lock is taken under it
 	isClosing  bool
 	overflowed bool // a reply exceeded the send buffer's limit, so c is about to be closed
 
 	// The send buffers.
-	pending  []byte         // appended, not yet taken to be sent
-	spare    []byte         // the second buffer, swapped with pending
-	sending  bool           // a goroutine writes to the carrier, and owns spare
-	stuck    bool           // the kernel accepted only a part, so the flusher must wait for the peer
-	unsent   int            // bytes taken from pending that the carrier has not yet accepted
-	reserved int            // bytes of responses that will follow
-	share    inflight.Share // the budget charged for pending, unsent and reserved
-	appends  int            // frames in pending
+	pending       []byte         // appended, not yet taken to be sent
+	spare         []byte         // the second buffer, swapped with pending
+	sending       bool           // a goroutine writes to the carrier, and owns spare
+	writeBlocked  bool           // the kernel accepted only a part, so the flusher must wait for the peer
+	unsentBytes   int            // bytes taken from pending that the carrier has not yet accepted
+	reservedBytes int            // bytes of responses that will follow
+	budgetShare   inflight.Share // the budget charged for pending, unsentBytes and reservedBytes
+	pendingFrames int            // frames in pending
 
 	// Notifications.
-	woken     bool          // a signal is in wake
-	space     chan struct{} // closed when bytes were sent; nil if no goroutine waits
-	onSent    []func()      // to call when the pending frames are sent
-	onWritten []func()      // to call when the frames that were taken are sent
+	flusherWoken bool          // a signal is in wake
+	spaceFreed   chan struct{} // closed when bytes were sent; nil if no goroutine waits
+	onSent       []func()      // to call when the pending frames are sent
+	onWritten    []func()      // to call when the frames that were taken are sent
 }
 
 func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
@@ -84,13 +84,13 @@ func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
 		done:       make(chan struct{}),
 		wake:       make(chan struct{}, 1),
 	}
-	c.keepalives = hasKeepalives(by.State().NegotiatedProtocol)
-	c.watched.monitor.Patience = watchdog.NodePatience
+	c.hasKeepalives = hasKeepalives(by.State().NegotiatedProtocol)
+	c.watchState.monitor.Patience = watchdog.NodePatience
 	if p.Class == ClassClient {
-		c.watched.monitor.Patience = watchdog.ClientPatience
+		c.watchState.monitor.Patience = watchdog.ClientPatience
 	}
 	c.throttled = h.budget != nil && accepted && p.Class == ClassClient
-	if s, ok := by.(secure); ok {
+	if s, ok := by.(tlsCarrier); ok {
 		c.sock = s.sock
 		c.sock.cork()
 	}
@@ -116,7 +116,7 @@ func (c *Conn) Protocol() Protocol {
 
 // RoundTrip returns the lowest round-trip time that QUIC has measured. It is zero over TCP.
 func (c *Conn) RoundTrip() time.Duration {
-	if s, ok := c.carrier.(stream); ok {
+	if s, ok := c.carrier.(quicCarrier); ok {
 		return s.conn.ConnectionStats().MinRTT
 	}
 	return 0
@@ -148,8 +148,8 @@ const (
 	codeHung
 )
 
-// maxReason bounds the text sent with a close: it must fit one packet.
-const maxReason = 200
+// maxCloseReasonLen bounds the text sent with a close: it must fit one packet.
+const maxCloseReasonLen = 200
 
 // Close closes c at once. Frames that were appended and not yet sent are lost, and
 // pending reads and writes on both sides fail. The other side is told the reason,
@@ -172,16 +172,16 @@ func (c *Conn) Close(reason error) {
 	c.mu.Unlock()
 
 	c.err = reason
-	code := c.countReason(reason) // before any goroutine can see that c is closed
+	code := c.countCloseReason(reason) // before any goroutine can see that c is closed
 	c.closed.Store(true)
 	close(c.done)
 	text := reason.Error()
 	c.traffic() // stores the final counts while the socket is open
-	c.carrier.End(code, text[:min(len(text), maxReason)])
-	c.host.forget(c)
+	c.carrier.End(code, text[:min(len(text), maxCloseReasonLen)])
+	c.host.removeConn(c)
 }
 
-func (c *Conn) countReason(reason error) quic.ApplicationErrorCode {
+func (c *Conn) countCloseReason(reason error) quic.ApplicationErrorCode {
 	switch {
 	case errors.Is(reason, wire.ErrFrame):
 		c.host.stats.Malformed.Add(1)

@@ -29,8 +29,8 @@ type DialerConfig struct {
 	Log *slog.Logger
 }
 
-// insecureClient is the name of a client in insecure mode.
-const insecureClient = "insecure"
+// insecureClientName is the name of a client in insecure mode.
+const insecureClientName = "insecure"
 
 // Dialer opens client connections. All share one UDP socket; one socket for each
 // connection was no faster (measured).
@@ -40,7 +40,7 @@ type Dialer struct{ *host }
 func NewDialer(cfg DialerConfig) (*Dialer, error) {
 	var err error
 	if cfg.Insecure {
-		if cfg.Credentials, err = certs.Throwaway(certs.Identity{Role: certs.RoleClient, Name: insecureClient}); err != nil {
+		if cfg.Credentials, err = certs.Throwaway(certs.Identity{Role: certs.RoleClient, Name: insecureClientName}); err != nil {
 			return nil, err
 		}
 	}
@@ -57,15 +57,15 @@ func NewDialer(cfg DialerConfig) (*Dialer, error) {
 	h := newHost(cfg.Credentials, []net.PacketConn{pc}, log, cmp.Or(cfg.MaxPending, DefaultMaxPending))
 	h.protocol = protocolOver(cfg.PacketConn, cfg.Protocol)
 	h.countsFrames = true
-	h.spawn(h.janitor)
-	h.spawn(func() { h.watch(nil) })
+	h.spawn(h.closeStalledLoop)
+	h.spawn(func() { h.runWatcher(nil) })
 	return &Dialer{host: h}, nil
 }
 
 // Dial opens a client connection to the node at addr ("host:port"), whose
 // frames go to hd. See Endpoint.Dial; Conn.Peer says which node it is.
 func (d *Dialer) Dial(ctx context.Context, addr string, hd Handler) (*Conn, error) {
-	return d.dial(ctx, addr, purpose{class: ClassClient}, 0, hd)
+	return d.dial(ctx, addr, connPurpose{class: ClassClient}, 0, hd)
 }
 
 // Stats returns the live counters.

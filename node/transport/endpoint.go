@@ -22,13 +22,13 @@ import (
 // nodes, and exchanges heartbeats.
 type Endpoint struct {
 	*host
-	cfg        Config
-	listeners  []*quic.Listener // one for each socket
-	tcp        *net.TCPListener // nil if clients can connect only over QUIC
-	limit      handshakeLimit
-	clients    atomic.Int64 // accepted connections of clients, including those that are opening
-	peers      atomic.Int64 // the same for nodes
-	heartbeats heartbeats
+	cfg            Config
+	listeners      []*quic.Listener // one for each socket
+	tcp            *net.TCPListener // nil if clients can connect only over QUIC
+	handshakeLimit handshakeLimit
+	clientConns    atomic.Int64 // accepted connections of clients, including those that are opening
+	peerConns      atomic.Int64 // the same for nodes
+	heartbeats     heartbeats
 }
 
 // Listen opens the port and starts to accept. Close it when done.
@@ -46,11 +46,11 @@ func Listen(cfg Config) (*Endpoint, error) {
 	h := newHost(cfg.Credentials, socketsOf(pc, &cfg), cfg.Log, cfg.MaxPending)
 	h.budget = cfg.Budget
 	e := &Endpoint{host: h, cfg: cfg, tcp: tcp}
-	e.limit.tokens = handshakeBurst
+	e.handshakeLimit.tokens = handshakeBurst
 	e.replication = cfg.Replication
 	e.heartbeats.ep = e
 	e.heartbeats.socks = map[cluster.NodeID]*heartbeatSocket{}
-	e.heartbeats.verified = map[cluster.NodeID]netip.AddrPort{}
+	e.heartbeats.verifiedAddrs = map[cluster.NodeID]netip.AddrPort{}
 	for _, s := range h.sockets {
 		if err := e.listenOn(s); err != nil {
 			return nil, errors.Join(err, e.Close())
@@ -62,8 +62,8 @@ func Listen(cfg Config) (*Endpoint, error) {
 		h.log.Warn("another program uses the TCP port, so clients can only connect over QUIC, which costs more CPU",
 			"addr", e.Addr().String())
 	}
-	h.spawn(h.janitor)
-	h.spawn(func() { h.watch(e.heartbeats.verifiedAddr) })
+	h.spawn(h.closeStalledLoop)
+	h.spawn(func() { h.runWatcher(e.heartbeats.verifiedAddr) })
 	return e, nil
 }
 
@@ -81,7 +81,7 @@ func socketsOf(first net.PacketConn, cfg *Config) []net.PacketConn {
 
 // listenOn starts to accept connections and heartbeats on one socket.
 func (e *Endpoint) listenOn(s *udpSocket) error {
-	e.configure(s.tr)
+	e.setStableKeys(s.tr)
 	taken := interceptHeartbeats(s.pc, &s.intake, func(b []byte, from net.Addr) { e.handleHeartbeat(b, from, &e.stats.PulsesIn) })
 	contention.Label() // for the goroutine that reads the socket
 	protocols := acceptedProtocols(e.cfg.Cores, ClassClient, ClassControl, ClassReplication, ClassBulk)
@@ -91,24 +91,24 @@ func (e *Endpoint) listenOn(s *udpSocket) error {
 	}
 	e.listeners = append(e.listeners, ln)
 	if !taken { // heartbeats must be read through quic-go; happens only with a single socket
-		e.heartbeats.prime()
+		e.heartbeats.enableNonQUICReads()
 		e.spawn(e.heartbeats.receive)
 	}
 	e.spawn(func() { e.acceptLoop(s, ln) })
 	return nil
 }
 
-// configure sets the keys that must stay the same when the process restarts. With
+// setStableKeys sets the keys that must stay the same when the process restarts. With
 // the same reset key, a restarted node tells its old peers at once that their
 // connections are gone (RFC 9000 §10.3; measured 37 ms instead of the idle timeout).
-func (e *Endpoint) configure(tr *quic.Transport) {
+func (e *Endpoint) setStableKeys(tr *quic.Transport) {
 	secret := e.creds.Secret
-	reset := quic.StatelessResetKey(derive(secret, "stateless reset", e.cfg.Node))
-	token := quic.TokenGeneratorKey(derive(secret, "address token", e.cfg.Node))
+	reset := quic.StatelessResetKey(deriveKey(secret, "stateless reset", e.cfg.Node))
+	token := quic.TokenGeneratorKey(deriveKey(secret, "address token", e.cfg.Node))
 	tr.StatelessResetKey = &reset
 	tr.TokenGeneratorKey = &token
 	tr.VerifySourceAddress = func(net.Addr) bool {
-		over := !e.limit.allow(e.now())
+		over := !e.handshakeLimit.allow(e.now())
 		if over {
 			e.stats.Retries.Add(1)
 		}
@@ -126,7 +126,7 @@ func (e *Endpoint) Stats() *Stats { return &e.stats }
 // expect is the node that must be there; zero accepts any. The error wraps ErrPeer if another node responds, or the
 // peer rejects this one. The Handler's Opened runs before Dial returns.
 func (e *Endpoint) Dial(ctx context.Context, addr string, class Class, expect cluster.NodeID) (*Conn, error) {
-	c, err := e.dial(ctx, addr, purpose{class: class}, expect, e.cfg.Handler)
+	c, err := e.dial(ctx, addr, connPurpose{class: class}, expect, e.cfg.Handler)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (e *Endpoint) Dial(ctx context.Context, addr string, class Class, expect cl
 // many there were.
 func (e *Endpoint) DropPeer(node cluster.NodeID) int {
 	e.heartbeats.setVerifiedAddr(node, netip.AddrPort{})
-	cs := e.pick(func(c *Conn) bool { return c.peer.Role == certs.RoleNode && c.peer.Node == node })
+	cs := e.filterConns(func(c *Conn) bool { return c.peer.Role == certs.RoleNode && c.peer.Node == node })
 	for _, c := range cs {
 		c.Close(fmt.Errorf("%w: node was declared dead", ErrClosed))
 	}
@@ -152,9 +152,9 @@ func (e *Endpoint) DropPeer(node cluster.NodeID) int {
 // peers. The next call finds a connection that opens meanwhile.
 func (e *Endpoint) DropRevoked() []Peer {
 	var dropped []Peer
-	for _, c := range e.pick(func(*Conn) bool { return true }) {
+	for _, c := range e.filterConns(func(*Conn) bool { return true }) {
 		if e.IsRevoked(c) {
-			c.Close(revoked{c.peer.Identity})
+			c.Close(revokedError{c.peer.Identity})
 			dropped = append(dropped, c.peer)
 		}
 	}
@@ -163,7 +163,7 @@ func (e *Endpoint) DropRevoked() []Peer {
 
 // IsRevoked reports whether this node's list revokes the peer of c, which may come from a Dialer.
 func (e *Endpoint) IsRevoked(c *Conn) bool {
-	return e.creds.Revoked(c.peer.Identity, c.carrier.State().PeerCertificates[0]) // identify has found one
+	return e.creds.Revoked(c.peer.Identity, c.carrier.State().PeerCertificates[0]) // identifyPeer has found one
 }
 
 // Close closes all connections and the port, and returns when no goroutine of
@@ -190,22 +190,22 @@ func (e *Endpoint) acceptLoop(via *udpSocket, ln *quic.Listener) {
 			}
 			return
 		}
-		release, ok := e.reserve(qc.ConnectionState().TLS.NegotiatedProtocol)
+		release, ok := e.reserveConn(qc.ConnectionState().TLS.NegotiatedProtocol)
 		if !ok {
 			e.wg.Go(func() { qc.CloseWithError(codeLimit, "too many connections") })
 			continue
 		}
 		context.AfterFunc(qc.Context(), release)
-		e.wg.Go(func() { e.serve(via, qc) })
+		e.wg.Go(func() { e.serveQUIC(via, qc) })
 	}
 }
 
-// reserve counts an accepted connection against the limit of its class, until the caller calls
+// reserveConn counts an accepted connection against the limit of its class, until the caller calls
 // release. It returns false if the limit is reached.
-func (e *Endpoint) reserve(protocol string) (release func(), ok bool) {
-	open, limit := &e.peers, maxPeerConns
+func (e *Endpoint) reserveConn(protocol string) (release func(), ok bool) {
+	open, limit := &e.peerConns, maxPeerConns
 	if p, _ := purposeOf(protocol); p.class == ClassClient {
-		open, limit = &e.clients, e.cfg.MaxConns
+		open, limit = &e.clientConns, e.cfg.MaxConns
 	}
 	if open.Add(1) > int64(limit) {
 		open.Add(-1)
@@ -215,8 +215,8 @@ func (e *Endpoint) reserve(protocol string) (release func(), ok bool) {
 	return func() { open.Add(-1) }, true
 }
 
-// serve turns an accepted QUIC connection into a Conn.
-func (e *Endpoint) serve(via *udpSocket, qc *quic.Conn) {
+// serveQUIC turns an accepted QUIC connection into a Conn.
+func (e *Endpoint) serveQUIC(via *udpSocket, qc *quic.Conn) {
 	if err := e.acceptQUIC(via, qc); err != nil {
 		e.stats.BadOpenings.Add(1)
 		e.log.Debug("handshake failed", "addr", qc.RemoteAddr(), "err", err)
@@ -234,8 +234,8 @@ func (e *Endpoint) acceptQUIC(via *udpSocket, qc *quic.Conn) error {
 	if err != nil {
 		return err
 	}
-	by := stream{s, qc, via}
-	if err := greet(ctx, by); err != nil {
+	by := quicCarrier{s, qc, via}
+	if err := exchangeGreetings(ctx, by); err != nil {
 		return err
 	}
 	_, err = e.establish(by, p, e.cfg.Handler, true)

@@ -31,17 +31,17 @@ const maxHeartbeatSockets = 2 * cluster.MaxMembers
 type heartbeats struct {
 	ep *Endpoint
 
-	mu       sync.Mutex // guards all below
-	ended    bool
-	socks    map[cluster.NodeID]*heartbeatSocket
-	verified map[cluster.NodeID]netip.AddrPort // address of the last connection to each node
+	mu            sync.Mutex // guards all below
+	ended         bool
+	socks         map[cluster.NodeID]*heartbeatSocket
+	verifiedAddrs map[cluster.NodeID]netip.AddrPort // address of the last connection to each node
 }
 
 // heartbeatSocket is the connected socket for heartbeats to one peer.
 type heartbeatSocket struct {
-	at   netip.AddrPort
-	conn *net.UDPConn
-	used time.Duration // time of the last use, by host.now
+	addr     netip.AddrPort
+	conn     *net.UDPConn
+	lastUsed time.Duration // time of the last use, by host.now
 }
 
 // SendPulse signs payload, of at most MaxPulse bytes, and sends it as a heartbeat to node at addr ("host:port"). It
@@ -119,8 +119,8 @@ func (p *heartbeats) sendToAll(addrs []netip.AddrPort, datagram []byte) error {
 func (p *heartbeats) socket(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
 	p.mu.Lock()
 	s := p.socks[node]
-	if s != nil && s.at == at {
-		s.used = p.ep.now()
+	if s != nil && s.addr == at {
+		s.lastUsed = p.ep.now()
 		p.mu.Unlock()
 		return s.conn, nil
 	}
@@ -133,7 +133,7 @@ func (p *heartbeats) socket(node cluster.NodeID, addr string, at netip.AddrPort)
 }
 
 func (p *heartbeats) open(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
-	conn, err := net.DialUDP("udp", p.local(), udpAddr(at))
+	conn, err := net.DialUDP("udp", p.localAddr(), udpAddr(at))
 	if err != nil {
 		return nil, err
 	}
@@ -147,27 +147,27 @@ func (p *heartbeats) open(node cluster.NodeID, addr string, at netip.AddrPort) (
 	if old == nil && len(p.socks) >= maxHeartbeatSockets {
 		old = p.evictOldestLocked()
 	}
-	p.socks[node] = &heartbeatSocket{at: at, conn: conn, used: p.ep.now()}
+	p.socks[node] = &heartbeatSocket{addr: at, conn: conn, lastUsed: p.ep.now()}
 	p.mu.Unlock()
 	old.close()
-	p.ep.spawn(func() { p.watch(node, addr, conn) })
+	p.ep.spawn(func() { p.watchRefused(node, addr, conn) })
 	return conn, nil
 }
 
 // evictOldestLocked removes and returns the least recently used socket.
 func (p *heartbeats) evictOldestLocked() *heartbeatSocket {
 	oldest := slices.MinFunc(slices.Collect(maps.Keys(p.socks)), func(a, b cluster.NodeID) int {
-		return cmp.Compare(p.socks[a].used, p.socks[b].used)
+		return cmp.Compare(p.socks[a].lastUsed, p.socks[b].lastUsed)
 	})
 	s := p.socks[oldest]
 	delete(p.socks, oldest)
 	return s
 }
 
-// local returns the source address for heartbeats. It is the one that the endpoint
+// localAddr returns the source address for heartbeats. It is the one that the endpoint
 // listens on, so that peers and firewalls see one address per node. The system
 // chooses (nil) if the endpoint listens on all addresses.
-func (p *heartbeats) local() *net.UDPAddr {
+func (p *heartbeats) localAddr() *net.UDPAddr {
 	if ua, ok := p.ep.Addr().(*net.UDPAddr); ok && !ua.IP.IsUnspecified() {
 		return &net.UDPAddr{IP: ua.IP, Zone: ua.Zone}
 	}
@@ -179,9 +179,9 @@ func (p *heartbeats) setVerifiedAddr(node cluster.NodeID, at netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if at.IsValid() {
-		p.verified[node] = at
+		p.verifiedAddrs[node] = at
 	} else {
-		delete(p.verified, node)
+		delete(p.verifiedAddrs, node)
 	}
 }
 
@@ -189,12 +189,12 @@ func (p *heartbeats) setVerifiedAddr(node cluster.NodeID, at netip.AddrPort) {
 func (p *heartbeats) verifiedAddr(node cluster.NodeID) netip.AddrPort {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.verified[node]
+	return p.verifiedAddrs[node]
 }
 
-// watch waits on a heartbeat socket for "connection refused". A blocked read returns it within
+// watchRefused waits on a heartbeat socket for "connection refused". A blocked read returns it within
 // 0.1 ms (measured); without it the refusal would show at the next write.
-func (p *heartbeats) watch(node cluster.NodeID, addr string, conn *net.UDPConn) {
+func (p *heartbeats) watchRefused(node cluster.NodeID, addr string, conn *net.UDPConn) {
 	var b [1]byte
 	for range maxReadErrors {
 		_, err := conn.Read(b[:])
@@ -202,22 +202,22 @@ func (p *heartbeats) watch(node cluster.NodeID, addr string, conn *net.UDPConn) 
 		case errors.Is(err, net.ErrClosed):
 			return
 		case errors.Is(err, syscall.ECONNREFUSED):
-			p.ep.refused(node, addr)
+			p.ep.reportRefused(node, addr)
 		}
 	}
 }
 
-// refused reports to the caller that a node's port is closed.
-func (e *Endpoint) refused(node cluster.NodeID, addr string) {
+// reportRefused reports to the caller that a node's port is closed.
+func (e *Endpoint) reportRefused(node cluster.NodeID, addr string) {
 	e.stats.PulsesRefused.Add(1)
 	if e.cfg.Refused != nil {
 		e.cfg.Refused(node, addr)
 	}
 }
 
-// prime makes QUIC keep datagrams that are not its own. Without it those that arrive
+// enableNonQUICReads makes QUIC keep datagrams that are not its own. Without it those that arrive
 // before receive runs would be dropped.
-func (p *heartbeats) prime() {
+func (p *heartbeats) enableNonQUICReads() {
 	ctx, cancel := context.WithCancel(p.ep.ctx)
 	cancel()
 	p.ep.tr.ReadNonQUICPacket(ctx, nil)

@@ -26,31 +26,31 @@ import (
 // TLS 1.3 alone does not, because the client finishes the handshake first (RFC 8446 §4.4.4).
 const greeting = "HDR1"
 
-// janitorPeriod is how often stalled connections are looked for. They are found
+// stallCheckInterval is how often stalled connections are looked for. They are found
 // within 1.25 times stallTimeout.
-const janitorPeriod = stallTimeout / 4
+const stallCheckInterval = stallTimeout / 4
 
 // host is what Endpoint and Dialer share: one port, its connections and the
 // goroutines that serve them.
 type host struct {
-	creds        certs.Credentials
-	log          *slog.Logger
-	maxPending   int
-	budget       *inflight.Budget // nil: no limit
-	throttled    atomic.Int32     // number of connections that budget throttles
-	quicClients  sync.Map         // the *quic.Conn of each throttled QUIC connection, as keys
-	protocol     Protocol         // protocol of the client connections that this side dials
-	replication  Protocol         // protocol of replication connections: QUIC or TCP
-	stats        Stats
-	*udpSocket   // the first of sockets
-	sockets      []*udpSocket
-	dials        atomic.Uint32               // counts the QUIC dials; see nextSocket
-	stripes      atomic.Pointer[stripeTable] // changed under mu
-	countsFrames bool                        // see Stats.FramesIn
-	started      time.Time
-	names        names
-	unreachable  atomic.Pointer[[]cluster.NodeID] // see isUnreachable
-	hangs        hangLog
+	creds          certs.Credentials
+	log            *slog.Logger
+	maxPending     int
+	budget         *inflight.Budget // nil: no limit
+	throttledConns atomic.Int32     // number of connections that budget throttles
+	quicClients    sync.Map         // the *quic.Conn of each throttled QUIC connection, as keys
+	protocol       Protocol         // protocol of the client connections that this side dials
+	replication    Protocol         // protocol of replication connections: QUIC or TCP
+	stats          Stats
+	*udpSocket     // the first of sockets
+	sockets        []*udpSocket
+	dials          atomic.Uint32               // counts the QUIC dials; see nextSocket
+	stripes        atomic.Pointer[stripeTable] // changed under mu
+	countsFrames   bool                        // see Stats.FramesIn
+	started        time.Time
+	names          nameCache
+	unreachable    atomic.Pointer[[]cluster.NodeID] // see isUnreachable
+	hangs          hangLog
 
 	ctx    context.Context // done when the host closes
 	cancel context.CancelFunc
@@ -71,7 +71,7 @@ func newHost(cr certs.Credentials, pcs []net.PacketConn, log *slog.Logger, maxPe
 		protocol:   QUIC,
 		sockets:    newUDPSockets(pcs),
 		started:    time.Now(),
-		names:      names{resolve: net.DefaultResolver.LookupNetIP, known: map[string]*name{}},
+		names:      nameCache{resolve: net.DefaultResolver.LookupNetIP, known: map[string]*nameEntry{}},
 		conns:      map[*Conn]struct{}{},
 	}
 	h.udpSocket = h.sockets[0]
@@ -83,9 +83,9 @@ func newHost(cr certs.Credentials, pcs []net.PacketConn, log *slog.Logger, maxPe
 // now is the time since the host started, never zero.
 func (h *host) now() time.Duration { return time.Since(h.started) + 1 }
 
-// enter makes Close wait for the matching leave. It returns false, and needs no
-// leave, once the host is closed.
-func (h *host) enter() bool {
+// beginCall makes Close wait for the matching endCall. It returns false, and needs no
+// endCall, once the host is closed.
+func (h *host) beginCall() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
@@ -95,21 +95,21 @@ func (h *host) enter() bool {
 	return true
 }
 
-func (h *host) leave() { h.wg.Done() }
+func (h *host) endCall() { h.wg.Done() }
 
 // spawn runs f on a goroutine that Close waits for, unless the host is
 // closed.
 func (h *host) spawn(f func()) bool {
-	if !h.enter() {
+	if !h.beginCall() {
 		return false
 	}
 	h.wg.Go(f)
-	h.leave()
+	h.endCall()
 	return true
 }
 
-// add registers an open connection; false means the host is closed.
-func (h *host) add(c *Conn) bool {
+// addConn registers an open connection; false means the host is closed.
+func (h *host) addConn(c *Conn) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.closed {
@@ -119,7 +119,7 @@ func (h *host) add(c *Conn) bool {
 	return !h.closed
 }
 
-func (h *host) forget(c *Conn) {
+func (h *host) removeConn(c *Conn) {
 	last := c.lastTraffic.Load()
 	h.mu.Lock()
 	if last != nil {
@@ -132,14 +132,14 @@ func (h *host) forget(c *Conn) {
 
 // trackLocked updates the tables that readers and senders use without the lock.
 func (h *host) trackLocked(c *Conn, open bool) {
-	if s, ok := c.carrier.(stream); ok {
+	if s, ok := c.carrier.(quicCarrier); ok {
 		s.via.intake.track(c, open)
 	}
 	h.trackStripeLocked(c, open)
 }
 
-// pick returns the open connections for which want is true.
-func (h *host) pick(want func(c *Conn) bool) []*Conn {
+// filterConns returns the open connections for which want is true.
+func (h *host) filterConns(want func(c *Conn) bool) []*Conn {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var cs []*Conn
@@ -151,9 +151,9 @@ func (h *host) pick(want func(c *Conn) bool) []*Conn {
 	return cs
 }
 
-// janitor closes connections whose peer stopped reading.
-func (h *host) janitor() {
-	t := time.NewTicker(janitorPeriod)
+// closeStalledLoop closes connections whose peer stopped reading.
+func (h *host) closeStalledLoop() {
+	t := time.NewTicker(stallCheckInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -162,7 +162,7 @@ func (h *host) janitor() {
 			return
 		}
 		now := h.now()
-		for _, c := range h.pick(func(*Conn) bool { return true }) {
+		for _, c := range h.filterConns(func(*Conn) bool { return true }) {
 			c.checkStall(now)
 		}
 	}
@@ -181,7 +181,7 @@ func (h *host) close(before func()) error {
 	}
 	h.cancel()
 	before()
-	for _, c := range h.pick(func(*Conn) bool { return true }) {
+	for _, c := range h.filterConns(func(*Conn) bool { return true }) {
 		c.Close(ErrClosed)
 	}
 	h.wg.Wait()
@@ -189,11 +189,11 @@ func (h *host) close(before func()) error {
 }
 
 // dial opens a connection to the node at addr; see Endpoint.Dial.
-func (h *host) dial(ctx context.Context, addr string, p purpose, expect cluster.NodeID, hd Handler) (*Conn, error) {
-	if !h.enter() {
+func (h *host) dial(ctx context.Context, addr string, p connPurpose, expect cluster.NodeID, hd Handler) (*Conn, error) {
+	if !h.beginCall() {
 		return nil, ErrClosed
 	}
-	defer h.leave()
+	defer h.endCall()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.ctx, cancel)()
@@ -206,7 +206,7 @@ func (h *host) dial(ctx context.Context, addr string, p purpose, expect cluster.
 	return c, nil
 }
 
-func (h *host) open(ctx context.Context, addr string, p purpose, expect cluster.NodeID, hd Handler) (*Conn, error) {
+func (h *host) open(ctx context.Context, addr string, p connPurpose, expect cluster.NodeID, hd Handler) (*Conn, error) {
 	addrs, err := h.lookUp(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -219,16 +219,16 @@ func (h *host) open(ctx context.Context, addr string, p purpose, expect cluster.
 	}
 	c, err := h.establish(by, p, hd, false)
 	if err != nil {
-		drop(by)
+		closeCarrier(by)
 		return nil, err
 	}
 	return c, nil
 }
 
-func drop(by carrier) { by.End(codePeer, "") }
+func closeCarrier(by carrier) { by.End(codePeer, "") }
 
 // dialAddr connects to one address and exchanges greetings.
-func (h *host) dialAddr(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
+func (h *host) dialAddr(ctx context.Context, at netip.AddrPort, p connPurpose, expect cluster.NodeID) (carrier, error) {
 	udp := func(ctx context.Context) (carrier, error) { return h.dialQUIC(ctx, at, p, expect) }
 	tcp := func(ctx context.Context) (carrier, error) { return h.dialTCP(ctx, at, p, expect) }
 	switch {
@@ -238,8 +238,8 @@ func (h *host) dialAddr(ctx context.Context, at netip.AddrPort, p purpose, expec
 	case h.protocol == TCP:
 		return tcp(ctx)
 	}
-	left := []attempt{tcp, udp}
-	return h.race(ctx, tcpHeadStart, func() (try attempt) {
+	left := []dialAttempt{tcp, udp}
+	return h.raceAttempts(ctx, tcpHeadStart, func() (try dialAttempt) {
 		if len(left) > 0 {
 			try, left = left[0], left[1:]
 		}
@@ -247,19 +247,19 @@ func (h *host) dialAddr(ctx context.Context, at netip.AddrPort, p purpose, expec
 	})
 }
 
-func (h *host) dialQUIC(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
+func (h *host) dialQUIC(ctx context.Context, at netip.AddrPort, p connPurpose, expect cluster.NodeID) (carrier, error) {
 	contention.Label() // for the goroutines of the connection
 	via := h.nextSocket()
 	qc, err := via.tr.Dial(ctx, udpAddr(at), clientTLS(&h.creds, &h.stats, p, expect), quicConfig(p.class, true))
 	if err != nil {
 		return nil, err
 	}
-	s := stream{conn: qc, via: via}
+	s := quicCarrier{conn: qc, via: via}
 	if s.Stream, err = qc.OpenStreamSync(ctx); err == nil {
-		err = greet(ctx, s)
+		err = exchangeGreetings(ctx, s)
 	}
 	if err != nil {
-		drop(s)
+		closeCarrier(s)
 		return nil, err
 	}
 	return s, nil
@@ -279,8 +279,8 @@ func (h *host) translateError(err error) error {
 	return err
 }
 
-// greet sends our greeting and checks the peer's, within openTimeout.
-func greet(ctx context.Context, s carrier) error {
+// exchangeGreetings sends our greeting and checks the peer's, within openTimeout.
+func exchangeGreetings(ctx context.Context, s carrier) error {
 	deadline := time.Now().Add(openTimeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
 		deadline = d
@@ -306,17 +306,17 @@ func greet(ctx context.Context, s carrier) error {
 
 // establish wraps an authenticated carrier in a Conn and starts it. The caller must be between enter and leave, or on
 // one of the host's goroutines.
-func (h *host) establish(by carrier, p purpose, hd Handler, accepted bool) (*Conn, error) {
+func (h *host) establish(by carrier, p connPurpose, hd Handler, accepted bool) (*Conn, error) {
 	usage := x509.ExtKeyUsageServerAuth
 	if accepted {
 		usage = x509.ExtKeyUsageClientAuth
 	}
-	id, err := identify(&h.creds, by.State(), usage)
+	id, err := identifyPeer(&h.creds, by.State(), usage)
 	if err != nil {
 		return nil, err
 	}
 	c := newConn(h, hd, by, Peer{Identity: id, Class: p.class, Stripe: p.stripe, Addr: by.RemoteAddr()}, accepted)
-	if !h.add(c) {
+	if !h.addConn(c) {
 		return nil, ErrClosed
 	}
 	hd.Opened(c)

@@ -5,9 +5,9 @@ import (
 	"os"
 )
 
-// errEmpty is the result of reading a polled socket that has no input. It is a timeout, after which
+// errNoInput is the result of reading a polled socket that has no input. It is a timeout, after which
 // package tls can resume reading.
-var errEmpty = os.ErrDeadlineExceeded
+var errNoInput = os.ErrDeadlineExceeded
 
 // input is the receiving side of a socket. Only the connection's reader uses it.
 type input struct {
@@ -36,15 +36,15 @@ func (s *socket) Read(b []byte) (int, error) {
 // fill reads at least one byte. The buffer doubles if the previous read filled it.
 func (s *socket) fill() (err error) {
 	in := &s.in
-	if in.end == len(in.buf) && in.end < readMax {
-		in.buf = make([]byte, max(readMin, 2*in.end))
+	if in.end == len(in.buf) && in.end < maxReadBuffer {
+		in.buf = make([]byte, max(minReadBuffer, 2*in.end))
 	}
 	in.start, in.end = 0, 0
 	switch {
 	case !in.polled:
 		in.end, err = s.TCPConn.Read(in.buf)
 	case in.empty:
-		err = errEmpty
+		err = errNoInput
 	default:
 		in.end, in.empty, err = in.receiver.receive(in.fd, in.buf)
 		if in.end == 0 && err == nil {
@@ -54,7 +54,7 @@ func (s *socket) fill() (err error) {
 	return err
 }
 
-// poll calls read now and whenever input arrives, until read returns an error other than errEmpty.
+// poll calls read now and whenever input arrives, until read returns an error other than errNoInput.
 // Within read, Read never waits.
 //
 // Go's poller forgets earlier events at the start of each net.Conn.Read, so a plain reader must
@@ -68,7 +68,7 @@ func (s *socket) poll(read func() error) (err error) {
 		}
 		in.empty = false
 		err = read()
-		return err != errEmpty
+		return err != errNoInput
 	})
 	in.polled = false
 	if waitErr != nil {

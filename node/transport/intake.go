@@ -14,14 +14,14 @@ import (
 // several times faster than decryption, so any longer burst loses packets. Each loss shrinks the
 // sender's congestion window, which then limits replication to about 350 KB per round trip.
 const (
-	// intakeCheck is the number of a peer's packets between two checks of its queue.
-	intakeCheck = 32
-	// intakeLimit is the queue length at which the socket's reader waits.
-	intakeLimit = 256 - 2*intakeCheck
+	// packetsPerIntakeCheck is the number of a peer's packets between two checks of its queue.
+	packetsPerIntakeCheck = 32
+	// maxIntakeQueue is the queue length at which the socket's reader waits.
+	maxIntakeQueue = 256 - 2*packetsPerIntakeCheck
 	// intakeMaxWait limits the total waiting between two moments at which the socket is empty. That is enough for a
 	// burst. It is not enough for a standing queue, so QUIC then sees loss and heartbeats are not delayed.
 	intakeMaxWait = 5 * time.Millisecond
-	// intakePause is about the time that decrypting intakeCheck packets takes.
+	// intakePause is about the time that decrypting packetsPerIntakeCheck packets takes.
 	intakePause = 100 * time.Microsecond
 )
 
@@ -30,10 +30,10 @@ type intake struct {
 	peers sync.Map // netip.AddrPort to *intakePeer; changed under host.mu
 
 	// Only the socket's reader uses the rest.
-	from   *net.UDPAddr // source of the last packet
-	peer   *intakePeer  // the peer at that address; nil for a client
-	due    *intakePeer  // the peer whose queue must be checked before more packets are delivered
-	waited time.Duration
+	from        *net.UDPAddr // source of the last packet
+	peer        *intakePeer  // the peer at that address; nil for a client
+	peerToCheck *intakePeer  // the peer whose queue must be checked before more packets are delivered
+	waited      time.Duration
 }
 
 // intakePeer estimates how many packets of one node wait inside QUIC.
@@ -41,9 +41,9 @@ type intakePeer struct {
 	conns atomic.Pointer[[]intakeConn]
 
 	// Only the socket's reader uses the rest.
-	fresh           int    // packets delivered since the last check
-	queued          int    // the estimate at the last check
-	processed, bulk uint64 // packet counts at the last check: of all connections, and of migrations
+	packetsSinceCheck int    // packets delivered since the last check
+	queued            int    // the estimate at the last check
+	processed, bulk   uint64 // packet counts at the last check: of all connections, and of migrations
 }
 
 // intakeConn is a QUIC connection with a node.
@@ -60,7 +60,7 @@ func addrPortOf(a *net.UDPAddr) netip.AddrPort {
 
 // track adds or removes a connection, if it is a QUIC connection with a node. The caller holds host.mu.
 func (in *intake) track(c *Conn, open bool) {
-	s, overQUIC := c.carrier.(stream)
+	s, overQUIC := c.carrier.(quicCarrier)
 	addr, isUDP := c.peer.Addr.(*net.UDPAddr)
 	if !overQUIC || !isUDP || c.peer.Class == ClassClient {
 		return
@@ -83,33 +83,33 @@ func (in *intake) track(c *Conn, open bool) {
 	}
 }
 
-// delivered counts a packet that is handed to QUIC.
-func (in *intake) delivered(from *net.UDPAddr) {
+// countDelivered counts a packet that is handed to QUIC.
+func (in *intake) countDelivered(from *net.UDPAddr) {
 	if from != in.from || in.peer == nil || len(*in.peer.conns.Load()) == 0 {
 		p, _ := in.peers.Load(addrPortOf(from))
 		in.from = from
 		in.peer, _ = p.(*intakePeer)
 	}
 	if p := in.peer; p != nil {
-		p.fresh++
-		if p.fresh >= intakeCheck {
-			in.due = p
+		p.packetsSinceCheck++
+		if p.packetsSinceCheck >= packetsPerIntakeCheck {
+			in.peerToCheck = p
 		}
 	}
 }
 
-// socketEmpty renews the time that wait may take.
-func (in *intake) socketEmpty() { in.waited = 0 }
+// resetWaitBudget renews the time that wait may take.
+func (in *intake) resetWaitBudget() { in.waited = 0 }
 
 // wait returns when QUIC has room for more packets, or intakeMaxWait is used up.
 func (in *intake) wait() {
-	p := in.due
-	in.due = nil
-	if p == nil || p.estimate() < intakeLimit {
+	p := in.peerToCheck
+	in.peerToCheck = nil
+	if p == nil || p.estimateQueued() < maxIntakeQueue {
 		return
 	}
 	began := time.Now()
-	for runtime.Gosched(); p.estimate() >= intakeLimit; time.Sleep(intakePause) {
+	for runtime.Gosched(); p.estimateQueued() >= maxIntakeQueue; time.Sleep(intakePause) {
 		if in.waited+time.Since(began) >= intakeMaxWait {
 			p.queued = 0 // dropped packets are never counted as processed
 			break
@@ -118,9 +118,9 @@ func (in *intake) wait() {
 	in.waited += time.Since(began)
 }
 
-// estimate returns the number of queued packets. It is zero while the peer migrates partitions:
+// estimateQueued returns the number of queued packets. It is zero while the peer migrates partitions:
 // loss is what keeps a migration from filling the socket's buffer ahead of other traffic.
-func (p *intakePeer) estimate() int {
+func (p *intakePeer) estimateQueued() int {
 	var processed, bulk uint64
 	for _, c := range *p.conns.Load() {
 		n := c.processed()
@@ -132,8 +132,8 @@ func (p *intakePeer) estimate() int {
 	if bulk != p.bulk || processed < p.processed {
 		p.queued = 0
 	} else {
-		p.queued = max(0, p.queued+p.fresh-int(processed-p.processed))
+		p.queued = max(0, p.queued+p.packetsSinceCheck-int(processed-p.processed))
 	}
-	p.fresh, p.processed, p.bulk = 0, processed, bulk
+	p.packetsSinceCheck, p.processed, p.bulk = 0, processed, bulk
 	return p.queued
 }

@@ -19,20 +19,20 @@ func TestIntakeWaitsForBurstsOnly(t *testing.T) {
 			t.Helper()
 			began := time.Now()
 			for range packets {
-				in.delivered(source)
+				in.countDelivered(source)
 			}
 			if in.wait(); time.Since(began) < want || time.Since(began) > want+intakePause {
 				t.Errorf("%s: waited %v, want %v", name, time.Since(began), want)
 			}
 		}
 		f("a client", &net.UDPAddr{IP: net.IPv4(10, 0, 0, 2), Port: 1}, 1000, 0)
-		f("a short burst", from, intakeLimit-intakeCheck, 0)
-		time.AfterFunc(time.Millisecond, func() { replication.Add(intakeLimit) })
-		f("a long burst", from, intakeCheck, time.Millisecond)
-		in.socketEmpty()
-		f("a standing queue", from, intakeLimit, intakeMaxWait)
-		f("no patience left", from, intakeLimit, 0)
-		in.socketEmpty()
+		f("a short burst", from, maxIntakeQueue-packetsPerIntakeCheck, 0)
+		time.AfterFunc(time.Millisecond, func() { replication.Add(maxIntakeQueue) })
+		f("a long burst", from, packetsPerIntakeCheck, time.Millisecond)
+		in.resetWaitBudget()
+		f("a standing queue", from, maxIntakeQueue, intakeMaxWait)
+		f("no patience left", from, maxIntakeQueue, 0)
+		in.resetWaitBudget()
 		bulk.Add(1)
 		f("a migration", from, 1000, 0)
 	})

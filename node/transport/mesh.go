@@ -19,15 +19,15 @@ const (
 	redialMin = 10 * time.Millisecond
 	redialMax = 500 * time.Millisecond
 	// dialTimeout bounds one attempt. It leaves time for the handshake of two overloaded nodes. An
-	// attempt without any response ends after handshakeIdle.
-	dialTimeout = 2 * handshakeIdle
+	// attempt without any response ends after handshakeIdleTimeout.
+	dialTimeout = 2 * handshakeIdleTimeout
 	// stableAfter is how long a connection must have lasted for the redial delay to restart at redialMin.
 	stableAfter = time.Second
 )
 
 // dialEagerly marks the classes that are connected before their first use, so that neither the first message about a
 // view nor the first write waits for a handshake. Bulk connections are dialed on first use.
-var dialEagerly = [classes]bool{ClassControl: true, ClassReplication: true}
+var dialEagerly = [numClasses]bool{ClassControl: true, ClassReplication: true}
 
 // Mesh keeps one connection per (node, class) that this side dialed. Each
 // side sends its requests on the connections it dialed and gets the replies
@@ -42,7 +42,7 @@ type Mesh struct {
 type meshPeer struct {
 	addr   string
 	cancel context.CancelFunc
-	links  [classes]*link
+	links  [numClasses]*link
 }
 
 // link is the connection of one class to one node, which run renews.
@@ -50,10 +50,10 @@ type link struct {
 	ep   *Endpoint
 	node cluster.NodeID
 	addr string
-	purpose
-	conn   atomic.Pointer[Conn] // nil while not connected
-	demand chan struct{}        // capacity 1: a caller wants to send
-	hurry  chan struct{}        // capacity 1: do not wait for the delay
+	connPurpose
+	conn    atomic.Pointer[Conn] // nil while not connected
+	demand  chan struct{}        // capacity 1: a caller wants to send
+	dialNow chan struct{}        // capacity 1: do not wait for the delay
 
 	stripes atomic.Int32  // number of connections of the class that this side dials; set on stripe 0 only
 	resized chan struct{} // capacity 1: stripes has been set
@@ -62,10 +62,10 @@ type link struct {
 
 	warnedWrongPeer bool // a wrong peer at addr has been reported; only run uses it
 
-	mu      sync.Mutex         // guards all below
-	dropped bool               // Mesh.Drop ended the last connection
-	attempt context.CancelFunc // cancels the dial in progress; nil if there is none
-	since   time.Time          // start of the attempt
+	mu            sync.Mutex         // guards all below
+	dropped       bool               // Mesh.Drop ended the last connection
+	cancelDial    context.CancelFunc // cancels the dial in progress; nil if there is none
+	dialStartedAt time.Time          // start of the attempt
 }
 
 // NewMesh returns a mesh without peers on e.
@@ -108,15 +108,15 @@ func (m *Mesh) SetPeers(peers map[cluster.NodeID]string) {
 func (m *Mesh) newPeer(node cluster.NodeID, addr string) *meshPeer {
 	ctx, cancel := context.WithCancel(m.ep.ctx)
 	p := &meshPeer{addr: addr, cancel: cancel}
-	for class := ClassControl; class < classes; class++ {
+	for class := ClassControl; class < numClasses; class++ {
 		l := &link{
-			ep:      m.ep,
-			node:    node,
-			addr:    addr,
-			purpose: purpose{class: class},
-			demand:  make(chan struct{}, 1),
-			hurry:   make(chan struct{}, 1),
-			resized: make(chan struct{}, 1),
+			ep:          m.ep,
+			node:        node,
+			addr:        addr,
+			connPurpose: connPurpose{class: class},
+			demand:      make(chan struct{}, 1),
+			dialNow:     make(chan struct{}, 1),
+			resized:     make(chan struct{}, 1),
 		}
 		p.links[class] = l
 		m.ep.spawn(func() { l.run(ctx) })
@@ -125,7 +125,7 @@ func (m *Mesh) newPeer(node cluster.NodeID, addr string) *meshPeer {
 }
 
 func (m *Mesh) link(node cluster.NodeID, class Class) *link {
-	if p := (*m.peers.Load())[node]; p != nil && class < classes {
+	if p := (*m.peers.Load())[node]; p != nil && class < numClasses {
 		return p.links[class]
 	}
 	return nil
@@ -139,7 +139,7 @@ func (m *Mesh) Conn(node cluster.NodeID, class Class) *Conn {
 	if l == nil {
 		return nil
 	}
-	if c := l.open(); c != nil {
+	if c := l.openConn(); c != nil {
 		return c
 	}
 	signal(l.demand)
@@ -149,8 +149,8 @@ func (m *Mesh) Conn(node cluster.NodeID, class Class) *Conn {
 // Reaches reports whether frames of every class can reach node. That is false while a connection is
 // missing or cannot be opened, or is stalled and the node has not responded to a probe.
 func (m *Mesh) Reaches(node cluster.NodeID) bool {
-	for class := ClassControl; class < classes; class++ {
-		if l := m.link(node, class); l == nil || l.isNeeded() && l.open() == nil {
+	for class := ClassControl; class < numClasses; class++ {
+		if l := m.link(node, class); l == nil || l.isNeeded() && l.openConn() == nil {
 			return false
 		}
 	}
@@ -160,7 +160,7 @@ func (m *Mesh) Reaches(node cluster.NodeID) bool {
 // Protocol returns the protocol of the connection of a class to node, or "" if there is none.
 func (m *Mesh) Protocol(node cluster.NodeID, class Class) Protocol {
 	if l := m.link(node, class); l != nil {
-		if c := l.open(); c != nil {
+		if c := l.openConn(); c != nil {
 			return c.Protocol()
 		}
 	}
@@ -183,7 +183,7 @@ func (m *Mesh) Send(node cluster.NodeID, class Class, add func(b []byte) []byte)
 // the node then fail at once instead of at the idle timeout. The node stays a peer, and is redialed with the maximum
 // delay until Hurry.
 func (m *Mesh) Drop(node cluster.NodeID) {
-	for class := ClassControl; class < classes; class++ {
+	for class := ClassControl; class < numClasses; class++ {
 		if l := m.link(node, class); l != nil {
 			l.mu.Lock()
 			l.dropped = true
@@ -196,22 +196,22 @@ func (m *Mesh) Drop(node cluster.NodeID) {
 // Hurry dials node at once for each class that is not connected. Call it when the node's heartbeats resume. An
 // attempt older than redialMax is restarted, because it may be waiting for a process that has since restarted.
 func (m *Mesh) Hurry(node cluster.NodeID) {
-	for class := ClassControl; class < classes; class++ {
+	for class := ClassControl; class < numClasses; class++ {
 		l := m.link(node, class)
-		if l == nil || l.open() != nil {
+		if l == nil || l.openConn() != nil {
 			continue
 		}
-		signal(l.hurry)
+		signal(l.dialNow)
 		l.mu.Lock()
-		if l.attempt != nil && time.Since(l.since) > redialMax {
-			l.attempt()
+		if l.cancelDial != nil && time.Since(l.dialStartedAt) > redialMax {
+			l.cancelDial()
 		}
 		l.mu.Unlock()
 	}
 }
 
-// open returns the connection unless it is closed.
-func (l *link) open() *Conn {
+// openConn returns the connection unless it is closed.
+func (l *link) openConn() *Conn {
 	if c := l.conn.Load(); c != nil && !c.closed.Load() {
 		return c
 	}
@@ -246,13 +246,13 @@ func (l *link) run(ctx context.Context) {
 		default:
 			delay = min(max(2*delay, redialMin), redialMax)
 		}
-		l.report(ctx, err)
-		l.pause(ctx, delay)
+		l.logDialFailure(ctx, err)
+		l.waitToRedial(ctx, delay)
 	}
 }
 
-// report logs a failed attempt. The first response from a wrong peer is logged as a warning.
-func (l *link) report(ctx context.Context, err error) {
+// logDialFailure logs a failed attempt. The first response from a wrong peer is logged as a warning.
+func (l *link) logDialFailure(ctx context.Context, err error) {
 	if err == nil || ctx.Err() != nil {
 		return
 	}
@@ -284,16 +284,16 @@ func (l *link) dial(ctx context.Context) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	l.mu.Lock()
-	l.attempt = cancel
-	l.since = time.Now()
+	l.cancelDial = cancel
+	l.dialStartedAt = time.Now()
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
-		l.attempt = nil
+		l.cancelDial = nil
 		l.mu.Unlock()
 	}()
 	if l.stripe > 0 {
-		return l.ep.dial(ctx, l.addr, l.purpose, l.node, l.ep.cfg.Handler)
+		return l.ep.dial(ctx, l.addr, l.connPurpose, l.node, l.ep.cfg.Handler)
 	}
 	return l.ep.Dial(ctx, l.addr, l.class, l.node)
 }
@@ -338,7 +338,7 @@ func (l *link) resize(ctx context.Context, optional []context.CancelFunc, total 
 	for len(optional) < total-1 {
 		ctx, stop := context.WithCancel(ctx)
 		optional = append(optional, stop)
-		next := &link{ep: l.ep, node: l.node, addr: l.addr, purpose: purpose{l.class, len(optional)}}
+		next := &link{ep: l.ep, node: l.node, addr: l.addr, connPurpose: connPurpose{l.class, len(optional)}}
 		l.ep.spawn(func() { next.run(ctx) })
 	}
 	return optional
@@ -353,13 +353,13 @@ func (l *link) wasDropped() bool {
 	return was
 }
 
-// pause waits between a half and the whole of delay, or until Hurry.
-func (l *link) pause(ctx context.Context, delay time.Duration) {
+// waitToRedial waits between a half and the whole of delay, or until Hurry.
+func (l *link) waitToRedial(ctx context.Context, delay time.Duration) {
 	t := time.NewTimer(delay/2 + rand.N(delay/2+1))
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-l.hurry:
+	case <-l.dialNow:
 	case <-ctx.Done():
 	}
 }

@@ -51,7 +51,7 @@ func TestMeshSendsAndRepliesBothWays(t *testing.T) {
 		m := NewMesh(e)
 		m.SetPeers(peers)
 		other := cluster.NodeID(2 - i)
-		for class := ClassControl; class < classes; class++ {
+		for class := ClassControl; class < numClasses; class++ {
 			awaitConn(t, m, other, class)
 			if err := m.Send(other, class, func(b []byte) []byte { return appendFrame(b, 1, 0, []byte("x")) }); err != nil {
 				t.Fatal(err)
@@ -222,8 +222,8 @@ func cutOff(t *testing.T, n *network, m *Mesh) {
 	c := m.Conn(3, ClassControl)
 	start := time.Now()
 	<-c.Done()
-	if took := time.Since(start); took < meshIdle-meshKeepAlive || took > meshIdle+meshKeepAlive {
-		t.Errorf("silent peer was disconnected after %v, want about %v", took, meshIdle)
+	if took := time.Since(start); took < meshIdleTimeout-meshKeepAlive || took > meshIdleTimeout+meshKeepAlive {
+		t.Errorf("silent peer was disconnected after %v, want about %v", took, meshIdleTimeout)
 	}
 	n.drop.Store(nil)
 	time.Sleep(3 * time.Second)

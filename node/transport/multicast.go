@@ -21,10 +21,10 @@ const multicastRetry = 100 * time.Millisecond
 // Multicast sends and receives announcements, which are signed heartbeats for all nodes on the local network. Package
 // heartbeat interprets them.
 type Multicast struct {
-	ep    *Endpoint
-	group *net.UDPAddr
-	in    *net.UDPConn
-	out   *net.UDPConn
+	ep          *Endpoint
+	group       *net.UDPAddr
+	receiveConn *net.UDPConn
+	sendConn    *net.UDPConn
 }
 
 // CheckMulticast parses the "GROUP:PORT" of a multicast group.
@@ -64,11 +64,11 @@ func (e *Endpoint) JoinMulticast(group string) (*Multicast, error) {
 	if ap.Addr().Is6() {
 		network = "udp6"
 	}
-	if m.in, err = net.ListenMulticastUDP(network, ifi, m.group); err != nil {
+	if m.receiveConn, err = net.ListenMulticastUDP(network, ifi, m.group); err != nil {
 		return nil, fmt.Errorf("transport: join multicast group %s: %w", group, err)
 	}
-	if m.out, err = openMulticastSender(network, local.IP, ifi); err != nil {
-		m.in.Close()
+	if m.sendConn, err = openMulticastSender(network, local.IP, ifi); err != nil {
+		m.receiveConn.Close()
 		return nil, fmt.Errorf("transport: send to multicast group %s: %w", group, err)
 	}
 	if !e.spawn(m.receive) {
@@ -146,7 +146,7 @@ func (m *Multicast) Send(payload []byte) error {
 	if len(payload) > MaxPulse {
 		return fmt.Errorf("transport: announcement of %d bytes, limit %d", len(payload), MaxPulse)
 	}
-	_, err := m.out.WriteToUDP(Seal(m.ep.creds.Secret, payload), m.group)
+	_, err := m.sendConn.WriteToUDP(Seal(m.ep.creds.Secret, payload), m.group)
 	if err != nil {
 		m.ep.stats.PulsesFailed.Add(1)
 		return err
@@ -161,7 +161,7 @@ func (m *Multicast) receive() {
 	defer stop()
 	b := make([]byte, MaxDatagram+1) // the extra byte reveals a datagram that is too long
 	for {
-		n, from, err := m.in.ReadFromUDP(b)
+		n, from, err := m.receiveConn.ReadFromUDP(b)
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return
@@ -177,6 +177,6 @@ func (m *Multicast) receive() {
 }
 
 func (m *Multicast) close() {
-	m.in.Close()
-	m.out.Close()
+	m.receiveConn.Close()
+	m.sendConn.Close()
 }

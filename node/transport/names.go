@@ -32,36 +32,36 @@ const (
 	dialStagger = 100 * time.Millisecond
 )
 
-// names caches the addresses of host names. A name may have several addresses, of
+// nameCache caches the addresses of host names. A name may have several addresses, of
 // both families, and they may change.
-type names struct {
+type nameCache struct {
 	resolve func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
 	mu    sync.Mutex // guards all below; no other lock is taken under it
-	known map[string]*name
+	known map[string]*nameEntry
 }
 
-// name is the cache entry for one "host:port".
-type name struct {
-	addrs      []netip.AddrPort // the result of the last successful lookup
-	heard      netip.AddrPort   // the source address of the node's heartbeats; see Endpoint.Heard
-	heardAt    time.Duration
-	resolvedAt time.Duration // when the last look-up ended; 0 before the first
-	resolving  bool          // a lookup is in progress
-	failed     bool          // the last look-up failed, and that was logged
+// nameEntry is the cache entry for one "host:port".
+type nameEntry struct {
+	addrs         []netip.AddrPort // the result of the last successful lookup
+	heartbeatAddr netip.AddrPort   // the source address of the node's heartbeats; see Endpoint.Heard
+	heardAt       time.Duration
+	resolvedAt    time.Duration // when the last look-up ended; 0 before the first
+	resolving     bool          // a lookup is in progress
+	failed        bool          // the last look-up failed, and that was logged
 }
 
-// all returns the addresses of the name. A recent heartbeat source that DNS does not list comes first, because DNS
+// allAddrs returns the addresses of the name. A recent heartbeat source that DNS does not list comes first, because DNS
 // may still return the old address of a node that has moved.
-func (m *name) all(now time.Duration) []netip.AddrPort {
-	if !m.heard.IsValid() || now-m.heardAt > resolveEvery || slices.Contains(m.addrs, m.heard) {
+func (m *nameEntry) allAddrs(now time.Duration) []netip.AddrPort {
+	if !m.heartbeatAddr.IsValid() || now-m.heardAt > resolveEvery || slices.Contains(m.addrs, m.heartbeatAddr) {
 		return m.addrs
 	}
-	return append([]netip.AddrPort{m.heard}, m.addrs...)
+	return append([]netip.AddrPort{m.heartbeatAddr}, m.addrs...)
 }
 
 // entryLocked returns the cache entry for addr, and creates it if necessary.
-func (s *names) entryLocked(addr string) *name {
+func (s *nameCache) entryLocked(addr string) *nameEntry {
 	m := s.known[addr]
 	if m == nil {
 		if len(s.known) >= maxNames {
@@ -70,7 +70,7 @@ func (s *names) entryLocked(addr string) *name {
 				break
 			}
 		}
-		m = &name{}
+		m = &nameEntry{}
 		s.known[addr] = m
 	}
 	return m
@@ -125,7 +125,7 @@ func (h *host) resolve(ctx context.Context, addr string) ([]netip.AddrPort, erro
 	if err == nil {
 		m.addrs = addrs
 	}
-	return m.all(h.now()), err
+	return m.allAddrs(h.now()), err
 }
 
 // openUDP opens the UDP port of "host:port". For a name, it takes the first address
@@ -169,16 +169,16 @@ func (h *host) cachedAddrs(addr string, age time.Duration) []netip.AddrPort {
 	m := h.names.entryLocked(addr)
 	look := !m.resolving && (m.resolvedAt == 0 || h.now()-m.resolvedAt >= age)
 	m.resolving = m.resolving || look
-	all := m.all(h.now())
+	all := m.allAddrs(h.now())
 	h.names.mu.Unlock()
 	if look {
-		h.spawn(func() { h.refresh(addr, m) })
+		h.spawn(func() { h.refreshName(addr, m) })
 	}
 	return all
 }
 
-// refresh resolves a name in the background, for cachedAddrs.
-func (h *host) refresh(addr string, m *name) {
+// refreshName resolves a name in the background, for cachedAddrs.
+func (h *host) refreshName(addr string, m *nameEntry) {
 	ctx, cancel := context.WithTimeout(h.ctx, resolveEvery/2)
 	defer cancel()
 	_, err := h.resolve(ctx, addr)
@@ -208,7 +208,7 @@ func (e *Endpoint) Heard(addr string, from net.Addr) {
 	e.names.mu.Lock()
 	defer e.names.mu.Unlock()
 	m := e.names.entryLocked(addr)
-	m.heard = at
+	m.heartbeatAddr = at
 	m.heardAt = e.now()
 }
 
@@ -234,7 +234,7 @@ func (h *host) dialAny(
 		return try(ctx, addrs[0])
 	}
 	var tried []netip.AddrPort
-	return h.race(ctx, dialStagger, func() attempt {
+	return h.raceAttempts(ctx, dialStagger, func() dialAttempt {
 		if len(tried) > 0 {
 			addrs = h.cachedAddrs(addr, resolveRetry)
 		}

@@ -71,7 +71,7 @@ func TestADialTriesEveryAddressOfAName(t *testing.T) {
 			continue
 		}
 		mustEcho(t, k, c, "found")
-		if took := time.Since(began); took > handshakeIdle {
+		if took := time.Since(began); took > handshakeIdleTimeout {
 			t.Errorf("node at %s, name with %v: took %v", home, ips, took)
 		}
 	}
@@ -127,11 +127,11 @@ func TestANodeIsFoundWhereItCalledFrom(t *testing.T) {
 	one.heartbeats.mu.Lock()
 	s := one.heartbeats.socks[2]
 	one.heartbeats.mu.Unlock()
-	if s == nil || s.at.String() != two.Addr().String() {
+	if s == nil || s.addr.String() != two.Addr().String() {
 		t.Errorf("pulse socket %+v, want one to %s", s, two.Addr())
 	}
 	one.DropPeer(2)
-	if one.heartbeats.verified[2].IsValid() {
+	if one.heartbeats.verifiedAddrs[2].IsValid() {
 		t.Error("a node taken for dead is still expected at its address")
 	}
 }

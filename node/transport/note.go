@@ -12,8 +12,8 @@ import (
 // MaxNote bounds the payload of a note.
 const MaxNote = 256
 
-// noteHead is the size of a note's header: the IDs of its sender and its recipient.
-const noteHead = 16
+// noteHeaderSize is the size of a note's header: the IDs of its sender and its recipient.
+const noteHeaderSize = 16
 
 // SendNote sends a short message to a node as a datagram, which is signed like a heartbeat and not encrypted. It may
 // be lost, duplicated or replayed. It is faster than a connection, because the goroutine that reads the peer's port
@@ -29,24 +29,24 @@ func (e *Endpoint) SendNote(node cluster.NodeID, payload []byte) error {
 	if s == nil {
 		return ErrNotConnected
 	}
-	b := make([]byte, 0, noteHead+MaxNote)
+	b := make([]byte, 0, noteHeaderSize+MaxNote)
 	b = binary.LittleEndian.AppendUint64(b, uint64(e.cfg.Node))
 	b = binary.LittleEndian.AppendUint64(b, uint64(node))
-	err := writeNow(s.conn, seal(noteMagic, e.creds.Secret, append(b, payload...)))
+	err := writeNow(s.conn, signDatagram(noteMagic, e.creds.Secret, append(b, payload...)))
 	if errors.Is(err, syscall.ECONNREFUSED) { // the kernel reports it only once, so the socket's reader will not see it
-		e.refused(node, s.at.String())
+		e.reportRefused(node, s.addr.String())
 	}
 	return err
 }
 
 func (e *Endpoint) handleNote(datagram []byte) {
-	b, ok := unseal(noteMagic, e.creds.Secret, datagram)
-	if !ok || len(b) < noteHead {
+	b, ok := verifyDatagram(noteMagic, e.creds.Secret, datagram)
+	if !ok || len(b) < noteHeaderSize {
 		e.stats.PulsesGarbage.Add(1)
 		return
 	}
 	from, to := binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])
 	if cluster.NodeID(to) == e.cfg.Node && e.cfg.Note != nil {
-		e.cfg.Note(cluster.NodeID(from), b[noteHead:])
+		e.cfg.Note(cluster.NodeID(from), b[noteHeaderSize:])
 	}
 }

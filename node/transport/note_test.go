@@ -43,8 +43,8 @@ func TestNotesReachTheNodeTheyAreFor(t *testing.T) {
 		t.Error("a note beyond the limit was sent")
 	}
 	garbage := b.Stats().PulsesGarbage.Load()
-	b.handleNote(seal(noteMagic, []byte("not the secret"), make([]byte, 32)))
-	b.handleNote(seal(noteMagic, b.creds.Secret, []byte("short")))
+	b.handleNote(signDatagram(noteMagic, []byte("not the secret"), make([]byte, 32)))
+	b.handleNote(signDatagram(noteMagic, b.creds.Secret, []byte("short")))
 	if got := b.Stats().PulsesGarbage.Load() - garbage; got != 2 || len(notes) > 0 {
 		t.Errorf("%d forged or short notes were counted and %d taken, want 2 and none", got, len(notes))
 	}

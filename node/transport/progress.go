@@ -21,7 +21,7 @@ type progress struct {
 
 	// Conn.mu guards the rest.
 	keepaliveQueued bool   // pending starts with a keepalive
-	answered        uint64 // dataReads when the last batch was taken
+	readsAtLastSend uint64 // dataReads when the last batch was taken
 	awaitedRead     uint64 // the number of the first read after the last batch with data was taken
 }
 
@@ -53,7 +53,7 @@ func (p *progress) noteBatchLocked(size int) {
 	if size == 0 {
 		return
 	}
-	p.answered = p.dataReads.Load()
+	p.readsAtLastSend = p.dataReads.Load()
 	if size > wire.HeaderSize || !p.keepaliveQueued {
 		p.awaitedRead = p.reads() + 1
 	}
@@ -71,7 +71,7 @@ func (c *Conn) isBusy() bool { return c.handling.Load() || c.progress.paused.Loa
 func (c *Conn) expectsInput() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.progress.reads() < c.progress.awaitedRead || c.unsent > 0 || c.progress.midFrame.Load()
+	return c.progress.reads() < c.progress.awaitedRead || c.unsentBytes > 0 || c.progress.midFrame.Load()
 }
 
 // clientKeepaliveGap is the least time between two keepalives to a client. It limits their cost while
@@ -81,18 +81,18 @@ const clientKeepaliveGap = watchdog.ClientPatience * watchdog.Interval / 2
 // keepAlive sends something if the peer may be waiting: this end has read data since its last
 // write, or is too busy to read. Frames that wait in the send buffer serve as well as a keepalive.
 func (c *Conn) keepAlive(now time.Duration) {
-	if c.peer.Class == ClassClient && (!c.accepted || now < c.watched.nextKeepalive) {
+	if c.peer.Class == ClassClient && (!c.accepted || now < c.watchState.nextKeepalive) {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.isClosing || c.progress.answered == c.progress.dataReads.Load() && !c.isBusy() {
+	if c.isClosing || c.progress.readsAtLastSend == c.progress.dataReads.Load() && !c.isBusy() {
 		return
 	}
 	if len(c.pending) == 0 {
 		c.pending = wire.AppendHeader(c.pending, wire.Header{Kind: wire.KindKeepalive})
 		c.progress.keepaliveQueued = true
 	}
-	c.wakeLocked()
-	c.watched.nextKeepalive = now + clientKeepaliveGap
+	c.wakeFlusherLocked()
+	c.watchState.nextKeepalive = now + clientKeepaliveGap
 }

@@ -15,36 +15,36 @@ import (
 )
 
 const (
-	// readMin is the size of the first read buffer, small as most of thousands of
-	// clients are idle. The buffer doubles as long as reads fill it, up to readMax.
-	readMin = 4 << 10
-	// readMax is the read buffer of a busy connection. Only for a larger frame does it
-	// grow further, and it shrinks to readMax afterwards.
-	readMax = 64 << 10
+	// minReadBuffer is the size of the first read buffer, small as most of thousands of
+	// clients are idle. The buffer doubles as long as reads fill it, up to maxReadBuffer.
+	minReadBuffer = 4 << 10
+	// maxReadBuffer is the read buffer of a busy connection. Only for a larger frame does it
+	// grow further, and it shrinks to maxReadBuffer afterwards.
+	maxReadBuffer = 64 << 10
 )
 
 // readBuffer holds the bytes b[start:end] that have arrived and not been
 // handled.
 type readBuffer struct {
-	b          []byte
-	start, end int
-	need       int    // size of the incomplete frame at start, once its header is there
-	charged    int    // if not zero, b holds one large frame, charged to the budget with this size
-	small      []byte // the buffer to return to after that frame
+	b            []byte
+	start, end   int
+	frameSize    int    // size of the incomplete frame at start, once its header is there
+	chargedBytes int    // if not zero, b holds one large frame, charged to the budget with this size
+	smallBuf     []byte // the buffer to return to after that frame
 }
 
-// frame returns the next complete frame, or ok false if more bytes are
+// nextFrame returns the next complete frame, or ok false if more bytes are
 // needed. The payload aliases the buffer until freeSpace is called.
-func (r *readBuffer) frame() (h wire.Header, payload []byte, ok bool, err error) {
+func (r *readBuffer) nextFrame() (h wire.Header, payload []byte, ok bool, err error) {
 	have := r.b[r.start:r.end]
-	r.need = 0
+	r.frameSize = 0
 	if len(have) < wire.HeaderSize {
 		return h, nil, false, nil
 	}
 	h, err = wire.ParseHeader(have)
 	total := wire.HeaderSize + int(h.Length)
 	if err != nil || len(have) < total {
-		r.need = total
+		r.frameSize = total
 		return h, nil, false, err
 	}
 	r.start += total
@@ -57,8 +57,8 @@ func (r *readBuffer) freeSpace() []byte {
 	switch {
 	case r.start == r.end:
 		r.start, r.end = 0, 0
-		if len(r.b) > readMax {
-			r.b = make([]byte, readMax)
+		if len(r.b) > maxReadBuffer {
+			r.b = make([]byte, maxReadBuffer)
 		}
 	case r.start > 0 && len(r.b)-r.end < len(r.b)/2:
 		r.end = copy(r.b, r.b[r.start:r.end])
@@ -70,10 +70,10 @@ func (r *readBuffer) freeSpace() []byte {
 	return r.b[r.end:]
 }
 
-// filled accounts for a read of n bytes.
-func (r *readBuffer) filled(n int) {
+// markFilled accounts for a read of n bytes.
+func (r *readBuffer) markFilled(n int) {
 	r.end += n
-	if r.end == len(r.b) && len(r.b) < readMax {
+	if r.end == len(r.b) && len(r.b) < maxReadBuffer {
 		r.grow()
 	}
 }
@@ -81,7 +81,7 @@ func (r *readBuffer) filled(n int) {
 // grow doubles the buffer, which is full of bytes that arrived. It ends at twice
 // wire.MaxPayload, the largest frame.
 func (r *readBuffer) grow() {
-	b := make([]byte, max(readMin, 2*len(r.b)))
+	b := make([]byte, max(minReadBuffer, 2*len(r.b)))
 	r.end = copy(b, r.b[r.start:r.end])
 	r.b, r.start = b, 0
 }
@@ -92,29 +92,29 @@ func (c *Conn) readLoop() {
 	var buf readBuffer
 	var err error
 	if c.throttled {
-		defer c.enroll()()
+		defer c.registerThrottled()()
 	}
 	if c.sock != nil && hasNonblockingIO {
 		err = c.sock.poll(func() error { return c.readFrames(&buf, true) })
 	} else {
 		err = c.readFrames(&buf, false)
 	}
-	c.releaseLarge(&buf)
+	c.releaseLargeFrame(&buf)
 	c.fail(err)
 	c.handler.Closed(c, c.Err())
 }
 
 // readFrames reads and handles frames until a read fails. If polled is true, reads do not wait, and
-// it returns errEmpty when the input is drained.
+// it returns errNoInput when the input is drained.
 func (c *Conn) readFrames(buf *readBuffer, polled bool) error {
 	previewer, _ := c.handler.(Previewer)
 	for {
 		if !polled {
-			c.drained()
+			c.handleDrained()
 		}
-		if err := c.fill(buf); err != nil {
-			if polled && err == errEmpty {
-				c.drained()
+		if err := c.readOnce(buf); err != nil {
+			if polled && err == errNoInput {
+				c.handleDrained()
 			}
 			return err
 		}
@@ -122,11 +122,11 @@ func (c *Conn) readFrames(buf *readBuffer, polled bool) error {
 		if previewer != nil && c.peer.Class == ClassClient {
 			previewer.Preview(c, buf.b[buf.start:buf.end])
 		}
-		frames, err := c.handle(buf)
+		frames, err := c.handleFrames(buf)
 		c.progress.noteHandled(buf.end > buf.start)
-		c.host.count(&c.host.stats.FramesIn, frames)
+		c.host.countIfEnabled(&c.host.stats.FramesIn, frames)
 		if err == nil && c.throttled {
-			err = c.admitLarge(buf)
+			err = c.admitLargeFrame(buf)
 		}
 		if err != nil {
 			return err
@@ -134,22 +134,22 @@ func (c *Conn) readFrames(buf *readBuffer, polled bool) error {
 	}
 }
 
-// drained runs after the last frame that has arrived is handled.
-func (c *Conn) drained() {
+// handleDrained runs after the last frame that has arrived is handled.
+func (c *Conn) handleDrained() {
 	c.handler.Drained(c)
 	c.handling.Store(false) // before Flush, so that a later append wakes the flusher
 	c.Flush()
 }
 
-// fill reads once.
-func (c *Conn) fill(buf *readBuffer) error {
+// readOnce reads once.
+func (c *Conn) readOnce(buf *readBuffer) error {
 	n, err := c.carrier.Read(buf.freeSpace())
 	switch {
 	case n > 0:
-		c.readAt = c.host.now()
-		buf.filled(n)
+		c.lastReadAt = c.host.now()
+		buf.markFilled(n)
 		c.progress.noteRead(buf.b[buf.start:buf.end], n)
-		c.host.count(&c.host.stats.BytesIn, n)
+		c.host.countIfEnabled(&c.host.stats.BytesIn, n)
 		return nil // the next read returns the error again
 	case buf.end > buf.start && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)):
 		return fmt.Errorf("%w: stream ended within a frame", wire.ErrFrame)
@@ -159,20 +159,20 @@ func (c *Conn) fill(buf *readBuffer) error {
 
 // SinceRead is how long ago the frame that is being handled was read: it waited that
 // long for the frames before it. Call it from within Handler.Frames.
-func (c *Conn) SinceRead() time.Duration { return c.host.now() - c.readAt }
+func (c *Conn) SinceRead() time.Duration { return c.host.now() - c.lastReadAt }
 
-// handle gives every complete frame to the Handler.
-func (c *Conn) handle(buf *readBuffer) (frames int, err error) {
+// handleFrames gives every complete frame to the Handler.
+func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 	for {
-		h, payload, ok, err := buf.frame()
+		h, payload, ok, err := buf.nextFrame()
 		if err != nil || !ok {
 			return frames, err
 		}
-		if h.Kind == wire.KindKeepalive && c.keepalives && len(payload) == 0 {
+		if h.Kind == wire.KindKeepalive && c.hasKeepalives && len(payload) == 0 {
 			continue
 		}
 		if c.throttled {
-			if err := c.admit(h.Kind, buf); err != nil {
+			if err := c.admitFrame(h.Kind, buf); err != nil {
 				return frames, err
 			}
 		}

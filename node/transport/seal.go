@@ -11,11 +11,11 @@ const (
 	heartbeatMagic = 0x01
 	noteMagic      = 0x02 // begins a note: see SendNote
 	macSize        = 16   // bytes of HMAC-SHA-256 that are sent
-	sealSize       = 1 + macSize
+	signedOverhead = 1 + macSize
 	// MaxDatagram limits the size of a signed heartbeat, so that it needs no IP fragmentation.
 	MaxDatagram = 1400
 	// MaxPulse limits the payload of a heartbeat.
-	MaxPulse = MaxDatagram - sealSize
+	MaxPulse = MaxDatagram - signedOverhead
 )
 
 // isHeartbeatOrNote reports whether a datagram is one of this package's own, as opposed to a QUIC packet.
@@ -26,10 +26,10 @@ func isHeartbeatOrNote(datagram []byte) bool {
 // Seal returns payload as a signed datagram: a magic byte, 16 bytes of HMAC-SHA-256
 // under secret, the payload. The payload is not encrypted. The signature does not
 // prevent replays; the payload must hold something that does.
-func Seal(secret, payload []byte) []byte { return seal(heartbeatMagic, secret, payload) }
+func Seal(secret, payload []byte) []byte { return signDatagram(heartbeatMagic, secret, payload) }
 
-func seal(magic byte, secret, payload []byte) []byte {
-	d := make([]byte, sealSize, sealSize+len(payload))
+func signDatagram(magic byte, secret, payload []byte) []byte {
+	d := make([]byte, signedOverhead, signedOverhead+len(payload))
 	d[0] = magic
 	d = append(d, payload...)
 	mac := signature(magic, secret, payload)
@@ -40,16 +40,16 @@ func seal(magic byte, secret, payload []byte) []byte {
 // Open returns the payload of a datagram that Seal made under the same
 // secret, and false for anything else. The payload aliases datagram.
 func Open(secret, datagram []byte) (payload []byte, ok bool) {
-	return unseal(heartbeatMagic, secret, datagram)
+	return verifyDatagram(heartbeatMagic, secret, datagram)
 }
 
-func unseal(magic byte, secret, datagram []byte) (payload []byte, ok bool) {
-	if len(datagram) < sealSize || len(datagram) > MaxDatagram || datagram[0] != magic {
+func verifyDatagram(magic byte, secret, datagram []byte) (payload []byte, ok bool) {
+	if len(datagram) < signedOverhead || len(datagram) > MaxDatagram || datagram[0] != magic {
 		return nil, false
 	}
-	payload = datagram[sealSize:]
+	payload = datagram[signedOverhead:]
 	mac := signature(magic, secret, payload)
-	return payload, hmac.Equal(mac[:macSize], datagram[1:sealSize])
+	return payload, hmac.Equal(mac[:macSize], datagram[1:signedOverhead])
 }
 
 func signature(magic byte, secret, payload []byte) (mac [sha256.Size]byte) {

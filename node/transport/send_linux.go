@@ -22,7 +22,7 @@ type datagram struct {
 	first func(fd uintptr)      // the same, without the result
 }
 
-var datagrams = sync.Pool{New: func() any {
+var datagramPool = sync.Pool{New: func() any {
 	d := new(datagram)
 	d.once = d.attempt
 	d.first = func(fd uintptr) { d.attempt(fd) }
@@ -41,8 +41,8 @@ func (d *datagram) attempt(fd uintptr) bool {
 
 // WriteMsgUDP sends a datagram of QUIC, or several with UDP_SEGMENT. It waits for room.
 func (g *groConn) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err error) {
-	d := datagrams.Get().(*datagram)
-	defer datagrams.Put(d)
+	d := datagramPool.Get().(*datagram)
+	defer datagramPool.Put(d)
 	size := d.setAddress(to, g.v6)
 	if size == 0 || len(b) == 0 {
 		return g.UDPConn.WriteMsgUDP(b, oob, to)

@@ -85,7 +85,7 @@ func writeNow(c *net.UDPConn, datagram []byte) error {
 func (s *socket) traffic() (t Traffic) {
 	_ = s.raw.Control(func(fd uintptr) { // it fails only for a closed socket
 		if i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			t = Traffic{i.Bytes_sent + tcpHeaders*uint64(i.Segs_out), i.Bytes_received + tcpHeaders*uint64(i.Segs_in)}
+			t = Traffic{i.Bytes_sent + tcpHeaderBytes*uint64(i.Segs_out), i.Bytes_received + tcpHeaderBytes*uint64(i.Segs_in)}
 		}
 	})
 	return t

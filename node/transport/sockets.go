@@ -19,8 +19,8 @@ const (
 
 	// The two top bits of a QUIC packet, and the offsets of its destination connection ID
 	// (RFC 9000 §17.2 and §17.3).
-	longHeaderBit, fixedBit     = 0x80, 0x40
-	longHeaderID, shortHeaderID = 6, 1
+	longHeaderBit, fixedBit                 = 0x80, 0x40
+	longHeaderIDOffset, shortHeaderIDOffset = 6, 1
 )
 
 // udpSocket is one socket of a host, with the QUIC connections whose packets it receives.
@@ -70,9 +70,9 @@ type socketSlot struct{ index, count int }
 
 // owns reports whether a QUIC packet belongs to this socket.
 func (s socketSlot) owns(packet []byte) bool {
-	at := shortHeaderID
+	at := shortHeaderIDOffset
 	if len(packet) > 0 && packet[0]&longHeaderBit != 0 {
-		at = longHeaderID
+		at = longHeaderIDOffset
 	}
 	return s.count <= 1 || len(packet) > at && int(packet[at])%s.count == s.index
 }

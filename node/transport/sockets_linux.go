@@ -84,9 +84,9 @@ func steerByConnectionID(raw syscall.RawConn, count int) error {
 		{Code: ifAnySet, K: longHeaderBit, Jt: 4},
 		{Code: ifAnySet, K: fixedBit, Jt: 1},
 		{Code: unix.BPF_RET | unix.BPF_K, K: 0},
-		{Code: loadByte, K: shortHeaderID},
+		{Code: loadByte, K: shortHeaderIDOffset},
 		{Code: unix.BPF_JMP | unix.BPF_JA, K: 1},
-		{Code: loadByte, K: longHeaderID},
+		{Code: loadByte, K: longHeaderIDOffset},
 		{Code: unix.BPF_ALU | unix.BPF_MOD | unix.BPF_K, K: uint32(count)},
 		{Code: unix.BPF_RET | unix.BPF_A},
 	}

@@ -47,9 +47,9 @@ func TestEverySocketCarriesConnectionsOnTheSamePort(t *testing.T) {
 				t.Fatal(err)
 			}
 			mustEcho(t, k, c, "steered")
-			used[c.carrier.(stream).via] = true
-			for _, c := range one.pick(func(*Conn) bool { return true }) {
-				if used[c.carrier.(stream).via] = true; c.Peer().Addr.(*net.UDPAddr).Port != two.Addr().(*net.UDPAddr).Port {
+			used[c.carrier.(quicCarrier).via] = true
+			for _, c := range one.filterConns(func(*Conn) bool { return true }) {
+				if used[c.carrier.(quicCarrier).via] = true; c.Peer().Addr.(*net.UDPAddr).Port != two.Addr().(*net.UDPAddr).Port {
 					t.Fatalf("a connection comes from %v, want the port of %v", c.Peer().Addr, two.Addr())
 				}
 			}
@@ -98,9 +98,9 @@ func TestAPacketOnTheWrongSocketResetsNoConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustEcho(t, k, c, "before")
-	right := one.pick(func(*Conn) bool { return true })[0].carrier.(stream).via.pc.(*groConn).slot
+	right := one.filterConns(func(*Conn) bool { return true })[0].carrier.(quicCarrier).via.pc.(*groConn).slot
 	misdirect(t, one, (right.index+1)%right.count)
-	sent := func() uint64 { return c.carrier.(stream).conn.ConnectionStats().PacketsSent }
+	sent := func() uint64 { return c.carrier.(quicCarrier).conn.ConnectionStats().PacketsSent }
 	before := sent()
 	if err := c.Send(appendFrame(nil, 0, flagReply, make([]byte, 500))); err != nil {
 		t.Fatal(err)

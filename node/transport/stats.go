@@ -44,8 +44,8 @@ type Stats struct {
 	AnnouncementsIn, AnnouncementsOut atomic.Uint64 // datagrams received from and sent to the multicast group
 }
 
-// count adds n to a counter of frames, bytes or writes, if the host keeps those.
-func (h *host) count(counter *atomic.Uint64, n int) {
+// countIfEnabled adds n to a counter of frames, bytes or writes, if the host keeps those.
+func (h *host) countIfEnabled(counter *atomic.Uint64, n int) {
 	if h.countsFrames {
 		counter.Add(uint64(n))
 	}

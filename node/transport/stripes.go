@@ -43,15 +43,15 @@ func ExtraFiles(cores int, replication Protocol) int {
 	return files
 }
 
-// purpose is what a connection is for. Both ends learn it from the protocol name (RFC 7301).
-type purpose struct {
+// connPurpose is what a connection is for. Both ends learn it from the protocol name (RFC 7301).
+type connPurpose struct {
 	class  Class
 	stripe int
 }
 
 // alpn returns the protocol name. A node that does not know the name of a stripe, because it is
 // small or of an older release, declines the handshake.
-func (p purpose) alpn() string {
+func (p connPurpose) alpn() string {
 	if p.stripe == 0 {
 		return alpns[p.class]
 	}
@@ -65,10 +65,10 @@ const keepaliveSuffix = ";keepalive"
 func hasKeepalives(alpn string) bool { return strings.HasSuffix(alpn, keepaliveSuffix) }
 
 // protocols returns the names to offer or accept, the preferred one first.
-func (p purpose) protocols() []string { return []string{p.alpn() + keepaliveSuffix, p.alpn()} }
+func (p connPurpose) protocols() []string { return []string{p.alpn() + keepaliveSuffix, p.alpn()} }
 
 // purposeOf is the inverse of alpn, for the names that acceptedProtocols returns.
-func purposeOf(alpn string) (p purpose, ok bool) {
+func purposeOf(alpn string) (p connPurpose, ok bool) {
 	name, stripe, _ := strings.Cut(strings.TrimSuffix(alpn, keepaliveSuffix), "+")
 	class := slices.Index(alpns[:], name)
 	p.class = Class(class)
@@ -80,7 +80,7 @@ func purposeOf(alpn string) (p purpose, ok bool) {
 func acceptedProtocols(cores int, of ...Class) (names []string) {
 	for _, class := range of {
 		for stripe := range stripesFor(class, cores, 1) {
-			names = append(names, purpose{class, stripe}.protocols()...)
+			names = append(names, connPurpose{class, stripe}.protocols()...)
 		}
 	}
 	return names

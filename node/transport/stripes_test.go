@@ -115,7 +115,7 @@ func TestTheSmallerNodeLimitsTheStripes(t *testing.T) {
 		mustEcho(t, s.k, awaitConn(t, s.meshes[0], 2, ClassReplication), "plain")
 		s.awaitStripes(t, want)
 		_, err := s.eps[0].dial(testContext(t), s.peers[2],
-			purpose{ClassReplication, stripesFor(ClassReplication, cores[1], 1)}, 2, handler{})
+			connPurpose{ClassReplication, stripesFor(ClassReplication, cores[1], 1)}, 2, handler{})
 		if !isDeclined(err) {
 			t.Errorf("cores %v: dial of one stripe too many = %v, want it declined", cores, err)
 		}

@@ -17,18 +17,18 @@ import (
 	"headroom/node/internal/fdlimit"
 )
 
-// secure is TLS 1.3 over TCP. Writes are encrypted into socket.out, which socket.push sends. A batch of frames thus
+// tlsCarrier is TLS 1.3 over TCP. Writes are encrypted into socket.out, which socket.push sends. A batch of frames thus
 // costs one system call, and no writer has to wait for the peer.
-type secure struct {
+type tlsCarrier struct {
 	*tls.Conn
 	sock *socket
 }
 
-func (s secure) State() tls.ConnectionState { return s.ConnectionState() }
+func (s tlsCarrier) State() tls.ConnectionState { return s.ConnectionState() }
 
 // End closes the socket without a TLS alert, which could block on a peer that does not read.
 // Close waits for the reader, which may be the caller or busy, so the peer gets the FIN first.
-func (s secure) End(quic.ApplicationErrorCode, string) {
+func (s tlsCarrier) End(quic.ApplicationErrorCode, string) {
 	go func() {
 		_ = s.sock.CloseWrite() // fails only if the connection has ended already
 		s.sock.Close()
@@ -53,13 +53,13 @@ type socket struct {
 }
 
 const (
-	// keepAlive is the TCP keepalive time. It detects a dead machine, as clientIdle does for QUIC.
-	keepAlive = clientIdle / 3
+	// tcpKeepAlive is the TCP keepalive time. It detects a dead machine, as clientIdleTimeout does for QUIC.
+	tcpKeepAlive = clientIdleTimeout / 3
 	// clientUserTimeout is how long a client's data may stay unacknowledged. TCP backs off exponentially, so after an
 	// outage a connection would stay unusable for as long again. A new connection takes less than a second.
 	clientUserTimeout = 5 * time.Second
-	// maxIdleOut is the largest output buffer that an idle connection keeps, enough for a large batch.
-	maxIdleOut = 128 << 10
+	// maxIdleOutBuffer is the largest output buffer that an idle connection keeps, enough for a large batch.
+	maxIdleOutBuffer = 128 << 10
 )
 
 // newSocket prepares a connection, which fails if sent data stays unacknowledged for the duration unanswered.
@@ -71,7 +71,7 @@ func newSocket(c *net.TCPConn, unanswered time.Duration) (*socket, error) {
 	s := &socket{TCPConn: c, raw: raw}
 	s.once = s.attempt
 	_ = raw.Control(func(fd uintptr) { setUserTimeout(fd, unanswered) })
-	_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAlive, Interval: keepAlive / 2, Count: 3})
+	_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: tcpKeepAlive, Interval: tcpKeepAlive / 2, Count: 3})
 	return s, nil
 }
 
@@ -122,7 +122,7 @@ func (s *socket) push(wait bool) (done bool, err error) {
 	}
 	s.out = s.out[:0]
 	s.sent = 0
-	if cap(s.out) > maxIdleOut {
+	if cap(s.out) > maxIdleOutBuffer {
 		s.out = nil
 	}
 	return true, nil
@@ -169,9 +169,9 @@ func (e *Endpoint) closeTCP() {
 	}
 }
 
-// maxOpening limits the TCP connections that are not yet authenticated. Further ones wait in the kernel's queue, and
+// maxUnauthenticated limits the TCP connections that are not yet authenticated. Further ones wait in the kernel's queue, and
 // do not count against Config.MaxConns.
-const maxOpening = handshakeBurst
+const maxUnauthenticated = handshakeBurst
 
 // acceptPause keeps a node without free file descriptors from spinning.
 const acceptPause = 50 * time.Millisecond
@@ -185,7 +185,7 @@ func (e *Endpoint) acceptTCP() {
 	conf := serverTLS(&e.creds, &e.stats, protocols)
 	conf.DynamicRecordSizingDisabled = true // records as large as the batch: a client waits for whole batches
 	ln := fdlimit.Listener{TCPListener: e.tcp, Guard: e.cfg.Files}
-	opening := make(chan struct{}, maxOpening)
+	opening := make(chan struct{}, maxUnauthenticated)
 	for {
 		select {
 		case opening <- struct{}{}:
@@ -217,7 +217,7 @@ func (e *Endpoint) serveTCP(c *net.TCPConn, conf *tls.Config) {
 		c.Close()
 		return
 	}
-	if err := e.acceptTLS(secure{tls.Server(sock, conf), sock}); err != nil {
+	if err := e.acceptTLS(tlsCarrier{tls.Server(sock, conf), sock}); err != nil {
 		e.stats.BadOpenings.Add(1)
 		e.log.Debug("handshake failed", "addr", c.RemoteAddr(), "err", err)
 		sock.Close()
@@ -226,17 +226,17 @@ func (e *Endpoint) serveTCP(c *net.TCPConn, conf *tls.Config) {
 	e.stats.Accepted.Add(1)
 }
 
-func (e *Endpoint) acceptTLS(s secure) error {
+func (e *Endpoint) acceptTLS(s tlsCarrier) error {
 	ctx, cancel := context.WithTimeout(e.ctx, openTimeout)
 	defer cancel()
 	if err := s.HandshakeContext(ctx); err != nil {
 		return err
 	}
 	var ok bool
-	if s.sock.closed, ok = e.reserve(s.State().NegotiatedProtocol); !ok {
+	if s.sock.closed, ok = e.reserveConn(s.State().NegotiatedProtocol); !ok {
 		return errors.New("too many connections")
 	}
-	if err := greet(ctx, s); err != nil {
+	if err := exchangeGreetings(ctx, s); err != nil {
 		return err
 	}
 	p, _ := purposeOf(s.State().NegotiatedProtocol) // serverTLS has rejected unknown ones
@@ -245,8 +245,8 @@ func (e *Endpoint) acceptTLS(s secure) error {
 }
 
 // dialTCP connects to one address over TCP and exchanges greetings.
-func (h *host) dialTCP(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeIdle)
+func (h *host) dialTCP(ctx context.Context, at netip.AddrPort, p connPurpose, expect cluster.NodeID) (carrier, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeIdleTimeout)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", at.String())
 	if err != nil {
@@ -259,9 +259,9 @@ func (h *host) dialTCP(ctx context.Context, at netip.AddrPort, p purpose, expect
 	}
 	conf := clientTLS(&h.creds, &h.stats, p, expect)
 	conf.DynamicRecordSizingDisabled = true
-	s := secure{tls.Client(sock, conf), sock}
+	s := tlsCarrier{tls.Client(sock, conf), sock}
 	if err = s.HandshakeContext(ctx); err == nil {
-		err = greet(ctx, s)
+		err = exchangeGreetings(ctx, s)
 	}
 	if err != nil {
 		sock.Close()

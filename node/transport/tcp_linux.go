@@ -43,7 +43,7 @@ func (r *receiver) init(fd uintptr) {
 	r.head.SetIovlen(1)
 }
 
-// receive reads without blocking, and returns errEmpty if there is no input. empty reports that
+// receive reads without blocking, and returns errNoInput if there is no input. empty reports that
 // neither data nor the end of the stream is left. A short read alone would not exclude the latter.
 func (r *receiver) receive(fd uintptr, b []byte) (n int, empty bool, err error) {
 	r.iov.Base = unsafe.SliceData(b)
@@ -56,7 +56,7 @@ func (r *receiver) receive(fd uintptr, b []byte) (n int, empty bool, err error) 
 		case 0:
 			return int(n), r.control.queued == 0 && n > 0, nil
 		case unix.EAGAIN:
-			return 0, true, errEmpty
+			return 0, true, errNoInput
 		case unix.EINTR:
 		default:
 			return 0, false, errno

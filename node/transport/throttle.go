@@ -18,11 +18,11 @@ import (
 // that back. Reserved bytes count toward the connection's backlog, and toward the budget.
 func (c *Conn) Reserve(bytes int) {
 	c.mu.Lock()
-	c.reserved += bytes
+	c.reservedBytes += bytes
 	c.noteBacklogLocked()
 	var space chan struct{}
 	if bytes < 0 {
-		space, c.space = c.space, nil
+		space, c.spaceFreed = c.spaceFreed, nil
 	}
 	c.mu.Unlock()
 	if space != nil {
@@ -34,16 +34,16 @@ func (c *Conn) Reserve(bytes int) {
 func (c *Conn) Backlogged() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.pending)+c.unsent+c.reserved >= c.maxPending
+	return len(c.pending)+c.unsentBytes+c.reservedBytes >= c.maxPending
 }
 
 // backlogLocked is what the reader may wait for. On a connection between nodes that excludes
 // reserved bytes, whose responses may depend on frames that are not read yet.
 func (c *Conn) backlogLocked() int {
 	if c.throttled {
-		return len(c.pending) + c.unsent + c.reserved
+		return len(c.pending) + c.unsentBytes + c.reservedBytes
 	}
-	return len(c.pending) + c.unsent
+	return len(c.pending) + c.unsentBytes
 }
 
 // backlogThreshold returns the backlog beyond which the reader of an accepted connection waits. Both nodes send requests on
@@ -62,39 +62,39 @@ func (c *Conn) noteBacklogLocked() {
 	if crowded := n > c.backlogThreshold(); crowded != c.overThreshold.Load() {
 		c.overThreshold.Store(crowded)
 	}
-	if heavy := n >= inflight.Large; heavy != c.heavy.Load() {
-		c.heavy.Store(heavy)
+	if heavy := n >= inflight.Large; heavy != c.hasLargeBacklog.Load() {
+		c.hasLargeBacklog.Store(heavy)
 	}
 	if c.isClosing {
-		c.share.Set(c.host.budget, 0)
+		c.budgetShare.Set(c.host.budget, 0)
 	} else if c.peer.Class != ClassBulk { // migration has its own window
-		c.share.Set(c.host.budget, len(c.pending)+c.unsent+c.reserved)
+		c.budgetShare.Set(c.host.budget, len(c.pending)+c.unsentBytes+c.reservedBytes)
 	}
 }
 
-// pause flushes the responses so far, and then blocks the reader in wait.
-func (c *Conn) pause(wait func() error) error {
+// pauseReader flushes the responses so far, and then blocks the reader in wait.
+func (c *Conn) pauseReader(wait func() error) error {
 	c.progress.paused.Store(true)
 	defer c.progress.paused.Store(false)
-	c.drained()
+	c.handleDrained()
 	defer c.handling.Store(true)
 	return wait()
 }
 
 // awaitPeer waits until the peer has taken enough responses.
 func (c *Conn) awaitPeer() error {
-	return c.pause(func() error { return c.waitBelow(context.Background(), c.backlogThreshold()+1) })
+	return c.pauseReader(func() error { return c.waitPendingBelow(context.Background(), c.backlogThreshold()+1) })
 }
 
-// admit waits until a frame that has arrived may be handled. Operators' commands never wait,
+// admitFrame waits until a frame that has arrived may be handled. Operators' commands never wait,
 // and a large frame was admitted before it was read.
-func (c *Conn) admit(k wire.Kind, buf *readBuffer) error {
-	if buf.charged > 0 {
+func (c *Conn) admitFrame(k wire.Kind, buf *readBuffer) error {
+	if buf.chargedBytes > 0 {
 		c.receivingSince.Store(0)
 		return nil
 	}
 	size := 0
-	if c.heavy.Load() {
+	if c.hasLargeBacklog.Load() {
 		size = inflight.Large
 	}
 	if !c.host.budget.Blocks(size) || k == wire.KindAdmin || k == wire.KindHello {
@@ -104,7 +104,7 @@ func (c *Conn) admit(k wire.Kind, buf *readBuffer) error {
 }
 
 func (c *Conn) awaitBudget(size, charge int) error {
-	return c.pause(func() error {
+	return c.pauseReader(func() error {
 		if !c.host.budget.Wait(size, charge, c.done) {
 			return c.err
 		}
@@ -112,49 +112,55 @@ func (c *Conn) awaitBudget(size, charge int) error {
 	})
 }
 
-// admitLarge runs before each read. It releases the buffer of a large frame that was handled,
+// admitLargeFrame runs before each read. It releases the buffer of a large frame that was handled,
 // and waits for the budget before it allocates one for the next.
-func (c *Conn) admitLarge(buf *readBuffer) error {
-	if buf.charged > 0 && buf.start == buf.end {
-		c.releaseLarge(buf)
+func (c *Conn) admitLargeFrame(buf *readBuffer) error {
+	if buf.chargedBytes > 0 && buf.start == buf.end {
+		c.releaseLargeFrame(buf)
 	}
-	if buf.charged == 0 && buf.need > readMax {
-		if err := c.awaitBudget(buf.need, buf.need); err != nil {
+	if buf.chargedBytes == 0 && buf.frameSize > maxReadBuffer {
+		if err := c.awaitBudget(buf.frameSize, buf.frameSize); err != nil {
 			return err
 		}
-		large := make([]byte, buf.need)
-		*buf = readBuffer{b: large, end: copy(large, buf.b[buf.start:buf.end]), need: buf.need, charged: buf.need, small: buf.b}
+		large := make([]byte, buf.frameSize)
+		*buf = readBuffer{
+			b:            large,
+			end:          copy(large, buf.b[buf.start:buf.end]),
+			frameSize:    buf.frameSize,
+			chargedBytes: buf.frameSize,
+			smallBuf:     buf.b,
+		}
 	}
-	if buf.charged > 0 {
+	if buf.chargedBytes > 0 {
 		c.receivingSince.Store(int64(c.host.now()))
 	}
 	return nil
 }
 
-func (c *Conn) releaseLarge(buf *readBuffer) {
-	c.host.budget.Add(-buf.charged)
+func (c *Conn) releaseLargeFrame(buf *readBuffer) {
+	c.host.budget.Add(-buf.chargedBytes)
 	c.receivingSince.Store(0)
-	*buf = readBuffer{b: buf.small}
+	*buf = readBuffer{b: buf.smallBuf}
 }
 
-// idleBuffers is shared among the client connections for each kind of buffer that they keep
+// idleBufferBytes is shared among the client connections for each kind of buffer that they keep
 // between requests.
-const idleBuffers = 32 << 20
+const idleBufferBytes = 32 << 20
 
 // BufferShare is the size of the largest buffer that should be kept for reuse with c.
 func (c *Conn) BufferShare() int {
 	if !c.throttled {
-		return idleBuffers
+		return idleBufferBytes
 	}
-	return max(idleBuffers/max(int(c.host.throttled.Load()), 1), readMax)
+	return max(idleBufferBytes/max(int(c.host.throttledConns.Load()), 1), maxReadBuffer)
 }
 
 const (
 	// QUIC buffers a whole flow-control window for a throttled client, outside the budget. So the
 	// window of a new connection shrinks with the number of connections, down to minWindow.
 	minWindow = 64 << 10
-	// fewClients is the number of clients up to which their windows may grow.
-	fewClients = 8
+	// maxClientsForGrowth is the number of clients up to which their windows may grow.
+	maxClientsForGrowth = 8
 )
 
 // acceptConfig is the QUIC configuration of the listener.
@@ -165,14 +171,14 @@ func (e *Endpoint) acceptConfig() *quic.Config {
 	}
 	base.AllowConnectionWindowIncrease = func(qc *quic.Conn, _ uint64) bool {
 		_, isClient := e.quicClients.Load(qc)
-		return !isClient || e.throttled.Load() <= fewClients
+		return !isClient || e.throttledConns.Load() <= maxClientsForGrowth
 	}
 	listener := base.Clone()
 	listener.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) {
 		contention.Label() // the caller goes on to start the goroutines of the connection
 		c := base.Clone()
-		if clients := e.clients.Load(); clients > idleBuffers>>20 {
-			c.InitialConnectionReceiveWindow = uint64(max(idleBuffers/clients, minWindow))
+		if clients := e.clientConns.Load(); clients > idleBufferBytes>>20 {
+			c.InitialConnectionReceiveWindow = uint64(max(idleBufferBytes/clients, minWindow))
 			c.InitialStreamReceiveWindow = c.InitialConnectionReceiveWindow * 2 / 3 // growth starts with the stream's window
 		}
 		return c, nil
@@ -180,15 +186,15 @@ func (e *Endpoint) acceptConfig() *quic.Config {
 	return listener
 }
 
-// enroll counts a throttled connection until the returned function is called.
-func (c *Conn) enroll() (leave func()) {
-	s, overQUIC := c.carrier.(stream)
-	c.host.throttled.Add(1)
+// registerThrottled counts a throttled connection until the returned function is called.
+func (c *Conn) registerThrottled() (leave func()) {
+	s, overQUIC := c.carrier.(quicCarrier)
+	c.host.throttledConns.Add(1)
 	if overQUIC {
 		c.host.quicClients.Store(s.conn, nil)
 	}
 	return func() {
-		c.host.throttled.Add(-1)
+		c.host.throttledConns.Add(-1)
 		if overQUIC {
 			c.host.quicClients.Delete(s.conn)
 		}

@@ -29,7 +29,7 @@ func serverTLS(cr *certs.Credentials, st *Stats, protocols []string) *tls.Config
 			if !ok {
 				return countRejection(st, fmt.Errorf("%w: protocol %q", ErrPeer, cs.NegotiatedProtocol))
 			}
-			id, err := identify(cr, cs, x509.ExtKeyUsageClientAuth)
+			id, err := identifyPeer(cr, cs, x509.ExtKeyUsageClientAuth)
 			// A node may open client connections, too. It may do all that a client may,
 			// and tools on a node's machine have only the node's certificate.
 			if err == nil && id.Role != p.class.role() && id.Role != certs.RoleNode {
@@ -42,7 +42,7 @@ func serverTLS(cr *certs.Credentials, st *Stats, protocols []string) *tls.Config
 
 // clientTLS opens a connection for a purpose; the other end must be a
 // node, and the expected one unless expect is zero.
-func clientTLS(cr *certs.Credentials, st *Stats, p purpose, expect cluster.NodeID) *tls.Config {
+func clientTLS(cr *certs.Credentials, st *Stats, p connPurpose, expect cluster.NodeID) *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cr.Present(), nil },
@@ -51,7 +51,7 @@ func clientTLS(cr *certs.Credentials, st *Stats, p purpose, expect cluster.NodeI
 		// which is no identity here: see package certs.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			id, err := identify(cr, cs, x509.ExtKeyUsageServerAuth)
+			id, err := identifyPeer(cr, cs, x509.ExtKeyUsageServerAuth)
 			switch {
 			case err != nil:
 			case id.Role != certs.RoleNode:
@@ -67,15 +67,15 @@ func clientTLS(cr *certs.Credentials, st *Stats, p purpose, expect cluster.NodeI
 func countRejection(st *Stats, err error) error {
 	if err != nil {
 		st.RefusedPeers.Add(1)
-		if r := (revoked{}); errors.As(err, &r) {
+		if r := (revokedError{}); errors.As(err, &r) {
 			st.Revoked.Store(&r.Identity)
 		}
 	}
 	return err
 }
 
-// identify verifies the peer's certificate and returns its identity.
-func identify(cr *certs.Credentials, cs tls.ConnectionState, usage x509.ExtKeyUsage) (certs.Identity, error) {
+// identifyPeer verifies the peer's certificate and returns its identity.
+func identifyPeer(cr *certs.Credentials, cs tls.ConnectionState, usage x509.ExtKeyUsage) (certs.Identity, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return certs.Identity{}, fmt.Errorf("%w: no certificate", ErrPeer)
 	}
@@ -90,23 +90,23 @@ func identify(cr *certs.Credentials, cs tls.ConnectionState, usage x509.ExtKeyUs
 		return id, errors.Join(ErrPeer, err)
 	}
 	if cr.Revoked(id, leaf) {
-		return id, revoked{id}
+		return id, revokedError{id}
 	}
 	return id, nil
 }
 
-// revoked is the error for a peer whose credentials are revoked. It wraps ErrPeer.
-type revoked struct{ certs.Identity }
+// revokedError is the error for a peer whose credentials are revoked. It wraps ErrPeer.
+type revokedError struct{ certs.Identity }
 
-func (r revoked) Error() string {
+func (r revokedError) Error() string {
 	return fmt.Sprintf("%v: the credentials of %v are revoked", ErrPeer, r.Identity)
 }
 
-func (r revoked) Unwrap() error { return ErrPeer }
+func (r revokedError) Unwrap() error { return ErrPeer }
 
-// derive makes a key for one purpose from the cluster secret, so that no two
+// deriveKey makes a key for one purpose from the cluster secret, so that no two
 // uses share a key.
-func derive(secret []byte, purpose string, id cluster.NodeID) (key [sha256.Size]byte) {
+func deriveKey(secret []byte, purpose string, id cluster.NodeID) (key [sha256.Size]byte) {
 	m := hmac.New(sha256.New, secret)
 	m.Write([]byte("headroom " + purpose))
 	m.Write(binary.LittleEndian.AppendUint64(nil, uint64(id)))
@@ -124,8 +124,8 @@ const initialPacketSize = 1280 - 48
 func quicConfig(class Class, dialing bool) *quic.Config {
 	c := &quic.Config{
 		InitialPacketSize:              initialPacketSize,
-		HandshakeIdleTimeout:           handshakeIdle,
-		MaxIdleTimeout:                 clientIdle,
+		HandshakeIdleTimeout:           handshakeIdleTimeout,
+		MaxIdleTimeout:                 clientIdleTimeout,
 		InitialStreamReceiveWindow:     1 << 20,
 		MaxStreamReceiveWindow:         4 << 20,
 		InitialConnectionReceiveWindow: 1 << 20,
@@ -140,7 +140,7 @@ func quicConfig(class Class, dialing bool) *quic.Config {
 	c.MaxIncomingStreams = -1
 	c.KeepAlivePeriod = clientKeepAlive
 	if class != ClassClient {
-		c.MaxIdleTimeout, c.KeepAlivePeriod = meshIdle, meshKeepAlive
+		c.MaxIdleTimeout, c.KeepAlivePeriod = meshIdleTimeout, meshKeepAlive
 	}
 	// A control connection is idle until a failover, which would have to wait for the watchdog if the
 	// path MTU had fallen meanwhile. Membership messages travel from the dialing side.

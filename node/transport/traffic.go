@@ -6,8 +6,8 @@ type Traffic struct{ Sent, Received uint64 }
 
 // Header sizes of one packet: IPv4 with UDP, and IPv4 with TCP and its timestamp option.
 const (
-	udpHeaders = 20 + 8
-	tcpHeaders = 20 + 32
+	udpHeaderBytes = 20 + 8
+	tcpHeaderBytes = 20 + 32
 )
 
 func (t *Traffic) add(o Traffic) {
@@ -35,9 +35,9 @@ func (h *host) Traffic() Traffic {
 func (c *Conn) traffic() Traffic {
 	var t Traffic
 	switch by := c.carrier.(type) {
-	case stream:
+	case quicCarrier:
 		t = by.traffic()
-	case secure:
+	case tlsCarrier:
 		t = by.sock.traffic()
 	}
 	if t != (Traffic{}) {
@@ -48,7 +48,7 @@ func (c *Conn) traffic() Traffic {
 	return t
 }
 
-func (s stream) traffic() Traffic {
+func (s quicCarrier) traffic() Traffic {
 	st := s.conn.ConnectionStats()
-	return Traffic{st.BytesSent + udpHeaders*st.PacketsSent, st.BytesReceived + udpHeaders*st.PacketsReceived}
+	return Traffic{st.BytesSent + udpHeaderBytes*st.PacketsSent, st.BytesReceived + udpHeaderBytes*st.PacketsReceived}
 }

@@ -21,7 +21,7 @@ func TestTrafficCountsBothDirectionsAndOutlivesTheConnection(t *testing.T) {
 		c.Close(nil)
 		got := d.Traffic()
 		for _, n := range []uint64{got.Sent, got.Received} {
-			if n < calls*(size+udpHeaders) || n > 2*calls*size {
+			if n < calls*(size+udpHeaderBytes) || n > 2*calls*size {
 				t.Errorf("Traffic() = %+v after %d echoes of %d bytes", got, calls, size)
 			}
 		}

@@ -63,19 +63,19 @@ const (
 	ClassControl
 	ClassReplication
 	ClassBulk
-	classes // how many there are
+	numClasses // how many there are
 )
 
 // alpns are the protocol names of the classes (RFC 7301). An incompatible wire format
 // gets other numbers here, and nodes with different ones reject each other.
-var alpns = [classes]string{"headroom-client/1", "headroom-node-ctl/1", "headroom-node-repl/1", "headroom-node-bulk/1"}
+var alpns = [numClasses]string{"headroom-client/1", "headroom-node-ctl/1", "headroom-node-repl/1", "headroom-node-bulk/1"}
 
 // String gives "client", "control", "replication" or "bulk".
 func (c Class) String() string {
-	if c >= classes {
+	if c >= numClasses {
 		return fmt.Sprintf("class%d", uint8(c))
 	}
-	return [classes]string{"client", "control", "replication", "bulk"}[c]
+	return [numClasses]string{"client", "control", "replication", "bulk"}[c]
 }
 
 // role is what the dialing side of a class must be.
@@ -229,18 +229,18 @@ func (c *Config) validate() error {
 
 // Time limits. Heartbeats detect dead nodes much sooner than QUIC's idle timeout, which is only a fallback.
 const (
-	meshIdle = 15 * time.Second // MaxIdleTimeout between nodes
+	meshIdleTimeout = 15 * time.Second // MaxIdleTimeout between nodes
 	// meshKeepAlive is 6 s, as each pair of nodes has four connections, and for every packet
 	// on them QUIC's timers wake up several threads of an idle node.
 	meshKeepAlive = 6 * time.Second
 	// clientKeepAlive is 10 s, as a period of 1 s costs 0.3 core per 1000 idle
 	// connections (measured). QUIC allows at most half the idle timeout.
-	clientKeepAlive = 10 * time.Second
-	clientIdle      = 30 * time.Second
-	// handshakeIdle bounds a handshake, and openTimeout the exchange of
+	clientKeepAlive   = 10 * time.Second
+	clientIdleTimeout = 30 * time.Second
+	// handshakeIdleTimeout bounds a handshake, and openTimeout the exchange of
 	// greetings after it.
-	handshakeIdle = 3 * time.Second
-	openTimeout   = 3 * time.Second
+	handshakeIdleTimeout = 3 * time.Second
+	openTimeout          = 3 * time.Second
 	// stallTimeout is how long a peer may take no bytes while it keeps its connection
 	// alive. Then the connection is closed, and its buffers are freed.
 	stallTimeout = 20 * time.Second

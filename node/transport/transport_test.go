@@ -209,7 +209,7 @@ func testManyRequestsInFlightGetTheirOwnReplies(t *testing.T, p Protocol) {
 		})
 	}
 	wg.Wait()
-	if err := c.waitBelow(testContext(t), 1); err != nil { // a reply may come before its request counts as sent
+	if err := c.waitPendingBelow(testContext(t), 1); err != nil { // a reply may come before its request counts as sent
 		t.Fatal(err)
 	}
 	c.Close(nil)
@@ -260,7 +260,7 @@ func testLargestFramePasses(t *testing.T, p Protocol) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range []int{0, 1, readMin, readMax - wire.HeaderSize, readMax, wire.MaxPayload} {
+	for _, n := range []int{0, 1, minReadBuffer, maxReadBuffer - wire.HeaderSize, maxReadBuffer, wire.MaxPayload} {
 		mustEcho(t, k, c, strings.Repeat("y", n))
 	}
 	mustEcho(t, k, c, "small again")
@@ -270,8 +270,8 @@ func TestClientMayNotOpenNodeConnections(t *testing.T) {
 	dir := devDir(t, 1)
 	e := listen(t, nodeConfig(t, dir, 1, echo()))
 	d := newDialer(t, dir, QUIC)
-	for class := ClassControl; class < classes; class++ {
-		c, err := d.dial(testContext(t), e.Addr().String(), purpose{class: class}, 0, handler{})
+	for class := ClassControl; class < numClasses; class++ {
+		c, err := d.dial(testContext(t), e.Addr().String(), connPurpose{class: class}, 0, handler{})
 		if !errors.Is(err, ErrPeer) {
 			t.Errorf("client opened %v connection %v, error %v", class, c, err)
 		}
@@ -381,10 +381,10 @@ func testMalformedFrameClosesOnlyItsConnection(t *testing.T, p Protocol) {
 		if err := c.Send(wire.AppendHeader(nil, wire.Header{Length: 99})); err != nil {
 			t.Error(err)
 		}
-		if err := c.waitBelow(testContext(t), 1); err != nil {
+		if err := c.waitPendingBelow(testContext(t), 1); err != nil {
 			t.Error(err)
 		}
-		if by, ok := c.carrier.(stream); ok {
+		if by, ok := c.carrier.(quicCarrier); ok {
 			by.Close()
 		} else {
 			c.sock.CloseWrite()
@@ -402,7 +402,7 @@ func sendWait(ctx context.Context, c *Conn, frame []byte) error {
 		if err := c.Send(frame); err != ErrBackpressure {
 			return err
 		}
-		if err := c.waitBelow(ctx, c.maxPending); err != nil {
+		if err := c.waitPendingBelow(ctx, c.maxPending); err != nil {
 			return err
 		}
 	}
@@ -435,7 +435,7 @@ func testSlowReaderMeetsBackpressureNotMemory(t *testing.T, p Protocol) {
 		t.Fatalf("after %d frames: %v, want ErrBackpressure", sent, err)
 	}
 	c.mu.Lock()
-	got := len(c.pending) + c.unsent
+	got := len(c.pending) + c.unsentBytes
 	c.mu.Unlock()
 	if got > d.maxPending+len(frame) {
 		t.Errorf("pending = %d, limit %d", got, d.maxPending)
@@ -446,7 +446,7 @@ func testSlowReaderMeetsBackpressureNotMemory(t *testing.T, p Protocol) {
 			t.Fatal(err)
 		}
 	}
-	if err := c.waitBelow(testContext(t), 1); err != nil {
+	if err := c.waitPendingBelow(testContext(t), 1); err != nil {
 		t.Fatal(err)
 	}
 	if d.Stats().Backpressure.Load() == 0 {
@@ -600,9 +600,9 @@ func testConnectionLimitHolds(t *testing.T, p Protocol) {
 func TestHandshakesBeyondTheRateProveTheirAddress(t *testing.T) {
 	dir := devDir(t, 1)
 	e := listen(t, nodeConfig(t, dir, 1, echo()))
-	e.limit.mu.Lock()
-	e.limit.tokens, e.limit.last = 0, time.Hour // nothing to spend for an hour
-	e.limit.mu.Unlock()
+	e.handshakeLimit.mu.Lock()
+	e.handshakeLimit.tokens, e.handshakeLimit.last = 0, time.Hour // nothing to spend for an hour
+	e.handshakeLimit.mu.Unlock()
 	k := newCaller()
 	c, err := newDialer(t, dir, QUIC).Dial(testContext(t), e.Addr().String(), k.handler())
 	if err != nil {
@@ -705,10 +705,10 @@ func cut(in []byte, step int) (frames []string, err error) {
 	var r readBuffer
 	for len(in) > 0 {
 		n := copy(r.freeSpace(), in[:min(step, len(in))])
-		r.filled(n)
+		r.markFilled(n)
 		in = in[n:]
 		for {
-			h, payload, ok, err := r.frame()
+			h, payload, ok, err := r.nextFrame()
 			if err != nil {
 				return frames, err
 			}

@@ -21,14 +21,14 @@ const (
 	// groBatch datagrams are read per system call. Four are enough, as each may hold a
 	// whole burst with the offload. They cost 256 KiB per socket.
 	groBatch = 4
-	// groBuffer holds the largest UDP datagram, coalesced or not.
-	groBuffer = 64 << 10
-	// Without the offload, plainBatch datagrams of up to plainBuffer bytes are read per system call.
-	plainBatch  = 32
-	plainBuffer = 2 << 10
-	// groOOB holds the control messages of a datagram: segment size, ECN, packet
+	// groBufferSize holds the largest UDP datagram, coalesced or not.
+	groBufferSize = 64 << 10
+	// Without the offload, plainBatch datagrams of up to plainBufferSize bytes are read per system call.
+	plainBatch      = 32
+	plainBufferSize = 2 << 10
+	// groOOBSize holds the control messages of a datagram: segment size, ECN, packet
 	// information. quic-go has room for 128 bytes, too.
-	groOOB = 128
+	groOOBSize = 128
 )
 
 // listenUDP opens a UDP socket, with receive offload where it works: bulk
@@ -42,7 +42,7 @@ func listenUDP(ua *net.UDPAddr) (net.PacketConn, error) {
 	if off, _ := strconv.ParseBool(os.Getenv(envNoGRO)); off || err != nil || !enableGRO(raw) {
 		return c, nil
 	}
-	return newGROConn(c, raw, groBatch, groBuffer), nil
+	return newGROConn(c, raw, groBatch, groBufferSize), nil
 }
 
 func enableGRO(raw syscall.RawConn) bool {
@@ -55,21 +55,21 @@ func enableGRO(raw syscall.RawConn) bool {
 // quic-go uses ReadBatch if a socket has one. One goroutine reads.
 type groConn struct {
 	*net.UDPConn
-	raw    syscall.RawConn
-	v6     bool                  // the socket's family
-	ready  func(fd uintptr) bool // receive, bound once
-	slot   socketSlot
-	heads  []mmsghdr
-	iovs   []unix.Iovec
-	names  []unix.RawSockaddrInet6 // source addresses; large enough for IPv4 too
-	bufs   [][]byte
-	oobs   [][groOOB]byte
-	intake *intake
-	errno  syscall.Errno // error of the last read
-	have   int           // number of messages from the last read
-	next   int           // index of the message to deliver next
-	pos    int           // offset of the next segment in that message
-	from   *net.UDPAddr  // the source of the next message, and perhaps of later ones
+	raw           syscall.RawConn
+	v6            bool                  // the socket's family
+	ready         func(fd uintptr) bool // receive, bound once
+	slot          socketSlot
+	heads         []mmsghdr
+	iovs          []unix.Iovec
+	names         []unix.RawSockaddrInet6 // source addresses; large enough for IPv4 too
+	bufs          [][]byte
+	oobs          [][groOOBSize]byte
+	intake        *intake
+	errno         syscall.Errno // error of the last read
+	numMessages   int           // number of messages from the last read
+	next          int           // index of the message to deliver next
+	segmentOffset int           // offset of the next segment in that message
+	from          *net.UDPAddr  // the source of the next message, and perhaps of later ones
 	// onHeartbeat handles heartbeats on the reading goroutine, so that no other goroutine has to wake up. If it is
 	// nil, QUIC queues them.
 	onHeartbeat func(datagram []byte, from net.Addr)
@@ -94,7 +94,7 @@ func interceptHeartbeats(pc net.PacketConn, in *intake, take func(datagram []byt
 
 // newBatchConn returns one of several sockets on a port. It does not use the offload.
 func newBatchConn(c *net.UDPConn, raw syscall.RawConn, slot socketSlot) *groConn {
-	g := newGROConn(c, raw, plainBatch, plainBuffer)
+	g := newGROConn(c, raw, plainBatch, plainBufferSize)
 	g.slot = slot
 	return g
 }
@@ -109,7 +109,7 @@ func newGROConn(c *net.UDPConn, raw syscall.RawConn, batch, size int) *groConn {
 		iovs:    make([]unix.Iovec, batch),
 		names:   make([]unix.RawSockaddrInet6, batch),
 		bufs:    make([][]byte, batch),
-		oobs:    make([][groOOB]byte, batch),
+		oobs:    make([][groOOBSize]byte, batch),
 	}
 	_ = raw.Control(func(fd uintptr) { // it cannot fail for an open socket
 		family, _ := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_DOMAIN)
@@ -145,7 +145,7 @@ func (g *groConn) ReadBatch(ms []ipv4.Message, _ int) (n int, err error) {
 		m, segment, oob := &ms[n], g.segment(), g.oob()
 		m.N, m.NN = copy(m.Buffers[0], segment), copy(m.OOB, oob)
 		m.Addr, m.Flags = g.from, int(g.heads[g.next].Flags)
-		g.intake.delivered(g.from)
+		g.intake.countDelivered(g.from)
 		g.advance(len(segment))
 		n++
 	}
@@ -160,7 +160,7 @@ func (g *groConn) receive(fd uintptr) bool {
 		for i := range g.heads {
 			h := &g.heads[i]
 			h.Namelen = uint32(unsafe.Sizeof(g.names[i]))
-			h.SetControllen(groOOB)
+			h.SetControllen(groOOBSize)
 		}
 		n, _, errno := unix.RawSyscall6(unix.SYS_RECVMMSG, fd,
 			uintptr(unsafe.Pointer(&g.heads[0])), uintptr(len(g.heads)), unix.MSG_DONTWAIT, 0, 0)
@@ -168,20 +168,20 @@ func (g *groConn) receive(fd uintptr) bool {
 			continue
 		}
 		g.errno = errno
-		g.have = int(n)
+		g.numMessages = int(n)
 		g.next = 0
-		g.pos = 0
-		if errno != 0 || g.have < len(g.heads) {
-			g.intake.socketEmpty()
+		g.segmentOffset = 0
+		if errno != 0 || g.numMessages < len(g.heads) {
+			g.intake.resetWaitBudget()
 		}
 		if errno != 0 {
-			g.have = 0
+			g.numMessages = 0
 			return errno != unix.EAGAIN
 		}
 		switch {
 		case g.skipToQUIC():
 			return true
-		case g.have < len(g.heads):
+		case g.numMessages < len(g.heads):
 			return false // the socket was drained; later arrivals wake the poller
 		}
 	}
@@ -191,8 +191,8 @@ func (g *groConn) receive(fd uintptr) bool {
 // follows. It drops packets that belong to another socket: QUIC would not know their connection
 // here, and would end it with a stateless reset.
 func (g *groConn) skipToQUIC() bool {
-	for g.next < g.have {
-		if g.pos == 0 {
+	for g.next < g.numMessages {
+		if g.segmentOffset == 0 {
 			g.from = addrOf(&g.names[g.next], g.from)
 		}
 		b := g.segment()
@@ -209,7 +209,7 @@ func (g *groConn) skipToQUIC() bool {
 // segment is the next datagram. All segments of a message share its source and its
 // control messages (among them ECN, which the kernel only coalesces when equal).
 func (g *groConn) segment() []byte {
-	rest := g.bufs[g.next][g.pos:g.heads[g.next].n]
+	rest := g.bufs[g.next][g.segmentOffset:g.heads[g.next].n]
 	if size := segmentSize(g.oob()); size > 0 && size < len(rest) {
 		rest = rest[:size]
 	}
@@ -221,10 +221,10 @@ func (g *groConn) oob() []byte { return g.oobs[g.next][:g.heads[g.next].Controll
 
 // advance moves past the next datagram, which has n bytes.
 func (g *groConn) advance(n int) {
-	g.pos += n
-	if g.pos >= int(g.heads[g.next].n) {
+	g.segmentOffset += n
+	if g.segmentOffset >= int(g.heads[g.next].n) {
 		g.next++
-		g.pos = 0
+		g.segmentOffset = 0
 	}
 }
 

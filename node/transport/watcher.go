@@ -18,7 +18,7 @@ import (
 	"headroom/node/internal/protocol/watchdog"
 )
 
-// The reasons for closing a connection that hangs. Each fits maxReason.
+// The reasons for closing a connection that hangs. Each fits maxCloseReasonLen.
 var (
 	errReplaced = fmt.Errorf("%w: a new one works, so probably the path MTU fell, or a firewall or NAT dropped the connection", ErrHung)
 	errNoReply  = fmt.Errorf("%w: no new one succeeds, so the peer is paused or unreachable, or the path MTU is below 1280 bytes", ErrHung)
@@ -40,12 +40,12 @@ type watcher struct {
 // backoffKey is the same for a connection and its replacement.
 type backoffKey struct {
 	node cluster.NodeID
-	purpose
+	connPurpose
 	accepted bool
 }
 
-// watched is the watcher's state for one connection.
-type watched struct {
+// watchState is the watcher's state for one connection.
+type watchState struct {
 	monitor watchdog.Monitor
 	reads   uint64 // at the last tick
 	probe   *probe // the last one that monitor requested, or nil
@@ -63,8 +63,8 @@ func (p *probe) state() watchdog.ProbeState {
 	return watchdog.ProbeState(p.result.Load())
 }
 
-// watch sends keepalives and closes hung connections until the host closes.
-func (h *host) watch(listenAddr func(cluster.NodeID) netip.AddrPort) {
+// runWatcher sends keepalives and closes hung connections until the host closes.
+func (h *host) runWatcher(listenAddr func(cluster.NodeID) netip.AddrPort) {
 	w := watcher{host: h, listenAddr: listenAddr, backoffs: map[backoffKey]watchdog.Backoff{}, probes: map[cluster.NodeID]*probe{}}
 	t := time.NewTicker(watchdog.Interval)
 	defer t.Stop()
@@ -82,13 +82,13 @@ func (w *watcher) tick(now time.Duration) {
 	maps.DeleteFunc(w.backoffs, func(_ backoffKey, b watchdog.Backoff) bool { return b.Expired(now) })
 	maps.DeleteFunc(w.probes, func(_ cluster.NodeID, p *probe) bool { return p.state() != watchdog.Pending })
 	var unreachable []cluster.NodeID
-	for _, c := range w.host.pick(func(c *Conn) bool { return c.keepalives }) {
+	for _, c := range w.host.filterConns(func(c *Conn) bool { return c.hasKeepalives }) {
 		c.keepAlive(now)
 		if !c.isMonitored() {
 			continue
 		}
 		w.check(c, now)
-		if c.watched.monitor.Unreachable() {
+		if c.watchState.monitor.Unreachable() {
 			unreachable = append(unreachable, c.peer.Node)
 		}
 	}
@@ -98,15 +98,15 @@ func (w *watcher) tick(now time.Duration) {
 // check gives one interval to the monitor of c, and carries out its decision.
 func (w *watcher) check(c *Conn, now time.Duration) {
 	reads := c.progress.reads()
-	sample := watchdog.Sample{Now: now, Probe: c.watched.probe.state()}
-	sample.Silent = reads == c.watched.reads && !c.isBusy() && c.expectsInput()
-	c.watched.reads = reads
-	key := backoffKey{c.peer.Node, purpose{c.peer.Class, c.peer.Stripe}, c.accepted}
+	sample := watchdog.Sample{Now: now, Probe: c.watchState.probe.state()}
+	sample.Silent = reads == c.watchState.reads && !c.isBusy() && c.expectsInput()
+	c.watchState.reads = reads
+	key := backoffKey{c.peer.Node, connPurpose{c.peer.Class, c.peer.Stripe}, c.accepted}
 	backoff := w.backoffs[key]
-	switch c.watched.monitor.Tick(sample, &backoff) {
+	switch c.watchState.monitor.Tick(sample, &backoff) {
 	case watchdog.Probe:
 		w.backoffs[key] = backoff
-		c.watched.probe = w.startProbe(c.peer)
+		c.watchState.probe = w.startProbe(c.peer)
 	case watchdog.Replace:
 		w.host.spawn(func() { c.Close(errReplaced) }) // Close waits for QUIC, which would delay keepalives
 	case watchdog.Abandon:
@@ -125,16 +125,16 @@ func (w *watcher) startProbe(peer Peer) *probe {
 	}
 	p := new(probe)
 	w.probes[peer.Node] = p
-	w.host.spawn(func() { p.result.Store(uint32(w.host.handshake(at, peer.Node))) })
+	w.host.spawn(func() { p.result.Store(uint32(w.host.probeHandshake(at, peer.Node))) })
 	return p
 }
 
-// handshake opens and closes a client connection, which does not disturb a node's other
+// probeHandshake opens and closes a client connection, which does not disturb a node's other
 // connections. A rejection counts as a success, because it shows that the peer responds.
-func (h *host) handshake(at netip.AddrPort, node cluster.NodeID) watchdog.ProbeState {
+func (h *host) probeHandshake(at netip.AddrPort, node cluster.NodeID) watchdog.ProbeState {
 	ctx, cancel := context.WithTimeout(h.ctx, probeTimeout)
 	defer cancel()
-	by, err := h.dialAddr(ctx, at, purpose{class: ClassClient}, node)
+	by, err := h.dialAddr(ctx, at, connPurpose{class: ClassClient}, node)
 	var rejected *quic.ApplicationError
 	switch {
 	case err == nil:
@@ -153,8 +153,8 @@ func (h *host) isUnreachable(node cluster.NodeID) bool {
 }
 
 const (
-	// hangKept is how long a Hang is listed after its last occurrence.
-	hangKept = 5 * time.Minute
+	// hangRetention is how long a Hang is listed after its last occurrence.
+	hangRetention = 5 * time.Minute
 	// hangLogEvery limits the log messages for one Hang, because all clients may hang at once.
 	hangLogEvery = 10 * time.Second
 )
@@ -180,7 +180,7 @@ type hangEntry struct {
 }
 
 func (l *hangLog) expireLocked(now time.Duration) {
-	l.entries = slices.DeleteFunc(l.entries, func(e hangEntry) bool { return now-e.closedAt > hangKept })
+	l.entries = slices.DeleteFunc(l.entries, func(e hangEntry) bool { return now-e.closedAt > hangRetention })
 }
 
 // add records a hung connection, and reports whether to log it.

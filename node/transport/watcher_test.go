@@ -57,7 +57,7 @@ func inPair(t *testing.T, server Handler, f func(t *testing.T, p *pair)) {
 }
 
 // dial returns a connection whose packets have grown to the size of the link.
-func (p *pair) dial(why purpose) *Conn {
+func (p *pair) dial(why connPurpose) *Conn {
 	p.t.Helper()
 	c, err := p.one.dial(p.t.Context(), p.addr(2).String(), why, 2, p.caller.handler())
 	if err != nil {
@@ -79,13 +79,13 @@ func (p *pair) lose(to *Endpoint, size int) {
 var threePackets = strings.Repeat("x", 4000)
 
 func TestAConnectionIsReplacedWhenThePathMTUFalls(t *testing.T) {
-	limits := map[purpose]time.Duration{{ClassClient, 0}: 2500 * time.Millisecond, {ClassBulk, 0}: 1500 * time.Millisecond,
+	limits := map[connPurpose]time.Duration{{ClassClient, 0}: 2500 * time.Millisecond, {ClassBulk, 0}: 1500 * time.Millisecond,
 		{ClassReplication, 0}: 1500 * time.Millisecond, {ClassReplication, 1}: 1500 * time.Millisecond}
 	for why, limit := range limits {
 		for _, lost := range []string{"requests", "responses"} {
 			t.Run(fmt.Sprint(why, lost), func(t *testing.T) {
 				inPair(t, echo(), func(t *testing.T, p *pair) {
-					c, bystander := p.dial(why), p.dial(purpose{class: ClassControl})
+					c, bystander := p.dial(why), p.dial(connPurpose{class: ClassControl})
 					p.lose(map[string]*Endpoint{"requests": p.two, "responses": p.one}[lost], initialPacketSize)
 					began := time.Now()
 					if _, err := p.caller.call(c, []byte(threePackets)); !errors.Is(err, ErrHung) || time.Since(began) > limit {
@@ -111,7 +111,7 @@ func TestAConnectionIsReplacedWhenThePathMTUFalls(t *testing.T) {
 func TestAControlConnectionSurvivesTheSmallestPathMTU(t *testing.T) {
 	firstByte := handler{frames: func(c *Conn, h wire.Header, payload []byte) { echo().frames(c, h, payload[:1]) }}
 	inPair(t, firstByte, func(t *testing.T, p *pair) {
-		c := p.dial(purpose{class: ClassControl})
+		c := p.dial(connPurpose{class: ClassControl})
 		p.lose(p.two, initialPacketSize)
 		if _, err := p.caller.call(c, []byte(threePackets)); err != nil {
 			t.Error(err)
@@ -122,8 +122,8 @@ func TestAControlConnectionSurvivesTheSmallestPathMTU(t *testing.T) {
 // The end that loses its packets keeps receiving data, so only the other end can notice.
 func TestAHangInOneDirectionIsFoundWhileTheOtherIsBusy(t *testing.T) {
 	inPair(t, echo(), func(t *testing.T, p *pair) {
-		c := p.dial(purpose{class: ClassReplication})
-		back := p.two.pick(func(*Conn) bool { return true })[0]
+		c := p.dial(connPurpose{class: ClassReplication})
+		back := p.two.filterConns(func(*Conn) bool { return true })[0]
 		p.lose(p.two, initialPacketSize)
 		_ = c.Send(appendFrame(nil, 0, flagReply, []byte(threePackets)))
 		for began := time.Now(); back.Send(appendFrame(nil, 0, flagReply, nil)) == nil; time.Sleep(10 * time.Millisecond) {
@@ -147,7 +147,7 @@ func TestAClientNoticesAResponseThatStopsHalfway(t *testing.T) {
 			rest.Store(func() { _ = c.Send(frame[half:]) })
 		}
 	}}, func(t *testing.T, p *pair) {
-		c := p.dial(purpose{class: ClassClient})
+		c := p.dial(connPurpose{class: ClassClient})
 		_ = c.Send(appendFrame(nil, 0, 0, []byte(threePackets)))
 		time.Sleep(10 * time.Millisecond)
 		p.lose(p.one, initialPacketSize)
@@ -174,7 +174,7 @@ func TestASlowPeerKeepsItsConnection(t *testing.T) {
 						_ = c.Send(frame)
 					}
 				}}, func(t *testing.T, p *pair) {
-					c := p.dial(purpose{class: class})
+					c := p.dial(connPurpose{class: class})
 					more := time.AfterFunc(5*time.Second, func() { _ = c.Send(appendFrame(nil, 0, 0, nil)) })
 					defer more.Stop()
 					mustEcho(t, p.caller, c, "slow")
@@ -213,7 +213,7 @@ func TestASlowNetworkOrAStarvedPeerCausesNoReconnect(t *testing.T) {
 	for name, by := range conditions {
 		t.Run(name, func(t *testing.T) {
 			inPair(t, echo(), func(t *testing.T, p *pair) {
-				c := p.dial(purpose{class: ClassReplication})
+				c := p.dial(connPurpose{class: ClassReplication})
 				free = time.Now()
 				p.delay(by)
 				for range 5 {
@@ -264,7 +264,7 @@ func TestAPeerIsUnreachableWhileNoHandshakeSucceeds(t *testing.T) {
 func TestKeepalivesEndWithTheTraffic(t *testing.T) {
 	inPair(t, echo(), func(t *testing.T, p *pair) {
 		for class, want := range map[Class]uint64{ClassClient: 0, ClassReplication: 1} {
-			c := p.dial(purpose{class: class})
+			c := p.dial(connPurpose{class: class})
 			time.Sleep(time.Second)
 			before := c.traffic()
 			mustEcho(t, p.caller, c, "x")
@@ -273,7 +273,7 @@ func TestKeepalivesEndWithTheTraffic(t *testing.T) {
 			if time.Sleep(3 * time.Second); c.traffic() != busy || busy == before || c.Err() != nil {
 				t.Errorf("%v: traffic went from %v to %v while idle, error %v", class, busy, c.traffic(), c.Err())
 			}
-			for _, back := range p.two.pick(func(c *Conn) bool { return c.peer.Class == class }) {
+			for _, back := range p.two.filterConns(func(c *Conn) bool { return c.peer.Class == class }) {
 				if got := back.progress.keepaliveReads.Load(); min(got, 1) != want {
 					t.Errorf("%v: node 2 has received %d keepalives", class, got)
 				}
@@ -285,7 +285,7 @@ func TestKeepalivesEndWithTheTraffic(t *testing.T) {
 // A release before 0.5 offers only the plain protocol name, and does not know keepalives.
 func TestAnOlderPeerIsNeitherSentKeepalivesNorMonitored(t *testing.T) {
 	inPair(t, echo(), func(t *testing.T, p *pair) {
-		why := purpose{class: ClassReplication}
+		why := connPurpose{class: ClassReplication}
 		conf := clientTLS(&p.one.creds, &p.one.stats, why, 2)
 		conf.NextProtos = []string{"headroom-node-repl/1"}
 		qc, err := p.one.tr.Dial(t.Context(), p.addr(2), conf, quicConfig(why.class, true))

@@ -12,17 +12,17 @@ const (
 	// maxWriteChunk is the largest single write to a stream. While the write waits for the peer, the rest of the
 	// batch counts as unsent.
 	maxWriteChunk = 64 << 10
-	// eagerFlush is how many bytes may be Put before the flusher is woken anyway.
+	// eagerFlushBytes is how many bytes may be Put before the flusher is woken anyway.
 	// Replies waited too long when only a drained input woke it (measured).
-	eagerFlush = 32 << 10
-	// earlyFlush is the number of pending bytes at which the reader of a TCP connection flushes, although more frames
+	eagerFlushBytes = 32 << 10
+	// earlyFlushBytes is the number of pending bytes at which the reader of a TCP connection flushes, although more frames
 	// are waiting. The peer then does not idle until all are handled. That measured 1.1 times the throughput for
 	// batch reads, and 1.3 times with 256 gets in flight.
-	earlyFlush = 12 << 10
-	// A system call costs more than a large response, so fewer than earlyFrames responses wait
-	// until they amount to fullFlush. That nearly fills one 64 KiB segment of TCP's offload.
-	earlyFrames = 8
-	fullFlush   = 48 << 10
+	earlyFlushBytes = 12 << 10
+	// A system call costs more than a large response, so fewer than earlyFlushFrames responses wait
+	// until they amount to fullFlushBytes. That nearly fills one 64 KiB segment of TCP's offload.
+	earlyFlushFrames = 8
+	fullFlushBytes   = 48 << 10
 	// maxIdleSendBuffer is the send buffer that an idle connection may keep.
 	maxIdleSendBuffer = 256 << 10
 )
@@ -31,26 +31,30 @@ const (
 // add gets the buffer and returns it extended; it runs under the connection's
 // lock, so it must only encode. Append never blocks on the network. It fails
 // with ErrBackpressure, before calling add, or with the reason of the close.
-func (c *Conn) Append(add func(b []byte) []byte) error { return c.put(add, 1, c.maxPending) }
+func (c *Conn) Append(add func(b []byte) []byte) error { return c.appendFrame(add, 1, c.maxPending) }
 
 // Acknowledge is Append for a response whose loss makes the peer repeat its request. It
 // has more room than Append, so a full connection does not cause further requests.
-func (c *Conn) Acknowledge(add func(b []byte) []byte) error { return c.put(add, 1, c.maxPending*7/4) }
+func (c *Conn) Acknowledge(add func(b []byte) []byte) error {
+	return c.appendFrame(add, 1, c.maxPending*7/4)
+}
 
 // Put is Append without the wake-up: for replies from within Frames, which
 // are flushed when the input is drained, and for callers that Flush
 // themselves. Beyond 32 KiB the flusher is woken all the same.
-func (c *Conn) Put(add func(b []byte) []byte) error { return c.put(add, eagerFlush, c.maxPending) }
+func (c *Conn) Put(add func(b []byte) []byte) error {
+	return c.appendFrame(add, eagerFlushBytes, c.maxPending)
+}
 
-// put appends a frame unless limit bytes are pending, and wakes the flusher if wakeAt are.
-func (c *Conn) put(add func(b []byte) []byte, wakeAt, limit int) error {
+// appendFrame appends a frame unless limit bytes are pending, and wakes the flusher if wakeAt are.
+func (c *Conn) appendFrame(add func(b []byte) []byte, wakeAt, limit int) error {
 	c.mu.Lock()
-	if err := c.admitLocked(limit); err != nil {
+	if err := c.admitSendLocked(limit); err != nil {
 		c.mu.Unlock()
 		return c.sendError(err)
 	}
 	c.pending = add(c.pending)
-	c.addedLocked(wakeAt)
+	c.noteAppendedLocked(wakeAt)
 	c.mu.Unlock()
 	return nil
 }
@@ -61,7 +65,7 @@ func (c *Conn) put(add func(b []byte) []byte, wakeAt, limit int) error {
 func (c *Conn) Reply(add func(b []byte) []byte) { c.reply(add, 1) }
 
 // PutReply is Reply without the wake-up: see Put.
-func (c *Conn) PutReply(add func(b []byte) []byte) { c.reply(add, eagerFlush) }
+func (c *Conn) PutReply(add func(b []byte) []byte) { c.reply(add, eagerFlushBytes) }
 
 // Replies may fill the send buffer up to replyLimitFactor times MaxPending.
 const replyLimitFactor = 2
@@ -69,10 +73,10 @@ const replyLimitFactor = 2
 func (c *Conn) reply(add func(b []byte) []byte, wakeAt int) {
 	c.mu.Lock()
 	lost := c.isClosing || c.overflowed
-	full := len(c.pending)+c.unsent >= replyLimitFactor*c.maxPending
+	full := len(c.pending)+c.unsentBytes >= replyLimitFactor*c.maxPending
 	if !lost && !full {
 		c.pending = add(c.pending)
-		c.addedLocked(wakeAt)
+		c.noteAppendedLocked(wakeAt)
 	}
 	c.overflowed = c.overflowed || full
 	c.mu.Unlock()
@@ -85,7 +89,7 @@ func (c *Conn) reply(add func(b []byte) []byte, wakeAt int) {
 
 // Send is Append of a complete frame, which it copies.
 func (c *Conn) Send(frame []byte) error {
-	return c.put(func(b []byte) []byte { return append(b, frame...) }, 1, c.maxPending)
+	return c.appendFrame(func(b []byte) []byte { return append(b, frame...) }, 1, c.maxPending)
 }
 
 // Flush sends what is pending. Over TCP the caller does so itself, as far as the
@@ -93,33 +97,33 @@ func (c *Conn) Send(frame []byte) error {
 func (c *Conn) Flush() {
 	if c.sock != nil {
 		for more := true; more; {
-			_, more, _ = c.send(false) // after an error the reader closes c
+			_, more, _ = c.sendPending(false) // after an error the reader closes c
 		}
 		return
 	}
 	c.mu.Lock()
 	if len(c.pending) > 0 {
-		c.wakeLocked()
+		c.wakeFlusherLocked()
 	}
 	c.mu.Unlock()
 }
 
-// maxOnSent bounds the functions that wait on one connection.
-const maxOnSent = 64
+// maxOnSentCallbacks bounds the functions that wait on one connection.
+const maxOnSentCallbacks = 64
 
 // OnSent calls f once the system has taken all that was appended so far. It is made for
 // samples of how long that takes. f runs on the flusher's goroutine, or at once, and
 // must not block. It is not called when the connection ends first, or when more than
-// maxOnSent functions wait.
+// maxOnSentCallbacks functions wait.
 func (c *Conn) OnSent(f func()) {
 	c.mu.Lock()
 	switch {
-	case len(c.onSent)+len(c.onWritten) >= maxOnSent || c.isClosing:
+	case len(c.onSent)+len(c.onWritten) >= maxOnSentCallbacks || c.isClosing:
 		f = nil
 	case len(c.pending) > 0:
 		c.onSent = append(c.onSent, f)
 		f = nil
-	case c.unsent > 0:
+	case c.unsentBytes > 0:
 		c.onWritten = append(c.onWritten, f)
 		f = nil
 	}
@@ -129,8 +133,8 @@ func (c *Conn) OnSent(f func()) {
 	}
 }
 
-// waitBelow waits until fewer than n bytes are pending or unsent.
-func (c *Conn) waitBelow(ctx context.Context, n int) error {
+// waitPendingBelow waits until fewer than n bytes are pending or unsent.
+func (c *Conn) waitPendingBelow(ctx context.Context, n int) error {
 	for {
 		c.mu.Lock()
 		if c.isClosing {
@@ -141,16 +145,16 @@ func (c *Conn) waitBelow(ctx context.Context, n int) error {
 			c.mu.Unlock()
 			return nil
 		}
-		c.wakeLocked()
-		space := c.spaceLocked()
+		c.wakeFlusherLocked()
+		space := c.spaceFreedLocked()
 		c.mu.Unlock()
-		if err := c.await(ctx, space); err != nil {
+		if err := c.awaitSpace(ctx, space); err != nil {
 			return err
 		}
 	}
 }
 
-func (c *Conn) await(ctx context.Context, space <-chan struct{}) error {
+func (c *Conn) awaitSpace(ctx context.Context, space <-chan struct{}) error {
 	select {
 	case <-space:
 		return nil
@@ -161,11 +165,11 @@ func (c *Conn) await(ctx context.Context, space <-chan struct{}) error {
 	}
 }
 
-func (c *Conn) admitLocked(limit int) error {
+func (c *Conn) admitSendLocked(limit int) error {
 	if c.isClosing {
 		return ErrClosed
 	}
-	if len(c.pending)+c.unsent >= limit {
+	if len(c.pending)+c.unsentBytes >= limit {
 		return ErrBackpressure
 	}
 	return nil
@@ -181,31 +185,31 @@ func (c *Conn) sendError(err error) error {
 	return c.err
 }
 
-func (c *Conn) addedLocked(wakeAt int) {
-	c.appends++
+func (c *Conn) noteAppendedLocked(wakeAt int) {
+	c.pendingFrames++
 	switch n, handling := len(c.pending), c.handling.Load(); { // a reader that handles frames flushes soon
 	case handling && c.sock != nil && n <= maxWriteChunk:
-		if n >= fullFlush || n >= earlyFlush && c.appends >= earlyFrames {
+		if n >= fullFlushBytes || n >= earlyFlushBytes && c.pendingFrames >= earlyFlushFrames {
 			c.flushDue.Store(true)
 		}
-	case n >= eagerFlush || !handling && n >= wakeAt:
-		c.wakeLocked()
+	case n >= eagerFlushBytes || !handling && n >= wakeAt:
+		c.wakeFlusherLocked()
 	}
 	c.noteBacklogLocked()
 }
 
-func (c *Conn) wakeLocked() {
-	if !c.woken {
-		c.woken = true
+func (c *Conn) wakeFlusherLocked() {
+	if !c.flusherWoken {
+		c.flusherWoken = true
 		c.wake <- struct{}{} // capacity 1, and woken says it is empty
 	}
 }
 
-func (c *Conn) spaceLocked() <-chan struct{} {
-	if c.space == nil {
-		c.space = make(chan struct{})
+func (c *Conn) spaceFreedLocked() <-chan struct{} {
+	if c.spaceFreed == nil {
+		c.spaceFreed = make(chan struct{})
 	}
-	return c.space
+	return c.spaceFreed
 }
 
 // flushLoop sends what is pending whenever it is woken. It alone may wait for the peer.
@@ -226,12 +230,12 @@ func (c *Conn) flushLoop() {
 			runtime.Gosched()
 		}
 		c.mu.Lock()
-		c.woken = false // the signal was taken
+		c.flusherWoken = false // the signal was taken
 		c.mu.Unlock()
 		for more := true; more; {
 			var n int
 			var err error
-			if n, more, err = c.send(true); err != nil {
+			if n, more, err = c.sendPending(true); err != nil {
 				c.fail(err)
 				return
 			}
@@ -244,62 +248,62 @@ func (c *Conn) flushLoop() {
 func (c *Conn) hasSeveralFrames() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.appends > 1
+	return c.pendingFrames > 1
 }
 
-// send writes all pending frames to the carrier, unless another goroutine is already doing so. Only the flusher sets
+// sendPending writes all pending frames to the carrier, unless another goroutine is already doing so. Only the flusher sets
 // wait, which allows blocking on the peer. more reports that frames were appended meanwhile without waking the
 // flusher.
-func (c *Conn) send(wait bool) (frames int, more bool, err error) {
+func (c *Conn) sendPending(wait bool) (frames int, more bool, err error) {
 	c.mu.Lock()
-	if c.sending || c.isClosing || len(c.pending) == 0 && !c.stuck {
+	if c.sending || c.isClosing || len(c.pending) == 0 && !c.writeBlocked {
 		c.mu.Unlock()
 		return 0, false, nil
 	}
-	if !wait && (c.stuck || len(c.pending) > maxWriteChunk) {
-		c.wakeLocked()
+	if !wait && (c.writeBlocked || len(c.pending) > maxWriteChunk) {
+		c.wakeFlusherLocked()
 		c.mu.Unlock()
 		return 0, false, nil
 	}
-	batch, frames := c.takeLocked()
+	batch, frames := c.takePendingLocked()
 	c.mu.Unlock()
 	stuck := false
 	if c.sock == nil {
-		err = c.write(batch)
+		err = c.writeQUIC(batch)
 	} else {
-		stuck, err = c.push(batch, wait)
+		stuck, err = c.writeTCP(batch, wait)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.spare = c.trim(batch)
+	c.spare = c.shrinkBuffer(batch)
 	c.sending = false
-	c.stuck = stuck
+	c.writeBlocked = stuck
 	if stuck {
-		c.wakeLocked()
+		c.wakeFlusherLocked()
 	}
 	return frames, c.sock != nil && len(c.pending) > 0 && !stuck, err
 }
 
-// takeLocked swaps the pending buffer for an empty one and returns it with the number
+// takePendingLocked swaps the pending buffer for an empty one and returns it with the number
 // of its frames.
-func (c *Conn) takeLocked() ([]byte, int) {
-	batch, n := c.pending, c.appends
+func (c *Conn) takePendingLocked() ([]byte, int) {
+	batch, n := c.pending, c.pendingFrames
 	c.pending = c.spare[:0]
-	c.appends = 0
+	c.pendingFrames = 0
 	c.sending = true
 	c.spare = nil
-	c.unsent += len(batch)
+	c.unsentBytes += len(batch)
 	c.progress.noteBatchLocked(len(batch))
 	if len(c.onSent) > 0 {
 		c.onWritten, c.onSent = append(c.onWritten, c.onSent...), nil
 	}
-	c.host.count(&c.host.stats.FramesOut, n)
+	c.host.countIfEnabled(&c.host.stats.FramesOut, n)
 	return batch, n
 }
 
-// write hands batch to the QUIC stream, at most maxWriteChunk bytes at a time. It blocks while
+// writeQUIC hands batch to the QUIC stream, at most maxWriteChunk bytes at a time. It blocks while
 // the peer's window is closed.
-func (c *Conn) write(batch []byte) error {
+func (c *Conn) writeQUIC(batch []byte) error {
 	for len(batch) > 0 {
 		part := batch[:min(len(batch), maxWriteChunk)]
 		batch = batch[len(part):]
@@ -309,15 +313,15 @@ func (c *Conn) write(batch []byte) error {
 		if err != nil {
 			return err
 		}
-		c.wrote(len(part))
+		c.countWrite(len(part))
 		c.markSent(len(batch))
 	}
 	return nil
 }
 
-// push encrypts batch and sends it, at most maxWriteChunk bytes at a time. stuck reports that the kernel accepted
+// writeTCP encrypts batch and sends it, at most maxWriteChunk bytes at a time. stuck reports that the kernel accepted
 // only a part, which happens only without wait.
-func (c *Conn) push(batch []byte, wait bool) (stuck bool, err error) {
+func (c *Conn) writeTCP(batch []byte, wait bool) (stuck bool, err error) {
 	for {
 		part := batch[:min(len(batch), maxWriteChunk)]
 		batch = batch[len(part):]
@@ -325,7 +329,7 @@ func (c *Conn) push(batch []byte, wait bool) (stuck bool, err error) {
 			if _, err := c.carrier.Write(part); err != nil {
 				return false, err
 			}
-			c.wrote(len(part))
+			c.countWrite(len(part))
 		}
 		if wait {
 			c.busySince.Store(int64(c.host.now()))
@@ -342,21 +346,21 @@ func (c *Conn) push(batch []byte, wait bool) (stuck bool, err error) {
 	}
 }
 
-// wrote counts a write of n bytes.
-func (c *Conn) wrote(n int) {
-	c.host.count(&c.host.stats.Writes, 1)
-	c.host.count(&c.host.stats.BytesOut, n)
+// countWrite counts a write of n bytes.
+func (c *Conn) countWrite(n int) {
+	c.host.countIfEnabled(&c.host.stats.Writes, 1)
+	c.host.countIfEnabled(&c.host.stats.BytesOut, n)
 }
 
 // markSent records that only left bytes of the batch are still unsent, and wakes the waiters.
 func (c *Conn) markSent(left int) {
 	c.mu.Lock()
-	c.unsent = left
+	c.unsentBytes = left
 	c.noteBacklogLocked()
-	space := c.space
-	c.space = nil
+	space := c.spaceFreed
+	c.spaceFreed = nil
 	var written []func()
-	if c.unsent == 0 && len(c.onWritten) > 0 {
+	if c.unsentBytes == 0 && len(c.onWritten) > 0 {
 		written, c.onWritten = c.onWritten, nil
 	}
 	c.mu.Unlock()
@@ -368,10 +372,10 @@ func (c *Conn) markSent(left int) {
 	}
 }
 
-// trim frees a buffer that a burst made large, unless this batch filled a quarter of
+// shrinkBuffer frees a buffer that a burst made large, unless this batch filled a quarter of
 // it. With many clients it frees any buffer beyond the connection's share.
-func (c *Conn) trim(b []byte) []byte {
-	if cap(b) > maxIdleSendBuffer && len(b) < cap(b)/4 || cap(b) > readMax && cap(b) > c.BufferShare() {
+func (c *Conn) shrinkBuffer(b []byte) []byte {
+	if cap(b) > maxIdleSendBuffer && len(b) < cap(b)/4 || cap(b) > maxReadBuffer && cap(b) > c.BufferShare() {
 		return nil
 	}
 	return b[:0]

@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// caLife and leafLife are the validity periods of certificates. They are long, because renewal is manual, and a
+	// caValidity and leafValidity are the validity periods of certificates. They are long, because renewal is manual, and a
 	// node whose certificate expires is cut off from the cluster.
-	caLife   = 10 * 365 * 24 * time.Hour
-	leafLife = 5 * 365 * 24 * time.Hour
+	caValidity   = 10 * 365 * 24 * time.Hour
+	leafValidity = 5 * 365 * 24 * time.Hour
 	// clockSlack back-dates certificates for machines whose clocks are behind.
 	clockSlack = time.Hour
 
@@ -41,7 +41,7 @@ func InitCA(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, fileCA)); err == nil {
 		return fmt.Errorf("%s already has a certificate authority: use it, or choose another directory", dir)
 	}
-	return publish(dir, writeCA)
+	return createDirAtomically(dir, writeCA)
 }
 
 // IssueNode writes the credentials of node id, signed by the CA in dir, to
@@ -70,11 +70,11 @@ func EnsureDev(dir string, id cluster.NodeID) (Credentials, error) {
 		return Credentials{}, err
 	}
 	issueNode := func() error { return IssueNode(ca, node, id, []string{"localhost", "127.0.0.1", "::1"}) }
-	if err := ensure(node, fileNode, issueNode); err != nil {
+	if err := createIfMissing(node, fileNode, issueNode); err != nil {
 		return Credentials{}, err
 	}
 	client := DevClient(dir)
-	if err := ensure(client, fileClient, func() error { return IssueClient(ca, client, devClient) }); err != nil {
+	if err := createIfMissing(client, fileClient, func() error { return IssueClient(ca, client, devClient) }); err != nil {
 		return Credentials{}, err
 	}
 	return Load(node)
@@ -84,7 +84,7 @@ func EnsureDev(dir string, id cluster.NodeID) (Credentials, error) {
 // there is one.
 func InitDev(dir string) error {
 	ca := filepath.Join(dir, dirCA)
-	return ensure(ca, fileCA, func() error { return InitCA(ca) })
+	return createIfMissing(ca, fileCA, func() error { return InitCA(ca) })
 }
 
 // IsDev reports whether dir is that of a development cluster.
@@ -97,9 +97,9 @@ func IsDev(dir string) bool {
 // credentials.
 func DevClient(dir string) string { return filepath.Join(dir, dirClient) }
 
-// ensure calls make unless dir/name exists. It ignores make's error if another
+// createIfMissing calls make unless dir/name exists. It ignores make's error if another
 // process has made dir/name meanwhile.
-func ensure(dir, name string, make func() error) error {
+func createIfMissing(dir, name string, make func() error) error {
 	exists := func() bool {
 		_, err := os.Stat(filepath.Join(dir, name))
 		return err == nil
@@ -169,7 +169,7 @@ func issue(dir, out string, id Identity, hosts []string) error {
 	} else if tmpl.NotAfter.After(ends) {
 		tmpl.NotAfter = ends // a certificate never outlives its authority
 	}
-	return publish(out, func(tmp string) error {
+	return createDirAtomically(out, func(tmp string) error {
 		if err := writePair(tmp, crt, key, tmpl, a.cert, a.key); err != nil {
 			return err
 		}
@@ -209,10 +209,10 @@ func loadCA(dir string) (authority, error) {
 
 func caTemplate() *x509.Certificate {
 	return &x509.Certificate{
-		SerialNumber:          serial(),
+		SerialNumber:          newSerialNumber(),
 		Subject:               pkix.Name{CommonName: "headroom cluster CA"},
 		NotBefore:             time.Now().Add(-clockSlack),
-		NotAfter:              time.Now().Add(caLife),
+		NotAfter:              time.Now().Add(caValidity),
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 		MaxPathLenZero:        true,
@@ -231,10 +231,10 @@ func writeCA(tmp string) error {
 
 func leafTemplate(id Identity, hosts []string) (*x509.Certificate, error) {
 	t := &x509.Certificate{
-		SerialNumber: serial(),
+		SerialNumber: newSerialNumber(),
 		Subject:      pkix.Name{CommonName: "headroom " + id.String()},
 		NotBefore:    time.Now().Add(-clockSlack),
-		NotAfter:     time.Now().Add(leafLife),
+		NotAfter:     time.Now().Add(leafValidity),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
@@ -255,7 +255,7 @@ func leafTemplate(id Identity, hosts []string) (*x509.Certificate, error) {
 	return t, nil
 }
 
-func serial() *big.Int {
+func newSerialNumber() *big.Int {
 	b := make([]byte, 16)
 	rand.Read(b) // never fails (crypto/rand, Go 1.24)
 	b[0] &= 0x7f // RFC 5280 §4.1.2.2: positive
@@ -298,10 +298,10 @@ func writeFile(dir, name string, perm fs.FileMode, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// publish lets fill write a temporary directory beside dir and renames it to dir. So
+// createDirAtomically lets fill write a temporary directory beside dir and renames it to dir. So
 // dir is either absent or complete, also after a crash or when other processes do the
 // same. An empty dir is replaced.
-func publish(dir string, fill func(tmp string) error) error {
+func createDirAtomically(dir string, fill func(tmp string) error) error {
 	parent := filepath.Dir(dir)
 	if err := os.MkdirAll(parent, 0o700); err != nil {
 		return err

@@ -51,12 +51,12 @@ const (
 	fileSecret    = "secret"
 )
 
-// maxFile bounds what is read from a credentials file. A certificate has about 1 KB,
+// maxFileSize bounds what is read from a credentials file. A certificate has about 1 KB,
 // and a file with the old and the new CA during a change a few.
-const maxFile = 1 << 20
+const maxFileSize = 1 << 20
 
-// scheme is the scheme of role URIs.
-const scheme = "headroom"
+// roleURIScheme is the scheme of role URIs.
+const roleURIScheme = "headroom"
 
 // ErrNoCredentials is wrapped when a directory holds no credentials at all.
 var ErrNoCredentials = errors.New("no credentials")
@@ -107,28 +107,28 @@ func (i Identity) Validate() error {
 	case i.Role == RoleNode && i.Node != 0 && i.Name == "" && i.Limits == Limits{}:
 		return nil
 	case i.Role == RoleClient && i.Node == 0:
-		return errors.Join(validName(i.Name), i.Limits.validate())
+		return errors.Join(validateName(i.Name), i.Limits.validate())
 	}
 	return fmt.Errorf("identity %+v is neither a node nor a client", i)
 }
 
-// maxName bounds a client's name; it appears in logs and status output.
-const maxName = 64
+// maxClientNameLen bounds a client's name; it appears in logs and status output.
+const maxClientNameLen = 64
 
-func validName(s string) error {
-	ok := len(s) > 0 && len(s) <= maxName
+func validateName(s string) error {
+	ok := len(s) > 0 && len(s) <= maxClientNameLen
 	for i := 0; ok && i < len(s); i++ {
 		c := s[i]
 		ok = c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_' || c == '.'
 	}
 	if !ok || s == "." || s == ".." {
-		return fmt.Errorf("client name %q: must be 1 to %d letters, digits, '-', '_' or '.'", s, maxName)
+		return fmt.Errorf("client name %q: must be 1 to %d letters, digits, '-', '_' or '.'", s, maxClientNameLen)
 	}
 	return nil
 }
 
 func (i Identity) uri() *url.URL {
-	u := &url.URL{Scheme: scheme, Host: i.Role.String(), Path: "/" + i.Name}
+	u := &url.URL{Scheme: roleURIScheme, Host: i.Role.String(), Path: "/" + i.Name}
 	if i.Role == RoleNode {
 		u.Path = "/" + i.Node.String()
 	}
@@ -143,7 +143,7 @@ func (i Identity) uri() *url.URL {
 func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	var found []*url.URL
 	for _, u := range cert.URIs {
-		if u.Scheme == scheme {
+		if u.Scheme == roleURIScheme {
 			found = append(found, u)
 		}
 	}
@@ -164,9 +164,9 @@ func parseURI(u *url.URL) (Identity, error) {
 		n, err := cluster.ParseNodeID(rest)
 		return Identity{Role: RoleNode, Node: n}, err
 	case "client":
-		return Identity{Role: RoleClient, Name: rest}, validName(rest)
+		return Identity{Role: RoleClient, Name: rest}, validateName(rest)
 	case hostLimited:
-		return parseLimited(u, rest)
+		return parseLimitedURI(u, rest)
 	}
 	return Identity{}, fmt.Errorf("role %q is unknown", u.Host)
 }
@@ -182,16 +182,16 @@ type Credentials struct {
 	// Insecure is set by Throwaway: peers are not verified, and Secret is public.
 	Insecure bool
 
-	dir    string                 // the directory that they were loaded from, if any
-	loaded *atomic.Pointer[files] // the latest contents of dir, shared by all copies; nil without dir
-	local  *localList             // the revocations in dir; nil unless these are a node's credentials
-	guard  FileGuard              // see GuardFiles; may be nil
-	shared *sharedList            // the cluster's revocations; nil unless these are a node's credentials
+	dir               string                          // the directory that they were loaded from, if any
+	loaded            *atomic.Pointer[renewableFiles] // the latest contents of dir, shared by all copies; nil without dir
+	localRevocations  *localList                      // the revocations in dir; nil unless these are a node's credentials
+	guard             FileGuard                       // see GuardFiles; may be nil
+	sharedRevocations *sharedList                     // the cluster's revocations; nil unless these are a node's credentials
 }
 
-// files holds the parts of a credentials directory that Renew can replace. Until the first
+// renewableFiles holds the parts of a credentials directory that Renew can replace. Until the first
 // renewal only expiry is set, and the exported fields of Credentials apply.
-type files struct {
+type renewableFiles struct {
 	certificate tls.Certificate
 	roots       *x509.CertPool
 	expiry      Expiry
@@ -229,7 +229,7 @@ func (c *Credentials) Renew() (changed bool, err error) {
 	if c.loaded == nil {
 		return false, nil
 	}
-	n, err := guarded(c.guard, c.dir, loadKeys) // a mistake in the file of revocations must not prevent a renewal
+	n, err := readGuarded(c.guard, c.dir, loadKeys) // a mistake in the file of revocations must not prevent a renewal
 	if err != nil {
 		return false, err
 	}
@@ -240,7 +240,7 @@ func (c *Credentials) Renew() (changed bool, err error) {
 	if bytes.Equal(n.Certificate.Certificate[0], c.Present().Certificate[0]) && n.Roots.Equal(c.Trusted()) {
 		return false, nil
 	}
-	c.loaded.Store(&files{n.Certificate, n.Roots, n.Expiry()})
+	c.loaded.Store(&renewableFiles{n.Certificate, n.Roots, n.Expiry()})
 	return true, nil
 }
 
@@ -255,9 +255,9 @@ func Load(dir string) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, err
 	}
-	c.local = &localList{dir: dir}
-	c.shared = newSharedList()
-	c.local.list.Store(&list)
+	c.localRevocations = &localList{dir: dir}
+	c.sharedRevocations = newSharedList()
+	c.localRevocations.list.Store(&list)
 	return c, nil
 }
 
@@ -279,7 +279,7 @@ func loadKeys(dir string) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, err
 	}
-	return complete(dir, pair)
+	return completeCredentials(dir, pair)
 }
 
 // loadPair reads the key of a certificate. The error names the corrupt file.
@@ -307,9 +307,9 @@ func loadPair(dir, crt, key string, crtPEM []byte) (tls.Certificate, error) {
 	return pair, nil
 }
 
-// complete adds identity, roots and secret to a key pair read from dir, and
+// completeCredentials adds identity, roots and secret to a key pair read from dir, and
 // checks that they belong together.
-func complete(dir string, pair tls.Certificate) (Credentials, error) {
+func completeCredentials(dir string, pair tls.Certificate) (Credentials, error) {
 	id, err := IdentityOf(pair.Leaf)
 	if err != nil {
 		return Credentials{}, fmt.Errorf("credentials in %s: %w", dir, err)
@@ -322,7 +322,7 @@ func complete(dir string, pair tls.Certificate) (Credentials, error) {
 	if !roots.AppendCertsFromPEM(caPEM) {
 		return Credentials{}, fmt.Errorf("%s holds no certificate", filepath.Join(dir, fileCA))
 	}
-	c := Credentials{Identity: id, Certificate: pair, Roots: roots, dir: dir, loaded: new(atomic.Pointer[files])}
+	c := Credentials{Identity: id, Certificate: pair, Roots: roots, dir: dir, loaded: new(atomic.Pointer[renewableFiles])}
 	chains, err := verifiedChains(pair.Leaf, nil, roots, x509.ExtKeyUsageClientAuth)
 	if err != nil {
 		if ends := issuerExpiry(pair.Leaf, caPEM); !ends.IsZero() && time.Now().After(ends) {
@@ -331,7 +331,7 @@ func complete(dir string, pair tls.Certificate) (Credentials, error) {
 		}
 		return Credentials{}, fmt.Errorf("credentials of %v in %s: %w; issue them again with `headroom-node certs`", id, dir, err)
 	}
-	c.loaded.Store(&files{expiry: chainExpiry(chains)})
+	c.loaded.Store(&renewableFiles{expiry: chainExpiry(chains)})
 	if id.Role != RoleNode {
 		return c, nil
 	}
@@ -378,8 +378,8 @@ func readFile(dir, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if st.Size() > maxFile {
-		return nil, fmt.Errorf("%s has %d bytes, limit %d", path, st.Size(), maxFile)
+	if st.Size() > maxFileSize {
+		return nil, fmt.Errorf("%s has %d bytes, limit %d", path, st.Size(), maxFileSize)
 	}
 	return os.ReadFile(path)
 }

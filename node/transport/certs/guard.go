@@ -8,13 +8,13 @@ type FileGuard func(path string, f func() error) error
 // credentials are copied or shared.
 func (c *Credentials) GuardFiles(g FileGuard) {
 	c.guard = g
-	if c.shared != nil {
-		c.shared.guard = g
+	if c.sharedRevocations != nil {
+		c.sharedRevocations.guard = g
 	}
 }
 
-// guarded calls read(path) under g, which may be nil. The result is zero if read has not returned.
-func guarded[T any](g FileGuard, path string, read func(string) (T, error)) (result T, err error) {
+// readGuarded calls read(path) under g, which may be nil. The result is zero if read has not returned.
+func readGuarded[T any](g FileGuard, path string, read func(string) (T, error)) (result T, err error) {
 	results := make(chan T, 1)
 	err = g.run(path, func() error {
 		r, err := read(path)

@@ -18,9 +18,9 @@ const (
 	keyNamespace = "namespace"
 	keyLink      = "link"
 
-	// maxNamespaces and maxNamespace are the cluster's own limits (node/README.md).
-	maxNamespaces = 32
-	maxNamespace  = 31
+	// maxNamespaces and maxNamespaceLen are the cluster's own limits (node/README.md).
+	maxNamespaces   = 32
+	maxNamespaceLen = 31
 )
 
 // Limits are the restrictions in a client's certificate. The zero value allows everything.
@@ -61,8 +61,8 @@ func (l Limits) validate() error {
 		return fmt.Errorf("%d namespaces exceed the limit of %d", len(names), maxNamespaces)
 	}
 	for _, n := range names {
-		if n == "" || len(n) > maxNamespace {
-			return fmt.Errorf("namespace %q: the name must have 1 to %d bytes", n, maxNamespace)
+		if n == "" || len(n) > maxNamespaceLen {
+			return fmt.Errorf("namespace %q: the name must have 1 to %d bytes", n, maxNamespaceLen)
 		}
 	}
 	return nil
@@ -82,9 +82,9 @@ func (l Limits) query() string {
 	return q.Encode()
 }
 
-// parseLimited parses the role URI of a restricted client. It accepts only what Identity.uri writes, so an unknown
+// parseLimitedURI parses the role URI of a restricted client. It accepts only what Identity.uri writes, so an unknown
 // limit makes the certificate invalid instead of unrestricted.
-func parseLimited(u *url.URL, name string) (Identity, error) {
+func parseLimitedURI(u *url.URL, name string) (Identity, error) {
 	q := u.Query()
 	link, _ := strconv.ParseUint(q.Get(keyLink), 10, 8) // an invalid number fails the comparison below
 	limits := Limits{ReadOnly: q.Get(keyReadOnly) == "true", Namespaces: q.Get(keyNamespace), Link: uint8(link)}

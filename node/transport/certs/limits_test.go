@@ -62,7 +62,7 @@ func TestLimitsThatAreNotUnderstoodGiveNoRights(t *testing.T) {
 	f("headroom://limited/ada?namespace=a%2C%2Cb", false)
 	f("headroom://limited/ada?read-only=true#x", false)
 	f("headroom://limited/?read-only=true", false)
-	for _, names := range [][]string{{""}, {"a", ""}, {"a,b"}, {strings.Repeat("n", maxNamespace+1)}} {
+	for _, names := range [][]string{{""}, {"a", ""}, {"a,b"}, {strings.Repeat("n", maxNamespaceLen+1)}} {
 		if l, err := NewLimits(false, names); err == nil {
 			t.Errorf("namespaces %q give %+v", names, l)
 		}

@@ -44,7 +44,7 @@ func (l *localList) current() revocations {
 // RevokeClient revokes every certificate of the client called name, also those that are
 // made later.
 func RevokeClient(name string) (Revocation, error) {
-	return Revocation("client " + name), validName(name)
+	return Revocation("client " + name), validateName(name)
 }
 
 // RevokeSerial revokes the certificate with a serial number in hexadecimal, as openssl
@@ -54,10 +54,10 @@ func RevokeSerial(text string) (Revocation, error) {
 	if !ok || n.Sign() <= 0 {
 		return "", fmt.Errorf("serial number %q: expected hexadecimal digits", text)
 	}
-	return ofSerial(n), nil
+	return revocationOfSerial(n), nil
 }
 
-func ofSerial(n *big.Int) Revocation { return Revocation("serial " + n.Text(16)) }
+func revocationOfSerial(n *big.Int) Revocation { return Revocation("serial " + n.Text(16)) }
 
 // Revoke adds r to the list in dir, the credentials directory of a node. It changes
 // nothing if r is there already.
@@ -136,17 +136,17 @@ func ParseRevocation(line string) (Revocation, error) {
 // changes into the cluster's list. It reports whether the file changed. After an error, the
 // present revocations stay in effect, and the file's valid lines are added to them.
 func (c *Credentials) RereadRevoked() (changed bool, err error) {
-	if c.shared == nil {
+	if c.sharedRevocations == nil {
 		return false, nil
 	}
-	if c.local != nil {
-		changed, err = c.local.reread(c.guard)
+	if c.localRevocations != nil {
+		changed, err = c.localRevocations.reread(c.guard)
 	}
-	return changed, errors.Join(err, c.publishLocal())
+	return changed, errors.Join(err, c.publishLocalRevocations())
 }
 
 func (l *localList) reread(g FileGuard) (changed bool, err error) {
-	list, err := guarded(g, l.dir, readRevoked)
+	list, err := readGuarded(g, l.dir, readRevoked)
 	present := l.current()
 	switch {
 	case err != nil && list == nil:
@@ -161,17 +161,17 @@ func (l *localList) reread(g FileGuard) (changed bool, err error) {
 	return !maps.Equal(list, present), err
 }
 
-// lists returns the sets of revocations that are in effect. They must not be changed.
-func (c *Credentials) lists() [2]revocations {
-	if c.shared == nil {
+// revocationSets returns the sets of revocations that are in effect. They must not be changed.
+func (c *Credentials) revocationSets() [2]revocations {
+	if c.sharedRevocations == nil {
 		return [2]revocations{}
 	}
-	return [2]revocations{c.local.current(), *c.shared.inEffect.Load()}
+	return [2]revocations{c.localRevocations.current(), *c.sharedRevocations.inEffect.Load()}
 }
 
 // Revoked reports whether leaf, the certificate of id, is revoked.
 func (c *Credentials) Revoked(id Identity, leaf *x509.Certificate) bool {
-	for _, list := range c.lists() {
+	for _, list := range c.revocationSets() {
 		if len(list) > 0 && list.covers(id, leaf) {
 			return true
 		}
@@ -181,7 +181,7 @@ func (c *Credentials) Revoked(id Identity, leaf *x509.Certificate) bool {
 
 // covers reports whether the set revokes leaf, the certificate of id.
 func (list revocations) covers(id Identity, leaf *x509.Certificate) bool {
-	_, bySerial := list[ofSerial(leaf.SerialNumber)]
+	_, bySerial := list[revocationOfSerial(leaf.SerialNumber)]
 	_, byName := list[Revocation("client "+id.Name)]
 	return bySerial || byName && id.Role == RoleClient
 }
@@ -191,7 +191,7 @@ func (r Revocation) BySerial() bool { return strings.HasPrefix(string(r), "seria
 
 // SelfRevoked reports whether the certificate that these credentials present is revoked.
 func (c *Credentials) SelfRevoked() bool {
-	return c.shared != nil && c.Revoked(c.Identity, c.Present().Leaf)
+	return c.sharedRevocations != nil && c.Revoked(c.Identity, c.Present().Leaf)
 }
 
 // RevokedBy reports whether list revokes the certificate that these credentials present. The list
@@ -206,14 +206,14 @@ func (c *Credentials) RevokedBy(list string) bool {
 // must check Revoked before it trusts anything that a peer sends.
 func (c *Credentials) IgnoringRevocations() Credentials {
 	lenient := *c
-	lenient.local, lenient.shared = nil, nil
+	lenient.localRevocations, lenient.sharedRevocations = nil, nil
 	return lenient
 }
 
 // Revocations returns the revocations that are in effect, in sorted order.
 func (c *Credentials) Revocations() []Revocation {
 	all := revocations{}
-	for _, list := range c.lists() {
+	for _, list := range c.revocationSets() {
 		maps.Copy(all, list)
 	}
 	return slices.Sorted(maps.Keys(all))

@@ -17,7 +17,7 @@ func RotateCA(dir, out string) error {
 	if err != nil {
 		return err
 	}
-	return publish(out, func(tmp string) error {
+	return createDirAtomically(out, func(tmp string) error {
 		if err := writePair(tmp, fileCA, fileCAKey, caTemplate(), nil, nil); err != nil {
 			return err
 		}

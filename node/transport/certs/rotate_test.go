@@ -23,9 +23,9 @@ func TestNoCertificateOutlivesItsAuthority(t *testing.T) {
 	t.Chdir(t.TempDir())
 	synctest.Test(t, func(t *testing.T) {
 		check(t, InitCA("ca"))
-		caEnds := time.Now().Add(caLife)
+		caEnds := time.Now().Add(caValidity)
 		check(t, IssueNode("ca", "young", 1, nil))
-		if c := load(t, "young"); c.Expiry().ByCA || !c.Expiry().At.Equal(time.Now().Add(leafLife)) {
+		if c := load(t, "young"); c.Expiry().ByCA || !c.Expiry().At.Equal(time.Now().Add(leafValidity)) {
 			t.Errorf("with a new authority: %+v", c.Expiry())
 		}
 		time.Sleep(9 * year)

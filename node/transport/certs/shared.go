@@ -32,8 +32,8 @@ type entryKey struct {
 	origin cluster.NodeID
 }
 
-// entry is the latest known decision about an entryKey.
-type entry struct {
+// revocationEntry is the latest known decision about an entryKey.
+type revocationEntry struct {
 	// version orders the decisions. It is zero for a revocation stored by an older release.
 	version uint64
 	// undone marks a revocation that was undone. Such an entry is kept forever, so that a node
@@ -42,16 +42,16 @@ type entry struct {
 }
 
 // supersedes reports whether e wins over other. If the versions are equal, a revocation wins.
-func (e entry) supersedes(other entry) bool {
+func (e revocationEntry) supersedes(other revocationEntry) bool {
 	return e.version > other.version || e.version == other.version && !e.undone && other.undone
 }
 
-// entries is the cluster's revocation list, a map with last-write-wins per key. Its merge is
+// revocationEntries is the cluster's revocation list, a map with last-write-wins per key. Its merge is
 // commutative, associative and idempotent, so nodes converge in whatever order they exchange it.
-type entries map[entryKey]entry
+type revocationEntries map[entryKey]revocationEntry
 
 // merge adds the newer decisions of other.
-func (es entries) merge(other entries) {
+func (es revocationEntries) merge(other revocationEntries) {
 	for k, e := range other {
 		if own, ok := es[k]; !ok || e.supersedes(own) {
 			es[k] = e
@@ -59,13 +59,13 @@ func (es entries) merge(other entries) {
 	}
 }
 
-// decide records a decision that supersedes the present one, even if the clock is behind.
-func (es entries) decide(k entryKey, undone bool, now time.Time) {
-	es[k] = entry{version: max(es[k].version+1, uint64(max(now.UnixMilli(), 0))), undone: undone}
+// recordDecision records a decision that supersedes the present one, even if the clock is behind.
+func (es revocationEntries) recordDecision(k entryKey, undone bool, now time.Time) {
+	es[k] = revocationEntry{version: max(es[k].version+1, uint64(max(now.UnixMilli(), 0))), undone: undone}
 }
 
 // revoked returns the revocations that are in effect.
-func (es entries) revoked() revocations {
+func (es revocationEntries) revoked() revocations {
 	list := revocations{}
 	for k, e := range es {
 		if !e.undone {
@@ -77,7 +77,7 @@ func (es entries) revoked() revocations {
 
 // encode returns the list as it is stored and exchanged. Equal lists have equal text. A plain
 // line for each revocation in effect keeps the file valid for older releases.
-func (es entries) encode() string {
+func (es revocationEntries) encode() string {
 	var lines []string
 	for k, e := range es {
 		state := "revoked"
@@ -95,12 +95,12 @@ func (es entries) encode() string {
 
 // decodeEntries reverses encode. A plain line that no entry accounts for comes from an older
 // release, and becomes an entry in effect.
-func decodeEntries(text string) (entries, error) {
+func decodeEntries(text string) (revocationEntries, error) {
 	plain, err := parseRevocations(text)
 	if err != nil {
 		return nil, err
 	}
-	es := entries{}
+	es := revocationEntries{}
 	for line := range strings.Lines(text) {
 		if rest, ok := strings.CutPrefix(strings.TrimSpace(line), versionPrefix); ok {
 			k, e, err := parseEntry(rest)
@@ -114,16 +114,16 @@ func decodeEntries(text string) (entries, error) {
 	for r := range plain {
 		if _, ok := accounted[r]; !ok {
 			k := entryKey{revocation: r}
-			es[k] = entry{version: es[k].version}
+			es[k] = revocationEntry{version: es[k].version}
 		}
 	}
 	return es, nil
 }
 
-func parseEntry(text string) (entryKey, entry, error) {
+func parseEntry(text string) (entryKey, revocationEntry, error) {
 	f := strings.SplitN(text, " ", 4)
 	if len(f) < 4 || f[2] != "revoked" && f[2] != "undone" {
-		return entryKey{}, entry{}, errors.New("expected a version, a node, a state and a revocation")
+		return entryKey{}, revocationEntry{}, errors.New("expected a version, a node, a state and a revocation")
 	}
 	version, badVersion := strconv.ParseUint(f[0], 10, 64)
 	if version > maxVersion {
@@ -131,7 +131,7 @@ func parseEntry(text string) (entryKey, entry, error) {
 	}
 	origin, badOrigin := strconv.ParseUint(f[1], 10, 64)
 	r, err := ParseRevocation(f[3])
-	return entryKey{r, cluster.NodeID(origin)}, entry{version, f[2] == "undone"}, errors.Join(badVersion, badOrigin, err)
+	return entryKey{r, cluster.NodeID(origin)}, revocationEntry{version, f[2] == "undone"}, errors.Join(badVersion, badOrigin, err)
 }
 
 // sharedList is a node's replica of the cluster's revocation list.
@@ -140,36 +140,36 @@ type sharedList struct {
 	inEffect atomic.Pointer[revocations]
 	guard    FileGuard // see Credentials.GuardFiles; may be nil
 
-	mu      sync.Mutex // guards all below; held while the file is written
-	entries entries
-	text    string // entries, encoded
-	dir     string // the directory of the file; empty if the list is only in memory
-	stored  string // the text that the file is known to have
+	mu         sync.Mutex // guards all below; held while the file is written
+	entries    revocationEntries
+	text       string // entries, encoded
+	dir        string // the directory of the file; empty if the list is only in memory
+	storedText string // the text that the file is known to have
 }
 
 func newSharedList() *sharedList {
-	s := &sharedList{entries: entries{}}
+	s := &sharedList{entries: revocationEntries{}}
 	s.inEffect.Store(&revocations{})
 	return s
 }
 
 // update applies change to a copy of the entries, puts the result into effect and stores it. If
 // only storing fails, the result stays in effect, and the next update tries again.
-func (s *sharedList) update(change func(entries)) error {
+func (s *sharedList) update(change func(revocationEntries)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := maps.Clone(s.entries)
 	change(next)
 	if !maps.Equal(next, s.entries) {
 		text := next.encode()
-		if len(text) > maxFile {
-			return fmt.Errorf("the revocation list would exceed %d bytes: revoke by name instead of by serial number", maxFile)
+		if len(text) > maxFileSize {
+			return fmt.Errorf("the revocation list would exceed %d bytes: revoke by name instead of by serial number", maxFileSize)
 		}
 		revoked := next.revoked()
 		s.entries, s.text = next, text
 		s.inEffect.Store(&revoked)
 	}
-	if s.dir == "" || s.stored == s.text {
+	if s.dir == "" || s.storedText == s.text {
 		return nil
 	}
 	dir := s.dir
@@ -177,7 +177,7 @@ func (s *sharedList) update(change func(entries)) error {
 	if err := s.guard.run(filepath.Join(dir, fileRevoked), func() error { return replaceFile(dir, fileRevoked, b) }); err != nil {
 		return fmt.Errorf("store the revocation list: %w", err)
 	}
-	s.stored = s.text
+	s.storedText = s.text
 	return nil
 }
 
@@ -206,7 +206,7 @@ var ErrNoList = errors.New("this node cannot keep revocations, because it has no
 // KeepRevoked loads the cluster's revocation list from dir, a node's data directory, and stores
 // all later changes there. Without it, the list is only in memory.
 func (c *Credentials) KeepRevoked(dir string) error {
-	if c.shared == nil {
+	if c.sharedRevocations == nil {
 		return nil
 	}
 	b, err := readFile(dir, fileRevoked)
@@ -218,10 +218,10 @@ func (c *Credentials) KeepRevoked(dir string) error {
 		return fmt.Errorf("%s: %w", filepath.Join(dir, fileRevoked), err)
 	}
 	if isSameDir(dir, c.dir) {
-		c.local = nil // there is only one file, and this process writes it
+		c.localRevocations = nil // there is only one file, and this process writes it
 	}
-	return c.shared.update(func(es entries) {
-		c.shared.dir, c.shared.stored = dir, string(b)
+	return c.sharedRevocations.update(func(es revocationEntries) {
+		c.sharedRevocations.dir, c.sharedRevocations.storedText = dir, string(b)
 		es.merge(stored)
 	})
 }
@@ -234,47 +234,47 @@ func isSameDir(a, b string) bool {
 
 // Revoke adds r to the cluster's revocation list, with immediate effect on this node.
 func (c *Credentials) Revoke(r Revocation) error {
-	if c.shared == nil {
+	if c.sharedRevocations == nil {
 		return ErrNoList
 	}
-	return c.shared.update(func(es entries) { es.decide(entryKey{revocation: r}, false, time.Now()) })
+	return c.sharedRevocations.update(func(es revocationEntries) { es.recordDecision(entryKey{revocation: r}, false, time.Now()) })
 }
 
 // Allow undoes r in the cluster's revocation list. It fails if this node's credentials directory
 // lists r. Any other running node whose directory lists r revokes it again.
 func (c *Credentials) Allow(r Revocation) error {
-	if c.shared == nil {
+	if c.sharedRevocations == nil {
 		return ErrNoList
 	}
-	if _, listed := c.local.current()[r]; listed {
+	if _, listed := c.localRevocations.current()[r]; listed {
 		return fmt.Errorf("%s is revoked in %s: delete that line", r, filepath.Join(c.dir, fileRevoked))
 	}
-	return c.shared.update(func(es entries) {
+	return c.sharedRevocations.update(func(es revocationEntries) {
 		now := time.Now()
-		es.decide(entryKey{revocation: r}, true, now)
+		es.recordDecision(entryKey{revocation: r}, true, now)
 		for k := range es {
 			if k.revocation == r && k.origin != 0 {
-				es.decide(k, true, now)
+				es.recordDecision(k, true, now)
 			}
 		}
 	})
 }
 
-// publishLocal makes this node's entries in the cluster's list agree with the file in its
+// publishLocalRevocations makes this node's entries in the cluster's list agree with the file in its
 // credentials directory. A missing file withdraws nothing, because the directory may be new.
-func (c *Credentials) publishLocal() error {
-	listed := c.local.current()
+func (c *Credentials) publishLocalRevocations() error {
+	listed := c.localRevocations.current()
 	now := time.Now()
-	return c.shared.update(func(es entries) {
+	return c.sharedRevocations.update(func(es revocationEntries) {
 		for r := range listed {
 			k := entryKey{r, c.Identity.Node}
 			if e, ok := es[k]; !ok || e.undone {
-				es.decide(k, false, now)
+				es.recordDecision(k, false, now)
 			}
 		}
 		for k, e := range es {
 			if _, ok := listed[k.revocation]; !ok && listed != nil && k.origin == c.Identity.Node && !e.undone {
-				es.decide(k, true, now)
+				es.recordDecision(k, true, now)
 			}
 		}
 	})
@@ -283,22 +283,22 @@ func (c *Credentials) publishLocal() error {
 // ExportRevocations returns the cluster's revocation list for MergeRevocations on another node.
 // The text is equal on nodes whose lists are equal, and empty if nothing was ever revoked.
 func (c *Credentials) ExportRevocations() string {
-	if c.shared == nil {
+	if c.sharedRevocations == nil {
 		return ""
 	}
-	c.shared.mu.Lock()
-	defer c.shared.mu.Unlock()
-	return c.shared.text
+	c.sharedRevocations.mu.Lock()
+	defer c.sharedRevocations.mu.Unlock()
+	return c.sharedRevocations.text
 }
 
 // MergeRevocations merges the result of ExportRevocations on another node into this node's list.
 func (c *Credentials) MergeRevocations(text string) error {
-	if c.shared == nil {
+	if c.sharedRevocations == nil {
 		return ErrNoList
 	}
 	other, err := decodeEntries(text)
 	if err != nil {
 		return err
 	}
-	return c.shared.update(func(es entries) { es.merge(other) })
+	return c.sharedRevocations.update(func(es revocationEntries) { es.merge(other) })
 }

@@ -17,8 +17,8 @@ import (
 func TestRevocationListsConvergeInAnyOrder(t *testing.T) {
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		replicas := []entries{{}, {}, {}, {}}
-		send := func(from, to entries) {
+		replicas := []revocationEntries{{}, {}, {}, {}}
+		send := func(from, to revocationEntries) {
 			t.Helper()
 			decoded, err := decodeEntries(from.encode())
 			if err != nil || !maps.Equal(decoded, from) {
@@ -30,7 +30,7 @@ func TestRevocationListsConvergeInAnyOrder(t *testing.T) {
 			es, other := replicas[random.IntN(4)], replicas[random.IntN(4)]
 			k := entryKey{Revocation(fmt.Sprint("client c", random.IntN(3))), cluster.NodeID(random.IntN(2))}
 			stale, undone := maps.Clone(es), random.IntN(2) == 0
-			es.decide(k, undone, time.UnixMilli(random.Int64N(20)))
+			es.recordDecision(k, undone, time.UnixMilli(random.Int64N(20)))
 			if send(stale, es); es[k].undone != undone {
 				t.Fatalf("seed %d: an earlier state has overruled a decision", seed)
 			}
@@ -56,8 +56,8 @@ func TestTheStoredListIsCompatibleWithOlderReleases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	es.decide(entryKey{revocation: "client ada"}, true, time.Now())
-	es.decide(entryKey{"client bob", 3}, false, time.Now())
+	es.recordDecision(entryKey{revocation: "client ada"}, true, time.Now())
+	es.recordDecision(entryKey{"client bob", 3}, false, time.Now())
 	got, err := parseRevocations(es.encode()) // as they read it
 	if want := (revocations{"serial 1f": {}, "client bob": {}}); err != nil || !maps.Equal(got, want) {
 		t.Errorf("they would read %v, %v; want %v", got, err, want)
