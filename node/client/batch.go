@@ -87,7 +87,7 @@ const maxPooledBatch = 1 << 20
 // release returns the batch's buffers to the client's pool.
 func (b *batch) release() {
 	if cap(b.bodies)+cap(b.payload)+cap(b.digests)*len(record.Digest{}) <= maxPooledBatch {
-		b.c.batches.Put(b.batchBuffers)
+		b.c.batchPool.Put(b.batchBuffers)
 	}
 }
 
@@ -102,15 +102,15 @@ func (b *batch) body(i int) []byte {
 // batch is the state of one BatchGet or BatchPut.
 type batch struct {
 	*batchBuffers
-	c        *Client
-	kind     wire.Kind
-	options  callOptions
-	ns       uint8
-	deadline cluster.Instant
-	results  []Result
-	route    route.Batch
-	tally    tally
-	nearby   bool // this round reads from replicas in Config.ReadZone; later ones go to masters
+	c           *Client
+	kind        wire.Kind
+	options     callOptions
+	ns          uint8
+	deadline    cluster.Instant
+	results     []Result
+	route       route.Batch
+	stages      stageTotals
+	readsNearby bool // this round reads from replicas in Config.ReadZone; later ones go to masters
 }
 
 // chunk is the part of a batch that one frame carries.
@@ -140,14 +140,14 @@ func (c *Client) newBatch(ctx context.Context, kind wire.Kind, n int, opts []Opt
 	}
 	now := c.Now()
 	b.deadline = now.Add(timeout)
-	b.tally.begin(b.options.stages, now)
-	b.batchBuffers = c.batches.Get().(*batchBuffers)
+	b.stages.begin(b.options.stages, now)
+	b.batchBuffers = c.batchPool.Get().(*batchBuffers)
 	b.digests = append(b.digests[:0], make([]record.Digest, n)...)
 	b.bodies = b.bodies[:0]
 	b.offsets = append(b.offsets[:0], 0)
 	b.results = make([]Result, n)
 	b.route = route.NewBatch(kind, n)
-	b.nearby = kind == wire.KindBatchGet && !c.cfg.ReadZone.IsZero()
+	b.readsNearby = kind == wire.KindBatchGet && !c.cfg.ReadZone.IsZero()
 	return b, nil
 }
 
@@ -163,26 +163,26 @@ func (b *batch) add(i int, err error) {
 // run sends rounds until every item has a result.
 func (b *batch) run(ctx context.Context) {
 	pause := backoff{}
-	defer b.tally.report(b.options.stages)
+	defer b.stages.report(b.options.stages)
 	for len(b.route.Left()) > 0 {
 		if b.c.closing.Load() || ctx.Err() != nil || b.c.Now() >= b.deadline {
-			b.giveUp(causeOf(ctx))
+			b.failRemaining(causeOf(ctx))
 			return
 		}
 		r := b.c.routes.Load()
-		b.send(ctx, b.split(r))
-		if b.nearby {
-			b.nearby = false
+		b.send(ctx, b.splitIntoChunks(r))
+		if b.readsNearby {
+			b.readsNearby = false
 		} else if len(b.route.Left()) > 0 {
 			pause.wait(ctx, b.c, r, b.deadline)
 		}
 	}
 }
 
-// split groups the items that have a connected master into chunks.
-func (b *batch) split(r *routes) []*chunk {
+// splitIntoChunks groups the items that have a connected master into chunks.
+func (b *batch) splitIntoChunks(r *routes) []*chunk {
 	master := func(i int) *node {
-		if b.nearby {
+		if b.readsNearby {
 			if n := b.c.nearbyReplica(r, b.ns, b.digests[i].Partition()); n != nil {
 				return n
 			}
@@ -199,7 +199,7 @@ func (b *batch) split(r *routes) []*chunk {
 	for i, c := range parts {
 		at := slices.IndexFunc(r.nodes, func(n *node) bool { return n.id == c.To })
 		all[i] = &chunk{Chunk: c, to: r.nodes[at]}
-		if b.nearby && b.c.cfg.ReadZone.Contains(r.m.Members[at].Rack) {
+		if b.readsNearby && b.c.cfg.ReadZone.Contains(r.m.Members[at].Rack) {
 			all[i].call.flags = wire.FlagReplica
 		}
 	}
@@ -212,7 +212,7 @@ func (b *batch) send(ctx context.Context, chunks []*chunk) {
 	waiting := 0
 	for _, ch := range chunks {
 		ch.call.Kind, ch.call.Namespace, ch.call.raw = b.kind, b.ns, b.encode(ch)
-		b.tally.attach(&ch.call)
+		b.stages.attach(&ch.call)
 		ch.call.Done = func(call *Call) {
 			ch.reply = bytes.Clone(call.Bins)
 			done <- ch
@@ -240,7 +240,7 @@ func (b *batch) send(ctx context.Context, chunks []*chunk) {
 		}
 	}
 	if last != nil && last.call.Err == nil {
-		b.tally.add(&last.call)
+		b.stages.add(&last.call)
 	}
 }
 
@@ -269,16 +269,16 @@ func (b *batch) encode(ch *chunk) []byte {
 func (b *batch) completed(ch *chunk) {
 	switch st := ch.call.Status; {
 	case ch.call.Err == nil:
-		b.route.Answered(ch.Chunk, ch.reply, b.settle)
+		b.route.Answered(ch.Chunk, ch.reply, b.setResult)
 	case st == wire.StatusStrong && !ch.call.op.Strong: // the next round uses the strong-consistency protocol
 		b.route.Unanswered(ch.Chunk, st, false)
 	case ch.call.op.Strong && ch.call.op.InDoubt: // it must not be sent again
-		b.route.Ended(ch.Chunk, wire.StatusInDoubt, b.settle)
+		b.route.Ended(ch.Chunk, wire.StatusInDoubt, b.setResult)
 	case st.Retryable():
 		b.route.Smaller()
 		b.route.Unanswered(ch.Chunk, st, ch.call.op.InDoubt)
 	default:
-		b.route.Ended(ch.Chunk, st, b.settle)
+		b.route.Ended(ch.Chunk, st, b.setResult)
 	}
 }
 
@@ -291,10 +291,10 @@ func (b *batch) abandon(chunks []*chunk) {
 	}
 }
 
-// settle sets the result of item i.
-func (b *batch) settle(i int, outcome wire.Status, r *wire.Reply) {
+// setResult sets the result of item i.
+func (b *batch) setResult(i int, outcome wire.Status, r *wire.Reply) {
 	if outcome != wire.StatusOK {
-		b.results[i].Err = errOf(outcome)
+		b.results[i].Err = errorOfStatus(outcome)
 	}
 	if r.Status == wire.StatusOK {
 		rec := &b.results[i].Record
@@ -302,8 +302,8 @@ func (b *batch) settle(i int, outcome wire.Status, r *wire.Reply) {
 	}
 }
 
-// giveUp fails the items that have no result yet, with an error derived from cause.
-func (b *batch) giveUp(cause error) {
+// failRemaining fails the items that have no result yet, with an error derived from cause.
+func (b *batch) failRemaining(cause error) {
 	for _, i := range b.route.Left() {
 		outcome, last := b.route.GivenUp(i)
 		switch {
@@ -325,32 +325,32 @@ func (b *batch) giveUp(cause error) {
 func (c *Client) submitTo(n *node, call *Call, deadline cluster.Instant) error {
 	cn := n.conn.Load()
 	if cn == nil {
-		return errDown
+		return errNotConnected
 	}
 	now := c.Now()
 	call.Deadline = max(deadline.Sub(now), time.Millisecond)
-	c.begin(call)
+	c.resetCall(call)
 	r := c.routes.Load()
 	err := cn.send(call, now, false)
-	if err == nil && (c.routes.Load() != r || n.left.Load() != 0) {
-		c.changed.Store(true)
+	if err == nil && (c.routes.Load() != r || n.leftAt.Load() != 0) {
+		c.routesChanged.Store(true)
 		c.wakeTimer()
 	}
 	return err
 }
 
 // backoff is the pause between the rounds of a batch or scan.
-type backoff struct{ n uint8 }
+type backoff struct{ attempts uint8 }
 
 // wait sleeps for an increasing time. It returns early if new routes replace r.
 func (p *backoff) wait(ctx context.Context, c *Client, r *routes, deadline cluster.Instant) {
-	d := route.Backoff(p.n)
-	p.n++
+	d := route.Backoff(p.attempts)
+	p.attempts++
 	t := time.NewTimer(min(d, max(0, deadline.Sub(c.Now()))))
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-r.next:
+	case <-r.replaced:
 	case <-ctx.Done():
 	case <-c.ctx.Done():
 	}

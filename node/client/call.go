@@ -54,10 +54,10 @@ type Call struct {
 	flags    uint8    // frame flags of a batch or scan request; after completion, those of the reply
 }
 
-// errDown and errFull are the reasons why a call could not be sent. The client retries later.
+// errNotConnected and errConnFull are the reasons why a call could not be sent. The client retries later.
 var (
-	errDown = errors.New("client: not connected to the node")
-	errFull = errors.New("client: in-flight table or send buffer of the connection is full")
+	errNotConnected = errors.New("client: not connected to the node")
+	errConnFull     = errors.New("client: in-flight table or send buffer of the connection is full")
 )
 
 // Submit sends call, or queues it while its partition has no reachable master. It does not
@@ -74,7 +74,7 @@ func (c *Client) Submit(call *Call) error {
 		return err
 	}
 	call.raw, call.flags = nil, 0
-	c.begin(call)
+	c.resetCall(call)
 	return c.route(call, call.Submitted, true)
 }
 
@@ -99,8 +99,8 @@ func (c *Client) Flush() {
 	}
 }
 
-// begin resets the client's private state in a call.
-func (c *Client) begin(call *Call) {
+// resetCall resets the client's private state in a call.
+func (c *Client) resetCall(call *Call) {
 	timeout := call.Deadline
 	if timeout <= 0 {
 		timeout = c.cfg.Timeout
@@ -148,20 +148,20 @@ func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 	err := to.send(call, now, first && call.Queued)
 	switch {
 	case err == nil:
-		c.recheck(r)
+		c.recheckRoute(r)
 		return nil
-	case first && err == errFull:
+	case first && err == errConnFull:
 		return ErrBusy
 	}
-	call.op.Waiting = err == errDown
+	call.op.Waiting = err == errNotConnected
 	return c.park(call, now)
 }
 
-// recheck runs after a call was sent with the routes r. If a new map arrived meanwhile, it wakes
+// recheckRoute runs after a call was sent with the routes r. If a new map arrived meanwhile, it wakes
 // runTimer to reroute the call.
-func (c *Client) recheck(r *routes) {
+func (c *Client) recheckRoute(r *routes) {
 	if c.routes.Load() != r {
-		c.changed.Store(true)
+		c.routesChanged.Store(true)
 		c.wakeTimer()
 	}
 }
@@ -172,7 +172,7 @@ func (c *Client) connFor(r *routes, n *node) *conn {
 	if cn := n.conn.Load(); cn != nil {
 		return cn
 	}
-	if !route.Relayed(n.wasUp.Load(), n.failures.Load()) {
+	if !route.Relayed(n.wasUp.Load(), n.dialFailures.Load()) {
 		return nil
 	}
 	for _, o := range r.nodes {
@@ -186,7 +186,7 @@ func (c *Client) connFor(r *routes, n *node) *conn {
 // resend resends or finishes a call that the caller has removed from its table or list.
 func (c *Client) resend(call *Call, now cluster.Instant) {
 	if now >= call.op.Deadline {
-		c.expire(call, now, false)
+		c.expireCall(call, now, false)
 		return
 	}
 	if err := c.route(call, now, false); err != nil {
@@ -199,14 +199,14 @@ func statusOf(err error) wire.Status {
 	switch err {
 	case ErrNoNamespace:
 		return wire.StatusNamespace
-	case ErrBusy, errFull:
+	case ErrBusy, errConnFull:
 		return wire.StatusBusy
 	}
 	return wire.StatusUnavailable
 }
 
-// replied handles a node's response to a call that was removed from the in-flight table.
-func (c *Client) replied(call *Call, r *wire.Reply, now cluster.Instant) {
+// handleReply handles a node's response to a call that was removed from the in-flight table.
+func (c *Client) handleReply(call *Call, r *wire.Reply, now cluster.Instant) {
 	call.Last = r.Status
 	if r.Status == wire.StatusStrong {
 		c.strong[call.Namespace].Store(true)
@@ -227,12 +227,12 @@ func (c *Client) replied(call *Call, r *wire.Reply, now cluster.Instant) {
 	default:
 		call.Gen, call.Expiry, call.Bins = r.Generation, r.Expiry, r.Bins
 		st := route.Outcome(call.Kind, call.op.InDoubt, r.Status)
-		c.finish(call, st, errOf(st), now)
+		c.finish(call, st, errorOfStatus(st), now)
 	}
 }
 
-// lost handles a call whose node will never respond.
-func (c *Client) lost(call *Call, now cluster.Instant) {
+// handleLostCall handles a call whose node will never respond.
+func (c *Client) handleLostCall(call *Call, now cluster.Instant) {
 	step := call.op.Lost()
 	switch {
 	case call.op.Once: // its batch or scan decides what to do
@@ -247,8 +247,8 @@ func (c *Client) lost(call *Call, now cluster.Instant) {
 	}
 }
 
-// expire finishes a call whose deadline has passed; sent says that it was in flight.
-func (c *Client) expire(call *Call, now cluster.Instant, sent bool) {
+// expireCall finishes a call whose deadline has passed; sent says that it was in flight.
+func (c *Client) expireCall(call *Call, now cluster.Instant, sent bool) {
 	call.op.Expired(sent)
 	c.fail(call, wire.StatusTimeout, ErrTimeout, now)
 }
@@ -257,7 +257,7 @@ func (c *Client) expire(call *Call, now cluster.Instant, sent bool) {
 // been applied, and otherwise st and err.
 func (c *Client) fail(call *Call, st wire.Status, err error, now cluster.Instant) {
 	if s := call.op.Failed(st); s != st {
-		st, err = s, errOf(s)
+		st, err = s, errorOfStatus(s)
 	}
 	c.finish(call, st, err, now)
 }

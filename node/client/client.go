@@ -27,38 +27,38 @@ type Client struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	closing   atomic.Bool
-	routes    atomic.Pointer[routes] // never nil
-	nearby    atomic.Pointer[nearby] // nil without Config.ReadZone
-	changed   atomic.Bool            // map or connections changed since the last pass of runTimer
-	wake      chan struct{}          // capacity 1: wakes runTimer
-	resting   atomic.Bool            // runTimer sleeps for longer than a tick
-	ticking   atomic.Bool            // needTicks was called since the last pass of runTimer
-	draining  atomic.Int32           // number of readers that are in Config.AfterDone
-	unflushed atomic.Bool            // a call may have been queued since the last Flush
-	up        atomic.Int32           // number of connected members
-	upChanged chan struct{}          // capacity 1: up became zero or one
-	late      atomic.Uint64          // replies that found no call
-	unknown   atomic.Uint64          // frames of an unknown kind
-	syncs     sync.Pool              // *syncCall
-	batches   sync.Pool              // *batchBuffers
-	strong    [256]atomic.Bool       // by namespace index: it is known to use strong consistency
-	votes     votes
+	closing          atomic.Bool
+	routes           atomic.Pointer[routes]         // never nil
+	nearby           atomic.Pointer[nearbyReplicas] // nil without Config.ReadZone
+	routesChanged    atomic.Bool                    // map or connections changed since the last pass of runTimer
+	timerWake        chan struct{}                  // capacity 1: wakes runTimer
+	timerResting     atomic.Bool                    // runTimer sleeps for longer than a tick
+	ticksNeeded      atomic.Bool                    // needTicks was called since the last pass of runTimer
+	draining         atomic.Int32                   // number of readers that are in Config.AfterDone
+	unflushed        atomic.Bool                    // a call may have been queued since the last Flush
+	connectedMembers atomic.Int32                   // number of connected members
+	connectedChanged chan struct{}                  // capacity 1: connectedMembers became zero or one
+	lateReplies      atomic.Uint64                  // replies that found no call
+	unknownFrames    atomic.Uint64                  // frames of an unknown kind
+	syncCallPool     sync.Pool                      // *syncCall
+	batchPool        sync.Pool                      // *batchBuffers
+	strong           [256]atomic.Bool               // by namespace index: it is known to use strong consistency
+	votes            votes
 
 	mu       sync.Mutex // guards all below
 	atlas    route.Atlas
-	nodes    map[cluster.NodeID]*node     // members
-	all      []*node                      // members, and former ones whose connection is kept for route.Linger
-	counters map[cluster.NodeID]*counters // statistics for every node ID ever seen
+	nodes    map[cluster.NodeID]*node         // members
+	allNodes []*node                          // members, and former ones whose connection is kept for route.Linger
+	counters map[cluster.NodeID]*nodeCounters // statistics for every node ID ever seen
 	mapsSeen uint64
 	mapsUsed uint64
 	seedErr  error // the last error of a seed
 
-	parkMu   sync.Mutex      // guards all below
-	parked   []*Call         // calls that wait for a master, or for their next attempt
-	parkShut bool            // the client is closing, so park rejects calls
-	timerAt  cluster.Instant // when runTimer wakes by itself
-	rng      *rand.Rand      // for jitter
+	parkMu     sync.Mutex      // guards all below
+	parked     []*Call         // calls that wait for a master, or for their next attempt
+	parkClosed bool            // the client is closing, so park rejects calls
+	timerAt    cluster.Instant // when runTimer wakes by itself
+	rng        *rand.Rand      // for jitter
 }
 
 // Dial discovers the cluster through its seeds, fetches the partition map and connects to at
@@ -69,7 +69,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	d, err := newQUIC(&cfg)
+	d, err := newQUICDialer(&cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 func dialWith(ctx context.Context, cfg Config, d dialer) (*Client, error) {
 	c := newClient(cfg, d)
 	c.wg.Go(c.runTimer)
-	c.wg.Go(c.discover)
+	c.wg.Go(c.discoverMembers)
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
 	defer cancel()
 	if err := c.awaitMember(ctx); err != nil {
@@ -93,29 +93,29 @@ func dialWith(ctx context.Context, cfg Config, d dialer) (*Client, error) {
 // newClient returns a client whose goroutines have not started.
 func newClient(cfg Config, d dialer) *Client {
 	c := &Client{
-		cfg:       cfg.withDefaults(),
-		dialer:    d,
-		epoch:     time.Now(),
-		wake:      make(chan struct{}, 1),
-		upChanged: make(chan struct{}, 1),
-		nodes:     make(map[cluster.NodeID]*node),
-		counters:  make(map[cluster.NodeID]*counters),
-		rng:       rand.New(rand.NewPCG(rand.Uint64(), 0)),
+		cfg:              cfg.withDefaults(),
+		dialer:           d,
+		epoch:            time.Now(),
+		timerWake:        make(chan struct{}, 1),
+		connectedChanged: make(chan struct{}, 1),
+		nodes:            make(map[cluster.NodeID]*node),
+		counters:         make(map[cluster.NodeID]*nodeCounters),
+		rng:              rand.New(rand.NewPCG(rand.Uint64(), 0)),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.syncs.New = newSyncCall
-	c.batches.New = func() any { return new(batchBuffers) }
+	c.syncCallPool.New = newSyncCall
+	c.batchPool.New = func() any { return new(batchBuffers) }
 	c.votes.Next = c.votes.next
-	c.votes.Newest = c.newest
-	c.routes.Store(&routes{m: new(wire.Map), next: make(chan struct{})})
+	c.votes.Newest = c.newestReadNumber
+	c.routes.Store(&routes{m: new(wire.Map), replaced: make(chan struct{})})
 	return c
 }
 
 // awaitMember waits for a map and a connection to one of its members.
 func (c *Client) awaitMember(ctx context.Context) error {
-	t := time.NewTicker(tickMin)
+	t := time.NewTicker(minTimerTick)
 	defer t.Stop()
-	for c.up.Load() == 0 || len(c.routes.Load().m.Members) == 0 { // a node may be connected just before its map is in use
+	for c.connectedMembers.Load() == 0 || len(c.routes.Load().m.Members) == 0 { // a node may be connected just before its map is in use
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -130,7 +130,7 @@ func (c *Client) awaitMember(ctx context.Context) error {
 	return nil
 }
 
-func (c *Client) seedError(err error) {
+func (c *Client) recordSeedError(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.seedErr = err
@@ -147,7 +147,7 @@ func (c *Client) Close() error {
 		c.wg.Wait()
 		return nil
 	}
-	c.shutParked()
+	c.closeParked()
 	c.cancel()
 	c.wg.Wait()
 	return c.dialer.close()
@@ -218,7 +218,7 @@ type NodeStats struct {
 // Stats returns the current counters. The snapshot is not atomic across nodes.
 func (c *Client) Stats() Stats {
 	c.parkMu.Lock()
-	s := Stats{Parked: len(c.parked), LateReplies: c.late.Load(), Unknown: c.unknown.Load()}
+	s := Stats{Parked: len(c.parked), LateReplies: c.lateReplies.Load(), Unknown: c.unknownFrames.Load()}
 	c.parkMu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -234,7 +234,7 @@ func (c *Client) Stats() Stats {
 		})
 	}
 	slices.SortFunc(s.Nodes, func(a, b NodeStats) int { return cmp.Compare(a.Node, b.Node) })
-	for _, n := range c.all {
+	for _, n := range c.allNodes {
 		cn := n.conn.Load()
 		if cn == nil {
 			continue
@@ -243,8 +243,8 @@ func (c *Client) Stats() Stats {
 		cn.mu.Lock()
 		s.Nodes[i].Sent += cn.sent
 		s.Nodes[i].Answered += cn.answered
-		s.Nodes[i].InFlight += cn.live
-		s.InFlight += cn.live
+		s.Nodes[i].InFlight += cn.inFlight
+		s.InFlight += cn.inFlight
 		cn.mu.Unlock()
 	}
 	return s

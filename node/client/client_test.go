@@ -230,7 +230,7 @@ func TestDeadline(t *testing.T) {
 			defer cancel()
 			begin := time.Now()
 			err := call(ctx)
-			if took := time.Since(begin); took < 300*time.Millisecond || took > 300*time.Millisecond+tick {
+			if took := time.Since(begin); took < 300*time.Millisecond || took > 300*time.Millisecond+timerTick {
 				t.Errorf("%s took %v, want 300 ms", what, took)
 			}
 			if !errors.Is(err, want) || !errors.Is(err, context.DeadlineExceeded) {
@@ -261,7 +261,7 @@ func TestAClientAtRestKeepsDeadlines(t *testing.T) {
 		w.kill(3, true) // and answer nothing
 		for range 3 {
 			time.Sleep(2 * restTick)
-			if !c.resting.Load() {
+			if !c.timerResting.Load() {
 				t.Fatal("the client does not rest")
 			}
 			begin := time.Now()
@@ -270,7 +270,7 @@ func TestAClientAtRestKeepsDeadlines(t *testing.T) {
 				t.Errorf("got %v, want a timeout", err)
 			}
 			cancel()
-			if took := time.Since(begin); took > 30*time.Millisecond+tick {
+			if took := time.Since(begin); took > 30*time.Millisecond+timerTick {
 				t.Errorf("took %v, want 30 ms", took)
 			}
 		}

@@ -19,23 +19,23 @@ type conn struct {
 	peer cluster.NodeID // set once the dial is done
 	node *node          // nil for a seed, which carries no calls
 
-	confirms        atomic.Bool                // the node accepts wire.KindConfirm requests
-	newest          atomic.Uint64              // see Client.newest
+	supportsConfirm atomic.Bool                // the node accepts wire.KindConfirm requests
+	newestRead      atomic.Uint64              // see Client.newestReadNumber
 	voters          []*wire.Voters             // by namespace index; nil until the node has sent the list
-	held            []route.Answer[*heldReply] // unconfirmed replies since the input was last drained
-	framesSinceHeld int                        // only the reader uses this field, voters and held
+	heldReplies     []route.Answer[*heldReply] // unconfirmed replies since the input was last drained
+	framesSinceHeld int                        // only the reader uses this field, voters and heldReplies
 
-	mu         sync.Mutex      // guards all below
-	link       link            // nil until attached
-	dead       bool            // the link has closed, and accepts no calls
-	numbers    []uint8         // see route.Atlas.Numbers; nil until the node has sent a map
-	greeted    cluster.Instant // when the map was last requested
-	slots      []slot          // grows to Config.MaxInFlight
-	free       []uint32        // empty slots; the one emptied last is used first
-	live       int             // number of calls in flight
-	nextExpiry cluster.Instant // no call expires earlier
-	sent       uint64
-	answered   uint64
+	mu               sync.Mutex      // guards all below
+	link             link            // nil until attached
+	dead             bool            // the link has closed, and accepts no calls
+	namespaceNumbers []uint8         // see route.Atlas.Numbers; nil until the node has sent a map
+	mapRequestedAt   cluster.Instant // when the map was last requested
+	slots            []slot          // grows to Config.MaxInFlight
+	freeSlots        []uint32        // empty slots; the one emptied last is used first
+	inFlight         int             // number of calls in flight
+	nextExpiry       cluster.Instant // no call expires earlier
+	sent             uint64
+	answered         uint64
 
 	// The frame that is being encoded. These are fields, as a closure would be
 	// allocated for every request.
@@ -59,17 +59,17 @@ func newConn(c *Client, n *node) *conn {
 // attach adopts the dialed link and sends Hello.
 func (cn *conn) attach(l link, peer cluster.NodeID) error {
 	cn.mu.Lock()
-	cn.link, cn.peer, cn.greeted = l, peer, cn.c.Now()
+	cn.link, cn.peer, cn.mapRequestedAt = l, peer, cn.c.Now()
 	cn.mu.Unlock()
-	return cn.greet(l)
+	return cn.requestMap(l)
 }
 
-// greetEvery is how often a connection requests the map again while calls wait for it. The map
+// mapRequestInterval is how often a connection requests the map again while calls wait for it. The map
 // may have been dropped, or the node may be down, which only sending reveals.
-const greetEvery = 100 * time.Millisecond
+const mapRequestInterval = 100 * time.Millisecond
 
-// greet requests the node's map.
-func (cn *conn) greet(l link) error {
+// requestMap requests the node's map.
+func (cn *conn) requestMap(l link) error {
 	hello := wire.Hello{Protocol: wire.ProtocolV1, Name: cn.c.cfg.Name}
 	h := wire.Header{Kind: wire.KindHello}
 	if !cn.c.cfg.ReadZone.IsZero() {
@@ -84,34 +84,34 @@ func (cn *conn) greet(l link) error {
 }
 
 // send puts call into a slot and its frame into the send buffer. If queued is set, the frame may wait there for a
-// Flush. After an error, errFull or errDown, the caller still owns the call.
+// Flush. After an error, errConnFull or errNotConnected, the caller still owns the call.
 func (cn *conn) send(call *Call, now cluster.Instant, queued bool) error {
-	lone, err := cn.put(call, now, queued)
+	lone, err := cn.enqueue(call, now, queued)
 	if lone && err == nil {
 		cn.link.Flush() // flush directly, because there is no other request to batch with
 	}
 	return err
 }
 
-// put is send without the Flush. If lone is true, the caller must Flush. A batch or a scan is
+// enqueue is send without the Flush. If lone is true, the caller must Flush. A batch or a scan is
 // large enough to be sent directly, which saves a goroutine switch.
-func (cn *conn) put(call *Call, now cluster.Instant, queued bool) (lone bool, err error) {
+func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool, err error) {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
 	if cn.dead {
-		return false, errDown
+		return false, errNotConnected
 	}
-	if int(call.Namespace) >= len(cn.numbers) || cn.numbers[call.Namespace] == route.NoNumber {
-		if now.Sub(cn.greeted) >= greetEvery {
-			cn.greeted = now
-			_ = cn.greet(cn.link) // retried after greetEvery, even if it fails
+	if int(call.Namespace) >= len(cn.namespaceNumbers) || cn.namespaceNumbers[call.Namespace] == route.NoNumber {
+		if now.Sub(cn.mapRequestedAt) >= mapRequestInterval {
+			cn.mapRequestedAt = now
+			_ = cn.requestMap(cn.link) // retried after mapRequestInterval, even if it fails
 		}
-		return false, errDown
+		return false, errNotConnected
 	}
-	lone = !queued && (cn.live == 0 || call.raw != nil)
-	i, ok := cn.slotLocked()
+	lone = !queued && (cn.inFlight == 0 || call.raw != nil)
+	i, ok := cn.takeSlotLocked()
 	if !ok {
-		return false, errFull
+		return false, errConnFull
 	}
 	s := &cn.slots[i]
 	cn.call, cn.callID, cn.now = call, uint64(s.gen)<<32|uint64(i), now
@@ -122,18 +122,18 @@ func (cn *conn) put(call *Call, now cluster.Instant, queued bool) (lone bool, er
 	}
 	cn.call = nil
 	if err != nil {
-		cn.free = append(cn.free, i)
+		cn.freeSlots = append(cn.freeSlots, i)
 		select {
 		case <-cn.link.Done():
-			return false, errDown
+			return false, errNotConnected
 		default:
-			return false, errFull
+			return false, errConnFull
 		}
 	}
 	s.call = call
 	call.node, call.Node = cn.node, cn.peer
 	call.Attempts++
-	cn.live++
+	cn.inFlight++
 	cn.sent++
 	cn.c.noteSent(queued && call.op.Number == 0)
 	if call.op.Deadline < cn.nextExpiry {
@@ -141,16 +141,16 @@ func (cn *conn) put(call *Call, now cluster.Instant, queued bool) (lone bool, er
 		cn.c.endRest()
 	}
 	if call.Stages != nil {
-		cn.sentLocked(call)
+		cn.noteSampledLocked(call)
 	}
 	return lone, nil
 }
 
-// slotLocked takes a free slot.
-func (cn *conn) slotLocked() (uint32, bool) {
-	if n := len(cn.free); n > 0 {
-		i := cn.free[n-1]
-		cn.free = cn.free[:n-1]
+// takeSlotLocked takes a free slot.
+func (cn *conn) takeSlotLocked() (uint32, bool) {
+	if n := len(cn.freeSlots); n > 0 {
+		i := cn.freeSlots[n-1]
+		cn.freeSlots = cn.freeSlots[:n-1]
 		return i, true
 	}
 	if len(cn.slots) >= cn.c.cfg.MaxInFlight {
@@ -169,10 +169,10 @@ func (cn *conn) appendFrame(b []byte) []byte {
 		h.Flags |= wire.FlagStages
 	}
 	single := call.Kind == wire.KindGet || call.Kind == wire.KindGetHeader
-	if single && call.Stages == nil && route.Asks(cn.now, cluster.Instant(cn.c.votes.resume.Load()), cn.live) {
+	if single && call.Stages == nil && route.Asks(cn.now, cluster.Instant(cn.c.votes.resume.Load()), cn.inFlight) {
 		h.Flags |= wire.FlagUnconfirmed
 		if call.op.Number != 0 {
-			cn.newest.Store(call.op.Number)
+			cn.newestRead.Store(call.op.Number)
 		}
 	}
 	b = wire.AppendHeader(b, h)
@@ -191,7 +191,7 @@ func (cn *conn) appendFrame(b []byte) []byte {
 		}
 		b = q.Append(b)
 	}
-	b[at+wire.HeaderSize] = cn.numbers[call.Namespace] // every request begins with its namespace
+	b[at+wire.HeaderSize] = cn.namespaceNumbers[call.Namespace] // every request begins with its namespace
 	wire.PutLength(b, at)
 	return b
 }
@@ -220,11 +220,11 @@ func (cn *conn) takeLocked(i uint32) *Call {
 	call := s.call
 	s.call = nil
 	s.gen++
-	if call.op.Number != 0 && call.op.Number == cn.newest.Load() {
-		cn.newest.Store(0)
+	if call.op.Number != 0 && call.op.Number == cn.newestRead.Load() {
+		cn.newestRead.Store(0)
 	}
-	cn.free = append(cn.free, i)
-	cn.live--
+	cn.freeSlots = append(cn.freeSlots, i)
+	cn.inFlight--
 	return call
 }
 
@@ -262,21 +262,21 @@ func (cn *conn) takeExpired(now cluster.Instant, out []*Call) []*Call {
 	return out
 }
 
-// retire runs when the link has closed. It rejects further calls, and resends or finishes those
+// handleClosed runs when the link has closed. It rejects further calls, and resends or finishes those
 // in flight.
-func (cn *conn) retire(now cluster.Instant) {
+func (cn *conn) handleClosed(now cluster.Instant) {
 	cn.mu.Lock()
 	cn.dead = true
 	cn.mu.Unlock()
 	for _, call := range cn.takeIf(func(*Call) bool { return true }, nil) {
-		cn.c.lost(call, now)
+		cn.c.handleLostCall(call, now)
 	}
 	cn.c.cfg.AfterDone()
 }
 
 // frame handles a frame from the node, on the link's reader goroutine.
 func (cn *conn) frame(h wire.Header, payload []byte) {
-	if len(cn.held) > 0 {
+	if len(cn.heldReplies) > 0 {
 		cn.framesSinceHeld++
 		if cn.framesSinceHeld >= maxFramesWhileHeld {
 			cn.confirmHeld()
@@ -286,53 +286,53 @@ func (cn *conn) frame(h wire.Header, payload []byte) {
 	case wire.KindMap:
 		m := new(wire.Map)
 		if err := m.Parse(payload); err != nil {
-			cn.malformed(err)
+			cn.closeMalformed(err)
 			return
 		}
-		cn.confirms.Store(h.Flags&wire.FlagUnconfirmed != 0)
-		cn.setNumbers(m)
-		cn.c.offer(cn.from(), m)
+		cn.supportsConfirm.Store(h.Flags&wire.FlagUnconfirmed != 0)
+		cn.setNamespaceNumbers(m)
+		cn.c.receiveMap(cn.peerID(), m)
 	case wire.KindReplicas:
-		cn.offerReplicas(payload)
+		cn.receiveReplicas(payload)
 	case wire.KindVoters:
 		cn.setVoters(payload)
 	case wire.KindConfirmed:
 		cn.handleVote(h.ID, payload)
 	case wire.KindReply, wire.KindBatchReply, wire.KindScanReply:
-		cn.reply(h, payload)
+		cn.handleReply(h, payload)
 	default:
-		cn.c.unknown.Add(1) // from a newer node
+		cn.c.unknownFrames.Add(1) // from a newer node
 	}
 }
 
-// setNumbers records the node's namespace numbers, and wakes the calls that wait for them.
-func (cn *conn) setNumbers(m *wire.Map) {
+// setNamespaceNumbers records the node's namespace numbers, and wakes the calls that wait for them.
+func (cn *conn) setNamespaceNumbers(m *wire.Map) {
 	c := cn.c
 	c.mu.Lock()
 	numbers := c.atlas.Numbers(m)
 	c.mu.Unlock()
-	if slices.Equal(numbers, cn.numbers) {
+	if slices.Equal(numbers, cn.namespaceNumbers) {
 		return
 	}
 	cn.mu.Lock()
-	cn.numbers = numbers
+	cn.namespaceNumbers = numbers
 	cn.mu.Unlock()
-	c.changed.Store(true)
+	c.routesChanged.Store(true)
 	c.wakeTimer()
 }
 
-// errStages is the error for a reply with stages that the request did not ask for.
-var errStages = fmt.Errorf("%w: unrequested stage timings", wire.ErrFrame)
+// errUnexpectedStages is the error for a reply with stages that the request did not ask for.
+var errUnexpectedStages = fmt.Errorf("%w: unrequested stage timings", wire.ErrFrame)
 
-// reply handles the response to a single-record request, a batch or a scan.
-func (cn *conn) reply(h wire.Header, payload []byte) {
+// handleReply handles the response to a single-record request, a batch or a scan.
+func (cn *conn) handleReply(h wire.Header, payload []byte) {
 	if h.Flags&wire.FlagUnconfirmed != 0 {
 		cn.holdReply(h, payload)
 		return
 	}
 	call := cn.take(h.ID)
 	if call == nil {
-		cn.c.late.Add(1)
+		cn.c.lateReplies.Add(1)
 		return
 	}
 	var s wire.Stages
@@ -346,7 +346,7 @@ func (cn *conn) reply(h wire.Header, payload []byte) {
 	switch {
 	case err != nil:
 	case staged && call.Stages == nil:
-		err = errStages
+		err = errUnexpectedStages
 	case !many:
 		err = r.Parse(payload)
 	case call.raw == nil:
@@ -354,8 +354,8 @@ func (cn *conn) reply(h wire.Header, payload []byte) {
 	}
 	now := cn.c.Now()
 	if err != nil {
-		cn.c.lost(call, now)
-		cn.malformed(err)
+		cn.c.handleLostCall(call, now)
+		cn.closeMalformed(err)
 		return
 	}
 	if staged && !r.Status.Retryable() && r.Status != wire.StatusInDoubt {
@@ -369,18 +369,18 @@ func (cn *conn) reply(h wire.Header, payload []byte) {
 	if call.raw != nil && r.Status == wire.StatusOK {
 		r.Status = wire.StatusBadRequest // successful batches and scans have replies of their own kind
 	}
-	cn.c.replied(call, &r, now)
+	cn.c.handleReply(call, &r, now)
 }
 
-// from returns the ID of the node at the other end.
-func (cn *conn) from() cluster.NodeID {
+// peerID returns the ID of the node at the other end.
+func (cn *conn) peerID() cluster.NodeID {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
 	return cn.peer
 }
 
-// malformed closes a connection whose frames do not parse.
-func (cn *conn) malformed(err error) {
+// closeMalformed closes a connection whose frames do not parse.
+func (cn *conn) closeMalformed(err error) {
 	cn.mu.Lock()
 	l := cn.link
 	cn.mu.Unlock()

@@ -38,8 +38,8 @@ type ttlError struct{}
 func (ttlError) Error() string   { return record.ErrTTL.Error() }
 func (ttlError) Unwrap() []error { return []error{ErrBadRequest, record.ErrTTL} }
 
-// errs maps final statuses to errors. A status without an entry means ErrBadRequest.
-var errs = [256]error{
+// statusErrors maps final statuses to errors. A status without an entry means ErrBadRequest.
+var statusErrors = [256]error{
 	wire.StatusNotFound:     ErrNotFound,
 	wire.StatusInDoubt:      ErrInDoubt,
 	wire.StatusTimeout:      ErrTimeout,
@@ -57,10 +57,10 @@ var errs = [256]error{
 	wire.StatusShuttingDown: ErrUnavailable,
 }
 
-// errOf gives the error of a final status, nil for OK. It does not allocate.
-func errOf(s wire.Status) error {
-	if s == wire.StatusOK || errs[s] != nil {
-		return errs[s]
+// errorOfStatus gives the error of a final status, nil for OK. It does not allocate.
+func errorOfStatus(s wire.Status) error {
+	if s == wire.StatusOK || statusErrors[s] != nil {
+		return statusErrors[s]
 	}
 	return ErrBadRequest
 }
@@ -95,5 +95,5 @@ func (e *OpError) Unwrap() error { return e.Err }
 
 // Is reports whether target is the error of the last response.
 func (e *OpError) Is(target error) bool {
-	return e.Last != wire.StatusOK && e.Last.Retryable() && errOf(e.Last) == target
+	return e.Last != wire.StatusOK && e.Last.Retryable() && errorOfStatus(e.Last) == target
 }

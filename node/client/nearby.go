@@ -6,21 +6,21 @@ import (
 	"headroom/node/wire"
 )
 
-// nearby holds the replicas in Config.ReadZone for one set of routes. It is immutable.
-type nearby struct {
+// nearbyReplicas holds the replicas in Config.ReadZone for one set of routes. It is immutable.
+type nearbyReplicas struct {
 	routes   *routes
 	replicas route.Nearby
 }
 
-// offerReplicas takes the list of complete replicas that the node pushed.
-func (cn *conn) offerReplicas(payload []byte) {
+// receiveReplicas takes the list of complete replicas that the node pushed.
+func (cn *conn) receiveReplicas(payload []byte) {
 	r := new(wire.Replicas)
 	if err := r.Parse(payload); err != nil {
-		cn.malformed(err)
+		cn.closeMalformed(err)
 		return
 	}
 	c := cn.c
-	from := cn.from()
+	from := cn.peerID()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.atlas.OfferReplicas(from, r)
@@ -30,7 +30,7 @@ func (cn *conn) offerReplicas(payload []byte) {
 // findNearbyLocked updates c.nearby after the map or a list of replicas has changed.
 func (c *Client) findNearbyLocked() {
 	if !c.cfg.ReadZone.IsZero() {
-		c.nearby.Store(&nearby{c.routes.Load(), c.atlas.Nearby(c.cfg.ReadZone)})
+		c.nearby.Store(&nearbyReplicas{c.routes.Load(), c.atlas.Nearby(c.cfg.ReadZone)})
 	}
 }
 
@@ -60,7 +60,7 @@ func (c *Client) sendNearby(r *routes, call *Call, now cluster.Instant) bool {
 	}
 	call.op.AtReplica = true
 	if cn := n.conn.Load(); cn != nil && cn.send(call, now, call.Queued) == nil {
-		c.recheck(r)
+		c.recheckRoute(r)
 		return true
 	}
 	call.op.AtReplica = false

@@ -11,46 +11,46 @@ import (
 	"headroom/node/wire"
 )
 
-// dialLimit bounds one dial; the transport's own handshake limit is 3 s.
-const dialLimit = 5 * time.Second
+// dialTimeout bounds one dial; the transport's own handshake limit is 3 s.
+const dialTimeout = 5 * time.Second
 
 // node is one member as this client sees it.
 type node struct {
 	id    cluster.NodeID
 	addr  string
-	stats *counters
+	stats *nodeCounters
 	stop  context.CancelFunc
 
-	conn     atomic.Pointer[conn] // nil while not connected
-	wasUp    atomic.Bool          // the node has been connected at some time
-	failures atomic.Uint32        // dials that failed in a row
-	left     atomic.Int64         // cluster.Instant when it left the map; zero while it is a member
+	conn         atomic.Pointer[conn] // nil while not connected
+	wasUp        atomic.Bool          // the node has been connected at some time
+	dialFailures atomic.Uint32        // dials that failed in a row
+	leftAt       atomic.Int64         // cluster.Instant when it left the map; zero while it is a member
 }
 
-// counters holds the statistics for one node ID, over all its connections.
-type counters struct {
+// nodeCounters holds the statistics for one node ID, over all its connections.
+type nodeCounters struct {
 	sent, answered, retries, failovers, connects atomic.Uint64
 }
 
-// joinLocked starts to connect to a new member.
-func (c *Client) joinLocked(x wire.MapMember) *node {
+// addMemberLocked starts to connect to a new member.
+func (c *Client) addMemberLocked(x wire.MapMember) *node {
 	st := c.counters[x.Node]
 	if st == nil {
-		st = new(counters)
+		st = new(nodeCounters)
 		c.counters[x.Node] = st
 	}
 	ctx, stop := context.WithCancel(c.ctx)
 	n := &node{id: x.Node, addr: x.Addr, stats: st, stop: stop}
 	c.nodes[x.Node] = n
-	c.all = append(c.all, n)
+	c.allNodes = append(c.allNodes, n)
 	c.wg.Go(func() { c.maintainConn(ctx, n) })
 	return n
 }
 
-// leaveLocked marks a node as no longer a member. runTimer closes its connection later.
-func (c *Client) leaveLocked(n *node) {
-	if n.left.Load() == 0 {
-		n.left.Store(int64(max(1, c.Now())))
+// removeMemberLocked marks a node as no longer a member. runTimer closes its connection later.
+func (c *Client) removeMemberLocked(n *node) {
+	if n.leftAt.Load() == 0 {
+		n.leftAt.Store(int64(max(1, c.Now())))
 	}
 	if c.nodes[n.id] == n {
 		delete(c.nodes, n.id)
@@ -63,21 +63,21 @@ func (c *Client) maintainConn(ctx context.Context, n *node) {
 	for ctx.Err() == nil {
 		cn, err := c.connect(ctx, n.addr, n)
 		if err != nil {
-			n.failures.Add(1)
-			if c.up.Load() == 0 {
-				c.seedError(err) // for the error of Dial
+			n.dialFailures.Add(1)
+			if c.connectedMembers.Load() == 0 {
+				c.recordSeedError(err) // for the error of Dial
 			}
 			sleep(ctx, pause/2+rand.N(pause/2))
 			pause = min(2*pause, route.RedialMax)
 			continue
 		}
 		pause = route.RedialMin
-		n.failures.Store(0)
+		n.dialFailures.Store(0)
 		n.stats.connects.Add(1)
 		n.conn.Store(cn)
 		n.wasUp.Store(true)
-		c.connected(+1)
-		c.changed.Store(true)
+		c.addConnected(+1)
+		c.routesChanged.Store(true)
 		c.wakeTimer()
 		select {
 		case <-cn.link.Done():
@@ -85,14 +85,14 @@ func (c *Client) maintainConn(ctx context.Context, n *node) {
 			cn.link.Close(ErrClosed)
 		}
 		n.conn.Store(nil)
-		c.connected(-1)
-		c.disconnected(cn)
+		c.addConnected(-1)
+		c.handleDisconnect(cn)
 	}
 }
 
 // connect dials addr and greets the node there; n is nil for a seed.
 func (c *Client) connect(ctx context.Context, addr string, n *node) (*conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialLimit)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	cn := newConn(c, n)
 	var want cluster.NodeID
@@ -110,17 +110,17 @@ func (c *Client) connect(ctx context.Context, addr string, n *node) (*conn, erro
 	return cn, nil
 }
 
-// disconnected cleans up after a connection to a member.
-func (c *Client) disconnected(cn *conn) {
+// handleDisconnect cleans up after a connection to a member.
+func (c *Client) handleDisconnect(cn *conn) {
 	c.mu.Lock()
-	c.forgetLocked(cn.peer)
+	c.forgetMapsLocked(cn.peer)
 	c.mu.Unlock()
 	cn.node.stats.add(cn)
-	cn.retire(c.Now())
+	cn.handleClosed(c.Now())
 }
 
 // add accumulates the counters of a closed connection.
-func (s *counters) add(cn *conn) {
+func (s *nodeCounters) add(cn *conn) {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
 	s.sent.Add(cn.sent)
@@ -128,46 +128,46 @@ func (s *counters) add(cn *conn) {
 	cn.sent, cn.answered = 0, 0
 }
 
-// connected adds d to the number of connected members. It wakes discover when that number reaches or leaves zero.
-func (c *Client) connected(d int32) {
-	if up := c.up.Add(d); up == 0 || up == d {
-		poke(c.upChanged)
+// addConnected adds d to the number of connected members. It wakes discover when that number reaches or leaves zero.
+func (c *Client) addConnected(d int32) {
+	if up := c.connectedMembers.Add(d); up == 0 || up == d {
+		signal(c.connectedChanged)
 	}
 }
 
-// discover requests a map from the seeds whenever no member is connected.
-func (c *Client) discover() {
+// discoverMembers requests a map from the seeds whenever no member is connected.
+func (c *Client) discoverMembers() {
 	for c.ctx.Err() == nil {
-		if c.up.Load() > 0 {
+		if c.connectedMembers.Load() > 0 {
 			select {
-			case <-c.upChanged:
+			case <-c.connectedChanged:
 			case <-c.ctx.Done():
 			}
 			continue
 		}
-		c.askSeeds()
+		c.querySeeds()
 		sleep(c.ctx, route.RedialMin+rand.N(route.RedialMin))
 	}
 }
 
-// askSeeds connects to all seeds at once and waits for a map that leads to a
+// querySeeds connects to all seeds at once and waits for a map that leads to a
 // member.
-func (c *Client) askSeeds() {
-	ctx, cancel := context.WithTimeout(c.ctx, dialLimit)
+func (c *Client) querySeeds() {
+	ctx, cancel := context.WithTimeout(c.ctx, dialTimeout)
 	defer cancel()
 	results := make(chan error, len(c.cfg.Seeds))
 	for _, addr := range c.cfg.Seeds {
-		c.wg.Go(func() { results <- c.askSeed(ctx, addr) })
+		c.wg.Go(func() { results <- c.querySeed(ctx, addr) })
 	}
 	for left := len(c.cfg.Seeds); left > 0; {
 		select {
 		case err := <-results:
 			left--
 			if err != nil {
-				c.seedError(err)
+				c.recordSeedError(err)
 			}
-		case <-c.upChanged:
-			if c.up.Load() > 0 {
+		case <-c.connectedChanged:
+			if c.connectedMembers.Load() > 0 {
 				return
 			}
 		case <-ctx.Done():
@@ -176,9 +176,9 @@ func (c *Client) askSeeds() {
 	}
 }
 
-// askSeed keeps a connection to one seed until ctx ends or the connection is lost. The
+// querySeed keeps a connection to one seed until ctx ends or the connection is lost. The
 // maps that the seed pushes count like those of any member.
-func (c *Client) askSeed(ctx context.Context, addr string) error {
+func (c *Client) querySeed(ctx context.Context, addr string) error {
 	cn, err := c.connect(ctx, addr, nil)
 	if err != nil {
 		return err
@@ -189,21 +189,21 @@ func (c *Client) askSeed(ctx context.Context, addr string) error {
 	}
 	cn.link.Close(ErrClosed)
 	c.mu.Lock()
-	c.forgetLocked(cn.peer)
+	c.forgetMapsLocked(cn.peer)
 	c.mu.Unlock()
 	return nil
 }
 
-// forgetLocked forgets the maps of a node whose connection ended, unless the node is a
+// forgetMapsLocked forgets the maps of a node whose connection ended, unless the node is a
 // member with another connection.
-func (c *Client) forgetLocked(peer cluster.NodeID) {
+func (c *Client) forgetMapsLocked(peer cluster.NodeID) {
 	if n := c.nodes[peer]; n == nil || n.conn.Load() == nil {
 		c.atlas.Forget(peer)
 	}
 }
 
-// poke signals a channel of capacity one without blocking.
-func poke(ch chan struct{}) {
+// signal signals a channel of capacity one without blocking.
+func signal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
 	default:

@@ -17,7 +17,7 @@ const (
 	// that is reused after more changes than that is treated as new.
 	OnceKept = 16
 
-	onceID = 8 // bytes of an ID's hash that are stored
+	onceIDSize = 8 // bytes of an ID's hash that are stored
 )
 
 // Once applies a change to a record at most once per id, however often it is called and from
@@ -49,14 +49,14 @@ func (c *Client) Once(ctx context.Context, key Key, id string, change func(old *
 			return err
 		}
 		done := onceIDs(&old)
-		if slices.ContainsFunc(done, func(x []byte) bool { return bytes.Equal(x, hash[:onceID]) }) {
+		if slices.ContainsFunc(done, func(x []byte) bool { return bytes.Equal(x, hash[:onceIDSize]) }) {
 			return nil
 		}
 		bins, err := change(&old)
 		if err != nil {
 			return err
 		}
-		done = append([][]byte{hash[:onceID]}, done[:min(len(done), OnceKept-1)]...)
+		done = append([][]byte{hash[:onceIDSize]}, done[:min(len(done), OnceKept-1)]...)
 		bins = append(slices.DeleteFunc(slices.Clone(bins), func(b record.Bin) bool { return b.Name == OnceBin }),
 			record.Bin{Name: OnceBin, Value: record.Bytes(bytes.Join(done, nil))})
 		err = c.Put(ctx, key, bins, append(slices.Clone(opts), WithGeneration(old.Generation))...)
@@ -73,7 +73,7 @@ func (c *Client) Once(ctx context.Context, key Key, id string, change func(old *
 func onceIDs(r *Record) (list [][]byte) {
 	v, _ := r.Get(OnceBin)
 	b, _ := v.Bytes()
-	for ids := range slices.Chunk(b, onceID) {
+	for ids := range slices.Chunk(b, onceIDSize) {
 		list = append(list, ids)
 	}
 	return list

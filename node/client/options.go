@@ -107,18 +107,18 @@ func (c *Config) Validate() error {
 type Option func(*callOptions)
 
 type callOptions struct {
-	namespace  string
-	ttl        uint32
-	checkGen   bool
-	generation uint16
-	storeKey   bool
-	first, n   int // partitions of a scan
-	limit      int // records of a scan, zero for all
-	stages     *Stages
-	stamps     bool
-	digests    []record.Digest // if not nil, a scan returns only these records
-	wait       time.Duration   // see WithUnreadable
-	unreadable func(Record) error
+	namespace                     string
+	ttl                           uint32
+	checkGen                      bool
+	generation                    uint16
+	storeKey                      bool
+	firstPartition, numPartitions int // partitions of a scan
+	limit                         int // records of a scan, zero for all
+	stages                        *Stages
+	stamps                        bool
+	digests                       []record.Digest // if not nil, a scan returns only these records
+	unreadableWait                time.Duration   // see WithUnreadable
+	onUnreadable                  func(Record) error
 }
 
 // WithTTL makes the record expire d after the write, rounded up to seconds. If d is zero or
@@ -147,7 +147,7 @@ func WithStoredKey() Option { return func(o *callOptions) { o.storeKey = true } 
 // WithPartitions limits a scan to n partitions, starting at first. Use it to divide a scan among
 // several processes, or to resume at the partition of a *ScanError.
 func WithPartitions(first, n int) Option {
-	return func(o *callOptions) { o.first, o.n = first, n }
+	return func(o *callOptions) { o.firstPartition, o.numPartitions = first, n }
 }
 
 // WithLimit ends a scan after n records; zero means no limit. It is intended for short scans,
@@ -167,7 +167,7 @@ func WithStamps() Option { return func(o *callOptions) { o.stamps = true } }
 // Overwriting or deleting such a record repairs it. A node of an older release fails the scan
 // even with this option.
 func WithUnreadable(wait time.Duration, f func(Record) error) Option {
-	return func(o *callOptions) { o.wait, o.unreadable = wait, f }
+	return func(o *callOptions) { o.unreadableWait, o.onUnreadable = wait, f }
 }
 
 // WithDigests limits a scan to the records with these digests. Unlike Get, the scan returns
@@ -189,15 +189,15 @@ func ttlSeconds(d time.Duration) uint32 {
 	return uint32(min((d-1)/time.Second+1, time.Duration(wire.TTLKeep-1)))
 }
 
-// uncheckedTTL is the TTL, in seconds, up to which a client leaves the check to the node and saves
+// maxUncheckedTTL is the TTL, in seconds, up to which a client leaves the check to the node and saves
 // reading the clock. It is 17 years.
-const uncheckedTTL = 1 << 29
+const maxUncheckedTTL = 1 << 29
 
 // checkTTL returns ErrTTL if a request would set an expiry that a record cannot hold. A node of
 // an older release would accept such a write and lose the record.
 func checkTTL(kind wire.Kind, ttl uint32) error {
 	writes := kind == wire.KindPut || kind == wire.KindTouch || kind == wire.KindOperate || kind == wire.KindBatchPut
-	if writes && ttl > uncheckedTTL && ttl < wire.TTLKeep && record.CheckTTL(time.Now().Unix(), ttl) != nil {
+	if writes && ttl > maxUncheckedTTL && ttl < wire.TTLKeep && record.CheckTTL(time.Now().Unix(), ttl) != nil {
 		return ErrTTL
 	}
 	return nil

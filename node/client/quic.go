@@ -13,7 +13,7 @@ import (
 // quicDialer opens links over package transport.
 type quicDialer struct{ d *transport.Dialer }
 
-func newQUIC(cfg *Config) (dialer, error) {
+func newQUICDialer(cfg *Config) (dialer, error) {
 	tc := transport.DialerConfig{Insecure: cfg.Insecure, Credentials: cfg.Identity, PacketConn: cfg.PacketConn, Protocol: cfg.Transport}
 	if !cfg.Insecure && cfg.Identity.Roots == nil && cfg.Credentials != "" {
 		var err error

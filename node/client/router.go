@@ -9,9 +9,9 @@ import (
 
 // routes is the routing table for one map. It is immutable.
 type routes struct {
-	m     *wire.Map
-	nodes []*node       // by index in m.Members
-	next  chan struct{} // closed when other routes replace these
+	m        *wire.Map
+	nodes    []*node       // by index in m.Members
+	replaced chan struct{} // closed when other routes replace these
 }
 
 // master returns the master of a partition, or nil if it has none or the namespace does not
@@ -45,8 +45,8 @@ func (r *routes) namespace(name string) int {
 	return -1
 }
 
-// offer processes a map that the node from has pushed.
-func (c *Client) offer(from cluster.NodeID, m *wire.Map) {
+// receiveMap processes a map that the node from has pushed.
+func (c *Client) receiveMap(from cluster.NodeID, m *wire.Map) {
 	if len(m.Members) == 0 {
 		return // the node is in no View yet
 	}
@@ -57,33 +57,33 @@ func (c *Client) offer(from cluster.NodeID, m *wire.Map) {
 	}
 	c.mapsSeen++
 	if c.atlas.Offer(from, m) {
-		c.installLocked(c.atlas.Map())
+		c.installMapLocked(c.atlas.Map())
 	}
 }
 
-// installLocked makes m the current map.
-func (c *Client) installLocked(m *wire.Map) {
-	r := &routes{m: m, nodes: make([]*node, len(m.Members)), next: make(chan struct{})}
+// installMapLocked makes m the current map.
+func (c *Client) installMapLocked(m *wire.Map) {
+	r := &routes{m: m, nodes: make([]*node, len(m.Members)), replaced: make(chan struct{})}
 	gone := maps.Clone(c.nodes)
 	for i, x := range m.Members {
 		n := c.nodes[x.Node]
 		if n != nil && n.addr != x.Addr {
-			c.leaveLocked(n)
+			c.removeMemberLocked(n)
 			n = nil
 		}
 		if n == nil {
-			n = c.joinLocked(x)
+			n = c.addMemberLocked(x)
 		}
-		n.left.Store(0)
+		n.leftAt.Store(0)
 		r.nodes[i] = n
 		delete(gone, x.Node)
 	}
 	for _, n := range gone {
-		c.leaveLocked(n)
+		c.removeMemberLocked(n)
 	}
-	close(c.routes.Swap(r).next)
+	close(c.routes.Swap(r).replaced)
 	c.findNearbyLocked()
 	c.mapsUsed++
-	c.changed.Store(true)
+	c.routesChanged.Store(true)
 	c.wakeTimer()
 }

@@ -19,8 +19,8 @@ const (
 	// scanWorkers is the number of partitions scanned concurrently. A single worker would wait a round trip for each
 	// reply, and many would slow down other requests.
 	scanWorkers = 4
-	// scanMax is the maximum number of records in one reply. A node stops earlier if the reply is full.
-	scanMax = 1024
+	// maxScanPageRecords is the maximum number of records in one reply. A node stops earlier if the reply is full.
+	maxScanPageRecords = 1024
 	// scanTimeout is how long a scan without a deadline waits for a partition that does not respond. Any view change
 	// takes less.
 	scanTimeout = 30 * time.Second
@@ -52,85 +52,85 @@ func (e *ScanError) Unwrap() error { return e.Err }
 // WithLimit, WithStages, WithStamps, WithUnreadable.
 func (c *Client) Scan(ctx context.Context, set string, visit func(Record) error, opts ...Option) error {
 	o := c.options(opts)
-	if o.n == 0 {
-		o.n = cluster.Partitions - o.first
+	if o.numPartitions == 0 {
+		o.numPartitions = cluster.Partitions - o.firstPartition
 	}
 	if o.limit < 0 {
-		return &ScanError{Partition: o.first, Err: fmt.Errorf("%w: a limit of %d records", ErrOption, o.limit)}
+		return &ScanError{Partition: o.firstPartition, Err: fmt.Errorf("%w: a limit of %d records", ErrOption, o.limit)}
 	}
-	if o.first < 0 || o.n < 0 || o.first+o.n > cluster.Partitions {
-		return &ScanError{Partition: o.first, Err: fmt.Errorf("%w: partitions %d to %d", ErrOption, o.first, o.first+o.n-1)}
+	if o.firstPartition < 0 || o.numPartitions < 0 || o.firstPartition+o.numPartitions > cluster.Partitions {
+		return &ScanError{Partition: o.firstPartition, Err: fmt.Errorf("%w: partitions %d to %d", ErrOption, o.firstPartition, o.firstPartition+o.numPartitions-1)}
 	}
 	if len(set) > record.MaxSet {
-		return &ScanError{Partition: o.first, Err: record.ErrSet}
+		return &ScanError{Partition: o.firstPartition, Err: record.ErrSet}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	s := &scan{
-		c:          c,
-		namespace:  o.namespace,
-		set:        set,
-		visit:      visit,
-		stop:       cancel,
-		left:       o.limit,
-		limited:    o.limit > 0,
-		unreadable: o.unreadable,
-		wait:       o.wait,
+		c:              c,
+		namespace:      o.namespace,
+		set:            set,
+		visit:          visit,
+		stop:           cancel,
+		recordsLeft:    o.limit,
+		limited:        o.limit > 0,
+		onUnreadable:   o.onUnreadable,
+		unreadableWait: o.unreadableWait,
 	}
 	if o.stamps {
 		s.flags = wire.FlagStamps
 	}
-	if o.unreadable != nil {
+	if o.onUnreadable != nil {
 		s.flags |= wire.FlagUnreadable
 	}
 	if s.limited {
-		s.tally.begin(o.stages, c.Now())
-		defer s.tally.report(o.stages)
+		s.stages.begin(o.stages, c.Now())
+		defer s.stages.report(o.stages)
 	}
-	s.next.Store(int64(o.first))
-	s.end = o.first + o.n
-	s.failed = s.end
+	s.nextPartition.Store(int64(o.firstPartition))
+	s.endPartition = o.firstPartition + o.numPartitions
+	s.failedPartition = s.endPartition
 	if o.digests == nil {
-		s.partitions(ctx, min(scanWorkers, o.n))
+		s.scanPartitions(ctx, min(scanWorkers, o.numPartitions))
 	}
 	for _, d := range o.digests {
-		if p := d.Partition(); p >= o.first && p < s.end {
-			s.later = append(s.later, wire.ScanItem{Digest: d})
+		if p := d.Partition(); p >= o.firstPartition && p < s.endPartition {
+			s.toRetry = append(s.toRetry, wire.ScanItem{Digest: d})
 		}
 	}
 	if s.err == nil {
 		s.retryLater(ctx)
 	}
 	if s.err != nil {
-		return &ScanError{Partition: s.failed, Err: s.err}
+		return &ScanError{Partition: s.failedPartition, Err: s.err}
 	}
 	return nil
 }
 
 // scan is the state of one running scan.
 type scan struct {
-	c         *Client
-	namespace string
-	set       string
-	stop      context.CancelCauseFunc
-	next      atomic.Int64  // partition to scan next
-	end       int           // one past the last partition
-	limited   bool          // the scan stops after left more records, and has only one worker
-	flags     uint8         // request flags, which select optional fields of each record
-	wait      time.Duration // see WithUnreadable
-	tally     tally         // used only if limited
+	c              *Client
+	namespace      string
+	set            string
+	stop           context.CancelCauseFunc
+	nextPartition  atomic.Int64  // partition to scan next
+	endPartition   int           // one past the last partition
+	limited        bool          // the scan stops after recordsLeft more records, and has only one worker
+	flags          uint8         // request flags, which select optional fields of each record
+	unreadableWait time.Duration // see WithUnreadable
+	stages         stageTotals   // used only if limited
 
-	mu         sync.Mutex // guards all below and serializes visit and unreadable
-	visit      func(Record) error
-	unreadable func(Record) error // nil: such a record fails the scan
-	later      []wire.ScanItem    // records to fetch individually after all others are visited
-	left       int                // records still wanted, if limited
-	failed     int                // lowest partition that was not finished
-	err        error
+	mu              sync.Mutex // guards all below and serializes visit and onUnreadable
+	visit           func(Record) error
+	onUnreadable    func(Record) error // nil: such a record fails the scan
+	toRetry         []wire.ScanItem    // records to fetch individually after all others are visited
+	recordsLeft     int                // records still wanted, if limited
+	failedPartition int                // lowest partition that was not finished
+	err             error
 }
 
-// partitions scans the partitions with several concurrent workers.
-func (s *scan) partitions(ctx context.Context, workers int) {
+// scanPartitions scans the partitions with several concurrent workers.
+func (s *scan) scanPartitions(ctx context.Context, workers int) {
 	if workers == 1 || s.limited {
 		s.work(ctx)
 		return
@@ -145,11 +145,11 @@ func (s *scan) partitions(ctx context.Context, workers int) {
 // work scans partitions until there are no more.
 func (s *scan) work(ctx context.Context) {
 	for {
-		p := int(s.next.Add(1) - 1)
-		if p >= s.end || s.limited && s.left == 0 {
+		p := int(s.nextPartition.Add(1) - 1)
+		if p >= s.endPartition || s.limited && s.recordsLeft == 0 {
 			return
 		}
-		if err := s.partition(ctx, p); err != nil {
+		if err := s.scanPartition(ctx, p); err != nil {
 			s.fail(p, err)
 			return
 		}
@@ -164,21 +164,22 @@ func (s *scan) fail(p int, err error) {
 	if s.err == nil {
 		s.err = err
 	}
-	s.failed = min(s.failed, p)
+	s.failedPartition = min(s.failedPartition, p)
 	s.stop(err)
 }
 
-// partition scans one partition.
-func (s *scan) partition(ctx context.Context, p int) error {
-	return s.pages(ctx, wire.Scan{Partition: uint16(p), Max: scanMax, Set: s.set}, func(reply *wire.ScanReply) (done bool, err error) {
+// scanPartition scans one partition.
+func (s *scan) scanPartition(ctx context.Context, p int) error {
+	request := wire.Scan{Partition: uint16(p), Max: maxScanPageRecords, Set: s.set}
+	return s.readPages(ctx, request, func(reply *wire.ScanReply) (done bool, err error) {
 		err = s.deliver(reply)
-		return reply.Done || s.limited && s.left == 0, err
+		return reply.Done || s.limited && s.recordsLeft == 0, err
 	})
 }
 
-// pages passes the pages of q to take until take reports that it is done. If the master changes,
+// readPages passes the pages of q to take until take reports that it is done. If the master changes,
 // it restarts from the first page.
-func (s *scan) pages(ctx context.Context, q wire.Scan, take func(*wire.ScanReply) (done bool, err error)) error {
+func (s *scan) readPages(ctx context.Context, q wire.Scan, take func(*wire.ScanReply) (done bool, err error)) error {
 	pages := route.Pages{First: q.Cursor}
 	pause := backoff{}
 	giveUp := s.c.partitionDeadline(ctx)
@@ -193,9 +194,9 @@ func (s *scan) pages(ctx context.Context, q wire.Scan, take func(*wire.ScanReply
 		}
 		q.Namespace = uint8(ns)
 		if s.limited {
-			q.Max = uint16(min(int(q.Max), s.left))
+			q.Max = uint16(min(int(q.Max), s.recordsLeft))
 		}
-		reply, err := s.ask(ctx, r.master(q.Namespace, int(q.Partition)), &pages, &q)
+		reply, err := s.requestPage(ctx, r.master(q.Namespace, int(q.Partition)), &pages, &q)
 		if err != nil {
 			return err
 		}
@@ -231,9 +232,9 @@ func (s *scan) checkAborted(ctx context.Context, giveUp cluster.Instant) error {
 	return nil
 }
 
-// ask sends one scan request to n and waits for the reply. A nil reply means that the caller
+// requestPage sends one scan request to n and waits for the reply. A nil reply means that the caller
 // should retry.
-func (s *scan) ask(ctx context.Context, n *node, pages *route.Pages, q *wire.Scan) (*wire.ScanReply, error) {
+func (s *scan) requestPage(ctx context.Context, n *node, pages *route.Pages, q *wire.Scan) (*wire.ScanReply, error) {
 	if n == nil {
 		return nil, nil
 	}
@@ -241,7 +242,7 @@ func (s *scan) ask(ctx context.Context, n *node, pages *route.Pages, q *wire.Sca
 	done := make(chan []byte, 1)
 	call := &Call{Kind: wire.KindScan, Namespace: q.Namespace, raw: q.Append(nil), flags: s.flags}
 	call.Done = func(call *Call) { done <- bytes.Clone(call.Bins) }
-	s.tally.attach(call)
+	s.stages.attach(call)
 	if s.c.submitTo(n, call, s.c.Now().Add(s.c.cfg.Timeout)) != nil {
 		return nil, nil
 	}
@@ -263,12 +264,12 @@ func (s *scan) ask(ctx context.Context, n *node, pages *route.Pages, q *wire.Sca
 	}
 	switch counts, again := pages.Answered(reply.Status, reply.Next); {
 	case counts:
-		s.tally.add(call)
+		s.stages.add(call)
 		return reply, nil
 	case again:
 		return nil, nil
 	}
-	return nil, errOf(reply.Status)
+	return nil, errorOfStatus(reply.Status)
 }
 
 // deliver visits the records of a reply.
@@ -280,15 +281,15 @@ func (s *scan) deliver(reply *wire.ScanReply) error {
 	}
 	for i := range reply.Items {
 		it := &reply.Items[i]
-		if it.Unreadable && s.wait > 0 && len(s.later) < maxRetriedRecords {
+		if it.Unreadable && s.unreadableWait > 0 && len(s.toRetry) < maxRetriedRecords {
 			it.Body = nil // do not retain the reply's memory
-			s.later = append(s.later, *it)
+			s.toRetry = append(s.toRetry, *it)
 			continue
 		}
 		if err := s.visitLocked(it); err != nil {
 			return err
 		}
-		if s.limited && s.left == 0 {
+		if s.limited && s.recordsLeft == 0 {
 			return nil
 		}
 	}
@@ -298,14 +299,14 @@ func (s *scan) deliver(reply *wire.ScanReply) error {
 // visitLocked passes one record to the caller.
 func (s *scan) visitLocked(it *wire.ScanItem) error {
 	if it.Unreadable {
-		return s.unreadable(Record{Digest: it.Digest, Generation: it.Generation, Expiry: it.Expiry, Stamp: it.Stamp})
+		return s.onUnreadable(Record{Digest: it.Digest, Generation: it.Generation, Expiry: it.Expiry, Stamp: it.Stamp})
 	}
 	body := record.Body(it.Body)
 	if err := body.Validate(); err != nil {
 		return err
 	}
 	if s.limited {
-		s.left--
+		s.recordsLeft--
 	}
 	return s.visit(Record{
 		Digest:     it.Digest,
@@ -318,43 +319,43 @@ func (s *scan) visitLocked(it *wire.ScanItem) error {
 	})
 }
 
-// retryLater retries the records in later until each has been visited or deleted, or the caller's
+// retryLater retries the records in toRetry until each has been visited or deleted, or the caller's
 // wait time is over.
 func (s *scan) retryLater(ctx context.Context) {
 	if d, ok := ctx.Deadline(); ok {
-		s.wait = min(s.wait, time.Until(d)/2) // finish before the context's deadline, which would fail the scan
+		s.unreadableWait = min(s.unreadableWait, time.Until(d)/2) // finish before the context's deadline, which would fail the scan
 	}
 	known := map[record.Digest]bool{} // a rescanned partition may have added duplicates
-	s.later = slices.DeleteFunc(s.later, func(it wire.ScanItem) bool {
+	s.toRetry = slices.DeleteFunc(s.toRetry, func(it wire.ScanItem) bool {
 		twice := known[it.Digest]
 		known[it.Digest] = true
 		return twice
 	})
-	for end := s.c.Now().Add(s.wait); len(s.later) > 0; {
+	for end := s.c.Now().Add(s.unreadableWait); len(s.toRetry) > 0; {
 		last := s.c.Now() >= end
-		left := s.later[:0]
-		for i := range s.later {
-			if s.limited && s.left == 0 {
+		left := s.toRetry[:0]
+		for i := range s.toRetry {
+			if s.limited && s.recordsLeft == 0 {
 				return
 			}
-			it, err := s.fetchOne(ctx, s.later[i].Digest)
+			it, err := s.fetchOne(ctx, s.toRetry[i].Digest)
 			switch {
 			case err != nil || it == nil:
 			case it.Unreadable && !last:
-				left = append(left, s.later[i])
+				left = append(left, s.toRetry[i])
 			default:
 				s.mu.Lock()
 				err = s.visitLocked(it)
 				s.mu.Unlock()
 			}
 			if err != nil {
-				for _, x := range append(left, s.later[i:]...) {
+				for _, x := range append(left, s.toRetry[i:]...) {
 					s.fail(x.Digest.Partition(), err)
 				}
 				return
 			}
 		}
-		s.later = left
+		s.toRetry = left
 		if len(left) > 0 {
 			select {
 			case <-time.After(min(retryInterval, max(0, end.Sub(s.c.Now())))):
@@ -369,7 +370,7 @@ func (s *scan) retryLater(ctx context.Context) {
 // that set.
 func (s *scan) fetchOne(ctx context.Context, d record.Digest) (it *wire.ScanItem, err error) {
 	q := wire.Scan{Partition: uint16(d.Partition()), Cursor: uint64(d.Place()), Max: 1}
-	err = s.pages(ctx, q, func(reply *wire.ScanReply) (bool, error) {
+	err = s.readPages(ctx, q, func(reply *wire.ScanReply) (bool, error) {
 		i := slices.IndexFunc(reply.Items, func(x wire.ScanItem) bool { return x.Digest == d })
 		if i >= 0 && (s.set == "" || reply.Items[i].Unreadable || record.Body(reply.Items[i].Body).Set() == s.set) {
 			it = &reply.Items[i]

@@ -134,7 +134,7 @@ func newSyncCall() any {
 func (s *syncCall) completed(call *Call) {
 	s.bins = bytes.Clone(call.Bins)
 	if s.ended.Swap(true) {
-		s.c.free(s)
+		s.c.freeCall(s)
 		return
 	}
 	s.done <- struct{}{}
@@ -143,7 +143,7 @@ func (s *syncCall) completed(call *Call) {
 // maxPooledBody is the largest buffer a pooled call keeps.
 const maxPooledBody = 64 << 10
 
-func (c *Client) free(s *syncCall) {
+func (c *Client) freeCall(s *syncCall) {
 	done, body := s.call.Done, s.body
 	if cap(body) > maxPooledBody {
 		body = nil
@@ -151,12 +151,12 @@ func (c *Client) free(s *syncCall) {
 	s.call = Call{Done: done}
 	s.bins, s.body, s.err = nil, body, nil
 	s.ended.Store(false)
-	c.syncs.Put(s)
+	c.syncCallPool.Put(s)
 }
 
 // newCall takes a call from the pool and applies the options o.
 func (c *Client) newCall(kind wire.Kind, o *callOptions) *syncCall {
-	s := c.syncs.Get().(*syncCall)
+	s := c.syncCallPool.Get().(*syncCall)
 	s.c = c
 	s.call.Kind, s.call.TTL = kind, o.ttl
 	s.call.CheckGen, s.call.Generation = o.checkGen, o.generation
@@ -166,7 +166,7 @@ func (c *Client) newCall(kind wire.Kind, o *callOptions) *syncCall {
 
 // reject releases a call that was never submitted, and returns its error.
 func (c *Client) reject(s *syncCall, op string, err error) error {
-	c.free(s)
+	c.freeCall(s)
 	return &OpError{Op: op, Status: wire.StatusBadRequest, Err: limitError(err)}
 }
 
@@ -203,11 +203,11 @@ func (c *Client) do(ctx context.Context, op string, key *Key, s *syncCall) (Reco
 		// After the swap, completed owns the call, so read its fields first.
 		began, reads := s.call.Submitted, s.call.op.Reads()
 		if !s.ended.Swap(true) {
-			return Record{}, abandoned(op, ctx.Err(), reads, c.Now().Sub(began))
+			return Record{}, abandonedError(op, ctx.Err(), reads, c.Now().Sub(began))
 		}
 		<-s.done
 	}
-	defer c.free(s)
+	defer c.freeCall(s)
 	call := &s.call
 	rec := Record{Digest: call.Digest, Set: key.Set, Key: key.Value, Generation: call.Gen, Expiry: call.Expiry, Bins: s.bins}
 	if call.Err != nil {
@@ -255,8 +255,8 @@ func (call *Call) opError(op string, cause error) error {
 	}
 }
 
-// abandoned is the error of a call whose context ended first.
-func abandoned(op string, cause error, reads bool, elapsed time.Duration) error {
+// abandonedError is the error of a call whose context ended first.
+func abandonedError(op string, cause error, reads bool, elapsed time.Duration) error {
 	e := &OpError{Op: op, Status: wire.StatusInDoubt, Elapsed: elapsed, Err: &contextError{cause, ErrInDoubt}}
 	if reads {
 		e.Status, e.Err = wire.StatusTimeout, &contextError{cause, ErrTimeout}

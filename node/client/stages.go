@@ -24,22 +24,22 @@ type Stages struct {
 	Network time.Duration  // in transit in both directions, including both kernels and the node's send path
 	Receive time.Duration  // from reading the response until it was handled
 
-	flight *flight
+	flight *attemptTimes
 }
 
-// flight holds the timestamps of one attempt to send a call. Each attempt has its own, because OnSent may fire after
+// attemptTimes holds the timestamps of one attempt to send a call. Each attempt has its own, because OnSent may fire after
 // the call has been reused for another request.
-type flight struct {
-	appended cluster.Instant
-	sent     atomic.Int64 // cluster.Instant, zero: not yet
+type attemptTimes struct {
+	appendedAt cluster.Instant
+	sentAt     atomic.Int64 // cluster.Instant, zero: not yet
 }
 
-// sentLocked notes that a sampled call was appended to the send buffer.
-func (cn *conn) sentLocked(call *Call) {
+// noteSampledLocked notes that a sampled call was appended to the send buffer.
+func (cn *conn) noteSampledLocked(call *Call) {
 	c := cn.c
-	f := &flight{appended: c.Now()}
+	f := &attemptTimes{appendedAt: c.Now()}
 	*call.Stages = Stages{flight: f}
-	cn.link.OnSent(func() { f.sent.Store(int64(c.Now())) })
+	cn.link.OnSent(func() { f.sentAt.Store(int64(c.Now())) })
 }
 
 // fillStages fills in the stages of a call whose response is handled at the time now. Time that no
@@ -51,35 +51,35 @@ func (cn *conn) fillStages(call *Call, node *wire.Stages, now cluster.Instant) {
 	cn.mu.Lock()
 	waited := cn.link.SinceRead()
 	cn.mu.Unlock()
-	left := now.Sub(f.appended) - node.Sum()
+	left := now.Sub(f.appendedAt) - node.Sum()
 	take := func(d time.Duration) time.Duration {
 		d = max(0, min(d, left))
 		left -= d
 		return d
 	}
-	*s = Stages{Known: true, From: call.Node, Node: *node, Wait: f.appended.Sub(call.Submitted), Receive: take(waited)}
-	s.Send = take(cluster.Instant(f.sent.Load()).Sub(f.appended))
+	*s = Stages{Known: true, From: call.Node, Node: *node, Wait: f.appendedAt.Sub(call.Submitted), Receive: take(waited)}
+	s.Send = take(cluster.Instant(f.sentAt.Load()).Sub(f.appendedAt))
 	s.Network = max(0, left)
 }
 
-// tally adds up the stages of a batch's or a scan's requests.
-type tally struct {
-	wanted bool
-	sum    Stages
-	known  int             // requests in sum
-	silent bool            // one of them did not report its stages
-	until  cluster.Instant // when the last of them ended
+// stageTotals adds up the stages of a batch's or a scan's requests.
+type stageTotals struct {
+	wanted     bool
+	sum        Stages
+	requests   int             // requests in sum
+	incomplete bool            // one of them did not report its stages
+	lastEnd    cluster.Instant // when the last of them ended
 }
 
 // begin starts a tally now, if stages are wanted.
-func (t *tally) begin(wanted *Stages, now cluster.Instant) {
+func (t *stageTotals) begin(wanted *Stages, now cluster.Instant) {
 	t.wanted = wanted != nil
-	t.until = now
+	t.lastEnd = now
 }
 
 // attach makes call collect its stages, if they were requested. They are allocated separately,
 // because a response can arrive after the caller has returned.
-func (t *tally) attach(call *Call) {
+func (t *stageTotals) attach(call *Call) {
 	if t.wanted {
 		call.Stages = new(Stages)
 	}
@@ -87,29 +87,29 @@ func (t *tally) attach(call *Call) {
 
 // add counts the last of a group of concurrent requests to complete. The time since the previous
 // group counts as Wait: failed attempts, backoff and encoding.
-func (t *tally) add(call *Call) {
+func (t *stageTotals) add(call *Call) {
 	if !t.wanted {
 		return
 	}
 	s := call.Stages
-	t.known++
-	t.silent = t.silent || !s.Known
-	t.sum.Wait += call.Submitted.Sub(t.until) + s.Wait
+	t.requests++
+	t.incomplete = t.incomplete || !s.Known
+	t.sum.Wait += call.Submitted.Sub(t.lastEnd) + s.Wait
 	t.sum.Send += s.Send
 	t.sum.Network += s.Network
 	t.sum.Receive += s.Receive
 	t.sum.Node.Add(&s.Node)
 	t.sum.From = s.From
-	t.until = call.Completed
+	t.lastEnd = call.Completed
 }
 
 // report copies the total to the caller, if it requested stages.
-func (t *tally) report(to *Stages) {
+func (t *stageTotals) report(to *Stages) {
 	if to == nil {
 		return
 	}
 	*to = Stages{}
-	if t.known > 0 && !t.silent {
+	if t.requests > 0 && !t.incomplete {
 		*to = t.sum
 		to.Known = true
 	}

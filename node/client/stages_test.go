@@ -145,7 +145,7 @@ func TestStagesInFrontOfABatchMustBeAskedForAndWhole(t *testing.T) {
 		c, cn, l := bare(t, 0)
 		ended := false
 		call := &Call{Kind: wire.KindBatchGet, raw: []byte{1}, Stages: want, Done: func(*Call) { ended = true }}
-		c.begin(call)
+		c.resetCall(call)
 		if err := cn.send(call, c.Now(), false); err != nil {
 			t.Fatal(err)
 		}

@@ -149,7 +149,8 @@ func TestAStrongWriteDoesNotWaitLongForANodeThatLeft(t *testing.T) {
 			time.AfterFunc(100*time.Millisecond, func() { w.push(w.without(3)) })
 			begin := time.Now()
 			err := c.Put(t.Context(), w.keyOn(t, 3), bins(1))
-			if took := time.Since(begin); !errors.Is(err, want) || took > 100*time.Millisecond+route.Linger+2*tick || taken.Load() != 1 {
+			took := time.Since(begin)
+			if !errors.Is(err, want) || took > 100*time.Millisecond+route.Linger+2*timerTick || taken.Load() != 1 {
 				t.Errorf("%v after %v, sent %d times; want %v, soon and once", err, took, taken.Load(), want)
 			}
 		})

@@ -50,14 +50,14 @@ func bare(tb testing.TB, limit int) (*Client, *conn, *wireless) {
 	c := newClient(Config{Seeds: []string{"x"}, MaxInFlight: limit}, noDialer{})
 	tb.Cleanup(func() { c.Close() })
 	m := &wire.Map{View: cluster.ViewKey{Counter: 1}, Members: []wire.MapMember{{Node: 1}}, Namespaces: []wire.MapNamespace{{Name: "default"}}}
-	c.offer(1, m)
+	c.receiveMap(1, m)
 	n := c.routes.Load().nodes[0]
 	l := &wireless{done: make(chan struct{})}
 	cn := newConn(c, n)
 	if err := cn.attach(l, 1); err != nil {
 		tb.Fatal(err)
 	}
-	cn.setNumbers(m)
+	cn.setNamespaceNumbers(m)
 	n.conn.Store(cn)
 	return c, cn, l
 }
@@ -90,7 +90,7 @@ func TestARetryAllocatesNothing(t *testing.T) {
 	call := &Call{Kind: wire.KindPut, Body: make([]byte, 100), Done: func(*Call) {}}
 	reply := (&wire.Reply{Status: wire.StatusBusy}).Append(nil)
 	ok := (&wire.Reply{}).Append(nil)
-	var s sweep
+	var s sweepBuffers
 	one := func() {
 		if err := c.Submit(call); err != nil {
 			t.Fatal(err)
@@ -127,8 +127,8 @@ func TestInFlightIsBounded(t *testing.T) {
 	if err := c.Submit(&calls[2]); err != nil {
 		t.Error(err)
 	}
-	if len(ended) != 1 || ended[0] != 1 || cn.live != 2 {
-		t.Errorf("ended %v, %d in flight", ended, cn.live)
+	if len(ended) != 1 || ended[0] != 1 || cn.inFlight != 2 {
+		t.Errorf("ended %v, %d in flight", ended, cn.inFlight)
 	}
 }
 
@@ -216,7 +216,7 @@ func FuzzFrame(f *testing.F) {
 			t.Fatal(err)
 		}
 		cn.frame(wire.Header{Kind: wire.Kind(kind), ID: id}, payload)
-		cn.retire(c.Now())
+		cn.handleClosed(c.Now())
 		if parked := c.Stats().Parked; ended+parked != 1 {
 			t.Errorf("the call ended %d times and is parked %d times", ended, parked)
 		}
@@ -232,8 +232,8 @@ func TestARequestUsesTheNumberOfItsConnection(t *testing.T) {
 		for _, name := range names {
 			m.Namespaces = append(m.Namespaces, wire.MapNamespace{Name: name})
 		}
-		cn.setNumbers(m)
-		cn.greeted, l.frame = cluster.Instant(-greetEvery), nil
+		cn.setNamespaceNumbers(m)
+		cn.mapRequestedAt, l.frame = cluster.Instant(-mapRequestInterval), nil
 		if err := c.Submit(&Call{Kind: wire.KindGet, Done: func(*Call) {}}); err != nil {
 			t.Fatal(err)
 		}

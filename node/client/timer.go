@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// tick is how long after its deadline a call may end. Deadlines are seconds, so 5 ms is negligible.
-	tick = 5 * time.Millisecond
-	// tickMin is the least time between two passes, so that many retries do not take a
+	// timerTick is how long after its deadline a call may end. Deadlines are seconds, so 5 ms is negligible.
+	timerTick = 5 * time.Millisecond
+	// minTimerTick is the least time between two passes, so that many retries do not take a
 	// whole core.
-	tickMin = time.Millisecond
-	// After restAfter consecutive passes without needTicks (0.1 s), runTimer sleeps until the next deadline, for at
+	minTimerTick = time.Millisecond
+	// After passesUntilRest consecutive passes without needTicks (0.1 s), runTimer sleeps until the next deadline, for at
 	// most restTick. An idle client thus does not wake its process 200 times a second.
-	restAfter = 20
-	restTick  = time.Second
+	passesUntilRest = 20
+	restTick        = time.Second
 	// maxParked bounds the parked calls. Further ones get ErrBusy.
 	maxParked = 1 << 16
 )
@@ -27,7 +27,7 @@ const (
 func (c *Client) park(call *Call, now cluster.Instant) error {
 	c.parkMu.Lock()
 	defer c.parkMu.Unlock()
-	if c.parkShut {
+	if c.parkClosed {
 		return ErrClosed
 	}
 	if len(c.parked) >= maxParked {
@@ -43,19 +43,19 @@ func (c *Client) park(call *Call, now cluster.Instant) error {
 }
 
 // wakeTimer wakes runTimer.
-func (c *Client) wakeTimer() { poke(c.wake) }
+func (c *Client) wakeTimer() { signal(c.timerWake) }
 
 // endRest wakes runTimer if it sleeps for longer than a tick.
 func (c *Client) endRest() {
-	if c.resting.Load() {
+	if c.timerResting.Load() {
 		c.wakeTimer()
 	}
 }
 
-// needTicks makes runTimer run every tick, for the next restAfter passes.
+// needTicks makes runTimer run every tick, for the next passesUntilRest passes.
 func (c *Client) needTicks() {
-	if !c.ticking.Load() {
-		c.ticking.Store(true)
+	if !c.ticksNeeded.Load() {
+		c.ticksNeeded.Store(true)
 		c.endRest()
 	}
 }
@@ -75,22 +75,22 @@ func (c *Client) noteSent(plain bool) {
 // runTimer is the client's only timer goroutine. It expires calls, retries parked ones, and
 // reroutes calls from nodes that are no longer members.
 func (c *Client) runTimer() {
-	timer := time.NewTimer(tick)
+	timer := time.NewTimer(timerTick)
 	defer timer.Stop()
-	var s sweep
+	var s sweepBuffers
 	for {
 		select {
 		case <-timer.C:
-		case <-c.wake:
+		case <-c.timerWake:
 		case <-c.ctx.Done():
 			return
 		}
-		c.resting.Store(false)
+		c.timerResting.Store(false)
 		c.unflushed.Store(false) // sweepNode flushes
-		moved := c.changed.Swap(false)
+		moved := c.routesChanged.Swap(false)
 		now := c.Now()
 		c.mu.Lock()
-		s.nodes = append(s.nodes[:0], c.all...)
+		s.nodes = append(s.nodes[:0], c.allNodes...)
 		c.mu.Unlock()
 		for _, n := range s.nodes {
 			c.sweepNode(&s, n, now, moved)
@@ -102,20 +102,20 @@ func (c *Client) runTimer() {
 	}
 }
 
-// sweep holds the buffers that runTimer reuses between passes.
-type sweep struct {
-	nodes  []*node
-	calls  []*Call
-	parked []*Call
-	idle   int // passes in a row without needTicks
+// sweepBuffers holds the buffers that runTimer reuses between passes.
+type sweepBuffers struct {
+	nodes      []*node
+	calls      []*Call
+	parked     []*Call
+	idlePasses int // passes in a row without needTicks
 }
 
 // sweepNode ends the calls in flight to n whose deadline has passed. If the map or the
 // connections have changed, it resends the calls that belong elsewhere.
-func (c *Client) sweepNode(s *sweep, n *node, now cluster.Instant, moved bool) {
-	left := cluster.Instant(n.left.Load())
+func (c *Client) sweepNode(s *sweepBuffers, n *node, now cluster.Instant, moved bool) {
+	left := cluster.Instant(n.leftAt.Load())
 	if left != 0 && now.Sub(left) > route.Linger {
-		c.drop(n)
+		c.dropNode(n)
 	} else if left != 0 {
 		c.needTicks()
 	}
@@ -126,34 +126,34 @@ func (c *Client) sweepNode(s *sweep, n *node, now cluster.Instant, moved bool) {
 	cn.link.Flush() // Client.Flush misses a node that has left the map
 	s.calls = cn.takeExpired(now, s.calls[:0])
 	for _, call := range s.calls {
-		c.expire(call, now, true)
+		c.expireCall(call, now, true)
 	}
 	clear(s.calls)
 	if moved {
 		r := c.routes.Load()
 		s.calls = cn.takeIf(func(call *Call) bool { return call.op.Misplaced(r.masterID(call), left != 0) }, s.calls[:0])
 		for _, call := range s.calls {
-			c.lost(call, now)
+			c.handleLostCall(call, now)
 		}
 	}
 	clear(s.calls)
 }
 
-// drop closes the connection to a node that left the View.
-func (c *Client) drop(n *node) {
+// dropNode closes the connection to a node that left the View.
+func (c *Client) dropNode(n *node) {
 	n.stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i, x := range c.all {
+	for i, x := range c.allNodes {
 		if x == n {
-			c.all = append(c.all[:i], c.all[i+1:]...)
+			c.allNodes = append(c.allNodes[:i], c.allNodes[i+1:]...)
 			break
 		}
 	}
 }
 
 // sweepParked retries the parked calls whose backoff has ended, or that have a new route.
-func (c *Client) sweepParked(s *sweep, now cluster.Instant, moved bool) {
+func (c *Client) sweepParked(s *sweepBuffers, now cluster.Instant, moved bool) {
 	c.parkMu.Lock()
 	c.parked, s.parked = s.parked[:0], c.parked
 	c.parkMu.Unlock()
@@ -162,38 +162,38 @@ func (c *Client) sweepParked(s *sweep, now cluster.Instant, moved bool) {
 	for _, call := range s.parked {
 		switch {
 		case now >= call.op.Deadline:
-			c.expire(call, now, false)
-		case now >= call.op.RetryAt || moved && c.moved(r, call):
+			c.expireCall(call, now, false)
+		case now >= call.op.RetryAt || moved && c.hasNewRoute(r, call):
 			c.resend(call, now)
 		default:
 			wait = append(wait, call)
 		}
 	}
 	c.parkMu.Lock()
-	shut := c.parkShut
+	shut := c.parkClosed
 	if !shut {
 		c.parked = append(c.parked, wait...)
 	}
 	c.parkMu.Unlock()
 	if shut {
-		c.abandon(wait)
+		c.abandonCalls(wait)
 	}
 	clear(s.parked)
 }
 
-// moved reports whether a parked call has a new route.
-func (c *Client) moved(r *routes, call *Call) bool {
+// hasNewRoute reports whether a parked call has a new route.
+func (c *Client) hasNewRoute(r *routes, call *Call) bool {
 	n := r.master(call.Namespace, call.Digest.Partition())
 	return n != nil && call.op.Moved(n.id, n.conn.Load() != nil)
 }
 
 // inFlight reports whether a call is in flight, and an instant before which none expires.
-func (s *sweep) inFlight() (live bool, expiry cluster.Instant) {
+func (s *sweepBuffers) inFlight() (live bool, expiry cluster.Instant) {
 	expiry = cluster.Never
 	for _, n := range s.nodes {
 		if cn := n.conn.Load(); cn != nil {
 			cn.mu.Lock()
-			live = live || cn.live > 0
+			live = live || cn.inFlight > 0
 			expiry = min(expiry, cn.nextExpiry)
 			cn.mu.Unlock()
 		}
@@ -202,41 +202,41 @@ func (s *sweep) inFlight() (live bool, expiry cluster.Instant) {
 }
 
 // nextSleep returns how long runTimer may sleep.
-func (c *Client) nextSleep(s *sweep) time.Duration {
-	s.idle++
-	if s.idle > restAfter {
-		c.resting.Store(true) // before the checks: a call that they miss wakes runTimer
+func (c *Client) nextSleep(s *sweepBuffers) time.Duration {
+	s.idlePasses++
+	if s.idlePasses > passesUntilRest {
+		c.timerResting.Store(true) // before the checks: a call that they miss wakes runTimer
 	}
 	live, expiry := s.inFlight()
-	if mayAwaitVotes := live && c.votes.number.Load() != 0; c.ticking.Swap(false) || mayAwaitVotes {
-		c.resting.Store(false)
-		s.idle = 0
+	if mayAwaitVotes := live && c.votes.number.Load() != 0; c.ticksNeeded.Swap(false) || mayAwaitVotes {
+		c.timerResting.Store(false)
+		s.idlePasses = 0
 	}
 	now := c.Now()
 	c.parkMu.Lock()
 	defer c.parkMu.Unlock()
-	at := now.Add(tick)
-	if c.resting.Load() && len(c.parked) == 0 {
+	at := now.Add(timerTick)
+	if c.timerResting.Load() && len(c.parked) == 0 {
 		at = max(at, min(expiry, now.Add(restTick)))
 	}
 	for _, call := range c.parked {
 		at = min(at, call.op.RetryAt)
 	}
 	c.timerAt = at
-	return max(tickMin, at.Sub(now))
+	return max(minTimerTick, at.Sub(now))
 }
 
-// shutParked finishes the parked calls, and makes park reject new ones.
-func (c *Client) shutParked() {
+// closeParked finishes the parked calls, and makes park reject new ones.
+func (c *Client) closeParked() {
 	c.parkMu.Lock()
-	c.parkShut = true
+	c.parkClosed = true
 	calls := c.parked
 	c.parked = nil
 	c.parkMu.Unlock()
-	c.abandon(calls)
+	c.abandonCalls(calls)
 }
 
-func (c *Client) abandon(calls []*Call) {
+func (c *Client) abandonCalls(calls []*Call) {
 	now := c.Now()
 	for _, call := range calls {
 		c.fail(call, wire.StatusUnavailable, ErrClosed, now)

@@ -64,10 +64,10 @@ func TestAQueuedCallIsSentSoonWithoutFlush(t *testing.T) {
 	withRestingClient(t, func(t *testing.T, r *restingClient) {
 		for range 3 { // the first call also wakes the timer by its deadline
 			r.queue(time.Hour)
-			r.await(ErrNotFound, tick)
+			r.await(ErrNotFound, timerTick)
 			time.Sleep(restTick / 2)
 			r.afterFrame(func() { r.queue(time.Hour) })
-			r.await(ErrNotFound, tick)
+			r.await(ErrNotFound, timerTick)
 			time.Sleep(restTick / 2)
 		}
 	})
@@ -75,17 +75,17 @@ func TestAQueuedCallIsSentSoonWithoutFlush(t *testing.T) {
 
 func TestCallsThatAfterDoneFlushesLetTheTimerRestUntilTheirDeadline(t *testing.T) {
 	withRestingClient(t, func(t *testing.T, r *restingClient) {
-		for range 2 * restAfter {
+		for range 2 * passesUntilRest {
 			r.afterFrame(func() { r.queue(time.Hour); r.Flush() })
 			r.await(ErrNotFound, 0)
-			if time.Sleep(tick); !r.resting.Load() {
+			if time.Sleep(timerTick); !r.timerResting.Load() {
 				t.Fatal("the timer does not rest")
 			}
 		}
 		r.w.kill(1, true)
 		for _, deadline := range []time.Duration{30 * time.Millisecond, 2500 * time.Millisecond} {
 			r.afterFrame(func() { r.queue(deadline); r.Flush() })
-			r.await(ErrTimeout, deadline+tick)
+			r.await(ErrTimeout, deadline+timerTick)
 		}
 	})
 }

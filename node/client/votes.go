@@ -37,17 +37,17 @@ var heldReplyPool = sync.Pool{New: func() any { return new(heldReply) }}
 // They are normally checked when the input is drained, which may never happen on a busy client.
 const maxFramesWhileHeld = 64
 
-// errVoters is the error for an unconfirmed reply that arrives before the list of voters.
-var errVoters = fmt.Errorf("%w: unconfirmed reply before the list of voters", wire.ErrFrame)
+// errNoVoterList is the error for an unconfirmed reply that arrives before the list of voters.
+var errNoVoterList = fmt.Errorf("%w: unconfirmed reply before the list of voters", wire.ErrFrame)
 
 // setVoters records which voters must confirm this node's responses.
 func (cn *conn) setVoters(payload []byte) {
 	v := new(wire.Voters)
 	if err := v.Parse(payload); err != nil {
-		cn.malformed(err)
+		cn.closeMalformed(err)
 		return
 	}
-	index := slices.Index(cn.numbers, v.Namespace) // only this goroutine changes numbers
+	index := slices.Index(cn.namespaceNumbers, v.Namespace) // only this goroutine changes numbers
 	if index < 0 {
 		return
 	}
@@ -63,10 +63,10 @@ func (cn *conn) holdReply(h wire.Header, payload []byte) {
 	space, number, ok := cn.callNumber(h.ID)
 	switch {
 	case !ok:
-		cn.c.late.Add(1)
+		cn.c.lateReplies.Add(1)
 		return
 	case int(space) >= len(cn.voters) || cn.voters[space] == nil:
-		cn.malformed(errVoters)
+		cn.closeMalformed(errNoVoterList)
 		return
 	case number == 0: // sent when the namespace was not known to be strong
 		if call := cn.take(h.ID); call != nil {
@@ -78,7 +78,7 @@ func (cn *conn) holdReply(h wire.Header, payload []byte) {
 	k := heldReplyPool.Get().(*heldReply)
 	k.cn, k.head, k.payload = cn, h, append(k.payload[:0], payload...)
 	k.head.Flags &^= wire.FlagUnconfirmed
-	cn.held = append(cn.held, route.Answer[*heldReply]{What: k, Number: number, Voters: cn.voters[space]})
+	cn.heldReplies = append(cn.heldReplies, route.Answer[*heldReply]{What: k, Number: number, Voters: cn.voters[space]})
 }
 
 // callNumber returns the namespace and sequence number of a call. ok is false if the call does not
@@ -107,18 +107,18 @@ func (cn *conn) drained() {
 
 // confirmHeld counts the unconfirmed responses as votes, and completes those that are confirmed.
 func (cn *conn) confirmHeld() {
-	if len(cn.held) == 0 {
+	if len(cn.heldReplies) == 0 {
 		return
 	}
 	c := cn.c
-	from := cn.from()
+	from := cn.peerID()
 	c.votes.mu.Lock()
-	count, ask := c.votes.Came(c.Now(), from, cn.held)
+	count, ask := c.votes.Came(c.Now(), from, cn.heldReplies)
 	c.votes.mu.Unlock()
 	c.requestVotes(ask)
 	completeConfirmed(count)
 	clear(count)
-	cn.held = count[:0]
+	cn.heldReplies = count[:0]
 	cn.framesSinceHeld = 0
 }
 
@@ -126,7 +126,7 @@ func (cn *conn) confirmHeld() {
 func completeConfirmed(list []route.Answer[*heldReply]) {
 	for _, a := range list {
 		k := a.What
-		k.cn.reply(k.head, k.payload)
+		k.cn.handleReply(k.head, k.payload)
 		k.free()
 	}
 }
@@ -134,7 +134,7 @@ func completeConfirmed(list []route.Answer[*heldReply]) {
 // requestVotes sends confirmation requests to voters. A request that cannot be sent counts as unanswered.
 func (c *Client) requestVotes(list []route.Question) {
 	for _, q := range list {
-		if cn := c.connTo(q.To); cn != nil && cn.confirms.Load() {
+		if cn := c.connTo(q.To); cn != nil && cn.supportsConfirm.Load() {
 			_ = cn.link.Append(func(b []byte) []byte {
 				at := len(b)
 				b = wire.AppendViewKey(wire.AppendHeader(b, wire.Header{Kind: wire.KindConfirm, ID: q.Number}), q.View)
@@ -155,11 +155,11 @@ func (c *Client) connTo(id cluster.NodeID) *conn {
 	return nil
 }
 
-// newest returns the sequence number of the latest read in flight to a node whose response will
+// newestReadNumber returns the sequence number of the latest read in flight to a node whose response will
 // confirm its View, or zero.
-func (c *Client) newest(to cluster.NodeID) uint64 {
+func (c *Client) newestReadNumber(to cluster.NodeID) uint64 {
 	if cn := c.connTo(to); cn != nil {
-		return cn.newest.Load()
+		return cn.newestRead.Load()
 	}
 	return 0
 }
@@ -169,11 +169,11 @@ func (cn *conn) handleVote(number uint64, payload []byte) {
 	r := wire.NewReader(payload)
 	yes := r.Bool()
 	if err := r.Done(); err != nil {
-		cn.malformed(err)
+		cn.closeMalformed(err)
 		return
 	}
 	c := cn.c
-	from := cn.from()
+	from := cn.peerID()
 	now := c.Now()
 	c.votes.mu.Lock()
 	count, again, ask := c.votes.Heard(now, from, number, yes)

@@ -62,8 +62,8 @@ func (a *Atlas) addName(name string, preferred int) {
 	}
 }
 
-// arrange returns m with each namespace at its index in a.names.
-func (a *Atlas) arrange(m *wire.Map) *wire.Map {
+// reorderNamespaces returns m with each namespace at its index in a.names.
+func (a *Atlas) reorderNamespaces(m *wire.Map) *wire.Map {
 	numbers := a.Numbers(m)
 	moved := false
 	count := 0
@@ -94,7 +94,7 @@ func (a *Atlas) arrange(m *wire.Map) *wire.Map {
 // Offer processes a map that the member from has pushed, and reports whether Map changed. An offered map is never
 // modified.
 func (a *Atlas) Offer(from cluster.NodeID, m *wire.Map) bool {
-	m = a.arrange(m)
+	m = a.reorderNamespaces(m)
 	if a.sources == nil {
 		a.sources = make(map[cluster.NodeID]*wire.Map)
 	}
@@ -109,7 +109,7 @@ func (a *Atlas) Offer(from cluster.NodeID, m *wire.Map) bool {
 	case order < 0:
 		delete(a.sources, from) // it has fallen back to an older View
 		return false
-	case order > 0 || !covers(a.cur, m):
+	case order > 0 || !mapCovers(a.cur, m):
 		clear(a.sources)
 		a.sources[from] = m
 		a.cur = m
@@ -132,9 +132,9 @@ func (a *Atlas) Forget(from cluster.NodeID) {
 	delete(a.replicas, from)
 }
 
-// covers reports whether cur, a map of the same View, lists the same members as m and all
+// mapCovers reports whether cur, a map of the same View, lists the same members as m and all
 // its namespaces. A node of an older release lists only the namespaces that it has itself.
-func covers(cur, m *wire.Map) bool {
+func mapCovers(cur, m *wire.Map) bool {
 	if !slices.Equal(cur.Members, m.Members) || len(cur.Namespaces) < len(m.Namespaces) {
 		return false
 	}

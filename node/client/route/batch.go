@@ -12,23 +12,23 @@ const (
 	// BatchItems is the maximum number of records in one frame. With a few hundred, the fixed cost of a frame is
 	// negligible, and the reply must still fit into a frame.
 	BatchItems = 512
-	// batchBytes bounds a frame of puts, unless it holds a single record. It is half of
+	// maxBatchBytes bounds a frame of puts, unless it holds a single record. It is half of
 	// wire.MaxPayload.
-	batchBytes = 512 << 10
+	maxBatchBytes = 512 << 10
 )
 
 // Batch is a batch of gets or puts in progress. Items without an outcome are sent in rounds, grouped by their current
 // master.
 type Batch struct {
-	kind  wire.Kind
-	left  []int // items without an outcome that are not in flight
-	items []batchItem
-	limit int // maximum number of items in a frame
+	kind             wire.Kind
+	unsent           []int // items without an outcome that are not in flight
+	items            []batchItem
+	maxItemsPerFrame int // maximum number of items in a frame
 }
 
 type batchItem struct {
-	inDoubt bool        // an earlier attempt may have taken effect
-	last    wire.Status // the last retryable status
+	inDoubt    bool        // an earlier attempt may have taken effect
+	lastStatus wire.Status // the last retryable status
 }
 
 // Chunk is the part of a batch that one frame carries to one node.
@@ -40,45 +40,45 @@ type Chunk struct {
 
 // NewBatch begins a batch of kind KindBatchGet or KindBatchPut, of n items at most.
 func NewBatch(kind wire.Kind, n int) Batch {
-	return Batch{kind: kind, left: make([]int, 0, n), items: make([]batchItem, n), limit: BatchItems}
+	return Batch{kind: kind, unsent: make([]int, 0, n), items: make([]batchItem, n), maxItemsPerFrame: BatchItems}
 }
 
 // Add makes item i part of the batch.
-func (b *Batch) Add(i int) { b.left = append(b.left, i) }
+func (b *Batch) Add(i int) { b.unsent = append(b.unsent, i) }
 
 // Left returns the items that have no outcome and are not in flight.
-func (b *Batch) Left() []int { return b.left }
+func (b *Batch) Left() []int { return b.unsent }
 
 // Split removes the remaining items and groups them by master, keeping their order. Items for which master returns
 // zero remain.
 func (b *Batch) Split(master func(i int) cluster.NodeID, size func(i int) int) []*Chunk {
 	var all []*Chunk
 	var c *Chunk // the last chunk for master m
-	stay := b.left[:0]
-	for at, i := range b.left {
+	stay := b.unsent[:0]
+	for at, i := range b.unsent {
 		m := master(i)
 		if m == 0 {
-			b.items[i].last = wire.StatusUnavailable
+			b.items[i].lastStatus = wire.StatusUnavailable
 			stay = append(stay, i)
 			continue
 		}
 		if c == nil || c.To != m {
-			c = lastOf(all, m)
+			c = lastChunkTo(all, m)
 		}
 		n := size(i)
-		if c == nil || len(c.Items) >= b.limit || c.Bytes > 0 && c.Bytes+n > batchBytes {
-			c = &Chunk{To: m, Items: make([]int, 0, min(b.limit, len(b.left)-at))}
+		if c == nil || len(c.Items) >= b.maxItemsPerFrame || c.Bytes > 0 && c.Bytes+n > maxBatchBytes {
+			c = &Chunk{To: m, Items: make([]int, 0, min(b.maxItemsPerFrame, len(b.unsent)-at))}
 			all = append(all, c)
 		}
 		c.Items = append(c.Items, i)
 		c.Bytes = c.Bytes + n
 	}
-	b.left = stay
+	b.unsent = stay
 	return all
 }
 
-// lastOf returns the last chunk to a node, nil if there is none.
-func lastOf(all []*Chunk, to cluster.NodeID) *Chunk {
+// lastChunkTo returns the last chunk to a node, nil if there is none.
+func lastChunkTo(all []*Chunk, to cluster.NodeID) *Chunk {
 	for _, c := range slices.Backward(all) {
 		if c.To == to {
 			return c
@@ -98,8 +98,8 @@ func (b *Batch) Answered(c *Chunk, payload []byte, done func(i int, s wire.Statu
 			b.items[i].inDoubt = b.kind == wire.KindBatchPut
 		}
 		if r.Status.Retryable() {
-			b.items[i].last = r.Status
-			b.left = append(b.left, i)
+			b.items[i].lastStatus = r.Status
+			b.unsent = append(b.unsent, i)
 			continue
 		}
 		done(i, Outcome(b.kind, b.items[i].inDoubt, r.Status), &r)
@@ -117,22 +117,22 @@ func (b *Batch) Ended(c *Chunk, s wire.Status, done func(i int, s wire.Status, r
 // applied them anyway.
 func (b *Batch) Unanswered(c *Chunk, s wire.Status, inDoubt bool) {
 	for _, i := range c.Items {
-		b.items[i].last = s
+		b.items[i].lastStatus = s
 		b.items[i].inDoubt = b.items[i].inDoubt || inDoubt && b.kind == wire.KindBatchPut
 	}
-	b.left = append(b.left, c.Items...)
+	b.unsent = append(b.unsent, c.Items...)
 }
 
 // Smaller reduces the frame size for later rounds. Call it when a connection was lost, because the reply may have
 // exceeded the frame limit.
-func (b *Batch) Smaller() { b.limit = max(1, b.limit/4) }
+func (b *Batch) Smaller() { b.maxItemsPerFrame = max(1, b.maxItemsPerFrame/4) }
 
 // GivenUp returns the outcome of an item that is still left when the batch ends, and its last retryable status.
 func (b *Batch) GivenUp(i int) (outcome, last wire.Status) {
 	if b.items[i].inDoubt {
-		return wire.StatusInDoubt, b.items[i].last
+		return wire.StatusInDoubt, b.items[i].lastStatus
 	}
-	return wire.StatusTimeout, b.items[i].last
+	return wire.StatusTimeout, b.items[i].lastStatus
 }
 
 // Pages tracks the scan of one partition, which reads page after page from one master. If the master changes, the

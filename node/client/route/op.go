@@ -30,20 +30,20 @@ const (
 	// responds, and operations that must not be resent would be in doubt if the connection closed. A dead node delays
 	// such operations by at most this time.
 	Linger = 500 * time.Millisecond
-	// relayAfter is how many dials in a row must fail before requests for a node that
+	// dialFailuresToRelay is how many dials in a row must fail before requests for a node that
 	// was connected once are sent through others.
-	relayAfter = 2
+	dialFailuresToRelay = 2
 )
 
 // Op is one operation in progress. It is in flight to one node, parked until RetryAt, or held by its owner, who is
 // deciding the next step.
 type Op struct {
-	Deadline cluster.Instant
-	Once     bool   // part of a batch or scan, which does its own retries
-	Strong   bool   // see Nature
-	Number   uint64 // sequence number of a strong-consistency read; see Votes.Next
-	reads    bool   // see Nature.Reads
-	repeats  bool   // see Nature.repeats
+	Deadline   cluster.Instant
+	Once       bool   // part of a batch or scan, which does its own retries
+	Strong     bool   // see Nature
+	Number     uint64 // sequence number of a strong-consistency read; see Votes.Next
+	reads      bool   // see Nature.Reads
+	idempotent bool   // see Nature.isIdempotent
 
 	Master    cluster.NodeID  // the master when the operation was last sent or parked; zero if none
 	Waiting   bool            // parked because there is no connection to its master
@@ -71,8 +71,8 @@ func (n Nature) Reads() bool {
 	return n.ReadOnly
 }
 
-// repeats reports whether sending a write twice has the effect of sending it once.
-func (n Nature) repeats() bool {
+// isIdempotent reports whether sending a write twice has the effect of sending it once.
+func (n Nature) isIdempotent() bool {
 	switch n.Kind {
 	case wire.KindPut, wire.KindDelete, wire.KindTouch:
 		return !n.CheckGen && !n.Strong
@@ -84,7 +84,7 @@ func (n Nature) repeats() bool {
 
 // NewOp starts an operation with the given deadline.
 func NewOp(n Nature, deadline cluster.Instant) Op {
-	return Op{Deadline: deadline, Strong: n.Strong, reads: n.Reads(), repeats: n.repeats()}
+	return Op{Deadline: deadline, Strong: n.Strong, reads: n.Reads(), idempotent: n.isIdempotent()}
 }
 
 // Flags returns the flags for the operation's frames.
@@ -100,7 +100,7 @@ func (o *Op) Flags() uint8 {
 
 // Learn records that a write's namespace uses strong consistency, after a node has rejected the write for that
 // reason. No earlier attempt can have been applied, because those also lacked wire.FlagOnce.
-func (o *Op) Learn() { o.Strong, o.repeats, o.InDoubt = true, false, false }
+func (o *Op) Learn() { o.Strong, o.idempotent, o.InDoubt = true, false, false }
 
 // Reads reports whether the operation changes nothing.
 func (o *Op) Reads() bool { return o.reads }
@@ -122,7 +122,7 @@ func (o *Op) Replied(s wire.Status, master cluster.NodeID) Step {
 		o.Learn()
 		return Resend
 	}
-	if s == wire.StatusInDoubt && o.repeats {
+	if s == wire.StatusInDoubt && o.idempotent {
 		again = true
 		o.InDoubt = true // as if its connection had been lost
 	}
@@ -144,7 +144,7 @@ func (o *Op) Replied(s wire.Status, master cluster.NodeID) Step {
 func (o *Op) Lost() Step {
 	o.InDoubt = o.InDoubt || !o.reads
 	o.AtReplica = false
-	if o.Once || !o.reads && !o.repeats {
+	if o.Once || !o.reads && !o.idempotent {
 		return End
 	}
 	return Resend
@@ -190,7 +190,7 @@ func (o *Op) Misplaced(master cluster.NodeID, left bool) bool {
 	case o.reads:
 		return left || master != 0 && master != o.Master
 	}
-	return left && o.repeats
+	return left && o.idempotent
 }
 
 // Moved reports whether a parked operation has a new route. connected means that there is a connection to the master.
@@ -212,4 +212,6 @@ func Backoff(pauses uint8) time.Duration { return min(BackoffMin<<min(pauses, 16
 // Relayed reports whether a request for a node without a connection is sent through another member. That is the case
 // if the node was never connected, or is unreachable from this client. Just after losing a connection, the client
 // instead waits for a new map or connection: the node is probably dead, and other members cannot reach it either.
-func Relayed(wasUp bool, failedDials uint32) bool { return !wasUp || failedDials >= relayAfter }
+func Relayed(wasUp bool, failedDials uint32) bool {
+	return !wasUp || failedDials >= dialFailuresToRelay
+}

@@ -52,15 +52,15 @@ type Votes[T any] struct {
 	// Resume is the time until which the client leaves confirmation to the masters; see Asks.
 	Resume cluster.Instant
 
-	pause   time.Duration // length of the latest such pause
-	voters  map[cluster.NodeID]*voter
-	waiting []Answer[T] // oldest first
+	deferral time.Duration // length of the latest such pause
+	voters   map[cluster.NodeID]*voter
+	waiting  []Answer[T] // oldest first
 }
 
 type voter struct {
-	view   cluster.ViewKey // the View that the voter last confirmed
-	number uint64          // highest number of a read or question that it answered in that View
-	asked  Question        // the question in flight; zero if there is none
+	view           cluster.ViewKey // the View that the voter last confirmed
+	number         uint64          // highest number of a read or question that it answered in that View
+	pendingRequest Question        // the question in flight; zero if there is none
 }
 
 // Asks reports whether a client collects the votes for a read itself, given the number of requests in flight to the
@@ -86,11 +86,11 @@ func (v *Votes[T]) Came(now cluster.Instant, from cluster.NodeID, list []Answer[
 // resent, and the questions to send next.
 func (v *Votes[T]) Heard(now cluster.Instant, from cluster.NodeID, number uint64, yes bool) (count, again []Answer[T], ask []Question) {
 	x := v.voter(from)
-	q := x.asked
+	q := x.pendingRequest
 	if q.Number != number {
 		return nil, nil, nil
 	}
-	x.asked = (Question{})
+	x.pendingRequest = (Question{})
 	if yes {
 		x.recordVote(q.View, number)
 	} else {
@@ -128,7 +128,7 @@ func (v *Votes[T]) Overdue(now cluster.Instant) (again []Answer[T], ask []Questi
 		return nil, ask
 	}
 	for _, x := range v.voters {
-		x.asked = Question{} // it may be lost
+		x.pendingRequest = Question{} // it may be lost
 	}
 	v.deferToMasters(now)
 	again, v.waiting = v.waiting, nil
@@ -180,9 +180,9 @@ func (v *Votes[T]) lacksVotes(a *Answer[T], ask []Question) (bool, []Question) {
 			continue
 		}
 		missing = true
-		if x.asked.Number == 0 && v.Newest(n) <= a.Number {
-			x.asked = Question{n, v.Next(), a.Voters.View}
-			ask = append(ask, x.asked)
+		if x.pendingRequest.Number == 0 && v.Newest(n) <= a.Number {
+			x.pendingRequest = Question{n, v.Next(), a.Voters.View}
+			ask = append(ask, x.pendingRequest)
 		}
 	}
 	return missing, ask
@@ -197,8 +197,8 @@ func (v *Votes[T]) setWaiting(some []Answer[T]) {
 // deferToMasters leaves confirmation to the masters for a while.
 func (v *Votes[T]) deferToMasters(now cluster.Instant) {
 	if now.Sub(v.Resume) > maxDeferral {
-		v.pause = 0
+		v.deferral = 0
 	}
-	v.pause = min(max(2*v.pause, minDeferral), maxDeferral)
-	v.Resume = now.Add(v.pause)
+	v.deferral = min(max(2*v.deferral, minDeferral), maxDeferral)
+	v.Resume = now.Add(v.deferral)
 }
