@@ -8,17 +8,17 @@ import (
 	"headroom/node/wire"
 )
 
-// item is a batch entry that must be submitted to the node.
-type item struct {
+// batchItem is a batch entry that must be submitted to the node.
+type batchItem struct {
 	q message.Request
 	nodeRequest
 }
 
-// batch handles a batch. It serves reads from local memory as it parses them, and then submits the
+// handleBatch handles a batch. It serves reads from local memory as it parses them, and then submits the
 // other items to the node together.
-func (w *worker) batch(q *message.Request) error {
+func (w *worker) handleBatch(q *message.Request) error {
 	if q.Batch == nil || q.Old || q.Filter != nil {
-		w.emptyStream(message.Unsupported)
+		w.appendEmptyStream(message.Unsupported)
 		return nil
 	}
 	b, err := message.ParseBatch(q)
@@ -26,11 +26,11 @@ func (w *worker) batch(q *message.Request) error {
 		return err
 	}
 	if b.Count > message.MaxBatch {
-		w.emptyStream(message.BatchTooLarge)
+		w.appendEmptyStream(message.BatchTooLarge)
 		return nil
 	}
 	start := len(w.out)
-	s := stream{w: w}
+	s := responseStream{w: w}
 	s.begin()
 	w.items, w.body = w.items[:0], w.body[:0]
 	var it message.Request
@@ -48,7 +48,7 @@ func (w *worker) batch(q *message.Request) error {
 		}
 		if !w.mayBlock {
 			w.out = w.out[:start]
-			return errWait
+			return errWouldBlock
 		}
 		a, res := w.translate(&it)
 		if res != message.OK {
@@ -56,7 +56,7 @@ func (w *worker) batch(q *message.Request) error {
 			w.out = h.Append(w.out)
 			continue
 		}
-		w.items = append(w.items, item{it, a})
+		w.items = append(w.items, batchItem{it, a})
 		writes = writes || a.writes()
 	}
 	if err = b.Done(); err == nil {
@@ -82,10 +82,10 @@ const maxConcurrentItems = 128
 
 // submitItems executes w.items. It retries those that are temporarily unavailable, until timeoutMS
 // have passed.
-func (w *worker) submitItems(s *stream, timeoutMS uint32) error {
+func (w *worker) submitItems(s *responseStream, timeoutMS uint32) error {
 	end := time.Now().Add(effectiveTimeout(timeoutMS))
 	for todo := w.items; len(todo) > 0; {
-		round := independent(todo[:min(len(todo), maxConcurrentItems)])
+		round := independentPrefix(todo[:min(len(todo), maxConcurrentItems)])
 		again, err := w.submitRound(s, round, end)
 		if err != nil {
 			return err
@@ -98,10 +98,10 @@ func (w *worker) submitItems(s *stream, timeoutMS uint32) error {
 	return nil
 }
 
-// independent returns the first items that can run at the same time. A record that is written
+// independentPrefix returns the first items that can run at the same time. A record that is written
 // occurs only once among them, so that the items for one record take effect in their order.
-func independent(items []item) []item {
-	if !slices.ContainsFunc(items, func(it item) bool { return it.writes() }) {
+func independentPrefix(items []batchItem) []batchItem {
+	if !slices.ContainsFunc(items, func(it batchItem) bool { return it.writes() }) {
 		return items
 	}
 	for i := range items {
@@ -120,11 +120,11 @@ func (a *nodeRequest) writes() bool { return a.kind != wire.KindGet && a.kind !=
 
 // submitRound executes the items concurrently and appends their responses. It moves the items that
 // must be retried to the end, and returns their number.
-func (w *worker) submitRound(s *stream, items []item, end time.Time) (again int, err error) {
+func (w *worker) submitRound(s *responseStream, items []batchItem, end time.Time) (again int, err error) {
 	left := time.Until(end)
-	id := w.inbox.expect(len(items))
+	id := w.inbox.beginRound(len(items))
 	for i := range items {
-		if i > 0 && w.g.cfg.Budget.Exceeded(int(w.inbox.charged.Load())) { // defer the item to a later round
+		if i > 0 && w.g.cfg.Budget.Exceeded(int(w.inbox.chargedBytes.Load())) { // defer the item to a later round
 			w.inbox.Replied(id+uint64(i), &wire.Reply{Status: wire.StatusBusy})
 			continue
 		}
@@ -132,7 +132,7 @@ func (w *worker) submitRound(s *stream, items []item, end time.Time) (again int,
 		a.DeadlineMS = uint32(max(1, left.Milliseconds()))
 		w.g.node.Ask(a.kind, &a.Request, &w.inbox, id+uint64(i))
 	}
-	inTime := w.inbox.wait(left+grace, w.g.done)
+	inTime := w.inbox.wait(left+timeoutGrace, w.g.done)
 	for i := len(items) - 1; i >= 0; i-- {
 		r := wire.Reply{Status: wire.StatusInDoubt}
 		if inTime {
@@ -152,31 +152,31 @@ func (w *worker) submitRound(s *stream, items []item, end time.Time) (again int,
 	return again, nil
 }
 
-// stream is a response with many records, in one or more frames.
-type stream struct {
+// responseStream is a response with many records, in one or more frames.
+type responseStream struct {
 	w  *worker
 	at int // the offset of the current frame in w.out
 }
 
-func (s *stream) begin() {
+func (s *responseStream) begin() {
 	s.at = len(s.w.out)
 	s.w.out = message.Begin(s.w.out)
 }
 
-// sendIfFull sends the current frame if it has reached flushAt.
-func (s *stream) sendIfFull() error {
+// sendIfFull sends the current frame if it has reached flushThreshold.
+func (s *responseStream) sendIfFull() error {
 	w := s.w
-	if len(w.out)-s.at < flushAt {
+	if len(w.out)-s.at < flushThreshold {
 		return nil
 	}
 	if !w.mayBlock {
-		return errWait
+		return errWouldBlock
 	}
 	return s.send()
 }
 
 // send sends the current frame, unless it is empty, and begins the next.
-func (s *stream) send() error {
+func (s *responseStream) send() error {
 	w := s.w
 	if len(w.out)-s.at == message.FrameSize {
 		return nil
@@ -190,15 +190,15 @@ func (s *stream) send() error {
 }
 
 // finish ends the stream with its result.
-func (s *stream) finish(res message.Result) {
+func (s *responseStream) finish(res message.Result) {
 	h := message.Head{Info3: message.Last, Result: res}
 	s.w.out = h.Append(s.w.out)
 	message.End(s.w.out, s.at, message.TypeRecord)
 }
 
-// emptyStream appends a stream that has a result and no records.
-func (w *worker) emptyStream(res message.Result) {
-	s := stream{w: w}
+// appendEmptyStream appends a stream that has a result and no records.
+func (w *worker) appendEmptyStream(res message.Result) {
+	s := responseStream{w: w}
 	s.begin()
 	s.finish(res)
 }

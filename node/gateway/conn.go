@@ -15,15 +15,15 @@ import (
 
 // conn is a client's connection. One goroutine at a time serves it.
 type conn struct {
-	g       *Gateway
-	user    string   // the user who has logged in, or empty
-	nc      net.Conn // nil if an event loop polls the connection
-	sock    socket   // used only if nc is nil
-	partial []byte   // an incomplete request, kept between two reads of a polled connection
+	g              *Gateway
+	user           string   // the user who has logged in, or empty
+	nc             net.Conn // nil if an event loop polls the connection
+	sock           socket   // used only if nc is nil
+	partialRequest []byte   // an incomplete request, kept between two reads of a polled connection
 
-	pauses int32 // the value of Gateway.pauses when a request was last read; 0 before the first
+	pausesAtLastRead int32 // the value of Gateway.pauses when a request was last read; 0 before the first
 
-	// Both times are values of Gateway.clock.
+	// Both times are values of Gateway.uptimeSeconds.
 	lastActive atomic.Int64 // when a request was last read or a response written
 	stuckSince atomic.Int64 // since when a request has been incomplete or a write blocked; 0 if neither
 }
@@ -31,56 +31,56 @@ type conn struct {
 var errHandshake = fmt.Errorf("%w: no TLS handshake", message.ErrFormat)
 
 const (
-	smallRead = 4 << 10
-	largeRead = 64 << 10
+	smallReadSize = 4 << 10
+	largeReadSize = 64 << 10
 )
 
 // isAuthorized reports whether the client may do more than log in.
 func (c *conn) isAuthorized() bool { return len(c.g.logins.users) == 0 || c.user != "" }
 
-// local returns the address that the client dialed.
-func (c *conn) local() string {
+// localAddr returns the address that the client dialed.
+func (c *conn) localAddr() string {
 	if c.nc != nil {
 		return c.nc.LocalAddr().String()
 	}
 	return c.sock.local()
 }
 
-// clock returns the seconds since the start plus one, so that it is never zero.
-func (g *Gateway) clock() int64 { return int64(time.Since(g.began)/time.Second) + 1 }
+// uptimeSeconds returns the seconds since the start plus one, so that it is never zero.
+func (g *Gateway) uptimeSeconds() int64 { return int64(time.Since(g.startedAt)/time.Second) + 1 }
 
-func (c *conn) overdue(now int64) bool {
+func (c *conn) isOverdue(now int64) bool {
 	stuck := c.stuckSince.Load()
-	return now-c.lastActive.Load() > int64(idleTimeout/time.Second) || stuck != 0 && now-stuck > int64(slowTimeout/time.Second)
+	return now-c.lastActive.Load() > int64(idleTimeout/time.Second) || stuck != 0 && now-stuck > int64(slowClientTimeout/time.Second)
 }
 
-// errStale closes a connection whose request waited in the socket buffer while this process was
+// errStaleRequest closes a connection whose request waited in the socket buffer while this process was
 // paused or overloaded. The client may have timed out and written the record elsewhere since. The
 // protocol does not say when a request was sent, so the kernel's time of arrival is used.
-var errStale = errors.New("request expired")
+var errStaleRequest = errors.New("request expired")
 
-// checkAge records that a request was read, and returns errStale if it may be too old. It checks
+// checkAge records that a request was read, and returns errStaleRequest if it may be too old. It checks
 // only after a pause of this process, and at the first request of a connection, which may have
 // arrived before the connection was accepted.
 func (c *conn) checkAge() error {
-	now := time.Since(c.g.began)
+	now := time.Since(c.g.startedAt)
 	c.lastActive.Store(int64(now/time.Second) + 1)
 	pauses := c.g.pauses.Load()
-	if c.pauses == pauses && int64(now)-c.g.lastTick.Load() < int64(pausedAfter) {
+	if c.pausesAtLastRead == pauses && int64(now)-c.g.lastTick.Load() < int64(pausedAfter) {
 		return nil
 	}
-	first := c.pauses == 0
-	c.pauses = pauses
+	first := c.pausesAtLastRead == 0
+	c.pausesAtLastRead = pauses
 	if c.nc != nil && first || c.nc == nil && c.sock.age() < staleAfter {
 		return nil // with TLS, no request can arrive before the handshake
 	}
-	return errStale
+	return errStaleRequest
 }
 
-// open begins to serve a connection.
-func (g *Gateway) open(nc net.Conn) {
+// openConn begins to serve a connection.
+func (g *Gateway) openConn(nc net.Conn) {
 	c := &conn{g: g}
-	c.lastActive.Store(g.clock())
+	c.lastActive.Store(g.uptimeSeconds())
 	if g.poller != nil {
 		if err := g.poller.adopt(c, nc); err != nil {
 			g.stats.Refused.Add(1)
@@ -90,9 +90,9 @@ func (g *Gateway) open(nc net.Conn) {
 	c.nc = nc
 	if g.cfg.TLS != nil {
 		c.nc = tls.Server(nc, g.cfg.TLS)
-		c.stuckSince.Store(g.clock()) // until the handshake is over
+		c.stuckSince.Store(g.uptimeSeconds()) // until the handshake is over
 	}
-	if g.add(c) {
+	if g.addConn(c) {
 		g.wg.Go(func() {
 			if t, ok := c.nc.(*tls.Conn); ok && t.Handshake() != nil {
 				c.close(errHandshake)
@@ -105,19 +105,19 @@ func (g *Gateway) open(nc net.Conn) {
 	}
 }
 
-// add registers a connection. It reports false if the Gateway is closing.
-func (g *Gateway) add(c *conn) bool {
+// addConn registers a connection. It reports false if the Gateway is closing.
+func (g *Gateway) addConn(c *conn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.closing() {
+	if g.isClosing() {
 		return false
 	}
 	g.conns[c] = struct{}{}
 	return true
 }
 
-// shut ends a connection from any goroutine. The goroutine that serves it notices and closes it.
-func (c *conn) shut() {
+// shutdown ends a connection from any goroutine. The goroutine that serves it notices and closes it.
+func (c *conn) shutdown() {
 	if c.nc != nil {
 		c.nc.Close()
 	} else {
@@ -131,14 +131,14 @@ func (c *conn) close(err error) {
 		c.g.stats.Malformed.Add(1)
 		c.g.log.Debug("rejected a client's message", "err", err)
 	}
-	if errors.Is(err, errStale) {
+	if errors.Is(err, errStaleRequest) {
 		c.g.stats.Slow.Add(1)
 	}
 	c.g.mu.Lock()
 	delete(c.g.conns, c)
 	c.g.mu.Unlock()
-	c.g.buffered.Add(-int64(cap(c.partial)))
-	c.partial = nil
+	c.g.bufferedBytes.Add(-int64(cap(c.partialRequest)))
+	c.partialRequest = nil
 	if c.nc != nil {
 		c.nc.Close()
 	} else {
@@ -165,10 +165,10 @@ func (c *conn) Write(b []byte) (int, error) {
 // may be nil.
 func (c *conn) run(w *worker, in []byte) {
 	if w == nil {
-		w = c.g.worker(c)
+		w = c.g.takeWorker(c)
 	}
-	held := 0 // the bytes of in that are counted in Gateway.buffered
-	defer func() { c.g.buffered.Add(-int64(held)) }()
+	held := 0 // the bytes of in that are counted in Gateway.bufferedBytes
+	defer func() { c.g.bufferedBytes.Add(-int64(held)) }()
 	for {
 		w.mayBlock = true
 		rest, err := w.handleInput(in)
@@ -180,7 +180,7 @@ func (c *conn) run(w *worker, in []byte) {
 			c.close(err)
 			return
 		}
-		if cap(in) > 2*largeRead && w.charged == 0 { // a large request has ended
+		if cap(in) > 2*largeReadSize && w.chargedBytes == 0 { // a large request has ended
 			in = nil
 		}
 		in = append(in[:0], rest...)
@@ -193,21 +193,21 @@ func (c *conn) run(w *worker, in []byte) {
 			}
 			in = nil // an idle connection keeps no buffer
 		} else if c.stuckSince.Load() == 0 {
-			c.stuckSince.Store(c.g.clock())
+			c.stuckSince.Store(c.g.uptimeSeconds())
 		}
 		if w != nil {
 			in, err = w.admitLarge(in)
 		}
 		if err == nil {
-			in, err = c.fill(in)
+			in, err = c.readMore(in)
 		}
 		size := cap(in)
-		if w != nil && w.charged > 0 {
+		if w != nil && w.chargedBytes > 0 {
 			size = 0 // the budget counts it
 		}
-		c.g.buffered.Add(int64(size - held))
+		c.g.bufferedBytes.Add(int64(size - held))
 		held = size
-		if err == nil && c.g.buffered.Load() > maxBuffered {
+		if err == nil && c.g.bufferedBytes.Load() > maxBufferedBytes {
 			c.g.stats.Refused.Add(1)
 			err = errors.New("too many unfinished requests")
 		}
@@ -222,15 +222,15 @@ func (c *conn) run(w *worker, in []byte) {
 			return
 		}
 		if w == nil {
-			w = c.g.worker(c)
+			w = c.g.takeWorker(c)
 		}
 	}
 }
 
-// fill reads more input. The buffer grows with the bytes received, not with the declared size.
-func (c *conn) fill(in []byte) ([]byte, error) {
-	if cap(in)-len(in) < smallRead/2 {
-		grown := make([]byte, len(in), max(2*cap(in), smallRead))
+// readMore reads more input. The buffer grows with the bytes received, not with the declared size.
+func (c *conn) readMore(in []byte) ([]byte, error) {
+	if cap(in)-len(in) < smallReadSize/2 {
+		grown := make([]byte, len(in), max(2*cap(in), smallReadSize))
 		copy(grown, in)
 		in = grown
 	}
@@ -244,8 +244,8 @@ func (c *conn) fill(in []byte) ([]byte, error) {
 	return in[:len(in)+n], err
 }
 
-// worker takes a worker for c from the pool.
-func (g *Gateway) worker(c *conn) *worker {
+// takeWorker takes a worker for c from the pool.
+func (g *Gateway) takeWorker(c *conn) *worker {
 	w := g.workers.Get().(*worker)
 	w.c, w.submitted = c, false
 	return w
@@ -253,14 +253,14 @@ func (g *Gateway) worker(c *conn) *worker {
 
 // release returns the worker to the pool, unless its buffers have grown too large.
 func (w *worker) release() {
-	w.uncharge()
-	w.inbox.expect(0) // ignore late replies
+	w.releaseBudget()
+	w.inbox.beginRound(0) // ignore late replies
 	w.c = nil
 	w.mayBlock = false
 	w.out = w.out[:0]
 	w.q = message.Request{}
 	clear(w.items)
-	if cap(w.out)+cap(w.body)+cap(w.found)+w.inbox.size() <= maxPooledBytes {
+	if cap(w.out)+cap(w.body)+cap(w.recordBuf)+w.inbox.size() <= maxPooledBytes {
 		w.g.workers.Put(w)
 	}
 }
@@ -271,14 +271,14 @@ func (w *worker) flush() error {
 		return nil
 	}
 	if w.c.stuckSince.Load() == 0 {
-		w.c.stuckSince.Store(w.g.clock())
+		w.c.stuckSince.Store(w.g.uptimeSeconds())
 	}
 	var share inflight.Share
-	share.Set(w.g.cfg.Budget, len(w.out)+cap(w.found))
+	share.Set(w.g.cfg.Budget, len(w.out)+cap(w.recordBuf))
 	_, err := w.c.Write(w.out)
 	share.Set(w.g.cfg.Budget, 0)
 	w.out = w.out[:0]
 	w.c.stuckSince.Store(0)
-	w.c.lastActive.Store(w.g.clock())
+	w.c.lastActive.Store(w.g.uptimeSeconds())
 	return err
 }

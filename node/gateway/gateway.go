@@ -10,7 +10,7 @@
 // connections and serves in-memory records directly. A request that must wait gets its own
 // goroutine, and so does every TLS connection.
 //
-// Start reading at Start, then worker.handleInput, worker.single and worker.translate. Package
+// Start reading at Start, then worker.handleInput, worker.handleSingle and worker.translate. Package
 // message has the layouts.
 package gateway
 
@@ -34,7 +34,7 @@ type Config struct {
 	TLS    *tls.Config       // nil disables TLS
 	Users  map[string]string // maps user names to passwords; if empty, no login is required
 	Log    *slog.Logger
-	// MaxConns limits the open connections; further ones are closed. Zero means defaultConns.
+	// MaxConns limits the open connections; further ones are closed. Zero means defaultMaxConns.
 	MaxConns int
 	// Files rejects connections when file descriptors are short. It may be nil.
 	Files *fdlimit.Guard
@@ -47,14 +47,14 @@ type Config struct {
 }
 
 const (
-	defaultConns = 15_000 // the default of Aerospike's proto-fd-max
+	defaultMaxConns = 15_000 // the default of Aerospike's proto-fd-max
 	// idleTimeout is longer than the 55 s for which clients keep a connection.
 	idleTimeout = 5 * time.Minute
 	// refreshEvery is the interval at which the Gateway polls for changes of which it is not
 	// notified, such as the addresses of other members' Gateways.
 	refreshEvery = 200 * time.Millisecond
-	// slowTimeout limits the time to receive the rest of a request, and to write a response.
-	slowTimeout = 10 * time.Second
+	// slowClientTimeout limits the time to receive the rest of a request, and to write a response.
+	slowClientTimeout = 10 * time.Second
 	// The process counts as paused if two ticks of refreshEvery are more than pausedAfter apart.
 	// A request is then dropped if it has waited for staleAfter. Clients usually time out after
 	// one second.
@@ -62,8 +62,8 @@ const (
 	staleAfter  = 500 * time.Millisecond
 	// TendInterval is the interval at which clients poll the partition map.
 	TendInterval = time.Second
-	// maxBuffered limits the memory of all incomplete requests.
-	maxBuffered = 256 << 20
+	// maxBufferedBytes limits the memory of all incomplete requests.
+	maxBufferedBytes = 256 << 20
 )
 
 // Stats holds the counters since the start.
@@ -78,38 +78,38 @@ type Stats struct {
 
 // Gateway serves clients until Close.
 type Gateway struct {
-	cfg   Config
-	node  Node
-	log   *slog.Logger
-	ln    net.Listener
-	stats Stats
-	began time.Time
+	cfg       Config
+	node      Node
+	log       *slog.Logger
+	ln        net.Listener
+	stats     Stats
+	startedAt time.Time
 
 	snapshot     atomic.Pointer[snapshot]
-	refreshing   sync.Mutex // guards generation and lastReplicas
+	refreshMu    sync.Mutex // guards generation and lastReplicas
 	generation   int        // increases with each change of lastReplicas
 	lastReplicas string     // the last value of snapshot.replicas while the node was a member
 
-	lastTick atomic.Int64 // the time of sweep's last tick, in nanoseconds since the start
+	lastTick atomic.Int64 // the time of runPeriodicChecks' last tick, in nanoseconds since the start
 	pauses   atomic.Int32 // one more than the number of pauses of this process
 
-	buffered atomic.Int64 // the bytes of incomplete requests
-	workers  sync.Pool
-	logins   logins
-	latency  latencies
-	poller   *poller // nil if each connection has a goroutine
+	bufferedBytes atomic.Int64 // the bytes of incomplete requests
+	workers       sync.Pool
+	logins        logins
+	latency       latencies
+	poller        *poller // nil if each connection has a goroutine
 
-	mu    sync.Mutex // guards conns
-	conns map[*conn]struct{}
-	done  chan struct{}
-	once  sync.Once
-	wg    sync.WaitGroup
+	mu        sync.Mutex // guards conns
+	conns     map[*conn]struct{}
+	done      chan struct{}
+	closeOnce sync.Once
+	wg        sync.WaitGroup
 }
 
 // Start starts a Gateway and returns once it is listening. cfg.Node must be ready for calls.
 func Start(cfg Config) (*Gateway, error) {
 	if cfg.MaxConns == 0 {
-		cfg.MaxConns = defaultConns
+		cfg.MaxConns = defaultMaxConns
 	}
 	ln, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
@@ -117,13 +117,13 @@ func Start(cfg Config) (*Gateway, error) {
 	}
 	ln = fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: cfg.Files}
 	g := &Gateway{
-		cfg:   cfg,
-		node:  cfg.Node,
-		log:   cfg.Log,
-		ln:    ln,
-		began: time.Now(),
-		conns: map[*conn]struct{}{},
-		done:  make(chan struct{}),
+		cfg:       cfg,
+		node:      cfg.Node,
+		log:       cfg.Log,
+		ln:        ln,
+		startedAt: time.Now(),
+		conns:     map[*conn]struct{}{},
+		done:      make(chan struct{}),
 	}
 	g.workers.New = func() any { return newWorker(g) }
 	g.pauses.Store(1)
@@ -136,7 +136,7 @@ func Start(cfg Config) (*Gateway, error) {
 		}
 	}
 	g.wg.Go(g.accept)
-	g.wg.Go(g.sweep)
+	g.wg.Go(g.runPeriodicChecks)
 	return g, nil
 }
 
@@ -165,12 +165,12 @@ func (g *Gateway) Close() {
 	if g == nil {
 		return
 	}
-	g.once.Do(func() {
+	g.closeOnce.Do(func() {
 		close(g.done)
 		g.ln.Close()
 		g.mu.Lock()
 		for c := range g.conns {
-			c.shut()
+			c.shutdown()
 		}
 		g.mu.Unlock()
 		g.poller.close()
@@ -179,7 +179,7 @@ func (g *Gateway) Close() {
 	})
 }
 
-func (g *Gateway) closing() bool {
+func (g *Gateway) isClosing() bool {
 	select {
 	case <-g.done:
 		return true
@@ -202,20 +202,20 @@ func (g *Gateway) accept() {
 		}
 		g.stats.Accepted.Add(1)
 		g.mu.Lock()
-		full := len(g.conns) >= g.cfg.MaxConns || g.closing()
+		full := len(g.conns) >= g.cfg.MaxConns || g.isClosing()
 		g.mu.Unlock()
 		if full {
 			g.stats.Refused.Add(1)
 			nc.Close()
 			continue
 		}
-		g.open(nc)
+		g.openConn(nc)
 	}
 }
 
-// sweep periodically detects pauses of the process and calls Refresh. Once a second it closes the
+// runPeriodicChecks periodically detects pauses of the process and calls Refresh. Once a second it closes the
 // connections that are idle or slow.
-func (g *Gateway) sweep() {
+func (g *Gateway) runPeriodicChecks() {
 	last := int64(0)
 	t := time.NewTicker(refreshEvery)
 	defer t.Stop()
@@ -224,20 +224,20 @@ func (g *Gateway) sweep() {
 		case <-g.done:
 			return
 		case <-t.C:
-			if beat := int64(time.Since(g.began)); beat-g.lastTick.Swap(beat) > int64(pausedAfter) {
+			if beat := int64(time.Since(g.startedAt)); beat-g.lastTick.Swap(beat) > int64(pausedAfter) {
 				g.pauses.Add(1)
 			}
 			g.Refresh()
-			now := g.clock()
+			now := g.uptimeSeconds()
 			if now == last {
 				continue
 			}
 			last = now
 			g.mu.Lock()
 			for c := range g.conns {
-				if c.overdue(now) {
+				if c.isOverdue(now) {
 					g.stats.Slow.Add(1)
-					c.shut()
+					c.shutdown()
 				}
 			}
 			g.mu.Unlock()
@@ -245,8 +245,8 @@ func (g *Gateway) sweep() {
 	}
 }
 
-// space returns the index of a namespace in Cluster.Spaces, or -1.
-func (g *Gateway) space(name []byte) int {
+// namespaceIndex returns the index of a namespace in Cluster.Spaces, or -1.
+func (g *Gateway) namespaceIndex(name []byte) int {
 	spaces := g.snapshot.Load().Spaces
 	for i := range spaces {
 		if spaces[i].Name == string(name) {
@@ -256,5 +256,7 @@ func (g *Gateway) space(name []byte) int {
 	return -1
 }
 
-// masters returns the bitmap of the partitions that this node masters.
-func (g *Gateway) masters(space int) *[512]byte { return &g.snapshot.Load().Spaces[space].Owned[0] }
+// masterBitmap returns the bitmap of the partitions that this node masters.
+func (g *Gateway) masterBitmap(space int) *[512]byte {
+	return &g.snapshot.Load().Spaces[space].Owned[0]
+}

@@ -148,7 +148,7 @@ func TestAnswersComeInTheOrderOfRequests(t *testing.T) {
 
 // A client that sends many requests at once must not make the node keep all answers.
 func TestAnswersNobodyTakesAreBounded(t *testing.T) {
-	const size, requests = flushAt / 2, 50
+	const size, requests = flushThreshold / 2, 50
 	g := start(t, &shelf{records: map[record.Digest][]byte{{1}: body(t, string(make([]byte, size)))}})
 	var in []byte
 	for range requests {
@@ -156,7 +156,7 @@ func TestAnswersNobodyTakesAreBounded(t *testing.T) {
 	}
 	w := newWorker(g)
 	w.c = &conn{g: g}
-	if rest, err := w.handleInput(in); err != errWait || len(rest) == 0 || len(w.out) > flushAt+2*size {
+	if rest, err := w.handleInput(in); err != errWouldBlock || len(rest) == 0 || len(w.out) > flushThreshold+2*size {
 		t.Errorf("%d bytes of answers are kept, %d of requests are left, %v", len(w.out), len(rest), err)
 	}
 	c := dial(t, g)
@@ -224,7 +224,7 @@ func TestOverdueConnectionsAreFound(t *testing.T) {
 	f := func(now, stuck int64, want bool) {
 		t.Helper()
 		c.stuckSince.Store(stuck)
-		if got := c.overdue(now); got != want {
+		if got := c.isOverdue(now); got != want {
 			t.Errorf("at %d s, stuck since %d: %v, want %v", now, stuck, got, want)
 		}
 	}

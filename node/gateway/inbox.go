@@ -11,14 +11,14 @@ import (
 
 // inbox collects the node's replies to a worker's requests. It implements Caller.
 type inbox struct {
-	mu      sync.Mutex // guards round, replies and left
-	round   uint32     // the high half of the request IDs; identifies late replies to earlier rounds
-	replies []reply
-	left    int // the number of replies that are still expected
+	mu          sync.Mutex // guards round, replies and repliesLeft
+	round       uint32     // the high half of the request IDs; identifies late replies to earlier rounds
+	replies     []reply
+	repliesLeft int // the number of replies that are still expected
 
-	budget  *inflight.Budget
-	charged atomic.Int64  // the bytes of this round's large replies, which are charged to budget
-	all     chan struct{} // capacity 1: signals that the last reply has arrived
+	budget       *inflight.Budget
+	chargedBytes atomic.Int64  // the bytes of this round's large replies, which are charged to budget
+	allArrived   chan struct{} // capacity 1: signals that the last reply has arrived
 }
 
 // reply is a copy of a wire.Reply. Its buffer is reused in later rounds.
@@ -28,12 +28,12 @@ type reply struct {
 	done bool
 }
 
-// expect begins a round of n requests. It returns the first of their consecutive IDs.
-func (b *inbox) expect(n int) (id uint64) {
+// beginRound begins a round of n requests. It returns the first of their consecutive IDs.
+func (b *inbox) beginRound(n int) (id uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.round++
-	if charged := b.charged.Swap(0); charged > 0 {
+	if charged := b.chargedBytes.Swap(0); charged > 0 {
 		b.budget.Add(-int(charged))
 		clear(b.replies)
 	}
@@ -43,19 +43,19 @@ func (b *inbox) expect(n int) (id uint64) {
 	for i := range n {
 		b.replies[i].done = false
 	}
-	b.left = n
+	b.repliesLeft = n
 	select {
-	case <-b.all: // left over from an abandoned round
+	case <-b.allArrived: // left over from an abandoned round
 	default:
 	}
 	return uint64(b.round) << 32
 }
 
-func (b *inbox) answeredLocked() {
-	b.left--
-	if b.left == 0 {
+func (b *inbox) countReplyLocked() {
+	b.repliesLeft--
+	if b.repliesLeft == 0 {
 		select {
-		case b.all <- struct{}{}:
+		case b.allArrived <- struct{}{}:
 		default:
 		}
 	}
@@ -71,11 +71,11 @@ func (b *inbox) Replied(id uint64, r *wire.Reply) {
 	at.bins = append(at.bins[:0], r.Bins...)
 	at.Reply, at.done = *r, true
 	at.Bins = at.bins
-	if len(at.bins) >= smallRead {
-		b.charged.Add(int64(len(at.bins)))
+	if len(at.bins) >= smallReadSize {
+		b.chargedBytes.Add(int64(len(at.bins)))
 		b.budget.Add(len(at.bins))
 	}
-	b.answeredLocked()
+	b.countReplyLocked()
 }
 
 // size returns the memory that the replies hold.
@@ -91,7 +91,7 @@ func (b *inbox) size() (n int) {
 // wait reports whether all replies have arrived. It waits for at most limit, or until done is closed.
 func (b *inbox) wait(limit time.Duration, done <-chan struct{}) bool {
 	select {
-	case <-b.all:
+	case <-b.allArrived:
 		return true
 	default:
 	}
@@ -101,7 +101,7 @@ func (b *inbox) wait(limit time.Duration, done <-chan struct{}) bool {
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	select {
-	case <-b.all:
+	case <-b.allArrived:
 		return true
 	case <-t.C:
 	case <-done:

@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// build is a protocol level, not a version of this program. Clients derive the available
+	// buildVersion is a protocol level, not a version of this program. Clients derive the available
 	// features from it (internal/version/version.go), and assume multi-record transactions from 8 on.
-	build = "7.2.0.0"
-	// maxNames bounds the names in one info message.
-	maxNames = 256
+	buildVersion = "7.2.0.0"
+	// maxInfoNames bounds the names in one info message.
+	maxInfoNames = 256
 )
 
 // defaultInfoNames are the names that an empty info message requests.
 var defaultInfoNames = []byte("node\nbuild\ncluster-name\nnamespaces\nstatistics\n")
 
-// info handles an info message. For each name it responds with a line of the name, a tab and the
+// handleInfo handles an info message. For each name it responds with a line of the name, a tab and the
 // value. A client that has not logged in gets a line with only the error, which makes it log in.
 // It would take an error after a name for a value, and retry forever.
-func (w *worker) info(b []byte) error {
+func (w *worker) handleInfo(b []byte) error {
 	at := len(w.out)
 	w.out = message.Begin(w.out)
 	if !w.c.isAuthorized() {
@@ -43,8 +43,8 @@ func (w *worker) info(b []byte) error {
 			continue
 		}
 		names++
-		if names > maxNames {
-			return fmt.Errorf("%w: more than %d names", message.ErrFormat, maxNames)
+		if names > maxInfoNames {
+			return fmt.Errorf("%w: more than %d names", message.ErrFormat, maxInfoNames)
 		}
 		w.out = append(append(w.out, line...), '\t')
 		w.out = append(w.g.appendInfo(w.out, w.c, string(line)), '\n')
@@ -60,17 +60,17 @@ func (g *Gateway) appendInfo(out []byte, c *conn, name string) []byte {
 	case "node":
 		return append(out, f.Node...)
 	case "partition-generation":
-		return strconv.AppendInt(out, int64(f.partitions), 10)
+		return strconv.AppendInt(out, int64(f.partitionGeneration), 10)
 	case "peers-generation", "rebalance-generation":
-		return strconv.AppendInt(out, int64(f.peers), 10)
+		return strconv.AppendInt(out, int64(f.peersGeneration), 10)
 	case "peers-clear-std", "peers-clear-alt":
-		return append(strconv.AppendInt(out, int64(f.peers), 10), f.clear...)
+		return append(strconv.AppendInt(out, int64(f.peersGeneration), 10), f.plainPeers...)
 	case "peers-tls-std", "peers-tls-alt":
-		return append(strconv.AppendInt(out, int64(f.peers), 10), f.tls...)
+		return append(strconv.AppendInt(out, int64(f.peersGeneration), 10), f.tlsPeers...)
 	case "replicas":
 		return append(out, f.replicas...)
 	case "build":
-		return append(out, build...)
+		return append(out, buildVersion...)
 	case "service-clear-std", "service-clear-alt", "service":
 		return g.appendService(out, c, false)
 	case "service-tls-std", "service-tls-alt":
@@ -100,7 +100,7 @@ func (g *Gateway) appendService(out []byte, c *conn, tls bool) []byte {
 	if tls != g.TLS() {
 		return out
 	}
-	return append(out, c.local()...)
+	return append(out, c.localAddr()...)
 }
 
 // parseArguments parses the arguments of an info name, in the form key=value;key=value.
@@ -125,17 +125,17 @@ var infoHandlers = map[string]func(g *Gateway, of string, args map[string]string
 	"user-agent-set":     func(*Gateway, string, map[string]string) string { return "ok" },
 	"sindex-list":        func(*Gateway, string, map[string]string) string { return "" },
 	"udf-list":           func(*Gateway, string, map[string]string) string { return "" },
-	"rack-ids":           (*Gateway).racks,
-	"namespaces":         (*Gateway).namespaces,
-	"namespace":          (*Gateway).namespace,
-	"statistics":         (*Gateway).statistics,
-	"latencies":          (*Gateway).latencies,
-	"sets":               (*Gateway).sets,
-	"truncate":           (*Gateway).truncate,
-	"truncate-namespace": (*Gateway).truncate,
+	"rack-ids":           (*Gateway).infoRacks,
+	"namespaces":         (*Gateway).infoNamespaces,
+	"namespace":          (*Gateway).infoNamespace,
+	"statistics":         (*Gateway).infoStatistics,
+	"latencies":          (*Gateway).infoLatencies,
+	"sets":               (*Gateway).infoSets,
+	"truncate":           (*Gateway).infoTruncate,
+	"truncate-namespace": (*Gateway).infoTruncate,
 }
 
-func (g *Gateway) racks(string, map[string]string) string {
+func (g *Gateway) infoRacks(string, map[string]string) string {
 	f := g.snapshot.Load()
 	var list []string
 	for i := range f.Spaces {
@@ -144,7 +144,7 @@ func (g *Gateway) racks(string, map[string]string) string {
 	return strings.Join(list, ";")
 }
 
-func (g *Gateway) namespaces(string, map[string]string) string {
+func (g *Gateway) infoNamespaces(string, map[string]string) string {
 	var list []string
 	for _, s := range g.snapshot.Load().Spaces {
 		list = append(list, s.Name)
@@ -152,8 +152,8 @@ func (g *Gateway) namespaces(string, map[string]string) string {
 	return strings.Join(list, ";")
 }
 
-// pairs formats alternating keys and values as key=value;key=value.
-func pairs(kv ...any) string {
+// formatPairs formats alternating keys and values as key=value;key=value.
+func formatPairs(kv ...any) string {
 	var b strings.Builder
 	for i := 0; i < len(kv); i += 2 {
 		if i > 0 {
@@ -164,9 +164,9 @@ func pairs(kv ...any) string {
 	return b.String()
 }
 
-// namespace returns the statistics of one namespace, under the names that tools expect.
-func (g *Gateway) namespace(name string, _ map[string]string) string {
-	i := g.space([]byte(name))
+// infoNamespace returns the statistics of one namespace, under the names that tools expect.
+func (g *Gateway) infoNamespace(name string, _ map[string]string) string {
+	i := g.namespaceIndex([]byte(name))
 	if i < 0 {
 		return "ERROR:20:no such namespace"
 	}
@@ -178,7 +178,7 @@ func (g *Gateway) namespace(name string, _ map[string]string) string {
 	if f.OnDevices {
 		engine = "device"
 	}
-	return pairs(
+	return formatPairs(
 		"ns_cluster_size", g.snapshot.Load().Size,
 		"effective_replication_factor", len(s.Owned),
 		"replication-factor", f.Copies,
@@ -217,17 +217,17 @@ func (g *Gateway) namespace(name string, _ map[string]string) string {
 // value but zero tells clients that records expire. The node never returns an expired record.
 const nsupPeriod = 120
 
-func (g *Gateway) statistics(string, map[string]string) string {
+func (g *Gateway) infoStatistics(string, map[string]string) string {
 	f := g.snapshot.Load()
 	var records uint64
 	for i := range f.Spaces {
 		records += g.node.Figures(i).Records
 	}
-	return pairs(
+	return formatPairs(
 		"cluster_size", f.Size,
 		"cluster_integrity", f.Member,
 		"cluster_key", f.Key,
-		"uptime", int(time.Since(g.began).Seconds()),
+		"uptime", int(time.Since(g.startedAt).Seconds()),
 		"objects", records,
 		"client_connections", g.Conns(),
 		"client_connections_opened", g.stats.Accepted.Load(),
@@ -235,13 +235,13 @@ func (g *Gateway) statistics(string, map[string]string) string {
 	)
 }
 
-// sets is empty, as the node does not count the records of each set.
-func (g *Gateway) sets(string, map[string]string) string { return "" }
+// infoSets is empty, as the node does not count the records of each set.
+func (g *Gateway) infoSets(string, map[string]string) string { return "" }
 
-// truncate deletes the records of a set, or of a namespace, that were written before
+// infoTruncate deletes the records of a set, or of a namespace, that were written before
 // now or before lut, in nanoseconds since the Unix epoch.
-func (g *Gateway) truncate(_ string, args map[string]string) string {
-	space := g.space([]byte(args["namespace"]))
+func (g *Gateway) infoTruncate(_ string, args map[string]string) string {
+	space := g.namespaceIndex([]byte(args["namespace"]))
 	if space < 0 {
 		return "ERROR:20:no such namespace"
 	}

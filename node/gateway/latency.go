@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// A worker times one in timedEvery requests.
-	timedEvery = 32
+	// A worker times one in latencySampleRatio requests.
+	latencySampleRatio = 32
 	// latencyWindow is the period that one histogram covers.
 	latencyWindow = 10 * time.Second
 	latencySteps  = 17 // the thresholds are 1 ms, 2 ms, 4 ms, … 65 s
@@ -20,21 +20,21 @@ const (
 
 // latencies holds recent latency histograms, for each namespace and kind of request.
 type latencies struct {
-	mu    sync.Mutex         // guards all below
-	of    map[string]*window // by histogram name, such as "{users}-read"
-	since time.Time          // the start of the current period
+	mu     sync.Mutex                // guards all below
+	byName map[string]*latencyCounts // by histogram name, such as "{users}-read"
+	since  time.Time                 // the start of the current period
 }
 
-// window counts the timed requests of the current and the previous period. The index of a bucket
+// latencyCounts counts the timed requests of the current and the previous period. The index of a bucket
 // is the bit length of the latency in milliseconds.
-type window struct{ now, last [latencySteps + 1]uint64 }
+type latencyCounts struct{ current, previous [latencySteps + 1]uint64 }
 
 func (l *latencies) rotateLocked(now time.Time) {
 	if now.Sub(l.since) < latencyWindow {
 		return
 	}
-	for _, w := range l.of {
-		w.last, w.now = w.now, [latencySteps + 1]uint64{}
+	for _, w := range l.byName {
+		w.previous, w.current = w.current, [latencySteps + 1]uint64{}
 	}
 	l.since = now
 }
@@ -43,15 +43,15 @@ func (l *latencies) add(name string, d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.rotateLocked(time.Now())
-	w := l.of[name]
+	w := l.byName[name]
 	if w == nil {
-		if l.of == nil {
-			l.of = map[string]*window{}
+		if l.byName == nil {
+			l.byName = map[string]*latencyCounts{}
 		}
-		w = &window{}
-		l.of[name] = w
+		w = &latencyCounts{}
+		l.byName[name] = w
 	}
-	w.now[min(bits.Len64(uint64(d.Milliseconds())), latencySteps)]++
+	w.current[min(bits.Len64(uint64(d.Milliseconds())), latencySteps)]++
 }
 
 // recordLatency records the latency of a sampled request.
@@ -60,7 +60,7 @@ func (g *Gateway) recordLatency(q *message.Request, d time.Duration) {
 	if q.Info2&(message.Write|message.Delete) != 0 {
 		kind = "write"
 	}
-	space := g.space(q.Namespace)
+	space := g.namespaceIndex(q.Namespace)
 	if space < 0 {
 		return
 	}
@@ -70,9 +70,9 @@ func (g *Gateway) recordLatency(q *message.Request, d time.Duration) {
 	}
 }
 
-// latencies returns the value of the info name "latencies". For each namespace and kind, it has the
+// infoLatencies returns the value of the info name "latencies". For each namespace and kind, it has the
 // operations per second and the percentages that took longer than 1 ms, 2 ms, 4 ms and so on.
-func (g *Gateway) latencies(string, map[string]string) string {
+func (g *Gateway) infoLatencies(string, map[string]string) string {
 	l := &g.latency
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,7 +81,7 @@ func (g *Gateway) latencies(string, map[string]string) string {
 	for _, s := range g.snapshot.Load().Spaces {
 		for _, kind := range []string{"read", "write"} {
 			name := "{" + s.Name + "}-" + kind
-			w := l.of[name]
+			w := l.byName[name]
 			if w == nil {
 				list = append(list, name+":")
 				continue
@@ -93,15 +93,15 @@ func (g *Gateway) latencies(string, map[string]string) string {
 }
 
 // String formats the rate and the percentages of the last complete period.
-func (w *window) String() string {
+func (w *latencyCounts) String() string {
 	var all uint64
-	for _, n := range w.last {
+	for _, n := range w.previous {
 		all += n
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%.1f", float64(all*timedEvery)/latencyWindow.Seconds())
+	fmt.Fprintf(&b, "%.1f", float64(all*latencySampleRatio)/latencyWindow.Seconds())
 	over := all
-	for _, n := range w.last[:latencySteps] {
+	for _, n := range w.previous[:latencySteps] {
 		over -= n
 		fmt.Fprintf(&b, ",%.2f", 100*float64(over)/float64(max(all, 1)))
 	}

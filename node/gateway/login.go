@@ -61,8 +61,8 @@ func (l *logins) token(user string) []byte {
 	return m.Sum(nil)
 }
 
-// login handles a login or authentication message.
-func (w *worker) login(b []byte) error {
+// handleLogin handles a login or authentication message.
+func (w *worker) handleLogin(b []byte) error {
 	m, err := message.ParseLogin(b)
 	if err != nil {
 		return err

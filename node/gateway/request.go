@@ -10,15 +10,15 @@ import (
 
 // nodeRequest is a client's request, translated for the node.
 type nodeRequest struct {
-	kind  wire.Kind
-	space int
+	kind      wire.Kind
+	namespace int
 	wire.Request
 }
 
 // translate converts q into a request for the node, whose body it appends to w.body. A result other
 // than OK is the response to the client.
 func (w *worker) translate(q *message.Request) (a nodeRequest, res message.Result) {
-	if a.space = w.g.space(q.Namespace); a.space < 0 {
+	if a.namespace = w.g.namespaceIndex(q.Namespace); a.namespace < 0 {
 		return a, message.NoNamespace
 	}
 	if q.Digest == nil {
@@ -27,7 +27,7 @@ func (w *worker) translate(q *message.Request) (a nodeRequest, res message.Resul
 	if unsupported(q) {
 		return a, message.Unsupported
 	}
-	a.Namespace = uint8(a.space)
+	a.Namespace = uint8(a.namespace)
 	a.Digest = record.Digest(q.Digest)
 	a.TTL = q.TTL
 	a.DeadlineMS = q.Timeout
@@ -83,22 +83,22 @@ func (w *worker) translateWrite(q *message.Request, a *nodeRequest) message.Resu
 		return message.OK
 	}
 	c := opList{ops: w.ops[:0]}
-	c.conditions(q, key)
+	c.addConditions(q, key)
 	q.Each(c.add)
 	w.ops = c.ops
 	switch {
-	case c.res != message.OK:
-		return c.res
+	case c.result != message.OK:
+		return c.result
 	case len(c.ops) > record.MaxRequestOps:
 		return message.Parameter
 	case q.Info2&message.Delete != 0:
 		c.ops = append(c.ops, record.Op{Kind: record.OpClear})
-		c.prune = true
+		c.deleteIfEmpty = true
 	}
 	if !c.creates { // the record must already exist
 		c.ops = append(c.ops, record.Op{Kind: record.OpIfThere})
 	}
-	if c.prune {
+	if c.deleteIfEmpty {
 		c.ops = append(c.ops, record.Op{Kind: record.OpPrune})
 	}
 	at := len(w.body)
@@ -124,31 +124,31 @@ func (w *worker) translateWrite(q *message.Request, a *nodeRequest) message.Resu
 
 // opList accumulates the translated ops of a write.
 type opList struct {
-	ops      []record.Op
-	writes   int            // the number of ops that set a bin
-	others   int            // the number of other ops and conditions
-	creates  bool           // an op creates the record if it does not exist
-	readsAll bool           // an op reads all bins
-	info1    byte           // the request's Info1 flags
-	prune    bool           // the record is deleted if no bin is left
-	res      message.Result // the first error
+	ops           []record.Op
+	writes        int            // the number of ops that set a bin
+	otherOps      int            // the number of other ops and conditions
+	creates       bool           // an op creates the record if it does not exist
+	readsAll      bool           // an op reads all bins
+	info1         byte           // the request's Info1 flags
+	deleteIfEmpty bool           // the record is deleted if no bin is left
+	result        message.Result // the first error
 }
 
-// conditions translates the request's preconditions, its replace mode and its key.
-func (c *opList) conditions(q *message.Request, key record.Value) {
+// addConditions translates the request's preconditions, its replace mode and its key.
+func (c *opList) addConditions(q *message.Request, key record.Value) {
 	c.info1 = q.Info1
 	add := func(kind record.OpKind, v record.Value) { c.ops = append(c.ops, record.Op{Kind: kind, Value: v}) }
 	if q.Info2&message.GenerationGreater != 0 {
 		add(record.OpIfGeneration, record.Int(int64(q.Generation)))
-		c.others++
+		c.otherOps++
 	}
 	if q.Info2&message.CreateOnly != 0 {
 		add(record.OpIfAbsent, record.Value{})
-		c.others++
+		c.otherOps++
 	}
 	if q.Info3&(message.UpdateOnly|message.ReplaceOnly) != 0 {
 		add(record.OpIfThere, record.Value{})
-		c.others++
+		c.otherOps++
 	}
 	if q.Info3&(message.ReplaceOnly|message.CreateOrReplace) != 0 {
 		add(record.OpClear, record.Value{})
@@ -160,26 +160,26 @@ func (c *opList) conditions(q *message.Request, key record.Value) {
 // isPlainPut reports whether the request can be sent as a put, because it does not depend on the
 // record that it replaces.
 func (c *opList) isPlainPut(q *message.Request) bool {
-	return q.Info3&message.CreateOrReplace != 0 && c.others == 0 && c.creates && !c.prune &&
+	return q.Info3&message.CreateOrReplace != 0 && c.otherOps == 0 && c.creates && !c.deleteIfEmpty &&
 		c.ops[0].Kind == record.OpClear && len(c.ops) == c.writes+1
 }
 
 // add translates one op. It reports false after an error.
 func (c *opList) add(op *message.Op) bool {
 	if len(op.Name) > record.MaxBinName {
-		c.res = message.BinName
+		c.result = message.BinName
 		return false
 	}
 	v, ok := valueOf(op.Particle, op.Value)
 	out := record.Op{Bin: asString(op.Name), Value: v}
 	switch op.Kind {
 	case message.OpRead:
-		return c.read(out.Bin)
+		return c.addRead(out.Bin)
 	case message.OpWrite:
 		out.Kind = record.OpWrite
 		c.writes++
 		if v.IsNil() {
-			c.prune = true
+			c.deleteIfEmpty = true
 		}
 	case message.OpAdd:
 		out.Kind = record.OpCount
@@ -191,25 +191,25 @@ func (c *opList) add(op *message.Op) bool {
 		out = record.Op{Kind: record.OpTouch}
 	case message.OpDelete:
 		out = record.Op{Kind: record.OpClear}
-		c.prune = true
+		c.deleteIfEmpty = true
 	default:
-		c.res = message.Unsupported
+		c.result = message.Unsupported
 		return false
 	}
 	if !ok {
-		c.res = message.Parameter
+		c.result = message.Parameter
 		return false
 	}
 	if out.Kind != record.OpWrite {
-		c.others++
+		c.otherOps++
 	}
 	c.creates = c.creates || !v.IsNil()
 	c.ops = append(c.ops, out)
 	return true
 }
 
-func (c *opList) read(bin string) bool {
-	c.others++
+func (c *opList) addRead(bin string) bool {
+	c.otherOps++
 	switch {
 	case bin != "":
 		if c.info1&message.AllBins != 0 { // the read of all bins includes this one
@@ -234,8 +234,8 @@ func resultOfError(err error) message.Result {
 	return message.Parameter
 }
 
-// results maps the node's statuses to the protocol's results.
-var results = map[wire.Status]message.Result{
+// resultsByStatus maps the node's statuses to the protocol's results.
+var resultsByStatus = map[wire.Status]message.Result{
 	wire.StatusOK:           message.OK,
 	wire.StatusNotFound:     message.NotFound,
 	wire.StatusUnavailable:  message.Unavailable,
@@ -258,7 +258,7 @@ func resultOf(s wire.Status) message.Result {
 	if s == wire.StatusOK { // the common case needs no map lookup
 		return message.OK
 	}
-	if r, ok := results[s]; ok {
+	if r, ok := resultsByStatus[s]; ok {
 		return r
 	}
 	return message.ServerError

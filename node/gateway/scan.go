@@ -13,52 +13,52 @@ import (
 	"headroom/node/wire"
 )
 
-// scanPage is how many records are read at a time.
-const scanPage = 512
+// scanPageRecords is how many records are read at a time.
+const scanPageRecords = 512
 
 // scan is the state of a scan in progress.
 type scan struct {
-	stream
-	q     *message.Request
-	space int
-	left  uint64 // records that may still be sent
-	began time.Time
-	sent  uint64
+	responseStream
+	q           *message.Request
+	namespace   int
+	recordsLeft uint64 // records that may still be sent
+	began       time.Time
+	sent        uint64
 }
 
-// scan responds with the records of the requested partitions, in the order of Digest.Place. A
+// handleScan responds with the records of the requested partitions, in the order of Digest.Place. A
 // client resumes a scan after the last digest that it received.
-func (w *worker) scan(q *message.Request) error {
-	space := w.g.space(q.Namespace)
+func (w *worker) handleScan(q *message.Request) error {
+	space := w.g.namespaceIndex(q.Namespace)
 	switch {
 	case space < 0:
-		w.emptyStream(message.NoNamespace)
+		w.appendEmptyStream(message.NoNamespace)
 		return nil
 	case q.Filter != nil || q.Index || q.Function || q.Txn || checkReadOps(q) != message.OK:
-		w.emptyStream(message.Unsupported)
+		w.appendEmptyStream(message.Unsupported)
 		return nil
 	case !w.mayBlock:
-		return errWait
+		return errWouldBlock
 	}
-	s := scan{stream: stream{w: w}, q: q, space: space, left: q.MaxRecords, began: time.Now()}
-	if s.left == 0 {
-		s.left = 1<<64 - 1
+	s := scan{responseStream: responseStream{w: w}, q: q, namespace: space, recordsLeft: q.MaxRecords, began: time.Now()}
+	if s.recordsLeft == 0 {
+		s.recordsLeft = 1<<64 - 1
 	}
 	s.begin()
-	err := s.partitions()
+	err := s.sendPartitions()
 	if err == nil {
 		s.finish(message.OK)
 	}
 	return err
 }
 
-func (s *scan) partitions() error {
+func (s *scan) sendPartitions() error {
 	whole := s.q.Partitions == nil && s.q.Digests == nil // older clients scan all that this node masters
 	if whole {
-		owned := s.w.g.masters(s.space)
+		owned := s.w.g.masterBitmap(s.namespace)
 		for pid := range cluster.Partitions {
 			if owned[pid/8]&(0x80>>(pid%8)) != 0 {
-				if err := s.partition(pid, nil); err != nil {
+				if err := s.sendPartition(pid, nil); err != nil {
 					return err
 				}
 			}
@@ -67,32 +67,32 @@ func (s *scan) partitions() error {
 	}
 	for p := s.q.Partitions; len(p) > 0; p = p[2:] {
 		if pid := int(binary.LittleEndian.Uint16(p)); pid < cluster.Partitions {
-			if err := s.partition(pid, nil); err != nil {
+			if err := s.sendPartition(pid, nil); err != nil {
 				return err
 			}
 		}
 	}
 	for d := s.q.Digests; len(d) > 0; d = d[20:] {
 		after := (*record.Digest)(d)
-		if err := s.partition(after.Partition(), after); err != nil {
+		if err := s.sendPartition(after.Partition(), after); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// partition sends the records of a partition that follow the digest after, or all if it is nil.
-func (s *scan) partition(pid int, after *record.Digest) error {
-	q := wire.Scan{Namespace: uint8(s.space), Partition: uint16(pid), Set: string(s.q.Set)}
+// sendPartition sends the records of a partition that follow the digest after, or all if it is nil.
+func (s *scan) sendPartition(pid int, after *record.Digest) error {
+	q := wire.Scan{Namespace: uint8(s.namespace), Partition: uint16(pid), Set: string(s.q.Set)}
 	if after != nil {
 		q.Cursor = uint64(after.Place())
 	}
-	page := uint64(scanPage)
+	page := uint64(scanPageRecords)
 	if s.q.Rate > 0 { // a page holds at most one second's records
 		page = min(page, uint64(s.q.Rate))
 	}
-	for s.left > 0 && !s.w.g.closing() {
-		q.Max = uint16(min(page, s.left))
+	for s.recordsLeft > 0 && !s.w.g.isClosing() {
+		q.Max = uint16(min(page, s.recordsLeft))
 		r := s.w.g.node.Scan(q)
 		switch r.Status {
 		case wire.StatusOK:
@@ -106,8 +106,8 @@ func (s *scan) partition(pid int, after *record.Digest) error {
 		}
 		slices.SortFunc(r.Items, func(a, b wire.ScanItem) int { return compareScanOrder(&a.Digest, &b.Digest) })
 		for i := range r.Items {
-			if it := &r.Items[i]; s.left > 0 && (after == nil || compareScanOrder(&it.Digest, after) > 0) {
-				s.record(it)
+			if it := &r.Items[i]; s.recordsLeft > 0 && (after == nil || compareScanOrder(&it.Digest, after) > 0) {
+				s.sendRecord(it)
 				if err := s.sendIfFull(); err != nil {
 					return err
 				}
@@ -129,9 +129,9 @@ func compareScanOrder(a, b *record.Digest) int {
 	return bytes.Compare(a[:], b[:])
 }
 
-// record sends one record.
-func (s *scan) record(it *wire.ScanItem) {
-	s.left--
+// sendRecord sends one record.
+func (s *scan) sendRecord(it *wire.ScanItem) {
+	s.recordsLeft--
 	s.sent++
 	body := record.Body(it.Body)
 	set, key := body.Set(), body.Key()

@@ -11,10 +11,10 @@ import (
 // They are encoded in advance, because every client polls every second.
 type snapshot struct {
 	*Cluster
-	partitions int    // the generation of replicas; -1 if the node is not ready
-	peers      int    // the generation of the peer lists
-	replicas   string // the value of the info name "replicas"
-	clear, tls string // the lists of peers without and with TLS
+	partitionGeneration  int    // the generation of replicas; -1 if the node is not ready
+	peersGeneration      int    // the generation of the peer lists
+	replicas             string // the value of the info name "replicas"
+	plainPeers, tlsPeers string // the lists of peers without and with TLS
 }
 
 // Refresh updates the Gateway's view of the cluster. Callers need it only when masters have moved,
@@ -23,14 +23,20 @@ func (g *Gateway) Refresh() {
 	if g == nil {
 		return
 	}
-	g.refreshing.Lock()
-	defer g.refreshing.Unlock()
+	g.refreshMu.Lock()
+	defer g.refreshMu.Unlock()
 	c, old := g.node.Cluster(), g.snapshot.Load()
-	f := &snapshot{Cluster: c, partitions: -1, replicas: encodeReplicas(c), clear: encodePeers(c, false), tls: encodePeers(c, true)}
+	f := &snapshot{
+		Cluster:             c,
+		partitionGeneration: -1,
+		replicas:            encodeReplicas(c),
+		plainPeers:          encodePeers(c, false),
+		tlsPeers:            encodePeers(c, true),
+	}
 	if old != nil {
-		f.peers = old.peers
-		if f.clear != old.clear || f.tls != old.tls {
-			f.peers++
+		f.peersGeneration = old.peersGeneration
+		if f.plainPeers != old.plainPeers || f.tlsPeers != old.tlsPeers {
+			f.peersGeneration++
 		}
 	}
 	if c.Member {
@@ -38,7 +44,7 @@ func (g *Gateway) Refresh() {
 			g.generation++
 			g.lastReplicas = f.replicas
 		}
-		f.partitions = g.generation
+		f.partitionGeneration = g.generation
 	}
 	g.snapshot.Store(f)
 }

@@ -18,8 +18,8 @@ import (
 // socket is the TCP socket of a polled connection. Neither it nor its loop is registered with the
 // Go runtime's poller, which would wake an additional thread for each request.
 type socket struct {
-	loop  *loop
-	slot  int32         // the connection's index in loop.conns
+	loop  *eventLoop
+	slot  int32         // the connection's index in eventLoop.conns
 	owned atomic.Bool   // set while the loop or a goroutine serves the connection
 	ready chan struct{} // capacity 1: an event occurred while a goroutine owned the socket
 
@@ -29,19 +29,19 @@ type socket struct {
 
 // poller distributes the polled connections over several event loops.
 type poller struct {
-	loops []*loop
+	loops []*eventLoop
 	next  atomic.Uint32
 	wg    sync.WaitGroup
 }
 
-// loop is an epoll event loop. Its goroutine serves the requests that need not wait.
-type loop struct {
+// eventLoop is an epoll event loop. Its goroutine serves the requests that need not wait.
+type eventLoop struct {
 	g  *Gateway
 	fd int // the epoll instance
-	// end is an eventfd that stops the loop.
-	end int
-	in  [largeRead]byte
-	w   *worker
+	// stopFD is an eventfd that stops the loop.
+	stopFD int
+	in     [largeReadSize]byte
+	w      *worker
 
 	mu    sync.Mutex // guards all below
 	conns []*conn    // indexed by slot; nil for a free slot
@@ -53,7 +53,7 @@ func newPoller(g *Gateway) (*poller, error) {
 	// One loop per two processors lets each loop batch the requests that arrive together, and
 	// leaves CPU time for the rest of the node.
 	for range (runtime.GOMAXPROCS(0) + 1) / 2 {
-		l, err := newLoop(g)
+		l, err := newEventLoop(g)
 		if err != nil {
 			p.free()
 			return nil, err
@@ -66,7 +66,7 @@ func newPoller(g *Gateway) (*poller, error) {
 	return p, nil
 }
 
-func newLoop(g *Gateway) (*loop, error) {
+func newEventLoop(g *Gateway) (*eventLoop, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, os.NewSyscallError("epoll_create1", err)
@@ -79,7 +79,7 @@ func newLoop(g *Gateway) (*loop, error) {
 		unix.Close(fd)
 		return nil, os.NewSyscallError("eventfd", err)
 	}
-	return &loop{g: g, fd: fd, end: end, w: newWorker(g)}, nil
+	return &eventLoop{g: g, fd: fd, stopFD: end, w: newWorker(g)}, nil
 }
 
 // stopSlot is the slot of the event that stops a loop.
@@ -90,7 +90,7 @@ func (p *poller) close() {
 		return
 	}
 	for _, l := range p.loops {
-		_, _ = unix.Write(l.end, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // an eventfd takes 8 bytes
+		_, _ = unix.Write(l.stopFD, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // an eventfd takes 8 bytes
 	}
 	p.wg.Wait()
 	for _, l := range p.loops {
@@ -111,7 +111,7 @@ func (p *poller) free() {
 		return
 	}
 	for _, l := range p.loops {
-		unix.Close(l.end)
+		unix.Close(l.stopFD)
 		unix.Close(l.fd)
 	}
 }
@@ -144,12 +144,12 @@ func (p *poller) adopt(c *conn, nc net.Conn) error {
 		l.conns = append(l.conns, c)
 	}
 	l.mu.Unlock()
-	if !l.g.add(c) {
+	if !l.g.addConn(c) {
 		c.sock.close()
 		return net.ErrClosed
 	}
 	e := unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET, Fd: c.sock.slot}
-	if err = unix.EpollCtl(l.fd, unix.EPOLL_CTL_ADD, fd, &e); err != nil || l.g.closing() && c.sock.take() {
+	if err = unix.EpollCtl(l.fd, unix.EPOLL_CTL_ADD, fd, &e); err != nil || l.g.isClosing() && c.sock.take() {
 		c.close(err)
 	}
 	return err
@@ -160,7 +160,7 @@ func (p *poller) adopt(c *conn, nc net.Conn) error {
 const spinPolls = 32
 
 // run serves the loop's connections until the loop is stopped.
-func (l *loop) run() {
+func (l *eventLoop) run() {
 	events := make([]unix.EpollEvent, 128)
 	conns := make([]*conn, len(events))
 	for {
@@ -191,7 +191,7 @@ func (l *loop) run() {
 }
 
 // handleEvent serves a connection that has an event, or notifies the goroutine that owns it.
-func (l *loop) handleEvent(c *conn, events uint32) {
+func (l *eventLoop) handleEvent(c *conn, events uint32) {
 	if !c.sock.take() {
 		return
 	}
@@ -205,8 +205,8 @@ func (l *loop) handleEvent(c *conn, events uint32) {
 
 // serve reads once and handles the requests that need not wait. It hands the connection to a
 // goroutine if one must wait. It reports whether the caller should read again.
-func (l *loop) serve(c *conn, events uint32) (again bool) {
-	had := copy(l.in[:], c.partial)
+func (l *eventLoop) serve(c *conn, events uint32) (again bool) {
+	had := copy(l.in[:], c.partialRequest)
 	n, err := read(c.sock.fd, l.in[had:])
 	if n <= 0 {
 		if err == unix.EAGAIN {
@@ -229,15 +229,15 @@ func (l *loop) serve(c *conn, events uint32) (again bool) {
 		if werr != nil && werr != unix.EAGAIN {
 			err = werr
 		} else if len(w.out) > 0 {
-			err = errWait
+			err = errWouldBlock
 		}
 	}
 	full := had+n == len(l.in)
 	switch {
-	case err == errWait || err == nil && len(rest) > 0 && full:
-		l.w = l.g.worker(nil)
-		in = append(make([]byte, 0, max(smallRead, len(rest))), rest...)
-		l.keep(c, nil)
+	case err == errWouldBlock || err == nil && len(rest) > 0 && full:
+		l.w = l.g.takeWorker(nil)
+		in = append(make([]byte, 0, max(smallReadSize, len(rest))), rest...)
+		l.keepPartialRequest(c, nil)
 		l.g.wg.Go(func() { c.run(w, in) })
 		return false
 	case err != nil:
@@ -245,7 +245,7 @@ func (l *loop) serve(c *conn, events uint32) (again bool) {
 		c.close(err)
 		return false
 	}
-	l.keep(c, rest)
+	l.keepPartialRequest(c, rest)
 	if full || events&unix.EPOLLRDHUP != 0 {
 		return true
 	}
@@ -253,20 +253,20 @@ func (l *loop) serve(c *conn, events uint32) (again bool) {
 	return false
 }
 
-// keep stores an incomplete request until the rest arrives.
-func (l *loop) keep(c *conn, rest []byte) {
-	if len(rest) == 0 && c.partial == nil {
+// keepPartialRequest stores an incomplete request until the rest arrives.
+func (l *eventLoop) keepPartialRequest(c *conn, rest []byte) {
+	if len(rest) == 0 && c.partialRequest == nil {
 		return
 	}
-	l.g.buffered.Add(int64(len(rest) - cap(c.partial)))
+	l.g.bufferedBytes.Add(int64(len(rest) - cap(c.partialRequest)))
 	if len(rest) == 0 {
-		c.partial = nil
+		c.partialRequest = nil
 		c.stuckSince.Store(0)
 		return
 	}
-	c.partial = append(make([]byte, 0, len(rest)), rest...)
+	c.partialRequest = append(make([]byte, 0, len(rest)), rest...)
 	if c.stuckSince.Load() == 0 {
-		c.stuckSince.Store(l.g.clock())
+		c.stuckSince.Store(l.g.uptimeSeconds())
 	}
 }
 
@@ -298,7 +298,7 @@ func (s *socket) release() bool {
 	select {
 	case <-s.ready:
 	default:
-		if !s.loop.g.closing() { // otherwise the loop may have stopped
+		if !s.loop.g.isClosing() { // otherwise the loop may have stopped
 			return true
 		}
 	}
@@ -391,10 +391,10 @@ func pollEvents(epoll int, events []unix.EpollEvent) int {
 	return int(n)
 }
 
-func read(fd int, b []byte) (int, error)  { return transfer(unix.SYS_READ, fd, b) }
-func write(fd int, b []byte) (int, error) { return transfer(unix.SYS_WRITE, fd, b) }
+func read(fd int, b []byte) (int, error)  { return readOrWrite(unix.SYS_READ, fd, b) }
+func write(fd int, b []byte) (int, error) { return readOrWrite(unix.SYS_WRITE, fd, b) }
 
-func transfer(call uintptr, fd int, b []byte) (int, error) {
+func readOrWrite(call uintptr, fd int, b []byte) (int, error) {
 	for {
 		n, _, errno := unix.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
 		if errno == 0 {

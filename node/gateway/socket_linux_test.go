@@ -40,15 +40,15 @@ func TestRequestsFromBeforeAPauseAreRefused(t *testing.T) {
 	if err := fresh(func() {}); err != nil {
 		t.Errorf("old bytes without a pause: %v", err)
 	}
-	if err := fresh(func() { g.pauses.Add(1) }); !errors.Is(err, errStale) {
-		t.Errorf("old bytes after a pause: %v, want %v", err, errStale)
+	if err := fresh(func() { g.pauses.Add(1) }); !errors.Is(err, errStaleRequest) {
+		t.Errorf("old bytes after a pause: %v, want %v", err, errStaleRequest)
 	}
 	c.Write(get(nil, record.Digest{1}))
 	if got := value(t, c); got != "x" {
 		t.Errorf("a new request is answered with %q", got)
 	}
 	time.Sleep(staleAfter + 50*time.Millisecond)
-	if err := fresh(func() { own.pauses = 0 }); !errors.Is(err, errStale) {
-		t.Errorf("old bytes on a new connection: %v, want %v", err, errStale)
+	if err := fresh(func() { own.pausesAtLastRead = 0 }); !errors.Is(err, errStaleRequest) {
+		t.Errorf("old bytes on a new connection: %v, want %v", err, errStaleRequest)
 	}
 }

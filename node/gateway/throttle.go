@@ -28,29 +28,29 @@ func (g *Gateway) admit(size, charge int) bool {
 // handleIfAdmitted handles a complete frame if the budget allows it. Polls and logins never wait.
 func (w *worker) handleIfAdmitted(kind byte, b []byte) error {
 	isRequest := kind == message.TypeRecord || kind == message.TypeCompressed
-	waits := !w.submitted && w.charged == 0 && isRequest && w.g.cfg.Budget.Blocks(0)
+	waits := !w.submitted && w.chargedBytes == 0 && isRequest && w.g.cfg.Budget.Blocks(0)
 	switch {
 	case waits && !w.mayBlock:
-		return errWait
+		return errWouldBlock
 	case waits && !w.g.admit(0, 0):
-		w.emptyStream(message.Overload)
+		w.appendEmptyStream(message.Overload)
 		return nil
 	}
 	err := w.handleFrame(kind, b)
-	if err != errWait {
-		w.uncharge()
+	if err != errWouldBlock {
+		w.releaseBudget()
 	}
 	return err
 }
 
-// uncharge releases the budget of the request that has ended.
-func (w *worker) uncharge() {
-	if w.charged > 0 {
-		w.g.cfg.Budget.Add(-w.charged)
-		w.charged = 0
+// releaseBudget releases the budget of the request that has ended.
+func (w *worker) releaseBudget() {
+	if w.chargedBytes > 0 {
+		w.g.cfg.Budget.Add(-w.chargedBytes)
+		w.chargedBytes = 0
 	}
-	if w.inbox.charged.Load() > 0 {
-		w.inbox.expect(0)
+	if w.inbox.chargedBytes.Load() > 0 {
+		w.inbox.beginRound(0)
 	}
 }
 
@@ -58,7 +58,7 @@ func (w *worker) uncharge() {
 // beginning of the next request, and is returned with space for all of it. A request that is
 // not admitted is skipped and answered with an overload error.
 func (w *worker) admitLarge(in []byte) ([]byte, error) {
-	if w.g.cfg.Budget == nil || w.charged > 0 || len(in) < message.FrameSize {
+	if w.g.cfg.Budget == nil || w.chargedBytes > 0 || len(in) < message.FrameSize {
 		return in, nil
 	}
 	f, err := message.ParseFrame(in)
@@ -67,12 +67,12 @@ func (w *worker) admitLarge(in []byte) ([]byte, error) {
 		return in, err
 	}
 	if charge := 2 * total; w.g.admit(total, charge) { // the request and its translation
-		w.charged = charge
-		return slices.Grow(in, total+smallRead-len(in)), nil
+		w.chargedBytes = charge
+		return slices.Grow(in, total+smallReadSize-len(in)), nil
 	}
 	if _, err := io.CopyN(io.Discard, w.c, int64(total-len(in))); err != nil {
 		return nil, err
 	}
-	w.emptyStream(message.Overload)
+	w.appendEmptyStream(message.Overload)
 	return nil, w.flush()
 }

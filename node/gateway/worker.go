@@ -13,56 +13,56 @@ import (
 
 // worker handles the requests of one connection at a time. Workers are pooled with their buffers.
 type worker struct {
-	g         *Gateway
-	c         *conn
-	mayBlock  bool   // whether the worker may block; an event loop's worker returns errWait instead
-	out       []byte // the responses that have not been sent yet
-	found     []byte // scratch space for a record that Lookup reads
-	body      []byte // scratch space for the bodies of translated requests
-	q         message.Request
-	ops       []record.Op
-	bins      []record.Bin
-	items     []item
-	inbox     inbox
-	seen      uint32    // counts single-record requests from a random start, so that short connections are sampled too
-	began     time.Time // when the current request began, if it is timed
-	submitted bool      // the current request has already been submitted to the node
+	g            *Gateway
+	c            *conn
+	mayBlock     bool   // whether the worker may block; an event loop's worker returns errWouldBlock instead
+	out          []byte // the responses that have not been sent yet
+	recordBuf    []byte // scratch space for a record that Lookup reads
+	body         []byte // scratch space for the bodies of translated requests
+	q            message.Request
+	ops          []record.Op
+	bins         []record.Bin
+	items        []batchItem
+	inbox        inbox
+	requestCount uint32    // counts single-record requests from a random start, so that short connections are sampled too
+	began        time.Time // when the current request began, if it is timed
+	submitted    bool      // the current request has already been submitted to the node
 
-	charged int // the bytes of the budget that the current request holds
+	chargedBytes int // the bytes of the budget that the current request holds
 }
 
-// errWait means that a request cannot be completed without blocking. That request is the first in
+// errWouldBlock means that a request cannot be completed without blocking. That request is the first in
 // the input that handleInput returns.
-var errWait = errors.New("gateway: the response is not ready")
+var errWouldBlock = errors.New("gateway: the response is not ready")
 
 const (
-	// flushAt is the size at which pending output is sent, even in the middle of a response.
-	flushAt = 256 << 10
-	// maxBeforeLogin limits the size of a message from a client that has yet to log in.
-	maxBeforeLogin = 4 << 10
+	// flushThreshold is the size at which pending output is sent, even in the middle of a response.
+	flushThreshold = 256 << 10
+	// maxBytesBeforeLogin limits the size of a message from a client that has yet to log in.
+	maxBytesBeforeLogin = 4 << 10
 	// maxPooledBytes limits the buffers of a worker that is returned to the pool.
 	maxPooledBytes = 1 << 20
 	// defaultTimeout applies to a request without a timeout, and maxTimeout caps all others.
 	defaultTimeout = time.Second
 	maxTimeout     = time.Minute
-	// grace is the additional time that a worker waits for the node to report a timeout itself.
-	grace = 2 * time.Second
+	// timeoutGrace is the additional time that a worker waits for the node to report a timeout itself.
+	timeoutGrace = 2 * time.Second
 	// retryEvery is the pause before the retry of a request whose partition is temporarily
 	// unavailable. A view change takes about 100 ms.
 	retryEvery = 10 * time.Millisecond
 )
 
 func newWorker(g *Gateway) *worker {
-	return &worker{g: g, seen: rand.Uint32(), inbox: inbox{all: make(chan struct{}, 1), budget: g.cfg.Budget}}
+	return &worker{g: g, requestCount: rand.Uint32(), inbox: inbox{allArrived: make(chan struct{}, 1), budget: g.cfg.Budget}}
 }
 
 // handleInput handles the complete requests in the input, in order, and appends the responses to
-// w.out. It returns the remaining input. Any error except errWait ends the connection.
+// w.out. It returns the remaining input. Any error except errWouldBlock ends the connection.
 func (w *worker) handleInput(in []byte) (rest []byte, err error) {
 	for len(in) >= message.FrameSize {
-		if len(w.out) >= flushAt { // the client pipelines its requests
+		if len(w.out) >= flushThreshold { // the client pipelines its requests
 			if !w.mayBlock {
-				return in, errWait
+				return in, errWouldBlock
 			}
 			if err := w.flush(); err != nil {
 				return in, err
@@ -72,7 +72,7 @@ func (w *worker) handleInput(in []byte) (rest []byte, err error) {
 		if err != nil {
 			return in, err
 		}
-		if f.Size > maxBeforeLogin && !w.c.isAuthorized() {
+		if f.Size > maxBytesBeforeLogin && !w.c.isAuthorized() {
 			return in, fmt.Errorf("%w: %d bytes before a login", message.ErrFormat, f.Size)
 		}
 		end := message.FrameSize + f.Size
@@ -91,15 +91,15 @@ func (w *worker) handleInput(in []byte) (rest []byte, err error) {
 
 func (w *worker) handleFrame(kind byte, b []byte) error {
 	if kind != message.TypeRecord && !w.mayBlock { // other types are rare, and some take long
-		return errWait
+		return errWouldBlock
 	}
 	switch {
 	case kind == message.TypeInfo:
-		return w.info(b)
+		return w.handleInfo(b)
 	case kind == message.TypeLogin:
-		return w.login(b)
+		return w.handleLogin(b)
 	case !w.c.isAuthorized():
-		w.fail(message.NotLoggedIn)
+		w.appendResultCode(message.NotLoggedIn)
 		return nil
 	case kind == message.TypeCompressed:
 		plain, err := message.Inflate(b)
@@ -107,7 +107,7 @@ func (w *worker) handleFrame(kind byte, b []byte) error {
 			return err
 		}
 		b = plain
-		w.charged += 2 * len(plain)
+		w.chargedBytes += 2 * len(plain)
 		w.g.cfg.Budget.Add(2 * len(plain))
 	}
 	if err := w.q.Parse(b); err != nil {
@@ -115,31 +115,31 @@ func (w *worker) handleFrame(kind byte, b []byte) error {
 	}
 	switch q := &w.q; {
 	case q.Info1&message.BatchOfAny != 0 || q.Batch != nil:
-		return w.batch(q)
+		return w.handleBatch(q)
 	case q.Digest == nil && q.Info2 == 0:
-		return w.scan(q)
+		return w.handleScan(q)
 	case q.Digest == nil: // a background job or a UDF
-		w.emptyStream(message.Unsupported)
+		w.appendEmptyStream(message.Unsupported)
 		return nil
 	default:
-		return w.single(q)
+		return w.handleSingle(q)
 	}
 }
 
-// fail appends a response that has only a result code.
-func (w *worker) fail(res message.Result) {
+// appendResultCode appends a response that has only a result code.
+func (w *worker) appendResultCode(res message.Result) {
 	at := len(w.out)
 	h := message.Head{Result: res}
 	w.out = h.Append(message.Begin(w.out))
 	message.End(w.out, at, message.TypeRecord)
 }
 
-// single handles a single-record request, and times a sample of them.
-func (w *worker) single(q *message.Request) error {
+// handleSingle handles a single-record request, and times a sample of them.
+func (w *worker) handleSingle(q *message.Request) error {
 	if !w.submitted { // otherwise this call resumes the request
 		w.began = time.Time{}
-		w.seen++
-		if w.seen*0x9E3779B9 < 1<<32/timedEvery { // aperiodic, so that no pattern of requests is missed
+		w.requestCount++
+		if w.requestCount*0x9E3779B9 < 1<<32/latencySampleRatio { // aperiodic, so that no pattern of requests is missed
 			w.began = time.Now()
 		}
 	}
@@ -147,10 +147,10 @@ func (w *worker) single(q *message.Request) error {
 		w.body = w.body[:0]
 		a, res := w.translate(q)
 		if res != message.OK {
-			w.fail(res)
+			w.appendResultCode(res)
 			return nil
 		}
-		r, err := w.await(&a)
+		r, err := w.submitAndWait(&a)
 		if err != nil {
 			return err
 		}
@@ -185,12 +185,12 @@ func (w *worker) lookup(q *message.Request) (r wire.Reply, ok bool) {
 	if q.Info2&(message.Write|message.Delete) != 0 || q.Digest == nil || unsupported(q) || checkReadOps(q) != message.OK {
 		return r, false
 	}
-	space := w.g.space(q.Namespace)
+	space := w.g.namespaceIndex(q.Namespace)
 	if space < 0 {
 		return r, false
 	}
-	r, body, ok := w.g.node.Lookup(space, (*record.Digest)(q.Digest), w.found[:0])
-	w.found = body[:0]
+	r, body, ok := w.g.node.Lookup(space, (*record.Digest)(q.Digest), w.recordBuf[:0])
+	w.recordBuf = body[:0]
 	return r, ok
 }
 
@@ -198,24 +198,24 @@ func (w *worker) lookup(q *message.Request) (r wire.Reply, ok bool) {
 // record passes through it, whether it came from memory, a device or another node, so that
 // read-touch works for all of them. The read does not wait for the touch.
 func (w *worker) appendReply(q *message.Request, r *wire.Reply) {
-	w.out = appendAnswer(w.out, q, r)
+	w.out = appendResponse(w.out, q, r)
 	percent := q.TTL // in a read, 1 to 100 requests a read-touch
 	if percent < 1 || percent > 100 || q.Info2&(message.Write|message.Delete) != 0 || r.Status != wire.StatusOK || r.Expiry == 0 {
 		return
 	}
 	touch := wire.Request{
-		Namespace:  uint8(w.g.space(q.Namespace)),
+		Namespace:  uint8(w.g.namespaceIndex(q.Namespace)),
 		Digest:     record.Digest(q.Digest),
 		DeadlineMS: uint32(defaultTimeout.Milliseconds()),
 	}
 	touch.SetReadTouch(uint8(percent))
-	w.g.node.Ask(wire.KindTouch, &touch, discard{}, 0)
+	w.g.node.Ask(wire.KindTouch, &touch, discardCaller{}, 0)
 }
 
-// discard is a Caller that ignores the reply.
-type discard struct{}
+// discardCaller is a Caller that ignores the reply.
+type discardCaller struct{}
 
-func (discard) Replied(uint64, *wire.Reply) {}
+func (discardCaller) Replied(uint64, *wire.Reply) {}
 
 // effectiveTimeout returns the time allowed for a request with the given timeout.
 func effectiveTimeout(timeoutMS uint32) time.Duration {
@@ -225,23 +225,23 @@ func effectiveTimeout(timeoutMS uint32) time.Duration {
 	return min(time.Duration(timeoutMS)*time.Millisecond, maxTimeout)
 }
 
-// await submits a request to the node and waits for the reply, which is valid until the next
+// submitAndWait submits a request to the node and waits for the reply, which is valid until the next
 // request. It retries while the partition is temporarily unavailable.
-func (w *worker) await(a *nodeRequest) (*wire.Reply, error) {
+func (w *worker) submitAndWait(a *nodeRequest) (*wire.Reply, error) {
 	left := effectiveTimeout(a.DeadlineMS)
 	end := time.Now().Add(left)
 	for {
 		if !w.submitted {
 			a.DeadlineMS = uint32(max(1, left.Milliseconds()))
-			id := w.inbox.expect(1)
+			id := w.inbox.beginRound(1)
 			w.submitted = true
 			w.g.node.Ask(a.kind, &a.Request, &w.inbox, id)
 		}
 		if !w.inbox.wait(0, nil) {
 			if !w.mayBlock {
-				return nil, errWait
+				return nil, errWouldBlock
 			}
-			if !w.inbox.wait(left+grace, w.g.done) {
+			if !w.inbox.wait(left+timeoutGrace, w.g.done) {
 				return &wire.Reply{Status: wire.StatusInDoubt}, nil
 			}
 		}
@@ -252,7 +252,7 @@ func (w *worker) await(a *nodeRequest) (*wire.Reply, error) {
 		}
 		w.submitted = false
 		if !w.mayBlock {
-			return nil, errWait
+			return nil, errWouldBlock
 		}
 		time.Sleep(retryEvery)
 	}

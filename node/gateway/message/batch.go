@@ -24,11 +24,11 @@ type Batch struct {
 // ParseBatch returns an iterator over the batch of r.
 func ParseBatch(r *Request) (b Batch, err error) {
 	if len(r.Batch) < 5 {
-		return b, malformed("truncated batch")
+		return b, malformedError("truncated batch")
 	}
 	n := binary.BigEndian.Uint32(r.Batch)
 	if uint64(n)*25 > uint64(len(r.Batch)) {
-		return b, malformed("batch has fewer items than its count")
+		return b, malformedError("batch has fewer items than its count")
 	}
 	return Batch{Count: int(n), rest: r.Batch[5:], top: r.Head}, nil
 }
@@ -38,13 +38,13 @@ func ParseBatch(r *Request) (b Batch, err error) {
 func (b *Batch) Next(q *Request) error {
 	p := b.rest
 	if len(p) < 25 {
-		return malformed("truncated batch item")
+		return malformedError("truncated batch item")
 	}
 	index, digest, flags := binary.BigEndian.Uint32(p), p[4:24], p[24]
 	p = p[25:]
 	if flags&itemRepeat != 0 {
 		if q.Digest == nil {
-			return malformed("the first batch item is marked as a repeat")
+			return malformedError("the first batch item is marked as a repeat")
 		}
 		q.Digest, q.Timeout = digest, index
 		b.rest = p
@@ -58,7 +58,7 @@ func (b *Batch) Next(q *Request) error {
 		}
 	}
 	if len(p) < size {
-		return malformed("truncated batch item")
+		return malformedError("truncated batch item")
 	}
 	if flags&itemInfo != 0 {
 		h.Info1, h.Info2, h.Info3, p = p[0], p[1], p[2], p[3:]
@@ -88,7 +88,7 @@ func (b *Batch) Next(q *Request) error {
 // Done returns an error if bytes are left after the last item.
 func (b *Batch) Done() error {
 	if len(b.rest) > 0 {
-		return malformed("trailing bytes after a batch")
+		return malformedError("trailing bytes after a batch")
 	}
 	return nil
 }

@@ -13,11 +13,11 @@ import (
 // size, including the frame header, as a u64, and a zlib stream of the whole frame (command.go).
 func Inflate(b []byte) ([]byte, error) {
 	if len(b) < 8 {
-		return nil, malformed("truncated compressed message")
+		return nil, malformedError("truncated compressed message")
 	}
 	size := binary.BigEndian.Uint64(b)
 	if size < FrameSize || size > MaxFrame+FrameSize {
-		return nil, malformed(fmt.Sprintf("%d compressed bytes, limit %d", size, MaxFrame))
+		return nil, malformedError(fmt.Sprintf("%d compressed bytes, limit %d", size, MaxFrame))
 	}
 	z, err := zlib.NewReader(bytes.NewReader(b[8:]))
 	if err != nil {
@@ -29,11 +29,11 @@ func Inflate(b []byte) ([]byte, error) {
 	}
 	plain := out.Bytes()
 	if uint64(len(plain)) != size {
-		return nil, malformed("compressed message does not match its declared size")
+		return nil, malformedError("compressed message does not match its declared size")
 	}
 	f, err := ParseFrame(plain)
 	if err != nil || f.Type != TypeRecord || f.Size != len(plain)-FrameSize {
-		return nil, malformed("compressed payload is not a record message")
+		return nil, malformedError("compressed payload is not a record message")
 	}
 	return plain[FrameSize:], nil
 }

@@ -13,9 +13,9 @@ const (
 	LoginTTL        = 6 // seconds, u32
 )
 
-// loginHead is the size of the header before the fields. Byte 1 is the result, byte 2 the command,
+// loginHeaderSize is the size of the header before the fields. Byte 1 is the result, byte 2 the command,
 // and byte 3 the number of fields.
-const loginHead = 16
+const loginHeaderSize = 16
 
 // Login is an authentication message.
 type Login struct {
@@ -27,20 +27,20 @@ type Login struct {
 
 // ParseLogin parses an authentication message.
 func ParseLogin(b []byte) (m Login, err error) {
-	if len(b) < loginHead {
-		return m, malformed("truncated login")
+	if len(b) < loginHeaderSize {
+		return m, malformedError("truncated login")
 	}
 	m.Command = b[2]
-	rest := b[loginHead:]
+	rest := b[loginHeaderSize:]
 	for range b[3] {
-		if len(rest) < fieldSize {
-			return m, malformed("truncated login field")
+		if len(rest) < fieldHeaderSize {
+			return m, malformedError("truncated login field")
 		}
 		size := int(binary.BigEndian.Uint32(rest))
 		if size < 1 || size > len(rest)-4 {
-			return m, malformed("login field is longer than the message")
+			return m, malformedError("login field is longer than the message")
 		}
-		switch v := rest[fieldSize : 4+size]; rest[4] {
+		switch v := rest[fieldHeaderSize : 4+size]; rest[4] {
 		case loginUser:
 			m.User = string(v)
 		case loginCredential:
@@ -56,7 +56,7 @@ func ParseLogin(b []byte) (m Login, err error) {
 // AppendLogin appends a framed response. fields is indexed by field type; nil entries are omitted.
 func AppendLogin(b []byte, res Result, fields [][]byte) []byte {
 	at := len(b)
-	b = append(Begin(b), make([]byte, loginHead)...)
+	b = append(Begin(b), make([]byte, loginHeaderSize)...)
 	head := b[at+FrameSize:]
 	head[1] = byte(res)
 	for i, v := range fields {

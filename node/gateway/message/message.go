@@ -26,11 +26,11 @@ const (
 )
 
 const (
-	version   = 2 // the protocol version (command.go)
-	FrameSize = 8 // before each frame: version u8, type u8, size u48
-	HeadSize  = 22
-	fieldSize = 5 // length u32, type u8
-	opSize    = 8 // length u32, op u8, particle u8, version u8, length of the name u8
+	protocolVersion = 2 // the protocol version (command.go)
+	FrameSize       = 8 // before each frame: version u8, type u8, size u48
+	HeadSize        = 22
+	fieldHeaderSize = 5 // length u32, type u8
+	opHeaderSize    = 8 // length u32, op u8, particle u8, version u8, length of the name u8
 )
 
 // MaxFrame limits the size of a request. The largest record has 1 MiB, and a batch of writes can
@@ -40,7 +40,7 @@ const MaxFrame = 16 << 20
 // ErrFormat is wrapped by every error of a message that does not parse.
 var ErrFormat = errors.New("malformed message")
 
-func malformed(what string) error { return fmt.Errorf("%w: %s", ErrFormat, what) }
+func malformedError(what string) error { return fmt.Errorf("%w: %s", ErrFormat, what) }
 
 // Frame is the header that precedes each message.
 type Frame struct {
@@ -53,10 +53,10 @@ func ParseFrame(b []byte) (Frame, error) {
 	v := binary.BigEndian.Uint64(b)
 	f := Frame{Type: byte(v >> 48), Size: int(v & (1<<48 - 1))}
 	switch {
-	case v>>56 != version:
-		return f, malformed(fmt.Sprintf("version %d", v>>56))
+	case v>>56 != protocolVersion:
+		return f, malformedError(fmt.Sprintf("version %d", v>>56))
 	case f.Type < TypeInfo || f.Type > TypeCompressed:
-		return f, malformed(fmt.Sprintf("type %d", f.Type))
+		return f, malformedError(fmt.Sprintf("type %d", f.Type))
 	case f.Size > MaxFrame:
 		return f, fmt.Errorf("%w: %d bytes, limit %d", ErrFormat, f.Size, MaxFrame)
 	}
@@ -68,7 +68,7 @@ func Begin(b []byte) []byte { return append(b, 0, 0, 0, 0, 0, 0, 0, 0) }
 
 // End completes the frame that began at b[at].
 func End(b []byte, at int, frameType byte) {
-	binary.BigEndian.PutUint64(b[at:], version<<56|uint64(frameType)<<48|uint64(len(b)-at-FrameSize))
+	binary.BigEndian.PutUint64(b[at:], protocolVersion<<56|uint64(frameType)<<48|uint64(len(b)-at-FrameSize))
 }
 
 // Flags of a record message (command.go).
@@ -124,16 +124,16 @@ func (h *Head) Append(b []byte) []byte {
 // PutOps sets the number of ops in the head at b[at].
 func PutOps(b []byte, at, ops int) { binary.BigEndian.PutUint16(b[at+20:], uint16(ops)) }
 
-// epoch is when the protocol's expiry times begin: 2010-01-01, in seconds since the
+// expiryEpoch is when the protocol's expiry times begin: 2010-01-01, in seconds since the
 // Unix epoch (types/epoc.go).
-const epoch = 1262304000
+const expiryEpoch = 1262304000
 
 // Expiry converts seconds since the Unix epoch to the protocol's epoch. Zero means never in both.
 func Expiry(unix uint32) uint32 {
-	if unix <= epoch {
+	if unix <= expiryEpoch {
 		return 0
 	}
-	return unix - epoch
+	return unix - expiryEpoch
 }
 
 // Types of fields (field_type.go).
@@ -180,18 +180,18 @@ type Op struct {
 
 // nextOp takes an op off the front of b; ok is false if b does not hold one.
 func nextOp(b []byte) (op Op, rest []byte, ok bool) {
-	if len(b) < opSize {
+	if len(b) < opHeaderSize {
 		return op, nil, false
 	}
 	size, name := int(binary.BigEndian.Uint32(b)), int(b[7])
-	if size < opSize-4+name || size > len(b)-4 {
+	if size < opHeaderSize-4+name || size > len(b)-4 {
 		return op, nil, false
 	}
-	return Op{Kind: b[4], Particle: b[5], Name: b[opSize : opSize+name], Value: b[opSize+name : 4+size]}, b[4+size:], true
+	return Op{Kind: b[4], Particle: b[5], Name: b[opHeaderSize : opHeaderSize+name], Value: b[opHeaderSize+name : 4+size]}, b[4+size:], true
 }
 
 // AppendOp appends the head of an op and its name; size bytes of value must follow.
 func AppendOp[T []byte | string](b []byte, particle byte, name T, size int) []byte {
-	b = binary.BigEndian.AppendUint32(b, uint32(opSize-4+len(name)+size))
+	b = binary.BigEndian.AppendUint32(b, uint32(opHeaderSize-4+len(name)+size))
 	return append(append(b, OpRead, particle, 0, byte(len(name))), name...)
 }

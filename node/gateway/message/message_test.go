@@ -158,7 +158,7 @@ func TestACompressedMessageIsBoundedByWhatItSays(t *testing.T) {
 }
 
 func TestALoginIsRead(t *testing.T) {
-	b := append([]byte{0, 0, CommandLogin, 2}, make([]byte, loginHead-4)...)
+	b := append([]byte{0, 0, CommandLogin, 2}, make([]byte, loginHeaderSize-4)...)
 	b = AppendField(AppendField(b, loginUser, "ada"), loginCredential, "hash")
 	m, err := ParseLogin(b)
 	if err != nil || m.Command != CommandLogin || m.User != "ada" || m.Credential != "hash" {
@@ -205,7 +205,7 @@ func FuzzRequest(f *testing.F) {
 }
 
 func FuzzLogin(f *testing.F) {
-	f.Add(make([]byte, loginHead))
+	f.Add(make([]byte, loginHeaderSize))
 	f.Fuzz(func(t *testing.T, b []byte) { _, _ = ParseLogin(b) })
 }
 

@@ -30,7 +30,7 @@ type Request struct {
 // Parse reads a message, which r aliases from then on.
 func (r *Request) Parse(b []byte) error {
 	if len(b) < HeadSize || b[0] != HeadSize {
-		return malformed("missing 22-byte header")
+		return malformedError("missing 22-byte header")
 	}
 	r.Head.parse(b)
 	r.Fields = Fields{}
@@ -40,24 +40,24 @@ func (r *Request) Parse(b []byte) error {
 	}
 	r.ops = rest
 	if rest, err = skipOps(rest, int(r.Ops)); err == nil && len(rest) > 0 {
-		err = malformed("trailing bytes")
+		err = malformedError("trailing bytes")
 	}
 	return err
 }
 
 func (f *Fields) parse(b []byte, count int) (rest []byte, err error) {
 	for range count {
-		if len(b) < fieldSize {
-			return nil, malformed("truncated field")
+		if len(b) < fieldHeaderSize {
+			return nil, malformedError("truncated field")
 		}
 		size := int(binary.BigEndian.Uint32(b))
 		if b[4] == FieldBatch { // always last; the Go client counts a preceding filter twice in its size (command.go)
 			size = min(size, len(b)-4)
 		}
 		if size < 1 || size > len(b)-4 {
-			return nil, malformed("a field is longer than the message")
+			return nil, malformedError("a field is longer than the message")
 		}
-		if err := f.set(b[4], b[fieldSize:4+size]); err != nil {
+		if err := f.set(b[4], b[fieldHeaderSize:4+size]); err != nil {
 			return nil, err
 		}
 		b = b[4+size:]
@@ -75,29 +75,29 @@ func (f *Fields) set(kind byte, v []byte) error {
 		f.Key = v
 	case FieldDigest:
 		if len(v) != 20 {
-			return malformed("digest is not 20 bytes")
+			return malformedError("digest is not 20 bytes")
 		}
 		f.Digest = v
 	case FieldTxn:
 		f.Txn = true
 	case FieldPartitions:
 		if len(v)%2 != 0 {
-			return malformed("truncated partition ID")
+			return malformedError("truncated partition ID")
 		}
 		f.Partitions = v
 	case FieldDigests:
 		if len(v)%20 != 0 {
-			return malformed("truncated digest")
+			return malformedError("truncated digest")
 		}
 		f.Digests = v
 	case FieldMaxRecords:
 		if len(v) != 8 {
-			return malformed("record limit is not 8 bytes")
+			return malformedError("record limit is not 8 bytes")
 		}
 		f.MaxRecords = binary.BigEndian.Uint64(v)
 	case FieldRate:
 		if len(v) != 4 {
-			return malformed("rate is not 4 bytes")
+			return malformedError("rate is not 4 bytes")
 		}
 		f.Rate = binary.BigEndian.Uint32(v)
 	case FieldIndexRange:
@@ -118,7 +118,7 @@ func skipOps(b []byte, count int) (rest []byte, err error) {
 	for range count {
 		var ok bool
 		if _, b, ok = nextOp(b); !ok {
-			return nil, malformed("truncated operation")
+			return nil, malformedError("truncated operation")
 		}
 	}
 	return b, nil
