@@ -58,7 +58,7 @@ type SafeToStop struct {
 	AllQuiesced bool `json:"all_quiesced,omitempty"`
 }
 
-func (n *Node) outcome(done string, err error) Outcome {
+func (n *Node) newOutcome(done string, err error) Outcome {
 	o := Outcome{Node: n.id.String(), Done: done}
 	if err != nil {
 		o.Error, o.Again = err.Error(), errors.Is(err, quorum.ErrChanging)
@@ -66,16 +66,16 @@ func (n *Node) outcome(done string, err error) Outcome {
 	return o
 }
 
-func (n *Node) admin(c *conn, h wire.Header, payload []byte) {
+func (n *Node) handleAdmin(c *conn, h wire.Header, payload []byte) {
 	command, argument, _ := strings.Cut(string(payload), " ")
-	answer := n.query(command, argument)
+	answer := n.handleAdminQuery(command, argument)
 	changes := answer == nil
 	if !n.core.MayCommand(&c.session, changes) {
 		answer = Outcome{Node: n.id.String(), Error: "these credentials are restricted, and this command requires unrestricted ones"}
 	} else if command == adminMergeRevocations && c.Peer().Role == certs.RoleNode {
 		answer = n.mergeRevocations(c.Peer().Node, argument)
 	} else if changes {
-		answer = n.change(command, argument)
+		answer = n.handleAdminChange(command, argument)
 	}
 	if answer == nil {
 		answer = Outcome{Node: n.id.String(), Error: "this node does not know the command: are both programs of one version?"}
@@ -94,8 +94,8 @@ func (n *Node) admin(c *conn, h wire.Header, payload []byte) {
 	})
 }
 
-// query handles a read-only admin command. It returns nil for any other command.
-func (n *Node) query(command, argument string) any {
+// handleAdminQuery handles a read-only admin command. It returns nil for any other command.
+func (n *Node) handleAdminQuery(command, argument string) any {
 	switch command {
 	case AdminLoss:
 		return n.ReviveLoss(argument)
@@ -104,7 +104,7 @@ func (n *Node) query(command, argument string) any {
 	case AdminClock:
 		return Clock{n.id.String(), time.Now().UnixNano()}
 	case AdminForeground:
-		return n.foreground()
+		return n.foregroundStats()
 	case AdminVitals:
 		return n.vitals()
 	case AdminSafeToStop:
@@ -118,29 +118,29 @@ func (n *Node) query(command, argument string) any {
 	return nil
 }
 
-// change handles an admin command that may change the node. It returns nil for an unknown
+// handleAdminChange handles an admin command that may change the node. It returns nil for an unknown
 // command.
-func (n *Node) change(command, argument string) any {
+func (n *Node) handleAdminChange(command, argument string) any {
 	switch command {
 	case AdminQuiesce, AdminUnquiesce:
-		return n.outcome(n.Quiesce(command == AdminQuiesce))
+		return n.newOutcome(n.Quiesce(command == AdminQuiesce))
 	case AdminRevive:
 		i := slices.IndexFunc(n.namespaces, func(ns *namespace) bool { return ns.cfg.Name == argument })
 		if i >= 0 && n.namespaces[i].cfg.Strong {
-			return n.outcome("", fmt.Errorf("namespace %s uses strong consistency: run `headroom-node revive` from this release "+
+			return n.newOutcome("", fmt.Errorf("namespace %s uses strong consistency: run `headroom-node revive` from this release "+
 				"to see the data loss, and add --accept-loss to confirm it", argument))
 		}
 		return n.Revive(argument)
 	case AdminAcceptLoss:
 		return n.Revive(argument)
 	case AdminResolve:
-		return n.resolve(argument)
+		return n.resolveSetAside(argument)
 	case AdminRevoke, AdminAllow:
 		return n.changeRevocation(command, argument)
 	case AdminRoster:
 		var c RosterChange
 		if err := json.Unmarshal([]byte(argument), &c); err != nil {
-			return n.outcome("", fmt.Errorf("roster: %w", err))
+			return n.newOutcome("", fmt.Errorf("roster: %w", err))
 		}
 		return n.SetRoster(c)
 	}

@@ -53,13 +53,13 @@ func (n *Node) statusSetAside(ns *namespace, c *viewplan.Namespace) (list []Stat
 	return list
 }
 
-// resolve handles AdminResolve.
-func (n *Node) resolve(argument string) Outcome {
+// resolveSetAside handles AdminResolve.
+func (n *Node) resolveSetAside(argument string) Outcome {
 	switch action, name, _ := strings.Cut(argument, " "); action {
 	case ResolveMerge:
-		return n.outcome(n.core.Resolve(name, partition.Merge))
+		return n.newOutcome(n.core.Resolve(name, partition.Merge))
 	case ResolveDrop:
-		return n.outcome(n.core.Resolve(name, partition.Drop))
+		return n.newOutcome(n.core.Resolve(name, partition.Drop))
 	}
-	return n.outcome("", errors.New("resolve needs either merge or drop"))
+	return n.newOutcome("", errors.New("resolve needs either merge or drop"))
 }

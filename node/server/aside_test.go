@@ -45,10 +45,10 @@ func TestReplicasThatReturnADayAfterAReviveWaitForTheOperator(t *testing.T) {
 			t.Errorf("set aside: %+v, want the %d records of node2", a, only)
 		}
 		b.await("a reason not to stop node2", func() bool { _, why := b.nodes[2].SafeToStop(); return strings.Contains(why, "set aside") })
-		if o := b.nodes[2].change(AdminResolve, "keep default").(Outcome); o.Error == "" {
+		if o := b.nodes[2].handleAdminChange(AdminResolve, "keep default").(Outcome); o.Error == "" {
 			t.Errorf("an unknown action: %+v", o)
 		}
-		if o := b.nodes[2].change(AdminResolve, ResolveMerge+" default").(Outcome); !strings.Contains(o.Done, "is merging") {
+		if o := b.nodes[2].handleAdminChange(AdminResolve, ResolveMerge+" default").(Outcome); !strings.Contains(o.Done, "is merging") {
 			t.Fatalf("resolve: %+v", o)
 		}
 		b.await("the merge", func() bool {

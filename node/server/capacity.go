@@ -9,23 +9,23 @@ import (
 )
 
 const (
-	// capacityEvery is the interval at which a node checks its usage. Even a device that is written
+	// capacityCheckInterval is the interval at which a node checks its usage. Even a device that is written
 	// at 1 GB/s takes longer than that from the warning to the limit.
-	capacityEvery = time.Second
+	capacityCheckInterval = time.Second
 	// A namespace warns at warnShare of the stop-writes threshold, which leaves an operator a tenth
 	// of the capacity in which to act.
 	warnShare = 0.9
-	// memoryStop is the share of a memory limit at which package storage stops writes.
-	memoryStop = 0.9
+	// memoryStopShare is the share of a memory limit at which package storage stops writes.
+	memoryStopShare = 0.9
 )
 
 // fullness is how close a namespace is to stopping writes.
 type fullness uint8
 
 const (
-	roomy fullness = iota
+	hasFreeSpace fullness = iota
 	nearlyFull
-	stopped
+	writesStopped
 )
 
 // String is the name in logs and metrics.
@@ -35,22 +35,22 @@ func (f fullness) String() string { return [...]string{"roomy", "nearly full", "
 func fullnessOf(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) fullness {
 	switch {
 	case st.StopWrites:
-		return stopped
-	case filled(cfg, st, devices) > warnShare:
+		return writesStopped
+	case stopWritesShare(cfg, st, devices) > warnShare:
 		return nearlyFull
 	}
-	return roomy
+	return hasFreeSpace
 }
 
-// filled returns the usage as a share of the stop-writes threshold, for the memory limit or the
+// stopWritesShare returns the usage as a share of the stop-writes threshold, for the memory limit or the
 // fullest device.
-func filled(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) float64 {
-	return fullest(cfg, st, devices, memoryStop, float64(cmp.Or(cfg.StopWritesUsed, storage.DefaultStopUsed))/100)
+func stopWritesShare(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) float64 {
+	return highestUsage(cfg, st, devices, memoryStopShare, float64(cmp.Or(cfg.StopWritesUsed, storage.DefaultStopUsed))/100)
 }
 
-// fullest returns the highest usage of any of a namespace's limits. The limits are the given
+// highestUsage returns the highest usage of any of a namespace's limits. The limits are the given
 // shares of its memory limit and of each working device.
-func fullest(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats, ofMemory, ofDevice float64) (share float64) {
+func highestUsage(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats, ofMemory, ofDevice float64) (share float64) {
 	if cfg.MemoryLimit > 0 {
 		share = float64(st.IndexBytes+st.DataBytes) / (ofMemory * float64(cfg.MemoryLimit))
 	}
@@ -65,13 +65,13 @@ func fullest(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceSta
 // watchCapacity logs when a namespace becomes nearly full, stops writes or resumes them. It runs
 // until ctx ends.
 func (n *Node) watchCapacity(ctx context.Context) {
-	every(ctx, capacityEvery, func() {
-		n.deriveLimits()
+	runEvery(ctx, capacityCheckInterval, func() {
+		n.deriveMemoryLimits()
 		for _, ns := range n.namespaces {
-			was := fullness(ns.full.Load())
-			is := fullnessOf(ns.live(), ns.store.Stats(), ns.store.Devices())
+			was := fullness(ns.loggedFullness.Load())
+			is := fullnessOf(ns.currentConfig(), ns.store.Stats(), ns.store.Devices())
 			if was != is {
-				ns.full.Store(uint32(is))
+				ns.loggedFullness.Store(uint32(is))
 				n.logFullness(ns, was, is)
 			}
 		}
@@ -81,9 +81,9 @@ func (n *Node) watchCapacity(ctx context.Context) {
 func (n *Node) logFullness(ns *namespace, was, is fullness) {
 	log := n.log.With("namespace", ns.cfg.Name)
 	switch {
-	case is == stopped:
+	case is == writesStopped:
 		log.Error("out of space: writes are rejected, reads and deletes continue; delete records, raise the limit, or add nodes")
-	case is == nearlyFull && was == roomy:
+	case is == nearlyFull && was == hasFreeSpace:
 		log.Warn("nearly full: usage is above nine tenths of the stop-writes threshold; delete records, raise the limit, or add nodes")
 	default:
 		log.Info("space is available again", "level", is.String())

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// renewEvery is the interval at which the credentials directory is reread.
-	renewEvery = time.Minute
+	// certReloadInterval is the interval at which the credentials directory is reread.
+	certReloadInterval = time.Minute
 	// CertificateWarning is how long before its certificate expires a node starts to warn.
 	CertificateWarning = 30 * 24 * time.Hour
 )
@@ -21,9 +21,9 @@ const (
 func (n *Node) renewCertificates(ctx context.Context) {
 	var loggedErr, loggedExpiry string
 	ticks := 0
-	every(ctx, revokeEvery, func() {
+	runEvery(ctx, revocationSyncInterval, func() {
 		ticks++
-		if ticks%int(renewEvery/revokeEvery) == 0 || n.core.IsWithdrawn() || n.expiryProblem(time.Now()) != "" {
+		if ticks%int(certReloadInterval/revocationSyncInterval) == 0 || n.core.IsWithdrawn() || n.expiryProblem(time.Now()) != "" {
 			n.reloadCertificates(&loggedErr)
 		}
 		var s Status
@@ -45,7 +45,7 @@ func (n *Node) renewCertificates(ctx context.Context) {
 // reloadCertificates rereads the credentials of the node and its links. It does not repeat the error
 // in logged, which it updates.
 func (n *Node) reloadCertificates(logged *string) {
-	if who := n.ep.Stats().Revoked.Swap(nil); who != nil {
+	if who := n.endpoint.Stats().Revoked.Swap(nil); who != nil {
 		n.log.Warn("rejecting connections that use revoked credentials", "peer", who.String())
 	}
 	changed, err := n.creds.Renew()

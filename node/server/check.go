@@ -19,7 +19,7 @@ import (
 // settings that conflict with the node's stored data. The error wraps ErrConfig.
 func Check(cfg Config) error {
 	cfg = cfg.withDefaults()
-	for _, check := range []func() error{cfg.Validate, cfg.checkFiles, cfg.checkIdentity, cfg.checkConsistency, cfg.checkStorage} {
+	for _, check := range []func() error{cfg.Validate, cfg.checkFileLimit, cfg.checkIdentity, cfg.checkConsistency, cfg.checkStorage} {
 		if err := check(); err != nil {
 			return fmt.Errorf("%w: %w", ErrConfig, err)
 		}
@@ -44,7 +44,7 @@ func (c *Config) ownID() (cluster.NodeID, error) {
 	if c.Insecure || c.Credentials == "" {
 		return c.Node, nil
 	}
-	if host, _, _ := net.SplitHostPort(c.Listen); !hasNode(c.Credentials) && loopback.Is(host) && certs.IsDev(c.Credentials) {
+	if host, _, _ := net.SplitHostPort(c.Listen); !hasNodeCertificate(c.Credentials) && loopback.Is(host) && certs.IsDev(c.Credentials) {
 		return c.Node, nil
 	}
 	creds, err := certs.Load(c.Credentials)

@@ -47,7 +47,7 @@ func (c *Config) validateLinks() error {
 				return err
 			}
 		}
-		if err := c.validateShipped(l); err != nil {
+		if err := c.validateLink(l); err != nil {
 			return err
 		}
 	}
@@ -63,8 +63,8 @@ func (c *Config) validateLinks() error {
 	return nil
 }
 
-// validateShipped checks the namespaces and credentials of a link.
-func (c *Config) validateShipped(l *LinkConfig) error {
+// validateLink checks the namespaces and credentials of a link.
+func (c *Config) validateLink(l *LinkConfig) error {
 	if err := c.checkNamespacesExist("link "+l.Name, l.Namespaces); err != nil {
 		return err
 	}

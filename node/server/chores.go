@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// A node becomes idle after idleAfter consecutive sweeps that found nothing in flight, which
+	// A node becomes idle after sweepsUntilIdle consecutive sweeps that found nothing in flight, which
 	// take a second. The control plane then runs the chores during its own iterations, at most once
 	// per idleInterval, so that the process wakes up once for both. A message to another node that
 	// is lost at that moment is resent correspondingly later.
-	idleAfter    = 100
-	idleInterval = 50 * time.Millisecond
+	sweepsUntilIdle = 100
+	idleInterval    = 50 * time.Millisecond
 	// maxIdleInterval is the longest interval between chores while the control plane is blocked,
 	// for example by a full disk.
 	maxIdleInterval = 250 * time.Millisecond
@@ -27,11 +27,11 @@ const (
 type chores struct {
 	mu          sync.Mutex // guards all below; held during the chores
 	timer       *time.Timer
-	idle        bool            // whether the control plane runs the chores; see idleAfter
+	idle        bool            // whether the control plane runs the chores; see sweepsUntilIdle
 	emptySweeps int             // consecutive sweeps that found nothing in flight
 	lastRun     cluster.Instant // when the chores last ran
 	nextAdjust  cluster.Instant // when to next report progress to the peers and adjust the migration rate
-	governor    governor
+	governor    migrationGovernor
 }
 
 // runChores runs the chores until ctx ends, except when the control plane has just run them.
@@ -79,7 +79,7 @@ func (n *Node) scheduleChoresLocked() {
 
 // runChoresLocked runs the chores, unless the node is idle and they have just run.
 func (n *Node) runChoresLocked() {
-	c, now := &n.chores, n.mono()
+	c, now := &n.chores, n.monotonicNow()
 	if c.idle && now.Sub(c.lastRun) < idleInterval {
 		return
 	}
@@ -92,9 +92,9 @@ func (n *Node) runChoresLocked() {
 		c.nextAdjust = now.Add(throttle.Interval - member.SweepEvery/2) // the timer is never early
 		n.core.SendProgress()
 		n.updateReadiness()
-		if n.govern(&c.governor) {
+		if n.adjustMigrationRate(&c.governor) {
 			c.emptySweeps = 0 // the rate needs regular adjustments
 		}
 	}
-	c.idle = c.emptySweeps > idleAfter
+	c.idle = c.emptySweeps > sweepsUntilIdle
 }

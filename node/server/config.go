@@ -250,8 +250,8 @@ func (c *Config) validateLimits() error {
 	return nil
 }
 
-// portTaken reports whether HTTP or the gateway is configured with the TCP port of Listen.
-func (c *Config) portTaken() bool {
+// reusesListenPort reports whether HTTP or the gateway is configured with the TCP port of Listen.
+func (c *Config) reusesListenPort() bool {
 	_, port, _ := net.SplitHostPort(c.Listen)
 	for _, other := range []string{c.HTTP, c.ClientProtocol} {
 		if _, p, err := net.SplitHostPort(other); err == nil && p == port && p != "0" {
@@ -271,7 +271,7 @@ func (c *Config) validateTransports() error {
 	if c.NodeTransport == transport.TCP && c.clientTransport() == transport.QUIC {
 		return fmt.Errorf("node-transport tcp needs the TCP port of listen %s, so transport must not be quic, and http and client-protocol must use other ports", c.Listen)
 	}
-	if c.Transport == transport.TCP && c.portTaken() {
+	if c.Transport == transport.TCP && c.reusesListenPort() {
 		return fmt.Errorf("transport tcp: http or client-protocol uses the same TCP port as listen %s: choose another port for one of them", c.Listen)
 	}
 	return nil
@@ -279,7 +279,7 @@ func (c *Config) validateTransports() error {
 
 // clientTransport returns the protocol that the endpoint offers to clients.
 func (c *Config) clientTransport() transport.Protocol {
-	if c.portTaken() {
+	if c.reusesListenPort() {
 		return transport.QUIC
 	}
 	return c.Transport
@@ -342,7 +342,7 @@ func (n *NamespaceConfig) validate() error {
 
 // validateEviction requires evict-used to be below the stop-writes threshold.
 func (n *NamespaceConfig) validateEviction() error {
-	stop := 100 * memoryStop
+	stop := 100 * memoryStopShare
 	if len(n.Devices) > 0 {
 		stop = min(stop, float64(cmp.Or(n.StopWritesUsed, storage.DefaultStopUsed)))
 	}

@@ -40,14 +40,14 @@ func (c *conn) Answer(h wire.Header, m framing.Message) {
 
 func (c *conn) Waited() time.Duration { return c.SinceRead() }
 
-// handler implements transport.Handler for a Node.
-type handler struct{ n *Node }
+// transportHandler implements transport.Handler for a Node.
+type transportHandler struct{ n *Node }
 
-func (h handler) Opened(c *transport.Conn) {
+func (h transportHandler) Opened(c *transport.Conn) {
 	p := c.Peer()
 	own := &conn{
 		Conn:    c,
-		session: member.Session{Class: framing.Class(p.Class), Peer: p.Node, Stripe: p.Stripe, Number: h.n.opened.Add(1)},
+		session: member.Session{Class: framing.Class(p.Class), Peer: p.Node, Stripe: p.Stripe, Number: h.n.connsOpened.Add(1)},
 	}
 	if p.Limits != (certs.Limits{}) {
 		own.session.Limits = &member.Limits{Client: p.Name, ReadOnly: p.ReadOnly, Namespaces: p.Limits.Names(), Link: p.Link}
@@ -57,17 +57,17 @@ func (h handler) Opened(c *transport.Conn) {
 }
 
 // Preview implements transport.Previewer.
-func (h handler) Preview(c *transport.Conn, frames []byte) {
+func (h transportHandler) Preview(c *transport.Conn, frames []byte) {
 	h.n.core.Preview(&c.State.(*conn).session, frames)
 }
 
-func (h handler) Drained(c *transport.Conn) {
+func (h transportHandler) Drained(c *transport.Conn) {
 	s := &c.State.(*conn).session
 	h.n.core.Drained(s)
 	s.Trim(c.BufferShare())
 }
 
-func (h handler) Closed(c *transport.Conn, err error) {
+func (h transportHandler) Closed(c *transport.Conn, err error) {
 	n := h.n
 	used := n.inbound.closed(c) && c.Peer().Node < n.id // see sendReplication
 	if c.Peer().Class == transport.ClassClient {
@@ -84,24 +84,24 @@ func (h handler) Closed(c *transport.Conn, err error) {
 	}
 }
 
-func (h handler) Frames(c *transport.Conn, f wire.Header, payload []byte) {
+func (h transportHandler) Frames(c *transport.Conn, f wire.Header, payload []byte) {
 	own := c.State.(*conn)
 	if !h.n.revocations.admitting.Load() && !h.n.awaitRevocations(c) {
 		return
 	}
 	if f.Kind == wire.KindAdmin && own.session.Class == framing.Client {
-		h.n.admin(own, f, payload)
+		h.n.handleAdmin(own, f, payload)
 		return
 	}
 	h.n.core.Receive(own, &own.session, f, payload)
-	if f.Kind == wire.KindBatchGet && len(payload) >= longBatch {
+	if f.Kind == wire.KindBatchGet && len(payload) >= longBatchBytes {
 		c.Flush() // the client decodes this response while the node reads the next batch
 	}
 }
 
-// longBatch is the payload size of a batch of about 50 keys. Reading that many records takes longer
+// longBatchBytes is the payload size of a batch of about 50 keys. Reading that many records takes longer
 // than the system call of a flush.
-const longBatch = 1 << 10
+const longBatchBytes = 1 << 10
 
 // inboundConns holds the latest replication connection (stripe 0) that each peer dialed.
 type inboundConns struct{ conns sync.Map } // maps cluster.NodeID to *transport.Conn
@@ -123,14 +123,14 @@ func (m *inboundConns) closed(c *transport.Conn) bool {
 // CPU time per put in 12 of 15 pairs of runs (four nodes, 64 writers, median 30 instead of 35 us).
 func (n *Node) sendReplication(to cluster.NodeID, h wire.Header, m framing.Message) error {
 	add := func(b []byte) []byte { return appendFrame(b, h, m) }
-	if c := n.dialedByLower(to); c != nil && c.Append(add) == nil {
+	if c := n.connFromLowerID(to); c != nil && c.Append(add) == nil {
 		return nil
 	}
 	return n.mesh.Send(to, transport.ClassReplication, add)
 }
 
-// dialedByLower returns the replication connection that a peer dialed, if its id is the lower one.
-func (n *Node) dialedByLower(peer cluster.NodeID) *transport.Conn {
+// connFromLowerID returns the replication connection that a peer dialed, if its id is the lower one.
+func (n *Node) connFromLowerID(peer cluster.NodeID) *transport.Conn {
 	if peer < n.id {
 		if c, ok := n.inbound.conns.Load(peer); ok {
 			return c.(*transport.Conn)
@@ -142,7 +142,7 @@ func (n *Node) dialedByLower(peer cluster.NodeID) *transport.Conn {
 // replicationProtocol returns the protocol of the connection that sendReplication uses, or "" if
 // there is none.
 func (n *Node) replicationProtocol(peer cluster.NodeID) transport.Protocol {
-	if c := n.dialedByLower(peer); c != nil {
+	if c := n.connFromLowerID(peer); c != nil {
 		return c.Protocol()
 	}
 	return n.mesh.Protocol(peer, transport.ClassReplication)
@@ -153,7 +153,7 @@ func (n *Node) replicationConns(peer cluster.NodeID) int {
 	if n.replicationProtocol(peer) == "" {
 		return 0
 	}
-	return 1 + n.ep.OpenStripes(peer, transport.ClassReplication)
+	return 1 + n.endpoint.OpenStripes(peer, transport.ClassReplication)
 }
 
 // roundTrip returns the lowest round-trip time measured to a peer, or zero without a connection.

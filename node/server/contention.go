@@ -9,21 +9,21 @@ import (
 	"headroom/node/internal/protocol/txn"
 )
 
-// maxMeasurement keeps a measurement of serial sections within the HTTP server's write timeout.
-const maxMeasurement = 25 * time.Second
+// maxMeasureDuration keeps a measurement of serial sections within the HTTP server's write timeout.
+const maxMeasureDuration = 25 * time.Second
 
-// serveSerial measures the node's serial sections. Only builds with the tag "scaling" serve it.
-func (n *Node) serveSerial(w http.ResponseWriter, r *http.Request) {
+// serveSerialSections measures the node's serial sections. Only builds with the tag "scaling" serve it.
+func (n *Node) serveSerialSections(w http.ResponseWriter, r *http.Request) {
 	d, err := time.ParseDuration(r.FormValue("for"))
-	if err != nil || d < 0 || d > maxMeasurement {
-		http.Error(w, "the parameter \"for\" must be a duration of at most "+maxMeasurement.String(), http.StatusBadRequest)
+	if err != nil || d < 0 || d > maxMeasureDuration {
+		http.Error(w, "the parameter \"for\" must be a duration of at most "+maxMeasureDuration.String(), http.StatusBadRequest)
 		return
 	}
 	var before, after contention.Work
 	s, err := contention.Measure(func() {
-		before = n.work()
+		before = n.operationCount()
 		pause(r.Context(), d)
-		after = n.work()
+		after = n.operationCount()
 	})
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)
@@ -33,8 +33,8 @@ func (n *Node) serveSerial(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(s) // fails when the client has gone
 }
 
-// work counts the operations since the node started.
-func (n *Node) work() (w contention.Work) {
+// operationCount counts the operations since the node started.
+func (n *Node) operationCount() (w contention.Work) {
 	for _, ns := range n.namespaces {
 		w.Requests += ns.Stats.FastReads.Load()
 		ns.EachShard(func(s txn.Stats) { w.Requests += s.Reads + s.Writes })

@@ -11,14 +11,14 @@ import (
 	"headroom/node/wire"
 )
 
-// maxEvents limits the events queued for the control goroutine. With 128 nodes and a heartbeat
+// maxControlEvents limits the events queued for the control goroutine. With 128 nodes and a heartbeat
 // every 100 ms, it holds three seconds of heartbeats. Further events are dropped and counted,
 // which is safe because heartbeats and membership messages are repeated.
-const maxEvents = 4096
+const maxControlEvents = 4096
 
-// post queues f for the control goroutine without blocking. It reports whether f was queued.
-func (n *Node) post(f func(now cluster.Instant)) bool {
-	ok := offer(n.events, f)
+// postControlEvent queues f for the control goroutine without blocking. It reports whether f was queued.
+func (n *Node) postControlEvent(f func(now cluster.Instant)) bool {
+	ok := trySend(n.events, f)
 	if !ok {
 		n.eventsDropped.Add(1)
 	}
@@ -29,7 +29,7 @@ func (n *Node) post(f func(now cluster.Instant)) bool {
 type control struct {
 	mu         chanMutex               // held while the control plane works; guards all below, Node.meta and Node.wasBlocked
 	suspension machine.SuspendDetector // detects that the machine was suspended
-	planned    cluster.Instant         // when the next turn is due, unless an event arrives earlier
+	nextTurnAt cluster.Instant         // when the next turn is due, unless an event arrives earlier
 	alarm      *timer.Timer            // expires at planned; created before the control plane starts
 }
 
@@ -39,7 +39,7 @@ type chanMutex chan struct{}
 
 func (m chanMutex) Lock()         { m <- struct{}{} }
 func (m chanMutex) Unlock()       { <-m }
-func (m chanMutex) TryLock() bool { return offer(m, struct{}{}) }
+func (m chanMutex) TryLock() bool { return trySend(m, struct{}{}) }
 
 // newAlarm returns the control plane's timer. In virtual time it uses a Go timer.
 func newAlarm(virtual bool) *timer.Timer {
@@ -58,7 +58,7 @@ func (n *Node) runEvents(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case f := <-n.events:
-			n.turn(f)
+			n.runControlTurn(f)
 		}
 	}
 }
@@ -67,40 +67,40 @@ func (n *Node) runEvents(ctx context.Context) {
 func (n *Node) runAlarms(ctx context.Context) {
 	context.AfterFunc(ctx, func() { n.control.alarm.Close() })
 	for n.control.alarm.Wait() == nil && ctx.Err() == nil {
-		n.turn(nil)
+		n.runControlTurn(nil)
 	}
 }
 
-// turn runs f, which may be nil, and all queued events, followed by one iteration of the control
+// runControlTurn runs f, which may be nil, and all queued events, followed by one iteration of the control
 // plane. It sets the alarm for the next iteration.
-func (n *Node) turn(f func(now cluster.Instant)) {
+func (n *Node) runControlTurn(f func(now cluster.Instant)) {
 	n.control.mu.Lock()
-	n.turnLocked(f)
+	n.runControlTurnLocked(f)
 	n.control.mu.Unlock()
 	n.runChoresIfIdle()
 }
 
-// turnLocked is turn without the chores.
-func (n *Node) turnLocked(f func(now cluster.Instant)) {
+// runControlTurnLocked is runControlTurn without the chores.
+func (n *Node) runControlTurnLocked(f func(now cluster.Instant)) {
 	if !n.awaitDataDirLocked() {
 		return
 	}
 	n.detectPauseLocked()
 	if f != nil {
-		f(n.mono())
+		f(n.monotonicNow())
 		for range len(n.events) { // drain the queue, so that a burst of events needs only one Turn
-			(<-n.events)(n.mono())
+			(<-n.events)(n.monotonicNow())
 		}
 	}
-	next, now := n.core.Turn(n.mono()), n.mono()
+	next, now := n.core.Turn(n.monotonicNow()), n.monotonicNow()
 	wait := min(max(next.Sub(now), 100*time.Microsecond), time.Second)
-	n.control.planned = now.Add(wait)
+	n.control.nextTurnAt = now.Add(wait)
 	_ = n.control.alarm.Arm(wait) // fails when the node has ended
 }
 
 // detectPauseLocked notifies the control plane if the machine was suspended or the process was paused.
 func (n *Node) detectPauseLocked() {
-	read, wall := host{n}.Clocks()
+	read, wall := memberHost{n}.Clocks()
 	if n.control.suspension.Check() {
 		n.core.Resumed()
 		n.log.Warn("the machine was suspended; waiting for the others to confirm this node")
@@ -118,27 +118,27 @@ func (n *Node) detectPauseLocked() {
 func (n *Node) receiveHeartbeat(payload []byte, from net.Addr) {
 	p, err := wire.ParsePulse(payload)
 	if err != nil {
-		n.badPulses.Add(1)
+		n.badHeartbeats.Add(1)
 		return
 	}
 	if !n.core.Identity.IsForeign(p) {
-		n.heartbeats.note(p)
+		n.heartbeats.recordHeartbeat(p)
 	}
 	deliver := func(now cluster.Instant) cluster.Instant {
-		n.ep.Heard(p.Addr, from)
+		n.endpoint.Heard(p.Addr, from)
 		return n.core.Pulse(now, p, from.String())
 	}
 	if !n.control.mu.TryLock() {
-		n.post(func(now cluster.Instant) { deliver(now) })
+		n.postControlEvent(func(now cluster.Instant) { deliver(now) })
 		return
 	}
 	defer n.control.mu.Unlock()
-	if n.control.planned == 0 { // the node is starting
-		n.post(func(now cluster.Instant) { deliver(now) })
+	if n.control.nextTurnAt == 0 { // the node is starting
+		n.postControlEvent(func(now cluster.Instant) { deliver(now) })
 		return
 	}
 	n.detectPauseLocked()
-	if deliver(n.mono()) < n.control.planned {
-		n.post(func(cluster.Instant) {}) // an empty event triggers an earlier turn
+	if deliver(n.monotonicNow()) < n.control.nextTurnAt {
+		n.postControlEvent(func(cluster.Instant) {}) // an empty event triggers an earlier turn
 	}
 }

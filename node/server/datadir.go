@@ -30,8 +30,8 @@ type dataDir struct {
 
 // dataDirHang describes the overdue operations in the data-dir.
 type dataDirHang struct {
-	problem string
-	stops   bool // the node stops serving
+	problem      string
+	stopsService bool // the node stops serving
 }
 
 func isBackgroundFile(name string) bool {
@@ -58,11 +58,11 @@ func (n *Node) guardDataDir() {
 	if n.cfg.wrapDir != nil {
 		dir = n.cfg.wrapDir(dir)
 	}
-	n.dir.guard = disk.NewDirGuard(dir, n.cfg.dataDirTimeout(), n.noteOverdue)
+	n.dir.guard = disk.NewDirGuard(dir, n.cfg.dataDirTimeout(), n.publishOverdueFiles)
 }
 
-// noteOverdue publishes and logs the overdue operations.
-func (n *Node) noteOverdue(names []string) {
+// publishOverdueFiles publishes and logs the overdue operations.
+func (n *Node) publishOverdueFiles(names []string) {
 	if len(names) == 0 {
 		n.dir.hang.Store(nil)
 		n.cfg.Log.Info("data-dir responds again", "dir", n.cfg.DataDir)
@@ -72,12 +72,12 @@ func (n *Node) noteOverdue(names []string) {
 	path := filepath.Join(n.cfg.DataDir, names[max(i, 0)])
 	timeout := n.cfg.dataDirTimeout()
 	h := &dataDirHang{
-		stops: i >= 0,
+		stopsService: i >= 0,
 		problem: fmt.Sprintf("data-dir does not respond: an operation on %s has taken longer than %v; check its file system",
 			path, timeout),
 	}
-	if was := n.dir.hang.Swap(h); was == nil || h.stops && !was.stops {
-		n.cfg.Log.Error("data-dir does not respond; check its file system", "file", path, "timeout", timeout, "out_of_service", h.stops)
+	if was := n.dir.hang.Swap(h); was == nil || h.stopsService && !was.stopsService {
+		n.cfg.Log.Error("data-dir does not respond; check its file system", "file", path, "timeout", timeout, "out_of_service", h.stopsService)
 	}
 }
 
@@ -92,11 +92,11 @@ func (d *dataDir) problem() string {
 // isStalled reports whether an overdue operation keeps the node out of service.
 func (d *dataDir) isStalled() bool {
 	h := d.hang.Load()
-	return h != nil && h.stops
+	return h != nil && h.stopsService
 }
 
-// isUnstored reports whether a full or hung data-dir keeps the node out of service.
-func (n *Node) isUnstored() bool { return n.unstored.Load() != nil || n.dir.isStalled() }
+// isDataDirBlocking reports whether a full or hung data-dir keeps the node out of service.
+func (n *Node) isDataDirBlocking() bool { return n.storeFailure.Load() != nil || n.dir.isStalled() }
 
 // awaitDataDirLocked blocks the control plane while the data-dir is stalled. It reports false if the
 // node stops meanwhile.
@@ -107,7 +107,7 @@ func (n *Node) awaitDataDirLocked() bool {
 		select {
 		case <-n.done:
 			return false
-		case <-time.After(storeRetry):
+		case <-time.After(storeRetryInterval):
 		}
 	}
 	return true

@@ -90,7 +90,7 @@ func (b *bubble) awaitContinuesWithout(id byte, file string) {
 	if s := n.Status(); !strings.Contains(s.DataDirError, file) || s.Problem != s.DataDirError {
 		b.t.Errorf("problem %q, data-dir error %q; want both to name %s", s.Problem, s.DataDirError, file)
 	}
-	if isReady(n, "") || isReady(n, "?check=serving") || n.core.Now().Lease > n.mono() {
+	if isReady(n, "") || isReady(n, "?check=serving") || n.core.Now().Lease > n.monotonicNow() {
 		b.t.Error("the node is ready or has a lease")
 	}
 }
@@ -103,7 +103,7 @@ func TestAHungDataDirDoesNotStallACache(t *testing.T) {
 	inBubbleWith(t, 3, f.on(3, asCache(t)), func(b *bubble) {
 		b.fill(30)
 		b.await("redundancy", b.redundant)
-		time.Sleep(2 * storeEvery)
+		time.Sleep(2 * stateStoreInterval)
 		f.freeze()
 		key := 100
 		for ; b.putCached(key) == nil; key++ {

@@ -22,7 +22,7 @@ func TestFreezeReportsAndTheNodeServesAgain(t *testing.T) {
 	b := start(Config{Node: 2, Seeds: []string{a.Addr()}})
 	eventually(t, "node 1 has granted node 2 a lease", func() bool {
 		v := a.View()
-		return v != nil && len(v.Members) == 2 && a.GrantedUntil(b.id, b.inc) > a.mono()
+		return v != nil && len(v.Members) == 2 && a.GrantedUntil(b.id, b.incarnation) > a.monotonicNow()
 	})
 	if until := a.GrantedUntil(99, 1); until != 0 {
 		t.Errorf("an unknown node has a lease until %v", until)
@@ -45,7 +45,7 @@ func TestFreezeReportsAndTheNodeServesAgain(t *testing.T) {
 		}
 	}
 	a.Close()
-	if a.Freeze(a.View().Key, nil) != nil || a.GrantedUntil(b.id, b.inc) != 0 {
+	if a.Freeze(a.View().Key, nil) != nil || a.GrantedUntil(b.id, b.incarnation) != 0 {
 		t.Error("a closed node reports partitions or leases")
 	}
 }

@@ -29,8 +29,8 @@ func (n *Node) openStore(ns *namespace) error {
 	c := &ns.cfg
 	cfg := storage.Config{MemoryLimit: c.MemoryLimit}
 	if len(c.Devices) > 0 {
-		// This limit applies during the startup scan. deriveLimits sets the final one.
-		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, recordMemory(n.usable.Memory))
+		// This limit applies during the startup scan. deriveMemoryLimits sets the final one.
+		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, recordMemory(n.usableResources.Memory))
 		ns.dir = n.dir.guard
 		l := &storage.LogConfig{
 			Name:        c.Name,
@@ -40,11 +40,11 @@ func (n *Node) openStore(ns *namespace) error {
 			LowWater:    c.LowWater,
 			StopUsed:    c.StopWritesUsed,
 			Replicated:  c.ReplicationFactor > 1,
-			Scanned:     n.startup.advance,
+			Scanned:     n.startup.setScanProgress,
 			Reapable:    func(newest hlc.Stamp) storage.Watermark { return n.reapable(c, newest) },
 			InMemory:    c.InMemory,
 			NewID:       rand.Uint64,
-			MadeDurable: func() { signal(ns.durable) },
+			MadeDurable: func() { signal(ns.writesDurable) },
 			Failed:      func(slot int, err error) { n.deviceFailed(ns, slot, err) },
 			Damaged:     func(d record.Digest) { n.recordDamaged(ns, d) },
 		}
@@ -52,10 +52,10 @@ func (n *Node) openStore(ns *namespace) error {
 		if err != nil {
 			return err
 		}
-		l.Devices, cfg.Log = ns.guard(devices), l
-		ns.failing = make(chan int, len(devices))
+		l.Devices, cfg.Log = ns.guardDevices(devices), l
+		ns.failedSlots = make(chan int, len(devices))
 		ns.devices = devices
-		ns.classes = make([]atomic.Pointer[deviceClass], len(devices))
+		ns.deviceClasses = make([]atomic.Pointer[deviceClass], len(devices))
 	}
 	store, err := storage.Open(cfg)
 	if err != nil {
@@ -68,15 +68,15 @@ func (n *Node) openStore(ns *namespace) error {
 	}
 	if store.Waits() {
 		for range c.Devices {
-			ns.readers = append(ns.readers, newReaders(sizing.DeviceReaders(n.cfg.Cores, len(c.Devices))))
+			ns.readers = append(ns.readers, newDeviceReaders(sizing.DeviceReaders(n.cfg.Cores, len(c.Devices))))
 		}
 	}
 	return nil
 }
 
-// guard wraps each device in a disk.Guard. A device that hangs or disappears is then marked failed,
+// guardDevices wraps each device in a disk.Guard. A device that hangs or disappears is then marked failed,
 // and the node keeps running.
-func (ns *namespace) guard(devices []disk.Device) []disk.Device {
+func (ns *namespace) guardDevices(devices []disk.Device) []disk.Device {
 	ns.guards = make([]*disk.Guard, len(devices))
 	guarded := make([]disk.Device, len(devices))
 	for i, d := range devices {
@@ -138,19 +138,19 @@ func openDevice(path string, size int64) (disk.Device, error) {
 	return emulate.OpenPath(path, size)
 }
 
-// classify detects the class of each device for Status. It runs in the background, and takes up to
+// classifyDevices detects the class of each device for Status. It runs in the background, and takes up to
 // class.ProbeTime per device.
-func (n *Node) classify(ctx context.Context, ns *namespace) {
+func (n *Node) classifyDevices(ctx context.Context, ns *namespace) {
 	for i, path := range ns.cfg.Devices {
 		if e, ok := ns.devices[i].(*emulate.Device); ok {
-			ns.classes[i].Store(&deviceClass{e.Report().Class, "emulated; class taken from its profile"})
+			ns.deviceClasses[i].Store(&deviceClass{e.Report().Class, "emulated; class taken from its profile"})
 			continue
 		}
 		_, c, why, err := class.Detect(ctx, path)
 		if err != nil {
 			why = err.Error()
 		}
-		ns.classes[i].Store(&deviceClass{string(c), why})
+		ns.deviceClasses[i].Store(&deviceClass{string(c), why})
 	}
 }
 
@@ -161,9 +161,9 @@ type deviceClass struct{ class, why string }
 func (n *Node) startDevices(ctx context.Context, ns *namespace) {
 	n.wg.Go(func() { ns.store.Run(ctx, ns.cfg.CommitToDevice) })
 	n.wg.Go(func() { ns.forwardDeviceEvents(ctx) })
-	n.wg.Go(func() { n.raid(ctx, ns) })
+	n.wg.Go(func() { n.runRaids(ctx, ns) })
 	if ns.cfg.OpenDevice == nil {
-		n.wg.Go(func() { n.classify(ctx, ns) })
+		n.wg.Go(func() { n.classifyDevices(ctx, ns) })
 	}
 	n.wg.Go(func() { n.storeReplicaStates(ctx, ns) })
 	for slot, g := range ns.guards {
@@ -183,13 +183,13 @@ func (n *Node) startDevices(ctx context.Context, ns *namespace) {
 func (n *Node) deviceFailed(ns *namespace, slot int, err error) {
 	n.log.Error("device failed: its replicas will be recreated on other devices and nodes", "namespace",
 		ns.cfg.Name, "path", ns.cfg.Devices[slot], "err", err)
-	ns.failing <- slot // does not block: each device fails once, and the channel has capacity for all
+	ns.failedSlots <- slot // does not block: each device fails once, and the channel has capacity for all
 }
 
 func (n *Node) recordDamaged(ns *namespace, d record.Digest) {
 	pid := d.Partition()
 	n.log.Warn("corrupt record", "namespace", ns.cfg.Name, "partition", pid, "digest", fmt.Sprintf("%x", d[:]))
-	n.post(func(cluster.Instant) { ns.RecordDamaged(pid) })
+	n.postControlEvent(func(cluster.Instant) { ns.RecordDamaged(pid) })
 }
 
 // forwardDeviceEvents notifies package member of failed devices and of writes that have become
@@ -199,16 +199,16 @@ func (ns *namespace) forwardDeviceEvents(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case slot := <-ns.failing:
+		case slot := <-ns.failedSlots:
 			ns.DeviceFailed(slot)
-		case <-ns.durable:
+		case <-ns.writesDurable:
 			ns.Gate.Release()
 		}
 	}
 }
 
-// storeEvery is the interval at which replica states are stored if they have changed.
-const storeEvery = time.Second
+// stateStoreInterval is the interval at which replica states are stored if they have changed.
+const stateStoreInterval = time.Second
 
 // minStoreGap is the shortest time between two stores. Each migrated partition requests a store,
 // so the gap lets partitions that finish close together share one.
@@ -216,7 +216,7 @@ const minStoreGap = 100 * time.Millisecond
 
 // storeReplicaStates persists the replica states as they change, until ctx ends.
 func (n *Node) storeReplicaStates(ctx context.Context, ns *namespace) {
-	t := time.NewTicker(storeEvery)
+	t := time.NewTicker(stateStoreInterval)
 	defer t.Stop()
 	logged := false
 	for {
@@ -224,7 +224,7 @@ func (n *Node) storeReplicaStates(ctx context.Context, ns *namespace) {
 		case <-ctx.Done():
 			return
 		case <-t.C:
-		case <-ns.keepNow:
+		case <-ns.storeStatesSoon:
 		}
 		err := ns.StoreCopies()
 		if err != nil && !logged {

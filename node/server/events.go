@@ -24,14 +24,14 @@ func (n *Node) logEvent(ev *heartbeat.Event) {
 		ev.Node.String(), "event", ev.Kind.String(), "silence", ev.Silence.Round(time.Millisecond))
 }
 
-// warnAwaited logs, once, which former members this node is waiting for, if the wait exceeds a
+// warnAwaitedMembers logs, once, which former members this node is waiting for, if the wait exceeds a
 // normal startup. See Awaits in package membership.
-func (n *Node) warnAwaited() {
-	if n.checkedAwaited || time.Since(n.start) < time.Second {
+func (n *Node) warnAwaitedMembers() {
+	if n.checkedAwaited || time.Since(n.startedAt) < time.Second {
 		return
 	}
 	n.checkedAwaited = true
-	n.post(func(now cluster.Instant) {
+	n.postControlEvent(func(now cluster.Instant) {
 		var list []string
 		for _, id := range n.core.Membership().Awaits(now) {
 			if i := n.meta.View.Index(id); i >= 0 {

@@ -27,11 +27,11 @@ func (e evictionState) String() string {
 // usedPct returns the usage, in percent, of the namespace's memory limit or of its fullest working
 // device, whichever is higher.
 func usedPct(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) float64 {
-	return 100 * fullest(cfg, st, devices, 1, 1)
+	return 100 * highestUsage(cfg, st, devices, 1, 1)
 }
 
-// evictionOf returns the eviction state of a namespace at the given usage.
-func evictionOf(cfg *NamespaceConfig, pct float64) evictionState {
+// evictionStateOf returns the eviction state of a namespace at the given usage.
+func evictionStateOf(cfg *NamespaceConfig, pct float64) evictionState {
 	switch mark := float64(cfg.EvictUsed); {
 	case mark == 0:
 		return evictOff
@@ -52,18 +52,18 @@ func (ns *namespace) evictionState(pct float64) evictionState {
 	case ns.Eviction.Active():
 		return evictNow
 	}
-	return evictionOf(ns.live(), pct)
+	return evictionStateOf(ns.currentConfig(), pct)
 }
 
-// evict runs the namespace's eviction and logs changes of its state, until ctx ends.
-func (n *Node) evict(ctx context.Context, ns *namespace) {
+// runEviction runs the namespace's eviction and logs changes of its state, until ctx ends.
+func (n *Node) runEviction(ctx context.Context, ns *namespace) {
 	var state evictionState
 	var logged time.Time
 	for pause(ctx, ns.Eviction.Step()) {
-		if time.Since(logged) < capacityEvery {
+		if time.Since(logged) < capacityCheckInterval {
 			continue
 		}
-		pct := usedPct(ns.live(), ns.store.Stats(), ns.store.Devices())
+		pct := usedPct(ns.currentConfig(), ns.store.Stats(), ns.store.Devices())
 		was := state
 		state = ns.evictionState(pct)
 		logged = time.Now()
@@ -75,7 +75,7 @@ func (n *Node) evict(ctx context.Context, ns *namespace) {
 
 // logEviction logs a change of the eviction state.
 func (n *Node) logEviction(ns *namespace, was, is evictionState, pct float64) {
-	log := n.log.With("namespace", ns.cfg.Name, "used_pct", fmt.Sprintf("%.1f", pct), "evict_used", ns.live().EvictUsed)
+	log := n.log.With("namespace", ns.cfg.Name, "used_pct", fmt.Sprintf("%.1f", pct), "evict_used", ns.currentConfig().EvictUsed)
 	switch {
 	case is == evictStalled:
 		log.Error("eviction is stalled: records without a TTL and tombstones keep the usage above evict-used; raise the limit, or add nodes")

@@ -13,7 +13,7 @@ func TestEvictionIsAnnouncedBeforeItBites(t *testing.T) {
 	f := func(name string, st storage.Stats, used int64, failed error, want evictionState) {
 		t.Helper()
 		pct := usedPct(cfg, st, []storage.DeviceStats{{UsedBytes: used, SizeBytes: 1000, Err: failed}})
-		if got := evictionOf(cfg, pct); got != want {
+		if got := evictionStateOf(cfg, pct); got != want {
 			t.Errorf("%s: %v at %.1f %%, want %v", name, got, pct, want)
 		}
 	}

@@ -134,7 +134,7 @@ func foreignNode(t *testing.T, observe Observer) {
 	other := onMemoryDevices(t, 4<<20)
 	inBubbleWith(t, 3, other, func(b *bubble) {
 		b.fill(50)
-		time.Sleep(2 * storeEvery)
+		time.Sleep(2 * stateStoreInterval)
 	})
 	inCluster(3, func(t *testing.T) func(byte, *Config) { return onMemoryDevices(t, 4<<20) }, func(b *bubble) {
 		b.leave(3)
@@ -202,7 +202,7 @@ func wrongClock(size byte, s setup) func(*testing.T, Observer) {
 // changeView causes a view change, which every member stores in its data directory.
 func (b *bubble) changeView() {
 	p := b.principal()
-	p.post(p.core.Membership().Want)
+	p.postControlEvent(p.core.Membership().Want)
 }
 
 func hungDataDir(needed bool) func(*testing.T, Observer) {

@@ -11,18 +11,18 @@ import (
 	"headroom/node/transport"
 )
 
-// The number of file descriptors that a node needs. filesOfNode covers its port, HTTP, the log
-// and temporary files. filesOfDevice covers a device's file, its ring and their pollers.
+// The number of file descriptors that a node needs. descriptorsPerNode covers its port, HTTP, the log
+// and temporary files. descriptorsPerDevice covers a device's file, its ring and their pollers.
 const (
-	filesOfNode   = 48
-	filesOfDevice = 8
+	descriptorsPerNode   = 48
+	descriptorsPerDevice = 8
 )
 
-// checkFiles returns an error if the limit on open files is too low for this node.
-func (c *Config) checkFiles() error {
-	need := uint64(filesOfNode + transport.ExtraFiles(c.Cores, c.NodeTransport))
+// checkFileLimit returns an error if the limit on open files is too low for this node.
+func (c *Config) checkFileLimit() error {
+	need := uint64(descriptorsPerNode + transport.ExtraFiles(c.Cores, c.NodeTransport))
 	for i := range c.Namespaces {
-		need += filesOfDevice * uint64(len(c.Namespaces[i].Devices))
+		need += descriptorsPerDevice * uint64(len(c.Namespaces[i].Devices))
 	}
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil || limit.Max >= need {
@@ -41,9 +41,9 @@ func fileLimit() uint64 {
 	return limit.Cur
 }
 
-// shortageLasts is how long the status reports a shortage of descriptors after a rejected connection.
+// shortageReportPeriod is how long the status reports a shortage of descriptors after a rejected connection.
 // It is also the interval of the warnings in the log.
-const shortageLasts = time.Minute
+const shortageReportPeriod = time.Minute
 
 // fileShortage records the connections that were rejected to keep descriptors free.
 type fileShortage struct {
@@ -51,9 +51,9 @@ type fileShortage struct {
 	last, warned atomic.Int64 // Unix nanoseconds
 }
 
-// isRecent reports whether a connection was rejected within shortageLasts.
+// isRecent reports whether a connection was rejected within shortageReportPeriod.
 func (s *fileShortage) isRecent() bool {
-	return time.Since(time.Unix(0, s.last.Load())) < shortageLasts
+	return time.Since(time.Unix(0, s.last.Load())) < shortageReportPeriod
 }
 
 // clientGuard admits the TCP connections of clients and peers.
@@ -74,10 +74,10 @@ func (n *Node) httpGuard() *fdlimit.Guard {
 }
 
 func (n *Node) noteFileShortage() {
-	s, now := &n.shortage, time.Now().UnixNano()
+	s, now := &n.fileShortage, time.Now().UnixNano()
 	s.rejected.Add(1)
 	s.last.Store(now)
-	if at := s.warned.Load(); now-at >= int64(shortageLasts) && s.warned.CompareAndSwap(at, now) {
+	if at := s.warned.Load(); now-at >= int64(shortageReportPeriod) && s.warned.CompareAndSwap(at, now) {
 		n.cfg.Log.Warn("rejecting TCP connections to keep file descriptors free", "limit", fileLimit(),
 			"next", "raise the limit on open files with prlimit, and in LimitNOFILE= of the systemd unit")
 	}

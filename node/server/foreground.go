@@ -21,7 +21,7 @@ type Timed struct {
 	SumNS int64  `json:"sum_ns"`
 }
 
-func (n *Node) foreground() Foreground {
+func (n *Node) foregroundStats() Foreground {
 	f := Foreground{Node: n.id.String()}
 	for _, ns := range n.namespaces {
 		f.Requests += ns.Stats.FastReads.Load()

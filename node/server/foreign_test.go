@@ -66,7 +66,7 @@ func TestRevocationsStayInTheirCluster(t *testing.T) {
 
 	// A new node may hear both clusters.
 	n4 := securedNode(t, dir, 4, n1.Addr(), trial.Addr())
-	if err := n4.mergeList(3, trial.creds.ExportRevocations()); err != nil {
+	if err := n4.mergeRevocationList(3, trial.creds.ExportRevocations()); err != nil {
 		t.Fatal(err)
 	}
 	waitUntil(t, "node4 has joined", func() bool { return len(n1.View().Members) == 3 && n4.revocations.admitting.Load() })
@@ -196,7 +196,7 @@ func revokeAndStop(t *testing.T, dir string, id cluster.NodeID) {
 // awaitTurn returns when the control plane has run everything that was posted to it.
 func awaitTurn(n *Node) {
 	turned := make(chan struct{})
-	n.post(func(cluster.Instant) { close(turned) })
+	n.postControlEvent(func(cluster.Instant) { close(turned) })
 	<-turned
 }
 

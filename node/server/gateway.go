@@ -32,7 +32,7 @@ func (n *Node) startGateway() error {
 		return err
 	}
 	cfg := gateway.Config{
-		Budget:  n.budget,
+		Budget:  n.inFlightBudget,
 		Files:   n.clientGuard(),
 		Listen:  n.cfg.ClientProtocol,
 		Node:    (*gatewayNode)(n),
@@ -60,7 +60,7 @@ func (n *Node) recordLatency(space int, write bool, d time.Duration) {
 	if write {
 		l = writes
 	}
-	l.Record(n.mono(), d)
+	l.Record(n.monotonicNow(), d)
 }
 
 // GatewayAddr returns the host:port for Aerospike clients, or "" if there is none.
@@ -202,7 +202,7 @@ var requestPool = sync.Pool{New: func() any { return new(txn.Request) }}
 func (b *gatewayNode) Ask(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
 	r := requestPool.Get().(*txn.Request)
 	*r = txn.Request{Request: *q, Kind: kind, From: txn.Origin{Conn: c, ID: id},
-		Deadline: (*Node)(b).mono().Add(time.Duration(q.DeadlineMS) * time.Millisecond)}
+		Deadline: (*Node)(b).monotonicNow().Add(time.Duration(q.DeadlineMS) * time.Millisecond)}
 	b.core.Ask(r)
 	*r = txn.Request{}
 	requestPool.Put(r)
@@ -243,14 +243,19 @@ func (b *gatewayNode) Cluster() *gateway.Cluster {
 		}
 	}
 	for i, ns := range n.namespaces {
-		c.Spaces[i] = gateway.Space{Name: ns.cfg.Name, DefaultTTL: ns.cfg.DefaultTTL, Strong: ns.cfg.Strong, Owned: n.owned(i, ns)}
+		c.Spaces[i] = gateway.Space{
+			Name:       ns.cfg.Name,
+			DefaultTTL: ns.cfg.DefaultTTL,
+			Strong:     ns.cfg.Strong,
+			Owned:      n.ownedPartitionBitmaps(i, ns),
+		}
 	}
 	return c
 }
 
-// owned returns, for each replica position, a bitmap of the partitions that this node holds
+// ownedPartitionBitmaps returns, for each replica position, a bitmap of the partitions that this node holds
 // there.
-func (n *Node) owned(space int, ns *namespace) [][512]byte {
+func (n *Node) ownedPartitionBitmaps(space int, ns *namespace) [][512]byte {
 	v, of := n.core.Replicas(space)
 	if v == nil {
 		return make([][512]byte, 1)
@@ -280,7 +285,7 @@ func (b *gatewayNode) Figures(space int) gateway.Figures {
 		Records:        s.Records,
 		Tombstones:     s.Tombstones,
 		UsedBytes:      st.IndexBytes + st.DataBytes,
-		LimitBytes:     ns.live().MemoryLimit,
+		LimitBytes:     ns.currentConfig().MemoryLimit,
 		Reads:          s.Reads,
 		Writes:         s.Writes - s.Deletes,
 		Deletes:        s.Deletes,

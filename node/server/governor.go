@@ -9,26 +9,26 @@ import (
 )
 
 const (
-	// sliceSpan sizes the slices of a rate-limited migration: one slice holds the bytes of this
+	// migrationSliceDuration sizes the slices of a rate-limited migration: one slice holds the bytes of this
 	// time. A request that arrives during a slice waits for its end, so at a low rate many small
 	// slices delay requests less than a few large ones.
-	sliceSpan = 2 * time.Millisecond
+	migrationSliceDuration = 2 * time.Millisecond
 	// The wake latency is sampled every wakeSampleBusy during a migration, and otherwise every
 	// wakeSampleQuiet for its baseline.
 	wakeSampleBusy  = 10 * time.Millisecond
 	wakeSampleQuiet = 100 * time.Millisecond
 )
 
-// governor feeds the throttle with measurements. The chores own it.
-type governor struct {
-	controller throttle.Controller
-	totals     throttle.Sample // the node's counters at the last adjustment; Elapsed is its uptime
-	wake       *throttle.WakeSampler
+// migrationGovernor feeds the throttle with measurements. The chores own it.
+type migrationGovernor struct {
+	controller  throttle.Controller
+	totals      throttle.Sample // the node's counters at the last adjustment; Elapsed is its uptime
+	wakeSampler *throttle.WakeSampler
 }
 
-// govern sets this node's migration rate, which the migrating namespaces share. It is the
-// configured rate, or else the throttle's. govern reports whether any migration is running.
-func (n *Node) govern(g *governor) bool {
+// adjustMigrationRate sets this node's migration rate, which the migrating namespaces share. It is the
+// configured rate, or else the throttle's. It reports whether any migration is running.
+func (n *Node) adjustMigrationRate(g *migrationGovernor) bool {
 	now, migrating := n.loadTotals(g)
 	s := throttle.Sample{
 		Elapsed:   now.Elapsed - g.totals.Elapsed,
@@ -46,29 +46,29 @@ func (n *Node) govern(g *governor) bool {
 	switch {
 	case fixed > 0:
 		rate = float64(fixed)
-		g.wake.SetPeriod(0)
+		g.wakeSampler.SetPeriod(0)
 	case math.IsInf(rate, 1):
 		rate = 0
-		g.wake.SetPeriod(0)
+		g.wakeSampler.SetPeriod(0)
 	case s.Migrating:
-		g.wake.SetPeriod(wakeSampleBusy)
+		g.wakeSampler.SetPeriod(wakeSampleBusy)
 	default:
-		g.wake.SetPeriod(wakeSampleQuiet)
+		g.wakeSampler.SetPeriod(wakeSampleQuiet)
 	}
 	rate /= float64(max(migrating, 1))
 	for _, ns := range n.namespaces {
-		ns.SetPace(rate, int(math.Ceil(rate*sliceSpan.Seconds())))
+		ns.SetPace(rate, int(math.Ceil(rate*migrationSliceDuration.Seconds())))
 	}
 	return s.Migrating
 }
 
 // loadTotals returns the node's counters since its start, and the number of migrating namespaces.
-func (n *Node) loadTotals(g *governor) (totals throttle.Sample, migrating int) {
-	f := n.foreground()
-	totals = throttle.Sample{Elapsed: time.Duration(n.mono()), Requests: f.Requests}
+func (n *Node) loadTotals(g *migrationGovernor) (totals throttle.Sample, migrating int) {
+	f := n.foregroundStats()
+	totals = throttle.Sample{Elapsed: time.Duration(n.monotonicNow()), Requests: f.Requests}
 	totals.Latencies[throttle.WriteLatency] = throttle.Timing(f.Writes)
 	totals.Latencies[throttle.ReadLatency] = throttle.Timing(f.Reads)
-	totals.Latencies[throttle.WakeLatency] = g.wake.Total()
+	totals.Latencies[throttle.WakeLatency] = g.wakeSampler.Total()
 	for _, ns := range n.namespaces {
 		p := ns.Progress()
 		totals.SentBytes += p.BytesMoved

@@ -12,7 +12,7 @@ import (
 func governed(n *Node) (rate float64, wakes uint64) {
 	n.chores.mu.Lock()
 	defer n.chores.mu.Unlock()
-	return n.chores.governor.controller.Rate(), n.chores.governor.wake.Total().Count
+	return n.chores.governor.controller.Rate(), n.chores.governor.wakeSampler.Total().Count
 }
 
 func TestANodeLimitsMigrationAndSamplesOnlyWhileItHasClients(t *testing.T) {

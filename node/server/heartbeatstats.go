@@ -31,111 +31,111 @@ type VitalsLink struct {
 
 // heartbeatStats counts the sent and received heartbeats of each node, using their sequence numbers.
 type heartbeatStats struct {
-	mu   sync.Mutex // guards from
-	from map[cluster.NodeID]*peerStats
+	mu       sync.Mutex // guards bySender
+	bySender map[cluster.NodeID]*peerStats
 }
 
 // peerStats describes the heartbeats of one node. See VitalsLink.
 type peerStats struct {
-	inc         cluster.Incarnation // the process whose heartbeats are being counted
-	last        uint64              // its highest sequence number so far
-	sent, heard uint64
+	incarnation    cluster.Incarnation // the process whose heartbeats are being counted
+	lastSeq        uint64              // its highest sequence number so far
+	sent, received uint64
+	addr           string
+	rack           cluster.RackID
+	lastHeardAt    time.Time // when the last heartbeat arrived
+	left           bool
+	withdrawn      bool
+	clockOffset    int64 // in seconds
+
+	senders     [2]heartbeatSender // the last two processes that sent heartbeats, the latest first
+	duplicateAt time.Time          // when their heartbeats last alternated
+}
+
+// heartbeatSender is a process that sends heartbeats.
+type heartbeatSender struct {
+	incarnation cluster.Incarnation
 	addr        string
-	rack        cluster.RackID
-	at          time.Time // when the last heartbeat arrived
-	left        bool
-	withdrawn   bool
-	clockOffset int64 // in seconds
-
-	senders     [2]sender // the last two processes that sent heartbeats, the latest first
-	duplicateAt time.Time // when their heartbeats last alternated
 }
 
-// sender is a process that sends heartbeats.
-type sender struct {
-	inc  cluster.Incarnation
-	addr string
-}
-
-// duplicateKept is how long a duplicate node ID is reported. The later process exits at once, so
+// duplicateIDRetention is how long a duplicate node ID is reported. The later process exits at once, so
 // a shorter time would hide one that a service manager keeps restarting.
-const duplicateKept = time.Minute
+const duplicateIDRetention = time.Minute
 
 // noteSender detects two processes whose heartbeats alternate.
-func (f *peerStats) noteSender(s sender) {
+func (f *peerStats) noteSender(s heartbeatSender) {
 	if s == f.senders[0] {
 		return
 	}
 	if s == f.senders[1] && s.addr != f.senders[0].addr {
 		f.duplicateAt = time.Now()
 	}
-	f.senders = [2]sender{s, f.senders[0]}
+	f.senders = [2]heartbeatSender{s, f.senders[0]}
 }
 
-// linkKept is how long a silent node stays in the list. It matches package heartbeat.
-const linkKept = time.Hour
+// silentPeerRetention is how long a silent node stays in the list. It matches package heartbeat.
+const silentPeerRetention = time.Hour
 
-func (c *heartbeatStats) forgetLocked() {
-	maps.DeleteFunc(c.from, func(_ cluster.NodeID, f *peerStats) bool { return time.Since(f.at) > linkKept })
+func (c *heartbeatStats) forgetSilentLocked() {
+	maps.DeleteFunc(c.bySender, func(_ cluster.NodeID, f *peerStats) bool { return time.Since(f.lastHeardAt) > silentPeerRetention })
 }
 
-// note counts a heartbeat whose signature has been verified.
-func (c *heartbeatStats) note(p *wire.Pulse) {
+// recordHeartbeat counts a heartbeat whose signature has been verified.
+func (c *heartbeatStats) recordHeartbeat(p *wire.Pulse) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f := c.from[p.Node]
+	f := c.bySender[p.Node]
 	if f != nil {
-		f.noteSender(sender{p.Inc, p.Addr})
+		f.noteSender(heartbeatSender{p.Inc, p.Addr})
 	}
 	if p.Seq == 0 {
 		return // a heartbeat sent to a seed address has no sequence number
 	}
 	if f == nil {
-		c.forgetLocked()
-		if len(c.from) >= cluster.MaxMembers {
+		c.forgetSilentLocked()
+		if len(c.bySender) >= cluster.MaxMembers {
 			return
 		}
-		if c.from == nil {
-			c.from = map[cluster.NodeID]*peerStats{}
+		if c.bySender == nil {
+			c.bySender = map[cluster.NodeID]*peerStats{}
 		}
 		f = &peerStats{}
-		c.from[p.Node] = f
+		c.bySender[p.Node] = f
 	}
-	if f.inc != p.Inc {
-		f.inc, f.last = p.Inc, p.Seq-1 // a new process restarts its sequence
+	if f.incarnation != p.Inc {
+		f.incarnation, f.lastSeq = p.Inc, p.Seq-1 // a new process restarts its sequence
 	}
-	if p.Seq > f.last {
-		f.sent += p.Seq - f.last
-		f.last = p.Seq
+	if p.Seq > f.lastSeq {
+		f.sent += p.Seq - f.lastSeq
+		f.lastSeq = p.Seq
 	}
-	f.heard++
+	f.received++
 	f.addr, f.rack = p.Addr, p.Rack
-	f.at = time.Now()
+	f.lastHeardAt = time.Now()
 	f.left = p.Goodbye || p.Leaving
 	f.withdrawn = p.Clock.Withdrawn()
 	if p.Clock.Standing != wire.ClockUnknown {
-		f.clockOffset = (p.Clock.MachineMS - f.at.UnixMilli()) / 1000
+		f.clockOffset = (p.Clock.MachineMS - f.lastHeardAt.UnixMilli()) / 1000
 	}
 }
 
 func (c *heartbeatStats) list() []VitalsLink {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.forgetLocked()
+	c.forgetSilentLocked()
 	list := []VitalsLink{}
-	for id, f := range c.from {
+	for id, f := range c.bySender {
 		l := VitalsLink{
 			From:         id.String(),
 			Addr:         f.addr,
 			Rack:         f.rack.Number(),
 			Sent:         f.sent,
-			Heard:        f.heard,
-			SilentS:      time.Since(f.at).Seconds(),
+			Heard:        f.received,
+			SilentS:      time.Since(f.lastHeardAt).Seconds(),
 			Left:         f.left,
 			Withdrawn:    f.withdrawn,
 			ClockOffsetS: float64(f.clockOffset),
 		}
-		if time.Since(f.duplicateAt) < duplicateKept {
+		if time.Since(f.duplicateAt) < duplicateIDRetention {
 			l.Duplicates = [2]string{f.senders[0].addr, f.senders[1].addr}
 		}
 		list = append(list, l)

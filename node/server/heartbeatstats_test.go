@@ -12,11 +12,11 @@ import (
 func TestVitalsForgetNodesThatAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c heartbeatStats
-		pulse := func(n cluster.NodeID, seq uint64) { c.note(&wire.Pulse{Node: n, Inc: 1, Seq: seq}) }
+		pulse := func(n cluster.NodeID, seq uint64) { c.recordHeartbeat(&wire.Pulse{Node: n, Inc: 1, Seq: seq}) }
 		for n := range cluster.NodeID(cluster.MaxMembers) {
 			pulse(n+1, 1)
 		}
-		time.Sleep(linkKept)
+		time.Sleep(silentPeerRetention)
 		pulse(1, 2)
 		if got := len(c.list()); got != cluster.MaxMembers {
 			t.Errorf("%d links, want %d", got, cluster.MaxMembers)

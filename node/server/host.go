@@ -16,47 +16,47 @@ import (
 	"headroom/node/wire"
 )
 
-// host implements member.Host: it gives package member clocks, sockets, files and
+// memberHost implements member.Host: it gives package member clocks, sockets, files and
 // goroutines.
-type host struct{ n *Node }
+type memberHost struct{ n *Node }
 
-func (h host) Now() cluster.Instant { return cluster.Instant(time.Since(h.n.start)) }
+func (h memberHost) Now() cluster.Instant { return cluster.Instant(time.Since(h.n.startedAt)) }
 
 // Clocks implements member.Host. It reads both clocks with one call, which takes 20 ns longer than
 // reading one. After a suspension, the system corrects the wall clock before any process runs.
-func (h host) Clocks() (cluster.Instant, int64) {
+func (h memberHost) Clocks() (cluster.Instant, int64) {
 	t := time.Now()
 	wall := t.UnixNano()
 	if e := h.n.cfg.clockError; e != nil {
 		wall += e.Load()
 	}
-	return cluster.Instant(t.Sub(h.n.start)), wall
+	return cluster.Instant(t.Sub(h.n.startedAt)), wall
 }
 
-// rejectedDelay is how long a node that cannot join delays its goodbye, and then its exit. Both
+// rejectedExitDelay is how long a node that cannot join delays its goodbye, and then its exit. Both
 // close its connections, which may still carry the commit from which the members learn the reason.
-const rejectedDelay = 20 * time.Millisecond
+const rejectedExitDelay = 20 * time.Millisecond
 
-func (h host) SendPulse(o *heartbeat.Outgoing) {
+func (h memberHost) SendPulse(o *heartbeat.Outgoing) {
 	if o.Pulse.Goodbye && h.n.core.Problem() != "" {
 		to, addr, b := o.Node, o.Addr, o.Pulse.Append(nil)
 		// If the send fails, the closed port tells the peer that this node has left.
-		time.AfterFunc(rejectedDelay, func() { _ = h.n.ep.SendPulse(to, addr, b) })
+		time.AfterFunc(rejectedExitDelay, func() { _ = h.n.endpoint.SendPulse(to, addr, b) })
 		return
 	}
-	_ = h.n.ep.SendPulse(o.Node, o.Addr, o.Pulse.Append(h.n.pulseBuf[:0])) // a refused port is reported by the endpoint
+	_ = h.n.endpoint.SendPulse(o.Node, o.Addr, o.Pulse.Append(h.n.heartbeatBuf[:0])) // a refused port is reported by the endpoint
 }
 
-func (h host) Announce(p *wire.Pulse) {
-	_ = h.n.multicast.Send(p.Append(h.n.pulseBuf[:0])) // errors are counted, and the next announcement follows soon
+func (h memberHost) Announce(p *wire.Pulse) {
+	_ = h.n.multicast.Send(p.Append(h.n.heartbeatBuf[:0])) // errors are counted, and the next announcement follows soon
 }
 
-func (h host) Connect(peers map[cluster.NodeID]string) {
+func (h memberHost) Connect(peers map[cluster.NodeID]string) {
 	h.n.mesh.SetPeers(peers)
 	signal(h.n.revocations.wake)
 }
 
-func (h host) Send(to cluster.NodeID, c framing.Class, head wire.Header, m framing.Message) bool {
+func (h memberHost) Send(to cluster.NodeID, c framing.Class, head wire.Header, m framing.Message) bool {
 	if c == framing.Note && h.n.sendNote(to, head, m) == nil {
 		return true
 	}
@@ -67,17 +67,17 @@ func (h host) Send(to cluster.NodeID, c framing.Class, head wire.Header, m frami
 }
 
 // SendStriped implements member.Host. It falls back to stripe 0 if the key's stripe rejects the frame.
-func (h host) SendStriped(to cluster.NodeID, c framing.Class, key int, head wire.Header, m framing.Message) bool {
-	s := h.n.ep.Stripe(to, transport.Class(c), key)
+func (h memberHost) SendStriped(to cluster.NodeID, c framing.Class, key int, head wire.Header, m framing.Message) bool {
+	s := h.n.endpoint.Stripe(to, transport.Class(c), key)
 	if s != nil && s.Append(func(b []byte) []byte { return appendFrame(b, head, m) }) == nil {
 		return true
 	}
 	return h.Send(to, c, head, m)
 }
 
-func (h host) Reaches(peer cluster.NodeID) bool { return h.n.mesh.Reaches(peer) }
+func (h memberHost) Reaches(peer cluster.NodeID) bool { return h.n.mesh.Reaches(peer) }
 
-func (h host) Reconnect(peer cluster.NodeID) {
+func (h memberHost) Reconnect(peer cluster.NodeID) {
 	h.n.mesh.Drop(peer)
 	h.n.mesh.Hurry(peer)
 }
@@ -89,7 +89,7 @@ func appendFrame(b []byte, h wire.Header, m framing.Message) []byte {
 	return b
 }
 
-func (h host) Persist(st *membership.State, durable bool) bool {
+func (h memberHost) Persist(st *membership.State, durable bool) bool {
 	m := &h.n.meta
 	m.Promised, m.Accepted, m.History = st.Promised, st.Accepted, st.History
 	if !st.View.Key.IsZero() {
@@ -101,7 +101,7 @@ func (h host) Persist(st *membership.State, durable bool) bool {
 	return h.n.retryUntilStored(func() error { return nodemeta.Store(h.n.dir.guard, m) })
 }
 
-func (h host) KeepNow(s *member.Space) {
+func (h memberHost) KeepNow(s *member.Space) {
 	h.n.retryUntilStored(func() error {
 		err := s.StoreCopies()
 		var failed *storage.DeviceError
@@ -115,7 +115,7 @@ func (h host) KeepNow(s *member.Space) {
 }
 
 // Aside implements member.Host.
-func (h host) Aside(f func()) (await func()) {
+func (h memberHost) Aside(f func()) (await func()) {
 	done := make(chan struct{})
 	h.n.wg.Go(func() {
 		defer close(done)
@@ -124,28 +124,30 @@ func (h host) Aside(f func()) (await func()) {
 	return func() { <-done }
 }
 
-func (h host) Fetch(s *member.Space, f member.Fetch) bool { return h.n.namespaces[s.ID()].fetch(f) }
+func (h memberHost) Fetch(s *member.Space, f member.Fetch) bool {
+	return h.n.namespaces[s.ID()].queueDeviceRead(f)
+}
 
-func (h host) Post(f func(now cluster.Instant)) bool { return h.n.post(f) }
+func (h memberHost) Post(f func(now cluster.Instant)) bool { return h.n.postControlEvent(f) }
 
-func (h host) Wake(s *member.Space) { signal(h.n.namespaces[s.ID()].wake) }
+func (h memberHost) Wake(s *member.Space) { signal(h.n.namespaces[s.ID()].wakeMigration) }
 
 // Keep implements member.Host: it wakes storeReplicaStates.
-func (h host) Keep(s *member.Space) { signal(h.n.namespaces[s.ID()].keepNow) }
+func (h memberHost) Keep(s *member.Space) { signal(h.n.namespaces[s.ID()].storeStatesSoon) }
 
-func (h host) PushMap(urgent bool) {
+func (h memberHost) PushMap(urgent bool) {
 	if urgent {
-		signal(h.n.mapNow)
+		signal(h.n.pushMapNow)
 	} else {
-		signal(h.n.mapSoon)
+		signal(h.n.pushMapSoon)
 	}
 }
 
 // signal notifies c, whose capacity is 1, unless a notification is already pending.
-func signal(c chan struct{}) { offer(c, struct{}{}) }
+func signal(c chan struct{}) { trySend(c, struct{}{}) }
 
-// offer sends v to c without blocking, and reports whether it was sent.
-func offer[T any](c chan<- T, v T) bool {
+// trySend sends v to c without blocking, and reports whether it was sent.
+func trySend[T any](c chan<- T, v T) bool {
 	select {
 	case c <- v:
 		return true
@@ -154,7 +156,7 @@ func offer[T any](c chan<- T, v T) bool {
 	}
 }
 
-func (h host) Event(e *heartbeat.Event) {
+func (h memberHost) Event(e *heartbeat.Event) {
 	n := h.n
 	n.logEvent(e)
 	switch e.Kind {
@@ -170,20 +172,22 @@ func (h host) Event(e *heartbeat.Event) {
 	}
 }
 
-func (h host) Frozen(ballot cluster.ViewKey) { h.n.log.Debug("frozen", "ballot", ballot.String()) }
-
-// Commit implements member.Host. Once the view is installed, its members may exchange revocations.
-func (h host) Commit(*wire.Commit) {
-	h.n.post(func(cluster.Instant) { signal(h.n.revocations.wake) })
+func (h memberHost) Frozen(ballot cluster.ViewKey) {
+	h.n.log.Debug("frozen", "ballot", ballot.String())
 }
 
-func (h host) Stop(reason string) {
-	time.AfterFunc(2*rejectedDelay, func() { h.n.fail(reason) })
+// Commit implements member.Host. Once the view is installed, its members may exchange revocations.
+func (h memberHost) Commit(*wire.Commit) {
+	h.n.postControlEvent(func(cluster.Instant) { signal(h.n.revocations.wake) })
+}
+
+func (h memberHost) Stop(reason string) {
+	time.AfterFunc(2*rejectedExitDelay, func() { h.n.fail(reason) })
 }
 
 // Leave implements member.Host. It has no time limit, because this node may have the only
 // replica of some records.
-func (h host) Leave(reason string) {
+func (h memberHost) Leave(reason string) {
 	go func() {
 		t := time.NewTicker(member.LeavePoll)
 		defer t.Stop()

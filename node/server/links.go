@@ -43,10 +43,10 @@ const (
 	// dialLinkEvery is the interval at which a link dials the remote nodes that are not connected.
 	dialLinkEvery   = 500 * time.Millisecond
 	dialLinkTimeout = 3 * time.Second
-	// silentFor is how long a connection may receive nothing, although the link sends a greeting
+	// linkSilenceTimeout is how long a connection may receive nothing, although the link sends a greeting
 	// every second. The link then reconnects, because QUIC retries a broken path with increasing
 	// backoff and closes the connection only after 30 s.
-	silentFor = 10 * time.Second
+	linkSilenceTimeout = 10 * time.Second
 )
 
 // shipper is an XDR link with its connections. It implements xdrlink.Host.
@@ -111,33 +111,33 @@ func (l *shipper) run(ctx context.Context) {
 		case <-l.wake:
 		case <-timer.C:
 		}
-		pauseUntil, next := l.core.Turn(l.n.mono())
-		timer.Reset(pauseUntil.Sub(l.n.mono()))
+		pauseUntil, next := l.core.Turn(l.n.monotonicNow())
+		timer.Reset(pauseUntil.Sub(l.n.monotonicNow()))
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
 		}
-		timer.Reset(next.Sub(l.n.mono()))
+		timer.Reset(next.Sub(l.n.monotonicNow()))
 	}
 }
 
 // dial maintains connections to the nodes of the remote cluster until ctx ends.
 func (l *shipper) dial(ctx context.Context) {
-	every(ctx, dialLinkEvery, func() {
+	runEvery(ctx, dialLinkEvery, func() {
 		var wg sync.WaitGroup
-		for _, addr := range l.missing() {
+		for _, addr := range l.unconnectedAddrs() {
 			wg.Go(func() { l.connect(ctx, addr) })
 		}
 		wg.Wait()
-		l.dropSilent()
+		l.closeSilentConns()
 		l.logState()
 	})
 }
 
-// missing returns the addresses of remote nodes that are not connected. If none is connected, it
+// unconnectedAddrs returns the addresses of remote nodes that are not connected. If none is connected, it
 // includes the seeds, because the remote cluster may have moved.
-func (l *shipper) missing() (addrs []string) {
+func (l *shipper) unconnectedAddrs() (addrs []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, addr := range l.peers {
@@ -160,9 +160,9 @@ func (l *shipper) connect(ctx context.Context, addr string) {
 	}
 }
 
-// unreached returns the number of remote nodes that are not connected, and why the last attempt
+// countUnconnected returns the number of remote nodes that are not connected, and why the last attempt
 // failed.
-func (l *shipper) unreached() (missing int, why string) {
+func (l *shipper) countUnconnected() (missing int, why string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id := range l.peers {
@@ -179,17 +179,17 @@ func (l *shipper) noteError(err error) {
 	l.mu.Unlock()
 }
 
-var errSilent = fmt.Errorf("the remote cluster has not responded for %v", silentFor)
+var errSilent = fmt.Errorf("the remote cluster has not responded for %v", linkSilenceTimeout)
 
-// lastReceived returns the time, on Node.mono, at which a connection last received data.
+// lastReceived returns the time, on Node.monotonicNow, at which a connection last received data.
 func lastReceived(c *transport.Conn) *atomic.Int64 { return c.State.(*atomic.Int64) }
 
-// dropSilent closes connections that have received nothing for silentFor.
-func (l *shipper) dropSilent() {
+// closeSilentConns closes connections that have received nothing for linkSilenceTimeout.
+func (l *shipper) closeSilentConns() {
 	var silent []*transport.Conn
 	l.mu.Lock()
 	for _, c := range l.conns {
-		if l.n.mono().Sub(cluster.Instant(lastReceived(c).Load())) > silentFor {
+		if l.n.monotonicNow().Sub(cluster.Instant(lastReceived(c).Load())) > linkSilenceTimeout {
 			silent = append(silent, c)
 		}
 	}
@@ -203,7 +203,7 @@ func (l *shipper) dropSilent() {
 func (l *shipper) Opened(c *transport.Conn) {
 	id := c.Peer().Node
 	c.State = new(atomic.Int64)
-	lastReceived(c).Store(int64(l.n.mono()))
+	lastReceived(c).Store(int64(l.n.monotonicNow()))
 	l.mu.Lock()
 	first := l.conns[id] == nil
 	if first {
@@ -219,7 +219,7 @@ func (l *shipper) Opened(c *transport.Conn) {
 
 // Frames implements transport.Handler.
 func (l *shipper) Frames(c *transport.Conn, h wire.Header, payload []byte) {
-	lastReceived(c).Store(int64(l.n.mono()))
+	lastReceived(c).Store(int64(l.n.monotonicNow()))
 	if err := l.core.Receive(c.Peer().Node, h, payload); err != nil {
 		c.Close(err)
 	}

@@ -200,7 +200,7 @@ func TestALinkLeavesAConnectionThatIsSilent(t *testing.T) {
 	eventually(t, "the link is current", func() bool { return l.status().State == linkCurrent })
 	first := present()
 	eventually(t, "there is another connection", func() bool {
-		lastReceived(first).Store(int64(l.n.mono().Add(-2 * silentFor)))
+		lastReceived(first).Store(int64(l.n.monotonicNow().Add(-2 * linkSilenceTimeout)))
 		c := present()
 		return c != nil && c != first
 	})

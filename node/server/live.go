@@ -31,19 +31,19 @@ func (n *Node) Apply(cfg Config, set map[string]string) error {
 		ns.store.SetLimit(c.MemoryLimit)
 		ns.Eviction.SetThreshold(c.EvictUsed)
 		ns.memoryLimit.Store(c.MemoryLimit)
-		ns.changed.Store(&c)
+		ns.changedCfg.Store(&c)
 	}
 	n.limitsMu.Unlock()
-	n.deriveLimits()
+	n.deriveMemoryLimits()
 	set = maps.Clone(set)
 	n.overrides.Store(&set)
 	n.log.Info("settings changed", "set", fmt.Sprint(set))
 	return nil
 }
 
-// live returns the namespace's configuration, including runtime changes.
-func (ns *namespace) live() *NamespaceConfig {
-	if c := ns.changed.Load(); c != nil {
+// currentConfig returns the namespace's configuration, including runtime changes.
+func (ns *namespace) currentConfig() *NamespaceConfig {
+	if c := ns.changedCfg.Load(); c != nil {
 		return c
 	}
 	return &ns.cfg

@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// lockName is the file in data-dir that a running node keeps locked. The kernel releases the lock
+// lockFileName is the file in data-dir that a running node keeps locked. The kernel releases the lock
 // when the process exits.
-const lockName = "lock"
+const lockFileName = "lock"
 
 // lockDir keeps a second process from running as the same node, with the same id
 // and ballots. It creates dir if necessary. The caller closes the file to unlock.
@@ -18,7 +18,7 @@ func lockDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data-dir: %w", err)
 	}
-	f, err := os.OpenFile(filepath.Join(dir, lockName), os.O_CREATE|os.O_RDWR, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, lockFileName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("data-dir: %w", err)
 	}
@@ -36,7 +36,7 @@ func lockDir(dir string) (*os.File, error) {
 // unlockDir lets another process have the data-dir. An abandoned write keeps the lock until it
 // ends, because it could overwrite a file of the next process.
 func (n *Node) unlockDir() {
-	if n.lock != nil {
-		n.dir.guard.Finally(func() { n.lock.Close() })
+	if n.dirLock != nil {
+		n.dir.guard.Finally(func() { n.dirLock.Close() })
 	}
 }

@@ -23,8 +23,8 @@ func TestADataDirServesOneNodeAtATime(t *testing.T) {
 	if err := second.loadIdentity(); err != nil {
 		t.Errorf("after the first has gone: %v", err)
 	}
-	if second.id != first.id || second.inc <= first.inc {
-		t.Errorf("restarted as %v/%d after %v/%d, want the same node in a later life", second.id, second.inc, first.id, first.inc)
+	if second.id != first.id || second.incarnation <= first.incarnation {
+		t.Errorf("restarted as %v/%d after %v/%d, want the same node in a later life", second.id, second.incarnation, first.id, first.incarnation)
 	}
 	second.unlockDir()
 }

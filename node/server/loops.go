@@ -17,30 +17,30 @@ func (n *Node) runMigrations(ctx context.Context, ns *namespace) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		busy, deadline := ns.TickMigration(n.mono())
+		busy, deadline := ns.TickMigration(n.monotonicNow())
 		if busy {
 			runtime.Gosched()
 			continue
 		}
 		wait := time.Hour
 		if deadline != cluster.Never {
-			wait = max(deadline.Sub(n.mono()), time.Millisecond)
+			wait = max(deadline.Sub(n.monotonicNow()), time.Millisecond)
 		}
 		timer.Reset(wait)
 		select {
 		case <-ctx.Done():
-		case <-ns.wake:
+		case <-ns.wakeMigration:
 		case <-timer.C:
 		}
 	}
 }
 
 const (
-	// parallelMigrationFrom is the number of cores from which migrations copy records outside their
+	// parallelMigrationCores is the number of cores from which migrations copy records outside their
 	// lock. On a smaller machine, the additional handoffs would only take CPU time from requests.
-	parallelMigrationFrom = 8
-	// copiers is the number of goroutines that read records from memory for such a migration.
-	copiers = 8
+	parallelMigrationCores = 8
+	// migrationCopiers is the number of goroutines that read records from memory for such a migration.
+	migrationCopiers = 8
 )
 
 // copyRecords runs the reads of a parallel migration from memory until ctx ends.
@@ -50,15 +50,15 @@ func (ns *namespace) copyRecords(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case f := <-ns.copies:
+		case f := <-ns.migrationReads:
 			f.Read()
 			f.Done()
 		}
 	}
 }
 
-// every calls f each period until ctx ends.
-func every(ctx context.Context, period time.Duration, f func()) {
+// runEvery calls f each period until ctx ends.
+func runEvery(ctx context.Context, period time.Duration, f func()) {
 	t := time.NewTicker(period)
 	defer t.Stop()
 	for {
@@ -81,18 +81,18 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// pushMaps sends the partition map to every client when it changes, until ctx ends.
-func (n *Node) pushMaps(ctx context.Context) {
+// pushPartitionMaps sends the partition map to every client when it changes, until ctx ends.
+func (n *Node) pushPartitionMaps(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.mapNow:
-		case <-n.mapSoon:
+		case <-n.pushMapNow:
+		case <-n.pushMapSoon:
 			select {
 			case <-ctx.Done():
 				return
-			case <-n.mapNow:
+			case <-n.pushMapNow:
 			case <-time.After(member.MapDelay):
 			}
 		}

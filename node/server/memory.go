@@ -13,12 +13,14 @@ const (
 	minInFlight     = 32 << 20
 	defaultInFlight = 256 << 20
 	// A derived memory limit leaves a quarter of the usable memory to everything else. In a small
-	// container it leaves up to half, as long as that is below smallReserve.
-	smallReserve = 512 << 20
+	// container it leaves up to half, as long as that is below smallMemoryReserve.
+	smallMemoryReserve = 512 << 20
 )
 
 // recordMemory is how much of the usable memory all namespaces together may take.
-func recordMemory(usable int64) int64 { return usable - max(usable/4, min(usable/2, smallReserve)) }
+func recordMemory(usable int64) int64 {
+	return usable - max(usable/4, min(usable/2, smallMemoryReserve))
+}
 
 // inFlightLimit returns the configured limit, or else the default for the given usable memory.
 func (c *Config) inFlightLimit(usable int64) int64 {
@@ -32,16 +34,16 @@ func (c *Config) inFlightLimit(usable int64) int64 {
 	return cmp.Or(c.InFlightLimit, min(max(records/4, minInFlight), defaultInFlight))
 }
 
-// deriveLimits sets the limit of each namespace without a memory-limit. These namespaces share
+// deriveMemoryLimits sets the limit of each namespace without a memory-limit. These namespaces share
 // the memory that remains after the explicit limits, and each may use whatever the others have
 // not used. The limits are set after the devices are read, so stored data always opens.
-func (n *Node) deriveLimits() {
+func (n *Node) deriveMemoryLimits() {
 	n.limitsMu.Lock()
 	defer n.limitsMu.Unlock()
-	if n.usable.Memory == 0 { // not known
+	if n.usableResources.Memory == 0 { // not known
 		return
 	}
-	free := recordMemory(n.usable.Memory)
+	free := recordMemory(n.usableResources.Memory)
 	held := make([]int64, len(n.namespaces))
 	for i, ns := range n.namespaces {
 		if held[i] = ns.memoryLimit.Load(); held[i] == 0 {
@@ -53,10 +55,10 @@ func (n *Node) deriveLimits() {
 		if ns.memoryLimit.Load() != 0 {
 			continue
 		}
-		c := *ns.live()
-		c.MemoryLimit = max(held[i]+free, recordMemory(n.usable.Memory)/int64(8*len(n.namespaces)), minMemoryLimit)
+		c := *ns.currentConfig()
+		c.MemoryLimit = max(held[i]+free, recordMemory(n.usableResources.Memory)/int64(8*len(n.namespaces)), minMemoryLimit)
 		ns.store.SetLimit(c.MemoryLimit)
-		ns.changed.Store(&c)
+		ns.changedCfg.Store(&c)
 	}
 }
 
@@ -67,10 +69,10 @@ func (n *Node) warnMemory() {
 		sum += ns.cfg.MemoryLimit
 		if ns.cfg.MemoryLimit == 0 {
 			n.log.Info("memory-limit is derived from the usable memory", "namespace", ns.cfg.Name,
-				"memory_limit", units.Bytes(ns.live().MemoryLimit).Human(), "usable", units.Bytes(n.usable.Memory).Human())
+				"memory_limit", units.Bytes(ns.currentConfig().MemoryLimit).Human(), "usable", units.Bytes(n.usableResources.Memory).Human())
 		}
 	}
-	if has := n.usable.Memory; has > 0 && sum > has {
+	if has := n.usableResources.Memory; has > 0 && sum > has {
 		n.log.Warn("the namespaces' memory limits exceed the memory available to this process, so it may be killed before writes stop; lower memory-limit",
 			"memory_limit", units.Bytes(sum).Human(), "usable", units.Bytes(has).Human())
 	}
@@ -86,6 +88,6 @@ type StatusInFlight struct {
 }
 
 func (n *Node) statusInFlight() StatusInFlight {
-	s := n.budget.Stats()
+	s := n.inFlightBudget.Stats()
 	return StatusInFlight{s.Limit, s.Used, s.Peak, s.Delayed, s.Rejected}
 }

@@ -10,33 +10,33 @@ import (
 	"headroom/node/internal/member/stats"
 )
 
-// collector is the prometheus.Collector of Status and of the transport's counters.
-type collector struct{ n *Node }
+// metricsCollector is the prometheus.Collector of Status and of the transport's counters.
+type metricsCollector struct{ n *Node }
 
 // Describe implements prometheus.Collector: the set of metrics is fixed.
-func (m collector) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(m, ch) }
+func (m metricsCollector) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(m, ch) }
 
 // Collect implements prometheus.Collector.
-func (m collector) Collect(ch chan<- prometheus.Metric) {
+func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 	n, s := m.n, m.n.Status()
-	gauge(ch, "headroom_node_info", "Always 1; the label node_id identifies this node.", 1, "node_id", s.Node)
-	gauge(ch, "headroom_view_members", "Number of members in the current view.", len(s.Members))
+	addGauge(ch, "headroom_node_info", "Always 1; the label node_id identifies this node.", 1, "node_id", s.Node)
+	addGauge(ch, "headroom_view_members", "Number of members in the current view.", len(s.Members))
 	if v := n.View(); v != nil {
-		gauge(ch, "headroom_view_counter", "Counter of the current view; increases with each view change.",
+		addGauge(ch, "headroom_view_counter", "Counter of the current view; increases with each view change.",
 			v.Key.Counter, "cluster_id", n.clusterID())
 	}
-	gauge(ch, "headroom_serving", "1 if this node serves requests.", flag(s.State == "serving"))
-	gauge(ch, "headroom_data_dir_hung", "1 while a file operation in data-dir has exceeded device-timeout.", flag(s.DataDirError != ""))
-	gauge(ch, "headroom_link_faults", "One-way connectivity failures between live nodes, as known to this node.", len(s.LinkFaults))
-	gauge(ch, "headroom_quiesced", "1 if an operator quiesced this node.", flag(s.Quiesced))
+	addGauge(ch, "headroom_serving", "1 if this node serves requests.", boolToInt(s.State == "serving"))
+	addGauge(ch, "headroom_data_dir_hung", "1 while a file operation in data-dir has exceeded device-timeout.", boolToInt(s.DataDirError != ""))
+	addGauge(ch, "headroom_link_faults", "One-way connectivity failures between live nodes, as known to this node.", len(s.LinkFaults))
+	addGauge(ch, "headroom_quiesced", "1 if an operator quiesced this node.", boolToInt(s.Quiesced))
 	if s.CertEndsS != 0 {
-		gauge(ch, "headroom_certificate_ends_seconds",
+		addGauge(ch, "headroom_certificate_ends_seconds",
 			"Earliest expiry in the certificate chains of this node and its XDR links, in seconds since the Unix epoch.",
 			s.CertEndsS)
 	}
-	gauge(ch, "headroom_inflight_bytes", "Memory of the requests and responses in flight.", s.InFlight.Bytes)
-	gauge(ch, "headroom_inflight_limit_bytes", "Limit on the bytes in flight, above which clients are throttled.", s.InFlight.LimitBytes)
-	counts(ch, "headroom_throttled_total", "Requests that were delayed or rejected because of the in-flight limit.", "action",
+	addGauge(ch, "headroom_inflight_bytes", "Memory of the requests and responses in flight.", s.InFlight.Bytes)
+	addGauge(ch, "headroom_inflight_limit_bytes", "Limit on the bytes in flight, above which clients are throttled.", s.InFlight.LimitBytes)
+	addCounters(ch, "headroom_throttled_total", "Requests that were delayed or rejected because of the in-flight limit.", "action",
 		map[string]uint64{"delayed": s.InFlight.Delayed, "rejected": s.InFlight.Rejected})
 	s.Clock.collect(ch, s.State)
 	for i := range s.Devices {
@@ -48,10 +48,10 @@ func (m collector) Collect(ch chan<- prometheus.Metric) {
 	for i := range s.Links {
 		s.Links[i].collect(ch)
 	}
-	t := n.ep.Stats()
+	t := n.endpoint.Stats()
 	dropped := map[string]uint64{
 		"control_queue_full": n.eventsDropped.Load(),
-		"bad_pulse":          n.badPulses.Load(),
+		"bad_pulse":          n.badHeartbeats.Load(),
 		"overdue_request":    n.core.Overdue(),
 		"not_allowed":        n.core.NotAllowed(),
 		"foreign_datagram":   t.PulsesGarbage.Load(),
@@ -64,13 +64,13 @@ func (m collector) Collect(ch chan<- prometheus.Metric) {
 		"hung_connection":    t.Hung.Load(),
 	}
 	if c := s.ClientProtocol; c != nil {
-		gauge(ch, "headroom_client_protocol_connections",
+		addGauge(ch, "headroom_client_protocol_connections",
 			"Open connections of clients that speak the Aerospike wire protocol.", c.Connections)
-		count(ch, "headroom_client_protocol_requests_total", "Requests from clients that speak the Aerospike wire protocol.", c.Requests)
+		addCounter(ch, "headroom_client_protocol_requests_total", "Requests from clients that speak the Aerospike wire protocol.", c.Requests)
 		dropped["client_protocol_malformed"], dropped["client_protocol_refused"] = c.Malformed, c.Refused
 		dropped["client_protocol_slow"], dropped["client_protocol_login"] = c.Slow, c.BadLogins
 	}
-	counts(ch, "headroom_dropped_total", "Messages, requests and connections that were dropped or rejected, by reason.", "reason", dropped)
+	addCounters(ch, "headroom_dropped_total", "Messages, requests and connections that were dropped or rejected, by reason.", "reason", dropped)
 }
 
 // clusterID returns a short hash that the nodes of a cluster share. It keeps alerting rules from
@@ -86,15 +86,15 @@ func (n *Node) clusterID() string {
 
 func (d *StatusDevice) collect(ch chan<- prometheus.Metric) {
 	of := []string{"path", d.Path, "class", d.Class}
-	gauge(ch, "headroom_device_failed", "1 if the device is marked failed.", flag(d.State == "failed"), of...)
-	gauge(ch, "headroom_device_used_bytes", "Live bytes on a device.", d.UsedBytes, of...)
-	gauge(ch, "headroom_device_size_bytes", "Size of a device, 0 for memory without a limit.", d.SizeBytes, of...)
-	count(ch, "headroom_device_damaged_total", "Corrupt records and regions found on a device.", d.Corrupt, of...)
-	count(ch, "headroom_device_overloads_total", "Writes rejected because the device's write queue was full.", d.Overloads, of...)
+	addGauge(ch, "headroom_device_failed", "1 if the device is marked failed.", boolToInt(d.State == "failed"), of...)
+	addGauge(ch, "headroom_device_used_bytes", "Live bytes on a device.", d.UsedBytes, of...)
+	addGauge(ch, "headroom_device_size_bytes", "Size of a device, 0 for memory without a limit.", d.SizeBytes, of...)
+	addCounter(ch, "headroom_device_damaged_total", "Corrupt records and regions found on a device.", d.Corrupt, of...)
+	addCounter(ch, "headroom_device_overloads_total", "Writes rejected because the device's write queue was full.", d.Overloads, of...)
 	if l := d.Load; l != nil {
-		counts(ch, "headroom_device_requests_total", "I/O requests to a device.", "kind",
+		addCounters(ch, "headroom_device_requests_total", "I/O requests to a device.", "kind",
 			map[string]uint64{"read": l.Reads, "write": l.Writes, "sync": l.Syncs}, of...)
-		counts(ch, "headroom_device_request_seconds_total", "Total duration of the I/O requests to a device.", "kind",
+		addCounters(ch, "headroom_device_request_seconds_total", "Total duration of the I/O requests to a device.", "kind",
 			map[string]float64{"read": float64(l.ReadUS) / 1e6, "write": float64(l.WriteUS) / 1e6, "sync": float64(l.SyncUS) / 1e6}, of...)
 	}
 }
@@ -102,7 +102,7 @@ func (d *StatusDevice) collect(ch chan<- prometheus.Metric) {
 // collect turns the status of a namespace of this node into samples.
 func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *namespace) {
 	of := []string{"namespace", s.Name}
-	counts(ch, "headroom_operations_total", "Operations executed.", "kind", map[string]uint64{
+	addCounters(ch, "headroom_operations_total", "Operations executed.", "kind", map[string]uint64{
 		"read":          s.Reads,
 		"write":         s.Writes,
 		"replica_write": s.ReplicaWrites,
@@ -111,42 +111,42 @@ func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *
 	}, of...)
 	s.ReadHistogram.collect(ch, s.Name, "read")
 	s.WriteHistogram.collect(ch, s.Name, "write")
-	gauge(ch, "headroom_damaged_records",
+	addGauge(ch, "headroom_damaged_records",
 		"Corrupt records on this node that have not yet been repaired or overwritten.", s.Damaged, "namespace", s.Name)
 	for kind, v := range map[string]uint64{"live": s.LiveRecords, "dead": s.DeadRecords, "tombstone": s.Tombstones} {
-		gauge(ch, "headroom_records",
+		addGauge(ch, "headroom_records",
 			"Records stored on this node, by kind: live, dead (expired or evicted, and not yet removed) or tombstone.",
 			v, "namespace", s.Name, "kind", kind)
 	}
-	gauge(ch, "headroom_migrate_partitions_left", "Partitions that this node has yet to migrate.", s.Migrations.PartitionsLeft, of...)
-	gauge(ch, "headroom_partitions_under_replicated",
+	addGauge(ch, "headroom_migrate_partitions_left", "Partitions that this node has yet to migrate.", s.Migrations.PartitionsLeft, of...)
+	addGauge(ch, "headroom_partitions_under_replicated",
 		"Partitions mastered by this node that have too few complete replicas and are not being copied.",
 		s.Migrations.UnderReplicated, of...)
 	for reason, v := range map[string]int{"fill_delay": s.Migrations.Delayed, "no_room": s.Migrations.NoRoom} {
-		gauge(ch, "headroom_migrate_partitions_waiting",
+		addGauge(ch, "headroom_migrate_partitions_waiting",
 			"Partitions mastered by this node whose migration is postponed, by reason.", v, "namespace", s.Name,
 			"reason", reason)
 	}
-	gauge(ch, "headroom_migrate_bytes_left", "Bytes that this node has yet to migrate.", s.Migrations.BytesLeft, of...)
-	count(ch, "headroom_migrate_bytes_total", "Bytes moved in migrations.", s.Migrations.BytesMoved, of...)
-	gauge(ch, "headroom_partitions_unavailable", "Partitions without a complete replica on any member.", s.Unavailable, of...)
-	gauge(ch, "headroom_replicas_set_aside", "Replicas on all members that are too old to merge and wait for an operator.",
+	addGauge(ch, "headroom_migrate_bytes_left", "Bytes that this node has yet to migrate.", s.Migrations.BytesLeft, of...)
+	addCounter(ch, "headroom_migrate_bytes_total", "Bytes moved in migrations.", s.Migrations.BytesMoved, of...)
+	addGauge(ch, "headroom_partitions_unavailable", "Partitions without a complete replica on any member.", s.Unavailable, of...)
+	addGauge(ch, "headroom_replicas_set_aside", "Replicas on all members that are too old to merge and wait for an operator.",
 		s.replicasSetAside(), of...)
-	counts(ch, "headroom_conflicts_discarded_total",
+	addCounters(ch, "headroom_conflicts_discarded_total",
 		"Acknowledged writes that lost a conflict after a network partition, as counted by this node.", "cause",
 		map[string]uint64{"merge": s.Conflicts.Merge, "access": s.Conflicts.Access}, of...)
-	counts(ch, "headroom_conflicts_recounted_total",
+	addCounters(ch, "headroom_conflicts_recounted_total",
 		"Always zero: kept for queries that subtract it from headroom_conflicts_discarded_total.", "cause",
 		map[string]uint64{"merge": 0, "access": 0}, of...)
-	gauge(ch, "headroom_partitions_mastered", "Partitions that this node serves as acting master.", s.Masters[node], of...)
-	count(ch, "headroom_evicted_total", "Records evicted before their expiry to free space.", s.Evicted, of...)
-	gauge(ch, "headroom_eviction",
+	addGauge(ch, "headroom_partitions_mastered", "Partitions that this node serves as acting master.", s.Masters[node], of...)
+	addCounter(ch, "headroom_evicted_total", "Records evicted before their expiry to free space.", s.Evicted, of...)
+	addGauge(ch, "headroom_eviction",
 		"0: no eviction; 1: eviction starts soon; 2: records are being evicted; 3: eviction is stalled.",
 		max(ns.evictionState(s.UsedPct), evictIdle)-evictIdle, of...)
 	st := ns.store.Stats()
-	gauge(ch, "headroom_memory_used_bytes", "Memory used by the index and data of a namespace.", st.IndexBytes+st.DataBytes, of...)
-	gauge(ch, "headroom_capacity", "0: enough free space; 1: nearly full; 2: writes are rejected.",
-		fullnessOf(ns.live(), st, ns.store.Devices()), of...)
+	addGauge(ch, "headroom_memory_used_bytes", "Memory used by the index and data of a namespace.", st.IndexBytes+st.DataBytes, of...)
+	addGauge(ch, "headroom_capacity", "0: enough free space; 1: nearly full; 2: writes are rejected.",
+		fullnessOf(ns.currentConfig(), st, ns.store.Devices()), of...)
 	if s.Strong != nil {
 		s.Strong.collect(ch, of)
 	}
@@ -171,36 +171,36 @@ func (s *StatusStrong) collect(ch chan<- prometheus.Metric, of []string) {
 	if s.Roster != nil {
 		number = s.Roster.Number
 	}
-	gauge(ch, "headroom_strong_open", "1 if a strong-consistency namespace has a quorum and serves on this node.", flag(s.Open), of...)
-	gauge(ch, "headroom_strong_votes_spare",
+	addGauge(ch, "headroom_strong_open", "1 if a strong-consistency namespace has a quorum and serves on this node.", boolToInt(s.Open), of...)
+	addGauge(ch, "headroom_strong_votes_spare",
 		"Votes in the view beyond the quorum of a strong-consistency namespace; negative without a quorum.",
 		s.Votes-s.Needed, of...)
 	for state, v := range map[string]int{"served": s.Served, "without_copy": s.NoCopy} {
-		gauge(ch, "headroom_strong_partitions", "Partitions of a strong-consistency namespace, by state.",
+		addGauge(ch, "headroom_strong_partitions", "Partitions of a strong-consistency namespace, by state.",
 			v, "namespace", of[1], "state", state)
 	}
-	gauge(ch, "headroom_roster_number", "Number of the roster, which increases with each change; 0 if no roster is set.", number, of...)
-	count(ch, "headroom_strong_confirmations_total",
+	addGauge(ch, "headroom_roster_number", "Number of the roster, which increases with each change; 0 if no roster is set.", number, of...)
+	addCounter(ch, "headroom_strong_confirmations_total",
 		"Rounds in which a quorum confirmed the view before this node responded.", s.Confirmed, of...)
-	count(ch, "headroom_strong_confirmation_seconds_total",
+	addCounter(ch, "headroom_strong_confirmation_seconds_total",
 		"Total duration of the rounds in which a quorum confirmed the view.", float64(s.ConfirmUS)/1e6, of...)
-	count(ch, "headroom_strong_refused_total", "Responses withheld because the view had ended.", s.Refused, of...)
+	addCounter(ch, "headroom_strong_refused_total", "Responses withheld because the view had ended.", s.Refused, of...)
 }
 
 func (s *StatusShipping) collect(ch chan<- prometheus.Metric) {
-	gauge(ch, "headroom_link_up", "1 if an XDR link is shipping, 0 if it is cut or refused.",
-		flag(s.State != linkCut && s.State != linkRefused), "link", s.Name)
-	gauge(ch, "headroom_link_clock_seconds", "The remote cluster's clock minus this node's clock.", float64(s.ClockMS)/1000, "link", s.Name)
+	addGauge(ch, "headroom_link_up", "1 if an XDR link is shipping, 0 if it is cut or refused.",
+		boolToInt(s.State != linkCut && s.State != linkRefused), "link", s.Name)
+	addGauge(ch, "headroom_link_clock_seconds", "The remote cluster's clock minus this node's clock.", float64(s.ClockMS)/1000, "link", s.Name)
 	for _, x := range s.Namespaces {
 		of := []string{"link", s.Name, "namespace", x.Name}
-		gauge(ch, "headroom_link_lag_seconds", "Age of the oldest change that the remote cluster may not have.",
+		addGauge(ch, "headroom_link_lag_seconds", "Age of the oldest change that the remote cluster may not have.",
 			float64(x.LagMS)/1000, of...)
-		gauge(ch, "headroom_link_waiting", "Records queued for shipping or awaiting acknowledgement.", x.Waiting, of...)
-		gauge(ch, "headroom_link_partitions_behind",
+		addGauge(ch, "headroom_link_waiting", "Records queued for shipping or awaiting acknowledgement.", x.Waiting, of...)
+		addGauge(ch, "headroom_link_partitions_behind",
 			"Partitions that must be compared with the remote cluster to find missing changes.", x.Behind, of...)
-		count(ch, "headroom_link_shipped_total", "Records shipped to the remote cluster.", x.Shipped, of...)
-		count(ch, "headroom_link_shipped_bytes_total", "Bytes shipped to the remote cluster.", x.ShippedBytes, of...)
-		counts(ch, "headroom_link_refused_total", "Shipped records that the remote cluster rejected, by reason.",
+		addCounter(ch, "headroom_link_shipped_total", "Records shipped to the remote cluster.", x.Shipped, of...)
+		addCounter(ch, "headroom_link_shipped_bytes_total", "Bytes shipped to the remote cluster.", x.ShippedBytes, of...)
+		addCounters(ch, "headroom_link_refused_total", "Shipped records that the remote cluster rejected, by reason.",
 			"reason", map[string]uint64{
 				"full":  x.RefusedFull,
 				"ahead": x.RefusedAhead,
@@ -210,31 +210,31 @@ func (s *StatusShipping) collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-type amount interface {
+type sampleValue interface {
 	~uint8 | ~int | ~int64 | ~uint32 | ~uint64 | ~float64
 }
 
-func flag(on bool) int {
+func boolToInt(on bool) int {
 	if on {
 		return 1
 	}
 	return 0
 }
 
-// gauge adds a sample. Each label is given as its name and value.
-func gauge[F amount](ch chan<- prometheus.Metric, name, help string, v F, labels ...string) {
+// addGauge adds a sample. Each label is given as its name and value.
+func addGauge[F sampleValue](ch chan<- prometheus.Metric, name, help string, v F, labels ...string) {
 	addSample(ch, prometheus.GaugeValue, name, help, float64(v), labels)
 }
 
-// count adds a sample of a counter.
-func count[F amount](ch chan<- prometheus.Metric, name, help string, v F, labels ...string) {
+// addCounter adds a sample of a counter.
+func addCounter[F sampleValue](ch chan<- prometheus.Metric, name, help string, v F, labels ...string) {
 	addSample(ch, prometheus.CounterValue, name, help, float64(v), labels)
 }
 
-// counts adds one counter sample for each entry of the map, whose keys are the values of label.
-func counts[F amount](ch chan<- prometheus.Metric, name, help, label string, of map[string]F, labels ...string) {
+// addCounters adds one counter sample for each entry of the map, whose keys are the values of label.
+func addCounters[F sampleValue](ch chan<- prometheus.Metric, name, help, label string, of map[string]F, labels ...string) {
 	for value, v := range of {
-		count(ch, name, help, v, append([]string{label, value}, labels...)...)
+		addCounter(ch, name, help, v, append([]string{label, value}, labels...)...)
 	}
 }
 

@@ -13,29 +13,34 @@ import (
 // in member.Space.
 type namespace struct {
 	*member.Space
-	cfg   NamespaceConfig // the configuration at startup; see live
-	store *storage.Engine
-	wake  chan struct{} // capacity 1: wakes the migration loop
+	cfg           NamespaceConfig // the configuration at startup; see currentConfig
+	store         *storage.Engine
+	wakeMigration chan struct{} // capacity 1: wakes the migration loop
 
-	dir     disk.Dir                      // the data-dir; nil if the namespace has no devices
-	devices []disk.Device                 // the devices without their guards; the engine closes them
-	guards  []*disk.Guard                 // one per device; nil for a device that could not be opened
-	classes []atomic.Pointer[deviceClass] // one per device; nil until classify has detected it
-	readers []*readers                    // one per device; nil if all records are in memory
-	copies  chan member.Fetch             // the reads of a parallel migration from memory; nil if not used
-	durable chan struct{}                 // capacity 1: signals that writes have become durable
-	failing chan int                      // the slots of failed devices; has capacity for all devices
-	keepNow chan struct{}                 // capacity 1: requests that the replica states be stored soon
+	dir             disk.Dir                      // the data-dir; nil if the namespace has no devices
+	devices         []disk.Device                 // the devices without their guards; the engine closes them
+	guards          []*disk.Guard                 // one per device; nil for a device that could not be opened
+	deviceClasses   []atomic.Pointer[deviceClass] // one per device; nil until classifyDevices has detected it
+	readers         []*deviceReaders              // one per device; nil if all records are in memory
+	migrationReads  chan member.Fetch             // the reads of a parallel migration from memory; nil if not used
+	writesDurable   chan struct{}                 // capacity 1: signals that writes have become durable
+	failedSlots     chan int                      // the slots of failed devices; has capacity for all devices
+	storeStatesSoon chan struct{}                 // capacity 1: requests that the replica states be stored soon
 
-	changed     atomic.Pointer[NamespaceConfig] // cfg as changed by Apply or deriveLimits; nil if unchanged
-	memoryLimit atomic.Int64                    // the configured limit; zero if deriveLimits sets it
-	overloads   atomic.Uint64                   // reads rejected because a device's queue was full
-	full        atomic.Uint32                   // the fullness that was logged last
+	changedCfg     atomic.Pointer[NamespaceConfig] // cfg as changed by Apply or deriveMemoryLimits; nil if unchanged
+	memoryLimit    atomic.Int64                    // the configured limit; zero if deriveMemoryLimits sets it
+	rejectedReads  atomic.Uint64                   // reads rejected because a device's queue was full
+	loggedFullness atomic.Uint32                   // the fullness that was logged last
 }
 
 // openNamespace opens a namespace's engine and adds the namespace to the node.
 func (n *Node) openNamespace(c NamespaceConfig) error {
-	ns := &namespace{cfg: c, wake: make(chan struct{}, 1), keepNow: make(chan struct{}, 1), durable: make(chan struct{}, 1)}
+	ns := &namespace{
+		cfg:             c,
+		wakeMigration:   make(chan struct{}, 1),
+		storeStatesSoon: make(chan struct{}, 1),
+		writesDurable:   make(chan struct{}, 1),
+	}
 	ns.memoryLimit.Store(c.MemoryLimit)
 	if err := n.openStore(ns); err != nil {
 		return err
@@ -49,11 +54,11 @@ func (n *Node) openNamespace(c NamespaceConfig) error {
 	if len(c.Devices) > 0 {
 		maxRecord = storage.MaxBody(cmp.Or(c.WriteBlock, storage.DefaultWriteBlock))
 	}
-	parallel := n.cfg.Cores >= parallelMigrationFrom
+	parallel := n.cfg.Cores >= parallelMigrationCores
 	reads := len(c.Devices) * bulkReads
 	if parallel && !ns.store.Waits() {
-		ns.copies = make(chan member.Fetch, readQueue)
-		reads = 2 * copiers
+		ns.migrationReads = make(chan member.Fetch, readQueueLen)
+		reads = 2 * migrationCopiers
 	}
 	var err error
 	ns.Space, err = n.core.Open(member.SpaceConfig{

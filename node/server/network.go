@@ -34,15 +34,15 @@ type StatusHang struct {
 }
 
 func (n *Node) statusNetwork() StatusNetwork {
-	s := StatusNetwork{Interface: n.nic.Name, BitsPerS: n.nic.BitsPerS, Refused: n.ep.Stats().Backpressure.Load()}
+	s := StatusNetwork{Interface: n.nic.Name, BitsPerS: n.nic.BitsPerS, Refused: n.endpoint.Stats().Backpressure.Load()}
 	s.SentBytes, s.ReceivedBytes = n.nic.Traffic()
-	s.RejectedConns = n.shortage.rejected.Load() + n.ep.Stats().OverLimit.Load()
-	if n.shortage.isRecent() {
+	s.RejectedConns = n.fileShortage.rejected.Load() + n.endpoint.Stats().OverLimit.Load()
+	if n.fileShortage.isRecent() {
 		s.ExhaustedFileLimit = fileLimit()
 	}
-	own := n.ep.Traffic()
+	own := n.endpoint.Traffic()
 	s.OwnSentBytes, s.OwnReceivedBytes = own.Sent, own.Received
-	if k, ok := n.ep.Socket(); ok {
+	if k, ok := n.endpoint.Socket(); ok {
 		s.Dropped = k.Drops
 		s.ReceiveUsed, s.ReceiveBuffer = k.ReceiveUsed, k.ReceiveBuffer
 		s.SendUsed, s.SendBuffer = k.SendUsed, k.SendBuffer
@@ -54,7 +54,7 @@ func (n *Node) statusHangs() (list []StatusHang) {
 	add := func(peer string, h transport.Hang) {
 		list = append(list, StatusHang{Peer: peer, Addr: h.Addr, Class: h.Class.String(), Count: h.Count, AgoS: h.Ago.Seconds()})
 	}
-	for _, h := range n.ep.Hangs() {
+	for _, h := range n.endpoint.Hangs() {
 		if h.Node == 0 {
 			add("clients", h)
 		} else {

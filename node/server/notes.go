@@ -10,7 +10,7 @@ import (
 
 // sendNote sends a frame as a datagram, which may be lost.
 func (n *Node) sendNote(to cluster.NodeID, h wire.Header, m framing.Message) error {
-	return n.ep.SendNote(to, appendFrame(make([]byte, 0, 64), h, m))
+	return n.endpoint.SendNote(to, appendFrame(make([]byte, 0, 64), h, m))
 }
 
 // receiveNote processes a frame that arrived as a datagram. It ignores notes before the first View,
@@ -20,12 +20,12 @@ func (n *Node) receiveNote(from cluster.NodeID, b []byte) {
 		return
 	}
 	if len(b) < wire.HeaderSize {
-		n.badPulses.Add(1)
+		n.badHeartbeats.Add(1)
 		return
 	}
 	h, err := wire.ParseHeader(b)
 	if err != nil || int(h.Length) != len(b)-wire.HeaderSize {
-		n.badPulses.Add(1)
+		n.badHeartbeats.Add(1)
 		return
 	}
 	n.core.Note(noteConn{n, from}, from, h, b[wire.HeaderSize:])
@@ -40,12 +40,12 @@ type noteConn struct {
 func (c noteConn) Put(h wire.Header, m framing.Message)   { c.Answer(h, m) }
 func (c noteConn) Reply(h wire.Header, m framing.Message) { c.Answer(h, m) }
 func (c noteConn) Answer(h wire.Header, m framing.Message) {
-	host{c.n}.Send(c.to, framing.Note, h, m) // after a failure, the peer retries
+	memberHost{c.n}.Send(c.to, framing.Note, h, m) // after a failure, the peer retries
 }
 func (c noteConn) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
 	for i := range n {
 		c.Answer(answer(i))
 	}
 }
-func (c noteConn) Close(error)           { c.n.badPulses.Add(1) }
+func (c noteConn) Close(error)           { c.n.badHeartbeats.Add(1) }
 func (c noteConn) Waited() time.Duration { return 0 }

@@ -12,9 +12,9 @@ import (
 // A node that comes back is asked for its word before its endpoint is there.
 func TestANoteThatComesTooEarlyIsDropped(t *testing.T) {
 	n := &Node{log: slog.New(slog.DiscardHandler)}
-	n.core = member.New(member.Config{Node: 1, Inc: 1, Host: host{n}, Rand: newRand, Log: n.log})
+	n.core = member.New(member.Config{Node: 1, Inc: 1, Host: memberHost{n}, Rand: newRand, Log: n.log})
 	n.receiveNote(2, appendFrame(nil, wire.Header{Kind: wire.KindConfirm, ID: 1 << 8}, someView{}))
-	if bad := n.badPulses.Load(); bad != 0 {
+	if bad := n.badHeartbeats.Load(); bad != 0 {
 		t.Errorf("%d notes were bad, want none", bad)
 	}
 }

@@ -154,12 +154,12 @@ func TestTheGatewayReportsOverloadAndRecovers(t *testing.T) {
 			t.Errorf("put of %d bytes with %d MiB in flight: %v, want %v", size, n.statusInFlight().Bytes>>20, err, want)
 		}
 	}
-	n.budget.Add(minInFlight / 4 * 3)
+	n.inFlightBudget.Add(minInFlight / 4 * 3)
 	f(900_000, types.DEVICE_OVERLOAD)
 	f(10, types.OK)
-	n.budget.Add(minInFlight / 4)
+	n.inFlightBudget.Add(minInFlight / 4)
 	f(10, types.DEVICE_OVERLOAD)
-	n.budget.Add(-minInFlight)
+	n.inFlightBudget.Add(-minInFlight)
 	f(900_000, types.OK)
 
 	var batch []as.BatchRecordIfc // 54 MB of results from a small request
@@ -187,19 +187,19 @@ func TestNamespacesWithoutALimitShareTheUsableMemory(t *testing.T) {
 		c.Namespaces = []NamespaceConfig{{Name: "a"}, {Name: "b"}, {Name: "fixed", MemoryLimit: 4 << 20}}
 	})
 	limit := func(i int) int64 { return n.Status().Devices[i].SizeBytes }
-	if usable := n.usable.Memory; limit(0) < usable/4 || limit(0) > usable/4*3 || limit(2) != 4<<20 {
+	if usable := n.usableResources.Memory; limit(0) < usable/4 || limit(0) > usable/4*3 || limit(2) != 4<<20 {
 		t.Errorf("limits %d and %d with %d bytes usable", limit(0), limit(2), usable)
 	}
 	if d := n.Status().Devices; !d[0].SizeDerived || d[2].SizeDerived {
 		t.Errorf("SizeDerived is %t without memory-limit and %t with it", d[0].SizeDerived, d[2].SizeDerived)
 	}
 	n.limitsMu.Lock()
-	n.usable.Memory = 32 << 20 // of which records may take half
+	n.usableResources.Memory = 32 << 20 // of which records may take half
 	n.limitsMu.Unlock()
 	stored := 0
 	for _, name := range []string{"a", "b"} {
 		for k := range int64(200) {
-			n.deriveLimits()
+			n.deriveMemoryLimits()
 			if own.Put(patiently(t), client.Key{Value: record.Int(k)}, padded(100_000), client.WithNamespace(name)) != nil {
 				break
 			}

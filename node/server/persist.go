@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// storeRetry is the interval at which a node retries to store its metadata.
-	storeRetry = 250 * time.Millisecond
+	// storeRetryInterval is the interval at which a node retries to store its metadata.
+	storeRetryInterval = 250 * time.Millisecond
 	// storeLogEvery is the interval at which it logs the failure.
 	storeLogEvery = time.Minute
 )
@@ -27,7 +27,7 @@ func (n *Node) retryUntilStored(do func() error) bool {
 	if err == nil {
 		return true
 	}
-	t := time.NewTicker(storeRetry)
+	t := time.NewTicker(storeRetryInterval)
 	defer t.Stop()
 	var logged time.Time
 	for err != nil {
@@ -44,7 +44,7 @@ func (n *Node) retryUntilStored(do func() error) bool {
 			logged = time.Now()
 			n.log.Error("no "+lack+" for metadata: this node serves nothing meanwhile", "dir", n.cfg.DataDir, "err", err, "next", remedy)
 			text := "no " + lack + " for metadata in data-dir " + n.cfg.DataDir + ": " + remedy + " (" + err.Error() + ")"
-			n.unstored.Store(&text)
+			n.storeFailure.Store(&text)
 			n.core.Suspend()
 		}
 		select {
@@ -54,7 +54,7 @@ func (n *Node) retryUntilStored(do func() error) bool {
 		}
 		err = do()
 	}
-	n.unstored.Store(nil)
+	n.storeFailure.Store(nil)
 	n.wasBlocked = true
 	n.log.Info("metadata can be stored again")
 	return true

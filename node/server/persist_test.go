@@ -93,7 +93,7 @@ func TestOtherErrorsOfTheMetadataEndTheNode(t *testing.T) {
 func TestANodeThatHasToLeaveSaysWhyInTheEnd(t *testing.T) {
 	n := alone(t, t.TempDir())
 	n.core.BeginLeaving()
-	host{n}.Leave("others go on")
+	memberHost{n}.Leave("others go on")
 	select {
 	case err := <-n.Failed():
 		if err.Error() != "others go on" {

@@ -14,8 +14,8 @@ const minRaidDelay = time.Minute
 // raidSuffix ends the name of the file that holds a namespace's schedule.
 const raidSuffix = ".raid"
 
-// raid periodically frees obsolete index entries: see storage.Engine.Raid.
-func (n *Node) raid(ctx context.Context, ns *namespace) {
+// runRaids periodically frees obsolete index entries: see storage.Engine.Raid.
+func (n *Node) runRaids(ctx context.Context, ns *namespace) {
 	scheduleRaids(ctx, ns.dir, ns.cfg.Name+raidSuffix, func() {
 		ns.store.Raid(func() bool { return pause(ctx, retention.RaidStep) })
 	})

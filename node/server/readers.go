@@ -11,34 +11,38 @@ import (
 )
 
 const (
-	// requestReaders is the number of concurrent reads for client requests per device. readQueue is
+	// requestReaders is the number of concurrent reads for client requests per device. readQueueLen is
 	// the queue length of those readers and of each stream. Further requests are rejected as busy.
 	requestReaders = 32
-	readQueue      = 1024
+	readQueueLen   = 1024
 	// bulkReaders limits the concurrent reads for migrations per device. A namespace requests
 	// bulkReads at a time, a few more, so that the next reads are already queued.
 	bulkReaders = readlimit.MaxReads
 	bulkReads   = 20
 )
 
-// readers are the goroutines that read one device, so that no other goroutine blocks on it.
-type readers struct {
+// deviceReaders are the goroutines that read one device, so that no other goroutine blocks on it.
+type deviceReaders struct {
 	requests chan func()
-	streams  []*stream
+	streams  []*getStream
 	bulk     chan member.Fetch
 	budget   *readlimit.Budget
 	readTime readlimit.Estimate
 }
 
-func newReaders(streams int) *readers {
-	r := &readers{requests: make(chan func(), readQueue), bulk: make(chan member.Fetch, readQueue), budget: readlimit.NewBudget()}
+func newDeviceReaders(streams int) *deviceReaders {
+	r := &deviceReaders{
+		requests: make(chan func(), readQueueLen),
+		bulk:     make(chan member.Fetch, readQueueLen),
+		budget:   readlimit.NewBudget(),
+	}
 	for range streams {
-		r.streams = append(r.streams, &stream{gets: make(chan *member.Get, readQueue)})
+		r.streams = append(r.streams, &getStream{gets: make(chan *member.Get, readQueueLen)})
 	}
 	return r
 }
 
-func (r *readers) start(ctx context.Context, wg *sync.WaitGroup) {
+func (r *deviceReaders) start(ctx context.Context, wg *sync.WaitGroup) {
 	for range requestReaders {
 		wg.Go(func() { r.serve(ctx) })
 	}
@@ -48,7 +52,7 @@ func (r *readers) start(ctx context.Context, wg *sync.WaitGroup) {
 }
 
 // serve runs reads for requests until ctx ends.
-func (r *readers) serve(ctx context.Context) {
+func (r *deviceReaders) serve(ctx context.Context) {
 	contention.Label()
 	for {
 		select {
@@ -61,7 +65,7 @@ func (r *readers) serve(ctx context.Context) {
 }
 
 // serveBulk runs reads for migrations until ctx ends, one at a time, within the budget.
-func (r *readers) serveBulk(ctx context.Context) {
+func (r *deviceReaders) serveBulk(ctx context.Context) {
 	contention.Label()
 	for ctx.Err() == nil {
 		r.budget.Acquire()

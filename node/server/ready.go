@@ -30,9 +30,9 @@ const (
 // frozen or has no lease. Every failover has that effect on all nodes, and requests only wait.
 const failoverIntervals = 20
 
-// stuckAfter is how long a joining node waits for migrations that make no progress, for example
+// migrationStuckAfter is how long a joining node waits for migrations that make no progress, for example
 // because their target has no working device.
-const stuckAfter = time.Minute
+const migrationStuckAfter = time.Minute
 
 // readiness records what has happened since the node started.
 type readiness struct {
@@ -66,12 +66,12 @@ func (n *Node) updateReadiness() {
 	}
 }
 
-// migrationsAreStuck reports whether the cluster's migrations have made no progress for stuckAfter.
+// migrationsAreStuck reports whether the cluster's migrations have made no progress for migrationStuckAfter.
 func (n *Node) migrationsAreStuck() bool {
-	r, now := &n.ready, n.mono()
+	r, now := &n.ready, n.monotonicNow()
 	sum, _ := n.core.ClusterProgress(n.View())
 	if last := r.progress.Load(); last != nil && last.partitions == sum.Partitions && last.bytes == sum.Bytes {
-		return now.Sub(last.since) >= stuckAfter
+		return now.Sub(last.since) >= migrationStuckAfter
 	}
 	r.progress.Store(&migrationsLeft{sum.Partitions, sum.Bytes, now})
 	return false
@@ -113,7 +113,7 @@ func (n *Node) seedsProblem() string {
 
 // whyOutOfService explains a state in which the node does not serve, or returns "".
 func (n *Node) whyOutOfService(check string) string {
-	if p := n.unstored.Load(); p != nil {
+	if p := n.storeFailure.Load(); p != nil {
 		return *p
 	}
 	switch s := n.state(); {
@@ -137,7 +137,7 @@ func (n *Node) whyOutOfService(check string) string {
 // servedRecently reports whether the node had a lease within the duration of a failover.
 func (n *Node) servedRecently() bool {
 	at := cluster.Instant(n.ready.servedAt.Load())
-	return at != 0 && n.mono().Sub(at) < failoverIntervals*cmp.Or(n.cfg.HeartbeatInterval, heartbeat.DefaultInterval)
+	return at != 0 && n.monotonicNow().Sub(at) < failoverIntervals*cmp.Or(n.cfg.HeartbeatInterval, heartbeat.DefaultInterval)
 }
 
 // readyz responds with 200 if the node passes the requested check, and otherwise with 503 and the

@@ -14,13 +14,13 @@ import (
 // reapEvery is the pause between two steps of the reaper.
 const reapEvery = time.Second
 
-// reap removes expired records and old tombstones, a few partitions at a time,
+// runReaper removes expired records and old tombstones, a few partitions at a time,
 // until ctx ends.
-func (n *Node) reap(ctx context.Context) {
+func (n *Node) runReaper(ctx context.Context) {
 	next := 0
-	every(ctx, reapEvery, func() {
+	runEvery(ctx, reapEvery, func() {
 		n.warnAlone()
-		n.warnAwaited()
+		n.warnAwaitedMembers()
 		for range int(cluster.Partitions * reapEvery / retention.ReapLap) {
 			for _, ns := range n.namespaces {
 				if ns.Reaper.Mortal() {
@@ -51,14 +51,14 @@ func (n *Node) reapable(c *NamespaceConfig, newest hlc.Stamp) storage.Watermark 
 	return storage.Watermark{Expiry: uint32(max(at.Unix(), 0)), Tombstones: stampAt(horizon)}
 }
 
-// aloneAfter is how long a node with seeds waits before it warns that no peer responds.
-const aloneAfter = 5 * time.Second
+// warnAloneAfter is how long a node with seeds waits before it warns that no peer responds.
+const warnAloneAfter = 5 * time.Second
 
 // warnAlone warns once that no seed answers, and names possible reasons.
 func (n *Node) warnAlone() {
 	h := n.core.Heard()
 	alone := len(n.cfg.Seeds) > 0 && (h == nil || len(h.Peers) == 0) && len(n.core.Identity.ForeignNodes()) == 0
-	if !alone || n.warnedAlone || time.Since(n.start) < aloneAfter {
+	if !alone || n.warnedAlone || time.Since(n.startedAt) < warnAloneAfter {
 		n.warnedAlone = n.warnedAlone && alone
 		return
 	}
@@ -66,7 +66,7 @@ func (n *Node) warnAlone() {
 		if s != n.addr {
 			n.warnedAlone = true
 			n.log.Warn("no other node responds; check the seeds, this node's advertise address, cluster-name, and that all credentials come from the same CA",
-				"seeds", n.cfg.Seeds, "advertises", n.addr, "datagrams_not_of_this_cluster", n.ep.Stats().PulsesGarbage.Load())
+				"seeds", n.cfg.Seeds, "advertises", n.addr, "datagrams_not_of_this_cluster", n.endpoint.Stats().PulsesGarbage.Load())
 			return
 		}
 	}

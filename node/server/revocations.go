@@ -27,9 +27,9 @@ const (
 	// adminMergeRevocations takes the sender's list and returns mergedRevocations. Only nodes may
 	// send it.
 	adminMergeRevocations = "merge-revocations"
-	// revokeEvery is the interval at which the file of revocations is reread, and at which failed
+	// revocationSyncInterval is the interval at which the file of revocations is reread, and at which failed
 	// exchanges are repeated.
-	revokeEvery = 5 * time.Second
+	revocationSyncInterval = 5 * time.Second
 	// exchangeTimeout limits one exchange, and maxExchanges the number that run at once.
 	exchangeTimeout = 5 * time.Second
 	maxExchanges    = 16
@@ -68,9 +68,9 @@ type revocationSync struct {
 
 // exchangeResult describes the last exchange with one process of another node.
 type exchangeResult struct {
-	inc  cluster.Incarnation // the process
-	ok   bool                // whether the exchange succeeded
-	list string              // a list that the process is known to have merged, if ok
+	incarnation cluster.Incarnation // the process
+	ok          bool                // whether the exchange succeeded
+	mergedList  string              // a list that the process is known to have merged, if ok
 }
 
 func newRevocationSync() *revocationSync {
@@ -81,7 +81,7 @@ func newRevocationSync() *revocationSync {
 	}
 }
 
-func (s *revocationSync) admit() {
+func (s *revocationSync) admitClients() {
 	if !s.admitting.Swap(true) {
 		close(s.admitted)
 	}
@@ -98,7 +98,7 @@ func (n *Node) awaitRevocations(c *transport.Conn) bool {
 	case <-n.revocations.admitted:
 	case <-c.Done():
 	case <-time.After(maxAdmissionWait):
-		n.revocations.admit()
+		n.revocations.admitClients()
 	}
 	return c.Err() == nil
 }
@@ -106,9 +106,9 @@ func (n *Node) awaitRevocations(c *transport.Conn) bool {
 // syncRevocations keeps this node's revocations up to date, and enforces them, until ctx ends.
 func (n *Node) syncRevocations(ctx context.Context) {
 	if n.cfg.Insecure || n.cfg.PacketConn != nil { // a dialer cannot reach a simulated network
-		n.revocations.admit()
+		n.revocations.admitClients()
 	}
-	tick := time.NewTicker(revokeEvery)
+	tick := time.NewTicker(revocationSyncInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -130,8 +130,8 @@ func (n *Node) syncRevocations(ctx context.Context) {
 	}
 }
 
-// withdrawIf takes the node out of service if its certificate is revoked.
-func (n *Node) withdrawIf(revoked bool) {
+// withdrawIfRevoked takes the node out of service if its certificate is revoked.
+func (n *Node) withdrawIfRevoked(revoked bool) {
 	if revoked && n.core.Withdraw(true) {
 		n.log.Error("out of service because of a revocation", "why", n.revokedProblem())
 		signal(n.revocations.wake)
@@ -154,8 +154,8 @@ func (n *Node) revokedProblem() string {
 // dropRevoked rereads the file of revocations, and closes the connections of revoked credentials.
 func (n *Node) dropRevoked() error {
 	_, err := n.creds.RereadRevoked()
-	n.withdrawIf(n.creds.SelfRevoked())
-	for _, p := range n.ep.DropRevoked() {
+	n.withdrawIfRevoked(n.creds.SelfRevoked())
+	for _, p := range n.endpoint.DropRevoked() {
 		n.log.Info("connection closed: its credentials are revoked", "peer", p.String(), "addr", p.Addr.String())
 	}
 	return err
@@ -177,7 +177,7 @@ func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 	known := map[cluster.NodeID]exchangeResult{}
 	for _, p := range heard.Peers {
 		last := s.peers[p.Member.Node]
-		if last.inc == p.Member.Inc && last.ok && last.list == own && !withdrawn {
+		if last.incarnation == p.Member.Inc && last.ok && last.mergedList == own && !withdrawn {
 			known[p.Member.Node] = last
 		} else {
 			due = append(due, p.Member)
@@ -199,7 +199,7 @@ func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 				return accepted
 			}
 		}
-		s.admit()
+		s.admitClients()
 	}
 	return accepted
 }
@@ -208,7 +208,7 @@ func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 // those to which no connection succeeds, such as nodes that reject this node's certificate.
 func (n *Node) hearsAllLiveNodes(heard *member.Heard) bool {
 	return !slices.ContainsFunc(n.heartbeats.list(), func(l VitalsLink) bool {
-		live := l.From != n.id.String() && !l.Left && !l.Withdrawn && l.SilentS < revokeEvery.Seconds()
+		live := l.From != n.id.String() && !l.Left && !l.Withdrawn && l.SilentS < revocationSyncInterval.Seconds()
 		return live && !slices.ContainsFunc(heard.Peers, func(p heartbeat.Peer) bool { return p.Member.Node.String() == l.From })
 	})
 }
@@ -233,7 +233,7 @@ func (n *Node) exchangeWithAll(ctx context.Context, peers []cluster.Member, own 
 		wg.Go(func() {
 			defer func() { <-slots }()
 			list, err := n.exchangeWith(ctx, d, p, own)
-			results[i] = exchangeResult{inc: p.Inc, ok: err == nil, list: list}
+			results[i] = exchangeResult{incarnation: p.Inc, ok: err == nil, mergedList: list}
 			if err != nil {
 				n.log.Debug("exchange of revocation lists failed", "peer", p.Node.String(), "err", err)
 			}
@@ -260,13 +260,13 @@ func (n *Node) exchangeWith(ctx context.Context, d *transport.Dialer, peer clust
 	if err := c.call(ctx, adminMergeRevocations+" "+own, &merged); err != nil {
 		return "", err
 	}
-	if n.ep.IsRevoked(c.conn) {
+	if n.endpoint.IsRevoked(c.conn) {
 		return "", errors.New("the node's certificate is revoked")
 	}
 	if merged.List == nil {
 		return own, n.revokeOnOlderNode(ctx, c)
 	}
-	if err := n.mergeList(peer.Node, *merged.List); err != nil || merged.Error == "" {
+	if err := n.mergeRevocationList(peer.Node, *merged.List); err != nil || merged.Error == "" {
 		return *merged.List, err
 	}
 	return "", errors.New(merged.Error)
@@ -300,20 +300,20 @@ func (n *Node) revokeOnOlderNode(ctx context.Context, c *adminConn) error {
 // mergeRevocations handles adminMergeRevocations.
 func (n *Node) mergeRevocations(from cluster.NodeID, list string) mergedRevocations {
 	before := n.creds.ExportRevocations()
-	defer n.withdrawIf(n.creds.RevokedBy(list)) // the sender rejects this node, whatever the merge yields
-	err := n.mergeList(from, list)
+	defer n.withdrawIfRevoked(n.creds.RevokedBy(list)) // the sender rejects this node, whatever the merge yields
+	err := n.mergeRevocationList(from, list)
 	after := n.creds.ExportRevocations()
 	if after != before {
 		_ = n.dropRevoked() // syncRevocations logs an error
 		signal(n.revocations.wake)
 	}
-	return mergedRevocations{n.outcome("", err), &after}
+	return mergedRevocations{n.newOutcome("", err), &after}
 }
 
-// mergeList merges another node's list into this node's. A node that hears two clusters must not
+// mergeRevocationList merges another node's list into this node's. A node that hears two clusters must not
 // pass revocations from one to the other. So it takes only the list of its own cluster, or a list
 // that concerns its own certificate, with which it cannot join.
-func (n *Node) mergeList(from cluster.NodeID, list string) error {
+func (n *Node) mergeRevocationList(from cluster.NodeID, list string) error {
 	if !n.core.Identity.InSameCluster(from) && !n.core.IsWithdrawn() && !n.creds.RevokedBy(list) {
 		return nil // the lists still differ, so the exchange is repeated
 	}
@@ -324,7 +324,7 @@ func (n *Node) mergeList(from cluster.NodeID, list string) error {
 func (n *Node) changeRevocation(command, line string) Outcome {
 	r, err := certs.ParseRevocation(line)
 	if err != nil {
-		return n.outcome("", err)
+		return n.newOutcome("", err)
 	}
 	change, done := n.creds.Revoke, fmt.Sprintf("refuses %s", r)
 	if command == AdminAllow {
@@ -339,7 +339,7 @@ func (n *Node) changeRevocation(command, line string) Outcome {
 	n.core.NoteRevocation()
 	_ = n.dropRevoked() // syncRevocations logs an error
 	signal(n.revocations.wake)
-	return n.outcome(done, err)
+	return n.newOutcome(done, err)
 }
 
 // otherRevocations describes the revocations that may still cover a certificate after r is undone.
@@ -374,7 +374,7 @@ func (*adminConn) Closed(*transport.Conn, error) {}
 
 func (c *adminConn) Frames(_ *transport.Conn, h wire.Header, payload []byte) {
 	if h.Kind == wire.KindAdminReply {
-		offer(c.replies, append([]byte(nil), payload...))
+		trySend(c.replies, append([]byte(nil), payload...))
 	}
 }
 

@@ -49,13 +49,13 @@ import (
 
 // Node is a running node. Its methods may be called from any goroutine.
 type Node struct {
-	cfg   Config
-	log   *slog.Logger
-	id    cluster.NodeID
-	inc   cluster.Incarnation
-	addr  string // the advertised host:port
-	pid   int
-	start time.Time
+	cfg         Config
+	log         *slog.Logger
+	id          cluster.NodeID
+	incarnation cluster.Incarnation
+	addr        string // the advertised host:port
+	pid         int
+	startedAt   time.Time
 
 	core       *member.Node
 	namespaces []*namespace
@@ -65,9 +65,9 @@ type Node struct {
 	storeState
 	controlState
 
-	usable   cgroup.Resources // the cores and memory available at startup
-	budget   *inflight.Budget // limits the memory of requests and responses in flight
-	limitsMu sync.Mutex       // held while the memory limits of namespaces change
+	usableResources cgroup.Resources // the cores and memory available at startup
+	inFlightBudget  *inflight.Budget // limits the memory of requests and responses in flight
+	limitsMu        sync.Mutex       // held while the memory limits of namespaces change
 
 	migrateRate atomic.Int64                      // bytes per second; zero means adaptive
 	overrides   atomic.Pointer[map[string]string] // the value of Status.Set
@@ -75,39 +75,39 @@ type Node struct {
 	ready       readiness
 
 	warnedAlone    bool // warnAlone has logged its warning; only the reaper uses it
-	checkedAwaited bool // warnAwaited has run its check; only the reaper uses it
+	checkedAwaited bool // warnAwaitedMembers has run its check; only the reaper uses it
 
 	scanTruncations atomic.Int32 // the number of truncateByScan operations in progress
 
-	done   <-chan struct{} // closed when the node stops
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	once   sync.Once
-	failed chan error // capacity 1: the reason why the node cannot continue
+	done      <-chan struct{} // closed when the node stops
+	cancel    context.CancelFunc
+	wg        sync.WaitGroup
+	closeOnce sync.Once
+	fatalErr  chan error // capacity 1: the reason why the node cannot continue
 }
 
 // networkState holds a Node's listeners, connections and credentials.
 type networkState struct {
-	ep          *transport.Endpoint
-	mesh        *transport.Mesh
-	multicast   *transport.Multicast // nil unless configured
-	gateway     *gateway.Gateway     // nil unless configured
-	web         *web                 // nil if HTTP is off
-	nic         machine.Interface    // the network interface of the endpoint
-	creds       certs.Credentials
-	revocations *revocationSync
-	inbound     inboundConns
-	opened      atomic.Uint32 // the number of connections opened so far
-	shortage    fileShortage
-	heartbeats  heartbeatStats
-	badPulses   atomic.Uint64 // the number of malformed heartbeats and notes
+	endpoint      *transport.Endpoint
+	mesh          *transport.Mesh
+	multicast     *transport.Multicast // nil unless configured
+	gateway       *gateway.Gateway     // nil unless configured
+	web           *webServer           // nil if HTTP is off
+	nic           machine.Interface    // the network interface of the endpoint
+	creds         certs.Credentials
+	revocations   *revocationSync
+	inbound       inboundConns
+	connsOpened   atomic.Uint32 // the number of connections opened so far
+	fileShortage  fileShortage
+	heartbeats    heartbeatStats
+	badHeartbeats atomic.Uint64 // the number of malformed heartbeats and notes
 }
 
 // storeState holds the state of a Node's data-dir.
 type storeState struct {
-	dir      dataDir
-	lock     *os.File               // the lock on the data-dir; nil without one
-	unstored atomic.Pointer[string] // why metadata cannot be stored at the moment; nil if it can
+	dir          dataDir
+	dirLock      *os.File               // the lock on the data-dir; nil without one
+	storeFailure atomic.Pointer[string] // why metadata cannot be stored at the moment; nil if it can
 }
 
 // controlState holds the queues and the state of a Node's control plane.
@@ -116,13 +116,13 @@ type controlState struct {
 	chores        chores
 	events        chan func(now cluster.Instant) // the queue of the control goroutine
 	eventsDropped atomic.Uint64                  // the number of events that found the queue full
-	mapSoon       chan struct{}                  // capacity 1: clients need a new partition map
-	mapNow        chan struct{}                  // capacity 1: clients need it without delay
+	pushMapSoon   chan struct{}                  // capacity 1: clients need a new partition map
+	pushMapNow    chan struct{}                  // capacity 1: clients need it without delay
 
 	// Only the control plane uses the remaining fields.
-	meta       nodemeta.Meta
-	wasBlocked bool // the control plane was blocked on the data-dir
-	pulseBuf   [wire.MaxPulse]byte
+	meta         nodemeta.Meta
+	wasBlocked   bool // the control plane was blocked on the data-dir
+	heartbeatBuf [wire.MaxPulse]byte
 }
 
 // ErrConfig is wrapped by the error that Start returns for an invalid Config. In that case
@@ -136,11 +136,11 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := linux.Require("running a node"); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg.withDefaults(), pid: os.Getpid(), start: time.Now(), usable: cgroup.Usable()}
-	n.failed = make(chan error, 1)
-	n.events = make(chan func(cluster.Instant), maxEvents)
-	n.mapSoon = make(chan struct{}, 1)
-	n.mapNow = make(chan struct{}, 1)
+	n := &Node{cfg: cfg.withDefaults(), pid: os.Getpid(), startedAt: time.Now(), usableResources: cgroup.Usable()}
+	n.fatalErr = make(chan error, 1)
+	n.events = make(chan func(cluster.Instant), maxControlEvents)
+	n.pushMapSoon = make(chan struct{}, 1)
+	n.pushMapNow = make(chan struct{}, 1)
 	n.revocations = newRevocationSync()
 	n.control.mu = make(chanMutex, 1)
 	n.control.suspension.Limit = member.SleepLimit
@@ -149,7 +149,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := n.dir.guard.Do(".", func() error { return Check(cfg) }); err != nil {
 		return nil, err
 	}
-	n.budget = inflight.New(n.cfg.inFlightLimit(n.usable.Memory))
+	n.inFlightBudget = inflight.New(n.cfg.inFlightLimit(n.usableResources.Memory))
 	for _, step := range []func() error{n.loadIdentity, n.startWeb, n.openNamespaces, n.listen, n.openLinks, n.startGateway} {
 		if err := step(); err != nil {
 			n.abortStart()
@@ -161,7 +161,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.warnMemory()
 	n.warnStrong()
 	n.log.Info("node started", "addr", n.addr, "incarnation",
-		uint64(n.inc), "cluster", n.cfg.ClusterName, "http", n.HTTPAddr(), "insecure", cfg.Insecure)
+		uint64(n.incarnation), "cluster", n.cfg.ClusterName, "http", n.HTTPAddr(), "insecure", cfg.Insecure)
 	return n, nil
 }
 
@@ -169,8 +169,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 func (n *Node) abortStart() {
 	n.closeWeb()
 	n.closeLinks()
-	if n.ep != nil {
-		n.ep.Close()
+	if n.endpoint != nil {
+		n.endpoint.Close()
 	}
 	for _, ns := range n.namespaces {
 		ns.store.Close()
@@ -190,11 +190,11 @@ func (n *Node) loadIdentity() error {
 			n.id = randomID()
 		}
 		// Without stored metadata, the clock makes incarnations unique.
-		n.inc = cluster.Incarnation(time.Now().UnixNano())
-		n.meta = nodemeta.Meta{Node: n.id, Inc: n.inc}
+		n.incarnation = cluster.Incarnation(time.Now().UnixNano())
+		n.meta = nodemeta.Meta{Node: n.id, Inc: n.incarnation}
 		return nil
 	}
-	if n.lock, err = disk.Guarded(n.dir.guard, lockName, func() (*os.File, error) { return lockDir(n.cfg.DataDir) }); err != nil {
+	if n.dirLock, err = disk.Guarded(n.dir.guard, lockFileName, func() (*os.File, error) { return lockDir(n.cfg.DataDir) }); err != nil {
 		return err
 	}
 	m, err := disk.Guarded(n.dir.guard, nodemeta.FileName, func() (*nodemeta.Meta, error) { return n.cfg.storedMeta(n.id) })
@@ -210,7 +210,7 @@ func (n *Node) loadIdentity() error {
 		}
 	}
 	m.Inc = nextIncarnation(m.Inc)
-	n.id, n.inc, n.meta = m.Node, m.Inc, *m
+	n.id, n.incarnation, n.meta = m.Node, m.Inc, *m
 	return nodemeta.Store(n.dir.guard, m)
 }
 
@@ -239,28 +239,28 @@ func (n *Node) openNamespaces() error {
 	}
 	n.core = member.New(member.Config{
 		Dir:       dir,
-		InFlight:  n.budget,
+		InFlight:  n.inFlightBudget,
 		Node:      n.id,
-		Inc:       n.inc,
+		Inc:       n.incarnation,
 		Rack:      cluster.Place(n.cfg.Site, n.cfg.Rack),
 		Witness:   n.cfg.Witness,
 		Cluster:   n.cfg.ClusterName,
 		Deadline:  n.cfg.Deadline,
 		Number:    n.cfg.Number,
 		Accepts:   n.cfg.accepts(),
-		Host:      host{n},
+		Host:      memberHost{n},
 		RoundTrip: n.roundTrip,
 		Rand:      newRand,
 		Log:       n.log,
 	})
 	for _, c := range n.cfg.Namespaces {
-		n.startup.open(&c.Name)
+		n.startup.setNamespace(&c.Name)
 		if err := n.openNamespace(c); err != nil {
 			return fmt.Errorf("namespace %s: %w", c.Name, err)
 		}
 	}
-	n.startup.open(nil)
-	n.deriveLimits()
+	n.startup.setNamespace(nil)
+	n.deriveMemoryLimits()
 	return nil
 }
 
@@ -272,7 +272,7 @@ func newRand() *rand.Rand {
 
 func (n *Node) listen() error {
 	creds, err := disk.Guarded(n.dir.guard, ".", func() (certs.Credentials, error) {
-		creds, err := n.credentials()
+		creds, err := n.loadCredentials()
 		if err == nil && n.cfg.DataDir != "" {
 			err = creds.KeepRevoked(n.cfg.DataDir)
 		}
@@ -283,8 +283,8 @@ func (n *Node) listen() error {
 	}
 	creds.GuardFiles(n.guardPath)
 	n.creds = creds
-	n.withdrawIf(creds.SelfRevoked())
-	n.ep, err = transport.Listen(transport.Config{
+	n.withdrawIfRevoked(creds.SelfRevoked())
+	n.endpoint, err = transport.Listen(transport.Config{
 		Node:        n.id,
 		Credentials: creds,
 		Insecure:    n.cfg.Insecure,
@@ -293,13 +293,15 @@ func (n *Node) listen() error {
 		Protocol:    n.cfg.clientTransport(),
 		Replication: n.cfg.NodeTransport,
 		Cores:       n.cfg.Cores,
-		Handler:     handler{n},
-		Budget:      n.budget,
+		Handler:     transportHandler{n},
+		Budget:      n.inFlightBudget,
 		Files:       n.clientGuard(),
 		Log:         n.log,
 		Pulse:       n.receiveHeartbeat,
 		Note:        n.receiveNote,
-		Refused:     func(node cluster.NodeID, _ string) { n.post(func(now cluster.Instant) { n.core.Refused(now, node) }) },
+		Refused: func(node cluster.NodeID, _ string) {
+			n.postControlEvent(func(now cluster.Instant) { n.core.Refused(now, node) })
+		},
 	})
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: choose another port with --listen", err)
@@ -312,26 +314,26 @@ func (n *Node) listen() error {
 	}
 	n.addr = n.cfg.Advertise
 	if n.addr == "" {
-		n.addr = n.ep.Addr().String()
+		n.addr = n.endpoint.Addr().String()
 	}
 	if n.nic = machine.FindInterface(n.addr); n.nic.Name == "" { // addr is a name, or another machine's address
-		n.nic = machine.FindInterface(n.ep.Addr().String())
+		n.nic = machine.FindInterface(n.endpoint.Addr().String())
 	}
-	n.mesh = transport.NewMesh(n.ep)
+	n.mesh = transport.NewMesh(n.endpoint)
 	if n.cfg.Multicast != "" {
-		n.multicast, err = n.ep.JoinMulticast(n.cfg.Multicast)
+		n.multicast, err = n.endpoint.JoinMulticast(n.cfg.Multicast)
 	}
 	return err
 }
 
-// credentials loads the node's certificates. If they are missing, a node on loopback creates
+// loadCredentials loads the node's certificates. If they are missing, a node on loopback creates
 // development certificates, in the configured directory or else in the default one.
-func (n *Node) credentials() (certs.Credentials, error) {
+func (n *Node) loadCredentials() (certs.Credentials, error) {
 	if n.cfg.Insecure {
 		return certs.Credentials{}, nil
 	}
 	dir := n.cfg.Credentials
-	if dir != "" && hasNode(dir) {
+	if dir != "" && hasNodeCertificate(dir) {
 		return certs.Load(dir)
 	}
 	if host, _, _ := net.SplitHostPort(n.cfg.Listen); !loopback.Is(host) {
@@ -346,8 +348,8 @@ func (n *Node) credentials() (certs.Credentials, error) {
 	return certs.EnsureDev(dir, n.id)
 }
 
-// hasNode reports whether dir itself holds a node's certificate.
-func hasNode(dir string) bool {
+// hasNodeCertificate reports whether dir itself holds a node's certificate.
+func hasNodeCertificate(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, "node.crt"))
 	return err == nil
 }
@@ -363,15 +365,15 @@ func (n *Node) startLoops() {
 	n.cancel, n.done = cancel, ctx.Done()
 	n.dir.guard.AbandonWhen(n.done)
 	n.chores.timer = time.NewTimer(member.SweepEvery)
-	n.chores.governor.wake = throttle.NewWakeSampler(newAlarm(n.cfg.PacketConn != nil), n.mono)
+	n.chores.governor.wakeSampler = throttle.NewWakeSampler(newAlarm(n.cfg.PacketConn != nil), n.monotonicNow)
 	n.control.alarm = newAlarm(n.cfg.PacketConn != nil)
 	_ = n.control.alarm.Arm(0) // for the first turn
 	n.wg.Go(func() { n.runAlarms(ctx) })
 	n.wg.Go(func() { n.runEvents(ctx) })
-	n.wg.Go(func() { n.pushMaps(ctx) })
+	n.wg.Go(func() { n.pushPartitionMaps(ctx) })
 	n.wg.Go(func() { n.runChores(ctx) })
-	n.wg.Go(func() { n.chores.governor.wake.Run(ctx) })
-	n.wg.Go(func() { n.reap(ctx) })
+	n.wg.Go(func() { n.chores.governor.wakeSampler.Run(ctx) })
+	n.wg.Go(func() { n.runReaper(ctx) })
 	n.wg.Go(func() { n.watchCapacity(ctx) })
 	n.wg.Go(func() { n.renewCertificates(ctx) })
 	n.wg.Go(func() { n.syncRevocations(ctx) })
@@ -381,9 +383,9 @@ func (n *Node) startLoops() {
 	}
 	for _, ns := range n.namespaces {
 		n.wg.Go(func() { n.runMigrations(ctx, ns) })
-		n.wg.Go(func() { n.evict(ctx, ns) })
+		n.wg.Go(func() { n.runEviction(ctx, ns) })
 		n.wg.Go(func() { ns.sweepTruncated(ctx) })
-		for i := 0; ns.copies != nil && i < copiers; i++ {
+		for i := 0; ns.migrationReads != nil && i < migrationCopiers; i++ {
 			n.wg.Go(func() { ns.copyRecords(ctx) })
 		}
 		if ns.dir != nil {
@@ -392,8 +394,8 @@ func (n *Node) startLoops() {
 	}
 }
 
-// mono returns the monotonic time since the node started.
-func (n *Node) mono() cluster.Instant { return cluster.Instant(time.Since(n.start)) }
+// monotonicNow returns the monotonic time since the node started.
+func (n *Node) monotonicNow() cluster.Instant { return cluster.Instant(time.Since(n.startedAt)) }
 
 // ID returns the node's ID.
 func (n *Node) ID() cluster.NodeID { return n.id }
@@ -406,10 +408,10 @@ func (n *Node) View() *cluster.View { return n.core.View() }
 
 // Failed returns a channel that receives an error if the node cannot continue. The caller must
 // then Close the node.
-func (n *Node) Failed() <-chan error { return n.failed }
+func (n *Node) Failed() <-chan error { return n.fatalErr }
 
 func (n *Node) fail(text string) {
-	offer(n.failed, errors.New(text))
+	trySend(n.fatalErr, errors.New(text))
 }
 
 // Leave shuts the node down gracefully. It hands over the node's partitions, notifies the other
@@ -424,7 +426,7 @@ func (n *Node) Leave(ctx context.Context) bool {
 	t := time.NewTicker(member.LeavePoll)
 	defer t.Stop()
 	drained := n.core.HandedOver()
-	for !drained && !n.core.AllQuiesced() && !n.core.IsWithdrawn() && !n.isUnstored() && ctx.Err() == nil {
+	for !drained && !n.core.AllQuiesced() && !n.core.IsWithdrawn() && !n.isDataDirBlocking() && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-t.C:
@@ -436,7 +438,7 @@ func (n *Node) Leave(ctx context.Context) bool {
 	}
 	n.log.Info("leaving", "handed_over", drained)
 	for range member.Goodbyes {
-		n.post(n.core.Goodbye)
+		n.postControlEvent(n.core.Goodbye)
 		time.Sleep(member.GoodbyeGap)
 	}
 	n.Close()
@@ -463,23 +465,23 @@ func (n *Node) Revive(name string) Outcome {
 // is idempotent.
 func (n *Node) Close() error {
 	var err error
-	n.once.Do(func() {
+	n.closeOnce.Do(func() {
 		n.gateway.Close()
 		if n.cancel != nil {
 			n.cancel()
 		}
 		n.closeWeb()
 		n.closeLinks()
-		err = n.ep.Close()
+		err = n.endpoint.Close()
 		n.wg.Wait()
-		n.shutStores()
+		n.closeStores()
 		n.unlockDir()
 	})
 	return err
 }
 
-// shutStores closes the engines and persists the state that a clean restart needs.
-func (n *Node) shutStores() {
+// closeStores closes the engines and persists the state that a clean restart needs.
+func (n *Node) closeStores() {
 	for _, ns := range n.namespaces {
 		if ns.dir == nil {
 			ns.store.Close()

@@ -9,24 +9,24 @@ import (
 
 // startup is the progress of Start, for /readyz.
 type startup struct {
-	namespace      atomic.Pointer[string] // the namespace that is being opened, or nil
-	scanned, total atomic.Int64           // progress of the device scan in bytes; total is zero without a scan
+	namespace                atomic.Pointer[string] // the namespace that is being opened, or nil
+	scannedBytes, totalBytes atomic.Int64           // progress of the device scan in bytes; totalBytes is zero without a scan
 }
 
-func (s *startup) open(namespace *string) {
-	s.total.Store(0)
-	s.scanned.Store(0)
+func (s *startup) setNamespace(namespace *string) {
+	s.totalBytes.Store(0)
+	s.scannedBytes.Store(0)
 	s.namespace.Store(namespace)
 }
 
-// advance is the callback for storage.LogConfig.Scanned.
-func (s *startup) advance(bytes, total int64) {
-	s.scanned.Add(bytes)
-	s.total.Store(total)
+// setScanProgress is the callback for storage.LogConfig.Scanned.
+func (s *startup) setScanProgress(bytes, total int64) {
+	s.scannedBytes.Add(bytes)
+	s.totalBytes.Store(total)
 }
 
 func (s *startup) String() string {
-	name, scanned, total := s.namespace.Load(), s.scanned.Load(), s.total.Load()
+	name, scanned, total := s.namespace.Load(), s.scannedBytes.Load(), s.totalBytes.Load()
 	switch {
 	case name == nil:
 		return "starting"

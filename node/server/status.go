@@ -264,8 +264,8 @@ type StatusLoad struct {
 	BusyUS map[string]uint64 `json:"busy_us"`
 }
 
-// load returns the I/O counters of the device in a slot, or nil if it could not be opened.
-func (ns *namespace) load(slot int) *StatusLoad {
+// deviceLoad returns the I/O counters of the device in a slot, or nil if it could not be opened.
+func (ns *namespace) deviceLoad(slot int) *StatusLoad {
 	g := ns.guards[slot]
 	if g == nil {
 		return nil
@@ -303,7 +303,7 @@ func (ns *namespace) statusDevices() []StatusDevice {
 			FreeBlocks:   d.FreeBlocks,
 			Blocks:       d.Blocks,
 		}
-		if c := ns.classes[d.Slot].Load(); c != nil {
+		if c := ns.deviceClasses[d.Slot].Load(); c != nil {
 			s.Class, s.ClassWhy = c.class, c.why
 		}
 		if e, ok := ns.devices[d.Slot].(*emulate.Device); ok {
@@ -313,7 +313,7 @@ func (ns *namespace) statusDevices() []StatusDevice {
 		if dev := ns.devices[d.Slot]; dev != nil {
 			s.Threads = dev.Info().Threads
 		}
-		s.Load = ns.load(d.Slot)
+		s.Load = ns.deviceLoad(d.Slot)
 		switch {
 		case d.Err != nil:
 			s.State, s.Error = "failed", d.Err.Error()
@@ -330,7 +330,7 @@ func (ns *namespace) statusDevices() []StatusDevice {
 			Class:     "dram",
 			State:     "ok",
 			UsedBytes: st.IndexBytes + st.DataBytes,
-			SizeBytes: ns.live().MemoryLimit,
+			SizeBytes: ns.currentConfig().MemoryLimit,
 		}}
 		list[0].SizeDerived = list[0].SizeBytes > 0 && ns.memoryLimit.Load() == 0
 	}
@@ -360,7 +360,7 @@ func (n *Node) Status() *Status {
 	s := &Status{
 		Format:      "headroom-status/1",
 		Node:        n.id.String(),
-		Incarnation: uint64(n.inc),
+		Incarnation: uint64(n.incarnation),
 		Addr:        n.addr,
 		ClusterName: n.cfg.ClusterName,
 		Insecure:    n.cfg.Insecure,
@@ -376,7 +376,7 @@ func (n *Node) Status() *Status {
 	if set := n.overrides.Load(); set != nil {
 		s.Set = *set
 	}
-	if p := n.unstored.Load(); p != nil {
+	if p := n.storeFailure.Load(); p != nil {
 		s.Problem = *p
 	}
 	s.Clock = n.statusClock()
@@ -420,10 +420,10 @@ func (n *Node) Status() *Status {
 func (n *Node) statusProcess() StatusProcess {
 	return StatusProcess{
 		PID:         n.pid,
-		UptimeS:     time.Duration(n.mono()).Seconds(),
+		UptimeS:     time.Duration(n.monotonicNow()).Seconds(),
 		GOMAXPROCS:  runtime.GOMAXPROCS(0),
-		Cores:       n.usable.Cores,
-		MemoryBytes: n.usable.Memory,
+		Cores:       n.usableResources.Cores,
+		MemoryBytes: n.usableResources.Memory,
 		Goroutines:  runtime.NumGoroutine(),
 		HeapBytes:   machine.HeapBytes(),
 		RSSBytes:    machine.ResidentBytes(),
@@ -481,19 +481,19 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		MemoryBytes: st.IndexBytes + st.DataBytes,
 	}
 	devices := ns.store.Devices()
-	s.Capacity = fullnessOf(ns.live(), st, devices).String()
-	s.UsedPct = usedPct(ns.live(), st, devices)
+	s.Capacity = fullnessOf(ns.currentConfig(), st, devices).String()
+	s.UsedPct = usedPct(ns.currentConfig(), st, devices)
 	s.RecordBytes = recordBytes(st, devices)
 	for _, u := range ns.store.Usages() {
 		s.RejectedEarly += u.Refusals
 	}
-	s.FilledPct = 100 * filled(ns.live(), st, devices)
+	s.FilledPct = 100 * stopWritesShare(ns.currentConfig(), st, devices)
 	s.Limits = StatusLimits{
 		MemoryUsedBytes:   st.IndexBytes + st.DataBytes,
-		MemoryLimitBytes:  ns.live().MemoryLimit,
+		MemoryLimitBytes:  ns.currentConfig().MemoryLimit,
 		DataInMemory:      len(devices) == 0 || ns.cfg.InMemory,
-		StopWritesUsedPct: cmp.Or(ns.live().StopWritesUsed, storage.DefaultStopUsed),
-		EvictUsedPct:      ns.live().EvictUsed,
+		StopWritesUsedPct: cmp.Or(ns.currentConfig().StopWritesUsed, storage.DefaultStopUsed),
+		EvictUsedPct:      ns.currentConfig().EvictUsed,
 	}
 	s.Eviction = ns.evictionState(s.UsedPct).String()
 	if ns.cfg.CommitMaster {
@@ -527,7 +527,7 @@ func (n *Node) addOperationStats(ns *namespace, s *StatusNamespace) {
 		s.Forwarded += t.Forwarded
 	})
 	s.Reads += ns.Stats.FastReads.Load()
-	now := n.mono()
+	now := n.monotonicNow()
 	reads, writes := ns.Stats.Reads, ns.Stats.Writes
 	s.ReadLatency, s.WriteLatency = StatusLatency(reads.Recent(now)), StatusLatency(writes.Recent(now))
 	s.ReadHistogram, s.WriteHistogram = statusHistogram(reads), statusHistogram(writes)
@@ -585,7 +585,7 @@ func (n *Node) state() string {
 		return "revoked"
 	case n.clockProblem() != "":
 		return "wrong-clock"
-	case n.isUnstored():
+	case n.isDataDirBlocking():
 		return "unstored"
 	case n.View() == nil:
 		return "joining"

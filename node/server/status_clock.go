@@ -33,7 +33,7 @@ func (n *Node) clockProblem() string {
 }
 
 func (c *StatusClock) collect(ch chan<- prometheus.Metric, state string) {
-	gauge(ch, "headroom_clock_wrong", "1 if this node is out of service because of its clock.", flag(state == "wrong-clock"))
-	gauge(ch, "headroom_clock_offset_seconds", "This node's time minus the median of the other nodes' times.", c.OffsetS)
-	gauge(ch, "headroom_clock_ignored_step_seconds", "Step of the machine's clock that this node has not followed.", c.IgnoredStepS)
+	addGauge(ch, "headroom_clock_wrong", "1 if this node is out of service because of its clock.", boolToInt(state == "wrong-clock"))
+	addGauge(ch, "headroom_clock_offset_seconds", "This node's time minus the median of the other nodes' times.", c.OffsetS)
+	addGauge(ch, "headroom_clock_ignored_step_seconds", "Step of the machine's clock that this node has not followed.", c.IgnoredStepS)
 }

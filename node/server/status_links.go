@@ -50,10 +50,10 @@ const (
 )
 
 const (
-	// behindAfter is how old a change may be on a link that counts as current.
-	behindAfter = time.Second
-	// clockWarning is the clock difference above which a link's status mentions it.
-	clockWarning = 100 * time.Millisecond
+	// linkBehindAfter is how old a change may be on a link that counts as current.
+	linkBehindAfter = time.Second
+	// clockWarningOffset is the clock difference above which a link's status mentions it.
+	clockWarningOffset = 100 * time.Millisecond
 )
 
 func (n *Node) statusLinks() []StatusShipping {
@@ -101,7 +101,7 @@ func (l *shipper) describe(st *xdrlink.State) StatusShipping {
 			Differed:     x.Differed,
 		})
 	}
-	missing, why := l.unreached()
+	missing, why := l.countUnconnected()
 	switch {
 	case st.Number == 0:
 		s.State, s.Why = linkCut, cmp.Or(why, "no node of the remote cluster has responded yet")
@@ -115,14 +115,14 @@ func (l *shipper) describe(st *xdrlink.State) StatusShipping {
 			missing, why)
 	case l.n.state() != "serving":
 		s.State, s.Why = linkBehind, "this node is "+l.n.state()
-	case behind > 0 || s.LagMS > behindAfter.Milliseconds():
+	case behind > 0 || s.LagMS > linkBehindAfter.Milliseconds():
 		s.State = linkBehind
 	}
 	if c := l.creds.Present(); s.Why == "" && c.Leaf != nil && time.Until(c.Leaf.NotAfter) < CertificateWarning {
 		s.Why = fmt.Sprintf("the credentials in %s expire on %s: create new ones in the remote cluster with `headroom-node certs link`",
 			l.cfg.Credentials, c.Leaf.NotAfter.Format(time.DateOnly))
 	}
-	if st.Ahead.Abs() > clockWarning && s.Why == "" {
+	if st.Ahead.Abs() > clockWarningOffset && s.Why == "" {
 		s.Why = fmt.Sprintf("the clocks differ by %v: if two writes to a record are closer together than that, the earlier one may win",
 			st.Ahead.Abs())
 	}

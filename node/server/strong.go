@@ -33,9 +33,9 @@ func (n *NamespaceConfig) validateStrong() error {
 	return nil
 }
 
-// votesName returns the name of the file in data-dir that marks a namespace as strongly
+// votesFileName returns the name of the file in data-dir that marks a namespace as strongly
 // consistent.
-func votesName(namespace string) string { return namespace + ".votes" }
+func votesFileName(namespace string) string { return namespace + ".votes" }
 
 // checkConsistency rejects a consistency mode that differs from that of the stored data.
 func (c *Config) checkConsistency() error {
@@ -44,7 +44,7 @@ func (c *Config) checkConsistency() error {
 	}
 	for i := range c.Namespaces {
 		ns := &c.Namespaces[i]
-		votes := filepath.Join(c.DataDir, votesName(ns.Name))
+		votes := filepath.Join(c.DataDir, votesFileName(ns.Name))
 		_, err := os.Stat(votes)
 		switch was := err == nil; {
 		case was && !ns.Strong:
@@ -171,7 +171,7 @@ func (n *Node) warnStrong() {
 
 // principalOutcome is the outcome of a command that only the principal can carry out.
 func (n *Node) principalOutcome(done string, err error) Outcome {
-	o := n.outcome(done, err)
+	o := n.newOutcome(done, err)
 	if elsewhere := (*member.NotPrincipal)(nil); errors.As(err, &elsewhere) {
 		o.Ask = elsewhere.Addr
 	}

@@ -261,7 +261,7 @@ func TestSettingsThatBreakAStrongNamespaceAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The command of an older release does not ask whether the loss is accepted.
-	if o := n.change(AdminRevive, "bank").(Outcome); !strings.Contains(o.Error, "--accept-loss") {
+	if o := n.handleAdminChange(AdminRevive, "bank").(Outcome); !strings.Contains(o.Error, "--accept-loss") {
 		t.Errorf("a strong namespace is revived unasked: %+v", o)
 	}
 	n.Close()

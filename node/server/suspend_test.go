@@ -12,7 +12,7 @@ func TestNoReadIsAnsweredBetweenASuspensionAndTheNextLook(t *testing.T) {
 			t.Fatalf("no lease to begin with: %+v", now)
 		}
 		// A suspension moves the wall clock on and leaves the other behind.
-		now, wall := host{n}.Clocks()
+		now, wall := memberHost{n}.Clocks()
 		n.core.Awake(now, wall-int64(100*time.Millisecond))
 		if now := n.core.Now(); now.Lease != 0 {
 			t.Errorf("lease %v right after a suspension, want none", now.Lease)
@@ -21,7 +21,7 @@ func TestNoReadIsAnsweredBetweenASuspensionAndTheNextLook(t *testing.T) {
 			t.Errorf("state %q, want waiting", s)
 		}
 		b.await("lease", func() bool { now := n.core.Now(); return now.Mono < now.Lease }) // it was none
-		now, wall = host{n}.Clocks()
+		now, wall = memberHost{n}.Clocks()
 		n.core.Awake(now, wall+int64(100*time.Millisecond)) // a clock set back is not believed either
 		if now := n.core.Now(); now.Lease != 0 {
 			t.Errorf("lease %v right after the wall clock was set, want none", now.Lease)

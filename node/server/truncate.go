@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// sweepEvery is the interval at which a namespace looks for truncated records to delete.
-	sweepEvery = time.Second
-	// sweepPause is the pause between two steps of that work, which leaves the processor to requests.
-	sweepPause = time.Millisecond
+	// truncateSweepInterval is the interval at which a namespace looks for truncated records to delete.
+	truncateSweepInterval = time.Second
+	// truncateSweepPause is the pause between two steps of that work, which leaves the processor to requests.
+	truncateSweepPause = time.Millisecond
 )
 
 // Truncate implements gateway.Node.
@@ -34,8 +34,8 @@ func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
 
 // sweepTruncated deletes the truncated records of a namespace until ctx ends.
 func (ns *namespace) sweepTruncated(ctx context.Context) {
-	every(ctx, sweepEvery, func() {
-		for ns.Truncation.Sweep() && pause(ctx, sweepPause) {
+	runEvery(ctx, truncateSweepInterval, func() {
+		for ns.Truncation.Sweep() && pause(ctx, truncateSweepPause) {
 		}
 	})
 }

@@ -196,7 +196,7 @@ func TestTruncateGoesByWriteTimeAndSparesLaterRestores(t *testing.T) {
 		time.Sleep(5 * time.Second) // of the bubble: the sweep runs
 		wantRecords(t, b.c, "s", 2)
 		for _, n := range b.nodes {
-			if f := n.foreground(); f.Requests != 0 {
+			if f := n.foregroundStats(); f.Requests != 0 {
 				t.Errorf("node %s counts %d foreground requests, want none for restores, scans and the sweep", f.Node, f.Requests)
 			}
 		}

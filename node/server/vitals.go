@@ -44,6 +44,6 @@ func (n *Node) vitals() Vitals {
 		}
 	}
 	v.CPUS = machine.CPUTime().Seconds()
-	_, v.UnixNS = host{n}.Clocks()
+	_, v.UnixNS = memberHost{n}.Clocks()
 	return v
 }

@@ -20,9 +20,9 @@ import (
 	"headroom/workloads/loopback"
 )
 
-// web is the node's HTTP server: /metrics, /healthz, /readyz and /status. It exposes no records
+// webServer is the node's HTTP server: /metrics, /healthz, /readyz and /status. It exposes no records
 // and accepts no commands.
-type web struct {
+type webServer struct {
 	ln     net.Listener
 	routes atomic.Pointer[http.ServeMux] // holds only the probes while the node starts
 	srv    *http.Server
@@ -43,7 +43,7 @@ func (n *Node) startWeb() error {
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, n.startup.String(), http.StatusServiceUnavailable)
 	})
-	n.web = &web{ln: ln}
+	n.web = &webServer{ln: ln}
 	n.web.routes.Store(mux)
 	n.web.srv = &http.Server{
 		Handler:           n.web,
@@ -61,7 +61,9 @@ func (n *Node) startWeb() error {
 	return nil
 }
 
-func (w *web) ServeHTTP(rw http.ResponseWriter, r *http.Request) { w.routes.Load().ServeHTTP(rw, r) }
+func (w *webServer) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
+	w.routes.Load().ServeHTTP(rw, r)
+}
 
 func healthz(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
 
@@ -76,7 +78,7 @@ func (n *Node) addRoutes() {
 		guard = func(h http.Handler) http.Handler { return loopback.Guard(h, n.cfg.HTTP) }
 	}
 	reg := prometheus.NewRegistry()
-	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector{n})
+	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), metricsCollector{n})
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /healthz", healthz)
@@ -86,7 +88,7 @@ func (n *Node) addRoutes() {
 		_ = json.NewEncoder(w).Encode(n.Status()) // fails when the client has gone
 	})))
 	if contention.Enabled {
-		mux.Handle("GET "+contention.Path, guard(http.HandlerFunc(n.serveSerial)))
+		mux.Handle("GET "+contention.Path, guard(http.HandlerFunc(n.serveSerialSections)))
 	}
 	if n.cfg.Pages != nil {
 		n.web.pages = n.cfg.Pages(n)
