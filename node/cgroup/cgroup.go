@@ -40,10 +40,10 @@ func Usable() Resources {
 }
 
 // Limits returns the cgroup limits of this process. Zero means no limit, or no cgroups.
-func Limits() Resources { return read("/proc", "/") }
+func Limits() Resources { return readLimits("/proc", "/") }
 
-// read implements Limits, given the path of /proc and the root directory of the mount points.
-func read(proc, root string) (r Resources) {
+// readLimits implements Limits, given the path of /proc and the root directory of the mount points.
+func readLimits(proc, root string) (r Resources) {
 	fs, err := procfs.NewFS(proc)
 	if err != nil {
 		return r
@@ -65,8 +65,8 @@ func read(proc, root string) (r Resources) {
 			if !mountsHierarchy(m, &g) {
 				continue
 			}
-			for _, dir := range dirs(m, g.Path) {
-				r.tighten(filepath.Join(root, dir))
+			for _, dir := range groupDirs(m, g.Path) {
+				r.applyLimitsIn(filepath.Join(root, dir))
 			}
 		}
 	}
@@ -85,10 +85,10 @@ func mountsHierarchy(m *procfs.MountInfo, g *procfs.Cgroup) bool {
 	})
 }
 
-// dirs lists the directories of the group and of its parents, as far as they
+// groupDirs lists the directories of the group and of its parents, as far as they
 // are mounted. A container often sees its own group as the root of the mount,
 // while the path of the group starts from that of the machine.
-func dirs(m *procfs.MountInfo, group string) []string {
+func groupDirs(m *procfs.MountInfo, group string) []string {
 	below, ok := strings.CutPrefix(group, strings.TrimSuffix(m.Root, "/"))
 	if !ok || strings.Contains(below, "..") {
 		below = "/"
@@ -102,8 +102,8 @@ func dirs(m *procfs.MountInfo, group string) []string {
 	}
 }
 
-// tighten lowers r to the limits in one cgroup directory.
-func (r *Resources) tighten(dir string) {
+// applyLimitsIn lowers r to the limits in one cgroup directory.
+func (r *Resources) applyLimitsIn(dir string) {
 	quota := readFields(dir, "cpu.max")
 	period := ""
 	if len(quota) == 2 {

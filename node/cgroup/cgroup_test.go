@@ -74,7 +74,7 @@ func TestLimitsOfControlGroups(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			root := write(t, c.files)
-			if got := read(filepath.Join(root, "proc"), root); got != c.want {
+			if got := readLimits(filepath.Join(root, "proc"), root); got != c.want {
 				t.Errorf("limits %+v, want %+v", got, c.want)
 			}
 		})

@@ -68,15 +68,15 @@ func (s Stamp) Original() Stamp {
 // Clock issues stamps. The zero value is ready for use. It is not safe for concurrent use.
 type Clock struct{ last Stamp }
 
-// correctedMS is how far the wall clock must be set back for a Clock to follow it.
-const correctedMS = 60_000
+// minCorrectionMS is how far the wall clock must be set back for a Clock to follow it.
+const minCorrectionMS = 60_000
 
 // Now returns a stamp greater than every stamp returned or received before, unless the wall clock
 // has been set back by more than a minute. The earlier stamps came from a wrong clock then, and
 // must not keep all further ones in the future. The caller orders the versions of one record.
 func (c *Clock) Now(wallMS int64) Stamp {
 	s := Stamp(wallMS) << 16
-	if s <= c.last && c.last.Millis()-wallMS <= correctedMS {
+	if s <= c.last && c.last.Millis()-wallMS <= minCorrectionMS {
 		s = c.last.Next()
 	}
 	c.last = s

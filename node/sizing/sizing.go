@@ -12,9 +12,9 @@ const (
 	maxMigrationConnections = 8
 
 	// One goroutine reads a UDP socket, which is enough for about a dozen cores.
-	manySocketsFrom = 16
-	coresPerSocket  = 4
-	maxSockets      = 32
+	minCoresForManySockets = 16
+	coresPerSocket         = 4
+	maxSockets             = 32
 
 	// maxDeviceReaders bounds the readers of one device. Each can have 128 reads in flight.
 	maxDeviceReaders = 8
@@ -34,7 +34,7 @@ func MigrationConnections(cores, peers int) int {
 
 // Sockets returns the number of UDP sockets on the node's port.
 func Sockets(cores int) int {
-	if cores < manySocketsFrom {
+	if cores < minCoresForManySockets {
 		return 1
 	}
 	return min(cores/coresPerSocket, maxSockets)

@@ -33,21 +33,21 @@ type Config struct {
 // the device cannot be opened. The identity is equal for all paths that lead to the same device,
 // and empty for an emulated device in memory.
 func (c Config) Check(path string) (identity string, err error) {
-	d, err := c.find(path)
+	d, err := c.findDevice(path)
 	if err != nil {
 		return "", err
 	}
-	return d.identity, c.fits(&d)
+	return d.identity, c.checkSizes(&d)
 }
 
 // device describes a device before it is opened.
 type device struct {
-	path     string        // the path as configured
-	file     string        // the backing file; empty for an emulated device in memory
-	identity string        // equal for all paths that lead to the same device
-	size     int64         // the current size in bytes
-	block    bool          // whether it is a block device
-	made     *storage.Made // the parameters with which it was formatted; nil if it is blank
+	path          string        // the path as configured
+	file          string        // the backing file; empty for an emulated device in memory
+	identity      string        // equal for all paths that lead to the same device
+	size          int64         // the current size in bytes
+	isBlockDevice bool          // whether it is a block device
+	format        *storage.Made // the parameters with which it was formatted; nil if it is blank
 }
 
 // MissingError is the error of a device that cannot be opened.
@@ -59,8 +59,8 @@ func (e *MissingError) Error() string { return e.err.Error() }
 // Unwrap returns the cause.
 func (e *MissingError) Unwrap() error { return e.err }
 
-// find resolves a device's path and inspects the device.
-func (c Config) find(path string) (device, error) {
+// findDevice resolves a device's path and inspects the device.
+func (c Config) findDevice(path string) (device, error) {
 	d := device{path: path, file: path}
 	if strings.HasPrefix(path, emulate.Prefix) {
 		s, err := emulate.ParseSpec(path)
@@ -90,7 +90,7 @@ func (d *device) inspect() error {
 	case mode.IsRegular():
 		d.identity = fmt.Sprintf("file %d:%d", st.Dev, st.Ino)
 	case mode&os.ModeDevice != 0 && mode&os.ModeCharDevice == 0:
-		d.identity, d.block = fmt.Sprintf("block %d", st.Rdev), true
+		d.identity, d.isBlockDevice = fmt.Sprintf("block %d", st.Rdev), true
 	default:
 		return fmt.Errorf("device %s is neither a file nor a block device", d.file)
 	}
@@ -102,7 +102,7 @@ func (d *device) inspect() error {
 	if d.size, err = f.Seek(0, io.SeekEnd); err != nil {
 		return &MissingError{err}
 	}
-	d.made, err = storage.ReadMade(d.file, func(b []byte, off int64) error {
+	d.format, err = storage.ReadMade(d.file, func(b []byte, off int64) error {
 		_, err := f.ReadAt(b, off)
 		if err != nil && !errors.Is(err, io.EOF) { // bytes beyond the end count as zeros
 			return &MissingError{err}
@@ -135,31 +135,31 @@ func (d *device) identifyNew() error {
 // replaceAdvice is the advice for a device that cannot be used as it is.
 const replaceAdvice = "remove the file to start empty and be refilled by the other nodes"
 
-// fits checks a device's size and write block size against the configuration and its stored
+// checkSizes checks a device's size and write block size against the configuration and its stored
 // values.
-func (c Config) fits(d *device) error {
+func (c Config) checkSizes(d *device) error {
 	const block = 4096 // sizes are whole blocks
 	want, have := c.Size/block*block, d.size/block*block
 	size := max(want, have)
 	if size == 0 {
 		size = DefaultSize
 	}
-	if d.block {
+	if d.isBlockDevice {
 		size = cmp.Or(want, have)
 	}
 	writeBlock := cmp.Or(c.WriteBlock, storage.DefaultWriteBlock)
 	minSize := storage.MinSize(writeBlock)
-	switch m := d.made; {
+	switch m := d.format; {
 	case m != nil && m.Size > have:
 		return fmt.Errorf("device %s is truncated: it has %s of at least %s, perhaps after an incomplete copy: restore the whole device, or %s",
 			d.path, units.Bytes(have).Human(), units.Bytes(m.Size).Human(), replaceAdvice)
 	case m != nil && m.WriteBlock != int64(writeBlock):
 		return fmt.Errorf("device %s was created with write-block-size %v, but the configuration has %v: set write-block-size: %v, or %s",
 			d.path, units.Bytes(m.WriteBlock), units.Bytes(writeBlock), units.Bytes(m.WriteBlock), replaceAdvice)
-	case d.file != "" && !d.block && want > 0 && want < have, m != nil && want > 0 && want < m.Size:
+	case d.file != "" && !d.isBlockDevice && want > 0 && want < have, m != nil && want > 0 && want < m.Size:
 		return fmt.Errorf("device %s has %v, but device-size is %v, and a device cannot shrink: set device-size: %v, or %s",
 			d.path, units.Bytes(have), units.Bytes(want), units.Bytes(have), replaceAdvice)
-	case d.block && want > have:
+	case d.isBlockDevice && want > have:
 		return fmt.Errorf("device %s has %v, but device-size is %v: omit device-size to use all of it",
 			d.path, units.Bytes(have), units.Bytes(want))
 	case size < minSize:

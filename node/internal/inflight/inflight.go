@@ -26,10 +26,10 @@ type Budget struct {
 
 // queue admits its waiters one at a time, in order of arrival.
 type queue struct {
-	below   int64 // usage below which a waiter is admitted
-	waiting atomic.Int32
-	head    chan struct{} // capacity 1: held by the first waiter
-	freed   chan struct{} // capacity 1: bytes were released
+	admitBelow int64 // usage below which a waiter is admitted
+	waiting    atomic.Int32
+	head       chan struct{} // capacity 1: held by the first waiter
+	freed      chan struct{} // capacity 1: bytes were released
 }
 
 // New returns a Budget of limit bytes.
@@ -41,7 +41,7 @@ func New(limit int64) *Budget {
 }
 
 func (q *queue) init(below int64) {
-	q.below = below
+	q.admitBelow = below
 	q.head = make(chan struct{}, 1)
 	q.freed = make(chan struct{}, 1)
 }
@@ -69,7 +69,7 @@ func (b *Budget) Add(bytes int) {
 }
 
 func (q *queue) wake(used int64) {
-	if used < q.below && q.waiting.Load() > 0 {
+	if used < q.admitBelow && q.waiting.Load() > 0 {
 		select {
 		case q.freed <- struct{}{}:
 		default:
@@ -78,7 +78,9 @@ func (q *queue) wake(used int64) {
 }
 
 // Exceeded reports whether usage is too high for a request of that size.
-func (b *Budget) Exceeded(size int) bool { return b != nil && b.used.Load() >= b.queueFor(size).below }
+func (b *Budget) Exceeded(size int) bool {
+	return b != nil && b.used.Load() >= b.queueFor(size).admitBelow
+}
 
 // Blocks reports whether a request of that size has to wait.
 func (b *Budget) Blocks(size int) bool {
@@ -86,7 +88,7 @@ func (b *Budget) Blocks(size int) bool {
 		return false
 	}
 	q := b.queueFor(size)
-	return b.used.Load() >= q.below || q.waiting.Load() > 0
+	return b.used.Load() >= q.admitBelow || q.waiting.Load() > 0
 }
 
 // Wait blocks until a request of that size is admitted, and then adds charge bytes. It returns
@@ -106,7 +108,7 @@ func (b *Budget) Wait(size, charge int, done <-chan struct{}) bool {
 		return false
 	}
 	defer func() { <-q.head }()
-	for b.used.Load() >= q.below {
+	for b.used.Load() >= q.admitBelow {
 		select {
 		case <-q.freed:
 		case <-done:
@@ -138,8 +140,8 @@ func (b *Budget) Stats() Stats {
 	return Stats{b.limit, b.used.Load(), b.peak.Load(), b.delayed.Load(), b.rejected.Load()}
 }
 
-// step is the granularity of a Share. With it, small requests rarely touch the shared counter.
-const step = 16 << 10
+// shareGranularity is the granularity of a Share. With it, small requests rarely touch the shared counter.
+const shareGranularity = 16 << 10
 
 // Share is the part of a Budget that one holder uses, rounded down to 16 KiB. The holder
 // serializes the calls. The zero Share is empty.
@@ -147,7 +149,7 @@ type Share struct{ charged int }
 
 // Set records that the holder now has that many bytes.
 func (s *Share) Set(b *Budget, bytes int) {
-	bytes &^= step - 1
+	bytes &^= shareGranularity - 1
 	if bytes != s.charged {
 		b.Add(bytes - s.charged)
 		s.charged = bytes

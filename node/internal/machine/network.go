@@ -53,28 +53,28 @@ func (i Interface) Traffic() (sent, received uint64) {
 // to the hardware.
 var virtualDrivers = []string{"virtio_net", "vmxnet3", "xen_netfront", "vif", "hv_netvsc", "e1000", "8139cp", "ena", "gve"}
 
-// maxStacked limits the depth of stacked interfaces. A VLAN on a bond of cards has depth three.
-const maxStacked = 8
+// maxStackDepth limits the depth of stacked interfaces. A VLAN on a bond of cards has depth three.
+const maxStackDepth = 8
 
 // linkSpeed returns the bits per second of a link that has a network card, else 0.
 // A veth pair reports 10 Gbit/s and a tunnel 10 Mbit/s, but neither has a speed.
 // dir is netDir, or another one in tests.
 func linkSpeed(dir, name string) int64 {
-	if !hasCard(dir, name, maxStacked) {
+	if !hasNetworkCard(dir, name, maxStackDepth) {
 		return 0
 	}
 	return max(0, readNumber(dir, name, "speed")) * 1e6
 }
 
-// hasCard reports whether an interface is a network card, or is built only on cards, like a bond
+// hasNetworkCard reports whether an interface is a network card, or is built only on cards, like a bond
 // or a VLAN.
-func hasCard(dir, name string, depth int) bool {
+func hasNetworkCard(dir, name string, depth int) bool {
 	if driver, err := filepath.EvalSymlinks(filepath.Join(dir, name, "device", "driver")); err == nil {
 		return !slices.Contains(virtualDrivers, filepath.Base(driver))
 	}
 	below, _ := filepath.Glob(filepath.Join(dir, name, "lower_*")) // fails for a malformed pattern only
 	for _, l := range below {
-		if depth == 0 || !hasCard(dir, strings.TrimPrefix(filepath.Base(l), "lower_"), depth-1) {
+		if depth == 0 || !hasNetworkCard(dir, strings.TrimPrefix(filepath.Base(l), "lower_"), depth-1) {
 			return false
 		}
 	}

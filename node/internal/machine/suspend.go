@@ -12,7 +12,7 @@ type SuspendDetector struct {
 	// Limit is the longest suspension that is ignored.
 	Limit time.Duration
 
-	ahead time.Duration // upper bound of the boot clock's lead over the monotonic clock; zero if unknown
+	bootClockLead time.Duration // upper bound of the boot clock's lead over the monotonic clock; zero if unknown
 }
 
 // Check reports whether the machine was suspended since the last call.
@@ -24,9 +24,9 @@ func (s *SuspendDetector) Check() bool {
 // slept takes the lower and upper bounds of the offset between the clocks. The bounds differ if
 // the process was preempted between the readings.
 func (s *SuspendDetector) slept(lower, upper time.Duration) bool {
-	was := s.ahead != 0 && lower-s.ahead > s.Limit
-	if was || s.ahead == 0 || upper < s.ahead {
-		s.ahead = max(upper, 1)
+	was := s.bootClockLead != 0 && lower-s.bootClockLead > s.Limit
+	if was || s.bootClockLead == 0 || upper < s.bootClockLead {
+		s.bootClockLead = max(upper, 1)
 	}
 	return was
 }

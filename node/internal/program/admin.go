@@ -34,7 +34,7 @@ func (a *adminFlags) send(request string) (server.Loss, error) {
 	end := time.Now().Add(viewChangeWait)
 	for attempt := 0; ; attempt++ {
 		if attempt > 1 { // the second attempt usually follows a redirect, and needs no pause
-			time.Sleep(waitPoll)
+			time.Sleep(waitPollInterval)
 		}
 		var o server.Loss
 		if err := a.Ask(request, &o); err != nil {
@@ -59,8 +59,8 @@ func (a *adminFlags) printOutcome(o *server.Outcome, stdout io.Writer) error {
 	return nil
 }
 
-// waitPoll is the polling interval of the commands that wait.
-const waitPoll = 200 * time.Millisecond
+// waitPollInterval is the polling interval of the commands that wait.
+const waitPollInterval = 200 * time.Millisecond
 
 // quiesceVerb takes a node out of service without stopping it.
 func quiesceVerb(f *pflag.FlagSet) command.Run {
@@ -72,7 +72,7 @@ func quiesceVerb(f *pflag.FlagSet) command.Run {
 	unlessAlone := f.Bool("unless-alone", false, "do nothing if the cluster has no other node, instead of waiting for one to join")
 	return func(_ context.Context, c *command.Call) error {
 		if *unlessAlone {
-			var s stopAnswer
+			var s safeToStopResult
 			if err := a.Ask(server.AdminSafeToStop, &s); err != nil {
 				return err
 			}
@@ -92,24 +92,24 @@ func quiesceVerb(f *pflag.FlagSet) command.Run {
 // whole cluster is quiesced, but waits for a second node to join one that was alone.
 func (a *adminFlags) awaitSafeToStop(wait time.Duration, stdout io.Writer) error {
 	hadPeers := false
-	for end := time.Now().Add(wait); wait > 0; time.Sleep(waitPoll) {
-		var s stopAnswer
+	for end := time.Now().Add(wait); wait > 0; time.Sleep(waitPollInterval) {
+		var s safeToStopResult
 		if err := a.Ask(server.AdminSafeToStop, &s); err != nil {
 			return err
 		}
 		if s.Safe {
 			s.Warnings = a.stopWarnings()
-			printSafe(stdout, &s)
+			printSafeToStop(stdout, &s)
 			return nil
 		}
 		hadPeers = hadPeers || s.Members > 1
 		if hadPeers && s.AllQuiesced {
 			fmt.Fprintln(stdout, "not safe to stop:", s.Reason)
-			return errNotMet
+			return errTargetNotMet
 		}
 		if time.Now().After(end) {
 			fmt.Fprintf(stdout, "not safe to stop after %v: %s\n", wait, s.Reason)
-			return errNotMet
+			return errTargetNotMet
 		}
 	}
 	return nil
@@ -141,7 +141,7 @@ func (a *adminFlags) revive(verb, name string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for end := time.Now().Add(viewChangeWait); ; time.Sleep(waitPoll) {
+	for end := time.Now().Add(viewChangeWait); ; time.Sleep(waitPollInterval) {
 		var s server.Status
 		if err := a.Ask(server.AdminStatus, &s); err != nil {
 			return err

@@ -24,11 +24,11 @@ func running(t *testing.T) (addr, credentials string) {
 	if err := f.Parse([]string{"--config", path}); err != nil {
 		t.Fatal(err)
 	}
-	cfg, level, err := g.configure()
+	cfg, level, err := g.buildConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Admin = newLiveConfig(g, cfg, level).admin
+	cfg.Admin = newLiveConfig(g, cfg, level).handleAdmin
 	n, err := server.Start(context.Background(), cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -103,7 +103,7 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 		case *undo:
 			return a.executeOnAll(server.AdminAllow+" "+string(r), c.Out)
 		case len(c.Args) == 0 && a.RevokedBy(r):
-			return a.revokeOwn(r, c)
+			return a.revokeOwnCredentials(r, c)
 		case len(c.Args) == 0:
 			return a.executeOnAll(server.AdminRevoke+" "+string(r), c.Out)
 		}
@@ -121,9 +121,9 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 	}
 }
 
-// revokeOwn revokes the credentials that the command itself uses. A node then closes the connection
+// revokeOwnCredentials revokes the credentials that the command itself uses. A node then closes the connection
 // instead of responding, so success means that the node rejects a new connection.
-func (a *adminFlags) revokeOwn(r certs.Revocation, c *command.Call) error {
+func (a *adminFlags) revokeOwnCredentials(r certs.Revocation, c *command.Call) error {
 	err := a.forEachMember(func(node string) error {
 		err := a.execute(server.AdminRevoke+" "+string(r), c.Out)
 		if err == nil || !errors.Is(a.Ask(server.AdminClock, new(server.Clock)), adminclient.ErrRejected) {

@@ -18,9 +18,9 @@ import (
 // configKind limits the size of a configuration file. All keys of 32 namespaces take 10 KB.
 var configKind = strict.Kind{What: "a configuration", Limit: 1 << 20}
 
-// readFile applies a configuration file to c. An unknown or repeated key is an error that gives the
+// readConfigFile applies a configuration file to c. An unknown or repeated key is an error that gives the
 // file, line and column, and suggests the most similar key.
-func readFile(path string, c *server.Config) error {
+func readConfigFile(path string, c *server.Config) error {
 	b, err := text.Read(path, int64(configKind.Limit))
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("file %s does not exist: --config takes a YAML file with the same keys as the flags", path)
@@ -33,7 +33,7 @@ func readFile(path string, c *server.Config) error {
 		return err // an empty file: all defaults
 	}
 	f := &configFile{File: file, c: c}
-	return f.Block(file.Body, strict.Label{}, f.topKey)
+	return f.Block(file.Body, strict.Label{}, f.setTopLevelKey)
 }
 
 type configFile struct {
@@ -41,7 +41,7 @@ type configFile struct {
 	c *server.Config
 }
 
-func (f *configFile) topKey(key *token.Token, v ast.Node) (err error) {
+func (f *configFile) setTopLevelKey(key *token.Token, v ast.Node) (err error) {
 	namespaceKeys := namespaceSettings.keysInFile()
 	switch {
 	case key.Value == "namespaces":
@@ -53,7 +53,7 @@ func (f *configFile) topKey(key *token.Token, v ast.Node) (err error) {
 	case slices.Contains(namespaceKeys, key.Value):
 		err = f.Fault(key, "%s is a namespace key: put it under \"namespaces:\", after \"- name: …\"", key.Value)
 	case nodeSettings.find(key.Value) == nil:
-		err = f.unknown(key, slices.Concat(nodeSettings.keysInFile(), namespaceKeys, []string{"namespaces", "xdr", "xdr-accept"}))
+		err = f.unknownKeyError(key, slices.Concat(nodeSettings.keysInFile(), namespaceKeys, []string{"namespaces", "xdr", "xdr-accept"}))
 	default:
 		err = setKey(f, f.c, nodeSettings, key, v)
 	}
@@ -85,10 +85,10 @@ func readBlocks[T any](f *configFile, key *token.Token, v ast.Node, known settin
 func setKey[T any](f *configFile, to *T, known settings[T], key *token.Token, v ast.Node) error {
 	s := known.find(key.Value)
 	if s == nil {
-		return f.unknown(key, known.keysInFile())
+		return f.unknownKeyError(key, known.keysInFile())
 	}
 	values := []ast.Node{v}
-	if list, ok := v.(*ast.SequenceNode); ok && strings.HasSuffix(s.kind, "…") {
+	if list, ok := v.(*ast.SequenceNode); ok && strings.HasSuffix(s.placeholder, "…") {
 		values = list.Values
 	}
 	for _, v := range values {
@@ -103,7 +103,7 @@ func setKey[T any](f *configFile, to *T, known settings[T], key *token.Token, v 
 	return nil
 }
 
-func (f *configFile) unknown(key *token.Token, keys []string) error {
+func (f *configFile) unknownKeyError(key *token.Token, keys []string) error {
 	if near := strict.Nearest(key.Value, keys); near != "" {
 		return f.Fault(key, "unknown key %q, did you mean %q?", key.Value, near)
 	}

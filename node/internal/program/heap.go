@@ -10,23 +10,23 @@ import (
 	"headroom/node/server"
 )
 
-// baseHeap is the Go memory that a node may use beyond its in-flight bytes before the garbage
+// baseHeapBytes is the Go memory that a node may use beyond its in-flight bytes before the garbage
 // collector runs more often than GOGC requires.
-const baseHeap = 192 << 20
+const baseHeapBytes = 192 << 20
 
 const (
 	// Records live outside the Go heap, so the heap is small. At the default of 100 percent it
 	// would be collected twenty times a second under load.
 	maxGCPercent = 400
 	minGCPercent = 25
-	// minGarbage is the garbage that gcPercent allows for a heap with few pointers.
-	minGarbage = 64 << 20
+	// minGarbageBytes is the garbage that gcPercent allows for a heap with few pointers.
+	minGarbageBytes = 64 << 20
 )
 
 // gcPercent returns the GOGC value for a live heap of which scanned bytes hold pointers. The cost
 // of a collection depends on those, so the write buffers of devices do not raise the garbage allowed.
 func gcPercent(live, scanned int64) int {
-	garbage := max(scanned*maxGCPercent/100, minGarbage)
+	garbage := max(scanned*maxGCPercent/100, minGarbageBytes)
 	percent := 100 * garbage / max(live, 1) / minGCPercent * minGCPercent // in steps, so that it rarely changes
 	return int(min(max(percent, minGCPercent), maxGCPercent))
 }
@@ -39,7 +39,7 @@ func limitHeap(ctx context.Context, s *server.Status) {
 		return
 	}
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
-	base := baseHeap + 2*s.InFlight.LimitBytes
+	base := baseHeapBytes + 2*s.InFlight.LimitBytes
 	if usable := s.Process.MemoryBytes; usable > 0 {
 		base = min(base, usable/3)
 	}

@@ -52,8 +52,8 @@ func newLiveConfig(g *configSource, cfg server.Config, level slog.Level) *liveCo
 	return l
 }
 
-// admin handles set and reload. It has the signature of server.Config.Admin.
-func (l *liveConfig) admin(n *server.Node, name, argument string) any {
+// handleAdmin handles set and reload. It has the signature of server.Config.Admin.
+func (l *liveConfig) handleAdmin(n *server.Node, name, argument string) any {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	o := server.Outcome{Node: n.ID().String()}
@@ -88,7 +88,7 @@ func (l *liveConfig) applyChange(n *server.Node, c *settingChange) (string, erro
 	var err error
 	switch {
 	case c.Key == "log-level":
-		level, err = logLevel(c.Value)
+		level, err = parseLogLevel(c.Value)
 	case namespaceSettings.find(c.Key) != nil:
 		next.Namespaces = slices.Clone(next.Namespaces)
 		if len(next.Namespaces) == 0 {
@@ -126,7 +126,7 @@ func (l *liveConfig) applyChange(n *server.Node, c *settingChange) (string, erro
 
 // reload rereads the configuration file and discards the runtime overrides.
 func (l *liveConfig) reload(n *server.Node) (string, error) {
-	cfg, level, err := l.source.configure()
+	cfg, level, err := l.source.buildConfig()
 	if err != nil {
 		return "", err
 	}
@@ -134,7 +134,7 @@ func (l *liveConfig) reload(n *server.Node) (string, error) {
 		return "", err
 	}
 	done := "reloaded its configuration"
-	if !reflect.DeepEqual(staticPart(cfg), staticPart(l.initial)) {
+	if !reflect.DeepEqual(withoutLiveSettings(cfg), withoutLiveSettings(l.initial)) {
 		done += fmt.Sprintf("; changes to keys other than %s need a restart", strings.Join(liveKeys, ", "))
 	}
 	l.level.Set(level)
@@ -142,8 +142,8 @@ func (l *liveConfig) reload(n *server.Node) (string, error) {
 	return done, nil
 }
 
-// staticPart returns cfg without the settings that can change at runtime.
-func staticPart(cfg server.Config) server.Config {
+// withoutLiveSettings returns cfg without the settings that can change at runtime.
+func withoutLiveSettings(cfg server.Config) server.Config {
 	cfg.MigrateRate, cfg.MigrateFillDelay = 0, 0
 	cfg.Namespaces = slices.Clone(cfg.Namespaces)
 	for i := range cfg.Namespaces {

@@ -162,7 +162,7 @@ func (l *plannedLoad) start(t *testing.T, config string) (*server.Node, *client.
 	cfg := server.Config{Node: 1, Listen: "10.0.0.1:4300",
 		HTTP: "off", Insecure: true, DataDir: dir, PacketConn: endpoint(1), HeartbeatInterval: time.Second}
 	clientConn := endpoint(2)
-	if err := readFile(file, &cfg); err != nil {
+	if err := readConfigFile(file, &cfg); err != nil {
 		t.Fatalf("%v\n%s", err, config)
 	}
 	if l.flash {

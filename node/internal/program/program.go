@@ -19,8 +19,8 @@ import (
 	"headroom/workloads/command"
 )
 
-// errNotMet causes exit code 3. It has no text, because the result is already on stdout.
-var errNotMet = command.Missedf("")
+// errTargetNotMet causes exit code 3. It has no text, because the result is already on stdout.
+var errTargetNotMet = command.Missedf("")
 
 // Main runs the command line of the process and returns its exit code.
 func Main() int { return program().Main(context.Background(), os.Args, os.Stdout, os.Stderr) }

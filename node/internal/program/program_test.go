@@ -28,7 +28,7 @@ func configure(name string, args []string) (server.Config, slog.Level, error) {
 	if err := f.Parse(args); err != nil {
 		return server.Config{}, 0, err
 	}
-	return g.configure()
+	return g.buildConfig()
 }
 
 func TestConfigFileAndFlagsSayTheSame(t *testing.T) {
@@ -166,7 +166,7 @@ func FuzzConfigFile(f *testing.F) {
 		var c server.Config
 		path := filepath.Join(t.TempDir(), "f.yaml")
 		if os.WriteFile(path, []byte(text), 0o600) == nil {
-			_ = readFile(path, &c) // must not panic
+			_ = readConfigFile(path, &c) // must not panic
 		}
 	})
 }

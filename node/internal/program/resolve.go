@@ -39,7 +39,7 @@ func resolveVerb(f *pflag.FlagSet) command.Run {
 // awaitResolved waits until the node has no replica of the namespace set aside. It prints the
 // outcome, and the other members that still have some.
 func (a *adminFlags) awaitResolved(o *server.Outcome, name string, out io.Writer) error {
-	for end := time.Now().Add(viewChangeWait); time.Now().Before(end); time.Sleep(waitPoll) {
+	for end := time.Now().Add(viewChangeWait); time.Now().Before(end); time.Sleep(waitPollInterval) {
 		var s server.Status
 		if err := a.Ask(server.AdminStatus, &s); err != nil {
 			return err

@@ -18,15 +18,15 @@ import (
 	"headroom/workloads/units"
 )
 
-// strongFlag adds the flag that selects a strong-consistency namespace.
-func strongFlag(f *pflag.FlagSet) *string {
+// strongNamespaceFlag adds the flag that selects a strong-consistency namespace.
+func strongNamespaceFlag(f *pflag.FlagSet) *string {
 	return f.String("namespace", "", "`NAME` of the strong-consistency namespace; optional if there is only one")
 }
 
 // rosterVerb shows the voters of a strong-consistency namespace.
 func rosterVerb(f *pflag.FlagSet) command.Run {
 	a := newAdminFlags(f)
-	name := strongFlag(f)
+	name := strongNamespaceFlag(f)
 	return func(_ context.Context, c *command.Call) error {
 		s, ns, err := a.findStrong(*name)
 		if err != nil {
@@ -165,7 +165,7 @@ func faultToleranceText(t *server.StatusStrong) string {
 // rosterSetVerb changes the voters of a strong-consistency namespace.
 func rosterSetVerb(f *pflag.FlagSet) command.Run {
 	a := newAdminFlags(f)
-	name := strongFlag(f)
+	name := strongNamespaceFlag(f)
 	nodes := f.String("nodes", "", "`ID,…` of up to 9 voting nodes, or all for the current members")
 	casting := f.String("casting", "",
 		"`ID` of the tie-breaker, which decides when exactly half of the votes are present (default: a witness, otherwise the lowest ID)")
@@ -225,7 +225,7 @@ func (a *adminFlags) setRoster(change server.RosterChange, old *server.StatusRos
 	if change.DryRun || !strings.HasPrefix(o.Done, "becomes") {
 		return a.printOutcome(&o.Outcome, out)
 	}
-	for end := time.Now().Add(wait); wait > 0; time.Sleep(waitPoll) {
+	for end := time.Now().Add(wait); wait > 0; time.Sleep(waitPollInterval) {
 		s, ns, err := a.findStrong(change.Namespace)
 		switch {
 		case err != nil:
@@ -254,14 +254,14 @@ func (a *adminFlags) showLoss(name string, out io.Writer) error {
 	return a.printLoss(&l, name, out)
 }
 
-// printLoss prints l. It returns errNotMet if data would be lost, because nothing was revived.
+// printLoss prints l. It returns errTargetNotMet if data would be lost, because nothing was revived.
 func (a *adminFlags) printLoss(l *server.Loss, name string, out io.Writer) error {
 	switch {
 	case a.json:
 		if err := json.NewEncoder(out).Encode(l); err != nil || l.Partitions == 0 {
 			return err
 		}
-		return errNotMet
+		return errTargetNotMet
 	case l.Partitions == 0:
 		fmt.Fprintf(out, "nothing to revive: every partition of %s is served\n", name)
 		return nil
@@ -270,7 +270,7 @@ func (a *adminFlags) printLoss(l *server.Loss, name string, out io.Writer) error
 	fmt.Fprintf(out,
 		"Start the missing nodes if you can. To accept the loss permanently, run:\n  headroom-node revive --namespace %s --accept-loss\n",
 		name)
-	return errNotMet
+	return errTargetNotMet
 }
 
 // lossText says how many partitions have no complete replica, and which of their data is lost.
@@ -288,8 +288,8 @@ func lossText(name string, l *server.Loss) string {
 	return text + " Partitions that still have data may lack the writes acknowledged since " + time.UnixMilli(l.SinceMS).Format("2006-01-02 15:04:05") + "."
 }
 
-// strongText returns the status line of a strong-consistency namespace.
-func strongText(n *server.StatusNamespace) string {
+// strongStatusText returns the status line of a strong-consistency namespace.
+func strongStatusText(n *server.StatusNamespace) string {
 	t := n.Strong
 	text := availabilityText(t)
 	if t.Roster == nil {

@@ -56,7 +56,7 @@ func TestARosterIsShownAndChanged(t *testing.T) {
 	f(0, "has nothing to revive", "revive", "--namespace", "other")
 	for _, json := range []bool{false, true} {
 		a := adminFlags{json: json}
-		if err := a.printLoss(&server.Loss{Partitions: 1}, "bank", io.Discard); !errors.Is(err, errNotMet) {
+		if err := a.printLoss(&server.Loss{Partitions: 1}, "bank", io.Discard); !errors.Is(err, errTargetNotMet) {
 			t.Errorf("a loss that was not accepted ends with %v, json %v", err, json)
 		}
 	}

@@ -26,12 +26,12 @@ func runVerb(f *pflag.FlagSet) command.Run {
 	g := configFlags(f)
 	return func(_ context.Context, c *command.Call) error {
 		abortOnCrash()
-		cfg, level, err := g.configure()
+		cfg, level, err := g.buildConfig()
 		if err != nil {
 			return err
 		}
 		l := newLiveConfig(g, cfg, level)
-		cfg.Admin = l.admin
+		cfg.Admin = l.handleAdmin
 		if cfg.Cores, err = coresFromEnv(); err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ Ctrl-C stops the node.
 func checkVerb(f *pflag.FlagSet) command.Run {
 	g := configFlags(f)
 	return func(_ context.Context, c *command.Call) error {
-		cfg, _, err := g.configure()
+		cfg, _, err := g.buildConfig()
 		if err != nil {
 			return err
 		}
@@ -122,38 +122,38 @@ func checkVerb(f *pflag.FlagSet) command.Run {
 
 // configSource holds the flags from which the configuration is built, at startup and on reload.
 type configSource struct {
-	flags  *pflag.FlagSet
-	config string
-	level  slog.Level
+	flags      *pflag.FlagSet
+	configPath string
+	level      slog.Level
 }
 
 // configFlags adds a flag for each key of the configuration.
 func configFlags(f *pflag.FlagSet) *configSource {
 	g := &configSource{flags: f}
-	f.StringVar(&g.config, "config", "", "YAML `FILE` with the same keys as these flags; namespaces are a list under namespaces:")
-	command.Var(f, &g.level, "log-level", "info", "minimum `LEVEL` of log messages: debug, info, warn or error", logLevel)
+	f.StringVar(&g.configPath, "config", "", "YAML `FILE` with the same keys as these flags; namespaces are a list under namespaces:")
+	command.Var(f, &g.level, "log-level", "info", "minimum `LEVEL` of log messages: debug, info, warn or error", parseLogLevel)
 	for _, s := range nodeSettings {
-		f.Var(&flagText{kind: s.kind}, s.key, s.help)
+		f.Var(&flagText{kind: s.placeholder}, s.key, s.help)
 	}
 	f.Lookup("insecure").NoOptDefVal = "true"
 	for _, s := range namespaceSettings {
-		f.Var(&flagText{kind: s.kind}, s.key, s.help)
+		f.Var(&flagText{kind: s.placeholder}, s.key, s.help)
 	}
 	return g
 }
 
-func logLevel(s string) (l slog.Level, err error) {
+func parseLogLevel(s string) (l slog.Level, err error) {
 	if l.UnmarshalText([]byte(s)) != nil {
 		err = fmt.Errorf("%q: must be debug, info, warn or error", s)
 	}
 	return l, err
 }
 
-// configure reads the configuration file, if any, and then applies the flags, which take precedence.
-func (g *configSource) configure() (server.Config, slog.Level, error) {
+// buildConfig reads the configuration file, if any, and then applies the flags, which take precedence.
+func (g *configSource) buildConfig() (server.Config, slog.Level, error) {
 	var cfg server.Config
-	if g.config != "" {
-		if err := readFile(expandHome(g.config), &cfg); err != nil {
+	if g.configPath != "" {
+		if err := readConfigFile(expandHome(g.configPath), &cfg); err != nil {
 			return cfg, g.level, command.Usage(err)
 		}
 	}

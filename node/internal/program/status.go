@@ -54,7 +54,7 @@ func showStatus(a *adminFlags, stdout io.Writer) error {
 
 // safeToStop prints whether the node can be stopped. The exit code is 0 if it can, and 3 if not.
 func safeToStop(a *adminFlags, stdout io.Writer) error {
-	var s stopAnswer
+	var s safeToStopResult
 	if err := a.Ask(server.AdminSafeToStop, &s); err != nil {
 		return err
 	}
@@ -67,12 +67,12 @@ func safeToStop(a *adminFlags, stdout io.Writer) error {
 			return err
 		}
 	case s.Safe:
-		printSafe(stdout, &s)
+		printSafeToStop(stdout, &s)
 	default:
 		fmt.Fprintln(stdout, "not safe to stop:", s.Reason)
 	}
 	if !s.Safe {
-		return errNotMet
+		return errTargetNotMet
 	}
 	return nil
 }
@@ -259,7 +259,7 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 			n.Damaged)
 	}
 	if n.Strong != nil {
-		fmt.Fprintln(w, "  strong:", strongText(n))
+		fmt.Fprintln(w, "  strong:", strongStatusText(n))
 	}
 	for _, m := range s.Members {
 		fmt.Fprintf(w, "  %-18s master of %4d, replica of %4d of 4096 partitions\n", m.Node, n.Masters[m.Node], n.Copies[m.Node])
@@ -280,7 +280,7 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 		fmt.Fprintf(w, "  migrations driven by this node: %d partitions, %.1f MB left\n",
 			n.Migrations.PartitionsLeft, float64(n.Migrations.BytesLeft)/1e6)
 	}
-	printWaiting(w, &n.Migrations)
+	printWaitingMigrations(w, &n.Migrations)
 	if n.Unavailable > 0 && n.Strong != nil {
 		fmt.Fprintf(w, "  UNAVAILABLE: %d partitions\n", n.Unavailable)
 		if n.Strong.Open {

@@ -9,8 +9,8 @@ import (
 	"headroom/node/server"
 )
 
-// stopAnswer is the output of safe-to-stop: the node's response, and the command's own warnings.
-type stopAnswer struct {
+// safeToStopResult is the output of safe-to-stop: the node's response, and the command's own warnings.
+type safeToStopResult struct {
 	server.SafeToStop
 	// Warnings name the namespaces whose replicas on this node do not fit on the other nodes.
 	Warnings []string `json:"warnings,omitempty"`
@@ -20,24 +20,24 @@ type stopAnswer struct {
 func (a *adminFlags) stopWarnings() []string {
 	var self server.Clock
 	if a.Ask(server.AdminClock, &self) != nil {
-		return []string{notChecked}
+		return []string{spaceNotCheckedText}
 	}
 	p, err := a.Poller()
 	if err != nil {
-		return []string{notChecked}
+		return []string{spaceNotCheckedText}
 	}
 	defer p.Close()
 	round := p.Round(context.Background())
 	list := health.StopWarnings(round, self.Node)
 	for _, l := range round.Responses {
 		if l.Status == nil && isMember(round, l.Node) {
-			return append(list, notChecked+": "+l.Node+" did not respond")
+			return append(list, spaceNotCheckedText+": "+l.Node+" did not respond")
 		}
 	}
 	return list
 }
 
-const notChecked = "the free space of the other nodes was not checked"
+const spaceNotCheckedText = "the free space of the other nodes was not checked"
 
 func isMember(r health.Round, node string) bool {
 	for _, l := range r.Responses {
@@ -53,15 +53,15 @@ func isMember(r health.Round, node string) bool {
 	return false
 }
 
-func printSafe(w io.Writer, s *stopAnswer) {
+func printSafeToStop(w io.Writer, s *safeToStopResult) {
 	fmt.Fprintln(w, "safe to stop:", s.Reason)
 	for _, text := range s.Warnings {
 		fmt.Fprintln(w, "warning:", text)
 	}
 }
 
-// printWaiting writes why the migrations of a namespace are postponed.
-func printWaiting(w io.Writer, m *server.StatusMigrations) {
+// printWaitingMigrations writes why the migrations of a namespace are postponed.
+func printWaitingMigrations(w io.Writer, m *server.StatusMigrations) {
 	if m.Delayed > 0 {
 		fmt.Fprintf(w, "  migrate-fill-delay: %d partitions mastered by this node wait another %.0f s\n", m.Delayed, m.DelayLeftS)
 	}

@@ -12,21 +12,21 @@ import (
 const (
 	// MaxReads is the most reads that a Budget allows at once.
 	MaxReads = 16
-	// quickRead is the read time up to which Budget considers a device not congested. On
+	// maxUncongestedRead is the read time up to which Budget considers a device not congested. On
 	// flash, thread scheduling alone often doubles the time of a read.
-	quickRead = 500 * time.Microsecond
+	maxUncongestedRead = 500 * time.Microsecond
 )
 
 // Budget limits the concurrent reads for migrations on a device. The limit grows additively
 // while reads take about their best time. It is halved when a read takes twice that time and more
-// than quickRead, because client reads are then queueing too. A hard disk thus gets one read at a
+// than maxUncongestedRead, because client reads are then queueing too. A hard disk thus gets one read at a
 // time, and a flash device as many as it can sustain.
 type Budget struct {
-	mu    sync.Mutex // guards all below
-	freed *sync.Cond
-	taken int           // the slots in use
-	slots float64       // the number of slots, from 1 to MaxReads
-	best  time.Duration // the lowest mean time of a read; it drifts slowly towards the current mean
+	mu           sync.Mutex // guards all below
+	freed        *sync.Cond
+	slotsInUse   int           // the slots in use
+	slots        float64       // the number of slots, from 1 to MaxReads
+	bestReadTime time.Duration // the lowest mean time of a read; it drifts slowly towards the current mean
 }
 
 // NewBudget returns a Budget that starts with one slot.
@@ -39,10 +39,10 @@ func NewBudget() *Budget {
 // Acquire waits for a free slot.
 func (b *Budget) Acquire() {
 	b.mu.Lock()
-	for b.taken >= int(b.slots) {
+	for b.slotsInUse >= int(b.slots) {
 		b.freed.Wait()
 	}
-	b.taken++
+	b.slotsInUse++
 	b.mu.Unlock()
 }
 
@@ -50,47 +50,47 @@ func (b *Budget) Acquire() {
 func (b *Budget) Release(n int, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.taken--
+	b.slotsInUse--
 	defer b.freed.Broadcast()
 	if n == 0 {
 		return
 	}
 	mean := took / time.Duration(n)
-	if b.best == 0 || mean < b.best {
-		b.best = mean
+	if b.bestReadTime == 0 || mean < b.bestReadTime {
+		b.bestReadTime = mean
 	}
-	if mean > max(2*b.best, quickRead) {
+	if mean > max(2*b.bestReadTime, maxUncongestedRead) {
 		b.slots = max(b.slots/2, 1)
 	} else {
 		b.slots = min(b.slots+1/b.slots, MaxReads)
 	}
-	b.best += (mean - b.best) / 64
+	b.bestReadTime += (mean - b.bestReadTime) / 64
 }
 
 // Estimate estimates how long a read for a get takes.
 type Estimate struct {
-	usual atomic.Int64 // moving average in nanoseconds; 0 if unknown
+	averageNanos atomic.Int64 // moving average in nanoseconds; 0 if unknown
 }
 
 // Record adds the duration of a read to the average. Concurrent calls may lose samples, which is
 // acceptable for an estimate.
 func (e *Estimate) Record(d time.Duration) {
-	old := e.usual.Load()
+	old := e.averageNanos.Load()
 	if old == 0 {
-		e.usual.Store(int64(d))
+		e.averageNanos.Store(int64(d))
 		return
 	}
-	e.usual.Store(old + (int64(d)-old)/16)
+	e.averageNanos.Store(old + (int64(d)-old)/16)
 }
 
 // InTime reports whether a read that starts now is expected to finish within left. Each false
 // result lowers the estimate a little, so that a read is eventually tried again and shows whether
 // the device has recovered.
 func (e *Estimate) InTime(left time.Duration) bool {
-	usual := e.usual.Load()
+	usual := e.averageNanos.Load()
 	if usual <= int64(left) {
 		return true
 	}
-	e.usual.Store(usual - usual/64)
+	e.averageNanos.Store(usual - usual/64)
 	return false
 }

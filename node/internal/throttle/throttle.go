@@ -16,18 +16,18 @@ const (
 	// finish. It restores 1 million records of 100 bytes within 10 s after the loss of one of
 	// four nodes (three masters send 25 MB each).
 	FloorRate = 5 << 19
-	// A node has clients if it handles activeRequests within ActiveWindow. Health checks stay
+	// A node has clients if it handles minActiveRequests within ActiveWindow. Health checks stay
 	// below that.
-	activeRequests = 10
-	ActiveWindow   = time.Second
+	minActiveRequests = 10
+	ActiveWindow      = time.Second
 
-	// rateUp is the growth per adjustment while clients are unaffected: tenfold in 2.4 s.
-	// rateDown is the reduction when they suffer.
-	rateUp   = 1.1
-	rateDown = 0.7
-	// maxLead limits the rate to a multiple of what the node really sent. A higher rate would
+	// rateIncreaseFactor is the growth per adjustment while clients are unaffected: tenfold in 2.4 s.
+	// rateDecreaseFactor is the reduction when they suffer.
+	rateIncreaseFactor = 1.1
+	rateDecreaseFactor = 0.7
+	// maxRateOverSent limits the rate to a multiple of what the node really sent. A higher rate would
 	// have to be reduced many times before it had any effect.
-	maxLead = 2
+	maxRateOverSent = 2
 
 	// A mean latency may exceed its baseline by toleratedShare of it plus toleratedDelay. The
 	// tolerance is small because migration delays few requests by much, so the 99th percentile
@@ -79,7 +79,7 @@ type Sample struct {
 type Controller struct {
 	// rate is the limit in bytes per second, or +Inf for none.
 	rate float64
-	// hasClients reports whether the last complete window reached activeRequests.
+	// hasClients reports whether the last complete window reached minActiveRequests.
 	hasClients bool
 	// requests and window are the count and the age of the incomplete window.
 	requests uint64
@@ -109,11 +109,11 @@ func (t *Controller) Adjust(s Sample) float64 {
 	case !s.Migrating:
 		t.rate = FloorRate
 	case suffering:
-		t.rate = min(t.rate, sent) * rateDown
+		t.rate = min(t.rate, sent) * rateDecreaseFactor
 	case unaffected:
-		t.rate = min(t.rate*rateUp, sent*maxLead)
+		t.rate = min(t.rate*rateIncreaseFactor, sent*maxRateOverSent)
 	default:
-		t.rate = min(t.rate, sent*maxLead)
+		t.rate = min(t.rate, sent*maxRateOverSent)
 	}
 	t.rate = max(t.rate, FloorRate)
 	return t.rate
@@ -126,8 +126,8 @@ func (t *Controller) Rate() float64 { return t.rate }
 // after ActiveWindow.
 func (t *Controller) detectClients(s Sample) {
 	t.requests, t.window = t.requests+s.Requests, t.window+s.Elapsed
-	if t.requests >= activeRequests || t.window >= ActiveWindow {
-		t.hasClients, t.requests, t.window = t.requests >= activeRequests, 0, 0
+	if t.requests >= minActiveRequests || t.window >= ActiveWindow {
+		t.hasClients, t.requests, t.window = t.requests >= minActiveRequests, 0, 0
 	}
 }
 
@@ -161,15 +161,15 @@ func (l *latencyTracker) add(samples Timing, elapsed time.Duration, undisturbed 
 	mean := time.Duration(l.pending.SumNS / int64(l.pending.Count))
 	l.pending, l.age = Timing{}, 0
 	if undisturbed {
-		l.learn(mean)
+		l.updateBaseline(mean)
 	}
 	l.excess = float64(mean-l.baseline) / (toleratedShare*float64(l.baseline) + float64(toleratedDelay))
 	return true
 }
 
-// learn moves the baseline towards mean. It caps an outlier, such as the stall of a failover.
+// updateBaseline moves the baseline towards mean. It caps an outlier, such as the stall of a failover.
 // It leaves a baseline that is far too high quickly, because that would hide the clients' delays.
-func (l *latencyTracker) learn(mean time.Duration) {
+func (l *latencyTracker) updateBaseline(mean time.Duration) {
 	if l.means > 0 {
 		mean = min(mean, 2*l.baseline+toleratedDelay)
 	}

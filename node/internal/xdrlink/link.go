@@ -5,7 +5,7 @@
 // Invariant: a record is shipped only if this node was its master, with a lease, throughout the read,
 // and no write of the record was in flight.
 //
-// Start reading at Link.Turn, then Shipper.pump (send.go).
+// Start reading at Link.Turn, then Shipper.sendPending (send.go).
 package xdrlink
 
 import (
@@ -70,10 +70,10 @@ const (
 // Link ships the changes of this node's namespaces to another cluster. Calls of Turn must not
 // overlap. The other methods may be called from any goroutine.
 type Link struct {
-	n      Node
-	cfg    Config
-	spaces []*Shipper
-	woken  atomic.Int64 // time of the first wake since the last Turn; zero if none
+	n        Node
+	cfg      Config
+	shippers []*Shipper
+	wokenAt  atomic.Int64 // time of the first wake since the last Turn; zero if none
 
 	// These belong to the caller of Turn.
 	pollAt     cluster.Instant // when the routes are next checked
@@ -96,14 +96,14 @@ func (l *Link) Add(ns Namespace) *Shipper {
 		return nil
 	}
 	x := &Shipper{
-		l:      l,
-		ns:     ns,
-		index:  uint8(len(l.spaces)),
-		bodies: make([]byte, 0, xdr.FrameBytes),
-		ahead:  make([]shipment, maxParallelReads),
+		l:            l,
+		ns:           ns,
+		index:        uint8(len(l.shippers)),
+		bodies:       make([]byte, 0, xdr.FrameBytes),
+		readAheadBuf: make([]shipment, maxParallelReads),
 	}
 	x.core = xdr.New(l.cfg.QueueSize, &x.marks)
-	l.spaces = append(l.spaces, x)
+	l.shippers = append(l.shippers, x)
 	return x
 }
 
@@ -131,7 +131,7 @@ func (l *Link) Closed(peer cluster.NodeID) {
 	if !l.remote.Closed(peer) {
 		return
 	}
-	for _, x := range l.spaces {
+	for _, x := range l.shippers {
 		x.mu.Lock()
 		x.core.Down(l.n.Mono(), peer)
 		x.mu.Unlock()
@@ -158,8 +158,8 @@ func (l *Link) Receive(peer cluster.NodeID, h wire.Header, payload []byte) error
 		l.wake()
 		return nil
 	}
-	if i := int(uint8(h.ID)); i < len(l.spaces) {
-		l.spaces[i].receiveResponse(h, payload)
+	if i := int(uint8(h.ID)); i < len(l.shippers) {
+		l.shippers[i].receiveResponse(h, payload)
 		l.wake()
 	}
 	return nil
@@ -177,7 +177,7 @@ func (l *Link) receiveMap(peer cluster.NodeID, m *wire.Map) {
 	for _, x := range m.Members {
 		addrs[x.Node] = x.Addr
 	}
-	for _, x := range l.spaces {
+	for _, x := range l.shippers {
 		x.setMasters(m)
 	}
 	l.cfg.Host.Connect(addrs)
@@ -192,7 +192,7 @@ func (l *Link) receiveWelcome(peer cluster.NodeID, w wire.LinkWelcome, sentAt cl
 	}
 	now := l.n.Now()
 	l.remote.ReceiveWelcome(peer, w, now.WallMS, now.Mono.Sub(sentAt))
-	for _, x := range l.spaces {
+	for _, x := range l.shippers {
 		x.mu.Lock()
 		x.to.Accepts = l.remote.AnyAccepts(x.ns.Name)
 		x.core.Decline(now.Mono, !x.to.Accepts)
@@ -208,7 +208,7 @@ func (l *Link) receiveWelcome(peer cluster.NodeID, w wire.LinkWelcome, sentAt cl
 
 // wake requests a call of Turn, and records the time of the first request.
 func (l *Link) wake() {
-	l.woken.CompareAndSwap(0, int64(l.n.Mono()))
+	l.wokenAt.CompareAndSwap(0, int64(l.n.Mono()))
 	l.cfg.Host.Wake()
 }
 
@@ -216,7 +216,7 @@ func (l *Link) wake() {
 // woken, or otherwise at the deadline that the previous Turn returned.
 func (l *Link) schedulingLag(now cluster.Instant) time.Duration {
 	due := l.next
-	if w := cluster.Instant(l.woken.Swap(0)); w != 0 {
+	if w := cluster.Instant(l.wokenAt.Swap(0)); w != 0 {
 		due = min(due, w)
 	}
 	if l.next == 0 {
@@ -231,7 +231,7 @@ func (l *Link) Turn(now cluster.Instant) (rest, next cluster.Instant) {
 	short := l.cpu.IsShort(l.schedulingLag(now))
 	if now >= l.pollAt {
 		l.pollAt = now.Add(pollInterval)
-		for _, x := range l.spaces {
+		for _, x := range l.shippers {
 			x.poll(now)
 		}
 	}
@@ -246,9 +246,9 @@ func (l *Link) Turn(now cluster.Instant) (rest, next cluster.Instant) {
 	}
 	next = l.pollAt
 	gather, busy := time.Duration(0), false
-	for _, x := range l.spaces {
-		p := x.pump(now, short)
-		gather = max(gather, p.gather)
+	for _, x := range l.shippers {
+		p := x.sendPending(now, short)
+		gather = max(gather, p.gatherDelay)
 		busy = busy || p.sent || p.more
 		if p.sent && p.more {
 			next = now
@@ -280,7 +280,7 @@ func (l *Link) State() (s State) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.RemoteState = l.remote.State()
-	for _, x := range l.spaces {
+	for _, x := range l.shippers {
 		x.mu.Lock()
 		y := NamespaceState{Name: x.ns.Name, Accepted: x.to.Accepts, State: x.core.State(l.n.Mono())}
 		x.mu.Unlock()

@@ -31,7 +31,7 @@ func (q *quick) Wake()                             {}
 func (q *quick) Waited() time.Duration             { return 0 }
 
 func (q *quick) Send(_ cluster.NodeID, h wire.Header, m Message) bool {
-	x, ok := m.(numbered)
+	x, ok := m.(renumberedMessage)
 	if !ok {
 		return true // a greeting
 	}

@@ -13,25 +13,25 @@ import (
 // unlikely to change at the same time, and a comparison would find the missed change.
 type marks [1 << 16]atomic.Uint64
 
-// of returns the slot and the value of a record's mark.
-func (m *marks) of(d *record.Digest) (*atomic.Uint64, uint64) {
+// slotAndValue returns the slot and the value of a record's mark.
+func (m *marks) slotAndValue(d *record.Digest) (*atomic.Uint64, uint64) {
 	return &m[int(binary.LittleEndian.Uint16(d[:]))%len(m)], binary.LittleEndian.Uint64(d[8:]) | 1
 }
 
 // Set implements xdr.Marks.
 func (m *marks) Set(d *record.Digest) {
-	at, mark := m.of(d)
+	at, mark := m.slotAndValue(d)
 	at.Store(mark)
 }
 
 // Clear implements xdr.Marks.
 func (m *marks) Clear(d *record.Digest) {
-	at, mark := m.of(d)
+	at, mark := m.slotAndValue(d)
 	at.CompareAndSwap(mark, 0)
 }
 
 // has reports whether a change of the record is queued. Call it after the write.
 func (m *marks) has(d *record.Digest) bool {
-	at, mark := m.of(d)
+	at, mark := m.slotAndValue(d)
 	return at.Load() == mark
 }

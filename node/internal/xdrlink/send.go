@@ -10,20 +10,20 @@ import (
 	"headroom/node/wire"
 )
 
-// pumpResult is the result of pump.
-type pumpResult struct {
-	sent   bool          // something was sent, and the window has space for more
-	more   bool          // more is waiting to be sent
-	gather time.Duration // how long to let changes accumulate before the next call
+// sendResult is the result of sendPending.
+type sendResult struct {
+	sent        bool          // something was sent, and the window has space for more
+	more        bool          // more is waiting to be sent
+	gatherDelay time.Duration // how long to let changes accumulate before the next call
 }
 
-// pump sends the core's pending changes and then its comparisons, each for at most pollInterval.
+// sendPending sends the core's pending changes and then its comparisons, each for at most pollInterval.
 // Without that limit it would never return while responses arrive as fast as frames are sent. short
 // means that the node is short of CPU time.
-func (x *Shipper) pump(now cluster.Instant, short bool) (p pumpResult) {
+func (x *Shipper) sendPending(now cluster.Instant, short bool) (p sendResult) {
 	clock := x.l.n.Mono
 	x.mu.Lock()
-	p.gather = x.core.Pace(now, short)
+	p.gatherDelay = x.core.Pace(now, short)
 	x.mu.Unlock()
 	full := false
 	for end := clock().Add(pollInterval); clock() < end && x.l.limit.Allows(now); {
@@ -34,7 +34,7 @@ func (x *Shipper) pump(now cluster.Instant, short bool) (p pumpResult) {
 		if !ok {
 			break
 		}
-		x.ship(now, &b)
+		x.sendBatch(now, &b)
 		p.sent = true
 	}
 	for end := clock().Add(pollInterval); clock() < end; {
@@ -44,20 +44,20 @@ func (x *Shipper) pump(now cluster.Instant, short bool) (p pumpResult) {
 		if c == nil {
 			break
 		}
-		x.compare(now, c)
+		x.sendComparison(now, c)
 		p.sent = true
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	p.more = x.core.Busy()
 	if full {
-		p.sent, p.gather = false, 0 // the window is full, so continue at the next response
+		p.sent, p.gatherDelay = false, 0 // the window is full, so continue at the next response
 	}
 	return p
 }
 
-// ship reads the records of a batch and sends as many as fit in a frame.
-func (x *Shipper) ship(now cluster.Instant, b *xdr.Batch) {
+// sendBatch reads the records of a batch and sends as many as fit in a frame.
+func (x *Shipper) sendBatch(now cluster.Instant, b *xdr.Batch) {
 	number := x.Destination().Number
 	m := wire.Ship{Records: x.records[:0]}
 	sent, size := b.Items[:0], 0
@@ -69,8 +69,8 @@ func (x *Shipper) ship(now cluster.Instant, b *xdr.Batch) {
 		}
 		s := ahead[0]
 		ahead = ahead[1:]
-		if s.outcome != readable {
-			x.settle(now, b.Items[i:i+1], s.outcome)
+		if s.outcome != outcomeReadable {
+			x.reportUnsent(now, b.Items[i:i+1], s.outcome)
 			continue
 		}
 		if size > 0 && size+len(s.Body)+wire.ShipmentSize > xdr.FrameBytes { // the record starts the next frame
@@ -84,7 +84,7 @@ func (x *Shipper) ship(now cluster.Instant, b *xdr.Batch) {
 		sent = append(sent, b.Items[i])
 	}
 	if t := x.l.n.Now(); t.Mono >= t.Lease { // another node may have taken over before they were read
-		x.settle(now, sent, xdr.Blocked)
+		x.reportUnsent(now, sent, xdr.Blocked)
 		return
 	}
 	if len(sent) == 0 {
@@ -96,12 +96,12 @@ func (x *Shipper) ship(now cluster.Instant, b *xdr.Batch) {
 	x.mu.Unlock()
 	x.send(now, b.To, wire.KindShip, id, &m)
 	clear(m.Records) // release the bodies that were read from devices
-	clear(x.ahead)
+	clear(x.readAheadBuf)
 	x.records = m.Records
 }
 
-// settle reports to the core the outcome for records that are not sent.
-func (x *Shipper) settle(now cluster.Instant, items []xdr.Item, o xdr.Outcome) {
+// reportUnsent reports to the core the outcome for records that are not sent.
+func (x *Shipper) reportUnsent(now cluster.Instant, items []xdr.Item, o xdr.Outcome) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for i := range items {
@@ -122,9 +122,9 @@ const maxParallelReads = 8
 // readAhead reads the first of items, or the first several if they may be on a device. usual is the
 // average size of the frame's records so far, and room is the space left in the frame.
 func (x *Shipper) readAhead(items []xdr.Item, number uint8, usual, room int) []shipment {
-	list := x.ahead[:1]
+	list := x.readAheadBuf[:1]
 	if x.ns.OnDevices && usual > 0 {
-		list = x.ahead[:min(max(room/usual, 1), maxParallelReads, len(items))]
+		list = x.readAheadBuf[:min(max(room/usual, 1), maxParallelReads, len(items))]
 	}
 	var wg sync.WaitGroup
 	for j := range list[1:] {
@@ -136,14 +136,14 @@ func (x *Shipper) readAhead(items []xdr.Item, number uint8, usual, room int) []s
 	return list
 }
 
-// numbered is a message whose first byte, the namespace, is replaced.
-type numbered struct {
+// renumberedMessage is a message whose first byte, the namespace, is replaced.
+type renumberedMessage struct {
 	m      Message
 	number uint8
 }
 
 // Append implements Message.
-func (x numbered) Append(b []byte) []byte {
+func (x renumberedMessage) Append(b []byte) []byte {
 	at := len(b)
 	b = x.m.Append(b)
 	b[at] = x.number
@@ -155,15 +155,15 @@ func (x *Shipper) send(now cluster.Instant, to cluster.NodeID, k wire.Kind, id u
 	x.l.mu.Lock()
 	number, ok := x.l.remote.NumberAt(to, x.ns.Name)
 	x.l.mu.Unlock()
-	if !ok || !x.l.cfg.Host.Send(to, wire.Header{Kind: k, ID: id<<8 | uint64(x.index)}, numbered{m, number}) {
+	if !ok || !x.l.cfg.Host.Send(to, wire.Header{Kind: k, ID: id<<8 | uint64(x.index)}, renumberedMessage{m, number}) {
 		x.mu.Lock()
 		x.core.Unsent(now, id)
 		x.mu.Unlock()
 	}
 }
 
-// readable is the outcome of read for a record that can be sent.
-const readable = xdr.Outcome(255)
+// outcomeReadable is the outcome of read for a record that can be sent.
+const outcomeReadable = xdr.Outcome(255)
 
 // read reads a record for the remote cluster, and appends its body to dst. It does so only while
 // this node is the record's master and no write of it is in flight, because that write could still
@@ -183,20 +183,20 @@ func (x *Shipper) read(it *xdr.Item, number uint8, dst []byte) (s shipment) {
 		x.mu.Unlock()
 		s.outcome = xdr.Moving
 		if ok {
-			s.Shipment, s.outcome = t, readable
+			s.Shipment, s.outcome = t, outcomeReadable
 		}
 	case x.ns.Routes.Route(d.Partition()) != route || meta.Failed():
 		s.outcome = xdr.Blocked
 	case !found || meta.Unreadable || !it.Requested && meta.Version.Origin() == number:
 		s.outcome = xdr.Done
 	default:
-		s.Shipment, s.outcome = x.shipment(d, meta, body), readable
+		s.Shipment, s.outcome = x.toShipment(d, meta, body), outcomeReadable
 	}
 	return s
 }
 
-// compare sends the next request of a comparison.
-func (x *Shipper) compare(now cluster.Instant, c *xdr.Comparison) {
+// sendComparison sends the next request of a comparison.
+func (x *Shipper) sendComparison(now cluster.Instant, c *xdr.Comparison) {
 	wallMS := x.l.n.Now().WallMS
 	if c.Buckets == 0 {
 		q := wire.Sums{

@@ -49,12 +49,12 @@ type Routes interface {
 type Shipper struct {
 	l     *Link
 	ns    Namespace
-	index uint8 // index in l.spaces
+	index uint8 // index in l.shippers
 
 	// Only Turn uses these buffers, which are reused between frames.
-	records []wire.Shipment
-	bodies  []byte
-	ahead   []shipment
+	records      []wire.Shipment
+	bodies       []byte
+	readAheadBuf []shipment
 
 	marks marks // modified under mu, read without it
 
@@ -113,12 +113,12 @@ func (x *Shipper) takeSnapshot(d *record.Digest) {
 		return
 	}
 	x.mu.Lock()
-	x.core.StoreSnapshot(x.shipment(d, m, body), route)
+	x.core.StoreSnapshot(x.toShipment(d, m, body), route)
 	x.mu.Unlock()
 }
 
-// shipment converts a record to the form that other clusters receive.
-func (x *Shipper) shipment(d *record.Digest, m record.Meta, body []byte) wire.Shipment {
+// toShipment converts a record to the form that other clusters receive.
+func (x *Shipper) toShipment(d *record.Digest, m record.Meta, body []byte) wire.Shipment {
 	m.Version = m.Version.Global(x.l.n.Number)
 	return wire.Shipment{Digest: *d, Meta: m, Body: body}
 }

@@ -18,8 +18,8 @@ const (
 	baselineProbes = 5
 	baselineWait   = 250 * time.Millisecond
 
-	shareDown = 0.7
-	shareUp   = 1.1
+	shareDecreaseFactor = 0.7
+	shareIncreaseFactor = 1.1
 	// minShare lets the work finish on a cluster that is never idle.
 	minShare = 0.05
 	// A node with fewer foreground requests per second than idleRate counts as idle, so that
@@ -29,20 +29,20 @@ const (
 	latencySlack = 300 * time.Microsecond
 )
 
-// reading is a node's response to one probe.
-type reading struct {
+// probeReading is a node's response to one probe.
+type probeReading struct {
 	server.Foreground
-	counted   bool // false if the node's release does not count foreground requests
+	hasCounts bool // false if the node's release does not count foreground requests
 	roundTrip time.Duration
 }
 
 // probe takes a reading of one node. Calls do not overlap.
-type probe func(context.Context) (reading, error)
+type probe func(context.Context) (probeReading, error)
 
 // backoff computes the share that one node allows.
 type backoff struct {
 	share float64
-	last  reading
+	last  probeReading
 	rate  float64 // foreground requests per second, averaged over about a second
 	// baseline holds the round-trip time, read latency and write latency without the bulk work.
 	// An unknown value is zero.
@@ -50,19 +50,19 @@ type backoff struct {
 }
 
 // newBackoff starts from readings taken before the work began.
-func newBackoff(before []reading) *backoff {
+func newBackoff(before []probeReading) *backoff {
 	b := &backoff{share: 1, last: before[len(before)-1]}
-	slices.SortFunc(before, func(x, y reading) int { return int(x.roundTrip - y.roundTrip) })
+	slices.SortFunc(before, func(x, y probeReading) int { return int(x.roundTrip - y.roundTrip) })
 	b.baseline = [...]time.Duration{
 		before[len(before)/2].roundTrip,
-		mean(server.Timed{}, b.last.Reads),
-		mean(server.Timed{}, b.last.Writes),
+		meanLatency(server.Timed{}, b.last.Reads),
+		meanLatency(server.Timed{}, b.last.Writes),
 	}
 	return b
 }
 
-// mean returns the mean latency of the requests between two readings, zero if there were none.
-func mean(from, to server.Timed) time.Duration {
+// meanLatency returns the mean latency of the requests between two readings, zero if there were none.
+func meanLatency(from, to server.Timed) time.Duration {
 	if to.Count <= from.Count {
 		return 0
 	}
@@ -70,11 +70,11 @@ func mean(from, to server.Timed) time.Duration {
 }
 
 // observe takes the next reading and returns the new share.
-func (b *backoff) observe(r reading) float64 {
+func (b *backoff) observe(r probeReading) float64 {
 	requests := r.Requests - min(b.last.Requests, r.Requests) // the node may have restarted
 	b.rate += (float64(requests)/(probeEvery+r.roundTrip).Seconds() - b.rate) / 10
 	raised := false
-	for i, now := range [...]time.Duration{r.roundTrip, mean(b.last.Reads, r.Reads), mean(b.last.Writes, r.Writes)} {
+	for i, now := range [...]time.Duration{r.roundTrip, meanLatency(b.last.Reads, r.Reads), meanLatency(b.last.Writes, r.Writes)} {
 		base := &b.baseline[i]
 		raised = raised || now > *base+*base/2+latencySlack
 		if b.share == minShare && now > 0 { // the work is nearly paused, so this is the node's own latency
@@ -83,18 +83,18 @@ func (b *backoff) observe(r reading) float64 {
 	}
 	b.last = r
 	switch {
-	case r.counted && b.rate < idleRate:
+	case r.hasCounts && b.rate < idleRate:
 		b.share = 1
 	case raised:
-		b.share = max(b.share*shareDown, minShare)
+		b.share = max(b.share*shareDecreaseFactor, minShare)
 	default:
-		b.share = min(b.share*shareUp, 1)
+		b.share = min(b.share*shareIncreaseFactor, 1)
 	}
 	return b.share
 }
 
-// follow polls the nodes until stop is called. It returns when it has their baselines.
-func (p *Pace) follow(probes []probe) (stop func()) {
+// startPolling polls the nodes until stop is called. It returns when it has their baselines.
+func (p *Pace) startPolling(probes []probe) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.shares = slices.Repeat([]float64{1}, len(probes))
 	ready := make(chan struct{}, len(probes))
@@ -120,7 +120,7 @@ func (p *Pace) follow(probes []probe) (stop func()) {
 // poll keeps the share of node i up to date until ctx ends. A node that does not respond imposes
 // no limit, so that a lost node does not slow down the work on the others.
 func (p *Pace) poll(ctx context.Context, i int, read probe, ready chan<- struct{}) {
-	var before []reading
+	var before []probeReading
 	for len(before) < baselineProbes {
 		if r, err := read(ctx); err == nil {
 			before = append(before, r)

@@ -14,8 +14,8 @@ const (
 	// reachable nodes. Another replica repairs such a record within seconds, and a restarted node
 	// has returned by then.
 	RepairWait = 10 * time.Second
-	// maxListed limits the number of records that ReportCorrupt lists.
-	maxListed = 100
+	// maxListedRecords limits the number of records that ReportCorrupt lists.
+	maxListedRecords = 100
 )
 
 // ReportCorrupt lists on w the records that a command skipped because no node can read them, and
@@ -25,7 +25,7 @@ func ReportCorrupt(w io.Writer, n int64, list []record.Digest) error {
 	if n == 0 {
 		return nil
 	}
-	list = list[:min(len(list), maxListed)]
+	list = list[:min(len(list), maxListedRecords)]
 	for _, d := range list {
 		fmt.Fprintf(w, "skipped: digest:%x\n", d[:])
 	}

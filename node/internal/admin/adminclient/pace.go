@@ -20,12 +20,12 @@ const maxPause = 5 * time.Second
 // Pace throttles bulk work. With a fixed rate it limits the bytes per second of all callers
 // together. Otherwise it pauses between steps while a node reports rising foreground latency.
 type Pace struct {
-	perByte float64 // nanoseconds per byte; zero without a fixed rate
-	stop    func()  // ends the polling; nil if the nodes are not polled
+	nanosPerByte float64 // nanoseconds per byte; zero without a fixed rate
+	stop         func()  // ends the polling; nil if the nodes are not polled
 
-	mu     sync.Mutex // guards all below
-	next   time.Time  // when the fixed rate allows the next step
-	shares []float64  // for each node, the share of the time that it lets the work run
+	mu         sync.Mutex // guards all below
+	nextStepAt time.Time  // when the fixed rate allows the next step
+	shares     []float64  // for each node, the share of the time that it lets the work run
 }
 
 // RateFlag adds --rate, whose value is the argument of Flags.Pace.
@@ -56,7 +56,7 @@ func (a *Flags) Pace(db *client.Client, bytesPerSecond int64) (*Pace, error) {
 	for _, m := range db.Members() {
 		probes = append(probes, nodeProbe(d, m.Addr))
 	}
-	stop := p.follow(probes)
+	stop := p.startPolling(probes)
 	p.stop = func() {
 		stop()
 		d.Close()
@@ -65,9 +65,9 @@ func (a *Flags) Pace(db *client.Client, bytesPerSecond int64) (*Pace, error) {
 }
 
 func newPace(bytesPerSecond int64) *Pace {
-	p := &Pace{next: time.Now()}
+	p := &Pace{nextStepAt: time.Now()}
 	if bytesPerSecond > 0 {
-		p.perByte = float64(time.Second) / float64(bytesPerSecond)
+		p.nanosPerByte = float64(time.Second) / float64(bytesPerSecond)
 	}
 	return p
 }
@@ -83,7 +83,7 @@ func (p *Pace) Close() {
 // not include the bulk work's queue.
 func nodeProbe(d *transport.Dialer, addr string) probe {
 	var l *adminConn
-	return func(ctx context.Context) (r reading, err error) {
+	return func(ctx context.Context) (r probeReading, err error) {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		if l == nil {
@@ -102,7 +102,7 @@ func nodeProbe(d *transport.Dialer, addr string) probe {
 			l.conn.Close(err)
 			l = nil
 		}
-		return reading{answer.Foreground, answer.Error == "", time.Since(asked)}, err
+		return probeReading{answer.Foreground, answer.Error == "", time.Since(asked)}, err
 	}
 }
 
@@ -115,11 +115,11 @@ func (p *Pace) Take(ctx context.Context, n int, worked time.Duration) error {
 		share = min(share, s)
 	}
 	now := time.Now()
-	if p.next.Before(now) {
-		p.next = now
+	if p.nextStepAt.Before(now) {
+		p.nextStepAt = now
 	}
-	wait := p.next.Sub(now) + min(time.Duration(float64(worked)*(1/share-1)), maxPause)
-	p.next = p.next.Add(time.Duration(float64(n) * p.perByte))
+	wait := p.nextStepAt.Sub(now) + min(time.Duration(float64(worked)*(1/share-1)), maxPause)
+	p.nextStepAt = p.nextStepAt.Add(time.Duration(float64(n) * p.nanosPerByte))
 	p.mu.Unlock()
 	return Sleep(ctx, wait)
 }

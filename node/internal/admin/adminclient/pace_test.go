@@ -31,7 +31,7 @@ func TestAFixedRateIsKept(t *testing.T) {
 // fakeNode serves foreground requests whose latency depends on whether bulk work is running.
 type fakeNode struct {
 	mu       sync.Mutex
-	state    reading
+	state    probeReading
 	working  bool
 	requests uint64        // between two readings
 	latency  time.Duration // of a write without bulk work
@@ -45,7 +45,7 @@ func (n *fakeNode) set(f func()) {
 	f()
 }
 
-func (n *fakeNode) read(context.Context) (reading, error) {
+func (n *fakeNode) read(context.Context) (probeReading, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	latency := n.latency
@@ -80,9 +80,9 @@ func (n *fakeNode) work(t *testing.T, p *Pace) float64 {
 func TestBulkWorkUsesIdleCapacityAndBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ms = time.Millisecond
-		n, p := &fakeNode{state: reading{counted: true}, requests: 100, latency: ms}, newPace(-1)
-		lost := func(context.Context) (reading, error) { return reading{}, errors.New("no answer") }
-		defer p.follow([]probe{n.read, lost})()
+		n, p := &fakeNode{state: probeReading{hasCounts: true}, requests: 100, latency: ms}, newPace(-1)
+		lost := func(context.Context) (probeReading, error) { return probeReading{}, errors.New("no answer") }
+		defer p.startPolling([]probe{n.read, lost})()
 		f := func(what string, change func(), least, most float64) {
 			t.Helper()
 			n.set(change)
@@ -95,6 +95,6 @@ func TestBulkWorkUsesIdleCapacityAndBacksOff(t *testing.T) {
 		f("an idle node that it saturates", func() { n.requests, n.delay = 0, 5*ms }, 0.99, 1.01)
 		f("a slower round trip", func() { n.requests, n.penalty = 100, 0 }, minShare, 0.35)
 		f("latency that has another cause", func() { n.delay, n.latency = 0, 10*ms }, 0.9, 1.01)
-		f("an older release", func() { n.state.counted, n.requests, n.delay = false, 0, 5*ms }, minShare, 0.35)
+		f("an older release", func() { n.state.hasCounts, n.requests, n.delay = false, 0, 5*ms }, minShare, 0.35)
 	})
 }

@@ -23,21 +23,21 @@ const (
 // Poller collects the status of all nodes of a cluster in rounds, over persistent connections.
 // Rounds must not overlap.
 type Poller struct {
-	dialer *transport.Dialer
-	first  string // address of the node to start from
-	nodes  map[string]*polledNode
+	dialer   *transport.Dialer
+	seedAddr string // address of the node to start from
+	nodes    map[string]*polledNode
 }
 
 // polledNode is the state of one node. During a round, only that node's goroutine uses it.
 type polledNode struct {
 	health.Response
-	conn       *adminConn
-	lastMember time.Time // when any node last reported it as a member
+	conn             *adminConn
+	lastSeenAsMember time.Time // when any node last reported it as a member
 }
 
 // NewPoller returns a Poller that starts with the node at addr. The Poller takes ownership of d.
 func NewPoller(d *transport.Dialer, addr string) *Poller {
-	return &Poller{dialer: d, first: addr, nodes: map[string]*polledNode{}}
+	return &Poller{dialer: d, seedAddr: addr, nodes: map[string]*polledNode{}}
 }
 
 // Poller returns a Poller for the node's cluster.
@@ -64,12 +64,12 @@ func (p *Poller) Close() error { return p.dialer.Close() }
 func (p *Poller) Round(ctx context.Context) health.Round {
 	asked := map[string]bool{}
 	if len(p.nodes) == 0 {
-		first := &polledNode{Response: health.Response{Addr: p.first}}
+		first := &polledNode{Response: health.Response{Addr: p.seedAddr}}
 		p.poll(ctx, first)
 		if first.Status == nil {
 			return health.Round{At: time.Now()}
 		}
-		first.Node, first.lastMember = first.Status.Node, time.Now()
+		first.Node, first.lastSeenAsMember = first.Status.Node, time.Now()
 		p.nodes[first.Node] = first
 		asked[first.Node] = true
 	}
@@ -88,7 +88,9 @@ func (p *Poller) Round(ctx context.Context) health.Round {
 		}
 	}
 	r := health.Round{At: time.Now()}
-	maps.DeleteFunc(p.nodes, func(_ string, n *polledNode) bool { return n.Status == nil && r.At.Sub(n.lastMember) > forgetAfter })
+	maps.DeleteFunc(p.nodes, func(_ string, n *polledNode) bool {
+		return n.Status == nil && r.At.Sub(n.lastSeenAsMember) > forgetAfter
+	})
 	for _, name := range slices.Sorted(maps.Keys(p.nodes)) {
 		r.Responses = append(r.Responses, p.nodes[name].Response)
 	}
@@ -108,7 +110,7 @@ func (p *Poller) discoverMembers() {
 				x = &polledNode{Response: health.Response{Node: m.Node, At: now}}
 				p.nodes[m.Node] = x
 			}
-			x.Addr, x.Rack, x.lastMember = m.Addr, m.Rack, now
+			x.Addr, x.Rack, x.lastSeenAsMember = m.Addr, m.Rack, now
 		}
 	}
 	p.discoverNonMembers(now)
@@ -126,8 +128,8 @@ func (p *Poller) discoverNonMembers(now time.Time) {
 			cutOff := slices.ContainsFunc(n.Status.LinkFaults, func(f server.StatusLink) bool { return f.From == l.From || f.To == l.From })
 			if p.nodes[l.From] == nil && (silent > pollTimeout || l.Withdrawn || cutOff) && silent < forgetAfter {
 				p.nodes[l.From] = &polledNode{
-					Response:   health.Response{Node: l.From, Addr: l.Addr, Rack: l.Rack, At: now.Add(-silent), Left: l.Left},
-					lastMember: now.Add(-silent),
+					Response:         health.Response{Node: l.From, Addr: l.Addr, Rack: l.Rack, At: now.Add(-silent), Left: l.Left},
+					lastSeenAsMember: now.Add(-silent),
 				}
 			}
 		}

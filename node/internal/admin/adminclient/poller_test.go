@@ -25,7 +25,7 @@ func TestANodeThatIsGoneForLongIsForgotten(t *testing.T) {
 	}
 	// Another node has the address of the one that is gone, so that one is silent.
 	gone := func(name string, ago time.Duration) {
-		p.nodes[name] = &polledNode{Response: health.Response{Node: name, Addr: n.Addr()}, lastMember: time.Now().Add(-ago)}
+		p.nodes[name] = &polledNode{Response: health.Response{Node: name, Addr: n.Addr()}, lastSeenAsMember: time.Now().Add(-ago)}
 	}
 	gone("node4", forgetAfter/2)
 	gone("node5", 2*forgetAfter)

@@ -67,7 +67,7 @@ func backupVerb(f *pflag.FlagSet) command.Run {
 			return err
 		}
 		defer db.Close()
-		j := &job{db: db, dir: *out, since: *since}
+		j := &backupJob{db: db, dir: *out, baseDir: *since}
 		if j.pace, err = a.Pace(db, int64(*rate)); err != nil {
 			return err
 		}
@@ -77,11 +77,11 @@ func backupVerb(f *pflag.FlagSet) command.Run {
 			return err
 		}
 		defer unlock()
-		stop := report(c.Err, func() progress {
+		stop := reportProgress(c.Err, func() progress {
 			j.mu.Lock()
 			defer j.mu.Unlock()
-			return progress{int64(len(j.m.Files)), sliceCount,
-				fmt.Sprintf("%d of %d files, %d records, %v", len(j.m.Files), sliceCount, j.m.Records, units.Bytes(j.m.Bytes).Human())}
+			return progress{int64(len(j.manifest.Files)), sliceCount,
+				fmt.Sprintf("%d of %d files, %d records, %v", len(j.manifest.Files), sliceCount, j.manifest.Records, units.Bytes(j.manifest.Bytes).Human())}
 		})
 		err = j.run(ctx, workersFor(db))
 		stop()
@@ -91,29 +91,29 @@ func backupVerb(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return fmt.Errorf("the backup in %s is incomplete; run the same command again to resume: %w", *out, err)
 		}
-		if _, err = fmt.Fprintf(c.Out, "%s: %d records, %v\n", *out, j.m.Records, units.Bytes(j.m.Bytes).Human()); err != nil {
+		if _, err = fmt.Fprintf(c.Out, "%s: %d records, %v\n", *out, j.manifest.Records, units.Bytes(j.manifest.Bytes).Human()); err != nil {
 			return err
 		}
-		list, err := j.m.digests()
+		list, err := j.manifest.skippedDigests()
 		if err != nil {
 			return err
 		}
-		return adminclient.ReportCorrupt(c.Err, j.m.Unreadable, list)
+		return adminclient.ReportCorrupt(c.Err, j.manifest.Unreadable, list)
 	}
 }
 
 // progress is the progress of a long command, as a fraction and as text.
 type progress struct {
-	done, all int64
-	text      string
+	done, total int64
+	text        string
 }
 
-// left estimates the remaining time, from the progress made in the time since from.
-func (p progress) left(from progress, since time.Duration) string {
+// estimateRemaining estimates the remaining time, from the progress made in the time since from.
+func (p progress) estimateRemaining(from progress, since time.Duration) string {
 	if p.done <= from.done {
 		return ""
 	}
-	s := since.Seconds() / float64(p.done-from.done) * float64(p.all-p.done)
+	s := since.Seconds() / float64(p.done-from.done) * float64(p.total-p.done)
 	switch {
 	case s < 120:
 		return fmt.Sprintf(", about %.0f s left", s)
@@ -129,8 +129,8 @@ const reportEvery = 10 * time.Second
 // warmUp is the initial period that the estimate of the remaining time ignores.
 const warmUp = 2 * time.Second
 
-// report prints a progress line each reportEvery, until stop is called.
-func report(w io.Writer, now func() progress) (stop func()) {
+// reportProgress prints a progress line each reportEvery, until stop is called.
+func reportProgress(w io.Writer, now func() progress) (stop func()) {
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -145,7 +145,7 @@ func report(w io.Writer, now func() progress) (stop func()) {
 				began, from = time.Now(), now()
 			case <-t.C:
 				p := now()
-				fmt.Fprintln(w, p.text+p.left(from, time.Since(began)))
+				fmt.Fprintln(w, p.text+p.estimateRemaining(from, time.Since(began)))
 			case <-quit:
 				return
 			}
@@ -159,13 +159,13 @@ func report(w io.Writer, now func() progress) (stop func()) {
 
 // prepare creates the directory, or resumes an interrupted backup in it. The directory stays locked
 // until unlock is called.
-func (j *job) prepare(namespace string) (unlock func(), err error) {
-	if j.since != "" {
-		if j.earlier, err = open(j.since); err != nil {
+func (j *backupJob) prepare(namespace string) (unlock func(), err error) {
+	if j.baseDir != "" {
+		if j.baseManifest, err = openFinishedBackup(j.baseDir); err != nil {
 			return nil, err
 		}
-		if j.earlier.Namespace != namespace {
-			return nil, command.Usagef("--since %s is a backup of namespace %s, not of %s", j.since, j.earlier.Namespace, namespace)
+		if j.baseManifest.Namespace != namespace {
+			return nil, command.Usagef("--since %s is a backup of namespace %s, not of %s", j.baseDir, j.baseManifest.Namespace, namespace)
 		}
 	}
 	if err := os.MkdirAll(j.dir, 0o700); err != nil {
@@ -179,49 +179,49 @@ func (j *job) prepare(namespace string) (unlock func(), err error) {
 		lock.Close()
 		return nil, fmt.Errorf("another process is writing a backup to %s", j.dir)
 	}
-	if err := j.begin(namespace); err != nil {
+	if err := j.openManifest(namespace); err != nil {
 		lock.Close()
 		return nil, err
 	}
 	return func() { lock.Close() }, nil
 }
 
-// begin reads the manifest of an interrupted backup, or creates a new one.
-func (j *job) begin(namespace string) error {
+// openManifest reads the manifest of an interrupted backup, or creates a new one.
+func (j *backupJob) openManifest(namespace string) error {
 	list, err := os.ReadDir(j.dir)
 	if err != nil {
 		return err
 	}
-	j.m = &manifest{
+	j.manifest = &manifest{
 		Format:    Format,
 		ID:        rand.Text(),
 		Cluster:   j.db.Map().Cluster,
 		Namespace: namespace,
 		Began:     time.Now().UTC(),
-		Files:     []file{},
+		Files:     []sliceFile{},
 	}
-	if j.earlier != nil {
-		j.m.Since = j.earlier.ID
+	if j.baseManifest != nil {
+		j.manifest.Since = j.baseManifest.ID
 	}
 	// The directory is empty, or an earlier run was interrupted during this first save.
-	if !slices.ContainsFunc(list, func(e fs.DirEntry) bool { return e.Name() != unfinishedName+".tmp" }) {
-		return j.m.save(j.dir, unfinishedName)
+	if !slices.ContainsFunc(list, func(e fs.DirEntry) bool { return e.Name() != unfinishedManifestName+".tmp" }) {
+		return j.manifest.save(j.dir, unfinishedManifestName)
 	}
 	if _, err := os.Stat(filepath.Join(j.dir, manifestName)); err == nil {
 		return command.Usagef("%s holds a finished backup: choose another directory", j.dir)
 	}
-	m, err := load(j.dir, unfinishedName)
+	m, err := loadManifest(j.dir, unfinishedManifestName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return command.Usagef("%s is not empty and holds no backup: choose another directory", j.dir)
 	}
 	if err != nil {
 		return err
 	}
-	if m.Cluster != j.m.Cluster || m.Namespace != namespace || m.Since != j.m.Since {
+	if m.Cluster != j.manifest.Cluster || m.Namespace != namespace || m.Since != j.manifest.Since {
 		return command.Usagef("%s holds a different, unfinished backup, of namespace %s in cluster %s: choose another directory, or use the same --namespace and --since",
 			j.dir, m.Namespace, m.Cluster)
 	}
-	j.m = m
+	j.manifest = m
 	return nil
 }
 
@@ -241,16 +241,16 @@ func restoreVerb(f *pflag.FlagSet) command.Run {
 		if *check {
 			ignore := func(*entry) error { return nil }
 			err := forEachParallel(ctx, all, 2, func(_ context.Context, i int) error {
-				return chain.slice(i, visitor{ignore, ignore, func() error { return nil }})
+				return chain.visitSlice(i, visitor{ignore, ignore, func() error { return nil }})
 			})
 			if err == nil {
 				_, err = fmt.Fprintf(c.Out, "%s is intact: %d records%s\n",
-					chain.dirs[0], chain.list[0].Records, chain.list[0].skippedText())
+					chain.dirs[0], chain.manifests[0].Records, chain.manifests[0].skippedText())
 			}
 			return err
 		}
 		if *namespace == "" {
-			*namespace = chain.list[0].Namespace
+			*namespace = chain.manifests[0].Namespace
 		}
 		db, err := a.Client(ctx, *namespace)
 		if err != nil {
@@ -265,16 +265,16 @@ func restoreVerb(f *pflag.FlagSet) command.Run {
 		if r.namespace, err = db.NamespaceIndex(*namespace); err != nil {
 			return err
 		}
-		stop := report(c.Err, func() progress {
-			done, all := r.tally.sum(), chain.list[0].Records
+		stop := reportProgress(c.Err, func() progress {
+			done, all := r.tally.sum(), chain.manifests[0].Records
 			return progress{done, all, fmt.Sprintf("%d of %d records", done, all)}
 		})
-		err = forEachParallel(ctx, all, workersFor(db), func(ctx context.Context, i int) error { return r.slice(ctx, chain, i) })
+		err = forEachParallel(ctx, all, workersFor(db), func(ctx context.Context, i int) error { return r.restoreSlice(ctx, chain, i) })
 		stop()
 		if err != nil {
 			return fmt.Errorf("the restore is incomplete; run the same command again: %w (%v)", err, &r.tally)
 		}
-		_, err = fmt.Fprintf(c.Out, "%v%s\n", &r.tally, chain.list[0].skippedText())
+		_, err = fmt.Fprintf(c.Out, "%v%s\n", &r.tally, chain.manifests[0].skippedText())
 		return err
 	}
 }

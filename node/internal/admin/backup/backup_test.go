@@ -142,7 +142,7 @@ func TestABackupOfChangesNeedsTheOneBefore(t *testing.T) {
 	s.put(2, record.Int(2))
 	want := s.all()
 	s.call(0, "100 records", "backup", "-o", tue, "--since", mon)
-	m, err := open(tue)
+	m, err := openFinishedBackup(tue)
 	if err != nil || m.Unchanged != 98 {
 		t.Fatalf("%+v, %v", m, err)
 	}
@@ -185,12 +185,13 @@ func TestAnUnfinishedBackupGoesOn(t *testing.T) {
 		s.put(i, record.Int(i))
 	}
 	// As if it had been interrupted while it began.
-	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, unfinishedName+".tmp"), []byte("{"), 0o600)); err != nil {
+	tmp := filepath.Join(dir, unfinishedManifestName+".tmp")
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(tmp, []byte("{"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	s.call(0, "100 records", "backup", "-o", dir)
 	// As if it had been interrupted later: three files are not there yet.
-	m, err := open(dir)
+	m, err := openFinishedBackup(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +205,7 @@ func TestAnUnfinishedBackupGoesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := m.save(dir, unfinishedName); err != nil {
+	if err := m.save(dir, unfinishedManifestName); err != nil {
 		t.Fatal(err)
 	}
 	s.call(1, "is incomplete", "restore", dir)
@@ -216,7 +217,7 @@ func TestAnUnfinishedBackupGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.call(1, "is incomplete", "backup", "-o", dir)
-	if m, err = load(dir, unfinishedName); err != nil || len(m.Files) != sliceCount-1 {
+	if m, err = loadManifest(dir, unfinishedManifestName); err != nil || len(m.Files) != sliceCount-1 {
 		t.Errorf("%d files are listed, want all but one (%v)", len(m.Files), err)
 	}
 	if err := os.Remove(last); err != nil {

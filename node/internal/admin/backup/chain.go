@@ -11,8 +11,8 @@ import (
 
 // chain is a backup followed by the earlier backups that it is based on, newest first.
 type chain struct {
-	dirs []string
-	list []*manifest
+	dirs      []string
+	manifests []*manifest
 }
 
 // openChain orders the backups in dirs. It is an error if a base is missing, or if a backup belongs
@@ -22,7 +22,7 @@ func openChain(dirs []string) (*chain, error) {
 	older := map[string]bool{} // the IDs of the backups that are the base of another
 	var named []*manifest
 	for _, dir := range dirs {
-		m, err := open(dir)
+		m, err := openFinishedBackup(dir)
 		if err != nil {
 			return nil, err
 		}
@@ -42,20 +42,20 @@ func openChain(dirs []string) (*chain, error) {
 	c := &chain{}
 	for id := range byID {
 		if !older[id] {
-			c.list = append(c.list, byID[id])
+			c.manifests = append(c.manifests, byID[id])
 		}
 	}
-	if len(c.list) != 1 {
+	if len(c.manifests) != 1 {
 		return nil, errors.New("these backups do not form one chain: list one full backup and its incremental backups, each made --since the previous one")
 	}
-	for m := c.list[0]; ; {
+	for m := c.manifests[0]; ; {
 		c.dirs = append(c.dirs, dirOf[m.ID])
 		if m.Since == "" {
 			return c, nil
 		}
 		m = byID[m.Since]
-		c.list = append(c.list, m)
-		if len(c.list) > len(dirs) {
+		c.manifests = append(c.manifests, m)
+		if len(c.manifests) > len(dirs) {
 			return nil, fmt.Errorf("%w: the incremental backup chain contains a cycle", ErrCorrupt)
 		}
 	}
@@ -73,23 +73,23 @@ type visitor struct {
 	flush func() error
 }
 
-// slice visits the records of a slice, and verifies its files.
-func (c *chain) slice(i int, v visitor) error {
-	readers := make([]*reader, len(c.dirs))
+// visitSlice visits the records of a slice, and verifies its files.
+func (c *chain) visitSlice(i int, v visitor) error {
+	readers := make([]*sliceReader, len(c.dirs))
 	for k, dir := range c.dirs {
 		var err error
-		if readers[k], err = openSlice(dir, c.list[k].Files[i]); err != nil {
+		if readers[k], err = openSlice(dir, c.manifests[k].Files[i]); err != nil {
 			return err
 		}
 		defer readers[k].close()
 	}
-	for p := i * perSlice; p < (i+1)*perSlice; p++ {
+	for p := i * partitionsPerSlice; p < (i+1)*partitionsPerSlice; p++ {
 		if err := visitPartition(readers, p, v); err != nil {
 			return err
 		}
 	}
 	for _, r := range readers {
-		if err := r.end(); err != nil {
+		if err := r.verifyEnd(); err != nil {
 			return err
 		}
 	}
@@ -97,12 +97,12 @@ func (c *chain) slice(i int, v visitor) error {
 }
 
 // visitPartition visits partition p, at which all readers are positioned. The newest backup is first.
-func visitPartition(readers []*reader, p int, v visitor) error {
+func visitPartition(readers []*sliceReader, p int, v visitor) error {
 	wanted := map[record.Digest]version{} // records whose bodies are in an earlier backup
 	listed := map[record.Digest]bool{}    // records in a later backup than the one being read
 	var deleted []entry
 	for k, r := range readers {
-		err := r.partition(p, func(e *entry) error {
+		err := r.readPartition(p, func(e *entry) error {
 			if k > 0 && !listed[e.Digest] && !readers[0].info.mayOmit(e.Digest) {
 				deleted = append(deleted, entry{Digest: e.Digest, Stamp: e.Stamp})
 			}
@@ -135,6 +135,6 @@ func visitPartition(readers []*reader, p int, v visitor) error {
 }
 
 // mayOmit reports whether the file may lack a record because it was corrupt, and not deleted.
-func (f *file) mayOmit(d record.Digest) bool {
+func (f *sliceFile) mayOmit(d record.Digest) bool {
 	return f.Unreadable > int64(len(f.Digests)) || f.Unreadable > 0 && slices.Contains(f.Digests, hex.EncodeToString(d[:]))
 }

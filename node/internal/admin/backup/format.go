@@ -15,9 +15,9 @@ const (
 	headerSize = 16
 	// blockSize is the size at which a block is closed. Its last record may extend beyond it.
 	blockSize = 1 << 20
-	// entrySize is the maximum size of an entry without its body.
-	entrySize = 20 + 8 + 4 + 2 + 5
-	maxBlock  = blockSize + record.MaxSize + entrySize
+	// maxEntryHeaderSize is the maximum size of an entry without its body.
+	maxEntryHeaderSize = 20 + 8 + 4 + 2 + 5
+	maxBlockSize       = blockSize + record.MaxSize + maxEntryHeaderSize
 )
 
 // ErrCorrupt is wrapped by the error for a backup file that differs from what was written.
@@ -36,8 +36,8 @@ type entry struct {
 	Body       []byte
 }
 
-// header precedes the entries of a block.
-type header struct {
+// blockHeader precedes the entries of a block.
+type blockHeader struct {
 	Length    uint32 // the size of the entries in bytes
 	Partition uint16
 	Last      bool // whether this is the last block of its partition
@@ -58,7 +58,7 @@ func appendEntry(b []byte, e *entry) []byte {
 }
 
 // finishBlock fills in the header of the block b, in which headerSize bytes precede the entries.
-func finishBlock(b []byte, h header) {
+func finishBlock(b []byte, h blockHeader) {
 	le := binary.LittleEndian
 	le.PutUint32(b, uint32(len(b)-headerSize))
 	le.PutUint16(b[8:], h.Partition)
@@ -71,10 +71,10 @@ func finishBlock(b []byte, h header) {
 }
 
 // parseHeader decodes the header of a block. It validates only the length.
-func parseHeader(b []byte) (header, error) {
+func parseHeader(b []byte) (blockHeader, error) {
 	le := binary.LittleEndian
-	h := header{Length: le.Uint32(b), Partition: le.Uint16(b[8:]), Last: b[10] == 1, Count: le.Uint32(b[12:])}
-	if h.Length > maxBlock {
+	h := blockHeader{Length: le.Uint32(b), Partition: le.Uint16(b[8:]), Last: b[10] == 1, Count: le.Uint32(b[12:])}
+	if h.Length > maxBlockSize {
 		return h, fmt.Errorf("%w: invalid block size of %d bytes", ErrCorrupt, h.Length)
 	}
 	return h, nil

@@ -12,7 +12,7 @@ func sample() []byte {
 	b = appendEntry(b, &entry{Digest: record.Digest{7}, Stamp: 1 << 40, Expiry: 9, Generation: 3, Body: body})
 	b = appendEntry(b, &entry{Digest: record.Digest{7, 0, 1}, Stamp: 5, Earlier: true})
 	b = appendEntry(b, &entry{Digest: record.Digest{7, 0, 2}})
-	finishBlock(b, header{Partition: 7, Last: true, Count: 3})
+	finishBlock(b, blockHeader{Partition: 7, Last: true, Count: 3})
 	return b
 }
 
@@ -41,12 +41,12 @@ func FuzzBlock(f *testing.F) {
 				return
 			}
 		}
-		finishBlock(b, header{Partition: partition, Count: count})
+		finishBlock(b, blockHeader{Partition: partition, Count: count})
 		again := make([]byte, headerSize)
 		if err := parseBlock(b, func(e *entry) error { again = appendEntry(again, e); return nil }); err != nil {
 			return // of another partition
 		}
-		finishBlock(again, header{Partition: partition, Count: count})
+		finishBlock(again, blockHeader{Partition: partition, Count: count})
 		if len(again) > len(b) {
 			t.Errorf("%x was read as %x", b, again)
 		}

@@ -11,9 +11,9 @@ import (
 
 // partitionIndex describes the records that the cluster has in one partition.
 type partitionIndex struct {
-	db   *client.Client
-	pid  int // the partition; -1 before the first load
-	have map[record.Digest]liveRecord
+	db      *client.Client
+	pid     int // the partition; -1 before the first load
+	records map[record.Digest]liveRecord
 }
 
 // liveRecord describes a record in the cluster. The zero value means that there is none.
@@ -21,13 +21,13 @@ type liveRecord struct {
 	stamp      uint64
 	generation uint16
 	expiry     uint32
-	sum        uint64 // the checksum of the body
-	corrupt    bool   // the record is corrupt on all nodes, so sum is unknown
+	checksum   uint64 // the checksum of the body
+	corrupt    bool   // the record is corrupt on all nodes, so checksum is unknown
 }
 
-var ecma = crc64.MakeTable(crc64.ECMA)
+var crc64Table = crc64.MakeTable(crc64.ECMA)
 
-func sumOf(body []byte) uint64 { return crc64.Checksum(body, ecma) }
+func bodyChecksum(body []byte) uint64 { return crc64.Checksum(body, crc64Table) }
 
 // expirySlack is the number of seconds by which a restored expiry may differ, because it is sent as a TTL.
 const expirySlack = 2
@@ -35,7 +35,7 @@ const expirySlack = 2
 // equals reports whether the record has the contents and the expiry of e.
 func (h *liveRecord) equals(e *entry) bool {
 	late := int64(h.expiry) - int64(e.Expiry)
-	return h.generation != 0 && !h.corrupt && h.sum == sumOf(e.Body) && max(late, -late) <= expirySlack
+	return h.generation != 0 && !h.corrupt && h.checksum == bodyChecksum(e.Body) && max(late, -late) <= expirySlack
 }
 
 // newerThan reports whether the record was first written after stamp. A record that an earlier
@@ -49,17 +49,17 @@ func (p *partitionIndex) load(ctx context.Context, pid int) error {
 	if pid == p.pid {
 		return nil
 	}
-	p.pid, p.have = -1, map[record.Digest]liveRecord{}
+	p.pid, p.records = -1, map[record.Digest]liveRecord{}
 	var body []byte
 	err := p.db.Scan(ctx, "", func(r client.Record) error {
 		var err error
 		if body, err = record.AppendBody(body[:0], r.Set, r.Key, binsOf(&r)); err != nil {
 			return err
 		}
-		p.have[r.Digest] = liveRecord{stamp: r.Stamp, generation: r.Generation, expiry: r.Expiry, sum: sumOf(body)}
+		p.records[r.Digest] = liveRecord{stamp: r.Stamp, generation: r.Generation, expiry: r.Expiry, checksum: bodyChecksum(body)}
 		return nil
 	}, client.WithPartitions(pid, 1), client.WithStamps(), client.WithUnreadable(0, func(r client.Record) error {
-		p.have[r.Digest] = liveRecord{stamp: r.Stamp, generation: r.Generation, corrupt: true}
+		p.records[r.Digest] = liveRecord{stamp: r.Stamp, generation: r.Generation, corrupt: true}
 		return nil
 	}))
 	if err == nil {

@@ -18,36 +18,36 @@ const Format = "headroom-backup/1"
 
 // A backup directory holds the manifest under one of these names.
 const (
-	manifestName   = "backup.json"
-	unfinishedName = "unfinished.json" // until all files are complete
+	manifestName           = "backup.json"
+	unfinishedManifestName = "unfinished.json" // until all files are complete
 )
 
 const (
-	// sliceCount is the number of record files. Each holds a slice of perSlice consecutive partitions.
-	sliceCount = 256
-	perSlice   = cluster.Partitions / sliceCount
-	// maxManifest limits the size of a manifest that is read. The entries of 256 files take 40 KB.
-	maxManifest = 1 << 20
+	// sliceCount is the number of record files. Each holds a slice of partitionsPerSlice consecutive partitions.
+	sliceCount         = 256
+	partitionsPerSlice = cluster.Partitions / sliceCount
+	// maxManifestSize limits the size of a manifest that is read. The entries of 256 files take 40 KB.
+	maxManifestSize = 1 << 20
 )
 
 // manifest describes a backup.
 type manifest struct {
-	Format     string     `json:"format"`
-	ID         string     `json:"id"`
-	Cluster    string     `json:"cluster"`
-	Namespace  string     `json:"namespace"`
-	Began      time.Time  `json:"began"`
-	Ended      *time.Time `json:"ended"`           // null while the backup is unfinished
-	Since      string     `json:"since,omitempty"` // ID of the base backup, which has the unchanged records
-	Records    int64      `json:"records"`         // all records, including unchanged ones
-	Unchanged  int64      `json:"unchanged"`       // records whose bodies are in an earlier backup
-	Unreadable int64      `json:"unreadable"`      // records skipped because all their replicas are corrupt
-	Bytes      int64      `json:"bytes"`           // total size of the files
-	Files      []file     `json:"files"`           // the complete files
+	Format     string      `json:"format"`
+	ID         string      `json:"id"`
+	Cluster    string      `json:"cluster"`
+	Namespace  string      `json:"namespace"`
+	Began      time.Time   `json:"began"`
+	Ended      *time.Time  `json:"ended"`           // null while the backup is unfinished
+	Since      string      `json:"since,omitempty"` // ID of the base backup, which has the unchanged records
+	Records    int64       `json:"records"`         // all records, including unchanged ones
+	Unchanged  int64       `json:"unchanged"`       // records whose bodies are in an earlier backup
+	Unreadable int64       `json:"unreadable"`      // records skipped because all their replicas are corrupt
+	Bytes      int64       `json:"bytes"`           // total size of the files
+	Files      []sliceFile `json:"files"`           // the complete files
 }
 
-// file is one file of records.
-type file struct {
+// sliceFile is one file of records.
+type sliceFile struct {
 	Name       string   `json:"name"`
 	Slice      int      `json:"slice"` // the file holds 16 partitions, starting at 16*Slice
 	Records    int64    `json:"records"`
@@ -58,29 +58,29 @@ type file struct {
 	CRC32C     uint32   `json:"crc32c"`
 }
 
-// maxDigests bounds file.Digests, so that a manifest stays below maxManifest.
+// maxDigests bounds file.Digests, so that a manifest stays below maxManifestSize.
 const maxDigests = 64
 
 func sliceName(i int) string { return fmt.Sprintf("%03d.records", i) }
 
-// has reports whether the file of a slice is complete.
-func (m *manifest) has(slice int) bool {
-	return slices.ContainsFunc(m.Files, func(f file) bool { return f.Slice == slice })
+// hasSlice reports whether the file of a slice is complete.
+func (m *manifest) hasSlice(slice int) bool {
+	return slices.ContainsFunc(m.Files, func(f sliceFile) bool { return f.Slice == slice })
 }
 
-func (m *manifest) add(f file) {
+func (m *manifest) add(f sliceFile) {
 	m.Files = append(m.Files, f)
-	slices.SortFunc(m.Files, func(a, b file) int { return a.Slice - b.Slice })
+	slices.SortFunc(m.Files, func(a, b sliceFile) int { return a.Slice - b.Slice })
 	m.Records += f.Records
 	m.Unchanged += f.Unchanged
 	m.Unreadable += f.Unreadable
 	m.Bytes += f.Bytes
 }
 
-// drop takes the files of some slices off the list, so that they are written again.
-func (m *manifest) drop(slice map[int]bool) {
+// dropSlices takes the files of some slices off the list, so that they are written again.
+func (m *manifest) dropSlices(slice map[int]bool) {
 	all := m.Files
-	m.Files, m.Records, m.Unchanged, m.Unreadable, m.Bytes = []file{}, 0, 0, 0, 0
+	m.Files, m.Records, m.Unchanged, m.Unreadable, m.Bytes = []sliceFile{}, 0, 0, 0, 0
 	for _, f := range all {
 		if !slice[f.Slice] {
 			m.add(f)
@@ -120,12 +120,12 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// load reads a manifest and checks it.
-func load(dir, name string) (*manifest, error) {
+// loadManifest reads a manifest and checks it.
+func loadManifest(dir, name string) (*manifest, error) {
 	path := filepath.Join(dir, name)
 	if st, err := os.Stat(path); err != nil {
 		return nil, err
-	} else if st.Size() > maxManifest {
+	} else if st.Size() > maxManifestSize {
 		return nil, fmt.Errorf("%w: %s has %d bytes", ErrCorrupt, path, st.Size())
 	}
 	b, err := os.ReadFile(path)
@@ -149,11 +149,11 @@ func load(dir, name string) (*manifest, error) {
 	return m, nil
 }
 
-// open reads the manifest of a finished backup, and checks that its files exist and have their sizes.
-func open(dir string) (*manifest, error) {
-	m, err := load(dir, manifestName)
+// openFinishedBackup reads the manifest of a finished backup, and checks that its files exist and have their sizes.
+func openFinishedBackup(dir string) (*manifest, error) {
+	m, err := loadManifest(dir, manifestName)
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, part := os.Stat(filepath.Join(dir, unfinishedName)); part == nil {
+		if _, part := os.Stat(filepath.Join(dir, unfinishedManifestName)); part == nil {
 			return nil, fmt.Errorf("the backup in %s is incomplete: run headroom-node backup again with the same directory", dir)
 		}
 		return nil, fmt.Errorf("there is no backup in %s: it has no %s", dir, manifestName)

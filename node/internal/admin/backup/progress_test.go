@@ -10,8 +10,8 @@ import (
 func TestTimeLeftGoesByWhatThisCallHasDone(t *testing.T) {
 	f := func(done int64, since time.Duration, want string) {
 		t.Helper()
-		from := progress{done: 100, all: 256} // by an interrupted backup
-		if got := (progress{done: done, all: 256}).left(from, since); got != want {
+		from := progress{done: 100, total: 256} // by an interrupted backup
+		if got := (progress{done: done, total: 256}).estimateRemaining(from, since); got != want {
 			t.Errorf("%d of 256 files after %v%s, want%s", done, since, got, want)
 		}
 	}
@@ -27,7 +27,7 @@ func TestTheFastBeginningDoesNotCountForTheTimeLeft(t *testing.T) {
 		began := time.Now()
 		f := func() progress { return progress{50 + int64(time.Since(began).Seconds()), 100, "in progress"} }
 		var out strings.Builder
-		stop := report(&out, f)
+		stop := reportProgress(&out, f)
 		time.Sleep(25 * time.Second)
 		stop()
 		want := "in progress, about 40 s left\nin progress, about 30 s left\n"

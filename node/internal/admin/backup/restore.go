@@ -16,8 +16,8 @@ import (
 	"headroom/node/wire"
 )
 
-// tally counts the records of a restore by outcome.
-type tally struct {
+// restoreCounts counts the records of a restore by outcome.
+type restoreCounts struct {
 	written   atomic.Int64 // the cluster had no version, or an older one
 	same      atomic.Int64 // the cluster already had this version
 	newer     atomic.Int64 // the cluster's newer version was kept
@@ -28,12 +28,12 @@ type tally struct {
 	restamped atomic.Int64 // the subset of written whose master could not keep the original write time
 }
 
-func (t *tally) sum() int64 {
+func (t *restoreCounts) sum() int64 {
 	return t.written.Load() + t.same.Load() + t.newer.Load() + t.expired.Load()
 }
 
 // String returns the summary that restore prints.
-func (t *tally) String() string {
+func (t *restoreCounts) String() string {
 	newer := t.newer.Load() + t.undeleted.Load()
 	text := fmt.Sprintf("%d records written, %d already present, %d newer ones kept, %d had expired",
 		t.written.Load(), t.same.Load(), newer, t.expired.Load())
@@ -58,7 +58,7 @@ type restorer struct {
 	namespace uint8
 	replace   bool // also overwrite newer records
 	pace      *adminclient.Pace
-	tally     tally
+	tally     restoreCounts
 }
 
 // change is the action that a restore takes for one record.
@@ -78,8 +78,8 @@ const (
 // writeWindow is the number of concurrent writes per slice.
 const writeWindow = 32
 
-// slice restores the records of one slice.
-func (r *restorer) slice(ctx context.Context, c *chain, i int) error {
+// restoreSlice restores the records of one slice.
+func (r *restorer) restoreSlice(ctx context.Context, c *chain, i int) error {
 	var block []change
 	index := &partitionIndex{db: r.db, pid: -1}
 	add := func(kind changeKind) func(*entry) error {
@@ -88,13 +88,13 @@ func (r *restorer) slice(ctx context.Context, c *chain, i int) error {
 			return nil
 		}
 	}
-	return c.slice(i, visitor{record: add(changePut), deleted: add(changeDelete), flush: func() error {
+	return c.visitSlice(i, visitor{record: add(changePut), deleted: add(changeDelete), flush: func() error {
 		if len(block) == 0 {
 			return nil
 		}
 		bytes, began := 0, time.Now()
 		for i := range block {
-			bytes += len(block[i].Body) + entrySize
+			bytes += len(block[i].Body) + maxEntryHeaderSize
 		}
 		err := r.apply(ctx, index, block)
 		block = block[:0]
@@ -127,9 +127,9 @@ func (r *restorer) apply(ctx context.Context, index *partitionIndex, block []cha
 	return forEachParallel(ctx, left, writeWindow, func(ctx context.Context, i int) error {
 		c := &block[i]
 		if c.kind == changePut {
-			return r.overwrite(ctx, c, index.have[c.Digest])
+			return r.overwrite(ctx, c, index.records[c.Digest])
 		}
-		return r.remove(ctx, c, index.have[c.Digest])
+		return r.remove(ctx, c, index.records[c.Digest])
 	})
 }
 

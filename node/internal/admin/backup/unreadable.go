@@ -11,27 +11,27 @@ import (
 )
 
 // run writes all files. It then rewrites those that skipped a corrupt record that has been repaired.
-func (j *job) run(ctx context.Context, workers int) error {
-	if err := j.write(ctx, workers); err != nil {
+func (j *backupJob) run(ctx context.Context, workers int) error {
+	if err := j.writeMissingFiles(ctx, workers); err != nil {
 		return err
 	}
-	repaired, err := j.repaired(ctx)
+	repaired, err := j.repairedSlices(ctx)
 	if err != nil || len(repaired) == 0 {
 		return err
 	}
 	j.mu.Lock()
-	j.m.drop(repaired)
-	err = j.m.save(j.dir, unfinishedName) // the manifest must not list a file that is being replaced
+	j.manifest.dropSlices(repaired)
+	err = j.manifest.save(j.dir, unfinishedManifestName) // the manifest must not list a file that is being replaced
 	j.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return j.write(ctx, workers)
+	return j.writeMissingFiles(ctx, workers)
 }
 
-// repaired returns the slices whose files skipped a record that has since been repaired.
-func (j *job) repaired(ctx context.Context) (slices map[int]bool, err error) {
-	list, err := j.m.digests()
+// repairedSlices returns the slices whose files skipped a record that has since been repaired.
+func (j *backupJob) repairedSlices(ctx context.Context) (slices map[int]bool, err error) {
+	list, err := j.manifest.skippedDigests()
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
@@ -44,22 +44,22 @@ func (j *job) repaired(ctx context.Context) (slices map[int]bool, err error) {
 	slices = map[int]bool{}
 	for _, d := range list {
 		if !damaged[d] {
-			slices[d.Partition()/perSlice] = true
+			slices[d.Partition()/partitionsPerSlice] = true
 		}
 	}
 	return slices, err
 }
 
 // noteSkipped counts a corrupt record that the file omits.
-func (w *writer) noteSkipped(d record.Digest) {
+func (w *sliceWriter) noteSkipped(d record.Digest) {
 	w.info.Unreadable++
 	if len(w.info.Digests) < maxDigests {
 		w.info.Digests = append(w.info.Digests, hex.EncodeToString(d[:]))
 	}
 }
 
-// digests returns the digests of the skipped records that the manifest lists.
-func (m *manifest) digests() (list []record.Digest, err error) {
+// skippedDigests returns the digests of the skipped records that the manifest lists.
+func (m *manifest) skippedDigests() (list []record.Digest, err error) {
 	for i := range m.Files {
 		for _, s := range m.Files[i].Digests {
 			var d record.Digest

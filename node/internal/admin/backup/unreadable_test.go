@@ -65,11 +65,11 @@ func TestDamagedRecordsAreNamedAndAllOthersBackedUp(t *testing.T) {
 	want := w.all()
 	w.flip(text(7, "first"), text(8, "first"), text(499, "first"))
 	w.call(3, "b: 497 records", "backup", "-o", dir)
-	m, err := open(dir)
+	m, err := openFinishedBackup(dir)
 	if err != nil || m.Unreadable != 3 || m.Records != 497 {
 		t.Fatalf("%+v, %v", m, err)
 	}
-	list, err := m.digests()
+	list, err := m.skippedDigests()
 	if err != nil || len(list) != 3 {
 		t.Fatalf("%x, %v", list, err)
 	}

@@ -15,17 +15,17 @@ import (
 	"headroom/node/record"
 )
 
-// job is a backup in progress.
-type job struct {
-	db      *client.Client
-	dir     string
-	since   string // directory of the earlier backup, or empty
-	earlier *manifest
-	pace    *adminclient.Pace
+// backupJob is a backup in progress.
+type backupJob struct {
+	db           *client.Client
+	dir          string
+	baseDir      string // directory of the earlier backup, or empty
+	baseManifest *manifest
+	pace         *adminclient.Pace
 
-	mu      sync.Mutex // guards all below
-	m       *manifest
-	savedAt time.Time // when m was saved last
+	mu       sync.Mutex // guards all below
+	manifest *manifest
+	savedAt  time.Time // when manifest was saved last
 }
 
 // saveEvery is the interval at which a running backup saves its manifest. A resumed backup rewrites
@@ -35,19 +35,19 @@ const saveEvery = time.Second
 // maxRescans limits how often the scan of a partition restarts because its master changed.
 const maxRescans = 100
 
-// errTwice ends a scan that returns a record a second time. That happens when a new master starts
+// errDuplicateRecord ends a scan that returns a record a second time. That happens when a new master starts
 // the partition from its beginning.
-var errTwice = errors.New("a record was visited twice")
+var errDuplicateRecord = errors.New("a record was visited twice")
 
-// write writes the missing files, with the given number of workers.
-func (j *job) write(ctx context.Context, workers int) error {
+// writeMissingFiles writes the missing files, with the given number of workers.
+func (j *backupJob) writeMissingFiles(ctx context.Context, workers int) error {
 	var todo []int
 	for i := range sliceCount {
-		if !j.m.has(i) {
+		if !j.manifest.hasSlice(i) {
 			todo = append(todo, i)
 		}
 	}
-	err := forEachParallel(ctx, todo, workers, j.slice)
+	err := forEachParallel(ctx, todo, workers, j.writeSlice)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if listed := j.saveManifestLocked(); err == nil {
@@ -57,12 +57,12 @@ func (j *job) write(ctx context.Context, workers int) error {
 }
 
 // saveManifestLocked saves the manifest with the files that are complete.
-func (j *job) saveManifestLocked() error {
+func (j *backupJob) saveManifestLocked() error {
 	if err := syncDir(j.dir); err != nil { // files must be durable before the manifest lists them
 		return err
 	}
 	j.savedAt = time.Now()
-	return j.m.save(j.dir, unfinishedName)
+	return j.manifest.save(j.dir, unfinishedManifestName)
 }
 
 // forEachParallel calls f for each element of list, in up to workers goroutines, until a call fails.
@@ -94,14 +94,14 @@ func forEachParallel[T any](ctx context.Context, list []T, workers int, f func(c
 	return context.Cause(ctx)
 }
 
-// slice writes the file of one slice and adds it to the manifest.
-func (j *job) slice(ctx context.Context, i int) (err error) {
+// writeSlice writes the file of one slice and adds it to the manifest.
+func (j *backupJob) writeSlice(ctx context.Context, i int) (err error) {
 	path := filepath.Join(j.dir, sliceName(i))
 	f, err := os.Create(path + ".tmp")
 	if err != nil {
 		return err
 	}
-	w := &writer{f: f, pace: j.pace, info: file{Name: sliceName(i), Slice: i}}
+	w := &sliceWriter{f: f, pace: j.pace, info: sliceFile{Name: sliceName(i), Slice: i}}
 	defer func() {
 		if err != nil {
 			f.Close()
@@ -111,20 +111,20 @@ func (j *job) slice(ctx context.Context, i int) (err error) {
 	if err := w.write([]byte(magic)); err != nil {
 		return err
 	}
-	var old *reader
-	if j.earlier != nil {
-		if old, err = openSlice(j.since, j.earlier.Files[i]); err != nil {
+	var old *sliceReader
+	if j.baseManifest != nil {
+		if old, err = openSlice(j.baseDir, j.baseManifest.Files[i]); err != nil {
 			return err
 		}
 		defer old.close()
 	}
-	for p := i * perSlice; p < (i+1)*perSlice; p++ {
-		if err := j.partition(ctx, w, p, old); err != nil {
+	for p := i * partitionsPerSlice; p < (i+1)*partitionsPerSlice; p++ {
+		if err := j.writePartition(ctx, w, p, old); err != nil {
 			return err
 		}
 	}
 	if old != nil {
-		if err := old.end(); err != nil {
+		if err := old.verifyEnd(); err != nil {
 			return err
 		}
 	}
@@ -136,19 +136,19 @@ func (j *job) slice(ctx context.Context, i int) (err error) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.m.add(w.info)
+	j.manifest.add(w.info)
 	if time.Since(j.savedAt) < saveEvery {
 		return nil
 	}
 	return j.saveManifestLocked()
 }
 
-// partition writes the records of partition p. old, unless nil, is at the same
+// writePartition writes the records of partition p. old, unless nil, is at the same
 // partition of the earlier backup.
-func (j *job) partition(ctx context.Context, w *writer, p int, old *reader) error {
+func (j *backupJob) writePartition(ctx context.Context, w *sliceWriter, p int, old *sliceReader) error {
 	known := map[record.Digest]version{}
 	if old != nil {
-		err := old.partition(p, func(e *entry) error {
+		err := old.readPartition(p, func(e *entry) error {
 			known[e.Digest] = versionOf(e)
 			return nil
 		}, nil)
@@ -158,7 +158,7 @@ func (j *job) partition(ctx context.Context, w *writer, p int, old *reader) erro
 	}
 	start := w.info
 	for range maxRescans {
-		if err := j.scan(ctx, w, p, known); !errors.Is(err, errTwice) {
+		if err := j.scan(ctx, w, p, known); !errors.Is(err, errDuplicateRecord) {
 			return err
 		}
 		if err := w.rewind(start); err != nil {
@@ -177,13 +177,13 @@ type version struct {
 
 func versionOf(e *entry) version { return version{e.Stamp, e.Expiry, e.Generation} }
 
-func (j *job) scan(ctx context.Context, w *writer, p int, earlier map[record.Digest]version) error {
+func (j *backupJob) scan(ctx context.Context, w *sliceWriter, p int, earlier map[record.Digest]version) error {
 	w.blockStart = time.Now()
 	seen := map[record.Digest]struct{}{}
 	var e entry
 	visit := func(r client.Record, readable bool) error {
 		if _, twice := seen[r.Digest]; twice {
-			return errTwice
+			return errDuplicateRecord
 		}
 		seen[r.Digest] = struct{}{}
 		e = entry{Digest: r.Digest, Stamp: r.Stamp, Expiry: r.Expiry, Generation: r.Generation, Body: e.Body[:0]}
@@ -216,19 +216,19 @@ func binsOf(r *client.Record) (list []record.Bin) {
 	return list
 }
 
-// writer writes the file of one slice.
-type writer struct {
+// sliceWriter writes the file of one slice.
+type sliceWriter struct {
 	f          *os.File
 	pace       *adminclient.Pace
-	info       file      // the manifest entry for the bytes written so far
-	b          []byte    // the current block, including the space for its header
-	count      uint32    // the number of entries in b
+	info       sliceFile // the manifest entry for the bytes written so far
+	block      []byte    // the current block, including the space for its header
+	count      uint32    // the number of entries in block
 	blockStart time.Time // when the nodes began to work on the current block
 }
 
 // rewind truncates the file to the state to, which must be at a partition boundary.
-func (w *writer) rewind(to file) error {
-	w.b, w.count, w.info = w.b[:0], 0, to
+func (w *sliceWriter) rewind(to sliceFile) error {
+	w.block, w.count, w.info = w.block[:0], 0, to
 	if err := w.f.Truncate(to.Bytes); err != nil {
 		return err
 	}
@@ -236,51 +236,51 @@ func (w *writer) rewind(to file) error {
 	return err
 }
 
-func (w *writer) write(b []byte) error {
+func (w *sliceWriter) write(b []byte) error {
 	_, err := w.f.Write(b)
 	w.info.CRC32C = crc32.Update(w.info.CRC32C, castagnoli, b)
 	w.info.Bytes += int64(len(b))
 	return err
 }
 
-func (w *writer) add(ctx context.Context, p int, e *entry) error {
-	if len(w.b) == 0 {
-		w.b = append(w.b, make([]byte, headerSize)...)
+func (w *sliceWriter) add(ctx context.Context, p int, e *entry) error {
+	if len(w.block) == 0 {
+		w.block = append(w.block, make([]byte, headerSize)...)
 	}
-	w.b = appendEntry(w.b, e)
+	w.block = appendEntry(w.block, e)
 	w.count++
 	w.info.Records++
 	if e.Earlier {
 		w.info.Unchanged++
 	}
-	if len(w.b) < blockSize {
+	if len(w.block) < blockSize {
 		return nil
 	}
 	return w.flush(ctx, p, false)
 }
 
 // flush writes the current block. The block is empty if it only marks the end of a partition.
-func (w *writer) flush(ctx context.Context, p int, last bool) error {
-	if len(w.b) == 0 {
-		w.b = append(w.b, make([]byte, headerSize)...)
+func (w *sliceWriter) flush(ctx context.Context, p int, last bool) error {
+	if len(w.block) == 0 {
+		w.block = append(w.block, make([]byte, headerSize)...)
 	}
-	finishBlock(w.b, header{Partition: uint16(p), Last: last, Count: w.count})
+	finishBlock(w.block, blockHeader{Partition: uint16(p), Last: last, Count: w.count})
 	worked := time.Since(w.blockStart)
-	err := w.write(w.b)
+	err := w.write(w.block)
 	if err == nil {
-		err = w.pace.Take(ctx, len(w.b), worked)
+		err = w.pace.Take(ctx, len(w.block), worked)
 	}
 	w.blockStart = time.Now()
-	w.b, w.count = w.b[:0], 0
+	w.block, w.count = w.block[:0], 0
 	return err
 }
 
 // finish saves the manifest under its final name.
-func (j *job) finish() error {
+func (j *backupJob) finish() error {
 	now := time.Now().UTC()
-	j.m.Ended = &now
-	if err := j.m.save(j.dir, manifestName); err != nil {
+	j.manifest.Ended = &now
+	if err := j.manifest.save(j.dir, manifestName); err != nil {
 		return err
 	}
-	return errors.Join(os.Remove(filepath.Join(j.dir, unfinishedName)), syncDir(j.dir))
+	return errors.Join(os.Remove(filepath.Join(j.dir, unfinishedManifestName)), syncDir(j.dir))
 }

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// cacheFor is how long the result of a round is reused for further requests.
-	cacheFor = 250 * time.Millisecond
+	// cacheTTL is how long the result of a round is reused for further requests.
+	cacheTTL = 250 * time.Millisecond
 	// rateWindow is the period over which rates are computed.
 	rateWindow = 5 * time.Second
 	// idleTimeout is how long the connections to the other nodes stay open without a request.
@@ -55,7 +55,7 @@ func New(n *server.Node) http.Handler {
 		_, _ = w.Write(page) // fails when the browser has gone
 	})
 	p.mux.HandleFunc("GET /cluster", func(w http.ResponseWriter, r *http.Request) {
-		b, err := p.cluster(r.Context())
+		b, err := p.clusterDocument(r.Context())
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
@@ -98,8 +98,8 @@ func (p *Pages) closeIfIdle() {
 	_ = p.closePollerLocked() // no request is in flight
 }
 
-// cluster returns the document. It polls all nodes, unless the last round is recent.
-func (p *Pages) cluster(ctx context.Context) ([]byte, error) {
+// clusterDocument returns the document. It polls all nodes, unless the last round is recent.
+func (p *Pages) clusterDocument(ctx context.Context) ([]byte, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -113,7 +113,7 @@ func (p *Pages) cluster(ctx context.Context) ([]byte, error) {
 		p.poller = adminclient.NewPoller(d, p.node.Addr())
 		p.idleTimer = time.AfterFunc(idleTimeout, p.closeIfIdle)
 	}
-	if n := len(p.rounds); n > 0 && time.Since(p.rounds[n-1].At) < cacheFor {
+	if n := len(p.rounds); n > 0 && time.Since(p.rounds[n-1].At) < cacheTTL {
 		return p.cached, nil
 	}
 	now := p.poller.Round(context.WithoutCancel(ctx)) // other requests wait for this round too

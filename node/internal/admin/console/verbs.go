@@ -109,7 +109,7 @@ func topVerb(f *pflag.FlagSet) command.Run {
 		screen := isTerminal(c.Out)
 		for sleep(ctx, time.Second) {
 			now := p.Round(ctx)
-			text := render(health.Examine(before, now))
+			text := renderTop(health.Examine(before, now))
 			if !screen { // print only once to a pipe
 				_, err := io.WriteString(c.Out, text)
 				return err
@@ -131,8 +131,8 @@ func isTerminal(w io.Writer) bool {
 	return err == nil
 }
 
-// render writes the table of top.
-func render(c *health.Cluster) string {
+// renderTop writes the table of top.
+func renderTop(c *health.Cluster) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s  %d members  %.0f reads/s  %.0f writes/s", c.Name, c.Members, c.ReadsS, c.WritesS)
 	if c.PartsLeft > 0 {
@@ -161,7 +161,7 @@ func render(c *health.Cluster) string {
 			stores = append(stores, text)
 		}
 		t.AppendRow(table.Row{n.Node, n.Rack, n.State, fmt.Sprintf("%.0f", n.ReadsS), fmt.Sprintf("%.0f", n.WritesS),
-			micros(n.ReadP99US), micros(n.WriteP99US),
+			formatMicros(n.ReadP99US), formatMicros(n.WriteP99US),
 			fmt.Sprintf("%.1f", n.CPU), n.Records, n.PartsLeft, strings.Join(stores, ", ")})
 	}
 	b.WriteString(t.Render() + "\n\n")
@@ -169,7 +169,7 @@ func render(c *health.Cluster) string {
 	return b.String()
 }
 
-func micros(us *float64) string {
+func formatMicros(us *float64) string {
 	if us == nil {
 		return "–"
 	}

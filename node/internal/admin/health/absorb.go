@@ -10,32 +10,32 @@ import (
 
 // shortfall describes a namespace whose replicas on one node do not fit on the other nodes.
 type shortfall struct {
-	namespace string
-	lost      string  // the node that would be gone
-	fullest   string  // the node that would exceed its limit by most
-	filledPct float64 // that node's usage after it took its share, in percent of its stop-writes limit
+	namespace   string
+	lostNode    string  // the node that would be gone
+	fullestNode string  // the node that would exceed its limit by most
+	filledPct   float64 // that node's usage after it took its share, in percent of its stop-writes limit
 }
 
 func (s *shortfall) evidence() string {
 	return fmt.Sprintf("without %s, %s would need %.0f %% of its stop-writes limit; re-replication pauses at %.0f %%",
-		s.lost, s.fullest, s.filledPct, server.StandInPct)
+		s.lostNode, s.fullestNode, s.filledPct, server.StandInPct)
 }
 
-// shortfalls estimates, for each namespace, the usage of the other nodes after they have
+// estimateShortfalls estimates, for each namespace, the usage of the other nodes after they have
 // re-replicated the replicas of a lost one. It skips namespaces that free space by eviction.
-func shortfalls(now *Round, lost *Response) (list []shortfall) {
+func estimateShortfalls(now *Round, lost *Response) (list []shortfall) {
 	for i := range lost.Status.Namespaces {
 		ns := &lost.Status.Namespaces[i]
-		heirs := heirsOf(lost.Node, lost.Status.Members, ns.RF)
-		worst := shortfall{namespace: ns.Name, lost: lost.Node}
+		heirs := takeoverNodes(lost.Node, lost.Status.Members, ns.RF)
+		worst := shortfall{namespace: ns.Name, lostNode: lost.Node}
 		for _, heir := range heirs {
-			theirs := namespaceOf(now.of(heir), ns.Name)
+			theirs := namespaceOf(now.responseOf(heir), ns.Name)
 			if theirs == nil || ns.Copies[heir] == 0 || ns.Copies[lost.Node] == 0 || theirs.Eviction == "evicting" {
 				continue
 			}
 			growth := float64(ns.Copies[lost.Node]) / float64(len(heirs)*ns.Copies[heir])
 			if pct := theirs.FilledPct * (1 + growth); pct > worst.filledPct {
-				worst.fullest, worst.filledPct = heir, pct
+				worst.fullestNode, worst.filledPct = heir, pct
 			}
 		}
 		if worst.filledPct > server.StandInPct {
@@ -55,10 +55,10 @@ func namespaceOf(l *Response, name string) *server.StatusNamespace {
 	return nil
 }
 
-// heirsOf lists the nodes that take over the replicas of a lost node. If every rack or site must
+// takeoverNodes lists the nodes that take over the replicas of a lost node. If every rack or site must
 // hold a replica, these are the other nodes of the same rack or site. There are none if the other
 // nodes already hold every partition.
-func heirsOf(lost string, members []server.StatusMember, rf int) []string {
+func takeoverNodes(lost string, members []server.StatusMember, rf int) []string {
 	sited := !slices.ContainsFunc(members, func(m server.StatusMember) bool { return m.Site == 0 })
 	var others []string
 	groups, own := map[string][]string{}, ""
@@ -86,14 +86,14 @@ func heirsOf(lost string, members []server.StatusMember, rf int) []string {
 	return others
 }
 
-// cannotAbsorb finds namespaces that would stay under-replicated after the loss of a node.
-func cannotAbsorb(_, now *Round) (list []Finding) {
+// insufficientSpareCapacity finds namespaces that would stay under-replicated after the loss of a node.
+func insufficientSpareCapacity(_, now *Round) (list []Finding) {
 	worst := map[string]shortfall{}
 	for l := range now.responding() {
 		if l.Status.PartsLeft > 0 { // usage is changing
 			continue
 		}
-		for _, s := range shortfalls(now, l) {
+		for _, s := range estimateShortfalls(now, l) {
 			if s.filledPct > worst[s.namespace].filledPct {
 				worst[s.namespace] = s
 			}
@@ -104,7 +104,7 @@ func cannotAbsorb(_, now *Round) (list []Finding) {
 		list = append(list, Finding{
 			weight:   38,
 			Cause:    "cannot-absorb-node",
-			Node:     s.lost,
+			Node:     s.lostNode,
 			Evidence: s.evidence(),
 			Text:     fmt.Sprintf("namespace %s cannot absorb the loss of a node: it would stay under-replicated until the node returns", name),
 			Next:     "add a node, or raise memory-limit or device-size; set migrate-fill-delay so that short restarts move no data",
@@ -116,12 +116,12 @@ func cannotAbsorb(_, now *Round) (list []Finding) {
 // StopWarnings lists the namespaces that would stay under-replicated while a node
 // is stopped.
 func StopWarnings(now Round, node string) (list []string) {
-	l := now.of(node)
+	l := now.responseOf(node)
 	if l == nil {
 		return nil
 	}
 	const text = "namespace %s will stay under-replicated while this node is stopped, because the other nodes have no space for its replicas (%s)"
-	for _, s := range shortfalls(&now, l) {
+	for _, s := range estimateShortfalls(&now, l) {
 		list = append(list, fmt.Sprintf(text, s.namespace, s.evidence()))
 	}
 	if l.Status.Quiesced {
@@ -152,8 +152,8 @@ func waitingByNamespace(now *Round) map[string]server.StatusMigrations {
 	return sums
 }
 
-// waitingFills finds partitions whose re-replication is declined or delayed.
-func waitingFills(_, now *Round) (list []Finding) {
+// delayedReplication finds partitions whose re-replication is declined or delayed.
+func delayedReplication(_, now *Round) (list []Finding) {
 	waits := waitingByNamespace(now)
 	for _, name := range slices.Sorted(maps.Keys(waits)) {
 		m := waits[name]

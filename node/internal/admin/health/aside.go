@@ -8,8 +8,8 @@ import (
 	"headroom/node/server"
 )
 
-// setAside finds replicas that wait for an operator to merge or drop them.
-func setAside(before, now *Round) []Finding {
+// replicasSetAside finds replicas that wait for an operator to merge or drop them.
+func replicasSetAside(before, now *Round) []Finding {
 	return forEachNode(before, now, func(_, l *Response) (list []Finding) {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
@@ -32,8 +32,8 @@ func setAside(before, now *Round) []Finding {
 	})
 }
 
-// rolledBack finds partitions that are unavailable because their replicas come from snapshots.
-func rolledBack(_, now *Round) (list []Finding) {
+// rolledBackPartitions finds partitions that are unavailable because their replicas come from snapshots.
+func rolledBackPartitions(_, now *Round) (list []Finding) {
 	seen := map[string]bool{}
 	for l := range now.responding() {
 		for i := range l.Status.Namespaces {

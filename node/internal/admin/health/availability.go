@@ -63,8 +63,8 @@ func (r *Round) startDownNodes(separator string) string {
 	return "start " + strings.Join(nodes, ", ") + separator
 }
 
-// unavailable finds partitions without a complete replica.
-func unavailable(_, now *Round) (list []Finding) {
+// unavailablePartitions finds partitions without a complete replica.
+func unavailablePartitions(_, now *Round) (list []Finding) {
 	worst, evidence := map[string]int{}, map[string]string{}
 	for l := range now.inService() {
 		for _, ns := range l.Status.Namespaces {
@@ -119,7 +119,8 @@ func lostQuorums(before, now *Round) (list []Finding) {
 			if ns.Strong == nil {
 				continue
 			}
-			if was := namespaceOf(before.of(l.Node), ns.Name); !ns.Strong.Open && was != nil && was.Strong != nil && was.Strong.Open {
+			was := namespaceOf(before.responseOf(l.Node), ns.Name)
+			if !ns.Strong.Open && was != nil && was.Strong != nil && was.Strong.Open {
 				continue // a view change may be in progress
 			}
 			if f, ok := describeVotes(now, l, ns); ok && !seen[f.Cause+ns.Name] {
@@ -228,11 +229,11 @@ func (r *Round) hasUnavailable(namespace string) bool {
 	return false
 }
 
-// xdrLinks finds XDR links that ship nothing. It reports each link once.
-func xdrLinks(before, now *Round) (list []Finding) {
+// stalledXDRLinks finds XDR links that ship nothing. It reports each link once.
+func stalledXDRLinks(before, now *Round) (list []Finding) {
 	seen := map[string]bool{}
 	for l := range now.inService() {
-		was := before.of(l.Node)
+		was := before.responseOf(l.Node)
 		for i, x := range l.Status.Links {
 			if seen[x.Name] || !isDown(&x) || was == nil || i >= len(was.Status.Links) || !isDown(&was.Status.Links[i]) {
 				continue

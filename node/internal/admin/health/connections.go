@@ -8,7 +8,7 @@ import (
 
 // isBlocked reports whether one of two running nodes has cut its link to the other for lack of connections.
 func (r *Round) isBlocked(a, b string) bool {
-	x, y := r.of(a), r.of(b)
+	x, y := r.responseOf(a), r.responseOf(b)
 	return x != nil && y != nil && (slices.Contains(x.Status.BlockedPeers, b) || slices.Contains(y.Status.BlockedPeers, a))
 }
 

@@ -30,26 +30,28 @@ type Finding struct {
 // other findings or be explained by them.
 var checks = []func(before, now *Round) []Finding{
 	foreignNodes, unreachedSeeds,
-	outOfService, hungDataDirs, duplicateIDs, rejectedNodes, excluded, certificates, silentNodes, failedDevices, rolledBack,
+	outOfService, hungDataDirs, duplicateIDs, rejectedNodes, excludedNodes, expiringCertificates,
+	silentNodes, failedDevices, rolledBackPartitions,
 	blockedLinks, brokenLinks, networkPartitions, notServing,
-	unavailable, lostQuorums, underReplicated, waitingFills, setAside,
+	unavailablePartitions, lostQuorums, underReplicated, delayedReplication, replicasSetAside,
 	fullNamespaces, lossyLinks, hungConnections, slowDevices, cpuStarvation, clockSkew, hotKeys,
-	differingRevocations, revocationErrors, smallUDPBuffers, rejectedConnections, unevenUsage, differingNodes, cannotAbsorb, xdrLinks,
+	differingRevocations, revocationErrors, smallUDPBuffers, rejectedConnections,
+	unevenUsage, differingNodes, insufficientSpareCapacity, stalledXDRLinks,
 }
 
-func examine(before, now Round) []Finding {
+func runChecks(before, now Round) []Finding {
 	var list []Finding
 	for _, f := range checks {
 		list = append(list, f(&before, &now)...)
 	}
-	return order(list)
+	return rankFindings(list)
 }
 
 // forEachNode calls f for each node that responded, and collects the findings. was is the node's
 // response in the previous round, or nil.
 func forEachNode(before, now *Round, f func(was, l *Response) []Finding) (list []Finding) {
 	for l := range now.responding() {
-		list = append(list, f(before.of(l.Node), l)...)
+		list = append(list, f(before.responseOf(l.Node), l)...)
 	}
 	return list
 }
@@ -60,7 +62,7 @@ func fullNamespaces(before, now *Round) []Finding {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
 			used := fmt.Sprintf("%.0f %% used", ns.UsedPct)
-			if when, ok := fullAt(was, l, i); ok {
+			if when, ok := estimateFullTime(was, l, i); ok {
 				used += "; at the current growth rate, writes stop on " + when.Format("2 January 2006, 15:04 MST")
 			}
 			f := Finding{
@@ -107,8 +109,8 @@ func rejectsEarly(was, ns *server.StatusNamespace) bool {
 	return was != nil && ns.RejectedEarly > was.RejectedEarly || ns.RejectedEarly > 0 && ns.FilledPct >= almostFullPct
 }
 
-// fullAt extrapolates when writes to a namespace will stop.
-func fullAt(was, l *Response, ns int) (time.Time, bool) {
+// estimateFullTime extrapolates when writes to a namespace will stop.
+func estimateFullTime(was, l *Response, ns int) (time.Time, bool) {
 	t := secondsBetween(was, l)
 	if t == 0 || ns >= len(was.Status.Namespaces) {
 		return time.Time{}, false
@@ -130,13 +132,13 @@ func lossyLinks(before, now *Round) []Finding {
 		}
 		for _, x := range l.Vitals.Links {
 			i := slices.IndexFunc(was.Vitals.Links, func(y server.VitalsLink) bool { return y.From == x.From })
-			if i < 0 || now.of(x.From) == nil {
+			if i < 0 || now.responseOf(x.From) == nil {
 				continue
 			}
 			y := was.Vitals.Links[i]
 			sent := x.Sent - y.Sent
 			lost := int64(sent) - int64(x.Heard-y.Heard)
-			if lost < minLost || float64(lost) < lostShare*float64(sent) {
+			if lost < minLostHeartbeats || float64(lost) < minLostShare*float64(sent) {
 				continue
 			}
 			list = append(list, Finding{
@@ -158,12 +160,12 @@ func hotKeys(before, now *Round) []Finding {
 		if secondsBetween(was, l) == 0 || l.Vitals == nil {
 			return nil
 		}
-		r0, w0 := operations(was.Status)
-		r1, w1 := operations(l.Status)
+		r0, w0 := operationCounts(was.Status)
+		r1, w1 := operationCounts(l.Status)
 		rate := float64(r1+w1-r0-w0) / secondsBetween(was, l)
 		for _, h := range l.Vitals.Hottest {
 			share := float64(h.Requests) / float64(max(h.Samples, 1))
-			if h.Samples < hotSamples || share < hotShare || rate < hotRate {
+			if h.Samples < minHotKeySamples || share < minHotKeyShare || rate < minHotKeyNodeRate {
 				continue
 			}
 			list = append(list, Finding{
@@ -179,8 +181,8 @@ func hotKeys(before, now *Round) []Finding {
 	})
 }
 
-// certificates finds certificates and certificate authorities that have expired or expire soon.
-func certificates(before, now *Round) []Finding {
+// expiringCertificates finds certificates and certificate authorities that have expired or expire soon.
+func expiringCertificates(before, now *Round) []Finding {
 	return forEachNode(before, now, func(_, l *Response) []Finding {
 		when, expired := l.Status.CertificateExpiry(now.At)
 		if when == "" {
@@ -223,23 +225,23 @@ func revocationErrors(before, now *Round) []Finding {
 
 // The thresholds of the checks.
 const (
-	// A link is lossy if it loses at least minLost heartbeats, and lostShare of those sent.
-	minLost   = 3
-	lostShare = 0.05
-	// A key is hot if it has hotShare of at least hotSamples samples, on a node that handles at
-	// least hotRate requests per second.
-	hotSamples = 200
-	hotShare   = 0.2
-	hotRate    = 500.0
+	// A link is lossy if it loses at least minLostHeartbeats heartbeats, and minLostShare of those sent.
+	minLostHeartbeats = 3
+	minLostShare      = 0.05
+	// A key is hot if it has minHotKeyShare of at least minHotKeySamples samples, on a node that handles at
+	// least minHotKeyNodeRate requests per second.
+	minHotKeySamples  = 200
+	minHotKeyShare    = 0.2
+	minHotKeyNodeRate = 500.0
 	// A device is slow if, over at least minRequests requests, its mean latency exceeds both
 	// slowFactor times the median device's and minSlowSeconds.
 	slowFactor     = 10.0
 	minSlowSeconds = 0.005
 	minRequests    = 10
-	// clockLimit is the smallest clock difference that is reported.
-	clockLimit = 250 * time.Millisecond
-	// unevenPoints is the smallest reported difference in usage between nodes, in percentage points.
-	unevenPoints = 25.0
+	// minClockSkew is the smallest clock difference that is reported.
+	minClockSkew = 250 * time.Millisecond
+	// minUsageGapPoints is the smallest reported difference in usage between nodes, in percentage points.
+	minUsageGapPoints = 25.0
 )
 
 // UDPBufferWanted is the smallest UDP receive buffer that causes no warning, in bytes.
@@ -316,7 +318,7 @@ func cpuStarvation(before, now *Round) []Finding {
 	})
 }
 
-// clockSkew finds the two clocks that are furthest apart, if they differ by clockLimit or more.
+// clockSkew finds the two clocks that are furthest apart, if they differ by minClockSkew or more.
 func clockSkew(_, now *Round) []Finding {
 	looks := slices.DeleteFunc(slices.Clone(now.Responses), func(l Response) bool { return l.Vitals == nil })
 	if len(looks) == 0 {
@@ -324,7 +326,7 @@ func clockSkew(_, now *Round) []Finding {
 	}
 	slices.SortStableFunc(looks, func(a, b Response) int { return cmp.Compare(a.Ahead, b.Ahead) })
 	first, last := looks[0], looks[len(looks)-1]
-	if last.Ahead-first.Ahead-(last.RoundTrip+first.RoundTrip)/2 < clockLimit {
+	if last.Ahead-first.Ahead-(last.RoundTrip+first.RoundTrip)/2 < minClockSkew {
 		return nil
 	}
 	// The wrong clock is the one further from the median, which includes this machine's clock.
@@ -405,7 +407,7 @@ func unevenUsage(_, now *Round) (list []Finding) {
 		all := spaces[name]
 		slices.SortFunc(all, func(a, b part) int { return cmp.Compare(a.used, b.used) })
 		least, top := all[0], all[len(all)-1]
-		if top.used-least.used >= unevenPoints {
+		if top.used-least.used >= minUsageGapPoints {
 			list = append(list, Finding{
 				weight:   40,
 				Cause:    "uneven",
@@ -440,8 +442,8 @@ func differingRevocations(_, now *Round) []Finding {
 	}}
 }
 
-// excluded finds nodes that keep another one out because of its configuration.
-func excluded(before, now *Round) []Finding {
+// excludedNodes finds nodes that keep another one out because of its configuration.
+func excludedNodes(before, now *Round) []Finding {
 	return forEachNode(before, now, func(_, l *Response) (list []Finding) {
 		for _, why := range l.Status.Excluded {
 			list = append(list, Finding{
@@ -521,7 +523,7 @@ func underReplicated(before, now *Round) []Finding {
 	var worst, was *Response
 	for l := range now.inService() {
 		if l.Status.PartsLeft > 0 && (worst == nil || l.Status.PartsLeft > worst.Status.PartsLeft) {
-			worst, was = l, before.of(l.Node)
+			worst, was = l, before.responseOf(l.Node)
 		}
 	}
 	if worst == nil {
@@ -529,7 +531,7 @@ func underReplicated(before, now *Round) []Finding {
 	}
 	s := worst.Status
 	if s.Waiting != "" {
-		return nil // see waitingFills
+		return nil // see delayedReplication
 	}
 	f := Finding{
 		weight:      35,

@@ -45,8 +45,8 @@ func (r *Round) responding() iter.Seq[*Response] {
 	}
 }
 
-// of returns a node's response in the round, or nil.
-func (r *Round) of(node string) *Response {
+// responseOf returns a node's response in the round, or nil.
+func (r *Round) responseOf(node string) *Response {
 	for l := range r.responding() {
 		if l.Node == node {
 			return l
@@ -103,14 +103,14 @@ type Storage struct {
 
 // Examine compares two rounds. If before is the zero Round, all rates are zero.
 func Examine(before, now Round) *Cluster {
-	c := &Cluster{Format: "headroom-cluster/1", UnixMS: now.At.UnixMilli(), Nodes: []Node{}, Findings: examine(before, now)}
+	c := &Cluster{Format: "headroom-cluster/1", UnixMS: now.At.UnixMilli(), Nodes: []Node{}, Findings: runChecks(before, now)}
 	for i := range now.Responses {
 		l := &now.Responses[i]
-		n := describe(before.of(l.Node), l, now.At)
+		n := describeNode(before.responseOf(l.Node), l, now.At)
 		c.ReadsS += n.ReadsS
 		c.WritesS += n.WritesS
 		c.Nodes = append(c.Nodes, n)
-		c.Latency.add(before.of(l.Node), l)
+		c.Latency.add(before.responseOf(l.Node), l)
 		if s := l.Status; s != nil {
 			c.Name = s.ClusterName
 			if len(s.Members) >= c.Members {
@@ -127,7 +127,7 @@ func Examine(before, now Round) *Cluster {
 	return c
 }
 
-func describe(was, l *Response, now time.Time) Node {
+func describeNode(was, l *Response, now time.Time) Node {
 	n := Node{Node: l.Node, Addr: l.Addr, Rack: l.Rack, Devices: []Storage{}}
 	s := l.Status
 	if s == nil {
@@ -154,9 +154,9 @@ func describe(was, l *Response, now time.Time) Node {
 			Storage{Path: d.Path, State: d.State, UsedBytes: d.UsedBytes, SizeBytes: d.SizeBytes, Errors: d.Corrupt})
 	}
 	if t := secondsBetween(was, l); t > 0 {
-		r0, w0 := operations(was.Status)
-		r1, w1 := operations(s)
-		n.ReadsS, n.WritesS = rate(r0, r1, t), rate(w0, w1, t)
+		r0, w0 := operationCounts(was.Status)
+		r1, w1 := operationCounts(s)
+		n.ReadsS, n.WritesS = ratePerSecond(r0, r1, t), ratePerSecond(w0, w1, t)
 		if was.Vitals != nil && l.Vitals != nil {
 			n.CPU = max(0, l.Vitals.CPUS-was.Vitals.CPUS) / t
 		}
@@ -180,7 +180,7 @@ func secondsBetween(was, l *Response) float64 {
 	return l.At.Sub(was.At).Seconds()
 }
 
-func operations(s *server.Status) (reads, writes uint64) {
+func operationCounts(s *server.Status) (reads, writes uint64) {
 	for i := range s.Namespaces {
 		reads += s.Namespaces[i].Reads
 		writes += s.Namespaces[i].Writes
@@ -188,7 +188,7 @@ func operations(s *server.Status) (reads, writes uint64) {
 	return reads, writes
 }
 
-func rate(was, is uint64, seconds float64) float64 {
+func ratePerSecond(was, is uint64, seconds float64) float64 {
 	if is < was {
 		return 0
 	}

@@ -120,7 +120,7 @@ func rejectedNodes(_, now *Round) (list []Finding) {
 	seen := map[string]bool{}
 	for l := range now.inService() {
 		for _, node := range slices.Sorted(maps.Keys(l.Status.Rejected)) {
-			if !seen[node] && now.of(node) == nil {
+			if !seen[node] && now.responseOf(node) == nil {
 				seen[node] = true
 				list = append(list, Finding{
 					weight:   90,
@@ -162,11 +162,11 @@ func (r *Round) lastHeartbeat(node string) (last *server.VitalsLink) {
 }
 
 const (
-	// silence is how long a node may fail to respond before that is reported. It is longer than a
+	// silenceThreshold is how long a node may fail to respond before that is reported. It is longer than a
 	// response takes on a busy machine.
-	silence = 500 * time.Millisecond
-	// heartbeatAge is the age up to which a heartbeat shows that its sender is running.
-	heartbeatAge = time.Second
+	silenceThreshold = 500 * time.Millisecond
+	// maxHeartbeatAge is the age up to which a heartbeat shows that its sender is running.
+	maxHeartbeatAge = time.Second
 	// wrongClockOffset is the offset from which a clock is blamed for a node that keeps out of
 	// service. It is half of the tolerance of the nodes.
 	wrongClockOffset = 5 * time.Second
@@ -175,7 +175,7 @@ const (
 // silentNodes finds the nodes that did not respond.
 func silentNodes(before, now *Round) (list []Finding) {
 	for i := range now.Responses {
-		if l := &now.Responses[i]; l.Status == nil && now.At.Sub(l.At) >= silence {
+		if l := &now.Responses[i]; l.Status == nil && now.At.Sub(l.At) >= silenceThreshold {
 			list = append(list, describeSilence(before, now, l))
 		}
 	}
@@ -193,15 +193,15 @@ func describeSilence(before, now *Round, l *Response) Finding {
 		Cause:    "silent-node",
 		Node:     l.Node,
 		Text:     l.Node + " does not respond",
-		Evidence: "it last responded " + ago(gone),
+		Evidence: "it last responded " + formatAgo(gone),
 		Next:     "check the node's process and log, the machine " + l.Addr + ", and the network to it",
 	}
 	beat := now.lastHeartbeat(l.Node)
 	switch {
 	case l.Left:
 		f.weight, f.Cause, f.Text = 20, "stopped-node", l.Node+" was stopped"
-		f.Evidence, f.Next = "it shut down cleanly "+ago(gone), "start it again when its machine is ready"
-	case !now.isRunning(l), before.of(l.Node) != nil: // its last heartbeats may still be recent
+		f.Evidence, f.Next = "it shut down cleanly "+formatAgo(gone), "start it again when its machine is ready"
+	case !now.isRunning(l), before.responseOf(l.Node) != nil: // its last heartbeats may still be recent
 	case beat.Withdrawn && math.Abs(beat.ClockOffsetS) >= wrongClockOffset.Seconds():
 		// With a wrong clock, the node may consider all certificates invalid.
 		offset := time.Duration(beat.ClockOffsetS) * time.Second
@@ -224,7 +224,7 @@ func (r *Round) isRunning(l *Response) bool {
 		return true
 	}
 	beat := r.lastHeartbeat(l.Node)
-	return beat != nil && !beat.Left && beat.SilentS < heartbeatAge.Seconds()
+	return beat != nil && !beat.Left && beat.SilentS < maxHeartbeatAge.Seconds()
 }
 
 func (r *Round) isMemberEverywhere(node string) bool {
@@ -240,7 +240,7 @@ func hasMember(s *server.Status, node string) bool {
 	return slices.ContainsFunc(s.Members, func(m server.StatusMember) bool { return m.Node == node && m.Up })
 }
 
-func ago(d time.Duration) string {
+func formatAgo(d time.Duration) string {
 	if d < time.Minute {
 		return fmt.Sprintf("%.0f s ago", math.Ceil(d.Seconds()))
 	}
@@ -252,7 +252,7 @@ func ago(d time.Duration) string {
 func networkPartitions(before, now *Round) []Finding {
 	views := map[string][]string{}
 	for l := range now.inService() {
-		if was := before.of(l.Node); was != nil && was.Status.ClusterKey == l.Status.ClusterKey { // the view is stable
+		if was := before.responseOf(l.Node); was != nil && was.Status.ClusterKey == l.Status.ClusterKey { // the view is stable
 			views[l.Status.ClusterKey] = append(views[l.Status.ClusterKey], l.Node)
 		}
 	}
@@ -281,7 +281,7 @@ var waitsForOthers = map[string]string{
 // notServing finds nodes that have no stateFault, and served in neither round.
 func notServing(before, now *Round) (list []Finding) {
 	for l := range now.inService() {
-		s, was := l.Status, before.of(l.Node)
+		s, was := l.Status, before.responseOf(l.Node)
 		if s.State == "serving" || s.State == "leaving" || was == nil || was.Status.State != s.State {
 			continue
 		}

@@ -39,9 +39,9 @@ const (
 // isFault reports whether f can be the cause of findings in layerData.
 func (f *Finding) isFault() bool { return f.layer != layerNone && f.layer != layerData }
 
-// order removes the findings that others explain, sets the urgencies, and sorts the rest. Urgent
+// rankFindings removes the findings that others explain, sets the urgencies, and sorts the rest. Urgent
 // faults come first, by layer. All other findings follow by weight.
-func order(all []Finding) []Finding {
+func rankFindings(all []Finding) []Finding {
 	list := []Finding{}
 	for _, f := range all {
 		if !isExplained(&f, all) {

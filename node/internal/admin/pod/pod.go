@@ -35,8 +35,8 @@ const (
 	ServiceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 	apiTimeout = 30 * time.Second
-	// maxObject is above the size limit of a Kubernetes object, 1.5 MiB.
-	maxObject = 4 << 20
+	// maxObjectBytes is above the size limit of a Kubernetes object, 1.5 MiB.
+	maxObjectBytes = 4 << 20
 )
 
 // Config describes one pod of a StatefulSet.
@@ -118,6 +118,6 @@ func (c *Config) zone(ctx context.Context) (string, error) {
 	var machine struct {
 		Metadata struct{ Labels map[string]string }
 	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxObject)).Decode(&machine)
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxObjectBytes)).Decode(&machine)
 	return machine.Metadata.Labels[ZoneLabel], err
 }

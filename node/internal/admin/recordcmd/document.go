@@ -47,7 +47,7 @@ func (n *rawName) UnmarshalText(text []byte) error {
 	return err
 }
 
-func describe(r *client.Record) *document {
+func documentOf(r *client.Record) *document {
 	d := &document{
 		Format:     Format,
 		Set:        r.Set,
@@ -76,8 +76,8 @@ func describe(r *client.Record) *document {
 	return d
 }
 
-// line writes the document as one line of JSON.
-func (d *document) line() ([]byte, error) {
+// writeLine writes the document as one line of JSON.
+func (d *document) writeLine() ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
@@ -105,8 +105,8 @@ func parseDocument(object []byte) (*document, error) {
 	return d, nil
 }
 
-// moveTo changes the set of the record.
-func (d *document) moveTo(set string) error {
+// changeSet changes the set of the record.
+func (d *document) changeSet(set string) error {
 	if d.Key == nil && d.Set != set && (d.Set != "" || d.Format != "") {
 		return fmt.Errorf("--set %q: the record has no key, and its digest belongs to set %q", set, d.Set)
 	}

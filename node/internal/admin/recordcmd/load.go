@@ -15,12 +15,12 @@ import (
 	"headroom/workloads/text"
 )
 
-// maxDocument bounds the JSON of one record. A list of 1 MiB takes up to 10 MiB, and more
+// maxDocumentBytes bounds the JSON of one record. A list of 1 MiB takes up to 10 MiB, and more
 // when it is indented.
-const maxDocument = 64 << 20
+const maxDocumentBytes = 64 << 20
 
 // fromFile writes the records of a file. It stops at the first one that fails.
-func (p *put) fromFile(ctx context.Context, c *command.Call) error {
+func (p *putFlags) fromFile(ctx context.Context, c *command.Call) error {
 	in := os.Stdin
 	if p.from != text.Stdin {
 		file, err := os.Open(p.from)
@@ -35,9 +35,9 @@ func (p *put) fromFile(ctx context.Context, c *command.Call) error {
 		return err
 	}
 	defer db.Close()
-	var split splitter
+	var split objectSplitter
 	objects := text.Lines(in) // for its detection of the encoding
-	objects.Buffer(nil, maxDocument)
+	objects.Buffer(nil, maxDocumentBytes)
 	objects.Split(split.next)
 	written, expired := 0, 0
 	for err == nil && objects.Scan() {
@@ -50,7 +50,7 @@ func (p *put) fromFile(ctx context.Context, c *command.Call) error {
 	}
 	if err == nil {
 		if err = objects.Err(); errors.Is(err, bufio.ErrTooLong) {
-			err = fmt.Errorf("the record has more than %d MiB of JSON", maxDocument>>20)
+			err = fmt.Errorf("the record has more than %d MiB of JSON", maxDocumentBytes>>20)
 		} else if err == nil && split.inArray {
 			err = fmt.Errorf("the array is not closed: %w", io.ErrUnexpectedEOF)
 		}
@@ -63,7 +63,7 @@ func (p *put) fromFile(ctx context.Context, c *command.Call) error {
 }
 
 // write writes the record of one JSON object, unless it has expired.
-func (p *put) write(ctx context.Context, db *client.Client, object []byte) (wrote bool, err error) {
+func (p *putFlags) write(ctx context.Context, db *client.Client, object []byte) (wrote bool, err error) {
 	d, err := parseDocument(object)
 	if err != nil {
 		return false, err
@@ -73,7 +73,7 @@ func (p *put) write(ctx context.Context, db *client.Client, object []byte) (wrot
 		return false, nil
 	}
 	if p.flags.Changed("set") {
-		if err := d.moveTo(p.set); err != nil {
+		if err := d.changeSet(p.set); err != nil {
 			return false, err
 		}
 	}
@@ -85,17 +85,17 @@ func (p *put) write(ctx context.Context, db *client.Client, object []byte) (wrot
 	return err == nil, err
 }
 
-// splitter cuts a stream into JSON objects, however they are laid out: one or several on a
+// objectSplitter cuts a stream into JSON objects, however they are laid out: one or several on a
 // line, indented over many lines, or as the items of arrays.
-type splitter struct {
-	line    int  // the line of the last object or error, counted from 0
-	pending int  // the number of line breaks inside the last object
-	inArray bool // whether the position is inside an array of objects
+type objectSplitter struct {
+	line         int  // the line of the last object or error, counted from 0
+	pendingLines int  // the number of line breaks inside the last object
+	inArray      bool // whether the position is inside an array of objects
 }
 
 // next is a bufio.SplitFunc.
-func (s *splitter) next(b []byte, atEOF bool) (advance int, object []byte, err error) {
-	s.line, s.pending = s.line+s.pending, 0
+func (s *objectSplitter) next(b []byte, atEOF bool) (advance int, object []byte, err error) {
+	s.line, s.pendingLines = s.line+s.pendingLines, 0
 	for i, c := range b {
 		switch {
 		case c == '\n':
@@ -112,7 +112,7 @@ func (s *splitter) next(b []byte, atEOF bool) (advance int, object []byte, err e
 			} else if n == 0 {
 				return i, nil, nil
 			}
-			s.pending = bytes.Count(b[i:i+n], []byte{'\n'})
+			s.pendingLines = bytes.Count(b[i:i+n], []byte{'\n'})
 			return i + n, b[i : i+n], nil
 		}
 	}

@@ -14,15 +14,15 @@ import (
 const maxDepth = 100
 
 var (
-	errDepth  = fmt.Errorf("lists and maps are nested more than %d levels deep", maxDepth)
-	errPacked = errors.New("not valid Aerospike MessagePack")
+	errTooDeep        = fmt.Errorf("lists and maps are nested more than %d levels deep", maxDepth)
+	errBadMessagePack = errors.New("not valid Aerospike MessagePack")
 )
 
-// tree is a value whose lists and maps are decoded.
-type tree struct {
+// valueTree is a value whose lists and maps are decoded.
+type valueTree struct {
 	leaf  record.Value // the value, if kind is KindNone
 	kind  record.Kind  // KindList, KindMap or KindNone
-	items []tree       // the elements of a list, or the alternating keys and values of a map
+	items []valueTree  // the elements of a list, or the alternating keys and values of a map
 }
 
 // Aerospike clients write strings, bytes and GeoJSON inside a list or map as MessagePack
@@ -34,11 +34,11 @@ const (
 	particleGeoJSON = 23
 )
 
-// geoHead precedes the text of a GeoJSON bin: no flags and no index cells.
-const geoHead = "\x00\x00\x00"
+// geoJSONHeader precedes the text of a GeoJSON bin: no flags and no index cells.
+const geoJSONHeader = "\x00\x00\x00"
 
 // value returns the tree as the value of a bin.
-func (t *tree) value() record.Value {
+func (t *valueTree) value() record.Value {
 	if t.kind == record.KindNone {
 		return t.leaf
 	}
@@ -46,7 +46,7 @@ func (t *tree) value() record.Value {
 }
 
 // pack appends the tree as MessagePack, in the shortest encoding.
-func (t *tree) pack(b []byte) []byte {
+func (t *valueTree) pack(b []byte) []byte {
 	switch t.kind {
 	case record.KindList:
 		b = packLength(b, len(t.items), 0x90, 16, 0xdc)
@@ -96,7 +96,7 @@ func packLeaf(b []byte, v record.Value) []byte {
 		raw, _ = v.Bytes()
 		return packParticle(b, particleBlob, raw)
 	case record.KindGeoJSON:
-		return packParticle(b, particleGeoJSON, raw[min(len(raw), len(geoHead)):])
+		return packParticle(b, particleGeoJSON, raw[min(len(raw), len(geoJSONHeader)):])
 	case record.KindSketch:
 		return packParticle(b, particleSketch, raw)
 	}
@@ -130,12 +130,12 @@ func packInt(b []byte, i int64) []byte {
 }
 
 // unpack decodes a stored list or map. It drops the marker of an ordered list or map.
-func unpack(v record.Value) (tree, error) {
+func unpack(v record.Value) (valueTree, error) {
 	raw, _ := v.Packed()
 	u := unpacker{rest: raw}
 	t := u.tree(0)
 	if u.err == nil && (len(u.rest) > 0 || t.kind != v.Kind()) {
-		return t, errPacked
+		return t, errBadMessagePack
 	}
 	return t, u.err
 }
@@ -148,7 +148,7 @@ type unpacker struct {
 
 func (u *unpacker) take(n uint64) []byte {
 	if u.err != nil || n > uint64(len(u.rest)) {
-		u.err = errPacked
+		u.err = errBadMessagePack
 		return nil
 	}
 	b := u.rest[:n]
@@ -164,7 +164,7 @@ func (u *unpacker) uint(size uint64) (n uint64) {
 	return n
 }
 
-func (u *unpacker) tree(depth int) tree {
+func (u *unpacker) tree(depth int) valueTree {
 	switch c := u.uint(1); {
 	case c&0xf0 == 0x90:
 		return u.items(record.KindList, c&15, depth)
@@ -175,14 +175,14 @@ func (u *unpacker) tree(depth int) tree {
 	case c == 0xde || c == 0xdf:
 		return u.items(record.KindMap, 2*u.uint(2<<(c-0xde)), depth)
 	default:
-		return tree{leaf: u.leaf(c)}
+		return valueTree{leaf: u.leaf(c)}
 	}
 }
 
-func (u *unpacker) items(kind record.Kind, n uint64, depth int) tree {
-	t := tree{kind: kind}
+func (u *unpacker) items(kind record.Kind, n uint64, depth int) valueTree {
+	t := valueTree{kind: kind}
 	if depth >= maxDepth {
-		u.err = errDepth
+		u.err = errTooDeep
 	}
 	if n > 0 && len(u.rest) > 0 && u.rest[0] == 0xc7 { // the order marker: an extension as the first item or key
 		u.take(1)
@@ -225,7 +225,7 @@ func (u *unpacker) leaf(c uint64) record.Value {
 	case c >= 0xc4 && c <= 0xc6:
 		return u.particle(u.uint(1 << (c - 0xc4)))
 	}
-	u.err = errPacked
+	u.err = errBadMessagePack
 	return record.Value{}
 }
 
@@ -239,9 +239,9 @@ func (u *unpacker) particle(size uint64) record.Value {
 		case particleSketch:
 			return record.Packed(record.KindSketch, b[1:])
 		case particleGeoJSON:
-			return record.Packed(record.KindGeoJSON, append([]byte(geoHead), b[1:]...))
+			return record.Packed(record.KindGeoJSON, append([]byte(geoJSONHeader), b[1:]...))
 		}
 	}
-	u.err = errPacked
+	u.err = errBadMessagePack
 	return record.Value{}
 }

@@ -41,14 +41,14 @@ func (v *value) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	v.Value = t.value()
-	if _, err := unpack(v.Value); t.kind != record.KindNone && errors.Is(err, errDepth) {
+	if _, err := unpack(v.Value); t.kind != record.KindNone && errors.Is(err, errTooDeep) {
 		return err
 	}
 	return nil
 }
 
 // parseTree reads one JSON value. depth counts JSON levels, of which a map can take three.
-func parseTree(d *json.Decoder, depth int) (t tree, err error) {
+func parseTree(d *json.Decoder, depth int) (t valueTree, err error) {
 	token, err := d.Token()
 	switch x := token.(type) {
 	case bool:
@@ -59,7 +59,7 @@ func parseTree(d *json.Decoder, depth int) (t tree, err error) {
 		t.leaf, err = parseNumber(string(x))
 	case json.Delim:
 		if depth > 3*maxDepth+1 {
-			return t, errDepth
+			return t, errTooDeep
 		}
 		t.kind = record.KindList
 		if x == '{' {
@@ -73,7 +73,7 @@ func parseTree(d *json.Decoder, depth int) (t tree, err error) {
 			t.items = append(t.items, item)
 		}
 		if _, err = d.Token(); err == nil && t.kind == record.KindMap {
-			return t.untag()
+			return t.decodeTagged()
 		}
 	}
 	return t, err
@@ -91,12 +91,12 @@ func parseNumber(text string) (record.Value, error) {
 	return record.Int(i), nil
 }
 
-// companions are the keys that may accompany a tag.
-var companions = map[string]string{"float": "bits", "$list": "value", "$map": "value"}
+// companionKeys are the keys that may accompany a tag.
+var companionKeys = map[string]string{"float": "bits", "$list": "value", "$map": "value"}
 
-// untag returns the typed value that a JSON object stands for. An object that is not just a
+// decodeTagged returns the typed value that a JSON object stands for. An object that is not just a
 // tag, perhaps with its companion, is a map.
-func (t *tree) untag() (tree, error) {
+func (t *valueTree) decodeTagged() (valueTree, error) {
 	if len(t.items) != 2 && len(t.items) != 4 {
 		return *t, nil
 	}
@@ -106,9 +106,9 @@ func (t *tree) untag() (tree, error) {
 			continue
 		}
 		tag := strings.ToLower(key)
-		var companion *tree
+		var companion *valueTree
 		if len(t.items) == 4 {
-			if other, _ := t.items[2-at].leaf.Str(); other == "" || other != companions[tag] {
+			if other, _ := t.items[2-at].leaf.Str(); other == "" || other != companionKeys[tag] {
 				continue
 			}
 			companion = &t.items[3-at]
@@ -122,7 +122,7 @@ func (t *tree) untag() (tree, error) {
 	return *t, nil
 }
 
-func parseTagged(tag string, content, companion *tree) (t tree, err error) {
+func parseTagged(tag string, content, companion *valueTree) (t valueTree, err error) {
 	if tag == "$entries" {
 		return parseEntries(content)
 	}
@@ -134,7 +134,7 @@ func parseTagged(tag string, content, companion *tree) (t tree, err error) {
 		t.leaf, err = parseFloat(s, companion)
 		return t, err
 	case tag == "$geojson":
-		return tree{leaf: record.Packed(record.KindGeoJSON, []byte(geoHead+s))}, nil
+		return valueTree{leaf: record.Packed(record.KindGeoJSON, []byte(geoJSONHeader+s))}, nil
 	}
 	b, err := base64.StdEncoding.DecodeString(s)
 	switch tag {
@@ -159,7 +159,7 @@ func parseTagged(tag string, content, companion *tree) (t tree, err error) {
 	return t, err
 }
 
-func parseFloat(text string, bits *tree) (record.Value, error) {
+func parseFloat(text string, bits *valueTree) (record.Value, error) {
 	f, err := strconv.ParseFloat(text, 64)
 	if bits == nil || !math.IsNaN(f) {
 		return record.Float(f), err
@@ -169,14 +169,14 @@ func parseFloat(text string, bits *tree) (record.Value, error) {
 	return record.Float(math.Float64frombits(n)), err
 }
 
-func parseEntries(list *tree) (tree, error) {
-	t, ok := tree{kind: record.KindMap}, list.kind == record.KindList
+func parseEntries(list *valueTree) (valueTree, error) {
+	t, ok := valueTree{kind: record.KindMap}, list.kind == record.KindList
 	for _, pair := range list.items {
 		ok = ok && pair.kind == record.KindList && len(pair.items) == 2
 		t.items = append(t.items, pair.items...)
 	}
 	if !ok {
-		return tree{}, errors.New("expected an array of [key, value] pairs")
+		return valueTree{}, errors.New("expected an array of [key, value] pairs")
 	}
 	return t, nil
 }

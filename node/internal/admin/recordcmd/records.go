@@ -26,22 +26,22 @@ import (
 	"headroom/workloads/units"
 )
 
-const keyText = `KEY is an integer (7), a string (ada, or '"7"' if it looks like a number), bytes (0x00ff), or digest:
+const keyHelp = `KEY is an integer (7), a string (ada, or '"7"' if it looks like a number), bytes (0x00ff), or digest:
 followed by 40 hex digits, as scan prints it. Put a negative number after the flags and "--".`
 
 // Verbs are the commands of this package.
 func Verbs() []command.Verb {
 	return []command.Verb{
-		{Name: "get", Args: "KEY", About: "print a record as JSON; exit 3 if it does not exist", Text: keyText,
+		{Name: "get", Args: "KEY", About: "print a record as JSON; exit 3 if it does not exist", Text: keyHelp,
 			Example: "headroom-node get 7 --set users", Make: getVerb},
-		{Name: "put", Args: "[KEY] [BIN=VALUE…]", About: "write a record", Text: keyText + `
+		{Name: "put", Args: "[KEY] [BIN=VALUE…]", About: "write a record", Text: keyHelp + `
 VALUE uses the same notation: 1 is an integer, 1.0 a float, true a boolean, 0x00ff bytes, '"1"' a string,
 '[1,2]' a list, '{"a":1}' a map. put replaces the whole record. With --merge it changes only the given
 bins, and null removes a bin. With --from, --set writes all records into that set.`,
 			Example: `headroom-node put 7 name=Ada age=36 --set users
 headroom-node put 7 age=37 --merge --set users
 headroom-node put --from users.jsonl`, Make: putVerb},
-		{Name: "delete", Args: "KEY", About: "delete a record; exit 3 if it does not exist", Text: keyText,
+		{Name: "delete", Args: "KEY", About: "delete a record; exit 3 if it does not exist", Text: keyHelp,
 			Example: "headroom-node delete 7 --set users", Make: deleteVerb},
 		{Name: "scan", About: "print all records as JSON, one per line", Text: `The key is printed if it was stored with the record, as put does. A scan runs at full speed and
 backs off when the latency of other clients rises. Records that are corrupt on all nodes are listed
@@ -101,7 +101,7 @@ func getVerb(f *pflag.FlagSet) command.Run {
 	p := locationFlags(f)
 	return func(ctx context.Context, c *command.Call) error {
 		return p.withRecord(ctx, c, func(db *client.Client, k client.Key) error {
-			r, err := read(ctx, db, k)
+			r, err := readRecord(ctx, db, k)
 			if err != nil {
 				return err
 			}
@@ -112,8 +112,8 @@ func getVerb(f *pflag.FlagSet) command.Run {
 
 var errFound = errors.New("found")
 
-// read gets a record. For a bare digest it uses a scan, which also returns the set and the key.
-func read(ctx context.Context, db *client.Client, k client.Key) (r client.Record, err error) {
+// readRecord gets a record. For a bare digest it uses a scan, which also returns the set and the key.
+func readRecord(ctx context.Context, db *client.Client, k client.Key) (r client.Record, err error) {
 	if !k.Value.IsNil() {
 		return db.Get(ctx, k)
 	}
@@ -135,7 +135,7 @@ func read(ctx context.Context, db *client.Client, k client.Key) (r client.Record
 }
 
 func printRecord(w io.Writer, r *client.Record) error {
-	line, err := describe(r).line()
+	line, err := documentOf(r).writeLine()
 	if err == nil {
 		_, err = w.Write(line)
 	}
@@ -155,8 +155,8 @@ func deleteVerb(f *pflag.FlagSet) command.Run {
 	}
 }
 
-// scanStep is the number of partitions that are read between two pauses.
-const scanStep = 16
+// partitionsPerStep is the number of partitions that are read between two pauses.
+const partitionsPerStep = 16
 
 func scanVerb(f *pflag.FlagSet) command.Run {
 	p := locationFlags(f)
@@ -193,13 +193,13 @@ func (p *location) scan(
 		damaged = append(damaged, r.Digest)
 		return nil
 	}
-	for first := 0; first < cluster.Partitions && (limit == 0 || seen < limit); first += scanStep {
+	for first := 0; first < cluster.Partitions && (limit == 0 || seen < limit); first += partitionsPerStep {
 		asked, bytes := time.Now(), 0
 		err := db.Scan(ctx, p.set, func(r client.Record) error {
 			seen++
 			bytes += len(r.Bins)
 			return printRecord(out, &r)
-		}, client.WithPartitions(first, scanStep), client.WithLimit(max(limit-seen, 0)), client.WithUnreadable(0, note))
+		}, client.WithPartitions(first, partitionsPerStep), client.WithLimit(max(limit-seen, 0)), client.WithUnreadable(0, note))
 		if err == nil {
 			err = pace.Take(ctx, bytes, time.Since(asked))
 		}
@@ -217,8 +217,8 @@ func (p *location) scan(
 	return damaged, err
 }
 
-// put holds the flags of the subcommand put.
-type put struct {
+// putFlags holds the flags of the subcommand put.
+type putFlags struct {
 	*location
 	flags *pflag.FlagSet
 	ttl   string
@@ -228,7 +228,7 @@ type put struct {
 }
 
 func putVerb(f *pflag.FlagSet) command.Run {
-	p := &put{location: locationFlags(f), flags: f, gen: -1}
+	p := &putFlags{location: locationFlags(f), flags: f, gen: -1}
 	f.StringVar(&p.ttl, "ttl", "", "time to live: a `DURATION`, or never (default: the namespace's default-ttl; with --merge, unchanged)")
 	f.BoolVar(&p.merge, "merge", false, "change only the given bins and keep the others")
 	command.Count(f, &p.gen, "generation", "write only if the record has this generation; 0 writes only if the record does not exist")
@@ -236,7 +236,7 @@ func putVerb(f *pflag.FlagSet) command.Run {
 	return p.run
 }
 
-func (p *put) run(ctx context.Context, c *command.Call) error {
+func (p *putFlags) run(ctx context.Context, c *command.Call) error {
 	if p.from != "" {
 		if len(c.Args) > 0 || p.merge || p.gen >= 0 || p.ttl != "" {
 			return command.Usagef("put --from cannot be combined with KEY, --merge, --generation or --ttl")
@@ -287,7 +287,7 @@ func writeOps(bins []record.Bin) []record.Op {
 	return ops
 }
 
-func (p *put) options() ([]client.Option, error) {
+func (p *putFlags) options() ([]client.Option, error) {
 	opts := []client.Option{client.WithStoredKey()}
 	switch {
 	case p.ttl == "never":

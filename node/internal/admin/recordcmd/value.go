@@ -18,10 +18,10 @@ import (
 // describes the notation.
 type value struct{ record.Value }
 
-// tags are the keys that make a JSON object a typed value instead of a map.
-var tags = []string{"bytes", "string", "float", "$list", "$map", "$entries", "$geojson", "$geojson_bytes", "$sketch"}
+// typeTags are the keys that make a JSON object a typed value instead of a map.
+var typeTags = []string{"bytes", "string", "float", "$list", "$map", "$entries", "$geojson", "$geojson_bytes", "$sketch"}
 
-func isTag(key string) bool { return slices.Contains(tags, strings.ToLower(key)) }
+func isTag(key string) bool { return slices.Contains(typeTags, strings.ToLower(key)) }
 
 // MarshalJSON implements json.Marshaler.
 func (v value) MarshalJSON() ([]byte, error) {
@@ -65,7 +65,7 @@ func appendLeaf(b []byte, v record.Value) []byte {
 	case record.KindSketch:
 		b = appendBase64(b, "$sketch", raw)
 	case record.KindGeoJSON:
-		if s, ok := strings.CutPrefix(string(raw), geoHead); ok && utf8.ValidString(s) {
+		if s, ok := strings.CutPrefix(string(raw), geoJSONHeader); ok && utf8.ValidString(s) {
 			b = appendString(append(b, `{"$geojson":`...), s)
 		} else {
 			b = appendBase64(b, "$geojson_bytes", raw)
@@ -97,7 +97,7 @@ func appendString(b []byte, s string) []byte {
 	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
 }
 
-func (t *tree) appendJSON(b []byte) []byte {
+func (t *valueTree) appendJSON(b []byte) []byte {
 	switch {
 	case t.kind == record.KindNone:
 		return appendLeaf(b, t.leaf)
@@ -111,7 +111,7 @@ func (t *tree) appendJSON(b []byte) []byte {
 
 // appendItems appends the items, with odd before each item at an odd index and even before
 // each later one at an even index.
-func (t *tree) appendItems(b []byte, open, odd, even, end string) []byte {
+func (t *valueTree) appendItems(b []byte, open, odd, even, end string) []byte {
 	b = append(b, open...)
 	for i := range t.items {
 		if i%2 == 1 {
@@ -126,7 +126,7 @@ func (t *tree) appendItems(b []byte, open, odd, even, end string) []byte {
 
 // isObject reports whether a map can be written as a JSON object: all its keys are text, and
 // none is a tag.
-func (t *tree) isObject() bool {
+func (t *valueTree) isObject() bool {
 	for i := 0; i < len(t.items); i += 2 {
 		if s, ok := t.items[i].leaf.Str(); !ok || !utf8.ValidString(s) || isTag(s) {
 			return false
