@@ -9,35 +9,36 @@ import (
 
 // This file keeps members with conflicting configurations out of a View: see viewplan.Cluster.Conflict.
 
-// settings returns this node's Settings for its report, or nil if they must be left out.
-// They travel as one more namespace, and the first release rejects a report of more than 32.
-func (n *Node) settings() *partition.Settings {
+// settingsForReport returns this node's Settings for its report, or nil if they must be left out. The report
+// encodes Settings as an extra namespace, and the first release rejects a report with more than 32
+// namespaces.
+func (n *Node) settingsForReport() *partition.Settings {
 	hasStrong := slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.votes != nil })
-	if len(n.spaces) == 0 || len(n.spaces) == partition.MaxNamespaces && !hasStrong && !n.ctl.known.Upgraded {
+	if len(n.spaces) == 0 || len(n.spaces) == partition.MaxNamespaces && !hasStrong && !n.ctl.knownNamespaces.Upgraded {
 		return nil
 	}
 	return &partition.Settings{
 		Cluster: n.cfg.Number,
-		Lease:   n.ctl.hb.Lease(),
+		Lease:   n.ctl.heartbeat.Lease(),
 		Running: n.view.Load() != nil,
-		Empty:   n.empty(),
-		Numbers: n.ctl.known.Numbers,
-		Removed: n.ctl.known.Removed(n.spaceNames()),
+		Empty:   n.holdsNoData(),
+		Numbers: n.ctl.knownNamespaces.Numbers,
+		Removed: n.ctl.knownNamespaces.Removed(n.spaceNames()),
 	}
 }
 
-// empty reports whether this node holds neither records nor tombstones.
-func (n *Node) empty() bool {
+// holdsNoData reports whether this node holds neither records nor tombstones.
+func (n *Node) holdsNoData() bool {
 	return !slices.ContainsFunc(n.spaces, func(s *Space) bool {
 		st := s.store.Stats()
 		return st.Records+st.Tombstones > 0
 	})
 }
 
-// admit reports whether this node may install a View. It is membership.Config.Admit.
-func (n *Node) admit(c *wire.Commit) bool {
-	if len(n.spaces) == 0 || n.ctl.ended {
-		return !n.ctl.ended
+// admitView reports whether this node may install a View. It is membership.Config.Admit.
+func (n *Node) admitView(c *wire.Commit) bool {
+	if len(n.spaces) == 0 || n.ctl.saidGoodbye {
+		return !n.ctl.saidGoodbye
 	}
 	m := n.planOf(c)
 	self := c.View.Index(n.id)
@@ -51,7 +52,7 @@ func (n *Node) admit(c *wire.Commit) bool {
 			n.refuseToJoin(why)
 			return false
 		case !m.YieldsTo(j, self):
-			n.Peers.Exclude(n.ctl.hb, n.host.Now(), o, why)
+			n.Peers.Exclude(n.ctl.heartbeat, n.host.Now(), o, why)
 		default:
 			n.Rejections.Add(n.host.Now(), o.Node, why)
 		}
@@ -63,10 +64,10 @@ func (n *Node) admit(c *wire.Commit) bool {
 // CannotJoin begins the Problem of a node whose configuration conflicts with the cluster's.
 const CannotJoin = "cannot join the cluster: "
 
-// refuseToJoin ends this process.
+// refuseToJoin records why this node cannot join the cluster, announces its departure, and stops the process.
 func (n *Node) refuseToJoin(why string) {
 	text := CannotJoin + why
-	if !n.problem.CompareAndSwap(nil, &text) {
+	if !n.fatalProblem.CompareAndSwap(nil, &text) {
 		return
 	}
 	n.log.Error("configuration conflicts with the cluster's", "why", why)

@@ -13,64 +13,64 @@ import (
 // batchReply collects the replies to the items of a batch that could not be served immediately. It sends
 // the batch reply when the last item completes.
 type batchReply struct {
-	n        *Node
-	conn     framing.Conn
-	id       uint64
-	reserved int        // bytes reserved until the reply is sent
-	mu       sync.Mutex // guards all below
-	replies  replies
-	shared   []byte // one buffer for all replies without bins
-	bytes    int    // total size of the bins in replies
-	left     int    // items without a reply
+	n             *Node
+	conn          framing.Conn
+	id            uint64
+	reservedBytes int        // bytes reserved until the reply is sent
+	mu            sync.Mutex // guards all below
+	replies       encodedReplies
+	sharedBuf     []byte // one buffer for all replies without bins
+	binBytes      int    // total size of the bins in replies
+	pendingItems  int    // number of items that have no reply yet
 }
 
 func newBatchReply(n *Node, c framing.Conn, id uint64, items int) *batchReply {
 	return &batchReply{
-		n:       n,
-		conn:    c,
-		id:      id,
-		replies: make(replies, items),
-		shared:  make([]byte, 0, items*wire.ReplyHead),
-		left:    items,
+		n:            n,
+		conn:         c,
+		id:           id,
+		replies:      make(encodedReplies, items),
+		sharedBuf:    make([]byte, 0, items*wire.ReplyHead),
+		pendingItems: items,
 	}
 }
 
-// replies is a Message: the encoded replies to the items of a batch.
-type replies [][]byte
+// encodedReplies is a Message: the encoded replies to the items of a batch.
+type encodedReplies [][]byte
 
-func (r replies) Append(b []byte) []byte {
+func (r encodedReplies) Append(b []byte) []byte {
 	for _, p := range r {
 		b = wire.AppendBytes(b, p)
 	}
 	return b
 }
 
-// set records one item's reply. m holds the item's stage timestamps, and is nil unless the batch is
-// sampled. The batch reports the stages of the item that completes last. set may be called from any
+// setItemReply records one item's reply. m holds the item's stage timestamps, and is nil unless the batch is
+// sampled. The batch reports the stages of the item that completes last. setItemReply may be called from any
 // goroutine.
-func (j *batchReply) set(item int, r *wire.Reply, m *txn.Marks) {
+func (j *batchReply) setItemReply(item int, r *wire.Reply, m *txn.Marks) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.replies[item] != nil {
 		return
 	}
-	j.bytes += len(r.Bins)
-	if j.bytes > maxBatchReply {
+	j.binBytes += len(r.Bins)
+	if j.binBytes > maxBatchReply {
 		r = &wire.Reply{Status: wire.StatusTooBig} // the client reads the record by itself
 	}
-	// Replies with bins get their own array. If the shared buffer grew, the replies in it would
-	// keep every outgrown array alive.
+	// A reply with bins gets its own array. Appending it could reallocate the shared buffer, and the earlier
+	// replies would then keep the old arrays alive.
 	if len(r.Bins) > 0 {
 		j.replies[item] = r.Append(make([]byte, 0, wire.ReplyHead+len(r.Bins)))
 	} else {
-		at := len(j.shared)
-		j.shared = r.Append(j.shared)
-		j.replies[item] = j.shared[at:len(j.shared):len(j.shared)]
+		at := len(j.sharedBuf)
+		j.sharedBuf = r.Append(j.sharedBuf)
+		j.replies[item] = j.sharedBuf[at:len(j.sharedBuf):len(j.sharedBuf)]
 	}
-	j.left--
-	if j.left == 0 {
-		j.conn.Reply(j.n.stage(wire.Header{Kind: wire.KindBatchReply, ID: j.id}, m, j.replies))
-		j.n.reserve(j.conn, -j.reserved)
+	j.pendingItems--
+	if j.pendingItems == 0 {
+		j.conn.Reply(j.n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: j.id}, m, j.replies))
+		j.n.reserveResponseBytes(j.conn, -j.reservedBytes)
 	}
 }
 
@@ -87,20 +87,20 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 		return
 	}
 	if int(q.Namespace) >= len(n.spaces) || len(q.Items) == 0 {
-		n.refuseBatch(c, h.ID, len(q.Items), wire.StatusNamespace)
+		n.rejectBatch(c, h.ID, len(q.Items), wire.StatusNamespace)
 		return
 	}
-	space, m := n.spaces[q.Namespace], n.requestedMarks(c, h)
+	space, m := n.spaces[q.Namespace], n.stageMarksIfRequested(c, h)
 	s.digests = s.digests[:0]
 	for i := range q.Items {
 		s.digests = append(s.digests, q.Items[i].Digest)
 	}
-	if h.Kind == wire.KindBatchGet && !space.waits && n.fastBatch(c, s, space, h.ID, m) {
+	if h.Kind == wire.KindBatchGet && !space.readsFromDevice && n.tryFastBatchGet(c, s, space, h.ID, m) {
 		return
 	}
-	deadline, ok := n.due(s, n.host.Now(), q.SentMS, q.DeadlineMS)
+	deadline, ok := n.requestDeadline(s, n.host.Now(), q.SentMS, q.DeadlineMS)
 	if !ok {
-		n.refuseBatch(c, h.ID, len(q.Items), wire.StatusTimeout)
+		n.rejectBatch(c, h.ID, len(q.Items), wire.StatusTimeout)
 		return
 	}
 	j := newBatchReply(n, c, h.ID, len(q.Items))
@@ -108,50 +108,51 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 	if h.Kind == wire.KindBatchPut {
 		kind = wire.KindPut
 	} else {
-		j.reserved = space.batchSize(s.digests)
-		n.reserve(c, j.reserved)
+		j.reservedBytes = space.batchReplySize(s.digests)
+		n.reserveResponseBytes(c, j.reservedBytes)
 	}
 	var now txn.Now
 	item := txn.Request{Kind: kind, From: txn.Origin{Conn: j}, Deadline: deadline,
 		Request: wire.Request{Namespace: q.Namespace, View: q.View, SentMS: q.SentMS, DeadlineMS: q.DeadlineMS, TTL: q.TTL}}
 	for i := range q.Items {
-		if i%clockEvery == 0 {
-			space.prefetchAll(kind, s.digests[i:min(i+clockEvery, len(s.digests))])
+		if i%recordsPerClockRead == 0 {
+			space.prefetchAll(kind, s.digests[i:min(i+recordsPerClockRead, len(s.digests))])
 			now = n.Now()
 		}
 		it := &q.Items[i]
 		s.req = item
-		s.req.Digest, s.req.Body, s.req.From.ID, s.req.From.Marks = it.Digest, it.Body, uint64(i), n.itemMarks(m)
+		s.req.Digest, s.req.Body, s.req.From.ID, s.req.From.Marks = it.Digest, it.Body, uint64(i), n.itemStageMarks(m)
 		if kind == wire.KindGet && h.Flags&wire.FlagReplica != 0 && space.votes == nil {
-			allowReplica(&s.req)
-			if r, ok := n.readNow(s, space, &s.req); ok {
-				j.set(i, &r, s.req.From.Marks)
+			allowReplicaRead(&s.req)
+			if r, ok := n.tryLockFreeRead(s, space, &s.req); ok {
+				j.setItemReply(i, &r, s.req.From.Marks)
 				continue
 			}
 		}
-		if kind == wire.KindGet && space.waits && space.votes == nil && space.mustRead(s, &it.Digest) {
-			space.fetchGet(&s.req) // does not wait, so that the devices read many items at once
+		if kind == wire.KindGet && space.readsFromDevice && space.votes == nil && space.needsDeviceRead(s, &it.Digest) {
+			space.submitDeviceGet(&s.req) // does not wait, so that the devices read many items at once
 			continue
 		}
-		space.run(it.Digest.Partition(), func(core *txn.Core) { core.Request(now, &s.req) })
+		space.withPartitionCore(it.Digest.Partition(), func(core *txn.Core) { core.Request(now, &s.req) })
 	}
 }
 
-// clockEvery is the number of records of a batch that share one clock reading, which costs 5% of a
-// write. They are also prefetched together; more would not fit in the L1 cache.
-const clockEvery = 16
+// recordsPerClockRead is the number of records of a batch that share one clock reading. Reading the clock
+// costs 5% of a write. The same records are prefetched together; more would not fit in the L1 cache.
+const recordsPerClockRead = 16
 
-func (n *Node) refuseBatch(c framing.Conn, id uint64, items int, st wire.Status) {
+// rejectBatch responds to every item of a batch with the status st.
+func (n *Node) rejectBatch(c framing.Conn, id uint64, items int, st wire.Status) {
 	j := newBatchReply(n, c, id, items)
 	for i := range items {
-		j.set(i, &wire.Reply{Status: st}, nil)
+		j.setItemReply(i, &wire.Reply{Status: st}, nil)
 	}
 }
 
-// fastBatch serves a batch of gets if this node is the master of every partition in it, and reports
+// tryFastBatchGet serves a batch of gets if this node is the master of every partition in it, and reports
 // whether it did. m is nil unless the batch is sampled.
-func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m *txn.Marks) bool {
-	if !s.begin(space) {
+func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, space *Space, id uint64, m *txn.Marks) bool {
+	if !s.captureRoutes(space) {
 		return false
 	}
 	sec := uint32(space.expiryTimeMS(n.Now().WallMS) / 1000)
@@ -159,16 +160,16 @@ func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m 
 	if space.votes != nil {
 		term = space.votes.Barrier.Term()
 	}
-	out, full := s.out[:0], false
+	out, full := s.batchReplyBuf[:0], false
 	space.store.GetMany(s.digests, func(_ int, m record.Meta, body []byte, ok bool) {
 		full = full || len(out) > maxBatchReply
 		if !full {
-			out = appendItem(out, &m, body, ok && !space.Truncation.Truncated(m.Version, body), sec)
+			out = appendBatchItemReply(out, &m, body, ok && !space.Truncation.Truncated(m.Version, body), sec)
 		}
 	})
-	s.out = out
+	s.batchReplyBuf = out
 	now := n.Now()
-	if full || len(out)+wire.StagesSize > wire.MaxPayload || now.Mono >= now.Lease || !s.valid(space) {
+	if full || len(out)+wire.StagesSize > wire.MaxPayload || now.Mono >= now.Lease || !s.routesStillValid(space) {
 		return false
 	}
 	if m != nil {
@@ -178,24 +179,24 @@ func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m 
 	space.Stats.FastReads.Add(s.Number, uint64(items))
 	if space.votes != nil {
 		kept := framing.Encoded(slices.Clone(out))
-		n.reserve(c, len(kept))
+		n.reserveResponseBytes(c, len(kept))
 		space.votes.Barrier.WhenConfirmed(term, items, len(kept), func(ok bool) {
-			defer n.reserve(c, -len(kept))
+			defer n.reserveResponseBytes(c, -len(kept))
 			if ok {
-				c.Reply(n.stage(wire.Header{Kind: wire.KindBatchReply, ID: id}, m, &kept))
+				c.Reply(n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, m, &kept))
 			} else {
-				n.refuseBatch(c, id, items, wire.StatusUnavailable)
+				n.rejectBatch(c, id, items, wire.StatusUnavailable)
 			}
 		})
 		return true
 	}
-	c.Reply(n.stage(wire.Header{Kind: wire.KindBatchReply, ID: id}, m, (*framing.Encoded)(&s.out)))
+	c.Reply(n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, m, (*framing.Encoded)(&s.batchReplyBuf)))
 	return true
 }
 
-// begin notes the routes of a batch's records before they are read. It reports whether
-// this node serves them all.
-func (s *Session) begin(space *Space) bool {
+// captureRoutes saves the route of each record of a batch before the records are read. It reports whether
+// this node serves all of the records.
+func (s *Session) captureRoutes(space *Space) bool {
 	s.routes = s.routes[:0]
 	for i := range s.digests {
 		route := space.Routes.Route(s.digests[i].Partition())
@@ -207,8 +208,9 @@ func (s *Session) begin(space *Space) bool {
 	return true
 }
 
-// valid is Space.valid for the records read since begin, except that it does not check the lease.
-func (s *Session) valid(space *Space) bool {
+// routesStillValid reports whether the routes saved by captureRoutes are unchanged, and none of the records
+// has a write in flight. Unlike Space.isReadValid, it does not check the lease.
+func (s *Session) routesStillValid(space *Space) bool {
 	for i := range s.digests {
 		if d := &s.digests[i]; space.Routes.Route(d.Partition()) != s.routes[i] || !space.Routes.Settled(d) {
 			return false
@@ -217,9 +219,9 @@ func (s *Session) valid(space *Space) bool {
 	return true
 }
 
-// appendItem appends the reply to one get of a batch. sec is the time against which expiry is
+// appendBatchItemReply appends the reply to one get of a batch. sec is the time against which expiry is
 // checked.
-func appendItem(b []byte, m *record.Meta, body []byte, ok bool, sec uint32) []byte {
+func appendBatchItemReply(b []byte, m *record.Meta, body []byte, ok bool, sec uint32) []byte {
 	r := wire.Reply{Status: wire.StatusNotFound}
 	if ok && m.Unreadable {
 		r.Status = wire.StatusUnavailable

@@ -8,20 +8,20 @@ import (
 	"headroom/node/wire"
 )
 
-// A client with many reads in flight confirms the View with the voters itself. It uses the
-// connections that already carry its requests, so confirmation costs the nodes almost nothing. The
-// master sends it the View and the voters to query, and then responds to reads immediately. Package
-// client/route implements the client's side.
+// Before a strong read is returned, a majority of the voters must confirm that the View is current. A client
+// with many reads in flight queries the voters itself, over the connections that already carry its requests,
+// which costs the nodes almost nothing. The master sends the client the View and the voters to query, and
+// then responds to reads immediately. Package client/route implements the client's side.
 
 // sentVoters records what a connection's client was last sent about a namespace's voters.
 type sentVoters struct {
-	term uint64 // quorum.Barrier.Term at that time; zero if nothing was sent
-	can  bool   // the client received a list of voters
+	term             uint64 // quorum.Barrier.Term at that time; zero if nothing was sent
+	clientCanConfirm bool   // the client received a list of voters
 }
 
 // sendVoters sends a session's client the voters to query, unless it has them already. It returns
 // the term in which they are valid, and false if clients cannot confirm the View themselves.
-func (n *Node) sendVoters(c framing.Conn, s *Session, space *Space) (term uint64, can bool) {
+func (n *Node) sendVoters(c framing.Conn, s *Session, space *Space) (term uint64, canConfirm bool) {
 	if s.voters == nil {
 		s.voters = make([]sentVoters, len(n.spaces))
 	}
@@ -30,18 +30,19 @@ func (n *Node) sendVoters(c framing.Conn, s *Session, space *Space) (term uint64
 		m := wire.Voters{Namespace: uint8(slices.Index(n.numbering.Load().spaces[:], space))}
 		m.View, m.Ask = space.votes.Barrier.Voters(now)
 		*t = sentVoters{now, len(m.Ask) > 0}
-		if t.can {
+		if t.clientCanConfirm {
 			c.Put(wire.Header{Kind: wire.KindVoters}, &m)
 		}
 	}
-	return t.term, t.can
+	return t.term, t.clientCanConfirm
 }
 
-// unconfirmedGet is strongGet for a client that has received the voters of this term.
-func (n *Node) unconfirmedGet(c framing.Conn, s *Session, space *Space, q *txn.Request, term uint64) bool {
+// serveUnconfirmedGet responds to a strong get immediately, and leaves the confirmation of the View to the
+// client. The client must have received the voters for the given term. It reports whether it responded.
+func (n *Node) serveUnconfirmedGet(c framing.Conn, s *Session, space *Space, q *txn.Request, term uint64) bool {
 	r := &s.reply
 	var ok bool
-	if *r, ok = n.readNow(s, space, q); !ok || term != space.votes.Barrier.Term() || !space.durable() {
+	if *r, ok = n.tryLockFreeRead(s, space, q); !ok || term != space.votes.Barrier.Term() || !space.allWritesDurable() {
 		return false
 	}
 	h, m := n.replyFrame(q.From.ID, q.From.Marks, r.Status, r)
@@ -50,8 +51,8 @@ func (n *Node) unconfirmedGet(c framing.Conn, s *Session, space *Space, q *txn.R
 	return true
 }
 
-// durable reports whether everything that a read could have seen survives a crash. It is always
+// allWritesDurable reports whether everything that a read could have seen survives a crash. It is always
 // true without CommitToDevice.
-func (s *Space) durable() bool {
+func (s *Space) allWritesDurable() bool {
 	return !s.cfg.CommitToDevice || s.store.Mark() <= s.store.DurableMark()
 }

@@ -14,23 +14,24 @@ import (
 // most 50 maps a second. The map of a new View is pushed immediately.
 const MapDelay = 20 * time.Millisecond
 
-// mapHead is the header of every map. Its flag announces that this node confirms Views to clients.
-var mapHead = wire.Header{Kind: wire.KindMap, Flags: wire.FlagUnconfirmed}
+// mapHeader is the frame header of every partition map. Its flag announces that this node responds to View
+// confirmation queries from clients.
+var mapHeader = wire.Header{Kind: wire.KindMap, Flags: wire.FlagUnconfirmed}
 
 // clients are the connections to which the partition map is pushed.
 type clients struct {
-	wantReplicas atomic.Bool // some client has subscribed to wire.Replicas
+	hasReplicaSubscribers atomic.Bool // some client has subscribed to wire.Replicas
 
-	mu          sync.Mutex     // guards all below
-	conns       []framing.Conn // in order of arrival, so that simulations are deterministic
-	subscribers []framing.Conn // the subset of conns that receives wire.Replicas
-	generation  uint64
-	current     framing.Encoded // the latest map; nil before the first View
-	epoch       uint64          // numbering.epoch of current
+	mu                 sync.Mutex     // guards all below
+	conns              []framing.Conn // in order of arrival, so that simulations are deterministic
+	replicaSubscribers []framing.Conn // the subset of conns that receives wire.Replicas
+	mapGeneration      uint64
+	currentMap         framing.Encoded // the latest map; nil before the first View
+	numberingEpoch     uint64          // namespaceNumbering.epoch of currentMap
 }
 
-// hello registers a client and sends it the map.
-func (n *Node) hello(c framing.Conn, s *Session, flags uint8, payload []byte) {
+// receiveHello registers a client and sends it the map.
+func (n *Node) receiveHello(c framing.Conn, s *Session, flags uint8, payload []byte) {
 	var h wire.Hello
 	if err := h.Parse(payload); err != nil || h.Protocol != wire.ProtocolV1 {
 		c.Close(framing.BadFrame(err))
@@ -39,17 +40,17 @@ func (n *Node) hello(c framing.Conn, s *Session, flags uint8, payload []byte) {
 	n.clients.mu.Lock()
 	if !slices.Contains(n.clients.conns, c) {
 		n.clients.conns = append(n.clients.conns, c)
-		s.epoch = n.clients.epoch
+		s.numberingEpoch = n.clients.numberingEpoch
 	}
 	subscribes := flags&wire.FlagReplica != 0
-	if subscribes && !slices.Contains(n.clients.subscribers, c) {
-		n.clients.subscribers = append(n.clients.subscribers, c)
-		n.clients.wantReplicas.Store(true)
+	if subscribes && !slices.Contains(n.clients.replicaSubscribers, c) {
+		n.clients.replicaSubscribers = append(n.clients.replicaSubscribers, c)
+		n.clients.hasReplicaSubscribers.Store(true)
 	}
-	current := n.clients.current
+	current := n.clients.currentMap
 	n.clients.mu.Unlock()
 	if current != nil {
-		c.Answer(mapHead, &current)
+		c.Answer(mapHeader, &current)
 	}
 	if subscribes {
 		n.pushReplicas(c)
@@ -62,8 +63,8 @@ func (n *Node) Disconnected(c framing.Conn) {
 	if i := slices.Index(n.clients.conns, c); i >= 0 {
 		n.clients.conns = slices.Delete(n.clients.conns, i, i+1)
 	}
-	n.clients.subscribers = slices.DeleteFunc(n.clients.subscribers, func(o framing.Conn) bool { return o == c })
-	n.clients.wantReplicas.Store(len(n.clients.subscribers) > 0)
+	n.clients.replicaSubscribers = slices.DeleteFunc(n.clients.replicaSubscribers, func(o framing.Conn) bool { return o == c })
+	n.clients.hasReplicaSubscribers.Store(len(n.clients.replicaSubscribers) > 0)
 	n.clients.mu.Unlock()
 }
 
@@ -76,21 +77,21 @@ func (n *Node) PushMap() {
 		return
 	}
 	n.clients.mu.Lock()
-	n.clients.generation++
-	m.Generation = n.clients.generation
+	n.clients.mapGeneration++
+	m.Generation = n.clients.mapGeneration
 	current := framing.Encoded(m.Append(nil))
-	n.clients.current, n.clients.epoch = current, x.epoch
-	conns, subscribers := slices.Clone(n.clients.conns), slices.Clone(n.clients.subscribers)
+	n.clients.currentMap, n.clients.numberingEpoch = current, x.epoch
+	conns, subscribers := slices.Clone(n.clients.conns), slices.Clone(n.clients.replicaSubscribers)
 	n.clients.mu.Unlock()
 	for _, c := range conns {
-		c.Answer(mapHead, &current) // a client with a full buffer misses this map and gets the next
+		c.Answer(mapHeader, &current) // a client with a full buffer misses this map and gets the next
 	}
 	n.pushReplicas(subscribers...)
 }
 
-// buildMap describes the View of x. It returns nil before the first View, and while the next
-// one is being installed.
-func (n *Node) buildMap(x *numbering) *wire.Map {
+// buildMap returns the partition map for the View of x. It returns nil before the first View, and while the
+// next View is being installed.
+func (n *Node) buildMap(x *namespaceNumbering) *wire.Map {
 	if x == nil || x.View.Key != n.view.Load().Key {
 		return nil
 	}
@@ -104,15 +105,15 @@ func (n *Node) buildMap(x *numbering) *wire.Map {
 	}
 	m.Namespaces = make([]wire.MapNamespace, count)
 	for i := range m.Namespaces {
-		x.describe(i, &m.Namespaces[i])
+		x.fillMapEntry(i, &m.Namespaces[i])
 	}
 	return m
 }
 
-// describe fills in the map's entry for a number. An unused number has no name and no masters.
-// A node does not follow the migrations of a namespace that it lacks, so it names the final
-// masters; the maps of the other nodes correct that.
-func (x *numbering) describe(number int, to *wire.MapNamespace) {
+// fillMapEntry fills in the partition map's entry for a namespace number. An unused number has no name and no
+// masters. If this node lacks the namespace, it cannot track the migrations, so the entry lists the final
+// masters. The maps from the other nodes list the acting masters.
+func (x *namespaceNumbering) fillMapEntry(number int, to *wire.MapNamespace) {
 	c, s := x.Spaces[x.Numbers[number]], x.spaces[number]
 	if c != nil {
 		to.Name, to.RF = x.Numbers[number], uint8(c.Policy.RF)

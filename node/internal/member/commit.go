@@ -17,7 +17,7 @@ import (
 func (s *Space) freeze(members []cluster.Member) *partition.Report {
 	s.mig.mu.Lock()
 	defer s.mig.mu.Unlock()
-	s.mig.storing.Wait()
+	s.mig.unlockedStores.Wait()
 	for pid := range cluster.Partitions {
 		s.Routes.WithdrawReplica(pid)
 	}
@@ -27,7 +27,7 @@ func (s *Space) freeze(members []cluster.Member) *partition.Report {
 		sh.mu.Lock()
 		sh.core.Freeze()
 		sh.core.Writing(func(pid int) { writing = append(writing, pid) })
-		s.publishAllLocked(i)
+		s.publishShardRoutesLocked(i)
 		sh.mu.Unlock()
 	}
 	r := s.mig.core.Freeze(members)
@@ -39,15 +39,15 @@ func (s *Space) freeze(members []cluster.Member) *partition.Report {
 	return r
 }
 
-// commit installs a View. The migration core commits first, because it determines which versions of
+// commitView installs a View. The migration core commits first, because it determines which versions of
 // a record the shards treat as conflicting.
-func (s *Space) commit(now cluster.Instant, c *viewplan.Namespace) {
+func (s *Space) commitView(now cluster.Instant, c *viewplan.Namespace) {
 	self := c.View.Index(s.n.id)
 	if self < 0 {
 		return
 	}
 	s.mig.mu.Lock()
-	s.mig.storing.Wait()
+	s.mig.unlockedStores.Wait()
 	s.plan.Store(c)
 	for pid := range c.Plan.Parts {
 		m := uint32(wire.NoMaster)
@@ -57,12 +57,12 @@ func (s *Space) commit(now cluster.Instant, c *viewplan.Namespace) {
 		s.Routes.SetMaster(pid, m)
 	}
 	s.repairs.divergence.Committed()
-	s.repairs.declined.Store(false)
-	s.repairs.yielded.Store(false)
-	s.mig.core.SetStandIn(s.standIn(c))
+	s.repairs.declinedReplicas.Store(false)
+	s.repairs.drainedForNextView.Store(false)
+	s.mig.core.SetStandIn(s.standInPredicate(c))
 	s.mig.core.SetStoring(c.Storing)
-	s.mig.core.DelayFills(s.n.absent.DelayedUntil())
-	s.settleOutdatedLocked(c)
+	s.mig.core.DelayFills(s.n.absentees.DelayedUntil())
+	s.demoteOutdatedLocked(c)
 	s.demoteRolledBackLocked(c)
 	s.mig.core.Commit(now, c.View, c.Plan)
 	if s.votes == nil { // a strong namespace does this later, in strongNamespace.Open
@@ -76,32 +76,32 @@ func (s *Space) commit(now cluster.Instant, c *viewplan.Namespace) {
 func (s *Space) installViewLocked(c *viewplan.Namespace, self uint16) {
 	for i := range s.shards {
 		sh := &s.shards[i]
-		list := s.assignments(c, i, self)
+		list := s.shardAssignments(c, i, self)
 		sh.mu.Lock()
 		sh.core.Commit(s.n.Now(), c.View, list)
-		s.publishAllLocked(i)
-		s.carryOutLocked(i)
+		s.publishShardRoutesLocked(i)
+		s.applyShardEffectsLocked(i)
 		sh.mu.Unlock()
 	}
 	for pid := range cluster.Partitions {
 		s.publishReplicaLocked(pid)
 	}
-	s.mig.takeDrained() // discard drains of the previous View; this one has none yet
-	s.carryOutMigrationLocked()
+	s.mig.takeDrained() // discard the partitions drained in the previous View; this View has none yet
+	s.applyMigrationEffectsLocked()
 }
 
-// confirm tells migration that a member has committed the current View.
-func (s *Space) confirm(m cluster.NodeID) {
-	s.migrate(func(core *migrate.Core) {
+// confirmMemberCommitted tells migration that a member has committed the current View.
+func (s *Space) confirmMemberCommitted(m cluster.NodeID) {
+	s.withMigrationCore(func(core *migrate.Core) {
 		if core.Confirm(m) {
 			s.n.host.Wake(s)
 		}
 	})
 }
 
-// assignments returns this node's roles in the partitions of one shard. The migration core must
+// shardAssignments returns this node's roles in the partitions of one shard. The migration core must
 // already have committed the plan.
-func (s *Space) assignments(c *viewplan.Namespace, index int, self uint16) []txn.Assignment {
+func (s *Space) shardAssignments(c *viewplan.Namespace, index int, self uint16) []txn.Assignment {
 	list := make([]txn.Assignment, 0, cluster.Partitions/len(s.shards)+1)
 	members := c.View.Members
 	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
@@ -137,12 +137,12 @@ func writeSetWithout(c *viewplan.Namespace, pid int, self cluster.NodeID) []clus
 	return list
 }
 
-// publishAllLocked publishes the routes of a shard's partitions to lock-free readers. The caller
+// publishShardRoutesLocked publishes the routes of a shard's partitions to lock-free readers. The caller
 // holds the shard's lock.
-func (s *Space) publishAllLocked(index int) {
+func (s *Space) publishShardRoutesLocked(index int) {
 	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
-		s.publishLocked(s.shards[index].core, pid)
+		s.publishRouteLocked(s.shards[index].core, pid)
 	}
 }
 
-func (s *Space) publishLocked(core *txn.Core, pid int) { s.Routes.Publish(pid, core.Serves(pid)) }
+func (s *Space) publishRouteLocked(core *txn.Core, pid int) { s.Routes.Publish(pid, core.Serves(pid)) }

@@ -63,7 +63,7 @@ func sit(t *testing.T, n int, wrap func(*storage.Engine, int) Store) []*table {
 		h := &table{alone: alone{now: 1}, all: all, queue: queue}
 		h.node = New(Config{Node: cluster.NodeID(i + 1), Inc: 1, Host: h, Log: slog.New(slog.DiscardHandler),
 			Rand: func() *rand.Rand { return rand.New(rand.NewPCG(1, uint64(i))) }})
-		h.node.lease.Store(int64(cluster.Never))
+		h.node.leaseExpiry.Store(int64(cluster.Never))
 		h.node.Awake(h.Clocks())
 		if h.space, err = h.node.Open(SpaceConfig{Name: "default", RF: 2, Store: store, Shards: 2}); err != nil {
 			t.Fatal(err)
@@ -85,7 +85,7 @@ func commitAll(all []*table, counter uint64, members ...cluster.NodeID) {
 	place := partition.NewTable(v, 2)
 	c := &viewplan.Namespace{View: v, Table: place, Plan: partition.NewPlan(nil, v, place, reports), IDs: make([]uint8, len(members))}
 	for _, id := range members {
-		all[id-1].space.commit(1, c)
+		all[id-1].space.commitView(1, c)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestACopyThatWentDoesNotRefuseTheWritesOfTheNextView(t *testing.T) {
 	commitAll(all, 2, 3, 2, 1)
 	s := all[0].space
 	for id := cluster.NodeID(1); id <= 3; id++ { // by their pulses
-		s.confirm(id)
+		s.confirmMemberCommitted(id)
 	}
 	gone := 0
 	s.Copies(func(r *partition.Report) {
@@ -123,7 +123,7 @@ func TestACopyThatWentDoesNotRefuseTheWritesOfTheNextView(t *testing.T) {
 		rep := &wire.Replicate{View: c.View.Key, Digest: d,
 			Meta: record.Meta{Generation: 1, Version: record.Version{Regime: 3, Stamp: 1, Node: 2}}}
 		from := &replica{}
-		s.run(d.Partition(), func(core *txn.Core) {
+		s.withPartitionCore(d.Partition(), func(core *txn.Core) {
 			core.Receive(all[0].node.Now(), txn.Origin{Conn: from}, wire.KindReplicate, rep, &wire.Resolve{})
 		})
 		if !slices.Equal(from.got, []byte{byte(wire.StatusOK)}) {
@@ -147,10 +147,10 @@ func (c *replica) Answer(_ wire.Header, m framing.Message) { c.got = m.Append(c.
 // copies until they drop them; a View change before that counts them as equal
 // to the new master's.
 func TestNewMasterWritesToAllThatStillHoldFullCopies(t *testing.T) {
-	com := &viewplan.Namespace{View: &cluster.View{Members: []cluster.Member{{Node: 4}, {Node: 3}, {Node: 2}, {Node: 1}}},
+	committed := &viewplan.Namespace{View: &cluster.View{Members: []cluster.Member{{Node: 4}, {Node: 3}, {Node: 2}, {Node: 1}}},
 		Plan: new(partition.Plan)}
-	com.Plan.Parts[5] = partition.Part{Available: true, Master: 3, Final: 0, Replicas: []uint16{0, 1}, WriteSet: []uint16{3, 0, 1}}
-	if got := writeSetWithout(com, 5, 4); !slices.Equal(got, []cluster.NodeID{1, 3}) {
+	committed.Plan.Parts[5] = partition.Part{Available: true, Master: 3, Final: 0, Replicas: []uint16{0, 1}, WriteSet: []uint16{3, 0, 1}}
+	if got := writeSetWithout(committed, 5, 4); !slices.Equal(got, []cluster.NodeID{1, 3}) {
 		t.Errorf("write set of the new master: %v, want the former one and the other replica", got)
 	}
 }
@@ -178,10 +178,10 @@ func TestAReadIsAnsweredOnlyIfTheLeaseHoldsAfterIt(t *testing.T) {
 		commitAll(all, 1, 1)
 		n, h := all[0].node, &blinking{last: looks}
 		n.host = h
-		n.lease.Store(2)
-		n.ahead.Store(0)
+		n.leaseExpiry.Store(2)
+		n.wallClockOffset.Store(0)
 		c := &caller{t: t}
-		all[0].space.request(&txn.Request{Kind: wire.KindGet, From: txn.Origin{Conn: c}, Deadline: 100})
+		all[0].space.runRequest(&txn.Request{Kind: wire.KindGet, From: txn.Origin{Conn: c}, Deadline: 100})
 		if c.answers != 1 || c.reply.Status != want {
 			t.Errorf("lease until look %d: %d replies, %v, want %v", looks, c.answers, c.reply.Status, want)
 		}
@@ -195,7 +195,7 @@ func TestAReadIsAnsweredOnlyIfTheLeaseHoldsAfterIt(t *testing.T) {
 func TestADrainOfTheViewBeforeIsForgotten(t *testing.T) {
 	all := sit(t, 1, nil)
 	m := &all[0].space.mig
-	m.drained = []int{5}
+	m.drainedPartitions = []int{5}
 	commitAll(all, 1, 1)
 	if got := m.takeDrained(); len(got) != 0 {
 		t.Errorf("partitions %v count as drained in the new View", got)
@@ -242,7 +242,7 @@ func TestRepliesOfABatchTakeNoMoreThanTheirSize(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	j := newBatchReply(n, &deaf{}, 1, items)
 	for i := range items {
-		j.set(i, r, nil)
+		j.setItemReply(i, r, nil)
 	}
 	runtime.ReadMemStats(&after)
 	if got := after.TotalAlloc - before.TotalAlloc; got > 2*items*size {

@@ -19,22 +19,24 @@ func (n *Node) answerConfirm(c framing.Conn, h wire.Header, payload []byte) {
 		return
 	}
 	v := n.view.Load()
-	yes := framing.Encoded(wire.AppendBool(nil, v != nil && v.Key == k && !n.frozen.Load() || planted.Is(planted.ConfirmsOldView)))
-	c.Answer(wire.Header{Kind: wire.KindConfirmed, ID: h.ID}, &yes)
+	confirmed := framing.Encoded(wire.AppendBool(nil, v != nil && v.Key == k && !n.frozen.Load() || planted.Is(planted.ConfirmsOldView)))
+	c.Answer(wire.Header{Kind: wire.KindConfirmed, ID: h.ID}, &confirmed)
 }
 
+// receiveConfirmed passes a voter's response to the namespace's read barrier. The low byte of the frame ID is
+// the namespace, and the rest is the sequence number of the confirmation round.
 func (n *Node) receiveConfirmed(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
 	r := wire.NewReader(payload)
-	yes, space := r.Bool(), int(uint8(h.ID))
+	confirmed, space := r.Bool(), int(uint8(h.ID))
 	if err := r.Done(); err != nil || space >= len(n.spaces) || n.spaces[space].votes == nil {
 		c.Close(framing.BadFrame(err))
 		return
 	}
-	n.spaces[space].votes.Barrier.Receive(from, h.ID>>8, yes)
+	n.spaces[space].votes.Barrier.Receive(from, h.ID>>8, confirmed)
 }
 
-// replyConfirmed sends a reply once the View is confirmed. The caller holds the shard's lock.
-func (s *Space) replyConfirmed(to txn.Origin, r *wire.Reply) {
+// replyWhenViewConfirmed sends a reply once the View is confirmed. The caller holds the shard's lock.
+func (s *Space) replyWhenViewConfirmed(to txn.Origin, r *wire.Reply) {
 	kept := *r
 	kept.Bins = slices.Clone(r.Bins)
 	s.votes.Barrier.WhenConfirmed(s.votes.Barrier.Term(), 1, len(kept.Bins), func(ok bool) {
@@ -45,12 +47,12 @@ func (s *Space) replyConfirmed(to txn.Origin, r *wire.Reply) {
 	})
 }
 
-// answerConfirmed sends a page of a scan once the View is confirmed.
-func (p *scanner) answerConfirmed(r wire.ScanReply) {
-	p.space.votes.Barrier.WhenConfirmed(p.term, 1, p.used, func(ok bool) {
+// sendPageWhenConfirmed sends a page of a scan once the View is confirmed.
+func (p *scanner) sendPageWhenConfirmed(r wire.ScanReply) {
+	p.space.votes.Barrier.WhenConfirmed(p.term, 1, p.pageBytes, func(ok bool) {
 		if !ok {
-			r = wire.ScanReply{Status: wire.StatusNotMaster, Next: p.q.Cursor}
+			r = wire.ScanReply{Status: wire.StatusNotMaster, Next: p.request.Cursor}
 		}
-		p.answer(r)
+		p.sendPage(r)
 	})
 }

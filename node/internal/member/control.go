@@ -17,26 +17,26 @@ import (
 	"headroom/node/wire"
 )
 
-// control is the state of the control plane. Only one goroutine at a time uses it, through the
+// controlPlane is the state of the control plane. Only one goroutine at a time uses it, through the
 // methods in this file and in view.go and the functions given to Host.Post.
-type control struct {
-	hb       *heartbeat.Core
-	ms       *membership.Core
-	self     cluster.Member
-	sealer   *quorum.Sealer
-	plan     *viewplan.Cluster // derived from the last commit received
-	departed []cluster.NodeID  // members that said goodbye in the current View
-	ended    bool              // this node has said goodbye
-	known    statefile.Namespaces
-	linksAt  cluster.Instant // when noteLinks is next due
+type controlPlane struct {
+	heartbeat       *heartbeat.Core
+	membership      *membership.Core
+	self            cluster.Member
+	sealer          *quorum.Sealer
+	plan            *viewplan.Cluster // the plan computed from the last commit received
+	departedMembers []cluster.NodeID  // members that said goodbye in the current View
+	saidGoodbye     bool              // this node has said goodbye
+	knownNamespaces statefile.Namespaces
+	nextLinkCheck   cluster.Instant // when publishBrokenLinks is next due
 
-	clockCheckAt cluster.Instant // when the next regular check of the clock is due
-	withdrawn    bool            // Node.withdrawn as of the last check of the clock
+	nextClockCheck cluster.Instant // when the next regular check of the clock is due
+	withdrawn      bool            // Node.withdrawn as of the last check of the clock
 }
 
-// linksEvery is the interval at which the broken links are recomputed for status. They can change
-// without an event, when an announcement expires.
-const linksEvery = 250 * time.Millisecond
+// linkCheckInterval is the interval at which the broken links are recomputed for status. Polling is needed
+// because an announcement can expire without a heartbeat event.
+const linkCheckInterval = 250 * time.Millisecond
 
 // Heard is a snapshot of the peers and broken links that the heartbeat core knows.
 type Heard struct {
@@ -61,9 +61,9 @@ func (n *Node) Join(j Joining) {
 		rack = rack.OfWitness()
 	}
 	n.ctl.self = cluster.Member{Node: n.id, Inc: n.cfg.Inc, Rack: rack, Addr: j.Addr}
-	n.absent.Resume(&j.State.View)
-	n.ctl.hb = heartbeat.New(now, heartbeat.Config{
-		Self:           n.self(),
+	n.absentees.Resume(&j.State.View)
+	n.ctl.heartbeat = heartbeat.New(now, heartbeat.Config{
+		Self:           n.selfMember(),
 		Cluster:        clusterKey(n.cfg.Cluster),
 		Interval:       j.Interval,
 		Seeds:          j.Seeds,
@@ -72,14 +72,20 @@ func (n *Node) Join(j Joining) {
 		Rand:           n.cfg.Rand(),
 		ClockTolerance: n.cfg.ClockTolerance,
 	})
-	n.ctl.ms = membership.New(now, membership.Config{Self: n.self(), State: j.State, Host: n, Rand: n.cfg.Rand(), Admit: n.admit})
-	if err := n.ctl.known.Load(n.cfg.Dir); err != nil { // the node learns the numbers from the others
+	n.ctl.membership = membership.New(now, membership.Config{
+		Self:  n.selfMember(),
+		State: j.State,
+		Host:  n,
+		Rand:  n.cfg.Rand(),
+		Admit: n.admitView,
+	})
+	if err := n.ctl.knownNamespaces.Load(n.cfg.Dir); err != nil { // the node learns the numbers from the others
 		n.log.Warn("ignoring the stored namespace numbers", "err", err)
 	}
 	for _, s := range n.spaces {
-		s.awaitComparison(&j.State.View)
+		s.holdTornReplicasForComparison(&j.State.View)
 	}
-	n.Identity.Start(n.ctl.hb, j.Addr, !j.State.View.Key.IsZero())
+	n.Identity.Start(n.ctl.heartbeat, j.Addr, !j.State.View.Key.IsZero())
 	n.loadTimes(&j.State)
 	n.checkClock(now)
 }
@@ -91,22 +97,22 @@ func clusterKey(name string) uint64 {
 	return h.Sum64()
 }
 
-// self is how this node describes itself to the others.
-func (n *Node) self() cluster.Member {
+// selfMember returns the Member with which this node describes itself to the other nodes.
+func (n *Node) selfMember() cluster.Member {
 	m := n.ctl.self
 	m.Quiesced = n.quiesced.Load() || n.leaving.Load() || n.cfg.Witness
 	return m
 }
 
 // Heartbeat is the heartbeat core. Callers only read from it.
-func (n *Node) Heartbeat() *heartbeat.Core { return n.ctl.hb }
+func (n *Node) Heartbeat() *heartbeat.Core { return n.ctl.heartbeat }
 
 // Membership is the membership core. Callers only read from it.
-func (n *Node) Membership() *membership.Core { return n.ctl.ms }
+func (n *Node) Membership() *membership.Core { return n.ctl.membership }
 
 // Heard returns the latest snapshot, or nil before the first heartbeat. It may be called from any
 // goroutine.
-func (n *Node) Heard() *Heard { return n.heard.Load() }
+func (n *Node) Heard() *Heard { return n.livePeers.Load() }
 
 // Pulse handles a heartbeat datagram and returns the deadline for the next Turn. The deadline is
 // now if the heartbeat changed anything. Most heartbeats only show that their sender is alive,
@@ -117,38 +123,38 @@ func (n *Node) Pulse(now cluster.Instant, p *wire.Pulse, from string) (next clus
 		n.checkClock(now) // withdraws a node that is rejected
 	}
 	if !foreign {
-		n.ctl.hb.Receive(now, p, from)
+		n.ctl.heartbeat.Receive(now, p, from)
 	}
-	if n.ctl.hb.HasEffects() {
+	if n.ctl.heartbeat.HasEffects() {
 		return now
 	}
 	n.renewLease()
-	return n.ctl.hb.Deadline()
+	return n.ctl.heartbeat.Deadline()
 }
 
 // Refused records that a peer's host reported the peer's port as closed. Call Turn after one or
 // more calls of Refused.
-func (n *Node) Refused(now cluster.Instant, peer cluster.NodeID) { n.ctl.hb.Refused(now, peer) }
+func (n *Node) Refused(now cluster.Instant, peer cluster.NodeID) { n.ctl.heartbeat.Refused(now, peer) }
 
 // Resumed releases the lease and discards the evidence of earlier heartbeats. Call it after the
 // machine slept or the control plane stalled, because the other nodes saw this node as silent
 // during that time.
 func (n *Node) Resumed() {
-	n.lease.Store(0)
-	n.ctl.hb.Resumed(n.host.Now())
+	n.leaseExpiry.Store(0)
+	n.ctl.heartbeat.Resumed(n.host.Now())
 }
 
 // Suspend releases the lease while the control plane is stalled. It may be called from any
 // goroutine.
-func (n *Node) Suspend() { n.lease.Store(0) }
+func (n *Node) Suspend() { n.leaseExpiry.Store(0) }
 
-// Withdraw(true) takes the node out of service as a wrong clock does: it holds no lease and joins no
-// View, and its heartbeats make the other nodes go on without it. Withdraw(false) lets it rejoin.
-// It reports whether that is a change, and may be called from any goroutine.
+// Withdraw(true) takes the node out of service, with the same effect as a wrong clock. The node holds no
+// lease and joins no View, and its heartbeats tell the other nodes to continue without it. Withdraw(false)
+// lets the node rejoin. Withdraw reports whether the setting changed, and may be called from any goroutine.
 func (n *Node) Withdraw(on bool) (changed bool) {
 	changed = n.withdrawn.Swap(on) != on
 	if on {
-		n.lease.Store(0)
+		n.leaseExpiry.Store(0)
 	}
 	return changed
 }
@@ -159,46 +165,46 @@ func (n *Node) IsWithdrawn() bool { return n.withdrawn.Load() }
 // Turn runs the control plane's due timers, applies all effects, and returns the deadline for the
 // next call.
 func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
-	if n.ctl.hb.Deadline() <= now {
-		n.ctl.hb.Tick(now)
+	if n.ctl.heartbeat.Deadline() <= now {
+		n.ctl.heartbeat.Tick(now)
 	}
-	if now >= n.ctl.clockCheckAt || n.ctl.withdrawn != n.withdrawn.Load() {
-		n.ctl.clockCheckAt = now.Add(wallclock.CheckEvery)
+	if now >= n.ctl.nextClockCheck || n.ctl.withdrawn != n.withdrawn.Load() {
+		n.ctl.nextClockCheck = now.Add(wallclock.CheckEvery)
 		n.Identity.Check(now)
 		n.checkClock(now)
-		n.noteMerged()
+		n.finishCompletedMerges()
 		n.storeTimes(now)
 	}
-	n.wantRepairs(now)
-	n.settle(now)
-	if n.ctl.ms.Deadline() <= now {
-		n.ctl.ms.Tick(now)
-		n.settle(now)
+	n.requestViewForRepairs(now)
+	n.applyControlEffects(now)
+	if n.ctl.membership.Deadline() <= now {
+		n.ctl.membership.Tick(now)
+		n.applyControlEffects(now)
 	}
 	n.renewLease()
-	n.noteLinks(now)
+	n.publishBrokenLinks(now)
 	if n.view.Load() != nil { // the first View can take long if many nodes start at once
-		n.Peers.Check(n.ctl.hb, now)
+		n.Peers.Check(n.ctl.heartbeat, now)
 	}
 	n.ctl.sealer.CheckStored()
 	n.answerTruncations(now)
-	return min(n.ctl.hb.Deadline(), n.ctl.ms.Deadline(), n.ctl.sealer.Poll(now))
+	return min(n.ctl.heartbeat.Deadline(), n.ctl.membership.Deadline(), n.ctl.sealer.Poll(now))
 }
 
-// settle applies the effects of both cores until none remain. The loop ends because each core
-// reacts to a change of the other at most once.
-func (n *Node) settle(now cluster.Instant) {
+// applyControlEffects applies the effects of the heartbeat and membership cores until none remain. The loop
+// ends because each core reacts to a change in the other at most once.
+func (n *Node) applyControlEffects(now cluster.Instant) {
 	for {
-		hb := n.ctl.hb.Take()
+		hb := n.ctl.heartbeat.Take()
 		if hb.Changed || hb.ClocksChanged {
 			n.checkClock(now)
 		}
 		if hb.Changed {
-			n.observe(now)
+			n.updateLivePeers(now)
 		}
-		ms := n.ctl.ms.Take()
-		n.carryOutMembership(now, &ms)
-		n.carryOutHeartbeat(&hb)
+		ms := n.ctl.membership.Take()
+		n.applyMembershipEffects(now, &ms)
+		n.applyHeartbeatEffects(&hb)
 		if len(hb.Heartbeats) == 0 && len(hb.Events) == 0 && !hb.Changed && !hb.ClocksChanged &&
 			ms.Persist == nil && ms.Commit == nil && len(ms.Send) == 0 {
 			return
@@ -206,53 +212,53 @@ func (n *Node) settle(now cluster.Instant) {
 	}
 }
 
-// observe passes the live peers to the membership core, and updates the Host's connections.
-func (n *Node) observe(now cluster.Instant) {
-	hp := n.ctl.hb.Peers()
+// updateLivePeers passes the live peers to the membership core, and updates the Host's connections.
+func (n *Node) updateLivePeers(now cluster.Instant) {
+	hp := n.ctl.heartbeat.Peers()
 	peers := make([]membership.Peer, len(hp))
 	connect := make(map[cluster.NodeID]string, len(hp))
 	for i, p := range hp {
 		peers[i] = membership.Peer(p)
 		connect[p.Member.Node] = p.Member.Addr
 	}
-	for _, m := range n.ctl.hb.Cut() {
+	for _, m := range n.ctl.heartbeat.Cut() {
 		connect[m.Node] = m.Addr
 	}
-	if v := n.ctl.ms.View(); v != nil {
+	if v := n.ctl.membership.View(); v != nil {
 		for _, m := range v.Members {
 			if _, ok := connect[m.Node]; !ok && m.Node != n.id {
 				connect[m.Node] = m.Addr
 			}
 		}
 	}
-	n.noteHeard()
+	n.publishLivePeers()
 	n.host.Connect(connect)
-	n.ctl.ms.Observe(now, peers)
+	n.ctl.membership.Observe(now, peers)
 }
 
-// noteHeard publishes the live peers for status and migration.
-func (n *Node) noteHeard() {
-	hp := n.ctl.hb.Peers()
-	n.heard.Store(&Heard{Peers: hp, Broken: n.ctl.hb.BrokenLinks(n.host.Now())})
-	n.confirm(hp)
+// publishLivePeers publishes the live peers for status and migration.
+func (n *Node) publishLivePeers() {
+	hp := n.ctl.heartbeat.Peers()
+	n.livePeers.Store(&Heard{Peers: hp, Broken: n.ctl.heartbeat.BrokenLinks(n.host.Now())})
+	n.confirmCommittedPeers(hp)
 }
 
-// noteLinks publishes the broken links every linksEvery.
-func (n *Node) noteLinks(now cluster.Instant) {
-	if now < n.ctl.linksAt {
+// publishBrokenLinks publishes the broken links every linkCheckInterval.
+func (n *Node) publishBrokenLinks(now cluster.Instant) {
+	if now < n.ctl.nextLinkCheck {
 		return
 	}
-	n.ctl.linksAt = now.Add(linksEvery)
-	broken := n.ctl.hb.BrokenLinks(now)
-	if h := n.heard.Load(); h != nil && !slices.Equal(h.Broken, broken) {
-		n.heard.Store(&Heard{Peers: h.Peers, Broken: broken})
+	n.ctl.nextLinkCheck = now.Add(linkCheckInterval)
+	broken := n.ctl.heartbeat.BrokenLinks(now)
+	if h := n.livePeers.Load(); h != nil && !slices.Equal(h.Broken, broken) {
+		n.livePeers.Store(&Heard{Peers: h.Peers, Broken: broken})
 	}
 }
 
-// confirm tells migration which members have committed the current View.
-func (n *Node) confirm(peers []heartbeat.Peer) {
-	v := n.ctl.ms.View()
-	if v == nil || n.ctl.ms.Frozen() {
+// confirmCommittedPeers tells migration which members have committed the current View.
+func (n *Node) confirmCommittedPeers(peers []heartbeat.Peer) {
+	v := n.ctl.membership.View()
+	if v == nil || n.ctl.membership.Frozen() {
 		return
 	}
 	for i := range peers {
@@ -260,12 +266,12 @@ func (n *Node) confirm(peers []heartbeat.Peer) {
 			continue
 		}
 		for _, s := range n.spaces {
-			s.confirm(peers[i].Member.Node)
+			s.confirmMemberCommitted(peers[i].Member.Node)
 		}
 	}
 }
 
-func (n *Node) carryOutHeartbeat(e *heartbeat.Effects) {
+func (n *Node) applyHeartbeatEffects(e *heartbeat.Effects) {
 	for i := range e.Heartbeats {
 		n.host.SendPulse(&e.Heartbeats[i])
 	}
@@ -276,35 +282,35 @@ func (n *Node) carryOutHeartbeat(e *heartbeat.Effects) {
 		ev := &e.Events[i]
 		n.host.Event(ev)
 		if v := n.view.Load(); ev.Kind == heartbeat.Left && v != nil && ev.View == v.Key {
-			n.ctl.departed = append(n.ctl.departed, ev.Node)
+			n.ctl.departedMembers = append(n.ctl.departedMembers, ev.Node)
 		}
 		switch ev.Kind {
 		case heartbeat.Silent, heartbeat.Refused, heartbeat.Left, heartbeat.Restarted:
 			n.Gone(ev.Node)
 		}
 	}
-	if e.DuplicateSelf != "" && n.problem.Load() == nil {
+	if e.DuplicateSelf != "" && n.fatalProblem.Load() == nil {
 		text := "another node at " + e.DuplicateSelf + " already uses the ID " + n.id.String() + ": give this node a different --node-id"
-		n.problem.Store(&text)
+		n.fatalProblem.Store(&text)
 		n.log.Error("duplicate node id", "other", e.DuplicateSelf)
 		n.host.Stop(text)
 	}
 }
 
-// carryOutMembership applies effects in the order that membership.Effects requires: persist, update
+// applyMembershipEffects applies effects in the order that membership.Effects requires: persist, update
 // heartbeat, publish, send.
-func (n *Node) carryOutMembership(now cluster.Instant, e *membership.Effects) {
+func (n *Node) applyMembershipEffects(now cluster.Instant, e *membership.Effects) {
 	if e.Persist != nil && !n.host.Persist(e.Persist, e.Durable) {
-		return // a promise that is not stored must not be sent
+		return // the node must not send a promise that it would forget in a restart
 	}
-	frozen := n.ctl.ms.Frozen()
+	frozen := n.ctl.membership.Frozen()
 	n.frozen.Store(frozen)
-	n.ctl.hb.SetView(now, n.ctl.ms.View(), frozen)
+	n.ctl.heartbeat.SetView(now, n.ctl.membership.View(), frozen)
 	if frozen {
-		n.lease.Store(0)
+		n.leaseExpiry.Store(0)
 	}
 	if e.Commit != nil {
-		n.commit(e.Commit)
+		n.commitView(e.Commit)
 	}
 	for i := range e.Send {
 		s := &e.Send[i]
@@ -318,22 +324,22 @@ func (n *Node) carryOutMembership(now cluster.Instant, e *membership.Effects) {
 // a write, and returns this node's report.
 func (n *Node) Freeze(ballot cluster.ViewKey, members []cluster.Member) []byte {
 	n.frozen.Store(true)
-	n.lease.Store(0)
-	n.ctl.hb.Freeze() // stop granting leases: the fences sent with the report rely on that
+	n.leaseExpiry.Store(0)
+	n.ctl.heartbeat.Freeze() // stop granting leases, so that the fences sent with the report stay valid
 	n.host.Frozen(ballot)
 	n.ctl.sealer.Close()
-	return n.report(members)
+	return n.freezeAndReport(members)
 }
 
 // GrantedUntil implements membership.Host. A member with a longer heartbeat interval than
 // this node's keeps its lease for longer.
 func (n *Node) GrantedUntil(node cluster.NodeID, inc cluster.Incarnation) cluster.Instant {
-	until := n.ctl.hb.GrantedUntil(node, inc)
+	until := n.ctl.heartbeat.GrantedUntil(node, inc)
 	if x := n.numbering.Load(); until != 0 && x != nil && x.View.Has(node, inc) && !planted.Is(planted.OwnLeaseAssumed) {
-		return until.Add(max(0, x.Members[x.View.Index(node)].Lease-n.ctl.hb.Lease()))
+		return until.Add(max(0, x.Members[x.View.Index(node)].Lease-n.ctl.heartbeat.Lease()))
 	}
 	return until
 }
 
 // Closed implements membership.Host.
-func (n *Node) Closed(node cluster.NodeID) bool { return n.ctl.hb.Closed(node) }
+func (n *Node) Closed(node cluster.NodeID) bool { return n.ctl.heartbeat.Closed(node) }

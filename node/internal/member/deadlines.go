@@ -13,25 +13,26 @@ import (
 // without being executed. Their clients have stopped waiting, and serving them would delay all
 // other requests. A queueClock is not safe for concurrent use.
 type queueClock struct {
-	base  int32 // minimum of receivedMS - sentMS; valid if known is set
-	known bool
-	since int64 // when base was last updated, in milliseconds
+	minTransitMS int32 // minimum of receivedMS - sentMS; valid if known is set
+	hasSample    bool
+	updatedAtMS  int64 // when minTransitMS was last updated, in milliseconds
 }
 
-// rebase is the interval in milliseconds at which the minimum transit time is adjusted. Two clocks
+// driftAdjustIntervalMS is the interval in milliseconds at which the minimum transit time is adjusted. Two clocks
 // that drift by 100 ppm diverge by 6 ms in that time.
-const rebase = 60_000
+const driftAdjustIntervalMS = 60_000
 
-// queued returns the milliseconds that a request sent at sentMS has queued;
+// queuedMS returns the milliseconds that a request sent at sentMS has queued;
 // nowMS is this node's clock.
-func (c *queueClock) queued(sentMS uint32, nowMS int64) uint32 {
-	passage := int32(uint32(nowMS) - sentMS)
-	if !c.known || passage-c.base < 0 { // a difference, because both may wrap around
-		c.base, c.known, c.since = passage, true, nowMS
+func (c *queueClock) queuedMS(sentMS uint32, nowMS int64) uint32 {
+	transitMS := int32(uint32(nowMS) - sentMS)
+	if !c.hasSample || transitMS-c.minTransitMS < 0 { // compare by subtraction, because both values may wrap around
+		c.minTransitMS, c.hasSample, c.updatedAtMS = transitMS, true, nowMS
 	}
-	d := uint32(passage - c.base)
-	if nowMS-c.since > rebase {
-		c.base, c.since = c.base+min(passage-c.base, 10), nowMS // follow clock drift, but not a growing queue
+	d := uint32(transitMS - c.minTransitMS)
+	if nowMS-c.updatedAtMS > driftAdjustIntervalMS {
+		// A step of at most 10 ms follows clock drift, but does not hide a growing queue.
+		c.minTransitMS, c.updatedAtMS = c.minTransitMS+min(transitMS-c.minTransitMS, 10), nowMS
 	}
 	return d
 }
@@ -40,16 +41,16 @@ func (c *queueClock) queued(sentMS uint32, nowMS int64) uint32 {
 // parked.
 const maxTimeout = time.Minute
 
-// due returns the deadline of a request on this node's clock, and false if it has passed.
-// patienceMS is the timeout that remained at sentMS; zero means Config.Deadline.
-func (n *Node) due(s *Session, now cluster.Instant, sentMS, patienceMS uint32) (cluster.Instant, bool) {
-	patience := min(time.Duration(patienceMS)*time.Millisecond, maxTimeout)
-	if patienceMS == 0 {
-		patience = n.cfg.Deadline
+// requestDeadline returns the deadline of a request on this node's clock, and false if it has passed.
+// timeoutMS is the timeout that remained at sentMS; zero means Config.Deadline.
+func (n *Node) requestDeadline(s *Session, now cluster.Instant, sentMS, timeoutMS uint32) (cluster.Instant, bool) {
+	timeout := min(time.Duration(timeoutMS)*time.Millisecond, maxTimeout)
+	if timeoutMS == 0 {
+		timeout = n.cfg.Deadline
 	}
-	queued := time.Duration(s.pace.queued(sentMS, time.Duration(now).Milliseconds())) * time.Millisecond
-	if queued >= patience {
-		n.overdue.Add(1)
+	queued := time.Duration(s.queueClock.queuedMS(sentMS, time.Duration(now).Milliseconds())) * time.Millisecond
+	if queued >= timeout {
+		n.overdueRequests.Add(1)
 	}
-	return now.Add(patience - queued), queued < patience
+	return now.Add(timeout - queued), queued < timeout
 }

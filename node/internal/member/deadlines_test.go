@@ -8,7 +8,7 @@ func TestQueueClockSeesQueuesAndNotTheOtherClock(t *testing.T) {
 	var c queueClock
 	f := func(sent uint32, now int64, want uint32) {
 		t.Helper()
-		if got := c.queued(sent, now); got != want {
+		if got := c.queuedMS(sent, now); got != want {
 			t.Errorf("sent %d, now %d: queued %d ms, want %d", sent, now, got, want)
 		}
 	}

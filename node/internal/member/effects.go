@@ -20,7 +20,7 @@ func (s *Space) TickMigration(now cluster.Instant) (busy bool, deadline cluster.
 		s.mig.core.Drained(now, pid)
 	}
 	s.mig.core.Tick(now)
-	s.carryOutMigrationLocked()
+	s.applyMigrationEffectsLocked()
 	return s.mig.core.Busy(), s.mig.core.Deadline()
 }
 
@@ -33,106 +33,107 @@ func (s *Space) SetPace(rate float64, sliceBytes int) {
 	s.mig.core.SetSliceBytes(sliceBytes)
 }
 
+// takeDrained returns and clears the list of partitions that the shards have finished draining.
 func (m *migrator) takeDrained() []int {
 	m.drainMu.Lock()
 	defer m.drainMu.Unlock()
-	list := m.drained
-	m.drained = nil
+	list := m.drainedPartitions
+	m.drainedPartitions = nil
 	return list
 }
 
-// migrate calls f on the migration core under its lock, and carries out the effects.
-func (s *Space) migrate(f func(core *migrate.Core)) {
+// withMigrationCore calls f on the migration core under its lock, and carries out the effects.
+func (s *Space) withMigrationCore(f func(core *migrate.Core)) {
 	s.mig.mu.Lock()
 	defer s.unlockMigration()
 	f(s.mig.core)
-	s.carryOutMigrationLocked()
+	s.applyMigrationEffectsLocked()
 }
 
 func (s *Space) receiveMigrate(from cluster.NodeID, m *wire.Migrate) {
-	s.storeAhead(from, m)
+	s.storeRecordsOutsideLock(from, m)
 	s.mig.mu.Lock()
 	s.mig.core.Receive(s.n.host.Now(), from, m)
-	s.carryOutMigrationLocked()
-	s.noteLeftLocked(from, m)
+	s.applyMigrationEffectsLocked()
+	s.removeFromWriteSetLocked(from, m)
 	s.unlockMigration()
-	s.n.host.Wake(s) // its deadline may have moved
+	s.n.host.Wake(s) // the migration core's deadline may have changed
 }
 
-// noteLeftLocked removes a member from the write set when it reports that it has dropped its
-// replica, so that no write waits for it if it then stops. The caller holds the migration lock,
-// because the next View may put the member back in the write set.
-func (s *Space) noteLeftLocked(from cluster.NodeID, m *wire.Migrate) {
+// removeFromWriteSetLocked removes a member from a partition's write set if m reports that the member has
+// dropped or declined its replica. Writes then do not wait for that member if it stops. The caller holds the
+// migration lock, because the next View may put the member back in the write set.
+func (s *Space) removeFromWriteSetLocked(from cluster.NodeID, m *wire.Migrate) {
 	c, pid := s.plan.Load(), int(m.Partition)
 	dropped := m.Step == wire.StepDone && m.Answers == wire.StepAllDone || m.Declines()
 	if dropped && c != nil && m.View == c.View.Key && pid < cluster.Partitions {
-		s.run(pid, func(core *txn.Core) { core.Left(pid, from) })
+		s.withPartitionCore(pid, func(core *txn.Core) { core.Left(pid, from) })
 	}
 }
 
-// carryOutMigrationLocked applies the migration core's effects in the order that migrate.Effects
+// applyMigrationEffectsLocked applies the migration core's effects in the order that migrate.Effects
 // requires. The caller holds the migration lock.
-func (s *Space) carryOutMigrationLocked() {
+func (s *Space) applyMigrationEffectsLocked() {
 	out := s.mig.core.Take()
 	for _, pid := range out.Resolved {
-		s.route(int(pid), func(core *txn.Core) { core.Resolved(int(pid)) })
+		s.changeRoute(int(pid), func(core *txn.Core) { core.Resolved(int(pid)) })
 	}
 	for _, m := range out.Master {
-		s.newMaster(m)
+		s.handleMasterChange(m)
 		s.replicaCompletedLocked(int(m.Partition))
 	}
 	for _, pid := range out.Complete {
 		s.replicaCompletedLocked(int(pid))
 	}
 	for _, pid := range out.Dropped {
-		s.dropped(int(pid))
+		s.handleReplicaDropped(int(pid))
 	}
 	for i := range out.Rewrite {
-		s.run(out.Rewrite[i].Partition(), func(core *txn.Core) { core.Rewrite(s.n.Now(), &out.Rewrite[i]) })
+		s.withPartitionCore(out.Rewrite[i].Partition(), func(core *txn.Core) { core.Rewrite(s.n.Now(), &out.Rewrite[i]) })
 	}
-	for i := range out.Sends { // the core repeats messages that are lost
+	for i := range out.Sends { // the core retransmits lost messages
 		x := &out.Sends[i]
-		if x.Msg.Declines() && !s.repairs.declined.Swap(true) {
+		if x.Msg.Declines() && !s.repairs.declinedReplicas.Swap(true) {
 			s.n.log.Warn("no space for more replicas: their partitions stay under-replicated so that writes can continue; "+
 				"add a node or capacity", "namespace", s.cfg.Name)
 		}
-		if id, ok := s.idAt(x.To); ok {
+		if id, ok := s.idOnPeer(x.To); ok {
 			x.Msg.Namespace = id
 			s.sendMigrateLocked(x.To, x.Msg)
 		}
 	}
-	if out.WantView && !s.repairs.yielded.Swap(true) {
-		s.n.host.Post(func(cluster.Instant) {}) // a Turn follows
+	if out.WantView && !s.repairs.drainedForNextView.Swap(true) {
+		s.n.host.Post(func(cluster.Instant) {}) // triggers a Turn, which requests the View
 	}
 	if out.Persist {
 		s.n.host.Keep(s)
 	}
 	for _, pid := range out.Drain {
-		s.route(int(pid), func(core *txn.Core) { core.Drain(int(pid)) })
+		s.changeRoute(int(pid), func(core *txn.Core) { core.Drain(int(pid)) })
 	}
-	s.readLocked(out.Reads)
+	s.submitMigrationReadsLocked(out.Reads)
 }
 
-// dropped notifies a partition's transaction core that its replica was dropped, and removes the
+// handleReplicaDropped notifies a partition's transaction core that its replica was dropped, and removes the
 // records stored since. It does nothing if a later View has given this node the replica again.
-func (s *Space) dropped(pid int) {
-	s.route(pid, func(core *txn.Core) {
+func (s *Space) handleReplicaDropped(pid int) {
+	s.changeRoute(pid, func(core *txn.Core) {
 		if s.mig.core.Copies().Copies[pid].State == lineage.None {
 			core.Dropped(pid)
-			s.drop(pid)
+			s.dropPartitionRecords(pid)
 		}
 	})
 }
 
-// newMaster moves a partition's requests to the node that serves it now.
-func (s *Space) newMaster(m migrate.Mastership) {
+// handleMasterChange moves a partition's requests to the node that serves it now.
+func (s *Space) handleMasterChange(m migrate.Mastership) {
 	c, pid := s.plan.Load(), int(m.Partition)
 	i := c.View.Index(m.Node)
 	if i < 0 {
 		return
 	}
 	s.Routes.SetMaster(pid, uint32(i))
-	s.route(pid, func(core *txn.Core) {
+	s.changeRoute(pid, func(core *txn.Core) {
 		if m.Node == s.n.id {
 			core.Become(s.n.Now(), pid, writeSetWithout(c, pid, s.n.id))
 		} else {
@@ -142,51 +143,53 @@ func (s *Space) newMaster(m migrate.Mastership) {
 	s.n.host.PushMap(false)
 }
 
-// run calls f on a partition's transaction core under its lock, and carries out the
+// withPartitionCore calls f on a partition's transaction core under its lock, and carries out the
 // effects.
-func (s *Space) run(pid int, f func(core *txn.Core)) { s.runShard(pid%len(s.shards), f) }
+func (s *Space) withPartitionCore(pid int, f func(core *txn.Core)) {
+	s.withShardCore(pid%len(s.shards), f)
+}
 
-func (s *Space) runShard(index int, f func(core *txn.Core)) {
+func (s *Space) withShardCore(index int, f func(core *txn.Core)) {
 	sh := &s.shards[index]
 	sh.mu.Lock()
 	f(sh.core)
-	s.carryOutLocked(index)
+	s.applyShardEffectsLocked(index)
 	sh.mu.Unlock()
 }
 
-// route is like run, for calls that change which node serves a partition. It publishes the new
-// route to lock-free readers.
-func (s *Space) route(pid int, f func(core *txn.Core)) {
-	s.run(pid, func(core *txn.Core) {
+// changeRoute is like withPartitionCore, for calls that change which node serves a partition. It publishes
+// the new route to lock-free readers.
+func (s *Space) changeRoute(pid int, f func(core *txn.Core)) {
+	s.withPartitionCore(pid, func(core *txn.Core) {
 		f(core)
-		s.publishLocked(core, pid)
+		s.publishRouteLocked(core, pid)
 	})
 }
 
-// carryOutLocked applies the effects of a shard's core. The caller holds the shard's lock.
-func (s *Space) carryOutLocked(index int) {
-	for s.carryOutOnceLocked(index) {
+// applyShardEffectsLocked applies the effects of a shard's core. The caller holds the shard's lock.
+func (s *Space) applyShardEffectsLocked(index int) {
+	for s.applyShardEffectsOnceLocked(index) {
 	}
 	sh := &s.shards[index]
-	sh.share.Set(s.n.cfg.InFlight, sh.core.Bytes())
+	sh.budgetShare.Set(s.n.cfg.InFlight, sh.core.Bytes())
 }
 
-// carryOutOnceLocked applies one batch of effects and reports whether there are new ones. That
+// applyShardEffectsOnceLocked applies one batch of effects and reports whether there are new ones. That
 // happens when an overloaded device fails an operation and the next one starts.
-func (s *Space) carryOutOnceLocked(index int) (again bool) {
+func (s *Space) applyShardEffectsOnceLocked(index int) (again bool) {
 	core := s.shards[index].core
 	out := core.Take()
 	if len(out.Executed) > 0 {
-		s.stored(out.Executed)
+		s.markStoredStage(out.Executed)
 	}
-	late := slices.ContainsFunc(out.Replies, func(r txn.Reply) bool { return r.Read }) && s.leaseOver()
+	late := slices.ContainsFunc(out.Replies, func(r txn.Reply) bool { return r.Read }) && s.leaseExpired()
 	for i := range out.Replies {
 		r := &out.Replies[i]
 		if r.Read && late {
 			r.Reply = wire.Reply{Status: wire.StatusUnavailable} // the client retries
 		}
 		if r.Read && s.votes != nil && !late {
-			s.replyConfirmed(r.To, &r.Reply)
+			s.replyWhenViewConfirmed(r.To, &r.Reply)
 			continue
 		}
 		s.reply(r.To, &r.Reply)
@@ -195,7 +198,7 @@ func (s *Space) carryOutOnceLocked(index int) (again bool) {
 		s.sendTxn(index, &out.Sends[i])
 	}
 	for i := range out.Answers {
-		s.answer(&out.Answers[i])
+		s.respondToPeer(&out.Answers[i])
 	}
 	for i := range out.Forwards {
 		s.forward(out.Forwards[i].To, out.Forwards[i].Req)
@@ -205,7 +208,7 @@ func (s *Space) carryOutOnceLocked(index int) (again bool) {
 	}
 	if len(out.Drained) > 0 {
 		s.mig.drainMu.Lock()
-		s.mig.drained = append(s.mig.drained, out.Drained...)
+		s.mig.drainedPartitions = append(s.mig.drainedPartitions, out.Drained...)
 		s.mig.drainMu.Unlock()
 		s.n.host.Wake(s)
 	}
@@ -215,21 +218,21 @@ func (s *Space) carryOutOnceLocked(index int) (again bool) {
 	}
 	loads := slices.Clone(out.Loads)
 	core.Reset()
-	return s.loadLocked(index, loads)
+	return s.submitLoadsLocked(index, loads)
 }
 
-// stored timestamps the sampled requests whose record was just read or written. Requests that ran
-// in one call are each charged the time of the whole call.
-func (s *Space) stored(list []*txn.Marks) {
+// markStoredStage sets the Stored timestamp of the sampled requests whose record was just read or written.
+// Requests that ran in the same call of the core are each charged the duration of the whole call.
+func (s *Space) markStoredStage(list []*txn.Marks) {
 	now := s.n.host.Now()
 	for _, m := range list {
 		m.Stored = now
 	}
 }
 
-// leaseOver reports whether the lease has expired. Call it after reading records: a node that was
+// leaseExpired reports whether the lease has expired. Call it after reading records: a node that was
 // paused since the read must not return stale data.
-func (s *Space) leaseOver() bool {
+func (s *Space) leaseExpired() bool {
 	now := s.n.Now()
 	return now.Mono >= now.Lease
 }
@@ -242,23 +245,23 @@ func (s *Space) sendTxn(index int, m *txn.Send) {
 	if m.Kind == wire.KindResolve {
 		msg = &m.Resolve
 	}
-	id, ok := s.idAt(m.To)
+	id, ok := s.idOnPeer(m.To)
 	m.Replicate.Namespace, m.Resolve.Namespace = id, id
 	if !ok || !s.n.host.SendStriped(m.To, framing.Replication, index, h, msg) {
 		s.shards[index].core.Unsent(m.ID)
 	}
 }
 
-// tick retransmits unanswered messages, times out overdue operations, and runs the requests that
+// tickShards retransmits unanswered messages, times out overdue operations, and runs the requests that
 // were parked without a lease. It reports whether a transaction core has anything in flight or
 // parked.
-func (s *Space) tick() (busy bool) {
+func (s *Space) tickShards() (busy bool) {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
 		if now := s.n.Now(); sh.core.Deadline(now.Mono) != cluster.Never {
 			sh.core.Tick(now)
-			s.carryOutLocked(i)
+			s.applyShardEffectsLocked(i)
 			busy = true
 		}
 		sh.mu.Unlock()
@@ -266,8 +269,8 @@ func (s *Space) tick() (busy bool) {
 	return busy
 }
 
-// lost tells the transaction cores that a connection with a node has ended.
-func (s *Space) lost(peer cluster.NodeID) {
+// handleConnectionLost tells the transaction cores that a connection with a node has ended.
+func (s *Space) handleConnectionLost(peer cluster.NodeID) {
 	now := s.n.host.Now()
 	s.eachShard(func(core *txn.Core) { core.Lost(now, peer) })
 }
@@ -278,7 +281,8 @@ func (s *Space) Busy() (busy bool) {
 	return busy
 }
 
-// eachShard calls f on each transaction core under its lock. f causes no effects.
+// eachShard calls f on each transaction core under its lock. It does not apply effects, so f must not produce
+// any.
 func (s *Space) eachShard(f func(core *txn.Core)) {
 	for i := range s.shards {
 		sh := &s.shards[i]

@@ -9,9 +9,9 @@ import (
 	"headroom/node/record"
 )
 
-// maxMigrationRead limits the duration of one migration Fetch, so that it does not starve other reads. A
+// maxMigrationReadTime limits the duration of one migration Fetch, so that it does not starve other reads. A
 // disk that reads 80 records a second reads 4 or 5 in that time.
-const maxMigrationRead = 50 * time.Millisecond
+const maxMigrationReadTime = 50 * time.Millisecond
 
 // Fetch reads records from a device. The Host calls Read, which blocks on the device, and then
 // Done, which delivers the result. It holds no lock during either call. If the Host drops a Fetch,
@@ -26,33 +26,33 @@ type Fetch interface {
 	Done()
 }
 
-// load is the Fetch that reads one record for a transaction core.
-type load struct {
-	space *Space
-	shard int
-	want  txn.Load
-	got   txn.Record
+// recordLoad is the Fetch that reads one record for a transaction core.
+type recordLoad struct {
+	space   *Space
+	shard   int
+	request txn.Load
+	result  txn.Record
 }
 
-func (l *load) Partition() int { return l.want.Digest.Partition() }
+func (l *recordLoad) Partition() int { return l.request.Digest.Partition() }
 
-func (l *load) Bulk() bool { return false }
+func (l *recordLoad) Bulk() bool { return false }
 
-func (l *load) Read() (waited int) {
-	l.got.Meta, l.got.Body, l.got.Found = l.space.store.Get(&l.want.Digest, nil)
+func (l *recordLoad) Read() (waited int) {
+	l.result.Meta, l.result.Body, l.result.Found = l.space.store.Get(&l.request.Digest, nil)
 	return 1
 }
 
-func (l *load) Done() {
-	l.space.runShard(l.shard, func(core *txn.Core) { core.Loaded(l.space.n.Now(), l.want.ID, &l.got) })
+func (l *recordLoad) Done() {
+	l.space.withShardCore(l.shard, func(core *txn.Core) { core.Loaded(l.space.n.Now(), l.request.ID, &l.result) })
 }
 
-// loadLocked submits a shard's loads to the Host. It reports whether any were rejected, in which
+// submitLoadsLocked submits a shard's loads to the Host. It reports whether any were rejected, in which
 // case the core has new effects.
-func (s *Space) loadLocked(shard int, loads []txn.Load) (again bool) {
+func (s *Space) submitLoadsLocked(shard int, loads []txn.Load) (again bool) {
 	core := s.shards[shard].core
 	for _, l := range loads {
-		if !s.n.host.Fetch(s, &load{space: s, shard: shard, want: l}) {
+		if !s.n.host.Fetch(s, &recordLoad{space: s, shard: shard, request: l}) {
 			core.Overloaded(s.n.Now(), l.ID)
 			again = true
 		}
@@ -62,13 +62,13 @@ func (s *Space) loadLocked(shard int, loads []txn.Load) (again bool) {
 
 // migrationRead is the Fetch that reads a batch of one partition's records for a migration.
 type migrationRead struct {
-	space *Space
-	view  cluster.ViewKey
-	want  *migrate.Read
-	got   migrate.Loaded
+	space   *Space
+	view    cluster.ViewKey
+	request *migrate.Read
+	result  migrate.Loaded
 }
 
-func (l *migrationRead) Partition() int { return int(l.want.Partition) }
+func (l *migrationRead) Partition() int { return int(l.request.Partition) }
 
 func (l *migrationRead) Bulk() bool { return true }
 
@@ -77,27 +77,27 @@ func (l *migrationRead) Bulk() bool { return true }
 func (l *migrationRead) Read() (waited int) {
 	s := l.space
 	began := s.n.host.Now()
-	l.got = l.want.Load(func(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
+	l.result = l.request.Load(func(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
 		if m, body, ok, ready := s.store.GetNow(d, dst); ready {
 			return m, body, ok
 		}
 		waited++
 		return s.store.Get(d, dst)
 	}, func() bool {
-		return s.Committed().View.Key != l.view || s.n.host.Now().Sub(began) > maxMigrationRead
+		return s.Committed().View.Key != l.view || s.n.host.Now().Sub(began) > maxMigrationReadTime
 	})
 	return waited
 }
 
 func (l *migrationRead) Done() {
-	l.space.migrate(func(core *migrate.Core) { core.Loaded(l.space.n.host.Now(), l.want.ID, l.got) })
+	l.space.withMigrationCore(func(core *migrate.Core) { core.Loaded(l.space.n.host.Now(), l.request.ID, l.result) })
 	l.space.n.host.Wake(l.space)
 }
 
-// readLocked submits a migration's reads to the Host. The caller holds the migration lock.
-func (s *Space) readLocked(reads []*migrate.Read) {
+// submitMigrationReadsLocked submits a migration's reads to the Host. The caller holds the migration lock.
+func (s *Space) submitMigrationReadsLocked(reads []*migrate.Read) {
 	for _, r := range reads {
-		if !s.n.host.Fetch(s, &migrationRead{space: s, view: s.Committed().View.Key, want: r}) {
+		if !s.n.host.Fetch(s, &migrationRead{space: s, view: s.Committed().View.Key, request: r}) {
 			s.mig.core.Loaded(s.n.host.Now(), r.ID, migrate.Loaded{}) // an empty result sends nothing; the core retries later
 		}
 	}

@@ -76,7 +76,7 @@ func TestNoRecordIsReadUnderALock(t *testing.T) {
 	for i := range 100 {
 		d := record.Digest{byte(i), 0, 0, 0, byte(i)}
 		for _, kind := range []wire.Kind{wire.KindPut, wire.KindGet, wire.KindTouch} {
-			all[0].space.request(&txn.Request{Kind: kind, From: txn.Origin{Conn: c}, Deadline: 1 << 40,
+			all[0].space.runRequest(&txn.Request{Kind: kind, From: txn.Origin{Conn: c}, Deadline: 1 << 40,
 				Request: wire.Request{Digest: d, Body: body}})
 			if run(); c.reply.Status != wire.StatusOK {
 				t.Fatalf("%v of record %d is answered %v", kind, i, c.reply.Status)
@@ -85,8 +85,8 @@ func TestNoRecordIsReadUnderALock(t *testing.T) {
 	}
 	requests := engines[0].reads
 	commitAll(all, 2, 2, 1)
-	all[0].space.confirm(2) // as its pulse tells
-	all[1].space.confirm(1)
+	all[0].space.confirmMemberCommitted(2) // as its pulse tells
+	all[1].space.confirmMemberCommitted(1)
 	for busy := true; busy; {
 		a, _ := all[0].space.TickMigration(1)
 		b, _ := all[1].space.TickMigration(1)

@@ -16,7 +16,7 @@ import (
 // sent, the client gets StatusNotMaster and retries, which is safe because nothing was applied.
 func (s *Space) forward(to cluster.NodeID, q *txn.Request) {
 	n := s.n
-	space, ok := s.idAt(to)
+	space, ok := s.idOnPeer(to)
 	var id uint32
 	if ok {
 		id, ok = n.forwards.add(to, q)
@@ -28,7 +28,7 @@ func (s *Space) forward(to cluster.NodeID, q *txn.Request) {
 	now := n.host.Now()
 	q.SentMS = uint32(time.Duration(now).Milliseconds()) // the receiver measures queueing against this node's clock
 	q.DeadlineMS = wire.Patience(q.Deadline.Sub(now))
-	h := wire.Header{Kind: q.Kind, Flags: wire.FlagForwarded, ID: s.nameTag | uint64(id)}
+	h := wire.Header{Kind: q.Kind, Flags: wire.FlagForwarded, ID: s.nameHashTag | uint64(id)}
 	if m := q.From.Marks; m != nil && !m.Private {
 		h.Flags |= wire.FlagStages
 	}
@@ -43,23 +43,24 @@ func (s *Space) forward(to cluster.NodeID, q *txn.Request) {
 	}
 }
 
-// nameTag returns the upper half of the frame ID for a namespace's forwarded requests: a marker bit
-// and a hash of the name. The receiver checks it, because it may have restarted with other
-// namespaces.
-func nameTag(name string) uint64 { return (clusterKey(name) | 1<<63) >> 32 << 32 }
+// nameHashTag returns the upper 32 bits of the frame ID for a namespace's forwarded requests: a marker bit
+// and a hash of the namespace's name. The receiver checks the tag, because the receiver may have restarted
+// with different namespaces.
+func nameHashTag(name string) uint64 { return (clusterKey(name) | 1<<63) >> 32 << 32 }
 
-// namesOwnSpace reports whether a forwarded request is for the namespace that has its number
-// on this node. An older release sends no nameTag; its numbers are valid if it is a member.
-func (n *Node) namesOwnSpace(from cluster.NodeID, id uint64, number uint8) bool {
+// matchesLocalNamespace reports whether the namespace number in a forwarded request refers to the same
+// namespace on this node as on the sender. An older release sends no nameHashTag, so its numbers are trusted
+// only if the sender is a member of the View.
+func (n *Node) matchesLocalNamespace(from cluster.NodeID, id uint64, number uint8) bool {
 	if id>>63 == 0 {
 		v := n.view.Load()
 		return v != nil && v.Index(from) >= 0
 	}
-	return int(number) < len(n.spaces) && n.spaces[number].nameTag == id>>32<<32
+	return int(number) < len(n.spaces) && n.spaces[number].nameHashTag == id>>32<<32
 }
 
-// forwardReply relays the response to a forwarded request.
-func (n *Node) forwardReply(c framing.Conn, h wire.Header, payload []byte) {
+// relayForwardedReply relays the response to a forwarded request.
+func (n *Node) relayForwardedReply(c framing.Conn, h wire.Header, payload []byte) {
 	e, ok := n.forwards.take(uint32(h.ID))
 	if !ok {
 		return // the request has already timed out
@@ -75,9 +76,9 @@ func (n *Node) forwardReply(c framing.Conn, h wire.Header, payload []byte) {
 	}
 	if err != nil {
 		c.Close(err)
-		r = wire.Reply{Status: e.lost()}
+		r = wire.Reply{Status: e.statusIfLost()}
 	}
-	if n.shedsRelayed(&e, &r) {
+	if n.shouldShedRelayedReply(&e, &r) {
 		r = wire.Reply{Status: wire.StatusBusy}
 	}
 	if e.origin.Marks != nil {
@@ -93,8 +94,8 @@ func (n *Node) Gone(peer cluster.NodeID) {
 	if peer != 0 {
 		n.StripeLost(peer)
 	}
-	for _, e := range n.forwards.sweep(n.host.Now(), peer) {
-		n.reply(e.origin, &wire.Reply{Status: e.lost()})
+	for _, e := range n.forwards.takeFailed(n.host.Now(), peer) {
+		n.reply(e.origin, &wire.Reply{Status: e.statusIfLost()})
 	}
 }
 
@@ -103,7 +104,7 @@ func (n *Node) Gone(peer cluster.NodeID) {
 // such a stripe carries no forwarded requests.
 func (n *Node) StripeLost(peer cluster.NodeID) {
 	for _, s := range n.spaces {
-		s.lost(peer)
+		s.handleConnectionLost(peer)
 	}
 }
 
@@ -114,7 +115,7 @@ const SweepEvery = 10 * time.Millisecond
 // is in flight.
 func (n *Node) Sweep() (busy bool) {
 	for _, s := range n.spaces {
-		busy = s.tick() || busy
+		busy = s.tickShards() || busy
 		busy = s.votes != nil && s.votes.Barrier.Tick() || busy
 	}
 	n.Gone(0)
@@ -125,25 +126,25 @@ func (n *Node) Sweep() (busy bool) {
 // and the client contacts the master itself.
 const maxForwards = 16 << 10
 
-// forwards tracks a node's forwarded requests in flight.
-type forwards struct {
+// forwardTable tracks a node's forwarded requests in flight.
+type forwardTable struct {
 	mu     contention.Mutex // guards all below
 	nextID uint32
-	byID   map[uint32]forwarded
+	byID   map[uint32]forwardedRequest
 }
 
-// forwarded is a request that was sent to the master of its partition.
-type forwarded struct {
+// forwardedRequest is a request that was sent to the master of its partition.
+type forwardedRequest struct {
 	origin   txn.Origin
 	id       uint32
 	node     cluster.NodeID
-	read     bool
+	isRead   bool
 	deadline cluster.Instant
 }
 
-// lost returns the status for a forwarded request that will get no response.
-func (f *forwarded) lost() wire.Status {
-	if f.read {
+// statusIfLost returns the status for a forwarded request that will get no response.
+func (f *forwardedRequest) statusIfLost() wire.Status {
+	if f.isRead {
 		return wire.StatusUnavailable
 	}
 	return wire.StatusInDoubt
@@ -151,23 +152,23 @@ func (f *forwarded) lost() wire.Status {
 
 // add registers a request and returns the ID under which to send it. It returns false if too many
 // are in flight.
-func (f *forwards) add(to cluster.NodeID, q *txn.Request) (id uint32, ok bool) {
+func (f *forwardTable) add(to cluster.NodeID, q *txn.Request) (id uint32, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.byID) >= maxForwards {
 		return 0, false
 	}
 	if f.byID == nil {
-		f.byID = map[uint32]forwarded{}
+		f.byID = map[uint32]forwardedRequest{}
 	}
 	f.nextID++
 	read := q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader
-	f.byID[f.nextID] = forwarded{origin: q.From, id: f.nextID, node: to, read: read, deadline: q.Deadline}
+	f.byID[f.nextID] = forwardedRequest{origin: q.From, id: f.nextID, node: to, isRead: read, deadline: q.Deadline}
 	return f.nextID, true
 }
 
 // take removes and returns a request. It returns false if the request has already completed.
-func (f *forwards) take(id uint32) (forwarded, bool) {
+func (f *forwardTable) take(id uint32) (forwardedRequest, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e, ok := f.byID[id]
@@ -175,16 +176,16 @@ func (f *forwards) take(id uint32) (forwarded, bool) {
 	return e, ok
 }
 
-func (f *forwards) len() int {
+func (f *forwardTable) len() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.byID)
 }
 
-// sweep removes and returns, oldest first, the requests that are overdue or were sent to the node
-// gone, which may be zero.
-func (f *forwards) sweep(now cluster.Instant, gone cluster.NodeID) []forwarded {
-	var ended []forwarded
+// takeFailed removes and returns the requests that are overdue or were sent to the disconnected node gone,
+// oldest first. If gone is zero, it takes only the overdue requests.
+func (f *forwardTable) takeFailed(now cluster.Instant, gone cluster.NodeID) []forwardedRequest {
+	var ended []forwardedRequest
 	f.mu.Lock()
 	for id, e := range f.byID {
 		if e.node == gone || e.deadline != 0 && now >= e.deadline {
@@ -193,6 +194,6 @@ func (f *forwards) sweep(now cluster.Instant, gone cluster.NodeID) []forwarded {
 		}
 	}
 	f.mu.Unlock()
-	slices.SortFunc(ended, func(a, b forwarded) int { return cmp.Compare(a.id, b.id) })
+	slices.SortFunc(ended, func(a, b forwardedRequest) int { return cmp.Compare(a.id, b.id) })
 	return ended
 }

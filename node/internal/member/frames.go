@@ -16,114 +16,114 @@ import (
 type Session struct {
 	Class framing.Class
 	Peer  cluster.NodeID // the node at the other end; zero for a client
-	// Stripe numbers the connections of one class with a node; see Host.SendStriped.
+	// Stripe is the index of this connection among those of the same class to Peer; see Host.SendStriped.
 	Stripe int
-	// Number differs between connections, so that they update different counters.
+	// Number selects the stripe of the statistics counters, so that connections do not contend for one.
 	Number uint32
 	// Limits are the restrictions of a client's credentials; nil means none.
 	Limits *Limits
 
-	epoch     uint64          // numbering.epoch of the first map that the client got
-	refusedAt cluster.Instant // see warnRepeats
-	voters    []sentVoters    // per namespace, the voters last sent to the client
-	accepts   []bool          // per namespace, whether it accepts records from the linked cluster
+	numberingEpoch       uint64          // namespaceNumbering.epoch of the first map that the client got
+	firstRejectedWriteAt cluster.Instant // see warnAboutUnsafeRetries
+	voters               []sentVoters    // per namespace, the voters last sent to the client
+	acceptsShipments     []bool          // per namespace, whether it accepts records from the linked cluster
 
-	pace    queueClock
-	seen    uint32 // number of single-record requests, for sampling
-	req     txn.Request
-	rep     wire.Replicate
-	res     wire.Resolve
-	batch   wire.Batch
-	digests []record.Digest // the digests in batch
-	routes  []uint64        // the route of each digest before it was read
-	scan    scanner
-	migrate wire.Migrate
-	reply   wire.Reply
-	body    []byte     // scratch for a record read
-	out     []byte     // scratch for a batch reply
-	held    *heldBatch // responses that wait for Drained; nil if none
+	queueClock    queueClock
+	requestCount  uint32 // number of single-record requests, for sampling
+	req           txn.Request
+	replicateMsg  wire.Replicate
+	resolveMsg    wire.Resolve
+	batch         wire.Batch
+	digests       []record.Digest // the digests in batch
+	routes        []uint64        // the route of each digest before it was read
+	scan          scanner
+	migrateMsg    wire.Migrate
+	reply         wire.Reply
+	recordBuf     []byte     // scratch for a record read
+	batchReplyBuf []byte     // scratch for a batch reply
+	heldBatch     *heldBatch // responses that wait for Drained; nil if none
 }
 
 // Receive handles a frame from a client or another node. payload is valid only during the call, and
 // Receive may modify it. The caller passes the frames of one connection in order, one at a time,
 // and calls Drained when no more have arrived.
 func (n *Node) Receive(c framing.Conn, s *Session, h wire.Header, payload []byte) {
-	if s.held != nil {
+	if s.heldBatch != nil {
 		s.countHeldFrame()
 	}
 	ok := false
 	switch s.Class {
 	case framing.Client:
-		ok = n.fromClient(c, s, h, payload)
+		ok = n.receiveClientFrame(c, s, h, payload)
 	case framing.Replication:
-		ok = n.fromReplica(c, s, h, payload)
+		ok = n.receiveReplicationFrame(c, s, h, payload)
 	case framing.Bulk:
 		ok = h.Kind == wire.KindMigrate
 		if ok {
 			n.receiveMigrate(c, s, payload)
 		}
 	case framing.Control:
-		ok = n.fromMember(c, s, h, payload)
+		ok = n.receiveControlFrame(c, s, h, payload)
 	}
 	if !ok {
 		c.Close(fmt.Errorf("%w: kind %d on a %v connection", wire.ErrFrame, h.Kind, s.Class))
 	}
 }
 
-func (n *Node) fromClient(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
-	ofScan := h.Flags & scanFlags
+func (n *Node) receiveClientFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
+	requestedScanFlags := h.Flags & scanFlags
 	once := h.Flags&wire.FlagOnce != 0
-	h.Flags &= wire.FlagStages | wire.FlagUnconfirmed | wire.FlagReplica // only nodes forward
-	if namesNamespace(h.Kind) && len(payload) > 0 && !n.translate(c, s, h, payload) {
+	h.Flags &= wire.FlagStages | wire.FlagUnconfirmed | wire.FlagReplica // a client may not set FlagForwarded
+	if startsWithNamespace(h.Kind) && len(payload) > 0 && !n.translateNamespaceNumber(c, s, h, payload) {
 		return true
 	}
-	if s.Limits != nil && !n.allows(s.Limits, h.Kind, payload) {
-		n.refuse(s.Limits)
+	if s.Limits != nil && !n.isRequestAllowed(s.Limits, h.Kind, payload) {
+		n.recordDeniedRequest(s.Limits)
 		c.Put(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusNotAllowed})
 		return true
 	}
 	if !once && n.isStrongWrite(h.Kind, payload) {
-		n.warnRepeats(s)
+		n.warnAboutUnsafeRetries(s)
 		c.Put(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusStrong})
 		return true
 	}
 	switch h.Kind {
 	case wire.KindHello:
-		n.hello(c, s, h.Flags, payload)
+		n.receiveHello(c, s, h.Flags, payload)
 	case wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate:
-		n.request(c, s, h, payload)
+		n.receiveRequest(c, s, h, payload)
 	case wire.KindBatchGet, wire.KindBatchPut:
 		n.receiveBatch(c, s, h, payload)
 	case wire.KindScan:
-		h.Flags |= ofScan
+		h.Flags |= requestedScanFlags
 		n.receiveScan(c, s, h, payload)
 	case wire.KindConfirm:
 		n.answerConfirm(c, h, payload)
 	default:
-		return n.fromLink(c, s, h, payload)
+		return n.receiveXDRFrame(c, s, h, payload)
 	}
 	return true
 }
 
-func (n *Node) fromReplica(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
+func (n *Node) receiveReplicationFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	switch h.Kind {
 	case wire.KindReplicate, wire.KindAdopt, wire.KindResolve:
-		n.replicate(c, s, h, payload)
+		n.receiveReplicaRequest(c, s, h, payload)
 	case wire.KindReplicated, wire.KindResolved:
-		n.replicated(c, s, h, payload)
+		n.receiveReplicaResponse(c, s, h, payload)
 	case wire.KindReply:
-		n.forwardReply(c, h, payload)
+		n.relayForwardedReply(c, h, payload)
 	case wire.KindConfirm:
 		n.answerConfirm(c, h, payload)
 	case wire.KindConfirmed:
 		n.receiveConfirmed(c, s.Peer, h, payload)
 	case wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate:
-		if len(payload) > 0 && !n.namesOwnSpace(s.Peer, h.ID, payload[0]) {
+		if len(payload) > 0 && !n.matchesLocalNamespace(s.Peer, h.ID, payload[0]) {
 			c.Reply(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusNotMaster})
 			break
 		}
 		h.Flags |= wire.FlagForwarded
-		n.request(c, s, h, payload)
+		n.receiveRequest(c, s, h, payload)
 	default:
 		return false
 	}
@@ -142,7 +142,7 @@ func (n *Node) Note(c framing.Conn, from cluster.NodeID, h wire.Header, payload 
 	}
 }
 
-func (n *Node) fromMember(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
+func (n *Node) receiveControlFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	switch {
 	case h.Kind == wire.KindProgress:
 		n.receiveProgress(c, s.Peer, h, payload)
@@ -158,7 +158,7 @@ func (n *Node) fromMember(c framing.Conn, s *Session, h wire.Header, payload []b
 			c.Close(err)
 			break
 		}
-		n.host.Post(func(now cluster.Instant) { n.ctl.ms.Receive(now, s.Peer, m) })
+		n.host.Post(func(now cluster.Instant) { n.ctl.membership.Receive(now, s.Peer, m) })
 	default:
 		return false
 	}
@@ -166,25 +166,25 @@ func (n *Node) fromMember(c framing.Conn, s *Session, h wire.Header, payload []b
 }
 
 func (n *Node) receiveMigrate(c framing.Conn, s *Session, payload []byte) {
-	m := &s.migrate
+	m := &s.migrateMsg
 	if err := m.Parse(payload); err != nil {
 		c.Close(err)
-	} else if int(m.Namespace) < len(n.spaces) { // otherwise it was meant for an earlier process of this node
+	} else if int(m.Namespace) < len(n.spaces) { // an unknown namespace was meant for an earlier process of this node
 		n.spaces[m.Namespace].receiveMigrate(s.Peer, m)
 	}
 }
 
-// replicate handles a replica write, an adoption or a duplicate resolution query from another node.
-func (n *Node) replicate(c framing.Conn, s *Session, h wire.Header, payload []byte) {
+// receiveReplicaRequest handles a replica write, an adoption or a duplicate resolution query from another node.
+func (n *Node) receiveReplicaRequest(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	var err error
 	var space uint8
 	var pid int
 	if h.Kind == wire.KindResolve {
-		err = s.res.Parse(payload)
-		space, pid = s.res.Namespace, s.res.Digest.Partition()
+		err = s.resolveMsg.Parse(payload)
+		space, pid = s.resolveMsg.Namespace, s.resolveMsg.Digest.Partition()
 	} else {
-		err = s.rep.Parse(payload)
-		space, pid = s.rep.Namespace, s.rep.Digest.Partition()
+		err = s.replicateMsg.Parse(payload)
+		space, pid = s.replicateMsg.Namespace, s.replicateMsg.Digest.Partition()
 	}
 	if err != nil {
 		c.Close(err)
@@ -193,19 +193,21 @@ func (n *Node) replicate(c framing.Conn, s *Session, h wire.Header, payload []by
 	if int(space) >= len(n.spaces) {
 		return // meant for an earlier process of this node; the sender retries in the next View
 	}
-	n.spaces[space].run(pid, func(core *txn.Core) { core.Receive(n.Now(), txn.Origin{Conn: c, ID: h.ID}, h.Kind, &s.rep, &s.res) })
+	n.spaces[space].withPartitionCore(pid, func(core *txn.Core) {
+		core.Receive(n.Now(), txn.Origin{Conn: c, ID: h.ID}, h.Kind, &s.replicateMsg, &s.resolveMsg)
+	})
 	n.spaces[space].checkReplicaSpace(pid)
 }
 
-// replicated passes a response to the transaction core that sendTxn encoded in the frame ID.
-func (n *Node) replicated(c framing.Conn, s *Session, h wire.Header, payload []byte) {
+// receiveReplicaResponse passes a response to the transaction core that sendTxn encoded in the frame ID.
+func (n *Node) receiveReplicaResponse(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	id, space, shard := h.ID>>16, int(uint8(h.ID>>8)), int(uint8(h.ID))
 	if space >= len(n.spaces) || shard >= len(n.spaces[space].shards) || len(payload) < 1 {
 		c.Close(framing.BadFrame(nil))
 		return
 	}
 	if h.Kind == wire.KindReplicated {
-		n.spaces[space].runShard(shard, func(core *txn.Core) { core.Replicated(n.Now(), s.Peer, id, wire.Status(payload[0])) })
+		n.spaces[space].withShardCore(shard, func(core *txn.Core) { core.Replicated(n.Now(), s.Peer, id, wire.Status(payload[0])) })
 		return
 	}
 	var res wire.Resolved
@@ -213,5 +215,5 @@ func (n *Node) replicated(c framing.Conn, s *Session, h wire.Header, payload []b
 		c.Close(err)
 		return
 	}
-	n.spaces[space].runShard(shard, func(core *txn.Core) { core.ResolvedBy(n.Now(), s.Peer, id, &res) })
+	n.spaces[space].withShardCore(shard, func(core *txn.Core) { core.ResolvedBy(n.Now(), s.Peer, id, &res) })
 }

@@ -32,14 +32,15 @@ func (n *Node) Rejection() string {
 	return ""
 }
 
-// abandonHistory makes this node's state match that of a new node, as the plans assume.
+// abandonHistory discards this node's history, so that its state is that of a new node. Call it when the plan
+// for a View treats the node as new.
 func (n *Node) abandonHistory() {
 	n.absences.Core.Abandon()
-	n.ctl.known.ForgetRemoved()
+	n.ctl.knownNamespaces.ForgetRemoved()
 	for _, s := range n.spaces {
-		s.migrate(func(core *migrate.Core) {
+		s.withMigrationCore(func(core *migrate.Core) {
 			core.Distrust()
-			s.mig.successors, s.mig.hidden = nil, nil
+			s.mig.successors, s.mig.hiddenPartitions = nil, nil
 		})
 	}
 }

@@ -19,12 +19,12 @@ type Throttled interface {
 	Backlogged() bool
 }
 
-// minReserved is the size below which a response is not reserved: it costs no more than its request.
-const minReserved = 512
+// minReservedBytes is the size below which a response is not reserved: it costs no more than its request.
+const minReservedBytes = 512
 
-// reserve counts a response to conn as in flight. Negative bytes release the reservation.
-func (n *Node) reserve(conn any, bytes int) {
-	if -minReserved < bytes && bytes < minReserved {
+// reserveResponseBytes counts a response to conn as in flight. Negative bytes release the reservation.
+func (n *Node) reserveResponseBytes(conn any, bytes int) {
+	if -minReservedBytes < bytes && bytes < minReservedBytes {
 		return
 	}
 	if t, ok := conn.(Throttled); ok {
@@ -39,21 +39,21 @@ func (n *Node) reserve(conn any, bytes int) {
 func (s *Space) reserveRecord(q *txn.Request) {
 	if q.Kind != wire.KindPut && q.Kind != wire.KindDelete {
 		q.From.Reserved = s.store.Size(&q.Digest)
-		s.n.reserve(q.From.Conn, q.From.Reserved)
+		s.n.reserveResponseBytes(q.From.Conn, q.From.Reserved)
 	}
 }
 
-// batchSize is the expected size of the response to a batch of gets.
-func (s *Space) batchSize(digests []record.Digest) (bytes int) {
+// batchReplySize is the expected size of the response to a batch of gets.
+func (s *Space) batchReplySize(digests []record.Digest) (bytes int) {
 	for i := 0; i < len(digests) && bytes < maxBatchReply; i++ {
 		bytes += wire.ReplyHead + s.store.Size(&digests[i])
 	}
 	return min(bytes, maxBatchReply)
 }
 
-// sheds reports whether work of the given size is rejected as busy. It applies to frames from other
-// nodes, which cannot wait for the budget.
-func (n *Node) sheds(conn any, size int) bool {
+// shouldShedRequest reports whether work of the given size must be rejected with StatusBusy. It applies to
+// frames from other nodes, which cannot wait until the in-flight budget has space.
+func (n *Node) shouldShedRequest(conn any, size int) bool {
 	t, ok := conn.(Throttled)
 	if n.cfg.InFlight.Exceeded(size) || ok && t.Backlogged() {
 		n.cfg.InFlight.Reject()
@@ -62,21 +62,22 @@ func (n *Node) sheds(conn any, size int) bool {
 	return false
 }
 
-// shedsRelayed reports whether the response to a forwarded read is replaced by busy. Its size
-// was not known here, so nothing was reserved for it.
-func (n *Node) shedsRelayed(e *forwarded, r *wire.Reply) bool {
-	return e.read && len(r.Bins) >= inflight.Large/16 && len(r.Bins) > e.origin.Reserved && n.sheds(e.origin.Conn, 0)
+// shouldShedRelayedReply reports whether the response to a forwarded read must be replaced by StatusBusy.
+// This node did not know the record's size when it forwarded the read, so it reserved no memory for the
+// response.
+func (n *Node) shouldShedRelayedReply(e *forwardedRequest, r *wire.Reply) bool {
+	return e.isRead && len(r.Bins) >= inflight.Large/16 && len(r.Bins) > e.origin.Reserved && n.shouldShedRequest(e.origin.Conn, 0)
 }
 
-// Trim frees the session's scratch buffers that are larger than most bytes. Call it after Drained.
-func (s *Session) Trim(most int) {
-	if cap(s.body) > most {
-		s.body, s.reply = nil, wire.Reply{}
+// Trim frees the session's scratch buffers that are larger than limit bytes. Call it after Drained.
+func (s *Session) Trim(limit int) {
+	if cap(s.recordBuf) > limit {
+		s.recordBuf, s.reply = nil, wire.Reply{}
 	}
-	if cap(s.out) > most {
-		s.out = nil
+	if cap(s.batchReplyBuf) > limit {
+		s.batchReplyBuf = nil
 	}
-	if cap(s.scan.bodies) > most {
+	if cap(s.scan.bodies) > limit {
 		s.scan = scanner{}
 	}
 	s.req.Body = nil // these two alias the read buffer

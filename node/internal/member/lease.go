@@ -14,18 +14,18 @@ const SleepLimit = 50 * time.Millisecond
 // renewLease publishes the lease's expiry. If the node has just regained its lease, the parked
 // requests run immediately.
 func (n *Node) renewLease() {
-	until := n.ctl.hb.LeaseUntil(n.ctl.ms.View())
+	until := n.ctl.heartbeat.LeaseUntil(n.ctl.membership.View())
 	now := n.host.Now()
-	if n.ctl.ms.Frozen() || n.ctl.ended || n.problem.Load() != nil || n.withdrawn.Load() {
+	if n.ctl.membership.Frozen() || n.ctl.saidGoodbye || n.fatalProblem.Load() != nil || n.withdrawn.Load() {
 		until = 0
 	}
-	had := cluster.Instant(n.lease.Swap(int64(until)))
+	had := cluster.Instant(n.leaseExpiry.Swap(int64(until)))
 	if had > now || until <= now {
 		return
 	}
-	n.noteServed(now)
+	n.recordServingTime(now)
 	for _, s := range n.spaces {
-		s.tick()
+		s.tickShards()
 	}
 }
 
@@ -33,12 +33,13 @@ func (n *Node) renewLease() {
 // have diverged, the machine may have slept, and leaseAt returns zero until the control plane has
 // checked. A read that was in flight during the sleep is therefore not served.
 func (n *Node) leaseAt(now cluster.Instant, wall int64) cluster.Instant {
-	if d := wall - int64(now) - n.ahead.Load(); d > int64(SleepLimit) || d < -int64(SleepLimit) {
+	if d := wall - int64(now) - n.wallClockOffset.Load(); d > int64(SleepLimit) || d < -int64(SleepLimit) {
 		return 0
 	}
-	return cluster.Instant(n.lease.Load())
+	return cluster.Instant(n.leaseExpiry.Load())
 }
 
-// Awake accepts the current offset between the clocks as normal. Read the clocks first, then check
-// whether the machine has slept. Call Awake if it has not, or after Resumed.
-func (n *Node) Awake(now cluster.Instant, wall int64) { n.ahead.Store(wall - int64(now)) }
+// Awake records the current offset between the wall clock and the monotonic clock as the baseline for
+// detecting sleep. The caller reads the clocks first, and then checks whether the machine has slept. If it
+// has, the caller must call Resumed before Awake.
+func (n *Node) Awake(now cluster.Instant, wall int64) { n.wallClockOffset.Store(wall - int64(now)) }

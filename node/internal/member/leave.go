@@ -24,8 +24,8 @@ const (
 func (n *Node) BeginLeaving() {
 	n.leaving.Store(true)
 	n.host.Post(func(now cluster.Instant) {
-		n.ctl.hb.SetLeaving(now)
-		n.ctl.ms.SetSelf(now, n.self())
+		n.ctl.heartbeat.SetLeaving(now)
+		n.ctl.membership.SetSelf(now, n.selfMember())
 	})
 }
 
@@ -35,9 +35,9 @@ func (n *Node) IsLeaving() bool { return n.leaving.Load() }
 // Goodbye announces that this node is stopping. Afterwards the node serves nothing and installs no
 // View. Only the control plane may call it, and must then call Turn.
 func (n *Node) Goodbye(now cluster.Instant) {
-	n.ctl.ended = true
-	n.lease.Store(0)
-	n.ctl.hb.Goodbye(now)
+	n.ctl.saidGoodbye = true
+	n.leaseExpiry.Store(0)
+	n.ctl.heartbeat.Goodbye(now)
 }
 
 // AllQuiesced reports whether every member is quiesced, as when the whole cluster is stopped
@@ -62,22 +62,22 @@ func (n *Node) HandedOver() bool {
 	if sum, silent := n.ClusterProgress(v); silent != 0 || sum.Moving {
 		return false
 	}
-	return !n.masters() && n.forwardsEnded()
+	return !n.isMasterOfAnyPartition() && n.forwardsDrainedOrTimedOut()
 }
 
-// forwardsGrace limits how long a leaving node waits for the responses to forwarded requests. A
+// maxForwardsWait limits how long a leaving node waits for the responses to forwarded requests. A
 // limit is needed because some clients may keep sending it requests.
-const forwardsGrace = time.Second
+const maxForwardsWait = time.Second
 
-// forwardsEnded reports whether no forwarded request is in flight, or forwardsGrace has passed
+// forwardsDrainedOrTimedOut reports whether no forwarded request is in flight, or maxForwardsWait has passed
 // since a call first found one.
-func (n *Node) forwardsEnded() bool {
+func (n *Node) forwardsDrainedOrTimedOut() bool {
 	if n.forwards.len() == 0 {
 		return true
 	}
 	now := n.host.Now()
-	n.forwardsSince.CompareAndSwap(0, int64(now))
-	return now.Sub(cluster.Instant(n.forwardsSince.Load())) >= forwardsGrace
+	n.forwardsWaitStart.CompareAndSwap(0, int64(now))
+	return now.Sub(cluster.Instant(n.forwardsWaitStart.Load())) >= maxForwardsWait
 }
 
 // Quiesce moves this node to the end of every succession list, or undoes that. It returns a
@@ -91,10 +91,10 @@ func (n *Node) Quiesce(on bool) (string, error) {
 	switch {
 	case n.leaving.Load():
 		return "", errors.New("this node is shutting down and is already handing its partitions over")
-	case n.problem.Load() != nil:
-		return "", errors.New(*n.problem.Load())
+	case n.fatalProblem.Load() != nil:
+		return "", errors.New(*n.fatalProblem.Load())
 	}
-	if s := n.withoutDevice(); s != "" && !on {
+	if s := n.namespaceWithoutDevices(); s != "" && !on {
 		return "", fmt.Errorf("all devices of namespace %s have failed: replace them and restart this node", s)
 	}
 	if n.quiesced.Swap(on) == on {
@@ -104,8 +104,8 @@ func (n *Node) Quiesce(on bool) (string, error) {
 		return "was not quiesced", nil
 	}
 	if !n.host.Post(func(now cluster.Instant) {
-		n.ctl.hb.SetQuiesced(now, on || n.cfg.Witness) // a witness is always quiesced
-		n.ctl.ms.SetSelf(now, n.self())
+		n.ctl.heartbeat.SetQuiesced(now, on || n.cfg.Witness) // a witness is always quiesced
+		n.ctl.membership.SetSelf(now, n.selfMember())
 	}) {
 		n.quiesced.Store(!on)
 		return "", errors.New("this node is overloaded; try again")
@@ -124,8 +124,8 @@ func (n *Node) Quiesce(on bool) (string, error) {
 // of its devices works.
 func (n *Node) IsQuiesced() bool { return n.quiesced.Load() }
 
-// withoutDevice returns the name of a namespace whose devices have all failed, or "".
-func (n *Node) withoutDevice() string {
+// namespaceWithoutDevices returns the name of a namespace whose devices have all failed, or "".
+func (n *Node) namespaceWithoutDevices() string {
 	for _, s := range n.spaces {
 		if s.cfg.Dir != nil && s.store.Healthy() == 0 {
 			return s.cfg.Name
@@ -134,9 +134,9 @@ func (n *Node) withoutDevice() string {
 	return ""
 }
 
-// masters reports whether this node is the acting master of any partition. A namespace that no
+// isMasterOfAnyPartition reports whether this node is the acting master of any partition. A namespace that no
 // other member has does not count, because no node could take it over.
-func (n *Node) masters() bool {
+func (n *Node) isMasterOfAnyPartition() bool {
 	for _, s := range n.spaces {
 		c := s.Committed()
 		if c == nil || len(c.Lacking) > 0 && len(c.View.Members) == 1 {
@@ -152,7 +152,8 @@ func (n *Node) masters() bool {
 	return false
 }
 
-func (s *Space) holdsAny() (any bool) {
+// holdsAnyReplica reports whether this node has a replica of any partition, complete or not.
+func (s *Space) holdsAnyReplica() (any bool) {
 	s.Copies(func(r *partition.Report) {
 		for pid := range r.Copies {
 			any = any || r.Copies[pid].State != lineage.None
@@ -161,8 +162,8 @@ func (s *Space) holdsAny() (any bool) {
 	return any
 }
 
-// quiescing returns the reason why a quiesced node has not handed everything over, or "".
-func (n *Node) quiescing(v *cluster.View) string {
+// whyQuiesceIncomplete returns the reason why a quiesced node has not handed everything over, or "".
+func (n *Node) whyQuiesceIncomplete(v *cluster.View) string {
 	i := v.Index(n.id)
 	if !n.quiesced.Load() || i < 0 {
 		return ""
@@ -172,7 +173,7 @@ func (n *Node) quiescing(v *cluster.View) string {
 			switch {
 			case !v.Members[i].Quiesced:
 				return "the cluster has not yet agreed that this node is quiesced; try again in a second"
-			case n.masters():
+			case n.isMasterOfAnyPartition():
 				return "this node is still handing partitions over; try again in a second"
 			}
 			return ""

@@ -16,13 +16,13 @@ func (n *Node) Lookup(space int, d *record.Digest, dst []byte) (r wire.Reply, bo
 	if s.votes != nil { // a majority has to confirm the View first
 		return r, dst, false
 	}
-	read, ok := s.begin(d)
+	read, ok := s.beginRead(d)
 	if !ok {
 		return r, dst, false
 	}
 	read.meta, read.body, read.found, ok = s.store.GetNow(d, dst)
 	now := n.Now()
-	if !ok || !s.valid(&read, d, now) {
+	if !ok || !s.isReadValid(&read, d, now) {
 		return r, dst, false
 	}
 	s.Stats.FastReads.Add(uint32(d.Partition()), 1)
@@ -43,17 +43,18 @@ func (n *Node) Ask(q *txn.Request) {
 		return
 	}
 	s.reserveRecord(q)
-	if s.waits && s.votes == nil && (q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader) {
+	if s.readsFromDevice && s.votes == nil && (q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader) {
 		if _, _, _, ready := s.store.GetNow(&q.Digest, nil); !ready {
-			s.fetchGet(q)
+			s.submitDeviceGet(q)
 			return
 		}
 	}
-	s.request(q)
+	s.runRequest(q)
 }
 
-// skipsReadTouch reports whether q is a read-touch that, according to the index, is not due. Most
-// are not due, and so cost neither the shard's lock nor a device read.
+// skipsReadTouch reports whether q is a read-touch (a TTL renewal caused by a read) for a record that,
+// according to the index, needs no renewal yet. That is true of most read-touches, which then cost neither
+// the shard's lock nor a device read.
 func (s *Space) skipsReadTouch(q *txn.Request) bool {
 	percent, ok := q.ReadTouch(q.Kind)
 	if !ok || !s.Routes.Serves(q.Digest.Partition()) {
@@ -66,8 +67,8 @@ func (s *Space) skipsReadTouch(q *txn.Request) bool {
 
 // ScanPage runs q and sends the wire.ScanReply to c.
 func (n *Node) ScanPage(c framing.Conn, q wire.Scan) {
-	p := &scanner{n: n, space: n.spaces[q.Namespace], conn: c, q: q}
-	if p.space.waits && n.host.Fetch(p.space, p) {
+	p := &scanner{n: n, space: n.spaces[q.Namespace], conn: c, request: q}
+	if p.space.readsFromDevice && n.host.Fetch(p.space, p) {
 		return
 	}
 	p.Read()

@@ -114,7 +114,7 @@ type Host interface {
 	// Keep requests a call of Space.StoreCopies.
 	Keep(s *Space)
 
-	// Event reports an event of heartbeat.
+	// Event reports an event from the heartbeat core.
 	Event(e *heartbeat.Event)
 	// Frozen reports that a ballot was accepted.
 	Frozen(ballot cluster.ViewKey)
@@ -163,37 +163,37 @@ type Node struct {
 	id     cluster.NodeID
 	host   Host
 	log    *slog.Logger
-	ctl    control
+	ctl    controlPlane
 	spaces []*Space
 
-	// The Host may call those methods of these parts that are safe for concurrent use.
+	// The Host may use these components, but only their methods that are safe for concurrent use.
 	Clock      *nodetime.Clock
 	Identity   *identity.Tracker
 	Progress   *progress.Exchange
 	Peers      *peers.Filter
 	Rejections peers.Rejections
 
-	absences   *nodetime.Absences
-	forwards   forwards
-	clients    clients
-	absent     repair.Absentees
-	arrival    arrival
-	progressMu sync.Mutex // serializes SendProgress; taken before the locks of the cores
+	absences    *nodetime.Absences
+	forwards    forwardTable
+	clients     clients
+	absentees   repair.Absentees
+	joinHistory joinHistory
+	progressMu  sync.Mutex // serializes SendProgress; taken before the locks of the cores
 
-	view          atomic.Pointer[cluster.View]
-	numbering     atomic.Pointer[numbering] // nil before the first View
-	heard         atomic.Pointer[Heard]
-	lease         atomic.Int64 // the cluster.Instant until which this node may serve
-	ahead         atomic.Int64 // nanoseconds by which the wall clock was ahead of the monotonic one at the last Awake
-	committedMS   atomic.Int64 // see CommittedMS
-	frozen        atomic.Bool
-	leaving       atomic.Bool
-	quiesced      atomic.Bool            // by an operator, or because no device works; a restart ends it
-	withdrawn     atomic.Bool            // see Withdraw
-	problem       atomic.Pointer[string] // why this node has permanently stopped serving, or nil
-	forwardsSince atomic.Int64           // cluster.Instant; see forwardsEnded
-	overdue       atomic.Uint64
-	refused       refusals
+	view              atomic.Pointer[cluster.View]
+	numbering         atomic.Pointer[namespaceNumbering] // nil before the first View
+	livePeers         atomic.Pointer[Heard]
+	leaseExpiry       atomic.Int64 // the cluster.Instant until which this node may serve
+	wallClockOffset   atomic.Int64 // nanoseconds by which the wall clock was ahead of the monotonic one at the last Awake
+	committedMS       atomic.Int64 // see CommittedMS
+	frozen            atomic.Bool
+	leaving           atomic.Bool
+	quiesced          atomic.Bool            // set by an operator, or when all devices have failed; not persisted
+	withdrawn         atomic.Bool            // see Withdraw
+	fatalProblem      atomic.Pointer[string] // why this node has permanently stopped serving, or nil
+	forwardsWaitStart atomic.Int64           // the cluster.Instant at which a leaving node began to wait for its forwards
+	overdueRequests   atomic.Uint64
+	deniedRequests    denialCounter
 }
 
 // New returns a Node without namespaces that is in no cluster.
@@ -205,8 +205,8 @@ func New(cfg Config) *Node {
 	}
 	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
 	n.Identity = identity.New(identity.Config{Node: n, ClusterKey: clusterKey(cfg.Cluster), Dir: cfg.Dir, Log: cfg.Log})
-	n.ctl.sealer = quorum.NewSealer(n.id, n.host, func() bool { return n.ctl.ms.Frozen() })
-	n.Progress = progress.New(progress.Config{Self: n.id, Sender: n.host, Stopped: n.applyStopped})
+	n.ctl.sealer = quorum.NewSealer(n.id, n.host, func() bool { return n.ctl.membership.Frozen() })
+	n.Progress = progress.New(progress.Config{Self: n.id, Sender: n.host, Stopped: n.applyStopWrites})
 	n.Peers = peers.NewFilter(n.host, n.log)
 	n.Clock = nodetime.NewClock(n.host, n.log, cfg.ClockTolerance)
 	n.absences = nodetime.NewAbsences(n.Clock, cfg.Dir)
@@ -231,14 +231,14 @@ func (n *Node) IsFrozen() bool { return n.frozen.Load() }
 
 // Problem returns the reason why this node has permanently stopped serving, or "".
 func (n *Node) Problem() string {
-	if p := n.problem.Load(); p != nil {
+	if p := n.fatalProblem.Load(); p != nil {
 		return *p
 	}
 	return ""
 }
 
 // Overdue returns the number of requests that arrived too late to be worth serving.
-func (n *Node) Overdue() uint64 { return n.overdue.Load() }
+func (n *Node) Overdue() uint64 { return n.overdueRequests.Load() }
 
 // Forwarded returns the number of forwarded requests in flight.
 func (n *Node) Forwarded() int { return n.forwards.len() }

@@ -185,7 +185,7 @@ func TestNoPulseGrantsALeaseAfterFreeze(t *testing.T) {
 	h.node.Freeze(cluster.ViewKey{Counter: 99, Proposer: 2, Inc: 1}, nil)
 	h.now = h.now.Add(10 * time.Millisecond)
 	hear(2, true)
-	h.node.settle(h.now)
+	h.node.applyControlEffects(h.now)
 	if len(h.pulses) == 0 {
 		t.Fatal("a pulse that asks was not answered")
 	}
@@ -211,7 +211,7 @@ func startStoringVotes(t *testing.T) (h *alone, bank *Space) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.ctl.ms.Want(h.now)
+	n.ctl.membership.Want(h.now)
 	h.run(time.Second)
 	h.slow = true
 	if _, err := n.SetRoster("bank", quorum.RosterChange{}); err != nil {

@@ -21,18 +21,18 @@ func (n *Node) reportAbsences(r *partition.MemberReport, members []cluster.Membe
 	}
 }
 
-// tickAbsences lets time pass for the core. Call it after each check of the clock, before records are
-// removed by the new time.
+// tickAbsences advances the time of the absence tracker. Call it after each check of the clock, before any
+// record is removed on the basis of the new time.
 func (n *Node) tickAbsences(now cluster.Instant) {
-	leased := cluster.Instant(n.lease.Load()) > now
+	leased := cluster.Instant(n.leaseExpiry.Load()) > now
 	n.absences.Tick(now, n.view.Load(), leased)
-	n.noteServed(now)
+	n.recordServingTime(now)
 }
 
-// noteServed records that this node's replicas are current, if it holds a lease.
-func (n *Node) noteServed(now cluster.Instant) {
+// recordServingTime records that this node's replicas are current, if it holds a lease.
+func (n *Node) recordServingTime(now cluster.Instant) {
 	v := n.view.Load()
-	if v == nil || cluster.Instant(n.lease.Load()) <= now || len(n.spaces) == 0 {
+	if v == nil || cluster.Instant(n.leaseExpiry.Load()) <= now || len(n.spaces) == 0 {
 		return
 	}
 	if n.absences.Core.NoteServing(n.absences.Time(now), v.Key) {
@@ -40,8 +40,9 @@ func (n *Node) noteServed(now cluster.Instant) {
 	}
 }
 
-// noteMerged ends the waiting for merges, and for other nodes, when no replica depends on it.
-func (n *Node) noteMerged() {
+// finishCompletedMerges updates the absence tracker once migrations have finished, once no replica needs
+// merging, and once no replica waits for absent nodes.
+func (n *Node) finishCompletedMerges() {
 	a, v := n.absences, n.view.Load()
 	if v == nil || n.frozen.Load() {
 		return
@@ -51,17 +52,18 @@ func (n *Node) noteMerged() {
 			a.NoteMigrated(v)
 		}
 	}
-	if a.Core.IsUnmerged() && !slices.ContainsFunc(n.spaces, (*Space).holdsUnmerged) {
+	if a.Core.IsUnmerged() && !slices.ContainsFunc(n.spaces, (*Space).hasUnmergedReplica) {
 		a.Core.SetMerged()
 	}
 	counter, awaits := a.Core.Awaits()
-	if awaits && !slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.holdsFullUpTo(counter) }) {
+	if awaits && !slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.hasFullReplicaUpToView(counter) }) {
 		a.Core.StopWaiting() // the replicas were revived or replaced
 	}
 }
 
-// holdsFullUpTo reports whether an AP namespace has a Full replica whose view counter is at most counter.
-func (s *Space) holdsFullUpTo(counter uint64) (found bool) {
+// hasFullReplicaUpToView reports whether an AP namespace has a Full replica whose view counter is at most
+// counter.
+func (s *Space) hasFullReplicaUpToView(counter uint64) (found bool) {
 	s.Copies(func(r *partition.Report) {
 		found = slices.ContainsFunc(r.Copies[:], func(k lineage.Copy) bool {
 			return k.State == lineage.Full && k.Key.Counter <= counter
@@ -70,9 +72,8 @@ func (s *Space) holdsFullUpTo(counter uint64) (found bool) {
 	return found && s.votes == nil
 }
 
-// holdsUnmerged reports whether this node has records in a replica that is not up to date, of a
-// partition that is served.
-func (s *Space) holdsUnmerged() (found bool) {
+// hasUnmergedReplica reports whether this node has a non-empty, outdated replica of an available partition.
+func (s *Space) hasUnmergedReplica() (found bool) {
 	c := s.Committed()
 	if c == nil || s.votes != nil {
 		return false
@@ -88,15 +89,16 @@ func (s *Space) holdsUnmerged() (found bool) {
 
 // storeTimesSoon makes the next Turn check the clock and write the file.
 func (n *Node) storeTimesSoon(now cluster.Instant) {
-	n.ctl.clockCheckAt = now
+	n.ctl.nextClockCheck = now
 	n.absences.StoreSoon(now)
 }
 
 // storeTimes starts to write the times file if that is due.
 //
-// It requests a new view if the file has long been behind in the current one. The next process would
-// otherwise count as rolled back. Either this node cannot store the new view and stops serving, or the
-// file has no time for that view, which is no evidence.
+// If writes of the file have been failing or hanging for too long in the current view, storeTimes requests a
+// new view. Otherwise the stale time in the file would make the next process look rolled back. The new view
+// prevents that in either case: if this node cannot store the view, it stops serving; if it can, the file has
+// no time for that view, which does not count as evidence of a rollback.
 func (n *Node) storeTimes(now cluster.Instant) {
 	v := n.view.Load()
 	if n.cfg.Dir == nil || v == nil {
@@ -104,7 +106,7 @@ func (n *Node) storeTimes(now cluster.Instant) {
 	}
 	isStoredAP := func(s *Space) bool { return s.cfg.Dir != nil && s.votes == nil }
 	if n.absences.IsBehind(now, v.Key) && slices.ContainsFunc(n.spaces, isStoredAP) {
-		n.ctl.ms.Want(now)
+		n.ctl.membership.Want(now)
 	}
 	n.absences.Store(now, v.Key)
 }
@@ -112,12 +114,12 @@ func (n *Node) storeTimes(now cluster.Instant) {
 // loadTimes starts the clock and the absences from the times file.
 func (n *Node) loadTimes(st *membership.State) {
 	storedMS, byOlderRelease := n.absences.Load(n.id, n.cfg.MaxAbsence, st)
-	if byOlderRelease { // if that was after a downgrade, the provenance files are outdated
+	if byOlderRelease { // after a downgrade to that release, the provenance files are outdated
 		for _, s := range n.spaces {
 			s.provenance.Add(partition.UnknownProvenance(st.View.Key.Counter))
 		}
 	}
-	n.Clock.Start(storedMS, n.absences.Core.ClusterSize(), n.empty())
+	n.Clock.Start(storedMS, n.absences.Core.ClusterSize(), n.holdsNoData())
 }
 
 // AbsentNodes returns for how long each former member has been absent, for those that left within
@@ -130,9 +132,9 @@ func (n *Node) AbsentNodes() map[cluster.NodeID]time.Duration {
 // its lease and takes no part in view changes, so it neither serves nor holds current replicas.
 func (n *Node) checkClock(now cluster.Instant) {
 	before := n.Clock.State()
-	state := n.Clock.Check(n.ctl.hb, n.view.Load() != nil)
+	state := n.Clock.Check(n.ctl.heartbeat, n.view.Load() != nil)
 	if !state.Verdict.Serves() {
-		n.lease.Store(0)
+		n.leaseExpiry.Store(0)
 	}
 	n.tickAbsences(now)
 	report := n.Clock.Announce(now, &state)
@@ -141,8 +143,8 @@ func (n *Node) checkClock(now cluster.Instant) {
 	if withdrawn {
 		report.Standing = max(report.Standing, wire.ClockWithdrawn)
 	}
-	n.ctl.hb.SetClock(now, report)
-	n.ctl.ms.SetWithdrawn(now, withdrawn || !state.Verdict.Serves())
+	n.ctl.heartbeat.SetClock(now, report)
+	n.ctl.membership.SetWithdrawn(now, withdrawn || !state.Verdict.Serves())
 	n.Clock.LogChange(&before, &state)
 }
 
@@ -152,6 +154,6 @@ func (n *Node) admitClock(m *viewplan.Cluster) bool {
 	if n.view.Load() != nil || n.Clock.State().Verdict == wallclock.Confirmed {
 		return true
 	}
-	n.ctl.clockCheckAt = n.host.Now()
+	n.ctl.nextClockCheck = n.host.Now()
 	return n.Clock.Admit(m, n.id)
 }

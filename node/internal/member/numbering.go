@@ -10,11 +10,11 @@ import (
 	"headroom/node/wire"
 )
 
-// Frames name a namespace by one byte, and members may have different namespaces.
+// Frames identify a namespace by a one-byte number, and members may have different sets of namespaces.
 //
-// Between nodes the byte is the receiver's Space.ID, which the sender knows from the
-// receiver's report. Those frames carry the key of their View, so another process of the
-// receiver ignores them. Forwarded requests carry a hash of the name instead (forward.go).
+// Between nodes, the number is the receiver's Space.ID, which the sender learns from the receiver's report.
+// These frames carry the key of their View, so the receiver ignores them if it has restarted. Forwarded
+// requests carry a hash of the namespace's name instead of the View key (forward.go).
 //
 // Clients use the positions in the partition map. All members of a View send the same
 // positions, and a namespace keeps its position when others are added or removed. So clients
@@ -22,8 +22,8 @@ import (
 // number gets another name only when two clusters merge that gave it to different
 // namespaces, or after all 32 have been used. A connection that uses such a number is closed.
 
-// idAt returns the Space.ID of this namespace on another member of its View.
-func (s *Space) idAt(peer cluster.NodeID) (id uint8, ok bool) {
+// idOnPeer returns the Space.ID of this namespace on another member of its View.
+func (s *Space) idOnPeer(peer cluster.NodeID) (id uint8, ok bool) {
 	c := s.plan.Load()
 	if c == nil {
 		return 0, false
@@ -38,36 +38,37 @@ func (s *Space) idAt(peer cluster.NodeID) (id uint8, ok bool) {
 	return c.IDs[i], c.IDs[i] != viewplan.NoID
 }
 
-// numbering translates the numbers of clients under one View. It never changes.
-type numbering struct {
+// namespaceNumbering maps the namespace numbers that clients use to namespaces, for one View. It is
+// immutable.
+type namespaceNumbering struct {
 	*viewplan.Cluster
-	epoch  uint64                     // counts the Views of this process
-	spaces [wire.MaxNamespaces]*Space // indexed by number; nil if this node lacks the namespace
-	names  [wire.MaxNamespaces]string // the last name that each number had in this process
-	since  [wire.MaxNamespaces]uint64 // the epoch in which the number was reassigned; zero if never
+	epoch           uint64                     // counts the Views of this process
+	spaces          [wire.MaxNamespaces]*Space // indexed by number; nil if this node lacks the namespace
+	lastNames       [wire.MaxNamespaces]string // the last name that each number had in this process
+	reassignedEpoch [wire.MaxNamespaces]uint64 // the epoch in which the number was reassigned; zero if never
 }
 
-// installNumbers makes the numbers of a View the ones that clients use.
-func (n *Node) installNumbers(m *viewplan.Cluster) {
-	next := &numbering{Cluster: m, epoch: 1}
+// installNamespaceNumbers publishes the namespace numbers of a View for use by clients, and stores them.
+func (n *Node) installNamespaceNumbers(m *viewplan.Cluster) {
+	next := &namespaceNumbering{Cluster: m, epoch: 1}
 	if last := n.numbering.Load(); last != nil {
 		next.epoch = last.epoch + 1
-		next.names, next.since = last.names, last.since
+		next.lastNames, next.reassignedEpoch = last.lastNames, last.reassignedEpoch
 	}
 	for at, name := range m.Numbers {
 		if name == "" {
 			continue
 		}
-		if next.names[at] != "" && next.names[at] != name {
-			next.since[at] = next.epoch
+		if next.lastNames[at] != "" && next.lastNames[at] != name {
+			next.reassignedEpoch[at] = next.epoch
 		}
-		next.names[at] = name
-		next.spaces[at], _ = n.spaceOf(name) // nil if this node does not have it
+		next.lastNames[at] = name
+		next.spaces[at], _ = n.spaceByName(name) // nil if this node does not have it
 	}
 	n.numbering.Store(next)
 	n.Rejections.Forget(m.View)
-	n.arrival.note(m, m.View.Index(n.id))
-	if err := n.ctl.known.Commit(n.cfg.Dir, m, n.spaceNames()); err != nil {
+	n.joinHistory.recordView(m, m.View.Index(n.id))
+	if err := n.ctl.knownNamespaces.Commit(n.cfg.Dir, m, n.spaceNames()); err != nil {
 		n.log.Warn("cannot store the namespace numbers", "err", err)
 	}
 }
@@ -76,18 +77,18 @@ func (n *Node) installNumbers(m *viewplan.Cluster) {
 // two namespaces. The client reconnects and gets the current map.
 var ErrRenumbered = errors.New("the namespaces have been renumbered; connect again")
 
-// namesNamespace reports whether a client's frame begins with the number of a namespace.
-func namesNamespace(k wire.Kind) bool {
-	return k >= wire.KindGet && k <= wire.KindBatchPut || k == wire.KindScan || isShipping(k)
+// startsWithNamespace reports whether a client's frame begins with the number of a namespace.
+func startsWithNamespace(k wire.Kind) bool {
+	return k >= wire.KindGet && k <= wire.KindBatchPut || k == wire.KindScan || isXDRKind(k)
 }
 
-func isShipping(k wire.Kind) bool {
+func isXDRKind(k wire.Kind) bool {
 	return k == wire.KindShip || k == wire.KindSums || k == wire.KindOffer
 }
 
-// translate replaces the client's number at the start of payload by the Space.ID, or by
+// translateNamespaceNumber replaces the client's number at the start of payload by the Space.ID, or by
 // viewplan.NoID. It returns false if it has answered the frame or closed the connection instead.
-func (n *Node) translate(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
+func (n *Node) translateNamespaceNumber(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	x, number := n.numbering.Load(), int(payload[0])
 	retry := wire.StatusOK
 	payload[0] = viewplan.NoID
@@ -95,7 +96,7 @@ func (n *Node) translate(c framing.Conn, s *Session, h wire.Header, payload []by
 	case x == nil:
 		retry = wire.StatusUnavailable
 	case number >= len(x.Numbers):
-	case x.since[number] > s.epoch:
+	case x.reassignedEpoch[number] > s.numberingEpoch:
 		c.Close(ErrRenumbered)
 		return false
 	case x.spaces[number] != nil:
@@ -103,7 +104,7 @@ func (n *Node) translate(c framing.Conn, s *Session, h wire.Header, payload []by
 	case x.Spaces[x.Numbers[number]] != nil:
 		retry = wire.StatusNotMaster // other members have the namespace
 	}
-	if retry == wire.StatusOK || isShipping(h.Kind) { // links use their own response kinds
+	if retry == wire.StatusOK || isXDRKind(h.Kind) { // links use their own response kinds
 		return true
 	}
 	c.Reply(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: retry})

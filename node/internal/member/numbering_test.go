@@ -21,12 +21,12 @@ func TestAConnectionNeverUsesANumberForTwoNamespaces(t *testing.T) {
 	install := func(numbers ...string) {
 		m := *n.numbering.Load().Cluster
 		m.Numbers, m.Spaces = numbers, map[string]*viewplan.Namespace{"default": m.Spaces["default"], "other": m.Spaces["default"]}
-		n.installNumbers(&m)
+		n.installNamespaceNumbers(&m)
 	}
 	get := func(c *refusing, number uint8) {
 		n.Receive(c, &c.session, wire.Header{Kind: wire.KindGet}, (&wire.Request{Namespace: number}).Append(nil))
 	}
-	before := &refusing{caller: caller{t: t, session: Session{epoch: 1}}}
+	before := &refusing{caller: caller{t: t, session: Session{numberingEpoch: 1}}}
 	install("default", "other")
 	for number, want := range []wire.Status{wire.StatusNotFound, wire.StatusNotMaster, wire.StatusNamespace} {
 		if get(before, uint8(number)); before.reply.Status != want || before.closed != nil {
@@ -37,7 +37,7 @@ func TestAConnectionNeverUsesANumberForTwoNamespaces(t *testing.T) {
 	if get(before, 1); before.closed != ErrRenumbered {
 		t.Errorf("after the numbers were exchanged: %v, closed %v", before.reply.Status, before.closed)
 	}
-	after := &refusing{caller: caller{t: t, session: Session{epoch: n.numbering.Load().epoch}}}
+	after := &refusing{caller: caller{t: t, session: Session{numberingEpoch: n.numbering.Load().epoch}}}
 	if get(after, 1); after.reply.Status != wire.StatusNotFound || after.closed != nil {
 		t.Errorf("on a new connection: %v, closed %v", after.reply.Status, after.closed)
 	}
@@ -54,7 +54,7 @@ func TestAForwardedRequestForAnotherNamespaceIsRejected(t *testing.T) {
 			t.Errorf("id %x: %d answers, %v, want %v", id, c.answers, c.reply.Status, want)
 		}
 	}
-	f(nameTag("default")|1, wire.StatusNotFound)
-	f(nameTag("archive")|1, wire.StatusNotMaster)
+	f(nameHashTag("default")|1, wire.StatusNotFound)
+	f(nameHashTag("archive")|1, wire.StatusNotMaster)
 	f(1, wire.StatusNotMaster) // from an older release that is not a member
 }

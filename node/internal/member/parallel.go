@@ -8,9 +8,9 @@ import (
 	"headroom/node/wire"
 )
 
-// With SpaceConfig.Parallel, a migration copies no record under the migration's lock. The sender
-// reads records by a Fetch, and encodes them from an outbox. The receiver stores them ahead of the
-// migration core, which then finds them in place.
+// With SpaceConfig.Parallel, a migration copies no record while it holds the migration lock. The sender reads
+// the records with a Fetch, and encodes them when it flushes the outbox. The receiver stores the records
+// before it passes the message to the migration core, which finds them already stored.
 
 // outboxQueues is the number of goroutines that can encode migration messages at the same time.
 const outboxQueues = 16
@@ -19,20 +19,20 @@ const outboxQueues = 16
 // messages are sent in order, because they share a queue that one goroutine at a time drains.
 type outbox struct {
 	mu      sync.Mutex // guards all below; a leaf lock
-	queues  [outboxQueues][]outgoing
+	queues  [outboxQueues][]migrationMessage
 	sending [outboxQueues]bool
 }
 
-type outgoing struct {
+type migrationMessage struct {
 	to        cluster.NodeID
 	partition int
 	message   framing.Message
 }
 
-// add queues a message. Only messages with records are encoded later, because the core never
-// modifies records.
+// add queues a message. A message with records is encoded when it is sent, which is safe because the core
+// never modifies records. Other messages are encoded immediately.
 func (o *outbox) add(to cluster.NodeID, m *wire.Migrate) {
-	x := outgoing{to: to, partition: int(m.Partition)}
+	x := migrationMessage{to: to, partition: int(m.Partition)}
 	if m.Step == wire.StepRecords {
 		x.message = new(*m)
 	} else {
@@ -44,7 +44,7 @@ func (o *outbox) add(to cluster.NodeID, m *wire.Migrate) {
 }
 
 // flush sends the queues that no other goroutine is sending.
-func (o *outbox) flush(send func(outgoing)) {
+func (o *outbox) flush(send func(migrationMessage)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for i := range o.queues {
@@ -66,11 +66,11 @@ func (s *Space) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
 	if s.cfg.Parallel {
 		s.mig.outbox.add(to, m)
 	} else {
-		s.sendMigrate(outgoing{to, int(m.Partition), m})
+		s.sendMigrate(migrationMessage{to, int(m.Partition), m})
 	}
 }
 
-func (s *Space) sendMigrate(x outgoing) {
+func (s *Space) sendMigrate(x migrationMessage) {
 	s.n.host.SendStriped(x.to, framing.Bulk, x.partition, wire.Header{Kind: wire.KindMigrate}, x.message)
 }
 
@@ -82,29 +82,31 @@ func (s *Space) unlockMigration() {
 	}
 }
 
-// storeAhead stores the records of a fill outside the migration lock, if the core would accept them
+// storeRecordsOutsideLock stores the records of a fill outside the migration lock, if the core would accept them
 // now. The core treats this like a partially stored message: it has not counted the message, and
-// applies it again. Freezes, commits and drops wait for migrator.storing, so no record is stored
+// applies it again. Freezes, commits and drops wait for migrator.unlockedStores, so no record is stored
 // after them.
-func (s *Space) storeAhead(from cluster.NodeID, m *wire.Migrate) {
+func (s *Space) storeRecordsOutsideLock(from cluster.NodeID, m *wire.Migrate) {
 	if !s.cfg.Parallel || m.Step != wire.StepRecords || !s.beginStoring(from, m) {
 		return
 	}
-	defer s.mig.storing.Done()
+	defer s.mig.unlockedStores.Done()
 	for i := range m.Records {
 		r := &m.Records[i]
-		if _, _, _, err := (records{s.store, s}).PutNewer(&r.Digest, r.Meta, r.Body); err != nil {
+		if _, _, _, err := (trackingStore{s.store, s}).PutNewer(&r.Digest, r.Meta, r.Body); err != nil {
 			return // the core gets the same error, and handles it
 		}
 	}
 }
 
+// beginStoring reports whether the migration core would store the records of m. If so, the caller must call
+// migrator.unlockedStores.Done after it has stored them.
 func (s *Space) beginStoring(from cluster.NodeID, m *wire.Migrate) bool {
 	s.mig.mu.Lock()
 	defer s.mig.mu.Unlock()
 	ok := s.mig.core.WouldStore(from, m)
 	if ok {
-		s.mig.storing.Add(1)
+		s.mig.unlockedStores.Add(1)
 	}
 	return ok
 }

@@ -69,12 +69,12 @@ func fillInParallel(t *testing.T, records int, prepare func(*lockWatcher)) (send
 	}
 	for i := range records {
 		q := wire.Request{Digest: record.Digest{0, 0, 0, 0, byte(i)}, Body: body}
-		all[0].space.request(&txn.Request{Kind: wire.KindPut, From: txn.Origin{Conn: &caller{t: t}}, Deadline: 1 << 40, Request: q})
+		all[0].space.runRequest(&txn.Request{Kind: wire.KindPut, From: txn.Origin{Conn: &caller{t: t}}, Deadline: 1 << 40, Request: q})
 	}
 	prepare(engines[1])
 	commitAll(all, 2, 2, 1)
-	all[0].space.confirm(2) // as its heartbeat does
-	all[1].space.confirm(1)
+	all[0].space.confirmMemberCommitted(2) // as its heartbeat does
+	all[1].space.confirmMemberCommitted(1)
 	for busy, queue := true, all[0].queue; busy; {
 		a, _ := all[0].space.TickMigration(1)
 		b, _ := all[1].space.TickMigration(1)
@@ -135,7 +135,7 @@ func TestTheOutboxKeepsTheOrderOfEachPartition(t *testing.T) {
 				next++
 				o.add(2, &wire.Migrate{Step: wire.StepRecords, Partition: uint16(next % partitions), Seq: next})
 				lock.Unlock()
-				o.flush(func(x outgoing) {
+				o.flush(func(x migrationMessage) {
 					runtime.Gosched()
 					mu.Lock()
 					defer mu.Unlock()

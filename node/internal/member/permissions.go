@@ -19,8 +19,8 @@ type Limits struct {
 	Link       uint8    // if not zero, the client is a link from this cluster and may do nothing else
 }
 
-// allows reports whether a client may send a frame. Unknown kinds are rejected.
-func (n *Node) allows(l *Limits, k wire.Kind, payload []byte) bool {
+// isRequestAllowed reports whether a client may send a frame. Unknown kinds are rejected.
+func (n *Node) isRequestAllowed(l *Limits, k wire.Kind, payload []byte) bool {
 	if k == wire.KindHello || l.Link != 0 {
 		return k == wire.KindHello || k >= wire.KindLinkHello && k <= wire.KindWanted
 	}
@@ -38,15 +38,15 @@ func (n *Node) allows(l *Limits, k wire.Kind, payload []byte) bool {
 	case wire.KindGet, wire.KindGetHeader, wire.KindBatchGet, wire.KindScan:
 		return true
 	case wire.KindOperate:
-		return !l.ReadOnly || onlyReads(payload)
+		return !l.ReadOnly || hasOnlyReadOps(payload)
 	case wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindBatchPut:
 		return !l.ReadOnly
 	}
 	return false
 }
 
-// onlyReads reports whether an operate request consists only of reads.
-func onlyReads(payload []byte) bool {
+// hasOnlyReadOps reports whether an operate request consists only of reads.
+func hasOnlyReadOps(payload []byte) bool {
 	var q wire.Request
 	if q.Parse(payload) != nil {
 		return false
@@ -65,7 +65,7 @@ func (n *Node) isStrongWrite(k wire.Kind, payload []byte) bool {
 	case wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindBatchPut:
 		return true
 	case wire.KindOperate:
-		return !onlyReads(payload)
+		return !hasOnlyReadOps(payload)
 	}
 	return false
 }
@@ -74,15 +74,15 @@ func (n *Node) isStrongWrite(k wire.Kind, payload []byte) bool {
 // that were already in flight may still arrive.
 const retryGrace = 5 * time.Second
 
-// warnRepeats logs, once per connection, that a client keeps sending writes without wire.FlagOnce
+// warnAboutUnsafeRetries logs, once per connection, that a client keeps sending writes without wire.FlagOnce
 // after a rejection. Only clients of an older release do that.
-func (n *Node) warnRepeats(s *Session) {
+func (n *Node) warnAboutUnsafeRetries(s *Session) {
 	now := n.host.Now()
 	switch {
-	case s.refusedAt == 0:
-		s.refusedAt = now
-	case s.refusedAt != cluster.Never && now.Sub(s.refusedAt) > retryGrace:
-		s.refusedAt = cluster.Never
+	case s.firstRejectedWriteAt == 0:
+		s.firstRejectedWriteAt = now
+	case s.firstRejectedWriteAt != cluster.Never && now.Sub(s.firstRejectedWriteAt) > retryGrace:
+		s.firstRejectedWriteAt = cluster.Never
 		n.log.Warn("rejecting a write to a strong-consistency namespace from a client of an older release: " +
 			"rebuild the client with this release of node/client")
 	}
@@ -95,26 +95,28 @@ func (n *Node) MayCommand(s *Session, changes bool) bool {
 	if s.Limits == nil || !changes && s.Limits.Link == 0 {
 		return true
 	}
-	n.refuse(s.Limits)
+	n.recordDeniedRequest(s.Limits)
 	return false
 }
 
-// refusalsEvery is the minimum interval between log lines about rejected requests.
-const refusalsEvery = time.Minute
+// denialLogInterval is the minimum interval between log lines about rejected requests.
+const denialLogInterval = time.Minute
 
-// refusals counts the requests that were rejected because of a client's limits.
-type refusals struct {
-	count atomic.Uint64
-	said  atomic.Int64 // Host.Now of the last log line; zero if none
+// denialCounter counts the requests that were rejected because of a client's limits.
+type denialCounter struct {
+	count        atomic.Uint64
+	lastLoggedAt atomic.Int64 // Host.Now of the last log line; zero if none
 }
 
 // NotAllowed counts the requests that were refused because of the client's Limits.
-func (n *Node) NotAllowed() uint64 { return n.refused.count.Load() }
+func (n *Node) NotAllowed() uint64 { return n.deniedRequests.count.Load() }
 
-func (n *Node) refuse(l *Limits) {
-	total := n.refused.count.Add(1)
-	now, said := int64(n.host.Now()), n.refused.said.Load()
-	if said != 0 && now-said < int64(refusalsEvery) || !n.refused.said.CompareAndSwap(said, now) {
+// recordDeniedRequest counts a request that the client's limits forbid, and logs at most one per
+// denialLogInterval.
+func (n *Node) recordDeniedRequest(l *Limits) {
+	total := n.deniedRequests.count.Add(1)
+	now, said := int64(n.host.Now()), n.deniedRequests.lastLoggedAt.Load()
+	if said != 0 && now-said < int64(denialLogInterval) || !n.deniedRequests.lastLoggedAt.CompareAndSwap(said, now) {
 		return
 	}
 	n.log.Warn("rejecting a request that the client's credentials do not allow", "client", l.Client, "refused_so_far", total)

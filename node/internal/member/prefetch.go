@@ -8,18 +8,18 @@ import (
 	"headroom/node/wire"
 )
 
-// minPreview is the minimum number of requests for which prefetching their records together pays
+// minPrefetchRequests is the minimum number of requests for which prefetching their records together pays
 // off.
-const minPreview = 4
+const minPrefetchRequests = 4
 
 // Preview inspects the bytes that have arrived from a client, before Receive gets them frame by
 // frame. It prefetches the index entries and records of the leading single-record requests into the
 // CPU caches, so that their cache misses overlap. It has no other effect.
 func (n *Node) Preview(s *Session, frames []byte) {
-	const digestAt = wire.HeaderSize + 1 // after the namespace
+	const digestAt = wire.HeaderSize + 1 // the digest follows the one-byte namespace number
 	const digestEnd = digestAt + len(record.Digest{})
 	x := n.numbering.Load()
-	if x == nil || len(frames) < minPreview*digestEnd {
+	if x == nil || len(frames) < minPrefetchRequests*digestEnd {
 		return
 	}
 	number := frames[wire.HeaderSize]
@@ -38,7 +38,7 @@ func (n *Node) Preview(s *Session, frames []byte) {
 		s.digests = append(s.digests, *d)
 		frames = frames[min(len(frames), wire.HeaderSize+int(h.Length)):]
 	}
-	if len(s.digests) >= minPreview {
+	if len(s.digests) >= minPrefetchRequests {
 		space.store.Fetch(s.digests)
 	}
 }

@@ -7,30 +7,30 @@ import (
 	"headroom/node/wire"
 )
 
-// OwnProgress sums up this node's namespaces. Its View is zero while the namespaces
-// have not all committed the same View.
+// OwnProgress returns the total migration progress of this node's namespaces. The result is zero until all
+// namespaces have committed the same View.
 func (n *Node) OwnProgress() progress.Report {
 	var p progress.Report
 	for i, s := range n.spaces {
 		// The View is read first, so that an older View's progress is never reported under it.
-		com := s.Committed()
+		committed := s.Committed()
 		m := s.Progress()
-		if com == nil || i > 0 && com.View.Key != p.View {
+		if committed == nil || i > 0 && committed.View.Key != p.View {
 			return progress.Report{}
 		}
-		p.View = com.View.Key
-		if com.Removing { // its missing replicas must not block the rolling restart
+		p.View = committed.View.Key
+		if committed.Removing { // missing replicas of a namespace that is being removed must not block a rolling restart
 			m.UnderReplicated, m.Delayed, m.NoSpace = 0, 0, 0
 		}
 		p.Partitions += uint32(m.Partitions + m.UnderReplicated)
 		p.Moving = p.Moving || m.Partitions > 0
 		p.Delayed = p.Delayed || m.Delayed > 0
 		p.Declined = p.Declined || m.NoSpace > 0
-		if !s.hasNoRoster() && len(com.Lacking) == 0 { // members without the namespace may have the missing replicas
+		if !s.hasNoRoster() && len(committed.Lacking) == 0 { // members without the namespace may have the missing replicas
 			p.Unavailable += uint32(m.Unavailable)
 		}
 		p.Bytes += uint64(m.BytesLeft)
-		if s.refusesWrites() {
+		if s.rejectsWrites() {
 			p.Stopped |= 1 << i
 		}
 		if m.Stored {
@@ -49,9 +49,9 @@ func (n *Node) SendProgress() {
 	if v == nil {
 		return
 	}
-	if p.Done() && n.absent.DelayedUntil() != 0 {
+	if p.Done() && n.absentees.DelayedUntil() != 0 {
 		if sum, silent := n.ClusterProgress(v); silent == 0 && sum.Done() && sum.Unavailable == 0 {
-			n.absent.Forget(v.Key)
+			n.absentees.Forget(v.Key)
 		}
 	}
 	p.CaughtUp = !p.Moving && p.Unavailable == 0 && n.linksCaughtUp()
@@ -69,19 +69,20 @@ func (n *Node) receiveProgress(c framing.Conn, from cluster.NodeID, h wire.Heade
 		c.Close(err)
 		return
 	}
-	n.applyStoredBy(from, &p)
+	n.applyStoredViewReport(from, &p)
 }
 
-// applyStopped passes to each namespace the members that reject its writes. It is progress.Config.Stopped.
-func (n *Node) applyStopped(reports map[cluster.NodeID]progress.Report) {
+// applyStopWrites tells each namespace which members reject writes to it. It implements
+// progress.Config.Stopped.
+func (n *Node) applyStopWrites(reports map[cluster.NodeID]progress.Report) {
 	for _, s := range n.spaces {
 		var list []cluster.NodeID
 		for m, p := range reports {
-			if id, ok := s.idAt(m); ok && p.Stopped>>id&1 == 1 {
+			if id, ok := s.idOnPeer(m); ok && p.Stopped>>id&1 == 1 {
 				list = append(list, m)
 			}
 		}
-		s.setStopped(list)
+		s.setStopWritesMembers(list)
 	}
 }
 

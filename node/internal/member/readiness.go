@@ -8,15 +8,16 @@ import (
 	"headroom/node/partition"
 )
 
-// arrival records how this process came to share a View with other nodes.
-type arrival struct {
-	met           atomic.Bool // a View has had other members
-	joinedRunning atomic.Bool // one of them had been in an earlier View
+// joinHistory records whether this process has been in a View with other nodes, and whether those nodes were
+// already running when it joined them.
+type joinHistory struct {
+	metPeers      atomic.Bool // a View has had other members
+	joinedRunning atomic.Bool // one of those members had been in an earlier View
 }
 
-// note is called for each committed View. self is this node's index in it.
-func (a *arrival) note(m *viewplan.Cluster, self int) {
-	if len(m.Members) == 1 || a.met.Load() {
+// recordView updates the history for a committed View. self is this node's index in the View.
+func (a *joinHistory) recordView(m *viewplan.Cluster, self int) {
+	if len(m.Members) == 1 || a.metPeers.Load() {
 		return
 	}
 	for i := range m.Members {
@@ -24,23 +25,23 @@ func (a *arrival) note(m *viewplan.Cluster, self int) {
 			a.joinedRunning.Store(true)
 		}
 	}
-	a.met.Store(true)
+	a.metPeers.Store(true)
 }
 
 // HasMetPeers reports whether this process has been in a View with other members.
-func (n *Node) HasMetPeers() bool { return n.arrival.met.Load() }
+func (n *Node) HasMetPeers() bool { return n.joinHistory.metPeers.Load() }
 
 // JoinedRunningNodes reports whether this process joined nodes that were already serving. It is
 // false for the first node of a cluster, and for nodes that start together.
-func (n *Node) JoinedRunningNodes() bool { return n.arrival.joinedRunning.Load() }
+func (n *Node) JoinedRunningNodes() bool { return n.joinHistory.joinedRunning.Load() }
 
 // IsEmpty reports whether this node holds neither records nor tombstones.
-func (n *Node) IsEmpty() bool { return n.empty() }
+func (n *Node) IsEmpty() bool { return n.holdsNoData() }
 
 // WhyMigrating returns the reason why migrations may be running in the cluster, or "". Migrations
 // that wait for space or for the fill delay do not count.
 func (n *Node) WhyMigrating() string {
-	if sum, why := n.replication(n.view.Load()); sum.Moving || sum.Partitions == 0 {
+	if sum, why := n.replicationStatus(n.view.Load()); sum.Moving || sum.Partitions == 0 {
 		return why
 	}
 	return ""

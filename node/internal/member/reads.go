@@ -11,10 +11,10 @@ import (
 	"headroom/node/wire"
 )
 
-// read is an optimistic read that skips the shard's lock. The caller reads the record first.
-// Space.valid then checks that this node served the partition throughout, and that no write of the
+// optimisticRead is an optimistic read that skips the shard's lock. The caller reads the record first.
+// Space.isReadValid then checks that this node served the partition throughout, and that no write of the
 // record is in flight. A node that was paused in between therefore does not return stale data.
-type read struct {
+type optimisticRead struct {
 	space  *Space
 	ticket routing.Ticket
 	meta   record.Meta
@@ -22,20 +22,20 @@ type read struct {
 	found  bool
 }
 
-// begin starts a read if this node serves the partition. The caller then reads the record.
-func (s *Space) begin(d *record.Digest) (r read, serves bool) {
+// beginRead starts a read if this node serves the partition. The caller then reads the record.
+func (s *Space) beginRead(d *record.Digest) (r optimisticRead, serves bool) {
 	r.space = s
 	r.ticket, serves = s.Routes.Begin(d.Partition())
-	return r, serves && !(planted.Is(planted.LeaseBeforeRead) && s.leaseOver())
+	return r, serves && !(planted.Is(planted.LeaseBeforeRead) && s.leaseExpired())
 }
 
-// valid reports whether the result of a read may be returned at now.
-func (s *Space) valid(r *read, d *record.Digest, now txn.Now) bool {
+// isReadValid reports whether the result of a read may be returned at now.
+func (s *Space) isReadValid(r *optimisticRead, d *record.Digest, now txn.Now) bool {
 	return (now.Mono < now.Lease || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && s.Routes.Settled(d)
 }
 
 // reply returns the response to a get of the record.
-func (r *read) reply(now txn.Now, withBins bool) wire.Reply {
+func (r *optimisticRead) reply(now txn.Now, withBins bool) wire.Reply {
 	if r.found && r.space.Truncation.Truncated(r.meta.Version, r.body) {
 		return wire.Reply{Status: wire.StatusNotFound}
 	}
@@ -61,15 +61,15 @@ func (s *Space) expiryTimeMS(wallMS int64) int64 {
 	return wallMS
 }
 
-// request runs a single-record request whose deadline is set.
-func (s *Space) request(q *txn.Request) {
-	s.run(q.Digest.Partition(), func(core *txn.Core) { core.Request(s.n.Now(), q) })
+// runRequest runs a single-record request whose deadline is set.
+func (s *Space) runRequest(q *txn.Request) {
+	s.withPartitionCore(q.Digest.Partition(), func(core *txn.Core) { core.Request(s.n.Now(), q) })
 }
 
 // deleteVersion deletes a record if it still has the given version. backdate is
 // txn.Request.Backdate, and the reply goes to caller.
 func (s *Space) deleteVersion(v record.DigestVersion, backdate hlc.Stamp, caller framing.Caller, deadline cluster.Instant) {
-	s.request(&txn.Request{
+	s.runRequest(&txn.Request{
 		Request:   wire.Request{Namespace: s.id, Digest: v.Digest},
 		Only:      v.Version,
 		Backdate:  backdate,

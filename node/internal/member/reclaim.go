@@ -33,31 +33,31 @@ func (s *Space) newReclaimers() {
 		Clock:      s.n.Clock,
 		Host:       s.n.host,
 		Node:       s.n,
-		Namespace:  reclaimedSpace{s},
+		Namespace:  reclaimTarget{s},
 	})
-	s.Eviction = reclaim.NewEvictor(s.Reaper, reclaimedSpace{s})
+	s.Eviction = reclaim.NewEvictor(s.Reaper, reclaimTarget{s})
 	s.Eviction.SetThreshold(s.cfg.EvictUsed)
 }
 
-// reclaimedSpace implements reclaim.Namespace and reclaim.Replicas.
-type reclaimedSpace struct{ *Space }
+// reclaimTarget implements reclaim.Namespace and reclaim.Replicas.
+type reclaimTarget struct{ *Space }
 
-func (s reclaimedSpace) Declined() bool { return s.repairs.declined.Load() }
+func (s reclaimTarget) Declined() bool { return s.repairs.declinedReplicas.Load() }
 
-func (s reclaimedSpace) Linked() bool { return s.linked() }
+func (s reclaimTarget) Linked() bool { return s.hasXDRLinks() }
 
-func (s reclaimedSpace) Backdate(at hlc.Stamp) hlc.Stamp { return s.backdate(at) }
+func (s reclaimTarget) Backdate(at hlc.Stamp) hlc.Stamp { return s.backdatedStamp(at) }
 
-func (s reclaimedSpace) ExpiryTimeMS(wallMS int64) int64 { return s.expiryTimeMS(wallMS) }
+func (s reclaimTarget) ExpiryTimeMS(wallMS int64) int64 { return s.expiryTimeMS(wallMS) }
 
-func (s reclaimedSpace) Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.Caller, deadline cluster.Instant) {
+func (s reclaimTarget) Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.Caller, deadline cluster.Instant) {
 	s.deleteVersion(v, backdate, caller, deadline)
 }
 
 // KeepsTombstones reports whether a partition must keep its tombstones whatever their age, because
 // a replica that may have missed the deletes is being merged, or would be. A replica that is set
 // aside keeps its own deletes for a later merge.
-func (s reclaimedSpace) KeepsTombstones(pid int) bool {
+func (s reclaimTarget) KeepsTombstones(pid int) bool {
 	a, c := s.n.absences, s.Committed()
 	if c == nil || a.InGrace() {
 		return true
@@ -68,16 +68,16 @@ func (s reclaimedSpace) KeepsTombstones(pid int) bool {
 }
 
 // Deliveries returns what the namespace's links have delivered, or nil if it has no links.
-func (s reclaimedSpace) Deliveries() *xdr.Deliveries {
-	if !s.linked() || planted.Is(planted.LinkExpiryForgotten) {
+func (s reclaimTarget) Deliveries() *xdr.Deliveries {
+	if !s.hasXDRLinks() || planted.Is(planted.LinkExpiryForgotten) {
 		return nil
 	}
 	d := &xdr.Deliveries{UntilMS: s.n.Progress.DeliveredMS()}
-	if len(s.ships) == 0 {
+	if len(s.shippers) == 0 {
 		d.UntilMS = s.n.Now().WallMS
 	}
 	var targets []uint8
-	for _, x := range s.ships {
+	for _, x := range s.shippers {
 		if to := x.Destination(); to.Accepts {
 			targets = append(targets, to.Number)
 		} else if to.HasNamespace { // it may accept the namespace later

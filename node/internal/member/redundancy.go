@@ -7,10 +7,10 @@ import (
 	"headroom/node/internal/member/progress"
 )
 
-// replication returns the cluster's progress under v, and the reason why some available partition
+// replicationStatus returns the cluster's progress under v, and the reason why some available partition
 // may have fewer complete replicas than v assigns to it. The reason is "" only if every member has
 // reported, under v, that it has nothing left to migrate.
-func (n *Node) replication(v *cluster.View) (sum progress.Report, why string) {
+func (n *Node) replicationStatus(v *cluster.View) (sum progress.Report, why string) {
 	switch {
 	case v == nil:
 		return sum, "this node is not a member of a cluster"
@@ -33,7 +33,7 @@ func (n *Node) replication(v *cluster.View) (sum progress.Report, why string) {
 
 // whyDegraded returns the reason why a partition is unavailable or under-replicated in v, or "".
 func (n *Node) whyDegraded(v *cluster.View) string {
-	sum, why := n.replication(v)
+	sum, why := n.replicationStatus(v)
 	if sum.Unavailable > 0 {
 		return "some partitions are already unavailable"
 	}
@@ -70,17 +70,17 @@ func (n *Node) SafeToStop() (bool, string) {
 	if why := n.whySetAside(); why != "" {
 		return false, why
 	}
-	if why := n.quiescing(v); why != "" {
+	if why := n.whyQuiesceIncomplete(v); why != "" {
 		return false, why
 	}
-	yes := "every partition has a complete replica on another node"
+	whySafe := "every partition has a complete replica on another node"
 	for _, s := range n.spaces {
 		why := ""
 		if s.votes != nil {
 			why = s.votes.NeedsVote()
 		}
 		c := s.Committed()
-		if why == "" && c.Table.RF() < 2 && s.holdsAny() {
+		if why == "" && c.Table.RF() < 2 && s.holdsAnyReplica() {
 			why = "namespace " + s.cfg.Name + ": this node holds the only replica of its partitions"
 			if len(c.View.Members) > 1 && !n.quiesced.Load() {
 				why += "; run `headroom-node quiesce --wait 5m` to move them to other nodes first"
@@ -89,10 +89,10 @@ func (n *Node) SafeToStop() (bool, string) {
 		switch {
 		case why == "":
 		case c.Removing:
-			yes += "; except in namespace " + s.cfg.Name + ", which is being removed and becomes unavailable"
+			whySafe += "; except in namespace " + s.cfg.Name + ", which is being removed and becomes unavailable"
 		default:
 			return false, why
 		}
 	}
-	return true, yes
+	return true, whySafe
 }

@@ -10,22 +10,22 @@ import (
 	"headroom/node/internal/protocol/txn"
 )
 
-// repairEvery is the minimum interval between requests for a new View because replicas were lost or
+// minRepairInterval is the minimum interval between requests for a new View because replicas were lost or
 // may have diverged. Repairs within the interval share one View.
-const repairEvery = time.Second
+const minRepairInterval = time.Second
 
-// repairs holds the reasons for which a namespace needs a new View.
-type repairs struct {
-	divergence repair.Divergence
-	yielded    atomic.Bool // this node has drained partitions for the next View
-	declined   atomic.Bool // this node has declined replicas in the current View
+// repairState holds the reasons for which a namespace needs a new View.
+type repairState struct {
+	divergence         repair.Divergence
+	drainedForNextView atomic.Bool // this node has drained partitions for the next View
+	declinedReplicas   atomic.Bool // this node has declined replicas in the current View
 
-	mu    sync.Mutex // guards slots
-	slots []int      // devices that have failed since this node's last report
+	mu                sync.Mutex // guards failedDeviceSlots
+	failedDeviceSlots []int      // devices that have failed since this node's last report
 
 	// These belong to the control plane.
-	refill repair.Refill
-	at     cluster.Instant // earliest time for the next View request
+	refill            repair.Refill
+	nextViewRequestAt cluster.Instant // earliest time for the next View request
 }
 
 // DeviceFailed reports that a device was marked failed. Writes that were waiting to become durable
@@ -33,7 +33,7 @@ type repairs struct {
 func (s *Space) DeviceFailed(slot int) {
 	s.Gate.Fail()
 	s.repairs.mu.Lock()
-	s.repairs.slots = append(s.repairs.slots, slot)
+	s.repairs.failedDeviceSlots = append(s.repairs.failedDeviceSlots, slot)
 	s.repairs.mu.Unlock()
 	s.n.host.Post(func(cluster.Instant) {}) // triggers a Turn; if the queue is full, one follows anyway
 }
@@ -44,23 +44,23 @@ func (s *Space) DeviceFailed(slot int) {
 func (s *Space) RecordDamaged(pid int) {
 	// Without a second replica there is nothing to compare. A returning replica is compared anyway.
 	if c := s.Committed(); c != nil && len(c.Plan.Parts[pid].WriteSet) > 1 {
-		s.repairs.divergence.Note([]txn.Lacking{{Partition: pid}}) // names no node, so the comparison does not wait for free space
+		s.repairs.divergence.Note([]txn.Lacking{{Partition: pid}}) // without a node, the comparison does not wait for free space
 	}
 }
 
-// wantRepairs requests a new View if replicas were lost since this node's last report, or if they
+// requestViewForRepairs requests a new View if replicas were lost since this node's last report, or if they
 // may have diverged and can be compared.
-func (n *Node) wantRepairs(now cluster.Instant) {
+func (n *Node) requestViewForRepairs(now cluster.Instant) {
 	for _, s := range n.spaces {
 		r := &s.repairs
 		wants := s.WantsRepair()
 		if wants {
 			s.quiesceWithoutDevice(now)
 		}
-		if !n.frozen.Load() && s.repairs.yielded.Swap(false) { // requests wait for that View
-			n.ctl.ms.Want(now)
+		if !n.frozen.Load() && s.repairs.drainedForNextView.Swap(false) { // requests for the drained partitions wait for the new View
+			n.ctl.membership.Want(now)
 		}
-		if now < r.at {
+		if now < r.nextViewRequestAt {
 			continue
 		}
 		differ := s.WantsComparison()
@@ -69,8 +69,8 @@ func (n *Node) wantRepairs(now cluster.Instant) {
 				"namespace", s.cfg.Name)
 		}
 		if differ || wants || s.wantsRefill(now) {
-			r.at = now.Add(repairEvery)
-			n.ctl.ms.Want(now)
+			r.nextViewRequestAt = now.Add(minRepairInterval)
+			n.ctl.membership.Want(now)
 		}
 	}
 }
@@ -78,14 +78,14 @@ func (n *Node) wantRepairs(now cluster.Instant) {
 // WantsComparison reports whether a new View is needed to compare replicas that may have diverged.
 func (s *Space) WantsComparison() bool {
 	c := s.Committed()
-	return c != nil && s.repairs.divergence.WantsComparison(c.View, s.n.id, s.refusesWrites)
+	return c != nil && s.repairs.divergence.WantsComparison(c.View, s.n.id, s.rejectsWrites)
 }
 
 // WantsRepair reports whether replicas were lost since this node's last report.
 func (s *Space) WantsRepair() bool {
 	s.repairs.mu.Lock()
 	defer s.repairs.mu.Unlock()
-	return len(s.repairs.slots) > 0
+	return len(s.repairs.failedDeviceSlots) > 0
 }
 
 // quiesceWithoutDevice quiesces a node whose last device has failed. Other nodes
@@ -96,19 +96,19 @@ func (s *Space) quiesceWithoutDevice(now cluster.Instant) {
 		return
 	}
 	n.log.Error("all devices have failed, so this node is quiesced; replace the devices and restart it", "namespace", s.cfg.Name)
-	n.ctl.hb.SetQuiesced(now, true)
-	n.ctl.ms.SetSelf(now, n.self())
+	n.ctl.heartbeat.SetQuiesced(now, true)
+	n.ctl.membership.SetSelf(now, n.selfMember())
 }
 
-// refusesWrites reports whether this node rejects the namespace's writes. It still accepts deletes.
-func (s *Space) refusesWrites() bool { return s.store.Stats().StopWrites }
+// rejectsWrites reports whether this node rejects the namespace's writes. It still accepts deletes.
+func (s *Space) rejectsWrites() bool { return s.store.Stats().StopWrites }
 
-// noteLost passes the lost replicas to the migration core, for the report that is about to be made.
-func (s *Space) noteLost() {
+// markLostReplicas passes the lost replicas to the migration core, for the report that is about to be made.
+func (s *Space) markLostReplicas() {
 	r := &s.repairs
 	r.mu.Lock()
-	slots := r.slots
-	r.slots = nil
+	slots := r.failedDeviceSlots
+	r.failedDeviceSlots = nil
 	r.mu.Unlock()
 	for _, slot := range slots {
 		pids := s.store.Lost(slot)

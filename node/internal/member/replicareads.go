@@ -7,14 +7,14 @@ import (
 	"headroom/node/wire"
 )
 
-// A client may read from a complete replica instead of the master. The replica needs a lease, as
-// a master does, so no later View has acknowledged a write without it. The master of the current
-// View acknowledges a write only after the replica has stored it, unless commit is master.
+// A client may read from a complete replica instead of the master. Like a master, the replica node needs a
+// lease, which guarantees that no later View has acknowledged a write without it. In the current View, the
+// master acknowledges a write only after the replica has stored it, unless SpaceConfig.CommitMaster is set.
 
 // beginGet starts a read as the master or, if the request allows it, as a replica in the
 // client's View.
-func (s *Space) beginGet(q *txn.Request) (r read, serves bool) {
-	r, serves = s.begin(&q.Digest)
+func (s *Space) beginGet(q *txn.Request) (r optimisticRead, serves bool) {
+	r, serves = s.beginRead(&q.Digest)
 	if serves || !q.AnyReplica {
 		return r, serves
 	}
@@ -22,9 +22,9 @@ func (s *Space) beginGet(q *txn.Request) (r read, serves bool) {
 	return r, serves
 }
 
-// allowReplica lets a replica serve the get q. If this node cannot, the client goes to the
+// allowReplicaRead lets a replica serve the get q. If this node cannot, the client goes to the
 // master itself, so q is not forwarded.
-func allowReplica(q *txn.Request) { q.AnyReplica, q.Forwarded = true, true }
+func allowReplicaRead(q *txn.Request) { q.AnyReplica, q.Forwarded = true, true }
 
 // publishReplicaLocked starts serving reads from a partition's replica if it is complete, and
 // reports whether that is a change. The migration's lock is held.
@@ -35,9 +35,10 @@ func (s *Space) publishReplicaLocked(pid int) bool {
 	return s.Routes.PublishReplica(pid, s.plan.Load().View.Key.Tag())
 }
 
-// replicaCompletedLocked is publishReplicaLocked within a View: it also notifies the clients.
+// replicaCompletedLocked publishes a replica that has become complete during a View, and notifies the
+// subscribed clients. The caller holds the migration lock.
 func (s *Space) replicaCompletedLocked(pid int) {
-	if s.publishReplicaLocked(pid) && s.n.clients.wantReplicas.Load() {
+	if s.publishReplicaLocked(pid) && s.n.clients.hasReplicaSubscribers.Load() {
 		s.n.host.PushMap(false)
 	}
 }

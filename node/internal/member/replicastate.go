@@ -14,19 +14,19 @@ import (
 	"headroom/node/storage"
 )
 
-// replicaFiles tracks the files that describe the replicas to the next process.
+// replicaFiles tracks the files from which the node restores its replica states after a restart.
 type replicaFiles struct {
 	// These are set before the node joins.
-	loaded    bool  // an earlier process left the replica state file
-	crashed   bool  // that process did not close its devices
-	maybeTorn []int // partitions for awaitComparison
+	hadStateFile        bool  // an earlier process left the replica state file
+	previousCrashed     bool  // that process did not close its devices
+	maybeTornPartitions []int // partitions with a block that the crash has probably torn
 
-	uptimeAtMS int64 // the node time of the last update by StoreUptime; belongs to its caller
+	uptimeAtMS int64 // node time of the last update; used only by StoreUptime
 
-	mu         sync.Mutex // guards all below; taken before the locks of the cores
-	stored     string     // contents of the replica state file
-	mark       uint64     // migrate.Core.Changes when stored was encoded
-	successors string     // contents of the successors file
+	mu                sync.Mutex // guards all below; taken before the locks of the cores
+	storedStates      string     // contents of the replica state file
+	storedChangeCount uint64     // migrate.Core.Changes when storedStates was encoded
+	storedSuccessors  string     // contents of the successors file
 }
 
 // StoreCopies persists the replica states if they have changed. It first flushes the replicas'
@@ -37,25 +37,25 @@ func (s *Space) StoreCopies() error {
 	defer k.mu.Unlock()
 	var mark uint64
 	s.Copies(func(*partition.Report) { mark = s.mig.core.Changes() })
-	if k.stored != "" && mark == k.mark {
+	if k.storedStates != "" && mark == k.storedChangeCount {
 		return s.storeProvenance()
 	}
-	b, mark := s.encodeCopies(false)
+	b, mark := s.encodeReplicaStates(false)
 	if err := errors.Join(s.storeSuccessorsLocked(false), s.storeProvenance()); err != nil {
 		return err
 	}
 	if err := s.store.Flush(); err != nil {
 		return err
 	}
-	if string(b) != k.stored {
+	if string(b) != k.storedStates {
 		if err := disk.Rewrite(s.cfg.Dir, statefile.ReplicasName(s.cfg.Name), b); err != nil {
 			return err
 		}
-		k.stored = string(b)
+		k.storedStates = string(b)
 	}
-	k.mark = mark
+	k.storedChangeCount = mark
 	announced := s.Progress().Stored
-	s.migrate(func(core *migrate.Core) { core.Persisted(mark) })
+	s.withMigrationCore(func(core *migrate.Core) { core.Persisted(mark) })
 	s.n.host.Wake(s)
 	if !announced && !s.n.OwnProgress().View.IsZero() {
 		s.n.SendProgress()
@@ -71,16 +71,16 @@ func (s *Space) Shut() error {
 	}
 	s.files.mu.Lock()
 	defer s.files.mu.Unlock()
-	file, _ := s.encodeCopies(true)
+	file, _ := s.encodeReplicaStates(true)
 	if err := errors.Join(s.storeSuccessorsLocked(true), s.storeProvenance(), s.store.Shutdown()); err != nil {
 		return err
 	}
 	return disk.Rewrite(s.cfg.Dir, statefile.ReplicasName(s.cfg.Name), file)
 }
 
-// encodeCopies returns the current contents of the replica state file, and the value of
+// encodeReplicaStates returns the current contents of the replica state file, and the value of
 // migrate.Core.Changes that they reflect.
-func (s *Space) encodeCopies(clean bool) (file []byte, mark uint64) {
+func (s *Space) encodeReplicaStates(clean bool) (file []byte, mark uint64) {
 	state := statefile.Running
 	if clean {
 		state = statefile.Clean
@@ -92,16 +92,16 @@ func (s *Space) encodeCopies(clean bool) (file []byte, mark uint64) {
 		c = s.mig.core.Durable()
 		s.mig.core.EachLeaving(func(pid int) { c.Copies[pid] = lineage.Copy{} })
 		if clean {
-			s.keepBases(c)
+			s.markHandedOverAsSpare(c)
 		}
 		mark = s.mig.core.Changes()
 	})
 	return statefile.EncodeReplicas(s.cfg.Name, s.cfg.RF, c, state), mark
 }
 
-// keepBases marks as spare the replicas that this node handed over while leaving but still has on
+// markHandedOverAsSpare marks as spare the replicas that this node handed over while leaving but still has on
 // its devices. When the node returns, migration then sends only the differences.
-func (s *Space) keepBases(r *partition.Report) {
+func (s *Space) markHandedOverAsSpare(r *partition.Report) {
 	c := s.Committed()
 	for pid := range r.Copies {
 		if c != nil && r.Copies[pid].State == lineage.None && !s.store.Partition(pid).Empty() {
@@ -110,9 +110,9 @@ func (s *Space) keepBases(r *partition.Report) {
 	}
 }
 
-// loadCopies restores the replica states that the previous process stored, for the partitions whose
+// loadReplicaStates restores the replica states that the previous process stored, for the partitions whose
 // records are still on the devices.
-func (s *Space) loadCopies() error {
+func (s *Space) loadReplicaStates() error {
 	if s.cfg.Dir == nil {
 		return nil
 	}
@@ -138,19 +138,19 @@ func (s *Space) loadCopies() error {
 		return err
 	}
 	clean := state == statefile.Clean
-	s.downgradeCopies(r, rec, clean && rec.Clean, state != statefile.Unsynced && s.cfg.CommitToDevice)
+	s.downgradeReplicaStates(r, rec, clean && rec.Clean, state != statefile.Unsynced && s.cfg.CommitToDevice)
 	s.mig.core.Load(r)
-	s.files.loaded = true
-	s.files.crashed = !clean || !rec.Clean
+	s.files.hadStateFile = true
+	s.files.previousCrashed = !clean || !rec.Clean
 	s.Reaper.NoteMortal() // the recovered records have not been checked for expiry times
 	s.n.log.Info("records found on devices", "namespace", s.cfg.Name, "records", s.store.Stats().Records,
 		"clean", rec.Clean, "warm", rec.Warm, "torn", rec.Torn, "corrupt", rec.Corrupt, "lost_partitions", len(rec.LostPartitions))
 	return nil
 }
 
-// downgradeCopies downgrades the states of replicas that may lack records. synced means that the
+// downgradeReplicaStates downgrades the states of replicas that may lack records. synced means that the
 // previous process acknowledged only writes that were on the devices.
-func (s *Space) downgradeCopies(r *partition.Report, rec storage.Recovery, clean, synced bool) {
+func (s *Space) downgradeReplicaStates(r *partition.Report, rec storage.Recovery, clean, synced bool) {
 	for pid := range r.Copies {
 		k := &r.Copies[pid]
 		if k.State == lineage.None {
@@ -171,7 +171,7 @@ func (s *Space) downgradeCopies(r *partition.Report, rec storage.Recovery, clean
 		switch {
 		case r.Copies[pid].State != lineage.Full:
 		case rec.Corrupt == rec.MaybeTorn:
-			s.files.maybeTorn = append(s.files.maybeTorn, pid)
+			s.files.maybeTornPartitions = append(s.files.maybeTornPartitions, pid)
 		default:
 			r.Copies[pid].State = lineage.Subset
 		}

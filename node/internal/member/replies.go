@@ -33,22 +33,22 @@ func (s *Space) reply(to txn.Origin, r *wire.Reply) {
 	}
 }
 
-// answer sends the response to another node's message. With CommitToDevice, a write is acknowledged
+// respondToPeer sends the response to another node's message. With CommitToDevice, a write is acknowledged
 // when it is durable. If it does not become durable, no response is sent and the other node
 // retries.
-func (s *Space) answer(a *txn.Answer) {
+func (s *Space) respondToPeer(a *txn.Answer) {
 	if !s.cfg.CommitToDevice || a.Kind != wire.KindReplicated || a.Status != wire.StatusOK {
-		send(a)
+		sendPeerResponse(a)
 		return
 	}
 	kept := *a
 	held, full := s.Gate.Hold(func(ok bool) {
 		if ok {
-			send(&kept)
+			sendPeerResponse(&kept)
 		}
 	})
 	if !held && !full {
-		send(a)
+		sendPeerResponse(a)
 	}
 }
 
@@ -57,7 +57,8 @@ type statusByte wire.Status
 
 func (s *statusByte) Append(b []byte) []byte { return append(b, byte(*s)) }
 
-func send(a *txn.Answer) {
+// sendPeerResponse sends a transaction core's response on the connection on which the request arrived.
+func sendPeerResponse(a *txn.Answer) {
 	c, ok := a.To.Conn.(framing.Conn)
 	if !ok {
 		return

@@ -6,15 +6,15 @@ import (
 	"headroom/node/wire"
 )
 
-// request handles a single-record request, from a client or forwarded by another node.
-func (n *Node) request(c framing.Conn, s *Session, h wire.Header, payload []byte) {
+// receiveRequest handles a single-record request, from a client or forwarded by another node.
+func (n *Node) receiveRequest(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	q := &s.req
 	*q = txn.Request{Kind: h.Kind, From: txn.Origin{Conn: c, ID: h.ID}, Forwarded: h.Flags&wire.FlagForwarded != 0}
 	if err := q.Parse(payload); err != nil {
 		c.Close(err)
 		return
 	}
-	n.sample(c, s, q, h)
+	n.sampleRequest(c, s, q, h)
 	if n.leaving.Load() && !n.inView() {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusShuttingDown})
 		return
@@ -24,57 +24,57 @@ func (n *Node) request(c framing.Conn, s *Session, h wire.Header, payload []byte
 		return
 	}
 	space := n.spaces[q.Namespace]
-	if q.Forwarded && n.sheds(c, len(payload)) {
+	if q.Forwarded && n.shouldShedRequest(c, len(payload)) {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusBusy})
 		return
 	}
 	gets := h.Kind == wire.KindGet || h.Kind == wire.KindGetHeader
 	if gets && h.Flags&wire.FlagReplica != 0 {
-		allowReplica(q)
+		allowReplicaRead(q)
 	}
 	if gets && space.votes != nil {
 		gets = false
-		if n.strongGet(c, s, space, q, h.Flags&wire.FlagUnconfirmed != 0) {
+		if n.tryStrongGet(c, s, space, q, h.Flags&wire.FlagUnconfirmed != 0) {
 			return
 		}
 	}
-	if gets && space.waits && space.mustRead(s, &q.Digest) {
-		if n.dueRequest(s, q) {
+	if gets && space.readsFromDevice && space.needsDeviceRead(s, &q.Digest) {
+		if n.setDeadlineOrReject(s, q) {
 			space.reserveRecord(q)
-			space.fetchGet(q)
+			space.submitDeviceGet(q)
 		}
 		return
 	}
-	if gets && n.fastGet(c, s, space, q) {
+	if gets && n.tryFastGet(c, s, space, q) {
 		return
 	}
-	if n.dueRequest(s, q) {
+	if n.setDeadlineOrReject(s, q) {
 		space.reserveRecord(q)
-		space.request(q)
+		space.runRequest(q)
 	}
 }
 
-// dueRequest sets the deadline of a request. If it has passed, dueRequest rejects the request and
-// returns false.
-func (n *Node) dueRequest(s *Session, q *txn.Request) (ok bool) {
-	if q.Deadline, ok = n.due(s, n.host.Now(), q.SentMS, q.DeadlineMS); !ok {
+// setDeadlineOrReject sets the deadline of a request. If it has passed, setDeadlineOrReject rejects the
+// request and returns false.
+func (n *Node) setDeadlineOrReject(s *Session, q *txn.Request) (ok bool) {
+	if q.Deadline, ok = n.requestDeadline(s, n.host.Now(), q.SentMS, q.DeadlineMS); !ok {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusTimeout})
 	}
 	return ok
 }
 
-// fastGet serves a get without the shard's lock if this node serves the partition.
-func (n *Node) fastGet(c framing.Conn, s *Session, space *Space, q *txn.Request) (ok bool) {
+// tryFastGet serves a get without the shard's lock if this node serves the partition.
+func (n *Node) tryFastGet(c framing.Conn, s *Session, space *Space, q *txn.Request) (ok bool) {
 	r := &s.reply
-	if *r, ok = n.readNow(s, space, q); ok {
+	if *r, ok = n.tryLockFreeRead(s, space, q); ok {
 		c.Put(n.replyFrame(q.From.ID, q.From.Marks, r.Status, r))
 	}
 	return ok
 }
 
-// readNow returns the response to a get, if this node serves the partition and need not wait. In a
+// tryLockFreeRead returns the response to a get, if this node serves the partition and need not wait. In a
 // strong namespace the response is valid only once a majority confirms the View.
-func (n *Node) readNow(s *Session, space *Space, q *txn.Request) (r wire.Reply, ok bool) {
+func (n *Node) tryLockFreeRead(s *Session, space *Space, q *txn.Request) (r wire.Reply, ok bool) {
 	m := q.From.Marks
 	if m != nil {
 		m.Executed = n.host.Now()
@@ -83,20 +83,20 @@ func (n *Node) readNow(s *Session, space *Space, q *txn.Request) (r wire.Reply, 
 	if !ok {
 		return r, false
 	}
-	if space.waits {
-		read.meta, read.body, read.found, ok = space.store.GetNow(&q.Digest, s.body[:0])
+	if space.readsFromDevice {
+		read.meta, read.body, read.found, ok = space.store.GetNow(&q.Digest, s.recordBuf[:0])
 	} else {
-		read.meta, read.body, read.found = space.store.Get(&q.Digest, s.body[:0])
+		read.meta, read.body, read.found = space.store.Get(&q.Digest, s.recordBuf[:0])
 	}
-	s.body = read.body[:0]
+	s.recordBuf = read.body[:0]
 	now := n.Now()
-	if !ok || !space.valid(&read, &q.Digest, now) {
+	if !ok || !space.isReadValid(&read, &q.Digest, now) {
 		return r, false
 	}
 	if m != nil {
 		m.Stored = now.Mono
 	}
-	if _, ok := n.due(s, now.Mono, q.SentMS, q.DeadlineMS); !ok {
+	if _, ok := n.requestDeadline(s, now.Mono, q.SentMS, q.DeadlineMS); !ok {
 		return wire.Reply{Status: wire.StatusTimeout}, true
 	}
 	space.Stats.FastReads.Add(s.Number, 1)
@@ -113,7 +113,7 @@ func (n *Node) replyFrame(id uint64, m *txn.Marks, s wire.Status, r framing.Mess
 			m = nil
 		}
 	}
-	return n.stage(wire.Header{Kind: wire.KindReply, ID: id}, m, r)
+	return n.prependStages(wire.Header{Kind: wire.KindReply, ID: id}, m, r)
 }
 
 // reply sends a reply to the origin of its request: a connection, an item of a
@@ -123,9 +123,9 @@ func (n *Node) reply(to txn.Origin, r *wire.Reply) {
 	case framing.Conn:
 		o.Reply(n.replyFrame(to.ID, to.Marks, r.Status, r))
 	case *batchReply:
-		o.set(int(to.ID), r, to.Marks)
+		o.setItemReply(int(to.ID), r, to.Marks)
 	case framing.Caller:
 		o.Replied(to.ID, r)
 	}
-	n.reserve(to.Conn, -to.Reserved)
+	n.reserveResponseBytes(to.Conn, -to.Reserved)
 }

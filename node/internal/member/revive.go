@@ -12,9 +12,9 @@ import (
 	"headroom/node/partition"
 )
 
-// reviveFor is how long an operator's revive command stays valid. The View that it requests follows
+// reviveCommandTTL is how long an operator's revive command stays valid. The View that it requests follows
 // within a second. A much later View, formed for another reason, must not execute the command.
-const reviveFor = 10 * time.Second
+const reviveCommandTTL = 10 * time.Second
 
 // NotPrincipal is the error for a command that only the principal can execute.
 type NotPrincipal struct {
@@ -34,7 +34,7 @@ func (e *NotPrincipal) Error() string {
 // Revive returns a description of the action for the operator. On a node that is not the principal,
 // the error is a *NotPrincipal.
 func (n *Node) Revive(name string) (string, error) {
-	s, err := n.spaceOf(name)
+	s, err := n.spaceByName(name)
 	v := s.view()
 	switch {
 	case err != nil:
@@ -44,7 +44,7 @@ func (n *Node) Revive(name string) (string, error) {
 	case v.Principal() != n.id:
 		return "", &NotPrincipal{v.Principal(), v.Members[0].Addr}
 	}
-	if err := s.checkOpen(); err != nil {
+	if err := s.checkRevivable(); err != nil {
 		return "", err
 	}
 	lost := s.Progress().Unavailable
@@ -52,8 +52,8 @@ func (n *Node) Revive(name string) (string, error) {
 		return "has nothing to revive: every partition of " + name + " is served", nil
 	}
 	if !n.host.Post(func(now cluster.Instant) {
-		s.commands.reviveUntil.Store(int64(now.Add(reviveFor)))
-		n.ctl.ms.Want(now)
+		s.commands.reviveExpiry.Store(int64(now.Add(reviveCommandTTL)))
+		n.ctl.membership.Want(now)
 	}) {
 		return "", errors.New("this node is overloaded; try again")
 	}
@@ -61,8 +61,8 @@ func (n *Node) Revive(name string) (string, error) {
 	return fmt.Sprintf("is reviving %d partitions of %s from their remaining data", lost, name), nil
 }
 
-// checkOpen returns the reason why a strong namespace cannot be revived now, or nil.
-func (s *Space) checkOpen() error {
+// checkRevivable returns the reason why a strong namespace cannot be revived now, or nil.
+func (s *Space) checkRevivable() error {
 	if s.votes == nil {
 		return nil
 	}
@@ -80,11 +80,11 @@ func (s *Space) checkOpen() error {
 // ReviveLoss returns the data of a strong namespace that Revive would lose. On a node that is not
 // the principal, the error is a *NotPrincipal.
 func (n *Node) ReviveLoss(name string) (partition.Loss, error) {
-	s, err := n.strongSpace(name)
+	s, err := n.strongSpaceOnPrincipal(name)
 	if err != nil {
 		return partition.Loss{}, err
 	}
-	if err := s.checkOpen(); err != nil {
+	if err := s.checkRevivable(); err != nil {
 		return partition.Loss{}, err
 	}
 	l := s.Committed().Plan.Loss
@@ -94,7 +94,7 @@ func (n *Node) ReviveLoss(name string) (partition.Loss, error) {
 	return l, nil
 }
 
-func (n *Node) spaceOf(name string) (*Space, error) {
+func (n *Node) spaceByName(name string) (*Space, error) {
 	for _, s := range n.spaces {
 		if s.cfg.Name == name {
 			return s, nil
@@ -112,19 +112,19 @@ func (s *Space) view() *cluster.View {
 	return s.Committed().View
 }
 
-// revives reports whether an operator's revive command is pending.
-func (s *Space) revives() bool {
-	return cluster.Instant(s.commands.reviveUntil.Load()) > s.n.host.Now()
+// isRevivePending reports whether an operator's revive command is pending.
+func (s *Space) isRevivePending() bool {
+	return cluster.Instant(s.commands.reviveExpiry.Load()) > s.n.host.Now()
 }
 
-// revived is called after each commit. If the View accepted the loss of some partitions' data, the
-// principal requests another View, in which those partitions are served.
-func (s *Space) revived(c *viewplan.Namespace) {
+// continueReviveAfterCommit advances an operator's revive command after a commit. If the View accepted the
+// loss of some partitions' data, the principal requests another View, in which those partitions are served.
+func (s *Space) continueReviveAfterCommit(c *viewplan.Namespace) {
 	plan := c.Plan
 	if s.commands.reviveReported {
-		s.commands.reviveUntil.Store(0)
-	} else if s.revives() { // the command arrived after this node's report
-		s.n.ctl.ms.Want(s.n.host.Now())
+		s.commands.reviveExpiry.Store(0)
+	} else if s.isRevivePending() { // the command arrived after this node's report
+		s.n.ctl.membership.Want(s.n.host.Now())
 	}
 	if !plan.Revive {
 		return
@@ -138,7 +138,7 @@ func (s *Space) revived(c *viewplan.Namespace) {
 	if count > 0 {
 		s.n.log.Warn("partitions revived with data loss", "namespace", s.cfg.Name, "partitions", count)
 		if c.View.Principal() == s.n.id {
-			s.n.ctl.ms.Want(s.n.host.Now())
+			s.n.ctl.membership.Want(s.n.host.Now())
 		}
 	}
 }

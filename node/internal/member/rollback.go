@@ -8,8 +8,9 @@ import (
 	"headroom/node/storage"
 )
 
-// demoteRolledBackLocked demotes the replicas from files that were rolled back, as the plan assumes,
-// if another member serves the partition. The caller holds the migration lock.
+// demoteRolledBackLocked demotes the Full replicas whose files were rolled back to an older state, if another
+// member serves the partition. The plan already treats these replicas as incomplete. The caller holds the
+// migration lock.
 func (s *Space) demoteRolledBackLocked(c *viewplan.Namespace) {
 	counter := c.RolledBackIn[s.n.id]
 	if counter == 0 {
@@ -22,8 +23,9 @@ func (s *Space) demoteRolledBackLocked(c *viewplan.Namespace) {
 	}
 }
 
-// StoreUptime records the passing of time on the devices if that is due, so that the next start
-// detects a device that was rolled back on its own. Call it every few seconds, from one goroutine.
+// StoreUptime periodically adds the elapsed time to the uptime stored on the devices. The next start uses the
+// uptime to detect a device that was rolled back while the others were not. Call it every few seconds, from
+// one goroutine.
 func (s *Space) StoreUptime() error {
 	nowMS := s.n.Now().WallMS
 	if s.files.uptimeAtMS == 0 {

@@ -12,25 +12,25 @@ import (
 	"headroom/node/partition"
 )
 
-// A replica that is set aside stays on its node's storage, but serves no requests and gets no
-// writes. Its state in NAME.copies says so, and therefore survives restarts. Package partition
-// decides which replicas are set aside, and an operator ends that with Node.Resolve.
+// A replica that is too old to merge safely may be set aside: it stays on its node's storage, but serves no
+// requests and gets no writes. That state is stored in NAME.copies, so it survives restarts. Package
+// partition decides which replicas are set aside, and an operator merges or drops them with Node.Resolve.
 
-// setAside is the state of a namespace's replicas that are set aside.
-type setAside struct {
+// setAsideState is the state of a namespace's replicas that are set aside.
+type setAsideState struct {
 	decision atomic.Pointer[partition.Disposal] // an operator's decision for the next report, or nil
-	logged   bool                               // this process has logged them; belongs to the control plane
+	logged   bool                               // the replicas were logged; used only by the control plane
 }
 
-// disposal is the decision on one replica.
-type disposal struct {
+// oldReplicaDecision says whether to merge, drop or set aside one partition's old replica.
+type oldReplicaDecision struct {
 	pid int
 	partition.Disposal
 }
 
-// reviewOldReplicas decides what happens to this node's replicas that a new view finds too old to
+// decideOldReplicas decides what happens to this node's replicas that a new view finds too old to
 // merge. Call it before the view is installed.
-func (s *Space) reviewOldReplicas(c *viewplan.Namespace) (list []disposal) {
+func (s *Space) decideOldReplicas(c *viewplan.Namespace) (list []oldReplicaDecision) {
 	if s.votes != nil {
 		return nil
 	}
@@ -40,43 +40,44 @@ func (s *Space) reviewOldReplicas(c *viewplan.Namespace) (list []disposal) {
 		for pid := range c.Plan.Parts {
 			if k := r.Copies[pid]; slices.Contains(c.Plan.Parts[pid].Aside, self) && !k.IsSetAside() {
 				old := partition.OldReplica{Partition: pid, Member: self, Copy: k, Regimes: s.store.Regimes(pid)}
-				list = append(list, disposal{pid, c.Plan.Dispose(s.cfg.Name, &old)})
+				list = append(list, oldReplicaDecision{pid, c.Plan.Dispose(s.cfg.Name, &old)})
 			}
 		}
 	})
 	return list
 }
 
-// settleOldReplicas carries out the result of reviewOldReplicas after the view is installed, and
+// finishOldReplicas carries out the result of decideOldReplicas after the view is installed, and
 // requests the view in which it takes effect.
-func (s *Space) settleOldReplicas(c *viewplan.Namespace, list []disposal) {
+func (s *Space) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDecision) {
 	n := s.n
-	counts := s.dispose(list)
-	if len(list) > 0 || s.commands.aside.decision.Load() != nil { // a decision may have come after the report
-		n.ctl.ms.Want(n.host.Now())
+	counts := s.applyOldReplicaDecisions(list)
+	if len(list) > 0 || s.commands.setAside.decision.Load() != nil { // a decision may have come after the report
+		n.ctl.membership.Want(n.host.Now())
 	}
 	if counts[partition.Merge] > 0 {
 		n.log.Info("old replicas are merged, because they have missed no delete", "namespace", s.cfg.Name,
 			"partitions", counts[partition.Merge])
 	}
 	reported := c.Plan.SetAside.Replicas != nil && c.Plan.SetAside.Replicas[c.View.Index(n.id)] > 0
-	if counts[partition.Keep] > 0 || reported && !s.commands.aside.logged {
-		s.commands.aside.logged = true
+	if counts[partition.Keep] > 0 || reported && !s.commands.setAside.logged {
+		s.commands.setAside.logged = true
 		n.log.Error("replicas set aside: they are too old to merge, and may hold the only copy of some records", "namespace", s.cfg.Name,
 			"partitions", len(s.setAsidePartitions()), "records", s.SetAsideRecords(), "next", ResolveAdvice(s.cfg.Name, n.ctl.self.Addr))
 	}
 }
 
-// dispose carries out decisions, and counts them by kind. Only the control plane may call it.
-func (s *Space) dispose(list []disposal) (counts [partition.Merge + 1]int) {
+// applyOldReplicaDecisions merges, drops or sets aside each listed replica, and returns the number of
+// replicas per outcome. Only the control plane may call it.
+func (s *Space) applyOldReplicaDecisions(list []oldReplicaDecision) (counts [partition.Merge + 1]int) {
 	if len(list) == 0 {
 		return counts
 	}
-	s.migrate(func(core *migrate.Core) {
+	s.withMigrationCore(func(core *migrate.Core) {
 		for _, d := range list {
 			core.Dispose(d.pid, d.Disposal)
 			if d.Disposal == partition.Drop {
-				s.store.Drop(d.pid) // a leaving node would keep the records as a base for its return
+				s.store.Drop(d.pid) // a leaving node would otherwise keep the records for its return
 			}
 			counts[d.Disposal]++
 		}
@@ -87,17 +88,17 @@ func (s *Space) dispose(list []disposal) (counts [partition.Merge + 1]int) {
 	return counts
 }
 
-// applyDecision carries out an operator's decision. Call it just before the replicas are reported.
-func (s *Space) applyDecision() {
-	d := s.commands.aside.decision.Swap(nil)
+// applyOperatorDecision carries out an operator's decision. Call it just before the replicas are reported.
+func (s *Space) applyOperatorDecision() {
+	d := s.commands.setAside.decision.Swap(nil)
 	if d == nil {
 		return
 	}
-	var list []disposal
+	var list []oldReplicaDecision
 	for _, pid := range s.setAsidePartitions() {
-		list = append(list, disposal{pid, *d})
+		list = append(list, oldReplicaDecision{pid, *d})
 	}
-	s.dispose(list)
+	s.applyOldReplicaDecisions(list)
 }
 
 // setAsidePartitions lists the partitions whose replica this node has set aside.
@@ -129,7 +130,7 @@ func ResolveAdvice(namespace, addr string) string {
 // Resolve merges or drops the replicas of a namespace that this node has set aside. It returns a
 // description of what was begun.
 func (n *Node) Resolve(name string, d partition.Disposal) (string, error) {
-	s, err := n.spaceOf(name)
+	s, err := n.spaceByName(name)
 	if err != nil {
 		return "", err
 	}
@@ -141,8 +142,8 @@ func (n *Node) Resolve(name string, d partition.Disposal) (string, error) {
 		return "", errors.New("this node has not joined a cluster yet")
 	}
 	if !n.host.Post(func(now cluster.Instant) {
-		s.commands.aside.decision.Store(&d)
-		n.ctl.ms.Want(now)
+		s.commands.setAside.decision.Store(&d)
+		n.ctl.membership.Want(now)
 	}) {
 		return "", errors.New("this node is overloaded; try again")
 	}

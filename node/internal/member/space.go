@@ -76,37 +76,37 @@ func ShardsFor(processors int) int { return min(max(defaultShards, 2*processors)
 
 // shard is one transaction core and its lock.
 type shard struct {
-	mu    contention.Mutex
-	core  *txn.Core
-	share inflight.Share // the core's share of the in-flight budget
-	_     [40]byte       // keeps neighbours off one cache line
+	mu          contention.Mutex
+	core        *txn.Core
+	budgetShare inflight.Share // the core's share of the in-flight budget
+	_           [40]byte       // padding against false sharing between shards
 }
 
 // migrator holds the migration core and the migration lock, mu, which guards it.
 type migrator struct {
-	mu      contention.Mutex
-	core    *migrate.Core
-	outbox  outbox
-	storing sync.WaitGroup // calls of storeAhead; Add and Wait need mu
+	mu             contention.Mutex
+	core           *migrate.Core
+	outbox         outbox
+	unlockedStores sync.WaitGroup // calls of storeRecordsOutsideLock; Add and Wait need mu
 
 	// These are guarded by mu; see successors.go.
-	successors map[int]absence.Successors // by partition, from an earlier process, until the partition is served
-	hidden     []int                      // partitions whose Full replica the last report listed as a Subset
+	successors       map[int]absence.Successors // by partition; loaded at startup, kept until the partition is served
+	hiddenPartitions []int                      // partitions whose Full replica the last report listed as a Subset
 
-	drainMu sync.Mutex // guards drained
-	drained []int      // partitions that the shards have finished draining
+	drainMu           sync.Mutex // guards drainedPartitions
+	drainedPartitions []int      // partitions that the shards have finished draining
 }
 
 // Space is the part of a node that belongs to one namespace. Its partitions are spread over shards,
 // each with a transaction core. One migration core moves the replicas. Its methods may be called
 // from any goroutine unless documented otherwise.
 type Space struct {
-	n       *Node
-	id      uint8
-	nameTag uint64
-	cfg     SpaceConfig
-	store   Store
-	waits   bool // records may have to be read from a device
+	n               *Node
+	id              uint8
+	nameHashTag     uint64
+	cfg             SpaceConfig
+	store           Store
+	readsFromDevice bool // records may have to be read from a device
 
 	// The cores, and the state that they publish to readers without a lock.
 	shards []shard
@@ -121,48 +121,48 @@ type Space struct {
 	Reaper     *reclaim.Reaper
 	Eviction   *reclaim.Evictor
 
-	votes      *quorum.Votes      // nil if the namespace is not strong
-	ships      []*xdrlink.Shipper // one per link; immutable after Join
-	origin     *identity.Namespace
-	provenance statefile.Provenance
-	files      replicaFiles
-	repairs    repairs
-	commands   commands
-	discarded  discarded
+	votes          *quorum.Votes      // nil if the namespace is not strong
+	shippers       []*xdrlink.Shipper // one per link; immutable after Join
+	origin         *identity.Namespace
+	provenance     statefile.Provenance
+	files          replicaFiles
+	repairs        repairState
+	commands       pendingCommands
+	discardCounter discardCounter
 }
 
-// commands holds the operator's commands that wait for a View. They belong to the control plane.
-type commands struct {
+// pendingCommands holds the operator's commands that wait for a View. They belong to the control plane.
+type pendingCommands struct {
 	truncations    truncate.Requests
-	aside          setAside
-	reviveUntil    atomic.Int64 // the cluster.Instant at which a revive command expires
+	setAside       setAsideState
+	reviveExpiry   atomic.Int64 // the cluster.Instant at which a revive command expires
 	reviveReported bool         // the last report included the revive command
 }
 
-// Open adds a namespace, which parks everything until the first View. Call it for all
-// namespaces before Join, sorted by name as in older releases.
+// Open adds a namespace, which queues all requests until the first View. Call it for all namespaces before
+// Join, in order of name, as older releases do.
 func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	c.Shards = cmp.Or(c.Shards, defaultShards)
 	s := &Space{
-		n:       n,
-		id:      uint8(len(n.spaces)),
-		nameTag: nameTag(c.Name),
-		cfg:     c,
-		store:   c.Store,
-		waits:   c.Store.Waits(),
-		shards:  make([]shard, c.Shards),
-		Stats:   stats.New(),
-		Gate:    durable.NewGate(c.Store),
+		n:               n,
+		id:              uint8(len(n.spaces)),
+		nameHashTag:     nameHashTag(c.Name),
+		cfg:             c,
+		store:           c.Store,
+		readsFromDevice: c.Store.Waits(),
+		shards:          make([]shard, c.Shards),
+		Stats:           stats.New(),
+		Gate:            durable.NewGate(c.Store),
 	}
 	s.newReclaimers()
-	s.Truncation = truncation.New(truncation.Config{Name: c.Name, Dir: c.Dir, Store: s.store, Namespace: &sweptSpace{Space: s}})
+	s.Truncation = truncation.New(truncation.Config{Name: c.Name, Dir: c.Dir, Store: s.store, Namespace: &truncationTarget{Space: s}})
 	s.origin = identity.NewNamespace(c.Name, c.Votes != nil, originSource{s})
 	s.newCores()
 	s.Routes.Init()
 	if c.Votes != nil {
 		s.votes = s.newVotes()
 	}
-	if err := s.loadCopies(); err != nil {
+	if err := s.loadReplicaStates(); err != nil {
 		return nil, err
 	}
 	if err := s.Truncation.Load(); err != nil {
@@ -187,7 +187,7 @@ func (s *Space) newCores() {
 	s.mig.core = migrate.New(migrate.Config{
 		Self:       n.id,
 		Namespace:  s.id,
-		Store:      migrationStore{records{s.store, s}},
+		Store:      migrationStore{trackingStore{s.store, s}},
 		Rand:       n.cfg.Rand(),
 		Rate:       c.Rate,
 		MaxActive:  c.MaxActive,
@@ -195,7 +195,7 @@ func (s *Space) newCores() {
 		Reads:      c.Reads,
 		Persistent: c.Dir != nil,
 		Strong:     c.Votes != nil,
-		Discarded:  s.discards(lineage.Merge),
+		Discarded:  s.discardCallback(lineage.Merge),
 		Fullness:   c.Store.Fullness,
 	})
 	for i := range s.shards {
@@ -203,14 +203,14 @@ func (s *Space) newCores() {
 			Self:         n.id,
 			Namespace:    s.id,
 			Shards:       c.Shards,
-			Store:        records{s.store, s},
+			Store:        trackingStore{s.store, s},
 			CommitMaster: c.CommitMaster,
 			DefaultTTL:   c.DefaultTTL,
 			Deadline:     n.cfg.Deadline,
 			Strong:       c.Votes != nil,
-			Discarded:    s.discards(lineage.Access),
+			Discarded:    s.discardCallback(lineage.Access),
 			Number:       n.cfg.Number,
-			Unsettled:    s.unsettle,
+			Unsettled:    s.trackUnsettledWrite,
 			Truncations:  s.Truncation,
 			Evictions:    s.Eviction,
 			Reaped:       s.Reaper.LastReaped,
@@ -220,14 +220,14 @@ func (s *Space) newCores() {
 	}
 }
 
-// unsettle updates the count of unsettled writes. by is +1 when a write starts, -1 when it has
+// trackUnsettledWrite updates the count of unsettled writes. by is +1 when a write starts, -1 when it has
 // reached all replicas, and 0 for a write that is on all replicas from the start.
-func (s *Space) unsettle(d *record.Digest, by int32, origin uint8) {
+func (s *Space) trackUnsettledWrite(d *record.Digest, by int32, origin uint8) {
 	if by != 0 {
 		s.Routes.AddUnsettled(d, by)
 	}
 	if by <= 0 {
-		for _, x := range s.ships {
+		for _, x := range s.shippers {
 			x.Changed(d, origin)
 		}
 	}
@@ -263,8 +263,8 @@ func (s *Space) SetRate(rate float64) {
 	s.mig.core.SetRate(rate)
 }
 
-// setStopped sets the members that reject writes. Call it when they have changed.
-func (s *Space) setStopped(nodes []cluster.NodeID) {
+// setStopWritesMembers sets the members that reject writes. Call it when they have changed.
+func (s *Space) setStopWritesMembers(nodes []cluster.NodeID) {
 	s.repairs.divergence.SetStopped(nodes)
 	s.eachShard(func(core *txn.Core) { core.SetStopped(nodes) })
 }
@@ -274,18 +274,18 @@ func (s *Space) EachShard(f func(s txn.Stats)) {
 	s.eachShard(func(core *txn.Core) { f(core.Stats()) })
 }
 
-// discarded counts the versions that this node discarded when a network partition healed.
-type discarded struct {
-	mu   sync.Mutex // a leaf lock; only SpaceConfig.Discarded is called under it
-	sums lineage.Discarded
+// discardCounter counts the versions that this node discarded when a network partition healed.
+type discardCounter struct {
+	mu     sync.Mutex // a leaf lock; only SpaceConfig.Discarded is called under it
+	counts lineage.Discarded
 }
 
-// discards returns the callback through which a core reports the versions that it discards.
-func (s *Space) discards(c lineage.Cause) func(d record.Digest, v record.Version) {
+// discardCallback returns the callback through which a core reports the versions that it discards.
+func (s *Space) discardCallback(c lineage.Cause) func(d record.Digest, v record.Version) {
 	return func(d record.Digest, v record.Version) {
-		s.discarded.mu.Lock()
-		defer s.discarded.mu.Unlock()
-		if s.discarded.sums.Add(d, v, c) && s.cfg.Discarded != nil {
+		s.discardCounter.mu.Lock()
+		defer s.discardCounter.mu.Unlock()
+		if s.discardCounter.counts.Add(d, v, c) && s.cfg.Discarded != nil {
 			s.cfg.Discarded(d, v, c)
 		}
 	}
@@ -293,7 +293,7 @@ func (s *Space) discards(c lineage.Cause) func(d record.Digest, v record.Version
 
 // Discarded returns the number of versions that this node has discarded for a cause.
 func (s *Space) Discarded(c lineage.Cause) uint64 {
-	s.discarded.mu.Lock()
-	defer s.discarded.mu.Unlock()
-	return s.discarded.sums.Of(c)
+	s.discardCounter.mu.Lock()
+	defer s.discardCounter.mu.Unlock()
+	return s.discardCounter.counts.Of(c)
 }

@@ -7,19 +7,19 @@ import (
 	"headroom/node/wire"
 )
 
-// sample attaches stage timestamps to a request if the client wants its stages, or if the request
-// is sampled for status.
-func (n *Node) sample(c framing.Conn, s *Session, q *txn.Request, h wire.Header) {
-	s.seen++
+// sampleRequest attaches stage timestamps to a request if the client asked for its latency breakdown
+// (wire.FlagStages), or if the request is sampled for the node's own latency statistics.
+func (n *Node) sampleRequest(c framing.Conn, s *Session, q *txn.Request, h wire.Header) {
+	s.requestCount++
 	wanted := h.Flags&wire.FlagStages != 0
-	own := stats.IsSampled(uint32(s.seen)) && !q.Forwarded
+	own := stats.IsSampled(uint32(s.requestCount)) && !q.Forwarded
 	if !wanted && !own {
 		return
 	}
 	if own && int(q.Namespace) < len(n.spaces) {
 		n.spaces[q.Namespace].Stats.Keys.Add(&q.Digest)
 	}
-	m := n.marks(c)
+	m := n.newStageMarks(c)
 	m.Private = !wanted
 	m.Timed = own
 	m.Namespace = q.Namespace
@@ -41,43 +41,43 @@ func (n *Node) recordLatency(m *txn.Marks, st wire.Status) {
 	l.Record(now, now.Sub(m.Arrived))
 }
 
-// marks allocates the stage timestamps of the request that is being received. Only sampled requests
+// newStageMarks allocates the stage timestamps of the request that is being received. Only sampled requests
 // pay for this allocation.
-func (n *Node) marks(c framing.Conn) *txn.Marks {
+func (n *Node) newStageMarks(c framing.Conn) *txn.Marks {
 	now := n.host.Now()
 	return &txn.Marks{Arrived: now.Add(-c.Waited()), Started: now}
 }
 
-// requestedMarks returns stage timestamps for a batch or scan whose client wants its stages, and nil
+// stageMarksIfRequested returns stage timestamps for a batch or scan whose client wants its stages, and nil
 // otherwise.
-func (n *Node) requestedMarks(c framing.Conn, h wire.Header) *txn.Marks {
+func (n *Node) stageMarksIfRequested(c framing.Conn, h wire.Header) *txn.Marks {
 	if h.Flags&wire.FlagStages == 0 {
 		return nil
 	}
-	return n.marks(c)
+	return n.newStageMarks(c)
 }
 
-// itemMarks returns stage timestamps for one item of a batch, or nil if the batch is not sampled.
-func (n *Node) itemMarks(batch *txn.Marks) *txn.Marks {
+// itemStageMarks returns stage timestamps for one item of a batch, or nil if the batch is not sampled.
+func (n *Node) itemStageMarks(batch *txn.Marks) *txn.Marks {
 	if batch == nil {
 		return nil
 	}
 	return &txn.Marks{Arrived: batch.Arrived, Started: n.host.Now()}
 }
 
-// staged is a Message with the stages of a sampled request before it.
-type staged struct {
-	stages wire.Stages
-	rest   framing.Message
+// stagedMessage is a Message with the stages of a sampled request before it.
+type stagedMessage struct {
+	stages  wire.Stages
+	payload framing.Message
 }
 
-func (m *staged) Append(b []byte) []byte { return m.rest.Append(m.stages.Append(b)) }
+func (m *stagedMessage) Append(b []byte) []byte { return m.payload.Append(m.stages.Append(b)) }
 
-// stage prepends a request's stages to its response. If m is nil, the response is unchanged.
-func (n *Node) stage(h wire.Header, m *txn.Marks, rest framing.Message) (wire.Header, framing.Message) {
+// prependStages prepends a request's stages to its response. If m is nil, the response is unchanged.
+func (n *Node) prependStages(h wire.Header, m *txn.Marks, rest framing.Message) (wire.Header, framing.Message) {
 	if m == nil {
 		return h, rest
 	}
 	h.Flags |= wire.FlagStages
-	return h, &staged{m.Stages(n.host.Now()), rest}
+	return h, &stagedMessage{m.Stages(n.host.Now()), rest}
 }

@@ -43,15 +43,17 @@ type Store interface {
 	Shutdown() error
 }
 
-// records adapts the engine for the transaction cores. It tracks writes of tombstones, of records
+// trackingStore adapts the engine for the transaction cores. It tracks writes of tombstones, of records
 // with a TTL, and of truncated records.
-type records struct {
+type trackingStore struct {
 	Store
 	space *Space
 }
 
-func (r records) note(m *record.Meta) {
-	r.space.markLate(m)
+// trackWrite updates the namespace's origin, provenance and Reaper for a version that is about to be stored.
+// It may set m.Shortens.
+func (r trackingStore) trackWrite(m *record.Meta) {
+	r.space.markIfExpiredOnArrival(m)
 	r.space.origin.Note(m)
 	if m.Expiry == 0 && !m.Tombstone {
 		return
@@ -61,17 +63,17 @@ func (r records) note(m *record.Meta) {
 }
 
 // Put implements txn.Store. It rejects a record that another member could not store.
-func (r records) Put(d *record.Digest, m record.Meta, body []byte) error {
+func (r trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
 	if c := r.space.plan.Load(); c != nil && c.Policy.MaxRecord != 0 && len(body) > int(c.Policy.MaxRecord) {
 		return record.ErrTooBig
 	}
-	r.note(&m)
+	r.trackWrite(&m)
 	return r.Store.Put(d, m, body)
 }
 
 // PutNewer implements txn.Store and migrate.Store.
-func (r records) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
-	r.note(&m)
+func (r trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
+	r.trackWrite(&m)
 	if n := r.space.n; m.Version.Node != n.id {
 		n.Clock.NoteStamp(m.Version.Stamp.Millis())
 	}
@@ -83,7 +85,7 @@ func (r records) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, r
 }
 
 // migrationStore adapts the engine for the migration core.
-type migrationStore struct{ records }
+type migrationStore struct{ trackingStore }
 
 func (c migrationStore) Partition(p int) migrate.Size {
 	st := c.Store.Partition(p)
@@ -91,14 +93,15 @@ func (c migrationStore) Partition(p int) migrate.Size {
 }
 
 // Waits implements migrate.Store. A parallel migration reads outside its lock even from memory.
-func (c migrationStore) Waits() bool { return c.space.waits || c.space.cfg.Parallel }
+func (c migrationStore) Waits() bool { return c.space.readsFromDevice || c.space.cfg.Parallel }
 
-func (c migrationStore) Drop(pid int) { c.space.drop(pid) }
+func (c migrationStore) Drop(pid int) { c.space.dropPartitionRecords(pid) }
 
-// drop removes the records of a partition, unless they are on devices and the node is leaving. When
-// the node returns, migration then sends only the differences. The caller holds the migration lock.
-func (s *Space) drop(pid int) {
-	s.mig.storing.Wait()
+// dropPartitionRecords removes the records of a partition, unless they are on devices and the node is
+// leaving. When the node returns, migration then sends only the differences. The caller holds the migration
+// lock.
+func (s *Space) dropPartitionRecords(pid int) {
+	s.mig.unlockedStores.Wait()
 	s.Routes.WithdrawReplica(pid)
 	if !s.n.leaving.Load() || !s.store.OnDevices() {
 		s.store.Drop(pid)

@@ -10,34 +10,36 @@ import (
 // Only then do the other members count the view as established for that member's partitions (see
 // durable.go in package migrate).
 
-// keepView starts to store the replica states of a view that was just committed. It waits for
-// them in three cases. With commit-to-device, a crash must not drop the writes that a new replica
-// has acknowledged. In the first view of a process, a strong namespace must store statefile.Unsynced
-// before it takes a write, and a node without a file has no earlier view to fall back on.
-func (s *Space) keepView(first bool) {
+// persistCommittedView starts to store the replica states of a view that was just committed. It waits for the
+// write in three cases:
+//   - With commit-to-device, because a crash must not drop the writes that a new replica has acknowledged.
+//   - In a strong namespace's first view of this process, because statefile.Unsynced must be stored before the
+//     first write.
+//   - In the first view of a node without a state file, because it has no earlier view to fall back on.
+func (s *Space) persistCommittedView(first bool) {
 	switch {
 	case s.cfg.Dir == nil:
-	case s.cfg.CommitToDevice, first && (s.votes != nil || !s.files.loaded):
+	case s.cfg.CommitToDevice, first && (s.votes != nil || !s.files.hadStateFile):
 		s.n.host.KeepNow(s)
 	case s.votes == nil:
 		s.n.host.Keep(s)
 	}
 }
 
-// applyStoredBy applies a member's announcement to the namespaces that are in the same view.
-func (n *Node) applyStoredBy(from cluster.NodeID, p *progress.Report) {
+// applyStoredViewReport applies a member's announcement to the namespaces that are in the same view.
+func (n *Node) applyStoredViewReport(from cluster.NodeID, p *progress.Report) {
 	for _, s := range n.spaces {
-		if id, ok := s.idAt(from); ok && p.Stored>>id&1 == 1 {
-			s.migrate(func(core *migrate.Core) { core.Stored(p.View, from) })
+		if id, ok := s.idOnPeer(from); ok && p.Stored>>id&1 == 1 {
+			s.withMigrationCore(func(core *migrate.Core) { core.Stored(p.View, from) })
 		}
 	}
 }
 
-// applyStored applies the announcements that arrived before this node committed v.
-func (n *Node) applyStored(v *cluster.View) {
+// applyEarlyStoredViewReports applies the announcements that arrived before this node committed v.
+func (n *Node) applyEarlyStoredViewReports(v *cluster.View) {
 	for _, m := range v.Members {
 		if p := n.Progress.Of(m.Node); p.View == v.Key {
-			n.applyStoredBy(m.Node, &p)
+			n.applyStoredViewReport(m.Node, &p)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 // strongNamespace implements quorum.Namespace.
 type strongNamespace struct{ *Space }
 
-func (s strongNamespace) Seal() { s.migrate((*migrate.Core).Seal) }
+func (s strongNamespace) Seal() { s.withMigrationCore((*migrate.Core).Seal) }
 
 func (s strongNamespace) Open() {
 	c := s.Committed()
@@ -27,7 +27,7 @@ func (s strongNamespace) Open() {
 	s.n.host.Wake(s.Space)
 }
 
-func (s strongNamespace) WantView(now cluster.Instant) { s.n.ctl.ms.Want(now) }
+func (s strongNamespace) WantView(now cluster.Instant) { s.n.ctl.membership.Want(now) }
 
 func (s strongNamespace) Leave(why string) {
 	if s.n.leaving.Load() {
@@ -72,14 +72,14 @@ func (s *Space) loadVotes() error {
 		return s.votes.Create()
 	}
 	s.mig.core.LoadEstablished(established)
-	if s.files.crashed {
-		s.votes.NoteServed(s.newestMS())
+	if s.files.previousCrashed {
+		s.votes.NoteServed(s.newestWriteMS())
 	}
 	return nil
 }
 
-// newestMS returns the write time of this node's newest record, in Unix milliseconds.
-func (s *Space) newestMS() (ms int64) {
+// newestWriteMS returns the write time of this node's newest record, in Unix milliseconds.
+func (s *Space) newestWriteMS() (ms int64) {
 	const batch = 256 // index entries visited under one lock of the engine
 	visit := func(_ *record.Digest, m *record.Meta) { ms = max(ms, m.Version.Stamp.Millis()) }
 	for pid := range cluster.Partitions {
@@ -91,7 +91,7 @@ func (s *Space) newestMS() (ms int64) {
 	return ms
 }
 
-// receiveSeal handles another member's stage.
+// receiveSeal handles another member's report of its progress in sealing the View.
 func (n *Node) receiveSeal(c framing.Conn, from cluster.NodeID, payload []byte) {
 	var m wire.Seal
 	if err := m.Parse(payload); err != nil {
@@ -116,16 +116,16 @@ func (s *Space) hasNoRoster() bool { return s.votes != nil && s.votes.AwaitsFirs
 // applies the change, with a majority of both the old and the new voters. Space.Strong reports the
 // outcome. On a node that is not the principal, the error is a *NotPrincipal.
 func (n *Node) SetRoster(name string, c quorum.RosterChange) (string, error) {
-	s, err := n.strongSpace(name)
+	s, err := n.strongSpaceOnPrincipal(name)
 	if err != nil {
 		return "", err
 	}
 	return s.votes.SetRoster(s.Committed(), c)
 }
 
-// strongSpace looks up a strong namespace for a command that only the principal can execute.
-func (n *Node) strongSpace(name string) (*Space, error) {
-	s, err := n.spaceOf(name)
+// strongSpaceOnPrincipal looks up a strong namespace for a command that only the principal can execute.
+func (n *Node) strongSpaceOnPrincipal(name string) (*Space, error) {
+	s, err := n.spaceByName(name)
 	v := s.view()
 	switch {
 	case err != nil:

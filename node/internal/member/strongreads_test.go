@@ -38,8 +38,8 @@ func TestAHeldAnswerDoesNotWaitForTheEndOfTheInput(t *testing.T) {
 	h, s := openBarrier()
 	n, session, conn := s.n, &Session{}, &sink{}
 	view := cluster.ViewKey{Counter: 7, Proposer: 1}
-	held := session.heldFor(conn, s)
-	held.list = append(held.list, heldReply{id: 1})
+	held := session.heldBatchFor(conn, s)
+	held.replies = append(held.replies, heldReply{id: 1})
 	for range maxHeldFrames {
 		if len(h.ids) > 0 {
 			t.Fatal("the voters were asked at once, want that the answer waits for others")

@@ -15,21 +15,23 @@ import (
 	"headroom/node/partition"
 )
 
-// This file keeps the absence.Successors of a namespace's replicas, and stores them in NAME.successors.
-// The votes of a strong namespace show by themselves that a later View exists, so it has successors
-// only through awaitComparison.
+// The successors of a replica are the nodes that took over its partition when this node left, and that may
+// therefore have newer records (see absence.Successors). This file tracks them, and stores them in
+// NAME.successors. In a strong namespace the votes already reveal a later View, so only
+// holdTornReplicasForComparison adds successors there.
 
 const successorsMagic = "HDRMSUC1"
 
 func (s *Space) successorsName() string { return s.cfg.Name + ".successors" }
 
-// awaitComparison handles the replicas on a device with a block that the crash has probably torn,
-// but that may be corrupt. They serve only when all members of the last view are back, so that they
-// are compared with every other replica first. A power cut can tear a block on every node.
-func (s *Space) awaitComparison(last *cluster.View) {
+// holdTornReplicasForComparison handles the replicas with an unreadable block that was probably torn by the
+// crash, but may be corrupt. These replicas serve only when all members of the last view have returned, so
+// that they are first compared with every other replica. They are not simply demoted, because a power cut can
+// tear a block on every node.
+func (s *Space) holdTornReplicasForComparison(last *cluster.View) {
 	s.mig.mu.Lock()
 	defer s.mig.mu.Unlock()
-	for _, pid := range s.files.maybeTorn {
+	for _, pid := range s.files.maybeTornPartitions {
 		x := s.mig.successors[pid]
 		x.Counter = max(x.Counter, s.mig.core.Copies().Copies[pid].Key.Counter)
 		for _, m := range last.Members {
@@ -47,10 +49,10 @@ func (s *Space) awaitComparison(last *cluster.View) {
 // hideOutdatedLocked turns the outdated replicas in a report into Subsets. The caller holds the
 // migration lock.
 func (s *Space) hideOutdatedLocked(r *partition.Report, members []cluster.Member) {
-	s.mig.hidden = s.mig.hidden[:0]
+	s.mig.hiddenPartitions = s.mig.hiddenPartitions[:0]
 	hide := func(pid int) {
 		r.Copies[pid].State = lineage.Subset
-		s.mig.hidden = append(s.mig.hidden, pid)
+		s.mig.hiddenPartitions = append(s.mig.hiddenPartitions, pid)
 	}
 	for pid, x := range s.mig.successors {
 		if x.Outdates(r.Copies[pid], members) {
@@ -67,11 +69,11 @@ func (s *Space) hideOutdatedLocked(r *partition.Report, members []cluster.Member
 	}
 }
 
-// settleOutdatedLocked demotes the replicas that the last report has hidden, if another member
-// serves the partition. The others stay Full, in case their successors left at the same time
-// and have nothing newer. The caller holds the migration lock.
-func (s *Space) settleOutdatedLocked(c *viewplan.Namespace) {
-	for _, pid := range s.mig.hidden {
+// demoteOutdatedLocked demotes the replicas that hideOutdatedLocked reported as Subsets, if another member
+// serves the partition. The remaining replicas stay Full, because their successors may have left at the same
+// time and have nothing newer. The caller holds the migration lock.
+func (s *Space) demoteOutdatedLocked(c *viewplan.Namespace) {
+	for _, pid := range s.mig.hiddenPartitions {
 		if c.Plan.Parts[pid].Available {
 			s.mig.core.Demote(pid)
 		}
@@ -89,7 +91,7 @@ func (s *Space) Awaited() (list []cluster.NodeID) {
 	}
 	s.mig.mu.Lock()
 	defer s.mig.mu.Unlock()
-	if len(s.mig.hidden) > 0 {
+	if len(s.mig.hiddenPartitions) > 0 {
 		list = slices.Clone(s.n.absences.Missing())
 	}
 	for _, x := range s.mig.successors {
@@ -122,7 +124,7 @@ func (s *Space) currentSuccessors(stopping bool) map[int]absence.Successors {
 		}
 		x := absence.Successors{Counter: c.View.Key.Counter, Nodes: writeSetWithout(c, pid, s.n.id)}
 		if m, ok := s.Routes.Master(pid); ok && stopping {
-			x.Nodes = slices.DeleteFunc(x.Nodes, func(id cluster.NodeID) bool { return slices.Contains(s.n.ctl.departed, id) })
+			x.Nodes = slices.DeleteFunc(x.Nodes, func(id cluster.NodeID) bool { return slices.Contains(s.n.ctl.departedMembers, id) })
 			master := c.View.Members[m]
 			// After a handover, the new master may not have stored yet that its replica is Full.
 			stored := s.mig.core.Copies().Established[pid] == c.View.Key && m == part.Master
@@ -139,13 +141,13 @@ func (s *Space) currentSuccessors(stopping bool) map[int]absence.Successors {
 // storeSuccessorsLocked writes the successors file if it has changed. The caller holds files.mu.
 func (s *Space) storeSuccessorsLocked(stopping bool) error {
 	b := absence.EncodeSuccessors(s.currentSuccessors(stopping))
-	if string(b) == s.files.successors {
+	if string(b) == s.files.storedSuccessors {
 		return nil
 	}
 	if err := statefile.Write(s.cfg.Dir, s.successorsName(), successorsMagic, b); err != nil {
 		return err
 	}
-	s.files.successors = string(b)
+	s.files.storedSuccessors = string(b)
 	return nil
 }
 
@@ -157,7 +159,7 @@ func (s *Space) loadSuccessors() error {
 	}
 	all, decodeErr := absence.DecodeSuccessors(b)
 	s.mig.successors = all
-	s.files.successors = string(b)
+	s.files.storedSuccessors = string(b)
 	if err = errors.Join(err, decodeErr); err != nil {
 		return fmt.Errorf("%w: remove %s from the data directory, and start this node after the others", err, s.successorsName())
 	}

@@ -29,35 +29,36 @@ func (s *Space) Truncate(set string, beforeMS int64, done func(error)) {
 			done(truncate.ErrBusy)
 			return
 		}
-		if err := requests.CheckSpace(set, s.neededMarks(), s.markRetention()); err != nil {
+		if err := requests.CheckSpace(set, s.neededTruncationMarks(), s.truncationRetention()); err != nil {
 			done(err)
 			return
 		}
 		requests.Add(now, set, beforeMS, done)
-		s.n.ctl.ms.Want(now)
+		s.n.ctl.membership.Want(now)
 	})
 	if !posted {
 		done(truncate.ErrBusy)
 	}
 }
 
-func (s *Space) markRetention() truncate.Retention {
+func (s *Space) truncationRetention() truncate.Retention {
 	return truncate.Retention{Horizon: s.Horizon(), Namespaces: len(s.n.spaces)}
 }
 
-// neededMarks returns the marks that the cluster must still remember. A mark is kept as long
-// as a tombstone, and beyond that while this node holds or misses records that it may cover.
-func (s *Space) neededMarks() []truncate.Mark {
+// neededTruncationMarks returns the truncation marks that the cluster must still remember. A mark is kept as
+// long as a tombstone. It is kept longer while records that it may cover are unswept, unavailable or awaiting
+// a merge.
+func (s *Space) neededTruncationMarks() []truncate.Mark {
 	list := s.Truncation.Marks().List()
 	if len(list) == 0 || s.Truncation.Pending() || s.Progress().Unavailable > 0 || s.n.absences.AwaitsMerges() {
 		return list
 	}
-	return s.markRetention().Unexpired(list, s.n.Now().WallMS, s.n.Clock.SafeMS())
+	return s.truncationRetention().Unexpired(list, s.n.Now().WallMS, s.n.Clock.SafeMS())
 }
 
 // reportTruncation returns partition.NamespaceReport.Truncation. The shards are frozen.
 func (s *Space) reportTruncation() []byte {
-	r := s.commands.truncations.Report(s.neededMarks(), s.markRetention())
+	r := s.commands.truncations.Report(s.neededTruncationMarks(), s.truncationRetention())
 	now := s.n.Now()
 	r.Clock = s.store.NextStamp() // the shards have not seen the stamps of earlier processes and of migrations
 	s.eachShard(func(core *txn.Core) { r.Clock = max(r.Clock, core.NextStamp(now)) })
@@ -75,7 +76,7 @@ func (s *Space) commitTruncation(o *truncate.Outcome) {
 		s.n.log.Info("truncated", "namespace", s.cfg.Name, "set", set)
 	}
 	if s.commands.truncations.WantsView() {
-		s.n.ctl.ms.Want(s.n.host.Now())
+		s.n.ctl.membership.Want(s.n.host.Now())
 	}
 }
 
@@ -84,45 +85,47 @@ func (s *Space) commitTruncation(o *truncate.Outcome) {
 func (n *Node) answerTruncations(now cluster.Instant) {
 	for _, s := range n.spaces {
 		if requests := &s.commands.truncations; requests.Len() > 0 {
-			requests.Tick(now, n.allCommitted())
+			requests.Tick(now, n.allMembersCommitted())
 		}
 	}
 }
 
-// allCommitted reports whether the heartbeats of all other members show this node's View.
-func (n *Node) allCommitted() bool {
-	v, peers := n.view.Load(), n.ctl.hb.Peers()
+// allMembersCommitted reports whether the heartbeats of all other members show this node's View.
+func (n *Node) allMembersCommitted() bool {
+	v, peers := n.view.Load(), n.ctl.heartbeat.Peers()
 	return v != nil && !slices.ContainsFunc(v.Members, func(m cluster.Member) bool {
 		committed := func(p heartbeat.Peer) bool { return p.Member.Node == m.Node && p.View == v.Key }
 		return m.Node != n.id && !slices.ContainsFunc(peers, committed)
 	})
 }
 
-// sweptSpace implements truncate.Namespace, and Caller for its deletes.
-type sweptSpace struct {
+// truncationTarget implements truncate.Namespace, and Caller for its deletes.
+type truncationTarget struct {
 	*Space
-	deletes atomic.Int64
+	pendingDeletes atomic.Int64
 }
 
-func (s *sweptSpace) Now() cluster.Instant { return s.n.host.Now() }
+func (s *truncationTarget) Now() cluster.Instant { return s.n.host.Now() }
 
-func (s *sweptSpace) ExpirySecond() uint32 { return uint32(s.expiryTimeMS(s.n.Now().WallMS) / 1000) }
-
-func (s *sweptSpace) Marks() *truncate.Marks { return s.Truncation.Marks() }
-
-func (s *sweptSpace) Serves(pid int) bool { return s.Routes.Serves(pid) }
-
-func (s *sweptSpace) Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant) {
-	s.deletes.Add(1)
-	s.deleteVersion(v, s.backdate(at), s, deadline)
+func (s *truncationTarget) ExpirySecond() uint32 {
+	return uint32(s.expiryTimeMS(s.n.Now().WallMS) / 1000)
 }
 
-func (s *sweptSpace) Deletes() int { return int(s.deletes.Load()) }
+func (s *truncationTarget) Marks() *truncate.Marks { return s.Truncation.Marks() }
 
-func (s *sweptSpace) Replied(uint64, *wire.Reply) { s.deletes.Add(-1) }
+func (s *truncationTarget) Serves(pid int) bool { return s.Routes.Serves(pid) }
 
-// backdate returns the stamp for a delete that stands for an event at the given time. The stamp
-// is recent enough that the tombstone is kept for at least half of keep-deletes.
-func (s *Space) backdate(at hlc.Stamp) hlc.Stamp {
+func (s *truncationTarget) Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant) {
+	s.pendingDeletes.Add(1)
+	s.deleteVersion(v, s.backdatedStamp(at), s, deadline)
+}
+
+func (s *truncationTarget) Deletes() int { return int(s.pendingDeletes.Load()) }
+
+func (s *truncationTarget) Replied(uint64, *wire.Reply) { s.pendingDeletes.Add(-1) }
+
+// backdatedStamp returns the stamp for a delete that logically happened at the given time. It moves the stamp
+// forward if necessary, so that the tombstone is kept for at least half of keep-deletes.
+func (s *Space) backdatedStamp(at hlc.Stamp) hlc.Stamp {
 	return max(at, hlc.Stamp(s.n.Now().WallMS-s.deleteRetention().Milliseconds()/2)<<16)
 }

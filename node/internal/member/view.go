@@ -11,16 +11,16 @@ import (
 	"headroom/node/wire"
 )
 
-// report freezes the namespaces and returns this node's encoded report for a proposed View of
+// freezeAndReport freezes the namespaces and returns this node's encoded report for a proposed View of
 // members.
-func (n *Node) report(members []cluster.Member) []byte {
-	r := partition.MemberReport{History: n.ctl.ms.History(), Settings: n.settings()}
+func (n *Node) freezeAndReport(members []cluster.Member) []byte {
+	r := partition.MemberReport{History: n.ctl.membership.History(), Settings: n.settingsForReport()}
 	for _, s := range n.spaces {
-		s.noteLost()
-		s.applyDecision()
-		s.commands.reviveReported = s.revives()
+		s.markLostReplicas()
+		s.applyOperatorDecision()
+		s.commands.reviveReported = s.isRevivePending()
 		x := partition.NamespaceReport{Name: s.cfg.Name, RF: s.cfg.RF, Fresh: s.cfg.Fresh,
-			Revive: s.commands.reviveReported, Report: s.freeze(members), MaxRecord: uint32(s.cfg.MaxRecord), Shipped: len(s.ships) > 0}
+			Revive: s.commands.reviveReported, Report: s.freeze(members), MaxRecord: uint32(s.cfg.MaxRecord), Shipped: len(s.shippers) > 0}
 		x.Storing = s.cfg.Dir != nil
 		x.Provenance = s.provenance.Current()
 		if s.votes != nil {
@@ -35,29 +35,29 @@ func (n *Node) report(members []cluster.Member) []byte {
 	return r.Append(nil)
 }
 
-// commit installs a View. Every member computes the same plan from the same reports.
-func (n *Node) commit(c *wire.Commit) {
+// commitView installs a View. Every member computes the same plan from the same reports.
+func (n *Node) commitView(c *wire.Commit) {
 	v := c.View
 	began := n.host.Now()
 	n.host.Commit(c)
 	n.committedMS.Store(0)
-	n.ctl.departed = nil
+	n.ctl.departedMembers = nil
 	n.view.Store(&v)
-	n.absent.Commit(began, &v)
+	n.absentees.Commit(began, &v)
 	if len(n.spaces) > 0 {
 		m := n.planOf(c)
 		if m.Abandons(m.View.Index(n.id)) {
 			n.abandonHistory()
 		}
 		n.Identity.Commit(m)
-		n.absences.Commit(m, n.ctl.ms.History(), n.id, n.spaceNames())
+		n.absences.Commit(m, n.ctl.membership.History(), n.id, n.spaceNames())
 		n.tickAbsences(n.host.Now())
 		n.commitSpaces(m)
 	}
 	n.storeTimesSoon(began)
 	now, wall := n.host.Clocks()
 	n.committedMS.Store(wall / 1e6)
-	n.noteHeard()
+	n.publishLivePeers()
 	n.host.PushMap(true)
 	n.log.Info("view committed", "view", v.String(), "took", now.Sub(began).Round(10*time.Microsecond))
 }
@@ -66,13 +66,13 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 	for _, s := range n.spaces {
 		c, before := m.Spaces[s.cfg.Name], s.Progress().Forgotten
 		if r := c.Decision; r != nil && r.Open && r.IsOld(n.id) {
-			s.migrate((*migrate.Core).Distrust)
+			s.withMigrationCore((*migrate.Core).Distrust)
 		}
 		s.commitTruncation(&c.Truncation)
 		s.Eviction.Commit(c)
-		old := s.reviewOldReplicas(c)
-		s.commit(n.host.Now(), c)
-		s.settleOldReplicas(c, old)
+		old := s.decideOldReplicas(c)
+		s.commitView(n.host.Now(), c)
+		s.finishOldReplicas(c, old)
 		if s.votes != nil {
 			s.votes.Commit(c)
 		}
@@ -80,8 +80,8 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 			n.log.Warn("replicas dropped: they are too old to merge, and are refilled from other nodes",
 				"namespace", s.cfg.Name, "partitions", dropped, "limit", n.cfg.MaxAbsence)
 		}
-		s.revived(c)
-		s.logDifferences(c)
+		s.continueReviveAfterCommit(c)
+		s.logConfigDifferences(c)
 		if list := s.Awaited(); len(list) > 0 {
 			n.log.Warn("partitions are unavailable because other nodes may have newer records; "+
 				"start those nodes, or run `headroom-node revive` if they are permanently lost",
@@ -89,17 +89,17 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 		}
 	}
 	for _, s := range n.spaces {
-		s.keepView(n.numbering.Load() == nil)
+		s.persistCommittedView(n.numbering.Load() == nil)
 	}
-	n.applyStored(m.View)
-	n.installNumbers(m)
+	n.applyEarlyStoredViewReports(m.View)
+	n.installNamespaceNumbers(m)
 	n.Progress.ViewChanged()
 	n.ctl.sealer.Begin(m.View.Key)
 }
 
-// logDifferences reports where the other members are configured differently, as they are
+// logConfigDifferences reports where the other members are configured differently, as they are
 // during a rolling restart.
-func (s *Space) logDifferences(c *viewplan.Namespace) {
+func (s *Space) logConfigDifferences(c *viewplan.Namespace) {
 	if len(c.Lacking) > 0 {
 		s.n.log.Warn("some members do not have this namespace and hold no replicas of it",
 			"namespace", s.cfg.Name, "members", fmt.Sprint(c.Lacking))

@@ -13,35 +13,37 @@ import (
 // xdr.Deliveries. Replicas need to know that as well as masters, so each member reports to the others
 // whether its links are caught up.
 
-// linked reports whether the namespace ships to another cluster or accepts records from one.
-func (s *Space) linked() bool {
-	return len(s.ships) > 0 || s.votes == nil && slices.ContainsFunc(s.n.cfg.Accepts, func(a Accept) bool { return a.covers(s.cfg.Name) })
+// hasXDRLinks reports whether the namespace ships to another cluster or accepts records from one.
+func (s *Space) hasXDRLinks() bool {
+	return len(s.shippers) > 0 ||
+		s.votes == nil && slices.ContainsFunc(s.n.cfg.Accepts, func(a Accept) bool { return a.covers(s.cfg.Name) })
 }
 
 // linksCaughtUp reports whether this node has links, and they have delivered all but the latest
 // changes of the partitions that it masters.
 func (n *Node) linksCaughtUp() bool {
-	if !slices.ContainsFunc(n.spaces, func(s *Space) bool { return len(s.ships) > 0 }) || n.frozen.Load() {
+	if !slices.ContainsFunc(n.spaces, func(s *Space) bool { return len(s.shippers) > 0 }) || n.frozen.Load() {
 		return false
 	}
 	for _, s := range n.spaces {
-		if len(s.ships) > 0 && s.Reaper.Mortal() && (s.merging() > 0 || slices.ContainsFunc(s.ships, lags)) {
+		if len(s.shippers) > 0 && s.Reaper.Mortal() && (s.countUnmergedPartitions() > 0 || slices.ContainsFunc(s.shippers, isLinkLagging)) {
 			return false
 		}
 	}
 	return true
 }
 
-// lags reports whether a link is behind, or has not seen the node's current partitions yet.
-func lags(x *xdrlink.Shipper) bool {
+// isLinkLagging reports whether a link is behind, or has not seen the node's current partitions yet.
+func isLinkLagging(x *xdrlink.Shipper) bool {
 	st, current := x.Progress()
 	return !current || st.Behind > 0 || st.Lag > progress.CaughtUpLag && !planted.Is(planted.LinkLagIgnored)
 }
 
-// markLate makes a version leave a tombstone if it has already expired when it arrives in a
-// namespace with links. The links' delivery time does not cover such a version.
-func (s *Space) markLate(m *record.Meta) {
-	if m.Expiry != 0 && len(s.ships) > 0 && m.Expired(uint32(s.n.Now().WallMS/1000)) {
+// markIfExpiredOnArrival sets m.Shortens if the version has already expired when it is stored in a namespace
+// with XDR links. The version then leaves a tombstone, because the links' delivery time does not prove that
+// it was shipped.
+func (s *Space) markIfExpiredOnArrival(m *record.Meta) {
+	if m.Expiry != 0 && len(s.shippers) > 0 && m.Expired(uint32(s.n.Now().WallMS/1000)) {
 		m.Shortens = true
 	}
 }

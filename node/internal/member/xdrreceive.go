@@ -26,16 +26,16 @@ func (a Accept) covers(namespace string) bool {
 // other cluster sends it again.
 const shipmentTimeout = 2 * time.Second
 
-// fromLink handles a frame from another cluster's link.
-func (n *Node) fromLink(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
+// receiveXDRFrame handles a frame from another cluster's link.
+func (n *Node) receiveXDRFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	var err error
 	switch h.Kind {
 	case wire.KindLinkHello:
-		err = n.linkHello(c, s, h, payload)
+		err = n.receiveLinkHello(c, s, h, payload)
 	case wire.KindShip:
 		err = n.receiveShip(c, s, h, payload)
 	case wire.KindSums:
-		err = n.receiveSums(c, s, h, payload)
+		err = n.receiveBucketHashes(c, s, h, payload)
 	case wire.KindOffer:
 		err = n.receiveOffer(c, s, h, payload)
 	default:
@@ -47,20 +47,21 @@ func (n *Node) fromLink(c framing.Conn, s *Session, h wire.Header, payload []byt
 	return true
 }
 
-// linkHello decides what the other cluster may ship.
-func (n *Node) linkHello(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
+// receiveLinkHello handles the handshake of another cluster's XDR link, and responds with the namespaces that
+// the link may ship.
+func (n *Node) receiveLinkHello(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var q wire.LinkHello
 	if err := q.Parse(payload); err != nil {
 		return err
 	}
 	w := wire.LinkWelcome{Status: wire.StatusNotAllowed, Number: n.cfg.Number, WallMS: n.Now().WallMS}
 	i := slices.IndexFunc(n.cfg.Accepts, func(a Accept) bool { return a.Cluster == q.Number })
-	s.accepts = nil
+	s.acceptsShipments = nil
 	if i >= 0 && q.Number != n.cfg.Number && q.Protocol == wire.ProtocolV1 && (s.Limits == nil || s.Limits.Link == q.Number) {
-		w.Status, s.accepts = wire.StatusOK, make([]bool, len(n.spaces))
+		w.Status, s.acceptsShipments = wire.StatusOK, make([]bool, len(n.spaces))
 		for j, x := range n.spaces {
 			if x.votes == nil && n.cfg.Accepts[i].covers(x.cfg.Name) {
-				s.accepts[j] = true
+				s.acceptsShipments[j] = true
 				w.Namespaces = append(w.Namespaces, x.cfg.Name)
 			}
 		}
@@ -69,31 +70,31 @@ func (n *Node) linkHello(c framing.Conn, s *Session, h wire.Header, payload []by
 	return nil
 }
 
-// accepted returns the namespace with that index, or nil if it accepts nothing on this session.
-func (n *Node) accepted(s *Session, index uint8) *Space {
-	if int(index) >= len(s.accepts) || !s.accepts[index] {
+// acceptingSpace returns the namespace with that index, or nil if it accepts nothing on this session.
+func (n *Node) acceptingSpace(s *Session, index uint8) *Space {
+	if int(index) >= len(s.acceptsShipments) || !s.acceptsShipments[index] {
 		return nil
 	}
 	return n.spaces[index]
 }
 
-// shipped is a Caller that collects the results for the records of one frame.
-type shipped struct {
-	conn    framing.Conn
-	id      uint64
-	mu      sync.Mutex      // guards all below
-	answers framing.Encoded // one status per record
-	left    int
+// shipmentReply is a Caller that collects the results for the records of one frame.
+type shipmentReply struct {
+	conn           framing.Conn
+	id             uint64
+	mu             sync.Mutex      // guards all below
+	statuses       framing.Encoded // one status per record
+	pendingRecords int
 }
 
 // Replied implements Caller.
-func (x *shipped) Replied(id uint64, r *wire.Reply) {
+func (x *shipmentReply) Replied(id uint64, r *wire.Reply) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.answers[id] = byte(r.Status)
-	x.left--
-	if x.left == 0 {
-		x.conn.Reply(wire.Header{Kind: wire.KindShipped, ID: x.id}, &x.answers)
+	x.statuses[id] = byte(r.Status)
+	x.pendingRecords--
+	if x.pendingRecords == 0 {
+		x.conn.Reply(wire.Header{Kind: wire.KindShipped, ID: x.id}, &x.statuses)
 	}
 }
 
@@ -103,8 +104,8 @@ func (n *Node) receiveShip(c framing.Conn, s *Session, h wire.Header, payload []
 	if err := q.Parse(payload); err != nil || len(q.Records) == 0 {
 		return framing.BadFrame(err)
 	}
-	x := &shipped{conn: c, id: h.ID, answers: make(framing.Encoded, len(q.Records)), left: len(q.Records)}
-	space := n.accepted(s, q.Namespace)
+	x := &shipmentReply{conn: c, id: h.ID, statuses: make(framing.Encoded, len(q.Records)), pendingRecords: len(q.Records)}
+	space := n.acceptingSpace(s, q.Namespace)
 	deadline := n.host.Now().Add(shipmentTimeout)
 	for i := range q.Records {
 		r := &q.Records[i]
@@ -112,7 +113,7 @@ func (n *Node) receiveShip(c framing.Conn, s *Session, h wire.Header, payload []
 			x.Replied(uint64(i), &wire.Reply{Status: st})
 			continue
 		}
-		space.request(&txn.Request{Request: wire.Request{Namespace: uint8(space.ID()), Digest: r.Digest, Body: r.Body},
+		space.runRequest(&txn.Request{Request: wire.Request{Namespace: uint8(space.ID()), Digest: r.Digest, Body: r.Body},
 			Kind: wire.KindPut, From: txn.Origin{Conn: x, ID: uint64(i)}, Forwarded: true, Deadline: deadline, Shipped: &r.Meta})
 	}
 	return nil
@@ -132,25 +133,25 @@ func (n *Node) checkShipment(s *Space, r *wire.Shipment) wire.Status {
 	return wire.StatusOK
 }
 
-// serving returns the namespace if the session may ship to it and this node serves the partition.
+// servingSpace returns the namespace if the session may ship to it and this node serves the partition.
 // Otherwise it returns nil.
-func (n *Node) serving(s *Session, index uint8, pid int) *Space {
-	space := n.accepted(s, index)
+func (n *Node) servingSpace(s *Session, index uint8, pid int) *Space {
+	space := n.acceptingSpace(s, index)
 	if now := n.Now(); space == nil || !space.Routes.Serves(pid) || now.Mono >= now.Lease {
 		return nil
 	}
 	return space
 }
 
-// receiveSums responds with the buckets of a partition whose hashes differ from the other
+// receiveBucketHashes responds with the buckets of a partition whose hashes differ from the other
 // cluster's.
-func (n *Node) receiveSums(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
+func (n *Node) receiveBucketHashes(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var q wire.Sums
 	if err := q.Parse(payload); err != nil {
 		return err
 	}
 	var answer framing.Encoded
-	if space := n.serving(s, q.Namespace, int(q.Partition)); space != nil {
+	if space := n.servingSpace(s, q.Namespace, int(q.Partition)); space != nil {
 		buckets := uint64(0)
 		for i, sum := range xdr.Sums(space.store, n.cfg.Number, &q) {
 			if sum != q.Sums[i] {
@@ -173,7 +174,7 @@ func (n *Node) receiveOffer(c framing.Conn, s *Session, h wire.Header, payload [
 	answers := make(framing.Encoded, 0, len(q.Versions))
 	for i := range q.Versions {
 		v := &q.Versions[i]
-		space := n.serving(s, q.Namespace, v.Digest.Partition())
+		space := n.servingSpace(s, q.Namespace, v.Digest.Partition())
 		if space == nil {
 			answers = nil
 			break

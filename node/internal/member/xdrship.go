@@ -23,11 +23,11 @@ func (n *Node) OpenLink(c xdrlink.Config) *xdrlink.Link {
 			Name:        s.cfg.Name,
 			Store:       s.store,
 			Routes:      linkRoutes{s},
-			OnDevices:   s.waits,
+			OnDevices:   s.readsFromDevice,
 			KeepDeletes: s.deleteRetention(),
 		})
 		if x != nil {
-			s.ships = append(s.ships, x)
+			s.shippers = append(s.shippers, x)
 		}
 	}
 	return l
@@ -41,22 +41,24 @@ func (r linkRoutes) Route(pid int) uint64 { return r.s.Routes.Route(pid) }
 func (r linkRoutes) Changes() uint64 { return r.s.Routes.Changes() }
 
 func (r linkRoutes) BeginRead(d *record.Digest) (route uint64, serves bool) {
-	read, serves := r.s.begin(d)
+	read, serves := r.s.beginRead(d)
 	return read.ticket.Route(), serves
 }
 
 func (r linkRoutes) Settled(d *record.Digest) bool { return r.s.Routes.Settled(d) }
 
-func (r linkRoutes) Unready() int { return r.s.merging() + r.s.Truncation.Unswept(r.s.Routes.Serves) }
+func (r linkRoutes) Unready() int {
+	return r.s.countUnmergedPartitions() + r.s.Truncation.Unswept(r.s.Routes.Serves)
+}
 
-// merging counts the partitions that this node masters but must merge before it serves them. The
+// countUnmergedPartitions counts the partitions that this node masters but must merge before it serves them. The
 // link compares them only after the merge.
-func (s *Space) merging() (count int) {
-	com := s.Committed()
-	if com == nil {
+func (s *Space) countUnmergedPartitions() (count int) {
+	committed := s.Committed()
+	if committed == nil {
 		return 0
 	}
-	own := slices.IndexFunc(com.View.Members, func(m cluster.Member) bool { return m.Node == s.n.id })
+	own := slices.IndexFunc(committed.View.Members, func(m cluster.Member) bool { return m.Node == s.n.id })
 	for pid := range cluster.Partitions {
 		if m, ok := s.Routes.Master(pid); ok && int(m) == own && !s.Routes.Serves(pid) {
 			count++
@@ -65,9 +67,9 @@ func (s *Space) merging() (count int) {
 	return count
 }
 
-// deleteRetention returns the maximum age of the deletes that are compared.
+// deleteRetention returns the age up to which deletes take part in comparisons with other replicas and linked
+// clusters.
 func (s *Space) deleteRetention() time.Duration { return max(s.cfg.KeepDeletes, partition.MaxAbsence) }
 
-// Horizon returns how long tombstones are kept. That is an hour longer than deletes are compared,
-// to allow for clock skew.
+// Horizon returns how long tombstones are kept: deleteRetention plus an hour for clock skew.
 func (s *Space) Horizon() time.Duration { return s.deleteRetention() + retention.ClockMargin }

@@ -8,9 +8,9 @@ import (
 	"headroom/node/contention"
 )
 
-// maxGated limits the responses that wait for a device. Further writes are reported as in doubt
+// maxWaitingResponses limits the responses that wait for a device. Further writes are reported as in doubt
 // immediately.
-const maxGated = 1 << 16
+const maxWaitingResponses = 1 << 16
 
 // Marks is the part of *storage.Engine that shows which writes are durable.
 type Marks interface {
@@ -24,20 +24,20 @@ type Marks interface {
 type Gate struct {
 	store Marks
 
-	mu   contention.Mutex // guards list
-	list []gated
+	mu      contention.Mutex // guards waiting
+	waiting []waitingResponse
 }
 
 // NewGate returns a Gate for the writes to store.
 func NewGate(store Marks) *Gate { return &Gate{store: store} }
 
-type gated struct {
+type waitingResponse struct {
 	mark uint64
 	send func(durable bool)
 }
 
-// Hold queues send until all writes so far are durable. It does not queue or call send, and returns
-// held as false, if they are already durable or the queue is full.
+// Hold queues send, to be called when all writes so far are durable. If the writes are already durable or the
+// queue is full, Hold returns held as false, and send is never called.
 func (g *Gate) Hold(send func(durable bool)) (held, full bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -45,10 +45,10 @@ func (g *Gate) Hold(send func(durable bool)) (held, full bool) {
 	if mark <= g.store.DurableMark() {
 		return false, false
 	}
-	if len(g.list) >= maxGated {
+	if len(g.waiting) >= maxWaitingResponses {
 		return false, true
 	}
-	g.list = append(g.list, gated{mark, send})
+	g.waiting = append(g.waiting, waitingResponse{mark, send})
 	return true, false
 }
 
@@ -57,11 +57,11 @@ func (g *Gate) Release() {
 	g.mu.Lock()
 	durable := g.store.DurableMark()
 	i := 0
-	for i < len(g.list) && g.list[i].mark <= durable {
+	for i < len(g.waiting) && g.waiting[i].mark <= durable {
 		i++
 	}
-	ready := slices.Clone(g.list[:i])
-	g.list = slices.Delete(g.list, 0, i)
+	ready := slices.Clone(g.waiting[:i])
+	g.waiting = slices.Delete(g.waiting, 0, i)
 	g.mu.Unlock()
 	for _, x := range ready {
 		x.send(true)
@@ -72,8 +72,8 @@ func (g *Gate) Release() {
 // unknown.
 func (g *Gate) Fail() {
 	g.mu.Lock()
-	list := g.list
-	g.list = nil
+	list := g.waiting
+	g.waiting = nil
 	g.mu.Unlock()
 	for _, x := range list {
 		x.send(false)

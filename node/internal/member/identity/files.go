@@ -21,8 +21,8 @@ const (
 type originState struct {
 	// base is the origin as of the last view or the start. The current one also includes the
 	// records and marks that have been added since.
-	base   origin.Origin
-	stored string // the contents of the file
+	base           origin.Origin
+	storedContents string // the contents of the file
 }
 
 func (t *Tracker) readOrigin(name string, into *originState) error {
@@ -40,29 +40,29 @@ func (t *Tracker) readOrigin(name string, into *originState) error {
 	if err != nil {
 		return fmt.Errorf("%w: replace it with a copy from another node of the cluster", err)
 	}
-	into.base, into.stored = *o, string(b)
+	into.base, into.storedContents = *o, string(b)
 	return nil
 }
 
-// store writes the file unless it is up to date. Times are reduced to flags, so that the file
-// changes only a few times in the life of a cluster.
+// store writes the origin file unless it is up to date. Each timestamp is stored as 0 or 1 (unset or set), so
+// that the file changes only a few times in the life of a cluster.
 func (s *originState) store(dir disk.Dir, name string) error {
 	o := origin.Origin{IDs: s.base.IDs, Legacy: s.base.Legacy, Established: s.base.Established,
 		SharedMS: min(s.base.SharedMS, 1), RevokedMS: min(s.base.RevokedMS, 1)}
 	b := o.Append(nil)
-	if string(b) == s.stored {
+	if string(b) == s.storedContents {
 		return nil
 	}
 	if err := statefile.Write(dir, name, originMagic, b); err != nil {
 		return err
 	}
-	s.stored = string(b)
+	s.storedContents = string(b)
 	return nil
 }
 
-// storeAll writes the files that are out of date. They must be durable before the node takes
+// storeOriginFiles writes the files that are out of date. They must be durable before the node takes
 // records from a view, or its next process would not be recognized as a member.
-func (t *Tracker) storeAll() {
+func (t *Tracker) storeOriginFiles() {
 	if t.cfg.Dir == nil || t.cfg.Node.View() == nil {
 		return
 	}

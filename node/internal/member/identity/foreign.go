@@ -17,10 +17,10 @@ import (
 // clocks, and may even have the ID of a member.
 
 const (
-	// foreignFor is how long a foreign node is remembered after its last heartbeat.
-	foreignFor = 10 * time.Second
-	// maxForeign bounds the foreign nodes that are remembered.
-	maxForeign = cluster.MaxMembers
+	// foreignNodeTTL is how long a foreign node is remembered after its last heartbeat.
+	foreignNodeTTL = 10 * time.Second
+	// maxForeignNodes bounds the foreign nodes that are remembered.
+	maxForeignNodes = cluster.MaxMembers
 )
 
 // ForeignNode is a node of another cluster whose heartbeats this node ignores.
@@ -29,21 +29,21 @@ type ForeignNode struct {
 	Addr string
 	Why  string // the damage that a merge would cause
 
-	heardAt   cluster.Instant
-	reportAt  cluster.Instant // when to report the conflict, which may resolve itself before then
-	precedent bool            // the node is a seed that was serving before this process started
+	lastHeartbeatAt cluster.Instant
+	reportAt        cluster.Instant // when to report the conflict, which may resolve itself before then
+	isOlderSeed     bool            // the node is a seed that was serving before this process started
 }
 
 // foreignNodes tracks which of the nodes that send heartbeats belong to this node's cluster.
 type foreignNodes struct {
 	// These belong to the control plane.
-	byAddr      map[string]*ForeignNode
-	metRelative bool // a node of this node's cluster has been heard since the start
+	byAddr          map[string]*ForeignNode
+	heardOwnCluster bool // a node of this node's cluster has been heard since the start
 
-	listed    atomic.Pointer[[]ForeignNode]
+	published atomic.Pointer[[]ForeignNode]
 	rejection atomic.Pointer[string]
-	// relatives are the nodes that have been heard with this node's origin, or with none.
-	relatives atomic.Pointer[map[cluster.NodeID]bool]
+	// ownClusterNodes are the nodes that have been heard with this node's origin, or with none.
+	ownClusterNodes atomic.Pointer[map[cluster.NodeID]bool]
 }
 
 // IsForeign reports whether a heartbeat comes from a foreign node. It may be called from any goroutine.
@@ -52,6 +52,8 @@ func (t *Tracker) IsForeign(p *wire.Pulse) bool {
 	return h != origin.None
 }
 
+// conflictWith returns the hazard of merging with the sender of p, whose origin is theirs. A member of the
+// current view never conflicts.
 func (t *Tracker) conflictWith(p *wire.Pulse, theirs *origin.Origin) (h origin.Hazard, byThis bool) {
 	own, v := t.current.Load(), t.cfg.Node.View()
 	if own == nil || theirs == nil || v != nil && v.Has(p.Node, p.Inc) {
@@ -69,54 +71,54 @@ func (t *Tracker) Receive(now cluster.Instant, p *wire.Pulse) (foreign, changed 
 	}
 	theirs := origin.Parse([]byte(p.Origin))
 	if theirs != nil && !origin.Related(own, theirs) {
-		own = t.update()
+		own = t.updateOrigin()
 	}
 	h, byThis := t.conflictWith(p, theirs)
 	if h == origin.None {
 		if theirs == nil || origin.Related(own, theirs) || own.Legacy && theirs.Legacy {
-			t.noteRelative(p.Node, theirs)
+			t.recordOwnClusterNode(p.Node, theirs)
 		}
 		delete(f.byAddr, p.Addr)
 		return false, false
 	}
-	isSeed := t.hb.Reject(now, p)
+	isSeed := t.heartbeat.Reject(now, p)
 	x := f.byAddr[p.Addr]
 	if x == nil {
-		if len(f.byAddr) >= maxForeign {
+		if len(f.byAddr) >= maxForeignNodes {
 			return true, false
 		}
 		if f.byAddr == nil {
 			f.byAddr = map[string]*ForeignNode{}
 		}
-		x = &ForeignNode{Addr: p.Addr, reportAt: now.Add(2 * foreignFor)} // a starting node may wait 10 s for its first view
+		x = &ForeignNode{Addr: p.Addr, reportAt: now.Add(2 * foreignNodeTTL)} // a starting node may wait 10 s for its first view
 		f.byAddr[p.Addr] = x
 	}
 	x.Node = p.Node
 	x.Why = h.DescribeHere(byThis, p.Node.String())
-	x.heardAt = now
+	x.lastHeartbeatAt = now
 	if h != origin.Unavailable {
 		x.reportAt = min(x.reportAt, now)
 	}
-	before := x.precedent
-	x.precedent = (before || isSeed) && h != origin.Unavailable && p.Sent > now && !p.Clock.Withdrawn()
-	changed = x.precedent && !before
+	before := x.isOlderSeed
+	x.isOlderSeed = (before || isSeed) && h != origin.Unavailable && p.Sent > now && !p.Clock.Withdrawn()
+	changed = x.isOlderSeed && !before
 	if changed {
-		t.reviewForeign(now)
+		t.refreshForeignNodes(now)
 	}
 	return true, changed
 }
 
-// noteRelative records a node of this node's cluster. theirs is nil if its release reports no origin.
-func (t *Tracker) noteRelative(id cluster.NodeID, theirs *origin.Origin) {
+// recordOwnClusterNode records a node of this node's cluster. theirs is nil if its release reports no origin.
+func (t *Tracker) recordOwnClusterNode(id cluster.NodeID, theirs *origin.Origin) {
 	f := &t.foreign
-	f.metRelative = true
+	f.heardOwnCluster = true
 	if theirs != nil && t.cfg.Node.View() == nil && t.current.Load().IsEmpty() && !theirs.IsEmpty() {
 		// An empty node could join any cluster. It adopts this cluster's origin, so that it rejects
 		// the same foreign nodes as the other members.
 		t.base.Include(theirs)
-		t.update()
+		t.updateOrigin()
 	}
-	old := f.relatives.Load()
+	old := f.ownClusterNodes.Load()
 	if old != nil && (*old)[id] {
 		return
 	}
@@ -124,30 +126,30 @@ func (t *Tracker) noteRelative(id cluster.NodeID, theirs *origin.Origin) {
 	if old != nil && len(*old) < 2*cluster.MaxMembers {
 		maps.Copy(next, *old)
 	}
-	f.relatives.Store(&next)
+	f.ownClusterNodes.Store(&next)
 }
 
 // InSameCluster reports whether another node is a member of this node's view, or has shown in its
 // heartbeats that it belongs to the same cluster. It may be called from any goroutine.
 func (t *Tracker) InSameCluster(id cluster.NodeID) bool {
-	v, relatives := t.cfg.Node.View(), t.foreign.relatives.Load()
+	v, relatives := t.cfg.Node.View(), t.foreign.ownClusterNodes.Load()
 	return v != nil && v.Index(id) >= 0 || relatives != nil && (*relatives)[id]
 }
 
-// reviewForeign forgets the foreign nodes that have fallen silent, and publishes the others.
+// refreshForeignNodes forgets the foreign nodes that have fallen silent, and publishes the others.
 //
 // A node that was started in order to join a foreign cluster stays out of service, so that clients
 // do not mistake it for a member. Such a node has heard no node of its own cluster, and has a
 // foreign seed that started before it.
-func (t *Tracker) reviewForeign(now cluster.Instant) {
+func (t *Tracker) refreshForeignNodes(now cluster.Instant) {
 	f := &t.foreign
 	known := t.ForeignNodes()
 	if len(f.byAddr) == 0 && len(known) == 0 {
 		return
 	}
-	maps.DeleteFunc(f.byAddr, func(_ string, x *ForeignNode) bool { return now.Sub(x.heardAt) > foreignFor })
+	maps.DeleteFunc(f.byAddr, func(_ string, x *ForeignNode) bool { return now.Sub(x.lastHeartbeatAt) > foreignNodeTTL })
 	v := t.cfg.Node.View()
-	alone := !f.metRelative && (v == nil || len(v.Members) == 1)
+	alone := !f.heardOwnCluster && (v == nil || len(v.Members) == 1)
 	var list []ForeignNode
 	var rejection string
 	for _, addr := range slices.Sorted(maps.Keys(f.byAddr)) {
@@ -160,19 +162,19 @@ func (t *Tracker) reviewForeign(now cluster.Instant) {
 			t.cfg.Log.Error("ignoring a node of another cluster",
 				"peer", x.Node.String(), "addr", addr, "why", x.Why, "next", origin.Remedy)
 		}
-		if alone && x.precedent {
+		if alone && x.isOlderSeed {
 			rejection = cmp.Or(rejection, "this node has the data of another cluster than "+x.Node.String()+
 				" at "+addr+", and "+x.Why+": "+origin.Remedy)
 		}
 	}
-	f.listed.Store(&list)
+	f.published.Store(&list)
 	f.rejection.Store(&rejection)
 }
 
 // ForeignNodes returns the foreign nodes that are running, ordered by address. It may be called
 // from any goroutine.
 func (t *Tracker) ForeignNodes() []ForeignNode {
-	if list := t.foreign.listed.Load(); list != nil {
+	if list := t.foreign.published.Load(); list != nil {
 		return *list
 	}
 	return nil

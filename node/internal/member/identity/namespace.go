@@ -23,8 +23,8 @@ type Store interface {
 	EachStored(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
 }
 
-// visitEntries is the number of index entries visited under one lock of the engine.
-const visitEntries = 256
+// entriesPerLock is the number of index entries visited under one lock of the engine.
+const entriesPerLock = 256
 
 // Namespace is the origin of a namespace.
 type Namespace struct {
@@ -32,8 +32,8 @@ type Namespace struct {
 	name   string
 	strong bool
 	source Source
-	// oldestMS and expiry are the earliest write time and expiry that this process has stored or loaded.
-	oldestMS, expiry atomic.Int64
+	// oldestWriteMS and expiry are the earliest write time and expiry that this process has stored or loaded.
+	oldestWriteMS, earliestExpiry atomic.Int64
 }
 
 // NewNamespace returns the origin of a namespace without records. Pass it to Tracker.Open.
@@ -43,23 +43,23 @@ func NewNamespace(name string, strong bool, source Source) *Namespace {
 
 // Note accounts for a version that is about to be stored. It may be called from any goroutine.
 func (s *Namespace) Note(m *record.Meta) {
-	lowerTo(&s.oldestMS, max(m.Version.Written().Millis(), 1))
+	storeMinNonzero(&s.oldestWriteMS, max(m.Version.Written().Millis(), 1))
 	if m.Expiry != 0 {
-		lowerTo(&s.expiry, int64(m.Expiry))
+		storeMinNonzero(&s.earliestExpiry, int64(m.Expiry))
 	}
 }
 
-// lowerTo sets x to v if x is zero or greater.
-func lowerTo(x *atomic.Int64, v int64) {
+// storeMinNonzero sets x to v if x is zero or greater.
+func storeMinNonzero(x *atomic.Int64, v int64) {
 	for old := x.Load(); (old == 0 || v < old) && !x.CompareAndSwap(old, v); {
 		old = x.Load()
 	}
 }
 
-// current returns the namespace's origin.
-func (s *Namespace) current() origin.Origin {
+// currentOrigin returns the namespace's origin.
+func (s *Namespace) currentOrigin() origin.Origin {
 	o := s.base
-	o.Include(&origin.Origin{OldestMS: s.oldestMS.Load(), Expiry: uint32(s.expiry.Load())})
+	o.Include(&origin.Origin{OldestMS: s.oldestWriteMS.Load(), Expiry: uint32(s.earliestExpiry.Load())})
 	s.source.IncludeMarks(&o)
 	return o
 }
@@ -83,11 +83,11 @@ func (t *Tracker) Open(s *Namespace, store Store) error {
 	for pid := range cluster.Partitions {
 		var at storage.Cursor
 		for done := store.Partition(pid).Empty(); !done; {
-			at, done = store.EachStored(pid, at, visitEntries, visit)
+			at, done = store.EachStored(pid, at, entriesPerLock, visit)
 		}
 	}
 	t.base.LoadedMS = max(t.base.LoadedMS, newestMS)
-	if current := s.current(); current.IsNew() && !current.IsEmpty() {
+	if current := s.currentOrigin(); current.IsNew() && !current.IsEmpty() {
 		s.base.Legacy = true
 	}
 	t.spaces = append(t.spaces, s)

@@ -39,54 +39,54 @@ type Config struct {
 // Tracker holds the node's origin, and what it knows about those of other nodes. Only the control
 // plane may call its methods, unless documented otherwise.
 type Tracker struct {
-	cfg    Config
-	hb     *heartbeat.Core
-	addr   string // the node's own address
-	spaces []*Namespace
+	cfg       Config
+	heartbeat *heartbeat.Core
+	addr      string // the node's own address
+	spaces    []*Namespace
 
 	originState
 	current atomic.Pointer[origin.Origin] // the result of the last update; nil without namespaces
 	foreign foreignNodes
 
-	awaitsSeeds atomic.Bool // see AwaitsSeeds
-	revoked     bool        // the revocation list has changed, and base does not say so yet
-	storeFailed bool        // the last call of storeAll failed
+	awaitsSeeds       atomic.Bool // see AwaitsSeeds
+	revocationPending bool        // the revocation list has changed, but base.RevokedMS is not updated yet
+	storeFailed       bool        // the last call of storeOriginFiles failed
 }
 
 // New returns a Tracker. Call Open for each namespace, then Start.
 func New(cfg Config) *Tracker { return &Tracker{cfg: cfg} }
 
-// update recomputes the node's origin, and passes it to heartbeat.
-func (t *Tracker) update() *origin.Origin {
-	if t.revoked && t.cfg.Node.View() != nil && !t.cfg.Node.IsFrozen() {
+// updateOrigin recomputes the node's origin, and passes it to heartbeat.
+func (t *Tracker) updateOrigin() *origin.Origin {
+	if t.revocationPending && t.cfg.Node.View() != nil && !t.cfg.Node.IsFrozen() {
 		t.base.RevokedMS = t.cfg.Node.Now().WallMS
-		t.revoked = false
+		t.revocationPending = false
 	}
 	o := t.base
 	for _, s := range t.spaces {
-		o.Include(new(s.current()))
+		o.Include(new(s.currentOrigin()))
 		o.Roster = o.Roster || s.source.HasRoster()
 	}
-	t.reviewSeeds(&o)
+	t.updateSeedStatus(&o)
 	t.current.Store(&o)
-	t.hb.SetOrigin(string(o.Append(nil)))
+	t.heartbeat.SetOrigin(string(o.Append(nil)))
 	return &o
 }
 
-// Check does the periodic work on origins.
+// Check recomputes and stores the origins, and refreshes the list of foreign nodes. Call it periodically.
 func (t *Tracker) Check(now cluster.Instant) {
 	if len(t.spaces) == 0 {
 		return
 	}
-	t.update()
-	t.storeAll()
-	t.reviewForeign(now)
+	t.updateOrigin()
+	t.storeOriginFiles()
+	t.refreshForeignNodes(now)
 }
 
 // Start completes the node's origin before its first heartbeat. addr is the node's address,
 // and wasMember says that an earlier process has committed a view.
 func (t *Tracker) Start(hb *heartbeat.Core, addr string, wasMember bool) {
-	t.hb, t.addr = hb, addr
+	t.heartbeat, t.addr = hb, addr
 	if len(t.spaces) == 0 {
 		return
 	}
@@ -95,10 +95,10 @@ func (t *Tracker) Start(hb *heartbeat.Core, addr string, wasMember bool) {
 		base.RevokedMS = t.cfg.Node.Now().WallMS
 	}
 	base.Incomplete = true
-	if base.IsNew() && (wasMember || !t.update().IsEmpty()) {
+	if base.IsNew() && (wasMember || !t.updateOrigin().IsEmpty()) {
 		base.Legacy = true
 	}
-	t.update()
+	t.updateOrigin()
 }
 
 // Report adds the origins to this node's report. The namespaces are frozen.
@@ -106,9 +106,9 @@ func (t *Tracker) Report(r *partition.MemberReport) {
 	if r.Settings == nil {
 		return
 	}
-	r.Settings.Origin = t.update().Append(nil)
+	r.Settings.Origin = t.updateOrigin().Append(nil)
 	for i, s := range t.spaces {
-		r.Namespaces[i].Origin = new(s.current()).Append(nil)
+		r.Namespaces[i].Origin = new(s.currentOrigin()).Append(nil)
 	}
 }
 
@@ -127,14 +127,14 @@ func (t *Tracker) Commit(m *viewplan.Cluster) {
 			base.Incomplete = !parts[pid].Available
 		}
 	}
-	t.update()
-	t.storeAll()
+	t.updateOrigin()
+	t.storeOriginFiles()
 }
 
 // NoteRevocation records that an operator has changed the revocation list. During a view change, the
 // origin changes only after the commit: other members may already have continued with another ID,
 // and would reject this node if it restarted with its old ID and a revocation.
 func (t *Tracker) NoteRevocation(now cluster.Instant) {
-	t.revoked = true
+	t.revocationPending = true
 	t.Check(now)
 }

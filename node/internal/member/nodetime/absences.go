@@ -34,8 +34,8 @@ func (a *Absences) Time(now cluster.Instant) absence.Time {
 	return absence.Time{Mono: now, NodeMS: a.clock.core.NowMS(now), SafeMS: a.clock.core.SafeMS(now)}
 }
 
-// Commit passes a new view to the core, and publishes the results. history is that of the membership
-// core, self this node, and namespaces are its namespaces.
+// Commit passes a new view to Core, and publishes the results. history is the membership core's list of
+// views, self is this node's ID, and namespaces are the names of this node's namespaces.
 func (a *Absences) Commit(m *viewplan.Cluster, history []cluster.ViewKey, self cluster.NodeID, namespaces []string) {
 	c := absence.Commit{View: m.View, History: history, MergedUpTo: m.MergedUpTo, MergesAll: true}
 	for i := range m.Members {
@@ -57,7 +57,7 @@ func (a *Absences) Commit(m *viewplan.Cluster, history []cluster.ViewKey, self c
 	a.merging.Store(true)
 }
 
-// Tick lets time pass for the core. leased says that the node holds a lease.
+// Tick advances the time of Core. leased reports whether the node holds a lease.
 func (a *Absences) Tick(now cluster.Instant, v *cluster.View, leased bool) {
 	a.inGrace.Store(a.Core.Tick(a.Time(now), v, leased))
 }

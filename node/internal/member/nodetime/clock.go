@@ -32,24 +32,24 @@ type Clock struct {
 	log       *slog.Logger
 	tolerance time.Duration // the largest difference between clocks that agree
 
-	// times is core.Times for other goroutines, and vouched the latest one with which another node's
-	// stamp has agreed since the last check.
-	times, vouched atomic.Pointer[wallclock.Times]
-	// shown is the result of the last check, for other goroutines. It is nil before the first.
-	shown atomic.Pointer[wallclock.State]
+	// times is a copy of core.Times for other goroutines. corroboratedTimes is the latest such copy that
+	// agreed with a stamp from another node since the last check, or nil.
+	times, corroboratedTimes atomic.Pointer[wallclock.Times]
+	// publishedState is the result of the last check, for other goroutines. It is nil before the first.
+	publishedState atomic.Pointer[wallclock.State]
 
 	core  *wallclock.Core
 	peers []wallclock.Peer // scratch space for a check
-	// reported holds, for members of older releases, their wall clock at the monotonic clock's
-	// zero, as far as their reports reveal it; see Admit.
-	reported map[process]int64
+	// legacyClockOffsetsMS holds, for each member that runs an older release, its estimated wall time when
+	// this node's monotonic clock was zero. Admit derives the estimates from the members' reports.
+	legacyClockOffsetsMS map[processID]int64
 }
 
 // NewClock returns a Clock that starts at the machine's wall time.
 func NewClock(host Host, log *slog.Logger, tolerance time.Duration) *Clock {
 	now, wall := host.Clocks()
 	k := &Clock{host: host, log: log, tolerance: tolerance, core: wallclock.New(now, wall/1e6)}
-	k.publish()
+	k.publishTimes()
 	return k
 }
 
@@ -57,7 +57,7 @@ func NewClock(host Host, log *slog.Logger, tolerance time.Duration) *Clock {
 // cluster when the node last ran, and empty says that the node holds no records.
 func (k *Clock) Start(storedMS int64, nodes int, empty bool) {
 	k.core.Start(wallclock.Config{StoredMS: storedMS, Nodes: nodes, Empty: empty, Tolerance: k.tolerance})
-	k.publish()
+	k.publishTimes()
 }
 
 // NowMS returns the node time at now, in milliseconds since the Unix epoch. It may be called from any
@@ -74,25 +74,25 @@ func (k *Clock) SafeMS() int64 {
 
 // State returns the state of the node's clock. It may be called from any goroutine.
 func (k *Clock) State() wallclock.State {
-	if s := k.shown.Load(); s != nil {
+	if s := k.publishedState.Load(); s != nil {
 		return *s
 	}
 	return wallclock.State{}
 }
 
-// publish makes a change of the core's times visible to other goroutines.
-func (k *Clock) publish() { k.times.Store(new(k.core.Times)) }
+// publishTimes makes a change of the core's times visible to other goroutines.
+func (k *Clock) publishTimes() { k.times.Store(new(k.core.Times)) }
 
 // NoteStamp takes the stamp of a record that another node wrote as evidence for the node time. It
 // reads the clock only while that time is unproven, and may be called from any goroutine.
 func (k *Clock) NoteStamp(stampMS int64) {
 	if t := k.times.Load(); !t.IsProven() && t.Agrees(k.host.Now(), stampMS) {
-		k.vouched.Store(t)
+		k.corroboratedTimes.Store(t)
 	}
 }
 
-// process identifies one run of a node.
-type process struct {
+// processID identifies one run of a node.
+type processID struct {
 	node cluster.NodeID
 	inc  cluster.Incarnation
 }
@@ -104,24 +104,24 @@ func (k *Clock) Check(hb *heartbeat.Core, isMember bool) wallclock.State {
 	k.peers = k.peers[:0]
 	at, wall := k.host.Clocks()
 	hb.Clocks(at, func(m cluster.Member, p wallclock.Peer) {
-		if zeroMS, ok := k.reported[process{m.Node, m.Inc}]; ok && p.Standing == wire.ClockUnknown {
+		if zeroMS, ok := k.legacyClockOffsetsMS[processID{m.Node, m.Inc}]; ok && p.Standing == wire.ClockUnknown {
 			ms := zeroMS + time.Duration(at).Milliseconds()
 			p.Clock = wire.Clock{Standing: wire.ClockConfirmed, NodeMS: ms, MachineMS: ms}
 		}
 		k.peers = append(k.peers, p)
 	})
-	if t := k.vouched.Swap(nil); t != nil {
+	if t := k.corroboratedTimes.Swap(nil); t != nil {
 		k.core.NoteAgreement(t)
 	}
 	k.core.Check(at, wallclock.Input{MachineMS: wall / 1e6, Member: isMember, Peers: k.peers})
-	k.publish()
+	k.publishTimes()
 	return k.core.State()
 }
 
 // Announce publishes the result of Check to other goroutines, and returns the clock for this node's
 // heartbeats.
 func (k *Clock) Announce(now cluster.Instant, state *wallclock.State) wire.Clock {
-	k.shown.Store(state)
+	k.publishedState.Store(state)
 	return k.core.Report(now)
 }
 
@@ -149,19 +149,19 @@ func (k *Clock) LogChange(before, state *wallclock.State) {
 func (k *Clock) Admit(m *viewplan.Cluster, self cluster.NodeID) bool {
 	tolerance := k.tolerance.Milliseconds()
 	own := m.Members[m.View.Index(self)].StampMS
-	k.reported = map[process]int64{}
+	k.legacyClockOffsetsMS = map[processID]int64{}
 	behind := 0
 	for i, o := range m.View.Members {
 		c := &m.Members[i]
 		if c.Absences != nil || !c.Running || own == 0 || c.StampMS == 0 || c.StampMS-own > tolerance {
 			continue
 		}
-		k.reported[process{o.Node, o.Inc}] = k.core.NowMS(0) + c.StampMS - own
+		k.legacyClockOffsetsMS[processID{o.Node, o.Inc}] = k.core.NowMS(0) + c.StampMS - own
 		if own-c.StampMS > tolerance {
 			behind++
 		}
 	}
-	return 2*behind <= len(k.reported)
+	return 2*behind <= len(k.legacyClockOffsetsMS)
 }
 
 // Problem explains why a node with this clock is out of service. It is empty if the clock is

@@ -24,48 +24,48 @@ const (
 	// maxUnstoredTime is how long the file may stay unwritten within one view. It is well below
 	// the lag that would look like a rollback.
 	maxUnstoredTime = partition.RollbackMargin / 3
-	// unknownBeforeMS is the lowest safe time that is stored. That of a node that has never trusted
-	// its clock counts from zero, and stays below.
-	unknownBeforeMS = 365 * 24 * 3600 * 1000
+	// minStoredSafeMS is the lowest safe time that is stored; a lower one is stored as zero (unknown). On a
+	// node that has never trusted its clock, the safe time counts up from zero and stays below this value.
+	minStoredSafeMS = 365 * 24 * 3600 * 1000
 )
 
 // timesWriter writes the file in the background, so that a slow disk delays no view change.
 type timesWriter struct {
-	busy   atomic.Bool // a write is in progress
-	failed atomic.Bool // the last write failed
+	writing atomic.Bool // a write is in progress
+	failed  atomic.Bool // the last write failed
 
 	// These belong to the control plane.
-	dueAt   cluster.Instant
-	beganAt cluster.Instant // the start of the last write that did not follow a failed one
-	view    cluster.ViewKey // the view at beganAt
+	nextWriteAt cluster.Instant
+	beganAt     cluster.Instant // the start of the last write that did not follow a failed one
+	view        cluster.ViewKey // the view at beganAt
 }
 
 // StoreSoon makes the next call of Store write the file.
-func (a *Absences) StoreSoon(now cluster.Instant) { a.file.dueAt = now }
+func (a *Absences) StoreSoon(now cluster.Instant) { a.file.nextWriteAt = now }
 
 // IsBehind reports whether the file has been unwritten for longer than maxUnstoredTime in the given view.
 func (a *Absences) IsBehind(now cluster.Instant, view cluster.ViewKey) bool {
 	w := &a.file
-	return (w.busy.Load() || w.failed.Load()) && now.Sub(w.beganAt) > maxUnstoredTime && view == w.view
+	return (w.writing.Load() || w.failed.Load()) && now.Sub(w.beganAt) > maxUnstoredTime && view == w.view
 }
 
 // Store starts to write the file if that is due. view is the current view.
 func (a *Absences) Store(now cluster.Instant, view cluster.ViewKey) {
 	w := &a.file
-	if now < w.dueAt || !w.busy.CompareAndSwap(false, true) {
+	if now < w.nextWriteAt || !w.writing.CompareAndSwap(false, true) {
 		return
 	}
 	if !w.failed.Load() {
 		w.beganAt, w.view = now, view
 	}
-	w.dueAt = now.Add(absence.StoreEvery)
+	w.nextWriteAt = now.Add(absence.StoreEvery)
 	floorMS := a.clock.core.FloorMS(now)
-	if floorMS < unknownBeforeMS {
+	if floorMS < minStoredSafeMS {
 		floorMS = 0
 	}
 	b := a.Core.Encode(floorMS)
 	a.clock.host.Aside(func() {
-		defer w.busy.Store(false)
+		defer w.writing.Store(false)
 		err := statefile.Write(a.dir, TimesFile, timesMagic, b)
 		if err != nil && !w.failed.Load() {
 			a.clock.log.Warn("cannot store the time; after a restart, this node may not know how long other nodes have been absent",

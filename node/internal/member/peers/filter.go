@@ -21,15 +21,15 @@ import (
 // large packets. Writes and view changes would then wait forever. A node therefore cuts the link to
 // a peer that it cannot reach: it ignores the peer's heartbeats until new connections succeed.
 const (
-	// reachEvery is the time between two checks. After minMisses failed checks in a row, at least one
-	// whole attempt to connect has failed.
-	reachEvery = time.Second
-	minMisses  = 4
-	// Overload can also delay connections, and the view changes of a cut add to the load. Each cut
-	// therefore doubles the misses for the next cut of the same link, up to maxMisses. The doubling
-	// ends when the link has worked for cutRemembered.
-	maxMisses     = 32
-	cutRemembered = 5 * time.Minute
+	// reachCheckInterval is the time between two reachability checks. After minFailedChecks failed checks in
+	// a row, at least one whole connection attempt has failed.
+	reachCheckInterval = time.Second
+	minFailedChecks    = 4
+	// Overload can also delay connections, and the view changes that a cut causes add to the load. Each cut
+	// therefore doubles the number of failed checks needed to cut the same link again, up to maxFailedChecks.
+	// The number is reset when the link has worked for cutBackoffResetTime.
+	maxFailedChecks     = 32
+	cutBackoffResetTime = 5 * time.Minute
 )
 
 // Host is the part of member.Host that manages the connections with other nodes.
@@ -48,9 +48,9 @@ type Filter struct {
 	blocked  atomic.Pointer[[]cluster.NodeID] // see Blocked
 	excluded atomic.Pointer[map[cluster.NodeID]exclusion]
 
-	nextCheck cluster.Instant
-	misses    map[cluster.NodeID]int // failed checks in a row
-	cuts      map[cluster.NodeID]recentCut
+	nextCheck    cluster.Instant
+	failedChecks map[cluster.NodeID]int // failed checks in a row
+	recentCuts   map[cluster.NodeID]recentCut
 }
 
 // NewFilter returns a Filter that ignores no peer.
@@ -58,8 +58,8 @@ func NewFilter(host Host, log *slog.Logger) *Filter { return &Filter{host: host,
 
 // recentCut is the backoff of a link that was cut.
 type recentCut struct {
-	misses  int             // failed checks needed for the next cut
-	lastCut cluster.Instant // the last check at which the link was cut
+	failedChecksToCut int             // failed checks needed for the next cut
+	lastCut           cluster.Instant // the last check at which the link was cut
 }
 
 // Blocked returns the nodes whose link is cut because their heartbeats arrived but no connection
@@ -76,7 +76,7 @@ func (f *Filter) Check(hb *heartbeat.Core, now cluster.Instant) {
 	if now < f.nextCheck {
 		return
 	}
-	f.nextCheck = now.Add(reachEvery)
+	f.nextCheck = now.Add(reachCheckInterval)
 	f.restoreLinks(hb, now)
 	misses := map[cluster.NodeID]int{}
 	for _, p := range hb.Peers() {
@@ -84,30 +84,30 @@ func (f *Filter) Check(hb *heartbeat.Core, now cluster.Instant) {
 		if f.host.Reaches(id) || slices.Contains(f.Blocked(), id) {
 			continue
 		}
-		misses[id] = f.misses[id] + 1
-		needed := max(minMisses, f.cuts[id].misses)
-		if misses[id] >= min(needed*(1+hb.HealthScore()), maxMisses) && !planted.Is(planted.UnreachedIsMember) {
-			f.cutLink(hb, now, id, min(2*needed, maxMisses))
+		misses[id] = f.failedChecks[id] + 1
+		needed := max(minFailedChecks, f.recentCuts[id].failedChecksToCut)
+		if misses[id] >= min(needed*(1+hb.HealthScore()), maxFailedChecks) && !planted.Is(planted.UnreachedIsMember) {
+			f.cutLink(hb, now, id, min(2*needed, maxFailedChecks))
 		}
 	}
-	f.misses = misses
+	f.failedChecks = misses
 }
 
 // cutLink cuts the link to a peer. The next cut will need nextMisses failed checks.
 func (f *Filter) cutLink(hb *heartbeat.Core, now cluster.Instant, peer cluster.NodeID, nextMisses int) {
 	f.log.Error("a node sends heartbeats but no connection succeeds, so the link counts as broken; "+
 		"check whether a firewall blocks connections, or the path MTU is below 1280 bytes", "peer", peer.String())
-	if f.cuts == nil {
-		f.cuts = map[cluster.NodeID]recentCut{}
+	if f.recentCuts == nil {
+		f.recentCuts = map[cluster.NodeID]recentCut{}
 	}
-	f.cuts[peer] = recentCut{misses: nextMisses, lastCut: now}
+	f.recentCuts[peer] = recentCut{failedChecksToCut: nextMisses, lastCut: now}
 	hb.SetCut(now, peer, true)
 	f.host.Reconnect(peer) // an old connection that carries only small packets must not end the cut
 }
 
 // restoreLinks ends the cuts of reachable peers, and publishes the remaining ones.
 func (f *Filter) restoreLinks(hb *heartbeat.Core, now cluster.Instant) {
-	maps.DeleteFunc(f.cuts, func(_ cluster.NodeID, c recentCut) bool { return now.Sub(c.lastCut) > cutRemembered })
+	maps.DeleteFunc(f.recentCuts, func(_ cluster.NodeID, c recentCut) bool { return now.Sub(c.lastCut) > cutBackoffResetTime })
 	f.expireExclusions(hb.Cut())
 	var blocked []cluster.NodeID
 	for _, m := range hb.Cut() {
@@ -119,8 +119,8 @@ func (f *Filter) restoreLinks(hb *heartbeat.Core, now cluster.Instant) {
 			continue
 		}
 		blocked = append(blocked, m.Node)
-		if c, ok := f.cuts[m.Node]; ok {
-			f.cuts[m.Node] = recentCut{misses: c.misses, lastCut: now}
+		if c, ok := f.recentCuts[m.Node]; ok {
+			f.recentCuts[m.Node] = recentCut{failedChecksToCut: c.failedChecksToCut, lastCut: now}
 		}
 	}
 	f.blocked.Store(&blocked)

@@ -8,15 +8,15 @@ import (
 	"headroom/node/cluster"
 )
 
-// rejectionKept is how long a node that could not join is reported. Its process exits at once, so
+// rejectionRetention is how long a node that could not join is reported. Its process exits at once, so
 // only the members can explain its absence.
-const rejectionKept = 10 * time.Minute
+const rejectionRetention = 10 * time.Minute
 
 // Rejection describes a process that stopped because it conflicts with this node.
 type Rejection struct {
-	Node cluster.NodeID
-	Why  string // the conflict, worded from this node's point of view
-	at   cluster.Instant
+	Node       cluster.NodeID
+	Why        string // the conflict, worded from this node's point of view
+	rejectedAt cluster.Instant
 }
 
 // Rejections holds the last Rejection of each node. It is safe for concurrent use.
@@ -40,9 +40,9 @@ func (r *Rejections) Forget(v *cluster.View) {
 	r.list = slices.DeleteFunc(r.list, func(x Rejection) bool { return v.Index(x.Node) >= 0 })
 }
 
-// Recent returns the nodes that could not join within rejectionKept, and have not joined since.
+// Recent returns the nodes that could not join within rejectionRetention, and have not joined since.
 func (r *Rejections) Recent(now cluster.Instant) []Rejection {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(r.list), func(x Rejection) bool { return now.Sub(x.at) > rejectionKept })
+	return slices.DeleteFunc(slices.Clone(r.list), func(x Rejection) bool { return now.Sub(x.rejectedAt) > rejectionRetention })
 }

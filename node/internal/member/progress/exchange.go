@@ -15,14 +15,14 @@ const (
 	// may do so less often.
 	SendEvery = 100 * time.Millisecond
 
-	progressEvery       = time.Second
+	minProgressInterval = time.Second
 	maxProgressInterval = 8 * time.Second
 
 	// CaughtUpLag is the maximum lag of an XDR link that counts as caught up.
 	CaughtUpLag = 10 * time.Second
-	// deliveredAfter is the age that a change must have, at the time of a caught-up report, to
+	// minDeliveredAge is the age that a change must have, at the time of a caught-up report, to
 	// count as delivered. It is CaughtUpLag plus an equal margin for delays and clock skew.
-	deliveredAfter = 2 * CaughtUpLag
+	minDeliveredAge = 2 * CaughtUpLag
 )
 
 // Config configures an Exchange. All fields are required.
@@ -40,16 +40,16 @@ type Exchange struct {
 	cfg Config
 
 	// These belong to the caller of Send.
-	sent   Report          // this node's last report
-	sentAt cluster.Instant // when it was sent; zero if never
-	pause  time.Duration   // delay until an unchanged report is repeated
+	lastSent    Report          // this node's last report
+	sentAt      cluster.Instant // when it was sent; zero if never
+	resendDelay time.Duration   // delay until an unchanged report is repeated
 
 	// gateway is sent as the report's frame ID, which nodes without gateways ignore.
 	gateway     atomic.Uint64
 	deliveredMS atomic.Int64 // see DeliveredMS
 
 	mu       sync.Mutex // guards all below
-	of       map[cluster.NodeID]Report
+	reports  map[cluster.NodeID]Report
 	gateways map[cluster.NodeID]uint64 // only for members that have a gateway
 }
 
@@ -71,61 +71,62 @@ func (x *Exchange) GatewayOf(id cluster.NodeID) uint64 {
 func (x *Exchange) Of(id cluster.NodeID) Report {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.of[id]
+	return x.reports[id]
 }
 
 // Send sends this node's report to the other members of v if that is due.
 func (x *Exchange) Send(now cluster.Instant, v *cluster.View, p *Report) {
-	sent := &x.sent
+	sent := &x.lastSent
 	changed := p.View != sent.View || (p.Partitions == 0) != (sent.Partitions == 0) ||
 		p.Stopped != sent.Stopped || p.Stored != sent.Stored || p.flags() != sent.flags()
 	if *p != *sent {
-		x.pause = progressEvery
+		x.resendDelay = minProgressInterval
 	}
-	if !changed && x.sentAt != 0 && now.Sub(x.sentAt) < x.pause {
+	if !changed && x.sentAt != 0 && now.Sub(x.sentAt) < x.resendDelay {
 		return
 	}
-	x.pause = min(2*x.pause, maxProgressInterval)
+	x.resendDelay = min(2*x.resendDelay, maxProgressInterval)
 	*sent = *p
 	x.sentAt = now
 	for i := range v.Members {
 		to := v.Members[i].Node
 		h := wire.Header{Kind: wire.KindProgress, Flags: p.flags(), ID: x.gateway.Load()}
 		if to != x.cfg.Self && !x.cfg.Sender.Send(to, framing.Control, h, &p.Progress) {
-			x.pause = progressEvery
+			x.resendDelay = minProgressInterval
 		}
 	}
 }
 
 // Receive records and returns another member's report.
 func (x *Exchange) Receive(now cluster.Instant, from cluster.NodeID, h wire.Header, payload []byte) (Report, error) {
-	p := Report{heardAt: now}
+	p := Report{receivedAt: now}
 	if err := p.Parse(payload); err != nil {
 		return p, err
 	}
 	p.setFlags(h.Flags)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	changed := x.of[from].Stopped != p.Stopped
-	if x.of == nil || len(x.of) > 2*cluster.MaxMembers {
-		x.of = map[cluster.NodeID]Report{}
+	changed := x.reports[from].Stopped != p.Stopped
+	if x.reports == nil || len(x.reports) > 2*cluster.MaxMembers {
+		x.reports = map[cluster.NodeID]Report{}
 		x.gateways = map[cluster.NodeID]uint64{}
 	}
-	x.of[from] = p
+	x.reports[from] = p
 	x.gateways[from] = h.ID
 	if changed {
-		x.cfg.Stopped(x.of)
+		x.cfg.Stopped(x.reports)
 	}
 	return p, nil
 }
 
-// ViewChanged calls Config.Stopped if a member rejects writes, because a new View may renumber the bits.
+// ViewChanged calls Config.Stopped if any member rejects writes, because a new View may change which
+// namespace each bit of Report.Stopped refers to.
 func (x *Exchange) ViewChanged() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, p := range x.of {
+	for _, p := range x.reports {
 		if p.Stopped != 0 {
-			x.cfg.Stopped(x.of)
+			x.cfg.Stopped(x.reports)
 			return
 		}
 	}
@@ -145,7 +146,7 @@ func (x *Exchange) Sum(v *cluster.View, own Report) (sum Report, silent cluster.
 		if m == x.cfg.Self {
 			continue
 		}
-		p := x.of[m]
+		p := x.reports[m]
 		if p.View != v.Key {
 			silent = m
 			continue
@@ -174,11 +175,11 @@ func (x *Exchange) NoteCaughtUp(now cluster.Instant, wallMS int64, v *cluster.Vi
 		if m.Node == x.cfg.Self {
 			continue
 		}
-		p := x.of[m.Node]
+		p := x.reports[m.Node]
 		if !p.CaughtUp || p.View != v.Key {
 			return
 		}
-		oldest = min(oldest, p.heardAt)
+		oldest = min(oldest, p.receivedAt)
 	}
-	x.deliveredMS.Store(wallMS - (now.Sub(oldest) + deliveredAfter).Milliseconds())
+	x.deliveredMS.Store(wallMS - (now.Sub(oldest) + minDeliveredAge).Milliseconds())
 }

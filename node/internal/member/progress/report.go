@@ -2,7 +2,7 @@
 //
 // Every member reports to the others how much it still has to migrate, which namespaces reject
 // writes, and which have stored the View. It reports immediately when one of these conditions
-// begins or ends, and otherwise every progressEvery. It keeps reporting with backoff while nothing
+// begins or ends, and otherwise every minProgressInterval. It keeps reporting with backoff while nothing
 // changes, because a message can be lost with its connection.
 //
 // Every node thus knows whether all partitions are fully replicated, and whether it is safe to
@@ -25,7 +25,7 @@ type Report struct {
 	Declined bool // some nodes have no space for their replicas
 	CaughtUp bool // no migration runs, and the XDR links are caught up
 
-	heardAt cluster.Instant // when it arrived from another member
+	receivedAt cluster.Instant // when it arrived from another member
 }
 
 // Done reports whether no migration runs or waits.

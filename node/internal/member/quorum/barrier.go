@@ -18,12 +18,12 @@ const maxHeldBytes = 128 << 20
 
 // Barrier connects package barrier with a strong namespace. Any goroutine may call its methods.
 type Barrier struct {
-	host    framing.Sender
-	gate    *durable.Gate // nil without commit-to-device
-	space   uint8
-	term    atomic.Uint64 // changes when a View opens and when it closes
-	refused atomic.Uint64 // counts the rejected responses
-	bytes   atomic.Int64  // the size of the responses that WhenConfirmed is holding
+	host              framing.Sender
+	gate              *durable.Gate // nil without commit-to-device
+	namespaceID       uint8
+	term              atomic.Uint64 // changes when a View opens and when it closes
+	rejectedResponses atomic.Uint64 // counts the rejected responses
+	heldBytes         atomic.Int64  // the size of the responses that WhenConfirmed is holding
 
 	mu   sync.Mutex // guards core and changes of term; a leaf lock
 	core *barrier.Core
@@ -36,7 +36,7 @@ func (b *Barrier) Term() uint64 { return b.term.Load() }
 func (b *Barrier) stats() ConfirmStats {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return ConfirmStats{Stats: b.core.Stats(), Refused: b.refused.Load()}
+	return ConfirmStats{Stats: b.core.Stats(), Refused: b.rejectedResponses.Load()}
 }
 
 // Open starts confirming responses in View v.
@@ -58,17 +58,17 @@ func (b *Barrier) Close() {
 	}
 }
 
-// hold calls send(true) when the View is confirmed, or send(false) if it cannot be. term is the
+// holdUntilConfirmed calls send(true) when the View is confirmed, or send(false) if it cannot be. term is the
 // value of b.term from before the record was read: a read in one View must not be confirmed by
 // another.
-func (b *Barrier) hold(term uint64, send barrier.Response) {
+func (b *Barrier) holdUntilConfirmed(term uint64, send barrier.Response) {
 	result, query := barrier.Rejected, barrier.Query{}
 	b.mu.Lock()
 	if term == b.term.Load() {
 		result, query = b.core.Hold(send)
 	}
 	b.mu.Unlock()
-	b.send(framing.Note, query)
+	b.sendQuery(framing.Note, query)
 	if result != barrier.Held {
 		send(result == barrier.Confirmed)
 	}
@@ -79,7 +79,7 @@ func (b *Barrier) Receive(from cluster.NodeID, seq uint64, ok bool) {
 	b.mu.Lock()
 	released, query := b.core.Receive(from, seq, ok)
 	b.mu.Unlock()
-	b.send(framing.Note, query)
+	b.sendQuery(framing.Note, query)
 	for _, send := range released {
 		send(ok)
 	}
@@ -91,7 +91,7 @@ func (b *Barrier) Tick() (busy bool) {
 	defer b.mu.Unlock()
 	resend, busy := b.core.Tick()
 	for _, query := range resend {
-		b.send(framing.Replication, query)
+		b.sendQuery(framing.Replication, query)
 	}
 	return busy
 }
@@ -106,13 +106,13 @@ func (b *Barrier) Voters(term uint64) (cluster.ViewKey, []cluster.NodeID) {
 	return b.core.Quorum()
 }
 
-func (b *Barrier) send(class framing.Class, q barrier.Query) {
+func (b *Barrier) sendQuery(class framing.Class, q barrier.Query) {
 	if len(q.To) == 0 {
 		return
 	}
 	m := framing.Encoded(wire.AppendViewKey(nil, q.View))
 	for _, to := range q.To {
-		b.host.Send(to, class, wire.Header{Kind: wire.KindConfirm, ID: q.Seq<<8 | uint64(b.space)}, &m)
+		b.host.Send(to, class, wire.Header{Kind: wire.KindConfirm, ID: q.Seq<<8 | uint64(b.namespaceID)}, &m)
 	}
 }
 
@@ -120,11 +120,11 @@ func (b *Barrier) send(class framing.Class, q barrier.Query) {
 // send(false) if either is impossible. The call covers the given number of responses, of size bytes
 // in total.
 func (b *Barrier) WhenConfirmed(term uint64, answers, size int, send func(ok bool)) {
-	fits := b.bytes.Add(int64(size)) <= maxHeldBytes
+	fits := b.heldBytes.Add(int64(size)) <= maxHeldBytes
 	finish := func(ok bool) {
-		b.bytes.Add(-int64(size))
+		b.heldBytes.Add(-int64(size))
 		if !ok {
-			b.refused.Add(uint64(answers))
+			b.rejectedResponses.Add(uint64(answers))
 		}
 		send(ok)
 	}
@@ -132,7 +132,7 @@ func (b *Barrier) WhenConfirmed(term uint64, answers, size int, send func(ok boo
 		finish(false)
 		return
 	}
-	b.hold(term, func(ok bool) {
+	b.holdUntilConfirmed(term, func(ok bool) {
 		if ok && b.gate != nil {
 			waits, full := b.gate.Hold(finish)
 			if waits {

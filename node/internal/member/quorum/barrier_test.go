@@ -43,7 +43,7 @@ func TestAConfirmationIsForOneView(t *testing.T) {
 	c.Close()
 	c.Open(cluster.ViewKey{Counter: 8, Proposer: 1}, threeVoters, []cluster.NodeID{1, 2, 3})
 	refused := false
-	c.hold(term, func(ok bool) { refused = !ok })
+	c.holdUntilConfirmed(term, func(ok bool) { refused = !ok })
 	if !refused || len(h.ids) > 0 {
 		t.Errorf("refused %v after %d questions, want true and none", refused, len(h.ids))
 	}
@@ -52,7 +52,7 @@ func TestAConfirmationIsForOneView(t *testing.T) {
 func TestAnUnansweredRoundIsResentAndThenNamesItsVoters(t *testing.T) {
 	h, c := openBarrier()
 	term := c.term.Load()
-	c.hold(term, func(bool) {})
+	c.holdUntilConfirmed(term, func(bool) {})
 	first := len(h.to)
 	h.now = h.now.Add(time.Second)
 	if busy := c.Tick(); !busy || len(h.to) <= first {
@@ -91,8 +91,8 @@ func TestAnswersThatWaitAreBoundedInBytes(t *testing.T) {
 	for i := 0; i < len(h.ids); i++ {
 		c.Receive(2, h.ids[i], true)
 	}
-	if read(); refused != 5 || sent != maxHeldBytes/each || c.bytes.Load() != each {
+	if read(); refused != 5 || sent != maxHeldBytes/each || c.heldBytes.Load() != each {
 		t.Errorf("%d answers left, %d were refused, and %d bytes wait; want %d, 5 and %d",
-			sent, refused, c.bytes.Load(), maxHeldBytes/each, each)
+			sent, refused, c.heldBytes.Load(), maxHeldBytes/each, each)
 	}
 }

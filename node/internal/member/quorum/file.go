@@ -37,7 +37,7 @@ func (v *Votes) Load() (*partition.Report, error) {
 
 // Create writes the first votes file, with a new roster.Standing.Life.
 func (v *Votes) Create() error {
-	v.standing.Life = v.newLife()
+	v.standing.Life = v.newRandomID()
 	return v.store(v.encode())
 }
 
@@ -45,7 +45,7 @@ func (v *Votes) Create() error {
 // After a crash, the file may show an earlier time.
 func (v *Votes) NoteServed(ms int64) { v.standing.ServedMS = max(v.standing.ServedMS, ms) }
 
-func (v *Votes) newLife() uint64 { return v.cfg.Rand().Uint64() | 1 }
+func (v *Votes) newRandomID() uint64 { return v.cfg.Rand().Uint64() | 1 }
 
 // encode returns the contents of the votes file for the current state.
 func (v *Votes) encode() []byte {

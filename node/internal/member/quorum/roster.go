@@ -38,7 +38,7 @@ func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange) (string, err
 		}
 	}
 	if len(c.Nodes) == 0 {
-		c.Nodes = electorate(plan.View.Members)
+		c.Nodes = defaultVoters(plan.View.Members)
 	}
 	switch {
 	case len(c.Nodes) > roster.MaxVoters:
@@ -46,36 +46,36 @@ func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange) (string, err
 	case c.Casting != 0 && !slices.Contains(c.Nodes, c.Casting):
 		return "", fmt.Errorf("the tie-breaker (--casting) must be in the roster, and %v is not", c.Casting)
 	}
-	w := &roster.ChangeRequest{ID: v.newLife(), Nodes: c.Nodes, TieBreaker: c.Casting, MastersAt: c.MastersAt, Force: c.Force}
+	w := &roster.ChangeRequest{ID: v.newRandomID(), Nodes: c.Nodes, TieBreaker: c.Casting, MastersAt: c.MastersAt, Force: c.Force}
 	now := v.snapshot.Load()
 	if now == nil {
 		return "", ErrChanging
 	}
-	r := roster.Decide(now.expecting(v.cfg.Self, w))
+	r := roster.Decide(now.predictNextReports(v.cfg.Self, w))
 	switch {
 	case r.Refused != "":
 		return "", errors.New(r.Refused)
 	case r.Next.By != w.ID && r.Decided == w.ID:
-		return "is already: " + describe(&r.Roster), nil
+		return "is already: " + describeRoster(&r.Roster), nil
 	case c.DryRun:
-		return "would be: " + describe(&r.Next), nil
+		return "would be: " + describeRoster(&r.Next), nil
 	}
 	if !v.cfg.Host.Post(func(now cluster.Instant) {
-		v.change = w
-		v.refused = ""
+		v.pendingChange = w
+		v.lastRejection = ""
 		if v.snapshot.Load().open { // a polling caller must not mistake an earlier rejection for the outcome
-			v.publish(true, "")
+			v.publishSnapshot(true, "")
 		}
 		v.cfg.Namespace.WantView(now)
 	}) {
 		return "", errors.New("this node is overloaded; try again")
 	}
 	v.cfg.Log.Info("roster change requested", "namespace", name, "nodes", fmt.Sprint(c.Nodes), "force", c.Force)
-	return "becomes: " + describe(&r.Next), nil
+	return "becomes: " + describeRoster(&r.Next), nil
 }
 
-// describe formats a roster's voters and quorum for the operator.
-func describe(r *roster.Roster) string {
+// describeRoster formats a roster's voters and quorum for the operator.
+func describeRoster(r *roster.Roster) string {
 	var list []string
 	for _, v := range r.Voters {
 		list = append(list, v.Node.String())
@@ -87,9 +87,9 @@ func describe(r *roster.Roster) string {
 	return s
 }
 
-// electorate chooses the voters if the operator names none. It chooses all members or, if there are
+// defaultVoters chooses the voters if the operator names none. It chooses all members or, if there are
 // more than roster.MaxVoters, spreads the voters over as many sites and racks as possible.
-func electorate(members []cluster.Member) []cluster.NodeID {
+func defaultVoters(members []cluster.Member) []cluster.NodeID {
 	type rank struct{ inSite, inRack int } // voters already chosen in the same site and rack
 	left := slices.Clone(members)
 	slices.SortFunc(left, func(a, b cluster.Member) int { return cmp.Compare(a.Node, b.Node) })

@@ -12,21 +12,21 @@ import (
 // Sealer connects package seal with all strong namespaces of a node. It belongs to the control plane.
 // The votes are stored in the background, so that AP namespaces do not wait for a slow disk.
 type Sealer struct {
-	self   cluster.NodeID
-	host   Host
-	frozen func() bool // reports whether the node has accepted a ballot since the last commit
-	spaces []*Votes
-	core   seal.Core
+	self     cluster.NodeID
+	host     Host
+	isFrozen func() bool // reports whether the node has accepted a ballot since the last commit
+	spaces   []*Votes
+	core     seal.Core
 
-	await   func()         // blocks until the votes are stored; nil if no write is in flight
-	storing wire.SealStage // the stage that the write completes
-	stored  chan bool      // receives whether the write succeeded
+	awaitWrite       func()         // blocks until the votes are stored; nil if no write is in flight
+	stageBeingStored wire.SealStage // the stage that the write completes
+	writeResult      chan bool      // receives whether the write succeeded
 }
 
 // NewSealer returns a Sealer without namespaces. frozen reports whether the node has accepted a ballot
 // since the last commit.
 func NewSealer(self cluster.NodeID, host Host, frozen func() bool) *Sealer {
-	return &Sealer{self: self, host: host, frozen: frozen}
+	return &Sealer{self: self, host: host, isFrozen: frozen}
 }
 
 // Add adds a strong namespace.
@@ -35,44 +35,44 @@ func (x *Sealer) Add(v *Votes) { x.spaces = append(x.spaces, v) }
 // Begin starts to open a View that was just committed.
 func (x *Sealer) Begin(k cluster.ViewKey) {
 	var others []cluster.NodeID
-	for _, v := range x.opening() {
-		for _, o := range v.current.View.Members {
+	for _, v := range x.spacesToOpen() {
+		for _, o := range v.currentPlan.View.Members {
 			if o.Node != x.self && !slices.Contains(others, o.Node) {
 				others = append(others, o.Node)
 			}
 		}
 	}
 	x.core.Begin(k, others)
-	if len(x.opening()) > 0 {
-		x.storeAll(wire.SealCommitted)
+	if len(x.spacesToOpen()) > 0 {
+		x.startStoringVotes(wire.SealCommitted)
 	}
 }
 
-// opening returns the strong namespaces that the current View may serve.
-func (x *Sealer) opening() (list []*Votes) {
+// spacesToOpen returns the strong namespaces that the current View may serve.
+func (x *Sealer) spacesToOpen() (list []*Votes) {
 	for _, v := range x.spaces {
-		if v.current != nil && v.current.Decision.Open {
+		if v.currentPlan != nil && v.currentPlan.Decision.Open {
 			list = append(list, v)
 		}
 	}
 	return list
 }
 
-// storeAll starts to write the votes files in the background. When they are written,
+// startStoringVotes starts to write the votes files in the background. When they are written,
 // CheckStored advances this node to the given stage.
-func (x *Sealer) storeAll(stage wire.SealStage) {
-	list := x.opening()
-	if x.await != nil {
-		x.await() // the previous write uses the same files
+func (x *Sealer) startStoringVotes(stage wire.SealStage) {
+	list := x.spacesToOpen()
+	if x.awaitWrite != nil {
+		x.awaitWrite() // the previous write uses the same files
 	}
 	files := make([][]byte, len(list))
 	stored := make(chan bool, 1)
 	for i, v := range list {
 		files[i] = v.encode()
 	}
-	x.storing = stage
-	x.stored = stored
-	x.await = x.host.Aside(func() {
+	x.stageBeingStored = stage
+	x.writeResult = stored
+	x.awaitWrite = x.host.Aside(func() {
 		ok := true
 		for i, v := range list {
 			if err := v.store(files[i]); err != nil {
@@ -89,17 +89,17 @@ func (x *Sealer) storeAll(stage wire.SealStage) {
 // CheckStored advances the sealing if the background write has finished. If the write failed, the
 // View stays closed, and the next View tries again.
 func (x *Sealer) CheckStored() {
-	if x.await == nil {
+	if x.awaitWrite == nil {
 		return
 	}
 	select {
-	case ok := <-x.stored:
-		x.await = nil
+	case ok := <-x.writeResult:
+		x.awaitWrite = nil
 		if !ok {
 			x.core.Abort()
 			return
 		}
-		x.send(x.core.Stored(x.host.Now(), x.storing))
+		x.send(x.core.Stored(x.host.Now(), x.stageBeingStored))
 		x.advance()
 	default:
 	}
@@ -113,18 +113,18 @@ func (x *Sealer) send(sends []seal.Send) {
 
 // advance stores the next stage, or opens the View, if all members have reached this node's stage.
 func (x *Sealer) advance() {
-	if x.await != nil || x.frozen() {
+	if x.awaitWrite != nil || x.isFrozen() {
 		return
 	}
 	switch x.core.Next() {
 	case seal.StoreSealed:
-		for _, v := range x.opening() {
+		for _, v := range x.spacesToOpen() {
 			v.cfg.Namespace.Seal()
 			v.standing.Seal(x.core.View())
 		}
-		x.storeAll(wire.SealSealed)
+		x.startStoringVotes(wire.SealSealed)
 	case seal.Open:
-		for _, v := range x.opening() {
+		for _, v := range x.spacesToOpen() {
 			v.open()
 		}
 	}
@@ -138,7 +138,7 @@ func (x *Sealer) Poll(now cluster.Instant) cluster.Instant {
 	return x.core.Deadline()
 }
 
-// Receive handles another member's stage.
+// Receive handles another member's report of the sealing stage that it has reached.
 func (x *Sealer) Receive(from cluster.NodeID, m wire.Seal) {
 	x.send(x.core.Receive(from, m))
 	x.advance()
@@ -149,9 +149,9 @@ func (x *Sealer) Receive(from cluster.NodeID, m wire.Seal) {
 // written. The acceptance has to wait for the same disk anyway.
 func (x *Sealer) Close() {
 	x.core.Abort()
-	if x.await != nil {
-		x.await()
-		x.await = nil
+	if x.awaitWrite != nil {
+		x.awaitWrite()
+		x.awaitWrite = nil
 	}
 	for _, v := range x.spaces {
 		v.close()

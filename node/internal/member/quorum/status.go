@@ -45,14 +45,14 @@ type snapshot struct {
 	standing  roster.Standing
 }
 
-// publish replaces the snapshot with the current state.
-func (v *Votes) publish(open bool, why string) {
+// publishSnapshot replaces the snapshot with the current state.
+func (v *Votes) publishSnapshot(open bool, why string) {
 	_, wall := v.cfg.Host.Clocks()
 	x := &snapshot{open: open, why: why, changedMS: wall / 1e6, standing: v.standing}
 	if old := v.snapshot.Load(); old != nil && old.open == open {
 		x.changedMS = old.changedMS
 	}
-	if c := v.current; c != nil {
+	if c := v.currentPlan; c != nil {
 		x.view = c.View.Key
 		x.decision = c.Decision
 		x.members = c.Voting
@@ -60,8 +60,8 @@ func (v *Votes) publish(open bool, why string) {
 	v.snapshot.Store(x)
 }
 
-// expecting predicts the members' reports in the next View, if self requests the roster change w.
-func (x *snapshot) expecting(self cluster.NodeID, w *roster.ChangeRequest) []roster.Member {
+// predictNextReports predicts the members' reports in the next View, if self requests the roster change w.
+func (x *snapshot) predictNextReports(self cluster.NodeID, w *roster.ChangeRequest) []roster.Member {
 	list := x.members
 	if x.decision.Open {
 		list = x.decision.After(x.view, x.members)

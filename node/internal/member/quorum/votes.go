@@ -67,19 +67,19 @@ type Config struct {
 type Votes struct {
 	Barrier Barrier
 
-	cfg      Config
-	standing roster.Standing
-	change   *roster.ChangeRequest // an operator's roster change, until a View decides it
-	refused  string                // why the last roster change was rejected
-	current  *viewplan.Namespace
-	opened   cluster.ViewKey // the last View that was opened on this node
-	snapshot atomic.Pointer[snapshot]
+	cfg            Config
+	standing       roster.Standing
+	pendingChange  *roster.ChangeRequest // an operator's roster change, until a View decides it
+	lastRejection  string                // why the last roster change was rejected
+	currentPlan    *viewplan.Namespace
+	lastOpenedView cluster.ViewKey // the last View that was opened on this node
+	snapshot       atomic.Pointer[snapshot]
 }
 
 // New returns the Votes of a namespace. Call Load before the node joins.
 func New(cfg Config) *Votes {
 	core := barrier.New(barrier.Config{Self: cfg.Self, Leased: cfg.Leased, Seq: cfg.Rand().Uint64() >> 9, Clock: cfg.Host})
-	return &Votes{cfg: cfg, Barrier: Barrier{host: cfg.Host, gate: cfg.Gate, space: cfg.ID, core: core}}
+	return &Votes{cfg: cfg, Barrier: Barrier{host: cfg.Host, gate: cfg.Gate, namespaceID: cfg.ID, core: core}}
 }
 
 // HasRoster reports whether this node knows a roster, in force or proposed.
@@ -88,17 +88,19 @@ func (v *Votes) HasRoster() bool { return v.standing.Roster.Exists() || v.standi
 // Report adds this node's votes to its report.
 func (v *Votes) Report(r *partition.NamespaceReport) {
 	st := v.standing
-	st.Served = v.opened
-	r.Standing, r.Request = &st, v.change
+	st.Served = v.lastOpenedView
+	r.Standing, r.Request = &st, v.pendingChange
 }
 
-// serving reports whether the current View was opened on this node.
-func (v *Votes) serving() bool { return v.current != nil && v.opened == v.current.View.Key }
+// isServing reports whether the current View was opened on this node.
+func (v *Votes) isServing() bool {
+	return v.currentPlan != nil && v.lastOpenedView == v.currentPlan.View.Key
+}
 
 // Commit applies a View that was just committed to the votes.
 func (v *Votes) Commit(c *viewplan.Namespace) {
 	r := c.Decision
-	v.current = c
+	v.currentPlan = c
 	v.standing.Commit(c.View.Key, c.Voting, r)
 	if r.Next.Exists() && len(r.Next.Former) > len(r.Roster.Former) || c.Plan.Loss.Revived {
 		_, wall := v.cfg.Host.Clocks()
@@ -110,67 +112,67 @@ func (v *Votes) Commit(c *viewplan.Namespace) {
 	case slices.Contains(r.Foreign, v.cfg.Self):
 		v.leaveDivergedCluster()
 	case r.Open && r.IsOld(v.cfg.Self):
-		v.standing.Life = v.newLife()
+		v.standing.Life = v.newRandomID()
 		v.cfg.Log.Warn("the data directory is an outdated copy, or predates a forced roster: "+
 			"this node cannot vote until the other voters readmit it", "namespace", v.cfg.Name)
 		v.cfg.Namespace.WantView(v.cfg.Host.Now())
 	}
-	v.checkChange()
+	v.checkRosterChange()
 	if r.Open {
-		v.publish(false, whySealing)
+		v.publishSnapshot(false, whySealing)
 		return
 	}
 	v.cfg.Log.Warn("strong-consistency namespace is unavailable", "namespace", v.cfg.Name, "why", r.Why)
-	v.publish(false, r.Why)
+	v.publishSnapshot(false, r.Why)
 	v.cfg.Namespace.Open() // so that requests are rejected as unavailable
 }
 
-// checkChange checks whether the View has applied or rejected the operator's roster change. A change
+// checkRosterChange checks whether the View has applied or rejected the operator's roster change. A change
 // that arrived after this node's report waits for the next View.
-func (v *Votes) checkChange() {
-	r := v.current.Decision
+func (v *Votes) checkRosterChange() {
+	r := v.currentPlan.Decision
 	switch {
-	case v.change == nil:
-	case r.Decided != v.change.ID:
-		if !r.Open { // otherwise open requests the View, so that a change in flight completes first
+	case v.pendingChange == nil:
+	case r.Decided != v.pendingChange.ID:
+		if !r.Open { // otherwise Votes.open requests the View, after any change in flight completes
 			v.cfg.Namespace.WantView(v.cfg.Host.Now())
 		}
-	case r.Next.By != v.change.ID || v.standing.Roster.By == v.change.ID:
-		v.change, v.refused = nil, r.Refused
+	case r.Next.By != v.pendingChange.ID || v.standing.Roster.By == v.pendingChange.ID:
+		v.pendingChange, v.lastRejection = nil, r.Refused
 	}
 }
 
 // leaveDivergedCluster stops this node because its history has diverged from the other members'. It hands
 // over its partitions first, because it may hold the only replicas of records in AP namespaces.
 func (v *Votes) leaveDivergedCluster() {
-	v.cfg.Namespace.Leave("namespace " + v.cfg.Name + ": " + v.current.Decision.Conflict +
+	v.cfg.Namespace.Leave("namespace " + v.cfg.Name + ": " + v.currentPlan.Decision.Conflict +
 		"; to join the others and discard the writes that only this node has, remove " + v.fileName() + " from its data directory")
 }
 
 // open lets the namespace serve the current View.
 func (v *Votes) open() {
-	c := v.current
+	c := v.currentPlan
 	for _, m := range c.Voting {
 		if m.Node != v.cfg.Self {
 			v.standing.Opened(roster.Voter{Node: m.Node, Life: m.Standing.Life}, c.View.Key)
 		}
 	}
-	v.opened = c.View.Key
+	v.lastOpenedView = c.View.Key
 	v.Barrier.Open(c.View.Key, c.Decision.InForce(), c.Decision.Voters(c.Voting))
 	v.cfg.Namespace.Open()
-	v.checkChange()
-	if v.change != nil {
+	v.checkRosterChange()
+	if v.pendingChange != nil {
 		v.cfg.Namespace.WantView(v.cfg.Host.Now())
 	}
-	v.publish(true, v.refused)
+	v.publishSnapshot(true, v.lastRejection)
 }
 
 // close stops the namespace from serving, because the View may end.
 func (v *Votes) close() {
 	v.Barrier.Close()
-	if v.serving() {
+	if v.isServing() {
 		_, wall := v.cfg.Host.Clocks()
 		v.standing.ServedMS = wall / 1e6
-		v.publish(false, whyChanging)
+		v.publishSnapshot(false, whyChanging)
 	}
 }

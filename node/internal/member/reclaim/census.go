@@ -9,43 +9,43 @@ import (
 )
 
 const (
-	// censusSample is the number of index entries that a census examines.
-	censusSample = 16384
-	// censusValid is how long the result of a census is reused if it examined censusCheap entries
-	// or more. That bounds its cost when status is polled frequently.
-	censusValid = 2 * time.Second
-	censusCheap = 1024
+	// estimateSampleSize is the number of index entries sampled to estimate the fraction of dead records.
+	estimateSampleSize = 16384
+	// estimateTTL is how long an estimate is reused if it examined at least minEntriesToCache entries. That
+	// bounds the cost when status is polled frequently.
+	estimateTTL       = 2 * time.Second
+	minEntriesToCache = 1024
 )
 
-// census is the share of dead records in a sample of the index.
-type census struct {
-	deadShare float64
-	until     cluster.Instant // when the result becomes too old to reuse
+// deadEstimate is the share of dead records in a sample of the index.
+type deadEstimate struct {
+	deadFraction float64
+	validUntil   cluster.Instant // when the result becomes too old to reuse
 }
 
-// CountRecords splits the stored records, without tombstones, into live ones and dead ones. Dead
-// records have expired or are evicted, and wait to be removed. The sum is exact. The split may be
-// censusValid old, and is an estimate if the index has more than censusSample entries.
+// CountRecords returns the numbers of live and dead records, excluding tombstones. Dead records are expired
+// or evicted but not yet removed. The sum is exact. The split may be up to estimateTTL old, and is an
+// estimate if the index has more than estimateSampleSize entries.
 func (r *Reaper) CountRecords() (live, dead int64) {
 	if r.Mortal() {
-		c := r.census.Load()
-		if c == nil || r.cfg.Host.Now() >= c.until {
-			c = r.takeCensus()
-			r.census.Store(c)
+		c := r.lastEstimate.Load()
+		if c == nil || r.cfg.Host.Now() >= c.validUntil {
+			c = r.estimateDeadFraction()
+			r.lastEstimate.Store(c)
 		}
 		all := max(r.cfg.Store.Stats().Records, 0)
-		dead = int64(math.Round(float64(all) * c.deadShare))
+		dead = int64(math.Round(float64(all) * c.deadFraction))
 		return all - dead, dead
 	}
 	return max(r.cfg.Store.Stats().Records, 0), 0
 }
 
-func (r *Reaper) takeCensus() *census {
+func (r *Reaper) estimateDeadFraction() *deadEstimate {
 	now, cutoffs := r.cfg.Node.Now(), r.cfg.Store.Cutoffs()
 	sec := uint32(r.cfg.Namespace.ExpiryTimeMS(now.WallMS) / 1000)
 	var records, dead float64
 	entries := 0
-	r.cfg.Store.Sample(censusSample, func(m *record.Meta, _ int) {
+	r.cfg.Store.Sample(estimateSampleSize, func(m *record.Meta, _ int) {
 		entries++
 		if !m.Tombstone {
 			records++
@@ -54,9 +54,9 @@ func (r *Reaper) takeCensus() *census {
 			dead++
 		}
 	})
-	c := &census{deadShare: dead / max(records, 1), until: now.Mono}
-	if entries >= censusCheap {
-		c.until = now.Mono.Add(censusValid)
+	c := &deadEstimate{deadFraction: dead / max(records, 1), validUntil: now.Mono}
+	if entries >= minEntriesToCache {
+		c.validUntil = now.Mono.Add(estimateTTL)
 	}
 	return c
 }

@@ -21,8 +21,8 @@ import (
 	"headroom/node/wire"
 )
 
-// evictDeadline is the deadline of a delete that evicts a record.
-const evictDeadline = 2 * time.Second
+// evictionDeleteTimeout is the deadline of a delete that evicts a record.
+const evictionDeleteTimeout = 2 * time.Second
 
 // Replicas is the state of a namespace's replicas that an Evictor depends on.
 type Replicas interface {
@@ -34,7 +34,7 @@ type Replicas interface {
 	Declined() bool
 	// Linked reports whether the namespace ships to another cluster or accepts records from one.
 	Linked() bool
-	// Backdate returns the stamp for a delete that stands for an event at the given time.
+	// Backdate returns the stamp for a delete that logically happened at the given time.
 	Backdate(at hlc.Stamp) hlc.Stamp
 }
 
@@ -50,10 +50,10 @@ type Evictor struct {
 	mu       sync.Mutex // guards exchange; a leaf lock
 	exchange evict.Exchange
 
-	threshold atomic.Int32 // see SetThreshold
-	deletes   atomic.Int64 // deletes that wait for their reply
-	active    atomic.Bool  // see Active
-	stalled   atomic.Bool  // see Stalled
+	thresholdPercent atomic.Int32 // see SetThreshold
+	pendingDeletes   atomic.Int64 // deletes that wait for their reply
+	active           atomic.Bool  // see Active
+	stalled          atomic.Bool  // see Stalled
 }
 
 // NewEvictor returns an Evictor without a threshold, which frees space through r.
@@ -63,7 +63,7 @@ func NewEvictor(r *Reaper, replicas Replicas) *Evictor {
 
 // SetThreshold sets the usage above which this node evicts, in percent of the memory limit or of
 // a device. With zero, the node only follows the evictions of other members.
-func (e *Evictor) SetThreshold(pct int) { e.threshold.Store(int32(pct)) }
+func (e *Evictor) SetThreshold(pct int) { e.thresholdPercent.Store(int32(pct)) }
 
 // Evicted returns the number of records that were evicted while this node was their master.
 func (e *Evictor) Evicted() uint64 { return e.reaper.evicted.Load() }
@@ -81,7 +81,7 @@ func (e *Evictor) Floor(expiry uint32) hlc.Stamp { return e.cfg.Store.Cutoffs().
 // keep-deletes, because it does not learn this cluster's cutoffs.
 func (e *Evictor) EvictsTombstones() bool {
 	c := e.replicas.Committed()
-	return e.threshold.Load() > 0 && c != nil && !c.Eviction.Unsupported && !c.Policy.Shipped && !e.replicas.Linked()
+	return e.thresholdPercent.Load() > 0 && c != nil && !c.Eviction.Unsupported && !c.Policy.Shipped && !e.replicas.Linked()
 }
 
 // Step does a bounded amount of work, and returns the delay until the next call. It must be called
@@ -96,7 +96,7 @@ func (e *Evictor) Step() time.Duration {
 		e.core.Pause(now.Mono)
 		return evict.PollDelay
 	}
-	threshold := int(e.threshold.Load())
+	threshold := int(e.thresholdPercent.Load())
 	// If a member ships the namespace, it would ship evictions as deletes.
 	if threshold > 0 && !c.Policy.Shipped {
 		e.updateFills(c)
@@ -104,14 +104,14 @@ func (e *Evictor) Step() time.Duration {
 			Threshold: threshold,
 			Usages:    e.cfg.Store.Usages(),
 			Reclaimed: e.reaper.reclaimed.Load(),
-			Deletes:   int(e.deletes.Load()),
+			Deletes:   int(e.pendingDeletes.Load()),
 		}
-		e.propose(e.core.Watch(now.Mono, load, func() evict.Sample { return e.sample(now, c) }))
+		e.proposeCutoffs(e.core.Watch(now.Mono, load, func() evict.Sample { return e.sampleIndex(now, c) }))
 	} else {
 		e.core.Disable(now.Mono)
 	}
 	e.stalled.Store(e.core.Stalled())
-	waiting := e.spread(now.Mono)
+	waiting := e.exchangeCutoffs(now.Mono)
 	if e.core.Enforce(e.cfg.Store.Cutoffs()) {
 		e.core.Sweep(now.Mono, &evictionSweep{e, now, e.cfg.Namespace.Deliveries()})
 	}
@@ -119,7 +119,8 @@ func (e *Evictor) Step() time.Duration {
 	return e.core.Delay(waiting, threshold > 0)
 }
 
-// updateFills tells the core about the replicas that this node lacks, if they matter to it.
+// updateFills tells the core which replicas this node still lacks. That matters only while the node has
+// declined replicas or is freeing space.
 func (e *Evictor) updateFills(c *viewplan.Namespace) {
 	f := evict.Fills{Declined: e.replicas.Declined()}
 	if !f.Declined && !e.core.IsFreeingSpace() {
@@ -139,8 +140,8 @@ func (e *Evictor) updateFills(c *viewplan.Namespace) {
 	e.core.SetFills(f)
 }
 
-// sample takes a uniform sample of the index.
-func (e *Evictor) sample(now txn.Now, c *viewplan.Namespace) evict.Sample {
+// sampleIndex takes a uniform sample of the index.
+func (e *Evictor) sampleIndex(now txn.Now, c *viewplan.Namespace) evict.Sample {
 	x := evict.Sample{
 		Known:      e.KnownCutoffs(),
 		Entries:    make([]evict.Entry, 0, evict.SampleSize),
@@ -169,14 +170,14 @@ func (w *evictionSweep) Entries(pid int) int64 {
 }
 
 func (w *evictionSweep) Free(pid int, deleting storage.Cutoffs) int {
-	removed, buried := w.e.reaper.reapEvicted(pid, uint32(w.now.WallMS/1000), w.links)
-	return removed + buried + w.e.deleteEvicted(w.now, pid, deleting)
+	removed, tombstoned := w.e.reaper.reapEvicted(pid, uint32(w.now.WallMS/1000), w.links)
+	return removed + tombstoned + w.e.deleteEvicted(w.now, pid, deleting)
 }
 
-func (w *evictionSweep) Deletes() int { return int(w.e.deletes.Load()) }
+func (w *evictionSweep) Deletes() int { return int(w.e.pendingDeletes.Load()) }
 
-// deleteEvicted deletes the records of a partition that deleting evicts, if this node is their
-// master. It returns the number of deletes that it has started.
+// deleteEvicted deletes a partition's live records that the cutoffs in deleting cover, if this node is the
+// partition's master. It returns the number of deletes that it has started.
 func (e *Evictor) deleteEvicted(now txn.Now, pid int, deleting storage.Cutoffs) int {
 	if deleting == nil || !e.cfg.Routes.Serves(pid) {
 		return 0
@@ -184,7 +185,7 @@ func (e *Evictor) deleteEvicted(now txn.Now, pid int, deleting storage.Cutoffs) 
 	var victims []record.DigestVersion
 	var cursor storage.Cursor
 	for done := false; !done; {
-		cursor, done = e.cfg.Store.Each(pid, cursor, visitEntries, func(d *record.Digest, m *record.Meta) {
+		cursor, done = e.cfg.Store.Each(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
 			if deleting.Evicts(m) && m.Live(uint32(now.WallMS/1000)) {
 				victims = append(victims, record.DigestVersion{Digest: *d, Version: m.Version})
 			}
@@ -195,30 +196,30 @@ func (e *Evictor) deleteEvicted(now txn.Now, pid int, deleting storage.Cutoffs) 
 		backdate = e.replicas.Backdate(0)
 	}
 	for _, v := range victims {
-		e.deletes.Add(1)
-		e.cfg.Namespace.Delete(v, backdate, e, now.Mono.Add(evictDeadline))
+		e.pendingDeletes.Add(1)
+		e.cfg.Namespace.Delete(v, backdate, e, now.Mono.Add(evictionDeleteTimeout))
 	}
 	return len(victims)
 }
 
 // Replied implements framing.Caller for the deletes of deleteEvicted.
 func (e *Evictor) Replied(_ uint64, r *wire.Reply) {
-	e.deletes.Add(-1)
+	e.pendingDeletes.Add(-1)
 	if r.Status == wire.StatusOK {
 		e.reaper.evicted.Add(1)
 		e.reaper.reclaimed.Add(1)
 	}
 }
 
-// propose adds to the known cutoffs, and returns all of them.
-func (e *Evictor) propose(c storage.Cutoffs) storage.Cutoffs {
+// proposeCutoffs adds c to the known cutoffs, and returns all known cutoffs.
+func (e *Evictor) proposeCutoffs(c storage.Cutoffs) storage.Cutoffs {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.exchange.Propose(c)
 }
 
 // KnownCutoffs returns the cutoffs that are in force or proposed.
-func (e *Evictor) KnownCutoffs() storage.Cutoffs { return e.propose(e.cfg.Store.Cutoffs()) }
+func (e *Evictor) KnownCutoffs() storage.Cutoffs { return e.proposeCutoffs(e.cfg.Store.Cutoffs()) }
 
 // Report returns partition.NamespaceReport.Cutoffs.
 func (e *Evictor) Report() []byte {
@@ -233,16 +234,16 @@ func (e *Evictor) Commit(c *viewplan.Namespace) {
 	if e.cfg.Strong {
 		return
 	}
-	e.propose(c.Eviction.All)
+	e.proposeCutoffs(c.Eviction.All)
 	e.cfg.Store.Evict(c.Eviction.All)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.exchange.Commit(e.cfg.Self, c.View, c.Eviction)
 }
 
-// spread sends the messages that are due, and puts the cutoffs that all members know in force. It
+// exchangeCutoffs sends the messages that are due, and puts the cutoffs that all members know in force. It
 // reports whether some cutoffs still wait for a member.
-func (e *Evictor) spread(now cluster.Instant) (waiting bool) {
+func (e *Evictor) exchangeCutoffs(now cluster.Instant) (waiting bool) {
 	e.mu.Lock()
 	round := e.exchange.Tick(now)
 	e.mu.Unlock()

@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// visitEntries is the number of index entries visited under one lock of the engine.
-	visitEntries = 256
-	// deliveryWait is how long an expired record waits for the report that the linked clusters have
+	// entriesPerLock is the number of index entries visited under one lock of the engine.
+	entriesPerLock = 256
+	// maxDeliveryWait is how long an expired record waits for the report that the linked clusters have
 	// received it, before it becomes a tombstone.
-	deliveryWait = time.Minute
+	maxDeliveryWait = time.Minute
 )
 
 // Reaper removes the dead entries of a namespace. Calls of Reap for one partition must not overlap.
 // The other methods may be called from any goroutine.
 type Reaper struct {
-	cfg    Config
-	mortal atomic.Bool                       // see Mortal
-	census atomic.Pointer[census]            // the latest result of takeCensus, or nil
-	reaped [cluster.Partitions]atomic.Uint64 // see LastReaped
-	seen   []seenBy                          // by partition; only in a strong namespace
+	cfg                 Config
+	hasTTLsOrTombstones atomic.Bool                       // see Mortal
+	lastEstimate        atomic.Pointer[deadEstimate]      // the latest result of estimateDeadFraction, or nil
+	lastReapedStamps    [cluster.Partitions]atomic.Uint64 // see LastReaped
+	checkpoints         []versionCheckpoint               // by partition; only in a strong namespace
 
 	evicted   atomic.Uint64 // see Evictor.Evicted
 	reclaimed atomic.Uint64 // see evict.Load.Reclaimed
@@ -37,19 +37,19 @@ type Reaper struct {
 func NewReaper(cfg Config) *Reaper {
 	r := &Reaper{cfg: cfg}
 	if cfg.Strong {
-		r.seen = make([]seenBy, cluster.Partitions)
+		r.checkpoints = make([]versionCheckpoint, cluster.Partitions)
 	}
 	return r
 }
 
 // Mortal reports whether a record with a TTL or a tombstone was ever stored. Only then
 // is there anything to Reap.
-func (r *Reaper) Mortal() bool { return r.mortal.Load() }
+func (r *Reaper) Mortal() bool { return r.hasTTLsOrTombstones.Load() }
 
 // NoteMortal records that a record with a TTL or a tombstone may have been stored.
 func (r *Reaper) NoteMortal() {
-	if !r.mortal.Load() {
-		r.mortal.Store(true)
+	if !r.hasTTLsOrTombstones.Load() {
+		r.hasTTLsOrTombstones.Store(true)
 	}
 }
 
@@ -61,7 +61,7 @@ func (r *Reaper) NoteMortal() {
 // may hold an older version that lives longer. No View can rule that out, as such a replica may be
 // on a node that is not a member. A version that a linked cluster may not have received also
 // leaves a tombstone: see xdr.Deliveries.
-func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, buried int) {
+func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, tombstoned int) {
 	if r.cfg.Strong {
 		return r.reapStrong(pid, wallMS, horizon)
 	}
@@ -74,30 +74,30 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, bu
 		oldest = 0
 	}
 	links := r.cfg.Namespace.Deliveries()
-	removed, buried = r.reapEvicted(pid, sec, links)
-	// Every record within the watermark is dealt with below, unless a device rejects its tombstone.
+	removed, tombstoned = r.reapEvicted(pid, sec, links)
+	// The loop below handles every record that the watermark covers, unless a device rejects a tombstone.
 	reaped := storage.Watermark{Expiry: sec, Tombstones: hlc.Stamp(max(oldest, 0)) << 16}
 	if links != nil {
-		reaped.Expiry -= min(sec, uint32(deliveryWait/time.Second))
+		reaped.Expiry -= min(sec, uint32(maxDeliveryWait/time.Second))
 	}
-	var dead, ended []record.DigestVersion // to remove, and to replace with a tombstone
+	var dead, toTombstone []record.DigestVersion // to remove, and to replace with a tombstone
 	var cursor storage.Cursor
 	for done := false; !done; {
-		dead, ended = dead[:0], ended[:0]
-		cursor, done = r.cfg.Store.Each(pid, cursor, visitEntries, func(d *record.Digest, m *record.Meta) {
+		dead, toTombstone = dead[:0], toTombstone[:0]
+		cursor, done = r.cfg.Store.Each(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
 			old := m.Version.Stamp.Millis() < oldest
 			undelivered := links != nil && !old && m.Expired(sec) && !m.Shortens && !links.Reached(m)
 			switch {
-			case undelivered && sec-m.Expiry < uint32(deliveryWait/time.Second): // left for a later pass
+			case undelivered && sec-m.Expiry < uint32(maxDeliveryWait/time.Second): // left for a later pass
 			case m.Expired(sec) && (m.Shortens || undelivered) && !old && !planted.Is(planted.ExpiredForgotten):
-				ended = append(ended, record.DigestVersion{Digest: *d, Version: m.Version})
+				toTombstone = append(toTombstone, record.DigestVersion{Digest: *d, Version: m.Version})
 			case m.Expired(sec) || m.Tombstone && old:
 				dead = append(dead, record.DigestVersion{Digest: *d, Version: m.Version})
 			}
 		})
-		for i := range ended {
-			if r.cfg.Store.Bury(&ended[i].Digest, ended[i].Version) {
-				buried++
+		for i := range toTombstone {
+			if r.cfg.Store.Bury(&toTombstone[i].Digest, toTombstone[i].Version) {
+				tombstoned++
 			} else {
 				reaped.Expiry = 0
 			}
@@ -109,12 +109,12 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, bu
 		}
 	}
 	r.cfg.Store.MarkReaped(pid, reaped)
-	return removed, buried
+	return removed, tombstoned
 }
 
 // reapEvicted is Reap for the records and tombstones that the cutoffs in force cover. The Unix
 // time sec only decides which records count as evicted rather than expired.
-func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (removed, buried int) {
+func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (removed, tombstoned int) {
 	type victim struct {
 		record.DigestVersion
 		erase, live bool
@@ -123,7 +123,7 @@ func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (remove
 	var victims []victim
 	var cursor storage.Cursor
 	for done := len(cutoffs) == 0; !done; victims = victims[:0] {
-		cursor, done = r.cfg.Store.EachStored(pid, cursor, visitEntries, func(d *record.Digest, m *record.Meta) {
+		cursor, done = r.cfg.Store.EachStored(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
 			if erase := cutoffs.Erases(m) && !links.NeedsTombstone(m); erase || cutoffs.Evicts(m) {
 				victims = append(victims, victim{record.DigestVersion{Digest: *d, Version: m.Version}, erase, m.Live(sec)})
 			}
@@ -134,7 +134,7 @@ func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (remove
 			case v.erase && r.remove(&v.DigestVersion):
 				removed++
 			case !v.erase && r.cfg.Store.Bury(&v.Digest, v.Version):
-				buried++
+				tombstoned++
 			default:
 				continue
 			}
@@ -144,14 +144,14 @@ func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (remove
 			}
 		}
 	}
-	return removed, buried
+	return removed, tombstoned
 }
 
 // remove removes a dead record or a tombstone from the store, and reports whether it did.
 func (r *Reaper) remove(v *record.DigestVersion) bool {
 	// A version of an earlier View loses against any new write, whatever their stamps.
 	if view := r.cfg.Node.View(); view != nil && v.Version.Regime >= uint32(view.Key.Counter) {
-		last := &r.reaped[v.Digest.Partition()]
+		last := &r.lastReapedStamps[v.Digest.Partition()]
 		for old := last.Load(); !last.CompareAndSwap(old, max(old, uint64(v.Version.Written()))); {
 			old = last.Load()
 		}
@@ -161,4 +161,4 @@ func (r *Reaper) remove(v *record.DigestVersion) bool {
 }
 
 // LastReaped returns the greatest stamp that was removed from a partition: see txn.Config.Reaped.
-func (r *Reaper) LastReaped(pid int) hlc.Stamp { return hlc.Stamp(r.reaped[pid].Load()) }
+func (r *Reaper) LastReaped(pid int) hlc.Stamp { return hlc.Stamp(r.lastReapedStamps[pid].Load()) }

@@ -10,15 +10,15 @@ import (
 	"headroom/node/partition"
 )
 
-// Divergence tracks replicas that count as equal but may have diverged, because a record is corrupt
-// here or a member had no space for a write until the write was abandoned. The next report lists
-// them, and the acting master compares them. This node requests a new View as soon as a comparison
-// can help. A Divergence is safe for concurrent use.
+// Divergence tracks replicas that are assumed to be identical but may differ. That happens if a record is
+// corrupt on this node, or if a write was abandoned because a member had no space for it. This node's next
+// report lists the replicas, and the acting master compares them. This node requests a new View as soon as a
+// comparison can help. A Divergence is safe for concurrent use.
 type Divergence struct {
-	mu       sync.Mutex       // a leaf lock; guards all below
-	lacking  []txn.Lacking    // oldest first; no duplicates since the last report
-	reported int              // number of entries of lacking that the last report included
-	stopped  []cluster.NodeID // members that reject writes
+	mu                sync.Mutex       // a leaf lock; guards all below
+	missedWrites      []txn.Lacking    // oldest first; no duplicates since the last report
+	reportedCount     int              // number of entries of missedWrites that the last report included
+	stopWritesMembers []cluster.NodeID // members that reject writes
 }
 
 // Note records replicas that lack a write. An entry without a node stands for a corrupt record.
@@ -26,8 +26,8 @@ func (d *Divergence) Note(list []txn.Lacking) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, l := range list {
-		if !slices.Contains(d.lacking[d.reported:], l) {
-			d.lacking = append(d.lacking, l)
+		if !slices.Contains(d.missedWrites[d.reportedCount:], l) {
+			d.missedWrites = append(d.missedWrites, l)
 		}
 	}
 }
@@ -36,15 +36,15 @@ func (d *Divergence) Note(list []txn.Lacking) {
 func (d *Divergence) SetStopped(nodes []cluster.NodeID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.stopped = nodes
+	d.stopWritesMembers = nodes
 }
 
 // Report marks the affected partitions in a report.
 func (d *Divergence) Report(r *partition.Report) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.reported = len(d.lacking)
-	for _, l := range d.lacking {
+	d.reportedCount = len(d.missedWrites)
+	for _, l := range d.missedWrites {
 		r.MayDiffer[l.Partition] |= lineage.Uncompared
 	}
 }
@@ -54,7 +54,7 @@ func (d *Divergence) Report(r *partition.Report) {
 func (d *Divergence) Committed() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.lacking, d.reported = slices.Clone(d.lacking[d.reported:]), 0
+	d.missedWrites, d.reportedCount = slices.Clone(d.missedWrites[d.reportedCount:]), 0
 }
 
 // WantsComparison reports whether a comparison in a View after v can help: some replicas may have
@@ -63,11 +63,11 @@ func (d *Divergence) Committed() {
 func (d *Divergence) WantsComparison(v *cluster.View, self cluster.NodeID, isFull func() bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.lacking) == 0 {
+	if len(d.missedWrites) == 0 {
 		return false
 	}
-	corrupt := slices.ContainsFunc(d.lacking, func(l txn.Lacking) bool { return l.Node == 0 })
-	return corrupt || !slices.ContainsFunc(d.lacking, func(l txn.Lacking) bool {
-		return l.Node == self && isFull() || v.Index(l.Node) >= 0 && slices.Contains(d.stopped, l.Node)
+	corrupt := slices.ContainsFunc(d.missedWrites, func(l txn.Lacking) bool { return l.Node == 0 })
+	return corrupt || !slices.ContainsFunc(d.missedWrites, func(l txn.Lacking) bool {
+		return l.Node == self && isFull() || v.Index(l.Node) >= 0 && slices.Contains(d.stopWritesMembers, l.Node)
 	})
 }

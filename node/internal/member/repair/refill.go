@@ -7,24 +7,25 @@ import (
 )
 
 const (
-	// refillEvery is the interval between attempts to get declined replicas, unless usage has
-	// fallen by refillGain since the last attempt. An attempt costs a View change, and fails if a
+	// refillInterval is the interval between attempts to get declined replicas, unless usage has
+	// fallen by minUsageDrop since the last attempt. An attempt costs a View change, and fails if a
 	// single partition is larger than the free space.
-	refillEvery = time.Minute
-	refillGain  = 0.02
+	refillInterval = time.Minute
+	minUsageDrop   = 0.02
 )
 
-// Refill limits the attempts to get declined replicas. It is not safe for concurrent use.
+// Refill rate-limits the attempts to fill replicas that this node declined for lack of space. It is not safe
+// for concurrent use.
 type Refill struct {
-	next     cluster.Instant // when the next attempt is due
-	fullness float64         // the usage at the last attempt
+	nextAttemptAt cluster.Instant // when the next attempt is due
+	lastUsage     float64         // the usage at the last attempt
 }
 
 // Try reports whether an attempt is due at the given usage, and records it if so.
 func (r *Refill) Try(now cluster.Instant, fullness float64) bool {
-	if now < r.next && fullness > r.fullness-refillGain {
+	if now < r.nextAttemptAt && fullness > r.lastUsage-minUsageDrop {
 		return false
 	}
-	*r = Refill{now.Add(refillEvery), fullness}
+	*r = Refill{now.Add(refillInterval), fullness}
 	return true
 }

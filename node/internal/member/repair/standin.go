@@ -21,17 +21,17 @@ import (
 // Absentees tracks the absent nodes whose replicas the cluster has not replaced yet. It is
 // safe for concurrent use.
 type Absentees struct {
-	delay atomic.Int64 // migrate-fill-delay, in nanoseconds
+	fillDelay atomic.Int64 // migrate-fill-delay, in nanoseconds
 
-	mu      sync.Mutex       // guards all below; nothing is called under it
-	view    cluster.ViewKey  // the View that list describes
-	present []cluster.Member // members of that View that are not quiesced
-	list    []absentee       // longest absence first
+	mu            sync.Mutex       // guards all below; nothing is called under it
+	view          cluster.ViewKey  // the View that the absent list describes
+	activeMembers []cluster.Member // members of that View that are not quiesced
+	absent        []absentee       // longest absence first
 }
 
 type absentee struct {
 	cluster.Member
-	since cluster.Instant
+	absentSince cluster.Instant
 }
 
 // ActiveMembers returns the members that are not quiesced.
@@ -47,37 +47,38 @@ func hasNode(members []cluster.Member, id cluster.NodeID) bool {
 func (a *Absentees) Resume(last *cluster.View) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.present = ActiveMembers(last.Members)
+	a.activeMembers = ActiveMembers(last.Members)
 }
 
 // SetDelay sets migrate-fill-delay.
-func (a *Absentees) SetDelay(d time.Duration) { a.delay.Store(int64(d)) }
+func (a *Absentees) SetDelay(d time.Duration) { a.fillDelay.Store(int64(d)) }
 
 // Commit updates the list for a new View. A node that joins for the first time counts as
 // the replacement of the node that has been absent longest.
 func (a *Absentees) Commit(now cluster.Instant, v *cluster.View) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	present, known := ActiveMembers(v.Members), len(a.list)
-	for _, m := range a.present {
+	present, known := ActiveMembers(v.Members), len(a.absent)
+	for _, m := range a.activeMembers {
 		if !hasNode(present, m.Node) {
-			a.list = append(a.list, absentee{m, now})
+			a.absent = append(a.absent, absentee{m, now})
 		}
 	}
-	size := len(a.present) + known
-	a.list = slices.DeleteFunc(a.list, func(x absentee) bool { return hasNode(present, x.Node) })
-	replaced := len(present) + len(a.list) - size
-	a.list = a.list[min(max(replaced, 0), len(a.list)):]
+	size := len(a.activeMembers) + known
+	a.absent = slices.DeleteFunc(a.absent, func(x absentee) bool { return hasNode(present, x.Node) })
+	replaced := len(present) + len(a.absent) - size
+	a.absent = a.absent[min(max(replaced, 0), len(a.absent)):]
 	a.view = v.Key
-	a.present = present
+	a.activeMembers = present
 }
 
-// Forget empties the list, as all migrations of the View have finished.
+// Forget clears the absent nodes if view is the current View. Call it when all migrations of that View have
+// finished.
 func (a *Absentees) Forget(view cluster.ViewKey) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.view == view {
-		a.list = nil
+		a.absent = nil
 	}
 }
 
@@ -86,21 +87,21 @@ func (a *Absentees) Forget(view cluster.ViewKey) {
 func (a *Absentees) DelayedUntil() cluster.Instant {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.list) == 0 {
+	if len(a.absent) == 0 {
 		return 0
 	}
-	return a.list[0].since.Add(time.Duration(a.delay.Load()))
+	return a.absent[0].absentSince.Add(time.Duration(a.fillDelay.Load()))
 }
 
 // Whole returns v with all absent nodes as active members, or nil if none is absent.
 func (a *Absentees) Whole(v *cluster.View) *cluster.View {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.list) == 0 {
+	if len(a.absent) == 0 {
 		return nil
 	}
 	var all []cluster.Member
-	for _, x := range a.list {
+	for _, x := range a.absent {
 		all = append(all, x.Member)
 	}
 	for _, m := range v.Members {

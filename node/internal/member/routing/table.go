@@ -25,22 +25,25 @@ type Table struct {
 	// equal and odd, this node served the partition throughout.
 	routes  [cluster.Partitions]atomic.Uint64
 	changes atomic.Uint64 // counts the changes of routes
-	// replicaRoutes is routes for reads from a replica: a replicaRoute, or zero.
+	// replicaRoutes is the counterpart of routes for reads from a replica. Each entry is a replicaRoute, or
+	// zero.
 	replicaRoutes [cluster.Partitions]atomic.Uint64
 	// masters holds the member index of each partition's acting master.
 	masters [cluster.Partitions]atomic.Uint32
-	// unsettled counts, by slotOf, the writes that are stored here but could still be lost. A read
+	// unsettledWrites counts, by counterIndex, the writes that are stored here but could still be lost. A read
 	// that finds a nonzero count after reading the record waits for the write.
-	unsettled [slots]atomic.Int32
+	unsettledWrites [unsettledCounters]atomic.Int32
 }
 
-// slots is the number of counters over which a namespace's writes in flight are spread. A node has
+// unsettledCounters is the number of counters over which a namespace's writes in flight are spread. A node has
 // tens of writes in flight, so fewer than one read in a thousand waits for a write to another
 // record. The counters take 64 KiB.
-const slots = 1 << 14
+const unsettledCounters = 1 << 14
 
-// slotOf returns a record's counter: its partition number and two more bits of the digest.
-func slotOf(d *record.Digest) int { return int(binary.LittleEndian.Uint16(d[:])) % slots }
+// counterIndex returns a record's counter: its partition number and two more bits of the digest.
+func counterIndex(d *record.Digest) int {
+	return int(binary.LittleEndian.Uint16(d[:])) % unsettledCounters
+}
 
 // Init leaves every partition without a master.
 func (t *Table) Init() {
@@ -99,12 +102,12 @@ func (t *Table) ServesReplica(pid int, viewTag uint64) bool {
 }
 
 // AddUnsettled changes the number of a record's writes that have not reached all replicas.
-func (t *Table) AddUnsettled(d *record.Digest, by int32) { t.unsettled[slotOf(d)].Add(by) }
+func (t *Table) AddUnsettled(d *record.Digest, by int32) { t.unsettledWrites[counterIndex(d)].Add(by) }
 
 // Settled reports whether the version that was read before this call is on every member that must
 // have it. If not, the write could still be lost, and the read must go through the transaction
 // core, which waits.
-func (t *Table) Settled(d *record.Digest) bool { return t.unsettled[slotOf(d)].Load() == 0 }
+func (t *Table) Settled(d *record.Digest) bool { return t.unsettledWrites[counterIndex(d)].Load() == 0 }
 
 // Ticket is a partition's route from before a record was read.
 type Ticket struct {
@@ -135,5 +138,5 @@ func (k Ticket) Valid() bool { return k.source.Load() == k.route }
 // Prefetch loads the entries that a read of a record uses into the CPU caches.
 func (t *Table) Prefetch(d *record.Digest) {
 	storage.Prefetch(unsafe.Pointer(&t.routes[d.Partition()]))
-	storage.Prefetch(unsafe.Pointer(&t.unsettled[slotOf(d)]))
+	storage.Prefetch(unsafe.Pointer(&t.unsettledWrites[counterIndex(d)]))
 }

@@ -21,34 +21,34 @@ type Namespaces struct {
 	Numbers  []string // the names, indexed by the number that clients use
 	Upgraded bool     // a View had no member of an older release
 
-	had    []string // namespaces that this node has or had, and that some member still has
-	stored string   // contents of the file
+	everConfigured []string // namespaces that this node has or had, and that some member still has
+	storedContents string   // contents of the file
 }
 
-// Removed lists the namespaces that an earlier process of this node had and this one has not. own
-// are those of this process.
+// Removed lists the namespaces that this node had before a restart and does not have now. own lists the
+// namespaces that it has now.
 func (k *Namespaces) Removed(own []string) []string {
-	return slices.DeleteFunc(slices.Clone(k.had), func(name string) bool { return slices.Contains(own, name) })
+	return slices.DeleteFunc(slices.Clone(k.everConfigured), func(name string) bool { return slices.Contains(own, name) })
 }
 
 // ForgetRemoved forgets the namespaces of earlier processes.
-func (k *Namespaces) ForgetRemoved() { k.had = nil }
+func (k *Namespaces) ForgetRemoved() { k.everConfigured = nil }
 
 // Commit records the namespaces of a View, and stores them if they have changed. dir may be nil.
 func (k *Namespaces) Commit(dir disk.Dir, m *viewplan.Cluster, own []string) error {
 	k.Numbers = m.Numbers
-	k.had = slices.DeleteFunc(k.Removed(own), func(name string) bool { return m.Spaces[name] == nil })
-	k.had = append(k.had, own...)
-	k.had = k.had[max(0, len(k.had)-partition.MaxNamespaces):]
+	k.everConfigured = slices.DeleteFunc(k.Removed(own), func(name string) bool { return m.Spaces[name] == nil })
+	k.everConfigured = append(k.everConfigured, own...)
+	k.everConfigured = k.everConfigured[max(0, len(k.everConfigured)-partition.MaxNamespaces):]
 	k.Upgraded = k.Upgraded || !slices.ContainsFunc(m.Members, func(c viewplan.Member) bool { return c.Older })
-	b := (&partition.Settings{Numbers: k.Numbers, Removed: k.had}).Append(nil)
-	if dir == nil || !k.Upgraded || string(b) == k.stored {
+	b := (&partition.Settings{Numbers: k.Numbers, Removed: k.everConfigured}).Append(nil)
+	if dir == nil || !k.Upgraded || string(b) == k.storedContents {
 		return nil
 	}
 	if err := Write(dir, namespacesFile, namespacesMagic, b); err != nil {
 		return err
 	}
-	k.stored = string(b)
+	k.storedContents = string(b)
 	return nil
 }
 
@@ -68,6 +68,6 @@ func (k *Namespaces) Load(dir disk.Dir) error {
 	if err != nil {
 		return err
 	}
-	*k = Namespaces{Numbers: s.Numbers, had: s.Removed, Upgraded: true, stored: string(b)}
+	*k = Namespaces{Numbers: s.Numbers, everConfigured: s.Removed, Upgraded: true, storedContents: string(b)}
 	return nil
 }

@@ -18,8 +18,8 @@ const provenanceMagic = "HDRMPRV1"
 
 // Provenance is this node's partition.Provenance of a namespace. It is safe for concurrent use.
 type Provenance struct {
-	shared  atomic.Pointer[partition.Provenance] // as of the last commit or the start; may be nil
-	deleted atomic.Uint32                        // partition.Provenance.Deleted by this node's own writes
+	shared           atomic.Pointer[partition.Provenance] // as of the last commit or the start; may be nil
+	lastDeleteRegime atomic.Uint32                        // partition.Provenance.Deleted by this node's own writes
 
 	mu     sync.Mutex // guards stored, and serializes writes of the file
 	stored partition.Provenance
@@ -29,14 +29,14 @@ func provenanceName(namespace string) string { return namespace + ".provenance" 
 
 // NoteDelete records that a record was deleted, truncated or given a TTL in the given regime.
 func (p *Provenance) NoteDelete(regime uint32) {
-	for old := p.deleted.Load(); old < regime && !p.deleted.CompareAndSwap(old, regime); {
-		old = p.deleted.Load()
+	for old := p.lastDeleteRegime.Load(); old < regime && !p.lastDeleteRegime.CompareAndSwap(old, regime); {
+		old = p.lastDeleteRegime.Load()
 	}
 }
 
 // Current returns a copy of the Provenance.
 func (p *Provenance) Current() *partition.Provenance {
-	x := &partition.Provenance{Deleted: uint64(p.deleted.Load())}
+	x := &partition.Provenance{Deleted: uint64(p.lastDeleteRegime.Load())}
 	if shared := p.shared.Load(); shared != nil {
 		x.Add(shared)
 	}
@@ -50,7 +50,7 @@ func (p *Provenance) Add(o *partition.Provenance) {
 	p.shared.Store(x)
 }
 
-// Commit continues with the Provenance of a new view.
+// Commit adds the Provenance and the truncations of a new view.
 func (p *Provenance) Commit(c *viewplan.Namespace) {
 	p.Add(c.Provenance)
 	for _, m := range c.Truncation.Marks.List() {

@@ -14,8 +14,8 @@ import (
 	"headroom/node/disk"
 )
 
-// maxSize bounds the size of a file that Read reads.
-const maxSize = 4 << 20
+// maxFileSize bounds the size of a file that Read reads.
+const maxFileSize = 4 << 20
 
 // Write replaces a small checksummed file. The format is 8 bytes of magic, the CRC-32C of b,
 // and b.
@@ -26,7 +26,7 @@ func Write(dir disk.Dir, name, magic string, b []byte) error {
 
 // Read verifies a file written by Write and returns its payload.
 func Read(dir disk.Dir, name, magic string) ([]byte, error) {
-	b, err := disk.ReadFile(dir, name, maxSize)
+	b, err := disk.ReadFile(dir, name, maxFileSize)
 	if err != nil {
 		return nil, err
 	}

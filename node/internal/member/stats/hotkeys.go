@@ -5,22 +5,22 @@ import (
 	"headroom/node/record"
 )
 
-// hotSamples is the number of sampled requests that a namespace remembers. A key that gets 10% of
+// hotKeySamples is the number of sampled requests that a namespace remembers. A key that gets 10% of
 // the requests nearly always appears 38 to 64 times.
-const hotSamples = 512
+const hotKeySamples = 512
 
 // HotKeys holds the digests of the latest sampled client requests, to detect hot keys.
 type HotKeys struct {
-	mu   contention.Mutex // guards all below; taken for one request in sampleEvery
-	last [hotSamples]record.Digest
-	n    int // total number of samples
+	mu            contention.Mutex // guards all below; taken for one request in sampleEvery
+	recentDigests [hotKeySamples]record.Digest
+	sampleCount   int // total number of samples
 }
 
 // Add records a sampled request for the record d.
 func (h *HotKeys) Add(d *record.Digest) {
 	h.mu.Lock()
-	h.last[h.n%hotSamples] = *d
-	h.n++
+	h.recentDigests[h.sampleCount%hotKeySamples] = *d
+	h.sampleCount++
 	h.mu.Unlock()
 }
 
@@ -29,10 +29,10 @@ func (h *HotKeys) Add(d *record.Digest) {
 func (h *HotKeys) Hottest() (d record.Digest, count, samples int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	samples = min(h.n, hotSamples)
+	samples = min(h.sampleCount, hotKeySamples)
 	counts := make(map[record.Digest]int, samples)
 	for i := range samples {
-		x := h.last[i]
+		x := h.recentDigests[i]
 		counts[x]++
 		if counts[x] > count {
 			d, count = x, counts[x]

@@ -14,8 +14,8 @@ const (
 	// One request in sampleEvery on each connection is timed for status. A sample costs 0.3 us, or
 	// 10 ns per request.
 	sampleEvery = 32
-	// latencySpan is the length of a window. Status covers one to two windows.
-	latencySpan = 15 * time.Second
+	// latencyWindow is the length of a window. Status covers one to two windows.
+	latencyWindow = 15 * time.Second
 	// minP99Samples is the minimum number of samples for a p99 with 99 % confidence (n >= 6.635
 	// p/(1-p)), and minMedianSamples the minimum for a median.
 	minP99Samples    = 657
@@ -26,11 +26,11 @@ const (
 // Latency tracks the recent latency of one kind of request on this node, from the arrival of its
 // bytes to its reply. Only a sample of the requests is timed.
 type Latency struct {
-	mu       contention.Mutex                // guards all below
-	windows  *hdrhistogram.WindowedHistogram // the current and the previous window, in microseconds
-	from     cluster.Instant                 // start of the current window
-	lastFrom cluster.Instant                 // start of the previous window
-	total    Histogram
+	mu                  contention.Mutex                // guards all below
+	windows             *hdrhistogram.WindowedHistogram // the current and the previous window, in microseconds
+	windowStart         cluster.Instant                 // start of the current window
+	previousWindowStart cluster.Instant                 // start of the previous window
+	total               Histogram
 }
 
 // LatencyBoundsUS are the inclusive upper bounds of the buckets of a Histogram, in
@@ -76,17 +76,17 @@ func (l *Latency) Record(at cluster.Instant, d time.Duration) {
 
 // rotateLocked starts a new window if the current one has ended.
 func (l *Latency) rotateLocked(at cluster.Instant) {
-	age := at.Sub(l.from)
-	if age < latencySpan {
+	age := at.Sub(l.windowStart)
+	if age < latencyWindow {
 		return
 	}
 	l.windows.Rotate()
-	l.lastFrom = l.from
-	if age >= 2*latencySpan {
+	l.previousWindowStart = l.windowStart
+	if age >= 2*latencyWindow {
 		l.windows.Rotate()
-		l.lastFrom = at
+		l.previousWindowStart = at
 	}
-	l.from = at
+	l.windowStart = at
 }
 
 // Recent summarizes the current and the previous window.
@@ -95,7 +95,7 @@ func (l *Latency) Recent(at cluster.Instant) Summary {
 	defer l.mu.Unlock()
 	l.rotateLocked(at)
 	all := l.windows.Merge()
-	s := Summary{Samples: uint64(all.TotalCount()), WindowS: at.Sub(l.lastFrom).Seconds()}
+	s := Summary{Samples: uint64(all.TotalCount()), WindowS: at.Sub(l.previousWindowStart).Seconds()}
 	quantile := func(percent float64, enough uint64) *float64 {
 		if s.Samples < enough {
 			return nil

@@ -10,11 +10,11 @@ import (
 	"headroom/node/internal/protocol/truncate"
 )
 
-// file is the state of NAME.truncations, apart from the marks.
-type file struct {
-	mu    sync.Mutex // guards all below and changes of the marks; held while the file is written
-	swept bool       // the file says that the devices hold no truncated record
-	stale bool       // the last write failed
+// fileState is the state of NAME.truncations, apart from the marks.
+type fileState struct {
+	mu          sync.Mutex // guards all below and changes of the marks; held while the file is written
+	swept       bool       // the file says that the devices hold no truncated record
+	writeFailed bool       // the last write failed
 }
 
 func (t *State) fileName() string { return t.cfg.Name + ".truncations" }
@@ -25,15 +25,15 @@ func (t *State) storeLocked(swept bool) error {
 	}
 	err := disk.Rewrite(t.cfg.Dir, t.fileName(), truncate.EncodeFile(t.marks.Load(), swept))
 	t.file.swept = swept
-	t.file.stale = err != nil
+	t.file.writeFailed = err != nil
 	return err
 }
 
-// storeSwept brings the file up to date with the sweep. After an error the next call tries again.
-func (t *State) storeSwept() {
+// storeSweepStatus brings the file up to date with the sweep. After an error the next call tries again.
+func (t *State) storeSweepStatus() {
 	t.file.mu.Lock()
 	marks, swept := t.marks.Load(), !t.Pending()
-	current := swept == t.file.swept && !t.file.stale
+	current := swept == t.file.swept && !t.file.writeFailed
 	t.file.mu.Unlock()
 	if t.cfg.Dir == nil || current || swept && t.cfg.Store.Flush() != nil {
 		return
@@ -41,7 +41,7 @@ func (t *State) storeSwept() {
 	t.file.mu.Lock()
 	defer t.file.mu.Unlock()
 	if marks == t.marks.Load() {
-		_ = t.storeLocked(swept) // sets stale
+		_ = t.storeLocked(swept) // a failure is recorded in writeFailed
 	}
 }
 

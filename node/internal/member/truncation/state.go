@@ -38,8 +38,8 @@ type State struct {
 	cfg      Config
 	marks    atomic.Pointer[truncate.Marks]
 	sweep    *truncate.Sweep // belongs to the caller of Sweep
-	schedule schedule
-	file     file
+	schedule sweepSchedule
+	file     fileState
 }
 
 // New returns a State without marks. Call Load before the node joins.
@@ -114,6 +114,6 @@ func (t *State) Sweep() (more bool) {
 	if idle := sweep.Step(); !idle {
 		return true
 	}
-	t.storeSwept()
+	t.storeSweepStatus()
 	return sweep.AwaitsDeletes()
 }
