@@ -51,8 +51,8 @@ const (
 	maxPendingFetches = 64                     // fetches that may wait for a device; further ones are ignored and resent
 )
 
-// recordOverheadBytes is the size of a record in a StepRecords without its body: 20 bytes of digest, 27
-// of metadata and 4 of length.
+// recordOverheadBytes is the maximum size of a record in a StepRecords without its body: 20 bytes of
+// digest, 28 of metadata and up to 3 of length.
 const recordOverheadBytes = 51
 
 // Config configures a Core. Store, Self and Rand are required.
