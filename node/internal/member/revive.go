@@ -80,14 +80,14 @@ func (s *Space) checkRevivable() error {
 // ReviveLoss returns the data of a strong namespace that Revive would lose. On a node that is not
 // the principal, the error is a *NotPrincipal.
 func (n *Node) ReviveLoss(name string) (partition.Loss, error) {
-	s, err := n.strongSpaceOnPrincipal(name)
+	s, plan, err := n.strongSpaceOnPrincipal(name)
 	if err != nil {
 		return partition.Loss{}, err
 	}
 	if err := s.checkRevivable(); err != nil {
 		return partition.Loss{}, err
 	}
-	l := s.Committed().Plan.Loss
+	l := plan.Plan.Loss
 	if l.Revived {
 		l = partition.Loss{}
 	}

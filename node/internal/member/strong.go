@@ -8,6 +8,7 @@ import (
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/record"
 	"headroom/node/storage"
 	"headroom/node/wire"
@@ -116,26 +117,28 @@ func (s *Space) hasNoRoster() bool { return s.votes != nil && s.votes.AwaitsFirs
 // applies the change, with a majority of both the old and the new voters. Space.Strong reports the
 // outcome. On a node that is not the principal, the error is a *NotPrincipal.
 func (n *Node) SetRoster(name string, c quorum.RosterChange) (string, error) {
-	s, err := n.strongSpaceOnPrincipal(name)
+	s, plan, err := n.strongSpaceOnPrincipal(name)
 	if err != nil {
 		return "", err
 	}
-	return s.votes.SetRoster(s.Committed(), c)
+	return s.votes.SetRoster(plan, c)
 }
 
-// strongSpaceOnPrincipal looks up a strong namespace for a command that only the principal can execute.
-func (n *Node) strongSpaceOnPrincipal(name string) (*Space, error) {
+// strongSpaceOnPrincipal looks up a strong namespace for a command that only the principal can execute. It also
+// returns the namespace's state in the View of which this node is the principal.
+func (n *Node) strongSpaceOnPrincipal(name string) (*Space, *viewplan.Namespace, error) {
 	s, err := n.spaceByName(name)
-	v := s.view()
-	switch {
-	case err != nil:
-		return nil, err
-	case s.votes == nil:
-		return nil, fmt.Errorf("namespace %s has no roster, because it does not use strong consistency", name)
-	case v == nil:
-		return nil, errors.New("this node has not joined a cluster yet")
-	case v.Principal() != n.id:
-		return nil, &NotPrincipal{v.Principal(), v.Members[0].Addr}
+	if err != nil {
+		return nil, nil, err
 	}
-	return s, nil
+	plan := s.Committed()
+	switch {
+	case s.votes == nil:
+		return nil, nil, fmt.Errorf("namespace %s has no roster, because it does not use strong consistency", name)
+	case plan == nil:
+		return nil, nil, errors.New("this node has not joined a cluster yet")
+	case plan.View.Principal() != n.id:
+		return nil, nil, &NotPrincipal{plan.View.Principal(), plan.View.Members[0].Addr}
+	}
+	return s, plan, nil
 }

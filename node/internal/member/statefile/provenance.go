@@ -16,7 +16,8 @@ import (
 // replica states, so that a revived replica is never found without it.
 const provenanceMagic = "HDRMPRV1"
 
-// Provenance is this node's partition.Provenance of a namespace. It is safe for concurrent use.
+// Provenance is this node's partition.Provenance of a namespace. Call Load before the node joins.
+// Only the control plane may call Add and Commit. The other methods are safe for concurrent use.
 type Provenance struct {
 	shared           atomic.Pointer[partition.Provenance] // as of the last commit or the start; may be nil
 	lastDeleteRegime atomic.Uint32                        // partition.Provenance.Deleted by this node's own writes

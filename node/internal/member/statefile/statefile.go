@@ -1,7 +1,7 @@
 // Package statefile reads and writes the small files in which a node keeps its state for the next
 // process: the states of its replicas, their provenance, and the numbers of the namespaces. Write and
-// Read provide the checksummed format of the node's other state files. Package member decides when a
-// file is written.
+// Read provide the checksummed format of some other state files. The caller decides when a file is
+// written.
 //
 // Invariant: the formats do not change, because other releases read the same files.
 package statefile
