@@ -17,8 +17,8 @@ type field struct {
 	set  func(*Workload, string) error
 }
 
-// fields lists every key except version. Both Parse and Set use it.
-var fields = makeFields()
+// workloadFields lists every key except version. Both Parse and Set use it.
+var workloadFields = makeFields()
 
 func makeFields() []field {
 	list := []field{
@@ -134,8 +134,8 @@ func parseZones(s string) ([]keys.Zone, error) {
 
 // Keys lists every key that Set takes.
 func Keys() []string {
-	names := make([]string, len(fields))
-	for i, f := range fields {
+	names := make([]string, len(workloadFields))
+	for i, f := range workloadFields {
 		names[i] = f.name
 	}
 	return names
@@ -146,7 +146,7 @@ func Has(key string) bool { return slices.Contains(Keys(), key) }
 
 // Set overrides one key, as --set does. It does not Validate.
 func (w *Workload) Set(key, value string) error {
-	for _, f := range fields {
+	for _, f := range workloadFields {
 		if f.name != key {
 			continue
 		}

@@ -25,21 +25,21 @@ func Parse(name string, text []byte) (*Workload, error) {
 		return nil, err
 	}
 	w := defaultWorkload()
-	p := walker{File: f, w: &w}
+	p := yamlWalker{File: f, w: &w}
 	if err := f.Versioned("a workload", p.setterFor("")); err != nil {
 		return nil, err
 	}
 	return &w, nil
 }
 
-// walker sets the fields of a workload from the nodes of a file.
-type walker struct {
+// yamlWalker sets the fields of a workload from the nodes of a file.
+type yamlWalker struct {
 	*strict.File
 	w *Workload
 }
 
 // setterFor returns the setter for the keys of a block, given its dotted prefix, such as "" or "mix.".
-func (p *walker) setterFor(prefix string) strict.Set {
+func (p *yamlWalker) setterFor(prefix string) strict.Set {
 	return func(key *token.Token, v ast.Node) error { return p.parseValue(prefix+key.Value, key, v) }
 }
 
@@ -50,7 +50,7 @@ func blockLabel(prefix string) string {
 	return strings.TrimSuffix(prefix, ".") + ": "
 }
 
-func (p *walker) parseValue(key string, at *token.Token, v ast.Node) error {
+func (p *yamlWalker) parseValue(key string, at *token.Token, v ast.Node) error {
 	switch key {
 	case "mix", "keys":
 		if s, ok := strict.Scalar(v); ok && key == "mix" && s != "" {
@@ -86,7 +86,7 @@ func (p *walker) parseValue(key string, at *token.Token, v ast.Node) error {
 }
 
 // forEachItem calls item for the values of a list.
-func (p *walker) forEachItem(key string, v ast.Node, item func(ast.Node) error) error {
+func (p *yamlWalker) forEachItem(key string, v ast.Node, item func(ast.Node) error) error {
 	list, ok := v.(*ast.SequenceNode)
 	if !ok {
 		return p.Fault(v.GetToken(), "%s: want a list, lines that begin with \"- \"", key)
@@ -103,7 +103,7 @@ func (p *walker) forEachItem(key string, v ast.Node, item func(ast.Node) error) 
 }
 
 // parseStage reads one item of stages.
-func (p *walker) parseStage(n ast.Node) error {
+func (p *yamlWalker) parseStage(n ast.Node) error {
 	if _, ok := n.(ast.MapNode); !ok {
 		return p.Fault(n.GetToken(), "stages: want \"- duration: 30s\" and the other keys of a stage")
 	}
@@ -126,7 +126,7 @@ func (p *walker) parseStage(n ast.Node) error {
 	return nil
 }
 
-func (p *walker) parseStageKey(s *Stage, t *token.Token, v ast.Node) error {
+func (p *yamlWalker) parseStageKey(s *Stage, t *token.Token, v ast.Node) error {
 	if m, ok := v.(ast.MapNode); ok && t.Value == "mix" {
 		return p.parseStageMix(s, m)
 	}
@@ -145,7 +145,7 @@ func (p *walker) parseStageKey(s *Stage, t *token.Token, v ast.Node) error {
 	return nil
 }
 
-func (p *walker) parseStageMix(s *Stage, m ast.MapNode) error {
+func (p *yamlWalker) parseStageMix(s *Stage, m ast.MapNode) error {
 	for it := m.MapRange(); it.Next(); {
 		t := it.Key().GetToken()
 		op := slices.Index(opNames[:], t.Value)

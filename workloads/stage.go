@@ -159,7 +159,7 @@ func checkMix(mix [Ops]float64) error {
 		sum += share
 	}
 	if math.Abs(sum-100) > 0.001 {
-		return fmt.Errorf("mix: the shares sum to %s percent, want 100 (%s)", formatNumber(sum), mixText(mix))
+		return fmt.Errorf("mix: the shares sum to %s percent, want 100 (%s)", formatNumber(sum), formatMix(mix))
 	}
 	return nil
 }
@@ -172,10 +172,10 @@ func (w *Workload) SetReadShare(share float64) {
 }
 
 // MixText prints the mix of the workload: "get:95,update:5".
-func (w *Workload) MixText() string { return mixText(w.Mix) }
+func (w *Workload) MixText() string { return formatMix(w.Mix) }
 
-// mixText prints the shares that are not zero: "get:95,update:5".
-func mixText(mix [Ops]float64) string {
+// formatMix prints the shares that are not zero: "get:95,update:5".
+func formatMix(mix [Ops]float64) string {
 	var parts []string
 	for op, share := range mix {
 		if share > 0 {
@@ -248,6 +248,6 @@ func (s *Stage) writeYAML(b *strings.Builder) {
 		fmt.Fprintf(b, "    ramp-to-factor: %s\n", formatNumber(s.RampToFactor))
 	}
 	if s.Mix != ([Ops]float64{}) {
-		fmt.Fprintf(b, "    mix: %q\n", mixText(s.Mix))
+		fmt.Fprintf(b, "    mix: %q\n", formatMix(s.Mix))
 	}
 }

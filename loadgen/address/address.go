@@ -60,7 +60,7 @@ type Address struct {
 
 // New returns the Address for text.
 func New(text string) Address {
-	return Address{masked: mask(text, addressSecrets(text)), raw: NewSecret(text)}
+	return Address{masked: maskSpans(text, addressSecrets(text)), raw: NewSecret(text)}
 }
 
 // Reveal returns the original address, including its secrets.

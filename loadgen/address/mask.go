@@ -28,15 +28,15 @@ var (
 	execFaultPattern = regexp.MustCompile(`(?s)^\s*exec\s+([\w./-]+(?:\s+|$))?.*?(\s*@[0-9][0-9a-zµ.]*%?\s*)?$`)
 )
 
-// span is the position of a secret in a text.
-type span struct{ from, to int }
+// secretSpan is the position of a secret in a text.
+type secretSpan struct{ from, to int }
 
 // addressSecrets finds the secrets in text, which is known to be an address.
 //
 // A password that is not escaped may contain any character, so everything before the last @ is
 // the login. A user's name is shown only if a password follows it: redis-cli reads a login without
 // a colon as the password.
-func addressSecrets(text string) (spans []span) {
+func addressSecrets(text string) (spans []secretSpan) {
 	if strings.HasPrefix(text, "device:") {
 		return nil
 	}
@@ -48,23 +48,23 @@ func addressSecrets(text string) (spans []span) {
 	settings := settingSecrets(text, start)
 	switch at := strings.LastIndexByte(rest, '@'); {
 	case at >= 0 && len(settings) > 0 && settings[0].from <= start+at: // the @ may be part of either
-		return []span{{start, len(text)}}
+		return []secretSpan{{start, len(text)}}
 	case at >= 0:
-		spans = []span{{start + strings.IndexByte(rest[:at], ':') + 1, start + at}}
+		spans = []secretSpan{{start + strings.IndexByte(rest[:at], ':') + 1, start + at}}
 	case start > 0 && len(settings) == 0 && loginWithoutHostPattern.MatchString(rest):
-		spans = []span{{start + strings.IndexByte(rest, ':') + 1, len(text)}}
+		spans = []secretSpan{{start + strings.IndexByte(rest, ':') + 1, len(text)}}
 	}
 	return append(spans, settings...)
 }
 
 // settingSecrets finds the values of secret settings in text, from start on.
-func settingSecrets(text string, start int) (spans []span) {
+func settingSecrets(text string, start int) (spans []secretSpan) {
 	for {
 		key := secretKeyPattern.FindStringIndex(text[start:])
 		if key == nil {
 			return spans
 		}
-		s := span{start + key[1], len(text)}
+		s := secretSpan{start + key[1], len(text)}
 		if next := nextSettingPattern.FindStringIndex(text[s.from:]); next != nil {
 			s.to = s.from + next[0]
 		}
@@ -77,17 +77,17 @@ func HasSecretSetting(text string) bool { return secretKeyPattern.MatchString(te
 
 // wordSecrets finds the secrets in a word of a command line, given the word before it. The
 // arguments of an exec fault count as a secret, because any of them may be a password.
-func wordSecrets(previous, word string) (spans []span) {
+func wordSecrets(previous, word string) (spans []secretSpan) {
 	name := flagPrefixPattern.FindString(word)
 	value := word[len(name):]
 	switch exec := execFaultPattern.FindStringSubmatchIndex(value); {
 	case exec != nil:
-		s := span{max(exec[3], strings.Index(value, "exec")+len("exec ")), len(value)}
+		s := secretSpan{max(exec[3], strings.Index(value, "exec")+len("exec ")), len(value)}
 		if exec[4] >= 0 {
 			s.to = exec[4]
 		}
 		if s.from < s.to {
-			spans = []span{s}
+			spans = []secretSpan{s}
 		}
 	case cmp.Or(name, previous+"=") == "--target=" || schemePattern.MatchString(value) || bareLoginPattern.MatchString(value):
 		spans = addressSecrets(value)
@@ -100,8 +100,8 @@ func wordSecrets(previous, word string) (spans []span) {
 	return spans
 }
 
-// mask replaces the spans, which are in ascending order.
-func mask(text string, spans []span) string {
+// maskSpans replaces the spans, which are in ascending order.
+func maskSpans(text string, spans []secretSpan) string {
 	for _, s := range slices.Backward(spans) {
 		if s.from < s.to {
 			text = text[:s.from] + Hidden + text[s.to:]
@@ -111,13 +111,13 @@ func mask(text string, spans []span) string {
 }
 
 // Mask returns a word of a command line with its secrets replaced by Hidden.
-func Mask(word string) string { return mask(word, wordSecrets("", word)) }
+func Mask(word string) string { return maskSpans(word, wordSecrets("", word)) }
 
 // MaskAll masks each word of a command line.
 func MaskAll(words []string) []string {
 	out, previous := make([]string, len(words)), ""
 	for i, w := range words {
-		out[i], previous = mask(w, wordSecrets(previous, w)), w
+		out[i], previous = maskSpans(w, wordSecrets(previous, w)), w
 	}
 	return out
 }
@@ -145,8 +145,8 @@ func Hide(text string, words []string) string {
 	return text
 }
 
-// recognizedLen is the length of the prefix that is enough to recognize a longer secret.
-const recognizedLen = 12
+// minSecretPrefixLen is the length of the prefix that is enough to recognize a longer secret.
+const minSecretPrefixLen = 12
 
 // replaceStart replaces each spelling of a secret in text, also where its end has been cut off.
 func replaceStart(text, masked string, spellings ...string) string {
@@ -158,7 +158,7 @@ func replaceStart(text, masked string, spellings ...string) string {
 			for n < min(len(s), len(text)) && text[n] == s[n] {
 				n++
 			}
-			if n >= min(len(s), recognizedLen) {
+			if n >= min(len(s), minSecretPrefixLen) {
 				longest = max(longest, n)
 			}
 		}

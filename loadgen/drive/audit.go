@@ -28,7 +28,7 @@ type audit struct {
 	table          *auditTable
 	ttl            time.Duration            // the TTL of the records; zero if they do not expire
 	histories      *linearizability.Sampler // records key histories during the current run; may be nil
-	evicted        evictionTracker
+	evictions      evictionTracker
 
 	workload            *workloads.Workload
 	records             *population
@@ -55,7 +55,7 @@ type auditCounters struct {
 	evictedRecords, evictionMisses        atomic.Int64 // evicted records, and reads that missed because of eviction
 	lostIncrements, uncheckedIncrements   atomic.Int64
 	lateWrites                            atomic.Int64 // reads that only a write in doubt explains
-	expired                               atomic.Int64 // reads that found no record after its TTL
+	expiredReads                          atomic.Int64 // reads that found no record after its TTL
 }
 
 // Finding is one violation that the audit saw.
@@ -82,7 +82,7 @@ func (a *audit) checkRead(key uint64, before auditEntry, beforeMS uint32, r *tar
 	found := r.Outcome == target.OK
 	if !found && a.ttl > 0 && a.mayHaveExpired(beforeMS, a.clock.Now()) {
 		if before.acked() > 0 && !before.has(maybeDeletedBits) {
-			a.expired.Add(1)
+			a.expiredReads.Add(1)
 		}
 		return noViolation
 	}
@@ -126,7 +126,7 @@ func (a *audit) countViolation(f violation, key uint64, before auditEntry, befor
 	case falseNotFound:
 		text := fmt.Sprintf("false not found: %s, write %d was acknowledged %d ms before",
 			a.table.describe(key), before.acked(), now.Milliseconds()-int64(beforeMS))
-		if !a.evicted.deferMiss(false, Finding{now, text}) {
+		if !a.evictions.deferMiss(false, Finding{now, text}) {
 			a.falseNotFound.Add(1)
 			a.addFinding(now, text)
 		}
@@ -139,7 +139,7 @@ func (a *audit) countReadBack(f violation, key uint64, before auditEntry, now ti
 	switch f {
 	case stale, falseNotFound:
 		text := fmt.Sprintf("lost write: %s, acknowledged write %d is gone", a.table.describe(key), before.acked())
-		if f == stale || !a.evicted.deferMiss(true, Finding{now, text}) {
+		if f == stale || !a.evictions.deferMiss(true, Finding{now, text}) {
 			a.lost.Add(1)
 			a.addFinding(now, text)
 		}
@@ -192,7 +192,7 @@ func (a *audit) endWrite(key uint64, w write, out target.Outcome, now time.Durat
 
 // summary returns the counts so far. It may query the target's eviction count.
 func (a *audit) summary() result.Audit {
-	s := a.evicted.resolve()
+	s := a.evictions.resolve()
 	a.evictionMisses.Add(s.evictionMisses)
 	a.falseNotFound.Add(s.falseNotFound)
 	a.evictedRecords.Add(s.evictedRecords)
@@ -244,19 +244,19 @@ func (a *audit) notChecked() string {
 		}
 	}
 	ttlName := "TTL"
-	limit := maxTracked * a.table.stride / a.table.fields
+	limit := maxAuditedKeys * a.table.stride / a.table.fieldsPerRecord
 	unit := "key"
-	if a.table.fields > 1 {
+	if a.table.fieldsPerRecord > 1 {
 		unit = "field"
 	}
 	if a.ttlIsDefault {
 		ttlName = "server's default TTL"
 	}
 	note(a.table.stride > 1, "loss or staleness outside a sample of 1 %s in %d (a full audit covers up to %d records)",
-		unit, a.table.stride, MaxAuditedRecords/a.table.fields)
-	note(a.records.next.Load() > limit, "loss or staleness of keys inserted from number %d on", limit)
+		unit, a.table.stride, MaxAuditedRecords/a.table.fieldsPerRecord)
+	note(a.records.nextInsertKey.Load() > limit, "loss or staleness of keys inserted from number %d on", limit)
 	note(a.preloaded, "loss of records that this run did not write")
-	note(a.expired.Load() > 0, "%d reads of records that may have expired (%s of %v)", a.expired.Load(), ttlName, a.ttl)
+	note(a.expiredReads.Load() > 0, "%d reads of records that may have expired (%s of %v)", a.expiredReads.Load(), ttlName, a.ttl)
 	note(a.uncheckedIncrements.Load() > 0,
 		"%d increments of counters that may have been replaced, deleted, expired or evicted", a.uncheckedIncrements.Load())
 	note(a.lateWrites.Load() > 0,

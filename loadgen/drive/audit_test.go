@@ -298,7 +298,7 @@ func TestAWriteInDoubtMayBeAppliedLate(t *testing.T) {
 	values := map[target.Outcome][]byte{}
 	for _, out := range []target.Outcome{target.InDoubt, target.Failed, target.OK} {
 		w := d.table.beginWrite(7, false)
-		values[out] = d.values.put(make([]byte, 100), valueHeader{writer: d.audit.writerID, seq: w.seq, key: 7})
+		values[out] = d.valueGen.writeValue(make([]byte, 100), valueHeader{writer: d.audit.writerID, seq: w.seq, key: 7})
 		d.audit.endWrite(7, w, out, 0)
 	}
 	before, _ := d.table.load(7)

@@ -43,10 +43,10 @@ const (
 	// MaxAuditedRecords is the largest data set that is audited in full. Of a larger one,
 	// every n-th key is audited, at most this many.
 	MaxAuditedRecords = 10_000_000
-	// maxTracked bounds the audited keys including inserted ones: 205 MiB, and another
+	// maxAuditedKeys bounds the audited keys including inserted ones: 205 MiB, and another
 	// 256 MiB if all of them have counters.
-	maxTracked       = 1 << 24
-	chunkLen         = 1 << 16
+	maxAuditedKeys   = 1 << 24
+	keysPerChunk     = 1 << 16
 	keysPerCacheLine = 5 // keys in a cache line of 64 bytes
 	// numStripes keeps lanes from waiting for each other unless they write the same key.
 	numStripes = 256
@@ -54,32 +54,32 @@ const (
 	maxInDoubtWrites = 1 << 20 / numStripes
 )
 
-// chunk holds the entries of chunkLen audited keys and the time of each key's last
+// auditChunk holds the entries of keysPerChunk audited keys and the time of each key's last
 // acknowledgement, in milliseconds on the driver's clock. A key has both in one cache line.
-type chunk [chunkLen/keysPerCacheLine + 1]struct {
+type auditChunk [keysPerChunk/keysPerCacheLine + 1]struct {
 	entries [keysPerCacheLine]atomic.Uint64
 	ackedMS [keysPerCacheLine]atomic.Uint32
 }
 
 // at returns the entry and the acknowledgement time at position i of the table.
-func (c *chunk) at(i uint64) (*atomic.Uint64, *atomic.Uint32) {
-	line, j := &c[i%chunkLen/keysPerCacheLine], i%chunkLen%keysPerCacheLine
+func (c *auditChunk) at(i uint64) (*atomic.Uint64, *atomic.Uint32) {
+	line, j := &c[i%keysPerChunk/keysPerCacheLine], i%keysPerChunk%keysPerCacheLine
 	return &line.entries[j], &line.ackedMS[j]
 }
 
 // auditTable holds the audit state of the audited keys. It is safe for concurrent use. Writes to
 // one key may overlap; either of two overlapping writes may then be the one that remains.
 type auditTable struct {
-	stride   uint64 // every stride-th key is audited; zero: none
-	fields   uint64 // of a record, each of which counts as a key; 1 for plain values
-	chunks   [maxTracked / chunkLen]atomic.Pointer[chunk]
-	counters [maxTracked / chunkLen]atomic.Pointer[[chunkLen]counterState]
-	stripes  [numStripes]stripe
+	stride          uint64 // every stride-th key is audited; zero: none
+	fieldsPerRecord uint64 // of a record, each of which counts as a key; 1 for plain values
+	chunks          [maxAuditedKeys / keysPerChunk]atomic.Pointer[auditChunk]
+	counters        [maxAuditedKeys / keysPerChunk]atomic.Pointer[[keysPerChunk]counterState]
+	stripes         [numStripes]lockStripe
 }
 
-// stripe serialises changes to the entries and counters of some keys. Reading an entry needs
+// lockStripe serialises changes to the entries and counters of some keys. Reading an entry needs
 // no lock.
-type stripe struct {
+type lockStripe struct {
 	mu       sync.Mutex
 	overlaps map[uint64]overlappingWrites // keys that have had several writes in flight since they were last idle
 	inDoubt  map[inDoubtWrite]struct{}
@@ -102,12 +102,12 @@ type overlappingWrites struct {
 
 // write is one write or delete in flight. The zero value is none.
 type write struct {
-	seq      uint32
-	floor    uint32 // all writes below this sequence had ended when this one began
-	group    uint8
-	isDelete bool
-	audited  bool
-	overlaps bool // another write to the key was in flight when this one began
+	seq           uint32
+	minPendingSeq uint32 // all writes below this sequence had ended when this one began
+	group         uint8
+	isDelete      bool
+	audited       bool
+	overlaps      bool // another write to the key was in flight when this one began
 }
 
 // newAuditTable returns the table for a data set of the given size.
@@ -115,9 +115,9 @@ func newAuditTable(records int64) *auditTable { return newHashAuditTable(records
 
 // newHashAuditTable is newAuditTable for records with the given number of fields.
 func newHashAuditTable(records int64, fields int) *auditTable {
-	t := &auditTable{fields: uint64(fields), stride: uint64((records*int64(fields) + MaxAuditedRecords - 1) / MaxAuditedRecords)}
-	for divisor := uint64(2); divisor <= t.fields; divisor++ {
-		if t.stride%divisor == 0 && t.fields%divisor == 0 { // the sample would miss some fields of every record
+	t := &auditTable{fieldsPerRecord: uint64(fields), stride: uint64((records*int64(fields) + MaxAuditedRecords - 1) / MaxAuditedRecords)}
+	for divisor := uint64(2); divisor <= t.fieldsPerRecord; divisor++ {
+		if t.stride%divisor == 0 && t.fieldsPerRecord%divisor == 0 { // the sample would miss some fields of every record
 			t.stride++
 			divisor = 1 // check the new stride from the start
 		}
@@ -128,19 +128,19 @@ func newHashAuditTable(records int64, fields int) *auditTable {
 // idAt returns the key or field at a position of the table.
 func (t *auditTable) idAt(position uint64) uint64 {
 	i := position * t.stride
-	return fieldID(i/t.fields, int(i%t.fields))
+	return fieldID(i/t.fieldsPerRecord, int(i%t.fieldsPerRecord))
 }
 
 // index returns the position of key in the table, or false if the key is not audited.
 func (t *auditTable) index(key uint64) (uint64, bool) {
-	key = key&keyMask*t.fields + key>>fieldShift
+	key = key&keyMask*t.fieldsPerRecord + key>>fieldShift
 	switch t.stride {
 	case 0:
 		return 0, false
 	case 1:
-		return key, key < maxTracked
+		return key, key < maxAuditedKeys
 	}
-	return key / t.stride, key%t.stride == 0 && key/t.stride < maxTracked
+	return key / t.stride, key%t.stride == 0 && key/t.stride < maxAuditedKeys
 }
 
 // audits reports whether key is audited.
@@ -149,12 +149,12 @@ func (t *auditTable) audits(key uint64) bool {
 	return ok
 }
 
-// positions returns how many of the keys below n, or of their fields, are audited.
-func (t *auditTable) positions(n uint64) uint64 {
+// numPositions returns how many of the keys below n, or of their fields, are audited.
+func (t *auditTable) numPositions(n uint64) uint64 {
 	if t.stride == 0 {
 		return 0
 	}
-	return min(maxTracked, (n*t.fields+t.stride-1)/t.stride)
+	return min(maxAuditedKeys, (n*t.fieldsPerRecord+t.stride-1)/t.stride)
 }
 
 // loadOrAlloc returns the value at p, allocating it on first use.
@@ -173,7 +173,7 @@ func (t *auditTable) load(key uint64) (e auditEntry, ackedMS uint32) {
 	if !ok {
 		return 0, 0
 	}
-	c := t.chunks[i/chunkLen].Load()
+	c := t.chunks[i/keysPerChunk].Load()
 	if c == nil {
 		return 0, 0
 	}
@@ -183,11 +183,11 @@ func (t *auditTable) load(key uint64) (e auditEntry, ackedMS uint32) {
 
 // prefetch loads the entries of keys into the processor's cache. The loads have a loop of their
 // own, so that all their cache misses overlap.
-func (t *auditTable) prefetch(keys *[lookahead]uint64) {
-	var entries [lookahead]*atomic.Uint64
+func (t *auditTable) prefetch(keys *[keyLookahead]uint64) {
+	var entries [keyLookahead]*atomic.Uint64
 	for n, key := range keys {
 		if i, ok := t.index(key); ok {
-			if c := t.chunks[i/chunkLen].Load(); c != nil {
+			if c := t.chunks[i/keysPerChunk].Load(); c != nil {
 				entries[n], _ = c.at(i)
 			}
 		}
@@ -205,13 +205,13 @@ func (t *auditTable) beginWrite(key uint64, del bool) write {
 	if !ok {
 		return write{seq: 1, isDelete: del}
 	}
-	e, _ := loadOrAlloc(&t.chunks[i/chunkLen]).at(i)
+	e, _ := loadOrAlloc(&t.chunks[i/keysPerChunk]).at(i)
 	s := &t.stripes[i%numStripes]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := auditEntry(e.Load())
 	seq := min(old.submitted()+1, maxSeq)
-	w := write{seq: seq, floor: seq, isDelete: del, audited: true, overlaps: old.has(busyBit)}
+	w := write{seq: seq, minPendingSeq: seq, isDelete: del, audited: true, overlaps: old.has(busyBit)}
 	if w.overlaps {
 		s.joinLocked(key, old, &w)
 	}
@@ -224,7 +224,7 @@ func (t *auditTable) beginWrite(key uint64, del bool) write {
 }
 
 // joinLocked adds w to the writes in flight to a busy key.
-func (s *stripe) joinLocked(key uint64, old auditEntry, w *write) {
+func (s *lockStripe) joinLocked(key uint64, old auditEntry, w *write) {
 	o, ok := s.overlaps[key]
 	if !ok { // the only write in flight is in group 0
 		o.firstSeq[0], o.inFlight[0] = old.submitted(), 1
@@ -240,7 +240,7 @@ func (s *stripe) joinLocked(key uint64, old auditEntry, w *write) {
 		o.firstSeq[o.currentGroup] = w.seq
 	}
 	o.inFlight[o.currentGroup]++
-	w.group, w.floor = o.currentGroup, o.firstSeq[o.currentGroup^1]
+	w.group, w.minPendingSeq = o.currentGroup, o.firstSeq[o.currentGroup^1]
 	if w.isDelete {
 		o.lastDelete = w.seq
 	}
@@ -253,7 +253,7 @@ func (t *auditTable) endWrite(key uint64, w write, out target.Outcome, nowMS uin
 	if !ok {
 		return
 	}
-	state, acked := loadOrAlloc(&t.chunks[i/chunkLen]).at(i)
+	state, acked := loadOrAlloc(&t.chunks[i/keysPerChunk]).at(i)
 	s := &t.stripes[i%numStripes]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -261,11 +261,11 @@ func (t *auditTable) endWrite(key uint64, w write, out target.Outcome, nowMS uin
 	o, overlapped := s.overlaps[key]
 	switch out {
 	case target.OK, target.NotFound:
-		e = e&^maxSeq | auditEntry(max(e.acked(), w.floor))
-		if w.floor > o.lastDelete {
+		e = e&^maxSeq | auditEntry(max(e.acked(), w.minPendingSeq))
+		if w.minPendingSeq > o.lastDelete {
 			e &^= maybeDeletedBits
 		}
-		if w.floor > o.lastInDoubt {
+		if w.minPendingSeq > o.lastInDoubt {
 			e &^= inDoubtBit
 		}
 		if w.isDelete {
@@ -315,8 +315,8 @@ func (t *auditTable) explainedByLateWrite(key uint64, e auditEntry, seq uint32) 
 
 // population counts the records that operations may choose from. It is safe for concurrent use.
 type population struct {
-	next atomic.Uint64 // key of the next insert
-	size atomic.Uint64 // the first write of every key below it has ended
+	nextInsertKey atomic.Uint64 // key of the next insert
+	size          atomic.Uint64 // the first write of every key below it has ended
 
 	mu         sync.Mutex          // guards endedEarly and changes of size
 	endedEarly map[uint64]struct{} // inserts that ended before an earlier one
@@ -324,7 +324,7 @@ type population struct {
 
 // reset sets the population to the first n keys.
 func (p *population) reset(n uint64) {
-	p.next.Store(n)
+	p.nextInsertKey.Store(n)
 	p.size.Store(n)
 	p.endedEarly = map[uint64]struct{}{}
 }

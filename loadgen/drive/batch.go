@@ -13,13 +13,13 @@ import (
 
 // batchItem is one record of a batch, or one field of a hash, in flight.
 type batchItem struct {
-	key       uint64
-	before    auditEntry // see slot.before
-	ackedMS   uint32
-	write            // zero for a read
-	size      uint32 // the size of a field that is written
-	isCounter bool   // the field is a counter, which only a replay has
-	ended     bool
+	key         uint64
+	entryBefore auditEntry // see slot.entryBefore
+	ackedMS     uint32
+	write              // zero for a read
+	size        uint32 // the size of a field that is written
+	isCounter   bool   // the field is a counter, which only a replay has
+	ended       bool
 }
 
 // batchScratch is the issuing goroutine's memory for the next batch.
@@ -58,11 +58,11 @@ func (l *lane) prepareBatch(s *slot) {
 		b.keys = append(b.keys, it.key)
 		if it.seq == 0 {
 			l.updateHistory(it.key)
-			it.before, it.ackedMS = l.d.table.load(it.key)
+			it.entryBefore, it.ackedMS = l.d.table.load(it.key)
 			continue
 		}
 		h := valueHeader{writer: l.d.audit.writerID, seq: it.seq, key: it.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
-		b.values = append(b.values, l.d.values.put(b.bufs[i*int(w.ValueSize.Max):], h))
+		b.values = append(b.values, l.d.valueGen.writeValue(b.bufs[i*int(w.ValueSize.Max):], h))
 	}
 	l.op.Keys, l.op.Values = b.keys, b.values
 	if len(b.values) > 0 {
@@ -82,8 +82,8 @@ func (a *audit) endItem(it *batchItem, r *target.Result, sent, now time.Duration
 		return
 	}
 	a.recordRead(it.key, sent, now, r)
-	if f := a.checkRead(it.key, it.before, it.ackedMS, r); f != noViolation {
-		a.countViolation(f, it.key, it.before, it.ackedMS, r, now)
+	if f := a.checkRead(it.key, it.entryBefore, it.ackedMS, r); f != noViolation {
+		a.countViolation(f, it.key, it.entryBefore, it.ackedMS, r, now)
 	}
 }
 

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// bulkInFlight is the pipeline depth of Load and ReadBack over all lanes. It covers a few round
+	// bulkOpsInFlight is the pipeline depth of Load and ReadBack over all lanes. It covers a few round
 	// trips to every node, and is far below the queue length at which requests would time out.
-	bulkInFlight = 256
+	bulkOpsInFlight = 256
 	// Load writes in batches if that is faster for the target. A batch has at most loadBatchBytes, and at
 	// most batchesInFlight are in flight over all lanes. Batches grow as long as they complete in a
 	// small part of their deadline; see adjustBatchSize.
@@ -49,10 +49,10 @@ type bulkJob interface {
 type bulkItem struct {
 	key uint64
 	write
-	before  auditEntry
-	ackedMS uint32
-	fields  []batchItem // the fields of a hash that is written
-	ended   bool
+	entryBefore auditEntry
+	ackedMS     uint32
+	fields      []batchItem // the fields of a hash that is written
+	ended       bool
 }
 
 // bulkSlot holds the keys of one operation: one, or those of a batch.
@@ -62,11 +62,11 @@ type bulkSlot []bulkItem
 type bulkPhase struct {
 	d               *Driver
 	job             bulkJob
-	maxBatch        int // the maximum number of keys in one operation
+	maxBatchKeys    int // the maximum number of keys in one operation
 	lanes, inFlight int
 
 	mu          sync.Mutex // guards all below
-	done        int64
+	keysDone    int64
 	lastSuccess time.Duration
 	lastErr     error
 }
@@ -85,7 +85,7 @@ type bulkLane struct {
 	slots      []bulkSlot
 	sentAt     []time.Duration // when the operation in each slot was submitted
 	batchSize  int             // the number of keys in the next operation
-	free       []uint32
+	freeSlots  []uint32
 	retries    []pendingRetry // ascending by at: every retry waits equally long
 }
 
@@ -97,13 +97,13 @@ type pendingRetry struct {
 // runBulk runs j on all lanes, with up to batch keys per operation. It returns when all keys are done,
 // ctx ends, or nothing has succeeded for bulkTimeout.
 func (d *Driver) runBulk(ctx context.Context, j bulkJob, batch int, total int64, progress func(BulkProgress)) error {
-	b := &bulkPhase{d: d, job: j, maxBatch: batch, lanes: d.cfg.Lanes, inFlight: bulkInFlight, lastSuccess: d.clock.Now()}
+	b := &bulkPhase{d: d, job: j, maxBatchKeys: batch, lanes: d.cfg.Lanes, inFlight: bulkOpsInFlight, lastSuccess: d.clock.Now()}
 	_, loading := j.(*loadJob)
 	if _, preloading := j.(*preloadJob); preloading {
 		loading = true
 	}
 	if t, ok := d.cfg.Target.(target.ReplyBuffer); ok && !loading {
-		b.inFlight = max(1, min(bulkInFlight, t.MaxReplyBytes()/int(d.sizeMoments.mean)))
+		b.inFlight = max(1, min(bulkOpsInFlight, t.MaxReplyBytes()/int(d.sizeMoments.mean)))
 		b.lanes = min(b.lanes, b.inFlight)
 	}
 	if pass, ok := j.(*passJob); ok && pass.Depth > 0 {
@@ -155,7 +155,7 @@ func (b *bulkPhase) progress(began time.Duration, total int64, progress func(Bul
 		return
 	}
 	b.mu.Lock()
-	p := BulkProgress{Done: b.done, Total: total}
+	p := BulkProgress{Done: b.keysDone, Total: total}
 	b.mu.Unlock()
 	if p.Done > 0 {
 		p.Left = time.Duration(float64(b.d.clock.Now()-began) / float64(p.Done) * float64(total-p.Done))
@@ -168,7 +168,7 @@ func (b *bulkPhase) checkStalled() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	idle := b.d.clock.Now() - b.lastSuccess
-	if target.IsRefusal(b.lastErr) && (b.done == 0 || idle > rejectedTimeout) {
+	if target.IsRefusal(b.lastErr) && (b.keysDone == 0 || idle > rejectedTimeout) {
 		return b.lastErr
 	}
 	if idle < bulkTimeout {
@@ -187,13 +187,13 @@ func (b *bulkPhase) newLane(i int) (*bulkLane, error) {
 		index:      i,
 		slots:      make([]bulkSlot, n),
 		sentAt:     make([]time.Duration, n),
-		batchSize:  max(1, min(b.maxBatch, int(b.d.lastLoadBatch.Load()))),
+		batchSize:  max(1, min(b.maxBatchKeys, int(b.d.lastLoadBatch.Load()))),
 		maxBatches: evenShare(batchesInFlight, i, b.lanes),
-		buf:        make([]byte, b.maxBatch*int(b.d.cfg.Workload.ValueSize.Max)),
+		buf:        make([]byte, b.maxBatchKeys*int(b.d.cfg.Workload.ValueSize.Max)),
 		wake:       make(chan struct{}, 1),
 	}
 	for s := range l.slots {
-		l.free = append(l.free, uint32(s))
+		l.freeSlots = append(l.freeSlots, uint32(s))
 	}
 	var err error
 	l.targetLane, err = b.d.cfg.Target.NewLane(n, l.complete)
@@ -258,10 +258,10 @@ const (
 func (l *bulkLane) fillSlot(exhausted *bool) (slot uint32, state int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if busy := len(l.slots) - len(l.free); busy == len(l.slots) || l.batchSize > 1 && busy >= l.maxBatches {
+	if busy := len(l.slots) - len(l.freeSlots); busy == len(l.slots) || l.batchSize > 1 && busy >= l.maxBatches {
 		return 0, slotWait
 	}
-	slot = l.free[len(l.free)-1]
+	slot = l.freeSlots[len(l.freeSlots)-1]
 	s := l.slots[slot][:0]
 	for len(s) < l.batchSize {
 		key, ok := l.nextLocked(exhausted)
@@ -274,9 +274,9 @@ func (l *bulkLane) fillSlot(exhausted *bool) (slot uint32, state int) {
 	l.sentAt[slot] = l.phase.d.clock.Now()
 	switch {
 	case len(s) > 0:
-		l.free = l.free[:len(l.free)-1]
+		l.freeSlots = l.freeSlots[:len(l.freeSlots)-1]
 		return slot, slotFilled
-	case len(l.retries) == 0 && len(l.free) == len(l.slots):
+	case len(l.retries) == 0 && len(l.freeSlots) == len(l.slots):
 		return 0, slotNoMoreKeys
 	}
 	return 0, slotWait
@@ -308,7 +308,7 @@ func (l *bulkLane) complete(r *target.Result) {
 	}
 	l.mu.Lock()
 	l.adjustBatchSize(len(s), l.phase.d.clock.Now()-l.sentAt[r.Token], r.Outcome)
-	l.free = append(l.free, uint32(r.Token))
+	l.freeSlots = append(l.freeSlots, uint32(r.Token))
 	l.mu.Unlock()
 	select {
 	case l.wake <- struct{}{}:
@@ -324,7 +324,7 @@ func (l *bulkLane) adjustBatchSize(keys int, took time.Duration, out target.Outc
 	case took > limit || out > target.NotFound:
 		l.batchSize = min(l.batchSize, max(1, keys/2))
 	case took < limit/2:
-		l.batchSize = max(l.batchSize, min(l.phase.maxBatch, 2*keys))
+		l.batchSize = max(l.batchSize, min(l.phase.maxBatchKeys, 2*keys))
 	}
 }
 
@@ -338,7 +338,7 @@ func (l *bulkLane) endAttempt(it *bulkItem, r *target.Result) {
 	good := l.phase.job.done(it, r)
 	l.phase.mu.Lock()
 	if good {
-		l.phase.done++
+		l.phase.keysDone++
 		l.phase.lastSuccess = now
 	} else {
 		l.phase.lastErr = r.Err

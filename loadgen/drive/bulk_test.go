@@ -120,7 +120,7 @@ type slowStore struct{ target.Null }
 func (slowStore) LoadBatch() int { return 256 }
 
 func (slowStore) NewLane(_ int, complete func(*target.Result)) (target.Lane, error) {
-	l := &slowStoreLane{complete: complete, queue: make(chan target.Op, bulkInFlight)}
+	l := &slowStoreLane{complete: complete, queue: make(chan target.Op, bulkOpsInFlight)}
 	l.wg.Go(l.serve)
 	return l, nil
 }

@@ -65,7 +65,7 @@ func MeasureCapacity(cfg Config, length time.Duration) (Capacity, error) {
 			for now := d.clock.Now(); now < start+length; now = d.clock.Now() {
 				l.issueDue(now)
 			}
-			sent.Add(int64(l.completions))
+			sent.Add(int64(l.numCompleted))
 		})
 	}
 	wg.Wait()

@@ -28,25 +28,25 @@ type collector struct {
 	report        *Report
 	window        window
 	sink          Sink
-	progress      func(Progress)
+	onProgress    func(Progress)
 	totalByOp     *intervalStats // the measured phase so far, by operation
 	secondByOp    *intervalStats // the current second, by operation
 	secondTotal   opStats        // the current second, over all operations
 	total         opStats        // the measured phase so far, over all operations
-	slo           []SLOCount
+	sloCounts     []SLOCount
 	cpuAtStart    time.Duration
 	hasCPUAtStart bool
 	lastSampleAt  time.Duration      // the time of the last in-flight sample; owned by the sampling goroutine
 	timeline      result.TimelineRow // the row of the current second
 	laneTotals    LanesSecond        // the lanes' counters over the measured phase so far
 
-	mu       sync.Mutex  // guards inFlight
-	inFlight LanesSecond // the in-flight samples since the last closeSecond
+	mu              sync.Mutex  // guards inFlightSamples
+	inFlightSamples LanesSecond // the in-flight samples since the last closeSecond
 }
 
 func newCollector(d *Driver, r *Report, w window) *collector {
 	c := &collector{d: d, report: r, window: w, totalByOp: newIntervalStats(d.cfg.Workload), secondByOp: newIntervalStats(d.cfg.Workload),
-		slo: make([]SLOCount, len(d.cfg.SLO))}
+		sloCounts: make([]SLOCount, len(d.cfg.SLO))}
 	for i := range c.secondTotal.hist {
 		c.secondTotal.hist[i], c.total.hist[i] = result.NewHistogram(), result.NewHistogram()
 	}
@@ -126,9 +126,9 @@ func (c *collector) sampleInFlight(now time.Duration) {
 	if now >= c.window.measureFrom && now < c.window.end && c.lastSampleAt >= c.window.measureFrom {
 		dt, n := (now - c.lastSampleAt).Seconds(), c.countInFlight()
 		c.mu.Lock()
-		c.inFlight.InFlightSec += float64(n) * dt
-		c.inFlight.LookedSec += dt
-		c.inFlight.Looks++
+		c.inFlightSamples.InFlightSec += float64(n) * dt
+		c.inFlightSamples.LookedSec += dt
+		c.inFlightSamples.Looks++
 		c.mu.Unlock()
 	}
 	c.lastSampleAt = now
@@ -138,8 +138,8 @@ func (c *collector) sampleInFlight(now time.Duration) {
 // adds the result to the sums of the measured phase.
 func (c *collector) addInFlightSamples(k int, s LanesSecond) LanesSecond {
 	c.mu.Lock()
-	s.InFlightSec, s.LookedSec, s.Looks = c.inFlight.InFlightSec, c.inFlight.LookedSec, c.inFlight.Looks
-	c.inFlight = LanesSecond{}
+	s.InFlightSec, s.LookedSec, s.Looks = c.inFlightSamples.InFlightSec, c.inFlightSamples.LookedSec, c.inFlightSamples.Looks
+	c.inFlightSamples = LanesSecond{}
 	c.mu.Unlock()
 	if k < 0 {
 		return s
@@ -172,11 +172,11 @@ func (c *collector) closeSecond(k int) {
 		v, n := l.swapInterval()
 		second.InFlightPeak += n.peakInFlight
 		second.Queued += n.heldBack
-		second.Shed += n.shed
+		second.Shed += n.shedArrivals
 		c.timeline.Add(&n.timeline)
 		for op, cell := range c.secondByOp {
 			if cell != nil {
-				v[op].latencies[lagHist].addTo(l.lag)
+				v[op].latencies[lagHist].addTo(l.schedulingLag)
 				v[op].addTo(cell)
 			}
 		}
@@ -198,11 +198,11 @@ func (c *collector) closeSecond(k int) {
 	second.Target = c.secondTotal.busyTime
 	second = c.addInFlightSamples(k, second)
 	c.total.add(&c.secondTotal)
-	if c.progress == nil {
+	if c.onProgress == nil {
 		return
 	}
 	at, all := c.d.clock.Now(), &c.secondTotal
-	c.progress(Progress{
+	c.onProgress(Progress{
 		Second:   k,
 		Elapsed:  at - c.window.measureFrom,
 		Left:     max(0, c.window.end-at),
@@ -215,7 +215,7 @@ func (c *collector) closeSecond(k int) {
 		Audit:    c.d.audit.summary(),
 		Findings: c.d.audit.takeFindings(),
 		Errors:   c.d.Errors(),
-		SLO:      c.slo,
+		SLO:      c.sloCounts,
 		Lanes:    second,
 		Series:   c.report.Series[firstRow:],
 	})
@@ -223,12 +223,12 @@ func (c *collector) closeSecond(k int) {
 
 // saveSecond writes second k of one operation to the sink, the series and the blocks.
 func (c *collector) saveSecond(k int, op string, cell *opStats) {
-	empty := cell.ok+cell.infinite() == 0
+	empty := cell.ok+cell.numInfinite() == 0
 	if k < 0 || empty && c.window.measureFrom+time.Duration(k)*time.Second >= c.window.end {
 		return
 	}
 	c.report.Series = append(c.report.Series, cell.seriesRow(k, op))
-	c.blocksOf(op).Add(k, cell.hist[responseHist], cell.infinite())
+	c.blocksOf(op).Add(k, cell.hist[responseHist], cell.numInfinite())
 	c.countSLO(op, cell)
 	if c.sink == nil {
 		return
@@ -244,10 +244,10 @@ func (c *collector) saveSecond(k int, op string, cell *opStats) {
 
 // saveSecondTotal is saveSecond for all operations together, which have no histogram log.
 func (c *collector) saveSecondTotal(k int) {
-	if k < 0 || c.secondTotal.ok+c.secondTotal.infinite() == 0 && c.window.measureFrom+time.Duration(k)*time.Second >= c.window.end {
+	if k < 0 || c.secondTotal.ok+c.secondTotal.numInfinite() == 0 && c.window.measureFrom+time.Duration(k)*time.Second >= c.window.end {
 		return
 	}
-	c.blocksOf(AllOps).Add(k, c.secondTotal.hist[responseHist], c.secondTotal.infinite())
+	c.blocksOf(AllOps).Add(k, c.secondTotal.hist[responseHist], c.secondTotal.numInfinite())
 	c.countSLO(AllOps, &c.secondTotal)
 	if c.window.measureFrom+time.Duration(k+1)*time.Second <= c.window.end { // a full second
 		c.report.Seconds = append(c.report.Seconds, runstats.Second{Rate: float64(c.secondTotal.ok),
@@ -266,9 +266,9 @@ func (c *collector) blocksOf(op string) *runstats.Blocks {
 func (c *collector) countSLO(op string, cell *opStats) {
 	for i, limit := range c.d.cfg.SLO {
 		if limit.Op == op {
-			c.slo[i].Samples += cell.hist[responseHist].TotalCount() + cell.infinite()
-			c.slo[i].Beyond += runstats.Above(cell.hist[responseHist], 1000*limit.LatencyUS) + cell.infinite()
-			c.slo[i].ByService += runstats.Above(cell.hist[serviceHist], 1000*limit.LatencyUS) + cell.failed + cell.inDoubt
+			c.sloCounts[i].Samples += cell.hist[responseHist].TotalCount() + cell.numInfinite()
+			c.sloCounts[i].Beyond += runstats.Above(cell.hist[responseHist], 1000*limit.LatencyUS) + cell.numInfinite()
+			c.sloCounts[i].ByService += runstats.Above(cell.hist[serviceHist], 1000*limit.LatencyUS) + cell.failed + cell.inDoubt
 		}
 	}
 }
@@ -278,7 +278,7 @@ func (c *collector) finish() {
 	r := c.report
 	cpu := cpuTime()
 	r.CPU = cpu - c.cpuAtStart
-	r.Duration, r.SLO = c.window.end-c.window.measureFrom, c.slo
+	r.Duration, r.SLO = c.window.end-c.window.measureFrom, c.sloCounts
 	r.StageSamples, r.Stages = c.d.waterfall.report()
 	r.Operations = map[string]result.Operation{}
 	for _, l := range r.lanes {
@@ -287,7 +287,7 @@ func (c *collector) finish() {
 			r.Duration = min(r.Duration, max(0, l.window.end-c.window.measureFrom))
 		}
 		r.LateResults += l.lateResults
-		r.LaneLateness = append(r.LaneLateness, result.Summarize(l.lag, 0))
+		r.LaneLateness = append(r.LaneLateness, result.Summarize(l.schedulingLag, 0))
 	}
 	r.Queued, r.Shed = c.laneTotals.Queued, c.laneTotals.Shed
 	r.InFlightPeak, r.InFlightSamples = c.laneTotals.InFlightPeak, c.laneTotals.Looks
@@ -324,8 +324,8 @@ func (c *collector) addOffered(op int, name string) {
 			continue
 		}
 		for _, l := range c.report.lanes {
-			if s.TSec < len(l.offered[op]) {
-				s.Offered += int64(l.offered[op][s.TSec])
+			if s.TSec < len(l.offeredBySecond[op]) {
+				s.Offered += int64(l.offeredBySecond[op][s.TSec])
 			}
 		}
 		c.report.Offered += s.Offered

@@ -15,7 +15,7 @@ func (l *lane) complete(r *target.Result) {
 	i := uint32(r.Token)
 	l.mu.Lock()
 	s := &l.slots[i]
-	if s.gen != uint32(r.Token>>32) || s.state == slotIdle {
+	if s.generation != uint32(r.Token>>32) || s.state == slotIdle {
 		l.lateResults++
 		l.mu.Unlock()
 		return
@@ -57,9 +57,9 @@ func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration)
 		l.endFieldReadsLocked(s, r, now)
 	} else if reads {
 		a.recordRead(s.key, s.sent, now, r)
-		l.countReadLocked(s, &batchItem{key: s.key, before: s.before, ackedMS: s.ackedMS}, out, len(r.Value), now)
-		if f := a.checkRead(s.key, s.before, s.ackedMS, r); f != noViolation {
-			a.countViolation(f, s.key, s.before, s.ackedMS, r, now)
+		l.countReadLocked(s, &batchItem{key: s.key, entryBefore: s.entryBefore, ackedMS: s.ackedMS}, out, len(r.Value), now)
+		if f := a.checkRead(s.key, s.entryBefore, s.ackedMS, r); f != noViolation {
+			a.countViolation(f, s.key, s.entryBefore, s.ackedMS, r, now)
 		}
 	}
 	if out == target.InDoubt && (s.state == slotReading || s.kind.ReadsOne() || s.kind == workloads.BatchGet) {
@@ -69,7 +69,7 @@ func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration)
 	if s.state == slotReading && answered {
 		s.state = slotReadDone
 		s.notFound = out == target.NotFound
-		l.resumable = append(l.resumable, i)
+		l.resumableSlots = append(l.resumableSlots, i)
 		return l.wakeOn != wakeNever
 	}
 	a.endBatch(s.batch, out, s.sent, now)
@@ -91,21 +91,21 @@ func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration)
 		out = target.NotFound
 	}
 	if s.breakdown != nil && l.isMeasured(s) {
-		l.current[s.kind].sampled++
+		l.currentInterval[s.kind].sampled++
 		if l.d.waterfall.record(s, answered, now) {
-			l.current[s.kind].withStages++
+			l.currentInterval[s.kind].withStages++
 		}
 	}
 	l.recordLocked(s, out, now, r.Site)
 	s.state, s.breakdown = slotIdle, nil
 	if think := l.d.cfg.Think; think > 0 {
-		l.thinking.push(thinkPause{slot: i, until: now + think})
+		l.thinkingClients.push(thinkPause{slot: i, until: now + think})
 	} else {
-		l.free = append(l.free, i)
+		l.freeSlots = append(l.freeSlots, i)
 	}
-	l.completions++
+	l.numCompleted++
 	l.releaseKeyLocked(s.key)
-	return l.wakeOn == wakeOnCompletion || l.wakeOn == wakeOnResumable && len(l.resumable) > 0
+	return l.wakeOn == wakeOnCompletion || l.wakeOn == wakeOnResumable && len(l.resumableSlots) > 0
 }
 
 // recordLocked adds a finished operation to the lane's statistics. site is the site of the node
@@ -130,14 +130,14 @@ func (l *lane) recordLocked(s *slot, out target.Outcome, now time.Duration, site
 	case s.heldBack:
 		late = heldBack
 	}
-	l.current[s.kind].record(out, resp, now-s.sent, late)
+	l.currentInterval[s.kind].record(out, resp, now-s.sent, late)
 }
 
 // abandonOverdue ends the operations that the target should have completed long ago.
 func (l *lane) abandonOverdue(now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	limit := now - l.d.cfg.Deadline - abandonAfter
+	limit := now - l.d.cfg.Deadline - abandonGracePeriod
 	for i := range l.slots {
 		s := &l.slots[i]
 		if s.state != slotInFlight && s.state != slotReading || s.sent > limit {
@@ -157,8 +157,8 @@ func (l *lane) abandonOverdue(now time.Duration) {
 func (l *lane) swapInterval() (*laneInterval, laneSecond) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	full, second := l.current, l.second
-	l.current, l.spare = l.spare, nil
+	full, second := l.currentInterval, l.second
+	l.currentInterval, l.spareInterval = l.spareInterval, nil
 	l.second = laneSecond{peakInFlight: l.countInFlightLocked()}
 	return full, second
 }
@@ -170,6 +170,6 @@ func (l *lane) returnInterval(v *laneInterval) {
 		}
 	}
 	l.mu.Lock()
-	l.spare = v
+	l.spareInterval = v
 	l.mu.Unlock()
 }

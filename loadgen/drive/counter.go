@@ -17,7 +17,7 @@ type counterState struct {
 	epoch   uint32 // counts baselines; zero: there is none
 }
 
-func (c counterState) floor() uint32 { return max(c.count, c.highest) }
+func (c counterState) minExpected() uint32 { return max(c.count, c.highest) }
 
 // counterSnapshot is the state of a counter when an increment or the final read was submitted.
 type counterSnapshot struct {
@@ -40,13 +40,13 @@ func (a *audit) counterVersion(key uint64) (version uint32, stable bool) {
 // counterOf returns the state of key's counter, which is zero if it was never incremented.
 func (t *auditTable) counterOf(key uint64) counterState {
 	i, ok := t.index(key)
-	if !ok || t.counters[i/chunkLen].Load() == nil {
+	if !ok || t.counters[i/keysPerChunk].Load() == nil {
 		return counterState{}
 	}
 	s := &t.stripes[i%numStripes]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return t.counters[i/chunkLen].Load()[i%chunkLen]
+	return t.counters[i/keysPerChunk].Load()[i%keysPerChunk]
 }
 
 // beginIncrement is called before an increment or a read of the counter is submitted.
@@ -82,9 +82,9 @@ func (a *audit) checkCounter(key uint64, inc counterSnapshot, value int64, added
 		return false
 	}
 	i, _ := a.table.index(key)
-	c := &loadOrAlloc(&a.table.counters[i/chunkLen])[i%chunkLen]
+	c := &loadOrAlloc(&a.table.counters[i/keysPerChunk])[i%keysPerChunk]
 	s := &a.table.stripes[i%numStripes]
-	v, want := uint32(value), inc.before.floor()+added
+	v, want := uint32(value), inc.before.minExpected()+added
 	var lost uint32
 	baseline := counterState{count: v, highest: v, version: inc.version}
 	s.mu.Lock()
@@ -105,7 +105,7 @@ func (a *audit) checkCounter(key uint64, inc counterSnapshot, value int64, added
 		return true
 	}
 	f := Finding{now, fmt.Sprintf("lost increments: the counter of key %d is %d, want at least %d", key, v, want)}
-	if !a.evicted.deferIncrements(int64(lost), f) {
+	if !a.evictions.deferIncrements(int64(lost), f) {
 		a.lostIncrements.Add(int64(lost))
 		a.addFinding(f.At, f.Text)
 	}

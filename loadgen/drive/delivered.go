@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// A lane classifies the keys of its first skewSampleFirst measured operations, and then one in
+	// A lane classifies the keys of its first initialSkewSamples measured operations, and then one in
 	// skewSampleStride: classifying costs as much as choosing a key.
-	skewSampleFirst, skewSampleStride = 4096, 16
+	initialSkewSamples, skewSampleStride = 4096, 16
 	// deliveredSigmas is how many standard errors a difference must exceed to be reported.
 	deliveredSigmas = 5
 	// A difference must also exceed these tolerances, as a part of the intended value.
@@ -78,8 +78,8 @@ type deliveryStats struct {
 
 // skewSample is the classification of an operation's key. The zero value is none.
 type skewSample struct {
-	headShare  float64 // probability of a key in the head
-	taken, hot bool
+	headShare     float64 // probability of a key in the head
+	taken, inHead bool
 }
 
 // classifyKey samples whether key, chosen from n records, is in the head of the distribution.
@@ -89,10 +89,10 @@ func (l *lane) classifyKey(key, n uint64, intended time.Duration) skewSample {
 		return skewSample{}
 	}
 	l.skewCandidates++
-	if l.skewCandidates > skewSampleFirst && l.skewCandidates%skewSampleStride != 0 {
+	if l.skewCandidates > initialSkewSamples && l.skewCandidates%skewSampleStride != 0 {
 		return skewSample{}
 	}
-	return skewSample{headShare: head.Share(n), taken: true, hot: head.Contains(key, n)}
+	return skewSample{headShare: head.Share(n), taken: true, inHead: head.Contains(key, n)}
 }
 
 // isMeasured reports whether the operation belongs to the measured phase.
@@ -117,7 +117,7 @@ func (l *lane) countDeliveredLocked(s *slot, r *target.Result) {
 		skew = &t.readSkew
 	}
 	if s.skew.taken {
-		skew.addEvent(s.skew.hot, s.skew.headShare)
+		skew.addEvent(s.skew.inHead, s.skew.headShare)
 	}
 	if s.size > 0 {
 		t.writtenSize.addValue(s.size, l.d.sizeMoments)
@@ -141,7 +141,7 @@ func (l *lane) countReadLocked(s *slot, it *batchItem, out target.Outcome, size 
 			return
 		}
 		after, _ := a.table.load(it.key)
-		if !found && (mayBeDeleted(it.before, after, a.hasDeletes) || expires && a.mayHaveExpired(it.ackedMS, now)) {
+		if !found && (mayBeDeleted(it.entryBefore, after, a.hasDeletes) || expires && a.mayHaveExpired(it.ackedMS, now)) {
 			want = 0
 		}
 	}
@@ -205,7 +205,7 @@ func (l *lane) tallyMix(sum *[workloads.Ops]observedSum) {
 		for _, count := range m.delivered {
 			n += count
 		}
-		for op, cumul := range m.cumulative {
+		for op, cumul := range m.cumulativePct {
 			p := (cumul - below) / 100
 			below = cumul
 			sum[op].add(observedSum{n: n, got: float64(m.delivered[op]), want: p * float64(n), variance: p * (1 - p) * float64(n)})

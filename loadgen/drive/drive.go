@@ -226,10 +226,10 @@ type Driver struct {
 	popularKeys *keys.Head // the most popular keys of the distribution; may be nil
 	sizeMoments moments    // the mean and variance of the value size
 	// lastLoadBatch is the batch size that the last load reached; the next one starts with it.
-	lastLoadBatch atomic.Int64
-	audit         *audit
-	values        *valueGenerator
-	hotKeys       []uint64 // keys of the hot partitions or node
+	lastLoadBatch    atomic.Int64
+	audit            *audit
+	valueGen         *valueGenerator
+	hotPartitionKeys []uint64 // keys of the hot partitions or node
 
 	preloadDuration time.Duration // zero unless ExpirePreloaded is due
 
@@ -256,14 +256,14 @@ func New(cfg Config) (*Driver, error) {
 		cfg:            cfg,
 		clock:          pace.NewClock(),
 		table:          newHashAuditTable(cfg.Workload.Records, max(1, cfg.Workload.Fields)),
-		values:         newValueGenerator(cfg.Workload, cfg.Seed),
+		valueGen:       newValueGenerator(cfg.Workload, cfg.Seed),
 		sizeMoments:    sizeMoments(&cfg.Workload.ValueSize),
 	}
 	d.records.reset(0)
 	d.initAudit()
 	err := checkSupported(cfg.Workload, cfg.Target)
 	if err == nil {
-		d.hotKeys, err = hotKeys(cfg.Workload, cfg.Target, cfg.Seed)
+		d.hotPartitionKeys, err = hotKeys(cfg.Workload, cfg.Target, cfg.Seed)
 	}
 	d.popularKeys = cfg.Workload.Head(d.chooserPlace(0, 1))
 	return d, err
@@ -283,8 +283,8 @@ func (d *Driver) initAudit() {
 		records:    &d.records,
 	}
 	_, d.audit.separateCounterKeys = cfg.Target.(target.CounterKeys)
-	d.audit.evicted.evicter, _ = cfg.Target.(target.Evicter)
-	d.audit.evicted.extraFields = int64(d.table.fields) - 1
+	d.audit.evictions.evicter, _ = cfg.Target.(target.Evicter)
+	d.audit.evictions.extraFields = int64(d.table.fieldsPerRecord) - 1
 	switch w := cfg.Workload; {
 	case cfg.Replay != nil:
 		d.audit.enabled = false
@@ -323,31 +323,31 @@ func (d *Driver) newLane(i, n int, w window) (*lane, error) {
 		window:         w,
 		nextArrival:    w.start,
 		held:           heldOp{kind: -1},
-		lag:            result.NewHistogram(),
+		schedulingLag:  result.NewHistogram(),
 		slots:          make([]slot, capacity),
-		free:           make([]uint32, 0, capacity),
-		resumable:      make([]uint32, 0, capacity),
-		laneStats:      laneStats{current: newLaneInterval(d.cfg.Workload), spare: newLaneInterval(d.cfg.Workload)},
+		freeSlots:      make([]uint32, 0, capacity),
+		resumableSlots: make([]uint32, 0, capacity),
+		laneStats:      laneStats{currentInterval: newLaneInterval(d.cfg.Workload), spareInterval: newLaneInterval(d.cfg.Workload)},
 	}
 	if n := d.cfg.Workload.Fields; n > 0 && d.cfg.Replay == nil {
 		l.fieldResults = make([]target.Result, n)
 	}
 	for s := range l.slots {
-		l.free = append(l.free, uint32(s))
+		l.freeSlots = append(l.freeSlots, uint32(s))
 	}
 	l.stageMixes = d.stageMixes(w.end - w.measureFrom)
 	l.unauditedSeq = uint32(splitMix64(d.streamSeed + uint64(i)))
 	l.remainingMixes = l.stageMixes
-	for op := range l.current {
-		if l.current[op] != nil {
-			l.offered[op] = make([]uint32, int((w.end-w.measureFrom)/time.Second)+1)
+	for op := range l.currentInterval {
+		if l.currentInterval[op] != nil {
+			l.offeredBySecond[op] = make([]uint32, int((w.end-w.measureFrom)/time.Second)+1)
 		}
 	}
 	planned := slices.Clone(d.cfg.Faults)
 	for f := range planned {
 		planned[f] += w.measureFrom - w.start
 	}
-	l.gaps = newGaps(planned, w.end-w.start)
+	l.gaps = newGapRecorder(planned, w.end-w.start)
 	if d.cfg.Replay != nil {
 		l.replay = d.newReplayer(i, n)
 		l.sched = l.replay
@@ -357,7 +357,7 @@ func (d *Driver) newLane(i, n int, w window) (*lane, error) {
 		l.advanceSchedule()
 	}
 	if d.cfg.Think > 0 {
-		l.thinking.ring = make([]thinkPause, capacity)
+		l.thinkingClients.ring = make([]thinkPause, capacity)
 	}
 	var err error
 	if l.chooser, err = d.cfg.Workload.Chooser(d.chooserPlace(i, n)); err != nil {
@@ -393,7 +393,7 @@ func (d *Driver) newSchedule(i, n int, lead time.Duration) pace.Schedule {
 
 // chooserPlace describes lane i of n to a key chooser.
 func (d *Driver) chooserPlace(i, n int) workloads.Place {
-	return workloads.Place{Seed: d.cfg.Seed, Lane: i, Lanes: n, Hot: d.hotKeys}
+	return workloads.Place{Seed: d.cfg.Seed, Lane: i, Lanes: n, Hot: d.hotPartitionKeys}
 }
 
 // evenShare splits total into n parts as evenly as possible and returns part i, but at least 1.

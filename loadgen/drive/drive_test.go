@@ -192,14 +192,14 @@ func TestRareSamplesCountForTheirTime(t *testing.T) {
 	c := &collector{report: &Report{lanes: []*lane{l}}, window: window{end: 10 * time.Second}}
 	for at := time.Duration(0); at < 10*time.Second; at += 5 * time.Millisecond {
 		quiet := at < 4*time.Second || at >= 6*time.Second
-		if l.free = nil; quiet {
-			l.free = make([]uint32, 8)
+		if l.freeSlots = nil; quiet {
+			l.freeSlots = make([]uint32, 8)
 		}
 		if !quiet || at%(40*time.Millisecond) == 0 {
 			c.sampleInFlight(at)
 		}
 	}
-	if mean := c.inFlight.InFlightSec / c.inFlight.LookedSec; math.Abs(mean-1.6) > 0.05 {
+	if mean := c.inFlightSamples.InFlightSec / c.inFlightSamples.LookedSec; math.Abs(mean-1.6) > 0.05 {
 		t.Errorf("%.2f in flight, want 1.6", mean)
 	}
 }
@@ -465,7 +465,7 @@ func BenchmarkValue(b *testing.B) {
 	buf := make([]byte, 1000)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, ok := parseValue(f.put(buf, valueHeader{seq: 1})); !ok {
+		if _, ok := parseValue(f.writeValue(buf, valueHeader{seq: 1})); !ok {
 			b.Fatal("corrupt")
 		}
 	}

@@ -25,11 +25,11 @@ type evictionTracker struct {
 	pendingIncrements int64      // pending increments that are missing from counters
 	pendingFindings   []Finding  // the findings for all three
 
-	queryMu      sync.Mutex // guards all below; taken before mu
-	started      bool
-	initialCount int64  // the target's eviction count before the driver's first phase
-	attributed   int64  // the number of records that resolve has attributed to eviction
-	queryError   string // the error of the last query, or empty
+	queryMu             sync.Mutex // guards all below; taken before mu
+	started             bool
+	initialCount        int64  // the target's eviction count before the driver's first phase
+	attributedEvictions int64  // the number of records that resolve has attributed to eviction
+	queryError          string // the error of the last query, or empty
 }
 
 // begin records the target's initial eviction count. Only the first call has an effect.
@@ -41,11 +41,11 @@ func (e *evictionTracker) begin() {
 	defer e.queryMu.Unlock()
 	if !e.started {
 		e.started = true
-		e.initialCount, _ = e.query() // after an error, all evictions since the target started are counted
+		e.initialCount, _ = e.queryEvictions() // after an error, all evictions since the target started are counted
 	}
 }
 
-func (e *evictionTracker) query() (int64, error) {
+func (e *evictionTracker) queryEvictions() (int64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), evictionQueryTimeout)
 	defer cancel()
 	return e.evicter.Evicted(ctx)
@@ -108,7 +108,7 @@ func (e *evictionTracker) resolve() (s resolvedMisses) {
 	if reads+back+increments == 0 {
 		return s
 	}
-	n, err := e.query()
+	n, err := e.queryEvictions()
 	if n < e.initialCount { // the target has restarted and counts from zero
 		e.initialCount = 0
 	}
@@ -118,9 +118,9 @@ func (e *evictionTracker) resolve() (s resolvedMisses) {
 		n, e.queryError = 0, err.Error()
 	}
 	s.queryError = e.queryError
-	s.evictedRecords = min(back, max(0, n*(1+e.extraFields)-e.attributed))
+	s.evictedRecords = min(back, max(0, n*(1+e.extraFields)-e.attributedEvictions))
 	s.lost = back - s.evictedRecords
-	e.attributed += s.evictedRecords
+	e.attributedEvictions += s.evictedRecords
 	if n > 0 {
 		s.evictionMisses, s.evictedIncrements = reads, increments
 	} else {

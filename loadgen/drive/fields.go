@@ -20,7 +20,7 @@ func fieldID(key uint64, field int) uint64 { return key | uint64(field)<<fieldSh
 
 // describe names the value or field with the given ID.
 func (t *auditTable) describe(id uint64) string {
-	if t.fields > 1 {
+	if t.fieldsPerRecord > 1 {
 		return fmt.Sprintf("%s%d of key %d", target.FieldPrefix, id>>fieldShift, id&keyMask)
 	}
 	return fmt.Sprintf("key %d", id)
@@ -79,7 +79,7 @@ func (l *lane) prepareFields(s *slot) {
 		for i := range s.batch[:min(n, len(s.batch))] {
 			it := &s.batch[i]
 			l.updateHistory(it.key)
-			it.before, it.ackedMS = l.d.table.load(it.key)
+			it.entryBefore, it.ackedMS = l.d.table.load(it.key)
 		}
 		o.Kind = target.ReadHash
 		if s.kind == workloads.GetField {
@@ -93,8 +93,8 @@ func (l *lane) prepareFields(s *slot) {
 			o.Kind, written = target.WriteFields, s.batch[len(s.batch)-1:]
 		}
 		h := valueHeader{writer: l.d.audit.writerID, intended: l.d.clock.Wall(s.intended).UnixNano()}
-		s.size = l.d.values.sizeFields(written, n)
-		l.batch.fields = l.d.values.putFields(l.batch.fields[:0], l.buf, h, written)
+		s.size = l.d.valueGen.sizeFields(written, n)
+		l.batch.fields = l.d.valueGen.putFields(l.batch.fields[:0], l.buf, h, written)
 		o.TTL, o.Fields = s.ttl, l.batch.fields
 	}
 }
@@ -116,7 +116,7 @@ func (f *valueGenerator) putFields(list []target.Field, buf []byte, h valueHeade
 		if it.seq > 0 { // a replay has one sequence for the whole request
 			h.seq = it.seq
 		}
-		value := f.putSized(buf[:it.size], h)
+		value := f.writeSizedValue(buf[:it.size], h)
 		list = append(list, target.Field{Number: uint16(it.key >> fieldShift), Counter: it.isCounter, Value: value})
 		buf = buf[it.size:]
 	}
@@ -164,8 +164,8 @@ func (j *loadJob) prepareHash(op *target.Op, it *bulkItem, buf []byte) {
 		id := fieldID(it.key, i)
 		it.fields = append(it.fields, batchItem{key: id, write: j.d.table.beginWrite(id, false)})
 	}
-	j.d.values.sizeFields(it.fields, n)
+	j.d.valueGen.sizeFields(it.fields, n)
 	op.Kind, op.TTL = target.WriteHash, j.ttl
 	h := valueHeader{writer: j.d.audit.writerID, intended: time.Now().UnixNano()}
-	op.Fields = j.d.values.putFields(op.Fields, buf, h, it.fields)
+	op.Fields = j.d.valueGen.putFields(op.Fields, buf, h, it.fields)
 }

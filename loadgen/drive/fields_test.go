@@ -93,8 +93,8 @@ func TestASampledAuditCoversEveryField(t *testing.T) {
 			}
 			seen[tab.idAt(i)>>fieldShift] = true
 		}
-		if len(seen) != fields || tab.positions(6*MaxAuditedRecords) > MaxAuditedRecords {
-			t.Errorf("the sample has %d of %d fields and %d positions", len(seen), fields, tab.positions(6*MaxAuditedRecords))
+		if len(seen) != fields || tab.numPositions(6*MaxAuditedRecords) > MaxAuditedRecords {
+			t.Errorf("the sample has %d of %d fields and %d positions", len(seen), fields, tab.numPositions(6*MaxAuditedRecords))
 		}
 	}
 }

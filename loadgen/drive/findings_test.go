@@ -129,8 +129,8 @@ func (n *evictionCount) Evicted(context.Context) (int64, error) { return int64(*
 
 func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
 	a, evicted := newAudit(), evictionCount(100)
-	a.evicted.evicter = &evicted
-	a.evicted.begin()
+	a.evictions.evicter = &evicted
+	a.evictions.begin()
 	f := func(total evictionCount, want ...int64) {
 		t.Helper()
 		evicted = total

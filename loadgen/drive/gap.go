@@ -8,17 +8,19 @@ import (
 	"headroom/loadgen/result"
 )
 
-// The gap of a fault (gap_ms) covers the operations intended from gapBefore before the fault to
-// gapAfter after it. The per-millisecond records reach gapSlack further in both directions, so that
+// The gap of a fault (gap_ms) covers the operations intended from gapWindowBefore before the fault to
+// gapWindowAfter after it. The per-millisecond records reach gapSlack further in both directions, so that
 // they also cover a fault that is injected earlier or later than planned.
 const (
-	gapBefore = time.Second
-	gapAfter  = 5 * time.Second
-	gapSlack  = 2 * time.Second
+	gapWindowBefore = time.Second
+	gapWindowAfter  = 5 * time.Second
+	gapSlack        = 2 * time.Second
 )
 
 // InGapWindow reports whether an operation intended at this time after a fault counts for its gap.
-func InGapWindow(after time.Duration) bool { return after >= -gapBefore && after < gapAfter }
+func InGapWindow(after time.Duration) bool {
+	return after >= -gapWindowBefore && after < gapWindowAfter
+}
 
 // gapBucket summarizes the operations intended in one millisecond.
 type gapBucket struct {
@@ -33,12 +35,12 @@ type gapRecorder struct {
 	seconds [][]gapBucket // nil for seconds that are not near a planned fault
 }
 
-// newGaps returns the gaps for faults at the planned times in a run of length end.
-func newGaps(planned []time.Duration, end time.Duration) gapRecorder {
+// newGapRecorder returns the gaps for faults at the planned times in a run of length end.
+func newGapRecorder(planned []time.Duration, end time.Duration) gapRecorder {
 	g := gapRecorder{seconds: make([][]gapBucket, int(end/time.Second)+2)}
 	for _, at := range planned {
-		from := max(0, at-gapBefore-gapSlack)
-		to := min(end, at+gapAfter+gapSlack)
+		from := max(0, at-gapWindowBefore-gapSlack)
+		to := min(end, at+gapWindowAfter+gapSlack)
 		for s := from / time.Second; s <= to/time.Second; s++ {
 			if g.seconds[s] == nil {
 				g.seconds[s] = make([]gapBucket, 1000)
@@ -84,7 +86,7 @@ func (r *Report) WaitsAround(faults []time.Duration) (list []result.Wait) {
 	seen := map[time.Duration]bool{}
 	for _, at := range faults {
 		at = (at + warmup).Truncate(time.Millisecond)
-		for t := at - gapBefore; t < at+gapAfter; t += time.Millisecond {
+		for t := at - gapWindowBefore; t < at+gapWindowAfter; t += time.Millisecond {
 			if seen[t] {
 				continue
 			}
@@ -119,7 +121,7 @@ type Gap struct {
 // mergeInto merges the lane's records around a fault at the given time into o.
 func (g *gapRecorder) mergeInto(o *Gap, at time.Duration) {
 	at = at.Truncate(time.Millisecond)
-	for t := at - gapBefore; t < at+gapAfter; t += time.Millisecond {
+	for t := at - gapWindowBefore; t < at+gapWindowAfter; t += time.Millisecond {
 		i := g.bucketAt(t)
 		if i == nil || !i.hasOps {
 			continue

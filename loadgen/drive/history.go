@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// historyKeys is the number of keys whose histories are checked for linearizability. They are
+	// numHistoryKeys is the number of keys whose histories are checked for linearizability. They are
 	// drawn from the workload's distribution, so that hot keys are among them.
-	historyKeys = 64
-	// historyWindows is how often a key's history starts anew during a run, so that the histories
+	numHistoryKeys = 64
+	// numHistoryWindows is how often a key's history starts anew during a run, so that the histories
 	// cover the whole run.
-	historyWindows = 20
+	numHistoryWindows = 20
 	// historyCheckBudget bounds the time for checking the histories at the end of a run.
 	historyCheckBudget = 5 * time.Second
 )
@@ -38,17 +38,17 @@ func (d *Driver) newHistorySampler() (*linearizability.Sampler, error) {
 	r := rand.New(rand.NewPCG(d.cfg.Seed, 0x3c6ef372fe94f82b))
 	seen := map[uint64]bool{}
 	var keys []uint64
-	for range 16 * historyKeys {
+	for range 16 * numHistoryKeys {
 		k := c.Next(r, max(1, d.records.size.Load()))
 		if n := d.cfg.Workload.Fields; n > 0 {
 			k = fieldID(k, r.IntN(n))
 		}
-		if !seen[k] && d.table.audits(k) && len(keys) < historyKeys {
+		if !seen[k] && d.table.audits(k) && len(keys) < numHistoryKeys {
 			seen[k] = true
 			keys = append(keys, k)
 		}
 	}
-	return linearizability.New(keys, max(time.Second, d.cfg.Duration/historyWindows)), nil
+	return linearizability.New(keys, max(time.Second, d.cfg.Duration/numHistoryWindows)), nil
 }
 
 // updateHistory gives the sampler a chance to begin or end key's history before a read is submitted.
@@ -150,7 +150,7 @@ func (d *Driver) auditCost() (read, write time.Duration) {
 		return 0, 0
 	}
 	w := d.cfg.Workload
-	buf := make([]byte, max(headerSize, int(w.ValueSize.Mean())/int(d.table.fields)))
+	buf := make([]byte, max(headerSize, int(w.ValueSize.Mean())/int(d.table.fieldsPerRecord)))
 	scratch := audit{enabled: true, writerID: d.audit.writerID, table: newAuditTable(1)}
 	const key = 7
 	h := valueHeader{writer: d.audit.writerID, key: key}
@@ -193,7 +193,7 @@ func (d *Driver) reportAuditCost(r *Report, s *result.Summary) {
 	read, write := d.auditCost()
 	var reads, writes int64
 	for op := range workloads.Ops {
-		n, fields := s.Operations[op.String()].Count, int64(d.table.fields)
+		n, fields := s.Operations[op.String()].Count, int64(d.table.fieldsPerRecord)
 		switch op {
 		case workloads.BatchGet:
 			reads += n * int64(d.cfg.Workload.BatchSize)

@@ -29,8 +29,8 @@ func TestAHealthyTargetIsLinearizable(t *testing.T) {
 	w.Records = 100
 	s := summary(t, Config{Workload: w, Target: targettest.NewFake(), Rate: 20_000, Duration: 500 * time.Millisecond, Seed: 1})
 	l := s.Audit.Linear
-	if l == nil || l.Violations+l.Undecided != 0 || l.Keys != historyKeys || l.Operations < 2000 || !l.Promised {
-		t.Errorf("%+v, want %d keys, thousands of operations and no violation", l, historyKeys)
+	if l == nil || l.Violations+l.Undecided != 0 || l.Keys != numHistoryKeys || l.Operations < 2000 || !l.Promised {
+		t.Errorf("%+v, want %d keys, thousands of operations and no violation", l, numHistoryKeys)
 	}
 	if a := s.Audit; a.CostReadNS <= 0 || a.CostWriteNS <= 0 || a.CostCPUPct <= 0 || a.CostCPUPct > 50 {
 		t.Errorf("cost of the audit: %+v", a)

@@ -25,10 +25,10 @@ const (
 	minSleep = 50 * time.Microsecond
 	// maxSleep is a lane's longest sleep, and so bounds how long it takes to notice a stop.
 	maxSleep = 100 * time.Millisecond
-	// abandonAfter is how long after its deadline the lane abandons an operation that the target has
+	// abandonGracePeriod is how long after its deadline the lane abandons an operation that the target has
 	// not completed. Only a target with a bug causes this.
-	abandonAfter  = time.Second
-	sweepInterval = 250 * time.Millisecond
+	abandonGracePeriod = time.Second
+	sweepInterval      = 250 * time.Millisecond
 )
 
 // slotState is the progress of the operation in a slot.
@@ -46,7 +46,7 @@ const (
 type slot struct {
 	intended, sent time.Duration
 	key            uint64
-	before         auditEntry // the key's entry when the read was submitted
+	entryBefore    auditEntry // the key's entry when the read was submitted
 	ackedMS        uint32     // when its last write was acknowledged
 	write                     // zero unless the operation writes or deletes one record
 	increment      counterSnapshot
@@ -55,7 +55,7 @@ type slot struct {
 	size           int           // the size of the value written, or of the first value of a batch
 	ttl            time.Duration // the TTL of a write or touch
 	nextQueued     uint32        // the slot that is queued after this one; see keyQueue
-	gen            uint32        // counts the uses of the slot, to detect the result of an earlier use
+	generation     uint32        // counts the uses of the slot, to detect the result of an earlier use
 	kind           workloads.Op
 	requestKind    target.Kind // the request that a replay sends
 	keepTTL        bool        // a replayed request leaves the record's TTL unchanged
@@ -96,17 +96,17 @@ type lane struct {
 	stopped      bool          // a stop was noticed and the window's end moved
 	unauditedSeq uint32        // supplies the sequence numbers of writes to keys that are not audited
 
-	offered        [workloads.Ops][]uint32 // the arrivals of each operation, by second of the measured phase
-	sinceSample    [workloads.Ops]int      // the operations of each kind since the last latency breakdown
-	skewCandidates uint64                  // counts the measured operations offered to classifyKey
-	lag            *hdr.Histogram          // the scheduling lag of all operations; owned by the collector
+	offeredBySecond [workloads.Ops][]uint32 // the arrivals of each operation, by second of the measured phase
+	opsSinceSample  [workloads.Ops]int      // the operations of each kind since the last latency breakdown
+	skewCandidates  uint64                  // counts the measured operations offered to classifyKey
+	schedulingLag   *hdr.Histogram          // the scheduling lag of all operations; owned by the collector
 
 	mu                  sync.Mutex // guards all below
 	slots               []slot
-	free                []uint32
-	resumable           []uint32   // slots for resumeSlots: in slotReadDone, or queued and now first in line
-	thinking            thinkQueue // closed-loop clients in their think time
-	completions         uint64     // the number of operations completed so far
+	freeSlots           []uint32
+	resumableSlots      []uint32   // slots for resumeSlots: in slotReadDone, or queued and now first in line
+	thinkingClients     thinkQueue // closed-loop clients in their think time
+	numCompleted        uint64     // the number of operations completed so far
 	wakeOn              int
 	deferredCompletions int             // completions that afterBurst will act on
 	fieldResults        []target.Result // one for each field of the workload's records; nil without fields
@@ -131,10 +131,10 @@ type requestScratch struct {
 
 // sleeper holds the timers and the channel on which a lane waits.
 type sleeper struct {
-	timer   *timer.Timer
-	precise *pace.Precise // nil if the lane sleeps on timer
-	wake    chan struct{} // capacity 1: wakes a lane that sleeps without the timer
-	tick    *time.Ticker  // ends such a sleep every maxSleep
+	timer        *timer.Timer
+	preciseTimer *pace.Precise // nil if the lane sleeps on timer
+	wake         chan struct{} // capacity 1: wakes a lane that sleeps without the timer
+	tick         *time.Ticker  // ends such a sleep every maxSleep
 }
 
 // heldOp is an operation that was drawn but could not start yet. The next attempt reuses it.
@@ -146,20 +146,20 @@ type heldOp struct {
 
 // laneStats holds the statistics of a lane's completed operations.
 type laneStats struct {
-	second      laneSecond
-	current     *laneInterval // receives the latencies of the current second
-	spare       *laneInterval // empty, for the next swapInterval
-	delivery    deliveryStats
-	gaps        gapRecorder
-	sites       siteStats
-	lateResults int64 // the number of results for operations that were already abandoned
+	second          laneSecond
+	currentInterval *laneInterval // receives the latencies of the current second
+	spareInterval   *laneInterval // empty, for the next swapInterval
+	delivery        deliveryStats
+	gaps            gapRecorder
+	sites           siteStats
+	lateResults     int64 // the number of results for operations that were already abandoned
 }
 
 // laneSecond holds a lane's counters for one second.
 type laneSecond struct {
 	peakInFlight int   // the highest number of operations in flight
 	heldBack     int64 // times that the in-flight limit or ErrFull held arrivals back
-	shed         int64 // arrivals that never started
+	shedArrivals int64 // arrivals that never started
 
 	timeline result.TimelineRow
 }
@@ -174,15 +174,15 @@ type window struct {
 // the window at once. Arrivals that cannot start within one deadline after the end are shed.
 func (l *lane) run(stop *atomic.Bool) {
 	if l.d.cfg.Precise {
-		l.precise = pace.NewPrecise(l.d.clock)
-		defer l.precise.Close()
+		l.preciseTimer = pace.NewPrecise(l.d.clock)
+		defer l.preciseTimer.Close()
 	}
 	l.issueMu.Lock() // never released at the end, so that nothing is issued afterwards
 	var lastSweep time.Duration
 	for {
 		now := l.d.clock.Now()
 		l.mu.Lock()
-		seen := l.completions
+		seen := l.numCompleted
 		l.mu.Unlock()
 		l.resumeSlots()
 		if stop.Load() && !l.stopped {
@@ -192,7 +192,7 @@ func (l *lane) run(stop *atomic.Bool) {
 			l.mu.Unlock()
 		}
 		overrun := now >= l.window.end+l.d.cfg.Deadline
-		blocked := overrun || l.exhausted()
+		blocked := overrun || l.allArrivalsIssued()
 		if !blocked {
 			blocked = !l.issueDue(now)
 		}
@@ -201,11 +201,11 @@ func (l *lane) run(stop *atomic.Bool) {
 			lastSweep = now
 			l.abandonOverdue(now)
 		}
-		if (overrun || l.exhausted()) && l.drained() {
+		if (overrun || l.allArrivalsIssued()) && l.isDrained() {
 			l.shedUnstarted()
 			return
 		}
-		if blocked || l.exhausted() {
+		if blocked || l.allArrivalsIssued() {
 			l.sleepBlocked(seen)
 			if l.sched != nil && l.nextArrival < l.window.end {
 				l.unblockedAt = l.d.clock.Now()
@@ -216,8 +216,8 @@ func (l *lane) run(stop *atomic.Bool) {
 	}
 }
 
-// exhausted reports that every arrival of the window was issued.
-func (l *lane) exhausted() bool { return l.nextArrival >= l.window.end }
+// allArrivalsIssued reports that every arrival of the window was issued.
+func (l *lane) allArrivalsIssued() bool { return l.nextArrival >= l.window.end }
 
 // issueDue issues the operations that are due at now, at most maxIssueBatch. It returns false if an
 // operation is due but cannot start until another one completes.
@@ -262,24 +262,24 @@ func (l *lane) nextClosedStart(now time.Duration) time.Duration {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.free) > 0 { // the slot was never used, or its operation could not start
+	if len(l.freeSlots) > 0 { // the slot was never used, or its operation could not start
 		return min(l.nextArrival, now)
 	}
-	r, ok := l.thinking.peek()
+	r, ok := l.thinkingClients.peek()
 	if !ok {
 		return now
 	}
 	if r.until <= now {
-		l.thinking.pop()
-		l.free = append(l.free, r.slot)
+		l.thinkingClients.pop()
+		l.freeSlots = append(l.freeSlots, r.slot)
 	}
 	return r.until
 }
 
 // sleepUntil waits until the next arrival, or until a slot can be resumed.
 func (l *lane) sleepUntil(next, now time.Duration) {
-	if l.precise != nil {
-		l.precise.Until(next)
+	if l.preciseTimer != nil {
+		l.preciseTimer.Until(next)
 		return
 	}
 	if l.timer.Arm(min(max(next-now, minSleep), maxSleep)) != nil {
@@ -288,7 +288,7 @@ func (l *lane) sleepUntil(next, now time.Duration) {
 	// The timer is armed before wakeOn is set. A completion that sees wakeOn re-arms the timer to
 	// fire at once, and this order ensures that the lane does not overwrite that.
 	l.mu.Lock()
-	if len(l.resumable) > 0 {
+	if len(l.resumableSlots) > 0 {
 		l.mu.Unlock()
 		return
 	}
@@ -304,7 +304,7 @@ func (l *lane) sleepUntil(next, now time.Duration) {
 // the timer, because a channel wakes the lane within a microsecond and without a system call.
 func (l *lane) sleepBlocked(seen uint64) {
 	l.mu.Lock()
-	if len(l.resumable) > 0 || l.completions != seen {
+	if len(l.resumableSlots) > 0 || l.numCompleted != seen {
 		l.mu.Unlock()
 		return
 	}
@@ -321,20 +321,22 @@ func (l *lane) sleepBlocked(seen uint64) {
 	l.mu.Unlock()
 }
 
-// drained reports whether no operation is in flight.
-func (l *lane) drained() bool {
+// isDrained reports whether no operation is in flight.
+func (l *lane) isDrained() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.countInFlightLocked() == 0
 }
 
 // countInFlightLocked counts the operations in flight.
-func (l *lane) countInFlightLocked() int { return len(l.slots) - len(l.free) - l.thinking.n }
+func (l *lane) countInFlightLocked() int {
+	return len(l.slots) - len(l.freeSlots) - l.thinkingClients.n
+}
 
 // drawKind picks the kind of an operation from the mix that applies at its intended start.
 func (l *lane) drawKind(intended time.Duration) workloads.Op {
 	if l.replay != nil {
-		return l.replay.request.Op
+		return l.replay.nextRequest.Op
 	}
 	for len(l.remainingMixes) > 1 && intended-l.window.measureFrom >= l.remainingMixes[1].from {
 		l.remainingMixes = l.remainingMixes[1:]
@@ -342,7 +344,7 @@ func (l *lane) drawKind(intended time.Duration) workloads.Op {
 	m := &l.remainingMixes[0]
 	u := l.rng.Float64() * 100
 	for op := range workloads.Ops {
-		if u < m.cumulative[op] {
+		if u < m.cumulativePct[op] {
 			return op
 		}
 	}
@@ -353,14 +355,14 @@ func (l *lane) drawKind(intended time.Duration) workloads.Op {
 // start until another one completes; the next call then retries it.
 func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	l.mu.Lock()
-	if len(l.free) == 0 {
+	if len(l.freeSlots) == 0 {
 		l.mu.Unlock()
 		return 0, false
 	}
-	i := l.free[len(l.free)-1]
-	l.free = l.free[:len(l.free)-1]
+	i := l.freeSlots[len(l.freeSlots)-1]
+	l.freeSlots = l.freeSlots[:len(l.freeSlots)-1]
 	l.second.peakInFlight = max(l.second.peakInFlight, l.countInFlightLocked())
-	gen, batch := l.slots[i].gen+1, l.slots[i].batch[:0]
+	gen, batch := l.slots[i].generation+1, l.slots[i].batch[:0]
 	l.mu.Unlock()
 	if l.held.kind < 0 {
 		l.held.kind = int(l.drawKind(intended))
@@ -368,15 +370,15 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 		l.held.breakdown = l.maybeSample(workloads.Op(l.held.kind))
 	}
 	s := slot{
-		kind:      workloads.Op(l.held.kind),
-		intended:  intended,
-		gen:       gen,
-		state:     slotInFlight,
-		batch:     batch,
-		breakdown: l.held.breakdown,
-		heldBack:  intended < l.unblockedAt,
-		mix:       &l.remainingMixes[0],
-		ttl:       l.d.cfg.Workload.TTL,
+		kind:       workloads.Op(l.held.kind),
+		intended:   intended,
+		generation: gen,
+		state:      slotInFlight,
+		batch:      batch,
+		breakdown:  l.held.breakdown,
+		heldBack:   intended < l.unblockedAt,
+		mix:        &l.remainingMixes[0],
+		ttl:        l.d.cfg.Workload.TTL,
 	}
 	if s.kind == workloads.ReadModifyWrite {
 		s.state = slotReading
@@ -406,8 +408,8 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 // countOffered counts an arrival as offered in the second of its intended start.
 func (l *lane) countOffered(kind workloads.Op, intended time.Duration) {
 	if t := intended - l.window.measureFrom; t >= 0 {
-		if s := int(t / time.Second); s < len(l.offered[kind]) {
-			l.offered[kind][s]++
+		if s := int(t / time.Second); s < len(l.offeredBySecond[kind]) {
+			l.offeredBySecond[kind][s]++
 		}
 	}
 }
@@ -424,7 +426,7 @@ func (l *lane) chooseKey(s *slot) {
 	case l.held.key > 0:
 		s.key = l.held.key - 1
 	case s.kind == workloads.Insert:
-		s.key = l.d.records.next.Add(1) - 1
+		s.key = l.d.records.nextInsertKey.Add(1) - 1
 	default:
 		s.key = l.nextKey(n)
 	}
@@ -474,7 +476,7 @@ func (l *lane) releaseSlot(i uint32) {
 	l.mu.Lock()
 	l.slots[i].state = slotIdle
 	l.releaseKeyLocked(l.slots[i].key)
-	l.free = append(l.free, i)
+	l.freeSlots = append(l.freeSlots, i)
 	l.mu.Unlock()
 }
 
@@ -482,7 +484,7 @@ func (l *lane) releaseSlot(i uint32) {
 // other operation has one.
 func (l *lane) prepareRequest(i uint32, s *slot) {
 	o := &l.op
-	*o = target.Op{Key: s.key, Token: uint64(s.gen)<<32 | uint64(i), Budget: l.d.cfg.Deadline, Sample: s.breakdown != nil}
+	*o = target.Op{Key: s.key, Token: uint64(s.generation)<<32 | uint64(i), Budget: l.d.cfg.Deadline, Sample: s.breakdown != nil}
 	switch {
 	case l.replay != nil:
 		l.prepareReplay(s)
@@ -491,7 +493,7 @@ func (l *lane) prepareRequest(i uint32, s *slot) {
 	case s.state == slotReading || s.kind == workloads.Get:
 		o.Kind = target.Read
 		l.updateHistory(s.key)
-		s.before, s.ackedMS = l.d.table.load(s.key)
+		s.entryBefore, s.ackedMS = l.d.table.load(s.key)
 	case s.kind == workloads.Scan:
 		o.Kind, o.ScanLen = target.Scan, 1+l.rng.IntN(l.d.cfg.Workload.ScanLength)
 	case s.kind == workloads.Delete:
@@ -504,9 +506,9 @@ func (l *lane) prepareRequest(i uint32, s *slot) {
 		l.prepareBatch(s)
 	default:
 		h := valueHeader{writer: l.d.audit.writerID, seq: s.seq, key: s.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
-		s.size = l.d.values.sizeOf(h)
+		s.size = l.d.valueGen.sizeOf(h)
 		o.Kind, o.TTL = target.Write, s.ttl
-		o.Value = l.d.values.putSized(l.buf[:s.size], h)
+		o.Value = l.d.valueGen.writeSizedValue(l.buf[:s.size], h)
 	}
 }
 
@@ -515,12 +517,12 @@ func (l *lane) prepareRequest(i uint32, s *slot) {
 func (l *lane) resumeSlots() {
 	for {
 		l.mu.Lock()
-		if len(l.resumable) == 0 {
+		if len(l.resumableSlots) == 0 {
 			l.mu.Unlock()
 			return
 		}
-		i := l.resumable[len(l.resumable)-1]
-		l.resumable = l.resumable[:len(l.resumable)-1]
+		i := l.resumableSlots[len(l.resumableSlots)-1]
+		l.resumableSlots = l.resumableSlots[:len(l.resumableSlots)-1]
 		s := &l.slots[i]
 		waited := s.state
 		s.state = slotInFlight
@@ -534,7 +536,7 @@ func (l *lane) resumeSlots() {
 		if err == target.ErrFull {
 			l.mu.Lock()
 			s.state = waited
-			l.resumable = append(l.resumable, i)
+			l.resumableSlots = append(l.resumableSlots, i)
 			l.mu.Unlock()
 			return
 		}
@@ -568,6 +570,6 @@ func (l *lane) shedUnstarted() {
 		}
 		l.held.kind = -1
 		l.recordLocked(&slot{kind: kind, intended: l.nextArrival, sent: -1}, target.Failed, l.nextArrival, 0)
-		l.second.shed++
+		l.second.shedArrivals++
 	}
 }

@@ -13,35 +13,35 @@ import (
 // maxBufferedLatencies is the number of latencies that cost about as much to record as one histogram to merge.
 const maxBufferedLatencies = 4096
 
-// recordBatch is the number of latencies beyond maxBufferedLatencies that are added to a histogram together,
+// latencyFlushBatch is the number of latencies beyond maxBufferedLatencies that are added to a histogram together,
 // so that they share their cache misses.
-const recordBatch = 256
+const latencyFlushBatch = 256
 
 // latencyBuffer are latencies in nanoseconds. Merging and resetting a histogram visits 200 KB however
 // few values it holds. For 64 lightly loaded lanes on one core, that would stall the generator for
 // 20 ms every second, so the first maxBufferedLatencies values are kept in a list.
 type latencyBuffer struct {
-	list     []int64
-	overflow *hdr.Histogram // nil until the list has been full
+	latenciesNS []int64
+	overflow    *hdr.Histogram // nil until the list has been full
 }
 
 // record adds a latency. It reports false, and adds nothing, if no histogram can hold it.
 func (s *latencyBuffer) record(d time.Duration) bool {
-	if len(s.list) < maxBufferedLatencies+recordBatch && d >= 0 && d <= result.MaxLatency {
-		s.list = append(s.list, int64(d))
+	if len(s.latenciesNS) < maxBufferedLatencies+latencyFlushBatch && d >= 0 && d <= result.MaxLatency {
+		s.latenciesNS = append(s.latenciesNS, int64(d))
 		return true
 	}
 	if s.overflow == nil {
 		s.overflow = result.NewHistogram()
 	}
-	for ; len(s.list) > maxBufferedLatencies; s.list = s.list[:len(s.list)-1] {
-		_ = s.overflow.RecordValue(s.list[len(s.list)-1]) // in range, as checked above
+	for ; len(s.latenciesNS) > maxBufferedLatencies; s.latenciesNS = s.latenciesNS[:len(s.latenciesNS)-1] {
+		_ = s.overflow.RecordValue(s.latenciesNS[len(s.latenciesNS)-1]) // in range, as checked above
 	}
 	return s.overflow.RecordValue(int64(d)) == nil
 }
 
 func (s *latencyBuffer) addTo(h *hdr.Histogram) {
-	for _, ns := range s.list {
+	for _, ns := range s.latenciesNS {
 		_ = h.RecordValue(ns) // record has checked the range
 	}
 	if s.overflow != nil && s.overflow.TotalCount() > 0 {
@@ -50,7 +50,7 @@ func (s *latencyBuffer) addTo(h *hdr.Histogram) {
 }
 
 func (s *latencyBuffer) reset() {
-	s.list = s.list[:0]
+	s.latenciesNS = s.latenciesNS[:0]
 	if s.overflow != nil && s.overflow.TotalCount() > 0 {
 		s.overflow.Reset()
 	}

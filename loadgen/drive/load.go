@@ -11,11 +11,11 @@ import (
 const (
 	// A resumable load reports a checkpoint after every hundredth of the records, within
 	// these bounds. Each checkpoint drains the pipeline.
-	minCheckpoint, maxCheckpoint = 10_000, 1_000_000
+	minCheckpointKeys, maxCheckpointKeys = 10_000, 1_000_000
 	// referenceTTL is given to one write to read the server's clock from its expiry.
 	referenceTTL = time.Hour
-	// expiryAttempts bounds the requests for a record's expiry.
-	expiryAttempts = 5
+	// maxExpiryAttempts bounds the requests for a record's expiry.
+	maxExpiryAttempts = 5
 )
 
 // Load writes records 0 to Records-1 and returns when all are acknowledged. It retries for
@@ -29,13 +29,13 @@ func (d *Driver) Load(ctx context.Context, progress func(BulkProgress)) error {
 func (d *Driver) LoadFrom(
 	ctx context.Context, from uint64, progress func(BulkProgress), checkpoint func(loaded uint64) error,
 ) error {
-	d.audit.evicted.begin()
+	d.audit.evictions.begin()
 	n := uint64(d.cfg.Workload.Records)
 	d.records.reset(n)
 	d.audit.preloaded = from > 0
 	step := n
 	if checkpoint != nil {
-		step = min(max(n/100, minCheckpoint), maxCheckpoint)
+		step = min(max(n/100, minCheckpointKeys), maxCheckpointKeys)
 	}
 	first, err := d.detectDefaultTTL(ctx)
 	from = max(from, first)
@@ -79,7 +79,7 @@ func (d *Driver) Assume() { d.records.reset(uint64(d.cfg.Workload.Records)) }
 
 // Keys returns how many keys are in use: the records and those inserted since. Any goroutine
 // may call it.
-func (d *Driver) Keys() uint64 { return d.records.next.Load() }
+func (d *Driver) Keys() uint64 { return d.records.nextInsertKey.Load() }
 
 // detectDefaultTTL measures the TTL that the server gives to records of a workload without
 // one, so that the audit does not take their expiry for data loss. It does so by writing
@@ -93,7 +93,7 @@ func (d *Driver) detectDefaultTTL(ctx context.Context) (next uint64, err error) 
 		if err = d.loadRange(ctx, 0, 1, ttl, nil); err != nil {
 			return at, false, err
 		}
-		for range expiryAttempts {
+		for range maxExpiryAttempts {
 			if at, found, err = e.Expiry(ctx, 0); err == nil {
 				break
 			}
@@ -123,11 +123,11 @@ func (d *Driver) loadRange(ctx context.Context, from, to uint64, ttl time.Durati
 	for i := range lanes {
 		j.nextKey[i], j.end[i] = from+(to-from)*i/lanes, from+(to-from)*(i+1)/lanes
 	}
-	return d.runBulk(ctx, j, d.loadBatch(), int64(to-from), progress)
+	return d.runBulk(ctx, j, d.loadBatchSize(), int64(to-from), progress)
 }
 
-// loadBatch is how many records Load writes with one operation.
-func (d *Driver) loadBatch() int {
+// loadBatchSize is how many records Load writes with one operation.
+func (d *Driver) loadBatchSize() int {
 	b, ok := d.cfg.Target.(target.Batcher)
 	if !ok || d.cfg.Workload.Fields > 0 {
 		return 1
@@ -159,7 +159,7 @@ func (j *loadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
 	it.write = j.d.table.beginWrite(it.key, false)
 	op.Kind, op.TTL = target.Write, j.ttl
 	h := valueHeader{writer: j.d.audit.writerID, seq: it.seq, key: it.key, intended: time.Now().UnixNano()}
-	op.Value = j.d.values.put(buf, h)
+	op.Value = j.d.valueGen.writeValue(buf, h)
 }
 
 func (j *loadJob) done(it *bulkItem, r *target.Result) bool {

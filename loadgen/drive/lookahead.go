@@ -5,13 +5,13 @@ import (
 	"headroom/workloads"
 )
 
-// lookahead is the number of keys that a lane chooses at a time. It is about the number of cache
+// keyLookahead is the number of keys that a lane chooses at a time. It is about the number of cache
 // misses that a core can have outstanding.
-const lookahead = 16
+const keyLookahead = 16
 
 // keyBuffer holds the keys that a lane has chosen in advance.
 type keyBuffer struct {
-	keys   [lookahead]uint64
+	keys   [keyLookahead]uint64
 	unused []uint64 // the unused part of keys
 }
 

@@ -19,8 +19,8 @@ type outcomeCounts struct {
 	sampled, withStages int64
 }
 
-// infinite returns the number of operations that no histogram holds.
-func (c *outcomeCounts) infinite() int64 { return c.failed + c.inDoubt + c.overMaxLatency }
+// numInfinite returns the number of operations that no histogram holds.
+func (c *outcomeCounts) numInfinite() int64 { return c.failed + c.inDoubt + c.overMaxLatency }
 
 func (c *outcomeCounts) add(o *outcomeCounts) {
 	c.ok += o.ok
@@ -90,7 +90,7 @@ func (c *opStats) summary() result.Operation {
 		Failed:   c.failed,
 		InDoubt:  c.inDoubt,
 		NotFound: c.notFound,
-		Response: result.Summarize(c.hist[responseHist], c.infinite()),
+		Response: result.Summarize(c.hist[responseHist], c.numInfinite()),
 		Service:  result.Summarize(c.hist[serviceHist], c.failed+c.inDoubt),
 		Lateness: result.Summarize(c.hist[lagHist], 0),
 	}
@@ -118,7 +118,7 @@ func (c *opStats) seriesRow(t int, op string) result.SeriesRow {
 
 // quantileMicros returns quantile p of one histogram in microseconds, or NaN if it has no samples.
 func (c *opStats) quantileMicros(kind int, p float64) float64 {
-	infinite := c.infinite()
+	infinite := c.numInfinite()
 	if kind == lagHist {
 		infinite = 0
 	}

@@ -13,7 +13,7 @@ import (
 // the changes that are gone as lost. It reads the keys changed after the load first, then the
 // others in random order, until budget is spent. With the audit off it does nothing.
 func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress func(BulkProgress)) error {
-	n := d.table.positions(d.Keys())
+	n := d.table.numPositions(d.Keys())
 	if !d.audit.enabled || n == 0 {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (j *readBackJob) isFirstField(id uint64) (leads, changed bool) {
 			return false, false
 		}
 	}
-	for i := field + 1; i < int(j.d.table.fields) && !changed; i++ {
+	for i := field + 1; i < int(j.d.table.fieldsPerRecord) && !changed; i++ {
 		_, changed = j.needsCheck(fieldID(key, i))
 	}
 	return true, changed
@@ -114,7 +114,7 @@ func (j *readBackJob) next(int) (uint64, bool) {
 }
 
 func (j *readBackJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
-	it.before, it.ackedMS = j.d.table.load(it.key)
+	it.entryBefore, it.ackedMS = j.d.table.load(it.key)
 	op.Kind = j.kind
 }
 
@@ -136,9 +136,9 @@ func (j *readBackJob) done(it *bulkItem, r *target.Result) bool {
 	case target.ReadCounter:
 		a.readBack.Add(1)
 	case target.Read:
-		a.checkReadBack(it.key, it.before, it.ackedMS, r, now)
+		a.checkReadBack(it.key, it.entryBefore, it.ackedMS, r, now)
 	default:
-		found := make([]target.Result, j.d.table.fields)
+		found := make([]target.Result, j.d.table.fieldsPerRecord)
 		splitFields(found, r)
 		for i := range found {
 			id := fieldID(it.key, i)

@@ -45,8 +45,8 @@ var errWaitedForKey = errors.New("timed out waiting for an earlier operation on 
 // replayer is the schedule of a lane that replays the requests for its share of the keys.
 type replayer struct {
 	*Replay
-	cursor  *trace.Cursor
-	request trace.Request // the next one to issue
+	cursor      *trace.Cursor
+	nextRequest trace.Request // the next one to issue
 	// keyQueues is nil if the target keeps the order itself. It is guarded by the lane's mutex.
 	keyQueues map[uint64]keyQueue
 }
@@ -56,7 +56,7 @@ type replayer struct {
 type keyQueue struct {
 	inFlight   int
 	writing    bool   // the operation in flight is not a get
-	waiting    int    // slots that wait, linked by slot.nextQueued
+	numWaiting int    // slots that wait, linked by slot.nextQueued
 	head, tail uint32 // the first and last of them
 }
 
@@ -80,10 +80,10 @@ func (d *Driver) newReplayer(lane, lanes int) *replayer {
 // Next implements pace.Schedule.
 func (r *replayer) Next() time.Duration {
 	var ok bool
-	if r.request, ok = r.cursor.Next(); !ok {
+	if r.nextRequest, ok = r.cursor.Next(); !ok {
 		return pace.Never
 	}
-	return r.Scale(r.request.At)
+	return r.Scale(r.nextRequest.At)
 }
 
 // scaleTTL converts a TTL of the trace to one of the replay.
@@ -121,7 +121,7 @@ var replayRequestKinds = [...][workloads.Ops]target.Kind{
 
 // fillSlot gives a slot the key, size, TTL and fields of the next request.
 func (r *replayer) fillSlot(s *slot) {
-	q := &r.request
+	q := &r.nextRequest
 	s.key, s.size = uint64(q.Key), int(q.Size)
 	s.ttl, s.keepTTL = r.scaleTTL(q.TTL), q.KeepTTL
 	s.requestKind = replayRequestKinds[q.Shape][q.Op]
@@ -150,10 +150,10 @@ func (l *lane) prepareReplay(s *slot) {
 	}
 	h := valueHeader{writer: l.d.audit.writerID, seq: s.seq, key: s.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
 	if o.Kind == target.Write {
-		o.Value = l.d.values.putSized(l.buf[:s.size], h)
+		o.Value = l.d.valueGen.writeSizedValue(l.buf[:s.size], h)
 		return
 	}
-	l.batch.fields = l.d.values.putFields(l.batch.fields[:0], l.buf, h, s.batch)
+	l.batch.fields = l.d.valueGen.putFields(l.batch.fields[:0], l.buf, h, s.batch)
 	o.Fields = l.batch.fields
 }
 
@@ -165,16 +165,16 @@ func (l *lane) acquireKeyLocked(i uint32) bool {
 	}
 	s := &l.slots[i]
 	q := l.replay.keyQueues[s.key]
-	if q.waiting == 0 && q.admits(s.kind) {
+	if q.numWaiting == 0 && q.admits(s.kind) {
 		q.start(s.kind)
 	} else {
-		if q.waiting == 0 {
+		if q.numWaiting == 0 {
 			q.head = i
 		} else {
 			l.slots[q.tail].nextQueued = i
 		}
 		q.tail = i
-		q.waiting++
+		q.numWaiting++
 		s.state, s.heldBack = slotQueued, true
 	}
 	l.replay.keyQueues[s.key] = q
@@ -188,10 +188,10 @@ func (l *lane) releaseKeyLocked(key uint64) {
 	}
 	q := l.replay.keyQueues[key]
 	q.inFlight--
-	for ; q.waiting > 0 && q.admits(l.slots[q.head].kind); q.waiting-- {
+	for ; q.numWaiting > 0 && q.admits(l.slots[q.head].kind); q.numWaiting-- {
 		s := &l.slots[q.head]
 		q.start(s.kind)
-		l.resumable = append(l.resumable, q.head)
+		l.resumableSlots = append(l.resumableSlots, q.head)
 		q.head = s.nextQueued
 	}
 	if q.inFlight == 0 {
@@ -220,7 +220,7 @@ func (l *lane) dequeueLocked(i uint32, s *slot) bool {
 func (d *Driver) Preload(ctx context.Context, progress func(BulkProgress)) error {
 	d.Assume()
 	n, began := d.cfg.Replay.Trace.Info.Preloaded, d.clock.Now()
-	if err := d.runPreload(ctx, &preloadJob{}, d.loadBatch(), n, progress); err != nil {
+	if err := d.runPreload(ctx, &preloadJob{}, d.loadBatchSize(), n, progress); err != nil {
 		return fmt.Errorf("preload %d records: %w", n, err)
 	}
 	d.preloadDuration = d.clock.Now() - began
@@ -297,11 +297,11 @@ func (j *preloadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
 		}
 		op.TTL = j.d.cfg.Replay.scaleTTL(q.TTL) + max(0, j.start-j.d.clock.Now())
 	case q.Shape == trace.Hash:
-		op.Kind, op.Fields = target.WriteHash, j.d.values.putFields(op.Fields, buf, h, appendFields(nil, &q))
+		op.Kind, op.Fields = target.WriteHash, j.d.valueGen.putFields(op.Fields, buf, h, appendFields(nil, &q))
 	case q.Shape == trace.Counter:
 		op.Kind = target.WriteCounter
 	default:
-		op.Kind, op.Value = target.Write, j.d.values.putSized(buf[:max(q.Size, 1)], h)
+		op.Kind, op.Value = target.Write, j.d.valueGen.writeSizedValue(buf[:max(q.Size, 1)], h)
 	}
 }
 

@@ -104,7 +104,7 @@ type Report struct {
 // owns the histograms.
 func (r *Report) LaneLogs() (list []*hdr.Histogram) {
 	for _, l := range r.lanes {
-		list = append(list, l.lag)
+		list = append(list, l.schedulingLag)
 	}
 	return list
 }
@@ -125,7 +125,7 @@ func (r *Report) GapAround(at time.Duration) Gap {
 // Run drives the warm-up and the measured phase. If ctx ends early, Run reports the measurements so
 // far with Interrupted set, and no error. sink and progress may be nil; progress must be quick.
 func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*Report, error) {
-	d.audit.evicted.begin()
+	d.audit.evictions.begin()
 	start := d.clock.Now()
 	w := window{start: start, measureFrom: start + d.cfg.Warmup, end: start + d.cfg.Warmup + d.cfg.Duration}
 	if err := CheckAuditedLength(w.end); err != nil && d.audit.enabled {
@@ -163,7 +163,7 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 		close(done)
 	}()
 	c := newCollector(d, r, w)
-	c.sink, c.progress = sink, progress
+	c.sink, c.onProgress = sink, progress
 	c.collect(done)
 	c.finish()
 	for _, l := range r.lanes {

@@ -64,5 +64,5 @@ func PauseVerdicts(s *result.Summary, timeline []result.TimelineRow) []result.Ve
 	}
 	v.add(result.RuleGeneratorLimited, level, "the generator was stopped or starved of CPU for %.1f of %.1f s",
 		sum.Seconds(), s.DurationSec)
-	return v.list
+	return v.verdicts
 }

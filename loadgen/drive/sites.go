@@ -19,10 +19,10 @@ const SiteLead = time.Second
 
 // siteStats holds a lane's statistics in a run with several sites. It is guarded by lane.mu.
 type siteStats struct {
-	clientSite int           // the site of the lane's client; zero if the run has no sites
-	until      time.Duration // latencies are recorded for operations intended before this time of the measured phase
-	seconds    []siteSecond  // indexed by the second of the intended start
-	histograms map[siteOp]*hdr.Histogram
+	clientSite  int           // the site of the lane's client; zero if the run has no sites
+	recordUntil time.Duration // latencies are recorded for operations intended before this time of the measured phase
+	seconds     []siteSecond  // indexed by the second of the intended start
+	histograms  map[siteOp]*hdr.Histogram
 }
 
 type siteSecond struct {
@@ -45,9 +45,9 @@ func newSiteStats(targetLane target.Lane, w window, faults []time.Duration) (s s
 		return s
 	}
 	length := w.end - w.measureFrom
-	s.until = length
+	s.recordUntil = length
 	for _, at := range faults {
-		s.until = min(s.until, at-SiteLead)
+		s.recordUntil = min(s.recordUntil, at-SiteLead)
 	}
 	s.seconds = make([]siteSecond, length/time.Second+1)
 	s.histograms = map[siteOp]*hdr.Histogram{}
@@ -71,7 +71,7 @@ func (s *siteStats) record(op workloads.Op, node int, out target.Outcome, intend
 	default:
 		x.ok++
 		x.maxOKLatency = max(x.maxOKLatency, wait)
-		if intended < s.until && node > 0 {
+		if intended < s.recordUntil && node > 0 {
 			h := s.histograms[siteOp{node, op}]
 			if h == nil {
 				h = result.NewHistogram()

@@ -11,9 +11,9 @@ import (
 
 // stageMix is the operation mix that applies from a given time of the measured phase.
 type stageMix struct {
-	from       time.Duration
-	cumulative [workloads.Ops]float64 // the cumulative share in percent, up to and including each operation
-	lastOp     workloads.Op           // the last operation with a share, which gets the rounding remainder
+	from          time.Duration
+	cumulativePct [workloads.Ops]float64 // the cumulative share in percent, up to and including each operation
+	lastOp        workloads.Op           // the last operation with a share, which gets the rounding remainder
 	// delivered counts the measured operations that succeeded; guarded by the lane's mutex.
 	delivered [workloads.Ops]int64
 }
@@ -25,7 +25,7 @@ func (d *Driver) stageMixes(length time.Duration) []stageMix {
 		m, sum := stageMix{from: s.From}, 0.0
 		for op, part := range s.Mix {
 			sum += part
-			m.cumulative[op] = sum
+			m.cumulativePct[op] = sum
 			if part > 0 {
 				m.lastOp = workloads.Op(op)
 			}

@@ -31,9 +31,9 @@ const (
 	valueMagic    = 0x31765248
 	fillBlockSize = 4 << 10
 	// Filler is cut from a pool, because drawing it would cost 1 ns per 2 bytes. The pool exceeds the
-	// largest value by poolSpare, so that no value repeats itself, and is otherwise small enough to
+	// largest value by poolSpareBytes, so that no value repeats itself, and is otherwise small enough to
 	// stay in the processor's cache.
-	poolSpare, maxPool = 16 << 10, 4 << 20
+	poolSpareBytes, maxPoolBytes = 16 << 10, 4 << 20
 	// compressedHeaderSize is the measured size of a header that zstd compresses together with other headers:
 	// the checksum and the low bytes of the time, key and sequence remain. compressedSeamSize is the compressed
 	// size of the boundary between the two parts of a block.
@@ -53,29 +53,29 @@ type valueHeader struct {
 
 // valueGenerator generates values. It does not change after newValueGenerator.
 type valueGenerator struct {
-	pool  []byte
-	size  workloads.Size
-	ratio float64
+	fillerPool       []byte
+	size             workloads.Size
+	compressionRatio float64
 }
 
 func newValueGenerator(w *workloads.Workload, seed uint64) *valueGenerator {
 	f := &valueGenerator{
-		pool:  make([]byte, min(maxPool, w.ValueSize.Max&^7+poolSpare)),
-		size:  w.ValueSize,
-		ratio: w.CompressionRatio,
+		fillerPool:       make([]byte, min(maxPoolBytes, w.ValueSize.Max&^7+poolSpareBytes)),
+		size:             w.ValueSize,
+		compressionRatio: w.CompressionRatio,
 	}
 	rng := rand.NewPCG(seed, 0x6a09e667f3bcc908)
-	for i := 0; i+8 <= len(f.pool); i += 8 {
-		binary.LittleEndian.PutUint64(f.pool[i:], rng.Uint64())
+	for i := 0; i+8 <= len(f.fillerPool); i += 8 {
+		binary.LittleEndian.PutUint64(f.fillerPool[i:], rng.Uint64())
 	}
 	return f
 }
 
-// put writes the value for h into buf, which must fit the largest value, and returns it. A value
+// writeValue writes the value for h into buf, which must fit the largest value, and returns it. A value
 // shorter than the header cannot be audited. It begins with a tag derived from its key, so that
 // Generated recognises it.
-func (f *valueGenerator) put(buf []byte, h valueHeader) []byte {
-	return f.putSized(buf[:f.sizeOf(h)], h)
+func (f *valueGenerator) writeValue(buf []byte, h valueHeader) []byte {
+	return f.writeSizedValue(buf[:f.sizeOf(h)], h)
 }
 
 // seed returns the number from which the size and the filler of a value are derived.
@@ -84,16 +84,16 @@ func (h valueHeader) seed() uint64 { return splitMix64(h.key ^ uint64(h.seq)<<40
 // sizeOf returns the size that the workload gives the value for h.
 func (f *valueGenerator) sizeOf(h valueHeader) int { return f.size.At(splitMix64(h.seed())) }
 
-// putSized is put for a value that fills buf.
-func (f *valueGenerator) putSized(buf []byte, h valueHeader) []byte {
+// writeSizedValue is put for a value that fills buf.
+func (f *valueGenerator) writeSizedValue(buf []byte, h valueHeader) []byte {
 	word := h.seed()
 	if len(buf) < headerSize {
-		f.fill(buf, word, float64(len(buf))/f.ratio)
+		f.fill(buf, word, float64(len(buf))/f.compressionRatio)
 		tag := shortTag(h.key)
 		copy(buf, tag[:])
 		return buf
 	}
-	f.fill(buf[headerSize:], word, float64(len(buf))/f.ratio-compressedHeaderSize)
+	f.fill(buf[headerSize:], word, float64(len(buf))/f.compressionRatio-compressedHeaderSize)
 	writeHeader(buf, h)
 	return buf
 }
@@ -131,10 +131,10 @@ func writeHeader(buf []byte, h valueHeader) {
 // fill fills buf with data that compresses to about dense bytes.
 func (f *valueGenerator) fill(buf []byte, word uint64, dense float64) {
 	share := 1.0
-	if f.ratio > 1 {
+	if f.compressionRatio > 1 {
 		share = max(0, dense/float64(max(len(buf), 1)))
 	}
-	from := word % uint64(len(f.pool)-fillBlockSize) &^ 7
+	from := word % uint64(len(f.fillerPool)-fillBlockSize) &^ 7
 	for len(buf) > 0 {
 		block := buf[:min(fillBlockSize, len(buf))]
 		buf = buf[len(block):]
@@ -143,8 +143,8 @@ func (f *valueGenerator) fill(buf []byte, word uint64, dense float64) {
 			random = max(0, int(share*float64(len(block)))-compressedSeamSize)
 		}
 		fillWithWord(block, word)
-		subtle.XORBytes(block, block[:random], f.pool[from:])
-		from = (from + fillBlockSize) % uint64(len(f.pool)-fillBlockSize) &^ 7
+		subtle.XORBytes(block, block[:random], f.fillerPool[from:])
+		from = (from + fillBlockSize) % uint64(len(f.fillerPool)-fillBlockSize) &^ 7
 	}
 }
 

@@ -61,7 +61,7 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	s.GoodputOpsPerSec = s.AchievedOpsPerSec
 	s.NothingFromSec = r.silenceStart()
 	for i, limit := range d.cfg.SLO {
-		s.SLO = append(s.SLO, testLimit(limit, r.SLO[i]))
+		s.SLO = append(s.SLO, evaluateLatencyLimit(limit, r.SLO[i]))
 		if good := r.SLO[i].Samples - r.SLO[i].Beyond; limit.Op == AllOps && s.DurationSec > 0 {
 			s.GoodputOpsPerSec = min(s.GoodputOpsPerSec, float64(good)/s.DurationSec)
 		}
@@ -91,13 +91,13 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 // Tests evaluates each limit with its counts.
 func Tests(limits []result.Limit, counts []SLOCount) (list []result.LimitTest) {
 	for i, limit := range limits {
-		list = append(list, testLimit(limit, counts[i]))
+		list = append(list, evaluateLatencyLimit(limit, counts[i]))
 	}
 	return list
 }
 
-// testLimit evaluates a latency limit by the share of operations that exceeded it.
-func testLimit(limit result.Limit, n SLOCount) result.LimitTest {
+// evaluateLatencyLimit evaluates a latency limit by the share of operations that exceeded it.
+func evaluateLatencyLimit(limit result.Limit, n SLOCount) result.LimitTest {
 	t := result.LimitTest{Limit: limit, Samples: n.Samples, Beyond: n.Beyond, Outcome: result.Holds}
 	switch {
 	case n.Samples == 0:
@@ -141,7 +141,7 @@ func (r *Report) littleResidual() *float64 {
 // Verdicts evaluates a finished summary against the rules in package result. errors counts the
 // driver's errors by text.
 func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
-	v := &verdictBuilder{summary: s, list: []result.Verdict{}}
+	v := &verdictBuilder{summary: s, verdicts: []result.Verdict{}}
 	v.checkEmpty()
 	v.checkAudit()
 	v.checkDelivered()
@@ -171,17 +171,17 @@ func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
 	if s.Interrupted {
 		v.add(result.RuleInterrupted, result.Warn, "stopped after %.1f s", s.DurationSec)
 	}
-	return v.list
+	return v.verdicts
 }
 
 // verdictBuilder collects the verdicts on one summary.
 type verdictBuilder struct {
-	summary *result.Summary
-	list    []result.Verdict
+	summary  *result.Summary
+	verdicts []result.Verdict
 }
 
 func (v *verdictBuilder) add(rule result.Rule, level result.Level, format string, args ...any) {
-	v.list = append(v.list, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
+	v.verdicts = append(v.verdicts, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
 }
 
 // checkSLO reports whether each latency limit was met.

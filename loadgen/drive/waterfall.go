@@ -13,9 +13,9 @@ import (
 const (
 	// NoWaterfall as Config.Waterfall samples nothing.
 	NoWaterfall = -1
-	// waterfallRate is how many operations of each kind are sampled per second if Config.Waterfall
+	// waterfallSamplesPerSec is how many operations of each kind are sampled per second if Config.Waterfall
 	// is zero. That gives 500 samples in five seconds, enough for the breakdown of p99.
-	waterfallRate = 100
+	waterfallSamplesPerSec = 100
 	// minWaterfallInterval and maxWaterfallInterval bound the resulting sampling interval: between one in 10 and one
 	// in 1000 operations. A sample costs the generator and the node about a microsecond each.
 	minWaterfallInterval, maxWaterfallInterval = 10, 1000
@@ -26,9 +26,9 @@ const (
 
 // breakdown collects the latency breakdown of one sampled operation.
 type breakdown struct {
-	stages     target.Stages // the sum over the operation's requests
-	requests   int           // the number of requests
-	withStages int           // the number of requests whose stages the target reported
+	stages      target.Stages // the sum over the operation's requests
+	numRequests int           // the number of requests
+	withStages  int           // the number of requests whose stages the target reported
 }
 
 // waterfall gathers the sampled operations of one Run.
@@ -36,15 +36,15 @@ type waterfall struct {
 	intervals [workloads.Ops]int // the sampling interval of each kind, in operations; zero samples none
 	start     time.Duration      // start of the measured phase
 
-	mu    sync.Mutex // guards all below; taken after lane.mu
-	kinds [workloads.Ops]sampleSet
+	mu            sync.Mutex // guards all below; taken after lane.mu
+	samplesByKind [workloads.Ops]sampleSet
 }
 
 // sampleSet holds the samples of one kind of operation.
 type sampleSet struct {
 	sampled, withStages int64
 	stride              int64 // one in this many complete samples is kept
-	list                []result.StageSample
+	samples             []result.StageSample
 }
 
 // newWaterfall decides how often each kind is sampled in a run whose measured
@@ -62,7 +62,7 @@ func (d *Driver) newWaterfall(opened, length time.Duration) *waterfall {
 		}
 		w.intervals[op] = d.cfg.Waterfall
 		if w.intervals[op] == 0 {
-			w.intervals[op] = waterfallInterval(d.cfg.peakRate() * mix.share(op) / 100)
+			w.intervals[op] = waterfallInterval(d.cfg.peakRate() * mix.sharePct(op) / 100)
 		}
 	}
 	return w
@@ -73,7 +73,7 @@ func waterfallInterval(rate float64) int {
 	if rate <= 0 {
 		return maxWaterfallInterval
 	}
-	return min(max(int(rate/waterfallRate), minWaterfallInterval), maxWaterfallInterval)
+	return min(max(int(rate/waterfallSamplesPerSec), minWaterfallInterval), maxWaterfallInterval)
 }
 
 // peakRate is the highest rate of an open loop, zero for a closed one.
@@ -84,12 +84,12 @@ func (c *Config) peakRate() float64 {
 	return c.peakOrMeanRate()
 }
 
-// share returns an operation's share of the mix in percent.
-func (m *stageMix) share(op workloads.Op) float64 {
+// sharePct returns an operation's share of the mix in percent.
+func (m *stageMix) sharePct(op workloads.Op) float64 {
 	if op == 0 {
-		return m.cumulative[0]
+		return m.cumulativePct[0]
 	}
-	return m.cumulative[op] - m.cumulative[op-1]
+	return m.cumulativePct[op] - m.cumulativePct[op-1]
 }
 
 // maybeSample returns a new sample if the lane's next operation of this kind is sampled, or nil.
@@ -98,17 +98,17 @@ func (l *lane) maybeSample(kind workloads.Op) *breakdown {
 	if every == 0 {
 		return nil
 	}
-	l.sinceSample[kind]++
-	if l.sinceSample[kind] < every {
+	l.opsSinceSample[kind]++
+	if l.opsSinceSample[kind] < every {
 		return nil
 	}
-	l.sinceSample[kind] = 0
+	l.opsSinceSample[kind] = 0
 	return &breakdown{}
 }
 
 // add adds the stages of one request. t is nil if the target did not report them.
 func (s *breakdown) add(t *target.Stages) {
-	s.requests++
+	s.numRequests++
 	if t == nil {
 		return
 	}
@@ -124,9 +124,9 @@ func (s *breakdown) add(t *target.Stages) {
 func (w *waterfall) record(s *slot, answered bool, now time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	k := &w.kinds[s.kind]
+	k := &w.samplesByKind[s.kind]
 	k.sampled++
-	if !answered || s.breakdown.withStages < s.breakdown.requests || s.sent < 0 {
+	if !answered || s.breakdown.withStages < s.breakdown.numRequests || s.sent < 0 {
 		return false
 	}
 	k.withStages++
@@ -140,19 +140,19 @@ func (w *waterfall) record(s *slot, answered bool, now time.Duration) bool {
 	for i, d := range s.breakdown.stages.D {
 		x.StagesUS[1+i] = micros(d)
 	}
-	k.list = append(k.list, x)
-	if len(k.list) >= maxWaterfallSamples {
-		k.thin()
+	k.samples = append(k.samples, x)
+	if len(k.samples) >= maxWaterfallSamples {
+		k.halveSamples()
 	}
 	return true
 }
 
-// thin drops every other sample, and halves the share of later samples that are kept.
-func (k *sampleSet) thin() {
-	for i := range len(k.list) / 2 {
-		k.list[i] = k.list[2*i+1]
+// halveSamples drops every other sample, and halves the share of later samples that are kept.
+func (k *sampleSet) halveSamples() {
+	for i := range len(k.samples) / 2 {
+		k.samples[i] = k.samples[2*i+1]
 	}
-	k.list = k.list[:len(k.list)/2]
+	k.samples = k.samples[:len(k.samples)/2]
 	k.stride *= 2
 }
 
@@ -164,15 +164,15 @@ func (w *waterfall) report() ([]result.StageSample, *result.Stages) {
 	defer w.mu.Unlock()
 	var list []result.StageSample
 	out := &result.Stages{Operations: map[string]result.StageSummary{}}
-	for op := range w.kinds {
-		k := &w.kinds[op]
+	for op := range w.samplesByKind {
+		k := &w.samplesByKind[op]
 		if k.sampled == 0 {
 			continue
 		}
-		sum := result.SummarizeStages(k.list)
+		sum := result.SummarizeStages(k.samples)
 		sum.Every, sum.Asked, sum.Answered = w.intervals[op], k.sampled, k.withStages
 		out.Operations[workloads.Op(op).String()] = sum
-		list = append(list, k.list...)
+		list = append(list, k.samples...)
 	}
 	if len(out.Operations) == 0 {
 		return nil, nil

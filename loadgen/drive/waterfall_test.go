@@ -73,7 +73,7 @@ func TestStagesHaveOneNameEach(t *testing.T) {
 
 func TestSamplesStayBoundedAndEven(t *testing.T) {
 	w := &waterfall{}
-	x := &breakdown{requests: 1, withStages: 1}
+	x := &breakdown{numRequests: 1, withStages: 1}
 	const n = 5*maxWaterfallSamples + 3
 	for i := range n {
 		w.record(&slot{kind: workloads.Get, breakdown: x, intended: time.Duration(i), sent: time.Duration(i)}, true, time.Duration(2*i))
@@ -110,7 +110,7 @@ func TestALateTickOfTheWarmUpLosesNoOperation(t *testing.T) {
 	r.lanes = []*lane{l}
 	defer r.closeLanes()
 	c := newCollector(d, r, w)
-	l.current[workloads.Get].record(target.OK, time.Millisecond, time.Millisecond, 0) // of second 0
+	l.currentInterval[workloads.Get].record(target.OK, time.Millisecond, time.Millisecond, 0) // of second 0
 	c.closeSecond(-1)
 	c.closeSecond(0)
 	c.finish()

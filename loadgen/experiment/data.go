@@ -123,11 +123,11 @@ func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err erro
 			operations = 0
 		}
 		l.obs.Logf("the generator writes only to %s (--key-space)", o.targetWithKeySpace().DescribeKeySpace())
-		if l.data, err = l.openData(ctx, o.targetWithKeySpace(), l.Target, operations); err != nil {
+		if l.dataSet, err = l.openData(ctx, o.targetWithKeySpace(), l.Target, operations); err != nil {
 			return err
 		}
 		if o.NoLoad {
-			return l.data.Reuse(ctx, l.Driver)
+			return l.dataSet.Reuse(ctx, l.Driver)
 		}
 	}
 	began, records := time.Now(), o.Workload.Records
@@ -138,17 +138,17 @@ func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err erro
 	switch {
 	case o.Replay != nil:
 		records, err = l.preload(ctx)
-	case l.data == nil:
+	case l.dataSet == nil:
 		err = l.Driver.Load(ctx, l.obs.Bulk("load"))
 	default:
-		records, err = l.data.Load(ctx, l.Driver, loadOnly)
+		records, err = l.dataSet.Load(ctx, l.Driver, loadOnly)
 	}
 	if err != nil || records == 0 {
 		return err
 	}
 	took := time.Since(began)
-	if l.data != nil {
-		took = l.data.LoadTime()
+	if l.dataSet != nil {
+		took = l.dataSet.LoadTime()
 	}
 	l.LoadSec, l.loadedRecords = took.Seconds(), records
 	l.setMeter(result.MeterLoad, int64(took))
@@ -158,10 +158,10 @@ func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err erro
 }
 
 func (l *localMachine) dataVerdicts() []result.Verdict {
-	if l.data == nil {
+	if l.dataSet == nil {
 		return nil
 	}
-	return l.data.Verdicts(l.Driver, l.Spec.cleanCommand())
+	return l.dataSet.Verdicts(l.Driver, l.Spec.cleanCommand())
 }
 
 // LogData logs which data remains on the target. It is for commands that print no verdicts.
@@ -175,20 +175,20 @@ func (s *Session) LogData() {
 
 // restoreManifest lets the clean command find the session's records on a target that lost data.
 func (l *localMachine) restoreManifest() {
-	if l.data == nil {
+	if l.dataSet == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), restoreTimeout)
 	defer cancel()
-	_ = l.data.RestoreManifest(ctx) // the target may be down; Clean also works without a manifest
+	_ = l.dataSet.RestoreManifest(ctx) // the target may be down; Clean also works without a manifest
 }
 
 // watch stops the load before it fills a shared target.
 func (l *localMachine) watch(ctx context.Context) (_ context.Context, stop func() error) {
-	if l.data == nil {
+	if l.dataSet == nil {
 		return ctx, func() error { return nil }
 	}
-	return l.data.Watch(ctx, l.Driver)
+	return l.dataSet.Watch(ctx, l.Driver)
 }
 
 // Load loads the workload's records into a running database without measuring. It resumes an
@@ -242,13 +242,13 @@ func Clean(ctx context.Context, spec *Spec, obs Observer) (list []Cleaned, err e
 		return err
 	}
 	err = clean(spec.targetWithKeySpace(), true)
-	for i := 0; err == nil && spec.Shard == nil && i < max(shards, probedShards); i++ {
+	for i := 0; err == nil && spec.Shard == nil && i < max(shards, numProbedShards); i++ {
 		shard := spec.Target.Shard(i)
 		err = clean(&shard, i < shards)
 	}
 	return list, err
 }
 
-// probedShards is how many shards Clean checks for a manifest, which names the number of
+// numProbedShards is how many shards Clean checks for a manifest, which names the number of
 // shards. The first shards may not have run, or may have been cleaned already.
-const probedShards = 4
+const numProbedShards = 4

@@ -20,9 +20,9 @@ const (
 	drainTimeout = time.Minute
 )
 
-// deviceReads sets the run's device reads per get and returns the verdict on that ratio. It must
+// setDeviceReads sets the run's device reads per get and returns the verdict on that ratio. It must
 // be called before the recorder is flushed.
-func (t *Trial) deviceReads(zero time.Time) []result.Verdict {
+func (t *Trial) setDeviceReads(zero time.Time) []result.Verdict {
 	m := &t.Summary
 	if m.DeviceReadsPerGet = result.DeviceReadsPerGet(t.rec.deviceSamples(zero), m); m.DeviceReadsPerGet == nil {
 		return nil

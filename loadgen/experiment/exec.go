@@ -21,8 +21,8 @@ import (
 const (
 	// maxCommandOutput bounds the output of a failed command that its verdict quotes.
 	maxCommandOutput = 500
-	// commandGrace is how long a command has to exit after SIGTERM.
-	commandGrace = 5 * time.Second
+	// commandGracePeriod is how long a command has to exit after SIGTERM.
+	commandGracePeriod = 5 * time.Second
 )
 
 // AddUserFaults is AddFaults for the --fault flag, which also accepts "exec COMMAND @20s".
@@ -69,7 +69,7 @@ type execFault struct {
 
 // startCommand starts an exec fault and does not wait for it, so later faults stay on time.
 func (t *Trial) startCommand(f testbed.Fault) {
-	c := &execFault{number: len(t.commands) + 1, cmd: exec.Command("/bin/sh", "-c", f.Command), done: make(chan error, 1)}
+	c := &execFault{number: len(t.runningCommands) + 1, cmd: exec.Command("/bin/sh", "-c", f.Command), done: make(chan error, 1)}
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	at := t.Driver.Clock().Now()
 	var err error
@@ -85,19 +85,19 @@ func (t *Trial) startCommand(f testbed.Fault) {
 		return
 	}
 	go func() { c.done <- c.cmd.Wait() }()
-	t.commands = append(t.commands, c)
+	t.runningCommands = append(t.runningCommands, c)
 	name := fmt.Sprint("command", c.number) // the text may hold a password
-	t.rec.event(t.Driver.Clock().Wall(at), result.EventFault, name, string(f.Action))
+	t.rec.recordEvent(t.Driver.Clock().Wall(at), result.EventFault, name, string(f.Action))
 	t.obs.Logf("%s %s", f.Action, name)
-	t.faults = append(t.faults, injectedFault{fault: f, nodes: []string{name}, at: at, index: -1})
+	t.faults = append(t.faults, injectedFault{fault: f, nodes: []string{name}, at: at, watcherIndex: -1})
 }
 
 // awaitCommands waits for the exec faults, which may still have to undo something. It
 // terminates those that outlast Spec.Settle or ctx.
 func (t *Trial) awaitCommands(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, max(t.Spec.Settle, commandGrace))
+	ctx, cancel := context.WithTimeout(ctx, max(t.Spec.Settle, commandGracePeriod))
 	defer cancel()
-	for _, c := range t.commands {
+	for _, c := range t.runningCommands {
 		if len(c.done) == 0 {
 			t.obs.Statusf("waiting for exec command%d", c.number)
 		}
@@ -106,7 +106,7 @@ func (t *Trial) awaitCommands(ctx context.Context) {
 		}
 		c.output.Close()
 	}
-	t.commands = nil
+	t.runningCommands = nil
 }
 
 func (c *execFault) wait(ctx context.Context) error {
@@ -120,7 +120,7 @@ func (c *execFault) wait(ctx context.Context) error {
 	}
 	group := -c.cmd.Process.Pid
 	_ = syscall.Kill(group, syscall.SIGTERM) // it may have exited meanwhile
-	kill := time.AfterFunc(commandGrace, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
+	kill := time.AfterFunc(commandGracePeriod, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
 	defer kill.Stop()
 	<-c.done
 	return errors.New("it was still running after the run and was terminated")

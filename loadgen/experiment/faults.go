@@ -16,10 +16,10 @@ import (
 
 // injectedFault records a fault that was injected.
 type injectedFault struct {
-	fault testbed.Fault
-	nodes []string
-	at    time.Duration // on the driver's clock
-	index int           // index into the watcher's faults; -1 for an exec fault
+	fault        testbed.Fault
+	nodes        []string
+	at           time.Duration // on the driver's clock
+	watcherIndex int           // index into the watcher's faults; -1 for an exec fault
 }
 
 // scheduledFaults returns the FaultFunc of the Spec's fault schedule, or nil if it has none.
@@ -57,7 +57,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 // Inject injects a fault now and records it. It returns the affected nodes.
 func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []string {
 	out := testbed.Injection{At: time.Now()}
-	linked := t.pair != nil && t.pair.Of(f) != t.Cluster
+	linked := t.clusterPair != nil && t.clusterPair.Of(f) != t.Cluster
 	var err error
 	switch {
 	case linked:
@@ -73,20 +73,20 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 		t.obs.Logf("fault %v: %v", f, err)
 		t.faultVerdicts = append(t.faultVerdicts, result.Verdict{Rule: result.RuleFault, Level: result.Fail,
 			Text: string(f.Action) + " " + f.Node + " was not possible: " + err.Error()})
-		t.rec.event(out.At, result.EventFault, f.Node, string(f.Action)+" was not possible: "+err.Error())
+		t.rec.recordEvent(out.At, result.EventFault, f.Node, string(f.Action)+" was not possible: "+err.Error())
 	}
 	if len(out.Nodes) == 0 || linked {
 		return out.Nodes
 	}
 	for _, n := range out.Nodes {
-		t.rec.event(out.At, result.EventFault, n, string(f.Action))
+		t.rec.recordEvent(out.At, result.EventFault, n, string(f.Action))
 	}
 	t.obs.Logf("%s %s", f.Action, strings.Join(out.Nodes, " "))
 	t.faults = append(t.faults, injectedFault{
-		fault: f,
-		nodes: out.Nodes,
-		at:    t.Driver.Clock().Since(out.At),
-		index: len(t.Watcher.Faults()),
+		fault:        f,
+		nodes:        out.Nodes,
+		at:           t.Driver.Clock().Since(out.At),
+		watcherIndex: len(t.Watcher.Faults()),
 	})
 	t.Watcher.Faulted(f.Action, out.Nodes, out.At)
 	return out.Nodes
@@ -167,8 +167,8 @@ func (t *Trial) faultResults(report *drive.Report) []result.Fault {
 			out.GapMS = new(float64(g.Worst.Microseconds()) / 1000)
 		}
 		var o testbed.Observed
-		if f.index >= 0 {
-			o = observed[f.index]
+		if f.watcherIndex >= 0 {
+			o = observed[f.watcherIndex]
 		}
 		if o.OneView > 0 {
 			out.OneViewMS = new(float64(o.OneView.Microseconds()) / 1000)
@@ -186,7 +186,7 @@ func (t *Trial) faultResults(report *drive.Report) []result.Fault {
 // recordSettled records the time at which the cluster reached a state after the i-th fault of the run.
 func (t *Trial) recordSettled(f injectedFault, i int, state result.SettledState, after time.Duration) {
 	text := result.SettledText(state, i, string(f.fault.Action), f.nodes)
-	t.rec.event(t.Driver.Clock().Wall(f.at+after), result.EventSettled, "", text)
+	t.rec.recordEvent(t.Driver.Clock().Wall(f.at+after), result.EventSettled, "", text)
 }
 
 // faultTimes returns the times of the injected faults since the start of the measured phase.

@@ -25,7 +25,7 @@ import (
 type fleet struct {
 	*Session
 	hosts             *host.Fleet      // nil before reserve
-	profile           *pace.Profile    // the rate profile that was last sent to the generators
+	rateProfile       *pace.Profile    // the rate profile that was last sent to the generators
 	audits            []result.Audit   // the last audit of each generator
 	preflightWarnings []result.Verdict // the warnings of the preflight check
 
@@ -86,7 +86,7 @@ func (f *fleet) connect(context.Context) (err error) {
 		small.Keys.Distribution = keys.Hotspot
 	}
 	cfg.Workload, cfg.NoAudit = &small, true
-	f.profile = f.Spec.Profile
+	f.rateProfile = f.Spec.Profile
 	f.Driver, err = drive.New(cfg)
 	return err
 }

@@ -32,7 +32,7 @@ type fleetMeasurement struct {
 	fleet  *fleet
 	report *drive.Report
 
-	waits     map[int64]result.Wait // the sum of all generators, by millisecond of the measured phase
+	waitsByMS map[int64]result.Wait // the sum of all generators, by millisecond of the measured phase
 	shards    []*result.Run         // the generators' runs
 	alignment []result.Verdict      // how well their measured phases are aligned
 }
@@ -42,9 +42,9 @@ func (f *fleet) newMeasurement(t *Trial) measurement { return &fleetMeasurement{
 func (m *fleetMeasurement) prepare(ctx context.Context) error {
 	f, cfg := m.fleet, m.fleet.Driver.Config()
 	plan := TrialPlan{Warmup: cfg.Warmup, Duration: cfg.Duration, Faults: cfg.Faults, Seed: f.Driver.Seed()}
-	if cfg.Profile != f.profile {
+	if cfg.Profile != f.rateProfile {
 		plan.Profile, plan.Closed = cfg.Profile, cfg.Profile == nil
-		f.profile = cfg.Profile
+		f.rateProfile = cfg.Profile
 	}
 	return host.Each(f.hosts.Generators, func(_ int, a *host.Agent) error { return a.Call(ctx, "Generator.Prepare", plan, nil) })
 }
@@ -56,8 +56,8 @@ func (m *fleetMeasurement) start() (time.Duration, error) {
 		start = max(start, clock.Now()+startMargin+2*a.Clock().Error+warmup)
 	}
 	m.report = &drive.Report{MeasuredFrom: start, Wall: clock.Wall(start)}
-	m.trial.rec.event(m.report.Wall.Add(-warmup), result.EventPhase, "", "warm-up")
-	m.trial.rec.event(m.report.Wall, result.EventPhase, "", result.PhaseMeasured)
+	m.trial.rec.recordEvent(m.report.Wall.Add(-warmup), result.EventPhase, "", "warm-up")
+	m.trial.rec.recordEvent(m.report.Wall, result.EventPhase, "", result.PhaseMeasured)
 	return start, host.Each(f.hosts.Generators, func(_ int, a *host.Agent) error {
 		return a.Call(context.Background(), "Generator.Start", StartRequest{m.report.Wall, a.Clock()}, nil)
 	})
@@ -175,7 +175,7 @@ func (m *fleetMeasurement) collect(report *drive.Report) (measurementExtras, err
 	t.env = result.Environment{} // each generator has checked its own machine
 	t.rec.writer.Environment(&env)
 	t.rec.writer.Workload(t.Spec.Workload.YAML())
-	c := measurementExtras{errors: m.addShards(load, shards, report)}
+	c := measurementExtras{errorCounts: m.addShards(load, shards, report)}
 	s.SLO = drive.Tests(t.Spec.SLO, report.SLO)
 	m.writeWaits(shards)
 	return c, nil
@@ -218,7 +218,7 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []Finished, report
 		}
 		for _, e := range load.Shards[i].Events {
 			if e.Kind == result.EventAudit || i == 0 && (e.Kind == result.EventView || e.Kind == result.EventMigration) {
-				rec.event(at(e.TSec), e.Kind, e.Node, e.What)
+				rec.recordEvent(at(e.TSec), e.Kind, e.Node, e.What)
 			}
 		}
 	}
@@ -234,12 +234,12 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []Finished, report
 
 // writeWaits merges the generators' per-millisecond waits around the faults and writes them.
 func (m *fleetMeasurement) writeWaits(shards []Finished) {
-	m.waits = map[int64]result.Wait{}
+	m.waitsByMS = map[int64]result.Wait{}
 	for _, s := range shards {
 		for _, w := range s.Waits {
 			ms := int64(math.Round(1000 * w.TSec))
-			sum := m.waits[ms]
-			m.waits[ms] = result.Wait{
+			sum := m.waitsByMS[ms]
+			m.waitsByMS[ms] = result.Wait{
 				TSec:    w.TSec,
 				WorstUS: max(sum.WorstUS, w.WorstUS),
 				Failed:  sum.Failed + w.Failed,
@@ -247,13 +247,13 @@ func (m *fleetMeasurement) writeWaits(shards []Finished) {
 			}
 		}
 	}
-	for _, ms := range slices.Sorted(maps.Keys(m.waits)) {
-		m.trial.rec.writer.Wait(m.waits[ms])
+	for _, ms := range slices.Sorted(maps.Keys(m.waitsByMS)) {
+		m.trial.rec.writer.Wait(m.waitsByMS[ms])
 	}
 }
 
 func (m *fleetMeasurement) gapAround(at time.Duration) (g drive.Gap) {
-	for ms, w := range m.waits {
+	for ms, w := range m.waitsByMS {
 		if drive.InGapWindow(time.Duration(ms-int64(math.Floor(1000*at.Seconds()))) * time.Millisecond) {
 			g = drive.Gap{
 				Known:   true,

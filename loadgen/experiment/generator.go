@@ -65,10 +65,10 @@ type generator struct {
 	report  *drive.Report
 	failure error // the error of the trial's Measure
 
-	mu      sync.Mutex // guards all below
-	bulk    drive.BulkProgress
-	seconds chan drive.Progress // the progress of the current trial; closed when the trial ends
-	stop    context.CancelFunc
+	mu              sync.Mutex // guards all below
+	bulkProgress    drive.BulkProgress
+	secondsProgress chan drive.Progress // the progress of the current trial; closed when the trial ends
+	stop            context.CancelFunc
 }
 
 // GeneratorSpec is the part of a Spec that a generator needs. It describes the whole load.
@@ -131,7 +131,7 @@ func (g *generator) Bulk(string) func(drive.BulkProgress) {
 	return func(p drive.BulkProgress) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.bulk = p
+		g.bulkProgress = p
 	}
 }
 
@@ -139,13 +139,13 @@ func (g *generator) Bulk(string) func(drive.BulkProgress) {
 func (g *generator) BulkProgress(_ struct{}, out *drive.BulkProgress) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	*out = g.bulk
+	*out = g.bulkProgress
 	return nil
 }
 
 // Calibrate returns the throughput of a short closed loop.
 func (g *generator) Calibrate(clients int, out *units.Rate) error {
-	c, err := g.session.Driver.Calibrate(context.Background(), clients, calibrationTime)
+	c, err := g.session.Driver.Calibrate(context.Background(), clients, calibrationDuration)
 	*out = c.Rate
 	return err
 }
@@ -188,7 +188,7 @@ func (g *generator) Start(r StartRequest, _ *struct{}) error {
 	seconds := make(chan drive.Progress, maxPendingSeconds)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.seconds, g.stop = seconds, stop
+	g.secondsProgress, g.stop = seconds, stop
 	go func() {
 		defer close(seconds)
 		Sleep(ctx, time.Until(r.At.Add(r.Clock.Offset))-g.session.Driver.Config().Warmup)
@@ -200,7 +200,7 @@ func (g *generator) Start(r StartRequest, _ *struct{}) error {
 // Second implements Observer.
 func (g *generator) Second(p drive.Progress) {
 	p.Series, p.Findings, p.SLO = nil, nil, slices.Clone(p.SLO)
-	g.seconds <- p
+	g.secondsProgress <- p
 }
 
 // NextSecond is the result of Next.
@@ -212,7 +212,7 @@ type NextSecond struct {
 // Next waits for the next second of the trial, or for its end.
 func (g *generator) Next(_ struct{}, out *NextSecond) error {
 	g.mu.Lock()
-	seconds := g.seconds
+	seconds := g.secondsProgress
 	g.mu.Unlock()
 	p, ok := <-seconds
 	*out = NextSecond{Progress: p, Ended: !ok}

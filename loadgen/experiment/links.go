@@ -70,19 +70,19 @@ func (o *Spec) checkLinkFault(f testbed.Fault) error {
 // the first, and starts writing to both. With one cluster it does nothing. The clusters are linked
 // after the load, so that shipping does not compete with the load for CPU.
 func (t *Trial) startXDR(ctx context.Context) error {
-	if t.pair == nil {
+	if t.clusterPair == nil {
 		return nil
 	}
-	t.pair.Heal()
+	t.clusterPair.Heal()
 	t.recordPhase("waiting until the second cluster has the records")
 	t.obs.Statusf("waiting until the second cluster has the records")
-	if err := t.pair.AwaitEqual(ctx, initialShipTimeout); err != nil {
+	if err := t.clusterPair.AwaitEqual(ctx, initialShipTimeout); err != nil {
 		return fmt.Errorf("the clusters are linked, but: %w", err)
 	}
 	l := &xdrState{}
-	t.links = l
+	t.xdr = l
 	var stores [2]xdraudit.Store
-	for i, c := range t.pair.Clusters {
+	for i, c := range t.clusterPair.Clusters {
 		dial, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		var err error
@@ -120,11 +120,11 @@ func (l *xdrState) close() {
 // injectXDRFault injects a fault of the link or of the second cluster.
 func (t *Trial) injectXDRFault(ctx context.Context, f testbed.Fault, r *rand.Rand) ([]string, error) {
 	at := time.Now()
-	nodes, err := t.pair.Inject(ctx, f, r)
+	nodes, err := t.clusterPair.Inject(ctx, f, r)
 	for _, n := range nodes {
-		t.rec.event(at, result.EventFault, n, string(f.Action))
+		t.rec.recordEvent(at, result.EventFault, n, string(f.Action))
 		t.obs.Logf("%s %s", f.Action, n)
-		t.links.faults = append(t.links.faults, linkFault{at, result.LinkFault{What: string(f.Action), Node: n}})
+		t.xdr.faults = append(t.xdr.faults, linkFault{at, result.LinkFault{What: string(f.Action), Node: n}})
 	}
 	return nodes, err
 }
@@ -132,7 +132,7 @@ func (t *Trial) injectXDRFault(ctx context.Context, f testbed.Fault, r *rand.Ran
 // awaitConvergence stops the writes, heals the link if it is still cut, and waits until neither cluster has
 // records left to ship.
 func (t *Trial) awaitConvergence(ctx context.Context) {
-	l := t.links
+	l := t.xdr
 	if l == nil {
 		return
 	}
@@ -140,7 +140,7 @@ func (t *Trial) awaitConvergence(ctx context.Context) {
 		l.stopWrites()
 		return
 	}
-	if t.pair.IsCut() {
+	if t.clusterPair.IsCut() {
 		_, _ = t.injectXDRFault(ctx, testbed.Fault{Action: testbed.Heal, Node: testbed.Link}, nil) // it cannot fail
 	}
 	t.recordPhase("waiting until the clusters are equal")
@@ -148,7 +148,7 @@ func (t *Trial) awaitConvergence(ctx context.Context) {
 	began := time.Now()
 	l.stopWrites()
 	l.result = &result.Links{Format: result.LinksFormat, Faults: []result.LinkFault{}}
-	if err := t.pair.AwaitEqual(ctx, convergeTimeout); err != nil {
+	if err := t.clusterPair.AwaitEqual(ctx, convergeTimeout); err != nil {
 		l.result.Why = err.Error()
 		return
 	}
@@ -157,7 +157,7 @@ func (t *Trial) awaitConvergence(ctx context.Context) {
 
 // compareClusters reads the records that were written to either cluster from both, and compares them.
 func (t *Trial) compareClusters(ctx context.Context) error {
-	l := t.links
+	l := t.xdr
 	if l == nil || ctx.Err() != nil {
 		return nil
 	}
@@ -165,12 +165,12 @@ func (t *Trial) compareClusters(ctx context.Context) error {
 	var examples []string
 	l.result.Written, examples = l.load.Audit(ctx)
 	for _, text := range examples {
-		t.tee.Event(testbed.Event{At: time.Now(), Kind: result.EventAudit, What: text})
+		t.observers.Event(testbed.Event{At: time.Now(), Kind: result.EventAudit, What: text})
 	}
 	if t.Spec.ReadBack == 0 || !t.Driver.Audit().Enabled {
 		return nil
 	}
-	second := t.pair.Clusters[1]
+	second := t.clusterPair.Clusters[1]
 	dial, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	cfg := headroom.Config{Seeds: second.Addrs(), Credentials: second.Credentials(), Namespace: t.Spec.Namespace}
@@ -194,7 +194,7 @@ func (t *Trial) compareClusters(ctx context.Context) error {
 // writeLinks completes the results of the link, writes them and returns the verdict. zero is the
 // start of the measured phase.
 func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
-	l := t.links
+	l := t.xdr
 	if l == nil || l.result == nil {
 		return nil
 	}

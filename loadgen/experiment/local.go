@@ -27,13 +27,13 @@ import (
 // The agent on a generator host uses it too, for its shard of the load.
 type localMachine struct {
 	*Session
-	status          *headroom.StatusClient // polls a Headroom target
+	statusWatcher   *headroom.StatusClient // polls a Headroom target
 	monitor         *serverstats.Monitor   // polls the servers of any other target
 	cpus            testbed.CPUSplit       // zero unless the session is pinned
 	restoreAffinity func()                 // nil unless the session is pinned
 	device          *result.Device         // describes a device target; nil for other targets
 	meters          []result.Meter         // counters of the steps before the trials
-	data            *dataset.Set           // nil unless the target may hold other data
+	dataSet         *dataset.Set           // nil unless the target may hold other data
 	loadedRecords   int64                  // records that the load wrote
 }
 
@@ -140,7 +140,7 @@ func (l *localMachine) setMeter(name string, to int64) {
 }
 
 func (l *localMachine) calibrate(ctx context.Context) (units.Rate, error) {
-	c, err := l.Driver.Calibrate(ctx, CalibrationClients, calibrationTime)
+	c, err := l.Driver.Calibrate(ctx, CalibrationClients, calibrationDuration)
 	if err == nil {
 		l.setMeter(result.MeterCalibrated, int64(c.Took))
 		l.setMeter(result.MeterCalibratedOK, c.Sent)
@@ -169,11 +169,11 @@ func (l *localMachine) close() {
 		}
 	}
 	l.Watcher.Close()
-	if l.status != nil {
-		l.status.Close()
+	if l.statusWatcher != nil {
+		l.statusWatcher.Close()
 	}
-	if l.pair != nil {
-		l.pair.Close()
+	if l.clusterPair != nil {
+		l.clusterPair.Close()
 	} else if l.Cluster != nil {
 		l.Cluster.Close() // a temporary directory that remains does no harm
 	}

@@ -77,7 +77,7 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 			if !measured {
 				measured = true
 				m.deviceFrom = l.readDevice()
-				t.rec.event(t.Driver.Clock().Wall(m.startsAt), result.EventPhase, "", result.PhaseMeasured)
+				t.rec.recordEvent(t.Driver.Clock().Wall(m.startsAt), result.EventPhase, "", result.PhaseMeasured)
 			}
 			g.TSec, g.InFlight = float64(p.Second+1), p.InFlight
 			g.InFlightPeak, g.Queued, g.Shed = p.Lanes.InFlightPeak, p.Lanes.Queued, p.Lanes.Shed
@@ -120,7 +120,7 @@ func (m *localMeasurement) writeAudit(at float64, now result.Audit) {
 	if split || m.wasPartitioned {
 		m.trial.partitionReads += d.StaleReads + d.FalseNotFound
 	}
-	m.trial.rec.audit(result.AuditSample{TSec: at, Audit: d})
+	m.trial.rec.recordAudit(result.AuditSample{TSec: at, Audit: d})
 	m.auditWritten, m.wasPartitioned = now, split
 }
 
@@ -149,7 +149,7 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 	}
 	m.writeAudit((t.Driver.Clock().Now() - report.MeasuredFrom).Seconds(), s.Audit)
 	s.Audit = s.Audit.Since(&m.auditBefore)
-	c := measurementExtras{errors: t.Driver.Errors(), deviceUse: m.deviceUse()}
+	c := measurementExtras{errorCounts: t.Driver.Errors(), deviceUse: m.deviceUse()}
 	m.writeReport(report)
 	return c, nil
 }

@@ -117,7 +117,7 @@ func TestUtilizationIsTheMeanOfTheMeasuredSamples(t *testing.T) {
 	sample(4*time.Second, true, 30)
 	sample(11*time.Second, true, 90)
 	sample(11001*time.Millisecond, true, 99)
-	r.generator = []result.GeneratorSample{{HostCPUPct: 99, NetDropped: 99}, {TSec: 1, HostCPUPct: 60, NetBusyPct: 4, NetDropped: 1},
+	r.generatorSamples = []result.GeneratorSample{{HostCPUPct: 99, NetDropped: 99}, {TSec: 1, HostCPUPct: 60, NetBusyPct: 4, NetDropped: 1},
 		{TSec: 2, HostCPUPct: 80, NetBusyPct: 8}, {TSec: 3, HostCPUPct: -1, NetBusyPct: -1, NetDropped: 5},
 		{TSec: 4, HostCPUPct: 70, NetBusyPct: 6}}
 	s := &result.Summary{Loop: "open", Servers: []result.Server{{Name: "n", Cores: 2}},
@@ -186,8 +186,9 @@ func TestAFaultHasTheWaitsOfAllGenerators(t *testing.T) {
 		{Waits: []result.Wait{{TSec: 9, WorstUS: 300, Failed: 10, InDoubt: 20}, {TSec: 14.999, Failed: 100, InDoubt: 200},
 			{TSec: 15, WorstUS: 9e6}}}})
 	trial.measurement = m
-	trial.faults = []injectedFault{{fault: testbed.Fault{Action: testbed.Kill}, nodes: []string{"a", "b"}, at: 13 * time.Second, index: -1},
-		{at: time.Minute, index: -1}}
+	trial.faults = []injectedFault{
+		{fault: testbed.Fault{Action: testbed.Kill}, nodes: []string{"a", "b"}, at: 13 * time.Second, watcherIndex: -1},
+		{at: time.Minute, watcherIndex: -1}}
 	report := &drive.Report{MeasuredFrom: 3 * time.Second}
 	expect.Deep(t, "faults", trial.faultResults(report),
 		[]result.Fault{{AtSec: 10, What: "kill", Node: "a b", GapMS: new(7.5), Failed: 111, InDoubt: 222}, {AtSec: 57}})
@@ -201,11 +202,11 @@ func TestSamplesAndEventsAreTimedFromTheMeasuredPhase(t *testing.T) {
 	for reads, want := range map[float64]string{49.9: "warn DEVICE-READS", 50: "info DEVICE-READS"} {
 		trial := nullTrial(t)
 		trial.Summary.DurationSec, trial.Summary.Operations["get"] = 2, result.Operation{OK: 200}
-		trial.rec.event(zeroTime.Add(1500*time.Millisecond), result.EventFault, "n", "second")
-		trial.rec.event(zeroTime.Add(-time.Second), result.EventPhase, "", "first")
+		trial.rec.recordEvent(zeroTime.Add(1500*time.Millisecond), result.EventFault, "n", "second")
+		trial.rec.recordEvent(zeroTime.Add(-time.Second), result.EventPhase, "", "first")
 		trial.rec.Sample(testbed.Sample{At: zeroTime.Add(2 * time.Second), Node: "n",
 			Devices: []result.DeviceSample{{OverSec: 1.25, ReadsPerS: reads}}})
-		expect.Deep(t, "verdict", levels(trial.deviceReads(zeroTime)), want)
+		expect.Deep(t, "verdict", levels(trial.setDeviceReads(zeroTime)), want)
 		run := finishAndOpen(t, trial)
 		expect.Deep(t, "reads per get", run.Summary.DeviceReadsPerGet, new(reads/100))
 		expect.Deep(t, "times", []float64{run.Events[0].TSec, run.Events[1].TSec, run.Nodes["n"][0].TSec, run.Devices["n"][0].TSec},

@@ -27,8 +27,8 @@ type recorder struct {
 	metrics *metrics.Server // may be nil
 	events  []testbed.Event
 	samples []testbed.Sample
-	// generator holds the samples that were already written, to compute means over the run.
-	generator []result.GeneratorSample
+	// generatorSamples holds the samples that were already written, to compute means over the run.
+	generatorSamples []result.GeneratorSample
 }
 
 // Interval implements drive.Sink.
@@ -46,13 +46,13 @@ func (r *recorder) Generator(g result.GeneratorSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.writer.Generator(g)
-	if len(r.generator) < maxSamples {
-		r.generator = append(r.generator, g)
+	if len(r.generatorSamples) < maxSamples {
+		r.generatorSamples = append(r.generatorSamples, g)
 	}
 }
 
-// audit records a row of audit counts.
-func (r *recorder) audit(s result.AuditSample) {
+// recordAudit records a row of audit counts.
+func (r *recorder) recordAudit(s result.AuditSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.writer.Audit(s)
@@ -76,7 +76,7 @@ func (r *recorder) Event(e testbed.Event) {
 	}
 }
 
-func (r *recorder) event(at time.Time, kind result.EventKind, node, what string) {
+func (r *recorder) recordEvent(at time.Time, kind result.EventKind, node, what string) {
 	r.Event(testbed.Event{At: at, Kind: kind, Node: node, What: what})
 }
 

@@ -30,8 +30,8 @@ var wipingCommands = []string{"FLUSHALL", "FLUSHDB", "SWAPDB"}
 // preload prepares the target for a replay and returns the number of records written.
 func (l *localMachine) preload(ctx context.Context) (int64, error) {
 	records := l.Spec.Replay.Trace.Info.Preloaded
-	if l.data != nil {
-		return records, l.data.Preload(ctx, l.Driver)
+	if l.dataSet != nil {
+		return records, l.dataSet.Preload(ctx, l.Driver)
 	}
 	return records, l.Driver.Preload(ctx, l.obs.Bulk("preload"))
 }
@@ -45,8 +45,8 @@ func (list *replayVerdicts) add(applies bool, level result.Level, format string,
 	}
 }
 
-// levelOf returns Warn if n is more than maxSkippedShare of all, and Info otherwise.
-func levelOf(n, all int64) result.Level {
+// levelForSkipped returns Warn if n is more than maxSkippedShare of all, and Info otherwise.
+func levelForSkipped(n, all int64) result.Level {
 	if float64(n) > maxSkippedShare*float64(all) {
 		return result.Warn
 	}
@@ -71,7 +71,7 @@ func (o *Spec) ReplayVerdicts() []result.Verdict {
 	list.add(!o.Replay.Loop && o.Warmup+o.Duration < length, result.Info, "the run covers only the first %.3g %% of the trace",
 		100*float64(o.Warmup+o.Duration)/float64(length))
 	if n := o.Replay.Trace.RoundedTTLs(o.Replay.Speed); o.roundsTTLs() {
-		list.add(n > 0, levelOf(n, t.Requests),
+		list.add(n > 0, levelForSkipped(n, t.Requests),
 			"the TTLs of %d requests become over 10 %% longer, because the target rounds them up to whole seconds", n)
 	}
 	return list
@@ -86,7 +86,7 @@ func (o *Spec) roundsTTLs() bool {
 func (list *replayVerdicts) checkOmitted(t *result.Trace) {
 	skipped := slices.DeleteFunc(slices.Clone(t.Skipped), func(c result.Command) bool { return slices.Contains(controlCommands, c.Name) })
 	n, all := skipped.Total(), skipped.Total()+t.Commands.Total()
-	list.add(levelOf(n, all) == result.Warn, result.Warn,
+	list.add(levelForSkipped(n, all) == result.Warn, result.Warn,
 		"%.1f %% of the trace's data commands are not replayed, so the load is lighter than the original: %v",
 		100*float64(n)/float64(all), skipped)
 	wiping := slices.DeleteFunc(skipped, func(c result.Command) bool { return !slices.Contains(wipingCommands, c.Name) })
@@ -97,7 +97,7 @@ func (list *replayVerdicts) checkOmitted(t *result.Trace) {
 // checkGuessed reports the properties of the traffic that the trace omits and the replay must assume.
 func (list *replayVerdicts) checkGuessed(t *result.Trace) {
 	d := &t.Deviations
-	level, basis := levelOf(d.GuessedReads, t.Requests), "so the hit ratio is uncertain"
+	level, basis := levelForSkipped(d.GuessedReads, t.Requests), "so the hit ratio is uncertain"
 	if t.ServerCounted && t.HitRatio != nil {
 		level, basis = result.Info, "to match the misses that the server counted"
 	}
@@ -109,10 +109,10 @@ func (list *replayVerdicts) checkGuessed(t *result.Trace) {
 	list.add(t.AssumedSizes > 0, result.Info,
 		"the trace does not state the value size of %d of the %d preloaded keys; each got the size of its first write, or else the mean size",
 		t.AssumedSizes, t.Preloaded)
-	list.add(d.UnknownTTLs > 0, levelOf(d.UnknownTTLs, t.Keys),
+	list.add(d.UnknownTTLs > 0, levelForSkipped(d.UnknownTTLs, t.Keys),
 		"the trace does not show whether %d of its %d keys had a TTL when it began; in the replay, they never expire",
 		d.UnknownTTLs, t.Keys)
-	list.add(d.PartialHashes > 0, levelOf(d.PartialHashes, t.Keys),
+	list.add(d.PartialHashes > 0, levelForSkipped(d.PartialHashes, t.Keys),
 		"%d hashes have more than %d fields and are preloaded with that many", d.PartialHashes, workloads.MaxFields)
 }
 
@@ -121,11 +121,11 @@ func (list *replayVerdicts) checkChanged(t *result.Trace) {
 	d := &t.Deviations
 	list.add(t.Truncated > 0, result.Warn,
 		"%d requests have values above the generator's limit of 1023 KiB per record and are replayed with that size", t.Truncated)
-	list.add(d.Moved > 0, levelOf(d.Moved, t.Requests),
+	list.add(d.Moved > 0, levelForSkipped(d.Moved, t.Requests),
 		"%d requests have an earlier timestamp than a request before them, and are moved to that request's time", d.Moved)
-	list.add(d.MergedFields > 0, levelOf(d.MergedFields, t.Requests),
+	list.add(d.MergedFields > 0, levelForSkipped(d.MergedFields, t.Requests),
 		"%d requests name fields beyond the %d of a hash, and use other fields instead", d.MergedFields, workloads.MaxFields)
-	list.add(d.RetypedKeys > 0, levelOf(d.RetypedKeys, t.Keys),
+	list.add(d.RetypedKeys > 0, levelForSkipped(d.RetypedKeys, t.Keys),
 		"%d keys are used both as a hash and as a plain value; the replay adds deletes and writes that give them the right type",
 		d.RetypedKeys)
 	var changes []string

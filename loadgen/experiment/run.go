@@ -22,17 +22,17 @@ import (
 )
 
 const (
-	// calibrationTime is long enough to measure throughput within a tenth.
-	calibrationTime = 3 * time.Second
+	// calibrationDuration is long enough to measure throughput within a tenth.
+	calibrationDuration = 3 * time.Second
 	// CalibrationClients is the size of Calibrate's closed loop; it keeps two cores busy.
 	CalibrationClients = 64
 	autoRateShare      = 0.25 // leaves capacity for a lost node and a migration during the load
 	// sendRateTestDuration is how long the generator's maximum rate is measured. The machine may be busy
-	// for a moment, so a rate is rejected only if it is over sendRateMargin times that maximum
+	// for a moment, so a rate is rejected only if it is over sendRateMarginFactor times that maximum
 	// after a second measurement of sendRateRetestDuration.
 	sendRateTestDuration   = 200 * time.Millisecond
 	sendRateRetestDuration = 2 * time.Second
-	sendRateMargin         = 2
+	sendRateMarginFactor   = 2
 	dialTimeout            = 10 * time.Second
 )
 
@@ -56,7 +56,7 @@ func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { t.links.close() }()
+	defer func() { t.xdr.close() }()
 	obs.Logf("%s; run folder %s", spec.DescribeLoad(), spec.Dir)
 	report, err := t.runPhases(ctx)
 	if report == nil && ctx.Err() != nil {
@@ -68,8 +68,8 @@ func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 		return nil, err
 	}
 	r := &Result{Dir: t.Dir, Summary: t.Summary, Interference: t.Interference(), Sites: t.sites}
-	if t.links != nil {
-		r.Links = t.links.result
+	if t.xdr != nil {
+		r.Links = t.xdr.result
 	}
 	return r, err
 }

@@ -39,7 +39,7 @@ func (o *Spec) checkReadFrom(consistency string) error {
 // responds, or "" if none does.
 func (l *localMachine) remoteConsistency(ctx context.Context) string {
 	for _, addr := range l.Spec.Target.Addrs {
-		status, err := l.status.Ask(ctx, addr)
+		status, err := l.statusWatcher.Ask(ctx, addr)
 		if err != nil {
 			continue
 		}
@@ -59,14 +59,14 @@ func (l *localMachine) pollTarget(ctx context.Context, cfg headroom.Config) (err
 	if o.Target.Scheme != "quic" {
 		l.monitor = serverstats.Start(serverstats.Config{Target: l.Target, Spec: &o.Target, Limits: o.machineLimits(),
 			Sample: func(at time.Time, server string, s result.NodeSample) {
-				l.tee.Sample(testbed.Sample{At: at, Node: server, NodeSample: s})
+				l.observers.Sample(testbed.Sample{At: at, Node: server, NodeSample: s})
 			}})
 		return nil
 	}
-	if l.status, err = headroom.NewStatusClient(cfg); err != nil {
+	if l.statusWatcher, err = headroom.NewStatusClient(cfg); err != nil {
 		return fmt.Errorf("watch %s: %w", o.Address, err)
 	}
-	l.Watcher = testbed.WatchRemote(l.status, o.Target.Addrs, o.LinkSpeed, &l.tee)
+	l.Watcher = testbed.WatchRemote(l.statusWatcher, o.Target.Addrs, o.LinkSpeed, &l.observers)
 	if o.ReadFrom == (headroom.ReadFrom{}) {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (l *localMachine) servers() []result.Server {
 		return l.monitor.Servers()
 	case l.Watcher == nil:
 		return nil
-	case l.status == nil:
+	case l.statusWatcher == nil:
 		return l.Watcher.Servers()
 	}
 	if list := l.serversFromStatus(); list != nil {

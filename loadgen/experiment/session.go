@@ -30,10 +30,10 @@ type Session struct {
 	// generators' own limit, measured against a null target. Both are zero until measured.
 	ClosedLoopRate, MaxSendRate units.Rate
 
-	obs      Observer
-	machines machines
-	pair     *testbed.Pair // nil with one cluster; Cluster is the first of the pair
-	tee      observerTee
+	obs         Observer
+	machines    machines
+	clusterPair *testbed.Pair // nil with one cluster; Cluster is the first of the pair
+	observers   observerTee
 }
 
 // machines run the generators and the nodes of a session. They are either this machine, with the
@@ -71,7 +71,7 @@ type machines interface {
 
 // NewSession returns a session that has started nothing yet. The caller must Close it.
 func NewSession(spec *Spec, obs Observer) *Session {
-	s := &Session{Spec: spec, obs: obs, tee: observerTee{obs: obs}}
+	s := &Session{Spec: spec, obs: obs, observers: observerTee{obs: obs}}
 	s.machines = &localMachine{Session: s}
 	if spec.Hosts != nil {
 		s.machines = &fleet{Session: s}
@@ -100,7 +100,7 @@ func (s *Session) Connect(ctx context.Context) error {
 		return err
 	}
 	if s.Cluster != nil {
-		s.Watcher = s.Cluster.Watch(&s.tee)
+		s.Watcher = s.Cluster.Watch(&s.observers)
 	}
 	return s.machines.connect(ctx)
 }
@@ -124,8 +124,8 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 	}
 	if o.Clusters < 2 {
 		s.Cluster, err = testbed.Start(ctx, *cfg)
-	} else if s.pair, err = testbed.StartPair(ctx, *cfg); err == nil {
-		s.Cluster = s.pair.Clusters[0]
+	} else if s.clusterPair, err = testbed.StartPair(ctx, *cfg); err == nil {
+		s.Cluster = s.clusterPair.Clusters[0]
 	}
 	if err != nil {
 		return fmt.Errorf("start the nodes: %w", err)
@@ -139,19 +139,19 @@ func (s *Session) Close() { s.machines.close() }
 
 // recordPhase records the start or end of a phase as an event of the current trial.
 func (s *Session) recordPhase(format string, args ...any) {
-	s.tee.Event(testbed.Event{At: time.Now(), Kind: result.EventPhase, What: fmt.Sprintf(format, args...)})
+	s.observers.Event(testbed.Event{At: time.Now(), Kind: result.EventPhase, What: fmt.Sprintf(format, args...)})
 }
 
 // recordFindings records the audit's findings as events of the current trial.
 func (s *Session) recordFindings(list []drive.Finding) {
 	for _, f := range list {
-		s.tee.Event(testbed.Event{At: s.Driver.Clock().Wall(f.At), Kind: result.EventAudit, What: f.Text})
+		s.observers.Event(testbed.Event{At: s.Driver.Clock().Wall(f.At), Kind: result.EventAudit, What: f.Text})
 	}
 }
 
 // CheckRate rejects a rate that is far beyond MaxSendRate.
 func (s *Session) CheckRate(rate units.Rate) error {
-	if rate <= sendRateMargin*s.MaxSendRate {
+	if rate <= sendRateMarginFactor*s.MaxSendRate {
 		return nil
 	}
 	return exit.Usagef("a rate of %v exceeds this generator's maximum of %v against a null target: lower it, or shard the load (--shard)",
@@ -161,7 +161,7 @@ func (s *Session) CheckRate(rate units.Rate) error {
 // Calibrate sets ClosedLoopRate to the throughput of a short closed loop.
 func (s *Session) Calibrate(ctx context.Context) error {
 	s.recordPhase("calibration")
-	s.obs.Statusf("calibrating, %v", calibrationTime)
+	s.obs.Statusf("calibrating, %v", calibrationDuration)
 	ctx, stop := s.machines.watch(ctx)
 	rate, err := s.machines.calibrate(ctx)
 	if err = cmp.Or(stop(), err); err != nil {

@@ -40,8 +40,8 @@ func (o *Spec) issuesOp(op string) bool {
 	return false
 }
 
-// quantiles maps the name of each percentile that can have a limit to its quantile.
-var quantiles = map[string]float64{"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99_9": 0.999, "p99_99": 0.9999}
+// quantileByName maps the name of each percentile that can have a limit to its quantile.
+var quantileByName = map[string]float64{"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99_9": 0.999, "p99_99": 0.9999}
 
 // ParseLimit reads a latency limit such as "p99=2ms" or "get.p99_9=10ms".
 func ParseLimit(t string) (result.Limit, error) {
@@ -55,7 +55,7 @@ func ParseLimit(t string) (result.Limit, error) {
 		limit.Op, left = left[:i], left[i+1:]
 	}
 	limit.Percentile = strings.ReplaceAll(left, ".", "_")
-	limit.P = quantiles[limit.Percentile]
+	limit.P = quantileByName[limit.Percentile]
 	d, err := units.ParseDuration(right)
 	if limit.P == 0 || err != nil || d <= 0 {
 		return result.Limit{}, wrong

@@ -75,7 +75,7 @@ func (l *localMachine) awaitStart(ctx context.Context) error {
 			s.Index, s.Of, -wait.Round(time.Millisecond))
 	}
 	l.compareClock(ctx)
-	l.obs.Logf("shard %d of %d, warm-up starts in %v%s", s.Index, s.Of, wait.Round(time.Millisecond), clockText(s))
+	l.obs.Logf("shard %d of %d, warm-up starts in %v%s", s.Index, s.Of, wait.Round(time.Millisecond), describeClockOffset(s))
 	l.recordPhase("waiting for the common start")
 	if !Sleep(ctx, time.Until(s.StartAt)-l.Spec.Warmup) {
 		return ctx.Err()
@@ -86,7 +86,7 @@ func (l *localMachine) awaitStart(ctx context.Context) error {
 // compareClock measures this machine's wall clock against that of the node with the lowest ID,
 // so that all shards use the same reference. If that fails, the kernel's estimate remains.
 func (l *localMachine) compareClock(ctx context.Context) {
-	if l.status == nil {
+	if l.statusWatcher == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
@@ -102,7 +102,7 @@ func (l *localMachine) compareClock(ctx context.Context) {
 }
 
 func (l *localMachine) queryClock(ctx context.Context) (c headroom.ClockOffset, err error) {
-	text, err := l.status.Ask(ctx, l.Spec.Target.Addrs[0])
+	text, err := l.statusWatcher.Ask(ctx, l.Spec.Target.Addrs[0])
 	if err != nil {
 		return c, err
 	}
@@ -124,13 +124,13 @@ func (l *localMachine) queryClock(ctx context.Context) (c headroom.ClockOffset, 
 	if addr == "" {
 		return c, errors.New("the cluster has no members yet")
 	}
-	return l.status.Clock(ctx, addr)
+	return l.statusWatcher.Clock(ctx, addr)
 }
 
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// clockText describes a shard's clock offset, for the log line that announces its start.
-func clockText(s *result.Shard) string {
+// describeClockOffset describes a shard's clock offset, for the log line that announces its start.
+func describeClockOffset(s *result.Shard) string {
 	if s.ClockOffsetMS == nil {
 		return "; the offset of this machine's clock is unknown"
 	}

@@ -34,12 +34,12 @@ type Trial struct {
 	env             result.Environment // the machine that methodVerdicts checks; zero to check none
 	conflictsBefore []result.Conflict  // the writes that the nodes had discarded before the trial
 
-	faults        []injectedFault
-	faultVerdicts []result.Verdict
-	commands      []*execFault     // exec faults that have not been waited for
-	filler        *headroom.Filler // nil before the first fill or empty fault
+	faults          []injectedFault
+	faultVerdicts   []result.Verdict
+	runningCommands []*execFault     // exec faults that have not been waited for
+	filler          *headroom.Filler // nil before the first fill or empty fault
 
-	links *xdrState // nil with one cluster
+	xdr *xdrState // nil with one cluster
 
 	sites          *result.Sites     // nil with one site
 	relayStats     []testbed.Between // the relay's statistics since the warm-up began
@@ -67,8 +67,8 @@ type measurement interface {
 
 // measurementExtras holds the results of a measurement that the summary does not have.
 type measurementExtras struct {
-	errors    map[string]int64 // the number of operations that failed with each error
-	deviceUse []result.Use     // the utilization of a device target
+	errorCounts map[string]int64 // the number of operations that failed with each error
+	deviceUse   []result.Use     // the utilization of a device target
 }
 
 // NewTrial creates the run folder and writes the workload and the environment to it.
@@ -99,7 +99,7 @@ func (s *Session) NewTrial(dir string) (*Trial, error) {
 	t.env.Flags = o.NodeFlags
 	w.Workload(o.Workload.YAML())
 	w.Environment(&t.env)
-	s.tee.recordTo(t.rec)
+	s.observers.recordTo(t.rec)
 	if s.Watcher != nil {
 		t.conflictsBefore = s.Watcher.Conflicts()
 	}
@@ -146,7 +146,7 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 
 // Finish completes the run folder, the summary and the report, which is nil if nothing was measured.
 func (t *Trial) Finish(report *drive.Report) error {
-	t.tee.recordTo(nil) // the verdicts must rest on the samples in the folder
+	t.observers.recordTo(nil) // the verdicts must rest on the samples in the folder
 	m, g := &t.Summary, &t.Summary.Generator
 	g.LoadSec = t.LoadSec
 	g.CalibratedOpsPerSec, g.CouldOpsPerSec = float64(t.ClosedLoopRate), float64(t.MaxSendRate)
@@ -176,7 +176,7 @@ func (t *Trial) evaluate(report *drive.Report, c measurementExtras) {
 	m.Outages = t.detectOutages(zero, report.Timeline, report.Series)
 	t.findSteadyState(report)
 	m.Use = t.rec.utilization(zero, report.Duration, m, c.deviceUse)
-	load := append(drive.Verdicts(m, c.errors), drive.PauseVerdicts(m, report.Timeline)...)
+	load := append(drive.Verdicts(m, c.errorCounts), drive.PauseVerdicts(m, report.Timeline)...)
 	t.downgradePartitionReads(load)
 	var evictions []result.Verdict
 	if t.Watcher != nil {
@@ -191,7 +191,7 @@ func (t *Trial) evaluate(report *drive.Report, c measurementExtras) {
 		t.methodVerdicts(),
 		t.Spec.Storage.verdict(),
 		evictions,
-		t.deviceReads(zero),
+		t.setDeviceReads(zero),
 		t.writeLinks(zero),
 		t.measurement.verdicts(load),
 	)
@@ -274,8 +274,8 @@ func (t *Trial) saveLogs(failed bool) {
 		return
 	}
 	clusters := []*testbed.Cluster{t.Cluster}
-	if t.pair != nil {
-		clusters = t.pair.Clusters[:]
+	if t.clusterPair != nil {
+		clusters = t.clusterPair.Clusters[:]
 	}
 	for _, c := range clusters {
 		for node, text := range c.Logs(maxLogBytes) {

@@ -167,7 +167,7 @@ func (r *recorder) generatorUtilization(m *result.Summary) []result.Use {
 	var list []result.Use
 	var host, net, drops runningMean
 	dropped := int64(0)
-	for _, g := range r.generator {
+	for _, g := range r.generatorSamples {
 		if g.TSec < 1 {
 			continue
 		}

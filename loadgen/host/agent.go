@@ -26,8 +26,8 @@ const (
 	// Lease is how long either side of a stream may be silent before the other side considers it
 	// lost. The controller calls every second.
 	Lease = 15 * time.Second
-	// maxResponse bounds an HTTP response that the agent relays.
-	maxResponse = 4 << 20
+	// maxResponseBytes bounds an HTTP response that the agent relays.
+	maxResponseBytes = 4 << 20
 
 	sessionPrefix  = "headroom-run-"
 	lockFile       = "lock" // locked while the session's agent is running
@@ -55,15 +55,15 @@ type ServeConfig struct {
 type service struct {
 	dir      string // the absolute path of this session's directory
 	info     Info
-	pod      bool
+	inPod    bool
 	kept     atomic.Bool
 	firewall firewall
 
-	mu        sync.Mutex // guards all below
-	closed    bool
-	processes map[string]*process
-	listeners []io.Closer
-	received  map[string]bool // the names of the files from Put
+	mu            sync.Mutex // guards all below
+	closed        bool
+	processes     map[string]*process
+	listeners     []io.Closer
+	receivedFiles map[string]bool // the names of the files from Put
 }
 
 type process struct {
@@ -84,12 +84,12 @@ func Serve(ctx context.Context, cfg ServeConfig) error {
 		return err
 	}
 	s := &service{
-		info:      Info{Hardware: cfg.Hardware, LinkSpeed: cfg.LinkSpeed},
-		pod:       cfg.Pod,
-		processes: map[string]*process{},
-		received:  map[string]bool{},
+		info:          Info{Hardware: cfg.Hardware, LinkSpeed: cfg.LinkSpeed},
+		inPod:         cfg.Pod,
+		processes:     map[string]*process{},
+		receivedFiles: map[string]bool{},
 	}
-	if s.pod {
+	if s.inPod {
 		s.dir = filepath.Join(cwd, podSession)
 		err = os.MkdirAll(s.dir, 0o700)
 	} else {
@@ -103,7 +103,7 @@ func Serve(ctx context.Context, cfg ServeConfig) error {
 		return errors.Join(err, removeSession(s.dir))
 	}
 	defer lock.Close()
-	s.firewall.table = tableOf(s.dir)
+	s.firewall.table = firewallTableName(s.dir)
 	server := rpc.NewServer()
 	err = server.RegisterName("Agent", s)
 	for name, receiver := range cfg.Services {
@@ -122,7 +122,7 @@ func Serve(ctx context.Context, cfg ServeConfig) error {
 		err = nil
 	}
 	s.killAll()
-	if s.pod {
+	if s.inPod {
 		return err
 	}
 	return errors.Join(err, unblock, removeSession(s.dir))
@@ -192,7 +192,7 @@ func (s *service) Describe(_ struct{}, out *Info) error {
 // Ping returns the host's time and counters, and extends the firewall rules.
 func (s *service) Ping(_ struct{}, out *Counters) error {
 	*out = readCounters()
-	if s.pod {
+	if s.inPod {
 		out.useCPULimit("/sys/fs/cgroup")
 	}
 	s.firewall.extend()
@@ -203,7 +203,7 @@ func (s *service) Ping(_ struct{}, out *Counters) error {
 func (s *service) Put(files map[string][]byte, _ *struct{}) error {
 	s.mu.Lock()
 	for name := range files {
-		s.received[name] = true
+		s.receivedFiles[name] = true
 	}
 	s.mu.Unlock()
 	return WriteFiles(s.dir, files)
@@ -321,7 +321,7 @@ func Get(ctx context.Context, url string) ([]byte, error) {
 		return nil, err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", resp.Status, strings.TrimSpace(string(body)))
 	}
@@ -348,7 +348,7 @@ func (s *service) Purge(nftCommand []string, removed *int) error {
 		}
 		if lock, locked := lockSession(dir, 0); locked == nil {
 			if exists(filepath.Join(dir, firewallFile)) {
-				_, _ = nft(nftCommand, "", "delete", "table", "inet", tableOf(dir)) // absent after a heal
+				_, _ = runNft(nftCommand, "", "delete", "table", "inet", firewallTableName(dir)) // absent after a heal
 			}
 			err = errors.Join(err, removeSession(dir), lock.Close())
 		} else if os.Remove(filepath.Join(dir, keepMarkerFile)) != nil {
@@ -356,7 +356,7 @@ func (s *service) Purge(nftCommand []string, removed *int) error {
 			continue
 		}
 		for began := time.Now(); exists(dir); time.Sleep(50 * time.Millisecond) {
-			if time.Since(began) > Lease+exitGrace {
+			if time.Since(began) > Lease+exitGracePeriod {
 				return errors.Join(err, fmt.Errorf("%s was not removed", dir))
 			}
 		}

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// clockWindow is the number of recent pings from which the fastest is used for the clock offset.
+	// clockWindowPings is the number of recent pings from which the fastest is used for the clock offset.
 	// In 30 s, a drift of 50 ppm adds 1.5 ms.
-	clockWindow  = 30
-	initialPings = 5
-	// maxSamples is a week of usage samples.
-	maxSamples = 7 * 24 * 3600
+	clockWindowPings = 30
+	initialPings     = 5
+	// maxUsageSamples is a week of usage samples.
+	maxUsageSamples = 7 * 24 * 3600
 )
 
 // Agent is the controller's connection to one agent. Its methods may be called concurrently.
@@ -49,8 +49,8 @@ type connection struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	mu     sync.Mutex // guards clocks
-	clocks []Clock
+	mu           sync.Mutex // guards clockSamples
+	clockSamples []Clock
 }
 
 // Clock relates a host's clock to the controller's.
@@ -107,7 +107,7 @@ func (a *Agent) open(ctx context.Context, stream *Stream, lost func(error)) (*co
 	if err != nil {
 		c.close(0)
 		return nil, fmt.Errorf("the agent did not start: %w; %s",
-			err, cmp.Or(stream.advice, "dir must be on a file system that allows execution"))
+			err, cmp.Or(stream.startupAdvice, "dir must be on a file system that allows execution"))
 	}
 	c.info = *info
 	started.Store(true)
@@ -164,7 +164,7 @@ func (c *connection) ping(ctx context.Context) (*Counters, error) {
 	half := time.Since(sent) / 2
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.clocks = append(c.clocks[max(0, len(c.clocks)+1-clockWindow):], Clock{counters.At.Sub(sent.Add(half)), half})
+	c.clockSamples = append(c.clockSamples[max(0, len(c.clockSamples)+1-clockWindowPings):], Clock{counters.At.Sub(sent.Add(half)), half})
 	return counters, nil
 }
 
@@ -186,7 +186,7 @@ func (a *Agent) monitor(ctx context.Context, conn *connection) {
 			if last != nil && c.At.Sub(last.At).Abs() < time.Second/2 {
 				return
 			}
-			if last != nil && c.At.After(last.At) && len(a.samples) < maxSamples {
+			if last != nil && c.At.After(last.At) && len(a.samples) < maxUsageSamples {
 				a.samples = append(a.samples, Sample{at, c.usageSince(last)})
 			}
 			last = c
@@ -205,7 +205,7 @@ func (a *Agent) Clock() Clock { return a.connection().clock() }
 func (c *connection) clock() Clock {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.MinFunc(c.clocks, func(x, y Clock) int { return cmp.Compare(x.Error, y.Error) })
+	return slices.MinFunc(c.clockSamples, func(x, y Clock) int { return cmp.Compare(x.Error, y.Error) })
 }
 
 func (a *Agent) toLocalTime(t time.Time) time.Time { return t.Add(-a.Clock().Offset) }

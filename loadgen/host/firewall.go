@@ -22,9 +22,9 @@ import (
 type firewall struct {
 	table string
 
-	mu         sync.Mutex // guards all below, and serializes the nft commands
-	active     *Isolation
-	extendedAt time.Time
+	mu              sync.Mutex // guards all below, and serializes the nft commands
+	activeIsolation *Isolation
+	extendedAt      time.Time
 }
 
 // Isolation describes a network partition as one host applies it.
@@ -40,11 +40,11 @@ type Isolation struct {
 	Except         []netip.Addr // the hosts on the same side of the partition
 }
 
-// tableOf returns the name of the table of the session in dir.
-func tableOf(dir string) string { return strings.ReplaceAll(filepath.Base(dir), "-", "_") }
+// firewallTableName returns the name of the table of the session in dir.
+func firewallTableName(dir string) string { return strings.ReplaceAll(filepath.Base(dir), "-", "_") }
 
-func nft(command []string, script string, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), exitGrace)
+func runNft(command []string, script string, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), exitGracePeriod)
 	defer cancel()
 	path := command[0]
 	if _, err := exec.LookPath(path); err != nil && path == "nft" {
@@ -60,7 +60,7 @@ func nft(command []string, script string, args ...string) ([]byte, error) {
 	return out, nil
 }
 
-func (f *firewall) elements(r *Isolation) string {
+func (f *firewall) setElements(r *Isolation) string {
 	var list []string
 	for _, port := range slices.Compact(slices.Sorted(slices.Values(append([]int{r.Port}, r.Peers...)))) {
 		list = append(list, fmt.Sprintf("%d timeout %ds", port, Lease/time.Second))
@@ -87,7 +87,7 @@ func (f *firewall) rules(r *Isolation) string {
 			b.WriteString("tcp sport @ports counter drop\ntcp dport @ports counter drop\nudp sport @ports counter drop\nudp dport @ports counter drop\n}\n")
 		}
 	}
-	return b.String() + "}\n" + f.elements(r)
+	return b.String() + "}\n" + f.setElements(r)
 }
 
 // Isolate drops the packets of a port and returns the time at which it started nft.
@@ -95,17 +95,17 @@ func (s *service) Isolate(r Isolation, at *time.Time) error {
 	f := &s.firewall
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.active != nil {
+	if f.activeIsolation != nil {
 		return errors.New("it is cut off already")
 	}
 	if err := os.WriteFile(filepath.Join(s.dir, firewallFile), nil, 0o600); err != nil {
 		return err
 	}
 	began := time.Now()
-	if _, err := nft(r.Nft, f.rules(&r), "-f", "-"); err != nil {
+	if _, err := runNft(r.Nft, f.rules(&r), "-f", "-"); err != nil {
 		return err
 	}
-	f.active, f.extendedAt = &r, began
+	f.activeIsolation, f.extendedAt = &r, began
 	*at = began
 	return nil
 }
@@ -115,13 +115,13 @@ func (f *firewall) extend() {
 	if !f.mu.TryLock() {
 		return
 	}
-	if f.active == nil || time.Since(f.extendedAt) < Lease/4 {
+	if f.activeIsolation == nil || time.Since(f.extendedAt) < Lease/4 {
 		f.mu.Unlock()
 		return
 	}
 	go func() {
 		defer f.mu.Unlock()
-		if _, err := nft(f.active.Nft, f.elements(f.active), "-f", "-"); err == nil { // else the next ping retries
+		if _, err := runNft(f.activeIsolation.Nft, f.setElements(f.activeIsolation), "-f", "-"); err == nil { // else the next ping retries
 			f.extendedAt = time.Now()
 		}
 	}()
@@ -139,17 +139,17 @@ var packetCounter = regexp.MustCompile(`counter packets (\d+)`)
 func (f *firewall) remove() (h Healed, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.active == nil {
+	if f.activeIsolation == nil {
 		return h, nil
 	}
-	listing, listErr := nft(f.active.Nft, "", "list", "table", "inet", f.table)
+	listing, listErr := runNft(f.activeIsolation.Nft, "", "list", "table", "inet", f.table)
 	for _, m := range packetCounter.FindAllSubmatch(listing, -1) {
 		n, _ := strconv.ParseInt(string(m[1]), 10, 64) // digits only
 		h.Dropped += n
 	}
 	h.At = time.Now()
-	if _, err = nft(f.active.Nft, "", "delete", "table", "inet", f.table); err == nil {
-		f.active = nil
+	if _, err = runNft(f.activeIsolation.Nft, "", "delete", "table", "inet", f.table); err == nil {
+		f.activeIsolation = nil
 	}
 	return h, errors.Join(listErr, err)
 }

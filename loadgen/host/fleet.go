@@ -8,9 +8,9 @@ import (
 	"sync"
 )
 
-// maxLogins limits concurrent logins. By default, sshd starts to drop connections when 10 are
+// maxConcurrentLogins limits concurrent logins. By default, sshd starts to drop connections when 10 are
 // unauthenticated, and all logins may pass through one jump host.
-const maxLogins = 8
+const maxConcurrentLogins = 8
 
 // Fleet is the agents of an Inventory.
 type Fleet struct {
@@ -44,7 +44,7 @@ func Connect(ctx context.Context, inv *Inventory, programs *Programs) *Fleet {
 	}
 	agents := make([]*Agent, len(entries))
 	errs := make([]error, len(entries))
-	logins := make(chan struct{}, maxLogins)
+	logins := make(chan struct{}, maxConcurrentLogins)
 	var wg sync.WaitGroup
 	for i, e := range entries {
 		wg.Go(func() {
@@ -137,7 +137,7 @@ func (f *Fleet) Close() error {
 		if d := a.deletedPod(); d != nil {
 			<-d.done
 		}
-		a.close(exitGrace)
+		a.close(exitGracePeriod)
 		return nil
 	})
 	if f.pods != nil {

@@ -28,8 +28,8 @@ const (
 	Node    = "headroom-node"
 )
 
-// exitGrace is how long an agent may take to clean up after the end of its input.
-const exitGrace = 10 * time.Second
+// exitGracePeriod is how long an agent may take to clean up after the end of its input.
+const exitGracePeriod = 10 * time.Second
 
 // Host is a way to run an agent on one machine.
 type Host interface {
@@ -43,7 +43,7 @@ type Stream struct {
 	// Paths maps the name of each program to its path on the machine.
 	Paths map[string]string
 
-	advice         string        // the advice to give if the agent does not start
+	startupAdvice  string        // the advice to give if the agent does not start
 	startupTimeout time.Duration // extends the lease until the first response
 	pod            *pod          // nil unless the agent runs in a pod
 
@@ -82,7 +82,7 @@ func startStream(cmd *exec.Cmd) (*Stream, error) {
 }
 
 // Close ends the agent's input and waits until the agent has cleaned up.
-func (s *Stream) Close() { s.shutDown(exitGrace) }
+func (s *Stream) Close() { s.shutDown(exitGracePeriod) }
 
 // shutDown closes the input and kills the command if it has not exited after the grace period.
 func (s *Stream) shutDown(grace time.Duration) {

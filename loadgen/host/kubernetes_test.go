@@ -129,7 +129,7 @@ func TestAPodWithAnInjectedInitContainerGetsTimeToStart(t *testing.T) {
 		"containerStatuses":[{"name":"agent","state":{"waiting":{"reason":"PodInitializing"}}}]}}`), &p); err != nil {
 		t.Fatal(err)
 	}
-	if o := newPodSet(podInventory(t)).whyNotRunning(&p, nil); p.running() || o.gracePeriod != pullTimeout {
+	if o := newPodSet(podInventory(t)).whyNotRunning(&p, nil); p.isRunning() || o.gracePeriod != pullTimeout {
 		t.Errorf("obstacle %+v, want a wait of %v", o, pullTimeout)
 	}
 }

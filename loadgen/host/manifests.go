@@ -13,28 +13,28 @@ const (
 	agentContainer = "agent"
 	// podSocket connects kubectl exec to the agent.
 	podSocket = "/tmp/agent.sock"
-	// podUser is the user of the image.
-	podUser = 65532
+	// podUserID is the user of the image.
+	podUserID = 65532
 	// jobTTLSeconds leaves time to read why a generator pod failed.
 	jobTTLSeconds = 5
 )
 
-// object is a part of a Kubernetes manifest.
-type object = map[string]any
+// manifestObject is a part of a Kubernetes manifest.
+type manifestObject = map[string]any
 
-func (s *podSet) labels(role string) object {
-	return object{"app.kubernetes.io/name": "headroom-benchmark", runLabel: s.name, roleLabel: role}
+func (s *podSet) labels(role string) manifestObject {
+	return manifestObject{"app.kubernetes.io/name": "headroom-benchmark", runLabel: s.name, roleLabel: role}
 }
 
-// job returns the manifest of the generators.
-func (s *podSet) job() object {
-	template := s.template(generatorRole, s.Generator)
-	template["spec"].(object)["restartPolicy"] = "Never"
-	return object{
+// jobManifest returns the manifest of the generators.
+func (s *podSet) jobManifest() manifestObject {
+	template := s.podTemplate(generatorRole, s.Generator)
+	template["spec"].(manifestObject)["restartPolicy"] = "Never"
+	return manifestObject{
 		"apiVersion": "batch/v1",
 		"kind":       "Job",
-		"metadata":   object{"name": s.name, "labels": s.labels(generatorRole)},
-		"spec": object{
+		"metadata":   manifestObject{"name": s.name, "labels": s.labels(generatorRole)},
+		"spec": manifestObject{
 			"completionMode":          "Indexed",
 			"completions":             s.generators,
 			"parallelism":             s.generators,
@@ -46,64 +46,64 @@ func (s *podSet) job() object {
 	}
 }
 
-// statefulSet returns the manifest of the nodes, which the Job with the given UID owns.
-func (s *podSet) statefulSet(jobUID string) object {
-	spec := object{"replicas": s.nodes, "serviceName": s.name, "podManagementPolicy": "Parallel",
-		"selector": object{"matchLabels": s.labels(nodeRole)}, "template": s.template(nodeRole, s.Node)}
+// statefulSetManifest returns the manifest of the nodes, which the Job with the given UID owns.
+func (s *podSet) statefulSetManifest(jobUID string) manifestObject {
+	spec := manifestObject{"replicas": s.nodes, "serviceName": s.name, "podManagementPolicy": "Parallel",
+		"selector": manifestObject{"matchLabels": s.labels(nodeRole)}, "template": s.podTemplate(nodeRole, s.Node)}
 	if s.claimBytes > 0 {
 		mebibytes := strconv.FormatInt((s.claimBytes+1<<20-1)>>20, 10) + "Mi"
-		claim := object{"accessModes": []string{"ReadWriteOnce"}, "resources": object{"requests": object{"storage": mebibytes}}}
+		claim := manifestObject{"accessModes": []string{"ReadWriteOnce"}, "resources": manifestObject{"requests": manifestObject{"storage": mebibytes}}}
 		if s.StorageClass != "" {
 			claim["storageClassName"] = s.StorageClass
 		}
-		spec["volumeClaimTemplates"] = []object{{"metadata": object{"name": "data", "labels": s.labels(nodeRole)}, "spec": claim}}
-		spec["persistentVolumeClaimRetentionPolicy"] = object{"whenDeleted": "Delete"}
+		spec["volumeClaimTemplates"] = []manifestObject{{"metadata": manifestObject{"name": "data", "labels": s.labels(nodeRole)}, "spec": claim}}
+		spec["persistentVolumeClaimRetentionPolicy"] = manifestObject{"whenDeleted": "Delete"}
 	}
-	owner := object{"apiVersion": "batch/v1", "kind": "Job", "name": s.name, "uid": jobUID}
-	return object{"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": spec,
-		"metadata": object{"name": s.name + "-" + nodeRole, "labels": s.labels(nodeRole), "ownerReferences": []object{owner}}}
+	owner := manifestObject{"apiVersion": "batch/v1", "kind": "Job", "name": s.name, "uid": jobUID}
+	return manifestObject{"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": spec,
+		"metadata": manifestObject{"name": s.name + "-" + nodeRole, "labels": s.labels(nodeRole), "ownerReferences": []manifestObject{owner}}}
 }
 
-// template returns a pod template that meets the restricted Pod Security Standard.
-func (s *podSet) template(role string, o PodOptions) object {
-	requests, limits := object{"cpu": "100m", "memory": "128Mi"}, object{}
+// podTemplate returns a pod template that meets the restricted Pod Security Standard.
+func (s *podSet) podTemplate(role string, o PodOptions) manifestObject {
+	requests, limits := manifestObject{"cpu": "100m", "memory": "128Mi"}, manifestObject{}
 	for name, amount := range map[string]string{"cpu": o.CPU, "memory": o.Memory} {
 		if amount != "" {
 			requests[name], limits[name] = amount, amount
 		}
 	}
-	volumes := []object{{"name": "tmp", "emptyDir": object{}}}
+	volumes := []manifestObject{{"name": "tmp", "emptyDir": manifestObject{}}}
 	if role != nodeRole || s.claimBytes == 0 {
-		volumes = append(volumes, object{"name": "data", "emptyDir": object{}})
+		volumes = append(volumes, manifestObject{"name": "data", "emptyDir": manifestObject{}})
 	}
-	var tolerations, secrets []object
+	var tolerations, secrets []manifestObject
 	for _, key := range s.Tolerations {
-		tolerations = append(tolerations, object{"key": key, "operator": "Exists"})
+		tolerations = append(tolerations, manifestObject{"key": key, "operator": "Exists"})
 	}
 	for _, name := range s.PullSecrets {
-		secrets = append(secrets, object{"name": name})
+		secrets = append(secrets, manifestObject{"name": name})
 	}
-	apart := object{"topologyKey": "kubernetes.io/hostname", "labelSelector": object{"matchExpressions": []object{
+	apart := manifestObject{"topologyKey": "kubernetes.io/hostname", "labelSelector": manifestObject{"matchExpressions": []manifestObject{
 		{"key": "app.kubernetes.io/name", "operator": "In", "values": []string{"headroom", "headroom-benchmark"}}}}}
-	noEviction := object{"cluster-autoscaler.kubernetes.io/safe-to-evict": "false", "karpenter.sh/do-not-disrupt": "true"}
-	container := object{
+	noEviction := manifestObject{"cluster-autoscaler.kubernetes.io/safe-to-evict": "false", "karpenter.sh/do-not-disrupt": "true"}
+	container := manifestObject{
 		"name":                     agentContainer,
 		"image":                    s.Image,
 		"command":                  []string{Loadgen, "agent", "--listen", podSocket},
 		"workingDir":               "/data",
 		"terminationMessagePolicy": "FallbackToLogsOnError",
-		"resources":                object{"requests": requests, "limits": limits},
-		"volumeMounts":             []object{{"name": "data", "mountPath": "/data"}, {"name": "tmp", "mountPath": "/tmp"}},
-		"securityContext": object{
+		"resources":                manifestObject{"requests": requests, "limits": limits},
+		"volumeMounts":             []manifestObject{{"name": "data", "mountPath": "/data"}, {"name": "tmp", "mountPath": "/tmp"}},
+		"securityContext": manifestObject{
 			"allowPrivilegeEscalation": false,
 			"readOnlyRootFilesystem":   true,
-			"capabilities":             object{"drop": []string{"ALL"}},
+			"capabilities":             manifestObject{"drop": []string{"ALL"}},
 		},
 	}
-	return object{
-		"metadata": object{"labels": s.labels(role), "annotations": noEviction},
-		"spec": object{
-			"containers":                    []object{container},
+	return manifestObject{
+		"metadata": manifestObject{"labels": s.labels(role), "annotations": noEviction},
+		"spec": manifestObject{
+			"containers":                    []manifestObject{container},
 			"volumes":                       volumes,
 			"nodeSelector":                  o.Selector,
 			"tolerations":                   tolerations,
@@ -111,15 +111,15 @@ func (s *podSet) template(role string, o PodOptions) object {
 			"automountServiceAccountToken":  false,
 			"enableServiceLinks":            false,
 			"terminationGracePeriodSeconds": 2,
-			"affinity": object{"podAntiAffinity": object{
-				"preferredDuringSchedulingIgnoredDuringExecution": []object{{"weight": 100, "podAffinityTerm": apart}},
+			"affinity": manifestObject{"podAntiAffinity": manifestObject{
+				"preferredDuringSchedulingIgnoredDuringExecution": []manifestObject{{"weight": 100, "podAffinityTerm": apart}},
 			}},
-			"securityContext": object{
+			"securityContext": manifestObject{
 				"runAsNonRoot":   true,
-				"runAsUser":      podUser,
-				"runAsGroup":     podUser,
-				"fsGroup":        podUser,
-				"seccompProfile": object{"type": "RuntimeDefault"},
+				"runAsUser":      podUserID,
+				"runAsGroup":     podUserID,
+				"fsGroup":        podUserID,
+				"seccompProfile": manifestObject{"type": "RuntimeDefault"},
 			},
 		},
 	}

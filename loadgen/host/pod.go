@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// maxSavedLog bounds each log that outlives a deleted pod.
-const maxSavedLog = 2 << 20
+// maxSavedLogBytes bounds each log that outlives a deleted pod.
+const maxSavedLogBytes = 2 << 20
 
 // Accept waits on a Unix socket for the one connection of a pod's agent. The agent is the pod's
 // main process, so the pod ends with it, and a kept agent does not depend on kubectl exec.
@@ -65,14 +65,14 @@ type podHost struct {
 
 // Launch implements Host. The image provides the programs.
 func (h podHost) Launch(context.Context, *Programs) (*Stream, error) {
-	args := h.set.args("exec", "--stdin", "--tty=false", h.pod.Metadata.Name, "--container="+agentContainer,
+	args := h.set.kubectlArgs("exec", "--stdin", "--tty=false", h.pod.Metadata.Name, "--container="+agentContainer,
 		"--", Loadgen, "agent", "--connect", podSocket)
 	s, err := startStream(exec.Command("kubectl", args...))
 	if err == nil {
 		s.Paths = map[string]string{Loadgen: Loadgen, Node: Node}
 		s.pod = h.pod
 		s.startupTimeout = loginTimeout
-		s.advice = "kubectl exec must work in the namespace"
+		s.startupAdvice = "kubectl exec must work in the namespace"
 	}
 	return s, err
 }
@@ -111,7 +111,7 @@ func (f *Fleet) sharedMachines() (warnings []string) {
 // Snapshot returns the files that Put wrote and the end of each log.
 func (s *service) Snapshot(_ struct{}, out *map[string][]byte) (err error) {
 	s.mu.Lock()
-	received, processes := slices.Collect(maps.Keys(s.received)), slices.Collect(maps.Keys(s.processes))
+	received, processes := slices.Collect(maps.Keys(s.receivedFiles)), slices.Collect(maps.Keys(s.processes))
 	s.mu.Unlock()
 	files := map[string][]byte{}
 	for _, name := range received {
@@ -121,7 +121,7 @@ func (s *service) Snapshot(_ struct{}, out *map[string][]byte) (err error) {
 	}
 	for _, name := range processes {
 		var text []byte
-		if err := s.Log(LogRequest{name, maxSavedLog}, &text); err != nil {
+		if err := s.Log(LogRequest{name, maxSavedLogBytes}, &text); err != nil {
 			return err
 		}
 		files[name+logSuffix] = text
@@ -157,7 +157,7 @@ func (f *Fleet) DeletePod(a *Agent) {
 		defer close(d.done)
 		var err error
 		d.files, err = callFor[map[string][]byte](context.Background(), a, "Agent.Snapshot", struct{}{})
-		a.close(exitGrace)
+		a.close(exitGracePeriod)
 		if err == nil {
 			err = f.pods.delete("pod", a.Name, "--wait=false")
 		}

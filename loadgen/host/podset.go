@@ -42,8 +42,8 @@ func newPodSet(inv *Inventory) *podSet {
 	}
 }
 
-// args returns the arguments of kubectl that select the cluster and the namespace, and then more.
-func (s *podSet) args(more ...string) []string {
+// kubectlArgs returns the arguments of kubectl that select the cluster and the namespace, and then more.
+func (s *podSet) kubectlArgs(more ...string) []string {
 	args := []string{"--namespace=" + s.Namespace}
 	if s.Context != "" {
 		args = append(args, "--context="+s.Context)
@@ -56,7 +56,7 @@ func (s *podSet) kubectl(ctx context.Context, input []byte, args ...string) ([]b
 	ctx, cancel := context.WithTimeout(ctx, kubectlTimeout)
 	defer cancel()
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, "kubectl", s.args(args...)...)
+	cmd := exec.CommandContext(ctx, "kubectl", s.kubectlArgs(args...)...)
 	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not end a clean-up
 	cmd.Stdin = bytes.NewReader(input)
@@ -83,7 +83,7 @@ func (s *podSet) create(ctx context.Context) ([]*pod, error) {
 		current, _ := s.kubectl(ctx, nil, "config", "current-context") // inside a cluster there is none
 		s.Context = strings.TrimSpace(string(current))
 	}
-	create := func(o object) ([]byte, error) { // not interruptible, so that remove finds what was created
+	create := func(o manifestObject) ([]byte, error) { // not interruptible, so that remove finds what was created
 		text, err := json.Marshal(o)
 		if err != nil {
 			return nil, err
@@ -92,7 +92,7 @@ func (s *podSet) create(ctx context.Context) ([]*pod, error) {
 			"create", "--filename=-", "--dry-run=none", "--validate=false", "--output=jsonpath={.metadata.uid}")
 	}
 	began := time.Now()
-	uid, err := create(s.job())
+	uid, err := create(s.jobManifest())
 	if err != nil && strings.Contains(err.Error(), fmt.Sprintf("namespaces %q not found", s.Namespace)) {
 		return nil, fmt.Errorf("the Kubernetes namespace %s does not exist; create it with: kubectl create namespace %[1]s", s.Namespace)
 	}
@@ -101,7 +101,7 @@ func (s *podSet) create(ctx context.Context) ([]*pod, error) {
 	}
 	s.createdAt, s.renewedAt = began, began
 	if s.nodes > 0 {
-		if _, err := create(s.statefulSet(string(uid))); err != nil {
+		if _, err := create(s.statefulSetManifest(string(uid))); err != nil {
 			return nil, err
 		}
 	}
@@ -171,5 +171,5 @@ func (f *Fleet) RemoveCommand() []string {
 	if f.pods == nil {
 		return []string{Loadgen, "hosts", "clean", f.Inventory.Path}
 	}
-	return append([]string{"kubectl"}, f.pods.args("delete", "job", f.pods.name)...)
+	return append([]string{"kubectl"}, f.pods.kubectlArgs("delete", "job", f.pods.name)...)
 }

@@ -46,8 +46,8 @@ type containerState struct {
 	Waiting, Terminated *struct{ Reason, Message string }
 }
 
-// warning is a Kubernetes event of type Warning.
-type warning struct {
+// warningEvent is a Kubernetes event of type Warning.
+type warningEvent struct {
 	InvolvedObject  struct{ Kind, Name string }
 	Reason, Message string
 }
@@ -120,16 +120,16 @@ func (s *podSet) inspect(ctx context.Context, slots []podSlot) ([]*pod, map[int]
 		return nil, nil, err
 	}
 	found, obstacles := make([]*pod, len(slots)), map[int]podBlocker{}
-	var warnings []warning
+	var warnings []warningEvent
 	for i, at := range slots {
 		if j := slices.IndexFunc(pods, func(p *pod) bool { return s.occupiesSlot(p, at) }); j >= 0 {
 			found[i] = pods[j]
-			if found[i].running() {
+			if found[i].isRunning() {
 				continue
 			}
 		}
 		if len(obstacles) == 0 {
-			if warnings, err = listObjects[warning](ctx, s, "events", "--field-selector=type=Warning"); err != nil {
+			if warnings, err = listObjects[warningEvent](ctx, s, "events", "--field-selector=type=Warning"); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -150,14 +150,14 @@ func (s *podSet) occupiesSlot(p *pod, at podSlot) bool {
 	return m.Name == s.name+"-"+nodeRole+"-"+index || m.Annotations[indexAnnotation] == index
 }
 
-func (p *pod) running() bool {
+func (p *pod) isRunning() bool {
 	return p.Status.PodIP != "" && slices.ContainsFunc(p.Status.ContainerStatuses, func(c containerStatus) bool {
 		return c.Name == agentContainer && c.State.Running != nil
 	})
 }
 
 // lastWarning returns the message of the last warning about an object, or "".
-func lastWarning(warnings []warning, name string) string {
+func lastWarning(warnings []warningEvent, name string) string {
 	for _, w := range slices.Backward(warnings) {
 		if w.InvolvedObject.Name == name {
 			return w.Message
@@ -168,7 +168,7 @@ func lastWarning(warnings []warning, name string) string {
 
 // whyMissing explains a pod that does not exist. Its owner has an event if a quota or an
 // admission policy rejects the pod.
-func (s *podSet) whyMissing(at podSlot, warnings []warning) podBlocker {
+func (s *podSet) whyMissing(at podSlot, warnings []warningEvent) podBlocker {
 	owner := s.name
 	if at.role == nodeRole {
 		owner += "-" + nodeRole
@@ -214,7 +214,7 @@ func (s *podSet) whyContainerFailed(pod string, c containerStatus) (podBlocker, 
 	return o, true
 }
 
-func (s *podSet) whyNotRunning(p *pod, warnings []warning) podBlocker {
+func (s *podSet) whyNotRunning(p *pod, warnings []warningEvent) podBlocker {
 	name := p.Metadata.Name
 	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
 		if o, ok := s.whyContainerFailed(name, c); ok {

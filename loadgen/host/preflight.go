@@ -78,7 +78,7 @@ func (s *service) Check(r CheckRequest, out *Checked) error {
 		s.listen(&r.Entry, out)
 	}
 	if r.Firewall {
-		if _, err := nft(r.Nft, s.firewall.rules(&Isolation{Port: r.Entry.Port}), "--check", "-f", "-"); err != nil {
+		if _, err := runNft(r.Nft, s.firewall.rules(&Isolation{Port: r.Entry.Port}), "--check", "-f", "-"); err != nil {
 			out.addProblem("a network partition needs nftables and CAP_NET_ADMIN (%v); set `nft: sudo -n nft` in the hosts file, or remove the cut fault", err)
 		}
 	}

@@ -26,7 +26,7 @@ type Endpoint struct{ Network, Addr string }
 func (s *service) Probe(endpoints []Endpoint, problems *[]string) error {
 	list := make([]string, len(endpoints))
 	remedy := "open the port in the firewall or security group, or set the node's address"
-	if s.pod {
+	if s.inPod {
 		remedy = "allow the port between the pods in the namespace's network policies"
 	}
 	var wg sync.WaitGroup

@@ -132,8 +132,8 @@ type Programs struct {
 	// architectures are in the directory linux-ARCH beside it.
 	Paths map[string]string
 
-	mu     sync.Mutex // guards loaded
-	loaded map[string]map[string]binary
+	mu                 sync.Mutex // guards binariesByPlatform
+	binariesByPlatform map[string]map[string]binary
 }
 
 // binary is an executable and its path in a host's cache, which includes its hash.
@@ -154,8 +154,8 @@ func (p *Programs) forPlatform(platform string) (map[string]binary, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.loaded[arch] != nil {
-		return p.loaded[arch], nil
+	if p.binariesByPlatform[arch] != nil {
+		return p.binariesByPlatform[arch], nil
 	}
 	files := map[string]binary{}
 	for name, path := range p.Paths {
@@ -173,10 +173,10 @@ func (p *Programs) forPlatform(platform string) (map[string]binary, error) {
 		sum := sha256.Sum256(data)
 		files[name] = binary{fmt.Sprintf("%s/%s-%x", binDir, name, sum[:8]), data}
 	}
-	if p.loaded == nil {
-		p.loaded = map[string]map[string]binary{}
+	if p.binariesByPlatform == nil {
+		p.binariesByPlatform = map[string]map[string]binary{}
 	}
-	p.loaded[arch] = files
+	p.binariesByPlatform[arch] = files
 	return files, nil
 }
 

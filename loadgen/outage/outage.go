@@ -20,13 +20,13 @@ const (
 	// minAffectedShare is the fraction of a second's operations that must be affected for an outage. Fewer count as
 	// isolated errors.
 	minAffectedShare = 0.01
-	// A wait counts as a stall from slowFactor times the target's usual latency, but at least
+	// A wait counts as a stall from stallFactor times the target's usual latency, but at least
 	// result.StallAfter. A target that is always slow therefore has no outage.
-	slowFactor = 10
-	// Affected operations belong to the same outage unless the gap between them exceeds both minGap and the
-	// time in which gapOperations operations are due.
-	minGap        = time.Second
-	gapOperations = 20
+	stallFactor = 10
+	// Affected operations belong to the same outage unless the gap between them exceeds both minOutageGap and the
+	// time in which opsPerOutageGap operations are due.
+	minOutageGap    = time.Second
+	opsPerOutageGap = 20
 	// maxOutages bounds the list; the last entry covers all later outages.
 	maxOutages = 1000
 )
@@ -42,7 +42,7 @@ type Input struct {
 // pendingOutage is an outage under construction.
 type pendingOutage struct {
 	result.TimelineRow // the sum of the outage's timeline rows
-	topology           []string
+	topologyChanges    []string
 }
 
 // span returns the start and duration of the outage. The outage ends when the last stalled
@@ -58,7 +58,7 @@ func (e *pendingOutage) span() result.Span {
 type detector struct {
 	Input
 	stallThreshold time.Duration
-	spacing        time.Duration // time in which gapOperations operations are due
+	outageGap      time.Duration // time in which opsPerOutageGap operations are due
 	duration       time.Duration
 }
 
@@ -69,7 +69,7 @@ func Detect(in Input) *result.Outages {
 	}
 	d := detector{Input: in, stallThreshold: stallThreshold(in.Series), duration: fromSeconds(in.Summary.DurationSec)}
 	if rate := in.Summary.OfferedOpsPerSec; rate > 0 {
-		d.spacing = fromSeconds(gapOperations / rate)
+		d.outageGap = fromSeconds(opsPerOutageGap / rate)
 	}
 	out := &result.Outages{StallMS: millis(d.stallThreshold), List: []result.Outage{}}
 	for _, r := range in.Timeline {
@@ -96,7 +96,7 @@ func stallThreshold(series []result.SeriesRow) time.Duration {
 	}
 	stall := result.StallAfter
 	for _, us := range best {
-		stall = max(stall, (slowFactor * fromSeconds(us/1e6)).Round(10*time.Millisecond))
+		stall = max(stall, (stallFactor * fromSeconds(us/1e6)).Round(10*time.Millisecond))
 	}
 	return stall
 }
@@ -136,7 +136,7 @@ func byStart(a, b *pendingOutage) int { return cmp.Compare(a.span().At, b.span()
 func (d *detector) joinSeconds(parts []*pendingOutage) (list []*pendingOutage) {
 	slices.SortStableFunc(parts, byStart)
 	for _, e := range parts {
-		if n := len(list); n > 0 && (e.First <= list[n-1].Ended+max(minGap, d.spacing) || n == maxOutages) {
+		if n := len(list); n > 0 && (e.First <= list[n-1].Ended+max(minOutageGap, d.outageGap) || n == maxOutages) {
 			list[n-1].Add(&e.TimelineRow)
 		} else {
 			list = append(list, e)
@@ -181,8 +181,8 @@ const maxPauseSeconds = 600
 func (d *detector) describe(e *pendingOutage) result.Outage {
 	s := e.span()
 	o := result.Outage{StartSec: s.At.Seconds(), DurationSec: s.Length.Seconds(), Failed: e.Failed, InDoubt: e.InDoubt, Stalled: e.Stalled,
-		LongestWaitMS: millis(e.Slowest.Length), Topology: e.topology}
-	o.Ongoing = e.Failed+e.InDoubt > 0 && e.LastFailed >= d.duration-min(max(d.spacing, 50*time.Millisecond), d.duration/2)
+		LongestWaitMS: millis(e.Slowest.Length), Topology: e.topologyChanges}
+	o.Ongoing = e.Failed+e.InDoubt > 0 && e.LastFailed >= d.duration-min(max(d.outageGap, 50*time.Millisecond), d.duration/2)
 	if paused := d.pausedTime(s); paused >= s.Length/4 && paused >= result.StallAfter/2 {
 		o.GeneratorPauseMS = millis(paused)
 	}

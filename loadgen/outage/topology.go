@@ -85,8 +85,8 @@ func longestExplainedBy(list []*pendingOutage, c topologyChange) int {
 }
 
 func (e *pendingOutage) addChange(what string) {
-	if len(e.topology) < maxChangesPerOutage && !slices.Contains(e.topology, what) {
-		e.topology = append(e.topology, what)
+	if len(e.topologyChanges) < maxChangesPerOutage && !slices.Contains(e.topologyChanges, what) {
+		e.topologyChanges = append(e.topologyChanges, what)
 	}
 }
 

@@ -42,33 +42,33 @@ type Schedule interface {
 // processes is a Poisson process with the total rate. For a time-varying rate, the arrivals of a unit-rate
 // process are mapped through the inverse of the profile's cumulative count, which is exact.
 type Poisson struct {
-	arrivals float64 // cumulative expected arrivals of all lanes at the time of the last arrival
-	lanes    float64
-	cursor   cursor
-	rng      *rand.Rand
+	cumulativeArrivals float64 // cumulative expected arrivals of all lanes at the time of the last arrival
+	lanes              float64
+	cursor             profileCursor
+	rng                *rand.Rand
 }
 
 // NewPoisson returns the process of one lane, whose rate is that of p divided by lanes. r should not be used
 // for anything else, so that the same seed gives the same arrivals for every workload.
 func NewPoisson(p *Profile, lanes int, r *rand.Rand) *Poisson {
-	return &Poisson{lanes: float64(lanes), cursor: cursor{profile: p}, rng: r}
+	return &Poisson{lanes: float64(lanes), cursor: profileCursor{profile: p}, rng: r}
 }
 
 // Next implements Schedule.
 func (p *Poisson) Next() time.Duration {
-	p.arrivals += p.rng.ExpFloat64() * p.lanes
-	return p.cursor.timeOfArrival(p.arrivals)
+	p.cumulativeArrivals += p.rng.ExpFloat64() * p.lanes
+	return p.cursor.timeOfArrival(p.cumulativeArrivals)
 }
 
 // Constant is one lane's share of evenly spaced arrivals, which are dealt round-robin to the lanes.
 type Constant struct {
 	next, stride uint64
-	cursor       cursor
+	cursor       profileCursor
 }
 
 // NewConstant returns the given lane's share of p. It requires 0 <= lane < lanes.
 func NewConstant(p *Profile, lane, lanes int) *Constant {
-	return &Constant{next: uint64(lane), stride: uint64(lanes), cursor: cursor{profile: p}}
+	return &Constant{next: uint64(lane), stride: uint64(lanes), cursor: profileCursor{profile: p}}
 }
 
 // Next implements Schedule.

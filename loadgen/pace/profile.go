@@ -25,9 +25,9 @@ const (
 type Profile struct {
 	segments []segment
 	repeats  bool
-	// length is the total duration of the segments in seconds, and totalArrivals is their expected number of
+	// lengthSeconds is the total duration of the segments in seconds, and totalArrivals is their expected number of
 	// arrivals.
-	length, totalArrivals float64
+	lengthSeconds, totalArrivals float64
 	// leadSeconds is the number of seconds before the first segment, during which the initial rate applies.
 	leadSeconds float64
 	text        string
@@ -60,16 +60,16 @@ func newProfile(text string, cycle bool, pieces []Piece) *Profile {
 	for _, s := range pieces {
 		length := s.Length.Seconds()
 		p.segments = append(p.segments, segment{
-			start:          p.length,
+			start:          p.lengthSeconds,
 			startRate:      s.From,
 			slope:          (s.To - s.From) / length,
 			arrivalsBefore: p.totalArrivals,
 		})
-		p.length += length
+		p.lengthSeconds += length
 		p.totalArrivals += (s.From + s.To) / 2 * length
 	}
 	if last := pieces[len(pieces)-1]; !cycle {
-		p.segments = append(p.segments, segment{start: p.length, startRate: last.To, arrivalsBefore: p.totalArrivals})
+		p.segments = append(p.segments, segment{start: p.lengthSeconds, startRate: last.To, arrivalsBefore: p.totalArrivals})
 	}
 	return p
 }
@@ -221,7 +221,7 @@ func (p *Profile) String() string { return p.text }
 func (p *Profile) Peak() units.Rate {
 	peak := 0.0
 	for i, l := range p.segments {
-		end := p.length
+		end := p.lengthSeconds
 		if i+1 < len(p.segments) {
 			end = p.segments[i+1].start
 		}
@@ -255,9 +255,9 @@ func (p *Profile) expectedArrivals(t float64) float64 {
 		return before
 	}
 	if p.repeats {
-		full := math.Floor(t / p.length)
+		full := math.Floor(t / p.lengthSeconds)
 		before += full * p.totalArrivals
-		t -= full * p.length
+		t -= full * p.lengthSeconds
 	}
 	l := p.segments[0]
 	for _, next := range p.segments[1:] {
@@ -270,8 +270,8 @@ func (p *Profile) expectedArrivals(t float64) float64 {
 	return before + l.arrivalsBefore + l.startRate*t + l.slope*t*t/2
 }
 
-// cursor maps cumulative arrival counts of a profile to times. The counts must be passed in ascending order.
-type cursor struct {
+// profileCursor maps cumulative arrival counts of a profile to times. The counts must be passed in ascending order.
+type profileCursor struct {
 	profile *Profile
 	segment int
 	// baseTime and baseCount are the time and the cumulative count at the start of the current cycle.
@@ -279,7 +279,7 @@ type cursor struct {
 }
 
 // timeOfArrival returns the time at which the expected number of arrivals reaches n.
-func (c *cursor) timeOfArrival(n float64) time.Duration {
+func (c *profileCursor) timeOfArrival(n float64) time.Duration {
 	p := c.profile
 	first := p.segments[0].startRate
 	if p.leadSeconds > 0 {
@@ -290,7 +290,7 @@ func (c *cursor) timeOfArrival(n float64) time.Duration {
 	}
 	for p.repeats && n-c.baseCount >= p.totalArrivals {
 		c.baseCount += p.totalArrivals
-		c.baseTime += p.length
+		c.baseTime += p.lengthSeconds
 		c.segment = 0
 	}
 	n -= c.baseCount

@@ -10,17 +10,17 @@ type queuedBurst struct {
 
 // delayQueue is a FIFO queue that holds each burst until its latency has passed. It reads no clock.
 type delayQueue struct {
-	latency time.Duration
-	bursts  []queuedBurst // the entries before head have been popped
-	head    int
-	bytes   int
+	latency     time.Duration
+	bursts      []queuedBurst // the entries before head have been popped
+	head        int
+	queuedBytes int
 }
 
 func (l *delayQueue) empty() bool { return l.head == len(l.bursts) }
 
 // push appends a burst. It returns false if the queue is full.
 func (l *delayQueue) push(p queuedBurst) bool {
-	if l.bytes+len(p.data) > maxQueueBytes {
+	if l.queuedBytes+len(p.data) > maxQueueBytes {
 		return false
 	}
 	if l.head > 64 && 2*l.head > len(l.bursts) { // more than half of the slice is unused
@@ -29,7 +29,7 @@ func (l *delayQueue) push(p queuedBurst) bool {
 		l.bursts, l.head = l.bursts[:n], 0
 	}
 	l.bursts = append(l.bursts, p)
-	l.bytes += len(p.data)
+	l.queuedBytes += len(p.data)
 	return true
 }
 
@@ -40,11 +40,11 @@ func (l *delayQueue) pop(now time.Time) (p queuedBurst, wait time.Duration, ok b
 		return p, 0, false
 	}
 	p = l.bursts[l.head]
-	if wait = p.arrived.Add(l.latency).Sub(now); wait > 0 {
+	if wait = p.arrivedAt.Add(l.latency).Sub(now); wait > 0 {
 		return queuedBurst{}, wait, false
 	}
 	l.bursts[l.head] = queuedBurst{}
 	l.head++
-	l.bytes -= len(p.data)
+	l.queuedBytes -= len(p.data)
 	return p, 0, true
 }

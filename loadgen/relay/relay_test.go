@@ -16,7 +16,7 @@ func TestALineKeepsOrderAndTime(t *testing.T) {
 	sent, got := 0, 0
 	for ms := 0; sent < 1000 || !l.empty(); ms++ {
 		for range ms % 4 * min(1, 1000-sent) { // bursts of up to three in a millisecond
-			if !l.push(queuedBurst{burst: burst{arrived: at(ms), data: fmt.Append(nil, sent)}}) {
+			if !l.push(queuedBurst{burst: burst{arrivedAt: at(ms), data: fmt.Append(nil, sent)}}) {
 				t.Fatal("there was room")
 			}
 			sent++
@@ -29,14 +29,14 @@ func TestALineKeepsOrderAndTime(t *testing.T) {
 				}
 				break
 			}
-			if string(d.data) != fmt.Sprint(got) || !at(ms).Equal(d.arrived.Add(l.latency)) {
-				t.Fatalf("at %d ms came %s, which arrived at %v; want %d after %v", ms, d.data, d.arrived.Sub(start), got, l.latency)
+			if string(d.data) != fmt.Sprint(got) || !at(ms).Equal(d.arrivedAt.Add(l.latency)) {
+				t.Fatalf("at %d ms came %s, which arrived at %v; want %d after %v", ms, d.data, d.arrivedAt.Sub(start), got, l.latency)
 			}
 			got++
 		}
 	}
-	if got != sent || l.bytes != 0 {
-		t.Errorf("%d of %d came, %d bytes are left", got, sent, l.bytes)
+	if got != sent || l.queuedBytes != 0 {
+		t.Errorf("%d of %d came, %d bytes are left", got, sent, l.queuedBytes)
 	}
 }
 

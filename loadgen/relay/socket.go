@@ -36,17 +36,17 @@ func newSocket(c *net.UDPConn) *socket {
 
 // burst is one datagram, or several from one sender that the kernel coalesced (UDP GRO).
 type burst struct {
-	data    []byte
-	size    int // the size of each datagram but the last; 0 for a single datagram
-	arrived time.Time
+	data         []byte
+	datagramSize int // the size of each datagram but the last; 0 for a single datagram
+	arrivedAt    time.Time
 }
 
-// count returns the number of datagrams in the burst.
-func (b *burst) count() int64 {
-	if b.size == 0 {
+// numDatagrams returns the number of datagrams in the burst.
+func (b *burst) numDatagrams() int64 {
+	if b.datagramSize == 0 {
 		return 1
 	}
-	return int64((len(b.data) + b.size - 1) / b.size)
+	return int64((len(b.data) + b.datagramSize - 1) / b.datagramSize)
 }
 
 // read waits for a burst. The burst's bytes alias buf.
@@ -55,7 +55,7 @@ func (s *socket) read(buf []byte) (b burst, from netip.AddrPort, err error) {
 	if err != nil {
 		return b, from, err
 	}
-	b = burst{data: buf[:n], arrived: time.Now()}
+	b = burst{data: buf[:n], arrivedAt: time.Now()}
 	s.applyControlMessages(s.oob[:noob], &b)
 	return b, from, nil
 }
@@ -74,14 +74,14 @@ func (s *socket) applyControlMessages(oob []byte, b *burst) {
 		switch {
 		case h.Level == unix.SOL_SOCKET && h.Type == linux.SoTimestampNS && len(body) >= 16:
 			sec, nsec := binary.NativeEndian.Uint64(body), binary.NativeEndian.Uint64(body[8:])
-			if age := time.Duration(b.arrived.UnixNano() - int64(sec)*1e9 - int64(nsec)); age > 0 && age < maxKernelWait {
-				b.arrived = b.arrived.Add(-age)
+			if age := time.Duration(b.arrivedAt.UnixNano() - int64(sec)*1e9 - int64(nsec)); age > 0 && age < maxKernelWait {
+				b.arrivedAt = b.arrivedAt.Add(-age)
 			}
 		case h.Level == unix.SOL_SOCKET && h.Type == linux.SoRxqOverflow && len(body) >= 4:
 			s.drops = binary.NativeEndian.Uint32(body)
 		case h.Level == unix.IPPROTO_UDP && h.Type == linux.UDPGRO && len(body) >= 4:
 			if size := int(int32(binary.NativeEndian.Uint32(body))); size > 0 && size < len(b.data) {
-				b.size = size
+				b.datagramSize = size
 			}
 		}
 		oob = rest
@@ -104,12 +104,12 @@ type egress struct {
 // send sends a burst with its original segmentation. A failed send is packet loss, as on any network.
 func (e egress) send(b *burst) {
 	var oob []byte
-	if b.size > 0 {
+	if b.datagramSize > 0 {
 		oob = make([]byte, unix.CmsgSpace(2))
 		h := (*unix.Cmsghdr)(unsafe.Pointer(&oob[0]))
 		h.Level, h.Type = unix.IPPROTO_UDP, linux.UDPSegment
 		h.SetLen(unix.CmsgLen(2))
-		binary.NativeEndian.PutUint16(oob[unix.CmsgLen(0):], uint16(b.size))
+		binary.NativeEndian.PutUint16(oob[unix.CmsgLen(0):], uint16(b.datagramSize))
 	}
 	_, _, _ = e.conn.WriteMsgUDPAddrPort(b.data, oob, e.to)
 }

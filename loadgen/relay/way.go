@@ -28,16 +28,16 @@ const maxFreeBuffers = 256
 
 // Way is the one-directional path between two sites. Close it after the Relays that use it.
 type Way struct {
-	cut  atomic.Bool
-	wake chan struct{} // signals that the queue is not empty; has capacity 1
-	done chan struct{} // closed when run has returned; nil if the latency is zero
+	isCut atomic.Bool
+	wake  chan struct{} // signals that the queue is not empty; has capacity 1
+	done  chan struct{} // closed when run has returned; nil if the latency is zero
 
-	mu     sync.Mutex // guards all below
-	queue  delayQueue
-	free   [][]byte // the buffers of sent bursts, for reuse
-	timer  *timer.Timer
-	closed bool
-	stats  Stats
+	mu          sync.Mutex // guards all below
+	queue       delayQueue
+	freeBuffers [][]byte // the buffers of sent bursts, for reuse
+	timer       *timer.Timer
+	closed      bool
+	stats       Stats
 }
 
 // Stats counts the traffic of a Way. Durations are in nanoseconds.
@@ -63,10 +63,10 @@ func NewWay(latency time.Duration) (*Way, error) {
 }
 
 // Cut makes the Way drop all further datagrams, or forward them again if cut is false.
-func (w *Way) Cut(cut bool) { w.cut.Store(cut) }
+func (w *Way) Cut(cut bool) { w.isCut.Store(cut) }
 
 // IsCut reports whether everything is dropped.
-func (w *Way) IsCut() bool { return w.cut.Load() }
+func (w *Way) IsCut() bool { return w.isCut.Load() }
 
 // Stats returns the statistics so far. The histogram is a copy.
 func (w *Way) Stats() Stats {
@@ -97,7 +97,7 @@ func (w *Way) countDropped(n int64) {
 
 // forward forwards a burst to out after the latency. It does not retain the burst's bytes.
 func (w *Way) forward(b burst, out egress) {
-	if w.cut.Load() {
+	if w.isCut.Load() {
 		return
 	}
 	if w.done == nil {
@@ -109,14 +109,14 @@ func (w *Way) forward(b burst, out egress) {
 	}
 	w.mu.Lock()
 	var buf []byte
-	if n := len(w.free); n > 0 {
-		buf, w.free = w.free[n-1], w.free[:n-1]
+	if n := len(w.freeBuffers); n > 0 {
+		buf, w.freeBuffers = w.freeBuffers[n-1], w.freeBuffers[:n-1]
 	}
 	first := w.queue.empty()
 	b.data = append(buf[:0], b.data...)
 	ok := !w.closed && w.queue.push(queuedBurst{b, out})
 	if !ok {
-		w.stats.Dropped += b.count()
+		w.stats.Dropped += b.numDatagrams()
 	}
 	w.mu.Unlock()
 	if ok && first {
@@ -128,10 +128,10 @@ func (w *Way) forward(b burst, out egress) {
 }
 
 func (w *Way) countSentLocked(b *burst) {
-	n := b.count()
+	n := b.numDatagrams()
 	w.stats.Datagrams += n
 	w.stats.Bytes += int64(len(b.data))
-	_ = w.stats.Added.RecordValues(int64(max(0, time.Since(b.arrived)-w.queue.latency)), n)
+	_ = w.stats.Added.RecordValues(int64(max(0, time.Since(b.arrivedAt)-w.queue.latency)), n)
 }
 
 // run sends each burst when it is due, until the Way is closed.
@@ -150,8 +150,8 @@ func (w *Way) run() {
 			p.out.send(&p.burst)
 			w.mu.Lock()
 			w.countSentLocked(&p.burst)
-			if len(w.free) < maxFreeBuffers {
-				w.free = append(w.free, p.data)
+			if len(w.freeBuffers) < maxFreeBuffers {
+				w.freeBuffers = append(w.freeBuffers, p.data)
 			}
 			w.mu.Unlock()
 		case wait == 0:

@@ -62,8 +62,8 @@ func (a *Audit) LossChecked() bool {
 // Anomalies returns the number of lost writes, stale reads, corrupt values and false not-founds.
 func (a *Audit) Anomalies() int64 { return a.Lost + a.StaleReads + a.Corrupt + a.FalseNotFound }
 
-// counters returns the fields that can be added and subtracted.
-func (a *Audit) counters() [12]*int64 {
+// counterFields returns the fields that can be added and subtracted.
+func (a *Audit) counterFields() [12]*int64 {
 	return [...]*int64{
 		&a.AcknowledgedWrites, &a.InDoubtWrites, &a.Lost, &a.LostIncrements, &a.StaleReads, &a.Corrupt,
 		&a.FalseNotFound, &a.Evicted, &a.EvictedReads, &a.KeysWritten, &a.ReadBack, &a.ReadBackFailed,
@@ -84,8 +84,8 @@ func SumAudits(parts []Audit) Audit {
 }
 
 func (a *Audit) add(part *Audit) {
-	totals := a.counters()
-	for i, n := range part.counters() {
+	totals := a.counterFields()
+	for i, n := range part.counterFields() {
 		*totals[i] += *n
 	}
 	a.Enabled = a.Enabled && part.Enabled
@@ -115,8 +115,8 @@ func (l *Linearity) add(part *Linearity) {
 // same audit.
 func (a *Audit) Since(earlier *Audit) Audit {
 	diff := *a
-	counters := diff.counters()
-	for i, n := range earlier.counters() {
+	counters := diff.counterFields()
+	for i, n := range earlier.counterFields() {
 		*counters[i] -= *n
 	}
 	return diff

@@ -51,8 +51,8 @@ const (
 	// Interrupts, kernel threads and reads from a virtual disk take up to half of that.
 	maxOtherProcessShare = 0.15
 	maxStealShare        = 0.10
-	// saturatedCPU is the share of its CPUs at which a side has no time to spare.
-	saturatedCPU = 0.9
+	// saturatedCPUThreshold is the share of its CPUs at which a side has no time to spare.
+	saturatedCPUThreshold = 0.9
 	// maxLagFactor is the factor by which the generator's scheduling lag may raise the p99.
 	maxLagFactor = 2
 )
@@ -68,7 +68,7 @@ func (s CPUShares) Disturbance() Interference {
 	return ""
 }
 
-func (s CPUShares) saturated() bool { return s.Own+s.Others+s.Steal >= saturatedCPU }
+func (s CPUShares) saturated() bool { return s.Own+s.Others+s.Steal >= saturatedCPUThreshold }
 
 // InterferenceOf returns the interference with a run. use is nil if the nodes were not local.
 func InterferenceOf(s *Summary, use *CPUUse) Interference {

@@ -77,19 +77,19 @@ func readCSV(path string, header []string, f func(*cellReader)) error {
 
 // cellReader reads the cells of a line from left to right, and keeps the first error.
 type cellReader struct {
-	line []string
-	at   int
-	err  error
+	line       []string
+	nextColumn int
+	err        error
 }
 
-func (c *cellReader) text() string {
-	c.at++
-	return text.UnescapeCell(c.line[c.at-1])
+func (c *cellReader) readText() string {
+	c.nextColumn++
+	return text.UnescapeCell(c.line[c.nextColumn-1])
 }
 
-// number reads a float. It returns empty for an empty cell, and infinity for "inf".
-func (c *cellReader) number(empty float64) float64 {
-	s := c.text()
+// readFloat reads a float. It returns empty for an empty cell, and infinity for "inf".
+func (c *cellReader) readFloat(empty float64) float64 {
+	s := c.readText()
 	switch s {
 	case "":
 		return empty
@@ -98,7 +98,7 @@ func (c *cellReader) number(empty float64) float64 {
 	}
 	v, err := strconv.ParseFloat(s, 64)
 	if err != nil && c.err == nil {
-		c.err = fmt.Errorf("column %d: %q is not a number", c.at, s)
+		c.err = fmt.Errorf("column %d: %q is not a number", c.nextColumn, s)
 	}
 	return v
 }
@@ -106,28 +106,28 @@ func (c *cellReader) number(empty float64) float64 {
 // optionalInt reads an integer column that older writers did not have. It returns empty if the column is
 // missing or the cell is empty.
 func (c *cellReader) optionalInt(empty int64) int64 {
-	if c.at == len(c.line) {
+	if c.nextColumn == len(c.line) {
 		return empty
 	}
-	return c.integer(empty)
+	return c.readInt(empty)
 }
 
 // optionalNumber is like optionalInt, but reads a float.
 func (c *cellReader) optionalNumber(empty float64) float64 {
-	if c.at == len(c.line) {
+	if c.nextColumn == len(c.line) {
 		return empty
 	}
-	return c.number(empty)
+	return c.readFloat(empty)
 }
 
-func (c *cellReader) integer(empty int64) int64 {
-	s := c.text()
+func (c *cellReader) readInt(empty int64) int64 {
+	s := c.readText()
 	if s == "" {
 		return empty
 	}
 	v, err := strconv.ParseInt(s, 10, 64)
 	if err != nil && c.err == nil {
-		c.err = fmt.Errorf("column %d: %q is not a whole number", c.at, s)
+		c.err = fmt.Errorf("column %d: %q is not a whole number", c.nextColumn, s)
 	}
 	return v
 }

@@ -38,19 +38,21 @@ func (d Delivered) String() string {
 	return fmt.Sprintf("%s: %s, intended %s (%d samples)", d.Of, d.Print(d.Delivered), d.Print(d.Intended), d.Samples)
 }
 
-// deliveredMeter names a meter of entry i of Summary.Delivered.
-func deliveredMeter(i int, name string) string { return fmt.Sprintf("delivered_%d_%s", i, name) }
+// deliveredMeterName names a meter of entry i of Summary.Delivered.
+func deliveredMeterName(i int, name string) string { return fmt.Sprintf("delivered_%d_%s", i, name) }
 
 // Meters returns the raw sums behind entry i of Summary.Delivered, in thousandths.
 func (d Delivered) Meters(i int) []Meter {
 	sum := func(mean float64) int64 { return int64(math.Round(1000 * mean * float64(d.Samples))) }
-	return []Meter{{Name: deliveredMeter(i, "samples"), To: d.Samples}, {Name: deliveredMeter(i, "sum_milli"), To: sum(d.Delivered)},
-		{Name: deliveredMeter(i, "intended_milli"), To: sum(d.Intended)}}
+	return []Meter{{Name: deliveredMeterName(i, "samples"), To: d.Samples}, {Name: deliveredMeterName(i, "sum_milli"), To: sum(d.Delivered)},
+		{Name: deliveredMeterName(i, "intended_milli"), To: sum(d.Intended)}}
 }
 
 // DeliveredFromMeters returns the numbers of entry i, as the inverse of Meters.
 func DeliveredFromMeters(i int, meters map[string]Meter) Delivered {
-	n := meters[deliveredMeter(i, "samples")].To
-	mean := func(name string) float64 { return meters[deliveredMeter(i, name)].Diff() / 1000 / float64(max(n, 1)) }
+	n := meters[deliveredMeterName(i, "samples")].To
+	mean := func(name string) float64 {
+		return meters[deliveredMeterName(i, name)].Diff() / 1000 / float64(max(n, 1))
+	}
 	return Delivered{Samples: n, Delivered: mean("sum_milli"), Intended: mean("intended_milli")}
 }

@@ -38,7 +38,7 @@ var deviceHeader = []string{
 
 // Device appends a sample of a device of the named node.
 func (w *Writer) Device(node string, s DeviceSample) {
-	f := w.devices[node]
+	f := w.deviceCSVs[node]
 	if f == nil {
 		err := os.MkdirAll(filepath.Join(w.dir, devicesDir), 0o755)
 		if err == nil {
@@ -48,7 +48,7 @@ func (w *Writer) Device(node string, s DeviceSample) {
 			w.recordError(err)
 			return
 		}
-		w.devices[node] = f
+		w.deviceCSVs[node] = f
 	}
 	line := []string{formatSeconds(s.TSec), s.Device, formatSeconds(s.OverSec)}
 	for _, v := range []float64{s.ReadsPerS, s.WritesPerS, s.SyncsPerS, s.ReadBPerS, s.WriteBPerS, s.ReadUS, s.WriteUS, s.SyncUS} {
@@ -69,19 +69,19 @@ func (r *Run) readDevices() error {
 		nan := math.NaN()
 		err := readCSV(f, deviceHeader, func(c *cellReader) {
 			list = append(list, DeviceSample{
-				TSec:       c.number(0),
-				Device:     c.text(),
-				OverSec:    c.number(0),
-				ReadsPerS:  c.number(0),
-				WritesPerS: c.number(0),
-				SyncsPerS:  c.number(0),
-				ReadBPerS:  c.number(0),
-				WriteBPerS: c.number(0),
-				ReadUS:     c.number(nan),
-				WriteUS:    c.number(nan),
-				SyncUS:     c.number(nan),
-				Queue:      c.number(0),
-				BusyPct:    c.number(0),
+				TSec:       c.readFloat(0),
+				Device:     c.readText(),
+				OverSec:    c.readFloat(0),
+				ReadsPerS:  c.readFloat(0),
+				WritesPerS: c.readFloat(0),
+				SyncsPerS:  c.readFloat(0),
+				ReadBPerS:  c.readFloat(0),
+				WriteBPerS: c.readFloat(0),
+				ReadUS:     c.readFloat(nan),
+				WriteUS:    c.readFloat(nan),
+				SyncUS:     c.readFloat(nan),
+				Queue:      c.readFloat(0),
+				BusyPct:    c.readFloat(0),
 			})
 		})
 		bad = errors.Join(bad, err)

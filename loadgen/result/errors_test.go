@@ -81,11 +81,11 @@ func checkError(t *testing.T, name string, got, want error) {
 // closeBehind closes the named file without the writer's knowledge, so that all I/O on it fails.
 func closeBehind(t *testing.T, w *Writer, name string) {
 	t.Helper()
-	files := []*os.File{w.series.f, w.events.f}
-	if w.generator != nil {
-		files = append(files, w.generator.f)
+	files := []*os.File{w.seriesCSV.f, w.eventsCSV.f}
+	if w.generatorCSV != nil {
+		files = append(files, w.generatorCSV.f)
 	}
-	for _, group := range []map[string]*csvFile{w.nodes, w.devices, w.otherCSVs} {
+	for _, group := range []map[string]*csvFile{w.nodeCSVs, w.deviceCSVs, w.otherCSVs} {
 		for _, c := range group {
 			files = append(files, c.f)
 		}

@@ -96,9 +96,10 @@ func (o *Outage) EndSec() float64 { return o.StartSec + o.DurationSec }
 
 // Timeline appends a line to timeline.csv. Instants are truncated to microseconds.
 func (w *Writer) Timeline(r TimelineRow) {
-	cells := []string{strconv.Itoa(r.TSec), intCell(r.Operations), intCell(r.Failed), intCell(r.InDoubt), intCell(r.Stalled)}
+	cells := []string{strconv.Itoa(r.TSec), formatIntCell(r.Operations),
+		formatIntCell(r.Failed), formatIntCell(r.InDoubt), formatIntCell(r.Stalled)}
 	for _, d := range r.Durations() {
-		cells = append(cells, intCell(d.Microseconds()))
+		cells = append(cells, formatIntCell(d.Microseconds()))
 	}
 	w.appendRow(timelineFile, timelineHeader, cells...)
 }
@@ -115,14 +116,14 @@ func (r *TimelineRow) Durations() []*time.Duration {
 func (r *Run) Timeline() (list []TimelineRow, err error) {
 	err = readCSV(filepath.Join(r.Dir, timelineFile), timelineHeader, func(c *cellReader) {
 		row := TimelineRow{
-			TSec:       int(c.integer(0)),
-			Operations: c.integer(0),
-			Failed:     c.integer(0),
-			InDoubt:    c.integer(0),
-			Stalled:    c.integer(0),
+			TSec:       int(c.readInt(0)),
+			Operations: c.readInt(0),
+			Failed:     c.readInt(0),
+			InDoubt:    c.readInt(0),
+			Stalled:    c.readInt(0),
 		}
 		for _, d := range row.Durations() {
-			*d = time.Duration(c.integer(0)) * time.Microsecond
+			*d = time.Duration(c.readInt(0)) * time.Microsecond
 		}
 		list = append(list, row)
 	})

@@ -7,10 +7,10 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// histogramLowest is the resolution of histograms in nanoseconds: 128 ns is
+// histogramResolutionNS is the resolution of histograms in nanoseconds: 128 ns is
 // finer than any network target needs, and with 3 digits and MaxLatency it
 // keeps a histogram at about 200 KB.
-const histogramLowest = 128
+const histogramResolutionNS = 128
 
 // z99Squared is the squared standard normal quantile of a two-sided 99 % interval.
 const z99Squared = 6.6349
@@ -19,7 +19,7 @@ const z99Squared = 6.6349
 // MaxLatency, 3 significant digits. All histograms of a run folder are of this
 // shape, so they merge exactly.
 func NewHistogram() *hdr.Histogram {
-	return hdr.New(histogramLowest, int64(MaxLatency/time.Nanosecond), 3)
+	return hdr.New(histogramResolutionNS, int64(MaxLatency/time.Nanosecond), 3)
 }
 
 // percentiles lists the name and the quantile of each percentile in a Percentiles.

@@ -114,9 +114,10 @@ const (
 // Audit appends a line to audit.csv.
 func (w *Writer) Audit(s AuditSample) {
 	w.appendRow(auditFile, auditHeader, formatSeconds(s.TSec),
-		intCell(s.AcknowledgedWrites), intCell(s.InDoubtWrites), intCell(s.StaleReads), intCell(s.Corrupt),
-		intCell(s.FalseNotFound), intCell(s.Lost), intCell(s.KeysWritten), intCell(s.ReadBack), intCell(s.ReadBackFailed),
-		threeDecimals(s.StaleAgeMaxMS), intCell(s.Evicted), intCell(s.EvictedReads), intCell(s.LostIncrements))
+		formatIntCell(s.AcknowledgedWrites), formatIntCell(s.InDoubtWrites), formatIntCell(s.StaleReads), formatIntCell(s.Corrupt),
+		formatIntCell(s.FalseNotFound), formatIntCell(s.Lost), formatIntCell(s.KeysWritten),
+		formatIntCell(s.ReadBack), formatIntCell(s.ReadBackFailed),
+		formatThreeDecimals(s.StaleAgeMaxMS), formatIntCell(s.Evicted), formatIntCell(s.EvictedReads), formatIntCell(s.LostIncrements))
 }
 
 // History appends a line to histories.csv.
@@ -126,12 +127,13 @@ func (w *Writer) History(s History) {
 
 // Wait appends a line to waits.csv.
 func (w *Writer) Wait(s Wait) {
-	w.appendRow(waitsFile, waitsHeader, formatSecondsMicro(s.TSec), intCell(s.WorstUS), intCell(s.Failed), intCell(s.InDoubt))
+	w.appendRow(waitsFile, waitsHeader, formatSecondsMicro(s.TSec),
+		formatIntCell(s.WorstUS), formatIntCell(s.Failed), formatIntCell(s.InDoubt))
 }
 
 // Meter appends a line to meters.csv.
 func (w *Writer) Meter(s Meter) {
-	w.appendRow(metersFile, metersHeader, s.Name, intCell(s.From), intCell(s.To))
+	w.appendRow(metersFile, metersHeader, s.Name, formatIntCell(s.From), formatIntCell(s.To))
 }
 
 // appendRow appends a line to a CSV file, which it creates on first use.
@@ -227,14 +229,14 @@ func FileAt(dir, name string) (File, error) {
 // os.ErrNotExist when the run has none.
 func (r *Run) Audits() (list []AuditSample, err error) {
 	err = readCSV(filepath.Join(r.Dir, auditFile), auditHeader[:len(auditHeader)-3], func(c *cellReader) {
-		s := AuditSample{TSec: c.number(0)}
+		s := AuditSample{TSec: c.readFloat(0)}
 		for _, p := range []*int64{
 			&s.AcknowledgedWrites, &s.InDoubtWrites, &s.StaleReads, &s.Corrupt, &s.FalseNotFound, &s.Lost,
 			&s.KeysWritten, &s.ReadBack, &s.ReadBackFailed,
 		} {
-			*p = c.integer(0)
+			*p = c.readInt(0)
 		}
-		s.StaleAgeMaxMS = c.number(0)
+		s.StaleAgeMaxMS = c.readFloat(0)
 		s.Evicted, s.EvictedReads, s.LostIncrements = c.optionalInt(0), c.optionalInt(0), c.optionalInt(0)
 		list = append(list, s)
 	})
@@ -244,12 +246,12 @@ func (r *Run) Audits() (list []AuditSample, err error) {
 // Histories reads histories.csv.
 func (r *Run) Histories() (list []History, err error) {
 	err = readCSV(filepath.Join(r.Dir, historyFile), historyHeader, func(c *cellReader) {
-		s := History{TSec: c.number(0)}
-		key := c.text()
+		s := History{TSec: c.readFloat(0)}
+		key := c.readText()
 		if s.Key, err = strconv.ParseUint(key, 10, 64); err != nil && c.err == nil {
-			c.err = fmt.Errorf("column %d: %q is not a key", c.at, key)
+			c.err = fmt.Errorf("column %d: %q is not a key", c.nextColumn, key)
 		}
-		s.Operations, s.Verdict = int(c.integer(0)), c.text()
+		s.Operations, s.Verdict = int(c.readInt(0)), c.readText()
 		list = append(list, s)
 	})
 	return list, err
@@ -258,7 +260,7 @@ func (r *Run) Histories() (list []History, err error) {
 // Waits reads waits.csv.
 func (r *Run) Waits() (list []Wait, err error) {
 	err = readCSV(filepath.Join(r.Dir, waitsFile), waitsHeader, func(c *cellReader) {
-		list = append(list, Wait{TSec: c.number(0), WorstUS: c.integer(0), Failed: c.integer(0), InDoubt: c.integer(0)})
+		list = append(list, Wait{TSec: c.readFloat(0), WorstUS: c.readInt(0), Failed: c.readInt(0), InDoubt: c.readInt(0)})
 	})
 	return list, err
 }
@@ -267,7 +269,7 @@ func (r *Run) Waits() (list []Wait, err error) {
 func (r *Run) Meters() (map[string]Meter, error) {
 	list := map[string]Meter{}
 	err := readCSV(filepath.Join(r.Dir, metersFile), metersHeader, func(c *cellReader) {
-		m := Meter{Name: c.text(), From: c.integer(0), To: c.integer(0)}
+		m := Meter{Name: c.readText(), From: c.readInt(0), To: c.readInt(0)}
 		list[m.Name] = m
 	})
 	return list, err
@@ -285,8 +287,8 @@ func (m Meter) Diff() float64 { return float64(m.To - m.From) }
 // formatSecondsMicro formats seconds with microsecond resolution.
 func formatSecondsMicro(t float64) string { return strconv.FormatFloat(t, 'f', 6, 64) }
 
-// threeDecimals formats v with three decimals. It returns "" if v is negative or NaN, which means unknown.
-func threeDecimals(v float64) string {
+// formatThreeDecimals formats v with three decimals. It returns "" if v is negative or NaN, which means unknown.
+func formatThreeDecimals(v float64) string {
 	if math.IsNaN(v) || v < 0 {
 		return ""
 	}

@@ -109,19 +109,19 @@ func (r *Run) readSeries() error {
 	nan := math.NaN()
 	return readCSV(filepath.Join(r.Dir, seriesFile), seriesHeader[:seriesColumns], func(c *cellReader) {
 		r.Series = append(r.Series, SeriesRow{
-			TSec:           int(c.integer(0)),
-			Op:             c.text(),
-			Offered:        c.integer(0),
-			OK:             c.integer(0),
-			Failed:         c.integer(0),
-			InDoubt:        c.integer(0),
-			NotFound:       c.integer(0),
-			ResponseP50US:  c.number(nan),
-			ResponseP90US:  c.number(nan),
-			ResponseP99US:  c.number(nan),
-			ResponseMaxUS:  c.number(nan),
-			ServiceP99US:   c.number(nan),
-			LatenessP99US:  c.number(nan),
+			TSec:           int(c.readInt(0)),
+			Op:             c.readText(),
+			Offered:        c.readInt(0),
+			OK:             c.readInt(0),
+			Failed:         c.readInt(0),
+			InDoubt:        c.readInt(0),
+			NotFound:       c.readInt(0),
+			ResponseP50US:  c.readFloat(nan),
+			ResponseP90US:  c.readFloat(nan),
+			ResponseP99US:  c.readFloat(nan),
+			ResponseMaxUS:  c.readFloat(nan),
+			ServiceP99US:   c.readFloat(nan),
+			LatenessP99US:  c.readFloat(nan),
 			StagesAsked:    c.optionalInt(-1),
 			StagesAnswered: c.optionalInt(-1),
 		})
@@ -130,23 +130,23 @@ func (r *Run) readSeries() error {
 
 func (r *Run) readEvents() error {
 	return readCSV(filepath.Join(r.Dir, eventsFile), eventsHeader, func(c *cellReader) {
-		r.Events = append(r.Events, Event{TSec: c.number(0), Kind: EventKind(c.text()), Node: c.text(), What: c.text()})
+		r.Events = append(r.Events, Event{TSec: c.readFloat(0), Kind: EventKind(c.readText()), Node: c.readText(), What: c.readText()})
 	})
 }
 
 func (r *Run) readGenerator() error {
 	return readCSV(filepath.Join(r.Dir, generatorFile), generatorHeader[:generatorColumns], func(c *cellReader) {
 		r.Generator = append(r.Generator, GeneratorSample{
-			TSec:         c.number(0),
-			CPUPct:       c.number(-1),
-			GCCPUPct:     c.number(-1),
-			GCPauseMaxUS: c.number(-1),
-			SchedP99US:   c.number(-1),
-			HostCPUPct:   c.number(-1),
-			StealPct:     c.number(-1),
-			InFlight:     int(c.integer(0)),
-			HeapBytes:    c.integer(0),
-			WallStepMS:   c.number(-1),
+			TSec:         c.readFloat(0),
+			CPUPct:       c.readFloat(-1),
+			GCCPUPct:     c.readFloat(-1),
+			GCPauseMaxUS: c.readFloat(-1),
+			SchedP99US:   c.readFloat(-1),
+			HostCPUPct:   c.readFloat(-1),
+			StealPct:     c.readFloat(-1),
+			InFlight:     int(c.readInt(0)),
+			HeapBytes:    c.readInt(0),
+			WallStepMS:   c.readFloat(-1),
 			NetBusyPct:   c.optionalNumber(-1),
 			NetDropped:   int64(c.optionalNumber(-1)),
 			InFlightPeak: int(c.optionalInt(-1)),
@@ -177,16 +177,16 @@ func (r *Run) readNodes() error {
 }
 
 func readNodeSample(c *cellReader) NodeSample {
-	s := NodeSample{TSec: c.number(0), Up: c.integer(0) == 1, ViewKey: c.text()}
+	s := NodeSample{TSec: c.readFloat(0), Up: c.readInt(0) == 1, ViewKey: c.readText()}
 	// count reads a column that old folders lack. An empty cell of a live node is unknown.
 	count := func() int64 {
-		if s.Up && c.at < len(c.line) {
-			return c.integer(-1)
+		if s.Up && c.nextColumn < len(c.line) {
+			return c.readInt(-1)
 		}
 		return c.optionalInt(0)
 	}
 	s.Members, s.PartitionsLeft, s.BytesLeft, s.Masters, s.Copies = int(count()), count(), count(), count(), count()
-	s.RSSBytes, s.CPUPct, s.Unavailable, s.UsedBytes = c.integer(-1), c.number(-1), count(), count()
+	s.RSSBytes, s.CPUPct, s.Unavailable, s.UsedBytes = c.readInt(-1), c.readFloat(-1), count(), count()
 	s.NetBusyPct, s.NetDropped = c.optionalNumber(-1), c.optionalInt(-1)
 	s.StopWrites, s.DevicePct = c.optionalInt(0) == 1, c.optionalNumber(-1)
 	s.DeviceQueued, s.DevicesFailed, s.Evicted = count(), count(), count()

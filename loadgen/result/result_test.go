@@ -128,7 +128,7 @@ func TestOpenNamesWhatIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Summary(&Summary{Format: Format})
-	w.series.writeRow("0", "get", "x")
+	w.seriesCSV.writeRow("0", "get", "x")
 	w.Series(SeriesRow{TSec: 1, Op: "get"})
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
@@ -224,8 +224,8 @@ func TestAFullDiskKeepsTheFigures(t *testing.T) {
 	if info, err := os.Stat(filepath.Join(dir, reserveFile)); err != nil || info.Size() < 100_000 {
 		t.Errorf("no place is reserved for run.json: %v", err)
 	}
-	w.events.f.Close()
-	w.events = &csvFile{f: full, w: text.NewCSVWriter(full)}
+	w.eventsCSV.f.Close()
+	w.eventsCSV = &csvFile{f: full, w: text.NewCSVWriter(full)}
 	for range 10_000 {
 		w.Event(Event{Kind: EventPhase, What: "a line that does not fit any more"})
 	}

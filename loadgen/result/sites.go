@@ -125,7 +125,7 @@ func (w *Writer) Sites(s *Sites, seconds []SiteSecond, logs []*hdr.Histogram, fr
 	w.writeJSONFile(sitesFile, s)
 	for _, x := range seconds {
 		w.appendRow(siteSecondsFile, siteSecondsHeader, strconv.Itoa(x.TSec), strconv.Itoa(x.Site),
-			intCell(x.OK), intCell(x.Failed), intCell(x.InDoubt), intCell(x.WorstUS), intCell(x.SlowestUS))
+			formatIntCell(x.OK), formatIntCell(x.Failed), formatIntCell(x.InDoubt), formatIntCell(x.WorstUS), formatIntCell(x.SlowestUS))
 	}
 	w.writeHistograms(siteLogFile, logs, from, to)
 }
@@ -148,13 +148,13 @@ func (r *Run) readSites() error {
 func (r *Run) SiteSeconds() (list []SiteSecond, err error) {
 	err = readCSV(filepath.Join(r.Dir, siteSecondsFile), siteSecondsHeader, func(c *cellReader) {
 		list = append(list, SiteSecond{
-			TSec:      int(c.integer(0)),
-			Site:      int(c.integer(0)),
-			OK:        c.integer(0),
-			Failed:    c.integer(0),
-			InDoubt:   c.integer(0),
-			WorstUS:   c.integer(0),
-			SlowestUS: c.integer(0),
+			TSec:      int(c.readInt(0)),
+			Site:      int(c.readInt(0)),
+			OK:        c.readInt(0),
+			Failed:    c.readInt(0),
+			InDoubt:   c.readInt(0),
+			WorstUS:   c.readInt(0),
+			SlowestUS: c.readInt(0),
 		})
 	})
 	return list, err

@@ -169,10 +169,10 @@ func (r *Run) Stages() (map[string][]StageSample, error) {
 	path := filepath.Join(r.Dir, stagesFile)
 	bad := 0
 	err := readCSV(path, stagesHeader(), func(c *cellReader) {
-		s := StageSample{TSec: c.number(0), Op: c.text(), Node: c.text(), ResponseUS: c.number(math.NaN())}
+		s := StageSample{TSec: c.readFloat(0), Op: c.readText(), Node: c.readText(), ResponseUS: c.readFloat(math.NaN())}
 		ok := s.ResponseUS >= 0 && !math.IsInf(s.ResponseUS, 0)
 		for i := range s.StagesUS {
-			s.StagesUS[i] = c.number(math.NaN())
+			s.StagesUS[i] = c.readFloat(math.NaN())
 			ok = ok && s.StagesUS[i] >= 0 && !math.IsInf(s.StagesUS[i], 0)
 		}
 		if !ok {

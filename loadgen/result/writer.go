@@ -25,8 +25,8 @@ const (
 	nodesDir        = "nodes"
 	// reserveFile reserves disk space for run.json during the run, so that the summary can be
 	// written even if the logs have filled the disk.
-	reserveFile = ".reserve"
-	reserveSize = 128 << 10
+	reserveFile  = ".reserve"
+	reserveBytes = 128 << 10
 )
 
 var (
@@ -54,16 +54,16 @@ const (
 // later calls still write as much as they can, so that the measurements are kept. Close returns the
 // first error.
 type Writer struct {
-	dir     string
-	series  *csvFile
-	events  *csvFile
-	nodes   map[string]*csvFile
-	devices map[string]*csvFile
-	hlogs   map[string]*hlogFile
-	// generator is created with its first line.
-	generator *csvFile
-	otherCSVs map[string]*csvFile // the other CSV files, by name; see appendRow
-	err       error
+	dir        string
+	seriesCSV  *csvFile
+	eventsCSV  *csvFile
+	nodeCSVs   map[string]*csvFile
+	deviceCSVs map[string]*csvFile
+	hlogs      map[string]*hlogFile
+	// generatorCSV is created with its first line.
+	generatorCSV *csvFile
+	otherCSVs    map[string]*csvFile // the other CSV files, by name; see appendRow
+	err          error
 }
 
 type hlogFile struct {
@@ -81,12 +81,12 @@ func Create(dir string) (*Writer, error) {
 	if err := os.MkdirAll(filepath.Join(dir, nodesDir), 0o755); err != nil {
 		return nil, fmt.Errorf("create run folder: %w", err)
 	}
-	w := &Writer{dir: dir, nodes: map[string]*csvFile{}, devices: map[string]*csvFile{}, hlogs: map[string]*hlogFile{},
+	w := &Writer{dir: dir, nodeCSVs: map[string]*csvFile{}, deviceCSVs: map[string]*csvFile{}, hlogs: map[string]*hlogFile{},
 		otherCSVs: map[string]*csvFile{}}
 	var err1, err2 error
-	w.series, err1 = createCSV(filepath.Join(dir, seriesFile), seriesHeader)
-	w.events, err2 = createCSV(filepath.Join(dir, eventsFile), eventsHeader)
-	err3 := os.WriteFile(filepath.Join(dir, reserveFile), bytes.Repeat([]byte("reserved\n"), reserveSize/9), 0o644)
+	w.seriesCSV, err1 = createCSV(filepath.Join(dir, seriesFile), seriesHeader)
+	w.eventsCSV, err2 = createCSV(filepath.Join(dir, eventsFile), eventsHeader)
+	err3 := os.WriteFile(filepath.Join(dir, reserveFile), bytes.Repeat([]byte("reserved\n"), reserveBytes/9), 0o644)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, fmt.Errorf("create run folder %s: %w", dir, err)
 	}
@@ -164,18 +164,20 @@ func (w *Writer) writeJSONFile(name string, v any) {
 
 // Generator appends a line to generator.csv.
 func (w *Writer) Generator(s GeneratorSample) {
-	if w.generator == nil {
+	if w.generatorCSV == nil {
 		var err error
-		if w.generator, err = createCSV(filepath.Join(w.dir, generatorFile), generatorHeader); err != nil {
+		if w.generatorCSV, err = createCSV(filepath.Join(w.dir, generatorFile), generatorHeader); err != nil {
 			w.recordError(err)
 			return
 		}
 	}
-	w.recordError(w.generator.writeRow(formatSeconds(s.TSec), oneDecimal(s.CPUPct), oneDecimal(s.GCCPUPct),
-		threeDecimals(s.GCPauseMaxUS), threeDecimals(s.SchedP99US),
-		oneDecimal(s.HostCPUPct), oneDecimal(s.StealPct), strconv.Itoa(s.InFlight), intCell(s.HeapBytes), threeDecimals(s.WallStepMS),
-		oneDecimal(s.NetBusyPct), oneDecimal(float64(s.NetDropped)), intCell(int64(s.InFlightPeak)), intCell(s.Queued), intCell(s.Shed),
-		formatSecondsNano(s.InFlightSec), formatSecondsNano(s.LookedSec), intCell(s.Looks), formatSecondsNano(s.TargetSec)))
+	w.recordError(w.generatorCSV.writeRow(formatSeconds(s.TSec), formatOneDecimal(s.CPUPct), formatOneDecimal(s.GCCPUPct),
+		formatThreeDecimals(s.GCPauseMaxUS), formatThreeDecimals(s.SchedP99US),
+		formatOneDecimal(s.HostCPUPct), formatOneDecimal(s.StealPct), strconv.Itoa(s.InFlight),
+		formatIntCell(s.HeapBytes), formatThreeDecimals(s.WallStepMS),
+		formatOneDecimal(s.NetBusyPct), formatOneDecimal(float64(s.NetDropped)), formatIntCell(int64(s.InFlightPeak)),
+		formatIntCell(s.Queued), formatIntCell(s.Shed),
+		formatSecondsNano(s.InFlightSec), formatSecondsNano(s.LookedSec), formatIntCell(s.Looks), formatSecondsNano(s.TargetSec)))
 }
 
 // Status writes the last status document (headroom-status/1) of the named node.
@@ -188,8 +190,8 @@ func (w *Writer) Log(node string, text []byte) {
 	w.recordError(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".log"), text, 0o644))
 }
 
-// oneDecimal formats v with one decimal. It returns "" if v is negative or NaN, which means unknown.
-func oneDecimal(v float64) string {
+// formatOneDecimal formats v with one decimal. It returns "" if v is negative or NaN, which means unknown.
+func formatOneDecimal(v float64) string {
 	if math.IsNaN(v) || v < 0 {
 		return ""
 	}
@@ -198,20 +200,21 @@ func oneDecimal(v float64) string {
 
 // Series appends a line to series.csv.
 func (w *Writer) Series(r SeriesRow) {
-	w.recordError(w.series.writeRow(strconv.Itoa(r.TSec), r.Op, intCell(r.Offered), intCell(r.OK), intCell(r.Failed), intCell(r.InDoubt),
-		intCell(r.NotFound), formatLatency(r.ResponseP50US), formatLatency(r.ResponseP90US), formatLatency(r.ResponseP99US),
+	w.recordError(w.seriesCSV.writeRow(strconv.Itoa(r.TSec), r.Op,
+		formatIntCell(r.Offered), formatIntCell(r.OK), formatIntCell(r.Failed), formatIntCell(r.InDoubt),
+		formatIntCell(r.NotFound), formatLatency(r.ResponseP50US), formatLatency(r.ResponseP90US), formatLatency(r.ResponseP99US),
 		formatLatency(r.ResponseMaxUS), formatLatency(r.ServiceP99US), formatLatency(r.LatenessP99US),
-		intCell(r.StagesAsked), intCell(r.StagesAnswered)))
+		formatIntCell(r.StagesAsked), formatIntCell(r.StagesAnswered)))
 }
 
 // Event appends a line to events.csv.
 func (w *Writer) Event(e Event) {
-	w.recordError(w.events.writeRow(formatSecondsMicro(e.TSec), string(e.Kind), e.Node, e.What))
+	w.recordError(w.eventsCSV.writeRow(formatSecondsMicro(e.TSec), string(e.Kind), e.Node, e.What))
 }
 
 // Node appends a sample of the named node ("node1").
 func (w *Writer) Node(node string, s NodeSample) {
-	f := w.nodes[node]
+	f := w.nodeCSVs[node]
 	if f == nil {
 		var err error
 		f, err = createCSV(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".csv"), nodeHeader)
@@ -219,7 +222,7 @@ func (w *Writer) Node(node string, s NodeSample) {
 			w.recordError(err)
 			return
 		}
-		w.nodes[node] = f
+		w.nodeCSVs[node] = f
 	}
 	if !s.Up {
 		w.recordError(f.writeRow(append([]string{formatSeconds(s.TSec), "0"}, make([]string, len(nodeHeader)-2)...)...))
@@ -231,22 +234,22 @@ func (w *Writer) Node(node string, s NodeSample) {
 	}
 	busy := ""
 	if s.CPUBusyPct != nil {
-		busy = oneDecimal(*s.CPUBusyPct)
+		busy = formatOneDecimal(*s.CPUBusyPct)
 	}
-	w.recordError(f.writeRow(formatSeconds(s.TSec), "1", s.ViewKey, countCell(int64(s.Members)),
-		countCell(s.PartitionsLeft), countCell(s.BytesLeft), countCell(s.Masters), countCell(s.Copies),
-		countCell(s.RSSBytes), oneDecimal(s.CPUPct), countCell(s.Unavailable), countCell(s.UsedBytes),
-		oneDecimal(s.NetBusyPct), countCell(s.NetDropped), stopped,
-		oneDecimal(s.DevicePct), countCell(s.DeviceQueued), countCell(s.DevicesFailed), countCell(s.Evicted),
-		formatSeconds(s.CPUSec), intCell(s.NetSentBytes), intCell(s.NetReceivedBytes), busy))
+	w.recordError(f.writeRow(formatSeconds(s.TSec), "1", s.ViewKey, formatCountCell(int64(s.Members)),
+		formatCountCell(s.PartitionsLeft), formatCountCell(s.BytesLeft), formatCountCell(s.Masters), formatCountCell(s.Copies),
+		formatCountCell(s.RSSBytes), formatOneDecimal(s.CPUPct), formatCountCell(s.Unavailable), formatCountCell(s.UsedBytes),
+		formatOneDecimal(s.NetBusyPct), formatCountCell(s.NetDropped), stopped,
+		formatOneDecimal(s.DevicePct), formatCountCell(s.DeviceQueued), formatCountCell(s.DevicesFailed), formatCountCell(s.Evicted),
+		formatSeconds(s.CPUSec), formatIntCell(s.NetSentBytes), formatIntCell(s.NetReceivedBytes), busy))
 }
 
-// countCell formats a count. It returns "" if the count is negative, which means unknown.
-func countCell(n int64) string {
+// formatCountCell formats a count. It returns "" if the count is negative, which means unknown.
+func formatCountCell(n int64) string {
 	if n < 0 {
 		return ""
 	}
-	return intCell(n)
+	return formatIntCell(n)
 }
 
 // Interval appends the histogram of [from, to) to the log of op and kind. It sets the timestamps of
@@ -280,15 +283,15 @@ func createHlog(path string, from time.Time) (*hlogFile, error) {
 
 // Flush writes everything buffered so far to the files.
 func (w *Writer) Flush() {
-	w.recordError(w.series.flush())
-	w.recordError(w.events.flush())
-	if w.generator != nil {
-		w.recordError(w.generator.flush())
+	w.recordError(w.seriesCSV.flush())
+	w.recordError(w.eventsCSV.flush())
+	if w.generatorCSV != nil {
+		w.recordError(w.generatorCSV.flush())
 	}
-	for _, f := range w.nodes {
+	for _, f := range w.nodeCSVs {
 		w.recordError(f.flush())
 	}
-	for _, f := range w.devices {
+	for _, f := range w.deviceCSVs {
 		w.recordError(f.flush())
 	}
 	for _, f := range w.otherCSVs {
@@ -302,10 +305,10 @@ func (w *Writer) Flush() {
 // Close flushes and closes the files, and returns the Writer's first error.
 func (w *Writer) Close() error {
 	w.Flush()
-	for _, f := range w.nodes {
+	for _, f := range w.nodeCSVs {
 		w.recordError(f.f.Close())
 	}
-	for _, f := range w.devices {
+	for _, f := range w.deviceCSVs {
 		w.recordError(f.f.Close())
 	}
 	for _, f := range w.otherCSVs {
@@ -314,18 +317,18 @@ func (w *Writer) Close() error {
 	for _, l := range w.hlogs {
 		w.recordError(l.f.Close())
 	}
-	if w.generator != nil {
-		w.recordError(w.generator.f.Close())
+	if w.generatorCSV != nil {
+		w.recordError(w.generatorCSV.f.Close())
 	}
-	w.recordError(w.series.f.Close())
-	w.recordError(w.events.f.Close())
+	w.recordError(w.seriesCSV.f.Close())
+	w.recordError(w.eventsCSV.f.Close())
 	if w.err != nil {
 		return fmt.Errorf("write run folder %s: %w", w.dir, w.err)
 	}
 	return nil
 }
 
-func intCell(n int64) string { return strconv.FormatInt(n, 10) }
+func formatIntCell(n int64) string { return strconv.FormatInt(n, 10) }
 
 // formatSecondsNano formats seconds with nanosecond resolution.
 func formatSecondsNano(sec float64) string { return strconv.FormatFloat(sec, 'f', 9, 64) }

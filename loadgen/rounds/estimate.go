@@ -66,18 +66,18 @@ func (c *Series) UsableRuns() (dirs []string) {
 	return dirs
 }
 
-// point holds the results of one step over all rounds. A nil latency is infinite, and a nil CPU
+// loadPoint holds the results of one step over all rounds. A nil latency is infinite, and a nil CPU
 // time is unknown.
-type point struct {
+type loadPoint struct {
 	load                        float64
 	ops, cpu                    *result.Estimate // ops is for each node core
 	p50, p99, readP99, writeP99 *result.Estimate
 	limitedBy                   result.Interference
-	last                        Sample
+	lastSample                  Sample
 }
 
 // summarizeLoad summarizes the samples of one load, in the time of the run.
-func (c *Series) summarizeLoad(load float64) point {
+func (c *Series) summarizeLoad(load float64) loadPoint {
 	samples, by := usableSamples(c.samplesAt(load))
 	of := func(value func(s *Sample) *float64) *result.Estimate {
 		var values []float64
@@ -96,16 +96,16 @@ func (c *Series) summarizeLoad(load float64) point {
 		e.LimitedBy = by
 		return &e
 	}
-	p := point{
-		load:      load,
-		limitedBy: by,
-		last:      samples[len(samples)-1],
-		ops:       of(func(s *Sample) *float64 { return new(s.OpsPerSec / float64(c.Cores)) }),
-		cpu:       of(func(s *Sample) *float64 { return &s.CPUUS }),
-		p50:       of(func(s *Sample) *float64 { return s.P50US }),
-		p99:       of(func(s *Sample) *float64 { return s.P99US }),
-		readP99:   of(func(s *Sample) *float64 { return s.ReadP99US }),
-		writeP99:  of(func(s *Sample) *float64 { return s.WriteP99US }),
+	p := loadPoint{
+		load:       load,
+		limitedBy:  by,
+		lastSample: samples[len(samples)-1],
+		ops:        of(func(s *Sample) *float64 { return new(s.OpsPerSec / float64(c.Cores)) }),
+		cpu:        of(func(s *Sample) *float64 { return &s.CPUUS }),
+		p50:        of(func(s *Sample) *float64 { return s.P50US }),
+		p99:        of(func(s *Sample) *float64 { return s.P99US }),
+		readP99:    of(func(s *Sample) *float64 { return s.ReadP99US }),
+		writeP99:   of(func(s *Sample) *float64 { return s.WriteP99US }),
 	}
 	if p.cpu.Value == 0 {
 		p.cpu = nil
@@ -114,18 +114,18 @@ func (c *Series) summarizeLoad(load float64) point {
 }
 
 // latencies returns the point's latencies, for code that treats them alike.
-func (p *point) latencies() [4]**result.Estimate {
+func (p *loadPoint) latencies() [4]**result.Estimate {
 	return [...]**result.Estimate{&p.p50, &p.p99, &p.readP99, &p.writeP99}
 }
 
-// transform applies a non-decreasing function to an estimate. Nil stays nil.
-func transform(e *result.Estimate, f func(float64) float64) *result.Estimate {
-	return combine(e, e, func(v, _ float64) float64 { return f(v) })
+// mapEstimate applies a non-decreasing function to an estimate. Nil stays nil.
+func mapEstimate(e *result.Estimate, f func(float64) float64) *result.Estimate {
+	return combineEstimates(e, e, func(v, _ float64) float64 { return f(v) })
 }
 
-// combine applies a function that decreases in neither argument to two estimates. The result is a
+// combineEstimates applies a function that decreases in neither argument to two estimates. The result is a
 // bound if either of them is, and nil if either is nil.
-func combine(a, b *result.Estimate, f func(a, b float64) float64) *result.Estimate {
+func combineEstimates(a, b *result.Estimate, f func(a, b float64) float64) *result.Estimate {
 	if a == nil || b == nil {
 		return nil
 	}

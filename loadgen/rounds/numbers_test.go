@@ -27,7 +27,8 @@ func TestAnEstimateIsAGeometricMeanWithAPredictionInterval(t *testing.T) {
 	want := &result.Estimate{Value: 22, Low: 11, High: 34, Rounds: 3, LimitedBy: result.BySteal}
 	add := func(a, b float64) float64 { return a + b }
 	expect.Deep(t, "sums",
-		[]*result.Estimate{combine(a, b, add), combine(b, a, add), combine(a, nil, add)}, []*result.Estimate{want, want, nil})
+		[]*result.Estimate{combineEstimates(a, b, add), combineEstimates(b, a, add), combineEstimates(a, nil, add)},
+		[]*result.Estimate{want, want, nil})
 }
 
 func TestDisturbedSamplesAreLeftOutIfThreeOthersRemain(t *testing.T) {

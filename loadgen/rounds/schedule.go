@@ -92,9 +92,9 @@ const (
 	// minCommonLoad keeps a very slow device, such as a hard disk, from lowering the stated load
 	// of all configurations until their runs have too few samples.
 	minCommonLoad = 1000
-	// deviceShare is roughly the throughput of a node's device path as a share of that in memory.
+	// deviceThroughputShare is roughly the throughput of a node's device path as a share of that in memory.
 	// It only chooses the loads for a time-dilated device.
-	deviceShare = 0.6
+	deviceThroughputShare = 0.6
 	// lightLoadDivisor is the divisor for an extra, lighter load if a configuration misses the limits at its stated load.
 	lightLoadDivisor = 5
 )
@@ -105,9 +105,9 @@ type Measure func(series int, step Step) (Sample, error)
 // schedule is a Run in progress.
 type schedule struct {
 	Config
-	series  []Series
-	measure Measure
-	spent   time.Duration
+	series    []Series
+	measure   Measure
+	timeSpent time.Duration
 }
 
 // Run measures the configurations in rounds and adds the samples to them. A round measures the
@@ -128,7 +128,7 @@ func Run(cfg Config, series []Series, measure Measure) error {
 				return err
 			}
 		}
-		if next := s.spent / time.Duration(round); round >= MinRounds && (s.spent+next > s.Budget || s.isPrecise()) {
+		if next := s.timeSpent / time.Duration(round); round >= MinRounds && (s.timeSpent+next > s.Budget || s.isPrecise()) {
 			break
 		}
 	}
@@ -171,9 +171,9 @@ func (s *schedule) runStep(i int, step Step) error {
 		if err != nil {
 			return err
 		}
-		s.spent += sample.Took
+		s.timeSpent += sample.Took
 		by := sample.LimitedBy
-		if by == "" || by == persistent || by == result.BySharedCPU || repeats >= s.Repeats || s.spent >= s.Budget {
+		if by == "" || by == persistent || by == result.BySharedCPU || repeats >= s.Repeats || s.timeSpent >= s.Budget {
 			sample.Step, sample.Repeats = step, repeats
 			c.Samples = append(c.Samples, sample)
 			return nil
@@ -187,7 +187,7 @@ func (s *schedule) chooseLoads() [][]float64 {
 	for i, c := range s.series {
 		tops[i] = c.Samples[0].OpsPerSec * c.dilation() / float64(c.Cores)
 		if c.dilation() > 1 {
-			tops[i] = min(tops[i], deviceShare*tops[0])
+			tops[i] = min(tops[i], deviceThroughputShare*tops[0])
 		}
 		if load := roundLoad(maxStatedShare * tops[i]); load >= minCommonLoad {
 			common = min(common, load)

@@ -16,10 +16,10 @@ import (
 // time-dilated devices, whose runs leave the node almost idle.
 func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Curve {
 	var curves []result.Curve
-	var memory points
+	var memory loadPoints
 	for i := range series {
 		c := &series[i]
-		var list points
+		var list loadPoints
 		for _, load := range c.loads() {
 			list = append(list, c.summarizeLoad(load))
 		}
@@ -36,13 +36,13 @@ func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Cur
 	return curves
 }
 
-// points are the steps of one configuration: the closed loop, then the open loops by ascending load.
-type points []point
+// loadPoints are the steps of one configuration: the closed loop, then the open loops by ascending load.
+type loadPoints []loadPoint
 
 // inRealTime converts the points of a time-dilated device. The runs show only the device's part of
 // each result. The node's part is that of memory at the same CPU utilization. Loads that the node
 // could not sustain are dropped.
-func (list points) inRealTime(c *Series, memory points, deviceCPUUS float64) (out points) {
+func (list loadPoints) inRealTime(c *Series, memory loadPoints, deviceCPUUS float64) (out loadPoints) {
 	slowdown := 1.0 // of the node's CPU with a real device
 	if cpu := memory[0].cpu; cpu != nil {
 		slowdown += deviceCPUUS / cpu.Value
@@ -54,9 +54,9 @@ func (list points) inRealTime(c *Series, memory points, deviceCPUUS float64) (ou
 	for _, p := range list {
 		node := memory[0]
 		if p.load == 0 {
-			device := transform(p.ops, func(v float64) float64 { return v * c.dilation() })
-			p.ops = worse(device, transform(node.ops, func(v float64) float64 { return v / slowdown }), math.Min)
-			p.cpu = transform(node.cpu, func(v float64) float64 { return v * slowdown })
+			device := mapEstimate(p.ops, func(v float64) float64 { return v * c.dilation() })
+			p.ops = worseEstimate(device, mapEstimate(node.ops, func(v float64) float64 { return v / slowdown }), math.Min)
+			p.cpu = mapEstimate(node.cpu, func(v float64) float64 { return v * slowdown })
 		} else if p.load > c.StatedLoad && p.load*slowdown > memory[len(memory)-1].load {
 			continue
 		} else {
@@ -64,8 +64,8 @@ func (list points) inRealTime(c *Series, memory points, deviceCPUUS float64) (ou
 			p.cpu = nil
 		}
 		for i, latency := range p.latencies() {
-			device := transform(*latency, func(v float64) float64 { return max(v-floor, 0) / c.dilation() })
-			*latency = combine(device, *node.latencies()[i], func(a, b float64) float64 { return a + b })
+			device := mapEstimate(*latency, func(v float64) float64 { return max(v-floor, 0) / c.dilation() })
+			*latency = combineEstimates(device, *node.latencies()[i], func(a, b float64) float64 { return a + b })
 		}
 		out = append(out, p)
 	}
@@ -74,9 +74,9 @@ func (list points) inRealTime(c *Series, memory points, deviceCPUUS float64) (ou
 
 // neighbors returns the open loops next below and next above a load. They are the same point if one
 // was measured at that load, or if the load lies outside the measured ones.
-func (list points) neighbors(load float64) (below, above point) {
+func (list loadPoints) neighbors(load float64) (below, above loadPoint) {
 	open := list[1:]
-	i, found := slices.BinarySearchFunc(open, load, func(p point, load float64) int { return cmp.Compare(p.load, load) })
+	i, found := slices.BinarySearchFunc(open, load, func(p loadPoint, load float64) int { return cmp.Compare(p.load, load) })
 	if found || i == 0 {
 		return open[i], open[i]
 	}
@@ -84,22 +84,22 @@ func (list points) neighbors(load float64) (below, above point) {
 }
 
 // interpolate returns the latencies at a load.
-func (list points) interpolate(load float64) point {
+func (list loadPoints) interpolate(load float64) loadPoint {
 	p, above := list.neighbors(load)
 	if above.load == p.load {
 		return p
 	}
 	share := (load - p.load) / (above.load - p.load)
 	for i, latency := range p.latencies() {
-		*latency = combine(*latency, *above.latencies()[i], func(a, b float64) float64 { return a + share*(b-a) })
+		*latency = combineEstimates(*latency, *above.latencies()[i], func(a, b float64) float64 { return a + share*(b-a) })
 	}
 	return p
 }
 
 // capAt replaces every result that is better than memory's, which only noise can cause.
-func (list points) capAt(memory points) {
+func (list loadPoints) capAt(memory loadPoints) {
 	limit := func(own **result.Estimate, best *result.Estimate, pick func(a, b float64) float64) {
-		if worse(*own, best, pick) != *own {
+		if worseEstimate(*own, best, pick) != *own {
 			*own = new(*best)
 			(*own).FromMemory = true
 		}
@@ -112,13 +112,13 @@ func (list points) capAt(memory points) {
 			limit(&list[k].cpu, below.cpu, math.Max)
 		}
 		for i, latency := range list[k].latencies() {
-			limit(latency, combine(*below.latencies()[i], *above.latencies()[i], math.Min), math.Max)
+			limit(latency, combineEstimates(*below.latencies()[i], *above.latencies()[i], math.Min), math.Max)
 		}
 	}
 }
 
-// worse returns own, or limit if pick prefers that value. A nil argument leaves own as it is.
-func worse(own, limit *result.Estimate, pick func(a, b float64) float64) *result.Estimate {
+// worseEstimate returns own, or limit if pick prefers that value. A nil argument leaves own as it is.
+func worseEstimate(own, limit *result.Estimate, pick func(a, b float64) float64) *result.Estimate {
 	if own == nil || limit == nil || pick(own.Value, limit.Value) == own.Value {
 		return own
 	}
@@ -126,19 +126,19 @@ func worse(own, limit *result.Estimate, pick func(a, b float64) float64) *result
 }
 
 // curve converts the points to their stored form.
-func (c *Series) curve(list points, limits Limits) result.Curve {
+func (c *Series) curve(list loadPoints, limits Limits) result.Curve {
 	out := result.Curve{Name: c.Name, Device: c.Device, Nodes: c.Nodes, Cores: c.Cores,
 		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].ops, CPUUS: list[0].cpu, LoadPerCore: c.StatedLoad}}
 	for _, p := range list {
 		at := result.CurvePoint{
-			Dir:               p.last.Dir,
+			Dir:               p.lastSample.Dir,
 			OpsPerSec:         p.load * float64(c.Cores),
 			P50US:             valueOf(p.p50),
 			P99US:             valueOf(p.p99),
 			P50:               p.p50,
 			P99:               p.p99,
 			Holds:             limits.metBy(valueOf(p.readP99), valueOf(p.writeP99)),
-			DeviceReadsPerGet: p.last.DeviceReadsPerGet,
+			DeviceReadsPerGet: p.lastSample.DeviceReadsPerGet,
 			LimitedBy:         p.limitedBy,
 		}
 		if p.load == 0 { // a closed loop cannot show that it met a latency limit

@@ -24,9 +24,9 @@ const (
 	maxBlocks = 240
 	// minBootstrapBlocks is the minimum number of blocks for a meaningful bootstrap.
 	minBootstrapBlocks = 10
-	// resamples is the number of bootstrap resamples. With 500, the ranks of the bounds of a 95 % interval
+	// numResamples is the number of bootstrap resamples. With 500, the ranks of the bounds of a 95 % interval
 	// are accurate to about one percent.
-	resamples = 500
+	numResamples = 500
 )
 
 // latencyBucket is a histogram bucket: a latency in nanoseconds and the number of its samples.
@@ -34,12 +34,12 @@ type latencyBucket struct{ ns, count int64 }
 
 // block is the latency histogram of one or more consecutive seconds.
 type block struct {
-	buckets  []latencyBucket // in ascending order of latency
-	infinite int64
+	buckets     []latencyBucket // in ascending order of latency
+	numInfinite int64
 }
 
-func (b *block) samples() int64 {
-	n := b.infinite
+func (b *block) numSamples() int64 {
+	n := b.numInfinite
 	for _, x := range b.buckets {
 		n += x.count
 	}
@@ -49,12 +49,12 @@ func (b *block) samples() int64 {
 // Blocks holds the response times of one kind of operation in consecutive time blocks of equal length. The
 // zero value is empty and has one-second blocks.
 type Blocks struct {
-	length int // block length in seconds; 0 means 1
-	list   []block
+	secondsPerBlock int // block length in seconds; 0 means 1
+	list            []block
 }
 
 // Length returns the length of each block in seconds.
-func (b *Blocks) Length() int { return max(1, b.length) }
+func (b *Blocks) Length() int { return max(1, b.secondsPerBlock) }
 
 // Add adds the histogram of second sec, counted from 0. It ignores negative seconds. infinite is the number
 // of operations whose latency counts as infinite.
@@ -95,7 +95,7 @@ func (b *Blocks) add(sec int, bars []latencyBucket, infinite int64) {
 		b.list = append(b.list, block{})
 	}
 	to := &b.list[i]
-	to.infinite += infinite
+	to.numInfinite += infinite
 	to.buckets = mergeBuckets(to.buckets, bars)
 }
 
@@ -106,11 +106,11 @@ func (b *Blocks) mergePairs() {
 		x := b.list[i]
 		if i+1 < len(b.list) {
 			x.buckets = mergeBuckets(x.buckets, b.list[i+1].buckets)
-			x.infinite += b.list[i+1].infinite
+			x.numInfinite += b.list[i+1].numInfinite
 		}
 		out = append(out, x)
 	}
-	b.list, b.length = out, 2*b.Length()
+	b.list, b.secondsPerBlock = out, 2*b.Length()
 }
 
 func mergeBuckets(a, b []latencyBucket) []latencyBucket {
@@ -141,13 +141,13 @@ func (b *Blocks) Percentiles(from, to int) result.Percentiles {
 	part := b.blocksBetween(from, to)
 	h, infinite := result.NewHistogram(), int64(0)
 	for i := range part {
-		infinite += part[i].infinite
+		infinite += part[i].numInfinite
 		for _, x := range part[i].buckets {
 			_ = h.RecordValues(x.ns, x.count) // cannot fail: the value came from a histogram with the same range
 		}
 	}
 	out := result.Summarize(h, infinite)
-	out.Boot95 = bootstrap(part, &out)
+	out.Boot95 = bootstrapIntervals(part, &out)
 	return out
 }
 
@@ -155,8 +155,8 @@ func (b *Blocks) Percentiles(from, to int) result.Percentiles {
 // of them took longer than ns nanoseconds.
 func (b *Blocks) Beyond(from, to int, ns float64) (samples, beyond int64) {
 	for _, x := range b.blocksBetween(from, to) {
-		samples += x.samples()
-		beyond += x.infinite
+		samples += x.numSamples()
+		beyond += x.numInfinite
 		for _, y := range x.buckets {
 			if float64(y.ns) > ns {
 				beyond += y.count
@@ -178,9 +178,9 @@ var reportedPercentiles = []struct {
 	p    float64
 }{{"p50", 0.5}, {"p90", 0.9}, {"p99", 0.99}, {"p99_9", 0.999}}
 
-// bootstrap resamples whole blocks with replacement and returns 95 % confidence intervals for the percentiles that
+// bootstrapIntervals resamples whole blocks with replacement and returns 95 % confidence intervals for the percentiles that
 // have a finite value in p. An infinite bound is nil.
-func bootstrap(blocks []block, p *result.Percentiles) map[string][2]*float64 {
+func bootstrapIntervals(blocks []block, p *result.Percentiles) map[string][2]*float64 {
 	if len(blocks) < minBootstrapBlocks {
 		return nil
 	}
@@ -188,7 +188,7 @@ func bootstrap(blocks []block, p *result.Percentiles) map[string][2]*float64 {
 	r := rand.New(rand.NewPCG(uint64(p.Samples), 0xb007)) // the same run gives the same intervals
 	ends := make([][]float64, len(reportedPercentiles))
 	sum := make([]int64, len(values)+1) // the last element counts infinite latencies
-	for range resamples {
+	for range numResamples {
 		clear(sum)
 		for range blocks {
 			for v, n := range counts[r.IntN(len(blocks))] {
@@ -209,7 +209,7 @@ func bootstrap(blocks []block, p *result.Percentiles) map[string][2]*float64 {
 			continue
 		}
 		slices.Sort(ends[i])
-		out[q.name] = [2]*float64{micros(ends[i][resamples*25/1000]), micros(ends[i][resamples*975/1000])}
+		out[q.name] = [2]*float64{micros(ends[i][numResamples*25/1000]), micros(ends[i][numResamples*975/1000])}
 	}
 	return out
 }
@@ -236,7 +236,7 @@ func countTable(blocks []block) (values []int64, counts [][]int64) {
 			}
 			row[v] = x.count
 		}
-		row[len(values)] = blocks[i].infinite
+		row[len(values)] = blocks[i].numInfinite
 		counts = append(counts, row)
 	}
 	return values, counts

@@ -34,10 +34,10 @@ type Config struct {
 
 // Monitor polls every server of a Redis, memcached or Aerospike target once a second.
 type Monitor struct {
-	cfg    Config
-	open   func(addr string) source
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	cfg        Config
+	openSource func(addr string) statsSource
+	cancel     context.CancelFunc
+	wg         sync.WaitGroup
 
 	mu      sync.Mutex         // guards servers; held while cfg.Sample is called
 	servers map[string]*server // by address; nil for an alias of another address
@@ -45,9 +45,9 @@ type Monitor struct {
 
 // server is the latest state of one server.
 type server struct {
-	last *Reading // nil until the first response
-	at   time.Time
-	err  error // the error of the last poll
+	lastReading   *Reading // nil until the first response
+	lastReadingAt time.Time
+	err           error // the error of the last poll
 }
 
 // Start starts polling; Close stops it. It returns nil for other kinds of target.
@@ -57,12 +57,12 @@ func Start(cfg Config) *Monitor {
 	switch t := cfg.Target.(type) {
 	case *aerospike.Target:
 		list = t.Servers
-		m.open = func(addr string) source {
+		m.openSource = func(addr string) statsSource {
 			return &aerospikeSource{target: t, addr: addr, namespace: cfg.Spec.Namespace, limits: cfg.Limits}
 		}
 	case stream.Monitored:
 		list = t.Servers
-		m.open = func(addr string) source {
+		m.openSource = func(addr string) statsSource {
 			return &consoleSource{target: t, addr: addr, product: cfg.Spec.Scheme, limits: cfg.Limits}
 		}
 	default:
@@ -111,7 +111,7 @@ func (m *Monitor) add(ctx context.Context, addrs []string) {
 }
 
 func (m *Monitor) poll(ctx context.Context, addr string) {
-	src := m.open(addr)
+	src := m.openSource(addr)
 	defer src.close()
 	everySecond(ctx, func() bool {
 		sent := time.Now()
@@ -136,7 +136,7 @@ func (m *Monitor) recordError(addr string, sent time.Time, err error) bool {
 	defer m.mu.Unlock()
 	s := m.servers[addr]
 	s.err = err
-	if s.last != nil {
+	if s.lastReading != nil {
 		m.cfg.Sample(sent, Name(addr), result.NodeSample{})
 		return true
 	}
@@ -149,16 +149,16 @@ func (m *Monitor) record(addr string, r *Reading) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.servers[addr]
-	if s.last == nil && r.Instance != "" {
+	if s.lastReading == nil && r.Instance != "" {
 		for _, other := range m.servers {
-			if other != nil && other.last != nil && other.last.Instance == r.Instance {
+			if other != nil && other.lastReading != nil && other.lastReading.Instance == r.Instance {
 				m.servers[addr] = nil
 				return false
 			}
 		}
 	}
-	m.cfg.Sample(now, Name(addr), r.Sample(s.last, now.Sub(s.at), m.cfg.Limits))
-	s.last, s.at, s.err = r, now, nil
+	m.cfg.Sample(now, Name(addr), r.Sample(s.lastReading, now.Sub(s.lastReadingAt), m.cfg.Limits))
+	s.lastReading, s.lastReadingAt, s.err = r, now, nil
 	return true
 }
 
@@ -172,8 +172,8 @@ func (m *Monitor) Servers() (list []result.Server) {
 			continue
 		}
 		d := result.Server{Product: m.cfg.Spec.Scheme, NotMeasured: []string{result.NoStatistics + "the server has not responded"}}
-		if s.last != nil {
-			d = s.last.Server
+		if s.lastReading != nil {
+			d = s.lastReading.Server
 		} else if s.err != nil {
 			d.NotMeasured = []string{result.NoStatistics + s.err.Error()}
 		}
@@ -189,8 +189,8 @@ func (m *Monitor) Raw() map[string][]byte {
 	defer m.mu.Unlock()
 	raw := map[string][]byte{}
 	for addr, s := range m.servers {
-		if s != nil && s.last != nil {
-			raw[Name(addr)], _ = json.MarshalIndent(s.last.Raw, "", "  ") // strings always encode
+		if s != nil && s.lastReading != nil {
+			raw[Name(addr)], _ = json.MarshalIndent(s.lastReading.Raw, "", "  ") // strings always encode
 		}
 	}
 	return raw

@@ -163,7 +163,7 @@ func TestAMonitorSamplesEachServerOnceASecond(t *testing.T) {
 		var samples []string
 		start := time.Now()
 		ctx, cancel := context.WithCancel(t.Context())
-		m := &Monitor{servers: map[string]*server{}, cancel: cancel, open: func(addr string) source { return sources[addr] },
+		m := &Monitor{servers: map[string]*server{}, cancel: cancel, openSource: func(addr string) statsSource { return sources[addr] },
 			cfg: Config{Spec: &target.Spec{Scheme: "redis"}, Sample: func(at time.Time, name string, s result.NodeSample) {
 				samples = append(samples, fmt.Sprint(at.Sub(start), " ", name, " ", s.Up, s.CPUPct))
 			}}}

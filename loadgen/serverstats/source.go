@@ -15,8 +15,8 @@ import (
 // errInfoRejected ends the polling of a server, which would log each further attempt.
 var errInfoRejected = errors.New("the server rejects INFO; allow it for this user")
 
-// source reads the statistics of one server. It is used by one goroutine.
-type source interface {
+// statsSource reads the statistics of one server. It is used by one goroutine.
+type statsSource interface {
 	read(ctx context.Context) (*Reading, error)
 	close()
 }

@@ -17,13 +17,13 @@ import (
 	"headroom/workloads/units"
 )
 
-// calibrateRates are the rates at which the scheduling lag is measured. Those beyond the
+// calibrationRates are the rates at which the scheduling lag is measured. Those beyond the
 // generator's maximum rate are skipped.
-var calibrateRates = []units.Rate{1_000, 10_000, 100_000, 200_000, 500_000, 1_000_000, 2_000_000}
+var calibrationRates = []units.Rate{1_000, 10_000, 100_000, 200_000, 500_000, 1_000_000, 2_000_000}
 
 const (
-	// calibrateWarmup precedes each rate, so that page faults and CPU frequency changes are over.
-	calibrateWarmup = 300 * time.Millisecond
+	// calibrationWarmup precedes each rate, so that page faults and CPU frequency changes are over.
+	calibrationWarmup = 300 * time.Millisecond
 	// maxRateTestTime is how long the generator's maximum rate is measured.
 	maxRateTestTime = time.Second
 	// expectedTimerLagUS is the p99 scheduling lag, in microseconds, that timers should achieve at 200k/s.
@@ -46,8 +46,8 @@ func CalibrateGenerator(ctx context.Context, o *experiment.Spec, obs experiment.
 		waiters = append(waiters, true)
 	}
 	for _, precise := range waiters {
-		for _, rate := range calibrateRates {
-			if float64(rate) > doc.NullOpsPerSec && rate > calibrateRates[0] {
+		for _, rate := range calibrationRates {
+			if float64(rate) > doc.NullOpsPerSec && rate > calibrationRates[0] {
 				continue
 			}
 			row, awake, err := measureLag(ctx, cfg, rate, precise, o.Duration)
@@ -108,7 +108,7 @@ func measureLag(
 	ctx context.Context, cfg drive.Config, rate units.Rate, precise bool, length time.Duration,
 ) (row *result.Pace, awake bool, err error) {
 	cfg.Profile, cfg.Precise = pace.Steady(rate), precise
-	cfg.Warmup, cfg.Duration = calibrateWarmup, length
+	cfg.Warmup, cfg.Duration = calibrationWarmup, length
 	d, err := drive.New(cfg)
 	if err != nil {
 		return nil, false, err

@@ -51,7 +51,7 @@ type curveStudy struct {
 	contenders      []Contender
 	sessions        []*experiment.Session // nil while a contender's nodes are down
 	obs             experiment.Observer
-	runs            uint64
+	numRuns         uint64
 	sawInterference bool // other processes or steal time have disturbed a step
 }
 
@@ -125,8 +125,8 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 		}
 		s.Driver.SetPhases(o.Warmup, length, nil)
 	}
-	c.runs++
-	s.Driver.SetSeed(o.Seed + c.runs)
+	c.numRuns++
+	s.Driver.SetSeed(o.Seed + c.numRuns)
 	t, err := s.NewTrial(filepath.Join(o.Dir, dir))
 	if err != nil {
 		return rounds.Sample{}, err

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// recordOverhead is the approximate number of bytes that a record needs on a device besides its value.
-	recordOverhead = 48
+	// recordOverheadBytes is the approximate number of bytes that a record needs on a device besides its value.
+	recordOverheadBytes = 48
 	// deviceSizeFactor is the size of a device file as a multiple of its data. It keeps the device
 	// below the fill at which writes stop, also after a node is lost.
 	deviceSizeFactor = 4
@@ -25,7 +25,7 @@ func SizeForDevice(o *experiment.Spec, perNode units.Bytes) {
 	if n, err := units.ParseCount(o.NodeFlags["replication-factor"]); err == nil {
 		rf = float64(n)
 	}
-	perRecord := (o.Workload.ValueSize.Mean() + recordOverhead) * min(rf/float64(o.Nodes), 1) // on each node
+	perRecord := (o.Workload.ValueSize.Mean() + recordOverheadBytes) * min(rf/float64(o.Nodes), 1) // on each node
 	o.Workload.Records = max(o.Workload.Records, int64(math.Ceil(float64(perNode)/perRecord)))
 	if o.Storage.Prefix != nil && o.NodeFlags["device-size"] == "" {
 		o.NodeFlags["device-size"] = DeviceSize(units.Bytes(float64(o.Workload.Records) * perRecord)).String()

@@ -29,10 +29,10 @@ const (
 
 // drillState is the progress of a drill, which the probe's evaluator reads.
 type drillState struct {
-	ended    atomic.Bool
-	from, to time.Duration // the drill's interval within the measured phase; written before ended is set
-	restored bool          // redundancy was restored after every node
-	err      error
+	ended              atomic.Bool
+	from, to           time.Duration // the drill's interval within the measured phase; written before ended is set
+	redundancyRestored bool          // redundancy was restored after every node
+	err                error
 }
 
 func (s *drillState) hasEnded() bool { return s.ended.Load() }
@@ -66,13 +66,13 @@ func (n *kneeSearch) drillFaults(s *drillState) experiment.FaultFunc {
 			return
 		}
 		s.from = clock.Now() - start
-		s.restored = true
+		s.redundancyRestored = true
 		for _, node := range n.drillNodes() {
 			ok, err := n.failAndRestore(ctx, t, node, r)
 			if err != nil && ctx.Err() == nil {
 				s.err = err
 			}
-			s.restored = s.restored && ok
+			s.redundancyRestored = s.redundancyRestored && ok
 			if err != nil || ctx.Err() != nil {
 				return
 			}

@@ -117,7 +117,7 @@ func (j *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean
 	switch {
 	case j.drill != nil:
 		outcome = lean
-		if !j.drill.restored {
+		if !j.drill.redundancyRestored {
 			outcome, lean = result.Fails, result.Fails
 			p.Why += "; redundancy was not restored in time"
 		}

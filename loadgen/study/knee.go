@@ -24,8 +24,8 @@ const (
 	kneeWarmup = 2 * time.Second
 	// kneeStartShare is the first rate, as a share of the closed-loop throughput.
 	kneeStartShare = 0.1
-	// minReplayStart is the lowest default first rate of a replay: slower probes have too few samples.
-	minReplayStart = 100
+	// minReplayStartRate is the lowest default first rate of a replay: slower probes have too few samples.
+	minReplayStartRate = 100
 	// A probe ends after overloadSeconds consecutive seconds below overloadShare of its rate, because
 	// its backlog would only grow.
 	overloadSeconds = 3
@@ -70,9 +70,9 @@ type kneeSearch struct {
 	doc         result.Knee
 	search      *ratesearch.Search
 	probeNumber int // the number of the current probe, starting at 1
-	// lowestFailed is the probe with the lowest rate that failed, and resultProbe is the probe at the answer.
-	lowestFailed, resultProbe *result.Probe
-	firstTopologyChange       string // the first topology change that no drill caused
+	// lowestFailedProbe is the probe with the lowest rate that failed, and resultProbe is the probe at the answer.
+	lowestFailedProbe, resultProbe *result.Probe
+	firstTopologyChange            string // the first topology change that no drill caused
 	// loadWarnings says, by probe number, how the load or the data set differed from the workload.
 	loadWarnings map[int][]result.Verdict
 	replays      map[int]*result.Replay // by probe number
@@ -111,7 +111,7 @@ func (n *kneeSearch) run(ctx context.Context) error {
 	}
 	start := float64(n.kneeSpec.Start)
 	if start == 0 && o.Replay != nil {
-		start = max(float64(o.Replay.Rate()), minReplayStart)
+		start = max(float64(o.Replay.Rate()), minReplayStartRate)
 	} else if start == 0 {
 		if err := n.Calibrate(ctx); err != nil {
 			return err
@@ -282,9 +282,9 @@ func (n *kneeSearch) recordProbe(p *result.Probe) {
 		n.recordHysteresis(p)
 		return
 	}
-	if p.Outcome == result.Fails && (n.lowestFailed == nil || p.RateOpsPerSec < n.lowestFailed.RateOpsPerSec) {
+	if p.Outcome == result.Fails && (n.lowestFailedProbe == nil || p.RateOpsPerSec < n.lowestFailedProbe.RateOpsPerSec) {
 		c := *p
-		n.lowestFailed = &c
+		n.lowestFailedProbe = &c
 	}
 }
 

@@ -63,7 +63,7 @@ func (n *kneeSearch) probeAt(rate float64) *result.Probe {
 
 // bottleneck returns the bottleneck at the lowest rate that failed, or at the answer if none failed.
 func (n *kneeSearch) bottleneck() result.Limiting {
-	if len(n.doc.Probes) > 0 && n.search.Ceiling() && n.lowestFailed == nil {
+	if len(n.doc.Probes) > 0 && n.search.Ceiling() && n.lowestFailedProbe == nil {
 		for _, p := range n.doc.Probes {
 			if p.Outcome == result.GeneratorLimited {
 				return result.Limiting{Resource: "generator", Text: "the generator ended the search, not the target: " + p.Why}
@@ -71,7 +71,7 @@ func (n *kneeSearch) bottleneck() result.Limiting {
 		}
 		return result.Limiting{Resource: "unknown", Text: "nothing limited it up to --max"}
 	}
-	p := n.lowestFailed
+	p := n.lowestFailedProbe
 	if p == nil {
 		p = n.resultProbe
 	}

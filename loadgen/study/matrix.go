@@ -399,10 +399,11 @@ func (m *matrixStudy) writeCSV() error {
 		err = errors.Join(err, w.Write([]string{
 			strconv.Itoa(c.N), v[AxisWorkload], v[AxisDevice], v[AxisNodes], v[AxisRF], v[AxisSize], string(c.State), c.Loop,
 			fmt.Sprintf("%.1f", c.OfferedOpsPerSec), fmt.Sprintf("%.1f", c.AchievedOpsPerSec),
-			oneDecimal(c.KneeOpsPerSec), oneDecimal(c.P50US), oneDecimal(c.P99US),
-			strconv.FormatInt(c.Failed, 10), formatLostWrites(&c), oneDecimal(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10),
+			formatOneDecimal(c.KneeOpsPerSec), formatOneDecimal(c.P50US), formatOneDecimal(c.P99US),
+			strconv.FormatInt(c.Failed, 10), formatLostWrites(&c), formatOneDecimal(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10),
 			c.Limiting, c.Verdict, c.Dir, c.Error, deviceClassOf(&c), strconv.FormatFloat(c.Dilated(), 'f', -1, 64),
-			oneDecimal(&real.OpsPerSec), oneDecimal(real.P50US), oneDecimal(real.P99US), twoDecimals(c.DeviceReadsPerGet),
+			formatOneDecimal(&real.OpsPerSec), formatOneDecimal(real.P50US), formatOneDecimal(real.P99US),
+			formatTwoDecimals(c.DeviceReadsPerGet),
 		}))
 	}
 	return errors.Join(err, w.Flush(), f.Close())
@@ -423,14 +424,14 @@ func deviceClassOf(c *result.Cell) string {
 	return c.Device.Class
 }
 
-func oneDecimal(v *float64) string {
+func formatOneDecimal(v *float64) string {
 	if v == nil {
 		return ""
 	}
 	return strconv.FormatFloat(*v, 'f', 1, 64)
 }
 
-func twoDecimals(v *float64) string {
+func formatTwoDecimals(v *float64) string {
 	if v == nil {
 		return ""
 	}

@@ -65,7 +65,7 @@ func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
 		for sec := range 5 {
 			blocks.AddCounts(sec, func(yield func(ns, n int64) bool) { _ = yield(2e6, 100-slow) && yield(2e6+1, slow) }, 0)
 		}
-		state := &drillState{from: 2 * time.Second, to: 4 * time.Second, restored: restored}
+		state := &drillState{from: 2 * time.Second, to: 4 * time.Second, redundancyRestored: restored}
 		j := newProbeEvaluator([]result.Limit{p75}, result.PhaseConfirm, true, 1000, state)
 		second := &drive.Progress{SLO: make([]drive.SLOCount, 1)}
 		expect.Deep(t, "the probe runs during the drill", j.addSecond(second), true)

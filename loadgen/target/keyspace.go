@@ -16,8 +16,8 @@ type KeySpace string
 const (
 	// DefaultKeySpace is used unless the user names another.
 	DefaultKeySpace KeySpace = "headroom"
-	// maxKeySpace leaves room for a shard suffix within the 63 bytes of a set name.
-	maxKeySpace = 48
+	// maxKeySpaceNameLen leaves room for a shard suffix within the 63 bytes of a set name.
+	maxKeySpaceNameLen = 48
 	// CounterSuffix names the counter of a record in Redis and memcached, which have no
 	// fields that could be incremented beside the value.
 	CounterSuffix = ":n"
@@ -47,9 +47,9 @@ func (s *Spec) SetKeySpace(name string) error {
 	invalid := func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(extra, r))
 	}
-	if name == "" || len(name) > maxKeySpace || strings.ContainsFunc(name, invalid) || name[0] == '-' {
+	if name == "" || len(name) > maxKeySpaceNameLen || strings.ContainsFunc(name, invalid) || name[0] == '-' {
 		return fmt.Errorf("%.60q: want 1 to %d letters, digits or characters of %q, not starting with a dash",
-			name, maxKeySpace, extra)
+			name, maxKeySpaceNameLen, extra)
 	}
 	s.KeySpace = KeySpace(name)
 	return nil

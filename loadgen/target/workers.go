@@ -12,26 +12,26 @@ const MaxWorkers = 256
 // Workers is a Lane for operations that block. It runs them on goroutines that it starts on demand and
 // keeps, and it reuses the memory of completed operations.
 type Workers struct {
-	execute  func(*Op, *Result) // fills in all but the token; reports the items of a batch itself
-	complete func(*Result)
-	limit    int
-	Prepare  func()       // if not nil, called by each goroutine before its first operation
-	queue    chan *Op     // has capacity limit, so a send never blocks
-	inFlight atomic.Int32 // the number of submitted operations that have not been executed
-	wg       sync.WaitGroup
+	execute     func(*Op, *Result) // fills in all but the token; reports the items of a batch itself
+	complete    func(*Result)
+	maxInFlight int
+	Prepare     func()       // if not nil, called by each goroutine before its first operation
+	queue       chan *Op     // has capacity limit, so a send never blocks
+	inFlight    atomic.Int32 // the number of submitted operations that have not been executed
+	wg          sync.WaitGroup
 
 	numGoroutines atomic.Int32 // the number of goroutines
 	preparing     atomic.Bool  // a goroutine is running Prepare
 	closed        bool         // used only by Submit and Close
 
-	mu   sync.Mutex // guards free
-	free []*Op      // completed operations, whose slices are reused
+	mu      sync.Mutex // guards freeOps
+	freeOps []*Op      // completed operations, whose slices are reused
 }
 
 // NewWorkers returns a lane that executes at most limit operations at a time.
 func NewWorkers(limit int, complete func(*Result), execute func(*Op, *Result)) *Workers {
 	limit = max(1, limit)
-	return &Workers{execute: execute, complete: complete, limit: limit, queue: make(chan *Op, limit)}
+	return &Workers{execute: execute, complete: complete, maxInFlight: limit, queue: make(chan *Op, limit)}
 }
 
 // Submit implements Lane.
@@ -40,7 +40,7 @@ func (w *Workers) Submit(op *Op) error {
 		return ErrClosed
 	}
 	busy := int(w.inFlight.Add(1))
-	if busy > w.limit {
+	if busy > w.maxInFlight {
 		w.inFlight.Add(-1)
 		return ErrFull
 	}
@@ -81,8 +81,8 @@ func (w *Workers) work() {
 func (w *Workers) copyOp(op *Op) *Op {
 	w.mu.Lock()
 	var o *Op
-	if n := len(w.free); n > 0 {
-		o, w.free = w.free[n-1], w.free[:n-1]
+	if n := len(w.freeOps); n > 0 {
+		o, w.freeOps = w.freeOps[n-1], w.freeOps[:n-1]
 	} else {
 		o = &Op{}
 	}
@@ -93,7 +93,7 @@ func (w *Workers) copyOp(op *Op) *Op {
 
 func (w *Workers) release(o *Op) {
 	w.mu.Lock()
-	w.free = append(w.free, o)
+	w.freeOps = append(w.freeOps, o)
 	w.mu.Unlock()
 }
 

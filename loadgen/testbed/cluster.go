@@ -101,20 +101,20 @@ type Cluster struct {
 
 // node is one node of the cluster. It persists across restarts of its processes.
 type node struct {
-	name       string // node1, …
-	addr, http string // host:port
-	listenAddr string // the address that the process binds: addr, unless a relay is in front of it
-	site, rack int    // zero if it has none
-	args       []string
-	devices    []string    // the paths of its device files
-	logPath    string      // the path of its log file
-	cpus       []int       // its affinity; empty means that of this process
-	host       *hostedNode // nil on this machine
+	name        string // node1, …
+	addr, http  string // host:port
+	listenAddr  string // the address that the process binds: addr, unless a relay is in front of it
+	site, rack  int    // zero if it has none
+	args        []string
+	devicePaths []string    // the paths of its device files
+	logPath     string      // the path of its log file
+	cpus        []int       // its affinity; empty means that of this process
+	host        *hostedNode // nil on this machine
 
 	mu          sync.Mutex     // guards all below
 	procs       []*nodeProcess // the processes of its latest start
 	exited      chan struct{}  // closed when all of them have exited
-	stopped     bool           // it is paused by SIGSTOP
+	paused      bool           // it is paused by SIGSTOP
 	terminating bool           // it was sent SIGKILL or SIGTERM
 	// exitedCPU is the CPU time of its local processes that have exited.
 	exitedCPU time.Duration
@@ -155,7 +155,7 @@ func FindProgram(name string) (string, error) {
 // Start starts the nodes and returns when all are ready and agree on one view. If it fails, it
 // closes the cluster.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
-	c, err := prepare(ctx, cfg)
+	c, err := prepareCluster(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -166,8 +166,8 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// prepare creates the nodes' addresses and files, and starts no process.
-func prepare(ctx context.Context, cfg Config) (*Cluster, error) {
+// prepareCluster creates the nodes' addresses and files, and starts no process.
+func prepareCluster(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Fleet != nil {
 		cfg.Name, cfg.Dir = cmp.Or(cfg.Name, "benchmark"), ""
 	} else if cfg.Nodes < 1 || cfg.Nodes > MaxNodes {
@@ -268,7 +268,7 @@ func (c *Cluster) nodeByName(name string) *node {
 func (c *Cluster) HTTP(name string) string { return c.nodeByName(name).http }
 
 // Devices returns the files that hold a node's records.
-func (c *Cluster) Devices(name string) []string { return slices.Clone(c.nodeByName(name).devices) }
+func (c *Cluster) Devices(name string) []string { return slices.Clone(c.nodeByName(name).devicePaths) }
 
 // Names returns the nodes' names, "node1" first.
 func (c *Cluster) Names() []string {
@@ -304,7 +304,7 @@ func (c *Cluster) Close() error {
 		c.releasePorts()
 	}
 	for _, n := range c.nodes {
-		for _, file := range n.devices {
+		for _, file := range n.devicePaths {
 			if c.cfg.DeviceDir != "" {
 				_ = os.Remove(file) // the cluster created it: Start rejects an existing file
 			}

@@ -21,15 +21,15 @@ type processID struct {
 // A restart resets a node's counters, so the last counts of each earlier process are kept. A counter
 // can also decrease: if two nodes counted the same version, one of them retracts it.
 type conflictCounter struct {
-	last      map[conflictKey]int64 // the counts of each node's current process
-	earlier   map[conflictKey]int64 // the summed counts of its earlier processes
-	processes map[string]processID  // the process that sent each node's last status
+	currentCounts map[conflictKey]int64 // the counts of each node's current process
+	earlierCounts map[conflictKey]int64 // the summed counts of its earlier processes
+	processes     map[string]processID  // the process that sent each node's last status
 }
 
 // record records a node's status. It describes the newly discarded versions, or returns "" if there are none.
 func (c *conflictCounter) record(node string, s *Status) string {
-	if c.last == nil {
-		c.last, c.earlier, c.processes = map[conflictKey]int64{}, map[conflictKey]int64{}, map[string]processID{}
+	if c.currentCounts == nil {
+		c.currentCounts, c.earlierCounts, c.processes = map[conflictKey]int64{}, map[conflictKey]int64{}, map[string]processID{}
 	}
 	is := processID{s.Process.PID, s.Process.UptimeS}
 	was, seen := c.processes[node]
@@ -39,15 +39,15 @@ func (c *conflictCounter) record(node string, s *Status) string {
 	for _, ns := range s.Namespaces {
 		for _, cause := range slices.Sorted(maps.Keys(ns.Conflicts)) {
 			k, n := conflictKey{node, ns.Name, cause}, ns.Conflicts[cause]
-			before := c.last[k]
+			before := c.currentCounts[k]
 			if another {
-				c.earlier[k] += before
+				c.earlierCounts[k] += before
 				before = 0
 			}
 			if n > before {
 				news = append(news, result.ConflictText(result.Conflict{Namespace: ns.Name, Cause: cause, Discarded: n - before}))
 			}
-			c.last[k] = n
+			c.currentCounts[k] = n
 		}
 	}
 	return strings.Join(news, "; ")
@@ -56,7 +56,7 @@ func (c *conflictCounter) record(node string, s *Status) string {
 // sum returns the totals of all nodes, sorted by namespace and cause.
 func (c *conflictCounter) sum() []result.Conflict {
 	sums := map[result.Conflict]int64{}
-	for _, m := range []map[conflictKey]int64{c.last, c.earlier} {
+	for _, m := range []map[conflictKey]int64{c.currentCounts, c.earlierCounts} {
 		for k, n := range m {
 			sums[result.Conflict{Namespace: k.namespace, Cause: k.cause}] += n
 		}

@@ -67,8 +67,8 @@ func (c *Cluster) CPUTime() (sum time.Duration) {
 		n.mu.Lock()
 		sum += n.exitedCPU
 		for _, p := range n.procs {
-			if p.local != nil && !isClosed(p.exited) {
-				sum += linux.ProcessCPU(p.local.Pid)
+			if p.localProcess != nil && !isClosed(p.exited) {
+				sum += linux.ProcessCPU(p.localProcess.Pid)
 			}
 		}
 		n.mu.Unlock()

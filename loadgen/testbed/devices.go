@@ -28,18 +28,18 @@ var errNoDevice = errors.New("its records are in memory: give --device file or e
 
 // failDevice simulates the loss of a drive by truncating the node's first device file.
 func (n *node) failDevice() error {
-	if len(n.devices) == 0 {
+	if len(n.devicePaths) == 0 {
 		return errNoDevice
 	}
-	return os.Truncate(n.devices[0], 0)
+	return os.Truncate(n.devicePaths[0], 0)
 }
 
 // corruptDevice flips a bit in corruptBytes random non-zero bytes of the node's first device file.
 func (n *node) corruptDevice(r *rand.Rand) error {
-	if len(n.devices) == 0 {
+	if len(n.devicePaths) == 0 {
 		return errNoDevice
 	}
-	f, err := os.OpenFile(n.devices[0], os.O_RDWR, 0)
+	f, err := os.OpenFile(n.devicePaths[0], os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (n *node) corruptDevice(r *rand.Rand) error {
 	}
 	pages := (st.Size() - deviceHeaderSize) / devicePageSize
 	if pages < 1 {
-		return fmt.Errorf("%s is %d bytes: nothing to damage", n.devices[0], st.Size())
+		return fmt.Errorf("%s is %d bytes: nothing to damage", n.devicePaths[0], st.Size())
 	}
 	page := make([]byte, devicePageSize)
 	done := 0
@@ -69,15 +69,15 @@ func (n *node) corruptDevice(r *rand.Rand) error {
 		done++
 	}
 	if done == 0 {
-		return fmt.Errorf("%s holds nothing yet", n.devices[0])
+		return fmt.Errorf("%s holds nothing yet", n.devicePaths[0])
 	}
 	return f.Sync()
 }
 
 // deviceBusyTimes holds the busy times of a node's devices at its last poll.
 type deviceBusyTimes struct {
-	busy map[string]float64 // microseconds of use so far, by device and resource
-	at   time.Time
+	busyUS map[string]float64 // microseconds of use so far, by device and resource
+	at     time.Time
 }
 
 // sample adds the state of the node's devices and namespaces to out, including the utilization of
@@ -99,12 +99,12 @@ func (l *deviceBusyTimes) sample(s *Status, asked time.Time, out *result.NodeSam
 			key := d.Path + "|" + resource
 			busy[key] = us
 			// A counter that decreased belongs to a restarted process.
-			if before, ok := l.busy[key]; ok && us >= before && since > 0 {
+			if before, ok := l.busyUS[key]; ok && us >= before && since > 0 {
 				out.DevicePct = max(out.DevicePct, 100*(us-before)/float64(since.Microseconds()))
 			}
 		}
 	}
-	l.busy, l.at = busy, asked
+	l.busyUS, l.at = busy, asked
 	for _, ns := range s.Namespaces {
 		out.StopWrites = out.StopWrites || ns.StopWrites
 		out.Evicted += ns.Evicted

@@ -49,7 +49,7 @@ const (
 // of workload files.
 const Exec Action = "exec"
 
-var actions = []string{
+var faultActions = []string{
 	string(Kill), string(Term), string(Stop), string(Cont), string(Restart),
 	string(FailDevice), string(CorruptDevice), string(Fill), string(Empty),
 	string(Cut), string(Heal),
@@ -77,12 +77,12 @@ func ParseFault(s string) (Fault, error) {
 		return Fault{}, fmt.Errorf("fault %q: %s", s, want)
 	}
 	f := Fault{Action: Action(words[0]), Node: words[1]}
-	if !slices.Contains(actions, words[0]) {
+	if !slices.Contains(faultActions, words[0]) {
 		hint := ""
-		if near := strict.Nearest(words[0], actions); near != "" {
+		if near := strict.Nearest(words[0], faultActions); near != "" {
 			hint = fmt.Sprintf(", did you mean %q", near)
 		}
-		return Fault{}, fmt.Errorf("fault %q: action %q, want one of %s%s", s, words[0], strings.Join(actions, ", "), hint)
+		return Fault{}, fmt.Errorf("fault %q: action %q, want one of %s%s", s, words[0], strings.Join(faultActions, ", "), hint)
 	}
 	_, site := f.Site()
 	onNetwork := f.Action == Cut || f.Action == Heal
@@ -167,7 +167,7 @@ func (c *Cluster) faultNodes(f Fault, r *rand.Rand) ([]*node, error) {
 		if n.name == f.Node {
 			return []*node{n}, nil
 		}
-		up, stopped := n.running(), n.isStopped()
+		up, stopped := n.isRunning(), n.isPaused()
 		switch f.Action {
 		case Restart:
 			if !up || n.isTerminating() {
@@ -202,10 +202,10 @@ func (n *node) isTerminating() bool {
 	return n.terminating
 }
 
-func (n *node) isStopped() bool {
+func (n *node) isPaused() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.stopped
+	return n.paused
 }
 
 func (c *Cluster) applyAction(ctx context.Context, a Action, n *node, r *rand.Rand) error {
@@ -225,7 +225,7 @@ func (c *Cluster) applyAction(ctx context.Context, a Action, n *node, r *rand.Ra
 	case Cont:
 		return n.signal(syscall.SIGCONT)
 	}
-	if n.running() {
+	if n.isRunning() {
 		// The node may still be exiting after a kill or term.
 		n.mu.Lock()
 		told, exited := n.terminating, n.exited

@@ -116,10 +116,10 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) error {
 			if d > 0 {
 				file += strconv.Itoa(d + 1)
 			}
-			n.devices = append(n.devices, file)
+			n.devicePaths = append(n.devicePaths, file)
 		}
 		n.logPath = dir + ".log"
-		c.addNode(n, nodeSetup{id: id, seeds: addrs[:c.cfg.Nodes], devices: n.devices, dataDir: dir, credentials: c.Credentials()})
+		c.addNode(n, nodeSetup{id: id, seeds: addrs[:c.cfg.Nodes], devices: n.devicePaths, dataDir: dir, credentials: c.Credentials()})
 		if c.cfg.Advertise != nil {
 			addr, err := c.cfg.Advertise(n.listenAddr)
 			if err != nil {

@@ -11,9 +11,9 @@ import (
 
 // networkCounters is a reading of the counters of this host's interfaces and UDP buffers.
 type networkCounters struct {
-	at      time.Time
-	links   map[string]interfaceCounters
-	dropped uint64 // UDP datagrams dropped because a send or receive buffer was full
+	at               time.Time
+	links            map[string]interfaceCounters
+	droppedDatagrams uint64 // UDP datagrams dropped because a send or receive buffer was full
 }
 
 // interfaceCounters counts the bytes of one interface since boot.
@@ -56,7 +56,7 @@ func readNetwork(speed int64) networkCounters {
 		}
 		for i := range min(len(words), len(names)) {
 			if names[i] == "RcvbufErrors" || names[i] == "SndbufErrors" {
-				n.dropped += parseCounter(words[i])
+				n.droppedDatagrams += parseCounter(words[i])
 			}
 		}
 	})

@@ -50,7 +50,7 @@ func (p *Pair) start(ctx context.Context, cfg Config) error {
 	for i := range p.Clusters {
 		cfg.Name, cfg.First = fmt.Sprintf("local%d", i+1), i*cfg.Nodes+1
 		var err error
-		if p.Clusters[i], err = prepare(ctx, cfg); err != nil {
+		if p.Clusters[i], err = prepareCluster(ctx, cfg); err != nil {
 			return err
 		}
 	}
@@ -182,7 +182,7 @@ func (p *Pair) AwaitEqual(ctx context.Context, limit time.Duration) error {
 func (p *Pair) checkConverged(ctx context.Context) error {
 	for _, c := range p.Clusters {
 		for _, n := range c.nodes {
-			if !n.running() || n.isStopped() {
+			if !n.isRunning() || n.isPaused() {
 				continue
 			}
 			s, err := FetchStatus(ctx, n.http)

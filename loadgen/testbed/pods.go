@@ -9,7 +9,7 @@ import (
 // kubelet's delay would hide the time of the fault. If no node is left, the pods stay: new pods
 // have new addresses, which the generators learn from a running node.
 func (c *Cluster) deletePods(killed []string) {
-	if !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.running() && !n.isTerminating() }) {
+	if !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.isRunning() && !n.isTerminating() }) {
 		return
 	}
 	for _, n := range c.nodes {

@@ -18,9 +18,9 @@ import (
 
 // nodeProcess is one process of a node.
 type nodeProcess struct {
-	name   string
-	local  *os.Process // nil on a host
-	exited chan struct{}
+	name         string
+	localProcess *os.Process // nil on a host
+	exited       chan struct{}
 }
 
 func isClosed(c chan struct{}) bool {
@@ -64,7 +64,7 @@ func (c *Cluster) launch(n *node) (err error) {
 	}()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.procs, n.exited, n.stopped, n.terminating = procs, exited, false, false
+	n.procs, n.exited, n.paused, n.terminating = procs, exited, false, false
 	return err
 }
 
@@ -99,7 +99,7 @@ func (n *node) startLocal(c host.Command) (*nodeProcess, error) {
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("start %s: %w", c.Path, err)
 	}
-	return &nodeProcess{name: c.Name, local: cmd.Process, exited: exited}, nil
+	return &nodeProcess{name: c.Name, localProcess: cmd.Process, exited: exited}, nil
 }
 
 // startHosted starts a process on the node's host. A lost connection counts as its exit.
@@ -132,15 +132,15 @@ func (n *node) killAndWait() {
 	<-exited
 }
 
-// running reports whether any process of the node exists, paused or not.
-func (n *node) running() bool {
+// isRunning reports whether any process of the node exists, paused or not.
+func (n *node) isRunning() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.exited != nil && !isClosed(n.exited)
 }
 
-// crashed reports whether any process of the node has exited.
-func (n *node) crashed() bool {
+// hasCrashed reports whether any process of the node has exited.
+func (n *node) hasCrashed() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.ContainsFunc(n.procs, func(p *nodeProcess) bool { return isClosed(p.exited) })
@@ -148,15 +148,15 @@ func (n *node) crashed() bool {
 
 // signal sends sig to all processes of the node.
 func (n *node) signal(sig syscall.Signal) (err error) {
-	if !n.running() {
+	if !n.isRunning() {
 		return fmt.Errorf("%s is not running", n.name)
 	}
 	n.mu.Lock()
 	switch sig {
 	case syscall.SIGSTOP:
-		n.stopped = true
+		n.paused = true
 	case syscall.SIGCONT:
-		n.stopped = false
+		n.paused = false
 	case syscall.SIGKILL, syscall.SIGTERM:
 		n.terminating = true
 	}
@@ -166,8 +166,8 @@ func (n *node) signal(sig syscall.Signal) (err error) {
 	for _, p := range procs {
 		switch {
 		case isClosed(p.exited):
-		case p.local != nil:
-			err = errors.Join(err, p.local.Signal(sig))
+		case p.localProcess != nil:
+			err = errors.Join(err, p.localProcess.Signal(sig))
 		default:
 			at, failed := n.host.Signal(context.Background(), p.name, sig)
 			err = errors.Join(err, failed)
@@ -186,7 +186,7 @@ func (n *node) signal(sig syscall.Signal) (err error) {
 
 // pid returns the id of the node's first process, or zero if it is down or on another host.
 func (n *node) pid() int {
-	if n.host != nil || !n.running() {
+	if n.host != nil || !n.isRunning() {
 		return 0
 	}
 	n.mu.Lock()
@@ -194,5 +194,5 @@ func (n *node) pid() int {
 	if len(n.procs) == 0 {
 		return 0
 	}
-	return n.procs[0].local.Pid
+	return n.procs[0].localProcess.Pid
 }

@@ -23,18 +23,18 @@ type Asker interface {
 // must Close the watcher.
 func WatchRemote(asker Asker, seeds []string, linkSpeed int64, o Observer) *Watcher {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &Watcher{cluster: &Cluster{}, linkSpeed: linkSpeed, observer: o, cancel: cancel, latest: map[string]*nodeState{}}
-	r := &remoteWatch{w: w, client: asker, known: map[string]bool{}}
+	w := &Watcher{cluster: &Cluster{}, linkSpeed: linkSpeed, observer: o, cancel: cancel, nodeStates: map[string]*nodeState{}}
+	r := &remoteWatch{w: w, client: asker, polledAddrs: map[string]bool{}}
 	w.wg.Go(func() { r.run(ctx, seeds) })
 	return w
 }
 
 // remoteWatch is the state of a WatchRemote; it belongs to run's goroutine.
 type remoteWatch struct {
-	w          *Watcher
-	client     Asker
-	known      map[string]bool // addresses that are polled
-	discovered chan string
+	w           *Watcher
+	client      Asker
+	polledAddrs map[string]bool // addresses that are polled
+	discovered  chan string
 }
 
 // run starts a poller for each seed and for each member that the pollers discover.
@@ -54,8 +54,8 @@ func (r *remoteWatch) run(ctx context.Context, seeds []string) {
 }
 
 func (r *remoteWatch) add(ctx context.Context, addr string) {
-	if !r.known[addr] && len(r.known) < maxRemoteNodes {
-		r.known[addr] = true
+	if !r.polledAddrs[addr] && len(r.polledAddrs) < maxRemoteNodes {
+		r.polledAddrs[addr] = true
 		r.w.wg.Go(func() { r.poll(ctx, addr) })
 	}
 }
@@ -111,10 +111,10 @@ func (r *remoteWatch) status(ctx context.Context, addr string) (*Status, error) 
 func (w *Watcher) claimName(name string) *node {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.latest[name] != nil {
+	if w.nodeStates[name] != nil {
 		return nil
 	}
-	w.latest[name] = &nodeState{}
+	w.nodeStates[name] = &nodeState{}
 	return &node{name: name}
 }
 
@@ -136,9 +136,9 @@ func (w *Watcher) Raw() map[string][]byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := map[string][]byte{}
-	for name, l := range w.latest {
-		if l.raw != nil {
-			out[name] = l.raw
+	for name, l := range w.nodeStates {
+		if l.rawStatus != nil {
+			out[name] = l.rawStatus
 		}
 	}
 	return out

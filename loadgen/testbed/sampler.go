@@ -22,18 +22,18 @@ var runtimeMetrics = []string{
 // Sampler samples this process and its host, to measure the load generator's own resource use and
 // any interference with it. It is not safe for concurrent use.
 type Sampler struct {
-	samples     []metrics.Sample
-	gcCPU       float64
-	pauses      []uint64  // the bucket counts of GC pauses at the last sample
-	delays      []uint64  // the bucket counts of scheduling delays at the last sample
-	at          time.Time // the time of the last sample, with its monotonic reading
-	cpu         time.Duration
-	cpuTicks    CPUTicks
-	net         networkCounters
-	linkSpeed   int64                  // overrides the speed of the host's interfaces, unless it is zero
-	maxima      result.GeneratorSample // the maximum values since the start
-	startDelays []uint64               // counts of scheduling delays at the start
-	startGCCPU  float64                // CPU seconds of the collector at the start
+	samples          []metrics.Sample
+	gcCPU            float64
+	gcPauseCounts    []uint64  // the bucket counts of GC pauses at the last sample
+	schedDelayCounts []uint64  // the bucket counts of scheduling delays at the last sample
+	sampledAt        time.Time // the time of the last sample, with its monotonic reading
+	cpu              time.Duration
+	cpuTicks         CPUTicks
+	net              networkCounters
+	linkSpeed        int64                  // overrides the speed of the host's interfaces, unless it is zero
+	maxima           result.GeneratorSample // the maximum values since the start
+	startDelays      []uint64               // counts of scheduling delays at the start
+	startGCCPU       float64                // CPU seconds of the collector at the start
 }
 
 // NewSampler takes a baseline reading. Each Sample covers the time since the previous reading.
@@ -44,7 +44,7 @@ func NewSampler(linkSpeed int64) *Sampler {
 		s.samples = append(s.samples, metrics.Sample{Name: name})
 	}
 	s.Sample()
-	s.maxima, s.startDelays, s.startGCCPU = result.GeneratorSample{}, s.delays, s.gcCPU
+	s.maxima, s.startDelays, s.startGCCPU = result.GeneratorSample{}, s.schedDelayCounts, s.gcCPU
 	return s
 }
 
@@ -56,7 +56,7 @@ func (s *Sampler) Meters() []result.Meter {
 		return list
 	}
 	h := s.samples[2].Value.Float64Histogram()
-	for b, n := range s.delays {
+	for b, n := range s.schedDelayCounts {
 		before := uint64(0)
 		if b < len(s.startDelays) {
 			before = s.startDelays[b]
@@ -87,21 +87,21 @@ func (s *Sampler) Sample() result.GeneratorSample {
 		StealPct:   ticks.StealPct(s.cpuTicks),
 		WallStepMS: s.clockStep(now),
 		NetBusyPct: net.busyPct(&s.net),
-		NetDropped: int64(net.dropped - s.net.dropped),
+		NetDropped: int64(net.droppedDatagrams - s.net.droppedDatagrams),
 	}
-	if d := now.Sub(s.at).Seconds(); d > 0 && !s.at.IsZero() {
+	if d := now.Sub(s.sampledAt).Seconds(); d > 0 && !s.sampledAt.IsZero() {
 		out.CPUPct = 100 * (cpu - s.cpu).Seconds() / d
-		out.GCCPUPct = 100 * (s.float(0) - s.gcCPU) / d
+		out.GCCPUPct = 100 * (s.floatMetric(0) - s.gcCPU) / d
 	}
 	if ticks.Total > s.cpuTicks.Total {
 		out.HostCPUPct = 100 * (1 - float64(ticks.Idle-s.cpuTicks.Idle)/float64(ticks.Total-s.cpuTicks.Total))
 	}
 	var pauses, delays []uint64
-	out.GCPauseMaxUS, pauses = s.quantile(1, s.pauses, 1)
-	out.SchedP99US, delays = s.quantile(2, s.delays, 0.99)
-	out.HeapBytes = int64(s.uint(3))
-	s.gcCPU, s.pauses, s.delays = s.float(0), pauses, delays
-	s.at, s.cpu, s.cpuTicks, s.net = now, cpu, ticks, net
+	out.GCPauseMaxUS, pauses = s.quantile(1, s.gcPauseCounts, 1)
+	out.SchedP99US, delays = s.quantile(2, s.schedDelayCounts, 0.99)
+	out.HeapBytes = int64(s.uintMetric(3))
+	s.gcCPU, s.gcPauseCounts, s.schedDelayCounts = s.floatMetric(0), pauses, delays
+	s.sampledAt, s.cpu, s.cpuTicks, s.net = now, cpu, ticks, net
 	s.maxima.GCPauseMaxUS = max(s.maxima.GCPauseMaxUS, out.GCPauseMaxUS)
 	s.maxima.WallStepMS = max(s.maxima.WallStepMS, out.WallStepMS)
 	return out
@@ -117,10 +117,10 @@ func (s *Sampler) Whole() result.GeneratorSample {
 
 // clockStep returns how far the wall clock has jumped since the last sample, in milliseconds.
 func (s *Sampler) clockStep(now time.Time) float64 {
-	if s.at.IsZero() {
+	if s.sampledAt.IsZero() {
 		return 0
 	}
-	return clockStepOf(now.Round(0).Sub(s.at.Round(0)), now.Sub(s.at))
+	return clockStepOf(now.Round(0).Sub(s.sampledAt.Round(0)), now.Sub(s.sampledAt))
 }
 
 // clockStepOf returns the absolute difference between the elapsed wall time and monotonic time, in
@@ -133,14 +133,14 @@ func clockStepOf(wall, mono time.Duration) float64 {
 	return float64(d.Microseconds()) / 1000
 }
 
-func (s *Sampler) float(i int) float64 {
+func (s *Sampler) floatMetric(i int) float64 {
 	if s.samples[i].Value.Kind() != metrics.KindFloat64 {
 		return 0
 	}
 	return s.samples[i].Value.Float64()
 }
 
-func (s *Sampler) uint(i int) uint64 {
+func (s *Sampler) uintMetric(i int) uint64 {
 	if s.samples[i].Value.Kind() != metrics.KindUint64 {
 		return 0
 	}

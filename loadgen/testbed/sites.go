@@ -17,8 +17,8 @@ import (
 const (
 	// MaxSites bounds the sites of a local cluster.
 	MaxSites = 9
-	// maxLatency limits the one-way latency between two sites. It exceeds any round trip on earth.
-	maxLatency = time.Second
+	// maxSiteLatency limits the one-way latency between two sites. It exceeds any round trip on earth.
+	maxSiteLatency = time.Second
 )
 
 // Sites distributes the nodes of a cluster round-robin across simulated sites: node1 at site 1,
@@ -45,8 +45,8 @@ func ParseSites(n int, text string) (*Sites, error) {
 		if err != nil {
 			return nil, err
 		}
-		if latency < 0 || latency > maxLatency {
-			return nil, fmt.Errorf("%v from site to site, want at most %v", latency, maxLatency)
+		if latency < 0 || latency > maxSiteLatency {
+			return nil, fmt.Errorf("%v from site to site, want at most %v", latency, maxSiteLatency)
 		}
 		if !one {
 			for _, p := range s.Pairs() {
@@ -123,12 +123,12 @@ type siteNetwork struct {
 	*Sites
 	ways [][]*relay.Way // indexed by source site, then by destination site
 
-	mu  sync.Mutex // guards cut
-	cut []bool     // by site
+	mu       sync.Mutex // guards cutSites
+	cutSites []bool     // by site
 }
 
 func newSiteNetwork(s *Sites) (*siteNetwork, error) {
-	p := &siteNetwork{Sites: s, cut: make([]bool, s.N+1)}
+	p := &siteNetwork{Sites: s, cutSites: make([]bool, s.N+1)}
 	for from := range s.N + 1 {
 		p.ways = append(p.ways, nil)
 		for to := range s.N + 1 {
@@ -166,10 +166,10 @@ func (p *siteNetwork) openRelay(n *node) (*relay.Relay, error) {
 func (p *siteNetwork) setCut(site int, cut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.cut[site] = cut
+	p.cutSites[site] = cut
 	for a := 1; a <= p.N; a++ {
 		for b := 1; b <= p.N; b++ {
-			p.ways[a][b].Cut(a != b && (p.cut[a] || p.cut[b]))
+			p.ways[a][b].Cut(a != b && (p.cutSites[a] || p.cutSites[b]))
 		}
 	}
 }
@@ -245,7 +245,7 @@ func (c *Cluster) CutOff() (names []string) {
 	}
 	c.siteNet.mu.Lock()
 	defer c.siteNet.mu.Unlock()
-	for site, cut := range c.siteNet.cut {
+	for site, cut := range c.siteNet.cutSites {
 		if cut {
 			names = append(names, fmt.Sprint("site", site))
 		}

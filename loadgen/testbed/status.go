@@ -65,8 +65,8 @@ type Member struct {
 	Up   bool   `json:"up"`
 }
 
-// underReplicated reports whether the cluster cannot have all replicas, even when no migration is left.
-func (s *Status) underReplicated() bool {
+// isUnderReplicated reports whether the cluster cannot have all replicas, even when no migration is left.
+func (s *Status) isUnderReplicated() bool {
 	for i := range s.Namespaces {
 		if len(s.Members) < s.Namespaces[i].RF {
 			return true

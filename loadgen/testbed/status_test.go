@@ -12,7 +12,7 @@ func TestFewerMembersThanReplicasIsUnderReplicated(t *testing.T) {
 		if err := json.Unmarshal([]byte(`{"namespaces":[{"rf":1},{"rf":2}],"members":`+members+`}`), &s); err != nil {
 			t.Fatal(err)
 		}
-		if got := s.underReplicated(); got != want {
+		if got := s.isUnderReplicated(); got != want {
 			t.Errorf("members %s: %v, want %v", members, got, want)
 		}
 	}

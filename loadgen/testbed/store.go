@@ -145,7 +145,7 @@ func (c *Cluster) await(ctx context.Context, ready func(context.Context) error) 
 			return nil
 		}
 		for _, n := range append([]*node{c.sentinel}, c.nodes...) {
-			if n != nil && n.crashed() {
+			if n != nil && n.hasCrashed() {
 				return fmt.Errorf("%s ended while starting%s", n.name, n.formatLogTail())
 			}
 		}

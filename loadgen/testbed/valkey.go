@@ -157,7 +157,7 @@ func (v *valkey) writeConfigs(ctx context.Context) (err error) {
 			memory = n.host.Info.Hardware.MemBytes / uint64(len(servers))
 		}
 		for _, s := range servers {
-			text := v.config(s, memory/2)
+			text := v.serverConfig(s, memory/2)
 			if s == v.sentinel {
 				text = v.sentinelConfig()
 			}
@@ -214,7 +214,7 @@ func (v *valkey) formCluster(ctx context.Context, c *Cluster) error {
 		left := v.servers()
 		return c.await(ctx, func(ctx context.Context) error {
 			for ; len(left) > 0; left = left[1:] {
-				if _, err := v.mustDo(ctx, left[0], commands(left[0])...); err != nil {
+				if _, err := v.mustRunCommand(ctx, left[0], commands(left[0])...); err != nil {
 					return err
 				}
 			}
@@ -247,7 +247,7 @@ func (v *valkey) formCluster(ctx context.Context, c *Cluster) error {
 // readIdentities reads the settings, and the id of each server of a cluster.
 func (v *valkey) readIdentities(ctx context.Context, ids map[*server]string) error {
 	keys := slices.Concat([]string{"CONFIG", "GET", syncDelay}, serverstats.RedisConfigKeys, sortedKeys(v.flags))
-	replies, err := v.mustDo(ctx, v.shards[0][0], keys)
+	replies, err := v.mustRunCommand(ctx, v.shards[0][0], keys)
 	if err != nil {
 		return err
 	}
@@ -264,7 +264,7 @@ func (v *valkey) readIdentities(ctx context.Context, ids map[*server]string) err
 		return nil
 	}
 	for _, s := range v.servers() {
-		if replies, err = v.mustDo(ctx, s, []string{"CLUSTER", "MYID"}); err != nil {
+		if replies, err = v.mustRunCommand(ctx, s, []string{"CLUSTER", "MYID"}); err != nil {
 			return err
 		}
 		ids[s] = replies[0].Text
@@ -325,7 +325,7 @@ func (v *valkey) checkReady(ctx context.Context, c *Cluster) error {
 		if len(shard) == 1 {
 			break
 		}
-		if _, err := v.mustDo(ctx, shard[0], []string{"FLUSHALL"}); err != nil {
+		if _, err := v.mustRunCommand(ctx, shard[0], []string{"FLUSHALL"}); err != nil {
 			return err
 		}
 	}

@@ -87,16 +87,16 @@ func userSettings(flags map[string]string) string {
 // the user can read, and not on the command line.
 func (v *valkey) commonSettings(s *server) string {
 	ip, port, _ := net.SplitHostPort(s.addr)
-	return fmt.Sprintf("bind %s\nbind-source-addr %[1]s\nport %s\nrequirepass %s\ndir %s\n", ip, port, v.password, quote(s.dir))
+	return fmt.Sprintf("bind %s\nbind-source-addr %[1]s\nport %s\nrequirepass %s\ndir %s\n", ip, port, v.password, quoteConfigValue(s.dir))
 }
 
-var escapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
+var configEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
-func quote(s string) string { return `"` + escapes.Replace(s) + `"` }
+func quoteConfigValue(s string) string { return `"` + configEscapes.Replace(s) + `"` }
 
-// config returns the configuration file of a server. Apart from maxmemory, the server's own
+// serverConfig returns the configuration file of a server. Apart from maxmemory, the server's own
 // defaults apply.
-func (v *valkey) config(s *server, maxMemory uint64) string {
+func (v *valkey) serverConfig(s *server, maxMemory uint64) string {
 	flags := map[string]string{"maxmemory": strconv.FormatUint(maxMemory, 10)}
 	maps.Copy(flags, v.flags)
 	text := v.commonSettings(s) + "masterauth " + v.password + "\n" + userSettings(flags)

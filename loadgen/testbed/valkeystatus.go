@@ -54,7 +54,7 @@ func (RedisRelay) Do(r RedisRequest, out *[]RedisReply) error {
 	return err
 }
 
-func (v *valkey) do(ctx context.Context, s *server, commands ...[]string) (_ []RedisReply, err error) {
+func (v *valkey) runCommand(ctx context.Context, s *server, commands ...[]string) (_ []RedisReply, err error) {
 	request, replies := RedisRequest{s.addr, v.password, commands}, new([]RedisReply)
 	if on := s.node.host; on != nil {
 		err = on.Call(ctx, "Redis.Do", request, replies)
@@ -67,9 +67,9 @@ func (v *valkey) do(ctx context.Context, s *server, commands ...[]string) (_ []R
 	return *replies, nil
 }
 
-// mustDo is like do, but also fails if the server rejects a command.
-func (v *valkey) mustDo(ctx context.Context, s *server, commands ...[]string) ([]RedisReply, error) {
-	replies, err := v.do(ctx, s, commands...)
+// mustRunCommand is like runCommand, but also fails if the server rejects a command.
+func (v *valkey) mustRunCommand(ctx context.Context, s *server, commands ...[]string) ([]RedisReply, error) {
+	replies, err := v.runCommand(ctx, s, commands...)
 	for i, r := range replies {
 		if r.Err != "" {
 			return nil, fmt.Errorf("%s: %s: %s", s.name, strings.Join(commands[i][:min(2, len(commands[i]))], " "), r.Err)
@@ -121,7 +121,7 @@ func parseClusterNodes(text string) (_ view, distinct bool) {
 
 // querySentinel returns the Sentinel's view, and whether it has contacted all servers in it.
 func (v *valkey) querySentinel(ctx context.Context) (_ view, contacted bool, _ error) {
-	replies, err := v.mustDo(ctx, v.sentinel, []string{"SENTINEL", "MASTER", sentinelName}, []string{"SENTINEL", "REPLICAS", sentinelName})
+	replies, err := v.mustRunCommand(ctx, v.sentinel, []string{"SENTINEL", "MASTER", sentinelName}, []string{"SENTINEL", "REPLICAS", sentinelName})
 	if err != nil {
 		return nil, false, err
 	}
@@ -206,7 +206,7 @@ func (v *valkey) poll(ctx context.Context, server *server, s *Status) (info serv
 	if v.Shards > 1 {
 		commands = append(commands, []string{"CLUSTER", "NODES"}, []string{"CLUSTER", "INFO"})
 	}
-	replies, err := v.do(ctx, server, commands...)
+	replies, err := v.runCommand(ctx, server, commands...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -301,7 +301,7 @@ func (w *Watcher) Servers() (list []result.Server) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, n := range w.cluster.nodes {
-		if s := w.latest[n.name].last; s != nil && s.shards != nil {
+		if s := w.nodeStates[n.name].lastStatus; s != nil && s.shards != nil {
 			list = append(list, s.shards.server)
 		}
 	}

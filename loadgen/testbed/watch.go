@@ -73,39 +73,39 @@ type Watcher struct {
 	wg        sync.WaitGroup
 	pollNow   []chan struct{} // one for each node; a send triggers an immediate poll
 
-	mu        sync.Mutex // guards all below; the observer is called under it
-	latest    map[string]*nodeState
-	faults    []*Observed
-	conflicts conflictCounter
+	mu         sync.Mutex // guards all below; the observer is called under it
+	nodeStates map[string]*nodeState
+	faults     []*Observed
+	conflicts  conflictCounter
 }
 
 // nodeState is the watcher's state for one node.
 type nodeState struct {
 	polledAt       time.Time // when the latest status request was sent
 	status         *Status   // the response to that request; nil if there was none
-	last           *Status   // the latest response that was received, to the request sent at lastAt
+	lastStatus     *Status   // the latest response that was received, to the request sent at lastAt
 	lastAt         time.Time
-	raw            []byte    // last, as received
+	rawStatus      []byte    // last, as received
 	idlePolls      int       // the number of consecutive responses without migrations
 	idleSince      time.Time // the time of the first of those responses
 	viewKey        string    // the last view key, to detect a new view
 	partitionsLeft int64     // the partitions left to migrate at the last response
-	migrated       bool      // it has reported migrations in its current view
-	cpu            float64   // the CPU time of process pid at cpuAt, in seconds
+	sawMigrations  bool      // it has reported migrations in its current view
+	cpuSeconds     float64   // the CPU time of process pid at cpuAt, in seconds
 	cpuAt          time.Time
 	cpuPct         float64 // the CPU use computed at cpuAt; negative if unknown
 	pid            int
-	devices        deviceBusyTimes
+	deviceBusy     deviceBusyTimes
 	deviceUse      deviceUse
 }
 
 // Watch starts polling; Close ends it.
 func (c *Cluster) Watch(o Observer) *Watcher {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &Watcher{cluster: c, observer: o, linkSpeed: c.cfg.LinkSpeed, cancel: cancel, latest: map[string]*nodeState{}}
+	w := &Watcher{cluster: c, observer: o, linkSpeed: c.cfg.LinkSpeed, cancel: cancel, nodeStates: map[string]*nodeState{}}
 	for _, n := range c.nodes {
 		w.pollNow = append(w.pollNow, make(chan struct{}, 1))
-		w.latest[n.name] = &nodeState{}
+		w.nodeStates[n.name] = &nodeState{}
 	}
 	for i, n := range c.nodes { // a second loop, because a poller reads the state of every node
 		w.wg.Go(func() { w.poll(ctx, n, w.pollNow[i]) })
@@ -136,7 +136,7 @@ func (w *Watcher) Faulted(a Action, nodes []string, at time.Time) *Observed {
 		}
 	}
 	w.faults = append(w.faults, f)
-	for _, l := range w.latest {
+	for _, l := range w.nodeStates {
 		l.idlePolls = 0
 	}
 	w.mu.Unlock()
@@ -204,7 +204,7 @@ func (w *Watcher) poll(ctx context.Context, n *node, kick <-chan struct{}) {
 		}
 		asked := time.Now()
 		var s *Status
-		if n.running() && !n.isStopped() {
+		if n.isRunning() && !n.isPaused() {
 			s, _ = w.cluster.store.status(ctx, n) // a node that does not respond counts as down
 		}
 		if ctx.Err() != nil {
@@ -223,19 +223,19 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	l := w.latest[n.name]
+	l := w.nodeStates[n.name]
 	l.polledAt, l.status = asked, s
 	out := Sample{At: asked, Node: n.name}
 	out.NodeSample = result.NodeSample{Up: s != nil, RSSBytes: -1, CPUPct: -1, NetBusyPct: -1, NetDropped: -1, DevicePct: -1}
 	if s != nil {
 		s.Network.overrideSpeed(w.linkSpeed)
-		out.setNetworkUse(l.last, s, asked.Sub(l.lastAt))
+		out.setNetworkUse(l.lastStatus, s, asked.Sub(l.lastAt))
 		if pid == 0 {
-			out.setReportedUse(l.last, s)
+			out.setReportedUse(l.lastStatus, s)
 		}
-		before, elapsed := l.last, asked.Sub(l.lastAt)
-		l.last, l.lastAt = s, asked
-		l.raw = s.raw
+		before, elapsed := l.lastStatus, asked.Sub(l.lastAt)
+		l.lastStatus, l.lastAt = s, asked
+		l.rawStatus = s.raw
 		partitions, bytes, unavailable := s.backlog()
 		out.ViewKey, out.Members, out.PartitionsLeft, out.BytesLeft = s.ViewKey, len(s.Members), partitions, bytes
 		for _, ns := range s.Namespaces {
@@ -243,16 +243,16 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 			out.Copies += ns.Copies[n.name]
 		}
 		out.Unavailable = unavailable
-		l.devices.sample(s, asked, &out.NodeSample)
+		l.deviceBusy.sample(s, asked, &out.NodeSample)
 		l.deviceUse.sample(s, asked, &out)
 		w.sampleProcess(l, pid, &out.NodeSample)
 		if s.shards != nil {
 			s.shards.sample(before, elapsed, &out.NodeSample)
 		}
 		if s.ViewKey != l.viewKey {
-			l.idlePolls, l.migrated = 0, false // its responses in an earlier view do not apply to this one
+			l.idlePolls, l.sawMigrations = 0, false // its responses in an earlier view do not apply to this one
 		}
-		l.migrated = l.migrated || partitions > 0
+		l.sawMigrations = l.sawMigrations || partitions > 0
 		w.reportChanges(n.name, l, s, partitions, bytes)
 		if news := w.conflicts.record(n.name, s); news != "" {
 			w.observer.Event(Event{At: asked, Kind: result.EventAudit, Node: n.name, What: news})
@@ -294,10 +294,10 @@ func (w *Watcher) sampleProcess(l *nodeState, pid int, s *result.NodeSample) {
 	}
 	l.cpuPct = -1
 	if l.pid == pid {
-		l.cpuPct = max(0, 100*(cpu-l.cpu)/now.Sub(l.cpuAt).Seconds())
+		l.cpuPct = max(0, 100*(cpu-l.cpuSeconds)/now.Sub(l.cpuAt).Seconds())
 	}
 	s.CPUPct = l.cpuPct
-	l.pid, l.cpu, l.cpuAt = pid, cpu, now
+	l.pid, l.cpuSeconds, l.cpuAt = pid, cpu, now
 }
 
 // reportChanges reports a new view, and the start and the end of migrations.
@@ -338,10 +338,10 @@ func (w *Watcher) checkRecovery(f *Observed, returning []string) {
 	restored, degraded := true, false
 	for _, n := range w.cluster.nodes {
 		leaving := f.Action == Term && slices.Contains(f.Nodes, n.name)
-		if !n.running() || n.isStopped() || leaving || w.isCutOff(n.name) || slices.Contains(returning, n.name) {
+		if !n.isRunning() || n.isPaused() || leaving || w.isCutOff(n.name) || slices.Contains(returning, n.name) {
 			continue
 		}
-		l := w.latest[n.name]
+		l := w.nodeStates[n.name]
 		if l.status == nil || l.polledAt.Before(f.At) || l.status.CommittedMS == 0 || key != "" && l.status.ViewKey != key {
 			return
 		}
@@ -351,9 +351,9 @@ func (w *Watcher) checkRecovery(f *Observed, returning []string) {
 			}
 		}
 		key, last = l.status.ViewKey, max(last, l.status.CommittedMS)
-		done := l.idlePolls >= idlePollsNeeded || returning != nil && l.idlePolls > 0 && l.migrated
+		done := l.idlePolls >= idlePollsNeeded || returning != nil && l.idlePolls > 0 && l.sawMigrations
 		restored = restored && done
-		degraded = degraded || l.status.underReplicated()
+		degraded = degraded || l.status.isUnderReplicated()
 		if l.idleSince.After(calmAt) {
 			calmAt = l.idleSince
 		}

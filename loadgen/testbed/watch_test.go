@@ -18,9 +18,9 @@ func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 		t.Helper()
 		survivor, victim := &node{name: "node1", host: &hostedNode{}, exited: make(chan struct{})}, &node{name: "node2"}
 		w := &Watcher{
-			cluster:  &Cluster{nodes: []*node{survivor, victim}},
-			observer: ignore{},
-			latest:   map[string]*nodeState{"node1": {}, "node2": {}},
+			cluster:    &Cluster{nodes: []*node{survivor, victim}},
+			observer:   ignore{},
+			nodeStates: map[string]*nodeState{"node1": {}, "node2": {}},
 		}
 		killed := time.Now()
 		w.Faulted(Kill, []string{"node2"}, killed)

@@ -27,11 +27,11 @@ const (
 	statHits, statMisses, statIncomplete = "hits", "misses", "incomplete"
 	// MaxCapture bounds the duration of a capture.
 	MaxCapture = time.Hour
-	// maxLag is how far a capture may fall behind a server. The server buffers the backlog
+	// maxCaptureLag is how far a capture may fall behind a server. The server buffers the backlog
 	// without limit, so the capture must end before that exhausts the server's memory.
-	maxLag = 5 * time.Second
+	maxCaptureLag = 5 * time.Second
 	// drainTimeout bounds the wait for the backlog at the end of a capture.
-	drainTimeout = 2 * maxLag
+	drainTimeout = 2 * maxCaptureLag
 	// checkInterval is the interval between calls of CaptureOptions.Check.
 	checkInterval = 500 * time.Millisecond
 )
@@ -262,7 +262,7 @@ func (r *recorder) record() error {
 			return err
 		}
 		row.events = row.events[:0]
-		if len(line) > maxLine {
+		if len(line) > maxMonitorLineBytes {
 			row.command, r.parser.client = otherCommand, nil
 		} else if err := r.parser.parse(bytes.TrimSpace(line), &row); err != nil {
 			return fmt.Errorf("unexpected output of MONITOR: %w", err)
@@ -271,13 +271,13 @@ func (r *recorder) record() error {
 		if r.serverStart == 0 {
 			r.serverStart = row.at - now
 		}
-		if r.lastTime = max(r.lastTime, row.at-r.serverStart); now-r.lastTime > maxLag {
-			return fmt.Errorf("the capture fell %v behind and stopped, because the server buffers the backlog in memory; capture from a machine closer to the server", maxLag)
+		if r.lastTime = max(r.lastTime, row.at-r.serverStart); now-r.lastTime > maxCaptureLag {
+			return fmt.Errorf("the capture fell %v behind and stopped, because the server buffers the backlog in memory; capture from a machine closer to the server", maxCaptureLag)
 		}
 		if err := r.handleCommand(&row); err != nil {
 			return err
 		}
-		if r.queuedCost >= lookupBatch || len(r.queuedLookups) > 0 && in.Buffered() == 0 {
+		if r.queuedCost >= lookupBatchKeys || len(r.queuedLookups) > 0 && in.Buffered() == 0 {
 			r.sendLookups()
 		}
 	}
@@ -308,11 +308,11 @@ func (r *recorder) handleCommand(row *row) (err error) {
 	return err
 }
 
-// readLine appends the next line to b. It truncates a longer line shortly after maxLine bytes.
+// readLine appends the next line to b. It truncates a longer line shortly after maxMonitorLineBytes bytes.
 func readLine(in *bufio.Reader, b []byte) ([]byte, error) {
 	for {
 		part, err := in.ReadSlice('\n')
-		if len(b) <= maxLine {
+		if len(b) <= maxMonitorLineBytes {
 			b = append(b, part...)
 		}
 		if err != bufio.ErrBufferFull {

@@ -15,16 +15,17 @@ import (
 	"headroom/workloads/text"
 )
 
-// maxRepeats bounds the requests that one row of a Meta trace stands for.
-const maxRepeats = 1_000_000
+// maxRowRepeats bounds the requests that one row of a Meta trace stands for.
+const maxRowRepeats = 1_000_000
 
 var errEmptyKey = errors.New("the key is empty")
 
-// The operations of each CSV format, and how they are replayed.
+// These tables map the operation names of each CSV format to the events that replay them.
 var (
 	twitterOps = map[string]eventKind{"get": opGet, "gets": opGet, "set": opPut, "add": opPut, "replace": opPut, "cas": opPut, "append": opPut,
 		"prepend": opPut, "delete": opDelete, "incr": opOperate, "decr": opOperate}
-	// The conditions of memcached's writes are not evaluated, because its traces do not show evictions.
+	// twitterOptions marks memcached's conditional writes as approximate: they are replayed as plain puts.
+	// Whether one succeeded depends on whether the key existed, which is unknown because traces omit evictions.
 	twitterOptions = map[string]options{
 		"add":     approximate,
 		"replace": approximate,
@@ -55,18 +56,18 @@ func lookUpOp(ops map[string]eventKind, field []byte) (string, eventKind, error)
 	return "", 0, fmt.Errorf("unknown operation %s: want one of %s", text.Quote(string(field)), strings.Join(slices.Sorted(maps.Keys(ops)), ", "))
 }
 
-// separators lists the field separators that spreadsheets write.
-const separators = ",;\t"
+// fieldSeparators lists the field separators that spreadsheets write.
+const fieldSeparators = ",;\t"
 
-// splitter splits lines into fields, which are valid until the next call.
-type splitter struct {
+// fieldSplitter splits lines into fields, which are valid until the next call.
+type fieldSplitter struct {
 	separator byte
 	fields    [][]byte
 }
 
-func (s *splitter) split(line []byte) ([][]byte, error) {
-	if len(line) > maxRow {
-		return nil, fmt.Errorf("line is longer than %d KiB", maxRow>>10)
+func (s *fieldSplitter) split(line []byte) ([][]byte, error) {
+	if len(line) > maxRowBytes {
+		return nil, fmt.Errorf("line is longer than %d KiB", maxRowBytes>>10)
 	}
 	s.fields = s.fields[:0]
 	if bytes.IndexByte(line, '"') >= 0 {
@@ -98,8 +99,8 @@ const twitterFields = 7
 
 // detectTwitter returns a parser if line is a row of a Twitter trace, which has no header.
 func detectTwitter(line []byte) parser {
-	for i := range len(separators) {
-		s := &splitter{separator: separators[i]}
+	for i := range len(fieldSeparators) {
+		s := &fieldSplitter{separator: fieldSeparators[i]}
 		if s.parseTwitter(line, &row{}) == nil {
 			return s.parseTwitter
 		}
@@ -107,7 +108,7 @@ func detectTwitter(line []byte) parser {
 	return nil
 }
 
-func (s *splitter) parseTwitter(line []byte, r *row) error {
+func (s *fieldSplitter) parseTwitter(line []byte, r *row) error {
 	fields, err := s.split(line)
 	if err != nil {
 		return err
@@ -137,7 +138,7 @@ func (s *splitter) parseTwitter(line []byte, r *row) error {
 
 // headerParser parses the formats that have a header. A column that is absent has the index -1.
 type headerParser struct {
-	splitter
+	fieldSplitter
 	header                                  []byte
 	numColumns                              int
 	ops                                     map[string]eventKind
@@ -148,8 +149,9 @@ type headerParser struct {
 
 // detectHeader returns a parser if line is the header of a capture or of a Meta trace.
 func detectHeader(line []byte) (format string, p parser, timed bool) {
-	for i := range len(separators) {
-		t := &headerParser{splitter: splitter{separator: separators[i]}, header: bytes.Clone(line[:min(len(line), maxRow)]), ops: metaOps}
+	for i := range len(fieldSeparators) {
+		t := &headerParser{fieldSplitter: fieldSplitter{separator: fieldSeparators[i]},
+			header: bytes.Clone(line[:min(len(line), maxRowBytes)]), ops: metaOps}
 		fields, _ := t.split(line) // a line that is too long has no columns
 		var names []string
 		for _, f := range trimEmpty(fields, 0) {
@@ -275,7 +277,7 @@ func (t *headerParser) parseNumbers(fields [][]byte, e *event) (err error) {
 		e.size = min(hits, 1) // a hit on an empty value
 	}
 	if t.opCount >= 0 {
-		n, err := parseCount("op_count", fields[t.opCount], maxRepeats)
+		n, err := parseCount("op_count", fields[t.opCount], maxRowRepeats)
 		e.repeats = max(n, 1) - 1
 		return err
 	}

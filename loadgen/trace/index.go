@@ -32,13 +32,13 @@ const (
 	// maxTTLs bounds the distinct TTLs that are counted exactly. Up to maxTTLs more are counted after
 	// rounding up to whole seconds.
 	maxTTLs = 1 << 16
-	// defaultSize is the size of preloaded values in a trace that states no size at all.
-	defaultSize = 100
-	// untimedGap separates the requests of a trace without timestamps.
-	untimedGap = time.Millisecond
+	// defaultValueSize is the size of preloaded values in a trace that states no size at all.
+	defaultValueSize = 100
+	// untimedRequestInterval separates the requests of a trace without timestamps.
+	untimedRequestInterval = time.Millisecond
 	// rowsPerProgress is the number of rows between progress reports and checks for cancellation.
 	rowsPerProgress = 1 << 16
-	// orderEntrySize is the size of a request in indexer.order: its time and its key's partition.
+	// orderEntrySize is the size of a request in indexer.orderSpool: its time and its key's partition.
 	orderEntrySize = 9
 )
 
@@ -50,7 +50,7 @@ type Options struct {
 }
 
 func (o *Options) skips(k eventKind) bool {
-	return o.SkipHashes && k.onHash() || !k.isLookup() && slices.Contains(o.Skip, replayedAs[k])
+	return o.SkipHashes && k.onHash() || !k.isLookup() && slices.Contains(o.Skip, replayOpByKind[k])
 }
 
 // indexer builds a Trace in three passes: scan distributes the accesses over partitions by their
@@ -59,11 +59,11 @@ type indexer struct {
 	*Trace
 	opts                          Options
 	partitions                    [numPartitions]*spool
-	order                         *spool // one entry of orderEntrySize per request, in trace order
+	orderSpool                    *spool // one entry of orderEntrySize per request, in trace order
 	firstTime, lastTime           time.Duration
 	hasSubsecondTimes             bool // some timestamp is not a whole second
 	hasHashes                     bool // some request addresses a hash
-	commands, skipped             map[string]int64
+	commandCounts, skippedCounts  map[string]int64
 	valueSize, fieldSize, keySize average
 	reads, hits, knownReads       int64
 	serverReads                   readCounts // the servers' hits and misses during a capture
@@ -105,22 +105,22 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 	}
 	defer r.close()
 	t := &Trace{
-		Info:  result.Trace{File: name, Format: r.format},
-		Timed: r.hasTimestamps,
-		ttls:  map[time.Duration]int64{},
-		keys:  newKeyStats(),
+		Info:      result.Trace{File: name, Format: r.format},
+		Timed:     r.hasTimestamps,
+		ttlCounts: map[time.Duration]int64{},
+		keys:      newKeyStats(),
 	}
-	x := &indexer{Trace: t, opts: opts, commands: map[string]int64{}, skipped: map[string]int64{}}
+	x := &indexer{Trace: t, opts: opts, commandCounts: map[string]int64{}, skippedCounts: map[string]int64{}}
 	defer func() {
 		for _, p := range x.partitions {
 			p.close()
 		}
-		x.order.close()
+		x.orderSpool.close()
 		if err != nil {
 			t.Close()
 		}
 	}()
-	for _, s := range []**spool{&t.requests, &t.preloads, &t.preloadEnds, &x.order} {
+	for _, s := range []**spool{&t.requests, &t.preloads, &t.preloadEnds, &x.orderSpool} {
 		if *s, err = newSpool(); err != nil {
 			return nil, err
 		}
@@ -144,7 +144,7 @@ func (x *indexer) scan(ctx context.Context, r *reader) error {
 	var row row
 	for {
 		if err := r.next(&row); err == io.EOF {
-			return x.order.flush()
+			return x.orderSpool.flush()
 		} else if err != nil {
 			return err
 		}
@@ -163,7 +163,7 @@ func (x *indexer) scan(ctx context.Context, r *reader) error {
 			return err
 		}
 		if x.Info.Rows++; x.Info.Rows%rowsPerProgress == 0 || len(row.events) > 0 && row.events[0].repeats > rowsPerProgress {
-			if err := cmp.Or(context.Cause(ctx), x.order.flush()); err != nil {
+			if err := cmp.Or(context.Cause(ctx), x.orderSpool.flush()); err != nil {
 				return err
 			}
 			if x.opts.Progress != nil {
@@ -188,14 +188,14 @@ func (x *indexer) addStat(r *row) {
 // addRow counts a row and spools its accesses.
 func (x *indexer) addRow(r *row) (err error) {
 	if len(r.events) == 0 {
-		countCommand(x.skipped, r.command, 1)
+		countCommand(x.skippedCounts, r.command, 1)
 	}
 	for i := range r.events {
 		a := access{event: r.events[i], at: x.lastTime - x.firstTime, hash: hashKey(r.db, r.events[i].key)}
 		n := 1 + a.repeats
 		if x.opts.skips(a.op) {
 			if !a.op.isLookup() {
-				countCommand(x.skipped, r.command, n)
+				countCommand(x.skippedCounts, r.command, n)
 			}
 			continue
 		}
@@ -210,7 +210,7 @@ func (x *indexer) addRow(r *row) (err error) {
 		}
 		for range n {
 			if (*p).writeRecord(a.append((*p).scratch())); !a.op.isLookup() {
-				x.order.write(append(littleEndian.AppendUint64(x.order.scratch(), uint64(a.at)), byte(a.hash%numPartitions)))
+				x.orderSpool.write(append(littleEndian.AppendUint64(x.orderSpool.scratch(), uint64(a.at)), byte(a.hash%numPartitions)))
 			}
 		}
 	}
@@ -254,7 +254,7 @@ func (x *indexer) countRequest(r *row, e *event, n int64) {
 	if e.options.has(sameCommand) {
 		d.Split += n
 	} else {
-		countCommand(x.commands, r.command, n)
+		countCommand(x.commandCounts, r.command, n)
 	}
 	d.Similar += n * boolToInt(e.options.has(approximate))
 	d.Moved += n * boolToInt(r.at < x.lastTime)
@@ -265,11 +265,11 @@ func (x *indexer) countRequest(r *row, e *event, n int64) {
 		x.knownReads, x.hits = x.knownReads+n, x.hits+n*min(e.size, 1)
 	}
 	if ttl := e.ttl.Truncate(time.Millisecond); e.op == opPut && !e.options.has(keepTTL) || e.op == opTouch {
-		if len(x.ttls) >= maxTTLs && x.ttls[ttl] == 0 {
+		if len(x.ttlCounts) >= maxTTLs && x.ttlCounts[ttl] == 0 {
 			ttl = wholeSeconds(ttl)
 		}
-		if len(x.ttls) < 2*maxTTLs || x.ttls[ttl] > 0 {
-			x.ttls[ttl] += n
+		if len(x.ttlCounts) < 2*maxTTLs || x.ttlCounts[ttl] > 0 {
+			x.ttlCounts[ttl] += n
 		}
 	}
 }
@@ -290,14 +290,14 @@ func (x *indexer) fillInfo() {
 		slices.SortStableFunc(list, func(a, b result.Command) int { return cmp.Compare(b.Count, a.Count) })
 		return list
 	}
-	x.Info.Commands, x.Info.Skipped = sorted(x.commands), sorted(x.skipped)
+	x.Info.Commands, x.Info.Skipped = sorted(x.commandCounts), sorted(x.skippedCounts)
 	x.Info.MeanKeyBytes, x.Info.ServerCounted = int64(x.keySize.mean()), x.serverReads.counted
 	if x.knownReads > 0 {
 		x.Info.HitRatio = new(float64(x.hits) / float64(x.knownReads))
 	}
 	switch span := x.lastTime - x.firstTime; {
 	case !x.Timed:
-		x.length = time.Duration(x.Info.Requests) * untimedGap
+		x.length = time.Duration(x.Info.Requests) * untimedRequestInterval
 	case !x.hasSubsecondTimes:
 		x.length = span + time.Second
 	default:
@@ -310,8 +310,8 @@ func (x *indexer) fillInfo() {
 
 // writeRequests writes the requests of all partitions in order, with their final key numbers and times.
 func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*bufio.Reader) error {
-	order := x.order.reader(0, x.order.size)
-	seconds := subsecondSpreader{lookahead: x.order.reader(0, x.order.size)}
+	order := x.orderSpool.reader(0, x.orderSpool.size)
+	seconds := subsecondSpreader{lookahead: x.orderSpool.reader(0, x.orderSpool.size)}
 	var r Request
 	for i := range x.Info.Requests {
 		b, err := readBytes(order, orderEntrySize)
@@ -328,7 +328,7 @@ func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*b
 			r.Key += uint32(x.Info.Preloaded)
 		}
 		if r.At = at; !x.Timed {
-			r.At = time.Duration(i) * untimedGap
+			r.At = time.Duration(i) * untimedRequestInterval
 		} else if !x.hasSubsecondTimes {
 			r.At += seconds.offset(at)
 			x.Info.Deviations.Spread += boolToInt(r.At != at)

@@ -39,11 +39,11 @@ func (op eventKind) keyType() keyType {
 // keyState is the inferred state of one key. observe fills it in from all accesses to the key; a simulator then
 // updates it while going through the same accesses again.
 type keyState struct {
-	requests        int64
+	numRequests     int64
 	earlyReads      int64         // reads before the first change
 	expiry          time.Duration // since the start of the trace; zero means none
-	hash            *hashState    // nil unless an access treats the key as a hash
-	number          uint32
+	hashFields      *hashState    // nil unless an access treats the key as a hash
+	keyNumber       uint32
 	initialSize     int32 // size of the value at the start of the trace; zero if unknown
 	firstWriteSize  int32 // size of the first value written
 	maxSize         int32
@@ -108,8 +108,8 @@ func (h *hashState) field(id uint32) *fieldState {
 // observe updates k with the next access to the key.
 func (k *keyState) observe(a *access) {
 	if a.op.onHash() {
-		if k.hash == nil {
-			k.hash = &hashState{indexByID: map[uint32]uint16{}}
+		if k.hashFields == nil {
+			k.hashFields = &hashState{indexByID: map[uint32]uint16{}}
 		}
 		k.startsAsHash = k.startsAsHash || !k.replaced && k.initialSize == 0
 	} else {
@@ -119,7 +119,7 @@ func (k *keyState) observe(a *access) {
 		k.inferFromLookup(a)
 		return
 	}
-	k.requests, k.usedAsPlain = k.requests+1, k.usedAsPlain || a.op.keyType() == plainType
+	k.numRequests, k.usedAsPlain = k.numRequests+1, k.usedAsPlain || a.op.keyType() == plainType
 	k.inferFields(a)
 	switch {
 	case a.op.reads() && !k.changed:
@@ -157,10 +157,10 @@ func (k *keyState) inferSize(a *access) {
 
 func (k *keyState) inferFields(a *access) {
 	if a.op == opGetAll && !k.changed {
-		k.hash.readAll = true
+		k.hashFields.readAll = true
 	}
 	for _, e := range a.fields {
-		f := k.hash.field(e.id)
+		f := k.hashFields.field(e.id)
 		if a.op == opGetFields {
 			f.presenceMatters = f.presenceMatters || !f.changed && !k.replaced
 			continue
@@ -184,14 +184,14 @@ func (k *keyState) inferFromLookup(a *access) {
 	if a.op != opFields || k.replaced {
 		return
 	}
-	k.hash.allFieldsKnown = k.hash.allFieldsKnown || !a.options.has(partialFields)
+	k.hashFields.allFieldsKnown = k.hashFields.allFieldsKnown || !a.options.has(partialFields)
 	for _, e := range a.fields {
-		if f := k.hash.field(e.id); !f.changed {
+		if f := k.hashFields.field(e.id); !f.changed {
 			k.initialPresence, f.initialPresence, f.initialSize = present, present, e.size
 		}
 	}
-	for i := range k.hash.fields {
-		if f := &k.hash.fields[i]; f.initialPresence == presenceUnknown && !f.changed && k.hash.allFieldsKnown {
+	for i := range k.hashFields.fields {
+		if f := &k.hashFields.fields[i]; f.initialPresence == presenceUnknown && !f.changed && k.hashFields.allFieldsKnown {
 			f.initialPresence = absent
 		}
 	}
@@ -204,14 +204,14 @@ func (k *keyState) needsGuess() bool { return k.initialPresence == presenceUnkno
 // finalize finalizes the key's initial state, given whether the key exists at the start of the trace. It
 // reports whether it had to assume a size.
 func (k *keyState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
-	k.exists, k.isCounter, k.changed = exists, k.isCounter && k.hash == nil, false
+	k.exists, k.isCounter, k.changed = exists, k.isCounter && k.hashFields == nil, false
 	if !exists {
 		k.initialSize, k.expiry = 0, 0
 	} else if !k.startsAsHash && k.initialSize == 0 {
 		k.initialSize, assumed = cmp.Or(k.firstWriteSize, sizes.value), !k.isCounter
 	}
 	k.initialSize, k.firstWriteSize = min(k.initialSize, sizes.maxSize), min(k.firstWriteSize, sizes.maxSize)
-	if k.maxSize = min(max(k.maxSize, k.initialSize), sizes.maxSize); k.hash == nil {
+	if k.maxSize = min(max(k.maxSize, k.initialSize), sizes.maxSize); k.hashFields == nil {
 		return assumed
 	}
 	if exists && k.startsAsHash {
@@ -220,11 +220,11 @@ func (k *keyState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
 		k.storedType = plainType
 	}
 	k.typeChanges = k.usedAsPlain || k.storedType == plainType
-	assumed = k.hash.finalize(exists && k.startsAsHash, sizes) || assumed
+	assumed = k.hashFields.finalize(exists && k.startsAsHash, sizes) || assumed
 	var first, largest int32
-	for _, f := range k.hash.fields {
-		first += min(cmp.Or(f.initialSize, f.firstWriteSize), k.hash.maxFieldSize)
-		largest += min(max(f.maxSize, 1), k.hash.maxFieldSize)
+	for _, f := range k.hashFields.fields {
+		first += min(cmp.Or(f.initialSize, f.firstWriteSize), k.hashFields.maxFieldSize)
+		largest += min(max(f.maxSize, 1), k.hashFields.maxFieldSize)
 	}
 	k.firstWriteSize, k.maxSize = max(k.firstWriteSize, first), max(k.maxSize, largest)
 	return assumed
@@ -268,12 +268,12 @@ func (h *hashState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
 // measured from the start of the trace.
 func (k *keyState) preloadRequest() Request {
 	r := Request{Op: workloads.Put, Shape: k.shape(k.startsAsHash), TTL: k.expiry, Size: uint32(k.initialSize)}
-	for i := 0; k.startsAsHash && i < len(k.hash.fields); i++ {
-		if f := &k.hash.fields[i]; f.exists {
+	for i := 0; k.startsAsHash && i < len(k.hashFields.fields); i++ {
+		if f := &k.hashFields.fields[i]; f.exists {
 			r.Fields = append(r.Fields, Field{
 				Number:  uint16(i),
 				Counter: f.isCounter,
-				Size:    uint32(min(f.initialSize, k.hash.maxFieldSize)),
+				Size:    uint32(min(f.initialSize, k.hashFields.maxFieldSize)),
 			})
 		}
 	}

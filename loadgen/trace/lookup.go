@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// lookupBatch bounds the keys that are looked up at once. A hash counts as hashLookupCost
+	// lookupBatchKeys bounds the keys that are looked up at once. A hash counts as hashLookupCost
 	// keys, because the response holds its values.
-	lookupBatch, hashLookupCost = 1000, 20
+	lookupBatchKeys, hashLookupCost = 1000, 20
 	// seenKeysCacheSize is the size of the cache of keys that need no lookup: 32 MiB.
 	seenKeysCacheSize = 1 << 22
-	// maxPending bounds the lookups that MONITOR has not shown yet. Each of their fields also counts as one.
-	maxPending = 1 << 20
+	// maxPendingLookups bounds the lookups that MONITOR has not shown yet. Each of their fields also counts as one.
+	maxPendingLookups = 1 << 20
 )
 
 // lookup is a query for the state of a key. It is needed because MONITOR does not show responses.
@@ -54,7 +54,7 @@ func (r *recorder) maybeQueueLookup(db int64, e *event, hash uint64) {
 	} else if old == touched || e.op == opDelete || e.op == opPut && !e.options.has(keepTTL) {
 		return
 	}
-	if r.opts.LookUp && !r.deniedCommands[lookupCommands[l.op]] && !r.deniedCommands["SELECT"] && r.pendingSize < maxPending {
+	if r.opts.LookUp && !r.deniedCommands[lookupCommands[l.op]] && !r.deniedCommands["SELECT"] && r.pendingSize < maxPendingLookups {
 		l.key = string(e.key)
 		r.queuedLookups, r.queuedCost = append(r.queuedLookups, l), r.queuedCost+1
 	}

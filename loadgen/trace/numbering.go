@@ -20,15 +20,15 @@ const (
 
 // partition holds the keys of one hash partition in memory.
 type partition struct {
-	spool *spool
-	end   int64 // offset in spool at which the accesses end and the requests begin
-	index map[uint64]int32
-	keys  []keyState
+	spool       *spool
+	accessesEnd int64 // offset in spool at which the accesses end and the requests begin
+	index       map[uint64]int32
+	keys        []keyState
 }
 
 // forEachAccess calls visit for each access, and stops at its first error.
 func (p *partition) forEachAccess(ctx context.Context, visit func(*access) error) error {
-	in := p.spool.reader(0, p.end)
+	in := p.spool.reader(0, p.accessesEnd)
 	var a access
 	for {
 		b, err := nextRecord(in)
@@ -46,7 +46,7 @@ func (p *partition) forEachAccess(ctx context.Context, visit func(*access) error
 
 // inferPartition reads the accesses in s and returns a partition with the inferred state of their keys.
 func (x *indexer) inferPartition(ctx context.Context, s *spool) (*partition, error) {
-	p, fields := &partition{spool: s, end: s.size, index: map[uint64]int32{}}, 0
+	p, fields := &partition{spool: s, accessesEnd: s.size, index: map[uint64]int32{}}, 0
 	if err := s.flush(); err != nil {
 		return nil, err
 	}
@@ -67,10 +67,10 @@ func (x *indexer) inferPartition(ctx context.Context, s *spool) (*partition, err
 }
 
 func (k *keyState) numFields() int {
-	if k.hash == nil {
+	if k.hashFields == nil {
 		return 0
 	}
-	return len(k.hash.fields)
+	return len(k.hashFields.fields)
 }
 
 // simulate calls emit with the request for each access. Every key must have been through keyState.finalize.
@@ -87,8 +87,8 @@ func (p *partition) simulate(ctx context.Context, s *simulator, emit func(*Reque
 
 func (x *indexer) sizeDefaults() sizeDefaults {
 	s := sizeDefaults{
-		value:   cmp.Or(x.valueSize.mean(), defaultSize),
-		field:   cmp.Or(x.fieldSize.mean(), defaultSize),
+		value:   cmp.Or(x.valueSize.mean(), defaultValueSize),
+		field:   cmp.Or(x.fieldSize.mean(), defaultValueSize),
 		maxSize: workloads.MaxValueSize,
 	}
 	if x.hasHashes {
@@ -151,22 +151,22 @@ func (x *indexer) numberKeys(ctx context.Context) (requests *[numPartitions]*buf
 			x.assignNumber(&p.keys[i], &g, &s)
 		}
 		err = p.simulate(ctx, &s, func(r *Request) {
-			x.ops[r.Op]++
+			x.opCounts[r.Op]++
 			spool.writeRecord(r.append(spool.scratch()))
 		})
 		if err = cmp.Or(err, spool.flush()); err != nil {
 			return nil, err
 		}
-		requests[i] = spool.reader(p.end, spool.size)
+		requests[i] = spool.reader(p.accessesEnd, spool.size)
 	}
-	s.deviations.GuessedReads = g.reads[0] + g.reads[1]
-	x.Info.Deviations, x.Info.Truncated = s.deviations, x.Info.Truncated+s.truncated
+	s.deviations.GuessedReads = g.readsByClass[0] + g.readsByClass[1]
+	x.Info.Deviations, x.Info.Truncated = s.deviations, x.Info.Truncated+s.numTruncated
 	return requests, cmp.Or(x.preloads.flush(), x.preloadEnds.flush())
 }
 
 // assignNumber numbers a key and decides whether to preload it.
 func (x *indexer) assignNumber(k *keyState, g *presenceGuesser, s *simulator) {
-	if k.requests == 0 {
+	if k.numRequests == 0 {
 		return
 	}
 	if k.finalize(g.exists(k), x.sizeDefaults()) {
@@ -182,11 +182,11 @@ func (x *indexer) assignNumber(k *keyState, g *presenceGuesser, s *simulator) {
 		if k.needsGuess() {
 			s.deviations.GuessedMisses += k.earlyReads
 		}
-		k.number = x.notPreloaded
+		k.keyNumber = x.notPreloaded
 		x.notPreloaded++
 		return
 	}
-	k.number = uint32(x.Info.Preloaded) | preloadedBit
+	k.keyNumber = uint32(x.Info.Preloaded) | preloadedBit
 	x.Info.Preloaded++
 	x.Info.Expiring += boolToInt(k.expiry > 0)
 	r := k.preloadRequest()

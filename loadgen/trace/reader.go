@@ -35,15 +35,15 @@ const (
 )
 
 const (
-	// maxLine bounds a line of MONITOR output, which contains whole values.
-	maxLine = 64 << 20
-	// maxRow bounds a line of the CSV formats.
-	maxRow = 64 << 10
+	// maxMonitorLineBytes bounds a line of MONITOR output, which contains whole values.
+	maxMonitorLineBytes = 64 << 20
+	// maxRowBytes bounds a line of the CSV formats.
+	maxRowBytes = 64 << 10
 	// maxTitleLines bounds the lines that are searched for a header or a first row. Other text, such as the
 	// OK of redis-cli, may come first.
 	maxTitleLines = 20
-	// maxZstdWindow is the largest window that the zstd tool decodes by default.
-	maxZstdWindow = 128 << 20
+	// maxZstdWindowBytes is the largest window that the zstd tool decodes by default.
+	maxZstdWindowBytes = 128 << 20
 	// unknownSize is the size of a read whose response the trace does not record.
 	unknownSize = -1
 )
@@ -70,7 +70,7 @@ type parser func(line []byte, r *row) error
 type reader struct {
 	name          string
 	lines         *bufio.Scanner
-	line          int
+	lineNumber    int
 	pushedBack    []byte // the line that revealed the format, if it holds data
 	format        string
 	hasTimestamps bool
@@ -91,7 +91,7 @@ func newReader(name string, in io.Reader) (*reader, error) {
 		}
 		in = z
 	case string(magic) == "\x28\xb5\x2f\xfd" || bytes.HasSuffix(magic, []byte("\x2a\x4d\x18")): // pzstd starts with a skippable frame
-		z, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
+		z, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindowBytes))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -100,7 +100,7 @@ func newReader(name string, in io.Reader) (*reader, error) {
 		return nil, fmt.Errorf("%s: xz is not supported, only gzip and zstd; decompress the file with 'xz -d' first", name)
 	}
 	source := &errorTrackingReader{Reader: in}
-	r.lines = text.LongLines(source, maxLine)
+	r.lines = text.LongLines(source, maxMonitorLineBytes)
 	if err := r.detectFormat(); err != nil {
 		r.close()
 		return nil, err
@@ -160,12 +160,12 @@ func (r *reader) detectFormat() error {
 
 // checkTitle returns an error if a line before the first valid row looks like a row itself.
 func (r *reader) checkTitle(line []byte) error {
-	for i := range len(separators) {
-		if last := line[len(line)-1]; bytes.Count(line, []byte{separators[i]}) >= twitterFields-1 && last >= '0' && last <= '9' {
-			return r.errorAtLine((&splitter{separator: separators[i]}).parseTwitter(line, &row{}))
+	for i := range len(fieldSeparators) {
+		if last := line[len(line)-1]; bytes.Count(line, []byte{fieldSeparators[i]}) >= twitterFields-1 && last >= '0' && last <= '9' {
+			return r.errorAtLine((&fieldSplitter{separator: fieldSeparators[i]}).parseTwitter(line, &row{}))
 		}
 	}
-	if rowStart.Match(line[:min(len(line), 200)]) || bytes.Contains(line, []byte(`] "`)) {
+	if rowStartPattern.Match(line[:min(len(line), 200)]) || bytes.Contains(line, []byte(`] "`)) {
 		return r.errorAtLine(errors.New(`malformed line: want the fields time, key, key size, value size, client, operation, TTL; ` +
 			`or MONITOR output, such as 1700000000.5 [0 10.0.0.1:5000] "GET" "key"`))
 	}
@@ -173,10 +173,10 @@ func (r *reader) checkTitle(line []byte) error {
 }
 
 var (
-	// rowStart matches a line that starts with a timestamp.
-	rowStart = regexp.MustCompile(`^\+?[\d.]+([,;\t]| \[|$)`)
-	// errorCell matches a row that starts with a spreadsheet error such as #REF!, which is not a comment.
-	errorCell = regexp.MustCompile(`^#[A-Z/0]+[!?]?[,;\t]`)
+	// rowStartPattern matches a line that starts with a timestamp.
+	rowStartPattern = regexp.MustCompile(`^\+?[\d.]+([,;\t]| \[|$)`)
+	// errorCellPattern matches a row that starts with a spreadsheet error such as #REF!, which is not a comment.
+	errorCellPattern = regexp.MustCompile(`^#[A-Z/0]+[!?]?[,;\t]`)
 )
 
 // nextLine returns the next line that is neither empty nor a comment.
@@ -186,18 +186,18 @@ func (r *reader) nextLine() ([]byte, error) {
 		return line, nil
 	}
 	for r.lines.Scan() {
-		r.line++
+		r.lineNumber++
 		line := bytes.TrimSpace(bytes.TrimPrefix(r.lines.Bytes(), []byte("\ufeff")))
-		if len(bytes.TrimLeft(line, ",;\t \"\x1a`")) > 0 && (line[0] != '#' || errorCell.Match(line)) {
+		if len(bytes.TrimLeft(line, ",;\t \"\x1a`")) > 0 && (line[0] != '#' || errorCellPattern.Match(line)) {
 			return line, nil
 		}
 	}
-	r.line++
+	r.lineNumber++
 	switch err := r.lines.Err(); {
 	case err == nil:
 		return nil, io.EOF
 	case errors.Is(err, bufio.ErrTooLong):
-		return nil, r.errorAtLine(fmt.Errorf("line is longer than %d MiB", maxLine>>20))
+		return nil, r.errorAtLine(fmt.Errorf("line is longer than %d MiB", maxMonitorLineBytes>>20))
 	default:
 		return nil, r.errorAtLine(fmt.Errorf("cannot read further: %w", err))
 	}
@@ -224,7 +224,7 @@ var errNoRow = errors.New("no row")
 
 // errorAtLine adds the file name and line number to an error.
 func (r *reader) errorAtLine(err error) error {
-	return &text.Error{File: r.name, Line: r.line, Text: err.Error()}
+	return &text.Error{File: r.name, Line: r.lineNumber, Text: err.Error()}
 }
 
 // hashKey returns the hash that identifies a key in a database. The hash is deterministic, so a key gets the

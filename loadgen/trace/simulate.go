@@ -13,15 +13,15 @@ type simulator struct {
 	maxValueSize  int32 // maximum size of a value
 	unconditional bool  // the target does not support touch, so writes are replayed even if their condition fails
 
-	requestSeq  int64 // sequence number of the current request
-	misses      int64 // reads of a key that does not exist
-	fieldMisses int64 // reads of a hash that has none of the requested fields
-	truncated   int64
-	deviations  result.Deviations
+	requestSeq   int64 // sequence number of the current request
+	misses       int64 // reads of a key that does not exist
+	fieldMisses  int64 // reads of a hash that has none of the requested fields
+	numTruncated int64
+	deviations   result.Deviations
 }
 
-// replayedAs maps the kinds of events to the operations that a run reports.
-var replayedAs = [...]workloads.Op{opGet: workloads.Get, opPut: workloads.Put, opDelete: workloads.Delete, opOperate: workloads.Operate,
+// replayOpByKind maps the kinds of events to the operations that a run reports.
+var replayOpByKind = [...]workloads.Op{opGet: workloads.Get, opPut: workloads.Put, opDelete: workloads.Delete, opOperate: workloads.Operate,
 	opTouch: workloads.Touch, opGetAll: workloads.Get, opGetFields: workloads.GetField, opPutFields: workloads.Update,
 	opDeleteFields: workloads.Update, opOperateField: workloads.Operate}
 
@@ -30,7 +30,7 @@ func (s *simulator) apply(k *keyState, a *access, r *Request) {
 	if s.requestSeq++; k.exists && k.expiry > 0 && a.at >= k.expiry {
 		k.remove()
 	}
-	*r = Request{Key: k.number, Op: replayedAs[a.op], Shape: k.shape(a.op.onHash()), TTL: a.ttl, Fields: r.Fields[:0]}
+	*r = Request{Key: k.keyNumber, Op: replayOpByKind[a.op], Shape: k.shape(a.op.onHash()), TTL: a.ttl, Fields: r.Fields[:0]}
 	r.reset, k.typeChanges = k.typeChanges, false
 	// The key's type changed, so the source must have expired or evicted the old record. The target may still
 	// have it.
@@ -53,7 +53,7 @@ func (s *simulator) apply(k *keyState, a *access, r *Request) {
 		return
 	case opPut:
 		if r.Size = uint32(min(int32(a.size), s.maxValueSize)); a.size > int64(s.maxValueSize) {
-			s.truncated++
+			s.numTruncated++
 		}
 		if r.KeepTTL = a.options.has(keepTTL); r.KeepTTL {
 			r.TTL = k.remainingTTL(a.at)
@@ -68,7 +68,7 @@ func (s *simulator) apply(k *keyState, a *access, r *Request) {
 	case opDelete:
 		k.remove()
 	case opDeleteFields:
-		if r.Remove = true; k.hash.existingFields == 0 {
+		if r.Remove = true; k.hashFields.existingFields == 0 {
 			k.remove()
 		}
 	default:
@@ -94,7 +94,7 @@ func (s *simulator) takesEffect(k *keyState, a *access) bool {
 	}
 	exists, o, at := k.exists, a.options, a.at+a.ttl
 	if a.op == opPutFields {
-		exists = k.hash.field(a.fields[0].id).exists
+		exists = k.hashFields.field(a.fields[0].id).exists
 	}
 	fails := o.has(ifAbsent) && exists || o.has(ifPresent) && !exists || o.has(ifNoTTL) && k.expiry > 0 || o.has(ifTTL) && k.expiry == 0 ||
 		o.has(ifLonger) && (k.expiry == 0 || at <= k.expiry) || o.has(ifShorter) && k.expiry > 0 && at >= k.expiry
@@ -107,7 +107,7 @@ func (s *simulator) takesEffect(k *keyState, a *access) bool {
 // applyFields applies an access to its hash fields and adds them to r.Fields, without duplicates. It reports
 // whether any of them existed.
 func (s *simulator) applyFields(k *keyState, a *access, r *Request) (found bool) {
-	h, merged, truncated := k.hash, a.options.has(partialFields), false
+	h, merged, truncated := k.hashFields, a.options.has(partialFields), false
 	for _, e := range a.fields {
 		n, own := h.findOrAdd(e.id)
 		f := &h.fields[n]
@@ -129,16 +129,16 @@ func (s *simulator) applyFields(k *keyState, a *access, r *Request) (found bool)
 		s.deviations.MergedFields++
 	}
 	if truncated {
-		s.truncated++
+		s.numTruncated++
 	}
 	return found
 }
 
 func (k *keyState) remove() {
 	k.exists, k.expiry = false, 0
-	for i := 0; k.hash != nil && k.hash.existingFields > 0; i++ {
-		if f := &k.hash.fields[i]; f.exists {
-			f.exists, k.hash.existingFields = false, k.hash.existingFields-1
+	for i := 0; k.hashFields != nil && k.hashFields.existingFields > 0; i++ {
+		if f := &k.hashFields.fields[i]; f.exists {
+			f.exists, k.hashFields.existingFields = false, k.hashFields.existingFields-1
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (k *keyState) remainingTTL(now time.Duration) time.Duration { return max(0,
 // response. Class 0 holds the keys whose first change was a write, which suggests a cache miss followed by a
 // refill. Class 1 holds the others.
 type presenceGuesser struct {
-	reads         [2]int64   // reads of the guessed keys, per class
+	readsByClass  [2]int64   // reads of the guessed keys, per class
 	missFraction  [2]float64 // fraction of those reads that should miss
 	pendingMisses [2]float64 // misses that have accrued but are not yet assigned to a key
 	// hasServerCounts is set if the server counted its misses. Otherwise a refilled key is in class 0 only if its
@@ -178,7 +178,7 @@ func (g *presenceGuesser) exists(k *keyState) bool {
 		return k.initialPresence == present || k.initialPresence == presenceUnknown && k.presenceMatters
 	}
 	c, reads := g.classOf(k), float64(k.earlyReads)
-	g.reads[c] += k.earlyReads
+	g.readsByClass[c] += k.earlyReads
 	if g.pendingMisses[c] += g.missFraction[c] * reads; g.pendingMisses[c] > reads/2 {
 		g.pendingMisses[c] -= reads
 		return false
@@ -189,10 +189,10 @@ func (g *presenceGuesser) exists(k *keyState) bool {
 // calibrated returns a guesser that turns between least and most of the reads that g has seen into misses.
 // Within those bounds, it makes exactly the reads of class 0 miss.
 func (g *presenceGuesser) calibrated(least, most int64) presenceGuesser {
-	want := float64(max(0, min(max(g.reads[0], least), most)))
-	first := min(want, float64(g.reads[0]))
+	want := float64(max(0, min(max(g.readsByClass[0], least), most)))
+	first := min(want, float64(g.readsByClass[0]))
 	return presenceGuesser{
 		hasServerCounts: true,
-		missFraction:    [2]float64{first / float64(max(g.reads[0], 1)), min(1, (want-first)/float64(max(g.reads[1], 1)))},
+		missFraction:    [2]float64{first / float64(max(g.readsByClass[0], 1)), min(1, (want-first)/float64(max(g.readsByClass[1], 1)))},
 	}
 }

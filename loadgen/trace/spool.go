@@ -7,9 +7,9 @@ import (
 	"os"
 )
 
-// spoolBuffer is a spool's buffer size. It is small because an index has a spool for each partition, but
+// spoolBufferBytes is a spool's buffer size. It is small because an index has a spool for each partition, but
 // large enough for a record with workloads.MaxFields fields.
-const spoolBuffer = 16 << 10
+const spoolBufferBytes = 16 << 10
 
 // spool is a temporary file that is appended to and read back. It is unlinked at once, so it disappears even
 // if the process crashes. A write error is reported by flush.
@@ -26,7 +26,7 @@ func newSpool() (*spool, error) {
 		return nil, spoolError(err)
 	}
 	_ = os.Remove(f.Name()) // at worst the file stays behind
-	return &spool{file: f, out: bufio.NewWriterSize(f, spoolBuffer)}, nil
+	return &spool{file: f, out: bufio.NewWriterSize(f, spoolBufferBytes)}, nil
 }
 
 func spoolError(err error) error {
@@ -44,7 +44,7 @@ func (s *spool) write(b []byte) {
 	s.size, s.buf = s.size+int64(len(b)), b
 }
 
-// writeRecord writes b with a length prefix, for nextRecord to read. b must be shorter than spoolBuffer.
+// writeRecord writes b with a length prefix, for nextRecord to read. b must be shorter than spoolBufferBytes.
 func (s *spool) writeRecord(b []byte) {
 	_, _ = s.out.Write(littleEndian.AppendUint16(s.out.AvailableBuffer(), uint16(len(b))))
 	s.size += 2
@@ -69,7 +69,7 @@ func (s *spool) flush() error { return spoolError(s.out.Flush()) }
 
 // reader reads the flushed bytes from offset from up to offset to.
 func (s *spool) reader(from, to int64) *bufio.Reader {
-	return bufio.NewReaderSize(io.NewSectionReader(s.file, from, to-from), spoolBuffer)
+	return bufio.NewReaderSize(io.NewSectionReader(s.file, from, to-from), spoolBufferBytes)
 }
 
 func (s *spool) close() {

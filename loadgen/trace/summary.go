@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// sizeClasses bounds the buckets in a summary's histogram of value sizes.
-	sizeClasses = 32
-	// These bound the fitted Zipf exponent. Below minExponent, keys count as uniformly distributed.
-	minExponent, maxExponent = 0.05, 5
+	// maxSizeClasses bounds the buckets in a summary's histogram of value sizes.
+	maxSizeClasses = 32
+	// These bound the fitted Zipf exponent. Below minZipfExponent, keys count as uniformly distributed.
+	minZipfExponent, maxZipfExponent = 0.05, 5
 )
 
 // keyStats summarizes the keys of a trace. Sizes are at most workloads.MaxValueSize, which
@@ -28,8 +28,8 @@ type keyStats struct {
 	byMaxSize       map[int32]int64 // key count by size of the largest value, which is at least 1
 	sameKeyPairs    float64         // ordered pairs of requests for the same key
 	hottestRequests int64           // requests for the most popular key
-	hashes          int64           // keys that are hashes
-	fields          int64           // total number of fields in all hashes
+	numHashes       int64           // keys that are hashes
+	numFields       int64           // total number of fields in all hashes
 }
 
 func newKeyStats() keyStats {
@@ -41,16 +41,16 @@ func (s *keyStats) add(k *keyState) {
 		s.byFirstSize[first]++
 	}
 	s.byMaxSize[max(k.maxSize, 1)]++
-	s.sameKeyPairs += float64(k.requests) * float64(k.requests-1)
-	s.hottestRequests = max(s.hottestRequests, k.requests)
-	s.hashes, s.fields = s.hashes+boolToInt(k.hash != nil), s.fields+int64(k.numFields())
+	s.sameKeyPairs += float64(k.numRequests) * float64(k.numRequests-1)
+	s.hottestRequests = max(s.hottestRequests, k.numRequests)
+	s.numHashes, s.numFields = s.numHashes+boolToInt(k.hashFields != nil), s.numFields+int64(k.numFields())
 }
 
 // HashShare returns the share of the keys that are hashes.
-func (t *Trace) HashShare() float64 { return float64(t.keys.hashes) / float64(t.Info.Keys) }
+func (t *Trace) HashShare() float64 { return float64(t.keys.numHashes) / float64(t.Info.Keys) }
 
 // Fields returns the number of distinct fields of all hashes.
-func (t *Trace) Fields() int64 { return t.keys.fields }
+func (t *Trace) Fields() int64 { return t.keys.numFields }
 
 // HottestShare returns the share of the requests that go to the most popular key.
 func (t *Trace) HottestShare() float64 {
@@ -60,12 +60,12 @@ func (t *Trace) HottestShare() float64 {
 // Summary returns a workload with the trace's mix, number of keys, value sizes, skew and most
 // frequent TTL. Its records are hashes if at least half of the trace's keys are.
 func (t *Trace) Summary(name string) (*workloads.Workload, error) {
-	w, err := t.workload(name, t.keys.byFirstSize, t.ops)
+	w, err := t.workload(name, t.keys.byFirstSize, t.opCounts)
 	if err != nil {
 		return nil, err
 	}
 	if t.HashShare() >= 0.5 {
-		w.Fields = min(max(1, int(math.Round(float64(t.keys.fields)/float64(t.keys.hashes)))), int(w.ValueSize.Max))
+		w.Fields = min(max(1, int(math.Round(float64(t.keys.numFields)/float64(t.keys.numHashes)))), int(w.ValueSize.Max))
 	} else {
 		w.Mix[workloads.Get], w.Mix[workloads.GetField] = math.Round(1000*(w.Mix[workloads.Get]+w.Mix[workloads.GetField]))/1000, 0
 	}
@@ -75,7 +75,7 @@ func (t *Trace) Summary(name string) (*workloads.Workload, error) {
 // Footprint returns a workload that needs as much space as a replay, because it uses the largest value of
 // each key. It determines the capacity checks and the size of the generator's buffers.
 func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
-	ops := t.ops
+	ops := t.opCounts
 	if t.Info.Deviations.RetypedKeys > 0 { // a Cursor inserts deletes and puts for these keys
 		ops[workloads.Delete], ops[workloads.Put] = max(ops[workloads.Delete], 1), max(ops[workloads.Put], 1)
 	}
@@ -85,8 +85,8 @@ func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
 	}
 	// The histogram's last bucket holds only the mean of its sizes, so set the true maximum.
 	w.ValueSize.Max = units.Bytes(slices.Max(slices.Collect(maps.Keys(t.keys.byMaxSize))))
-	if t.keys.hashes > 0 {
-		w.Fields = max(1, int((t.keys.fields+t.Info.Keys-1)/t.Info.Keys))
+	if t.keys.numHashes > 0 {
+		w.Fields = max(1, int((t.keys.numFields+t.Info.Keys-1)/t.Info.Keys))
 	}
 	return w, w.Validate()
 }
@@ -101,7 +101,7 @@ func (t *Trace) workload(name string, sizes map[int32]int64, ops [workloads.Ops]
 		return nil, err
 	}
 	w.Keys.Distribution = keys.Uniform
-	if s := t.zipfExponent(); s >= minExponent {
+	if s := t.zipfExponent(); s >= minZipfExponent {
 		w.Keys.Distribution, w.Keys.Exponent = keys.Zipfian, math.Round(1000*s)/1000
 	}
 	return w, nil
@@ -130,7 +130,7 @@ func mixOf(ops [workloads.Ops]int64) (mix [workloads.Ops]float64) {
 
 func (t *Trace) commonTTL() (common time.Duration) {
 	counts := map[time.Duration]int64{}
-	for ttl, n := range t.ttls {
+	for ttl, n := range t.ttlCounts {
 		counts[wholeSeconds(ttl)] += n
 	}
 	for _, ttl := range slices.Sorted(maps.Keys(counts)) {
@@ -146,7 +146,7 @@ func wholeSeconds(d time.Duration) time.Duration { return (d + time.Second - 1).
 // RoundedTTLs returns the number of requests whose TTL, at the given replay speed, grows by more than 10 % on
 // a target that rounds TTLs up to whole seconds.
 func (t *Trace) RoundedTTLs(speed float64) (n int64) {
-	for ttl, count := range t.ttls {
+	for ttl, count := range t.ttlCounts {
 		if seconds := ttl.Seconds() / speed; math.Ceil(seconds) > 1.1*seconds {
 			n += count
 		}
@@ -159,13 +159,13 @@ func (t *Trace) RoundedTTLs(speed float64) (n int64) {
 func sizeHistogram(counts map[int32]int64) string {
 	sizes := slices.Sorted(maps.Keys(counts))
 	if len(sizes) <= 1 {
-		return fmt.Sprintf("%dB", cmp.Or(append(sizes, defaultSize)...))
+		return fmt.Sprintf("%dB", cmp.Or(append(sizes, defaultValueSize)...))
 	}
-	var classes [sizeClasses]struct{ bytes, count int64 }
-	smallest, width := float64(sizes[0]), math.Log(float64(sizes[len(sizes)-1])/float64(sizes[0]))/sizeClasses
+	var classes [maxSizeClasses]struct{ bytes, count int64 }
+	smallest, width := float64(sizes[0]), math.Log(float64(sizes[len(sizes)-1])/float64(sizes[0]))/maxSizeClasses
 	for i, size := range sizes {
-		if len(sizes) > sizeClasses {
-			i = min(int(math.Log(float64(size)/smallest)/width), sizeClasses-1)
+		if len(sizes) > maxSizeClasses {
+			i = min(int(math.Log(float64(size)/smallest)/width), maxSizeClasses-1)
 		}
 		classes[i].bytes += int64(size) * counts[size]
 		classes[i].count += counts[size]
@@ -187,10 +187,10 @@ func (t *Trace) zipfExponent() float64 {
 		return 0
 	}
 	same := t.keys.sameKeyPairs / (n * (n - 1))
-	low, high := 0.0, float64(maxExponent)
+	low, high := 0.0, float64(maxZipfExponent)
 	for range 30 {
 		s := (low + high) / 2
-		if h := harmonic(t.Info.Keys, s); harmonic(t.Info.Keys, 2*s)/(h*h) < same {
+		if h := harmonicSum(t.Info.Keys, s); harmonicSum(t.Info.Keys, 2*s)/(h*h) < same {
 			low = s
 		} else {
 			high = s
@@ -199,8 +199,8 @@ func (t *Trace) zipfExponent() float64 {
 	return low
 }
 
-// harmonic returns the sum of k^-s for k from 1 to n. The tail is approximated by its integral.
-func harmonic(n int64, s float64) (sum float64) {
+// harmonicSum returns the sum of k^-s for k from 1 to n. The tail is approximated by its integral.
+func harmonicSum(n int64, s float64) (sum float64) {
 	const exact = 1000
 	for k := range min(n, exact) {
 		sum += math.Pow(float64(k+1), -s)

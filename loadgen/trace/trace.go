@@ -18,12 +18,12 @@ type Trace struct {
 	Timed bool
 
 	length   time.Duration
-	ops      [workloads.Ops]int64
+	opCounts [workloads.Ops]int64
 	requests *spool // encoded Requests, in trace order
 	// preloads holds one request for each key to preload, and preloadEnds the offset at which each ends.
 	preloads, preloadEnds *spool
 	keys                  keyStats
-	ttls                  map[time.Duration]int64 // number of puts and touches with each TTL
+	ttlCounts             map[time.Duration]int64 // number of puts and touches with each TTL
 }
 
 // Shape is the kind of data that a request addresses.
@@ -125,26 +125,26 @@ func (t *Trace) Preload(key uint64) (r Request, err error) {
 
 // Cursor reads the requests for a subset of the keys, in order.
 type Cursor struct {
-	trace       *Trace
-	part, parts uint32
-	loop, found bool
-	in          *bufio.Reader
-	remaining   int64         // requests remaining in this pass
-	offset      time.Duration // start time of this pass
-	request     Request
-	pending     []Request // requests to return before the next one is read
-	err         error
+	trace             *Trace
+	part, parts       uint32
+	loop, found       bool
+	in                *bufio.Reader
+	remainingRequests int64         // requests remaining in this pass
+	passStart         time.Duration // start time of this pass
+	request           Request
+	pendingRequests   []Request // requests to return before the next one is read
+	err               error
 }
 
 // Cursor returns a cursor over the requests for which key % parts == part. If loop is set, the trace repeats.
 func (t *Trace) Cursor(part, parts int, loop bool) *Cursor {
 	return &Cursor{
-		trace:     t,
-		part:      uint32(part),
-		parts:     uint32(parts),
-		loop:      loop,
-		in:        t.requests.reader(0, t.requests.size),
-		remaining: t.Info.Requests,
+		trace:             t,
+		part:              uint32(part),
+		parts:             uint32(parts),
+		loop:              loop,
+		in:                t.requests.reader(0, t.requests.size),
+		remainingRequests: t.Info.Requests,
 	}
 }
 
@@ -152,28 +152,30 @@ func (t *Trace) Cursor(part, parts int, loop bool) *Cursor {
 // the next call.
 func (c *Cursor) Next() (Request, bool) {
 	for c.err == nil {
-		if len(c.pending) > 0 {
-			r := c.pending[0]
-			c.pending = c.pending[1:]
+		if len(c.pendingRequests) > 0 {
+			r := c.pendingRequests[0]
+			c.pendingRequests = c.pendingRequests[1:]
 			return r, true
 		}
-		if c.remaining == 0 {
+		if c.remainingRequests == 0 {
 			if !c.loop || !c.found {
 				break
 			}
-			c.in, c.remaining, c.offset = c.trace.requests.reader(0, c.trace.requests.size), c.trace.Info.Requests, c.offset+c.trace.length
+			c.in = c.trace.requests.reader(0, c.trace.requests.size)
+			c.remainingRequests = c.trace.Info.Requests
+			c.passStart += c.trace.length
 		}
 		var b []byte
 		if b, c.err = nextRecord(c.in); c.err != nil {
 			break
 		}
-		c.remaining--
+		c.remainingRequests--
 		if r := &c.request; littleEndian.Uint32(b)%c.parts == c.part {
 			r.decode(b)
-			if c.found, r.At = true, r.At+c.offset; !r.deleteFirst && !(r.reset && c.loop) {
+			if c.found, r.At = true, r.At+c.passStart; !r.deleteFirst && !(r.reset && c.loop) {
 				return *r, true
 			}
-			c.pending, c.err = c.trace.withTypeReset(*r)
+			c.pendingRequests, c.err = c.trace.withTypeReset(*r)
 		}
 	}
 	return Request{}, false

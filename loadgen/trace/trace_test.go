@@ -160,12 +160,12 @@ func TestAMalformedLineIsReportedWithItsNumber(t *testing.T) {
 	f(twitterTrace+"\n#REF!,a,1,1,1,get,0", 6, "time")
 	f(twitterTrace+"\n9,,1,1,1,get,0", 6, "key is empty")
 	f("9000,a,1,1,1,get,0\n"+twitterTrace, 2, "goes back")
-	f(twitterTrace+"\n9,"+strings.Repeat("k", maxRow)+",1,1,1,get,0", 6, "longer than 64 KiB")
+	f(twitterTrace+"\n9,"+strings.Repeat("k", maxRowBytes)+",1,1,1,get,0", 6, "longer than 64 KiB")
 	f(metaTrace+"101,b,9,SET,9999999,7,0,30", 5, "op_count")
 	f(metaTrace+"101,b,9,SET,1,7,0", 5, "the header has 8")
 	f(monitorTrace+`1700000001.0 [0 a] "AUTH" "hunter2`, 9, "closing quotation mark")
 	f(monitorTrace+`AUTH hunter2`, 9, "want a line of MONITOR")
-	f(monitorTrace+strings.Repeat("x", maxLine+1), 9, "longer than 64 MiB")
+	f(monitorTrace+strings.Repeat("x", maxMonitorLineBytes+1), 9, "longer than 64 MiB")
 
 	var zipped bytes.Buffer
 	z := gzip.NewWriter(&zipped)

@@ -14,16 +14,16 @@ import (
 
 // assumption is an assumption that may cost nodes, with the change that removes it.
 type assumption struct {
-	input        string              // its key in the requirements, the model or the catalog
-	isDefault    bool                // the assumption is a default estimate
-	alwaysListed bool                // the assumption is listed even if it costs nothing
-	relieves     []planfile.Resource // the resources that its removal relieves; nil means any
+	inputKey          string              // its key in the requirements, the model or the catalog
+	isDefault         bool                // the assumption is a default estimate
+	alwaysListed      bool                // the assumption is listed even if it costs nothing
+	relievedResources []planfile.Resource // the resources that its removal relieves; nil means any
 
 	// These remove the assumption, and each may be nil: a change to the requirements, a change to
 	// the machine, and the uncertain inputs to fix at their medians.
-	require func(*requirements.Requirements)
-	machine func(*catalog.Type)
-	known   []string
+	changeRequirements func(*requirements.Requirements)
+	changeMachine      func(*catalog.Type)
+	known              []string
 }
 
 // priceAssumptions finds the nodes that each limit and each uncertain input adds to a choice.
@@ -34,9 +34,9 @@ func priceAssumptions(pl *plan.Planner, c *plan.Choice, machines []plan.Machine)
 		short = smallerClusterUtilizations(pl, c, machines).overloaded()
 	}
 	for _, l := range append(limitAssumptions(pl), defaultAssumptions(pl, c.Kind)...) {
-		a := planfile.Assumption{Prior: l.isDefault, Input: l.input}
+		a := planfile.Assumption{Prior: l.isDefault, Input: l.inputKey}
 		isShort := func(r planfile.Resource) bool { return slices.Contains(short, r) }
-		if c.Feasible && (l.relieves == nil || slices.ContainsFunc(l.relieves, isShort)) {
+		if c.Feasible && (l.relievedResources == nil || slices.ContainsFunc(l.relievedResources, isShort)) {
 			a.Saves = nodesSaved(pl, c, &l)
 		}
 		if a.Saves > 0 || l.alwaysListed {
@@ -57,76 +57,77 @@ func limitAssumptions(pl *plan.Planner) []assumption {
 	type req = requirements.Requirements
 	memory, full := []planfile.Resource{planfile.IndexMemory, planfile.Memory}, model.Point(1)
 	list := []assumption{
-		{input: "limits.memory-reserve", relieves: memory, require: func(r *req) { r.Limits.MemoryReserve = model.Point(0) }},
-		{input: "probability", require: func(r *req) { r.Probability = 0.5 }},
+		{inputKey: "limits.memory-reserve", relievedResources: memory, changeRequirements: func(r *req) { r.Limits.MemoryReserve = model.Point(0) }},
+		{inputKey: "probability", changeRequirements: func(r *req) { r.Probability = 0.5 }},
 	}
 	if pl.Req.Redundancy.FailNodes > 0 {
-		list = append(list, assumption{input: "redundancy.fail-nodes", require: func(r *req) { r.Redundancy.FailNodes = 0 }})
+		list = append(list, assumption{inputKey: "redundancy.fail-nodes", changeRequirements: func(r *req) { r.Redundancy.FailNodes = 0 }})
 	}
 	if fill := model.MaxFill(model.MaxMark); pl.Base.Flash > 0 && pl.Req.Limits.Device.P50 < fill {
 		list = append(list, assumption{
-			input:    "limits.device",
-			relieves: []planfile.Resource{planfile.DeviceBytes},
-			require:  func(r *req) { r.Limits.Device = model.Point(fill) },
+			inputKey:           "limits.device",
+			relievedResources:  []planfile.Resource{planfile.DeviceBytes},
+			changeRequirements: func(r *req) { r.Limits.Device = model.Point(fill) },
 		})
 	}
 	return append(list,
-		assumption{input: "limits.memory", relieves: memory, require: func(r *req) { r.Limits.Memory = full }},
-		assumption{input: "limits.device-iops", relieves: []planfile.Resource{planfile.DeviceIOPS}, require: func(r *req) { r.Limits.IOPS = full }},
+		assumption{inputKey: "limits.memory", relievedResources: memory, changeRequirements: func(r *req) { r.Limits.Memory = full }},
+		assumption{inputKey: "limits.device-iops", relievedResources: []planfile.Resource{planfile.DeviceIOPS},
+			changeRequirements: func(r *req) { r.Limits.IOPS = full }},
 		assumption{
-			input:    "limits.device-bandwidth",
-			relieves: []planfile.Resource{planfile.DeviceBandwidth},
-			require:  func(r *req) { r.Limits.Bandwidth = full },
+			inputKey:           "limits.device-bandwidth",
+			relievedResources:  []planfile.Resource{planfile.DeviceBandwidth},
+			changeRequirements: func(r *req) { r.Limits.Bandwidth = full },
 		},
 		assumption{
-			input:    "limits.cpu",
-			relieves: []planfile.Resource{planfile.CPU, planfile.Serial},
-			require:  func(r *req) { r.Limits.CPU = full },
+			inputKey:           "limits.cpu",
+			relievedResources:  []planfile.Resource{planfile.CPU, planfile.Serial},
+			changeRequirements: func(r *req) { r.Limits.CPU = full },
 		},
 		assumption{
-			input:    "limits.network",
-			relieves: []planfile.Resource{planfile.Network, planfile.Serial, planfile.Packets},
-			require:  func(r *req) { r.Limits.Network = full },
+			inputKey:           "limits.network",
+			relievedResources:  []planfile.Resource{planfile.Network, planfile.Serial, planfile.Packets},
+			changeRequirements: func(r *req) { r.Limits.Network = full },
 		})
 }
 
 // defaultAssumptions lists the uncertain parameters of the model and the machine type.
 func defaultAssumptions(pl *plan.Planner, t *catalog.Type) []assumption {
 	list := []assumption{
-		{input: "model.cpu", isDefault: pl.Model.UsesDefaultCPU(), relieves: []planfile.Resource{planfile.CPU},
+		{inputKey: "model.cpu", isDefault: pl.Model.UsesDefaultCPU(), relievedResources: []planfile.Resource{planfile.CPU},
 			known: []string{
 				"model.read_cpu_us", "model.write_cpu_us", "model.replica_cpu_us", "model.per_kib_cpu_us",
 				"model.replica_per_kib_cpu_us", "model.batch_cpu_us", "model.replica_batch_cpu_us",
 				"model.wake_cpu_us", "model.replica_wake_cpu_us", "model.cpu_error", "model.transfer",
 			}},
 		{
-			input:     "model.migration",
-			isDefault: pl.Model.UsesDefaultRebuildRate(),
-			relieves:  []planfile.Resource{planfile.Migration, planfile.Durability, planfile.Availability},
-			known:     []string{"model.migrate_bytes_per_s", "model.migrate_records_per_s", "model.migrate_cpu_us", "model.failover_s"},
+			inputKey:          "model.migration",
+			isDefault:         pl.Model.UsesDefaultRebuildRate(),
+			relievedResources: []planfile.Resource{planfile.Migration, planfile.Durability, planfile.Availability},
+			known:             []string{"model.migrate_bytes_per_s", "model.migrate_records_per_s", "model.migrate_cpu_us", "model.failover_s"},
 		},
 		{
-			input:     "catalog.device_iops",
-			isDefault: t.Confidence == catalog.Uncertain,
-			relieves:  []planfile.Resource{planfile.DeviceIOPS, planfile.DeviceBandwidth},
-			known:     []string{"catalog.device_iops"},
+			inputKey:          "catalog.device_iops",
+			isDefault:         t.Confidence == catalog.Uncertain,
+			relievedResources: []planfile.Resource{planfile.DeviceIOPS, planfile.DeviceBandwidth},
+			known:             []string{"catalog.device_iops"},
 		},
 	}
 	if math.IsNaN(t.NetBase) {
 		list = append(list, assumption{
-			input:        "catalog.network_baseline",
-			isDefault:    true,
-			alwaysListed: true,
-			relieves:     []planfile.Resource{planfile.Network},
-			machine:      func(t *catalog.Type) { t.NetBase = t.NetBurst },
+			inputKey:          "catalog.network_baseline",
+			isDefault:         true,
+			alwaysListed:      true,
+			relievedResources: []planfile.Resource{planfile.Network},
+			changeMachine:     func(t *catalog.Type) { t.NetBase = t.NetBurst },
 		})
 	}
 	if p := t.Packets(); p.P10 < p.P90 {
 		list = append(list, assumption{
-			input:     "catalog.network_packets",
-			isDefault: true,
-			relieves:  []planfile.Resource{planfile.Packets},
-			known:     []string{"catalog.network_packets"},
+			inputKey:          "catalog.network_packets",
+			isDefault:         true,
+			relievedResources: []planfile.Resource{planfile.Packets},
+			known:             []string{"catalog.network_packets"},
 		})
 	}
 	if pl.Base.Flash == 0 {
@@ -134,22 +135,22 @@ func defaultAssumptions(pl *plan.Planner, t *catalog.Type) []assumption {
 	}
 	if math.IsNaN(t.ReadBytes) || math.IsNaN(t.WriteBytes) {
 		list = append(list, assumption{
-			input:        "catalog.device_bandwidth",
-			isDefault:    true,
-			alwaysListed: true,
-			relieves:     []planfile.Resource{planfile.DeviceBandwidth},
-			machine:      func(t *catalog.Type) { t.ReadBytes, t.WriteBytes = math.Inf(1), math.Inf(1) },
+			inputKey:          "catalog.device_bandwidth",
+			isDefault:         true,
+			alwaysListed:      true,
+			relievedResources: []planfile.Resource{planfile.DeviceBandwidth},
+			changeMachine:     func(t *catalog.Type) { t.ReadBytes, t.WriteBytes = math.Inf(1), math.Inf(1) },
 		})
 	}
 	k := pl.MedianMachine(t)
 	if pl.Base.Limits.AllowedWear(&k) > 0 {
 		list = append(list, assumption{
-			input:        "limits.drive-writes-per-day",
-			isDefault:    math.IsNaN(t.DWPD),
-			alwaysListed: true,
-			relieves:     []planfile.Resource{planfile.Endurance},
-			require:      func(r *requirements.Requirements) { r.Limits.DWPD = model.Point(0) },
-			machine:      func(t *catalog.Type) { t.Owned = false },
+			inputKey:           "limits.drive-writes-per-day",
+			isDefault:          math.IsNaN(t.DWPD),
+			alwaysListed:       true,
+			relievedResources:  []planfile.Resource{planfile.Endurance},
+			changeRequirements: func(r *requirements.Requirements) { r.Limits.DWPD = model.Point(0) },
+			changeMachine:      func(t *catalog.Type) { t.Owned = false },
 		})
 	}
 	return list
@@ -157,9 +158,9 @@ func defaultAssumptions(pl *plan.Planner, t *catalog.Type) []assumption {
 
 // nodesSaved returns how many nodes a feasible choice would save without an assumption.
 func nodesSaved(pl *plan.Planner, c *plan.Choice, l *assumption) int {
-	w, t := pl.Variant(l.require, l.known...), *c.Kind
-	if l.machine != nil {
-		l.machine(&t)
+	w, t := pl.Variant(l.changeRequirements, l.known...), *c.Kind
+	if l.changeMachine != nil {
+		l.changeMachine(&t)
 	}
 	layout := c.Layout
 	layout.FailNodes = w.Req.Redundancy.FailNodes

@@ -19,7 +19,7 @@ func smallPlanner(t *testing.T, sets ...string) *plan.Planner {
 
 func assumptionInputs(list []assumption) (inputs []string) {
 	for _, l := range list {
-		inputs = append(inputs, l.input)
+		inputs = append(inputs, l.inputKey)
 	}
 	return inputs
 }
@@ -48,13 +48,13 @@ func TestEachLeverLiftsOnlyItsOwnLimit(t *testing.T) {
 	}
 	for i, w := range want {
 		got, lifted := pl.Req.Clone(), pl.Req.Clone()
-		list[i].require(got)
+		list[i].changeRequirements(got)
 		if w.value == "" {
 			lifted.Limits.Device = model.Point(0.3 / math.Log(1/0.7)) // the fill at the highest low-water mark
 		} else if err := lifted.Set(w.input + "=" + w.value); err != nil {
 			t.Fatal(err)
 		}
-		wantSame(t, w.input, []any{list[i].input, list[i].relieves, got.Limits, got.Probability, got.Redundancy},
+		wantSame(t, w.input, []any{list[i].inputKey, list[i].relievedResources, got.Limits, got.Probability, got.Redundancy},
 			[]any{w.input, w.eases, lifted.Limits, lifted.Probability, lifted.Redundancy})
 	}
 	for _, c := range [][]string{{"redundancy.fail-nodes", "redundancy.fail-nodes=0"}, {"limits.device", "storage=dram"}} {
@@ -71,7 +71,7 @@ func TestUnknownRatesOfAMachineAreLevers(t *testing.T) {
 	known.ReadBytes, known.WriteBytes, known.NetPackets, known.NetBurst = 2e9, 1e9, 1e6, 5e9
 	wantSame(t, "levers", assumptionInputs(defaultAssumptions(flash, &known)), []string{"model.cpu", "model.migration", "catalog.device_iops"})
 	for i, l := range defaultAssumptions(flash, &known) {
-		wantSame(t, l.input+" is a default estimate", l.isDefault, i < 2)
+		wantSame(t, l.inputKey+" is a default estimate", l.isDefault, i < 2)
 	}
 	// f returns the only further lever of a changed machine, and the machine without that assumption.
 	f := func(input string, prior, always bool, eases planfile.Resource, change func(*catalog.Type)) (assumption, catalog.Type) {
@@ -83,11 +83,12 @@ func TestUnknownRatesOfAMachineAreLevers(t *testing.T) {
 			t.Fatalf("levers %v, want %s as the fourth and last", assumptionInputs(list), input)
 		}
 		l := list[3]
-		wantSame(t, input, []any{l.input, l.isDefault, l.alwaysListed, l.relieves}, []any{input, prior, always, []planfile.Resource{eases}})
+		wantSame(t, input, []any{l.inputKey, l.isDefault, l.alwaysListed, l.relievedResources},
+			[]any{input, prior, always, []planfile.Resource{eases}})
 		wantSame(t, input+" applies to memory", len(defaultAssumptions(memory, &k)) == 4, eases == planfile.Network ||
 			eases == planfile.Packets)
-		if l.machine != nil {
-			l.machine(&k)
+		if l.changeMachine != nil {
+			l.changeMachine(&k)
 		}
 		return l, k
 	}
@@ -100,7 +101,7 @@ func TestUnknownRatesOfAMachineAreLevers(t *testing.T) {
 	f("limits.drive-writes-per-day", true, true, planfile.Endurance, func(k *catalog.Type) { k.Owned = true })
 	l, k := f("limits.drive-writes-per-day", false, true, planfile.Endurance, func(k *catalog.Type) { k.Owned, k.DWPD = true, 0.5 })
 	r := smallWith(t, "limits.drive-writes-per-day=3")
-	l.require(r)
+	l.changeRequirements(r)
 	wantSame(t, "owned, and the limit of wear", []any{k.Owned, r.Limits.DWPD}, []any{false, model.Point(0)})
 }
 

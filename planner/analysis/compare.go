@@ -40,13 +40,13 @@ func Compare(a, b *planfile.Plan) ([]planfile.Difference, error) {
 	}
 	for i := range a.Candidates {
 		if c, ok := after[key(&a.Candidates[i])]; ok {
-			add(planfile.DiffCandidate, key(c), fewestText(&a.Candidates[i]), fewestText(c))
+			add(planfile.DiffCandidate, key(c), describeFewestNodes(&a.Candidates[i]), describeFewestNodes(c))
 		}
 	}
 	return list, nil
 }
 
-func fewestText(c *planfile.Candidate) string {
+func describeFewestNodes(c *planfile.Candidate) string {
 	if !c.Feasible {
 		return "not feasible"
 	}

@@ -57,7 +57,7 @@ func Drift(p *planfile.Plan, o Observed) ([]planfile.DriftLine, error) {
 		})
 	}
 	add("nodes", float64(best.Nodes), float64(o.Members), o.Members < max(best.Nodes, o.Nodes), "%s",
-		nodesText(best.Nodes, o.Members, o.Nodes))
+		formatNodes(best.Nodes, o.Members, o.Nodes))
 	bytes, planned, records := 0.0, 0.0, 0.0
 	for i := range p.Requirements.Namespaces {
 		n := &p.Requirements.Namespaces[i]
@@ -101,7 +101,7 @@ func Drift(p *planfile.Plan, o Observed) ([]planfile.DriftLine, error) {
 
 func exceedsPlan(found, planned float64) bool { return found > planned*(1+driftTolerance) }
 
-func nodesText(planned, members, answered int) string {
+func formatNodes(planned, members, answered int) string {
 	text := fmt.Sprintf("%d planned, %d in the cluster", planned, members)
 	if answered != members {
 		text += fmt.Sprintf(", but %d nodes run: some have not joined, or the network is partitioned", answered)

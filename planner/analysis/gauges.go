@@ -17,7 +17,7 @@ import (
 type gauge struct {
 	resource, name string
 	origin         model.Origin
-	use            utilizationFunc // nil if the capacity is unknown
+	utilization    utilizationFunc // nil if the capacity is unknown
 }
 
 // utilizationFunc returns the utilization in a state under a demand, whose loads are l.
@@ -39,7 +39,7 @@ func (c *currentCluster) gauges() []gauge {
 		list = append(list, gauge{planfile.DataLimit, cmp.Or(c.dataLimitName(), "configured data limit"), c.dataOrigin, use})
 	}
 	list = append(list, c.memoryGauge(now))
-	if now.Flash > 0 && c.modeled {
+	if now.Flash > 0 && c.isModeled {
 		k := &c.Kind
 		knowsIOPS := k.Devices > 0 && k.ReadIOPS > 0 && k.WriteIOPS > 0
 		list = append(list, c.modelGauge(k.Devices > 0, planfile.DeviceBytes), c.modelGauge(knowsIOPS, planfile.DeviceIOPS))
@@ -47,7 +47,7 @@ func (c *currentCluster) gauges() []gauge {
 	list = append(list, c.cpuGauge(&average), c.networkGauge(&average))
 	var unknown []string
 	for _, g := range list {
-		if g.use == nil {
+		if g.utilization == nil {
 			unknown = append(unknown, g.name)
 		}
 	}
@@ -55,12 +55,12 @@ func (c *currentCluster) gauges() []gauge {
 		c.addNote(planfile.CodeNotEvaluated, "Not evaluated: %s. Set today.type to a machine type of the catalog.",
 			strings.Join(unknown, ", "))
 	}
-	return slices.DeleteFunc(list, func(g gauge) bool { return g.use == nil })
+	return slices.DeleteFunc(list, func(g gauge) bool { return g.utilization == nil })
 }
 
 // dataLimitName returns the store's name for its data limit, such as maxmemory, or "".
 func (c *currentCluster) dataLimitName() string {
-	if !c.modeled {
+	if !c.isModeled {
 		return ""
 	}
 	return c.Store.Traits().Limits.DataLimit
@@ -82,8 +82,8 @@ func (c *currentCluster) storedFactor(state planfile.State) float64 {
 // modelGauge returns the modeled utilization of a resource, or the highest of several.
 func (c *currentCluster) modelGauge(known bool, resources ...planfile.Resource) gauge {
 	g := gauge{resource: resources[0].Key(), name: resources[0].Name(), origin: planfile.Calculated}
-	if known && c.modeled {
-		g.use = func(_ *plan.Demand, l *plan.Loads, state planfile.State) (use float64) {
+	if known && c.isModeled {
+		g.utilization = func(_ *plan.Demand, l *plan.Loads, state planfile.State) (use float64) {
 			for _, r := range resources {
 				use = max(use, l.Use[state][r])
 			}
@@ -97,22 +97,22 @@ func (c *currentCluster) modelGauge(known bool, resources ...planfile.Resource) 
 func (c *currentCluster) memoryGauge(now *plan.Demand) gauge {
 	t, g := &c.today, c.modelGauge(c.Kind.RAMBytes > 0, planfile.Memory, planfile.IndexMemory)
 	used := max(t.Resident, c.peakData())
-	if t.Resident == 0 && c.modeled || used == 0 || !(c.Kind.RAMBytes > 0) {
+	if t.Resident == 0 && c.isModeled || used == 0 || !(c.Kind.RAMBytes > 0) {
 		return g
 	}
-	if now.Flash > 0 && c.modeled { // the data is not in memory
+	if now.Flash > 0 && c.isModeled { // the data is not in memory
 		used = t.Resident
 	}
 	usable := now.Usable(&c.Machine) * now.Limits.Memory
 	measured := func(d *plan.Demand, _ *plan.Loads, state planfile.State) float64 {
 		return used * float64(max(t.Processes, 1)) / usable * d.Body / now.Body * c.storedFactor(state)
 	}
-	modeled := g.use
+	modeled := g.utilization
 	if modeled == nil {
-		g.use, g.origin = measured, c.dataOrigin
+		g.utilization, g.origin = measured, c.dataOrigin
 		return g
 	}
-	g.use = func(d *plan.Demand, l *plan.Loads, state planfile.State) float64 {
+	g.utilization = func(d *plan.Demand, l *plan.Loads, state planfile.State) float64 {
 		return max(measured(d, l, state), modeled(d, l, state))
 	}
 	const noticeable = 64 << 20
@@ -136,9 +136,9 @@ func (c *currentCluster) cpuGauge(average *plan.Average) gauge {
 		g.origin = model.Default
 	}
 	switch {
-	case t.CPUUsed > 0 && !c.modeled && c.Kind.VCPU > 0:
-		g.origin, g.use = c.loadOrigin, proportionalToOps(t.CPUUsed/c.Kind.VCPU/average.Demand.Limits.CPU, average)
-	case t.CPUUsed > 0 && c.modeled && average.Cores > 0:
+	case t.CPUUsed > 0 && !c.isModeled && c.Kind.VCPU > 0:
+		g.origin, g.utilization = c.loadOrigin, proportionalToOps(t.CPUUsed/c.Kind.VCPU/average.Demand.Limits.CPU, average)
+	case t.CPUUsed > 0 && c.isModeled && average.Cores > 0:
 		factor, unused := t.CPUUsed/average.Cores, average.Demand
 		plan.Correction{CPU: factor}.Apply(&unused, &c.Machine)
 		for i := range c.Req.Namespaces {
@@ -162,17 +162,17 @@ func (c *currentCluster) networkGauge(average *plan.Average) gauge {
 		return g
 	}
 	const noticeable = 1 << 20
-	if c.modeled && c.today.NetworkUsed > unexplainedRatio*average.Network+noticeable {
+	if c.isModeled && c.today.NetworkUsed > unexplainedRatio*average.Network+noticeable {
 		c.addNote(planfile.CodeUnexplained, "The model explains %s of the %s a second that the busiest process sends or receives.",
 			display.Bytes(average.Network), display.Bytes(c.today.NetworkUsed))
 	}
-	switch modeled := g.use; {
+	switch modeled := g.utilization; {
 	case !known:
 	case modeled == nil || average.Network == 0:
 		g.origin = c.loadOrigin
-		g.use = proportionalToOps(measured/c.Machine.Network/average.Demand.Limits.Network, average)
+		g.utilization = proportionalToOps(measured/c.Machine.Network/average.Demand.Limits.Network, average)
 	default:
-		g.origin, g.use = c.loadOrigin, func(d *plan.Demand, l *plan.Loads, state planfile.State) float64 {
+		g.origin, g.utilization = c.loadOrigin, func(d *plan.Demand, l *plan.Loads, state planfile.State) float64 {
 			return modeled(d, l, state) * measured / average.Network
 		}
 	}

@@ -17,9 +17,9 @@ import (
 // currentCluster is the cluster that runs today, with its measurements.
 type currentCluster struct {
 	*plan.Current
-	today   requirements.Today // the measurements, scaled to the requirements
-	modeled bool               // the store is known, so the model describes the cluster
-	notes   []planfile.Note
+	today     requirements.Today // the measurements, scaled to the requirements
+	isModeled bool               // the store is known, so the model describes the cluster
+	notes     []planfile.Note
 	// The origins of the measurements of data and of load: measured, or calculated if they were scaled.
 	dataOrigin, loadOrigin model.Origin
 }
@@ -50,7 +50,7 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 		h.Text = fmt.Sprintf("Today's cluster (%s) was not evaluated, because it has more than %d servers.", h.Cluster, plan.MaxNodes)
 		return h
 	}
-	c := &currentCluster{Current: pl.Current(r), today: *t, modeled: pl.TodayStore != nil}
+	c := &currentCluster{Current: pl.Current(r), today: *t, isModeled: pl.TodayStore != nil}
 	c.scaleMeasurements()
 	if c.Small {
 		c.addNote(planfile.CodeAssumed,
@@ -61,11 +61,11 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 			"%s is assumed to reserve %s of a node's memory. For more data, choose a larger node type or add shards.",
 			c.Kind.Service, display.Percent(plan.ZeroNaN(c.Kind.ReservedMemory)))
 	}
-	if text := c.Store.Topology().Wording().Existing; c.modeled && text != "" {
+	if text := c.Store.Topology().Wording().Existing; c.isModeled && text != "" {
 		c.addNote(planfile.CodeAssumed, "%s", text)
 	}
 	s := c.Shape
-	h.Survives = c.modeled && !t.Fragile && t.Servers > s.FailNodes && c.Store.Topology().Reject(s.Layout) == "" &&
+	h.Survives = c.isModeled && !t.Fragile && t.Servers > s.FailNodes && c.Store.Topology().Reject(s.Layout) == "" &&
 		s.States[planfile.NodesLost].Unavailable == 0
 	for _, g := range c.gauges() {
 		h.Resources = append(h.Resources, c.evaluate(g, h.Survives))
@@ -149,10 +149,10 @@ func (c *currentCluster) evaluate(g gauge, survives bool) planfile.ResourceHeadr
 		d, l := c.demand(months, factor)
 		for state := planfile.NodesLost; survives && state <= planfile.Restored; state++ {
 			if c.Shape.States[state].Used {
-				failed = max(failed, g.use(d, l, state))
+				failed = max(failed, g.utilization(d, l, state))
 			}
 		}
-		return g.use(d, l, planfile.Healthy), failed
+		return g.utilization(d, l, planfile.Healthy), failed
 	}
 	fits := func(months, factor float64) bool {
 		healthy, failed := use(months, factor)
@@ -165,7 +165,7 @@ func (c *currentCluster) evaluate(g gauge, survives bool) planfile.ResourceHeadr
 	}
 	limit := math.Log(plan.MaxFactor)
 	r.Spare = planfile.Finite(math.Expm1(bisect(-limit, limit, func(x float64) bool { return fits(0, math.Exp(x)) })))
-	r.Months = planfile.Finite(bisect(0, maxMonths, func(months float64) bool { return fits(months, 1) }))
+	r.Months = planfile.Finite(bisect(0, maxGrowthMonths, func(months float64) bool { return fits(months, 1) }))
 	return r
 }
 

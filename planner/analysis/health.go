@@ -65,7 +65,7 @@ func (c *currentCluster) forecast(t requirements.Today) *planfile.Forecast {
 	}
 	name := cmp.Or(c.dataLimitName(), "its limit")
 	f, ok := t.TimeUntilFull()
-	if t.DataLimit == 0 || !(c.modeled && c.Req.OnFlash()) && t.Memory > 0 && t.DataLimit*float64(max(t.Processes, 1)) > t.Memory {
+	if t.DataLimit == 0 || !(c.isModeled && c.Req.OnFlash()) && t.Memory > 0 && t.DataLimit*float64(max(t.Processes, 1)) > t.Memory {
 		t.DataLimit, name = 0, "the server's memory"
 		f, ok = t.TimeUntilFull()
 	}
@@ -90,7 +90,7 @@ func applyForecast(h *planfile.Headroom) bool {
 	}
 	// The first resource is the data limit if there is one, and otherwise the memory.
 	r, months := &h.Resources[0], *h.Health.Fills.EarliestSec/secondsPerMonth
-	if months >= min(maxMonths, planfile.OrInf(r.Months)) {
+	if months >= min(maxGrowthMonths, planfile.OrInf(r.Months)) {
 		return false
 	}
 	r.Months, h.Months = &months, new(min(planfile.OrInf(h.Months), months))

@@ -13,7 +13,7 @@ import (
 func measuredValkey(t *testing.T, d today, sets ...string) *currentCluster {
 	t.Helper()
 	return &currentCluster{Current: &plan.Current{Inputs: &plan.Inputs{Req: smallWith(t, sets...), Store: openStore(t, "valkey")}},
-		today: d, modeled: true}
+		today: d, isModeled: true}
 }
 
 func TestHealthStatusAtEachThreshold(t *testing.T) {

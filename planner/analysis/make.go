@@ -36,7 +36,7 @@ func Make(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 	if t := pl.TodayType; t == nil || !t.Managed() { // a service sets both limits itself
 		p.Memory = MemoryBudget(pl.TodayStore, input.Requirements)
 	}
-	p.HitRatio = hitRatio(input.Requirements)
+	p.HitRatio = describeHitRatio(input.Requirements)
 	p.Headroom = todayHeadroom(pl, input.Requirements, p.Memory)
 	if p.Answer == nil && len(choices) > 0 && len(p.Unserved) == 0 {
 		p.Remedies = findRemedies(ctx, pl)
@@ -120,12 +120,12 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 	var slow sync.WaitGroup // all analyses only read the choices
 	defer slow.Wait()
 	slow.Go(func() { p.Growth = planGrowth(ctx, pl, choices) })
-	slow.Go(func() { p.TradeOffs = tradeOffs(ctx, pl, c) })
+	slow.Go(func() { p.TradeOffs = computeTradeOffs(ctx, pl, c) })
 	p.CostItems = explain.BillItems(pl, c)
 	p.CostExcluded = explain.Exclusions(pl, c)
 	p.Instead = compareWithToday(pl, best, c.Offer())
 	p.Shadow = shadowPrices(pl, c, machines)
-	p.Tornado = tornado(pl, c)
+	p.Tornado = tornadoAnalysis(pl, c)
 	p.Full = timeToFull(pl, c, machines)
 	p.Curve, p.LeastRegret = probabilityCurve(pl, c, machines)
 	p.Origins = explain.Origins(pl, c)

@@ -14,19 +14,19 @@ import (
 
 const (
 	mib = 1 << 20
-	// maxFill is the share of its data limit that a process without eviction uses at the peak. The
+	// maxFillShare is the share of its data limit that a process without eviction uses at the peak. The
 	// rest covers bursts, and hash tables that double.
-	maxFill = 0.8
+	maxFillShare = 0.8
 	// minFragmentation is the least share of the data limit that is reserved for fragmentation.
 	// Measured without churn, resident memory was up to 13% above used_memory.
 	minFragmentation = 0.15
 	// maxFragmentation caps the measured share that is applied to more data. A higher share is left
 	// by deleted keys and does not grow with the data.
 	maxFragmentation = 0.5
-	// forkError is the largest measured error of store.ForkShare.
-	forkError = 0.12
-	// replicatedCommand is the size of a replicated command without its key and value.
-	replicatedCommand = 50
+	// maxForkShareError is the largest measured error of store.ForkShare.
+	maxForkShareError = 0.12
+	// replicatedCommandBytes is the size of a replicated command without its key and value.
+	replicatedCommandBytes = 50
 )
 
 // fullestProcess is the fullest process of today's cluster, at the peak of the planning horizon.
@@ -34,11 +34,11 @@ type fullestProcess struct {
 	today *requirements.Today
 	costs *model.Model
 
-	data            float64
+	dataBytes       float64
 	basis           planfile.DataBasis
-	origin          model.Origin // the origin of data
+	dataOrigin      model.Origin // the origin of data
 	bytesPerKey     float64      // the bytes of memory for each key
-	writes          float64      // per second, including evictions and expiries
+	writesPerSec    float64      // per second, including evictions and expiries
 	bytesPerWrite   float64      // the mean bytes of a write
 	streamBandwidth float64      // bytes per second to replicas and the append-only file
 	forks           bool
@@ -52,19 +52,19 @@ func MemoryBudget(s store.Store, r *requirements.Requirements) *planfile.MemoryB
 	}
 	t := &r.Today
 	p := newFullestProcess(s, r)
-	limit := p.data / maxFill
+	limit := p.dataBytes / maxFillShare
 	if p.basis == planfile.ForCache || p.basis == planfile.ForHitRatio {
-		limit = p.data
+		limit = p.dataBytes
 	}
-	b := p.budget(wholeMiB(limit))
+	b := p.memoryBudget(wholeMiB(limit))
 	b.Setting = s.Traits().Limits.DataLimit
 	b.CurrentLimit = t.DataLimit
 	b.Available = math.Floor(t.Memory/float64(max(t.Processes, 1))/mib) * mib
 	if t.DataLimit > 0 {
-		b.CurrentContainer = p.budget(wholeMiB(t.DataLimit)).Container
+		b.CurrentContainer = p.memoryBudget(wholeMiB(t.DataLimit)).Container
 	}
 	for step := math.Exp2(math.Ceil(math.Log2(b.Available))); step >= mib; step /= 2 {
-		if p.budget(b.LargestLimit+step).Container <= b.Available {
+		if p.memoryBudget(b.LargestLimit+step).Container <= b.Available {
 			b.LargestLimit += step
 		}
 	}
@@ -85,7 +85,7 @@ func newFullestProcess(s store.Store, r *requirements.Requirements) *fullestProc
 		grown := math.Pow(1+n.Growth.P50, r.Horizon)
 		peak := n.PeakFactor.P50 * grown / shards
 		puts := (n.Writes.P50 + n.InsertRate.P50) * peak
-		p.writes += puts + (n.Updates.P50+n.Deletes.P50)*peak
+		p.writesPerSec += puts + (n.Updates.P50+n.Deletes.P50)*peak
 		growth = max(growth, grown)
 		removals += max(puts*n.ExpiringShare(), t.Evictions*peak/float64(len(r.Namespaces)))
 		if n.Observed.Collections > 0 { // a write changes only a part of a collection
@@ -93,40 +93,40 @@ func newFullestProcess(s store.Store, r *requirements.Requirements) *fullestProc
 		}
 	}
 	if copies > 1 || r.Store.AOF != "" {
-		p.streamBandwidth = p.writes * (p.bytesPerWrite + replicatedCommand)
+		p.streamBandwidth = p.writesPerSec * (p.bytesPerWrite + replicatedCommandBytes)
 	}
-	p.writes += removals
+	p.writesPerSec += removals
 	p.forks = copies > 1 || r.Store.Forks() || t.IsUnknown(requirements.UnknownPersistence)
 
 	scale := growth
 	if t.MeasuredData > 0 && math.Abs(volume/t.MeasuredData-1) > 0.005 {
 		scale *= volume / t.MeasuredData
 	}
-	p.origin = planfile.Calculated
+	p.dataOrigin = planfile.Calculated
 	switch peak := max(t.DataUsed, t.DataPeak); {
 	case r.CacheBytes() > 0:
-		p.basis, p.data = planfile.ForHitRatio, r.CacheBytes()*growth/shards
+		p.basis, p.dataBytes = planfile.ForHitRatio, r.CacheBytes()*growth/shards
 	case r.Store.Policy != "" && t.DataLimit > 0 && t.RejectedWrites == 0:
 		p.basis = planfile.ForCache
-		p.data = t.DataLimit
-		p.origin = model.Measured
+		p.dataBytes = t.DataLimit
+		p.dataOrigin = model.Measured
 	case peak == 0:
-		p.basis, p.data = planfile.ForStated, stated*growth/shards+s.Traits().Limits.EmptyData
+		p.basis, p.dataBytes = planfile.ForStated, stated*growth/shards+s.Traits().Limits.EmptyData
 	case t.DataCeiling > peak:
-		p.basis, p.data = planfile.ForCeiling, t.DataCeiling*scale
+		p.basis, p.dataBytes = planfile.ForCeiling, t.DataCeiling*scale
 	default:
-		p.basis, p.data = planfile.ForPeak, peak*scale
+		p.basis, p.dataBytes = planfile.ForPeak, peak*scale
 		if scale == 1 {
-			p.origin = model.Measured
+			p.dataOrigin = model.Measured
 		}
 	}
 	return p
 }
 
-// budget itemizes the memory of the process when its data has reached a limit.
-func (p *fullestProcess) budget(limit float64) *planfile.MemoryBudget {
+// memoryBudget itemizes the memory of the process when its data has reached a limit.
+func (p *fullestProcess) memoryBudget(limit float64) *planfile.MemoryBudget {
 	t, m := p.today, p.costs
-	b := &planfile.MemoryBudget{Limit: limit, Basis: p.basis, WritesPerSec: p.writes}
+	b := &planfile.MemoryBudget{Limit: limit, Basis: p.basis, WritesPerSec: p.writesPerSec}
 	// add appends the larger of an estimate and a measurement, and returns it.
 	add := func(use planfile.MemoryUse, estimate float64, origin model.Origin, measured float64) float64 {
 		if measured > estimate {
@@ -137,7 +137,7 @@ func (p *fullestProcess) budget(limit float64) *planfile.MemoryBudget {
 		b.Container += item.Bytes
 		return item.Bytes
 	}
-	data := add(planfile.UseData, min(p.data, limit), p.origin, 0)
+	data := add(planfile.UseData, min(p.dataBytes, limit), p.dataOrigin, 0)
 	add(planfile.UseSpare, limit-data, model.Default, 0)
 
 	unused := max(t.Fragmentation-m.EmptyBytes, 0)
@@ -154,7 +154,7 @@ func (p *fullestProcess) budget(limit float64) *planfile.MemoryBudget {
 	}
 	// A replica's buffer grows while it receives the snapshot, and as long again while it loads it.
 	add(planfile.UseBuffers, p.streamBandwidth*2*b.ForkSec, planfile.Calculated, t.Buffers)
-	copied := resident * min(store.ForkShare(resident, p.writes*b.ForkSec, p.bytesPerWrite)+forkError, 1)
+	copied := resident * min(store.ForkShare(resident, p.writesPerSec*b.ForkSec, p.bytesPerWrite)+maxForkShareError, 1)
 	b.ForkCopy = wholeMiB(max(copied, t.Fork))
 	if p.forks {
 		add(planfile.UseFork, copied, planfile.Calculated, t.Fork)
@@ -167,8 +167,8 @@ func (p *fullestProcess) budget(limit float64) *planfile.MemoryBudget {
 
 func wholeMiB(bytes float64) float64 { return math.Ceil(bytes/mib) * mib }
 
-// hitRatio describes the curve of r, or returns nil if r has none.
-func hitRatio(r *requirements.Requirements) *planfile.HitRatio {
+// describeHitRatio describes the curve of r, or returns nil if r has none.
+func describeHitRatio(r *requirements.Requirements) *planfile.HitRatio {
 	c := r.Cache.Curve
 	if c == nil {
 		return nil

@@ -16,10 +16,10 @@ import (
 	"headroom/planner/store"
 )
 
-// The search for remedies uses remedySamples samples and reports at most maxRemedies results.
+// The search for remedies uses numRemedySamples samples and reports at most maxRemedies results.
 const (
-	remedySamples = 200
-	maxRemedies   = 3
+	numRemedySamples = 200
+	maxRemedies      = 3
 	// maxLargeEvaluations bounds the clusters beyond ExactUpTo that are evaluated for one remedy.
 	maxLargeEvaluations = 4
 )
@@ -203,7 +203,7 @@ func newRemedy(c *plan.Candidate, changes []relaxation) planfile.Remedy {
 // there is none. It skips types whose lower bound costs more than the best so far.
 func cheapestWhenRelaxed(ctx context.Context, pl *plan.Planner, changes []relaxation) *plan.Candidate {
 	r := pl.Req.Clone()
-	r.Draws = min(r.Draws, remedySamples)
+	r.Draws = min(r.Draws, numRemedySamples)
 	var sets []string
 	for _, c := range changes {
 		sets = append(sets, c.key+"="+c.values[len(c.values)-1])

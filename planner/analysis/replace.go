@@ -14,9 +14,9 @@ import (
 	"headroom/planner/planfile"
 )
 
-// maxMixtures is the largest number of steps that are evaluated for adding machines, and again for
+// maxMixtureSteps is the largest number of steps that are evaluated for adding machines, and again for
 // removing them.
-const maxMixtures = 12
+const maxMixtureSteps = 12
 
 // Replace computes a cluster's capacity at each step of replacing its machines. All new machines
 // are added before the old ones are removed.
@@ -102,9 +102,9 @@ func newMachineSide(pl *plan.Planner, name string, l plan.Layout) (machineSide, 
 	return machineSide{t, sync.OnceValue(func() []plan.Machine { return pl.Machines(t, pl.Samples) })}, nil
 }
 
-// stepsTo yields 0 to n, in at most maxMixtures steps of whole racks.
+// stepsTo yields 0 to n, in at most maxMixtureSteps steps of whole racks.
 func stepsTo(n, racks int) func(yield func(int) bool) {
-	stride := max((n+racks*maxMixtures-1)/(racks*maxMixtures), 1) * racks
+	stride := max((n+racks*maxMixtureSteps-1)/(racks*maxMixtureSteps), 1) * racks
 	return func(yield func(int) bool) {
 		for i := 0; i < n; i += stride {
 			if !yield(i) {

@@ -218,9 +218,9 @@ func regret(list []planfile.Chance, ok [][]bool, i, j, step int) float64 {
 	return math.Pow(d, regretPower)
 }
 
-// tornado varies one uncertain input at a time and finds the fewest nodes of the recommended type
+// tornadoAnalysis varies one uncertain input at a time and finds the fewest nodes of the recommended type
 // again. The input with the largest effect comes first, and inputs without an effect are omitted.
-func tornado(pl *plan.Planner, c *plan.Choice) []planfile.Swing {
+func tornadoAnalysis(pl *plan.Planner, c *plan.Choice) []planfile.Swing {
 	var list []planfile.Swing
 	for i, v := range pl.Vars {
 		low, high := pl.Median(), pl.Median()
@@ -239,8 +239,8 @@ func swingWidth(s planfile.Swing) int { return max(s.P10-s.P90, s.P90-s.P10) }
 // z90 is the standard normal 90th percentile.
 const z90 = 1.2815515655446004
 
-// maxMonths is the longest time for which growth is followed.
-const maxMonths = 120
+// maxGrowthMonths is the longest time for which growth is followed.
+const maxGrowthMonths = 120
 
 // timeToFull returns the time until growth makes the plan infeasible, or nil without growth.
 func timeToFull(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) *planfile.TimeUntil {
@@ -265,10 +265,10 @@ func monthsUntilFull(pl *plan.Planner, s *plan.Shape, sample int, k *plan.Machin
 		plan.Evaluate(s, 1, &d, k, &l)
 		return l.Feasible()
 	}
-	if fits(maxMonths) {
+	if fits(maxGrowthMonths) {
 		return math.Inf(1)
 	}
-	low, high := 0.0, float64(maxMonths)
+	low, high := 0.0, float64(maxGrowthMonths)
 	for range 12 {
 		if mid := (low + high) / 2; fits(mid) {
 			low = mid

@@ -16,20 +16,20 @@ const idleProcessBytes = 4 << 20
 
 // shardDrift compares an observed cluster of a sharded store with its plan.
 type shardDrift struct {
-	store    store.Store
-	best     *planfile.Candidate
-	planned  *requirements.Requirements
-	observed *requirements.Requirements
-	today    *requirements.Today // the today section of seen
-	evicting bool                // the processes evict keys to make space for writes, so being full is normal
-	lines    []planfile.DriftLine
+	store       store.Store
+	recommended *planfile.Candidate
+	planned     *requirements.Requirements
+	observed    *requirements.Requirements
+	today       *requirements.Today // the today section of seen
+	evicting    bool                // the processes evict keys to make space for writes, so being full is normal
+	lines       []planfile.DriftLine
 }
 
 // ShardDrift compares the observed requirements of a running cluster with the recommendation of p, whose store s must
 // be sharded. A data limit that fills up in less than within seconds exceeds the plan.
 func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements, within float64) []planfile.DriftLine {
 	t := &seen.Today
-	d := &shardDrift{store: s, best: p.Best(), planned: p.Requirements, observed: seen, today: t,
+	d := &shardDrift{store: s, recommended: p.Best(), planned: p.Requirements, observed: seen, today: t,
 		evicting: p.Requirements.Store.Policy != "" && seen.Store.Policy != "" && t.DataLimit > 0 && t.RejectedWrites == 0}
 	d.checkHealth()
 	d.checkLayout()
@@ -72,9 +72,9 @@ func (d *shardDrift) checkLayout() {
 	count := func(what string, planned, found int) {
 		d.add(what, float64(planned), float64(found), found < planned, "%d planned, %d in the cluster", planned, found)
 	}
-	count("nodes", d.best.Nodes, d.today.Servers)
-	count("shards", d.best.Sharding.Shards, max(d.today.Shards, 1))
-	count("replicas per shard", d.best.Sharding.Replicas, max(d.today.Copies-1, 0))
+	count("nodes", d.recommended.Nodes, d.today.Servers)
+	count("shards", d.recommended.Sharding.Shards, max(d.today.Shards, 1))
+	count("replicas per shard", d.recommended.Sharding.Replicas, max(d.today.Copies-1, 0))
 }
 
 // totalDemand returns the records and the peak rates of all namespaces at the planning horizon.
@@ -90,7 +90,7 @@ func totalDemand(r *requirements.Requirements, peak func(*requirements.Namespace
 }
 
 func (d *shardDrift) checkLoad() {
-	t, shards := d.today, d.best.Sharding
+	t, shards := d.today, d.recommended.Sharding
 	_, reads, writes := totalDemand(d.planned, func(n *requirements.Namespace) float64 { return n.PeakFactor.P50 })
 	foundKeys, foundReads, foundWrites := totalDemand(d.observed, func(*requirements.Namespace) float64 { return 1 })
 	keys := shards.Keys * float64(shards.Shards)
@@ -117,7 +117,7 @@ func (d *shardDrift) checkLoad() {
 
 func (d *shardDrift) checkMemory() {
 	t := d.today
-	shards := d.best.Sharding
+	shards := d.recommended.Sharding
 	limits := d.store.Traits().Limits
 	if t.DataUsed == 0 {
 		d.add("bytes per shard", shards.DataBytes, math.NaN(), false, "not measured")

@@ -14,10 +14,10 @@ import (
 // recommendation has more.
 const defaultZones = 3
 
-// tradeOffs sizes the recommended machine type for each common level of redundancy. The
+// computeTradeOffs sizes the recommended machine type for each common level of redundancy. The
 // targets for durability and availability and the budget do not limit these clusters, so that
 // the table shows the risk of each; Misses names them instead.
-func tradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planfile.TradeOff {
+func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planfile.TradeOff {
 	zones := max(best.Layout.Racks, defaultZones)
 	chosen := plan.Layout{
 		Copies:    best.Layout.Copies,
@@ -58,9 +58,9 @@ func tradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planf
 	})
 	var rows []planfile.TradeOff
 	for _, c := range others {
-		rows = append(rows, tradeOff(pl, &c.Choice))
+		rows = append(rows, computeTradeOff(pl, &c.Choice))
 	}
-	own := tradeOff(pl, best)
+	own := computeTradeOff(pl, best)
 	own.Chosen = true
 	at := slices.Index(levels, chosen)
 	if at < 0 {
@@ -69,7 +69,7 @@ func tradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planf
 	return slices.Insert(rows, at, own)
 }
 
-func tradeOff(pl *plan.Planner, c *plan.Choice) planfile.TradeOff {
+func computeTradeOff(pl *plan.Planner, c *plan.Choice) planfile.TradeOff {
 	l := c.Layout
 	row := planfile.TradeOff{
 		Tolerates: explain.Tolerated(c.Kind, l),

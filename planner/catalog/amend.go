@@ -17,7 +17,7 @@ import (
 // columns that every machine needs, or lacks some columns and lists a type of base.
 func isAmendment(rows []text.Row, base []Type) bool {
 	head := rows[0].Cells
-	if !slices.ContainsFunc(columns, func(c column) bool { return c.required && slices.Contains(head, c.name) }) {
+	if !slices.ContainsFunc(numericColumns, func(c numericColumn) bool { return c.required && slices.Contains(head, c.name) }) {
 		return true
 	}
 	at := slices.Index(head, "type")
@@ -39,7 +39,7 @@ func findType(list []Type, name string) *Type {
 // a warning, or cause an error if no row remains.
 func completeRows(file string, rows []text.Row, base []Type) (list []text.Row, warning string, err error) {
 	head := rows[0].Cells
-	priced := slices.ContainsFunc(columns, func(c column) bool { return c.price && slices.Contains(head, c.name) })
+	priced := slices.ContainsFunc(numericColumns, func(c numericColumn) bool { return c.isPrice && slices.Contains(head, c.name) })
 	list = []text.Row{{Line: rows[0].Line, Cells: columnNames()}}
 	var unknown []text.Row
 	for _, r := range rows[1:] {
@@ -81,14 +81,14 @@ func (t Type) amendedCells(head, row []string, file string, priced bool) []strin
 		t.Reserved3YrDate = ""
 	}
 	cells := []string{t.Name}
-	for _, c := range columns {
+	for _, c := range numericColumns {
 		switch v := *c.field(&t); {
 		case slices.Contains(head, c.name):
 			cells = append(cells, given(c.name))
-		case math.IsNaN(v) || c.price && priced:
+		case math.IsNaN(v) || c.isPrice && priced:
 			cells = append(cells, "")
 		default:
-			cells = append(cells, strconv.FormatFloat(v/c.factor, 'g', -1, 64))
+			cells = append(cells, strconv.FormatFloat(v/c.unitFactor, 'g', -1, 64))
 		}
 	}
 	for _, c := range textColumns {

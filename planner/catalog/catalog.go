@@ -25,7 +25,7 @@ const (
 	Uncertain Confidence = "uncertain"
 )
 
-var confidences = []Confidence{Measured, Published, Derived, Uncertain}
+var confidenceLevels = []Confidence{Measured, Published, Derived, Uncertain}
 
 // Type is one machine type. Unknown values are NaN.
 type Type struct {

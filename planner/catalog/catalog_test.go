@@ -93,7 +93,7 @@ func TestFiguresOfAFamilyFitTogether(t *testing.T) {
 		like("cores", func(t *Type) float64 { return t.Cores }, 0)
 		like("bytes of devices", func(t *Type) float64 { return t.Bytes() }, 0.8)
 		like("read IOPS", func(t *Type) float64 { return t.ReadIOPS }, 0.8)
-		for _, c := range columns {
+		for _, c := range numericColumns {
 			// A small machine may have more small devices, and bursts beyond the
 			// steady rate of a large one.
 			if a, b := *c.field(last[f]), *c.field(ty); b < a && !slices.Contains([]string{"nvme_gb", "nvme_n", "net_burst_gbps", "spot_usd_h"}, c.name) {

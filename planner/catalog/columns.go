@@ -6,40 +6,40 @@ import (
 	"slices"
 )
 
-// column binds a CSV column to a numeric field of Type. factor converts the column's unit to the field's, such as GiB
+// numericColumn binds a CSV column to a numeric field of Type. unitFactor converts the column's unit to the field's, such as GiB
 // to bytes.
-type column struct {
-	name     string
-	factor   float64
-	field    func(*Type) *float64
-	optional bool // the column may be missing from the header
-	required bool // a cell must not be empty
-	price    bool // the column is a price; an amending file replaces all prices together
+type numericColumn struct {
+	name       string
+	unitFactor float64
+	field      func(*Type) *float64
+	optional   bool // the column may be missing from the header
+	required   bool // a cell must not be empty
+	isPrice    bool // the column is a price; an amending file replaces all prices together
 }
 
-var columns = []column{
-	{name: "vcpu", factor: 1, field: func(t *Type) *float64 { return &t.VCPU }, required: true},
-	{name: "ram_gib", factor: 1 << 30, field: func(t *Type) *float64 { return &t.RAMBytes }, required: true},
-	{name: "nvme_n", factor: 1, field: func(t *Type) *float64 { return &t.Devices }, required: true},
-	{name: "nvme_gb", factor: 1e9, field: func(t *Type) *float64 { return &t.DeviceBytes }},
-	{name: "read_iops", factor: 1, field: func(t *Type) *float64 { return &t.ReadIOPS }},
-	{name: "write_iops", factor: 1, field: func(t *Type) *float64 { return &t.WriteIOPS }},
-	{name: "net_base_gbps", factor: 1e9 / 8, field: func(t *Type) *float64 { return &t.NetBase }},
-	{name: "net_burst_gbps", factor: 1e9 / 8, field: func(t *Type) *float64 { return &t.NetBurst }},
-	{name: "od_usd_h", factor: 1, field: func(t *Type) *float64 { return &t.USDPerHour }, price: true},
-	{name: "ri1y_usd_h", factor: 1, field: func(t *Type) *float64 { return &t.USDPerHour1Yr }, optional: true, price: true},
-	{name: "ri3y_usd_h", factor: 1, field: func(t *Type) *float64 { return &t.USDPerHour3Yr }, optional: true, price: true},
-	{name: "spot_usd_h", factor: 1, field: func(t *Type) *float64 { return &t.USDPerHourSpot }, optional: true, price: true},
-	{name: "read_mbps", factor: 1e6, field: func(t *Type) *float64 { return &t.ReadBytes }, optional: true},
-	{name: "write_mbps", factor: 1e6, field: func(t *Type) *float64 { return &t.WriteBytes }, optional: true},
-	{name: "dwpd", factor: 1, field: func(t *Type) *float64 { return &t.DWPD }, optional: true},
-	{name: "cores", factor: 1, field: func(t *Type) *float64 { return &t.Cores }, optional: true},
-	{name: "disk_iops", factor: 1, field: func(t *Type) *float64 { return &t.DiskIOPS }, optional: true},
-	{name: "disk_mbps", factor: 1e6, field: func(t *Type) *float64 { return &t.DiskBytes }, optional: true},
-	{name: "cpu_speed", factor: 1, field: func(t *Type) *float64 { return &t.Speed }, optional: true},
-	{name: "act_ops", factor: 1, field: func(t *Type) *float64 { return &t.RatedOps }, optional: true},
-	{name: "net_pps", factor: 1, field: func(t *Type) *float64 { return &t.NetPackets }, optional: true},
-	{name: "reserved_memory_pct", factor: 0.01, field: func(t *Type) *float64 { return &t.ReservedMemory }, optional: true},
+var numericColumns = []numericColumn{
+	{name: "vcpu", unitFactor: 1, field: func(t *Type) *float64 { return &t.VCPU }, required: true},
+	{name: "ram_gib", unitFactor: 1 << 30, field: func(t *Type) *float64 { return &t.RAMBytes }, required: true},
+	{name: "nvme_n", unitFactor: 1, field: func(t *Type) *float64 { return &t.Devices }, required: true},
+	{name: "nvme_gb", unitFactor: 1e9, field: func(t *Type) *float64 { return &t.DeviceBytes }},
+	{name: "read_iops", unitFactor: 1, field: func(t *Type) *float64 { return &t.ReadIOPS }},
+	{name: "write_iops", unitFactor: 1, field: func(t *Type) *float64 { return &t.WriteIOPS }},
+	{name: "net_base_gbps", unitFactor: 1e9 / 8, field: func(t *Type) *float64 { return &t.NetBase }},
+	{name: "net_burst_gbps", unitFactor: 1e9 / 8, field: func(t *Type) *float64 { return &t.NetBurst }},
+	{name: "od_usd_h", unitFactor: 1, field: func(t *Type) *float64 { return &t.USDPerHour }, isPrice: true},
+	{name: "ri1y_usd_h", unitFactor: 1, field: func(t *Type) *float64 { return &t.USDPerHour1Yr }, optional: true, isPrice: true},
+	{name: "ri3y_usd_h", unitFactor: 1, field: func(t *Type) *float64 { return &t.USDPerHour3Yr }, optional: true, isPrice: true},
+	{name: "spot_usd_h", unitFactor: 1, field: func(t *Type) *float64 { return &t.USDPerHourSpot }, optional: true, isPrice: true},
+	{name: "read_mbps", unitFactor: 1e6, field: func(t *Type) *float64 { return &t.ReadBytes }, optional: true},
+	{name: "write_mbps", unitFactor: 1e6, field: func(t *Type) *float64 { return &t.WriteBytes }, optional: true},
+	{name: "dwpd", unitFactor: 1, field: func(t *Type) *float64 { return &t.DWPD }, optional: true},
+	{name: "cores", unitFactor: 1, field: func(t *Type) *float64 { return &t.Cores }, optional: true},
+	{name: "disk_iops", unitFactor: 1, field: func(t *Type) *float64 { return &t.DiskIOPS }, optional: true},
+	{name: "disk_mbps", unitFactor: 1e6, field: func(t *Type) *float64 { return &t.DiskBytes }, optional: true},
+	{name: "cpu_speed", unitFactor: 1, field: func(t *Type) *float64 { return &t.Speed }, optional: true},
+	{name: "act_ops", unitFactor: 1, field: func(t *Type) *float64 { return &t.RatedOps }, optional: true},
+	{name: "net_pps", unitFactor: 1, field: func(t *Type) *float64 { return &t.NetPackets }, optional: true},
+	{name: "reserved_memory_pct", unitFactor: 0.01, field: func(t *Type) *float64 { return &t.ReservedMemory }, optional: true},
 }
 
 // textColumn binds a CSV column to a text.
@@ -67,7 +67,7 @@ var textColumns = []textColumn{
 // columnNames lists all columns.
 func columnNames() []string {
 	all := []string{"type"}
-	for _, c := range columns {
+	for _, c := range numericColumns {
 		all = append(all, c.name)
 	}
 	for _, c := range textColumns {
@@ -78,7 +78,7 @@ func columnNames() []string {
 
 // isOptional reports whether a catalog of whole machines may lack the column.
 func isOptional(name string) bool {
-	return name == "owned" || slices.ContainsFunc(columns, func(c column) bool { return c.name == name && c.optional }) ||
+	return name == "owned" || slices.ContainsFunc(numericColumns, func(c numericColumn) bool { return c.name == name && c.optional }) ||
 		slices.ContainsFunc(textColumns, func(c textColumn) bool { return c.name == name && c.optional })
 }
 
@@ -91,10 +91,10 @@ func (t Type) MarshalJSON() ([]byte, error) {
 	for _, c := range textColumns {
 		out[c.name] = *c.field(&t)
 	}
-	for _, c := range columns {
+	for _, c := range numericColumns {
 		out[c.name] = nil
 		if !math.IsNaN(*c.field(&t)) {
-			out[c.name] = *c.field(&t) / c.factor
+			out[c.name] = *c.field(&t) / c.unitFactor
 		}
 	}
 	return json.Marshal(out)

@@ -20,11 +20,11 @@ const DefaultInterference = 1.9
 // The standard load of the Aerospike Certification Tool (ACT), per operation: two reads to one write
 // of 1.5 KiB. Defragmentation doubles the written bytes, and reads as many.
 const (
-	pageBytes      = 4096
-	actRecordBytes = 1536
-	actReadShare   = 2.0 / 3
-	actPages       = actReadShare * (1 + float64(actRecordBytes-16)/pageBytes) // a record may span two pages
-	actWriteBytes  = 2 * actRecordBytes / 3
+	pageBytes         = 4096
+	actRecordBytes    = 1536
+	actReadShare      = 2.0 / 3
+	actPagesPerRecord = actReadShare * (1 + float64(actRecordBytes-16)/pageBytes) // a record may span two pages
+	actWriteBytes     = 2 * actRecordBytes / 3
 )
 
 // Rated reports whether the devices have a sustained rating.
@@ -40,7 +40,7 @@ func (t *Type) interference() float64 {
 		return DefaultInterference
 	}
 	readBytes, writeBytes := t.Bandwidth()
-	reads := t.RatedOps * (actPages*pageBytes + actWriteBytes) / readBytes
+	reads := t.RatedOps * (actPagesPerRecord*pageBytes + actWriteBytes) / readBytes
 	writes := t.RatedOps * actWriteBytes / writeBytes
 	return max(1-reads-writes, 0) / math.Sqrt(reads*writes)
 }

@@ -51,7 +51,7 @@ const (
 // perMiBps converts a price per MiB/s to one per MB/s.
 const perMiBps = 1e6 / mib
 
-var disks = []Disk{
+var networkDisks = []Disk{
 	{
 		Name:       "gp3",
 		Provider:   "aws",
@@ -100,7 +100,7 @@ var disks = []Disk{
 }
 
 // Disks lists the types of network disk.
-func Disks() []Disk { return slices.Clone(disks) }
+func Disks() []Disk { return slices.Clone(networkDisks) }
 
 // Volume is the network disk of one node, as provisioned.
 type Volume struct {
@@ -130,7 +130,7 @@ func WithDisks(types []Type) []Type {
 	var list []Type
 	for _, t := range types {
 		before := len(list)
-		for _, d := range disks {
+		for _, d := range networkDisks {
 			if d.Provider == t.Provider && t.Devices == 0 && t.DiskIOPS > 0 && t.DiskBytes > 0 {
 				list = append(list, t.WithDisk(d))
 			}

@@ -36,8 +36,8 @@ func (t Type) ForEngine(store string) Type {
 	if !ok || factor == 1 {
 		return t
 	}
-	for _, c := range columns {
-		if c.price {
+	for _, c := range numericColumns {
+		if c.isPrice {
 			*c.field(&t) *= factor
 		}
 	}

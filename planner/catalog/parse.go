@@ -44,7 +44,7 @@ func parse(file string, r io.Reader, base []Type) ([]Type, error) {
 	if err := checkColumns(file, rows[0]); err != nil {
 		return nil, err
 	}
-	notes := warnings(rows)
+	notes := catalogWarnings(rows)
 	if base != nil && isAmendment(rows, base) {
 		var skipped string
 		if rows, skipped, err = completeRows(file, rows, base); err != nil {
@@ -105,7 +105,7 @@ func checkColumns(file string, at text.Row) error {
 		}
 	}
 	extra := unknownColumns(head)
-	if extra != "" && !slices.ContainsFunc(columns, func(c column) bool { return slices.Contains(head, c.name) }) {
+	if extra != "" && !slices.ContainsFunc(numericColumns, func(c numericColumn) bool { return slices.Contains(head, c.name) }) {
 		return fmt.Errorf("%s:%d: unknown column %s, and no column with a price or another number; the on-demand price is od_usd_h",
 			file, at.Line, extra)
 	}
@@ -136,9 +136,9 @@ func unknownColumns(head []string) string {
 	return strings.Join(list, ", ")
 }
 
-// warnings describes the parts of a file that are accepted but may not be meant:
+// catalogWarnings describes the parts of a file that are accepted but may not be meant:
 // ignored columns, unknown processors, and prices in another currency.
-func warnings(rows []text.Row) []string {
+func catalogWarnings(rows []text.Row) []string {
 	var list []string
 	head := rows[0].Cells
 	if extra := unknownColumns(head); extra != "" {
@@ -170,8 +170,8 @@ func unknownProcessor(rows []text.Row) string {
 // zeroPriceWarning warns about the first price of 0, which price lists use for "not offered".
 func zeroPriceWarning(rows []text.Row) string {
 	for _, r := range rows[1:] {
-		for _, c := range columns {
-			if !c.price {
+		for _, c := range numericColumns {
+			if !c.isPrice {
 				continue
 			}
 			if v, err := parsePrice(r.Cells[slices.Index(rows[0].Cells, c.name)]); err == nil && v == 0 {
@@ -198,10 +198,10 @@ func parsePrice(s string) (float64, error) {
 
 // foreignCurrency returns the first currency other than US dollars in a price column.
 func foreignCurrency(rows []text.Row) string {
-	for _, c := range columns {
+	for _, c := range numericColumns {
 		i := slices.Index(rows[0].Cells, c.name)
 		for _, r := range rows[1:] {
-			if !c.price || i < 0 || i >= len(r.Cells) {
+			if !c.isPrice || i < 0 || i >= len(r.Cells) {
 				continue
 			}
 			if _, sign := cutCurrency(r.Cells[i]); !slices.Contains([]string{"", "$", "US$", "USD"}, sign) {
@@ -271,14 +271,14 @@ func parseRow(head, cells []string) (Type, error) {
 	switch {
 	case t.Name == "" || len(t.Name) > 64:
 		return t, fmt.Errorf("type %q: want a name of 1 to 64 characters", t.Name)
-	case !slices.Contains(confidences, t.Confidence):
-		return t, fmt.Errorf("%s: confidence %q, want one of %v", t.Name, t.Confidence, confidences)
+	case !slices.Contains(confidenceLevels, t.Confidence):
+		return t, fmt.Errorf("%s: confidence %q, want one of %v", t.Name, t.Confidence, confidenceLevels)
 	case t.Source == "" || t.Date == "":
 		return t, fmt.Errorf("%s: source and date are required (write \"undated\" if the date is unknown)", t.Name)
 	}
-	for _, c := range columns {
-		v, err := parseCell(cell(c.name), c.factor)
-		if c.price {
+	for _, c := range numericColumns {
+		v, err := parseCell(cell(c.name), c.unitFactor)
+		if c.isPrice {
 			v, err = parsePrice(cell(c.name))
 		}
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// unservedText says why the store is ruled out.
-func unservedText(pl *plan.Planner) string {
+// explainRuledOutStore says why the store is ruled out.
+func explainRuledOutStore(pl *plan.Planner) string {
 	text := fmt.Sprintf("%s cannot serve this application, which depends on %s (application.features).",
 		pl.Store.ID().Title(), requirements.Join(store.Unserved(pl.Store, pl.Req)))
 	if s := pl.TodayStore; s != nil && len(store.Unserved(s, pl.Req)) == 0 {
@@ -63,7 +63,7 @@ func observationWarnings(pl *plan.Planner) (list []planfile.Note) {
 // migrationWarnings names the guarantees of today's cluster that the recommended one changes.
 func migrationWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	t, title := &pl.Today, pl.Store.ID().Title()
-	changes := deployment(pl, best).Changes
+	changes := deploymentWithoutCluster(pl, best).Changes
 	if s := pl.TodayStore; s != nil && t.Copies > 1 && s.Traits().Replication.Sync && !pl.Store.Traits().Replication.Sync {
 		changes = append(changes, "today a write waits for its replicas, but the planned replication is asynchronous: a failover can lose acknowledged writes")
 	}

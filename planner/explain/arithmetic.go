@@ -38,7 +38,7 @@ func Arithmetic(pl *plan.Planner, c *plan.Choice) []string {
 		return nil
 	}
 	head := fmt.Sprintf("Calculation of %s%s, for the busiest node, with every input at its median:",
-		resource.Name(), stateText(pl, state, resource))
+		resource.Name(), describeState(pl, state, resource))
 	return append([]string{head}, w.Lines...)
 }
 
@@ -48,7 +48,7 @@ func Calculate(s *plan.Shape, state planfile.State, resource planfile.Resource, 
 	if resource == planfile.Packets && !math.IsInf(k.Packets, 0) {
 		w, limit := Calculation{}, k.Packets*d.Limits.Network
 		w.addLine("one packet in each direction for each batch of requests%s; limit: %s a second x %.3g",
-			ifReplicated(d, " or replica writes"), display.Number(k.Packets), d.Limits.Network)
+			formatIfReplicated(d, " or replica writes"), display.Number(k.Packets), d.Limits.Network)
 		w.setQuotient(l.Use[state][resource]*limit, limit, display.Number)
 		return w
 	}
@@ -89,7 +89,7 @@ func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resour
 	serve, take := d.Work(sp)
 	switch resource {
 	case planfile.IndexMemory, planfile.Memory:
-		replica := ifReplicated(d, "one replica of ")
+		replica := formatIfReplicated(d, "one replica of ")
 		w.addLine("%sthe index: %s records of %.3g bytes = %s",
 			replica, display.Number(d.Records), d.Index/d.Records, display.Bytes(d.Index))
 		need, empty := sp.Stored*d.Index+k.Empty, display.Bytes(k.Empty)
@@ -100,7 +100,7 @@ func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resour
 				empty = display.Bytes(d.ConnectionMemory) + " for connections and " + empty
 			}
 		}
-		w.addLine("%s, plus %s of overhead: %s", storedText(sp, d), empty, display.Bytes(need))
+		w.addLine("%s, plus %s of overhead: %s", describeStoredShare(sp, d), empty, display.Bytes(need))
 		w.addLine("limit: (%s - %s for the system) x %.3g", display.Bytes(k.RAM), display.Bytes(d.Limits.Reserve), d.Limits.Memory)
 		w.setQuotient(need, (k.RAM-d.Limits.Reserve)*d.Limits.Memory, display.Bytes)
 	case planfile.DeviceBytes:
@@ -108,7 +108,7 @@ func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resour
 		if limit == 0 {
 			limit = model.FillReserve * model.MaxFill(model.MaxMark)
 		}
-		w.addLine("one replica on devices: %s; %s holds %.4g of it", display.Bytes(d.Flash), extremeNode("fullest", sp), sp.Stored)
+		w.addLine("one replica on devices: %s; %s holds %.4g of it", display.Bytes(d.Flash), describeExtremeNode("fullest", sp), sp.Stored)
 		w.addLine("limit: %s x %.3g, which leaves space for defragmentation", display.Bytes(k.Device), limit)
 		w.setQuotient(sp.Stored*d.Flash, k.Device*limit, display.Bytes)
 	case planfile.DeviceIOPS, planfile.DeviceBandwidth:
@@ -177,18 +177,18 @@ func (w *Calculation) addCPULines(s *plan.Shape, sp *plan.Spread, moves float64,
 	replica := max(take-serve, 0)
 	c, moved := d.NodeCPU(s.Layout, serve, take, k), moves*plan.PerMigratedByte(d, k)
 	cores := func(v float64) string { return fmt.Sprintf("%.3g cores", v) }
-	w.addLine("%s", servedText(sp, serve))
+	w.addLine("%s", describeServedShare(sp, serve))
 	w.addLine("%s reads a second at %.3g us = %s",
 		display.Number(d.Reads*serve), (k.ReadCPU+d.FlashReads/max(d.Reads, 1e-9)*k.DeviceCPU)*1e6, cores(c.Reads))
 	w.addLine("%s writes at %.3g us = %s%s", display.Number(d.Writes*serve), k.WriteCPU*1e6, cores(c.Writes),
-		ifReplicated(d, ", and %s replica writes at %.3g us = %s", display.Number(d.Writes*replica), k.ReplicaCPU*1e6, cores(c.Replicas)))
+		formatIfReplicated(d, ", and %s replica writes at %.3g us = %s", display.Number(d.Writes*replica), k.ReplicaCPU*1e6, cores(c.Replicas)))
 	if b := &k.Batch; b.Client > 0 {
-		replicaBatches := ifReplicated(d, " and %s replica batches at %.3g us", display.Number(c.Count.Replica), b.Replica*1e6)
+		replicaBatches := formatIfReplicated(d, " and %s replica batches at %.3g us", display.Number(c.Count.Replica), b.Replica*1e6)
 		w.addLine("%s client batches at %.3g us%s = %s; wake-ups and idle work = %s",
 			display.Number(c.Count.Client), b.Client*1e6, replicaBatches, cores(c.Batches), cores(c.Waking))
 	}
 	w.addLine("%s of record data a second = %s%s",
-		display.Bytes(d.ReadBytes*serve+d.WriteBytes*take), cores(c.Data), ifReplicated(d, "; the rebuild = %s", cores(moved)))
+		display.Bytes(d.ReadBytes*serve+d.WriteBytes*take), cores(c.Data), formatIfReplicated(d, "; the rebuild = %s", cores(moved)))
 	if c.Shipping > 0 {
 		w.addLine("%s a second shipped to %s = %s",
 			display.Bytes(serve*d.Ships*d.Linked.Bytes), display.Plural(int(d.Ships), "other cluster"), cores(c.Shipping))
@@ -203,9 +203,9 @@ func (w *Calculation) addNetworkLines(s *plan.Shape, sp *plan.Spread, moves floa
 	write := d.WriteBytes + d.Writes*k.RequestBytes
 	out := serve * (d.ReadBytes + (d.Reads+d.Writes)*k.RequestBytes + copies*write + d.Ships*d.Linked.Bytes)
 	in := serve*(d.Reads+d.Writes)*k.RequestBytes + take*write
-	w.addLine("%s and receives %s", servedText(sp, serve), shareOfAll(take, "writes", sp))
+	w.addLine("%s and receives %s", describeServedShare(sp, serve), shareOfAll(take, "writes", sp))
 	w.addLine("out: responses%s = %s a second; in: %s",
-		ifReplicated(d, ", and each write to %.0f other replicas and %.0f other clusters", copies, d.Ships), display.Bytes(out), display.Bytes(in))
+		formatIfReplicated(d, ", and each write to %.0f other replicas and %.0f other clusters", copies, d.Ships), display.Bytes(out), display.Bytes(in))
 	if moves > 0 {
 		w.addLine("the rebuild: %s a second", display.Bytes(moves))
 	}
@@ -213,36 +213,36 @@ func (w *Calculation) addNetworkLines(s *plan.Shape, sp *plan.Spread, moves floa
 	w.setQuotient(max(in, out)+moves, k.Network*d.Limits.Network, func(v float64) string { return display.Bytes(v) + "/s" })
 }
 
-// ifReplicated formats a phrase about replicas. It returns "" for a store that has none.
-func ifReplicated(d *plan.Demand, format string, args ...any) string {
+// formatIfReplicated formats a phrase about replicas. It returns "" for a store that has none.
+func formatIfReplicated(d *plan.Demand, format string, args ...any) string {
 	if !store.Replicates(d.Store) {
 		return ""
 	}
 	return fmt.Sprintf(format, args...)
 }
 
-// extremeNode names the node that a calculation describes, such as "the fullest of 3 nodes".
-func extremeNode(superlative string, sp *plan.Spread) string {
+// describeExtremeNode names the node that a calculation describes, such as "the fullest of 3 nodes".
+func describeExtremeNode(superlative string, sp *plan.Spread) string {
 	if sp.Alive == 1 {
 		return "the only node"
 	}
 	return fmt.Sprintf("the %s of %d nodes", superlative, sp.Alive)
 }
 
-// storedText says how much of the data the fullest node holds.
-func storedText(sp *plan.Spread, d *plan.Demand) string {
+// describeStoredShare says how much of the data the fullest node holds.
+func describeStoredShare(sp *plan.Spread, d *plan.Demand) string {
 	share := fmt.Sprintf("%.4g of the data", sp.Stored)
 	if sp.Alive == 1 && sp.Stored == 1 {
 		share = "all of the data"
 	} else if store.Replicates(d.Store) {
 		share = fmt.Sprintf("%.4g of a replica", sp.Stored)
 	}
-	return extremeNode("fullest", sp) + " holds " + share
+	return describeExtremeNode("fullest", sp) + " holds " + share
 }
 
-// servedText says how many of the operations the busiest node serves.
-func servedText(sp *plan.Spread, share float64) string {
-	return extremeNode("busiest", sp) + " serves " + shareOfAll(share, "operations", sp)
+// describeServedShare says how many of the operations the busiest node serves.
+func describeServedShare(sp *plan.Spread, share float64) string {
+	return describeExtremeNode("busiest", sp) + " serves " + shareOfAll(share, "operations", sp)
 }
 
 // shareOfAll formats a node's share of a kind of work, such as "0.25 of all writes".

@@ -95,7 +95,7 @@ func addClientAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 		add(mo.UsesDefault("batch_cpu_us"), batch, mo.BatchCPU)
 		add(mo.UsesDefault("wake_cpu_us"), wake, mo.WakeCPU)
 	}
-	count, noun := connectionCount(r.Connections), "client connections"
+	count, noun := formatConnectionCount(r.Connections), "client connections"
 	if count == "1" {
 		noun = "client connection"
 	}
@@ -158,12 +158,12 @@ func addPriceAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string
 			t.Provider, p.CrossZone, p.CrossRegion, p.Source, p.Date)
 	}
 	if c.Layout.Racks > 1 && c.Traffic > 0 {
-		add(true, "clients are spread evenly over the zones and %s; an update carries the whole record", describeReads(pl, c))
+		add(true, "clients are spread evenly over the zones and %s; an update carries the whole record", describeReadRouting(pl, c))
 	}
 }
 
-// describeReads says where clients send their operations, and what reads from their own zone save.
-func describeReads(pl *plan.Planner, c *plan.Choice) string {
+// describeReadRouting says where clients send their operations, and what reads from their own zone save.
+func describeReadRouting(pl *plan.Planner, c *plan.Choice) string {
 	const masters = "send each operation to the partition's master"
 	k := pl.MedianMachine(c.Kind)
 	saving := pl.Base.Transfer(&pl.Base.Stated, c.Layout, &k).Avoidable * k.ZonePrice

@@ -15,7 +15,7 @@ import (
 
 // writeCost writes the cost section of the summary.
 func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []plan.Choice) {
-	s.addf("%s.", totalText(pl, &choices[0]))
+	s.addf("%s.", describeTotalCost(pl, &choices[0]))
 	if len(p.CostItems) > 1 {
 		for _, item := range p.CostItems {
 			s.addf("%s: $%s (%s).", item.Name, display.Thousands(item.USDPerMonth), item.Basis)
@@ -23,8 +23,8 @@ func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []
 	}
 	s.add(planfile.CodeDetail, "Not included: "+strings.Join(p.CostExcluded, "; ")+".")
 	s.addf("%s", unpricedTypesText(pl, choices))
-	s.addf("%s", cheapestText(pl, p, &choices[0]))
-	s.addf("%s", providersText(p))
+	s.addf("%s", describeCheapest(pl, p, &choices[0]))
+	s.addf("%s", describeOtherProviders(p))
 	s.addf("%s", Managed(p))
 	if p.Instead != nil {
 		s.addf("%s", p.Instead.Text)
@@ -33,7 +33,7 @@ func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []
 	s.add(planfile.CodeDetail, largerMachinesText(choices))
 }
 
-func totalText(pl *plan.Planner, c *plan.Choice) string {
+func describeTotalCost(pl *plan.Planner, c *plan.Choice) string {
 	contract := priceTypeSuffixes[pl.Req.Price]
 	if math.IsNaN(c.Total()) {
 		text := "The price is unknown" + contract
@@ -184,7 +184,7 @@ func Volume(v *catalog.Volume) string {
 
 // Exclusions lists the costs that the bill of a choice does not include.
 func Exclusions(pl *plan.Planner, c *plan.Choice) []string {
-	list := deployment(pl, c).Excluded
+	list := deploymentWithoutCluster(pl, c).Excluded
 	cloud, own := c.Kind.Traffic() != nil, &pl.Req.Traffic
 	switch zoned := c.Layout.Racks > 1; {
 	case zoned && !cloud && own.CrossZone == nil:

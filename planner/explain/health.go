@@ -18,7 +18,7 @@ const goodHitRatio = 0.95
 // headroom. On return, it holds all findings. memory may be nil.
 func Health(h *planfile.Headroom, r *requirements.Requirements, memory *planfile.MemoryBudget) {
 	x := h.Health
-	list := []string{statusText(h, &r.Today), forecastText(x, &r.Today), h.Text, cacheText(x)}
+	list := []string{statusText(h, &r.Today), forecastText(x, &r.Today), h.Text, describeCache(x)}
 	x.Findings = slices.DeleteFunc(list, func(text string) bool { return text == "" })
 	x.Advice = slices.Concat(faultAdvice(x, r), capacityAdvice(h, r), memoryAdvice(memory), cacheAdvice(x, r))
 	if len(x.Advice) == 0 && x.Status == planfile.Sound {
@@ -89,7 +89,7 @@ func forecastText(x *planfile.Health, t *requirements.Today) string {
 	return text
 }
 
-func cacheText(x *planfile.Health) string {
+func describeCache(x *planfile.Health) string {
 	switch {
 	case x.HitRatio != nil && x.Cache:
 		return fmt.Sprintf("The hit ratio is %s, with %s evictions a second.",

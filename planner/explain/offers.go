@@ -50,8 +50,8 @@ func whyRecommended(pl *plan.Planner, p *planfile.Plan) string {
 	return fmt.Sprintf("It is within %s of the cheapest option%s, and meets", display.Percent(plan.CloseCost), where)
 }
 
-// cheapestText names the cheapest option, and why another one is recommended.
-func cheapestText(pl *plan.Planner, p *planfile.Plan, c *plan.Choice) string {
+// describeCheapest names the cheapest option, and why another one is recommended.
+func describeCheapest(pl *plan.Planner, p *planfile.Plan, c *plan.Choice) string {
 	o := p.Cheapest
 	if o == nil {
 		return ""
@@ -69,8 +69,8 @@ func cheapestText(pl *plan.Planner, p *planfile.Plan, c *plan.Choice) string {
 	return fmt.Sprintf("Lowest cost: %s. The recommendation has %s.", text, why)
 }
 
-// providersText puts the best clusters of the other providers beside the recommendation.
-func providersText(p *planfile.Plan) string {
+// describeOtherProviders puts the best clusters of the other providers beside the recommendation.
+func describeOtherProviders(p *planfile.Plan) string {
 	var parts []string
 	for i := range p.Providers {
 		if o := &p.Providers[i]; o.Provider != p.Best().Provider && o.Provider != "" {
@@ -166,10 +166,10 @@ func addMachineAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, stri
 	if t.Machine() != pl.Model.Host.Type {
 		from := "a core of " + catalog.ReferenceProcessor + ", which the default costs are for"
 		if host.VCPU > 0 {
-			from = "a vCPU of the measured machine (" + speedText(host.Processor, host.VCPU, !host.Unknown) + ")"
+			from = "a vCPU of the measured machine (" + describeProcessorSpeed(host.Processor, host.VCPU, !host.Unknown) + ")"
 		}
 		add(true, "a vCPU of %s (%s) takes %v times the CPU time of %s",
-			t.Machine(), speedText(t.Processor, t.VCPUSpeed(), t.KnownSpeed()), formatTriple(plan.Transfer(pl.Model, t)), from)
+			t.Machine(), describeProcessorSpeed(t.Processor, t.VCPUSpeed(), t.KnownSpeed()), formatTriple(plan.Transfer(pl.Model, t)), from)
 		if host.VCPU > 0 && !host.Listed {
 			add(true, "each vCPU of the measured machine is taken to be a whole core; name its type with --type when you measure")
 		}
@@ -184,7 +184,7 @@ func addMachineAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, stri
 	}
 }
 
-func speedText(processor string, speed float64, known bool) string {
+func describeProcessorSpeed(processor string, speed float64, known bool) string {
 	switch {
 	case !known:
 		return "unknown speed"

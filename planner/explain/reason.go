@@ -38,7 +38,7 @@ func Reason(pl *plan.Planner, c *plan.Choice) string {
 		cause := overLimitText(pl, &c.Loads)
 		if r.Rule == planfile.RuleImprobable {
 			cause = fmt.Sprintf("%s, mostly because of %s%s",
-				lowProbabilityText(c.Probability, pl.Req.Probability), r.Resource.Name(), stateText(pl, r.State, r.Resource))
+				lowProbabilityText(c.Probability, pl.Req.Probability), r.Resource.Name(), describeState(pl, r.State, r.Resource))
 		}
 		return fmt.Sprintf("%s; with %s, %s", none, Nodes(c.Layout.Nodes), cause)
 	}
@@ -77,7 +77,7 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 		return fmt.Sprintf("XDR to %s ships %.3g MB/s at the peak, and the link carries %.3g: raise xdr.link",
 			display.Plural(plan.XDRTargets(pl.Req), "cluster"), need/1e6, link/1e6)
 	case planfile.RuleRoundTrips, planfile.RuleIdleLatency:
-		return tooSlowText(pl, r)
+		return explainTooSlow(pl, r)
 	case planfile.RuleNoDevice:
 		return "it has no local device and no known limits for network disks, and a namespace is on flash"
 	case planfile.RuleUnknownDevice:
@@ -90,8 +90,8 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 	return string(r.Rule)
 }
 
-// tooSlowText explains a latency target that no number of nodes can meet.
-func tooSlowText(pl *plan.Planner, r plan.Reason) string {
+// explainTooSlow explains a latency target that no number of nodes can meet.
+func explainTooSlow(pl *plan.Planner, r plan.Reason) string {
 	op := "read"
 	detail := ""
 	latency := display.Millis(r.Value * 1e3)
@@ -149,7 +149,7 @@ func WhyNotFewer(pl *plan.Planner, c *plan.Choice) string {
 	default:
 		return fmt.Sprintf("with %s, %s. In most failing cases, %s exceeds its limit%s, typically by %s",
 			Nodes(f.Nodes), lowProbabilityText(f.P, pl.Req.Probability), f.Resource.Name(),
-			stateText(pl, f.State, f.Resource), display.Percent(f.Use-1))
+			describeState(pl, f.State, f.Resource), display.Percent(f.Use-1))
 	}
 }
 
@@ -191,9 +191,9 @@ func lowProbabilityText(share, required float64) string {
 	return fmt.Sprintf("the probability of meeting the requirements is only %s (required: %s)", a, b)
 }
 
-// stateText describes a state, with a leading space. It is empty for resources that do not depend on
+// describeState describes a state, with a leading space. It is empty for resources that do not depend on
 // the state.
-func stateText(pl *plan.Planner, state planfile.State, resource planfile.Resource) string {
+func describeState(pl *plan.Planner, state planfile.State, resource planfile.Resource) string {
 	switch resource {
 	case planfile.Endurance, planfile.Durability, planfile.Availability, planfile.Cost:
 		return ""
@@ -220,13 +220,13 @@ func utilizationText(pl *plan.Planner, state planfile.State, resource planfile.R
 	of := fmt.Sprintf("at %s of its limit", display.Percent(use))
 	switch {
 	case resource == planfile.Redundant:
-		return "some data is unavailable" + stateText(pl, state, resource)
+		return "some data is unavailable" + describeState(pl, state, resource)
 	case math.IsInf(use, 0):
 		of = "needed, but the machine has none available"
 	case use >= 10:
 		of = fmt.Sprintf("at %.3g times its limit", use)
 	}
-	return fmt.Sprintf("%s is %s%s", resource.Name(), of, stateText(pl, state, resource))
+	return fmt.Sprintf("%s is %s%s", resource.Name(), of, describeState(pl, state, resource))
 }
 
 // maxNamedResources is the number of exceeded resources that a sentence names.

@@ -32,7 +32,7 @@ func TestTheNearestMissIsTheOneThatFailsLeast(t *testing.T) {
 
 func TestShardsSynchronizeInsteadOfRebuilding(t *testing.T) {
 	pl := &plan.Planner{Inputs: &plan.Inputs{Req: &requirements.Requirements{}, Store: valkey.New("")}}
-	if got := stateText(pl, planfile.NodesLostMigrating, planfile.Memory); !strings.HasSuffix(got, "during the full synchronization") {
+	if got := describeState(pl, planfile.NodesLostMigrating, planfile.Memory); !strings.HasSuffix(got, "during the full synchronization") {
 		t.Error(got)
 	}
 }

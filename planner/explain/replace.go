@@ -21,7 +21,7 @@ func ReplacementSteps(r *planfile.Replacement) []string {
 		list = append(list, fmt.Sprintf("%d x %s are already too few: they can carry %s of the load.",
 			r.From.Nodes, r.From.Type, display.Percent(*r.Steps[0].Times)))
 	}
-	list = append(list, addMachinesText(r))
+	list = append(list, adviceToAddMachines(r))
 	left := r.From.Nodes // the fewest old machines that can remain
 	for _, x := range r.Steps {
 		if x.New == r.To.Nodes && x.Old > 0 && x.Enough() {
@@ -45,9 +45,9 @@ func ReplacementSteps(r *planfile.Replacement) []string {
 	return list
 }
 
-// addMachinesText describes how to add the new machines. If adding only a few would overload them, enough of
+// adviceToAddMachines describes how to add the new machines. If adding only a few would overload them, enough of
 // them must start together.
-func addMachinesText(r *planfile.Replacement) string {
+func adviceToAddMachines(r *planfile.Replacement) string {
 	minCapacity := min(1-plan.Tolerance, planfile.OrInf(r.Steps[0].Times))
 	together := 0 // the new machines that must start at once
 	for i, x := range r.Steps[1:] {

@@ -21,8 +21,8 @@ func Deploy(pl *plan.Planner, c *plan.Choice) (store.Deployment, *store.Cluster)
 	return pl.Store.Deploy(cluster), cluster
 }
 
-// deployment is Deploy without the cluster.
-func deployment(pl *plan.Planner, c *plan.Choice) store.Deployment {
+// deploymentWithoutCluster is Deploy without the cluster.
+func deploymentWithoutCluster(pl *plan.Planner, c *plan.Choice) store.Deployment {
 	d, _ := Deploy(pl, c)
 	return d
 }

@@ -37,7 +37,7 @@ func Summarize(pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) {
 	case p.Answer != nil:
 		writeFeasiblePlan(pl, s, p, choices)
 	case len(p.Unserved) > 0:
-		s.addf("%s", unservedText(pl))
+		s.addf("%s", explainRuledOutStore(pl))
 	default:
 		s.addf("%s", strings.Join(append(pl.Store.Topology().Obstacles(pl.Req), whyNoRecommendation(p, choices)), " "))
 		if len(choices) > 0 {
@@ -145,7 +145,7 @@ func sensitivities(p *planfile.Plan) []string {
 	if len(p.Tornado) > 0 {
 		t := p.Tornado[0]
 		list = append(list, fmt.Sprintf("The result is most sensitive to %s: %s at its p10 and %s at its p90, with all other inputs at their medians",
-			t.Input, nodesOrNone(t.P10), nodesOrNone(t.P90)))
+			t.Input, formatNodesOrNone(t.P10), formatNodesOrNone(t.P90)))
 	}
 	if text := Growth(p); text != "" {
 		list = append(list, text)
@@ -192,7 +192,7 @@ func writeRecovery(pl *plan.Planner, s *summaryBuilder, c *plan.Choice, words to
 		}))
 	}
 	s.addf("%s", fillDelayText(&pl.Base, copies))
-	for _, text := range deployment(pl, c).Failover {
+	for _, text := range deploymentWithoutCluster(pl, c).Failover {
 		s.addf("%s", text)
 	}
 	if c.Loads.MTTDL > 0 {
@@ -220,7 +220,7 @@ func defaultEstimateSuffix(yes bool) string {
 	return ""
 }
 
-func nodesOrNone(n int) string {
+func formatNodesOrNone(n int) string {
 	if n == 0 {
 		return "no feasible cluster"
 	}

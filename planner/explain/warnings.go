@@ -47,7 +47,7 @@ func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	if best == nil {
 		return list
 	}
-	list = append(list, planfile.Notes(planfile.CodeStore, deployment(pl, best).Warnings...)...)
+	list = append(list, planfile.Notes(planfile.CodeStore, deploymentWithoutCluster(pl, best).Warnings...)...)
 	list = append(list, planfile.Notes(planfile.CodeStore, serviceCaveats(pl.Store, best.Offer())...)...)
 	list = append(list, migrationWarnings(pl, best)...)
 	if use := pl.UseWithStalls(best); use > 1+plan.Tolerance && !math.IsInf(use, 0) {
@@ -69,7 +69,7 @@ func Untested(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 			"each of the %d sites runs the planned cluster with all data, replicated by XDR; verify does not test this", sites))
 	}
 	if pl.Req.Linked() {
-		list = append(list, planfile.Note{Code: planfile.CodeXDR, Text: xdrText(pl)})
+		list = append(list, planfile.Note{Code: planfile.CodeXDR, Text: describeXDRCost(pl)})
 	}
 	if limit := pl.Store.Traits().Limits.Nodes; best != nil && limit > 0 && best.Layout.Nodes > limit {
 		list = append(list, planfile.Notef(planfile.CodeClusterSize,
@@ -79,8 +79,8 @@ func Untested(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	return list
 }
 
-// xdrText describes the network traffic and CPU time of XDR.
-func xdrText(pl *plan.Planner) string {
+// describeXDRCost describes the network traffic and CPU time of XDR.
+func describeXDRCost(pl *plan.Planner) string {
 	need, link := pl.Shipped()
 	text := fmt.Sprintf("XDR to %s ships %.3g MB/s at the peak", display.Plural(plan.XDRTargets(pl.Req), "cluster"), need/1e6)
 	if link > need {
@@ -100,7 +100,7 @@ func Conditions(pl *plan.Planner) string {
 	r, mo := pl.Req, pl.Model
 	clients := "clients that batch as in the model's runs"
 	if mo.Batching() {
-		clients = fmt.Sprintf("%s, a pipeline depth of %v", Counted(connectionCount(r.Connections), "connections per server"), r.Pipeline)
+		clients = fmt.Sprintf("%s, a pipeline depth of %v", Counted(formatConnectionCount(r.Connections), "connections per server"), r.Pipeline)
 	}
 	scaling := "linear scaling"
 	if mo.ScaleNodes > 0 {
@@ -130,8 +130,8 @@ func Conditions(pl *plan.Planner) string {
 	return text
 }
 
-// connectionCount formats a number of connections, or its range, without an exponent.
-func connectionCount(t model.Triple) string {
+// formatConnectionCount formats a number of connections, or its range, without an exponent.
+func formatConnectionCount(t model.Triple) string {
 	if t.Uncertain() {
 		return fmt.Sprintf("[%.0f, %.0f, %.0f]", t.P10, t.P50, t.P90)
 	}

@@ -76,7 +76,7 @@ func (f *fitter) fitNetworkBytes() {
 	best := 0
 	for _, o := range f.cpuRuns {
 		rank := 0
-		for _, preferred := range []bool{o.valueBytes <= 1024, o.clients.Pipeline < 2, o.saturated} {
+		for _, preferred := range []bool{o.valueBytes <= 1024, o.clients.Pipeline < 2, o.isSaturated} {
 			rank *= 2
 			if preferred {
 				rank++

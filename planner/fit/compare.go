@@ -16,8 +16,8 @@ func (f *fitter) fitRebuildAndFailover() {
 	var bytes, records, gaps []float64
 	brief, throttled := 0, 0
 	for _, o := range f.observations {
-		brief += o.shortRebuilds
-		throttled += o.throttledRebuilds
+		brief += o.numShortRebuilds
+		throttled += o.numThrottledRebuilds
 		body, err := model.Record{Value: int(math.Round(o.valueBytes))}.BodyBytes()
 		if err != nil {
 			continue
@@ -161,16 +161,16 @@ func rSquared(g *regression, known []*observation) *float64 {
 // short to reach its steady state.
 const maxComparedUtilization = 0.8
 
-// maxOthersBusy is the highest share of a machine that other programs may use in a run whose
+// maxOtherProcessShare is the highest share of a machine that other programs may use in a run whose
 // percentiles are compared.
-const maxOthersBusy = 0.25
+const maxOtherProcessShare = 0.25
 
 // compareLatency predicts the latency of a run's reads from the idle latency and the wait for a CPU. It
 // returns the relative errors of the mean and the p99. It returns nil if the run is unsuitable, or
 // is the source of the idle latency.
 func (f *fitter) compareLatency(o *observation, fit *RunFit) *[2]float64 {
-	h := o.response[readKind]
-	if o.device != nil || o.saturated || o.lowerBound || o.utilization > maxComparedUtilization {
+	h := o.responseHistograms[readKind]
+	if o.device != nil || o.isSaturated || o.isLowerBound || o.utilization > maxComparedUtilization {
 		return nil
 	}
 	if h == nil || h.TotalCount() < minDistSamples || f.model.Read.IsZero() || !(o.usedCores > 0) || o.clientRate <= 0 {
@@ -182,7 +182,7 @@ func (f *fitter) compareLatency(o *observation, fit *RunFit) *[2]float64 {
 		servers = max(o.env.Cores, 1)
 		busy = o.usedCores + o.generatorCores
 		rate = o.clientRate
-		if o.hostUtilization-busy/float64(servers) > maxOthersBusy {
+		if o.hostUtilization-busy/float64(servers) > maxOtherProcessShare {
 			return nil
 		}
 	}

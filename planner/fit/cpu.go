@@ -35,20 +35,20 @@ var termFields = []string{"read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_
 	"batch_cpu_us", "replica_batch_cpu_us", "wake_cpu_us", "replica_wake_cpu_us"}
 
 const (
-	// defaultNoise is the relative error of one run's CPU time, until there are enough runs
-	// to estimate it. minNoise bounds the estimate, because a close fit of few runs is chance.
-	defaultNoise = 0.08
-	minNoise     = 0.02
-	// identifiedShare is how much runs with minNoise must narrow a term's prior for the term to count as measured.
+	// defaultRelativeNoise is the relative error of one run's CPU time, until there are enough runs
+	// to estimate it. minRelativeNoise bounds the estimate, because a close fit of few runs is chance.
+	defaultRelativeNoise = 0.08
+	minRelativeNoise     = 0.02
+	// identifiedShare is how much runs with minRelativeNoise must narrow a term's prior for the term to count as measured.
 	// Terms that occur only in a fixed ratio are not narrowed that much.
 	identifiedShare = 0.25
 	z90             = 1.2815515655446004
 	// minShareOfPrior keeps a cost above zero, as a share of its prior's p10.
 	minShareOfPrior = 0.1
 
-	// minCores is the CPU use per node below which idle work and the status requests of the
+	// minCoresPerNode is the CPU use per node below which idle work and the status requests of the
 	// run itself outweigh the requests.
-	minCores = 0.02
+	minCoresPerNode = 0.02
 	// maxSchedulingLagMS is the highest observation.schedulingLagMS of a run that is used.
 	maxSchedulingLagMS = 10
 	// minDeviceRate is the rate per node below which a device, not the CPU, limits a closed loop.
@@ -71,15 +71,15 @@ func cpuPriors(runs []*observation) [numTerms]model.Triple {
 
 func priorSD(p model.Triple) float64 { return (p.P90 - p.P10) / (2 * z90) }
 
-// features returns the work of a run's nodes per second, by term.
-func (o *observation) features() [numTerms]float64 {
+// workPerTerm returns the work of a run's nodes per second, by term.
+func (o *observation) workPerTerm() [numTerms]float64 {
 	replicas, kib := o.writeRate*float64(o.copies-1), o.valueBytes/1024
 	x := [numTerms]float64{readTerm: o.readRate, writeTerm: o.writeRate, replicaTerm: replicas,
 		kibTerm: (o.readRate + o.writeRate + replicas) * kib, replicaKiBTerm: replicas * kib, idleTerm: float64(o.nodes)}
 	if o.device != nil {
 		x[deviceReadTerm], x[deviceWriteTerm] = o.readRate*min(o.readsPerGet, 1), o.writeRate+replicas
 	}
-	primaries := float64(o.primaries())
+	primaries := float64(o.numPrimaries())
 	threads := max(o.nodeCores, 1)
 	tester := o.store.Topology()
 	t := model.Traffic{
@@ -96,16 +96,16 @@ func (o *observation) features() [numTerms]float64 {
 	return x
 }
 
-// cpuRuns returns the runs that show the CPU costs. It omits runs on emulated devices, because their CPU time includes
+// selectCPURuns returns the runs that show the CPU costs. It omits runs on emulated devices, because their CPU time includes
 // the emulator's, and runs whose requests were sent in bursts.
-func cpuRuns(seen []*observation) []*observation {
+func selectCPURuns(seen []*observation) []*observation {
 	return slices.DeleteFunc(slices.Clone(seen), func(o *observation) bool {
 		rate := o.clientRate / float64(o.nodes)
-		if o.saturated && o.sharedHost { // the nodes may share one core and one device
+		if o.isSaturated && o.sharedHost { // the nodes may share one core and one device
 			rate = o.clientRate
 		}
-		byDevice := o.device != nil && (o.device.Profile != "" || o.saturated && rate < minDeviceRate)
-		return !(o.usedCores/float64(o.nodes) >= minCores) || o.schedulingLagMS > maxSchedulingLagMS || byDevice
+		byDevice := o.device != nil && (o.device.Profile != "" || o.isSaturated && rate < minDeviceRate)
+		return !(o.usedCores/float64(o.nodes) >= minCoresPerNode) || o.schedulingLagMS > maxSchedulingLagMS || byDevice
 	})
 }
 
@@ -119,7 +119,7 @@ type regression struct {
 // predict returns the cores that a run's nodes use together.
 func (g *regression) predict(o *observation) float64 {
 	sum := 0.0
-	for i, v := range o.features() {
+	for i, v := range o.workPerTerm() {
 		sum += v * g.mean[i]
 	}
 	return sum / 1e6
@@ -135,7 +135,7 @@ func regress(runs []*observation, priors [numTerms]model.Triple, sd func(*observ
 		b.SetVec(i, p.P50/priorSD(p))
 	}
 	for _, o := range runs {
-		x, sd := o.features(), sd(o)
+		x, sd := o.workPerTerm(), sd(o)
 		for i := range x {
 			x[i] *= priorSD(priors[i]) / (sd * 1e6)
 		}
@@ -210,7 +210,7 @@ func identifiedTerms(runs []*observation) (known [numTerms]bool) {
 	for _, i := range batchTerms {
 		given[i] = model.Point(priors[i].P50).Widen(1e-3)
 	}
-	free, fixed := regress(runs, priors, relativeErrorSD(minNoise)), regress(runs, given, relativeErrorSD(minNoise))
+	free, fixed := regress(runs, priors, relativeErrorSD(minRelativeNoise)), regress(runs, given, relativeErrorSD(minRelativeNoise))
 	for i, p := range priors {
 		known[i] = fixed.sd[i] < identifiedShare*priorSD(p)
 	}
@@ -222,7 +222,7 @@ func identifiedTerms(runs []*observation) (known [numTerms]bool) {
 
 // fitCPU fits the CPU costs of operations and batches.
 func (f *fitter) fitCPU() {
-	f.cpuRuns = cpuRuns(f.observations)
+	f.cpuRuns = selectCPURuns(f.observations)
 	known := identifiedTerms(f.cpuRuns)
 	if len(f.cpuRuns) > 0 {
 		f.cpuFit = regressRobust(f.cpuRuns, estimateNoise(f.cpuRuns, known))
@@ -266,15 +266,15 @@ func estimateNoise(runs []*observation, known [numTerms]bool) float64 {
 		}
 	}
 	if free < 2 {
-		return defaultNoise
+		return defaultRelativeNoise
 	}
 	// The median is not moved by an outlier. For normal errors it is 0.6745 standard deviations.
-	g := regressRobust(runs, defaultNoise)
+	g := regressRobust(runs, defaultRelativeNoise)
 	var errs []float64
 	for _, o := range runs {
 		errs = append(errs, math.Abs(g.predict(o)/o.usedCores-1))
 	}
-	return max(median(errs)/0.6745*math.Sqrt(float64(len(runs))/float64(free)), minNoise)
+	return max(median(errs)/0.6745*math.Sqrt(float64(len(runs))/float64(free)), minRelativeNoise)
 }
 
 // crossValidate predicts runs from the other runs, where those identify the same terms. It leaves out
@@ -288,7 +288,7 @@ func crossValidate(runs []*observation) map[string]float64 {
 		if !all[readTerm] && !all[writeTerm] || identifiedTerms(rest) != all {
 			return
 		}
-		g := regressRobust(rest, defaultNoise)
+		g := regressRobust(rest, defaultRelativeNoise)
 		for _, o := range runs {
 			if left(o) {
 				errs[o.id] = g.predict(o)/o.usedCores - 1

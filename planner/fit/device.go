@@ -108,8 +108,10 @@ func deviceFromProfile(ref string) (name string, d model.Device, err error) {
 	return p.Name, d, nil
 }
 
-// deviceFromRuns describes the device of the runs. An emulated device is its profile. A real one
-// is the given profile, raised to the rates that the nodes reached, or else those rates.
+// deviceFromRuns returns the model of the device that the runs used. d is the device's profile, or
+// zero if none was given. An emulated device is described by its profile alone. For a real device,
+// the read limits of d are raised to the highest rates that the nodes reached; without a profile,
+// the whole model is derived from the runs.
 func deviceFromRuns(runs []*observation, d model.Device) (model.Device, error) {
 	if spec := runs[0].device; spec.Profile != "" {
 		var err error
@@ -136,9 +138,9 @@ func deviceFromRuns(runs []*observation, d model.Device) (model.Device, error) {
 		return d, nil
 	case d.Channels == 0 && top == nil:
 		return d, errors.New("its runs were served from memory; use more records")
-	case d.Channels == 0 && !top.saturated && top.utilization < saturatedUtilization:
+	case d.Channels == 0 && !top.isSaturated && top.utilization < saturatedUtilization:
 		return d, errors.New("no run saturated it, so its limits are unknown; run with --closed 128, or a matrix with --slo")
-	case d.Channels == 0 && top.lowerBound:
+	case d.Channels == 0 && top.isLowerBound:
 		return d, errors.New("the test rig limited its fastest run, so its limits are unknown; measure it with headroom-loadgen device")
 	case d.Channels == 0:
 		if err := quiet.describeDevice(&d); err != nil {
@@ -162,7 +164,7 @@ const (
 // describeDevice sets the service times and write rates of d from a run. The rates are
 // those of one write at a time, so they are lower bounds.
 func (o *observation) describeDevice(d *model.Device) error {
-	h := o.service[readKind]
+	h := o.serviceHistograms[readKind]
 	if h == nil || h.TotalCount() == 0 || o.deviceIO.WriteBytesPerBusySec == 0 {
 		return errors.New("its runs have no gets, or did not write a block to it")
 	}
@@ -170,7 +172,7 @@ func (o *observation) describeDevice(d *model.Device) error {
 	d.Source = "the highest rates that nodes reached on " + o.device.Spec + "; the device may do more"
 	d.WriteBytes, d.WriteIOPS = o.deviceIO.WriteBytesPerBusySec, o.deviceIO.WriteBytesPerBusySec/writeBlockBytes
 	// Nodes report mean times only, so the distributions have the shape of the gets' latency.
-	shape := distOf(h).Shape()
+	shape := distFromHistogram(h).Shape()
 	scaled := func(meanUS float64) (model.Dist, error) {
 		v := make([]float64, len(quantileGrid))
 		for i, q := range quantileGrid {

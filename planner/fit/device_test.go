@@ -31,7 +31,7 @@ func TestDeviceUseOfARun(t *testing.T) {
 func deviceRun(readsPerSec, readUS float64) *observation {
 	o := &observation{valueBytes: 100, readsPerGet: 0.5, utilization: 0.7, device: &result.Device{Spec: "file"},
 		deviceIO: rig.DeviceIO{Reads: readsPerSec, ReadUS: readUS, WriteBytesPerBusySec: 200 * 128 << 10}}
-	o.service[readKind] = constantTimes(10, 999)
+	o.serviceHistograms[readKind] = constantTimes(10, 999)
 	return o
 }
 
@@ -64,7 +64,7 @@ func TestLimitsOfARealDeviceFromItsRuns(t *testing.T) {
 		expect.Digits(t, fmt.Sprint("profile raised by runs, ", err), describe(d), []float64{50, 40e3, readBytes, 3, 4, 100, 0})
 	}
 	for says, change := range map[string]func(*observation){"no run saturated it": func(o *observation) { o.utilization = 0.69 },
-		"the test rig limited": func(o *observation) { o.lowerBound = true },
+		"the test rig limited": func(o *observation) { o.isLowerBound = true },
 		"did not write":        func(o *observation) { o.deviceIO.WriteBytesPerBusySec = 0 }} {
 		o := deviceRun(1000, 100)
 		change(o)

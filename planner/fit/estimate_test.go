@@ -48,18 +48,18 @@ func TestWorkOfARunByTerm(t *testing.T) {
 	// Events within 200 us on one of n channels count as one.
 	merge := func(rate, n float64) float64 { return rate / (1 + rate*200e-6/n) }
 	toPeers := merge(2000, 3)
-	expect.Digits(t, "work", o.features(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 8000, kibTerm: 12000,
+	expect.Digits(t, "work", o.workPerTerm(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 8000, kibTerm: 12000,
 		replicaKiBTerm: 4000,
 		batchTerm:      16000, replicaBatchTerm: 4 * toPeers, wakeTerm: 4 * 0.75 * merge(4000+1500, 2),
 		replicaWakeTerm: 4 * 0.75 * merge(toPeers, 2),
 		deviceReadTerm:  6000, deviceWriteTerm: 12000, deviceWakeTerm: 4 * 0.75 * merge(1500, 2), idleTerm: 4})
 	o.readsPerGet = 3
-	expect.Equal(t, "device reads", o.features()[deviceReadTerm], 12000)
+	expect.Equal(t, "device reads", o.workPerTerm()[deviceReadTerm], 12000)
 
 	// Each of two primaries has one thread and one replica, and the busier one is idle 40% of the time.
 	o.store, o.copies, o.device = openStore(t, "valkey"), 2, nil
 	toPeers = merge(2000, 1)
-	expect.Digits(t, "work of shards", o.features(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 4000, kibTerm: 10000,
+	expect.Digits(t, "work of shards", o.workPerTerm(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 4000, kibTerm: 10000,
 		replicaKiBTerm: 2000, batchTerm: 16000, replicaBatchTerm: 2 * toPeers, wakeTerm: 2 * 0.4 * merge(8000, 1),
 		replicaWakeTerm: 2 * 0.75 * merge(toPeers, 1), idleTerm: 4})
 }
@@ -73,13 +73,13 @@ func TestWhichRunsShowCPUCosts(t *testing.T) {
 		{observation{usedCores: 0.04}, true}, {observation{usedCores: 0.039}, false}, {observation{usedCores: math.NaN()}, false},
 		{observation{usedCores: 1, schedulingLagMS: 10}, true}, {observation{usedCores: 1, schedulingLagMS: 10.1}, false},
 		{observation{usedCores: 1, device: emulated}, false}, {observation{usedCores: 1, device: file}, true},
-		{observation{usedCores: 1, saturated: true}, true},
-		{observation{usedCores: 1, device: file, saturated: true, clientRate: 5000}, true},
-		{observation{usedCores: 1, device: file, saturated: true, clientRate: 4999}, false},
-		{observation{usedCores: 1, device: file, saturated: true, clientRate: 2500, sharedHost: true}, true},
+		{observation{usedCores: 1, isSaturated: true}, true},
+		{observation{usedCores: 1, device: file, isSaturated: true, clientRate: 5000}, true},
+		{observation{usedCores: 1, device: file, isSaturated: true, clientRate: 4999}, false},
+		{observation{usedCores: 1, device: file, isSaturated: true, clientRate: 2500, sharedHost: true}, true},
 	} {
 		c.o.nodes = 2
-		expect.Equal(t, fmt.Sprint("case ", i, " is used"), len(cpuRuns([]*observation{&c.o})) == 1, c.used)
+		expect.Equal(t, fmt.Sprint("case ", i, " is used"), len(selectCPURuns([]*observation{&c.o})) == 1, c.used)
 	}
 }
 
@@ -210,7 +210,7 @@ func TestRebuildRateAndFailoverTime(t *testing.T) {
 		[]model.Triple{model.Between(156e3, 312e3, 780e3), model.Between(1000, 2000, 5000), model.Between(0.1, 0.2, 0.4)})
 	expect.Digits(t, "records from the device", onDevice.deviceRebuildRates, []float64{250})
 	expect.Equal(t, "unmeasured", len(f.model.Unmeasured), 0)
-	for says, o := range map[string]*observation{"too short": {shortRebuilds: 1, throttledRebuilds: 1}, "limited every": {throttledRebuilds: 1},
+	for says, o := range map[string]*observation{"too short": {numShortRebuilds: 1, numThrottledRebuilds: 1}, "limited every": {numThrottledRebuilds: 1},
 		"no run has a kill followed": {}} {
 		f := newFitter(t, o, &observation{})
 		if f.fitRebuildAndFailover(); !strings.Contains(f.report.Notes[0], says) || len(f.model.Unmeasured) != 3 {
@@ -221,7 +221,7 @@ func TestRebuildRateAndFailoverTime(t *testing.T) {
 
 func TestRequestBytesComeFromSmallUnpipelinedBusyRuns(t *testing.T) {
 	run := func(bytes, value, pipeline float64, saturated bool) *observation {
-		return &observation{requestBytes: bytes, valueBytes: value, clients: model.Clients{Pipeline: pipeline}, saturated: saturated}
+		return &observation{requestBytes: bytes, valueBytes: value, clients: model.Clients{Pipeline: pipeline}, isSaturated: saturated}
 	}
 	ranked := []*observation{run(10, 1025, 1, true), run(20, 1024, 2, false), run(30, 1024, 2, true),
 		run(40, 1024, 1.9, false), run(50, 100, 1, true)}
@@ -270,12 +270,12 @@ func TestRangesOfTheRuns(t *testing.T) {
 }
 
 func TestScalingUsesTheFastestSaturatedRunOnSeparateHosts(t *testing.T) {
-	f := newFitter(t, &observation{nodes: 2, clientRate: 9e9}, &observation{nodes: 2, clientRate: 9e9, saturated: true, sharedHost: true},
-		&observation{nodes: 9, clientRate: 9e9, saturated: true, lowerBound: true})
+	f := newFitter(t, &observation{nodes: 2, clientRate: 9e9}, &observation{nodes: 2, clientRate: 9e9, isSaturated: true, sharedHost: true},
+		&observation{nodes: 9, clientRate: 9e9, isSaturated: true, isLowerBound: true})
 	for _, n := range []float64{1, 2, 5} {
 		ops := 1000 * n / (1 + 0.05*(n-1) + 0.01*n*(n-1))
-		f.observations = append(f.observations, &observation{nodes: int(n), clientRate: ops, saturated: true},
-			&observation{nodes: int(n), clientRate: 1, saturated: true})
+		f.observations = append(f.observations, &observation{nodes: int(n), clientRate: ops, isSaturated: true},
+			&observation{nodes: int(n), clientRate: 1, isSaturated: true})
 	}
 	f.fitScalability()
 	expect.Digits(t, "law", f.model.Scale, model.USL{Gamma: 1, Alpha: 0.05, Beta: 0.01})
@@ -306,14 +306,14 @@ func TestIdleLatencyIsThatOfATypicalQuietRun(t *testing.T) {
 	f("100 150 []", run(0, 300, 150), run(0.2, 100, 400), run(0.21, 500, 500)) // the faster of two
 	f("200 300 []", run(0, 300, 300), run(0.1, 100, 400), run(0.1, 200, 100))
 	closed, replicated := run(0.1, 10, 10), run(0.1, 100, 100)
-	closed.saturated, replicated.copies = true, 2
+	closed.isSaturated, replicated.copies = true, 2
 	f("100 300 []", run(0, 300, 300), closed, replicated)
 }
 
 func TestPredictedLatencyOfARun(t *testing.T) {
 	run := func(change func(*observation)) (*fitter, RunFit) {
 		o := &observation{nodes: 2, nodeCores: 1, usedCores: 1, clientRate: 10e3, utilization: 0.8, env: &result.Environment{Cores: 3}}
-		o.response[readKind] = constantTimes(1000, 400)
+		o.responseHistograms[readKind] = constantTimes(1000, 400)
 		change(o)
 		f := newFitter(t, o)
 		f.model.Read = constantDist(t, 150)
@@ -329,7 +329,7 @@ func TestPredictedLatencyOfARun(t *testing.T) {
 	wantNear(t, "measured p99", *r.P99, 400, 0.002)
 	wantNear(t, "error of the mean", f.model.Errors.Mean, 1-250.0/400, 0.005)
 	expect.Equal(t, "error of the p99", f.model.Errors.P99, 1)
-	f, _ = run(func(o *observation) { o.response[readKind] = constantTimes(1000, 2000) })
+	f, _ = run(func(o *observation) { o.responseHistograms[readKind] = constantTimes(1000, 2000) })
 	wantNear(t, "error of a p99 of 2 ms", f.model.Errors.P99, 1-p99/2000, 0.005)
 
 	// Sakasegawa's wait for three shared cores at half load, with 150 us of service.
@@ -338,9 +338,10 @@ func TestPredictedLatencyOfARun(t *testing.T) {
 	for i, change := range []func(*observation){
 		func(o *observation) { o.sharedHost, o.generatorCores, o.hostUtilization = true, 0.5, 0.76 },
 		func(o *observation) { o.utilization = 0.81 },
-		func(o *observation) { o.saturated = true }, func(o *observation) { o.lowerBound = true },
+		func(o *observation) { o.isSaturated = true }, func(o *observation) { o.isLowerBound = true },
 		func(o *observation) { o.usedCores = 2 },
-		func(o *observation) { o.device = &result.Device{} }, func(o *observation) { o.response[readKind] = constantTimes(999, 400) },
+		func(o *observation) { o.device = &result.Device{} },
+		func(o *observation) { o.responseHistograms[readKind] = constantTimes(999, 400) },
 	} {
 		if _, r := run(change); r.MeanModel != nil {
 			t.Errorf("case %d has a predicted latency", i)
@@ -377,9 +378,9 @@ func TestLoadsOfTheProbes(t *testing.T) {
 		return names
 	}
 	two := model.Clients{Pipeline: 2}
-	expect.Equal(t, "probe", covered(observation{copies: 1, readRate: 1, valueBytes: 2047, saturated: true, clients: two}), "read")
-	expect.Equal(t, "probe", covered(observation{copies: 2, writeRate: 1, valueBytes: 2048, saturated: true, clients: two}), "replica-large")
-	expect.Equal(t, "probe", covered(observation{copies: 1, readRate: 1, saturated: true}), "batch")
+	expect.Equal(t, "probe", covered(observation{copies: 1, readRate: 1, valueBytes: 2047, isSaturated: true, clients: two}), "read")
+	expect.Equal(t, "probe", covered(observation{copies: 2, writeRate: 1, valueBytes: 2048, isSaturated: true, clients: two}), "replica-large")
+	expect.Equal(t, "probe", covered(observation{copies: 1, readRate: 1, isSaturated: true}), "batch")
 	expect.Equal(t, "probe of a mix", covered(observation{copies: 1, readRate: 1, writeRate: 1}), "")
 	expect.Equal(t, "probe on a device", covered(observation{copies: 1, readRate: 1, device: &result.Device{}}), "")
 }

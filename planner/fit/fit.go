@@ -194,7 +194,7 @@ func checkSameHost(seen []*observation) error {
 func (f *fitter) fitScalability() {
 	best := map[int]float64{}
 	for _, o := range f.observations {
-		if o.saturated && !o.sharedHost && !o.lowerBound {
+		if o.isSaturated && !o.sharedHost && !o.isLowerBound {
 			best[o.nodes] = max(best[o.nodes], o.clientRate)
 		}
 	}
@@ -253,9 +253,9 @@ func median(list []float64) float64 {
 	return (list[(len(list)-1)/2] + list[len(list)/2]) / 2
 }
 
-// faultMargin is the time before and after a fault that does not count as steady state; see
+// faultTimeMargin is the time before and after a fault that does not count as steady state; see
 // result.Fault.GapMS.
-const faultMargin = 1.0
+const faultTimeMargin = 1.0
 
 // steadyPeriod returns the fault-free part of the measured phase, in seconds: the steady state if there is
 // one, and otherwise the time before the first fault.
@@ -265,7 +265,7 @@ func steadyPeriod(s *result.Summary) (from, to float64) {
 	}
 	to = s.DurationSec
 	for _, f := range s.Faults {
-		to = min(to, f.AtSec-faultMargin)
+		to = min(to, f.AtSec-faultTimeMargin)
 	}
 	return 0, max(to, 0)
 }

@@ -51,7 +51,7 @@ func typicalRun(runs []*observation, kind opKind) (*observation, model.Dist) {
 	idlest := slices.MinFunc(runs, func(a, b *observation) int { return cmp.Compare(a.utilization, b.utilization) })
 	runs = slices.DeleteFunc(runs, func(o *observation) bool {
 		return o.utilization > idlest.utilization+similarUtilizationDelta ||
-			o.saturated != idlest.saturated ||
+			o.isSaturated != idlest.isSaturated ||
 			kind == writeKind && o.copies != idlest.copies
 	})
 	slices.SortStableFunc(runs, func(a, b *observation) int {

@@ -43,9 +43,9 @@ type observation struct {
 
 	readRate, writeRate float64 // per second, as the nodes saw them
 	clientRate          float64 // per second, as the clients saw them
-	saturated           bool    // the load was a closed loop without think time
+	isSaturated         bool    // the load was a closed loop without think time
 	sharedHost          bool    // nodes and generator share one host
-	lowerBound          bool    // the test rig limited or disturbed the run, so the nodes may be faster
+	isLowerBound        bool    // the test rig limited or disturbed the run, so the nodes may be faster
 	clients             model.Clients
 
 	// schedulingLagMS is the p90 of an open loop's scheduling lag in milliseconds. Late requests leave
@@ -67,15 +67,15 @@ type observation struct {
 	utilization      float64 // the utilization of the busiest resource, from 0 to 1
 	hostUtilization  float64 // the utilization of the machine that nodes and generator share, or zero if unknown
 
-	service            [numOpKinds]*hdr.Histogram
-	response           [numOpKinds]*hdr.Histogram
-	serviceDist        [numOpKinds]model.Dist // the distribution of the service time, zero with too few samples
-	rebuilds           []rebuild
-	deviceRebuildRates []float64 // the rebuild rates from a device, in records per second
-	shortRebuilds      int       // the number of rebuilds that were too short to measure
-	throttledRebuilds  int       // the number of rebuilds that a throttle limited
-	failoverTimes      []float64 // the failover times in seconds
-	generatorCores     float64   // the cores that the generator used
+	serviceHistograms    [numOpKinds]*hdr.Histogram
+	responseHistograms   [numOpKinds]*hdr.Histogram
+	serviceDist          [numOpKinds]model.Dist // the distribution of the service time, zero with too few samples
+	rebuilds             []rebuild
+	deviceRebuildRates   []float64 // the rebuild rates from a device, in records per second
+	numShortRebuilds     int       // the number of rebuilds that were too short to measure
+	numThrottledRebuilds int       // the number of rebuilds that a throttle limited
+	failoverTimes        []float64 // the failover times in seconds
+	generatorCores       float64   // the cores that the generator used
 }
 
 // minRebuildSec is the duration of the shortest rebuild that shows how fast a node migrates.
@@ -172,11 +172,11 @@ func readObservation(dir string) (*observation, error) {
 		return nil, err
 	}
 	o := &observation{id: s.ID, env: &r.Environment, valueBytes: w.ValueSize.Mean(), sharedHost: s.Generator.LocalNodes > 0,
-		saturated: r.Saturated(), generatorCores: s.Generator.CPUPct / 100}
-	if lag := s.Generator.Lateness.P90; lag != nil && !o.saturated {
+		isSaturated: r.Saturated(), generatorCores: s.Generator.CPUPct / 100}
+	if lag := s.Generator.Lateness.P90; lag != nil && !o.isSaturated {
 		o.schedulingLagMS = *lag / 1e3
 	}
-	o.lowerBound = slices.ContainsFunc(s.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleLowerBound })
+	o.isLowerBound = slices.ContainsFunc(s.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleLowerBound })
 	if s.Device != nil && s.Device.Spec != "dram" {
 		o.device = s.Device
 	}
@@ -191,7 +191,7 @@ func readObservation(dir string) (*observation, error) {
 	if err := o.observeCluster(r, from, to); err != nil {
 		return nil, err
 	}
-	o.clients = r.Clients(o.primaries())
+	o.clients = r.Clients(o.numPrimaries())
 	if err := o.observeOperations(r, w, from, to); err != nil {
 		return nil, err
 	}
@@ -229,8 +229,8 @@ func (o *observation) replicationGroup() topology.TestCluster {
 	return o.store.Topology().Group(o.nodes, o.copies)
 }
 
-// primaries returns the number of processes that serve clients.
-func (o *observation) primaries() int {
+// numPrimaries returns the number of processes that serve clients.
+func (o *observation) numPrimaries() int {
 	g := o.replicationGroup()
 	return max(o.nodes/max(g.Nodes, 1), 1) * g.Primaries()
 }
@@ -281,8 +281,8 @@ func (o *observation) observeOperations(r *rig.Run, w *workloads.Workload, from,
 				return err
 			}
 		}
-		if h := o.service[kind]; h != nil && h.TotalCount() >= minDistSamples && o.device == nil {
-			o.serviceDist[kind] = distOf(h)
+		if h := o.serviceHistograms[kind]; h != nil && h.TotalCount() >= minDistSamples && o.device == nil {
+			o.serviceDist[kind] = distFromHistogram(h)
 		}
 	}
 	return nil
@@ -293,7 +293,8 @@ func (o *observation) addHistograms(r *rig.Run, kind opKind, op string, from, to
 	if _, ok := r.Summary.Operations[op]; !ok {
 		return nil
 	}
-	for which, into := range map[result.Kind]*[numOpKinds]*hdr.Histogram{result.Service: &o.service, result.Response: &o.response} {
+	byKind := map[result.Kind]*[numOpKinds]*hdr.Histogram{result.Service: &o.serviceHistograms, result.Response: &o.responseHistograms}
+	for which, into := range byKind {
 		h, err := r.Latency(op, which, from, to)
 		if err != nil {
 			return err
@@ -307,8 +308,8 @@ func (o *observation) addHistograms(r *rig.Run, kind opKind, op string, from, to
 	return nil
 }
 
-// distOf tabulates a histogram of nanoseconds in microseconds.
-func distOf(h *hdr.Histogram) model.Dist {
+// distFromHistogram tabulates a histogram of nanoseconds in microseconds.
+func distFromHistogram(h *hdr.Histogram) model.Dist {
 	var q, v []float64
 	n := float64(h.TotalCount())
 	for _, at := range quantileGrid {
@@ -393,7 +394,7 @@ func (o *observation) observeFaults(r *rig.Run) {
 			continue
 		}
 		if o.device != nil && o.device.Dilation > 1 {
-			o.throttledRebuilds++
+			o.numThrottledRebuilds++
 			continue
 		}
 		// No data moves until the cluster has agreed on a view without the node.
@@ -403,9 +404,9 @@ func (o *observation) observeFaults(r *rig.Run) {
 		}
 		switch left := r.LargestBacklog(f.AtSec, f.AtSec+*f.RedundancyRestoredSec+1); {
 		case moving < minRebuildSec:
-			o.shortRebuilds++
+			o.numShortRebuilds++
 		case limit == 0 || left/moving > float64(limit)/2:
-			o.throttledRebuilds++
+			o.numThrottledRebuilds++
 		case left > 0:
 			o.rebuilds = append(o.rebuilds, rebuild{bytes: left, seconds: moving})
 		}

@@ -114,8 +114,8 @@ func TestOnlyTheSteadyPartOfARunIsObserved(t *testing.T) {
 	expect.Digits(t, "nodes, copies, value, reads, writes, generator cores and lag",
 		[]float64{float64(o.nodes), float64(o.copies), o.valueBytes, o.readRate, o.writeRate, o.generatorCores, o.schedulingLagMS},
 		[]float64{2, 2, 200, 100, 200, 0.3, 2.5})
-	wantNear(t, "mean service time", o.service[readKind].Mean(), 3e6, 0.002)
-	wantNear(t, "mean response time", o.response[readKind].Mean(), 6e6, 0.002)
+	wantNear(t, "mean service time", o.serviceHistograms[readKind].Mean(), 3e6, 0.002)
+	wantNear(t, "mean response time", o.responseHistograms[readKind].Mean(), 6e6, 0.002)
 	expect.Equal(t, "750 reads give no distribution", o.serviceDist[readKind].IsZero(), true)
 	wantNear(t, "p10 of 1,500 writes", o.serviceDist[writeKind].Quantile(0.1), 2000, 0.002)
 	wantNear(t, "their maximum", o.serviceDist[writeKind].Quantile(1), 4000, 0.002)
@@ -146,7 +146,7 @@ func TestWhichRunsAreUsable(t *testing.T) {
 	} {
 		o, err := observeRun(t, c.change, "get")
 		if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(),
-			c.err) || err == nil && o.lowerBound != (i == 6) {
+			c.err) || err == nil && o.isLowerBound != (i == 6) {
 			t.Errorf("case %d: error %v, want %q", i, err, c.err)
 		}
 	}
@@ -154,7 +154,7 @@ func TestWhichRunsAreUsable(t *testing.T) {
 		o, err := observeRun(t, func(s *result.Summary) {
 			s.Loop, s.Generator.ThinkMS, s.Generator.Lateness.P90, s.Generator.LocalNodes = "closed", think, new(1000.0), 1
 		}, "get")
-		if err != nil || o.saturated != saturated || o.schedulingLagMS != think || !o.sharedHost {
+		if err != nil || o.isSaturated != saturated || o.schedulingLagMS != think || !o.sharedHost {
 			t.Errorf("a think time of %g ms: %+v, %v", think, o, err)
 		}
 	}
@@ -231,7 +231,7 @@ func TestWhichRebuildsAreMeasurements(t *testing.T) {
 			{What: "kill", AtSec: 10, GapMS: new(250.0), OneViewMS: &oneViewMS, RedundancyRestoredSec: &restoredSec}}
 		o := &observation{device: &result.Device{Dilation: dilation}}
 		o.observeFaults(&rig.Run{Run: r})
-		expect.Equal(t, "moves, brief and held", fmt.Sprint(o.rebuilds, o.shortRebuilds, o.throttledRebuilds), want)
+		expect.Equal(t, "moves, brief and held", fmt.Sprint(o.rebuilds, o.numShortRebuilds, o.numThrottledRebuilds), want)
 		expect.Digits(t, "gaps", o.failoverTimes, []float64{0.125, 0.25})
 	}
 	f(4, 1000, "4MB", 1, "[{6e+06 3}] 0 0") // exactly half of the limit
@@ -254,8 +254,8 @@ func TestReplicasAndMastersOfARun(t *testing.T) {
 				result.Server{Settings: map[string]string{"role": role, "replication-factor": factor}})
 		}
 		o := &observation{store: openStore(t, name)}
-		if err := o.observeCluster(&rig.Run{Run: r}, 0, 5); err != nil || o.copies != copies || o.primaries() != masters {
-			t.Errorf("%d nodes of %s: %d copies and %d masters, want %d and %d; %v", nodes, name, o.copies, o.primaries(),
+		if err := o.observeCluster(&rig.Run{Run: r}, 0, 5); err != nil || o.copies != copies || o.numPrimaries() != masters {
+			t.Errorf("%d nodes of %s: %d copies and %d masters, want %d and %d; %v", nodes, name, o.copies, o.numPrimaries(),
 				copies, masters, err)
 		}
 	}

@@ -22,12 +22,12 @@ const ClusterNodes = 4
 // Probe is a run that separates some CPU costs from the others. It need not saturate the nodes,
 // because the fit uses their CPU time per operation.
 type Probe struct {
-	Name, About string
-	Writes      bool // only writes; otherwise only reads
-	Nodes       int  // with more than one, the replication factor is 2
-	Large       bool // LargeValue; otherwise SmallValue
-	Style       Style
-	identifies  []string
+	Name, About          string
+	Writes               bool // only writes; otherwise only reads
+	Nodes                int  // with more than one, the replication factor is 2
+	Large                bool // LargeValue; otherwise SmallValue
+	Style                Style
+	identifiedParameters []string
 }
 
 // Style is the way in which the clients of a Probe send requests.
@@ -64,28 +64,28 @@ const (
 // Probes returns the runs that together identify every CPU cost in memory.
 func Probes() []Probe {
 	return []Probe{
-		{Name: "read", About: "CPU per read", Nodes: 1, identifies: termFields[:kibTerm+1]},
-		{Name: "write", About: "CPU per write", Writes: true, Nodes: 1, identifies: []string{"write_cpu_us", "replica_cpu_us"}},
+		{Name: "read", About: "CPU per read", Nodes: 1, identifiedParameters: termFields[:kibTerm+1]},
+		{Name: "write", About: "CPU per write", Writes: true, Nodes: 1, identifiedParameters: []string{"write_cpu_us", "replica_cpu_us"}},
 		{Name: "replica", About: "CPU per replica write", Writes: true, Nodes: ClusterNodes,
-			identifies: []string{"replica_cpu_us", "replica_per_kib_cpu_us"}},
-		{Name: "read-large", About: "CPU per KiB", Nodes: 1, Large: true, identifies: []string{"per_kib_cpu_us", "replica_per_kib_cpu_us"}},
+			identifiedParameters: []string{"replica_cpu_us", "replica_per_kib_cpu_us"}},
+		{Name: "read-large", About: "CPU per KiB", Nodes: 1, Large: true, identifiedParameters: []string{"per_kib_cpu_us", "replica_per_kib_cpu_us"}},
 		{Name: "replica-large", About: "CPU per replicated KiB", Writes: true, Nodes: ClusterNodes, Large: true,
-			identifies: []string{"replica_per_kib_cpu_us"}},
-		{Name: "batch", About: "CPU per batch", Nodes: 1, Style: Unpipelined, identifies: []string{"batch_cpu_us", "wake_cpu_us"}},
+			identifiedParameters: []string{"replica_per_kib_cpu_us"}},
+		{Name: "batch", About: "CPU per batch", Nodes: 1, Style: Unpipelined, identifiedParameters: []string{"batch_cpu_us", "wake_cpu_us"}},
 		{Name: "replica-batch", About: "CPU per batch of replica writes", Writes: true, Nodes: ClusterNodes, Style: Unpipelined,
-			identifies: []string{"replica_batch_cpu_us", "replica_wake_cpu_us"}},
-		{Name: "light", About: "CPU at light load", Nodes: 1, Style: Light, identifies: []string{"wake_cpu_us"}},
+			identifiedParameters: []string{"replica_batch_cpu_us", "replica_wake_cpu_us"}},
+		{Name: "light", About: "CPU at light load", Nodes: 1, Style: Light, identifiedParameters: []string{"wake_cpu_us"}},
 		{Name: "replica-light", About: "CPU of replica writes at light load", Writes: true, Nodes: ClusterNodes, Style: Light,
-			identifies: []string{"replica_wake_cpu_us"}},
+			identifiedParameters: []string{"replica_wake_cpu_us"}},
 	}
 }
 
 // covers reports whether o is a run like p.
 func (p Probe) covers(o *observation) bool {
 	style := Light
-	if o.saturated && o.clients.Pipeline < 2 {
+	if o.isSaturated && o.clients.Pipeline < 2 {
 		style = Unpipelined
-	} else if o.saturated {
+	} else if o.isSaturated {
 		style = Pipelined
 	}
 	sameMix := p.Writes && o.readRate == 0 || !p.Writes && o.writeRate == 0
@@ -103,7 +103,7 @@ func (f *fitter) suggestRuns() {
 		storeFlag = " --store " + name
 	}
 	for _, p := range Probes() {
-		if !f.model.UsesDefault(p.identifies...) || slices.ContainsFunc(f.cpuRuns, p.covers) {
+		if !f.model.UsesDefault(p.identifiedParameters...) || slices.ContainsFunc(f.cpuRuns, p.covers) {
 			continue
 		}
 		workload, size := "ycsb-c", SmallValue

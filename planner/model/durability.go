@@ -140,11 +140,11 @@ func logChoose(n, k int) float64 {
 }
 
 // Survival enumerates all sets of failed nodes if there are at most maxExactFailureSets, and otherwise takes
-// survivalSamples random ones. That is needed only for more failures than replicas. Each further failure is rarer by
+// numSurvivalSamples random ones. That is needed only for more failures than replicas. Each further failure is rarer by
 // the ratio of repair time to lifetime, so an estimate suffices.
 const (
 	maxExactFailureSets = 2_000
-	survivalSamples     = 500
+	numSurvivalSamples  = 500
 )
 
 // Survival returns, for f = 0 … maxFailures, the share of the sets of f of n nodes
@@ -211,7 +211,7 @@ func exactSurvival(n, f int, sets [][][]uint16, dead []bool) float64 {
 
 func sampledSurvival(n, f int, sets [][][]uint16, dead []bool, rng *rand.Rand) float64 {
 	good := 0
-	for range survivalSamples {
+	for range numSurvivalSamples {
 		clear(dead)
 		for k := 0; k < f; {
 			if i := rng.IntN(n); !dead[i] {
@@ -223,7 +223,7 @@ func sampledSurvival(n, f int, sets [][][]uint16, dead []bool, rng *rand.Rand) f
 			good++
 		}
 	}
-	return float64(good) / survivalSamples
+	return float64(good) / numSurvivalSamples
 }
 
 // anyLost reports whether all members of any replica set are dead. The sets are indexed by their first member, so those

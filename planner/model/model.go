@@ -272,9 +272,9 @@ func (m *Model) Validate() error {
 	return m.checkConsistency()
 }
 
-// maxError is the largest relative error that a model may have on its own runs. Beyond it, the model is rejected,
+// maxRelativeError is the largest relative error that a model may have on its own runs. Beyond it, the model is rejected,
 // because it does not describe them.
-const maxError = 1.0
+const maxRelativeError = 1.0
 
 func (m *Model) checkConsistency() error {
 	e := m.Errors
@@ -288,7 +288,7 @@ func (m *Model) checkConsistency() error {
 		if !(v >= 0) || math.IsInf(v, 0) {
 			return fmt.Errorf("errors.%s: %g, want a relative error of at least 0", name, v)
 		}
-		if v > maxError {
+		if v > maxRelativeError {
 			return fmt.Errorf("errors.%s: the model is contradicted by its own runs, with an error of %.0f%%: fit it to runs of one configuration, or measure again", name, v*100)
 		}
 	}

@@ -35,34 +35,34 @@ func (q Queue) Behind(use, residual float64) Wait {
 // it. It is computed numerically, so it has no sampling noise, and it never falls when a wait
 // becomes likelier or longer.
 type Percentile struct {
-	idle  float64                         // the percentile without waits
-	delay [chanceSteps][meanSteps]float64 // the increase that one wait causes
+	idleLatency  float64                               // the percentile without waits
+	delayPerWait [numChanceSteps][numMeanSteps]float64 // the increase that one wait causes
 }
 
 // The table of a Percentile has two steps for each doubling. Chances end at 1, and means begin at
-// minMean times the idle percentile.
+// minMeanWait times the idle percentile.
 const (
-	chanceSteps = 29
-	meanSteps   = 37
-	minMean     = 1.0 / 512
+	numChanceSteps = 29
+	numMeanSteps   = 37
+	minMeanWait    = 1.0 / 512
 )
 
-var minChance = stepValue(1 - chanceSteps)
+var minWaitChance = stepValue(1 - numChanceSteps)
 
 func stepValue(step int) float64 { return math.Exp2(float64(step) / 2) }
 
 // NewPercentile prepares the quantile q of the times d, which must not be the zero Dist.
 func NewPercentile(d Dist, q float64) *Percentile {
-	p := &Percentile{idle: d.Quantile(q)}
+	p := &Percentile{idleLatency: d.Quantile(q)}
 	times := make([]float64, len(cellEdges))
 	for i, edge := range cellEdges {
 		times[i] = d.Quantile(edge)
 	}
 	base := newTimeWithWait(times, 1).quantile(q, 0)
-	for j := range p.delay[0] {
-		w := newTimeWithWait(times, p.idle*minMean*stepValue(j))
-		for i := range p.delay {
-			p.delay[i][j] = w.quantile(q, minChance*stepValue(i)) - base
+	for j := range p.delayPerWait[0] {
+		w := newTimeWithWait(times, p.idleLatency*minMeanWait*stepValue(j))
+		for i := range p.delayPerWait {
+			p.delayPerWait[i][j] = w.quantile(q, minWaitChance*stepValue(i)) - base
 		}
 	}
 	return p
@@ -71,7 +71,7 @@ func NewPercentile(d Dist, q float64) *Percentile {
 // With returns the percentile with the waits. The increases that they cause are added, which is
 // exact for one wait or short ones, and too high if several are long.
 func (p *Percentile) With(waits ...Wait) float64 {
-	sum := p.idle
+	sum := p.idleLatency
 	for _, w := range waits {
 		if w.Chance <= 0 {
 			continue
@@ -79,9 +79,9 @@ func (p *Percentile) With(waits ...Wait) float64 {
 		if math.IsInf(w.Mean, 1) {
 			return w.Mean
 		}
-		i, i0, i1 := locateStep(w.Chance/minChance, chanceSteps)
-		j, j0, j1 := locateStep(w.Mean/(p.idle*minMean), meanSteps)
-		sum += i0*(j0*p.delay[i][j]+j1*p.delay[i][j+1]) + i1*(j0*p.delay[i+1][j]+j1*p.delay[i+1][j+1])
+		i, i0, i1 := locateStep(w.Chance/minWaitChance, numChanceSteps)
+		j, j0, j1 := locateStep(w.Mean/(p.idleLatency*minMeanWait), numMeanSteps)
+		sum += i0*(j0*p.delayPerWait[i][j]+j1*p.delayPerWait[i][j+1]) + i1*(j0*p.delayPerWait[i+1][j]+j1*p.delayPerWait[i+1][j+1])
 	}
 	return sum
 }
@@ -111,10 +111,10 @@ var cellEdges = func() []float64 {
 
 // timeWithWait is the distribution of a time plus an exponential wait that occurs with some probability.
 type timeWithWait struct {
-	times []float64 // the time's quantiles at cellEdges; the time is uniform within each cell
-	mean  float64   // the mean of the wait
-	// waiting holds, for each of times, the probability that the time is over but the wait is not.
-	waiting []float64
+	times    []float64 // the time's quantiles at cellEdges; the time is uniform within each cell
+	meanWait float64   // the mean of the wait
+	// waitingProbability holds, for each of times, the probability that the time is over but the wait is not.
+	waitingProbability []float64
 }
 
 func newTimeWithWait(times []float64, mean float64) timeWithWait {
@@ -126,7 +126,7 @@ func newTimeWithWait(times []float64, mean float64) timeWithWait {
 			ended := -math.Expm1(-width)
 			waiting = (waiting-share)*(1-ended) + share*ended/width
 		}
-		w.waiting[i] = waiting
+		w.waitingProbability[i] = waiting
 	}
 	return w
 }
@@ -135,13 +135,13 @@ func newTimeWithWait(times []float64, mean float64) timeWithWait {
 func (w timeWithWait) quantile(q, chance float64) float64 {
 	times, tail := w.times, 1.0
 	for i := 1; i < len(times); i++ {
-		next := 1 - cellEdges[i] + chance*w.waiting[i]
+		next := 1 - cellEdges[i] + chance*w.waitingProbability[i]
 		if next <= 1-q {
 			return times[i-1] + (times[i]-times[i-1])*(tail-(1-q))/(tail-next)
 		}
 		tail = next
 	}
-	return times[len(times)-1] + w.mean*math.Log(tail/(1-q))
+	return times[len(times)-1] + w.meanWait*math.Log(tail/(1-q))
 }
 
 // cell is a part of a distribution, represented by the time in its middle.

@@ -36,9 +36,9 @@ func (t Triple) Check() error {
 // z90 is the 90th percentile of the standard normal distribution.
 const z90 = 1.2815515655446004
 
-// maxDeviate limits samples to 2.5 standard deviations. More extreme values would reflect only the
+// maxNormalDeviate limits samples to 2.5 standard deviations. More extreme values would reflect only the
 // assumed distribution.
-const maxDeviate = 2.5
+const maxNormalDeviate = 2.5
 
 // At returns the value at the standard normal deviate z. That is P50 at 0, and P10 and P90 at -1.28 and 1.28. Each side
 // of the median is log-normal, or linear if one of its percentiles is zero. The result is never negative.
@@ -46,7 +46,7 @@ func (t Triple) At(z float64) float64 {
 	if !t.Uncertain() {
 		return t.P50
 	}
-	z = min(max(z, -maxDeviate), maxDeviate)
+	z = min(max(z, -maxNormalDeviate), maxNormalDeviate)
 	edge, s := t.P90, z/z90
 	if z < 0 {
 		edge, s = t.P10, -z/z90

@@ -105,7 +105,7 @@ func stepUSL(p [3]float64, n, x []float64, damp float64) ([3]float64, bool) {
 	for r := range 3 {
 		a[r][r] *= 1 + damp
 	}
-	d, ok := solve3(a)
+	d, ok := solveLinear3x3(a)
 	if !ok {
 		return p, false
 	}
@@ -113,8 +113,8 @@ func stepUSL(p [3]float64, n, x []float64, damp float64) ([3]float64, bool) {
 	return next, next[0] > 0
 }
 
-// solve3 solves three linear equations by elimination with pivoting.
-func solve3(a [3][4]float64) (x [3]float64, ok bool) {
+// solveLinear3x3 solves three linear equations by elimination with pivoting.
+func solveLinear3x3(a [3][4]float64) (x [3]float64, ok bool) {
 	for c := range 3 {
 		p := c
 		for r := c + 1; r < 3; r++ {

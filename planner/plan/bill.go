@@ -16,7 +16,7 @@ type trafficLoad struct {
 	ops, opBytes       float64 // client operations and the records in them
 	writes, writeBytes float64 // operations that are replicated, and their records
 	reads, readBytes   float64 // the operations that a replica could serve, and their records
-	shipped            float64 // bytes on the wire to one XDR target
+	shippedBytes       float64 // bytes on the wire to one XDR target
 }
 
 // add adds another flow, multiplied by a factor.
@@ -27,7 +27,7 @@ func (f *trafficLoad) add(o trafficLoad, factor float64) {
 	f.writeBytes += o.writeBytes * factor
 	f.reads += o.reads * factor
 	f.readBytes += o.readBytes * factor
-	f.shipped += o.shipped * factor
+	f.shippedBytes += o.shippedBytes * factor
 }
 
 // billedTraffic is the traffic that a provider may bill, in GiB a month at all sites.
@@ -50,7 +50,7 @@ func (d *Demand) Transfer(f *trafficLoad, l Layout, k *Machine) billedTraffic {
 		Avoidable:   (f.readBytes + 2*f.reads*k.RequestBytes) * onlyReplica * month,
 		Replication: (f.writeBytes + f.writes*k.RequestBytes) * remote * d.Sites * month,
 		Clients:     (f.opBytes + 2*f.ops*k.RequestBytes) * away * month, // a request and a response
-		XDR:         f.shipped * max(d.Ships, d.Sites-1) * month,         // in a ring or chain, other sites forward it
+		XDR:         f.shippedBytes * max(d.Ships, d.Sites-1) * month,    // in a ring or chain, other sites forward it
 	}
 	if d.ZoneReads {
 		t.Clients -= t.Avoidable
@@ -122,13 +122,13 @@ func (pl *Planner) PriceTraffic(c *Choice, f *trafficLoad) {
 	b := pl.Base.Bill(f, none, &k)
 	c.Traffic, c.Sites = (b.Traffic()+b.Licenses)/planfile.HoursPerMonth, pl.Base.Sites
 	if !k.Managed {
-		c.license = pl.Req.License.PerNode / planfile.HoursPerMonth
+		c.licenseUSDPerHour = pl.Req.License.PerNode / planfile.HoursPerMonth
 	}
 }
 
 // nodePrice returns the dollars per hour that one more node at each site adds to the bill.
 func (c *Choice) nodePrice() float64 {
-	return (c.Kind.USDPerHour + DiskPrice(c.Kind) + c.license) * c.Sites
+	return (c.Kind.USDPerHour + DiskPrice(c.Kind) + c.licenseUSDPerHour) * c.Sites
 }
 
 // Total is the whole bill in dollars per hour, NaN if the machine's price is unknown.

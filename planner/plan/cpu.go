@@ -8,14 +8,14 @@ type batchCosts struct {
 	Client, Replica   float64
 	wake, replicaWake float64
 	deviceWake        float64
-	idle              float64 // per second
+	idleCores         float64 // per second
 	correctionFactor  float64 // the factor by which a Correction has scaled all CPU costs
 }
 
 // busyCores returns the cores that a process uses; see model.Busy. Scaling the cores along with the
 // costs makes the result proportional to a Correction.
 func (b *batchCosts) busyCores(work, wake, cores float64) float64 {
-	return model.Busy(work+b.idle, wake, cores*b.correctionFactor)
+	return model.Busy(work+b.idleCores, wake, cores*b.correctionFactor)
 }
 
 // CPUUse is the cores that one node uses for client requests, by purpose.
@@ -91,7 +91,7 @@ func (d *Demand) shardCPU(copies int, share float64, k *Machine) shardCPU {
 	n, b := t.Batches(), &k.Batch
 	stream, perByte := n.Replica*b.Replica/2, k.perByteCPU*p.ByteFactor
 	commands, batches := t.Reads*k.ReadCPU+t.Writes*k.WriteCPU, n.Client*b.Client+stream
-	serial := share * (d.commandReads + d.commandWrites + d.xdrCores(k))
+	serial := share * (d.commandReadCores + d.commandWriteCores + d.xdrCores(k))
 	// Each replica's stream is encrypted separately.
 	bytes := share * ((d.ReadBytes+d.WriteBytes)*perByte + replicas*d.WriteBytes*(perByte-k.perByteCPU))
 	all := serial + commands + batches*p.BatchFactor + bytes
@@ -105,7 +105,7 @@ func (d *Demand) shardCPU(copies int, share float64, k *Machine) shardCPU {
 		c.thread = max(main, (all-main)/(threads-1))
 	}
 	if copies > 1 {
-		replica := share * (d.Writes*k.ReplicaCPU + d.WriteBytes*(perByte+k.replicaByteCPU) + d.commandWrites)
+		replica := share * (d.Writes*k.ReplicaCPU + d.WriteBytes*(perByte+k.replicaByteCPU) + d.commandWriteCores)
 		c.replica = b.busyCores(replica+stream*p.BatchFactor/replicas, n.ReplicaWakes*b.replicaWake/replicas, 1)
 	}
 	return c
@@ -148,8 +148,8 @@ func (e *Evaluator) Cores(t TestLoad) float64 {
 		WriteBytes: t.Writes * t.RecordBytes,
 	}
 	if t.Hashes {
-		d.commandReads = t.Reads * e.demand.commandReads / max(e.demand.Reads, 1)
-		d.commandWrites = t.Writes * e.demand.commandWrites / max(e.demand.Writes, 1)
+		d.commandReadCores = t.Reads * e.demand.commandReadCores / max(e.demand.Reads, 1)
+		d.commandWriteCores = t.Writes * e.demand.commandWriteCores / max(e.demand.Writes, 1)
 	}
 	if t.OnDevice {
 		d.FlashReads, d.flashWrites = t.Reads, t.Writes

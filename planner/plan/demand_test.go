@@ -61,7 +61,7 @@ func TestDemandOfTwoNamespacesOnFlash(t *testing.T) {
 		equal(t, "Linked.Bytes", d.Linked.Bytes, rates*peak*shipped)
 		for f, factor := range map[*trafficLoad]float64{&d.Stated: 2 * rates, &d.Grown: grown} {
 			want := []float64{3770, 3700 * 2000, 770, 700 * 2000, 3000, 3000 * 2000, shipped}
-			for i, got := range []float64{f.ops, f.opBytes, f.writes, f.writeBytes, f.reads, f.readBytes, f.shipped} {
+			for i, got := range []float64{f.ops, f.opBytes, f.writes, f.writeBytes, f.reads, f.readBytes, f.shippedBytes} {
 				equal(t, "average flow", got, factor*want[i])
 			}
 		}
@@ -84,7 +84,7 @@ func TestDemandOfRecordsInMemory(t *testing.T) {
 	equal(t, "Writes", d.Writes, 2*800)
 	equal(t, "ReadBytes", d.ReadBytes, 2*160e3*3000)
 	equal(t, "WriteBytes", d.WriteBytes, 2*800*2500)
-	equal(t, "largestOp", d.largestOp, 3000)
+	equal(t, "largestOp", d.largestOpBytes, 3000)
 	equal(t, "scaled Memory", d.Scaled(5, 7).Memory, 5*records*2000)
 
 	d, _ = aerospikeFixture(t, "observed-read-size=3000", "collection-share=0.5").medians()
@@ -98,8 +98,8 @@ func TestDemandOfRecordsInMemory(t *testing.T) {
 	equal(t, "ReadBytes", d.ReadBytes, 4*160e3*300)
 	equal(t, "WriteBytes", d.WriteBytes, 4*47e3*70)
 	scaled := d.Scaled(5, 7)
-	equal(t, "cores for reads of collections", scaled.commandReads, 7*4*160e3*3e-6)
-	equal(t, "cores for writes of collections", scaled.commandWrites, 7*4*50e3*5e-6)
+	equal(t, "cores for reads of collections", scaled.commandReadCores, 7*4*160e3*3e-6)
+	equal(t, "cores for writes of collections", scaled.commandWriteCores, 7*4*50e3*5e-6)
 
 	d, _ = newFixture(t, "redis", "expiring-share=0.25").duplicateNamespace().medians()
 	scaled = d.Scaled(5, 7)
@@ -112,7 +112,7 @@ func TestHottestShareAgreesWithTheSum(t *testing.T) {
 		sum := 0.0
 		for n := 1.0; n <= 2000; n++ {
 			if sum += math.Pow(n, -exponent); n <= 40 || n == 2000 {
-				within(t, "share of the hottest record", hottestShare(exponent, n), 1/sum, 1e-4)
+				within(t, "share of the hottest record", hottestKeyOpsShare(exponent, n), 1/sum, 1e-4)
 			}
 		}
 	}
@@ -147,7 +147,7 @@ func TestDeadRecordsWaitForAScanOfTheDevice(t *testing.T) {
 
 		var l Loads
 		EvaluateStates(s, &d, &Machine{deviceCapacity: deviceCapacity{Device: device}, RAM: 1}, &l)
-		equal(t, "bytes on a node's device", l.onDevice, 0.4*(2e9+64*tombstones+1000*expired))
+		equal(t, "bytes on a node's device", l.onDeviceBytes, 0.4*(2e9+64*tombstones+1000*expired))
 		if d.On(s, &Machine{}) != &d || d.Waiting != 0 {
 			t.Error("records wait on a machine without devices")
 		}

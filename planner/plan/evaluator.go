@@ -232,9 +232,9 @@ func (c Correction) Apply(d *Demand, k *Machine) {
 	body := d.Body / max(d.Records, 1)
 	migrated := k.migrateCPU + k.perByteCPU*body
 	scale(c.CPU, &k.ReadCPU, &k.WriteCPU, &k.ReplicaCPU, &k.perByteCPU, &k.DeviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU,
-		&d.commandReads, &d.commandWrites,
+		&d.commandReadCores, &d.commandWriteCores,
 		&k.Batch.Client, &k.Batch.Replica, &k.Batch.wake, &k.Batch.replicaWake,
-		&k.Batch.deviceWake, &k.Batch.idle, &k.Batch.correctionFactor)
+		&k.Batch.deviceWake, &k.Batch.idleCores, &k.Batch.correctionFactor)
 	scale(c.MigrateCPU, &migrated)
 	k.migrateCPU = migrated - k.perByteCPU*body
 	scale(1/c.Network, &k.Network)

@@ -91,11 +91,11 @@ func (d *Demand) delays(s *Shape, state planfile.State, k *Machine, l *Loads) de
 	// All batches are assumed to be as long as the longest kind, so that adding cheap requests never shortens a wait.
 	var read, write, batch float64
 	if d.Reads > 0 {
-		read = k.ReadCPU + d.largestOp*k.perByteCPU + d.commandReads/d.Reads
+		read = k.ReadCPU + d.largestOpBytes*k.perByteCPU + d.commandReadCores/d.Reads
 		batch = d.clients.Pipeline * read
 	}
 	if d.Writes > 0 {
-		write = k.WriteCPU + d.largestOp*(k.perByteCPU+k.replicaByteCPU) + d.commandWrites/d.Writes
+		write = k.WriteCPU + d.largestOpBytes*(k.perByteCPU+k.replicaByteCPU) + d.commandWriteCores/d.Writes
 		batch = max(batch, d.clients.Pipeline*write)
 	}
 	if d.FlashReads > 0 {

@@ -32,10 +32,10 @@ type Demand struct {
 	ReadBytes       float64 // bytes read per second
 	WriteBytes      float64 // bytes written per second
 	hottestKeyShare float64 // the share of all operations on the most popular record
-	largestOp       float64 // the largest mean size of an operation in any namespace
+	largestOpBytes  float64 // the largest mean size of an operation in any namespace
 	clients         model.Clients
-	// commandReads and commandWrites are the cores that commands on collections need beyond GET and SET.
-	commandReads, commandWrites float64
+	// commandReadCores and commandWriteCores are the cores that commands on collections need beyond GET and SET.
+	commandReadCores, commandWriteCores float64
 
 	Stated, Grown trafficLoad // the average load at the stated rates, and after growth
 
@@ -106,7 +106,7 @@ const defaultDWPD = 1
 // devices unless the requirements set one.
 func (l *Limits) AllowedWear(k *Machine) float64 {
 	switch {
-	case l.dwpd == 0 && !k.owned:
+	case l.dwpd == 0 && !k.userOwned:
 		return 0
 	case !math.IsNaN(k.dwpd):
 		return k.dwpd
@@ -116,8 +116,8 @@ func (l *Limits) AllowedWear(k *Machine) float64 {
 	return defaultDWPD
 }
 
-// resolver resolves an uncertain number to one value.
-type resolver = requirements.Pick
+// valueResolver resolves an uncertain number to one value.
+type valueResolver = requirements.Pick
 
 // SecondsPerYear converts between the two units of durability.
 const SecondsPerYear = model.HoursPerYear * 3600
@@ -131,7 +131,7 @@ func newDemand(r *requirements.Requirements, s store.Store) Demand {
 		Store:       s,
 		traits:      s.Traits(),
 		topology:    s.Topology(),
-		server:      serverOf(s),
+		server:      serverModelOf(s),
 		flashDemand: flashDemand{deadRecordScale: 1},
 		shardDemand: shardDemand{tableScale: 1},
 	}
@@ -146,7 +146,7 @@ func NamespaceDemand(r *requirements.Requirements, s store.Store, n *requirement
 }
 
 // Resolve computes the demand of the requirements for one sample, after the given months of growth.
-func Resolve(r *requirements.Requirements, s store.Store, at resolver, months float64) Demand {
+func Resolve(r *requirements.Requirements, s store.Store, at valueResolver, months float64) Demand {
 	d, red := newDemand(r, s), &r.Redundancy
 	d.mttf = at(&red.NodeMTTF)
 	d.rackMTTF = at(&red.RackMTTF)
@@ -186,7 +186,7 @@ func Resolve(r *requirements.Requirements, s store.Store, at resolver, months fl
 
 // addNamespace adds a namespace and returns its operations per second and the share of
 // its most popular record.
-func (d *Demand) addNamespace(n *requirements.Namespace, at resolver, months float64) (ops, top float64) {
+func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, months float64) (ops, top float64) {
 	growth := math.Pow(1+at(&n.Growth), months)
 	peak := at(&n.PeakFactor) * growth
 	inserts := at(&n.InsertRate)
@@ -201,12 +201,12 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at resolver, months flo
 
 	body, slot, flash, pages := 0.0, 0.0, 0.0, 0.0 // the sizes of the mean record
 	d.addShipped(0, deletes*peak)
-	average := trafficLoad{ops: at(&n.Reads) + puts + deletes, writes: puts + deletes, shipped: deletes * model.LinkCostOf(0).Bytes}
+	average := trafficLoad{ops: at(&n.Reads) + puts + deletes, writes: puts + deletes, shippedBytes: deletes * model.LinkCostOf(0).Bytes}
 	for _, s := range n.Sizes(at) {
 		size := d.recordSize(n, s.Bytes, at)
 		b := size.Body
 		d.addShipped(b, s.Share*puts*peak)
-		average.shipped += s.Share * puts * model.LinkCostOf(b).Bytes
+		average.shippedBytes += s.Share * puts * model.LinkCostOf(b).Bytes
 		body += s.Share * float64(b)
 		slot += s.Share * size.Memory
 		flash += s.Share * size.Flash
@@ -219,8 +219,8 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at resolver, months flo
 			slot = o.MemoryPerKey
 		}
 		readSize, writeSize = cmp.Or(o.ReadBytes, body), cmp.Or(o.WriteBytes, body)
-		d.commandReads += reads * peak * max(o.ReadCPU-SimpleCommand, 0)
-		d.commandWrites += (puts + deletes) * peak * max(o.WriteCPU-SimpleCommand, 0)
+		d.commandReadCores += reads * peak * max(o.ReadCPU-SimpleCommand, 0)
+		d.commandWriteCores += (puts + deletes) * peak * max(o.WriteCPU-SimpleCommand, 0)
 	} else if o.Collections == 0 { // the large values may be the popular ones
 		readSize, writeSize = max(o.ReadBytes, body), max(o.WriteBytes, body)
 	}
@@ -239,13 +239,13 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at resolver, months flo
 	d.Writes += (puts + deletes) * peak
 	d.ReadBytes += reads * peak * readSize
 	d.WriteBytes += puts * peak * writeSize
-	d.largestOp = max(d.largestOp, readSize, writeSize)
+	d.largestOpBytes = max(d.largestOpBytes, readSize, writeSize)
 	if n.Flash {
 		d.addFlash(n, store.Size{Flash: flash, Pages: pages}, dead, flashLoad{stored, reads, puts, deletes, peak, growth})
 	} else {
 		d.Memory += stored * slot
 	}
-	return (reads + puts + deletes) * peak, max(hottestShare(at(&n.Zipf), records), n.Observed.HotShare, n.HotKey)
+	return (reads + puts + deletes) * peak, max(hottestKeyOpsShare(at(&n.Zipf), records), n.Observed.HotShare, n.HotKey)
 }
 
 // flashLoad holds the stored records of a namespace, its average rates, and their factors.
@@ -283,9 +283,9 @@ func (d *Demand) addShipped(body int, writes float64) {
 	d.Linked.Bytes += writes * c.Bytes
 }
 
-// hottestShare returns the share of operations on the most popular of n records under a Zipf
+// hottestKeyOpsShare returns the share of operations on the most popular of n records under a Zipf
 // distribution. That is the reciprocal of the generalized harmonic number.
-func hottestShare(exponent, n float64) float64 {
+func hottestKeyOpsShare(exponent, n float64) float64 {
 	if exponent <= 0 || n < 1 {
 		return 0
 	}
@@ -356,7 +356,7 @@ type deviceCapacity struct {
 	Interference          float64 // how much reads and writes slow each other; see catalog.MixedUse
 	BlockBytes            float64 // the bytes of a large transfer that count as one device request
 	dwpd                  float64 // the rated drive writes per day
-	owned                 bool    // the user owns the devices and pays for their wear
+	userOwned             bool    // the user owns the devices and pays for their wear
 	unprovisioned         bool    // the network disk is not provisioned yet
 }
 
@@ -371,13 +371,13 @@ var confidenceSpread = map[catalog.Confidence]float64{
 // unratedSpread multiplies the interference of a device without a rating. Its p90 is the m5d drive.
 var unratedSpread = model.Triple{P10: 0.7, P50: 1, P90: 1.6}
 
-// deviates are the standard normal deviates of the uncertain machine values. A sample changes all
+// normalDeviates are the standard normal deviates of the uncertain machine values. A sample changes all
 // types alike.
-type deviates struct{ packets, iops, network, transfer float64 }
+type normalDeviates struct{ packets, iops, network, transfer float64 }
 
 // resolveMachine returns one sample of a machine type. CPU costs are multiplied by cpuError, and
 // scaled further unless the model was measured on this type.
-func resolveMachine(t *catalog.Type, m *model.Model, at resolver, z deviates, cpuError float64) Machine {
+func resolveMachine(t *catalog.Type, m *model.Model, at valueResolver, z normalDeviates, cpuError float64) Machine {
 	op, batch := cpuFactors(m, t, z.transfer)
 	cpu, kernel := 1e-6*cpuError*op, 1e-6*cpuError*batch
 	slower := op / cmp.Or(m.Host.Speed.VCPU, 1)
@@ -411,14 +411,14 @@ func resolveMachine(t *catalog.Type, m *model.Model, at resolver, z deviates, cp
 			rateFactor:   model.Triple{P10: 1 / spread, P50: 1, P90: spread}.At(z.iops),
 			Interference: t.Interference,
 			dwpd:         t.DWPD,
-			owned:        t.Owned,
+			userOwned:    t.Owned,
 		},
 	}
 	if t.Interference > 0 && !t.Rated() {
 		k.Interference *= unratedSpread.At(-z.iops)
 	}
 	k.Batch = batchCosts{Client: at(&m.BatchCPU) * kernel, Replica: at(&m.ReplicaBatchCPU) * kernel, wake: at(&m.WakeCPU) * kernel,
-		replicaWake: at(&m.ReplicaWakeCPU) * kernel, idle: m.IdleCPU * kernel, correctionFactor: 1}
+		replicaWake: at(&m.ReplicaWakeCPU) * kernel, idleCores: m.IdleCPU * kernel, correctionFactor: 1}
 	if name, d := m.PlanDevice(); name != "" {
 		k.DeviceCPU, k.Batch.deviceWake = d.ReadCPU*kernel, d.WakeCPU*kernel
 		k.deviceWriteCPU, k.deviceMigrateHz = d.WriteCPU*cpu, d.MigrateRecords

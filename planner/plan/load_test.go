@@ -46,10 +46,10 @@ func TestShippingCostsWhatWasMeasured(t *testing.T) {
 // the time lack a majority when two are.
 func TestStrongPartitionsWantVotes(t *testing.T) {
 	want := 3*0.01*0.01*0.99 + 0.01*0.01*0.01 + 0.01*0.01*0.01
-	if got := strongUnavailable(3, 3, 0.01); math.Abs(got/want-1) > 1e-6 {
+	if got := strongUnavailability(3, 3, 0.01); math.Abs(got/want-1) > 1e-6 {
 		t.Errorf("%g of the time, want %g", got, want)
 	}
-	if a, b := strongUnavailable(9, 2, 0.01), strongUnavailable(200, 2, 0.01); math.Abs(a/b-1) > 1e-9 {
+	if a, b := strongUnavailability(9, 2, 0.01), strongUnavailability(200, 2, 0.01); math.Abs(a/b-1) > 1e-9 {
 		t.Errorf("%g with nine nodes, %g with 200, of which as many vote", a, b)
 	}
 }
@@ -72,7 +72,7 @@ func TestAStrongReadCostsMore(t *testing.T) {
 func TestTheHottestShareFollowsTheHarmonicNumber(t *testing.T) {
 	near := func(exponent, n, want float64) {
 		t.Helper()
-		if got := hottestShare(exponent, n); math.Abs(got-want) > 0.01*want {
+		if got := hottestKeyOpsShare(exponent, n); math.Abs(got-want) > 0.01*want {
 			t.Errorf("hottest share at exponent %g of %g records = %g, want %g", exponent, n, got, want)
 		}
 	}

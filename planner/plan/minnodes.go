@@ -8,19 +8,19 @@ import (
 const (
 	// ExactUpTo is the node count up to which the search tries every number. Feasibility is not
 	// monotonic, because each partition table is skewed differently. Larger tables take
-	// several milliseconds each; see exactLimit.
+	// several milliseconds each; see exactSearchLimit.
 	ExactUpTo = 64
 	// strideDivisor divides the node count to give the first stride beyond ExactUpTo.
 	strideDivisor = 32
 )
 
-// exactLimit returns the node count up to which smallest tries every number. If an even placement is
+// exactSearchLimit returns the node count up to which smallest tries every number. If an even placement is
 // feasible from first on, a real one usually needs less than a quarter more nodes. Clusters beyond
 // MaxMembers cannot run, so their size need not be exact.
-func exactLimit(first int) int { return max(ExactUpTo, min(first+first/4, cluster.MaxMembers)) }
+func exactSearchLimit(first int) int { return max(ExactUpTo, min(first+first/4, cluster.MaxMembers)) }
 
 // smallestPassing returns the smallest node count from first to last, in steps of step, for which ok
-// holds. The result is exact up to exactLimit. Beyond that, ok fails one step below the result.
+// holds. The result is exact up to exactSearchLimit. Beyond that, ok fails one step below the result.
 func smallestPassing(first, last, step int, ok func(n int) bool) (n int, found bool) {
 	if last < first {
 		return 0, false
@@ -32,7 +32,7 @@ func smallestPassing(first, last, step int, ok func(n int) bool) (n int, found b
 			return 0, false
 		}
 		failed = n
-		if n >= exactLimit(first) {
+		if n >= exactSearchLimit(first) {
 			gap = max(2*gap, Stride(n, step))
 		}
 	}
@@ -68,25 +68,25 @@ func (pl *Planner) Bound(c *Candidate) {
 
 // BoundSampled raises the lower bound of c with the Monte Carlo samples.
 func (pl *Planner) BoundSampled(c *Candidate) {
-	if c.sampled {
+	if c.boundIsSampled {
 		return
 	}
-	c.sampled = true
+	c.boundIsSampled = true
 	k := pl.MedianMachine(c.Kind)
 	check := func(t *searchState) attempt { return pl.attemptEvenSampled(&c.Choice, &k, c.Machines, t) }
 	if t := &pl.Req.Targets; pl.latency != nil && t.Percentiles() && pl.Base.Budget+t.Durability+t.Unavailable == 0 {
 		// No target favors fewer nodes, so if the largest cluster is too slow, all are.
 		step := max(c.Layout.Racks, 1)
 		c.Layout.Nodes = c.Least + (pl.maxNodes(&c.Choice, c.Least)-c.Least)/step*step
-		if a := check(newSearchState()); a.improbable && a.resource.IsLatency() {
-			c.Least, c.failedAt = 0, 0
+		if a := check(newSearchState()); a.tooManySamplesFail && a.resource.IsLatency() {
+			c.Least, c.failedAtNodes = 0, 0
 			pl.recordFailure(&c.Choice, &a)
 			return
 		}
 	}
 	pl.raiseBound(c, c.Least, check)
-	c.sampled = !c.abandoned()
-	if c.sampled {
+	c.boundIsSampled = !c.isAbandoned()
+	if c.boundIsSampled {
 		c.minDiskPrice = pl.sampledDiskPrice(c)
 	}
 }
@@ -94,7 +94,7 @@ func (pl *Planner) BoundSampled(c *Candidate) {
 // raiseBound finds the fewest nodes from first on that pass a check that is a lower bound for every
 // real placement. If none pass, c is infeasible.
 func (pl *Planner) raiseBound(c *Candidate, first int, check func(*searchState) attempt) {
-	if n, _ := pl.searchNodes(c, first, max(c.Layout.Racks, 1), check); !c.abandoned() {
+	if n, _ := pl.searchNodes(c, first, max(c.Layout.Racks, 1), check); !c.isAbandoned() {
 		c.Least = n
 	}
 }
@@ -117,9 +117,9 @@ func newScreeningState() *searchState {
 func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*searchState) attempt) (int, *searchState) {
 	for t := newScreeningState(); ; t = newSearchState() {
 		var best attempt
-		c.failedAt = 0
+		c.failedAtNodes = 0
 		n, found := smallestPassing(first, pl.maxNodes(&c.Choice, first), step, func(n int) bool {
-			if c.abandoned() {
+			if c.isAbandoned() {
 				return false
 			}
 			c.Layout.Nodes = n
@@ -129,13 +129,13 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 			}
 			if a.shortfall <= 0 {
 				t.mayReturnBound = false // c keeps the results of the last attempt
-			} else if c.abandonAt > 0 && n >= c.abandonAt {
-				c.failedAt = n
+			} else if c.abandonAtNodes > 0 && n >= c.abandonAtNodes {
+				c.failedAtNodes = n
 			}
 			return a.shortfall <= 0
 		})
 		switch {
-		case c.abandoned():
+		case c.isAbandoned():
 			return 0, t
 		case found:
 			return n, t
@@ -146,8 +146,8 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 	}
 }
 
-// abandoned reports whether the last search was abandoned.
-func (c *Candidate) abandoned() bool { return c.failedAt > 0 }
+// isAbandoned reports whether the last search was abandoned.
+func (c *Candidate) isAbandoned() bool { return c.failedAtNodes > 0 }
 
 // recordFailure records the closest failed attempt as the result of a choice.
 func (pl *Planner) recordFailure(c *Choice, best *attempt) {
@@ -155,7 +155,7 @@ func (pl *Planner) recordFailure(c *Choice, best *attempt) {
 	c.Probability = best.probability
 	c.Loads = best.loads
 	c.Reason = Reason{Rule: planfile.RuleOverLimit, Nodes: pl.maxNodes(c, 0), State: best.state, Resource: best.resource}
-	if best.improbable {
+	if best.tooManySamplesFail {
 		c.Reason.Rule = planfile.RuleImprobable
 	}
 }
@@ -173,11 +173,11 @@ func (pl *Planner) maxNodes(c *Choice, first int) int {
 // Decide finds the fewest nodes of c with real placements. It skips a candidate whose lower bound
 // already exceeds the cost limits.
 func (pl *Planner) Decide(c *Candidate, limits costLimits) {
-	if c.evaluated || c.Least == 0 || pl.tooExpensive(c, limits) {
+	if c.evaluated || c.Least == 0 || pl.isTooExpensive(c, limits) {
 		return
 	}
 	pl.BoundSampled(c)
-	if c.Least == 0 || pl.tooExpensive(c, limits) {
+	if c.Least == 0 || pl.isTooExpensive(c, limits) {
 		return
 	}
 	pl.findCluster(c)
@@ -226,7 +226,7 @@ func (pl *Planner) FindFewest(c *Candidate, step int) {
 	k := pl.MedianMachine(c.Kind)
 	check := func(t *searchState) attempt { return pl.attempt(&c.Choice, &k, c.Machines, t) }
 	n, t := pl.searchNodes(c, c.Least, step, check)
-	c.evaluated = !c.abandoned()
+	c.evaluated = !c.isAbandoned()
 	if n == 0 {
 		return
 	}
@@ -245,9 +245,9 @@ type attempt struct {
 	shortfall, probability float64
 	loads                  Loads
 	// These are set if too many samples fail, and name the most common cause.
-	improbable bool
-	state      planfile.State
-	resource   planfile.Resource
+	tooManySamplesFail bool
+	state              planfile.State
+	resource           planfile.Resource
 }
 
 // attemptEven evaluates c's layout with a perfectly even placement and every input at its median.
@@ -301,7 +301,7 @@ func (pl *Planner) overLimitAttempt(c *Choice) attempt {
 
 // improbableAttempt returns the result of an attempt that fails in too many samples.
 func (pl *Planner) improbableAttempt(c *Choice, over *overloadCounts) attempt {
-	a := attempt{nodes: c.Layout.Nodes, shortfall: 1 - c.Probability, probability: c.Probability, loads: c.Loads, improbable: true}
+	a := attempt{nodes: c.Layout.Nodes, shortfall: 1 - c.Probability, probability: c.Probability, loads: c.Loads, tooManySamplesFail: true}
 	a.state, a.resource = mostFrequentOverload(over)
 	return a
 }

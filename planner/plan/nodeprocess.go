@@ -41,7 +41,7 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 		}
 	}
 	h := &s.States[planfile.Healthy]
-	l.stored, l.onDevice = h.Stored*(d.Index+d.Memory+d.Flash), h.Stored*d.Flash
+	l.storedBytes, l.onDeviceBytes = h.Stored*(d.Index+d.Memory+d.Flash), h.Stored*d.Flash
 	if k.Device > 0 {
 		l.Wear = h.Writes * d.averageFlashWrites * model.WriteAmplification(l.Mark) * 86400 / k.Device
 		l.Use[planfile.Healthy][planfile.Endurance] = shareOfTarget(l.Wear, d.Limits.AllowedWear(k))
@@ -138,7 +138,7 @@ func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *cli
 	if d.Memory > 0 {
 		use[planfile.Memory] = utilization(index+stored*d.Memory+d.ConnectionMemory, memory)
 	}
-	l.maxStored = max(l.maxStored, stored*(d.Index+d.Memory+d.Flash))
+	l.maxStoredBytes = max(l.maxStoredBytes, stored*(d.Index+d.Memory+d.Flash))
 	if sp.Unavailable > 0 {
 		use[planfile.Redundant] = 1 + float64(sp.Unavailable)
 	}

@@ -30,21 +30,21 @@ type Input struct {
 // different candidates.
 type Planner struct {
 	*Inputs
-	Samples *Samples
-	Base    Demand          // with every input at its median
-	Shapes  topology.Shapes // the shapes of the store's topology
-	cache   *Shapes         // the shapes of all topologies
+	Samples    *Samples
+	Base       Demand          // with every input at its median
+	Shapes     topology.Shapes // the shapes of the store's topology
+	shapeCache *Shapes         // the shapes of all topologies
 
 	Listed  []catalog.Type     // all machine types, as the catalogs list them
 	Offered []catalog.Type     // the same with the rates of the model's device profile
 	Types   []catalog.Type     // the types that the requirements select
 	Today   requirements.Today // today's cluster, with its price
 	// TodayType is the machine type of today's cluster, or nil if that is unknown.
-	TodayType *catalog.Type
-	Provider  string // the only provider that Types has; empty if it is not restricted
-	Now       time.Time
-	machines  map[string]func() []Machine // by type name; see ShareMachines
-	managed   []catalog.Type              // the nodes of managed services that are compared with Types
+	TodayType      *catalog.Type
+	Provider       string // the only provider that Types has; empty if it is not restricted
+	Now            time.Time
+	machinesByType map[string]func() []Machine // by type name; see ShareMachines
+	managedTypes   []catalog.Type              // the nodes of managed services that are compared with Types
 	// TodayStore is the store of today's cluster, or nil if that is unknown.
 	TodayStore store.Store
 	// CPUGap is today's measured CPU time outside commands, as a multiple of the model's. It is zero
@@ -80,8 +80,8 @@ func New(input Input) (*Planner, error) {
 		mo = withRebuildError(mo)
 	}
 	mo.Host.Speed = hostSpeed(mo, listed, s)
-	pl := &Planner{Inputs: NewInputs(r, s, mo), cache: input.Shapes, Listed: listed, Offered: offered, Today: r.Today, Now: input.Now}
-	if err := pl.findToday(); err != nil {
+	pl := &Planner{Inputs: NewInputs(r, s, mo), shapeCache: input.Shapes, Listed: listed, Offered: offered, Today: r.Today, Now: input.Now}
+	if err := pl.resolveTodayType(); err != nil {
 		return nil, err
 	}
 	if err := pl.selectTypes(); err != nil {
@@ -92,10 +92,10 @@ func New(input Input) (*Planner, error) {
 			return nil, fmt.Errorf("today.store: %w", err)
 		}
 	}
-	if pl.cache == nil {
-		pl.cache = NewShapes()
+	if pl.shapeCache == nil {
+		pl.shapeCache = NewShapes()
 	}
-	pl.Shapes = pl.cache.For(s)
+	pl.Shapes = pl.shapeCache.For(s)
 	pl.applyMeasuredCPU()
 	pl.Samples, pl.Base = pl.monteCarloSamples(), pl.demand(pl.Median())
 	return pl, nil
@@ -109,7 +109,7 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 		change(r)
 	}
 	w := *pl
-	w.machines = nil
+	w.machinesByType = nil
 	w.Inputs = NewInputs(r, pl.Store, pl.Model)
 	if len(w.Vars) != len(pl.Vars) { // a range became a single value
 		w.Samples = w.monteCarloSamples()
@@ -138,10 +138,10 @@ func (pl *Planner) With(r *requirements.Requirements) (*Planner, error) {
 // once. Their requirements may differ from pl's only in rates, tolerated failures, provider and budget.
 // It must be called before pl is used concurrently.
 func (pl *Planner) ShareMachines() {
-	pl.machines = map[string]func() []Machine{}
+	pl.machinesByType = map[string]func() []Machine{}
 	for i := range pl.Types {
 		t := &pl.Types[i]
-		pl.machines[t.Name] = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
+		pl.machinesByType[t.Name] = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
 	}
 }
 

@@ -103,11 +103,11 @@ func (pl *Planner) markPreferred(list []Choice) {
 // with the recommendation. It returns nil if there is none.
 func (pl *Planner) SearchManaged(ctx context.Context) *Choice {
 	w := *pl
-	w.Types = pl.managed
+	w.Types = pl.managedTypes
 	list := w.Candidates()
 	Each(ctx, list, w.Bound)
 	for _, c := range list {
-		c.TooExpensive = c.Least > 0 && w.tooExpensive(c, costLimits{})
+		c.TooExpensive = c.Least > 0 && w.isTooExpensive(c, costLimits{})
 	}
 	w.evaluateProvider(ctx, list)
 	if all := w.rankedChoices(list); len(all) > 0 && all[0].Preferred {

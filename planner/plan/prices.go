@@ -29,14 +29,14 @@ func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Ch
 		for _, group := range providers {
 			pl.evaluateUntilWinner(ctx, group)
 		}
-		best = append(best, pl.winner(list, probabilities))
+		best = append(best, pl.selectWinner(list, probabilities))
 	}
 	return best
 }
 
-// winner returns the recommended choice, or else the nearest miss. probabilities caches those of
+// selectWinner returns the recommended choice, or else the nearest miss. probabilities caches those of
 // the earlier winners.
-func (pl *Planner) winner(list []*Candidate, probabilities map[*Candidate]float64) Choice {
+func (pl *Planner) selectWinner(list []*Candidate, probabilities map[*Candidate]float64) Choice {
 	feasible := slices.DeleteFunc(slices.Clone(list), func(c *Candidate) bool { return !c.Feasible })
 	if len(feasible) == 0 {
 		all := pl.rankedChoices(list)
@@ -80,13 +80,13 @@ func (pl *Planner) evaluateUntilWinner(ctx context.Context, list []*Candidate) {
 		i := slices.Index(open, slices.MinFunc(open, compareCostBounds))
 		c := open[i]
 		open = slices.Delete(open, i, i+1)
-		c.abandonAt = pl.maxUsefulNodes(c, rivals)
-		if c.abandonAt < c.Least || c.abandonAt <= c.failedAt {
+		c.abandonAtNodes = pl.maxUsefulNodes(c, rivals)
+		if c.abandonAtNodes < c.Least || c.abandonAtNodes <= c.failedAtNodes {
 			continue
 		}
-		if !c.sampled { // the higher bound may let others go first
+		if !c.boundIsSampled { // the higher bound may let others go first
 			pl.BoundSampled(c)
-			if !c.sampled || c.Least == 0 {
+			if !c.boundIsSampled || c.Least == 0 {
 				continue
 			}
 			if len(rivals) > 0 { // without a rival, evaluate c at once: its cost limits all other searches

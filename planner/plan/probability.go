@@ -25,11 +25,13 @@ func isDecided(share float64, n int, target float64) bool {
 // overloadCounts holds the number of samples in which each resource exceeds its limit in each state.
 type overloadCounts [planfile.NumStates][planfile.NumResources]int
 
-// probability returns the share of samples in which the shape is feasible, and counts the causes in
+// feasibleProbability returns the share of samples in which the shape is feasible, and counts the causes in
 // the others. Durability, availability and latency are evaluated only for samples that pass all
 // states. It stops early if target is positive and the result is far from it. A sample that is
-// marked in passed counts as feasible without an evaluation, and the feasible ones become marked.
-func probability(s *Shape, losses float64, d *Samples, k []Machine, target float64, passed []bool) (p float64, over overloadCounts) {
+// marked in passedSamples counts as feasible without an evaluation, and the feasible ones become marked.
+func feasibleProbability(
+	s *Shape, losses float64, d *Samples, k []Machine, target float64, passed []bool,
+) (p float64, over overloadCounts) {
 	good, look := 0, minSamples
 	var l Loads
 	for i := range d.Demands {
@@ -75,27 +77,27 @@ func evaluateSample(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) b
 type sampler struct {
 	mayReturnBound bool   // an upper bound may be returned
 	returnedBound  bool   // an upper bound has been returned
-	passed         []bool // the samples that were feasible when they were last evaluated
+	passedSamples  []bool // the samples that were feasible when they were last evaluated
 }
 
 // probability returns the probability that a shape meets the requirements, or an upper bound of it
 // that is too low.
 func (m *sampler) probability(pl *Planner, s *Shape, losses float64, machines []Machine) (p float64, over overloadCounts) {
 	target := pl.Req.Probability
-	if !m.mayReturnBound || m.passed == nil {
-		m.passed = make([]bool, len(machines))
-		return probability(s, losses, pl.Samples, machines, target, m.passed)
+	if !m.mayReturnBound || m.passedSamples == nil {
+		m.passedSamples = make([]bool, len(machines))
+		return feasibleProbability(s, losses, pl.Samples, machines, target, m.passedSamples)
 	}
-	assumed := slices.Clone(m.passed)
-	p, over = probability(s, losses, pl.Samples, machines, target, m.passed)
+	assumed := slices.Clone(m.passedSamples)
+	p, over = feasibleProbability(s, losses, pl.Samples, machines, target, m.passedSamples)
 	if p < target {
 		m.returnedBound = true
 		return p, over
 	}
-	for i := range m.passed {
-		m.passed[i] = m.passed[i] && !assumed[i]
+	for i := range m.passedSamples {
+		m.passedSamples[i] = m.passedSamples[i] && !assumed[i]
 	}
-	return probability(s, losses, pl.Samples, machines, target, m.passed)
+	return feasibleProbability(s, losses, pl.Samples, machines, target, m.passedSamples)
 }
 
 // countOverloads adds one for each resource of each state that is over its limit.
@@ -112,6 +114,6 @@ func (l *Loads) countOverloads(over *overloadCounts) {
 // Probability returns the share of all samples in which a layout is feasible. machines holds the
 // machine of each sample.
 func (pl *Planner) Probability(l Layout, machines []Machine) float64 {
-	p, _ := probability(pl.Shapes.Of(l), 1, pl.Samples, machines, 0, make([]bool, len(machines)))
+	p, _ := feasibleProbability(pl.Shapes.Of(l), 1, pl.Samples, machines, 0, make([]bool, len(machines)))
 	return p
 }

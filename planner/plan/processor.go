@@ -30,7 +30,7 @@ func hostSpeed(m *model.Model, types []catalog.Type, s store.Store) model.Speed 
 	if !t.KnownSpeed() {
 		t.SetProcessor(m.Host.CPU)
 	}
-	speed := serverOf(s).measuredSpeed(&t)
+	speed := serverModelOf(s).measuredSpeed(&t)
 	return model.Speed{VCPU: speed, Processor: t.Processor, Unknown: !t.KnownSpeed(), Listed: found && t.Confidence != catalog.Measured}
 }
 

@@ -14,11 +14,11 @@ const (
 	// runnerUpMargin is the margin within which runners-up are evaluated, as a share of the machines
 	// and disks of the cheapest feasible cluster so far.
 	runnerUpMargin = 0.5
-	// With at most maxExhaustive combinations, every cluster of at most ExactUpTo nodes is evaluated. With more, only
+	// With at most maxExhaustiveCombinations combinations, every cluster of at most ExactUpTo nodes is evaluated. With more, only
 	// those within the margin are, and only until maxRunnersUp are feasible. A candidate that may be the cheapest is
 	// always evaluated.
-	maxExhaustive = 200
-	maxRunnersUp  = 16
+	maxExhaustiveCombinations = 200
+	maxRunnersUp              = 16
 	// maxNotableEvaluations bounds the candidates that are evaluated for each notable option.
 	maxNotableEvaluations = 12
 )
@@ -39,9 +39,9 @@ func (c *Candidate) LeastCost() (usd float64, list int) { return c.costWith(c.Le
 func (c *Candidate) costWith(nodes int, disk float64) (usd float64, list int) {
 	price, list := c.Kind.USDPerHour, RequestedPrices
 	if math.IsNaN(price) {
-		price, list = c.onDemand, onDemand
+		price, list = c.onDemandUSDPerHour, onDemand
 	}
-	return ZeroNaN(float64(nodes)*(price+disk+c.license)*c.Sites + c.Traffic), list
+	return ZeroNaN(float64(nodes)*(price+disk+c.licenseUSDPerHour)*c.Sites + c.Traffic), list
 }
 
 func compareCostBounds(a, b *Candidate) int {
@@ -52,21 +52,21 @@ func compareCostBounds(a, b *Candidate) int {
 
 // TotalOnDemand is Total with the machines at their on-demand price.
 func (c *Choice) TotalOnDemand() float64 {
-	return float64(c.Layout.Nodes)*(c.onDemand+DiskPrice(c.Kind)+c.license)*c.Sites + c.Traffic
+	return float64(c.Layout.Nodes)*(c.onDemandUSDPerHour+DiskPrice(c.Kind)+c.licenseUSDPerHour)*c.Sites + c.Traffic
 }
 
 // costLimits select the candidates that are evaluated with real partition tables. The amounts
 // are dollars per hour, for each price list.
 type costLimits struct {
-	best, withMargin [priceLists]float64 // the lowest bill so far, and that bill with the margin
-	feasible         int                 // the number of feasible candidates so far
-	exhaustive       bool                // there are at most maxExhaustive combinations
+	lowestCost, costWithMargin [priceLists]float64 // the lowest bill so far, and that bill with the margin
+	numFeasible                int                 // the number of feasible candidates so far
+	isExhaustive               bool                // there are at most maxExhaustiveCombinations combinations
 }
 
 // NoLimits returns the limits at the start of a search among the given number of combinations.
 func NoLimits(combinations int) costLimits {
 	none := [priceLists]float64{math.Inf(1), math.Inf(1)}
-	return costLimits{best: none, withMargin: none, exhaustive: combinations <= maxExhaustive}
+	return costLimits{lowestCost: none, costWithMargin: none, isExhaustive: combinations <= maxExhaustiveCombinations}
 }
 
 // tighten lowers the limits by an evaluated candidate. Free machines set no limit.
@@ -74,24 +74,24 @@ func (l *costLimits) tighten(c *Candidate) {
 	if !c.Feasible {
 		return
 	}
-	l.feasible++
+	l.numFeasible++
 	for list, usd := range [priceLists]float64{c.Total(), c.TotalOnDemand()} {
-		if usd > c.Traffic && usd < l.best[list] {
-			l.best[list], l.withMargin[list] = usd, usd+runnerUpMargin*(usd-c.Traffic)
+		if usd > c.Traffic && usd < l.lowestCost[list] {
+			l.lowestCost[list], l.costWithMargin[list] = usd, usd+runnerUpMargin*(usd-c.Traffic)
 		}
 	}
 }
 
-// tooExpensive reports whether the candidate's estimate exceeds the limits, and records that as its
+// isTooExpensive reports whether the candidate's estimate exceeds the limits, and records that as its
 // result. A candidate without a price is within them.
-func (pl *Planner) tooExpensive(c *Candidate, limits costLimits) bool {
+func (pl *Planner) isTooExpensive(c *Candidate, limits costLimits) bool {
 	minCost, list := c.LeastCost()
-	limit := limits.withMargin[list]
+	limit := limits.costWithMargin[list]
 	switch small := c.Least <= ExactUpTo; {
-	case limits.exhaustive && small:
+	case limits.isExhaustive && small:
 		limit = math.Inf(1)
-	case !limits.exhaustive && (!small || limits.feasible >= maxRunnersUp):
-		limit = limits.best[list]
+	case !limits.isExhaustive && (!small || limits.numFeasible >= maxRunnersUp):
+		limit = limits.lowestCost[list]
 	}
 	c.TooExpensive = minCost > limit
 	if c.TooExpensive {
@@ -149,9 +149,9 @@ func (pl *Planner) evaluateUntilBest(ctx context.Context, list []*Candidate, ran
 		if c.Feasible {
 			return
 		}
-		if !c.sampled {
+		if !c.boundIsSampled {
 			pl.BoundSampled(c)
-			c.TooExpensive = c.Least > 0 && pl.tooExpensive(c, costLimits{})
+			c.TooExpensive = c.Least > 0 && pl.isTooExpensive(c, costLimits{})
 			continue
 		}
 		looks++

@@ -36,8 +36,8 @@ func (pl *Planner) Result(c *Choice) planfile.Candidate {
 	}
 	state, resource, use := c.Loads.Worst()
 	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use)}
-	out.BytesPerNode = c.Loads.stored
-	out.DeviceBytesPerNode = c.Loads.onDevice
+	out.BytesPerNode = c.Loads.storedBytes
+	out.DeviceBytesPerNode = c.Loads.onDeviceBytes
 	out.DriveWrites = c.Loads.Wear
 	if !c.Feasible {
 		return out

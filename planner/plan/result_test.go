@@ -11,7 +11,7 @@ import (
 
 func TestResultReportsTheLoadsOfAChoice(t *testing.T) {
 	pl, c := flashFixture(t).choice(4)
-	c.Loads = Loads{Mark: 0.512, MTTDL: 7 * 8766 * 3600, Down: 11, Wear: 0.3, stored: 5e9, onDevice: 4e9}
+	c.Loads = Loads{Mark: 0.512, MTTDL: 7 * 8766 * 3600, Down: 11, Wear: 0.3, storedBytes: 5e9, onDeviceBytes: 4e9}
 	c.Loads.Use[planfile.Healthy][planfile.CPU], c.Loads.Use[planfile.Restored][planfile.Network] = 0.4, 0.6
 	c.Loads.Rebuild[rebuilding], c.Loads.Rebuild[planfile.RollingRestart] = 130, 170
 	r := pl.Result(c)

@@ -13,8 +13,8 @@ import (
 	"headroom/planner/store"
 )
 
-// catalogUncertain names the uncertain values of machine types. A sample changes all types alike.
-var catalogUncertain = []string{"catalog.network_packets", "catalog.device_iops", "catalog.network_baseline", "model.transfer"}
+// uncertainCatalogValues names the uncertain values of machine types. A sample changes all types alike.
+var uncertainCatalogValues = []string{"catalog.network_packets", "catalog.device_iops", "catalog.network_baseline", "model.transfer"}
 
 // Inputs holds the requirements and the model, with a list of all their uncertain numbers.
 type Inputs struct {
@@ -38,7 +38,7 @@ func NewInputs(r *requirements.Requirements, s store.Store, m *model.Model) *Inp
 		in.indexOf[v.Value] = len(in.Vars)
 		in.Vars = append(in.Vars, v)
 	}
-	for _, name := range catalogUncertain {
+	for _, name := range uncertainCatalogValues {
 		in.Vars = append(in.Vars, model.Named{Name: name})
 	}
 	return in
@@ -51,7 +51,7 @@ type Point []float64
 func (in *Inputs) Median() Point { return make(Point, len(in.Vars)) }
 
 // resolverAt returns the values at a point.
-func (in *Inputs) resolverAt(z Point) resolver {
+func (in *Inputs) resolverAt(z Point) valueResolver {
 	return func(t *model.Triple) float64 {
 		if !t.Uncertain() {
 			return t.P50
@@ -112,9 +112,10 @@ func (in *Inputs) machineAt(t *catalog.Type, d *Samples, i int) Machine {
 	})
 }
 
-func (in *Inputs) resolveType(t *catalog.Type, z Point, at resolver) Machine {
+func (in *Inputs) resolveType(t *catalog.Type, z Point, at valueResolver) Machine {
 	n := len(z)
-	k := resolveMachine(t, in.Model, at, deviates{packets: z[n-4], iops: z[n-3], network: z[n-2], transfer: z[n-1]}, at(&in.Errors.CPU))
+	deviates := normalDeviates{packets: z[n-4], iops: z[n-3], network: z[n-2], transfer: z[n-1]}
+	k := resolveMachine(t, in.Model, at, deviates, at(&in.Errors.CPU))
 	stalls, sampled := in.indexOf[&in.Errors.stalls]
 	k.latency = latencySample{in.latency, at(&in.Errors.Latency), sampled && z[stalls] > stallDeviate}
 	k.ZonePrice, k.XDRPrice = trafficPrices(t, &in.Req.Traffic)
@@ -185,7 +186,7 @@ func (in *Inputs) fixAtMedians(points []Point, names []string) []Point {
 }
 
 // Resolve returns the demand after some months, with the model's measured bytes per record.
-func (in *Inputs) Resolve(at resolver, months float64) Demand {
+func (in *Inputs) Resolve(at valueResolver, months float64) Demand {
 	d := Resolve(in.Req, in.Store, at, months)
 	if c := (Correction{Memory: in.Model.MemoryFactor, DeviceBytes: in.Model.DeviceFactor}); c != (Correction{}) {
 		c.Apply(&d, &Machine{})

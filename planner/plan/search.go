@@ -24,10 +24,10 @@ type Choice struct {
 	Preferred    bool   // it is the best choice of its provider
 	Fewer        smallerCluster
 
-	Traffic  float64 // dollars per hour that do not depend on the node count: traffic and licenses per TB
-	license  float64 // dollars per hour for the license of a node
-	Sites    float64 // the number of sites, each with a cluster of this layout
-	onDemand float64 // dollars per hour of a node, for ranking if the requested price is unknown
+	Traffic            float64 // dollars per hour that do not depend on the node count: traffic and licenses per TB
+	licenseUSDPerHour  float64 // dollars per hour for the license of a node
+	Sites              float64 // the number of sites, each with a cluster of this layout
+	onDemandUSDPerHour float64 // dollars per hour of a node, for ranking if the requested price is unknown
 }
 
 // smallerCluster is the evaluation of the next smaller cluster, which is not feasible.
@@ -62,7 +62,7 @@ func (pl *Planner) Search(ctx context.Context) ([]Choice, error) {
 	sorted = slices.DeleteFunc(sorted, func(c *Candidate) bool { return c.Least == 0 })
 	for next := 0; next < len(sorted); {
 		batch := sorted[next:min(next+searchBatchSize, len(sorted))]
-		if next < searchBatchSize && limits.feasible == 0 {
+		if next < searchBatchSize && limits.numFeasible == 0 {
 			batch = batch[:1] // one feasible candidate sets limits for the rest
 		}
 		next += len(batch)
@@ -113,16 +113,16 @@ func Each[T any](ctx context.Context, list []*T, f func(*T)) {
 // Candidate is a Choice with the intermediate results of its evaluation.
 type Candidate struct {
 	Choice
-	Machines     func() []Machine      // returns the machine of every sample
-	Least        int                   // a lower bound of the node count, or 0 if no count is enough
-	sampled      bool                  // the bound includes the samples, not only the medians
-	evaluated    bool                  // real placements were evaluated
-	minDiskPrice float64               // a lower bound of the dollars per hour for a node's network disk
-	computeFewer func() smallerCluster // computes Fewer; nil if that is done
+	Machines       func() []Machine      // returns the machine of every sample
+	Least          int                   // a lower bound of the node count, or 0 if no count is enough
+	boundIsSampled bool                  // the bound includes the samples, not only the medians
+	evaluated      bool                  // real placements were evaluated
+	minDiskPrice   float64               // a lower bound of the dollars per hour for a node's network disk
+	computeFewer   func() smallerCluster // computes Fewer; nil if that is done
 
-	// A search is abandoned when it fails with abandonAt nodes or more, unless that is zero. It then
-	// sets failedAt to that count, and can be repeated with a higher abandonAt.
-	abandonAt, failedAt int
+	// A search is abandoned when it fails with abandonAtNodes nodes or more, unless that is zero. It then
+	// sets failedAtNodes to that count, and can be repeated with a higher abandonAtNodes.
+	abandonAtNodes, failedAtNodes int
 }
 
 // Candidates returns one unevaluated candidate for each machine type, replication factor and number
@@ -132,7 +132,7 @@ func (pl *Planner) Candidates() []*Candidate {
 	red := &pl.Req.Redundancy
 	for i := range pl.Types {
 		t := &pl.Types[i]
-		machines := pl.machines[t.Name]
+		machines := pl.machinesByType[t.Name]
 		if machines == nil {
 			machines = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
 		}
@@ -152,7 +152,7 @@ func (pl *Planner) NewCandidate(t *catalog.Type, l Layout) *Candidate {
 	c := &Candidate{Machines: sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })}
 	c.Kind = t
 	c.Layout = pl.LayoutOn(t, l)
-	c.onDemand = pl.onDemandPrice(t)
+	c.onDemandUSDPerHour = pl.onDemandPrice(t)
 	pl.PriceTraffic(&c.Choice, &pl.Base.Stated)
 	return c
 }
@@ -176,7 +176,7 @@ func (pl *Planner) evaluateFewer(c *Choice, machines []Machine) smallerCluster {
 	var at Loads
 	Evaluate(s, 1, &pl.Base, &k, &at)
 	passed := make([]bool, len(machines))
-	p, over := probability(s, 1, pl.Samples, machines, 0, passed)
+	p, over := feasibleProbability(s, 1, pl.Samples, machines, 0, passed)
 	f := smallerCluster{Nodes: l.Nodes, Rule: planfile.RuleOverLimit, P: p}
 	f.State, f.Resource, f.Use = at.Worst()
 	if f.Use <= 1+Tolerance {

@@ -154,7 +154,7 @@ func TestCostLimitsSkipExpensiveCandidates(t *testing.T) {
 			limits.tighten(priced(4, 8+float64(i)))
 		}
 		c := priced(nodes, machines)
-		if got := pl.tooExpensive(c, limits); got != want || got && math.Abs(c.Reason.Value-machines-4) > 1e-9 {
+		if got := pl.isTooExpensive(c, limits); got != want || got && math.Abs(c.Reason.Value-machines-4) > 1e-9 {
 			t.Errorf("%d nodes for $%g among %d with %d feasible: skipped %v, %+v", nodes, machines, combinations, feasible,
 				got, c.Reason)
 		}
@@ -406,7 +406,8 @@ func TestEqualBillsAreOrderedByUtilizationAndRebuildTime(t *testing.T) {
 	want := []Choice{choice("e", 0.5, 90, 3, 3), choice("d", 0.6, 70, 3, 3), choice("c", 0.6, 80, 2, 3), choice("a", 0.6, 80, 3, 3),
 		choice("b", 0.6, 80, 3, 1), choice("b", 0.6, 80, 3, 2), choice("z", 0.9, 0, 1, 1), choice("y", 0.8, 0, 1, 1),
 		choice("x", 0.1, 0, 1, 1)}
-	want[6].Kind.USDPerHour, want[6].onDemand, want[7].Kind.USDPerHour, want[7].onDemand = math.NaN(), 0.2, math.NaN(), 0.3
+	want[6].Kind.USDPerHour, want[6].onDemandUSDPerHour = math.NaN(), 0.2
+	want[7].Kind.USDPerHour, want[7].onDemandUSDPerHour = math.NaN(), 0.3
 	want[8].Feasible = false
 	got := slices.Clone(want)
 	slices.Reverse(got)

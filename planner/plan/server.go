@@ -52,8 +52,8 @@ func (d *Demand) Describe(w Describer) { d.server.describe(w) }
 func (processPerNode) describe(w Describer)  { w.ProcessPerNode() }
 func (processPerShard) describe(w Describer) { w.ProcessPerShard() }
 
-// serverOf returns the server model of a store. It is the only place that chooses between the models.
-func serverOf(s store.Store) serverModel {
+// serverModelOf returns the server model of a store. It is the only place that chooses between the models.
+func serverModelOf(s store.Store) serverModel {
 	if sharder, ok := s.(store.Sharder); ok {
 		return processPerShard{sharder}
 	}

@@ -49,7 +49,7 @@ func (processPerShard) knowsCPULimit(*catalog.Type) bool { return true }
 func (processPerShard) busiestProcess(s *Shape, d *Demand, k *Machine) (cores, commands float64) {
 	p := d.ShardLoad(s, k)
 	cores, _ = p.CPU(&s.States[planfile.Healthy], d, k)
-	return cores, p.Busiest * (d.commandReads + d.commandWrites)
+	return cores, p.Busiest * (d.commandReadCores + d.commandWriteCores)
 }
 
 func (processPerShard) testCores(t TestLoad, d *Demand, k Machine) float64 {
@@ -61,19 +61,19 @@ func (processPerShard) testCores(t TestLoad, d *Demand, k Machine) float64 {
 
 // shardLoad is the load on one process of the largest shard. Sizes are in bytes.
 type shardLoad struct {
-	Keys, Data      float64
-	excessBytes     float64 // bytes that the shard with the largest key holds beyond Data
-	Backlog, buffer float64 // for replication
-	ForkShare       float64
-	syncTime        float64  // seconds of a full synchronization
-	PrimaryCPU      float64  // cores that the primaries of all shards use together
-	ReplicaCPU      float64  // the same for one replica of each shard
-	Busiest         float64  // the share of operations on the shard with the hottest key
-	busiest         shardCPU // the CPU use of that shard
+	Keys, Data                      float64
+	excessBytes                     float64 // bytes that the shard with the largest key holds beyond Data
+	Backlog, replicationBufferBytes float64 // for replication
+	ForkShare                       float64
+	syncSeconds                     float64  // seconds of a full synchronization
+	PrimaryCPU                      float64  // cores that the primaries of all shards use together
+	ReplicaCPU                      float64  // the same for one replica of each shard
+	Busiest                         float64  // the share of operations on the shard with the hottest key
+	busiestCPU                      shardCPU // the CPU use of that shard
 }
 
-// syncDelay is the default repl-diskless-sync-delay in seconds.
-const syncDelay = 5
+// syncDelaySeconds is the default repl-diskless-sync-delay in seconds.
+const syncDelaySeconds = 5
 
 // ShardLoad returns the load on one process of the largest shard.
 func (d *Demand) ShardLoad(s *Shape, k *Machine) shardLoad {
@@ -82,18 +82,18 @@ func (d *Demand) ShardLoad(s *Shape, k *Machine) shardLoad {
 	p.Data = d.Memory*share + d.shardTableBytes(len(s.Placement), share)
 	p.excessBytes = d.Memory * d.largestKeyShare * (1 - share)
 	transfer := s.States[planfile.Healthy].Stored * d.Body / (k.Network * d.Limits.Network) // to one new machine
-	p.syncTime = max(d.Body*share/k.migrateBytes, p.Keys/k.migrateHz, transfer)
-	p.ForkShare = store.ForkShare(p.Data, d.Writes*share*p.syncTime, d.WriteBytes/max(d.Writes, 1e-9))
+	p.syncSeconds = max(d.Body*share/k.migrateBytes, p.Keys/k.migrateHz, transfer)
+	p.ForkShare = store.ForkShare(p.Data, d.Writes*share*p.syncSeconds, d.WriteBytes/max(d.Writes, 1e-9))
 	if s.Copies > 1 {
 		// The backlog covers a disconnection that is too short for a failover. The buffer grows
 		// while the replica receives the snapshot, and as long again while it loads it.
 		stream := (d.WriteBytes + d.Writes*commandBytes) * p.Busiest
-		p.Backlog, p.buffer = max(d.sharder.MinBacklog(), stream*d.Req.Store.NodeTimeout), stream*2*p.syncTime
+		p.Backlog, p.replicationBufferBytes = max(d.sharder.MinBacklog(), stream*d.Req.Store.NodeTimeout), stream*2*p.syncSeconds
 	}
-	p.busiest = d.shardCPU(s.Copies, share, k)
-	p.PrimaryCPU, p.ReplicaCPU = p.busiest.primary/share, p.busiest.replica/share
+	p.busiestCPU = d.shardCPU(s.Copies, share, k)
+	p.PrimaryCPU, p.ReplicaCPU = p.busiestCPU.primary/share, p.busiestCPU.replica/share
 	if d.hottestKeyShare > 0 {
-		p.busiest = d.shardCPU(s.Copies, p.Busiest, k)
+		p.busiestCPU = d.shardCPU(s.Copies, p.Busiest, k)
 	}
 	return p
 }
@@ -107,7 +107,7 @@ func (p *shardLoad) CPU(sp *Spread, d *Demand, k *Machine) (thread, mean float64
 	serve, take := d.Work(sp)
 	mean = (serve*p.PrimaryCPU + max(take-serve, 0)*p.ReplicaCPU) / k.VCPU
 	f := k.coreSharingFactor(mean)
-	return k.Batch.busyCores(f*p.busiest.thread, f*p.busiest.wake, 1), mean
+	return k.Batch.busyCores(f*p.busiestCPU.thread, f*p.busiestCPU.wake, 1), mean
 }
 
 // commandBytes is the size of a replicated command without its key and value.
@@ -133,7 +133,7 @@ func (p *shardLoad) MachineMemory(s *Shape, sp *Spread, d *Demand, k *Machine) (
 		forks = processes
 	}
 	resident = processes*(k.Empty+p.Data+p.Backlog) + p.excessBytes
-	return resident, p.ForkShare * (forks*p.Data + min(forks, 1)*p.excessBytes), syncs * p.buffer
+	return resident, p.ForkShare * (forks*p.Data + min(forks, 1)*p.excessBytes), syncs * p.replicationBufferBytes
 }
 
 func (processPerShard) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
@@ -157,20 +157,20 @@ func (processPerShard) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 			use[planfile.Redundant] = 1 + float64(sp.Unavailable)
 		}
 		if sp.Send > 0 {
-			l.Rebuild[i] = syncDelay + p.syncTime
+			l.Rebuild[i] = syncDelaySeconds + p.syncSeconds
 			use[planfile.Migration] = shareOfTarget(l.Rebuild[i], d.Req.Targets.Rebuild)
 		}
 	}
 	l.Use[planfile.Healthy][planfile.ShardSize] = shareOfTarget(p.Largest(), d.Req.Store.MaxShardSize)
-	l.stored = s.States[planfile.Healthy].Stored / s.ShardShare * p.Data
-	l.maxStored = l.stored
+	l.storedBytes = s.States[planfile.Healthy].Stored / s.ShardShare * p.Data
+	l.maxStoredBytes = l.storedBytes
 }
 
 func (processPerShard) sharding(s *Shape, d *Demand, k *Machine) *planfile.Sharding {
 	p := d.ShardLoad(s, k)
 	out := &planfile.Sharding{Shards: len(s.Placement), Replicas: s.Copies - 1,
 		Processes: int(math.Round(s.States[planfile.Healthy].Stored / s.ShardShare)), Keys: p.Keys, BytesPerKey: p.Data / max(p.Keys, 1),
-		DataBytes: p.Largest(), BacklogBytes: p.Backlog, BufferBytes: p.buffer, ForkShare: p.ForkShare}
+		DataBytes: p.Largest(), BacklogBytes: p.Backlog, BufferBytes: p.replicationBufferBytes, ForkShare: p.ForkShare}
 	if n := d.threads(k); n > 1 {
 		out.Threads = n
 	}

@@ -44,7 +44,7 @@ func TestValkeyStatesOfFourMachines(t *testing.T) {
 	}
 	wantUtilizations(t, &c.Loads, planfile.Restored, utilizations{})
 	wantUtilizations(t, &c.Loads, planfile.RackLost, utilizations{})
-	equal(t, "bytes per node", c.Loads.stored, 4*shardData)
+	equal(t, "bytes per node", c.Loads.storedBytes, 4*shardData)
 }
 
 func TestValkeyEvaluatesEveryToleratedFailure(t *testing.T) {

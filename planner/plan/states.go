@@ -13,17 +13,17 @@ import (
 // Loads holds the utilization of every resource in every state, where 1 is the limit. It is 0 for a
 // resource that a state does not use.
 type Loads struct {
-	Use       [planfile.NumStates][planfile.NumResources]float64
-	Mark      float64                     // low-water mark of the devices
-	Rebuild   [planfile.NumStates]float64 // seconds until redundancy is complete, without the fill delay
-	MTTDL     float64                     // seconds
-	Down      float64                     // seconds per year that a partition is unavailable
-	Wear      float64                     // drive writes per day on the fullest node
-	Moves     [planfile.NumStates]float64 // bytes per second of migration that the rebuild target requires
-	stored    float64                     // bytes of index and data on the fullest node of the healthy cluster
-	maxStored float64                     // the same in the worst state
+	Use            [planfile.NumStates][planfile.NumResources]float64
+	Mark           float64                     // low-water mark of the devices
+	Rebuild        [planfile.NumStates]float64 // seconds until redundancy is complete, without the fill delay
+	MTTDL          float64                     // seconds
+	Down           float64                     // seconds per year that a partition is unavailable
+	Wear           float64                     // drive writes per day on the fullest node
+	Moves          [planfile.NumStates]float64 // bytes per second of migration that the rebuild target requires
+	storedBytes    float64                     // bytes of index and data on the fullest node of the healthy cluster
+	maxStoredBytes float64                     // the same in the worst state
 
-	onDevice float64 // the part of stored that is on devices
+	onDeviceBytes float64 // the part of stored that is on devices
 }
 
 // Worst returns the state and resource with the highest utilization.
@@ -222,7 +222,7 @@ func evaluateReliability(s *Shape, losses float64, d *Demand, k *Machine, l *Loa
 	l.MTTDL = c.MTTDL()
 	if d.rackMTTF > 0 && s.Racks > 1 && s.Copies > s.Racks {
 		// With more replicas than racks, some rack holds several replicas of a partition.
-		l.MTTDL = 1 / (1/l.MTTDL + rackLoss(s)*float64(s.Racks)/d.rackMTTF)
+		l.MTTDL = 1 / (1/l.MTTDL + rackLossIndicator(s)*float64(s.Racks)/d.rackMTTF)
 	}
 	l.Use[planfile.Healthy][planfile.Durability] = DurabilityUse(l.MTTDL, d.Req.Targets.Durability) * losses
 	// After a node failure, the partitions that the node mastered are unavailable during the failover. A partition
@@ -231,7 +231,7 @@ func evaluateReliability(s *Shape, losses float64, d *Demand, k *Machine, l *Loa
 	l.Down = failures / float64(s.Nodes) * k.failoverTime
 	away := d.Downtime / (d.Downtime + d.mttf)
 	if d.Req.Redundancy.Strong {
-		l.Down += SecondsPerYear * strongUnavailable(s.Nodes, s.Copies, away)
+		l.Down += SecondsPerYear * strongUnavailability(s.Nodes, s.Copies, away)
 	} else {
 		l.Down += SecondsPerYear * d.topology.Unserved(s.Layout, away)
 	}
@@ -265,8 +265,8 @@ func evenLossFactor(low *Shape, d *Demand, k *Machine, l *Loads) float64 {
 	return initialLossFactor
 }
 
-// rackLoss is 1 if the loss of a rack loses a partition, else 0.
-func rackLoss(s *Shape) float64 {
+// rackLossIndicator is 1 if the loss of a rack loses a partition, else 0.
+func rackLossIndicator(s *Shape) float64 {
 	if s.States[planfile.RackLost].Unavailable > 0 || s.Racks == 1 {
 		return 1
 	}
@@ -285,10 +285,10 @@ func DurabilityUse(mttdl, target float64) float64 {
 // MaxVoters is the largest number of nodes that vote in a strong-consistency namespace.
 const MaxVoters = 9
 
-// strongUnavailable returns the probability that a partition is unavailable under strong
+// strongUnavailability returns the probability that a partition is unavailable under strong
 // consistency, if each node is down with probability p. A partition needs a replica and a quorum. A
 // casting vote decides a tie.
-func strongUnavailable(n, copies int, p float64) float64 {
+func strongUnavailability(n, copies int, p float64) float64 {
 	votes := min(n, MaxVoters)
 	sum := math.Pow(p, float64(copies))
 	for f := (votes + 1) / 2; f <= votes; f++ { // votes that are down

@@ -53,8 +53,8 @@ func TestStatesOfRecordsInMemory(t *testing.T) {
 	wantUtilizations(t, l, planfile.NodesLost, utilizations{})
 	equal(t, "rebuild time", l.Rebuild[rebuilding], 4+16e9/50e6)
 	equal(t, "migration rate", l.Moves[rebuilding], rate)
-	equal(t, "bytes when healthy", l.stored, 0.63*103.2e9)
-	equal(t, "bytes in the worst state", l.maxStored, 0.78*103.2e9)
+	equal(t, "bytes when healthy", l.storedBytes, 0.63*103.2e9)
+	equal(t, "bytes in the worst state", l.maxStoredBytes, 0.78*103.2e9)
 }
 
 func TestStatesOfSpecialLoads(t *testing.T) {
@@ -101,8 +101,8 @@ func TestStatesOfRecordsOnFlash(t *testing.T) {
 	equal(t, "capacity", l.Use[rebuilding][planfile.DeviceBytes], 78e9/(0.5*400e9))
 	equal(t, "index", l.Use[rebuilding][planfile.IndexMemory], (30e6+0.78*3.2e9)/96e9)
 	equal(t, "memory", l.Use[rebuilding][planfile.Memory], 0)
-	equal(t, "bytes of a node", l.stored, 0.63*103.2e9)
-	equal(t, "bytes on its devices", l.onDevice, 63e9)
+	equal(t, "bytes of a node", l.storedBytes, 0.63*103.2e9)
+	equal(t, "bytes on its devices", l.onDeviceBytes, 63e9)
 
 	f := flashFixture(t, "commit-to-device=true")
 	f.machineType().Interference = 1.5
@@ -176,7 +176,7 @@ func TestFillDelay(t *testing.T) {
 		l := fx.loads(skewedShape())
 		equal(t, "share of the migration rate", l.Use[rebuilding][planfile.Migration], 16e9/(1000-wait)/50e6)
 		equal(t, "rebuild time", l.Rebuild[rebuilding], 324)
-		equal(t, "bytes of the fullest node", l.maxStored, stored*103.2e9)
+		equal(t, "bytes of the fullest node", l.maxStoredBytes, stored*103.2e9)
 		if d, _ := fx.medians(); d.FillWait(1) != 0 || d.ReturnsInTime(1) || d.FillWait(2) != wait ||
 			d.ReturnsInTime(2) != (stored < 0.78) {
 			t.Errorf("a delay of %s must apply from two replicas on", delay)

@@ -54,7 +54,7 @@ func (input *Input) Open(id model.StoreID) (store.Store, error) {
 func (pl *Planner) Replicates() bool { return store.Replicates(pl.Store) }
 
 // recordSize returns the size of a namespace's record with the given value size.
-func (d *Demand) recordSize(n *requirements.Namespace, value float64, at resolver) store.Size {
+func (d *Demand) recordSize(n *requirements.Namespace, value float64, at valueResolver) store.Size {
 	r := n.Record(value, at)
 	if d.traits.Storage.StoredKeys {
 		r.Key = n.KeyBytes(at)

@@ -54,7 +54,7 @@ func (pl *Planner) Current(r *requirements.Requirements) *Current {
 		}
 	}
 	l := Layout{Nodes: t.Servers, Copies: cmp.Or(t.Copies, r.Redundancy.Copies[0]), Racks: 1, FailNodes: max(r.Redundancy.FailNodes, 1)}
-	c.Shape = pl.cache.For(s).Of(s.Topology().Existing(l, t))
+	c.Shape = pl.shapeCache.For(s).Of(s.Topology().Existing(l, t))
 	return c
 }
 
@@ -83,7 +83,7 @@ func (c *Current) Average(factor float64) Average {
 }
 
 // KnowsCPULimit reports whether enough is known about the servers to evaluate their CPU.
-func (c *Current) KnowsCPULimit() bool { return serverOf(c.Store).knowsCPULimit(&c.Kind) }
+func (c *Current) KnowsCPULimit() bool { return serverModelOf(c.Store).knowsCPULimit(&c.Kind) }
 
 // applyMeasuredCPU sets CPUGap if today's servers use more CPU time than the model predicts, and
 // raises default costs accordingly. A lower use is not applied, because today's processor may be

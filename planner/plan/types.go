@@ -36,11 +36,11 @@ func (pl *Planner) selectTypes() error {
 			return fmt.Errorf("catalog.types: no type matches %q%s", p, typeHint(p, typeNames(types)))
 		}
 	}
-	provider, err := pl.provider(types)
+	provider, err := pl.selectedProvider(types)
 	if err != nil {
 		return err
 	}
-	pl.Types, pl.managed, pl.Provider = nil, nil, provider
+	pl.Types, pl.managedTypes, pl.Provider = nil, nil, provider
 	compare := len(r.Types) == 0 || pl.TodayType != nil && pl.TodayType.Managed()
 	for _, t := range types {
 		// Machines without a provider are the user's own, which compete with any cloud.
@@ -54,13 +54,13 @@ func (pl *Planner) selectTypes() error {
 		case len(r.Types) > 0 && t.Match(r.Types), len(r.Types) == 0 && !t.Managed() && !t.OtherRegion:
 			pl.Types = append(pl.Types, t)
 		case compare && t.Managed() && runs && !t.OtherRegion:
-			pl.managed = append(pl.managed, t)
+			pl.managedTypes = append(pl.managedTypes, t)
 		}
 	}
 	if len(pl.Types) == 0 && len(r.Types) == 0 { // the catalogs have only managed nodes
-		pl.Types, pl.managed = pl.managed, nil
+		pl.Types, pl.managedTypes = pl.managedTypes, nil
 	} else if slices.ContainsFunc(pl.Types, func(t catalog.Type) bool { return t.Managed() }) {
-		pl.managed = nil
+		pl.managedTypes = nil
 	}
 	if len(pl.Types) == 0 && len(types) > 0 {
 		return fmt.Errorf("none of the selected machine types is available for %s on %s; check catalog.files, catalog.types and catalog.provider",
@@ -69,9 +69,9 @@ func (pl *Planner) selectTypes() error {
 	return nil
 }
 
-// provider returns the only provider to consider, or "" for all. Unless the requirements name a
+// selectedProvider returns the only provider to consider, or "" for all. Unless the requirements name a
 // provider or machine types, it is that of today's type.
-func (pl *Planner) provider(types []catalog.Type) (string, error) {
+func (pl *Planner) selectedProvider(types []catalog.Type) (string, error) {
 	var known []string
 	for i := range types {
 		if p := types[i].Provider; p != "" && !slices.Contains(known, p) {
@@ -110,9 +110,9 @@ func typeHint(name string, names []string) string {
 	return "; headroom-planner catalog lists the types"
 }
 
-// findToday looks up today's type, and sets the price of today's servers unless the requirements
-// give one.
-func (pl *Planner) findToday() error {
+// resolveTodayType finds the machine type of the current cluster (today.type) in the catalogs. It
+// uses the catalog's price for those servers unless the requirements set today.usd-per-hour.
+func (pl *Planner) resolveTodayType() error {
 	today := &pl.Today
 	t, found := catalog.Find(pl.Offered, today.Type)
 	switch {

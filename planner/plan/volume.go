@@ -18,11 +18,11 @@ const (
 	// rebuildMargin is the IOPS and throughput that are provisioned, as a multiple of what the
 	// foreground load needs. Without a margin a rebuild would get nothing.
 	rebuildMargin = 1.25
-	// sizingSamples is the number of Monte Carlo samples from which a volume's performance is
+	// numSizingSamples is the number of Monte Carlo samples from which a volume's performance is
 	// estimated. The result is checked against all samples.
-	sizingSamples = 400
-	// maxVolumeMark is the highest low-water mark that a volume is sized for.
-	maxVolumeMark = 0.5
+	numSizingSamples = 400
+	// maxVolumeLowWaterMark is the highest low-water mark that a volume is sized for.
+	maxVolumeLowWaterMark = 0.5
 )
 
 // Provision gives a feasible candidate the cheapest volume found with which it stays feasible.
@@ -34,7 +34,7 @@ func (pl *Planner) Provision(c *Candidate) {
 	var last attempt
 	s, unsized := pl.Shapes.Of(c.Layout), c.Machines()
 	machines := make([]Machine, len(unsized)) // shared by the attempts
-	usual := func() []volumeNeed { return pl.volumeNeeds(c, s, pl.volumeShare()) }
+	usual := func() []volumeNeed { return pl.volumeNeeds(c, s, pl.volumeSampleShare()) }
 	largest := sync.OnceValue(func() []volumeNeed { return pl.volumeNeeds(c, s, 1) })
 	for _, try := range []struct {
 		needs  func() []volumeNeed
@@ -59,9 +59,9 @@ func (pl *Planner) Provision(c *Candidate) {
 	pl.recordFailure(&c.Choice, &last)
 }
 
-// volumeShare returns the share of the samples that a volume is sized for at first. It is higher than the required
+// volumeSampleShare returns the share of the samples that a volume is sized for at first. It is higher than the required
 // probability, because size, IOPS and throughput can each fail in different samples.
-func (pl *Planner) volumeShare() float64 { return 1 - (1-pl.Req.Probability)/4 }
+func (pl *Planner) volumeSampleShare() float64 { return 1 - (1-pl.Req.Probability)/4 }
 
 // sampledDiskPrice is minDiskPrice with the samples: the price of the volume that Provision would
 // choose with a perfectly even placement.
@@ -71,7 +71,7 @@ func (pl *Planner) sampledDiskPrice(c *Candidate) float64 {
 	}
 	layout := c.Layout
 	layout.Nodes = c.Least
-	return DiskPrice(&typesWithVolumes(c.Kind, pl.volumeNeeds(c, pl.Shapes.Even(layout), pl.volumeShare()), rebuildMargin)[0])
+	return DiskPrice(&typesWithVolumes(c.Kind, pl.volumeNeeds(c, pl.Shapes.Even(layout), pl.volumeSampleShare()), rebuildMargin)[0])
 }
 
 // volumeNeed is the size of a volume, and the IOPS and bytes per second of its foreground load.
@@ -83,7 +83,7 @@ func (pl *Planner) volumeNeeds(c *Candidate, s *Shape, share float64) []volumeNe
 	var list []volumeNeed
 	demands, machines := pl.Samples.Demands, c.Machines()
 	sizes := make([]float64, len(demands))
-	for _, mark := range []float64{maxVolumeMark, model.MinMark} {
+	for _, mark := range []float64{maxVolumeLowWaterMark, model.MinMark} {
 		for i := range demands {
 			sizes[i] = demands[i].volumeBytes(s, mark)
 		}
@@ -91,7 +91,7 @@ func (pl *Planner) volumeNeeds(c *Candidate, s *Shape, share float64) []volumeNe
 		t := c.Kind.Provision(size, math.Inf(1), math.Inf(1))
 		var iops, bandwidth []float64
 		var l Loads
-		for i := range min(sizingSamples, len(demands)) {
+		for i := range min(numSizingSamples, len(demands)) {
 			k := machines[i]
 			k.setDevices(&t)
 			EvaluateStates(s, &demands[i], &k, &l)
@@ -151,7 +151,7 @@ func (pl *Planner) minDiskPrice(c *Candidate, nodes int, k *Machine) float64 {
 	s := pl.Shapes.Even(layout)
 	var l Loads
 	EvaluateStates(s, &pl.Base, k, &l)
-	t := c.Kind.Provision(pl.Base.MaxStored(s)*pl.Base.Flash/volumeFill(&pl.Base, maxVolumeMark),
+	t := c.Kind.Provision(pl.Base.MaxStored(s)*pl.Base.Flash/volumeFill(&pl.Base, maxVolumeLowWaterMark),
 		l.Highest(planfile.DeviceIOPS)*k.ReadIOPS*rebuildMargin, l.Highest(planfile.DeviceBandwidth)*k.ReadBytes*rebuildMargin)
 	return DiskPrice(&t)
 }

@@ -73,7 +73,7 @@ var namePattern = regexp.MustCompile(`^[\w.-]{1,40}$`)
 // IsName reports whether text is valid in application.modules and application.cross-slot.
 func IsName(text string) bool { return namePattern.MatchString(text) }
 
-var applicationFields = optional(
+var applicationFields = markOptional(
 	enumListField("application.features", allFeatures, func(r *Requirements) *[]Feature { return &r.Application.Features }),
 	nameListField("application.modules", func(r *Requirements) *[]string { return &r.Application.Modules }),
 	nameListField("application.cross-slot", func(r *Requirements) *[]string { return &r.Application.CrossSlot }),

@@ -35,7 +35,7 @@ type TraceCurve struct {
 	EmptyBytes, StatedBytes float64
 }
 
-var cacheFields = optional(
+var cacheFields = markOptional(
 	field[Requirements]{
 		name: "cache.trace",
 		get:  func(r *Requirements) string { return r.Cache.Trace },

@@ -27,16 +27,16 @@ type numberSpec struct {
 type field[T any] struct {
 	name string
 	numberSpec
-	num func(*T) *model.Triple
-	get func(*T) string
-	set func(*T, string) error
+	numberRef func(*T) *model.Triple
+	get       func(*T) string
+	set       func(*T, string) error
 	// optional fields are left out of the JSON while they have their zero value, so that earlier
 	// releases can read a plan that does not use them.
 	optional bool
 }
 
-// optional marks fields as optional. They must have get and set.
-func optional[T any](fields ...field[T]) []field[T] {
+// markOptional marks fields as optional. They must have get and set.
+func markOptional[T any](fields ...field[T]) []field[T] {
 	for i := range fields {
 		fields[i].optional = true
 	}
@@ -48,7 +48,7 @@ func (f *field[T]) omitted(of *T) bool { return f.optional && f.get(of) == f.get
 
 // setText sets the field from its text.
 func (f *field[T]) setText(to *T, s string) error {
-	if f.num == nil {
+	if f.numberRef == nil {
 		return f.set(to, s)
 	}
 	t, err := f.kind.parseTriple(s)
@@ -58,7 +58,7 @@ func (f *field[T]) setText(to *T, s string) error {
 	if t.P10 < f.low || t.P90 > f.high {
 		return fmt.Errorf("%s: want %s to %s", s, f.kind.formatBound(f.low), f.kind.formatBound(f.high))
 	}
-	*f.num(to) = t
+	*f.numberRef(to) = t
 	return nil
 }
 
@@ -87,18 +87,18 @@ func (f *field[T]) ambiguity(s string) string {
 	return ""
 }
 
-// synonyms maps alternative names of keys to the canonical ones. A cloud's availability zones are its racks.
-var synonyms = map[string]string{"redundancy.zones": "redundancy.racks", "redundancy.fail-zones": "redundancy.fail-racks"}
+// keySynonyms maps alternative names of keys to the canonical ones. A cloud's availability zones are its racks.
+var keySynonyms = map[string]string{"redundancy.zones": "redundancy.racks", "redundancy.fail-zones": "redundancy.fail-racks"}
 
 // canonicalKey returns the name under which a key is in the tables of fields.
-func canonicalKey(key string) string { return cmp.Or(synonyms[key], key) }
+func canonicalKey(key string) string { return cmp.Or(keySynonyms[key], key) }
 
 // value returns the field's JSON value: a text that setText reads, or three texts for an uncertain number.
 func (f *field[T]) value(of *T) any {
-	if f.num == nil {
+	if f.numberRef == nil {
 		return f.get(of)
 	}
-	t := f.num(of)
+	t := f.numberRef(of)
 	if !t.Uncertain() {
 		return f.kind.format(t.P50)
 	}
@@ -107,7 +107,7 @@ func (f *field[T]) value(of *T) any {
 
 // numericField returns a field that holds an uncertain number in the given range.
 func numericField[T any](name string, k numberKind, low, high float64, at func(*T) *model.Triple) field[T] {
-	return field[T]{name: name, numberSpec: numberSpec{k, low, high}, num: at}
+	return field[T]{name: name, numberSpec: numberSpec{k, low, high}, numberRef: at}
 }
 
 // choiceField returns a field that holds one of two words, of which yes stands for true.
@@ -143,7 +143,7 @@ var namespaceFields = slices.Concat([]field[Namespace]{
 	numericField("zipf", kindPlain, 0, 3, func(n *Namespace) *model.Triple { return &n.Zipf }),
 }, observedFields, peakFields)
 
-var topFields = slices.Concat([]field[Requirements]{
+var topLevelFields = slices.Concat([]field[Requirements]{
 	{name: "name", get: func(r *Requirements) string { return r.Name }, set: func(r *Requirements, s string) error {
 		if len(s) > 100 {
 			return fmt.Errorf("%d characters, want at most 100", len(s))
@@ -362,8 +362,8 @@ func formatIntList(list []int) string {
 	return strings.Join(b, ",")
 }
 
-// maxSizes bounds a distribution of value sizes.
-const maxSizes = 64
+// maxValueSizes bounds a distribution of value sizes.
+const maxValueSizes = 64
 
 // parseSizes reads "100B:60,1KiB:40": sizes and their shares of the records,
 // which need not sum to 100.
@@ -381,8 +381,8 @@ func parseSizes(n *Namespace, s string) error {
 			return fmt.Errorf("%q: want SIZE:SHARE,…, such as 100B:60,1KiB:40", s)
 		}
 		w, err := kindPlain.parse(strings.TrimSuffix(strings.TrimSpace(share), "%"))
-		if err != nil || w < 0 || v < 1 || len(list) == maxSizes {
-			return fmt.Errorf("%q: want at most %d sizes of at least 1 byte with shares of at least 0", part, maxSizes)
+		if err != nil || w < 0 || v < 1 || len(list) == maxValueSizes {
+			return fmt.Errorf("%q: want at most %d sizes of at least 1 byte with shares of at least 0", part, maxValueSizes)
 		}
 		list = append(list, SizeShare{v, w})
 		sum += w
@@ -407,8 +407,8 @@ func formatSizes(n *Namespace) string {
 
 // suggestForKey returns a suggestion for an unknown key: the key with the same last part, or else the most similar one.
 func (r *Requirements) suggestForKey(key string) string {
-	all := slices.Sorted(maps.Keys(synonyms))
-	for _, f := range topFields {
+	all := slices.Sorted(maps.Keys(keySynonyms))
+	for _, f := range topLevelFields {
 		all = append(all, f.name)
 	}
 	top := len(all)

@@ -64,14 +64,14 @@ type yamlWalker struct {
 	r *Requirements
 }
 
-// sections lists the prefixes of dotted keys. Each is a block in the file.
-var sections = []string{"redundancy", "targets", "limits", "xdr", "traffic", "store", "application", "today", "cache", "catalog", "license"}
+// keySections lists the prefixes of dotted keys. Each is a block in the file.
+var keySections = []string{"redundancy", "targets", "limits", "xdr", "traffic", "store", "application", "today", "cache", "catalog", "license"}
 
 func (w *yamlWalker) setTopLevel(key *token.Token, v ast.Node) error {
 	switch {
 	case key.Value == "namespaces":
 		return w.setNamespaces(v)
-	case slices.Contains(sections, key.Value):
+	case slices.Contains(keySections, key.Value):
 		given := map[string]string{}
 		return w.Block(v, strict.Label{Block: key.Value + ": "}, func(inner *token.Token, v ast.Node) error {
 			name := canonicalKey(key.Value + "." + inner.Value)
@@ -79,12 +79,12 @@ func (w *yamlWalker) setTopLevel(key *token.Token, v ast.Node) error {
 				return w.Fault(inner, "%s and %s are the same setting: give one of them", other, inner.Value)
 			}
 			given[name] = inner.Value
-			return setNode(w, w.r, topFields, key.Value+".", inner, v)
+			return setNode(w, w.r, topLevelFields, key.Value+".", inner, v)
 		})
-	case w.IsTemplate(key) && !slices.ContainsFunc(topFields, func(f field[Requirements]) bool { return f.name == key.Value }):
+	case w.IsTemplate(key) && !slices.ContainsFunc(topLevelFields, func(f field[Requirements]) bool { return f.name == key.Value }):
 		return nil
 	}
-	return setNode(w, w.r, topFields, "", key, v)
+	return setNode(w, w.r, topLevelFields, "", key, v)
 }
 
 func (w *yamlWalker) setNamespaces(v ast.Node) error {
@@ -138,10 +138,10 @@ func setNode[T any](w *yamlWalker, to *T, fields []field[T], prefix string, key 
 // suggestKey returns a suggestion for an unknown key. It first looks for a valid key in the wrong block, which is a
 // common mistake.
 func suggestKey[T any](fields []field[T], prefix, key string) string {
-	if synonyms["redundancy."+key] != "" {
+	if keySynonyms["redundancy."+key] != "" {
 		return fmt.Sprintf("; %q belongs below \"redundancy:\"", key)
 	}
-	for _, f := range topFields {
+	for _, f := range topLevelFields {
 		if strings.HasSuffix(f.name, "."+key) {
 			return fmt.Sprintf("; %q belongs below %q", key, strings.TrimSuffix(f.name, "."+key)+":")
 		}
@@ -162,7 +162,7 @@ func suggestKey[T any](fields []field[T], prefix, key string) string {
 	}
 	if prefix == "" {
 		keys = append(keys, "namespaces", "version", "name")
-		keys = append(keys, sections...)
+		keys = append(keys, keySections...)
 	}
 	if n := strict.Nearest(key, keys); n != "" {
 		return fmt.Sprintf(", did you mean %q?", n)
@@ -242,7 +242,7 @@ func mapText(keys, values []string) (string, error) {
 // MarshalJSON returns an object that Parse reads back, because JSON is valid YAML.
 func (r *Requirements) MarshalJSON() ([]byte, error) {
 	out := map[string]any{"version": 1}
-	for _, f := range topFields {
+	for _, f := range topLevelFields {
 		if f.omitted(r) {
 			continue
 		}

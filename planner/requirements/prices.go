@@ -28,7 +28,7 @@ func (l License) For(store string) License {
 // Priced reports whether the license costs anything.
 func (l License) Priced() bool { return l.PerNode+l.PerTB > 0 }
 
-var priceFields = optional(
+var priceFields = markOptional(
 	shortTextField("catalog.provider", catalog.ProviderName, func(r *Requirements) *string { return &r.Provider }),
 	floatField("license.usd-per-node-month", kindDollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerNode }),
 	floatField("license.usd-per-tb-month", kindDollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerTB }),

@@ -2,7 +2,7 @@
 // and targets that a cluster must meet. It parses, validates and writes the file
 // and applies --set overrides. It computes nothing about machines; package plan does.
 //
-// The invariant to know: every key is one entry of topFields or namespaceFields,
+// The invariant to know: every key is one entry of topLevelFields or namespaceFields,
 // so YAML, JSON and --set accept the same keys and values.
 //
 // Start reading at Requirements, then fields.go and parse.go.
@@ -256,8 +256,8 @@ func (d *Redundancy) validate(maxNodes int) error {
 	switch {
 	case d.FailNodes < 0 || d.FailNodes >= maxNodes:
 		return fmt.Errorf("redundancy.fail-nodes: %d, want fewer than max-nodes (%d): at least one node must remain", d.FailNodes, maxNodes)
-	case d.FailNodes > maxFailures:
-		return fmt.Errorf("redundancy.fail-nodes: %d, want at most %d", d.FailNodes, maxFailures)
+	case d.FailNodes > maxSimultaneousFailures:
+		return fmt.Errorf("redundancy.fail-nodes: %d, want at most %d", d.FailNodes, maxSimultaneousFailures)
 	case d.FailRacks < 0 || d.FailRacks >= slices.Max(d.Racks):
 		return fmt.Errorf("redundancy.fail-racks: %d of %d racks: at least one must remain; set redundancy.racks or redundancy.zones",
 			d.FailRacks, slices.Max(d.Racks))
@@ -280,9 +280,9 @@ func (r *Requirements) Grows() bool {
 // Linked reports whether the cluster ships writes to other clusters or receives from them.
 func (r *Requirements) Linked() bool { return r.XDR.Targets > 0 || r.Redundancy.Sites > 1 }
 
-// maxFailures bounds simultaneous failures: a placement is computed for each
+// maxSimultaneousFailures bounds simultaneous failures: a placement is computed for each
 // number up to it.
-const maxFailures = 8
+const maxSimultaneousFailures = 8
 
 func (n *Namespace) validate() error {
 	switch {
@@ -344,17 +344,17 @@ func (r *Requirements) checkNumbers() error {
 		}
 		return nil
 	}
-	for _, f := range topFields {
-		if f.num != nil {
-			if err := check(f.name, &f.numberSpec, *f.num(r)); err != nil {
+	for _, f := range topLevelFields {
+		if f.numberRef != nil {
+			if err := check(f.name, &f.numberSpec, *f.numberRef(r)); err != nil {
 				return err
 			}
 		}
 	}
 	for i := range r.Namespaces {
 		for _, f := range namespaceFields {
-			if f.num != nil {
-				if err := check(r.Namespaces[i].Name+"."+f.name, &f.numberSpec, *f.num(&r.Namespaces[i])); err != nil {
+			if f.numberRef != nil {
+				if err := check(r.Namespaces[i].Name+"."+f.name, &f.numberSpec, *f.numberRef(&r.Namespaces[i])); err != nil {
 					return err
 				}
 			}
@@ -368,14 +368,14 @@ func (r *Requirements) Uncertain() []model.Named {
 	var list []model.Named
 	for i := range r.Namespaces {
 		for _, f := range namespaceFields {
-			if f.num != nil && f.num(&r.Namespaces[i]).Uncertain() {
-				list = append(list, model.Named{Name: r.Namespaces[i].Name + "." + f.name, Value: f.num(&r.Namespaces[i])})
+			if f.numberRef != nil && f.numberRef(&r.Namespaces[i]).Uncertain() {
+				list = append(list, model.Named{Name: r.Namespaces[i].Name + "." + f.name, Value: f.numberRef(&r.Namespaces[i])})
 			}
 		}
 	}
-	for _, f := range topFields {
-		if f.num != nil && f.num(r).Uncertain() {
-			list = append(list, model.Named{Name: f.name, Value: f.num(r)})
+	for _, f := range topLevelFields {
+		if f.numberRef != nil && f.numberRef(r).Uncertain() {
+			list = append(list, model.Named{Name: f.name, Value: f.numberRef(r)})
 		}
 	}
 	return list
@@ -424,7 +424,7 @@ func (r *Requirements) Set(list ...string) error {
 }
 
 func (r *Requirements) set(key, value string) error {
-	for _, f := range topFields {
+	for _, f := range topLevelFields {
 		if f.name == canonicalKey(key) {
 			if err := f.setText(r, value); err != nil {
 				return fmt.Errorf("%s: %w", key, err)

@@ -59,7 +59,7 @@ func TestTheExampleOfEveryKeyHasTheDefaults(t *testing.T) {
 		t.Errorf("the example does not say the defaults:\n%s", d)
 	}
 	var keys []string
-	for _, f := range topFields {
+	for _, f := range topLevelFields {
 		keys = append(keys, f.name[strings.LastIndex(f.name, ".")+1:])
 	}
 	for _, f := range namespaceFields {

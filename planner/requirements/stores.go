@@ -22,7 +22,7 @@ const (
 	// designed for so many.
 	MaxShards = 1000
 
-	maxSlots = 16384 // no cluster has more shards than hash slots
+	numHashSlots = 16384 // no cluster has more shards than hash slots
 )
 
 // Store holds the settings of a sharded store, such as Valkey or Redis. A plan for another store keeps the
@@ -129,7 +129,7 @@ var observedFields = []field[Namespace]{
 	floatField("observed-write-size", kindSize, 1e12, func(n *Namespace) *float64 { return &n.Observed.WriteBytes }),
 }
 
-var peakFields = optional(
+var peakFields = markOptional(
 	floatField("hot-key-share", kindFraction, 1, func(n *Namespace) *float64 { return &n.HotKey }),
 	floatField("data-peak-factor", kindPlain, MaxDataPeak, func(n *Namespace) *float64 { return &n.Observed.DataPeak }),
 	floatField("observed-hot-share", kindFraction, 1, func(n *Namespace) *float64 { return &n.Observed.HotShare }),
@@ -138,7 +138,7 @@ var peakFields = optional(
 // MaxDataPeak bounds data-peak-factor. It is large, because a queue can be nearly empty.
 const MaxDataPeak = 1e9
 
-var guaranteeFields = optional(
+var guaranteeFields = markOptional(
 	patternField("store.save", SavePattern, `pairs of seconds and changes, such as "3600 1 300 100"`,
 		func(r *Requirements) *string { return &r.Store.Save }),
 	field[Requirements]{name: "store.aof", get: func(r *Requirements) string { return cmp.Or(r.Store.AOF, "off") },
@@ -180,7 +180,7 @@ var storeFields = []field[Requirements]{
 			return err
 		}},
 	intField("today.replication-factor", 0, MaxCopies, func(r *Requirements) *int { return &r.Today.Copies }),
-	intField("today.shards", 0, maxSlots, func(r *Requirements) *int { return &r.Today.Shards }),
+	intField("today.shards", 0, numHashSlots, func(r *Requirements) *int { return &r.Today.Shards }),
 	boolField("today.single-point-of-failure", func(r *Requirements) *bool { return &r.Today.Fragile }),
 	floatField("today.vcpus", kindPlain, 1e5, func(r *Requirements) *float64 { return &r.Today.VCPU }),
 	floatField("today.memory", kindSize, 1e15, func(r *Requirements) *float64 { return &r.Today.Memory }),
@@ -194,7 +194,7 @@ var storeFields = []field[Requirements]{
 
 // IsStoreKey reports whether key is in the store section, rather than in a namespace of that name.
 func IsStoreKey(key string) bool {
-	return strings.HasPrefix(key, "store.") && slices.ContainsFunc(topFields, func(f field[Requirements]) bool { return f.name == key })
+	return strings.HasPrefix(key, "store.") && slices.ContainsFunc(topLevelFields, func(f field[Requirements]) bool { return f.name == key })
 }
 
 func boolField(name string, at func(*Requirements) *bool) field[Requirements] {

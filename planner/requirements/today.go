@@ -133,8 +133,8 @@ type Forecast struct {
 
 const (
 	secondsPerDay = 24 * 3600
-	// maxExtrapolation is how many times its own duration a short observation can look ahead.
-	maxExtrapolation = 120
+	// maxExtrapolationFactor is how many times its own duration a short observation can look ahead.
+	maxExtrapolationFactor = 120
 )
 
 // DataBase returns the use from which DataGrowth continues. Over a day or more, the growth is that
@@ -158,7 +158,7 @@ func (t *Today) TimeToGrow(bytes float64) (Forecast, bool) {
 		return Forecast{Earliest: math.Inf(1), Latest: math.Inf(1)}, true
 	}
 	f := Forecast{Earliest: 3600 * bytes / t.DataGrowth.P90, Latest: 3600 * bytes / t.DataGrowth.P10}
-	f.Short = t.Watched > 0 && t.Watched < secondsPerDay && f.Latest > maxExtrapolation*t.Watched
+	f.Short = t.Watched > 0 && t.Watched < secondsPerDay && f.Latest > maxExtrapolationFactor*t.Watched
 	return f, true
 }
 
@@ -179,7 +179,7 @@ func (t Today) clone() Today {
 	return t
 }
 
-var measurementFields = optional(
+var measurementFields = markOptional(
 	patternField("today.system", regexp.MustCompile(`^[\w .-]{0,64}$`), "a name such as memcached 1.6",
 		func(r *Requirements) *string { return &r.Today.System }),
 	intField("today.processes", 0, maxServers, func(r *Requirements) *int { return &r.Today.Processes }),

@@ -152,7 +152,7 @@ func (j *job) makePlan(ctx context.Context, s *storage, in plan.Input) (*option,
 	if err := analysis.SetCapacity(ctx, &o.row, in, p); err != nil {
 		return nil, err
 	}
-	name := fmt.Sprintf("%s-rf%d-%s.json", s.slug(), o.row.Copies, unsafeInName.ReplaceAllString(o.row.Type, "-"))
+	name := fmt.Sprintf("%s-rf%d-%s.json", s.slug(), o.row.Copies, unsafeNamePattern.ReplaceAllString(o.row.Type, "-"))
 	o.row.Plan = filepath.Join(plansDir, name)
 	return o, p.Write(filepath.Join(j.Dir, o.row.Plan))
 }

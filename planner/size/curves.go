@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	curvesStep = "curves"
-	roundsFile = "rounds.json"
+	curvesStepName = "curves"
+	roundsFile     = "rounds.json"
 	// targetPrecision ends the rounds early. It is about half of the model's own error.
 	targetPrecision = 0.07
 	// lightLoopDuration is long enough for the fit, which takes idle latency and wake-ups from these runs.
@@ -50,7 +50,7 @@ func (j *job) latencyLimits() rounds.Limits {
 }
 
 func (j *job) curveTrial(s *storage) trial {
-	return trial{workload: *j.workload, nodes: j.replicationFactor(), storage: s, data: j.dataPerNode()}
+	return trial{workload: *j.workload, nodes: j.replicationFactor(), storage: s, dataBytes: j.dataPerNode()}
 }
 
 // newCurvesStep returns the step that measures throughput and latency on all device types.
@@ -62,7 +62,7 @@ func (j *job) newCurvesStep() step {
 		t := j.curveTrial(s)
 		inputs += fmt.Sprint(j.describeTrial(&t), j.rig.CommitSettings(j.Requirements, s.onDevice()))
 	}
-	return step{name: curvesStep, text: "throughput and latency in interleaved rounds", inputs: inputs,
+	return step{name: curvesStepName, description: "throughput and latency in interleaved rounds", inputs: inputs,
 		duration: budget + time.Duration(len(devices))*(startupTime+loadingTime(j.dataPerNode())),
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			return "", j.runRounds(ctx, dir, budget) // the rounds repeat their own steps
@@ -82,7 +82,7 @@ func (j *job) runRounds(ctx context.Context, dir string, budget time.Duration) e
 		contenders = append(contenders, study.Contender{Name: s.label, Spec: o, Cores: j.nodeCores(o.Nodes)})
 	}
 	shown := 1
-	series, err := study.Curves(ctx, contenders, &study.CurveSpec{OpenLoop: j.effort.openLoop, LightLoop: lightLoopDuration,
+	series, err := study.Curves(ctx, contenders, &study.CurveSpec{OpenLoop: j.effort.openLoopDuration, LightLoop: lightLoopDuration,
 		Config: rounds.Config{
 			Shares:    j.effort.loadShares,
 			Limits:    j.latencyLimits(),
@@ -111,7 +111,7 @@ func (j *job) runRounds(ctx context.Context, dir string, budget time.Duration) e
 
 // readRounds reads the samples that runRounds wrote.
 func (j *job) readRounds() (series []rounds.Series, err error) {
-	text, err := os.ReadFile(filepath.Join(j.stepDir(curvesStep), roundsFile))
+	text, err := os.ReadFile(filepath.Join(j.stepDir(curvesStepName), roundsFile))
 	if err = cmp.Or(err, json.Unmarshal(text, &series)); err == nil && len(series) != len(j.comparedDevices()) {
 		err = fmt.Errorf("%d device types instead of %d", len(series), len(j.comparedDevices()))
 	}

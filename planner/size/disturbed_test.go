@@ -44,7 +44,7 @@ func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
 			if m, err = j.recommendAndVerify(t.Context(), m, &fakeVerifier{}); err != nil {
 				t.Fatal(err)
 			}
-			p := j.best.plan
+			p := j.recommended.plan
 			if got := p.Sizing.Missed(); got != c.missed {
 				t.Errorf("Missed() = %v, want %v: %+v", got, c.missed, p.Sizing.Options)
 			}

@@ -69,7 +69,7 @@ func (j *job) restrictToMeasured(r *requirements.Requirements, s *storage) error
 	}
 	devices, gb, price := 0, "", ""
 	if s.onDevice() {
-		devices, gb = 1, fmt.Sprintf("%.6g", s.capacity/1e9)
+		devices, gb = 1, fmt.Sprintf("%.6g", s.capacityBytes/1e9)
 	}
 	if j.USDPerHour > 0 {
 		price = strconv.FormatFloat(j.USDPerHour, 'f', -1, 64)

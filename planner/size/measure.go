@@ -29,33 +29,34 @@ import (
 
 // effort is how long and how often a job measures.
 type effort struct {
-	phase       time.Duration // measured phase of each run
-	rounds      int           // repetitions of the CPU runs
-	dataPerNode units.Bytes   // the data on each node
+	phaseDuration time.Duration // measured phase of each run
+	numRounds     int           // repetitions of the CPU runs
+	dataPerNode   units.Bytes   // the data on each node
 	// A run that the test rig limited is repeated up to repeats times. Outside the interleaved
 	// rounds, all repeats together take at most repeatTime.
 	maxRepeats int
 	repeatTime time.Duration
 	// The interleaved rounds: their budget for each device type, the measured phase of an open
 	// loop, and its loads as shares of the maximum throughput.
-	roundsTime, openLoop time.Duration
-	loadShares           []float64
+	roundsTime, openLoopDuration time.Duration
+	loadShares                   []float64
 	// Nominal lengths of the steps that are not measurements.
 	planningTime, verifyingTime time.Duration
 }
 
 var (
-	fullEffort = effort{phase: 5 * time.Second, rounds: 2, dataPerNode: 256 << 20, maxRepeats: 2, repeatTime: 2 * time.Minute,
-		roundsTime: 2 * time.Minute, openLoop: 3 * time.Second, loadShares: []float64{0.3, 0.5, 0.7, 0.9},
+	fullEffort = effort{phaseDuration: 5 * time.Second, numRounds: 2, dataPerNode: 256 << 20, maxRepeats: 2, repeatTime: 2 * time.Minute,
+		roundsTime: 2 * time.Minute, openLoopDuration: 3 * time.Second, loadShares: []float64{0.3, 0.5, 0.7, 0.9},
 		planningTime: 5 * time.Second, verifyingTime: 100 * time.Second}
-	quickEffort = effort{phase: 3 * time.Second, rounds: 1, dataPerNode: minDataBytes, maxRepeats: 1, repeatTime: 20 * time.Second,
-		roundsTime: 36 * time.Second, openLoop: time.Second, loadShares: []float64{0.45, 0.8},
+	quickEffort = effort{phaseDuration: 3 * time.Second, numRounds: 1, dataPerNode: minDataBytes,
+		maxRepeats: 1, repeatTime: 20 * time.Second,
+		roundsTime: 36 * time.Second, openLoopDuration: time.Second, loadShares: []float64{0.45, 0.8},
 		planningTime: 5 * time.Second, verifyingTime: 40 * time.Second}
 )
 
 const (
-	// warmup is short because loading the records has warmed up the nodes and the connections.
-	warmup = 500 * time.Millisecond
+	// warmupDuration is short because loading the records has warmed up the nodes and the connections.
+	warmupDuration = 500 * time.Millisecond
 	// startupTime is the nominal time to start nodes and load a small data set, loadRate the
 	// nominal bytes per second of loading a large one.
 	startupTime = 1500 * time.Millisecond
@@ -66,15 +67,15 @@ const (
 	maxRecords   = 2_000_000
 	// maxCopies bounds the nodes of a measurement, which share this machine.
 	maxCopies = 3
-	// The failover run measures latency at lightRate until killAt.
-	lightRate = 2000
-	killAt    = 4500 * time.Millisecond
-	// maxPipeline bounds the requests in flight of a client. Larger batches cost no less.
-	maxPipeline = 64
-	// slowDeadline lets a closed loop queue on a hard disk without timeouts.
-	slowDeadline = 10 * time.Second
+	// The failover run measures latency at lightLoadRate until timeBeforeKill.
+	lightLoadRate  = 2000
+	timeBeforeKill = 4500 * time.Millisecond
+	// maxPipelineDepth bounds the requests in flight of a client. Larger batches cost no less.
+	maxPipelineDepth = 64
+	// slowDeviceDeadline lets a closed loop queue on a hard disk without timeouts.
+	slowDeviceDeadline = 10 * time.Second
 
-	failoverStep = "failover"
+	failoverStepName = "failover"
 	// profilePrefix begins the names of the steps that write a device profile.
 	profilePrefix = "profile-"
 )
@@ -129,7 +130,7 @@ func (j *job) fitModel(steps []step, series []rounds.Series) (*model.Model, erro
 		switch dir := j.stepDir(s.name); {
 		case strings.HasPrefix(s.name, profilePrefix):
 			cfg.Devices = append(cfg.Devices, dir)
-		case s.name == curvesStep:
+		case s.name == curvesStepName:
 		case j.disturbanceOf(&s) == "":
 			undisturbed = append(undisturbed, dir)
 			fallthrough
@@ -143,7 +144,7 @@ func (j *job) fitModel(steps []step, series []rounds.Series) (*model.Model, erro
 		}
 	}
 	for _, s := range j.devices {
-		if s.emulated() {
+		if s.isEmulated() {
 			cfg.Devices = append(cfg.Devices, s.ProfileRef())
 		}
 	}
@@ -181,7 +182,7 @@ func (j *job) listSteps(ctx context.Context) ([]step, error) {
 		return nil, err
 	}
 	list = append(append(list, onDevices...), j.newCurvesStep())
-	for round := 2; round <= j.effort.rounds; round++ {
+	for round := 2; round <= j.effort.numRounds; round++ {
 		list = append(list, j.cpuSteps(round)...)
 	}
 	return list, nil
@@ -194,7 +195,7 @@ func (j *job) deviceSteps(ctx context.Context) (list []step, err error) {
 	}
 	if i := slices.IndexFunc(j.devices, (*storage).onRealDevice); i >= 0 {
 		list = j.deviceCPUSteps(j.devices[i])
-	} else if slices.ContainsFunc(j.devices, (*storage).emulated) {
+	} else if slices.ContainsFunc(j.devices, (*storage).isEmulated) {
 		// An emulator's own CPU time hides that of the node's device path.
 		file, err := j.checkDevice(ctx, "file")
 		if err != nil {
@@ -217,7 +218,7 @@ type trial struct {
 	workload      workloads.Workload
 	nodes, copies int      // zero copies means a replica on each node
 	storage       *storage // nil means memory
-	data          units.Bytes
+	dataBytes     units.Bytes
 	probe         *fit.Probe // sets the clients; nil means those of the requirements
 }
 
@@ -231,7 +232,7 @@ func (j *job) describeTrial(t *trial) string {
 		label += fmt.Sprint(" rf ", t.copies)
 	}
 	clients, closed, rate := j.trialLoad(t)
-	return fmt.Sprint(t.workload.SHA256(), t.nodes, label, t.data, clients, closed, rate)
+	return fmt.Sprint(t.workload.SHA256(), t.nodes, label, t.dataBytes, clients, closed, rate)
 }
 
 // coresPerNode returns the cores that each of n test nodes may use.
@@ -265,7 +266,7 @@ func (j *job) trialLoad(t *trial) (clients, closed int, rate units.Rate) {
 	}
 	clients = min(int(math.Round(j.Requirements.Connections.P50)), fit.InFlightPerCore*cores)
 	clients = min(max(cmp.Or(j.Clients*cores, clients), 1), drive.MaxLanes)
-	if pipeline := min(int(math.Round(j.Requirements.Pipeline.P50)), maxPipeline); pipeline > 1 {
+	if pipeline := min(int(math.Round(j.Requirements.Pipeline.P50)), maxPipelineDepth); pipeline > 1 {
 		return clients, clients * pipeline * primaries, 0
 	}
 	return clients, clients, 0
@@ -286,17 +287,18 @@ func (j *job) trialSpec(t trial) (*experiment.Spec, error) {
 	if rate > 0 {
 		spec.Profile = pace.Steady(rate)
 	}
-	spec.Warmup = warmup
-	spec.Duration = j.effort.phase
-	spec.Deadline = slowDeadline
-	study.SizeForDevice(spec, t.data)
+	spec.Warmup = warmupDuration
+	spec.Duration = j.effort.phaseDuration
+	spec.Deadline = slowDeviceDeadline
+	study.SizeForDevice(spec, t.dataBytes)
 	return spec, nil
 }
 
 // experimentStep returns the step that runs one experiment. adjust may be nil. These steps measure costs
 // rather than rates, so a generator at its limit does not disturb them.
 func (j *job) experimentStep(name, text string, t trial, adjust func(*experiment.Spec)) step {
-	return step{name: name, text: text, duration: startupTime + loadingTime(t.data) + warmup + j.effort.phase, inputs: j.describeTrial(&t),
+	return step{name: name, description: text,
+		duration: startupTime + loadingTime(t.dataBytes) + warmupDuration + j.effort.phaseDuration, inputs: j.describeTrial(&t),
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			spec, err := j.trialSpec(t)
 			if err != nil {
@@ -324,7 +326,7 @@ func (j *job) experimentStep(name, text string, t trial, adjust func(*experiment
 // profileStep returns the step that measures a real device without a node.
 func (j *job) profileStep(s *storage) step {
 	length := 12*time.Second + loadingTime(j.dataPerNode())/2
-	return step{name: profilePrefix + s.slug(), text: "the raw limits of " + s.label, duration: length, inputs: s.label,
+	return step{name: profilePrefix + s.slug(), description: "the raw limits of " + s.label, duration: length, inputs: s.label,
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			cpus := slices.Concat(j.cpus.Nodes, j.cpus.Generator)
 			before := testbed.ReadCPUs(cpus, testbed.ProcessCPU())
@@ -345,7 +347,9 @@ func (j *job) uniformWorkload(readShare float64, value units.Bytes) workloads.Wo
 	return w
 }
 
-func (j *job) meanValue() units.Bytes { return units.Bytes(math.Round(j.workload.ValueSize.Mean())) }
+func (j *job) meanValueBytes() units.Bytes {
+	return units.Bytes(math.Round(j.workload.ValueSize.Mean()))
+}
 
 // cpuDataBytes is larger than the processors' caches and quick to load.
 const cpuDataBytes = 16 << 20
@@ -361,7 +365,7 @@ func (j *job) cpuTrial(w workloads.Workload, nodes, copies int) trial {
 		nodes = min(nodes, len(j.Hosts.Inventory.Nodes))
 	}
 	nodes = j.rig.Group(nodes, copies).Nodes
-	return trial{workload: w, nodes: nodes, copies: copies, data: j.cpuDataPerNode(nodes)}
+	return trial{workload: w, nodes: nodes, copies: copies, dataBytes: j.cpuDataPerNode(nodes)}
 }
 
 // cpuSteps returns the runs that identify the CPU costs in memory. The planned workload is one
@@ -375,22 +379,22 @@ func (j *job) cpuSteps(round int) []step {
 			t.workload.SetReadShare(0)
 		}
 		if p.Large {
-			t.workload.ValueSize = workloads.FixedSize(max(fit.LargeValue, j.meanValue()))
+			t.workload.ValueSize = workloads.FixedSize(max(fit.LargeValue, j.meanValueBytes()))
 		}
 		list = append(list, j.experimentStep(fmt.Sprintf("cpu%d-%s", round, p.Name), p.About, t, nil))
 	}
 	t := j.cpuTrial(*j.workload, fit.ClusterNodes, j.replicationFactor())
-	t.data = j.cpuDataPerNode(j.cpuTrial(t.workload, fit.ClusterNodes, 2).nodes) // as in the probes of replication
+	t.dataBytes = j.cpuDataPerNode(j.cpuTrial(t.workload, fit.ClusterNodes, 2).nodes) // as in the probes of replication
 	return append(list, j.experimentStep(fmt.Sprintf("cpu%d-workload", round), "CPU under the planned workload", t, nil))
 }
 
 // deviceCPUSteps returns the runs that identify the CPU time that a real device adds. They have one node,
 // because the fit skips a run in which each node does little.
 func (j *job) deviceCPUSteps(s *storage) []step {
-	value := max(j.meanValue(), 512) // small records take long to load
+	value := max(j.meanValueBytes(), 512) // small records take long to load
 	return []step{
-		j.experimentStep("cpu-device-read", "CPU per device read", trial{workload: j.uniformWorkload(1, value), nodes: 1, storage: s, data: minDataBytes / 2}, nil),
-		j.experimentStep("cpu-device-write", "CPU per device write", trial{workload: j.uniformWorkload(0, value), nodes: 1, storage: s, data: cpuDataBytes}, nil),
+		j.experimentStep("cpu-device-read", "CPU per device read", trial{workload: j.uniformWorkload(1, value), nodes: 1, storage: s, dataBytes: minDataBytes / 2}, nil),
+		j.experimentStep("cpu-device-write", "CPU per device write", trial{workload: j.uniformWorkload(0, value), nodes: 1, storage: s, dataBytes: cpuDataBytes}, nil),
 	}
 }
 
@@ -399,22 +403,22 @@ func (j *job) deviceCPUSteps(s *storage) []step {
 // rebuild.
 func (j *job) newFailoverStep() step {
 	// The rebuild must last about a second, whatever the size of a record.
-	data := min(max(units.Bytes(400_000*(j.meanValue()+48)), j.dataPerNode()), 256<<20, units.Bytes(j.host.MemBytes/16))
+	data := min(max(units.Bytes(400_000*(j.meanValueBytes()+48)), j.dataPerNode()), 256<<20, units.Bytes(j.host.MemBytes/16))
 	if j.nodeCores(3) == 1 { // the two survivors share it
 		data /= 2
 	}
-	t := trial{workload: j.uniformWorkload(0.5, j.meanValue()), nodes: 3, data: data}
-	s := j.experimentStep(failoverStep, "idle latency, bytes per record, failover and rebuild", t, j.addNodeKill)
-	s.duration = startupTime + min(loadingTime(data), 6*time.Second) + warmup + killAt + j.effort.phase
+	t := trial{workload: j.uniformWorkload(0.5, j.meanValueBytes()), nodes: 3, dataBytes: data}
+	s := j.experimentStep(failoverStepName, "idle latency, bytes per record, failover and rebuild", t, j.addNodeKill)
+	s.duration = startupTime + min(loadingTime(data), 6*time.Second) + warmupDuration + timeBeforeKill + j.effort.phaseDuration
 	return s
 }
 
 // deviceRebuildStep returns the run that measures the rebuild rate from a real device, which is
 // often a tenth of that from memory.
 func (j *job) deviceRebuildStep(s *storage) step {
-	t := trial{workload: j.uniformWorkload(0.5, max(j.meanValue(), 1024)), nodes: 3, storage: s, data: 2 * cpuDataBytes}
+	t := trial{workload: j.uniformWorkload(0.5, max(j.meanValueBytes(), 1024)), nodes: 3, storage: s, dataBytes: 2 * cpuDataBytes}
 	st := j.experimentStep("rebuild-"+s.slug(), "the rebuild rate on "+s.label, t, j.addNodeKill)
-	st.duration += killAt
+	st.duration += timeBeforeKill
 	return st
 }
 
@@ -422,10 +426,10 @@ func (j *job) deviceRebuildStep(s *storage) step {
 func (j *job) addNodeKill(o *experiment.Spec) {
 	o.NodeFlags["replication-factor"], o.NodeFlags["migrate-rate"] = "2", "1GiB"
 	o.Workload.Records += o.Workload.Records / 2 // two replicas instead of three
-	rate := min(lightRate, float64(loadRate/o.Workload.ValueSize.Max))
+	rate := min(lightLoadRate, float64(loadRate/o.Workload.ValueSize.Max))
 	o.Closed = 0
 	o.Clients = 0
 	o.Profile = pace.Steady(units.Rate(rate))
-	o.Duration, o.ReadBack = (killAt + j.effort.phase).Truncate(time.Second), 2*time.Second
-	rig.Kill(o, killAt, 3)
+	o.Duration, o.ReadBack = (timeBeforeKill + j.effort.phaseDuration).Truncate(time.Second), 2*time.Second
+	rig.Kill(o, timeBeforeKill, 3)
 }

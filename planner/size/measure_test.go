@@ -44,7 +44,7 @@ func roundJob(t *testing.T, name string, nodeCPUs int) *job {
 }
 
 func onDevice(label, profile string) *storage {
-	return &storage{label: label, capacity: 500e9,
+	return &storage{label: label, capacityBytes: 500e9,
 		Storage: experiment.Storage{Prefix: new(""), Device: result.Device{Spec: label, Profile: profile, Dilation: 1}}}
 }
 
@@ -161,7 +161,7 @@ func TestADisturbedStepIsRepeatedWhileItsLengthFitsTheBudget(t *testing.T) {
 func TestRemainingTimeFollowsThePace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got []string
-		p := &progressTracker{began: time.Now(), durations: []time.Duration{10 * time.Second, 20 * time.Second, 40 * time.Second},
+		p := &progressTracker{startedAt: time.Now(), durations: []time.Duration{10 * time.Second, 20 * time.Second, 40 * time.Second},
 			report: func(p Progress) { got = append(got, fmt.Sprint(p.Step, "/", p.Steps, " ", p.Remaining.Seconds())) }}
 		p.beginStep("")
 		time.Sleep(50 * time.Second)

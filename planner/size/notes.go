@@ -52,7 +52,7 @@ func (j *job) noteDevices() {
 		if s.onRealDevice() && s.Class == string(class.Tmpfs) {
 			j.addNote("%s is a file system in memory, so its results are not those of a device.", s.label)
 		}
-		if j.profileDisturbed(s) {
+		if j.isProfileDisturbed(s) {
 			j.addNote("The benchmark of %s was disturbed, so its rates are lower bounds. "+
 				"Other machine types use the catalog's device limits. "+
 				"A cluster that is marked \"lower bound\" rests on those rates, and may need fewer servers.", s.label)

@@ -76,7 +76,7 @@ func (j *job) idealMachine(s *storage) catalog.Type {
 		NetBase: unlimited, DWPD: math.NaN(),
 		USDPerHour: usd, USDPerHour1Yr: usd, USDPerHour3Yr: usd, USDPerHourSpot: usd, Confidence: catalog.Measured}
 	if s.onDevice() {
-		t.Devices, t.DeviceBytes = 1, s.capacity
+		t.Devices, t.DeviceBytes = 1, s.capacityBytes
 		t.ReadIOPS = unlimited
 		t.WriteIOPS = unlimited
 		t.ReadBytes = unlimited

@@ -13,10 +13,10 @@ type Progress struct {
 // progressTracker estimates the remaining time from the steps' nominal lengths, corrected by how long
 // the completed steps took.
 type progressTracker struct {
-	report    func(Progress)
-	durations []time.Duration // the nominal length of each step; zero for a step that is reused
-	step      int             // the steps begun so far
-	began     time.Time
+	report     func(Progress)
+	durations  []time.Duration // the nominal length of each step; zero for a step that is reused
+	stepsBegun int             // the steps begun so far
+	startedAt  time.Time
 	// estimatedEnd is the estimated end of the job when the current step began. timeAfterStep is
 	// the part of that time that follows the step.
 	estimatedEnd  time.Time
@@ -27,7 +27,7 @@ type progressTracker struct {
 func (t *progressTracker) beginStep(text string) {
 	var done, left time.Duration
 	for i, d := range t.durations {
-		if i < t.step {
+		if i < t.stepsBegun {
 			done += d
 		} else {
 			left += d
@@ -35,18 +35,18 @@ func (t *progressTracker) beginStep(text string) {
 	}
 	// The first steps say little about the pace, so half a minute at the nominal pace is added.
 	const prior = 30 * time.Second
-	pace := float64(time.Since(t.began)+prior) / float64(done+prior)
+	pace := float64(time.Since(t.startedAt)+prior) / float64(done+prior)
 	t.estimatedEnd, t.timeAfterStep = time.Now().Add(time.Duration(pace*float64(left))), 0
-	if t.step < len(t.durations) {
-		t.timeAfterStep = time.Duration(pace * float64(left-t.durations[t.step]))
+	if t.stepsBegun < len(t.durations) {
+		t.timeAfterStep = time.Duration(pace * float64(left-t.durations[t.stepsBegun]))
 	}
-	t.step++
+	t.stepsBegun++
 	t.reportSubstep(text)
 }
 
 // reportSubstep reports a part of the current step.
 func (t *progressTracker) reportSubstep(text string) {
-	t.send(t.step, text, max(time.Until(t.estimatedEnd), t.timeAfterStep))
+	t.send(t.stepsBegun, text, max(time.Until(t.estimatedEnd), t.timeAfterStep))
 }
 
 // reportLastStep reports a part of the last step, which estimates its own time.

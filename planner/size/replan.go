@@ -23,7 +23,7 @@ type verifier interface {
 }
 
 // recommendAndVerify plans every option and verifies the recommended one. If the verification measures a
-// higher cost than planned, it starts again with that cost. It sets j.best, and returns the model
+// higher cost than planned, it starts again with that cost. It sets j.recommended, and returns the model
 // of the last plan.
 func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier) (*model.Model, error) {
 	notes := slices.Clone(j.notes)
@@ -35,7 +35,7 @@ func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier
 			j.addNote("Planned again, because the verification measured worse values than the fitted ones: %s.", explain.CostsText(raised))
 		}
 		best, err := j.compareOptions(ctx, m)
-		if err == nil && best.plan.Answer == nil && j.latencyUnreliable(m) {
+		if err == nil && best.plan.Answer == nil && j.isLatencyUnreliable(m) {
 			m = withoutLatency(m)
 			notes = append(notes, ignoredLatencyNote)
 			j.notes = append(j.notes, ignoredLatencyNote)
@@ -44,7 +44,7 @@ func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier
 		if err != nil {
 			return nil, err
 		}
-		m.Device, j.best = best.device.modelName(), best
+		m.Device, j.recommended = best.device.modelName(), best
 		if err := j.writeResults(best.plan, m); err != nil || best.plan.Answer == nil {
 			return m, err
 		}
@@ -69,10 +69,10 @@ func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier
 var ignoredLatencyNote = planfile.Notef("", "Node counts ignore latency targets. No cluster was feasible with the measured idle latency, "+
 	"but that is only an upper bound, because the measurements were disturbed.")
 
-// latencyUnreliable reports whether plans compare a target with an idle latency that may come from a
+// isLatencyUnreliable reports whether plans compare a target with an idle latency that may come from a
 // disturbed run. Such a latency can show that a target is met, but not that it is out of reach. A
 // device type that missed the target in undisturbed rounds is still reported as too slow.
-func (j *job) latencyUnreliable(m *model.Model) bool {
+func (j *job) isLatencyUnreliable(m *model.Model) bool {
 	return len(j.disturbances) > 0 && m.Latency() && j.Requirements.Targets.Percentiles()
 }
 

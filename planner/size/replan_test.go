@@ -55,7 +55,7 @@ func TestAHigherCostIsPlannedWith(t *testing.T) {
 		if err := errors.Join(err, err2); err != nil {
 			t.Fatal(err)
 		}
-		p, factor := j.best.plan, float64(int(1)<<(plans-1))
+		p, factor := j.recommended.plan, float64(int(1)<<(plans-1))
 		if len(v.nodes) != plans || p.Best().Nodes != v.nodes[plans-1] || plans > 1 && v.nodes[1] <= v.nodes[0] {
 			t.Fatalf("verified plans of %v nodes and recommended %d, want %d growing plans and the last", v.nodes, p.Best().Nodes, plans)
 		}

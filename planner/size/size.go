@@ -99,7 +99,7 @@ type job struct {
 	binaryID      string // SHA-256 of the node binary
 	notes         []planfile.Note
 	progress      *progressTracker
-	best          *option // the recommendation, once it is known
+	recommended   *option // the recommendation, once it is known
 }
 
 // Run runs the job. It checks its inputs before the first measurement, and errors of that check have exit code 2. It is
@@ -120,12 +120,12 @@ func (j *job) run(ctx context.Context) (*Result, error) {
 	j.progress.beginStep("planning each device type and replication factor")
 	m, err = j.recommendAndVerify(ctx, m, new(verify.Series))
 	if err == nil {
-		err = analysis.AddScenarios(ctx, j.best.input, j.best.plan)
+		err = analysis.AddScenarios(ctx, j.recommended.input, j.recommended.plan)
 	}
 	if err != nil {
 		return nil, explainInterruption(ctx, err)
 	}
-	return &Result{Plan: j.best.plan, Model: m}, j.writeResults(j.best.plan, m)
+	return &Result{Plan: j.recommended.plan, Model: m}, j.writeResults(j.recommended.plan, m)
 }
 
 // Measure is Run without planning and verification.

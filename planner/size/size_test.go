@@ -137,7 +137,7 @@ func TestADisturbedStepIsRepeatedAndThenReported(t *testing.T) {
 	cfg.Quick = true
 	runs := map[string]int{}
 	disturbed := func(name string, length time.Duration, times int) step {
-		return step{name: name, text: name, duration: length, run: func(context.Context, string) (result.Interference, error) {
+		return step{name: name, description: name, duration: length, run: func(context.Context, string) (result.Interference, error) {
 			if runs[name]++; runs[name] <= times {
 				return result.BySteal, nil
 			}

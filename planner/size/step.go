@@ -27,10 +27,10 @@ const (
 
 // step is one measurement.
 type step struct {
-	name     string // the name of its folder
-	text     string
-	duration time.Duration // the nominal duration
-	inputs   any           // everything that the result depends on, apart from the machine
+	name        string // the name of its folder
+	description string
+	duration    time.Duration // the nominal duration
+	inputs      any           // everything that the result depends on, apart from the machine
 	// run measures once. It returns the cause if the measurement was disturbed.
 	run func(ctx context.Context, dir string) (result.Interference, error)
 }
@@ -63,7 +63,7 @@ func (j *job) runSteps(ctx context.Context, steps []step, later []time.Duration)
 			return err
 		}
 	}
-	j.progress = &progressTracker{report: j.Progress, began: time.Now(), durations: append(make([]time.Duration, len(steps)), later...)}
+	j.progress = &progressTracker{report: j.Progress, startedAt: time.Now(), durations: append(make([]time.Duration, len(steps)), later...)}
 	for i := range steps {
 		if !j.isDone(&steps[i]) {
 			j.progress.durations[i] = steps[i].duration
@@ -73,15 +73,15 @@ func (j *job) runSteps(ctx context.Context, steps []step, later []time.Duration)
 	for i := range steps {
 		s := &steps[i]
 		if j.isDone(s) {
-			j.progress.beginStep(s.text + ": reusing the earlier measurement")
+			j.progress.beginStep(s.description + ": reusing the earlier measurement")
 		} else {
-			j.progress.beginStep("measuring " + s.text)
+			j.progress.beginStep("measuring " + s.description)
 			if err := j.runStep(ctx, s, &repeatTime); err != nil {
-				return explainInterruption(ctx, fmt.Errorf("measure %s: %w", s.text, err))
+				return explainInterruption(ctx, fmt.Errorf("measure %s: %w", s.description, err))
 			}
 		}
 		if by := j.disturbanceOf(s); by != "" {
-			j.disturbances = append(j.disturbances, planfile.Disturbance{Step: s.text, Cause: by})
+			j.disturbances = append(j.disturbances, planfile.Disturbance{Step: s.description, Cause: by})
 		}
 	}
 	return nil

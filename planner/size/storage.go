@@ -33,13 +33,13 @@ const maxDevices = 6
 type storage struct {
 	label string // as the user gave it
 	experiment.Storage
-	capacity float64 // bytes of one such device
-	curve    *result.Curve
+	capacityBytes float64 // bytes of one such device
+	curve         *result.Curve
 }
 
 func (s *storage) onDevice() bool     { return s.Prefix != nil }
-func (s *storage) emulated() bool     { return s.Profile != "" }
-func (s *storage) onRealDevice() bool { return s.onDevice() && !s.emulated() }
+func (s *storage) isEmulated() bool   { return s.Profile != "" }
+func (s *storage) onRealDevice() bool { return s.onDevice() && !s.isEmulated() }
 
 // dir returns the directory of the nodes' device files.
 func (s *storage) dir() string { return cmp.Or(s.Dir, os.TempDir()) }
@@ -52,11 +52,11 @@ func (s *storage) modelName() string {
 	return fit.DeviceName(&s.Device)
 }
 
-var unsafeInName = regexp.MustCompile(`[^A-Za-z0-9]+`)
+var unsafeNamePattern = regexp.MustCompile(`[^A-Za-z0-9]+`)
 
 // slug returns a name for files. Labels that differ only in punctuation get different ones.
 func (s *storage) slug() string {
-	name := strings.Trim(unsafeInName.ReplaceAllString(s.label, "-"), "-")
+	name := strings.Trim(unsafeNamePattern.ReplaceAllString(s.label, "-"), "-")
 	if !strings.Contains(s.label, "/") {
 		return name
 	}
@@ -100,21 +100,21 @@ func (j *job) checkDevice(ctx context.Context, label string) (s *storage, err er
 	}
 	if fileBytes := study.DeviceSize(j.dataPerNode()); j.Hosts == nil {
 		files := max(fit.ClusterNodes, j.replicationFactor()*len(j.Devices)) // the nodes of all device types run at once
-		s.capacity, err = checkSpace(s.dir(), units.Bytes(files)*fileBytes)
+		s.capacityBytes, err = checkSpace(s.dir(), units.Bytes(files)*fileBytes)
 	} else {
 		var capacity int64
 		capacity, err = j.Hosts.SurveyStorage(ctx, &s.Storage, int64(fileBytes))
-		s.capacity = float64(capacity)
+		s.capacityBytes = float64(capacity)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--device %s: %w", label, err)
 	}
-	if s.emulated() {
+	if s.isEmulated() {
 		p, err := profile.Load(s.ProfileRef())
 		if err != nil {
 			return nil, err
 		}
-		s.capacity = cmp.Or(float64(p.Capacity), s.capacity)
+		s.capacityBytes = cmp.Or(float64(p.Capacity), s.capacityBytes)
 	}
 	return s, nil
 }
@@ -173,15 +173,15 @@ func (j *job) measureProfile(ctx context.Context, s *storage, dir string) error 
 	return os.WriteFile(filepath.Join(dir, result.ProfileFile), text, 0o644)
 }
 
-// profileDisturbed reports whether the benchmark of a real device stayed disturbed.
-func (j *job) profileDisturbed(s *storage) bool {
+// isProfileDisturbed reports whether the benchmark of a real device stayed disturbed.
+func (j *job) isProfileDisturbed(s *storage) bool {
 	return s.onRealDevice() && j.disturbanceOf(&step{name: profilePrefix + s.slug()}) != ""
 }
 
 // markLowerBounds marks the devices of m whose benchmark stayed disturbed.
 func (j *job) markLowerBounds(m *model.Model) {
 	for _, s := range j.devices {
-		if d, ok := m.Devices[s.modelName()]; ok && j.profileDisturbed(s) {
+		if d, ok := m.Devices[s.modelName()]; ok && j.isProfileDisturbed(s) {
 			d.LowerBound = true
 			m.Devices[s.modelName()] = d
 		}

@@ -145,7 +145,7 @@ func (j *job) runAndKill(ctx context.Context) (*planfile.Plan, *planfile.KillTes
 		return r.Plan, nil, nil
 	}
 	j.progress.reportLastStep("killing a node under the planned workload", j.killRunTime())
-	cfg := j.verifyConfig(j.best)
+	cfg := j.verifyConfig(j.recommended)
 	cfg.Dir = filepath.Join(j.Dir, killDir)
 	kill, err := verify.Kill(ctx, cfg, *j.workload)
 	if err != nil {
@@ -208,7 +208,7 @@ func (c *Comparison) Headroom() *planfile.Headroom {
 
 // killRunTime returns the nominal length of a run in which a node is killed.
 func (j *job) killRunTime() time.Duration {
-	return startupTime + 3*j.effort.phase + time.Duration(j.rig.FailoverWait(j.Requirements)*1e9)
+	return startupTime + 3*j.effort.phaseDuration + time.Duration(j.rig.FailoverWait(j.Requirements)*1e9)
 }
 
 // verifyingTime returns the nominal length of the verification.

@@ -10,8 +10,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// perMonth converts dollars per hour to dollars a month. It returns nil for nil.
-func perMonth(hour *float64) *float64 {
+// hourlyToMonthly converts dollars per hour to dollars a month. It returns nil for nil.
+func hourlyToMonthly(hour *float64) *float64 {
 	if hour == nil {
 		return nil
 	}
@@ -28,7 +28,7 @@ func monthlyTotal(c *planfile.Candidate) *float64 {
 	if !c.Feasible {
 		return nil
 	}
-	return perMonth(c.USDPerHour)
+	return hourlyToMonthly(c.USDPerHour)
 }
 
 // monthlyMachines is the monthly price of a candidate's machines, or nil if it is unknown.
@@ -36,7 +36,7 @@ func monthlyMachines(c *planfile.Candidate) *float64 {
 	if c.Cost != nil {
 		return &c.Cost.Machines
 	}
-	return perMonth(c.USDPerHour)
+	return hourlyToMonthly(c.USDPerHour)
 }
 
 func formatDollars(v *float64) string {
@@ -47,7 +47,7 @@ func formatDollars(v *float64) string {
 }
 
 func dollarCell(v *float64) page.Cell {
-	return page.Cell{Text: formatDollars(v), Raw: csvNumber(v), Faint: v == nil}
+	return page.Cell{Text: formatDollars(v), Raw: formatCSVNumber(v), Faint: v == nil}
 }
 
 // costNote says what a candidate's total consists of, and names its price type.
@@ -142,8 +142,8 @@ func tradeOffTable(p *Source) *page.Table {
 			}
 		}
 		t.AddRow(level, countCell(o.Copies), countCell(o.Racks), countCell(o.Nodes), cost,
-			page.Cell{Text: formatYears(o.MTTDLYears), Raw: csvNumber(o.MTTDLYears)},
-			page.Cell{Text: formatDuration(o.Unavailable), Raw: csvNumber(o.Unavailable)}, misses)
+			page.Cell{Text: formatYears(o.MTTDLYears), Raw: formatCSVNumber(o.MTTDLYears)},
+			page.Cell{Text: formatDuration(o.Unavailable), Raw: formatCSVNumber(o.Unavailable)}, misses)
 	}
 	return t
 }

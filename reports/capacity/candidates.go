@@ -12,9 +12,9 @@ import (
 
 // candidateView selects the part of the table of candidates that an output shows.
 type candidateView struct {
-	maxRows       int
-	maxInfeasible int      // applies only if a candidate is feasible
-	omit          []string // the headers of columns to leave out
+	maxRows        int
+	maxInfeasible  int      // applies only if a candidate is feasible
+	omittedColumns []string // the headers of columns to leave out
 }
 
 // maxCandidates limits the candidates in a report. A plan may hold thousands.
@@ -23,7 +23,7 @@ const maxCandidates = 30
 var (
 	// A printed page has no space for all columns.
 	reportCandidates = candidateView{maxRows: maxCandidates, maxInfeasible: 5,
-		omit: []string{"Disks", "Traffic", "Utilization", "Data per server", "Rebuild time", "Mean time to data loss", "Specifications"}}
+		omittedColumns: []string{"Disks", "Traffic", "Utilization", "Data per server", "Rebuild time", "Mean time to data loss", "Specifications"}}
 	bestCandidates = candidateView{maxRows: 12}
 	allCandidates  = candidateView{maxRows: math.MaxInt, maxInfeasible: math.MaxInt}
 )
@@ -36,13 +36,13 @@ func addCandidates(d *page.Document, p *Source, view candidateView) {
 	}
 	var rest page.Block
 	if len(t.Rows) < len(p.Candidates) {
-		rest = page.Note(feasibleText(p.Candidates))
+		rest = page.Note(describeFeasibleCount(p.Candidates))
 	}
 	d.Add("cost", "Servers and cost by machine type", machineFigure(p), collapseIfLong("All machine types", t), rest)
 }
 
-// feasibleText counts the candidates that are feasible, and those that were not evaluated.
-func feasibleText(list []planfile.Candidate) string {
+// describeFeasibleCount counts the candidates that are feasible, and those that were not evaluated.
+func describeFeasibleCount(list []planfile.Candidate) string {
 	feasible, skipped := 0, 0
 	for _, c := range list {
 		if c.Feasible {
@@ -92,10 +92,10 @@ func candidateTable(p *Source, view candidateView) *page.Table {
 		t.AddRow(row...)
 	}
 	t.Rows = t.Rows[:min(len(t.Rows), view.maxRows)]
-	if !replicates(p.Plan) {
+	if !storeHasReplicas(p.Plan) {
 		t = t.Without("Rebuild time")
 	}
-	return t.Without(view.omit...)
+	return t.Without(view.omittedColumns...)
 }
 
 // feasibleCells returns the cells of a feasible candidate, from its number of servers on.

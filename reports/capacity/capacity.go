@@ -39,7 +39,7 @@ func Document(p *Source) *page.Document {
 	if p.Sizing != nil && p.Sizing.Disturbed && d.Stamp == "" {
 		d.Stamp = "Disturbed measurements"
 	}
-	d.Add("verdicts", "Warnings and notes", page.Checks(verdicts(p))...)
+	d.Add("verdicts", "Warnings and notes", page.Checks(evidenceVerdicts(p))...)
 	if feasible {
 		d.Add("scenarios", "Other loads, failures and prices", scenarioBlocks(p)...)
 	}
@@ -71,7 +71,7 @@ func Document(p *Source) *page.Document {
 		d.Add("signature", "Approval", page.Text("The undersigned have read the assumptions and approve this capacity plan."),
 			page.Sign{"Capacity engineer, date", "Service owner, date", "Budget owner, date"})
 	}
-	d.Add("downloads", "Downloads", downloads(p, d)...)
+	d.Add("downloads", "Downloads", downloadLinks(p, d)...)
 	d.OmitInPrint("what-if", "summary", "requirements", "downloads")
 	return d
 }
@@ -94,16 +94,16 @@ func addAssumptions(d *page.Document, p *Source) {
 func addAnalysis(d *page.Document, p *Source) {
 	b := p.Best()
 	d.Add("states", "Utilization in each failure scenario", page.Text(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b))),
-		figureOr(stateFigure(b), "The plan lists no failure scenario."), serialNote(b),
-		collapse("Table", stateTable(b)), shadowPriceTable(p))
-	d.Add("latency", "Predicted latency", figureOr(latencyFigure(b), noLatencyText(p)), collapse("Table", latencyTable(b)))
+		figureOrReason(stateFigure(b), "The plan lists no failure scenario."), serialNote(b),
+		collapseTable("Table", stateTable(b)), shadowPriceTable(p))
+	d.Add("latency", "Predicted latency", figureOrReason(latencyFigure(b), noLatencyText(p)), collapseTable("Table", latencyTable(b)))
 	d.Add("redundancy", "Recovery and durability", redundancyTable(p.Plan, b))
 	d.Place(page.Half, "uncertainty", "Probability by cluster size",
-		figureOr(probabilityFigure(p), "The plan has no probabilities by cluster size."), regretNote(p),
-		collapse("Table", probabilityTable(p)))
+		figureOrReason(probabilityFigure(p), "The plan has no probabilities by cluster size."), regretNote(p),
+		collapseTable("Table", probabilityTable(p)))
 	d.Place(page.Half, "sensitivity", "Sensitivity to each input",
-		figureOr(tornadoFigure(p), "No single input changes the number of servers between its p10 and its p90."),
-		collapse("Table", tornadoTable(p)))
+		figureOrReason(tornadoFigure(p), "No single input changes the number of servers between its p10 and its p90."),
+		collapseTable("Table", tornadoTable(p)))
 }
 
 // regretNote names the cluster size with the least regret, and a size that is worse than a smaller one.
@@ -118,18 +118,18 @@ func regretNote(p *Source) page.Block {
 	return page.Note(text)
 }
 
-// serialText defines the one resource that is not a part of the hardware.
-const serialText = "Single-thread capacity limits the work that more cores do not speed up."
+// serialResourceNote defines the one resource that is not a part of the hardware.
+const serialResourceNote = "Single-thread capacity limits the work that more cores do not speed up."
 
 func serialNote(b *planfile.Candidate) page.Block {
 	if !slices.Contains(resourceNames(b), planfile.Serial.Key()) {
 		return nil
 	}
-	return page.Note(serialText)
+	return page.Note(serialResourceNote)
 }
 
-// figureOr returns the figure, or else the reason why there is none.
-func figureOr(f *page.Figure, why string) page.Block {
+// figureOrReason returns the figure, or else the reason why there is none.
+func figureOrReason(f *page.Figure, why string) page.Block {
 	if f == nil {
 		return page.Absent(why)
 	}
@@ -144,11 +144,11 @@ func collapseIfLong(summary string, t *page.Table) page.Block {
 	if t != nil && len(t.Rows) < maxOpenRows {
 		return t
 	}
-	return collapse(summary, t)
+	return collapseTable(summary, t)
 }
 
-// collapse collapses a table. It returns nil for a nil table.
-func collapse(summary string, t *page.Table) page.Block {
+// collapseTable collapses a table. It returns nil for a nil table.
+func collapseTable(summary string, t *page.Table) page.Block {
 	if t == nil {
 		return nil
 	}
@@ -185,8 +185,8 @@ func infeasibleText(p *Source) string {
 	return "No candidate passes every failure scenario. The table of machine types gives the reason for each."
 }
 
-// verdicts lists the limits of the evidence, the most severe first.
-func verdicts(p *Source) page.Verdicts {
+// evidenceVerdicts lists the limits of the evidence, the most severe first.
+func evidenceVerdicts(p *Source) page.Verdicts {
 	var v page.Verdicts
 	add := func(level, name string, texts ...string) {
 		for _, text := range texts {
@@ -197,11 +197,11 @@ func verdicts(p *Source) page.Verdicts {
 	if b == nil {
 		add("fail", "Feasibility", "no candidate meets the requirements")
 	}
-	if c := p.Verification; c != nil && outcome(c) == planfile.Refuted {
+	if c := p.Verification; c != nil && verificationOutcome(c) == planfile.Refuted {
 		add("fail", "Plan refuted", replaceKeys(c.Text))
 	}
 	if s := p.Sizing; s != nil && b != nil && s.Missed() {
-		add("fail", "Latency target", missedText)
+		add("fail", "Latency target", missedTargetsText)
 	}
 	if s := p.Sizing; s != nil && s.Disturbed {
 		add("fail", "Disturbed", explain.Disturbance(s))

@@ -39,7 +39,7 @@ func Compare(names []string, plans []*Source) *page.Document {
 			change = explain.CostChange(&base, &a)
 		}
 		if b := p.Best(); b != nil {
-			survives, confidence = explain.Survives(tolerance(b), b.Provider), display.Odds(b.PFeasible)
+			survives, confidence = explain.Survives(toleratedFailures(b), b.Provider), display.Odds(b.PFeasible)
 		}
 		addFactColumn(t, []explain.Fact{
 			{Label: "Store", Text: p.Store.Title()}, {Label: "Provider", Text: where}, facts[0], facts[1],
@@ -68,7 +68,7 @@ func differingRequirements(names []string, plans []*Source) *page.Table {
 	for i, p := range plans {
 		var tree any
 		_ = json.Unmarshal(p.RawRequirements, &tree) // unreadable requirements have no values
-		flatten("", tree, func(key, value string) {
+		forEachJSONLeaf("", tree, func(key, value string) {
 			if values[key] == nil {
 				values[key] = make([]string, len(plans))
 			}
@@ -77,7 +77,7 @@ func differingRequirements(names []string, plans []*Source) *page.Table {
 	}
 	t := &page.Table{Name: "requirements", Label: "Requirements that differ", Head: append([]string{"Requirement"}, names...)}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if v := values[key]; slices.Min(v) != slices.Max(v) && len(t.Rows) < maxRequirements {
+		if v := values[key]; slices.Min(v) != slices.Max(v) && len(t.Rows) < maxRequirementRows {
 			t.AddRow(page.Plain(append([]string{key}, v...)...)...)
 		}
 	}

@@ -80,7 +80,7 @@ func TestReleasedCSVColumnsKeepTheirNamesAndUnits(t *testing.T) {
 	f("stores", "Failover time", "2500")
 
 	// A predicted latency has the unit of a measured one.
-	p.comparison.Stores[0].Kill, p.others = nil, map[int]*planfile.Plan{0: load(t).Plan}
-	p.others[0].Best().States[0].P99 = new(0.4)
+	p.comparison.Stores[0].Kill, p.storePlans = nil, map[int]*planfile.Plan{0: load(t).Plan}
+	p.storePlans[0].Best().States[0].P99 = new(0.4)
 	f("stores", "Read p99", "400")
 }

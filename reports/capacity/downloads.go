@@ -8,8 +8,8 @@ import (
 	"headroom/reports/page"
 )
 
-// downloads returns links to the plan, its node configuration and the tables of d.
-func downloads(p *Source, d *page.Document) []page.Block {
+// downloadLinks returns links to the plan, its node configuration and the tables of d.
+func downloadLinks(p *Source, d *page.Document) []page.Block {
 	var files, tables page.Downloads
 	var compact bytes.Buffer
 	if json.Compact(&compact, p.Content) == nil {

@@ -95,13 +95,13 @@ func latencyFigure(b *planfile.Candidate) *page.Figure {
 	r.Alt = fmt.Sprintf("The highest predicted p99 is %s, for %s.", formatMillis(&worst), where)
 	if n := len(infinite); n > 0 {
 		r.Alt = fmt.Sprintf("Overloaded, with an infinite p99: %s. The highest finite p99 is %s, for %s.",
-			strings.Join(infinite[:min(n, 3)], ", ")+andMore(n-3), formatMillis(&worst), where)
+			strings.Join(infinite[:min(n, 3)], ", ")+andMoreSuffix(n-3), formatMillis(&worst), where)
 	}
 	return page.Draw("latency", r.Alt, r, chart.Wide)
 }
 
-// andMore returns " and n more", or nothing if n is not positive.
-func andMore(n int) string {
+// andMoreSuffix returns " and n more", or nothing if n is not positive.
+func andMoreSuffix(n int) string {
 	if n <= 0 {
 		return ""
 	}

@@ -45,8 +45,8 @@ func formatSignificant(v float64) string {
 	return display.Thousands(math.Round(v))
 }
 
-// csvNumber formats a number for CSV. Fourteen digits hide the rounding errors of floating-point arithmetic.
-func csvNumber(v *float64) string {
+// formatCSVNumber formats a number for CSV. Fourteen digits hide the rounding errors of floating-point arithmetic.
+func formatCSVNumber(v *float64) string {
 	if v == nil {
 		return ""
 	}
@@ -81,5 +81,5 @@ func shareCell(v *float64) page.Cell {
 	if v == nil {
 		return page.Cell{Text: "not evaluated", Faint: true}
 	}
-	return page.Cell{Text: display.Percent(*v), Raw: csvNumber(v), Bad: *v > 1}
+	return page.Cell{Text: display.Percent(*v), Raw: formatCSVNumber(v), Bad: *v > 1}
 }

@@ -31,7 +31,7 @@ func growthBlocks(p *Source) []page.Block {
 	t := &page.Table{Name: "growth", Label: "Time until the cluster is full", Head: []string{"Growth rate", "Full in"},
 		Rows: [][]page.Cell{page.Plain("Fast (90th percentile)", formatMonths(f.P10)), page.Plain("Median", formatMonths(f.P50)),
 			page.Plain("Slow (10th percentile)", formatMonths(f.P90))}}
-	return []page.Block{page.Text(text), growthFigure(p), quarterTable(p), collapse("Range of the estimate", t)}
+	return []page.Block{page.Text(text), growthFigure(p), quarterTable(p), collapseTable("Range of the estimate", t)}
 }
 
 func formatMonths(v *float64) string {
@@ -83,7 +83,9 @@ func growthFigure(p *Source) *page.Figure {
 	return page.Draw("growth", panel.Alt, panel, chart.Wide)
 }
 
-func quarterCost(q *planfile.Quarter) *float64 { return cmp.Or(q.USDPerMonth, perMonth(q.USDPerHour)) }
+func quarterCost(q *planfile.Quarter) *float64 {
+	return cmp.Or(q.USDPerMonth, hourlyToMonthly(q.USDPerHour))
+}
 
 // timeUntilFullFigure shows the time until the cluster is full, for a plan without expansion steps.
 func timeUntilFullFigure(f *planfile.TimeUntil) *page.Figure {

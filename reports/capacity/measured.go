@@ -32,7 +32,7 @@ func measuredTable(s *planfile.Sizing) *page.Table {
 			cpu = estimateCell(m.CPUUS, "≈ ", units.Micros)
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: c.Name}, estimateCell(&m.OpsPerSecPerCore, "≥ ", formatRate), cpu,
-			{Text: formatRate(m.LoadPerCore), Raw: csvNumber(&m.LoadPerCore)},
+			{Text: formatRate(m.LoadPerCore), Raw: formatCSVNumber(&m.LoadPerCore)},
 			estimateCell(m.P50US, "≤ ", units.Micros), estimateCell(m.P99US, "≤ ", units.Micros), originCell(&c)})
 	}
 	if len(t.Rows) == 0 {
@@ -53,7 +53,7 @@ func estimateCell(e *result.Estimate, sign string, format func(float64) string) 
 	if e.FromMemory {
 		text += "*"
 	}
-	return page.Cell{Text: text, Note: formatInterval(format(e.Low), format(e.High)), Raw: csvNumber(&e.Value)}
+	return page.Cell{Text: text, Note: formatInterval(format(e.Low), format(e.High)), Raw: formatCSVNumber(&e.Value)}
 }
 
 // formatInterval joins two formatted values, and gives a common unit only once.
@@ -155,7 +155,7 @@ func pointDetails(s *planfile.Sizing) []page.Block {
 		unit += " core"
 	}
 	return []page.Block{throughputFigure(s.Curves), curves.Figure(s.Curves, unit, cmp.Or(s.ReadP99US, s.WriteP99US)),
-		collapse("Every measured point", pointTable(s.Curves))}
+		collapseTable("Every measured point", pointTable(s.Curves))}
 }
 
 // throughputFigure draws the maximum throughput of each device type, or returns nil if there is

@@ -25,7 +25,9 @@ func addMemory(d *page.Document, p *planfile.Plan, itemized bool) {
 }
 
 func memoryTable(b *planfile.MemoryBudget) *page.Table {
-	size := func(bytes float64) page.Cell { return page.Cell{Text: explain.MiB(bytes), Raw: csvNumber(&bytes)} }
+	size := func(bytes float64) page.Cell {
+		return page.Cell{Text: explain.MiB(bytes), Raw: formatCSVNumber(&bytes)}
+	}
 	t := &page.Table{Name: "memory", Label: "Memory for each process", Words: map[int]bool{2: true, 3: true},
 		Head: []string{"Use", "Memory", "Origin", "Basis"}}
 	for _, it := range b.Items {
@@ -43,9 +45,9 @@ func hitRatioBlocks(h *planfile.HitRatio) []page.Block {
 	}
 	t := &page.Table{Name: "hit-ratio", Label: "Hit ratio against memory", Head: []string{"Memory", "Hit ratio", "Starting empty"}}
 	for _, r := range explain.HitRatioRows(h) {
-		t.Rows = append(t.Rows, []page.Cell{{Text: display.Bytes(r.Bytes), Raw: csvNumber(&r.Bytes), Note: r.Mark},
-			{Text: explain.RatioRange(r.HitPoint), Raw: csvNumber(&r.Low)},
-			{Text: explain.Ratio(r.FromEmpty), Raw: csvNumber(&r.FromEmpty)}})
+		t.Rows = append(t.Rows, []page.Cell{{Text: display.Bytes(r.Bytes), Raw: formatCSVNumber(&r.Bytes), Note: r.Mark},
+			{Text: explain.RatioRange(r.HitPoint), Raw: formatCSVNumber(&r.Low)},
+			{Text: explain.Ratio(r.FromEmpty), Raw: formatCSVNumber(&r.FromEmpty)}})
 	}
 	return append([]page.Block{page.Text(h.Text), hitRatioFigure(h), t, page.Note(explain.HitRatioSource(h))}, noteBlocks(h.Notes...)...)
 }

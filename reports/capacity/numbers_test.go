@@ -48,7 +48,7 @@ func TestComparedStoresKeepReadsAndWritesApart(t *testing.T) {
 	p, predicted := sixServers(), sixServers()
 	predicted.Basis = &planfile.Basis{Model: &model.Model{}}
 	predicted.Basis.Model.Failover.P50 = 1.5
-	p.others = map[int]*planfile.Plan{0: predicted.Plan, 1: predicted.Plan}
+	p.storePlans = map[int]*planfile.Plan{0: predicted.Plan, 1: predicted.Plan}
 	p.comparison = &planfile.StoreComparison{Recommended: new(1), Stores: []planfile.StoreResult{
 		{Store: "valkey", Type: "big", Servers: 9, USDPerMonth: new(900.0), Kill: &planfile.KillTest{Nodes: 3, OpsPerSec: 4000,
 			ReadP99US: new(510.0), WriteP99US: new(620.0), FailoverMS: new(730.0), Failed: 84, AcknowledgedWrites: 950,
@@ -104,7 +104,7 @@ func TestSummaryAddsUpNamespacesAndSites(t *testing.T) {
 	b := p.Best()
 	b.States = append(b.States, planfile.StateLoad{State: planfile.RackLost.Key(), Nodes: 2},
 		planfile.StateLoad{State: "nodes_lost", Nodes: 1, Unavailable: 1})
-	reporttest.Equal(t, "tolerance", tolerance(b), planfile.Tolerance{FailNodes: 2, FailRacks: 2})
+	reporttest.Equal(t, "tolerance", toleratedFailures(b), planfile.Tolerance{FailNodes: 2, FailRacks: 2})
 	reporttest.Lines(t, "durability", reporttest.Table(redundancyTable(&planfile.Plan{}, b))[1:6], "Replication factor | 2",
 		"Time to restore redundancy after a node failure | 12 min",
 		"Time to restore redundancy (node failure) | 15 min", "Unavailable partitions (node failure) | 1",

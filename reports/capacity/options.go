@@ -17,20 +17,20 @@ type option struct {
 	label       string
 	provider    string // its title, or empty
 	nodes       int
-	usd         *float64 // per month, or nil if unknown
+	usdPerMonth *float64 // per month, or nil if unknown
 	recommended bool
 }
 
-// byCost orders options by cost, then by size. Options without a price come last.
-func byCost(a, b option) int {
+// compareByCost orders options by cost, then by size. Options without a price come last.
+func compareByCost(a, b option) int {
 	unknown := new(math.Inf(1))
-	return cmp.Or(cmp.Compare(*cmp.Or(a.usd, unknown), *cmp.Or(b.usd, unknown)), cmp.Compare(a.nodes, b.nodes))
+	return cmp.Or(cmp.Compare(*cmp.Or(a.usdPerMonth, unknown), *cmp.Or(b.usdPerMonth, unknown)), cmp.Compare(a.nodes, b.nodes))
 }
 
-// shortlist returns at most n options by ascending cost: the recommendation, the cheapest of
+// shortlistOptions returns at most n options by ascending cost: the recommendation, the cheapest of
 // each group, and then the cheapest others that have a price.
-func shortlist(list []option, n int) []option {
-	slices.SortStableFunc(list, byCost)
+func shortlistOptions(list []option, n int) []option {
+	slices.SortStableFunc(list, compareByCost)
 	var chosen, first, rest []option
 	seen := map[string]bool{}
 	for _, o := range list {
@@ -39,14 +39,14 @@ func shortlist(list []option, n int) []option {
 			chosen = append(chosen, o)
 		case !seen[o.group]:
 			first = append(first, o)
-		case o.usd != nil || list[0].usd == nil:
+		case o.usdPerMonth != nil || list[0].usdPerMonth == nil:
 			rest = append(rest, o)
 		}
 		seen[o.group] = true
 	}
 	list = slices.Concat(chosen, first, rest)
 	list = list[:min(len(list), n)]
-	slices.SortStableFunc(list, byCost)
+	slices.SortStableFunc(list, compareByCost)
 	return list
 }
 
@@ -56,7 +56,7 @@ func optionChart(name, caption string, list []option, width float64) *page.Figur
 	if len(list) == 0 {
 		return nil
 	}
-	priced := slices.ContainsFunc(list, func(o option) bool { return o.usd != nil })
+	priced := slices.ContainsFunc(list, func(o option) bool { return o.usdPerMonth != nil })
 	mixed := slices.ContainsFunc(list, func(o option) bool { return o.provider != list[0].provider })
 	r := chart.Rows{Unit: "servers", X: chart.Wholes, Alt: caption, Pitch: rowHeight(len(list), width),
 		Legend: []chart.Swatch{{Name: "recommended", Ink: chart.Blue}, {Name: "alternative", Ink: chart.Heats[2]}}}
@@ -72,9 +72,9 @@ func optionChart(name, caption string, list []option, width float64) *page.Figur
 			ink = chart.Blue
 		}
 		switch {
-		case o.usd != nil:
-			row.Text += ", " + formatDollars(o.usd)
-			row.Bars = []chart.Bar{{To: *o.usd, Ink: ink}}
+		case o.usdPerMonth != nil:
+			row.Text += ", " + formatDollars(o.usdPerMonth)
+			row.Bars = []chart.Bar{{To: *o.usdPerMonth, Ink: ink}}
 		case priced:
 			row.Text += ", no price"
 		default:
@@ -103,11 +103,11 @@ func optionFigure(p *Source) (title string, f *page.Figure) {
 	caption := "The smallest clusters that meet the requirements. RF is the replication factor."
 	if len(list) == 0 {
 		list, title = machineOptions(p), "Servers and cost by machine type"
-		if len(list) > 0 && !slices.MinFunc(list, byCost).recommended {
+		if len(list) > 0 && !slices.MinFunc(list, compareByCost).recommended {
 			caption += " At nearly equal cost, the plan prefers fewer servers, a measured type and a newer processor."
 		}
 	}
-	return title, optionChart("options", caption, shortlist(list, maxSummaryRows), chart.Half)
+	return title, optionChart("options", caption, shortlistOptions(list, maxSummaryRows), chart.Half)
 }
 
 func deviceOptions(p *Source) (list []option) {
@@ -156,7 +156,7 @@ const maxChartRows = 12
 
 func machineFigure(p *Source) *page.Figure {
 	return optionChart("cost", "The cheapest cluster of each machine type that meets the requirements.",
-		shortlist(machineOptions(p), maxChartRows), chart.Wide)
+		shortlistOptions(machineOptions(p), maxChartRows), chart.Wide)
 }
 
 func tradeOffFigure(p *Source) *page.Figure {
@@ -168,7 +168,7 @@ func tradeOffFigure(p *Source) *page.Figure {
 			o.label += fmt.Sprintf(", %d zones", t.Racks)
 		}
 		if t.Cost != nil {
-			o.usd = &t.Cost.USDPerMonth
+			o.usdPerMonth = &t.Cost.USDPerMonth
 		}
 		if t.Nodes > 0 {
 			list = append(list, o)
@@ -190,7 +190,7 @@ func remedyTable(p *Source) *page.Table {
 			change += ", " + also
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: change}, {Text: formatCluster(r.Nodes, r.Type)},
-			dollarCell(cmp.Or(r.USDPerMonth, perMonth(r.USDPerHour)))})
+			dollarCell(cmp.Or(r.USDPerMonth, hourlyToMonthly(r.USDPerHour)))})
 	}
 	return t
 }

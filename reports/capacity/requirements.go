@@ -53,8 +53,8 @@ func (p *Source) readRequirements() *requirementsView {
 
 func (n *requirementsView) sites() int { return max(int(n.Redundancy.Sites), 1) }
 
-// loadText describes the data and the request rate, or is empty.
-func (n *requirementsView) loadText() string {
+// describeLoad describes the data and the request rate, or is empty.
+func (n *requirementsView) describeLoad() string {
 	var records, ops medianValue
 	for _, ns := range n.Namespaces {
 		records += ns.Records
@@ -82,8 +82,8 @@ func (n *requirementsView) peakRate() (ops float64) {
 	return ops
 }
 
-// storageText says where a candidate keeps its records, such as "in memory".
-func (n *requirementsView) storageText(c *planfile.Candidate) string {
+// describeStorage says where a candidate keeps its records, such as "in memory".
+func (n *requirementsView) describeStorage(c *planfile.Candidate) string {
 	device, onFlash := "on local SSDs", 0
 	if c.Volume != nil {
 		device = "on network disks (" + c.Volume.Disk.Name + ")"

@@ -46,11 +46,11 @@ func clusterTable(p *planfile.Plan) *page.Table {
 		load := capacity
 		if c := o.Coverage; c != nil {
 			factors, product := capacityAfterFailure(c)
-			capacity = page.Cell{Text: factors + " = " + display.Thousands(product), Raw: csvNumber(&product)}
+			capacity = page.Cell{Text: factors + " = " + display.Thousands(product), Raw: formatCSVNumber(&product)}
 			if c.VCPU > 0 {
 				capacity.Note = formatRate(c.OpsPerSecPerServer/c.VCPU) + " per vCPU"
 			}
-			load = page.Cell{Text: display.Thousands(c.LoadOpsPerSec), Raw: csvNumber(&c.LoadOpsPerSec)}
+			load = page.Cell{Text: display.Thousands(c.LoadOpsPerSec), Raw: formatCSVNumber(&c.LoadOpsPerSec)}
 		}
 		origin := textCell(string(o.Origin))
 		if o.Extrapolated {
@@ -113,11 +113,14 @@ func optionTable(s *planfile.Sizing) *page.Table {
 		Words: map[int]bool{4: true, 5: true, 9: true},
 		Head: []string{"Device type", "Throughput per node (ops/s)", "Latency p50", "Latency p99", "Machine", "Bottleneck",
 			"RF", "Servers", "Cost per month", "Origin"}}
-	key := func(o planfile.Option) option { return option{nodes: cmp.Or(o.Nodes, math.MaxInt), usd: o.USDPerMonth} }
-	for _, o := range slices.SortedStableFunc(slices.Values(s.Options), func(a, b planfile.Option) int { return byCost(key(a), key(b)) }) {
+	key := func(o planfile.Option) option {
+		return option{nodes: cmp.Or(o.Nodes, math.MaxInt), usdPerMonth: o.USDPerMonth}
+	}
+	byCost := func(a, b planfile.Option) int { return compareByCost(key(a), key(b)) }
+	for _, o := range slices.SortedStableFunc(slices.Values(s.Options), byCost) {
 		row := page.Plain(o.Device, "target missed", "", "", o.Type, o.Bottleneck, strconv.Itoa(o.Copies), "none", "", string(o.Origin))
 		if at := o.Measured; at != nil {
-			row[1] = page.Cell{Text: display.Thousands(at.OpsPerSec), Raw: csvNumber(&at.OpsPerSec)}
+			row[1] = page.Cell{Text: display.Thousands(at.OpsPerSec), Raw: formatCSVNumber(&at.OpsPerSec)}
 			row[2].Text, row[3].Text = formatLatency(at.P50US), formatLatency(at.P99US)
 		} else if o.Inconclusive {
 			row[1].Text = "inconclusive"
@@ -152,7 +155,7 @@ func storageOf(s *planfile.Sizing, o *planfile.Option) string {
 	return "memory"
 }
 
-const missedText = "No device type met the latency target at any measured rate, so this cluster may miss it too."
+const missedTargetsText = "No device type met the latency target at any measured rate, so this cluster may miss it too."
 
 // choiceSentences names the cheapest option and the one with the fewest servers, a sentence each.
 func choiceSentences(s *planfile.Sizing) []string {
@@ -179,7 +182,7 @@ func choiceSentences(s *planfile.Sizing) []string {
 		lines[0] = "Cheapest: " + describe(*s.Cheapest)
 	}
 	if s.Missed() {
-		lines = append(lines, missedText)
+		lines = append(lines, missedTargetsText)
 	}
 	return lines
 }

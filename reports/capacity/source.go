@@ -15,7 +15,7 @@ import (
 type Source struct {
 	planfile.File
 	comparison *planfile.StoreComparison // nil for a single plan
-	others     map[int]*planfile.Plan    // the readable plans of the compared stores, by index
+	storePlans map[int]*planfile.Plan    // the readable plans of the compared stores, by index
 }
 
 // Open returns the report of a plan file or of a comparison of stores. The report of a
@@ -45,7 +45,7 @@ func loadComparison(path string) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Source{comparison: c, others: map[int]*planfile.Plan{}}
+	p := &Source{comparison: c, storePlans: map[int]*planfile.Plan{}}
 	for i := range c.Stores {
 		f, err := readStorePlan(path, &c.Stores[i])
 		if c.Recommended != nil && *c.Recommended == i {
@@ -55,7 +55,7 @@ func loadComparison(path string) (*Source, error) {
 			p.File = *f
 		}
 		if err == nil { // without its plan, a store has no predictions
-			p.others[i] = f.Plan
+			p.storePlans[i] = f.Plan
 		}
 	}
 	if c.Recommended == nil {
@@ -81,7 +81,7 @@ func newSource(p *planfile.Plan) *Source {
 
 // compareStores returns the rows of a comparison in memory. plans has the plan of each store.
 func compareStores(c *planfile.StoreComparison, plans []*planfile.Plan) []storeRow {
-	p := Source{comparison: c, others: maps.Collect(slices.All(plans))}
+	p := Source{comparison: c, storePlans: maps.Collect(slices.All(plans))}
 	return p.stores()
 }
 

@@ -20,7 +20,7 @@ type storeRow struct {
 	title         string
 	plan          *planfile.Plan // empty if the store's plan file is not readable
 	recommended   bool
-	predicted     bool // the latencies and the failover time come from the plan, and are labeled so
+	isPredicted   bool // the latencies and the failover time come from the plan, and are labeled so
 	whyNotChecked string
 
 	readP99, writeP99, failover, lost, failed page.Cell
@@ -33,7 +33,7 @@ func optionalCell(v *float64, text string) page.Cell {
 	if v == nil {
 		return notMeasured
 	}
-	return page.Cell{Text: text, Raw: csvNumber(v)}
+	return page.Cell{Text: text, Raw: formatCSVNumber(v)}
 }
 
 // withOrigin adds the origin of a value to its text, where no output can omit it.
@@ -51,7 +51,7 @@ func (p *Source) stores() (rows []storeRow) {
 		return nil
 	}
 	for i := range c.Stores {
-		row := newStoreRow(&c.Stores[i], cmp.Or(p.others[i], &planfile.Plan{}))
+		row := newStoreRow(&c.Stores[i], cmp.Or(p.storePlans[i], &planfile.Plan{}))
 		row.recommended = c.Recommended != nil && *c.Recommended == i
 		rows = append(rows, row)
 	}
@@ -81,7 +81,7 @@ func newStoreRow(s *planfile.StoreResult, p *planfile.Plan) storeRow {
 		}
 	} else if b := p.Best(); b != nil && len(b.States) > 0 {
 		healthy := b.States[0]
-		r.predicted = true
+		r.isPredicted = true
 		r.readP99 = optionalCell(scaleOptional(healthy.P99, 1e3), formatMillis(healthy.P99))
 		r.writeP99 = optionalCell(scaleOptional(healthy.WriteP99, 1e3), formatMillis(healthy.WriteP99))
 		if p.Basis != nil && p.Basis.Model != nil {
@@ -137,7 +137,7 @@ func storeTable(rows []storeRow) *page.Table {
 				textCell(planfile.BottleneckLabel(r.Bottleneck)), textCell(string(r.Origin))}
 		}
 		verdict := page.Cell{Text: cmp.Or(r.Outcome.Label(), "not verified"), Note: r.whyNotChecked, Bad: r.Outcome == planfile.Refuted}
-		if r.predicted {
+		if r.isPredicted {
 			r.readP99, r.writeP99 = withOrigin(r.readP99, "predicted"), withOrigin(r.writeP99, "predicted")
 			r.failover = withOrigin(r.failover, "estimated")
 		}

@@ -30,23 +30,23 @@ func leadSentence(p *Source, n *requirementsView) string {
 	if n.sites() > 1 {
 		text += fmt.Sprintf(" at each of %d sites", n.sites())
 	}
-	if load := n.loadText(); load != "" {
+	if load := n.describeLoad(); load != "" {
 		text += " for " + load
 	}
 	if n.Horizon > 0 {
 		text += fmt.Sprintf(", plus %g months of growth", n.Horizon)
 	}
-	text += ". " + deploymentText(b, n)
-	if p.Verification != nil && outcome(p.Verification) == planfile.Refuted {
+	text += ". " + describeDeployment(b, n)
+	if p.Verification != nil && verificationOutcome(p.Verification) == planfile.Refuted {
 		return "Planned: " + text + ". A test refuted this plan; do not deploy it."
 	}
 	return "Recommended: " + text + "."
 }
 
-// deploymentText names the provider, zones and storage medium of a cluster, and its peak load.
-func deploymentText(b *planfile.Candidate, n *requirementsView) string {
+// describeDeployment names the provider, zones and storage medium of a cluster, and its peak load.
+func describeDeployment(b *planfile.Candidate, n *requirementsView) string {
 	zones := display.Plural(max(b.Racks, 1), explain.ZoneWord(b.Provider))
-	text := joinNonEmpty(", ", explain.Where(b.Provider, b.Region), zones, "records "+n.storageText(b))
+	text := joinNonEmpty(", ", explain.Where(b.Provider, b.Region), zones, "records "+n.describeStorage(b))
 	if peak := n.peakRate(); peak >= 1 {
 		text += ", sized for a peak of " + display.Amount(peak) + " operations per second"
 	}
@@ -56,10 +56,10 @@ func deploymentText(b *planfile.Candidate, n *requirementsView) string {
 // addSummary adds the first printed page of a plan that has a recommendation.
 func addSummary(d *page.Document, p *Source, n *requirementsView) {
 	b := p.Best()
-	if p.Verification != nil && outcome(p.Verification) == planfile.Refuted {
+	if p.Verification != nil && verificationOutcome(p.Verification) == planfile.Refuted {
 		d.Stamp = "Refuted by measurement"
 	}
-	d.Place(page.Bare, "alerts", "Failures", verdicts(p).Failures())
+	d.Place(page.Bare, "alerts", "Failures", evidenceVerdicts(p).Failures())
 	values := page.Values{serversValue(b, n), costValue(b, n)}
 	if v, ok := savingValue(p.Instead); ok {
 		values = append(values, v)
@@ -69,7 +69,7 @@ func addSummary(d *page.Document, p *Source, n *requirementsView) {
 		values = append(values, v)
 	}
 	d.Place(page.Bare, "answer", "Key numbers", append(values, confidenceValue(p), verificationValue(p)))
-	if text := todayText(p); text != "" {
+	if text := describeCurrentCluster(p); text != "" {
 		d.Place(page.Bare, "current", "Current cluster", page.Text(text))
 	}
 	d.Add("what-if", "What if?", scenarioSelector(p))
@@ -111,16 +111,16 @@ func savingValue(x *planfile.Instead) (v page.Value, ok bool) {
 	if x == nil || x.USDPerHour == nil || x.SavesUSD == nil {
 		return v, false
 	}
-	v = page.Value{Label: "Saving per month", Text: formatDollars(perMonth(new(math.Abs(*x.SavesUSD)))),
-		Note: fmt.Sprintf("on machines; today's %s cost %s", formatServers(x.Servers), formatDollars(perMonth(x.USDPerHour)))}
+	v = page.Value{Label: "Saving per month", Text: formatDollars(hourlyToMonthly(new(math.Abs(*x.SavesUSD)))),
+		Note: fmt.Sprintf("on machines; today's %s cost %s", formatServers(x.Servers), formatDollars(hourlyToMonthly(x.USDPerHour)))}
 	if *x.SavesUSD < 0 {
 		v.Label, v.Caution = "Extra per month", true
 	}
 	return v, true
 }
 
-// tolerance returns the simultaneous failures that a candidate survives.
-func tolerance(b *planfile.Candidate) (t planfile.Tolerance) {
+// toleratedFailures returns the simultaneous failures that a candidate survives.
+func toleratedFailures(b *planfile.Candidate) (t planfile.Tolerance) {
 	for _, s := range b.States {
 		switch lost := b.Nodes - s.Nodes; {
 		case lost <= 0 || s.Unavailable > 0:
@@ -134,7 +134,7 @@ func tolerance(b *planfile.Candidate) (t planfile.Tolerance) {
 }
 
 func toleranceValue(p *Source) page.Value {
-	t := tolerance(p.Best())
+	t := toleratedFailures(p.Best())
 	if t == (planfile.Tolerance{}) {
 		return page.Value{Label: "Survives", Text: "no failure", Note: "the cluster is not sized for the loss of a server", Caution: true}
 	}
@@ -174,9 +174,9 @@ func confidenceValue(p *Source) page.Value {
 	return v
 }
 
-// outcome returns the result of a verification. One without checks throttled the nodes to the
+// verificationOutcome returns the result of a verification. One without checks throttled the nodes to the
 // plan's own assumptions, so it confirms nothing.
-func outcome(c *planfile.Verification) planfile.Verdict {
+func verificationOutcome(c *planfile.Verification) planfile.Verdict {
 	if c.Outcome == "" && c.Verdict != planfile.Refuted {
 		return planfile.NotChecked
 	}
@@ -193,9 +193,9 @@ func checksWithVerdict(c *planfile.Verification, verdict planfile.Verdict) (name
 	return names
 }
 
-// minGap is the share of a limit by which a measured utilization must exceed the predicted one to
+// minUtilizationGap is the share of a limit by which a measured utilization must exceed the predicted one to
 // appear on the first screen.
-const minGap = 0.15
+const minUtilizationGap = 0.15
 
 func verificationValue(p *Source) page.Value {
 	c := p.Verification
@@ -204,7 +204,7 @@ func verificationValue(p *Source) page.Value {
 		return v
 	}
 	v.Text, v.Note = display.Capitalize(planfile.NotChecked.Label()), explain.WhyNotChecked(c)
-	switch outcome(c) {
+	switch verificationOutcome(c) {
 	case planfile.Refuted:
 		return page.Value{Label: v.Label, Text: "Refuted", Bad: true,
 			Note: "contradicted by measurement: " + cmp.Or(strings.Join(checksWithVerdict(c, planfile.Refuted), ", "), "failure test")}
@@ -225,7 +225,7 @@ func verificationValue(p *Source) page.Value {
 		}
 	}
 	for _, k := range c.Checks {
-		if k.Planned != nil && k.Measured != nil && *k.Measured > *k.Planned+minGap {
+		if k.Planned != nil && k.Measured != nil && *k.Measured > *k.Planned+minUtilizationGap {
 			v.Note += fmt.Sprintf("; %s measured at %s, planned at %s", k.Name, display.Percent(*k.Measured), display.Percent(*k.Planned))
 		}
 	}
@@ -235,14 +235,14 @@ func verificationValue(p *Source) page.Value {
 	return v
 }
 
-// testable reports whether verify can start the plan's store. It returns true for an unknown store.
-func testable(p *planfile.Plan) bool {
+// isStoreTestable reports whether verify can start the plan's store. It returns true for an unknown store.
+func isStoreTestable(p *planfile.Plan) bool {
 	s, err := registry.Open(p.Store)
 	return err != nil || store.Testable(s)
 }
 
-// replicates reports whether the plan's store has replicas. It returns true for an unknown store.
-func replicates(p *planfile.Plan) bool {
+// storeHasReplicas reports whether the plan's store has replicas. It returns true for an unknown store.
+func storeHasReplicas(p *planfile.Plan) bool {
 	s, err := registry.Open(p.Store)
 	return err != nil || store.Replicates(s)
 }
@@ -272,7 +272,7 @@ func evidenceTable(p *Source) *page.Table {
 	}
 	if p.Verification == nil || len(p.Verification.Checks) == 0 {
 		text := "the whole plan; headroom-planner verify tests it on a running cluster"
-		if !testable(p.Plan) {
+		if !isStoreTestable(p.Plan) {
 			text = "the whole plan; headroom-planner verify does not start " + p.Store.Title()
 		}
 		add("Not verified", []string{text})
@@ -324,7 +324,7 @@ func utilizationFigure(b *planfile.Candidate) *page.Figure {
 	list = list[:min(len(list), maxSummaryRows)]
 	r := utilizationChart(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b)))
 	if slices.ContainsFunc(list, func(u use) bool { return u.name == planfile.Serial.Key() }) {
-		r.Alt += " " + serialText
+		r.Alt += " " + serialResourceNote
 	}
 	r.Pitch = rowHeight(len(list), chart.Half)
 	for _, u := range list {

@@ -24,7 +24,7 @@ func shadowPriceTable(p *Source) *page.Table {
 			amount += ", only together with the other row"
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: planfile.ResourceName(s.Resource)},
-			{Text: amount, Raw: fmt.Sprint(s.More)}, {Text: fmt.Sprint(s.Saves)}, dollarCell(perMonth(&s.USD))})
+			{Text: amount, Raw: fmt.Sprint(s.More)}, {Text: fmt.Sprint(s.Saves)}, dollarCell(hourlyToMonthly(&s.USD))})
 	}
 	if len(t.Rows) == 0 {
 		return nil
@@ -66,7 +66,7 @@ func latencyTable(b *planfile.Candidate) *page.Table {
 			name string
 			v    *float64
 		}{{"p50_ms", s.P50}, {"p99_ms", s.P99}, {"p99_9_ms", s.P999}, {"write_p50_ms", s.WriteP50}, {"write_p99_ms", s.WriteP99}} {
-			c := page.Cell{Text: formatMillis(x.v), Raw: csvNumber(x.v), Faint: x.v == nil}
+			c := page.Cell{Text: formatMillis(x.v), Raw: formatCSVNumber(x.v), Faint: x.v == nil}
 			if x.v == nil && slices.Contains(s.Infinite, x.name) {
 				c = page.Cell{Text: "∞", Note: "overloaded", Bad: true}
 			}
@@ -91,7 +91,7 @@ func redundancyTable(p *planfile.Plan, b *planfile.Candidate) *page.Table {
 	}
 	add("Replication factor", fmt.Sprint(b.Copies), "")
 	outages := "failovers"
-	if replicates(p) {
+	if storeHasReplicas(p) {
 		outages += " and too few live replicas"
 		add("Time to restore redundancy after a node failure", formatDuration(b.RebuildSec), "")
 	}
@@ -175,8 +175,8 @@ func assumptionTable(p *Source) *page.Table {
 	return t
 }
 
-// maxRequirements limits the rows of a table of requirements.
-const maxRequirements = 200
+// maxRequirementRows limits the rows of a table of requirements.
+const maxRequirementRows = 200
 
 func requirementTable(p *Source) *page.Table {
 	t := &page.Table{Name: "requirements", Label: "The requirements as planned", Head: []string{"Requirement", "Value"},
@@ -185,8 +185,8 @@ func requirementTable(p *Source) *page.Table {
 	if json.Unmarshal(p.RawRequirements, &tree) != nil {
 		return nil
 	}
-	flatten("", tree, func(key, value string) {
-		if len(t.Rows) < maxRequirements && value != "" {
+	forEachJSONLeaf("", tree, func(key, value string) {
+		if len(t.Rows) < maxRequirementRows && value != "" {
 			t.AddRow(page.Plain(key, value)...)
 		}
 	})
@@ -196,20 +196,20 @@ func requirementTable(p *Source) *page.Table {
 	return t
 }
 
-// flatten calls f for every leaf of a JSON tree, in the order of the keys, which it joins with dots.
+// forEachJSONLeaf calls f for every leaf of a JSON tree, in the order of the keys, which it joins with dots.
 // A list of scalars is one leaf.
-func flatten(key string, v any, f func(key, value string)) {
+func forEachJSONLeaf(key string, v any, f func(key, value string)) {
 	switch x := v.(type) {
 	case map[string]any:
 		for _, k := range slices.Sorted(maps.Keys(x)) {
-			flatten(strings.TrimPrefix(key+"."+k, "."), x[k], f)
+			forEachJSONLeaf(strings.TrimPrefix(key+"."+k, "."), x[k], f)
 		}
 	case []any:
 		var leaves []string
 		for i, e := range x {
 			switch e.(type) {
 			case map[string]any, []any:
-				flatten(fmt.Sprintf("%s[%d]", key, i), e, f)
+				forEachJSONLeaf(fmt.Sprintf("%s[%d]", key, i), e, f)
 			default:
 				leaves = append(leaves, fmt.Sprint(e))
 			}

@@ -109,7 +109,7 @@ func ComparisonOutput(c *planfile.StoreComparison, plans []*planfile.Plan, today
 		addText(d, fmt.Sprintf("Cheapest: %s on %d x %s.", r.title, r.Servers, r.Type))
 	}
 	for i := range rows {
-		rows[i].predicted = false // the last line says so for all values
+		rows[i].isPredicted = false // the last line says so for all values
 	}
 	t := storeTable(rows).Columns("Store", "Servers", "Layout", "Per month", "Bottleneck", "Read p99", "Failover time", "CPU costs")
 	if !slices.ContainsFunc(rows, func(r storeRow) bool { return r.readP99 != notMeasured }) {
@@ -280,14 +280,14 @@ func DifferenceOutput(a, b *planfile.Plan, differences []planfile.Difference) *p
 	addFactColumn(t, after)
 	d := &page.Document{Lead: "There is no difference."}
 	if len(differences) > 0 {
-		d.Lead = changeText(a, b, parts)
+		d.Lead = describeChange(a, b, parts)
 	}
 	d.Place(page.Bare, "plans", "", t)
 	return d
 }
 
-// changeText states how the store, the cluster and the parts of the bill change.
-func changeText(a, b *planfile.Plan, parts []explain.BillChange) string {
+// describeChange states how the store, the cluster and the parts of the bill change.
+func describeChange(a, b *planfile.Plan, parts []explain.BillChange) string {
 	text := explain.Change(new(a.Summarize()), new(b.Summarize()))
 	var changes []string
 	for _, part := range parts {

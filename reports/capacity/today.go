@@ -10,8 +10,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// todayText describes the cluster that runs today in a sentence or two, or is empty.
-func todayText(p *Source) string {
+// describeCurrentCluster describes the cluster that runs today in a sentence or two, or is empty.
+func describeCurrentCluster(p *Source) string {
 	switch {
 	case p.Headroom != nil:
 		return p.Headroom.Text
@@ -74,9 +74,9 @@ func headroomTable(h *planfile.Headroom) *page.Table {
 		}
 		left := page.Cell{Text: "–", Faint: true}
 		if r.Months != nil {
-			left = page.Cell{Text: explain.RunsOut(&r), Raw: csvNumber(r.Months)}
+			left = page.Cell{Text: explain.RunsOut(&r), Raw: formatCSVNumber(r.Months)}
 		}
-		spare := page.Cell{Text: explain.Spare(&r), Raw: csvNumber(r.Spare), Bad: r.Spare != nil && *r.Spare < 0}
+		spare := page.Cell{Text: explain.Spare(&r), Raw: formatCSVNumber(r.Spare), Bad: r.Spare != nil && *r.Spare < 0}
 		t.AddRow(textCell(display.Capitalize(r.Name)), use(r.Healthy), failed, spare, left, textCell(string(r.Origin)))
 	}
 	return t

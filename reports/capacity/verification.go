@@ -15,7 +15,7 @@ import (
 // verificationBlocks shows the outcome and the verdict on each resource.
 func verificationBlocks(p *planfile.Plan) []page.Block {
 	v := p.Verification
-	if v == nil && !testable(p) {
+	if v == nil && !isStoreTestable(p) {
 		return []page.Block{page.Absent("This plan was not verified on a running cluster. " +
 			"headroom-planner verify does not start " + p.Store.Title() + ".")}
 	}

@@ -178,7 +178,7 @@ func scenarioBlocks(p *Source) []page.Block {
 		v := scenarioValues(p, &s)
 		row := page.Plain(loadName(s.Load), explain.Survives(s.Tolerance, p.Best().Provider), priceName(s.Price), v[0].Text,
 			v[1].Text, v[2].Text, v[3].Text, v[4].Text, "")
-		row[0].Raw, row[4].Raw = fmt.Sprint(s.Load), csvNumber(s.USDPerMonth)
+		row[0].Raw, row[4].Raw = fmt.Sprint(s.Load), formatCSVNumber(s.USDPerMonth)
 		if s.Planned {
 			row[0].Note = "planned"
 		}
@@ -190,7 +190,7 @@ func scenarioBlocks(p *Source) []page.Block {
 			row = append(row, page.Cell{Text: explain.ShardCount(&s.Answer)})
 		}
 		if s.Nodes > 0 {
-			row[8] = page.Cell{Text: display.Odds(s.PFeasible), Raw: csvNumber(&s.PFeasible)}
+			row[8] = page.Cell{Text: display.Odds(s.PFeasible), Raw: formatCSVNumber(&s.PFeasible)}
 		}
 		if s.Binding != nil {
 			row[6] = shareCell(s.Binding.Utilisation)
@@ -216,7 +216,7 @@ func zoneValue(p *Source, n *requirementsView) (v page.Value, ok bool) {
 	if own := p.plannedScenario(); own != nil && p.scenario(1, zone, own.Price) != nil {
 		a = p.scenario(1, zone, own.Price).Answer
 	}
-	if a.Nodes == 0 || tolerance(b).FailRacks > 0 {
+	if a.Nodes == 0 || toleratedFailures(b).FailRacks > 0 {
 		return v, false
 	}
 	word, own := explain.ZoneWord(b.Provider), planfile.NewAnswer(b, n.sites())
@@ -237,7 +237,7 @@ func machineCostText(a *planfile.Answer) string {
 	if a.USDPerMonth == nil || a.USDPerHour == nil || a.Nodes == 0 {
 		return ""
 	}
-	usd := *perMonth(a.USDPerHour) * float64(a.Servers) / float64(a.Nodes)
+	usd := *hourlyToMonthly(a.USDPerHour) * float64(a.Servers) / float64(a.Nodes)
 	if *a.USDPerMonth-usd < 1 {
 		return ""
 	}

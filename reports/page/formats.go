@@ -180,7 +180,7 @@ func Terminal(w io.Writer, d *Document, verbose bool) error {
 				if !verbose && v.Level != "fail" && v.Level != "warn" {
 					omitted = true
 				} else if !seen[v] {
-					fmt.Fprintln(&checks, v.line())
+					fmt.Fprintln(&checks, v.plainLine())
 				}
 				seen[v] = true
 			}
@@ -236,14 +236,14 @@ func (v Value) textAndNote() string {
 	return Printable(v.Text + " (" + v.Note + ")")
 }
 
-// maxCommandLine is the longest command that is printed on one line.
-const maxCommandLine = 72
+// maxCommandLineLen is the longest command that is printed on one line.
+const maxCommandLineLen = 72
 
 // Command is like Shell, but puts each flag of a long command on its own line. Automatic
 // wrapping could break a line at a hyphen inside a flag.
 func Command(words []string) string {
 	whole := Shell(words)
-	if len(whole) <= maxCommandLine {
+	if len(whole) <= maxCommandLineLen {
 		return whole
 	}
 	var out strings.Builder

@@ -126,8 +126,8 @@ func (d *Document) needsScript() bool {
 const (
 	// maxHalfRowChars is the number of characters of a header and a value that fit in half a phone screen.
 	maxHalfRowChars = 21
-	// maxUnbrokenWord is the longest word that is never broken. Longer ones are paths or addresses.
-	maxUnbrokenWord = 20
+	// maxUnbrokenWordLen is the longest word that is never broken. Longer ones are paths or addresses.
+	maxUnbrokenWordLen = 20
 )
 
 // needsFullWidth reports whether a cell and its header need the full width of a phone screen.
@@ -138,7 +138,7 @@ func needsFullWidth(header string, c Cell) bool {
 // hasLongWord reports whether a cell has a word that may not fit its column.
 func hasLongWord(c Cell) bool {
 	return slices.ContainsFunc(strings.Fields(c.Text+" "+c.Note),
-		func(w string) bool { return utf8.RuneCountInString(w) > maxUnbrokenWord })
+		func(w string) bool { return utf8.RuneCountInString(w) > maxUnbrokenWordLen })
 }
 
 // dataURL embeds a file in a link. Its media type keeps a browser from displaying it.
@@ -190,7 +190,7 @@ var hyphenatedPattern = regexp.MustCompile(`\w+(-\w+)+`)
 // keepNamesTogether is like keepUnitsTogether, and also keeps a line from breaking inside a short hyphenated name.
 func keepNamesTogether(text string) template.HTML {
 	escaped := hyphenatedPattern.ReplaceAllStringFunc(template.HTMLEscapeString(keepUnitsTogether(text)), func(name string) string {
-		if len(name) > maxUnbrokenWord {
+		if len(name) > maxUnbrokenWordLen {
 			return name
 		}
 		return `<span class="whole">` + name + "</span>"

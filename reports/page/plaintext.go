@@ -21,9 +21,9 @@ func PlainText(w io.Writer, d *Document) error {
 			parts = append(parts, strings.TrimRight(text, "\n")+"\n")
 		}
 	}
-	add(paragraph(d.Title))
-	add(paragraph(strings.ToUpper(d.Stamp)))
-	add(paragraph(d.Lead))
+	add(formatParagraph(d.Title))
+	add(formatParagraph(strings.ToUpper(d.Stamp)))
+	add(formatParagraph(d.Lead))
 	for _, s := range d.Sections {
 		body := plainSection{noBullets: s.Layout == Bare}
 		body.write(s.Blocks)
@@ -33,7 +33,7 @@ func PlainText(w io.Writer, d *Document) error {
 			add(Printable(s.Title) + "\n" + body.String())
 		}
 	}
-	add(paragraph(d.Footer))
+	add(formatParagraph(d.Footer))
 	_, err := io.WriteString(w, strings.Join(parts, "\n"))
 	return err
 }
@@ -64,7 +64,7 @@ func (s *plainSection) write(blocks []Block) {
 			}
 		case Verdicts:
 			for _, v := range x {
-				fmt.Fprintln(s, v.line())
+				fmt.Fprintln(s, v.plainLine())
 			}
 		case Values:
 			for _, v := range x {
@@ -80,7 +80,7 @@ func (s *plainSection) write(blocks []Block) {
 
 func (s *plainSection) writeParagraph(text string) {
 	if s.noBullets {
-		fmt.Fprintln(s, paragraph(text))
+		fmt.Fprintln(s, formatParagraph(text))
 	} else {
 		fmt.Fprintln(s, Bullet(text))
 	}
@@ -104,7 +104,7 @@ func (s *plainSection) writeTable(t *Table) {
 	}
 }
 
-func paragraph(text string) string { return display.Wrap(Printable(text), display.Width) }
+func formatParagraph(text string) string { return display.Wrap(Printable(text), display.Width) }
 
 // Bullet formats one item of a list for a terminal.
 func Bullet(text string) string {
@@ -113,7 +113,7 @@ func Bullet(text string) string {
 	return marker + strings.ReplaceAll(wrapped, "\n", "\n"+indent)
 }
 
-func (v Verdict) line() string {
+func (v Verdict) plainLine() string {
 	return fmt.Sprintf("%-8s %s: %s", LevelName(v.Level), Printable(v.Rule), Printable(v.Text))
 }
 

@@ -24,7 +24,7 @@ const (
 // completeRun builds a synthetic run whose summary agrees exactly with its raw files.
 type completeRun struct {
 	writer     *result.Writer
-	rnd        *rand.Rand
+	rng        *rand.Rand
 	start      time.Time
 	summary    result.Summary
 	histograms map[string]map[result.Kind]*hdr.Histogram // "" is all operations
@@ -71,7 +71,7 @@ func beginCompleteRun(dir string) (*completeRun, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &completeRun{writer: w, rnd: rand.New(rand.NewPCG(4, 2)), start: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC),
+	c := &completeRun{writer: w, rng: rand.New(rand.NewPCG(4, 2)), start: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC),
 		histograms: map[string]map[result.Kind]*hdr.Histogram{}, blocks: map[string]*runstats.Blocks{}}
 	c.summary = newSummary(c.start)
 	workload := []byte("name: ycsb-a\n")
@@ -126,7 +126,7 @@ func (c *completeRun) addOutage() error {
 }
 
 func (c *completeRun) end() error {
-	c.summary.Stages = writeStages(c.writer, c.rnd)
+	c.summary.Stages = writeStages(c.writer, c.rng)
 	for op, x := range c.summary.Stages.Operations { // match the counts in series.csv
 		x.Asked, x.Answered = completeSeconds*stagesRequested(op), completeSeconds*stagesReceived(op)
 		c.summary.Stages.Operations[op] = x
@@ -236,7 +236,7 @@ func (c *completeRun) writeShards(worstLagUS *float64) {
 func stagesRequested(op string) int64 { return 60 + int64(len(op)) }
 func stagesReceived(op string) int64  { return 58 + int64(len(op)) }
 
-func (c *completeRun) hist(op string, kind result.Kind) *hdr.Histogram {
+func (c *completeRun) histogramOf(op string, kind result.Kind) *hdr.Histogram {
 	if c.histograms[op] == nil {
 		c.histograms[op], c.blocks[op] = map[result.Kind]*hdr.Histogram{}, &runstats.Blocks{}
 		for _, k := range result.Kinds {
@@ -260,16 +260,16 @@ func (c *completeRun) writeSecond(t int) {
 			h[k] = result.NewHistogram()
 		}
 		for range n - failed - doubt {
-			service := int64(300e3 * float64(i+1) * math.Exp(0.4*c.rnd.NormFloat64()))
-			late := int64(9e3 * math.Exp(0.5*c.rnd.NormFloat64()))
+			service := int64(300e3 * float64(i+1) * math.Exp(0.4*c.rng.NormFloat64()))
+			late := int64(9e3 * math.Exp(0.5*c.rng.NormFloat64()))
 			for k, v := range []int64{service + late, service, late} {
 				_ = h[k].RecordValue(v) // far below MaxLatency
 			}
 			c.busy += float64(service) / 1e9
 		}
 		for k, kind := range result.Kinds {
-			c.hist(op, kind).Merge(h[k])
-			c.hist("", kind).Merge(h[k])
+			c.histogramOf(op, kind).Merge(h[k])
+			c.histogramOf("", kind).Merge(h[k])
 			c.writer.Interval(op, kind, h[k], from, from.Add(time.Second))
 		}
 		all.Merge(h[0])
@@ -346,10 +346,10 @@ func (c *completeRun) writeSamples(t int) {
 func (c *completeRun) summarizeOperations() {
 	all := result.Operation{}
 	describe := func(op string, o *result.Operation) {
-		o.Response = result.Summarize(c.hist(op, result.Response), o.Failed+o.InDoubt)
+		o.Response = result.Summarize(c.histogramOf(op, result.Response), o.Failed+o.InDoubt)
 		o.Response.Boot95 = c.blocks[op].Percentiles(0, completeSeconds+1).Boot95
-		o.Service = result.Summarize(c.hist(op, result.Service), o.Failed+o.InDoubt)
-		o.Lateness = result.Summarize(c.hist(op, result.Lateness), 0)
+		o.Service = result.Summarize(c.histogramOf(op, result.Service), o.Failed+o.InDoubt)
+		o.Lateness = result.Summarize(c.histogramOf(op, result.Lateness), 0)
 	}
 	for op, o := range c.summary.Operations {
 		describe(op, &o)
@@ -371,7 +371,7 @@ func (c *completeRun) summarizeOperations() {
 // addSLO adds an SLO and the steady state.
 func (c *completeRun) addSLO() {
 	l := result.Limit{Percentile: "p90", P: 0.9, LatencyUS: 700}
-	beyond := runstats.Above(c.hist("", result.Response), 1000*l.LatencyUS) + c.summary.All.Failed + c.summary.All.InDoubt
+	beyond := runstats.Above(c.histogramOf("", result.Response), 1000*l.LatencyUS) + c.summary.All.Failed + c.summary.All.InDoubt
 	c.summary.SLO = []result.LimitTest{{Limit: l, Samples: c.summary.All.Count, Beyond: beyond, Outcome: result.Fails}}
 	c.summary.GoodputOpsPerSec = min(c.summary.AchievedOpsPerSec, float64(c.summary.All.Count-beyond)/completeSeconds)
 	c.summary.Steady = runstats.Steady(c.seconds, 16)
@@ -499,9 +499,9 @@ func (c *completeRun) addMeters() {
 	a.CostCPUPct = 100 * (completeRate*200 + completeRate/2*300) / 1e9
 	c.summary.Shard = &result.Shard{Index: 2, Of: 5, ClockSource: "target", ClockOffsetMS: &offset, ClockErrorMS: &within}
 	slow := result.NewHistogram()
-	slow.Merge(c.hist("", result.Lateness))
+	slow.Merge(c.histogramOf("", result.Lateness))
 	_ = slow.RecordValues(5e6, 1000)
-	c.writer.Lanes([]*hdr.Histogram{c.hist("", result.Lateness), slow}, c.start, c.start.Add(completeSeconds*time.Second))
+	c.writer.Lanes([]*hdr.Histogram{c.histogramOf("", result.Lateness), slow}, c.start, c.start.Add(completeSeconds*time.Second))
 	g.Lanes, g.WorstLaneLatenessUS = 2, result.Summarize(slow, 0).P99
 }
 
@@ -514,7 +514,7 @@ func (c *completeRun) addSites() {
 	}
 	var logs []*hdr.Histogram
 	for i, op := range []string{"get", "put"} {
-		h := c.hist(op, result.Response)
+		h := c.histogramOf(op, result.Response)
 		s.Latency = append(s.Latency, result.SiteLatency{Client: 1, Node: 1 + i, Op: op, Response: result.Summarize(h, 0)})
 		logs = append(logs, h)
 	}

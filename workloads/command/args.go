@@ -29,7 +29,7 @@ const (
 type argSpec struct {
 	names    []string // alternatives: upper-case placeholders, or literal words
 	optional bool
-	many     bool
+	variadic bool
 }
 
 // parseArgSpecs parses Verb.Args: "RUN [PLOT…]" is one RUN and any
@@ -41,7 +41,7 @@ func parseArgSpecs(form string) []argSpec {
 			continue
 		}
 		name := strings.Trim(w, "[]")
-		p := argSpec{optional: strings.HasPrefix(w, "["), many: strings.HasSuffix(name, "…")}
+		p := argSpec{optional: strings.HasPrefix(w, "["), variadic: strings.HasSuffix(name, "…")}
 		p.names = strings.Split(strings.TrimSuffix(name, "…"), "|")
 		list = append(list, p)
 	}
@@ -53,7 +53,7 @@ func argAt(list []argSpec, i int) *argSpec {
 	switch last := len(list) - 1; {
 	case i <= last:
 		return &list[i]
-	case last >= 0 && list[last].many:
+	case last >= 0 && list[last].variadic:
 		return &list[last]
 	}
 	return nil

@@ -134,7 +134,7 @@ func Flags(verb string) *pflag.FlagSet {
 func (p *Program) findCommand(args []string) (*Verb, []string, error) {
 	for i := range args {
 		v := p.matchCommand(args[i:])
-		if v == nil || i > 0 && !v.onlyFlags(args[:i]) {
+		if v == nil || i > 0 && !v.areOnlyFlags(args[:i]) {
 			continue
 		}
 		return v, slices.Concat(args[:i], args[i+len(strings.Fields(v.Name)):]), nil
@@ -152,9 +152,9 @@ func (p *Program) findCommand(args []string) (*Verb, []string, error) {
 	return nil, nil, p.unknownNameError(nil, "command", "", args[i], p.commandNames())
 }
 
-// onlyFlags reports whether args are complete flags of v, so that the next word is the verb and not the value of the
+// areOnlyFlags reports whether args are complete flags of v, so that the next word is the verb and not the value of the
 // last flag.
-func (v *Verb) onlyFlags(args []string) bool {
+func (v *Verb) areOnlyFlags(args []string) bool {
 	f := Flags(v.Name)
 	v.Make(f)
 	err := f.Parse(args)

@@ -41,7 +41,7 @@ func (p *Program) writeCompletions(w io.Writer, words []string) {
 		words = []string{""}
 	}
 	last := len(words) - 1
-	o := completions{word: words[last]}
+	o := completions{currentWord: words[last]}
 	p.complete(&o, words[:last])
 	for _, l := range o.lines {
 		fmt.Fprintln(w, l)
@@ -53,13 +53,13 @@ func (p *Program) writeCompletions(w io.Writer, words []string) {
 
 // completions collects the completions of the word cur.
 type completions struct {
-	word  string
-	lines []string
-	path  Path
+	currentWord string
+	lines       []string
+	path        Path
 }
 
 func (o *completions) add(word, about string) {
-	if strings.HasPrefix(word, o.word) && !slices.Contains(o.lines, word+"\t"+about) {
+	if strings.HasPrefix(word, o.currentWord) && !slices.Contains(o.lines, word+"\t"+about) {
 		o.lines = append(o.lines, word+"\t"+about)
 	}
 }
@@ -81,7 +81,7 @@ func (p *Program) complete(o *completions, before []string) {
 
 // flagsOnly reports whether words are flags that precede the verb.
 func (p *Program) flagsOnly(words []string) bool {
-	return strings.HasPrefix(words[0], "-") && slices.ContainsFunc(p.Verbs, func(v Verb) bool { return v.onlyFlags(words) })
+	return strings.HasPrefix(words[0], "-") && slices.ContainsFunc(p.Verbs, func(v Verb) bool { return v.areOnlyFlags(words) })
 }
 
 func (p *Program) completeCommands(o *completions) {
@@ -94,7 +94,7 @@ func (p *Program) completeCommands(o *completions) {
 			o.add(first, v.About)
 		}
 	}
-	if strings.HasPrefix(o.word, "-") {
+	if strings.HasPrefix(o.currentWord, "-") {
 		o.add("--help", "explain the program")
 		o.add("--version", "print the version")
 	}
@@ -134,13 +134,13 @@ func (p *Program) completeWords(o *completions, v *Verb, before []string) {
 		p.completeValue(o, open, "")
 		return
 	}
-	if name, _, ok := strings.Cut(o.word, "="); ok && !dashed && strings.HasPrefix(name, "--") {
+	if name, _, ok := strings.Cut(o.currentWord, "="); ok && !dashed && strings.HasPrefix(name, "--") {
 		if flag := f.Lookup(name[2:]); flag != nil {
 			p.completeValue(o, flag, name+"=")
 		}
 		return
 	}
-	if x := argAt(parseArgSpecs(v.Args), args); x != nil && !strings.HasPrefix(o.word, "-") {
+	if x := argAt(parseArgSpecs(v.Args), args); x != nil && !strings.HasPrefix(o.currentWord, "-") {
 		p.completePlaceholders(o, x.names, "")
 	} else if !dashed {
 		for _, s := range p.flagSections(f) {
@@ -175,8 +175,8 @@ func (p *Program) completeValue(o *completions, f *pflag.Flag, prefix string) {
 		name = "true|false"
 	}
 	one, list := strings.CutSuffix(name, ",…")
-	if i := strings.LastIndexByte(o.word, ','); list && i >= len(prefix) {
-		prefix = o.word[:i+1]
+	if i := strings.LastIndexByte(o.currentWord, ','); list && i >= len(prefix) {
+		prefix = o.currentWord[:i+1]
 	}
 	p.completePlaceholders(o, strings.Split(one, "|"), prefix)
 }

@@ -67,13 +67,13 @@ func (p *Program) writeOverview(w io.Writer) {
 	for _, s := range p.commandSections() {
 		fmt.Fprintf(w, "\n%s:\n", s.title)
 		for _, v := range s.members {
-			fmt.Fprintf(w, "  %-*s  %s\n", width, v.synopsis(), wrap(v.About, width+4))
+			fmt.Fprintf(w, "  %-*s  %s\n", width, v.synopsis(), wrapText(v.About, width+4))
 		}
 	}
-	fmt.Fprintf(w, "\n'%s help COMMAND' shows a command's flags and an example.\n%s\n", p.Name, exitText)
+	fmt.Fprintf(w, "\n'%s help COMMAND' shows a command's flags and an example.\n%s\n", p.Name, exitCodesHelp)
 }
 
-const exitText = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 a stated target was not met."
+const exitCodesHelp = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 a stated target was not met."
 
 // synopsis is the verb with its arguments.
 func (v *Verb) synopsis() string { return strings.TrimSpace(v.Name + " " + v.Args) }
@@ -138,8 +138,8 @@ func indent(text string) string {
 	return "  " + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n  ") + "\n"
 }
 
-// wrap breaks text that begins at the given column into lines that end before helpWidth.
-func wrap(text string, column int) string {
+// wrapText breaks text that begins at the given column into lines that end before helpWidth.
+func wrapText(text string, column int) string {
 	var lines []string
 	for word := range strings.FieldsSeq(text) {
 		if last := len(lines) - 1; last >= 0 && column+len(lines[last])+1+len(word) <= helpWidth {

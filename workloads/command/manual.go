@@ -22,7 +22,7 @@ func (p *Program) writeManual(w io.Writer) error {
 			p.writeManualSection(&b, &v)
 		}
 	}
-	fmt.Fprintf(&b, ".SH EXIT STATUS\n%s\n", roffEscape(strings.TrimPrefix(exitText, "Exit codes: ")))
+	fmt.Fprintf(&b, ".SH EXIT STATUS\n%s\n", roffEscape(strings.TrimPrefix(exitCodesHelp, "Exit codes: ")))
 	_, err := io.WriteString(w, b.String())
 	return err
 }

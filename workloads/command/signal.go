@@ -13,9 +13,9 @@ import (
 	"headroom/workloads/exit"
 )
 
-// saveGrace is how long after the first signal further ones are ignored. A terminal that closes,
+// saveGracePeriod is how long after the first signal further ones are ignored. A terminal that closes,
 // timeout(1) and an impatient user all send two.
-const saveGrace = 15 * time.Second
+const saveGracePeriod = 15 * time.Second
 
 // Interrupted returns a context that the first Ctrl-C or SIGTERM ends. The second one ends the
 // process, except in a Verb with Saves.
@@ -45,9 +45,9 @@ func signalContext(ctx context.Context, errOut io.Writer) (_ context.Context, re
 				first = time.Now()
 				cancel()
 			case s == syscall.SIGHUP:
-			case time.Since(first) < saveGrace:
+			case time.Since(first) < saveGracePeriod:
 				fmt.Fprintf(errOut, "saving the results; to quit without them, interrupt again in %v\n",
-					(saveGrace - time.Since(first)).Round(time.Second))
+					(saveGracePeriod - time.Since(first)).Round(time.Second))
 			default:
 				os.Exit(exit.Failed)
 			}

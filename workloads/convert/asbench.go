@@ -21,9 +21,9 @@ import (
 
 // asbenchStage is one stage of an asbench file.
 type asbenchStage struct {
-	startLine int               // the line on which the stage starts
-	lines     map[string]int    // the line of each key
-	values    map[string]string // the value of each key
+	startLine  int               // the line on which the stage starts
+	lineByKey  map[string]int    // the line of each key
+	valueByKey map[string]string // the value of each key
 }
 
 // asbenchKeys are the keys of a stage (asbench 2.2).
@@ -89,7 +89,7 @@ func parseStages(name string, b []byte) ([]asbenchStage, error) {
 	}
 	var stages []asbenchStage
 	for _, n := range list.Values {
-		s := asbenchStage{startLine: n.GetToken().Position.Line, lines: map[string]int{}, values: map[string]string{}}
+		s := asbenchStage{startLine: n.GetToken().Position.Line, lineByKey: map[string]int{}, valueByKey: map[string]string{}}
 		err := f.Block(n, strict.Label{Block: "a stage: "}, func(key *token.Token, v ast.Node) error {
 			value, single := strict.Scalar(v)
 			if !single && key.Value == "object-spec" {
@@ -98,8 +98,8 @@ func parseStages(name string, b []byte) ([]asbenchStage, error) {
 			if !single && key.Value != "udf" && asbenchKeys[key.Value] {
 				return f.Fault(v.GetToken(), "%s: want a single value", key.Value)
 			}
-			s.lines[key.Value] = key.Position.Line
-			s.values[key.Value] = strings.TrimSpace(value)
+			s.lineByKey[key.Value] = key.Position.Line
+			s.valueByKey[key.Value] = strings.TrimSpace(value)
 			return nil
 		})
 		if err != nil {
@@ -111,7 +111,7 @@ func parseStages(name string, b []byte) ([]asbenchStage, error) {
 }
 
 func (a *asbenchConverter) addNote(s *asbenchStage, key string, kind Kind, format string, args ...any) {
-	a.notes = append(a.notes, Note{Line: s.lines[key], Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)})
+	a.notes = append(a.notes, Note{Line: s.lineByKey[key], Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
 // noteEarlierStages adds a note if the earlier stages did not set key. For those, asbench uses the value from its
@@ -122,9 +122,9 @@ func (a *asbenchConverter) noteEarlierStages(s *asbenchStage, key, usual string)
 	}
 }
 
-// number parses a non-negative integer, or returns standard if the stage lacks the key. A TTL may be negative.
-func (s *asbenchStage) number(key string, standard int64) (int64, error) {
-	text, ok := s.values[key]
+// parseNumber parses a non-negative integer, or returns standard if the stage lacks the key. A TTL may be negative.
+func (s *asbenchStage) parseNumber(key string, standard int64) (int64, error) {
+	text, ok := s.valueByKey[key]
 	if !ok {
 		return standard, nil
 	}
@@ -143,26 +143,26 @@ func (s *asbenchStage) number(key string, standard int64) (int64, error) {
 }
 
 func (a *asbenchConverter) convertStage(s *asbenchStage) error {
-	if s.values["workload"] == "" {
+	if s.valueByKey["workload"] == "" {
 		return errors.New("a stage without workload")
 	}
-	if n, err := s.number("stage", int64(a.stageNumber)); err != nil || n != int64(a.stageNumber) {
+	if n, err := s.parseNumber("stage", int64(a.stageNumber)); err != nil || n != int64(a.stageNumber) {
 		return fmt.Errorf("stage: %s, want %d: asbench runs stages that are numbered in order",
-			text.Quote(s.values["stage"]), a.stageNumber)
+			text.Quote(s.valueByKey["stage"]), a.stageNumber)
 	}
 	if err := a.convertShared(s); err != nil {
 		return err
 	}
-	desc := printable(s.values["desc"])
+	desc := toPrintableASCII(s.valueByKey["desc"])
 	st := workloads.Stage{Name: desc[:min(len(desc), 100)], Factor: 1, RampTo: -1, RampToFactor: -1}
-	kind, args, more := strings.Cut(strings.ToUpper(s.values["workload"]), ",")
+	kind, args, more := strings.Cut(strings.ToUpper(s.valueByKey["workload"]), ",")
 	if more && strings.TrimSpace(args) == "" {
-		return fmt.Errorf("workload: %q: no percentage after the comma", s.values["workload"])
+		return fmt.Errorf("workload: %q: no percentage after the comma", s.valueByKey["workload"])
 	}
 	if err := a.convertMix(s, &st, kind, args); err != nil {
 		return err
 	}
-	_, timed := s.values["duration"]
+	_, timed := s.valueByKey["duration"]
 	switch {
 	case kind == "I" && a.stageNumber == 1:
 		a.addNote(s, "workload", Close, "the first insert stage becomes the load phase, which has no rate or time limit")
@@ -181,7 +181,7 @@ func (a *asbenchConverter) convertStage(s *asbenchStage) error {
 
 // convertTiming sets duration, rate and pause, and adds the stage.
 func (a *asbenchConverter) convertTiming(s *asbenchStage, st *workloads.Stage) error {
-	seconds, err := s.number("duration", 10)
+	seconds, err := s.parseNumber("duration", 10)
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (a *asbenchConverter) convertTiming(s *asbenchStage, st *workloads.Stage) e
 	if seconds < 1 || seconds > 365*86400 {
 		return fmt.Errorf("duration: %d s, want 1 second to a year", seconds)
 	}
-	tps, err := s.number("tps", 0)
+	tps, err := s.parseNumber("tps", 0)
 	if err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (a *asbenchConverter) convertTiming(s *asbenchStage, st *workloads.Stage) e
 		a.addNote(s, "stage", Flag,
 			"--closed 16: the stage sets no tps, so asbench would run 16 unthrottled threads (-z); use --rate for a fixed rate")
 	}
-	pause, err := s.number("pause", 0)
+	pause, err := s.parseNumber("pause", 0)
 	if err != nil {
 		return err
 	}
@@ -230,17 +230,17 @@ func (a *asbenchConverter) convertMix(s *asbenchStage, st *workloads.Stage, kind
 		share = append(share, v)
 	}
 	if most, known := maxPercentages[kind]; known && len(share) > most {
-		return fmt.Errorf("workload: %q has too many percentages", s.values["workload"])
+		return fmt.Errorf("workload: %q has too many percentages", s.valueByKey["workload"])
 	}
 	if len(share) == 0 && (kind == "RUF" || kind == "RUD") {
 		share = []float64{40, 40}
 		a.addNote(s, "workload", Close, "asbench defaults to 40 %% reads, 40 %% writes and 20 %% other operations")
 	}
 	get, write := workloads.Get, workloads.Update
-	if n, _ := s.number("batch-read-size", a.batchSize(s)); n > 1 {
+	if n, _ := s.parseNumber("batch-read-size", a.batchSize(s)); n > 1 {
 		get = workloads.BatchGet
 	}
-	if n, _ := s.number("batch-write-size", a.batchSize(s)); n > 1 {
+	if n, _ := s.parseNumber("batch-write-size", a.batchSize(s)); n > 1 {
 		write = workloads.BatchPut
 	}
 	whole := 1 // percentages after this many are shares of whole records
@@ -266,7 +266,7 @@ func (a *asbenchConverter) convertMix(s *asbenchStage, st *workloads.Stage, kind
 				st.Mix[workloads.Operate])
 		}
 	default:
-		return fmt.Errorf("workload: %q is none of I; RU,reads; RR,reads; RUF,reads,writes; RUD,reads,writes; DB", s.values["workload"])
+		return fmt.Errorf("workload: %q is none of I; RU,reads; RR,reads; RUF,reads,writes; RUD,reads,writes; DB", s.valueByKey["workload"])
 	}
 	for _, v := range share[min(whole, len(share)):] {
 		if v != 100 {
@@ -278,22 +278,22 @@ func (a *asbenchConverter) convertMix(s *asbenchStage, st *workloads.Stage, kind
 
 // batchSize is the older key for both batch sizes.
 func (a *asbenchConverter) batchSize(s *asbenchStage) int64 {
-	n, _ := s.number("batch-size", 1)
+	n, _ := s.parseNumber("batch-size", 1)
 	return n
 }
 
 // convertShared converts the settings that all stages of a workload share: keys, size, batch size and TTL. It also
 // notes the settings that have no counterpart.
 func (a *asbenchConverter) convertShared(s *asbenchStage) error {
-	from, err := s.number("key-start", 0)
+	from, err := s.parseNumber("key-start", 0)
 	if err != nil {
 		return err
 	}
-	to, err := s.number("key-end", from+1_000_000)
+	to, err := s.parseNumber("key-end", from+1_000_000)
 	if err != nil {
 		return err
 	}
-	if s.values["key-start"] != "" || s.values["key-end"] != "" {
+	if s.valueByKey["key-start"] != "" || s.valueByKey["key-end"] != "" {
 		switch {
 		case to <= from:
 			return fmt.Errorf("key-end %d is not above key-start %d", to, from)
@@ -302,7 +302,7 @@ func (a *asbenchConverter) convertShared(s *asbenchStage) error {
 			a.first = from
 			a.last = to
 			a.w.Records = to - from
-			a.noteEarlierStages(s, ifElse(s.values["key-end"] != "", "key-end", "key-start"), "a million keys (-k)")
+			a.noteEarlierStages(s, ifElse(s.valueByKey["key-end"] != "", "key-end", "key-start"), "a million keys (-k)")
 			if from != 0 {
 				a.addNote(s, "key-start", Close, "keys begin at 0: %d records", to-from)
 			}
@@ -323,8 +323,8 @@ func (a *asbenchConverter) convertShared(s *asbenchStage) error {
 // convertBatchAndTTL converts the batch sizes and the TTL.
 func (a *asbenchConverter) convertBatchAndTTL(s *asbenchStage) error {
 	for _, key := range []string{"batch-size", "batch-read-size", "batch-write-size"} {
-		n, err := s.number(key, 1)
-		if key == "batch-size" && s.values["batch-read-size"] != "" && s.values["batch-write-size"] != "" {
+		n, err := s.parseNumber(key, 1)
+		if key == "batch-size" && s.valueByKey["batch-read-size"] != "" && s.valueByKey["batch-write-size"] != "" {
 			n = 1 // both override it
 		}
 		switch {
@@ -332,23 +332,23 @@ func (a *asbenchConverter) convertBatchAndTTL(s *asbenchStage) error {
 			return err
 		case n <= 1:
 		case a.batchLine == 0:
-			a.batchLine = s.lines[key]
+			a.batchLine = s.lineByKey[key]
 			a.w.BatchSize = int(min(n, math.MaxInt32)) // other stages have single operations
 		case n != int64(a.w.BatchSize):
 			return differingStagesError(key, a.batchLine)
 		}
 	}
-	key := ifElse(s.values["expiration-time"] == "" && s.values["ttl"] != "", "ttl", "expiration-time")
-	ttl, err := s.number(key, 0)
+	key := ifElse(s.valueByKey["expiration-time"] == "" && s.valueByKey["ttl"] != "", "ttl", "expiration-time")
+	ttl, err := s.parseNumber(key, 0)
 	switch {
-	case err != nil || s.values[key] == "":
+	case err != nil || s.valueByKey[key] == "":
 		return err
-	case s.values["ttl"] != "" && key != "ttl":
+	case s.valueByKey["ttl"] != "" && key != "ttl":
 		return errors.New("give either ttl or expiration-time")
 	case ttl < -2 || ttl > math.MaxUint32:
 		return fmt.Errorf("%s: %d, want -2 to %d", key, ttl, uint32(math.MaxUint32))
 	case a.ttlLine == 0:
-		a.ttlLine = s.lines[key]
+		a.ttlLine = s.lineByKey[key]
 		a.w.TTL = time.Duration(max(ttl, 0)) * time.Second
 		if ttl > 0 {
 			a.noteEarlierStages(s, key, "that of the namespace (-e 0)")
@@ -370,7 +370,7 @@ func differingStagesError(key string, line int) error {
 
 // convertObjectSpec takes the value size from the stage's object specification.
 func (a *asbenchConverter) convertObjectSpec(s *asbenchStage) error {
-	spec, ok := s.values["object-spec"]
+	spec, ok := s.valueByKey["object-spec"]
 	if !ok {
 		return nil
 	}
@@ -379,7 +379,7 @@ func (a *asbenchConverter) convertObjectSpec(s *asbenchStage) error {
 	case err != nil:
 		return fmt.Errorf("object-spec: %w", err)
 	case a.sizeLine == 0:
-		a.sizeLine = s.lines["object-spec"]
+		a.sizeLine = s.lineByKey["object-spec"]
 		a.w.ValueSize = workloads.FixedSize(size)
 		a.noteEarlierStages(s, "object-spec", "an integer (-o I4)")
 	case size != a.w.ValueSize.Max:
@@ -394,7 +394,7 @@ func (a *asbenchConverter) convertObjectSpec(s *asbenchStage) error {
 // noteUnsupported adds a note for each key that has no counterpart.
 func (a *asbenchConverter) noteUnsupported(s *asbenchStage) {
 	for _, key := range []string{"read-bins", "write-bins", "async", "random", "udf", "batch-delete-size"} {
-		if _, ok := s.values[key]; !ok {
+		if _, ok := s.valueByKey[key]; !ok {
 			continue
 		}
 		text := map[string]string{
@@ -407,7 +407,7 @@ func (a *asbenchConverter) noteUnsupported(s *asbenchStage) {
 		}[key]
 		a.addNote(s, key, Dropped, "%s", text)
 	}
-	for _, key := range slices.Sorted(maps.Keys(s.values)) {
+	for _, key := range slices.Sorted(maps.Keys(s.valueByKey)) {
 		if !asbenchKeys[key] {
 			a.addNote(s, key, Dropped, "unknown key of an asbench stage")
 		}

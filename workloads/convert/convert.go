@@ -101,12 +101,12 @@ func baseWorkload(name string) (*workloads.Workload, error) {
 
 // WorkloadName returns the name for a workload that is derived from the file at path.
 func WorkloadName(path string) string {
-	name := printable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))
+	name := toPrintableASCII(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))
 	return cmp.Or(name[:min(len(name), 100)], "converted")
 }
 
-// printable shortens s and replaces all but printable ASCII, for use in a comment or a name.
-func printable(s string) string {
+// toPrintableASCII shortens s and replaces all but printable ASCII, for use in a comment or a name.
+func toPrintableASCII(s string) string {
 	if len(s) > 400 {
 		s = s[:400] + "..."
 	}
@@ -121,9 +121,9 @@ func printable(s string) string {
 // YAML prints a converted workload with its notes on top.
 func YAML(from string, w *workloads.Workload, notes []Note) []byte {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Converted from %s.\n", printable(filepath.Base(from)))
+	fmt.Fprintf(&b, "# Converted from %s.\n", toPrintableASCII(filepath.Base(from)))
 	for _, n := range notes {
-		fmt.Fprintf(&b, "# %s\n", printable(n.String()))
+		fmt.Fprintf(&b, "# %s\n", toPrintableASCII(n.String()))
 	}
 	b.Write(w.YAML())
 	return []byte(b.String())

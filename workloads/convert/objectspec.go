@@ -22,17 +22,17 @@ var (
 
 // specParser reads an asbench object specification, such as "I4, [10*S20], {5*I2:B100}".
 type specParser struct {
-	rest string
-	err  error
+	remaining string
+	err       error
 }
 
 // objectSize returns the bytes of data in a record of the specification: the sum of all its
 // scalars, without bin names and the framing of lists and maps.
 func objectSize(spec string) (units.Bytes, error) {
-	p := &specParser{rest: spec}
-	size := p.elements(0, false)
-	if p.rest != "" {
-		p.fail("unexpected %s", text.Quote(p.rest))
+	p := &specParser{remaining: spec}
+	size := p.parseElements(0, false)
+	if p.remaining != "" {
+		p.fail("unexpected %s", text.Quote(p.remaining))
 	}
 	if size < 1 {
 		p.fail("a record without data")
@@ -48,8 +48,8 @@ func (p *specParser) fail(format string, args ...any) {
 
 // consume consumes token if it comes next.
 func (p *specParser) consume(token string) (ok bool) {
-	p.rest, ok = strings.CutPrefix(strings.TrimSpace(p.rest), token)
-	p.rest = strings.TrimSpace(p.rest)
+	p.remaining, ok = strings.CutPrefix(strings.TrimSpace(p.remaining), token)
+	p.remaining = strings.TrimSpace(p.remaining)
 	return ok
 }
 
@@ -62,31 +62,31 @@ func (p *specParser) checkSize(size int64) int64 {
 	return size
 }
 
-func (p *specParser) number(digits string) int64 {
+func (p *specParser) parseNumber(digits string) int64 {
 	n, _ := strconv.ParseInt(digits, 10, 64) // the largest number if it is out of range
 	return p.checkSize(n)
 }
 
-// elements reads a comma-separated sequence of values, or of KEY:VALUE pairs.
-func (p *specParser) elements(depth int, pairs bool) (sum int64) {
+// parseElements reads a comma-separated sequence of values, or of KEY:VALUE pairs.
+func (p *specParser) parseElements(depth int, pairs bool) (sum int64) {
 	for more := true; more && p.err == nil; more = p.consume(",") {
 		times := int64(1)
-		if m := repeatPattern.FindStringSubmatch(p.rest); m != nil {
-			times = p.number(m[1])
-			p.rest = p.rest[len(m[0]):]
+		if m := repeatPattern.FindStringSubmatch(p.remaining); m != nil {
+			times = p.parseNumber(m[1])
+			p.remaining = p.remaining[len(m[0]):]
 		}
-		size := p.value(depth)
+		size := p.parseValue(depth)
 		if pairs && !p.consume(":") {
 			p.fail("a map entry without a colon")
 		} else if pairs {
-			size += p.value(depth)
+			size += p.parseValue(depth)
 		}
 		sum = p.checkSize(sum + times*size)
 	}
 	return sum
 }
 
-func (p *specParser) value(depth int) int64 {
+func (p *specParser) parseValue(depth int) int64 {
 	for open, end := range map[string]string{"[": "]", "{": "}"} {
 		switch {
 		case !p.consume(open):
@@ -97,21 +97,21 @@ func (p *specParser) value(depth int) int64 {
 		case p.consume(end):
 			return 0
 		}
-		size := p.elements(depth+1, open == "{")
+		size := p.parseElements(depth+1, open == "{")
 		if !p.consume(end) {
 			p.fail("missing %s", end)
 		}
 		return size
 	}
-	return p.scalar()
+	return p.parseScalar()
 }
 
-func (p *specParser) scalar() int64 {
-	token := scalarPattern.FindString(p.rest)
-	p.rest = p.rest[len(token):]
+func (p *specParser) parseScalar() int64 {
+	token := scalarPattern.FindString(p.remaining)
+	p.remaining = p.remaining[len(token):]
 	switch {
 	case token == "":
-		p.fail("want I, D, b, S<n>, B<n>, a constant, a list or a map at %s", text.Quote(p.rest))
+		p.fail("want I, D, b, S<n>, B<n>, a constant, a list or a map at %s", text.Quote(p.remaining))
 		return 0
 	case token == "I":
 		return 4
@@ -124,7 +124,7 @@ func (p *specParser) scalar() int64 {
 	case strings.ContainsAny(token[:1], "bTFtf"):
 		return 1
 	case strings.ContainsAny(token[:1], "ISB"):
-		n := p.number(token[1:])
+		n := p.parseNumber(token[1:])
 		if token[0] == 'I' && (n < 1 || n > 8) {
 			p.fail("%s: an integer has 1 to 8 bytes", text.Quote(token))
 		}

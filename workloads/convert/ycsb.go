@@ -24,11 +24,11 @@ type property struct {
 
 // ycsbConverter holds the state of the conversion of one file.
 type ycsbConverter struct {
-	file  string
-	props map[string]property
-	used  map[string]bool
-	notes []Note
-	err   error
+	file           string
+	props          map[string]property
+	usedProperties map[string]bool
+	notes          []Note
+	err            error
 }
 
 // Properties converts a workload of YCSB (CoreWorkload) or go-ycsb. YCSB's defaults apply to missing properties.
@@ -44,7 +44,7 @@ func Properties(name string, text []byte) (*workloads.Workload, []Note, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	y := &ycsbConverter{file: name, props: map[string]property{}, used: map[string]bool{}}
+	y := &ycsbConverter{file: name, props: map[string]property{}, usedProperties: map[string]bool{}}
 	y.addProperties(list)
 	if class := y.value("workload", "site.ycsb.workloads.CoreWorkload"); !strings.HasSuffix(class, "CoreWorkload") && class != "core" {
 		y.fail("workload", "%q: only CoreWorkload can be converted", class)
@@ -63,8 +63,8 @@ func Properties(name string, text []byte) (*workloads.Workload, []Note, error) {
 		y.err = fmt.Errorf("%s: no number of records: add recordcount=N, which YCSB may have received on its command line", name)
 	}
 	for _, p := range list {
-		if !y.used[p.key] {
-			y.used[p.key] = true
+		if !y.usedProperties[p.key] {
+			y.usedProperties[p.key] = true
 			y.addNote(p.key, Dropped, "%s", unsupportedReason(p.key))
 		}
 	}
@@ -99,7 +99,7 @@ func (y *ycsbConverter) fail(key, format string, args ...any) {
 }
 
 func (y *ycsbConverter) value(key, standard string) string {
-	y.used[key] = true
+	y.usedProperties[key] = true
 	if p, ok := y.props[key]; ok {
 		return p.value
 	}
@@ -111,8 +111,8 @@ func (y *ycsbConverter) has(key string) bool {
 	return ok
 }
 
-// number reads a property that must be a number of at least 0.
-func (y *ycsbConverter) number(key string, standard float64) float64 {
+// readNumber reads a property that must be a number of at least 0.
+func (y *ycsbConverter) readNumber(key string, standard float64) float64 {
 	text := y.value(key, "")
 	if !y.has(key) {
 		return standard
@@ -126,8 +126,8 @@ func (y *ycsbConverter) number(key string, standard float64) float64 {
 	return v
 }
 
-// count reads a property that must be a whole number of at least least.
-func (y *ycsbConverter) count(key string, standard, least int64) int64 {
+// readCount reads a property that must be a whole number of at least least.
+func (y *ycsbConverter) readCount(key string, standard, least int64) int64 {
 	text := y.value(key, "")
 	if !y.has(key) {
 		return standard
@@ -141,8 +141,8 @@ func (y *ycsbConverter) count(key string, standard, least int64) int64 {
 	return n
 }
 
-// boolean parses a boolean as Java does: "true" in any case is true, and everything else is false.
-func (y *ycsbConverter) boolean(key string, standard bool) bool {
+// readBool parses a boolean as Java does: "true" in any case is true, and everything else is false.
+func (y *ycsbConverter) readBool(key string, standard bool) bool {
 	v := y.value(key, strconv.FormatBool(standard))
 	if !strings.EqualFold(v, "true") && !strings.EqualFold(v, "false") {
 		y.addNote(key, Close, "YCSB takes %.40q for false", v)
@@ -152,8 +152,8 @@ func (y *ycsbConverter) boolean(key string, standard bool) bool {
 
 // convertRecords converts the range of records that this file loads and uses.
 func (y *ycsbConverter) convertRecords(w *workloads.Workload) {
-	all, start := y.count("recordcount", 0, 0), y.count("insertstart", 0, 0)
-	part := y.count("insertcount", max(all-start, 0), 0)
+	all, start := y.readCount("recordcount", 0, 0), y.readCount("insertstart", 0, 0)
+	part := y.readCount("insertcount", max(all-start, 0), 0)
 	switch {
 	case all > 0 && start+part > all || all > 0 && start >= all:
 		key := "insertcount"
@@ -189,7 +189,7 @@ func (y *ycsbConverter) convertMix(w *workloads.Workload) {
 	}
 	sum := 0.0
 	for _, p := range weights {
-		w.Mix[p.op] = y.number(p.key, p.standard)
+		w.Mix[p.op] = y.readNumber(p.key, p.standard)
 		sum += w.Mix[p.op]
 	}
 	for op := range w.Mix {
@@ -209,13 +209,13 @@ func (y *ycsbConverter) convertKeys(w *workloads.Workload) {
 		w.Keys.Distribution = d
 	case "hotspot":
 		w.Keys.Distribution = d
-		w.Keys.HotFraction = y.number("hotspotdatafraction", 0.2)
-		w.Keys.HotShare = y.number("hotspotopnfraction", 0.8)
+		w.Keys.HotFraction = y.readNumber("hotspotdatafraction", 0.2)
+		w.Keys.HotShare = y.readNumber("hotspotopnfraction", 0.8)
 		y.addNote("requestdistribution", Close, "the hot keys are spread over the key space instead of being the first keys")
 	case "exponential":
 		w.Keys.Distribution = d
-		w.Keys.Percentile = y.number("exponential.percentile", 95)
-		w.Keys.Fraction = y.number("exponential.frac", 0.8571428571)
+		w.Keys.Percentile = y.readNumber("exponential.percentile", 95)
+		w.Keys.Fraction = y.readNumber("exponential.frac", 0.8571428571)
 	default:
 		y.fail("requestdistribution", "%q is none of uniform, zipfian, latest, hotspot, sequential, exponential", d)
 	}
@@ -226,8 +226,8 @@ func (y *ycsbConverter) convertKeys(w *workloads.Workload) {
 }
 
 func (y *ycsbConverter) convertSizes(w *workloads.Workload) {
-	fields, length := y.count("fieldcount", 10, 1), y.count("fieldlength", 100, 1)
-	least := y.count("minfieldlength", 1, 0)
+	fields, length := y.readCount("fieldcount", 10, 1), y.readCount("fieldlength", 100, 1)
+	least := y.readCount("minfieldlength", 1, 0)
 	if fields > workloads.MaxValueSize || length > workloads.MaxValueSize || fields*length > workloads.MaxValueSize {
 		y.fail("fieldlength", "%d fields of %d bytes, a value has at most %v", fields, length, units.Bytes(workloads.MaxValueSize))
 		return
@@ -254,9 +254,9 @@ func (y *ycsbConverter) convertSizes(w *workloads.Workload) {
 
 // convertFields makes the records hashes, and selects the operations on one field or on all of them.
 func (y *ycsbConverter) convertFields(w *workloads.Workload) {
-	n := y.count("fieldcount", 10, 1)
-	readAll := y.boolean("readallfields", true)
-	writeAll := y.boolean("writeallfields", false)
+	n := y.readCount("fieldcount", 10, 1)
+	readAll := y.readBool("readallfields", true)
+	writeAll := y.readBool("writeallfields", false)
 	if n > workloads.MaxFields || int64(w.ValueSize.Max) < n ||
 		int64(w.ValueSize.Max)+n*workloads.FieldOverhead > workloads.MaxValueSize {
 		y.addNote("fieldcount", Close, "a hash cannot hold these %d fields, so they are one value of %v that is read and written whole",
@@ -281,9 +281,9 @@ func (y *ycsbConverter) convertFields(w *workloads.Workload) {
 }
 
 const (
-	// sizeBuckets and fieldSamples set the resolution and the cost of sumOfFields.
-	sizeBuckets  = 32
-	fieldSamples = 1 << 20
+	// numSizeBuckets and numFieldSamples set the resolution and the cost of sumOfFields.
+	numSizeBuckets  = 32
+	numFieldSamples = 1 << 20
 )
 
 // sumOfFields returns the distribution of the total length of so many fields, each from least
@@ -292,8 +292,8 @@ func sumOfFields(fields int, least, most int64, zipfian bool) workloads.Size {
 	r := rand.New(rand.NewPCG(1, 1))
 	span := uint64(most - least + 1)
 	zipf := keys.NewZipf(span, 0.99)
-	perBar := max(1, fieldSamples/fields/sizeBuckets)
-	totals := make([]int64, sizeBuckets*perBar)
+	perBar := max(1, numFieldSamples/fields/numSizeBuckets)
+	totals := make([]int64, numSizeBuckets*perBar)
 	for i := range totals {
 		for range fields {
 			if zipfian {
@@ -321,7 +321,7 @@ func sumOfFields(fields int, least, most int64, zipfian bool) workloads.Size {
 }
 
 func (y *ycsbConverter) convertScans(w *workloads.Workload) {
-	least, most := y.count("minscanlength", 1, 1), y.count("maxscanlength", 1000, 1)
+	least, most := y.readCount("minscanlength", 1, 1), y.readCount("maxscanlength", 1000, 1)
 	switch d := y.value("scanlengthdistribution", "uniform"); {
 	case least != 1:
 		y.fail("minscanlength", "%d cannot be converted: scan lengths are uniform from 1", least)
@@ -336,9 +336,9 @@ func (y *ycsbConverter) convertScans(w *workloads.Workload) {
 
 // noteRunFlags adds notes for the properties that correspond to flags of a run.
 func (y *ycsbConverter) noteRunFlags() {
-	threads := y.count("threadcount", 1, 1)
-	target := y.number("target", 0)
-	seconds := y.count("maxexecutiontime", 0, 0)
+	threads := y.readCount("threadcount", 1, 1)
+	target := y.readNumber("target", 0)
+	seconds := y.readCount("maxexecutiontime", 0, 0)
 	if target > 0 {
 		y.addNote("target", Flag, "--rate %s/s: unlike in YCSB, requests then do not wait for earlier responses",
 			strconv.FormatFloat(target, 'f', -1, 64))
@@ -349,10 +349,10 @@ func (y *ycsbConverter) noteRunFlags() {
 	if seconds > 0 {
 		y.addNote("maxexecutiontime", Flag, "--duration %ds", seconds)
 	}
-	if s := y.count("warmuptime", 0, 0); s > 0 {
+	if s := y.readCount("warmuptime", 0, 0); s > 0 {
 		y.addNote("warmuptime", Flag, "--warmup %ds", s)
 	}
-	switch n := y.count("operationcount", 0, 0); {
+	switch n := y.readCount("operationcount", 0, 0); {
 	case !y.has("operationcount"):
 	case n > 0 && target > 0 && seconds == 0:
 		y.addNote("operationcount", Flag, "--duration %.0fs: the time that %d operations take at that rate",

@@ -35,11 +35,11 @@ func Micros(us float64) string {
 	case math.IsNaN(us) || math.IsInf(us, 0) || us < 0:
 		return Missing
 	case us < 999.5:
-		return threeDigits(us) + " µs"
+		return formatThreeDigits(us) + " µs"
 	case us < 999.5e3:
-		return threeDigits(us/1e3) + " ms"
+		return formatThreeDigits(us/1e3) + " ms"
 	case us < 119.95e6:
-		return threeDigits(us/1e6) + " s"
+		return formatThreeDigits(us/1e6) + " s"
 	case us < 7200e6:
 		s := int64(math.Round(us / 1e6))
 		return fmt.Sprintf("%d min %02d s", s/60, s%60)
@@ -94,11 +94,11 @@ func formatScaled(v, base float64, units []string) string {
 	if i == 0 && v < 99.95 {
 		return sign + trimZeros(strconv.FormatFloat(v, 'f', 1, 64)) + units[0]
 	}
-	return sign + threeDigits(v) + units[i]
+	return sign + formatThreeDigits(v) + units[i]
 }
 
-// threeDigits formats v with three significant digits and no exponent.
-func threeDigits(v float64) string {
+// formatThreeDigits formats v with three significant digits and no exponent.
+func formatThreeDigits(v float64) string {
 	switch {
 	case v == 0:
 		return "0"

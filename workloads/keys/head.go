@@ -35,15 +35,15 @@ func NewHead(s Spec) *Head {
 		half := max(1, s.Records/2)
 		return &Head{"the first half of the keys", below(half), func(n uint64) float64 { return float64(half) / float64(n) }}
 	case Zipfian:
-		return &Head{"the hottest 1 % of the keys", ranked(top), fixed(harmonic(top, s.Exponent) / harmonic(s.Records, s.Exponent))}
+		return &Head{"the hottest 1 % of the keys", ranked(top), fixed(harmonicSum(top, s.Exponent) / harmonicSum(s.Records, s.Exponent))}
 	case YCSBZipfian:
 		if s.Records >= minYCSBRecords {
 			return &Head{"the hottest key", func(key, n uint64) bool { return key == FNV64(0)%n },
 				func(n uint64) float64 { return 1/ycsbZeta + 1/float64(n) }}
 		}
 	case Latest:
-		weight := harmonic(top, s.Exponent)
-		return &Head{"the newest 1 % of the keys", newest, func(n uint64) float64 { return weight / harmonic(n, s.Exponent) }}
+		weight := harmonicSum(top, s.Exponent)
+		return &Head{"the newest 1 % of the keys", newest, func(n uint64) float64 { return weight / harmonicSum(n, s.Exponent) }}
 	case Exponential:
 		gamma := s.gamma()
 		return &Head{"the newest 1 % of the keys", newest,
@@ -54,7 +54,7 @@ func NewHead(s Spec) *Head {
 		}
 	case Zoned:
 		z := newZoned(s.Zones, s.Records)
-		return &Head{"the first zone", below(z.ends[0]), fixed(z.cumulative[0])}
+		return &Head{"the first zone", below(z.zoneEnds[0]), fixed(z.cumulativeShares[0])}
 	case HotPartition, HotNode:
 		isHot := func(key, _ uint64) bool {
 			_, ok := slices.BinarySearch(s.Hot, key)
@@ -66,9 +66,9 @@ func NewHead(s Spec) *Head {
 	return nil
 }
 
-// harmonic returns the sum of k^-s for k from 1 to n. Beyond the first terms it integrates
+// harmonicSum returns the sum of k^-s for k from 1 to n. Beyond the first terms it integrates
 // (midpoint rule), which is within 0.1 %.
-func harmonic(n uint64, s float64) (sum float64) {
+func harmonicSum(n uint64, s float64) (sum float64) {
 	const exact = 8
 	z := Zipf{exponent: s}
 	for k := range min(n, exact) {

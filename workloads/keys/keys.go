@@ -42,8 +42,8 @@ var Distributions = []string{Uniform, Zipfian, YCSBZipfian, Latest, Hotspot, Exp
 
 // Limits of a Spec.
 const (
-	maxExponent = 10
-	maxZones    = 64
+	maxZipfExponent = 10
+	maxZones        = 64
 )
 
 // Zone is one part of a zoned distribution, both in percent.
@@ -91,8 +91,8 @@ func (s *Spec) Validate() error {
 	case Uniform, YCSBZipfian, Sequential:
 		return nil
 	case Zipfian, Latest:
-		if !(s.Exponent > 0 && s.Exponent <= maxExponent) {
-			return fmt.Errorf("exponent %v: want above 0 and at most %d", s.Exponent, maxExponent)
+		if !(s.Exponent > 0 && s.Exponent <= maxZipfExponent) {
+			return fmt.Errorf("exponent %v: want above 0 and at most %d", s.Exponent, maxZipfExponent)
 		}
 		return nil
 	case Hotspot:
@@ -150,7 +150,7 @@ func New(s Spec) (Chooser, error) {
 	case Latest:
 		return &latest{zipf: NewZipf(s.Records, s.Exponent)}, nil
 	case Hotspot:
-		return &hotspot{numHot: s.numHotKeys(), n: s.Records, share: s.HotShare, scramble: NewScramble(s.Records, s.Seed)}, nil
+		return &hotspot{numHot: s.numHotKeys(), n: s.Records, hotShare: s.HotShare, scramble: NewScramble(s.Records, s.Seed)}, nil
 	case Exponential:
 		return &exponential{gamma: s.gamma()}, nil
 	case Zoned:
@@ -162,7 +162,7 @@ func New(s Spec) (Chooser, error) {
 			return nil, fmt.Errorf("keys: %s: none of the %d records is in the hot partitions or on the hot node",
 				s.Distribution, s.Records)
 		}
-		return &hotList{hot: s.Hot, share: s.HotShare}, nil
+		return &hotList{hotKeys: s.Hot, hotShare: s.HotShare}, nil
 	}
 	return uniform{}, nil
 }
@@ -201,13 +201,13 @@ func (l *latest) Next(r *rand.Rand, n uint64) uint64 {
 
 type hotspot struct {
 	numHot, n uint64
-	share     float64
+	hotShare  float64
 	scramble  Scramble
 }
 
 func (h *hotspot) Next(r *rand.Rand, n uint64) uint64 {
 	k := r.Uint64N(h.numHot)
-	if h.n > h.numHot && r.Float64() >= h.share {
+	if h.n > h.numHot && r.Float64() >= h.hotShare {
 		k = h.numHot + r.Uint64N(h.n-h.numHot)
 	}
 	return h.scramble.Map(k) % n
@@ -226,8 +226,8 @@ func (e *exponential) Next(r *rand.Rand, n uint64) uint64 {
 
 // zoned draws a zone by its share, and then one of its keys uniformly.
 type zoned struct {
-	cumulative []float64 // cumulative shares; the last one is 1
-	ends       []uint64  // one past the last key of each zone
+	cumulativeShares []float64 // cumulative shares; the last one is 1
+	zoneEnds         []uint64  // one past the last key of each zone
 }
 
 func newZoned(zones []Zone, records uint64) *zoned {
@@ -236,21 +236,21 @@ func newZoned(zones []Zone, records uint64) *zoned {
 	for _, v := range zones {
 		share = share + v.Share/100
 		keys = keys + v.Keys/100
-		z.cumulative = append(z.cumulative, share)
-		z.ends = append(z.ends, uint64(math.Round(keys*float64(records))))
+		z.cumulativeShares = append(z.cumulativeShares, share)
+		z.zoneEnds = append(z.zoneEnds, uint64(math.Round(keys*float64(records))))
 	}
-	z.cumulative[len(zones)-1] = 1
-	z.ends[len(zones)-1] = records
+	z.cumulativeShares[len(zones)-1] = 1
+	z.zoneEnds[len(zones)-1] = records
 	return z
 }
 
 func (z *zoned) Next(r *rand.Rand, n uint64) uint64 {
 	u, i, from := r.Float64(), 0, uint64(0)
-	for u >= z.cumulative[i] {
-		from = z.ends[i]
+	for u >= z.cumulativeShares[i] {
+		from = z.zoneEnds[i]
 		i++
 	}
-	return (from + r.Uint64N(z.ends[i]-from)) % n
+	return (from + r.Uint64N(z.zoneEnds[i]-from)) % n
 }
 
 // sequential gives lane i the keys i, i+lanes, …: together the lanes go
@@ -266,35 +266,35 @@ func (s *sequential) Next(_ *rand.Rand, n uint64) uint64 {
 // hotList gives share of the draws to the listed keys, and spreads the rest uniformly over all keys, the listed ones
 // included.
 type hotList struct {
-	hot   []uint64 // ascending
-	share float64
+	hotKeys  []uint64 // ascending
+	hotShare float64
 }
 
 func (h *hotList) Next(r *rand.Rand, n uint64) uint64 {
-	if r.Float64() >= h.share {
+	if r.Float64() >= h.hotShare {
 		return r.Uint64N(n)
 	}
-	hot := len(h.hot)
-	if h.hot[hot-1] >= n { // before the load ends
-		if hot = sort.Search(hot, func(i int) bool { return h.hot[i] >= n }); hot == 0 {
+	hot := len(h.hotKeys)
+	if h.hotKeys[hot-1] >= n { // before the load ends
+		if hot = sort.Search(hot, func(i int) bool { return h.hotKeys[i] >= n }); hot == 0 {
 			return r.Uint64N(n)
 		}
 	}
-	return h.hot[r.IntN(hot)]
+	return h.hotKeys[r.IntN(hot)]
 }
 
 // Limits of HotKeys. A digest costs 0.4 us, so the search ends within two seconds. A larger set of hot keys would be
 // indistinguishable from all keys.
 const (
-	maxHotScan = 4 << 20
-	maxHotKeys = 1 << 16
+	maxHotScanKeys = 4 << 20
+	maxHotKeys     = 1 << 16
 )
 
 // HotKeys returns the keys below records for which pick is true, in ascending order. It returns at most 65536, from
 // the first 4 million.
 func HotKeys(records uint64, pick func(key uint64) bool) []uint64 {
 	var hot []uint64
-	for k := range min(records, maxHotScan) {
+	for k := range min(records, maxHotScanKeys) {
 		if pick(k) {
 			hot = append(hot, k)
 			if len(hot) == maxHotKeys {

@@ -77,7 +77,7 @@ func NewZipf(n uint64, s float64) Zipf {
 	z := Zipf{n: n, exponent: s}
 	z.areaFirst = z.integral(1.5) - 1
 	z.areaLast = z.integral(float64(n) + 0.5)
-	z.squeeze = 2 - z.inverse(z.integral(2.5)-z.density(2))
+	z.squeeze = 2 - z.inverseIntegral(z.integral(2.5)-z.density(2))
 	return z
 }
 
@@ -85,7 +85,7 @@ func NewZipf(n uint64, s float64) Zipf {
 func (z *Zipf) Rank(r *rand.Rand) uint64 {
 	for {
 		u := z.areaLast + r.Float64()*(z.areaFirst-z.areaLast)
-		x := z.inverse(u)
+		x := z.inverseIntegral(u)
 		k := min(max(math.Floor(x+0.5), 1), float64(z.n))
 		if k-x <= z.squeeze || u >= z.integral(k+0.5)-z.density(k) {
 			return uint64(k)
@@ -106,7 +106,7 @@ func (z *Zipf) integral(x float64) float64 {
 	return l * math.Expm1(t) / t
 }
 
-func (z *Zipf) inverse(x float64) float64 {
+func (z *Zipf) inverseIntegral(x float64) float64 {
 	t := max(x*(1-z.exponent), -1)
 	if math.Abs(t) < 1e-8 {
 		return math.Exp(x * (1 - t/2))

@@ -38,14 +38,14 @@ type expander struct {
 // "x-" and hold an anchor, as Docker Compose does.
 func (f *File) expand() error {
 	e := &expander{File: f, anchors: map[string]anchor{}}
-	f.templates = map[*token.Token]bool{}
+	f.templateKeysUsed = map[*token.Token]bool{}
 	v, err := e.resolve(f.Body, true)
 	if err != nil {
 		return err
 	}
 	if m, ok := v.node.(*ast.MappingNode); ok {
 		m.Values = slices.DeleteFunc(m.Values, func(kv *ast.MappingValueNode) bool {
-			_, anchored := f.templates[kv.Key.GetToken()]
+			_, anchored := f.templateKeysUsed[kv.Key.GetToken()]
 			return anchored && strings.HasPrefix(kv.Key.GetToken().Value, "x-")
 		})
 	}
@@ -55,7 +55,7 @@ func (f *File) expand() error {
 
 // IsTemplate reports whether key is a top-level key that holds an anchor which an alias
 // uses. A reader that does not know such a key may skip it.
-func (f *File) IsTemplate(key *token.Token) bool { return f.templates[key] }
+func (f *File) IsTemplate(key *token.Token) bool { return f.templateKeysUsed[key] }
 
 func (e *expander) resolve(n ast.Node, root bool) (expandedNode, error) {
 	switch n := n.(type) {
@@ -64,12 +64,12 @@ func (e *expander) resolve(n ast.Node, root bool) (expandedNode, error) {
 	case *ast.AnchorNode:
 		v, err := e.resolve(n.Value, root)
 		e.anchors[n.Name.GetToken().Value] = anchor{v, e.topKey}
-		if !e.templates[e.topKey] {
-			e.templates[e.topKey] = false // anchored, but not used yet
+		if !e.templateKeysUsed[e.topKey] {
+			e.templateKeysUsed[e.topKey] = false // anchored, but not used yet
 		}
 		return v, err
 	case *ast.AliasNode:
-		return e.alias(n)
+		return e.expandAlias(n)
 	case *ast.SequenceNode:
 		out := expandedNode{node: n, weight: 1}
 		for i, item := range n.Values {
@@ -82,9 +82,9 @@ func (e *expander) resolve(n ast.Node, root bool) (expandedNode, error) {
 		}
 		return out, e.checkNesting(out)
 	case *ast.MappingValueNode:
-		return e.mapping(ast.Mapping(n.GetToken(), n.IsFlowStyle, n), root)
+		return e.expandMapping(ast.Mapping(n.GetToken(), n.IsFlowStyle, n), root)
 	case *ast.MappingNode:
-		return e.mapping(n, root)
+		return e.expandMapping(n, root)
 	}
 	text, _ := Scalar(n)
 	return expandedNode{node: n, weight: 1 + len(text)}, nil
@@ -96,13 +96,13 @@ func (v *expandedNode) add(child expandedNode) {
 }
 
 func (e *expander) checkNesting(v expandedNode) error {
-	if v.depth > 2*maxDepth {
-		return e.Fault(v.node.GetToken(), "aliases nest more than %d levels deep", 2*maxDepth)
+	if v.depth > 2*maxNestingDepth {
+		return e.Fault(v.node.GetToken(), "aliases nest more than %d levels deep", 2*maxNestingDepth)
 	}
 	return nil
 }
 
-func (e *expander) alias(n *ast.AliasNode) (expandedNode, error) {
+func (e *expander) expandAlias(n *ast.AliasNode) (expandedNode, error) {
 	name := n.Value.GetToken().Value
 	a, ok := e.anchors[name]
 	if !ok {
@@ -115,11 +115,11 @@ func (e *expander) alias(n *ast.AliasNode) (expandedNode, error) {
 		return expandedNode{}, e.Fault(n.GetToken(), "alias *%s: aliases expand the file by more than %d values and bytes",
 			name, maxAliasWeight)
 	}
-	e.templates[a.topKey] = true
+	e.templateKeysUsed[a.topKey] = true
 	return a.expandedNode, nil
 }
 
-func (e *expander) mapping(m *ast.MappingNode, root bool) (expandedNode, error) {
+func (e *expander) expandMapping(m *ast.MappingNode, root bool) (expandedNode, error) {
 	out := expandedNode{node: m, weight: 1}
 	var own, merged []*ast.MappingValueNode
 	for _, kv := range m.Values {

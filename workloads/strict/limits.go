@@ -11,11 +11,11 @@ import (
 // and memory grow with the square of depth, keys of a block and empty lines.
 // The largest device profile has 64 rows of 1024 quantiles, four levels deep.
 const (
-	maxDepth      = 32
-	maxKeys       = 2000
-	maxSeparators = 150_000 // token separators; that many take about 100 MB when parsed
-	maxEmptyLines = 500     // consecutive empty lines
-	maxRepeats    = 1000    // repetitions of one character
+	maxNestingDepth = 32
+	maxKeys         = 2000
+	maxSeparators   = 150_000 // token separators; that many take about 100 MB when parsed
+	maxEmptyLines   = 500     // consecutive empty lines
+	maxCharRepeats  = 1000    // repetitions of one character
 )
 
 // tokenize splits a text into tokens, and rejects one that exceeds the limits.
@@ -70,8 +70,8 @@ func (f *File) checkSeparators(b []byte) error {
 			text = fmt.Sprintf("more than %d YAML tokens", maxSeparators)
 		case empty > maxEmptyLines:
 			text = fmt.Sprintf("more than %d empty lines in a row", maxEmptyLines)
-		case same > maxRepeats:
-			text = fmt.Sprintf("more than %d times the character %q in a row", maxRepeats, c)
+		case same > maxCharRepeats:
+			text = fmt.Sprintf("more than %d times the character %q in a row", maxCharRepeats, c)
 		default:
 			continue
 		}
@@ -114,8 +114,8 @@ func (f *File) checkDepth(tokens token.Tokens) error {
 				return f.Fault(at, "more than %d keys in one block, which exceeds the limit; is this the right file?", maxKeys)
 			}
 		}
-		if len(open)+flow > maxDepth {
-			return f.Fault(at, "more than %d levels deep, which exceeds the limit; is this the right file?", maxDepth)
+		if len(open)+flow > maxNestingDepth {
+			return f.Fault(at, "more than %d levels deep, which exceeds the limit; is this the right file?", maxNestingDepth)
 		}
 	}
 	return nil

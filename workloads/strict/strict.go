@@ -35,7 +35,7 @@ type File struct {
 	Name string   // for errors
 	Body ast.Node // nil when the file is empty
 
-	templates map[*token.Token]bool // top-level keys that hold an anchor; true if an alias uses it
+	templateKeysUsed map[*token.Token]bool // top-level keys that hold an anchor; true if an alias uses it
 }
 
 // Kind describes a type of file, for size limits and error messages.

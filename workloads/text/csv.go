@@ -45,14 +45,14 @@ func UnescapeCell(cell string) string {
 	return cell
 }
 
-var signedNumber = regexp.MustCompile(`^[-+][0-9]+(\.[0-9]+)?([eE][-+]?[0-9]+)?( ?%)?$`)
+var signedNumberPattern = regexp.MustCompile(`^[-+][0-9]+(\.[0-9]+)?([eE][-+]?[0-9]+)?( ?%)?$`)
 
 // isFormula reports whether a cell starts like a formula. It skips white space, which
 // spreadsheets trim, and apostrophes, so that escaping is reversible.
 func isFormula(cell string) bool {
 	s := strings.TrimLeftFunc(cell, func(r rune) bool { return r == '\'' || r == '\uFEFF' || unicode.IsSpace(r) || unicode.IsControl(r) })
 	for _, first := range s {
-		return strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumber.MatchString(s)
+		return strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumberPattern.MatchString(s)
 	}
 	return false
 }

@@ -67,7 +67,7 @@ func toUTF8(b []byte) ([]byte, error) {
 		case m.of != nil:
 			return decodeWide(rest, m.of)
 		case !utf8.Valid(rest):
-			i := firstInvalid(rest)
+			i := firstInvalidOffset(rest)
 			return nil, errorAt(rest, i,
 				fmt.Sprintf(
 					"byte 0x%02X is not valid UTF-8, although the file has a UTF-8 byte-order mark; save it as UTF-8 again", rest[i]))
@@ -129,7 +129,7 @@ func decodeWindows1252(b []byte) ([]byte, error) {
 		switch {
 		case c < 0x80:
 		case mixed:
-			i = firstInvalid(b)
+			i = firstInvalidOffset(b)
 			return nil, errorAt(b, i, fmt.Sprintf("byte 0x%02X is not valid UTF-8, unlike the rest of the file"+advice, b[i]))
 		case strings.IndexByte("\x81\x8d\x8f\x90\x9d", c) >= 0:
 			return nil, errorAt(b, i, fmt.Sprintf("byte 0x%02X is neither UTF-8 nor Windows-1252"+advice, c))
@@ -159,8 +159,8 @@ func hasMultibyte(b []byte) bool {
 	return false
 }
 
-// firstInvalid returns the offset of the first byte that is not valid UTF-8.
-func firstInvalid(b []byte) int {
+// firstInvalidOffset returns the offset of the first byte that is not valid UTF-8.
+func firstInvalidOffset(b []byte) int {
 	for i := 0; i < len(b); {
 		r, n := utf8.DecodeRune(b[i:])
 		if r == utf8.RuneError && n == 1 {

@@ -8,17 +8,17 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// maxLine bounds a line of a stream.
-const maxLine = 64 << 10
+// maxLineBytes bounds a line of a stream.
+const maxLineBytes = 64 << 10
 
 // Lines reads a text line by line, for files that are too large to read at once. It detects UTF-16 and UTF-32 from
 // the first bytes, as Decode does, and passes any other encoding through unchanged. A line longer than 64 KiB yields
 // bufio.ErrTooLong.
-func Lines(r io.Reader) *bufio.Scanner { return LongLines(r, maxLine) }
+func Lines(r io.Reader) *bufio.Scanner { return LongLines(r, maxLineBytes) }
 
 // LongLines is Lines for lines of up to limit bytes.
 func LongLines(r io.Reader, limit int) *bufio.Scanner {
-	in := bufio.NewReaderSize(r, maxLine)
+	in := bufio.NewReaderSize(r, maxLineBytes)
 	start, _ := in.Peek(4) // a short read or an error recurs at the next read
 	r = in
 	if e := detectUTF16(start); e != nil {

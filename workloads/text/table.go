@@ -19,16 +19,16 @@ type Row struct {
 // maxTitleRows is the maximum number of rows above the header.
 const maxTitleRows = 20
 
-// separators are the cell separators: the comma, the semicolon of locales with a decimal comma, and the tab that
+// cellSeparators are the cell separators: the comma, the semicolon of locales with a decimal comma, and the tab that
 // spreadsheets put on the clipboard.
-var separators = []rune{',', ';', '\t'}
+var cellSeparators = []rune{',', ';', '\t'}
 
 // Table parses decoded text as a table that a spreadsheet saved. The header is the first row with a cell named
 // column, in any case; title rows may precede it. Empty rows, unnamed trailing columns and lines that start with "#"
 // are omitted. The first row returned is the header, in lower case and with "_" for spaces. The caller must check
 // that the other rows have the header's length. Errors are of type *Error, without File.
 func Table(b []byte, column string) ([]Row, error) {
-	for _, sep := range separators {
+	for _, sep := range cellSeparators {
 		rows, err := splitCells(b, sep)
 		at := slices.IndexFunc(rows, func(r Row) bool {
 			return slices.ContainsFunc(r.Cells, func(c string) bool { return strings.EqualFold(c, column) })
@@ -99,12 +99,12 @@ func trimExtraCells(rows []Row, sep rune) []Row {
 // currencyPattern matches an optional currency sign or code beside a number.
 const currencyPattern = `[\s\p{Zs}]*(\p{Sc}|US\$|USD|EUR|GBP|CHF)?[\s\p{Zs}]*`
 
-var decimalComma = regexp.MustCompile(`^` + currencyPattern + `-?[0-9.]*[0-9],[0-9]+` + currencyPattern + `$`)
+var decimalCommaPattern = regexp.MustCompile(`^` + currencyPattern + `-?[0-9.]*[0-9],[0-9]+` + currencyPattern + `$`)
 
 // convertDecimalCommas converts numbers from a decimal comma to a decimal point, if any number has such a comma.
 // Spreadsheets separate cells with semicolons in locales that use it.
 func convertDecimalCommas(rows []Row) {
-	if !slices.ContainsFunc(rows, func(r Row) bool { return slices.ContainsFunc(r.Cells, decimalComma.MatchString) }) {
+	if !slices.ContainsFunc(rows, func(r Row) bool { return slices.ContainsFunc(r.Cells, decimalCommaPattern.MatchString) }) {
 		return
 	}
 	number := regexp.MustCompile(`^` + currencyPattern + `-?[0-9.]+(,[0-9]+)?` + currencyPattern + `$`)

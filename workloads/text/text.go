@@ -110,18 +110,18 @@ func formatSize(n int64) string {
 	return fmt.Sprintf("%d bytes", n)
 }
 
-// maxQuoted is the maximum number of characters of user input that an error repeats.
-const maxQuoted = 80
+// maxQuotedChars is the maximum number of characters of user input that an error repeats.
+const maxQuotedChars = 80
 
 // Quote quotes user input for an error message, and truncates it if it is long.
 func Quote(s string) string {
-	if len(s) <= maxQuoted {
+	if len(s) <= maxQuotedChars {
 		return strconv.Quote(s)
 	}
 	n := 0
 	for i := range s {
 		n++
-		if n > maxQuoted {
+		if n > maxQuotedChars {
 			return fmt.Sprintf("%q… (%d bytes)", s[:i], len(s))
 		}
 	}
@@ -135,7 +135,7 @@ var quotedPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 // one long line doesn't come back whole.
 func Brief(message string) string {
 	return quotedPattern.ReplaceAllStringFunc(message, func(q string) string {
-		if len(q) <= 2+maxQuoted {
+		if len(q) <= 2+maxQuotedChars {
 			return q
 		}
 		whole, err := strconv.Unquote(q)

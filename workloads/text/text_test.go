@@ -217,7 +217,7 @@ func TestSeparatorsDoNotChangeATable(t *testing.T) {
 		for range 1 + r.IntN(5) {
 			want = append(want, []string{"t", words[r.IntN(len(words))], words[r.IntN(len(words))]})
 		}
-		for _, sep := range separators {
+		for _, sep := range cellSeparators {
 			var b strings.Builder
 			w := csv.NewWriter(&b)
 			w.Comma, w.UseCRLF = sep, false

@@ -11,8 +11,8 @@ import (
 	"headroom/workloads/text"
 )
 
-// maxLength is more characters than any quantity needs.
-const maxLength = 100
+// maxQuantityChars is more characters than any quantity needs.
+const maxQuantityChars = 100
 
 // numeral is a number as it was written.
 type numeral struct {
@@ -73,7 +73,7 @@ func normalize(s string) string {
 
 // cutNumber parses the number at the start of a normalized text, and returns the rest without surrounding spaces.
 func cutNumber(s string) (f numeral, rest string, err error) {
-	if len(s) > maxLength {
+	if len(s) > maxQuantityChars {
 		return f, "", errSyntax
 	}
 	sign := ""

@@ -12,8 +12,8 @@ import (
 	"headroom/workloads/text"
 )
 
-// maxExact limits values. Beyond 2^53, a float64 cannot represent every integer, and no quantity here is that large.
-const maxExact = 1 << 53
+// maxExactValue limits values. Beyond 2^53, a float64 cannot represent every integer, and no quantity here is that large.
+const maxExactValue = 1 << 53
 
 // scalePowers are the scales of numbers as powers of ten.
 var scalePowers = map[string]int{"": 0, "k": 3, "thousand": 3, "m": 6, "mn": 6, "mio": 6, "million": 6,
@@ -52,7 +52,7 @@ func parseScaled(s string, form *regexp.Regexp, power func(groups []string) int)
 	if err := f.checkUnambiguous(s, unit); err != nil {
 		return 0, nil, err
 	}
-	if v, err = f.value(power(groups)); err == nil && !(v >= 0 && v <= maxExact) {
+	if v, err = f.value(power(groups)); err == nil && !(v >= 0 && v <= maxExactValue) {
 		err = errSyntax
 	}
 	return v, groups, err
@@ -80,14 +80,14 @@ func ParseBytes(s string) (Bytes, error) {
 	if err == nil && unit[2] == "i" {
 		v *= float64(uint64(1) << (10 * siOrder(unit[1])))
 	}
-	if err != nil || v != math.Trunc(v) || v > maxExact {
+	if err != nil || v != math.Trunc(v) || v > maxExactValue {
 		return 0, parseError("size", s, err, "whole bytes such as 100B, 1KiB, 64MiB or 2GB")
 	}
 	return Bytes(v), nil
 }
 
-// perSecond ends a bandwidth.
-var perSecond = regexp.MustCompile(`(?i)\s*(/\s*s(ec(ond)?)?|per\s+second)\s*$`)
+// perSecondSuffix ends a bandwidth.
+var perSecondSuffix = regexp.MustCompile(`(?i)\s*(/\s*s(ec(ond)?)?|per\s+second)\s*$`)
 
 const wantByteRate = "bytes per second above zero, such as 200MB/s or 1GiB/s"
 
@@ -103,7 +103,7 @@ func ParseByteRate(s string) (Bytes, error) {
 
 // ParseByteRateOrZero is ParseByteRate where zero means none.
 func ParseByteRateOrZero(s string) (Bytes, error) {
-	v, err := ParseBytes(perSecond.ReplaceAllString(normalize(s), ""))
+	v, err := ParseBytes(perSecondSuffix.ReplaceAllString(normalize(s), ""))
 	if err != nil {
 		return 0, parseError("bandwidth", s, err, wantByteRate)
 	}
@@ -138,8 +138,8 @@ func ParseRateOrZero(s string) (Rate, error) {
 	return Rate(v / (every / 1e9)), nil
 }
 
-// inBytes is a unit of speed whose B is a capital.
-var inBytes = regexp.MustCompile(`B(/|p|$)`)
+// byteSpeedUnit is a unit of speed whose B is a capital.
+var byteSpeedUnit = regexp.MustCompile(`B(/|p|$)`)
 
 const wantBits = "bits per second above zero, such as 100Mb/s, 10Gb/s or 25Gbit/s"
 
@@ -155,7 +155,7 @@ func ParseBits(s string) (Bits, error) {
 
 // ParseBitsOrZero is ParseBits where zero means none.
 func ParseBitsOrZero(s string) (Bits, error) {
-	if inBytes.MatchString(normalize(s)) {
+	if byteSpeedUnit.MatchString(normalize(s)) {
 		return 0, parseError("speed", s, nil, wantBits+"; a capital B means bytes, eight bits each")
 	}
 	v, _, err := parseScaled(s, speedPattern, namedPower)
@@ -224,7 +224,7 @@ func parseShare(s string) (v, bare float64, err error) {
 	default:
 		err = errSyntax
 	}
-	if err != nil || !(v >= 0 && v <= maxExact) {
+	if err != nil || !(v >= 0 && v <= maxExactValue) {
 		return 0, 0, parseError("share", s, err, want)
 	}
 	return v, bare, nil
@@ -272,7 +272,7 @@ func forEachTerm(s string, add func(v, unit float64)) error {
 		case unit == "M":
 			return parseError("duration", s, &ambiguousError{text.Quote(s), f.digits + " minutes", "months"}, want)
 		case first && after == "" && v == 0 && err == nil:
-		case err != nil || length == 0 || !(v >= 0 && v <= maxExact):
+		case err != nil || length == 0 || !(v >= 0 && v <= maxExactValue):
 			return parseError("duration", s, errSyntax, want)
 		}
 		add(v, length)

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// cleanWindow is the number of keys that Clean reads before it deletes the generator's data among them.
-	cleanWindow = 100_000
-	// Clean ends after cleanGap consecutive keys beyond the known extent that hold none of the generator's
+	// cleanWindowKeys is the number of keys that Clean reads before it deletes the generator's data among them.
+	cleanWindowKeys = 100_000
+	// Clean ends after cleanGapKeys consecutive keys beyond the known extent that hold none of the generator's
 	// data.
-	cleanGap = 10_000
+	cleanGapKeys = 10_000
 )
 
 // Removed is the result of Clean.
@@ -41,9 +41,9 @@ func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
 	}
 	var c keyCounts
 	for found := true; found || r.Checked <= extent; {
-		n := min(cleanWindow, extent-min(extent, r.Checked))
+		n := min(cleanWindowKeys, extent-min(extent, r.Checked))
 		if n == 0 {
-			n = cleanGap
+			n = cleanGapKeys
 		}
 		before := r.Records + r.Counters
 		if err := s.cleanRange(ctx, r.Checked, n, &c, &r); err != nil {
@@ -68,7 +68,7 @@ func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *keyCounts, r *
 	var records, counters []uint64
 	read := func(kind target.Kind) error {
 		op := target.Op{Kind: kind}
-		return s.runPass(ctx, drive.Pass{Op: op, Count: n, Key: keysFrom(first), Visit: func(key uint64, res *target.Result) {
+		return s.runPass(ctx, drive.Pass{Op: op, Count: n, Key: consecutiveKeysFrom(first), Visit: func(key uint64, res *target.Result) {
 			switch c.add(key, kind, res) {
 			case contentGenerated:
 				records = append(records, key)

@@ -27,8 +27,8 @@ import (
 
 const (
 	manifestFormat = "headroom-data-set/1"
-	// sampleSize is how many records are read to check a data set before it is reused.
-	sampleSize = 10_000
+	// numSampledRecords is how many records are read to check a data set before it is reused.
+	numSampledRecords = 10_000
 	// maxMissingShare is the largest fraction of the sample that may be missing from a reused data set.
 	maxMissingShare = 0.01
 )
@@ -77,7 +77,7 @@ type Set struct {
 	storedManifest    manifest      // the manifest stored in the target; zero if there is none
 	manifestKeyTaken  bool          // other data is stored under the manifest's key
 	pipelineDepth     int           // pipeline depth of each pass; see limitPipeline
-	claimed           bool          // claimKeySpace has found the key space safe to write to
+	keySpaceClaimed   bool          // claimKeySpace has found the key space safe to write to
 	sizeQuantiles     []int         // quantiles of the value size
 	foreignRecords    int64         // records that are not the generator's, at the last inspection
 	beforeLoad        keyCounts     // contents of the key space before the load
@@ -101,7 +101,7 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 		Op:    target.Op{Kind: target.Read},
 		Count: 1,
 		Depth: 1,
-		Key:   keysFrom(target.ManifestKey),
+		Key:   consecutiveKeysFrom(target.ManifestKey),
 		Visit: func(_ uint64, r *target.Result) {
 			if exists(r) && (r.Foreign || json.Unmarshal(r.Value, &s.storedManifest) != nil || s.storedManifest.Format != manifestFormat) {
 				s.storedManifest, s.manifestKeyTaken = manifest{}, true
@@ -136,8 +136,10 @@ func (s *Set) readKind() target.Kind {
 	return target.Read
 }
 
-// keysFrom returns a drive.Pass.Key function for consecutive keys that start at first.
-func keysFrom(first uint64) func(uint64) uint64 { return func(i uint64) uint64 { return first + i } }
+// consecutiveKeysFrom returns a drive.Pass.Key function for consecutive keys that start at first.
+func consecutiveKeysFrom(first uint64) func(uint64) uint64 {
+	return func(i uint64) uint64 { return first + i }
+}
 
 // exists reports whether a read found anything at all.
 func exists(r *target.Result) bool { return r.Outcome == target.OK || r.Foreign || r.Count != 0 }
@@ -167,7 +169,7 @@ func (s *Set) writeManifest(ctx context.Context, m manifest) error {
 		err = s.runPass(ctx, drive.Pass{
 			Op:    target.Op{Kind: target.Write, Value: text, TTL: target.NoExpiry},
 			Count: 1,
-			Key:   keysFrom(target.ManifestKey),
+			Key:   consecutiveKeysFrom(target.ManifestKey),
 		})
 	}
 	if err != nil {
@@ -180,11 +182,11 @@ func (s *Set) writeManifest(ctx context.Context, m manifest) error {
 // RestoreManifest writes the manifest again if the target has lost it, for example by eviction or
 // a restart. Clean needs it to find the records written since. It does nothing after a read-only use.
 func (s *Set) RestoreManifest(ctx context.Context) error {
-	if !s.claimed || !s.Exists() {
+	if !s.keySpaceClaimed || !s.Exists() {
 		return nil
 	}
 	lost := false
-	err := s.runPass(ctx, drive.Pass{Op: target.Op{Kind: target.Read}, Count: 1, Key: keysFrom(target.ManifestKey),
+	err := s.runPass(ctx, drive.Pass{Op: target.Op{Kind: target.Read}, Count: 1, Key: consecutiveKeysFrom(target.ManifestKey),
 		Visit: func(_ uint64, r *target.Result) { lost = !exists(r) }})
 	if err != nil || !lost {
 		return err
@@ -250,7 +252,7 @@ func (s *Set) deleteRange(ctx context.Context, kind target.Kind, first, end uint
 	err := s.runPass(ctx, drive.Pass{
 		Op:       target.Op{Kind: kind},
 		Count:    end - first,
-		Key:      keysFrom(first),
+		Key:      consecutiveKeysFrom(first),
 		Progress: s.cfg.Progress("clear"),
 	})
 	if err != nil {
@@ -333,7 +335,7 @@ func (s *Set) checkSample(ctx context.Context, end uint64) (missing, n uint64, e
 	s.limitPipeline(ctx)
 	mix, w := keys.NewScramble(end, end), s.cfg.Workload
 	var c keyCounts
-	n = min(end, sampleSize)
+	n = min(end, numSampledRecords)
 	err = s.runPass(ctx, drive.Pass{Op: target.Op{Kind: s.readKind()}, Count: n, Key: mix.Map, Visit: func(key uint64, r *target.Result) {
 		before := c.bytes
 		own := c.add(key, target.Read, r) == contentGenerated && len(r.Fields) == w.Fields

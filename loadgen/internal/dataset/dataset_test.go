@@ -147,7 +147,7 @@ func TestCleanFindsRecordsBeyondTheManifest(t *testing.T) {
 		_, d = open(t, to, 25_000, nil) // as inserts of a generator that was killed
 		wantError(t, d.Load(t.Context(), nil), "")
 		write := target.Op{Kind: target.Write, Value: []byte("mine")}
-		wantError(t, d.Each(t.Context(), drive.Pass{Op: write, Count: 1, Key: keysFrom(7)}), "")
+		wantError(t, d.Each(t.Context(), drive.Pass{Op: write, Count: 1, Key: consecutiveKeysFrom(7)}), "")
 		if !manifest {
 			to.Drop(target.ManifestKey)
 		}
@@ -168,7 +168,7 @@ func TestCountersBeyondTheDataSetAreKept(t *testing.T) {
 		to := newStore()
 		s, d := open(t, to, 100, increments)
 		increment := func(key uint64) {
-			wantError(t, d.Each(t.Context(), drive.Pass{Op: target.Op{Kind: target.Operate}, Count: 1, Key: keysFrom(key)}), "")
+			wantError(t, d.Each(t.Context(), drive.Pass{Op: target.Op{Kind: target.Operate}, Count: 1, Key: consecutiveKeysFrom(key)}), "")
 		}
 		increment(3000)
 		to.records = 1
@@ -192,7 +192,7 @@ func TestCountersBeyondTheDataSetAreKept(t *testing.T) {
 }
 
 func TestCleanFindsSparseRecordsAfterTheTargetLostItsData(t *testing.T) {
-	const records = 3 * cleanGap
+	const records = 3 * cleanGapKeys
 	to := newStore()
 	s, d := open(t, to, records, nil)
 	_, err := s.Load(t.Context(), d, false)
@@ -225,7 +225,7 @@ func TestALoadThatCannotFitReadsOnlyTheManifest(t *testing.T) {
 		s, d := open(t, to, 50_000, nil)
 		_, err := s.Load(t.Context(), d, false)
 		wantError(t, err, "a reserve of 50 KiB")
-		if requests.Load() != 1 || s.pipelineDepth != shallowDepth {
+		if requests.Load() != 1 || s.pipelineDepth != shallowPipelineDepth {
 			t.Errorf("manifest %v: %d requests, pipeline depth %d", manifest, requests.Load(), s.pipelineDepth)
 		}
 	}

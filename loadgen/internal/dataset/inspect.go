@@ -30,8 +30,8 @@ const (
 	watchInterval = 250 * time.Millisecond
 	// watchAheadIntervals is the number of polling intervals whose inserts must fit in the free space.
 	watchAheadIntervals = 4
-	// shallowDepth is how many operations are in flight on a server that has no space for buffers.
-	shallowDepth = 16
+	// shallowPipelineDepth is how many operations are in flight on a server that has no space for buffers.
+	shallowPipelineDepth = 16
 )
 
 // keyContent classifies the content of a key.
@@ -159,7 +159,7 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 	if s.capacityWarning != "" {
 		s.cfg.Logf("warning: %s", s.capacityWarning)
 	}
-	m.Counters, s.beforeLoad, s.claimed = m.Counters || c.counters > 0, *c, true
+	m.Counters, s.beforeLoad, s.keySpaceClaimed = m.Counters || c.counters > 0, *c, true
 	return s.saveManifest(ctx, m)
 }
 
@@ -182,7 +182,7 @@ func (s *Set) precheckCapacity(in target.Inspection) error {
 // memory than its connection buffers may need.
 func pipelineDepth(in target.Inspection) int {
 	if slices.ContainsFunc(in.Limits, func(l target.Limit) bool { return l.Reserve > 0 && l.Used > l.Max }) {
-		return shallowDepth
+		return shallowPipelineDepth
 	}
 	return 0
 }
@@ -197,7 +197,7 @@ func (s *Set) limitPipeline(ctx context.Context) {
 
 // countKeys adds the keys from first up to end to the census.
 func (s *Set) countKeys(ctx context.Context, c *keyCounts, kind target.Kind, first, end uint64) error {
-	return s.runPass(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: end - min(first, end), Key: keysFrom(first),
+	return s.runPass(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: end - min(first, end), Key: consecutiveKeysFrom(first),
 		Progress: s.cfg.Progress("check"),
 		Visit:    func(key uint64, r *target.Result) { c.add(key, kind, r) }})
 }

@@ -89,19 +89,19 @@ type actReader struct {
 	ACT
 	sliceSeconds int64 // slice length in seconds
 	hasConfig    bool  // the log begins with the configuration
-	duration     int64 // configured test duration in seconds; zero if unknown
-	seconds      []rawSlice
+	durationSec  int64 // configured test duration in seconds; zero if unknown
+	rawSlices    []rawSlice
 
-	reportTime      int64 // time of the current report, in seconds
-	reportLine      int   // line on which the current report starts; zero before the first report
-	inReadHistogram bool  // the following lines belong to the read histogram
-	statedReads     int64 // total reads stated in the current report; -1 if it states none
-	current         actHistogramCounts
-	last            actHistogramCounts // histogram of the last complete report
-	lastAt          int64
-	sliceBase       actHistogramCounts // histogram at the start of the current slice
-	sliceBaseAt     int64
-	completeReports int // number of complete reports
+	reportTime       int64 // time of the current report, in seconds
+	reportLine       int   // line on which the current report starts; zero before the first report
+	inReadHistogram  bool  // the following lines belong to the read histogram
+	statedReads      int64 // total reads stated in the current report; -1 if it states none
+	currentHistogram actHistogramCounts
+	lastHistogram    actHistogramCounts // histogram of the last complete report
+	lastAt           int64
+	sliceBase        actHistogramCounts // histogram at the start of the current slice
+	sliceBaseAt      int64
+	completeReports  int // number of complete reports
 }
 
 // rawSlice is a slice that has not yet been checked against the limits.
@@ -121,7 +121,7 @@ func (r *actReader) parseLine(line string, number int) error {
 			return fmt.Errorf("%q follows the report after %d s: the file holds two runs; save each as a separate file",
 				truncateLine(line), r.reportTime)
 		}
-		r.reportTime, r.reportLine, r.inReadHistogram, r.statedReads, r.current = at, number, false, -1, actHistogramCounts{}
+		r.reportTime, r.reportLine, r.inReadHistogram, r.statedReads, r.currentHistogram = at, number, false, -1, actHistogramCounts{}
 		return nil
 	}
 	switch {
@@ -162,7 +162,7 @@ func (r *actReader) parseConfigLine(line string) error {
 			r.config[key] = v
 		}
 	case "test-duration-sec":
-		r.duration, _ = strconv.ParseInt(value, 10, 64) // zero means unknown
+		r.durationSec, _ = strconv.ParseInt(value, 10, 64) // zero means unknown
 	}
 	return nil
 }
@@ -187,33 +187,33 @@ func (r *actReader) parseBuckets(line string) error {
 		if errors.Join(err, err2) != nil || i >= maxACTBuckets || n > 1<<56 {
 			return fmt.Errorf("%q is not a histogram bucket", m[0])
 		}
-		r.current[i] = n
+		r.currentHistogram[i] = n
 	}
 	return nil
 }
 
 // endReport validates and records the report that has just ended.
 func (r *actReader) endReport() error {
-	if r.reportLine == 0 || r.statedReads < 0 && r.current.sum() == 0 {
+	if r.reportLine == 0 || r.statedReads < 0 && r.currentHistogram.sum() == 0 {
 		return nil // no report yet, or a report without reads
 	}
-	if r.statedReads >= 0 && r.current.sum() != r.statedReads {
+	if r.statedReads >= 0 && r.currentHistogram.sum() != r.statedReads {
 		return fmt.Errorf("the report after %d s in line %d announces %d reads and lists %d: lines are missing; give the whole log",
-			r.reportTime, r.reportLine, r.statedReads, r.current.sum())
+			r.reportTime, r.reportLine, r.statedReads, r.currentHistogram.sum())
 	}
 	if r.completeReports++; r.completeReports == 1 && r.reportTime > r.sliceSeconds {
 		// The start of the log is missing, so the reads that the first report counts happened at unknown
 		// times.
 		r.Notes = append(r.Notes, fmt.Sprintf("the log begins after %d s of the run: slices are counted from there", r.reportTime))
-		r.sliceBase, r.sliceBaseAt = r.current, r.reportTime
+		r.sliceBase, r.sliceBaseAt = r.currentHistogram, r.reportTime
 	}
-	for i := range r.current {
-		if r.current[i] < r.last[i] {
+	for i := range r.currentHistogram {
+		if r.currentHistogram[i] < r.lastHistogram[i] {
 			return fmt.Errorf("the counts after %d s are lower than those before: the file holds two runs; save each as a separate file",
 				r.reportTime)
 		}
 	}
-	r.last, r.lastAt = r.current, r.reportTime
+	r.lastHistogram, r.lastAt = r.currentHistogram, r.reportTime
 	if r.reportTime >= r.sliceBaseAt+r.sliceSeconds {
 		r.endSlice(false)
 	}
@@ -222,12 +222,12 @@ func (r *actReader) endReport() error {
 
 // endSlice ends the current slice at the last complete report.
 func (r *actReader) endSlice(partial bool) {
-	s := rawSlice{from: r.sliceBaseAt, to: r.lastAt, partial: partial, reads: r.last}
+	s := rawSlice{from: r.sliceBaseAt, to: r.lastAt, partial: partial, reads: r.lastHistogram}
 	for i := range s.reads {
 		s.reads[i] -= r.sliceBase[i]
 	}
-	r.seconds = append(r.seconds, s)
-	r.sliceBase, r.sliceBaseAt = r.last, r.lastAt
+	r.rawSlices = append(r.rawSlices, s)
+	r.sliceBase, r.sliceBaseAt = r.lastHistogram, r.lastAt
 }
 
 // finish checks the slices against limits and returns the result.
@@ -246,17 +246,17 @@ func (r *actReader) finish(limits []Limit) (*ACT, error) {
 	if r.lastAt > r.sliceBaseAt {
 		r.endSlice(true)
 	}
-	if len(r.seconds) == 0 && r.Stopped == "" {
+	if len(r.rawSlices) == 0 && r.Stopped == "" {
 		return nil, fmt.Errorf("the only report is that after %d s, and its counts start before the log does: give a log that includes a later report",
 			r.reportTime)
 	}
-	if r.Stopped == "" && r.lastAt < r.duration {
-		r.Notes = append(r.Notes, fmt.Sprintf("the log ends after %d of %d s: the run was not finished", r.lastAt, r.duration))
+	if r.Stopped == "" && r.lastAt < r.durationSec {
+		r.Notes = append(r.Notes, fmt.Sprintf("the log ends after %d of %d s: the run was not finished", r.lastAt, r.durationSec))
 	}
 	if err := r.inferUnit(); err != nil {
 		return nil, err
 	}
-	for _, s := range r.seconds {
+	for _, s := range r.rawSlices {
 		judged, err := s.evaluate(r.Unit, limits)
 		if err != nil && r.Stopped == "" {
 			return nil, err
@@ -264,7 +264,7 @@ func (r *actReader) finish(limits []Limit) (*ACT, error) {
 			r.Slices = append(r.Slices, judged)
 		}
 	}
-	r.readHistogram = r.last
+	r.readHistogram = r.lastHistogram
 	return &r.ACT, nil
 }
 
@@ -272,7 +272,7 @@ func (r *actReader) finish(limits []Limit) (*ACT, error) {
 // milliseconds. Without the header, any read in bucket 0 implies milliseconds, because no device responds
 // within a microsecond.
 func (r *actReader) inferUnit() error {
-	if r.Unit == 0 && (r.hasConfig || r.last[0] > 0 || r.completeReports == 0) {
+	if r.Unit == 0 && (r.hasConfig || r.lastHistogram[0] > 0 || r.completeReports == 0) {
 		r.Unit = time.Millisecond
 	}
 	if r.Unit == 0 {

@@ -46,7 +46,7 @@ func importACTTable(text []byte, slice time.Duration, limits []Limit) (*ACT, err
 	if err != nil {
 		return nil, fmt.Errorf("line %d: %w", head-1, err)
 	}
-	columns, err := actColumns(strings.Fields(lines[head]), skip, a.Unit, limits)
+	columns, err := findACTColumns(strings.Fields(lines[head]), skip, a.Unit, limits)
 	if err != nil {
 		return nil, fmt.Errorf("line %d: %w", head+1, err)
 	}
@@ -95,9 +95,9 @@ func readHistogramIndex(names string) (int, error) {
 	return 0, nil
 }
 
-// actColumns finds the column of each limit in the histogram with index skip. Thresholds increase within a
+// findACTColumns finds the column of each limit in the histogram with index skip. Thresholds increase within a
 // histogram, so one that does not increase starts the next histogram.
-func actColumns(head []string, skip int, unit time.Duration, limits []Limit) ([]actColumn, error) {
+func findACTColumns(head []string, skip int, unit time.Duration, limits []Limit) ([]actColumn, error) {
 	var all []actColumn
 	last, histogram := int64(0), 0
 	for i, f := range head {

@@ -33,7 +33,7 @@ var queueDepths = []int{4, 16, 64}
 // profile's name and capacity. Measure overwrites data anywhere on the device and blocks for up to about
 // 12.5 s.
 func Measure(ctx context.Context, d disk.Device, l Load, say func(string)) (*profile.Profile, error) {
-	m := &meter{ctx: ctx, dev: d, progress: say}
+	m := &closedLoopMeter{ctx: ctx, dev: d, progress: say}
 	p := &profile.Profile{Channels: 1}
 	small := l.ReadSize()
 	alone := func(op profile.Op, size int) *hdr.Histogram {
@@ -71,8 +71,8 @@ func concurrencyAt(rate, seconds float64) int {
 	return min(max(int(math.Round(rate*seconds)), 1), profile.MaxChannels)
 }
 
-// meter runs closed-loop measurements. After the first error, it skips the remaining ones.
-type meter struct {
+// closedLoopMeter runs closed-loop measurements. After the first error, it skips the remaining ones.
+type closedLoopMeter struct {
 	ctx      context.Context
 	dev      disk.Device
 	progress func(string)
@@ -81,7 +81,7 @@ type meter struct {
 
 // runClosedLoop keeps depth requests in flight for the duration length. It returns their service times and their
 // rate per second.
-func (m *meter) runClosedLoop(op profile.Op, size, depth int, length time.Duration) (*hdr.Histogram, float64) {
+func (m *closedLoopMeter) runClosedLoop(op profile.Op, size, depth int, length time.Duration) (*hdr.Histogram, float64) {
 	all := result.NewHistogram()
 	if m.err != nil || m.ctx.Err() != nil {
 		m.err = errors.Join(m.err, m.ctx.Err())
@@ -115,7 +115,7 @@ func (m *meter) runClosedLoop(op profile.Op, size, depth int, length time.Durati
 	return all, float64(all.TotalCount()) / took.Seconds()
 }
 
-func (m *meter) runWorker(op profile.Op, size int, id uint64, until time.Time, h *hdr.Histogram) error {
+func (m *closedLoopMeter) runWorker(op profile.Op, size int, id uint64, until time.Time, h *hdr.Histogram) error {
 	rng := rand.New(rand.NewPCG(id, uint64(size)))
 	buf := disk.Aligned(max(size, m.dev.BlockSize()))
 	for i := range buf {

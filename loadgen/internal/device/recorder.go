@@ -67,15 +67,15 @@ type Report struct {
 // lagFloor is the scheduling lag that even a good timer has.
 const lagFloor = 50 * time.Microsecond
 
-// counts holds the statistics of one request type over an interval.
-type counts struct {
+// requestStats holds the statistics of one request type over an interval.
+type requestStats struct {
 	offered, ok, failed    int64
 	overLimit              []int64
 	response, service, lag *hdr.Histogram
 }
 
-func newCounts(limits int) counts {
-	return counts{
+func newCounts(limits int) requestStats {
+	return requestStats{
 		overLimit: make([]int64, limits),
 		response:  result.NewHistogram(),
 		service:   result.NewHistogram(),
@@ -83,7 +83,7 @@ func newCounts(limits int) counts {
 	}
 }
 
-func (c *counts) add(d *counts) {
+func (c *requestStats) add(d *requestStats) {
 	c.offered, c.ok, c.failed = c.offered+d.offered, c.ok+d.ok, c.failed+d.failed
 	for i := range c.overLimit {
 		c.overLimit[i] += d.overLimit[i]
@@ -94,12 +94,12 @@ func (c *counts) add(d *counts) {
 }
 
 // summary summarises c for run.json.
-func (c *counts) summary() result.Operation {
+func (c *requestStats) summary() result.Operation {
 	return result.Operation{Count: c.offered, OK: c.ok, Failed: c.failed, Response: result.Summarize(c.response, c.failed),
 		Service: result.Summarize(c.service, c.failed), Lateness: result.Summarize(c.lag, 0)}
 }
 
-func (c *counts) reset() {
+func (c *requestStats) reset() {
 	c.offered, c.ok, c.failed = 0, 0, 0
 	clear(c.overLimit)
 	c.response.Reset()
@@ -113,12 +113,12 @@ type recorder struct {
 	clock pace.Clock
 	ended atomic.Bool // the run has ended, so workers drop queued requests
 
-	mu       sync.Mutex // guards all below
-	current  [3]counts
-	firstErr error
+	mu            sync.Mutex // guards all below
+	currentSecond [3]requestStats
+	firstErr      error
 
 	// Only the goroutine that calls recordSeconds uses these fields.
-	slice, total [3]counts
+	slice, total [3]requestStats
 	slices       []Slice
 	seconds      int
 }
@@ -126,7 +126,7 @@ type recorder struct {
 func newRecorder(cfg *Config, clock pace.Clock) *recorder {
 	r := &recorder{cfg: cfg, clock: clock}
 	for k := range requestKinds {
-		r.current[k], r.slice[k], r.total[k] = newCounts(len(cfg.Limits)), newCounts(len(cfg.Limits)), newCounts(len(cfg.Limits))
+		r.currentSecond[k], r.slice[k], r.total[k] = newCounts(len(cfg.Limits)), newCounts(len(cfg.Limits)), newCounts(len(cfg.Limits))
 	}
 	return r
 }
@@ -139,7 +139,7 @@ func (r *recorder) record(kind int, intended, sent, done, late time.Duration, er
 	took := done - intended
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c := &r.current[kind]
+	c := &r.currentSecond[kind]
 	c.offered++
 	for i, l := range r.cfg.Limits {
 		if err != nil || took > l.Over {
@@ -166,7 +166,7 @@ func recordClamped(h *hdr.Histogram, d time.Duration) {
 
 // recordSeconds records each measured second as it ends, except for the last one. It returns at the end of the run.
 func (r *recorder) recordSeconds(ctx context.Context) {
-	spare := [3]counts{}
+	spare := [3]requestStats{}
 	for k := range spare {
 		spare[k] = newCounts(len(r.cfg.Limits))
 	}
@@ -184,7 +184,7 @@ func (r *recorder) recordSeconds(ctx context.Context) {
 			return
 		}
 		r.mu.Lock()
-		r.current, spare = spare, r.current
+		r.currentSecond, spare = spare, r.currentSecond
 		r.mu.Unlock()
 		r.endSecond(end-time.Second, &spare)
 		for k := range spare {
@@ -195,11 +195,11 @@ func (r *recorder) recordSeconds(ctx context.Context) {
 
 // recordLastSecond records the final second. The workers must have exited.
 func (r *recorder) recordLastSecond() {
-	r.endSecond(r.cfg.Warmup+r.cfg.Duration-time.Second, &r.current)
+	r.endSecond(r.cfg.Warmup+r.cfg.Duration-time.Second, &r.currentSecond)
 }
 
 // endSecond passes a completed second to cfg.Second and adds it to the current slice.
-func (r *recorder) endSecond(from time.Duration, got *[3]counts) {
+func (r *recorder) endSecond(from time.Duration, got *[3]requestStats) {
 	s := Second{T: r.seconds, From: r.clock.Wall(from), To: r.clock.Wall(from + time.Second)}
 	for k := range got {
 		c := &got[k]

@@ -22,9 +22,9 @@ const (
 	// type of block request. Further requests wait in a FIFO queue, and the wait counts toward their latency.
 	maxReadsInFlight    = 128
 	maxBlockOpsInFlight = 16
-	// maxQueued is the number of queued requests at which a dispatcher blocks. Blocking does not shift the
+	// maxQueuedRequests is the number of queued requests at which a dispatcher blocks. Blocking does not shift the
 	// intended start times.
-	maxQueued = 4096
+	maxQueuedRequests = 4096
 	// maxLag is how far a stream may fall behind its schedule (ACT's max-lag). Beyond it, the device has
 	// failed to sustain the rate and the run ends.
 	maxLag = 10 * time.Second
@@ -65,7 +65,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		if rate <= 0 {
 			continue
 		}
-		s := &stream{cfg: &cfg, kind: k, clock: clock, rec: r, cancel: cancel, queue: make(chan request, maxQueued)}
+		s := &stream{cfg: &cfg, kind: k, clock: clock, rec: r, cancel: cancel, queue: make(chan request, maxQueuedRequests)}
 		alarm, err := timer.New()
 		if err != nil {
 			cancel(err)
@@ -96,13 +96,13 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 // stream generates one type of request. Its dispatcher queues each request at the intended start time, and
 // its workers execute the requests.
 type stream struct {
-	cfg    *Config
-	kind   int
-	clock  pace.Clock
-	rec    *recorder
-	cancel context.CancelCauseFunc
-	queue  chan request
-	busy   atomic.Int64
+	cfg         *Config
+	kind        int
+	clock       pace.Clock
+	rec         *recorder
+	cancel      context.CancelCauseFunc
+	queue       chan request
+	busyWorkers atomic.Int64
 }
 
 // request is one scheduled I/O. lag is the dispatcher's scheduling lag for it.
@@ -140,7 +140,7 @@ func (s *stream) dispatch(ctx context.Context, alarm *timer.Timer, rate float64)
 		if late > maxLag {
 			s.cancel(errLag)
 		}
-		r := request{intended: next, lag: late, workersBusy: s.busy.Load() >= int64(s.numWorkers())}
+		r := request{intended: next, lag: late, workersBusy: s.busyWorkers.Load() >= int64(s.numWorkers())}
 		select {
 		case s.queue <- r:
 		case <-ctx.Done():
@@ -166,7 +166,7 @@ func (s *stream) work(id uint64) {
 		if s.rec.ended.Load() {
 			continue
 		}
-		s.busy.Add(1)
+		s.busyWorkers.Add(1)
 		off, sent := int64(size)*rng.Int64N(places), s.clock.Now()
 		var err error
 		if s.kind == 1 {
@@ -175,7 +175,7 @@ func (s *stream) work(id uint64) {
 			err = d.ReadAt(buf, off)
 		}
 		done := s.clock.Now()
-		s.busy.Add(-1)
+		s.busyWorkers.Add(-1)
 		// The time from dispatch to start counts as scheduling lag only if a worker was free. Otherwise the
 		// request was waiting for the device.
 		late := r.lag

@@ -61,9 +61,9 @@ type window struct {
 
 // Sampler records the histories of a fixed set of keys. It is safe for concurrent use.
 type Sampler struct {
-	windowInterval time.Duration
-	bloom          [1 << 10]bool // Bloom filter that rules out most unsampled keys without a map lookup
-	histories      map[uint64]*history
+	windowInterval    time.Duration
+	sampledKeysFilter [1 << 10]bool // Bloom filter that rules out most unsampled keys without a map lookup
+	histories         map[uint64]*history
 
 	mu       sync.Mutex // guards all below and the histories
 	totalOps int
@@ -77,14 +77,14 @@ func New(keys []uint64, every time.Duration) *Sampler {
 	s := &Sampler{windowInterval: every, histories: map[uint64]*history{}}
 	for _, k := range keys {
 		s.histories[k] = &history{}
-		s.bloom[k%uint64(len(s.bloom))] = true
+		s.sampledKeysFilter[k%uint64(len(s.sampledKeysFilter))] = true
 	}
 	return s
 }
 
 // Sampled reports whether the key is recorded. A nil Sampler records none.
 func (s *Sampler) Sampled(key uint64) bool {
-	if s == nil || !s.bloom[key%uint64(len(s.bloom))] {
+	if s == nil || !s.sampledKeysFilter[key%uint64(len(s.sampledKeysFilter))] {
 		return false
 	}
 	_, ok := s.histories[key]

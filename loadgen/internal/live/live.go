@@ -23,11 +23,11 @@ import (
 )
 
 const (
-	// maxHistory is the number of seconds that the sparklines keep, enough for the widest terminals.
-	maxHistory   = 300
-	maxEvents    = 5
-	minWidth     = 40
-	defaultWidth = 80
+	// maxHistorySeconds is the number of seconds that the sparklines keep, enough for the widest terminals.
+	maxHistorySeconds = 300
+	maxEvents         = 5
+	minWidth          = 40
+	defaultWidth      = 80
 )
 
 // Step is the progress of a phase of known size, such as loading or reading back.
@@ -108,9 +108,9 @@ func (m Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	return m, nil
 }
 
-// appendHistory returns a copy of list with v appended, limited to the last maxHistory values.
+// appendHistory returns a copy of list with v appended, limited to the last maxHistorySeconds values.
 func appendHistory(list []float64, v float64) []float64 {
-	from := max(0, len(list)-maxHistory+1)
+	from := max(0, len(list)-maxHistorySeconds+1)
 	return append(append(make([]float64, 0, len(list)-from+1), list[from:]...), v)
 }
 

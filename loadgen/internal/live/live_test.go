@@ -66,12 +66,12 @@ func TestPhasesReplaceEachOther(t *testing.T) {
 
 func TestNothingGrowsWithoutBound(t *testing.T) {
 	var m tea.Model = Model{}
-	for range 2 * maxHistory {
+	for range 2 * maxHistorySeconds {
 		m, _ = m.Update(Second{OK: 5})
 		m, _ = m.Update(Event(strings.Repeat("long ", 100)))
 	}
 	p := m.(Model)
-	if len(p.rates) != maxHistory || len(p.events) != maxEvents {
+	if len(p.rates) != maxHistorySeconds || len(p.events) != maxEvents {
 		t.Errorf("%d seconds and %d events kept", len(p.rates), len(p.events))
 	}
 	for _, line := range strings.Split(after(tea.WindowSizeMsg{Width: 70}, Event(strings.Repeat("long ", 100))), "\n") {

@@ -20,7 +20,7 @@ type alignment struct {
 	offset, uncertainty time.Duration // the offset between the first and the last shard, and its error bound
 	unknownShards       []int         // the shards whose clock was not compared with the common reference
 	allUnknown          bool          // all shards are in unknownShards
-	reference           string        // the name of the reference clock
+	referenceClock      string        // the name of the reference clock
 }
 
 // measureAlignment compares the shards' start times, corrected by their clock offsets. It uses only offsets
@@ -45,8 +45,8 @@ func measureAlignment(runs []*result.Run) alignment {
 			wide[1] = max(wide[1], e)
 		}
 	}
-	if a.reference = common.ClockReference; a.reference == "" {
-		a.reference = "each kernel's own estimate"
+	if a.referenceClock = common.ClockReference; a.referenceClock == "" {
+		a.referenceClock = "each kernel's own estimate"
 	}
 	if a.allUnknown = math.IsInf(first, 0); !a.allUnknown {
 		a.offset = time.Duration((last - first) * float64(time.Millisecond))
@@ -64,11 +64,11 @@ func (a *alignment) check(allowSkew bool) error {
 	case a.offset-a.uncertainty > maxShardOffset:
 		return fmt.Errorf("the shards' measured phases lie %v apart (by the clock of %s, within %v): their time series cannot be aligned; "+
 			"synchronize the clocks (NTP) and run again, or add --allow-skew: latencies stay correct, but the time axis and peak rates do not",
-			a.offset.Round(time.Millisecond), a.reference, a.uncertainty.Round(time.Millisecond))
+			a.offset.Round(time.Millisecond), a.referenceClock, a.uncertainty.Round(time.Millisecond))
 	case a.uncertainty > maxShardOffset:
 		return fmt.Errorf("the offset between the shards' measured phases is known only within %v (by the clock of %s): compare the clocks with a nearer "+
 			"node or synchronize them, or add --allow-skew: latencies stay correct, but the time axis may not",
-			a.uncertainty.Round(time.Millisecond), a.reference)
+			a.uncertainty.Round(time.Millisecond), a.referenceClock)
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (a *alignment) check(allowSkew bool) error {
 func (a *alignment) verdict() result.Verdict {
 	v := result.Verdict{Rule: result.RuleShard, Level: result.Info,
 		Text: fmt.Sprintf("the shards' measured phases lie %v apart, within %v, by the clock of %s",
-			a.offset.Round(10*time.Microsecond), a.uncertainty.Round(10*time.Microsecond), a.reference)}
+			a.offset.Round(10*time.Microsecond), a.uncertainty.Round(10*time.Microsecond), a.referenceClock)}
 	if a.offset+a.uncertainty > Tolerance {
 		v.Level = result.Warn
 	}

@@ -77,7 +77,7 @@ func (m *merger) completeSeconds() ([]runstats.Second, error) {
 	for sec := range list {
 		sum.Reset()
 		for _, c := range cursors {
-			for c.ok && c.sec <= sec {
+			for c.hasCurrent && c.sec <= sec {
 				sum.Merge(c.current.Hist)
 				if err := c.advance(); err != nil {
 					return nil, err

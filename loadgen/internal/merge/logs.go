@@ -14,15 +14,15 @@ import (
 
 // logCursor walks one shard's interval log.
 type logCursor struct {
-	next     func() (result.Interval, bool, error)
-	originMS int64           // the shard's t_s = 0, in Unix milliseconds
-	sec      int             // the t_s of held
-	current  result.Interval // the interval at the cursor
-	ok       bool            // false at the end of the log
+	next       func() (result.Interval, bool, error)
+	originMS   int64           // the shard's t_s = 0, in Unix milliseconds
+	sec        int             // the t_s of held
+	current    result.Interval // the interval at the cursor
+	hasCurrent bool            // false at the end of the log
 }
 
 func (c *logCursor) advance() (err error) {
-	if c.current, c.ok, err = c.next(); c.ok {
+	if c.current, c.hasCurrent, err = c.next(); c.hasCurrent {
 		c.sec = int(math.Round(float64(c.current.From.UnixMilli()-c.originMS) / 1000))
 	}
 	return err
@@ -63,7 +63,7 @@ func mergeLogs(runs []*result.Run, op string, kind result.Kind, each func(sec in
 	for {
 		sec, any := 0, false
 		for _, c := range list {
-			if c.ok && (!any || c.sec < sec) {
+			if c.hasCurrent && (!any || c.sec < sec) {
 				sec, any = c.sec, true
 			}
 		}
@@ -72,7 +72,7 @@ func mergeLogs(runs []*result.Run, op string, kind result.Kind, each func(sec in
 		}
 		sum.Reset()
 		for _, c := range list {
-			for c.ok && c.sec == sec {
+			for c.hasCurrent && c.sec == sec {
 				sum.Merge(c.current.Hist)
 				if err := c.advance(); err != nil {
 					return err

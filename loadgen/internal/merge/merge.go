@@ -34,13 +34,13 @@ type Spec struct {
 
 // merger is a merge in progress.
 type merger struct {
-	runs           []*result.Run
-	w              *result.Writer
-	summary        result.Summary
-	rows           map[rowKey]*result.SeriesRow
-	histogramsByOp map[string]*runstats.Blocks // by operation; drive.AllOps has all together
-	total          [len(result.Kinds)]*hdr.Histogram
-	infinite       int64 // the operations without a finite response time
+	runs            []*result.Run
+	w               *result.Writer
+	summary         result.Summary
+	rows            map[rowKey]*result.SeriesRow
+	histogramsByOp  map[string]*runstats.Blocks // by operation; drive.AllOps has all together
+	totalHistograms [len(result.Kinds)]*hdr.Histogram
+	infiniteOps     int64 // the operations without a finite response time
 }
 
 type rowKey struct {
@@ -51,8 +51,8 @@ type rowKey struct {
 // openRuns reads the run folders of the shards.
 func openRuns(shards []string) (*merger, error) {
 	m := &merger{rows: map[rowKey]*result.SeriesRow{}, histogramsByOp: map[string]*runstats.Blocks{}}
-	for i := range m.total {
-		m.total[i] = result.NewHistogram()
+	for i := range m.totalHistograms {
+		m.totalHistograms[i] = result.NewHistogram()
 	}
 	for _, dir := range shards {
 		r, err := result.Open(dir)
@@ -241,10 +241,10 @@ func (m *merger) mergeOperation(op string) error {
 		if err != nil {
 			return err
 		}
-		m.total[k].Merge(sums[k])
+		m.totalHistograms[k].Merge(sums[k])
 	}
 	infinite -= sums[0].TotalCount()
-	m.infinite += infinite
+	m.infiniteOps += infinite
 	out.Response = result.Summarize(sums[0], infinite)
 	out.Service = result.Summarize(sums[1], out.Failed+out.InDoubt)
 	out.Lateness = result.Summarize(sums[2], 0)
@@ -308,9 +308,9 @@ func (m *merger) writeSeries() []result.SeriesRow {
 		s.All.InDoubt += op.InDoubt
 		s.All.NotFound += op.NotFound
 	}
-	s.All.Response = result.Summarize(m.total[0], m.infinite)
-	s.All.Service = result.Summarize(m.total[1], s.All.Failed+s.All.InDoubt)
-	s.All.Lateness = result.Summarize(m.total[2], 0)
+	s.All.Response = result.Summarize(m.totalHistograms[0], m.infiniteOps)
+	s.All.Service = result.Summarize(m.totalHistograms[1], s.All.Failed+s.All.InDoubt)
+	s.All.Lateness = result.Summarize(m.totalHistograms[2], 0)
 	s.Generator.Lateness = s.All.Lateness
 	if s.OfferedOpsPerSec > 0 && s.Loop == "open" {
 		s.Generator.CouldOverOffered = new(s.Generator.CouldOpsPerSec / s.OfferedOpsPerSec)

@@ -43,9 +43,9 @@ var (
 	}
 )
 
-// staleAfter is how long the gauges keep their values without a new second. After that no
+// gaugeStaleTimeout is how long the gauges keep their values without a new second. After that no
 // load is being measured, and they are absent.
-const staleAfter = 3 * time.Second
+const gaugeStaleTimeout = 3 * time.Second
 
 // Server serves /metrics. It is safe for concurrent use.
 type Server struct {
@@ -53,12 +53,12 @@ type Server struct {
 	http     *http.Server
 	wg       sync.WaitGroup
 
-	mu         sync.Mutex          // guards all below
-	outcomes   map[[2]string]int64 // by operation and outcome
-	histograms map[seriesKey]*histogram
-	rate       int64
-	inFlight   int
-	updated    time.Time
+	mu            sync.Mutex          // guards all below
+	outcomeCounts map[[2]string]int64 // by operation and outcome
+	histograms    map[seriesKey]*histogram
+	rate          int64
+	inFlight      int
+	updatedAt     time.Time
 }
 
 type seriesKey struct {
@@ -67,8 +67,8 @@ type seriesKey struct {
 }
 
 type histogram struct {
-	counts []uint64 // per bucket; the last bucket has no upper bound
-	sum    float64  // seconds
+	counts     []uint64 // per bucket; the last bucket has no upper bound
+	sumSeconds float64  // seconds
 }
 
 // Listen starts serving at addr, a HOST:PORT. The caller must Close the server.
@@ -77,7 +77,7 @@ func Listen(addr string) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("serve metrics: %w", err)
 	}
-	s := &Server{listener: listener, outcomes: map[[2]string]int64{}, histograms: map[seriesKey]*histogram{}}
+	s := &Server{listener: listener, outcomeCounts: map[[2]string]int64{}, histograms: map[seriesKey]*histogram{}}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collector{s}, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
@@ -106,7 +106,7 @@ func (s *Server) AddLatencies(op string, kind result.Kind, h *hdr.Histogram) {
 			seconds := float64(bar.From+bar.To) / 2e9
 			bucket, _ := slices.BinarySearch(bucketBounds, seconds)
 			into.counts[bucket] += uint64(bar.Count)
-			into.sum += seconds * float64(bar.Count)
+			into.sumSeconds += seconds * float64(bar.Count)
 		}
 	}
 }
@@ -115,12 +115,12 @@ func (s *Server) AddLatencies(op string, kind result.Kind, h *hdr.Histogram) {
 func (s *Server) AddSecond(rows []result.SeriesRow, inFlight int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.rate, s.inFlight, s.updated = 0, inFlight, time.Now()
+	s.rate, s.inFlight, s.updatedAt = 0, inFlight, time.Now()
 	for _, r := range rows {
 		s.rate += r.OK
 		counts := map[string]int64{"ok": r.OK - r.NotFound, "not_found": r.NotFound, "failed": r.Failed, "in_doubt": r.InDoubt}
 		for outcome, n := range counts {
-			s.outcomes[[2]string{r.Op, outcome}] += n
+			s.outcomeCounts[[2]string{r.Op, outcome}] += n
 		}
 		for _, kind := range []result.Kind{result.Response, result.Service} {
 			s.histogramLocked(r.Op, kind).counts[len(bucketBounds)] += uint64(r.Failed + r.InDoubt)
@@ -153,11 +153,11 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 func (s *Server) snapshot() (list []prometheus.Metric) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.updated) < staleAfter {
+	if time.Since(s.updatedAt) < gaugeStaleTimeout {
 		list = append(list, prometheus.MustNewConstMetric(rateDesc, prometheus.GaugeValue, float64(s.rate)),
 			prometheus.MustNewConstMetric(inFlightDesc, prometheus.GaugeValue, float64(s.inFlight)))
 	}
-	for labels, n := range s.outcomes {
+	for labels, n := range s.outcomeCounts {
 		list = append(list, prometheus.MustNewConstMetric(operationsDesc, prometheus.CounterValue, float64(n), labels[:]...))
 	}
 	for key, h := range s.histograms {
@@ -168,7 +168,7 @@ func (s *Server) snapshot() (list []prometheus.Metric) {
 				buckets[bucketBounds[i]] = total
 			}
 		}
-		list = append(list, prometheus.MustNewConstHistogram(latencyDescs[key.kind], total, h.sum, buckets, key.op))
+		list = append(list, prometheus.MustNewConstHistogram(latencyDescs[key.kind], total, h.sumSeconds, buckets, key.op))
 	}
 	return list
 }

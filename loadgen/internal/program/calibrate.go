@@ -72,8 +72,8 @@ func printCalibration(w io.Writer, doc *result.Calibration) error {
 		l := &r.Lateness
 		t.AppendRow(table.Row{
 			r.Waiter, units.Rate(r.RateOpsPerSec), units.Rate(math.Round(r.AchievedOpsPerSec)),
-			percentileCell(l, "p50", l.P50), percentileCell(l, "p90", l.P90), percentileCell(l, "p99", l.P99),
-			percentileCell(l, "p99_9", l.P999), percentileCell(l, "max", l.Max),
+			formatPercentileCell(l, "p50", l.P50), formatPercentileCell(l, "p90", l.P90), formatPercentileCell(l, "p99", l.P99),
+			formatPercentileCell(l, "p99_9", l.P999), formatPercentileCell(l, "max", l.Max),
 			fmt.Sprintf("%.0f %%", r.CPUPct),
 		})
 	}

@@ -120,7 +120,7 @@ func (o *captureOptions) record(ctx context.Context, spec *target.Spec, out, std
 		if at < 0 {
 			return trace.Captured{}, fmt.Errorf("%s stopped being a primary; try again", m.Addr)
 		}
-		sources[i].Name, sources[i].Query = m.Addr, queryOf(queries[at])
+		sources[i].Name, sources[i].Query = m.Addr, consoleQueryFunc(queries[at])
 		if sources[i].Monitor, err = m.Monitor(); err != nil {
 			return trace.Captured{}, fmt.Errorf("%s: %w", m.Addr, err)
 		}
@@ -135,8 +135,8 @@ func closeConsoles(list []*redis.Console) {
 	}
 }
 
-// queryOf adapts a console to trace.Source.Query.
-func queryOf(c *redis.Console) func(...[]string) ([]trace.Reply, error) {
+// consoleQueryFunc adapts a console to trace.Source.Query.
+func consoleQueryFunc(c *redis.Console) func(...[]string) ([]trace.Reply, error) {
 	return func(commands ...[]string) ([]trace.Reply, error) {
 		replies, err := c.Do(commands...)
 		list := make([]trace.Reply, len(replies))

@@ -101,7 +101,7 @@ func (s dataServer) capture(load func(), flags ...string) (file string) {
 	started, done := make(chan struct{}), make(chan int)
 	stderr := &watched{text: "recording", stop: sync.OnceFunc(func() { close(started) })}
 	go func() {
-		done <- program().Main(ctx, append([]string{"headroom-loadgen", "capture", s.url(), "--duration", "1h", "-o", file}, flags...), io.Discard, stderr)
+		done <- newProgram().Main(ctx, append([]string{"headroom-loadgen", "capture", s.url(), "--duration", "1h", "-o", file}, flags...), io.Discard, stderr)
 	}()
 	select {
 	case <-started:

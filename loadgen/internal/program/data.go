@@ -35,8 +35,8 @@ func addOverrideFlags(f *pflag.FlagSet, o *options) {
 	f.BoolVar(&o.IgnoreCapacity, "ignore-capacity", false, "write even if the target would evict other data or stop accepting writes")
 }
 
-// dataFlags adds the flags of load and clean. It returns the function that reads them.
-func dataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload string) error) {
+// addDataFlags adds the flags of load and clean. It returns the function that reads them.
+func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload string) error) {
 	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, device: "dram"}
 	f.StringVar(&r.target, "target", "", "`TARGET`: quic://HOST:PORT,… (Headroom), redis://…, memcached://… or aerospike://HOST:PORT/NAMESPACE")
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
@@ -73,7 +73,7 @@ func dataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload strin
 }
 
 func loadDataCommand(f *pflag.FlagSet) command.Run {
-	o, read := dataFlags(f)
+	o, read := addDataFlags(f)
 	addOverrideFlags(f, o)
 	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationAtLeast(time.Millisecond))
 	return func(ctx context.Context, c *command.Call) error {
@@ -93,7 +93,7 @@ func loadDataCommand(f *pflag.FlagSet) command.Run {
 }
 
 func cleanCommand(f *pflag.FlagSet) command.Run {
-	o, read := dataFlags(f)
+	o, read := addDataFlags(f)
 	return func(ctx context.Context, c *command.Call) error {
 		workload := "ycsb-c" // any workload with the default number of records
 		if len(c.Args) > 0 {

@@ -242,9 +242,9 @@ func printDevice(w io.Writer, d *qualify.Result, o *deviceOptions) error {
 		p := &op.Response
 		t.AppendRow(table.Row{
 			name, op.Count, op.Failed,
-			percentileCell(p, "p50", p.P50), percentileCell(p, "p90", p.P90), percentileCell(p, "p99", p.P99),
-			percentileCell(p, "p99_9", p.P999), percentileCell(p, "max", p.Max),
-			percentileCell(&op.Service, "p99", op.Service.P99), percentileCell(&op.Lateness, "p99", op.Lateness.P99),
+			formatPercentileCell(p, "p50", p.P50), formatPercentileCell(p, "p90", p.P90), formatPercentileCell(p, "p99", p.P99),
+			formatPercentileCell(p, "p99_9", p.P999), formatPercentileCell(p, "max", p.Max),
+			formatPercentileCell(&op.Service, "p99", op.Service.P99), formatPercentileCell(&op.Lateness, "p99", op.Lateness.P99),
 		})
 	}
 	fmt.Fprintln(w, t.Render())
@@ -261,7 +261,7 @@ func printDevice(w io.Writer, d *qualify.Result, o *deviceOptions) error {
 	for i := range d.Slices {
 		s := &d.Slices[i]
 		reads := &s.Kinds[0]
-		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), reads.Count, percentileCell(&reads.P, "p99", reads.P.P99)}
+		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), reads.Count, formatPercentileCell(&reads.P, "p99", reads.P.P99)}
 		for _, v := range s.Over {
 			row = append(row, formatPercent(v))
 		}

@@ -82,14 +82,14 @@ func (o *deviceOptions) readFio() error {
 	if err := o.saveProfile(p); err != nil {
 		return err
 	}
-	figures := fioTable(run)
+	figures := formatFioTable(run)
 	switch {
 	case o.json:
 		return o.printJSON(&fioDocument{
 			Format:  "headroom-fio/1",
 			Source:  file,
 			Version: run.Version,
-			Rows:    fioRows(run),
+			Rows:    newFioRows(run),
 			Notes:   append([]string{}, run.Notes...),
 			Profile: string(p.YAML()),
 		})
@@ -101,8 +101,8 @@ func (o *deviceOptions) readFio() error {
 	return err
 }
 
-// fioTable formats fio's measurements as a table.
-func fioTable(run *fio.Run) string {
+// formatFioTable formats fio's measurements as a table.
+func formatFioTable(run *fio.Run) string {
 	var t display.Table
 	t.AppendHeader(table.Row{"group", "request", "size", "jobs", "depth", "rate", "bandwidth", "p50", "p99", "p99.9", "latency"})
 	for i := range run.Rows {
@@ -131,7 +131,7 @@ func fioTable(run *fio.Run) string {
 	return strings.Join(lines, "\n")
 }
 
-func fioRows(run *fio.Run) []fioRow {
+func newFioRows(run *fio.Run) []fioRow {
 	var out []fioRow
 	for _, r := range run.Rows {
 		row := fioRow{r.Group, r.Op, r.Size, r.Mixed, r.Jobs, r.Depth, r.Rate, r.Bandwidth, r.Latency.Of, []fioQuantile{}}
@@ -176,9 +176,9 @@ func (o *deviceOptions) readACT() error {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	if o.json {
-		err = o.printJSON(actJSON(file, a, limits))
+		err = o.printJSON(newACTDocument(file, a, limits))
 	} else {
-		_, err = fmt.Fprint(o.stdout, actTable(a, limits))
+		_, err = fmt.Fprint(o.stdout, formatACTTable(a, limits))
 	}
 	worst := a.Worst(limits)
 	switch {
@@ -211,7 +211,7 @@ func actAdvice(a *device.ACT) string {
 	return ""
 }
 
-func actTable(a *device.ACT, limits []device.Limit) string {
+func formatACTTable(a *device.ACT, limits []device.Limit) string {
 	var t display.Table
 	header := table.Row{"seconds", "reads"}
 	for _, l := range limits {
@@ -236,7 +236,7 @@ func actTable(a *device.ACT, limits []device.Limit) string {
 	return strings.Join(append([]string{t.Render()}, a.Notes...), "\n") + "\n"
 }
 
-func actJSON(file string, a *device.ACT, limits []device.Limit) *actDocument {
+func newACTDocument(file string, a *device.ACT, limits []device.Limit) *actDocument {
 	d := &actDocument{
 		Format:  "headroom-act/1",
 		Source:  file,

@@ -243,7 +243,7 @@ func failCapture(t *testing.T, address string, primary *server, stop bool, failo
 	started, done := make(chan struct{}), make(chan int, 1)
 	stderr := &watched{text: "recording", stop: sync.OnceFunc(func() { close(started) })}
 	go func() {
-		done <- program().Main(ctx, []string{"headroom-loadgen", "capture", address, "--duration", "1h", "-o", file}, io.Discard, stderr)
+		done <- newProgram().Main(ctx, []string{"headroom-loadgen", "capture", address, "--duration", "1h", "-o", file}, io.Discard, stderr)
 	}()
 	select {
 	case <-started:

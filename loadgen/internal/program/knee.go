@@ -30,7 +30,7 @@ func kneeLoadCommand(k *study.KneeSpec) loadCommand {
 			addKneeFlags(f, k)
 			addReplayFlags(f, r, "start the search at `N` times the speed of the trace")
 		},
-		finish: func(o *options) error { return k.Check(o.Spec) },
+		finishOptions: func(o *options) error { return k.Check(o.Spec) },
 		run: func(ctx context.Context, o *options, c *command.Call) error {
 			doc, err := study.Knee(ctx, o.Spec, k, newProgress(c.Err))
 			switch {
@@ -74,7 +74,7 @@ func printKnee(w io.Writer, dir string, d *result.Knee) error {
 		}
 		t.AppendRow(table.Row{
 			p.Phase, units.Rate(p.RateOpsPerSec), units.Rate(math.Round(p.AchievedOpsPerSec)), fmt.Sprintf("%.0f", p.DurationSec),
-			percentileCell(r, "p50", r.P50), percentileCell(r, "p99", r.P99),
+			formatPercentileCell(r, "p50", r.P50), formatPercentileCell(r, "p99", r.P99),
 			strings.Join(slower, ", "), strings.Join(allowed, ", "), p.Outcome,
 		})
 	}

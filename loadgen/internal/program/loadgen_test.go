@@ -18,7 +18,7 @@ import (
 
 func runProgram(ctx context.Context, args ...string) (code int, stdout, stderr string) {
 	var out, err bytes.Buffer
-	code = program().Main(ctx, append([]string{"headroom-loadgen"}, args...), &out, &err)
+	code = newProgram().Main(ctx, append([]string{"headroom-loadgen"}, args...), &out, &err)
 	return code, out.String(), err.String()
 }
 
@@ -44,7 +44,7 @@ func runUntil(t *testing.T, text string, args ...string) (code int, stdout, stde
 	defer cancel()
 	var out bytes.Buffer
 	err := watched{text: text, stop: cancel}
-	code = program().Main(ctx, append([]string{"headroom-loadgen"}, args...), &out, &err)
+	code = newProgram().Main(ctx, append([]string{"headroom-loadgen"}, args...), &out, &err)
 	return code, out.String(), err.String()
 }
 

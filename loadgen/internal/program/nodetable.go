@@ -14,11 +14,11 @@ import (
 // nodeTable combines the watcher's samples with the client's view of the nodes, for the panel. It is
 // safe for concurrent use. The zero value is an empty table.
 type nodeTable struct {
-	mu         sync.Mutex // guards all below
-	lister     target.NodeLister
-	sampled    map[string]live.Node
-	responses  map[string]int64 // each node's response count at the last call of rows
-	lastRowsAt time.Time        // the time of that call
+	mu                 sync.Mutex // guards all below
+	lister             target.NodeLister
+	latestSamples      map[string]live.Node
+	lastResponseCounts map[string]int64 // each node's response count at the last call of rows
+	lastRowsAt         time.Time        // the time of that call
 }
 
 // followTarget adds the client's view of the nodes to the table, if the target provides one.
@@ -32,10 +32,10 @@ func (n *nodeTable) followTarget(t target.Target) {
 func (n *nodeTable) recordSample(s testbed.Sample) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.sampled == nil {
-		n.sampled = map[string]live.Node{}
+	if n.latestSamples == nil {
+		n.latestSamples = map[string]live.Node{}
 	}
-	n.sampled[s.Node] = live.Node{Name: s.Node, Up: s.Up, View: s.ViewKey, Masters: s.Masters, PartitionsLeft: s.PartitionsLeft,
+	n.latestSamples[s.Node] = live.Node{Name: s.Node, Up: s.Up, View: s.ViewKey, Masters: s.Masters, PartitionsLeft: s.PartitionsLeft,
 		CPUPct: s.CPUPct, RSSBytes: s.RSSBytes, OpsPerSec: -1}
 }
 
@@ -44,7 +44,7 @@ func (n *nodeTable) rows(now time.Time) []live.Node {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := map[string]live.Node{}
-	for name, s := range n.sampled {
+	for name, s := range n.latestSamples {
 		all[name] = s
 	}
 	if n.lister != nil {
@@ -64,12 +64,12 @@ func (n *nodeTable) rows(now time.Time) []live.Node {
 					OpsPerSec:      -1,
 				}
 			}
-			if old, ok := n.responses[s.Name]; ok && now.After(n.lastRowsAt) {
+			if old, ok := n.lastResponseCounts[s.Name]; ok && now.After(n.lastRowsAt) {
 				row.OpsPerSec = float64(s.Answers-old) / now.Sub(n.lastRowsAt).Seconds()
 			}
 			all[s.Name] = row
 		}
-		n.responses, n.lastRowsAt = answers, now
+		n.lastResponseCounts, n.lastRowsAt = answers, now
 	}
 	list := make([]live.Node, 0, len(all))
 	for _, row := range all {

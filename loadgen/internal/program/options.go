@@ -127,14 +127,14 @@ func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 
 // loadCommand is a command that puts a workload on a target.
 type loadCommand struct {
-	addFlags func(*pflag.FlagSet, *options, *rawFlags)
-	finish   func(*options) error // called after all other flags are read; may be nil
-	run      func(context.Context, *options, *command.Call) error
-	// workloadFaults injects the workload's own faults when --fault names none.
-	workloadFaults bool
+	addFlags      func(*pflag.FlagSet, *options, *rawFlags)
+	finishOptions func(*options) error // called after all other flags are read; may be nil
+	run           func(context.Context, *options, *command.Call) error
+	// usesWorkloadFaults injects the workload's own faults when --fault names none.
+	usesWorkloadFaults bool
 }
 
-var runLoadCommand = loadCommand{addFlags: addRunFlags, workloadFaults: true, run: runOnce}
+var runLoadCommand = loadCommand{addFlags: addRunFlags, usesWorkloadFaults: true, run: runOnce}
 
 // runOnce executes the run command.
 func runOnce(ctx context.Context, o *options, c *command.Call) error {
@@ -225,7 +225,7 @@ func (l loadCommand) read(o *options, r *rawFlags, workload string) (err error) 
 		}
 	}
 	addFaults := func() error { return o.AddUserFaults(r.faults) }
-	if len(r.faults) == 0 && (o.Nodes > 0 || r.isRemote() && r.target == "") && l.workloadFaults {
+	if len(r.faults) == 0 && (o.Nodes > 0 || r.isRemote() && r.target == "") && l.usesWorkloadFaults {
 		addFaults = func() error { return o.AddFaults(o.Workload.Faults) }
 	}
 	for _, step := range []func() error{
@@ -246,10 +246,10 @@ func (l loadCommand) read(o *options, r *rawFlags, workload string) (err error) 
 			return err
 		}
 	}
-	if l.finish == nil {
+	if l.finishOptions == nil {
 		return nil
 	}
-	return l.finish(o)
+	return l.finishOptions(o)
 }
 
 func (o *options) parseTarget(r *rawFlags) error {

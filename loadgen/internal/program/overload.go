@@ -23,7 +23,7 @@ func overloadCommand(f *pflag.FlagSet) command.Run {
 			o.Warmup = 3 * time.Second
 			addOverloadFlags(f, v, r)
 		},
-		finish: func(o *options) error { return v.Check(o.Spec) },
+		finishOptions: func(o *options) error { return v.Check(o.Spec) },
 		run: func(ctx context.Context, o *options, c *command.Call) error {
 			doc, err := study.Overload(ctx, o.Spec, v, newProgress(c.Err))
 			switch {
@@ -61,7 +61,8 @@ func addOverloadFlags(f *pflag.FlagSet, v *study.OverloadSpec, r *rawFlags) {
 
 func printOverload(w io.Writer, dir string, doc *result.Overload) error {
 	fmt.Fprintf(w, "\nbefore    %9v  p99 %s\noverload  %9v  p99 %s, at most %d in flight\n", units.Rate(doc.UnderShare*doc.RateOpsPerSec),
-		microsOrInf(doc.BaselineP99US), units.Rate(doc.OverShare*doc.RateOpsPerSec), microsOrInf(doc.OverP99US), doc.InFlightPeak)
+		formatMicrosOrInf(doc.BaselineP99US), units.Rate(doc.OverShare*doc.RateOpsPerSec),
+		formatMicrosOrInf(doc.OverP99US), doc.InFlightPeak)
 	after := "not recovered"
 	if doc.RecoverSec != nil {
 		after = fmt.Sprintf("recovered after %.0f s", *doc.RecoverSec)
@@ -72,7 +73,7 @@ func printOverload(w io.Writer, dir string, doc *result.Overload) error {
 	return err
 }
 
-func microsOrInf(v *float64) string {
+func formatMicrosOrInf(v *float64) string {
 	if v == nil {
 		return "inf"
 	}

@@ -94,8 +94,8 @@ func (s *runPrinter) printOperations() {
 		o := m.Operations[name]
 		row := table.Row{name, o.Count, o.Failed, o.InDoubt}
 		add := func(p *result.Percentiles, name string, v *float64) {
-			row = append(row, percentileCell(p, name, v))
-			marked[markOf(p, name, v)] = true
+			row = append(row, formatPercentileCell(p, name, v))
+			marked[percentileMarkFor(p, name, v)] = true
 		}
 		r := &o.Response
 		add(r, "p50", r.P50)
@@ -184,8 +184,8 @@ var (
 	markInfinite     = percentileMark{"inf", "inf: includes failed operations"}
 )
 
-// markOf returns the mark for the named percentile of p, whose value is v.
-func markOf(p *result.Percentiles, name string, v *float64) percentileMark {
+// percentileMarkFor returns the mark for the named percentile of p, whose value is v.
+func percentileMarkFor(p *result.Percentiles, name string, v *float64) percentileMark {
 	switch {
 	case slices.Contains(p.Unsupported, name):
 		return markFewSamples
@@ -197,9 +197,9 @@ func markOf(p *result.Percentiles, name string, v *float64) percentileMark {
 	return percentileMark{}
 }
 
-// percentileCell formats the named percentile of p, whose value is v, for a table.
-func percentileCell(p *result.Percentiles, name string, v *float64) string {
-	mark := markOf(p, name, v)
+// formatPercentileCell formats the named percentile of p, whose value is v, for a table.
+func formatPercentileCell(p *result.Percentiles, name string, v *float64) string {
+	mark := percentileMarkFor(p, name, v)
 	if mark == markFewSamples || mark == markInfinite {
 		return mark.symbol
 	}
@@ -260,7 +260,7 @@ func (s *runPrinter) siteRow(client, node int, ops []string) table.Row {
 	row := table.Row{fmt.Sprint("site", client), fmt.Sprint("site", node)}
 	for _, p := range s.Sites.Pairs {
 		if p.A == min(client, node) && p.B == max(client, node) {
-			row = append(row, units.Micros(p.LatencyMS*1e3), microsOrFew(p.AddedP50US), microsOrFew(p.AddedP99US))
+			row = append(row, units.Micros(p.LatencyMS*1e3), formatMicrosOrFew(p.AddedP50US), formatMicrosOrFew(p.AddedP99US))
 		}
 	}
 	for _, op := range ops {
@@ -270,13 +270,13 @@ func (s *runPrinter) siteRow(client, node int, ops []string) table.Row {
 				r = x.Response
 			}
 		}
-		row = append(row, microsOrFew(r.P50), microsOrFew(r.P90))
+		row = append(row, formatMicrosOrFew(r.P50), formatMicrosOrFew(r.P90))
 	}
 	return row
 }
 
-// microsOrFew formats microseconds, or "few" for nil, which means too few samples.
-func microsOrFew(us *float64) string {
+// formatMicrosOrFew formats microseconds, or "few" for nil, which means too few samples.
+func formatMicrosOrFew(us *float64) string {
 	if us == nil {
 		return "few"
 	}

@@ -28,12 +28,12 @@ func (s *runPrinter) printResult() {
 	}
 	r := &m.All.Response
 	line("Latency", "p50 %s, p99 %s, max %s over %s",
-		percentileCell(r, "p50", r.P50), percentileCell(r, "p99", r.P99), percentileCell(r, "max", r.Max), s.describePeriod())
+		formatPercentileCell(r, "p50", r.P50), formatPercentileCell(r, "p99", r.P99), formatPercentileCell(r, "max", r.Max), s.describePeriod())
 	line("Errors", "%d failed and %d in doubt, of %d operations", m.All.Failed, m.All.InDoubt, m.All.Count)
 	if hits := m.DescribeHits(); hits != "" {
 		line("Hit ratio", "%s", hits)
 	}
-	line("Lost writes", "%s", lostWrites(m.Audit))
+	line("Lost writes", "%s", describeLostWrites(m.Audit))
 	if m.Outages != nil && len(m.Outages.List) > 0 {
 		line("Outages", "%d, the longest %s", len(m.Outages.List), outage.Duration(outage.Longest(m.Outages.List)))
 	}
@@ -49,7 +49,7 @@ func (s *runPrinter) describePeriod() string {
 	return text
 }
 
-func lostWrites(a result.Audit) string {
+func describeLostWrites(a result.Audit) string {
 	if !a.Enabled || a.Lost == 0 && !a.LossChecked() {
 		return "not measured"
 	}

@@ -56,14 +56,14 @@ func (s *runPrinter) printServers() {
 			}
 			return fmt.Sprintf("%.0f %%", 100*s.Summary.Use[i].Utilisation)
 		}
-		version := server.Product + " " + printable(cmp.Or(server.Version, "(version unknown)"))
+		version := server.Product + " " + replaceControlChars(cmp.Or(server.Version, "(version unknown)"))
 		t.AppendRow(table.Row{server.Addr, version, use("node-cpu"), use("network")})
 	}
 	fmt.Fprintln(s.stdout, t.Render())
 }
 
-// printable replaces control characters, so that a server cannot send escape sequences to the terminal.
-func printable(s string) string {
+// replaceControlChars replaces control characters, so that a server cannot send escape sequences to the terminal.
+func replaceControlChars(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '

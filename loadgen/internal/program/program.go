@@ -17,16 +17,16 @@ import (
 )
 
 // Main runs the process's command line and returns its exit code.
-func Main() int { return program().Main(command.Interrupted(), os.Args, os.Stdout, os.Stderr) }
+func Main() int { return newProgram().Main(command.Interrupted(), os.Args, os.Stdout, os.Stderr) }
 
 const (
-	loadArgs    = "WORKLOAD"
-	replayHelp  = "Give a WORKLOAD, or a trace with --replay FILE."
-	targetUsage = "(--local-nodes N | --hosts FILE | --kubernetes NAMESPACE | --target quic://HOST:PORT,…)"
+	loadArgsUsage = "WORKLOAD"
+	replayHelp    = "Give a WORKLOAD, or a trace with --replay FILE."
+	targetUsage   = "(--local-nodes N | --hosts FILE | --kubernetes NAMESPACE | --target quic://HOST:PORT,…)"
 )
 
-// program returns the table of the load generator's commands.
-func program() *command.Program {
+// newProgram returns the table of the load generator's commands.
+func newProgram() *command.Program {
 	return &command.Program{
 		Name:  "headroom-loadgen",
 		About: "generates load and measures throughput, latency and failover time",
@@ -41,7 +41,7 @@ headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest 
 			{Name: "run", Args: "[WORKLOAD]", Text: replayHelp, Needs: targetUsage, About: "run a load test and write a run folder",
 				Example: "headroom-loadgen run ycsb-b --local-nodes 4 --rate 20k/s --duration 1m --fault 'kill node3 @20s'",
 				Saves:   true, Make: runLoadCommand.register},
-			{Name: "load", Args: loadArgs, Needs: "--target TARGET",
+			{Name: "load", Args: loadArgsUsage, Needs: "--target TARGET",
 				About: "load a workload's records once, for runs with --no-load", Text: loadHelp,
 				Example: "headroom-loadgen load ycsb-b --target redis://10.0.0.1:6379 --set records=10M",
 				Saves:   true, Make: loadDataCommand},
@@ -52,7 +52,7 @@ headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest 
 				Needs:   "--slo p99=2ms " + targetUsage,
 				About:   "find the highest rate that meets an SLO, with or without a fault",
 				Example: "headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4 --during kill", Saves: true, Make: kneeCommand},
-			{Name: "overload", Args: loadArgs, Needs: targetUsage, About: "overload the target temporarily and measure whether it recovers",
+			{Name: "overload", Args: loadArgsUsage, Needs: targetUsage, About: "overload the target temporarily and measure whether it recovers",
 				Example: "headroom-loadgen overload ycsb-b --rate 20k/s --local-nodes 4", Saves: true, Make: overloadCommand},
 			{Name: "matrix", Args: "-- [FLAG…]",
 				About:   "run or search every combination of workload, device, nodes, replication factor and value size",

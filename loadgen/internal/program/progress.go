@@ -22,7 +22,7 @@ import (
 type progress struct {
 	mu            sync.Mutex // guards all below
 	w             io.Writer
-	tty           bool
+	isTerminal    bool
 	lineOpen      bool      // the last line has no newline yet and may be rewritten
 	lastBulkLine  time.Time // when Bulk last printed a line
 	screen        *live.Screen
@@ -30,13 +30,13 @@ type progress struct {
 	printedErrors []string // the errors that have been printed; only Second uses it
 }
 
-func newProgress(w io.Writer) *progress { return &progress{w: w, tty: live.IsTerminal(w)} }
+func newProgress(w io.Writer) *progress { return &progress{w: w, isTerminal: live.IsTerminal(w)} }
 
 // startPanel shows the panel until stop is called, if the output is a terminal.
 func (p *progress) startPanel() *progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.tty && p.screen == nil {
+	if p.isTerminal && p.screen == nil {
 		p.screen = live.Start(p.w)
 	}
 	return p
@@ -83,7 +83,7 @@ func (p *progress) Statusf(format string, args ...any) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.tty {
+	if !p.isTerminal {
 		fmt.Fprintf(p.w, format+"\n", args...)
 		return
 	}
@@ -106,7 +106,7 @@ func (p *progress) Bulk(verb string) func(drive.BulkProgress) {
 			return
 		}
 		p.mu.Lock()
-		quiet := !p.tty && time.Since(p.lastBulkLine) < time.Second && b.Done < b.Total
+		quiet := !p.isTerminal && time.Since(p.lastBulkLine) < time.Second && b.Done < b.Total
 		if !quiet {
 			p.lastBulkLine = time.Now()
 		}

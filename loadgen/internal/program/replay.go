@@ -19,15 +19,15 @@ import (
 	"headroom/workloads/units"
 )
 
-// minSpeed and maxSpeed bound --speed.
-const minSpeed, maxSpeed = 1e-6, 1e6
+// minReplaySpeed and maxReplaySpeed bound --speed.
+const minReplaySpeed, maxReplaySpeed = 1e-6, 1e6
 
 // addReplayFlags adds the flags of a replay. speedUsage describes --speed.
 func addReplayFlags(f *pflag.FlagSet, r *rawFlags, speedUsage string) {
 	f.StringVar(&r.replay, "replay", "", "replay the requests in `FILE` instead of a workload: a capture, Redis MONITOR output, or a Twitter or Meta cache trace (plain, gzip or zstd)")
 	command.Var(f, &r.speed, "speed", "1", speedUsage, command.Between(func(s string) (float64, error) {
 		return units.ParseNumber(strings.TrimSuffix(s, "x"))
-	}, minSpeed, maxSpeed))
+	}, minReplaySpeed, maxReplaySpeed))
 }
 
 // checkSource checks that the command line names either a workload or a trace.

@@ -18,8 +18,8 @@ const (
 	maxSearchRate = minSearchRate * (1 << 12)
 	// searchResolution is the relative distance between the passing and the failing rate at which the search ends.
 	searchResolution = 0.10
-	// maxReductions is how often a rate that fails over the whole duration is lowered by a tenth.
-	maxReductions = 3
+	// maxRateReductions is how often a rate that fails over the whole duration is lowered by a tenth.
+	maxRateReductions = 3
 )
 
 // runFinal makes the final run, at the given rate or at the highest rate that meets the limits.
@@ -31,7 +31,7 @@ func (q *qualification) runFinal(ctx context.Context) (*device.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	for range maxReductions {
+	for range maxRateReductions {
 		report, err := q.runOnce(ctx, rate, q.spec.Duration, true)
 		if err != nil || report.Passed || ctx.Err() != nil {
 			return report, err

@@ -65,14 +65,14 @@ type Search struct {
 	rate    float64 // the rate of the current step
 	bracket Bracket // includes undecided probes
 
-	likelyPassed []float64 // the rates that passed or leaned towards passing
-	passed       []float64 // the rates that were decided to pass
-	lowestFailed float64   // the lowest rate that was decided to fail; 0 means none
+	likelyPassedRates []float64 // the rates that passed or leaned towards passing
+	passedRates       []float64 // the rates that were decided to pass
+	lowestFailedRate  float64   // the lowest rate that was decided to fail; 0 means none
 
 	longestStep time.Duration // Config.Guess until stepTimed is set
 	stepTimed   bool
 
-	steps               int
+	numSteps            int
 	failedConfirmations int
 	hitCeiling          bool // the generator or Config.Max kept the rate from rising
 
@@ -99,8 +99,8 @@ func New(cfg Config) *Search {
 // Next returns the next step, or false if the search has ended. spent is the part of the budget
 // that has been used.
 func (s *Search) Next(spent time.Duration) (Step, bool) {
-	s.steps++
-	if s.steps > maxSteps || s.phase == phaseDone {
+	s.numSteps++
+	if s.numSteps > maxSteps || s.phase == phaseDone {
 		return Step{}, false
 	}
 	left := s.cfg.Budget - spent
@@ -160,16 +160,16 @@ func (s *Search) Done(outcome, lean result.Outcome) {
 	}
 	switch {
 	case outcome == result.Holds:
-		s.passed = append(s.passed, s.rate)
-	case outcome == result.Fails && (s.lowestFailed == 0 || s.rate < s.lowestFailed):
-		s.lowestFailed = s.rate
+		s.passedRates = append(s.passedRates, s.rate)
+	case outcome == result.Fails && (s.lowestFailedRate == 0 || s.rate < s.lowestFailedRate):
+		s.lowestFailedRate = s.rate
 	}
 	held := outcome == result.Holds || outcome == result.Undecided && lean == result.Holds
 	if held {
-		s.likelyPassed = append(s.likelyPassed, s.rate)
+		s.likelyPassedRates = append(s.likelyPassedRates, s.rate)
 		s.bracket.Low = max(s.bracket.Low, s.rate)
 	} else {
-		s.bracket.Low, s.bracket.High = highestBelow(s.likelyPassed, s.rate), s.rate
+		s.bracket.Low, s.bracket.High = highestBelow(s.likelyPassedRates, s.rate), s.rate
 	}
 	if s.phase == result.PhaseConfirm {
 		s.finishConfirmation(held)
@@ -232,12 +232,12 @@ func (s *Search) Answer() float64 {
 	if s.Confirmed {
 		return s.bracket.Low
 	}
-	return highestBelow(s.passed, cmp.Or(s.bracket.High, math.Inf(1)))
+	return highestBelow(s.passedRates, cmp.Or(s.bracket.High, math.Inf(1)))
 }
 
 // Interval returns the answer and the lowest rate that was decided to fail. Each is 0 if there
 // is none.
-func (s *Search) Interval() (low, high float64) { return s.Answer(), s.lowestFailed }
+func (s *Search) Interval() (low, high float64) { return s.Answer(), s.lowestFailedRate }
 
 // Ceiling reports whether the generator or Config.Max, not the target, kept the rate from rising.
 func (s *Search) Ceiling() bool { return s.hitCeiling }

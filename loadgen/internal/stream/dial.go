@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// dialStagger is the delay after which the next address is tried concurrently (RFC 8305, section 5).
-	dialStagger = 250 * time.Millisecond
+	// dialStaggerDelay is the delay after which the next address is tried concurrently (RFC 8305, section 5).
+	dialStaggerDelay = 250 * time.Millisecond
 	// handshakeTimeout limits the TLS handshake. A server without TLS may mistake the ClientHello for an
 	// incomplete request and wait forever.
 	handshakeTimeout = 3 * time.Second
@@ -102,7 +102,7 @@ func dialFirst(ctx context.Context, list []endpoint) (net.Conn, int, error) {
 		}()
 	}
 	start()
-	stagger := time.NewTicker(dialStagger)
+	stagger := time.NewTicker(dialStaggerDelay)
 	defer stagger.Stop()
 	for open > 0 {
 		select {

@@ -16,11 +16,11 @@ import (
 const (
 	// deadlineCheckInterval is the interval between deadline checks. It is a hundredth of the usual deadline.
 	deadlineCheckInterval = 10 * time.Millisecond
-	// minRedial and MaxRedial bound the backoff between connection attempts.
-	minRedial = 10 * time.Millisecond
-	MaxRedial = 200 * time.Millisecond
-	// maxOverdue is how long a reply may be missing after its deadline before the connection is closed.
-	maxOverdue = 2 * time.Second
+	// minRedialDelay and MaxRedial bound the backoff between connection attempts.
+	minRedialDelay = 10 * time.Millisecond
+	MaxRedial      = 200 * time.Millisecond
+	// maxOverdueTime is how long a reply may be missing after its deadline before the connection is closed.
+	maxOverdueTime = 2 * time.Second
 	// maxQueuedBytes limits the unsent requests of one connection.
 	maxQueuedBytes = 64 << 20
 	pipeReadSize   = 64 << 10
@@ -56,11 +56,11 @@ type pipe struct {
 	wake       chan struct{} // capacity 1: wakes up run
 
 	mu                sync.Mutex // guards all below; complete is never called under it
-	ring              []pendingRequest
-	head              int
-	count             int
+	pendingRing       []pendingRequest
+	ringHead          int
+	numPending        int
 	numExpired        int    // the number of requests, starting at head, that have timed out
-	unsent            []byte // queued, not yet handed to the kernel
+	unsentBytes       []byte // queued, not yet handed to the kernel
 	spareBuf          []byte
 	bytesQueued       uint64 // total bytes ever queued, which is the stream offset of the end of unsent
 	bytesSent         uint64 // bytes handed to the kernel or dropped
@@ -73,14 +73,14 @@ type pipe struct {
 
 func newPipe(s *Server, limit int, complete func(*target.Result)) *pipe {
 	p := &pipe{
-		codec:    s.Protocol.NewCodec(),
-		dial:     s.Dial,
-		proxy:    s.Proxy,
-		complete: complete,
-		epoch:    time.Now(),
-		ring:     make([]pendingRequest, limit),
-		done:     make(chan struct{}),
-		wake:     make(chan struct{}, 1),
+		codec:       s.Protocol.NewCodec(),
+		dial:        s.Dial,
+		proxy:       s.Proxy,
+		complete:    complete,
+		epoch:       time.Now(),
+		pendingRing: make([]pendingRequest, limit),
+		done:        make(chan struct{}),
+		wake:        make(chan struct{}, 1),
 	}
 	go p.run()
 	return p
@@ -94,7 +94,8 @@ func (p *pipe) submit(first, op *target.Op) error {
 	switch {
 	case p.closing:
 		return target.ErrClosed
-	case p.count+1 >= len(p.ring) && (first != nil || p.count == len(p.ring)) || len(p.unsent) > maxQueuedBytes:
+	case p.numPending+1 >= len(p.pendingRing) && (first != nil || p.numPending == len(p.pendingRing)) ||
+		len(p.unsentBytes) > maxQueuedBytes:
 		return target.ErrFull
 	}
 	if first != nil {
@@ -105,27 +106,28 @@ func (p *pipe) submit(first, op *target.Op) error {
 }
 
 func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
-	at := len(p.unsent)
-	p.unsent = p.codec.Encode(p.unsent, op)
-	size := len(p.unsent) - at
+	at := len(p.unsentBytes)
+	p.unsentBytes = p.codec.Encode(p.unsentBytes, op)
+	size := len(p.unsentBytes) - at
 	kind := op.Kind
 	if kind == target.BatchWrite && op.TTL > 0 {
 		kind = BatchExpiring
 	} else if RenewsHashTTL(op) {
 		kind = HashExpiring
 	}
-	p.ring[(p.head+p.count)%len(p.ring)] = pendingRequest{token: op.Token, kind: kind, batchLen: len(op.Keys), deadline: now + op.Budget,
+	tail := (p.ringHead + p.numPending) % len(p.pendingRing)
+	p.pendingRing[tail] = pendingRequest{token: op.Token, kind: kind, batchLen: len(op.Keys), deadline: now + op.Budget,
 		streamOffset: p.bytesQueued, size: size}
 	p.bytesQueued += uint64(size)
-	p.count++
+	p.numPending++
 }
 
 // flush writes as much of the buffer as the kernel accepts.
 func (p *pipe) flush() {
 	p.mu.Lock()
-	for !p.writing && p.conn != nil && (len(p.unsent) > 0 || p.conn.hasBacklog) {
-		c, buf := p.conn, p.unsent
-		p.writing, p.unsent = true, p.spareBuf[:0]
+	for !p.writing && p.conn != nil && (len(p.unsentBytes) > 0 || p.conn.hasBacklog) {
+		c, buf := p.conn, p.unsentBytes
+		p.writing, p.unsentBytes = true, p.spareBuf[:0]
 		p.bytesSent += uint64(len(buf)) // from now on in doubt if the connection breaks
 		p.mu.Unlock()
 		n := c.write(buf)
@@ -136,7 +138,7 @@ func (p *pipe) flush() {
 		}
 		if n < len(buf) && p.conn == c { // the socket buffer is full: put the rest back at the front of the queue
 			p.bytesSent -= uint64(len(buf) - n)
-			p.unsent = append(append(make([]byte, 0, len(buf)-n+len(p.unsent)), buf[n:]...), p.unsent...)
+			p.unsentBytes = append(append(make([]byte, 0, len(buf)-n+len(p.unsentBytes)), buf[n:]...), p.unsentBytes...)
 		}
 		break
 	}
@@ -148,13 +150,13 @@ func (p *pipe) run() {
 	defer close(p.done)
 	tick := time.NewTicker(deadlineCheckInterval)
 	defer tick.Stop()
-	pause, next := minRedial, time.Duration(0)
-	for !p.drained() {
+	pause, next := minRedialDelay, time.Duration(0)
+	for !p.isDrained() {
 		p.expireOverdue()
 		if time.Since(p.epoch) >= next {
 			err := p.connectAndServe(tick)
 			if err == nil {
-				pause = minRedial
+				pause = minRedialDelay
 			}
 			p.disconnect(err)
 			next = time.Since(p.epoch) + pause
@@ -200,7 +202,7 @@ func (p *pipe) connectAndServe(tick *time.Ticker) error {
 		case <-tick.C:
 		case <-p.wake:
 		}
-		if p.expireOverdue() || p.drained() {
+		if p.expireOverdue() || p.isDrained() {
 			c.Close()
 			<-ended
 			return nil
@@ -221,16 +223,16 @@ func (p *pipe) disconnect(err error) {
 	p.mu.Unlock()
 	for {
 		p.mu.Lock()
-		if p.count == 0 || p.ring[p.head].streamOffset >= p.bytesSent {
+		if p.numPending == 0 || p.pendingRing[p.ringHead].streamOffset >= p.bytesSent {
 			p.numExpired = 0 // the remaining requests were never written
 			p.mu.Unlock()
 			return
 		}
-		e := p.ring[p.head]
+		e := p.pendingRing[p.ringHead]
 		p.popLocked()
 		// The rest of a partly written request must not start the next connection.
 		if end := e.streamOffset + uint64(e.size); end > p.bytesSent {
-			p.unsent = p.unsent[end-p.bytesSent:]
+			p.unsentBytes = p.unsentBytes[end-p.bytesSent:]
 			p.bytesSent = end
 		}
 		err := p.lastErr
@@ -258,12 +260,12 @@ func (p *pipe) expireOverdue() (giveUp bool) {
 	now := time.Since(p.epoch)
 	for {
 		p.mu.Lock()
-		if p.numExpired == p.count {
+		if p.numExpired == p.numPending {
 			giveUp = p.timedOutLocked(now)
 			p.mu.Unlock()
 			return giveUp
 		}
-		e := &p.ring[(p.head+p.numExpired)%len(p.ring)]
+		e := &p.pendingRing[(p.ringHead+p.numExpired)%len(p.pendingRing)]
 		if e.deadline > now {
 			giveUp = p.timedOutLocked(now)
 			p.mu.Unlock()
@@ -275,7 +277,7 @@ func (p *pipe) expireOverdue() (giveUp bool) {
 			p.numExpired++
 		} else {
 			// The request was never written. Removing it from the buffer guarantees that it is not executed.
-			p.unsent = p.unsent[e.size:]
+			p.unsentBytes = p.unsentBytes[e.size:]
 			p.bytesSent += uint64(e.size)
 			p.popLocked()
 			if p.lastErr != nil {
@@ -288,11 +290,11 @@ func (p *pipe) expireOverdue() (giveUp bool) {
 }
 
 func (p *pipe) timedOutLocked(now time.Duration) bool {
-	return p.conn != nil && p.numExpired > 0 && now-p.ring[p.head].deadline > maxOverdue
+	return p.conn != nil && p.numExpired > 0 && now-p.pendingRing[p.ringHead].deadline > maxOverdueTime
 }
 
-// connected reports whether there is a connection at the moment.
-func (p *pipe) connected() bool {
+// isConnected reports whether there is a connection at the moment.
+func (p *pipe) isConnected() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.conn != nil
@@ -302,15 +304,15 @@ func (p *pipe) connected() bool {
 func (p *pipe) waitsForConnection() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.conn == nil && p.count > 0
+	return p.conn == nil && p.numPending > 0
 }
 
-// stalled reports whether requests have been pending without any reply since the previous call.
-func (p *pipe) stalled() bool {
+// isStalled reports whether requests have been pending without any reply since the previous call.
+func (p *pipe) isStalled() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	stalled := p.noReplySinceCheck && p.count > 0
-	p.noReplySinceCheck = p.count > 0
+	stalled := p.noReplySinceCheck && p.numPending > 0
+	p.noReplySinceCheck = p.numPending > 0
 	return stalled
 }
 
@@ -318,12 +320,13 @@ func (p *pipe) stalled() bool {
 func (p *pipe) failUnsent(err error) {
 	for {
 		p.mu.Lock()
-		if p.conn != nil || p.count == 0 || p.ring[p.head].streamOffset < p.bytesSent { // disconnect completes the written requests
+		// Requests that were already written are completed by disconnect.
+		if p.conn != nil || p.numPending == 0 || p.pendingRing[p.ringHead].streamOffset < p.bytesSent {
 			p.mu.Unlock()
 			return
 		}
-		e := p.ring[p.head]
-		p.unsent = p.unsent[e.size:]
+		e := p.pendingRing[p.ringHead]
+		p.unsentBytes = p.unsentBytes[e.size:]
 		p.bytesSent += uint64(e.size)
 		p.popLocked()
 		p.mu.Unlock()
@@ -332,10 +335,10 @@ func (p *pipe) failUnsent(err error) {
 }
 
 func (p *pipe) popLocked() {
-	if p.head++; p.head == len(p.ring) {
-		p.head = 0
+	if p.ringHead++; p.ringHead == len(p.pendingRing) {
+		p.ringHead = 0
 	}
-	p.count--
+	p.numPending--
 	if p.numExpired > 0 {
 		p.numExpired--
 	}
@@ -366,12 +369,12 @@ func (p *pipe) readReplies(in *bufio.Reader) {
 			return
 		}
 		p.mu.Lock()
-		if p.count == 0 {
+		if p.numPending == 0 {
 			p.mu.Unlock()
 			p.setError(errors.New("a reply without a request"))
 			return
 		}
-		e = p.ring[p.head]
+		e = p.pendingRing[p.ringHead]
 		p.mu.Unlock()
 		r = target.Result{Token: e.token}
 		var err error
@@ -383,14 +386,14 @@ func (p *pipe) readReplies(in *bufio.Reader) {
 		// leads to the new primary. Reconnecting while nothing is in flight leaves nothing in doubt.
 		demoted = demoted || r.Err != nil && errors.Is(r.Err, ErrReadOnly) && time.Since(began) > MaxRedial
 		p.mu.Lock()
-		expired := p.ring[p.head].expired
+		expired := p.pendingRing[p.ringHead].expired
 		p.popLocked()
 		p.noReplySinceCheck = false
-		reconnect := demoted && p.count == 0
+		reconnect := demoted && p.numPending == 0
 		if reconnect {
 			p.conn = nil
 		}
-		empty := p.count == 0 && p.closing
+		empty := p.numPending == 0 && p.closing
 		p.mu.Unlock()
 		if !expired {
 			finishResult(&r, e.kind)
@@ -428,10 +431,10 @@ func (p *pipe) setError(err error) {
 	p.mu.Unlock()
 }
 
-func (p *pipe) drained() bool {
+func (p *pipe) isDrained() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.closing && p.count == p.numExpired
+	return p.closing && p.numPending == p.numExpired
 }
 
 func (p *pipe) wakeUp() {

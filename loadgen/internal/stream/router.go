@@ -142,7 +142,7 @@ func (c *Router) Stalled() (addrs []string) {
 		l.mu.Lock()
 		for addr, server := range l.servers {
 			for _, p := range server.pipes {
-				if p.stalled() {
+				if p.isStalled() {
 					addrs = append(addrs, addr)
 				}
 			}
@@ -168,8 +168,8 @@ type heldRequest struct {
 func (l *routerLane) releaseHeld() (waiting bool) {
 	var failed []target.Result
 	l.mu.Lock()
-	primary, held := l.router.Slots.Load().Node(0), len(l.held)
-	l.held = slices.DeleteFunc(l.held, func(h heldRequest) bool {
+	primary, held := l.router.Slots.Load().Node(0), len(l.heldRequests)
+	l.heldRequests = slices.DeleteFunc(l.heldRequests, func(h heldRequest) bool {
 		alive := !l.closed && time.Now().Before(h.deadline)
 		if alive && h.addr == primary {
 			return false
@@ -180,7 +180,7 @@ func (l *routerLane) releaseHeld() (waiting bool) {
 		}
 		return true
 	})
-	waiting = len(l.held) > 0
+	waiting = len(l.heldRequests) > 0
 	l.mu.Unlock()
 	if held > 0 {
 		l.Flush()

@@ -21,13 +21,13 @@ type routerLane struct {
 	// rerouteMu is held by reroute, so that Close can wait for its completions.
 	rerouteMu sync.Mutex
 
-	mu       sync.Mutex // guards all below; taken before a pipe's own lock, and not held while complete is called
-	servers  map[string]*serverLane
-	requests []*request
-	free     []uint32
-	held     []heldRequest
-	inFlight int // operations in flight; a batch counts as one
-	closed   bool
+	mu           sync.Mutex // guards all below; taken before a pipe's own lock, and not held while complete is called
+	servers      map[string]*serverLane
+	requests     []*request
+	freeTokens   []uint32
+	heldRequests []heldRequest
+	inFlight     int // operations in flight; a batch counts as one
+	closed       bool
 }
 
 // request is an operation in flight, one server's part of a batch, or a redirected record of a batch.
@@ -46,9 +46,9 @@ type request struct {
 
 // newRequestLocked returns a request with a new token.
 func (l *routerLane) newRequestLocked() *request {
-	if n := len(l.free); n > 0 {
-		t := l.requests[l.free[n-1]]
-		l.free = l.free[:n-1]
+	if n := len(l.freeTokens); n > 0 {
+		t := l.requests[l.freeTokens[n-1]]
+		l.freeTokens = l.freeTokens[:n-1]
 		t.op.Token += 1 << 32
 		return t
 	}
@@ -60,7 +60,7 @@ func (l *routerLane) newRequestLocked() *request {
 func (l *routerLane) freeLocked(t *request) {
 	t.op.Token += 1 << 32 // a late reply must not match
 	t.batch = nil
-	l.free = append(l.free, uint32(t.op.Token))
+	l.freeTokens = append(l.freeTokens, uint32(t.op.Token))
 }
 
 // serverLocked returns the connections to a node.
@@ -89,7 +89,7 @@ func (l *routerLane) sendLocked(t *request, addr string, ask bool) error {
 		first = &target.Op{Kind: Asking, Token: ^uint64(0), Budget: t.op.Budget}
 	}
 	d := l.serverLocked(addr)
-	if !d.pipes[0].connected() {
+	if !d.pipes[0].isConnected() {
 		l.router.Refresh("") // another node may have taken over
 	}
 	return d.submitAfter(first, &t.op)
@@ -300,7 +300,7 @@ func (l *routerLane) followRedirectLocked(t *request, r *target.Result, to *Redi
 func (l *routerLane) holdLocked(t *request, r *target.Result) bool {
 	l.router.Refresh("")
 	return l.retryLocked(t, r, func(one *request) error {
-		one.addr, l.held = t.addr, append(l.held, heldRequest{one, r.Err})
+		one.addr, l.heldRequests = t.addr, append(l.heldRequests, heldRequest{one, r.Err})
 		return nil
 	})
 }

@@ -119,7 +119,7 @@ func (s *Server) Settings() map[string]string {
 		"client":            "built in, " + dialect,
 		"connections":       strconv.Itoa(s.Spec.Connections) + " per lane and server, pipelined",
 		"connect_timeout":   OpenTimeout.String(),
-		"reconnect_backoff": fmt.Sprintf("%v to %v", minRedial, MaxRedial),
+		"reconnect_backoff": fmt.Sprintf("%v to %v", minRedialDelay, MaxRedial),
 		"read_retries":      "until the deadline while unsent; none once sent",
 		"write_retries":     "until the deadline while unsent; none once sent",
 		"put":               target.PutReplaces,
@@ -171,7 +171,7 @@ func (s *Server) newLane(inFlight int, complete func(*target.Result)) *serverLan
 // serverLane distributes operations round-robin over its connections.
 type serverLane struct {
 	pipes    []*pipe
-	next     int
+	nextPipe int
 	protocol Protocol
 }
 
@@ -185,9 +185,9 @@ func (l *serverLane) submitAfter(first, op *target.Op) error {
 		return err
 	}
 	for range l.pipes {
-		p := l.pipes[l.next]
-		if l.next++; l.next == len(l.pipes) {
-			l.next = 0
+		p := l.pipes[l.nextPipe]
+		if l.nextPipe++; l.nextPipe == len(l.pipes) {
+			l.nextPipe = 0
 		}
 		if err := p.submit(first, op); err != target.ErrFull {
 			return err

@@ -21,8 +21,8 @@ type socket struct {
 	tryRead, tryWrite func(fd uintptr) bool
 	reading, writing  ioCall
 
-	mu        sync.Mutex // guards encrypted; package tls also writes while it reads
-	encrypted []byte     // the output of package tls that the kernel has not taken
+	mu              sync.Mutex // guards unsentEncrypted; package tls also writes while it reads
+	unsentEncrypted []byte     // the output of package tls that the kernel has not taken
 }
 
 // ioCall is the argument and the result of tryRead or tryWrite.
@@ -80,7 +80,7 @@ func (s *socket) Write(b []byte) (int, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.encrypted = append(s.encrypted, b...)
+	s.unsentEncrypted = append(s.unsentEncrypted, b...)
 	return len(b), nil
 }
 
@@ -137,8 +137,8 @@ func (s *sender) flushEncrypted() bool {
 	sock := s.sock
 	sock.mu.Lock()
 	defer sock.mu.Unlock()
-	rest := sock.encrypted[sock.writeNow(sock.encrypted):]
-	sock.encrypted = append(sock.encrypted[:0], rest...)
+	rest := sock.unsentEncrypted[sock.writeNow(sock.unsentEncrypted):]
+	sock.unsentEncrypted = append(sock.unsentEncrypted[:0], rest...)
 	s.hasBacklog = len(rest) > 0
 	return !s.hasBacklog
 }

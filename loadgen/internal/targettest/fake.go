@@ -39,10 +39,10 @@ const (
 type Fake struct {
 	Judge func(op *target.Op) Fate
 
-	mu       sync.Mutex // guards all below; no callback is made under it
-	current  map[uint64][]byte
-	previous map[uint64][]byte
-	counters map[uint64]int64 // part of the record: a write or delete resets it
+	mu             sync.Mutex // guards all below; no callback is made under it
+	currentValues  map[uint64][]byte
+	previousValues map[uint64][]byte
+	counters       map[uint64]int64 // part of the record: a write or delete resets it
 	// hashes holds the current and the previous value of each field.
 	hashes  map[uint64]map[uint16][2][]byte
 	stalled func() // not nil during a stall; the first call starts its timer
@@ -50,18 +50,18 @@ type Fake struct {
 }
 
 type fakeLane struct {
-	f        *Fake
-	complete func(*target.Result)
-	waiting  []target.Op // guarded by f.mu; values are copies
+	f          *Fake
+	complete   func(*target.Result)
+	stalledOps []target.Op // guarded by f.mu; values are copies
 }
 
 // NewFake returns an empty store.
 func NewFake() *Fake {
 	return &Fake{
-		current:  map[uint64][]byte{},
-		previous: map[uint64][]byte{},
-		counters: map[uint64]int64{},
-		hashes:   map[uint64]map[uint16][2][]byte{},
+		currentValues:  map[uint64][]byte{},
+		previousValues: map[uint64][]byte{},
+		counters:       map[uint64]int64{},
+		hashes:         map[uint64]map[uint16][2][]byte{},
 	}
 }
 
@@ -98,8 +98,8 @@ func (f *Fake) release() {
 	}
 	var all []batch
 	for _, l := range f.lanes {
-		all = append(all, batch{l, l.waiting})
-		l.waiting = nil
+		all = append(all, batch{l, l.stalledOps})
+		l.stalledOps = nil
 	}
 	f.mu.Unlock()
 	for _, b := range all {
@@ -113,7 +113,7 @@ func (f *Fake) release() {
 func (f *Fake) Drop(key uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.current, key)
+	delete(f.currentValues, key)
 	delete(f.hashes, key)
 	delete(f.counters, key)
 }
@@ -124,12 +124,12 @@ func (l *fakeLane) Submit(op *target.Op) error {
 	if l.f.stalled != nil {
 		defer l.f.mu.Unlock()
 		l.f.stalled()
-		if len(l.waiting) == fakeQueueLimit {
+		if len(l.stalledOps) == fakeQueueLimit {
 			return target.ErrFull
 		}
 		var held target.Op
 		held.CopyFrom(op)
-		l.waiting = append(l.waiting, held)
+		l.stalledOps = append(l.stalledOps, held)
 		return nil
 	}
 	l.f.mu.Unlock()
@@ -192,25 +192,25 @@ func (f *Fake) execute(op *target.Op, r *target.Result) {
 	case target.Write:
 		if fate != LoseWrite {
 			delete(f.counters, op.Key)
-			f.previous[op.Key] = f.current[op.Key]
-			f.current[op.Key] = append([]byte{}, op.Value...)
+			f.previousValues[op.Key] = f.currentValues[op.Key]
+			f.currentValues[op.Key] = append([]byte{}, op.Value...)
 		}
 	case target.Operate:
 		if r.Count = f.counters[op.Key] + 1; fate != LoseWrite {
 			f.counters[op.Key] = r.Count
 		}
 	case target.Scan:
-		r.Count = int64(min(op.ScanLen, len(f.current)))
+		r.Count = int64(min(op.ScanLen, len(f.currentValues)))
 	case target.Touch:
-		if f.current[op.Key] == nil && f.hashes[op.Key] == nil && r.Outcome == target.OK {
+		if f.currentValues[op.Key] == nil && f.hashes[op.Key] == nil && r.Outcome == target.OK {
 			r.Outcome = target.NotFound
 		}
 	case target.Delete:
-		if _, ok := f.current[op.Key]; !ok && f.hashes[op.Key] == nil && r.Outcome == target.OK {
+		if _, ok := f.currentValues[op.Key]; !ok && f.hashes[op.Key] == nil && r.Outcome == target.OK {
 			r.Outcome = target.NotFound
 		}
 		if fate != LoseWrite {
-			delete(f.current, op.Key)
+			delete(f.currentValues, op.Key)
 			delete(f.hashes, op.Key)
 			delete(f.counters, op.Key)
 		}
@@ -219,7 +219,7 @@ func (f *Fake) execute(op *target.Op, r *target.Result) {
 
 func (f *Fake) read(key uint64, fate Fate, r *target.Result) {
 	r.Count = f.counters[key]
-	if r.Value = fate.apply(f.current[key], f.previous[key]); r.Value == nil {
+	if r.Value = fate.apply(f.currentValues[key], f.previousValues[key]); r.Value == nil {
 		r.Outcome = target.NotFound
 	}
 }
@@ -272,8 +272,8 @@ func (l *fakeLane) Flush() {}
 // Close implements target.Lane.
 func (l *fakeLane) Close() error {
 	l.f.mu.Lock()
-	ops := l.waiting
-	l.waiting = nil
+	ops := l.stalledOps
+	l.stalledOps = nil
 	l.f.mu.Unlock()
 	for i := range ops {
 		l.complete(&target.Result{Token: ops[i].Token, Outcome: target.InDoubt, Err: ErrInjected})

@@ -25,14 +25,14 @@ func (l *Load) Audit(ctx context.Context) (sum result.LinkedRecords, examples []
 		wg.Go(func() {
 			for key := w; key < Keys && ctx.Err() == nil; key += numWriters {
 				a, b := &l.histories[0][key], &l.histories[1][key]
-				if a.acked+b.acked+a.inDoubt+b.inDoubt == 0 {
+				if a.numAcked+b.numAcked+a.numInDoubt+b.numInDoubt == 0 {
 					continue
 				}
 				answers, err := l.readFromBoth(ctx, key)
 				mu.Lock()
 				sum.Keys++
-				sum.AcknowledgedWrites += a.acked + b.acked
-				sum.InDoubtWrites += a.inDoubt + b.inDoubt
+				sum.AcknowledgedWrites += a.numAcked + b.numAcked
+				sum.InDoubtWrites += a.numInDoubt + b.numInDoubt
 				if err != nil {
 					sum.Unread++
 				} else if text := countFinding(&sum, checkRecord(a, b, answers)); text != "" && len(examples) < maxExamples {
@@ -105,7 +105,7 @@ func (l *Load) Markers(cluster int, from time.Time) (list []Marker) {
 	m := &l.markers[cluster]
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, x := range m.list {
+	for _, x := range m.markers {
 		if !x.At.Before(from) {
 			list = append(list, x)
 		}

@@ -78,6 +78,6 @@ func TestTheAuditCountsEachKindOfRecord(t *testing.T) {
 	expect.Deep(t, "examples", len(examples), 20)
 
 	at := time.Unix(2e9, 0)
-	l.markers[1].list = []Marker{{At: at.Add(-1), Lag: 1}, {At: at, Lag: 2}}
+	l.markers[1].markers = []Marker{{At: at.Add(-1), Lag: 1}, {At: at, Lag: 2}}
 	expect.Deep(t, "markers", l.Markers(1, at), []Marker{{At: at, Lag: 2}})
 }

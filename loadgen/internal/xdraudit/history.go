@@ -15,8 +15,8 @@ type write struct {
 
 // history summarizes the writes of one record at one cluster.
 type history struct {
-	acked         int64   // number of acknowledged writes
-	inDoubt       int64   // number of writes in doubt
+	numAcked      int64   // number of acknowledged writes
+	numInDoubt    int64   // number of writes in doubt
 	lastAcked     write   // the last acknowledged write; its start is zero if there is none
 	inDoubtWrites []write // the writes after lastAcked that may have taken effect
 	overflowed    bool    // doubts exceeded maxInDoubtWrites, so the expected value is unknown
@@ -26,10 +26,10 @@ type history struct {
 func (h *history) recordWrite(w write, err error) {
 	switch {
 	case err == nil:
-		h.acked++
+		h.numAcked++
 		h.lastAcked, h.inDoubtWrites, h.overflowed = w, nil, false
 	case errors.Is(err, ErrInDoubt):
-		h.inDoubt++
+		h.numInDoubt++
 		w.end = w.end.Add(opTimeout) // a node may still apply the write after the client has timed out
 		h.recordInDoubt(w)
 	case errors.Is(err, ErrNothing):

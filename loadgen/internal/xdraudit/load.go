@@ -70,7 +70,7 @@ func New(stores [2]Store, seed uint64) *Load {
 	l := &Load{stores: stores, seed: seed}
 	for i := range l.histories {
 		l.histories[i] = make([]history, Keys)
-		l.markers[i].firstKey = i * markerKeys
+		l.markers[i].firstKey = i * numMarkerKeys
 	}
 	return l
 }

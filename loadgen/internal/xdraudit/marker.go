@@ -10,17 +10,17 @@ import (
 const (
 	// markerInterval is how often a marker is written at each cluster.
 	markerInterval = 100 * time.Millisecond
-	// markerKeys is the number of keys that the markers cycle through. A single key would not do, because XDR
+	// numMarkerKeys is the number of keys that the markers cycle through. A single key would not do, because XDR
 	// does not ship every write of a frequently written key.
-	markerKeys = 1 << 16
+	numMarkerKeys = 1 << 16
 	// maxMarkers limits the markers of a run. It is enough for more than a day.
 	maxMarkers = 1 << 20
 	// markerTimeout is how long to wait for the last markers after the load has stopped.
 	markerTimeout = 30 * time.Second
-	// The polling interval for a marker grows with its age from minMarkerPoll to maxMarkerPoll, so that a broken
+	// The polling interval for a marker grows with its age from minMarkerPollInterval to maxMarkerPollInterval, so that a broken
 	// link does not cause a thousand reads per second.
-	minMarkerPoll = time.Millisecond
-	maxMarkerPoll = 50 * time.Millisecond
+	minMarkerPollInterval = time.Millisecond
+	maxMarkerPollInterval = 50 * time.Millisecond
 )
 
 // Marker is a record that is written at one cluster and polled at the other to measure the replication lag.
@@ -34,7 +34,7 @@ type markerLog struct {
 	firstKey int // the first key; the two directions use disjoint ranges
 
 	mu         sync.Mutex // guards all below
-	list       []Marker   // Lag is negative until the marker has arrived
+	markers    []Marker   // Lag is negative until the marker has arrived
 	writesDone bool       // writeMarkers has returned, so list is complete
 }
 
@@ -56,13 +56,13 @@ func (m *markerLog) writeMarkers(ctx context.Context, here Store) {
 		case <-tick.C:
 		}
 		put, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
-		err := here.Put(put, markerSet, m.firstKey+i%markerKeys, markerValue(i))
+		err := here.Put(put, markerSet, m.firstKey+i%numMarkerKeys, markerValue(i))
 		cancel()
 		if err != nil {
 			continue // retry the same marker
 		}
 		m.mu.Lock()
-		m.list = append(m.list, Marker{At: time.Now(), Lag: -1})
+		m.markers = append(m.markers, Marker{At: time.Now(), Lag: -1})
 		m.mu.Unlock()
 		i++
 	}
@@ -76,10 +76,10 @@ func (m *markerLog) awaitMarkers(ctx, patience context.Context, there Store) {
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(markerTimeout, cancel) })()
 	for i := 0; late.Err() == nil; {
 		m.mu.Lock()
-		known, over := i < len(m.list), m.writesDone
+		known, over := i < len(m.markers), m.writesDone
 		var at time.Time
 		if known {
-			at = m.list[i].At
+			at = m.markers[i].At
 		}
 		m.mu.Unlock()
 		switch {
@@ -87,14 +87,14 @@ func (m *markerLog) awaitMarkers(ctx, patience context.Context, there Store) {
 			return
 		case known && m.hasArrived(late, there, i):
 			m.mu.Lock()
-			m.list[i].Lag = max(0, time.Since(at))
+			m.markers[i].Lag = max(0, time.Since(at))
 			m.mu.Unlock()
 			i++
 			continue
 		}
-		pause := minMarkerPoll
+		pause := minMarkerPollInterval
 		if known {
-			pause = min(maxMarkerPoll, max(minMarkerPoll, time.Since(at)/20))
+			pause = min(maxMarkerPollInterval, max(minMarkerPollInterval, time.Since(at)/20))
 		}
 		select {
 		case <-late.Done():
@@ -107,6 +107,6 @@ func (m *markerLog) awaitMarkers(ctx, patience context.Context, there Store) {
 func (m *markerLog) hasArrived(ctx context.Context, there Store, i int) bool {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	v, err := there.Get(ctx, markerSet, m.firstKey+i%markerKeys)
+	v, err := there.Get(ctx, markerSet, m.firstKey+i%numMarkerKeys)
 	return err == nil && v >= markerValue(i)
 }

@@ -42,8 +42,8 @@ const (
 	// maxWorkers limits the operations that a lane has in flight, each of which needs a goroutine and a
 	// connection. It allows 80,000 operations per second at a latency of 50 ms.
 	maxWorkers = 4096
-	// spareFiles is the number of file descriptors that the connection pool leaves for other uses.
-	spareFiles = 64
+	// spareFileDescriptors is the number of file descriptors that the connection pool leaves for other uses.
+	spareFileDescriptors = 64
 )
 
 // clientAPI is the subset of *as.Client that the driver uses.
@@ -69,7 +69,7 @@ type Target struct {
 	set            target.KeySpace
 	workersPerLane int                                                // maximum workers per lane, sized to fit the connection pool
 	fetchStats     func(context.Context) ([]map[string]string, error) // returns each node's namespace statistics
-	loadBatch      int                                                // see LoadBatch
+	loadBatchSize  int                                                // see LoadBatch
 
 	openConns     func()     // opens a connection to each node; may be nil
 	mu            sync.Mutex // guards all below
@@ -115,7 +115,7 @@ func Dial(ctx context.Context, cfg *target.Spec) (*Target, error) {
 	a := &Target{api: c, client: c, policy: policy, namespace: namespace, set: cfg.KeySpace,
 		workersPerLane: max(1, min(maxWorkers, policy.ConnectionQueueSize/runtime.GOMAXPROCS(0)))}
 	if !slices.ContainsFunc(c.GetNodes(), func(n *as.Node) bool { return !n.SupportsBatchAny() }) {
-		a.loadBatch = 256
+		a.loadBatchSize = 256
 	}
 	a.openConns = func() { _, _ = c.WarmUp(1) } // the first operation reports any error
 	a.fetchStats = func(ctx context.Context) ([]map[string]string, error) { return namespaceStats(ctx, c, namespace) }
@@ -151,11 +151,11 @@ func (a *Target) prepareWorker() {
 }
 
 // LoadBatch implements target.Batcher. Servers before 6.0 do not support batch writes.
-func (a *Target) LoadBatch() int { return a.loadBatch }
+func (a *Target) LoadBatch() int { return a.loadBatchSize }
 
 // Connections implements target.Connector. The client opens connections on demand, so the result is
 // only a useful minimum.
-func (a *Target) Connections(inFlight int) int { return min(inFlight, spareFiles) }
+func (a *Target) Connections(inFlight int) int { return min(inFlight, spareFileDescriptors) }
 
 // Close implements target.Target.
 func (a *Target) Close() error { a.api.Close(); return nil }

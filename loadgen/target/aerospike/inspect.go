@@ -12,8 +12,8 @@ import (
 	"headroom/loadgen/target"
 )
 
-// recordOverhead is an upper bound on the bytes of a stored record, excluding its value and set name.
-const recordOverhead = 48
+// recordOverheadBytes is an upper bound on the bytes of a stored record, excluding its value and set name.
+const recordOverheadBytes = 48
 
 // Servers returns the addresses of the nodes that the client currently knows.
 func (a *Target) Servers() (list []string) {
@@ -85,7 +85,7 @@ func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
 		index := func(d target.Demand) int64 { return int64(share * d.Records * target.IndexEntrySize) }
 		data := func(d target.Demand) int64 {
 			return int64(share * (d.Counters*target.CounterBinSize + d.Bytes(func(value int) int {
-				return (recordOverhead + setLen + value + 15) &^ 15
+				return (recordOverheadBytes + setLen + value + 15) &^ 15
 			})))
 		}
 		add := func(name string, used, total, stopPct, evictPct int64, need func(target.Demand) int64) {

@@ -42,8 +42,8 @@ func clientPolicy(cfg *target.Spec) *as.ClientPolicy {
 	p.Timeout = connectTimeout
 	p.ConnectionQueueSize = maxPoolSize
 	var files unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) == nil && files.Cur < maxPoolSize+spareFiles {
-		p.ConnectionQueueSize = max(spareFiles, int(files.Cur)-spareFiles)
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) == nil && files.Cur < maxPoolSize+spareFileDescriptors {
+		p.ConnectionQueueSize = max(spareFileDescriptors, int(files.Cur)-spareFileDescriptors)
 	}
 	p.MaxErrorRate = 0
 	p.OpeningConnectionThreshold, p.IdleTimeout = maxConcurrentDials, idleTimeout

@@ -30,9 +30,9 @@ const (
 // Filler writes records until the cluster rejects writes, and deletes them again. It is not safe for
 // concurrent use.
 type Filler struct {
-	c     *client.Client
-	next  int64 // number of the next record; those below are written or were refused
-	value []byte
+	c          *client.Client
+	nextRecord int64 // number of the next record; those below are written or were refused
+	value      []byte
 }
 
 // NewFiller connects to the nodes at seeds.
@@ -67,7 +67,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // returns an error if that does not happen.
 func (f *Filler) Fill(ctx context.Context, node string) error {
 	var refused, written atomic.Int64
-	err := f.forEachKey(ctx, f.next, f.next+maxFillRecords, func(k client.Key) (more bool, err error) {
+	err := f.forEachKey(ctx, f.nextRecord, f.nextRecord+maxFillRecords, func(k client.Key) (more bool, err error) {
 		if node != "all" {
 			if ours, err := f.isMaster(node, k); err != nil || !ours {
 				return err == nil, err
@@ -108,7 +108,7 @@ func (f *Filler) isMaster(node string, k client.Key) (bool, error) {
 
 // Empty deletes what Fill wrote.
 func (f *Filler) Empty(ctx context.Context) error {
-	return f.forEachKey(ctx, 0, f.next, func(k client.Key) (bool, error) {
+	return f.forEachKey(ctx, 0, f.nextRecord, func(k client.Key) (bool, error) {
 		for try := 0; try < 3; try++ {
 			err := f.c.Delete(ctx, k)
 			if err == nil || errors.Is(err, client.ErrNotFound) {
@@ -148,7 +148,7 @@ func (f *Filler) forEachKey(ctx context.Context, from, to int64, do func(k clien
 		})
 	}
 	wg.Wait()
-	f.next = max(f.next, min(next.Load(), to))
+	f.nextRecord = max(f.nextRecord, min(next.Load(), to))
 	return first
 }
 

@@ -96,8 +96,8 @@ func (s *ClientSites) dial(i int) (net.PacketConn, error) {
 // maxClients is the most lanes that a driver has. Further clients would stay idle.
 const maxClients = 256
 
-// maxDialing limits the clients that connect at a time, so that a node's handshakes do not time out.
-const maxDialing = 8
+// maxConcurrentDials limits the clients that connect at a time, so that a node's handshakes do not time out.
+const maxConcurrentDials = 8
 
 // Target is a Headroom cluster. It has several clients, each with one connection to each node, so that
 // lanes do not wait for each other. With 64 operations in flight on two cores, that gives 1.2 times
@@ -105,13 +105,13 @@ const maxDialing = 8
 type Target struct {
 	client        *client.Client // the first of clients
 	clients       []*session     // assigned to lanes round-robin
-	lanes         atomic.Uint32  // the number of lanes opened
-	namespace     uint8
+	numLanes      atomic.Uint32  // the number of lanes opened
+	namespaceID   uint8
 	name, set     string
 	transport     transport.Protocol
 	cfg           Config
 	incrementBody []byte        // the request body that increments and reads the counter
-	status        *StatusClient // opened by the first Inspect
+	statusClient  *StatusClient // opened by the first Inspect
 	digests       digestCache
 	sites         *ClientSites // client i is at site i+1
 }
@@ -134,7 +134,7 @@ func Dial(ctx context.Context, cfg Config) (*Target, error) {
 	if err := cfg.ReadFrom.check(h.client.Members()); err != nil {
 		return nil, errors.Join(err, h.Close())
 	}
-	if h.namespace, err = h.client.NamespaceIndex(cfg.Namespace); err != nil {
+	if h.namespaceID, err = h.client.NamespaceIndex(cfg.Namespace); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w; choose one with --namespace: %s", err, namespaceNames(h.client)), h.Close())
 	}
 	return h, nil
@@ -152,9 +152,9 @@ func (h *Target) dialClients(ctx context.Context) error {
 		return errs[0]
 	}
 	var wg sync.WaitGroup
-	for first := 1; first <= maxDialing; first++ {
+	for first := 1; first <= maxConcurrentDials; first++ {
 		wg.Go(func() {
-			for i := first; i < n; i += maxDialing {
+			for i := first; i < n; i += maxConcurrentDials {
 				if all[i], errs[i] = h.dialClient(ctx, i); errs[i] != nil {
 					return
 				}
@@ -219,8 +219,8 @@ func ClientCredentials(dir string) string {
 // Close implements target.Target.
 func (h *Target) Close() error {
 	var errs []error
-	if h.status != nil {
-		errs = append(errs, h.status.Close())
+	if h.statusClient != nil {
+		errs = append(errs, h.statusClient.Close())
 	}
 	for _, c := range h.clients {
 		errs = append(errs, c.Close())

@@ -14,11 +14,11 @@ import (
 
 // The storage layout of a Headroom node; package storage has the details.
 const (
-	bodyOverhead     = 7   // a record's encoding beside its value and set name
-	deviceHeaderSize = 64  // the header of a record on a device
-	bucketSize       = 8   // a record's share of its partition's hash table
-	minTableSize     = 256 // the smallest hash table of a partition
-	memoryStopPct    = 90  // the percentage of memory-limit at which a node stops writes
+	bodyOverheadBytes    = 7   // a record's encoding beside its value and set name
+	deviceHeaderSize     = 64  // the header of a record on a device
+	bucketBytesPerRecord = 8   // a record's share of its partition's hash table
+	minTableSize         = 256 // the smallest hash table of a partition
+	memoryStopPct        = 90  // the percentage of memory-limit at which a node stops writes
 )
 
 // storageStatus is the part of a node's status that describes its storage.
@@ -59,14 +59,14 @@ type namespaceLimits struct {
 
 // Inspect implements target.Inspector. It queries every member of the cluster.
 func (h *Target) Inspect(ctx context.Context) (in target.Inspection, err error) {
-	if h.status == nil {
-		if h.status, err = NewStatusClient(h.cfg); err != nil {
+	if h.statusClient == nil {
+		if h.statusClient, err = NewStatusClient(h.cfg); err != nil {
 			return in, err
 		}
 	}
 	var records, partitions float64
 	for _, m := range h.client.Members() {
-		text, err := h.status.Ask(ctx, m.Addr)
+		text, err := h.statusClient.Ask(ctx, m.Addr)
 		if err != nil {
 			return in, err
 		}
@@ -113,9 +113,9 @@ func (s *storageStatus) inspect(ns *namespaceStatus, setLen int, in *target.Insp
 	inMemory := func(d target.Demand) int64 {
 		have := float64(ns.Records)
 		newTables := min(partitions, have+share*d.Records) - min(partitions, have)
-		need := share*d.Records*(target.IndexEntrySize+bucketSize) + minTableSize*newTables
+		need := share*d.Records*(target.IndexEntrySize+bucketBytesPerRecord) + minTableSize*newTables
 		if limits.DataInMemory {
-			bodies := d.Bytes(func(value int) int { return slotSize(bodyOverhead + setLen + value) })
+			bodies := d.Bytes(func(value int) int { return slotSize(bodyOverheadBytes + setLen + value) })
 			need += share * (d.Counters*target.CounterBinSize + bodies)
 		}
 		return int64(need)
@@ -147,7 +147,7 @@ func (s *storageStatus) inspect(ns *namespaceStatus, setLen int, in *target.Insp
 	})
 	for _, d := range devices {
 		l := target.Limit{Server: s.Node, Used: d.Used, Need: func(d target.Demand) int64 {
-			stored := d.Bytes(func(value int) int { return (deviceHeaderSize + bodyOverhead + setLen + value + 15) &^ 15 })
+			stored := d.Bytes(func(value int) int { return (deviceHeaderSize + bodyOverheadBytes + setLen + value + 15) &^ 15 })
 			return int64(share * (stored + d.Counters*target.CounterBinSize) / float64(len(devices)))
 		}}
 		in.Limits = append(in.Limits, l.At("device "+d.Path, d.Size, limits.StopPct, limits.EvictPct))

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// closeGrace is how long Close waits for operations in flight beyond their deadlines.
-	closeGrace = 5 * time.Second
+	// closeGracePeriod is how long Close waits for operations in flight beyond their deadlines.
+	closeGracePeriod = 5 * time.Second
 	// spareCalls allows for the calls whose operation has completed while their callback is still
 	// running. There is at most one for each node's connection, and one for the client's timer.
 	spareCalls = 256
@@ -42,7 +42,7 @@ func (s *session) afterDone() {
 
 // NewLane implements target.Target.
 func (h *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	s := h.clients[int(h.lanes.Add(1)-1)%len(h.clients)]
+	s := h.clients[int(h.numLanes.Add(1)-1)%len(h.clients)]
 	l := &lane{target: h, client: s, complete: complete, maxInFlight: inFlight + spareCalls}
 	l.workers = target.NewWorkers(min(inFlight, target.MaxWorkers), complete, l.executeMulti)
 	return l, nil
@@ -57,38 +57,38 @@ type lane struct {
 	maxInFlight int
 	workers     *target.Workers // executes scans and batches
 
-	mu      sync.Mutex // guards all below; never held while calling out
-	free    []*call
-	active  int           // calls whose callback has not returned
-	drained chan struct{} // set by Close, closed when active is zero
+	mu          sync.Mutex // guards all below; never held while calling out
+	freeCalls   []*call
+	activeCalls int           // calls whose callback has not returned
+	drained     chan struct{} // set by Close, closed when activeCalls is zero
 }
 
 // call is a client.Call with its own memory for the body and the result.
 type call struct {
 	client.Call
-	result  target.Result
-	lane    *lane
-	kind    target.Kind
-	bins    []record.Bin
-	ops     []record.Op
-	sampled client.Stages // the stages of a sampled operation
+	result        target.Result
+	lane          *lane
+	kind          target.Kind
+	bins          []record.Bin
+	ops           []record.Op
+	sampledStages client.Stages // the stages of a sampled operation
 }
 
 // acquireCall returns an unused call, or nil if the lane is full.
 func (l *lane) acquireCall() *call {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.active == l.maxInFlight {
+	if l.activeCalls == l.maxInFlight {
 		return nil
 	}
-	l.active++
-	if n := len(l.free); n > 0 {
-		c := l.free[n-1]
-		l.free = l.free[:n-1]
+	l.activeCalls++
+	if n := len(l.freeCalls); n > 0 {
+		c := l.freeCalls[n-1]
+		l.freeCalls = l.freeCalls[:n-1]
 		return c
 	}
 	c := &call{lane: l}
-	c.Namespace, c.Queued, c.Done = l.target.namespace, true, c.done
+	c.Namespace, c.Queued, c.Done = l.target.namespaceID, true, c.done
 	return c
 }
 
@@ -96,9 +96,9 @@ func (l *lane) acquireCall() *call {
 func (l *lane) releaseCall(c *call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.free = append(l.free, c)
-	l.active--
-	if l.active == 0 && l.drained != nil {
+	l.freeCalls = append(l.freeCalls, c)
+	l.activeCalls--
+	if l.activeCalls == 0 && l.drained != nil {
 		close(l.drained)
 	}
 }
@@ -145,7 +145,7 @@ func (c *call) setRequest(op *target.Op, digest record.Digest) (err error) {
 	c.Token, c.kind, c.Digest, c.Deadline = op.Token, op.Kind, digest, op.Budget
 	c.TTL, c.Body, c.Stages = wire.TTLDefault, c.Body[:0], nil
 	if op.Sample {
-		c.Stages = &c.sampled
+		c.Stages = &c.sampledStages
 	}
 	switch op.Kind {
 	case target.Read, target.ReadCounter, target.ReadHash:
@@ -290,14 +290,14 @@ func (l *lane) Close() error {
 	l.mu.Lock()
 	drain := make(chan struct{})
 	l.drained = drain
-	if l.active == 0 {
+	if l.activeCalls == 0 {
 		close(drain)
 	}
 	l.mu.Unlock()
 	select {
 	case <-drain:
 		return nil
-	case <-time.After(closeGrace):
+	case <-time.After(closeGracePeriod):
 		return errors.New("target: the client did not complete all operations")
 	}
 }

@@ -75,8 +75,8 @@ func (h *Target) NodeStates() (view string, nodes []target.NodeState) {
 		}
 		nodes = append(nodes, s)
 	}
-	if int(h.namespace) < len(m.Namespaces) {
-		for _, master := range m.Namespaces[h.namespace].Masters {
+	if int(h.namespaceID) < len(m.Namespaces) {
+		for _, master := range m.Namespaces[h.namespaceID].Masters {
 			if master != wire.NoMaster && int(master) < len(nodes) {
 				nodes[master].Masters++
 			}
@@ -103,10 +103,10 @@ func (h *Target) Nodes() int { return len(h.client.Map().Members) }
 // Node implements target.Placer.
 func (h *Target) Node(key uint64) int {
 	m, p := h.client.Map(), h.Partition(key)
-	if p < 0 || int(h.namespace) >= len(m.Namespaces) {
+	if p < 0 || int(h.namespaceID) >= len(m.Namespaces) {
 		return -1
 	}
-	i := m.Namespaces[h.namespace].Masters[p]
+	i := m.Namespaces[h.namespaceID].Masters[p]
 	if i == wire.NoMaster {
 		return -1
 	}

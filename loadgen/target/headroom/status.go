@@ -129,9 +129,9 @@ func (c *statusConn) Frames(_ *transport.Conn, h wire.Header, payload []byte) {
 	}
 }
 
-// clockSamples is the number of round trips of which Clock uses the fastest. With 16, one of them
+// numClockSamples is the number of round trips of which Clock uses the fastest. With 16, one of them
 // usually finds a busy path idle.
-const clockSamples = 16
+const numClockSamples = 16
 
 // ClockOffset is this machine's wall clock minus that of a node. Error bounds its uncertainty, and is
 // half of the fastest round trip.
@@ -144,7 +144,7 @@ type ClockOffset struct {
 // node does not report its clock.
 func (a *StatusClient) Clock(ctx context.Context, addr string) (ClockOffset, error) {
 	best := ClockOffset{Error: time.Hour}
-	for range clockSamples {
+	for range numClockSamples {
 		text, sent, got, err := a.command(ctx, addr, clockCommand)
 		if err != nil {
 			return best, err

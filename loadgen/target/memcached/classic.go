@@ -15,13 +15,13 @@ import (
 // classicCodec speaks the text commands of memcached 1.4 and later. A batch is a series of single
 // commands in one write. Operate sends an add, which creates a missing counter, and an incr.
 type classicCodec struct {
-	login login
-	proxy bool // see stream.Server
+	login   login
+	isProxy bool // see stream.Server
 }
 
 // Hello logs in and checks that the server responds.
 func (c classicCodec) Hello(rw *bufio.ReadWriter) error {
-	if err := c.login.logIn(rw); err != nil || c.proxy {
+	if err := c.login.logIn(rw); err != nil || c.isProxy {
 		return err
 	}
 	line, err := query(rw, "version\r\n")

@@ -86,7 +86,7 @@ func readTextLines(rw *bufio.ReadWriter, command string, each func(string)) erro
 
 func (p *protocol) Evicted(rw *bufio.ReadWriter) (int64, error) {
 	stats, all := readTextStats, map[string]string{}
-	if p.sasl {
+	if p.usesSASL {
 		stats = readBinaryStats
 	}
 	if err := stats(rw, "", func(key, value string) { all[key] = value }); err != nil || all["evictions"] == "" {
@@ -96,8 +96,8 @@ func (p *protocol) Evicted(rw *bufio.ReadWriter) (int64, error) {
 }
 
 const (
-	// itemOverhead is the header of an item, its CAS value and the terminators.
-	itemOverhead = 48 + 8 + 3
+	// itemOverheadBytes is the header of an item, its CAS value and the terminators.
+	itemOverheadBytes = 48 + 8 + 3
 	// pageSize is the unit in which memory is assigned to slab classes.
 	pageSize = 1 << 20
 	// maxSlabClasses is the server's own limit.
@@ -125,7 +125,7 @@ func (*protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in targe
 		// A slab class evicts when it has no free chunk and no page is left.
 		counts := make([]float64, len(chunks))
 		add := func(value int, items float64) {
-			size, class := itemOverhead+keyLen+value, 0
+			size, class := itemOverheadBytes+keyLen+value, 0
 			for class < len(chunks)-1 && chunks[class] < size {
 				class++
 			}

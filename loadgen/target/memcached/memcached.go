@@ -46,27 +46,27 @@ func Dial(ctx context.Context, s *target.Spec) (target.Target, error) {
 
 // protocol implements stream.Protocol for one server.
 type protocol struct {
-	login   login
-	version version // zero for SASL and proxies, which hide it
-	sasl    bool
-	proxy   bool
+	login    login
+	version  version // zero for SASL and proxies, which hide it
+	usesSASL bool
+	isProxy  bool
 }
 
 // NewCodec selects the meta commands from 1.6.10 on, the classic ones before that or behind a
 // proxy, and the binary protocol if the server requires SASL.
 func (p *protocol) NewCodec() stream.Codec {
 	switch {
-	case p.sasl:
+	case p.usesSASL:
 		return &binaryCodec{login: p.login}
 	case p.version.atLeast(minMetaVersion):
 		return metaCodec{p.login}
 	}
-	return classicCodec{login: p.login, proxy: p.proxy}
+	return classicCodec{login: p.login, isProxy: p.isProxy}
 }
 
 func (p *protocol) Describe() (dialect, batch string) {
 	dialect = "memcached text commands"
-	if p.sasl {
+	if p.usesSASL {
 		dialect = "memcached binary protocol"
 	} else if p.version.atLeast(minMetaVersion) {
 		dialect = "memcached meta commands"
@@ -80,7 +80,7 @@ func (p *protocol) Refuse(k target.Kind) error {
 		return errors.New("memcached does not support scans")
 	case k.OnHash():
 		return fmt.Errorf("memcached has %w", target.ErrNoHashes)
-	case k == target.Touch && !p.sasl && !p.proxy && !p.version.atLeast(minTouchVersion):
+	case k == target.Touch && !p.usesSASL && !p.isProxy && !p.version.atLeast(minTouchVersion):
 		return errors.New("touch requires memcached 1.4.8 or later")
 	}
 	return nil
@@ -131,10 +131,10 @@ func (p *protocol) detectDialect(ctx context.Context, s *stream.Server) error {
 		p.version = parseVersion(text)
 		return p.detectProxy(ctx, s)
 	case stream.HungUp(err) && given:
-		p.sasl = true
+		p.usesSASL = true
 		return s.Exchange(ctx, p.NewCodec().Hello)
 	case stream.HungUp(err) && s.Exchange(ctx, p.checkClassicGet) == nil: // a proxy without "version"
-		s.Proxy, p.proxy = true, true
+		s.Proxy, p.isProxy = true, true
 		return nil
 	case stream.HungUp(err):
 		return errors.New("the server closed the connection; it requires SASL (--target-user, --target-password-file) or TLS (--target-tls), or it is not memcached")
@@ -166,7 +166,7 @@ func (p *protocol) detectProxy(ctx context.Context, s *stream.Server) error {
 		return err
 	})
 	if err != nil && s.Exchange(ctx, p.checkClassicGet) == nil && (stream.HungUp(err) || errors.Is(err, errNoMeta)) {
-		s.Proxy, p.proxy, p.version = true, true, version{}
+		s.Proxy, p.isProxy, p.version = true, true, version{}
 		return nil
 	}
 	return err

@@ -52,18 +52,18 @@ func parseSpec(s *target.Spec, _, text string) error {
 }
 
 const (
-	// magic starts every slot that holds a record.
-	magic = 0x43455248
+	// slotMagic starts every slot that holds a record.
+	slotMagic = 0x43455248
 	// headerSize is magic u32, length u32, key u64, before the value.
 	headerSize = 16
-	// lockStripes is the number of locks that serialize the requests for a record. Occasionally two
+	// numLockStripes is the number of locks that serialize the requests for a record. Occasionally two
 	// records in flight share one, and one of them waits.
-	lockStripes = 4096
+	numLockStripes = 4096
 	// queueDepth limits the requests that a lane has at the device. Two lanes reach 128, more than any
 	// drive gains from, and a hard disk still serves 64 within a second.
 	queueDepth = 64
-	// maxScanRead bounds one read of a scan.
-	maxScanRead = 1 << 20
+	// maxScanReadBytes bounds one read of a scan.
+	maxScanReadBytes = 1 << 20
 )
 
 // Target is a file or block device. Each record has a fixed slot, in key order; there is no index, log
@@ -76,7 +76,7 @@ type Target struct {
 
 	reads, writes, readNS, writeNS atomic.Int64
 
-	locks [lockStripes]sync.RWMutex
+	locks [numLockStripes]sync.RWMutex
 	bufs  sync.Pool // holds *[]byte of the size of a slot
 }
 
@@ -228,7 +228,7 @@ func (d *Target) locate(key uint64) (off int64, lock *sync.RWMutex, err error) {
 	if key >= d.numSlots {
 		return 0, nil, fmt.Errorf("target: the device is full: it has space for %d records of %d bytes", d.numSlots, d.slotSize)
 	}
-	return int64(key) * d.slotSize, &d.locks[key%lockStripes], nil
+	return int64(key) * d.slotSize, &d.locks[key%numLockStripes], nil
 }
 
 // read leaves the value in buf.
@@ -247,7 +247,7 @@ func (d *Target) read(key uint64, buf []byte, r *target.Result) {
 	}
 	n := binary.LittleEndian.Uint32(buf[4:])
 	switch {
-	case binary.LittleEndian.Uint32(buf) != magic:
+	case binary.LittleEndian.Uint32(buf) != slotMagic:
 		r.Outcome = target.NotFound
 	case binary.LittleEndian.Uint64(buf[8:]) != key || int64(n) > d.slotSize-headerSize:
 		r.Outcome, r.Value = target.OK, buf[:0] // another record: no value, which no audit accepts
@@ -268,7 +268,7 @@ func (d *Target) write(op *target.Op, buf []byte, r *target.Result) {
 	}
 	clear(buf)
 	if op.Kind == target.Write {
-		binary.LittleEndian.PutUint32(buf, magic)
+		binary.LittleEndian.PutUint32(buf, slotMagic)
 		binary.LittleEndian.PutUint32(buf[4:], uint32(len(op.Value)))
 		binary.LittleEndian.PutUint64(buf[8:], op.Key)
 		copy(buf[headerSize:], op.Value)
@@ -285,7 +285,7 @@ func (d *Target) write(op *target.Op, buf []byte, r *target.Result) {
 func (d *Target) scan(key uint64, n int) (target.Outcome, error) {
 	from := int64(min(key, d.numSlots-1)) * d.slotSize
 	left := min(int64(n)*d.slotSize, int64(d.numSlots)*d.slotSize-from)
-	step := max(d.slotSize, maxScanRead/d.slotSize*d.slotSize)
+	step := max(d.slotSize, maxScanReadBytes/d.slotSize*d.slotSize)
 	buf := disk.Aligned(int(min(left, step)))
 	for ; left > 0; left -= step {
 		part := buf[:min(left, step)]

@@ -73,7 +73,7 @@ func specFor(base *target.Spec, addr, announced string) *target.Spec {
 func (c *cluster) Settings() map[string]string {
 	settings := c.newNode(c.Spec.Addrs[0]).Settings()
 	if c.Spec.Sentinel != "" {
-		settings["failover"] = fmt.Sprintf("polls each Sentinel every %v; a write rejected with READONLY waits for the new primary", sentinelInterval)
+		settings["failover"] = fmt.Sprintf("polls each Sentinel every %v; a write rejected with READONLY waits for the new primary", sentinelPollInterval)
 		return settings
 	}
 	settings["redirects"] = fmt.Sprintf("MOVED and ASK, at most %d", stream.MaxRedirects)

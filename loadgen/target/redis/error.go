@@ -20,8 +20,8 @@ const (
 	classReadOnly replyClass = "READONLY"
 )
 
-// maxErrorText bounds the part of an error reply that is kept.
-const maxErrorText = 300
+// maxErrorTextLen bounds the part of an error reply that is kept.
+const maxErrorTextLen = 300
 
 // errorAdvice says what to do about each class of permanent errors.
 var errorAdvice = map[replyClass]string{
@@ -81,7 +81,7 @@ func parseError(line []byte) error {
 			advice = "the command is disabled, or this is a proxy, an old server, or a Sentinel, which needs ?sentinel=NAME"
 		}
 	}
-	e.text = "redis: " + strings.Map(func(r rune) rune { return max(r, ' ') }, string(line[:min(len(line), maxErrorText)]))
+	e.text = "redis: " + strings.Map(func(r rune) rune { return max(r, ' ') }, string(line[:min(len(line), maxErrorTextLen)]))
 	if advice != "" {
 		e.text, e.permanent = e.text+" ("+advice+")", true
 	}

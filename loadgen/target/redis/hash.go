@@ -11,9 +11,9 @@ import (
 	"headroom/loadgen/target"
 )
 
-// maxHashReply bounds the bytes that are kept from a reply that lists a hash's fields. Separate field writes
+// maxHashReplyBytes bounds the bytes that are kept from a reply that lists a hash's fields. Separate field writes
 // can make a hash larger than any record, but not this large.
-const maxHashReply = 64 << 20
+const maxHashReplyBytes = 64 << 20
 
 // encodeHash appends the request for an operation on a hash. asked reports that ASKING precedes it.
 func (c *codec) encodeHash(b []byte, op *target.Op, asked bool) []byte {
@@ -133,7 +133,7 @@ func appendElement(in *bufio.Reader, buf []byte) (_, value []byte, err error) {
 	if !ok || line[0] != '$' {
 		return buf, nil, fmt.Errorf("redis: got %.40q instead of a string", line)
 	}
-	if size > stream.MaxReply || len(buf)+size > maxHashReply {
+	if size > stream.MaxReply || len(buf)+size > maxHashReplyBytes {
 		_, err = in.Discard(size + 2)
 		return buf, []byte{}, err
 	}

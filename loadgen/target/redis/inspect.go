@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	// entryOverhead is the bytes per key for the object header, the dictionary entry and the hash buckets, while
-	// the table is being resized. A key with a TTL needs expiryOverhead more, in a second table.
-	entryOverhead, expiryOverhead = 16 + 32 + 24, 32 + 24
-	// fieldOverhead is an upper bound on the bytes per hash field, excluding the allocation of its value.
-	fieldOverhead = 80
-	// stringOverhead bounds the header and terminator of a string.
-	stringOverhead = 10
+	// entryOverheadBytes is the bytes per key for the object header, the dictionary entry and the hash buckets, while
+	// the table is being resized. A key with a TTL needs expiryOverheadBytes more, in a second table.
+	entryOverheadBytes, expiryOverheadBytes = 16 + 32 + 24, 32 + 24
+	// fieldOverheadBytes is an upper bound on the bytes per hash field, excluding the allocation of its value.
+	fieldOverheadBytes = 80
+	// stringOverheadBytes bounds the header and terminator of a string.
+	stringOverheadBytes = 10
 	// Connection buffers count as used memory. Inspect reserves a twentieth of the limit for them, within
 	// these bounds, plus space for bufferedValues values in transit.
-	minReserve, maxReserve = 512 << 10, 64 << 20
-	bufferedValues         = 64
+	minReserveBytes, maxReserveBytes = 512 << 10, 64 << 20
+	bufferedValues                   = 64
 )
 
 func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target.Inspection, err error) {
@@ -58,20 +58,20 @@ func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target
 		in.Unknown = "the server reports no memory limit"
 		return in, nil
 	}
-	l.Reserve = min(max(l.Max/20, minReserve), maxReserve, l.Max/8)
+	l.Reserve = min(max(l.Max/20, minReserveBytes), maxReserveBytes, l.Max/8)
 	l.Max -= l.Reserve
 	l.Need = func(d target.Demand) int64 {
-		key := entryOverhead + target.SizeClass(keyLen+len(target.CounterSuffix)+2, 4)
+		key := entryOverheadBytes + target.SizeClass(keyLen+len(target.CounterSuffix)+2, 4)
 		counters := d.Counters * float64(key)
 		if d.Records > 0 {
 			d.Records += bufferedValues / share
 		}
 		if d.Expires {
-			key += expiryOverhead
+			key += expiryOverheadBytes
 		}
 		parts := max(1, d.Fields)
 		return int64(share * (counters + d.Bytes(func(value int) int {
-			return key + d.Fields*fieldOverhead + parts*target.SizeClass(value/parts+stringOverhead, 4)
+			return key + d.Fields*fieldOverheadBytes + parts*target.SizeClass(value/parts+stringOverheadBytes, 4)
 		})))
 	}
 	in.Limits = []target.Limit{l}

@@ -43,9 +43,9 @@ func parseSpec(s *target.Spec, scheme, text string) error {
 	return s.ParseQuery(settings, "connections=N (per lane) or sentinel=NAME", map[string]*string{"sentinel": &s.Sentinel})
 }
 
-// redirectProbes is the number of keys that are read to detect a cluster that denies CLUSTER SLOTS. In a
+// numRedirectProbes is the number of keys that are read to detect a cluster that denies CLUSTER SLOTS. In a
 // cluster of two nodes, the probability that the probed node owns them all is 2^-16.
-const redirectProbes = 16
+const numRedirectProbes = 16
 
 // Dial connects to Redis or Valkey (RESP 2). The addresses may be those of Sentinels, seed
 // nodes of one cluster, or independent servers or proxies, over which the keys are sharded.
@@ -137,7 +137,7 @@ func identifyServer(ctx context.Context, s *stream.Server) (m *stream.SlotMap, e
 
 // detectRedirects reports whether the server sends the client to another node for any of a few keys.
 func detectRedirects(rw *bufio.ReadWriter, names target.KeySpace) bool {
-	for key := range uint64(redirectProbes) {
+	for key := range uint64(numRedirectProbes) {
 		r, err := query(rw, "GET", string(names.AppendName(nil, key, target.Read)))
 		if err != nil || r.err != nil {
 			_, moved := errors.AsType[*stream.Redirect](r.err)

@@ -12,9 +12,9 @@ import (
 // These limit the reply to an administrative command. maxReplyItems is enough for the slot map of 1,000 nodes with
 // replicas.
 const (
-	maxReplyDepth = 16 // the reply to COMMAND INFO has 9 levels
-	maxReplyItems = 100_000
-	maxReplyText  = 16 << 20
+	maxReplyDepth   = 16 // the reply to COMMAND INFO has 9 levels
+	maxReplyItems   = 100_000
+	maxReplyTextLen = 16 << 20
 )
 
 // respReply is the reply to an administrative command. Operations have their own decoder.
@@ -82,7 +82,7 @@ func readReply(in *bufio.Reader, depth int, room *int, keep bool) (r respReply, 
 			_, err = in.Discard(r.size + 2)
 			return r, err
 		}
-		if !ok || n > maxReplyText || line[0] == '*' && n > maxReplyItems {
+		if !ok || n > maxReplyTextLen || line[0] == '*' && n > maxReplyItems {
 			return r, fmt.Errorf("redis: invalid reply length %.40q", rest)
 		}
 		if line[0] == '$' {

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// sentinelInterval is the interval at which each Sentinel is polled. A Sentinel returns the new primary's
+	// sentinelPollInterval is the interval at which each Sentinel is polled. A Sentinel returns the new primary's
 	// address before it publishes +switch-master, so polling detects a failover sooner than a subscription
 	// does.
-	sentinelInterval = 20 * time.Millisecond
+	sentinelPollInterval = 20 * time.Millisecond
 	// maxSentinels bounds the Sentinels that are polled; deployments have three or five.
 	maxSentinels = 16
 )
@@ -145,7 +145,7 @@ func (c *cluster) pollSentinel(addr, known string) string {
 		if err != nil || primary != known && c.switchPrimary(primary) != nil {
 			return known
 		}
-		if known = primary; !c.sleep(sentinelInterval) {
+		if known = primary; !c.sleep(sentinelPollInterval) {
 			return known
 		}
 	}

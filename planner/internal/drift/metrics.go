@@ -28,10 +28,10 @@ const (
 
 // reading holds the metrics of one node at one moment.
 type reading struct {
-	url      string
-	node     string // identifies the node, whatever URL it is reached by
-	at       time.Time
-	families map[string]*dto.MetricFamily
+	url            string
+	nodeID         string // identifies the node, whatever URL it is reached by
+	at             time.Time
+	metricFamilies map[string]*dto.MetricFamily
 }
 
 // readNodes reads the metrics of all nodes twice, an interval apart, and adds them up.
@@ -69,10 +69,10 @@ func readCluster(ctx context.Context, urls []string) ([]*reading, error) {
 		if err != nil {
 			return nil, fmt.Errorf("metrics of %s: %w", u, err)
 		}
-		if other, ok := byNode[r.node]; ok {
+		if other, ok := byNode[r.nodeID]; ok {
 			return nil, exit.Usagef("--metrics: %s and %s reach the same node: list each node once, by its own address and not through a load balancer", other, u)
 		}
-		byNode[r.node], members = u, max(members, r.members())
+		byNode[r.nodeID], members = u, max(members, r.numMembers())
 		list = append(list, r)
 		if r.cluster() != "" && list[0].cluster() != "" && r.cluster() != list[0].cluster() {
 			return nil, exit.Usagef("--metrics: %s and %s are nodes of different clusters", list[0].url, u)
@@ -91,15 +91,15 @@ func readNode(ctx context.Context, from string) (*reading, error) {
 		return nil, err
 	}
 	r, parser := &reading{url: from, at: time.Now()}, expfmt.NewTextParser(model.UTF8Validation)
-	if r.families, err = parser.TextToMetricFamilies(bytes.NewReader(body)); err != nil {
+	if r.metricFamilies, err = parser.TextToMetricFamilies(bytes.NewReader(body)); err != nil {
 		return nil, fmt.Errorf("not in the Prometheus text format: %w", err)
 	}
-	if r.families["headroom_view_members"] == nil {
+	if r.metricFamilies["headroom_view_members"] == nil {
 		return nil, errors.New("not the metrics of a Headroom node: no headroom_view_members")
 	}
-	r.node = r.label("headroom_node_info", "node_id")
-	if r.node == "" {
-		r.node = identifyOldNode(ctx, r)
+	r.nodeID = r.metricLabel("headroom_node_info", "node_id")
+	if r.nodeID == "" {
+		r.nodeID = identifyOldNode(ctx, r)
 	}
 	return r, nil
 }
@@ -114,7 +114,7 @@ func identifyOldNode(ctx context.Context, r *reading) string {
 			return status.Node
 		}
 	}
-	return fmt.Sprint(r.value("process_start_time_seconds", "", ""), r.value("headroom_partitions_mastered", "", ""))
+	return fmt.Sprint(r.metricValue("process_start_time_seconds", "", ""), r.metricValue("headroom_partitions_mastered", "", ""))
 }
 
 func httpGet(ctx context.Context, from string) ([]byte, error) {
@@ -141,42 +141,42 @@ func httpGet(ctx context.Context, from string) ([]byte, error) {
 
 // sumReadings adds up the nodes. Rates are measured between the two readings of each node.
 func sumReadings(first, second []*reading) (analysis.Observed, error) {
-	o := analysis.Observed{Nodes: len(second), Members: second[0].members(), Namespaces: map[string]analysis.Seen{}}
+	o := analysis.Observed{Nodes: len(second), Members: second[0].numMembers(), Namespaces: map[string]analysis.Seen{}}
 	for i, r := range second {
 		before := first[i]
-		if before.node != r.node {
+		if before.nodeID != r.nodeID {
 			return o, exit.Usagef("--metrics: %s reached two different nodes: list each node by its own address and not through a load balancer", r.url)
 		}
-		o.Members, o.DeviceBytes = min(o.Members, r.members()), max(o.DeviceBytes, r.deviceBytes())
-		for _, m := range r.families["headroom_partitions_mastered"].GetMetric() {
+		o.Members, o.DeviceBytes = min(o.Members, r.numMembers()), max(o.DeviceBytes, r.deviceBytes())
+		for _, m := range r.metricFamilies["headroom_partitions_mastered"].GetMetric() {
 			name := labelOf(m, "namespace")
 			rate := func(kind string) float64 {
 				const counter = "headroom_operations_total"
-				return (r.value(counter, name, kind) - before.value(counter, name, kind)) / r.at.Sub(before.at).Seconds()
+				return (r.metricValue(counter, name, kind) - before.metricValue(counter, name, kind)) / r.at.Sub(before.at).Seconds()
 			}
 			if min(rate("read"), rate("write")) < 0 {
 				return o, fmt.Errorf("metrics of %s: the node restarted between the two readings, so its rates are unknown; run drift again", r.url)
 			}
 			s := o.Namespaces[name]
-			s.Records += r.value("headroom_records", name, "live") + r.value("headroom_records", name, "tombstone")
+			s.Records += r.metricValue("headroom_records", name, "live") + r.metricValue("headroom_records", name, "tombstone")
 			s.ReadsPerSec += rate("read")
 			s.WritesPerS += rate("write")
-			s.MaxNodeBytes = max(s.MaxNodeBytes, r.value("headroom_memory_used_bytes", name, ""))
-			s.Unavailable = max(s.Unavailable, r.value("headroom_partitions_unavailable", name, ""))
-			s.Migrating += r.value("headroom_migrate_partitions_left", name, "")
+			s.MaxNodeBytes = max(s.MaxNodeBytes, r.metricValue("headroom_memory_used_bytes", name, ""))
+			s.Unavailable = max(s.Unavailable, r.metricValue("headroom_partitions_unavailable", name, ""))
+			s.Migrating += r.metricValue("headroom_migrate_partitions_left", name, "")
 			o.Namespaces[name] = s
 		}
 	}
 	return o, nil
 }
 
-func (r *reading) members() int    { return int(r.value("headroom_view_members", "", "")) }
-func (r *reading) cluster() string { return r.label("headroom_view_counter", "cluster_id") }
+func (r *reading) numMembers() int { return int(r.metricValue("headroom_view_members", "", "")) }
+func (r *reading) cluster() string { return r.metricLabel("headroom_view_counter", "cluster_id") }
 
 // deviceBytes adds up the live bytes of the node's devices. Memory is also listed as a device, but
 // is counted with its namespace.
 func (r *reading) deviceBytes() (sum float64) {
-	for _, m := range r.families["headroom_device_used_bytes"].GetMetric() {
+	for _, m := range r.metricFamilies["headroom_device_used_bytes"].GetMetric() {
 		if labelOf(m, "class") != "dram" {
 			sum += m.GetGauge().GetValue()
 		}
@@ -184,9 +184,9 @@ func (r *reading) deviceBytes() (sum float64) {
 	return sum
 }
 
-// value returns a metric of a namespace and kind. An empty namespace or kind matches any.
-func (r *reading) value(name, namespace, kind string) float64 {
-	for _, m := range r.families[name].GetMetric() {
+// metricValue returns a metric of a namespace and kind. An empty namespace or kind matches any.
+func (r *reading) metricValue(name, namespace, kind string) float64 {
+	for _, m := range r.metricFamilies[name].GetMetric() {
 		if (namespace == "" || labelOf(m, "namespace") == namespace) && (kind == "" || labelOf(m, "kind") == kind) {
 			return m.GetCounter().GetValue() + m.GetGauge().GetValue() + m.GetUntyped().GetValue()
 		}
@@ -194,9 +194,9 @@ func (r *reading) value(name, namespace, kind string) float64 {
 	return 0
 }
 
-// label returns a label of a metric that has one sample, or "" if there is none.
-func (r *reading) label(metric, name string) string {
-	if list := r.families[metric].GetMetric(); len(list) > 0 {
+// metricLabel returns a label of a metric that has one sample, or "" if there is none.
+func (r *reading) metricLabel(metric, name string) string {
+	if list := r.metricFamilies[metric].GetMetric(); len(list) > 0 {
 		return labelOf(list[0], name)
 	}
 	return ""

@@ -34,7 +34,7 @@ func readingAt(t *testing.T, seconds, members, size, ops int) *reading {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &reading{at: time.Unix(int64(seconds), 0), families: families}
+	return &reading{at: time.Unix(int64(seconds), 0), metricFamilies: families}
 }
 
 func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {

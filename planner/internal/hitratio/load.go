@@ -24,7 +24,7 @@ func Load(ctx context.Context, r *requirements.Requirements, stores ...store.Sto
 	}
 	for _, s := range stores {
 		if s.Traits().Storage.Eviction {
-			if err := load(ctx, r, s); err != nil {
+			if err := loadTrace(ctx, r, s); err != nil {
 				return fmt.Errorf("cache.trace: %w", err)
 			}
 			break
@@ -33,7 +33,7 @@ func Load(ctx context.Context, r *requirements.Requirements, stores ...store.Sto
 	return nil
 }
 
-func load(ctx context.Context, r *requirements.Requirements, s store.Store) error {
+func loadTrace(ctx context.Context, r *requirements.Requirements, s store.Store) error {
 	t, err := trace.Open(ctx, r.Cache.Trace, trace.Options{})
 	if err != nil {
 		return err

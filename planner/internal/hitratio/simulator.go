@@ -58,13 +58,13 @@ type Options struct {
 
 // keyState is the state of one key in a cache of unlimited size.
 type keyState struct {
-	live      bool
-	known     bool          // the trace has written or deleted the key, or it existed at the start
-	bytes     int           // of a string
-	fields    []int32       // the size of each field of a hash by its number; zero if it is absent
-	expiry    time.Duration // since the start of the trace; zero means none
-	slot      int           // in the stack, if the key is live
-	heapIndex int           // in the expiry heap, if the key has an expiry
+	live       bool
+	known      bool          // the trace has written or deleted the key, or it existed at the start
+	bytes      int           // of a string
+	fieldBytes []int32       // the size of each field of a hash by its number; zero if it is absent
+	expiry     time.Duration // since the start of the trace; zero means none
+	stackSlot  int           // in the stack, if the key is live
+	heapIndex  int           // in the expiry heap, if the key has an expiry
 
 	// A read of a key that is not known yet might have hit in a cache of earlySize bytes or more.
 	// earlyReads counts those reads until a write shows that the application caches the key.
@@ -75,15 +75,15 @@ type keyState struct {
 // simulator simulates LRU caches of all sizes at once.
 type simulator struct {
 	Options
-	trace       *trace.Trace
-	sampleShare float64 // the share of the keys that is sampled
-	keys        map[uint32]*keyState
-	stack       lruStack
-	expiring    expiryHeap
-	warmedUp    bool // the warm-up has ended
+	trace        *trace.Trace
+	sampleShare  float64 // the share of the keys that is sampled
+	keys         map[uint32]*keyState
+	stack        lruStack
+	expiringKeys expiryHeap
+	warmedUp     bool // the warm-up has ended
 
-	all, measured             readCount // the reads of the whole trace, and those after the warm-up
-	fromEmpty                 histogram // the hits among all reads; see model.HitPoint
+	allReads, measuredReads   readCount // the reads of the whole trace, and those after the warm-up
+	hitsFromEmpty             histogram // the hits among all reads; see model.HitPoint
 	certainHits, possibleHits histogram // the certain and the possible hits among the measured reads
 }
 
@@ -117,10 +117,10 @@ func Compute(ctx context.Context, t *trace.Trace, opts Options) (*model.HitCurve
 	if err := requests.Err(); err != nil {
 		return nil, err
 	}
-	if s.measured.total == 0 {
+	if s.measuredReads.total == 0 {
 		return nil, errors.New("the second half of the trace has no reads, so it has no hit ratio")
 	}
-	return s.curve(), nil
+	return s.hitRatioCurve(), nil
 }
 
 // isSampled reports whether a key belongs to the sample. Keys are numbered consecutively, so their
@@ -142,16 +142,16 @@ func (c *readCount) add(sampled bool) {
 func (s *simulator) apply(r *trace.Request) error {
 	reads, sampled := r.Op == workloads.Get || r.Op == workloads.GetField, s.isSampled(r.Key)
 	if reads {
-		s.all.add(sampled)
+		s.allReads.add(sampled)
 		if s.warmedUp {
-			s.measured.add(sampled)
+			s.measuredReads.add(sampled)
 		}
 	}
 	if !sampled {
 		return nil
 	}
-	for len(s.expiring) > 0 && s.expiring[0].expiry <= r.At {
-		s.delete(s.expiring[0])
+	for len(s.expiringKeys) > 0 && s.expiringKeys[0].expiry <= r.At {
+		s.delete(s.expiringKeys[0])
 	}
 	k, seen := s.keys[r.Key]
 	if !seen {
@@ -185,7 +185,7 @@ func (s *simulator) preload(k *keyState, r *trace.Request, reads bool) error {
 		return err
 	}
 	// The key was last used before the trace began, so it lies below the whole stack.
-	least := s.cacheSizeAt(s.stack.total)
+	least := s.cacheSizeAt(s.stack.totalBytes)
 	if reads && s.warmedUp {
 		s.possibleHits.add(least, 1)
 		if least < s.SourceLimit {
@@ -200,17 +200,17 @@ func (s *simulator) read(k *keyState) {
 	if !k.live {
 		if !k.known && s.warmedUp {
 			k.earlyReads++
-			k.earlySize = cmp.Or(k.earlySize, s.cacheSizeAt(s.stack.total))
+			k.earlySize = cmp.Or(k.earlySize, s.cacheSizeAt(s.stack.totalBytes))
 		}
 		return
 	}
 	size := s.cacheSizeAt(s.stack.depth(k))
-	s.fromEmpty.add(size, 1)
+	s.hitsFromEmpty.add(size, 1)
 	if s.warmedUp {
 		s.certainHits.add(size, 1)
 		s.possibleHits.add(size, 1)
 	}
-	bytes := s.stack.slots[k.slot].bytes
+	bytes := s.stack.slots[k.stackSlot].bytes
 	s.stack.remove(k)
 	s.stack.push(k, bytes)
 }
@@ -250,33 +250,33 @@ func (s *simulator) delete(k *keyState) {
 		s.stack.remove(k)
 	}
 	s.setExpiry(k, &trace.Request{})
-	k.live, k.bytes, k.fields = false, 0, nil
+	k.live, k.bytes, k.fieldBytes = false, 0, nil
 }
 
 // setExpiry gives k the TTL of r.
 func (s *simulator) setExpiry(k *keyState, r *trace.Request) {
 	if k.expiry > 0 {
-		heap.Remove(&s.expiring, k.heapIndex)
+		heap.Remove(&s.expiringKeys, k.heapIndex)
 	}
 	k.expiry = 0
 	if r.TTL > 0 {
 		k.expiry = r.At + r.TTL
-		heap.Push(&s.expiring, k)
+		heap.Push(&s.expiringKeys, k)
 	}
 }
 
 // setValue applies a put, update or increment to the value of k.
 func (k *keyState) setValue(r *trace.Request) {
 	if r.Shape != trace.Hash {
-		k.bytes, k.fields = cmp.Or(int(r.Size), k.bytes, counterBytes), nil
+		k.bytes, k.fieldBytes = cmp.Or(int(r.Size), k.bytes, counterBytes), nil
 		return
 	}
 	k.bytes = 0
 	for _, f := range r.Fields {
-		if missing := int(f.Number) + 1 - len(k.fields); missing > 0 {
-			k.fields = append(k.fields, make([]int32, missing)...)
+		if missing := int(f.Number) + 1 - len(k.fieldBytes); missing > 0 {
+			k.fieldBytes = append(k.fieldBytes, make([]int32, missing)...)
 		}
-		if size := &k.fields[f.Number]; r.Remove {
+		if size := &k.fieldBytes[f.Number]; r.Remove {
 			*size = 0
 		} else {
 			*size = cmp.Or(int32(f.Size), *size, counterBytes)
@@ -286,7 +286,7 @@ func (k *keyState) setValue(r *trace.Request) {
 
 func (k *keyState) value() Value {
 	v := Value{Bytes: k.bytes, Expires: k.expiry > 0}
-	for _, size := range k.fields {
+	for _, size := range k.fieldBytes {
 		if size > 0 {
 			v.Bytes += int(size)
 			v.Fields++
@@ -295,21 +295,21 @@ func (k *keyState) value() Value {
 	return v
 }
 
-// curve sums up the histograms. Whether the few hottest keys fall into a sample decides its number
+// hitRatioCurve sums up the histograms. Whether the few hottest keys fall into a sample decides its number
 // of hits, but hardly its number of misses. Therefore the misses are scaled up, not the hits.
-func (s *simulator) curve() *model.HitCurve {
+func (s *simulator) hitRatioCurve() *model.HitCurve {
 	ratio := func(h histogram, bucket int, reads readCount) float64 {
 		misses := float64(reads.sampled-h.hitsUpTo(bucket)) / s.sampleShare
 		return math.Round(1e5*max(0, 1-misses/float64(reads.total))) / 1e5
 	}
-	c := &model.HitCurve{Reads: s.measured.total, SampledShare: s.sampleShare}
-	last := max(len(s.certainHits)-1, len(s.possibleHits)-1, bucketOf(s.cacheSizeAt(s.stack.total)))
+	c := &model.HitCurve{Reads: s.measuredReads.total, SampledShare: s.sampleShare}
+	last := max(len(s.certainHits)-1, len(s.possibleHits)-1, bucketOf(s.cacheSizeAt(s.stack.totalBytes)))
 	for i := bucketOf(s.EmptyBytes); i <= last; i++ {
 		p := model.HitPoint{Bytes: bucketLimit(i)}
 		if p.Bytes > s.EmptyBytes {
-			p.Low = ratio(s.certainHits, i, s.measured)
-			p.High = ratio(s.possibleHits, i, s.measured)
-			p.FromEmpty = ratio(s.fromEmpty, i, s.all)
+			p.Low = ratio(s.certainHits, i, s.measuredReads)
+			p.High = ratio(s.possibleHits, i, s.measuredReads)
+			p.FromEmpty = ratio(s.hitsFromEmpty, i, s.allReads)
 		}
 		c.Points = append(c.Points, p)
 	}

@@ -12,7 +12,7 @@ type lruStack struct {
 	slots      []slot  // from the bottom to the top
 	prefixSums []int64 // a Fenwick tree of the slots' bytes, indexed from 1; its length bounds slots
 	gaps       gapHeap
-	total      int64 // bytes of all slots
+	totalBytes int64 // bytes of all slots
 }
 
 // slot holds a key, or a gap if key is nil.
@@ -23,8 +23,8 @@ type slot struct {
 
 // depth returns the bytes from the top of the stack down to and including k.
 func (s *lruStack) depth(k *keyState) int64 {
-	depth := s.total
-	for i := k.slot; i > 0; i &= i - 1 {
+	depth := s.totalBytes
+	for i := k.stackSlot; i > 0; i &= i - 1 {
 		depth -= s.prefixSums[i]
 	}
 	return depth
@@ -32,8 +32,8 @@ func (s *lruStack) depth(k *keyState) int64 {
 
 // remove replaces k by a gap.
 func (s *lruStack) remove(k *keyState) {
-	s.slots[k.slot].key = nil
-	heap.Push(&s.gaps, k.slot)
+	s.slots[k.stackSlot].key = nil
+	heap.Push(&s.gaps, k.stackSlot)
 }
 
 // push puts k, which must not be in the stack, on top.
@@ -50,20 +50,20 @@ func (s *lruStack) push(k *keyState, bytes int64) {
 	if len(s.slots)+1 >= len(s.prefixSums) {
 		s.compact()
 	}
-	k.slot, s.slots = len(s.slots), append(s.slots, slot{key: k})
-	s.resize(k.slot, bytes)
+	k.stackSlot, s.slots = len(s.slots), append(s.slots, slot{key: k})
+	s.resize(k.stackSlot, bytes)
 }
 
 func (s *lruStack) resize(slot int, change int64) {
 	s.slots[slot].bytes += change
-	s.total += change
+	s.totalBytes += change
 	for i := slot + 1; i < len(s.prefixSums); i += i & -i {
 		s.prefixSums[i] += change
 	}
 }
 
-// compact drops empty gaps and merges adjacent ones, which leaves at most one gap for each key
-// and one more. It then makes space for as many new slots as remain.
+// compact drops empty gaps and merges adjacent ones, so that n keys need at most n+1 gaps. It then
+// rebuilds the Fenwick tree with capacity for twice the remaining slots, plus minSlots.
 func (s *lruStack) compact() {
 	const minSlots = 64
 	kept := s.slots[:0]
@@ -71,7 +71,7 @@ func (s *lruStack) compact() {
 	for _, sl := range s.slots {
 		switch n := len(kept); {
 		case sl.key != nil:
-			sl.key.slot, kept = n, append(kept, sl)
+			sl.key.stackSlot, kept = n, append(kept, sl)
 		case sl.bytes == 0:
 		case n > 0 && kept[n-1].key == nil:
 			kept[n-1].bytes += sl.bytes

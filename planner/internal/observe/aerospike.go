@@ -28,7 +28,7 @@ type aerospikeCluster interface {
 type aerospikeNamespace struct {
 	cluster    aerospikeCluster
 	name       string
-	nodes      []serverstats.Table // the statistics of the nodes that responded
+	nodeStats  []serverstats.Table // the statistics of the nodes that responded
 	sets       []serverstats.Table // one for each set on each of those nodes
 	isHeadroom bool                // the servers are Headroom nodes
 }
@@ -54,19 +54,19 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *Config) (*Seen, e
 	if err := a.readStatistics(ctx, seen); err != nil {
 		return nil, err
 	}
-	first := a.nodes[0]
-	seen.Servers = Number{max(sumStatistics(first, "ns_cluster_size"), float64(len(a.nodes))), "nodes of the cluster"}
+	first := a.nodeStats[0]
+	seen.Servers = Number{max(sumStatistics(first, "ns_cluster_size"), float64(len(a.nodeStats))), "nodes of the cluster"}
 	seen.Copies = Number{cmp.Or(sumStatistics(first, "replication-factor"), sumStatistics(first, "effective_replication_factor")), "as configured"}
 	seen.Strong = first["strong-consistency"] == "true"
 	space := Space{Name: a.name, Flash: first["storage-engine"] == "device",
-		Records: Number{a.sum("master_objects") * seen.Servers.Value / float64(len(a.nodes)), "master_objects of all nodes"}}
+		Records: Number{a.sumStatistic("master_objects") * seen.Servers.Value / float64(len(a.nodeStats)), "master_objects of all nodes"}}
 	if space.Records.Value == 0 {
 		return nil, fmt.Errorf("the namespace %q has no records: nothing to plan for", a.name)
 	}
-	if a.sum("migrate_tx_partitions_remaining") > 0 {
+	if a.sumStatistic("migrate_tx_partitions_remaining") > 0 {
 		space.warn("The cluster is rebalancing, so the number of records may be too low.")
 	}
-	if bytes := a.sum("sindex_used_bytes"); bytes > 0 {
+	if bytes := a.sumStatistic("sindex_used_bytes"); bytes > 0 {
 		space.warn("Secondary indexes take %s, which plans do not include.", formatBytes(bytes))
 		seen.addDependency(requirements.Queries)
 	}
@@ -74,7 +74,7 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *Config) (*Seen, e
 	a.sample(ctx, &space)
 	space.note("The servers do not count partial updates separately, so they are planned as whole writes.")
 	seen.Spaces = []Space{space}
-	w := watcher{servers: a.cluster.Servers, read: func(addr string) (snapshot, error) {
+	w := watcher{listServers: a.cluster.Servers, readServer: func(addr string) (snapshot, error) {
 		responses, err := a.info(ctx, addr, "namespace/"+a.name, "statistics")
 		t := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name])
 		return snapshot{aerospikeCounts(a.name, t), aerospikeGauges(t, serverstats.ParseAerospikeInfo(responses["statistics"]))}, err
@@ -82,7 +82,7 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *Config) (*Seen, e
 	if err := w.watch(ctx, cfg.Watch, seen); err != nil {
 		return nil, err
 	}
-	seen.addDependencies(seen.countersInUse(w.rates(), w.totals()))
+	seen.addDependencies(seen.countersInUse(w.meanRates(), w.totals()))
 	processes := w.processes()
 	for i := range processes {
 		if p := &processes[i]; slices.Contains(p.faults, requirements.WritesStopped) {
@@ -101,7 +101,7 @@ var failedWrites = costCounter("failed writes")
 
 // describeSettings records the persistence and eviction of the namespace.
 func (a *aerospikeNamespace) describeSettings(seen *Seen, space *Space) {
-	first := a.nodes[0]
+	first := a.nodeStats[0]
 	space.SyncWrite = space.Flash && first["storage-engine.commit-to-device"] == "true"
 	if space.Flash || first["storage-engine"] == "pmem" || first["storage-engine.file[0]"]+first["storage-engine.device[0]"] != "" {
 		seen.setDurable(space.SyncWrite)
@@ -111,7 +111,7 @@ func (a *aerospikeNamespace) describeSettings(seen *Seen, space *Space) {
 	if evicts {
 		seen.Settings.Policy = expiryPolicy
 	}
-	if float64(len(a.nodes)) < seen.Servers.Value {
+	if float64(len(a.nodeStats)) < seen.Servers.Value {
 		seen.markUnknown(requirements.UnknownTopology)
 	}
 }
@@ -119,8 +119,8 @@ func (a *aerospikeNamespace) describeSettings(seen *Seen, space *Space) {
 // aerospikeGauges interprets the statistics of a namespace and of its node.
 func aerospikeGauges(t, node serverstats.Table) gauges {
 	stop := cmp.Or(sumStatistics(t, "storage-engine.stop-writes-used-pct")/100, aerostore.StopWritesFill)
-	g := gauges{used: sumStatistics(t, "data_used_bytes"), limit: sumStatistics(t, "data_total_bytes") * stop, keys: sumStatistics(t, "objects"),
-		evicted: sumStatistics(t, "evicted_objects") > 0, cores: sumStatistics(node, "process_cpu_pct") / 100}
+	g := gauges{usedBytes: sumStatistics(t, "data_used_bytes"), limitBytes: sumStatistics(t, "data_total_bytes") * stop, keys: sumStatistics(t, "objects"),
+		hasEvicted: sumStatistics(t, "evicted_objects") > 0, usedCores: sumStatistics(node, "process_cpu_pct") / 100}
 	if t["stop_writes"] == "true" || t["clock_skew_stop_writes"] == "true" {
 		g.faults = append(g.faults, requirements.WritesStopped)
 	}
@@ -156,13 +156,13 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *Seen) err
 			}
 			continue
 		}
-		a.nodes = append(a.nodes, stats)
+		a.nodeStats = append(a.nodeStats, stats)
 		a.isHeadroom = responses["edition"] == "Headroom"
 		seen.Today.Store = storeID(aerostore.Name, responses["build"])
 		if a.isHeadroom {
 			seen.Today.Store = model.StoreID{Name: model.DefaultStore}
 		}
-		if others := strings.Count(strings.Trim(names, "; \n"), ";"); others > 0 && len(a.nodes) == 1 {
+		if others := strings.Count(strings.Trim(names, "; \n"), ";"); others > 0 && len(a.nodeStats) == 1 {
 			seen.markUnknown(requirements.UnknownTopology)
 			seen.warn("The cluster has %s that share its servers and are not observed. Observe each, and list them all under \"namespaces\".",
 				plural(others, "other namespace"))
@@ -176,15 +176,15 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *Seen) err
 			}
 		}
 	}
-	if len(a.nodes) == 0 {
+	if len(a.nodeStats) == 0 {
 		return failure
 	}
 	return nil
 }
 
-// sum adds up a statistic of the namespace over all nodes.
-func (a *aerospikeNamespace) sum(key string) (total float64) {
-	for _, node := range a.nodes {
+// sumStatistic adds up a statistic of the namespace over all nodes.
+func (a *aerospikeNamespace) sumStatistic(key string) (total float64) {
+	for _, node := range a.nodeStats {
 		total += sumStatistics(node, key)
 	}
 	return total

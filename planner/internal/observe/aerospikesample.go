@@ -14,8 +14,8 @@ import (
 	"headroom/planner/model"
 )
 
-// maxSets is how many sets are sampled separately, those with the most bytes first.
-const maxSets = 16
+// maxSampledSets is how many sets are sampled separately, those with the most bytes first.
+const maxSampledSets = 16
 
 // aerospikeSet counts the records of a set, or of the rest of a namespace, including all replicas.
 type aerospikeSet struct {
@@ -32,10 +32,10 @@ func (a *aerospikeNamespace) dataBytes(t serverstats.Table) float64 {
 	return cmp.Or(sumStatistics(t, "data_used_bytes"), sumStatistics(t, "device_used_bytes", "device_data_bytes", "pmem_used_bytes"))
 }
 
-// strata splits the namespace into its largest sets and the rest.
-func (a *aerospikeNamespace) strata() []aerospikeSet {
-	rest, byName := aerospikeSet{objects: a.sum("objects")}, map[string]aerospikeSet{}
-	for _, node := range a.nodes {
+// samplingStrata splits the namespace into its largest sets and the rest.
+func (a *aerospikeNamespace) samplingStrata() []aerospikeSet {
+	rest, byName := aerospikeSet{objects: a.sumStatistic("objects")}, map[string]aerospikeSet{}
+	for _, node := range a.nodeStats {
 		rest.bytes += a.dataBytes(node)
 	}
 	for _, t := range a.sets {
@@ -46,7 +46,7 @@ func (a *aerospikeNamespace) strata() []aerospikeSet {
 	list := slices.SortedFunc(maps.Values(byName), func(a, b aerospikeSet) int {
 		return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.name, b.name))
 	})
-	list = list[:min(len(list), maxSets)]
+	list = list[:min(len(list), maxSampledSets)]
 	for _, s := range list {
 		rest.objects -= s.objects
 		rest.bytes -= s.bytes
@@ -59,12 +59,12 @@ func (a *aerospikeNamespace) strata() []aerospikeSet {
 
 // sample samples each large set separately, and fits each sample to the bytes of its set.
 func (a *aerospikeNamespace) sample(ctx context.Context, space *Space) {
-	strata, objects := a.strata(), 0.0
+	strata, objects := a.samplingStrata(), 0.0
 	for _, set := range strata {
 		objects += set.objects
 	}
 	share, ratio := space.Records.Value/objects, 1.0
-	if r := a.nodes[0].Number("data_compression_ratio"); r > 0 && r < 1 {
+	if r := a.nodeStats[0].Number("data_compression_ratio"); r > 0 && r < 1 {
 		ratio = r
 		space.note("The servers compress to %.0f %%. Headroom does not compress, so sizes are before compression.", 100*r)
 	}
@@ -72,19 +72,19 @@ func (a *aerospikeNamespace) sample(ctx context.Context, space *Space) {
 	scanned := 0
 	for _, set := range strata {
 		var r Remarks
-		s, complete, err := samplePartitions(ctx, set.objects*share, sampleTime/time.Duration(min(len(strata), 4)),
-			a.scanner(set, strata, space.Flash))
+		s, complete, err := samplePartitions(ctx, set.objects*share, maxSamplingTime/time.Duration(min(len(strata), 4)),
+			a.newScanner(set, strata, space.Flash))
 		if err != nil {
 			r.warn("Some records could not be read: %v.", err)
 		}
 		scanned += len(s)
 		if len(s) == 0 {
-			s = sample{{weight: 1, storedBytes: aerospikeHeader, ttl: unknownTTL, unsized: true}}
+			s = sample{{weight: 1, storedBytes: aerospikeHeaderBytes, ttl: unknownTTL, sizeUnknown: true}}
 		}
 		s.scaleTo(set.objects * share)
 		t := serverTotal{bytes: set.bytes * share / ratio, name: "data_used_bytes"}
 		if ratio < 1 { // the ratio is a moving average over all sets
-			t.slack = t.bytes / 2
+			t.slackBytes = t.bytes / 2
 		}
 		all = append(all, s.reconcile(t, complete, &r)...)
 		label := "Other records: "
@@ -103,7 +103,7 @@ func (a *aerospikeNamespace) sample(ctx context.Context, space *Space) {
 	all.describe(space, fmt.Sprintf("%d records of random partitions, weighted by set", scanned))
 }
 
-func (a *aerospikeNamespace) scanner(set aerospikeSet, strata []aerospikeSet, flash bool) scanner {
+func (a *aerospikeNamespace) newScanner(set aerospikeSet, strata []aerospikeSet, flash bool) scanner {
 	return func(ctx context.Context, first, n, limit int) (s sample, err error) {
 		records, err := a.cluster.Sample(ctx, aerospike.SampleRequest{Set: set.name, First: first, Partitions: n, Limit: limit})
 		for i := range records {
@@ -116,20 +116,20 @@ func (a *aerospikeNamespace) scanner(set aerospikeSet, strata []aerospikeSet, fl
 	}
 }
 
-// aerospikeHeader is the size of a stored record without set, key, TTL and bins, from version 7 on.
-const aerospikeHeader = 40
+// aerospikeHeaderBytes is the size of a stored record without set, key, TTL and bins, from version 7 on.
+const aerospikeHeaderBytes = 40
 
 // toItem converts a record. Its stored size follows Aerospike's capacity planning guide; the
 // tests compare it with the sizes that a server reported.
 func (a *aerospikeNamespace) toItem(r *aerospike.SampledRecord, flash bool) item {
 	it := item{
 		weight:       1,
-		bins:         float64(len(r.Bins)),
+		numBins:      float64(len(r.Bins)),
 		setNameBytes: float64(len(r.Set)),
 		keyBytes:     float64(r.KeyBytes),
 		ttl:          r.TTL.Seconds(),
 	}
-	stored := aerospikeHeader + min(it.setNameBytes, 1) + it.setNameBytes + 2*min(it.keyBytes, 1) + it.keyBytes + 4*min(it.ttl, 1)
+	stored := aerospikeHeaderBytes + min(it.setNameBytes, 1) + it.setNameBytes + 2*min(it.keyBytes, 1) + it.keyBytes + 4*min(it.ttl, 1)
 	var kinds []string
 	for _, b := range r.Bins {
 		it.binNameBytes += float64(b.NameBytes)
@@ -148,7 +148,7 @@ func (a *aerospikeNamespace) toItem(r *aerospike.SampledRecord, flash bool) item
 	it.kind, it.storedBytes = binTypesOf(kinds), 16*math.Ceil(stored/16)
 	if a.isHeadroom {
 		body, _ := model.Record{
-			Value: int(it.valueBytes + it.binNameBytes - it.bins),
+			Value: int(it.valueBytes + it.binNameBytes - it.numBins),
 			Bins:  len(r.Bins),
 			Set:   len(r.Set),
 			Key:   r.KeyBytes,

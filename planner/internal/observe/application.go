@@ -8,9 +8,9 @@ import (
 	"headroom/planner/requirements"
 )
 
-// minCalls is how often a command must have been called before the watch to be a dependency.
+// minCommandCalls is how often a command must have been called before the watch to be a dependency.
 // Fewer calls are more likely an operator's.
-const minCalls = 10
+const minCommandCalls = 10
 
 // addDependency records that the application needs a feature.
 func (s *Seen) addDependency(f requirements.Feature) {
@@ -32,7 +32,7 @@ func addWord[T ~string](set []T, word T) []T {
 	return slices.Insert(set, i, word)
 }
 
-// countersInUse returns the counters that increased during the watch, and those that had reached minCalls before it. It adds a
+// countersInUse returns the counters that increased during the watch, and those that had reached minCommandCalls before it. It adds a
 // note about the features that are omitted as too rare.
 func (s *Seen) countersInUse(rates, totals counts) counts {
 	used, rare := counts{}, map[string]bool{}
@@ -44,14 +44,14 @@ func (s *Seen) countersInUse(rates, totals counts) counts {
 	for k, v := range totals {
 		switch {
 		case used[k] > 0 || v <= 0:
-		case v >= minCalls:
+		case v >= minCommandCalls:
 			used[k] = v
 		case k.class == feature && !s.Application.Uses(requirements.Feature(k.name)) || k.class == crossSlot:
 			rare[k.name] = true
 		}
 	}
 	if len(rare) > 0 {
-		s.note("Called fewer than %d times and not during the watch, so not taken as a dependency: %s.", minCalls,
+		s.note("Called fewer than %d times and not during the watch, so not taken as a dependency: %s.", minCommandCalls,
 			strings.Join(slices.Sorted(maps.Keys(rare)), ", "))
 	}
 	return used

@@ -22,12 +22,12 @@ func (s *Seen) setRedisClients(primaries []*redisServer, rates counts) {
 	}
 	s.Clients.Connections = Number{connections / servers, "connected_clients of one primary"}
 	if reads >= minSocketReadRate*servers {
-		s.Clients.Pipeline = Number{min(max(ops/reads, 1), maxPipeline), "operations per read from a socket (total_reads_processed)"}
+		s.Clients.Pipeline = Number{min(max(ops/reads, 1), maxPipelineDepth), "operations per read from a socket (total_reads_processed)"}
 	}
 }
 
-// maxPipeline is the largest value that requirements accept.
-const maxPipeline = 1e5
+// maxPipelineDepth is the largest value that requirements accept.
+const maxPipelineDepth = 1e5
 
 // writeClients writes the keys that describe the clients, or a note about those that are unknown.
 func (w *requirementsWriter) writeClients(c Clients) {

@@ -21,7 +21,7 @@ func TestRangeOfATrend(t *testing.T) {
 		for i, v := range values {
 			points = append(points, point{100 + 2*float64(i), v})
 		}
-		got, ok := trend(points, noise)
+		got, ok := estimateTrend(points, noise)
 		expect.Digits(t, fmt.Sprint("trend of ", values), got, want)
 		expect.Equal(t, "known", ok, len(values) >= 4)
 	}
@@ -41,12 +41,12 @@ func TestGrowthFollowsTheKeysIfTheMemoryIsTooNoisy(t *testing.T) {
 		t.Helper()
 		var series []reading
 		for s := -8.0; s <= 0; s++ {
-			g := gauges{used: 9e9, data: 1e4*bytesPerKey + bytesPerSec*s, keys: 1e4 + keysPerSec*s, expiring: 500 + 2*s}
+			g := gauges{usedBytes: 9e9, dataBytes: 1e4*bytesPerKey + bytesPerSec*s, keys: 1e4 + keysPerSec*s, expiringKeys: 500 + 2*s}
 			series = append(series, reading{time.Unix(int64(s), 0), snapshot{gauges: g}})
 		}
 		g := growthOf(series)
 		expect.Digits(t, "bytes", g.bytes, want)
-		expect.Digits(t, "keys", []float64{g.keys, g.expiring}, []float64{math.Floor(keysPerSec), 2})
+		expect.Digits(t, "keys", []float64{g.keys, g.expiringKeys}, []float64{math.Floor(keysPerSec), 2})
 	}
 	const noise = 65536 / 8
 	f(10e3, 4, 100, model.Between(7500, 10e3, 13500))
@@ -59,10 +59,10 @@ func TestGrowthFollowsTheKeysIfTheMemoryIsTooNoisy(t *testing.T) {
 func TestRatesAndGaugesOfEachProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reads, seen, began := counter{"a", read, ""}, &Seen{Spaces: []Space{{Name: "a"}}}, time.Now()
-		w := watcher{servers: func() []string { return []string{"1", "22"} }, read: func(name string) (snapshot, error) {
+		w := watcher{listServers: func() []string { return []string{"1", "22"} }, readServer: func(name string) (snapshot, error) {
 			s, n := time.Since(began).Seconds(), float64(len(name))
 			return snapshot{counts{reads: n * s * s, {"a", update, ""}: 3 * s, {"a", remove, ""}: 5 * s},
-				gauges{used: 100 - math.Abs(s-4), buffers: 50 - s, cores: s, busyWaits: s == 2}}, nil
+				gauges{usedBytes: 100 - math.Abs(s-4), bufferBytes: 50 - s, usedCores: s, busyWaits: s == 2}}, nil
 		}}
 		if err := w.watch(t.Context(), 10*time.Second, seen); err != nil {
 			t.Fatal(err)
@@ -71,19 +71,22 @@ func TestRatesAndGaugesOfEachProcess(t *testing.T) {
 		l, p := seen.Spaces[0].Load, w.processes()[1]
 		expect.Digits(t, "load", []float64{l.Reads, l.Writes, l.Updates, l.Deletes, l.Peak, seen.Today.Watched, w.totals()[reads]},
 			[]float64{30, 0, 6, 10, (45 + 16.0) / (30 + 16), 10, 300})
-		expect.Digits(t, "process", []float64{p.rates[reads], p.used, p.peak, p.buffers, p.cores}, []float64{20, 94, 100, 50, 5})
+		expect.Digits(t, "process", []float64{p.rates[reads], p.usedBytes, p.peakBytes, p.bufferBytes, p.usedCores}, []float64{20, 94, 100, 50, 5})
 		expect.Equal(t, "spins", p.busyWaits, true)
 	})
 }
 
 func TestTodayDescribesTheWorstProcess(t *testing.T) {
 	list := []process{
-		{gauges: gauges{host: "a", used: 900, limit: 2000, resident: 50e6, fragmentation: 1, buffers: 70, forkSeconds: 3},
+		{gauges: gauges{host: "a", usedBytes: 900, limitBytes: 2000, residentBytes: 50e6,
+			fragmentationBytes: 1, bufferBytes: 70, forkSeconds: 3},
 			rates: counts{cpuTime: 0.9, workTime: 0.1, bytesReceived: 800, bytesSent: 10, hits: 30, misses: 4, evictions: 1}},
-		{gauges: gauges{host: "a", used: 600, limit: 1000, peak: 1500, resident: 90e6, fragmentation: 7e6, scripts: 1 << 20,
-			forkCopied: 40, busyWaits: true},
+		{gauges: gauges{host: "a", usedBytes: 600, limitBytes: 1000, peakBytes: 1500, residentBytes: 90e6,
+			fragmentationBytes: 7e6, scriptBytes: 1 << 20,
+			forkCopiedBytes: 40, busyWaits: true},
 			rates: counts{cpuTime: 1, workTime: 0.5, bytesSent: 700, hits: 50, misses: 2, rejections: 6, refusedConns: 0.1}},
-		{gauges: gauges{host: "b", used: 990, limit: 1000, replica: true, resident: 60e6, cores: 0.2}, rates: counts{bytesSent: 0}},
+		{gauges: gauges{host: "b", usedBytes: 990, limitBytes: 1000, isReplica: true, residentBytes: 60e6, usedCores: 0.2},
+			rates: counts{bytesSent: 0}},
 	}
 	s := &Seen{}
 	s.describeProcesses(list, &Space{})
@@ -101,7 +104,7 @@ func TestTodayDescribesTheWorstProcess(t *testing.T) {
 	for _, c := range [][3]float64{{150 << 20, 64 << 20, 0}, {150 << 20, 65 << 20, 1}, {300 << 20, 100 << 20, 0},
 		{300 << 20, 101 << 20, 1}} {
 		s := &Seen{}
-		s.describeResident([]process{{gauges: gauges{resident: c[0], fragmentation: c[1]}}})
+		s.describeResident([]process{{gauges: gauges{residentBytes: c[0], fragmentationBytes: c[1]}}})
 		expect.Equal(t, fmt.Sprint("warnings of fragmentation at ", c), len(s.Warnings), int(c[2]))
 	}
 }
@@ -118,7 +121,7 @@ func TestACacheIsFullFromNineTenthsOfItsLimit(t *testing.T) {
 		{"", 900, 1, 1, 0, false},
 	} {
 		s := &Seen{Settings: requirements.Store{Policy: c.policy}}
-		p := process{gauges: gauges{used: c.used, limit: 1000, evicted: true},
+		p := process{gauges: gauges{usedBytes: c.used, limitBytes: 1000, hasEvicted: true},
 			rates: counts{evictions: c.evictions, rejections: c.rejection}}
 		s.describeProcesses([]process{p}, &Space{Expiring: c.expiring})
 		expect.Equal(t, fmt.Sprintf("evicting with %+v", c), s.Today.Evicting, c.want)
@@ -127,8 +130,8 @@ func TestACacheIsFullFromNineTenthsOfItsLimit(t *testing.T) {
 
 // growingProcess returns a process that gains 10 keys with a TTL a second.
 func growingProcess(used, limit, bytesPerSec float64) process {
-	return process{gauges: gauges{used: used, limit: limit, keys: 9000, expiring: 1100}, rates: counts{},
-		growth: growth{known: true, bytes: model.Between(0.5, 1, 1.5).Times(bytesPerSec), keys: 10, expiring: 10}}
+	return process{gauges: gauges{usedBytes: used, limitBytes: limit, keys: 9000, expiringKeys: 1100}, rates: counts{},
+		growth: growth{known: true, bytes: model.Between(0.5, 1, 1.5).Times(bytesPerSec), keys: 10, expiringKeys: 10}}
 }
 
 func TestGrowthIsThatOfTheProcessThatFillsFirst(t *testing.T) {
@@ -141,7 +144,7 @@ func TestGrowthIsThatOfTheProcessThatFillsFirst(t *testing.T) {
 	f := func(expiringPerSec, expiredPerSec, want float64) {
 		t.Helper()
 		p := growingProcess(1, 0, 2000)
-		p.growth.expiring, p.rates[expirations] = expiringPerSec, expiredPerSec
+		p.growth.expiringKeys, p.rates[expirations] = expiringPerSec, expiredPerSec
 		bytes, ends := p.growthUntilExpiry(100, &Space{})
 		expect.Equal(t, "bytes until the growth ends", fmt.Sprint(bytes, ends), fmt.Sprint(want, want > 0))
 	}
@@ -156,11 +159,13 @@ func TestAPeakIsPlannedForFromATenthAndSixteenMiB(t *testing.T) {
 	const mib = 1 << 20
 	f := func(policy string, p process, memory, want float64) {
 		t.Helper()
-		s, space := &Seen{Settings: requirements.Store{Policy: policy}}, &Space{memory: memory, typicalTTL: 100}
+		s, space := &Seen{Settings: requirements.Store{Policy: policy}}, &Space{memoryBytes: memory, typicalTTL: 100}
 		s.describePeak([]process{p, p}, space)
 		expect.Digits(t, "peak factor", space.DataPeak.Value, want)
 	}
-	past := func(used, peak float64) process { return process{gauges: gauges{used: used * mib, peak: peak * mib}} }
+	past := func(used, peak float64) process {
+		return process{gauges: gauges{usedBytes: used * mib, peakBytes: peak * mib}}
+	}
 	f("", past(32, 40), 0, 1.25)
 	f("", past(32, 39.9), 0, 0)
 	f("", past(200, 220.5), 82*mib, 1.5)
@@ -170,10 +175,10 @@ func TestAPeakIsPlannedForFromATenthAndSixteenMiB(t *testing.T) {
 }
 
 func TestShapeAndTTLOfAWeightedSample(t *testing.T) {
-	s := sample{{weight: 30, valueBytes: 100, bins: 2, binNameBytes: 8, setNameBytes: 4, keyBytes: 10, ttl: 50, kind: "a"},
-		{weight: 10, valueBytes: 1000, bins: 10, binNameBytes: 56, setNameBytes: 12, keyBytes: 30, ttl: 700, kind: "b"},
-		{weight: 10, ttl: neverExpires, unsized: true},
-		{weight: 50, ttl: unknownTTL, unsized: true}}
+	s := sample{{weight: 30, valueBytes: 100, numBins: 2, binNameBytes: 8, setNameBytes: 4, keyBytes: 10, ttl: 50, kind: "a"},
+		{weight: 10, valueBytes: 1000, numBins: 10, binNameBytes: 56, setNameBytes: 12, keyBytes: 30, ttl: 700, kind: "b"},
+		{weight: 10, ttl: neverExpires, sizeUnknown: true},
+		{weight: 50, ttl: unknownTTL, sizeUnknown: true}}
 	space := &Space{Records: Number{Value: 400}}
 	s.describe(space, "sample")
 	expect.Digits(t, "shape", []float64{space.Bins.Value, space.BinNameBytes.Value, space.SetBytes.Value,
@@ -220,12 +225,12 @@ func TestASampleIsFittedToTheServersTotal(t *testing.T) {
 	even := sample{{weight: 9000, valueBytes: 80, storedBytes: 100}} // 900,000 bytes
 	f(even, serverTotal{}, false, 1, 9000, 80)
 	f(even, serverTotal{bytes: 1e6}, false, 0, 9000, 80+100.0/9)
-	f(even, serverTotal{bytes: 1e6, slack: 1}, false, 0, 9000, 80)
-	f(even, serverTotal{bytes: 1.8e6, slack: 0.9e6}, false, 0, 9000, 80)
-	f(even, serverTotal{bytes: 1.001e6, slack: 1}, true, 1, 9000, 80)
+	f(even, serverTotal{bytes: 1e6, slackBytes: 1}, false, 0, 9000, 80)
+	f(even, serverTotal{bytes: 1.8e6, slackBytes: 0.9e6}, false, 0, 9000, 80)
+	f(even, serverTotal{bytes: 1.001e6, slackBytes: 1}, true, 1, 9000, 80)
 	f(even, serverTotal{bytes: 1.8e6}, true, 1, 9000, 180)
 	f(even, serverTotal{bytes: 450e3}, false, 1, 9000, 30)
-	f(even, serverTotal{bytes: 450e3, slack: 1}, true, 1, 9000, 40)
+	f(even, serverTotal{bytes: 450e3, slackBytes: 1}, true, 1, 9000, 40)
 	f(even, serverTotal{bytes: 90e3}, false, 1, 9000, 8) // less than the overhead alone
 	f(even, serverTotal{bytes: 900e3 + 1<<20}, false, 1, 8996, 80, 4, 80+1<<18)
 	f(even, serverTotal{bytes: 900e3 + 90e6}, false, 1, 8910, 80, 90, 80+1e6) // at most 1 % of the records
@@ -236,7 +241,7 @@ func TestASampleIsFittedToTheServersTotal(t *testing.T) {
 	f(skewed, serverTotal{bytes: 4 * 199e3}, true, 1, 990, 400, 10, 40e3)
 	f(skewed, serverTotal{bytes: 199e3 - 7*9900}, true, 1, 997, 100, 3, 10e3)
 	f(skewed, serverTotal{bytes: 0.55 * 199e3}, true, 1, 990, 55, 10, 5500)
-	f(sample{{weight: 10, valueBytes: 80, storedBytes: 100}, {weight: 4, storedBytes: 50, unsized: true}},
+	f(sample{{weight: 10, valueBytes: 80, storedBytes: 100}, {weight: 4, storedBytes: 50, sizeUnknown: true}},
 		serverTotal{bytes: 2000}, false, 1,
 		10, 80, 4, 200)
 }

@@ -76,7 +76,7 @@ func (s *status) onFlash(namespace string) bool {
 
 // snapshot returns the node's counters, and the gauges of the node and the named namespace.
 func (s *status) snapshot(tracked string) snapshot {
-	c, g := counts{}, gauges{instance: strconv.Itoa(s.Process.PID), resident: s.Process.Resident}
+	c, g := counts{}, gauges{instanceID: strconv.Itoa(s.Process.PID), residentBytes: s.Process.Resident}
 	if s.Process.CPU > 0 {
 		c[cpuTime] = s.Process.CPU
 	}
@@ -97,14 +97,14 @@ func (s *status) snapshot(tracked string) snapshot {
 		if ns.Name != tracked {
 			continue
 		}
-		g.used = ns.MemoryBytes
+		g.usedBytes = ns.MemoryBytes
 		g.keys = ns.Records
-		g.evicted = ns.Evicted > 0
+		g.hasEvicted = ns.Evicted > 0
 		if s.onFlash(ns.Name) && ns.RecordBytes != nil {
-			g.used = *ns.RecordBytes
+			g.usedBytes = *ns.RecordBytes
 		}
 		if ns.FilledPct > 0 {
-			g.limit = g.used * 100 / ns.FilledPct
+			g.limitBytes = g.usedBytes * 100 / ns.FilledPct
 		}
 	}
 	return snapshot{c, g}
@@ -200,7 +200,7 @@ func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
 		return nil, errors.New("there are no records: nothing to plan for")
 	}
 	fullest := seen.describeNodes(nodes)
-	w := watcher{servers: func() []string { return addrs }, read: func(addr string) (snapshot, error) {
+	w := watcher{listServers: func() []string { return addrs }, readServer: func(addr string) (snapshot, error) {
 		s, err := fetchStatus(ctx, statusClient, addr)
 		if err != nil {
 			return snapshot{}, err
@@ -258,13 +258,13 @@ func (s *Seen) addHeadroomNamespace(ctx context.Context, c *client.Client, ns st
 			client.WithUnreadable(0, func(client.Record) error { return nil })) // a sample can skip corrupt records
 		return part, err
 	}
-	records, complete, err := samplePartitions(ctx, space.Records.Value, sampleTime, scan)
+	records, complete, err := samplePartitions(ctx, space.Records.Value, maxSamplingTime, scan)
 	if err != nil {
 		space.warn("Some records could not be read: %v.", err)
 	}
 	from := fmt.Sprintf("%d records of random partitions", len(records))
 	if len(records) == 0 {
-		records, from = sample{{weight: 1, ttl: unknownTTL, unsized: true}}, "the server's total"
+		records, from = sample{{weight: 1, ttl: unknownTTL, sizeUnknown: true}}, "the server's total"
 	}
 	records.scaleTo(space.Records.Value)
 	records.reconcile(serverTotal{bytes: bytes * share, name: "record_bytes of its status"}, complete, &space.Remarks).describe(&space, from)
@@ -276,7 +276,7 @@ func headroomItem(r *client.Record, flash bool) item {
 	it := item{weight: 1, setNameBytes: float64(len(r.Set)), keyBytes: valueBytes(r.Key), ttl: secondsLeft(r.Expiry)}
 	var kinds []string
 	for b := range r.Bins.All() {
-		it.bins++
+		it.numBins++
 		it.binNameBytes += float64(len(b.Name))
 		it.valueBytes += valueBytes(b.Value)
 		kinds = append(kinds, b.Value.Kind().String())

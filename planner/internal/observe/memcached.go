@@ -18,11 +18,11 @@ const (
 	// itemsPerSlabClass is how many items of each slab class are listed. The server holds a lock while it lists them, for about
 	// 0.1 ms.
 	itemsPerSlabClass = 200
-	// itemHeader is the bytes that memcached stores in addition to key and value: a header of 48 bytes, 8 for CAS, and
+	// itemHeaderBytes is the bytes that memcached stores in addition to key and value: a header of 48 bytes, 8 for CAS, and
 	// both terminators. An item with client flags takes 4 more.
-	itemHeader = 48 + 8 + 1 + 2
-	// chunkValue is the largest value that fits memcached's largest chunk with any key.
-	chunkValue = 512<<10 - itemHeader - 250
+	itemHeaderBytes = 48 + 8 + 1 + 2
+	// maxChunkValueBytes is the largest value that fits memcached's largest chunk with any key.
+	maxChunkValueBytes = 512<<10 - itemHeaderBytes - 250
 )
 
 // observeMemcached observes one server.
@@ -42,7 +42,7 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 	if err != nil {
 		return nil, err
 	}
-	space := Space{Name: "memcached", Records: Number{sumStatistics(stats, "curr_items"), "curr_items of its stats"}, chunkBytes: chunkValue}
+	space := Space{Name: "memcached", Records: Number{sumStatistics(stats, "curr_items"), "curr_items of its stats"}, chunkBytes: maxChunkValueBytes}
 	if _, ok := stats["curr_items"]; !ok {
 		return nil, errors.New("its stats have no curr_items: if this is a proxy, observe the servers behind it")
 	} else if space.Records.Value == 0 {
@@ -64,7 +64,7 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 	seen.note("memcached servers are independent. If there are several, multiply records, rates and servers by their number.")
 	seen.describeMemcached(c, stats)
 	lost := false
-	w := watcher{servers: func() []string { return []string{c.Addr} }, read: func(string) (snapshot, error) {
+	w := watcher{listServers: func() []string { return []string{c.Addr} }, readServer: func(string) (snapshot, error) {
 		if lost {
 			again, err := connect(ctx, cfg, memcached.Consoles)
 			if err != nil {
@@ -125,13 +125,13 @@ func memcachedCounts(t serverstats.Table) counts {
 
 // memcachedGauges counts the chunks that items occupy, because those fill the memory limit.
 func memcachedGauges(t, slabs serverstats.Table) gauges {
-	g := gauges{instance: t["pid"], limit: sumStatistics(t, "limit_maxbytes"), keys: sumStatistics(t, "curr_items"), evicted: sumStatistics(t, "evictions") > 0}
+	g := gauges{instanceID: t["pid"], limitBytes: sumStatistics(t, "limit_maxbytes"), keys: sumStatistics(t, "curr_items"), hasEvicted: sumStatistics(t, "evictions") > 0}
 	for key := range slabs {
 		if class, ok := strings.CutSuffix(key, ":used_chunks"); ok {
-			g.used += sumStatistics(slabs, key) * sumStatistics(slabs, class+":chunk_size")
+			g.usedBytes += sumStatistics(slabs, key) * sumStatistics(slabs, class+":chunk_size")
 		}
 	}
-	g.used = max(g.used, sumStatistics(t, "bytes"))
+	g.usedBytes = max(g.usedBytes, sumStatistics(t, "bytes"))
 	return g
 }
 
@@ -155,7 +155,7 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *Space
 		bytes := max(sumStatistics(items, "items:"+class+":mem_requested"), sumStatistics(slabs, class+":mem_requested"))
 		if len(listed) == 0 { // the server lists only its cold items
 			each := cmp.Or(bytes/n, sumStatistics(slabs, class+":chunk_size"))
-			unlisted = append(unlisted, item{weight: n, valueBytes: max(each-itemHeader, 1), storedBytes: each, ttl: unknownTTL})
+			unlisted = append(unlisted, item{weight: n, valueBytes: max(each-itemHeaderBytes, 1), storedBytes: each, ttl: unknownTTL})
 			continue
 		}
 		listed.scaleTo(n)
@@ -179,7 +179,7 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *Space
 	}
 	s = append(s, unlisted...)
 	if len(s) == 0 {
-		return sample{{weight: 1, storedBytes: itemHeader, ttl: unknownTTL, unsized: true}}
+		return sample{{weight: 1, storedBytes: itemHeaderBytes, ttl: unknownTTL, sizeUnknown: true}}
 	}
 	return s
 }
@@ -193,7 +193,8 @@ func parseDump(lines []string, stats serverstats.Table) (s sample) {
 		if n, _ := fmt.Sscanf(line, "ITEM %s [%g b; %g s]", &key, &bytes, &expires); n != 3 {
 			continue
 		}
-		it := item{weight: 1, valueBytes: bytes, storedBytes: itemHeader + float64(len(key)) + bytes, bins: 1, keyBytes: float64(len(key))}
+		it := item{weight: 1, valueBytes: bytes, storedBytes: itemHeaderBytes + float64(len(key)) + bytes,
+			numBins: 1, keyBytes: float64(len(key))}
 		if expires > now-sumStatistics(stats, "uptime") { // no expiry is 0, or the server's start before version 1.4.33
 			it.ttl = max(expires-now, 1)
 		}

@@ -106,7 +106,7 @@ type Space struct {
 	Remarks
 
 	longestTTL, typicalTTL float64 // seconds, of the records that expire
-	memory                 float64 // the memory of the records in bytes; if zero, the servers' memory use applies
+	memoryBytes            float64 // the memory of the records in bytes; if zero, the servers' memory use applies
 	chunkBytes             float64 // the size of the chunks in which the server keeps a large value; zero if it has none
 	hasLargeValues         bool    // some values exceed the size limit of a Headroom record
 }
@@ -155,8 +155,8 @@ const (
 	connectTimeout = 15 * time.Second
 	// requestTimeout bounds one request for statistics or records.
 	requestTimeout = 5 * time.Second
-	// sampleTime bounds the sampling of one namespace.
-	sampleTime = 20 * time.Second
+	// maxSamplingTime bounds the sampling of one namespace.
+	maxSamplingTime = 20 * time.Second
 	// samplePause follows each request for records, to limit the impact on the server's other clients.
 	samplePause = 2 * time.Millisecond
 )

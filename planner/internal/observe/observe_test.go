@@ -26,7 +26,7 @@ func near(t *testing.T, what string, got, want, off float64) {
 func watchSpace(ctx context.Context, long time.Duration, servers []string,
 	read func(server string, seconds float64) (counts, error)) (*Seen, error) {
 	seen, began := &Seen{Spaces: []Space{{Name: "a"}, {Name: "idle"}}}, time.Now()
-	w := watcher{servers: func() []string { return servers }, read: func(server string) (snapshot, error) {
+	w := watcher{listServers: func() []string { return servers }, readServer: func(server string) (snapshot, error) {
 		time.Sleep(50 * time.Millisecond) // the response takes time
 		c, err := read(server, time.Since(began).Seconds())
 		return snapshot{counts: c}, err
@@ -119,7 +119,7 @@ func TestRequirementsKeepTheTotalOfAnySample(t *testing.T) {
 		for range 1 + r.IntN(500) {
 			bytes := math.Round(50 * math.Exp(r.Float64()*r.Float64()*spread))
 			s = append(s, item{weight: 1 + r.Float64()*50, valueBytes: bytes, storedBytes: bytes + 10,
-				bins: 3, binNameBytes: 12, keyBytes: 20})
+				numBins: 3, binNameBytes: 12, keyBytes: 20})
 		}
 		space := Space{Name: "a", Records: Number{math.Round(1e3 + 1e8*r.Float64()), "a test"}}
 		s.scaleTo(space.Records.Value)
@@ -127,7 +127,7 @@ func TestRequirementsKeepTheTotalOfAnySample(t *testing.T) {
 		s.reconcile(serverTotal{bytes: want + 10*space.Records.Value, name: "bytes"}, r.IntN(2) == 0, &space.Remarks).describe(&space, "a test")
 		n := &parsedRequirements(t, &Seen{Spaces: []Space{space}}).Namespaces[0]
 		near(t, "bytes", n.Records.P50*bytesOf(n), want, 0.03)
-		if len(n.ValueSizes) > maxClasses+1 {
+		if len(n.ValueSizes) > maxSizeClasses+1 {
 			t.Errorf("%d classes of sizes", len(n.ValueSizes))
 		}
 	}

@@ -12,21 +12,21 @@ import (
 
 // gauges are the state of one server process at one moment. Sizes are in bytes, and zero is unknown.
 type gauges struct {
-	instance string // changes when the process restarts
-	host     string
-	replica  bool // it replicates the data of another process
-	loading  bool // it is reading its data set, so its growth means nothing
+	instanceID string // changes when the process restarts
+	host       string
+	isReplica  bool // it replicates the data of another process
+	isLoading  bool // it is reading its data set, so its growth means nothing
 
-	used, limit, peak                float64 // the memory in use, the limit on it, and the highest use
-	data                             float64 // the memory without buffers, if it differs from used
-	resident, fragmentation, buffers float64
-	scripts                          float64 // the part of fragmentation that the Lua interpreters hold
-	forkCopied, forkSeconds          float64 // the bytes that the last fork copied, and its duration
-	keys, expiring                   float64
-	evicted                          bool    // it has evicted keys since it started
-	busyWaits                        bool    // it busy-waits for its I/O threads
-	cores                            float64 // the cores in use, if the server has no counter of CPU time
-	faults                           []requirements.Fault
+	usedBytes, limitBytes, peakBytes               float64 // the memory in use, the limit on it, and the highest use
+	dataBytes                                      float64 // the memory without buffers, if it differs from usedBytes
+	residentBytes, fragmentationBytes, bufferBytes float64
+	scriptBytes                                    float64 // the part of fragmentation that the Lua interpreters hold
+	forkCopiedBytes, forkSeconds                   float64 // the bytes that the last fork copied, and its duration
+	keys, expiringKeys                             float64
+	hasEvicted                                     bool    // it has evicted keys since it started
+	busyWaits                                      bool    // it busy-waits for its I/O threads
+	usedCores                                      float64 // the cores in use, if the server has no counter of CPU time
+	faults                                         []requirements.Fault
 }
 
 // The counters of class cost that any source may report.
@@ -55,20 +55,20 @@ type process struct {
 
 // growth is the increase per second of a process's gauges.
 type growth struct {
-	known          bool
-	bytes          model.Triple
-	keys, expiring float64
+	known              bool
+	bytes              model.Triple
+	keys, expiringKeys float64
 }
 
 const (
-	// memoryNoise is by how many bytes the memory of a process varies without a change of its data.
-	memoryNoise = 64 << 10
-	// keyNoise is the number of new keys that is not yet a trend.
-	keyNoise = 5
-	// minPeak and minPeakShare are by how much a peak must exceed today's use to be planned for.
-	minPeak, minPeakShare = 16 << 20, 0.1
-	// fullShare is the share of its memory limit at which a process counts as full.
-	fullShare = 0.9
+	// memoryNoiseBytes is by how many bytes the memory of a process varies without a change of its data.
+	memoryNoiseBytes = 64 << 10
+	// keyCountNoise is the number of new keys that is not yet a trend.
+	keyCountNoise = 5
+	// minPeakExcessBytes and minPeakExcessShare are by how much a peak must exceed today's use to be planned for.
+	minPeakExcessBytes, minPeakExcessShare = 16 << 20, 0.1
+	// fullMemoryShare is the share of its memory limit at which a process counts as full.
+	fullMemoryShare = 0.9
 	// fullWarningHorizon is the horizon in seconds for the warning that a server will become full.
 	fullWarningHorizon = 30 * 24 * 3600
 )
@@ -81,36 +81,36 @@ func growthOf(series []reading) (g growth) {
 		for i := range series {
 			points[i] = point{series[i].at.Sub(series[0].at).Seconds(), value(&series[i].gauges)}
 		}
-		t, g.known = trend(points, noise)
+		t, g.known = estimateTrend(points, noise)
 		return t
 	}
-	keys := of(func(p *gauges) float64 { return p.keys }, keyNoise)
-	expiring := of(func(p *gauges) float64 { return p.expiring }, keyNoise)
-	bytes := of(func(p *gauges) float64 { return cmp.Or(p.data, p.used) }, memoryNoise)
+	keys := of(func(p *gauges) float64 { return p.keys }, keyCountNoise)
+	expiring := of(func(p *gauges) float64 { return p.expiringKeys }, keyCountNoise)
+	bytes := of(func(p *gauges) float64 { return cmp.Or(p.dataBytes, p.usedBytes) }, memoryNoiseBytes)
 	if g.known && bytes.P10 == 0 && keys.P10 > 0 {
 		last := &series[len(series)-1]
-		if byKeys := scaled(keys, cmp.Or(last.data, last.used)/max(last.keys, 1)); byKeys.P50 <= bytes.P90 {
+		if byKeys := scaled(keys, cmp.Or(last.dataBytes, last.usedBytes)/max(last.keys, 1)); byKeys.P50 <= bytes.P90 {
 			// The new keys may be much smaller than the mean.
 			bytes = model.Triple{P10: byKeys.P10 / 2, P50: byKeys.P50, P90: max(byKeys.P90, bytes.P90)}
 		}
 	}
-	g.bytes, g.keys, g.expiring = bytes, keys.P50, expiring.P50
+	g.bytes, g.keys, g.expiringKeys = bytes, keys.P50, expiring.P50
 	return g
 }
 
-// cpu returns the cores that the process uses for its load, and whether it reports them.
-func (p *process) cpu() (float64, bool) {
+// coresForLoad returns the cores that the process uses for its load, and whether it reports them.
+func (p *process) coresForLoad() (float64, bool) {
 	cores, ok := p.rates[cpuTime]
 	if work, estimated := p.rates[workTime]; p.busyWaits && estimated {
 		cores = min(cores, work)
 	}
-	return cmp.Or(cores, p.cores), ok || p.cores > 0
+	return cmp.Or(cores, p.usedCores), ok || p.usedCores > 0
 }
 
 // compareFullness orders processes by the share of their limit that they use, and then by their size.
 func compareFullness(a, b process) int {
-	share := func(p *process) float64 { return p.used / cmp.Or(p.limit, math.Inf(1)) }
-	return cmp.Or(cmp.Compare(share(&a), share(&b)), cmp.Compare(a.used, b.used))
+	share := func(p *process) float64 { return p.usedBytes / cmp.Or(p.limitBytes, math.Inf(1)) }
+	return cmp.Or(cmp.Compare(share(&a), share(&b)), cmp.Compare(a.usedBytes, b.usedBytes))
 }
 
 // describeProcesses records the measurements of all processes. space is the namespace whose
@@ -119,7 +119,7 @@ func (s *Seen) describeProcesses(list []process, space *Space) {
 	total := counts{}
 	for i := range list {
 		total.add(list[i].rates, 1)
-		s.hasEvicted = s.hasEvicted || list[i].evicted
+		s.hasEvicted = s.hasEvicted || list[i].hasEvicted
 		for _, f := range list[i].faults {
 			s.addFault(f)
 		}
@@ -127,13 +127,13 @@ func (s *Seen) describeProcesses(list []process, space *Space) {
 	s.describeOutcomes(total)
 	s.describeBusiest(list)
 	s.describeResident(list)
-	primaries := slices.DeleteFunc(slices.Clone(list), func(p process) bool { return p.replica })
+	primaries := slices.DeleteFunc(slices.Clone(list), func(p process) bool { return p.isReplica })
 	if len(primaries) == 0 {
 		return
 	}
 	fullest, t := slices.MaxFunc(primaries, compareFullness), &s.Today
-	t.DataUsed = fullest.used
-	t.DataLimit = fullest.limit
+	t.DataUsed = fullest.usedBytes
+	t.DataLimit = fullest.limitBytes
 	t.DataPeak = fullest.peakUse()
 	t.Evicting = t.RejectedWrites == 0 && t.Evictions > 0 && s.Settings.Policy != "" || s.isFullCache(&fullest, space)
 	s.describeGrowth(primaries, &fullest, space)
@@ -143,13 +143,13 @@ func (s *Seen) describeProcesses(list []process, space *Space) {
 // isFullCache reports whether a process is at its limit, has evicted keys and can evict more.
 func (s *Seen) isFullCache(p *process, space *Space) bool {
 	can := s.Settings.EvictsAnyKey() || s.Settings.Policy != "" && space.Expiring > 0
-	return can && p.evicted && p.limit > 0 && p.used >= fullShare*p.limit && s.Today.RejectedWrites == 0
+	return can && p.hasEvicted && p.limitBytes > 0 && p.usedBytes >= fullMemoryShare*p.limitBytes && s.Today.RejectedWrites == 0
 }
 
 // peakUse returns the highest memory use, capped at the limit. A higher peak was caused by buffers, or by an earlier
 // limit.
 func (p *process) peakUse() float64 {
-	return max(min(p.peak, cmp.Or(p.limit, p.peak)), p.used)
+	return max(min(p.peakBytes, cmp.Or(p.limitBytes, p.peakBytes)), p.usedBytes)
 }
 
 // describeOutcomes records the hits, evictions and rejections among the rates of all processes.
@@ -176,7 +176,7 @@ func (s *Seen) describeBusiest(list []process) {
 	t, spins := &s.Today, false
 	for i := range list {
 		p := &list[i]
-		cores, ok := p.cpu()
+		cores, ok := p.coresForLoad()
 		if !ok {
 			s.markUnknown(requirements.UnknownCPU)
 		}
@@ -196,19 +196,19 @@ func (s *Seen) describeResident(list []process) {
 	t, onHost := &s.Today, map[string]int{}
 	for i := range list {
 		p := &list[i]
-		if p.resident > t.Resident {
-			t.Resident = p.resident
-			t.Fragmentation = p.fragmentation
+		if p.residentBytes > t.Resident {
+			t.Resident = p.residentBytes
+			t.Fragmentation = p.fragmentationBytes
 			t.ScriptMemory = 0
-			if p.scripts >= 1<<20 { // an idle interpreter takes some tens of KiB
-				t.ScriptMemory = p.scripts
+			if p.scriptBytes >= 1<<20 { // an idle interpreter takes some tens of KiB
+				t.ScriptMemory = p.scriptBytes
 			}
 		}
 		if p.host != "" {
 			onHost[p.host]++
 		}
-		t.Processes, t.Buffers = max(t.Processes, onHost[p.host]), max(t.Buffers, p.buffers)
-		t.Fork, t.ForkTime = max(t.Fork, p.forkCopied), max(t.ForkTime, p.forkSeconds)
+		t.Processes, t.Buffers = max(t.Processes, onHost[p.host]), max(t.Buffers, p.bufferBytes)
+		t.Fork, t.ForkTime = max(t.Fork, p.forkCopiedBytes), max(t.ForkTime, p.forkSeconds)
 	}
 	const noticeable = 64 << 20
 	if t.Resident == 0 {
@@ -222,7 +222,7 @@ func (s *Seen) describeResident(list []process) {
 // describeGrowth records the growth of the fullest process. If another process fills sooner, the
 // growth is scaled so that it gives the time of that one.
 func (s *Seen) describeGrowth(primaries []process, fullest *process, space *Space) {
-	if !fullest.growth.known || fullest.used == 0 {
+	if !fullest.growth.known || fullest.usedBytes == 0 {
 		s.markUnknown(requirements.UnknownGrowth)
 		return
 	}
@@ -230,8 +230,8 @@ func (s *Seen) describeGrowth(primaries []process, fullest *process, space *Spac
 	extra, ends := fullest.growthUntilExpiry(space.longestTTL, space)
 	for i := range primaries {
 		p, factor := &primaries[i], 1.0
-		if p.limit > p.used && fullest.limit > 0 {
-			factor = max(fullest.limit-fullest.used, 0) / (p.limit - p.used)
+		if p.limitBytes > p.usedBytes && fullest.limitBytes > 0 {
+			factor = max(fullest.limitBytes-fullest.usedBytes, 0) / (p.limitBytes - p.usedBytes)
 		}
 		if other := scaled(p.growth.bytes, factor); other.P10 > rise.P10 {
 			rise = other
@@ -253,12 +253,12 @@ func (s *Seen) describeGrowth(primaries []process, fullest *process, space *Spac
 // they arrive. It reports false if the process does not grow, or grows by keys that never expire.
 func (p *process) growthUntilExpiry(ttl float64, space *Space) (bytes float64, ends bool) {
 	g := &p.growth
-	if g.bytes.P10 == 0 || g.keys == 0 || ttl == 0 || g.expiring < 0.9*g.keys && space.TTL.Value == 0 {
+	if g.bytes.P10 == 0 || g.keys == 0 || ttl == 0 || g.expiringKeys < 0.9*g.keys && space.TTL.Value == 0 {
 		return 0, false
 	}
 	keys := g.keys * ttl
 	if expired := p.rates[expirations]; expired > 0 { // Little's law gives the final number of keys
-		if more := (g.keys+expired)*ttl - cmp.Or(p.expiring, p.keys); more > 0 {
+		if more := (g.keys+expired)*ttl - cmp.Or(p.expiringKeys, p.keys); more > 0 {
 			keys = min(keys, more)
 		}
 	}
@@ -271,19 +271,19 @@ func (s *Seen) describePeak(primaries []process, space *Space) {
 	for i := range primaries {
 		p := &primaries[i]
 		extra, _ := p.growthUntilExpiry(space.typicalTTL, space)
-		if s.Settings.Policy != "" && p.limit > 0 {
-			extra = min(extra, max(p.limit-p.used, 0))
+		if s.Settings.Policy != "" && p.limitBytes > 0 {
+			extra = min(extra, max(p.limitBytes-p.usedBytes, 0))
 		}
-		used += p.used
-		past = past + p.peakUse() - p.used
+		used += p.usedBytes
+		past = past + p.peakUse() - p.usedBytes
 		future += extra
 	}
 	extra := max(past, future)
-	if extra < max(minPeak, minPeakShare*used) || used == 0 {
+	if extra < max(minPeakExcessBytes, minPeakExcessShare*used) || used == 0 {
 		return
 	}
 	space.DataPeak = Number{
-		min(1+extra/cmp.Or(space.memory, used), requirements.MaxDataPeak),
+		min(1+extra/cmp.Or(space.memoryBytes, used), requirements.MaxDataPeak),
 		"the peak of the memory use; remove it if that peak will not return",
 	}
 	if past >= future {

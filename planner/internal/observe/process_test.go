@@ -18,7 +18,7 @@ func watchProcesses(t *testing.T, space Space, servers ...func(seconds float64) 
 		space.Name, space.Records = "a", Number{1000, "a test"}
 		seen, began := &Seen{Spaces: []Space{space}, Today: requirements.Today{System: "test"}}, time.Now()
 		names := []string{"0", "1", "2"}[:len(servers)]
-		w := watcher{servers: func() []string { return names }, read: func(name string) (snapshot, error) {
+		w := watcher{listServers: func() []string { return names }, readServer: func(name string) (snapshot, error) {
 			return servers[slices.Index(names, name)](time.Since(began).Seconds()), nil
 		}}
 		if err := w.watch(t.Context(), 30*time.Second, seen); err != nil {
@@ -46,7 +46,7 @@ func TestTheTimeUntilFullLiesInTheStatedRange(t *testing.T) {
 			continue // a doubling that is far from the observation fills most of the space
 		}
 		r, warned := watchProcesses(t, Space{}, func(s float64) snapshot {
-			return snapshot{gauges: gauges{used: memory(s) + 2000*random.Float64(), limit: limit, keys: keys(s)}}
+			return snapshot{gauges: gauges{usedBytes: memory(s) + 2000*random.Float64(), limitBytes: limit, keys: keys(s)}}
 		})
 		f, ok := r.Today.TimeUntilFull()
 		if !ok || f.Earliest > truth || f.Latest < truth || math.IsInf(f.Latest, 1) {
@@ -63,7 +63,8 @@ func TestNoiseIsNotGrowth(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 50 {
 		r, _ := watchProcesses(t, Space{}, func(float64) snapshot {
-			return snapshot{gauges: gauges{used: 1e8 + 1e6*random.Float64(), limit: 1e9, keys: 1e5 + math.Round(100*random.Float64())}}
+			return snapshot{gauges: gauges{usedBytes: 1e8 + 1e6*random.Float64(), limitBytes: 1e9,
+				keys: 1e5 + math.Round(100*random.Float64())}}
 		})
 		if f, ok := r.Today.TimeUntilFull(); !ok || !math.IsInf(f.Latest, 1) || !f.Short {
 			t.Errorf("forecast %+v, %v; want one that may never fill, from too short a window", f, ok)
@@ -76,7 +77,7 @@ func TestNewKeysTimesTheirTTLIsPlannedFor(t *testing.T) {
 		t.Helper()
 		r, warned := watchProcesses(t, Space{longestTTL: 3600, typicalTTL: 3600}, func(s float64) snapshot {
 			keys := 100_000 + 100*s
-			return snapshot{gauges: gauges{used: 1000 * keys, limit: limit, keys: keys, expiring: keys}}
+			return snapshot{gauges: gauges{usedBytes: 1000 * keys, limitBytes: limit, keys: keys, expiringKeys: keys}}
 		})
 		near(t, "peak", r.Namespaces[0].Observed.DataPeak, (103+360)/103.0, 0.01)
 		if got, _ := r.Today.TimeUntilFull(); math.IsInf(got.Earliest, 1) == fills {
@@ -93,7 +94,7 @@ func TestTheBusiestAndTheFirstFullProcessDecide(t *testing.T) {
 		return func(s float64) snapshot {
 			return snapshot{
 				counts{cpuTime: cores * s, bytesSent: 1e6 * cores * s, bytesReceived: 0},
-				gauges{used: used + growth*s, limit: 1e9, resident: resident},
+				gauges{usedBytes: used + growth*s, limitBytes: 1e9, residentBytes: resident},
 			}
 		}
 	}
@@ -120,9 +121,9 @@ func TestSpinningIsNotLoad(t *testing.T) {
 func TestLoadingAfterARestartIsNotGrowth(t *testing.T) {
 	r, _ := watchProcesses(t, Space{}, func(s float64) snapshot {
 		if s < 10 {
-			return snapshot{gauges: gauges{instance: "old", used: 5e8, limit: 1e9}}
+			return snapshot{gauges: gauges{instanceID: "old", usedBytes: 5e8, limitBytes: 1e9}}
 		}
-		return snapshot{gauges: gauges{instance: "new", used: 1e8 * min(s-10, 5), limit: 1e9, loading: s < 15}}
+		return snapshot{gauges: gauges{instanceID: "new", usedBytes: 1e8 * min(s-10, 5), limitBytes: 1e9, isLoading: s < 15}}
 	})
 	if r.Today.DataGrowth.P50 > 0 || !slices.Equal(r.Today.Faults, []requirements.Fault{requirements.Restarted}) {
 		t.Errorf("growth %v, faults %v", r.Today.DataGrowth, r.Today.Faults)

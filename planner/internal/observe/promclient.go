@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// maxPromResponse bounds a response, which has a series for each server or command.
-	maxPromResponse = 16 << 20
+	// maxPromResponseBytes bounds a response, which has a series for each server or command.
+	maxPromResponseBytes = 16 << 20
 	// promTimeout bounds one query.
 	promTimeout = 30 * time.Second
 )
@@ -121,7 +121,7 @@ func (p *promClient) send(ctx context.Context, route string, params url.Values) 
 			}
 		}
 	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxPromResponse)).Decode(&response)
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxPromResponseBytes)).Decode(&response)
 	switch {
 	case resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden:
 		return nil, fmt.Errorf("%s: give --target-user and --target-password-file, or only the latter with a bearer token", resp.Status)

@@ -19,12 +19,12 @@ const (
 	historyPeriod = 7 * 24 * time.Hour
 	// historyStep is the period over which a peak is averaged.
 	historyStep = 5 * time.Minute
-	// maxListed bounds the systems or instances that a message names.
-	maxListed = 30
-	// maxLookups bounds the masters whose replicas are looked up for that list.
-	maxLookups = 200
-	// maxName and maxPeakFactor are the largest values that requirements accept.
-	maxName, maxPeakFactor = 100, 1000
+	// maxListedNames bounds the systems or instances that a message names.
+	maxListedNames = 30
+	// maxReplicaLookups bounds the masters whose replicas are looked up for that list.
+	maxReplicaLookups = 200
+	// maxNameLen and maxPeakFactor are the largest values that requirements accept.
+	maxNameLen, maxPeakFactor = 100, 1000
 )
 
 // systemLabels are the labels that distinguish systems. Other labels, such as pod, differ within one system.
@@ -57,7 +57,7 @@ func (p *Prometheus) observe(ctx context.Context) (*Seen, error) {
 		return seen, cmp.Or(c.err, err)
 	}
 	var list strings.Builder
-	for _, s := range systems[:min(len(systems), maxListed)] {
+	for _, s := range systems[:min(len(systems), maxListedNames)] {
 		fmt.Fprintf(&list, "\n  --selector '%s'   %s, %.0f records on %s", strings.ReplaceAll(s.selector, "'", `'\''`),
 			s.system, s.records, plural(len(s.instances), "master"))
 	}
@@ -80,17 +80,17 @@ func systemOf(labels map[string]string) (sel Selector) {
 func (p *promClient) findSystems(ctx context.Context, e *exporter) (list []*system) {
 	standalone := map[string][]string{}
 	if e == &redisExporter && !p.Selector.hasLabel("instance") {
-		for _, s := range p.query(ctx, `(redis_cluster_enabled{$sel} == 0)`+mastersOnly) {
+		for _, s := range p.query(ctx, `(redis_cluster_enabled{$sel} == 0)`+mastersOnlyFilter) {
 			key := systemOf(s.labels).String()
 			standalone[key] = append(standalone[key], s.labels["instance"])
 		}
 	}
 	found := map[string]*system{}
-	for _, s := range p.query(ctx, "sum without (db) ("+e.records+") > 0") {
+	for _, s := range p.query(ctx, "sum without (db) ("+e.recordsQuery+") > 0") {
 		sel, instance := systemOf(s.labels), s.labels["instance"]
 		if masters := standalone[sel.String()]; len(masters) > 1 && slices.Contains(masters, instance) {
 			members := []string{instance}
-			if len(found) < maxLookups {
+			if len(found) < maxReplicaLookups {
 				members = append(members, p.replicasOf(ctx, s.labels)...)
 			}
 			sel.matchers = append(sel.matchers, instanceMatcher(members))
@@ -110,12 +110,12 @@ func (p *promClient) findSystems(ctx context.Context, e *exporter) (list []*syst
 
 func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 	name := s.system + " " + s.selector
-	seen := &Seen{Name: strings.ToValidUTF8(name[:min(len(name), maxName)], ""), Spaces: []Space{p.describeRecords(ctx, s)}}
-	seen.Servers = Number{p.queryValue(ctx, "count("+s.server+")"), "the servers that are scraped"}
+	seen := &Seen{Name: strings.ToValidUTF8(name[:min(len(name), maxNameLen)], ""), Spaces: []Space{p.describeRecords(ctx, s)}}
+	seen.Servers = Number{p.queryValue(ctx, "count("+s.serverQuery+")"), "the servers that are scraped"}
 	space, isRedis := &seen.Spaces[0], s.exporter == &redisExporter
 	instances := slices.Sorted(maps.Keys(s.instances))
 	seen.note("The records are those of %s: %s.", plural(len(instances), "instance"),
-		strings.Join(instances[:min(len(instances), maxListed)], ", "))
+		strings.Join(instances[:min(len(instances), maxListedNames)], ", "))
 	if !isRedis {
 		seen.Today.System = s.system
 		seen.Settings.Policy = memcachedPolicy
@@ -124,14 +124,14 @@ func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 	} else if err := p.describeRedis(ctx, s, seen, space); err != nil {
 		return nil, err
 	}
-	recentlyUp := fmt.Sprintf("last_over_time(%s[1d])", s.server)
-	if down := len(p.query(ctx, s.down+" or up{$sel} == 0 and on (job, instance) "+recentlyUp)); down > 0 {
+	recentlyUp := fmt.Sprintf("last_over_time(%s[1d])", s.serverQuery)
+	if down := len(p.query(ctx, s.downQuery+" or up{$sel} == 0 and on (job, instance) "+recentlyUp)); down > 0 {
 		seen.addFault(requirements.ServerDown)
 		seen.markUnknown(requirements.UnknownTopology)
 		seen.warn("The records of %s that cannot be scraped are not counted.", plural(down, "server"))
 	}
-	seen.Clients.Connections = Number{p.queryValue(ctx, overHistory("max", "avg("+s.connections+")")), "of one server, at the peak"}
-	long := max(time.Duration(p.queryValue(ctx, overHistory("count", "sum("+s.exporter.records+")")))*historyStep, historyStep)
+	seen.Clients.Connections = Number{p.queryValue(ctx, aggregateOverHistory("max", "avg("+s.connections+")")), "of one server, at the peak"}
+	long := max(time.Duration(p.queryValue(ctx, aggregateOverHistory("count", "sum("+s.exporter.recordsQuery+")")))*historyStep, historyStep)
 	seen.Today.Watched = long.Seconds()
 	if long < day {
 		seen.warn("There are only %v of history. The daily peak may be higher.", long)
@@ -141,7 +141,7 @@ func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 	if isRedis {
 		p.describeRedisCosts(ctx, seen, servers, rates, long)
 	}
-	if seen.Settings.Policy == "" && slices.ContainsFunc(servers.list(), func(p process) bool { return p.evicted }) {
+	if seen.Settings.Policy == "" && slices.ContainsFunc(servers.list(), func(p process) bool { return p.hasEvicted }) {
 		seen.Settings.Policy = memcachedPolicy
 		seen.warn("The servers evict keys, but their policy is not scraped. The requirements assume %s.", seen.Settings.Policy)
 	}
@@ -153,7 +153,7 @@ func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 func (p *promClient) describeRecords(ctx context.Context, s *system) Space {
 	space := Space{Name: s.system, Records: Number{s.records, "as last scraped"}}
 	bytes := p.queryValue(ctx, "sum("+s.bytes+")")
-	mean := item{weight: s.records, valueBytes: max(bytes/s.records-s.overhead, 1), ttl: unknownTTL, unsized: bytes == 0}
+	mean := item{weight: s.records, valueBytes: max(bytes/s.records-s.overheadBytes, 1), ttl: unknownTTL, sizeUnknown: bytes == 0}
 	sample{mean}.describe(&space, "memory / records")
 	space.hasLargeValues = false // the mean includes the memory of an empty server
 	space.warn("The size distribution and the largest key are not measured, and the mean includes keys and the server's overhead. Observe the servers directly for those.")
@@ -170,17 +170,17 @@ func (p *promClient) describeLoad(ctx context.Context, e *exporter, seen *Seen, 
 	space, long := &seen.Spaces[0], time.Duration(seen.Today.Watched)*time.Second
 	rates := counts{{space.Name, write, ""}: rejected}
 	var planned, parts []string
-	if e.reads != "" {
-		rates[counter{space.Name, read, ""}] = p.queryValue(ctx, overHistory("avg", e.reads))
-		parts = []string{"(" + e.reads + " or vector(0))"}
+	if e.readsQuery != "" {
+		rates[counter{space.Name, read, ""}] = p.queryValue(ctx, aggregateOverHistory("avg", e.readsQuery))
+		parts = []string{"(" + e.readsQuery + " or vector(0))"}
 	}
 	commands := map[string]float64{}
-	for _, s := range p.query(ctx, overHistory("sum", fmt.Sprintf("sum by (%s) (%s)", e.commandLabel, fmt.Sprintf(e.calls, "")))) {
+	for _, s := range p.query(ctx, aggregateOverHistory("sum", fmt.Sprintf("sum by (%s) (%s)", e.commandLabel, fmt.Sprintf(e.callsQuery, "")))) {
 		commands[s.labels[e.commandLabel]] = s.value / numSteps(long)
 	}
 	if len(commands) == 0 {
 		seen.warn("Writes and the commands in use are not measured, because the exporter reports no commands.")
-		seen.unknownCommands()
+		seen.markCommandsUnknown()
 	}
 	if commands["publish"] > 0 && p.monitoredBySentinel(ctx, seen, commands["publish"]) {
 		delete(commands, "publish")
@@ -201,14 +201,14 @@ func (p *promClient) describeLoad(ctx context.Context, e *exporter, seen *Seen, 
 	}
 	if mean := rates.plannedOps(space.Name); mean > 0 {
 		only := e.commandLabel + "=~" + strconv.Quote(strings.Join(planned, "|")) + ","
-		parts = append(parts, "(sum("+fmt.Sprintf(e.calls, only)+") or vector(0))", "(sum("+e.rates[rejections]+") or vector(0))")
-		space.Load.Peak = min(max(p.queryValue(ctx, overHistory("max", strings.Join(parts, " + ")))/mean, 1), maxPeakFactor)
+		parts = append(parts, "(sum("+fmt.Sprintf(e.callsQuery, only)+") or vector(0))", "(sum("+e.rateQueries[rejections]+") or vector(0))")
+		space.Load.Peak = min(max(p.queryValue(ctx, aggregateOverHistory("max", strings.Join(parts, " + ")))/mean, 1), maxPeakFactor)
 		space.Load.PeakBy = fmt.Sprintf("the busiest %v of %v", historyStep, long)
 	}
 	return rates
 }
 
-// overHistory aggregates the values that a query had at each step of the history.
-func overHistory(aggregate, query string) string {
+// aggregateOverHistory aggregates the values that a query had at each step of the history.
+func aggregateOverHistory(aggregate, query string) string {
 	return fmt.Sprintf("%s_over_time((%s)[%.0fs:$step])", aggregate, query, historyPeriod.Seconds())
 }

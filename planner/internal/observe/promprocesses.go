@@ -12,7 +12,7 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// trendPoints is the number of points of a trend over less than minPoints days.
+	// trendPoints is the number of points of a trend over less than minTrendPoints days.
 	trendPoints = 12
 )
 
@@ -33,31 +33,31 @@ func byInstance(query string) string { return "sum by (instance) (" + query + ")
 // readProcesses reads the gauges and the mean rates of each server over the history.
 func (p *promClient) readProcesses(ctx context.Context, e *exporter, long time.Duration) promProcesses {
 	servers := promProcesses{}
-	for _, s := range p.query(ctx, e.server) {
-		servers[s.labels["instance"]] = &process{gauges: gauges{replica: true}, rates: counts{}}
+	for _, s := range p.query(ctx, e.serverQuery) {
+		servers[s.labels["instance"]] = &process{gauges: gauges{isReplica: true}, rates: counts{}}
 	}
 	set := func(query string, to func(*process, float64)) {
 		if query != "" {
 			p.forEachInstance(ctx, servers, byInstance(query), to)
 		}
 	}
-	set(e.bytes, func(s *process, _ float64) { s.replica = false })
-	set(e.records, func(s *process, v float64) { s.keys = v })
-	set(e.expiring, func(s *process, v float64) { s.expiring = v })
-	set(e.used, func(s *process, v float64) { s.used = v })
-	set(e.limit, func(s *process, v float64) { s.limit = v })
-	set(e.resident, func(s *process, v float64) { s.resident, s.fragmentation = v, max(v-s.used, 0) })
-	set(e.forkCopied, func(s *process, v float64) { s.forkCopied = v })
-	set(fmt.Sprintf("max by (instance) (max_over_time(%s[%.0fs]))", e.used, historyPeriod.Seconds()), func(s *process, v float64) { s.peak = v })
+	set(e.bytes, func(s *process, _ float64) { s.isReplica = false })
+	set(e.recordsQuery, func(s *process, v float64) { s.keys = v })
+	set(e.expiring, func(s *process, v float64) { s.expiringKeys = v })
+	set(e.used, func(s *process, v float64) { s.usedBytes = v })
+	set(e.limit, func(s *process, v float64) { s.limitBytes = v })
+	set(e.resident, func(s *process, v float64) { s.residentBytes, s.fragmentationBytes = v, max(v-s.usedBytes, 0) })
+	set(e.forkCopied, func(s *process, v float64) { s.forkCopiedBytes = v })
+	set(fmt.Sprintf("max by (instance) (max_over_time(%s[%.0fs]))", e.used, historyPeriod.Seconds()), func(s *process, v float64) { s.peakBytes = v })
 	if e.buffers != "" {
-		set(overHistory("max", byInstance(e.buffers)), func(s *process, v float64) { s.buffers = v })
+		set(aggregateOverHistory("max", byInstance(e.buffers)), func(s *process, v float64) { s.bufferBytes = v })
 	}
-	for k, query := range e.rates {
-		set(overHistory("sum", byInstance(query)), func(s *process, v float64) { s.rates[k] = v / numSteps(long) })
+	for k, query := range e.rateQueries {
+		set(aggregateOverHistory("sum", byInstance(query)), func(s *process, v float64) { s.rates[k] = v / numSteps(long) })
 	}
 	p.setGrowth(ctx, e, servers, long)
 	for _, s := range servers {
-		s.evicted = s.rates[evictions] > 0
+		s.hasEvicted = s.rates[evictions] > 0
 	}
 	return servers
 }
@@ -70,7 +70,7 @@ func numSteps(long time.Duration) float64 { return max(float64(long/historyStep)
 // just exceeded all its earlier peaks, the trend of its last hour applies if that is steeper.
 func (p *promClient) setGrowth(ctx context.Context, e *exporter, servers promProcesses, long time.Duration) {
 	every := day
-	if long < minPoints*day {
+	if long < minTrendPoints*day {
 		every = max((long / trendPoints).Truncate(time.Second), time.Minute)
 	}
 	peaks := func(long, every time.Duration) map[string][]point {
@@ -84,9 +84,9 @@ func (p *promClient) setGrowth(ctx context.Context, e *exporter, servers promPro
 		}
 		const newPeak = 1.05
 		var last model.Triple
-		s.growth.bytes, s.growth.known = trend(points, memoryNoise)
-		if !slices.ContainsFunc(points[:len(points)-1], func(earlier point) bool { return newPeak*earlier.value > s.used }) {
-			last, _ = trend(recent[instance], memoryNoise)
+		s.growth.bytes, s.growth.known = estimateTrend(points, memoryNoiseBytes)
+		if !slices.ContainsFunc(points[:len(points)-1], func(earlier point) bool { return newPeak*earlier.value > s.usedBytes }) {
+			last, _ = estimateTrend(recent[instance], memoryNoiseBytes)
 		}
 		if last.P10 > s.growth.bytes.P90 {
 			s.growth.bytes, s.growth.known = last, true
@@ -106,7 +106,7 @@ func (p *promClient) useCurrentFailureRates(ctx context.Context, e *exporter, se
 		}
 	}
 	for _, k := range []counter{rejections, refusedConns} {
-		p.forEachInstance(ctx, servers, byInstance(e.rates[k]), func(s *process, v float64) { s.rates[k] = v })
+		p.forEachInstance(ctx, servers, byInstance(e.rateQueries[k]), func(s *process, v float64) { s.rates[k] = v })
 	}
 	return rejected
 }

@@ -82,7 +82,7 @@ func (p *promClient) describeRedis(ctx context.Context, s *system, seen *Seen, s
 		}
 	}
 	config := serverstats.Table{}
-	for _, setting := range p.query(ctx, `redis_config_key_value{key=~"`+strings.Join(redisSettings, "|")+`",$sel}`+mastersOnly) {
+	for _, setting := range p.query(ctx, `redis_config_key_value{key=~"`+strings.Join(redisSettings, "|")+`",$sel}`+mastersOnlyFilter) {
 		config[setting.labels["key"]] = setting.labels["value"]
 	}
 	seen.keepSettings(config, p.queryValue(ctx, "max(redis_aof_enabled{$sel})") > 0)
@@ -96,7 +96,7 @@ func (p *promClient) describeRedis(ctx context.Context, s *system, seen *Seen, s
 // describeReplicas sets the replication factor, and reports replicas that are not selected.
 func (p *promClient) describeReplicas(ctx context.Context, s *system, seen *Seen) {
 	primaries := float64(seen.Today.Shards)
-	replicas := p.queryValue(ctx, "sum(redis_connected_slaves{$sel}"+mastersOnly+")")
+	replicas := p.queryValue(ctx, "sum(redis_connected_slaves{$sel}"+mastersOnlyFilter+")")
 	if len(s.instances) == 1 {
 		primary := s.instances[slices.Collect(maps.Keys(s.instances))[0]]
 		replicas = max(replicas, float64(len(p.replicasOf(ctx, primary))))
@@ -115,7 +115,7 @@ func (p *promClient) describeReplicas(ctx context.Context, s *system, seen *Seen
 func (p *promClient) monitoredBySentinel(ctx context.Context, seen *Seen, published float64) bool {
 	const fewest, most = 0.8 * sentinelRate, 2 * 7 * sentinelRate
 	each := published / float64(seen.Today.Shards)
-	channels := p.queryValue(ctx, "max("+overHistory("max", "redis_pubsub_channels{$sel} + redis_pubsub_patterns{$sel}")+")")
+	channels := p.queryValue(ctx, "max("+aggregateOverHistory("max", "redis_pubsub_channels{$sel} + redis_pubsub_patterns{$sel}")+")")
 	return seen.Copies.Value > 1 && channels <= 1 && each >= fewest && each <= most
 }
 
@@ -130,14 +130,14 @@ func (p *promClient) describeRedisCosts(ctx context.Context, seen *Seen, servers
 	if seen.Today.Shards == 1 && p.queryValue(ctx, "max(redis_cluster_enabled{$sel})") == 0 {
 		seen.describeCrossSlot(used, rates, false)
 	}
-	query := overHistory("sum", "sum by (instance, cmd) ("+promRate("redis_commands_duration_seconds_total", "")+")")
+	query := aggregateOverHistory("sum", "sum by (instance, cmd) ("+promRate("redis_commands_duration_seconds_total", "")+")")
 	for _, s := range p.query(ctx, query) {
 		if to := servers[s.labels["instance"]]; to != nil {
 			u, _ := classifyRedis(s.labels["cmd"])
 			u.countTime(to.rates, s.labels["cmd"], 1e6*s.value/numSteps(long))
 		}
 	}
-	p.forEachInstance(ctx, servers, byInstance(overHistory("max", "redis_io_threads_active{$sel}")),
+	p.forEachInstance(ctx, servers, byInstance(aggregateOverHistory("max", "redis_io_threads_active{$sel}")),
 		func(s *process, active float64) { s.busyWaits = active > 0 })
 	for _, s := range servers { // an operation is at most two socket calls
 		s.rates[workTime] = (s.rates[readTime]+s.rates[writeTime])/1e6 +

@@ -8,22 +8,22 @@ import (
 const (
 	// sampleTolerance is the share of a total by which a sample may differ without a warning.
 	sampleTolerance = 0.1
-	// maxReweight bounds the factor by which calibration changes the weight of a record.
-	maxReweight = 5
+	// maxReweightFactor bounds the factor by which calibration changes the weight of a record.
+	maxReweightFactor = 5
 )
 
 // serverTotal is the size that the server itself reports for the records that a sample represents.
 type serverTotal struct {
 	bytes float64 // zero: unknown
 	name  string  // the name of the statistic
-	// slack is by how many bytes the total may differ from the sum of item.storedBytes over all
+	// slackBytes is by how many bytes the total may differ from the sum of item.storedBytes over all
 	// records. If it is zero the total is exact, and the sample is always fitted to it.
-	slack float64
+	slackBytes float64
 }
 
 // agreesWith reports whether the given number of stored bytes agrees with the total, within its tolerance.
 func (t serverTotal) agreesWith(stored float64) bool {
-	return math.Abs(t.bytes-stored) <= max(sampleTolerance*t.bytes, t.slack)
+	return math.Abs(t.bytes-stored) <= max(sampleTolerance*t.bytes, t.slackBytes)
 }
 
 // reconcile compares the sample with the server's total, adjusts the sample, and describes both in r. complete means
@@ -41,14 +41,14 @@ func (s sample) reconcile(t serverTotal, complete bool, r *Remarks) sample {
 	gap := t.bytes - stored
 	comparison := fmt.Sprintf("The sample explains %s of the %s that the server reports (%s)", formatBytes(stored), formatBytes(t.bytes), t.name)
 	switch agrees := t.agreesWith(stored); {
-	case agrees && t.slack > 0:
+	case agrees && t.slackBytes > 0:
 		r.note("%s. The server's own overhead can account for the difference.", comparison)
 	case agrees:
 		if !s.calibrate(gap) {
 			s.scaleValues(gap, t)
 		}
 		r.note("%s, and is fitted to that total.", comparison)
-	case complete && t.slack > 0 && gap > 0:
+	case complete && t.slackBytes > 0 && gap > 0:
 		r.warn("%s. All records were measured, so the difference is taken as the server's overhead and is not planned for.", comparison)
 	case s.calibrate(gap):
 		r.warn("%s. The share of large records is adjusted to match that total.", comparison)
@@ -65,16 +65,16 @@ func (s sample) reconcile(t serverTotal, complete bool, r *Remarks) sample {
 // estimateUnsized divides the unexplained part of the total equally among the records that could not be measured. It
 // reports whether it did so, in which case no difference remains to reconcile.
 func (s sample) estimateUnsized(t serverTotal, r *Remarks) bool {
-	unsized := s.filter(func(it *item) bool { return it.unsized }).records()
+	unsized := s.filter(func(it *item) bool { return it.sizeUnknown }).records()
 	gap := t.bytes - s.storedBytes()
 	if unsized == 0 || gap <= 0 && unsized < s.records() {
 		return false
 	}
 	for i := range s {
-		if it := &s[i]; it.unsized {
+		if it := &s[i]; it.sizeUnknown {
 			it.valueBytes = max(gap/unsized, 1)
 			it.storedBytes += it.valueBytes
-			it.unsized = false
+			it.sizeUnknown = false
 		}
 	}
 	r.warn("About %.0f records could not be measured. They share the %s that the sample does not explain of %s (%s), which may include overhead.",
@@ -84,13 +84,15 @@ func (s sample) estimateUnsized(t serverTotal, r *Remarks) bool {
 
 // calibrate shifts weight between small and large records so that the stored bytes grow by gap
 // and the number of records stays the same. This is the regression estimator of survey
-// sampling. It does nothing and reports false if a weight would change by more than maxReweight.
+// sampling. It does nothing and reports false if a weight would change by more than maxReweightFactor.
 func (s sample) calibrate(gap float64) bool {
 	mean := s.storedBytes() / s.records()
 	slope := gap / s.sum(func(it *item) float64 { return (it.storedBytes - mean) * (it.storedBytes - mean) })
 	factor := func(it *item) float64 { return 1 + slope*(it.storedBytes-mean) }
 	for i := range s {
-		if f := factor(&s[i]); !(f >= 1.0/maxReweight && f <= maxReweight) || s[i].storedBytes < 2*mean && math.Abs(f-1) > sampleTolerance {
+		f := factor(&s[i])
+		inRange := f >= 1.0/maxReweightFactor && f <= maxReweightFactor
+		if !inRange || s[i].storedBytes < 2*mean && math.Abs(f-1) > sampleTolerance {
 			return false // the typical records are well sampled, so their weights must hardly change
 		}
 	}
@@ -103,7 +105,7 @@ func (s sample) calibrate(gap float64) bool {
 // scaleValues multiplies all values by one factor, so that the stored bytes grow by gap.
 func (s sample) scaleValues(gap float64, t serverTotal) {
 	factor := 1 + gap/max(s.valueBytes(), 1)
-	if t.slack > 0 || factor <= 0 { // the overhead of a record is not known well enough
+	if t.slackBytes > 0 || factor <= 0 { // the overhead of a record is not known well enough
 		factor = t.bytes / s.storedBytes()
 	}
 	for i := range s {

@@ -59,7 +59,7 @@ func observeRedis(ctx context.Context, cfg *Config) (*Seen, error) {
 		space.Records.From = "DBSIZE"
 		seen.warn("Rates, commands, memory, replicas and other databases are not measured, because the server rejects INFO. Add reads and writes by hand.")
 		seen.markUnknown(requirements.UnknownTopology)
-		seen.unknownCommands()
+		seen.markCommandsUnknown()
 	} else if err := r.watch(ctx); err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func observeRedis(ctx context.Context, cfg *Config) (*Seen, error) {
 	}
 	denied := map[string]error{}
 	for _, s := range r.primaries {
-		maps.Copy(denied, s.denied)
+		maps.Copy(denied, s.deniedCommands)
 	}
 	if len(denied) > 0 {
 		seen.note("The server rejects %s. Other commands were used where possible.", strings.Join(slices.Sorted(maps.Keys(denied)), ", "))
@@ -193,7 +193,7 @@ func (r *redisSystem) sampleKeys(ctx context.Context) error {
 	for key := range r.primaries[0].info {
 		if name, ok := strings.CutPrefix(key, "cmdstat_"); ok {
 			if u, _ := classifyRedis(name); u.class.isPlanned() {
-				space.Records.From, space.memory = "a placeholder", 200 // the bytes of a key with the default sizes
+				space.Records.From, space.memoryBytes = "a placeholder", 200 // the bytes of a key with the default sizes
 				space.warn("There are no keys now, so their number and sizes are not measured.")
 				return nil
 			}
@@ -216,13 +216,13 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	}
 	addrs := slices.Sorted(maps.Keys(servers))
 	w := watcher{
-		servers: func() []string { return addrs },
-		read:    func(addr string) (snapshot, error) { return r.read(ctx, servers[addr], known) },
+		listServers: func() []string { return addrs },
+		readServer:  func(addr string) (snapshot, error) { return r.read(ctx, servers[addr], known) },
 	}
 	if err := w.watch(ctx, r.cfg.Watch, seen); err != nil {
 		return err
 	}
-	rates, totals, processes := w.rates(), w.totals(), w.processes()
+	rates, totals, processes := w.meanRates(), w.totals(), w.processes()
 	discountFailovers(rates)
 	discountFailovers(totals)
 	used := seen.countersInUse(rates, totals)
@@ -230,10 +230,10 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	isCommandStat := func(key string) bool { return strings.HasPrefix(key, "cmdstat_") }
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.primaries[0].info)), isCommandStat) {
 		seen.warn("Writes, updates, deletes and the commands in use are not measured, because INFO has no commandstats. Add them by hand.")
-		seen.unknownCommands()
+		seen.markCommandsUnknown()
 	}
 	if len(r.primaries) == 1 && sumStatistics(r.primaries[0].info, "cluster_enabled") == 0 {
-		seen.describeCrossSlot(used, rates, r.tagged)
+		seen.describeCrossSlot(used, rates, r.usesHashTags)
 	}
 	space.addUnsampledCollections(rates)
 	space.setCosts(processes, r.primaries[0].infoBytes)
@@ -244,7 +244,7 @@ func (r *redisSystem) watch(ctx context.Context) error {
 
 // read takes a snapshot of a server, and reconnects first if the connection was lost.
 func (r *redisSystem) read(ctx context.Context, s *redisServer, known map[string]commandClass) (snapshot, error) {
-	if s.lost {
+	if s.connectionLost {
 		c, err := r.dial(ctx, s.Addr)
 		if err != nil {
 			return snapshot{}, err
@@ -253,12 +253,12 @@ func (r *redisSystem) read(ctx context.Context, s *redisServer, known map[string
 		s.Console, s.db = c, r.cfg.Target.DB
 	}
 	got, err := s.snapshot(known)
-	s.lost = err != nil
+	s.connectionLost = err != nil
 	return got, err
 }
 
-// unknownCommands records that the application may use any command.
-func (s *Seen) unknownCommands() {
+// markCommandsUnknown records that the application may use any command.
+func (s *Seen) markCommandsUnknown() {
 	s.markUnknown(requirements.UnknownCommands)
 	s.markUnknown(requirements.UnknownRates)
 	s.markUnknown(requirements.UnknownKeySlots)

@@ -96,8 +96,8 @@ func TestRedisWithAFewHugeKeys(t *testing.T) {
 }
 
 func TestAScanGoesOnWhileOneKeyDominatesTheEstimate(t *testing.T) {
-	db := &database{keys: 1000, measuredKeys: make([]measuredKey, 500), stored: 100_000, largest: 200}
-	k := keyspace{databases: []*database{db}, memory: serverTotal{bytes: 200_000, slack: 1000}}
+	db := &database{keys: 1000, measuredKeys: make([]measuredKey, 500), totalStoredBytes: 100_000, largestKeyBytes: 200}
+	k := keyspace{databases: []*database{db}, memory: serverTotal{bytes: 200_000, slackBytes: 1000}}
 	f := func(want bool, why string) {
 		t.Helper()
 		if k.hasConverged() != want {
@@ -105,9 +105,9 @@ func TestAScanGoesOnWhileOneKeyDominatesTheEstimate(t *testing.T) {
 		}
 	}
 	f(true, "similar keys explain the memory")
-	db.largest = 50_000
+	db.largestKeyBytes = 50_000
 	f(false, "one key is half of the estimate")
-	db.largest, k.memory.bytes = 200, 215_000
+	db.largestKeyBytes, k.memory.bytes = 200, 215_000
 	f(false, "7 % of the memory is not explained")
 }
 
@@ -152,7 +152,8 @@ func TestRedisCommandsThatAreDeniedAreNotMissingKeys(t *testing.T) {
 
 func TestRedisOperationsOfEachKind(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
-		s, known := &redisServer{Console: r.admin, denied: map[string]error{}, accepted: map[string]bool{}}, map[string]commandClass{}
+		s := &redisServer{Console: r.admin, deniedCommands: map[string]error{}, acceptedCommands: map[string]bool{}}
+		known := map[string]commandClass{}
 		f := func(want counts, commands ...string) {
 			r.Helper()
 			before := r.counts(s, known)
@@ -220,7 +221,7 @@ func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
 			clients = append(clients, list[0])
 		}
 		for _, depth := range []int{1, 8} {
-			s := &redisServer{Console: r.admin, denied: map[string]error{}, accepted: map[string]bool{}}
+			s := &redisServer{Console: r.admin, deniedCommands: map[string]error{}, acceptedCommands: map[string]bool{}}
 			before := r.counts(s, known)
 			for i := range 500 {
 				if _, err := clients[i%len(clients)].Do(slices.Repeat([][]string{{"GET", "key"}}, depth)...); err != nil {

@@ -55,7 +55,7 @@ func (s *Seen) useDatabase(number int) {
 }
 
 // describeSlots records the databases in use, and the largest amount of data in one hash slot.
-// It sets k.tagged.
+// It sets k.usesHashTags.
 func (k *keyspace) describeSlots(s *Seen) {
 	const noticeable = 1 << 20
 	groups := map[string]float64{}
@@ -67,21 +67,21 @@ func (k *keyspace) describeSlots(s *Seen) {
 		each := db.keys / float64(max(len(db.measuredKeys), 1))
 		for _, key := range db.measuredKeys {
 			if tag := hashTag(key.name); tag != "" {
-				groups[tag] += each * key.stored
+				groups[tag] += each * key.storedBytes
 				tagged += each
 				largest = max(largest, groups[tag])
 			}
 		}
-		largest, complete = max(largest, db.largest), complete && db.complete
+		largest, complete = max(largest, db.largestKeyBytes), complete && db.allKeysListed
 	}
-	if gap := k.memory.bytes - k.estimate(); !complete && gap > largest && !k.memory.agreesWith(k.estimate()) {
+	if gap := k.memory.bytes - k.estimateMemory(); !complete && gap > largest && !k.memory.agreesWith(k.estimateMemory()) {
 		largest = gap
 		s.warn("The sample does not explain %s. That may be a single key, so application.largest-key is set to it.", formatBytes(gap))
 	}
 	if k.memory.bytes > 0 { // MEMORY USAGE extrapolates from a few elements, and may exceed the total
-		largest = min(largest, k.memory.bytes+k.memory.slack)
+		largest = min(largest, k.memory.bytes+k.memory.slackBytes)
 	}
-	k.tagged = tagged >= k.keys/2
+	k.usesHashTags = tagged >= k.keys/2
 	if largest >= noticeable {
 		s.Application.LargestKey = largest
 	}
@@ -135,8 +135,8 @@ const (
 	sentinelRate    = 0.5
 )
 
-// sentinels returns the number of Sentinels that monitor the server.
-func (s *redisServer) sentinels() (float64, error) {
+// countSentinels returns the number of Sentinels that monitor the server.
+func (s *redisServer) countSentinels() (float64, error) {
 	if sumStatistics(s.info, "pubsub_channels") == 0 {
 		return 0, nil
 	}
@@ -159,7 +159,7 @@ func (s *Seen) discountSentinels(primaries []*redisServer, known map[string]comm
 	const margin = 2.5 // a replica gets each message directly and from its primary, and may have been promoted
 	monitored, own := false, false
 	for _, p := range primaries {
-		n, err := p.sentinels()
+		n, err := p.countSentinels()
 		if err != nil {
 			return err
 		}
@@ -171,7 +171,7 @@ func (s *Seen) discountSentinels(primaries []*redisServer, known map[string]comm
 		own = own || totalCalls(p.info, "publish") > margin*n*(sentinelRate*sumStatistics(p.info, "uptime_in_seconds")+2)
 	}
 	if monitored && !own {
-		known["publish"], known["subscribe"] = commandClass{admin: true}, commandClass{admin: true}
+		known["publish"], known["subscribe"] = commandClass{isAdmin: true}, commandClass{isAdmin: true}
 		s.note("Sentinel monitors the server. Its traffic is not a dependency of the application.")
 	}
 	return nil

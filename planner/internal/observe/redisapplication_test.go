@@ -25,7 +25,7 @@ func (r *realRedis) observe(url string) (*requirements.Requirements, string) {
 // repeat sends commands often enough to be a dependency.
 func (r *realRedis) repeat(lines ...string) {
 	r.Helper()
-	for range 2 * minCalls {
+	for range 2 * minCommandCalls {
 		for _, line := range lines {
 			r.do(strings.Fields(line)...)
 		}
@@ -100,7 +100,7 @@ func TestFieldTTLsAreADependency(t *testing.T) {
 }
 
 func TestASampleNeverExceedsTheServersTotal(t *testing.T) {
-	s := sample{{weight: 1, valueBytes: 33e6, storedBytes: 33e6}}.reconcile(serverTotal{bytes: 5e6, slack: 1e3}, true, new(Remarks))
+	s := sample{{weight: 1, valueBytes: 33e6, storedBytes: 33e6}}.reconcile(serverTotal{bytes: 5e6, slackBytes: 1e3}, true, new(Remarks))
 	if s.storedBytes() > 5.5e6 && s.valueBytes() > 5.5e6 {
 		t.Errorf("the values take %.0f bytes, want the total of 5 MB", s.valueBytes())
 	}

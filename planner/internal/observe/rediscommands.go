@@ -15,7 +15,7 @@ type commandClass struct {
 	// that is only listed. Reads are ignored here, because the server counts them by key.
 	class    opClass
 	feature  requirements.Feature // the feature that the command needs, if any
-	admin    bool                 // it accesses no keys and is not load
+	isAdmin  bool                 // it accesses no keys and is not load
 	multiKey bool                 // its purpose is to access several keys
 	ttlOnly  bool                 // it only changes the TTL of a key
 }
@@ -26,43 +26,43 @@ var redisCommands = []struct {
 	class   opClass
 	feature requirements.Feature
 }{
-	{anchored(`p?setex|set|setnx|getset|mset|msetnx|msetex|restore|copy`), write, ""},
-	{anchored(`del|unlink|getdel`), remove, ""},
-	{anchored(`(incr|decr)(by|byfloat)?|append|setrange|getex|p?expire(at)?|persist|rename(nx)?|move`), update, ""},
-	{anchored(`m?get|getrange|substr|strlen|exists|p?ttl|p?expiretime|type|touch|dump`), ignored, ""},
-	{anchored(`h(m?set|setnx|incrby|incrbyfloat|del)`), update, requirements.Hashes},
-	{anchored(`h(m?get|getall|exists|len|keys|vals|strlen|scan|randfield)`), ignored, requirements.Hashes},
-	{anchored(`b?z(add|incrby|rem.*|m?pop.*|.*store)|geoadd`), update, requirements.SortedSets},
-	{anchored(`z.*|geo.*`), ignored, requirements.SortedSets},
-	{anchored(`eval.*|fcall.*`), ignored, requirements.Scripts}, // the server counts the commands of a script
-	{anchored(`b?[lr](push|m?pop|move).*|l(insert|rem|set|trim)`), update, requirements.Lists},
-	{anchored(`l(range|index|len|pos)`), ignored, requirements.Lists},
-	{anchored(`s(add|rem|pop|move|(inter|union|diff)store)`), update, requirements.Sets},
-	{anchored(`s(members|m?ismember|card|randmember|inter.*|union|diff|scan)`), ignored, requirements.Sets},
-	{anchored(`x(add|del|trim|ack|(auto)?claim|readgroup)`), update, requirements.Streams},
-	{anchored(`x.*`), ignored, requirements.Streams},
-	{anchored(`setbit|bitop|bitfield|pfadd|pfmerge`), update, requirements.Bitmaps},
-	{anchored(`getbit|bit.*|pfcount`), ignored, requirements.Bitmaps},
-	{anchored(`s?publish`), update, requirements.PubSub}, // a message is replicated like a write
-	{anchored(`[ps]?subscribe`), ignored, requirements.PubSub},
-	{anchored(`exec`), ignored, requirements.Transactions},
-	{anchored(`sort(_ro)?|lcs`), ignored, requirements.OtherCommands},
-	{anchored(`scan|keys|randomkey|flush(all|db)|swapdb`), unmodelled, ""},
+	{anchoredPattern(`p?setex|set|setnx|getset|mset|msetnx|msetex|restore|copy`), write, ""},
+	{anchoredPattern(`del|unlink|getdel`), remove, ""},
+	{anchoredPattern(`(incr|decr)(by|byfloat)?|append|setrange|getex|p?expire(at)?|persist|rename(nx)?|move`), update, ""},
+	{anchoredPattern(`m?get|getrange|substr|strlen|exists|p?ttl|p?expiretime|type|touch|dump`), ignored, ""},
+	{anchoredPattern(`h(m?set|setnx|incrby|incrbyfloat|del)`), update, requirements.Hashes},
+	{anchoredPattern(`h(m?get|getall|exists|len|keys|vals|strlen|scan|randfield)`), ignored, requirements.Hashes},
+	{anchoredPattern(`b?z(add|incrby|rem.*|m?pop.*|.*store)|geoadd`), update, requirements.SortedSets},
+	{anchoredPattern(`z.*|geo.*`), ignored, requirements.SortedSets},
+	{anchoredPattern(`eval.*|fcall.*`), ignored, requirements.Scripts}, // the server counts the commands of a script
+	{anchoredPattern(`b?[lr](push|m?pop|move).*|l(insert|rem|set|trim)`), update, requirements.Lists},
+	{anchoredPattern(`l(range|index|len|pos)`), ignored, requirements.Lists},
+	{anchoredPattern(`s(add|rem|pop|move|(inter|union|diff)store)`), update, requirements.Sets},
+	{anchoredPattern(`s(members|m?ismember|card|randmember|inter.*|union|diff|scan)`), ignored, requirements.Sets},
+	{anchoredPattern(`x(add|del|trim|ack|(auto)?claim|readgroup)`), update, requirements.Streams},
+	{anchoredPattern(`x.*`), ignored, requirements.Streams},
+	{anchoredPattern(`setbit|bitop|bitfield|pfadd|pfmerge`), update, requirements.Bitmaps},
+	{anchoredPattern(`getbit|bit.*|pfcount`), ignored, requirements.Bitmaps},
+	{anchoredPattern(`s?publish`), update, requirements.PubSub}, // a message is replicated like a write
+	{anchoredPattern(`[ps]?subscribe`), ignored, requirements.PubSub},
+	{anchoredPattern(`exec`), ignored, requirements.Transactions},
+	{anchoredPattern(`sort(_ro)?|lcs`), ignored, requirements.OtherCommands},
+	{anchoredPattern(`scan|keys|randomkey|flush(all|db)|swapdb`), unmodelled, ""},
 }
 
 var (
 	// adminCommands matches the commands that access no keys, and those that move keys between shards.
-	adminCommands = anchored(`acl|asking|auth|bg.*|client|cluster|command|commandlog|config|dbsize|debug|discard|echo|` +
+	adminCommands = anchoredPattern(`acl|asking|auth|bg.*|client|cluster|command|commandlog|config|dbsize|debug|discard|echo|` +
 		`failover|function|hello|info|lastsave|latency|lolwut|memory|migrate|module|monitor|multi|object|` +
 		`pf(debug|selftest)|ping|p?sync|pubsub|quit|readonly|readwrite|replconf|(replica|slave)of|reset|` +
 		`restore-asking|role|save|script|select|shutdown|slowlog|time|[ps]?unsubscribe|(un)?watch|wait.*|post|host_?:?`)
 	// multiKeyCommands matches the commands whose purpose is to access several keys.
-	multiKeyCommands = anchored(`mget|mset.*|rename(nx)?|copy|move|swapdb|lcs|b?rpoplpush|b?lmove|b?[lz]mpop|smove|[sz](inter|union|diff).*|` +
+	multiKeyCommands = anchoredPattern(`mget|mset.*|rename(nx)?|copy|move|swapdb|lcs|b?rpoplpush|b?lmove|b?[lz]mpop|smove|[sz](inter|union|diff).*|` +
 		`zrangestore|geosearchstore|bitop|pfmerge|b[lr]pop|bzpop.*`)
-	ttlCommands = anchored(`p?expire(at)?|persist`)
+	ttlCommands = anchoredPattern(`p?expire(at)?|persist`)
 )
 
-func anchored(pattern string) *regexp.Regexp { return regexp.MustCompile(`^(` + pattern + `)$`) }
+func anchoredPattern(pattern string) *regexp.Regexp { return regexp.MustCompile(`^(` + pattern + `)$`) }
 
 // classifyRedis returns how a command is counted, and whether it is a known one. An unknown
 // command is listed as not modelled.
@@ -82,7 +82,7 @@ func classifyRedis(name string) (commandClass, bool) {
 		}
 	}
 	if adminCommands.MatchString(name) {
-		return commandClass{admin: true}, true
+		return commandClass{isAdmin: true}, true
 	}
 	return commandClass{class: unmodelled, feature: requirements.OtherCommands}, false
 }
@@ -121,7 +121,7 @@ func (u commandClass) count(c counts, space, name string, calls float64) {
 func (u commandClass) countTime(c counts, name string, us float64) {
 	if u.class.isPlanned() {
 		c[writeTime] += us
-	} else if !u.admin && name != "exec" { // EXEC includes the time of its commands
+	} else if !u.isAdmin && name != "exec" { // EXEC includes the time of its commands
 		c[readTime] += us
 	}
 }
@@ -138,7 +138,7 @@ func (s *redisServer) classify(name string) (commandClass, error) {
 	case slices.Contains(r[0].Words(), "write"):
 		u.class = update
 	case slices.Contains(r[0].Words(), "admin"):
-		u = commandClass{admin: true}
+		u = commandClass{isAdmin: true}
 	}
 	return u, err
 }
@@ -146,7 +146,7 @@ func (s *redisServer) classify(name string) (commandClass, error) {
 // batchCounter estimates how many keys MSET and DEL change beyond one per call, from the
 // server's count of changes since the last save.
 type batchCounter struct {
-	saved                                string // when the server last saved
+	lastSaveTime                         string // when the server last saved
 	changes, calls, updates, msets, dels float64
 	extraWrites, extraDeletes, uncounted float64
 }
@@ -155,15 +155,15 @@ type batchCounter struct {
 // and those with updates, because one update of a collection can be many changes.
 func (b *batchCounter) addExtraKeys(c counts, info serverstats.Table) {
 	was := *b
-	b.saved, b.changes = info["rdb_last_save_time"], sumStatistics(info, "rdb_changes_since_last_save")
+	b.lastSaveTime, b.changes = info["rdb_last_save_time"], sumStatistics(info, "rdb_changes_since_last_save")
 	b.msets = totalCalls(info, "mset", "msetnx")
 	b.dels = totalCalls(info, "del", "unlink")
 	b.updates = c[counter{"redis", update, ""}]
 	b.calls = c[counter{"redis", write, ""}] + c[counter{"redis", remove, ""}]
 	extra := max(b.changes-was.changes-(b.calls-was.calls), 0)
 	switch {
-	case was.saved == "":
-	case was.saved != b.saved || b.updates > was.updates:
+	case was.lastSaveTime == "":
+	case was.lastSaveTime != b.lastSaveTime || b.updates > was.updates:
 		b.uncounted += b.msets - was.msets
 	case b.msets > was.msets:
 		b.extraWrites += extra

@@ -13,8 +13,8 @@ import (
 // redisSettings are the directives that a new configuration must keep and INFO does not report.
 var redisSettings = []string{"save", "appendonly", "appendfsync", "notify-keyspace-events", "min-replicas-to-write", "cluster-node-timeout"}
 
-// syncOrder lists the values of store.aof from the weakest guarantee to the strongest.
-var syncOrder = []string{"", "no", "everysec", "always"}
+// aofPoliciesByStrength lists the values of store.aof from the weakest guarantee to the strongest.
+var aofPoliciesByStrength = []string{"", "no", "everysec", "always"}
 
 // readConfig returns those of redisSettings that the server reveals.
 func (s *redisServer) readConfig() (serverstats.Table, error) {
@@ -42,11 +42,11 @@ func (s *Seen) keepSettings(config serverstats.Table, aof bool) {
 		c.Save = cmp.Or(c.Save, save)
 	}
 	if aof || config["appendonly"] == "yes" {
-		rank := slices.Index(syncOrder, config["appendfsync"])
+		rank := slices.Index(aofPoliciesByStrength, config["appendfsync"])
 		if rank < 1 {
-			rank, known = len(syncOrder)-1, false
+			rank, known = len(aofPoliciesByStrength)-1, false
 		}
-		c.AOF = syncOrder[max(rank, slices.Index(syncOrder, c.AOF))]
+		c.AOF = aofPoliciesByStrength[max(rank, slices.Index(aofPoliciesByStrength, c.AOF))]
 	}
 	if !known {
 		s.markUnknown(requirements.UnknownPersistence)

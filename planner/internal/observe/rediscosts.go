@@ -29,7 +29,7 @@ func (s *Space) setCosts(list []process, infoBytes float64) {
 	for i := range list {
 		p := &list[i]
 		r, w := p.rates[readTime], p.rates[writeTime]
-		if p.replica {
+		if p.isReplica {
 			w = 0
 		} else {
 			received += p.rates[bytesReceived]
@@ -78,7 +78,7 @@ func (s *Space) setHotShare(list []process) {
 	const minRate, uneven = 50, 1.3
 	var shards, total, busiest float64
 	for i := range list {
-		if p := &list[i]; !p.replica {
+		if p := &list[i]; !p.isReplica {
 			ops := p.rates.plannedOps(s.Name)
 			shards++
 			total += ops
@@ -113,9 +113,9 @@ func (k *keyspace) setMemoryPerKey(all sample, space *Space, seen *Seen) {
 	c.Collections = min(collections.records()/all.records(), 1)
 	c.Hashes = min(collections.filter(func(it *item) bool { return it.kind == "hash" && it.binNameBytes > 0 }).records()/all.records(), 1)
 	total := Number{k.memory.bytes / space.Records.Value, k.memory.name + ", per key; remove it if you change the sizes"}
-	space.memory = k.memory.bytes
+	space.memoryBytes = k.memory.bytes
 	if k.memory.bytes < smallDataSet { // the server's own overhead would distort the total
-		space.memory = all.storedBytes()
+		space.memoryBytes = all.storedBytes()
 		if c.Collections > 0 {
 			c.MemoryPerKey = Number{all.storedBytes() / space.Records.Value, "MEMORY USAGE of the sample; remove it if you change the sizes"}
 		}

@@ -34,13 +34,13 @@ func (s *redisServer) snapshot(known map[string]commandClass) (snapshot, error) 
 		}
 		u, stats := known[name], serverstats.ParseTable(value, ",", "=")
 		u.countTime(c, name, sumStatistics(stats, "usec"))
-		if !g.replica || !u.class.isPlanned() { // a replica repeats the writes of its primary
+		if !g.isReplica || !u.class.isPlanned() { // a replica repeats the writes of its primary
 			u.count(c, "redis", name, u.calls(stats))
 		}
 	}
 	c[workTime] = (c[readTime]+c[writeTime])/1e6 + socketCallSeconds*sumStatistics(info, "total_reads_processed", "total_writes_processed")
 	c.set(workTime, info, "used_active_time_main_thread") // by the clock, since Valkey 9.1
-	if !g.replica {
+	if !g.isReplica {
 		s.batch.addExtraKeys(c, info)
 		c[counter{"redis", write, ""}] += c[rejections]
 	}
@@ -87,17 +87,17 @@ func hasIOThreads(info serverstats.Table) bool {
 
 func redisGauges(info serverstats.Table) gauges {
 	allocated, uncounted := sumStatistics(info, "used_memory"), sumStatistics(info, "mem_not_counted_for_evict")
-	g := gauges{instance: info["run_id"], replica: info["role"] == "slave", loading: sumStatistics(info, "loading") > 0,
-		used: max(allocated-uncounted, 0), limit: sumStatistics(info, "maxmemory"), peak: sumStatistics(info, "used_memory_peak"),
-		resident: sumStatistics(info, "used_memory_rss"), buffers: redisBuffers(info),
-		forkCopied:  max(sumStatistics(info, "rdb_last_cow_size"), sumStatistics(info, "aof_last_cow_size")),
-		forkSeconds: max(sumStatistics(info, "rdb_last_bgsave_time_sec"), sumStatistics(info, "aof_last_rewrite_time_sec")),
-		evicted:     sumStatistics(info, "evicted_keys") > 0, busyWaits: hasIOThreads(info)}
-	g.fragmentation, g.data = max(g.resident-allocated, 0), max(allocated-g.buffers, 0)
-	g.scripts = min(cmp.Or(sumStatistics(info, "used_memory_vm_total"), sumStatistics(info, "used_memory_lua")), g.fragmentation)
+	g := gauges{instanceID: info["run_id"], isReplica: info["role"] == "slave", isLoading: sumStatistics(info, "loading") > 0,
+		usedBytes: max(allocated-uncounted, 0), limitBytes: sumStatistics(info, "maxmemory"), peakBytes: sumStatistics(info, "used_memory_peak"),
+		residentBytes: sumStatistics(info, "used_memory_rss"), bufferBytes: redisBuffers(info),
+		forkCopiedBytes: max(sumStatistics(info, "rdb_last_cow_size"), sumStatistics(info, "aof_last_cow_size")),
+		forkSeconds:     max(sumStatistics(info, "rdb_last_bgsave_time_sec"), sumStatistics(info, "aof_last_rewrite_time_sec")),
+		hasEvicted:      sumStatistics(info, "evicted_keys") > 0, busyWaits: hasIOThreads(info)}
+	g.fragmentationBytes, g.dataBytes = max(g.residentBytes-allocated, 0), max(allocated-g.bufferBytes, 0)
+	g.scriptBytes = min(cmp.Or(sumStatistics(info, "used_memory_vm_total"), sumStatistics(info, "used_memory_lua")), g.fragmentationBytes)
 	for _, db := range redisDatabases(info) {
 		g.keys += sumStatistics(db, "keys")
-		g.expiring += sumStatistics(db, "expires")
+		g.expiringKeys += sumStatistics(db, "expires")
 	}
 	failed := func(key string) bool { return info[key] == "err" }
 	if failed("rdb_last_bgsave_status") || failed("aof_last_write_status") || failed("aof_last_bgrewrite_status") {
@@ -106,7 +106,7 @@ func redisGauges(info serverstats.Table) gauges {
 	if info["master_link_status"] == "down" {
 		g.faults = append(g.faults, requirements.ReplicaDown)
 	}
-	if g.limit > 0 && g.used > g.limit && info["maxmemory_policy"] == "noeviction" && !g.replica {
+	if g.limitBytes > 0 && g.usedBytes > g.limitBytes && info["maxmemory_policy"] == "noeviction" && !g.isReplica {
 		g.faults = append(g.faults, requirements.WritesStopped)
 	}
 	return g

@@ -19,8 +19,8 @@ const (
 	// keysPerPage is how many keys one round trip lists or measures. The server needs about 1 ms.
 	keysPerPage = 500
 	// The scan measures at least minMeasuredKeys keys, if there are that many. It then continues until the estimate has
-	// converged, but for at most maxKeys keys and maxKeyBytes of key names.
-	minMeasuredKeys, maxKeys, maxKeyBytes = 250_000, 2_000_000, 128 << 20
+	// converged, but for at most maxMeasuredKeys keys and maxKeyBytes of key names.
+	minMeasuredKeys, maxMeasuredKeys, maxKeyBytes = 250_000, 2_000_000, 128 << 20
 	// maxUncertainShare is the part of the estimate that may be uncertain when the scan stops early.
 	maxUncertainShare = 0.02
 	// maxRandomKeys bounds the keys of a database that are drawn with RANDOMKEY.
@@ -29,37 +29,37 @@ const (
 	numInspectedKeys = 6000
 
 	// These are the bytes per key that MEMORY USAGE leaves out: a hash table bucket, and an entry
-	// in the table of expiry times. They vary by up to keySlack with the version and fill level.
-	bucketBytes, expiryBytes, keySlack = 12, 36, 16
-	// serverSlack covers what a server allocates after its start, such as latency histograms.
-	serverSlack = 1 << 20
+	// in the table of expiry times. They vary by up to keySlackBytes with the version and fill level.
+	bucketBytes, expiryBytes, keySlackBytes = 12, 36, 16
+	// serverSlackBytes covers what a server allocates after its start, such as latency histograms.
+	serverSlackBytes = 1 << 20
 )
 
 // keyspace is the databases of all servers.
 type keyspace struct {
-	databases []*database
-	keys      float64
-	memory    serverTotal
-	tagged    bool // most keys have a hash tag
+	databases    []*database
+	keys         float64
+	memory       serverTotal
+	usesHashTags bool // most keys have a hash tag
 }
 
 // database is one database of one server, and the keys of it that were measured so far.
 type database struct {
-	server       *redisServer
-	number       int
-	keys         float64
-	overhead     float64 // the bytes per key that MEMORY USAGE omits
-	cursor       string
-	done         bool // no more keys can be listed
-	complete     bool // all keys were listed
-	measuredKeys []measuredKey
-	stored       float64 // the sum over found
-	largest      float64 // the maximum over found
+	server           *redisServer
+	number           int
+	keys             float64
+	overheadBytes    float64 // the bytes per key that MEMORY USAGE omits
+	cursor           string
+	done             bool // no more keys can be listed
+	allKeysListed    bool // all keys were listed
+	measuredKeys     []measuredKey
+	totalStoredBytes float64 // the sum over found
+	largestKeyBytes  float64 // the maximum over found
 }
 
 type measuredKey struct {
-	name   string
-	stored float64
+	name        string
+	storedBytes float64
 }
 
 // addServer reads the size of each database of a server, and the memory that they take.
@@ -80,13 +80,13 @@ func (k *keyspace) addServer(s *redisServer) error {
 		}
 		keys, ok := replyInteger(r[0])
 		if !ok && len(info) == 0 {
-			return fmt.Errorf("the server rejects INFO and DBSIZE; allow one of them: %w", s.denied["INFO"])
+			return fmt.Errorf("the server rejects INFO and DBSIZE; allow one of them: %w", s.deniedCommands["INFO"])
 		}
 		k.addDatabase(s, s.db, keys, 0)
 	}
 	buffers := redisBuffers(info) + sumStatistics(info, "used_memory_scripts")
 	k.memory.bytes += max(sumStatistics(info, "used_memory")-sumStatistics(info, "used_memory_startup")-buffers, 0)
-	k.memory.name, k.memory.slack = "used_memory without buffers", k.memory.slack+serverSlack
+	k.memory.name, k.memory.slackBytes = "used_memory without buffers", k.memory.slackBytes+serverSlackBytes
 	return nil
 }
 
@@ -104,14 +104,14 @@ func redisDatabases(info serverstats.Table) map[int]serverstats.Table {
 func (k *keyspace) addDatabase(s *redisServer, number int, keys, expiring float64) {
 	if keys > 0 {
 		k.databases = append(k.databases, &database{
-			server:   s,
-			number:   number,
-			keys:     keys,
-			overhead: bucketBytes + expiryBytes*expiring/keys,
-			cursor:   "0",
+			server:        s,
+			number:        number,
+			keys:          keys,
+			overheadBytes: bucketBytes + expiryBytes*expiring/keys,
+			cursor:        "0",
 		})
 		k.keys += keys
-		k.memory.slack += keySlack * (keys + expiring)
+		k.memory.slackBytes += keySlackBytes * (keys + expiring)
 	}
 }
 
@@ -125,23 +125,23 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 	var all sample
 	complete, inspected := true, 0
 	for _, db := range k.databases {
-		s, err := db.inspectSubset(ctx, k.keys, k.estimate())
+		s, err := db.inspectSubset(ctx, k.keys, k.estimateMemory())
 		if err != nil {
 			return fmt.Errorf("%s: %w", db.server.Addr, err)
 		}
 		inspected += len(s)
-		if len(s) == 0 && !db.complete && len(db.measuredKeys) == 0 {
-			s = sample{{weight: db.keys, storedBytes: db.overhead + keyHeader, ttl: unknownTTL, unsized: true}}
+		if len(s) == 0 && !db.allKeysListed && len(db.measuredKeys) == 0 {
+			s = sample{{weight: db.keys, storedBytes: db.overheadBytes + keyHeaderBytes, ttl: unknownTTL, sizeUnknown: true}}
 			space.warn("The keys of database %d cannot be listed: the server rejects SELECT, or both SCAN and RANDOMKEY.", db.number)
 		}
 		all = append(all, s...)
-		complete = complete && db.complete
+		complete = complete && db.allKeysListed
 	}
 	if len(all) == 0 {
 		return errors.New("the keys went away while they were sampled; observe it again when it has some")
 	}
 	all = all.reconcile(k.memory, complete, &space.Remarks)
-	if unsized := all.filter(func(it *item) bool { return it.unsized }); len(unsized) > 0 {
+	if unsized := all.filter(func(it *item) bool { return it.sizeUnknown }); len(unsized) > 0 {
 		space.warn("About %.0f keys could not be measured, because the server rejects MEMORY USAGE and the commands of their type. They are planned like the others.",
 			unsized.records())
 	}
@@ -156,7 +156,7 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 // measure lists and measures keys, a page of each database in turn. SCAN returns keys in the
 // order of their hashes, so an unfinished scan is a random sample.
 func (k *keyspace) measure(ctx context.Context) (measured int, err error) {
-	end, nameBytes := time.Now().Add(sampleTime), 0
+	end, nameBytes := time.Now().Add(maxSamplingTime), 0
 	for slices.ContainsFunc(k.databases, func(db *database) bool { return !db.done }) {
 		for _, db := range k.databases {
 			found, err := db.measurePage()
@@ -171,7 +171,8 @@ func (k *keyspace) measure(ctx context.Context) (measured int, err error) {
 		if err := sleep(ctx, samplePause); err != nil {
 			return 0, err
 		}
-		if measured >= minMeasuredKeys && k.hasConverged() || measured >= maxKeys || nameBytes > maxKeyBytes || time.Now().After(end) {
+		converged := measured >= minMeasuredKeys && k.hasConverged()
+		if converged || measured >= maxMeasuredKeys || nameBytes > maxKeyBytes || time.Now().After(end) {
 			break
 		}
 	}
@@ -181,19 +182,19 @@ func (k *keyspace) measure(ctx context.Context) (measured int, err error) {
 // hasConverged reports whether more keys would hardly change the estimate: it agrees with the server's memory, and no
 // single key of an unfinished database has much weight in it.
 func (k *keyspace) hasConverged() bool {
-	estimate := k.estimate()
+	estimate := k.estimateMemory()
 	for _, db := range k.databases {
-		if !db.done && db.largest*db.keys > maxUncertainShare*estimate*float64(len(db.measuredKeys)) {
+		if !db.done && db.largestKeyBytes*db.keys > maxUncertainShare*estimate*float64(len(db.measuredKeys)) {
 			return false
 		}
 	}
-	return k.memory.bytes == 0 || math.Abs(k.memory.bytes-estimate) <= max(maxUncertainShare*k.memory.bytes, k.memory.slack)
+	return k.memory.bytes == 0 || math.Abs(k.memory.bytes-estimate) <= max(maxUncertainShare*k.memory.bytes, k.memory.slackBytes)
 }
 
-// estimate extrapolates the memory of all keys from those measured so far.
-func (k *keyspace) estimate() (bytes float64) {
+// estimateMemory extrapolates the memory of all keys from those measured so far.
+func (k *keyspace) estimateMemory() (bytes float64) {
 	for _, db := range k.databases {
-		bytes += db.keys * db.stored / float64(max(len(db.measuredKeys), 1))
+		bytes += db.keys * db.totalStoredBytes / float64(max(len(db.measuredKeys), 1))
 	}
 	return bytes
 }
@@ -203,22 +204,22 @@ func (db *database) measurePage() ([]measuredKey, error) {
 	if db.done {
 		return nil, nil
 	}
-	names, err := db.list()
+	names, err := db.listKeys()
 	if err != nil {
 		return nil, err
 	}
 	found, err := db.server.measure(names)
 	for i := range found {
-		found[i].stored += db.overhead
-		db.stored += found[i].stored
-		db.largest = max(db.largest, found[i].stored)
+		found[i].storedBytes += db.overheadBytes
+		db.totalStoredBytes += found[i].storedBytes
+		db.largestKeyBytes = max(db.largestKeyBytes, found[i].storedBytes)
 	}
 	db.measuredKeys = append(db.measuredKeys, found...)
 	return found, err
 }
 
-// list returns the next keys, by SCAN or else by RANDOMKEY.
-func (db *database) list() (names []string, err error) {
+// listKeys returns the next keys, by SCAN or else by RANDOMKEY.
+func (db *database) listKeys() (names []string, err error) {
 	if ok, err := db.server.selectDatabase(db.number); !ok {
 		db.done = true
 		return nil, err
@@ -230,7 +231,7 @@ func (db *database) list() (names []string, err error) {
 	if words := r[0].Words(); len(words) >= 2 { // the cursor, the list, its keys
 		db.cursor = words[0]
 		db.done = words[0] == "0"
-		db.complete = words[0] == "0"
+		db.allKeysListed = words[0] == "0"
 		return words[2:], nil
 	}
 	if r, err = db.server.request(slices.Repeat([][]string{{"RANDOMKEY"}}, keysPerPage)...); err != nil {
@@ -252,12 +253,12 @@ func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64
 		return nil, err
 	}
 	// Systematic sampling in the order of size has far less variance than independent draws.
-	slices.SortFunc(db.measuredKeys, func(a, b measuredKey) int { return cmp.Compare(a.stored, b.stored) })
+	slices.SortFunc(db.measuredKeys, func(a, b measuredKey) int { return cmp.Compare(a.storedBytes, b.storedBytes) })
 	each, due := db.keys/float64(len(db.measuredKeys)), rand.Float64()
 	var chosen []string
 	var weights []float64
 	for _, key := range db.measuredKeys {
-		p := min(1, max(each*numInspectedKeys/2*(key.stored/allBytes+1/allKeys), 20/float64(len(db.measuredKeys))))
+		p := min(1, max(each*numInspectedKeys/2*(key.storedBytes/allBytes+1/allKeys), 20/float64(len(db.measuredKeys))))
 		due += p
 		if due >= 1 {
 			due--
@@ -273,7 +274,7 @@ func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64
 		for i, it := range items {
 			if it.weight > 0 {
 				it.weight = weights[i]
-				it.storedBytes += db.overhead
+				it.storedBytes += db.overheadBytes
 				s = append(s, it)
 			}
 		}

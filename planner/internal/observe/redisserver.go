@@ -12,19 +12,19 @@ import (
 // redisServer is one Redis or Valkey process.
 type redisServer struct {
 	*redis.Console
-	host      string
-	info      serverstats.Table // as read before sampling; empty if the server rejects INFO
-	db        int               // the selected database
-	denied    map[string]error  // the error of each command that was rejected and has never succeeded
-	accepted  map[string]bool   // the commands that the server has accepted
-	batch     batchCounter
-	infoBytes float64 // the size of the last response to INFO
-	lost      bool    // the connection failed
+	host             string
+	info             serverstats.Table // as read before sampling; empty if the server rejects INFO
+	db               int               // the selected database
+	deniedCommands   map[string]error  // the error of each command that was rejected and has never succeeded
+	acceptedCommands map[string]bool   // the commands that the server has accepted
+	batch            batchCounter
+	infoBytes        float64 // the size of the last response to INFO
+	connectionLost   bool    // the connection failed
 }
 
 // newRedisServer reads the INFO of a server.
 func newRedisServer(c *redis.Console, db int) (s *redisServer, err error) {
-	s = &redisServer{Console: c, host: c.Host(), db: db, denied: map[string]error{}, accepted: map[string]bool{}}
+	s = &redisServer{Console: c, host: c.Host(), db: db, deniedCommands: map[string]error{}, acceptedCommands: map[string]bool{}}
 	s.info, _, err = s.readInfo()
 	return s, err
 }
@@ -46,21 +46,21 @@ func (s *redisServer) request(commands ...[]string) ([]redis.Reply, error) {
 }
 
 func (s *redisServer) send(via func(...[]string) ([]redis.Reply, error), commands [][]string) ([]redis.Reply, error) {
-	allowed := slices.DeleteFunc(slices.Clone(commands), func(c []string) bool { return s.denied[c[0]] != nil })
+	allowed := slices.DeleteFunc(slices.Clone(commands), func(c []string) bool { return s.deniedCommands[c[0]] != nil })
 	got, err := via(allowed...)
 	if err != nil {
 		return nil, err
 	}
 	replies := make([]redis.Reply, len(commands))
 	for i, c := range commands {
-		if replies[i].Err = s.denied[c[0]]; replies[i].Err == nil {
+		if replies[i].Err = s.deniedCommands[c[0]]; replies[i].Err == nil {
 			replies[i], got = got[0], got[1:]
-			s.accepted[c[0]] = s.accepted[c[0]] || !rejectsCommand(replies[i].Err)
+			s.acceptedCommands[c[0]] = s.acceptedCommands[c[0]] || !rejectsCommand(replies[i].Err)
 		}
 	}
 	for i, c := range commands {
-		if !s.accepted[c[0]] {
-			s.denied[c[0]] = replies[i].Err
+		if !s.acceptedCommands[c[0]] {
+			s.deniedCommands[c[0]] = replies[i].Err
 		}
 	}
 	return replies, nil

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// keyHeader and elementHeader estimate the memory overhead of a key and of an element of a collection. They are
+	// keyHeaderBytes and elementHeaderBytes estimate the memory overhead of a key and of an element of a collection. They are
 	// used if the server rejects MEMORY USAGE.
-	keyHeader, elementHeader = 56, 8
-	// largeElement is the size from which elements are not fetched: the memory of their
+	keyHeaderBytes, elementHeaderBytes = 56, 8
+	// largeElementBytes is the size from which elements are not fetched: the memory of their
 	// collection is then nearly all contents.
-	largeElement = 64 << 10
-	// listRanges is the number of positions at which a long list is sampled.
-	listRanges = 8
+	largeElementBytes = 64 << 10
+	// numListRanges is the number of positions at which a long list is sampled.
+	numListRanges = 8
 )
 
 // lengthCommandByType names the command that returns the bytes or the elements of a value of each type.
@@ -26,11 +26,11 @@ var lengthCommandByType = map[string]string{"string": "STRLEN", "hash": "HLEN", 
 
 // redisValue collects the facts about a key while it is inspected.
 type redisValue struct {
-	name, kind     string
-	deleted        bool
-	ttl            float64
-	length, memory float64 // negative: unknown
-	elements       []int   // sizes of sampled elements; of a hash, fields and values alternate
+	name, kind          string
+	deleted             bool
+	ttl                 float64
+	length, memoryBytes float64 // negative: unknown
+	elementSizes        []int   // sizes of sampled elements; of a hash, fields and values alternate
 }
 
 // measure returns the memory of those keys that still exist.
@@ -64,7 +64,7 @@ func (s *redisServer) measure(names []string) (found []measuredKey, err error) {
 func (s *redisServer) inspect(names []string) ([]item, error) {
 	values := make([]redisValue, len(names))
 	for i, name := range names {
-		values[i] = redisValue{name: name, ttl: unknownTTL, length: -1, memory: -1}
+		values[i] = redisValue{name: name, ttl: unknownTTL, length: -1, memoryBytes: -1}
 	}
 	for _, step := range []struct {
 		via      func(...[]string) ([]redis.Reply, error)
@@ -110,7 +110,7 @@ func (v *redisValue) parseType(r []redis.Reply) {
 	v.kind, v.deleted = r[0].Text, r[0].Text == "none"
 	v.setTTL(r[1], 0.001)
 	if bytes, ok := replyInteger(r[2]); ok {
-		v.memory = bytes
+		v.memoryBytes = bytes
 	}
 }
 
@@ -165,13 +165,13 @@ func (v *redisValue) parseLength(r []redis.Reply) {
 
 // elementsToFetch returns how many elements of a collection to sample. The number grows with the collection.
 func (v *redisValue) elementsToFetch() int {
-	switch each := v.memory / v.length; {
-	case v.kind == "string" || v.length <= 0 || each > largeElement:
+	switch each := v.memoryBytes / v.length; {
+	case v.kind == "string" || v.length <= 0 || each > largeElementBytes:
 		return 0
-	case v.memory < 0:
+	case v.memoryBytes < 0:
 		return int(min(v.length, 16+v.length/1000, 256))
 	default:
-		return int(math.Ceil(min(v.length, 32+v.length/100, 2000, (16<<10+min(v.memory/16, 2<<20))/each)))
+		return int(math.Ceil(min(v.length, 32+v.length/100, 2000, (16<<10+min(v.memoryBytes/16, 2<<20))/each)))
 	}
 }
 
@@ -185,7 +185,7 @@ func (v *redisValue) elementCommands() (commands [][]string) {
 	case v.kind == "set":
 		return [][]string{{"SRANDMEMBER", v.name, strconv.Itoa(n)}}
 	}
-	command, ranges := map[string]string{"list": "LRANGE", "zset": "ZRANGE"}[v.kind], min(listRanges, n)
+	command, ranges := map[string]string{"list": "LRANGE", "zset": "ZRANGE"}[v.kind], min(numListRanges, n)
 	if n == int(v.length) {
 		ranges = 1
 	}
@@ -199,14 +199,14 @@ func (v *redisValue) elementCommands() (commands [][]string) {
 
 func (v *redisValue) parseElements(replies []redis.Reply) {
 	for _, r := range replies {
-		v.elements = append(v.elements, r.Sizes()...)
+		v.elementSizes = append(v.elementSizes, r.Sizes()...)
 	}
 }
 
 // scanCommands is the fallback for hashes before version 6.2, and for rejected commands.
 func (v *redisValue) scanCommands() [][]string {
 	command := map[string]string{"hash": "HSCAN", "set": "SSCAN"}[v.kind]
-	if len(v.elements) > 0 || v.elementsToFetch() == 0 || command == "" {
+	if len(v.elementSizes) > 0 || v.elementsToFetch() == 0 || command == "" {
 		return nil
 	}
 	return [][]string{{command, v.name, "0", "COUNT", strconv.Itoa(v.elementsToFetch())}}
@@ -214,7 +214,7 @@ func (v *redisValue) scanCommands() [][]string {
 
 func (v *redisValue) parseScan(r []redis.Reply) {
 	if sizes := r[0].Sizes(); len(sizes) > 0 {
-		v.elements = sizes[1:] // the first is the cursor
+		v.elementSizes = sizes[1:] // the first is the cursor
 	}
 }
 
@@ -224,26 +224,26 @@ func (v *redisValue) toItem() item {
 	if v.deleted {
 		return item{}
 	}
-	it := item{weight: 1, bins: 1, keyBytes: float64(len(v.name)), ttl: v.ttl, kind: cmp.Or(v.kind, "unknown")}
+	it := item{weight: 1, numBins: 1, keyBytes: float64(len(v.name)), ttl: v.ttl, kind: cmp.Or(v.kind, "unknown")}
 	var sums [2]float64 // of the elements at even and at odd positions
 	longestField := 0
-	for i, size := range v.elements {
+	for i, size := range v.elementSizes {
 		sums[i%2] += float64(size)
 		if i%2 == 0 {
 			longestField = max(longestField, size)
 		}
 	}
-	scale, elements := v.length/float64(len(v.elements)), max(v.length, 0)
+	scale, elements := v.length/float64(len(v.elementSizes)), max(v.length, 0)
 	switch {
 	case v.kind == "string" && v.length >= 0:
 		it.valueBytes, elements = v.length, 0
-	case len(v.elements) == 0 && v.memory >= 0:
-		it.valueBytes = max(v.memory-it.keyBytes-keyHeader, 1)
+	case len(v.elementSizes) == 0 && v.memoryBytes >= 0:
+		it.valueBytes = max(v.memoryBytes-it.keyBytes-keyHeaderBytes, 1)
 		it.kind += " (sized by MEMORY USAGE)"
-	case len(v.elements) == 0:
-		it.unsized, elements = true, 0
+	case len(v.elementSizes) == 0:
+		it.sizeUnknown, elements = true, 0
 	case v.kind == "hash" && v.length <= record.MaxBins && longestField <= record.MaxBinName:
-		it.bins = v.length
+		it.numBins = v.length
 		it.binNameBytes = 2 * scale * sums[0]
 		it.valueBytes = 2 * scale * sums[1]
 	case v.kind == "hash":
@@ -253,9 +253,9 @@ func (v *redisValue) toItem() item {
 	default:
 		it.valueBytes = scale * (sums[0] + sums[1])
 	}
-	it.storedBytes = v.memory
-	if v.memory < 0 {
-		it.storedBytes = keyHeader + it.keyBytes + it.binNameBytes + it.valueBytes + elementHeader*elements
+	it.storedBytes = v.memoryBytes
+	if v.memoryBytes < 0 {
+		it.storedBytes = keyHeaderBytes + it.keyBytes + it.binNameBytes + it.valueBytes + elementHeaderBytes*elements
 	}
 	return it
 }

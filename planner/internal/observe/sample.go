@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// maxClasses bounds the classes of the size distribution in the requirements.
-	maxClasses = 12
+	// maxSizeClasses bounds the classes of the size distribution in the requirements.
+	maxSizeClasses = 12
 	// pieceBytes is the largest piece of a value that is split because it exceeds the record limit.
 	pieceBytes = record.MaxSize / 2
-	// blockOverhead is kept free in a record, so that it fits the default write block.
-	blockOverhead = 1024
+	// blockOverheadBytes is kept free in a record, so that it fits the default write block.
+	blockOverheadBytes = 1024
 	// allExpireShare is the share of expiring records at which all records are assumed to expire.
 	allExpireShare = 0.99
 )
@@ -35,14 +35,14 @@ type item struct {
 	weight       float64 // the number of records that the item represents
 	valueBytes   float64 // the total size of all bins' values
 	storedBytes  float64 // its part of the server's total
-	bins         float64 // the number of bins; zero if unknown
+	numBins      float64 // the number of bins; zero if unknown
 	binNameBytes float64 // the total length of all bins' names
 	setNameBytes float64
 	keyBytes     float64
 	ttl          float64 // seconds left, neverExpires or unknownTTL
 	kind         string  // the server's name of its type, if records have one
-	// unsized means that value and stored could not be measured.
-	unsized bool
+	// sizeUnknown means that value and stored could not be measured.
+	sizeUnknown bool
 }
 
 // sample is a weighted sample of records.
@@ -78,7 +78,7 @@ func (s sample) describe(to *Space, from string) {
 	s.describeShape(to)
 	s.describeTTL(to)
 	s.describeKinds(to)
-	sized := s.filter(func(it *item) bool { return !it.unsized && it.weight > 0 })
+	sized := s.filter(func(it *item) bool { return !it.sizeUnknown && it.weight > 0 })
 	if len(sized) == 0 {
 		to.warn("The size of the values is not measured. Set value-size: the plan assumes 100 bytes otherwise.")
 		return
@@ -90,13 +90,13 @@ func (s sample) describe(to *Space, from string) {
 }
 
 func (s sample) describeShape(to *Space) {
-	known := s.filter(func(it *item) bool { return it.bins > 0 })
+	known := s.filter(func(it *item) bool { return it.numBins > 0 })
 	if len(known) == 0 {
 		to.warn("Key size and bins are not measured. The plan assumes one bin and no stored key.")
 		return
 	}
 	mean := func(f func(*item) float64) float64 { return known.sum(f) / known.records() }
-	bins := mean(func(it *item) float64 { return it.bins })
+	bins := mean(func(it *item) float64 { return it.numBins })
 	to.Bins = Number{math.Round(bins), "mean of the sample"}
 	nameBytes := mean(func(it *item) float64 { return it.binNameBytes }) / to.Bins.Value
 	to.BinNameBytes = Number{math.Round(min(nameBytes, record.MaxBinName)), "mean of the sample"}
@@ -160,7 +160,7 @@ func (s sample) describeKinds(to *Space) {
 // those to the number of records. The total bytes stay the same. If the server keeps such a value in
 // chunks, the pieces are those chunks, so that they take as much memory as the value does.
 func (s sample) splitLarge(to *Space) sample {
-	limit := record.MaxSize - blockOverhead - to.Bins.Value*(to.BinNameBytes.Value+4) - to.KeyBytes.Value - to.SetBytes.Value
+	limit := record.MaxSize - blockOverheadBytes - to.Bins.Value*(to.BinNameBytes.Value+4) - to.KeyBytes.Value - to.SetBytes.Value
 	var large, bytes, pieces float64
 	for i := range s {
 		it := s[i]
@@ -195,7 +195,7 @@ func (s sample) sizeClasses() []Size {
 		list = append(list, Size{max(it.valueBytes, 1), it.weight})
 	}
 	slices.SortFunc(list, func(a, b Size) int { return cmp.Compare(a.Bytes, b.Bytes) })
-	width := max(math.Pow(list[len(list)-1].Bytes/list[0].Bytes, 1.0/maxClasses)*(1+1e-9), 1.02)
+	width := max(math.Pow(list[len(list)-1].Bytes/list[0].Bytes, 1.0/maxSizeClasses)*(1+1e-9), 1.02)
 	var out []Size
 	total := s.records()
 	for len(list) > 0 {

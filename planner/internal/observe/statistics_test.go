@@ -40,10 +40,11 @@ func TestGaugesAndCountersOfRedis(t *testing.T) {
 		errorstat_ERR:count=876
 		cmdstat_info:calls=31 cmdstat_slaveof:calls=1 cmdstat_replicaof:calls=2`)
 	g := redisGauges(info)
-	expect.Digits(t, "gauges", []float64{g.used, g.limit, g.peak, g.resident, g.buffers, g.data, g.fragmentation, g.scripts,
-		g.forkCopied, g.forkSeconds,
-		g.keys, g.expiring}, []float64{9700, 9700, 12000, 15000, 31, 9969, 5000, 70, 60, 7, 42, 9})
-	expect.Equal(t, "evicted, spins and faults", fmt.Sprint(g.evicted, g.busyWaits, g.faults), "true false []")
+	expect.Digits(t, "gauges", []float64{g.usedBytes, g.limitBytes, g.peakBytes, g.residentBytes,
+		g.bufferBytes, g.dataBytes, g.fragmentationBytes, g.scriptBytes,
+		g.forkCopiedBytes, g.forkSeconds,
+		g.keys, g.expiringKeys}, []float64{9700, 9700, 12000, 15000, 31, 9969, 5000, 70, 60, 7, 42, 9})
+	expect.Equal(t, "evicted, spins and faults", fmt.Sprint(g.hasEvicted, g.busyWaits, g.faults), "true false []")
 	wantCounts(t, redisCosts(info), counts{hits: 21, misses: 22, evictions: 23, expirations: 24, bytesReceived: 25,
 		bytesSent: 26, refusedConns: 27,
 		replicaBytes: 28, socketReads: 29, cpuTime: 3.5, rejections: 123, infoCalls: 31, roleChanges: 3})
@@ -51,7 +52,7 @@ func TestGaugesAndCountersOfRedis(t *testing.T) {
 	info["used_cpu_sys_main_thread"], info["used_cpu_user_main_thread"], info["mem_total_replication_buffers"] = "1", "0.25", "100"
 	info["maxmemory"], info["used_memory_vm_total"] = "9699", "6000"
 	g = redisGauges(info)
-	expect.Digits(t, "newer statistics", []float64{redisCosts(info)[cpuTime], g.buffers, g.scripts}, []float64{1.25, 107, 5000})
+	expect.Digits(t, "newer statistics", []float64{redisCosts(info)[cpuTime], g.bufferBytes, g.scriptBytes}, []float64{1.25, 107, 5000})
 	expect.Equal(t, "faults above the limit", slices.Equal(g.faults, []requirements.Fault{requirements.WritesStopped}), true)
 }
 
@@ -98,7 +99,7 @@ func TestCostsPerOperationOfRedis(t *testing.T) {
 		s.setCosts([]process{
 			{rates: counts{readTime: 3000, writeTime: 1000, cpuTime: cores, bytesReceived: 100e3, bytesSent: 500e3,
 				infoCalls: 2, replicaBytes: 90e3}},
-			{gauges: gauges{replica: true}, rates: counts{readTime: 500, writeTime: 900, bytesReceived: 90e3,
+			{gauges: gauges{isReplica: true}, rates: counts{readTime: 500, writeTime: 900, bytesReceived: 90e3,
 				bytesSent: 50e3}}}, 5000)
 		c := s.Costs
 		expect.Digits(t, fmt.Sprintf("costs of %+v", load),
@@ -119,7 +120,7 @@ func TestCostsPerOperationOfRedis(t *testing.T) {
 func TestHotShareIsTheExcessOverAnEvenShare(t *testing.T) {
 	f := func(want float64, rates ...float64) {
 		t.Helper()
-		s, list := &Space{}, []process{{gauges: gauges{replica: true}, rates: counts{{class: read}: 9e9}}}
+		s, list := &Space{}, []process{{gauges: gauges{isReplica: true}, rates: counts{{class: read}: 9e9}}}
 		for _, r := range rates {
 			list = append(list, process{rates: counts{{class: read}: r}})
 		}
@@ -146,8 +147,8 @@ func TestConnectionsAndPipelineOfRedis(t *testing.T) {
 func TestSizeOfARedisValueFromItsElements(t *testing.T) {
 	f := func(kind string, length, memory float64, elements []int, want ...float64) {
 		t.Helper()
-		it := (&redisValue{name: "four", kind: kind, length: length, memory: memory, elements: elements}).toItem()
-		expect.Digits(t, kind+": bins, names, value and stored", []float64{it.bins, it.binNameBytes, it.valueBytes, it.storedBytes}, want)
+		it := (&redisValue{name: "four", kind: kind, length: length, memoryBytes: memory, elementSizes: elements}).toItem()
+		expect.Digits(t, kind+": bins, names, value and stored", []float64{it.numBins, it.binNameBytes, it.valueBytes, it.storedBytes}, want)
 	}
 	some := []int{15, 100, 5, 200}
 	f("string", 300, 400, nil, 1, 0, 300, 400)
@@ -161,7 +162,7 @@ func TestSizeOfARedisValueFromItsElements(t *testing.T) {
 	f("stream", -1, 1000, nil, 1, 0, 1000-4-56, 1000)
 	for _, c := range [][3]float64{{5, 500, 5}, {1000, 10e3, 42}, {1e6, 1e7, 2000}, {64, 64 << 12, 8}, {2, 1<<17 + 2, 0},
 		{5000, -1, 21}, {1e6, -1, 256}} {
-		expect.Equal(t, fmt.Sprint("elements to fetch of ", c), (&redisValue{length: c[0], memory: c[1]}).elementsToFetch(), int(c[2]))
+		expect.Equal(t, fmt.Sprint("elements to fetch of ", c), (&redisValue{length: c[0], memoryBytes: c[1]}).elementsToFetch(), int(c[2]))
 	}
 }
 
@@ -171,15 +172,15 @@ func TestEstimateOfAKeyspace(t *testing.T) {
 	k.addDatabase(nil, 1, 0, 0)
 	k.addDatabase(nil, 17, 200, 0)
 	a, b := k.databases[0], k.databases[1]
-	expect.Digits(t, "keys, slack and overheads", []float64{k.keys, k.memory.slack, a.overhead, b.overhead},
+	expect.Digits(t, "keys, slack and overheads", []float64{k.keys, k.memory.slackBytes, a.overheadBytes, b.overheadBytes},
 		[]float64{1200, 16 * 1450, 12 + 9, 12})
-	a.measuredKeys, a.stored = make([]measuredKey, 100), 900e3
-	b.measuredKeys, b.stored, b.largest, b.done = make([]measuredKey, 200), 1e6, 5e5, true
-	expect.Digits(t, "estimate", k.estimate(), 10e6)
+	a.measuredKeys, a.totalStoredBytes = make([]measuredKey, 100), 900e3
+	b.measuredKeys, b.totalStoredBytes, b.largestKeyBytes, b.done = make([]measuredKey, 200), 1e6, 5e5, true
+	expect.Digits(t, "estimate", k.estimateMemory(), 10e6)
 	// A measured key of the first database stands for ten, and may make up 2 % of the estimate.
 	for c, want := range map[[2]float64]bool{{20e3, 0}: true, {20001, 0}: false, {1, 10.2e6}: true, {1, 10.21e6}: false,
 		{1, 9.8e6}: false} {
-		a.largest, k.memory.bytes = c[0], c[1]
+		a.largestKeyBytes, k.memory.bytes = c[0], c[1]
 		expect.Equal(t, fmt.Sprint("settled with the largest key and total ", c), k.hasConverged(), want)
 	}
 	a.measuredKeys[0], a.measuredKeys[1] = measuredKey{"{tag}1", 70e3}, measuredKey{"x{tag}2", 50e3}
@@ -203,7 +204,8 @@ func TestStatisticsOfMemcached(t *testing.T) {
 		bytesReceived: 12, bytesSent: 13, cpuTime: 1.75})
 	g := memcachedGauges(stats, serverstats.Table{"1:used_chunks": "10", "1:chunk_size": "96", "2:used_chunks": "4",
 		"2:chunk_size": "120"})
-	expect.Digits(t, "gauges", []float64{g.used, g.limit, g.keys, memcachedGauges(stats, nil).used}, []float64{1440, 5000, 14, 1000})
+	expect.Digits(t, "gauges", []float64{g.usedBytes, g.limitBytes, g.keys, memcachedGauges(stats, nil).usedBytes},
+		[]float64{1440, 5000, 14, 1000})
 	var got []float64
 	for _, it := range parseDump([]string{"ITEM abc [300 b; 10090 s]", "END", "ITEM a [7 b; 9400 s]",
 		"ITEM a [7 b; 9401 s]"}, stats) {
@@ -222,11 +224,11 @@ func TestStatisticsOfAerospike(t *testing.T) {
 		{"a", remove, ""}: 9,
 		hits:              500, misses: 20, failedWrites: 6, evictions: 11, expirations: 12})
 	g := aerospikeGauges(stats, parseTable("process_cpu_pct:250"))
-	expect.Digits(t, "gauges", []float64{g.used, g.limit, g.keys, g.cores}, []float64{300, 800, 90, 2.5})
-	a := &aerospikeNamespace{nodes: []serverstats.Table{stats, stats},
+	expect.Digits(t, "gauges", []float64{g.usedBytes, g.limitBytes, g.keys, g.usedCores}, []float64{300, 800, 90, 2.5})
+	a := &aerospikeNamespace{nodeStats: []serverstats.Table{stats, stats},
 		sets: []serverstats.Table{parseTable("set:x objects:10 data_used_bytes:40"),
 			parseTable("set:y objects:5 data_used_bytes:200"), parseTable("set:x objects:20 data_used_bytes:60"), parseTable("set:empty objects:0")}}
-	expect.Equal(t, "sets and the rest", fmt.Sprint(a.strata()), "[{y 5 200} {x 30 100} { 145 300}]")
+	expect.Equal(t, "sets and the rest", fmt.Sprint(a.samplingStrata()), "[{y 5 200} {x 30 100} { 145 300}]")
 }
 
 func TestStatusOfAHeadroomNode(t *testing.T) {
@@ -239,7 +241,7 @@ func TestStatusOfAHeadroomNode(t *testing.T) {
 	wantCounts(t, got.counts, counts{{"a", read, ""}: 90, {"a", write, ""}: 40, {"a", update, ""}: 7, {"a", remove, ""}: 3,
 		evictions: 6,
 		cpuTime:   1.5, bytesSent: 11, bytesReceived: 12})
-	expect.Digits(t, "gauges", []float64{got.used, got.limit, got.keys, got.resident}, []float64{600, 2400, 40, 800})
+	expect.Digits(t, "gauges", []float64{got.usedBytes, got.limitBytes, got.keys, got.residentBytes}, []float64{600, 2400, 40, 800})
 	other, seen := &status{}, &Seen{Spaces: []Space{{Name: "b"}, {Name: "a"}}}
 	other.Process.Cores, other.Process.Memory = 8, 3e9
 	expect.Equal(t, "fullest namespace", seen.describeNodes([]*status{s, other}).Name, "a")

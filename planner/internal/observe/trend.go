@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// minPoints is the smallest number of points that has a trend.
-	minPoints = 4
+	// minTrendPoints is the smallest number of points that has a trend.
+	minTrendPoints = 4
 	// trendLowFactor and trendHighFactor widen the range of a trend. They allow for a load that
 	// varies a little, and for hash tables that double after the last point.
 	trendLowFactor, trendHighFactor = 0.75, 1.35
@@ -17,12 +17,12 @@ const (
 // point is the value of a gauge at a time in seconds.
 type point struct{ at, value float64 }
 
-// trend returns the range of the rise per second. The range covers the slopes of both halves of
+// estimateTrend returns the range of the rise per second. The range covers the slopes of both halves of
 // the series and three standard errors of the whole. Its low end is zero unless both halves rise,
-// and the whole rises by more than noise. trend reports false if there are too few points.
-func trend(points []point, noise float64) (model.Triple, bool) {
+// and the whole rises by more than noise. estimateTrend reports false if there are too few points.
+func estimateTrend(points []point, noise float64) (model.Triple, bool) {
 	n := len(points)
-	if n < minPoints || points[n-1].at <= points[0].at {
+	if n < minTrendPoints || points[n-1].at <= points[0].at {
 		return model.Triple{}, false
 	}
 	slope, stdErr := fitLine(points)

@@ -17,8 +17,8 @@ import (
 const (
 	// pollInterval is the time between two readings of a system's counters.
 	pollInterval = time.Second
-	// peakTicks is the number of ticks over which the peak is averaged, because a single second is mostly noise.
-	peakTicks = 5
+	// peakWindowTicks is the number of ticks over which the peak is averaged, because a single second is mostly noise.
+	peakWindowTicks = 5
 	// maxReadings bounds the series of a server's gauges.
 	maxReadings = 2048
 )
@@ -90,7 +90,7 @@ type reading struct {
 // ratesSince returns the rates since an earlier reading. It reports false if the server restarted or
 // its statistics were reset.
 func (r *reading) ratesSince(before *reading) (rates counts, ok bool) {
-	if before.instance != "" && before.instance != r.instance {
+	if before.instanceID != "" && before.instanceID != r.instanceID {
 		return nil, false
 	}
 	for k, v := range before.counts {
@@ -107,17 +107,17 @@ func (r *reading) ratesSince(before *reading) (rates counts, ok bool) {
 
 // watcher measures the rates and gauges of a system whose servers may fail or restart meanwhile.
 type watcher struct {
-	servers func() []string
-	read    func(server string) (snapshot, error)
+	listServers func() []string
+	readServer  func(server string) (snapshot, error)
 
-	last     map[string]reading
-	series   map[string][]reading // by server: its gauges since it last started
-	total    map[string]counts    // by server: its counts during the valid intervals
-	seconds  float64              // the total length of the valid intervals
-	ticks    int                  // the number of valid intervals
-	recent   []counts             // the rates of the last peakTicks valid intervals
-	peak     map[string]float64   // by namespace: the highest operation rate
-	failures map[string]error     // by server: why its counters are incomplete
+	lastReadings   map[string]reading
+	series         map[string][]reading // by server: its gauges since it last started
+	countsByServer map[string]counts    // by server: its counts during the valid intervals
+	validSeconds   float64              // the total length of the valid intervals
+	validIntervals int                  // the number of valid intervals
+	recentRates    []counts             // the rates of the last peakWindowTicks valid intervals
+	peakRates      map[string]float64   // by namespace: the highest operation rate
+	failures       map[string]error     // by server: why its counters are incomplete
 }
 
 var errRestarted = errors.New("its counters decreased, because it was restarted or its statistics were reset")
@@ -126,10 +126,10 @@ var errRestarted = errors.New("its counters decreased, because it was restarted 
 // joins or restarts is invalid, and is omitted.
 func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) error {
 	w.series = map[string][]reading{}
-	w.total = map[string]counts{}
-	w.peak = map[string]float64{}
+	w.countsByServer = map[string]counts{}
+	w.peakRates = map[string]float64{}
 	w.failures = map[string]error{}
-	clock := time.NewTicker(max(min(pollInterval, long/minPoints), time.Millisecond))
+	clock := time.NewTicker(max(min(pollInterval, long/minTrendPoints), time.Millisecond))
 	defer clock.Stop()
 	began := time.Now()
 	w.pollServers(0)
@@ -146,14 +146,14 @@ func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) err
 	if err := w.reportFailures(seen); err != nil {
 		return err
 	}
-	seen.Today.Watched = w.seconds
-	rates := w.rates()
+	seen.Today.Watched = w.validSeconds
+	rates := w.meanRates()
 	for i := range seen.Spaces {
 		s := &seen.Spaces[i]
-		s.setRates(rates, fmt.Sprintf("the server's counters over %.3g s", w.seconds))
-		if mean := rates.plannedOps(s.Name); w.ticks >= 2*peakTicks && mean > 0 {
-			s.Load.Peak = max(1, w.peak[s.Name]/mean)
-			s.Load.PeakBy = fmt.Sprintf("the busiest %d s of that time; the daily peak may be higher", peakTicks)
+		s.setRates(rates, fmt.Sprintf("the server's counters over %.3g s", w.validSeconds))
+		if mean := rates.plannedOps(s.Name); w.validIntervals >= 2*peakWindowTicks && mean > 0 {
+			s.Load.Peak = max(1, w.peakRates[s.Name]/mean)
+			s.Load.PeakBy = fmt.Sprintf("the busiest %d s of that time; the daily peak may be higher", peakWindowTicks)
 		}
 	}
 	return nil
@@ -162,28 +162,28 @@ func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) err
 // reportFailures reports the servers that failed. It returns an error if no interval was valid.
 func (w *watcher) reportFailures(seen *Seen) error {
 	for _, server := range slices.Sorted(maps.Keys(w.failures)) {
-		if w.ticks == 0 {
+		if w.validIntervals == 0 {
 			return fmt.Errorf("no rates could be measured: %s: %w; observe it again", server, w.failures[server])
 		}
 		seen.warn("The counters of %s are incomplete, so the rates may be too low: %v.", server, w.failures[server])
-		if _, responds := w.last[server]; !responds {
+		if _, responds := w.lastReadings[server]; !responds {
 			seen.addFault(requirements.ServerDown)
 			seen.markUnknown(requirements.UnknownTopology)
 		} else if errors.Is(w.failures[server], errRestarted) {
 			seen.addFault(requirements.Restarted)
 		}
 	}
-	if w.ticks == 0 {
+	if w.validIntervals == 0 {
 		return errors.New("no rates could be measured, because the servers changed; observe it again")
 	}
 	return nil
 }
 
-// rates returns the mean rates of all servers together, over the valid intervals.
-func (w *watcher) rates() counts {
+// meanRates returns the mean rates of all servers together, over the valid intervals.
+func (w *watcher) meanRates() counts {
 	rates := counts{}
-	for _, total := range w.total {
-		rates.add(total, 1/w.seconds)
+	for _, total := range w.countsByServer {
+		rates.add(total, 1/w.validSeconds)
 	}
 	return rates
 }
@@ -191,7 +191,7 @@ func (w *watcher) rates() counts {
 // totals returns the last counts of all servers together.
 func (w *watcher) totals() counts {
 	totals := counts{}
-	for _, r := range w.last {
+	for _, r := range w.lastReadings {
 		totals.add(r.counts, 1)
 	}
 	return totals
@@ -202,13 +202,13 @@ func (w *watcher) processes() (list []process) {
 	for _, server := range slices.Sorted(maps.Keys(w.series)) {
 		series := w.series[server]
 		p := process{gauges: series[len(series)-1].gauges, rates: counts{}, growth: growthOf(series)}
-		p.rates.add(w.total[server], 1/w.seconds)
-		p.cores = 0
+		p.rates.add(w.countsByServer[server], 1/w.validSeconds)
+		p.usedCores = 0
 		for i := range series {
 			p.busyWaits = p.busyWaits || series[i].busyWaits
-			p.peak = max(p.peak, series[i].used)
-			p.buffers = max(p.buffers, series[i].buffers)
-			p.cores += series[i].cores / float64(len(series))
+			p.peakBytes = max(p.peakBytes, series[i].usedBytes)
+			p.bufferBytes = max(p.bufferBytes, series[i].bufferBytes)
+			p.usedCores += series[i].usedCores / float64(len(series))
 		}
 		list = append(list, p)
 	}
@@ -220,15 +220,15 @@ func (w *watcher) pollServers(seconds float64) {
 	now := map[string]reading{}
 	rates := map[string]counts{}
 	whole := true
-	for _, server := range w.servers() {
+	for _, server := range w.listServers() {
 		requested := time.Now()
-		s, err := w.read(server)
+		s, err := w.readServer(server)
 		if err != nil {
 			w.failures[server] = cmp.Or(w.failures[server], err)
 			continue
 		}
 		r := reading{requested.Add(time.Since(requested) / 2), s}
-		before, known := w.last[server]
+		before, known := w.lastReadings[server]
 		var ok bool
 		if rates[server], ok = r.ratesSince(&before); !ok {
 			w.failures[server] = errRestarted
@@ -236,12 +236,12 @@ func (w *watcher) pollServers(seconds float64) {
 		now[server], whole = r, whole && known && ok
 		w.record(server, r)
 	}
-	for server := range w.last {
+	for server := range w.lastReadings {
 		if _, ok := now[server]; !ok {
 			w.failures[server], whole = cmp.Or(w.failures[server], errors.New("it left the cluster")), false
 		}
 	}
-	w.last = now
+	w.lastReadings = now
 	if whole && len(now) > 0 {
 		w.addInterval(rates, seconds)
 	}
@@ -250,9 +250,9 @@ func (w *watcher) pollServers(seconds float64) {
 // record adds a reading to the series of a server. A restart begins a new series.
 func (w *watcher) record(server string, r reading) {
 	series := w.series[server]
-	if n := len(series); n > 0 && series[n-1].instance != r.instance {
+	if n := len(series); n > 0 && series[n-1].instanceID != r.instanceID {
 		series, w.failures[server] = nil, errRestarted
-	} else if n > 0 && series[n-1].loading {
+	} else if n > 0 && series[n-1].isLoading {
 		series = nil
 	}
 	if len(series) == maxReadings { // thin out the series
@@ -268,25 +268,25 @@ func (w *watcher) record(server string, r reading) {
 func (w *watcher) addInterval(byServer map[string]counts, seconds float64) {
 	rates := counts{}
 	for server, r := range byServer {
-		if w.total[server] == nil {
-			w.total[server] = counts{}
+		if w.countsByServer[server] == nil {
+			w.countsByServer[server] = counts{}
 		}
-		w.total[server].add(r, seconds)
+		w.countsByServer[server].add(r, seconds)
 		rates.add(r, 1)
 	}
-	w.seconds += seconds
-	w.ticks++
-	w.recent = append(w.recent, rates)
-	if len(w.recent) < peakTicks {
+	w.validSeconds += seconds
+	w.validIntervals++
+	w.recentRates = append(w.recentRates, rates)
+	if len(w.recentRates) < peakWindowTicks {
 		return
 	}
 	mean := counts{}
-	for _, r := range w.recent {
-		mean.add(r, 1.0/peakTicks)
+	for _, r := range w.recentRates {
+		mean.add(r, 1.0/peakWindowTicks)
 	}
-	w.recent = w.recent[1:]
+	w.recentRates = w.recentRates[1:]
 	for k := range mean {
-		w.peak[k.namespace] = max(w.peak[k.namespace], mean.plannedOps(k.namespace))
+		w.peakRates[k.namespace] = max(w.peakRates[k.namespace], mean.plannedOps(k.namespace))
 	}
 }
 

@@ -103,7 +103,7 @@ func (l *List) addRate(k priceKey, r *charge) error {
 
 // readPreambleEntry takes the service or the date of a file from an entry of its preamble.
 func (l *List) readPreambleEntry(key, value string) error {
-	l.source = "AWS Price List"
+	l.fileSource = "AWS Price List"
 	switch key {
 	case "offercode":
 		if value != "AmazonEC2" && value != "AmazonElastiCache" {
@@ -111,7 +111,7 @@ func (l *List) readPreambleEntry(key, value string) error {
 		}
 	case "publicationdate":
 		if date, err := time.Parse(time.RFC3339, value); err == nil {
-			l.date = date.Format(time.DateOnly)
+			l.fileDate = date.Format(time.DateOnly)
 		}
 	}
 	return nil
@@ -209,10 +209,10 @@ type offerFile struct {
 func (f *offerFile) read(w *jsonWalker, key string) error {
 	switch key {
 	case "products":
-		return w.each(func(sku string) error { return f.readProduct(w, sku) })
+		return w.forEachMember(func(sku string) error { return f.readProduct(w, sku) })
 	case "terms":
-		return w.each(func(term string) error {
-			return w.each(func(sku string) error { return f.readOffers(w, term, sku) })
+		return w.forEachMember(func(term string) error {
+			return w.forEachMember(func(sku string) error { return f.readOffers(w, term, sku) })
 		})
 	}
 	var value string

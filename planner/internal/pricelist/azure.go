@@ -31,7 +31,7 @@ func (l *List) readAzure(w *jsonWalker) error {
 	if err := w.Decode(&item); err != nil {
 		return err
 	}
-	l.source = "Azure Retail Prices API"
+	l.fileSource = "Azure Retail Prices API"
 	for _, it := range append(item.Items, item) {
 		if err := l.addAzure(&it); err != nil {
 			return err
@@ -67,5 +67,5 @@ func (l *List) addAzure(it *azureItem) error {
 		return nil
 	}
 	key := priceKey{machineType: t, price: by}
-	return l.add(key, price{usdPerHour: it.RetailPrice / hours, start: it.EffectiveStartDate}, it.CurrencyCode)
+	return l.add(key, price{usdPerHour: it.RetailPrice / hours, effectiveFrom: it.EffectiveStartDate}, it.CurrencyCode)
 }

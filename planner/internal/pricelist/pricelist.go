@@ -64,15 +64,15 @@ const hoursPerYear = 8760
 
 // List collects the prices of one or more files.
 type List struct {
-	cfg     Config
-	known   map[string]*catalog.Type // by provider and name in lower case
-	prices  map[priceKey]*price
-	region  string          // of the kept prices
-	regions map[string]bool // all that were seen
-	unknown map[string]bool // machine types of the region
-	source  string          // of the file that is being read
-	date    string          // the same
-	file    int             // counts the files
+	cfg          Config
+	knownTypes   map[string]*catalog.Type // by provider and name in lower case
+	prices       map[priceKey]*price
+	region       string          // of the kept prices
+	seenRegions  map[string]bool // all that were seen
+	unknownTypes map[string]bool // machine types of the region
+	fileSource   string          // of the file that is being read
+	fileDate     string          // the same
+	fileNumber   int             // counts the files
 }
 
 // priceKey identifies a price. The engine is empty except for a managed service.
@@ -83,26 +83,26 @@ type priceKey struct {
 }
 
 type price struct {
-	usdPerHour   float64
-	source, date string
-	file         int
-	offer        string // the rates of one offer add up, such as an upfront fee and an hourly one
-	start        string // ISO time from which it applies
+	usdPerHour    float64
+	source, date  string
+	fileNumber    int
+	offer         string // the rates of one offer add up, such as an upfront fee and an hourly one
+	effectiveFrom string // ISO time from which it applies
 }
 
 // New returns an empty list.
 func New(cfg Config) *List {
 	cfg.Payment = cmp.Or(cfg.Payment, AllUpfront)
 	l := &List{
-		cfg:     cfg,
-		known:   map[string]*catalog.Type{},
-		prices:  map[priceKey]*price{},
-		regions: map[string]bool{},
-		unknown: map[string]bool{},
+		cfg:          cfg,
+		knownTypes:   map[string]*catalog.Type{},
+		prices:       map[priceKey]*price{},
+		seenRegions:  map[string]bool{},
+		unknownTypes: map[string]bool{},
 	}
 	for i := range cfg.Types {
 		t := &cfg.Types[i]
-		l.known[t.Provider+" "+strings.ToLower(t.Name)] = t
+		l.knownTypes[t.Provider+" "+strings.ToLower(t.Name)] = t
 	}
 	return l
 }
@@ -111,8 +111,8 @@ var errFormat = errors.New("not a price file: want an AWS price list for EC2 or 
 
 // Read adds the prices of a file, which may be compressed with gzip. It stops early if ctx ends.
 func (l *List) Read(ctx context.Context, r io.Reader) error {
-	l.file++
-	l.date = l.cfg.Now.Format(time.DateOnly)
+	l.fileNumber++
+	l.fileDate = l.cfg.Now.Format(time.DateOnly)
 	in := bufio.NewReaderSize(r, 1<<16)
 	if magic, _ := in.Peek(2); string(magic) == "\x1f\x8b" {
 		unzipped, err := gzip.NewReader(in)
@@ -146,14 +146,14 @@ func (l *List) Read(ctx context.Context, r io.Reader) error {
 // has a code and a title, of which old files lack the first.
 func (l *List) find(provider, name, code, title string) *catalog.Type {
 	region := cmp.Or(code, title)
-	addToBoundedSet(l.regions, region)
+	addToBoundedSet(l.seenRegions, region)
 	if want := cmp.Or(l.cfg.Region, l.region, region); !strings.EqualFold(want, code) && !strings.EqualFold(want, title) {
 		return nil
 	}
 	l.region = region
-	t := l.known[provider+" "+strings.ToLower(name)]
+	t := l.knownTypes[provider+" "+strings.ToLower(name)]
 	if t == nil {
-		addToBoundedSet(l.unknown, name)
+		addToBoundedSet(l.unknownTypes, name)
 	}
 	return t
 }
@@ -173,10 +173,10 @@ func (l *List) add(k priceKey, p price, currency string) error {
 	case !(p.usdPerHour >= 0 && p.usdPerHour < 1e6):
 		return fmt.Errorf("%s: %g is not a price", k.machineType.Name, p.usdPerHour)
 	case p.usdPerHour == 0:
-	case old != nil && old.file == l.file && old.offer == p.offer && p.offer != "":
+	case old != nil && old.fileNumber == l.fileNumber && old.offer == p.offer && p.offer != "":
 		old.usdPerHour += p.usdPerHour
-	case old == nil || p.start > old.start || p.start == old.start && old.file < l.file:
-		p.source, p.date, p.file = l.source, l.date, l.file
+	case old == nil || p.effectiveFrom > old.effectiveFrom || p.effectiveFrom == old.effectiveFrom && old.fileNumber < l.fileNumber:
+		p.source, p.date, p.fileNumber = l.fileSource, l.fileDate, l.fileNumber
 		l.prices[k] = &p
 	}
 	return nil
@@ -193,16 +193,16 @@ type Summary struct {
 // Write writes the prices as a catalog that amends the known types. It writes nothing if the files
 // had no prices for the region, or if it is ambiguous.
 func (l *List) Write(w io.Writer) (Summary, error) {
-	s := Summary{Region: l.region, Prices: map[catalog.Price]int{}, Unknown: len(l.unknown)}
+	s := Summary{Region: l.region, Prices: map[catalog.Price]int{}, Unknown: len(l.unknownTypes)}
 	switch {
-	case len(l.regions) == 0:
+	case len(l.seenRegions) == 0:
 		return s, errors.New("the files have no prices of Linux machines or cache nodes")
-	case l.cfg.Region == "" && len(l.regions) > 1:
-		return s, fmt.Errorf("the files have prices for %d regions; choose one with --region: %s", len(l.regions), l.regionNames())
+	case l.cfg.Region == "" && len(l.seenRegions) > 1:
+		return s, fmt.Errorf("the files have prices for %d regions; choose one with --region: %s", len(l.seenRegions), l.regionNames())
 	case l.region == "":
 		return s, fmt.Errorf("the files have no prices for region %.64q, but for %s", l.cfg.Region, l.regionNames())
 	case len(l.prices) == 0:
-		return s, fmt.Errorf("none of the %d machine types in %s is in the catalogs and has a price", len(l.unknown), l.region)
+		return s, fmt.Errorf("none of the %d machine types in %s is in the catalogs and has a price", len(l.unknownTypes), l.region)
 	}
 	rows := [][]string{{"type", "region", "od_usd_h", "ri1y_usd_h", "ri3y_usd_h", "spot_usd_h", "engines", "price_date", "note"}}
 	engines := map[*catalog.Type][]string{}
@@ -254,7 +254,7 @@ func (l *List) row(t *catalog.Type, engines []string, counts map[catalog.Price]i
 // regionNames lists the regions that were seen.
 func (l *List) regionNames() string {
 	const maxListed = 80
-	list := slices.Sorted(maps.Keys(l.regions))
+	list := slices.Sorted(maps.Keys(l.seenRegions))
 	if len(list) > maxListed {
 		list = append(list[:maxListed], "and more")
 	}

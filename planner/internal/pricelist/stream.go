@@ -12,22 +12,22 @@ const maxItemBytes = 4 << 20
 
 // itemReader fails if more than maxItemBytes bytes are read between two calls of next.
 type itemReader struct {
-	ctx  context.Context
-	r    io.Reader
-	read int
+	ctx       context.Context
+	r         io.Reader
+	bytesRead int
 }
 
-func (r *itemReader) next() { r.read = 0 }
+func (r *itemReader) next() { r.bytesRead = 0 }
 
 func (r *itemReader) Read(p []byte) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
-	if r.read > maxItemBytes {
+	if r.bytesRead > maxItemBytes {
 		return 0, fmt.Errorf("an entry has more than %d MiB: %w", maxItemBytes>>20, errFormat)
 	}
 	n, err := r.r.Read(p[:min(len(p), 1<<16)])
-	r.read += n
+	r.bytesRead += n
 	return n, err
 }
 
@@ -39,9 +39,9 @@ type jsonWalker struct {
 
 func newJSONWalker(in *itemReader) *jsonWalker { return &jsonWalker{json.NewDecoder(in), in} }
 
-// each calls visit for every member of the next value, which must be an object or an array. The key
+// forEachMember calls visit for every member of the next value, which must be an object or an array. The key
 // is empty in an array. visit must consume the member's value.
-func (w *jsonWalker) each(visit func(key string) error) error {
+func (w *jsonWalker) forEachMember(visit func(key string) error) error {
 	open, err := w.Token()
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func (l *List) readJSON(w *jsonWalker) error {
 			return offer.read(w, key)
 		case "Items", "items":
 			known = true
-			return w.each(func(string) error { return l.readAzure(w) })
+			return w.forEachMember(func(string) error { return l.readAzure(w) })
 		case "":
 			known = true
 			return l.readAzure(w)
@@ -95,7 +95,7 @@ func (l *List) readJSON(w *jsonWalker) error {
 		return w.skip()
 	}
 	for {
-		switch err := w.each(member); {
+		switch err := w.forEachMember(member); {
 		case err == io.EOF && known:
 			return nil
 		case err == io.EOF:

@@ -16,21 +16,21 @@ import (
 	"headroom/workloads/display"
 )
 
-func providerFlag(o *options, f *pflag.FlagSet) {
+func addProviderFlag(o *options, f *pflag.FlagSet) {
 	f.StringVar(&o.provider, "provider", "",
 		"consider only the machines of this `PROVIDER`: aws, azure, gcp or all (default: that of today.type, or else all)")
 }
 
 // runCatalog lists the machine types.
 func runCatalog(_ context.Context, o *options, out io.Writer) error {
-	types, err := catalog.Load(append(catalog.Default(), o.catalog...))
+	types, err := catalog.Load(append(catalog.Default(), o.catalogFiles...))
 	if err != nil {
 		return command.Usage(err)
 	}
 	for i := range types {
 		o.warn(types[i].Warning)
 	}
-	if i := slices.IndexFunc(types, func(t catalog.Type) bool { return t.StalePrice(catalog.OnDemand, now()) }); i >= 0 {
+	if i := slices.IndexFunc(types, func(t catalog.Type) bool { return t.StalePrice(catalog.OnDemand, priceReferenceTime()) }); i >= 0 {
 		o.warn(fmt.Sprintf("prices are more than a year old, such as that of %s (%s); catalog import reads current ones",
 			types[i].Name, types[i].PriceDate(catalog.OnDemand)))
 	}
@@ -58,15 +58,16 @@ func typeTable(types []catalog.Type) string {
 			if k.Devices == 0 {
 				return "-"
 			}
-			return catalogValue(v, unit)
+			return formatCatalogValue(v, unit)
 		}
 		if k.KnownSpeed() {
 			speed = fmt.Sprintf("%.2f", k.VCPUSpeed())
 		}
-		t.AppendRow(table.Row{k.Name, k.VCPU, catalogValue(k.Cores, 1), k.Processor, speed, catalogValue(k.RAMBytes, 1<<30),
-			catalogValue(k.Devices, 1), local(k.Bytes(), 1e12), local(k.ReadIOPS, 1), local(k.WriteIOPS, 1),
-			catalogValue(k.DiskIOPS, 1), catalogValue(k.DiskBytes, 1e6), catalogValue(k.NetBase, 1e9/8), catalogValue(k.NetBurst, 1e9/8),
-			catalogValue(k.USDPerHour, 1), k.Region, k.Confidence, k.File + ": " + k.Source, k.Date, k.Note})
+		t.AppendRow(table.Row{k.Name, k.VCPU, formatCatalogValue(k.Cores, 1), k.Processor, speed, formatCatalogValue(k.RAMBytes, 1<<30),
+			formatCatalogValue(k.Devices, 1), local(k.Bytes(), 1e12), local(k.ReadIOPS, 1), local(k.WriteIOPS, 1),
+			formatCatalogValue(k.DiskIOPS, 1), formatCatalogValue(k.DiskBytes, 1e6),
+			formatCatalogValue(k.NetBase, 1e9/8), formatCatalogValue(k.NetBurst, 1e9/8),
+			formatCatalogValue(k.USDPerHour, 1), k.Region, k.Confidence, k.File + ": " + k.Source, k.Date, k.Note})
 	}
 	return t.Render()
 }
@@ -95,13 +96,13 @@ func diskTable() string {
 		}
 		t.AppendRow(table.Row{d.Name, d.Provider, d.USDPerGiB, strings.Join(tiers, ", "),
 			fmt.Sprintf("%.3g above %.0f", d.USDPerMBps, d.FreeBytes/1e6),
-			d.MaxIOPS, catalogValue(d.MaxBytes, 1e6), d.Source, d.Date, d.Note})
+			d.MaxIOPS, formatCatalogValue(d.MaxBytes, 1e6), d.Source, d.Date, d.Note})
 	}
 	return t.Render()
 }
 
-// catalogValue formats a value in multiples of unit, or returns "?" if it is unknown.
-func catalogValue(v, unit float64) string {
+// formatCatalogValue formats a value in multiples of unit, or returns "?" if it is unknown.
+func formatCatalogValue(v, unit float64) string {
 	if math.IsNaN(v) {
 		return "?"
 	}

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// now returns the time against which prices are dated. SOURCE_DATE_EPOCH, in Unix seconds, replaces
+// priceReferenceTime returns the time against which prices are dated. SOURCE_DATE_EPOCH, in Unix seconds, replaces
 // the clock, so that a plan can be reproduced on another day.
-func now() time.Time {
+func priceReferenceTime() time.Time {
 	if seconds, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64); err == nil {
 		return time.Unix(seconds, 0).UTC()
 	}

@@ -16,14 +16,14 @@ import (
 
 // runDrift compares a running cluster with its plan.
 func runDrift(ctx context.Context, o *options, out io.Writer) error {
-	cfg := drift.Config{Metrics: o.metrics, Interval: o.interval, Within: o.within}
+	cfg := drift.Config{Metrics: o.metricsURLs, Interval: o.interval, Within: o.within}
 	if len(o.args) > 1 {
 		system, err := observeConfig(o, o.args[1])
 		if err != nil {
 			return command.Usage(err)
 		}
 		cfg.System = &system
-	} else if len(o.metrics) == 0 {
+	} else if len(o.metricsURLs) == 0 {
 		return command.Usagef("drift needs a TARGET for Valkey or Redis, or --metrics for Headroom")
 	} else {
 		o.warnUnusedFlags("it applies to a TARGET", "within")

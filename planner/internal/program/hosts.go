@@ -11,7 +11,7 @@ import (
 	"headroom/workloads/command"
 )
 
-func hostsFlag(o *options, f *pflag.FlagSet) {
+func addHostsFlag(o *options, f *pflag.FlagSet) {
 	f.StringVar(&o.hosts, "hosts", "", "`FILE` that lists machines to reach over SSH; measure there instead of on this machine")
 	o.kubernetes.Add(f)
 }

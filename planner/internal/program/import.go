@@ -26,7 +26,7 @@ func importCommand(f *pflag.FlagSet) command.Run {
 		"`OPTION` of AWS reservations: all-upfront, partial-upfront or no-upfront")
 	f.BoolVar(&cfg.Convertible, "convertible", false, "take convertible EC2 reservations instead of standard ones")
 	run := func(ctx context.Context, o *options, out io.Writer) error { return runImport(ctx, o, cfg, out) }
-	return newCommand(run, catalogFlag, func(o *options, f *pflag.FlagSet) {
+	return newCommand(run, addCatalogFlag, func(o *options, f *pflag.FlagSet) {
 		f.StringVarP(&o.output, "out", "o", "-", "`FILE` to write the catalog to, - for standard output")
 	})(f)
 }
@@ -40,10 +40,10 @@ func runImport(ctx context.Context, o *options, cfg pricelist.Config, out io.Wri
 			return command.Usage(err)
 		}
 	}
-	if cfg.Types, err = catalog.Load(append(catalog.Default(), o.catalog...)); err != nil {
+	if cfg.Types, err = catalog.Load(append(catalog.Default(), o.catalogFiles...)); err != nil {
 		return command.Usage(err)
 	}
-	cfg.Now = now()
+	cfg.Now = priceReferenceTime()
 	list := pricelist.New(cfg)
 	for _, path := range o.args {
 		if err := readPrices(ctx, list, path); err != nil {

@@ -28,7 +28,7 @@ import (
 
 // observeConfig turns the address of a system and the flags into a configuration.
 func observeConfig(o *options, at string) (cfg observe.Config, err error) {
-	cfg.Watch = o.watch
+	cfg.Watch = o.watchDuration
 	if strings.HasPrefix(at, "http://") || strings.HasPrefix(at, "https://") {
 		cfg.Prometheus, err = prometheusConfig(o, at)
 		return cfg, err

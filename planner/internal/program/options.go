@@ -22,10 +22,10 @@ import (
 
 // options holds the arguments and flags of a command. Each command registers only the flags that it reads.
 type options struct {
-	args   []string
-	flags  *pflag.FlagSet
-	stderr io.Writer
-	warned map[string]bool // the warnings that were printed
+	args            []string
+	flags           *pflag.FlagSet
+	stderr          io.Writer
+	printedWarnings map[string]bool // the warnings that were printed
 
 	// Several commands have these flags, each with its own meaning.
 	model       string // --model of a command that takes a single file
@@ -46,11 +46,11 @@ type options struct {
 
 // inputOptions select and change the inputs of a plan.
 type inputOptions struct {
-	models   []string // the model files, one for each store
-	stores   []string
-	catalog  []string
-	provider string
-	set      []string
+	modelFiles   []string // the model files, one for each store
+	stores       []string
+	catalogFiles []string
+	provider     string
+	overrides    []string
 }
 
 // outputOptions select what a command prints or writes.
@@ -64,23 +64,23 @@ type outputOptions struct {
 
 // clusterOptions describe the clusters that reverse, fleet, replace and sites evaluate.
 type clusterOptions struct {
-	nodes    []int
-	racks    int
-	copies   int
-	from, to planfile.Machines
-	rtt      map[string]float64 // the round trips between sites, in seconds
-	witness  string
+	nodeCounts []int
+	racks      int
+	copies     int
+	from, to   planfile.Machines
+	rttSeconds map[string]float64 // the round trips between sites, in seconds
+	witness    string
 }
 
 // measureOptions control the tests of verify, and the machines on which verify and size run theirs.
 type measureOptions struct {
-	hosts       string
-	kubernetes  host.KubernetesFlags
-	dir         string
-	rate        units.Rate
-	phase       time.Duration
-	quickVerify bool
-	only        []string
+	hosts         string
+	kubernetes    host.KubernetesFlags
+	dir           string
+	rate          units.Rate
+	phaseDuration time.Duration
+	quickVerify   bool
+	onlyResources []string
 }
 
 // fitOptions are the flags that only fit has.
@@ -92,14 +92,14 @@ type fitOptions struct {
 
 // targetOptions select the running system that observe and drift read, and say how to read it.
 type targetOptions struct {
-	metrics     []string
-	selector    string
-	login       login.Flags
-	credentials string
-	insecure    bool
-	watch       time.Duration
-	interval    time.Duration
-	within      time.Duration
+	metricsURLs   []string
+	selector      string
+	login         login.Flags
+	credentials   string
+	insecure      bool
+	watchDuration time.Duration
+	interval      time.Duration
+	within        time.Duration
 }
 
 // newCommand returns a command that registers the given flags and then calls run.
@@ -120,27 +120,27 @@ func newCommand(
 
 // begin gives the options the arguments and the error output of a call.
 func (o *options) begin(c *command.Call) {
-	o.args, o.stderr, o.warned = c.Args, c.Err, map[string]bool{}
+	o.args, o.stderr, o.printedWarnings = c.Args, c.Err, map[string]bool{}
 }
 
-func jsonFlag(o *options, f *pflag.FlagSet) {
+func addJSONFlag(o *options, f *pflag.FlagSet) {
 	f.BoolVar(&o.json, "json", false, "print JSON instead of text")
 }
 
-func catalogFlag(o *options, f *pflag.FlagSet) {
-	f.StringArrayVar(&o.catalog, "catalog", nil,
+func addCatalogFlag(o *options, f *pflag.FlagSet) {
+	f.StringArrayVar(&o.catalogFiles, "catalog", nil,
 		"additional `CATALOG` of machine types: a CSV file or a shipped name; its rows override the default ones; repeatable")
 }
 
-func inputFlags(o *options, f *pflag.FlagSet) {
-	f.StringArrayVar(&o.models, "model", nil,
+func addInputFlags(o *options, f *pflag.FlagSet) {
+	f.StringArrayVar(&o.modelFiles, "model", nil,
 		"model `FILE` from fit, repeatable with one for each store (default: estimated costs, without latency predictions)")
 	f.StringVar(&o.profile, "device", "",
 		"`NAME` of the model's device profile that sets the IOPS and bandwidth limits (default nvme, or else the slowest)")
-	f.StringArrayVar(&o.set, "set", nil, "`KEY=VALUE` overrides a key of the requirements; repeatable")
+	f.StringArrayVar(&o.overrides, "set", nil, "`KEY=VALUE` overrides a key of the requirements; repeatable")
 }
 
-func planFlags(o *options, f *pflag.FlagSet) {
+func addPlanFlags(o *options, f *pflag.FlagSet) {
 	f.StringVarP(&o.output, "out", "o", "", "`FILE` to write the plan to, as JSON")
 	f.BoolVarP(&o.verbose, "verbose", "v", false,
 		"also print the alternatives, utilization, sensitivity, growth, configuration and assumptions")
@@ -148,37 +148,37 @@ func planFlags(o *options, f *pflag.FlagSet) {
 	f.BoolVar(&o.explain, "explain", false, "show the calculation of the bottleneck")
 }
 
-func verifyFlags(o *options, f *pflag.FlagSet) {
-	hostsFlag(o, f)
+func addVerifyFlags(o *options, f *pflag.FlagSet) {
+	addHostsFlag(o, f)
 	f.StringVar(&o.dir, "out", "", "`DIR` for the run folders and the result (default runs/verify-PLAN)")
 	f.StringVar(&o.profile, "device", "",
 		"`DEVICE` to test for records on flash: file:DIR for a real one, or [emulated:]PROFILE (default the plan's profile, if it is a shipped one)")
 	f.StringVar(&o.machineType, "type", "", "catalog `TYPE` of this machine or of the hosts; rates are confirmed only on the planned type")
 	f.BoolVar(&o.quickVerify, "quick", false, "use shorter tests, about 40 s in total")
-	f.StringSliceVar(&o.only, "only", nil, "check only these `RESOURCES`: "+strings.Join(verify.Resources(), ", "))
+	f.StringSliceVar(&o.onlyResources, "only", nil, "check only these `RESOURCES`: "+strings.Join(verify.Resources(), ", "))
 	command.Var(f, &o.rate, "rate", "",
 		"load during failures (default the planned load per core, up to 2k/s per core of this machine)", units.ParseRate)
-	command.Var(f, &o.phase, "phase", "", "length of each measurement (default 10s, or 3s with --quick)",
+	command.Var(f, &o.phaseDuration, "phase", "", "length of each measurement (default 10s, or 3s with --quick)",
 		command.Between(units.ParseDuration, 3*time.Second, time.Hour))
 	f.StringVar(&o.model, "model", "", "model `FILE` whose errors are raised to the measured ones")
 }
 
-func observeFlags(o *options, f *pflag.FlagSet) {
+func addObserveFlags(o *options, f *pflag.FlagSet) {
 	f.StringVarP(&o.output, "out", "o", "-", "`FILE` to write the requirements to, - for standard output")
-	command.Var(f, &o.watch, "watch", "30s", "how long rates are measured",
+	command.Var(f, &o.watchDuration, "watch", "30s", "how long rates are measured",
 		command.Between(units.ParseDuration, time.Second, 7*24*time.Hour))
 	f.StringVar(&o.credentials, "credentials", "", "`DIR` with client credentials, for quic://")
-	targetFlags(o, f)
+	addTargetFlags(o, f)
 }
 
-// targetFlags are the flags that select an observed system and log in to it.
-func targetFlags(o *options, f *pflag.FlagSet) {
+// addTargetFlags are the flags that select an observed system and log in to it.
+func addTargetFlags(o *options, f *pflag.FlagSet) {
 	f.BoolVar(&o.insecure, "insecure", false, "do not verify the servers' certificates")
 	f.StringVar(&o.selector, "selector", "", "label `MATCHERS` that pick one system in Prometheus, such as job=sessions")
 	o.login.Add(f)
 }
 
-func fitFlags(o *options, f *pflag.FlagSet) {
+func addFitFlags(o *options, f *pflag.FlagSet) {
 	f.StringVarP(&o.output, "out", "o", "model.json", "`FILE` to write the model to")
 	f.StringArrayVar(&o.devices, "device", nil, "device `PROFILE`, shipped or a file; repeatable")
 	f.StringVar(&o.machineType, "type", "", "catalog `TYPE` of the machine that the runs measured")
@@ -187,17 +187,17 @@ func fitFlags(o *options, f *pflag.FlagSet) {
 	f.StringVar(&o.name, "name", "", "`NAME` of the model")
 }
 
-func driftFlags(o *options, f *pflag.FlagSet) {
-	f.StringSliceVar(&o.metrics, "metrics", nil,
+func addDriftFlags(o *options, f *pflag.FlagSet) {
+	f.StringSliceVar(&o.metricsURLs, "metrics", nil,
 		"`URL,…` of each Headroom node's metrics, such as http://127.0.0.1:9310/metrics; repeatable")
 	command.Var(f, &o.interval, "interval", "10s", "how long rates and growth are measured",
 		command.Between(units.ParseDuration, time.Second, time.Hour))
 	command.Var(f, &o.within, "within", "24h", "report a Valkey or Redis server that may be full within this time",
 		command.Between(units.ParseDuration, time.Second, 366*24*time.Hour))
-	targetFlags(o, f)
+	addTargetFlags(o, f)
 }
 
-func clusterFlags(o *options, f *pflag.FlagSet) {
+func addClusterFlags(o *options, f *pflag.FlagSet) {
 	f.Func("nodes", "`N`, the number of nodes; fleet takes a comma-separated list", o.parseNodes)
 	f.StringVar(&o.machineType, "type", "", "machine `TYPE` of the catalog")
 	command.Count(f, &o.racks, "racks", "`NUMBER` of racks (default: the first in the requirements)")
@@ -207,7 +207,7 @@ func clusterFlags(o *options, f *pflag.FlagSet) {
 
 // parseNodes reads numbers of nodes, separated by commas.
 func (o *options) parseNodes(text string) error {
-	o.nodes = nil
+	o.nodeCounts = nil
 	if text == "" {
 		return nil
 	}
@@ -216,7 +216,7 @@ func (o *options) parseNodes(text string) error {
 		if err != nil || n < 1 {
 			return fmt.Errorf("invalid number of nodes %q: want a number such as 5, or for fleet a list such as 5,10,20", s)
 		}
-		o.nodes = append(o.nodes, int(n))
+		o.nodeCounts = append(o.nodeCounts, int(n))
 	}
 	return nil
 }
@@ -248,10 +248,10 @@ func (o *options) loadRequirements(ctx context.Context, set bool) (*requirements
 
 // selectCatalogs applies --catalog and --provider.
 func (o *options) selectCatalogs(r *requirements.Requirements) error {
-	if len(o.catalog) > 0 && len(r.Catalogs) == 0 {
+	if len(o.catalogFiles) > 0 && len(r.Catalogs) == 0 {
 		r.Catalogs = catalog.Default()
 	}
-	r.Catalogs = append(r.Catalogs, o.catalog...)
+	r.Catalogs = append(r.Catalogs, o.catalogFiles...)
 	if o.provider == "" {
 		return nil
 	}
@@ -263,8 +263,8 @@ func (o *options) applySettings(ctx context.Context, r *requirements.Requirement
 	if o.racks > r.Redundancy.Racks[0] { // so that --set may let some of them fail
 		r.Redundancy.Racks = []int{o.racks}
 	}
-	if len(o.set) > 0 {
-		if err := r.Set(o.set...); err != nil {
+	if len(o.overrides) > 0 {
+		if err := r.Set(o.overrides...); err != nil {
 			return command.Usage(err)
 		}
 	}

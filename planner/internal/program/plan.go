@@ -24,7 +24,7 @@ func runPlan(ctx context.Context, o *options, out io.Writer) error {
 	if len(o.stores) > 1 {
 		return o.compareStores(ctx, r, out)
 	}
-	in, err := o.input(r)
+	in, err := o.singleStoreInput(r)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func runPlan(ctx context.Context, o *options, out io.Writer) error {
 	if o.json {
 		err = printJSON(out, p)
 	} else {
-		err = page.PlainText(out, capacity.PlanOutput(p, o.detail()))
+		err = page.PlainText(out, capacity.PlanOutput(p, o.detailSections()))
 		if o.output != "" {
 			fmt.Fprintf(out, "plan file: %s\n", o.output)
 		}

@@ -11,16 +11,16 @@ import (
 	"headroom/workloads/display"
 )
 
-// detail returns the optional sections of a plan that the flags select.
-func (o *options) detail() capacity.Detail {
+// detailSections returns the optional sections of a plan that the flags select.
+func (o *options) detailSections() capacity.Detail {
 	return capacity.Detail{Verbose: o.verbose, AllCandidates: o.all, Arithmetic: o.explain}
 }
 
 // warn prints the warnings that were not printed before to standard error.
 func (o *options) warn(list ...string) {
 	for _, w := range list {
-		if w != "" && !o.warned[w] {
-			o.warned[w] = true
+		if w != "" && !o.printedWarnings[w] {
+			o.printedWarnings[w] = true
 			fmt.Fprintf(o.stderr, "warning: %s\n", w)
 		}
 	}

@@ -26,7 +26,7 @@ var (
 )
 
 // Main runs the command line of the process and returns its exit code.
-func Main() int { return program().Main(command.Interrupted(), os.Args, os.Stdout, os.Stderr) }
+func Main() int { return newProgram().Main(command.Interrupted(), os.Args, os.Stdout, os.Stderr) }
 
 // inputError turns the error of a computation into a usage error, because all its inputs come from the
 // command line.

@@ -21,7 +21,7 @@ import (
 func run(t *testing.T, args ...string) (int, string, string) {
 	t.Helper()
 	var out, errOut bytes.Buffer
-	code := program().Main(t.Context(), append([]string{"headroom-planner"}, args...), &out, &errOut)
+	code := newProgram().Main(t.Context(), append([]string{"headroom-planner"}, args...), &out, &errOut)
 	return code, out.String(), errOut.String()
 }
 

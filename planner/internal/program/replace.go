@@ -16,13 +16,13 @@ import (
 	"headroom/workloads/units"
 )
 
-func replaceFlags(o *options, f *pflag.FlagSet) {
-	f.Func("from", "current machines as `NxTYPE`, such as 12xi3.xlarge (default: today in the requirements)", machinesFlag(&o.from))
-	f.Func("to", "new machines as `NxTYPE` (default: the recommendation of plan)", machinesFlag(&o.to))
+func addReplaceFlags(o *options, f *pflag.FlagSet) {
+	f.Func("from", "current machines as `NxTYPE`, such as 12xi3.xlarge (default: today in the requirements)", machinesFlagParser(&o.from))
+	f.Func("to", "new machines as `NxTYPE` (default: the recommendation of plan)", machinesFlagParser(&o.to))
 }
 
-// machinesFlag returns the parser of a number and a type, such as 12xi3.xlarge.
-func machinesFlag(to *planfile.Machines) func(string) error {
+// machinesFlagParser returns the parser of a number and a type, such as 12xi3.xlarge.
+func machinesFlagParser(to *planfile.Machines) func(string) error {
 	return func(text string) error {
 		count, kind, ok := strings.Cut(text, "x")
 		n, err := units.ParseCount(strings.TrimSpace(count))

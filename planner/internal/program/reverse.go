@@ -19,15 +19,15 @@ import (
 var fleetSizes = []int{3, 5, 10, 20, 50, 100, 200, 500, 1000}
 
 func runReverse(ctx context.Context, o *options, out io.Writer) error {
-	if len(o.nodes) != 1 {
+	if len(o.nodeCounts) != 1 {
 		return command.Usagef("reverse needs --nodes with a single number of nodes")
 	}
-	return o.runCapacities(ctx, out, o.nodes)
+	return o.runCapacities(ctx, out, o.nodeCounts)
 }
 
 func runFleet(ctx context.Context, o *options, out io.Writer) error {
-	if len(o.nodes) > 0 {
-		return o.runCapacities(ctx, out, o.nodes)
+	if len(o.nodeCounts) > 0 {
+		return o.runCapacities(ctx, out, o.nodeCounts)
 	}
 	r, err := o.loadRequirements(ctx, true)
 	if err != nil {
@@ -58,7 +58,7 @@ func (o *options) runCapacities(ctx context.Context, out io.Writer, sizes []int)
 	if err != nil {
 		return err
 	}
-	in, err := o.input(r)
+	in, err := o.singleStoreInput(r)
 	if err != nil {
 		return err
 	}

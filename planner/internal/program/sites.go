@@ -16,7 +16,7 @@ import (
 	"headroom/workloads/units"
 )
 
-func sitesFlags(o *options, f *pflag.FlagSet) {
+func addSitesFlags(o *options, f *pflag.FlagSet) {
 	f.Func("rtt", "round-trip times between all sites as `A-B=TIME,…`, such as paris-london=9ms, or us-east/eu-west=80ms for names with hyphens; repeatable",
 		o.parseRTT)
 	f.StringVar(&o.witness, "witness", "", "`SITE` that votes and holds no records")
@@ -24,8 +24,8 @@ func sitesFlags(o *options, f *pflag.FlagSet) {
 
 // parseRTT reads round trips, separated by commas.
 func (o *options) parseRTT(text string) error {
-	if o.rtt == nil {
-		o.rtt = map[string]float64{}
+	if o.rttSeconds == nil {
+		o.rttSeconds = map[string]float64{}
 	}
 	for s := range strings.SplitSeq(text, ",") {
 		pair, value, ok := strings.Cut(strings.TrimSpace(s), "=")
@@ -33,20 +33,20 @@ func (o *options) parseRTT(text string) error {
 		if !ok || err != nil || t <= 0 {
 			return fmt.Errorf("%q: want two sites and their round trip, such as paris-london=9ms", s)
 		}
-		if o.rtt[pair] != 0 {
+		if o.rttSeconds[pair] != 0 {
 			return fmt.Errorf("%s: given twice", pair)
 		}
-		o.rtt[pair] = t.Seconds()
+		o.rttSeconds[pair] = t.Seconds()
 	}
 	return nil
 }
 
 // runSites plans for several sites.
 func runSites(ctx context.Context, o *options, out io.Writer) error {
-	if len(o.rtt) == 0 {
+	if len(o.rttSeconds) == 0 {
 		return command.Usagef("sites needs --rtt A-B=TIME for every pair of sites")
 	}
-	sites, err := analysis.NewSites(o.rtt, o.witness)
+	sites, err := analysis.NewSites(o.rttSeconds, o.witness)
 	if err != nil {
 		return command.Usage(err)
 	}

@@ -38,14 +38,14 @@ func sizeCommand(f *pflag.FlagSet) command.Run {
 		"network bandwidth of this machine, such as `10Gb/s` (default what its interfaces report)", units.ParseBits)
 	command.Count(f, &cfg.Clients, "clients",
 		"`N` client processes for each core of a test node (default: the connections of the requirements, up to 64)")
-	f.StringArrayVar(&o.set, "set", nil, "`KEY=VALUE` overrides a key of the requirements; repeatable")
-	hostsFlag(o, f)
-	catalogFlag(o, f)
-	providerFlag(o, f)
-	jsonFlag(o, f)
+	f.StringArrayVar(&o.overrides, "set", nil, "`KEY=VALUE` overrides a key of the requirements; repeatable")
+	addHostsFlag(o, f)
+	addCatalogFlag(o, f)
+	addProviderFlag(o, f)
+	addJSONFlag(o, f)
 	return func(ctx context.Context, c *command.Call) (err error) {
 		o.begin(c)
-		o.machineType, cfg.Command, cfg.Now = cfg.Type, c.Line, now()
+		o.machineType, cfg.Command, cfg.Now = cfg.Type, c.Line, priceReferenceTime()
 		if cfg.Requirements, err = o.loadRequirements(ctx, true); err != nil {
 			return err
 		}

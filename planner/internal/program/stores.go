@@ -23,7 +23,7 @@ import (
 	"headroom/workloads/command"
 )
 
-func storeFlag(o *options, f *pflag.FlagSet) {
+func addStoreFlag(o *options, f *pflag.FlagSet) {
 	f.StringSliceVar(&o.stores, "store", nil,
 		"`STORE` to size, with an optional version such as redis@7.0; plan compares a list (default: the model's store, or headroom)")
 }
@@ -54,9 +54,9 @@ func openStores(ids []model.StoreID) (stores []store.Store, err error) {
 	return stores, nil
 }
 
-// inputs returns an input without requirements for each store, with the model that describes it.
+// storeInputs returns an input without requirements for each store, with the model that describes it.
 // It warns of flags that have no effect on any of the requirements.
-func (o *options) inputs(needs ...*requirements.Requirements) ([]plan.Input, error) {
+func (o *options) storeInputs(needs ...*requirements.Requirements) ([]plan.Input, error) {
 	ids, err := o.storeIDs()
 	if err != nil {
 		return nil, err
@@ -67,9 +67,9 @@ func (o *options) inputs(needs ...*requirements.Requirements) ([]plan.Input, err
 	var list []plan.Input
 	shapes := plan.NewShapes()
 	for _, id := range ids {
-		list = append(list, plan.Input{Store: id, Shapes: shapes, Now: now()})
+		list = append(list, plan.Input{Store: id, Shapes: shapes, Now: priceReferenceTime()})
 	}
-	for _, path := range o.models {
+	for _, path := range o.modelFiles {
 		m, err := readModel(path)
 		if err != nil {
 			return nil, err
@@ -130,9 +130,9 @@ func checkRecords(s store.Store, needs []*requirements.Requirements) (err error)
 	return err
 }
 
-// input returns the input of a command that plans a single store, with the first requirements.
-func (o *options) input(needs ...*requirements.Requirements) (plan.Input, error) {
-	list, err := o.inputs(needs...)
+// singleStoreInput returns the input of a command that plans a single store, with the first requirements.
+func (o *options) singleStoreInput(needs ...*requirements.Requirements) (plan.Input, error) {
+	list, err := o.storeInputs(needs...)
 	if err != nil {
 		return plan.Input{}, err
 	}
@@ -146,13 +146,13 @@ func (o *options) input(needs ...*requirements.Requirements) (plan.Input, error)
 // defaultStoreInput returns the input of a command that has no --store flag.
 func (o *options) defaultStoreInput(r *requirements.Requirements) (plan.Input, error) {
 	o.stores = []string{model.DefaultStore}
-	return o.input(r)
+	return o.singleStoreInput(r)
 }
 
 // compareStores plans each store and prints the comparison. With --out, each store's plan is
 // written beside the comparison.
 func (o *options) compareStores(ctx context.Context, r *requirements.Requirements, out io.Writer) error {
-	inputs, err := o.inputs(r)
+	inputs, err := o.storeInputs(r)
 	if err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (o *options) compareStores(ctx context.Context, r *requirements.Requirement
 	if o.json {
 		err = printJSON(out, c)
 	} else {
-		err = page.PlainText(out, capacity.ComparisonOutput(c, plans, today, o.detail()))
+		err = page.PlainText(out, capacity.ComparisonOutput(c, plans, today, o.detailSections()))
 		if o.output != "" {
 			fmt.Fprintf(out, "comparison file: %s, with each store's plan beside it\n", o.output)
 		}

@@ -37,7 +37,7 @@ func (o *options) warnUnusedSettings(stores []store.Store, needs ...*requirement
 		}
 	}
 	// Files from observe describe today's store, so its keys are reported only in --set.
-	for _, setting := range o.set {
+	for _, setting := range o.overrides {
 		key, _, _ := strings.Cut(setting, "=")
 		last := key[strings.LastIndex(key, ".")+1:]
 		if !slices.ContainsFunc(stores, func(s store.Store) bool { return store.Reads(s, key) }) {
@@ -84,7 +84,7 @@ func (o *options) warnUnusedCatalogs(r *requirements.Requirements, more ...strin
 		types = catalog.WithDisks(types)
 	}
 	considered := slices.Concat([]string{r.Today.Type, o.machineType, o.from.Type, o.to.Type}, r.Types, more)
-	for _, name := range o.catalog {
+	for _, name := range o.catalogFiles {
 		if !slices.ContainsFunc(types, func(t catalog.Type) bool {
 			return (t.File == filepath.Base(name) || t.File == name+".csv") && t.Match(considered)
 		}) {

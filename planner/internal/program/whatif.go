@@ -20,7 +20,7 @@ import (
 
 // runWhatIf plans before and after --set, and after a change of the store of a plan.
 func runWhatIf(ctx context.Context, o *options, out io.Writer) error {
-	if len(o.set) == 0 && (len(o.stores) == 0 || !o.argumentIsPlan()) {
+	if len(o.overrides) == 0 && (len(o.stores) == 0 || !o.argumentIsPlan()) {
 		return command.Usagef("whatif needs the change to evaluate: --set KEY=VALUE, or a plan and --store STORE")
 	}
 	before, err := o.requirementsOrPlan(ctx)
@@ -55,7 +55,7 @@ func (o *options) plansBeforeAndAfter(ctx context.Context, before, after *requir
 	if o.planInput != nil && len(o.stores) > 0 {
 		needs = needs[:1] // the selected store may support only the changed requirements
 	}
-	in, err := o.input(needs...)
+	in, err := o.singleStoreInput(needs...)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func (o *options) requirementsOrPlan(ctx context.Context) (*requirements.Require
 		return nil, err
 	}
 	in, err := analysis.InputOf(p, filepath.Dir(path))
-	if err != nil && (in.Requirements == nil || len(o.models) == 0) {
+	if err != nil && (in.Requirements == nil || len(o.modelFiles) == 0) {
 		return nil, command.Usagef("%s: %v", path, err)
 	}
 	o.planInput = &in

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// maxHostBusy is the CPU utilization above which processes wait noticeably for a core.
-	maxHostBusy = 0.85
-	// maxOthersBusy is the share of the machine that other programs may use during a timing.
-	maxOthersBusy = 0.25
+	// maxHostBusyShare is the CPU utilization above which processes wait noticeably for a core.
+	maxHostBusyShare = 0.85
+	// maxOtherProcessShare is the share of the machine that other programs may use during a timing.
+	maxOtherProcessShare = 0.25
 )
 
 // cpuShares returns how busy the machine was between two times, and how much of that was due to
@@ -38,7 +38,7 @@ func (r *Run) cpuShares(from, to float64) (host, others float64) {
 
 // Disturbance says why other programs make timings unreliable. It is empty if they do not.
 func (r *Run) Disturbance(from, to float64) string {
-	if _, others := r.cpuShares(from, to); others > maxOthersBusy {
+	if _, others := r.cpuShares(from, to); others > maxOtherProcessShare {
 		return fmt.Sprintf("other programs used %s of this machine's CPU", display.Percent(others))
 	}
 	if r.Interference.Disturbance() {
@@ -50,12 +50,12 @@ func (r *Run) Disturbance(from, to float64) string {
 // Starved reports whether other programs disturbed the run and left the machine no idle time.
 func (r *Run) Starved() bool {
 	host, _ := r.cpuShares(0, r.Summary.DurationSec)
-	return host > maxHostBusy && r.Disturbance(0, r.Summary.DurationSec) != ""
+	return host > maxHostBusyShare && r.Disturbance(0, r.Summary.DurationSec) != ""
 }
 
 // Contention is like Disturbance, but also reports a machine that the test itself kept busy.
 func (r *Run) Contention(from, to float64) string {
-	if host, others := r.cpuShares(from, to); host > maxHostBusy && others <= maxOthersBusy {
+	if host, others := r.cpuShares(from, to); host > maxHostBusyShare && others <= maxOtherProcessShare {
 		return fmt.Sprintf("the nodes and the load generator shared a machine that was %s busy", display.Percent(host))
 	}
 	// A rebuild is shorter than the samples around it, so half of the cores count as busy.

@@ -37,7 +37,7 @@ func openRun(dir string, by result.Interference) (*Run, error) {
 	return &Run{Run: r, Interference: by}, nil
 }
 
-var leadingVersion = regexp.MustCompile(`^\d{1,3}(\.\d{1,4}){0,3}`)
+var leadingVersionPattern = regexp.MustCompile(`^\d{1,3}(\.\d{1,4}){0,3}`)
 
 // Store returns the store that the run measured. A run without servers measured the default store.
 func (r *Run) Store() (store.Store, error) {
@@ -45,7 +45,7 @@ func (r *Run) Store() (store.Store, error) {
 		return registry.Open(model.StoreID{})
 	}
 	first := &r.Summary.Servers[0]
-	s, err := registry.Open(model.StoreID{Name: first.Product, Version: leadingVersion.FindString(first.Version)})
+	s, err := registry.Open(model.StoreID{Name: first.Product, Version: leadingVersionPattern.FindString(first.Version)})
 	if err != nil || first.Product == "" {
 		return nil, fmt.Errorf("the target was %s, which the planner does not model", first.Product)
 	}

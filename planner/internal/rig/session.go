@@ -18,9 +18,9 @@ const flushTimeout = 2 * time.Minute
 // Session is a cluster that is measured several times on the same records. It starts with the first
 // measurement, and the caller must close it.
 type Session struct {
-	spec    *experiment.Spec
-	running *experiment.Session // nil until the first measurement
-	queues  *queueWatcher
+	spec           *experiment.Spec
+	runningSession *experiment.Session // nil until the first measurement
+	queues         *queueWatcher
 }
 
 // NewSession returns a session of an experiment with a closed loop. It starts nothing.
@@ -34,11 +34,11 @@ func (s *Session) Measure(ctx context.Context, dir string, rate float64, length 
 	if err := s.start(ctx); err != nil {
 		return nil, err
 	}
-	s.running.Driver.SetPhases(s.spec.Warmup, length, nil)
+	s.runningSession.Driver.SetPhases(s.spec.Warmup, length, nil)
 	if rate > 0 {
-		s.running.Driver.SetRate(units.Rate(rate))
+		s.runningSession.Driver.SetRate(units.Rate(rate))
 	}
-	t, err := s.running.NewTrial(dir)
+	t, err := s.runningSession.NewTrial(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -51,18 +51,18 @@ func (s *Session) Measure(ctx context.Context, dir string, rate float64, length 
 
 // Close stops the nodes, if they were started.
 func (s *Session) Close() {
-	if s.running != nil {
-		s.running.Close()
+	if s.runningSession != nil {
+		s.runningSession.Close()
 	}
 }
 
 // start starts the nodes and loads the records, unless the session has done so.
 func (s *Session) start(ctx context.Context) error {
-	if s.running != nil {
+	if s.runningSession != nil {
 		return nil
 	}
-	s.running = experiment.NewSession(s.spec, s.queues)
-	if err := s.running.Open(ctx); err != nil || s.spec.Storage.Prefix == nil {
+	s.runningSession = experiment.NewSession(s.spec, s.queues)
+	if err := s.runningSession.Open(ctx); err != nil || s.spec.Storage.Prefix == nil {
 		return err
 	}
 	return s.awaitFlush(ctx)

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	warmup = time.Second
+	warmupDuration = time.Second
 	// startupTime is the usual time to start nodes and load their records.
 	startupTime = 2 * time.Second
 	// minValueBytes is the smallest value that the load generator can audit.
@@ -66,22 +66,22 @@ type testSetup struct {
 
 // readShare returns the share of reads in the planned load.
 func (v *verifier) readShare() float64 {
-	if d := &v.eval.Demand; d.Reads+d.Writes > 0 {
+	if d := &v.evaluator.Demand; d.Reads+d.Writes > 0 {
 		return d.Reads / (d.Reads + d.Writes)
 	}
 	return 1
 }
 
-// workloadFormat takes the number of records and the bytes of a value.
-const workloadFormat = "version: 1\nname: verify\nrecords: %d\nvalue-size: %dB\nmix: {get: 100}\nkeys: {distribution: uniform}\n"
+// workloadTemplate takes the number of records and the bytes of a value.
+const workloadTemplate = "version: 1\nname: verify\nrecords: %d\nvalue-size: %dB\nmix: {get: 100}\nkeys: {distribution: uniform}\n"
 
 // newSpec returns an experiment with the planned settings, without a load and without an audit.
 func (v *verifier) newSpec(s testSetup) (*experiment.Spec, error) {
-	w, err := workloads.Parse("verify", fmt.Appendf(nil, workloadFormat, s.data.records, s.data.valueBytes))
+	w, err := workloads.Parse("verify", fmt.Appendf(nil, workloadTemplate, s.data.records, s.data.valueBytes))
 	if err != nil {
 		return nil, err
 	}
-	w.Fields, w.Mix = s.data.fields, s.data.operationMix(s.readShare)
+	w.Fields, w.Mix = s.data.numFields, s.data.operationMix(s.readShare)
 	c := rig.Cluster{TestCluster: s.TestCluster, Settings: v.rig.PlannedSettings(v.Plan, v.recommended, s.Copies), Threads: s.threads}
 	if s.onDevice {
 		c.Storage = &v.storage
@@ -93,7 +93,7 @@ func (v *verifier) newSpec(s testSetup) (*experiment.Spec, error) {
 	if s.onDevice {
 		maps.Copy(spec.NodeFlags, v.deviceSettings(s.data))
 	}
-	spec.Warmup, spec.Audit = warmup, false
+	spec.Warmup, spec.Audit = warmupDuration, false
 	return spec, nil
 }
 
@@ -104,7 +104,7 @@ func (v *verifier) deviceSettings(d dataset) map[string]string {
 	return map[string]string{
 		"device-size":      strconv.FormatInt(size, 10),
 		"write-block-size": strconv.FormatInt(block, 10),
-		"commit-to-device": strconv.FormatBool(v.eval.Demand.SyncWrites),
+		"commit-to-device": strconv.FormatBool(v.evaluator.Demand.SyncWrites),
 		"defrag-lwm":       fmt.Sprintf("%.0f", 100*v.lowWaterMark()),
 	}
 }

@@ -41,7 +41,7 @@ const (
 	deviceBytesFinding = "device bytes per record"
 )
 
-func (v *verifier) onFlash() bool { return v.eval.Demand.FlashRecordBytes > 0 }
+func (v *verifier) onFlash() bool { return v.evaluator.Demand.FlashRecordBytes > 0 }
 
 func (v *verifier) onRealDevice() bool { return v.onFlash() && strings.HasPrefix(v.Device, "file") }
 
@@ -120,14 +120,14 @@ func (v *verifier) deviceTests() (list []test) {
 	if !v.onFlash() {
 		return nil
 	}
-	length := startupTime + warmup + v.saturationPhase()
+	length := startupTime + warmupDuration + v.saturationPhase()
 	reads := test{"measuring device reads", []string{deviceIO, deviceSpace}, length, v.runDeviceReads}
 	if v.emulatedReadTarget() != nil {
 		reads.resources = append(reads.resources, latency)
-		reads.duration = length + warmup + v.Phase
+		reads.duration = length + warmupDuration + v.Phase
 	}
 	list = append(list, reads)
-	if v.eval.Demand.FlashWrites > 0 {
+	if v.evaluator.Demand.FlashWrites > 0 {
 		list = append(list, test{"measuring device writes", []string{deviceIO}, length, v.runDeviceWrites})
 	}
 	return list
@@ -135,7 +135,7 @@ func (v *verifier) deviceTests() (list []test) {
 
 // emulatedReadTarget returns the read latency target if the load test cannot check it on the device.
 func (v *verifier) emulatedReadTarget() *latencyTarget {
-	if d := &v.eval.Demand; v.Device == "" || v.onRealDevice() && d.FlashReads >= d.Reads {
+	if d := &v.evaluator.Demand; v.Device == "" || v.onRealDevice() && d.FlashReads >= d.Reads {
 		return nil
 	}
 	for _, t := range v.latencyTargets() {
@@ -153,10 +153,10 @@ func (v *verifier) deviceSession(readShare float64) (*session, dataset, error) {
 		bytes = 12 << 20 // a slow device writes this much in about a second
 		v.result.Miniature.Emulates, v.result.Miniature.Dilation = "the device, as "+v.storage.Spec, v.storage.Dilation
 	}
-	if v.eval.Demand.SyncWrites {
+	if v.evaluator.Demand.SyncWrites {
 		records /= 10 // each one waits for the device
 	}
-	data := newDataset(v.eval.Demand.FlashRecordBytes-float64(v.store.Footprint(0).Device), records, bytes)
+	data := newDataset(v.evaluator.Demand.FlashRecordBytes-float64(v.store.Footprint(0).Device), records, bytes)
 	spec, err := v.newSpec(testSetup{TestCluster: v.rig.Group(1, 1), data: data, readShare: readShare, onDevice: true})
 	if err != nil {
 		return nil, data, err
@@ -178,12 +178,12 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	list := []finding{v.evaluateCost(measuredCost{
-		resource: deviceSpace, name: deviceBytesFinding, unit: "B", tolerance: bytesTolerance, deterministic: true, run: m.Dir,
-		planned:       multiplyFactor(v.eval.Model.DeviceFactor, float64(v.store.Footprint(data.bodyBytes).Device)),
+		resource: deviceSpace, name: deviceBytesFinding, unit: "B", tolerance: bytesTolerance, deterministic: true, runName: m.Dir,
+		planned:       multiplyFactor(v.evaluator.Model.DeviceFactor, float64(v.store.Footprint(data.bodyBytes).Device)),
 		measured:      m.UsedBytes(m.Summary.DurationSec) / float64(data.records),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.DeviceBytes = ratio },
 	})}
-	d, k, r := &v.eval.Demand, &v.eval.Costs, m.DeviceRates()
+	d, k, r := &v.evaluator.Demand, &v.evaluator.Costs, m.DeviceRates()
 	if d.FlashReads == 0 {
 		return list, nil
 	}
@@ -191,15 +191,15 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 	// A read from the node's cache needs no request, so the plan is corrected only for a higher count.
 	atLeast := func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) }
 	list = append(list,
-		v.evaluateCost(measuredCost{resource: deviceIO, name: "the number of device requests per read", tolerance: countTolerance, run: m.Dir,
+		v.evaluateCost(measuredCost{resource: deviceIO, name: "the number of device requests per read", tolerance: countTolerance, runName: m.Dir,
 			planned: 1, measured: r.Reads / r.Operations, whyUnreliable: whyCountUnreliable(m), setCorrection: atLeast}),
-		v.evaluateCost(measuredCost{resource: deviceIO, name: "device traffic per read", unit: "B", tolerance: countTolerance, run: m.Dir,
+		v.evaluateCost(measuredCost{resource: deviceIO, name: "device traffic per read", unit: "B", tolerance: countTolerance, runName: m.Dir,
 			planned: v.store.Footprint(data.bodyBytes).ReadPages * model.PageBytes, measured: r.ReadBytes / r.Operations,
 			whyUnreliable: whyCountUnreliable(m), setCorrection: atLeast}),
 		v.throughputFinding(m, measuredCost{name: "device read throughput", unit: "IOPS", measured: r.Reads, setCorrection: scale},
 			max(r.Reads/k.ReadIOPS, r.ReadBytes/k.ReadBytes)))
 	t := v.emulatedReadTarget()
-	if t == nil || !v.selected(latency) {
+	if t == nil || !v.isSelected(latency) {
 		return list, nil
 	}
 	rate := d.FlashReads * d.Serve / d.Devices / v.storage.Dilation
@@ -220,11 +220,11 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	k, r := &v.eval.Costs, m.DeviceRates()
+	k, r := &v.evaluator.Costs, m.DeviceRates()
 	size := v.store.Footprint(data.bodyBytes)
 	planned := float64(size.Device) * size.BlockFactor * model.WriteAmplification(v.lowWaterMark())
 	syncs := 0.0
-	if v.eval.Demand.SyncWrites {
+	if v.evaluator.Demand.SyncWrites {
 		planned += model.PageBytes
 		syncs = r.Syncs
 	}
@@ -232,7 +232,7 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 	requests := r.ReadBytes/k.BlockBytes/k.ReadIOPS + (r.WriteBytes/k.BlockBytes+syncs)/k.WriteIOPS
 	return []finding{
 		// Defragmentation may lag in a short test, so the plan is corrected only for a higher count.
-		v.evaluateCost(measuredCost{resource: deviceIO, name: "device traffic per write", unit: "B", tolerance: deviceTolerance, run: m.Dir,
+		v.evaluateCost(measuredCost{resource: deviceIO, name: "device traffic per write", unit: "B", tolerance: deviceTolerance, runName: m.Dir,
 			planned:       planned,
 			measured:      float64(size.Device) * m.WriteAmplification(v.blockBytes(data)),
 			setCorrection: func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) }}),
@@ -268,7 +268,7 @@ func (v *verifier) throughputFinding(m *rig.Run, c measuredCost, plannedUse floa
 	c.resource = deviceIO
 	c.higherIsBetter = true
 	c.tolerance = deviceTolerance
-	c.run = m.Dir
+	c.runName = m.Dir
 	c.planned = c.measured / plannedUse
 	busy := m.DeviceRates().Busy
 	if v.storage.Profile != "" {

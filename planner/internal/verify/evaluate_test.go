@@ -25,16 +25,16 @@ func linkVerifier(t *testing.T, use float64) *verifier {
 	if linkEvaluators[use] == nil {
 		p := *roundOriginal.Plan
 		p.Basis = new(*p.Basis)
-		p.Basis.NetworkBytes *= v.eval.Use(plan.Correction{}, planfile.Network) / use
-		linkEvaluators[use] = newTestVerifier(t, Config{Plan: &p}).eval
+		p.Basis.NetworkBytes *= v.evaluator.Use(plan.Correction{}, planfile.Network) / use
+		linkEvaluators[use] = newTestVerifier(t, Config{Plan: &p}).evaluator
 	}
-	v.eval = linkEvaluators[use]
+	v.evaluator = linkEvaluators[use]
 	return v
 }
 
 // linkCost returns a cost with a tolerance of 2.25, which agrees with the plan up to a ratio of 1.5.
 func linkCost(ratio float64) measuredCost {
-	return measuredCost{resource: network, name: "traffic", unit: "B", planned: 200, measured: 200 * ratio, tolerance: 2.25, run: "run",
+	return measuredCost{resource: network, name: "traffic", unit: "B", planned: 200, measured: 200 * ratio, tolerance: 2.25, runName: "run",
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
 }
 
@@ -88,12 +88,12 @@ func TestAMinorCostDoesNotRefuteAPlanAtItsLimit(t *testing.T) {
 
 func TestEvaluateRecordsTheComparison(t *testing.T) {
 	v, c := linkVerifier(t, 0.1), linkCost(1.25)
-	c.load, c.deterministic = 700, true
+	c.opsPerSec, c.deterministic = 700, true
 	f := v.evaluateCost(c)
 	wantRow(t, f, "B", 200, 250)
 	wantNear(t, "error", *f.rows[0].Error, -0.2)
 	wantCorrection(t, plan.Correction{Network: 1.25}, f)
-	expect.Equal(t, "load, exact and run", fmt.Sprint(f.rows[0].OpsPerSec, f.deterministic, " ", f.run), "700 true run")
+	expect.Equal(t, "load, exact and run", fmt.Sprint(f.rows[0].OpsPerSec, f.deterministic, " ", f.runName), "700 true run")
 	c.higherIsBetter = true
 	wantCorrection(t, plan.Correction{Network: 0.8}, v.evaluateCost(c))
 	for _, measured := range []float64{0, -1, math.NaN(), math.Inf(1)} {
@@ -116,14 +116,14 @@ func TestWhatACostConfirmsAndWhenItIsRaised(t *testing.T) {
 		v.machineMismatch = "other"
 		change(&c)
 		got := v.evaluateCost(c)
-		expect.Equal(t, "verdict|confirms|gap|raised", fmt.Sprintf("%s|%s|%s|%v", got.verdict, got.confirms, got.whyUnconfirmed,
+		expect.Equal(t, "verdict|confirms|gap|raised", fmt.Sprintf("%s|%s|%s|%v", got.verdict, got.confirmedMeasurement, got.whyUnconfirmed,
 			got.raiseModelCost != nil), want)
 	}
 	confirmed, consistent := string(planfile.Confirmed), string(planfile.Consistent)
 	f(0.1, 1.5, func(*measuredCost) {}, confirmed+"|traffic||false")
 	f(0.1, 1.51, func(*measuredCost) {}, confirmed+"|||true")
 	f(0.1, 1.5, func(c *measuredCost) { c.whyUnconfirmed = "loopback" }, consistent+"|traffic|loopback|false")
-	f(0.1, 1.5, func(c *measuredCost) { c.perCore = true }, consistent+"|traffic under the test's conditions|other|false")
+	f(0.1, 1.5, func(c *measuredCost) { c.dependsOnProcessor = true }, consistent+"|traffic under the test's conditions|other|false")
 	f(0.1, 1.5, func(c *measuredCost) { c.higherIsBetter = true }, consistent+"||other|false")
 	f(0.1, 1.5, func(c *measuredCost) { c.higherIsBetter, c.whyUnconfirmed = true, "emulated" }, consistent+"||emulated|false")
 	f(0.1, 3, func(c *measuredCost) { c.whyUnreliable = "busy" }, confirmed+"|||false")
@@ -186,7 +186,7 @@ func TestARowHasThePlannedAndTheMeasuredUtilization(t *testing.T) {
 	v.recommended.States = []planfile.StateLoad{{Resources: map[string]*float64{"network": new(0.4), "cpu": new(0.9)}},
 		{Resources: map[string]*float64{"network": new(0.3), "memory": nil}}}
 	v.recommended.WhyNotFewer.Resource, v.recommended.Binding.Resource, v.Only = "network", "cpu", []string{network, memory}
-	v.conclude([]finding{v.evaluateCost(linkCost(2)), {resource: network, verdict: planfile.Consistent, run: "run", text: "second"}})
+	v.conclude([]finding{v.evaluateCost(linkCost(2)), {resource: network, verdict: planfile.Consistent, runName: "run", text: "second"}})
 	var got []string
 	for _, c := range v.result.Checks {
 		got = append(got, fmt.Sprint(c.Resource, " ", c.Bottleneck, c.Busiest, c.Planned != nil, c.Measured != nil, c.Runs,
@@ -219,7 +219,7 @@ func TestOnlyAnOverloadMakesAnInconclusiveRowTheBottleneck(t *testing.T) {
 
 func TestARefutedRowQuotesOnlyItsRefutations(t *testing.T) {
 	v := roundVerifier(t)
-	v.conclude([]finding{{resource: memory, verdict: planfile.Confirmed, text: "fine", confirms: "memory"},
+	v.conclude([]finding{{resource: memory, verdict: planfile.Confirmed, text: "fine", confirmedMeasurement: "memory"},
 		{resource: memory, verdict: planfile.Refuted, text: "too much"}})
 	expect.Equal(t, "text|fewer|confirmed", fmt.Sprint(v.result.Text, "|", v.result.Fewer, "|", v.result.Confirmed), "memory: too much||[]")
 }
@@ -232,7 +232,7 @@ func TestOnlyTheGapsOfTheCPUAndTheBottleneckMakeTheCapacityExtrapolated(t *testi
 		v.recommended.WhyNotFewer.State, v.recommended.Binding.Resource = planfile.Structure, planfile.Memory.Key()
 		list := []finding{{resource: gapIn, verdict: planfile.Confirmed, whyUnconfirmed: "a substitute"}}
 		for _, r := range []string{cpu, memory, network, redundancy} {
-			list = append(list, finding{resource: r, verdict: planfile.Confirmed, confirms: "all"})
+			list = append(list, finding{resource: r, verdict: planfile.Confirmed, confirmedMeasurement: "all"})
 		}
 		v.conclude(list)
 		expect.Equal(t, "outcome with a gap in "+gapIn, v.result.Outcome, want)
@@ -262,7 +262,7 @@ func TestRowsAppearOnlyForTheClaimsOfThePlan(t *testing.T) {
 	f("rebuild failover", func(v *verifier) { v.recommended.Copies = 2 })
 	f("redundancy", func(v *verifier) { v.Plan.Requirements.Redundancy.FailRacks = 1 })
 	f("latency", func(v *verifier) { v.Plan.Requirements.Targets.ReadP99 = 1 })
-	f("device_bytes device_io", func(v *verifier) { v.eval.Demand.FlashRecordBytes = 1 })
+	f("device_bytes device_io", func(v *verifier) { v.evaluator.Demand.FlashRecordBytes = 1 })
 	f("endurance", uses(planfile.Endurance))
 	f("failover", uses(planfile.Availability))
 }
@@ -325,7 +325,7 @@ func TestEstimatedLengthsOfTheTests(t *testing.T) {
 	// A start takes 2 s, a warm-up 1 s, saturation 5 s and a phase 10 s. A failure adds 2 s before and 2 s after the kill.
 	v := roundVerifier(t)
 	f(v, "[cpu network] 19s, [memory] 3s, [rebuild failover] 14s, [redundancy] 17s")
-	v.Device, v.eval.Demand.FlashRecordBytes, v.eval.Demand.FlashReads, v.eval.Demand.FlashWrites = "emulated:nvme", 1, 1, 1
+	v.Device, v.evaluator.Demand.FlashRecordBytes, v.evaluator.Demand.FlashReads, v.evaluator.Demand.FlashWrites = "emulated:nvme", 1, 1, 1
 	v.Plan.Requirements.Targets.ReadP99, v.Plan.Requirements.Targets.Rebuild = 1, 1
 	f(v, "[cpu network latency] 30s, [memory] 3s, [device_io device_bytes latency] 19s, [device_io] 8s, "+
 		"[rebuild failover cpu] 14s, [redundancy] 17s")

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// maxNodes is the largest test cluster. Beyond it the nodes of a small machine delay each other.
-	maxNodes      = 16
-	maxNodesQuick = 9
+	// maxTestNodes is the largest test cluster. Beyond it the nodes of a small machine delay each other.
+	maxTestNodes      = 16
+	maxTestNodesQuick = 9
 	// maxProcesses bounds the server processes of a test cluster whose nodes run several.
 	maxProcesses      = 32
 	maxProcessesQuick = 18
@@ -36,10 +36,10 @@ const (
 
 // failure is a set of nodes that are killed at the same instant.
 type failure struct {
-	name  string // the name of the run folder
-	text  string
-	nodes []int
-	racks int // whole racks that the nodes make up
+	name        string // the name of the run folder
+	description string
+	nodes       []int
+	racks       int // whole racks that the nodes make up
 }
 
 // failureCluster returns the planned cluster, or the largest one with the same racks, replicas and
@@ -50,7 +50,7 @@ func (v *verifier) failureCluster() topology.TestCluster {
 		MinNodes:     max(v.recommended.Copies+red.FailNodes, 2*red.FailNodes+1),
 		MaxProcesses: fullOrQuick(v, maxProcesses, maxProcessesQuick),
 	}
-	b.MaxNodes = max(fullOrQuick(v, maxNodes, maxNodesQuick), b.MinNodes, 2*red.FailRacks+1)
+	b.MaxNodes = max(fullOrQuick(v, maxTestNodes, maxTestNodesQuick), b.MinNodes, 2*red.FailRacks+1)
 	if v.Hosts != nil {
 		b.MaxNodes = max(len(v.Hosts.Inventory.Nodes), v.recommended.Copies+red.FailNodes, 2*red.FailRacks+1)
 	}
@@ -69,11 +69,11 @@ func (v *verifier) plannedFailures() (list []failure) {
 				f.nodes = append(f.nodes, v.rig.Victim(c, rank))
 			}
 		}
-		f.text = fmt.Sprintf("%d of %d racks (%d of %d nodes)", red.FailRacks, c.Racks, len(f.nodes), c.Nodes)
+		f.description = fmt.Sprintf("%d of %d racks (%d of %d nodes)", red.FailRacks, c.Racks, len(f.nodes), c.Nodes)
 		list = append(list, f)
 	}
 	if red.FailNodes > red.FailRacks { // otherwise the racks include such nodes
-		f := failure{name: "node-failure", text: fmt.Sprintf("%d of %d nodes", red.FailNodes, c.Nodes)}
+		f := failure{name: "node-failure", description: fmt.Sprintf("%d of %d nodes", red.FailNodes, c.Nodes)}
 		for rank := range red.FailNodes {
 			f.nodes = append(f.nodes, v.rig.Victim(c, rank))
 		}
@@ -86,7 +86,7 @@ func (v *verifier) plannedFailures() (list []failure) {
 // the topology has no rebuild test to do so.
 func (v *verifier) failureTests() (list []test) {
 	for _, f := range v.plannedFailures() {
-		t := test{"killing " + f.text + " under load", []string{redundancy}, startupTime + warmup + v.failureDuration(),
+		t := test{"killing " + f.description + " under load", []string{redundancy}, startupTime + warmupDuration + v.failureDuration(),
 			func(ctx context.Context) ([]finding, error) { return v.runFailureTest(ctx, f) }}
 		if !v.rig.Expect().Rebuilds {
 			t.resources = append(t.resources, failover)
@@ -98,12 +98,12 @@ func (v *verifier) failureTests() (list []test) {
 
 // servingCores returns the cores with which a cluster of the planned machines serves clients.
 func (v *verifier) servingCores(c topology.TestCluster) float64 {
-	return float64(c.Primaries()) * v.rig.ProcessCores(v.eval.Demand.VCPU)
+	return float64(c.Primaries()) * v.rig.ProcessCores(v.evaluator.Demand.VCPU)
 }
 
 // plannedRatePerCore returns the mean planned operations per second of a core that serves clients.
 func (v *verifier) plannedRatePerCore() float64 {
-	d := &v.eval.Demand
+	d := &v.evaluator.Demand
 	return (d.Reads + d.Writes) / v.servingCores(topology.Planned(v.recommended))
 }
 
@@ -119,11 +119,13 @@ func (v *verifier) failureCores(perMachine int) float64 {
 
 // localFailureRate returns the planned load per core for a test on one machine, as far as that is safe.
 func (v *verifier) localFailureRate(machineCores int) float64 {
-	limit := min(fullOrQuick[float64](v, maxFailureRate, maxFailureRateQuick), killByteRate/2/max(v.eval.Demand.RecordBytes, 1))
+	limit := min(fullOrQuick[float64](v, maxFailureRate, maxFailureRateQuick), killTestBytesPerSec/2/max(v.evaluator.Demand.RecordBytes, 1))
 	return math.Round(max(min(v.plannedRatePerCore(), limit)*v.failureCores(machineCores), minFailureRate))
 }
 
-func (v *verifier) failureDuration() time.Duration { return killAfter + v.recoveryWindow() + v.Phase }
+func (v *verifier) failureDuration() time.Duration {
+	return timeBeforeKill + v.recoveryWindow() + v.Phase
+}
 
 // recoveryWindow returns the time after a kill in which operations may fail.
 func (v *verifier) recoveryWindow() time.Duration {
@@ -131,7 +133,7 @@ func (v *verifier) recoveryWindow() time.Duration {
 }
 
 func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, error) {
-	d, c := &v.eval.Demand, v.failureCluster()
+	d, c := &v.evaluator.Demand, v.failureCluster()
 	data := newDataset(d.RecordBytes, fullOrQuick[int64](v, 100_000, 20_000), 16<<20)
 	data = v.splitIntoFields(data, v.auditedShape(data), minValueBytes)
 	// At least a tenth of the operations are writes, so that the audit can find lost ones.
@@ -144,7 +146,7 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 	spec.ReadBack = readBackTimeout
 	spec.Settle = settleTimeout
 	spec.Pin = false // the test measures no rate, and its many nodes need every core
-	rig.Kill(spec, killAfter, f.nodes...)
+	rig.Kill(spec, timeBeforeKill, f.nodes...)
 	m, err := v.runOnce(ctx, f.name, spec, v.failureRate)
 	if err != nil {
 		return nil, err
@@ -162,7 +164,7 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 
 // placementFindings refutes a plan whose own placement does not survive a failure.
 func (v *verifier) placementFindings(f failure) []finding {
-	risk := v.rig.PlacementRisk(v.recommended, topology.Loss{Nodes: len(f.nodes), Racks: f.racks, Text: f.text})
+	risk := v.rig.PlacementRisk(v.recommended, topology.Loss{Nodes: len(f.nodes), Racks: f.racks, Text: f.description})
 	if risk == "" {
 		return nil
 	}
@@ -182,9 +184,9 @@ func (v *verifier) survivalProblems(m *rig.Run, mustRebuild bool) (problems []st
 	}
 	// An overloaded machine explains timeouts and a slow rebuild, but not the problems above.
 	if len(problems) == 0 {
-		doubt = m.Contention(killAfter.Seconds(), m.Summary.DurationSec)
+		doubt = m.Contention(timeBeforeKill.Seconds(), m.Summary.DurationSec)
 	}
-	if share := m.Served((killAfter + v.recoveryWindow()).Seconds()); !(share >= minServedShare) {
+	if share := m.Served((timeBeforeKill + v.recoveryWindow()).Seconds()); !(share >= minServedShare) {
 		problems = append(problems, fmt.Sprintf("only %.1f%% of the operations succeeded after the failover", 100*share))
 	}
 	if mustRebuild && slices.ContainsFunc(m.Summary.Faults, func(f result.Fault) bool { return f.RedundancyRestoredSec == nil }) {
@@ -208,18 +210,18 @@ func (v *verifier) survivalFinding(m *rig.Run, f failure, c topology.TestCluster
 	if trial.LoadShare != nil {
 		load += " (" + explain.LoadText(*trial.LoadShare) + ")"
 	}
-	out := finding{resource: redundancy, name: f.name, verdict: planfile.Confirmed, run: m.Dir, deterministic: audit.Corrupt > 0}
-	out.text = "after the loss of " + f.text + load + ", " + strings.Join(problems, ", and ")
+	out := finding{resource: redundancy, name: f.name, verdict: planfile.Confirmed, runName: m.Dir, deterministic: audit.Corrupt > 0}
+	out.text = "after the loss of " + f.description + load + ", " + strings.Join(problems, ", and ")
 	switch {
 	case len(m.Summary.Faults) < len(f.nodes):
-		out.verdict, out.text = planfile.NotChecked, "the loss of "+f.text+" could not be injected"
+		out.verdict, out.text = planfile.NotChecked, "the loss of "+f.description+" could not be injected"
 	case len(problems) > 0 && doubt != "":
 		out.markNotChecked("inconclusive, because " + doubt)
 	case len(problems) > 0:
 		out.verdict = planfile.Refuted
 	default:
 		out.text += fmt.Sprintf("%s, and %d of %d acknowledged writes were lost", expected.Outcome, audit.Lost, audit.AcknowledgedWrites)
-		out.confirms = "recovery from the loss of " + f.text + load
+		out.confirmedMeasurement = "recovery from the loss of " + f.description + load
 		if smaller := v.describeReduction(c); smaller != "" {
 			out.verdict = planfile.Consistent
 			out.text += " (" + smaller + ")"

@@ -76,7 +76,7 @@ func TestLoadOfTheFailureTest(t *testing.T) {
 	wantNear(t, "rate on more cores than the plan has", v.localFailureRate(64), 24*2000)
 	v.Quick = true
 	wantNear(t, "quick rate", v.localFailureRate(3), 3*1000)
-	v.eval.Demand.RecordBytes = 24 << 10 // 12 MiB/s are 512 records
+	v.evaluator.Demand.RecordBytes = 24 << 10 // 12 MiB/s are 512 records
 	wantNear(t, "rate of large records", v.localFailureRate(3), 3*512)
 	wantNear(t, "lowest rate", v.localFailureRate(1), 1000)
 }
@@ -145,7 +145,7 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 
 func TestFailureTestRecordsItsScale(t *testing.T) {
 	v := roundVerifier(t)
-	v.failureRate, v.eval.Demand.Reads, v.eval.Demand.Writes = 4000, 114e3, 6e3
+	v.failureRate, v.evaluator.Demand.Reads, v.evaluator.Demand.Writes = 4000, 114e3, 6e3
 	requests := supplyRuns(t, v, map[string]*rig.Run{"node-failure": survivedRun()})
 	runFindings(t, v.failureTests()[0])
 	// 16 MiB hold 15,650 records. A tenth of the operations are writes, although the plan has fewer.
@@ -190,7 +190,7 @@ func TestRebuildRateAndCPUTimePerMigratedRecord(t *testing.T) {
 	expect.Equal(t, "raised on a busy machine", find(withHostCPU(rebuildRun(1e3, 0.3), 60))[0].raiseModelCost != nil, false)
 
 	limit(90e3)
-	v.eval.Costs.MigrateRecords, v.eval.Demand.FlashRecordBytes = 70e3, 1072
+	v.evaluator.Costs.MigrateRecords, v.evaluator.Demand.FlashRecordBytes = 70e3, 1072
 	list = find(rebuildRun(20e3, 0.3))
 	wantRow(t, list[0], "records/s", 50.3e6/1006, 20e3)
 	expect.Equal(t, "gaps", [2]string{list[0].whyUnconfirmed, list[1].whyUnconfirmed}, [2]string{withoutDevicesText, withoutDevicesText})

@@ -25,20 +25,20 @@ func median(t *model.Triple) float64 { return t.P50 }
 
 // hashShape describes the records of a test that are hashes, or have several bins.
 type hashShape struct {
-	fields int // zero for plain values
-	// fieldReads and fieldWrites are the shares of the reads and of the writes that use one field.
-	fieldReads, fieldWrites float64
+	numFields int // zero for plain values
+	// fieldReadShare and fieldWriteShare are the shares of the reads and of the writes that use one field.
+	fieldReadShare, fieldWriteShare float64
 }
 
 // fieldNameBytes returns the length of most of the generator's field names.
-func (h hashShape) fieldNameBytes() int { return len(target.FieldPrefix + strconv.Itoa(h.fields/2)) }
+func (h hashShape) fieldNameBytes() int { return len(target.FieldPrefix + strconv.Itoa(h.numFields/2)) }
 
 // describe returns the words that follow a measurement with such records.
 func (h hashShape) describe() string {
-	if h.fields == 0 {
+	if h.numFields == 0 {
 		return ""
 	}
-	return fmt.Sprintf(", with %d fields per record", h.fields)
+	return fmt.Sprintf(", with %d fields per record", h.numFields)
 }
 
 // hasCollections reports whether the store changes fields in place, and plans use the observed sizes of its commands.
@@ -95,7 +95,7 @@ func (v *verifier) busiestNamespace() (busiest *requirements.Namespace) {
 	return busiest
 }
 
-func meanValue(n *requirements.Namespace) (mean float64) {
+func meanValueBytes(n *requirements.Namespace) (mean float64) {
 	for _, s := range n.Sizes(median) {
 		mean += s.Share * s.Bytes
 	}
@@ -106,21 +106,21 @@ func meanValue(n *requirements.Namespace) (mean float64) {
 // observe has measured the bytes per command, they show how many commands use a single field.
 func (v *verifier) busiestShape() hashShape {
 	n := v.busiestNamespace()
-	h := hashShape{fields: v.fieldCount(n)}
-	if h.fields == 0 {
+	h := hashShape{numFields: v.fieldCount(n)}
+	if h.numFields == 0 {
 		return h
 	}
 	if writes := writeRate(n); writes > 0 {
-		h.fieldWrites = n.Updates.P50 / writes
+		h.fieldWriteShare = n.Updates.P50 / writes
 	}
-	whole := meanValue(n) + float64(v.fieldOverheadBytes(h.fields, int(n.BinName.P50+0.5)))
-	singleShare := func(bytes float64) float64 { return min(max((whole-bytes)/(whole-whole/float64(h.fields)), 0), 1) }
-	if o := &n.Observed; v.hasCollections() && h.fields > 1 {
+	whole := meanValueBytes(n) + float64(v.fieldOverheadBytes(h.numFields, int(n.BinName.P50+0.5)))
+	singleShare := func(bytes float64) float64 { return min(max((whole-bytes)/(whole-whole/float64(h.numFields)), 0), 1) }
+	if o := &n.Observed; v.hasCollections() && h.numFields > 1 {
 		if o.ReadBytes > 0 {
-			h.fieldReads = singleShare(o.ReadBytes)
+			h.fieldReadShare = singleShare(o.ReadBytes)
 		}
 		if o.WriteBytes > 0 {
-			h.fieldWrites = singleShare(o.WriteBytes - float64(n.KeyBytes(median)))
+			h.fieldWriteShare = singleShare(o.WriteBytes - float64(n.KeyBytes(median)))
 		}
 	}
 	return h
@@ -131,7 +131,7 @@ func (v *verifier) busiestShape() hashShape {
 func (v *verifier) loadShape() hashShape {
 	h := v.busiestShape()
 	if !v.hasCollections() {
-		h.fieldWrites = 0
+		h.fieldWriteShare = 0
 	}
 	return h
 }
@@ -140,29 +140,29 @@ func (v *verifier) loadShape() hashShape {
 // would be too small for the audit, and at least half of its writes are to one field.
 func (v *verifier) auditedShape(d dataset) hashShape {
 	h := v.busiestShape()
-	h.fields = min(h.fields, max(d.valueBytes/(minValueBytes+workloads.FieldOverhead), 2))
-	h.fieldWrites = max(h.fieldWrites, 0.5)
+	h.numFields = min(h.numFields, max(d.valueBytes/(minValueBytes+workloads.FieldOverhead), 2))
+	h.fieldWriteShare = max(h.fieldWriteShare, 0.5)
 	return h
 }
 
 // splitIntoFields returns d with its records divided into fields. They keep their encoded size, unless
 // the store has collections. Those get the mean size of the busiest namespace's values.
 func (v *verifier) splitIntoFields(d dataset, h hashShape, minField int) dataset {
-	if h.fields == 0 {
+	if h.numFields == 0 {
 		return d
 	}
-	d.hashShape, d.records = h, max(min(d.records, int64(maxTestFields/h.fields)), minRecords)
+	d.hashShape, d.records = h, max(min(d.records, int64(maxTestFields/h.numFields)), minRecords)
 	limit := func(value int) int {
-		return min(max(value, h.fields*minField), workloads.MaxValueSize-h.fields*workloads.FieldOverhead)
+		return min(max(value, h.numFields*minField), workloads.MaxValueSize-h.numFields*workloads.FieldOverhead)
 	}
 	if n := v.busiestNamespace(); v.hasCollections() {
-		d.valueBytes = limit(int(meanValue(n)))
-		d.bodyBytes = d.valueBytes + v.fieldOverheadBytes(h.fields, h.fieldNameBytes())
+		d.valueBytes = limit(int(meanValueBytes(n)))
+		d.bodyBytes = d.valueBytes + v.fieldOverheadBytes(h.numFields, h.fieldNameBytes())
 		d.records = max(min(d.records, maxHashBytes/int64(d.bodyBytes)), minRecords)
 		return d
 	}
 	body := func(value int) int {
-		n, _ := model.Record{Value: value, Bins: h.fields, BinName: h.fieldNameBytes()}.BodyBytes() // limit keeps it valid
+		n, _ := model.Record{Value: value, Bins: h.numFields, BinName: h.fieldNameBytes()}.BodyBytes() // limit keeps it valid
 		return n
 	}
 	d.valueBytes = limit(d.bodyBytes - (body(limit(d.valueBytes)) - limit(d.valueBytes)))
@@ -173,9 +173,9 @@ func (v *verifier) splitIntoFields(d dataset, h hashShape, minField int) dataset
 // observedHashMemory evaluates the memory of the test's hashes for a plan that uses the memory
 // observed with real ones. If the two differ, the test is the less accurate.
 func (v *verifier) observedHashMemory(c measuredCost, observed float64) finding {
-	c.planned = multiplyFactor(v.eval.Model.MemoryFactor, observed)
+	c.planned = multiplyFactor(v.evaluator.Model.MemoryFactor, observed)
 	if ratio := c.ratio(); max(ratio, 1/ratio) > c.tolerance {
-		f := finding{resource: c.resource, name: c.name, run: c.run, deterministic: true, text: c.describe()}
+		f := finding{resource: c.resource, name: c.name, runName: c.runName, deterministic: true, text: c.describe()}
 		f.markNotChecked("the test's hashes do not reproduce the observed ones, whose memory the plan uses")
 		return f
 	}
@@ -185,24 +185,24 @@ func (v *verifier) observedHashMemory(c measuredCost, observed float64) finding 
 // bytesPerOp returns the mean bytes of a record that an operation carries, if the given share of
 // the operations uses one field.
 func (d dataset) bytesPerOp(singleShare float64) float64 {
-	return float64(d.bodyBytes) * (1 - singleShare + singleShare/float64(max(d.fields, 1)))
+	return float64(d.bodyBytes) * (1 - singleShare + singleShare/float64(max(d.numFields, 1)))
 }
 
 // operationMix returns the shares of the operations in percent.
 func (h hashShape) operationMix(readShare float64) (mix [workloads.Ops]float64) {
 	reads, writes := 100*readShare, 100-100*readShare
-	mix[workloads.Get], mix[workloads.GetField] = reads*(1-h.fieldReads), reads*h.fieldReads
-	mix[workloads.Put], mix[workloads.Update] = writes*(1-h.fieldWrites), writes*h.fieldWrites
+	mix[workloads.Get], mix[workloads.GetField] = reads*(1-h.fieldReadShare), reads*h.fieldReadShare
+	mix[workloads.Put], mix[workloads.Update] = writes*(1-h.fieldWriteShare), writes*h.fieldWriteShare
 	return mix
 }
 
 // mainOps returns the most frequent read and write.
 func (h hashShape) mainOps() (read, write workloads.Op) {
 	read, write = workloads.Get, workloads.Put
-	if h.fieldReads > 0.5 {
+	if h.fieldReadShare > 0.5 {
 		read = workloads.GetField
 	}
-	if h.fieldWrites > 0.5 {
+	if h.fieldWriteShare > 0.5 {
 		write = workloads.Update
 	}
 	return read, write

@@ -23,7 +23,7 @@ func (v *verifier) useHosts(plannedLoad bool) error {
 	if need := max(nodes, min(v.recommended.Copies+1, v.recommended.Nodes)); need > len(inv.Nodes) {
 		return fmt.Errorf("%s, and the plan's replicas and failures need %d", inv.DescribeNodes(), need)
 	}
-	if d := &v.eval.Demand; plannedLoad {
+	if d := &v.evaluator.Demand; plannedLoad {
 		v.failureRate = math.Round(max((d.Reads+d.Writes)*float64(nodes)/float64(v.recommended.Nodes), minRate))
 	}
 	return nil
@@ -40,7 +40,7 @@ func (v *verifier) describeHosts() {
 	if tested.Nodes < v.recommended.Nodes {
 		scale = fmt.Sprintf("only %d of the %d planned nodes, for lack of hosts,", tested.Nodes, v.recommended.Nodes)
 	}
-	d := &v.eval.Demand
+	d := &v.evaluator.Demand
 	v.result.Text += fmt.Sprintf(". The test cluster had %s and %d records. Its load was %.0f operations/s per node; the plan has %.0f",
 		scale, tested.Records, tested.OpsPerSec/float64(tested.Nodes), (d.Reads+d.Writes)/float64(v.recommended.Nodes))
 }

@@ -26,7 +26,7 @@ func TestWhichMachinesAreOfThePlannedType(t *testing.T) {
 	f("small", rig.Machine{CPU: "x", Cores: 4, Type: "big"}, true)
 	f("small", rig.Machine{CPU: "x", Cores: 4, Mixed: true}, false)
 	v := roundVerifier(t)
-	v.eval.Model.Host.CPU = ""
+	v.evaluator.Model.Host.CPU = ""
 	expect.Equal(t, "difference", v.machineDifference(rig.Machine{Cores: 4}), "the tests ran on 4 cores of an unknown processor, not on small")
 }
 
@@ -50,7 +50,7 @@ func TestHostsGetThePlannedLoadPerNode(t *testing.T) {
 	v.describeHosts()
 	wantText(t, v.result.Text, "all 6 planned nodes")
 
-	v.eval.Demand.Reads, v.eval.Demand.Writes = 1, 1
+	v.evaluator.Demand.Reads, v.evaluator.Demand.Writes = 1, 1
 	if err := v.useHosts(true); err != nil || v.failureRate != 200 {
 		t.Errorf("an idle plan is tested at %g/s, want 200; %v", v.failureRate, err)
 	}

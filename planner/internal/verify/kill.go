@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// killRate is a load that every store serves without queueing, and killByteRate bounds it for
+	// killTestOpsPerSec is a load that every store serves without queueing, and killTestBytesPerSec bounds it for
 	// large values.
-	killRate, killByteRate = 2000, 24 << 20
+	killTestOpsPerSec, killTestBytesPerSec = 2000, 24 << 20
 	// maxKillReadPercent, in percent, leaves enough writes for a p99 and for the audit to find lost ones.
 	maxKillReadPercent = 80
 	// minP99Samples lets ten samples exceed a p99.
@@ -60,7 +60,7 @@ func (v *verifier) newKillRun(w workloads.Workload) (*killRun, error) {
 	if err != nil {
 		return nil, err
 	}
-	healthy, rate := fullOrQuick(v, 10*time.Second, 5*time.Second), min(killRate, killByteRate/w.ValueSize.Mean())
+	healthy, rate := fullOrQuick(v, 10*time.Second, 5*time.Second), min(killTestOpsPerSec, killTestBytesPerSec/w.ValueSize.Mean())
 	w.Records = set.data.records
 	if w.Mix[workloads.Get] > maxKillReadPercent {
 		w.Mix = [workloads.Ops]float64{workloads.Get: maxKillReadPercent, workloads.Put: 100 - maxKillReadPercent}

@@ -18,10 +18,10 @@ const latencyTolerance = 1.75
 
 // latencyTarget is a p99 latency target of the requirements.
 type latencyTarget struct {
-	name    string
-	op      string
-	seconds float64
-	planned float64 // the plan's prediction in ms, or NaN
+	name      string
+	op        string
+	seconds   float64
+	plannedMS float64 // the plan's prediction in ms, or NaN
 	// onDevice reports that the operation waits for a device.
 	onDevice bool
 }
@@ -29,13 +29,13 @@ type latencyTarget struct {
 // latencyTargets returns the targets for the operations of the planned load. The tests run at the
 // load of the worst state, so a target for the healthy cluster is checked on the safe side.
 func (v *verifier) latencyTargets() (list []latencyTarget) {
-	t, d := &v.Plan.Requirements.Targets, &v.eval.Demand
+	t, d := &v.Plan.Requirements.Targets, &v.evaluator.Demand
 	readOp, writeOp := v.loadShape().mainOps()
 	read := latencyTarget{planfile.ReadLatency.Name(), readOp.String(), cmp.Or(t.ReadP99, t.DegradedReadP99), math.NaN(), d.FlashReads > 0}
 	write := latencyTarget{planfile.WriteLatency.Name(), writeOp.String(), cmp.Or(t.WriteP99, t.DegradedWriteP99), math.NaN(), d.SyncWrites}
 	for _, s := range v.recommended.States {
 		if s.P99 != nil && s.WriteP99 != nil && s.State == planfile.Healthy.Key() {
-			read.planned, write.planned = *s.P99, *s.WriteP99
+			read.plannedMS, write.plannedMS = *s.P99, *s.WriteP99
 		}
 	}
 	if read.seconds > 0 && d.Reads > 0 {
@@ -49,8 +49,8 @@ func (v *verifier) latencyTargets() (list []latencyTarget) {
 
 // latencyRuns are the runs that a latency target is checked on.
 type latencyRuns struct {
-	nearest           *rig.Run // the run whose load is nearest to the planned one
-	light             *rig.Run // a run without queueing; it may be the same run
+	nearestRun        *rig.Run // the run whose load is nearest to the planned one
+	lightRun          *rig.Run // a run without queueing; it may be the same run
 	servedPlannedLoad bool     // nearest served the planned load
 	dilation          float64  // the time dilation of an emulated device; times are divided by it
 }
@@ -59,7 +59,7 @@ func (r latencyRuns) millis(us float64) float64 { return us / 1e3 / r.dilation }
 
 // p99 returns the p99 of the whole nearest run in milliseconds.
 func (r latencyRuns) p99(t latencyTarget) float64 {
-	return r.millis(r.nearest.Quantile(t.op, result.Response, 99))
+	return r.millis(r.nearestRun.Quantile(t.op, result.Response, 99))
 }
 
 // latencyFindings checks the targets against the load test.
@@ -84,10 +84,10 @@ func (v *verifier) latencyFindings(runs latencyRuns, onDevice bool) (list []find
 func latencyFinding(t latencyTarget, r latencyRuns) finding {
 	target := 1e3 * t.seconds
 	p99 := r.p99(t)
-	load := r.nearest.OpsPerSec() * r.dilation
-	f := finding{resource: latency, name: t.name, verdict: planfile.NotChecked, run: r.nearest.Dir,
+	load := r.nearestRun.OpsPerSec() * r.dilation
+	f := finding{resource: latency, name: t.name, verdict: planfile.NotChecked, runName: r.nearestRun.Dir,
 		whyUnconfirmed: "latency was measured without the planned network",
-		rows:           []planfile.Compared{newComparedRow(t.name, "ms", t.planned, p99)}}
+		rows:           []planfile.Compared{newComparedRow(t.name, "ms", t.plannedMS, p99)}}
 	f.rows[0].OpsPerSec = load
 	f.text = fmt.Sprintf("%s is %s at %.0f operations/s (target: %s)",
 		t.name, display.Quantity(p99, "ms"), load, display.Quantity(target, "ms"))
@@ -99,19 +99,19 @@ func latencyFinding(t latencyTarget, r latencyRuns) finding {
 		f.text += ", at the planned load per core"
 		return f
 	}
-	best, doubt := r.millis(r.light.BestSecond(t.op)), r.light.Contention(0, r.light.Summary.DurationSec)
+	best, doubt := r.millis(r.lightRun.BestSecond(t.op)), r.lightRun.Contention(0, r.lightRun.Summary.DurationSec)
 	// Interference delays only some operations, so it cannot explain a miss by the fastest ones, unless
 	// the nodes were starved and all operations queued.
-	fastest := r.millis(r.light.Quantile(t.op, result.Service, 1))
-	alwaysSlow := fastest > target && !math.IsInf(fastest, 0) && !r.light.Starved()
+	fastest := r.millis(r.lightRun.Quantile(t.op, result.Service, 1))
+	alwaysSlow := fastest > target && !math.IsInf(fastest, 0) && !r.lightRun.Starved()
 	switch {
 	case p99 <= target:
 		f.markNotChecked("this machine cannot generate the planned load")
 	case math.IsInf(best, 0):
 	case best > latencyTolerance*target && (doubt == "" || alwaysSlow):
-		f.verdict, f.run = planfile.Refuted, r.light.Dir
+		f.verdict, f.runName = planfile.Refuted, r.lightRun.Dir
 		f.text += fmt.Sprintf(", and even the best second at %.0f operations/s has %s",
-			r.light.OpsPerSec()*r.dilation, display.Quantity(best, "ms"))
+			r.lightRun.OpsPerSec()*r.dilation, display.Quantity(best, "ms"))
 	case best > target:
 		f.markNotChecked("inconclusive, because " + cmp.Or(doubt, "measurement error could explain the difference"))
 	default:

@@ -22,17 +22,17 @@ const (
 	minAchievedShare = 0.97
 	// minRate gives a measurement enough operations when the plan has almost none.
 	minRate = 200
-	// lightRate is a load at which requests hardly ever wait for each other.
-	lightRate = 2000
+	// lightLoadRate is a load at which requests hardly ever wait for each other.
+	lightLoadRate = 2000
 
 	// cpuTolerance covers the effects of batching, caches and hyperthreads on a shared machine.
 	cpuTolerance = 1.4
 	// disturbedTolerance applies while other programs compete for the machine. Nodes that got a
 	// twentieth of a core each used 1.7 to 2.2 times as much CPU time per operation.
 	disturbedTolerance = 2.5
-	// maxClients and maxPipeline bound the generator's connections and requests in flight. More of
+	// maxClients and maxPipelineDepth bound the generator's connections and requests in flight. More of
 	// either hardly change the size of a batch. minInFlight keeps a core busy.
-	maxClients, maxPipeline, minInFlight = 64, 64, 32
+	maxClients, maxPipelineDepth, minInFlight = 64, 64, 32
 	// countTolerance applies to counted bytes and requests, which vary with batching.
 	countTolerance = 1.25
 
@@ -45,29 +45,29 @@ const (
 // busiest node. If this machine cannot generate that load, the costs are taken from the run whose
 // load is nearest to it.
 func (v *verifier) loadTest() test {
-	t := test{text: "measuring CPU time and network bytes at the planned load per core", resources: []string{cpu, network},
-		duration: startupTime + v.saturationPhase() + v.Phase + 2*warmup, run: v.runLoadTest}
+	t := test{description: "measuring CPU time and network bytes at the planned load per core", resources: []string{cpu, network},
+		duration: startupTime + v.saturationPhase() + v.Phase + 2*warmupDuration, run: v.runLoadTest}
 	if v.Plan.Requirements.Targets.Percentiles() {
 		t.resources = append(t.resources, latency)
-		t.duration = t.duration + v.Phase + warmup
+		t.duration = t.duration + v.Phase + warmupDuration
 	}
 	return t
 }
 
 // clientsPerCore returns the planned number of connections per core of a server process, up to maxClients.
 func (v *verifier) clientsPerCore() int {
-	d := &v.eval.Demand
+	d := &v.evaluator.Demand
 	connections := d.Clients.Connections / v.rig.ProcessCores(d.VCPU)
 	return int(min(max(math.Round(connections), 1), maxClients))
 }
 
 // pipelineDepth returns the planned number of requests that a client sends together.
 func (v *verifier) pipelineDepth() int {
-	return int(min(max(math.Round(v.eval.Demand.Clients.Pipeline), 1), maxPipeline))
+	return int(min(max(math.Round(v.evaluator.Demand.Clients.Pipeline), 1), maxPipelineDepth))
 }
 
 func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
-	d := &v.eval.Demand
+	d := &v.evaluator.Demand
 	set := testSetup{
 		TestCluster: v.rig.Group(v.recommended.Copies, v.recommended.Copies),
 		data:        v.splitIntoFields(newDataset(d.OpBytes, 100_000, 64<<20), v.loadShape(), 1),
@@ -93,7 +93,7 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	highest := runs.closedLoop.OpsPerSec()
-	withLatency := v.Plan.Requirements.Targets.Percentiles() && v.selected(latency)
+	withLatency := v.Plan.Requirements.Targets.Percentiles() && v.isSelected(latency)
 	rate := max(min(runs.plannedRate(), maxOpenLoopShare*highest), minRate)
 	if runs.plannedRate() <= highest || withLatency {
 		if runs.openLoop, err = s.measureOpenLoop(ctx, "load-planned", rate); err != nil {
@@ -106,8 +106,8 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	}
 	timed := latencyRuns{runs.openLoop, runs.openLoop, runs.servedPlannedLoad(runs.openLoop), 1}
 	missed := func(t latencyTarget) bool { return timed.p99(t) > 1e3*t.seconds }
-	if rate > lightRate && slices.ContainsFunc(v.latencyTargets(), missed) {
-		if timed.light, err = s.measureOpenLoop(ctx, "load-light", max(min(lightRate, highest/10), 1)); err != nil {
+	if rate > lightLoadRate && slices.ContainsFunc(v.latencyTargets(), missed) {
+		if timed.lightRun, err = s.measureOpenLoop(ctx, "load-light", max(min(lightLoadRate, highest/10), 1)); err != nil {
 			return nil, err
 		}
 	}
@@ -166,10 +166,11 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 		clients.Pipeline = float64(v.pipelineDepth())
 	}
 	reads := m.ReadShare()
-	bytes := reads*set.data.bytesPerOp(set.data.fieldReads) + (1-reads)*set.data.bytesPerOp(set.data.fieldWrites)
-	cores := v.eval.Cores(plan.TestLoad{Nodes: set.Nodes, Copies: set.Copies, Reads: rate * reads, Writes: rate * (1 - reads),
-		RecordBytes: bytes, OnDevice: set.onDevice, Hashes: set.data.fields > 0, Clients: clients})
-	c := measuredCost{resource: cpu, name: cpuFindingName, unit: "us", tolerance: cpuTolerance, run: m.Dir, perCore: true, load: rate,
+	bytes := reads*set.data.bytesPerOp(set.data.fieldReadShare) + (1-reads)*set.data.bytesPerOp(set.data.fieldWriteShare)
+	cores := v.evaluator.Cores(plan.TestLoad{Nodes: set.Nodes, Copies: set.Copies, Reads: rate * reads, Writes: rate * (1 - reads),
+		RecordBytes: bytes, OnDevice: set.onDevice, Hashes: set.data.numFields > 0, Clients: clients})
+	c := measuredCost{resource: cpu, name: cpuFindingName, unit: "us", tolerance: cpuTolerance,
+		runName: m.Dir, dependsOnProcessor: true, opsPerSec: rate,
 		measured:      1e6 * m.PerOperation(rig.CPUTime),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.CPU = ratio }}
 	c.conditions = fmt.Sprintf(" at %.0f operations/s per core, for the planned %.0f", rate/r.servingCores, r.ratePerCore)
@@ -198,15 +199,15 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 // No test fills a link, so the bytes can be confirmed but the link's capacity cannot.
 func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 	reads, copies := m.ReadShare(), float64(set.Copies)
-	header := v.eval.Costs.RequestBytes
-	read := set.data.bytesPerOp(set.data.fieldReads) + header
-	written := set.data.bytesPerOp(set.data.fieldWrites) + header
+	header := v.evaluator.Costs.RequestBytes
+	read := set.data.bytesPerOp(set.data.fieldReadShare) + header
+	written := set.data.bytesPerOp(set.data.fieldWriteShare) + header
 	plannedOut := reads*read + (1-reads)*(header+(copies-1)*written)
 	plannedIn := header + (1-reads)*copies*written
 	out := m.PerOperation(rig.SentBytes)
 	in := m.PerOperation(rig.ReceivedBytes)
-	c := measuredCost{resource: network, name: "network traffic per operation", unit: "B", tolerance: countTolerance, run: m.Dir,
-		load: m.OpsPerSec(), planned: math.Max(plannedIn, plannedOut), measured: math.Max(in, out),
+	c := measuredCost{resource: network, name: "network traffic per operation", unit: "B", tolerance: countTolerance, runName: m.Dir,
+		opsPerSec: m.OpsPerSec(), planned: math.Max(plannedIn, plannedOut), measured: math.Max(in, out),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
 	if headers := v.rig.Traits().UncountedBytes; headers > 0 {
 		c.measured += headers
@@ -216,7 +217,7 @@ func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 	if v.Hosts != nil {
 		c.whyUnconfirmed = "no test filled the link"
 	}
-	c.conditions = fmt.Sprintf(" at %.0f operations/s", c.load) + c.conditions
+	c.conditions = fmt.Sprintf(" at %.0f operations/s", c.opsPerSec) + c.conditions
 	messages := 1 + (1-reads)*(copies-1)
 	if plannedIn > plannedOut {
 		messages = 1 + (1-reads)*copies

@@ -48,9 +48,9 @@ func TestLoadTestOffersThePlannedLoadPerCore(t *testing.T) {
 	wantText(t, f(v, 40000, 12000).setup, "2 map[replication-factor:2]", " 10 64 3 62601 ", "[75 25 ")
 	f(v, 12000, 0.9*12000)
 	f(v, 11996, 0) // the planned load is out of reach, so no open loop runs
-	v.pinnedCores, v.eval.Demand.Clients = 1, model.Clients{Connections: 1000, Pipeline: 100}
+	v.pinnedCores, v.evaluator.Demand.Clients = 1, model.Clients{Connections: 1000, Pipeline: 100}
 	wantText(t, f(v, 40000, 6000).setup, " 64 4096 64 ")
-	v.eval.Demand.Reads, v.eval.Demand.Writes, v.eval.Demand.Clients = 30, 10, model.Clients{}
+	v.evaluator.Demand.Reads, v.evaluator.Demand.Writes, v.evaluator.Demand.Clients = 30, 10, model.Clients{}
 	wantText(t, f(v, 40000, 200).setup, " 1 32 1 ")
 	wantText(t, f(valkeyVerifier(t, 8), 40000, 120e3/8).setup, "cluster-node-timeout:2000", "shards:1", " 40 120 3 ")
 }
@@ -93,7 +93,7 @@ func TestCPUTestSaysWhyItDidNotShowThePlannedLoad(t *testing.T) {
 	f(loadRun(10680, 1), nil, 10680, "the CPU test reached 89% of the planned load per core")
 	f(loadRun(24400, 1), loadRun(6000, 1), 6000, "the CPU test reached 50% of the planned load per core") // nearer by ratio
 	f(loadRun(23600, 1), loadRun(6000, 1), 23600, atSaturation)
-	v.eval.Demand.FlashRecordBytes = 1072
+	v.evaluator.Demand.FlashRecordBytes = 1072
 	f(loadRun(40000, 1), loadRun(12000, 1), 12000, withoutDevicesText)
 }
 
@@ -157,7 +157,7 @@ func timedGets(t *testing.T, response, service, bestSecond time.Duration) *rig.R
 
 func TestLatencyVerdictAtEachThreshold(t *testing.T) {
 	const us = time.Microsecond
-	target := latencyTarget{name: "read p99", op: "get", seconds: 0.002, planned: 1.5}
+	target := latencyTarget{name: "read p99", op: "get", seconds: 0.002, plannedMS: 1.5}
 	for _, c := range []struct {
 		p99, fastest, best time.Duration
 		hostPct            float64
@@ -184,15 +184,15 @@ func TestLatencyVerdictAtEachThreshold(t *testing.T) {
 	slow, light := timedGets(t, 90*time.Millisecond, us, us), timedGets(t, us, us, 40*time.Millisecond)
 	f := latencyFinding(target, latencyRuns{slow, light, true, 10})
 	wantText(t, f.text, " ms at 10000 operations/s (target: 2 ms), and even the best second at 10000 operations/s has 4 ms")
-	if row := f.rows[0]; f.run != light.Dir || *row.Predicted != 1.5 || math.Abs(*row.Measured-9) > 0.01 || row.OpsPerSec != 10000 {
-		t.Errorf("slowed tenfold: %v ms at %v/s, from %s", *row.Measured, row.OpsPerSec, f.run)
+	if row := f.rows[0]; f.runName != light.Dir || *row.Predicted != 1.5 || math.Abs(*row.Measured-9) > 0.01 || row.OpsPerSec != 10000 {
+		t.Errorf("slowed tenfold: %v ms at %v/s, from %s", *row.Measured, row.OpsPerSec, f.runName)
 	}
 }
 
 func TestPercentilesCountFailuresAndWholeSeconds(t *testing.T) {
 	m := withFiles(t, steadyRun(1, 1), nil, samples{"get", result.Response, 0, 985, time.Millisecond},
 		samples{"get", result.Response, 1, 10, 3 * time.Millisecond}, samples{"get", result.Response, 2, 5, 9 * time.Millisecond})
-	runs, gets := latencyRuns{nearest: m, light: m, dilation: 1}, latencyTarget{op: "get"}
+	runs, gets := latencyRuns{nearestRun: m, lightRun: m, dilation: 1}, latencyTarget{op: "get"}
 	for ok, want := range map[int64]float64{990: 3, 989: math.Inf(1)} {
 		m.Summary.Operations["get"] = result.Operation{Count: 1000, OK: ok}
 		expect.Equal(t, fmt.Sprint("p99 in ms with successes: ", ok), math.Round(100*runs.p99(gets))/100, want)
@@ -214,12 +214,12 @@ func TestLatencyTargetsFollowTheRequirementsAndTheLoad(t *testing.T) {
 		t.Helper()
 		var got []string
 		for _, t := range v.latencyTargets() {
-			got = append(got, fmt.Sprint(t.op, " ", t.seconds, t.planned, t.onDevice))
+			got = append(got, fmt.Sprint(t.op, " ", t.seconds, t.plannedMS, t.onDevice))
 		}
 		expect.Equal(t, "targets", strings.Join(got, ", "), want)
 	}
 	f("")
-	targets, d := &v.Plan.Requirements.Targets, &v.eval.Demand
+	targets, d := &v.Plan.Requirements.Targets, &v.evaluator.Demand
 	targets.DegradedReadP99, targets.DegradedWriteP99, d.SyncWrites = 7, 9, true
 	f("get 7 NaN false, put 9 NaN true")
 	targets.ReadP99, targets.WriteP99, d.SyncWrites, d.FlashReads = 2, 3, false, 1

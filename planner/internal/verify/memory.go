@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// memoryDuration gives the node time to be sampled after its records are loaded.
-	memoryDuration = 2 * time.Second
+	// memoryTestDuration gives the node time to be sampled after its records are loaded.
+	memoryTestDuration = 2 * time.Second
 
-	// keyTolerance covers hash tables that are being resized, and allocators with other size classes.
-	keyTolerance = 1.1
+	// keyMemoryTolerance covers hash tables that are being resized, and allocators with other size classes.
+	keyMemoryTolerance = 1.1
 
 	memoryFindingName = "memory per record"
 )
@@ -30,10 +30,10 @@ const (
 // memoryTests returns a test for each measurement of memory that the store offers.
 func (v *verifier) memoryTests() (list []test) {
 	if v.store.Offers(store.RecordBytes) {
-		list = append(list, test{"measuring memory per record", []string{memory}, time.Second + memoryDuration, v.runRecordMemoryTest})
+		list = append(list, test{"measuring memory per record", []string{memory}, time.Second + memoryTestDuration, v.runRecordMemoryTest})
 	}
 	if v.store.Offers(store.KeyBytes) {
-		list = append(list, test{"measuring memory per key", []string{memory}, 2*startupTime + memoryDuration, v.runKeyMemoryTest})
+		list = append(list, test{"measuring memory per key", []string{memory}, 2*startupTime + memoryTestDuration, v.runKeyMemoryTest})
 	}
 	return list
 }
@@ -43,13 +43,13 @@ func (v *verifier) runRecordMemoryTest(ctx context.Context) ([]finding, error) {
 	set := testSetup{
 		TestCluster: v.rig.MemoryCluster(v.recommended),
 		readShare:   1,
-		data:        newDataset(v.eval.Demand.RecordBytes, 50_000, 32<<20),
+		data:        newDataset(v.evaluator.Demand.RecordBytes, 50_000, 32<<20),
 	}
 	spec, err := v.newSpec(set)
 	if err != nil {
 		return nil, err
 	}
-	spec.Warmup, spec.Duration = 0, memoryDuration
+	spec.Warmup, spec.Duration = 0, memoryTestDuration
 	m, err := v.runOnce(ctx, "memory", spec, minRate)
 	if err != nil {
 		return nil, err
@@ -63,8 +63,8 @@ func (v *verifier) memoryFindings(m *rig.Run, set testSetup) []finding {
 	records := float64(set.data.records)
 	perRecord := v.store.IndexBytes(records)/records + float64(v.store.Footprint(set.data.bodyBytes).Memory)
 	list := []finding{v.evaluateCost(measuredCost{
-		resource: memory, name: memoryFindingName, unit: "B", tolerance: bytesTolerance, deterministic: true, run: m.Dir,
-		planned:       multiplyFactor(v.eval.Model.MemoryFactor, perRecord),
+		resource: memory, name: memoryFindingName, unit: "B", tolerance: bytesTolerance, deterministic: true, runName: m.Dir,
+		planned:       multiplyFactor(v.evaluator.Model.MemoryFactor, perRecord),
 		measured:      m.UsedBytes(m.Summary.DurationSec) / records,
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Memory = ratio },
 	})}
@@ -78,8 +78,8 @@ func (v *verifier) memoryFindings(m *rig.Run, set testSetup) []finding {
 		return list // the load began before the first sample
 	}
 	return append(list, v.evaluateCost(measuredCost{
-		resource: memory, name: "the resident size of an empty node", unit: "MB", tolerance: singleSampleTolerance, deterministic: true, run: m.Dir,
-		planned: v.eval.Costs.EmptyBytes / 1e6, measured: empty / 1e6,
+		resource: memory, name: "the resident size of an empty node", unit: "MB", tolerance: singleSampleTolerance, deterministic: true, runName: m.Dir,
+		planned: v.evaluator.Costs.EmptyBytes / 1e6, measured: empty / 1e6,
 		setCorrection: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio },
 	}))
 }
@@ -105,10 +105,10 @@ func (v *verifier) dominantKey() (of *requirements.Namespace, k model.Record) {
 func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	const maxKeys, maxBytes, maxPrefix = 100_000, 128 << 20, 48
 	n, key := v.dominantKey()
-	shape := hashShape{fields: v.fieldCount(n)}
-	key.Value = min(max(key.Value, minValueBytes, shape.fields), workloads.MaxValueSize-shape.fields*workloads.FieldOverhead)
+	shape := hashShape{numFields: v.fieldCount(n)}
+	key.Value = min(max(key.Value, minValueBytes, shape.numFields), workloads.MaxValueSize-shape.numFields*workloads.FieldOverhead)
 	data := dataset{valueBytes: key.Value, hashShape: shape}
-	data.records = int64(min(maxKeys, maxBytes/key.Value, maxTestFields/max(shape.fields, 1)))
+	data.records = int64(min(maxKeys, maxBytes/key.Value, maxTestFields/max(shape.numFields, 1)))
 	spec, err := v.newSpec(testSetup{TestCluster: v.rig.MemoryCluster(v.recommended), readShare: 1, data: data})
 	if err != nil {
 		return nil, err
@@ -120,26 +120,27 @@ func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	}
 	prefix := min(max(key.Key-suffix, 1), maxPrefix)
 	key.Key = prefix + suffix
-	key.Bins, key.BinName = shape.fields, shape.fieldNameBytes()
+	key.Bins, key.BinName = shape.numFields, shape.fieldNameBytes()
 	spec.Target.KeySpace = target.KeySpace(strings.Repeat("k", prefix))
 	if n.ExpiringShare() >= 0.5 {
 		spec.Workload.TTL = time.Hour
 	}
-	spec.Warmup, spec.Duration = 0, memoryDuration+time.Second
+	spec.Warmup, spec.Duration = 0, memoryTestDuration+time.Second
 	m, err := v.runOnce(ctx, "memory", spec, minRate)
 	if err != nil {
 		return nil, err
 	}
-	c := measuredCost{resource: memory, name: memoryFindingName, unit: "B", tolerance: keyTolerance, deterministic: true, run: m.Dir,
+	c := measuredCost{resource: memory, name: memoryFindingName, unit: "B", tolerance: keyMemoryTolerance,
+		deterministic: true, runName: m.Dir,
 		conditions:    fmt.Sprintf(" for %d-byte keys with %d-byte values", key.Key, key.Value) + shape.describe(),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Memory = ratio }}
 	if servers := m.Summary.Servers; len(servers) > 0 {
 		c.conditions += fmt.Sprintf(" on %s %s", servers[0].Product, servers[0].Version)
 	}
 	c.measured, c.planned = v.store.KeyMemory(m.Run, key)
-	if shape.fields > 0 && n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 {
+	if shape.numFields > 0 && n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 {
 		return []finding{v.observedHashMemory(c, n.Observed.MemoryPerKey)}, nil
 	}
-	c.planned = multiplyFactor(v.eval.Model.MemoryFactor, c.planned)
+	c.planned = multiplyFactor(v.evaluator.Model.MemoryFactor, c.planned)
 	return []finding{v.evaluateCost(c)}, nil
 }

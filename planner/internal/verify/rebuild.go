@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// killAfter is the healthy part of a run with a failure.
-	killAfter = 2 * time.Second
+	// timeBeforeKill is the healthy part of a run with a failure.
+	timeBeforeKill = 2 * time.Second
 	// rebuildTolerance covers the polling interval of a rebuild that lasts about a second.
 	rebuildTolerance = 1.5
 	// singleSampleTolerance applies to costs of which a test has a single sample.
@@ -39,18 +39,18 @@ func (v *verifier) rebuildTests() []test {
 
 func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 	set := testSetup{TestCluster: v.rig.Group(v.recommended.Copies+1, v.recommended.Copies), readShare: v.readShare()}
-	set.onDevice = v.onRealDevice() && !v.eval.Demand.SyncWrites
+	set.onDevice = v.onRealDevice() && !v.evaluator.Demand.SyncWrites
 	bytes := fullOrQuick[int64](v, 384<<20, 256<<20)
 	if set.onDevice {
 		bytes = v.maxDeviceData()
 	}
-	set.data = newDataset(v.eval.Demand.RecordBytes, fullOrQuick[int64](v, 800_000, 400_000), bytes)
+	set.data = newDataset(v.evaluator.Demand.RecordBytes, fullOrQuick[int64](v, 800_000, 400_000), bytes)
 	spec, err := v.newSpec(set)
 	if err != nil {
 		return nil, err
 	}
-	spec.Duration = killAfter + 3*time.Second
-	rig.Kill(spec, killAfter, 1)
+	spec.Duration = timeBeforeKill + 3*time.Second
+	rig.Kill(spec, timeBeforeKill, 1)
 	m, err := v.runOnce(ctx, "rebuild", spec, v.OpsPerSec)
 	if err != nil {
 		return nil, err
@@ -59,8 +59,8 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 }
 
 func (v *verifier) rebuildFindings(m *rig.Run, set testSetup) []finding {
-	k := &v.eval.Costs
-	t := m.LargestTransfer(killAfter.Seconds())
+	k := &v.evaluator.Costs
+	t := m.LargestTransfer(timeBeforeKill.Seconds())
 	body := float64(set.data.bodyBytes)
 	sent := body + float64(v.store.Footprint(set.data.bodyBytes).MigrationOverhead)
 	records := t.Bytes / sent
@@ -69,8 +69,9 @@ func (v *verifier) rebuildFindings(m *rig.Run, set testSetup) []finding {
 	if limit > 0 { // the plan may rely on less than the capacity, and the test cannot show more
 		planned = min(capacity, limit/planfile.MigrateRateMargin/sent)
 	}
-	c := measuredCost{resource: rebuild, name: rebuildFindingName, unit: "records/s", higherIsBetter: true, tolerance: rebuildTolerance, run: m.Dir,
-		load: m.Summary.OfferedOpsPerSec, planned: planned, measured: records / (t.To - t.From),
+	c := measuredCost{resource: rebuild, name: rebuildFindingName, unit: "records/s", higherIsBetter: true,
+		tolerance: rebuildTolerance, runName: m.Dir,
+		opsPerSec: m.Summary.OfferedOpsPerSec, planned: planned, measured: records / (t.To - t.From),
 		setCorrection: func(c *plan.Correction, ratio float64) {
 			c.Rebuild = ratio
 			if ratio > 1 { // the node did not reach the limit, so this is its capacity
@@ -86,10 +87,10 @@ func (v *verifier) rebuildFindings(m *rig.Run, set testSetup) []finding {
 	}
 	// On a busy machine the result counts only if a whole core would have been too slow as well.
 	withWholeCore := plan.Correction{Rebuild: c.planned * t.CPUSec / records}
-	if c.planned <= rebuildTolerance*records/t.CPUSec || v.eval.Use(withWholeCore, planResourcesOf(rebuild)...) <= 1 {
+	if c.planned <= rebuildTolerance*records/t.CPUSec || v.evaluator.Use(withWholeCore, planResourcesOf(rebuild)...) <= 1 {
 		c.whyUnreliable = m.Contention(t.From, t.To)
 	}
-	c.conditions += fmt.Sprintf(" under %.0f operations/s", c.load)
+	c.conditions += fmt.Sprintf(" under %.0f operations/s", c.opsPerSec)
 	c.disturbance = m.Disturbance(t.From, t.To)
 	list := []finding{v.evaluateCost(c)}
 	if adaptive { // not a measurement of the capacity
@@ -97,7 +98,7 @@ func (v *verifier) rebuildFindings(m *rig.Run, set testSetup) []finding {
 	}
 	if v.Plan.Requirements.Targets.Rebuild > 0 {
 		list = append(list, v.evaluateCost(measuredCost{resource: cpu, name: "CPU time per migrated record", unit: "us", tolerance: singleSampleTolerance,
-			run: m.Dir, whyUnconfirmed: c.whyUnconfirmed, perCore: true, disturbance: c.disturbance,
+			runName: m.Dir, whyUnconfirmed: c.whyUnconfirmed, dependsOnProcessor: true, disturbance: c.disturbance,
 			planned: 1e6 * (k.MigrateCPU + body*k.PerByteCPU), measured: 1e6 * t.CPUSec / records,
 			setCorrection: func(c *plan.Correction, ratio float64) { c.MigrateCPU = ratio }}))
 	}
@@ -106,9 +107,9 @@ func (v *verifier) rebuildFindings(m *rig.Run, set testSetup) []finding {
 
 func (v *verifier) failoverFinding(m *rig.Run) finding {
 	c := measuredCost{resource: failover, name: "failover time", unit: "ms", conditions: " after a process is killed", tolerance: singleSampleTolerance,
-		run: m.Dir, load: m.Summary.OfferedOpsPerSec, planned: 1e3 * v.eval.Costs.Failover, measured: math.NaN(),
+		runName: m.Dir, opsPerSec: m.Summary.OfferedOpsPerSec, planned: 1e3 * v.evaluator.Costs.Failover, measured: math.NaN(),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Failover = ratio }}
-	c.conditions += fmt.Sprintf(" under %.0f operations/s", c.load)
+	c.conditions += fmt.Sprintf(" under %.0f operations/s", c.opsPerSec)
 	if len(m.Summary.Faults) > 0 {
 		f := &m.Summary.Faults[0]
 		c.measured = *cmp.Or(v.rig.FailoverMS(&m.Summary, f), new(math.NaN()))

@@ -23,9 +23,9 @@ func (v *verifier) plannedType() string {
 // machineDifference says how the test machine differs from the planned type. It returns "" if the machine is
 // of that type: it has as many cores, and either is stated to be, or is the one of the model.
 func (v *verifier) machineDifference(m rig.Machine) string {
-	host, stated := v.eval.Model.Host, cmp.Or(v.Type, m.Type)
+	host, stated := v.evaluator.Model.Host, cmp.Or(v.Type, m.Type)
 	same := stated == v.plannedType() || stated == "" && host.Type == v.plannedType() && host.CPU != "" && host.CPU == m.CPU
-	if same && !m.Mixed && float64(m.Cores) == v.eval.Demand.VCPU {
+	if same && !m.Mixed && float64(m.Cores) == v.evaluator.Demand.VCPU {
 		return ""
 	}
 	text := fmt.Sprintf("the tests ran on %d cores of %s, not on ", m.Cores, cmp.Or(m.CPU, "an unknown processor"))
@@ -33,7 +33,7 @@ func (v *verifier) machineDifference(m rig.Machine) string {
 		text = "the tests ran on hosts of several kinds, not on "
 	}
 	if host.Type == v.plannedType() && host.CPU != "" {
-		return text + fmt.Sprintf("the planned %s with %g cores of %s", v.plannedType(), v.eval.Demand.VCPU, host.CPU)
+		return text + fmt.Sprintf("the planned %s with %g cores of %s", v.plannedType(), v.evaluator.Demand.VCPU, host.CPU)
 	}
 	return text + v.plannedType()
 }
@@ -41,17 +41,17 @@ func (v *verifier) machineDifference(m rig.Machine) string {
 // recordScope records in f what a measured cost confirms, and whether later plans must use the cost.
 func (v *verifier) recordScope(f *finding, c *measuredCost, correction plan.Correction) {
 	f.whyUnconfirmed = c.whyUnconfirmed
-	if c.higherIsBetter || c.perCore {
+	if c.higherIsBetter || c.dependsOnProcessor {
 		f.whyUnconfirmed = cmp.Or(c.whyUnconfirmed, v.machineMismatch)
 	}
 	if f.verdict == planfile.Confirmed && f.whyUnconfirmed != "" {
 		f.verdict = planfile.Consistent
 	}
 	switch agrees := c.ratio() <= math.Sqrt(c.tolerance); {
-	case agrees && c.perCore && f.whyUnconfirmed != "":
-		f.confirms = c.name + " under the test's conditions"
+	case agrees && c.dependsOnProcessor && f.whyUnconfirmed != "":
+		f.confirmedMeasurement = c.name + " under the test's conditions"
 	case agrees && (f.whyUnconfirmed == "" || !c.higherIsBetter):
-		f.confirms = c.name
+		f.confirmedMeasurement = c.name
 	case !agrees && (c.whyUnreliable == "" && c.disturbance == "" || f.verdict == planfile.Refuted):
 		f.raiseModelCost = c.raiseModelCost
 		if f.raiseModelCost == nil {
@@ -75,7 +75,7 @@ func (v *verifier) describeScope(findings []finding) {
 			if f.resource != k.Resource || k.Verdict == planfile.Refuted {
 				continue
 			}
-			add(&c.Confirmed, f.confirms)
+			add(&c.Confirmed, f.confirmedMeasurement)
 			if k.Bottleneck && k.Resource != redundancy || k.Resource == cpu {
 				add(&c.Extrapolated, f.whyUnconfirmed)
 			}

@@ -45,7 +45,7 @@ func TestMemoryPerRecordAndOfAnEmptyNode(t *testing.T) {
 	wantTolerance(t, 1.05, func(ratio float64) finding { return find(ratio*planned, 1)[0] })
 	wantTolerance(t, 2, func(ratio float64) finding { return find(planned, ratio*20e6)[1] })
 	expect.Equal(t, "findings without a resident size", len(find(1200, 0)), 1)
-	v.eval.Model.MemoryFactor = 1.5
+	v.evaluator.Model.MemoryFactor = 1.5
 	wantRow(t, find(1200, 1)[0], "B", 1.5*planned, 1200)
 }
 
@@ -53,7 +53,7 @@ func TestMemoryPerRecordAndOfAnEmptyNode(t *testing.T) {
 func flashVerifier(t *testing.T) *verifier {
 	v := roundVerifier(t)
 	v.Device, v.storage.Spec, v.storage.Dilation = "file", "file", 1
-	d := &v.eval.Demand
+	d := &v.evaluator.Demand
 	d.FlashRecordBytes, d.FlashReads, d.FlashWrites = 64+1006, 90e3, 1
 	return v
 }
@@ -79,7 +79,7 @@ func deviceReads(t *testing.T, v *verifier, perRecord float64, s result.DeviceSa
 
 func TestDeviceCostsOfARead(t *testing.T) {
 	v := flashVerifier(t)
-	v.eval.Model.DeviceFactor = 1.25
+	v.evaluator.Model.DeviceFactor = 1.25
 	list := deviceReads(t, v, 1608, result.DeviceSample{ReadsPerS: 20e3, ReadBPerS: 40e6, BusyPct: 90})
 	wantRow(t, list[0], "B", 1.25*1072, 1608)
 	wantRow(t, list[1], "", 1, 2)
@@ -96,7 +96,7 @@ func TestDeviceCostsOfARead(t *testing.T) {
 		return deviceReads(t, v, 1, result.DeviceSample{ReadBPerS: r * 10e3 * bytesPerRead})[2]
 	})
 	wantTolerance(t, 1.5, func(r float64) finding { return deviceReads(t, v, 1, result.DeviceSample{ReadsPerS: 50e3 / r})[3] })
-	v.eval.Demand.FlashReads = 0
+	v.evaluator.Demand.FlashReads = 0
 	expect.Equal(t, "findings without reads", len(deviceReads(t, v, 1, result.DeviceSample{})), 1)
 }
 
@@ -153,7 +153,7 @@ func TestDeviceCostsOfAWrite(t *testing.T) {
 	wantTolerance(t, 1.5, func(ratio float64) finding { return find(ratio*planned/1072, use)[0] })
 
 	// Each write adds a page. 500 block reads, 800 block writes and the syncs make the requests the limit.
-	v.eval.Demand.SyncWrites = true
+	v.evaluator.Demand.SyncWrites = true
 	list = find(3, use)
 	wantRow(t, list[0], "B", planned+4096, 3*1072)
 	wantRow(t, list[1], "MB/s", 80/(500/50e3+(800+7100)/10e3), 80)
@@ -214,7 +214,7 @@ func TestKeyMemoryOfValkey(t *testing.T) {
 	wantRow(t, f, "B", planned, 250)
 	wantCorrection(t, plan.Correction{Memory: 250 / planned}, f)
 	wantTolerance(t, 1.1, func(ratio float64) finding { return find(ratio * planned) })
-	v.eval.Model.MemoryFactor = 1.5
+	v.evaluator.Model.MemoryFactor = 1.5
 	wantRow(t, find(250), "B", 1.5*planned, 250)
 
 	for measured, reproduced := range map[float64]bool{270: false, 275: true, 328: true, 332: false} { // 300 B within a tenth
@@ -272,14 +272,14 @@ func TestSharesOfSingleFieldOperations(t *testing.T) {
 	expect.Equal(t, "load of Headroom", own.loadShape(), hashShape{10, 0, 0})
 	expect.Equal(t, "load of Valkey", v.loadShape(), hashShape{10, 0, 0.25})
 	expect.Equal(t, "audit of 279 bytes", v.auditedShape(dataset{valueBytes: 279}), hashShape{4, 0, 0.5}) // 56 bytes for each field
-	expect.Equal(t, "audit of 40 bytes", v.auditedShape(dataset{valueBytes: 40}).fields, 2)
+	expect.Equal(t, "audit of 40 bytes", v.auditedShape(dataset{valueBytes: 40}).numFields, 2)
 
 	n := &v.Plan.Requirements.Namespaces[0]
 	n.BinName = model.Point(4)
 	const whole = 1000 + 10*(4+13) // the protocol adds 13 bytes to the name of each field
 	n.Observed.ReadBytes, n.Observed.WriteBytes = 0.4*whole+0.6*whole/10, 20+0.2*whole+0.8*whole/10
-	wantNear(t, "observed field reads", v.busiestShape().fieldReads, 0.6)
-	wantNear(t, "observed field writes", v.busiestShape().fieldWrites, 0.8)
+	wantNear(t, "observed field reads", v.busiestShape().fieldReadShare, 0.6)
+	wantNear(t, "observed field writes", v.busiestShape().fieldWriteShare, 0.8)
 	n.Observed.ReadBytes, n.Observed.WriteBytes = 2*whole, 21
 	expect.Equal(t, "clamped shares", v.busiestShape(), hashShape{10, 0, 1})
 
@@ -289,7 +289,7 @@ func TestSharesOfSingleFieldOperations(t *testing.T) {
 	expect.Equal(t, "main operations", fmt.Sprint(hashShape{10, 0.51, 0.5}.mainOps()), "get-field put")
 
 	// Each of ten bins adds a name of 6 bytes and two lengths, and the record adds 2 bytes.
-	ten, plain := hashShape{fields: 10}, dataset{records: 500e3, valueBytes: 1000, bodyBytes: 1006}
+	ten, plain := hashShape{numFields: 10}, dataset{records: 500e3, valueBytes: 1000, bodyBytes: 1006}
 	expect.Equal(t, "bins", own.splitIntoFields(plain, ten, 1), dataset{records: 100e3, valueBytes: 1006 - 82, bodyBytes: 1006, hashShape: ten})
 	expect.Equal(t, "bins of at least 120 bytes", own.splitIntoFields(plain, ten, 120).bodyBytes, 1200+82)
 	const body = 1000 + 10*(6+13)

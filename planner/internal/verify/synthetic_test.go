@@ -38,13 +38,13 @@ func roundVerifier(t *testing.T) *verifier {
 		roundOriginal = newTestVerifier(t, Config{Plan: r.plan("a.reads=10k/s"), NodeBinary: fakeNode})
 	}
 	v := new(*roundOriginal)
-	v.Plan, v.eval, v.result = new(*v.Plan), new(*v.eval), &planfile.Verification{}
-	v.eval.Model, v.Plan.NodeConfig, v.pinnedCores = new(*v.eval.Model), "", 0
+	v.Plan, v.evaluator, v.result = new(*v.Plan), new(*v.evaluator), &planfile.Verification{}
+	v.evaluator.Model, v.Plan.NodeConfig, v.pinnedCores = new(*v.evaluator.Model), "", 0
 	v.recommended = &planfile.Candidate{Type: "small", Nodes: 6, Copies: 2, Racks: 1, Binding: &planfile.Binding{},
 		WhyNotFewer: &planfile.Fewer{}}
-	v.eval.Demand = plan.PeakLoad{Records: 8e6, RecordBytes: 1006, OpBytes: 1006, Reads: 90e3, Writes: 30e3, Serve: 0.2, VCPU: 4,
+	v.evaluator.Demand = plan.PeakLoad{Records: 8e6, RecordBytes: 1006, OpBytes: 1006, Reads: 90e3, Writes: 30e3, Serve: 0.2, VCPU: 4,
 		Devices: 2, Clients: model.Clients{Connections: 40, Pipeline: 3}}
-	v.eval.Costs = plan.Costs{PerByteCPU: 2e-9, MigrateCPU: 8e-6, RequestBytes: 94, MigrateBytes: 50.3e6, MigrateRecords: 40e3,
+	v.evaluator.Costs = plan.Costs{PerByteCPU: 2e-9, MigrateCPU: 8e-6, RequestBytes: 94, MigrateBytes: 50.3e6, MigrateRecords: 40e3,
 		Failover: 0.15, EmptyBytes: 20e6, ReadIOPS: 50e3, WriteIOPS: 10e3, ReadBytes: 500e6, WriteBytes: 200e6, BlockBytes: 100e3}
 	setNamespaces(t, v, "records: 8M, value-size: 1000B, reads: 90k/s, writes: 30k/s")
 	return v

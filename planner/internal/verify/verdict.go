@@ -72,16 +72,16 @@ type finding struct {
 	text          string
 	reason        string // the part of text that says why the verdict is NotChecked; empty if all of it does
 	deterministic bool   // the result does not depend on timing
-	run           string
+	runName       string
 	rows          []planfile.Compared
 	// applyCorrection applies the measured cost to the plan's calculation. It is nil if the finding is not a cost.
 	applyCorrection func(*plan.Correction)
 	// raiseModelCost applies the measured cost to a model. It is nil unless the cost is higher than planned, by more than the
 	// measurement error and any disturbance explain.
 	raiseModelCost func(*model.Model)
-	// confirms names what was measured and agrees with the plan. whyUnconfirmed says why the measurement does
+	// confirmedMeasurement names what was measured and agrees with the plan. whyUnconfirmed says why the measurement does
 	// not show the planned capacity. Either may be empty.
-	confirms, whyUnconfirmed string
+	confirmedMeasurement, whyUnconfirmed string
 }
 
 // markNotChecked sets the verdict to NotChecked, and appends the reason to the text.
@@ -104,18 +104,19 @@ type measuredCost struct {
 	raiseModelCost func(*model.Model)
 	// whyUnconfirmed, if not empty, names the substitute that keeps the measurement from confirming the plan.
 	whyUnconfirmed string
-	// perCore marks a cost that depends on the processor. Like a rate, it confirms a plan only on
+	// dependsOnProcessor marks a cost that depends on the processor. Like a rate, it confirms a plan only on
 	// the planned machine type.
-	perCore bool
-	load    float64 // operations per second of the test, if the cost depends on them
+	dependsOnProcessor bool
+	opsPerSec          float64 // operations per second of the test, if the cost depends on them
 	// whyUnreliable, if not empty, is why a bad result may be the test machine's fault.
 	whyUnreliable string
 	// disturbance, if not empty, names outside interference, even if that cannot explain the result.
 	disturbance string
-	// whyNotRefuting, if not empty, is why a bad result that is correct may still not refute the plan.
+	// whyNotRefuting, if not empty, is why this cost cannot refute the plan even if it was measured
+	// correctly and exceeds the tolerance. The finding is then reported as inconclusive.
 	whyNotRefuting string
 	deterministic  bool
-	run            string
+	runName        string
 }
 
 func (c *measuredCost) ratio() float64 {
@@ -139,19 +140,19 @@ const minEffectFactor = 1.02
 // exceeds the planned one by more than the tolerance, and the resource then exceeds its limit.
 // Within half of the tolerance the plan holds. Between the two, the result is inconclusive.
 func (v *verifier) evaluateCost(c measuredCost) finding {
-	f := finding{resource: c.resource, name: c.name, deterministic: c.deterministic, run: c.run}
+	f := finding{resource: c.resource, name: c.name, deterministic: c.deterministic, runName: c.runName}
 	f.rows = []planfile.Compared{newComparedRow(c.name, c.unit, c.planned, c.measured)}
 	if !(c.measured > 0) || math.IsInf(c.measured, 0) {
 		f.verdict, f.text = planfile.NotChecked, c.name+" could not be measured"
 		return f
 	}
-	f.rows[0].OpsPerSec = c.load
+	f.rows[0].OpsPerSec = c.opsPerSec
 	c.planned = max(c.planned, math.SmallestNonzeroFloat32)
 	ratio := c.ratio()
 	f.applyCorrection = func(into *plan.Correction) { c.setCorrection(into, ratio) }
 	var correction plan.Correction
 	f.applyCorrection(&correction)
-	use := v.eval.Use(correction, planResourcesOf(c.resource)...)
+	use := v.evaluator.Use(correction, planResourcesOf(c.resource)...)
 	f.text = c.describe()
 	cause := cmp.Or(c.disturbance, c.whyUnreliable)
 	if cause != "" && ratio > math.Sqrt(c.tolerance) && (use <= 1 || c.whyUnreliable == "") {
@@ -159,7 +160,7 @@ func (v *verifier) evaluateCost(c measuredCost) finding {
 	}
 	over := fmt.Sprintf(", which needs %s of the limit", display.Percent(use))
 	// An edited plan can exceed the limit even with its own costs. No measurement error excuses that.
-	planned := v.eval.Use(plan.Correction{}, planResourcesOf(c.resource)...)
+	planned := v.evaluator.Use(plan.Correction{}, planResourcesOf(c.resource)...)
 	excess := ratio * max(planned, 1)
 	if planned > c.tolerance && use > disturbedTolerance {
 		c.whyUnreliable, c.whyNotRefuting = "", ""
@@ -279,11 +280,11 @@ func (v *verifier) checkResource(r resource, findings []finding, correction plan
 		if v.untestedCollections(r.key) {
 			c.Verdict = weakestVerdict(c.Verdict, planfile.NotChecked)
 		}
-		if f.run != "" && !slices.Contains(c.Runs, f.run) {
-			c.Runs = append(c.Runs, f.run)
+		if f.runName != "" && !slices.Contains(c.Runs, f.runName) {
+			c.Runs = append(c.Runs, f.runName)
 		}
 		if f.applyCorrection != nil && c.Planned != nil {
-			c.Measured = planfile.Finite(v.eval.Use(correction, r.planResources...))
+			c.Measured = planfile.Finite(v.evaluator.Use(correction, r.planResources...))
 		}
 	}
 	for _, f := range findings {
@@ -298,7 +299,7 @@ func (v *verifier) checkResource(r resource, findings []finding, correction plan
 	if c.Verdict == planfile.NotChecked && c.Measured != nil && *c.Measured > 1 {
 		c.Bottleneck = true
 	}
-	if note := v.caveat(r.key); note != "" {
+	if note := v.coverageCaveat(r.key); note != "" {
 		texts = append(texts, note)
 	}
 	c.Text = strings.Join(texts, "; ")
@@ -318,7 +319,7 @@ func reasonNotChecked(findings []finding) string {
 
 func (v *verifier) whyNotChecked(key string) string {
 	switch {
-	case !v.selected(key):
+	case !v.isSelected(key):
 		return "not selected"
 	case key == endurance:
 		return "wear cannot be measured in a short test"
@@ -330,8 +331,8 @@ func (v *verifier) whyNotChecked(key string) string {
 	return "the planned load has no operation to measure"
 }
 
-// caveat names the part of a resource that the tests do not cover.
-func (v *verifier) caveat(key string) string {
+// coverageCaveat names the part of a resource that the tests do not cover.
+func (v *verifier) coverageCaveat(key string) string {
 	switch {
 	case v.untestedCollections(key):
 		return "the test left out some of the collections, so their figures are not verified"
@@ -394,7 +395,7 @@ func (v *verifier) smallerClusterText(correction plan.Correction) string {
 	}
 	worst, use := resources[0], 0.0
 	for _, r := range resources {
-		if u := v.eval.UseWith(fewer.Nodes, correction, r.planResources...); u > use && r.key != endurance {
+		if u := v.evaluator.UseWith(fewer.Nodes, correction, r.planResources...); u > use && r.key != endurance {
 			worst, use = r, u
 		}
 	}

@@ -76,7 +76,7 @@ type verifier struct {
 	store       store.Store
 	rig         *rig.Rig
 	recommended *planfile.Candidate
-	eval        *plan.Evaluator
+	evaluator   *plan.Evaluator
 	storage     experiment.Storage // the storage of the device test
 	result      *planfile.Verification
 	failureRate float64 // operations per second during the planned failures
@@ -91,10 +91,10 @@ type verifier struct {
 
 // test is one cluster that is started and measured.
 type test struct {
-	text      string
-	resources []string // the resources that its findings are about
-	duration  time.Duration
-	run       func(context.Context) ([]finding, error)
+	description string
+	resources   []string // the resources that its findings are about
+	duration    time.Duration
+	run         func(context.Context) ([]finding, error)
 }
 
 func newVerifier(cfg Config) (*verifier, error) {
@@ -107,7 +107,7 @@ func newVerifier(cfg Config) (*verifier, error) {
 			return nil, fmt.Errorf("unknown resource %q: want one of %s", name, strings.Join(Resources(), ", "))
 		}
 	}
-	v := &verifier{Config: cfg, store: eval.Store, recommended: cfg.Plan.Best(), eval: eval}
+	v := &verifier{Config: cfg, store: eval.Store, recommended: cfg.Plan.Best(), evaluator: eval}
 	v.lookupOrRun = func(_ runKey, run func() (*rig.Run, error)) (*rig.Run, error) { return run() }
 	if err := cmp.Or(v.checkType(), v.openRig()); err != nil {
 		return nil, err
@@ -150,8 +150,8 @@ func (v *verifier) checkType() error {
 	case v.Type == "":
 	case v.Type != v.plannedType():
 		return fmt.Errorf("--type %s: the plan is for %s; leave out --type on other machines", v.Type, v.plannedType())
-	case v.Hosts == nil && float64(cores) != v.eval.Demand.VCPU:
-		return fmt.Errorf("--type %s: that type has %g vCPUs, but this machine has %d", v.Type, v.eval.Demand.VCPU, cores)
+	case v.Hosts == nil && float64(cores) != v.evaluator.Demand.VCPU:
+		return fmt.Errorf("--type %s: that type has %g vCPUs, but this machine has %d", v.Type, v.evaluator.Demand.VCPU, cores)
 	}
 	return nil
 }
@@ -228,13 +228,13 @@ func (v *verifier) run(ctx context.Context) (findings []finding, err error) {
 	}
 	tests := v.tests()
 	for i, t := range tests {
-		progress := Progress{Step: i + 1, Steps: len(tests), Text: t.text, Remaining: totalDuration(tests[i:])}
+		progress := Progress{Step: i + 1, Steps: len(tests), Text: t.description, Remaining: totalDuration(tests[i:])}
 		list, err := v.runTest(ctx, t, progress)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", t.text, err)
+			return nil, fmt.Errorf("%s: %w", t.description, err)
 		}
 		findings = append(findings, list...)
 	}
@@ -271,10 +271,10 @@ func (v *verifier) prepare() (err error) {
 // tests returns the tests that the plan and Only call for.
 func (v *verifier) tests() []test {
 	list := slices.Concat([]test{v.loadTest()}, v.memoryTests(), v.deviceTests(), v.rebuildTests(), v.failureTests())
-	return slices.DeleteFunc(list, func(t test) bool { return !slices.ContainsFunc(t.resources, v.selected) })
+	return slices.DeleteFunc(list, func(t test) bool { return !slices.ContainsFunc(t.resources, v.isSelected) })
 }
 
-func (v *verifier) selected(resource string) bool {
+func (v *verifier) isSelected(resource string) bool {
 	return len(v.Only) == 0 || slices.Contains(v.Only, resource)
 }
 
@@ -287,7 +287,7 @@ func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, 
 			v.Progress(p)
 		}
 		list, err := t.run(ctx)
-		return slices.DeleteFunc(list, func(f finding) bool { return !v.selected(f.resource) }), err
+		return slices.DeleteFunc(list, func(f finding) bool { return !v.isSelected(f.resource) }), err
 	}
 	needsRepeat := func(f finding) bool { return f.verdict == planfile.Refuted && !f.deterministic }
 	first, err := run("")

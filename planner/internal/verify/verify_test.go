@@ -85,7 +85,7 @@ func TestACostRefutesOnlyBeyondItsToleranceAndItsLimit(t *testing.T) {
 	f(tight, cpuTimes(0), planfile.NotChecked)
 	full := newTestVerifier(t, Config{Plan: makePlan(t, "a.records=500M", "a.reads=1k/s")})
 	// The memory is exactly at its limit.
-	full.Plan.Basis.RAMBytes = 4<<30 + (full.Plan.Basis.RAMBytes-4<<30)*full.eval.Use(plan.Correction{}, planfile.Memory)
+	full.Plan.Basis.RAMBytes = 4<<30 + (full.Plan.Basis.RAMBytes-4<<30)*full.evaluator.Use(plan.Correction{}, planfile.Memory)
 	f(newTestVerifier(t, Config{Plan: full.Plan}),
 		measuredCost{resource: memory, planned: 18, measured: 65, tolerance: singleSampleTolerance,
 			setCorrection: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio }}, planfile.Confirmed)
@@ -172,7 +172,7 @@ func TestTheInjectedFailuresAreThePromisedOnes(t *testing.T) {
 			for _, n := range f.nodes {
 				hit[testbed.RackOf(n, racks)] = true
 			}
-			got = append(got, fmt.Sprintf("%s in %d", f.text, len(hit)))
+			got = append(got, fmt.Sprintf("%s in %d", f.description, len(hit)))
 		}
 		if strings.Join(got, "; ") != want {
 			t.Errorf("%v: %q, want %q", sets, got, want)
@@ -238,7 +238,7 @@ func TestAPlanFileWithoutItsModelKeepsItsUtilization(t *testing.T) {
 	}
 	v := newTestVerifier(t, Config{Plan: p})
 	planned := v.plannedUse(resources[slices.IndexFunc(resources, func(r resource) bool { return r.key == cpu })])
-	if got := v.eval.Use(plan.Correction{}, planfile.CPU); math.Abs(got/planned-1) > 1e-6 {
+	if got := v.evaluator.Use(plan.Correction{}, planfile.CPU); math.Abs(got/planned-1) > 1e-6 {
 		t.Errorf("CPU utilization %g, the plan file has %g", got, planned)
 	}
 }
@@ -275,7 +275,7 @@ func timedRun(set testSetup, recordsPerSec, gapMS, others float64) *rig.Run {
 func TestASlowRebuildOrFailoverRefutesUnlessTheMachineWasBusy(t *testing.T) {
 	set := testSetup{data: newDataset(106, 1000, 1<<20)}
 	v := newTestVerifier(t, Config{Plan: makePlan(t, "a.reads=1k/s", "a.records=100M", "targets.rebuild=4m", "redundancy.node-downtime=1s", "targets.unavailable-per-year=40ms")})
-	pace, gap := v.eval.Costs.MigrateRecords, 1e3*v.eval.Costs.Failover
+	pace, gap := v.evaluator.Costs.MigrateRecords, 1e3*v.evaluator.Costs.Failover
 	f := func(slower, others float64, wantRebuild, wantFailover planfile.Verdict) {
 		t.Helper()
 		m := timedRun(set, pace/slower, gap*slower, others)

@@ -25,14 +25,14 @@ const (
 	defaultVersion      = "8.1"
 	indexBytes          = 64      // of the primary index, for each replica of a record
 	tombstoneBytes      = 64      // on a device
-	expiryPeriod        = 120     // the nsup-period that plans configure, in seconds
+	expiryPeriodSeconds = 120     // the nsup-period that plans configure, in seconds
 	tombstoneLifetime   = 86400   // a tombstone is kept for a day, and then removed by a daily scan
 	maxRecordBytes      = 8 << 20 // the largest max-record-size
-	maxNamespaceName    = 31      // bytes in the name of a namespace
-	deviceFill          = 0.5     // the advised share of a device
+	maxNamespaceNameLen = 31      // bytes in the name of a namespace
+	deviceFillShare     = 0.5     // the advised share of a device
 	defaultLowWaterMark = 0.5     // defrag-lwm-pct, at which defragmentation doubles the writes
-	maxBinName          = 15
-	maxSetName          = 63
+	maxBinNameLen       = 15
+	maxSetNameLen       = 63
 )
 
 // server is one version of Aerospike.
@@ -57,7 +57,7 @@ func New(version string) store.Store {
 				},
 				ServesOwn: []requirements.Feature{requirements.Transactions, requirements.LargeValues},
 			},
-			Limits: store.Limits{Nodes: 256, MemoryFill: StopWritesFill, DeviceFill: deviceFill, MinMark: defaultLowWaterMark},
+			Limits: store.Limits{Nodes: 256, MemoryFill: StopWritesFill, DeviceFill: deviceFillShare, MinMark: defaultLowWaterMark},
 		},
 	}
 }
@@ -103,10 +103,10 @@ func (s *server) Priors() *model.Model {
 
 func (s *server) Check(n *requirements.Namespace) error {
 	switch size := recordBytes(n.LargestRecord(), true); {
-	case len(n.Name) > maxNamespaceName:
-		return fmt.Errorf("its name is longer than %d bytes", maxNamespaceName)
-	case n.BinName.P90 > maxBinName || n.SetName.P90 > maxSetName:
-		return fmt.Errorf("the name of a bin has at most %d bytes, and that of a set %d", maxBinName, maxSetName)
+	case len(n.Name) > maxNamespaceNameLen:
+		return fmt.Errorf("its name is longer than %d bytes", maxNamespaceNameLen)
+	case n.BinName.P90 > maxBinNameLen || n.SetName.P90 > maxSetNameLen:
+		return fmt.Errorf("the name of a bin has at most %d bytes, and that of a set %d", maxBinNameLen, maxSetNameLen)
 	case size > maxRecordBytes:
 		return fmt.Errorf("a record of %d bytes is larger than 8 MiB", size)
 	}
@@ -155,7 +155,7 @@ func (s *server) IndexBytes(records float64) float64 { return records * indexByt
 func (s *server) DeadRecords(r *requirements.Requirements, _ *requirements.Namespace, t store.Turnover) store.Dead {
 	d := store.Dead{TombstoneBytes: tombstoneBytes}
 	if t.TTL > 0 {
-		d.Expired = min(t.Records/t.TTL, t.Puts) * expiryPeriod / 2
+		d.Expired = min(t.Records/t.TTL, t.Puts) * expiryPeriodSeconds / 2
 	}
 	if r.Redundancy.Strong {
 		d.Tombstones = t.Deletes * 1.5 * tombstoneLifetime

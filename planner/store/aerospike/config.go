@@ -13,9 +13,9 @@ import (
 
 // Limits and defaults of the server that the configuration must allow for.
 const (
-	maxDeviceBytes   = 2 << 40 // bytes of one device or partition
-	defaultMaxRecord = 1 << 20
-	maxTTL           = 3650 * 86400
+	maxDeviceBytes        = 2 << 40 // bytes of one device or partition
+	defaultMaxRecordBytes = 1 << 20
+	maxTTL                = 3650 * 86400
 )
 
 // Deploy returns the parts of aerospike.conf that the plan depends on.
@@ -74,13 +74,13 @@ func (s *server) writeNamespace(b *strings.Builder, c *store.Cluster, i int) {
 	if n.TTL.P50 > 0 && n.TTL.P50 <= maxTTL && n.ExpiringShare() == 1 {
 		fmt.Fprintf(b, "    default-ttl %.0f\n", math.Ceil(n.TTL.P50))
 	}
-	large := recordBytes(n.LargestRecord(), true) > defaultMaxRecord
+	large := recordBytes(n.LargestRecord(), true) > defaultMaxRecordBytes
 	blockLimitsRecords := store.Release(s.id.Version, defaultVersion) < 701
 	if large && !blockLimitsRecords {
 		b.WriteString("    max-record-size 8M\n")
 	}
 	if n.ExpiringShare() > 0 || r.Store.Policy != "" {
-		fmt.Fprintf(b, "    nsup-period %d\n", expiryPeriod)
+		fmt.Fprintf(b, "    nsup-period %d\n", expiryPeriodSeconds)
 	}
 	if n.Flash {
 		writeDevice(b, c, i)
@@ -101,7 +101,7 @@ func writeFillLimits(b *strings.Builder, c *store.Cluster, n *requirements.Names
 	const margin, defaultStop, maxFill = 5, 100 * StopWritesFill, 85 // in percent
 	fill := defaultStop                                              // the most that memory is planned to hold
 	if n.Flash {
-		fill = min(math.Ceil(100*max(c.DeviceFill, deviceFill)), maxFill)
+		fill = min(math.Ceil(100*max(c.DeviceFill, deviceFillShare)), maxFill)
 	}
 	evicts, stop := c.Requirements.Store.Policy != "", fill+2*margin
 	if evicts {

@@ -10,9 +10,9 @@ import (
 	"headroom/planner/store"
 )
 
-// migrationOverhead is the bytes that migration sends with each body, and counts against its rate
+// migrationOverheadBytes is the bytes that migration sends with each body, and counts against its rate
 // limit: 20 for the digest, 27 for the metadata and 4 for the length.
-const migrationOverhead = 51
+const migrationOverheadBytes = 51
 
 func (*node) Footprint(body int) store.Footprint { return Footprint(body) }
 
@@ -23,7 +23,7 @@ func Footprint(body int) store.Footprint {
 		Device:            flashBytes(body),
 		BlockFactor:       blockOverheadFactor(body),
 		ReadPages:         readPages(body),
-		MigrationOverhead: migrationOverhead,
+		MigrationOverhead: migrationOverheadBytes,
 	}
 }
 
@@ -94,22 +94,22 @@ func probabilityAbove(mean, n float64) float64 {
 
 // The layout of the flash engine; see format.go in node/storage.
 const (
-	flashHeader       = 64  // precedes each body
+	flashHeaderBytes  = 64  // precedes each body
 	flashAlignment    = 16  // a record begins at a multiple of this
 	blockFramingBytes = 128 // the header and the trailer of a write block
 
-	// writeBlock is the default write-block-size. Plans configure largeWriteBlock for records that do
+	// writeBlockBytes is the default write-block-size. Plans configure largeWriteBlockBytes for records that do
 	// not fit it.
-	writeBlock      = storage.DefaultWriteBlock
-	largeWriteBlock = 8 << 20
+	writeBlockBytes      = storage.DefaultWriteBlock
+	largeWriteBlockBytes = 8 << 20
 )
 
 // fitsWriteBlock reports whether a body of n bytes fits a write block of the default size.
-func fitsWriteBlock(n int) bool { return flashBytes(n) <= writeBlock-blockFramingBytes }
+func fitsWriteBlock(n int) bool { return flashBytes(n) <= writeBlockBytes-blockFramingBytes }
 
 // flashBytes returns the space that a body of n bytes takes in a write block.
 func flashBytes(n int) int {
-	return (flashHeader + n + flashAlignment - 1) / flashAlignment * flashAlignment
+	return (flashHeaderBytes + n + flashAlignment - 1) / flashAlignment * flashAlignment
 }
 
 // readPages returns the mean number of pages that a read of a body of n bytes touches. For example,
@@ -122,9 +122,9 @@ func readPages(n int) float64 {
 // so large records leave part of each block empty.
 func blockOverheadFactor(n int) float64 {
 	span := flashBytes(n)
-	block := writeBlock
+	block := writeBlockBytes
 	if !fitsWriteBlock(n) {
-		block = largeWriteBlock
+		block = largeWriteBlockBytes
 	}
 	return float64(block) / float64(max((block-blockFramingBytes)/span, 1)*span)
 }

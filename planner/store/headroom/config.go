@@ -58,7 +58,7 @@ func writeMigrateRate(b *strings.Builder, c *store.Cluster) {
 
 func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namespace) {
 	r := c.Requirements
-	fmt.Fprintf(b, "  - name: %s\n    replication-factor: %d\n", yamlText(n.Name), c.Copies)
+	fmt.Fprintf(b, "  - name: %s\n    replication-factor: %d\n", quoteYAML(n.Name), c.Copies)
 	if !n.CommitAll {
 		b.WriteString("    commit: master\n")
 	}
@@ -101,7 +101,7 @@ func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace
 	}
 	fmt.Fprintf(b, "    device: DEVICE              # %s\n", which)
 	if body, _ := n.LargestRecord().BodyBytes(); !fitsWriteBlock(body) { // Check has accepted the record
-		fmt.Fprintf(b, "    write-block-size: %v\n", units.Bytes(largeWriteBlock))
+		fmt.Fprintf(b, "    write-block-size: %v\n", units.Bytes(largeWriteBlockBytes))
 	}
 	if n.SyncWrite {
 		b.WriteString("    commit-to-device: true\n")
@@ -114,8 +114,8 @@ func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace
 
 var plainYAMLPattern = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
 
-// yamlText quotes s unless YAML reads it unchanged.
-func yamlText(s string) string {
+// quoteYAML quotes s unless YAML reads it unchanged.
+func quoteYAML(s string) string {
 	if plainYAMLPattern.MatchString(s) && !strings.EqualFold(s, "null") {
 		return s
 	}

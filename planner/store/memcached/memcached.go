@@ -21,13 +21,13 @@ import (
 const Name = "memcached"
 
 const (
-	defaultVersion     = "1.6"
-	mib                = 1 << 20
-	maxKeyBytes        = 250
-	defaultItemLimit   = 1 << 20 // --max-item-size
-	maxItemLimit       = 1 << 30
-	defaultConnections = 1024 // --conn-limit
-	evictionPolicy     = "allkeys-lru"
+	defaultVersion        = "1.6"
+	mib                   = 1 << 20
+	maxKeyBytes           = 250
+	defaultItemLimitBytes = 1 << 20 // --max-item-size
+	maxItemLimitBytes     = 1 << 30
+	defaultConnections    = 1024 // --conn-limit
+	evictionPolicy        = "allkeys-lru"
 )
 
 // server is one version of memcached.
@@ -85,15 +85,15 @@ func (s *server) Check(n *requirements.Namespace) error {
 	if n.Key.P90 > maxKeyBytes {
 		return fmt.Errorf("a key has at most %d bytes", maxKeyBytes)
 	}
-	if size := largestItem(n); size > maxItemLimit {
+	if size := largestItemBytes(n); size > maxItemLimitBytes {
 		return fmt.Errorf("an item of %d bytes is larger than 1 GiB", size)
 	}
 	return nil
 }
 
-// largestItem returns the size of a namespace's largest item, if that has the longest possible key.
-func largestItem(n *requirements.Namespace) int {
-	return itemHeader + maxKeyBytes + valueBytes(n.LargestRecord())
+// largestItemBytes returns the size of a namespace's largest item, if that has the longest possible key.
+func largestItemBytes(n *requirements.Namespace) int {
+	return itemHeaderBytes + maxKeyBytes + valueBytes(n.LargestRecord())
 }
 
 // DeadRecords returns none. There are no tombstones, and a write takes the chunk of an expired item
@@ -133,8 +133,8 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	slabs := data * c.Total.Memory / (c.Total.Memory + c.Total.Index)
 	command := fmt.Sprintf("memcached --listen=ADDRESS --memory-limit=%.0f --threads=%.0f --conn-limit=%.0f",
 		math.Floor(slabs/mib), max(c.Type.VCPU, 1), max(2*r.Connections.P90, defaultConnections))
-	limit, warnings := itemLimit(r, slabs)
-	if limit > defaultItemLimit {
+	limit, warnings := itemLimitBytes(r, slabs)
+	if limit > defaultItemLimitBytes {
 		command += fmt.Sprintf(" --max-item-size=%.0fm", limit/mib)
 	}
 	d := store.Deployment{
@@ -147,22 +147,22 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	return d
 }
 
-// itemLimit returns --max-item-size in bytes, a multiple of 1 MiB, for a node with the given memory limit. The sizes
+// itemLimitBytes returns --max-item-size in bytes, a multiple of 1 MiB, for a node with the given memory limit. The sizes
 // of the namespaces are not enough, because observe lists a large value as several records.
-func itemLimit(r *requirements.Requirements, memoryLimit float64) (limit float64, warnings []string) {
+func itemLimitBytes(r *requirements.Requirements, memoryLimit float64) (limit float64, warnings []string) {
 	limit = r.Today.MaxItemSize
 	for i := range r.Namespaces {
-		limit = max(limit, float64(largestItem(&r.Namespaces[i])))
+		limit = max(limit, float64(largestItemBytes(&r.Namespaces[i])))
 	}
 	if a := &r.Application; a.Uses(requirements.LargeValues) {
-		limit = max(limit, itemHeader+maxKeyBytes+a.LargestKey)
-		if limit <= defaultItemLimit && r.Today.MaxItemSize == 0 {
+		limit = max(limit, itemHeaderBytes+maxKeyBytes+a.LargestKey)
+		if limit <= defaultItemLimitBytes && r.Today.MaxItemSize == 0 {
 			warnings = append(warnings, "the application has values above 1 MiB, which the planned nodes reject: "+
 				"set application.largest-key, or add --max-item-size to the command line")
 		}
 	}
 	// memcached does not start with a higher limit.
-	highest := math.Floor(min(maxItemLimit, memoryLimit/2)/mib) * mib
+	highest := math.Floor(min(maxItemLimitBytes, memoryLimit/2)/mib) * mib
 	if limit > highest {
 		return highest, append(warnings, fmt.Sprintf("items of %.0f MiB may exist, but --max-item-size cannot exceed "+
 			"1 GiB or half of --memory-limit: the planned nodes reject items above %.0f MiB", math.Ceil(limit/mib), highest/mib))

@@ -9,14 +9,14 @@ import (
 
 // Sizes in bytes on 64-bit machines.
 const (
-	// itemHeader is stored with each key and value: a header of 48 bytes, 8 for CAS, and 3 for the
+	// itemHeaderBytes is stored with each key and value: a header of 48 bytes, 8 for CAS, and 3 for the
 	// terminators of the key and the value.
-	itemHeader = 48 + 8 + 3
+	itemHeaderBytes = 48 + 8 + 3
 	// pageBytes is the unit in which memory is given to a slab class.
 	pageBytes = 1 << 20
-	// An item that exceeds maxChunk is a chain of chunks, each with a chainHeader.
-	minChunk, maxChunk = 96, pageBytes / 2
-	chainHeader        = 48
+	// An item that exceeds maxChunkBytes is a chain of chunks, each with a chainHeaderBytes.
+	minChunkBytes, maxChunkBytes = 96, pageBytes / 2
+	chainHeaderBytes             = 48
 	// connectionBytes is the measured memory of a connection during a request: 4.7 kB in memcached 1.6.18,
 	// and 3.7 kB for its socket in Linux. An idle connection takes only 570 bytes in memcached.
 	connectionBytes = 4700 + 3700
@@ -25,14 +25,14 @@ const (
 // chunkSizes lists the chunk size of each slab class. They grow by the default factor of 1.25, and
 // are multiples of 8.
 var chunkSizes = func() (sizes []int) {
-	for size := minChunk; size*5/4 < maxChunk; size = (size*5/4 + 7) / 8 * 8 {
+	for size := minChunkBytes; size*5/4 < maxChunkBytes; size = (size*5/4 + 7) / 8 * 8 {
 		sizes = append(sizes, size)
 	}
-	return append(sizes, maxChunk)
+	return append(sizes, maxChunkBytes)
 }()
 
 // chunkMemory returns the memory of the smallest chunk that holds n bytes, which must be at most
-// maxChunk. It includes the chunk's share of the unused end of its page.
+// maxChunkBytes. It includes the chunk's share of the unused end of its page.
 func chunkMemory(n int) float64 {
 	class, _ := slices.BinarySearch(chunkSizes, n)
 	return pageBytes / float64(pageBytes/chunkSizes[class])
@@ -40,14 +40,14 @@ func chunkMemory(n int) float64 {
 
 // itemMemory returns the memory of an item in the slabs.
 func itemMemory(key, value int) float64 {
-	if size := itemHeader + key + value; size <= maxChunk {
+	if size := itemHeaderBytes + key + value; size <= maxChunkBytes {
 		return chunkMemory(size)
 	}
-	const payload, terminator = maxChunk - chainHeader, 2
+	const payload, terminator = maxChunkBytes - chainHeaderBytes, 2
 	full, rest := (value+terminator)/payload, (value+terminator)%payload
-	memory := chunkMemory(itemHeader+min(key, maxKeyBytes)+chainHeader) + float64(full)*maxChunk
+	memory := chunkMemory(itemHeaderBytes+min(key, maxKeyBytes)+chainHeaderBytes) + float64(full)*maxChunkBytes
 	if rest > 0 {
-		memory += chunkMemory(chainHeader + rest)
+		memory += chunkMemory(chainHeaderBytes + rest)
 	}
 	return memory
 }

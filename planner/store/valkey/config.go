@@ -15,7 +15,7 @@ import (
 // Deploy returns the configuration of each process, with the placement as comments.
 func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	r, sh := c.Requirements, c.Sharding
-	d := store.Deployment{Settings: append(settings(sh, r), s.clientSettings(sh, r)...), Changes: s.behaviorChanges(c)}
+	d := store.Deployment{Settings: append(processSettings(sh, r), s.clientSettings(sh, r)...), Changes: s.behaviorChanges(c)}
 	if want, got := s.Process(&r.Store).Threads, max(sh.Threads, 1); got < want {
 		d.Warnings = append(d.Warnings, fmt.Sprintf("store.io-threads is %d, but the plan uses %d, the number of vCPUs of %s; select larger types with catalog.types",
 			want, got, c.Type.Name))
@@ -80,8 +80,8 @@ func sentinelsNeeded(c *store.Cluster) int {
 	return 2*max(red.FailNodes, red.FailRacks*c.Nodes/c.Racks, 1) + 1
 }
 
-// settings returns the directives of each process.
-func settings(s *planfile.Sharding, r *requirements.Requirements) []planfile.Setting {
+// processSettings returns the directives of each process.
+func processSettings(s *planfile.Sharding, r *requirements.Requirements) []planfile.Setting {
 	var list []planfile.Setting
 	set := func(name, value string) { list = append(list, planfile.Setting{Name: name, Value: value}) }
 	mb := func(v float64) string { return fmt.Sprintf("%.0fmb", math.Ceil(v/(1<<20))) }

@@ -13,8 +13,8 @@ const Slots = 16384
 
 // keyShape describes a key with a string value. Sizes are in bytes.
 type keyShape struct {
-	name, value int
-	ttl         bool
+	nameBytes, valueBytes int
+	hasTTL                bool
 }
 
 // RecordSize sizes a record with one bin as a string, and one with several bins as a hash.
@@ -70,10 +70,10 @@ const (
 // tables.
 func (s *server) keyBytes(k keyShape) int {
 	layout := s.layout()
-	embedded := max(sdsBytes(k.value), k.value+4) // an embedded value never has the shortest header
+	embedded := max(sdsBytes(k.valueBytes), k.valueBytes+4) // an embedded value never has the shortest header
 	if layout >= keyInObject {
-		head := objectBytes + 1 + sdsBytes(k.name)
-		if k.ttl || k.name >= longKeyBytes {
+		head := objectBytes + 1 + sdsBytes(k.nameBytes)
+		if k.hasTTL || k.nameBytes >= longKeyBytes {
 			head += 8
 		}
 		if layout == compactObject && head-pointerBytes+embedded <= 128 {
@@ -82,35 +82,35 @@ func (s *server) keyBytes(k keyShape) int {
 		if head+embedded <= 64 {
 			return s.allocationSize(head + embedded)
 		}
-		return s.allocationSize(head) + s.allocationSize(sdsBytes(k.value))
+		return s.allocationSize(head) + s.allocationSize(sdsBytes(k.valueBytes))
 	}
-	bytes := s.allocationSize(entryBytes) + s.allocationSize(sdsBytes(k.name))
+	bytes := s.allocationSize(entryBytes) + s.allocationSize(sdsBytes(k.nameBytes))
 	if layout == keyInEntry {
-		bytes = s.allocationSize(entryBytes - pointerBytes + 1 + sdsBytes(k.name))
+		bytes = s.allocationSize(entryBytes - pointerBytes + 1 + sdsBytes(k.nameBytes))
 	}
-	if k.ttl {
+	if k.hasTTL {
 		bytes += s.allocationSize(entryBytes)
 	}
-	if k.value <= maxEmbeddedBytes {
+	if k.valueBytes <= maxEmbeddedBytes {
 		return bytes + s.allocationSize(objectBytes+embedded)
 	}
-	return bytes + objectBytes + s.allocationSize(sdsBytes(k.value))
+	return bytes + objectBytes + s.allocationSize(sdsBytes(k.valueBytes))
 }
 
-// hashBytes estimates keyBytes for a hash whose fields share k.value evenly, with the default
+// hashBytes estimates keyBytes for a hash whose fields share k.valueBytes evenly, with the default
 // limits for the compact encoding.
 func (s *server) hashBytes(k keyShape, fields, fieldName int) int {
 	const maxListpackFields, maxListpackValue, hashTable = 512, 64, 96
-	value := (k.value + fields - 1) / fields
+	value := (k.valueBytes + fields - 1) / fields
 	if fields <= maxListpackFields && value <= maxListpackValue {
-		k.value = max(fields*(fieldName+value+4), maxEmbeddedBytes+1)
+		k.valueBytes = max(fields*(fieldName+value+4), maxEmbeddedBytes+1)
 		return s.keyBytes(k)
 	}
 	each := s.allocationSize(sdsBytes(fieldName)) + s.allocationSize(sdsBytes(value))
 	if !s.usesBuckets() {
 		each += s.allocationSize(entryBytes)
 	}
-	k.value = hashTable
+	k.valueBytes = hashTable
 	return s.keyBytes(k) + fields*each + int(s.tableBytes(float64(fields)))
 }
 

@@ -24,7 +24,7 @@ func (m measurement) error() float64 {
 	if m.cluster {
 		owned, bytes = Slots, bytes+keys*m.store.ClusterKeyBytes()
 	}
-	if bytes += m.store.TableBytes(keys, owned); m.key.ttl {
+	if bytes += m.store.TableBytes(keys, owned); m.key.hasTTL {
 		bytes += m.store.TableBytes(keys, owned)
 	}
 	return bytes/m.bytes - 1
@@ -88,7 +88,7 @@ func TestForkShareFollowsMeasurements(t *testing.T) {
 func TestHashEstimateFollowsMeasurements(t *testing.T) {
 	f := func(s *server, fields, value int, want float64) {
 		t.Helper()
-		got := float64(s.hashBytes(keyShape{name: 10, value: fields * value}, fields, 6)) + s.TableBytes(2000, 0)/2000
+		got := float64(s.hashBytes(keyShape{nameBytes: 10, valueBytes: fields * value}, fields, 6)) + s.TableBytes(2000, 0)/2000
 		if math.Abs(got/want-1) > 0.06 {
 			t.Errorf("%s, %d fields of %d bytes: %.0f bytes, measured %.0f", s.id, fields, value, got, want)
 		}

@@ -135,15 +135,15 @@ func (s *process) load(k keyShape, keys int) float64 {
 	s.do("SET", "warm", "up", "EX", "100") // the first call of a command allocates its statistics
 	s.do("DEL", "warm")
 	s.usedMemory()
-	before, value := s.usedMemory(), strings.Repeat("v", k.value)
+	before, value := s.usedMemory(), strings.Repeat("v", k.valueBytes)
 	// The reads complete the incremental rehashing of the tables, one step each.
 	for _, command := range []string{"SET", "STRLEN"} {
 		for first := 0; first < keys; first += batch {
 			for i := first; i < min(first+batch, keys); i++ {
-				switch name := fmt.Sprintf("%0*x", k.name, uint32(i)*2654435761); {
+				switch name := fmt.Sprintf("%0*x", k.nameBytes, uint32(i)*2654435761); {
 				case command == "STRLEN":
 					s.send("STRLEN", name)
-				case k.ttl:
+				case k.hasTTL:
 					s.send("SET", name, value, "EX", "3600")
 				default:
 					s.send("SET", name, value)
@@ -162,8 +162,9 @@ func TestMemoryOfRealServers(t *testing.T) {
 	shapes := []measurement{{key: keyShape{27, 61, true}, keys: 90_000}, {key: keyShape{70, 700, false}, keys: 45_000, cluster: true}}
 	rng := rand.New(rand.NewPCG(*shapeSeed, 0))
 	for i := range *randomShapes {
-		k := keyShape{name: 8 + rng.IntN(8<<rng.IntN(6)), value: 1 + rng.IntN(16<<rng.IntN(10)), ttl: i&1 == 1}
-		shapes = append(shapes, measurement{key: k, keys: min(20_000+rng.IntN(400_000), 200_000_000/(k.value+k.name)), cluster: i&2 == 2})
+		k := keyShape{nameBytes: 8 + rng.IntN(8<<rng.IntN(6)), valueBytes: 1 + rng.IntN(16<<rng.IntN(10)), hasTTL: i&1 == 1}
+		shapes = append(shapes, measurement{key: k, keys: min(20_000+rng.IntN(400_000), 200_000_000/(k.valueBytes+k.nameBytes)),
+			cluster: i&2 == 2})
 	}
 	for _, program := range []string{"redis-server", "valkey-server"} {
 		for i, m := range shapes {
@@ -176,7 +177,7 @@ func TestMemoryOfRealServers(t *testing.T) {
 					s = startServer(t, program, true)
 				}
 				m.bytes = s.load(m.key, m.keys)
-				t.Logf("{%s, key{%d, %d, %v}, %d, %v, %.0f}, // %+.1f%%", m.store.id.Name, m.key.name, m.key.value, m.key.ttl, m.keys, m.cluster, m.bytes, 100*m.error())
+				t.Logf("{%s, key{%d, %d, %v}, %d, %v, %.0f}, // %+.1f%%", m.store.id.Name, m.key.nameBytes, m.key.valueBytes, m.key.hasTTL, m.keys, m.cluster, m.bytes, 100*m.error())
 				m.check(t)
 			})
 		}

@@ -22,8 +22,8 @@ import (
 	"headroom/planner/topology"
 )
 
-// ringPoints is the number of points that each server has on the hash ring, as in ketama.
-const ringPoints = 160
+// ringPointsPerServer is the number of points that each server has on the hash ring, as in ketama.
+const ringPointsPerServer = 160
 
 // ringRisk bounds the share of rings in which a node owns more than planned. The ring depends on the
 // servers' addresses, which a plan does not know.
@@ -88,10 +88,10 @@ func computeShape(l topology.Layout) *topology.Shape {
 	s.LostUnits = func() int { return 1 }
 	s.States[planfile.Healthy] = ringSpread(l.Nodes, 1)
 	if l.FailNodes > 0 && l.FailNodes < l.Nodes {
-		s.States[planfile.NodesLost] = ringSpread(l.Nodes-l.FailNodes, choose(l.Nodes, l.FailNodes))
+		s.States[planfile.NodesLost] = ringSpread(l.Nodes-l.FailNodes, binomial(l.Nodes, l.FailNodes))
 	}
 	if lost := l.NodesInFailedRacks(); lost > 0 && lost < l.Nodes {
-		s.States[planfile.RackLost] = ringSpread(l.Nodes-lost, choose(l.Racks, l.FailRacks))
+		s.States[planfile.RackLost] = ringSpread(l.Nodes-lost, binomial(l.Racks, l.FailRacks))
 	}
 	return s
 }
@@ -106,17 +106,17 @@ func ringSpread(nodes int, failures float64) topology.Spread {
 // largestShare returns a share of the ring that no live node exceeds after any of the failures, in all
 // but ringRisk of the rings. The risk is divided among the pairs of a node and a failure (the union bound).
 //
-// A node owns the sum of ringPoints arcs of exponentially distributed length. The cube root of that sum
+// A node owns the sum of ringPointsPerServer arcs of exponentially distributed length. The cube root of that sum
 // is nearly normal (Wilson and Hilferty 1931).
 func largestShare(nodes int, failures float64) float64 {
 	n := float64(nodes)
-	variance := (n - 1) / (n*ringPoints + 1) // of a share relative to the mean share
+	variance := (n - 1) / (n*ringPointsPerServer + 1) // of a share relative to the mean share
 	z := -mathext.NormalQuantile(ringRisk / (n * failures))
 	return math.Pow(1-variance/9+z*math.Sqrt(variance)/3, 3) / n
 }
 
-// choose returns the number of ways to select k of n things.
-func choose(n, k int) float64 { return combin.GeneralizedBinomial(float64(n), float64(k)) }
+// binomial returns the number of ways to select k of n things.
+func binomial(n, k int) float64 { return combin.GeneralizedBinomial(float64(n), float64(k)) }
 
 // Simpler returns nil, because each node runs one process.
 func (Topology) Simpler(*topology.Shape) []topology.Layout { return nil }
@@ -143,7 +143,7 @@ func (Topology) Wording() topology.Wording {
 		Unreplicated: "There are no replicas. When a node fails, its share of the cache is lost. The clients send its keys " +
 			"to the other nodes, where reads miss until the application has written the keys again.",
 		Placement: fmt.Sprintf("clients use consistent hashing with %d points for each server, and take a failed server off the ring; "+
-			"the fullest node's share holds for %.0f%% of such rings", ringPoints, 100*(1-ringRisk)),
+			"the fullest node's share holds for %.0f%% of such rings", ringPointsPerServer, 100*(1-ringRisk)),
 		Existing: "The clients are assumed to use consistent hashing, and to take a failed server off the ring.",
 	}
 }

@@ -14,13 +14,13 @@ import (
 // shapeCache caches the shapes of layouts, and the tables and pools that several layouts share.
 type shapeCache struct {
 	real, even func(topology.Layout) *topology.Shape
-	tables     func(membership) *tables
+	tables     func(membership) *partitionTables
 }
 
 func newShapeCache() *shapeCache {
 	pools := topology.Memoize(func(nodes int) *partition.Pool { return partition.NewPool(membership{nodes: nodes}.view(nil)) })
 	c := &shapeCache{even: topology.Memoize(evenShape)}
-	c.tables = topology.Memoize(func(m membership) *tables { return newTables(m, pools(poolSize(m.nodes))) })
+	c.tables = topology.Memoize(func(m membership) *partitionTables { return newTables(m, pools(poolSize(m.nodes))) })
 	c.real = topology.Memoize(func(l topology.Layout) *topology.Shape { return realShape(l, c.tables(membershipOf(l))) })
 	return c
 }
@@ -39,10 +39,10 @@ func poolSize(nodes int) int {
 }
 
 // realShape computes a layout's spreads in each failure state.
-func realShape(l topology.Layout, t *tables) *topology.Shape {
+func realShape(l topology.Layout, t *partitionTables) *topology.Shape {
 	s := &topology.Shape{Layout: l, Survives: t.survivalChances}
 	s.LostUnits = func() int { return t.countUnavailable(t.nodeRange(1, min(l.Copies, l.Nodes))) }
-	s.States[planfile.Healthy] = t.healthy
+	s.States[planfile.Healthy] = t.healthySpread
 	firstNodes, firstRacks := []int{1}, []int{0}
 	if l.Nodes <= maxNodesForTwoPositions {
 		firstNodes, firstRacks = []int{1, l.Nodes/2 + 1}, []int{0, l.Racks / 2}
@@ -65,7 +65,7 @@ func realShape(l topology.Layout, t *tables) *topology.Shape {
 	}
 	for k := 1; k <= l.FailRacks && k < l.Racks; k++ {
 		for _, first := range firstRacks {
-			lost := t.afterFailure(failure{racks: true, first: first, count: k})
+			lost := t.afterFailure(failure{ofRacks: true, first: first, count: k})
 			mergeWorst(&s.States[planfile.RackLost], lost.migrating)
 			mergeWorst(&s.States[planfile.RackLost], lost.restored)
 		}

@@ -52,13 +52,13 @@ func (m membership) rackRange(first, k int) []int {
 	return list
 }
 
-// tables holds the partition tables of layouts that differ only in their tolerated failures. A
+// partitionTables holds the partition tables of layouts that differ only in their tolerated failures. A
 // table takes milliseconds, so each is computed once, on demand.
-type tables struct {
+type partitionTables struct {
 	membership
 	pool            *partition.Pool       // has all nodes of the layout
 	replicas        *partition.Assignment // with all nodes up
-	healthy         topology.Spread
+	healthySpread   topology.Spread
 	survivalChances func() []float64
 	afterFailure    func(failure) failureSpreads
 }
@@ -66,8 +66,8 @@ type tables struct {
 // failure is the simultaneous loss of count nodes or racks, starting at first. Nodes that leave
 // gracefully hand over their partitions first, so that not even a single replica is lost.
 type failure struct {
-	racks, graceful bool
-	first, count    int
+	ofRacks, graceful bool
+	first, count      int
 }
 
 // failureSpreads holds the spreads of the remaining nodes before, during and after the rebuild.
@@ -77,14 +77,14 @@ type failureSpreads struct{ beforeRebuild, migrating, restored topology.Spread }
 // includes. Surviving that many has a probability far below 0.1%.
 const extraFailures = 3
 
-func newTables(m membership, pool *partition.Pool) *tables {
-	t := &tables{membership: m, pool: pool, replicas: pool.Assign(m.view(nil), m.copies)}
-	t.healthy = settledSpread(t.replicas, m.nodes)
+func newTables(m membership, pool *partition.Pool) *partitionTables {
+	t := &partitionTables{membership: m, pool: pool, replicas: pool.Assign(m.view(nil), m.copies)}
+	t.healthySpread = settledSpread(t.replicas, m.nodes)
 	t.survivalChances = sync.OnceValue(func() []float64 {
 		return model.Survival(m.nodes, replicaSets(t.replicas), min(m.nodes, m.copies+extraFailures), 1)
 	})
 	t.afterFailure = topology.Memoize(func(f failure) failureSpreads {
-		if f.racks {
+		if f.ofRacks {
 			return t.spreadsWithout(m.rackRange(f.first, f.count), f.graceful)
 		}
 		return t.spreadsWithout(m.nodeRange(f.first, f.count), f.graceful)
@@ -100,7 +100,7 @@ func settledSpread(a *partition.Assignment, nodes int) topology.Spread {
 }
 
 // countUnavailable returns the number of partitions whose replicas are all on the dead nodes.
-func (t *tables) countUnavailable(dead []int) int {
+func (t *partitionTables) countUnavailable(dead []int) int {
 	return t.spreadsWithout(dead, false).beforeRebuild.Unavailable
 }
 
@@ -120,7 +120,7 @@ func (m membership) survivorIndexes(dead []int) []int {
 
 // spreadsWithout counts for each surviving node the partitions that it serves, stores, sends and receives.
 // The acting master is the first node of the new row that has a replica, as in node/partition.
-func (t *tables) spreadsWithout(dead []int, graceful bool) failureSpreads {
+func (t *partitionTables) spreadsWithout(dead []int, graceful bool) failureSpreads {
 	alive := t.nodes - len(dead)
 	if alive == 0 {
 		none := topology.Spread{Unavailable: cluster.Partitions}

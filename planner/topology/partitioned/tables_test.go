@@ -29,7 +29,7 @@ func TestNoLossIsMuchWorseThanTheOnesEvaluated(t *testing.T) {
 			func(i int) failure { return failure{first: i + 1, count: 1} })
 		if l.FailRacks > 0 {
 			f("one rack lost", l, s.States[planfile.RackLost], l.Racks,
-				func(i int) failure { return failure{racks: true, first: i, count: 1} })
+				func(i int) failure { return failure{ofRacks: true, first: i, count: 1} })
 		}
 	}
 }

@@ -47,16 +47,16 @@ func (f Figure) Flaws() (out []string) {
 type canvas struct {
 	body          strings.Builder
 	width, height float64
-	stack         []drawState
+	stateStack    []drawState
 	boxes         []Box
-	ops           []func(vg.Canvas) // the drawing operations, for replay on another canvas
+	drawOps       []func(vg.Canvas) // the drawing operations, for replay on another canvas
 }
 
 // drawState is the pen and the transform that Push saves. The transform maps to user space, which has
 // its origin at the lower left and y pointing up.
 type drawState struct {
 	color     color.Color
-	width     float64
+	lineWidth float64
 	dashes    []vg.Length
 	transform affineTransform
 }
@@ -65,26 +65,26 @@ type drawState struct {
 type affineTransform struct{ a, b, c, d, e, f float64 }
 
 func newCanvas(width, height float64) *canvas {
-	c := &canvas{width: width, height: height, stack: []drawState{{transform: affineTransform{a: 1, d: 1}}}}
+	c := &canvas{width: width, height: height, stateStack: []drawState{{transform: affineTransform{a: 1, d: 1}}}}
 	vg.Initialize(c)
 	return c
 }
 
-func (c *canvas) currentState() *drawState { return &c.stack[len(c.stack)-1] }
+func (c *canvas) currentState() *drawState { return &c.stateStack[len(c.stateStack)-1] }
 
 // Size returns the drawing's width and height.
 func (c *canvas) Size() (w, h vg.Length) { return vg.Length(c.width), vg.Length(c.height) }
 
 // SetLineWidth sets the width of stroked paths.
 func (c *canvas) SetLineWidth(w vg.Length) {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.SetLineWidth(w) })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.SetLineWidth(w) })
 
-	c.currentState().width = w.Points()
+	c.currentState().lineWidth = w.Points()
 }
 
 // SetLineDash sets the dash pattern; the offset is always taken as zero.
 func (c *canvas) SetLineDash(pattern []vg.Length, _ vg.Length) {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.SetLineDash(pattern, 0) })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.SetLineDash(pattern, 0) })
 
 	c.currentState().dashes = pattern
 }
@@ -95,12 +95,12 @@ func (c *canvas) SetColor(col color.Color) {
 		col = Text
 	}
 	c.currentState().color = col
-	c.ops = append(c.ops, func(o vg.Canvas) { o.SetColor(col) })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.SetColor(col) })
 }
 
 // Rotate turns the coordinate system by rad.
 func (c *canvas) Rotate(rad float64) {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.Rotate(rad) })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.Rotate(rad) })
 
 	s, k := math.Sincos(rad)
 	m := &c.currentState().transform
@@ -109,7 +109,7 @@ func (c *canvas) Rotate(rad float64) {
 
 // Translate moves the origin to pt.
 func (c *canvas) Translate(pt vg.Point) {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.Translate(pt) })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.Translate(pt) })
 
 	m := &c.currentState().transform
 	m.e, m.f = m.apply(pt.X.Points(), pt.Y.Points())
@@ -117,7 +117,7 @@ func (c *canvas) Translate(pt vg.Point) {
 
 // Scale stretches the coordinate system.
 func (c *canvas) Scale(x, y float64) {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.Scale(x, y) })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.Scale(x, y) })
 
 	m := &c.currentState().transform
 	m.a, m.b, m.c, m.d = m.a*x, m.b*x, m.c*y, m.d*y
@@ -125,16 +125,16 @@ func (c *canvas) Scale(x, y float64) {
 
 // Push saves the pen and the transform.
 func (c *canvas) Push() {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.Push() })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.Push() })
 
-	c.stack = append(c.stack, *c.currentState())
+	c.stateStack = append(c.stateStack, *c.currentState())
 }
 
 // Pop restores the state that the last Push saved.
 func (c *canvas) Pop() {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.Pop() })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.Pop() })
 
-	c.stack = c.stack[:len(c.stack)-1]
+	c.stateStack = c.stateStack[:len(c.stateStack)-1]
 }
 
 func (m affineTransform) apply(x, y float64) (float64, float64) {
@@ -149,13 +149,13 @@ func (c *canvas) toSVG(p vg.Point) (x, y float64) {
 
 // Stroke draws the outline of a path.
 func (c *canvas) Stroke(path vg.Path) {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.Stroke(path) })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.Stroke(path) })
 
 	s := c.currentState()
-	if s.width <= 0 {
+	if s.lineWidth <= 0 {
 		return
 	}
-	fmt.Fprintf(&c.body, `<path class="%s" stroke-width="%s"`, cssClass("s", s.color), formatCoordinate(s.width))
+	fmt.Fprintf(&c.body, `<path class="%s" stroke-width="%s"`, cssClass("s", s.color), formatCoordinate(s.lineWidth))
 	if len(s.dashes) > 0 {
 		parts := make([]string, len(s.dashes))
 		for i, d := range s.dashes {
@@ -168,14 +168,14 @@ func (c *canvas) Stroke(path vg.Path) {
 
 // Fill fills a path.
 func (c *canvas) Fill(path vg.Path) {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.Fill(path) })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.Fill(path) })
 
 	fmt.Fprintf(&c.body, "<path class=\"%s\" d=\"%s\"/>\n", cssClass("f", c.currentState().color), c.pathData(path))
 }
 
 // FillString draws one line of text with its baseline at pt.
 func (c *canvas) FillString(f font.Face, pt vg.Point, txt string) {
-	c.ops = append(c.ops, func(o vg.Canvas) { o.FillString(f, pt, txt) })
+	c.drawOps = append(c.drawOps, func(o vg.Canvas) { o.FillString(f, pt, txt) })
 
 	if strings.TrimSpace(txt) == "" || f.Font.Size == 0 {
 		return

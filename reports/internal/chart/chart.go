@@ -40,7 +40,7 @@ type Figure struct {
 	// Data is the Panel, Rows, Nines, Matrix or HeatMap that the figure shows.
 	Data any
 
-	ops []func(vg.Canvas)
+	drawOps []func(vg.Canvas)
 }
 
 // Frame is the plot area of a figure in SVG units, and the range of its x axis.
@@ -85,7 +85,8 @@ func finishFigure(c *canvas, data any, alt string, dropped int, f Frame) Figure 
 	b.WriteString(">\n")
 	b.WriteString(c.body.String())
 	b.WriteString("</svg>\n")
-	return Figure{SVG: b.String(), Width: c.width, Height: c.height, Boxes: c.boxes, Dropped: dropped, Frame: f, Data: data, ops: c.ops}
+	return Figure{SVG: b.String(), Width: c.width, Height: c.height, Boxes: c.boxes,
+		Dropped: dropped, Frame: f, Data: data, drawOps: c.drawOps}
 }
 
 // segments splits a series into segments at its missing points, and limits the values to top.

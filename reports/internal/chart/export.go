@@ -128,7 +128,7 @@ func (p Picture) drawOn(c vg.Canvas) {
 	}
 	to.Push()
 	to.Translate(vg.Point{X: exportMargin, Y: vg.Length(height - top - p.Figure.Height)})
-	for _, op := range p.Figure.ops {
+	for _, op := range p.Figure.drawOps {
 		op(to)
 	}
 	to.Pop()
@@ -137,13 +137,13 @@ func (p Picture) drawOn(c vg.Canvas) {
 // colorCanvas turns inks into the colors of one scheme.
 type colorCanvas struct {
 	vg.Canvas
-	p Picture
+	picture Picture
 }
 
 // SetColor implements vg.Canvas.
 func (i colorCanvas) SetColor(c color.Color) {
 	if ink, ok := c.(Ink); ok {
-		c = i.p.colorOf(ink)
+		c = i.picture.colorOf(ink)
 	}
 	i.Canvas.SetColor(c)
 }
@@ -154,11 +154,11 @@ type pdfCanvas struct{ vg.Canvas }
 // sizedCanvas adds the Size method that draw.NewCanvas needs.
 type sizedCanvas struct {
 	vg.Canvas
-	p Picture
+	picture Picture
 }
 
 // Size implements vg.CanvasSizer.
 func (s sizedCanvas) Size() (w, h vg.Length) {
-	width, height, _ := s.p.size()
+	width, height, _ := s.picture.size()
 	return vg.Length(width), vg.Length(height)
 }

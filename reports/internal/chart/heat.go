@@ -50,8 +50,8 @@ func heatLevel(n, highest int64) int {
 	return min(int(l*float64(len(Heats))), len(Heats)-1)
 }
 
-// top returns the upper edge of the rows, log10 of microseconds.
-func (h HeatMap) top() float64 {
+// topLogMicros returns the upper edge of the rows, log10 of microseconds.
+func (h HeatMap) topLogMicros() float64 {
 	rows := 1
 	for _, c := range h.Columns {
 		rows = max(rows, len(c.Counts))
@@ -61,7 +61,7 @@ func (h HeatMap) top() float64 {
 
 // axisPanel returns a panel with the same y axis as the heat map, for computing margins.
 func (h HeatMap) axisPanel() Panel {
-	return Panel{Log: true, Series: []Series{{Points: []Point{{0, math.Pow(10, h.Low)}, {1, math.Pow(10, h.top())}}}}}
+	return Panel{Log: true, Series: []Series{{Points: []Point{{0, math.Pow(10, h.Low)}, {1, math.Pow(10, h.topLogMicros())}}}}}
 }
 
 // Draw draws the map on its own; see StackHeat.
@@ -70,7 +70,7 @@ func (h HeatMap) Draw(width float64) Figure {
 }
 
 func (h HeatMap) draw(width float64, m margins) Figure {
-	hi := h.top()
+	hi := h.topLogMicros()
 	height := h.Height
 	if height <= 0 {
 		height = 170

@@ -20,7 +20,7 @@ type Matrix struct {
 const (
 	matrixRowHeight    = 26.0
 	matrixHeaderHeight = 34.0 // two lines of a column's name
-	matrixGap          = 10.0 // between blocks of columns
+	matrixBlockGap     = 10.0 // between blocks of columns
 	minMatrixCellWidth = 26.0 // minimum width of a cell, enough for three digits
 	keyRowHeight       = 16.0
 )
@@ -56,14 +56,14 @@ func (m Matrix) Draw(width float64) Figure {
 	per := min(columns, int((width-left)/minMatrixCellWidth))
 	blocks := (columns + per - 1) / per
 	per = (columns + blocks - 1) / blocks // spread the columns evenly over the blocks
-	p := matrixLayout{left: left, cell: (width - left) / float64(per), columnsPerBlock: per}
+	p := matrixLayout{left: left, cellWidth: (width - left) / float64(per), columnsPerBlock: per}
 	for _, c := range m.Columns {
 		a, b := splitInTwoLines(c)
-		p.lettered = p.lettered || max(textWidth(a, tickFontSize), textWidth(b, tickFontSize)) > p.cell-6
+		p.usesColumnLetters = p.usesColumnLetters || max(textWidth(a, tickFontSize), textWidth(b, tickFontSize)) > p.cellWidth-6
 	}
-	p.block = matrixHeaderHeight + matrixRowHeight*float64(len(m.Rows)) + matrixGap
-	p.height = 20 + p.block*float64(blocks) - matrixGap + 4
-	if p.lettered {
+	p.blockHeight = matrixHeaderHeight + matrixRowHeight*float64(len(m.Rows)) + matrixBlockGap
+	p.height = 20 + p.blockHeight*float64(blocks) - matrixBlockGap + 4
+	if p.usesColumnLetters {
 		p.height += keyRowHeight * float64(len(m.Columns))
 	}
 	c := newCanvas(width, p.height)
@@ -74,19 +74,19 @@ func (m Matrix) Draw(width float64) Figure {
 	put(truncateToWidth(m.Unit, width, tickFontSize), 0, 0, withAlignment(textStyle(Muted, tickFontSize, false), text.XLeft, text.YTop))
 	for j, name := range m.Columns {
 		p.drawHeader(put, j, name)
-		if p.lettered {
+		if p.usesColumnLetters {
 			p.drawKeyEntry(put, j, len(m.Columns)-j, truncateToWidth(name, width-24, tickFontSize))
 		}
 	}
 	for k := range blocks {
 		for i, name := range m.Rows {
 			sty := withAlignment(textStyle(Text, tickFontSize, false), text.XLeft, text.YCenter)
-			put(truncateToWidth(name, left-8, tickFontSize), 0, p.top(k*per, i)+matrixRowHeight/2, sty)
+			put(truncateToWidth(name, left-8, tickFontSize), 0, p.rowTop(k*per, i)+matrixRowHeight/2, sty)
 		}
 	}
 	for i := range m.Rows {
 		for j := range m.Columns {
-			m.drawCell(dc, put, i, j, cellLayout{p.x(j), p.top(j, i), p.cell, p.height})
+			m.drawCell(dc, put, i, j, cellLayout{p.columnLeft(j), p.rowTop(j, i), p.cellWidth, p.height})
 		}
 	}
 	return finishFigure(c, m, m.Alt, 0, Frame{})
@@ -94,23 +94,25 @@ func (m Matrix) Draw(width float64) Figure {
 
 // matrixLayout is the geometry of a matrix.
 type matrixLayout struct {
-	left, cell, block, height float64
-	columnsPerBlock           int // number of columns in a block
-	lettered                  bool
+	left, cellWidth, blockHeight, height float64
+	columnsPerBlock                      int // number of columns in a block
+	usesColumnLetters                    bool
 }
 
-// x returns the left edge of column j.
-func (p matrixLayout) x(j int) float64 { return p.left + float64(j%p.columnsPerBlock)*p.cell }
+// columnLeft returns the left edge of column j.
+func (p matrixLayout) columnLeft(j int) float64 {
+	return p.left + float64(j%p.columnsPerBlock)*p.cellWidth
+}
 
-// top returns the upper edge of row i in column j.
-func (p matrixLayout) top(j, i int) float64 {
-	return 20 + float64(j/p.columnsPerBlock)*p.block + matrixHeaderHeight + float64(i)*matrixRowHeight
+// rowTop returns the upper edge of row i in column j.
+func (p matrixLayout) rowTop(j, i int) float64 {
+	return 20 + float64(j/p.columnsPerBlock)*p.blockHeight + matrixHeaderHeight + float64(i)*matrixRowHeight
 }
 
 // drawHeader writes the name or the letter of column j above it.
 func (p matrixLayout) drawHeader(put func(string, float64, float64, text.Style), j int, name string) {
-	mid, top := p.x(j)+p.cell/2, p.top(j, 0)-matrixHeaderHeight
-	if p.lettered {
+	mid, top := p.columnLeft(j)+p.cellWidth/2, p.rowTop(j, 0)-matrixHeaderHeight
+	if p.usesColumnLetters {
 		put(columnLetter(j), mid, top+matrixHeaderHeight-16, withAlignment(textStyle(Text, tickFontSize, true), text.XCenter, text.YTop))
 		return
 	}
@@ -136,12 +138,12 @@ func (m Matrix) drawCell(dc draw.Canvas, put func(string, float64, float64, text
 	v := m.Cells[i][j]
 	ground, ink := cellColors(v)
 	dc.FillPolygon(ground, rect(p.left+1, p.height-p.top-matrixRowHeight+1, p.left+p.width-1, p.height-p.top-1))
-	put(percentOf(v, p.width-4), p.left+p.width/2, p.top+matrixRowHeight/2,
+	put(formatPercent(v, p.width-4), p.left+p.width/2, p.top+matrixRowHeight/2,
 		withAlignment(textStyle(ink, tickFontSize, v > 1), text.XCenter, text.YCenter))
 }
 
-// percentOf formats a fraction as a percentage, with the percent sign if it fits in the given width.
-func percentOf(v, available float64) string {
+// formatPercent formats a fraction as a percentage, with the percent sign if it fits in the given width.
+func formatPercent(v, available float64) string {
 	s := fmt.Sprintf("%.0f", v*100)
 	switch {
 	case math.IsInf(v, 1):

@@ -73,7 +73,7 @@ func (n Nines) Draw(width float64) Figure {
 	list, xhi := n.series()
 	list = append(list, n.limitSeries()...)
 	p := Panel{Log: true, Series: list}
-	y := p.axis()
+	y := p.chooseYAxis()
 	m := margins{top: 24, bottom: 24}
 	if n.Note != "" {
 		m.top += bandRowHeight
@@ -91,7 +91,7 @@ func (n Nines) Draw(width float64) Figure {
 	ticks := NinesTicks(xhi)
 	pl := newBarePlot(0, xhi, y)
 	pl.Add(gridPlotter{y.ticks, ticks})
-	addSeries(pl, p.transformed(), y)
+	addSeries(pl, p.seriesInDrawingUnits(), y)
 	pl.Add(n.infiniteStrip(xhi))
 	setRanges(pl, 0, xhi, y)
 	pl.Draw(frame)
@@ -105,7 +105,7 @@ func (n Nines) Draw(width float64) Figure {
 		dc.FillText(withAlignment(textStyle(Red, tickFontSize, false), text.XRight, text.YTop),
 			vg.Point{X: vg.Length(width - 1), Y: vg.Length(c.height - 18)}, note)
 	}
-	drawEndLabels(dc, frame, p.transformed(), y)
+	drawEndLabels(dc, frame, p.seriesInDrawingUnits(), y)
 	return finishFigure(c, n, n.Alt, 0, Frame{})
 }
 
@@ -162,7 +162,7 @@ func (n Nines) series() (list []Series, xhi float64) {
 func (n Nines) drawMarks(frame draw.Canvas, xhi float64, y yAxis) {
 	for _, c := range n.Curves {
 		for _, t := range NinesTicks(xhi) {
-			v, ok := c.at(t)
+			v, ok := c.valueNearTick(t)
 			if !ok {
 				continue
 			}
@@ -173,8 +173,8 @@ func (n Nines) drawMarks(frame draw.Canvas, xhi float64, y yAxis) {
 	}
 }
 
-// at returns the curve's finite, supported value nearest to a tick.
-func (c Curve) at(t plot.Tick) (us float64, ok bool) {
+// valueNearTick returns the curve's finite, supported value nearest to a tick.
+func (c Curve) valueNearTick(t plot.Tick) (us float64, ok bool) {
 	best := math.Inf(1)
 	for _, q := range c.Points {
 		if !(q.X >= 0 && q.X < 1) || q.X > c.Supported || math.IsInf(q.Y, 0) || math.IsNaN(q.Y) {

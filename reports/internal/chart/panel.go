@@ -95,7 +95,7 @@ func stackMargins(width float64, panels []Panel) margins {
 		if p.XUnit != "" {
 			m.bottom = 40
 		}
-		for _, t := range p.axis().ticks {
+		for _, t := range p.chooseYAxis().ticks {
 			m.left = max(m.left, textWidth(t.Label, tickFontSize)+10)
 		}
 		for _, s := range p.Series {
@@ -128,7 +128,7 @@ func (p Panel) draw(width float64, m margins) Figure {
 	}
 	c := newCanvas(width, height+m.top+m.bottom)
 	dc := draw.NewCanvas(c, vg.Length(c.width), vg.Length(c.height))
-	y := p.axis()
+	y := p.chooseYAxis()
 	xt := p.xTicks(int((width - m.left - m.right) / 60))
 	frame := draw.Crop(dc, vg.Length(m.left), -vg.Length(m.right), vg.Length(m.bottom), -vg.Length(m.top))
 	p.drawCurves(frame, y, xt)
@@ -143,7 +143,7 @@ func (p Panel) draw(width float64, m margins) Figure {
 		sty := withAlignment(textStyle(Muted, tickFontSize, false), text.XRight, text.YBottom)
 		dc.FillText(sty, vg.Point{X: vg.Length(width - m.right), Y: 3}, truncateToWidth(p.XUnit, width-m.right, tickFontSize))
 	}
-	drawEndLabels(dc, frame, p.transformed(), y)
+	drawEndLabels(dc, frame, p.seriesInDrawingUnits(), y)
 	f := Frame{m.left, width - m.right, m.top, c.height - m.bottom, p.From, p.To}
 	return finishFigure(c, p, p.Alt, dropped, f)
 }
@@ -157,8 +157,8 @@ func (p Panel) xTicks(n int) []plot.Tick {
 	}
 }
 
-// transformed returns the series in drawing units.
-func (p Panel) transformed() []Series {
+// seriesInDrawingUnits returns the series in drawing units.
+func (p Panel) seriesInDrawingUnits() []Series {
 	if !p.Log {
 		return p.Series
 	}
@@ -191,11 +191,11 @@ func logOf(us float64) float64 {
 	return math.Log10(max(us, 1))
 }
 
-// axis chooses the y axis. A linear axis includes zero and some padding. A log axis covers the data
+// chooseYAxis chooses the y axis. A linear axis includes zero and some padding. A log axis covers the data
 // and at least two ticks.
-func (p Panel) axis() yAxis {
+func (p Panel) chooseYAxis() yAxis {
 	lo, hi := math.Inf(1), math.Inf(-1)
-	for _, s := range p.transformed() {
+	for _, s := range p.seriesInDrawingUnits() {
 		for _, q := range s.Points {
 			if !math.IsNaN(q.Y) && !math.IsInf(q.Y, 0) {
 				lo, hi = min(lo, q.Y), max(hi, q.Y)
@@ -246,7 +246,7 @@ func logAxis(lo, hi float64) yAxis {
 func (p Panel) drawCurves(frame draw.Canvas, y yAxis, xt []plot.Tick) {
 	pl := newBarePlot(p.From, p.To, y)
 	pl.Add(bandPlotter{p.Bands}, gridPlotter{y.ticks, nil})
-	addSeries(pl, p.transformed(), y)
+	addSeries(pl, p.seriesInDrawingUnits(), y)
 	pl.Add(stripPlotter{seconds: p.Failed})
 	setRanges(pl, p.From, p.To, y)
 	pl.Draw(frame)
@@ -309,30 +309,30 @@ func addSeries(pl *plot.Plot, list []Series, y yAxis) {
 // groupPlotter draws inside the SVG group of series i.
 type groupPlotter struct {
 	plot.Plotter
-	i int
+	seriesIndex int
 }
 
 // Plot implements plot.Plotter.
 func (m groupPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
-	inSeriesGroup(c, m.i, func() { m.Plotter.Plot(c, pl) })
+	inSeriesGroup(c, m.seriesIndex, func() { m.Plotter.Plot(c, pl) })
 }
 
 // extentPlotter draws a series' ranges and bars.
 type extentPlotter struct {
-	s Series
-	i int
-	y yAxis
+	series      Series
+	seriesIndex int
+	y           yAxis
 }
 
 // Plot implements plot.Plotter.
 func (e extentPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
-	if len(e.s.Range) == 0 && len(e.s.Bars) == 0 {
+	if len(e.series.Range) == 0 && len(e.series.Bars) == 0 {
 		return
 	}
 	trX, trY := pl.Transforms(&c)
 	at := func(x, y float64) vg.Point { return vg.Point{X: trX(x), Y: trY(min(max(y, e.y.lo), e.y.hi))} }
-	inSeriesGroup(c, e.i, func() {
-		for _, run := range extentSegments(e.s.Range) {
+	inSeriesGroup(c, e.seriesIndex, func() {
+		for _, run := range extentSegments(e.series.Range) {
 			var up, back []vg.Point
 			for _, r := range run {
 				up = append(up, at(r.X, r.High))
@@ -340,16 +340,16 @@ func (e extentPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 			for i := len(run) - 1; i >= 0; i-- {
 				back = append(back, at(run[i].X, run[i].Low))
 			}
-			c.FillPolygon(e.s.Wash, append(up, back...))
+			c.FillPolygon(e.series.Wash, append(up, back...))
 		}
-		for _, b := range e.s.Bars {
+		for _, b := range e.series.Bars {
 			if math.IsNaN(b.Low) || math.IsNaN(b.High) {
 				continue
 			}
 			lo, hi := at(b.X, b.Low), at(b.X, b.High)
-			c.StrokeLine2(lineStyle(e.s.Ink, 1.2), lo.X, lo.Y, hi.X, hi.Y)
-			c.StrokeLine2(lineStyle(e.s.Ink, 1.2), lo.X-3, lo.Y, lo.X+3, lo.Y)
-			c.StrokeLine2(lineStyle(e.s.Ink, 1.2), hi.X-3, hi.Y, hi.X+3, hi.Y)
+			c.StrokeLine2(lineStyle(e.series.Ink, 1.2), lo.X, lo.Y, hi.X, hi.Y)
+			c.StrokeLine2(lineStyle(e.series.Ink, 1.2), lo.X-3, lo.Y, lo.X+3, lo.Y)
+			c.StrokeLine2(lineStyle(e.series.Ink, 1.2), hi.X-3, hi.Y, hi.X+3, hi.Y)
 		}
 	})
 }
@@ -372,16 +372,16 @@ func extentSegments(list []Extent) (out [][]Extent) {
 
 // pointPlotter draws a point that has no neighbour.
 type pointPlotter struct {
-	at     Point
-	ink    Ink
-	i      int
-	radius float64
+	at          Point
+	ink         Ink
+	seriesIndex int
+	radius      float64
 }
 
 // Plot implements plot.Plotter.
 func (l pointPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	trX, trY := pl.Transforms(&c)
-	inSeriesGroup(c, l.i, func() {
+	inSeriesGroup(c, l.seriesIndex, func() {
 		sty := draw.GlyphStyle{Color: l.ink, Radius: vg.Length(l.radius), Shape: draw.CircleGlyph{}}
 		c.DrawGlyph(sty, vg.Point{X: trX(l.at.X), Y: trY(l.at.Y)})
 	})
@@ -389,22 +389,22 @@ func (l pointPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 
 // dotPlotter marks a series' points.
 type dotPlotter struct {
-	s Series
-	i int
-	y yAxis
+	series      Series
+	seriesIndex int
+	y           yAxis
 }
 
 // Plot implements plot.Plotter.
 func (d dotPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	trX, trY := pl.Transforms(&c)
-	inSeriesGroup(c, d.i, func() {
-		for _, q := range d.s.Points {
+	inSeriesGroup(c, d.seriesIndex, func() {
+		for _, q := range d.series.Points {
 			if math.IsNaN(q.Y) || math.IsNaN(q.X) {
 				continue
 			}
 			pt := vg.Point{X: trX(q.X), Y: trY(min(max(q.Y, d.y.lo), d.y.hi))}
 			c.DrawGlyph(draw.GlyphStyle{Color: Paper, Radius: 4.4, Shape: draw.CircleGlyph{}}, pt)
-			c.DrawGlyph(draw.GlyphStyle{Color: d.s.Ink, Radius: 3, Shape: draw.CircleGlyph{}}, pt)
+			c.DrawGlyph(draw.GlyphStyle{Color: d.series.Ink, Radius: 3, Shape: draw.CircleGlyph{}}, pt)
 		}
 	})
 }

@@ -72,7 +72,7 @@ const (
 // Draw draws the figure.
 func (r Rows) Draw(width float64) Figure {
 	stacked := r.labelsAbove(width)
-	lo, hi := r.span()
+	lo, hi := r.axisRange()
 	ticks := r.ticks(lo, hi, width)
 	left, right := rowBorder, rowBorder
 	pitch := rowHeight
@@ -212,8 +212,8 @@ func (r Rows) drawRow(dc draw.Canvas, row Row, p rowLayout) {
 	dc.FillText(valueStyle, vg.Point{X: vg.Length(p.width - 1), Y: p.mid}, truncateToWidth(row.Text, p.right-8, tickFontSize))
 }
 
-// span returns the range of the axis in drawing units.
-func (r Rows) span() (lo, hi float64) {
+// axisRange returns the range of the axis in drawing units.
+func (r Rows) axisRange() (lo, hi float64) {
 	lo, hi = math.Inf(1), math.Inf(-1)
 	take := func(v float64) {
 		if r.Log {

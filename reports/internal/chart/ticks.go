@@ -44,7 +44,7 @@ func linearTicks(lo, hi, s float64, label func(float64) string) []plot.Tick {
 func valueTicks(m Measure, lo, hi float64, n int) []plot.Tick {
 	switch m {
 	case Sizes:
-		return linearTicks(lo, hi, sizeStep(hi-lo, n), Size)
+		return linearTicks(lo, hi, byteTickStep(hi-lo, n), Size)
 	case Shares:
 		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return Amount(v*100) + "%" })
 	case Percent:
@@ -60,7 +60,7 @@ func valueTicks(m Measure, lo, hi float64, n int) []plot.Tick {
 	case Clock:
 		return ClockTicks(lo, hi, n)
 	case Times:
-		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return withMinusSign(timeLabel(v)) })
+		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return withMinusSign(formatTimeLabel(v)) })
 	default:
 		return linearTicks(lo, hi, tickStep(hi-lo, n), Amount)
 	}
@@ -74,8 +74,8 @@ func withMinusSign(s string) string {
 	return s
 }
 
-// sizeStep returns a power of two that divides span bytes into at most n parts.
-func sizeStep(span float64, n int) float64 {
+// byteTickStep returns a power of two that divides span bytes into at most n parts.
+func byteTickStep(span float64, n int) float64 {
 	if !(span > 0) || math.IsInf(span, 0) {
 		return 1
 	}
@@ -110,8 +110,8 @@ func Amount(v float64) string {
 	return strconv.FormatFloat(math.Round(v*1e3)/1e3, 'f', -1, 64)
 }
 
-// clockSteps are round distances between time ticks, in seconds.
-var clockSteps = []float64{1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200, 86400}
+// timeTickSteps are round distances between time ticks, in seconds.
+var timeTickSteps = []float64{1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200, 86400}
 
 // ClockTicks are ticks of a time axis in seconds, at most about n of them:
 // 0 s, 10 s; 2 min; 1 h.
@@ -122,7 +122,7 @@ func ClockTicks(lo, hi float64, n int) []plot.Tick {
 	case span < float64(n):
 		s = tickStep(span, n)
 	default:
-		for _, c := range clockSteps {
+		for _, c := range timeTickSteps {
 			s = c
 			if span/c <= float64(n) {
 				break
@@ -176,8 +176,8 @@ func DurationTicks(lo, hi float64) []plot.Tick {
 	return out
 }
 
-// timeLabel formats a duration for a linear axis, where zero has no unit.
-func timeLabel(us float64) string {
+// formatTimeLabel formats a duration for a linear axis, where zero has no unit.
+func formatTimeLabel(us float64) string {
 	if us == 0 {
 		return "0"
 	}

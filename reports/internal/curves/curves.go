@@ -68,8 +68,8 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 	return page.Draw("curves", p.Alt, p, chart.Wide)
 }
 
-// minShare is the smallest part of a linear x axis on which a curve is readable.
-const minShare = 0.05
+// minLinearAxisShare is the smallest part of a linear x axis on which a curve is readable.
+const minLinearAxisShare = 0.05
 
 // useLogXIfCrowded makes the x axis logarithmic if a curve would be too narrow on a linear one.
 func useLogXIfCrowded(p *chart.Panel) {
@@ -83,7 +83,7 @@ func useLogXIfCrowded(p *chart.Panel) {
 			narrowest = min(narrowest, end)
 		}
 	}
-	if narrowest >= minShare*p.To {
+	if narrowest >= minLinearAxisShare*p.To {
 		return
 	}
 	log := func(x float64) float64 { return math.Log10(max(x, 1)) }

@@ -8,35 +8,35 @@ import (
 // Change points are detected with E-divisive (Matteson and James, 2014), using the limits that
 // Hunter (ICPE 2023) found to work for benchmarks.
 const (
-	windowRuns   = 200  // maximum number of recent runs of a segment that are searched
-	minSegment   = 7    // minimum number of runs on either side; fewer cannot reach p = 0.001
-	maxPValue    = 1e-3 // significance level of the permutation test
-	minChange    = 0.05 // minimum relative change of the median
-	permutations = 1999
+	maxWindowRuns     = 200  // maximum number of recent runs of a segment that are searched
+	minSegmentRuns    = 7    // minimum number of runs on either side; fewer cannot reach p = 0.001
+	maxPValue         = 1e-3 // significance level of the permutation test
+	minRelativeChange = 0.05 // minimum relative change of the median
+	numPermutations   = 1999
 )
 
 // changePoint states that the values in [at, to) differ from those in [from, at).
 type changePoint struct {
-	from, at, to  int
-	before, after float64 // medians
-	p             float64
+	from, at, to              int
+	medianBefore, medianAfter float64 // medians
+	pValue                    float64
 }
 
 // findChangePoints returns the change points of values in order. The result is deterministic.
 func findChangePoints(values []float64) []changePoint {
-	rnd := rand.New(rand.NewPCG(seed, 3))
+	rnd := rand.New(rand.NewPCG(bootstrapSeed, 3))
 	var cuts []changePoint
 	var split func(from, to int)
 	split = func(from, to int) {
-		lo := max(from, to-windowRuns)
+		lo := max(from, to-maxWindowRuns)
 		at, q := bestSplit(values[lo:to])
 		if at < 0 {
 			return
 		}
 		c := changePoint{from: from, at: lo + at, to: to}
-		c.before, c.after = median(values[from:c.at]), median(values[c.at:to])
-		c.p = permutationPValue(rnd, values[lo:to], q)
-		if c.p > maxPValue || math.Abs(c.after/c.before-1) < minChange {
+		c.medianBefore, c.medianAfter = median(values[from:c.at]), median(values[c.at:to])
+		c.pValue = permutationPValue(rnd, values[lo:to], q)
+		if c.pValue > maxPValue || math.Abs(c.medianAfter/c.medianBefore-1) < minRelativeChange {
 			return
 		}
 		split(from, c.at)
@@ -51,7 +51,7 @@ func findChangePoints(values []float64) []changePoint {
 		if i+1 < len(cuts) {
 			cuts[i].to = cuts[i+1].at
 		}
-		cuts[i].before, cuts[i].after = median(values[cuts[i].from:cuts[i].at]), median(values[cuts[i].at:cuts[i].to])
+		cuts[i].medianBefore, cuts[i].medianAfter = median(values[cuts[i].from:cuts[i].at]), median(values[cuts[i].at:cuts[i].to])
 	}
 	return cuts
 }
@@ -59,7 +59,7 @@ func findChangePoints(values []float64) []changePoint {
 // bestSplit returns the split with the highest energy statistic q, or -1 if there are too few values.
 func bestSplit(v []float64) (at int, q float64) {
 	n := len(v)
-	if n < 2*minSegment {
+	if n < 2*minSegmentRuns {
 		return -1, 0
 	}
 	// These are the sums of distances within the left part, within the right part and between the
@@ -84,7 +84,7 @@ func bestSplit(v []float64) (at int, q float64) {
 		left += toLeft
 		right -= toRight
 		between += toRight - toLeft
-		if k < minSegment || n-k < minSegment {
+		if k < minSegmentRuns || n-k < minSegmentRuns {
 			continue
 		}
 		a, b := float64(k), float64(n-k)
@@ -100,7 +100,7 @@ func bestSplit(v []float64) (at int, q float64) {
 func permutationPValue(rnd *rand.Rand, v []float64, q float64) float64 {
 	w := append([]float64(nil), v...)
 	n := 1
-	for i := range permutations {
+	for i := range numPermutations {
 		rnd.Shuffle(len(w), func(a, b int) { w[a], w[b] = w[b], w[a] })
 		if _, x := bestSplit(w); x >= q {
 			n++
@@ -109,5 +109,5 @@ func permutationPValue(rnd *rand.Rand, v []float64, q float64) float64 {
 			return float64(n) / float64(i+2)
 		}
 	}
-	return float64(n) / (permutations + 1)
+	return float64(n) / (numPermutations + 1)
 }

@@ -24,8 +24,8 @@ var (
 	gatedQuantiles    = []float64{0.5, 0.9, 0.99, 0.999}
 )
 
-// confidence is the confidence level of all intervals.
-const confidence = 0.95
+// confidenceLevel is the confidence level of all intervals.
+const confidenceLevel = 0.95
 
 // Run is a run to compare: its summary and its response times in blocks of
 // seconds.
@@ -139,8 +139,8 @@ func Compare(runs []*Run, o Options) (*Result, error) {
 	return r, nil
 }
 
-// dilation returns the time dilation of a run's devices, which is 1 in real time.
-func dilation(d *result.Device) float64 {
+// timeDilation returns the time dilation of a run's devices, which is 1 in real time.
+func timeDilation(d *result.Device) float64 {
 	if d == nil || d.Dilation < 1 {
 		return 1
 	}
@@ -153,9 +153,9 @@ func whyIncomparable(runs []*Run) string {
 	for _, r := range runs[1:] {
 		b := r.Folder.Summary
 		switch {
-		case dilation(a.Device) != dilation(b.Device):
+		case timeDilation(a.Device) != timeDilation(b.Device):
 			return fmt.Sprintf("the devices of %s are time-dilated %g times, and those of %s %g times",
-				runs[0].Name, dilation(a.Device), r.Name, dilation(b.Device))
+				runs[0].Name, timeDilation(a.Device), r.Name, timeDilation(b.Device))
 		case a.Workload.SHA256 != b.Workload.SHA256:
 			return fmt.Sprintf("%s ran workload %s (sha256 %.12s), %s ran %s (sha256 %.12s)",
 				runs[0].Name, a.Workload.Name, a.Workload.SHA256, r.Name, b.Workload.Name, b.Workload.SHA256)

@@ -249,7 +249,7 @@ func TestChangePointsAreWhereTheStepIs(t *testing.T) {
 		}
 	}
 	got := findChangePoints(values)
-	if len(got) != 1 || got[0].at != 22 || math.Abs(got[0].after/got[0].before-1.15) > 0.02 {
+	if len(got) != 1 || got[0].at != 22 || math.Abs(got[0].medianAfter/got[0].medianBefore-1.15) > 0.02 {
 		t.Errorf("changes = %+v, want one at 22 of +15%%", got)
 	}
 	if got := findChangePoints(values[:22]); len(got) != 0 {
@@ -378,9 +378,9 @@ func TestFailedOperationsAreNotTakenForTooFewSamples(t *testing.T) {
 		{
 			dir:    "b",
 			run:    bad.Folder,
-			values: []float64{500, optional(p, "p99", nil), 40},
+			values: []float64{500, valueOrMissing(p, "p99", nil), 40},
 		},
-		{dir: "c", run: bad.Folder, values: []float64{500, optional(p, "p99_9", nil), 40}},
+		{dir: "c", run: bad.Folder, values: []float64{500, valueOrMissing(p, "p99_9", nil), 40}},
 	}
 	d := trendDocument(list, nil)
 	var b bytes.Buffer

@@ -169,19 +169,19 @@ func runWarnings(r *Run) (out page.Verdicts) {
 
 func environmentSentence(x environmentChanges) string {
 	paired := ""
-	if n := len(x.paired); n > 0 {
+	if n := len(x.pairedProperties); n > 0 {
 		paired = fmt.Sprintf(" From pair to pair, but not within one, %s: %s.",
-			map[bool]string{true: "this differs", false: "these differ"}[n == 1], strings.Join(x.paired, ", "))
+			map[bool]string{true: "this differs", false: "these differ"}[n == 1], strings.Join(x.pairedProperties, ", "))
 	}
 	if x.table == nil {
 		word := "all"
 		if paired != "" {
 			word = "all other"
 		}
-		return fmt.Sprintf("None: %s %d recorded properties are equal.", word, x.same) + paired
+		return fmt.Sprintf("None: %s %d recorded properties are equal.", word, x.equalProperties) + paired
 	}
 	return fmt.Sprintf("%s; %d are equal. Any of these differences may affect the results.",
-		display.Plural(len(x.table.Rows), "recorded difference"), x.same) + paired
+		display.Plural(len(x.table.Rows), "recorded difference"), x.equalProperties) + paired
 }
 
 func shiftCaption(s Shift) string {
@@ -341,7 +341,7 @@ func shiftFigure(r *Result, s Shift, id string) *page.Figure {
 	place := func(change float64) float64 { return change * 100 }
 	reading := "Right of zero is slower"
 	if needsLogScale(s) {
-		place = func(change float64) float64 { return math.Log10(max(1+change, minRatio)) }
+		place = func(change float64) float64 { return math.Log10(max(1+change, minLogScaleRatio)) }
 		reading = "Right of 1× is slower"
 		rows.X = chart.Ratios
 		rows.Unit = s.B + " as a multiple of " + s.A + ", log scale"
@@ -383,8 +383,8 @@ func shiftFigure(r *Result, s Shift, id string) *page.Figure {
 const (
 	// maxLinearRatio is the largest ratio on a linear axis. A larger one would hide the small changes.
 	maxLinearRatio = 10
-	// minRatio is the smallest ratio that is drawn on a log axis.
-	minRatio = 1e-6
+	// minLogScaleRatio is the smallest ratio that is drawn on a log axis.
+	minLogScaleRatio = 1e-6
 )
 
 // needsLogScale reports whether a change, or an end of its interval, exceeds maxLinearRatio in either direction.

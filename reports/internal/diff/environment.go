@@ -104,11 +104,11 @@ func commitOf(r *Run) string {
 
 // environmentChanges holds the differences between the environments of runs.
 type environmentChanges struct {
-	table *page.Table // nil when nothing differs
-	same  int         // properties that are equal in all runs
-	// paired lists the properties that differ between pairs but not within a pair, so they do not
+	table           *page.Table // nil when nothing differs
+	equalProperties int         // properties that are equal in all runs
+	// pairedProperties lists the properties that differ between pairs but not within a pair, so they do not
 	// affect the comparison.
-	paired []string
+	pairedProperties []string
 }
 
 // environmentDiff compares the properties of runs, or of the sides of pairs.
@@ -137,10 +137,10 @@ func environmentDiff(runs []*Run, pairs bool) (out environmentChanges) {
 		list := values[name]
 		switch {
 		case allEqual(list):
-			out.same++
+			out.equalProperties++
 			continue
 		case pairs && equalInPairs(list):
-			out.paired = append(out.paired, name)
+			out.pairedProperties = append(out.pairedProperties, name)
 			continue
 		case pairs:
 			list = []string{distinctValues(list, 0), distinctValues(list, 1)}

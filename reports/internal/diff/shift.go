@@ -41,19 +41,19 @@ func (d Difference) Known() bool { return !math.IsNaN(d.ChangeLo) && !math.IsNaN
 // minBlocks is the minimum number of blocks for a confidence interval.
 const minBlocks = 10
 
-// bootstrapSamples is the number of bootstrap samples. It makes the 95th percentile of the maximum of a
+// numBootstrapSamples is the number of bootstrap samples. It makes the 95th percentile of the maximum of a
 // dozen errors stable to about 2 %.
-const bootstrapSamples = 400
+const numBootstrapSamples = 400
 
-// seed makes a comparison of the same runs give the same interval.
-const seed = 20260301
+// bootstrapSeed makes a comparison of the same runs give the same interval.
+const bootstrapSeed = 20260301
 
 // minStandardError is the minimum standard error. It is the resolution of the histograms, which have three digits.
 const minStandardError = 0.0005
 
-// quantiles returns the latencies of c at shares in microseconds and whether
+// latencyQuantiles returns the latencies of c at shares in microseconds and whether
 // each is supported.
-func quantiles(c *hlog.Counts) (v []float64, ok []bool) {
+func latencyQuantiles(c *hlog.Counts) (v []float64, ok []bool) {
 	v, ok = make([]float64, len(comparedQuantiles)), make([]bool, len(comparedQuantiles))
 	c.Quantiles(comparedQuantiles, v)
 	for i, p := range comparedQuantiles {
@@ -72,9 +72,9 @@ func blockShift(a, b *Run) Shift {
 		s.Why = "an interval needs ten seconds of each run"
 		return s
 	}
-	rnd := rand.New(rand.NewPCG(seed, 1))
+	rnd := rand.New(rand.NewPCG(bootstrapSeed, 1))
 	n := len(comparedQuantiles) + 1 // the rate comes last
-	resamples := make([][]float64, bootstrapSamples)
+	resamples := make([][]float64, numBootstrapSamples)
 	scratch := hlog.NewCounts()
 	for i := range resamples {
 		resamples[i] = make([]float64, n)
@@ -89,8 +89,8 @@ func blockShift(a, b *Run) Shift {
 
 // pointEstimates returns the differences without intervals.
 func pointEstimates(a, b *hlog.Counts) []Difference {
-	va, oka := quantiles(a)
-	vb, okb := quantiles(b)
+	va, oka := latencyQuantiles(a)
+	vb, okb := latencyQuantiles(b)
 	out := make([]Difference, len(comparedQuantiles))
 	nan := math.NaN()
 	for i, p := range comparedQuantiles {
@@ -189,7 +189,7 @@ func setBootstrapIntervals(s *Shift, resamples [][]float64) {
 		}
 	}
 	sort.Float64s(worst)
-	c := worst[min(int(math.Ceil(confidence*float64(len(worst)))), len(worst))-1]
+	c := worst[min(int(math.Ceil(confidenceLevel*float64(len(worst)))), len(worst))-1]
 	for k := range all {
 		if use[k] {
 			centre := math.Log1p(all[k].Change)
@@ -203,8 +203,8 @@ func setBootstrapIntervals(s *Shift, resamples [][]float64) {
 // is rare enough to be significant.
 const minPairs = 6
 
-// maxFlips is the maximum number of sign assignments that are tried.
-const maxFlips = 4096
+// maxSignFlips is the maximum number of sign assignments that are tried.
+const maxSignFlips = 4096
 
 // sideName names all runs of one side of pairs by the first and the last.
 func sideName(runs []*Run, side int) string {
@@ -231,8 +231,8 @@ func pairedShift(runs []*Run) Shift {
 		x, y := runs[2*i], runs[2*i+1]
 		a.Merge(x.All)
 		b.Merge(y.All)
-		va, oka := quantiles(x.All)
-		vb, okb := quantiles(y.All)
+		va, oka := latencyQuantiles(x.All)
+		vb, okb := latencyQuantiles(y.All)
 		ra, rb = append(ra, median(x.Rates)), append(rb, median(y.Rates))
 		va, vb = append(va, ra[i]), append(vb, rb[i])
 		d[i] = make([]float64, k)
@@ -261,7 +261,7 @@ func pairedShift(runs []*Run) Shift {
 }
 
 // setPairedIntervals computes the intervals of paired differences with a sign-flip permutation test on the
-// centered differences. It tries all assignments of signs, or maxFlips random ones.
+// centered differences. It tries all assignments of signs, or maxSignFlips random ones.
 func setPairedIntervals(s *Shift, d [][]float64) {
 	n, k := len(d), len(d[0])
 	all := append(s.Points[:len(s.Points):len(s.Points)], s.Rate)
@@ -300,11 +300,11 @@ func setPairedIntervals(s *Shift, d [][]float64) {
 // largest studentized mean.
 func signFlipCriticalValue(d [][]float64, mean, se []float64, use []bool) float64 {
 	n := len(d)
-	total, all := maxFlips, false
+	total, all := maxSignFlips, false
 	if n <= 12 {
 		total, all = 1<<n, true
 	}
-	rnd := rand.New(rand.NewPCG(seed, 2))
+	rnd := rand.New(rand.NewPCG(bootstrapSeed, 2))
 	worst := make([]float64, total)
 	for f := range total {
 		bits := uint64(f)
@@ -330,5 +330,5 @@ func signFlipCriticalValue(d [][]float64, mean, se []float64, use []bool) float6
 		}
 	}
 	sort.Float64s(worst)
-	return worst[min(int(math.Ceil(confidence*float64(total))), total)-1]
+	return worst[min(int(math.Ceil(confidenceLevel*float64(total))), total)-1]
 }

@@ -18,27 +18,27 @@ import (
 
 // metric is a quantity that the trend report tracks.
 type metric struct {
-	name    string
-	unit    string // label of the y axis
-	log     bool   // the values are microseconds, drawn on a log axis
-	valueOf func(p result.Percentiles, r *result.Run) float64
-	format  func(float64) string
+	name     string
+	unit     string // label of the y axis
+	logScale bool   // the values are microseconds, drawn on a log axis
+	valueOf  func(p result.Percentiles, r *result.Run) float64
+	format   func(float64) string
 }
 
-var metrics = []metric{
+var trendMetrics = []metric{
 	{
-		name:    "p50",
-		unit:    "p50 of response times",
-		log:     true,
-		valueOf: func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p50", p.P50) },
-		format:  display.Micros,
+		name:     "p50",
+		unit:     "p50 of response times",
+		logScale: true,
+		valueOf:  func(p result.Percentiles, _ *result.Run) float64 { return valueOrMissing(p, "p50", p.P50) },
+		format:   display.Micros,
 	},
 	{
-		name:    "p99",
-		unit:    "p99 of response times",
-		log:     true,
-		valueOf: func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p99", p.P99) },
-		format:  display.Micros,
+		name:     "p99",
+		unit:     "p99 of response times",
+		logScale: true,
+		valueOf:  func(p result.Percentiles, _ *result.Run) float64 { return valueOrMissing(p, "p99", p.P99) },
+		format:   display.Micros,
 	},
 	{
 		name:    "throughput",
@@ -48,9 +48,9 @@ var metrics = []metric{
 	},
 }
 
-// optional returns *v. If v is nil, it returns +Inf for a percentile that falls among failed
+// valueOrMissing returns *v. If v is nil, it returns +Inf for a percentile that falls among failed
 // operations, and NaN for one without enough samples.
-func optional(p result.Percentiles, name string, v *float64) float64 {
+func valueOrMissing(p result.Percentiles, name string, v *float64) float64 {
 	switch {
 	case v != nil:
 		return *v
@@ -102,7 +102,7 @@ func Trend(dirs []string) (*page.Document, error) {
 			continue
 		}
 		p := stats.Totals(x.run)
-		for _, m := range metrics {
+		for _, m := range trendMetrics {
 			x.values = append(x.values, m.valueOf(p, x.run))
 		}
 		x.run.Series, x.run.Nodes = nil, nil // save memory, because a trend may have hundreds of runs
@@ -153,7 +153,7 @@ func trendDocument(list []trendRun, v page.Verdicts) *page.Document {
 		Words: map[int]bool{2: true},
 	}
 	changed := map[string]int{}
-	for i, m := range metrics {
+	for i, m := range trendMetrics {
 		values, at := metricSeries(list, i)
 		points := findChangePoints(values)
 		changed[m.name] = len(points)
@@ -173,12 +173,12 @@ func trendDocument(list []trendRun, v page.Verdicts) *page.Document {
 		}
 	}
 	d.Title, d.Lead = "Performance trend", trendTitle(changed, len(list))+"."
-	if len(list) < 2*minSegment {
+	if len(list) < 2*minSegmentRuns {
 		v = append(v, page.Verdict{
 			Level: "warn",
 			Rule:  result.RuleName(result.RuleChangePoint),
 			Text: fmt.Sprintf("%s cannot show a change: at least %d on either side are needed",
-				display.Plural(len(list), "run"), minSegment),
+				display.Plural(len(list), "run"), minSegmentRuns),
 		})
 	}
 	d.Add("trend", "Results by run", figures...)
@@ -202,12 +202,12 @@ func metricSeries(list []trendRun, metric int) (values []float64, at []int) {
 
 func trendTitle(changed map[string]int, n int) string {
 	var parts []string
-	for _, m := range metrics {
+	for _, m := range trendMetrics {
 		if c := changed[m.name]; c > 0 {
 			parts = append(parts, fmt.Sprintf("%s changed %s", m.name, formatTimes(c)))
 		}
 	}
-	if n < 2*minSegment {
+	if n < 2*minSegmentRuns {
 		return fmt.Sprintf("%s are too few to show a change", display.Plural(n, "run"))
 	}
 	if len(parts) == 0 {
@@ -228,13 +228,15 @@ func formatTimes(n int) string {
 
 func changeSentence(m metric, list []trendRun, at []int, c changePoint) string {
 	return fmt.Sprintf("%s changed by %s at run %d (%s): %s to %s",
-		m.name, formatSignedChange(c.after/c.before-1), at[c.at]+1, list[at[c.at]].run.Summary.ID, m.format(c.before), m.format(c.after))
+		m.name, formatSignedChange(c.medianAfter/c.medianBefore-1), at[c.at]+1, list[at[c.at]].run.Summary.ID,
+		m.format(c.medianBefore), m.format(c.medianAfter))
 }
 
 // changeRow returns a table row with the median and its confidence interval on either side of a change point.
 func changeRow(m metric, list []trendRun, values []float64, at []int, c changePoint) []page.Cell {
 	cell := func(part []float64) page.Cell {
-		s := benchmath.AssumeNothing.Summary(benchmath.NewSample(append([]float64(nil), part...), &benchmath.DefaultThresholds), confidence)
+		sample := benchmath.NewSample(append([]float64(nil), part...), &benchmath.DefaultThresholds)
+		s := benchmath.AssumeNothing.Summary(sample, confidenceLevel)
 		out := page.Cell{Text: m.format(s.Center), Raw: formatNumber(s.Center)}
 		if !math.IsInf(s.Lo, 0) && !math.IsInf(s.Hi, 0) {
 			out.Note = m.format(s.Lo) + " to " + m.format(s.Hi)
@@ -247,8 +249,8 @@ func changeRow(m metric, list []trendRun, values []float64, at []int, c changePo
 		{Text: list[at[c.at]].dir},
 		cell(values[c.from:c.at]),
 		cell(values[c.at:c.to]),
-		{Text: formatSignedChange(c.after/c.before - 1), Raw: formatNumber(c.after/c.before - 1)},
-		{Text: fmt.Sprintf("%.4f", c.p)},
+		{Text: formatSignedChange(c.medianAfter/c.medianBefore - 1), Raw: formatNumber(c.medianAfter/c.medianBefore - 1)},
+		{Text: fmt.Sprintf("%.4f", c.pValue)},
 	}
 }
 
@@ -264,12 +266,12 @@ func trendPanel(m metric, values []float64, at []int, points []changePoint, runs
 		XUnit:     "run",
 		From:      0.5,
 		To:        float64(runs) + 0.5,
-		Log:       m.log,
+		Log:       m.logScale,
 		Height:    150,
 		NameBands: true,
 		Series:    []chart.Series{dots},
 	}
-	if m.log {
+	if m.logScale {
 		p.Unit += ", log scale"
 	}
 	from := 0
@@ -283,7 +285,8 @@ func trendPanel(m metric, values []float64, at []int, points []changePoint, runs
 		})
 		if c.at < len(values) {
 			x := float64(at[c.at]) + 0.5
-			p.Bands = append(p.Bands, chart.Band{From: x, To: x, Edge: &chart.Red, Label: formatSignedChange(c.after/c.before - 1)})
+			p.Bands = append(p.Bands, chart.Band{From: x, To: x, Edge: &chart.Red,
+				Label: formatSignedChange(c.medianAfter/c.medianBefore - 1)})
 		}
 		from = c.at
 	}
@@ -313,7 +316,7 @@ func runTable(list []trendRun) *page.Table {
 		Head:  []string{"Run", "folder", "started", "commit"},
 		Words: map[int]bool{1: true, 2: true, 3: true},
 	}
-	for _, m := range metrics {
+	for _, m := range trendMetrics {
 		t.Head = append(t.Head, m.name)
 	}
 	for i, x := range list {
@@ -323,7 +326,7 @@ func runTable(list []trendRun) *page.Table {
 			{Text: x.run.Summary.Started.UTC().Format("2006-01-02 15:04")},
 			commitCell(x.run),
 		}
-		for k, m := range metrics {
+		for k, m := range trendMetrics {
 			y := x.values[k]
 			if math.IsInf(y, 1) {
 				row = append(row, page.Cell{Text: "∞", Note: "failed operations", Bad: true})

@@ -49,8 +49,8 @@ func sameRun(a, b *Run) bool {
 	if x.ID != y.ID || !x.Started.Equal(y.Started) {
 		return false
 	}
-	qa, _ := quantiles(a.All)
-	qb, _ := quantiles(b.All)
+	qa, _ := latencyQuantiles(a.All)
+	qb, _ := latencyQuantiles(b.All)
 	return slices.Equal(qa, qb)
 }
 

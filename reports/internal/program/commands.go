@@ -24,7 +24,7 @@ type options struct {
 	plot, table         string
 }
 
-func (o *options) flags() *pflag.FlagSet {
+func (o *options) addFlags() *pflag.FlagSet {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	f.StringVarP(&o.output, "out", "o", "", "output `FILE`, or directory for several plots (default next to the input)")
 	f.StringVar(&o.report, "report", "", "path of the HTML report to mention in the output, a `FILE`")
@@ -49,7 +49,7 @@ func (o *options) flags() *pflag.FlagSet {
 func newCommand(run func(words []string, o options, out io.Writer) error, flags ...string) func(*pflag.FlagSet) command.Run {
 	return func(f *pflag.FlagSet) command.Run {
 		var o options
-		all := o.flags()
+		all := o.addFlags()
 		for _, name := range flags {
 			f.AddFlag(all.Lookup(name))
 		}
@@ -57,8 +57,8 @@ func newCommand(run func(words []string, o options, out io.Writer) error, flags 
 	}
 }
 
-// program is the table of the commands, in the order of the help.
-func program() *command.Program {
+// newProgram is the table of the commands, in the order of the help.
+func newProgram() *command.Program {
 	return &command.Program{
 		Name:  "headroom-reports",
 		About: "turns load tests and plans into reports",

@@ -17,8 +17,8 @@ import (
 	"headroom/workloads/command"
 )
 
-// maxRuns limits the runs in a comparison or a trend.
-const maxRuns = 500
+// maxComparedRuns limits the runs in a comparison or a trend.
+const maxComparedRuns = 500
 
 // runCompare compares run folders, the first being the baseline.
 func runCompare(dirs []string, o options, out io.Writer) error {
@@ -51,8 +51,8 @@ func runCompare(dirs []string, o options, out io.Writer) error {
 	return nil
 }
 
-// maxPlans is the number of columns that a comparison of plans may have.
-const maxPlans = 8
+// maxComparedPlans is the number of columns that a comparison of plans may have.
+const maxComparedPlans = 8
 
 // comparePlans compares plan files or folders of headroom-planner size.
 func comparePlans(paths []string, o options, out io.Writer) error {
@@ -63,8 +63,8 @@ func comparePlans(paths []string, o options, out io.Writer) error {
 		return command.Usagef("--pairs applies to runs, not to plans")
 	case o.force:
 		return command.Usagef("--force applies to runs, not to plans")
-	case len(paths) > maxPlans:
-		return command.Usagef("compare takes at most %d plans, not %d", maxPlans, len(paths))
+	case len(paths) > maxComparedPlans:
+		return command.Usagef("compare takes at most %d plans, not %d", maxComparedPlans, len(paths))
 	}
 	type named struct {
 		Path  string `json:"path"`
@@ -94,8 +94,8 @@ func comparePlans(paths []string, o options, out io.Writer) error {
 
 // readRuns reads run folders. A name that is not unique gets its parent folder as a prefix.
 func readRuns(dirs []string) ([]*diff.Run, error) {
-	if len(dirs) > maxRuns {
-		return nil, command.Usagef("at most %d runs, not %d", maxRuns, len(dirs))
+	if len(dirs) > maxComparedRuns {
+		return nil, command.Usagef("at most %d runs, not %d", maxComparedRuns, len(dirs))
 	}
 	var runs []*diff.Run
 	seen := map[string]int{}
@@ -248,15 +248,15 @@ func runTrend(paths []string, o options, out io.Writer) error {
 	dirs := paths
 	if len(paths) == 1 && !hasFile(paths[0], "run.json") {
 		var err error
-		if dirs, err = runFolders(paths[0]); err != nil {
+		if dirs, err = findRunFolders(paths[0]); err != nil {
 			return err
 		}
 	}
 	if len(dirs) < 2 {
 		return fmt.Errorf("a trend needs at least two run folders, %s has %d", strings.Join(paths, " "), len(dirs))
 	}
-	if len(dirs) > maxRuns {
-		return command.Usagef("at most %d runs, not %d", maxRuns, len(dirs))
+	if len(dirs) > maxComparedRuns {
+		return command.Usagef("at most %d runs, not %d", maxComparedRuns, len(dirs))
 	}
 	d, err := diff.Trend(dirs)
 	if err != nil {
@@ -265,8 +265,8 @@ func runTrend(paths []string, o options, out io.Writer) error {
 	return writeDocument(d, o, nil, out)
 }
 
-// runFolders returns the folders with a run.json below root, three levels deep.
-func runFolders(root string) ([]string, error) {
+// findRunFolders returns the folders with a run.json below root, three levels deep.
+func findRunFolders(root string) ([]string, error) {
 	var out []string
 	var walk func(dir string, depth int) error
 	walk = func(dir string, depth int) error {
@@ -279,7 +279,7 @@ func runFolders(root string) ([]string, error) {
 			return nil
 		}
 		for _, e := range entries {
-			if e.IsDir() && depth > 0 && len(out) <= maxRuns {
+			if e.IsDir() && depth > 0 && len(out) <= maxComparedRuns {
 				if err := walk(filepath.Join(dir, e.Name()), depth-1); err != nil {
 					return err
 				}

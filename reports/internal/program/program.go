@@ -9,4 +9,4 @@ import (
 )
 
 // Main runs the command line of the process and returns its exit code.
-func Main() int { return program().Main(context.Background(), os.Args, os.Stdout, os.Stderr) }
+func Main() int { return newProgram().Main(context.Background(), os.Args, os.Stdout, os.Stderr) }

@@ -14,7 +14,7 @@ import (
 
 // call carries out a command line and returns its exit code.
 func call(args []string, out, errOut io.Writer) int {
-	return program().Main(context.Background(), append([]string{"headroom-reports"}, args...), out, errOut)
+	return newProgram().Main(context.Background(), append([]string{"headroom-reports"}, args...), out, errOut)
 }
 
 func TestExitCodes(t *testing.T) {

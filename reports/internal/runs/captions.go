@@ -157,9 +157,9 @@ func auditFindings(f *stats.Facts) string {
 	}
 	wrong := wrongReadsText(a)
 	switch {
-	case lossUnchecked(a) && wrong == "":
+	case isLossUnchecked(a) && wrong == "":
 		return "Whether a write was lost is not known: " + whyLossUnchecked(a) + "."
-	case lossUnchecked(a):
+	case isLossUnchecked(a):
 		return "The run saw " + wrong + ". Whether a write was lost is not known: " + whyLossUnchecked(a) + "."
 	case a.Lost == 0 && wrong == "" && readBackComplete(a) && a.NotChecked != "":
 		return "The audit found no lost write, and no read that was stale, corrupt or falsely not found."

@@ -164,7 +164,7 @@ func latencyPanel(f *stats.Facts) (p chart.Panel, ok bool) {
 	}
 	for _, l := range sloLines(f) {
 		list = append(list, chart.Series{Name: "SLO " + l.name, Ink: chart.Red, Dashed: true, Width: 1.2, Mute: true,
-			Points: []chart.Point{{X: 0, Y: l.us}, {X: f.End(), Y: l.us}}})
+			Points: []chart.Point{{X: 0, Y: l.limitUS}, {X: f.End(), Y: l.limitUS}}})
 	}
 	p = chart.Panel{Unit: "Response time (log scale)", Log: true, Height: 125, Series: list, Failed: failedBins(f)}
 	return p, ok
@@ -235,7 +235,7 @@ func percentileCurvesFigure(f *stats.Facts) *page.Figure {
 		return nil
 	}
 	for _, l := range sloLines(f) {
-		n.Limits = append(n.Limits, chart.Limit{Name: "SLO " + l.name, P: l.p, US: l.us})
+		n.Limits = append(n.Limits, chart.Limit{Name: "SLO " + l.name, P: l.quantile, US: l.limitUS})
 	}
 	n.Alt = percentileCurvesCaption(f)
 	wide := n.Draw(chart.Wide)
@@ -263,8 +263,8 @@ func formatQuantile(p float64) string {
 
 // sloLine is one term of the run's SLO over all operations.
 type sloLine struct {
-	name  string
-	p, us float64
+	name              string
+	quantile, limitUS float64
 }
 
 // sloLines returns the SLO's terms that hold for all operations; those of a

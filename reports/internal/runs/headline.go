@@ -40,7 +40,7 @@ func Title(f *stats.Facts) string {
 		parts = append(parts, fmt.Sprintf("%s, the worst of %d faults, %s", describeFault(worst), len(hit), describeImpact(f, worst)))
 	}
 	if len(hit) > 0 {
-		if worst := longestFailover(failovers(f)); !isDisruptive(worst) {
+		if worst := longestFailover(faultsWithFailoverTime(f)); !isDisruptive(worst) {
 			parts = append(parts, describeFault(worst)+" "+describeImpact(f, worst))
 		}
 	}
@@ -131,16 +131,16 @@ func rateClause(f *stats.Facts) string {
 	case f.Steady.Rate.Low < minLowerBoundShare*offered:
 		return fmt.Sprintf("completed %s ops/s of %s offered, unevenly (%s from second to second)",
 			display.Rate(v), display.Rate(offered), display.Between(f.Steady.Rate.Low, f.Steady.Rate.High, display.Rate))
-	case steadyUnconfirmed(f):
+	case isSteadyStateUnconfirmed(f):
 		return fmt.Sprintf("completed %s ops/s (not confirmed as steady)", display.Rate(v))
 	default:
 		return fmt.Sprintf("sustained %s ops/s", display.Rate(v))
 	}
 }
 
-// steadyUnconfirmed reports whether the load generator did not confirm a steady state, usually because too
+// isSteadyStateUnconfirmed reports whether the load generator did not confirm a steady state, usually because too
 // little of the run was free of faults.
-func steadyUnconfirmed(f *stats.Facts) bool {
+func isSteadyStateUnconfirmed(f *stats.Facts) bool {
 	s := f.Run.Summary.Steady
 	return s.Rule != "" && !s.Reached
 }
@@ -155,10 +155,10 @@ func affectsSite(x result.Fault) bool {
 	return (x.What == "cut" || x.What == "heal") && strings.HasPrefix(x.Node, "site")
 }
 
-// failovers returns the faults with their failover time in GapMS. A restart or another repair is
+// faultsWithFailoverTime returns the faults with their failover time in GapMS. A restart or another repair is
 // included if its time is known. For a site that was cut off, the time is that of the clients at
 // the other sites, because its own cannot be served.
-func failovers(f *stats.Facts) []result.Fault {
+func faultsWithFailoverTime(f *stats.Facts) []result.Fault {
 	var out []result.Fault
 	for _, x := range f.Run.Summary.Faults {
 		if ms, ok := longestWaitElsewhere(f, x); ok {
@@ -175,7 +175,7 @@ func failovers(f *stats.Facts) []result.Fault {
 
 // disruptiveFaults returns the failovers without the repairs.
 func disruptiveFaults(f *stats.Facts) []result.Fault {
-	return slices.DeleteFunc(failovers(f), func(x result.Fault) bool { return !isDisruptive(x) })
+	return slices.DeleteFunc(faultsWithFailoverTime(f), func(x result.Fault) bool { return !isDisruptive(x) })
 }
 
 // describeFault describes a fault as a gerund, such as "killing node3".
@@ -247,7 +247,7 @@ func lostClause(a result.Audit) string {
 		return "lost writes were not audited"
 	case a.Lost > 0:
 		return display.Plural(a.Lost, "acknowledged write") + " lost"
-	case lossUnchecked(a):
+	case isLossUnchecked(a):
 		return "lost writes could not be checked"
 	case readBackComplete(a):
 		return "no acknowledged write was lost"
@@ -257,8 +257,8 @@ func lostClause(a result.Audit) string {
 	}
 }
 
-// lossUnchecked reports whether none of the written keys could be read back.
-func lossUnchecked(a result.Audit) bool { return !a.LossChecked() }
+// isLossUnchecked reports whether none of the written keys could be read back.
+func isLossUnchecked(a result.Audit) bool { return !a.LossChecked() }
 
 // whyLossUnchecked explains why lost writes were not looked for.
 func whyLossUnchecked(a result.Audit) string {
@@ -320,7 +320,7 @@ func steadyRate(f *stats.Facts) page.Value {
 		v.Text, v.Note = "no steady state", f.Steady.Why
 		return v
 	}
-	if steadyUnconfirmed(f) {
+	if isSteadyStateUnconfirmed(f) {
 		v.Label = "Throughput (not steady)"
 	}
 	r := f.Steady.Rate
@@ -346,7 +346,7 @@ func steadySecondNoun(f *stats.Facts) string {
 // which is the one that the load generator prints.
 func steadyP99(f *stats.Facts) page.Value {
 	v := page.Value{Label: "Steady p99 latency", Text: "no steady state"}
-	if steadyUnconfirmed(f) && f.Steady.OK {
+	if isSteadyStateUnconfirmed(f) && f.Steady.OK {
 		v.Label = "p99 latency (not steady)"
 	}
 	var notes []string
@@ -400,7 +400,7 @@ func failoverValue(f *stats.Facts) page.Value {
 	case neverRecovered(f, hit[len(hit)-1]):
 		v.Text, v.Note, v.Bad = "to the end", "nothing succeeded after "+describeFault(hit[len(hit)-1]), true
 	default:
-		all := failovers(f)
+		all := faultsWithFailoverTime(f)
 		worst := longestFailover(all)
 		v.Text = formatOptional(worst.GapMS, display.MeasuredMillis)
 		v.Note = strings.TrimSpace(otherSitesSuffix(worst) + " after " + describeFault(worst))
@@ -433,7 +433,7 @@ func lostWritesValue(f *stats.Facts) page.Value {
 		v.Note = fmt.Sprintf("of %s acknowledged; only %s of %s keys written could be read back",
 			display.Count(a.AcknowledgedWrites), display.Count(a.ReadBack), display.Count(a.KeysWritten))
 	}
-	if lossUnchecked(a) {
+	if isLossUnchecked(a) {
 		v.Text, v.Note = "not known", fmt.Sprintf("of %s acknowledged: %s", display.Count(a.AcknowledgedWrites), whyLossUnchecked(a))
 	}
 	if wrong := a.StaleReads + a.Corrupt + a.FalseNotFound; wrong > 0 {

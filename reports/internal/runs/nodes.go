@@ -24,7 +24,7 @@ const maxNodePoints = 300
 // nodeMetric is a metric that is sampled on every node.
 type nodeMetric struct {
 	name, unit  string
-	y           chart.Measure
+	axisMeasure chart.Measure
 	valueOf     func(result.NodeSample) float64 // NaN when unknown
 	format      func(float64) string
 	captionName string // name of the metric in the caption
@@ -41,7 +41,7 @@ var nodeMetrics = []nodeMetric{
 	{
 		name:        "node-cpu",
 		unit:        "CPU, percent of one core",
-		y:           chart.Default,
+		axisMeasure: chart.Default,
 		valueOf:     func(s result.NodeSample) float64 { return nanIfNegative(s.CPUPct) },
 		format:      func(v float64) string { return fmt.Sprintf("%.0f%% of one core", v) },
 		captionName: "CPU",
@@ -49,7 +49,7 @@ var nodeMetrics = []nodeMetric{
 	{
 		name:        "node-memory",
 		unit:        "resident memory",
-		y:           chart.Sizes,
+		axisMeasure: chart.Sizes,
 		valueOf:     func(s result.NodeSample) float64 { return nanIfNegative(float64(s.RSSBytes)) },
 		format:      display.MeasuredBytes,
 		captionName: "resident memory",
@@ -70,7 +70,7 @@ func nodeFigures(f *stats.Facts) []page.Block {
 		case "stop_writes", "cpu_s":
 			continue // drawn as bands, and as cpu_pct
 		case "net_sent_bytes", "net_received_bytes":
-			e = perSecond(e)
+			e = counterToRate(e)
 		}
 		m := extraMetric(e)
 		if e.Column == "net_busy_pct" && slices.ContainsFunc(f.Run.Summary.Servers, reportsBufferOnly) {
@@ -170,15 +170,15 @@ func extraMetric(e stats.Extra) nodeMetric {
 	}
 	switch {
 	case strings.HasSuffix(e.Column, "_bytes"):
-		m.y, m.format = chart.Sizes, display.MeasuredBytes
+		m.axisMeasure, m.format = chart.Sizes, display.MeasuredBytes
 	case strings.HasSuffix(e.Column, "_pct"):
-		m.y, m.format = chart.Percent, func(v float64) string { return display.MeasuredPercent(v / 100) }
+		m.axisMeasure, m.format = chart.Percent, func(v float64) string { return display.MeasuredPercent(v / 100) }
 	}
 	return m
 }
 
-// perSecond converts a counter to a rate. A counter value of zero means unknown.
-func perSecond(e stats.Extra) stats.Extra {
+// counterToRate converts a counter to a rate. A counter value of zero means unknown.
+func counterToRate(e stats.Extra) stats.Extra {
 	out := stats.Extra{Column: e.Column, Nodes: map[string][]stats.Sample{}}
 	for node, list := range e.Nodes {
 		for i := 1; i < len(list); i++ {
@@ -207,7 +207,7 @@ func extraCurves(e stats.Extra) map[string][]chart.Point {
 // nodePanel returns a panel with the caption of a metric but no series, and the node with the peak.
 // The metric must have at least one value.
 func nodePanel(f *stats.Facts, m nodeMetric, curves map[string][]chart.Point) (p chart.Panel, peakNode string) {
-	p = chart.Panel{Unit: m.unit, Y: m.y}
+	p = chart.Panel{Unit: m.unit, Y: m.axisMeasure}
 	peak, at := math.Inf(-1), 0.0
 	for _, node := range nodeNames(f) {
 		for _, q := range curves[node] {
@@ -290,7 +290,7 @@ func balanceFigure(f *stats.Facts) *page.Figure {
 			Bars:  []chart.Bar{{To: float64(n.Copies), Ink: chart.BlueWash}, {To: float64(n.Masters), Ink: chart.Blue}},
 		})
 	}
-	if len(r.Rows) < 2 || len(r.Rows) > maxRows {
+	if len(r.Rows) < 2 || len(r.Rows) > maxChartRows {
 		return nil
 	}
 	return &page.Figure{
@@ -301,13 +301,13 @@ func balanceFigure(f *stats.Facts) *page.Figure {
 	}
 }
 
-// maxRows is the maximum number of rows in a chart. Longer lists appear only as a table.
-const maxRows = 40
+// maxChartRows is the maximum number of rows in a chart. Longer lists appear only as a table.
+const maxChartRows = 40
 
 // operationFigure shows p50, p99 and p99.9 of every operation.
 func operationFigure(f *stats.Facts) *page.Figure {
 	ops := stats.Operations(f.Run)
-	if len(ops) < 2 || len(ops) > maxRows {
+	if len(ops) < 2 || len(ops) > maxChartRows {
 		return nil
 	}
 	r := chart.Rows{Unit: "response time from p50 to p99.9, dot at p99, log scale", Log: true}

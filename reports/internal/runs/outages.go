@@ -16,8 +16,8 @@ import (
 
 const notMeasured = "not measured"
 
-// outages returns the detected outages; nil also if the run has no detection.
-func outages(f *stats.Facts) []result.Outage {
+// detectedOutages returns the detected outages; nil also if the run has no detection.
+func detectedOutages(f *stats.Facts) []result.Outage {
 	if found := f.Run.Summary.Outages; found != nil {
 		return found.List
 	}
@@ -26,7 +26,7 @@ func outages(f *stats.Facts) []result.Outage {
 
 // unplannedOutages leaves out the outages of a site that is cut off, whose clients fail by design.
 func unplannedOutages(f *stats.Facts) []result.Outage {
-	return slices.DeleteFunc(slices.Clone(outages(f)), func(o result.Outage) bool {
+	return slices.DeleteFunc(slices.Clone(detectedOutages(f)), func(o result.Outage) bool {
 		x := outage.FaultOf(o, f.Run.Summary.Faults)
 		return x != nil && affectsSite(*x)
 	})
@@ -39,7 +39,7 @@ func headlineOutages(f *stats.Facts) []result.Outage {
 		return list
 	}
 	const roundingMS = 0.001
-	worst := longestFailover(failovers(f)).GapMS
+	worst := longestFailover(faultsWithFailoverTime(f)).GapMS
 	return slices.DeleteFunc(list, func(o result.Outage) bool {
 		return !o.Ongoing && worst != nil && 1e3*o.DurationSec <= *worst+roundingMS
 	})
@@ -88,7 +88,7 @@ func outageClause(f *stats.Facts) string {
 // redundancyWithoutFault is the time to full redundancy of a run in which the generator
 // stopped no node itself.
 func redundancyWithoutFault(f *stats.Facts) (text, note string) {
-	list := outages(f)
+	list := detectedOutages(f)
 	lost := slices.IndexFunc(list, func(o result.Outage) bool { return len(o.Topology) > 0 })
 	switch n := len(f.Migrations); {
 	case len(f.Redundancy) == 0:
@@ -108,7 +108,7 @@ func redundancyWithoutFault(f *stats.Facts) (text, note string) {
 }
 
 func outageBands(f *stats.Facts) (out []chart.Band) {
-	list, labelled := outages(f), unplannedOutages(f)
+	list, labelled := detectedOutages(f), unplannedOutages(f)
 	for _, o := range list[:min(len(list), maxBands)] {
 		b := chart.Band{From: o.StartSec, To: min(o.EndSec(), f.End()), Wash: chart.RedWash}
 		if slices.ContainsFunc(labelled, func(x result.Outage) bool { return x.StartSec == o.StartSec }) {
@@ -120,7 +120,7 @@ func outageBands(f *stats.Facts) (out []chart.Band) {
 }
 
 func outageTable(f *stats.Facts) *page.Table {
-	list := outages(f)
+	list := detectedOutages(f)
 	if len(list) == 0 {
 		return nil
 	}

@@ -25,7 +25,7 @@ func siteTables(f *stats.Facts) []page.Block {
 	out := []page.Block{
 		page.Text(fmt.Sprintf("Response times of the operations scheduled before %s, by the sites of the client and of the record's master. "+
 			"A relay simulates the latency between sites. The table also shows the relay's own overhead.", display.MeasuredSeconds(s.UntilSec))),
-		siteLatency(s),
+		siteLatencyTable(s),
 		where,
 	}
 	if len(s.Cuts) == 0 {
@@ -58,8 +58,8 @@ func siteTables(f *stats.Facts) []page.Block {
 
 func siteName(site int) string { return "site" + strconv.Itoa(site) }
 
-// siteLatency has a row for each site of clients and of masters.
-func siteLatency(s *result.Sites) *page.Table {
+// siteLatencyTable has a row for each site of clients and of masters.
+func siteLatencyTable(s *result.Sites) *page.Table {
 	t := &page.Table{
 		Name:  "site-latency",
 		Label: "Response times between sites",

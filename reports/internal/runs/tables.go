@@ -383,8 +383,8 @@ func Environment(e result.Environment) *page.Table {
 	return t
 }
 
-// maxEvents bounds the event list of a page; the file has them all.
-const maxEvents = 200
+// maxEventRows bounds the event list of a page; the file has them all.
+const maxEventRows = 200
 
 func eventTable(f *stats.Facts) *page.Table {
 	if len(f.Run.Events) == 0 {
@@ -397,8 +397,8 @@ func eventTable(f *stats.Facts) *page.Table {
 		Words: map[int]bool{1: true, 2: true, 3: true},
 	}
 	for i, e := range f.Run.Events {
-		if i == maxEvents {
-			t.Rows = append(t.Rows, page.Plain("…", "", "", fmt.Sprintf("%d more in events.csv", len(f.Run.Events)-maxEvents)))
+		if i == maxEventRows {
+			t.Rows = append(t.Rows, page.Plain("…", "", "", fmt.Sprintf("%d more in events.csv", len(f.Run.Events)-maxEventRows)))
 			break
 		}
 		when := formatTime(e.TSec)

@@ -27,7 +27,7 @@ func keyNumbers(f *stats.Facts, report string) page.Values {
 	switch {
 	case !f.Steady.OK || discardReason(f) != "":
 		rate.Text = h[0].Text
-	case steadyUnconfirmed(f):
+	case isSteadyStateUnconfirmed(f):
 		rate.Label = "Rate and p99, not steady"
 	}
 	if whole := overallP99Text(f); whole != "" && discardReason(f) == "" {

@@ -53,14 +53,14 @@ func addLatencyBreakdown(d *page.Document, f *stats.Facts) {
 		"Each bar begins where the one above ends.")}
 	for _, op := range stats.Operations(f.Run) {
 		if x, ok := s.Operations[op]; ok {
-			blocks = append(blocks, waterfall(f, op, x)...)
+			blocks = append(blocks, waterfallBlocks(f, op, x)...)
 		}
 	}
 	d.Add("stages", "Latency breakdown", blocks...)
 }
 
-// waterfall returns the latency breakdown of one operation.
-func waterfall(f *stats.Facts, op string, s result.StageSummary) []page.Block {
+// waterfallBlocks returns the latency breakdown of one operation.
+func waterfallBlocks(f *stats.Facts, op string, s result.StageSummary) []page.Block {
 	blocks := []page.Block{page.Heading(op), page.Text(sampledSentence(s) + multiRequestNote(op))}
 	for _, row := range s.Rows {
 		blocks = append(blocks, waterfallFigure(op, row))

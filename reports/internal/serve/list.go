@@ -43,7 +43,7 @@ type entry struct {
 
 	rate, p99US          float64 // NaN if the folder has no single value
 	servers, usdPerMonth float64 // NaN unless a sizing job has recommended a cluster, with a price
-	job                  string  // the Path of the sizing job that this folder belongs to, or ""
+	sizingJobPath        string  // the Path of the sizing job that this folder belongs to, or ""
 	modTime              time.Time
 }
 
@@ -51,12 +51,12 @@ type entry struct {
 type verdict int
 
 const (
-	none verdict = iota
-	passed
-	warned
-	missed
-	invalid
-	unreadable
+	verdictNone verdict = iota
+	verdictPassed
+	verdictWarned
+	verdictMissed
+	verdictInvalid
+	verdictUnreadable
 )
 
 // String returns the verdict as it is shown in the list.
@@ -118,7 +118,7 @@ func readEntry(path, rel string) (entry, bool) {
 			read = e.readSizing
 		}
 		if b, err := text.Read(file, maxDocumentBytes); err != nil || read(b) != nil {
-			e.Verdict, e.Reason = unreadable, name
+			e.Verdict, e.Reason = verdictUnreadable, name
 		}
 		return e, true
 	}
@@ -147,11 +147,11 @@ func (e *entry) readMeasurement(document []byte) error {
 		e.p99US = math.Inf(1)
 	}
 	reasons := map[verdict][]string{}
-	e.Verdict = passed
+	e.Verdict = verdictPassed
 	for _, v := range h.Verdicts {
-		level := map[result.Level]verdict{result.Fail: invalid, result.Warn: warned}[v.Level]
-		if level == invalid && slices.Contains([]result.Rule{result.RuleSLO, result.RuleLimits, result.RuleMetastable}, v.Rule) {
-			level = missed
+		level := map[result.Level]verdict{result.Fail: verdictInvalid, result.Warn: verdictWarned}[v.Level]
+		if level == verdictInvalid && slices.Contains([]result.Rule{result.RuleSLO, result.RuleLimits, result.RuleMetastable}, v.Rule) {
+			level = verdictMissed
 		}
 		e.Verdict = max(e.Verdict, level)
 		if name := page.CheckTitle(result.RuleName(v.Rule)); !slices.Contains(reasons[level], name) {
@@ -167,17 +167,17 @@ type column struct {
 	Key, Title string
 	Number     bool // aligned right, and sorted in descending order first
 	compare    func(a, b entry) int
-	missing    func(entry) bool // reports a folder without a value; may be nil
+	isMissing  func(entry) bool // reports a folder without a value; may be nil
 }
 
 // numericColumn returns a column of values that are NaN if a folder has none.
 func numericColumn(key, title string, value func(entry) float64) column {
 	return column{
-		Key:     key,
-		Title:   title,
-		Number:  true,
-		compare: func(a, b entry) int { return cmp.Compare(value(a), value(b)) },
-		missing: func(e entry) bool { return math.IsNaN(value(e)) },
+		Key:       key,
+		Title:     title,
+		Number:    true,
+		compare:   func(a, b entry) int { return cmp.Compare(value(a), value(b)) },
+		isMissing: func(e entry) bool { return math.IsNaN(value(e)) },
 	}
 }
 
@@ -223,9 +223,9 @@ func sortBy(list []entry, columns []column, key, order string) (headings []headi
 		case c.Number:
 			h.Next = "descending"
 		}
-		if c.Key == key && c.missing != nil { // folders without a value stay at the end in both orders
-			last := slices.DeleteFunc(slices.Clone(list), func(e entry) bool { return !c.missing(e) })
-			copy(list[len(slices.DeleteFunc(list, c.missing)):], last)
+		if c.Key == key && c.isMissing != nil { // folders without a value stay at the end in both orders
+			last := slices.DeleteFunc(slices.Clone(list), func(e entry) bool { return !c.isMissing(e) })
+			copy(list[len(slices.DeleteFunc(list, c.isMissing)):], last)
 		}
 		headings = append(headings, h)
 	}
@@ -242,11 +242,11 @@ var listPage = template.Must(template.New("list").Parse(listHTML))
 func (s *Server) serveIndex(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	job := query.Get("job")
-	list := slices.DeleteFunc(s.scan(), func(e entry) bool { return e.job != job })
+	list := slices.DeleteFunc(s.scanFolders(), func(e entry) bool { return e.sizingJobPath != job })
 	title := display.Plural(len(list), "result")
-	if len(list) > maxShown {
-		list = list[:maxShown]
-		title = fmt.Sprintf("The newest %d results", maxShown)
+	if len(list) > maxListedFolders {
+		list = list[:maxListedFolders]
+		title = fmt.Sprintf("The newest %d results", maxListedFolders)
 	}
 	sizing := slices.ContainsFunc(list, entry.isSizing)
 	headings := sortBy(list, columnsOf(sizing), query.Get("sort"), query.Get("order"))

@@ -24,11 +24,11 @@ import (
 
 // Limits on scanning, listing and caching.
 const (
-	maxDepth        = 4      // levels of folders below the directory
-	maxEntries      = 20_000 // directory entries that a scan visits
-	maxShown        = 500    // folders in the list, newest first
-	maxCached       = 8      // cached pages, which take a few megabytes each
-	maxComparedRuns = 12     // runs in one comparison
+	maxScanDepth      = 4      // levels of folders below the directory
+	maxScannedEntries = 20_000 // directory entries that a scan visits
+	maxListedFolders  = 500    // folders in the list, newest first
+	maxCachedPages    = 8      // cached pages, which take a few megabytes each
+	maxComparedRuns   = 12     // runs in one comparison
 )
 
 // Config holds the directory of a Server and the functions that render its reports.
@@ -78,13 +78,13 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	loopback.Guard(s.mux).ServeHTTP(w, r)
 }
 
-// scan lists the folders, the newest first. Symbolic links are not followed.
-func (s *Server) scan() (list []entry) {
+// scanFolders lists the folders, the newest first. Symbolic links are not followed.
+func (s *Server) scanFolders() (list []entry) {
 	seen, job := 0, -1 // job is the index of the last sizing job
 	root := filepath.Clean(s.cfg.Dir)
 	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		seen++
-		if seen > maxEntries {
+		if seen > maxScannedEntries {
 			return filepath.SkipAll
 		}
 		if err != nil || !d.IsDir() {
@@ -94,12 +94,12 @@ func (s *Server) scan() (list []entry) {
 		if err != nil || rel != "." && strings.HasPrefix(d.Name(), ".") {
 			return filepath.SkipDir
 		}
-		if rel != "." && strings.Count(rel, string(filepath.Separator)) >= maxDepth {
+		if rel != "." && strings.Count(rel, string(filepath.Separator)) >= maxScanDepth {
 			return filepath.SkipDir
 		}
 		if e, ok := readEntry(path, rel); ok {
 			if job >= 0 && (list[job].Path == "." || strings.HasPrefix(rel, list[job].Path+string(filepath.Separator))) {
-				e.job = list[job].Path
+				e.sizingJobPath = list[job].Path
 				list[job].Inner++
 			} else if e.isSizing() {
 				job = len(list)
@@ -117,10 +117,10 @@ func (s *Server) scan() (list []entry) {
 	return list
 }
 
-// find returns the listed folders that a request names, in the order of their
+// findFolders returns the listed folders that a request names, in the order of their
 // start.
-func (s *Server) find(names []string) (list []entry, err error) {
-	all := s.scan()
+func (s *Server) findFolders(names []string) (list []entry, err error) {
+	all := s.scanFolders()
 	for _, n := range names {
 		i := slices.IndexFunc(all, func(e entry) bool { return e.Path == n })
 		if i < 0 {
@@ -152,7 +152,7 @@ func (s *Server) serveComparison(w http.ResponseWriter, r *http.Request) {
 
 // respond writes the page for the named folders, which it renders unless it is cached.
 func (s *Server) respond(w http.ResponseWriter, names []string, render func([]string) (*page.Document, error)) {
-	list, err := s.find(names)
+	list, err := s.findFolders(names)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusNotFound)
 		return
@@ -189,7 +189,7 @@ func (s *Server) renderCached(key string, render func() (*page.Document, error))
 		return nil, err
 	}
 	s.cache = append(s.cache, cachedPage{key, b.Bytes()})
-	if len(s.cache) > maxCached {
+	if len(s.cache) > maxCachedPages {
 		s.cache = slices.Delete(s.cache, 0, 1)
 	}
 	return b.Bytes(), nil

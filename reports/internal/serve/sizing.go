@@ -49,7 +49,7 @@ func (e *entry) readSizing(document []byte) error {
 	var r recommendation
 	switch i := cmp.Or(h.Answer, h.Recommended); {
 	case i == nil:
-		e.Cluster, e.Verdict, e.Reason = "none", missed, "no cluster is recommended"
+		e.Cluster, e.Verdict, e.Reason = "none", verdictMissed, "no cluster is recommended"
 		return nil
 	case *i >= 0 && *i < len(h.Candidates):
 		c := h.Candidates[*i]
@@ -65,10 +65,10 @@ func (e *entry) readSizing(document []byte) error {
 	e.servers = float64(r.Servers)
 	e.usdPerMonth = *cmp.Or(r.USDPerMonth, &e.usdPerMonth)
 	e.Verdict = map[string]verdict{
-		"confirmed":                  passed,
-		"refuted":                    missed,
-		"consistent under emulation": warned,
-		"not checked":                warned,
+		"confirmed":                  verdictPassed,
+		"refuted":                    verdictMissed,
+		"consistent under emulation": verdictWarned,
+		"not checked":                verdictWarned,
 	}[r.Outcome]
 	return nil
 }

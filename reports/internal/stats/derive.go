@@ -39,8 +39,8 @@ func Derive(run *result.Run, problems []string) *Facts {
 	return f
 }
 
-// end returns the end of the measured phase in seconds.
-func (f *Facts) end() float64 {
+// endSeconds returns the end of the measured phase in seconds.
+func (f *Facts) endSeconds() float64 {
 	end := f.Run.Summary.DurationSec
 	if n := len(f.Seconds); n > 0 {
 		end = max(end, float64(f.Seconds[n-1].T+1))
@@ -51,7 +51,7 @@ func (f *Facts) end() float64 {
 // End returns the end of the time axis in seconds. The axis covers the measured phase and any
 // later migrations and faults.
 func (f *Facts) End() float64 {
-	end := f.end()
+	end := f.endSeconds()
 	for i, m := range f.Redundancy {
 		if m.Partitions > 0 || i > 0 && f.Redundancy[i-1].Partitions > 0 {
 			end = max(end, m.T) // later samples show only idle nodes during the final audit
@@ -103,7 +103,7 @@ func (f *Facts) countFailed(kind result.Kind, m mergeResult) (n int64) {
 	if kind == result.Lateness {
 		return 0 // an operation that failed was still submitted, late or not
 	}
-	if m.until == math.MaxInt {
+	if m.firstCorruptSecond == math.MaxInt {
 		for op := range m.ops {
 			o := f.Run.Summary.Operations[op]
 			n += o.Failed + o.InDoubt
@@ -111,7 +111,7 @@ func (f *Facts) countFailed(kind result.Kind, m mergeResult) (n int64) {
 		return n
 	}
 	for _, r := range f.Run.Series {
-		if m.ops[r.Op] && r.TSec >= 0 && r.TSec < m.until {
+		if m.ops[r.Op] && r.TSec >= 0 && r.TSec < m.firstCorruptSecond {
 			n += r.Failed + r.InDoubt
 		}
 	}

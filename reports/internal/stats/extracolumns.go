@@ -12,8 +12,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// knownColumns is the number of leading columns of nodes/NODE.csv that package result reads.
-const knownColumns = 10
+// numKnownColumns is the number of leading columns of nodes/NODE.csv that package result reads.
+const numKnownColumns = 10
 
 // maxExtraColumns is the maximum number of additional columns that are read.
 const maxExtraColumns = 24
@@ -53,10 +53,10 @@ func readExtras(in io.Reader, node string, byName map[string]*Extra) {
 	r := csv.NewReader(in)
 	r.FieldsPerRecord, r.ReuseRecord = -1, true
 	header, err := r.Read()
-	if err != nil || len(header) <= knownColumns {
+	if err != nil || len(header) <= numKnownColumns {
 		return
 	}
-	names := append([]string(nil), header[knownColumns:min(len(header), knownColumns+maxExtraColumns)]...)
+	names := append([]string(nil), header[numKnownColumns:min(len(header), numKnownColumns+maxExtraColumns)]...)
 	for range maxLines {
 		line, err := r.Read()
 		if err != nil {
@@ -67,10 +67,10 @@ func readExtras(in io.Reader, node string, byName map[string]*Extra) {
 			continue
 		}
 		for i, name := range names {
-			if knownColumns+i >= len(line) {
+			if numKnownColumns+i >= len(line) {
 				break
 			}
-			v, err := strconv.ParseFloat(line[knownColumns+i], 64)
+			v, err := strconv.ParseFloat(line[numKnownColumns+i], 64)
 			if err != nil || math.IsInf(v, 0) {
 				v = math.NaN()
 			}

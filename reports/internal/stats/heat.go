@@ -40,17 +40,17 @@ const (
 )
 
 type heatBuilder struct {
-	out Heat
-	row []int16 // row of each histogram bucket
+	out         Heat
+	rowOfBucket []int16 // row of each histogram bucket
 }
 
 func newHeatBuilder(span float64) *heatBuilder {
-	h := &heatBuilder{out: Heat{Step: niceStep(span, maxColumns)}, row: make([]int16, hlog.Buckets())}
-	for i := range h.row {
+	h := &heatBuilder{out: Heat{Step: roundBinWidth(span, maxColumns)}, rowOfBucket: make([]int16, hlog.Buckets())}
+	for i := range h.rowOfBucket {
 		_, high := hlog.Value(int32(i))
 		us := float64(high) / 1e3
 		r := int(math.Floor(math.Log10(us)*rowsPerDecade)) - firstHeatRow
-		h.row[i] = int16(min(max(r, 0), heatRows-1))
+		h.rowOfBucket[i] = int16(min(max(r, 0), heatRows-1))
 	}
 	return h
 }
@@ -67,7 +67,7 @@ func (h *heatBuilder) add(t int, c *hlog.Counts) {
 		h.out.Column = append(h.out.Column, HeatColumn{T: at, Counts: make([]int64, heatRows)})
 	}
 	col := &h.out.Column[len(h.out.Column)-1]
-	c.Each(func(i int32, n int64) { col.Counts[h.row[i]] += n })
+	c.Each(func(i int32, n int64) { col.Counts[h.rowOfBucket[i]] += n })
 	col.Failed += c.Infinite
 }
 

@@ -14,17 +14,17 @@ const maxBins = 400
 // maxColumns is the maximum number of columns in a heat map, which gives cells of five pixels.
 const maxColumns = 150
 
-// niceSteps are round bin widths in seconds.
-var niceSteps = []int{1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 43200, 86400}
+// roundBinWidths are round bin widths in seconds.
+var roundBinWidths = []int{1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 43200, 86400}
 
-// niceStep returns the smallest round width that divides span seconds into at most n bins.
-func niceStep(span float64, n int) int {
-	for _, s := range niceSteps {
+// roundBinWidth returns the smallest round width that divides span seconds into at most n bins.
+func roundBinWidth(span float64, n int) int {
+	for _, s := range roundBinWidths {
 		if span/float64(s) <= float64(n) {
 			return s
 		}
 	}
-	last := niceSteps[len(niceSteps)-1]
+	last := roundBinWidths[len(roundBinWidths)-1]
 	return last * int(math.Ceil(span/float64(last)/float64(n)))
 }
 
@@ -45,24 +45,24 @@ type Bin struct {
 
 // timeline collects latencies over time while the logs are read.
 type timeline struct {
-	facts  *Facts
-	failed map[int]map[string]int64 // by second and operation
-	index  map[int]int              // second to its place in f.Seconds
-	steady map[int]bool
+	facts          *Facts
+	failedBySecond map[int]map[string]int64 // by second and operation
+	indexOfSecond  map[int]int              // second to its place in f.Seconds
+	steadySeconds  map[int]bool
 
-	second, bin       *hlog.Counts
-	binStart          int // first second of bin
-	all, steadyCounts *hlog.Counts
-	bins              map[int]*Bin
-	heat              *heatBuilder
-	windows           *windowSet
+	secondCounts, binCounts *hlog.Counts
+	binStart                int // first second of bin
+	allCounts, steadyCounts *hlog.Counts
+	bins                    map[int]*Bin
+	heat                    *heatBuilder
+	windows                 *windowSet
 }
 
 // readLatencies reads the interval logs, once for each kind of latency. It computes the percentiles of
 // each second and bin, the heat map, the windows, the steady state and the percentile curves.
 func (f *Facts) readLatencies() {
 	steady, healthy := f.steadySeconds()
-	f.Step = niceStep(f.end(), maxBins)
+	f.Step = roundBinWidth(f.endSeconds(), maxBins)
 	tl := newTimeline(f, steady)
 	kinds := make([]struct {
 		sum *hlog.Counts
@@ -73,7 +73,7 @@ func (f *Facts) readLatencies() {
 		wg.Go(func() {
 			if kind == result.Response {
 				kinds[i].m = mergeLogs(f.Run, kind, tl.addSecond)
-				kinds[i].sum = tl.all
+				kinds[i].sum = tl.allCounts
 				return
 			}
 			kinds[i].sum, kinds[i].m = sumLogs(f.Run, kind)
@@ -97,49 +97,50 @@ func (f *Facts) readLatencies() {
 }
 
 func newTimeline(f *Facts, steady map[int]bool) *timeline {
-	tl := &timeline{facts: f, steady: steady, index: map[int]int{}, failed: map[int]map[string]int64{}, bins: map[int]*Bin{},
-		second: hlog.NewCounts(), bin: hlog.NewCounts(), all: hlog.NewCounts(), steadyCounts: hlog.NewCounts(),
+	tl := &timeline{facts: f, steadySeconds: steady, indexOfSecond: map[int]int{},
+		failedBySecond: map[int]map[string]int64{}, bins: map[int]*Bin{},
+		secondCounts: hlog.NewCounts(), binCounts: hlog.NewCounts(), allCounts: hlog.NewCounts(), steadyCounts: hlog.NewCounts(),
 		binStart: math.MinInt}
 	for i, s := range f.Seconds {
-		tl.index[s.T] = i
+		tl.indexOfSecond[s.T] = i
 	}
 	for _, r := range f.Run.Series {
 		if n := r.Failed + r.InDoubt; n > 0 && r.TSec >= 0 {
-			if tl.failed[r.TSec] == nil {
-				tl.failed[r.TSec] = map[string]int64{}
+			if tl.failedBySecond[r.TSec] == nil {
+				tl.failedBySecond[r.TSec] = map[string]int64{}
 			}
-			tl.failed[r.TSec][r.Op] += n
+			tl.failedBySecond[r.TSec][r.Op] += n
 		}
 	}
-	tl.heat = newHeatBuilder(f.end())
-	tl.windows = newWindowSet(f.end(), Operations(f.Run))
+	tl.heat = newHeatBuilder(f.endSeconds())
+	tl.windows = newWindowSet(f.endSeconds(), Operations(f.Run))
 	return tl
 }
 
 // addSecond adds the histograms of second t.
 func (tl *timeline) addSecond(t int, parts []opInterval) {
-	tl.second.Reset()
+	tl.secondCounts.Reset()
 	for _, p := range parts {
-		tl.second.Add(p.bins)
+		tl.secondCounts.Add(p.bins)
 	}
 	failed := int64(0)
-	for _, n := range tl.failed[t] {
+	for _, n := range tl.failedBySecond[t] {
 		failed += n
 	}
-	tl.second.Infinite = failed
+	tl.secondCounts.Infinite = failed
 	if at := t - mod(t, tl.facts.Step); at != tl.binStart {
 		tl.closeBin()
 		tl.binStart = at
 	}
-	tl.heat.add(t, tl.second)
-	tl.windows.add(t, parts, tl.failed[t])
-	tl.bin.Merge(tl.second)
-	tl.all.Merge(tl.second)
-	if tl.steady[t] {
-		tl.steadyCounts.Merge(tl.second)
+	tl.heat.add(t, tl.secondCounts)
+	tl.windows.add(t, parts, tl.failedBySecond[t])
+	tl.binCounts.Merge(tl.secondCounts)
+	tl.allCounts.Merge(tl.secondCounts)
+	if tl.steadySeconds[t] {
+		tl.steadyCounts.Merge(tl.secondCounts)
 	}
-	if i, ok := tl.index[t]; ok {
-		tl.facts.Seconds[i].setLatencies(tl.second)
+	if i, ok := tl.indexOfSecond[t]; ok {
+		tl.facts.Seconds[i].setLatencies(tl.secondCounts)
 	}
 }
 
@@ -153,14 +154,14 @@ func (s *Second) setLatencies(c *hlog.Counts) {
 }
 
 func (tl *timeline) closeBin() {
-	if tl.bin.Total+tl.bin.Infinite == 0 {
-		tl.bin.Reset()
+	if tl.binCounts.Total+tl.binCounts.Infinite == 0 {
+		tl.binCounts.Reset()
 		return
 	}
 	var v [4]float64
-	tl.bin.Quantiles([]float64{0.5, 0.99, 0.999, 1}, v[:])
+	tl.binCounts.Quantiles([]float64{0.5, 0.99, 0.999, 1}, v[:])
 	tl.bins[tl.binStart] = &Bin{P50: v[0] / 1e3, P99: v[1] / 1e3, P999: v[2] / 1e3, Max: v[3] / 1e3}
-	tl.bin.Reset()
+	tl.binCounts.Reset()
 }
 
 func (tl *timeline) finish() {

@@ -128,7 +128,7 @@ func TestStepIsTheSmallestRoundWidthThatFits(t *testing.T) {
 		86400, 2 * 86400, 3 * 86400}
 	for i, w := range widths[:len(widths)-1] {
 		full := float64(400 * w)
-		same(t, "steps at and beyond a full chart", []int{niceStep(full, 400), niceStep(full+1, 400)}, widths[i:i+2])
+		same(t, "steps at and beyond a full chart", []int{roundBinWidth(full, 400), roundBinWidth(full+1, 400)}, widths[i:i+2])
 	}
 	same(t, "step of 400 s", Derive(&result.Run{Summary: result.Summary{DurationSec: 400}}, nil).Step, 1)
 }
@@ -200,14 +200,14 @@ func TestWindowsAreMergedUntilTheyFitTheirBudget(t *testing.T) {
 		g := newWindowGroup("get", 5)
 		for i, at := range []int{0, 5, 20} {
 			g.moveTo(at)
-			g.current.Add([]hlog.Bin{{Index: hlog.Index(300_000), Count: int64(2 + i)}, {Index: hlog.Index(900_000), Count: 7}})
-			g.current.Infinite = int64(1 + i)
+			g.currentCounts.Add([]hlog.Bin{{Index: hlog.Index(300_000), Count: int64(2 + i)}, {Index: hlog.Index(900_000), Count: 7}})
+			g.currentCounts.Infinite = int64(1 + i)
 		}
 		return g
 	}
 	g := filled()
 	g.flush()
-	g.coarsen()
+	g.doubleStep()
 	same(t, "twice the step", decode(t, g.encodeWithin(1000)),
 		[]window{{0, 3, map[int]int{300: 5, 900: 14}}, {20, 3, map[int]int{300: 4, 900: 7}}})
 	same(t, "step at the budget", filled().encodeWithin(len(filled().encodeWithin(1000).Data)).Step, 5)

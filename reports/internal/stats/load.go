@@ -31,7 +31,7 @@ const (
 func Load(dir string) (run *result.Run, problems []string, err error) {
 	run, err = result.Open(dir)
 	if err != nil {
-		run, problems, err = salvage(dir, err)
+		run, problems, err = salvageFolder(dir, err)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -134,9 +134,9 @@ func Operations(run *result.Run) []string {
 	return out
 }
 
-// salvage reads as much as possible of a folder that result.Open rejected with the error cause.
+// salvageFolder reads as much as possible of a folder that result.Open rejected with the error cause.
 // It needs a run.json of the current format, and skips the corrupt lines of the other files.
-func salvage(dir string, cause error) (*result.Run, []string, error) {
+func salvageFolder(dir string, cause error) (*result.Run, []string, error) {
 	run := &result.Run{Dir: dir, Nodes: map[string][]result.NodeSample{}, Devices: map[string][]result.DeviceSample{}}
 	text, err := readBounded(filepath.Join(dir, "run.json"))
 	if err != nil || json.Unmarshal(text, &run.Summary) != nil || run.Summary.Format != result.Format {

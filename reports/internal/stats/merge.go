@@ -18,9 +18,9 @@ import (
 // maxIntervals bounds the intervals read from one log: a day of seconds.
 const maxIntervals = 100_000
 
-// batchSize is the number of intervals that a reader decodes ahead. It is small enough that twenty
+// intervalsPerBatch is the number of intervals that a reader decodes ahead. It is small enough that twenty
 // logs take a few megabytes, and large enough that readers seldom wait.
-const batchSize = 32
+const intervalsPerBatch = 32
 
 // LogPath returns the path of an operation's interval log. The path stays inside dir even for a
 // hostile operation name.
@@ -33,7 +33,7 @@ type logInterval struct {
 	second      int
 	bins        []hlog.Bin
 	total       int64
-	beyond      int64
+	beyondRange int64
 	steppedBack bool // the clock stepped back, so t is the second of the previous interval
 }
 
@@ -48,11 +48,11 @@ type intervalBatch struct {
 type logReader struct {
 	name, op                     string
 	batches                      chan *intervalBatch
-	free                         chan *intervalBatch
+	freeBatches                  chan *intervalBatch
 	current                      *intervalBatch
 	position                     int
-	next                         *logInterval // nil at the end
-	delivered                    int          // intervals delivered
+	nextInterval                 *logInterval // nil at the end
+	numDelivered                 int          // intervals delivered
 	expectedSamples, readSamples int64        // number of samples according to run.json, and number read so far
 	clockSteps                   int          // intervals before which the clock stepped back
 }
@@ -65,11 +65,11 @@ func (l *logReader) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 	for {
 		b := &intervalBatch{}
 		select {
-		case b = <-l.free:
+		case b = <-l.freeBatches:
 			b.items, b.slab, b.err = b.items[:0], b.slab[:0], nil
 		default:
 		}
-		for len(b.items) < batchSize && b.err == nil {
+		for len(b.items) < intervalsPerBatch && b.err == nil {
 			iv, err := r.Next()
 			n++
 			if err == nil && n > maxIntervals {
@@ -88,7 +88,7 @@ func (l *logReader) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 				second:      last,
 				bins:        b.slab[from:len(b.slab):len(b.slab)],
 				total:       iv.Total,
-				beyond:      iv.Beyond,
+				beyondRange: iv.Beyond,
 				steppedBack: back,
 			})
 		}
@@ -112,26 +112,26 @@ func (l *logReader) advance() error {
 	for l.current == nil || l.position == len(l.current.items) {
 		if l.current != nil {
 			if err := l.current.err; err != nil {
-				l.next = nil
+				l.nextInterval = nil
 				return err
 			}
 			select {
-			case l.free <- l.current:
+			case l.freeBatches <- l.current:
 			default:
 			}
 		}
 		var ok bool
 		if l.current, ok = <-l.batches; !ok {
-			l.next, l.current = nil, &intervalBatch{}
+			l.nextInterval, l.current = nil, &intervalBatch{}
 			return nil
 		}
 		l.position = 0
 	}
-	l.next = &l.current.items[l.position]
+	l.nextInterval = &l.current.items[l.position]
 	l.position++
-	l.delivered++
-	l.readSamples += l.next.total
-	if l.next.steppedBack {
+	l.numDelivered++
+	l.readSamples += l.nextInterval.total
+	if l.nextInterval.steppedBack {
 		l.clockSteps++
 	}
 	return nil
@@ -139,9 +139,9 @@ func (l *logReader) advance() error {
 
 // mergeResult describes the logs and seconds that merge read.
 type mergeResult struct {
-	ops      map[string]bool // operations whose log could be opened
-	until    int             // first second left out because of corruption, or MaxInt
-	problems []string
+	ops                map[string]bool // operations whose log could be opened
+	firstCorruptSecond int             // first second left out because of corruption, or MaxInt
+	problems           []string
 }
 
 func (m *mergeResult) addProblem(format string, args ...any) {
@@ -161,7 +161,7 @@ type opInterval struct {
 // length of the run. It stops before the first second at which any log is corrupt, because later
 // percentiles would cover only the other operations.
 func mergeLogs(run *result.Run, kind result.Kind, visit func(t int, parts []opInterval)) mergeResult {
-	m := mergeResult{ops: map[string]bool{}, until: math.MaxInt}
+	m := mergeResult{ops: map[string]bool{}, firstCorruptSecond: math.MaxInt}
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -180,7 +180,7 @@ func mergeLogs(run *result.Run, kind result.Kind, visit func(t int, parts []opIn
 			name:            filepath.Base(path),
 			op:              op,
 			batches:         make(chan *intervalBatch, 2),
-			free:            make(chan *intervalBatch, 4),
+			freeBatches:     make(chan *intervalBatch, 4),
 			expectedSamples: run.Summary.Operations[op].OK,
 		}
 		wg.Go(func() { l.read(r, run.Summary.MeasuredFrom, done) })
@@ -197,12 +197,12 @@ func mergeLogs(run *result.Run, kind result.Kind, visit func(t int, parts []opIn
 // advance advances l, and records the second from which it is corrupt, if any.
 func (m *mergeResult) advance(l *logReader) {
 	last := -1
-	if l.next != nil {
-		last = l.next.second
+	if l.nextInterval != nil {
+		last = l.nextInterval.second
 	}
 	if err := l.advance(); err != nil {
-		m.until = min(m.until, last+1)
-		m.addProblem("%s is corrupt from its interval %d on: latencies from second %d on are left out: %v.", l.name, l.delivered+1, last+1, err)
+		m.firstCorruptSecond = min(m.firstCorruptSecond, last+1)
+		m.addProblem("%s is corrupt from its interval %d on: latencies from second %d on are left out: %v.", l.name, l.numDelivered+1, last+1, err)
 	}
 }
 
@@ -211,25 +211,25 @@ func (m *mergeResult) walk(open []*logReader, visit func(t int, parts []opInterv
 	for {
 		t, any := math.MaxInt, false
 		for _, l := range open {
-			if l.next != nil {
-				t, any = min(t, l.next.second), true
+			if l.nextInterval != nil {
+				t, any = min(t, l.nextInterval.second), true
 			}
 		}
-		if !any || t >= m.until {
+		if !any || t >= m.firstCorruptSecond {
 			m.checkLogs(open)
 			return
 		}
 		parts = parts[:0]
 		for _, l := range open {
-			if l.next != nil && l.next.second == t {
-				parts = append(parts, opInterval{l.op, l.next.bins})
+			if l.nextInterval != nil && l.nextInterval.second == t {
+				parts = append(parts, opInterval{l.op, l.nextInterval.bins})
 			}
 		}
 		visit(t, parts)
 		for _, l := range open {
-			if l.next != nil && l.next.second == t {
-				if l.next.beyond > 0 {
-					m.addProblem("%s: %d samples at %d s lie beyond %v and are left out.", l.name, l.next.beyond, t, result.MaxLatency)
+			if l.nextInterval != nil && l.nextInterval.second == t {
+				if l.nextInterval.beyondRange > 0 {
+					m.addProblem("%s: %d samples at %d s lie beyond %v and are left out.", l.name, l.nextInterval.beyondRange, t, result.MaxLatency)
 				}
 				m.advance(l)
 			}
@@ -245,7 +245,7 @@ const minLogCoverage = 0.99
 // which the clock stepped back.
 func (m *mergeResult) checkLogs(logs []*logReader) {
 	for _, l := range logs {
-		if m.until == math.MaxInt && float64(l.readSamples) < minLogCoverage*float64(l.expectedSamples) {
+		if m.firstCorruptSecond == math.MaxInt && float64(l.readSamples) < minLogCoverage*float64(l.expectedSamples) {
 			m.addProblem("%s holds %s of %s samples: the curves and per-second percentiles use only those.",
 				l.name, display.Count(l.readSamples), display.Count(l.expectedSamples))
 		}

@@ -41,13 +41,13 @@ type WindowGroup struct {
 
 // windowGroup collects the windows of one operation.
 type windowGroup struct {
-	name    string
-	step    int
-	start   int // first second of the current window
-	current *hlog.Counts
-	bins    []hlog.Bin
-	raw     []byte
-	begun   bool
+	name          string
+	stepSeconds   int
+	startSecond   int // first second of the current window
+	currentCounts *hlog.Counts
+	bins          []hlog.Bin
+	raw           []byte
+	begun         bool
 }
 
 type windowSet struct {
@@ -56,18 +56,18 @@ type windowSet struct {
 }
 
 func newWindowSet(span float64, ops []string) *windowSet {
-	w := &windowSet{all: newWindowGroup(AllOperations, niceStep(span, maxWindowsAllOps)), ops: map[string]*windowGroup{}}
+	w := &windowSet{all: newWindowGroup(AllOperations, roundBinWidth(span, maxWindowsAllOps)), ops: map[string]*windowGroup{}}
 	if len(ops) < 2 {
 		return w
 	}
 	for _, op := range ops {
-		w.ops[op] = newWindowGroup(op, niceStep(span, maxWindowsPerOp))
+		w.ops[op] = newWindowGroup(op, roundBinWidth(span, maxWindowsPerOp))
 	}
 	return w
 }
 
 func newWindowGroup(name string, step int) *windowGroup {
-	return &windowGroup{name: name, step: step, current: hlog.NewCounts()}
+	return &windowGroup{name: name, stepSeconds: step, currentCounts: hlog.NewCounts()}
 }
 
 func (w *windowSet) add(t int, parts []opInterval, failed map[string]int64) {
@@ -79,33 +79,33 @@ func (w *windowSet) add(t int, parts []opInterval, failed map[string]int64) {
 		sum += n
 	}
 	w.all.moveTo(t)
-	w.all.current.Infinite += sum
+	w.all.currentCounts.Infinite += sum
 	for _, p := range parts {
-		w.all.current.Add(p.bins)
+		w.all.currentCounts.Add(p.bins)
 		if g := w.ops[p.op]; g != nil {
 			g.moveTo(t)
-			g.current.Add(p.bins)
-			g.current.Infinite += failed[p.op]
+			g.currentCounts.Add(p.bins)
+			g.currentCounts.Infinite += failed[p.op]
 		}
 	}
 }
 
 // moveTo makes the window of second t the current one.
 func (g *windowGroup) moveTo(t int) {
-	at := t - mod(t, g.step)
-	if g.begun && at == g.start {
+	at := t - mod(t, g.stepSeconds)
+	if g.begun && at == g.startSecond {
 		return
 	}
 	g.flush()
-	g.start, g.begun = at, true
+	g.startSecond, g.begun = at, true
 }
 
 func (g *windowGroup) flush() {
-	if g.current.Total+g.current.Infinite > 0 {
-		g.bins = g.current.Sparse(g.bins)
-		g.raw = appendWindow(g.raw, uint64(g.start/g.step), g.current.Infinite, g.bins)
+	if g.currentCounts.Total+g.currentCounts.Infinite > 0 {
+		g.bins = g.currentCounts.Sparse(g.bins)
+		g.raw = appendWindow(g.raw, uint64(g.startSecond/g.stepSeconds), g.currentCounts.Infinite, g.bins)
 	}
-	g.current.Reset()
+	g.currentCounts.Reset()
 }
 
 func appendWindow(raw []byte, at uint64, failed int64, bins []hlog.Bin) []byte {
@@ -121,42 +121,42 @@ func appendWindow(raw []byte, at uint64, failed int64, bins []hlog.Bin) []byte {
 	return raw
 }
 
-// coarsen doubles the step.
-func (g *windowGroup) coarsen() {
+// doubleStep doubles the step.
+func (g *windowGroup) doubleStep() {
 	old := g.raw
-	wide := newWindowGroup(g.name, 2*g.step)
+	wide := newWindowGroup(g.name, 2*g.stepSeconds)
 	next := func() uint64 {
 		v, n := binary.Uvarint(old)
 		old = old[n:]
 		return v
 	}
 	for len(old) > 0 {
-		wide.moveTo(int(next()) * g.step)
-		wide.current.Infinite += int64(next())
+		wide.moveTo(int(next()) * g.stepSeconds)
+		wide.currentCounts.Infinite += int64(next())
 		bins := wide.bins[:0]
 		last := int32(-1)
 		for range next() {
 			last += int32(next())
 			bins = append(bins, hlog.Bin{Index: last, Count: int64(next())})
 		}
-		wide.current.Add(bins)
+		wide.currentCounts.Add(bins)
 		wide.bins = bins
 	}
 	wide.flush()
 	*g = *wide
 }
 
-// maxDoublings is the maximum number of times that a step is doubled, which merges 2^12 windows into one.
-const maxDoublings = 12
+// maxStepDoublings is the maximum number of times that a step is doubled, which merges 2^12 windows into one.
+const maxStepDoublings = 12
 
 func (g *windowGroup) encodeWithin(budget int) WindowGroup {
 	g.flush()
 	for i := 0; ; i++ {
 		data := compress(g.raw)
-		if len(data) <= budget || i == maxDoublings {
-			return WindowGroup{Name: g.name, Step: g.step, Data: data}
+		if len(data) <= budget || i == maxStepDoublings {
+			return WindowGroup{Name: g.name, Step: g.stepSeconds, Data: data}
 		}
-		g.coarsen()
+		g.doubleStep()
 	}
 }
 

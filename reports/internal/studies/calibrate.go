@@ -11,9 +11,9 @@ import (
 
 func calibrateDocument(c *result.Calibration) *page.Document {
 	d := beginDocument("Generator calibration",
-		fmt.Sprintf("This generator offers up to %s at %.0f ns per operation", rateText(c.NullOpsPerSec), c.NSPerOp), c.Study)
+		fmt.Sprintf("This generator offers up to %s at %.0f ns per operation", formatRate(c.NullOpsPerSec), c.NSPerOp), c.Study)
 	d.Place(page.Bare, "figures", "Key numbers", page.Values{
-		{Label: "Highest rate into a null target", Text: rateText(c.NullOpsPerSec), Note: display.Plural(c.Lanes, "worker")},
+		{Label: "Highest rate into a null target", Text: formatRate(c.NullOpsPerSec), Note: display.Plural(c.Lanes, "worker")},
 		{Label: "Cost of an operation", Text: fmt.Sprintf("%.0f ns", c.NSPerOp), Note: fmt.Sprintf("%.2f allocations", c.AllocsPerOp)},
 		{Label: "One reading of the clock", Text: fmt.Sprintf("%.0f ns", c.ClockNS)}})
 	t := &page.Table{
@@ -25,12 +25,12 @@ func calibrateDocument(c *result.Calibration) *page.Document {
 	for _, x := range c.Rows {
 		t.Rows = append(t.Rows, []page.Cell{
 			{Text: x.Waiter},
-			{Text: rateText(x.RateOpsPerSec), Raw: csvNumber(x.RateOpsPerSec)},
-			{Text: rateText(x.AchievedOpsPerSec), Raw: csvNumber(x.AchievedOpsPerSec)},
+			{Text: formatRate(x.RateOpsPerSec), Raw: formatCSVNumber(x.RateOpsPerSec)},
+			{Text: formatRate(x.AchievedOpsPerSec), Raw: formatCSVNumber(x.AchievedOpsPerSec)},
 			latencyCell(x.Lateness, "p50"),
 			latencyCell(x.Lateness, "p99"),
 			latencyCell(x.Lateness, "max"),
-			{Text: fmt.Sprintf("%.0f%%", x.CPUPct), Raw: csvNumber(x.CPUPct)},
+			{Text: fmt.Sprintf("%.0f%%", x.CPUPct), Raw: formatCSVNumber(x.CPUPct)},
 		})
 		if x.Lateness.P50 != nil && x.Lateness.P99 != nil && len(r.Rows) < 40 {
 			r.Rows = append(r.Rows, chart.Row{

@@ -104,7 +104,7 @@ func deviceTitle(v *device) string {
 	if v.Passed {
 		did = "passes"
 	}
-	t := fmt.Sprintf("%s %s at %s", v.name(), did, rateText(v.Rate))
+	t := fmt.Sprintf("%s %s at %s", v.name(), did, formatRate(v.Rate))
 	if v.ACTX != nil {
 		t += fmt.Sprintf(" (%.3gx of ACT)", *v.ACTX)
 	}
@@ -119,7 +119,7 @@ func deviceValues(v *device) page.Values {
 		{Label: "Class", Text: v.Class, Note: v.ClassWhy},
 		{
 			Label: "Load",
-			Text:  rateText(v.Rate),
+			Text:  formatRate(v.Rate),
 			Note: fmt.Sprintf("%s reads and %s blocks of %s a second", display.Rate(v.Load.ReadsPerS),
 				display.Rate(v.Load.BlocksPerS), display.MeasuredBytes(float64(v.Load.BlockBytes))),
 		},
@@ -130,7 +130,7 @@ func deviceValues(v *device) page.Values {
 			Text:  fmt.Sprintf("%g", e.Dilation),
 			Bad:   true,
 			Note: fmt.Sprintf("driven at %s: latencies and limits here are %g times those of the device itself",
-				rateText(v.Rate/e.Dilation), e.Dilation),
+				formatRate(v.Rate/e.Dilation), e.Dilation),
 		})
 	}
 	return out
@@ -177,8 +177,8 @@ func sliceFigure(v *device) *page.Figure {
 	return panelFigure("slices", p)
 }
 
-// maxSlices bounds the table of slices.
-const maxSlices = 100
+// maxSliceRows bounds the table of slices.
+const maxSliceRows = 100
 
 func sliceTable(v *device) *page.Table {
 	t := &page.Table{
@@ -188,7 +188,7 @@ func sliceTable(v *device) *page.Table {
 		Words: map[int]bool{1: true},
 	}
 	for i, s := range v.Slices {
-		if i == maxSlices {
+		if i == maxSliceRows {
 			break
 		}
 		verdict := page.Cell{Text: "passed"}
@@ -238,7 +238,7 @@ func searchTable(v *device) *page.Table {
 		if !s.Passed {
 			verdict = page.Cell{Text: "failed", Bad: true}
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: rateText(s.Rate), Raw: csvNumber(s.Rate)}, verdict, {Text: s.Why}})
+		t.Rows = append(t.Rows, []page.Cell{{Text: formatRate(s.Rate), Raw: formatCSVNumber(s.Rate)}, verdict, {Text: s.Why}})
 	}
 	if len(t.Rows) == 0 {
 		return nil

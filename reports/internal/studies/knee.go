@@ -29,7 +29,7 @@ func kneeDocument(dir string, k *result.Knee) *page.Document {
 	if h := k.Hysteresis; h != nil {
 		d.Add("hysteresis", "After an overload", page.Text(hysteresisText(h)))
 	}
-	d.Add("slo", "SLO and audit", page.Text("SLO: "+sloText(k.SLO)+". Failed operations count as infinitely slow."), auditTable(k.Audit))
+	d.Add("slo", "SLO and audit", page.Text("SLO: "+formatSLO(k.SLO)+". Failed operations count as infinitely slow."), auditTable(k.Audit))
 	return endDocument(d, k.Study)
 }
 
@@ -54,9 +54,9 @@ func kneeTitle(k *result.Knee) string {
 		} else if k.Undecided() != nil {
 			word = "No rate was shown to meet the SLO of"
 		}
-		return fmt.Sprintf("%s %s%s", word, sloText(k.SLO), duringText(k.During))
+		return fmt.Sprintf("%s %s%s", word, formatSLO(k.SLO), duringText(k.During))
 	}
-	t := fmt.Sprintf("%s meets the SLO of %s%s", rateText(*k.AnswerOpsPerSec), sloText(k.SLO), duringText(k.During))
+	t := fmt.Sprintf("%s meets the SLO of %s%s", formatRate(*k.AnswerOpsPerSec), formatSLO(k.SLO), duringText(k.During))
 	if k.HighOpsPerSec == nil {
 		t = "At least " + t
 	}
@@ -88,21 +88,21 @@ func probeCaveats(k *result.Knee) string {
 		text = "; its probe was inconclusive"
 	}
 	if above > 0 {
-		text += "; a probe at " + rateText(above) + " also passed"
+		text += "; a probe at " + formatRate(above) + " also passed"
 	}
 	return text
 }
 
 func kneeValues(k *result.Knee) page.Values {
-	rate := page.Value{Label: "Highest rate within the SLO", Text: optionalRate(k.AnswerOpsPerSec)}
+	rate := page.Value{Label: "Highest rate within the SLO", Text: formatOptionalRate(k.AnswerOpsPerSec)}
 	once := highestUnconfirmedRate(k)
 	switch {
 	case k.AnswerOpsPerSec == nil:
 		rate.Text, rate.Bad = "none", true
 		if once > 0 {
-			rate.Note = rateText(once) + " passed one probe but failed the confirmation"
+			rate.Note = formatRate(once) + " passed one probe but failed the confirmation"
 		} else if p := k.Undecided(); p != nil {
-			rate.Note = "the probe at " + rateText(p.RateOpsPerSec) + " was undecided"
+			rate.Note = "the probe at " + formatRate(p.RateOpsPerSec) + " was undecided"
 		}
 	case k.Confirmed:
 		rate.Note = "confirmed by a run of " + display.MeasuredSeconds(k.ConfirmSec)
@@ -119,12 +119,12 @@ func kneeValues(k *result.Knee) page.Values {
 	between := page.Value{Label: "The knee lies between", Text: page.Missing}
 	switch {
 	case k.LowOpsPerSec != nil && k.HighOpsPerSec != nil:
-		between.Text = display.Rate(*k.LowOpsPerSec) + " and " + rateText(*k.HighOpsPerSec)
+		between.Text = display.Rate(*k.LowOpsPerSec) + " and " + formatRate(*k.HighOpsPerSec)
 		between.Note = "the resulting rate and the lowest failing rate"
 	case k.LowOpsPerSec != nil:
-		between.Text, between.Note = "above "+rateText(*k.LowOpsPerSec), "no rate failed within the limits of the search"
+		between.Text, between.Note = "above "+formatRate(*k.LowOpsPerSec), "no rate failed within the limits of the search"
 	case k.HighOpsPerSec != nil:
-		between.Text, between.Note = "below "+rateText(*k.HighOpsPerSec), "every rate tried failed"
+		between.Text, between.Note = "below "+formatRate(*k.HighOpsPerSec), "every rate tried failed"
 		if once > 0 {
 			between.Note = "no rate passed twice"
 		} else if k.Undecided() != nil {
@@ -134,7 +134,7 @@ func kneeValues(k *result.Knee) page.Values {
 	if k.AnswerOpsPerSec == nil { // without a resulting rate there is no p99 to show
 		return page.Values{rate, between, limitValue(k)}
 	}
-	p99 := page.Value{Label: "p99 at that rate", Text: optionalMicros(k.Response.P99)}
+	p99 := page.Value{Label: "p99 at that rate", Text: formatOptionalMicros(k.Response.P99)}
 	if lo, hi, of := confidenceInterval(k.Response, "p99"); of != "" && !math.IsInf(hi, 1) {
 		p99.Note = of + " interval " + display.Between(lo, hi, display.Micros)
 	}
@@ -284,8 +284,8 @@ func probeTable(k *result.Knee) *page.Table {
 		t.Rows = append(t.Rows, []page.Cell{
 			{Text: fmt.Sprint(x.N)},
 			{Text: x.Phase},
-			{Text: rateText(x.OfferedOpsPerSec), Raw: csvNumber(x.OfferedOpsPerSec)},
-			{Text: rateText(x.AchievedOpsPerSec), Raw: csvNumber(x.AchievedOpsPerSec)},
+			{Text: formatRate(x.OfferedOpsPerSec), Raw: formatCSVNumber(x.OfferedOpsPerSec)},
+			{Text: formatRate(x.AchievedOpsPerSec), Raw: formatCSVNumber(x.AchievedOpsPerSec)},
 			latencyCell(x.Response, "p50"),
 			latencyCell(x.Response, "p99"),
 			{Text: display.Count(beyond), Note: "of " + display.Count(samples), Raw: fmt.Sprint(beyond)},
@@ -308,7 +308,7 @@ func latencyCell(p result.Percentiles, name string) page.Cell {
 	case math.IsNaN(v):
 		return page.Cell{Text: "not enough samples", Faint: true}
 	}
-	c := page.Cell{Text: display.Micros(v), Raw: csvNumber(v)}
+	c := page.Cell{Text: display.Micros(v), Raw: formatCSVNumber(v)}
 	if lo, hi, of := confidenceInterval(p, name); of != "" && !math.IsInf(hi, 1) {
 		c.Note = display.Between(lo, hi, display.Micros)
 	}
@@ -340,7 +340,7 @@ func utilizationFigure(k *result.Knee) *page.Figure {
 	if best == nil {
 		return nil
 	}
-	r := chart.Rows{Unit: "utilization at " + rateText(best.OfferedOpsPerSec), X: chart.Shares}
+	r := chart.Rows{Unit: "utilization at " + formatRate(best.OfferedOpsPerSec), X: chart.Shares}
 	for i, u := range best.Use {
 		if i == 20 {
 			break
@@ -359,17 +359,17 @@ func utilizationFigure(k *result.Knee) *page.Figure {
 			Bars:  []chart.Bar{{To: max(u.Utilisation, 0), Ink: ink}},
 		})
 	}
-	r.Alt = fmt.Sprintf("At %s the busiest resource is %s.", rateText(best.OfferedOpsPerSec), best.Use[0].Resource)
+	r.Alt = fmt.Sprintf("At %s the busiest resource is %s.", formatRate(best.OfferedOpsPerSec), best.Use[0].Resource)
 	return rowsFigure("resources", r)
 }
 
 func hysteresisText(h *result.Hysteresis) string {
 	if h.Recovered {
 		return fmt.Sprintf("After an overload of %s the SLO was met again at %s: the cluster recovers by itself.",
-			rateText(h.UpOpsPerSec), rateText(h.DownOpsPerSec))
+			formatRate(h.UpOpsPerSec), formatRate(h.DownOpsPerSec))
 	}
 	return fmt.Sprintf("After an overload of %s the SLO was still missed at %s, a rate that passed before (metastable failure). Plan for load shedding.",
-		rateText(h.UpOpsPerSec), rateText(h.DownOpsPerSec))
+		formatRate(h.UpOpsPerSec), formatRate(h.DownOpsPerSec))
 }
 
 func auditTable(a result.Audit) *page.Table {

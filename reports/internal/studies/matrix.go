@@ -35,9 +35,9 @@ func matrixDocument(m *result.Matrix) *page.Document {
 	d.Place(page.Bare, "figures", "Key numbers", matrixValues(m))
 	if curves := curveFigure(m); curves != nil {
 		d.Add("curves", "Latency against throughput", curves)
-		d.Add("cells", "Ranking", cellTable(m), page.Note(rateMeaning(m)), cellFigure(m), runTable(m))
+		d.Add("cells", "Ranking", cellTable(m), page.Note(describeRateColumn(m)), cellFigure(m), runTable(m))
 	} else {
-		d.Add("cells", "Ranking", cellFigure(m), cellTable(m), page.Note(rateMeaning(m)), runTable(m))
+		d.Add("cells", "Ranking", cellFigure(m), cellTable(m), page.Note(describeRateColumn(m)), runTable(m))
 	}
 	if t := pivotTable(m); t != nil {
 		d.Add("devices", "By "+t.Head[0], t)
@@ -51,7 +51,7 @@ func matrixValues(m *result.Matrix) (values page.Values) {
 	if len(done) > 0 {
 		best := slices.MaxFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellRate(a), cellRate(b)) })
 		fastest := slices.MinFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
-		top := page.Value{Label: "Highest throughput", Text: rateText(cellRate(best)), Note: cellName(m, best, "")}
+		top := page.Value{Label: "Highest throughput", Text: formatRate(cellRate(best)), Note: cellName(m, best, "")}
 		if n := countTies(m, cellRate(best)); n > 1 {
 			top.Note = fmt.Sprintf("reached by %d combinations", n)
 		}
@@ -60,13 +60,13 @@ func matrixValues(m *result.Matrix) (values page.Values) {
 			values = append(values, page.Value{
 				Label: "Lowest p99",
 				Text:  display.Micros(*p99),
-				Note:  cellName(m, fastest, "") + ", at " + rateText(cellRate(fastest)),
+				Note:  cellName(m, fastest, "") + ", at " + formatRate(cellRate(fastest)),
 			})
 		}
 	}
 	target := page.Value{Label: "Latency target", Text: "none", Note: "use --slo to find the highest rate within a target"}
 	if len(m.SLO) > 0 {
-		target.Text, target.Note = display.Micros(m.SLO[0].LatencyUS), sloText(m.SLO)
+		target.Text, target.Note = display.Micros(m.SLO[0].LatencyUS), formatSLO(m.SLO)
 	}
 	return append(values, target, page.Value{
 		Label:   "Combinations completed",
@@ -78,9 +78,9 @@ func matrixValues(m *result.Matrix) (values page.Values) {
 // cellP99 is the cell's p99 in real time, or infinity if it has none.
 func cellP99(c result.Cell) float64 { return *cmp.Or(c.RealTime().P99US, new(math.Inf(1))) }
 
-func rateMeaning(m *result.Matrix) string {
+func describeRateColumn(m *result.Matrix) string {
 	if len(m.SLO) > 0 {
-		return "Throughput is the highest rate with " + sloText(m.SLO) + ". The latencies were measured at that rate."
+		return "Throughput is the highest rate with " + formatSLO(m.SLO) + ". The latencies were measured at that rate."
 	}
 	return "Throughput is the achieved rate. Without an SLO, it is not the capacity."
 }
@@ -100,7 +100,7 @@ func matrixTitle(m *result.Matrix) string {
 		return fmt.Sprintf("None of %s completed", display.Plural(len(m.Cells), "combination"))
 	}
 	t := fmt.Sprintf("%d of %s completed", done, display.Plural(len(m.Cells), "combination"))
-	rate := rateText(cellRate(m.Cells[best]))
+	rate := formatRate(cellRate(m.Cells[best]))
 	switch n := countTies(m, cellRate(m.Cells[best])); {
 	case n == done && done > 1:
 		return t + fmt.Sprintf("; all reached %s, so only their latencies differ", rate)
@@ -211,7 +211,7 @@ func rateCell(c result.Cell) page.Cell {
 		}
 		return page.Cell{Text: text, Note: c.Error, Faint: c.State != result.CellFailed, Bad: c.State == result.CellFailed}
 	}
-	v := page.Cell{Text: rateText(cellRate(c)), Raw: csvNumber(cellRate(c)), Bad: c.Lost > 0}
+	v := page.Cell{Text: formatRate(cellRate(c)), Raw: formatCSVNumber(cellRate(c)), Bad: c.Lost > 0}
 	if p99 := c.RealTime().P99US; p99 != nil {
 		v.Note = "p99 " + display.Micros(*p99)
 	}
@@ -308,7 +308,7 @@ func cellFigure(m *result.Matrix) *page.Figure {
 	r := chart.Rows{Unit: "operations per second", Alt: matrixTitle(m) + "."}
 	for _, c := range list {
 		v := cellRate(c)
-		r.Rows = append(r.Rows, chart.Row{Label: cellName(m, c, ""), Text: rateText(v), Bars: []chart.Bar{{To: v, Ink: chart.Blue}}})
+		r.Rows = append(r.Rows, chart.Row{Label: cellName(m, c, ""), Text: formatRate(v), Bars: []chart.Bar{{To: v, Ink: chart.Blue}}})
 	}
 	return rowsFigure("rates", r)
 }
@@ -400,8 +400,8 @@ func measuredCells(c result.Cell) []page.Cell {
 	}
 	return []page.Cell{
 		rate,
-		{Text: optionalMicros(c.RealTime().P50US)},
-		{Text: optionalMicros(c.RealTime().P99US)},
+		{Text: formatOptionalMicros(c.RealTime().P50US)},
+		{Text: formatOptionalMicros(c.RealTime().P99US)},
 		{Text: display.Count(c.Failed), Bad: c.Failed > 0},
 		lost,
 		{Text: c.Limiting},
@@ -422,7 +422,7 @@ func runTable(m *result.Matrix) page.Block {
 		}
 		cpu := page.Cell{Text: page.Missing, Faint: true}
 		if c.NodeCPUPct != nil {
-			cpu = page.Cell{Text: fmt.Sprintf("%.0f%%", *c.NodeCPUPct), Raw: csvNumber(*c.NodeCPUPct)}
+			cpu = page.Cell{Text: fmt.Sprintf("%.0f%%", *c.NodeCPUPct), Raw: formatCSVNumber(*c.NodeCPUPct)}
 		}
 		t.Rows = append(t.Rows, []page.Cell{
 			{Text: cellName(m, c, "")},

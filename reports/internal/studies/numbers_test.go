@@ -137,7 +137,7 @@ func TestOverloadShowsEachPhase(t *testing.T) {
 		{T: 2, Offered: 1200, P99: 8000},
 		{T: 4, Offered: 1190, P99: 9500}, {T: 5, Offered: 810, P99: 700}}}
 	// Each phase begins at the end of the previous one. The axis has a margin of 5 % of its range.
-	reporttest.Lines(t, "chart", reporttest.Chart(loopFigure(f, o)), "before: (800, 310)",
+	reporttest.Lines(t, "chart", reporttest.Chart(hysteresisLoopFigure(f, o)), "before: (800, 310)",
 		"overload: (800, 310) (1200, 8000) (1190, 9500)",
 		"after: (1190, 9500) (810, 700)", "threshold: (780, 600) (1220, 600)")
 

@@ -27,7 +27,7 @@ func overloadDocument(dir string, o *result.Overload) *page.Document {
 	f := stats.Derive(run, problems)
 	f.Phases = []stats.Phase{{Span: stats.Span{From: o.BeforeSec, To: o.BeforeSec + o.OverSec}, Name: "overload"}}
 	d.Add("time", "Throughput and latency over time", runs.OverTime(f)...)
-	if fig := loopFigure(f, o); fig != nil {
+	if fig := hysteresisLoopFigure(f, o); fig != nil {
 		d.Add("loop", "Hysteresis", fig)
 	} else {
 		d.Add("loop", "Hysteresis", page.Absent("Nothing to draw: the run has no latencies per second."))
@@ -37,7 +37,7 @@ func overloadDocument(dir string, o *result.Overload) *page.Document {
 
 func overloadTitle(o *result.Overload) string {
 	over := fmt.Sprintf("%s at %s of %s",
-		display.MeasuredSeconds(o.OverSec), display.MeasuredPercent(o.OverShare), rateText(o.RateOpsPerSec))
+		display.MeasuredSeconds(o.OverSec), display.MeasuredPercent(o.OverShare), formatRate(o.RateOpsPerSec))
 	switch {
 	case !o.OverloadReached:
 		return over + " did not overload the target: the test says nothing about recovery"
@@ -72,7 +72,7 @@ func overloadValues(o *result.Overload) page.Values {
 	if !o.OverloadReached {
 		recover = page.Value{Label: "Recovered after", Text: "not tested", Note: "the target was not overloaded"}
 	}
-	over := page.Value{Label: "p99 during the overload", Text: optionalMicros(o.OverP99US), Note: "median of its seconds"}
+	over := page.Value{Label: "p99 during the overload", Text: formatOptionalMicros(o.OverP99US), Note: "median of its seconds"}
 	if o.OverP99US != nil && o.ThresholdUS > 0 && *o.OverP99US <= o.ThresholdUS && o.OverloadReached {
 		over.Note += fmt.Sprintf("; mostly below the threshold of %s: a mild overload", display.Micros(o.ThresholdUS))
 	}
@@ -83,7 +83,7 @@ func overloadValues(o *result.Overload) page.Values {
 		recover,
 		{
 			Label: "p99 before",
-			Text:  optionalMicros(o.BaselineP99US),
+			Text:  formatOptionalMicros(o.BaselineP99US),
 			Note:  "median of the seconds at " + display.MeasuredPercent(o.UnderShare) + " of the rate",
 		},
 		over,
@@ -91,9 +91,9 @@ func overloadValues(o *result.Overload) page.Values {
 	}
 }
 
-// loopFigure draws p99 against the offered rate as a path through time. If the target does not
+// hysteresisLoopFigure draws p99 against the offered rate as a path through time. If the target does not
 // recover, the path does not return to its start.
-func loopFigure(f *stats.Facts, o *result.Overload) *page.Figure {
+func hysteresisLoopFigure(f *stats.Facts, o *result.Overload) *page.Figure {
 	phases := []chart.Series{{Name: "before", Ink: chart.Green}, {Name: "overload", Ink: chart.Red}, {Name: "after", Ink: chart.Blue}}
 	low, top, n := math.Inf(1), 0.0, 0
 	for _, b := range f.Bins {

@@ -142,8 +142,8 @@ func rowsFigure(name string, r chart.Rows) *page.Figure {
 	return &page.Figure{Name: name, Caption: r.Alt, Wide: r.Draw(chart.Wide), Narrow: r.Draw(chart.Narrow)}
 }
 
-// sloText prints an SLO: p99 of all operations within 2 ms.
-func sloText(list []result.Limit) string {
+// formatSLO prints an SLO: p99 of all operations within 2 ms.
+func formatSLO(list []result.Limit) string {
 	var out []string
 	for _, l := range list {
 		of := "all operations"
@@ -187,24 +187,24 @@ func confidenceInterval(p result.Percentiles, name string) (lo, hi float64, conf
 	return 0, 0, ""
 }
 
-func rateText(v float64) string { return display.Rate(v) + " ops/s" }
+func formatRate(v float64) string { return display.Rate(v) + " ops/s" }
 
-func optionalRate(v *float64) string {
+func formatOptionalRate(v *float64) string {
 	if v == nil {
 		return page.Missing
 	}
-	return rateText(*v)
+	return formatRate(*v)
 }
 
-func optionalMicros(v *float64) string {
+func formatOptionalMicros(v *float64) string {
 	if v == nil {
 		return page.Missing
 	}
 	return display.Micros(*v)
 }
 
-// csvNumber prints a number for CSV.
-func csvNumber(v float64) string {
+// formatCSVNumber prints a number for CSV.
+func formatCSVNumber(v float64) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return ""
 	}

@@ -23,62 +23,62 @@ type document struct {
 // numbers.
 type options map[string]any
 
-// number is a JSON number. It also accepts the forms that other programs convert fio's numbers to: a quoted
+// lenientNumber is a JSON number. It also accepts the forms that other programs convert fio's numbers to: a quoted
 // string, or null for NaN and infinity.
-type number float64
+type lenientNumber float64
 
-func (n *number) UnmarshalJSON(text []byte) error {
+func (n *lenientNumber) UnmarshalJSON(text []byte) error {
 	s := strings.Trim(strings.Trim(string(text), `"`), " ")
 	if s == "null" {
 		return nil
 	}
 	v, err := strconv.ParseFloat(s, 64)
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
-		return &json.UnmarshalTypeError{Value: fmt.Sprintf("%.40s, not a number", text), Type: reflect.TypeFor[number]()}
+		return &json.UnmarshalTypeError{Value: fmt.Sprintf("%.40s, not a number", text), Type: reflect.TypeFor[lenientNumber]()}
 	}
-	*n = number(v)
+	*n = lenientNumber(v)
 	return nil
 }
 
 type job struct {
-	Name    string            `json:"jobname"`
-	Group   *number           `json:"groupid"`
-	Start   number            `json:"job_start"`   // ms; since fio 3.37
-	Runtime number            `json:"job_runtime"` // ms
-	Error   number            `json:"error"`
-	Failed  number            `json:"total_err"`   // number of failed requests, with continue_on_error
-	First   number            `json:"first_error"` // errno of the first failed request
-	Options options           `json:"job options"`
-	Read    side              `json:"read"`
-	Write   side              `json:"write"`
-	Trim    side              `json:"trim"`
-	Mixed   side              `json:"mixed"` // reads, writes and trims combined, with unified_rw_reporting
-	Sync    side              `json:"sync"`
-	Levels  map[string]number `json:"iodepth_level"` // percentage of requests at each queue depth
+	Name    string                   `json:"jobname"`
+	Group   *lenientNumber           `json:"groupid"`
+	Start   lenientNumber            `json:"job_start"`   // ms; since fio 3.37
+	Runtime lenientNumber            `json:"job_runtime"` // ms
+	Error   lenientNumber            `json:"error"`
+	Failed  lenientNumber            `json:"total_err"`   // number of failed requests, with continue_on_error
+	First   lenientNumber            `json:"first_error"` // errno of the first failed request
+	Options options                  `json:"job options"`
+	Read    directionResult          `json:"read"`
+	Write   directionResult          `json:"write"`
+	Trim    directionResult          `json:"trim"`
+	Mixed   directionResult          `json:"mixed"` // reads, writes and trims combined, with unified_rw_reporting
+	Sync    directionResult          `json:"sync"`
+	Levels  map[string]lenientNumber `json:"iodepth_level"` // percentage of requests at each queue depth
 }
 
-// side holds a job's results for one I/O direction. Latencies are in microseconds up to fio 2.21, and in
+// directionResult holds a job's results for one I/O direction. Latencies are in microseconds up to fio 2.21, and in
 // nanoseconds, under different keys, since 2.99.
-type side struct {
-	Bytes     number  `json:"io_bytes"`  // KiB in versions without io_kbytes
-	KBytes    *number `json:"io_kbytes"` // since fio 2.21
-	BW        number  `json:"bw"`        // KiB/s
-	BWBytes   *number `json:"bw_bytes"`  // since fio 3.5
-	IOPS      number  `json:"iops"`
-	Runtime   number  `json:"runtime"` // ms
-	Total     number  `json:"total_ios"`
-	Clat      *times  `json:"clat_ns"`
-	Lat       *times  `json:"lat_ns"`
-	ClatMicro *times  `json:"clat"`
-	LatMicro  *times  `json:"lat"`
+type directionResult struct {
+	Bytes     lenientNumber  `json:"io_bytes"`  // KiB in versions without io_kbytes
+	KBytes    *lenientNumber `json:"io_kbytes"` // since fio 2.21
+	BW        lenientNumber  `json:"bw"`        // KiB/s
+	BWBytes   *lenientNumber `json:"bw_bytes"`  // since fio 3.5
+	IOPS      lenientNumber  `json:"iops"`
+	Runtime   lenientNumber  `json:"runtime"` // ms
+	Total     lenientNumber  `json:"total_ios"`
+	Clat      *latencyStats  `json:"clat_ns"`
+	Lat       *latencyStats  `json:"lat_ns"`
+	ClatMicro *latencyStats  `json:"clat"`
+	LatMicro  *latencyStats  `json:"lat"`
 }
 
-type times struct {
-	Min         number            `json:"min"`
-	Max         number            `json:"max"`
-	Mean        number            `json:"mean"`
-	Percentiles map[string]number `json:"percentile"`
-	Bins        map[string]number `json:"bins"`
+type latencyStats struct {
+	Min         lenientNumber            `json:"min"`
+	Max         lenientNumber            `json:"max"`
+	Mean        lenientNumber            `json:"mean"`
+	Percentiles map[string]lenientNumber `json:"percentile"`
+	Bins        map[string]lenientNumber `json:"bins"`
 }
 
 // groupID returns an identifier that is shared by the jobs that fio started together. If the output has no
@@ -119,9 +119,9 @@ func (d *document) queueDepth(j *job) int64 {
 
 // resultsByDirection returns a job's results by I/O direction. If fio reported the directions combined, it fails unless
 // the job only read or only wrote.
-func (j *job) resultsByDirection(d *document) (map[string]*side, error) {
-	out := map[string]*side{Read: &j.Read, Write: &j.Write, Trim: &j.Trim}
-	if !j.Mixed.active() || j.Read.active() || j.Write.active() || j.Trim.active() {
+func (j *job) resultsByDirection(d *document) (map[string]*directionResult, error) {
+	out := map[string]*directionResult{Read: &j.Read, Write: &j.Write, Trim: &j.Trim}
+	if !j.Mixed.isActive() || j.Read.isActive() || j.Write.isActive() || j.Trim.isActive() {
 		return out, nil
 	}
 	switch d.option(j, "rw") + d.option(j, "readwrite") {
@@ -136,17 +136,17 @@ func (j *job) resultsByDirection(d *document) (map[string]*side, error) {
 }
 
 // bytes returns the number of bytes transferred.
-func (s *side) bytes() float64 {
+func (s *directionResult) bytes() float64 {
 	if s.KBytes == nil {
 		return float64(s.Bytes) * 1024
 	}
 	return float64(s.Bytes)
 }
 
-func (s *side) active() bool { return s.Total > 0 || s.IOPS > 0 || s.Bytes > 0 }
+func (s *directionResult) isActive() bool { return s.Total > 0 || s.IOPS > 0 || s.Bytes > 0 }
 
 // rates returns requests and bytes per second.
-func (s *side) rates() (iops, bandwidth float64, err error) {
+func (s *directionResult) rates() (iops, bandwidth float64, err error) {
 	iops, bandwidth = float64(s.IOPS), float64(s.BW)*1024
 	switch {
 	case s.BWBytes != nil:
@@ -166,7 +166,7 @@ func (s *side) rates() (iops, bandwidth float64, err error) {
 // requestSize returns the request size in bytes, given the result of blockSize. It returns option if the measured
 // mean is within 2 % of it. Otherwise it returns the mean, and mixed reports whether the requests had several
 // sizes.
-func (s *side) requestSize(option int64) (size int64, mixed bool) {
+func (s *directionResult) requestSize(option int64) (size int64, mixed bool) {
 	mean := 0.0
 	if iops, bw, err := s.rates(); s.Total > 0 && s.Bytes > 0 {
 		mean = s.bytes() / float64(s.Total)

@@ -29,10 +29,10 @@ func containsAny(text []byte, words ...string) bool {
 	return slices.ContainsFunc(words, func(w string) bool { return bytes.Contains(text, []byte(w)) })
 }
 
-// finder searches text for fio's JSON documents, skipping anything else.
-type finder struct {
+// documentFinder searches text for fio's JSON documents, skipping anything else.
+type documentFinder struct {
 	text          []byte
-	last          *document
+	lastDocument  *document
 	earlierRuns   int // number of runs before the last one
 	truncatedLine int // line on which a truncated document starts; zero if there is none
 	parseBudget   int // remaining budget of bytes to parse
@@ -40,7 +40,7 @@ type finder struct {
 
 // findDocument returns the last complete fio document in text, and notes about the documents that it ignored.
 func findDocument(text []byte) (*document, []string, error) {
-	f := finder{text: text, parseBudget: maxParseFactor * len(text)}
+	f := documentFinder{text: text, parseBudget: maxParseFactor * len(text)}
 	if containsAny(text, ": nan", ": -nan", ": inf", ": -inf", "NaN", "Infinity") {
 		f.text = nonFinitePattern.ReplaceAll(text, []byte("${1}null"))
 	}
@@ -55,7 +55,7 @@ func findDocument(text []byte) (*document, []string, error) {
 		}
 		i = max(end, i+k+len(versionMarker))
 	}
-	if f.last == nil {
+	if f.lastDocument == nil {
 		return nil, nil, noDocumentError(text, f.truncatedLine)
 	}
 	var notes []string
@@ -66,13 +66,13 @@ func findDocument(text []byte) (*document, []string, error) {
 		notes = append(notes, fmt.Sprintf("the file holds %d runs and the last counts; for another, save it as a separate file",
 			f.earlierRuns+1))
 	}
-	return f.last, notes, nil
+	return f.lastDocument, notes, nil
 }
 
 // parseAround parses the document whose mark is at offset m, and returns the offset of its end. fio writes the
 // mark as the first key, but other programs sort the keys, so the document may start at any opening brace
 // between from and m.
-func (f *finder) parseAround(from, m int) (end int, err error) {
+func (f *documentFinder) parseAround(from, m int) (end int, err error) {
 	if head := bytes.TrimRight(f.text[from:m], " \t\r\n"); bytes.HasSuffix(head, []byte("{")) {
 		from += len(head) - 1
 	}
@@ -88,10 +88,10 @@ func (f *finder) parseAround(from, m int) (end int, err error) {
 			return 0, errors.New("too many pieces of JSON around fio's output: keep only the part from \"{\" to \"}\"")
 		}
 		if err == nil && d.Version != "" {
-			if f.last != nil && !f.last.sameRun(d) {
+			if f.lastDocument != nil && !f.lastDocument.sameRun(d) {
 				f.earlierRuns++
 			}
-			f.last, f.truncatedLine = d, 0
+			f.lastDocument, f.truncatedLine = d, 0
 			return from + n, nil
 		}
 		if first == nil && err != nil {
@@ -109,7 +109,7 @@ func (f *finder) parseAround(from, m int) (end int, err error) {
 	return 0, first
 }
 
-func (f *finder) lineAt(at int) int { return 1 + bytes.Count(f.text[:at], []byte("\n")) }
+func (f *documentFinder) lineAt(at int) int { return 1 + bytes.Count(f.text[:at], []byte("\n")) }
 
 // decode parses the JSON object at the start of text. It also returns the number of bytes that it examined.
 func decode(text []byte) (*document, int, error) {

@@ -62,8 +62,8 @@ const maxJobs = 4096
 // runBuilder accumulates a Run while its jobs are parsed.
 type runBuilder struct {
 	Run
-	results map[rowKey][]jobResult
-	depth   map[rowKey]int64
+	results     map[rowKey][]jobResult
+	queueDepths map[rowKey]int64
 }
 
 // rowKey identifies the row that a part belongs to.
@@ -85,7 +85,7 @@ func Parse(text []byte) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &runBuilder{Run: Run{Version: d.Version, Notes: notes}, results: map[rowKey][]jobResult{}, depth: map[rowKey]int64{}}
+	r := &runBuilder{Run: Run{Version: d.Version, Notes: notes}, results: map[rowKey][]jobResult{}, queueDepths: map[rowKey]int64{}}
 	groups := phasesByStartTime(d, jobs)
 	for i := range jobs {
 		if err := r.addJob(d, &jobs[i], groups[i], processCount(d, jobs, i)); err != nil {
@@ -183,7 +183,7 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 	depth, idle := d.queueDepth(j)*int64(procs), true
 	for _, op := range []string{Read, Write, Trim} {
 		s := sides[op]
-		if !s.active() {
+		if !s.isActive() {
 			continue
 		}
 		idle = false
@@ -198,13 +198,13 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 		}
 		p.jobs = procs
 		r.results[k] = append(r.results[k], p)
-		r.depth[k] += depth
+		r.queueDepths[k] += depth
 	}
 	if p, ok := j.Sync.syncResult(); ok {
 		k := rowKey{group: group, op: Sync}
 		p.jobs = procs
 		r.results[k] = append(r.results[k], p)
-		r.depth[k] += int64(procs)
+		r.queueDepths[k] += int64(procs)
 	}
 	if idle {
 		r.addNote("job %q made no request", j.Name)
@@ -224,7 +224,7 @@ func (r *runBuilder) buildRows() {
 		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(opOrder(a.op), opOrder(b.op)), cmp.Compare(a.size, b.size))
 	})
 	for _, k := range keys {
-		row := Row{Group: k.group, Op: k.op, Size: k.size, Mixed: k.mixed, Depth: r.depth[k], Latency: mergeLatencies(r.results[k])}
+		row := Row{Group: k.group, Op: k.op, Size: k.size, Mixed: k.mixed, Depth: r.queueDepths[k], Latency: mergeLatencies(r.results[k])}
 		for _, p := range r.results[k] {
 			row.Jobs += p.jobs
 			row.Rate += p.rate

@@ -66,10 +66,10 @@ type latencies struct {
 	bins           map[float64]float64
 }
 
-func (l *latencies) known() bool { return l != nil && len(l.percentiles)+len(l.bins) > 0 }
+func (l *latencies) isKnown() bool { return l != nil && len(l.percentiles)+len(l.bins) > 0 }
 
 // result extracts the rates and latencies of one I/O direction of a job.
-func (s *side) result() (p jobResult, err error) {
+func (s *directionResult) result() (p jobResult, err error) {
 	if p.rate, p.bandwidth, err = s.rates(); err != nil {
 		return p, err
 	}
@@ -85,14 +85,14 @@ func (s *side) result() (p jobResult, err error) {
 }
 
 // syncResult extracts the results of the fsync section, which has only a count and latencies.
-func (s *side) syncResult() (jobResult, bool) {
+func (s *directionResult) syncResult() (jobResult, bool) {
 	l, err := s.Lat.toLatencies(1)
-	return jobResult{count: float64(s.Total), completion: l}, err == nil && l.known() && s.Total > 0
+	return jobResult{count: float64(s.Total), completion: l}, err == nil && l.isKnown() && s.Total > 0
 }
 
 // toLatencies validates t and converts it to nanoseconds, given the nanoseconds per unit. It returns nil if fio
 // recorded nothing.
-func (t *times) toLatencies(unit float64) (*latencies, error) {
+func (t *latencyStats) toLatencies(unit float64) (*latencies, error) {
 	if t == nil || t.Max == 0 {
 		return nil, nil
 	}
@@ -150,7 +150,7 @@ func mergeLatencies(parts []jobResult) Latency {
 		known = true
 		for i := range parts {
 			l := f(&parts[i])
-			list, known = append(list, l), known && l.known()
+			list, known = append(list, l), known && l.isKnown()
 		}
 		return list, known
 	}
