@@ -15,7 +15,7 @@ import (
 // none in a linked worktree or with -buildvcs=false.
 func builtVersion(t *testing.T, program string) string {
 	t.Helper()
-	dir, _ := programDir() // the preceding use of call has reported any error
+	dir, _ := programDir() // the preceding call of runProgram has reported any error
 	info, err := buildinfo.ReadFile(filepath.Join(dir, "headroom-"+program))
 	if err != nil {
 		t.Fatal(err)

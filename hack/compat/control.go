@@ -9,7 +9,7 @@ import (
 	"headroom/node/wire"
 )
 
-// stubNode is a stub node that stores no records and responds to every request with the same status.
+// stubNode stores no records and responds to every request with the same status.
 type stubNode struct{ status wire.Status }
 
 // Lookup implements gateway.Node.

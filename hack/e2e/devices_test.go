@@ -79,7 +79,7 @@ func devicesOf(t *testing.T, r *rig.Rig, node string) []deviceState {
 	return s.Devices
 }
 
-// pollUntil polls ok until it returns true. It fails the test after the timeout redundant.
+// pollUntil polls ok until it returns true. It fails the test after redundancyTimeout.
 func pollUntil(t *testing.T, r *rig.Rig, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(redundancyTimeout); !ok(); {

@@ -247,7 +247,7 @@ func (s *lockStripe) joinLocked(key uint64, old auditEntry, w *write) {
 	s.overlaps[key] = o
 }
 
-// endWrite records the outcome of a write that begin returned.
+// endWrite records the outcome of a write that beginWrite returned.
 func (t *auditTable) endWrite(key uint64, w write, out target.Outcome, nowMS uint32) {
 	i, ok := t.index(key)
 	if !ok {

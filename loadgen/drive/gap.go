@@ -35,7 +35,7 @@ type gapRecorder struct {
 	seconds [][]gapBucket // nil for seconds that are not near a planned fault
 }
 
-// newGapRecorder returns the gaps for faults at the planned times in a run of length end.
+// newGapRecorder returns a recorder for faults at the planned times in a run of length end.
 func newGapRecorder(planned []time.Duration, end time.Duration) gapRecorder {
 	g := gapRecorder{seconds: make([][]gapBucket, int(end/time.Second)+2)}
 	for _, at := range planned {

@@ -17,7 +17,7 @@ const maxBufferedLatencies = 4096
 // so that they share their cache misses.
 const latencyFlushBatch = 256
 
-// latencyBuffer are latencies in nanoseconds. Merging and resetting a histogram visits 200 KB however
+// latencyBuffer holds latencies in nanoseconds. Merging and resetting a histogram visits 200 KB however
 // few values it holds. For 64 lightly loaded lanes on one core, that would stall the generator for
 // 20 ms every second, so the first maxBufferedLatencies values are kept in a list.
 type latencyBuffer struct {

@@ -84,7 +84,7 @@ func (h valueHeader) seed() uint64 { return splitMix64(h.key ^ uint64(h.seq)<<40
 // sizeOf returns the size that the workload gives the value for h.
 func (f *valueGenerator) sizeOf(h valueHeader) int { return f.size.At(splitMix64(h.seed())) }
 
-// writeSizedValue is put for a value that fills buf.
+// writeSizedValue is like writeValue, for a value that fills buf.
 func (f *valueGenerator) writeSizedValue(buf []byte, h valueHeader) []byte {
 	word := h.seed()
 	if len(buf) < headerSize {

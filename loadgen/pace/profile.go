@@ -33,7 +33,7 @@ type Profile struct {
 	text        string
 }
 
-// segment is a segment in which the rate changes linearly. Times are in seconds.
+// segment is a part of a profile in which the rate changes linearly. Times are in seconds.
 type segment struct {
 	start, startRate, slope float64 // start time, initial rate, and change of the rate per second
 	arrivalsBefore          float64 // expected arrivals before the segment

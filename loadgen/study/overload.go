@@ -19,7 +19,7 @@ import (
 const (
 	// recoveryStableSeconds is the number of consecutive seconds within the threshold that count as a recovery.
 	recoveryStableSeconds = 3
-	// Without an SLO, the recovery threshold is recoveryFactor the median p99 before the overload. It is
+	// Without an SLO, the recovery threshold is recoveryFactor times the median p99 before the overload. It is
 	// at least recoveryFloorUS above that baseline, to exceed the timer's error, and at least the
 	// highest p99 of any second before the overload.
 	recoveryFactor  = 2.0

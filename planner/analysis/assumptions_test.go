@@ -11,7 +11,7 @@ import (
 	"headroom/planner/planfile"
 )
 
-// smallPlanner returns a planner for the requirements small on the test catalog.
+// smallPlanner returns a planner for smallRequirements on the test catalog.
 func smallPlanner(t *testing.T, sets ...string) *plan.Planner {
 	t.Helper()
 	return mustPlanner(t, plan.Input{Requirements: smallWith(t, append(sets, "draws=100")...), Types: testCatalog(t), Shapes: sharedShapes})

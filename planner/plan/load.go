@@ -64,7 +64,7 @@ type flashDemand struct {
 	// on the machine; see Demand.On.
 	deadRecords     []deadRecords
 	scan            store.Scan
-	deadRecordScale float64 // multiplies the rates of waits
+	deadRecordScale float64 // multiplies the rates of deadRecords
 	Waiting         float64 // the number of waiting records that On has added to Records
 }
 

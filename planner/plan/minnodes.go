@@ -14,7 +14,7 @@ const (
 	strideDivisor = 32
 )
 
-// exactSearchLimit returns the node count up to which smallest tries every number. If an even placement is
+// exactSearchLimit returns the node count up to which smallestPassing tries every number. If an even placement is
 // feasible from first on, a real one usually needs less than a quarter more nodes. Clusters beyond
 // MaxMembers cannot run, so their size need not be exact.
 func exactSearchLimit(first int) int { return max(ExactUpTo, min(first+first/4, cluster.MaxMembers)) }

@@ -32,7 +32,7 @@ type effort struct {
 	phaseDuration time.Duration // measured phase of each run
 	numRounds     int           // repetitions of the CPU runs
 	dataPerNode   units.Bytes   // the data on each node
-	// A run that the test rig limited is repeated up to repeats times. Outside the interleaved
+	// A run that the test rig limited is repeated up to maxRepeats times. Outside the interleaved
 	// rounds, all repeats together take at most repeatTime.
 	maxRepeats int
 	repeatTime time.Duration

@@ -51,7 +51,7 @@ func (p *Program) writeCompletions(w io.Writer, words []string) {
 	}
 }
 
-// completions collects the completions of the word cur.
+// completions collects the completions of currentWord.
 type completions struct {
 	currentWord string
 	lines       []string

@@ -276,7 +276,7 @@ func (a *asbenchConverter) convertMix(s *asbenchStage, st *workloads.Stage, kind
 	return nil
 }
 
-// batchSize is the older key for both batch sizes.
+// batchSize reads batch-size, the older key for both batch sizes.
 func (a *asbenchConverter) batchSize(s *asbenchStage) int64 {
 	n, _ := s.parseNumber("batch-size", 1)
 	return n

@@ -195,7 +195,7 @@ func (s *Set) limitPipeline(ctx context.Context) {
 	}
 }
 
-// countKeys adds the keys from first up to end to the census.
+// countKeys adds the keys from first up to end to the counts in c.
 func (s *Set) countKeys(ctx context.Context, c *keyCounts, kind target.Kind, first, end uint64) error {
 	return s.runPass(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: end - min(first, end), Key: consecutiveKeysFrom(first),
 		Progress: s.cfg.Progress("check"),

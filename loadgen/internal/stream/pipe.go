@@ -59,10 +59,10 @@ type pipe struct {
 	pendingRing       []pendingRequest
 	ringHead          int
 	numPending        int
-	numExpired        int    // the number of requests, starting at head, that have timed out
+	numExpired        int    // the number of requests, starting at ringHead, that have timed out
 	unsentBytes       []byte // queued, not yet handed to the kernel
 	spareBuf          []byte
-	bytesQueued       uint64 // total bytes ever queued, which is the stream offset of the end of unsent
+	bytesQueued       uint64 // total bytes ever queued, which is the stream offset of the end of unsentBytes
 	bytesSent         uint64 // bytes handed to the kernel or dropped
 	writing           bool
 	conn              *sender // nil while disconnected

@@ -19,7 +19,7 @@ type history struct {
 	numInDoubt    int64   // number of writes in doubt
 	lastAcked     write   // the last acknowledged write; its start is zero if there is none
 	inDoubtWrites []write // the writes after lastAcked that may have taken effect
-	overflowed    bool    // doubts exceeded maxInDoubtWrites, so the expected value is unknown
+	overflowed    bool    // inDoubtWrites exceeded maxInDoubtWrites, so the expected value is unknown
 }
 
 // recordWrite records a write that completed with err.

@@ -35,7 +35,7 @@ type markerLog struct {
 
 	mu         sync.Mutex // guards all below
 	markers    []Marker   // Lag is negative until the marker has arrived
-	writesDone bool       // writeMarkers has returned, so list is complete
+	writesDone bool       // writeMarkers has returned, so markers is complete
 }
 
 func markerValue(i int) string { return fmt.Sprintf("marker-%09d", i) }

@@ -112,7 +112,7 @@ func ttlToExpiry(ttl time.Duration) uint32 {
 	return target.TTLSeconds(ttl)
 }
 
-// probeRequest is the request with which detect starts. It repeats the command to exceed 24 bytes, because a server
+// probeRequest is the request with which detectDialect starts. It repeats the command to exceed 24 bytes, because a server
 // that requires SASL reads that many before it closes the connection.
 const probeRequest = "version\r\nversion\r\nversion\r\n"
 

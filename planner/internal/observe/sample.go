@@ -41,7 +41,7 @@ type item struct {
 	keyBytes     float64
 	ttl          float64 // seconds left, neverExpires or unknownTTL
 	kind         string  // the server's name of its type, if records have one
-	// sizeUnknown means that value and stored could not be measured.
+	// sizeUnknown means that valueBytes and storedBytes could not be measured.
 	sizeUnknown bool
 }
 

@@ -215,7 +215,7 @@ func (w *watcher) processes() (list []process) {
 	return list
 }
 
-// pollServers reads all servers. seconds is the time since the previous step.
+// pollServers reads all servers. seconds is the time since the previous poll.
 func (w *watcher) pollServers(seconds float64) {
 	now := map[string]reading{}
 	rates := map[string]counts{}

@@ -171,7 +171,7 @@ func addObserveFlags(o *options, f *pflag.FlagSet) {
 	addTargetFlags(o, f)
 }
 
-// addTargetFlags are the flags that select an observed system and log in to it.
+// addTargetFlags adds the flags that select an observed system and log in to it.
 func addTargetFlags(o *options, f *pflag.FlagSet) {
 	f.BoolVar(&o.insecure, "insecure", false, "do not verify the servers' certificates")
 	f.StringVar(&o.selector, "selector", "", "label `MATCHERS` that pick one system in Prometheus, such as job=sessions")

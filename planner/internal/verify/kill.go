@@ -15,7 +15,7 @@ const (
 	// killTestOpsPerSec is a load that every store serves without queueing, and killTestBytesPerSec bounds it for
 	// large values.
 	killTestOpsPerSec, killTestBytesPerSec = 2000, 24 << 20
-	// maxKillReadPercent, in percent, leaves enough writes for a p99 and for the audit to find lost ones.
+	// maxKillReadPercent leaves enough writes for a p99 and for the audit to find lost ones.
 	maxKillReadPercent = 80
 	// minP99Samples lets ten samples exceed a p99.
 	minP99Samples = 1000

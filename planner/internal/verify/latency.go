@@ -51,7 +51,7 @@ func (v *verifier) latencyTargets() (list []latencyTarget) {
 type latencyRuns struct {
 	nearestRun        *rig.Run // the run whose load is nearest to the planned one
 	lightRun          *rig.Run // a run without queueing; it may be the same run
-	servedPlannedLoad bool     // nearest served the planned load
+	servedPlannedLoad bool     // nearestRun served the planned load
 	dilation          float64  // the time dilation of an emulated device; times are divided by it
 }
 

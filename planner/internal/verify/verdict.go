@@ -100,7 +100,7 @@ type measuredCost struct {
 	// tolerance is the ratio of measured to planned cost that measurement error can explain.
 	tolerance     float64
 	setCorrection func(c *plan.Correction, ratio float64)
-	// raiseModelCost applies the cost to a model. The default applies the correction of set.
+	// raiseModelCost applies the cost to a model. The default applies the correction of setCorrection.
 	raiseModelCost func(*model.Model)
 	// whyUnconfirmed, if not empty, names the substitute that keeps the measurement from confirming the plan.
 	whyUnconfirmed string

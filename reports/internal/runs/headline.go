@@ -76,7 +76,7 @@ func missedTargets(list []result.LimitTest) string {
 	return parts[0] + " was missed"
 }
 
-// describeTarget is a limit in words.
+// describeTarget describes a limit in words.
 func describeTarget(l result.Limit) string {
 	of := "all operations"
 	if l.Op != "" {

@@ -45,7 +45,7 @@ func headlineOutages(f *stats.Facts) []result.Outage {
 	})
 }
 
-// describeLongestOutage is the failover time of a run with outages.
+// describeLongestOutage describes the failover time of a run with outages.
 func describeLongestOutage(list []result.Outage) (text, note string, bad bool) {
 	o := outage.Longest(list)
 	text, note = display.MeasuredSeconds(o.DurationSec), "outage from "+formatTime(o.StartSec)
@@ -58,7 +58,7 @@ func describeLongestOutage(list []result.Outage) (text, note string, bad bool) {
 	return text, note + ": " + outage.Effect(o), o.Failed+o.InDoubt > 0
 }
 
-// describeNoOutage is the failover time of a run without outages and disruptive faults.
+// describeNoOutage describes the failover time of a run without outages and disruptive faults.
 func describeNoOutage(f *stats.Facts) (text, note string) {
 	found, failed := f.Run.Summary.Outages, f.Total.Failed+f.Total.InDoubt
 	switch {

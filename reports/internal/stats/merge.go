@@ -137,7 +137,7 @@ func (l *logReader) advance() error {
 	return nil
 }
 
-// mergeResult describes the logs and seconds that merge read.
+// mergeResult describes the logs and seconds that mergeLogs read.
 type mergeResult struct {
 	ops                map[string]bool // operations whose log could be opened
 	firstCorruptSecond int             // first second left out because of corruption, or MaxInt

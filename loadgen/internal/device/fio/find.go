@@ -69,8 +69,8 @@ func findDocument(text []byte) (*document, []string, error) {
 	return f.lastDocument, notes, nil
 }
 
-// parseAround parses the document whose mark is at offset m, and returns the offset of its end. fio writes the
-// mark as the first key, but other programs sort the keys, so the document may start at any opening brace
+// parseAround parses the document whose versionMarker is at offset m, and returns the offset of its end. fio writes the
+// marker as the first key, but other programs sort the keys, so the document may start at any opening brace
 // between from and m.
 func (f *documentFinder) parseAround(from, m int) (end int, err error) {
 	if head := bytes.TrimRight(f.text[from:m], " \t\r\n"); bytes.HasSuffix(head, []byte("{")) {

@@ -66,7 +66,7 @@ type runBuilder struct {
 	queueDepths map[rowKey]int64
 }
 
-// rowKey identifies the row that a part belongs to.
+// rowKey identifies the row that a jobResult belongs to.
 type rowKey struct {
 	group int
 	op    string
@@ -218,7 +218,7 @@ func (r *runBuilder) addNote(format string, args ...any) {
 	}
 }
 
-// buildRows builds r.Rows by summing the parts of concurrent jobs with the same request type and size.
+// buildRows builds r.Rows by summing the results of concurrent jobs with the same request type and size.
 func (r *runBuilder) buildRows() {
 	keys := slices.SortedFunc(maps.Keys(r.results), func(a, b rowKey) int {
 		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(opOrder(a.op), opOrder(b.op)), cmp.Compare(a.size, b.size))
