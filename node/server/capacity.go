@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// capacityCheckInterval is the interval at which a node checks its usage. Even a device that is written
-	// at 1 GB/s takes longer than that from the warning to the limit.
+	// capacityCheckInterval is the interval at which a node checks its usage. Even a device that is written at 1 GB/s
+	// takes longer than this interval to go from the warning level to the limit.
 	capacityCheckInterval = time.Second
 	// A namespace warns at warnShare of the stop-writes threshold, which leaves an operator a tenth
 	// of the capacity in which to act.
@@ -48,8 +48,8 @@ func stopWritesShare(cfg *NamespaceConfig, st storage.Stats, devices []storage.D
 	return highestUsage(cfg, st, devices, memoryStopShare, float64(cmp.Or(cfg.StopWritesUsed, storage.DefaultStopUsed))/100)
 }
 
-// highestUsage returns the highest usage of any of a namespace's limits. The limits are the given
-// shares of its memory limit and of each working device.
+// highestUsage returns a namespace's highest usage, as a fraction of a limit. The limits are the share ofMemory of its
+// memory limit, and the share ofDevice of each working device.
 func highestUsage(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats, ofMemory, ofDevice float64) (share float64) {
 	if cfg.MemoryLimit > 0 {
 		share = float64(st.IndexBytes+st.DataBytes) / (ofMemory * float64(cfg.MemoryLimit))

@@ -42,8 +42,8 @@ func (n *Node) renewCertificates(ctx context.Context) {
 	})
 }
 
-// reloadCertificates rereads the credentials of the node and its links. It does not repeat the error
-// in logged, which it updates.
+// reloadCertificates rereads the credentials of the node and its links. logged holds the last error that was logged, so
+// that the same error is not logged again.
 func (n *Node) reloadCertificates(logged *string) {
 	if who := n.endpoint.Stats().Revoked.Swap(nil); who != nil {
 		n.log.Warn("rejecting connections that use revoked credentials", "peer", who.String())
@@ -53,7 +53,7 @@ func (n *Node) reloadCertificates(logged *string) {
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && n.expiryProblem(time.Now()) != "":
 		// renewCertificates logs the expiry once.
-	case err != nil && err.Error() != *logged: // partly copied files are complete at the next attempt
+	case err != nil && err.Error() != *logged: // files that are being copied will be complete at the next attempt
 		*logged = err.Error()
 		n.log.Warn("cannot load the new certificate from the credentials directory; keeping the old one", "err", err)
 	case changed:
@@ -72,7 +72,7 @@ func (n *Node) reloadCertificates(logged *string) {
 	}
 }
 
-// expiryProblem explains that the node's own certificate chain has expired by now, or is empty.
+// expiryProblem returns a message if the node's own certificate chain has expired at the time now, and otherwise "".
 func (n *Node) expiryProblem(now time.Time) string {
 	e := n.creds.Expiry()
 	if e.At.IsZero() || !now.After(e.At) {

@@ -11,10 +11,9 @@ import (
 )
 
 const (
-	// A node becomes idle after sweepsUntilIdle consecutive sweeps that found nothing in flight, which
-	// take a second. The control plane then runs the chores during its own iterations, at most once
-	// per idleInterval, so that the process wakes up once for both. A message to another node that
-	// is lost at that moment is resent correspondingly later.
+	// A node becomes idle after sweepsUntilIdle consecutive sweeps (one second) have found nothing in flight. The
+	// control plane then runs the chores during its own turns, at most once per idleInterval, so that the process wakes
+	// up once for both. As a result, a node that is idle takes longer to resend a lost message.
 	sweepsUntilIdle = 100
 	idleInterval    = 50 * time.Millisecond
 	// maxIdleInterval is the longest interval between chores while the control plane is blocked,

@@ -129,7 +129,7 @@ func (n *Node) sendReplication(to cluster.NodeID, h wire.Header, m framing.Messa
 	return n.mesh.Send(to, transport.ClassReplication, add)
 }
 
-// connFromLowerID returns the replication connection that a peer dialed, if its id is the lower one.
+// connFromLowerID returns the replication connection that a peer dialed, if the peer's ID is lower than this node's.
 func (n *Node) connFromLowerID(peer cluster.NodeID) *transport.Conn {
 	if peer < n.id {
 		if c, ok := n.inbound.conns.Load(peer); ok {

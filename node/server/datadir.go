@@ -19,9 +19,9 @@ const minDataDirTimeout = time.Second
 
 // dataDir watches the node's file operations in Config.DataDir. All of them must use guard.
 //
-// While an operation is overdue, the node stops its control plane, and so looks to the other nodes
-// like a paused process. The exception is a background file, for which no request waits: a stall of
-// storage that all nodes share must not stop a cluster that can serve without it.
+// While an operation is overdue, the node stops its control plane, and so looks to the other nodes like a paused
+// process. The exception is an operation on a background file, for which no request waits. All nodes may share their
+// storage, and its stall must not stop a cluster that can serve without it.
 type dataDir struct {
 	guard *disk.DirGuard // nil without a DataDir
 	// hang describes the overdue operations, or is nil.
@@ -31,7 +31,7 @@ type dataDir struct {
 // dataDirHang describes the overdue operations in the data-dir.
 type dataDirHang struct {
 	problem      string
-	stopsService bool // the node stops serving
+	stopsService bool // an overdue operation takes the node out of service
 }
 
 func isBackgroundFile(name string) bool {

@@ -43,8 +43,8 @@ func evictionStateOf(cfg *NamespaceConfig, pct float64) evictionState {
 	return evictIdle
 }
 
-// evictionState returns the namespace's eviction state at the given usage. A full cache hovers
-// just below the threshold, so recent evictions count as well.
+// evictionState returns the namespace's eviction state at the given usage. The usage of a full cache stays just below
+// the threshold, so the state also takes recent evictions into account.
 func (ns *namespace) evictionState(pct float64) evictionState {
 	switch {
 	case ns.Eviction.Stalled():

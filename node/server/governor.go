@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// migrationSliceDuration sizes the slices of a rate-limited migration: one slice holds the bytes of this
-	// time. A request that arrives during a slice waits for its end, so at a low rate many small
-	// slices delay requests less than a few large ones.
+	// migrationSliceDuration sizes the slices of a rate-limited migration: one slice holds the bytes that the rate
+	// allows in this time. A request that arrives during a slice waits until the slice ends, so at a low rate many
+	// small slices delay requests less than a few large ones.
 	migrationSliceDuration = 2 * time.Millisecond
-	// The wake latency is sampled every wakeSampleBusy during a migration, and otherwise every
-	// wakeSampleQuiet for its baseline.
+	// The wake-up latency is sampled every wakeSampleBusy during a migration. Otherwise it is sampled every
+	// wakeSampleQuiet, to measure the baseline.
 	wakeSampleBusy  = 10 * time.Millisecond
 	wakeSampleQuiet = 100 * time.Millisecond
 )

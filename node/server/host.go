@@ -33,8 +33,8 @@ func (h memberHost) Clocks() (cluster.Instant, int64) {
 	return cluster.Instant(t.Sub(h.n.startedAt)), wall
 }
 
-// rejectedExitDelay is how long a node that cannot join delays its goodbye, and then its exit. Both
-// close its connections, which may still carry the commit from which the members learn the reason.
+// rejectedExitDelay is how long a node that cannot join delays its goodbye heartbeat, and then its exit. Either one
+// closes the node's connections, which may still be delivering the commit that tells the members why it cannot join.
 const rejectedExitDelay = 20 * time.Millisecond
 
 func (h memberHost) SendPulse(o *heartbeat.Outgoing) {

@@ -33,8 +33,8 @@ func lockDir(dir string) (*os.File, error) {
 	return nil, fmt.Errorf("lock data-dir %s: %w", dir, err)
 }
 
-// unlockDir lets another process have the data-dir. An abandoned write keeps the lock until it
-// ends, because it could overwrite a file of the next process.
+// unlockDir releases the lock on the data-dir. If a write was abandoned, the lock is held until that write ends,
+// because the write could overwrite a file of the next process.
 func (n *Node) unlockDir() {
 	if n.dirLock != nil {
 		n.dir.guard.Finally(func() { n.dirLock.Close() })

@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	// The default inflight-limit is a quarter of the memory limits, within these bounds. The lower
-	// one holds two of the largest requests of the Aerospike protocol.
+	// The default inflight-limit is a quarter of the memory limits, within these bounds. The lower bound is enough for
+	// two of the largest requests of the Aerospike protocol.
 	minInFlight     = 32 << 20
 	defaultInFlight = 256 << 20
-	// A derived memory limit leaves a quarter of the usable memory to everything else. In a small
-	// container it leaves up to half, as long as that is below smallMemoryReserve.
+	// A derived memory limit leaves a quarter of the usable memory to everything else. In a small container it leaves
+	// more: half of the usable memory, but at most smallMemoryReserve.
 	smallMemoryReserve = 512 << 20
 )
 

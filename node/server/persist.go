@@ -11,12 +11,12 @@ import (
 const (
 	// storeRetryInterval is the interval at which a node retries to store its metadata.
 	storeRetryInterval = 250 * time.Millisecond
-	// storeLogEvery is the interval at which it logs the failure.
+	// storeLogEvery is the interval at which the node logs that storing still fails.
 	storeLogEvery = time.Minute
 )
 
-// retryUntilStored retries do until it gets the space and the file descriptors that it needs. do persists
-// state that this node is about to promise to others.
+// retryUntilStored calls do again for as long as do fails for lack of space or file descriptors. do persists state that
+// this node is about to promise to others.
 //
 // The control plane is blocked meanwhile, so the node sends no heartbeats or messages and has no
 // lease. The other nodes continue without it, and it rejoins when do succeeds.
@@ -60,8 +60,8 @@ func (n *Node) retryUntilStored(do func() error) bool {
 	return true
 }
 
-// shortageOf names the resource whose temporary lack err reports, and how to provide it. Both are
-// empty for other errors.
+// shortageOf returns the resource that err reports as exhausted, and advice for the operator. Both results are empty if
+// err is not such a temporary shortage.
 func shortageOf(err error) (lack, remedy string) {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):

@@ -8,7 +8,8 @@ import (
 	"headroom/node/retention"
 )
 
-// minRaidDelay keeps an overdue raid (see storage.Engine.Raid) from competing with the node's start.
+// minRaidDelay keeps an overdue raid from competing with the node's start. A raid is a pass over all devices that frees
+// obsolete index entries; see storage.Engine.Raid.
 const minRaidDelay = time.Minute
 
 // raidSuffix ends the name of the file that holds a namespace's schedule.
@@ -21,8 +22,8 @@ func (n *Node) runRaids(ctx context.Context, ns *namespace) {
 	})
 }
 
-// scheduleRaids calls raid after each pause of retention.RaidEvery, until ctx ends. The file called
-// name records when the pause began, so that a restart does not begin it again.
+// scheduleRaids calls raid after each pause of retention.RaidEvery, until ctx ends. The file called name records when
+// the pause began, so that a restarted node waits only for the rest of the pause.
 func scheduleRaids(ctx context.Context, dir disk.Dir, name string, raid func()) {
 	beginPause := func() time.Duration {
 		// An error only shifts the first raid of the next process.

@@ -15,8 +15,8 @@ const (
 	// the queue length of those readers and of each stream. Further requests are rejected as busy.
 	requestReaders = 32
 	readQueueLen   = 1024
-	// bulkReaders limits the concurrent reads for migrations per device. A namespace requests
-	// bulkReads at a time, a few more, so that the next reads are already queued.
+	// bulkReaders limits the concurrent reads for migrations per device. A namespace requests bulkReads at a time. That
+	// is a few more than bulkReaders, so that the next reads are already queued.
 	bulkReaders = readlimit.MaxReads
 	bulkReads   = 20
 )

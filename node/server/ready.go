@@ -39,11 +39,11 @@ type readiness struct {
 	// hadPeers is set if the last View before the start had other members. It is constant after
 	// the start.
 	hadPeers bool
-	// rejoined is set once the migrations have ended that followed the node's joining.
+	// rejoined is set once the migrations that followed the node's joining have ended.
 	rejoined atomic.Bool
 	// servedAt is the cluster.Instant at which the node was last seen with a lease, or zero.
 	servedAt atomic.Int64
-	// progress is the last change of the cluster's migrations before rejoined was set, or nil.
+	// progress is the remaining migration work when it last changed, or nil. It is updated only until rejoined is set.
 	progress atomic.Pointer[migrationsLeft]
 }
 

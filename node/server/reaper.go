@@ -32,9 +32,9 @@ func (n *Node) runReaper(ctx context.Context) {
 	})
 }
 
-// reapable is storage.LogConfig.Reapable for a namespace. It takes the earliest of the newest write
-// time, the machine's clock and the stored safe time, so all would have to be wrong for a live record
-// to be left out.
+// reapable implements storage.LogConfig.Reapable for a namespace. It uses the earliest of three times: the newest
+// write, the machine's clock and the stored safe time. The scan can therefore omit a live record only if all three are
+// wrong.
 func (n *Node) reapable(c *NamespaceConfig, newest hlc.Stamp) storage.Watermark {
 	at := time.UnixMilli(min(newest.Millis(), time.Now().UnixMilli()))
 	if safeMS := nodetime.StoredSafeMS(n.dir.guard); safeMS != 0 && safeMS < at.UnixMilli() {

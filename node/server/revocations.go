@@ -50,9 +50,9 @@ type mergedRevocations struct {
 // Invariant: a node that has joined other nodes handles no frame of a client until it has tried
 // to get the list of each member, or maxAdmissionWait has passed.
 //
-// Invariant: a node that has seen a list which revokes its own certificate is withdrawn, until its
-// own list does not and every node that it hears has accepted it. Otherwise it would form a cluster
-// of its own.
+// Invariant: a node withdraws from service once it has seen a list that revokes its own certificate. It stays withdrawn
+// until its own list does not revoke the certificate, and every node whose heartbeats it receives has accepted it.
+// Otherwise it would form a cluster of its own.
 type revocationSync struct {
 	// wake has capacity 1, and requests a round of exchanges.
 	wake chan struct{}
@@ -204,8 +204,8 @@ func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 	return accepted
 }
 
-// hearsAllLiveNodes reports whether heard has every node in service whose heartbeats arrive. It lacks
-// those to which no connection succeeds, such as nodes that reject this node's certificate.
+// hearsAllLiveNodes reports whether heard includes every node that is in service and whose heartbeats arrive. heard
+// omits the nodes to which no connection succeeds, such as those that reject this node's certificate.
 func (n *Node) hearsAllLiveNodes(heard *member.Heard) bool {
 	return !slices.ContainsFunc(n.heartbeats.list(), func(l VitalsLink) bool {
 		live := l.From != n.id.String() && !l.Left && !l.Withdrawn && l.SilentS < revocationSyncInterval.Seconds()
@@ -272,8 +272,8 @@ func (n *Node) exchangeWith(ctx context.Context, d *transport.Dialer, peer clust
 	return "", errors.New(merged.Error)
 }
 
-// revokeOnOlderNode sends each revocation in effect to a node of an older release. Such a node
-// cannot send its own list, so this function warns if that list has further entries.
+// revokeOnOlderNode sends each revocation in effect to a node of an older release. Such a node cannot send its own
+// list, so this function warns if that list has entries that this node lacks.
 func (n *Node) revokeOnOlderNode(ctx context.Context, c *adminConn) error {
 	peer := c.conn.Peer().Node.String()
 	for _, r := range n.creds.Revocations() {
@@ -310,9 +310,9 @@ func (n *Node) mergeRevocations(from cluster.NodeID, list string) mergedRevocati
 	return mergedRevocations{n.newOutcome("", err), &after}
 }
 
-// mergeRevocationList merges another node's list into this node's. A node that hears two clusters must not
-// pass revocations from one to the other. So it takes only the list of its own cluster, or a list
-// that concerns its own certificate, with which it cannot join.
+// mergeRevocationList merges another node's list into this node's. A node that receives heartbeats from two clusters
+// must not pass revocations from one to the other. So it merges only the list of its own cluster, or a list that
+// concerns its own certificate, because a node with a revoked certificate cannot join.
 func (n *Node) mergeRevocationList(from cluster.NodeID, list string) error {
 	if !n.core.Identity.InSameCluster(from) && !n.core.IsWithdrawn() && !n.creds.RevokedBy(list) {
 		return nil // the lists still differ, so the exchange is repeated

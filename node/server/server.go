@@ -202,8 +202,8 @@ func (n *Node) loadIdentity() error {
 	case err != nil:
 		return err
 	case m == nil:
-		// The directory may have been wiped while other nodes remember this node's incarnations.
-		// They would treat a smaller one as a delayed packet, so the clock supplies a greater one.
+		// The directory may have been wiped while other nodes remember this node's incarnations. They would treat a
+		// heartbeat with a smaller incarnation as a delayed packet, so the clock supplies a greater one.
 		m = &nodemeta.Meta{Node: n.id, Inc: cluster.Incarnation(time.Now().UnixNano())}
 		if n.id == 0 {
 			m.Node = randomID()
@@ -367,7 +367,7 @@ func (n *Node) startLoops() {
 	n.chores.timer = time.NewTimer(member.SweepEvery)
 	n.chores.governor.wakeSampler = throttle.NewWakeSampler(newAlarm(n.cfg.PacketConn != nil), n.monotonicNow)
 	n.control.alarm = newAlarm(n.cfg.PacketConn != nil)
-	_ = n.control.alarm.Arm(0) // for the first turn
+	_ = n.control.alarm.Arm(0) // triggers the first turn of the control plane
 	n.wg.Go(func() { n.runAlarms(ctx) })
 	n.wg.Go(func() { n.runEvents(ctx) })
 	n.wg.Go(func() { n.pushPartitionMaps(ctx) })

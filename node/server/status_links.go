@@ -50,7 +50,7 @@ const (
 )
 
 const (
-	// linkBehindAfter is how old a change may be on a link that counts as current.
+	// linkBehindAfter is the highest lag at which a link still counts as current.
 	linkBehindAfter = time.Second
 	// clockWarningOffset is the clock difference above which a link's status mentions it.
 	clockWarningOffset = 100 * time.Millisecond

@@ -12,7 +12,8 @@ import (
 const (
 	// truncateSweepInterval is the interval at which a namespace looks for truncated records to delete.
 	truncateSweepInterval = time.Second
-	// truncateSweepPause is the pause between two steps of that work, which leaves the processor to requests.
+	// truncateSweepPause is the pause between two steps of deleting truncated records. It leaves the processor to
+	// requests.
 	truncateSweepPause = time.Millisecond
 )
 
