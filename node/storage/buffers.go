@@ -92,7 +92,7 @@ func (v *volume) copyBufferedBody(loc uint64, size uint32, dst []byte) (body []b
 	return append(dst, stored...), true
 }
 
-// setInMemoryLocked records the buffer of block n, or with nil that the block has none.
+// setInMemoryLocked records b as the buffer of block n. A nil b means that the block has no buffer.
 func (v *volume) setInMemoryLocked(n uint32, b *buffer) {
 	if b == nil {
 		delete(v.inMemory, n)

@@ -98,8 +98,8 @@ func (c Cutoffs) Evicts(m *record.Meta) bool {
 	return !m.Tombstone && m.Version.Written() < c.Floor(m.Expiry)
 }
 
-// Erases reports whether m is deleted or evicted, and all earlier versions of its record are
-// evicted. Such a version hides nothing, so it can be removed without a trace.
+// Erases reports whether m is deleted or evicted, and all earlier versions of its record are evicted. Such a version
+// hides no older version, so it can be removed without a tombstone.
 func (c Cutoffs) Erases(m *record.Meta) bool {
 	if m.Tombstone || m.Shortens {
 		return m.AlwaysHadTTL && m.Version.Written() < c.Floor(AnyExpiry)

@@ -36,9 +36,9 @@ type deadRecords struct {
 	}
 	cutoffs     func() Cutoffs
 	fileExisted bool // the file existed when the engine was opened
-	// unsavedBytes is the memory, in bytes, that was freed since the file was last due.
+	// unsavedBytes is the memory, in bytes, that was freed since a write of the file last became due.
 	unsavedBytes atomic.Int64
-	// The file must be written before the next block while changed differs from saved.
+	// While changed differs from saved, the file must be written before the next block is written.
 	changed, saved atomic.Uint64
 }
 
@@ -54,8 +54,8 @@ const (
 	maxUnsavedBytes = 16 << 20
 )
 
-// MarkReaped records that the caller has removed or buried all records of partition p that are
-// within w. After a crash, the scan leaves those records out of the index.
+// MarkReaped records that the caller has removed all records of partition p that are within w, or replaced them with
+// tombstones (see Bury). After a crash, the scan leaves those records out of the index.
 func (e *Engine) MarkReaped(p int, w Watermark) {
 	if e.log == nil {
 		return

@@ -20,8 +20,8 @@ type sharedFields struct {
 	stampHigh uint16
 }
 
-// dictRow is a shared with the number of entries that refer to it. The fields are repeated
-// because embedding would add padding.
+// dictRow holds a sharedFields value and the number of entries that refer to it. The fields are repeated because
+// embedding would add padding.
 type dictRow struct {
 	node      uint64
 	regime    uint32

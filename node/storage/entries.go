@@ -215,7 +215,7 @@ func handleAt(loc uint64) uint32 {
 	return uint32(loc/pageSize*entriesPerPage+loc%pageSize/entrySize) + 1
 }
 
-// entryLoc is the inverse of handle.
+// entryLoc is the inverse of handleAt.
 func entryLoc(h uint32) uint64 {
 	return uint64((h-1)/entriesPerPage)*pageSize + uint64((h-1)%entriesPerPage)*entrySize
 }

@@ -47,7 +47,7 @@ func (e *Engine) getFromLog(d *record.Digest, dst []byte, wait bool) (m record.M
 		case err == nil && r.digest == *d && r.meta.Version == l.meta.Version:
 			return l.meta, body, true, true
 		}
-		if l.loc == at { // the index names the same place again, so the record did not move
+		if l.loc == at { // the index still has the same location, so the record did not move
 			return e.markCorrupt(d, l), dst, true, true
 		}
 		at = l.loc
@@ -163,7 +163,7 @@ func (e *Engine) DurableMark() uint64 {
 	mark := e.log.appended.Load()
 	for _, v := range e.log.present {
 		v.mu.Lock()
-		if !v.recordsDropped && v.durableTicket < v.ticket { // a failed device holds the mark back until Lost was called
+		if !v.recordsDropped && v.durableTicket < v.ticket { // a failed device limits the mark until Lost is called
 			mark = min(mark, v.appendedAtSync)
 		}
 		v.mu.Unlock()

@@ -42,8 +42,8 @@ type blockHead struct {
 	block uint32
 	seq   uint64 // epoch << 40 | count; unique to each use (filling) of a block
 	setID uint64
-	// In a header, all blocks with a seq below syncedBelowSeq were completely durable when this block was started. In a
-	// trailer, syncedBelowSeq is the offset at which the records end.
+	// In a header, syncedBelowSeq means that all blocks with a lower seq were completely durable when this block was
+	// started. In a trailer, it is the offset at which the records end.
 	syncedBelowSeq uint64
 	prevSeq        uint64 // seq of the previous block started on the device; 0 if none since it was opened
 	prevBlock      uint32 // number of that block; an older filling there means that the device lost a write

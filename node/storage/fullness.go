@@ -33,8 +33,8 @@ func (v *volume) capacityLocked() float64 {
 	return v.nominalCapacity()
 }
 
-// nominalCapacity is capacityLocked as long as the file system has space. On a small device, or
-// with a high StopUsed, the reserved blocks are reached first.
+// nominalCapacity is capacityLocked as long as the file system has space. On a small device, or with a high StopUsed,
+// writes reach the reserved blocks before they reach StopUsed.
 func (v *volume) nominalCapacity() float64 {
 	pct := min(len(v.blocks)*v.log.cfg.StopUsed, max(len(v.blocks)-defragReserve-deleteReserve, 1)*maxSparsePct)
 	return float64(pct) * float64(v.blockCapacity()) / 100

@@ -24,7 +24,7 @@ func ReadMade(path string, read func(b []byte, off int64) error) (*Made, error) 
 	return &Made{WriteBlock: int64(s.WriteBlock), Size: volumeHeaderSize + int64(s.Blocks*s.WriteBlock)}, nil
 }
 
-// superblockReadSize bytes are read of a superblock when the device's block size is not known.
+// superblockReadSize is the number of bytes to read for a superblock when the device's block size is not known.
 const superblockReadSize = 4096
 
 // MinSize returns the minimum size of a device with write blocks of writeBlock bytes.

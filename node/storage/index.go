@@ -44,7 +44,7 @@ func (e *Engine) tableAt(loc uint64, bits uint8) []uint32 {
 	return unsafe.Slice((*uint32)(e.slab.pool.addr(loc)), 1<<bits)
 }
 
-// bucket returns the head of the chain that has the record, if there is a table.
+// bucket returns the head of the record's hash chain. The shard must have a table.
 func (e *Engine) bucket(sh *shard, d *record.Digest) *uint32 {
 	at := d.Place() >> (32 - sh.bucketBits)
 	return (*uint32)(unsafe.Add(e.slab.pool.addr(sh.tableLoc), uintptr(at)*4))
@@ -121,8 +121,7 @@ func (e *Engine) linkLocked(p int, en *entry) {
 	}
 }
 
-// replaceLocked gives an entry another version and body. The body stays in its slot if
-// the new one fits there.
+// replaceLocked gives an entry another version and body. The new body reuses the slot of the old one if it fits there.
 func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body []byte) error {
 	loc, size := en.loc, uint32(len(body))
 	moves := e.log != nil || !e.slab.canReuseSlot(loc, en.size, size)

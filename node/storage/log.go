@@ -41,8 +41,8 @@ type LogConfig struct {
 	// Reapable returns a Watermark that was certainly reached when the version with the given
 	// stamp was written. A scan uses it only if the records do not fit otherwise. It may be nil.
 	Reapable func(newest hlc.Stamp) Watermark
-	// Scanned reports the progress of the scan at Open: another bytes of total are done. Calls are concurrent. It may
-	// be nil.
+	// Scanned, if not nil, reports the progress of the scan at Open. bytes is the additional amount that has been
+	// scanned, and total is the size of the whole scan. Calls are concurrent.
 	Scanned     func(bytes, total int64)
 	NewID       func() uint64
 	Failed      func(slot int, err error) // called once for each device that is marked failed; must not block

@@ -37,8 +37,8 @@ const (
 	noPage = ^uint32(0)
 )
 
-// span describes a run of pages that one size class uses. Every page has a span, but only that of the run's first
-// page is filled in; the others have only back. The size class's mu guards all fields except back.
+// span describes a run of pages that one size class uses. Every page has a span, but only that of the run's first page
+// is filled in; the others have only pagesFromStart. The size class's mu guards all fields except pagesFromStart.
 type span struct {
 	prev, next     uint32 // neighbours in the list of spans with a free slot, or noPage
 	usedSlots      uint32 // slots in use
@@ -66,7 +66,7 @@ type pagePool struct {
 	chunks []unsafe.Pointer
 	infos  []*chunkInfo
 
-	mu              contention.Mutex // guards all below, and all in chunkInfo but spans
+	mu              contention.Mutex // guards all below, and all fields of chunkInfo except spans
 	lowestFreeChunk int              // no chunk below it has a free page
 	idleHugePages   int              // huge pages that may be resident and are all free
 	pagesInUse      int64            // pages in spans

@@ -106,9 +106,9 @@ func (r *Reader) getBlocking(d *record.Digest, tag any, done func(a *Answer)) {
 	done(&a)
 }
 
-// Wait submits the started gets to the device, and waits until a get completes, Ring is called, or 100 ms have
-// passed. It does not wait if stay returns false. A Ring from the call of stay onward is not missed. Wait calls done
-// for at most two completed gets; the next Wait reports further ones at once.
+// Wait submits the started gets to the device, and waits until a get completes, Ring is called, or 100 ms have passed.
+// It does not wait if stay returns false. A call of Ring is not missed if it comes during or after the call of stay.
+// Wait calls done for at most two completed gets; the next Wait reports further ones at once.
 func (r *Reader) Wait(stay func() bool, done func(a *Answer)) {
 	r.stream.Wait(stay, func(i int, part []byte, err error) { r.finishRead(i, part, err, done) })
 }

@@ -312,7 +312,7 @@ func (w *scanWorker) read(v *volume, n uint32, data []byte) (written bool, err e
 	return true, v.scanRead(data[a:], v.blockOffset(n)+int64(a))
 }
 
-// noteDrops raises log.seen to the drop counter of a record.
+// noteDrops raises the partition's element of log.maxDrops to the drop count of a record.
 func (l *log) noteDrops(r *storedRecord) {
 	for seen := &l.maxDrops[r.digest.Partition()]; ; {
 		if old := seen.Load(); r.dropCount <= old || seen.CompareAndSwap(old, r.dropCount) {
@@ -327,8 +327,8 @@ func (l *log) isCurrent(v *volume, r *storedRecord) bool {
 	return home == v && drops == r.dropCount
 }
 
-// indexRecord makes the index point to a version at offset at of block n, if it is the newest of its
-// record so far. If the same version is in two blocks, the one in the later block counts.
+// indexRecord makes the index point to a version at offset at of block n, if it is the newest of its record so far. If
+// the same version is in two blocks, the copy in the later block wins.
 func (w *scanWorker) indexRecord(v *volume, n uint32, r *storedRecord, at int) {
 	e := w.e
 	var en entry

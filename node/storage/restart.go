@@ -164,9 +164,9 @@ func (l *log) loadSuperblocks(st *stateFile) ([]*superblock, error) {
 
 const emptyDeviceAdvice = "remove the file (on a block device, zero the first MiB) to start empty and be refilled by the other nodes"
 
-// foreignAdvice returns the remedy for a device that the state file does not list. Replicas
-// can refill only a device of this namespace: emptying that of another one on every node, as
-// after a rename, would destroy its records.
+// foreignAdvice returns the remedy for a device that the state file does not list. Replicas can refill only a device of
+// this namespace. If the device belongs to another namespace, as after a rename, emptying it on every node would
+// destroy its records.
 func (l *log) foreignAdvice(s *superblock, remedy string) string {
 	if s.name() == l.cfg.Name {
 		return remedy + ", or " + emptyDeviceAdvice
@@ -349,9 +349,9 @@ func (e *Engine) classifyGaps(v *volume, found map[uint32]scannedBlock) {
 	}
 }
 
-// wasBeingOverwritten reports whether the last crash interrupted a reuse of block n whose header did not reach the
-// device. Such a filling has a seq of at least whole: it was not known to be durable, or it started after the newest
-// one found.
+// wasBeingOverwritten reports whether the last crash interrupted a reuse of block n before the new header reached the
+// device. Such a use of the block has a seq of at least whole, because it was not known to be durable, or started after
+// the newest block that the scan found.
 func (e *Engine) wasBeingOverwritten(v *volume, n uint32, f walkResult, whole, newest uint64) bool {
 	data, err := v.readBlock(n)
 	if err != nil {

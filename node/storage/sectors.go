@@ -25,7 +25,7 @@ const (
 	maxReadsPerBlock = 8
 )
 
-// newSectors returns the counts of an empty block, or nil.
+// newSectors returns the per-sector record counts of an empty block, or nil if the sectors are too large to count.
 func (v *volume) newSectors() []uint8 {
 	if v.deviceBlockSize > maxCountedSector {
 		return nil

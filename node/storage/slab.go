@@ -79,7 +79,7 @@ func spanPages(slot uint32) int {
 		if span < slot {
 			continue
 		}
-		// In 1/2^16 of the span, to compare spans of different sizes.
+		// The waste is in units of 1/2^16 of the span, so that spans of different sizes can be compared.
 		waste := uint32(uint64(span%slot) << 16 / uint64(span))
 		if waste <= 1<<16/maxSpanWaste {
 			return n
@@ -137,14 +137,14 @@ func (s *slab) free(loc uint64, size uint32) {
 	s.classes[s.classAt(loc)].free(loc)
 }
 
-// canReuseSlot reports whether a body of other bytes may reuse the slot at loc, which holds one of size bytes. A borrowed
-// slot is not reused, so that it returns to its own class.
+// canReuseSlot reports whether a new body may reuse the slot at loc. size and other are the lengths of the current body
+// and of the new one. A borrowed slot is not reused, so that it returns to its own class.
 func (s *slab) canReuseSlot(loc uint64, size, other uint32) bool {
 	return slotSize(size) == slotSize(other) && (size == 0 || s.lentSlots.Load() == 0 || s.lentCountAt(loc, size) == 0)
 }
 
-// lendAgain lends the slot at loc, which holds a body of size bytes, to a body of other bytes. It reports false if
-// the slot is too small.
+// lendAgain lends the slot at loc to a new body. size and other are the lengths of the current body and of the new one.
+// It reports false if the slot is too small.
 func (s *slab) lendAgain(loc uint64, size, other uint32) bool {
 	if size == 0 || other == 0 || classOf(other) > s.classAt(loc) {
 		return false
@@ -173,9 +173,9 @@ type sizeClass struct {
 
 	mu           contention.Mutex // guards partialSpans and the spans of this class
 	partialSpans uint32           // first of the spans that have a free slot, or noPage
-	slotBytes    uint32           // bytes of a slot
-	slotsPerSpan uint32           // slots of a span
-	pagesPerSpan uint32           // pages of a span
+	slotBytes    uint32           // size of a slot
+	slotsPerSpan uint32           // number of slots in a span
+	pagesPerSpan uint32           // number of pages in a span
 	class        uint16           // index of this class, as classOf returns it
 	_            [30]byte         // fills a cache line
 }

@@ -17,9 +17,8 @@ import (
 	"headroom/node/disk"
 )
 
-// The index file NAME.index is written when the engine is shut down. It is read at the
-// next opening, if the state file says that the devices have not changed since. Each
-// checksum covers the bytes between the checksum before it and itself.
+// The index file NAME.index is written when the engine is shut down. It is read at the next opening, if the state file
+// says that the devices have not changed since. Each checksum covers the bytes since the previous checksum.
 const (
 	indexMagic      = "HDRMIDX\x00"
 	indexHeaderSize = 32

@@ -31,8 +31,8 @@ const (
 	deleteReserve  = 4
 	minBlocks      = 16 // minimum number of write blocks on a device
 	maxSlackBlocks = 64 // see slackBlocks
-	// A device is marked failed when maxReadErrors consecutive reads have failed, and at least half of probes test reads
-	// across the device fail too. A single bad sector means a corrupt record, not a dead device.
+	// A device is marked failed when maxReadErrors consecutive reads have failed, and at least half of the probeReads
+	// test reads across the device fail too. A single bad sector means a corrupt record, not a dead device.
 	maxReadErrors = 3
 	probeReads    = 8
 )
@@ -118,7 +118,7 @@ type volume struct {
 	unreadableSectors atomic.Int32    // unreadable sectors that Open skipped
 	hasFailed         atomic.Bool     // failed is not nil
 	reads             atomic.Uint64   // VolumeStats.DeviceReads
-	inMemoryBits      []atomic.Uint64 // one bit for each block of inMemory
+	inMemoryBits      []atomic.Uint64 // one bit per block, set if the block is in inMemory
 	copying           sync.WaitGroup  // see buffers.go; Add and Wait need mu
 	badSectors        sync.Map        // offsets of the unreadable sectors, so that a scan's later passes do not count them again
 
@@ -387,8 +387,8 @@ func (v *volume) awaitTurnLocked(all bool) {
 	}
 }
 
-// sync makes the written records durable: the first blocks of unsynced, and all records
-// appended up to ticket.
+// sync makes the written records durable. It covers all records appended up to ticket, and the leading elements of
+// v.unsynced, whose number is blocks.
 func (v *volume) sync(blocks int, ticket, mark uint64) error {
 	err := v.dev.Sync()
 	v.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"headroom/node/record"
 )
 
-// Background work consists of steps. Run calls them from goroutines of each device, a
-// simulation calls them one by one.
+// Background work consists of steps. Run calls them from each device's goroutines. A simulation calls them one at a
+// time.
 
 // flushAge is how long a record may wait in a buffer. Without commit-to-device, a crash loses at most the writes of
 // this period.
@@ -344,10 +344,9 @@ func (e *Engine) moveRecord(v *volume, r *storedRecord, loc uint64) bool {
 // raidBatchPartitions is the number of partitions that Raid visits between two calls of rest.
 const raidBatchPartitions = 64
 
-// Raid removes the entries that Remove had to keep, as an older version of the record
-// might lie on a device. Without the entry, a restart after a crash would bring that
-// version back. Raid marks these entries, reads every block, and removes those of which
-// it found no older version. It calls rest between its steps, and ends if that returns
+// Raid removes the entries that Remove had to keep because a device might hold an older version of the record. Without
+// the entry, a restart after a crash would bring that version back. Raid marks these entries, reads every block, and
+// removes the entries for which it found no older version. It calls rest between its steps, and stops if rest returns
 // false.
 func (e *Engine) Raid(rest func() bool) {
 	_ = e.Flush() // puts all older versions into blocks, which are read below
@@ -364,7 +363,7 @@ func (e *Engine) Raid(rest func() bool) {
 	e.raidEntries(true, rest)
 }
 
-// raidEntries marks entries, or removes those that are still marked.
+// raidEntries marks the entries that await removal or, if remove is set, removes those that are still marked.
 func (e *Engine) raidEntries(remove bool, rest func() bool) bool {
 	for p := range cluster.Partitions {
 		e.raidPartition(p, remove)
@@ -398,8 +397,8 @@ func (e *Engine) visitAll(p int, fn func(en *entry)) {
 	}
 }
 
-// raidBlock unmarks the entries of which block n holds an older version. It reports false if the block cannot be
-// read, and so might hold one.
+// raidBlock unmarks each entry whose record has an older version in block n. It reports false if the block cannot be
+// read, and so might hold such a version.
 func (e *Engine) raidBlock(v *volume, n uint32) bool {
 	v.mu.Lock()
 	none := v.blocks[n].seq == 0 || v.recordsDropped // records on a lost device are invalid
