@@ -37,7 +37,7 @@ func ParseProtocol(s string) (Protocol, error) {
 	return "", fmt.Errorf("transport %q: must be quic, tcp or auto", s)
 }
 
-// protocolOver is the protocol to use: a simulated network carries no TCP.
+// protocolOver returns the protocol to use with pc. A simulated network does not support TCP.
 func protocolOver(pc net.PacketConn, p Protocol) Protocol {
 	if pc != nil {
 		return QUIC
@@ -109,7 +109,7 @@ func (h *host) raceAttempts(ctx context.Context, stagger time.Duration, next fun
 		case r := <-results:
 			running--
 			if r.err == nil {
-				h.wg.Go(func() { // others may succeed as well
+				h.wg.Go(func() { // the other attempts may succeed as well
 					for range running {
 						if r := <-results; r.err == nil {
 							closeCarrier(r.carrier)

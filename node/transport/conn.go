@@ -40,8 +40,8 @@ type Conn struct {
 	closed atomic.Bool   // equivalent to done, and cheaper to check
 	err    error         // why c was closed; written before done is closed
 
-	// busySince is when the flusher began to wait for the peer, in nanoseconds
-	// since the host's start, or 0. The janitor reads it.
+	// busySince is when the flusher began to wait for the peer, in nanoseconds since the host's start, or 0. checkStall
+	// reads it.
 	busySince atomic.Int64
 	// receivingSince is when the reader began to wait for more of a large frame, or 0.
 	receivingSince  atomic.Int64
@@ -151,9 +151,9 @@ const (
 // maxCloseReasonLen bounds the text sent with a close: it must fit one packet.
 const maxCloseReasonLen = 200
 
-// Close closes c at once. Frames that were appended and not yet sent are lost, and
-// pending reads and writes on both sides fail. The other side is told the reason,
-// which may be nil; one that wraps wire.ErrFrame counts as malformed input.
+// Close closes c at once. Frames that were appended and not yet sent are lost, and pending reads and writes on both
+// sides fail. The other side is told the reason, which may be nil; a reason that wraps wire.ErrFrame counts as
+// malformed input.
 //
 // Close does not wait for the Handler, which may call it: Handler.Closed follows on
 // the reader's goroutine. Only the first call counts.
@@ -198,8 +198,8 @@ func (c *Conn) countCloseReason(reason error) quic.ApplicationErrorCode {
 	return codeBye
 }
 
-// checkStall closes c if the peer has taken no bytes for stallTimeout, or sent none of a
-// large frame for which memory is reserved.
+// checkStall closes c if the peer has accepted no bytes for stallTimeout, or has for as long sent no more of a large
+// frame for which memory is reserved.
 func (c *Conn) checkStall(now time.Duration) {
 	since := c.busySince.Load()
 	if since != 0 && now-time.Duration(since) > stallTimeout {

@@ -163,7 +163,7 @@ func (e *Endpoint) DropRevoked() []Peer {
 
 // IsRevoked reports whether this node's list revokes the peer of c, which may come from a Dialer.
 func (e *Endpoint) IsRevoked(c *Conn) bool {
-	return e.creds.Revoked(c.peer.Identity, c.carrier.State().PeerCertificates[0]) // identifyPeer has found one
+	return e.creds.Revoked(c.peer.Identity, c.carrier.State().PeerCertificates[0]) // identifyPeer has found a certificate
 }
 
 // Close closes all connections and the port, and returns when no goroutine of
@@ -179,8 +179,8 @@ func (e *Endpoint) Close() error {
 	})
 }
 
-// acceptLoop takes connections off QUIC's queue of 32. It does nothing slow itself,
-// or connections would be refused when a whole cluster restarts.
+// acceptLoop takes connections off QUIC's accept queue, which holds 32. It must do nothing slow, or connections would
+// be refused when a whole cluster restarts.
 func (e *Endpoint) acceptLoop(via *udpSocket, ln *quic.Listener) {
 	for {
 		qc, err := ln.Accept(e.ctx)

@@ -103,7 +103,7 @@ func (p *heartbeats) sendToAll(addrs []netip.AddrPort, datagram []byte) error {
 	failed := ErrNotConnected
 	for _, at := range addrs {
 		if _, err := p.ep.tr.WriteTo(datagram, udpAddr(at)); err != nil {
-			failed = err // a port of one family reaches no address of the other
+			failed = err // a socket of one IP family cannot reach an address of the other
 		} else {
 			sent = true
 		}
@@ -114,8 +114,7 @@ func (p *heartbeats) sendToAll(addrs []netip.AddrPort, datagram []byte) error {
 	return failed
 }
 
-// socket returns the connected socket for node at an address, opening or
-// replacing it as needed.
+// socket returns the connected socket for node at an address. It opens or replaces the socket as needed.
 func (p *heartbeats) socket(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
 	p.mu.Lock()
 	s := p.socks[node]

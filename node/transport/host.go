@@ -30,8 +30,7 @@ const greeting = "HDR1"
 // within 1.25 times stallTimeout.
 const stallCheckInterval = stallTimeout / 4
 
-// host is what Endpoint and Dialer share: one port, its connections and the
-// goroutines that serve them.
+// host is the state that Endpoint and Dialer share: one port, its connections and the goroutines that serve them.
 type host struct {
 	creds          certs.Credentials
 	log            *slog.Logger
@@ -304,8 +303,8 @@ func exchangeGreetings(ctx context.Context, s carrier) error {
 	return s.SetDeadline(time.Time{})
 }
 
-// establish wraps an authenticated carrier in a Conn and starts it. The caller must be between enter and leave, or on
-// one of the host's goroutines.
+// establish wraps an authenticated carrier in a Conn and starts it. The caller must be between beginCall and endCall,
+// or on one of the host's goroutines.
 func (h *host) establish(by carrier, p connPurpose, hd Handler, accepted bool) (*Conn, error) {
 	usage := x509.ExtKeyUsageServerAuth
 	if accepted {

@@ -18,14 +18,15 @@ const (
 	packetsPerIntakeCheck = 32
 	// maxIntakeQueue is the queue length at which the socket's reader waits.
 	maxIntakeQueue = 256 - 2*packetsPerIntakeCheck
-	// intakeMaxWait limits the total waiting between two moments at which the socket is empty. That is enough for a
-	// burst. It is not enough for a standing queue, so QUIC then sees loss and heartbeats are not delayed.
+	// intakeMaxWait limits the reader's total wait since the socket was last empty. That is enough for a burst. It is
+	// not enough for a standing queue, so QUIC then sees loss and heartbeats are not delayed.
 	intakeMaxWait = 5 * time.Millisecond
 	// intakePause is about the time that decrypting packetsPerIntakeCheck packets takes.
 	intakePause = 100 * time.Microsecond
 )
 
-// intake leaves a burst from another node in the socket's buffer until QUIC has room for it.
+// intake paces the socket's reader. It leaves a burst from another node in the socket's buffer until QUIC's queue has
+// space for it.
 type intake struct {
 	peers sync.Map // netip.AddrPort to *intakePeer; changed under host.mu
 
@@ -43,14 +44,14 @@ type intakePeer struct {
 	// Only the socket's reader uses the rest.
 	packetsSinceCheck int    // packets delivered since the last check
 	queued            int    // the estimate at the last check
-	processed, bulk   uint64 // packet counts at the last check: of all connections, and of migrations
+	processed, bulk   uint64 // packet counts at the last check, for all connections and for bulk ones
 }
 
 // intakeConn is a QUIC connection with a node.
 type intakeConn struct {
 	conn      *Conn
 	bulk      bool
-	processed func() uint64 // packets so far
+	processed func() uint64 // returns the number of packets that QUIC has processed
 }
 
 func addrPortOf(a *net.UDPAddr) netip.AddrPort {
@@ -98,7 +99,7 @@ func (in *intake) countDelivered(from *net.UDPAddr) {
 	}
 }
 
-// resetWaitBudget renews the time that wait may take.
+// resetWaitBudget lets wait block for up to intakeMaxWait again.
 func (in *intake) resetWaitBudget() { in.waited = 0 }
 
 // wait returns when QUIC has room for more packets, or intakeMaxWait is used up.
@@ -118,8 +119,8 @@ func (in *intake) wait() {
 	in.waited += time.Since(began)
 }
 
-// estimateQueued returns the number of queued packets. It is zero while the peer migrates partitions:
-// loss is what keeps a migration from filling the socket's buffer ahead of other traffic.
+// estimateQueued returns the number of queued packets. It returns zero while the peer migrates partitions, because only
+// packet loss keeps a migration from filling the socket's buffer ahead of other traffic.
 func (p *intakePeer) estimateQueued() int {
 	var processed, bulk uint64
 	for _, c := range *p.conns.Load() {

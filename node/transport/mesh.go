@@ -45,7 +45,7 @@ type meshPeer struct {
 	links  [numClasses]*link
 }
 
-// link is the connection of one class to one node, which run renews.
+// link is the connection of one class to one node. Its run method redials when the connection ends.
 type link struct {
 	ep   *Endpoint
 	node cluster.NodeID
@@ -298,9 +298,9 @@ func (l *link) dial(ctx context.Context) (*Conn, error) {
 	return l.ep.Dial(ctx, l.addr, l.class, l.node)
 }
 
-// serve offers c to senders until it or the link ends. The optional stripes are dialed meanwhile,
-// and closed afterwards. So they cost nothing while the peer is absent, and a restarted peer is
-// asked again for those that it declined.
+// serve makes c available to senders until c or the link ends. The optional stripes are dialed while c is open, and
+// closed afterwards. They thus cost nothing while the peer is absent, and the stripes that a peer has declined are
+// dialed again after it restarts.
 func (l *link) serve(ctx context.Context, c *Conn) {
 	l.warnedWrongPeer = false
 	l.wasDropped() // forgets a Drop from before this connection

@@ -99,7 +99,7 @@ func (h *host) lookUp(ctx context.Context, addr string) ([]netip.AddrPort, error
 	return nil, err
 }
 
-// resolve looks an address up. It returns the known addresses also with an error.
+// resolve looks up an address. It returns the known addresses even if the lookup fails.
 func (h *host) resolve(ctx context.Context, addr string) ([]netip.AddrPort, error) {
 	if ap, err := netip.ParseAddrPort(addr); err == nil {
 		return []netip.AddrPort{ap}, nil
@@ -153,7 +153,7 @@ func openUDP(addr string) (net.PacketConn, error) {
 		}
 		failed = append(failed, err)
 		if errors.Is(err, syscall.EADDRINUSE) {
-			break // the port is taken; to listen on the other family alone would hide that
+			break // the port is in use; listening on only the other IP family would hide that
 		}
 	}
 	return nil, failed
@@ -212,7 +212,7 @@ func (e *Endpoint) Heard(addr string, from net.Addr) {
 	m.heardAt = e.now()
 }
 
-// dialError holds one error for each address of a name, as none could be reached.
+// dialError is the error for a name none of whose addresses could be reached. It holds one error per address.
 type dialError []error
 
 func (e dialError) Unwrap() []error { return e }
@@ -225,8 +225,8 @@ func (e dialError) Error() string {
 	return strings.Join(text, "; ")
 }
 
-// dialAny tries the addresses of addr, including those that become known meanwhile, and returns the first
-// success. The caller must be between enter and leave.
+// dialAny tries the addresses of addr, including those that become known meanwhile, and returns the first success. The
+// caller must be between beginCall and endCall.
 func (h *host) dialAny(
 	ctx context.Context, addr string, addrs []netip.AddrPort, try func(context.Context, netip.AddrPort) (carrier, error),
 ) (carrier, error) {

@@ -12,7 +12,7 @@ import (
 // while its stream waits for a large one forever. Progress is therefore checked in the stream: an
 // end that has received data and has nothing to send sends a keepalive frame. See package watchdog.
 
-// progress relates the reads of a connection to its writes. It costs one atomic addition per read.
+// progress tracks a connection's reads relative to its writes, to detect a hang. It costs one atomic addition per read.
 type progress struct {
 	dataReads      atomic.Uint64 // reads that brought anything but a single keepalive
 	keepaliveReads atomic.Uint64
@@ -67,7 +67,7 @@ func (c *Conn) isMonitored() bool { return c.peer.Class != ClassClient || !c.acc
 // isBusy reports whether the reader is doing anything but waiting for input.
 func (c *Conn) isBusy() bool { return c.handling.Load() || c.progress.paused.Load() }
 
-// expectsInput reports whether the peer owes a response, a keepalive or the rest of a frame.
+// expectsInput reports whether this end is waiting for a response, a keepalive or the rest of a frame.
 func (c *Conn) expectsInput() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

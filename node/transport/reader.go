@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// minReadBuffer is the size of the first read buffer, small as most of thousands of
-	// clients are idle. The buffer doubles as long as reads fill it, up to maxReadBuffer.
+	// minReadBuffer is the initial size of the read buffer. It is small, because most of a node's thousands of clients
+	// are idle. The buffer doubles as long as reads fill it, up to maxReadBuffer.
 	minReadBuffer = 4 << 10
 	// maxReadBuffer is the read buffer of a busy connection. Only for a larger frame does it
 	// grow further, and it shrinks to maxReadBuffer afterwards.
@@ -28,7 +28,7 @@ const (
 type readBuffer struct {
 	b            []byte
 	start, end   int
-	frameSize    int    // size of the incomplete frame at start, once its header is there
+	frameSize    int    // size of the incomplete frame at start, once its header has arrived
 	chargedBytes int    // if not zero, b holds one large frame, charged to the budget with this size
 	smallBuf     []byte // the buffer to return to after that frame
 }
@@ -78,8 +78,8 @@ func (r *readBuffer) markFilled(n int) {
 	}
 }
 
-// grow doubles the buffer, which is full of bytes that arrived. It ends at twice
-// wire.MaxPayload, the largest frame.
+// grow doubles the buffer, which is full of received bytes. The buffer never exceeds twice wire.MaxPayload, the size of
+// the largest frame.
 func (r *readBuffer) grow() {
 	b := make([]byte, max(minReadBuffer, 2*len(r.b)))
 	r.end = copy(b, r.b[r.start:r.end])
@@ -157,8 +157,8 @@ func (c *Conn) readOnce(buf *readBuffer) error {
 	return err
 }
 
-// SinceRead is how long ago the frame that is being handled was read: it waited that
-// long for the frames before it. Call it from within Handler.Frames.
+// SinceRead returns the time since the current frame was read, which the frame has spent waiting for earlier frames.
+// Call it from within Handler.Frames.
 func (c *Conn) SinceRead() time.Duration { return c.host.now() - c.lastReadAt }
 
 // handleFrames gives every complete frame to the Handler.
@@ -186,9 +186,8 @@ func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 			return frames, c.err
 		}
 		if c.accepted && c.overThreshold.Load() {
-			// The peer sends requests and does not take the replies, so nothing is
-			// read until it does. Only the accepting side stops reading. If both sides
-			// did, each could wait for the other for ever.
+			// The peer sends requests but does not read the replies, so this side stops reading until it does. Only the
+			// accepting side stops reading. If both sides did, each could wait for the other forever.
 			if err := c.awaitPeer(); err != nil {
 				return frames, err
 			}

@@ -23,9 +23,8 @@ func isHeartbeatOrNote(datagram []byte) bool {
 	return len(datagram) > 0 && (datagram[0] == heartbeatMagic || datagram[0] == noteMagic)
 }
 
-// Seal returns payload as a signed datagram: a magic byte, 16 bytes of HMAC-SHA-256
-// under secret, the payload. The payload is not encrypted. The signature does not
-// prevent replays; the payload must hold something that does.
+// Seal returns payload as a signed datagram: a magic byte, 16 bytes of HMAC-SHA-256 under secret, the payload. The
+// payload is not encrypted. The signature does not prevent replays; the payload must provide its own replay protection.
 func Seal(secret, payload []byte) []byte { return signDatagram(heartbeatMagic, secret, payload) }
 
 func signDatagram(magic byte, secret, payload []byte) []byte {

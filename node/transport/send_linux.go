@@ -39,7 +39,7 @@ func (d *datagram) attempt(fd uintptr) bool {
 	}
 }
 
-// WriteMsgUDP sends a datagram of QUIC, or several with UDP_SEGMENT. It waits for room.
+// WriteMsgUDP sends a QUIC datagram, or several with UDP_SEGMENT. It blocks while the socket's buffer is full.
 func (g *groConn) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err error) {
 	d := datagramPool.Get().(*datagram)
 	defer datagramPool.Put(d)
@@ -52,11 +52,11 @@ func (g *groConn) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err 
 	d.head = unix.Msghdr{Name: (*byte)(unsafe.Pointer(&d.to)), Namelen: size, Iov: &d.iov, Control: unsafe.SliceData(oob)}
 	d.head.SetIovlen(1)
 	d.head.SetControllen(len(oob))
-	// Control takes no lock, so connections send in parallel. Write takes one, and waits for room.
+	// Control takes no lock, so connections send in parallel. Write takes one, and waits for buffer space.
 	if err = g.raw.Control(d.first); err == nil && d.errno == unix.EAGAIN {
 		err = g.raw.Write(d.once)
 	}
-	d.iov, d.head = unix.Iovec{}, unix.Msghdr{} // keep nothing of the caller's
+	d.iov, d.head = unix.Iovec{}, unix.Msghdr{} // drop the references to the caller's memory
 	if err == nil && d.errno != 0 {
 		err = os.NewSyscallError("sendmsg", d.errno)
 	}
@@ -69,7 +69,7 @@ func (g *groConn) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err 
 // setAddress sets the destination, for an IPv6 socket if v6 is true. It returns the size of the address, or 0 if
 // package net must send the datagram.
 func (d *datagram) setAddress(to *net.UDPAddr, v6 bool) uint32 {
-	port := (*[2]byte)(unsafe.Pointer(&d.to.Port)) // both families have it here
+	port := (*[2]byte)(unsafe.Pointer(&d.to.Port)) // the port has the same offset in IPv4 and IPv6
 	if v6 {
 		ip := to.IP.To16()
 		if ip == nil || to.Zone != "" {

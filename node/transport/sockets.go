@@ -8,10 +8,10 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// One goroutine reads a UDP socket, which is enough for about a dozen cores. A larger machine opens
-// several sockets on its one port, each with a QUIC transport of its own. All connections between
-// two nodes have the same addresses, so the kernel cannot tell them apart by those. Instead, the
-// first byte of a connection ID selects the socket, and each transport issues only its own IDs.
+// One goroutine reads a UDP socket, which is enough for about a dozen cores. A larger machine opens several sockets on
+// its one port, each with a QUIC transport of its own. All connections between two nodes have the same addresses, so
+// the kernel cannot distinguish them by address. Instead, the first byte of a connection ID selects the socket, and
+// each transport issues only its own IDs.
 const (
 	// connIDLen is quic-go's default. A restarted node can reset old connections only if it reads
 	// their IDs with the same length, whatever its release and its number of sockets.

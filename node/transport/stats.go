@@ -51,9 +51,8 @@ func (h *host) countIfEnabled(counter *atomic.Uint64, n int) {
 	}
 }
 
-// Socket is the state of a UDP socket, in bytes of kernel memory: a datagram
-// of 1,200 takes 2,304. Drops counts the datagrams for which the receive buffer
-// had no room, since the socket was opened.
+// Socket is the state of a UDP socket. Its sizes are in bytes of kernel memory: a datagram of 1,200 bytes takes 2,304.
+// Drops counts the datagrams that did not fit into the receive buffer since the socket was opened.
 type Socket struct {
 	ReceiveUsed, ReceiveBuffer int64
 	SendUsed, SendBuffer       int64

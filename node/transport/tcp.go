@@ -47,16 +47,17 @@ type socket struct {
 	mu     sync.Mutex // guards all below; held while the socket is written to
 	corked bool
 	out    []byte
-	sent   int // bytes of out that the kernel has
+	sent   int // bytes of out that the kernel has accepted
 	err    error
-	once   func(fd uintptr) bool // attempt; a field, as a closure would be allocated each time
+	once   func(fd uintptr) bool // the attempt method, bound once to avoid allocations
 }
 
 const (
 	// tcpKeepAlive is the TCP keepalive time. It detects a dead machine, as clientIdleTimeout does for QUIC.
 	tcpKeepAlive = clientIdleTimeout / 3
 	// clientUserTimeout is how long a client's data may stay unacknowledged. TCP backs off exponentially, so after an
-	// outage a connection would stay unusable for as long again. A new connection takes less than a second.
+	// outage a connection would stay unusable for about as long as the outage lasted. A new connection takes less than
+	// a second.
 	clientUserTimeout = 5 * time.Second
 	// maxIdleOutBuffer is the largest output buffer that an idle connection keeps, enough for a large batch.
 	maxIdleOutBuffer = 128 << 10
@@ -149,7 +150,7 @@ func openPort(addr string, p Protocol) (net.PacketConn, *net.TCPListener, error)
 		}
 		ua := pc.LocalAddr().(*net.UDPAddr)
 		ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: ua.IP, Port: ua.Port, Zone: ua.Zone})
-		_, port, _ := splitAddr(addr) // openUDP has read it
+		_, port, _ := splitAddr(addr) // openUDP has already parsed addr
 		switch {
 		case err == nil:
 			return pc, ln, nil

@@ -37,7 +37,7 @@ type receiver struct {
 
 // init makes the kernel report the remaining input with each read. That needs Linux 4.18.
 func (r *receiver) init(fd uintptr) {
-	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_INQ, 1) // without it, receive never reports empty
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_INQ, 1) // without the option, receive never reports empty
 	r.head.Iov = &r.iov
 	r.head.Control = (*byte)(unsafe.Pointer(&r.control))
 	r.head.SetIovlen(1)
@@ -66,5 +66,5 @@ func (r *receiver) receive(fd uintptr, b []byte) (n int, empty bool, err error) 
 
 // setUserTimeout sets TCP_USER_TIMEOUT (tcp(7)).
 func setUserTimeout(fd uintptr, d time.Duration) {
-	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds())) // without it the system's limit holds
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds())) // on failure, the default applies
 }

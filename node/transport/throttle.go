@@ -14,8 +14,8 @@ import (
 // budget is exhausted, or while the connection's own responses pile up. Connections between
 // nodes never wait for the budget, because they carry the acknowledgements that release it.
 
-// Reserve announces that responses of that many bytes will follow; a negative number takes
-// that back. Reserved bytes count toward the connection's backlog, and toward the budget.
+// Reserve announces that responses of the given total size will follow. A negative size releases a reservation.
+// Reserved bytes count toward the connection's backlog, and toward the budget.
 func (c *Conn) Reserve(bytes int) {
 	c.mu.Lock()
 	c.reservedBytes += bytes
@@ -37,8 +37,8 @@ func (c *Conn) Backlogged() bool {
 	return len(c.pending)+c.unsentBytes+c.reservedBytes >= c.maxPending
 }
 
-// backlogLocked is what the reader may wait for. On a connection between nodes that excludes
-// reserved bytes, whose responses may depend on frames that are not read yet.
+// backlogLocked returns the backlog, in bytes, that may make the reader wait. On a connection between nodes it excludes
+// reserved bytes, because their responses may depend on frames that have not been read yet.
 func (c *Conn) backlogLocked() int {
 	if c.throttled {
 		return len(c.pending) + c.unsentBytes + c.reservedBytes
@@ -46,9 +46,9 @@ func (c *Conn) backlogLocked() int {
 	return len(c.pending) + c.unsentBytes
 }
 
-// backlogThreshold returns the backlog beyond which the reader of an accepted connection waits. Both nodes send requests on
-// a replication connection. Its threshold is above what Append admits, or this node's own requests would keep it from
-// reading their acknowledgements.
+// backlogThreshold returns the backlog beyond which the reader of an accepted connection waits. Both nodes send
+// requests on a replication connection. Its threshold is above Append's limit. Otherwise this node's own requests could
+// keep the node from reading their acknowledgements.
 func (c *Conn) backlogThreshold() int {
 	if c.peer.Class == ClassReplication {
 		return c.maxPending * 3 / 2
@@ -81,7 +81,7 @@ func (c *Conn) pauseReader(wait func() error) error {
 	return wait()
 }
 
-// awaitPeer waits until the peer has taken enough responses.
+// awaitPeer waits until the peer has read enough responses.
 func (c *Conn) awaitPeer() error {
 	return c.pauseReader(func() error { return c.waitPendingBelow(context.Background(), c.backlogThreshold()+1) })
 }
@@ -143,8 +143,8 @@ func (c *Conn) releaseLargeFrame(buf *readBuffer) {
 	*buf = readBuffer{b: buf.smallBuf}
 }
 
-// idleBufferBytes is shared among the client connections for each kind of buffer that they keep
-// between requests.
+// idleBufferBytes is the memory that all client connections together may keep between requests, for each kind of
+// buffer.
 const idleBufferBytes = 32 << 20
 
 // BufferShare is the size of the largest buffer that should be kept for reuse with c.

@@ -15,8 +15,8 @@ import (
 	"headroom/node/transport/certs"
 )
 
-// serverTLS accepts the given protocol names; the dialing side must have a certificate of
-// the cluster's CA whose role fits the class.
+// serverTLS returns a TLS configuration that accepts the given protocol names. The dialing side must have a certificate
+// from the cluster's CA whose role fits the class.
 func serverTLS(cr *certs.Credentials, st *Stats, protocols []string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -40,15 +40,15 @@ func serverTLS(cr *certs.Credentials, st *Stats, protocols []string) *tls.Config
 	}
 }
 
-// clientTLS opens a connection for a purpose; the other end must be a
-// node, and the expected one unless expect is zero.
+// clientTLS returns the TLS configuration for dialing a connection with purpose p. The other end must be a node. Unless
+// expect is zero, it must be that node.
 func clientTLS(cr *certs.Credentials, st *Stats, p connPurpose, expect cluster.NodeID) *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cr.Present(), nil },
 		NextProtos:           p.protocols(),
-		// VerifyConnection checks the chain and the role URI instead of the host name,
-		// which is no identity here: see package certs.
+		// VerifyConnection checks the chain and the role URI instead of the host name, which does not identify a peer:
+		// see package certs.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			id, err := identifyPeer(cr, cs, x509.ExtKeyUsageServerAuth)

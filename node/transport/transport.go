@@ -52,8 +52,8 @@ var (
 	ErrHung = errors.New("transport: the connection hangs")
 )
 
-// Class separates traffic that must not delay each other: each class is a
-// connection of its own, with its own congestion and flow control.
+// Class separates traffic that must not delay each other. Each class has its own connection, with its own congestion
+// and flow control.
 type Class uint8
 
 // The classes. ClassClient carries requests of clients; the others connect
@@ -66,8 +66,8 @@ const (
 	numClasses // how many there are
 )
 
-// alpns are the protocol names of the classes (RFC 7301). An incompatible wire format
-// gets other numbers here, and nodes with different ones reject each other.
+// alpns are the protocol names of the classes (RFC 7301). An incompatible wire format gets new version numbers here,
+// and nodes with different versions reject each other.
 var alpns = [numClasses]string{"headroom-client/1", "headroom-node-ctl/1", "headroom-node-repl/1", "headroom-node-bulk/1"}
 
 // String gives "client", "control", "replication" or "bulk".
@@ -78,7 +78,7 @@ func (c Class) String() string {
 	return [numClasses]string{"client", "control", "replication", "bulk"}[c]
 }
 
-// role is what the dialing side of a class must be.
+// role returns the role that the dialing side of a class must have.
 func (c Class) role() certs.Role {
 	if c == ClassClient {
 		return certs.RoleClient
@@ -91,15 +91,15 @@ func (c Class) role() certs.Role {
 // goroutine, then Closed. Calls for different Conns are concurrent. None may
 // block for long: while Frames runs, nothing is read from that connection.
 type Handler interface {
-	// Opened is called before the first frame, for accepted and for dialed
-	// connections (there before Dial returns). It may set c.State and send.
+	// Opened is called before the first frame, for accepted and for dialed connections (for a dialed one, before Dial
+	// returns). It may set c.State and send.
 	Opened(c *Conn)
 	// Frames is called for each frame. payload is valid during the call only.
 	// Reply with c.Put, which costs no wake-up, or later from another
 	// goroutine with c.Append.
 	Frames(c *Conn, h wire.Header, payload []byte)
-	// Drained is called when no complete frame is left in the read buffer;
-	// what was Put is flushed after it returns.
+	// Drained is called when no complete frame is left in the read buffer; frames added with Put are flushed after it
+	// returns.
 	Drained(c *Conn)
 	// Closed is called once, last, with the reason.
 	Closed(c *Conn, err error)
@@ -230,8 +230,8 @@ func (c *Config) validate() error {
 // Time limits. Heartbeats detect dead nodes much sooner than QUIC's idle timeout, which is only a fallback.
 const (
 	meshIdleTimeout = 15 * time.Second // MaxIdleTimeout between nodes
-	// meshKeepAlive is 6 s, as each pair of nodes has four connections, and for every packet
-	// on them QUIC's timers wake up several threads of an idle node.
+	// meshKeepAlive is as long as 6 s, because each pair of nodes has four connections. For every packet on them,
+	// QUIC's timers wake up several threads of an idle node.
 	meshKeepAlive = 6 * time.Second
 	// clientKeepAlive is 10 s, as a period of 1 s costs 0.3 core per 1000 idle
 	// connections (measured). QUIC allows at most half the idle timeout.

@@ -31,8 +31,8 @@ const (
 	groOOBSize = 128
 )
 
-// listenUDP opens a UDP socket, with receive offload where it works: bulk
-// gains 30 to 45 %, requests up to 8 % (measured).
+// listenUDP opens a UDP socket, with receive offload where that works. The measured gain is 30 to 45% for bulk
+// transfers, and up to 8% for requests.
 func listenUDP(ua *net.UDPAddr) (net.PacketConn, error) {
 	c, err := net.ListenUDP("udp", ua)
 	if err != nil {
@@ -57,7 +57,7 @@ type groConn struct {
 	*net.UDPConn
 	raw           syscall.RawConn
 	v6            bool                  // the socket's family
-	ready         func(fd uintptr) bool // receive, bound once
+	ready         func(fd uintptr) bool // the receive method, bound once to avoid allocations
 	slot          socketSlot
 	heads         []mmsghdr
 	iovs          []unix.Iovec
@@ -81,8 +81,8 @@ type mmsghdr struct {
 	n uint32 // bytes received
 }
 
-// interceptHeartbeats makes a socket give heartbeats to take and pace its other packets by in, and reports
-// whether it can. Call it before the first read.
+// interceptHeartbeats makes the socket pc pass heartbeats to the function take, and pace its other packets with the
+// intake in. It reports whether pc supports that. Call it before the first read.
 func interceptHeartbeats(pc net.PacketConn, in *intake, take func(datagram []byte, from net.Addr)) bool {
 	g, ok := pc.(*groConn)
 	if ok {
@@ -231,13 +231,13 @@ func (g *groConn) advance(n int) {
 // addrOf converts the address that the kernel wrote to sa. It returns last if that is equal, which saves an
 // allocation: the datagrams of a burst have one source, and addresses are never modified.
 func addrOf(sa *unix.RawSockaddrInet6, last *net.UDPAddr) *net.UDPAddr {
-	port := int(binary.BigEndian.Uint16((*[2]byte)(unsafe.Pointer(&sa.Port))[:])) // both families have it here
+	port := int(binary.BigEndian.Uint16((*[2]byte)(unsafe.Pointer(&sa.Port))[:])) // same offset in IPv4 and IPv6
 	ip := sa.Addr[:]
 	zone := ""
 	if sa.Family == unix.AF_INET {
 		ip = (*unix.RawSockaddrInet4)(unsafe.Pointer(sa)).Addr[:]
 	} else if sa.Scope_id != 0 {
-		zone = strconv.Itoa(int(sa.Scope_id)) // as good as the interface's name
+		zone = strconv.Itoa(int(sa.Scope_id)) // an interface's index works like its name
 	}
 	if last != nil && last.Port == port && last.Zone == zone && bytes.Equal(last.IP, ip) {
 		return last

@@ -34,10 +34,10 @@ type watcher struct {
 	// is unknown. It is nil for a Dialer.
 	listenAddr func(cluster.NodeID) netip.AddrPort
 	backoffs   map[backoffKey]watchdog.Backoff
-	probes     map[cluster.NodeID]*probe // those in flight; the connections with a node share one
+	probes     map[cluster.NodeID]*probe // probes in flight; all connections with one node share a probe
 }
 
-// backoffKey is the same for a connection and its replacement.
+// backoffKey identifies a watchdog backoff. A connection and its replacement have the same key.
 type backoffKey struct {
 	node cluster.NodeID
 	connPurpose
@@ -47,10 +47,10 @@ type backoffKey struct {
 // watchState is the watcher's state for one connection.
 type watchState struct {
 	monitor watchdog.Monitor
-	reads   uint64 // at the last tick
-	probe   *probe // the last one that monitor requested, or nil
+	reads   uint64 // number of reads at the last tick
+	probe   *probe // the last probe that monitor requested, or nil
 
-	nextKeepalive time.Duration // the earliest time for one to a client
+	nextKeepalive time.Duration // the earliest time for the next keepalive to a client
 }
 
 // probe is a handshake that tests whether a peer responds.
@@ -95,7 +95,7 @@ func (w *watcher) tick(now time.Duration) {
 	w.host.unreachable.Store(&unreachable)
 }
 
-// check gives one interval to the monitor of c, and carries out its decision.
+// check advances the monitor of c by one interval, and carries out the monitor's decision.
 func (w *watcher) check(c *Conn, now time.Duration) {
 	reads := c.progress.reads()
 	sample := watchdog.Sample{Now: now, Probe: c.watchState.probe.state()}

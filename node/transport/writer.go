@@ -12,8 +12,8 @@ const (
 	// maxWriteChunk is the largest single write to a stream. While the write waits for the peer, the rest of the
 	// batch counts as unsent.
 	maxWriteChunk = 64 << 10
-	// eagerFlushBytes is how many bytes may be Put before the flusher is woken anyway.
-	// Replies waited too long when only a drained input woke it (measured).
+	// eagerFlushBytes is the number of pending bytes at which even Put wakes the flusher. In measurements, replies
+	// waited too long when the flusher was woken only after the input was drained.
 	eagerFlushBytes = 32 << 10
 	// earlyFlushBytes is the number of pending bytes at which the reader of a TCP connection flushes, although more frames
 	// are waiting. The peer then does not idle until all are handled. That measured 1.1 times the throughput for
@@ -33,8 +33,8 @@ const (
 // with ErrBackpressure, before calling add, or with the reason of the close.
 func (c *Conn) Append(add func(b []byte) []byte) error { return c.appendFrame(add, 1, c.maxPending) }
 
-// Acknowledge is Append for a response whose loss makes the peer repeat its request. It
-// has more room than Append, so a full connection does not cause further requests.
+// Acknowledge is Append for a response whose loss makes the peer repeat its request. It has a higher limit than Append,
+// so a full connection does not cause further requests.
 func (c *Conn) Acknowledge(add func(b []byte) []byte) error {
 	return c.appendFrame(add, 1, c.maxPending*7/4)
 }
@@ -46,7 +46,8 @@ func (c *Conn) Put(add func(b []byte) []byte) error {
 	return c.appendFrame(add, eagerFlushBytes, c.maxPending)
 }
 
-// appendFrame appends a frame unless limit bytes are pending, and wakes the flusher if wakeAt are.
+// appendFrame appends a frame, unless limit bytes are already pending. It wakes the flusher once wakeAt bytes are
+// pending.
 func (c *Conn) appendFrame(add func(b []byte) []byte, wakeAt, limit int) error {
 	c.mu.Lock()
 	if err := c.admitSendLocked(limit); err != nil {
@@ -111,10 +112,9 @@ func (c *Conn) Flush() {
 // maxOnSentCallbacks bounds the functions that wait on one connection.
 const maxOnSentCallbacks = 64
 
-// OnSent calls f once the system has taken all that was appended so far. It is made for
-// samples of how long that takes. f runs on the flusher's goroutine, or at once, and
-// must not block. It is not called when the connection ends first, or when more than
-// maxOnSentCallbacks functions wait.
+// OnSent calls f once the system has accepted everything appended so far. It is intended for sampling the send latency.
+// f runs on the flusher's goroutine, or at once, and must not block. f is not called if the connection ends first, or
+// if maxOnSentCallbacks functions are already waiting.
 func (c *Conn) OnSent(f func()) {
 	c.mu.Lock()
 	switch {
@@ -201,7 +201,7 @@ func (c *Conn) noteAppendedLocked(wakeAt int) {
 func (c *Conn) wakeFlusherLocked() {
 	if !c.flusherWoken {
 		c.flusherWoken = true
-		c.wake <- struct{}{} // capacity 1, and woken says it is empty
+		c.wake <- struct{}{} // does not block: the capacity is 1, and flusherWoken was false
 	}
 }
 
@@ -215,7 +215,7 @@ func (c *Conn) spaceFreedLocked() <-chan struct{} {
 // flushLoop sends what is pending whenever it is woken. It alone may wait for the peer.
 func (c *Conn) flushLoop() {
 	contention.Label()
-	batching := false // the last batch had several frames, so the next one probably has too
+	batching := false // the last batch had several frames, so the next one probably will too
 	for {
 		select {
 		case <-c.wake:
@@ -352,7 +352,8 @@ func (c *Conn) countWrite(n int) {
 	c.host.countIfEnabled(&c.host.stats.BytesOut, n)
 }
 
-// markSent records that only left bytes of the batch are still unsent, and wakes the waiters.
+// markSent records the progress of a write and wakes the waiters. left is the number of the batch's bytes that are
+// still unsent.
 func (c *Conn) markSent(left int) {
 	c.mu.Lock()
 	c.unsentBytes = left

@@ -34,9 +34,8 @@ const (
 	devClient = "dev"    // name of the development client
 )
 
-// InitCA makes a certificate authority and a cluster secret in dir (ca.crt, ca.key,
-// secret). It does not replace an existing one, as all certificates of that one would
-// become worthless.
+// InitCA makes a certificate authority and a cluster secret in dir (ca.crt, ca.key, secret). It does not replace an
+// existing authority, because that would invalidate all certificates that it has issued.
 func InitCA(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, fileCA)); err == nil {
 		return fmt.Errorf("%s already has a certificate authority: use it, or choose another directory", dir)
@@ -55,15 +54,15 @@ func IssueNode(dir, out string, id cluster.NodeID, hosts []string) error {
 // CA in dir, to the new directory out. They hold no cluster secret, and give all rights.
 func IssueClient(dir, out, name string) error { return IssueLimited(dir, out, name, Limits{}) }
 
-// IssueLimited is IssueClient for a client that may not do everything.
+// IssueLimited is like IssueClient, but restricts the client to the limits l.
 func IssueLimited(dir, out, name string, l Limits) error {
 	return issue(dir, out, Identity{Role: RoleClient, Name: name, Limits: l}, nil)
 }
 
-// EnsureDev returns the credentials of node id of a development cluster in dir. It
-// makes what is missing: the CA in dir/ca, the node's in dir/nodeN, a client's in
-// dir/client. Several nodes may start at the same moment on the same dir. Each
-// directory is renamed into place whole, so all nodes use the first one made.
+// EnsureDev returns the credentials of node id of a development cluster in dir. It creates whichever of these is
+// missing: the CA in dir/ca, the node's credentials in dir/nodeN, and a client's in dir/client. Several nodes may start
+// at the same moment on the same dir. Each directory is renamed into place atomically, so all nodes use the one that
+// was created first.
 func EnsureDev(dir string, id cluster.NodeID) (Credentials, error) {
 	ca, node := filepath.Join(dir, dirCA), filepath.Join(dir, id.String())
 	if err := InitDev(dir); err != nil {
@@ -87,7 +86,7 @@ func InitDev(dir string) error {
 	return createIfMissing(ca, fileCA, func() error { return InitCA(ca) })
 }
 
-// IsDev reports whether dir is that of a development cluster.
+// IsDev reports whether dir is the directory of a development cluster.
 func IsDev(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, dirCA, fileCA))
 	return err == nil

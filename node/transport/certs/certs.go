@@ -51,8 +51,8 @@ const (
 	fileSecret    = "secret"
 )
 
-// maxFileSize bounds what is read from a credentials file. A certificate has about 1 KB,
-// and a file with the old and the new CA during a change a few.
+// maxFileSize limits the bytes read from a credentials file. A certificate takes about 1 KB. During a CA rotation, the
+// file with the old and the new CA takes a few KB.
 const maxFileSize = 1 << 20
 
 // roleURIScheme is the scheme of role URIs.

@@ -69,8 +69,8 @@ func Revoke(dir string, r Revocation) error {
 	if _, there := list[r]; there || err != nil {
 		return err
 	}
-	// The file is only ever appended to, so that two commands at once cannot undo each
-	// other. The first line feed ends a line that an editor left open.
+	// The file is only ever appended to, so that two commands at once cannot undo each other. The leading line feed
+	// ends the last line, in case an editor left it unterminated.
 	f, err := os.OpenFile(filepath.Join(dir, fileRevoked), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
@@ -151,7 +151,7 @@ func (l *localList) reread(g FileGuard) (changed bool, err error) {
 	switch {
 	case err != nil && list == nil:
 		return false, err
-	case err != nil: // an invalid line may be a mistyped one that was in effect
+	case err != nil: // an invalid line may be a mistyped edit of a revocation that was in effect
 		maps.Copy(list, present)
 	case list == nil && len(present) > 0:
 		return false, fmt.Errorf("%s is missing, so its %d revocations stay in effect: restore it, or create an empty file to clear them",
