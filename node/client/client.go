@@ -140,7 +140,7 @@ func (c *Client) recordSeedError(err error) {
 // writes in flight fail with ErrClosed, and writes that were sent fail with ErrInDoubt. Close is
 // idempotent. Do not call it from Call.Done.
 func (c *Client) Close() error {
-	c.mu.Lock() // offer checks closing under it, so no connection begins afterwards
+	c.mu.Lock() // receiveMap checks closing under mu, so no connection begins afterwards
 	again := c.closing.Swap(true)
 	c.mu.Unlock()
 	if again {

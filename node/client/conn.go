@@ -33,12 +33,12 @@ type conn struct {
 	slots            []slot          // grows to Config.MaxInFlight
 	freeSlots        []uint32        // empty slots; the one emptied last is used first
 	inFlight         int             // number of calls in flight
-	nextExpiry       cluster.Instant // no call expires earlier
+	nextExpiry       cluster.Instant // no call in flight expires before this time
 	sent             uint64
 	answered         uint64
 
-	// The frame that is being encoded. These are fields, as a closure would be
-	// allocated for every request.
+	// These fields describe the frame that is being encoded. A closure that captured them would be allocated for every
+	// request.
 	encode func([]byte) []byte
 	call   *Call
 	callID uint64
@@ -160,7 +160,7 @@ func (cn *conn) takeSlotLocked() (uint32, bool) {
 	return uint32(len(cn.slots) - 1), true
 }
 
-// appendFrame encodes cn.call; it runs under cn.mu from within send.
+// appendFrame encodes cn.call; it runs under cn.mu from within enqueue.
 func (cn *conn) appendFrame(b []byte) []byte {
 	call := cn.call
 	at := len(b)

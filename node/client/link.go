@@ -10,14 +10,14 @@ import (
 
 // link is the part of a connection that the client uses: a *transport.Conn, or a fake in tests.
 type link interface {
-	// Append lets add append one frame to the send buffer. It never blocks on
-	// the network; on an error nothing is sent.
+	// Append calls add to append one frame to the send buffer. It never blocks on the network. After an error, nothing
+	// is sent.
 	Append(add func(b []byte) []byte) error
-	// Put is Append of a frame that may wait for Flush.
+	// Put is like Append, but the frame may wait for Flush.
 	Put(add func(b []byte) []byte) error
-	// Flush sends what was Put.
+	// Flush sends the frames that Put has added.
 	Flush()
-	// Close ends the link; Done follows.
+	// Close ends the link, which then closes the channel of Done.
 	Close(reason error)
 	// Done is closed when the link has ended.
 	Done() <-chan struct{}
@@ -37,9 +37,8 @@ type receiver interface {
 
 // dialer opens links.
 type dialer interface {
-	// dial connects to addr, where node must be; zero accepts any node. It returns the
-	// node that answered.
+	// dial connects to addr. The peer must have the ID node, unless that is zero. It returns the peer's ID.
 	dial(ctx context.Context, addr string, node cluster.NodeID, in receiver) (link, cluster.NodeID, error)
-	// close ends all links and returns when their goroutines have.
+	// close ends all links and waits for their goroutines to exit.
 	close() error
 }

@@ -128,7 +128,8 @@ func (s *nodeCounters) add(cn *conn) {
 	cn.sent, cn.answered = 0, 0
 }
 
-// addConnected adds d to the number of connected members. It wakes discover when that number reaches or leaves zero.
+// addConnected adds d to the number of connected members. It wakes discoverMembers when that number reaches or leaves
+// zero.
 func (c *Client) addConnected(d int32) {
 	if up := c.connectedMembers.Add(d); up == 0 || up == d {
 		signal(c.connectedChanged)
@@ -176,8 +177,8 @@ func (c *Client) querySeeds() {
 	}
 }
 
-// querySeed keeps a connection to one seed until ctx ends or the connection is lost. The
-// maps that the seed pushes count like those of any member.
+// querySeed keeps a connection to one seed until ctx ends or the connection is lost. The maps that the seed pushes are
+// treated like those of any member.
 func (c *Client) querySeed(ctx context.Context, addr string) error {
 	cn, err := c.connect(ctx, addr, nil)
 	if err != nil {

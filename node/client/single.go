@@ -200,7 +200,7 @@ func (c *Client) do(ctx context.Context, op string, key *Key, s *syncCall) (Reco
 			<-s.done // the call has the same deadline, and its outcome is more informative
 			break
 		}
-		// After the swap, completed owns the call, so read its fields first.
+		// After the swap, the completed method owns the call, so read its fields first.
 		began, reads := s.call.Submitted, s.call.op.Reads()
 		if !s.ended.Swap(true) {
 			return Record{}, abandonedError(op, ctx.Err(), reads, c.Now().Sub(began))

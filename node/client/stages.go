@@ -67,11 +67,11 @@ type stageTotals struct {
 	wanted     bool
 	sum        Stages
 	requests   int             // requests in sum
-	incomplete bool            // one of them did not report its stages
-	lastEnd    cluster.Instant // when the last of them ended
+	incomplete bool            // a request did not report its stages
+	lastEnd    cluster.Instant // when the last request ended
 }
 
-// begin starts a tally now, if stages are wanted.
+// begin starts the measurement at the time now. It collects stages only if wanted is not nil.
 func (t *stageTotals) begin(wanted *Stages, now cluster.Instant) {
 	t.wanted = wanted != nil
 	t.lastEnd = now

@@ -45,7 +45,7 @@ func (c *Client) park(call *Call, now cluster.Instant) error {
 // wakeTimer wakes runTimer.
 func (c *Client) wakeTimer() { signal(c.timerWake) }
 
-// endRest wakes runTimer if it sleeps for longer than a tick.
+// endRest wakes runTimer if it is resting, that is, sleeping for longer than a tick.
 func (c *Client) endRest() {
 	if c.timerResting.Load() {
 		c.wakeTimer()
@@ -60,12 +60,12 @@ func (c *Client) needTicks() {
 	}
 }
 
-// noteSent runs after a call was put into a send buffer. plain marks a queued call that needs no
-// votes. If AfterDone submits and flushes all such calls, runTimer has only their deadlines to keep.
-// That saves a load generator with 200 clients a tenth of its CPU time.
+// noteSent runs after a call was put into a send buffer. plain is set for a queued call that needs no votes. If
+// AfterDone submits and flushes all such calls, runTimer needs to wake only for their deadlines. That saves a load
+// generator with 200 clients a tenth of its CPU time.
 func (c *Client) noteSent(plain bool) {
 	if plain && !c.unflushed.Load() {
-		c.unflushed.Store(true) // before draining is read: a reader that leaves AfterDone sees it
+		c.unflushed.Store(true) // set before draining is read, so a reader that leaves AfterDone sees it
 	}
 	if !plain || c.draining.Load() == 0 {
 		c.needTicks()
@@ -110,8 +110,8 @@ type sweepBuffers struct {
 	idlePasses int // passes in a row without needTicks
 }
 
-// sweepNode ends the calls in flight to n whose deadline has passed. If the map or the
-// connections have changed, it resends the calls that belong elsewhere.
+// sweepNode ends the calls in flight to n whose deadline has passed. If the map or the connections have changed, it
+// resends the calls that must go to another node.
 func (c *Client) sweepNode(s *sweepBuffers, n *node, now cluster.Instant, moved bool) {
 	left := cluster.Instant(n.leftAt.Load())
 	if left != 0 && now.Sub(left) > route.Linger {
@@ -187,7 +187,7 @@ func (c *Client) hasNewRoute(r *routes, call *Call) bool {
 	return n != nil && call.op.Moved(n.id, n.conn.Load() != nil)
 }
 
-// inFlight reports whether a call is in flight, and an instant before which none expires.
+// inFlight reports whether a call is in flight, and returns a lower bound for the deadlines of such calls.
 func (s *sweepBuffers) inFlight() (live bool, expiry cluster.Instant) {
 	expiry = cluster.Never
 	for _, n := range s.nodes {
@@ -205,7 +205,7 @@ func (s *sweepBuffers) inFlight() (live bool, expiry cluster.Instant) {
 func (c *Client) nextSleep(s *sweepBuffers) time.Duration {
 	s.idlePasses++
 	if s.idlePasses > passesUntilRest {
-		c.timerResting.Store(true) // before the checks: a call that they miss wakes runTimer
+		c.timerResting.Store(true) // set before the checks, so that a call that they miss wakes runTimer
 	}
 	live, expiry := s.inFlight()
 	if mayAwaitVotes := live && c.votes.number.Load() != 0; c.ticksNeeded.Swap(false) || mayAwaitVotes {

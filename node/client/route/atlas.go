@@ -47,7 +47,7 @@ func (a *Atlas) Numbers(m *wire.Map) []uint8 {
 	return numbers
 }
 
-// addName gives a new name an index: the preferred one if that is unused.
+// addName assigns an index to a new namespace name. It uses the preferred index if that is free.
 func (a *Atlas) addName(name string, preferred int) {
 	if name == "" || slices.Contains(a.names, name) {
 		return

@@ -21,8 +21,8 @@ func (z Zone) Contains(r cluster.RackID) bool {
 	return !z.IsZero() && r.Site() == z.Site && (z.Rack == 0 || r.Number() == uint32(z.Rack))
 }
 
-// Nearby names, for the partitions whose master is in another zone, a complete replica in the
-// client's zone. It belongs to one map and is immutable. The nil Nearby names none.
+// Nearby holds a complete replica in the client's zone for the partitions whose master is in another zone. It is valid
+// for one map, and is immutable. A nil Nearby holds no replicas.
 type Nearby []*[cluster.Partitions]uint16
 
 // Replica returns the index in Map.Members of the replica to read a partition from.
@@ -61,7 +61,7 @@ func (a *Atlas) Nearby(z Zone) Nearby {
 	return near
 }
 
-// add enters the replicas that one member has of one namespace.
+// add records the replicas of one namespace that one member holds.
 func (n Nearby) add(m *wire.Map, z Zone, member uint16, set *wire.ReplicaSet) {
 	at := 0
 	for at < len(m.Namespaces) && m.Namespaces[at].Name != set.Name {

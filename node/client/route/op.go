@@ -21,17 +21,16 @@ const (
 	// takes to change its master. At BackoffMax, a call that waits for a new View sends 20 requests a second.
 	BackoffMin = 2 * time.Millisecond
 	BackoffMax = 50 * time.Millisecond
-	// RedialMin and RedialMax bound the pause between dials of a member. A
-	// restarted node is back within a second; one that stays away costs one
-	// handshake a second.
+	// RedialMin and RedialMax bound the pause between dials of a member. A restarted node is back within a second; a
+	// node that stays down costs one handshake a second.
 	RedialMin = 20 * time.Millisecond
 	RedialMax = time.Second
 	// Linger is how long the connection to a node that left the View is kept. A node that is shutting down still
 	// responds, and operations that must not be resent would be in doubt if the connection closed. A dead node delays
 	// such operations by at most this time.
 	Linger = 500 * time.Millisecond
-	// dialFailuresToRelay is how many dials in a row must fail before requests for a node that
-	// was connected once are sent through others.
+	// dialFailuresToRelay is the number of consecutive failed dials after which requests for a previously connected
+	// node are sent through other members.
 	dialFailuresToRelay = 2
 )
 
@@ -112,7 +111,7 @@ type Step uint8
 const (
 	End    Step = iota // report the result to the caller
 	Resend             // send to the current master
-	Park               // until RetryAt, or until its master changes or is connected
+	Park               // wait until RetryAt, or until the master changes or is connected
 )
 
 // Replied returns the next step after a node has responded with s. master is the current master.
@@ -135,7 +134,7 @@ func (o *Op) Replied(s wire.Status, master cluster.NodeID) Step {
 		return Resend
 	}
 	if master != 0 && master != o.Master {
-		return Resend // a newer map is here already
+		return Resend // a newer map has already arrived
 	}
 	return Park
 }

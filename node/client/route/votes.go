@@ -16,13 +16,14 @@ import (
 // with few reads leaves the confirmation to the master, which batches it for all clients.
 
 const (
-	// AskFrom is the number of requests in flight to a node from which a client confirms the node's responses itself.
+	// AskFrom is the minimum number of requests in flight to a node at which a client confirms the node's responses
+	// itself.
 	AskFrom = 8
 	// voteTimeout is how long a response waits for the voters. The read is then resent, and its master does the
 	// confirmation.
 	voteTimeout = 20 * time.Millisecond
-	// After such a failure, the client leaves confirmation to the masters for a while. That pause doubles from
-	// minDeferral to maxDeferral, and is reset after maxDeferral without a failure.
+	// After a confirmation has failed, the client leaves confirmation to the masters for a while. That pause doubles
+	// from minDeferral to maxDeferral, and is reset after maxDeferral without a failure.
 	minDeferral = 100 * time.Millisecond
 	maxDeferral = time.Minute
 )
@@ -34,7 +35,7 @@ type Question struct {
 	View   cluster.ViewKey
 }
 
-// Answer is a response that is not confirmed yet. What holds the caller's data.
+// Answer is a response that is not confirmed yet. The field What holds the caller's data.
 type Answer[T any] struct {
 	What   T
 	Number uint64       // Op.Number of its read
@@ -52,7 +53,7 @@ type Votes[T any] struct {
 	// Resume is the time until which the client leaves confirmation to the masters; see Asks.
 	Resume cluster.Instant
 
-	deferral time.Duration // length of the latest such pause
+	deferral time.Duration // length of the latest pause that ends at Resume
 	voters   map[cluster.NodeID]*voter
 	waiting  []Answer[T] // oldest first
 }
@@ -117,9 +118,9 @@ func (v *Votes[T]) Deadline() cluster.Instant {
 	return v.waiting[0].at.Add(voteTimeout)
 }
 
-// Overdue returns all waiting responses if one has waited too long; their reads must be resent. Before that it
-// returns the questions to send, because a read that was expected to bring a vote may have ended without one, for
-// example if the voter confirmed its response itself.
+// Overdue returns all waiting responses if one has waited too long; their reads must be resent. Otherwise it returns
+// the questions to send. They are needed because a read that was expected to bring a vote may have ended without one,
+// for example if the voter confirmed its response itself.
 func (v *Votes[T]) Overdue(now cluster.Instant) (again []Answer[T], ask []Question) {
 	if now < v.Deadline() {
 		for i := range v.waiting {
@@ -170,8 +171,8 @@ func (v *Votes[T]) collectConfirmed(dst []Answer[T]) (count []Answer[T], ask []Q
 	return dst, ask
 }
 
-// lacksVotes reports whether a response still lacks votes. It appends a question to ask for each missing voter that
-// has no read or question in flight which could bring the vote.
+// lacksVotes reports whether a response still lacks votes. For each missing voter it appends a Question to the slice
+// ask, unless a read or question in flight could still bring the vote.
 func (v *Votes[T]) lacksVotes(a *Answer[T], ask []Question) (bool, []Question) {
 	missing := false
 	for _, n := range a.Voters.Ask {
@@ -188,7 +189,8 @@ func (v *Votes[T]) lacksVotes(a *Answer[T], ask []Question) (bool, []Question) {
 	return missing, ask
 }
 
-// setWaiting replaces waiting with some, a prefix of its array, and clears the rest.
+// setWaiting shortens v.waiting to the slice some, which must be a prefix of its array. It clears the remaining
+// elements.
 func (v *Votes[T]) setWaiting(some []Answer[T]) {
 	clear(v.waiting[len(some):])
 	v.waiting = some
