@@ -65,7 +65,7 @@ type File interface {
 // Dir is a directory of small files. Names are plain, without separators. A
 // missing file's error wraps fs.ErrNotExist.
 type Dir interface {
-	Create(name string) (File, error) // truncates one that is there
+	Create(name string) (File, error) // truncates an existing file
 	Open(name string) (File, error)
 	Rename(from, to string) error
 	Remove(name string) error
@@ -73,9 +73,8 @@ type Dir interface {
 	Sync() error
 }
 
-// Replace puts a new file in place of name. After a crash either the old file or
-// the new one is there, whole. For that it writes the file under another name,
-// syncs and renames it, and syncs the directory.
+// Replace puts a new file in place of name. After a crash either the complete old file or the complete new one exists.
+// To ensure that, Replace writes the file under another name, syncs and renames it, and syncs the directory.
 func Replace(d Dir, name string, write func(w io.Writer) error) error {
 	tmp := name + ".new"
 	f, err := d.Create(tmp)
@@ -116,7 +115,7 @@ func ReadFile(d Dir, name string, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// Aligned returns n zero bytes whose memory any device accepts.
+// Aligned returns a zeroed buffer of n bytes that is aligned for any device.
 func Aligned(n int) []byte { return ring.Aligned(n) }
 
 // checkRange returns ErrRange unless a request is aligned and within the device.

@@ -39,8 +39,8 @@ func NewDirGuard(dir Dir, limit time.Duration, changed func(overdue []string)) *
 	return &DirGuard{dir: dir, timeout: limit, onChange: changed}
 }
 
-// AbandonWhen sets the channel for the operations that begin later. Once it is closed, an overdue
-// operation fails with ErrAbandoned, and so do all operations after it.
+// AbandonWhen sets the stop channel for the operations that begin after this call. Once stop is closed, an overdue
+// operation fails with ErrAbandoned, and so do all later operations.
 func (g *DirGuard) AbandonWhen(stop <-chan struct{}) {
 	if g != nil {
 		g.mu.Lock()

@@ -25,9 +25,8 @@ type Options struct {
 	Threads bool
 }
 
-// minBlockSize is the smallest unit of writing. Some drives with sectors of 4 KiB claim
-// to have sectors of 512 bytes. For a small write they rewrite the whole sector,
-// and a power cut may then destroy the neighbours.
+// minBlockSize is the smallest unit of writing. Some drives with sectors of 4 KiB claim to have sectors of 512 bytes.
+// For a small write they rewrite the whole sector, and a power cut may then destroy the neighboring data.
 const minBlockSize = 4096
 
 // maxBlockSize is the largest block size that a device may require.
@@ -41,7 +40,7 @@ type osDevice struct {
 	size      int64
 	blockSize int
 
-	mu     sync.Mutex // guards the two below
+	mu     sync.Mutex // guards users and closed
 	users  int        // number of requests in flight and open streams
 	closed bool       // if set, the last user frees the device
 }
@@ -79,9 +78,9 @@ func Open(path string, o Options) (Device, error) {
 	return d, nil
 }
 
-// maxBlockingReaders returns the number of threads that may block on reads of a device: one fewer than GOMAXPROCS, because one
-// processor must serve the network. With two processors and two lanes, one datagram in ten waited 6 ms. With one
-// lane, none waited longer than without lanes.
+// maxBlockingReaders returns the number of threads that may block on reads of a device: one fewer than GOMAXPROCS,
+// because one processor must serve the network. With two processors and two blocking threads, one datagram in ten
+// waited 6 ms. With one blocking thread, no datagram waited longer than with none.
 func maxBlockingReaders() int { return runtime.GOMAXPROCS(0) - 1 }
 
 const (

@@ -46,8 +46,8 @@ func (d OSDir) rewrite(name string, b []byte) error {
 	if err == nil {
 		return d.Sync()
 	}
-	// There is no second file the first time, and some file systems cannot exchange
-	// names.
+	// The exchange fails on the first call, when only the spare file exists, and on file systems that do not support
+	// it.
 	if err := d.Rename(spare, name); err != nil {
 		return err
 	}

@@ -16,18 +16,18 @@ import (
 // died as its profile says.
 var ErrDead = errors.New("emulate: the device has failed, as its profile specifies")
 
-// Config of an emulated device.
+// Config configures an emulated device.
 type Config struct {
-	// Profile is that of the real device, not dilated. It is required.
+	// Profile describes the real device, without dilation. It is required.
 	Profile *profile.Profile
 	// Dilation is the factor by which the device is slower than its profile. Zero means the profile's own Dilation.
 	// If that is zero too, Choose derives it from this machine's timers, so it may differ between machines. All nodes
 	// of a run should use the same value.
 	Dilation float64
-	// Seed is for the random service times.
+	// Seed seeds the random service times.
 	Seed uint64
 
-	timer *timer.Timer // nil: the kernel's, which does not follow the clock of a synctest bubble
+	timer *timer.Timer // nil selects a kernel timer, which ignores the clock of a synctest bubble
 }
 
 // Device is a disk.Device that completes requests no sooner than the profiled device would. The backing device stores
@@ -103,7 +103,7 @@ func (d *Device) WriteAt(p []byte, off int64) error {
 // Sync implements disk.Device.
 func (d *Device) Sync() error { return d.serve(profile.Sync, 0, d.backing.Sync) }
 
-// serve does the real request, then waits for the end of its slot.
+// serve runs the request on the backing device, and then waits until its scheduled completion time.
 func (d *Device) serve(op profile.Op, size int64, do func() error) error {
 	arrived := d.now()
 	d.mu.Lock()
@@ -165,8 +165,7 @@ func (d *Device) Size() int64 { return d.backing.Size() }
 // BlockSize implements disk.Device.
 func (d *Device) BlockSize() int { return d.backing.BlockSize() }
 
-// Info implements disk.Device: the backing device's path behind the profile
-// and its dilation.
+// Info implements disk.Device. Its Path is the Spec of the device: the profile, the dilation and the backing path.
 func (d *Device) Info() disk.Info {
 	s := Spec{Profile: d.undilated.Name, Dilation: d.dilated.Dilation, Backing: d.backing.Info().Path}
 	return disk.Info{Path: s.String(), Kind: "emulated", Threads: d.backing.Info().Threads}

@@ -7,13 +7,12 @@ import (
 	"headroom/node/disk/profile"
 )
 
-// capWindow is the time over which a cap on requests must hold. As many requests as
-// the cap allows in that time may come at once, as with the token buckets of drives
-// and clouds. If requests were strictly spaced, random arrivals would wait longer
-// than on the real device. A dilated device has a dilated window.
+// capWindow is the period over which an IOPS cap is enforced. All requests that the cap allows in that period may
+// arrive at once, as with the token buckets of drives and clouds. If requests were strictly spaced, random arrivals
+// would wait longer than on the real device. A dilated device has a dilated window.
 const capWindow = 10 * time.Millisecond
 
-// never is the end of a request that does not end: 146 years.
+// never is the completion time of a request that never completes: 146 years.
 const never = time.Duration(1) << 62
 
 // Schedule is the queue of a device in virtual time. The channels of the profile
@@ -34,9 +33,8 @@ type Schedule struct {
 	busy            Busy
 }
 
-// Busy is for how long each resource of a device was fully used since the start.
-// Its growth over a period, divided by the period, is the utilisation. A resource
-// without a limit stays zero.
+// Busy holds the time for which each resource of a device was fully used since the start. Its growth over a period,
+// divided by the period, is the utilization. A resource without a limit stays zero.
 type Busy struct {
 	Channels  time.Duration
 	IOPS      [numCaps]time.Duration // indexed by reads, writes, and both together
@@ -54,7 +52,7 @@ const (
 	numCaps
 )
 
-// Slot is the place of a request in the schedule, in the time of Submit.
+// Slot is the scheduled start and end of a request, on the same clock as the times passed to Submit.
 type Slot struct {
 	Start, End time.Duration
 	Dead       bool // the device dies before the request is done, and End is when the request fails
@@ -125,7 +123,7 @@ func (s *Schedule) admissionTime(now time.Duration, op profile.Op) time.Duration
 	return at
 }
 
-// transferEnd returns when the last byte is transferred, by the caps on the bandwidth.
+// transferEnd returns when the last byte is transferred, given the bandwidth caps.
 func (s *Schedule) transferEnd(start time.Duration, op profile.Op, size int64) time.Duration {
 	end := start
 	if op == profile.Sync {
@@ -142,7 +140,7 @@ func (s *Schedule) transferEnd(start time.Duration, op profile.Op, size int64) t
 	return end
 }
 
-// capsFor are the caps that hold for op, zero where none does.
+// capsFor returns the caps that apply to op. The elements for the other caps are zero.
 func (s *Schedule) capsFor(op profile.Op, c *profile.Caps) [numCaps]float64 {
 	if op == profile.Read {
 		return [numCaps]float64{capRead: c.Read, capTotal: c.Total}

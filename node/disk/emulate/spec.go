@@ -11,10 +11,10 @@ import (
 	"headroom/workloads/units"
 )
 
-// Prefix begins the configured path of an emulated device.
+// Prefix is the prefix of an emulated device's configured path.
 const Prefix = "emulated:"
 
-// Memory begins a backing device in memory.
+// Memory is the prefix of a backing device that is in memory.
 const Memory = "memory:"
 
 // Spec names an emulated device. It is written
@@ -55,7 +55,7 @@ func ParseSpec(text string) (Spec, error) {
 	return s, nil
 }
 
-// Open opens the device that text, a Spec, names. o is for the backing device.
+// Open opens the emulated device that text names, in the syntax of Spec. The options o apply to the backing device.
 func Open(text string, o disk.Options, seed uint64) (*Device, error) {
 	s, err := ParseSpec(text)
 	if err != nil {
@@ -95,9 +95,9 @@ func (s Spec) Look(size int64) (p *profile.Profile, memory int64, err error) {
 	return p, int64(b), nil
 }
 
-// OpenPath opens a device by its path in a node's configuration: an emulated one if
-// path begins with Prefix, else that of disk.Open. size is that of disk.Options. An
-// emulated device has the same service times each time it is opened.
+// OpenPath opens a device by its path in a node's configuration. It opens an emulated device if path begins with
+// Prefix, and otherwise calls disk.Open. size is used as disk.Options.Size. An emulated device has the same service
+// times each time it is opened.
 func OpenPath(path string, size int64) (disk.Device, error) {
 	if !strings.HasPrefix(path, Prefix) {
 		return disk.Open(path, disk.Options{Size: size})

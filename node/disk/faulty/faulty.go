@@ -28,7 +28,7 @@ const (
 	OpRead OpKind = iota
 	OpWrite
 	OpSync
-	OpNames // a file of a directory is created, renamed or removed, or these are synced
+	OpNames // creates, renames or removes a file, or syncs the directory
 )
 
 // Op is one operation for which a Schedule chooses a fault.
@@ -56,9 +56,8 @@ type Schedule struct {
 	opCount uint64
 }
 
-// New returns a schedule that calls decide before each operation, one at a time; nil
-// means no faults. decide must not call the devices that it decides about, except
-// Crashed.
+// New returns a schedule that calls decide before each operation. The calls do not overlap. A nil decide means no
+// faults. decide must not call any method of the schedule's devices except Crashed.
 func New(decide func(op Op) Fault) *Schedule { return &Schedule{decide: decide} }
 
 // Count returns how many operations there were.
@@ -99,7 +98,7 @@ type Device struct {
 	schedule *Schedule
 }
 
-// Device puts the schedule in front of a device.
+// Device returns a wrapper for d whose operations fail as the schedule decides.
 func (s *Schedule) Device(d disk.Device) *Device { return &Device{d, s} }
 
 // ReadAt implements disk.Device.

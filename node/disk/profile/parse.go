@@ -87,7 +87,7 @@ func (r *profileParser) strictSetter(label string, known keySetters) strict.Set 
 	}
 }
 
-// readMapping reads a block below the top.
+// readMapping reads a nested YAML mapping.
 func (r *profileParser) readMapping(label string, n ast.Node, known keySetters) error {
 	return r.Block(n, strict.Label{Block: label, Key: label}, r.strictSetter(label, known))
 }

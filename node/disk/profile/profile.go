@@ -81,8 +81,8 @@ type Profile struct {
 	// HangAfter is the time from opening to the moment after which no request of
 	// an emulated device ends any more; zero: never. It is not dilated.
 	HangAfter time.Duration
-	// Dilation is the factor by which an emulator slows this device; zero
-	// leaves the choice to its calibration of the host, 1 forbids any.
+	// Dilation is the factor by which an emulator slows this device. Zero lets the emulator choose a factor from its
+	// calibration of the host, and 1 disables dilation.
 	Dilation float64
 }
 
@@ -191,10 +191,9 @@ func compareRows(a, b Service) int {
 	return cmp.Or(cmp.Compare(a.Op, b.Op), cmp.Compare(a.Size, b.Size))
 }
 
-// Quantile returns the service time that a share q of the requests of this kind and
-// size does not exceed. Between two listed sizes it interpolates. Beyond them the
-// nearest row counts, as the bandwidth limits larger requests. A kind without rows
-// takes no time.
+// Quantile returns the service time that a share q of the requests of this kind and size does not exceed. Between two
+// listed sizes it interpolates. Outside the listed sizes it uses the nearest row, because the bandwidth limits larger
+// requests. A kind without rows takes no time.
 func (p *Profile) Quantile(op Op, size int64, q float64) time.Duration {
 	return time.Duration(math.Round(p.interpolate(op, size, func(s *Service) float64 { return s.quantile(q) })))
 }
@@ -231,7 +230,7 @@ func (p *Profile) interpolate(op Op, size int64, f func(*Service) float64) float
 	return f(below)*(1-share) + f(above)*share
 }
 
-// quantile interpolates linearly. Outside the given quantiles the nearest one counts.
+// quantile interpolates linearly. Outside the given quantiles it uses the nearest one.
 func (s *Service) quantile(q float64) float64 {
 	i, found := slices.BinarySearchFunc(s.Points, q, func(pt Point, q float64) int { return cmp.Compare(pt.Q, q) })
 	switch {
@@ -255,10 +254,9 @@ func (s *Service) mean() float64 {
 	return sum
 }
 
-// MaxRate is the highest rate per second at which a device serves requests of one
-// kind and size, without others. It is the least of what the channels, the cap on
-// requests and the bandwidth allow. It is +Inf for a kind that takes no time and
-// has no cap.
+// MaxRate returns the highest rate per second at which a device serves requests of one kind and size, with no other
+// load. It is the lowest of the rates that the channels, the IOPS cap and the bandwidth allow. It is +Inf for a kind
+// that takes no time and has no cap.
 func (p *Profile) MaxRate(op Op, size int64) float64 {
 	rate := math.Inf(1)
 	if mean := p.Mean(op, size).Seconds(); mean > 0 {
@@ -287,10 +285,9 @@ func (c Caps) of(op Op) float64 {
 	return 0
 }
 
-// Dilate returns the profile of a device that is f times slower: service times and
-// stalls are f times longer, and caps f times lower. At the same utilisation it
-// behaves like the real device with all times multiplied by f. DieAfter and
-// HangAfter stay. f must be 1 to MaxDilation.
+// Dilate returns the profile of a device that is f times slower: service times and stalls are f times longer, and caps
+// f times lower. At the same utilisation it behaves like the real device with all times multiplied by f. DieAfter and
+// HangAfter are unchanged. f must be 1 to MaxDilation.
 func (p *Profile) Dilate(f float64) *Profile {
 	slow := *p
 	slow.Dilation = f

@@ -23,15 +23,15 @@ const (
 
 	opPollOnce = 0xff // not a kernel opcode: a one-shot opPoll
 
-	fsyncDatasync = 1 // for entry.flags
-	fixedFile     = 1 // for entry.options: the descriptor is the index of a registered file
+	fsyncDatasync = 1 // for submissionEntry.flags
+	fixedFile     = 1 // for submissionEntry.options: the descriptor is the index of a registered file
 
-	inWorker = 16 // for entry.options: a kernel worker thread executes the request
+	inWorker = 16 // for submissionEntry.options: a kernel worker thread executes the request
 
 	registerFiles = 2
 
-	pollIn        = 1 // for entry.flags
-	pollMultishot = 1 // for entry.len: the poll is multishot
+	pollIn        = 1 // for submissionEntry.flags
+	pollMultishot = 1 // for submissionEntry.len: the poll is multishot
 	cqeMore       = 2 // in completion.flags: more completions for this entry follow
 	// requiredFeatures are the required kernel features: one mapping for both rings, a timeout for enter, and resource tags.
 	// Tags are not used, but indicate Linux 5.13, which has multishot polls.
@@ -95,19 +95,18 @@ type getEventsArg struct {
 	mask  uint64
 	size  uint32
 	_     uint32
-	until uint64 // address of time
+	until uint64 // address of the field time
 	time  unix.Timespec
 }
 
-// queues are both ends of an io_uring for one file.
+// queues holds the submission queue and the completion queue of an io_uring for one file.
 type queues struct {
 	fd int
 	sq submissions
 	cq completions
 }
 
-// submissions is the queue to the kernel, which moves head while it is
-// entered.
+// submissions is the submission queue. The kernel advances head during io_uring_enter.
 type submissions struct {
 	rings, entries []byte // the mappings
 	head, tail     *uint32
@@ -116,7 +115,7 @@ type submissions struct {
 	list           []submissionEntry
 }
 
-// completions is the queue from the kernel.
+// completions is the completion queue, which the kernel fills.
 type completions struct {
 	head, tail *uint32
 	mask       uint32

@@ -43,14 +43,14 @@ type Ring struct {
 	ringFile         *os.File    // the ring's own descriptor, which the runtime's poller watches
 	freeSlots        chan uint32 // numbers of slots that are not in use
 	slots            [Depth]slot
-	idleStreams      chan *Stream  // idle streams for reads that block their thread, one per lane
+	idleStreams      chan *Stream  // idle streams for reads that block their thread; see lanes in New
 	blockedThreads   atomic.Int32  // number of streams that are blocking a thread
 	nonBlockingReads atomic.Int64  // number of upcoming reads that must not block a thread
 	tick             atomic.Int64  // the current watchdog tick, starting at 1; see Look
 	abandonedC       chan struct{} // closed by Abandon
 
 	mu         sync.Mutex // guards sq and all below
-	streams    []*Stream  // replaced as a whole
+	streams    []*Stream  // never modified, only replaced
 	pending    uint32     // entries that are not submitted yet
 	submitting bool       // a goroutine is submitting them, and will check for more afterwards
 
@@ -58,7 +58,7 @@ type Ring struct {
 	reaper sync.WaitGroup
 }
 
-// maxBlockingStreams bounds the lanes of a ring.
+// maxBlockingStreams limits the number of threads that may block on a ring's reads.
 const maxBlockingStreams = 8
 
 // New returns a ring for the file with descriptor target, which must stay open as long as the ring. A target of -1
@@ -82,7 +82,7 @@ func New(target, lanes int) (*Ring, error) {
 	for range cap(r.idleStreams) {
 		s := r.Stream()
 		if s == nil {
-			break // too many open files: others wait as goroutines
+			break // too many open files; further reads wait without blocking a thread
 		}
 		r.idleStreams <- s
 	}
@@ -105,9 +105,9 @@ func (r *Ring) setup(target int) error {
 	return nil
 }
 
-// Read fills p from offset off, or less at the end of the file. If the device is fast and a lane is free, it blocks
-// its thread. Otherwise the runtime's poller wakes the caller. That costs two thread switches, which take longer than
-// a read from a fast drive.
+// Read fills p from offset off, or reads less at the end of the file. It blocks its thread if the device is fast and
+// the limit on blocked threads (see New) is not reached. Otherwise the runtime's poller wakes the caller. That costs
+// two thread switches, which take longer than a read from a fast drive.
 func (r *Ring) Read(p []byte, off int64) (n int, err error) {
 	if int(r.blockedThreads.Load()) < cap(r.idleStreams) && r.isDeviceFast() {
 		select {
@@ -298,7 +298,7 @@ func (r *Ring) reap() {
 	})
 }
 
-// collect does the work of the reaper at once, unless another goroutine is doing it.
+// collect delivers the available completions without waiting for reap, unless another goroutine is doing it.
 func (r *Ring) collect() {
 	if r.reapMu.TryLock() {
 		r.collectLocked()

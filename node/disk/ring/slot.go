@@ -21,7 +21,7 @@ type slot struct {
 
 func (s *slot) init() { s.done = make(chan int32, 1) }
 
-// complete delivers the kernel's result to the caller, if that is still waiting.
+// complete delivers the kernel's result to the caller, if the caller is still waiting.
 func (s *slot) complete(res int32) {
 	if b := s.startTick.Load(); b > 0 && s.startTick.CompareAndSwap(b, 0) {
 		s.done <- res
@@ -56,7 +56,7 @@ func (r *Ring) begin(s *slot, p []byte) bool {
 	return false
 }
 
-// decodeResult turns a value of done into the results of a read or write.
+// decodeResult turns a value received from slot.done into the results of a read or write.
 func decodeResult(res int32) (int, error) {
 	switch {
 	case res == resAbandoned:

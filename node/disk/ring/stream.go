@@ -59,7 +59,7 @@ type Stream struct {
 	wakeFD int        // eventfd that wakes the owner; -1 if there is none
 }
 
-// Stream returns a stream for reads of the ring's file; nil if the system gives none.
+// Stream returns a stream for reads of the ring's file, or nil if the system cannot create one.
 func (r *Ring) Stream() *Stream {
 	s := &Stream{ring: r, wakeFD: -1, waitArgs: &getEventsArg{time: unix.NsecToTimespec(int64(maxWait))}}
 	s.waitArgs.until = uint64(uintptr(unsafe.Pointer(&s.waitArgs.time)))
@@ -142,7 +142,7 @@ func (s *Stream) BeginInto(p []byte, off int64) (number int, ok bool) {
 	return int(i), true
 }
 
-// read is Ring.Read by a stream that has no other read.
+// read performs Ring.Read on a stream that has no other read in flight.
 func (s *Stream) read(p []byte, off int64) (n int, err error) {
 	if _, ok := s.BeginInto(p, off); !ok {
 		return 0, ErrAbandoned
@@ -153,22 +153,23 @@ func (s *Stream) read(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// Aligned returns n zero bytes whose memory any device accepts.
+// Aligned returns a zeroed buffer of n bytes that is aligned for any device.
 func Aligned(n int) []byte {
 	b := make([]byte, n+pageSize)
 	skip := -uintptr(unsafe.Pointer(&b[0])) % pageSize
 	return b[skip:][:n:n]
 }
 
-// Wait submits the started reads, and waits until a read completes, Ring is called, or 100 ms have passed. It does
-// not wait if stay returns false; a nil stay means to wait. A Ring from the call of stay onward is not missed.
+// Wait submits the started reads, and waits until a read completes, Ring is called, or 100 ms have passed. It does not
+// wait if stay returns false; a nil stay means to wait. A call of Ring is not missed if it comes during or after the
+// call of stay.
 //
 // It calls ended for at most two reads that have ended; the next Wait handles
 // further ones at once. p is valid until ended returns. After Abandon all reads end
 // with ErrAbandoned.
 //
-// Wait blocks its thread if the device is fast and a lane is free (see New). Otherwise it waits through the runtime's
-// poller.
+// Wait blocks its thread if the device is fast and the limit on blocked threads (see New) is not reached. Otherwise it
+// waits through the runtime's poller.
 func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err error)) {
 	s.inWait.Store(true)
 	var errno syscall.Errno
@@ -199,7 +200,7 @@ func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err err
 	}
 }
 
-// takeThread reserves a lane, and reports whether Wait may therefore block its thread.
+// takeThread reports whether Wait may block its thread. If so, it counts the thread in Ring.blockedThreads.
 func (s *Stream) takeThread() bool {
 	if !s.Quick() {
 		return false
