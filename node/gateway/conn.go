@@ -203,7 +203,7 @@ func (c *conn) run(w *worker, in []byte) {
 		}
 		size := cap(in)
 		if w != nil && w.chargedBytes > 0 {
-			size = 0 // the budget counts it
+			size = 0 // the in-flight budget already counts this buffer
 		}
 		c.g.bufferedBytes.Add(int64(size - held))
 		held = size

@@ -21,9 +21,9 @@ const (
 // defaultInfoNames are the names that an empty info message requests.
 var defaultInfoNames = []byte("node\nbuild\ncluster-name\nnamespaces\nstatistics\n")
 
-// handleInfo handles an info message. For each name it responds with a line of the name, a tab and the
-// value. A client that has not logged in gets a line with only the error, which makes it log in.
-// It would take an error after a name for a value, and retry forever.
+// handleInfo handles an info message. For each name it responds with a line of the name, a tab and the value. A client
+// that has not logged in gets a line with only the error, which makes it log in. If the error followed a name, the
+// client would mistake it for a value and retry forever.
 func (w *worker) handleInfo(b []byte) error {
 	at := len(w.out)
 	w.out = message.Begin(w.out)
@@ -113,7 +113,8 @@ func parseArguments(s string) map[string]string {
 	return m
 }
 
-// infoHandlers holds the info names that operators and tools use. of is the text after a slash.
+// infoHandlers holds the handlers for the info names that operators and tools use. The parameter of is the part of the
+// name after a slash.
 var infoHandlers = map[string]func(g *Gateway, of string, args map[string]string) string{
 	"cluster-name": func(g *Gateway, _ string, _ map[string]string) string { return g.snapshot.Load().Name },
 	"version":      func(g *Gateway, _ string, _ map[string]string) string { return "Headroom " + g.cfg.Version },

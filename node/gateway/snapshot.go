@@ -17,8 +17,8 @@ type snapshot struct {
 	plainPeers, tlsPeers string // the lists of peers without and with TLS
 }
 
-// Refresh updates the Gateway's view of the cluster. Callers need it only when masters have moved,
-// because the Gateway also refreshes periodically.
+// Refresh updates the Gateway's view of the cluster. Callers need to call it only when masters have moved, because the
+// Gateway also refreshes periodically.
 func (g *Gateway) Refresh() {
 	if g == nil {
 		return

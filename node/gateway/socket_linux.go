@@ -127,7 +127,7 @@ func (p *poller) adopt(c *conn, nc net.Conn) error {
 	if cerr := raw.Control(func(from uintptr) { fd, err = unix.FcntlInt(from, unix.F_DUPFD_CLOEXEC, 0) }); cerr != nil || err != nil {
 		return errors.Join(cerr, err)
 	}
-	if !c.g.cfg.Files.AdmitsFD(uintptr(fd)) { // the duplicate may be above the ceiling
+	if !c.g.cfg.Files.AdmitsFD(uintptr(fd)) { // the duplicate may be above the ceiling of package fdlimit
 		unix.Close(fd)
 		return unix.EMFILE
 	}
