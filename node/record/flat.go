@@ -89,7 +89,7 @@ func isKeyKind(k Kind) bool { return k == KindInt || k == KindString || k == Kin
 // AppendBins appends only the bins section to dst, with the same rules and errors as AppendBody.
 func AppendBins(dst []byte, bins []Bin) ([]byte, error) {
 	if !binsAreSorted(bins) {
-		var few [16]Bin // sorts a usual record without allocating
+		var few [16]Bin // avoids an allocation for a typical record
 		bins = append(few[:0], bins...)
 		slices.SortFunc(bins, func(a, b Bin) int { return strings.Compare(a.Name, b.Name) })
 	}
@@ -202,7 +202,8 @@ func readValue(kind Kind, b []byte) (v Value, rest []byte, ok bool) {
 	return v, nil, false
 }
 
-// uvarint reads a uvarint in its shortest form, w = 0 if there is none.
+// uvarint reads a uvarint in its shortest form, and returns it with its length w. If b does not start with one, w is
+// zero.
 func uvarint(b []byte) (n uint64, w int) {
 	n, w = binary.Uvarint(b)
 	if w <= 0 || w > 1 && b[w-1] == 0 || n > math.MaxInt32 {

@@ -11,8 +11,8 @@ import "headroom/node/cluster"
 //	|   |          | original writer's ID    | writer   |
 //	+---+----------+-------------------------+----------+
 //
-// The last field is the ID, modulo 64, of the node that stored the record in this cluster.
-// Lineages need no more than that. A real node ID never has bit 63 set.
+// The last field is the ID, modulo 64, of the node that stored the record in this cluster. That is enough for package
+// lineage, which detects conflicts. A real node ID never has bit 63 set.
 const (
 	remoteOriginBit = 1 << 63
 	originShift     = 55

@@ -55,7 +55,7 @@ func Apply(body Body, ops []Op, dst []byte) (newBody []byte, results []Bin, chan
 	if tooManyOps(ops) {
 		return dst, nil, false, ErrOps
 	}
-	var few [16]Bin // works on a usual record without allocating
+	var few [16]Bin // avoids an allocation for a typical record
 	bins := slices.AppendSeq(few[:0], body.All())
 	key := body.Key()
 	for i := range ops {

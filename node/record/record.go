@@ -99,9 +99,9 @@ func (v Version) Later(o Version) bool {
 	return v.Node > o.Node
 }
 
-// Beats reports whether v wins a conflict with o, a version from the other side of a network
-// partition. It wins if it is later, or if o is corrupt. A corrupt version must not win, because
-// the winner's raised regime would also supersede its own intact replicas.
+// Beats reports whether v wins a conflict with o, a version from the other side of a network partition. v wins if it is
+// later, or if o is corrupt. A corrupt version must not win, because with its raised regime it would also supersede the
+// intact replicas of the same write.
 func (v Version) Beats(o Version) bool {
 	if v.IsDamaged() != o.IsDamaged() {
 		return o.IsDamaged()
@@ -198,8 +198,8 @@ func (m *Meta) OnlyTTLs() bool {
 	return m.Expiry != 0
 }
 
-// Raise gives the version a higher regime, so that it wins a conflict on every replica. If
-// the record can expire, it leaves a tombstone then, because the losing version may live longer.
+// Raise gives the version a higher regime, so that it wins a conflict on every replica. If the record can expire, it
+// leaves a tombstone when it expires, because the losing version may expire later.
 func (m *Meta) Raise(regime uint32) {
 	if regime > m.Version.Regime {
 		m.Version.Regime = regime
