@@ -183,7 +183,7 @@ type walkResult struct {
 }
 
 // walkBlock calls fn for each record of a block, in order. After a corrupt region it searches for the next record at every
-// multiple of unit.
+// multiple of recordAlignment.
 func walkBlock(block []byte, set uint64, slot uint16, number uint32, deviceBlock int, fn func(r *storedRecord, at int)) walkResult {
 	var f walkResult
 	var end blockHead

@@ -13,7 +13,7 @@ import (
 // without being executed. Their clients have stopped waiting, and serving them would delay all
 // other requests. A queueClock is not safe for concurrent use.
 type queueClock struct {
-	minTransitMS int32 // minimum of receivedMS - sentMS; valid if known is set
+	minTransitMS int32 // minimum of receivedMS - sentMS; valid if hasSample is set
 	hasSample    bool
 	updatedAtMS  int64 // when minTransitMS was last updated, in milliseconds
 }

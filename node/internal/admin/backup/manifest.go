@@ -58,7 +58,7 @@ type sliceFile struct {
 	CRC32C     uint32   `json:"crc32c"`
 }
 
-// maxDigests bounds file.Digests, so that a manifest stays below maxManifestSize.
+// maxDigests bounds sliceFile.Digests, so that a manifest stays below maxManifestSize.
 const maxDigests = 64
 
 func sliceName(i int) string { return fmt.Sprintf("%03d.records", i) }

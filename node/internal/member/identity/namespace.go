@@ -32,7 +32,7 @@ type Namespace struct {
 	name   string
 	strong bool
 	source Source
-	// oldestWriteMS and expiry are the earliest write time and expiry that this process has stored or loaded.
+	// oldestWriteMS and earliestExpiry are the earliest write time and expiry that this process has stored or loaded.
 	oldestWriteMS, earliestExpiry atomic.Int64
 }
 

@@ -28,7 +28,7 @@ import (
 const gracePeriodDivisor = 144
 
 // maxServiceStep is the most elapsed time that one Tick counts as service, so that a long pause of the
-// process is not counted.
+// process adds little.
 const maxServiceStep = 2 * time.Second
 
 // Time is a reading of the node's clocks.

@@ -34,7 +34,7 @@ import (
 	"headroom/node/wire"
 )
 
-// The limits. recordsPerSlice bounds the work of one call. Config.Window, Config.Reads and maxPendingFetches bound
+// recordsPerSlice bounds the work of one call. Config.Window, Config.Reads and maxPendingFetches bound
 // the memory.
 const (
 	recordsPerSlice   = 64                     // the records that one call reads, sends or applies, in less than 1 ms

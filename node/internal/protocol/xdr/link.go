@@ -108,7 +108,7 @@ type Core struct {
 	lastRequestID uint64              // the last request ID that was assigned
 
 	comparisonsDue       partitionSet    // the partitions scheduled for a comparison; this node serves all of them
-	comparisonsDueCount  int             // the size of due
+	comparisonsDueCount  int             // the size of comparisonsDue
 	activeComparisons    int             // the number of comparisons in progress
 	readyComparisons     []*Comparison   // the comparisons that are ready to send their next page of versions
 	nextRoutineAt        cluster.Instant // when the next routine comparison is due
