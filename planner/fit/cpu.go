@@ -39,8 +39,8 @@ const (
 	// to estimate it. minRelativeNoise bounds the estimate, because a close fit of few runs is chance.
 	defaultRelativeNoise = 0.08
 	minRelativeNoise     = 0.02
-	// identifiedShare is how much runs with minRelativeNoise must narrow a term's prior for the term to count as measured.
-	// Terms that occur only in a fixed ratio are not narrowed that much.
+	// identifiedShare is the threshold at which a term counts as measured: runs with minRelativeNoise must narrow the
+	// term's prior to this share of its width. Terms that occur only in a fixed ratio are not narrowed that much.
 	identifiedShare = 0.25
 	z90             = 1.2815515655446004
 	// minShareOfPrior keeps a cost above zero, as a share of its prior's p10.

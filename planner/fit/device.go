@@ -23,8 +23,8 @@ func DeviceName(d *result.Device) string {
 	return strings.ToValidUTF8(name[max(len(name)-100, 0):], "")
 }
 
-// resolveDevices sorts the references of Config.Devices into profiles and folders of runs. A folder
-// that `headroom-loadgen device` wrote stands for its profile.
+// resolveDevices separates the entries of Config.Devices into profiles and folders of runs. A folder that
+// `headroom-loadgen device` wrote stands for its profile.
 func (c Config) resolveDevices() (runs, profiles []string) {
 	runs = slices.Clone(c.Runs)
 	for _, ref := range c.Devices {

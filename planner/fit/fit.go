@@ -35,8 +35,8 @@ type Config struct {
 	// Type is the catalog's name of the machine that the runs were made on;
 	// empty if it has none.
 	Type string
-	// Store selects the runs of one store. The default is Headroom if there are any of it, and
-	// otherwise the store of the first run.
+	// Store selects the runs of one store. The default is Headroom if any run used Headroom, and otherwise the store of
+	// the first run.
 	Store string
 	Name  string // the name of the model; the default is "fitted"
 	Now   time.Time
@@ -167,7 +167,7 @@ type fitter struct {
 	observations []*observation
 	cpuRuns      []*observation // the runs that the CPU costs are fitted to
 	cpuFit       *regression    // nil without such runs
-	idleRun      *observation   // the run whose latency of reads is the model's; may be nil
+	idleRun      *observation   // the run that supplies the model's read latency; may be nil
 	// The CPU time that a real device adds to a read, a write and a wake-up; zero if not identified.
 	deviceReadCPU, deviceWriteCPU, deviceWakeCPU float64
 }

@@ -81,8 +81,8 @@ type observation struct {
 // minRebuildSec is the duration of the shortest rebuild that shows how fast a node migrates.
 const minRebuildSec = 0.5
 
-// rebuild describes a rebuild, from the fault to full redundancy: the amount that the busiest sender
-// sent, and the time that it took.
+// rebuild describes a rebuild, from the fault to full redundancy: the bytes that the busiest sender sent, and the time
+// that it took.
 type rebuild struct{ bytes, seconds float64 }
 
 const (

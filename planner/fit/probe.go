@@ -23,9 +23,9 @@ const ClusterNodes = 4
 // because the fit uses their CPU time per operation.
 type Probe struct {
 	Name, About          string
-	Writes               bool // only writes; otherwise only reads
+	Writes               bool // the run only writes; otherwise it only reads
 	Nodes                int  // with more than one, the replication factor is 2
-	Large                bool // LargeValue; otherwise SmallValue
+	Large                bool // the values have the size LargeValue; otherwise SmallValue
 	Style                Style
 	identifiedParameters []string
 }

@@ -33,12 +33,12 @@ func selectStore(name string, seen []*observation, r *Report) (s store.Store, ow
 	return s, own, nil
 }
 
-// estimators lists the parameters that need a measurement which not every store offers.
+// estimators lists the parameters that depend on a measurement that only some stores offer.
 var estimators = []struct {
 	needs    store.Measurement
 	estimate func(*fitter)
-	names    []string // for the reader
-	fields   []string // of the model
+	names    []string // the parameters' names in notes for the user
+	fields   []string // the parameters' fields in the model file
 }{
 	{store.NodeTraffic, (*fitter).fitNetworkBytes, []string{"network overhead"}, []string{"request_bytes"}},
 	{store.RebuildProgress, (*fitter).fitRebuildAndFailover, []string{"rebuild rate", "failover time"},

@@ -49,8 +49,8 @@ type Batches struct {
 	DeviceWakes float64
 }
 
-// Events that follow another within these times, in seconds, are handled with it. They are
-// estimates; make bench-planner measures the error of the predictions that follow from them.
+// An event that follows another within one of these windows, in seconds, joins the same batch. The windows are
+// estimates; make bench-planner measures the error of the resulting predictions.
 const (
 	connectionWindow = 100e-6 // on one client connection
 	peerWindow       = 200e-6 // on the connection to one peer
@@ -85,9 +85,9 @@ func groupRate(rate, window, channels float64) float64 {
 	return rate / (1 + rate*window/channels)
 }
 
-// Busy returns the cores that a process uses. work is the cores that its operations and batches
-// need, and wake the cores that its wake-ups would need on an idle process. Only a batch that finds
-// its core idle pays for a wake-up, so that cost disappears at saturation.
+// Busy returns the cores that a process uses. work is the cores that its operations and batches need, and wake the
+// cores that its wake-ups would need on an idle process. Only a batch that finds its core idle pays for a wake-up, so
+// the cost of wake-ups disappears at saturation.
 func Busy(work, wake, cores float64) float64 {
 	if work >= cores {
 		return work

@@ -18,8 +18,8 @@ func MaxFill(m float64) float64 {
 	return (1 - m) / math.Log(1/m)
 }
 
-// FillReserve is the part of MaxFill that a plan uses. The rest is for keys
-// that are not overwritten uniformly.
+// FillReserve is the part of MaxFill that a plan uses. The rest is a reserve for keys that are not overwritten
+// uniformly.
 const FillReserve = 0.9
 
 // MinMark and MaxMark bound the low-water mark that a plan may choose. Below 20 %, few blocks ever qualify for
@@ -38,8 +38,8 @@ func LowWaterMark(fill float64) (mark float64, ok bool) {
 	if fill > fillAtMaxMark {
 		return MaxMark, false
 	}
-	// The result is that of a bisection. Comparing with an estimate of the root saves the logarithm in each step,
-	// unless the midpoint is too close to that estimate.
+	// The result equals that of a plain bisection. Each step compares the midpoint with an estimate of the root, which
+	// avoids a logarithm, unless the midpoint is too close to the estimate.
 	const tooClose = 1e-12
 	root, low, high := markForFill(fill/FillReserve), MinMark, MaxMark
 	for range 30 {

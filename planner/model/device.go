@@ -15,7 +15,7 @@ type Origin string
 const (
 	Measured  Origin = "measured"  // on real hardware
 	Emulated  Origin = "emulated"  // measured against a device profile
-	Published Origin = "published" // a vendor's figure
+	Published Origin = "published" // a vendor's specification
 	Default   Origin = "default"   // this project's estimate
 )
 
@@ -32,7 +32,8 @@ type Device struct {
 	// ReadCPU is the CPU time, in microseconds, that a read from this device adds to
 	// Model.ReadCPU. Zero means that it was not measured.
 	ReadCPU float64 `json:"read_cpu_us,omitempty"`
-	// WriteCPU is the same for each replica of a record that is written to this device.
+	// WriteCPU is the CPU time, in microseconds, that writing a record to this device adds on each replica. Zero means
+	// that it was not measured.
 	WriteCPU float64 `json:"write_cpu_us,omitempty"`
 	// WakeCPU is the further CPU time of a read that finds its core idle, and therefore shares its
 	// system call and interrupt with no other read. Zero means that it was not measured.

@@ -140,8 +140,8 @@ func logChoose(n, k int) float64 {
 }
 
 // Survival enumerates all sets of failed nodes if there are at most maxExactFailureSets, and otherwise takes
-// numSurvivalSamples random ones. That is needed only for more failures than replicas. Each further failure is rarer by
-// the ratio of repair time to lifetime, so an estimate suffices.
+// numSurvivalSamples random ones. Sampling is needed only for more failures than replicas. Each further failure is
+// rarer by the ratio of repair time to lifetime, so an estimate suffices.
 const (
 	maxExactFailureSets = 2_000
 	numSurvivalSamples  = 500

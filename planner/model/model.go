@@ -42,7 +42,8 @@ type Model struct {
 	ReplicaCPU Triple `json:"replica_cpu_us"`
 	PerKiBCPU  Triple `json:"per_kib_cpu_us"`
 	MigrateCPU Triple `json:"migrate_cpu_us"`
-	// ReplicaKiBCPU is what each KiB sent to a replica costs both nodes beyond PerKiBCPU.
+	// ReplicaKiBCPU is the CPU time of each KiB that is sent to a replica, on both nodes together, in addition to
+	// PerKiBCPU.
 	ReplicaKiBCPU Triple `json:"replica_per_kib_cpu_us,omitzero"`
 	// The CPU time of a batch of client requests, and of a batch of replica writes on both nodes
 	// together; see Batches. Both are zero in a model of an earlier release, whose costs per
@@ -73,8 +74,8 @@ type Model struct {
 	MemoryFactor float64 `json:"memory_factor,omitempty"`
 	DeviceFactor float64 `json:"device_factor,omitempty"`
 
-	// Scale is the scalability law with Gamma 1. It was measured with up to ScaleNodes nodes, or is assumed if that is
-	// zero.
+	// Scale is the Universal Scalability Law with Gamma set to 1. It was measured with up to ScaleNodes nodes, or is an
+	// assumption if ScaleNodes is zero.
 	Scale      USL `json:"scale"`
 	ScaleNodes int `json:"scale_nodes"`
 
@@ -272,8 +273,8 @@ func (m *Model) Validate() error {
 	return m.checkConsistency()
 }
 
-// maxRelativeError is the largest relative error that a model may have on its own runs. Beyond it, the model is rejected,
-// because it does not describe them.
+// maxRelativeError is the largest relative error that a model may have on its own runs. A model with a larger error is
+// rejected, because it does not describe those runs.
 const maxRelativeError = 1.0
 
 func (m *Model) checkConsistency() error {

@@ -22,8 +22,8 @@ func NewQueue(servers, use float64) Queue {
 	return Queue{math.Pow(min(use, 1), math.Sqrt(2*(servers+1))-2), servers * max(1-use, 0)}
 }
 
-// Behind returns the wait that one kind of job causes. use is its part of the queue's utilization,
-// and residual its mean remaining time; see Residual.
+// Behind returns the wait that one kind of job causes. use is the part of the queue's utilization due to those jobs,
+// and residual is their mean remaining time; see Residual.
 func (q Queue) Behind(use, residual float64) Wait {
 	if use <= 0 || residual <= 0 {
 		return Wait{}
@@ -39,8 +39,8 @@ type Percentile struct {
 	delayPerWait [numChanceSteps][numMeanSteps]float64 // the increase that one wait causes
 }
 
-// The table of a Percentile has two steps for each doubling. Chances end at 1, and means begin at
-// minMeanWait times the idle percentile.
+// The table of a Percentile has two steps for each doubling. The highest probability of waiting is 1, and the lowest
+// mean wait is minMeanWait times the idle percentile.
 const (
 	numChanceSteps = 29
 	numMeanSteps   = 37
@@ -68,8 +68,8 @@ func NewPercentile(d Dist, q float64) *Percentile {
 	return p
 }
 
-// With returns the percentile with the waits. The increases that they cause are added, which is
-// exact for one wait or short ones, and too high if several are long.
+// With returns the percentile with the waits added. It sums the increases that the waits cause. The sum is exact for
+// one wait or for short waits, and too high if several are long.
 func (p *Percentile) With(waits ...Wait) float64 {
 	sum := p.idleLatency
 	for _, w := range waits {
@@ -182,7 +182,7 @@ const stallFactor = 10
 // Stalls are kept separate, because a short measurement has too few of them to determine their rate.
 type Residual struct {
 	Regular float64 // the mean remaining time, with the stalls cut off
-	Stall   float64 // the same for the parts that were cut off; zero without stalls
+	Stall   float64 // the mean remaining time of the stalls; zero without stalls
 	// StallUse is the time in stalls for each unit of regular busy time.
 	StallUse float64
 }

@@ -13,9 +13,9 @@ const GiB = 1 << 30
 
 // trafficLoad is the average load that causes traffic, per second.
 type trafficLoad struct {
-	ops, opBytes       float64 // client operations and the records in them
-	writes, writeBytes float64 // operations that are replicated, and their records
-	reads, readBytes   float64 // the operations that a replica could serve, and their records
+	ops, opBytes       float64 // client operations, and the bytes of their records
+	writes, writeBytes float64 // replicated operations, and the bytes of their records
+	reads, readBytes   float64 // operations that a replica could serve, and the bytes of their records
 	shippedBytes       float64 // bytes on the wire to one XDR target
 }
 
@@ -50,7 +50,7 @@ func (d *Demand) Transfer(f *trafficLoad, l Layout, k *Machine) billedTraffic {
 		Avoidable:   (f.readBytes + 2*f.reads*k.RequestBytes) * onlyReplica * month,
 		Replication: (f.writeBytes + f.writes*k.RequestBytes) * remote * d.Sites * month,
 		Clients:     (f.opBytes + 2*f.ops*k.RequestBytes) * away * month, // a request and a response
-		XDR:         f.shippedBytes * max(d.Ships, d.Sites-1) * month,    // in a ring or chain, other sites forward it
+		XDR:         f.shippedBytes * max(d.Ships, d.Sites-1) * month,    // in a ring or chain, other sites forward the writes
 	}
 	if d.ZoneReads {
 		t.Clients -= t.Avoidable
@@ -58,9 +58,9 @@ func (d *Demand) Transfer(f *trafficLoad, l Layout, k *Machine) billedTraffic {
 	return t
 }
 
-// remoteReplicas is the expected number of a partition's replicas outside its master's zone.
-// Placement spreads the replicas evenly over the zones. The master's zone gets one of the
-// remainder more often than the others do; masterBias is fitted to real partition tables.
+// remoteReplicas is the expected number of a partition's replicas outside its master's zone. Placement spreads the
+// replicas evenly over the zones. If the replicas do not divide evenly, the master's zone gets an extra one more often
+// than the other zones do; masterBias is fitted to real partition tables.
 func remoteReplicas(copies, zones int) float64 {
 	const masterBias = 0.45
 	if copies <= zones {

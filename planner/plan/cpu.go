@@ -8,7 +8,7 @@ type batchCosts struct {
 	Client, Replica   float64
 	wake, replicaWake float64
 	deviceWake        float64
-	idleCores         float64 // per second
+	idleCores         float64 // CPU seconds per second that a process without requests uses
 	correctionFactor  float64 // the factor by which a Correction has scaled all CPU costs
 }
 
@@ -33,9 +33,9 @@ func (c *CPUUse) Total() float64 {
 	return c.Reads + c.Writes + c.Replicas + c.Data + c.Shipping + c.Batches + c.Waking
 }
 
-// NodeCPU returns the CPU use of a multi-threaded node that serves one share of the
-// operations and applies another share of the writes. The batches to replicas are those of the
-// healthy cluster, which has the most peers and therefore the smallest batches.
+// NodeCPU returns the CPU use of a multi-threaded node that serves the share serve of all operations and applies the
+// share take of all writes. The batches to replicas are those of the healthy cluster, which has the most peers and
+// therefore the smallest batches.
 func (d *Demand) NodeCPU(l Layout, serve, take float64, k *Machine) (c CPUUse) {
 	c.set(d, &l, serve, take, k)
 	return c
@@ -69,8 +69,8 @@ func (c *CPUUse) set(d *Demand, l *Layout, serve, take float64, k *Machine) {
 // shardCPU holds the cores that the processes of one shard use.
 type shardCPU struct {
 	primary, replica float64
-	// thread is the work of the primary's busiest thread, and wake the cores that its wake-ups
-	// would need if it were idle.
+	// thread is the work of the primary's busiest thread. wake is the cores that the thread's wake-ups would need if
+	// the thread were otherwise idle.
 	thread, wake float64
 }
 
@@ -133,8 +133,9 @@ type TestLoad struct {
 	Reads, Writes float64 // per second, of the whole cluster
 	RecordBytes   float64 // encoded size of a record
 	OnDevice      bool
-	Hashes        bool // the commands cost what the requirements have observed for collections
-	Clients       model.Clients
+	// Hashes applies the observed costs of commands on collections, which the requirements contain.
+	Hashes  bool
+	Clients model.Clients
 }
 
 // Cores returns the cores that the plan's costs predict for all nodes of a test cluster together.

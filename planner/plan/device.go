@@ -10,9 +10,9 @@ import (
 	"headroom/planner/planfile"
 )
 
-// withProfile returns the types with the rates of the model's device profile, once for each device
-// of a machine. Unless the profile was measured on the type, it only lowers the catalog's rates,
-// because providers throttle their devices. A profile that is only a lower bound then has no effect.
+// withProfile returns the types with the rates of the model's device profile, multiplied by each machine's number of
+// devices. If the profile was not measured on a type, it can only lower the catalog's rates, because providers throttle
+// their devices. In that case, a profile that is only a lower bound has no effect.
 func withProfile(types []catalog.Type, m *model.Model) []catalog.Type {
 	name, d := m.PlanDevice()
 	if name == "" {
@@ -26,7 +26,7 @@ func withProfile(types []catalog.Type, m *model.Model) []catalog.Type {
 			continue
 		}
 		rate := func(profile, listed float64) float64 {
-			if !own && listed < profile*t.Devices { // false for an unknown figure
+			if !own && listed < profile*t.Devices { // false if the catalog's rate is unknown (NaN)
 				return listed
 			}
 			return profile * t.Devices

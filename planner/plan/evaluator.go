@@ -146,8 +146,8 @@ func machineAndModel(p *planfile.Plan, m *model.Model) (*catalog.Type, *model.Mo
 	return t, b.Model, nil
 }
 
-// matchStates scales the CPU costs and the migration rate until they reproduce the
-// utilization that the plan file records, because its model is not known.
+// matchStates scales the CPU costs and the migration rate until they reproduce the utilization that the plan file
+// records. It is for plan files whose model is not known.
 func (e *Evaluator) matchStates(best *planfile.Candidate) {
 	var l Loads
 	Evaluate(e.shapes.Of(e.layout), 1, &e.demand, &e.machine, &l)
@@ -228,7 +228,8 @@ func (c Correction) Apply(d *Demand, k *Machine) {
 			}
 		}
 	}
-	// Operations and migration share the cost per byte. Each factor must change only its own total.
+	// Operations and migration share the cost per byte. migrateCPU is adjusted so that c.CPU changes only the cost of
+	// operations, and c.MigrateCPU only the cost of migration.
 	body := d.Body / max(d.Records, 1)
 	migrated := k.migrateCPU + k.perByteCPU*body
 	scale(c.CPU, &k.ReadCPU, &k.WriteCPU, &k.ReplicaCPU, &k.perByteCPU, &k.DeviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU,

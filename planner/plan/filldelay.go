@@ -21,9 +21,9 @@ func (d *Demand) ReturnsInTime(copies int) bool {
 	return copies >= 2 && delay > 0 && d.Downtime <= delay && d.traits.Replication.FillDelay
 }
 
-// Stored is the share of one replica of the data that the fullest node holds in a state. While a
-// fill is delayed, the stand-in replica holds only the records written meanwhile. Their share is
-// an upper bound, which assumes that every write at the peak rate hits another record.
+// Stored is the share of one replica of the data that the fullest node holds in a state. While a fill is delayed, the
+// stand-in replica holds only the records written meanwhile. The share of those records is an upper bound: it assumes
+// that every write at the peak rate hits another record.
 func (d *Demand) Stored(s *Shape, state planfile.State) float64 {
 	full, own := s.States[state].Stored, s.States[planfile.Healthy].Stored
 	if !d.ReturnsInTime(s.Copies) || full <= own || d.Body <= 0 {

@@ -82,7 +82,7 @@ type latencySample struct {
 // delays are the times that a loaded cluster adds to the latency of an idle node.
 type delays struct {
 	cpu, replicas model.Wait
-	device        [4]model.Wait // the waits behind reads, behind writes, and behind the stalls of each
+	device        [4]model.Wait // the waits behind reads, writes, stalled reads and stalled writes
 	read, write   float64       // fixed times: round trips between zones, and the rest of a pipeline
 }
 

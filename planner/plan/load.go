@@ -57,7 +57,7 @@ type flashDemand struct {
 	FlashTouched       float64 // pages that those reads touch per second
 	flashWrites        float64 // records that one replica writes to devices per second
 	FlashBytes         float64 // bytes that one replica writes to devices per second
-	averageFlashWrites float64 // the same at the average rate, which determines wear
+	averageFlashWrites float64 // FlashBytes at the average rate, which determines wear
 	SyncWrites         float64 // flushes per second
 
 	// deadRecords are the dead records that stay on a device until a scan frees them. Their number depends
@@ -65,7 +65,7 @@ type flashDemand struct {
 	deadRecords     []deadRecords
 	scan            store.Scan
 	deadRecordScale float64 // multiplies the rates of deadRecords
-	Waiting         float64 // the number of waiting records that On has added to Records
+	Waiting         float64 // the number of deadRecords that Demand.On has added to Records
 }
 
 // failureRates describes how often nodes and racks fail, and for how long. Times are in seconds.
@@ -79,7 +79,7 @@ type siteDemand struct {
 	ZoneReads     bool           // clients read from a replica in their own zone
 	zoneRoundTrip float64        // the seconds of a round trip between zones
 	Ships         float64        // the number of other clusters that each write is sent to
-	Linked        model.LinkCost // the cost per second of shipping to one of them
+	Linked        model.LinkCost // the cost per second of shipping to one other cluster
 	Sites         float64        // the number of sites in the bill
 }
 
@@ -89,7 +89,7 @@ type shardDemand struct {
 	sharder                 store.Sharder
 	process                 store.Process
 	largestKeyShare         float64 // the share of Memory that is in one hash slot
-	tableKeys, expiringKeys float64 // the keys in the hash tables, unless the observed memory includes those
+	tableKeys, expiringKeys float64 // keys in the hash tables, except those covered by observed memory
 	tableScale              float64 // corrects the size of the tables
 }
 
@@ -98,8 +98,8 @@ type Limits struct {
 	Memory, Reserve, Device, IOPS, Bandwidth, CPU, Network, dwpd float64
 }
 
-// defaultDWPD is the endurance assumed for a device without a rating. It is typical of the
-// read-intensive drives in most servers.
+// defaultDWPD is the endurance assumed for a device without a rating. The unit is drive writes per day, and the value
+// is typical of the read-intensive drives in most servers.
 const defaultDWPD = 1
 
 // AllowedWear returns the allowed drive writes per day. It returns 0, meaning no limit, for rented
@@ -119,7 +119,7 @@ func (l *Limits) AllowedWear(k *Machine) float64 {
 // valueResolver resolves an uncertain number to one value.
 type valueResolver = requirements.Pick
 
-// SecondsPerYear converts between the two units of durability.
+// SecondsPerYear converts durability between seconds and years.
 const SecondsPerYear = model.HoursPerYear * 3600
 
 // IOUnit is the size in bytes of the device requests that catalogs count.
@@ -231,7 +231,7 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	dead := d.Store.DeadRecords(d.Req, n, store.Turnover{Records: records, TTL: at(&n.TTL), Puts: puts * growth, Deletes: deletes * growth})
 	stored := records + dead.Expired
 	d.Records += stored + dead.Tombstones
-	if !UsesObservedMemory(d.Req, n, d.Store) { // the measurement includes the index
+	if !UsesObservedMemory(d.Req, n, d.Store) { // the observed memory already includes the index
 		d.server.addIndex(d, n, stored+dead.Tombstones)
 	}
 	d.Body += stored * body
@@ -248,7 +248,7 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	return (reads + puts + deletes) * peak, max(hottestKeyOpsShare(at(&n.Zipf), records), n.Observed.HotShare, n.HotKey)
 }
 
-// flashLoad holds the stored records of a namespace, its average rates, and their factors.
+// flashLoad holds the stored records of a namespace, its average rates, and the factors for peak load and growth.
 type flashLoad struct{ stored, reads, puts, deletes, peak, growth float64 }
 
 // addFlash adds the device space and device load of a namespace.
@@ -323,7 +323,7 @@ type Machine struct {
 
 	failoverTime            float64 // the failover time in seconds
 	migrateBytes, migrateHz float64 // the bytes and records per second that a rebuild can send
-	deviceMigrateHz         float64 // the records per second that it can read from a device; zero means no limit
+	deviceMigrateHz         float64 // records per second that a rebuild reads from a device; zero means no limit
 
 	Dollars, DiskDollars float64 // the price per hour of the machine and of its network disk
 	ZonePrice, XDRPrice  float64 // dollars per GiB of traffic
@@ -368,11 +368,11 @@ var confidenceSpread = map[catalog.Confidence]float64{
 	catalog.Uncertain: 1.3,
 }
 
-// unratedSpread multiplies the interference of a device without a rating. Its p90 is the m5d drive.
+// unratedSpread multiplies the interference of a device without a rating. Its p90 corresponds to the drive of an m5d.
 var unratedSpread = model.Triple{P10: 0.7, P50: 1, P90: 1.6}
 
-// normalDeviates are the standard normal deviates of the uncertain machine values. A sample changes all
-// types alike.
+// normalDeviates are the standard normal deviates of the uncertain machine values. Each sample applies the same
+// deviates to all machine types.
 type normalDeviates struct{ packets, iops, network, transfer float64 }
 
 // resolveMachine returns one sample of a machine type. CPU costs are multiplied by cpuError, and

@@ -14,9 +14,9 @@ const (
 	strideDivisor = 32
 )
 
-// exactSearchLimit returns the node count up to which smallestPassing tries every number. If an even placement is
-// feasible from first on, a real one usually needs less than a quarter more nodes. Clusters beyond
-// MaxMembers cannot run, so their size need not be exact.
+// exactSearchLimit returns the node count up to which smallestPassing tries every number. first is the smallest count
+// that is feasible with an even placement; a real placement usually needs less than a quarter more nodes. Clusters
+// beyond MaxMembers cannot run, so their size need not be exact.
 func exactSearchLimit(first int) int { return max(ExactUpTo, min(first+first/4, cluster.MaxMembers)) }
 
 // smallestPassing returns the smallest node count from first to last, in steps of step, for which ok
@@ -49,8 +49,8 @@ func smallestPassing(first, last, step int, ok func(n int) bool) (n int, found b
 // Stride returns the distance from n to the next node count to try, as a multiple of step.
 func Stride(n, step int) int { return max(n/strideDivisor/step, 1) * step }
 
-// Bound computes a lower bound of the nodes that c needs. It uses an even placement, which no real
-// one improves on, and the median of every input.
+// Bound computes a lower bound of the nodes that c needs. It uses an even placement, which is at least as good as any
+// real placement, and the median of every input.
 func (pl *Planner) Bound(c *Candidate) {
 	c.Reason = pl.Reject(c.Kind, c.Layout)
 	if c.Reason.Rule != "" {
@@ -75,7 +75,7 @@ func (pl *Planner) BoundSampled(c *Candidate) {
 	k := pl.MedianMachine(c.Kind)
 	check := func(t *searchState) attempt { return pl.attemptEvenSampled(&c.Choice, &k, c.Machines, t) }
 	if t := &pl.Req.Targets; pl.latency != nil && t.Percentiles() && pl.Base.Budget+t.Durability+t.Unavailable == 0 {
-		// No target favors fewer nodes, so if the largest cluster is too slow, all are.
+		// Removing nodes never improves latency, so if the largest cluster misses a latency target, every cluster does.
 		step := max(c.Layout.Racks, 1)
 		c.Layout.Nodes = c.Least + (pl.maxNodes(&c.Choice, c.Least)-c.Least)/step*step
 		if a := check(newSearchState()); a.tooManySamplesFail && a.resource.IsLatency() {
@@ -91,8 +91,8 @@ func (pl *Planner) BoundSampled(c *Candidate) {
 	}
 }
 
-// raiseBound finds the fewest nodes from first on that pass a check that is a lower bound for every
-// real placement. If none pass, c is infeasible.
+// raiseBound raises the lower bound of c to the fewest nodes, from first on, that pass check. check must pass whenever
+// a real placement would. If no node count passes, c is infeasible.
 func (pl *Planner) raiseBound(c *Candidate, first int, check func(*searchState) attempt) {
 	if n, _ := pl.searchNodes(c, first, max(c.Layout.Racks, 1), check); !c.isAbandoned() {
 		c.Least = n
@@ -124,7 +124,7 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 			}
 			c.Layout.Nodes = n
 			a := check(t)
-			if best.nodes == 0 || a.shortfall < best.shortfall { // short is +Inf if the machine lacks a resource
+			if best.nodes == 0 || a.shortfall < best.shortfall { // shortfall is +Inf if the machine lacks a resource
 				best = a
 			}
 			if a.shortfall <= 0 {
@@ -184,7 +184,7 @@ func (pl *Planner) Decide(c *Candidate, limits costLimits) {
 	c.explainFewer()
 }
 
-// findCluster finds the nodes, the volume and the shards of a bounded candidate.
+// findCluster finds the nodes, the volume and the shards of a candidate whose lower bound has been computed.
 func (pl *Planner) findCluster(c *Candidate) {
 	pl.FindFewest(c, max(c.Layout.Racks, 1))
 	if c.Feasible {
@@ -216,8 +216,8 @@ func (c *Candidate) explainFewer() {
 	}
 }
 
-// FindFewest finds the fewest nodes of a bounded candidate by real partition tables. It
-// tries numbers that are a step apart.
+// FindFewest finds the fewest nodes with which a candidate is feasible with real partition tables. The candidate's
+// lower bound must have been computed. The node counts that FindFewest tries are step apart.
 func (pl *Planner) FindFewest(c *Candidate, step int) {
 	if c.Least == 0 {
 		return
@@ -231,15 +231,15 @@ func (pl *Planner) FindFewest(c *Candidate, step int) {
 		return
 	}
 	c.Feasible = c.Layout.Nodes == n
-	if !c.Feasible { // the last attempt had another count
+	if !c.Feasible { // the last attempt evaluated a different node count
 		c.Layout.Nodes = n
 		c.Feasible = check(t).shortfall <= 0
 	}
 }
 
 // attempt is the evaluation of one node count. shortfall is its distance from feasibility: the highest utilization if
-// that exceeds 1, and otherwise the share of samples that fail. It is 0 or less if the attempt is feasible.
-// probability is that of meeting the requirements.
+// that exceeds 1, and otherwise the share of samples that fail. It is 0 or less if the attempt is feasible. probability
+// is the probability of meeting the requirements.
 type attempt struct {
 	nodes                  int
 	shortfall, probability float64

@@ -23,7 +23,7 @@ func (processPerNode) addIndex(d *Demand, _ *requirements.Namespace, records flo
 func (processPerNode) finish(*Demand, float64) {}
 
 func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
-	if d.hasDeadRecordsOn(k) { // this is On without its allocation
+	if d.hasDeadRecordsOn(k) { // equivalent to Demand.On, but without its allocation
 		on := *d
 		on.addDeadRecords(s, k)
 		d = &on
@@ -50,7 +50,7 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 
 func (processPerNode) queueThreads(k *Machine) float64 { return k.VCPU }
 
-// vcpusNeeded returns more than use, because idle cores spend time on wake-ups.
+// vcpusNeeded returns a factor greater than use, because idle cores spend time on wake-ups.
 func (processPerNode) vcpusNeeded(s *Shape, d *Demand, k *Machine, use float64) float64 {
 	const rounds = 8
 	var l Loads

@@ -20,7 +20,7 @@ type Input struct {
 	Shapes       *Shapes        // nil means a new cache
 	Store        model.StoreID  // zero means the store of the model, or the default store
 	Stores       store.Registry // nil means registry.All
-	Now          time.Time      // the day on which old prices cause a warning; zero means that none does
+	Now          time.Time      // the date against which old prices cause a warning; zero disables the warning
 	// FromBasis reports that Model is the Basis.Model of a plan, whose ranges already include its
 	// known errors.
 	FromBasis bool
@@ -36,7 +36,7 @@ type Planner struct {
 	shapeCache *Shapes         // the shapes of all topologies
 
 	Listed  []catalog.Type     // all machine types, as the catalogs list them
-	Offered []catalog.Type     // the same with the rates of the model's device profile
+	Offered []catalog.Type     // Listed with the rates of the model's device profile
 	Types   []catalog.Type     // the types that the requirements select
 	Today   requirements.Today // today's cluster, with its price
 	// TodayType is the machine type of today's cluster, or nil if that is unknown.
@@ -47,8 +47,9 @@ type Planner struct {
 	managedTypes   []catalog.Type              // the nodes of managed services that are compared with Types
 	// TodayStore is the store of today's cluster, or nil if that is unknown.
 	TodayStore store.Store
-	// CPUGap is today's measured CPU time outside commands, as a multiple of the model's. It is zero
-	// if the two are not comparable or agree. Model includes a gap unless its costs were measured.
+	// CPUGap is the current cluster's measured CPU time outside commands, as a multiple of the model's prediction. It
+	// is zero if the two agree or are not comparable. The costs in Model have been raised by this factor, unless they
+	// were measured.
 	CPUGap float64
 }
 

@@ -27,9 +27,9 @@ func (c *Choice) hasPrice() bool {
 	return c.Feasible && !math.IsNaN(usd)
 }
 
-// preferenceRank ranks a cluster that costs usd against the cheapest one. Among those within CloseCost,
-// the fewest nodes win, then the measured type, and then the newest processor. Only the first and
-// the last element depend on measured costs, so repeated measurements tend to give the same type.
+// preferenceRank ranks a cluster that costs usd against the cheapest one. Among those within CloseCost, the fewest
+// nodes win, then the measured type, and then the newest processor. Only the first and the last element of the rank
+// depend on measured costs, so repeated measurements tend to give the same type.
 func (pl *Planner) preferenceRank(c, cheapest *Choice, usd float64) rank {
 	unchecked := c.Kind.Confidence == catalog.Uncertain && cheapest.Kind.Confidence != catalog.Uncertain
 	minCost, prices := cheapest.RankedCost()
@@ -46,8 +46,8 @@ func (pl *Planner) preferenceRank(c, cheapest *Choice, usd float64) rank {
 	return rank{0, float64(c.Layout.Nodes), unmeasured, float64(-newer), usd}
 }
 
-// evaluatePreferred evaluates the skipped candidates of one provider that may be preferred to its
-// cheapest.
+// evaluatePreferred evaluates those skipped candidates of one provider that could be preferred to the provider's
+// cheapest cluster.
 func (pl *Planner) evaluatePreferred(ctx context.Context, list []*Candidate) {
 	all := sortedChoices(list)
 	if len(all) == 0 || !all[0].hasPrice() {
@@ -71,8 +71,8 @@ func (pl *Planner) preferredIndex(list []Choice, among []int, cheapest *Choice) 
 	return slices.MinFunc(among, func(a, b int) int { return rankOf(a).compare(rankOf(b)) })
 }
 
-// markPreferred marks the best choice of each provider in a list that is sorted by cost, and moves the best
-// of those to the front. The result is therefore also the recommendation for its provider alone.
+// markPreferred marks the best choice of each provider in a list that is sorted by cost, and moves the best of those to
+// the front. The first choice is therefore also the one that a search of its provider alone would recommend.
 func (pl *Planner) markPreferred(list []Choice) {
 	var providers []string
 	groups := map[string][]int{}

@@ -34,8 +34,8 @@ func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Ch
 	return best
 }
 
-// selectWinner returns the recommended choice, or else the nearest miss. probabilities caches those of
-// the earlier winners.
+// selectWinner returns the recommended choice, or else the nearest miss. probabilities caches the probability with
+// which each earlier winner meets the requirements.
 func (pl *Planner) selectWinner(list []*Candidate, probabilities map[*Candidate]float64) Choice {
 	feasible := slices.DeleteFunc(slices.Clone(list), func(c *Candidate) bool { return !c.Feasible })
 	if len(feasible) == 0 {
@@ -43,7 +43,8 @@ func (pl *Planner) selectWinner(list []*Candidate, probabilities map[*Candidate]
 		return all[max(NearestMiss(all), 0)]
 	}
 	best := pl.rankedChoices(feasible)[0]
-	c := feasible[slices.IndexFunc(feasible, func(c *Candidate) bool { return c.Kind == best.Kind })] // reprice gave each its own
+	// Kind identifies the candidate, because reprice gave each candidate its own copy of the type.
+	c := feasible[slices.IndexFunc(feasible, func(c *Candidate) bool { return c.Kind == best.Kind })]
 	if _, known := probabilities[c]; !known {
 		c.explainFewer()
 		probabilities[c] = pl.Probability(c.Layout, c.Machines()) // the search stops sampling early
@@ -84,7 +85,7 @@ func (pl *Planner) evaluateUntilWinner(ctx context.Context, list []*Candidate) {
 		if c.abandonAtNodes < c.Least || c.abandonAtNodes <= c.failedAtNodes {
 			continue
 		}
-		if !c.boundIsSampled { // the higher bound may let others go first
+		if !c.boundIsSampled { // a higher bound may move other candidates ahead of c
 			pl.BoundSampled(c)
 			if !c.boundIsSampled || c.Least == 0 {
 				continue

@@ -7,9 +7,9 @@ import (
 	"headroom/planner/planfile"
 )
 
-// The probability is compared with its target after minSamples samples, and again whenever their
-// number doubles. Sampling stops if it is this many standard deviations away. Accepting needs a
-// larger distance, because no other check follows.
+// The estimated probability is compared with its target after minSamples samples, and again whenever the number of
+// samples doubles. Sampling stops if the estimate is this many standard deviations from the target. Accepting needs a
+// larger distance than rejecting, because no other check follows.
 const (
 	minSamples      = 200
 	stopSigmasBelow = 3
@@ -80,8 +80,8 @@ type sampler struct {
 	passedSamples  []bool // the samples that were feasible when they were last evaluated
 }
 
-// probability returns the probability that a shape meets the requirements, or an upper bound of it
-// that is too low.
+// probability returns the probability that a shape meets the requirements, or an upper bound of that probability if the
+// bound is below the target.
 func (m *sampler) probability(pl *Planner, s *Shape, losses float64, machines []Machine) (p float64, over overloadCounts) {
 	target := pl.Req.Probability
 	if !m.mayReturnBound || m.passedSamples == nil {

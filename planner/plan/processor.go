@@ -9,14 +9,13 @@ import (
 	"headroom/planner/store"
 )
 
-// Model.Transfer is the error that remains when CPU times are scaled by the speeds of two different
-// processors. These exponents turn it into the errors of the other cases. docs/catalog.md has the
-// measurements.
+// Model.Transfer is the error that remains when CPU times are scaled by the speeds of two different processors. These
+// exponents derive the errors of the other cases from Model.Transfer. docs/catalog.md has the measurements.
 const (
 	sameProcessorError    = 0.4
 	unknownProcessorError = 1.55
-	// userTimeError applies to the costs per operation. The costs per batch are mostly time in the
-	// kernel, which the scores predict less well.
+	// userTimeError applies to the costs per operation. The costs per batch are mostly time in the kernel, which
+	// processor benchmark scores predict less well.
 	userTimeError = 0.5
 )
 
@@ -52,7 +51,7 @@ func Transfer(m *model.Model, t *catalog.Type) model.Triple {
 	return e.Times(cmp.Or(host.VCPU, 1) / t.VCPUSpeed())
 }
 
-// cpuFactors returns the factors on the model's costs per operation and per batch, at a deviate.
+// cpuFactors returns the factors on the model's costs per operation and per batch, at the standard normal deviate z.
 func cpuFactors(m *model.Model, t *catalog.Type, z float64) (op, batch float64) {
 	transfer := Transfer(m, t)
 	batch = transfer.At(z)

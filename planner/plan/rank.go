@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// runnerUpMargin is the margin within which runners-up are evaluated, as a share of the machines
-	// and disks of the cheapest feasible cluster so far.
+	// runnerUpMargin is how much more than the cheapest feasible cluster so far a runner-up may cost and still be
+	// evaluated. It is a share of the price of that cluster's machines and disks.
 	runnerUpMargin = 0.5
-	// With at most maxExhaustiveCombinations combinations, every cluster of at most ExactUpTo nodes is evaluated. With more, only
-	// those within the margin are, and only until maxRunnersUp are feasible. A candidate that may be the cheapest is
-	// always evaluated.
+	// With at most maxExhaustiveCombinations combinations, every cluster of at most ExactUpTo nodes is evaluated. With
+	// more combinations, only the clusters within runnerUpMargin are evaluated, until maxRunnersUp of them are
+	// feasible. A candidate that may be the cheapest is always evaluated.
 	maxExhaustiveCombinations = 200
 	maxRunnersUp              = 16
 	// maxNotableEvaluations bounds the candidates that are evaluated for each notable option.
 	maxNotableEvaluations = 12
 )
 
-// The price lists by which clusters are compared: the requested one, and on-demand prices for
-// the types that it lacks.
+// The price lists by which clusters are compared: the requested one, and on-demand prices for the types that the
+// requested list lacks.
 const (
 	RequestedPrices = iota
 	onDemand
@@ -82,8 +82,8 @@ func (l *costLimits) tighten(c *Candidate) {
 	}
 }
 
-// isTooExpensive reports whether the candidate's estimate exceeds the limits, and records that as its
-// result. A candidate without a price is within them.
+// isTooExpensive reports whether the candidate's estimated cost exceeds the limits, and records that as the candidate's
+// result. A candidate without a price is never too expensive.
 func (pl *Planner) isTooExpensive(c *Candidate, limits costLimits) bool {
 	minCost, list := c.LeastCost()
 	limit := limits.costWithMargin[list]
@@ -119,7 +119,7 @@ func (pl *Planner) evaluateNotable(ctx context.Context, list []*Candidate) {
 	})
 }
 
-// evaluateProvider evaluates the cheapest candidate of one provider, and the one that it prefers.
+// evaluateProvider evaluates the cheapest candidate of one provider, and the provider's preferred candidate.
 func (pl *Planner) evaluateProvider(ctx context.Context, list []*Candidate) {
 	pl.evaluateUntilBest(ctx, list, func(c *Candidate) rank {
 		usd, prices := c.LeastCost()

@@ -32,7 +32,7 @@ func (pl *Planner) Result(c *Choice) planfile.Candidate {
 		Device:      pl.DeviceLimits(t),
 	}
 	if c.Layout.Nodes == 0 {
-		return out // a rule rejected it before any evaluation
+		return out // a rule rejected the choice before any evaluation
 	}
 	state, resource, use := c.Loads.Worst()
 	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use)}

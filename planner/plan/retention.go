@@ -36,13 +36,13 @@ func (d *Demand) On(s *Shape, k *Machine) *Demand {
 // hasDeadRecordsOn reports whether dead records wait for a scan of the machine's devices.
 func (d *Demand) hasDeadRecordsOn(k *Machine) bool { return len(d.deadRecords) > 0 && k.Device != 0 }
 
-// addDeadRecords adds the waiting records to the demand.
+// addDeadRecords adds the dead records that wait for a device scan to the demand.
 func (d *Demand) addDeadRecords(s *Shape, k *Machine) {
 	size := k.Device
 	if k.unprovisioned {
 		size = d.volumeBytes(s, model.MinMark)
 	}
-	// Dead records fill the device, which raises the low-water mark that they depend on.
+	// Dead records fill the device and so raise the low-water mark, on which their number in turn depends.
 	share := d.MaxStored(s) / size
 	mark, _ := model.LowWaterMark(share * d.Flash)
 	_, _, onDevice := d.countDeadRecords(s, size, mark)
@@ -53,15 +53,16 @@ func (d *Demand) addDeadRecords(s *Shape, k *Machine) {
 	d.Records, d.Flash, d.Body = d.Records+all, d.Flash+onDevice, d.Body*(1+expired/d.Records)
 }
 
-// countDeadRecords returns the waiting records of one replica, the expired ones among them, and
-// their bytes on the devices.
+// countDeadRecords returns the number of dead records of one replica that wait for a device scan, the number of expired
+// records among them, and the bytes that all of them take on the devices.
 func (d *Demand) countDeadRecords(s *Shape, size, mark float64) (all, expired, onDevice float64) {
 	overwrite := size / (s.States[planfile.Healthy].Writes * d.averageFlashWrites * model.WriteAmplification(mark))
 	scan := size / d.scan.Block * d.scan.Step
-	// A record is freed at the end of the first scan that starts after it could be removed, or
-	// whose read of its older version's block comes after that block was overwritten.
+	// A scan frees a dead record under two conditions: the record's retention had ended when the scan started, and the
+	// block with its older version had been overwritten when the scan read that block. The record is freed when the
+	// scan ends.
 	period := d.scan.Pause + scan
-	longest := max(d.Req.Horizon, 12) * planfile.HoursPerMonth * 3600 // a slow leak is planned for a year
+	longest := max(d.Req.Horizon, 12) * planfile.HoursPerMonth * 3600 // count slow buildup to the horizon, at least a year
 	for _, w := range d.deadRecords {
 		n := d.deadRecordScale * w.Rate * min(max(overwrite-w.Ahead-scan/2, 0)+scan+period/2, longest)
 		if w.Moved {

@@ -13,7 +13,8 @@ import (
 	"headroom/planner/store"
 )
 
-// uncertainCatalogValues names the uncertain values of machine types. A sample changes all types alike.
+// uncertainCatalogValues names the uncertain values of machine types. Each sample applies the same deviates to all
+// types.
 var uncertainCatalogValues = []string{"catalog.network_packets", "catalog.device_iops", "catalog.network_baseline", "model.transfer"}
 
 // Inputs holds the requirements and the model, with a list of all their uncertain numbers.
@@ -136,8 +137,8 @@ type Samples struct {
 	values [][]float64 // the values of the uncertain inputs at each point
 }
 
-// monteCarloSamples returns the Monte Carlo samples. Those of an input depend only on its name, so results are reproducible, and
-// two plans differ only by their inputs.
+// monteCarloSamples returns the Monte Carlo samples. The samples of an input depend only on the input's name, so
+// results are reproducible, and two plans differ only by their inputs.
 func (in *Inputs) monteCarloSamples() *Samples {
 	n := in.Req.Draws
 	d := &Samples{Points: make([]Point, n), Demands: make([]Demand, n)}

@@ -29,8 +29,8 @@ func (d Demand) Scaled(data, rates float64) Demand {
 	return d
 }
 
-// LargestFactor returns the largest multiple of the demand that a shape carries, or +Inf beyond
-// MaxFactor. data and rates are 1 for the parts that are multiplied, and 0 for those that stay.
+// LargestFactor returns the largest multiple of the demand with which a shape is feasible, or +Inf beyond MaxFactor.
+// data and rates are 1 for the parts that are multiplied, and 0 for those that stay.
 func (pl *Planner) LargestFactor(s *Shape, k *Machine, machines []Machine, data, rates float64) float64 {
 	fits := func(x float64) bool {
 		grow := func(weight float64) float64 { return 1 + (x-1)*weight }

@@ -186,7 +186,7 @@ func (pl *Planner) evaluateFewer(c *Choice, machines []Machine) smallerCluster {
 	return f
 }
 
-// medianOverload returns the median utilization of a resource among the samples in which it exceeds its
+// medianOverload returns the median utilization of a resource among the samples in which the resource exceeds its
 // limit. passed marks the feasible samples.
 func (pl *Planner) medianOverload(s *Shape, machines []Machine, passed []bool, state planfile.State, resource planfile.Resource) float64 {
 	var list []float64

@@ -5,8 +5,8 @@ import "headroom/planner/store"
 // SectionLoad is the load on one serial section of the busiest node.
 type SectionLoad struct {
 	*store.Section
-	// Need and Capacity are in cores, or in bytes per second for store.ReplicaBytes. Capacity is that
-	// of all instances, within the limit of the requirements.
+	// Need and Capacity are in cores, or in bytes per second for store.ReplicaBytes. Capacity is the total of all
+	// instances of the section, reduced to the limit in the requirements.
 	Need, Capacity, Count float64
 	Use                   float64
 }

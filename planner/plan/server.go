@@ -15,7 +15,7 @@ type serverModel interface {
 	// measuredSpeed returns the speed of a vCPU of the type while the store's costs are measured on it.
 	measuredSpeed(t *catalog.Type) float64
 
-	// addIndex adds the index of so many stored records of a namespace to the demand.
+	// addIndex adds the index of the given number of stored records of a namespace to the demand.
 	addIndex(d *Demand, n *requirements.Namespace, records float64)
 	// finish completes a demand that has all its namespaces. The data has grown by the given factor.
 	finish(d *Demand, growth float64)
@@ -39,8 +39,8 @@ type serverModel interface {
 	describe(Describer)
 }
 
-// Describer has a method for each server model, because each model has its own arithmetic. A new model
-// adds a method, so that it cannot be left unexplained.
+// Describer has a method for each server model, because each model has its own arithmetic. A new model adds a method,
+// so the code does not compile until every Describer explains that model.
 type Describer interface {
 	ProcessPerNode()
 	ProcessPerShard()

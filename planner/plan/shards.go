@@ -17,7 +17,7 @@ func (m processPerShard) processes(t *catalog.Type, r *requirements.Requirements
 	return max(int(t.VCPU)/m.Process(&r.Store).Threads, 1)
 }
 
-// measuredSpeed is that of a whole core, because a measurement runs one busy process.
+// measuredSpeed returns the speed of a whole core, because a measurement runs one busy process.
 func (processPerShard) measuredSpeed(t *catalog.Type) float64 { return t.VCPUSpeed() / t.VCPUShare() }
 
 // addIndex only counts the keys, because all namespaces share the hash tables.
@@ -67,7 +67,7 @@ type shardLoad struct {
 	ForkShare                       float64
 	syncSeconds                     float64  // seconds of a full synchronization
 	PrimaryCPU                      float64  // cores that the primaries of all shards use together
-	ReplicaCPU                      float64  // the same for one replica of each shard
+	ReplicaCPU                      float64  // cores that one replica of every shard uses in total
 	Busiest                         float64  // the share of operations on the shard with the hottest key
 	busiestCPU                      shardCPU // the CPU use of that shard
 }
@@ -85,8 +85,8 @@ func (d *Demand) ShardLoad(s *Shape, k *Machine) shardLoad {
 	p.syncSeconds = max(d.Body*share/k.migrateBytes, p.Keys/k.migrateHz, transfer)
 	p.ForkShare = store.ForkShare(p.Data, d.Writes*share*p.syncSeconds, d.WriteBytes/max(d.Writes, 1e-9))
 	if s.Copies > 1 {
-		// The backlog covers a disconnection that is too short for a failover. The buffer grows
-		// while the replica receives the snapshot, and as long again while it loads it.
+		// The backlog covers a disconnection that is too short for a failover. The buffer grows while the replica
+		// receives the snapshot, and for the same time again while the replica loads the snapshot.
 		stream := (d.WriteBytes + d.Writes*commandBytes) * p.Busiest
 		p.Backlog, p.replicationBufferBytes = max(d.sharder.MinBacklog(), stream*d.Req.Store.NodeTimeout), stream*2*p.syncSeconds
 	}

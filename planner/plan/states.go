@@ -16,14 +16,14 @@ type Loads struct {
 	Use            [planfile.NumStates][planfile.NumResources]float64
 	Mark           float64                     // low-water mark of the devices
 	Rebuild        [planfile.NumStates]float64 // seconds until redundancy is complete, without the fill delay
-	MTTDL          float64                     // seconds
+	MTTDL          float64                     // mean time to data loss, in seconds
 	Down           float64                     // seconds per year that a partition is unavailable
 	Wear           float64                     // drive writes per day on the fullest node
 	Moves          [planfile.NumStates]float64 // bytes per second of migration that the rebuild target requires
 	storedBytes    float64                     // bytes of index and data on the fullest node of the healthy cluster
-	maxStoredBytes float64                     // the same in the worst state
+	maxStoredBytes float64                     // storedBytes in the worst state
 
-	onDeviceBytes float64 // the part of stored that is on devices
+	onDeviceBytes float64 // the part of storedBytes that is on devices
 }
 
 // Worst returns the state and resource with the highest utilization.
@@ -60,9 +60,9 @@ func (l *Loads) feasibleIn(s planfile.State) bool {
 	return true
 }
 
-// Evaluate computes the utilization of the busiest node in every state of a shape. losses multiplies
-// the probability of data loss. It is 1 except for even shapes; see evenLossFactor. Latency is
-// evaluated only if the rest is feasible, because it would hide the overloaded resource.
+// Evaluate computes the utilization of the busiest node in every state of a shape. losses multiplies the probability of
+// data loss. It is 1 except for even shapes; see evenLossFactor. Latency is evaluated only if the rest is feasible,
+// because a missed latency target would hide the overloaded resource.
 func Evaluate(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) {
 	EvaluateStates(s, d, k, l)
 	evaluateReliability(s, losses, d, k, l)
@@ -113,8 +113,8 @@ func (d *Demand) Work(s *Spread) (serve, take float64) {
 	return s.Masters*(1-d.hottestKeyShare) + d.hottestKeyShare, s.Writes*(1-d.hottestKeyShare) + d.hottestKeyShare
 }
 
-// spareCapacity is the capacity that client requests leave for migration: cores, and bytes per second of
-// network and devices.
+// spareCapacity is the capacity that client requests leave unused, and migration may use: cores, and bytes per second
+// of network and devices.
 type spareCapacity struct{ cpu, network, device float64 }
 
 // PerMigratedByte returns the CPU time per migrated byte.
@@ -168,9 +168,9 @@ func deviceFill(stored float64, d *Demand, k *Machine) float64 {
 	return utilization(stored*d.Flash, k.Device*cmp.Or(d.Limits.Device, model.MaxPlannedFill()))
 }
 
-// DeviceUse returns the utilization of a node's device IOPS and bandwidth, by client requests and
-// by each migrated byte per second. Reading a record is one request for the pages that it touches.
-// Writes go in large blocks, and defragmentation reads one whole block for each that is written.
+// DeviceUse returns the utilization of a node's device IOPS and bandwidth, by client requests and by each migrated byte
+// per second. Reading a record is one request for the pages that it touches. Writes go in large blocks, and
+// defragmentation reads one whole block for each block that is written.
 func DeviceUse(serve, take float64, d *Demand, k *Machine, mark float64) (quiet, perByte [2]float64) {
 	if !d.usesDevices(k) {
 		return quiet, perByte // a machine without a device already fails the limit on device bytes
@@ -291,7 +291,7 @@ const MaxVoters = 9
 func strongUnavailability(n, copies int, p float64) float64 {
 	votes := min(n, MaxVoters)
 	sum := math.Pow(p, float64(copies))
-	for f := (votes + 1) / 2; f <= votes; f++ { // votes that are down
+	for f := (votes + 1) / 2; f <= votes; f++ { // f is the number of voters that are down
 		gone := math.Exp(logChoose(votes, f) + float64(f)*math.Log(max(p, 1e-300)) + float64(votes-f)*math.Log1p(-p))
 		if 2*f == votes {
 			gone /= 2

@@ -62,8 +62,9 @@ func (d *Demand) recordSize(n *requirements.Namespace, value float64, at valueRe
 	return d.Store.RecordSize(r, n.ExpiringShare())
 }
 
-// UsesObservedMemory reports whether a namespace is sized by its measured memory per key instead
-// of the formula: on the version that was observed, or if the formula does not cover its types.
+// UsesObservedMemory reports whether a namespace is sized by its measured memory per key instead of the store's
+// formula. That is the case if the planned version is the observed one, or if the formula does not cover the
+// namespace's data types.
 func UsesObservedMemory(r *requirements.Requirements, n *requirements.Namespace, s store.Store) bool {
 	today := r.Today.Store
 	today.Version = cmp.Or(today.Version, s.Traits().DefaultVersion)
@@ -108,7 +109,8 @@ func (pl *Planner) StoreCluster(c *Choice) *store.Cluster {
 	for i := range pl.Req.Namespaces {
 		own := NamespaceDemand(pl.Req, pl.Store, &pl.Req.Namespaces[i])
 		flash := own.Flash
-		own.Flash, own.averageFlashWrites = pl.Base.Flash, pl.Base.averageFlashWrites // all namespaces overwrite the devices
+		// The writes of all namespaces overwrite the shared devices, so dead records are counted with the totals.
+		own.Flash, own.averageFlashWrites = pl.Base.Flash, pl.Base.averageFlashWrites
 		u := usage(own.On(s, &k))
 		u.Flash += flash - own.Flash
 		out.Namespaces = append(out.Namespaces, u)

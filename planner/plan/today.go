@@ -17,13 +17,13 @@ type Current struct {
 	Kind    catalog.Type // unknown figures are NaN
 	Machine Machine      // an unknown network or CPU is infinite
 	Shape   *Shape
-	// Small reports that a quarter of the memory is reserved, because limits.memory-reserve is more.
+	// Small reports that limits.memory-reserve exceeds a quarter of the machine's memory, so only a quarter is
+	// reserved.
 	Small bool
 }
 
-// Current resolves today's cluster, which must have at most MaxNodes servers. r is the user's
-// requirements, before they were adapted to the planned store. If today's store is unknown, the
-// planned one stands in for it.
+// Current resolves today's cluster, which must have at most MaxNodes servers. r is the user's requirements, before they
+// were adapted to the planned store. If today's store is unknown, the planned store is used instead.
 func (pl *Planner) Current(r *requirements.Requirements) *Current {
 	t, s, mo := &pl.Today, cmp.Or(pl.TodayStore, pl.Store), pl.Model
 	if s.ID().Name != pl.Store.ID().Name {

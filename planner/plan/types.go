@@ -69,8 +69,8 @@ func (pl *Planner) selectTypes() error {
 	return nil
 }
 
-// selectedProvider returns the only provider to consider, or "" for all. Unless the requirements name a
-// provider or machine types, it is that of today's type.
+// selectedProvider returns the only provider to consider, or "" for all. Unless the requirements name a provider or
+// machine types, the result is the provider of today's machine type.
 func (pl *Planner) selectedProvider(types []catalog.Type) (string, error) {
 	var known []string
 	for i := range types {
@@ -119,7 +119,8 @@ func (pl *Planner) resolveTodayType() error {
 	case !found && (today.Type == "" || today.USD > 0):
 		return nil
 	case !found:
-		// Another size would be a misleading hint, so a known size is kept.
+		// If the catalogs have types of the same size (the part after the last dot), suggest only those. A type of
+		// another size would be a misleading hint.
 		names, size := typeNames(pl.Offered), path.Ext(today.Type)
 		if slices.ContainsFunc(names, func(n string) bool { return path.Ext(n) == size }) {
 			names = slices.DeleteFunc(names, func(n string) bool { return path.Ext(n) != size })

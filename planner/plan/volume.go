@@ -63,8 +63,8 @@ func (pl *Planner) Provision(c *Candidate) {
 // probability, because size, IOPS and throughput can each fail in different samples.
 func (pl *Planner) volumeSampleShare() float64 { return 1 - (1-pl.Req.Probability)/4 }
 
-// sampledDiskPrice is minDiskPrice with the samples: the price of the volume that Provision would
-// choose with a perfectly even placement.
+// sampledDiskPrice is like minDiskPrice, but uses the Monte Carlo samples. It returns the price of the volume that
+// Provision would choose with a perfectly even placement.
 func (pl *Planner) sampledDiskPrice(c *Candidate) float64 {
 	if c.Kind.Volume == nil || c.Least == 0 {
 		return 0
@@ -140,8 +140,8 @@ func volumeFill(d *Demand, mark float64) float64 {
 	return min(cmp.Or(d.Limits.Device, 1), model.FillReserve*model.MaxFill(mark))
 }
 
-// minDiskPrice estimates the dollars per hour of one node's volume from below, for a
-// candidate with the given number of nodes.
+// minDiskPrice returns a lower bound of the dollars per hour for one node's volume, for a candidate with the given
+// number of nodes.
 func (pl *Planner) minDiskPrice(c *Candidate, nodes int, k *Machine) float64 {
 	if c.Kind.Volume == nil || nodes == 0 {
 		return 0

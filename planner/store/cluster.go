@@ -37,14 +37,14 @@ type Usage struct{ Index, Memory, Flash float64 }
 // Deployment describes how to run a Cluster.
 type Deployment struct {
 	Config   string             // the configuration file of a node
-	Settings []planfile.Setting // the same for a Sharder, as a list
+	Settings []planfile.Setting // the settings of Config as a list, for a Sharder
 	Failover []string           // sentences about what an automatic failover needs
 	Warnings []string
 	Changes  []string // the guarantees in the requirements that the configuration does not keep
 	Excluded []string // costs that the bill does not include
 }
 
-// Sentences that Guarantees has in common for several stores.
+// These sentences are shared by the Guarantees of several stores.
 const (
 	AsyncGuarantee  = "Replication is asynchronous: a failover can lose acknowledged writes."
 	MemoryGuarantee = "Records in memory are lost if all their replicas stop at once."

@@ -18,8 +18,8 @@ func IndexBytesPerKey(s Store, keys float64) float64 {
 	return s.IndexBytes(keys) / keys
 }
 
-// KeyMemory returns the mean memory of a record including its share of the index, which is a result
-// of IndexBytesPerKey. expiring is the share of records with a TTL.
+// KeyMemory returns the mean memory of a record, including its share of the index. index is the result of
+// IndexBytesPerKey, and expiring is the share of records with a TTL.
 func KeyMemory(s Store, r model.Record, expiring, index float64) float64 {
 	if _, ok := s.(Sharder); ok {
 		index *= 1 + expiring // for the table of expiry times

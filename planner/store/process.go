@@ -16,12 +16,12 @@ type Process struct {
 	Blocking bool
 }
 
-// Section is a part of a multi-threaded process's work that cannot be spread over all cores of a node.
-// Its capacity is that of its instances, however large the machine is.
+// Section is a part of a multi-threaded process's work that cannot be spread over all cores of a node. Its capacity is
+// limited by its instances (threads, locks or flows), however large the machine is.
 type Section struct {
 	Name string // such as "the connections to a peer"
 	Path Path
-	// Cost is the section's part of the path, in the unit that the path states.
+	// Cost is the section's part of the work on its Path. Each Path constant documents the unit.
 	Cost float64
 	// PerPeer limits a section of ReplicatedWrites to the writes for the busiest peer.
 	PerPeer bool
@@ -36,15 +36,16 @@ type Node struct{ VCPUs, Peers, Devices float64 }
 type Path int
 
 const (
-	// AllRequests costs a share of the CPU time that the model gives all requests and their batches.
+	// AllRequests is the path of all requests. Section.Cost is a share of the modeled CPU time of the requests and
+	// their batches.
 	AllRequests Path = iota + 1
-	// ReplicatedWrites costs a share of the CPU time that the model gives replicated writes.
+	// ReplicatedWrites is the path of replicated writes. Section.Cost is a share of their modeled CPU time.
 	ReplicatedWrites
-	// DeviceReads and DeviceWrites cost microseconds for each record, on a core of the catalog's
-	// reference processor.
+	// DeviceReads and DeviceWrites are the paths of device I/O. Section.Cost is in microseconds per record, on a core
+	// of the catalog's reference processor.
 	DeviceReads
 	DeviceWrites
-	// ReplicaBytes costs a share of the bytes that are replicated to the busiest peer. Each instance
-	// is one network flow, which a provider may limit.
+	// ReplicaBytes is the path of replication traffic. Section.Cost is a share of the bytes that are replicated to the
+	// busiest peer. Each instance is one network flow, which a provider may limit.
 	ReplicaBytes
 )

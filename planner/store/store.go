@@ -1,6 +1,6 @@
-// Package store defines what the planner needs to know about a database. Each database implements
-// Store in a package of its own, and package registry lists them. The code that plans never asks
-// which store it has: it calls a method or reads the Traits.
+// Package store defines what the planner needs to know about a database. Each database implements Store in a package of
+// its own, and package registry lists them. The code that plans never branches on the name of a store: it calls a
+// method or reads the Traits.
 //
 // The formulas and their sources are documented in planner/docs/stores.md.
 //
@@ -45,7 +45,7 @@ type Store interface {
 
 	// Guarantees describes replication, failover and durability with the planned configuration.
 	Guarantees(*requirements.Requirements) []string
-	// Caveats returns what the reader of a plan should know about the formulas.
+	// Caveats returns the limitations of the store's formulas, for the reader of a plan.
 	Caveats(*requirements.Requirements) Caveats
 	// Deploy returns the configuration with which a cluster behaves as planned.
 	Deploy(*Cluster) Deployment
@@ -63,7 +63,7 @@ type Sharder interface {
 	// TablePerSlot reports whether the tables of a cluster are divided by hash slot, so that their
 	// total size does not depend on the number of shards.
 	TablePerSlot() bool
-	// ClusterKeyBytes returns the bytes that each key takes in addition if there are several shards.
+	// ClusterKeyBytes returns the additional bytes that each key takes if there are several shards.
 	ClusterKeyBytes() float64
 	// Process returns the threads and the cost of encryption that follow from the settings.
 	Process(*requirements.Store) Process
@@ -102,23 +102,28 @@ type Scan struct {
 // Wait is a stream of dead records that stay until a scan of the device finds that their older
 // version has been overwritten.
 type Wait struct {
-	Rate      float64 // records per second
-	Ahead     float64 // seconds from the write of the older version until the record could be removed
-	Tombstone bool    // false for expired records, which keep their bodies
-	Moved     bool    // only the share that defragmentation moves has another version
+	Rate float64 // records per second
+	// Ahead is the seconds from the write of the older version until the dead record could otherwise be removed.
+	Ahead float64
+	// Tombstone is true if the records are tombstones, and false if they are expired records. An expired record still
+	// takes the space of its body.
+	Tombstone bool
+	// Moved reports that only the records which defragmentation has moved must wait, because the others have no second
+	// copy on the device.
+	Moved bool
 }
 
-// Caveats qualify the plans for a store.
+// Caveats holds the limitations that a plan states for a store.
 type Caveats struct {
 	Unverified  []string // the parts of a plan that verify cannot check
 	Assumptions []planfile.Assumption
 	// Calibration is a sentence that replaces the advice to measure the CPU costs with size.
 	Calibration string
-	// NoCapture replaces the advice to capture the traffic of a running server.
+	// NoCapture suppresses the advice to capture the traffic of a running server.
 	NoCapture bool
 }
 
-// Registry lists the constructors of stores. An empty version asks for the default one.
+// Registry lists the constructors of stores. An empty version selects the default version.
 type Registry []func(version string) Store
 
 // Names returns the names of the stores.
@@ -218,8 +223,8 @@ func Unfit(s Store, r *requirements.Requirements) error {
 	return cmp.Or(unfitForApplication(s, r), s.Topology().Check(r), checkHitRatio(s, r), CheckAll(s, r))
 }
 
-// Reads reports whether the plans of a store depend on a key that describes one kind of server: a key
-// of the store section, or an observation of commands. It returns true for all other keys.
+// Reads reports whether the plans of a store depend on a key of the requirements. It can return false only for keys
+// that are specific to one kind of server: those of the store section, and observations of commands.
 func Reads(s Store, key string) bool {
 	last := key[strings.LastIndex(key, ".")+1:]
 	switch {

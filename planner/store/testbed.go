@@ -98,7 +98,7 @@ type TestbedTraits struct {
 	UncountedBytes float64
 	// MemoryCaveat is a clause that names the memory which no test measures.
 	MemoryCaveat string
-	// FailoverSource is a clause that says what sets the failover time if fit does not.
+	// FailoverSource is a clause that names the source of the failover time when fit does not measure it.
 	FailoverSource string
 }
 
@@ -108,8 +108,8 @@ func Testable(s Store) bool {
 	return ok
 }
 
-// BasicMeter is the Meter of a store that the testbed cannot start, and whose servers report
-// nothing but their CPU time and their hardware. A store embeds it and overrides what it adds.
+// BasicMeter is the Meter of a store that the testbed cannot start, and whose servers report nothing but their CPU time
+// and their hardware. A store embeds it and overrides the methods for any further measurements.
 type BasicMeter struct{}
 
 // Testbed returns false.

@@ -28,11 +28,11 @@ type Product struct {
 	NewestManaged map[string]string
 	// Licensed reports that the store has an edition with a paid license.
 	Licensed bool
-	// Monitoring is the interface through which drift reads a running cluster.
+	// Monitoring selects how the drift command queries a running cluster.
 	Monitoring Monitoring
 }
 
-// Monitoring is an interface through which servers report their data and load.
+// Monitoring is a protocol by which servers report their data size and load.
 type Monitoring int
 
 const (

@@ -13,7 +13,7 @@ type Replicated struct{}
 // MaxCopies sets no limit.
 func (Replicated) MaxCopies() int { return math.MaxInt }
 
-// Reject demands that a replica and a rack remain after every failure.
+// Reject requires that a replica and a rack remain after every failure.
 func (Replicated) Reject(l Layout) planfile.Rule {
 	switch {
 	case l.Copies <= l.FailNodes:

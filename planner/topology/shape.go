@@ -36,8 +36,8 @@ func (l Layout) Scalable() Layout {
 // NodesInFailedRacks returns the number of nodes that the tolerated rack failures take down.
 func (l Layout) NodesInFailedRacks() int { return l.FailRacks * (l.Nodes / l.Racks) }
 
-// Spread describes the placement in one state. Each share is relative to one replica of all data,
-// and is that of the node with the largest.
+// Spread describes the placement in one state. Each share is a fraction of one replica of all data, and is the maximum
+// over all nodes.
 type Spread struct {
 	Used        bool // the requirements include this state
 	Alive       int
@@ -70,8 +70,8 @@ type Shape struct {
 type Shapes interface {
 	// Of returns the shape of a layout.
 	Of(Layout) *Shape
-	// Even returns a shape that is quick to compute and in no state worse than the real one. A layout
-	// that fails with it needs no further evaluation.
+	// Even returns a shape that is quick to compute and at least as good as the real shape in every state. A layout
+	// that fails with the even shape needs no further evaluation.
 	Even(Layout) *Shape
 }
 

@@ -28,7 +28,7 @@ type Tester interface {
 	// PlacementRisk says why the planned placement does not survive a loss, which a smaller test
 	// cluster may not show. It returns "" if the placement survives.
 	PlacementRisk(planned *planfile.Candidate, l Loss) string
-	// Expect returns what a test may expect after a failure.
+	// Expect returns the behavior that a test expects after a failure.
 	Expect() Expectation
 
 	// ProcessCores returns how many of a node's cores one primary can use.
@@ -116,8 +116,8 @@ func (ProcessPerNode) Group(nodes, copies int) TestCluster {
 	return TestCluster{Nodes: nodes, Copies: copies}
 }
 
-// MemoryCluster returns a single node. A node of a larger cluster would still hold the garbage of
-// the cluster's formation.
+// MemoryCluster returns a single node. A node of a larger cluster would still hold uncollected garbage from forming the
+// cluster.
 func (ProcessPerNode) MemoryCluster(*planfile.Candidate) TestCluster {
 	return TestCluster{Nodes: 1, Copies: 1}
 }

@@ -48,7 +48,7 @@ type Topology interface {
 
 	// Wording returns the phrases with which a plan describes the topology.
 	Wording() Wording
-	// Obstacles returns sentences about the requirements that keep more nodes from helping.
+	// Obstacles returns a sentence for each requirement that makes adding nodes ineffective.
 	Obstacles(*requirements.Requirements) []string
 }
 
@@ -74,9 +74,9 @@ type Wording struct {
 	Unit string
 	// Rebuild names the copying of data after a failure, such as "the rebuild".
 	Rebuild string
-	// Replication is a predicate that says why a store may lack strong consistency.
+	// Replication is a verb phrase that says why a store may lack strong consistency.
 	Replication string
-	// Tolerated is a clause that says what holds after a tolerated failure.
+	// Tolerated is a clause that states the guarantee after a tolerated failure.
 	Tolerated string
 	// Unreplicated holds the sentences that describe a node failure if records have one replica.
 	Unreplicated string

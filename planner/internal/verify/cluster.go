@@ -115,8 +115,8 @@ func (v *verifier) commitsAll() bool {
 	return v.store.Traits().Replication.Sync && (r.Redundancy.Strong || store.CommitsAll(r))
 }
 
-// blockBytes returns the write block size: the node's default on a real device, and the smallest
-// on an emulated one, whose blocks take long. A block holds at least two records.
+// blockBytes returns the write block size. It is the node's default on a real device, and the smallest size on an
+// emulated device, where writing a block is slow. A block holds at least two records.
 func (v *verifier) blockBytes(d dataset) int64 {
 	block := int64(1 << 20)
 	if v.storage.Profile != "" {
@@ -145,7 +145,7 @@ func (s *session) measureClosedLoop(ctx context.Context, name string) (*rig.Run,
 
 func (v *verifier) saturationPhase() time.Duration { return min(v.Phase, 5*time.Second) }
 
-// measureOpenLoop measures an open loop. The session cannot saturate afterwards.
+// measureOpenLoop measures an open loop. Afterwards, the session cannot measure its closed loop.
 func (s *session) measureOpenLoop(ctx context.Context, name string, rate float64) (*rig.Run, error) {
 	return s.measure(ctx, name, rate, s.v.Phase)
 }

@@ -25,7 +25,7 @@ import (
 const (
 	// deviceClients is twice the number of reads that a node keeps in flight.
 	deviceClients = 64
-	// deviceDeadline allows that many requests to queue at a hard disk.
+	// deviceDeadline is long enough for deviceClients requests to queue at a hard disk.
 	deviceDeadline = 20 * time.Second
 	// saturatedUtilization is the utilization of a node's readers or writers at which the device is
 	// taken to be the bottleneck.
@@ -62,7 +62,7 @@ func deviceSize(dataBytes, blockBytes int64) int64 {
 	return (4*dataBytes + max(queueBytes, 64*blockBytes)) / blockBytes * blockBytes
 }
 
-// checkDirectory reports a device directory that is not writable or has too little free space.
+// checkDirectory returns an error if the device directory is not writable or has too little free space.
 func (v *verifier) checkDirectory() error {
 	dir, ok := strings.CutPrefix(v.Device, "file:")
 	if !ok || !v.onFlash() || v.Hosts != nil { // hosts have a preflight check
@@ -154,7 +154,7 @@ func (v *verifier) deviceSession(readShare float64) (*session, dataset, error) {
 		v.result.Miniature.Emulates, v.result.Miniature.Dilation = "the device, as "+v.storage.Spec, v.storage.Dilation
 	}
 	if v.evaluator.Demand.SyncWrites {
-		records /= 10 // each one waits for the device
+		records /= 10 // each write waits for the device
 	}
 	data := newDataset(v.evaluator.Demand.FlashRecordBytes-float64(v.store.Footprint(0).Device), records, bytes)
 	spec, err := v.newSpec(testSetup{TestCluster: v.rig.Group(1, 1), data: data, readShare: readShare, onDevice: true})
@@ -279,7 +279,7 @@ func (v *verifier) throughputFinding(m *rig.Run, c measuredCost, plannedUse floa
 		return v.evaluateCost(c)
 	}
 	c.conditions, c.whyUnreliable = " on "+v.storage.Spec, m.Disturbance(0, m.Summary.DurationSec)
-	// On the planned machine type the node must reach the rate, whatever limits it.
+	// On the planned machine type, the node must reach the planned rate even if the device is not the bottleneck.
 	if c.whyUnreliable == "" && busy < saturatedUtilization && v.machineMismatch != "" {
 		c.whyUnreliable = "this machine could not saturate the device"
 	}

@@ -25,7 +25,7 @@ const (
 	// settleTimeout and readBackTimeout bound the waits after the load. Each usually takes a second.
 	settleTimeout   = 30 * time.Second
 	readBackTimeout = 15 * time.Second
-	// minServedShare is the share of the later operations that must succeed.
+	// minServedShare is the share of the operations after the recovery window that must succeed.
 	minServedShare = 0.999
 	// minFailureRate gives the audit enough writes. maxFailureRate, per core, leaves a machine
 	// that runs all nodes and the generator enough CPU time for the recovery.
@@ -72,7 +72,7 @@ func (v *verifier) plannedFailures() (list []failure) {
 		f.description = fmt.Sprintf("%d of %d racks (%d of %d nodes)", red.FailRacks, c.Racks, len(f.nodes), c.Nodes)
 		list = append(list, f)
 	}
-	if red.FailNodes > red.FailRacks { // otherwise the racks include such nodes
+	if red.FailNodes > red.FailRacks { // otherwise the rack failure already kills that many nodes
 		f := failure{name: "node-failure", description: fmt.Sprintf("%d of %d nodes", red.FailNodes, c.Nodes)}
 		for rank := range red.FailNodes {
 			f.nodes = append(f.nodes, v.rig.Victim(c, rank))
@@ -117,7 +117,8 @@ func (v *verifier) failureCores(perMachine int) float64 {
 	return min(cores, v.servingCores(c))
 }
 
-// localFailureRate returns the planned load per core for a test on one machine, as far as that is safe.
+// localFailureRate returns the load of a failure test on one machine: the planned load per core, limited to a rate that
+// is safe for that machine.
 func (v *verifier) localFailureRate(machineCores int) float64 {
 	limit := min(fullOrQuick[float64](v, maxFailureRate, maxFailureRateQuick), killTestBytesPerSec/2/max(v.evaluator.Demand.RecordBytes, 1))
 	return math.Round(max(min(v.plannedRatePerCore(), limit)*v.failureCores(machineCores), minFailureRate))
@@ -171,8 +172,8 @@ func (v *verifier) placementFindings(f failure) []finding {
 	return []finding{{resource: redundancy, name: f.name + " placement", verdict: planfile.Refuted, deterministic: true, text: risk}}
 }
 
-// survivalProblems lists the ways in which a cluster did not survive a failure. doubt, if not
-// empty, is why the test machine may be the cause of all of them.
+// survivalProblems lists the ways in which a cluster did not survive a failure. doubt, if not empty, explains why the
+// test machine may have caused all the problems.
 func (v *verifier) survivalProblems(m *rig.Run, mustRebuild bool) (problems []string, doubt string) {
 	// With commit: master, the requirements accept the loss of the latest writes.
 	if a := &m.Summary.Audit; a.Corrupt > 0 || v.commitsAll() && a.Lost+a.FalseNotFound > 0 {

@@ -33,7 +33,7 @@ type hashShape struct {
 // fieldNameBytes returns the length of most of the generator's field names.
 func (h hashShape) fieldNameBytes() int { return len(target.FieldPrefix + strconv.Itoa(h.numFields/2)) }
 
-// describe returns the words that follow a measurement with such records.
+// describe returns a phrase about the record shape, to append to the description of a measurement.
 func (h hashShape) describe() string {
 	if h.numFields == 0 {
 		return ""
@@ -102,8 +102,8 @@ func meanValueBytes(n *requirements.Namespace) (mean float64) {
 	return mean
 }
 
-// busiestShape returns the shape of the records and operations of the busiest namespace. Where
-// observe has measured the bytes per command, they show how many commands use a single field.
+// busiestShape returns the shape of the records and operations of the busiest namespace. If the observe command has
+// measured the bytes per command, those sizes show how many commands use a single field.
 func (v *verifier) busiestShape() hashShape {
 	n := v.busiestNamespace()
 	h := hashShape{numFields: v.fieldCount(n)}
@@ -145,8 +145,8 @@ func (v *verifier) auditedShape(d dataset) hashShape {
 	return h
 }
 
-// splitIntoFields returns d with its records divided into fields. They keep their encoded size, unless
-// the store has collections. Those get the mean size of the busiest namespace's values.
+// splitIntoFields returns d with its records divided into fields. The records keep their encoded size. If the store has
+// collections, the records instead get the mean size of the busiest namespace's values.
 func (v *verifier) splitIntoFields(d dataset, h hashShape, minField int) dataset {
 	if h.numFields == 0 {
 		return d
@@ -170,8 +170,8 @@ func (v *verifier) splitIntoFields(d dataset, h hashShape, minField int) dataset
 	return d
 }
 
-// observedHashMemory evaluates the memory of the test's hashes for a plan that uses the memory
-// observed with real ones. If the two differ, the test is the less accurate.
+// observedHashMemory evaluates the memory of the test's synthetic hashes, for a plan that uses the memory observed with
+// real hashes. If the two differ, the observation is the more accurate.
 func (v *verifier) observedHashMemory(c measuredCost, observed float64) finding {
 	c.planned = multiplyFactor(v.evaluator.Model.MemoryFactor, observed)
 	if ratio := c.ratio(); max(ratio, 1/ratio) > c.tolerance {

@@ -15,9 +15,10 @@ const (
 	// killTestOpsPerSec is a load that every store serves without queueing, and killTestBytesPerSec bounds it for
 	// large values.
 	killTestOpsPerSec, killTestBytesPerSec = 2000, 24 << 20
-	// maxKillReadPercent leaves enough writes for a p99 and for the audit to find lost ones.
+	// maxKillReadPercent caps the share of reads, so that there are enough writes for a p99 and for the audit to find
+	// lost writes.
 	maxKillReadPercent = 80
-	// minP99Samples lets ten samples exceed a p99.
+	// minP99Samples is the fewest samples that give a p99: ten of them exceed it.
 	minP99Samples = 1000
 )
 

@@ -12,8 +12,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// latencyTolerance is how many times its target a p99 must be to refute a plan. Tail latency is
-// the noisiest quantity that verify measures.
+// latencyTolerance is the factor by which a p99 must exceed its target to refute a plan. Tail latency is the noisiest
+// quantity that verify measures.
 const latencyTolerance = 1.75
 
 // latencyTarget is a p99 latency target of the requirements.
@@ -100,8 +100,8 @@ func latencyFinding(t latencyTarget, r latencyRuns) finding {
 		return f
 	}
 	best, doubt := r.millis(r.lightRun.BestSecond(t.op)), r.lightRun.Contention(0, r.lightRun.Summary.DurationSec)
-	// Interference delays only some operations, so it cannot explain a miss by the fastest ones, unless
-	// the nodes were starved and all operations queued.
+	// Interference delays only some operations, so it cannot explain why even the fastest ones miss the target. The
+	// exception is that the nodes were starved of CPU time and all operations queued.
 	fastest := r.millis(r.lightRun.Quantile(t.op, result.Service, 1))
 	alwaysSlow := fastest > target && !math.IsInf(fastest, 0) && !r.lightRun.Starved()
 	switch {

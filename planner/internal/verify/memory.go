@@ -57,8 +57,8 @@ func (v *verifier) runRecordMemoryTest(ctx context.Context) ([]finding, error) {
 	return v.memoryFindings(m, set), nil
 }
 
-// memoryFindings compare the bytes that the storage engine allocated for index and records, and
-// the resident size of a node before it had any.
+// memoryFindings compare the bytes that the storage engine allocated for index and records, and the resident size of a
+// node before it had any records.
 func (v *verifier) memoryFindings(m *rig.Run, set testSetup) []finding {
 	records := float64(set.data.records)
 	perRecord := v.store.IndexBytes(records)/records + float64(v.store.Footprint(set.data.bodyBytes).Memory)

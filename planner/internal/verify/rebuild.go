@@ -15,7 +15,7 @@ import (
 const (
 	// timeBeforeKill is the healthy part of a run with a failure.
 	timeBeforeKill = 2 * time.Second
-	// rebuildTolerance covers the polling interval of a rebuild that lasts about a second.
+	// rebuildTolerance covers the error that the polling interval causes in a rebuild of about a second.
 	rebuildTolerance = 1.5
 	// singleSampleTolerance applies to costs of which a test has a single sample.
 	singleSampleTolerance = 2
@@ -31,7 +31,7 @@ func (v *verifier) rebuildTests() []test {
 	}
 	length := fullOrQuick(v, 14*time.Second, 10*time.Second)
 	t := test{"measuring failover time and rebuild rate", []string{rebuild, failover}, length, v.runRebuildTest}
-	if v.Plan.Requirements.Targets.Rebuild > 0 { // only then does the plan reserve CPU for it
+	if v.Plan.Requirements.Targets.Rebuild > 0 { // only then does the plan reserve CPU for the rebuild
 		t.resources = append(t.resources, cpu)
 	}
 	return []test{t}

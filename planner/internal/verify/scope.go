@@ -20,8 +20,9 @@ func (v *verifier) plannedType() string {
 	return (&catalog.Type{Name: v.recommended.Type, Volume: v.recommended.Volume}).Machine()
 }
 
-// machineDifference says how the test machine differs from the planned type. It returns "" if the machine is
-// of that type: it has as many cores, and either is stated to be, or is the one of the model.
+// machineDifference says how the test machine differs from the planned type. It returns "" if the machine counts as
+// that type. For that, the machine must have as many cores, and must either be declared as that type or be the machine
+// that the model was measured on.
 func (v *verifier) machineDifference(m rig.Machine) string {
 	host, stated := v.evaluator.Model.Host, cmp.Or(v.Type, m.Type)
 	same := stated == v.plannedType() || stated == "" && host.Type == v.plannedType() && host.CPU != "" && host.CPU == m.CPU

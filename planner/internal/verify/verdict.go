@@ -70,7 +70,7 @@ type finding struct {
 	name          string // unique within a test
 	verdict       planfile.Verdict
 	text          string
-	reason        string // the part of text that says why the verdict is NotChecked; empty if all of it does
+	reason        string // the part of text that explains NotChecked; empty if the whole text does
 	deterministic bool   // the result does not depend on timing
 	runName       string
 	rows          []planfile.Compared
@@ -102,7 +102,7 @@ type measuredCost struct {
 	setCorrection func(c *plan.Correction, ratio float64)
 	// raiseModelCost applies the cost to a model. The default applies the correction of setCorrection.
 	raiseModelCost func(*model.Model)
-	// whyUnconfirmed, if not empty, names the substitute that keeps the measurement from confirming the plan.
+	// whyUnconfirmed, if not empty, says why the measurement cannot confirm the plan, such as an emulated device.
 	whyUnconfirmed string
 	// dependsOnProcessor marks a cost that depends on the processor. Like a rate, it confirms a plan only on
 	// the planned machine type.

@@ -129,7 +129,7 @@ func newVerifier(cfg Config) (*verifier, error) {
 	return v, v.checkDirectory()
 }
 
-// openRig sets v.rig. It reports a plan whose cluster cannot be started.
+// openRig sets v.rig. It returns an error if the plan's cluster cannot be started.
 func (v *verifier) openRig() (err error) {
 	v.rig, err = rig.New(v.store, rig.Config{Binary: v.NodeBinary, Hosts: v.Hosts, Command: []string{"headroom-planner", "verify"}})
 	if err != nil {
@@ -138,7 +138,7 @@ func (v *verifier) openRig() (err error) {
 	if err := v.rig.CheckPlanned(v.recommended); err != nil {
 		return err
 	}
-	if v.rig.Traits().Installed { // a missing installation is the user's to correct, so Check reports it
+	if v.rig.Traits().Installed { // the user must install a missing server, so Check reports it early
 		return v.rig.FindServer()
 	}
 	return nil
@@ -268,7 +268,7 @@ func (v *verifier) prepare() (err error) {
 	return os.MkdirAll(v.Dir, 0o755)
 }
 
-// tests returns the tests that the plan and Only call for.
+// tests returns the tests that apply to the plan and that Config.Only selects.
 func (v *verifier) tests() []test {
 	list := slices.Concat([]test{v.loadTest()}, v.memoryTests(), v.deviceTests(), v.rebuildTests(), v.failureTests())
 	return slices.DeleteFunc(list, func(t test) bool { return !slices.ContainsFunc(t.resources, v.isSelected) })

@@ -23,13 +23,13 @@ const StopWritesFill = 0.7
 
 const (
 	defaultVersion      = "8.1"
-	indexBytes          = 64      // of the primary index, for each replica of a record
-	tombstoneBytes      = 64      // on a device
+	indexBytes          = 64      // bytes in the primary index for each replica of a record
+	tombstoneBytes      = 64      // bytes of a tombstone on a device
 	expiryPeriodSeconds = 120     // the nsup-period that plans configure, in seconds
 	tombstoneLifetime   = 86400   // a tombstone is kept for a day, and then removed by a daily scan
 	maxRecordBytes      = 8 << 20 // the largest max-record-size
 	maxNamespaceNameLen = 31      // bytes in the name of a namespace
-	deviceFillShare     = 0.5     // the advised share of a device
+	deviceFillShare     = 0.5     // the share of a device that Aerospike advises filling
 	defaultLowWaterMark = 0.5     // defrag-lwm-pct, at which defragmentation doubles the writes
 	maxBinNameLen       = 15
 	maxSetNameLen       = 63

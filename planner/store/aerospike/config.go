@@ -42,8 +42,8 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	return d
 }
 
-// editionWarning is empty for a cluster within the limits of the Community Edition. If only the
-// number of nodes exceeds them, it says how to plan within them.
+// editionWarning returns "" for a cluster within the limits of the Community Edition. If only the number of nodes
+// exceeds a limit, the warning says how to plan a cluster that fits.
 func editionWarning(c *store.Cluster) string {
 	const maxNodes, maxBytes = 8, 5e12
 	r := c.Requirements

@@ -40,9 +40,9 @@ func (*node) Deploy(c *store.Cluster) store.Deployment {
 	return store.Deployment{Config: b.String(), Changes: store.PartitionedChanges(r)}
 }
 
-// writeMigrateRate writes the line that makes the planned rebuild time hold under load, where the
-// adaptive throttle would yield to clients. If latency has a target and nothing that depends on
-// the rebuild time has one, the line is a comment.
+// writeMigrateRate writes the migrate-rate setting, which achieves the planned rebuild time under load, where the
+// adaptive throttle would yield to clients. The setting is commented out if latency has a target but no target depends
+// on the rebuild time.
 func writeMigrateRate(b *strings.Builder, c *store.Cluster) {
 	if c.MigrateRate == 0 {
 		return
@@ -88,8 +88,8 @@ func evictionThreshold(c *store.Cluster, n *requirements.Namespace) float64 {
 	return min(max(math.Ceil(c.DeviceFill*100/refillShare), storage.DefaultStopUsed)-margin, inMemory)
 }
 
-// refillShare is the share of stop-writes-used that the fullest state may take. A node declines the
-// replicas of a lost node from 88 % on.
+// refillShare is the share of stop-writes-used that the fullest state may take. At 88 % or more, a node stops accepting
+// the replicas of a lost node.
 const refillShare = 0.85
 
 func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace) {

@@ -61,7 +61,7 @@ func (*node) Check(n *requirements.Namespace) error {
 func (*node) RecordSize(r model.Record, _ float64) store.Size {
 	b, err := r.BodyBytes()
 	if err != nil {
-		b = r.Value // a rare sample may exceed the limits, which Check tests at p90
+		b = r.Value // a rare sample may exceed the size limits, because Check tests only the p90
 	}
 	return store.Size{
 		Body:   b,

@@ -36,7 +36,7 @@ func (*node) DeadRecords(r *requirements.Requirements, n *requirements.Namespace
 	d := store.Dead{Tombstones: t.Deletes * kept, TombstoneBytes: float64(flashBytes(0)),
 		Scan: store.Scan{Block: writeBlockBytes, Step: retention.RaidStep.Seconds(), Pause: retention.RaidEvery.Seconds()}}
 	if t.Deletes > 0 {
-		age := t.Records / max(t.Puts, t.Deletes) // of the version that a delete replaces
+		age := t.Records / max(t.Puts, t.Deletes) // the age of the version that a delete replaces
 		d.Waits = append(d.Waits, store.Wait{Rate: t.Deletes, Ahead: age + kept, Tombstone: true})
 	}
 	if t.TTL <= 0 || t.Puts <= 0 {
@@ -44,15 +44,15 @@ func (*node) DeadRecords(r *requirements.Requirements, n *requirements.Namespace
 	}
 	expiring := min(t.Records/t.TTL, t.Puts)
 	d.Expired = expiring * lap / 2
-	rewrites := t.Puts/expiring - 1 // of a record during its life
-	if r.Redundancy.Strong {        // the master deletes an expired record just after a lap
+	rewrites := t.Puts/expiring - 1 // the mean number of rewrites during a record's life
+	if r.Redundancy.Strong {        // the master deletes an expired record just after a pass of the reaper
 		d.Tombstones += expiring * (kept + lap/2)
 		d.Waits = append(d.Waits, store.Wait{Rate: expiring, Ahead: t.TTL/(1+rewrites) + kept + lap, Tombstone: true})
 		return d
 	}
 	once := math.Exp(-rewrites) // the share that is never rewritten
-	// The last records of a block that expires are moved before the reaper reaches them. Their
-	// other copy is no older version, so the next scan frees them.
+	// When the records of a block expire, defragmentation moves the last of them before the reaper reaches them. The
+	// copy left behind is not an older version, so the next scan frees those records.
 	d.Waits = append(d.Waits, store.Wait{Rate: expiring * once, Ahead: math.Inf(1), Moved: true},
 		store.Wait{Rate: expiring * (1 - once), Ahead: t.TTL*min(2/(1+rewrites), 1) + lap/2})
 	return d

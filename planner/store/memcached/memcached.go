@@ -71,7 +71,7 @@ func (s *server) Defaults() *model.Model {
 	m.RequestBytes = t(70, 100, 150)
 	m.Failover = t(1, 5, 30)
 	m.EmptyBytes = 5e6
-	// A valid model has costs of replication and rebuilds. They are never applied, so they get no range.
+	// Model.Validate requires costs for replication and rebuilds. memcached has neither, so these costs get no range.
 	m.ReplicaKiBCPU = model.Triple{}
 	m.ReplicaBatchCPU = model.Triple{}
 	m.ReplicaWakeCPU = model.Triple{}
@@ -91,7 +91,7 @@ func (s *server) Check(n *requirements.Namespace) error {
 	return nil
 }
 
-// largestItemBytes returns the size of a namespace's largest item, if that has the longest possible key.
+// largestItemBytes returns the size of a namespace's largest item, assuming that the item has the longest possible key.
 func largestItemBytes(n *requirements.Namespace) int {
 	return itemHeaderBytes + maxKeyBytes + valueBytes(n.LargestRecord())
 }
@@ -126,7 +126,7 @@ func (s *server) Caveats(*requirements.Requirements) store.Caveats {
 
 // Deploy returns the command line of a node.
 func (s *server) Deploy(c *store.Cluster) store.Deployment {
-	// The limit covers the slabs only. The hash table and the connections need the rest.
+	// The memory limit covers only the slabs. The hash table and the connections need the remaining memory.
 	const slabShare = 0.9
 	r := c.Requirements
 	data := c.Memory*max(slabShare, r.Limits.Memory.P50) - r.Connections.P50*connectionBytes

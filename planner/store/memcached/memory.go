@@ -14,7 +14,7 @@ const (
 	itemHeaderBytes = 48 + 8 + 3
 	// pageBytes is the unit in which memory is given to a slab class.
 	pageBytes = 1 << 20
-	// An item that exceeds maxChunkBytes is a chain of chunks, each with a chainHeaderBytes.
+	// An item that exceeds maxChunkBytes is a chain of chunks, each with a header of chainHeaderBytes.
 	minChunkBytes, maxChunkBytes = 96, pageBytes / 2
 	chainHeaderBytes             = 48
 	// connectionBytes is the measured memory of a connection during a request: 4.7 kB in memcached 1.6.18,

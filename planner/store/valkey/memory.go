@@ -129,7 +129,7 @@ func (s *server) TablePerSlot() bool { return s.release >= 704 }
 // usesBuckets reports whether hash tables consist of 64-byte buckets instead of pointers.
 func (s *server) usesBuckets() bool { return s.id.Name == Name && s.layout() >= keyInObject }
 
-// TableBytes returns the size of a hash table, or of the tables of so many slots together.
+// TableBytes returns the size of a hash table, or of the tables of the given number of slots together.
 func (s *server) TableBytes(keys float64, slots int) float64 {
 	if slots == 0 || !s.TablePerSlot() {
 		return s.tableBytes(keys)
@@ -157,7 +157,7 @@ func (s *server) tableBytes(keys float64) float64 {
 	case keys <= 0:
 		return 0
 	case !s.usesBuckets() && s.layout() == keyInObject:
-		// Only a key that shares its slot of the table with another needs a list entry.
+		// A key needs a list entry only if it collides with another key in the table.
 		size := max(nextPowerOfTwo(keys), 4)
 		return size*pointerBytes + 2*pointerBytes*(keys+size*math.Expm1(-keys/size))
 	case !s.usesBuckets():

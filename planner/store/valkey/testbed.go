@@ -37,7 +37,7 @@ func (s *server) KeyMemory(r *result.Run, key model.Record) (measured, predicted
 	return keyMemory(r, s, key)
 }
 
-// keyMemory is KeyMemory with the formulas of s.
+// keyMemory implements KeyMemory with the formulas of s.
 func keyMemory(r *result.Run, s store.Sharder, key model.Record) (measured, predicted float64) {
 	var allKeys float64
 	shards, _ := strconv.Atoi(r.NodeSetting("shards")) // zero for a single primary
@@ -49,7 +49,7 @@ func keyMemory(r *result.Run, s store.Sharder, key model.Record) (measured, pred
 		}
 		for _, info := range node.Servers {
 			number := func(field string) float64 {
-				v, _ := strconv.ParseFloat(info[field], 64) // zero for a version without it
+				v, _ := strconv.ParseFloat(info[field], 64) // zero if the server's version lacks the field
 				return v
 			}
 			var keys, expiring float64
@@ -81,8 +81,8 @@ func (testServer) CostSettings() map[string]string { return map[string]string{"s
 // CommitSettings returns none, because replication is always asynchronous.
 func (testServer) CommitSettings(*requirements.Requirements, bool) map[string]string { return nil }
 
-// testedSettings are the planned settings that test servers get. The others depend on the size of
-// the machine.
+// testedSettings are the planned settings that test servers get. The remaining settings are omitted, because they
+// depend on the size of the machine.
 var testedSettings = []string{
 	"save", "maxmemory-policy", "cluster-require-full-coverage", "cluster-allow-replica-migration", "repl-diskless-sync",
 }

@@ -59,7 +59,7 @@ func (Topology) Existing(l topology.Layout, _ *requirements.Today) topology.Layo
 // MaxCopies returns 1.
 func (Topology) MaxCopies() int { return 1 }
 
-// Reject demands a single replica, and that a rack remains.
+// Reject requires a replication factor of 1, and that a rack remains after the failures.
 func (Topology) Reject(l topology.Layout) planfile.Rule {
 	switch {
 	case l.Copies > 1:
@@ -70,7 +70,7 @@ func (Topology) Reject(l topology.Layout) planfile.Rule {
 	return ""
 }
 
-// MinNodes leaves one node after the failures.
+// MinNodes returns enough nodes for one to remain after the failures.
 func (Topology) MinNodes(l topology.Layout, _ *requirements.Requirements) (int, planfile.Rule) {
 	if l.FailNodes == 0 {
 		return 1, planfile.RuleOneNode
@@ -96,8 +96,8 @@ func computeShape(l topology.Layout) *topology.Shape {
 	return s
 }
 
-// ringSpread returns the spread of a hash ring of so many live nodes, once the cache has filled.
-// failures is the number of different failures that leave so many nodes.
+// ringSpread returns the spread of a hash ring of the given number of live nodes, once the cache has filled. failures
+// is the number of different failures that leave that many nodes.
 func ringSpread(nodes int, failures float64) topology.Spread {
 	share := largestShare(nodes, failures)
 	return topology.Spread{Used: true, Alive: nodes, Masters: share, Writes: share, Stored: share}
@@ -126,7 +126,7 @@ func (Topology) Failover(_ *requirements.Requirements, m *model.Model) model.Tri
 	return m.Failover
 }
 
-// RepairTime is the downtime, because there is nothing to restore.
+// RepairTime returns the downtime, because there are no replicas to restore.
 func (Topology) RepairTime(o topology.Outage) float64 { return o.Downtime }
 
 // Unserved returns the probability that all nodes are down, because any node can take over a key.

@@ -38,7 +38,7 @@ func (Topology) Existing(l topology.Layout, _ *requirements.Today) topology.Layo
 	return l
 }
 
-// MinNodes leaves a node for each replica after the failures.
+// MinNodes returns enough nodes for each replica to have its own after the failures.
 func (Topology) MinNodes(l topology.Layout, _ *requirements.Requirements) (int, planfile.Rule) {
 	if n := l.Copies + l.FailNodes; n != 1 {
 		return n, planfile.RuleReplicaNodes

@@ -28,8 +28,8 @@ func newShapeCache() *shapeCache {
 func (c *shapeCache) Of(l topology.Layout) *topology.Shape   { return c.real(l) }
 func (c *shapeCache) Even(l topology.Layout) *topology.Shape { return c.even(l) }
 
-// poolSize returns the size of the pool for a cluster of so many nodes. The sizes grow by half, so
-// that there are few pools, and a cluster has most of the nodes of its pool.
+// poolSize returns the size of the pool for a cluster of the given number of nodes. Each size is 1.5 times the previous
+// one, so there are few pools, and a cluster uses most of the nodes in its pool.
 func poolSize(nodes int) int {
 	size := 4
 	for size < nodes {
@@ -109,7 +109,7 @@ func evenShape(l topology.Layout) *topology.Shape {
 		s.States[planfile.Restored] = evenSpread(l, l.Nodes-lost, 0)
 		s.States[planfile.NodesLostMigrating] = evenSpread(l, l.Nodes-lost, lost)
 		s.States[planfile.NodesLost] = s.States[planfile.Restored]
-		s.States[planfile.NodesLost].Stored = 0 // no more than when healthy
+		s.States[planfile.NodesLost].Stored = 0 // a node stores no more than in the healthy state
 	}
 	if lost := l.NodesInFailedRacks(); l.FailRacks > 0 && lost < l.Nodes {
 		s.States[planfile.RackLost] = evenSpread(l, l.Nodes-lost, lost)

@@ -92,7 +92,7 @@ func newTables(m membership, pool *partition.Pool) *partitionTables {
 	return t
 }
 
-// settledSpread returns the spread of so many nodes that hold exactly their assigned replicas.
+// settledSpread returns the spread of the given number of nodes that hold exactly their assigned replicas.
 func settledSpread(a *partition.Assignment, nodes int) topology.Spread {
 	b := a.Balance()
 	return topology.Spread{Used: true, Alive: nodes, Masters: maxShare(b.Masters), Writes: maxShare(b.Copies),

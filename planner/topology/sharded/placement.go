@@ -23,9 +23,9 @@ type Placement struct {
 	Shards [][]int
 }
 
-// Place spreads shards of so many copies over the servers. The copies of a shard are on
-// different servers and in different zones as far as there are enough. The replicas of one
-// server's primaries are on as many servers as possible, so that a failover spreads the load.
+// Place spreads shards over the servers, each with the given number of copies. The copies of a shard are on different
+// servers and in different zones as far as there are enough. The replicas of one server's primaries are on as many
+// servers as possible, so that a failover spreads the load.
 func Place(servers, zones, shards, copies int) Placement {
 	p := Placement{Servers: servers, Zones: max(min(zones, servers), 1)}
 	used := make([]int, servers) // how often each distance from the primary was chosen
@@ -42,7 +42,7 @@ func Place(servers, zones, shards, copies int) Placement {
 			p.Shards = append(p.Shards, shard)
 		}
 	}
-	clear(used) // from here on, it counts the processes that the remaining shards add to each server
+	clear(used) // from here on, used counts the processes that the remaining shards add to each server
 	first := len(p.Shards)
 	for i := range shards - first {
 		p.Shards = append(p.Shards, []int{i % servers})
@@ -80,7 +80,7 @@ func (p Placement) pickServer(shard, used []int) int {
 	return best
 }
 
-// Failure is the simultaneous loss of so many servers or, if Zones is set, zones.
+// Failure is the simultaneous loss of a number of servers or, if Zones is set, of zones.
 type Failure struct {
 	Count int
 	Zones bool
@@ -89,8 +89,8 @@ type Failure struct {
 // Outcome describes the cluster after a failure. Each number is the maximum over all servers and
 // all choices of the failed servers or zones.
 type Outcome struct {
-	Processes int // on one server
-	Primaries int // on one server, including the replicas that may be promoted
+	Processes int // the processes on one server
+	Primaries int // the primaries on one server, including the replicas that may be promoted
 	// Syncs is the number of primaries on one server that send a full synchronization when the
 	// failed servers are replaced.
 	Syncs int
@@ -114,7 +114,7 @@ func (p Placement) After(f Failure) Outcome {
 	}
 	type tally struct {
 		processes, primaries int
-		promoted, syncs      map[int]int // by the domain whose loss causes them
+		promoted, syncs      map[int]int // keyed by the server or zone whose loss causes them
 	}
 	servers := make([]tally, p.Servers)
 	voters := map[int]int{}
@@ -175,5 +175,5 @@ func (p Placement) Groups() int {
 	return len(seen)
 }
 
-// ShardSlots returns the number of hash slots of the largest of so many shards.
+// ShardSlots returns the number of hash slots that the largest shard owns.
 func ShardSlots(slots, shards int) int { return (slots + shards - 1) / shards }

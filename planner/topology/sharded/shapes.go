@@ -8,8 +8,8 @@ import (
 	"headroom/planner/topology"
 )
 
-// placeShards returns the placement of a layout's shards: the fixed number, or else the most that have a
-// vCPU for each process and survive the failures. One shard needs no quorum of primaries.
+// placeShards returns the placement of a layout's shards. Unless the number of shards is fixed, it uses the largest
+// number that survives the failures and leaves a vCPU for each process. A single shard needs no quorum of primaries.
 func placeShards(l topology.Layout) Placement {
 	if r := l.Shards; r.Count > 0 && (r.ForNodes == 0 || r.ForNodes == l.Nodes) {
 		return Place(l.Nodes, l.Racks, r.Count, l.Copies)

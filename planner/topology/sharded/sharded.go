@@ -35,8 +35,8 @@ func (Topology) Check(r *requirements.Requirements) error {
 	return nil
 }
 
-// Arrange allows as many processes as the machine has vCPUs for, because more shards never increase
-// the load on one. Simpler offers to remove those that a result does not need.
+// Arrange allows as many processes as the machine has vCPUs for, because more shards never increase the load per
+// process. Simpler later proposes layouts without the shards that a result does not need.
 func (Topology) Arrange(l topology.Layout, r *requirements.Requirements, m topology.Machine) topology.Layout {
 	l.Shards = topology.ShardRule{VCPUs: m.Processes, Count: r.FixedShards(), Managed: m.Managed}
 	if m.Managed {
@@ -45,13 +45,13 @@ func (Topology) Arrange(l topology.Layout, r *requirements.Requirements, m topol
 	return l
 }
 
-// Existing takes each server to run one process, unless the number of shards is known.
+// Existing assumes that each server runs one process, unless the number of shards is known.
 func (Topology) Existing(l topology.Layout, t *requirements.Today) topology.Layout {
 	l.Shards = topology.ShardRule{VCPUs: 1, Count: cmp.Or(t.Shards, max(l.Nodes/l.Copies, 1))}
 	return l
 }
 
-// Reject also demands that a majority of the zones remains, because a failover needs a majority.
+// Reject also requires that a majority of the zones remains, because a failover needs a majority.
 func (t Topology) Reject(l topology.Layout) planfile.Rule {
 	if l.FailRacks > 0 && l.Racks <= 2*l.FailRacks {
 		return planfile.RuleZoneQuorum
@@ -127,7 +127,7 @@ func (t Topology) Wording() topology.Wording {
 	return w
 }
 
-// Obstacles says what keeps the data from being divided among shards.
+// Obstacles returns the reasons why the data cannot be divided among shards.
 func (Topology) Obstacles(r *requirements.Requirements) (list []string) {
 	a := &r.Application
 	if len(a.CrossSlot) > 0 && r.Store.Shards <= 1 {

@@ -87,5 +87,5 @@ func (Topology) PrimaryLoad(planned *planfile.Candidate, rate, _ float64) float6
 	return rate / float64(planned.Sharding.Shards)
 }
 
-// PrimaryUse takes the busiest process for a primary, because replicas serve no clients.
+// PrimaryUse assumes that the busiest process is a primary, because replicas serve no clients.
 func (Topology) PrimaryUse(_, busiestCores float64) float64 { return busiestCores }
