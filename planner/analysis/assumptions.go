@@ -47,7 +47,7 @@ func priceAssumptions(pl *plan.Planner, c *plan.Choice, machines []plan.Machine)
 	return list
 }
 
-// savedUSD returns the dollars per hour of so many nodes of a choice, or 0 if the price is unknown.
+// savedUSD returns the dollars per hour of the given number of nodes of a choice, or 0 if the price is unknown.
 func savedUSD(c *plan.Choice, nodes int) float64 {
 	return plan.ZeroNaN(float64(nodes) * (c.Kind.USDPerHour + plan.DiskPrice(c.Kind)))
 }

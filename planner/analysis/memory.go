@@ -152,7 +152,8 @@ func (p *fullestProcess) memoryBudget(limit float64) *planfile.MemoryBudget {
 	if t.DataUsed > 0 {
 		b.ForkSec = max(b.ForkSec, t.ForkTime*max(limit/t.DataUsed, 1))
 	}
-	// A replica's buffer grows while it receives the snapshot, and as long again while it loads it.
+	// A replica's buffer grows while the replica receives the snapshot, and for the same time again while it loads the
+	// snapshot.
 	add(planfile.UseBuffers, p.streamBandwidth*2*b.ForkSec, planfile.Calculated, t.Buffers)
 	copied := resident * min(store.ForkShare(resident, p.writesPerSec*b.ForkSec, p.bytesPerWrite)+maxForkShareError, 1)
 	b.ForkCopy = wholeMiB(max(copied, t.Fork))

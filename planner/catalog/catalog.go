@@ -50,7 +50,7 @@ type Type struct {
 	RatedOps     float64 // operations per second that all devices together sustain in the ACT test
 	Interference float64 // how much reads and writes slow each other; see MixedUse
 	DiskIOPS     float64 // the machine's limit for all its network disks; NaN or 0: unknown
-	DiskBytes    float64 // the same in bytes per second
+	DiskBytes    float64 // DiskIOPS's counterpart in bytes per second
 	Volume       *Volume // the network disk that serves as its device; nil: none
 	DWPD         float64 // rated drive writes per day
 	Owned        bool    // the operator owns the devices and pays for their wear

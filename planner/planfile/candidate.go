@@ -22,7 +22,7 @@ type Candidate struct {
 	Region   string          `json:"region,omitempty"` // the region that the prices apply to
 	Feasible bool            `json:"feasible"`
 	Reason   string          `json:"reason,omitempty"` // why it is not feasible
-	Rule     Rule            `json:"rule,omitempty"`   // the same as a code
+	Rule     Rule            `json:"rule,omitempty"`   // Reason as a code
 	// TooDear reports that the candidate was not evaluated, because even the lower bound of its cost exceeds that of
 	// the recommendation.
 	TooDear bool `json:"too_dear,omitempty"`
@@ -32,7 +32,7 @@ type Candidate struct {
 	States      []StateLoad `json:"states,omitempty"`
 
 	BytesPerNode       float64  `json:"bytes_per_node"`                  // index and records on the fullest healthy node
-	DeviceBytesPerNode float64  `json:"device_bytes_per_node,omitempty"` // the part of it on devices
+	DeviceBytesPerNode float64  `json:"device_bytes_per_node,omitempty"` // the part of BytesPerNode on devices
 	RebuildSec         *float64 `json:"rebuild_s"`                       // the rebuild time after fail-nodes nodes fail
 	MTTDLYears         *float64 `json:"mttdl_years"`                     // the mean time until the first partition is lost
 	Unavailable        *float64 `json:"unavailable_s_per_year"`

@@ -70,7 +70,7 @@ func (f *field[T]) ambiguity(s string) string {
 	switch {
 	case f.kind != kindFraction:
 		return ""
-	case f.name == "growth-per-month": // both 0.5 % and 200 % occur
+	case f.name == "growth-per-month": // both 0.5 % and 200 % are plausible
 		low, high = 0.1, math.Inf(1)
 	}
 	for part := range strings.SplitSeq(s, ",") {

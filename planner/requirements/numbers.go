@@ -93,7 +93,7 @@ func (k numberKind) parseTriple(s string) (model.Triple, error) {
 	}
 	parts := strings.Split(s, ",")
 	one, err := k.parseNumbers([]string{s})
-	if len(parts) < 3 || len(parts) > 3 && err == nil { // 20,000 and 1,5
+	if len(parts) < 3 || len(parts) > 3 && err == nil { // such as "20,000" or "1,5"
 		return one, err
 	}
 	three, err3 := k.parseNumbers(parts)

@@ -18,8 +18,8 @@ const (
 	DefaultNodeTimeout = 15
 	// MinClusterShards is the fewest primaries of which a majority survives the loss of one.
 	MinClusterShards = 3
-	// MaxShards bounds the shards and the processes of a plan. The Redis cluster specification is
-	// designed for so many.
+	// MaxShards bounds the shards and the processes of a plan. The Redis cluster specification is designed for that
+	// many.
 	MaxShards = 1000
 
 	numHashSlots = 16384 // no cluster has more shards than hash slots

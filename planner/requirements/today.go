@@ -146,8 +146,8 @@ func (t *Today) DataBase() float64 {
 	return t.DataUsed
 }
 
-// TimeToGrow returns when the fullest process has grown by so many bytes beyond DataBase. It
-// reports false if the growth was not measured.
+// TimeToGrow returns when the fullest process has grown by the given bytes beyond DataBase. It reports false if the
+// growth was not measured.
 func (t *Today) TimeToGrow(bytes float64) (Forecast, bool) {
 	switch {
 	case bytes <= 0:

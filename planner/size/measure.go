@@ -32,8 +32,8 @@ type effort struct {
 	phaseDuration time.Duration // measured phase of each run
 	numRounds     int           // repetitions of the CPU runs
 	dataPerNode   units.Bytes   // the data on each node
-	// A run that the test rig limited is repeated up to maxRepeats times. Outside the interleaved
-	// rounds, all repeats together take at most repeatTime.
+	// A run that the test rig limited is repeated up to maxRepeats times. Outside the interleaved rounds, all repeats
+	// together take at most repeatTime.
 	maxRepeats int
 	repeatTime time.Duration
 	// The interleaved rounds: their budget for each device type, the measured phase of an open
@@ -359,7 +359,7 @@ func (j *job) cpuDataPerNode(n int) units.Bytes {
 	return cpuDataBytes * units.Bytes(min(j.nodeCores(n), n)) / units.Bytes(n)
 }
 
-// cpuTrial returns a trial on one replication group of a cluster with up to so many nodes.
+// cpuTrial returns a trial on one replication group of a cluster with up to the given number of nodes.
 func (j *job) cpuTrial(w workloads.Workload, nodes, copies int) trial {
 	if j.Hosts != nil {
 		nodes = min(nodes, len(j.Hosts.Inventory.Nodes))
@@ -404,7 +404,7 @@ func (j *job) deviceCPUSteps(s *storage) []step {
 func (j *job) newFailoverStep() step {
 	// The rebuild must last about a second, whatever the size of a record.
 	data := min(max(units.Bytes(400_000*(j.meanValueBytes()+48)), j.dataPerNode()), 256<<20, units.Bytes(j.host.MemBytes/16))
-	if j.nodeCores(3) == 1 { // the two survivors share it
+	if j.nodeCores(3) == 1 { // the two survivors share that core
 		data /= 2
 	}
 	t := trial{workload: j.uniformWorkload(0.5, j.meanValueBytes()), nodes: 3, dataBytes: data}

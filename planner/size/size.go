@@ -47,7 +47,7 @@ const (
 
 // Config describes a sizing job.
 type Config struct {
-	// Now is the day on which old prices cause a warning. Zero means that none does.
+	// Now is the date against which old prices cause a warning. Zero disables the warning.
 	Now          time.Time
 	Requirements *requirements.Requirements
 	// Store names the store that Run measures, which the testbed must be able to start.
@@ -251,7 +251,7 @@ func checkDir(dir string) error {
 func (j *job) verifyConfig(best *option) verify.Config {
 	cfg := verify.Config{Plan: best.plan, Dir: filepath.Join(j.Dir, verifyDir), Quick: j.Quick, NodeBinary: j.rig.Binary, Hosts: j.Hosts,
 		Progress: func(p verify.Progress) { j.progress.reportLastStep("verifying: "+p.Text, p.Remaining) }}
-	if best.device.onDevice() && !best.row.CatalogLimits { // the measured device cannot refute those
+	if best.device.onDevice() && !best.row.CatalogLimits { // the measured device cannot refute the catalog's limits
 		cfg.Device = best.device.label
 	}
 	return cfg

@@ -15,7 +15,7 @@ import (
 type option struct {
 	group       string // the device type, store or machine type; each group gets a row if possible
 	label       string
-	provider    string // its title, or empty
+	provider    string // the provider's title, or empty
 	nodes       int
 	usdPerMonth *float64 // per month, or nil if unknown
 	recommended bool

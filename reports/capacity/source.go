@@ -54,7 +54,7 @@ func loadComparison(path string) (*Source, error) {
 			}
 			p.File = *f
 		}
-		if err == nil { // without its plan, a store has no predictions
+		if err == nil { // a store whose plan is unreadable gets no predictions
 			p.storePlans[i] = f.Plan
 		}
 	}
@@ -75,7 +75,7 @@ func readStorePlan(comparison string, s *planfile.StoreResult) (*planfile.File, 
 
 // newSource returns the source of a plan in memory.
 func newSource(p *planfile.Plan) *Source {
-	raw, _ := json.Marshal(p.Requirements) // without them, the document omits the load
+	raw, _ := json.Marshal(p.Requirements) // if this fails, the document only omits the description of the load
 	return &Source{File: planfile.File{Plan: p, RawRequirements: raw}}
 }
 

@@ -115,8 +115,8 @@ func storeOptions(rows []storeRow) (list []option) {
 	return list
 }
 
-// storeTable compares the stores on the same requirements. No output has space for all its columns.
-// It returns nil without a comparison.
+// storeTable compares the stores on the same requirements. Each output shows only some of the columns, because none has
+// space for all. It returns nil without a comparison.
 func storeTable(rows []storeRow) *page.Table {
 	if len(rows) == 0 {
 		return nil

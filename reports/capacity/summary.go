@@ -174,7 +174,7 @@ func confidenceValue(p *Source) page.Value {
 	return v
 }
 
-// verificationOutcome returns the result of a verification. One without checks throttled the nodes to the
+// verificationOutcome returns the result of a verification. A verification without checks throttled the nodes to the
 // plan's own assumptions, so it confirms nothing.
 func verificationOutcome(c *planfile.Verification) planfile.Verdict {
 	if c.Outcome == "" && c.Verdict != planfile.Refuted {

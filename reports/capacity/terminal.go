@@ -109,7 +109,7 @@ func ComparisonOutput(c *planfile.StoreComparison, plans []*planfile.Plan, today
 		addText(d, fmt.Sprintf("Cheapest: %s on %d x %s.", r.title, r.Servers, r.Type))
 	}
 	for i := range rows {
-		rows[i].isPredicted = false // the last line says so for all values
+		rows[i].isPredicted = false // the last line of the output labels all values as predicted
 	}
 	t := storeTable(rows).Columns("Store", "Servers", "Layout", "Per month", "Bottleneck", "Read p99", "Failover time", "CPU costs")
 	if !slices.ContainsFunc(rows, func(r storeRow) bool { return r.readP99 != notMeasured }) {

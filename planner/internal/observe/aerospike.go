@@ -95,8 +95,8 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *Config) (*Seen, e
 	return seen, nil
 }
 
-// failedWrites counts the writes that failed for any reason. They are rejections while the node
-// has stopped writes.
+// failedWrites counts the writes that failed for any reason. While the node has stopped writes, these failures count as
+// rejections.
 var failedWrites = costCounter("failed writes")
 
 // describeSettings records the persistence and eviction of the namespace.

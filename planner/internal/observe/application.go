@@ -8,8 +8,8 @@ import (
 	"headroom/planner/requirements"
 )
 
-// minCommandCalls is how often a command must have been called before the watch to be a dependency.
-// Fewer calls are more likely an operator's.
+// minCommandCalls is how often a command must have been called before the watch to count as a dependency of the
+// application. A command with fewer calls was more likely run by an operator.
 const minCommandCalls = 10
 
 // addDependency records that the application needs a feature.

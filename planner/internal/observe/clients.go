@@ -14,7 +14,7 @@ const minSocketReadRate = 20
 func (s *Seen) setRedisClients(primaries []*redisServer, rates counts) {
 	servers, connections := float64(len(primaries)), 0.0
 	for _, p := range primaries {
-		connections += max(sumStatistics(p.info, "connected_clients")-1, 0) // without this program
+		connections += max(sumStatistics(p.info, "connected_clients")-1, 0) // without this program's own connection
 	}
 	reads, ops := rates[socketReads]-rates[infoCalls], rates.plannedOps(s.Spaces[0].Name)
 	if ops == 0 {

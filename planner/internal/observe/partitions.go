@@ -11,7 +11,7 @@ import (
 const (
 	// scanSampleSize is the sample size for one namespace or set.
 	scanSampleSize = 20_000
-	// maxScanBytes bounds the values that are transferred for it.
+	// maxScanBytes bounds the bytes of values that are transferred for one sample.
 	maxScanBytes = 256 << 20
 	// maxRecordsPerScan bounds the records of one request.
 	maxRecordsPerScan = 200
@@ -51,7 +51,8 @@ func samplePartitions(ctx context.Context, records float64, within time.Duration
 	return s, complete, err
 }
 
-// secondsLeft is the item.ttl of a record that expires at the given Unix time, or never if zero.
+// secondsLeft returns the item.ttl of a record that expires at the given Unix time. An expiry of zero means that the
+// record never expires.
 func secondsLeft(expiry uint32) float64 {
 	if expiry == 0 {
 		return neverExpires

@@ -107,7 +107,7 @@ func (s *Seen) describeCrossSlot(used, rates counts, tagged bool) {
 		s.markUnknown(requirements.UnknownKeySlots)
 	}
 	if tagged {
-		return // the application chooses its slots
+		return // with hash tags, the application chooses its slots
 	}
 	for _, name := range names {
 		a.CrossSlot = addWord(a.CrossSlot, name)

@@ -97,7 +97,7 @@ func (s *Space) addUnsampledCollections(rates counts) {
 	for k, v := range rates {
 		if c := &s.Costs; v > 0 && k.class == feature && slices.Contains([]string{"sorted-sets", "lists", "sets", "streams"}, k.name) {
 			c.Collections = max(c.Collections, 1/s.Records.Value)
-			c.Hashes = min(c.Hashes, 0.99*c.Collections) // so they are not the only ones
+			c.Hashes = min(c.Hashes, 0.99*c.Collections) // hashes are not the only collections
 		}
 	}
 }

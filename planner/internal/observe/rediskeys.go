@@ -53,8 +53,8 @@ type database struct {
 	done             bool // no more keys can be listed
 	allKeysListed    bool // all keys were listed
 	measuredKeys     []measuredKey
-	totalStoredBytes float64 // the sum over found
-	largestKeyBytes  float64 // the maximum over found
+	totalStoredBytes float64 // the sum over measuredKeys
+	largestKeyBytes  float64 // the maximum over measuredKeys
 }
 
 type measuredKey struct {

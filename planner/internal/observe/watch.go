@@ -29,8 +29,8 @@ type opClass uint8
 const (
 	ignored opClass = iota
 	read
-	write  // of a whole record
-	update // of a part of a record
+	write  // a write of a whole record
+	update // an update of a part of a record
 	remove
 	unmodelled // listed, and not part of the plan
 	feature    // named by a requirements.Feature

@@ -67,11 +67,11 @@ type List struct {
 	cfg          Config
 	knownTypes   map[string]*catalog.Type // by provider and name in lower case
 	prices       map[priceKey]*price
-	region       string          // of the kept prices
-	seenRegions  map[string]bool // all that were seen
+	region       string          // the region of the kept prices
+	seenRegions  map[string]bool // all regions that the files mention
 	unknownTypes map[string]bool // machine types of the region
-	fileSource   string          // of the file that is being read
-	fileDate     string          // the same
+	fileSource   string          // the source of the file that is being read
+	fileDate     string          // the date of the file that is being read
 	fileNumber   int             // counts the files
 }
 

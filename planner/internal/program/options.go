@@ -33,7 +33,7 @@ type options struct {
 	profile     string // --device
 
 	planInput          *plan.Input      // the input of the plan that the argument names, or nil
-	planInputErr       error            // why stored lacks the model of the plan
+	planInputErr       error            // why planInput lacks the model of the plan
 	planRecommendation *planfile.Answer // the recommendation of that plan
 
 	inputOptions

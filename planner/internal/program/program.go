@@ -1,9 +1,8 @@
-// Package program implements the command line of headroom-planner, which computes the fewest
-// servers that carry a load with the required redundancy.
+// Package program implements the command line of headroom-planner, which computes the fewest servers that carry a load
+// with the required redundancy.
 //
-// It parses flags and prints results. Packages plan, fit, observe, verify and size do the work, and
-// package reports/capacity builds the documents that describe a plan.
-// Start reading at program in commands.go.
+// It parses flags and prints results. Packages plan, fit, observe, verify and size do the work, and package
+// reports/capacity builds the documents that describe a plan. Start reading at newProgram in commands.go.
 package program
 
 import (

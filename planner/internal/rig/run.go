@@ -55,7 +55,7 @@ func (r *Run) Store() (store.Store, error) {
 // Saturated reports whether the load was a closed loop without think time.
 func (r *Run) Saturated() bool { return r.Summary.Loop == "closed" && r.Summary.Generator.ThinkMS == 0 }
 
-// Clients returns the connections and the pipeline depth with which the run loaded each of so many
+// Clients returns the connections and the pipeline depth with which the run loaded each of the given number of
 // primaries. Only a saturating load pipelines.
 func (r *Run) Clients(primaries int) model.Clients {
 	s := &r.Summary
