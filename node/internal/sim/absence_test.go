@@ -60,7 +60,7 @@ func cutOff(t *testing.T, away time.Duration) (held, forgotten int) {
 
 func TestHistoryLengthMatchesPackagePartition(t *testing.T) {
 	if membership.HistoryLen != 32 {
-		t.Errorf("membership.HistoryLen is %d: update partition.historyFull to match", membership.HistoryLen)
+		t.Errorf("membership.HistoryLen is %d: update partition.fullHistoryLen to match", membership.HistoryLen)
 	}
 }
 
