@@ -23,8 +23,8 @@ import (
 	"headroom/node/partition"
 )
 
-// gracePeriodDivisor divides the maximum absence to give the grace period, which is 10 minutes by
-// default.
+// gracePeriodDivisor sets the grace period, which is the maximum absence divided by this number (10 minutes by
+// default).
 const gracePeriodDivisor = 144
 
 // maxServiceStep is the most elapsed time that one Tick counts as service, so that a long pause of the
@@ -61,9 +61,8 @@ type Tracker struct {
 	// departedNodes has the start of the absence of each former member that has not returned. All members
 	// of a view share these times, so a node that joins later knows them too.
 	departedNodes map[cluster.NodeID]absenceStart
-	// serviceTime is the time for which the cluster has served, summed over its nodes. All members
-	// continue from the largest value. After a network partition, it identifies the side that has served
-	// longer.
+	// serviceTime is the time for which the cluster has served, summed over its nodes. In a new view, all members
+	// adopt the largest value. After a network partition, this value identifies the side that has served longer.
 	serviceTime time.Duration
 	// tickedAt is the time up to which serviceTime and the grace periods are counted.
 	tickedAt cluster.Instant
@@ -219,12 +218,12 @@ func (a *Tracker) Commit(now Time, c *Commit) {
 	a.commitDataAges(now, c, shared)
 }
 
-// Tick advances the service counter and the grace periods. Call it after each check of the clock,
-// before records are removed by the new time. v is the view that this process has committed, or nil,
-// and leased is set if the node holds a lease.
+// Tick advances the service time and the grace periods. Call it after each check of the clock, before any record is
+// removed on the basis of the new time. v is the view that this process has committed, or nil. leased is set if the
+// node holds a lease.
 //
-// It reports whether an absence is longer than the limit but still in its grace period. All tombstones
-// must be kept while that is so.
+// Tick reports whether an absence is longer than maxAbsence but still in its grace period. All tombstones must be
+// kept while that is so.
 func (a *Tracker) Tick(now Time, v *cluster.View, leased bool) (inGrace bool) {
 	elapsed := max(now.Mono.Sub(a.tickedAt), 0)
 	a.tickedAt = now.Mono

@@ -18,8 +18,8 @@ const (
 	settleTime = 5 * time.Second
 )
 
-// dataAges is the source of this node's partition.DataAge. It is stored in the data directory, so a
-// snapshot of that directory carries its own age.
+// dataAges holds the values from which this node reports its partition.DataAge. They are stored in the data
+// directory, so a snapshot of that directory records how old the snapshot is.
 type dataAges struct {
 	// servedByView has, for views of the history, the last node time at which this node accepted the view
 	// or held a lease in it.
@@ -30,8 +30,8 @@ type dataAges struct {
 	settlesAt      cluster.Instant
 	// lastViews has the partition.LastView of each member and each departed node.
 	lastViews           map[cluster.NodeID]partition.LastView
-	mergesAll           bool   // see Commit.MergesAll
-	rollbackViewCounter uint64 // see partition.DataAge.RolledBack
+	mergesAll           bool   // the current view's migrations merge all AP replicas; see Commit.MergesAll
+	rollbackViewCounter uint64 // the counter of the newest view in which this node is known to have been rolled back
 }
 
 // NoteServing records that this node's replicas are current, because it holds a lease in the view. It

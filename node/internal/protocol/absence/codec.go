@@ -10,9 +10,9 @@ import (
 	"headroom/node/wire"
 )
 
-// Encode returns the state for the next process. It consists of the safe time, the service counter, the
-// unmerged absence, the awaited nodes, the members, the absences from views and of departed nodes,
-// and the dataAges. A later release may append fields.
+// Encode returns the state for the next process. It consists of the safe time, the service time, the unmerged
+// absence, the awaited nodes, the members, the absences from views and of departed nodes, and the dataAges. A later
+// release may append fields.
 func (a *Tracker) Encode(safeMS int64) []byte {
 	b := wire.AppendU64(nil, uint64(safeMS))
 	b = wire.AppendU64(b, uint64(a.serviceTime))

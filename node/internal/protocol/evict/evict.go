@@ -24,12 +24,12 @@ import (
 )
 
 const (
-	// targetShare is the share of the threshold down to which records are evicted, so that the next
+	// targetShare is the usage that eviction aims for, as a share of the threshold. It is below 1, so that the next
 	// cutoff is not needed immediately.
 	targetShare = 0.98
 
-	// minFillShare is the lowest share of its usual target to which a node evicts to free space for
-	// replicas that it has declined.
+	// minFillShare limits eviction that frees space for declined replicas. The node lowers its usage limit to no
+	// less than this share of migrate.RefillBelow.
 	minFillShare = 0.5
 
 	// entriesPerSweep is about how many index entries one call of Sweep visits.
@@ -48,12 +48,12 @@ const (
 	maxPendingDeletes = 256
 )
 
-// The delays between two steps.
+// The delays between two steps of a Core. Delay chooses one of them.
 const (
-	sweepDelay    = time.Millisecond      // during a sweep; one step takes about 0.4 ms
-	exchangeDelay = 5 * time.Millisecond  // while a cutoff waits for the other members
-	PollDelay     = 20 * time.Millisecond // while this node or another member may need to evict
-	IdleDelay     = time.Second           // in a namespace that does not evict
+	sweepDelay    = time.Millisecond      // used during a sweep; one step takes about 0.4 ms
+	exchangeDelay = 5 * time.Millisecond  // used while some member has not acknowledged a proposed cutoff
+	PollDelay     = 20 * time.Millisecond // used while this node or another member may need to evict
+	IdleDelay     = time.Second           // used in a namespace that does not evict
 )
 
 // Core decides when and how much one node evicts from one namespace. The zero value is ready to use.
@@ -83,13 +83,13 @@ type Core struct {
 	progressAt    cluster.Instant
 	// activeUntil is when eviction stops counting as active, unless more is evicted.
 	activeUntil cluster.Instant
-	// fillLimit is the share of the capacity above which this node evicts to make room for
-	// replicas. It is zero, except from when the node declines a replica for lack of space until
-	// all its replicas are complete.
+	// fillLimit is the share of the capacity above which this node evicts to free space for replicas. It is set
+	// when the node declines a replica for lack of space, and stays set until all its replicas are complete.
+	// Otherwise it is zero.
 	fillLimit float64
 	// targetUnreachable is set if, at the latest sample, no cutoff could bring the usage below the threshold.
 	targetUnreachable bool
-	stalled           bool // see Stalled
+	stalled           bool // the usage exceeds the threshold, and eviction cannot lower it enough
 }
 
 // Active reports whether records were evicted within the last minute.

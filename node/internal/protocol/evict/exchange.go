@@ -40,7 +40,8 @@ func MergeReports(members []*partition.MemberReport, name string) (r Reported) {
 // merge them with their own and send the result to all members in turn. Reports carry the cutoffs
 // as well, so a returning node learns them before it serves or is merged.
 type Exchange struct {
-	// known includes the cutoffs in force in the store, and those that wait for the other members.
+	// known holds the cutoffs that are in force in the store, and the proposed cutoffs that some member has not
+	// acknowledged yet.
 	known storage.Cutoffs
 	peers []peer // the other members of the View, unless one of them does not know cutoffs
 }
@@ -76,7 +77,7 @@ func (x *Exchange) Commit(self cluster.NodeID, v *cluster.View, r Reported) {
 type Round struct {
 	Sends   []Send          // the messages that are due; a lost one is repeated
 	Agreed  storage.Cutoffs // the cutoffs that all members know, which the caller puts in force
-	Waiting bool            // other cutoffs still wait for a member
+	Waiting bool            // some member has not acknowledged all known cutoffs yet
 }
 
 // Send is a message to a member. The caller fills in the namespace.

@@ -14,8 +14,8 @@ const (
 	// SampleSize is the number of index entries from which a cutoff is chosen. The bytes that
 	// a cutoff for 2 % of them frees are then predicted with a standard error of 8 %.
 	SampleSize = 8192
-	// maxTombstoneShare is the share of a resource that evictable tombstones may use. Beyond it,
-	// eviction goes by write time, because only that removes them.
+	// maxTombstoneShare is the share of a resource that evictable tombstones may use. Above that share, records are
+	// evicted by write time instead of by expiry, because only such a cutoff removes tombstones.
 	maxTombstoneShare = 0.05
 )
 
@@ -30,7 +30,7 @@ type Entry struct {
 // cutoffPlanner chooses cutoffs that free a given share of one resource.
 type cutoffPlanner struct {
 	sample       []Entry
-	cost         func(size int) int64 // see storage.Usage.Cost
+	cost         func(size int) int64 // the bytes that a record with this body size uses; see storage.Usage.Cost
 	knownCutoffs storage.Cutoffs      // records that these cutoffs evict count as already freed
 	// nowStamp is the current node time.
 	nowStamp hlc.Stamp

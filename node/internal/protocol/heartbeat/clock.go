@@ -25,8 +25,8 @@ func advanceClock(c wire.Clock, d time.Duration) wire.Clock {
 	return c
 }
 
-// SetClock sets the reading, at now, of the clock that heartbeats report. While the clock's standing is
-// withdrawn, this node holds no lease and the other nodes omit it from Peers.
+// SetClock sets the clock that heartbeats report. clock is its reading at now. While clock.Withdrawn is true, this
+// node holds no lease and the other nodes omit this node from Peers.
 func (c *Core) SetClock(now cluster.Instant, clock wire.Clock) {
 	before := c.clock
 	c.clock = advanceClock(clock, -time.Duration(now))

@@ -50,9 +50,9 @@ func (c *Core) nextCheckAt(p *peer) cluster.Instant {
 	return min(deaf, p.silentSince.Add(t), ask)
 }
 
-// suspicionTimeout returns the silence after which p is suspected. It adapts to p's jitter and loss, and
-// grows when this node runs late. A peer that knows another process under this node's ID sends only
-// responses, so its timing is unknown.
+// suspicionTimeout returns the silence after which p is suspected. It adapts to p's jitter and loss, and grows when
+// this node runs late. A peer that knows another process under this node's ID sends only responses. Its timing is
+// therefore unknown, and it gets the maximum timeout.
 func (c *Core) suspicionTimeout(p *peer) time.Duration {
 	t := p.timing.timeout(c.cfg.Interval, c.cfg.Timeout)
 	if p.knowsRival {

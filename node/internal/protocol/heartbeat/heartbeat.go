@@ -124,12 +124,12 @@ type Core struct {
 	lastSentStamp    cluster.Instant // the Sent field of the newest heartbeat; strictly increasing
 	lastPauseCheck   cluster.Instant // when checkPause last ran
 	healthScore      int             // how often this node ran late recently, at most maxHealthScore
-	healthDecayRound uint64          // the value of rounds at which healthScore decreases by one
+	healthDecayRound uint64          // the value of roundCount at which healthScore decreases by one
 	minEchoSent      cluster.Instant // echoes of heartbeats sent before this time grant no lease
 	resumedAt        cluster.Instant // when the machine last resumed from a suspension
 	ownDuplicate     duplicateProcess
 	clock            wire.Clock // this node's time at the monotonic clock's zero; see SetClock
-	origin           string     // see SetOrigin
+	origin           string     // this node's encoded cluster identity, sent as wire.Pulse.Origin
 
 	out Effects
 }

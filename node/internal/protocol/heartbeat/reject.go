@@ -7,7 +7,8 @@ import (
 	"headroom/node/wire"
 )
 
-// SetOrigin sets wire.Pulse.Origin for the heartbeats to nodes that do not share this node's View.
+// SetOrigin sets this node's cluster identity, as package origin encodes it. The heartbeats to nodes that do not
+// share this node's View carry it in wire.Pulse.Origin.
 func (c *Core) SetOrigin(origin string) { c.origin = origin }
 
 // Reject is called instead of Receive for a heartbeat whose sender belongs to another cluster. The

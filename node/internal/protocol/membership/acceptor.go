@@ -126,7 +126,7 @@ func (c *Core) onCommitPart(now cluster.Instant, m *wire.CommitPart) {
 
 func (c *Core) installView(now cluster.Instant, m *wire.Commit) {
 	if c.admit != nil && !c.admit(m) {
-		c.retryAt = now.Add(outsideNackBackoff) // time for the conflicting member to stop
+		c.retryAt = now.Add(outsideNackBackoff) // give the conflicting member time to stop
 		c.updateDesired(now)
 		return
 	}

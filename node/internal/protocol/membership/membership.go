@@ -142,7 +142,7 @@ type Core struct {
 	history              []cluster.ViewKey
 	membersBeforeRestart []cluster.NodeID   // the other members of the last View before the restart; nil after a commit
 	highestCounter       uint64             // the highest counter seen in any ballot or View
-	commitFrames         []wire.ViewMessage // the commit of view, kept for resending
+	commitFrames         []wire.ViewMessage // the frames that committed the current View, kept for resending
 	incomingCommit       partialCommit
 
 	peers            []Peer           // the last observation, ascending by ID

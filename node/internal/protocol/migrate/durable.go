@@ -84,8 +84,8 @@ func (c *Core) establishView(master uint16) bool {
 	return true
 }
 
-// rememberDemoted remembers a replica's previous state and lineage (before and of), if the current view
-// has just demoted the replica and it may be the only Full one that survives a crash.
+// rememberDemoted remembers a replica's previous state (before) and lineage (of). It does so if the current view
+// has just demoted the replica, and the replica may be the only Full one that survives a crash.
 func (c *Core) rememberDemoted(pid int, before lineage.Copy, of lineage.Views) {
 	part, state := &c.plan.Parts[pid], c.report.Copies[pid].State
 	isDemoted := before.State == lineage.Full && (state == lineage.Subset || state == lineage.Spare)

@@ -324,7 +324,7 @@ func (c *Core) commitReplica(pid int) {
 		c.reviveReplica(pid, before)
 		return
 	}
-	// If replicas are set aside, the views that only they went through do not count as established.
+	// If replicas are set aside, a view that only those replicas took part in does not count as established.
 	if c.report.Established[pid].Less(part.Proven) || len(part.Aside) > 0 {
 		c.report.Established[pid] = part.Proven
 	}

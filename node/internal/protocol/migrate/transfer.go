@@ -32,7 +32,7 @@ type transfer struct {
 	unackedBytes    int             // the total size of unacked
 }
 
-// sentBatch is a Records message that the receiver has not acknowledged.
+// sentBatch is a StepRecords message that the receiver has not acknowledged.
 type sentBatch struct {
 	msg   *wire.Migrate
 	bytes int

@@ -66,7 +66,7 @@ func (c *Core) suspendJob(j *job) {
 	c.countWaiting(j, 1)
 }
 
-// countWaiting moves j from the running jobs to the waiting ones (+1), or back (-1).
+// countWaiting updates the Progress counters when j starts to wait (by is +1) or resumes (by is -1).
 func (c *Core) countWaiting(j *job, by int) {
 	p := &c.progress
 	p.Partitions -= by

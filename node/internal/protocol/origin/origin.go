@@ -42,14 +42,14 @@ type Origin struct {
 	Settled bool
 	// Established means that a node with a data directory has been settled in this history.
 	Established bool
-	// Incomplete means that some partitions are not known to be available. They would invalidate
-	// the replicas of another history.
+	// Incomplete means that some partitions are not known to be available. In a merge, those partitions would
+	// invalidate the replicas of the other history.
 	Incomplete bool
 	// Roster means that a strong-consistency namespace has a roster.
 	Roster bool
 
-	// Eviction cutoffs apply only to records that were written until EvictedMS, and that expire
-	// until EvictedExpiry.
+	// EvictedMS and EvictedExpiry bound the history's eviction cutoffs. The cutoffs cover only records that were
+	// written no later than EvictedMS, and that expire no later than EvictedExpiry.
 	EvictedMS     int64
 	EvictedExpiry uint32
 	// TruncatedMS is the latest write time that a truncation covers.
@@ -96,7 +96,8 @@ func Earliest[T int64 | uint32](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a
 // Hazard is a way in which one history could harm another.
 type Hazard uint8
 
-// The hazards. Only Unavailable is expected to end by itself.
+// The hazards, from the least to the most severe. Describe explains each. Only Unavailable is expected to end by
+// itself.
 const (
 	None Hazard = iota
 	Unavailable

@@ -231,7 +231,8 @@ func (r *Decision) findOutdated(members []Member) {
 	}
 }
 
-// hasMajority reports whether the members are a majority of x. It returns true if x does not exist.
+// hasMajority reports whether the members include a majority of the voters of roster x. It returns true if x is the
+// zero Roster.
 func (r *Decision) hasMajority(members []Member, x *Roster) bool {
 	return !x.Exists() || x.Majority(func(v Voter) bool { return r.canVote(members, v) })
 }

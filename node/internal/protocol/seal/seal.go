@@ -111,7 +111,7 @@ func (c *Core) Deadline() cluster.Instant {
 	return c.pollAt
 }
 
-// Poll returns a request for its stage to each member that is behind this node.
+// Poll returns a message for each member that is behind this node. The message requests that member's stage.
 func (c *Core) Poll(now cluster.Instant) (sends []Send) {
 	c.pollAt = now.Add(pollInterval)
 	for _, id := range c.otherMembers {

@@ -195,7 +195,8 @@ func Decide(v *cluster.View, members []*partition.MemberReport, name string, clo
 	return o
 }
 
-// The file NAME.truncations keeps the marks of a namespace on devices:
+// A namespace on devices keeps its marks in the truncations file, NAME.truncations, where NAME is the name of the
+// namespace:
 //
 //	0          8        12      13
 //	| HDRMTRC1 | crc32c | swept | marks (appendMarks)
@@ -209,7 +210,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// EncodeFile returns the contents of NAME.truncations.
+// EncodeFile encodes marks in the format of the truncations file, which is shown above. swept means that the
+// devices hold no truncated record.
 func EncodeFile(marks *Marks, swept bool) []byte {
 	b := wire.AppendBool(append([]byte(fileMagic), 0, 0, 0, 0), swept)
 	b = appendMarks(b, marks.List())

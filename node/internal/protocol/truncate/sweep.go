@@ -72,7 +72,7 @@ type partitionPass struct {
 	retryAt         cluster.Instant   // when the deletes of pendingRecords may be repeated
 }
 
-// truncatedRecord is a truncated record.
+// truncatedRecord identifies a stored version that a mark covers, and that the sweep must delete.
 type truncatedRecord struct {
 	record.DigestVersion
 	before hlc.Stamp // Mark.Before of the covering mark

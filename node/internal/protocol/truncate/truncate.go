@@ -80,7 +80,7 @@ type Retention struct {
 func (k Retention) Unexpired(marks []Mark, nowMS, safeMS int64) []Mark {
 	list := slices.Clone(marks)
 	for i := range list {
-		if list[i].atMS > nowMS+hlc.MaxAheadMS { // the time came from a clock that was ahead, or from that clock's stamps
+		if list[i].atMS > nowMS+hlc.MaxAheadMS { // atMS came from a clock that was ahead, directly or through a stamp
 			list[i].atMS = nowMS
 		}
 	}

@@ -369,7 +369,7 @@ func (c *Core) currentRecord(now Now, o *op) (r Record, ready bool) {
 // must store m and body before it responds with s. Otherwise s is the final status of the request.
 func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body []byte, bins []byte, changed bool, s wire.Status) {
 	old, oldBody := r.Meta, r.Body
-	if q.Only == (record.Version{}) { // a cleanup delete has to see the record that it replaces
+	if q.Only == (record.Version{}) { // a delete with Only set must see the truncated version that it removes
 		c.hideTruncated(&old, oldBody)
 	}
 	if r.Found && old.Unreadable && q.Kind != wire.KindPut && q.Kind != wire.KindDelete {

@@ -162,8 +162,9 @@ func storeErrorStatus(err error) wire.Status {
 	return wire.StatusStopWrites
 }
 
-// writeErrorStatus is storeErrorStatus for a client's write, and also reports a record that exceeds
-// the device's write block. An XDR link gets StatusStopWrites for that, so that it keeps the record.
+// writeErrorStatus is like storeErrorStatus, for a client's write. It returns StatusTooBig for a record that
+// exceeds the device's write block. An XDR link gets StatusStopWrites for such a record instead, so that the link
+// keeps the record queued.
 func writeErrorStatus(err error) wire.Status {
 	if errors.Is(err, record.ErrTooBig) {
 		return wire.StatusTooBig

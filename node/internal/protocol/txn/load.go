@@ -84,7 +84,9 @@ func (c *Core) Loaded(now Now, id uint64, r *Record) {
 	o.loading = false
 	o.loadedRecord = &Record{r.Meta, slices.Clone(r.Body), r.Found}
 	c.updateSize(o)
-	if len(o.awaitedNodes) > 0 { // mergeVersion dropped the duplicate's response to wait for this Load, so query again
+	if len(o.awaitedNodes) > 0 {
+		// The op is still resolving duplicates. mergeVersion needed the local record to merge a response, so it
+		// started this Load and discarded the response. Repeat the query to get that response again.
 		o.sentAt = now.Mono
 		c.sendPending(o)
 		return

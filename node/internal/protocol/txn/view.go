@@ -169,11 +169,10 @@ func (c *Core) Drain(pid int) {
 	}
 }
 
-// Become makes this node the acting master of a partition, or tells the acting master that all its
-// replicas are Full. writeSet lists the other members that get every later write. It includes the
-// members that will drop their replicas until they have done so, because a replica that is Full at
-// the next View change must have every write. Writes in flight stop waiting for members that are
-// not in writeSet.
+// Become makes this node the acting master of a partition, or tells the acting master that all its replicas are
+// Full. writeSet lists the other members that get every later write. A member that will drop its replica stays in
+// writeSet until it has done so, because a replica that is Full at the next View change must have every write.
+// Writes in flight stop waiting for members that are not in writeSet.
 func (c *Core) Become(now Now, pid int, writeSet []cluster.NodeID) {
 	p := c.part(pid)
 	if p == nil {

@@ -38,9 +38,9 @@ type Namespace struct {
 
 	ClusterIndex []uint16 // for each member of View, its index in the cluster's View
 	IDs          []uint8  // for each member of View, the namespace's ID on that member, or NoID
-	Storing      []bool   // for each member of View, partition.NamespaceReport.Storing
+	Storing      []bool   // for each member of View, whether it announces that it has stored a view
 
-	rolledBackNodes []cluster.NodeID // see RolledBack
+	rolledBackNodes []cluster.NodeID // the members whose files of unavailable partitions were rolled back
 }
 
 // NoID is the ID of a namespace on a node that does not have it.

@@ -106,9 +106,9 @@ func originOf(r *partition.MemberReport) (m origin.Member, older bool) {
 	return m, true
 }
 
-// listsAsAbsentFunc returns a function that reports whether member i lists member j as an absent node
-// of its cluster. Only the list of the longest serving member counts, because a rejected node lists
-// the cluster that it tried to join.
+// listsAsAbsentFunc returns a function that reports whether member i lists member j as an absent node of its
+// cluster. Only the list of the longest serving member counts, because a rejected node lists the nodes of the
+// cluster that it tried to join.
 func listsAsAbsentFunc(v *cluster.View, reports []*partition.MemberReport) func(i, j int) bool {
 	all := make([]*partition.Absences, len(reports))
 	for i, r := range reports {
@@ -131,7 +131,8 @@ func newOriginID(k cluster.ViewKey, namespace string) uint64 {
 	return h.Sum64()
 }
 
-// mergeNamespace merges the origins of a namespace. k is the argument for newOriginID.
+// mergeNamespace merges the members' origins of a namespace. If no member has an ID for the namespace, the new ID
+// is derived from the view key k.
 func (o *viewOrigins) mergeNamespace(k cluster.ViewKey, reports []*partition.MemberReport, name string) reportedOrigins {
 	members := make([]origin.Member, len(reports))
 	older := false

@@ -9,8 +9,9 @@ import (
 	"headroom/node/wire"
 )
 
-// The safe time may lag behind the node time by a gap. A proof of the node time has a span: the longest
-// gap that the proof can close.
+// Two terms are used in this file. The gap is how far the safe time lags behind the node time. A proof is evidence
+// that the node time is correct, and lets the safe time catch up. The span of a proof is the longest gap that the
+// proof can close.
 
 // unlimitedSpan is the span of a proof that holds for all records.
 const unlimitedSpan = time.Duration(math.MaxInt64)
@@ -27,9 +28,9 @@ type peerEvidence struct {
 	contradicted bool
 }
 
-// provenSpan returns the longest gap that this node's safe time can close for a peer. A cluster that
-// starts without records trusts its own time immediately, because even a wrong time is the one that
-// stamped all its records. That trust proves nothing about the time before the cluster started.
+// provenSpan returns the span of the proof that this node offers to its peers. A cluster that starts without
+// records trusts its own time immediately, because that time has stamped all its records, even if it is wrong. That
+// trust proves nothing about the time before the cluster started.
 func (c *Core) provenSpan(now cluster.Instant) time.Duration {
 	if c.startedEmpty {
 		return 0
@@ -81,7 +82,7 @@ func (c *Core) proveNodeTime(now cluster.Instant, member bool, peers time.Durati
 
 func (c *Core) collectEvidence(now cluster.Instant, in *Input) (e peerEvidence) {
 	nodeMS, floorMS := c.NowMS(now), c.FloorMS(now)
-	// A clock that is earlier than the safe time is certainly wrong, and raises no doubt.
+	// A clock that is earlier than the safe time is certainly wrong, so it does not contradict the node time.
 	doubts := func(ms int64) bool {
 		return durationFromMS(nodeMS-ms) > c.cfg.Tolerance && durationFromMS(floorMS-ms) <= c.cfg.Tolerance
 	}

@@ -53,8 +53,9 @@ func isShippable(m *record.Meta) bool {
 	return !m.Unreadable && !(m.Tombstone && planted.Is(planted.LinkDeletesNotCompared))
 }
 
-// isCompared reports whether two equal clusters must both have the version. An expired record
-// counts as a tombstone: it is compared until one of the clusters may have dropped it.
+// isCompared reports whether a version counts in the bucket hashes. A record that is live at the Unix time sec
+// counts. A tombstone or an expired record counts only if it was stamped at oldestMS or later, because one of the
+// clusters may already have removed an older one.
 func isCompared(m *record.Meta, sec uint32, oldestMS int64) bool {
 	return isShippable(m) && (m.Live(sec) || m.Version.Stamp.Millis() >= oldestMS)
 }

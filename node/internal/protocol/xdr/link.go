@@ -88,8 +88,8 @@ type request struct {
 
 // Core schedules the replication of one namespace over one link. See the package comment.
 type Core struct {
-	maxChanges int  // the most entries that changes may hold
-	declined   bool // see Decline
+	maxChanges int  // the maximum size of the changes map
+	declined   bool // the remote cluster declines the namespace; see Decline
 	parts      [cluster.Partitions]partitionState
 
 	changes          map[record.Digest]*change // all changes, queued or in flight
@@ -100,7 +100,7 @@ type Core struct {
 	lastPartition    int          // the partition that Next last took changes from
 	meanRecordBytes  int          // the moving average of the shipped bytes per record
 	pacer            pacer
-	windowFull       bool // see Full
+	windowFull       bool // the limit of frames in flight ended the last Next; see Full
 
 	remoteView    cluster.ViewKey
 	nodes         map[cluster.NodeID]*remoteNode
