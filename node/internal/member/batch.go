@@ -56,7 +56,7 @@ func (j *batchReply) setItemReply(item int, r *wire.Reply, m *txn.Marks) {
 	}
 	j.binBytes += len(r.Bins)
 	if j.binBytes > maxBatchReply {
-		r = &wire.Reply{Status: wire.StatusTooBig} // the client reads the record by itself
+		r = &wire.Reply{Status: wire.StatusTooBig} // the client then reads this record with a separate get
 	}
 	// A reply with bins gets its own array. Appending it could reallocate the shared buffer, and the earlier
 	// replies would then keep the old arrays alive.

@@ -120,7 +120,7 @@ func (n *Node) Heard() *Heard { return n.livePeers.Load() }
 func (n *Node) Pulse(now cluster.Instant, p *wire.Pulse, from string) (next cluster.Instant) {
 	foreign, changed := n.Identity.Receive(now, p)
 	if changed {
-		n.checkClock(now) // withdraws a node that is rejected
+		n.checkClock(now) // takes this node out of service if a foreign cluster rejects it
 	}
 	if !foreign {
 		n.ctl.heartbeat.Receive(now, p, from)

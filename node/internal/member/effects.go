@@ -114,8 +114,8 @@ func (s *Space) applyMigrationEffectsLocked() {
 	s.submitMigrationReadsLocked(out.Reads)
 }
 
-// handleReplicaDropped notifies a partition's transaction core that its replica was dropped, and removes the
-// records stored since. It does nothing if a later View has given this node the replica again.
+// handleReplicaDropped notifies a partition's transaction core that the replica was dropped, and removes the
+// records that were stored after the drop. It does nothing if a later View has given this node the replica again.
 func (s *Space) handleReplicaDropped(pid int) {
 	s.changeRoute(pid, func(core *txn.Core) {
 		if s.mig.core.Copies().Copies[pid].State == lineage.None {

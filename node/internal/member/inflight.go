@@ -80,7 +80,7 @@ func (s *Session) Trim(limit int) {
 	if cap(s.scan.bodies) > limit {
 		s.scan = scanner{}
 	}
-	s.req.Body = nil // these two alias the read buffer
+	s.req.Body = nil // s.req.Body and s.batch.Items alias the read buffer
 	clear(s.batch.Items)
 	s.batch.Items = s.batch.Items[:0]
 }

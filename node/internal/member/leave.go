@@ -47,9 +47,9 @@ func (n *Node) AllQuiesced() bool {
 	return v != nil && len(repair.ActiveMembers(v.Members)) == 0
 }
 
-// HandedOver reports whether the other nodes no longer need this one. That is so if it is
-// alone, or if it is quiesced in the View, masters nothing, and no migration is running.
-// Fills that are delayed or declined do not count.
+// HandedOver reports whether the other nodes no longer need this node. That is true if the node is alone. It is
+// also true if the node is quiesced in the View, is the master of no partition, and no migration is running. Fills
+// that are delayed or declined do not count.
 func (n *Node) HandedOver() bool {
 	v := n.view.Load()
 	if v == nil || len(v.Members) <= 1 {

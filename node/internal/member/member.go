@@ -33,7 +33,7 @@
 //	statefile   the state files for the next process
 //	stats       request counters and latencies
 //
-// Start reading at Node, then Turn (control.go), commit (view.go), Receive (frames.go), request
+// Start reading at Node, then Turn (control.go), commitView (view.go), Receive (frames.go), receiveRequest
 // (requests.go), and Space with its effects (effects.go).
 package member
 
@@ -185,11 +185,11 @@ type Node struct {
 	livePeers         atomic.Pointer[Heard]
 	leaseExpiry       atomic.Int64 // the cluster.Instant until which this node may serve
 	wallClockOffset   atomic.Int64 // nanoseconds by which the wall clock was ahead of the monotonic one at the last Awake
-	committedMS       atomic.Int64 // see CommittedMS
+	committedMS       atomic.Int64 // when the current View took effect, in Unix milliseconds
 	frozen            atomic.Bool
 	leaving           atomic.Bool
 	quiesced          atomic.Bool            // set by an operator, or when all devices have failed; not persisted
-	withdrawn         atomic.Bool            // see Withdraw
+	withdrawn         atomic.Bool            // the node is taken out of service; see Withdraw
 	fatalProblem      atomic.Pointer[string] // why this node has permanently stopped serving, or nil
 	forwardsWaitStart atomic.Int64           // the cluster.Instant at which a leaving node began to wait for its forwards
 	overdueRequests   atomic.Uint64

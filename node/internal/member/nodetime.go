@@ -114,7 +114,7 @@ func (n *Node) storeTimes(now cluster.Instant) {
 // loadTimes starts the clock and the absences from the times file.
 func (n *Node) loadTimes(st *membership.State) {
 	storedMS, byOlderRelease := n.absences.Load(n.id, n.cfg.MaxAbsence, st)
-	if byOlderRelease { // after a downgrade to that release, the provenance files are outdated
+	if byOlderRelease { // a release without provenance has run, so the provenance files are outdated
 		for _, s := range n.spaces {
 			s.provenance.Add(partition.UnknownProvenance(st.View.Key.Counter))
 		}

@@ -82,10 +82,10 @@ func (s *Space) unlockMigration() {
 	}
 }
 
-// storeRecordsOutsideLock stores the records of a fill outside the migration lock, if the core would accept them
-// now. The core treats this like a partially stored message: it has not counted the message, and
-// applies it again. Freezes, commits and drops wait for migrator.unlockedStores, so no record is stored
-// after them.
+// storeRecordsOutsideLock stores the records of a fill without holding the migration lock, if the migration core
+// would accept them now. The caller still passes m to the core afterwards. The core has not counted m yet, so it
+// applies m as usual and finds the records already stored. Freezes, commits and drops first wait for
+// migrator.unlockedStores, so this function never stores a record after one of them.
 func (s *Space) storeRecordsOutsideLock(from cluster.NodeID, m *wire.Migrate) {
 	if !s.cfg.Parallel || m.Step != wire.StepRecords || !s.beginStoring(from, m) {
 		return

@@ -50,8 +50,8 @@ func (n *Node) WhyMigrating() string {
 // NoRoster is the result of WhyNoRecords if all namespaces wait for their first roster.
 const NoRoster = "no namespace has a roster yet; see headroom-node roster set"
 
-// WhyNoRecords returns the reason why no record can be read through this node, or "". That is the
-// case if some partitions are unavailable, and all others are empty.
+// WhyNoRecords returns the reason why no record can be read through this node, or "". No record can be read if some
+// partitions are unavailable, and all others are empty.
 func (n *Node) WhyNoRecords() string {
 	why, begun := "", false
 	for _, s := range n.spaces {

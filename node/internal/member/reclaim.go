@@ -54,9 +54,9 @@ func (s reclaimTarget) Delete(v record.DigestVersion, backdate hlc.Stamp, caller
 	s.deleteVersion(v, backdate, caller, deadline)
 }
 
-// KeepsTombstones reports whether a partition must keep its tombstones whatever their age, because
-// a replica that may have missed the deletes is being merged, or would be. A replica that is set
-// aside keeps its own deletes for a later merge.
+// KeepsTombstones reports whether a partition must keep its tombstones whatever their age. It must while a replica
+// that may have missed the deletes is being merged, or would be merged if its node returned. A replica that is set
+// aside also keeps its tombstones, for a later merge.
 func (s reclaimTarget) KeepsTombstones(pid int) bool {
 	a, c := s.n.absences, s.Committed()
 	if c == nil || a.InGrace() {

@@ -52,7 +52,9 @@ func (s *Space) decideOldReplicas(c *viewplan.Namespace) (list []oldReplicaDecis
 func (s *Space) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDecision) {
 	n := s.n
 	counts := s.applyOldReplicaDecisions(list)
-	if len(list) > 0 || s.commands.setAside.decision.Load() != nil { // a decision may have come after the report
+	// Both the decisions in list and an operator's pending decision need another view. The operator's decision is
+	// still pending if it arrived after this node sent its report for this view.
+	if len(list) > 0 || s.commands.setAside.decision.Load() != nil {
 		n.ctl.membership.Want(n.host.Now())
 	}
 	if counts[partition.Merge] > 0 {

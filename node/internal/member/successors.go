@@ -128,7 +128,7 @@ func (s *Space) currentSuccessors(stopping bool) map[int]absence.Successors {
 			master := c.View.Members[m]
 			// After a handover, the new master may not have stored yet that its replica is Full.
 			stored := s.mig.core.Copies().Established[pid] == c.View.Key && m == part.Master
-			// A View that this node has accepted and not installed may rely on its replica.
+			// A View that this node has accepted but not installed may rely on this node's replica.
 			x.MasterStayed = stored && !master.Quiesced && slices.Contains(x.Nodes, master.Node) && !s.n.frozen.Load()
 		}
 		if len(x.Nodes) > 0 {

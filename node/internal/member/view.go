@@ -110,7 +110,7 @@ func (s *Space) logConfigDifferences(c *viewplan.Namespace) {
 	}
 }
 
-// planOf returns the plan for a commit. It is computed once, although both admit and commit need it.
+// planOf returns the plan for a commit. It is computed once, although both admitView and commitView need it.
 func (n *Node) planOf(c *wire.Commit) *viewplan.Cluster {
 	if m := n.ctl.plan; m != nil && m.View.Key == c.View.Key {
 		return m

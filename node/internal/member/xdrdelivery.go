@@ -33,7 +33,8 @@ func (n *Node) linksCaughtUp() bool {
 	return true
 }
 
-// isLinkLagging reports whether a link is behind, or has not seen the node's current partitions yet.
+// isLinkLagging reports whether a link is behind, or has not yet learned which partitions this node currently
+// serves.
 func isLinkLagging(x *xdrlink.Shipper) bool {
 	st, current := x.Progress()
 	return !current || st.Behind > 0 || st.Lag > progress.CaughtUpLag && !planted.Is(planted.LinkLagIgnored)

@@ -10,7 +10,8 @@ import (
 	"headroom/node/internal/protocol/origin"
 )
 
-// The files node.cluster and NAME.origin hold the identity of an origin, encoded as an origin.Origin.
+// The file node.cluster holds the node's origin, and NAME.origin holds the origin of the namespace NAME. Each is an
+// encoded origin.Origin with only the fields that originState.store keeps.
 const (
 	nodeOriginFile    = "node.cluster"
 	spaceOriginSuffix = ".origin"
@@ -19,8 +20,8 @@ const (
 
 // originState is the origin of a node or a namespace. It belongs to the control plane.
 type originState struct {
-	// base is the origin as of the last view or the start. The current one also includes the
-	// records and marks that have been added since.
+	// base is the origin as of the last view, or as of the start of the process. The current origin is base plus
+	// the records and marks that have been added since.
 	base           origin.Origin
 	storedContents string // the contents of the file
 }

@@ -48,7 +48,7 @@ type Tracker struct {
 	current atomic.Pointer[origin.Origin] // the result of the last update; nil without namespaces
 	foreign foreignNodes
 
-	awaitsSeeds       atomic.Bool // see AwaitsSeeds
+	awaitsSeeds       atomic.Bool // the node started empty, and has not shared a view with another node yet
 	revocationPending bool        // the revocation list has changed, but base.RevokedMS is not updated yet
 	storeFailed       bool        // the last call of storeOriginFiles failed
 }
@@ -112,8 +112,8 @@ func (t *Tracker) Report(r *partition.MemberReport) {
 	}
 }
 
-// Commit adopts and stores the origins of a view. Call it before the absences and the
-// namespaces install the view.
+// Commit adopts and stores the origins of a view. Call it before the absence tracker and the namespaces install the
+// view.
 func (t *Tracker) Commit(m *viewplan.Cluster) {
 	base := &t.base
 	*base = m.Origin()

@@ -143,9 +143,9 @@ func (k *Clock) LogChange(before, state *wallclock.State) {
 	}
 }
 
-// Admit reports whether a starting node's clock lets it install its first view. Members of
-// older releases send no clock in their heartbeats, but some put a stamp into their reports. A
-// stamp can be ahead of its node's clock, so only one that is not in the future is evidence.
+// Admit reports whether a starting node's clock lets it install its first view. Members of older releases send no
+// clock in their heartbeats, but some put a stamp into their reports. A stamp can be ahead of its node's clock, so
+// a stamp that is ahead of this node's by more than the tolerance is ignored.
 func (k *Clock) Admit(m *viewplan.Cluster, self cluster.NodeID) bool {
 	tolerance := k.tolerance.Milliseconds()
 	own := m.Members[m.View.Index(self)].StampMS

@@ -45,7 +45,7 @@ type Filter struct {
 	host Host
 	log  *slog.Logger
 
-	blocked  atomic.Pointer[[]cluster.NodeID] // see Blocked
+	blocked  atomic.Pointer[[]cluster.NodeID] // the nodes whose link is cut because no connection succeeded
 	excluded atomic.Pointer[map[cluster.NodeID]exclusion]
 
 	nextCheck    cluster.Instant

@@ -46,7 +46,7 @@ type Exchange struct {
 
 	// gateway is sent as the report's frame ID, which nodes without gateways ignore.
 	gateway     atomic.Uint64
-	deliveredMS atomic.Int64 // see DeliveredMS
+	deliveredMS atomic.Int64 // the wall time before which all changes have reached the linked clusters
 
 	mu       sync.Mutex // guards all below
 	reports  map[cluster.NodeID]Report

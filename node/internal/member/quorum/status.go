@@ -22,7 +22,8 @@ type Status struct {
 	Needed        int
 	InvalidVoters []roster.InvalidVoter // members in the roster whose vote does not count
 
-	Served, NoCopy int   // numbers of partitions
+	// Served is the number of partitions that serve requests, and NoCopy the number that have no master.
+	Served, NoCopy int
 	LossMS         int64 // when data loss was last accepted, in Unix milliseconds; zero if never
 	Confirm        ConfirmStats
 }

@@ -50,10 +50,10 @@ type Evictor struct {
 	mu       sync.Mutex // guards exchange; a leaf lock
 	exchange evict.Exchange
 
-	thresholdPercent atomic.Int32 // see SetThreshold
+	thresholdPercent atomic.Int32 // the usage above which this node evicts; see SetThreshold
 	pendingDeletes   atomic.Int64 // deletes that wait for their reply
-	active           atomic.Bool  // see Active
-	stalled          atomic.Bool  // see Stalled
+	active           atomic.Bool  // core.Active as of the last Step, for other goroutines
+	stalled          atomic.Bool  // core.Stalled as of the last Step, for other goroutines
 }
 
 // NewEvictor returns an Evictor without a threshold, which frees space through r.
@@ -97,7 +97,8 @@ func (e *Evictor) Step() time.Duration {
 		return evict.PollDelay
 	}
 	threshold := int(e.thresholdPercent.Load())
-	// If a member ships the namespace, it would ship evictions as deletes.
+	// A node evicts nothing if any member ships the namespace over XDR, because that member would ship the
+	// evictions as deletes.
 	if threshold > 0 && !c.Policy.Shipped {
 		e.updateFills(c)
 		load := evict.Load{

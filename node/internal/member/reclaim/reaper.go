@@ -24,13 +24,13 @@ const (
 // The other methods may be called from any goroutine.
 type Reaper struct {
 	cfg                 Config
-	hasTTLsOrTombstones atomic.Bool                       // see Mortal
+	hasTTLsOrTombstones atomic.Bool                       // a record with a TTL or a tombstone may have been stored
 	lastEstimate        atomic.Pointer[deadEstimate]      // the latest result of estimateDeadFraction, or nil
-	lastReapedStamps    [cluster.Partitions]atomic.Uint64 // see LastReaped
+	lastReapedStamps    [cluster.Partitions]atomic.Uint64 // by partition, the greatest stamp that was removed
 	checkpoints         []versionCheckpoint               // by partition; only in a strong namespace
 
-	evicted   atomic.Uint64 // see Evictor.Evicted
-	reclaimed atomic.Uint64 // see evict.Load.Reclaimed
+	evicted   atomic.Uint64 // records evicted while this node was their master
+	reclaimed atomic.Uint64 // index entries that eviction has removed or reduced to a tombstone
 }
 
 // NewReaper returns the Reaper of a namespace.
@@ -149,7 +149,8 @@ func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (remove
 
 // remove removes a dead record or a tombstone from the store, and reports whether it did.
 func (r *Reaper) remove(v *record.DigestVersion) bool {
-	// A version of an earlier View loses against any new write, whatever their stamps.
+	// Only the stamps of the current View are recorded for LastReaped. A version of an earlier View loses against
+	// any new write, whatever their stamps.
 	if view := r.cfg.Node.View(); view != nil && v.Version.Regime >= uint32(view.Key.Counter) {
 		last := &r.lastReapedStamps[v.Digest.Partition()]
 		for old := last.Load(); !last.CompareAndSwap(old, max(old, uint64(v.Version.Written()))); {

@@ -20,7 +20,7 @@ const provenanceMagic = "HDRMPRV1"
 // Only the control plane may call Add and Commit. The other methods are safe for concurrent use.
 type Provenance struct {
 	shared           atomic.Pointer[partition.Provenance] // as of the last commit or the start; may be nil
-	lastDeleteRegime atomic.Uint32                        // partition.Provenance.Deleted by this node's own writes
+	lastDeleteRegime atomic.Uint32                        // the last regime in which this node deleted a record; see NoteDelete
 
 	mu     sync.Mutex // guards stored, and serializes writes of the file
 	stored partition.Provenance

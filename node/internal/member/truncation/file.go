@@ -10,7 +10,7 @@ import (
 	"headroom/node/internal/protocol/truncate"
 )
 
-// fileState is the state of NAME.truncations, apart from the marks.
+// fileState is the state of the truncations file (NAME.truncations), apart from the marks.
 type fileState struct {
 	mu          sync.Mutex // guards all below and changes of the marks; held while the file is written
 	swept       bool       // the file says that the devices hold no truncated record

@@ -90,7 +90,8 @@ func (t *State) RequestSweep(pid int) { t.schedule.request(pid) }
 // Pending reports whether this node may still store truncated records.
 func (t *State) Pending() bool { return t.Unswept(func(int) bool { return true }) > 0 }
 
-// Unswept counts the partitions that are due, among those for which counts returns true.
+// Unswept returns the number of partitions that still need a sweep. It considers only the partitions for which
+// counts returns true.
 func (t *State) Unswept(counts func(pid int) bool) (n int) {
 	if t.marks.Load() == nil {
 		return 0
