@@ -146,6 +146,30 @@ today:                         # the cluster that runs now; observe fills it in;
   misses: 0/s
   evictions: 0/s
   rejected-writes: 0/s
+  connections: unknown         # of the process that is closest to its limit
+  connections-limit: unknown   # such as maxclients; a limit of 0 means none
+  connections-growth-per-hour: 0
+  client-buffer: unknown       # the largest output or query buffer of a client
+  client-buffer-limit: unknown
+  client-buffer-growth-per-hour: 0B
+  replica-lag: unknown         # the bytes that the slowest replica has not acknowledged
+  replica-lag-limit: unknown   # of the replica's output buffer
+  replica-lag-growth-per-hour: 0B
+  replica-delay: 0s            # the age of those bytes
+  lower-replica-data-limit: unknown          # of a replica that has less than its primary; 0B: none has
+  lower-replica-connections-limit: unknown   # the same for connections
+  history: 0s                  # the time that the past events cover
+  past-rejected-writes: unknown
+  past-rejected-writes-ago: 0s # the time since the last one
+  past-rejected-connections: unknown
+  past-rejected-connections-ago: 0s
+  past-disconnects: unknown    # of clients whose buffers were too large
+  past-disconnects-ago: 0s
+  past-full-syncs: unknown     # without the first of each replica
+  past-full-syncs-ago: 0s
+  peak-cores-used: 0           # by the busiest process
+  top-command: ""              # the command that takes most time
+  top-command-time: 0%         # its share of the time of its process
   faults: []                   # such as replica-down
   unknown: []                  # what could not be observed, such as persistence
 

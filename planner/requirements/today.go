@@ -56,6 +56,8 @@ type Today struct {
 	// measurements. If MeasuredData is zero, the measurements apply to the namespaces as they are.
 	MeasuredData, MeasuredRate float64
 
+	Saturation Saturation
+
 	Faults  []Fault
 	Unknown []Unknown
 }

@@ -42,7 +42,7 @@ func TestGrowthFollowsTheKeysIfTheMemoryIsTooNoisy(t *testing.T) {
 		var series []timedSnapshot
 		for s := -8.0; s <= 0; s++ {
 			g := gauges{usedBytes: 9e9, dataBytes: 1e4*bytesPerKey + bytesPerSec*s, keys: 1e4 + keysPerSec*s, expiringKeys: 500 + 2*s}
-			series = append(series, timedSnapshot{time.Unix(int64(s), 0), snapshot{gauges: g}})
+			series = append(series, timedSnapshot{at: time.Unix(int64(s), 0), snapshot: snapshot{gauges: g}})
 		}
 		g := growthOf(series)
 		expect.Digits(t, "bytes", g.bytes, want)

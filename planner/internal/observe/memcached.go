@@ -126,6 +126,8 @@ func memcachedCounts(t serverstats.Table) counts {
 // memcachedGauges counts the chunks that items occupy, because those fill the memory limit.
 func memcachedGauges(t, slabs serverstats.Table) gauges {
 	g := gauges{instanceID: t["pid"], limitBytes: sumStatistics(t, "limit_maxbytes"), keys: sumStatistics(t, "curr_items"), hasEvicted: sumStatistics(t, "evictions") > 0}
+	g.saturation.History = sumStatistics(t, "uptime")
+	g.saturation.Connections = requirements.Level{Used: readingOf(t, "curr_connections"), Limit: readingOf(t, "max_connections")}
 	for key := range slabs {
 		if class, ok := strings.CutSuffix(key, ":used_chunks"); ok {
 			g.usedBytes += sumStatistics(slabs, key) * sumStatistics(slabs, class+":chunk_size")

@@ -27,6 +27,11 @@ type gauges struct {
 	busyWaits                                      bool    // the process busy-waits for its I/O threads
 	usedCores                                      float64 // the cores in use, if the server has no counter of CPU time
 	faults                                         []requirements.Fault
+
+	// saturation holds the levels and events of this process alone, without those that recordSaturation derives.
+	saturation        requirements.Saturation
+	replicationID     string  // the same for a primary and its replicas; may be empty for all processes
+	replicationOffset float64 // the bytes of the replication stream so far
 }
 
 // These are the counters of classCost that any source may report.
@@ -129,6 +134,7 @@ func (s *Seen) recordProcesses(list []process, space *Space) {
 	s.recordOutcomes(total)
 	s.recordBusiestProcess(list)
 	s.recordResidentMemory(list)
+	s.recordSaturation(list)
 	primaries := slices.DeleteFunc(slices.Clone(list), func(p process) bool { return p.isReplica })
 	if len(primaries) == 0 {
 		return

@@ -119,9 +119,13 @@ func (u commandClass) countCalls(c counts, space, name string, calls float64) {
 
 // countTime adds the microseconds that a command took.
 func (u commandClass) countTime(c counts, name string, us float64) {
+	if name == "exec" { // EXEC includes the time of its commands
+		return
+	}
+	c[counter{class: classTime, name: name}] += us
 	if u.class.isPlanned() {
 		c[writeCommandMicros] += us
-	} else if !u.isAdmin && name != "exec" { // EXEC includes the time of its commands
+	} else if !u.isAdmin {
 		c[readCommandMicros] += us
 	}
 }

@@ -18,6 +18,7 @@ var (
 	replicaBytes       = costCounter("replication out")
 	infoCalls          = costCounter("info calls")
 	roleChanges        = costCounter("role changes")
+	fullSyncs          = costCounter("full syncs")
 	keyWrites          = costCounter("key writes") // calls that write a key, except those that only set its TTL
 )
 

@@ -20,6 +20,9 @@ func (s *redisServer) snapshot(known map[string]commandClass) (snapshot, error) 
 	}
 	g := redisGauges(info)
 	g.host = s.host
+	if err := s.readSaturation(info, &g); err != nil {
+		return snapshot{}, err
+	}
 	c := redisCostCounts(info)
 	c[counter{"redis", classRead, ""}] = c[hits] + c[misses]
 	for key, value := range info { // cmdstat_set:calls=5,usec=…
@@ -63,6 +66,7 @@ func redisCostCounts(info serverstats.Table) counts {
 		bytesReceived: "total_net_input_bytes",
 		bytesSent:     "total_net_output_bytes",
 		refusedConns:  "rejected_connections",
+		fullSyncs:     "sync_full",
 	} {
 		c.set(k, info, key)
 	}

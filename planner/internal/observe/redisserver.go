@@ -14,6 +14,7 @@ type redisServer struct {
 	*redis.Console
 	host             string
 	info             serverstats.Table // as read before sampling; empty if the server rejects INFO
+	limits           serverstats.Table // the result of readLimits; nil until the first snapshot
 	selectedDB       int               // the number of the database that the connection has selected
 	deniedCommands   map[string]error  // the error of each command that was rejected and has never succeeded
 	acceptedCommands map[string]bool   // the commands that the server has accepted

@@ -52,6 +52,7 @@ func (w *requirementsWriter) writeToday(s *Seen) {
 	w.writeList("  unknown", requirements.Join(t.Unknown), "could not be observed")
 	w.writeMemory(t)
 	w.writeActivity(t)
+	w.writeSaturation(&t.Saturation)
 	if w.parsed != nil && t.DataUsed+t.CPUUsed > 0 {
 		data, rate := w.parsed.Volume()
 		w.writeLine(fmt.Sprintf("  measured-data: %.0fB", data), "keys and values; if you change the namespaces, plans scale the use above")

@@ -37,6 +37,7 @@ const (
 	classFeature    // a use of a feature; the counter's name is a requirements.Feature
 	classModule     // a call of a module; the counter's name is the prefix of its commands
 	classCrossSlot  // a command that can access keys of several hash slots
+	classTime       // not an operation, but the microseconds in the command that the counter names
 	classCost       // not an operation, but CPU time, bytes or an outcome
 )
 
@@ -84,7 +85,8 @@ type snapshot struct {
 
 // timedSnapshot is a snapshot with its time.
 type timedSnapshot struct {
-	at time.Time
+	at         time.Time
+	cpuSeconds float64 // the count of cpuTime, which a series keeps without the other counts
 	snapshot
 }
 
@@ -204,6 +206,7 @@ func (w *watcher) processes() (list []process) {
 		series := w.readingsByServer[server]
 		p := process{gauges: series[len(series)-1].gauges, rates: counts{}, growth: growthOf(series)}
 		p.rates.add(w.countsByServer[server], 1/w.validSeconds)
+		p.saturation = saturationOf(series, w.lastReadings[server].counts, p.rates)
 		p.usedCores = 0
 		for i := range series {
 			p.busyWaits = p.busyWaits || series[i].busyWaits
@@ -228,7 +231,7 @@ func (w *watcher) pollServers(seconds float64) {
 			w.failures[server] = cmp.Or(w.failures[server], err)
 			continue
 		}
-		r := timedSnapshot{requested.Add(time.Since(requested) / 2), s}
+		r := timedSnapshot{at: requested.Add(time.Since(requested) / 2), cpuSeconds: s.counts[cpuTime], snapshot: s}
 		before, known := w.lastReadings[server]
 		var ok bool
 		if rates[server], ok = r.ratesSince(&before); !ok {

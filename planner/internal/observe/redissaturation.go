@@ -1,0 +1,111 @@
+package observe
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"headroom/loadgen/serverstats"
+	"headroom/planner/requirements"
+)
+
+const (
+	// notableBufferBytes is the size from which it matters whether an output buffer belongs to a subscriber.
+	notableBufferBytes = 256 << 10
+	// maxListedClients bounds the clients of a server whose subscribers are listed, at about clientListLineBytes each.
+	maxListedClients, clientListLineBytes = 2000, 512
+)
+
+// readLimits returns the limits of connections and buffers that the server reveals. The limit of the output buffers of
+// each class of clients is under the name of that class.
+func (s *redisServer) readLimits() (serverstats.Table, error) {
+	replies, err := s.request([]string{"CONFIG", "GET", "maxclients"}, []string{"CONFIG", "GET", "client-*-buffer-limit"},
+		[]string{"CONFIG", "GET", "maxmemory-clients"})
+	limits := serverstats.Table{}
+	for _, r := range replies {
+		for pair := range slices.Chunk(r.Words(), 2) {
+			limits[pair[0]] = pair[len(pair)-1]
+		}
+	}
+	// Each class has a hard limit, a soft limit, and the seconds for which a buffer may exceed the soft limit.
+	for class := range slices.Chunk(strings.Fields(limits["client-output-buffer-limit"]), 4) {
+		if len(class) == 4 {
+			limits[class[0]] = fmt.Sprintf("%.0f", lowestPositive(parseNumber(class[1]), parseNumber(class[2])))
+		}
+	}
+	return limits, err
+}
+
+// readSaturation sets the levels and past events of g from a response to INFO.
+func (s *redisServer) readSaturation(info serverstats.Table, g *gauges) (err error) {
+	if s.limits == nil {
+		if s.limits, err = s.readLimits(); err != nil {
+			s.limits = nil
+			return err
+		}
+	}
+	g.replicationID, g.replicationOffset = info["master_replid"], sumStatistics(info, "master_repl_offset")
+	x, replicas := &g.saturation, redisReplicas(info)
+	x.History = sumStatistics(info, "uptime_in_seconds")
+	x.Connections.Used = readingOf(info, "connected_clients")
+	x.Connections.Used.Value += sumStatistics(info, "connected_slaves", "cluster_connections")
+	x.Connections.Limit = cmp.Or(readingOf(info, "maxclients"), readingOf(s.limits, "maxclients"))
+	disconnects := sumStatistics(info, "client_output_buffer_limit_disconnections", "client_query_buffer_limit_disconnections", "evicted_clients")
+	x.Disconnects.Count = requirements.Reading{Value: disconnects, Known: disconnects > 0 || info["client_output_buffer_limit_disconnections"] != ""}
+	x.FullSyncs.Count = readingOf(info, "sync_full")
+	x.FullSyncs.Count.Value = max(x.FullSyncs.Count.Value-float64(len(replicas)), 0)
+	for _, r := range replicas {
+		if acknowledged := sumStatistics(r, "offset"); r["state"] == "online" && acknowledged > 0 {
+			x.ReplicaLag.Used = requirements.Measured(max(x.ReplicaLag.Used.Value, g.replicationOffset-acknowledged))
+			x.ReplicaDelay = max(x.ReplicaDelay, sumStatistics(r, "lag")-1) // whole seconds since its last acknowledgement
+		}
+	}
+	x.ReplicaLag.Limit = cmp.Or(readingOf(s.limits, "slave"), readingOf(s.limits, "replica"))
+	output, err := s.readOutputBuffer(info, g)
+	x.ClientBuffer = closerToLimit(output, s.clientBuffer(info, "client_recent_max_input_buffer", "client-query-buffer-limit"))
+	return err
+}
+
+// clientBuffer returns the level of the largest buffer of one kind. The server reports the maximum of the last seconds,
+// including replicas, so it is capped at the memory that the other clients hold now.
+func (s *redisServer) clientBuffer(info serverstats.Table, statistic, limit string) requirements.Level {
+	l := requirements.Level{Used: readingOf(info, statistic), Limit: readingOf(s.limits, limit)}
+	if all := readingOf(info, "mem_clients_normal"); all.Known {
+		l.Used.Value = min(l.Used.Value, all.Value)
+	}
+	ofAllClients := sumStatistics(s.limits, "maxmemory-clients")
+	if percent, ok := strings.CutSuffix(s.limits["maxmemory-clients"], "%"); ok {
+		ofAllClients = parseNumber(percent) / 100 * sumStatistics(info, "maxmemory")
+	}
+	l.Limit.Value = lowestPositive(l.Limit.Value, ofAllClients)
+	return l
+}
+
+// readOutputBuffer returns the output buffer that is closest to its limit. Subscribers have their own limit, so it lists
+// them if a buffer is large. If that list could be long or cause evictions, the buffer is taken to be a subscriber's.
+func (s *redisServer) readOutputBuffer(info serverstats.Table, g *gauges) (requirements.Level, error) {
+	largest, clients := s.clientBuffer(info, "client_recent_max_output_buffer", "normal"), sumStatistics(info, "connected_clients")
+	if largest.Used.Value < notableBufferBytes || sumStatistics(info, "pubsub_channels", "pubsub_patterns", "pubsubshard_channels") == 0 {
+		return largest, nil
+	}
+	subscriber := s.clientBuffer(info, "client_recent_max_output_buffer", "pubsub")
+	if clients <= maxListedClients && (g.limitBytes == 0 || g.usedBytes+2*clients*clientListLineBytes < g.limitBytes) {
+		r, err := s.request([]string{"CLIENT", "LIST", "TYPE", "pubsub"})
+		if err != nil {
+			return largest, err
+		}
+		if r[0].Err == nil {
+			subscriber.Used.Value = 0
+		}
+		for line := range strings.Lines(r[0].Text) {
+			subscriber.Used.Value = max(subscriber.Used.Value, sumStatistics(serverstats.ParseTable(line, " ", "="), "omem"))
+		}
+	}
+	return closerToLimit(largest, subscriber), nil
+}
+
+func readingOf(t serverstats.Table, key string) requirements.Reading {
+	v := t.Number(key)
+	return requirements.Reading{Value: max(v, 0), Known: v >= 0}
+}

@@ -1,0 +1,72 @@
+package observe
+
+import (
+	"cmp"
+	"slices"
+
+	"headroom/planner/requirements"
+)
+
+const (
+	// connectionNoise and connectionNoiseShare are the increase in connections that a pool may cause by chance.
+	connectionNoise, connectionNoiseShare = 5, 0.02
+	// bufferNoiseBytes is how much the largest buffer of a client varies without a backlog.
+	bufferNoiseBytes = 512 << 10
+	// acknowledgementSeconds is the lag that a healthy replica may show, because it acknowledges once a second.
+	acknowledgementSeconds = 2
+)
+
+// saturationOf returns the last levels of a process with their trends, and its events. totals are its counts since it
+// started, and rates those of the watch.
+func saturationOf(series []timedSnapshot, totals, rates counts) requirements.Saturation {
+	first, last := &series[0], &series[len(series)-1]
+	x, seconds := last.saturation, last.at.Sub(first.at).Seconds()
+	growth := func(level func(*requirements.Saturation) requirements.Level, noise float64) float64 {
+		var points []point
+		for i := range series {
+			if used := level(&series[i].saturation).Used; used.Known {
+				points = append(points, point{series[i].at.Sub(first.at).Seconds(), used.Value})
+			}
+		}
+		trend, _ := estimateTrend(points, noise)
+		return 3600 * trend.P50
+	}
+	x.Connections.Growth = growth(func(s *requirements.Saturation) requirements.Level { return s.Connections },
+		max(connectionNoise, connectionNoiseShare*x.Connections.Used.Value))
+	x.ClientBuffer.Growth = growth(func(s *requirements.Saturation) requirements.Level { return s.ClientBuffer }, bufferNoiseBytes)
+	if x.ReplicaLag.Used.Value > 0 && seconds > 0 {
+		written := (last.replicationOffset - first.replicationOffset) / seconds
+		x.ReplicaLag.Growth = growth(func(s *requirements.Saturation) requirements.Level { return s.ReplicaLag },
+			max(memoryNoiseBytes, acknowledgementSeconds*written))
+		acknowledged := last.replicationOffset - x.ReplicaLag.Used.Value
+		oldest := slices.IndexFunc(series, func(r timedSnapshot) bool { return r.replicationOffset > acknowledged })
+		x.ReplicaDelay = max(x.ReplicaDelay, last.at.Sub(series[max(oldest, 0)].at).Seconds())
+	}
+	for c, e := range map[counter]*requirements.Events{rejections: &x.RejectedWrites, refusedConns: &x.RejectedConnections} {
+		e.Count.Value, e.Count.Known = totals[c]
+		if rates[c] > 0 {
+			e.Ago = seconds
+		}
+	}
+	if x.Disconnects.Count.Value > first.saturation.Disconnects.Count.Value {
+		x.Disconnects.Ago = seconds
+	}
+	if rates[fullSyncs] > 0 {
+		x.FullSyncs.Ago = seconds
+	}
+	x.PeakCPU = peakCores(series)
+	return x
+}
+
+// peakCores returns the highest CPU use during peakWindowIntervals readings. It returns zero if the series is too short,
+// or the process busy-waits.
+func peakCores(series []timedSnapshot) (peak float64) {
+	if len(series) <= 2*peakWindowIntervals || slices.ContainsFunc(series, func(r timedSnapshot) bool { return r.busyWaits }) {
+		return 0
+	}
+	for i := range series[peakWindowIntervals:] {
+		from, to := &series[i], &series[i+peakWindowIntervals]
+		peak = max(peak, (to.cpuSeconds-from.cpuSeconds)/cmp.Or(to.at.Sub(from.at).Seconds(), 1))
+	}
+	return peak
+}
