@@ -2,39 +2,39 @@ package analysis
 
 import (
 	"cmp"
-	"slices"
 
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 )
 
-// isCache reports whether today's cluster can evict most of its keys at its data limit.
-func (c *currentCluster) isCache() bool {
-	const most = 0.9
-	s := &c.Req.Store
-	rarelyExpires := func(n requirements.Namespace) bool { return n.ExpiringShare() < most }
-	evictable := s.EvictsAnyKey() || !slices.ContainsFunc(c.Req.Namespaces, rarelyExpires)
-	return c.today.Evicting || s.Policy != "" && c.today.DataLimit > 0 && c.today.RejectedWrites == 0 && (evictable || c.today.Watched == 0)
+// withToday returns the requirements with the measurements t, and with the memory of today's machine type.
+func (c *currentCluster) withToday(t requirements.Today) *requirements.Requirements {
+	r := *c.Req
+	r.Today = t
+	if c.Kind.RAMBytes > 0 {
+		r.Today.Memory = c.Kind.RAMBytes
+	}
+	return &r
 }
+
+// isCache reports whether today's cluster can keep evicting keys at its data limit.
+func (c *currentCluster) isCache() bool { return c.withToday(c.today).CanKeepEvicting() }
 
 // fillsSoon reports whether a steady growth may reach the limit within a week, or within a day if
 // the observation was short.
 func fillsSoon(f *planfile.Forecast) bool {
-	const day = 24 * 3600
-	return f != nil && f.LatestSec != nil && (*f.EarliestSec < day || *f.EarliestSec < 7*day && !f.Short)
+	return f != nil && f.LatestSec != nil && requirements.Forecast{Earliest: *f.EarliestSec, Latest: *f.LatestSec, Short: f.Short}.Soon()
 }
 
-// forecastFull returns when the measured growth reaches the data limit or fills the memory, whichever
-// is first. It returns nil if neither is known.
+// forecastFull returns when the memory that cannot be evicted reaches the data limit or fills the server. For a cache,
+// it returns when eviction starts. It returns nil if the capacity or the growth is unknown.
 func (c *currentCluster) forecastFull(t requirements.Today) *planfile.Forecast {
-	if c.Kind.RAMBytes > 0 {
-		t.Memory = c.Kind.RAMBytes
-	}
-	name := cmp.Or(c.dataLimitName(), "its limit")
-	f, ok := t.TimeUntilFull()
-	if t.DataLimit == 0 || !(c.isModeled && c.Req.OnFlash()) && t.Memory > 0 && t.DataLimit*float64(max(t.Processes, 1)) > t.Memory {
-		t.DataLimit, name = 0, "the server's memory"
+	r, name := c.withToday(t), cmp.Or(c.dataLimitName(), "its limit")
+	f, ok := r.TimeUntilExhausted()
+	if r.Unevictable().Limit == 0 {
+		name = "the server's memory"
+	} else if r.CanKeepEvicting() {
 		f, ok = t.TimeUntilFull()
 	}
 	if !ok {

@@ -134,6 +134,14 @@ today:                         # the cluster that runs now; observe fills it in;
   max-item-size: 0B            # the largest item that memcached accepts
   data-growth-per-hour: 0B     # of data-used, or a range: [low, likely, high]
   data-ceiling: 0B             # where that growth ends, because the new keys expire
+  expiring-keys: 0B            # the part of data-used in keys with a TTL
+  persistent-keys: 0B          # in keys without a TTL
+  counted-buffers: 0B          # in buffers
+  overhead: 0B                 # the rest of data-used
+  divided-by-key-count: false  # keys with and without a TTL are assumed to have the same size
+  persistent-growth-per-hour: 0B  # of persistent-keys, or a range
+  buffer-growth-per-hour: 0B   # of the clients' buffers, or a range
+  queue: false                 # clients take jobs with commands such as BRPOP
   resident: 0B                 # of the largest process
   fragmentation: 0B            # resident memory that is not allocated
   script-memory: 0B            # the part of it that cached scripts hold

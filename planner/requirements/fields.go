@@ -253,7 +253,7 @@ var topLevelFields = slices.Concat([]field[Requirements]{
 		},
 	},
 	intField("max-nodes", 1, MaxNodes, func(r *Requirements) *int { return &r.MaxNodes }),
-}, priceFields, storeFields, optionalStoreFields, measurementFields, saturationFields, applicationFields, cacheFields)
+}, priceFields, storeFields, optionalStoreFields, measurementFields, accountFields, saturationFields, applicationFields, cacheFields)
 
 // maxServers bounds the servers and the processes of today's cluster.
 const maxServers = 100_000

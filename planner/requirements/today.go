@@ -28,10 +28,11 @@ type Today struct {
 	// DataLimit is the configured limit of the fullest process in bytes, such as maxmemory, and
 	// DataUsed is the measured amount that counts against it. DataPeak is the highest DataUsed.
 	DataLimit, DataUsed, DataPeak float64
+	Account                       Account // the parts of DataUsed
 	// MaxItemSize is the size of the largest item that the servers accept, in bytes.
 	MaxItemSize float64
 	// DataGrowth is the range by which DataUsed grows, in bytes per hour. DataCeiling is the size at which the growth
-	// ends, because the new keys expire.
+	// of the keys with a TTL ends, because they expire.
 	DataGrowth  model.Triple
 	DataCeiling float64
 	// Resident is the largest resident memory of a process, in bytes. Fragmentation is the part of
@@ -157,10 +158,16 @@ func (t *Today) TimeToGrow(bytes float64) (Forecast, bool) {
 		return Forecast{}, true
 	case t.DataGrowth.P90 == 0 && (t.Watched == 0 || t.IsUnknown(UnknownGrowth)):
 		return Forecast{}, false
-	case t.DataCeiling > 0 && t.DataCeiling < t.DataBase()+bytes:
-		return Forecast{Earliest: math.Inf(1), Latest: math.Inf(1)}, true
 	}
 	f := Forecast{Earliest: 3600 * bytes / t.DataGrowth.P90, Latest: 3600 * bytes / t.DataGrowth.P10}
+	if beyond := t.DataBase() + bytes - t.DataCeiling; t.DataCeiling > 0 && beyond > 0 {
+		keys, buffers := t.Account.PersistentGrowth, t.Account.BufferGrowth
+		if keys.P10+buffers.P10 == 0 {
+			return Forecast{Earliest: math.Inf(1), Latest: math.Inf(1)}, true
+		}
+		f.Earliest = max(f.Earliest, 3600*beyond/(keys.P90+buffers.P90))
+		f.Latest = max(f.Latest, 3600*beyond/(keys.P10+buffers.P10))
+	}
 	f.Short = t.Watched > 0 && t.Watched < secondsPerDay && f.Latest > maxExtrapolationFactor*t.Watched
 	return f, true
 }
@@ -188,7 +195,7 @@ var measurementFields = markOptional(
 	intField("today.processes", 0, maxServers, func(r *Requirements) *int { return &r.Today.Processes }),
 	floatField("today.data-peak", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.DataPeak }),
 	floatField("today.max-item-size", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.MaxItemSize }),
-	growthField("today.data-growth-per-hour"),
+	growthField("today.data-growth-per-hour", func(r *Requirements) *model.Triple { return &r.Today.DataGrowth }),
 	floatField("today.data-ceiling", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.DataCeiling }),
 	floatField("today.resident", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Resident }),
 	floatField("today.script-memory", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.ScriptMemory }),
@@ -206,15 +213,15 @@ var measurementFields = markOptional(
 	enumListField("today.unknown", allUnknowns, func(r *Requirements) *[]Unknown { return &r.Today.Unknown }),
 )
 
-// growthField returns the field for the range of today's data growth. It is not a numeric field, because the Monte
+// growthField returns a field for the range of a measured growth. It is not a numeric field, because the Monte
 // Carlo analysis would sample it.
-func growthField(name string) field[Requirements] {
+func growthField(name string, at func(*Requirements) *model.Triple) field[Requirements] {
 	get := func(r *Requirements) string {
-		g := r.Today.DataGrowth
+		g := at(r)
 		return fmt.Sprintf("%s, %s, %s", kindSize.format(g.P10), kindSize.format(g.P50), kindSize.format(g.P90))
 	}
 	return field[Requirements]{name: name, get: get, set: func(r *Requirements, s string) (err error) {
-		r.Today.DataGrowth, err = kindSize.parseTriple(s)
+		*at(r), err = kindSize.parseTriple(s)
 		return err
 	}}
 }

@@ -23,6 +23,9 @@ type gauges struct {
 	scriptBytes                                    float64 // the part of fragmentation that the Lua interpreters hold
 	forkCopiedBytes, forkSeconds                   float64 // the bytes that the last fork copied, and its duration
 	keys, expiringKeys                             float64
+	countsExpiring                                 bool    // expiringKeys is known, even if it is zero
+	emptyBytes                                     float64 // the part of dataBytes that is not in keys, such as an empty server and its scripts
+	clientBytes                                    float64 // the part of bufferBytes that clients other than replicas hold
 	hasEvicted                                     bool    // the process has evicted keys since it started
 	busyWaits                                      bool    // the process busy-waits for its I/O threads
 	usedCores                                      float64 // the cores in use, if the server has no counter of CPU time
@@ -56,6 +59,7 @@ type process struct {
 	gauges        // the last reading, with the highest peak and buffers of all readings
 	rates  counts // per second
 	growth growthRates
+	sample *keySample // nil if the keys were not measured
 }
 
 // growthRates is the increase per second of a process's gauges.
@@ -63,11 +67,25 @@ type growthRates struct {
 	known              bool
 	bytes              model.Triple
 	keys, expiringKeys float64
+	series             []timedSnapshot // the readings; without them, the growth of the keys without a TTL is not known
+}
+
+// trend returns the growth per second of a value of the readings.
+func (g *growthRates) trend(value func(*gauges) float64, noise float64) model.Triple {
+	points := make([]point, len(g.series))
+	for i := range g.series {
+		points[i] = point{g.series[i].at.Sub(g.series[0].at).Seconds(), value(&g.series[i].gauges)}
+	}
+	t, _ := estimateTrend(points, noise)
+	return t
 }
 
 const (
 	// memoryNoiseBytes is how much the memory of a process varies while its data stays the same.
 	memoryNoiseBytes = 64 << 10
+	// clientNoiseBytes is the largest increase of the clients' buffers that is treated as noise. It is about 50 new
+	// connections.
+	clientNoiseBytes = 1 << 20
 	// keyCountNoise is the largest increase in the number of keys that is treated as noise.
 	keyCountNoise = 5
 	// minPeakExcessBytes and minPeakExcessShare are the margins by which a past peak must exceed the
@@ -82,17 +100,10 @@ const (
 // growthOf returns the trend of a series of gauges. The number of keys is exact, so it shows a
 // slow growth that is lost in the noise of the memory.
 func growthOf(series []timedSnapshot) (g growthRates) {
-	of := func(value func(*gauges) float64, noise float64) (t model.Triple) {
-		points := make([]point, len(series))
-		for i := range series {
-			points[i] = point{series[i].at.Sub(series[0].at).Seconds(), value(&series[i].gauges)}
-		}
-		t, g.known = estimateTrend(points, noise)
-		return t
-	}
-	keys := of(func(p *gauges) float64 { return p.keys }, keyCountNoise)
-	expiring := of(func(p *gauges) float64 { return p.expiringKeys }, keyCountNoise)
-	bytes := of(func(p *gauges) float64 { return cmp.Or(p.dataBytes, p.usedBytes) }, memoryNoiseBytes)
+	g.series, g.known = series, len(series) >= minTrendPoints && series[len(series)-1].at.After(series[0].at)
+	keys := g.trend(func(p *gauges) float64 { return p.keys }, keyCountNoise)
+	expiring := g.trend(func(p *gauges) float64 { return p.expiringKeys }, keyCountNoise)
+	bytes := g.trend(func(p *gauges) float64 { return cmp.Or(p.dataBytes, p.usedBytes) }, memoryNoiseBytes)
 	if g.known && bytes.P10 == 0 && keys.P10 > 0 {
 		last := &series[len(series)-1]
 		if byKeys := scaleTriple(keys, cmp.Or(last.dataBytes, last.usedBytes)/max(last.keys, 1)); byKeys.P50 <= bytes.P90 {
@@ -144,6 +155,7 @@ func (s *Seen) recordProcesses(list []process, space *Space) {
 	t.DataLimit = fullest.limitBytes
 	t.DataPeak = fullest.peakMemoryBytes()
 	t.Evicting = t.RejectedWrites == 0 && t.Evictions > 0 && s.Settings.Policy != "" || s.isFullCache(&fullest, space)
+	s.recordAccount(primaries, &fullest)
 	s.recordGrowth(primaries, &fullest, space)
 	s.recordDataPeak(primaries, space)
 }

@@ -238,6 +238,7 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	space.addUnsampledCollections(rates)
 	space.setCosts(processes, r.primaries[0].infoBytes)
 	seen.setRedisClients(r.primaries, rates)
+	seen.Today.Account.Queue = slices.ContainsFunc(r.primaries, (*redisServer).servesQueue)
 	seen.recordProcesses(processes, space)
 	return nil
 }
@@ -255,6 +256,17 @@ func (r *redisSystem) readSnapshot(ctx context.Context, s *redisServer, known ma
 	got, err := s.snapshot(known)
 	s.connectionLost = err != nil
 	return got, err
+}
+
+// servesQueue reports whether clients take jobs from the server, or wait for them.
+func (s *redisServer) servesQueue() bool {
+	calls := 0.0
+	for key := range s.info {
+		if name, ok := strings.CutPrefix(key, "cmdstat_"); ok && queueCommands.MatchString(name) {
+			calls += totalCalls(s.info, name)
+		}
+	}
+	return calls >= minCommandCalls || calls > 0 && sumStatistics(s.info, "blocked_clients") > 0
 }
 
 // markCommandsUnknown records that the application may use any command.

@@ -99,6 +99,8 @@ func redisGauges(info serverstats.Table) gauges {
 		hasEvicted:      sumStatistics(info, "evicted_keys") > 0, busyWaits: hasIOThreads(info)}
 	g.fragmentationBytes, g.dataBytes = max(g.residentBytes-allocated, 0), max(allocated-g.bufferBytes, 0)
 	g.scriptBytes = min(cmp.Or(sumStatistics(info, "used_memory_vm_total"), sumStatistics(info, "used_memory_lua")), g.fragmentationBytes)
+	g.emptyBytes, g.clientBytes = sumStatistics(info, "used_memory_startup", "used_memory_scripts"), sumStatistics(info, "mem_clients_normal")
+	g.countsExpiring = true
 	for _, db := range redisDatabases(info) {
 		g.keys += sumStatistics(db, "keys")
 		g.expiringKeys += sumStatistics(db, "expires")

@@ -68,18 +68,23 @@ func (w *requirementsWriter) writeMemory(t *requirements.Today) {
 	if t.DataPeak > t.DataUsed {
 		w.writeNumber("  data-peak", Number{t.DataPeak, "the highest use of that process"}, "B")
 	}
-	if g := t.DataGrowth; g.P90 > 0 {
-		bytes := func(v float64) float64 { return math.Ceil(min(v, 1e15)) }
-		w.writeLine(fmt.Sprintf("  data-growth-per-hour: [%.0fB, %.0fB, %.0fB]", bytes(g.P10), bytes(g.P50), bytes(g.P90)),
-			"low, likely and high")
-	}
-	w.writeNumber("  data-ceiling", Number{min(t.DataCeiling, 1e15), "where that growth ends, because the new keys expire"}, "B")
+	w.writeGrowth("  data-growth-per-hour", t.DataGrowth)
+	w.writeNumber("  data-ceiling", Number{min(t.DataCeiling, 1e15), "where the growth of the keys with a TTL ends"}, "B")
+	w.writeAccount(&t.Account)
 	w.writeNumber("  resident", Number{t.Resident, "of the largest process"}, "B")
 	w.writeNumber("  fragmentation", Number{t.Fragmentation, "resident, but not allocated"}, "B")
 	w.writeNumber("  script-memory", Number{t.ScriptMemory, "the part of fragmentation that Lua holds"}, "B")
 	w.writeNumber("  buffers", Number{t.Buffers, "for clients, replication and the AOF, at their highest"}, "B")
 	w.writeNumber("  fork-copied", Number{t.Fork, "by the last fork"}, "B")
 	w.writeNumber("  fork-time", Number{t.ForkTime, "of the last fork"}, "s")
+}
+
+// writeGrowth writes a key with a range of bytes, unless that is zero.
+func (w *requirementsWriter) writeGrowth(key string, g model.Triple) {
+	if g.P90 > 0 {
+		bytes := func(v float64) float64 { return math.Ceil(min(v, 1e15)) }
+		w.writeLine(fmt.Sprintf("%s: [%.0fB, %.0fB, %.0fB]", key, bytes(g.P10), bytes(g.P50), bytes(g.P90)), "low, likely and high")
+	}
 }
 
 // writeActivity writes the rates of today's cluster.

@@ -1,0 +1,132 @@
+package observe
+
+import (
+	"cmp"
+	"math"
+
+	"headroom/planner/model"
+	"headroom/planner/requirements"
+)
+
+// queueCommands matches the commands with which workers take jobs.
+var queueCommands = anchoredPattern(`b?([lr]pop|[lz]mpop|rpoplpush|lmove|zpopmin|zpopmax)|xreadgroup`)
+
+// keySample describes the measured keys of one process.
+type keySample struct {
+	expiringBytes, persistentBytes float64 // the memory of all keys with and without a TTL
+	persistentGrowth               float64 // bytes per second between the scans before and after the watch
+	complete                       bool    // every key was measured
+}
+
+// account divides the memory that the process uses. Without a sample, it divides the keys' memory by their numbers.
+// The result is zero if the process does not report how many of its keys expire.
+func (p *process) account() (a requirements.Account) {
+	if !p.countsExpiring && p.expiringKeys == 0 {
+		return a
+	}
+	data := min(cmp.Or(p.dataBytes, p.usedBytes), p.usedBytes)
+	keys := max(data-p.emptyBytes, 0)
+	switch k := p.sample; {
+	case p.keys == 0:
+	case k == nil:
+		a.Expiring = keys * min(p.expiringKeys/p.keys, 1)
+		a.Persistent = keys - a.Expiring
+		a.ByKeyCount = a.Expiring > 0 && a.Persistent > 0
+	default:
+		measured := k.expiringBytes + k.persistentBytes
+		scale := min(keys/max(measured, 1), 1)
+		a.Expiring, a.Persistent = scale*k.expiringBytes, scale*k.persistentBytes
+		if missed := keys - measured; !k.complete && missed > sampleTolerance*keys { // large keys that the scan did not reach
+			if p.keys > p.expiringKeys {
+				a.Persistent += missed
+			} else {
+				a.Expiring += missed
+			}
+		}
+	}
+	a.Expiring, a.Persistent = math.Floor(a.Expiring), math.Floor(a.Persistent)
+	a.Buffers, a.Overhead = p.usedBytes-data, data-a.Expiring-a.Persistent
+	a.PersistentGrowth = scaleTriple(p.persistentGrowth(&a), 3600)
+	if clients := p.growth.trend(func(g *gauges) float64 { return g.clientBytes }, clientNoiseBytes); clients.P10 > 0 {
+		a.BufferGrowth = scaleTriple(clients, 3600)
+	}
+	return a
+}
+
+// persistentGrowth returns the bytes per second by which the keys without a TTL grow. It is the growth that the keys
+// with a TTL do not explain, so it also shows in a full cache, whose total stays the same.
+func (p *process) persistentGrowth(a *requirements.Account) model.Triple {
+	// sizeError is the share by which the keys that are added and removed may differ from the mean size.
+	const sizeError = 0.25
+	g := &p.growth
+	switch {
+	case p.keys <= p.expiringKeys:
+		return model.Triple{}
+	case p.expiringKeys == 0 && p.rates[evictions] == 0:
+		return g.bytes
+	case len(g.series) == 0:
+		return model.Triple{P90: g.bytes.P90}
+	}
+	each := a.Expiring / max(p.expiringKeys, 1)
+	rest := g.trend(func(at *gauges) float64 { return cmp.Or(at.dataBytes, at.usedBytes) - each*at.expiringKeys }, memoryNoiseBytes)
+	uncertain := each * (g.expiringKeys + sizeError*(p.rates[evictions]+p.rates[expirations]))
+	k := cmp.Or(p.sample, &keySample{})
+	if rest.P10 > 0 && (k.persistentGrowth >= rest.P50/2 || !k.complete && rest.P50 > uncertain) {
+		return rest
+	}
+	// The number of keys is exact, so it shows a growth that is lost in the noise of the memory.
+	count := g.trend(func(at *gauges) float64 { return at.keys - at.expiringKeys }, keyCountNoise)
+	if count.P10 == 0 {
+		return model.Triple{P90: rest.P90}
+	}
+	likely := count.P50 * a.Persistent / (p.keys - p.expiringKeys)
+	if k.persistentGrowth > 0 {
+		likely = k.persistentGrowth
+	}
+	likely = min(likely, rest.P90+uncertain)
+	return model.Triple{P10: likely / 2, P50: likely, P90: likely * 2}
+}
+
+// requirementsFor returns the requirements that describe the memory of one process, to evaluate it under the policy.
+func (s *Seen) requirementsFor(p *process) *requirements.Requirements {
+	return &requirements.Requirements{Store: s.Settings,
+		Today: requirements.Today{DataUsed: p.usedBytes, DataLimit: p.limitBytes, Account: p.account()}}
+}
+
+// recordAccount records the account of the fullest process. If another process will be exhausted sooner, the recorded
+// rates are raised so that the forecast gives the time of that other process.
+func (s *Seen) recordAccount(primaries []process, fullest *process) {
+	a, queue := fullest.account(), s.Today.Account.Queue
+	free := func(p *process) float64 { return p.limitBytes - s.requirementsFor(p).Unevictable().Bytes }
+	for i := range primaries {
+		p, factor := &primaries[i], 1.0
+		if free(p) > 0 && fullest.limitBytes > 0 {
+			factor = max(free(fullest), 0) / free(p)
+		}
+		other := p.account()
+		if g := scaleTriple(other.PersistentGrowth, factor); g.P10 > a.PersistentGrowth.P10 {
+			a.PersistentGrowth = g
+		}
+		if g := scaleTriple(other.BufferGrowth, factor); g.P10 > a.BufferGrowth.P10 {
+			a.BufferGrowth = g
+		}
+	}
+	a.Queue = queue
+	s.Today.Account = a
+}
+
+// writeAccount writes the parts of the memory of today's fullest process.
+func (w *requirementsWriter) writeAccount(a *requirements.Account) {
+	w.writeNumber("  expiring-keys", Number{a.Expiring, "the part of data-used in keys with a TTL"}, "B")
+	w.writeNumber("  persistent-keys", Number{a.Persistent, "in keys without a TTL"}, "B")
+	w.writeNumber("  counted-buffers", Number{a.Buffers, "in buffers"}, "B")
+	w.writeNumber("  overhead", Number{a.Overhead, "the rest of data-used"}, "B")
+	if a.ByKeyCount {
+		w.writeLine("  divided-by-key-count: true", "keys with and without a TTL are assumed to have the same size")
+	}
+	w.writeGrowth("  persistent-growth-per-hour", a.PersistentGrowth)
+	w.writeGrowth("  buffer-growth-per-hour", a.BufferGrowth)
+	if a.Queue {
+		w.writeLine("  queue: true", "clients take jobs with commands such as BRPOP")
+	}
+}

@@ -1,0 +1,158 @@
+package requirements
+
+import (
+	"math"
+	"slices"
+
+	"headroom/planner/model"
+)
+
+// NearlyFull is the share of its limit at which a process counts as full.
+const NearlyFull = 0.9
+
+// Account divides Today.DataUsed by its use. Its four sizes are in bytes and add up to DataUsed. They are all zero if
+// the memory was not divided. The eviction policy decides which parts can be evicted; see Requirements.Unevictable.
+type Account struct {
+	Expiring   float64 // keys with a TTL
+	Persistent float64 // keys without a TTL
+	Buffers    float64 // the buffers that count against the limit
+	Overhead   float64 // the rest, such as an empty server and its cached scripts
+	// PersistentGrowth and BufferGrowth are the ranges by which Persistent and the clients' buffers grow, in bytes per
+	// hour. The low end is zero unless the growth is steady.
+	PersistentGrowth, BufferGrowth model.Triple
+	// ByKeyCount reports that no keys were measured, so keys with and without a TTL are assumed to have the same size.
+	ByKeyCount bool
+	// Queue reports that clients take jobs from the server, with commands such as BRPOP.
+	Queue bool
+}
+
+// Known reports whether the memory was divided.
+func (a *Account) Known() bool { return a.Expiring+a.Persistent+a.Buffers+a.Overhead > 0 }
+
+// MemoryPart names a part of an Account that can grow.
+type MemoryPart string
+
+// The parts that can grow.
+const (
+	ExpiringKeys   MemoryPart = "expiring-keys"
+	PersistentKeys MemoryPart = "persistent-keys"
+	ClientBuffers  MemoryPart = "client-buffers"
+)
+
+// Unevictable is the memory of today's fullest process that eviction cannot free. When it reaches the limit, writes fail.
+type Unevictable struct {
+	Bytes float64
+	// Limit is Today.DataLimit. It is zero if there is none, or if the server's memory runs out first.
+	Limit float64
+	// Growth is in bytes per hour. Its low end is zero unless the growth is steady.
+	Growth model.Triple
+	// Growing is the part that grows fastest. It is empty without steady growth, or without an Account.
+	Growing MemoryPart
+}
+
+// NearlyFull reports whether little memory is left for new keys.
+func (u Unevictable) NearlyFull() bool { return u.Limit > 0 && u.Bytes > NearlyFull*u.Limit }
+
+// reachableLimit returns Today.DataLimit, or zero if the server's memory runs out before it.
+func (r *Requirements) reachableLimit() float64 {
+	t := &r.Today
+	inMemory := t.Shards > 0 || !r.OnFlash()
+	if inMemory && t.Memory > 0 && t.DataLimit*float64(max(t.Processes, 1)) > t.Memory {
+		return 0
+	}
+	return t.DataLimit
+}
+
+// evictsKeys reports whether the fullest process evicts keys before it runs out of memory. Without an Account, that
+// requires that it can evict nearly all keys.
+func (r *Requirements) evictsKeys() bool {
+	const most = 0.9
+	t := &r.Today
+	if r.Store.Policy == "" || r.reachableLimit() == 0 {
+		return false
+	}
+	rarelyExpires := func(n Namespace) bool { return n.ExpiringShare() < most }
+	return t.Account.Known() || t.RejectedWrites == 0 &&
+		(t.Evicting || t.Watched == 0 || r.Store.EvictsAnyKey() || !slices.ContainsFunc(r.Namespaces, rarelyExpires))
+}
+
+// Unevictable returns the part of today's memory that the eviction policy cannot free. Without a policy or a limit,
+// that is all of it.
+func (r *Requirements) Unevictable() Unevictable {
+	t, a := &r.Today, &r.Today.Account
+	u := Unevictable{Bytes: a.Buffers + a.Overhead, Limit: r.reachableLimit()}
+	keys, part := model.Triple{}, PersistentKeys
+	switch {
+	case !r.evictsKeys():
+		u.Bytes, keys = t.DataBase(), t.DataGrowth
+		if a.PersistentGrowth.P50 < keys.P50/2 && a.Expiring > 0 {
+			part = ExpiringKeys
+		}
+	case !r.Store.EvictsAnyKey():
+		u.Bytes, keys = u.Bytes+a.Persistent, a.PersistentGrowth
+	}
+	buffers := a.BufferGrowth
+	u.Growth = model.Triple{P10: keys.P10 + buffers.P10, P50: keys.P50 + buffers.P50, P90: keys.P90 + buffers.P90}
+	switch {
+	case u.Growth.P10 == 0 || !a.Known():
+	case buffers.P50 > keys.P50:
+		u.Growing = ClientBuffers
+	default:
+		u.Growing = part
+	}
+	return u
+}
+
+// TimeUntilExhausted returns when the memory that cannot be evicted reaches the limit or, without a reachable limit,
+// fills the server's memory. It reports false if the capacity or the growth is unknown.
+func (r *Requirements) TimeUntilExhausted() (Forecast, bool) {
+	u, t := r.Unevictable(), r.Today
+	t.DataLimit, t.DataGrowth = u.Limit, u.Growth
+	if r.evictsKeys() {
+		t.DataUsed, t.DataPeak, t.DataCeiling = u.Bytes, 0, 0
+	}
+	return t.TimeUntilFull()
+}
+
+// CanKeepEvicting reports whether today's cluster is a cache for which a full memory is normal: it makes space for
+// writes by evicting keys, and the memory that it cannot evict neither fills the limit nor will soon.
+func (r *Requirements) CanKeepEvicting() bool {
+	t, a := &r.Today, &r.Today.Account
+	if !a.Known() {
+		return t.Evicting || r.evictsKeys()
+	}
+	if !r.evictsKeys() || t.RejectedWrites > 0 || r.Unevictable().NearlyFull() {
+		return false
+	}
+	if f, ok := r.TimeUntilExhausted(); ok && f.Soon() {
+		return false
+	}
+	return r.Store.EvictsAnyKey() || a.Expiring > 0 && (t.Evicting || a.Expiring >= a.Persistent)
+}
+
+// EvictsQueue reports whether waiting jobs can be evicted without an error: the server holds a queue and keys without
+// a TTL, its policy evicts any key, and it is full or will be soon.
+func (r *Requirements) EvictsQueue() bool {
+	t := &r.Today
+	if !t.Account.Queue || t.Account.Persistent == 0 || !r.Store.EvictsAnyKey() || !r.evictsKeys() {
+		return false
+	}
+	f, ok := t.TimeUntilFull()
+	return t.Evicting || t.DataUsed > NearlyFull*t.DataLimit || ok && f.Soon()
+}
+
+// Soon reports whether a steady growth may reach the limit within a week, or within a day if the observation was short.
+func (f Forecast) Soon() bool {
+	return !math.IsInf(f.Latest, 1) && (f.Earliest < secondsPerDay || f.Earliest < 7*secondsPerDay && !f.Short)
+}
+
+var accountFields = markOptional(
+	floatField("today.expiring-keys", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Account.Expiring }),
+	floatField("today.persistent-keys", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Account.Persistent }),
+	floatField("today.counted-buffers", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Account.Buffers }),
+	floatField("today.overhead", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Account.Overhead }),
+	growthField("today.persistent-growth-per-hour", func(r *Requirements) *model.Triple { return &r.Today.Account.PersistentGrowth }),
+	growthField("today.buffer-growth-per-hour", func(r *Requirements) *model.Triple { return &r.Today.Account.BufferGrowth }),
+	boolField("today.divided-by-key-count", func(r *Requirements) *bool { return &r.Today.Account.ByKeyCount }),
+	boolField("today.queue", func(r *Requirements) *bool { return &r.Today.Account.Queue }),
+)
