@@ -59,7 +59,7 @@ type machines interface {
 	audit() result.Audit
 	// servers describes the servers of the target.
 	servers() []result.Server
-	// warnings returns the verdicts of the checks that reserve made.
+	// warnings returns the problems that the reserve method found on the machines.
 	warnings() []result.Verdict
 	// dataVerdicts returns verdicts that describe the data that the session leaves on a shared target.
 	dataVerdicts() []result.Verdict

@@ -144,8 +144,11 @@ type mergeCandidate struct {
 
 // AgeLimits are the periods that AgesOf applies.
 type AgeLimits struct {
-	Absence  time.Duration // the age above which a replica is too old to merge; normally MaxAbsence
-	Rollback time.Duration // the lag above which a member counts as rolled back; normally RollbackMargin
+	// Absence is the age above which a replica is too old to merge. It is normally MaxAbsence.
+	Absence time.Duration
+	// Rollback detects a member that was restored from a snapshot. A member counts as rolled back if its last
+	// service in a view is this much older than another member's. It is normally RollbackMargin.
+	Rollback time.Duration
 }
 
 // AgesOf evaluates the DataAge of the members of v. It returns nil if any member reports no DataAge, because all

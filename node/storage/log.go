@@ -89,8 +89,9 @@ type log struct {
 	numAppended    atomic.Uint64 // records appended to any device
 	volumes        []*volume     // indexed by slot; nil for a missing device
 	presentVolumes []*volume     // the elements of volumes that are not nil
-	// partitionHomes holds each partition's drop count << 8 | the slot of its device. An element changes
-	// under the shard's lock; saveState reads it without that lock.
+	// partitionHomes packs two values for each partition: the slot of its device in the low 8 bits, and
+	// above them the number of times that it was dropped. An element changes under the shard's lock;
+	// saveState reads it without that lock.
 	partitionHomes [cluster.Partitions]atomic.Uint64
 	// maxDropCounts holds the highest storedRecord.dropCount that the scan found for each partition, outdated
 	// records included. It is zero after a warm start, when no record has a higher count than partitionHomes.

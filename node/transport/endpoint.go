@@ -83,7 +83,7 @@ func openPortSockets(first net.PacketConn, cfg *Config) []net.PacketConn {
 // listenOn starts to accept connections and heartbeats on one socket.
 func (e *Endpoint) listenOn(s *udpSocket) error {
 	e.setStableKeys(s.transport)
-	taken := interceptHeartbeats(s.pc, &s.pacer, func(b []byte, from net.Addr) { e.handleHeartbeat(b, from, &e.stats.PulsesIn) })
+	intercepted := interceptHeartbeats(s.pc, &s.pacer, func(b []byte, from net.Addr) { e.handleHeartbeat(b, from, &e.stats.PulsesIn) })
 	contention.Label() // the goroutine that reads the socket inherits the label
 	protocols := acceptedProtocols(e.cfg.Cores, ClassClient, ClassControl, ClassReplication, ClassBulk)
 	ln, err := s.transport.Listen(serverTLS(&e.creds, &e.stats, protocols), e.acceptConfig())
@@ -91,7 +91,8 @@ func (e *Endpoint) listenOn(s *udpSocket) error {
 		return err
 	}
 	e.listeners = append(e.listeners, ln)
-	if !taken { // heartbeats must be read through quic-go; happens only with a single socket
+	if !intercepted {
+		// Read the heartbeats through quic-go instead. This happens only with a single socket.
 		e.heartbeats.enableNonQUICReads()
 		e.spawn(e.heartbeats.receive)
 	}
