@@ -77,21 +77,6 @@ func TestWearOfRentedDevicesIsShownNotJudged(t *testing.T) {
 	}
 }
 
-func TestFewerLargerMachinesAreNamed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	f := func(want bool, sets ...string) {
-		t.Helper()
-		if p := planWithCatalogs(t, twoBillionRecords, sets...); strings.Contains(p.Summary, "With fewer, larger machines: 5 x ") != want {
-			t.Errorf("%v: %s", sets, p.Summary)
-		}
-	}
-	f(true, "catalog.types=i4g.xlarge,i4g.4xlarge")
-	f(false, "catalog.types=i4g.4xlarge")
-	f(false, "catalog.types=i4g.xlarge,i3en.2xlarge") // half the nodes, at much more
-}
-
 func TestTooDearOnesAreNotWorkedOut(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")

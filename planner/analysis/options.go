@@ -59,11 +59,12 @@ func listOptions(pl *plan.Planner, choices []plan.Choice, today *planfile.PlanOp
 			add(planfile.OptionPlanned, c, "")
 		}
 	}
-	if c := fewestServers(best, others); c != nil {
-		add(planfile.OptionFewestServers, c, "")
-	}
+	// Both may be the same cluster. The table then keeps the first row, which has the higher priority.
 	if c := muchFewerServers(best, others); c != nil {
 		add(planfile.OptionFewerServers, c, "")
+	}
+	if c := fewestServers(best, others); c != nil {
+		add(planfile.OptionFewestServers, c, "")
 	}
 	for i := range list {
 		if o := &list[i]; o.InOtherRegion(&list[0].Offer) && o.Comparable() {
@@ -96,9 +97,13 @@ func fewestServers(best *plan.Choice, others []plan.Choice) *plan.Choice {
 }
 
 // muchFewerServers returns the smallest cluster on the same cloud that costs at most a tenth more than best, if it has at
-// most two thirds of the nodes. Many operators would pay that much for a cluster that is easier to run.
+// most two thirds of the nodes. Many operators would pay that much for a cluster that is easier to run. A type with
+// unchecked specifications counts only if best has such a type too.
 func muchFewerServers(best *plan.Choice, others []plan.Choice) *plan.Choice {
 	return fewestServers(best, slices.DeleteFunc(slices.Clone(others), func(c plan.Choice) bool {
+		if c.Kind.Confidence == catalog.Uncertain && best.Kind.Confidence != catalog.Uncertain {
+			return true
+		}
 		return c.Kind.Provider != best.Kind.Provider || !(c.Total() <= 1.1*best.Total()) || 3*c.Layout.Nodes > 2*best.Layout.Nodes
 	}))
 }

@@ -274,6 +274,28 @@ today: {store: redis@7.1}`
 	}
 }
 
+func TestTheSmallestClusterHasPriorityOnlyIfItCostsLittleMore(t *testing.T) {
+	pl := smallPlanner(t)
+	choice := func(name string, nodes int, usd float64, confidence catalog.Confidence) plan.Choice {
+		k := pl.Types[0]
+		k.Name, k.USDPerHour, k.Confidence = name, usd/float64(nodes), confidence
+		c := pl.NewCandidate(&k, plan.Layout{Nodes: nodes, Copies: 2, Racks: 1})
+		c.Feasible = true
+		return c.Choice
+	}
+	f := func(nodes int, usd float64, confidence catalog.Confidence, want planfile.OptionKind) {
+		t.Helper()
+		choices := []plan.Choice{choice("small", 12, 10, catalog.Measured), choice("large", nodes, usd, confidence)}
+		if table := planfile.Shortlist(listOptions(pl, choices, nil, nil)); len(table) != 2 || table[1].Kind != want {
+			t.Errorf("%d nodes for $%g: got %+v, want a second row of kind %s", nodes, usd, table, want)
+		}
+	}
+	f(8, 10.9, catalog.Measured, planfile.OptionFewerServers)
+	f(9, 10.9, catalog.Measured, planfile.OptionFewestServers)
+	f(4, 11.1, catalog.Measured, planfile.OptionFewestServers)
+	f(8, 10.9, catalog.Uncertain, planfile.OptionFewestServers)
+}
+
 func TestAnInfeasiblePlanNamesTheWayOut(t *testing.T) {
 	t.Parallel()
 	f := func(store, want string, sets ...string) {

@@ -31,7 +31,6 @@ func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []
 		s.addf("%s", p.Instead.Text)
 	}
 	s.addf("%s", uncheckedTypeText(choices))
-	s.add(planfile.CodeDetail, largerMachinesText(choices))
 }
 
 func describeTotalCost(pl *plan.Planner, c *plan.Choice) string {
@@ -104,23 +103,6 @@ func uncheckedTypeText(choices []plan.Choice) string {
 		return text + ", and no checked type meets the requirements."
 	}
 	return fmt.Sprintf("%s; the cheapest checked option is %s.", text, describeChoice(&choices[i]))
-}
-
-// largerMachinesText names the cheapest cluster of at most half the nodes, if it costs at most 25% more than the
-// recommendation.
-func largerMachinesText(choices []plan.Choice) string {
-	const maxCostRatio = 1.25
-	best := &choices[0]
-	for i := range choices {
-		c := &choices[i]
-		if !c.Feasible || !(c.Total() <= best.Total()*maxCostRatio) {
-			break // the choices are sorted by cost
-		}
-		if 2*c.Layout.Nodes <= best.Layout.Nodes && c.Kind.Confidence != catalog.Uncertain {
-			return fmt.Sprintf("With fewer, larger machines: %s.", describeChoice(c))
-		}
-	}
-	return ""
 }
 
 // priceTypeSuffixes names each price type after an amount. The on-demand price has no suffix.
