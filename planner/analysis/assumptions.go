@@ -47,9 +47,12 @@ func priceAssumptions(pl *plan.Planner, c *plan.Choice, machines []plan.Machine)
 	return list
 }
 
-// savedUSD returns the dollars per hour of the given number of nodes of a choice, or 0 if the price is unknown.
+// savedUSD returns the dollars per hour by which the whole bill of a choice falls if each site has the given number of
+// nodes fewer. It returns 0 if the price is unknown.
 func savedUSD(c *plan.Choice, nodes int) float64 {
-	return plan.ZeroNaN(float64(nodes) * (c.Kind.USDPerHour + plan.DiskPrice(c.Kind)))
+	smaller := *c
+	smaller.Layout.Nodes -= nodes
+	return plan.ZeroNaN(c.Total() - smaller.Total())
 }
 
 // limitAssumptions lists the limits that the requirements set.

@@ -106,6 +106,17 @@ func TestUnknownRatesOfAMachineAreLevers(t *testing.T) {
 }
 
 func TestASavedNodeSavesItsPrice(t *testing.T) {
-	wantSame(t, "dollars", savedUSD(&plan.Choice{Kind: &catalog.Type{USDPerHour: 0.7}}, 3), 2.1)
-	wantSame(t, "dollars without a price", savedUSD(&plan.Choice{Kind: &catalog.Type{USDPerHour: math.NaN()}}, 3), 0)
+	f := func(price, want float64, sets ...string) {
+		t.Helper()
+		pl := smallPlanner(t, sets...)
+		k := pl.Types[0]
+		k.USDPerHour = price
+		c := pl.NewCandidate(&k, plan.Layout{Nodes: 8, Copies: 2, Racks: 1})
+		if got := savedUSD(&c.Choice, 3); !(math.Abs(got-want) < 1e-9) {
+			t.Errorf("%v: 3 nodes at $%g save $%g an hour, want $%g", sets, price, got, want)
+		}
+	}
+	f(0.7, 2.1)
+	f(math.NaN(), 0)
+	f(0.7, 2*3*(0.7+0.1), "redundancy.sites=2", "license.usd-per-node-month=73")
 }

@@ -266,6 +266,9 @@ func PricedAssumption(pl *plan.Planner, t *catalog.Type, a planfile.Assumption) 
 	}[a.Input], a.Input)
 	if a.Saves > 0 {
 		text += ": this assumption costs " + display.Plural(a.Saves, "server")
+		if pl.Req.Redundancy.Sites > 1 {
+			text += " per site"
+		}
 	}
 	return text
 }

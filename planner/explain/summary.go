@@ -122,6 +122,9 @@ func writeCostlyAssumptions(p *planfile.Plan, s *summaryBuilder) {
 		price := ""
 		if a.USD > 0 {
 			price = fmt.Sprintf(", $%.2f an hour", a.USD)
+			if p.Requirements.Redundancy.Sites > 1 {
+				price += " for all sites"
+			}
 		}
 		s.addf("%s%s.", display.Capitalize(a.Text), price)
 	}

@@ -58,8 +58,8 @@ type Shadow struct {
 	Resource string  `json:"resource"`
 	More     float64 `json:"more"` // the additional share; 0.18 means 18% more
 	Amount   string  `json:"amount"`
-	Saves    int     `json:"saves_nodes"`
-	USD      float64 `json:"saves_usd_per_hour"`
+	Saves    int     `json:"saves_nodes"`        // the nodes saved at each site
+	USD      float64 `json:"saves_usd_per_hour"` // the saving on the whole bill of all sites
 	Together bool    `json:"together,omitempty"`
 }
 

@@ -104,7 +104,7 @@ type Section struct {
 }
 
 // Assumption is one assumption behind the results. Input is its key, if it can be changed.
-// Removing it would save Saves nodes.
+// Removing it would save Saves nodes at each site, and USD on the whole bill of all sites.
 type Assumption struct {
 	Text  string  `json:"text"`
 	Prior bool    `json:"prior"`

@@ -23,8 +23,9 @@ func shadowPriceTable(p *Source) *page.Table {
 		if s.Together {
 			amount += ", only together with the other row"
 		}
+		servers := s.Saves * p.readRequirements().sites()
 		t.Rows = append(t.Rows, []page.Cell{{Text: planfile.ResourceName(s.Resource)},
-			{Text: amount, Raw: fmt.Sprint(s.More)}, {Text: fmt.Sprint(s.Saves)}, dollarCell(hourlyToMonthly(&s.USD))})
+			{Text: amount, Raw: fmt.Sprint(s.More)}, {Text: fmt.Sprint(servers)}, dollarCell(hourlyToMonthly(&s.USD))})
 	}
 	if len(t.Rows) == 0 {
 		return nil
