@@ -38,6 +38,8 @@ func TestOptionsAreDrawnByCostWithTheServersOfAllSites(t *testing.T) {
 		"small, RF 3: 22 servers, $3,400, bar 0 to 3400", "own, RF 2: 4 servers, no price")
 	p.TradeOffs = []planfile.TradeOff{{Tolerates: "1 server", Copies: 2, Nodes: 5}, {Tolerates: "2 servers", Copies: 3}}
 	reporttest.Lines(t, "redundancy", reporttest.Chart(tradeOffFigure(p)), "Survives 1 server, RF 2: 10 servers, bar 0 to 10")
+	p.Shadow = []planfile.Shadow{{Resource: "cpu", More: 0.25, Saves: 1, USD: 1}}
+	reporttest.Lines(t, "larger servers", reporttest.Table(shadowPriceTable(p))[1:], "CPU | 25% =0.25 | 2 | $730 =730")
 }
 
 func TestTodaysUtilizationIsShownHealthyAndAfterAFailure(t *testing.T) {
@@ -46,4 +48,5 @@ func TestTodaysUtilizationIsShownHealthyAndAfterAFailure(t *testing.T) {
 		{Name: "memory", Healthy: new(0.5), AfterFailure: new(1.25), Spare: new(-0.2)}}}, true)
 	reporttest.Lines(t, "chart", reporttest.Chart(reporttest.Figure(t, d, "headroom")), "Memory: 50% → 125%, bar 0 to 0.5, bar 0 to 1.25")
 	reporttest.Contains(t, reporttest.Named(t, d, "headroom")[1], "Memory | 50% =0.5 | 125% =1.25 ! | ", "=-0.2 !")
+	wantAll(t, plainText(t, d), "Spare capacity is the growth")
 }

@@ -33,6 +33,9 @@ func addHealth(d *page.Document, h *planfile.Headroom) {
 
 const headroomTitle = "Today's spare capacity"
 
+const spareCapacityNote = "Spare capacity is the growth of data and load that brings the higher of the two utilizations to 100%. " +
+	"Utilization is not proportional to that growth: overhead is fixed, and an operation takes less CPU time at a higher load."
+
 // addHeadroom adds the spare capacity of the cluster that runs today, by resource. h may be nil. The
 // assumptions about that cluster are listed only if assumptions is set.
 func addHeadroom(d *page.Document, h *planfile.Headroom, assumptions bool) {
@@ -44,6 +47,9 @@ func addHeadroom(d *page.Document, h *planfile.Headroom, assumptions bool) {
 		blocks = append(blocks, page.Text(h.Text))
 	}
 	blocks = append(blocks, headroomFigure(h), headroomTable(h))
+	if len(h.Resources) > 0 {
+		blocks = append(blocks, page.Note(spareCapacityNote))
+	}
 	for _, note := range h.Notes {
 		if assumptions || note.Code != planfile.CodeAssumed {
 			blocks = append(blocks, page.Note(note.Text))
@@ -57,7 +63,7 @@ func headroomTable(h *planfile.Headroom) *page.Table {
 		return nil
 	}
 	t := &page.Table{Name: "headroom", Label: "Spare capacity of the current cluster", Words: map[int]bool{5: true},
-		Head: []string{"Share of the limit", "Healthy", "After losing " + cmp.Or(h.Failure, "a server"), "Room to grow",
+		Head: []string{"Share of the limit", "Healthy", "After losing " + cmp.Or(h.Failure, "a server"), "Spare capacity",
 			"Runs out", "Origin"},
 		CSVHead: map[int]string{0: "Resource", 1: "Utilization when healthy", 2: "Utilization after a failure",
 			3: "Room for growth", 4: "Full in"}}
