@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
 	"headroom/planner/topology"
@@ -35,12 +36,13 @@ func MachineFailover(s Store, afterCrash float64) float64 {
 }
 
 // SurvivesZoneFailures reports whether any of the replication factors and zone counts of r lets the
-// store tolerate the zone failures of r.
-func SurvivesZoneFailures(s Store, r *requirements.Requirements) bool {
+// store tolerate the zone failures of r on a machine type.
+func SurvivesZoneFailures(s Store, r *requirements.Requirements, k *catalog.Type) bool {
 	d, t := &r.Redundancy, s.Topology()
 	zones := slices.Max(d.Racks)
 	if d.Strong && zones <= 2*d.FailRacks { // no majority would remain
 		return false
 	}
-	return t.Reject(topology.Layout{Copies: min(slices.Max(d.Copies), t.MaxCopies()), Racks: zones, FailRacks: d.FailRacks}) == ""
+	l := topology.Layout{Copies: min(slices.Max(d.Copies), t.MaxCopies()), Racks: zones, FailRacks: d.FailRacks}
+	return t.Reject(t.Arrange(l, r, topology.Machine{Managed: k.Managed()})) == ""
 }

@@ -74,6 +74,8 @@ func TestZonesImplyAZoneFailureWherePossible(t *testing.T) {
 		}
 	}
 	exits(t)(command.Missed, "", strings.Fields("plan --data 1GB --zones 2 --store valkey --set redundancy.fail-racks=1"+smallSearch)...)
+	const managed = "plan --data 1GB --zones 2 --store valkey --set draws=100 --set catalog.types=cache.r7g.large"
+	exits(t)(command.Done, "loss of 1 zone", strings.Fields(managed)...)
 }
 
 func TestTheExtensionSelectsTheOutput(t *testing.T) {

@@ -90,7 +90,7 @@ func parsePrice(text string) (float64, error) {
 // storeToMeasure returns the name of the store that the size command measures without --store. It prefers today's
 // store. If that store cannot be measured, it returns "", which selects the default store.
 func (o *options) storeToMeasure(ctx context.Context, cfg size.Config) string {
-	today, fallback := model.StoreID{Name: cfg.Requirements.Today.Store.Name}, model.StoreID{}.OrDefault()
+	today, fallback := model.StoreID{Name: registry.OfToday(&cfg.Requirements.Today).Name}, model.StoreID{}.OrDefault()
 	s, err := registry.Open(today)
 	if err != nil || today.OrDefault() == fallback { // size.Run reports the error
 		return ""
@@ -103,6 +103,10 @@ func (o *options) storeToMeasure(ctx context.Context, cfg size.Config) string {
 	case len(cfg.Devices) > 0 && !s.Traits().Storage.Flash:
 		err = fmt.Errorf("--device does not apply to it; %s", compare)
 	default:
+		if o.impliesImpossibleZoneFailure(cfg.Requirements, s) { // the caller drops it if the store is chosen
+			cfg.Requirements = cfg.Requirements.Clone()
+			cfg.Requirements.Redundancy.FailRacks = 0
+		}
 		err = size.Check(ctx, cfg)
 	}
 	if err != nil {
