@@ -196,10 +196,6 @@ func (c *Comparison) rankAndSummarize() {
 	}
 }
 
-// Headroom returns the spare capacity of today's cluster, or nil. It prefers the plan of today's store,
-// whose costs were measured.
-func (c *Comparison) Headroom() *planfile.Headroom { return c.PlanOfToday(c.Plans).Headroom }
-
 // killRunTime returns the nominal length of a run in which a node is killed.
 func (j *job) killRunTime() time.Duration {
 	return startupTime + 3*j.effort.phaseDuration + time.Duration(j.rig.FailoverWait(j.Requirements)*1e9)
