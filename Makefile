@@ -99,7 +99,7 @@ race-others race-storage: export GORACE := atexit_sleep_ms=0
 # race detector would take a third of the CPU time of the nodes that these tests start.
 race-others:
 	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -p $(AT_ONCE) -skip '$(UNRACED)' $(RACED)
-	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -run 'EveryScenario|EachProviderGets|FewerLarger' ./planner/analysis
+	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -run 'EveryScenario|EachProviderGets' ./planner/analysis
 	$(GO) test -vet=off -timeout 30m -run '$(UNRACED)' $$(grep -rlE '^func Test\w*($(UNRACED))' --include=*_test.go ./node ./loadgen ./planner ./reports ./workloads | xargs -n1 dirname | sort -u)
 
 # These tests would take half of the detector's time, and start no goroutine that others do not.
