@@ -73,9 +73,10 @@ func storeName(id, other model.StoreID) string {
 	return id.Title()
 }
 
+// storageName says where an option keeps its records. A measured device type stands for its kind of storage.
 func storageName(o *planfile.PlanOption) string {
 	if o.Device != "" && o.Storage != planfile.InMemory {
-		return storageNames[o.Storage] + " (" + o.Device + ")"
+		return "on " + o.Device
 	}
 	return storageNames[o.Storage]
 }
