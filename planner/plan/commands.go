@@ -113,7 +113,6 @@ func (m *CommandMix) meanLoad(n *requirements.Namespace, body float64, at valueR
 // keyMemory returns the mean memory of a key whose value has the given bytes. plain is the memory of the same key as a
 // string or, if it has several bins, as a hash.
 func (m *CommandMix) keyMemory(n *requirements.Namespace, bytes, plain float64, at valueResolver) float64 {
-	const keyOverhead = 64
 	mean := plain
 	for _, c := range m.Collections {
 		elements := bytes / store.ElementBytes
@@ -122,7 +121,7 @@ func (m *CommandMix) keyMemory(n *requirements.Namespace, bytes, plain float64, 
 		} else if bins > 1 {
 			elements = bins
 		}
-		mean += m.Share / float64(len(m.Collections)) * max(float64(n.KeyBytes(at))+keyOverhead+c.Memory(elements, bytes)-plain, 0)
+		mean += m.Share / float64(len(m.Collections)) * max(float64(n.KeyBytes(at))+c.Memory(elements, bytes)-plain, 0)
 	}
 	return mean
 }

@@ -27,6 +27,8 @@ type CommandCost struct {
 type Encoding struct {
 	// CompactElements is the length up to which a collection of short elements is packed like a string.
 	CompactElements float64
+	// CompactOverhead is the bytes that each element of a packed collection takes in addition to its size.
+	CompactOverhead float64
 	// HeaderBytes is the fixed memory of a collection that is not packed.
 	HeaderBytes float64
 	// BlockBytes is the size of the blocks in which memory for elements is allocated, or zero.
@@ -36,17 +38,20 @@ type Encoding struct {
 // maxCompactElementBytes is the size of the largest element that a packed collection can hold.
 const maxCompactElementBytes = 64
 
-// Memory returns the memory of a collection, without its key. bytes is the total size of its elements.
+// keyOverheadBytes is the approximate memory of a key apart from its name and its value.
+const keyOverheadBytes = 64
+
+// Memory returns the memory of a collection, without the name of its key. bytes is the total size of its elements.
 func (c *CommandCost) Memory(elements, bytes float64) float64 {
 	e := c.Encoding
 	if elements <= e.CompactElements && bytes <= elements*maxCompactElementBytes {
-		return bytes
+		return keyOverheadBytes + bytes + elements*e.CompactOverhead
 	}
 	bytes += elements * (c.ElementMemory - ElementBytes)
 	if e.BlockBytes > 0 {
 		bytes = math.Ceil(bytes/e.BlockBytes) * e.BlockBytes
 	}
-	return e.HeaderBytes + bytes
+	return keyOverheadBytes + e.HeaderBytes + bytes
 }
 
 // AppendCost is the CPU time that an append-only file adds. Write and Byte are multiples of the model's costs per

@@ -55,15 +55,17 @@ func (s *server) commandCosts() []store.CommandCost {
 
 // encoding returns the layout of a kind of collection, with the server's default settings.
 func (s *server) encoding(kind requirements.Feature) store.Encoding {
+	// A listpack frames a short string with 2 bytes. The name of a field, or a score, is taken to be a small integer.
+	const framing, integer = 2, 3
 	switch {
 	case kind == requirements.Hashes:
-		return store.Encoding{CompactElements: 512}
+		return store.Encoding{CompactElements: 512, CompactOverhead: framing + integer}
 	case kind == requirements.Streams:
 		return store.Encoding{HeaderBytes: 150, BlockBytes: 4096}
 	case kind == requirements.SortedSets:
-		return store.Encoding{CompactElements: 128, HeaderBytes: 750}
-	case kind == requirements.Sets && s.release >= 702:
-		return store.Encoding{CompactElements: 128}
+		return store.Encoding{CompactElements: 128, CompactOverhead: framing + integer, HeaderBytes: 750}
+	case (kind == requirements.Sets || kind == requirements.Lists) && s.release >= 702:
+		return store.Encoding{CompactElements: 128, CompactOverhead: framing}
 	}
 	return store.Encoding{HeaderBytes: 100}
 }
