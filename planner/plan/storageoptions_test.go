@@ -58,7 +58,8 @@ func TestOtherStoresWarnOfStorageOptions(t *testing.T) {
 		f.Store = model.StoreID{Name: name}
 		pl := f.planner()
 		equal(t, name, pl.Base.Index+pl.Base.Memory+pl.Base.Flash, plain.Index+plain.Memory+plain.Flash)
-		if !slices.ContainsFunc(pl.Req.Warnings, func(w string) bool { return strings.Contains(w, "no effect") }) {
+		const want = "setting index=flash, compression=zstd, compression-ratio=0.5 has no effect"
+		if !slices.ContainsFunc(pl.Req.Warnings, func(w string) bool { return strings.Contains(w, want) }) {
 			t.Errorf("%s warns only of %q", name, pl.Req.Warnings)
 		}
 	}

@@ -26,17 +26,19 @@ func adaptStorageOptions(s Store, n *requirements.Namespace) []string {
 		}
 		return nil
 	}
-	var subject string
-	switch compressed := n.Compression != "" || n.CompressionRatio.P90 > 0; {
-	case compressed && n.FlashIndex:
-		subject = "compression and index: flash have"
-	case compressed:
-		subject = "compression has"
-	case n.FlashIndex:
-		subject = "index: flash has"
-	default:
+	var settings []string
+	if n.FlashIndex {
+		settings = append(settings, "index=flash")
+	}
+	if n.Compression != "" {
+		settings = append(settings, "compression="+n.Compression)
+	}
+	if n.CompressionRatio.P90 > 0 {
+		settings = append(settings, "compression-ratio="+n.CompressionRatio.String())
+	}
+	if len(settings) == 0 {
 		return nil
 	}
 	n.StorageOptions = requirements.StorageOptions{}
-	return []string{fmt.Sprintf("%s: %s no effect on %s", n.Name, subject, s.ID().Title())}
+	return []string{fmt.Sprintf("%s: setting %s has no effect on %s", n.Name, requirements.Join(settings), s.ID().Title())}
 }

@@ -131,7 +131,6 @@ func TestEveryKeyHasAnEffect(t *testing.T) {
 			case !before.feasible: // the store rejects the needed settings, and says so
 			case store.Ignores(s, key) && before.plan != after.plan:
 				t.Errorf("%s changes the plan for %s, but store.Ignores reports that it has no effect", change[0], name)
-			case strings.Contains(after.plan, ": "+strings.TrimSuffix(key, "-ratio")+" has no effect on"): // a caveat names the key
 			case before == after:
 				t.Errorf("%s ignores %s silently: model it, add a caveat, or list the key in Traits.IgnoredKeys", name, change[0])
 			}
