@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"headroom/planner/catalog"
-	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/workloads/display"
@@ -33,9 +32,7 @@ func planWithCatalogs(t *testing.T, text string, sets ...string) *planfile.Plan 
 			t.Fatal(err)
 		}
 	}
-	m := model.Priors()
-	m.FlashReadCPU = 0 // keeps the devices the bottleneck
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Model: m, Shapes: sharedShapes})
+	p, err := Make(t.Context(), plan.Input{Requirements: r, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,20 +44,20 @@ func TestWearOfRentedDevicesIsShownNotJudged(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	t.Parallel()
-	f := func(want string, nodes int, usd float64, sets ...string) {
-		t.Helper()
-		best := planWithCatalogs(t, twoBillionRecords, sets...).Best()
-		if best == nil || best.Type != want || best.Nodes != nodes || math.Abs(*best.USDPerHour-usd) > 0.01 {
-			t.Errorf("%v: %+v, want %d x %s at $%.2f", sets, best, nodes, want, usd)
-		}
+	const twoTypes = "catalog.types=i4i.2xlarge,i3en.2xlarge" // with 1,875 and 5,000 GB of flash
+	unlimited := planWithCatalogs(t, twoBillionRecords, twoTypes).Best()
+	if unlimited.Type != "i4i.2xlarge" || unlimited.DriveWrites <= 1 {
+		t.Errorf("without a limit: %s at %.2f drive writes a day, want the small devices above 1", unlimited.Type, unlimited.DriveWrites)
 	}
-	same := "catalog.types=i4i.2xlarge,i3en.2xlarge"
-	f("i4i.2xlarge", 6, 6*0.686, same)
-	f("i3en.2xlarge", 9, 9*0.904, same, "limits.drive-writes-per-day=1")
+	limited := planWithCatalogs(t, twoBillionRecords, twoTypes, "limits.drive-writes-per-day=1").Best()
+	if limited.DriveWrites > 1 || *limited.USDPerHour <= *unlimited.USDPerHour {
+		t.Errorf("with a limit: %.2f drive writes a day for $%.2f, want at most 1 for more than $%.2f",
+			limited.DriveWrites, *limited.USDPerHour, *unlimited.USDPerHour)
+	}
 
 	p := planWithCatalogs(t, twoBillionRecords)
-	if usd := *p.Best().USDPerHour; usd > 4.80 {
-		t.Errorf("the whole catalog answers $%.2f, a part of it $4.80", usd)
+	if usd := *p.Best().USDPerHour; usd > *unlimited.USDPerHour {
+		t.Errorf("the whole catalog answers $%.2f, a part of it $%.2f", usd, *unlimited.USDPerHour)
 	}
 	shown := func(a planfile.Assumption) bool {
 		return strings.Contains(a.Text, "times a day") && strings.Contains(a.Text, "endurance was not checked")

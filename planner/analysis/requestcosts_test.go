@@ -75,6 +75,9 @@ func TestServiceThreadsGiveThePublishedGains(t *testing.T) {
 	checkGain(t, "version 7.1", rate("7.1", "4xlarge", "")/single, 1.83*1.72*2, 0.1)
 	checkGain(t, "version 7.1 on four cores", rate("7.1", "xlarge", "")/rate("7.0", "xlarge", ""), 1, 0.01)
 	checkGain(t, "store.io-threads on a small node", rate("7.1", "large", "store.io-threads=2")/single, 1, 0.01)
+	if gain := rate("6.2", "4xlarge", "store.tls=true") / rate("6.2", "large", "store.tls=true"); !(gain >= 1.83) {
+		t.Errorf("TLS with offloading: %.2f times the rate, want at least the gain without TLS", gain)
+	}
 	checkGain(t, "TLS without offloading", rate("6.0", "4xlarge", "store.tls=true")/rate("6.0", "large", "store.tls=true"), 1, 0.01)
 }
 

@@ -65,6 +65,10 @@ func TestCPUTimePerOperationIsComparedWithThePlan(t *testing.T) {
 	wantText(t, f.text, " us at 6000 operations/s per core, for the planned 6000")
 	wantTolerance(t, 1.4, func(ratio float64) finding { return v.cpuFinding(roundRuns(loadRun(40000, 1), loadRun(12000, ratio))) })
 
+	onDevice := roundRuns(loadRun(8000, 1), nil)
+	onDevice.onDevice = true
+	wantNear(t, "planned time on a device", v.cpuCost(onDevice, onDevice.closedLoop).planned, plannedUS+0.75*model.Priors().FlashReadCPU)
+
 	// Half of the reads and a quarter of the writes move one of four fields.
 	runs := roundRuns(loadRun(8000, 1), nil)
 	runs.data = dataset{bodyBytes: 1000, hashShape: hashShape{4, 0.5, 0.25}}
