@@ -11,8 +11,7 @@ type Processor struct {
 	Name string `json:"name"`
 	// Year is when the clouds began to offer the processor. The year orders the generations.
 	Year int `json:"year"`
-	// Speed is the speed of a core that runs one thread, where 1 is a core of ReferenceProcessor. It is zero if no
-	// score is public.
+	// Speed is the speed of a core that runs one thread, where 1 is a core of ReferenceProcessor.
 	Speed  float64 `json:"core_speed,omitempty"`
 	Source string  `json:"source"`
 	Date   string  `json:"date"`

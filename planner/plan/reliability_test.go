@@ -88,7 +88,8 @@ func compareWithSimulation(t *testing.T, pl *Planner, layout Layout, sc simScena
 		}
 	}
 	if layout.Copies > 1 {
-		agree("time to full redundancy", d.failureModel(s, &k, &l).node.Total(), m.repairTime())
+		repair := d.failureModel(s, &k, &l).node
+		agree("time to full redundancy", repair.Wait+repair.Copy, m.repairTime())
 	}
 	incidents := 60 * layout.Nodes * layout.Copies * *effort
 	if len(m.units) == 1 || layout.Racks > 1 && sc.rackLifetimes > 0 {

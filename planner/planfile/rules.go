@@ -10,7 +10,7 @@ const (
 	RuleRackReplicas   Rule = "rack_replicas"   // the tolerated rack failures lose every replica
 	RuleNoReplicas     Rule = "no_replicas"     // the store cannot keep several replicas
 	RuleRacks          Rule = "racks"           // the tolerated failures leave no rack
-	RuleZoneQuorum     Rule = "zone_quorum"     // the tolerated zone failures leave no majority of the primaries
+	RuleZoneQuorum     Rule = "zone_quorum"     // the tolerated zone failures leave no majority of the primaries or voters
 	RuleVoters         Rule = "voters"          // the tolerated failures can leave no quorum
 	RuleEngine         Rule = "engine"          // the managed service does not run the store
 	RuleUnknownNetwork Rule = "unknown_network" // the catalog has no network bandwidth

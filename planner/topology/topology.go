@@ -80,9 +80,6 @@ type Repair struct {
 // Exposure returns the time in which further failures can combine with this one to lose data.
 func (r Repair) Exposure() float64 { return r.Wait + r.Copy*(1+r.Contention) }
 
-// Total returns the seconds from the failure until redundancy is complete again.
-func (r Repair) Total() float64 { return r.Wait + r.Copy }
-
 // Wording holds the phrases that differ between topologies. An empty phrase does not apply.
 type Wording struct {
 	// Unit names the data that is lost as a whole, such as "shard".

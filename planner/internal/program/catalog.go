@@ -82,11 +82,7 @@ func processorTable() string {
 	var t display.Table
 	t.AppendHeader(table.Row{"processor", "year", "core speed", "kernel factor", "source", "date"})
 	for _, p := range catalog.Processors() {
-		speed := "?"
-		if p.Speed > 0 {
-			speed = fmt.Sprintf("%.2f", p.Speed)
-		}
-		t.AppendRow(table.Row{p.Name, p.Year, speed, fmt.Sprintf("%.2f", p.Kernel), p.Source, p.Date})
+		t.AppendRow(table.Row{p.Name, p.Year, fmt.Sprintf("%.2f", p.Speed), fmt.Sprintf("%.2f", p.Kernel), p.Source, p.Date})
 	}
 	return t.Render() + "\nKernel factors are derived from " + catalog.KernelSource + "."
 }
