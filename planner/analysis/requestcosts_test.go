@@ -118,3 +118,17 @@ func TestRemarkOnUnmeasuredCores(t *testing.T) {
 	f("300k/s", 0, true)
 	f("300k/s", 16, false)
 }
+
+func TestCommandsWithoutACostAreNamedBesideOtherAssumptions(t *testing.T) {
+	t.Parallel()
+	const text = "{version: 1, namespaces: [{name: a, records: 1M, value-size: 500B, reads: 1k/s}], draws: 100}"
+	for _, features := range []string{"bitmaps", "bitmaps,sorted-sets", "bitmaps,scripts"} {
+		p, err := Make(t.Context(), shippedInput(t, text, "valkey", "catalog.types=r7g.large", "application.features="+features))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if warnings := fmt.Sprint(p.Warnings); !strings.Contains(warnings, "no CPU time for bitmaps") {
+			t.Errorf("%s: the warnings are %s", features, warnings)
+		}
+	}
+}

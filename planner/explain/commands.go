@@ -16,35 +16,44 @@ var featuresWithoutCost = []requirements.Feature{requirements.Bitmaps, requireme
 	requirements.KeyspaceEvents, requirements.Modules, requirements.Queries, requirements.UDFs, requirements.Expressions,
 	requirements.OtherCommands}
 
-// commandWarnings names the most important assumption about commands that were not observed.
-func commandWarnings(pl *plan.Planner) []planfile.Note {
-	r, text := pl.Req, ""
+// commandWarnings names the most important assumption about commands that were not observed, and the kinds of
+// command that have no cost.
+func commandWarnings(pl *plan.Planner) (notes []planfile.Note) {
+	r := pl.Req
+	if r.Today.Watched > 0 || pl.Base.Reads+pl.Base.Writes == 0 {
+		return nil
+	}
+	if text := commandAssumption(pl); text != "" {
+		notes = planfile.Notes(planfile.CodeAssumed, text)
+	}
 	free := slices.DeleteFunc(slices.Clone(featuresWithoutCost), func(f requirements.Feature) bool { return !r.Application.Uses(f) })
 	if len(pl.Store.Traits().API.Commands) == 0 {
 		free = r.Application.Except(requirements.LargeValues, requirements.Eviction)
 	}
-	for i := range r.Namespaces {
-		n := &r.Namespaces[i]
-		switch m, o := plan.CommandsOf(r, n, pl.Store), &n.Observed; {
-		case r.Today.Watched > 0 || pl.Base.Reads+pl.Base.Writes == 0:
+	lacksCPUTime := func(n requirements.Namespace) bool { return n.Observed.ReadCPU+n.Observed.WriteCPU == 0 }
+	if len(free) > 0 && slices.ContainsFunc(r.Namespaces, lacksCPUTime) {
+		notes = append(notes, planfile.Notef(planfile.CodeAssumed, "the plan includes no CPU time for %s", requirements.Join(free)))
+	}
+	return notes
+}
+
+// commandAssumption returns the assumption about collections, or else the one about scripts. It is empty without either.
+func commandAssumption(pl *plan.Planner) (text string) {
+	for i := range pl.Req.Namespaces {
+		n := &pl.Req.Namespaces[i]
+		switch m, o := plan.CommandsOf(pl.Req, n, pl.Store), &n.Observed; {
 		case m.Share > 0 && o.ReadBytes+o.WriteBytes == 0:
 			text = fmt.Sprintf("reads are assumed to return about %d elements (observed-read-size)", plan.TypicalElements)
 			if n.Bins.P50 <= 1 && o.MemoryPerKey == 0 {
 				text = fmt.Sprintf("assumes %d-byte elements (bins sets their number) and %d elements per read",
 					store.ElementBytes, plan.TypicalElements)
 			}
-			return planfile.Notes(planfile.CodeAssumed, n.Name+": "+text+"; run observe")
-		case o.ReadCPU+o.WriteCPU > 0:
-		case m.Scripts != nil:
+			return n.Name + ": " + text + "; run observe"
+		case m.Scripts != nil && o.ReadCPU+o.WriteCPU == 0:
 			text = "each operation is assumed to be a script of about 3 commands; observe measures them"
-		case len(free) > 0:
-			text = "the plan includes no CPU time for " + requirements.Join(free)
 		}
 	}
-	if text == "" {
-		return nil
-	}
-	return planfile.Notes(planfile.CodeAssumed, text)
+	return text
 }
 
 // connectionWarnings warns of many connections to a store whose model has no memory cost for them.
