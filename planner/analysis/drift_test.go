@@ -125,7 +125,7 @@ func threeShards(t *testing.T) (p *planfile.Plan, seen *requirements.Requirement
 			DataUsed: 150 * mib, DataLimit: 300 * mib, DataGrowth: model.Triple{P10: 5 * mib, P50: 6 * mib, P90: 10 * mib},
 			Watched: 16, Hits: 90, Misses: 10}
 		change(&seen.Today)
-		return ShardDrift(openStore(t, "valkey"), p, seen, 2*hour)
+		return ShardDrift(openStore(t, "valkey"), p, seen, 2*hour).Lines
 	}
 	return p, seen, drift
 }

@@ -21,12 +21,6 @@ func (c *currentCluster) withToday(t requirements.Today) *requirements.Requireme
 // isCache reports whether today's cluster can keep evicting keys at its data limit.
 func (c *currentCluster) isCache() bool { return c.withToday(c.today).CanKeepEvicting() }
 
-// fillsSoon reports whether a steady growth may reach the limit within a week, or within a day if
-// the observation was short.
-func fillsSoon(f *planfile.Forecast) bool {
-	return f != nil && f.LatestSec != nil && requirements.Forecast{Earliest: *f.EarliestSec, Latest: *f.LatestSec, Short: f.Short}.Soon()
-}
-
 // forecastFull returns when the memory that cannot be evicted reaches the data limit or fills the server. For a cache,
 // it returns when eviction starts. It returns nil if the capacity or the growth is unknown.
 func (c *currentCluster) forecastFull(t requirements.Today) *planfile.Forecast {

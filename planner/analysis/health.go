@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"slices"
 
 	"headroom/planner/plan"
@@ -8,33 +9,59 @@ import (
 	"headroom/planner/requirements"
 )
 
+// CheckToday evaluates the cluster that r describes under "today" as a plan does, but without a search. The result has
+// the spare capacity and, if the cluster was observed, the checks and the first limit. It is nil if r describes no cluster.
+func CheckToday(r *requirements.Requirements) (*planfile.Headroom, error) {
+	pl, err := plan.New(plan.Input{Requirements: r, Store: r.Today.Store})
+	if err != nil {
+		return nil, err
+	}
+	return todayHeadroom(pl, r, todayMemoryBudget(pl, r)), nil
+}
+
+// todayMemoryBudget returns the memory budget of today's servers. It returns nil for a managed service, which sets the
+// data limit and the container limit itself.
+func todayMemoryBudget(pl *plan.Planner, r *requirements.Requirements) *planfile.MemoryBudget {
+	if pl.TodayService != "" {
+		return nil
+	}
+	return MemoryBudget(pl.TodayStore, r)
+}
+
 // health returns the observed state of the cluster, without its sentences. It returns nil if the
 // cluster was not observed. t holds the measurements before they were scaled.
 func (c *currentCluster) health(h *planfile.Headroom, t requirements.Today) *planfile.Health {
 	if t.Watched == 0 && len(t.Unknown)+len(t.Faults) == 0 && t.RejectedWrites == 0 {
 		return nil
 	}
-	x := &planfile.Health{
-		Status:          planfile.Sound,
-		Faults:          t.Faults,
-		RejectedPerSec:  t.RejectedWrites,
-		Cache:           c.isCache(),
-		EvictionsPerSec: t.Evictions,
-		Fills:           c.forecastFull(t),
+	return (&checker{cluster: c, today: &t, resources: h.Resources, isSoon: requirements.Forecast.Soon}).run()
+}
+
+// statusOf summarizes the checks.
+func statusOf(x *planfile.Health) planfile.Status {
+	switch risks := x.WithOutcome(planfile.CheckAtRisk); {
+	case len(risks) > 0 && risks[0].Cause == planfile.FailsNow:
+		return planfile.Failing
+	case len(risks) > 0:
+		return planfile.AtRisk
+	case x.Check(planfile.CheckAvailability).Outcome == planfile.CheckNotRun:
+		return planfile.Incomplete
 	}
-	if ratio, ok := t.HitRatio(); ok {
-		x.HitRatio = &ratio
+	return planfile.Sound
+}
+
+// firstLimit returns the check whose limit is reached first or, if no time is known, the one with the highest
+// utilization. Checks that are at risk take precedence. The result is empty if no check has a limit.
+func firstLimit(x *planfile.Health) planfile.CheckName {
+	for _, outcome := range []planfile.CheckOutcome{planfile.CheckAtRisk, planfile.CheckOK} {
+		list := slices.DeleteFunc(x.WithOutcome(outcome), func(c planfile.HealthCheck) bool { return c.Utilization == nil && c.SecondsLeft == nil })
+		if len(list) == 0 {
+			continue
+		}
+		return slices.MinFunc(list, func(a, b planfile.HealthCheck) int {
+			return cmp.Or(cmp.Compare(planfile.OrInf(a.SecondsLeft), planfile.OrInf(b.SecondsLeft)),
+				cmp.Compare(planfile.OrInf(b.Utilization), planfile.OrInf(a.Utilization)))
+		}).Name
 	}
-	exceeded := slices.ContainsFunc(h.Resources, func(r planfile.ResourceHeadroom) bool {
-		return planfile.OrInf(r.Healthy) > 1+plan.Tolerance && !(x.Cache && r.Resource == planfile.DataLimit)
-	})
-	switch {
-	case len(t.Faults) > 0 || t.RejectedWrites > 0:
-		x.Status = planfile.Failing
-	case exceeded || !x.Cache && (fillsSoon(x.Fills) || t.DataLimit > 0 && c.peakDataBytes() > planfile.NearlyFull*t.DataLimit):
-		x.Status = planfile.AtRisk
-	case t.IsUnknown(requirements.UnknownTopology) || t.IsUnknown(requirements.UnknownRates):
-		x.Status = planfile.Incomplete
-	}
-	return x
+	return ""
 }

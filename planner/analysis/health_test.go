@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"math"
 	"testing"
 
 	"headroom/planner/model"
@@ -38,7 +39,9 @@ func TestHealthStatusAtEachThreshold(t *testing.T) {
 
 	health := func(d today) *planfile.Health { return measuredValkey(t, d).health(&planfile.Headroom{}, d) }
 	faults, unknown := []requirements.Fault{requirements.Unavailable}, []requirements.Unknown{requirements.UnknownRates}
-	wantSame(t, "health", health(today{RejectedWrites: 5, Evictions: 7, Hits: 30, Misses: 10, Evicting: true, Faults: faults}),
+	failing := health(today{RejectedWrites: 5, Evictions: 7, Hits: 30, Misses: 10, Evicting: true, Faults: faults})
+	failing.Checks, failing.NotChecked = nil, 0 // see checks_test.go
+	wantSame(t, "health", failing,
 		&planfile.Health{Status: planfile.Failing, Faults: faults, RejectedPerSec: 5, Cache: true, HitRatio: new(0.75),
 			EvictionsPerSec: 7})
 	wantSame(t, "health without an observation", health(today{DataUsed: 5}), nil)
@@ -68,14 +71,13 @@ func TestACacheCanEvictMostOfItsKeys(t *testing.T) {
 func TestFillsSoonMeansAWeekOrADayAfterAShortObservation(t *testing.T) {
 	f := func(want bool, hours float64, short bool) {
 		t.Helper()
-		wantSame(t, "fills soon", fillsSoon(&planfile.Forecast{EarliestSec: new(hours * 3600), LatestSec: new(1e9),
-			Short: short}), want)
+		wantSame(t, "fills soon", requirements.Forecast{Earliest: hours * 3600, Latest: 1e9, Short: short}.Soon(), want)
 	}
 	f(true, 23.9, true)
 	f(false, 24, true)
 	f(true, 167.9, false)
 	f(false, 168, false)
-	wantSame(t, "growth that may end", fillsSoon(&planfile.Forecast{EarliestSec: new(1.0)}), false)
+	wantSame(t, "growth that may end", requirements.Forecast{Earliest: 1, Latest: math.Inf(1)}.Soon(), false)
 }
 
 func TestForecastEndsAtTheLimitOrTheMemory(t *testing.T) {

@@ -34,10 +34,7 @@ func makeWithOptions(ctx context.Context, input plan.Input, more func(*planfile.
 	if err != nil {
 		return nil, err
 	}
-	var memory *planfile.MemoryBudget
-	if pl.TodayService == "" { // a managed service sets the data limit and the container limit itself
-		memory = MemoryBudget(pl.TodayStore, input.Requirements)
-	}
+	memory := todayMemoryBudget(pl, input.Requirements)
 	spare := todayHeadroom(pl, input.Requirements, memory)
 	existing, today, err := evaluateToday(input, pl, spare)
 	if err != nil {

@@ -102,7 +102,7 @@ func TestShardDriftWarnsBeforeTheServerIsFull(t *testing.T) {
 	f := func(want string, settings ...string) {
 		t.Helper()
 		var over []string
-		for _, l := range ShardDrift(s, p, redisToday(t, append([]string{"today.data-limit=2GiB"}, settings...)...), 86400) {
+		for _, l := range ShardDrift(s, p, redisToday(t, append([]string{"today.data-limit=2GiB"}, settings...)...), 86400).Lines {
 			if l.Over {
 				over = append(over, l.What)
 			}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 
+	"headroom/planner/explain"
+	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
@@ -21,22 +23,56 @@ type shardDrift struct {
 	planned     *requirements.Requirements
 	observed    *requirements.Requirements
 	today       *requirements.Today // the today section of observed
-	evicting    bool                // the processes evict keys to make space for writes, so being full is normal
+	checker     *checker
+	evicting    bool                        // the cluster is a cache, as planned, so being full is normal
+	reported    map[planfile.CheckName]bool // the checks whose risk a line reports
 	lines       []planfile.DriftLine
 }
 
 // ShardDrift compares the observed requirements of a running cluster with the recommendation of p, whose store s must
-// be sharded. within is a time in seconds: a cluster that will reach its data limit sooner exceeds the plan.
-func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements, within float64) []planfile.DriftLine {
-	t := &seen.Today
-	d := &shardDrift{store: s, recommended: p.Best(), planned: p.Requirements, observed: seen, today: t,
-		evicting: p.Requirements.Store.Policy != "" && seen.Store.Policy != "" && t.DataLimit > 0 && t.RejectedWrites == 0}
-	d.checkHealth()
+// be sharded, and checks the cluster under the plan's limits. within is a time in seconds: a limit that a steady growth
+// reaches sooner is a risk. Each check that is at risk has a line that exceeds the plan.
+func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements, within float64) *planfile.Drift {
+	d := &shardDrift{store: s, recommended: p.Best(), planned: p.Requirements, observed: seen, today: &seen.Today,
+		checker: driftChecker(s, p, seen, within), reported: map[planfile.CheckName]bool{}}
+	x := d.checker.run()
+	explain.Checks(x, seen)
+	d.evicting = p.Requirements.Store.Policy != "" && x.Cache
+	d.checkFailures()
 	d.checkLayout()
 	d.checkLoad()
 	d.checkMemory()
 	d.checkTimeUntilFull(within)
-	return d.lines
+	for _, c := range x.WithOutcome(planfile.CheckAtRisk) {
+		if !d.reported[c.Name] && len(c.Faults) == 0 {
+			d.addLine(explain.CheckTitle(c.Name), math.NaN(), math.NaN(), true, "%s", c.Evidence)
+		}
+	}
+	return &planfile.Drift{Lines: d.lines, Health: x}
+}
+
+// driftChecker returns a checker that relies on measurements alone, because drift reads no keys from which a model could
+// be built. The bandwidth is that of the planned machines.
+func driftChecker(s store.Store, p *planfile.Plan, seen *requirements.Requirements, within float64) *checker {
+	r, t := store.Adapt(s, seen), &seen.Today
+	r.Limits = p.Requirements.Limits
+	k := &checker{
+		cluster: &currentCluster{Current: &plan.Current{Inputs: &plan.Inputs{Req: r, Store: s}}, today: *t, isModeled: true},
+		today:   t,
+		isSoon:  func(f requirements.Forecast) bool { return f.Earliest < within },
+	}
+	if p.Basis != nil && p.Basis.NetworkBytes > 0 {
+		use := t.NetworkUsed * float64(max(t.Processes, 1)) / p.Basis.NetworkBytes / r.Limits.Network.P50
+		k.resources = []planfile.ResourceHeadroom{{Resource: planfile.Network.Key(), Healthy: &use}}
+	}
+	return k
+}
+
+// report returns whether a check is at risk and the condition holds. If so, the caller must add a line for that risk.
+func (d *shardDrift) report(name planfile.CheckName, condition bool) bool {
+	atRisk := condition && d.checker.health.Check(name).Outcome == planfile.CheckAtRisk
+	d.reported[name] = d.reported[name] || atRisk
+	return atRisk
 }
 
 // addLine adds a line. A value is NaN if it does not apply or was not measured.
@@ -58,9 +94,9 @@ func (d *shardDrift) reportIfUnknown(what string, aspect requirements.Unknown) b
 	return d.today.IsUnknown(aspect)
 }
 
-func (d *shardDrift) checkHealth() {
+func (d *shardDrift) checkFailures() {
 	t := d.today
-	if !d.reportIfUnknown("rejected writes", requirements.UnknownRejections) && t.RejectedWrites > 0 {
+	if !d.reportIfUnknown("rejected writes", requirements.UnknownRejections) && d.report(planfile.CheckRejectedWrites, t.RejectedWrites > 0) {
 		d.addLine("rejected writes", 0, t.RejectedWrites, true, "%s a second", display.Number(t.RejectedWrites))
 	}
 	for _, fault := range t.Faults {
@@ -100,8 +136,8 @@ func (d *shardDrift) checkLoad() {
 		d.addLine("writes", writes, foundWrites, exceedsPlan(foundWrites, writes), "%s", describeShare(foundWrites, writes, "writes a second"))
 	}
 	if limit := d.planned.Limits.CPU.P50; !d.reportIfUnknown("CPU", requirements.UnknownCPU) {
-		d.addLine("CPU", limit, t.CPUUsed, t.CPUUsed > limit, "the busiest process uses %s of a core; the limit is %s",
-			display.Percent(t.CPUUsed), display.Percent(limit))
+		d.addLine("CPU", limit, t.CPUUsed, d.report(planfile.CheckCPU, t.CPUUsed > limit),
+			"the busiest process uses %s of a core; the limit is %s", display.Percent(t.CPUUsed), display.Percent(limit))
 	}
 	if target := d.planned.Targets.HitRatio; target > 0 {
 		ratio, ok := t.HitRatio()
@@ -136,11 +172,13 @@ func (d *shardDrift) checkMemory() {
 	case exceedsPlan(planned, t.DataLimit):
 		d.addLine(limits.DataLimit, shards.MaxMemory, t.DataLimit, true, "%s, less than the planned data", display.Bytes(t.DataLimit))
 	default:
-		d.addLine(limits.DataLimit, shards.MaxMemory, t.DataLimit, !d.evicting && t.DataUsed > planfile.NearlyFull*t.DataLimit,
+		share, _ := d.checker.unevictableShare()
+		unplannedEviction := d.planned.Store.Policy == "" && t.DataUsed > planfile.NearlyFull*t.DataLimit
+		d.addLine(limits.DataLimit, shards.MaxMemory, t.DataLimit, d.report(planfile.CheckMemory, share > planfile.NearlyFull) || unplannedEviction,
 			"%s, of which %s is used", display.Bytes(t.DataLimit), display.Percent(t.DataUsed/t.DataLimit))
 	}
 	if memory := t.Memory / float64(max(t.Processes, 1)); memory > 0 && t.Resident > 0 {
-		d.addLine("resident memory", memory, t.Resident, t.Resident > planfile.NearlyFull*memory,
+		d.addLine("resident memory", memory, t.Resident, d.report(planfile.CheckResident, true),
 			"%s of the %s that a process has", display.Bytes(t.Resident), display.Bytes(memory))
 	}
 }
@@ -148,19 +186,22 @@ func (d *shardDrift) checkMemory() {
 // checkTimeUntilFull reports when the fullest process reaches its data limit or fills its memory.
 func (d *shardDrift) checkTimeUntilFull(within float64) {
 	const what = "time until full"
+	f, watched := d.checker.health.Fills, display.Seconds(d.today.Watched)
 	if d.evicting {
 		return
 	}
-	watched := display.Seconds(d.today.Watched)
-	switch f, ok := d.today.TimeUntilFull(); {
-	case !ok:
+	// A server that starts to evict exceeds a plan without eviction, although its check is ok.
+	over := f != nil && f.LatestSec != nil && *f.EarliestSec < within
+	d.report(planfile.CheckMemory, over)
+	switch {
+	case f == nil:
 		d.addLine(what, within, math.NaN(), false, "not measured")
-	case f.Latest == 0:
-		d.addLine(what, within, 0, true, "full now")
-	case math.IsInf(f.Latest, 1):
+	case f.LatestSec == nil:
 		d.addLine(what, within, math.NaN(), false, "no lasting growth was seen in %s", watched)
+	case *f.LatestSec == 0:
+		d.addLine(what, within, 0, over, "full now")
 	default:
-		d.addLine(what, within, f.Earliest, f.Earliest < within, "%s to %s, if the growth of the last %s continues",
-			display.Seconds(f.Earliest), display.Seconds(f.Latest), watched)
+		d.addLine(what, within, *f.EarliestSec, over, "%s to %s, if the growth of the last %s continues",
+			display.Seconds(*f.EarliestSec), display.Seconds(*f.LatestSec), watched)
 	}
 }

@@ -62,20 +62,26 @@ func Decision(options []planfile.PlanOption) string {
 	return fmt.Sprintf("%sRF %d.", text, best.Copies)
 }
 
-// HealthAlert reports an observed cluster that fails or soon will, with the most urgent advice. h may be nil.
+// HealthAlert reports the most urgent risk of an observed cluster and names the others. It adds the remedy if the text
+// then still fits in two lines. h may be nil.
 func HealthAlert(h *planfile.Headroom) string {
 	if h == nil || h.Health == nil || h.Health.Status == planfile.Sound || len(h.Health.Findings) == 0 {
 		return ""
 	}
-	x := h.Health
-	text := x.Findings[0]
-	if f := x.Fills; x.Status == planfile.AtRisk && f != nil && f.LatestSec != nil && *f.LatestSec > 0 && !x.Cache {
-		text = fmt.Sprintf("At risk: the data reaches %s in %s to %s.", f.Name, display.Seconds(*f.EarliestSec), display.Seconds(*f.LatestSec))
+	risks := h.Health.WithOutcome(planfile.CheckAtRisk)
+	text, others := h.Health.Findings[0], ""
+	if len(risks) == 0 {
+		return text
 	}
-	if len(x.Advice) > 0 {
-		text += " " + x.Advice[0]
+	if len(risks) > 1 {
+		others = " Also at risk: " + checkTitles(risks[1:]) + "."
 	}
-	return text
+	for _, more := range []string{" " + risks[0].Remedy + others, others} {
+		if strings.Count(display.Wrap(text+more, display.Width), "\n") < 2 {
+			return text + more
+		}
+	}
+	return fmt.Sprintf("%s --verbose explains %s.", text, display.Plural(len(risks), "risk"))
 }
 
 // todaySufficiencyText says whether today's cluster meets the requirements, or which setting is needed to compare it

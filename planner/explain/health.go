@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/planner/store/registry"
@@ -18,9 +19,19 @@ const goodHitRatio = 0.95
 // spare capacity. On return, it holds all findings. memory may be nil.
 func Health(h *planfile.Headroom, r *requirements.Requirements, memory *planfile.MemoryBudget) {
 	x := h.Health
-	list := []string{healthStatusText(h, &r.Today), forecastText(x, &r.Today), h.Text, describeCache(x)}
-	x.Findings = slices.DeleteFunc(list, func(text string) bool { return text == "" })
-	x.Advice = slices.Concat(faultAdvice(x, r), capacityAdvice(h, r), memoryAdvice(memory), cacheAdvice(x, r))
+	Checks(x, r)
+	var findings, remedies []string
+	for _, c := range x.WithOutcome(planfile.CheckAtRisk) {
+		findings = append(findings, riskText(&c))
+		remedies = append(remedies, c.Remedy)
+	}
+	findings = append(findings, checkCountText(x))
+	if c := x.Check(planfile.CheckMemory); c.Outcome == planfile.CheckOK && (!r.Today.Evicting || c.SecondsLeft != nil) {
+		findings = append(findings, display.Capitalize(c.Evidence)+".")
+		remedies = append(remedies, c.Remedy)
+	}
+	x.Findings = withoutEmpty(append(findings, h.Text, describeCache(x)))
+	x.Advice = withoutEmpty(slices.Concat(remedies, capacityAdvice(h, r), memoryAdvice(memory), cacheAdvice(x, r)))
 	if len(x.Advice) == 0 && x.Status == planfile.Sound {
 		x.Advice = []string{"Nothing needs to change now."}
 	}
@@ -30,61 +41,91 @@ func Health(h *planfile.Headroom, r *requirements.Requirements, memory *planfile
 	}
 }
 
-func healthStatusText(h *planfile.Headroom, t *requirements.Today) string {
-	x := h.Health
-	var clauses []string
-	if x.RejectedPerSec > 0 {
-		clauses = append(clauses, fmt.Sprintf("it rejects %s writes a second", display.Number(x.RejectedPerSec)))
-	}
-	for _, f := range x.Faults {
-		if f != requirements.WritesStopped || x.RejectedPerSec == 0 {
-			clauses = append(clauses, f.Text())
-		}
-	}
-	switch x.Status {
-	case planfile.Failing:
-		return "Not healthy: " + strings.Join(clauses, "; ") + "."
-	case planfile.AtRisk:
-		return fmt.Sprintf("At risk: no failure was seen in %s, but a resource is at its limit or will be soon.",
-			display.Seconds(t.Watched))
-	case planfile.Incomplete:
-		return "Health unknown: no failure was seen, but the view of the cluster is incomplete."
-	}
-	if t.IsUnknown(requirements.UnknownRejections) {
-		return fmt.Sprintf("No failure was seen in %s, but rejected writes were not measured.", display.Seconds(t.Watched))
-	}
-	return fmt.Sprintf("Healthy now: no rejected write or other failure in %s.", display.Seconds(t.Watched))
+func withoutEmpty(texts []string) []string {
+	return slices.DeleteFunc(texts, func(text string) bool { return text == "" })
 }
 
-// forecastText says when the measured growth reaches the limit.
-func forecastText(x *planfile.Health, t *requirements.Today) string {
-	f := x.Fills
-	if f == nil || x.Cache && t.Evicting {
-		return ""
+// growingParts names each part of the memory that can grow, and says how to stop its growth.
+var growingParts = map[requirements.MemoryPart]struct{ name, remedy string }{
+	"":                          {"the data", "Stop the growth with TTLs or faster consumers, or add memory."},
+	requirements.PersistentKeys: {"the data without a TTL", "Stop the growth with TTLs or faster consumers, or add memory."},
+	requirements.ExpiringKeys:   {"the data with a TTL", "Shorten the TTLs, enable eviction, or add memory."},
+	requirements.ClientBuffers:  {"the memory of client buffers", "Find the slow client (CLIENT LIST), and set client-output-buffer-limit."},
+}
+
+func (w *checkWriter) memory() (evidence, remedy string) {
+	const month, full = 30 * 24 * 3600, "Writes fail at that limit: raise the limit or delete data."
+	t, x, u := w.today, w.health, w.req.Unevictable()
+	part := growingParts[u.Growing]
+	if planfile.OrInf(w.SecondsLeft) < month || w.Cause == planfile.Grows {
+		remedy = part.remedy
 	}
-	growth, window := display.Bytes(t.DataGrowth.P50)+" an hour", display.Seconds(f.WatchedSec)
+	switch {
+	case w.Outcome == planfile.CheckNotRun && t.DataLimit+t.Memory == 0:
+		return "neither a data limit nor the machines' memory is known", "Set today.type or today.memory."
+	case w.Outcome == planfile.CheckNotRun:
+		return "the growth of the data was not measured", ""
+	case w.Cause == planfile.NearLimit && w.Utilization != nil && u.Bytes < t.DataBase():
+		return fmt.Sprintf("memory that cannot be evicted takes %s of the data limit", display.Percent(*w.Utilization)), full
+	case w.Cause == planfile.NearLimit && w.Utilization != nil && (x.Fills == nil || planfile.OrInf(x.Fills.LatestSec) > 0):
+		return fmt.Sprintf("the data takes %s of its limit", display.Percent(*w.Utilization)), full
+	case w.Cause == planfile.NearLimit:
+		remedy = full
+	case x.Cache && w.SecondsLeft != nil:
+		return fmt.Sprintf("%s grows by %s an hour, cannot be evicted, and may fill the cache in %s", part.name,
+			display.Bytes(u.Growth.P50), display.Seconds(*w.SecondsLeft)), remedy
+	case x.Cache && (x.Fills == nil || t.Evicting):
+		return "the data is a cache, which evicts keys at its limit", ""
+	case x.Cache:
+		return forecastText(x, t, "the data", t.DataGrowth.P50), ""
+	}
+	return forecastText(x, t, part.name, u.Growth.P50), remedy
+}
+
+func (w *checkWriter) evictions() (evidence, remedy string) {
+	switch policy := w.req.Store.Policy; {
+	case w.Outcome == planfile.CheckNotRun:
+		return "it is unknown whether the server holds a queue", ""
+	case w.Outcome == planfile.CheckAtRisk:
+		return policy + " evicts keys without a TTL beside a queue, so waiting jobs can be lost",
+			"Use a volatile-* policy, or give the queue a server with noeviction."
+	case w.today.Account.Queue && w.req.Store.EvictsAnyKey():
+		return policy + " can evict the jobs of a queue, but does not yet", ""
+	case w.req.Store.EvictsAnyKey():
+		return policy + " evicts any key, and no queue was seen", ""
+	default:
+		return policy + " evicts only keys with a TTL", ""
+	}
+}
+
+// forecastText returns a clause that says when the subject, which grows by perHour bytes, reaches the limit. x.Fills
+// must be set.
+func forecastText(x *planfile.Health, t *requirements.Today, subject string, perHour float64) string {
+	f := x.Fills
+	growth, window := display.Bytes(perHour)+" an hour", display.Seconds(f.WatchedSec)
 	reaches := "reaches " + f.Name
 	if x.Cache {
 		reaches += " and starts to evict"
 	}
 	switch {
 	case f.LatestSec != nil && *f.LatestSec == 0 && t.DataUsed < t.DataBase():
-		return fmt.Sprintf("The data reaches %s at its peaks.", f.Name)
+		return fmt.Sprintf("the data reaches %s at its peaks", f.Name)
 	case f.LatestSec != nil && *f.LatestSec == 0:
-		return fmt.Sprintf("The data has reached %s.", f.Name)
+		return "the data has reached " + f.Name
 	case f.EarliestSec == nil && t.DataCeiling > 0:
-		return fmt.Sprintf("The data grows by %s, but levels off below %s, at up to %s, because the new keys expire.",
+		return fmt.Sprintf("the data grows by %s, but levels off below %s, at up to %s, because the new keys expire",
 			growth, f.Name, display.Bytes(t.DataCeiling))
+	case f.LatestSec == nil && t.DataGrowth.P10 > 0:
+		return "only data that can be evicted showed a steady growth in " + window
 	case f.LatestSec == nil && f.Short:
-		return fmt.Sprintf("The data showed no steady growth in %s. That is too short to tell when it reaches %s: observe longer, or a Prometheus history.",
-			window, f.Name)
+		return fmt.Sprintf("the data showed no steady growth in %s, which is too short to tell when it reaches %s", window, f.Name)
 	case f.LatestSec == nil:
-		return fmt.Sprintf("The data showed no steady growth in %s.", window)
+		return "the data showed no steady growth in " + window
 	}
-	text := fmt.Sprintf("The data grows by %s and %s in %s to %s.",
-		growth, reaches, display.Seconds(*f.EarliestSec), display.Seconds(*f.LatestSec))
+	text := fmt.Sprintf("%s grows by %s and %s in %s to %s",
+		subject, growth, reaches, display.Seconds(*f.EarliestSec), display.Seconds(*f.LatestSec))
 	if f.Short {
-		text += fmt.Sprintf(" A window of %s is too short to tell whether that growth lasts.", window)
+		text += ", if the growth of " + window + " lasts"
 	}
 	return text
 }
@@ -102,43 +143,10 @@ func describeCache(x *planfile.Health) string {
 	return ""
 }
 
-// faultRemedies says what to do about each fault besides a full memory.
-var faultRemedies = map[requirements.Fault]string{
-	requirements.WritesStopped:       "Find the cause of the rejected writes in the server's log: its disk, its replicas or its clock.",
-	requirements.Unavailable:         "Bring back the servers that hold the unavailable data.",
-	requirements.ServerDown:          "Bring back or replace the server that does not respond.",
-	requirements.Restarted:           "Find the cause of the restart, such as the out-of-memory killer, and observe again.",
-	requirements.ReplicaDown:         "Restore the replica: until then, a failover can lose data.",
-	requirements.PersistenceFailing:  "Check the space and permissions of the server's disk, and the free memory for a fork.",
-	requirements.ConnectionsRejected: "Raise the server's limit of connections, or pool them in the clients.",
-}
-
-func faultAdvice(x *planfile.Health, r *requirements.Requirements) (list []string) {
-	for _, f := range x.Faults {
-		switch t := &r.Today; {
-		case f != requirements.WritesStopped || t.DataLimit == 0 || t.DataUsed < planfile.NearlyFull*t.DataLimit:
-			list = append(list, faultRemedies[f])
-		case r.Store.Policy != "":
-			list = slices.Insert(list, 0,
-				"Keys without a TTL fill the memory and cannot be evicted: give them a TTL, delete them, or raise the limit.")
-		default:
-			list = slices.Insert(list, 0, "Raise the data limit or delete data. If the data is a cache, enable eviction.")
-		}
-	}
-	return list
-}
-
+// capacityAdvice returns the advice that no check gives: about wasted memory, and about the capacity after a failure.
 func capacityAdvice(h *planfile.Headroom, r *requirements.Requirements) (list []string) {
-	const month, noticeable = 30 * 24 * 3600, 64 << 20
+	const noticeable = 64 << 20
 	x, t := h.Health, &r.Today
-	if f := x.Fills; f != nil && f.LatestSec != nil && *f.LatestSec > 0 && *f.EarliestSec < month && !x.Cache {
-		list = append(list, "Stop the growth with TTLs or faster consumers, or add memory before then.")
-	}
-	if !x.Cache && len(list)+len(x.Faults) == 0 && x.Status == planfile.AtRisk && t.DataLimit > 0 &&
-		t.DataBase() > planfile.NearlyFull*t.DataLimit {
-		list = append(list, fmt.Sprintf("The data takes %s of its limit, at which writes fail: raise the limit or delete data.",
-			display.Percent(t.DataBase()/t.DataLimit)))
-	}
 	switch {
 	case t.Fragmentation <= noticeable || t.Fragmentation <= t.Resident/3:
 	case t.HeldByScripts():
@@ -150,7 +158,7 @@ func capacityAdvice(h *planfile.Headroom, r *requirements.Requirements) (list []
 	}
 	for i := range h.Resources {
 		res := &h.Resources[i]
-		if res.Spare != nil && *res.Spare <= 0 && (res.Resource != planfile.DataLimit || !x.Cache && len(list) == 0 && len(x.Faults) == 0) {
+		if planfile.OrInf(res.Spare) <= 0 && planfile.OrInf(res.Healthy) <= 1+plan.Tolerance && (res.Resource != planfile.DataLimit || !x.Cache) {
 			list = append(list, fmt.Sprintf("Add capacity for %s, as in the recommended cluster.", res.Name))
 		}
 	}

@@ -14,19 +14,25 @@ type Health struct {
 	// Fills is null if the capacity or the growth of the data is unknown.
 	Fills *Forecast `json:"time_until_full"`
 
+	// Checks lists every check that applies to the store, and NotChecked counts those that could not run.
+	Checks     []HealthCheck `json:"checks"`
+	NotChecked int           `json:"not_checked"`
+	// FirstLimit is the check whose limit is reached first, or else is closest. It is empty if no limit is known.
+	FirstLimit CheckName `json:"first_limit,omitempty"`
+
 	Findings []string `json:"findings"` // the state and the forecast in sentences, the worst first
 	Advice   []string `json:"advice"`   // what to change, the most urgent first
 }
 
-// Status summarizes the health of a cluster.
+// Status summarizes the checks of a cluster.
 type Status string
 
 // The values of Status, from the worst to the best.
 const (
 	Failing    Status = "failing"    // a fault was observed
-	AtRisk     Status = "at_risk"    // a resource exceeds its limit, or the data will soon reach its limit
+	AtRisk     Status = "at_risk"    // a check is at risk
 	Incomplete Status = "incomplete" // no problem was seen, but the observation may have missed one
-	Sound      Status = "healthy"
+	Sound      Status = "healthy"    // no check is at risk; some may not have run
 )
 
 // Forecast is the range of time in which the measured growth of the data reaches a limit.
@@ -38,4 +44,11 @@ type Forecast struct {
 	WatchedSec  float64  `json:"watched_s"`
 	// Short reports that the observation was too short for a forecast so far ahead.
 	Short bool `json:"window_too_short"`
+}
+
+// Drift is the comparison of a running cluster with its plan.
+type Drift struct {
+	Lines []DriftLine `json:"lines"`
+	// Health has the checks of Valkey or Redis, without findings and advice. It is nil for other stores.
+	Health *Health `json:"health,omitempty"`
 }

@@ -168,8 +168,13 @@ func (t *Today) TimeToGrow(bytes float64) (Forecast, bool) {
 		f.Earliest = max(f.Earliest, 3600*beyond/(keys.P90+buffers.P90))
 		f.Latest = max(f.Latest, 3600*beyond/(keys.P10+buffers.P10))
 	}
-	f.Short = t.Watched > 0 && t.Watched < secondsPerDay && f.Latest > maxExtrapolationFactor*t.Watched
+	f.Short = t.IsTooShortFor(f.Latest)
 	return f, true
+}
+
+// IsTooShortFor reports whether the observation covers no daily cycle and is too short for a forecast of so many seconds.
+func (t *Today) IsTooShortFor(seconds float64) bool {
+	return t.Watched > 0 && t.Watched < secondsPerDay && seconds > maxExtrapolationFactor*t.Watched
 }
 
 // TimeUntilFull returns when the fullest process reaches DataLimit or, without a limit, its part

@@ -26,9 +26,27 @@ func describeCurrentCluster(p *Source) string {
 // addHealth adds the findings about an observed cluster, and the recommended changes. h may be nil.
 func addHealth(d *page.Document, h *planfile.Headroom) {
 	if h != nil && h.Health != nil {
-		d.Add("health", "Today", page.List(h.Health.Findings))
+		d.Add("health", "Today", page.List(h.Health.Findings), healthCheckTable(h.Health))
 		d.Add("advice", "What to change", page.List(h.Health.Advice))
 	}
+}
+
+// healthCheckTable lists the checks. The remedy of a check that could not run follows its evidence; the others are advice.
+func healthCheckTable(x *planfile.Health) *page.Table {
+	if len(x.Checks) == 0 {
+		return nil
+	}
+	t := &page.Table{Name: "checks", Label: "Checks of the current cluster", Head: []string{"Check", "Outcome", "Evidence"},
+		Words: map[int]bool{1: true, 2: true}}
+	for _, c := range x.Checks {
+		evidence := display.Capitalize(c.Evidence) + "."
+		if c.Outcome == planfile.CheckNotRun {
+			evidence = joinNonEmpty(" ", evidence, c.Remedy)
+		}
+		outcome := page.Cell{Text: explain.CheckOutcome(c.Outcome), Bad: c.Outcome == planfile.CheckAtRisk, Faint: c.Outcome == planfile.CheckNotRun}
+		t.AddRow(textCell(display.Capitalize(explain.CheckTitle(c.Name))), outcome, textCell(evidence))
+	}
+	return t
 }
 
 const headroomTitle = "Today's spare capacity"

@@ -37,7 +37,7 @@ type Config struct {
 
 // Check compares the cluster with the recommendation of p. If it sees only a part of the cluster,
 // or a node twice, it returns a usage error.
-func Check(ctx context.Context, p *planfile.Plan, cfg Config) ([]planfile.DriftLine, error) {
+func Check(ctx context.Context, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
 	if p.Best() == nil {
 		return nil, exit.Usagef("the plan has no recommendation to compare the cluster with")
 	}
@@ -53,12 +53,12 @@ func Check(ctx context.Context, p *planfile.Plan, cfg Config) ([]planfile.DriftL
 }
 
 // checkByMonitoring holds the implementation of Check for each monitoring interface.
-var checkByMonitoring = map[store.Monitoring]func(context.Context, store.Store, *planfile.Plan, Config) ([]planfile.DriftLine, error){
+var checkByMonitoring = map[store.Monitoring]func(context.Context, store.Store, *planfile.Plan, Config) (*planfile.Drift, error){
 	store.MetricsEndpoints: checkNodes,
 	store.InfoCommand:      checkSystem,
 }
 
-func checkNodes(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config) ([]planfile.DriftLine, error) {
+func checkNodes(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
 	if cfg.System != nil || len(cfg.Metrics) == 0 {
 		return nil, exit.Usagef("the plan is for %s: give --metrics with the URL of each node's metrics, and no TARGET", s.ID().Title())
 	}
@@ -66,10 +66,11 @@ func checkNodes(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config
 	if err != nil {
 		return nil, err
 	}
-	return analysis.Drift(p, seen)
+	lines, err := analysis.Drift(p, seen)
+	return &planfile.Drift{Lines: lines}, err
 }
 
-func checkSystem(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config) ([]planfile.DriftLine, error) {
+func checkSystem(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
 	if cfg.System == nil || len(cfg.Metrics) > 0 {
 		return nil, exit.Usagef("the plan is for %s: give a TARGET such as redis://10.0.0.1:6379, and no --metrics", s.ID().Title())
 	}

@@ -51,10 +51,11 @@ func (s *redisServer) readSaturation(info serverstats.Table, g *gauges) (err err
 	x.Connections.Used = readingOf(info, "connected_clients")
 	x.Connections.Used.Value += sumStatistics(info, "connected_slaves", "cluster_connections")
 	x.Connections.Limit = cmp.Or(readingOf(info, "maxclients"), readingOf(s.limits, "maxclients"))
-	disconnects := sumStatistics(info, "client_output_buffer_limit_disconnections", "client_query_buffer_limit_disconnections", "evicted_clients")
-	x.Disconnects.Count = requirements.Reading{Value: disconnects, Known: disconnects > 0 || info["client_output_buffer_limit_disconnections"] != ""}
 	x.FullSyncs.Count = readingOf(info, "sync_full")
 	x.FullSyncs.Count.Value = max(x.FullSyncs.Count.Value-float64(len(replicas)), 0)
+	outputs := readingOf(info, "client_output_buffer_limit_disconnections") // includes replicas, which then need a full sync
+	disconnects := max(outputs.Value-x.FullSyncs.Count.Value, 0) + sumStatistics(info, "client_query_buffer_limit_disconnections", "evicted_clients")
+	x.Disconnects.Count = requirements.Reading{Value: disconnects, Known: outputs.Known || disconnects > 0}
 	for _, r := range replicas {
 		if acknowledged := sumStatistics(r, "offset"); r["state"] == "online" && acknowledged > 0 {
 			x.ReplicaLag.Used = requirements.Measured(max(x.ReplicaLag.Used.Value, g.replicationOffset-acknowledged))
@@ -62,8 +63,10 @@ func (s *redisServer) readSaturation(info serverstats.Table, g *gauges) (err err
 		}
 	}
 	x.ReplicaLag.Limit = cmp.Or(readingOf(s.limits, "slave"), readingOf(s.limits, "replica"))
-	output, err := s.readOutputBuffer(info, g)
-	x.ClientBuffer = closerToLimit(output, s.clientBuffer(info, "client_recent_max_input_buffer", "client-query-buffer-limit"))
+	x.ClientBuffer, err = s.readOutputBuffer(info, g)
+	if !g.isReplica { // on a replica, the largest query buffer is that of its primary
+		x.ClientBuffer = closerToLimit(x.ClientBuffer, s.clientBuffer(info, "client_recent_max_input_buffer", "client-query-buffer-limit"))
+	}
 	return err
 }
 

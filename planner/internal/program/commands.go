@@ -90,7 +90,7 @@ func commands() []command.Verb {
 		{Name: "diff", Args: "PLAN PLAN", About: "compare two plan files, or two folders of size",
 			Example: "headroom-planner diff old.json new.json", Make: newCommand(runDiff, addJSONFlag)},
 		{Name: "drift", Args: "PLAN [TARGET]", About: "compare a running cluster of Headroom, Valkey or Redis with its plan",
-			Text:    "Give a TARGET as for observe, or --metrics for Headroom. Exit code 3: the cluster exceeds its plan, or will soon be full.",
+			Text:    "Give a TARGET as for observe, or --metrics for Headroom. Exit code 3: the cluster exceeds its plan, or a check is at risk.",
 			Example: "headroom-planner drift plan.json redis://10.0.0.1:6379\nheadroom-planner drift plan.json --metrics http://10.0.0.1:9310/metrics,http://10.0.0.2:9310/metrics",
 			Make:    newCommand(runDrift, addJSONFlag, addDriftFlags)},
 		{Name: "catalog import", Args: "PRICES…",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
+	"headroom/planner/explain"
 	"headroom/planner/internal/drift"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
@@ -32,25 +33,26 @@ func runDrift(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	lines, err := drift.Check(ctx, p, cfg)
+	result, err := drift.Check(ctx, p, cfg)
 	if err != nil {
 		return err
 	}
-	if err := printDrift(o, out, lines); err != nil || !slices.ContainsFunc(lines, func(l planfile.DriftLine) bool { return l.Over }) {
+	exceeded := slices.ContainsFunc(result.Lines, func(l planfile.DriftLine) bool { return l.Over })
+	if err := printDrift(o, out, result); err != nil || !exceeded {
 		return err
 	}
 	return errDrift
 }
 
-func printDrift(o *options, out io.Writer, lines []planfile.DriftLine) error {
+func printDrift(o *options, out io.Writer, result *planfile.Drift) error {
 	if o.json {
 		return printJSON(out, struct {
-			Format string               `json:"format"`
-			Lines  []planfile.DriftLine `json:"lines"`
-		}{"headroom-drift/1", lines})
+			Format string `json:"format"`
+			*planfile.Drift
+		}{"headroom-drift/1", result})
 	}
 	var t display.Table
-	for _, l := range lines {
+	for _, l := range result.Lines {
 		mark := ""
 		if l.Over {
 			mark = "exceeds the plan"
@@ -58,5 +60,16 @@ func printDrift(o *options, out io.Writer, lines []planfile.DriftLine) error {
 		t.AppendRow(table.Row{l.What, l.Text, mark})
 	}
 	_, err := fmt.Fprintln(out, t.Render())
+	printChecks(out, result.Health)
 	return err
+}
+
+// printChecks prints the risks of a cluster and its first limit. x may be nil.
+func printChecks(out io.Writer, x *planfile.Health) {
+	if x == nil {
+		return
+	}
+	for _, line := range explain.CheckSummary(x) {
+		fmt.Fprintln(out, display.Wrap(line, display.Width))
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/target/headroom"
+	"headroom/planner/analysis"
 	"headroom/planner/internal/observe"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
@@ -120,6 +121,7 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 	}
 	if o.output == text.Stdin {
 		_, err = out.Write(seen.file)
+		o.printToday(o.stderr, seen.requirements)
 		return err
 	}
 	if err := writeWithBackup(o.output, seen.file, out); err != nil {
@@ -131,8 +133,18 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 	if ratio, ok := seen.Today.HitRatio(); ok {
 		fmt.Fprintf(out, "hit ratio: %s; evictions: %s a second\n", display.Percent(ratio), display.Number(seen.Today.Evictions))
 	}
+	o.printToday(out, seen.requirements)
 	fmt.Fprintf(out, "requirements: %s; next: headroom-planner plan %s%s\n", o.output, o.output, suggestedStores(&seen.Today))
 	return nil
+}
+
+// printToday prints the checks of an observed cluster.
+func (o *options) printToday(out io.Writer, r *requirements.Requirements) {
+	if h, err := analysis.CheckToday(r); err != nil {
+		o.warn("the checks could not run: " + err.Error())
+	} else if h != nil {
+		printChecks(out, h.Health)
+	}
 }
 
 // suggestedStores returns a --store flag, with a leading space, that compares today's store with the default store.

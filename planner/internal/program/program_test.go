@@ -91,7 +91,7 @@ func TestEveryKeyOfJSONIsDocumented(t *testing.T) {
 	}
 	for _, k := range []reflect.Type{reflect.TypeFor[planfile.Plan](), reflect.TypeFor[planfile.Capacity](),
 		reflect.TypeFor[planfile.Replacement](), reflect.TypeFor[planfile.Spanning](),
-		reflect.TypeFor[planfile.Difference](), reflect.TypeFor[planfile.DriftLine](),
+		reflect.TypeFor[planfile.Difference](), reflect.TypeFor[planfile.Drift](),
 		reflect.TypeFor[fit.Report](), reflect.TypeFor[model.Model]()} {
 		walk(k)
 	}

@@ -1,0 +1,165 @@
+package analysis
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"headroom/planner/explain"
+	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+)
+
+// fullyObserved has the settings of a primary and its replica for which every check can run and is ok.
+var fullyObserved = strings.Fields(`today.servers=2 today.replication-factor=2 today.type=r6g.xlarge today.data-limit=4GiB
+	today.data-growth-per-hour=0B today.resident=1100MiB today.cores-used=0.1 today.network-bytes-per-second=5MB today.connections=100
+	today.connections-limit=1000 today.client-buffer=20kB today.client-buffer-limit=8MiB today.replica-lag=10kB today.replica-lag-limit=64MiB
+	today.lower-replica-data-limit=0B today.history=240h today.past-rejected-writes=0 today.past-full-syncs=0`)
+
+func checkedRedis(t *testing.T, settings ...string) *planfile.Health {
+	t.Helper()
+	h, err := CheckToday(redisToday(t, slices.Concat(fullyObserved, settings)...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h.Health
+}
+
+// checkChanges lists changes to fullyObserved, without their prefix "today.", and the check that is then not ok.
+var checkChanges = []struct{ settings, want, says string }{
+	{"connections=800", "", ""},
+	{"connections=801", "connections at_risk", "801 of 1,000"},
+	{"connections-growth-per-hour=37", "", ""}, // 900 more take over a day, and the watch was short
+	{"connections-growth-per-hour=38", "connections at_risk", "in 23.7 h"},
+	{"connections-growth-per-hour=6 watched=48h", "connections at_risk", "in 6.25 days"},
+	{"past-rejected-connections=20", "", ""},
+	{"past-rejected-connections=21", "connections at_risk", "21 connections in the last 10 days"},
+	{"faults=connections-rejected", "connections at_risk", "it rejects connections"},
+	{"connections-limit=unknown", "connections not_checked", "no limit is known"},
+	{"client-buffer=4MiB", "", ""},
+	{"client-buffer=4100KiB", "client_buffers at_risk", "of 8 MiB"},
+	{"client-buffer=1GiB client-buffer-limit=0B", "", ""},
+	{"client-buffer=1100MiB client-buffer-limit=0B", "client_buffers at_risk", "of 4 GiB"},
+	{"client-buffer-limit=unknown", "", ""},
+	{"client-buffer=2MiB client-buffer-limit=unknown", "client_buffers not_checked", "limit is unknown"},
+	{"past-disconnects=1", "", ""},
+	{"past-disconnects=1 past-disconnects-ago=10s", "client_buffers at_risk", "disconnected 1 client"},
+	{"replica-delay=4s", "", ""},
+	{"replica-delay=5s", "replica_lag at_risk", "at least 5 s"},
+	{"replica-lag=33MiB", "replica_lag at_risk", "33 MiB"},
+	{"replica-lag-growth-per-hour=60MiB replica-lag-limit=0B", "replica_lag at_risk", "1 MiB a minute"},
+	{"replica-lag=2MiB watched=1s", "replica_lag not_checked", "burst"},
+	{"faults=replica-down", "replica_lag at_risk", "not in sync"},
+	{"past-full-syncs=10", "", ""}, // a daily backup
+	{"past-full-syncs=1 history=1h", "", ""},
+	{"past-full-syncs=2 past-full-syncs-ago=10s", "full_syncs at_risk", "2 repeated full syncs"},
+	{"lower-replica-connections-limit=50", "replica_limits at_risk", "maxclients (50)"},
+	{"unknown=replicas", "replica_limits not_checked", "not observed"},
+	{"past-rejected-writes=1", "rejected_writes at_risk", "1 write in the last 10 days"},
+	{"unknown=rejected-writes", "rejected_writes not_checked", "do not count"},
+	{"peak-cores-used=0.59", "", ""},
+	{"peak-cores-used=0.61", "cpu at_risk", "0.61 cores"},
+	{"top-command=zrange top-command-time=70%", "cpu at_risk", "ZRANGE takes 70%"},
+	{"unknown=cpu cores-used=0", "cpu not_checked", "not measured"},
+	{"network-bytes-per-second=150MB", "network at_risk", "143 MiB a second"},
+	{"type= memory=32GiB", "network not_checked", "bandwidth is unknown"},
+	{"unknown=growth", "memory not_checked", "not measured"},
+}
+
+func todaySettings(settings string) (list []string) {
+	for _, s := range strings.Fields(settings) {
+		list = append(list, "today."+s)
+	}
+	return list
+}
+
+func TestEachCheckAtItsThresholds(t *testing.T) {
+	for _, c := range checkChanges {
+		x := checkedRedis(t, todaySettings(c.settings)...)
+		var got []string
+		for _, check := range x.Checks {
+			if check.Outcome != planfile.CheckOK {
+				got = append(got, fmt.Sprint(check.Name, " ", check.Outcome))
+				if !strings.Contains(check.Evidence, c.says) {
+					t.Errorf("%s: the evidence %q lacks %q", c.settings, check.Evidence, c.says)
+				}
+			}
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: got %q, want %q", c.settings, got, c.want)
+		}
+	}
+}
+
+func TestTheFirstLimitHasTheLeastTimeOrTheHighestUse(t *testing.T) {
+	f := func(want, settings string) {
+		t.Helper()
+		wantSame(t, settings, explain.FirstLimit(checkedRedis(t, todaySettings(settings)...)), want)
+	}
+	f("connections, now at 70% of its limit", "connections=700")
+	f("memory, in 3 h", "data-growth-per-hour=1GiB connections=900")
+	f("connections, in 60 min", "data-growth-per-hour=1GiB connections-growth-per-hour=900")
+	f("CPU, now", "data-growth-per-hour=1GiB peak-cores-used=0.9")
+	f("connections, now at 70% of its limit", "connections=700 data-growth-per-hour=1MiB") // the watch was too short
+	f("memory, in 128 days", "connections=700 data-growth-per-hour=1MiB watched=48h")
+}
+
+func TestTheVerdictFollowsFromTheChecks(t *testing.T) {
+	for seed := range uint64(60) {
+		rng := rand.New(rand.NewPCG(seed, 60))
+		var settings []string
+		for range 3 {
+			settings = append(settings, todaySettings(checkChanges[rng.IntN(len(checkChanges))].settings)...)
+		}
+		x := checkedRedis(t, settings...)
+		findings, risks := strings.Join(x.Findings, "\n"), x.WithOutcome(planfile.CheckAtRisk)
+		if healthy := strings.Contains(findings, "Healthy"); healthy != (len(risks) == 0) || healthy != (x.Status == planfile.Sound) {
+			t.Errorf("%v: %d checks are at risk, but the status is %s:\n%s", settings, len(risks), x.Status, findings)
+		}
+		if n := x.Count(planfile.CheckNotRun); n != x.NotChecked || n > 0 && !strings.Contains(findings, fmt.Sprint(n, " could not run")) {
+			t.Errorf("%v: %d checks could not run, but the findings are:\n%s", settings, n, findings)
+		}
+		for i, c := range risks {
+			if !strings.Contains(x.Findings[i], c.Evidence) || x.Advice[i] != c.Remedy || c.Remedy == "" {
+				t.Errorf("%v: %+v is reported as %q and %q", settings, c, x.Findings[i], x.Advice[i])
+			}
+		}
+	}
+}
+
+func TestOtherStoresLackTheChecksOfRedis(t *testing.T) {
+	h, err := CheckToday(redisToday(t, "today.store=", "today.shards=0", "today.system=memcached 1.6", "today.connections=900",
+		"today.connections-limit=1024"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, c := range h.Health.Checks {
+		got = append(got, fmt.Sprint(c.Name, " ", c.Outcome))
+	}
+	wantSame(t, "checks", got, []string{"availability ok", "rejected_writes ok", "memory not_checked", "resident_memory not_checked",
+		"cpu not_checked", "network not_checked", "connections at_risk"})
+}
+
+func TestEveryRiskExceedsThePlanInDrift(t *testing.T) {
+	p, _, drift := threeShards(t)
+	p.Basis = &planfile.Basis{NetworkBytes: 1e9}
+	f := func(want string, change func(*requirements.Saturation, *today)) {
+		t.Helper()
+		wantSame(t, "lines over the plan", exceededLines(drift(func(d *today) { change(&d.Saturation, d) })), want)
+	}
+	leak := func(perHour float64) func(*requirements.Saturation, *today) {
+		return func(s *requirements.Saturation, _ *today) {
+			s.Connections = requirements.Level{Used: requirements.Measured(100), Limit: requirements.Measured(1000), Growth: perHour}
+		}
+	}
+	f("", leak(449)) // the horizon is two hours
+	f("connections", leak(451))
+	f("CPU", func(s *requirements.Saturation, _ *today) { s.PeakCPU = 0.7 })
+	f("rejected writes", func(s *requirements.Saturation, _ *today) { s.RejectedWrites.Count = requirements.Measured(5) })
+	f("replica lag", func(s *requirements.Saturation, _ *today) { s.ReplicaDelay = 9 })
+	f("", func(_ *requirements.Saturation, d *today) { d.NetworkUsed = 0.29e9 }) // two processes share 60 % of the link
+	f("network", func(_ *requirements.Saturation, d *today) { d.NetworkUsed = 0.31e9 })
+}

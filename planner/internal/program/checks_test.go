@@ -1,0 +1,63 @@
+package program
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"headroom/planner/requirements"
+	"headroom/workloads/command"
+)
+
+func TestObservePlanAndDriftReportTheSameRisk(t *testing.T) {
+	t.Parallel()
+	s := &subject{server: startServer(t, "redis-server", "--maxclients", "50", "--maxmemory", "100mb")}
+	s.fill(1000, 0, 1, 1000)
+	for range 43 {
+		s.connect("PING")
+	}
+	f := func(what, text string, more ...string) {
+		t.Helper()
+		for _, want := range append(more, "of 50 connections are in use", "maxclients") {
+			if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
+				t.Errorf("%s lacks %q:\n%s", what, want, text)
+			}
+		}
+	}
+	_, out, errOut := run(t, "observe", s.url, "--watch", "1s")
+	if _, err := requirements.Parse("standard output", []byte(out)); err != nil {
+		t.Error(err)
+	}
+	f("standard error of observe", errOut, "Runs out first:", "1 could not run (network)")
+
+	needs, plan := filepath.Join(t.TempDir(), "needs.yaml"), filepath.Join(t.TempDir(), "plan.json")
+	_, out, _ = run(t, "observe", s.url, "--watch", "1s", "-o", needs)
+	f("observe", out, "Runs out first:", "1 could not run (network)")
+	args := []string{"plan", needs, "--set", "draws=100", "--set", "catalog.types=r6g.large", "-o", plan}
+	_, out, _ = run(t, append(args, "--verbose")...)
+	f("plan --verbose", out, "Client buffers ok", "Network not checked")
+	code, out, _ := run(t, "drift", plan, s.url, "--interval", "1s")
+	f("drift", out, "all could run")
+	if code != command.Missed {
+		t.Errorf("drift: exit code %d, want %d", code, command.Missed)
+	}
+}
+
+func TestTheAlertOfAPlanStaysShort(t *testing.T) {
+	f := func(want, settings string) {
+		t.Helper()
+		args := strings.Fields("plan --data 1GB --reads 5k/s --writes 1k/s --set draws=100 --set growth-per-month=3%")
+		for _, s := range strings.Fields(`store=redis servers=2 shards=1 replication-factor=2 type=r6g.large watched=10s data-used=1GB
+			measured-data=1GB data-limit=9GB connections-limit=100 ` + settings) {
+			args = append(args, "--set", "today."+s)
+		}
+		_, out, errOut := run(t, args...)
+		if strings.Count(out, "\n") > 15 || !strings.Contains(strings.ReplaceAll(out, "\n", " "), want) {
+			t.Errorf("want at most 15 lines with %q:\n%s%s", want, out, errOut)
+		}
+	}
+	f("At risk: 90 of 100 connections are in use. Pool the connections", "connections=90")
+	f("Also at risk: replica lag.", "connections=90 replica-delay=1m")
+	f("--verbose explains 6 risks.", `connections=90 replica-delay=1m persistent-keys=1GB data-growth-per-hour=1GB past-full-syncs=9
+		past-rejected-writes=7 peak-cores-used=0.9`)
+}

@@ -1,0 +1,92 @@
+package planfile
+
+import (
+	"cmp"
+	"slices"
+
+	"headroom/planner/requirements"
+)
+
+// HealthCheck is the result of checking today's cluster against one kind of limit.
+type HealthCheck struct {
+	Name    CheckName    `json:"name"`
+	Outcome CheckOutcome `json:"outcome"`
+	Cause   Cause        `json:"cause,omitempty"` // set if Outcome is CheckAtRisk
+	// Faults lists the failures that belong to this check, if Cause is FailsNow.
+	Faults []requirements.Fault `json:"faults,omitempty"`
+	// Utilization is the share of the limit that is in use. It is null if the check has no such limit.
+	Utilization *float64 `json:"utilization"`
+	// SecondsLeft is the earliest time until the limit is reached. It is null without a steady growth, or if
+	// the observation was too short for a forecast so far ahead.
+	SecondsLeft *float64 `json:"time_left_s"`
+	Evidence    string   `json:"evidence"`         // a clause
+	Remedy      string   `json:"remedy,omitempty"` // a sentence; for CheckNotRun, it says how to run the check
+}
+
+// CheckName identifies a HealthCheck.
+type CheckName string
+
+// The checks, in the order in which they are listed.
+const (
+	CheckAvailability   CheckName = "availability"
+	CheckRejectedWrites CheckName = "rejected_writes"
+	CheckMemory         CheckName = "memory" // the data against its limit, such as maxmemory
+	CheckEvictions      CheckName = "evictions"
+	CheckResident       CheckName = "resident_memory"
+	CheckDevices        CheckName = "devices"
+	CheckCPU            CheckName = "cpu"
+	CheckNetwork        CheckName = "network"
+	CheckConnections    CheckName = "connections"
+	CheckClientBuffers  CheckName = "client_buffers"
+	CheckReplicaLag     CheckName = "replica_lag"
+	CheckFullSyncs      CheckName = "full_syncs"
+	CheckReplicaLimits  CheckName = "replica_limits"
+)
+
+// CheckOutcome is one of the three results of a HealthCheck.
+type CheckOutcome string
+
+// The values of CheckOutcome.
+const (
+	CheckOK     CheckOutcome = "ok"
+	CheckAtRisk CheckOutcome = "at_risk"
+	CheckNotRun CheckOutcome = "not_checked"
+)
+
+// Cause says why a check is at risk.
+type Cause string
+
+// The values of Cause.
+const (
+	FailsNow      Cause = "fails_now"     // a failure was seen during the observation
+	FailedBefore  Cause = "failed_before" // the servers or their history report earlier failures
+	NearLimit     Cause = "near_limit"    // the use is close to its limit, or above it
+	Grows         Cause = "grows"         // a steady growth will soon reach the limit
+	Misconfigured Cause = "configuration" // a setting does not suit the data
+)
+
+// Count returns the number of checks with the given outcome.
+func (h *Health) Count(o CheckOutcome) int { return len(h.WithOutcome(o)) }
+
+// WithOutcome returns the checks with the given outcome, the most urgent first.
+func (h *Health) WithOutcome(o CheckOutcome) []HealthCheck {
+	list := slices.DeleteFunc(slices.Clone(h.Checks), func(c HealthCheck) bool { return c.Outcome != o })
+	slices.SortStableFunc(list, func(a, b HealthCheck) int { return cmp.Compare(a.urgency(), b.urgency()) })
+	return list
+}
+
+// urgency returns the seconds that are left, or a negative number for a check that fails now.
+func (c *HealthCheck) urgency() float64 {
+	if c.Cause == FailsNow {
+		return -1
+	}
+	return OrInf(c.SecondsLeft)
+}
+
+// Check returns the named check, or nil if it does not apply to the store.
+func (h *Health) Check(name CheckName) *HealthCheck {
+	if i := slices.IndexFunc(h.Checks, func(c HealthCheck) bool { return c.Name == name }); i >= 0 {
+		return &h.Checks[i]
+	}
+	return nil
+}
