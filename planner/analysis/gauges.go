@@ -9,7 +9,6 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
-	"headroom/planner/requirements"
 	"headroom/workloads/display"
 )
 
@@ -69,7 +68,7 @@ func (c *currentCluster) dataLimitName() string {
 // peakDataBytes returns the measured data size of the fullest process. It returns the peak size if a namespace is
 // sized for its observed peak, and otherwise the current size.
 func (c *currentCluster) peakDataBytes() float64 {
-	if slices.ContainsFunc(c.Req.Namespaces, func(n requirements.Namespace) bool { return n.Observed.DataPeak > 1 }) {
+	if c.Req.PlansForDataPeak() {
 		return max(c.today.DataUsed, c.today.DataPeak)
 	}
 	return c.today.DataUsed

@@ -114,9 +114,7 @@ func (c *currentCluster) scaleMeasurements() {
 	}
 	data, rate := c.Req.Volume()
 	if f := data / t.MeasuredData; t.DataUsed+t.Resident > 0 && math.Abs(f-1) > rounding {
-		t.Resident = max(t.Resident+(f-1)*cmp.Or(t.DataUsed, t.Resident), 0)
-		t.DataUsed = f * t.DataUsed
-		t.DataPeak = f * t.DataPeak
+		t.ScaleData(f, c.Req.PlansForDataPeak())
 		t.Evicting = t.Evicting && f > 1
 		c.dataOrigin = planfile.Calculated
 		c.addNote(planfile.CodeScaled, "Scaled: the requirements have %s of data, but today.data-used was measured with %s.",

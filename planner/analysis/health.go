@@ -25,7 +25,7 @@ func todayMemoryBudget(pl *plan.Planner, r *requirements.Requirements) *planfile
 	if pl.TodayService != "" {
 		return nil
 	}
-	return MemoryBudget(pl.TodayStore, r)
+	return MemoryBudget(pl.TodayStore, withinMachine(r, pl.TodayType))
 }
 
 // health returns the observed state of the cluster, without its sentences. It returns nil if the

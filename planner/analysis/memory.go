@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"headroom/planner/catalog"
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -27,6 +28,8 @@ const (
 	maxForkShareError = 0.12
 	// replicatedCommandBytes is the size of a replicated command without its key and value.
 	replicatedCommandBytes = 50
+	// minForkBytes is the least data for which a fork's time, which is measured in whole seconds, is extrapolated.
+	minForkBytes = 64 * mib
 )
 
 // fullestProcess is the fullest process of today's cluster, at the peak of the planning horizon.
@@ -35,6 +38,7 @@ type fullestProcess struct {
 	costs *model.Model
 
 	dataBytes       float64
+	unevictable     float64 // the bytes below which no limit may be advised
 	basis           planfile.DataBasis
 	dataOrigin      model.Origin // the origin of dataBytes
 	bytesPerKey     float64      // the bytes of memory for each key
@@ -52,21 +56,17 @@ func MemoryBudget(s store.Store, r *requirements.Requirements) *planfile.MemoryB
 	}
 	t := &r.Today
 	p := newFullestProcess(s, r)
-	limit := p.dataBytes / maxFillShare
-	if p.basis == planfile.ForCache || p.basis == planfile.ForHitRatio {
-		limit = p.dataBytes
+	available, largest := math.Floor(t.Memory/float64(max(t.Processes, 1))/mib)*mib, 0.0
+	for step := math.Exp2(math.Ceil(math.Log2(available))); step >= mib; step /= 2 {
+		if p.memoryBudget(largest+step).Container <= available {
+			largest += step
+		}
 	}
-	b := p.memoryBudget(roundUpToMiB(limit))
+	b := p.memoryBudget(roundUpToMiB(p.dataLimit(largest)))
 	b.Setting = s.Traits().Limits.DataLimit
-	b.CurrentLimit = t.DataLimit
-	b.Available = math.Floor(t.Memory/float64(max(t.Processes, 1))/mib) * mib
+	b.CurrentLimit, b.Available, b.LargestLimit = t.DataLimit, available, largest
 	if t.DataLimit > 0 {
 		b.CurrentContainer = p.memoryBudget(roundUpToMiB(t.DataLimit)).Container
-	}
-	for step := math.Exp2(math.Ceil(math.Log2(b.Available))); step >= mib; step /= 2 {
-		if p.memoryBudget(b.LargestLimit+step).Container <= b.Available {
-			b.LargestLimit += step
-		}
 	}
 	explain.MemoryBudget(b, r)
 	return b
@@ -98,29 +98,95 @@ func newFullestProcess(s store.Store, r *requirements.Requirements) *fullestProc
 	p.writesPerSec += removals
 	p.forks = copies > 1 || r.Store.Forks() || t.IsUnknown(requirements.UnknownPersistence)
 
-	scale := growth
-	if t.MeasuredData > 0 && math.Abs(volume/t.MeasuredData-1) > 0.005 {
-		scale *= volume / t.MeasuredData
+	p.setData(r, growth)
+	if p.basis == planfile.ForStated {
+		p.dataBytes = stated*growth/shards + s.Traits().Limits.EmptyData
+	} else if p.basis == planfile.ForHitRatio {
+		p.dataBytes = r.CacheBytes() * growth / shards
 	}
+	return p
+}
+
+// setData chooses the basis of the budget, and sets the data bytes that follow from today's measurements. growth is the
+// factor by which the namespaces grow until the planning horizon.
+func (p *fullestProcess) setData(r *requirements.Requirements, growth float64) {
+	// The policy alone decides what can be evicted here, because the budget lowers a limit that exceeds the machine.
+	now := *r
+	now.Today.Memory = 0
+	now.Today.ScaleData(r.DataScale(), r.PlansForDataPeak())
+	later := now
+	t := &later.Today
+	t.ScaleData(growth, r.PlansForDataPeak())
+	peak, forecast := max(t.DataUsed, t.DataPeak), now.LastingGrowth().P90*forecastHours(t)
 	p.dataOrigin = planfile.Calculated
-	switch peak := max(t.DataUsed, t.DataPeak); {
+	switch {
 	case r.CacheBytes() > 0:
-		p.basis, p.dataBytes = planfile.ForHitRatio, r.CacheBytes()*growth/shards
-	case r.Store.Policy != "" && t.DataLimit > 0 && t.RejectedWrites == 0:
-		p.basis = planfile.ForCache
-		p.dataBytes = t.DataLimit
-		p.dataOrigin = model.Measured
+		p.basis = planfile.ForHitRatio
+		if a := &t.Account; !r.Store.EvictsAnyKey() && a.PersistentGrowth.P10 > 0 {
+			p.unevictable = a.Persistent + a.Buffers + a.Overhead + a.PersistentGrowth.P90*forecastHours(t)
+		}
+	case now.CanKeepEvicting() && t.DataLimit > 0:
+		p.basis, p.dataBytes, p.unevictable = planfile.ForCache, t.DataLimit, later.Unevictable().Bytes+forecast
+		if r.DataScale() > 1 && now.Today.DataUsed > t.DataLimit {
+			p.dataBytes = now.Today.DataUsed
+		} else {
+			p.dataOrigin = model.Measured
+		}
 	case peak == 0:
-		p.basis, p.dataBytes = planfile.ForStated, stated*growth/shards+s.Traits().Limits.EmptyData
+		p.basis = planfile.ForStated
+	case forecast > 0:
+		p.basis, p.unevictable = planfile.ForGrowth, peak
+		p.dataBytes = max(peak, t.DataCeiling) + forecast
 	case t.DataCeiling > peak:
-		p.basis, p.dataBytes = planfile.ForCeiling, t.DataCeiling*scale
+		p.basis, p.dataBytes = planfile.ForCeiling, t.DataCeiling
 	default:
-		p.basis, p.dataBytes = planfile.ForPeak, peak*scale
-		if scale == 1 {
+		p.basis, p.dataBytes = planfile.ForPeak, peak
+		if growth == 1 && r.DataScale() == 1 {
 			p.dataOrigin = model.Measured
 		}
 	}
-	return p
+}
+
+// forecastHours returns for how long a budget must cover a growth that does not end: a week, or a day if the
+// observation covers no daily cycle.
+func forecastHours(t *requirements.Today) float64 {
+	const day = 24
+	if t.Watched > 0 && t.Watched < day*3600 {
+		return day
+	}
+	return 7 * day
+}
+
+// dataLimit returns the limit that the data needs. largest is the largest limit that is safe today, or zero. Only a
+// cache and a forecast are cut down to it, and never below the data that cannot be evicted.
+func (p *fullestProcess) dataLimit(largest float64) float64 {
+	least, limit := p.unevictable/maxFillShare, p.dataBytes/maxFillShare
+	switch p.basis {
+	case planfile.ForHitRatio:
+		return max(p.dataBytes, least)
+	case planfile.ForCache:
+		least, limit = p.unevictable/requirements.NearlyFull, p.dataBytes
+	case planfile.ForGrowth:
+		limit = max(limit, p.today.DataLimit)
+	default:
+		return limit
+	}
+	if largest >= least && largest > 0 && (p.basis == planfile.ForGrowth || p.dataOrigin == model.Measured) {
+		limit = min(limit, largest)
+	}
+	return max(limit, least)
+}
+
+// withinMachine returns r with today's memory capped at the part of a machine of type k that the system leaves.
+// k may be nil.
+func withinMachine(r *requirements.Requirements, k *catalog.Type) *requirements.Requirements {
+	if k == nil || !(k.RAMBytes > 0) {
+		return r
+	}
+	usable := k.RAMBytes - min(r.Limits.MemoryReserve.P50, k.RAMBytes/4)
+	r = r.Clone()
+	r.Today.Memory = min(cmp.Or(r.Today.Memory, usable), usable)
+	return r
 }
 
 // memoryBudget itemizes the memory of the process when its data has reached a limit.
@@ -150,7 +216,7 @@ func (p *fullestProcess) memoryBudget(limit float64) *planfile.MemoryBudget {
 
 	b.ForkSec = max(limit/m.MigrateBytes.P10, limit/p.bytesPerKey/m.MigrateRecords.P10)
 	if t.DataUsed > 0 {
-		b.ForkSec = max(b.ForkSec, t.ForkTime*max(limit/t.DataUsed, 1))
+		b.ForkSec = max(b.ForkSec, t.ForkTime*max(limit/max(t.DataUsed, minForkBytes), 1))
 	}
 	// A replica's buffer grows while the replica receives the snapshot, and for the same time again while it loads the
 	// snapshot.

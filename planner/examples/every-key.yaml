@@ -142,6 +142,7 @@ today:                         # the cluster that runs now; observe fills it in;
   persistent-growth-per-hour: 0B  # of persistent-keys, or a range
   buffer-growth-per-hour: 0B   # of the clients' buffers, or a range
   queue: false                 # clients take jobs with commands such as BRPOP
+  patterns: []                 # the keys by pattern, as observe --save-patterns writes them
   resident: 0B                 # of the largest process
   fragmentation: 0B            # resident memory that is not allocated
   script-memory: 0B            # the part of it that cached scripts hold

@@ -106,6 +106,9 @@ func hitRatioNotes(h *planfile.HitRatio, r *requirements.Requirements) (notes []
 		note(*m < p.Low-maxError || *m > p.High+maxError,
 			"The curve does not explain the measured hit ratio: the trace may not be typical, or may lack some of the keys.")
 	}
+	pinned := r.PinnedBytes()
+	note(pinned > negligible*r.Today.DataUsed, "Every size includes %s of keys without a TTL, which cannot be evicted. "+
+		"If they may be, set store.maxmemory-policy=%s.", display.Bytes(pinned), requirements.LRUPolicy)
 	note(r.Store.Policy != "" && r.Store.Policy != requirements.LRUPolicy, "The curve is for %s, but the policy is %s.",
 		requirements.LRUPolicy, r.Store.Policy)
 	note(float64(t.Skipped) > negligible*float64(t.Requests),

@@ -16,21 +16,7 @@ func MiB(bytes float64) string { return display.Thousands(bytes/(1<<20)) + " MiB
 
 // MemoryBudget sets b.Text, b.Notes and the text of each item, which explain the budget b for the requirements r.
 func MemoryBudget(b *planfile.MemoryBudget, r *requirements.Requirements) {
-	b.Text = fmt.Sprintf("Set %s to %.0fmb and the container limit to %s.", b.Setting, b.Limit/(1<<20), MiB(b.Container))
-	if b.CurrentLimit > b.Limit { // a higher limit is not wrong, and lowering it may reject writes
-		b.Text = fmt.Sprintf("A %s of %.0fmb suffices, with a container limit of %s. Keeping it at %s needs a container limit of %s.",
-			b.Setting, b.Limit/(1<<20), MiB(b.Container), MiB(b.CurrentLimit), MiB(b.CurrentContainer))
-	}
-	switch {
-	case b.Available == 0:
-	case b.LargestLimit == 0:
-		b.Text += fmt.Sprintf(" Today a process has %s, in which no %s is safe.", MiB(b.Available), b.Setting)
-	case b.Container > b.Available || b.CurrentLimit > b.LargestLimit:
-		b.Text += fmt.Sprintf(" Today a process has %s, which is safe only up to a %s of %s.",
-			MiB(b.Available), b.Setting, MiB(b.LargestLimit))
-	default:
-		b.Text += fmt.Sprintf(" Today a process has %s, which is safe up to a %s of %s.", MiB(b.Available), b.Setting, MiB(b.LargestLimit))
-	}
+	b.Text = memoryLimitText(b, r)
 	for i := range b.Items {
 		b.Items[i].Text = memoryItemText(b, &b.Items[i], r)
 	}
@@ -42,14 +28,37 @@ func MemoryBudget(b *planfile.MemoryBudget, r *requirements.Requirements) {
 	}
 	note(t.RejectedWrites > 0 || slices.Contains(t.Faults, requirements.WritesStopped),
 		"The server rejects writes, so the data would be larger than measured: these limits are lower bounds.")
-	note(b.Basis == planfile.ForPeak && t.RejectedWrites == 0 && t.DataGrowth.P10 > 0 && t.DataCeiling == 0,
-		"The data grows by %s an hour, which uses up the spare memory in %s.",
-		display.Bytes(t.DataGrowth.P50), display.Seconds(3600*memoryItemBytes(b, planfile.UseSpare)/t.DataGrowth.P50))
 	note(memoryItemBytes(b, planfile.UseFork) == 0, "A manual BGSAVE or a new replica would need %s more.", MiB(b.ForkCopy))
 	note(t.IsUnknown(requirements.UnknownRates), "The write rate was not measured, so a fork may copy more, up to all of the data.")
 	note(t.HeldByScripts(), "The item for fragmentation includes %s of cached scripts.", display.Bytes(t.ScriptMemory))
 	note(memoryItemBytes(b, planfile.UseFragmentation) > b.Limit/2 && !t.HeldByScripts(),
 		"A restart or activedefrag would release most of the fragmented memory.")
+}
+
+// memoryLimitText says which limits to set, and whether they fit into the memory that a process has today.
+func memoryLimitText(b *planfile.MemoryBudget, r *requirements.Requirements) string {
+	setting := fmt.Sprintf("%.0fmb", b.Limit/(1<<20))
+	text := fmt.Sprintf("Set %s to %s and the container limit to %s.", b.Setting, setting, MiB(b.Container))
+	switch growth := r.LastingGrowth(); {
+	case b.Available > 0 && b.Container > b.Available:
+		text = fmt.Sprintf("Add memory or shards: the data needs a %s of %s and a container limit of %s.", b.Setting, setting, MiB(b.Container))
+	case b.Basis == planfile.ForGrowth && growth.P10 > 0:
+		hours := max(b.Limit-r.Unevictable().Bytes*r.DataScale(), 0) / growth.P50
+		text = fmt.Sprintf("No %s lasts while data that cannot be evicted grows by %s an hour. One of %s would be full in about %s, "+
+			"and needs a container limit of %s.", b.Setting, display.Bytes(growth.P50), setting, display.Seconds(3600*hours), MiB(b.Container))
+	case b.CurrentLimit > b.Limit && b.Basis != planfile.ForCache: // a higher limit is not wrong, and lowering it may reject writes
+		text = fmt.Sprintf("A %s of %s suffices, with a container limit of %s. Keeping it at %s needs a container limit of %s.",
+			b.Setting, setting, MiB(b.Container), MiB(b.CurrentLimit), MiB(b.CurrentContainer))
+	}
+	switch {
+	case b.Available == 0:
+		return text
+	case b.LargestLimit == 0:
+		return text + fmt.Sprintf(" Today a process has %s, in which no %s is safe.", MiB(b.Available), b.Setting)
+	case b.Container > b.Available || b.CurrentLimit > b.LargestLimit:
+		return text + fmt.Sprintf(" Today a process has %s, which is safe only up to a %s of %s.", MiB(b.Available), b.Setting, MiB(b.LargestLimit))
+	}
+	return text + fmt.Sprintf(" Today a process has %s, which is safe up to a %s of %s.", MiB(b.Available), b.Setting, MiB(b.LargestLimit))
 }
 
 // memoryAdvice says what to change if today's limits are not safe. b may be nil.
@@ -75,6 +84,7 @@ func memoryItemBytes(b *planfile.MemoryBudget, use planfile.MemoryUse) float64 {
 var dataBasisTexts = map[planfile.DataBasis]string{
 	planfile.ForPeak:     "the highest use of the fullest process",
 	planfile.ForCeiling:  "the use at which new keys expire as fast as they are written",
+	planfile.ForGrowth:   "the use after a week of the measured growth, or a day if the observation was shorter; at most the limit",
 	planfile.ForStated:   "the records of one shard",
 	planfile.ForCache:    "today's limit, at which the cache evicts keys",
 	planfile.ForHitRatio: "one shard's part of the memory for targets.hit-ratio",
@@ -89,7 +99,9 @@ func memoryItemText(b *planfile.MemoryBudget, it *planfile.MemoryItem, r *requir
 		}
 		return dataBasisTexts[b.Basis]
 	case planfile.UseSpare:
-		if it.Bytes == 0 {
+		if it.Bytes == 0 && b.Basis == planfile.ForGrowth {
+			return "none, because the growth uses it up"
+		} else if it.Bytes == 0 {
 			return "none, because a full cache evicts keys"
 		}
 		return fmt.Sprintf("%s of %s, for bursts and growing hash tables", display.Percent(it.Bytes/b.Limit), b.Setting)

@@ -83,6 +83,7 @@ type DataBasis string
 const (
 	ForPeak     DataBasis = "peak"        // the highest measured use
 	ForCeiling  DataBasis = "ceiling"     // the use at which the measured growth levels off
+	ForGrowth   DataBasis = "growth"      // the use after some time of a measured growth that does not end
 	ForStated   DataBasis = "namespaces"  // the stated records, because no use was measured
 	ForCache    DataBasis = "cache-limit" // today's limit, at which keys are evicted
 	ForHitRatio DataBasis = "hit-ratio"   // the memory for targets.hit-ratio

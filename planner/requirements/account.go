@@ -1,6 +1,7 @@
 package requirements
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -92,7 +93,7 @@ func (r *Requirements) Unevictable() Unevictable {
 		u.Bytes, keys = u.Bytes+a.Persistent, a.PersistentGrowth
 	}
 	buffers := a.BufferGrowth
-	u.Growth = model.Triple{P10: keys.P10 + buffers.P10, P50: keys.P50 + buffers.P50, P90: keys.P90 + buffers.P90}
+	u.Growth = addGrowth(keys, buffers)
 	switch {
 	case u.Growth.P10 == 0 || !a.Known():
 	case buffers.P50 > keys.P50:
@@ -112,6 +113,51 @@ func (r *Requirements) TimeUntilExhausted() (Forecast, bool) {
 		t.DataUsed, t.DataPeak, t.DataCeiling = u.Bytes, 0, 0
 	}
 	return t.TimeUntilFull()
+}
+
+// LastingGrowth returns the bytes per hour by which the memory that cannot be evicted grows without an end. It is zero
+// unless that growth is steady.
+func (r *Requirements) LastingGrowth() model.Triple {
+	t, g := &r.Today, r.Unevictable().Growth
+	if t.DataCeiling > 0 && !r.evictsKeys() {
+		g = addGrowth(t.Account.PersistentGrowth, t.Account.BufferGrowth)
+	}
+	if g.P10 == 0 {
+		return model.Triple{}
+	}
+	return g
+}
+
+func addGrowth(a, b model.Triple) model.Triple {
+	return model.Triple{P10: a.P10 + b.P10, P50: a.P50 + b.P50, P90: a.P90 + b.P90}
+}
+
+// ScaleData multiplies today's data by factor. Buffers and overhead stay the same, as does a peak that may consist of them.
+func (t *Today) ScaleData(factor float64, peakIsData bool) {
+	a := &t.Account
+	fixed, excess := a.Buffers+a.Overhead, t.DataPeak-t.DataUsed
+	scale := func(bytes float64) float64 { return min(bytes, fixed) + factor*max(bytes-fixed, 0) }
+	t.Resident = max(t.Resident+scale(cmp.Or(t.DataUsed, t.Resident))-cmp.Or(t.DataUsed, t.Resident), 0)
+	t.DataUsed, t.DataPeak, t.DataCeiling = scale(t.DataUsed), scale(t.DataPeak), scale(t.DataCeiling)
+	if a.Known() && !peakIsData && excess > 0 {
+		t.DataPeak = t.DataUsed + excess
+	}
+	a.Expiring, a.Persistent = factor*a.Expiring, factor*a.Persistent
+}
+
+// DataScale returns the data of the namespaces as a multiple of the data with which today's memory was measured.
+func (r *Requirements) DataScale() float64 {
+	const rounding = 0.005
+	volume, _ := r.Volume()
+	if measured := r.Today.MeasuredData; measured > 0 && math.Abs(volume/measured-1) > rounding {
+		return volume / measured
+	}
+	return 1
+}
+
+// PlansForDataPeak reports whether a namespace is sized for a peak of its data.
+func (r *Requirements) PlansForDataPeak() bool {
+	return slices.ContainsFunc(r.Namespaces, func(n Namespace) bool { return n.Observed.DataPeak > 1 })
 }
 
 // CanKeepEvicting reports whether today's cluster is a cache for which a full memory is normal: it makes space for
@@ -155,4 +201,5 @@ var accountFields = markOptional(
 	growthField("today.buffer-growth-per-hour", func(r *Requirements) *model.Triple { return &r.Today.Account.BufferGrowth }),
 	boolField("today.divided-by-key-count", func(r *Requirements) *bool { return &r.Today.Account.ByKeyCount }),
 	boolField("today.queue", func(r *Requirements) *bool { return &r.Today.Account.Queue }),
+	patternsField,
 )

@@ -33,6 +33,8 @@ type TraceCurve struct {
 	// EmptyBytes is the memory of an empty cache, which every size on the curve includes. StatedBytes is the memory
 	// that the records of the namespaces take in Store.
 	EmptyBytes, StatedBytes float64
+	// PinnedBytes is the memory of the keys that must not be evicted. Every size on the curve includes it too.
+	PinnedBytes float64
 }
 
 var cacheFields = markOptional(
@@ -75,12 +77,24 @@ func (r *Requirements) CacheBytes() float64 {
 	return max(possible, c.EmptyBytes+c.StatedBytes)
 }
 
+// PinnedBytes returns the memory of today's keys that a smaller cache must still hold: those without a TTL, unless the
+// policy evicts any key.
+func (r *Requirements) PinnedBytes() float64 {
+	if r.Store.EvictsAnyKey() {
+		return 0
+	}
+	return r.Today.Account.Persistent * r.DataScale() * float64(max(r.Today.Shards, 1))
+}
+
 // SizeForHitRatio scales the records of all namespaces until they fill CacheBytes, and adds a
 // write for each additional miss. A second call does nothing.
 func (r *Requirements) SizeForHitRatio() {
 	c, bytes := r.Cache.Curve, r.CacheBytes()
 	if bytes == 0 || r.Cache.Sized {
 		return
+	}
+	if c.PinnedBytes > 0 {
+		r.Store.Policy = cmp.Or(r.Store.Policy, "volatile-lru")
 	}
 	r.Cache.Sized, r.Store.Policy = true, cmp.Or(r.Store.Policy, LRUPolicy)
 	moreMisses := 0.0

@@ -59,6 +59,8 @@ type Today struct {
 
 	Saturation Saturation
 
+	Patterns []Pattern // empty unless the user asked for them
+
 	Faults  []Fault
 	Unknown []Unknown
 }
@@ -161,12 +163,12 @@ func (t *Today) TimeToGrow(bytes float64) (Forecast, bool) {
 	}
 	f := Forecast{Earliest: 3600 * bytes / t.DataGrowth.P90, Latest: 3600 * bytes / t.DataGrowth.P10}
 	if beyond := t.DataBase() + bytes - t.DataCeiling; t.DataCeiling > 0 && beyond > 0 {
-		keys, buffers := t.Account.PersistentGrowth, t.Account.BufferGrowth
-		if keys.P10+buffers.P10 == 0 {
+		lasting := addGrowth(t.Account.PersistentGrowth, t.Account.BufferGrowth)
+		if lasting.P10 == 0 {
 			return Forecast{Earliest: math.Inf(1), Latest: math.Inf(1)}, true
 		}
-		f.Earliest = max(f.Earliest, 3600*beyond/(keys.P90+buffers.P90))
-		f.Latest = max(f.Latest, 3600*beyond/(keys.P10+buffers.P10))
+		f.Earliest = max(f.Earliest, 3600*beyond/lasting.P90)
+		f.Latest = max(f.Latest, 3600*beyond/lasting.P10)
 	}
 	f.Short = t.IsTooShortFor(f.Latest)
 	return f, true
@@ -191,6 +193,7 @@ func (t *Today) TimeUntilFull() (Forecast, bool) {
 
 func (t Today) clone() Today {
 	t.Faults, t.Unknown = slices.Clone(t.Faults), slices.Clone(t.Unknown)
+	t.Patterns = slices.Clone(t.Patterns)
 	return t
 }
 

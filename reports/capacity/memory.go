@@ -2,10 +2,12 @@ package capacity
 
 import (
 	"slices"
+	"strings"
 
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
 	"headroom/reports/internal/chart"
 	"headroom/reports/page"
 	"headroom/workloads/display"
@@ -22,6 +24,26 @@ func addMemory(d *page.Document, p *planfile.Plan, itemized bool) {
 		d.Add("memory", "Memory for each of today's processes", append(blocks, noteBlocks(b.Notes...)...)...)
 	}
 	d.Add("hit-ratio", "Hit ratio against memory", hitRatioBlocks(p.HitRatio)...)
+}
+
+// addAccount adds how today's memory is used, with the key patterns if the requirements have them.
+func addAccount(d *page.Document, r *requirements.Requirements) {
+	var blocks []page.Block
+	if text := strings.TrimSpace(explain.Account(r) + " " + explain.GrowingPart(r, r.Today.Patterns)); text != "" {
+		blocks = append(blocks, page.Text(text))
+	}
+	if head, rows := explain.PatternTable(r.Today.Patterns); len(rows) > 0 {
+		t := &page.Table{Name: "patterns", Label: "Memory by key pattern", Words: map[int]bool{1: true}, Head: head}
+		for _, row := range rows {
+			var cells []page.Cell
+			for _, text := range row {
+				cells = append(cells, textCell(text))
+			}
+			t.AddRow(cells...)
+		}
+		blocks = append(blocks, t)
+	}
+	d.Add("account", "Where today's memory goes", blocks...)
 }
 
 func memoryTable(b *planfile.MemoryBudget) *page.Table {

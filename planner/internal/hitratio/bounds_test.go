@@ -1,6 +1,7 @@
 package hitratio
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"os"
@@ -197,5 +198,24 @@ func TestSampleHasAboutTheShareOfTheKeysThatFit(t *testing.T) {
 	// The number of keys is binomial, with a standard deviation of 27.
 	if last := c.Points[len(c.Points)-1].Bytes; c.SampledShare != 0.25 || keys < 900 || keys > 1100 || math.Abs(last/(4000*64)-1) > 0.15 {
 		t.Errorf("%d keys, a share of %g and %g bytes in all", keys, c.SampledShare, last)
+	}
+}
+
+func TestATargetCoversTheKeysThatCannotBeEvicted(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "cache.csv")
+	text := captureHeader + "1,put,page,4,64,,SET,,\n" + strings.Repeat("2,get,page,4,,,GET,,\n", 3*model.MinCurveReads)
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for policy, pinned := range map[string]bool{"noeviction": true, "volatile-lru": true, "allkeys-lru": false} {
+		r := requirements.Blank()
+		err := r.Set("cache.trace="+path, "targets.hit-ratio=95%", "store.maxmemory-policy="+policy, "today.shards=3", "today.persistent-keys=40MB")
+		if err = cmp.Or(err, Load(t.Context(), r, openStore(t, "redis"))); err != nil {
+			t.Fatal(err)
+		}
+		r.SizeForHitRatio()
+		if bytes := r.CacheBytes(); bytes == 0 || bytes > 120e6 != pinned || r.Store.EvictsAnyKey() == pinned {
+			t.Errorf("%s: planned for %.0f bytes with %s", policy, bytes, r.Store.Policy)
+		}
 	}
 }

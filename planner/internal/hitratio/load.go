@@ -49,6 +49,8 @@ func loadTrace(ctx context.Context, r *requirements.Requirements, s store.Store)
 		opts.SourceLimit = r.Today.CacheSize()
 		opts.SourceUsed = min(cmp.Or(r.Today.DataUsed*float64(max(r.Today.Shards, 1)), opts.SourceLimit), opts.SourceLimit)
 	}
+	empty, pinned := opts.EmptyBytes, r.PinnedBytes()
+	opts.EmptyBytes += pinned
 	curve, err := Compute(ctx, t, opts)
 	if err != nil {
 		return fmt.Errorf("%s: %w", info.File, err)
@@ -62,7 +64,8 @@ func loadTrace(ctx context.Context, r *requirements.Requirements, s store.Store)
 		HitCurve:    *curve,
 		Store:       s.ID(),
 		Trace:       facts,
-		EmptyBytes:  opts.EmptyBytes,
+		EmptyBytes:  empty,
+		PinnedBytes: pinned,
 		StatedBytes: plan.StatedBytes(s, r),
 	}
 	return nil

@@ -47,10 +47,18 @@ func (p *process) account() (a requirements.Account) {
 	a.Expiring, a.Persistent = math.Floor(a.Expiring), math.Floor(a.Persistent)
 	a.Buffers, a.Overhead = p.usedBytes-data, data-a.Expiring-a.Persistent
 	a.PersistentGrowth = scaleTriple(p.persistentGrowth(&a), 3600)
-	if clients := p.growth.trend(func(g *gauges) float64 { return g.clientBytes }, clientNoiseBytes); clients.P10 > 0 {
+	if clients := p.growth.trend(func(g *gauges) float64 { return g.clientBytes }, clientNoiseBytes); clients.P10 > 0 && !p.disconnectsFirst() {
 		a.BufferGrowth = scaleTriple(clients, 3600)
 	}
 	return a
+}
+
+// disconnectsFirst reports whether growing clients reach the limit of their buffers, and are disconnected, before
+// those fill the memory.
+func (p *process) disconnectsFirst() bool {
+	largest := p.saturation.ClientBuffer
+	return largest.Limit.Value > 0 && largest.Used.Value > 0 &&
+		p.clientBytes*(largest.Limit.Value/largest.Used.Value-1) < cmp.Or(p.limitBytes, math.Inf(1))-p.usedBytes
 }
 
 // persistentGrowth returns the bytes per second by which the keys without a TTL grow. It is the growth that the keys

@@ -48,6 +48,9 @@ type Seen struct {
 	Application requirements.Application
 	Settings    requirements.Store
 
+	// Patterns divides the keys of Redis and Valkey. The requirements have them only if they are copied to Today.
+	Patterns []requirements.Pattern
+
 	hasEvicted      bool // a server has evicted keys since it started
 	cannotReplicate bool // the system supports only a replication factor of 1
 

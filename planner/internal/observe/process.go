@@ -14,8 +14,9 @@ import (
 type gauges struct {
 	instanceID string // changes when the process restarts
 	host       string
-	isReplica  bool // the process replicates the data of another one
-	isLoading  bool // the process is loading its data, so its growth is not a trend
+	addr       string // the address of a server whose keys may have been sampled
+	isReplica  bool   // the process replicates the data of another one
+	isLoading  bool   // the process is loading its data, so its growth is not a trend
 
 	usedBytes, limitBytes, peakBytes               float64 // the memory in use, the limit on it, and the highest use
 	dataBytes                                      float64 // the memory without buffers, if it differs from usedBytes
@@ -26,6 +27,7 @@ type gauges struct {
 	countsExpiring                                 bool    // expiringKeys is known, even if it is zero
 	emptyBytes                                     float64 // the part of dataBytes that is not in keys, such as an empty server and its scripts
 	clientBytes                                    float64 // the part of bufferBytes that clients other than replicas hold
+	peakIsBuffers                                  bool    // no data was removed before the watch, so only buffers explain an earlier peak
 	hasEvicted                                     bool    // the process has evicted keys since it started
 	busyWaits                                      bool    // the process busy-waits for its I/O threads
 	usedCores                                      float64 // the cores in use, if the server has no counter of CPU time
@@ -125,9 +127,15 @@ func (p *process) coresForLoad() (float64, bool) {
 	return cmp.Or(cores, p.usedCores), ok || p.usedCores > 0
 }
 
-// compareFullness orders processes by the share of their limit that they use, and then by their size.
-func compareFullness(a, b process) int {
-	share := func(p *process) float64 { return p.usedBytes / cmp.Or(p.limitBytes, math.Inf(1)) }
+// compareFullness orders processes by the share of their limit that they use, and then by their size. Full processes are
+// ordered by the share that they cannot evict.
+func (s *Seen) compareFullness(a, b process) int {
+	share := func(p *process) float64 {
+		if p.limitBytes > 0 && p.usedBytes >= fullMemoryShare*p.limitBytes {
+			return fullMemoryShare + s.requirementsFor(p).Unevictable().Bytes/p.limitBytes
+		}
+		return p.usedBytes / cmp.Or(p.limitBytes, math.Inf(1))
+	}
 	return cmp.Or(cmp.Compare(share(&a), share(&b)), cmp.Compare(a.usedBytes, b.usedBytes))
 }
 
@@ -150,7 +158,7 @@ func (s *Seen) recordProcesses(list []process, space *Space) {
 	if len(primaries) == 0 {
 		return
 	}
-	fullest, t := slices.MaxFunc(primaries, compareFullness), &s.Today
+	fullest, t := slices.MaxFunc(primaries, s.compareFullness), &s.Today
 	t.DataUsed = fullest.usedBytes
 	t.DataLimit = fullest.limitBytes
 	t.DataPeak = fullest.peakMemoryBytes()
@@ -162,14 +170,22 @@ func (s *Seen) recordProcesses(list []process, space *Space) {
 
 // isFullCache reports whether a process is at its limit, has evicted keys and can evict more.
 func (s *Seen) isFullCache(p *process, space *Space) bool {
-	can := s.Settings.EvictsAnyKey() || s.Settings.Policy != "" && space.Expiring > 0
+	can := s.Settings.EvictsAnyKey() || s.Settings.Policy != "" && space.Expiring+p.expiringKeys > 0
 	return can && p.hasEvicted && p.limitBytes > 0 && p.usedBytes >= fullMemoryShare*p.limitBytes && s.Today.RejectedWrites == 0
 }
 
-// peakMemoryBytes returns the highest memory use, capped at the limit. A higher peak was caused by buffers, or by an earlier
-// limit.
+// peakMemoryBytes returns the highest memory use without the buffers that have been freed since. It is capped at the limit,
+// because a higher peak was caused by buffers, or by an earlier limit.
 func (p *process) peakMemoryBytes() float64 {
-	return max(min(p.peakBytes, cmp.Or(p.limitBytes, p.peakBytes)), p.usedBytes)
+	buffers := max(p.usedBytes-cmp.Or(p.dataBytes, p.usedBytes), 0)
+	peak := p.peakBytes - max(p.bufferBytes-buffers, 0)
+	if p.peakIsBuffers {
+		peak = 0
+		for i := range p.growth.series {
+			peak = max(peak, p.growth.series[i].dataBytes+buffers)
+		}
+	}
+	return max(min(peak, cmp.Or(p.limitBytes, peak)), p.usedBytes)
 }
 
 // recordOutcomes records the hits, evictions and rejections among the rates of all processes.
@@ -263,8 +279,10 @@ func (s *Seen) recordGrowth(primaries []process, fullest *process, space *Space)
 	if ends {
 		t.DataCeiling = t.DataBase() + extra*rise.P90/rise.P50
 	}
-	if f, ok := t.TimeUntilFull(); ok && f.Latest < fullWarningHorizon && f.Latest > 0 && !t.Evicting {
-		s.warn("The data grows by %s an hour. At that rate, a server is full in %s to %s.", formatBytes(t.DataGrowth.P50),
+	r := &requirements.Requirements{Today: *t, Store: s.Settings,
+		Namespaces: []requirements.Namespace{{Flash: space.Flash, Expiring: space.Expiring}}}
+	if f, ok := r.TimeUntilExhausted(); ok && f.Latest < fullWarningHorizon && f.Latest > 0 {
+		s.warn("Memory that cannot be evicted grows by %s an hour. At that rate, a server is full in %s to %s.", formatBytes(r.Unevictable().Growth.P50),
 			display.Seconds(f.Earliest), display.Seconds(f.Latest))
 	}
 }
@@ -282,13 +300,14 @@ func (p *process) growthUntilExpiry(ttl float64, space *Space) (bytes float64, e
 			keys = min(keys, more)
 		}
 	}
-	return keys * g.bytes.P50 / g.keys, true
+	growth := g.bytes.P50 - p.account().PersistentGrowth.P50/3600
+	return keys * max(growth, 0) / g.keys, growth > 0
 }
 
 // recordDataPeak records the factor by which the data exceeded today's size in the past, or will exceed it when its
 // growth ends.
 func (s *Seen) recordDataPeak(primaries []process, space *Space) {
-	var used, past, future float64
+	var used, past, future, buffers float64
 	for i := range primaries {
 		p := &primaries[i]
 		extra, _ := p.growthUntilExpiry(space.typicalTTL, space)
@@ -298,6 +317,10 @@ func (s *Seen) recordDataPeak(primaries []process, space *Space) {
 		used += p.usedBytes
 		past = past + p.peakMemoryBytes() - p.usedBytes
 		future += extra
+		buffers += max(min(p.peakBytes, cmp.Or(p.limitBytes, p.peakBytes))-p.peakMemoryBytes(), 0)
+	}
+	if buffers >= max(minPeakExcessBytes, minPeakExcessShare*used) {
+		s.warn("Buffers once took about %s more than now. They count against the limit, but are not planned as data.", formatBytes(buffers))
 	}
 	extra := max(past, future)
 	if extra < max(minPeakExcessBytes, minPeakExcessShare*used) || used == 0 {
@@ -308,7 +331,8 @@ func (s *Seen) recordDataPeak(primaries []process, space *Space) {
 		"the peak of the memory use; remove it if that peak will not return",
 	}
 	if past >= future {
-		s.warn("The data takes %s now and took %s at its peak. Plans are sized for the peak (data-peak-factor).",
+		s.warn("The data takes %s now and took %s at its peak. Plans are sized for the peak (data-peak-factor); "+
+			"remove that key if buffers caused it, as a large reply or a slow replica can.",
 			formatBytes(used), formatBytes(used+extra))
 		return
 	}

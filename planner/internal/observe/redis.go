@@ -30,12 +30,13 @@ type redisSystem struct {
 	cfg                 *Config
 	seen                *Seen
 	primaries, replicas []*redisServer
+	began               time.Time
 	keyspace
 }
 
 // observeRedis observes a single server or a cluster.
 func observeRedis(ctx context.Context, cfg *Config) (*Seen, error) {
-	r := &redisSystem{cfg: cfg, seen: &Seen{Name: "redis " + cfg.Target.Addrs[0], Spaces: []Space{{Name: "redis"}}}}
+	r := &redisSystem{cfg: cfg, began: time.Now(), seen: &Seen{Name: "redis " + cfg.Target.Addrs[0], Spaces: []Space{{Name: "redis"}}}}
 	defer func() {
 		for _, s := range r.servers() {
 			s.Close()
@@ -60,6 +61,7 @@ func observeRedis(ctx context.Context, cfg *Config) (*Seen, error) {
 		seen.warn("Rates, commands, memory, replicas and other databases are not measured, because the server rejects INFO. Add reads and writes by hand.")
 		seen.markUnknown(requirements.UnknownTopology)
 		seen.markCommandsUnknown()
+		seen.Patterns, _ = r.divideKeys(false)
 	} else if err := r.watch(ctx); err != nil {
 		return nil, err
 	}
@@ -239,7 +241,35 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	space.setCosts(processes, r.primaries[0].infoBytes)
 	seen.setRedisClients(r.primaries, rates)
 	seen.Today.Account.Queue = slices.ContainsFunc(r.primaries, (*redisServer).servesQueue)
+	if err := r.addKeySamples(ctx, processes); err != nil {
+		return err
+	}
 	seen.recordProcesses(processes, space)
+	return nil
+}
+
+// addKeySamples scans the keys again unless none was written, and divides them by pattern and by process. A server that
+// fails meanwhile causes a warning, because all other measurements are complete.
+func (r *redisSystem) addKeySamples(ctx context.Context, processes []process) error {
+	l := r.seen.Spaces[0].Load
+	idle := l.Writes+l.Updates+l.Deletes == 0 && !r.seen.Today.IsUnknown(requirements.UnknownRates)
+	var err error
+	if !idle {
+		err = r.rescan(ctx)
+	}
+	if err == nil {
+		err = r.reportOwnEvictions(processes, time.Since(r.began))
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	} else if err != nil {
+		r.seen.warn("The growth of the key patterns and the evictions by observe may not be measured: %v.", err)
+	}
+	var samples map[string]*keySample
+	r.seen.Patterns, samples = r.divideKeys(idle)
+	for i := range processes {
+		processes[i].sample = samples[processes[i].addr]
+	}
 	return nil
 }
 
@@ -254,7 +284,8 @@ func (r *redisSystem) readSnapshot(ctx context.Context, s *redisServer, known ma
 		s.Console, s.selectedDB = c, r.cfg.Target.DB
 	}
 	got, err := s.snapshot(known)
-	s.connectionLost = err != nil
+	s.connectionLost, s.highestUsedBytes = err != nil, max(s.highestUsedBytes, got.usedBytes)
+	got.addr, got.peakIsBuffers = s.Addr, !s.mayHaveShrunk()
 	return got, err
 }
 

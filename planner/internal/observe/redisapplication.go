@@ -14,7 +14,7 @@ var typeFeatures = map[string]requirements.Feature{"hash": requirements.Hashes, 
 // recordDataTypes records the data types in a sample.
 func (s *Seen) recordDataTypes(all sample) {
 	for i := range all {
-		switch kind, _, _ := strings.Cut(all[i].kind, " "); {
+		switch kind := all[i].baseKind(); {
 		case kind == "" || kind == "string" || kind == "unknown":
 		case typeFeatures[kind] != "":
 			s.addDependency(typeFeatures[kind])

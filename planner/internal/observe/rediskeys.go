@@ -37,10 +37,12 @@ const (
 
 // keyspace is the databases of all servers.
 type keyspace struct {
-	databases    []*database
-	numKeys      float64
-	memory       serverTotal
-	usesHashTags bool // most keys have a hash tag
+	databases           []*database
+	numKeys             float64
+	memory              serverTotal
+	scannedAt           time.Time // when the first scan began
+	secondsBetweenScans float64
+	usesHashTags        bool // most keys have a hash tag
 }
 
 // database is one database of one server, and the keys of it that were measured so far.
@@ -53,8 +55,10 @@ type database struct {
 	scanEnded        bool // no more keys can be listed
 	allKeysListed    bool // all keys were listed
 	measuredKeys     []measuredKey
-	totalStoredBytes float64 // the memory of all measured keys together
-	largestKeyBytes  float64 // the memory of the largest measured key
+	inspectedKeys    []inspectedKey
+	later            *database // the same database after the watch; nil if it was not scanned again
+	totalStoredBytes float64   // the memory of all measured keys together
+	largestKeyBytes  float64   // the memory of the largest measured key
 }
 
 type measuredKey struct {
@@ -156,7 +160,8 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 // measureKeys lists and measures keys, a page of each database in turn. SCAN returns keys in the
 // order of their hashes, so an unfinished scan is a random sample.
 func (k *keyspace) measureKeys(ctx context.Context) (measured int, err error) {
-	end, nameBytes := time.Now().Add(maxSamplingTime), 0
+	k.scannedAt = time.Now()
+	end, nameBytes := k.scannedAt.Add(maxSamplingTime), 0
 	for slices.ContainsFunc(k.databases, func(db *database) bool { return !db.scanEnded }) {
 		for _, db := range k.databases {
 			found, err := db.measurePage()
@@ -219,13 +224,27 @@ func (db *database) measurePage() ([]measuredKey, error) {
 	return found, err
 }
 
+// pageSize returns how many keys the next round trip may list and measure. The first page is small, because the length
+// of the keys is not known yet.
+func (db *database) pageSize() int {
+	const fewest = 10
+	recent, nameBytes := db.measuredKeys[max(len(db.measuredKeys)-keysPerPage, 0):], 0
+	for _, key := range recent {
+		nameBytes += len(key.name)
+	}
+	if len(recent) == 0 {
+		return fewest
+	}
+	return min(max(int(db.server.replyBudget())/(nameBytes/len(recent)+commandBytes), fewest), keysPerPage)
+}
+
 // listKeys returns the next keys, by SCAN or else by RANDOMKEY.
 func (db *database) listKeys() (names []string, err error) {
 	if ok, err := db.server.selectDatabase(db.number); !ok {
 		db.scanEnded = true
 		return nil, err
 	}
-	r, err := db.server.request([]string{"SCAN", db.scanCursor, "COUNT", strconv.Itoa(keysPerPage)})
+	r, err := db.server.request([]string{"SCAN", db.scanCursor, "COUNT", strconv.Itoa(db.pageSize())})
 	if err != nil {
 		return nil, err
 	}
@@ -235,7 +254,7 @@ func (db *database) listKeys() (names []string, err error) {
 		db.allKeysListed = words[0] == "0"
 		return words[2:], nil
 	}
-	if r, err = db.server.request(slices.Repeat([][]string{{"RANDOMKEY"}}, keysPerPage)...); err != nil {
+	if r, err = db.server.request(slices.Repeat([][]string{{"RANDOMKEY"}}, db.pageSize())...); err != nil {
 		return nil, err
 	}
 	for _, key := range r {
@@ -257,14 +276,14 @@ func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64
 	slices.SortFunc(db.measuredKeys, func(a, b measuredKey) int { return cmp.Compare(a.storedBytes, b.storedBytes) })
 	each, due := db.numKeys/float64(len(db.measuredKeys)), rand.Float64()
 	var chosen []string
-	var weights []float64
+	var keys []inspectedKey
 	for _, key := range db.measuredKeys {
 		p := min(1, max(each*numInspectedKeys/2*(key.storedBytes/allBytes+1/allKeys), 20/float64(len(db.measuredKeys))))
 		due += p
 		if due >= 1 {
 			due--
 			chosen = append(chosen, key.name)
-			weights = append(weights, each/p)
+			keys = append(keys, inspectedKey{measuredKey: key, weight: each / p})
 		}
 	}
 	for names := range slices.Chunk(chosen, keysPerPage/5) {
@@ -274,12 +293,14 @@ func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64
 		}
 		for i, it := range items {
 			if it.weight > 0 {
-				it.weight = weights[i]
+				it.weight = keys[i].weight
 				it.storedBytes += db.overheadBytes
+				keys[i].ttl, keys[i].kind, keys[i].refinedBytes = it.ttl, it.baseKind(), it.storedBytes
+				db.inspectedKeys = append(db.inspectedKeys, keys[i])
 				s = append(s, it)
 			}
 		}
-		weights = weights[len(names):]
+		keys = keys[len(names):]
 	}
 	return s, nil
 }

@@ -20,6 +20,7 @@ type redisServer struct {
 	acceptedCommands map[string]bool   // the commands that the server has accepted
 	multiKey         multiKeyEstimator
 	infoBytes        float64 // the size of the last response to INFO
+	highestUsedBytes float64 // the highest memory use during the watch
 	connectionLost   bool    // the last snapshot failed, so the next one must reconnect
 }
 

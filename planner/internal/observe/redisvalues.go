@@ -30,6 +30,7 @@ type redisValue struct {
 	deleted             bool
 	ttl                 float64
 	length, memoryBytes float64 // length counts bytes of a string or elements of a collection; negative if unknown
+	replyBudget         float64 // the most bytes of elements to fetch; zero means no limit
 	elementSizes        []int   // sizes of sampled elements; of a hash, fields and values alternate
 }
 
@@ -60,39 +61,70 @@ func (s *redisServer) measureKeys(names []string) (found []measuredKey, err erro
 	return found, err
 }
 
+// inspectionStep is one request about each key.
+type inspectionStep struct {
+	commands func(*redisValue) [][]string
+	parse    func(*redisValue, []redis.Reply)
+	fetches  bool // the replies hold elements, of which only the sizes are kept
+}
+
+var inspectionSteps = []inspectionStep{
+	{(*redisValue).metadataCommands, (*redisValue).parseMetadata, false},
+	{(*redisValue).ttlCommands, (*redisValue).parseTTL, false},
+	{(*redisValue).lengthCommands, (*redisValue).parseLength, false},
+	{(*redisValue).elementCommands, (*redisValue).parseElements, true},
+	{(*redisValue).scanCommands, (*redisValue).parseScan, true},
+}
+
+// runStep runs a step in one round trip, for as many of the values as the budget allows and at least one. It returns their number.
+func (s *redisServer) runStep(step inspectionStep, values []redisValue, budget float64) (int, error) {
+	var commands [][]string
+	ends := []int{0}
+	for i := range values {
+		v := &values[i]
+		var own [][]string
+		if !v.deleted {
+			own = step.commands(v)
+		}
+		budget -= float64(len(own) * (len(v.name) + commandBytes))
+		if step.fetches && len(own) > 0 {
+			budget -= float64(v.elementsToFetch()) * v.elementBytes()
+		}
+		if budget < 0 && len(commands) > 0 {
+			break
+		}
+		commands = append(commands, own...)
+		ends = append(ends, len(commands))
+	}
+	via := s.Do
+	if step.fetches {
+		via = s.DoSizes
+	}
+	replies, err := s.send(via, commands)
+	if err != nil {
+		return 0, err
+	}
+	for i := range len(ends) - 1 {
+		if ends[i] < ends[i+1] {
+			step.parse(&values[i], replies[ends[i]:ends[i+1]])
+		}
+	}
+	return len(ends) - 1, nil
+}
+
 // inspectKeys returns an item for each key, with weight zero if the key no longer exists.
 func (s *redisServer) inspectKeys(names []string) ([]item, error) {
-	values := make([]redisValue, len(names))
+	values, budget := make([]redisValue, len(names)), s.replyBudget()
 	for i, name := range names {
-		values[i] = redisValue{name: name, ttl: unknownTTL, length: -1, memoryBytes: -1}
+		values[i] = redisValue{name: name, ttl: unknownTTL, length: -1, memoryBytes: -1, replyBudget: budget}
 	}
-	for _, step := range []struct {
-		via      func(...[]string) ([]redis.Reply, error)
-		commands func(*redisValue) [][]string
-		parse    func(*redisValue, []redis.Reply)
-	}{
-		{s.Do, (*redisValue).metadataCommands, (*redisValue).parseMetadata},
-		{s.Do, (*redisValue).ttlCommands, (*redisValue).parseTTL},
-		{s.Do, (*redisValue).lengthCommands, (*redisValue).parseLength},
-		{s.DoSizes, (*redisValue).elementCommands, (*redisValue).parseElements},
-		{s.DoSizes, (*redisValue).scanCommands, (*redisValue).parseScan},
-	} {
-		var commands [][]string
-		ends := make([]int, len(values)+1)
-		for i := range values {
-			if !values[i].deleted {
-				commands = append(commands, step.commands(&values[i])...)
+	for _, step := range inspectionSteps {
+		for rest := values; len(rest) > 0; {
+			n, err := s.runStep(step, rest, budget)
+			if err != nil {
+				return nil, err
 			}
-			ends[i+1] = len(commands)
-		}
-		replies, err := s.send(step.via, commands)
-		if err != nil {
-			return nil, err
-		}
-		for i := range values {
-			if ends[i] < ends[i+1] {
-				step.parse(&values[i], replies[ends[i]:ends[i+1]])
-			}
+			rest = rest[n:]
 		}
 	}
 	items := make([]item, len(values))
@@ -163,16 +195,27 @@ func (v *redisValue) parseLength(r []redis.Reply) {
 	}
 }
 
-// elementsToFetch returns how many elements of a collection to sample. The number grows with the collection.
-func (v *redisValue) elementsToFetch() int {
-	switch each := v.memoryBytes / v.length; {
-	case v.kind == "string" || v.length <= 0 || each > largeElementBytes:
-		return 0
-	case v.memoryBytes < 0:
-		return int(min(v.length, 16+v.length/1000, 256))
-	default:
-		return int(math.Ceil(min(v.length, 32+v.length/100, 2000, (16<<10+min(v.memoryBytes/16, 2<<20))/each)))
+// elementBytes estimates the size of an element of a collection.
+func (v *redisValue) elementBytes() float64 {
+	const assumed = 1 << 10
+	if v.memoryBytes < 0 {
+		return assumed
 	}
+	return v.memoryBytes / v.length
+}
+
+// elementsToFetch returns how many elements of a collection to sample. The number grows with the collection, as far as
+// the reply budget allows.
+func (v *redisValue) elementsToFetch() int {
+	each := v.elementBytes()
+	if v.kind == "string" || v.length <= 0 || each > largeElementBytes {
+		return 0
+	}
+	n := math.Ceil(min(v.length, 32+v.length/100, 2000, (16<<10+min(v.memoryBytes/16, 2<<20))/each))
+	if v.memoryBytes < 0 {
+		n = min(v.length, 16+v.length/1000, 256)
+	}
+	return int(min(n, cmp.Or(v.replyBudget, math.Inf(1))/each))
 }
 
 func (v *redisValue) elementCommands() (commands [][]string) {

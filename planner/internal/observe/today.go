@@ -52,6 +52,7 @@ func (w *requirementsWriter) writeToday(s *Seen) {
 	w.writeList("  unknown", requirements.Join(t.Unknown), "could not be observed")
 	w.writeMemory(t)
 	w.writeActivity(t)
+	w.writePatterns(t.Patterns)
 	w.writeSaturation(&t.Saturation)
 	if w.parsed != nil && t.DataUsed+t.CPUUsed > 0 {
 		data, rate := w.parsed.Volume()

@@ -96,6 +96,9 @@ func (o *options) observeTarget(ctx context.Context, cfg observe.Config) (*obser
 	if err != nil {
 		return nil, fmt.Errorf("observe %s: %w", address.New(o.args[0]), err)
 	}
+	if o.savePatterns {
+		seen.Today.Patterns = seen.Patterns
+	}
 	file := seen.Requirements(time.Now())
 	r, err := requirements.Parse("observed requirements", file)
 	if err != nil {
@@ -121,12 +124,14 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 	}
 	if o.output == text.Stdin {
 		_, err = out.Write(seen.file)
+		printPatterns(o.stderr, seen)
 		o.printToday(o.stderr, seen.requirements)
 		return err
 	}
 	if err := writeWithBackup(o.output, seen.file, out); err != nil {
 		return err
 	}
+	printPatterns(out, seen)
 	for _, w := range seen.AllWarnings() {
 		fmt.Fprintln(out, "warning:", w)
 	}

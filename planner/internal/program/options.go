@@ -103,6 +103,7 @@ type targetOptions struct {
 	credentials   string
 	insecure      bool
 	watchDuration time.Duration
+	savePatterns  bool
 	interval      time.Duration
 	fullWithin    time.Duration
 }
@@ -178,6 +179,7 @@ func addObserveFlags(o *options, f *pflag.FlagSet) {
 func addWatchFlags(o *options, f *pflag.FlagSet) {
 	command.Var(f, &o.watchDuration, "watch", "30s", "how long the rates of a running system are measured",
 		command.Between(units.ParseDuration, time.Second, 7*24*time.Hour))
+	f.BoolVar(&o.savePatterns, "save-patterns", false, "include the key patterns of Redis or Valkey in files and JSON")
 	f.StringVar(&o.credentials, "credentials", "", "`DIR` with client credentials, for quic://")
 	addTargetFlags(o, f)
 }

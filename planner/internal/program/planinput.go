@@ -56,7 +56,7 @@ func (o *options) planRequirements(ctx context.Context) (*requirements.Requireme
 		}
 		return o.applyFlags(ctx, r, true)
 	}
-	o.warnUnusedFlags("it applies to a running system, such as redis://HOST", strings.Fields("watch selector "+loginFlags)...)
+	o.warnUnusedFlags("it applies to a running system, such as redis://HOST", strings.Fields("watch selector save-patterns "+loginFlags)...)
 	return o.requirementsFromFileOrFlags(ctx)
 }
 
@@ -96,6 +96,7 @@ func (o *options) observeForPlan(ctx context.Context) (*requirements.Requirement
 	if err != nil {
 		return nil, err
 	}
+	printPatterns(o.stderr, seen)
 	warnings := seen.AllWarnings()
 	if more := len(warnings) - maxObservedWarnings; more > 1 && !o.verbose {
 		warnings = append(warnings[:maxObservedWarnings], "--verbose prints "+display.Plural(more, "more warning"))

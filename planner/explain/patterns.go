@@ -1,0 +1,77 @@
+package explain
+
+import (
+	"fmt"
+	"math"
+
+	"headroom/planner/requirements"
+	"headroom/workloads/display"
+)
+
+// Account says how the memory of today's fullest process is used. It returns "" if that is not known.
+func Account(r *requirements.Requirements) string {
+	a := &r.Today.Account
+	if !a.Known() {
+		return ""
+	}
+	text := fmt.Sprintf("The fullest process uses %s: %s in keys with a TTL, %s in keys without, %s in buffers and %s of overhead.",
+		display.Bytes(r.Today.DataUsed), display.Bytes(a.Expiring), display.Bytes(a.Persistent), display.Bytes(a.Buffers),
+		display.Bytes(a.Overhead))
+	if a.ByKeyCount {
+		text += " The keys are divided by their numbers, not by their sizes."
+	}
+	if u := r.Unevictable(); u.Bytes < r.Today.DataUsed {
+		text += fmt.Sprintf(" With %s, %s cannot be evicted.", r.Store.Policy, display.Bytes(u.Bytes))
+	}
+	return text
+}
+
+// GrowingPart names the pattern or buffer that makes the memory that cannot be evicted grow. It returns "" if that
+// memory does not grow, or if no pattern is seen to.
+func GrowingPart(r *requirements.Requirements, patterns []requirements.Pattern) string {
+	u := r.Unevictable()
+	if u.Growing == requirements.ClientBuffers {
+		return fmt.Sprintf("The buffers of clients grow by %s an hour.", display.Bytes(r.Today.Account.BufferGrowth.P50))
+	}
+	var fastest requirements.Pattern
+	highest := 0.0
+	for _, p := range patterns {
+		growth := p.Growth.Value
+		if u.Growing == requirements.PersistentKeys {
+			growth *= 1 - p.Expiring.Value
+		}
+		if growth > highest {
+			fastest, highest = p, growth
+		}
+	}
+	if u.Growing == "" || highest == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Of the keys that cannot be evicted, %s grows fastest, by %s an hour.", fastest.Name, display.Bytes(highest))
+}
+
+// PatternTable returns the heading and the rows of a table of key patterns.
+func PatternTable(patterns []requirements.Pattern) (head []string, rows [][]string) {
+	total := 0.0
+	for _, p := range patterns {
+		total += p.Bytes
+	}
+	for _, p := range patterns {
+		expiring, growth := "not measured", "not measured"
+		if p.Expiring.Known {
+			expiring = display.Percent(p.Expiring.Value)
+		}
+		switch g := p.Growth; {
+		case !g.Known:
+		case g.Value == 0:
+			growth = "0"
+		case g.Value > 0:
+			growth = "+" + display.Bytes(g.Value)
+		default:
+			growth = "-" + display.Bytes(math.Abs(g.Value))
+		}
+		rows = append(rows, []string{p.Name, p.Type, display.Thousands(p.Keys), display.Bytes(p.Bytes),
+			display.Percent(p.Bytes / max(total, 1)), expiring, growth})
+	}
+	return []string{"Key pattern", "Type", "Keys", "Memory", "Share", "With TTL", "Growth an hour"}, rows
+}

@@ -1,0 +1,76 @@
+package requirements
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+const (
+	// MaxPatterns bounds today.patterns, so that its table fits on a screen.
+	MaxPatterns = 15
+	// OtherPatterns is the name of the Pattern that sums up those that are not listed.
+	OtherPatterns = "(other)"
+)
+
+// Pattern describes the keys of all primaries whose names differ only in their identifiers, such as user:*:cart.
+type Pattern struct {
+	Name, Type  string
+	Keys, Bytes float64
+	Expiring    Reading // the share of the keys that have a TTL
+	Growth      Reading // bytes per hour during the observation; negative if the keys shrank
+}
+
+// String returns the pattern as an entry of today.patterns. A question mark stands for an unknown number.
+func (p Pattern) String() string {
+	text := func(r Reading, format string, factor float64) string {
+		return ifElse(r.Known, fmt.Sprintf(format, factor*r.Value), "?")
+	}
+	return fmt.Sprintf("%s %s %.0f %.0fB %s %s", p.Name, p.Type, p.Keys, p.Bytes, text(p.Expiring, "%.1f%%", 100), text(p.Growth, "%+.0fB", 1))
+}
+
+var patternEntry = regexp.MustCompile(`^([\w:/|.#{}=*()-]{1,100}) ([\w.-]{1,40}) (\d{1,18}) (\d{1,18})B (\?|\d{1,3}(?:\.\d+)?%) (\?|[+-]\d{1,24}B)$`)
+
+func parsePattern(entry string) (Pattern, error) {
+	m := patternEntry.FindStringSubmatch(entry)
+	if m == nil {
+		return Pattern{}, fmt.Errorf("%q: want an entry such as \"user:*:cart hash 1000 250000B 100%% +5000B\"", entry)
+	}
+	number := func(text string) Reading {
+		v, err := strconv.ParseFloat(strings.TrimRight(text, "%B"), 64)
+		return Reading{Value: v, Known: err == nil}
+	}
+	p := Pattern{Name: m[1], Type: m[2], Keys: number(m[3]).Value, Bytes: number(m[4]).Value, Expiring: number(m[5]), Growth: number(m[6])}
+	p.Expiring.Value = math.Min(p.Expiring.Value/100, 1)
+	return p, nil
+}
+
+var patternsField = field[Requirements]{
+	name: "today.patterns",
+	get: func(r *Requirements) string {
+		var entries []string
+		for _, p := range r.Today.Patterns {
+			entries = append(entries, p.String())
+		}
+		return Join(entries)
+	},
+	set: func(r *Requirements, s string) error {
+		var list []Pattern
+		for entry := range strings.SplitSeq(s, ",") {
+			if entry = strings.TrimSpace(entry); entry == "" {
+				continue
+			}
+			p, err := parsePattern(entry)
+			if err != nil {
+				return err
+			}
+			if list = append(list, p); len(list) > MaxPatterns {
+				return fmt.Errorf("want at most %d entries", MaxPatterns)
+			}
+		}
+		r.Today.Patterns = list
+		return nil
+	},
+}
