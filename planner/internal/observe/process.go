@@ -94,7 +94,7 @@ const (
 	// current memory use before a plan is sized for it.
 	minPeakExcessBytes, minPeakExcessShare = 16 << 20, 0.1
 	// fullMemoryShare is the share of its memory limit at which a process counts as full.
-	fullMemoryShare = 0.9
+	fullMemoryShare = requirements.NearlyFull
 	// fullWarningHorizon is the horizon in seconds for the warning that a server will become full.
 	fullWarningHorizon = 30 * 24 * 3600
 )
