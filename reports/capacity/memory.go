@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -26,8 +27,13 @@ func addMemory(d *page.Document, p *planfile.Plan, itemized bool) {
 	d.Add("hit-ratio", "Hit ratio against memory", hitRatioBlocks(p.HitRatio)...)
 }
 
-// addAccount adds how today's memory is used, with the key patterns if the requirements have them.
-func addAccount(d *page.Document, r *requirements.Requirements) {
+// addAccount adds how today's memory is used, with the key patterns if the requirements have them. It adds nothing
+// if this release cannot read the requirements.
+func addAccount(d *page.Document, p *Source) {
+	r := &requirements.Requirements{}
+	if json.Unmarshal(p.RawRequirements, r) != nil {
+		return
+	}
 	var blocks []page.Block
 	if text := strings.TrimSpace(explain.Account(r) + " " + explain.GrowingPart(r, r.Today.Patterns)); text != "" {
 		blocks = append(blocks, page.Text(text))
