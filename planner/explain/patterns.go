@@ -70,8 +70,11 @@ func PatternTable(patterns []requirements.Pattern) (head []string, rows [][]stri
 		default:
 			growth = "-" + display.Bytes(math.Abs(g.Value))
 		}
-		rows = append(rows, []string{p.Name, p.Type, display.Thousands(p.Keys), display.Bytes(p.Bytes),
-			display.Percent(p.Bytes / max(total, 1)), expiring, growth})
+		share := display.Percent(p.Bytes / max(total, 1))
+		if p.Bytes < total/100 {
+			share = "<1%"
+		}
+		rows = append(rows, []string{p.Name, p.Type, display.Thousands(p.Keys), display.Bytes(p.Bytes), share, expiring, growth})
 	}
 	return []string{"Key pattern", "Type", "Keys", "Memory", "Share", "With TTL", "Growth an hour"}, rows
 }

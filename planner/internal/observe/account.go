@@ -15,6 +15,7 @@ var queueCommands = anchoredPattern(`b?([lr]pop|[lz]mpop|rpoplpush|lmove|zpopmin
 type keySample struct {
 	expiringBytes, persistentBytes float64 // the memory of all keys with and without a TTL
 	persistentGrowth               float64 // bytes per second between the scans before and after the watch
+	widespreadGrowth               float64 // the part of it in many existing keys, too many to have grown by chance
 	complete                       bool    // every key was measured
 }
 
@@ -82,17 +83,23 @@ func (p *process) persistentGrowth(a *requirements.Account) model.Triple {
 	if rest.P10 > 0 && (k.persistentGrowth >= rest.P50/2 || !k.complete && rest.P50 > uncertain) {
 		return rest
 	}
-	// The number of keys is exact, so it shows a growth that is lost in the noise of the memory.
-	count := g.trend(func(at *gauges) float64 { return at.keys - at.expiringKeys }, keyCountNoise)
-	if count.P10 == 0 {
-		return model.Triple{P90: rest.P90}
+	// The noise of the total can hide a growth. It then shows in single keys, or in their exact number.
+	direct := g.trend(func(at *gauges) float64 { return at.watchedKeyBytes }, memoryNoiseBytes)
+	likely := k.widespreadGrowth
+	if count := g.trend(func(at *gauges) float64 { return at.keys - at.expiringKeys }, keyCountNoise); count.P10 > 0 {
+		likely = count.P50 * a.Persistent / (p.keys - p.expiringKeys)
+		if k.persistentGrowth > 0 {
+			likely = k.persistentGrowth
+		}
+		likely = min(likely, rest.P90+uncertain)
 	}
-	likely := count.P50 * a.Persistent / (p.keys - p.expiringKeys)
-	if k.persistentGrowth > 0 {
-		likely = k.persistentGrowth
+	switch {
+	case direct.P10 > 0 && direct.P90 >= likely:
+		return direct
+	case likely > 0:
+		return model.Triple{P10: likely / 2, P50: likely, P90: likely * 2}
 	}
-	likely = min(likely, rest.P90+uncertain)
-	return model.Triple{P10: likely / 2, P50: likely, P90: likely * 2}
+	return model.Triple{P90: rest.P90}
 }
 
 // requirementsFor returns the requirements that describe the memory of one process, to evaluate it under the policy.

@@ -142,7 +142,16 @@ func TestTheSecondScanFindsTheGrowingPattern(t *testing.T) {
 	if err := system.sampleKeys(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	watched := func() float64 {
+		bytes, err := system.measureWatchedKeys(system.primaries[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return bytes
+	}
+	before := watched()
 	write("2")
+	near(t, "growth of the watched keys", watched()-before, 550_000, 0.1)
 	if err := system.rescan(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -177,6 +186,24 @@ func TestGrowthWithoutATTLDoesNotLevelOff(t *testing.T) {
 	if f, _ := r.TimeUntilExhausted(); f.Earliest > 81 || f.Latest < 81 || f.Latest > 160 || r.Unevictable().Growing != requirements.PersistentKeys {
 		t.Errorf("full in 81 s: forecast %+v of %+v", f, r.Unevictable())
 	}
+}
+
+// The entries of a full cache vary by far more than the keys without a TTL grow.
+func TestASlowLeakShowsBesideTheTurnoverOfACache(t *testing.T) {
+	f := func(inWatchedKeys, inManyKeys, want float64) {
+		t.Helper()
+		var series []timedSnapshot
+		for i := range 31 {
+			series = append(series, timedSnapshot{at: time.Unix(int64(i), 0), snapshot: snapshot{gauges: gauges{usedBytes: 20e6, limitBytes: 20e6,
+				keys: 12e3 + 900*float64(i%2), expiringKeys: 10e3 + 900*float64(i%2), watchedKeyBytes: 1e5 + inWatchedKeys*float64(i)}}})
+		}
+		p := process{gauges: series[30].gauges, growth: growthOf(series), rates: counts{evictions: 500},
+			sample: &keySample{expiringBytes: 14e6, persistentBytes: 5e6, persistentGrowth: 2e4, widespreadGrowth: inManyKeys, complete: true}}
+		near(t, "growth", p.account().PersistentGrowth.P50/3600, want, 1e-6)
+	}
+	f(2e4, 0, 2e4)
+	f(0, 2e4, 2e4)
+	f(0, 0, 0) // a queue that happened to be longer at the second scan
 }
 
 func TestObservingAFullCacheEvictsNothingOrSaysSo(t *testing.T) {

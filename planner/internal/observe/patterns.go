@@ -2,13 +2,11 @@ package observe
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"headroom/planner/requirements"
 )
@@ -35,55 +33,6 @@ type patternTotals struct {
 	// scannedBytes and refinedBytes are the two measurements of all inspected keys. Their ratio corrects bytes.
 	scannedBytes, refinedBytes float64
 	bytesByKind                map[string]float64
-}
-
-// rescan measures the same part of each database again, so that the difference shows which patterns grow. SCAN returns
-// keys in the order of their hashes, so as many keys as before are nearly the same keys.
-func (k *keyspace) rescan(ctx context.Context) error {
-	began := time.Now()
-	k.secondsBetweenScans = began.Sub(k.scannedAt).Seconds()
-	for _, db := range k.databases {
-		if db.server.connectionLost || len(db.measuredKeys) == 0 || db.server.deniedCommands["SCAN"] != nil {
-			continue
-		}
-		later, err := db.rescan(ctx, began.Add(2*maxSamplingTime))
-		if err != nil {
-			return fmt.Errorf("%s: %w", db.server.Addr, err)
-		}
-		db.later = later
-	}
-	return nil
-}
-
-// rescan returns the database as it is now, or nil if it cannot be scanned by the deadline.
-func (db *database) rescan(ctx context.Context, deadline time.Time) (*database, error) {
-	later := &database{server: db.server, number: db.number, overheadBytes: db.overheadBytes, scanCursor: "0"}
-	want := len(db.measuredKeys)
-	if db.allKeysListed {
-		want = max(2*want, minMeasuredKeys)
-	}
-	for !later.scanEnded && len(later.measuredKeys) < want {
-		if _, err := later.measurePage(); err != nil || time.Now().After(deadline) {
-			return nil, err
-		}
-		if err := sleep(ctx, samplePause); err != nil {
-			return nil, err
-		}
-	}
-	later.numKeys = float64(len(later.measuredKeys))
-	if later.allKeysListed {
-		return later, nil
-	}
-	later.measuredKeys = later.measuredKeys[:min(want, len(later.measuredKeys))]
-	r, err := db.server.request([]string{"DBSIZE"})
-	if err != nil {
-		return nil, err
-	}
-	var ok bool
-	if later.numKeys, ok = replyInteger(r[0]); !ok || len(later.measuredKeys) == 0 {
-		return nil, nil
-	}
-	return later, nil
 }
 
 // keyWeight returns the number of keys that each measured key represents.
@@ -138,9 +87,15 @@ func (p *patternTotals) addInspected(key *inspectedKey) {
 	}
 }
 
-// addDatabase adds the last scan of a database to the patterns, and its growth since the first scan. It returns the
-// bytes that the keys with and without a TTL have gained.
-func (x *patternIndex) addDatabase(db *database, seconds float64) (expiring, persistent float64) {
+// keyGains holds the bytes that the keys of a database gained between the two scans.
+type keyGains struct {
+	expiring, persistent float64
+	// inPlace is the part of persistent in keys that existed before, and inPlaceSquares the sum of its squared terms.
+	inPlace, inPlaceSquares float64
+}
+
+// addDatabase adds the last scan of a database to the patterns, and its growth since the first scan.
+func (x *patternIndex) addDatabase(db *database, seconds float64) (g keyGains) {
 	last := cmp.Or(db.later, db)
 	weightBefore, weight := db.keyWeight(), last.keyWeight()
 	for _, key := range last.measuredKeys {
@@ -148,7 +103,7 @@ func (x *patternIndex) addDatabase(db *database, seconds float64) (expiring, per
 		x.byKey[key.name].bytes += weight * key.storedBytes
 	}
 	if db.later == nil {
-		return 0, 0
+		return g
 	}
 	// add adds a change of a key. chance is the part of it that depends on which keys were sampled.
 	add := func(name string, bytes, chance float64) {
@@ -157,9 +112,8 @@ func (x *patternIndex) addDatabase(db *database, seconds float64) (expiring, per
 		if !db.allKeysListed || !last.allKeysListed {
 			p.variance += chance * chance / (seconds * seconds)
 		}
-		share := p.expiringBytes / max(p.inspectedBytes, 1)
-		expiring += share * bytes
-		persistent += (1 - share) * bytes
+		g.expiring += p.expiringByteShare() * bytes
+		g.persistent += (1 - p.expiringByteShare()) * bytes
 	}
 	before := make(map[string]float64, len(db.measuredKeys))
 	for _, key := range db.measuredKeys {
@@ -168,6 +122,9 @@ func (x *patternIndex) addDatabase(db *database, seconds float64) (expiring, per
 	for _, key := range last.measuredKeys {
 		if was, ok := before[key.name]; ok {
 			add(key.name, weight*key.storedBytes-weightBefore*was, (weight-weightBefore)*was)
+			gain := weight * (key.storedBytes - was) * (1 - x.byKey[key.name].expiringByteShare())
+			g.inPlace += gain
+			g.inPlaceSquares += gain * gain
 		} else {
 			add(key.name, weight*key.storedBytes, weight*key.storedBytes)
 		}
@@ -176,7 +133,11 @@ func (x *patternIndex) addDatabase(db *database, seconds float64) (expiring, per
 	for name, was := range before {
 		add(name, -weightBefore*was, weightBefore*was)
 	}
-	return expiring, persistent
+	return g
+}
+
+func (p *patternTotals) expiringByteShare() float64 {
+	return p.expiringBytes / max(p.inspectedBytes, 1)
 }
 
 // persistentBytes estimates the memory of the keys without a TTL at the first scan, of the given total. A key that
@@ -207,12 +168,15 @@ func (k *keyspace) divideKeys(idle bool) ([]requirements.Pattern, map[string]*ke
 		if !ok || len(db.measuredKeys) == 0 {
 			unknown = append(unknown, db.server.Addr)
 		}
-		moreExpiring, morePersistent := x.addDatabase(db, k.secondsBetweenScans)
+		gains := x.addDatabase(db, k.secondsBetweenScans)
 		s := cmp.Or(samples[db.server.Addr], &keySample{complete: true})
-		s.expiringBytes += max(total-persistent+moreExpiring, 0)
-		s.persistentBytes += max(persistent+morePersistent, 0)
+		s.expiringBytes += max(total-persistent+gains.expiring, 0)
+		s.persistentBytes += max(persistent+gains.persistent, 0)
 		if db.later != nil {
-			s.persistentGrowth += morePersistent / k.secondsBetweenScans
+			s.persistentGrowth += gains.persistent / k.secondsBetweenScans
+		}
+		if gains.inPlace > max(3*math.Sqrt(gains.inPlaceSquares), memoryNoiseBytes) {
+			s.widespreadGrowth += gains.inPlace / k.secondsBetweenScans
 		}
 		s.complete = s.complete && db.allKeysListed && (idle || db.later != nil)
 		samples[db.server.Addr], growthKnown = s, growthKnown && (idle || db.later != nil)

@@ -28,6 +28,7 @@ type gauges struct {
 	emptyBytes                                     float64 // the part of dataBytes that is not in keys, such as an empty server and its scripts
 	clientBytes                                    float64 // the part of bufferBytes that clients other than replicas hold
 	peakIsBuffers                                  bool    // no data was removed before the watch, so only buffers explain an earlier peak
+	watchedKeyBytes                                float64 // the memory of a few large keys without a TTL
 	hasEvicted                                     bool    // the process has evicted keys since it started
 	busyWaits                                      bool    // the process busy-waits for its I/O threads
 	usedCores                                      float64 // the cores in use, if the server has no counter of CPU time

@@ -284,6 +284,9 @@ func (r *redisSystem) readSnapshot(ctx context.Context, s *redisServer, known ma
 		s.Console, s.selectedDB = c, r.cfg.Target.DB
 	}
 	got, err := s.snapshot(known)
+	if err == nil {
+		got.watchedKeyBytes, err = r.measureWatchedKeys(s)
+	}
 	s.connectionLost, s.highestUsedBytes = err != nil, max(s.highestUsedBytes, got.usedBytes)
 	got.addr, got.peakIsBuffers = s.Addr, !s.mayHaveShrunk()
 	return got, err

@@ -56,6 +56,7 @@ type database struct {
 	allKeysListed    bool // all keys were listed
 	measuredKeys     []measuredKey
 	inspectedKeys    []inspectedKey
+	watchedKeys      []string
 	later            *database // the same database after the watch; nil if it was not scanned again
 	totalStoredBytes float64   // the memory of all measured keys together
 	largestKeyBytes  float64   // the memory of the largest measured key
@@ -134,6 +135,7 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 			return fmt.Errorf("%s: %w", db.server.Addr, err)
 		}
 		inspected += len(s)
+		db.chooseWatchedKeys()
 		if len(s) == 0 && !db.allKeysListed && len(db.measuredKeys) == 0 {
 			s = sample{{weight: db.numKeys, storedBytes: db.overheadBytes + keyHeaderBytes, ttl: unknownTTL, sizeUnknown: true}}
 			space.warn("The keys of database %d cannot be listed: the server rejects SELECT, or both SCAN and RANDOMKEY.", db.number)
