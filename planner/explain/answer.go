@@ -101,7 +101,7 @@ func todaySufficiencyText(p *planfile.Plan) string {
 		return "Today's cluster is sufficient. Set today.type or today.usd-per-hour to compare the costs."
 	case today != best && today.Comparable() && best.Comparable() && BillDifference(today, best) <= 0:
 		return "Moving saves nothing: today's cluster is sufficient, so keep it unless you need the change."
-	case today == best && h != nil && h.Spare != nil && *h.Spare > 0:
+	case today == best && h != nil && h.Spare != nil && *h.Spare > 0 && HealthAlert(h) == "":
 		return fmt.Sprintf("It has %s spare capacity; %s runs out first.", Spare(&planfile.ResourceHeadroom{Spare: h.Spare}), h.Bottleneck)
 	}
 	return ""

@@ -319,6 +319,9 @@ func (w *checkWriter) fullSyncs() (evidence, remedy string) {
 	if w.Outcome == planfile.CheckNotRun {
 		return notMeasured, ""
 	}
+	if w.today.Saturation.FullSyncs.Count.Value == 0 {
+		return "no replica needed a second one", ""
+	}
 	return w.pastEvents(w.today.Saturation.FullSyncs, "replicas needed %s", "repeated full sync"),
 		w.ifAtRisk("Raise repl-backlog-size and the client-output-buffer-limit of replicas, and check their links.")
 }

@@ -49,6 +49,9 @@ func Headroom(h *planfile.Headroom, tightest, first *planfile.ResourceHeadroom, 
 		}
 		text += fmt.Sprintf("has no spare capacity: %s exceeds its limit %s.", tightest.Name, when)
 	default:
+		if h.Health != nil && h.Health.Count(planfile.CheckAtRisk) > 0 {
+			text += "otherwise "
+		}
 		text += fmt.Sprintf("has %s spare capacity for more data and load; the bottleneck is %s.", Spare(tightest), tightest.Name)
 		switch {
 		case !grows && h.Health != nil: // the measured growth is reported instead

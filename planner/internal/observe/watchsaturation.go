@@ -16,11 +16,15 @@ const (
 	acknowledgementSeconds = 2
 )
 
-// saturationOf returns the last levels of a process with their trends, and its events. totals are its counts since it
-// started, and rates those of the watch.
+// saturationOf returns the highest connections and client buffer of a process and its last replica lag, each with its
+// trend, and its events. totals are its counts since it started, and rates those of the watch.
 func saturationOf(series []timedSnapshot, totals, rates counts) requirements.Saturation {
 	first, last := &series[0], &series[len(series)-1]
 	x, seconds := last.saturation, last.at.Sub(first.at).Seconds()
+	for i := range series {
+		x.Connections = closerToLimit(x.Connections, series[i].saturation.Connections)
+		x.ClientBuffer = closerToLimit(x.ClientBuffer, series[i].saturation.ClientBuffer)
+	}
 	growth := func(level func(*requirements.Saturation) requirements.Level, noise float64) float64 {
 		var points []point
 		for i := range series {
