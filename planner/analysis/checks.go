@@ -57,7 +57,8 @@ func (k *checker) run() *planfile.Health {
 		x.Checks = append(x.Checks, k.checkEvictions())
 	}
 	x.Checks = append(x.Checks, k.checkResident())
-	if devices := k.checkResources(planfile.CheckDevices, planfile.DeviceBytes, planfile.DeviceIOPS); devices.Outcome != planfile.CheckNotRun {
+	devices := k.checkResources(planfile.CheckDevices, planfile.DeviceBytes, planfile.DeviceIOPS)
+	if devices.Outcome != planfile.CheckNotRun {
 		x.Checks = append(x.Checks, devices)
 	}
 	x.Checks = append(x.Checks, k.checkCPU(), k.checkNetwork(), k.checkConnections())
@@ -198,8 +199,8 @@ func (k *checker) checkMemory() planfile.HealthCheck {
 		c.Utilization = &share
 		flagIf(&c, share > planfile.NearlyFull, planfile.NearLimit)
 	}
-	if i := slices.IndexFunc(k.resources, func(r planfile.ResourceHeadroom) bool { return r.Resource == planfile.DataLimit }); i >= 0 && all {
-		if use := planfile.OrInf(k.resources[i].Healthy); use > 1+plan.Tolerance { // the requirements have more data than today
+	for _, r := range k.resources { // the requirements may have more data than was measured
+		if use := planfile.OrInf(r.Healthy); all && r.Resource == planfile.DataLimit && use > 1+plan.Tolerance {
 			applyUtilization(&c, use)
 		}
 	}

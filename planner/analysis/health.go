@@ -53,8 +53,9 @@ func statusOf(x *planfile.Health) planfile.Status {
 // firstLimit returns the check whose limit is reached first or, if no time is known, the one with the highest
 // utilization. Checks that are at risk take precedence. The result is empty if no check has a limit.
 func firstLimit(x *planfile.Health) planfile.CheckName {
+	hasNoLimit := func(c planfile.HealthCheck) bool { return c.Utilization == nil && c.SecondsLeft == nil }
 	for _, outcome := range []planfile.CheckOutcome{planfile.CheckAtRisk, planfile.CheckOK} {
-		list := slices.DeleteFunc(x.WithOutcome(outcome), func(c planfile.HealthCheck) bool { return c.Utilization == nil && c.SecondsLeft == nil })
+		list := slices.DeleteFunc(x.WithOutcome(outcome), hasNoLimit)
 		if len(list) == 0 {
 			continue
 		}

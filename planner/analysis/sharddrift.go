@@ -174,7 +174,8 @@ func (d *shardDrift) checkMemory() {
 	default:
 		share, _ := d.checker.unevictableShare()
 		unplannedEviction := d.planned.Store.Policy == "" && t.DataUsed > planfile.NearlyFull*t.DataLimit
-		d.addLine(limits.DataLimit, shards.MaxMemory, t.DataLimit, d.report(planfile.CheckMemory, share > planfile.NearlyFull) || unplannedEviction,
+		over := d.report(planfile.CheckMemory, share > planfile.NearlyFull) || unplannedEviction
+		d.addLine(limits.DataLimit, shards.MaxMemory, t.DataLimit, over,
 			"%s, of which %s is used", display.Bytes(t.DataLimit), display.Percent(t.DataUsed/t.DataLimit))
 	}
 	if memory := t.Memory / float64(max(t.Processes, 1)); memory > 0 && t.Resident > 0 {

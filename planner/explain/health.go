@@ -158,7 +158,8 @@ func capacityAdvice(h *planfile.Headroom, r *requirements.Requirements) (list []
 	}
 	for i := range h.Resources {
 		res := &h.Resources[i]
-		if planfile.OrInf(res.Spare) <= 0 && planfile.OrInf(res.Healthy) <= 1+plan.Tolerance && (res.Resource != planfile.DataLimit || !x.Cache) {
+		onlyAfterFailure := planfile.OrInf(res.Spare) <= 0 && planfile.OrInf(res.Healthy) <= 1+plan.Tolerance
+		if onlyAfterFailure && (res.Resource != planfile.DataLimit || !x.Cache) {
 			list = append(list, fmt.Sprintf("Add capacity for %s, as in the recommended cluster.", res.Name))
 		}
 	}

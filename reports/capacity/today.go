@@ -43,7 +43,8 @@ func healthCheckTable(x *planfile.Health) *page.Table {
 		if c.Outcome == planfile.CheckNotRun {
 			evidence = joinNonEmpty(" ", evidence, c.Remedy)
 		}
-		outcome := page.Cell{Text: explain.CheckOutcome(c.Outcome), Bad: c.Outcome == planfile.CheckAtRisk, Faint: c.Outcome == planfile.CheckNotRun}
+		outcome := page.Cell{Text: explain.CheckOutcome(c.Outcome), Bad: c.Outcome == planfile.CheckAtRisk,
+			Faint: c.Outcome == planfile.CheckNotRun}
 		t.AddRow(textCell(display.Capitalize(explain.CheckTitle(c.Name))), outcome, textCell(evidence))
 	}
 	return t

@@ -31,7 +31,8 @@ func (s *Seen) recordSaturation(list []process) {
 		}
 		all.PeakCPU = max(all.PeakCPU, p.PeakCPU)
 		for c, us := range list[i].rates {
-			if c.class == classTime && us/1e6 > max(all.TopCommandTime, minTopCommandTime) && requirements.CommandPattern.MatchString(c.name) {
+			isTop := c.class == classTime && us/1e6 > max(all.TopCommandTime, minTopCommandTime)
+			if isTop && requirements.CommandPattern.MatchString(c.name) {
 				all.TopCommand, all.TopCommandTime = c.name, us/1e6
 			}
 		}

@@ -390,7 +390,8 @@ func TestTheVerdictNamesTheCauseOfALaterIncident(t *testing.T) {
 func TestHealthyServersRaiseNoAlarm(t *testing.T) {
 	runScenarios(t, healthyServers, func(t *testing.T, c *scenario, program string) {
 		_, x, _ := c.observe(t, program)
-		if skipped := x.WithOutcome(planfile.CheckNotRun); x.Status != planfile.Sound || len(skipped) != 1 || skipped[0].Name != planfile.CheckNetwork {
+		skipped := x.WithOutcome(planfile.CheckNotRun)
+		if x.Status != planfile.Sound || len(skipped) != 1 || skipped[0].Name != planfile.CheckNetwork {
 			t.Errorf("the status is %s, want healthy with every check but that of the network", x.Status)
 		}
 	})
