@@ -58,6 +58,6 @@ func TestTheAlertOfAPlanStaysShort(t *testing.T) {
 	}
 	f("At risk: 90 of 100 connections are in use. Pool the connections", "connections=90")
 	f("Also at risk: replica lag.", "connections=90 replica-delay=1m")
-	f("--verbose explains 5 risks.", `connections=90 replica-delay=1m persistent-keys=1GB data-growth-per-hour=1GB past-full-syncs=9
-		past-rejected-writes=7`)
+	f("--verbose explains 7 risks.", `connections=90 replica-delay=1m persistent-keys=1GB data-growth-per-hour=1GB past-full-syncs=9
+		past-rejected-writes=7 past-disconnects=9 lower-replica-data-limit=1GB`)
 }
