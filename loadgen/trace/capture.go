@@ -58,8 +58,9 @@ type Reply struct {
 // CaptureOptions control a capture.
 type CaptureOptions struct {
 	Duration time.Duration
-	LookUp   bool   // query the size, TTL and fields of keys that existed before the capture
-	Started  func() // called when all servers are being recorded
+	LookUp   bool // query the size, TTL and fields of keys that existed before the capture
+	// Started is called when all servers are being recorded, with the risks of the capture for them.
+	Started func(warnings []string)
 	// Check returns an error if the sources may have stopped receiving all traffic, as after a
 	// failover. It is called periodically, and once more after the last request is recorded.
 	Check func() error
@@ -80,6 +81,7 @@ type Captured struct {
 func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.Writer) (c Captured, err error) {
 	secret, seen, start := []byte(rand.Text()), make([]atomic.Uint64, seenKeysCacheSize), time.Now()
 	var recorders []*recorder
+	var risks []string
 	for _, s := range sources {
 		defer s.Monitor.Close()
 	}
@@ -91,12 +93,19 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 			return c, err
 		}
 		defer r.rowSpool.close()
-		if r.readsBefore, err = r.sendMarker(phaseRecording); err != nil {
+		risk, err := r.checkFreeMemory()
+		if err == nil {
+			r.readsBefore, err = r.sendMarker(phaseRecording)
+		}
+		if err != nil {
 			return c, fmt.Errorf("%s: %w", r.Name, err)
+		}
+		if risk != "" {
+			risks = append(risks, risk)
 		}
 		recorders = append(recorders, r)
 	}
-	opts.Started()
+	opts.Started(risks)
 	ctx, cancel := context.WithTimeout(ctx, opts.Duration)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -113,6 +122,13 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 	if wg.Wait(); changed == nil {
 		changed = opts.Check()
 	}
+	err = c.finish(recorders, changed, out)
+	return c, err
+}
+
+// finish adds up the results of the recorders, and writes their rows and the totals. changed is the result of
+// CaptureOptions.Check.
+func (c *Captured) finish(recorders []*recorder, changed error, out io.Writer) error {
 	reads := readCounts{known: true}
 	for _, r := range recorders {
 		c.Requests, c.Skipped, c.Incomplete = c.Requests+r.requests, c.Skipped+r.skipped, cmp.Or(c.Incomplete, r.err)
@@ -130,11 +146,11 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 	} else if !reads.known {
 		totals, c.Warnings = nil, append(c.Warnings, "INFO stats gave no count of the hits and misses, so a replay cannot check its hit ratio")
 	}
-	err = mergeRecorders(recorders, out)
+	err := mergeRecorders(recorders, out)
 	for i := 0; err == nil && i < len(totals); i++ {
 		_, err = fmt.Fprintf(out, "%.6f,%s,%s,,%d,,,,\n", c.Duration.Seconds(), statRowOp, totals[i][0], totals[i][1])
 	}
-	return c, err
+	return err
 }
 
 // checkUntilDone calls check periodically until it fails or ctx ends.
@@ -187,6 +203,7 @@ type recorder struct {
 
 	requests, skipped       int64
 	readsBefore, readsAfter readCounts // the other clients' reads, at the start and at the end
+	memoryBefore            serverMemory
 	warnings                []string
 	err                     error
 
@@ -200,7 +217,12 @@ type recorder struct {
 func (r *recorder) run(ctx context.Context, stopAll func()) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
-	var stopErr error
+	var stopErr, backlogErr error
+	wg.Go(func() {
+		if backlogErr = r.watchBacklog(done); backlogErr != nil {
+			r.Monitor.Close() // the server frees the backlog
+		}
+	})
 	wg.Go(func() {
 		defer r.Monitor.Close()
 		<-ctx.Done()
@@ -222,8 +244,9 @@ func (r *recorder) run(ctx context.Context, stopAll func()) {
 		err = cmp.Or(stopErr, err)
 	}
 	if err != nil && r.phase < phaseClosing { // after phaseClosing begins, an error loses only some lookups
-		r.err = fmt.Errorf("%s: %w", r.Name, err)
+		r.err = fmt.Errorf("%s: %w", r.Name, cmp.Or(backlogErr, err))
 	}
+	r.reportHarm()
 }
 
 // sendMarker sends the PING that starts phase p. It returns the server's hit and miss counts so far, excluding the

@@ -55,7 +55,7 @@ func captureScript(t *testing.T, commands ...string) (Captured, string) {
 		"PTTL secret-hash": {Text: "-1"}, "HSCAN secret-hash": {Words: []string{"0", "", "secret-field", "secret", "secret-other", "x"}}}}
 	s.closed, s.close = context.WithCancel(t.Context())
 	ctx, stop := context.WithCancel(t.Context())
-	started := func() {
+	started := func([]string) {
 		for _, c := range commands {
 			if c == "" { // the server closes the connection
 				s.lines <- ""

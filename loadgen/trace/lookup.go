@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// lookupBatchKeys bounds the keys that are looked up at once. A hash counts as hashLookupCost
+	// lookupBatchKeys bounds the keys that are looked up at once. A hash counts as at least hashLookupCost
 	// keys, because the response holds its values.
 	lookupBatchKeys, hashLookupCost = 1000, 20
 	// seenKeysCacheSize is the number of entries in the cache of keys that need no lookup. They take 32 MiB.
@@ -51,7 +51,7 @@ func (r *recorder) maybeQueueLookup(db int64, e *event, hash uint64) {
 		seen.Store(hash)
 	}
 	if e.op.isHashOp() {
-		l.op, r.queuedCost = opLookupFields, r.queuedCost+hashLookupCost
+		l.op, r.queuedCost = opLookupFields, r.queuedCost+r.hashCost()
 	} else if old == touched || e.op == opDelete || e.op == opPut && !e.options.has(keepTTL) {
 		return
 	}

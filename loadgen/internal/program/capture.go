@@ -125,7 +125,12 @@ func (o *captureOptions) record(ctx context.Context, spec *target.Spec, out, std
 			return trace.Captured{}, fmt.Errorf("%s: %w", m.Addr, err)
 		}
 	}
-	started := func() { fmt.Fprintf(stderr, "recording; primaries: %d\n", len(sources)) }
+	started := func(warnings []string) {
+		for _, warning := range warnings {
+			fmt.Fprintln(stderr, "warning:", warning)
+		}
+		fmt.Fprintf(stderr, "recording; primaries: %d\n", len(sources))
+	}
 	return trace.Capture(ctx, sources,
 		trace.CaptureOptions{Duration: o.duration, LookUp: o.lookUpKeys, Started: started, Check: check}, out)
 }

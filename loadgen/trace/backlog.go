@@ -1,0 +1,145 @@
+package trace
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"headroom/workloads/display"
+)
+
+const (
+	// backlogInterval is the time between two readings of a server's memory. By default, a server updates its count of
+	// the clients' memory as often.
+	backlogInterval = 100 * time.Millisecond
+	// minBacklogBytes is the smallest budget. The buffers of other clients vary by about as much.
+	minBacklogBytes = 1 << 20
+	// fullCachePercent is the budget on a cache without free memory, in percent of maxmemory. Such a cache is the usual
+	// subject of a capture, and evicts keys for any backlog.
+	fullCachePercent = 1
+)
+
+// serverMemory is a reading of a server's memory. Sizes are in bytes.
+type serverMemory struct {
+	known                       bool
+	limit, free                 int64 // by maxmemory or, without that, by the machine's memory
+	clientBytes                 int64 // the buffers of all clients, which include the backlog of MONITOR
+	evicts                      bool  // the server has a maxmemory and an eviction policy
+	evictedKeys, rejectedWrites int64 // since the server started
+}
+
+// parseServerMemory reads the reply to INFO.
+func parseServerMemory(info Reply) serverMemory {
+	fields := map[string]string{}
+	for line := range strings.Lines(info.Text) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+		fields[name] = value
+	}
+	number := func(name string) int64 {
+		n, _ := strconv.ParseInt(strings.TrimPrefix(fields[name], "count="), 10, 64) // zero if the server lacks the field
+		return n
+	}
+	m := serverMemory{limit: number("maxmemory"), clientBytes: number("mem_clients_normal"),
+		evictedKeys: number("evicted_keys"), rejectedWrites: number("errorstat_OOM")}
+	used := number("used_memory") - number("mem_not_counted_for_evict")
+	m.evicts = m.limit > 0 && fields["maxmemory_policy"] != "noeviction"
+	if m.limit == 0 {
+		m.limit, used = number("total_system_memory"), max(used, number("used_memory_rss"))
+	}
+	m.free, m.known = m.limit-used, m.limit > 0 && fields["mem_clients_normal"] != ""
+	return m
+}
+
+// budget returns the largest backlog that the server may hold, if it holds the given one now. That is half of the memory
+// that is free without the backlog.
+func (m serverMemory) budget(backlog int64) int64 {
+	budget := max((m.free+backlog)/2, minBacklogBytes)
+	if m.evicts {
+		return max(budget, m.limit/100*fullCachePercent)
+	}
+	return budget
+}
+
+// readMemory reads the server's memory. The result is unknown after an error, which the other queries report.
+func (r *recorder) readMemory() serverMemory {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	replies, err := r.queryLocked([]string{"INFO", "default"})
+	if err != nil {
+		return serverMemory{}
+	}
+	return parseServerMemory(replies[0])
+}
+
+// checkFreeMemory takes the first reading. It returns an error if any backlog would make the server reject writes, and
+// otherwise a warning, or "".
+func (r *recorder) checkFreeMemory() (warning string, _ error) {
+	m := r.readMemory()
+	r.memoryBefore = m
+	switch budget := m.budget(0); {
+	case !m.known:
+		return r.Name + ": INFO does not report the free memory, so the backlog of MONITOR may cause evictions or rejected writes", nil
+	case m.free >= budget:
+		return "", nil
+	case m.evicts:
+		return fmt.Sprintf("%s is at maxmemory and evicts keys to hold the backlog of MONITOR; the capture stops if that exceeds %s",
+			r.Name, display.Bytes(float64(budget))), nil
+	}
+	return "", fmt.Errorf("only %s of memory are free, so the backlog of MONITOR could make the server reject writes; raise maxmemory first",
+		display.Bytes(float64(max(m.free, 0))))
+}
+
+// watchBacklog reads the server's memory until done is closed. It returns an error as soon as the backlog exceeds its
+// budget. All growth of the clients' buffers counts as backlog.
+func (r *recorder) watchBacklog(done <-chan struct{}) error {
+	for base := r.memoryBefore.clientBytes; r.memoryBefore.known; {
+		select {
+		case <-done:
+			return nil
+		case <-time.After(backlogInterval):
+		}
+		m := r.readMemory()
+		if !m.known {
+			continue
+		}
+		base = min(base, m.clientBytes)
+		backlog := m.clientBytes - base
+		budget := min(m.budget(backlog), r.memoryBefore.budget(0)) // the memory that evictions free does not count
+		if backlog > budget {
+			return fmt.Errorf("the server's client buffers, which hold the backlog of MONITOR, grew by %s, and its free memory allows %s; "+
+				"capture from a machine closer to the server, or raise maxmemory",
+				display.Bytes(float64(backlog)), display.Bytes(float64(budget)))
+		}
+	}
+	return nil
+}
+
+// reportHarm takes the last reading, and warns of the evictions and rejected writes since the first.
+func (r *recorder) reportHarm() {
+	before, after := r.memoryBefore, r.readMemory()
+	if !before.known {
+		return
+	}
+	warn := func(event string) {
+		r.warnings = append(r.warnings,
+			r.Name+" "+event+" during the capture; the backlog of MONITOR counts against maxmemory, and may have caused that")
+	}
+	if !after.known && before.evicts {
+		warn("may have evicted keys")
+	}
+	if n := after.evictedKeys - before.evictedKeys; n > 0 {
+		warn("evicted " + display.Plural(n, "key"))
+	}
+	if n := after.rejectedWrites - before.rejectedWrites; n > 0 {
+		warn("rejected " + display.Plural(n, "write"))
+	}
+}
+
+// hashCost returns the cost of looking up a hash. With a small budget, a batch has one hash for each MiB of it.
+func (r *recorder) hashCost() int {
+	if !r.memoryBefore.known {
+		return hashLookupCost
+	}
+	return max(hashLookupCost, int(lookupBatchKeys/(r.memoryBefore.budget(0)>>20)))
+}
