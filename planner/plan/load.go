@@ -227,7 +227,7 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 		reads = at(&n.Reads) // an update is a single command
 		c := d.commandLoad(n, body, inserts/max(puts, 1e-9), at)
 		if UsesObservedMemory(d.Req, n, d.Store) {
-			slot = o.MemoryPerKey
+			slot = ObservedMemory(d.Req, n, d.Store)
 		}
 		readSize, writeSize = c.readBytes, c.writeBytes
 		d.extraReads += reads * peak * c.extraReads

@@ -189,6 +189,9 @@ func TestRedisMemoryOfAShard(t *testing.T) {
 	equal(t, "one shard of that version", perKey("7.4", 2, "records=10M", "store.shards=1"), key+8*(1<<24)/10e6)
 	equal(t, "a measurement of this version", perKey("7.0", 2, "store.shards=1", "today.store=redis",
 		"observed-memory-per-key=1500"), 1500)
+	// Valkey 8.0 has the key in the entry: A(17 + 22) instead of A(24) + A(22).
+	equal(t, "a measurement of another store", perKey("7.0", 2, "store.shards=1", "today.store=valkey@8.0",
+		"observed-memory-per-key=1500"), 1500+64-40)
 	equal(t, "a measurement of collections", perKey("7.0", 2, "store.shards=1", "collection-share=0.5",
 		"observed-memory-per-key=1500"), 1500)
 

@@ -13,13 +13,9 @@ func StatedBytes(s store.Store, r *requirements.Requirements) (bytes float64) {
 		n := &r.Namespaces[i]
 		records := n.Records.P50 + n.InsertRate.P50*n.TTL.P50
 		if UsesObservedMemory(r, n, s) {
-			bytes += records * n.Observed.MemoryPerKey
-			continue
-		}
-		for _, size := range n.Sizes(P50) {
-			record := n.Record(size.Bytes, P50)
-			record.Key = n.KeyBytes(P50)
-			bytes += records * size.Share * store.KeyMemory(s, record, n.ExpiringShare(), index)
+			bytes += records * ObservedMemory(r, n, s)
+		} else {
+			bytes += records * formulaMemory(s, n, index)
 		}
 	}
 	return max(bytes, 1)

@@ -78,15 +78,6 @@ func (d *Demand) recordSize(n *requirements.Namespace, value float64, at valueRe
 	return size
 }
 
-// UsesObservedMemory reports whether a namespace is sized by its measured memory per key instead of the store's
-// formula. That is the case if the planned version is the observed one, or if the formula does not cover the
-// namespace's data types.
-func UsesObservedMemory(r *requirements.Requirements, n *requirements.Namespace, s store.Store) bool {
-	today := r.Today.Store
-	today.Version = cmp.Or(today.Version, s.Traits().DefaultVersion)
-	return s.Traits().API.Collections && n.Observed.MemoryPerKey > 0 && (n.Observed.Collections > 0 || today == s.ID())
-}
-
 // SimpleCommand is the execution time of GET or SET in seconds. The model's costs include it.
 const SimpleCommand = 1e-6
 
