@@ -102,6 +102,7 @@ store:                         # for --store valkey and --store redis
   notify-keyspace-events: ""
   databases: 0                 # 0: the default of 16
   min-replicas-to-write: 0
+  config: []                   # further directives to keep, such as [hash-max-listpack-entries 1024]
   maxmemory-policy: noeviction # or an eviction policy, such as allkeys-lru
 
 application:                   # a store or layout that cannot serve this is not recommended

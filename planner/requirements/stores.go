@@ -40,6 +40,9 @@ type Store struct {
 	Databases      int    // the number of databases; zero means the default of 16
 	MinReplicas    int    // min-replicas-to-write
 
+	// Config holds further directives of today's servers. Its elements are never modified, so copies share them.
+	Config []Directive
+
 	FsyncTime float64 // seconds of an fsync of the append-only file; zero means the default of the disk
 
 	IOThreads int  // threads of each process, including the main thread; zero means one
@@ -154,6 +157,7 @@ var optionalStoreFields = markOptional(
 	floatField("store.fsync-time", kindSeconds, 10, func(r *Requirements) *float64 { return &r.Store.FsyncTime }),
 	patternField("store.notify-keyspace-events", EventsPattern, "event classes, such as Ex",
 		func(r *Requirements) *string { return &r.Store.KeyspaceEvents }),
+	field[Requirements]{name: "store.config", get: formatConfig, set: parseConfig},
 	intField("store.io-threads", 0, 128, func(r *Requirements) *int { return &r.Store.IOThreads }),
 	boolField("store.tls", func(r *Requirements) *bool { return &r.Store.TLS }),
 	intField("store.databases", 0, 1<<20, func(r *Requirements) *int { return &r.Store.Databases }),

@@ -8,10 +8,12 @@ import (
 
 	"headroom/loadgen/serverstats"
 	"headroom/planner/requirements"
+	"headroom/planner/store/valkey"
 )
 
 // redisSettings are the directives that a new configuration must keep and INFO does not report.
-var redisSettings = []string{"save", "appendonly", "appendfsync", "notify-keyspace-events", "min-replicas-to-write", "cluster-node-timeout"}
+var redisSettings = append(valkey.CarriedNames(),
+	"save", "appendonly", "appendfsync", "notify-keyspace-events", "min-replicas-to-write", "cluster-node-timeout")
 
 // aofPoliciesByStrength lists the values of store.aof from the weakest guarantee to the strongest.
 var aofPoliciesByStrength = []string{"", "no", "everysec", "always"}
@@ -61,6 +63,25 @@ func (s *Seen) mergeSettings(config serverstats.Table, aof bool) {
 	}
 }
 
+// recordConfig records the directives of the first primary that reveals them, and warns if another primary differs.
+func (s *Seen) recordConfig(configs []serverstats.Table) {
+	var differing []string
+	for _, config := range configs {
+		list := valkey.CarriedConfig(s.Today.Store, config)
+		if s.Settings.Config == nil {
+			s.Settings.Config = list
+		}
+		for _, d := range slices.Concat(list, s.Settings.Config) {
+			if len(config) > 0 && slices.Contains(list, d) != slices.Contains(s.Settings.Config, d) {
+				differing = append(differing, d.Name)
+			}
+		}
+	}
+	if slices.Sort(differing); len(differing) > 0 {
+		s.warn("The primaries differ in %s. store.config has the values of the first.", strings.Join(slices.Compact(differing), ", "))
+	}
+}
+
 // applyPersistence applies the persistence settings to the namespace, and warns if they were assumed. why is the reason
 // to give if the configuration is unknown.
 func (s *Seen) applyPersistence(space *Space, why string) {
@@ -81,6 +102,7 @@ func (s *Seen) recordRedisServers(primaries, replicas []*redisServer, space *Spa
 	t := &s.Today
 	t.Store, t.Shards = redisStore(primaries[0].info), len(primaries)
 	s.recordRedisLayout(primaries)
+	var configs []serverstats.Table
 	for _, server := range slices.Concat(primaries, replicas) {
 		if ram := sumStatistics(server.info, "total_system_memory"); ram > 0 {
 			t.Memory = min(cmp.Or(t.Memory, ram), ram)
@@ -95,7 +117,9 @@ func (s *Seen) recordRedisServers(primaries, replicas []*redisServer, space *Spa
 		if aof := sumStatistics(server.info, "aof_enabled") > 0; len(config) > 0 || aof || slices.Contains(primaries, server) {
 			s.mergeSettings(config, aof)
 		}
+		configs = append(configs, config)
 	}
+	s.recordConfig(configs[:len(primaries)])
 	s.applyPersistence(space, "the server rejects CONFIG GET or hides them")
 	return nil
 }

@@ -39,6 +39,7 @@ func (s *Seen) formatRequirements(at time.Time, parsed *requirements.Requirement
 	w.writeToday(s)
 	w.writeApplication(&s.Application)
 	w.writeSettings(s)
+	w.writeConfig(s.Settings.Config)
 	w.writeLine("redundancy:", "")
 	switch {
 	case s.cannotReplicate:
@@ -116,6 +117,16 @@ func (w *requirementsWriter) writeShare(key string, v float64, from string) {
 func (w *requirementsWriter) writeList(key, words, comment string) {
 	if words != "" {
 		w.writeLine(key+": ["+words+"]", comment)
+	}
+}
+
+// writeConfig completes the store section with today's directives.
+func (w *requirementsWriter) writeConfig(config []requirements.Directive) {
+	if len(config) > 0 {
+		w.writeLine("  config:", "today's directives; a plan keeps them, or shows the difference")
+	}
+	for _, d := range config {
+		w.writeLine("    - "+d.String(), "")
 	}
 }
 

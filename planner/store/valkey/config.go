@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,7 +17,11 @@ import (
 func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	r, sh := c.Requirements, c.Sharding
 	settings, lost := s.rewriteForRelease(append(processSettings(sh, r), s.clientSettings(sh, r)...))
-	d := store.Deployment{Settings: settings, Changes: append(s.behaviorChanges(c), lost...)}
+	carried, notCarried := s.carriedSettings(&r.Store, settings)
+	d := store.Deployment{
+		Settings: append(settings, carried...),
+		Changes:  slices.Concat(s.behaviorChanges(c), lost, notCarried, s.encodingRisks(r)),
+	}
 	switch want, got := s.Process(&r.Store).Threads, max(sh.Threads, 1); {
 	case want > 1 && c.Type.Terms(s.id.Name, s.id.Version).IO != nil:
 		d.Warnings = append(d.Warnings, fmt.Sprintf("store.io-threads is %d, but %s chooses the threads itself", want, c.Type.Service))
@@ -44,6 +49,7 @@ func (s *server) deploySelfHosted(d *store.Deployment, c *store.Cluster) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# %s for each process; give each its own port and dir\n", s.traits.ConfigFile)
 	writeSettings(&b, d.Settings)
+	writeDifferences(&b, &r.Store, d.Settings)
 	if len(r.Application.Modules) > 0 {
 		fmt.Fprintf(&b, "# Add a loadmodule line for each module that is not built in: %s\n", requirements.Join(r.Application.Modules))
 	}
@@ -146,8 +152,9 @@ func (s *server) clientSettings(sh *planfile.Sharding, r *requirements.Requireme
 		}
 	}
 	const defaultMaxClients = 10000
-	clients := int(math.Ceil(1.1 * r.Connections.P90)) // 10% extra for replicas and monitoring
-	set(clients > defaultMaxClients, "maxclients", clients)
+	clients := int(math.Ceil(1.1 * r.Connections.P90))        // 10% extra for replicas and monitoring
+	today, _ := strconv.Atoi(r.Store.Directive("maxclients")) // zero if it is not listed
+	set(clients > cmp.Or(today, defaultMaxClients), "maxclients", max(clients, defaultMaxClients))
 	set(sh.Threads > 1, "io-threads", sh.Threads)
 	set(sh.Threads > 1 && s.release < 800, "io-threads-do-reads", "yes")
 	set(r.Store.TLS && sh.Replicas > 0, "tls-replication", "yes")

@@ -123,12 +123,12 @@ func TestDeployNamesEachChangedGuarantee(t *testing.T) {
 }
 
 func TestGuaranteesFollowThePersistence(t *testing.T) {
-	for settings, want := range map[requirements.Store]string{
+	for settings, want := range map[*requirements.Store]string{
 		{}: store.MemoryGuarantee, {Snapshots: true}: "since the last snapshot",
 		{AOF: "always", Snapshots: true}: "loses no acknowledged write", {AOF: "everysec"}: "about a second",
 		{AOF: "no"}: "has not flushed",
 	} {
-		if got := valkey.Guarantees(&requirements.Requirements{Store: settings}); got[0] != store.AsyncGuarantee ||
+		if got := valkey.Guarantees(&requirements.Requirements{Store: *settings}); got[0] != store.AsyncGuarantee ||
 			!strings.Contains(got[2], want) {
 			t.Errorf("%+v: %q, want %q", settings, got, want)
 		}

@@ -18,12 +18,14 @@ func (s *server) deployManaged(d *store.Deployment, c *store.Cluster) {
 	allowed := c.Type.Terms(s.id.Name, s.id.Version).Parameters
 	var b strings.Builder
 	fmt.Fprintf(&b, "# %s parameter group for %s on %s\n", service, s.id.Title(), c.Type.Name)
+	all := slices.Clone(d.Settings)
 	if allowed == nil {
 		b.WriteString("# Set those of the parameters that the service offers.\n")
 	} else {
 		d.Settings = allowedParameters(d.Settings, c, allowed)
 	}
 	writeSettings(&b, d.Settings)
+	writeUnlistedParameters(&b, d, all, service)
 	fmt.Fprintf(&b, "# Create the cluster with %s and %s per shard.\n",
 		display.Plural(sh.Shards, "shard"), display.Plural(sh.Replicas, "replica"))
 	enable := func(when bool, option string) {
@@ -47,6 +49,26 @@ func (s *server) deployManaged(d *store.Deployment, c *store.Cluster) {
 	}
 	if allowed != nil && r.Store.NodeTimeout < requirements.DefaultNodeTimeout && !slices.Contains(allowed, "cluster-node-timeout") {
 		d.Warnings = append(d.Warnings, service+" ignores store.node-timeout, so a failover may take longer than planned")
+	}
+}
+
+// writeUnlistedParameters lists today's directives that the service is not known to offer, as comments. all holds the
+// settings before the parameter group was selected from them.
+func writeUnlistedParameters(b *strings.Builder, d *store.Deployment, all []planfile.Setting, service string) {
+	var encodings []string
+	for _, setting := range all {
+		row, ok := findCarried(setting.Name)
+		if !ok || row.use == replaced || row.name == "maxclients" || slices.Contains(d.Settings, setting) {
+			continue
+		}
+		fmt.Fprintf(b, "# As today, if the service offers it: %s %s\n", setting.Name, setting.Value)
+		if row.use == keptEncoding {
+			encodings = append(encodings, setting.Name+" "+setting.Value)
+		}
+	}
+	if len(encodings) > 0 {
+		d.Changes = append(d.Changes, fmt.Sprintf("the planned memory needs today's encoding limits; check that %s accepts %s",
+			service, strings.Join(encodings, ", ")))
 	}
 }
 

@@ -86,7 +86,7 @@ func (testServer) CommitSettings(*requirements.Requirements, bool) map[string]st
 // depend on the size of the machine.
 var testedSettings = []string{
 	"save", "maxmemory-policy", "cluster-require-full-coverage", "cluster-allow-replica-migration", "repl-diskless-sync",
-	"cluster-migration-barrier",
+	"cluster-migration-barrier", "hash-max-listpack-entries", "hash-max-listpack-value", "hash-max-ziplist-entries", "hash-max-ziplist-value",
 }
 
 func (testServer) PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, _ int) map[string]string {

@@ -1,0 +1,236 @@
+package valkey
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"headroom/planner/model"
+	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
+)
+
+// directiveUse says what a plan does with today's value of a directive.
+type directiveUse int
+
+const (
+	kept         directiveUse = iota
+	keptEncoding              // kept, and the measured memory of collections depends on it
+	replaced                  // the plan chooses the value, and shows the difference
+)
+
+// carriedDirective is a directive that a plan reads from today's configuration.
+type carriedDirective struct {
+	name, defaultValue string
+	use                directiveUse
+	redis              int // the first release of Redis with the directive; every release of Valkey has it
+}
+
+const bufferLimit = "client-output-buffer-limit"
+
+// carriedDirectives is the allow-list. It has no directive whose value is a secret, an address or a path.
+// TestRealServersHaveTheCarriedDirectives checks the rows against the installed servers.
+var carriedDirectives = []carriedDirective{
+	{"hash-max-listpack-entries", "512", keptEncoding, 0},
+	{"hash-max-listpack-value", "64", keptEncoding, 0},
+	{"zset-max-listpack-entries", "128", keptEncoding, 0},
+	{"zset-max-listpack-value", "64", keptEncoding, 0},
+	{"set-max-intset-entries", "512", keptEncoding, 0},
+	{"set-max-listpack-entries", "128", keptEncoding, firstReleaseWithCompactSets},
+	{"set-max-listpack-value", "64", keptEncoding, firstReleaseWithCompactSets},
+	{"list-max-listpack-size", "-2", keptEncoding, 302},
+	{"list-compress-depth", "0", keptEncoding, 302},
+	{"stream-node-max-bytes", "4096", keptEncoding, 500},
+	{"stream-node-max-entries", "100", keptEncoding, 500},
+	{"hll-sparse-max-bytes", "3000", keptEncoding, 0},
+
+	{"maxmemory-samples", "5", kept, 0},
+	{"maxmemory-eviction-tenacity", "10", kept, 602},
+	{"maxmemory-clients", "0", kept, 700},
+	{"lfu-log-factor", "10", kept, 400},
+	{"lfu-decay-time", "1", kept, 400},
+	{"active-expire-effort", "1", kept, 600},
+	{"lazyfree-lazy-eviction", "no", kept, 400},
+	{"lazyfree-lazy-expire", "no", kept, 400},
+	{"lazyfree-lazy-server-del", "no", kept, 400},
+	{"lazyfree-lazy-user-del", "no", kept, 600},
+	{"lazyfree-lazy-user-flush", "no", kept, 602},
+	{"activedefrag", "no", kept, 400},
+	{"active-defrag-ignore-bytes", "104857600", kept, 400},
+	{"active-defrag-threshold-lower", "10", kept, 400},
+	{"active-defrag-threshold-upper", "100", kept, 400},
+	{"active-defrag-cycle-min", "1", kept, 400},
+	{"active-defrag-cycle-max", "25", kept, 400},
+	{"hz", "10", kept, 0},
+
+	{"maxclients", "10000", kept, 0},
+	{"timeout", "0", kept, 0},
+	{"tcp-keepalive", "300", kept, 0},
+	{"tcp-backlog", "511", kept, 0},
+	{"proto-max-bulk-len", "536870912", kept, 400},
+	{"client-query-buffer-limit", "1073741824", kept, 400},
+	{bufferLimit + " normal", "0 0 0", kept, 0},
+	{bufferLimit + " pubsub", "33554432 8388608 60", kept, 0},
+	{"lua-time-limit", "5000", kept, 0},
+	{"slowlog-log-slower-than", "10000", kept, 0},
+	{"slowlog-max-len", "128", kept, 0},
+	{"latency-monitor-threshold", "0", kept, 0},
+
+	{"stop-writes-on-bgsave-error", "yes", kept, 0},
+	{"rdbcompression", "yes", kept, 0},
+	{"no-appendfsync-on-rewrite", "no", kept, 0},
+	{"auto-aof-rewrite-percentage", "100", kept, 0},
+	{"auto-aof-rewrite-min-size", "67108864", kept, 0},
+	{"repl-timeout", "60", kept, 0},
+	{"repl-backlog-ttl", "3600", kept, 0},
+	{"min-replicas-max-lag", "10", kept, 500},
+	{"replica-serve-stale-data", "yes", kept, 500},
+	{"replica-read-only", "yes", kept, 500},
+	{"cluster-allow-reads-when-down", "no", kept, 600},
+
+	// Only the default number of threads is needed, because a plan sets each of the others whenever it applies.
+	{"maxmemory", "", replaced, 0},
+	{"io-threads", "1", replaced, 600},
+	{"repl-backlog-size", "", replaced, 0},
+	{"repl-diskless-sync", "", replaced, 0},
+	{bufferLimit + " replica", "", replaced, 0},
+	{"cluster-require-full-coverage", "", replaced, 0},
+}
+
+// The first releases with listpacks, and with listpacks for sets.
+const firstReleaseWithListpacks, firstReleaseWithCompactSets = 700, 702
+
+// ziplistName returns the name of a directive before firstReleaseWithListpacks.
+func ziplistName(name string) string { return strings.Replace(name, "listpack", "ziplist", 1) }
+
+// CarriedNames returns the names under which CarriedConfig looks for directives.
+func CarriedNames() (names []string) {
+	for _, d := range carriedDirectives {
+		name, _, _ := strings.Cut(d.name, " ")
+		names = append(names, name, ziplistName(name))
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// CarriedConfig returns the directives of the allow-list that differ from the defaults of a server's version. config
+// holds the server's responses to CONFIG GET.
+func CarriedConfig(id model.StoreID, config map[string]string) (list []requirements.Directive) {
+	for _, d := range carriedDirectives {
+		value := cmp.Or(config[d.name], config[ziplistName(d.name)])
+		if class, ok := strings.CutPrefix(d.name, bufferLimit+" "); ok {
+			value = bufferLimitOf(class, config[bufferLimit])
+		}
+		if strings.HasPrefix(d.name, "lazyfree-") && id.Name == Name && store.Release(id.Version, "8.0") >= 800 {
+			d.defaultValue = "yes"
+		}
+		if parsed, ok := requirements.ParseDirective(d.name + " " + value); ok && value != d.defaultValue {
+			list = append(list, parsed)
+		}
+	}
+	return list
+}
+
+// bufferLimitOf returns the limits of one class of clients from the value of client-output-buffer-limit.
+func bufferLimitOf(class, all string) string {
+	for words := range slices.Chunk(strings.Fields(strings.Replace(all, "slave", "replica", 1)), 4) {
+		if words[0] == class {
+			return strings.Join(words[1:], " ")
+		}
+	}
+	return ""
+}
+
+// findCarried returns the row of the allow-list for a name, in either spelling.
+func findCarried(name string) (carriedDirective, bool) {
+	i := slices.IndexFunc(carriedDirectives, func(d carriedDirective) bool { return d.name == name || ziplistName(d.name) == name })
+	if i < 0 {
+		return carriedDirective{}, false
+	}
+	return carriedDirectives[i], true
+}
+
+// carriedSettings returns the directives of today's configuration that a plan keeps, as this release spells them, and
+// describes those that it cannot keep. The planned settings take precedence.
+func (s *server) carriedSettings(c *requirements.Store, planned []planfile.Setting) (list []planfile.Setting, lost []string) {
+	for _, today := range c.Config {
+		switch d, ok := findCarried(today.Name); {
+		case !ok:
+			lost = append(lost, fmt.Sprintf("the configuration leaves out %s, which plans do not carry over from store.config", today.Name))
+		case d.use == replaced || settingValue(planned, d.name) != "":
+		case s.id.Name == RedisName && s.release < d.redis:
+			lost = append(lost, fmt.Sprintf("%s has no %s, which is %s today", s.id.Title(), d.name, today.Value))
+		default:
+			if s.release < firstReleaseWithListpacks {
+				d.name = ziplistName(d.name)
+			}
+			name, value, _ := strings.Cut(d.name+" "+today.Value, " ")
+			list = append(list, planfile.Setting{Name: name, Value: value})
+		}
+	}
+	return list, lost
+}
+
+// settingValue returns the value of a directive among settings, or "". The name may include a class of clients.
+func settingValue(settings []planfile.Setting, name string) string {
+	for _, s := range settings {
+		if value, ok := strings.CutPrefix(s.Name+" "+s.Value, name+" "); ok {
+			return value
+		}
+	}
+	return ""
+}
+
+// encodingRisks names the reasons why the collections may take more memory than was measured on today's servers.
+func (s *server) encodingRisks(r *requirements.Requirements) (list []string) {
+	measured := func(n requirements.Namespace) bool { return n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 }
+	if !slices.ContainsFunc(r.Namespaces, measured) {
+		return nil
+	}
+	if r.Today.IsUnknown(requirements.UnknownPersistence) && len(r.Store.Config) == 0 {
+		list = append(list, "today's encoding limits, such as hash-max-listpack-entries, are unknown; "+
+			"if they were raised, list them in store.config, or the data can take several times the planned memory")
+	}
+	switch today := Open(r.Today.Store).(*server); {
+	case r.Today.Store.Name != today.id.Name:
+	case today.release >= firstReleaseWithCompactSets && s.release < firstReleaseWithCompactSets && r.Application.Uses(requirements.Sets):
+		list = append(list, "this version has no listpack encoding for sets, so small sets can take several times their measured memory")
+	case s.layout() < today.layout() || today.usesBuckets() && !s.usesBuckets():
+		list = append(list, fmt.Sprintf("the memory per key was measured on %s, which stores keys more compactly, and is not adjusted for collections",
+			today.id.Title()))
+	}
+	return list
+}
+
+// writeDifferences lists the directives whose planned values differ from today's, as comments.
+func writeDifferences(b *strings.Builder, today *requirements.Store, planned []planfile.Setting) {
+	if len(today.Config) == 0 {
+		return
+	}
+	b.WriteString("# Differences from today's configuration (today -> planned):\n")
+	for _, old := range today.Config {
+		d, ok := findCarried(old.Name)
+		value := cmp.Or(settingValue(planned, d.name), settingValue(planned, ziplistName(d.name)))
+		if d.use == replaced {
+			value = cmp.Or(value, d.defaultValue)
+		}
+		// A replaced directive without a value does not apply to the planned layout.
+		if from := inMegabytes(old.Value); ok && from != inMegabytes(value) && (value != "" || d.use != replaced) {
+			fmt.Fprintf(b, "#   %s: %s -> %s\n", d.name, from, cmp.Or(value, "not set"))
+		}
+	}
+	b.WriteString("#   Passwords, ACLs, addresses, paths, logging and renamed commands are not carried over.\n")
+}
+
+// inMegabytes rewrites the multiples of 1 MiB in a value with the unit mb.
+func inMegabytes(value string) string {
+	words := strings.Fields(value)
+	for i, word := range words {
+		if n, _ := strconv.ParseInt(word, 10, 64); n > 0 && n%(1<<20) == 0 {
+			words[i] = fmt.Sprintf("%dmb", n>>20)
+		}
+	}
+	return strings.Join(words, " ")
+}
