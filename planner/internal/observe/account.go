@@ -48,7 +48,8 @@ func (p *process) account() (a requirements.Account) {
 	a.Expiring, a.Persistent = math.Floor(a.Expiring), math.Floor(a.Persistent)
 	a.Buffers, a.Overhead = p.usedBytes-data, data-a.Expiring-a.Persistent
 	a.PersistentGrowth = scaleTriple(p.persistentGrowth(&a), 3600)
-	if clients := p.growth.trend(func(g *gauges) float64 { return g.clientBytes }, clientNoiseBytes); clients.P10 > 0 && !p.disconnectsFirst() {
+	clients := cmp.Or(p.growth.clientBytes, p.growth.trend(func(g *gauges) float64 { return g.clientBytes }, clientNoiseBytes))
+	if clients.P10 > 0 && !p.disconnectsFirst() {
 		a.BufferGrowth = scaleTriple(clients, 3600)
 	}
 	return a
@@ -74,7 +75,7 @@ func (p *process) persistentGrowth(a *requirements.Account) model.Triple {
 	case p.expiringKeys == 0 && p.rates[evictions] == 0:
 		return g.bytes
 	case len(g.series) == 0:
-		return model.Triple{P90: g.bytes.P90}
+		return cmp.Or(g.persistentBytes, model.Triple{P90: g.bytes.P90})
 	}
 	each := a.Expiring / max(p.expiringKeys, 1)
 	rest := g.trend(func(at *gauges) float64 { return cmp.Or(at.dataBytes, at.usedBytes) - each*at.expiringKeys }, memoryNoiseBytes)

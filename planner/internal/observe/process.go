@@ -70,7 +70,9 @@ type growthRates struct {
 	known              bool
 	bytes              model.Triple
 	keys, expiringKeys float64
-	series             []timedSnapshot // the readings; without them, the growth of the keys without a TTL is not known
+	series             []timedSnapshot // the readings
+	// A source without readings sets the growth of the keys without a TTL, and that of the clients' buffers.
+	persistentBytes, clientBytes model.Triple
 }
 
 // trend returns the growth per second of a value of the readings.

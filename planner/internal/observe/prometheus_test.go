@@ -65,7 +65,7 @@ func linearSeries(start, rise float64) func(float64) float64 {
 }
 
 // startPrometheus runs a real Prometheus with a history of the given length and resolution. Each
-// series is a function of the seconds since its start.
+// series is a function of the seconds since its start, which returns NaN while the series is not scraped.
 func startPrometheus(t *testing.T, long, every time.Duration, series map[string]func(float64) float64) string {
 	t.Helper()
 	if testing.Short() {
@@ -79,7 +79,9 @@ func startPrometheus(t *testing.T, long, every time.Duration, series map[string]
 	start := time.Now().Add(-long)
 	for name, v := range series {
 		for at := time.Duration(0); at <= long; at += every {
-			fmt.Fprintf(&text, "%s %f %d\n", name, v(at.Seconds()), start.Add(at).Unix())
+			if value := v(at.Seconds()); !math.IsNaN(value) {
+				fmt.Fprintf(&text, "%s %f %d\n", name, value, start.Add(at).Unix())
+			}
 		}
 	}
 	dir := t.TempDir()

@@ -1,6 +1,11 @@
 package observe
 
-// exporter has the queries for one kind of system. See promClient.expandQuery for $sel and $step.
+import (
+	"fmt"
+	"strings"
+)
+
+// exporter has the queries for one kind of system. See promClient.expandQuery for $sel, $period and $step.
 type exporter struct {
 	systemName string
 	// These queries return a series for each primary, or for each of its databases. expiringQuery is optional.
@@ -13,9 +18,12 @@ type exporter struct {
 	callsQuery, commandLabel string  // the rates of commands, with %s for an extra matcher, and the label that names them
 	classify                 func(command string) commandClass
 
-	// These queries return a series for each server, and are optional.
-	usedQuery, limitQuery, residentQuery, buffersQuery, forkCopiedQuery string
-	rateQueries                                                         map[counter]string
+	// These queries return a series for each server.
+	usedQuery, limitQuery, residentQuery, clientsQuery, maxClientsQuery string
+	// These queries return series for each server, and are optional. emptyQuery is the memory of a server without keys.
+	buffersQuery, clientBytesQuery, emptyQuery, forkCopiedQuery string
+	// Of rateQueries, the mean counts. Of failureQueries, the present rate and the total count.
+	rateQueries, failureQueries map[counter]string
 }
 
 // mastersOnlyFilter drops Redis replicas, whose keys and writes repeat those of their masters.
@@ -24,6 +32,25 @@ const mastersOnlyFilter = ` unless on (job, instance) redis_master_link_up`
 // promRate returns a PromQL query for the rate of a metric. matchers holds extra label matchers, each followed by a comma.
 func promRate(metric, matchers string) string {
 	return "rate(" + metric + "{" + matchers + "$sel}[$step])"
+}
+
+// anyOf returns a query with the series of all the given ones. It replaces a regular expression on the metric's name, which
+// some services reject.
+func anyOf(queries ...string) string {
+	var parts []string
+	for i, query := range queries {
+		parts = append(parts, fmt.Sprintf(`label_replace(%s, "part", "%d", "", "")`, query, i))
+	}
+	return strings.Join(parts, " or ")
+}
+
+// redisRejectionsQuery returns the rate of rejected writes. An error has a series only once it has occurred, so its first
+// value is an increase too.
+func redisRejectionsQuery() string {
+	const by, errors = "sum by (" + targetLabels + ", err) ", `redis_errors_total{err=~"OOM|MISCONF|NOREPLICAS",$sel}`
+	first := fmt.Sprintf("(%s(%s) unless %[1]s(%[2]s offset $step)) and on (%s) (redis_memory_used_bytes{$sel} offset $step)",
+		by, errors, targetLabels)
+	return fmt.Sprintf("(%s) / %.0f or %s(rate(%s[$step])) or 0 * redis_total_error_replies{$sel}", first, historyStep.Seconds(), by, errors)
 }
 
 // redisExporter describes oliver006/redis_exporter.
@@ -36,7 +63,10 @@ var redisExporter = exporter{systemName: "redis",
 	classify: func(name string) commandClass { c, _ := classifyRedis(name); return c },
 
 	usedQuery: `redis_memory_used_bytes{$sel}`, limitQuery: `redis_memory_max_bytes{$sel}`, residentQuery: `redis_memory_used_rss_bytes{$sel}`,
-	buffersQuery:    `{__name__=~"redis_mem_(clients_normal|clients_slaves|aof_buffer_bytes|replication_backlog_bytes)",$sel}`,
+	buffersQuery: anyOf("redis_mem_clients_normal{$sel}", "redis_mem_clients_slaves{$sel}", "redis_mem_aof_buffer_bytes{$sel}",
+		"redis_mem_replication_backlog_bytes{$sel}"),
+	clientBytesQuery: `redis_mem_clients_normal{$sel}`, emptyQuery: `redis_memory_used_startup_bytes{$sel}`,
+	clientsQuery: `redis_connected_clients{$sel}`, maxClientsQuery: `redis_max_clients{$sel} or redis_config_maxclients{$sel}`,
 	forkCopiedQuery: `redis_rdb_last_cow_size_bytes{$sel} > redis_aof_last_cow_size_bytes{$sel} or redis_aof_last_cow_size_bytes{$sel} or redis_rdb_last_cow_size_bytes{$sel}`,
 	rateQueries: map[counter]string{
 		cpuTime: promRate("redis_cpu_sys_main_thread_seconds_total", "") + " + " +
@@ -46,8 +76,9 @@ var redisExporter = exporter{systemName: "redis",
 		replicaBytes: promRate("redis_net_repl_output_bytes_total", ""), infoCalls: promRate("redis_commands_total", `cmd="info",`),
 		hits: promRate("redis_keyspace_hits_total", ""), misses: promRate("redis_keyspace_misses_total", ""),
 		evictions: promRate("redis_evicted_keys_total", ""), expirations: promRate("redis_expired_keys_total", ""),
-		// An error has a series only once it has occurred.
-		rejections:   promRate("redis_errors_total", `err=~"OOM|MISCONF|NOREPLICAS",`) + " or 0 * redis_total_error_replies{$sel}",
+	},
+	failureQueries: map[counter]string{
+		rejections:   redisRejectionsQuery(),
 		refusedConns: promRate("redis_rejected_connections_total", ""),
 	}}
 
@@ -79,6 +110,10 @@ var memcachedExporter = exporter{systemName: "memcached",
 		bytesReceived: promRate("memcached_read_bytes_total", ""), bytesSent: promRate("memcached_written_bytes_total", ""),
 		hits:      promRate("memcached_commands_total", `command="get",status="hit",`),
 		misses:    promRate("memcached_commands_total", `command="get",status="miss",`),
-		evictions: promRate("memcached_items_evicted_total", ""), rejections: promRate("memcached_slab_items_outofmemory_total", ""),
+		evictions: promRate("memcached_items_evicted_total", ""),
+	},
+	clientsQuery: `memcached_current_connections{$sel}`, maxClientsQuery: `memcached_max_connections{$sel}`,
+	failureQueries: map[counter]string{
+		rejections:   promRate("memcached_slab_items_outofmemory_total", ""),
 		refusedConns: promRate("memcached_connections_rejected_total", ""),
 	}}

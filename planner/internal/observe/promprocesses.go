@@ -1,119 +1,224 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"time"
 
 	"headroom/planner/model"
 )
 
-const (
-	day = 24 * time.Hour
-	// trendPoints is the number of intervals into which a history is divided if it is too short for a trend of daily peaks.
-	trendPoints = 12
-)
+// promServer is a server with the history of all the scrape targets that it has been.
+type promServer struct {
+	process
+	target targetID  // the present one
+	starts []float64 // when each of its targets was first scraped, in Unix seconds
+	steps  float64   // the number of steps of the history at which it was scraped
+}
 
-// promProcesses are the servers of one system, by their instance label.
-type promProcesses map[string]*process
+// promServers are the servers of one system.
+type promServers struct {
+	list     []*promServer            // in the order of their instance labels
+	byTarget map[targetID]*promServer // includes the earlier targets
+	retired  []string                 // the instances that ended without a successor
+	selector Selector                 // matches all of these targets
+}
 
-// forEachInstance runs a query with a series for each instance, and passes their values to set.
-func (p *promClient) forEachInstance(ctx context.Context, servers promProcesses, query string, set func(*process, float64)) {
-	for _, s := range p.query(ctx, query) {
-		if to := servers[s.labels["instance"]]; to != nil {
+func (servers *promServers) add(present series) {
+	target := targetOf(present)
+	if servers.byTarget[target] != nil {
+		return
+	}
+	s := &promServer{process: process{gauges: gauges{isReplica: true}, rates: counts{}}, target: target}
+	servers.byTarget[target], servers.list = s, append(servers.list, s)
+	slices.SortFunc(servers.list, func(a, b *promServer) int { return cmp.Compare(a.target.instance, b.target.instance) })
+}
+
+// each passes the value of each series to set, which may be called once for each target of a server.
+func (servers *promServers) each(list []series, set func(*promServer, float64)) {
+	for _, s := range list {
+		if to := servers.byTarget[targetOf(s)]; to != nil {
 			set(to, s.value)
 		}
 	}
 }
 
-func sumByInstance(query string) string { return "sum by (instance) (" + query + ")" }
-
-// readProcesses reads the gauges and the mean rates of each server over the history.
-func (p *promClient) readProcesses(ctx context.Context, e *exporter, long time.Duration) promProcesses {
-	servers := promProcesses{}
-	for _, s := range p.query(ctx, e.serverQuery) {
-		servers[s.labels["instance"]] = &process{gauges: gauges{isReplica: true}, rates: counts{}}
+func (servers *promServers) processes() (list []process) {
+	for _, s := range servers.list {
+		list = append(list, s.process)
 	}
-	set := func(query string, to func(*process, float64)) {
-		if query != "" {
-			p.forEachInstance(ctx, servers, sumByInstance(query), to)
+	return list
+}
+
+// readGauges reads the present state of each server.
+func (p *promClient) readGauges(ctx context.Context, e *exporter, servers *promServers) {
+	servers.each(p.query(ctx, e.bytesQuery), func(s *promServer, _ float64) { s.isReplica = false })
+	servers.each(p.query(ctx, e.usedQuery), func(s *promServer, v float64) { s.usedBytes = v })
+	servers.each(p.query(ctx, e.limitQuery), func(s *promServer, v float64) { s.limitBytes = v })
+	servers.each(p.query(ctx, byTarget("sum", e.recordsQuery)), func(s *promServer, v float64) { s.keys = v })
+	servers.each(p.optionalQuery(ctx, byTarget("sum", e.expiringQuery)), func(s *promServer, v float64) {
+		s.expiringKeys, s.countsExpiring = v, true
+	})
+	servers.each(p.optionalQuery(ctx, byTarget("sum", e.buffersQuery)), func(s *promServer, v float64) { s.dataBytes = max(s.usedBytes-v, 0) })
+	servers.each(p.optionalQuery(ctx, e.emptyQuery), func(s *promServer, v float64) { s.emptyBytes = v })
+	servers.each(p.optionalQuery(ctx, e.forkCopiedQuery), func(s *promServer, v float64) { s.forkCopiedBytes = v })
+	servers.each(p.optionalQuery(ctx, e.residentQuery), func(s *promServer, v float64) {
+		s.residentBytes, s.fragmentationBytes = v, max(v-s.usedBytes, 0)
+	})
+}
+
+// readSpan counts the steps of each server's history, and returns the length of the longest history of a primary.
+func (p *promClient) readSpan(ctx context.Context, e *exporter, servers *promServers, seen *Seen) time.Duration {
+	servers.each(p.query(ctx, overHistory("count", byTarget("max", e.serverQuery))), func(s *promServer, n float64) { s.steps += n })
+	long := historyStep
+	for _, s := range servers.list {
+		s.steps = min(max(s.steps, 1), numSteps(p.period)) // the targets of a server may overlap
+		if !s.isReplica {
+			long = max(long, s.span())
 		}
 	}
-	set(e.bytesQuery, func(s *process, _ float64) { s.isReplica = false })
-	set(e.recordsQuery, func(s *process, v float64) { s.keys = v })
-	set(e.expiringQuery, func(s *process, v float64) { s.expiringKeys = v })
-	set(e.usedQuery, func(s *process, v float64) { s.usedBytes = v })
-	set(e.limitQuery, func(s *process, v float64) { s.limitBytes = v })
-	set(e.residentQuery, func(s *process, v float64) { s.residentBytes, s.fragmentationBytes = v, max(v-s.usedBytes, 0) })
-	set(e.forkCopiedQuery, func(s *process, v float64) { s.forkCopiedBytes = v })
-	set(fmt.Sprintf("max by (instance) (max_over_time(%s[%.0fs]))", e.usedQuery, historyPeriod.Seconds()), func(s *process, v float64) { s.peakBytes = v })
-	if e.buffersQuery != "" {
-		set(aggregateOverHistory("max", sumByInstance(e.buffersQuery)), func(s *process, v float64) { s.bufferBytes = v })
+	if long < day {
+		seen.warn("There are only %v of history. The daily peak may be higher.", long)
+	} else if i := slices.IndexFunc(servers.list, func(s *promServer) bool { return !s.isReplica && s.span() < day }); i >= 0 {
+		seen.warn("There are only %v of history for %s. Its daily peak may be higher.", servers.list[i].span(), servers.list[i].target.instance)
 	}
-	for k, query := range e.rateQueries {
-		set(aggregateOverHistory("sum", sumByInstance(query)), func(s *process, v float64) { s.rates[k] = v / numSteps(long) })
+	if joined := len(servers.byTarget) - len(servers.list); joined > 0 {
+		seen.note("The history includes %s of these servers.", formatCount(joined, "earlier scrape target"))
 	}
-	p.setGrowth(ctx, e, servers, long)
-	for _, s := range servers {
-		s.hasEvicted = s.rates[evictions] > 0
+	if n := len(servers.retired); n > 0 {
+		seen.note("The load and the incidents include %s that ended without a successor, such as %s.",
+			formatCount(n, "instance"), servers.retired[0])
 	}
-	return servers
+	return long
 }
+
+func (s *promServer) span() time.Duration { return time.Duration(s.steps) * historyStep }
 
 // numSteps returns the number of historyStep intervals in a history of the given length. A series may have fewer
 // values than that, such as that of a command before its first call.
 func numSteps(long time.Duration) float64 { return max(float64(long/historyStep), 1) }
 
-// setGrowth sets the trend of each server's memory, from the daily peaks if the history has enough days. If a server has
-// just exceeded all its earlier peaks, the trend of its last hour applies if that is steeper.
-func (p *promClient) setGrowth(ctx context.Context, e *exporter, servers promProcesses, long time.Duration) {
+// readRates reads the peaks and the mean rates of each server. A mean covers the server's own history.
+func (p *promClient) readRates(ctx context.Context, e *exporter, servers *promServers) {
+	var peaks []series
+	if slices.ContainsFunc(servers.list, func(s *promServer) bool { return s.dataBytes > 0 }) { // the buffers are scraped
+		peaks = p.optionalQuery(ctx, "max_over_time(("+e.dataQuery()+")[$period:1m])")
+	}
+	if len(peaks) > 0 {
+		servers.each(p.optionalQuery(ctx, overHistory("max", byTarget("sum", e.buffersQuery))),
+			func(s *promServer, v float64) { s.bufferBytes = max(s.bufferBytes, v) })
+	} else {
+		peaks = p.query(ctx, "max_over_time("+e.usedQuery+"[$period])")
+	}
+	// The peaks of the data and of the buffers need not coincide. Their sum lets peakMemoryBytes subtract the latter.
+	servers.each(peaks, func(s *promServer, v float64) { s.peakBytes = max(s.peakBytes, v+s.bufferBytes) })
+	for k, query := range e.rateQueries {
+		servers.each(p.optionalQuery(ctx, overHistory("sum", byTarget("sum", query))), func(s *promServer, v float64) { s.rates[k] += v / s.steps })
+	}
+	for _, s := range servers.list {
+		s.hasEvicted = s.rates[evictions] > 0
+	}
+}
+
+// dataQuery returns the query of each server's memory without its buffers.
+func (e *exporter) dataQuery() string {
+	if e.buffersQuery == "" {
+		return e.usedQuery
+	}
+	used := byTarget("max", e.usedQuery)
+	return used + " - " + byTarget("sum", e.buffersQuery) + " or " + used
+}
+
+// readGrowth sets the growth of each server's data and, where the exporter reports them, of its clients' buffers and its
+// keys without a TTL.
+func (p *promClient) readGrowth(ctx context.Context, e *exporter, servers *promServers, long time.Duration) {
+	for s, trend := range p.readTrends(ctx, servers, e.dataQuery(), long, memoryNoiseBytes) {
+		s.growth.bytes, s.growth.known = trend, true
+	}
+	for s, trend := range p.readTrends(ctx, servers, e.clientBytesQuery, long, clientNoiseBytes) {
+		s.growth.clientBytes = trend
+	}
+	if !slices.ContainsFunc(servers.list, func(s *promServer) bool { return s.expiringKeys > 0 || s.countsExpiring && s.hasEvicted }) {
+		return
+	}
+	expiring := byTarget("sum", e.expiringQuery)
+	ofExpiring := p.readTrends(ctx, servers, expiring, long, keyCountNoise)
+	for s, count := range p.readTrends(ctx, servers, byTarget("sum", e.recordsQuery)+" - "+expiring, long, keyCountNoise) {
+		s.growth.persistentBytes = scaleTriple(count, s.usedBytes/max(s.keys, 1))
+		// If neither number of keys grows, the keys that do not expire are the likely ones to grow in size.
+		if count.P10 == 0 && ofExpiring[s].P10 == 0 && !s.hasEvicted {
+			s.growth.persistentBytes = s.growth.bytes
+		}
+	}
+}
+
+// plainSelectorPattern matches a query of one metric, all of whose samples can be read without a subquery.
+var plainSelectorPattern = regexp.MustCompile(`^\w+\{\$sel\}$`)
+
+// readPeaks returns the highest value of a gauge in each interval of the last span, for each server.
+func (p *promClient) readPeaks(ctx context.Context, servers *promServers, gauge string, span, every time.Duration) map[*promServer][]point {
+	peaks := map[*promServer]map[float64]float64{}
+	query := byTarget("max", fmt.Sprintf("max_over_time(%s[%.0fs])", gauge, every.Seconds()))
+	if !plainSelectorPattern.MatchString(gauge) {
+		query = fmt.Sprintf("max_over_time((%s)[%.0fs:%.0fs])", byTarget("max", gauge), every.Seconds(), min(every, historyStep).Seconds())
+	}
+	for _, target := range p.optionalRange(ctx, query, span-every, every) {
+		s := servers.byTarget[targetOf(target)]
+		if s == nil {
+			continue
+		}
+		if peaks[s] == nil {
+			peaks[s] = map[float64]float64{}
+		}
+		for _, at := range target.points {
+			peaks[s][at.at] = max(peaks[s][at.at], at.value)
+		}
+	}
+	points := map[*promServer][]point{}
+	for s, byTime := range peaks {
+		for _, at := range slices.Sorted(maps.Keys(byTime)) {
+			points[s] = append(points[s], point{at, byTime[at]})
+		}
+	}
+	return points
+}
+
+// readTrends returns the growth per second of a gauge, for each server with enough history. That is the trend of the
+// daily peaks or, in a shorter history, of all of it. A steeper trend applies if it has lasted for the last hours or days,
+// or if the gauge has just exceeded all its earlier peaks.
+func (p *promClient) readTrends(ctx context.Context, servers *promServers, gauge string, long time.Duration, noise float64) map[*promServer]model.Triple {
+	if gauge == "" {
+		return nil
+	}
 	every := day
 	if long < minTrendPoints*day {
 		every = max((long / trendPoints).Truncate(time.Second), time.Minute)
 	}
-	peaks := func(long, every time.Duration) map[string][]point {
-		return p.queryRange(ctx, fmt.Sprintf("max by (instance) (max_over_time(%s[%.0fs]))", e.usedQuery, every.Seconds()), long-every, every)
+	lastHour := p.readPeaks(ctx, servers, gauge, time.Hour, historyStep)
+	var hourly map[*promServer][]point
+	if long > day {
+		hourly = p.readPeaks(ctx, servers, gauge, p.period, time.Hour)
 	}
-	recent := peaks(time.Hour, historyStep)
-	for instance, points := range peaks(long.Truncate(every), every) {
-		s := servers[instance]
-		if s == nil {
-			continue
+	trends := map[*promServer]model.Triple{}
+	for s, points := range p.readPeaks(ctx, servers, gauge, long.Truncate(every), every) {
+		trend, known := estimateTrend(points, noise)
+		recent := estimateRecentTrend(hourly[s], noise)
+		if recent.P10 > trend.P10 && recent.P50 > trend.P50 {
+			trend, known = recent, true
 		}
-		const newPeak = 1.05
-		var last model.Triple
-		s.growth.bytes, s.growth.known = estimateTrend(points, memoryNoiseBytes)
-		if !slices.ContainsFunc(points[:len(points)-1], func(earlier point) bool { return newPeak*earlier.value > s.usedBytes }) {
-			last, _ = estimateTrend(recent[instance], memoryNoiseBytes)
-		}
-		if last.P10 > s.growth.bytes.P90 {
-			s.growth.bytes, s.growth.known = last, true
-		}
-	}
-}
-
-// useCurrentFailureRates replaces the mean rates of failures by the current ones, because they describe the
-// cluster's health. It returns the mean rate of rejected writes.
-func (p *promClient) useCurrentFailureRates(ctx context.Context, e *exporter, servers promProcesses) (rejected float64) {
-	for _, s := range servers {
-		rejected += s.rates[rejections]
-		for _, k := range []counter{rejections, refusedConns} {
-			if _, ok := s.rates[k]; ok {
-				s.rates[k] = 0
+		if last := lastHour[s]; len(last) > 0 && isNewPeak(last[len(last)-1].value, points[:len(points)-1]) {
+			const cycleFactor = 5 // during a recent trend, the rising part of the daily cycle also reaches new peaks
+			if burst, _ := estimateTrend(last, noise); burst.P10 > max(trend.P90, cycleFactor*recent.P90) {
+				trend, known = burst, true
 			}
 		}
+		if known {
+			trends[s] = trend
+		}
 	}
-	for _, k := range []counter{rejections, refusedConns} {
-		p.forEachInstance(ctx, servers, sumByInstance(e.rateQueries[k]), func(s *process, v float64) { s.rates[k] = v })
-	}
-	return rejected
-}
-
-func (servers promProcesses) list() (list []process) {
-	for _, instance := range slices.Sorted(maps.Keys(servers)) {
-		list = append(list, *servers[instance])
-	}
-	return list
+	return trends
 }

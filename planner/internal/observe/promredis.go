@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net"
-	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,48 +12,50 @@ import (
 	"headroom/planner/requirements"
 )
 
-// replicasOf returns the instances that replicate a standalone primary. It searches all instances that share the
-// primary's system labels, including instances that the user's selector excludes.
-func (p *promClient) replicasOf(ctx context.Context, primary map[string]string) (instances []string) {
-	within := systemSelector(primary).String()
-	ids := map[string]string{} // a replica has the replication ID of its primary
-	for _, s := range p.query(ctx, "redis_instance_info{"+within+"}") {
-		ids[s.labels["instance"]] = s.labels["master_replid"]
+// replicaLinks tells which Redis servers replicate which.
+type replicaLinks struct {
+	ids   map[string]string // by seriesID; a replica has the replication ID of its primary
+	links []series          // one for each replica
+}
+
+// readReplicaLinks reads the links of the servers that sel matches.
+func (p *promClient) readReplicaLinks(ctx context.Context, sel Selector) replicaLinks {
+	defer func(own Selector) { p.Selector = own }(p.Selector)
+	p.Selector = sel
+	r := replicaLinks{ids: map[string]string{}, links: p.query(ctx, "redis_master_link_up{$sel}")}
+	for _, s := range p.query(ctx, "redis_instance_info{$sel}") {
+		r.ids[seriesID(s)] = s.labels["master_replid"]
 	}
-	scheme, addr, scraped := strings.Cut(primary["instance"], "://") // the exporter scrapes several servers
+	return r
+}
+
+// of returns the instances that replicate a primary and have its system labels.
+func (r replicaLinks) of(primary series) (instances []string) {
+	scheme, addr, scraped := strings.Cut(primary.labels["instance"], "://") // the exporter scrapes several servers
 	if !scraped {
 		addr = scheme
 	}
 	host, port, _ := net.SplitHostPort(addr)
-	for _, s := range p.query(ctx, "redis_master_link_up{"+within+"}") {
-		instance := s.labels["instance"]
+	within, id := systemSelector(primary.labels), r.ids[seriesID(primary)]
+	for _, s := range r.links {
+		if !within.hasLabelsOf(s.labels) {
+			continue
+		}
 		replicates := s.labels["master_host"] == cmp.Or(host, addr) && (!scraped || s.labels["master_port"] == port)
-		if id := ids[primary["instance"]]; id != "" && ids[instance] != "" {
-			replicates = id == ids[instance]
+		if own := r.ids[seriesID(s)]; id != "" && own != "" {
+			replicates = id == own
 		}
 		if replicates {
-			instances = append(instances, instance)
+			instances = append(instances, s.labels["instance"])
 		}
 	}
 	return instances
 }
 
-// instanceMatcher matches exactly the given instances.
-func instanceMatcher(instances []string) matcher {
-	if len(instances) == 1 {
-		return matcher{"instance", "=", instances[0]}
-	}
-	patterns := make([]string, len(instances))
-	for i, instance := range instances {
-		patterns[i] = regexp.QuoteMeta(instance)
-	}
-	return matcher{"instance", "=~", strings.Join(patterns, "|")}
-}
-
 // observeRedisServers records the version, layout and settings of a Redis system. It returns an error
-// if the selector matches only a part of a cluster, or one server twice.
-func (p *promClient) observeRedisServers(ctx context.Context, s *system, seen *Seen, space *Space) error {
-	t, primaries := &seen.Today, p.queryValue(ctx, "count("+s.bytesQuery+")")
+// if the selector matches only a part of a cluster, several clusters, or one server twice.
+func (p *promClient) observeRedisServers(ctx context.Context, s *system, servers *promServers, seen *Seen) error {
+	t, primaries := &seen.Today, firstValue(p.query(ctx, "count("+s.bytesQuery+")"))
 	t.Store, t.Shards = redisStore(nil), int(max(primaries, 1))
 	instances := map[string]string{}
 	for _, info := range p.query(ctx, "redis_instance_info{$sel}") {
@@ -67,39 +66,61 @@ func (p *promClient) observeRedisServers(ctx context.Context, s *system, seen *S
 		if policy := info.labels["maxmemory_policy"]; requirements.IsEvictionPolicy(policy) {
 			seen.Settings.Policy = policy
 		}
+		if server := servers.byTarget[targetOf(info)]; server != nil {
+			server.replicationID = info.labels["master_replid"]
+		}
 	}
-	if shards := p.queryValue(ctx, "max(redis_cluster_size{$sel})"); shards > primaries && p.err == nil {
+	switch shards := firstValue(p.query(ctx, "max(redis_cluster_size{$sel})")); {
+	case shards > primaries:
 		return fmt.Errorf("the cluster has %.0f shards, but only %.0f of their primaries are scraped and selected: widen --selector, or observe the cluster directly",
 			shards, primaries)
+	case shards > 0 && shards < float64(len(s.primaries)):
+		return fmt.Errorf("%d primaries have keys, but none belongs to a cluster of more than %.0f shards: "+
+			"name the servers of one cluster in --selector, as in instance=~\"a|b|c\"", len(s.primaries), shards)
 	}
 	p.observeReplicas(ctx, s, seen)
-	t.Memory = p.queryValue(ctx, "min(redis_total_system_memory_bytes{$sel})")
+	t.Memory = firstValue(p.optionalQuery(ctx, "min(redis_total_system_memory_bytes{$sel})"))
 	for fault, query := range map[requirements.Fault]string{requirements.ReplicaDown: "redis_master_link_up{$sel} == 0",
 		requirements.Unavailable:        "redis_cluster_state{$sel} == 0",
 		requirements.PersistenceFailing: "redis_rdb_last_bgsave_status{$sel} == 0 or redis_aof_last_write_status{$sel} == 0"} {
-		if len(p.query(ctx, query)) > 0 {
+		if len(p.optionalQuery(ctx, query)) > 0 {
 			seen.addFault(fault)
 		}
 	}
-	config := serverstats.Table{}
-	for _, setting := range p.query(ctx, `redis_config_key_value{key=~"`+strings.Join(redisSettings, "|")+`",$sel}`+mastersOnlyFilter) {
-		config[setting.labels["key"]] = setting.labels["value"]
+	p.observeRedisSettings(ctx, seen)
+	return nil
+}
+
+func (p *promClient) observeRedisSettings(ctx context.Context, seen *Seen) {
+	settings := p.optionalQuery(ctx, `redis_config_key_value{key=~"`+strings.Join(redisSettings, "|")+`",$sel}`+mastersOnlyFilter)
+	var configs []serverstats.Table
+	for _, ofServer := range groupSeries(settings, seriesID) {
+		config := serverstats.Table{}
+		for _, setting := range ofServer {
+			config[setting.labels["key"]] = setting.labels["value"]
+		}
+		configs = append(configs, config)
 	}
-	seen.mergeSettings(config, p.queryValue(ctx, "max(redis_aof_enabled{$sel})") > 0)
-	seen.applyPersistence(space, "the exporter runs without --include-config-metrics")
+	if len(configs) == 0 {
+		configs = append(configs, nil)
+	}
+	aof := firstValue(p.optionalQuery(ctx, "max(redis_aof_enabled{$sel})")) > 0
+	for _, config := range configs {
+		seen.mergeSettings(config, aof)
+	}
+	seen.recordConfig(configs)
+	seen.applyPersistence(&seen.Spaces[0], "the exporter runs without --include-config-metrics")
 	for _, db := range p.query(ctx, `sum by (db) (redis_db_keys{db!="db0",$sel}) > 0`) {
 		seen.recordDatabaseInUse(int(min(parseNumber(strings.TrimPrefix(db.labels["db"], "db")), 1<<16)))
 	}
-	return nil
 }
 
 // observeReplicas sets the replication factor, and reports replicas that are not selected.
 func (p *promClient) observeReplicas(ctx context.Context, s *system, seen *Seen) {
 	primaries := float64(seen.Today.Shards)
-	replicas := p.queryValue(ctx, "sum(redis_connected_slaves{$sel}"+mastersOnlyFilter+")")
-	if len(s.instances) == 1 {
-		primary := s.instances[slices.Collect(maps.Keys(s.instances))[0]]
-		replicas = max(replicas, float64(len(p.replicasOf(ctx, primary))))
+	replicas := firstValue(p.optionalQuery(ctx, "sum(redis_connected_slaves{$sel}"+mastersOnlyFilter+")"))
+	if primary := s.primaries[0]; len(s.primaries) == 1 { // the search includes instances that the selector excludes
+		replicas = max(replicas, float64(len(p.readReplicaLinks(ctx, systemSelector(primary.labels)).of(primary))))
 	}
 	if selected := seen.Servers.Value - primaries; replicas > selected {
 		seen.markUnknown(requirements.UnknownReplicas)
@@ -115,34 +136,35 @@ func (p *promClient) observeReplicas(ctx context.Context, s *system, seen *Seen)
 func (p *promClient) monitoredBySentinel(ctx context.Context, seen *Seen, published float64) bool {
 	const fewest, most = 0.8 * sentinelMessagesPerSec, 2 * 7 * sentinelMessagesPerSec
 	each := published / float64(seen.Today.Shards)
-	channels := p.queryValue(ctx, "max("+aggregateOverHistory("max", "redis_pubsub_channels{$sel} + redis_pubsub_patterns{$sel}")+")")
+	channels := firstValue(p.optionalQuery(ctx, "max("+overHistory("max", "redis_pubsub_channels{$sel} + redis_pubsub_patterns{$sel}")+")"))
 	return seen.Copies.Value > 1 && channels <= 1 && each >= fewest && each <= most
 }
 
 // observeRedisCosts records the commands that the application depends on and their costs.
-func (p *promClient) observeRedisCosts(ctx context.Context, seen *Seen, servers promProcesses, rates counts, long time.Duration) {
+func (p *promClient) observeRedisCosts(ctx context.Context, seen *Seen, servers *promServers, rates counts, long time.Duration) {
 	const infoBytes = 6000 // about the size of a response to the exporter's INFO
 	totals, space := counts{}, &seen.Spaces[0]
 	totals.add(rates, long.Seconds())
 	excludeFailoverCommands(totals)
 	used := seen.countersInUse(nil, totals)
 	seen.addDependencies(used)
-	if seen.Today.Shards == 1 && p.queryValue(ctx, "max(redis_cluster_enabled{$sel})") == 0 {
+	if seen.Today.Shards == 1 && firstValue(p.query(ctx, "max(redis_cluster_enabled{$sel})")) == 0 {
 		seen.recordCrossSlotCommands(used, rates, false)
 	}
-	query := aggregateOverHistory("sum", "sum by (instance, cmd) ("+promRate("redis_commands_duration_seconds_total", "")+")")
-	for _, s := range p.query(ctx, query) {
-		if to := servers[s.labels["instance"]]; to != nil {
+	query := overHistory("sum", "sum by ("+targetLabels+", cmd) ("+promRate("redis_commands_duration_seconds_total", "")+")")
+	for _, s := range p.optionalQuery(ctx, query) {
+		if to := servers.byTarget[targetOf(s)]; to != nil {
 			u, _ := classifyRedis(s.labels["cmd"])
-			u.countTime(to.rates, s.labels["cmd"], 1e6*s.value/numSteps(long))
+			u.countTime(to.rates, s.labels["cmd"], 1e6*s.value/to.steps)
 		}
 	}
-	p.forEachInstance(ctx, servers, sumByInstance(aggregateOverHistory("max", "redis_io_threads_active{$sel}")),
-		func(s *process, active float64) { s.busyWaits = active > 0 })
-	for _, s := range servers { // an operation is at most two socket calls
+	servers.each(p.optionalQuery(ctx, "max_over_time(redis_io_threads_active{$sel}[$period]) > 0"), func(s *promServer, _ float64) {
+		s.busyWaits, s.saturation.PeakCPU = true, 0
+	})
+	for _, s := range servers.list { // an operation is at most two socket calls
 		s.rates[activeCPUTime] = (s.rates[readCommandMicros]+s.rates[writeCommandMicros])/1e6 +
 			2*socketCallSeconds*rates.plannedOps(space.Name)/float64(seen.Today.Shards)
 	}
 	space.addUnsampledCollections(rates)
-	space.setCosts(servers.list(), infoBytes)
+	space.setCosts(servers.processes(), infoBytes)
 }

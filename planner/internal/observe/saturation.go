@@ -89,10 +89,10 @@ func (w *requirementsWriter) writeSaturation(s *requirements.Saturation) {
 	w.writeLevel("  replica-lag", s.ReplicaLag, "B", "that the slowest replica has not acknowledged")
 	w.writeNumber("  replica-delay", Number{math.Floor(min(s.ReplicaDelay, maxSeconds)), "at least"}, "s")
 	w.writeReading("  lower-replica-data-limit", s.ReplicaDataLimit, "B", "0: no replica has less than its primary")
-	w.writeReading("  lower-replica-connections-limit", s.ReplicaConnectionLimit, "", "")
+	w.writeReading("  lower-replica-connections-limit", s.ReplicaConnectionLimit, "", "0: no replica has less than its primary")
 	w.writeNumber("  history", Number{min(s.History, maxSeconds), "the time that the past events cover"}, "s")
-	w.writeEvents("  past-rejected-writes", s.RejectedWrites, "")
-	w.writeEvents("  past-rejected-connections", s.RejectedConnections, "")
+	w.writeEvents("  past-rejected-writes", s.RejectedWrites, "in that time")
+	w.writeEvents("  past-rejected-connections", s.RejectedConnections, "in that time")
 	w.writeEvents("  past-disconnects", s.Disconnects, "of clients whose buffers were too large")
 	w.writeEvents("  past-full-syncs", s.FullSyncs, "without the first of each replica")
 	if s.PeakCPU > 0 {
@@ -118,8 +118,8 @@ func (w *requirementsWriter) writeLevel(key string, l requirements.Level, unit, 
 		return
 	}
 	w.writeReading(key, l.Used, unit, comment)
-	w.writeReading(key+"-limit", l.Limit, unit, "")
-	w.writeNumber(key+"-growth-per-hour", Number{Value: min(l.Growth, requirements.MaxReading)}, unit)
+	w.writeReading(key+"-limit", l.Limit, unit, "as configured; 0: none")
+	w.writeNumber(key+"-growth-per-hour", Number{min(l.Growth, requirements.MaxReading), "its steady trend"}, unit)
 }
 
 func (w *requirementsWriter) writeEvents(key string, e requirements.Events, comment string) {

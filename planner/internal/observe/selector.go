@@ -3,6 +3,7 @@ package observe
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -48,11 +49,32 @@ func (s Selector) String() string {
 	return strings.Join(list, ",")
 }
 
+// ShellWord returns the matchers as one word of a shell command.
+func (s Selector) ShellWord() string { return "'" + strings.ReplaceAll(s.String(), "'", `'\''`) + "'" }
+
 func (s Selector) hasLabel(label string) bool {
-	for _, m := range s.matchers {
-		if m.label == label {
-			return true
-		}
+	return slices.ContainsFunc(s.matchers, func(m matcher) bool { return m.label == label })
+}
+
+// hasLabelsOf reports whether the value of each matcher is that of its label.
+func (s Selector) hasLabelsOf(labels map[string]string) bool {
+	return !slices.ContainsFunc(s.matchers, func(m matcher) bool { return labels[m.label] != m.value })
+}
+
+func (s Selector) with(more ...matcher) Selector { return Selector{slices.Concat(s.matchers, more)} }
+
+func (s Selector) without(label string) Selector {
+	return Selector{slices.DeleteFunc(slices.Clone(s.matchers), func(m matcher) bool { return m.label == label })}
+}
+
+// instanceMatcher matches exactly the given instances.
+func instanceMatcher(instances []string) matcher {
+	instances = slices.Compact(slices.Sorted(slices.Values(instances)))
+	if len(instances) == 1 {
+		return matcher{"instance", "=", instances[0]}
 	}
-	return false
+	for i, instance := range instances {
+		instances[i] = regexp.QuoteMeta(instance)
+	}
+	return matcher{"instance", "=~", strings.Join(instances, "|")}
 }

@@ -58,7 +58,8 @@ func commands() []command.Verb {
 		{Name: "observe", Args: "TARGET", About: "measure a running system, without changing it, and write its requirements",
 			Text: "TARGET is redis://HOST:PORT (also a Redis Cluster), memcached://HOST:PORT, " +
 				"aerospike://HOST:PORT/NAMESPACE, quic://HOST:PORT (Headroom) or the http:// address of a Prometheus server. " +
-				"Prometheus takes --target-user and --target-password-file; a password without a user is sent as a bearer token.",
+				"Prometheus takes --target-user and --target-password-file; a password without a user is sent as a bearer token. " +
+				"If Prometheus has several systems, observe prints a table of them, and with -o writes no file and exits with code 1.",
 			Example: "headroom-planner observe redis://10.0.0.1:6379 --watch 1m -o needs.yaml", Make: newCommand(runObserve, addObserveFlags)},
 		{Name: "fit", Args: "[RUN…]", About: "fit a performance model to run folders and device profiles, and report its errors",
 			Example: "headroom-planner fit runs/* --type i4i.xlarge -o model.json", Make: newCommand(runFit, addJSONFlag, addFitFlags)},

@@ -19,5 +19,5 @@ var flagGroups = []command.Group{
 }
 
 // loginFlags are the flags that log in to a running system.
-const loginFlags = "credentials insecure target-user target-password-file target-sentinel-user target-sentinel-password-file " +
+const loginFlags = "credentials insecure header target-user target-password-file target-sentinel-user target-sentinel-password-file " +
 	"target-tls target-ca target-server-name target-cert target-key"

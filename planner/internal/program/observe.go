@@ -3,18 +3,15 @@ package program
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"headroom/loadgen/address"
-	"headroom/loadgen/target"
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/target/headroom"
 	"headroom/planner/analysis"
@@ -34,38 +31,14 @@ func observeConfig(o *options, at string) (cfg observe.Config, err error) {
 		cfg.Prometheus, err = prometheusConfig(o, at)
 		return cfg, err
 	}
-	if o.selector != "" {
-		return cfg, errors.New("--selector is for the http:// address of a Prometheus server")
+	if o.selector != "" || len(o.headers) > 0 {
+		return cfg, errors.New("--selector and --header are for the http:// address of a Prometheus server")
 	}
 	if cfg.Target, err = drivers.Parse(at); err != nil {
 		return cfg, err
 	}
 	cfg.Headroom = headroom.Config{Credentials: o.credentials, Insecure: o.insecure}
 	return cfg, o.login.Apply(&cfg.Target, o.insecure)
-}
-
-func prometheusConfig(o *options, at string) (p observe.Prometheus, err error) {
-	u, err := url.Parse(at)
-	if err != nil {
-		return p, fmt.Errorf("%s is not a valid URL", address.New(at))
-	}
-	password, _ := u.User.Password()
-	login := target.Spec{User: u.User.Username(), Password: address.NewSecret(password)}
-	u.User = nil
-	if u.Scheme == "https" {
-		login.TLS = &tls.Config{}
-	}
-	if err := o.login.Fill(&login, o.insecure); err != nil {
-		return p, err
-	}
-	if login.TLS != nil && u.Scheme != "https" {
-		return p, errors.New("the TLS flags need an https:// address")
-	}
-	p = observe.Prometheus{URL: u.String(), User: login.User, Password: login.Password, TLS: login.TLS}
-	if p.Selector, err = observe.ParseSelector(o.selector); err != nil {
-		return p, fmt.Errorf("--selector: %w", err)
-	}
-	return p, nil
 }
 
 // targetConfig returns the configuration for the system that the argument names, and warns of unused flags.
@@ -99,6 +72,10 @@ func (o *options) observeTarget(ctx context.Context, cfg observe.Config) (*obser
 	if o.savePatterns {
 		seen.Today.Patterns = seen.Patterns
 	}
+	return newObservation(seen)
+}
+
+func newObservation(seen *observe.Seen) (*observation, error) {
 	file := seen.Requirements(time.Now())
 	r, err := requirements.Parse("observed requirements", file)
 	if err != nil {
@@ -119,7 +96,9 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 		}
 	}
 	seen, err := o.observeTarget(ctx, cfg)
-	if err != nil {
+	if several, ok := errors.AsType[*observe.SeveralSystemsError](err); ok {
+		return o.listSystems(ctx, several, out)
+	} else if err != nil {
 		return err
 	}
 	if o.output == text.Stdin {

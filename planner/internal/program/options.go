@@ -99,6 +99,7 @@ type fitOptions struct {
 type targetOptions struct {
 	metricsURLs   []string
 	selector      string
+	headers       []string
 	login         login.Flags
 	credentials   string
 	insecure      bool
@@ -187,7 +188,7 @@ func addWatchFlags(o *options, f *pflag.FlagSet) {
 // addTargetFlags adds the flags that select an observed system and log in to it.
 func addTargetFlags(o *options, f *pflag.FlagSet) {
 	f.BoolVar(&o.insecure, "insecure", false, "do not verify the servers' certificates")
-	f.StringVar(&o.selector, "selector", "", "label `MATCHERS` that pick one system in Prometheus, such as job=sessions")
+	addPrometheusFlags(o, f)
 	o.login.Add(f)
 }
 

@@ -1,0 +1,235 @@
+package observe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+const (
+	// maxListedNames bounds the systems or instances that a message names.
+	maxListedNames = 30
+	// maxObservedSystems bounds the systems that SeveralSystemsError.Observe reads, because each takes about 100 queries.
+	maxObservedSystems = 500
+	// maxParallelSystems bounds the queries in flight.
+	maxParallelSystems = 4
+)
+
+// systemLabels are the labels that distinguish systems. Other labels, such as pod, differ within one system.
+var systemLabels = []string{"job", "cluster", "namespace", "service", "app", "release", "env", "environment", "region", "team"}
+
+// system is a group of servers that hold one data set.
+type system struct {
+	*exporter
+	selector  Selector // matches no other system
+	primaries []series // the records of each primary that has any
+}
+
+func (s *system) records() (total float64) {
+	for _, primary := range s.primaries {
+		total += primary.value
+	}
+	return total
+}
+
+func (s *system) shortName() string {
+	first := slices.MinFunc(s.primaries, func(a, b series) int { return cmp.Compare(seriesID(a), seriesID(b)) })
+	var words []string
+	for _, m := range systemSelector(first.labels).matchers {
+		words = append(words, m.value)
+	}
+	words = append(words, cmp.Or(first.labels["pod"], first.labels["instance"]))
+	return sanitizeLine(strings.Join(slices.Compact(words), " "))
+}
+
+// SeveralSystemsError is returned by Run if a selector matches several systems.
+type SeveralSystemsError struct {
+	client  *promClient
+	systems []*system
+}
+
+func (e *SeveralSystemsError) Error() string {
+	var list strings.Builder
+	for _, s := range e.systems[:min(len(e.systems), maxListedNames)] {
+		fmt.Fprintf(&list, "\n  --selector %s   %s, %.0f records on %s", s.selector.ShellWord(),
+			s.systemName, s.records(), formatCount(len(s.primaries), "master"))
+	}
+	return fmt.Sprintf("several systems match; choose one of these %d, or name the shards of one system as in instance=~\"a|b\":%s",
+		len(e.systems), list.String())
+}
+
+// System is one of several systems that a Prometheus server scrapes.
+type System struct {
+	Name     string // the values of its labels, and its first primary
+	Selector Selector
+	Seen     *Seen // nil if Err is set
+	Err      error
+}
+
+// Observe observes each of the systems.
+func (e *SeveralSystemsError) Observe(ctx context.Context) []System {
+	defer e.client.http.CloseIdleConnections()
+	list, past := make([]System, len(e.systems)), map[*exporter]*promHistory{}
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, maxParallelSystems)
+	for i, s := range e.systems {
+		list[i].Name, list[i].Selector = s.shortName(), s.selector
+		if i >= maxObservedSystems {
+			list[i].Err = fmt.Errorf("only %d systems are observed at once; narrow --selector", maxObservedSystems)
+			continue
+		}
+		if past[s.exporter] == nil {
+			past[s.exporter] = e.client.readHistory(ctx, s.exporter)
+		}
+		history := past[s.exporter]
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			if list[i].Seen, list[i].Err = history.observe(ctx, s, s.selector); list[i].Err == nil {
+				list[i].Seen.addRecordDependencies()
+			}
+		})
+	}
+	wg.Wait()
+	return list
+}
+
+// systemSelector returns the matchers for those of a server's labels that name its system.
+func systemSelector(labels map[string]string) (sel Selector) {
+	for _, label := range systemLabels {
+		if labels[label] != "" {
+			sel = sel.with(matcher{label, "=", labels[label]})
+		}
+	}
+	return sel
+}
+
+// groupSeries groups series by a key, in the order of the keys.
+func groupSeries(list []series, key func(series) string) (groups [][]series) {
+	byKey := map[string][]series{}
+	for _, s := range list {
+		byKey[key(s)] = append(byKey[key(s)], s)
+	}
+	for _, k := range slices.Sorted(maps.Keys(byKey)) {
+		groups = append(groups, byKey[k])
+	}
+	return groups
+}
+
+// findSystems groups the servers of an exporter into systems: first by their labels, and then by their Redis topology.
+func (p *promClient) findSystems(ctx context.Context, e *exporter) (list []*system) {
+	primaries := p.query(ctx, "sum without (db) ("+e.recordsQuery+") > 0")
+	var topology redisTopology
+	if e == &redisExporter && len(primaries) > 1 {
+		topology = p.readTopology(ctx)
+	}
+	groups := groupSeries(primaries, func(s series) string { return systemSelector(s.labels).String() })
+	for _, group := range groups {
+		sel := systemSelector(group[0].labels)
+		for _, other := range groups { // exclude a system that has the same labels and more
+			for _, m := range systemSelector(other[0].labels).matchers {
+				if !sel.hasLabel(m.label) && sel.hasLabelsOf(other[0].labels) {
+					sel = sel.with(matcher{m.label, "=", ""})
+				}
+			}
+		}
+		parts := topology.split(group, p.Selector.hasLabel("instance"))
+		for _, part := range parts {
+			s := &system{exporter: e, selector: sel, primaries: part}
+			if len(parts) > 1 {
+				s.selector = sel.with(instanceMatcher(topology.members(part)))
+			}
+			for _, m := range p.Selector.matchers {
+				if !s.selector.hasLabel(m.label) || m.label == "instance" && len(parts) == 1 {
+					s.selector = s.selector.with(m)
+				}
+			}
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// redisTopology holds what the Redis servers report about their clusters and primaries. Its keys are results of seriesID.
+type redisTopology struct {
+	standalone map[string]bool
+	shards     map[string]float64 // cluster_size
+	epochs     map[string]float64 // cluster_current_epoch, on which the nodes of a cluster agree
+	replicas   replicaLinks
+}
+
+// seriesID identifies the server of a series among all systems.
+func seriesID(s series) string { return systemSelector(s.labels).String() + " " + s.labels["instance"] }
+
+func (p *promClient) readTopology(ctx context.Context) redisTopology {
+	t := redisTopology{standalone: map[string]bool{}, shards: map[string]float64{}, epochs: map[string]float64{}}
+	for _, s := range p.query(ctx, `redis_cluster_enabled{$sel} == 0`) {
+		t.standalone[seriesID(s)] = true
+	}
+	for _, s := range p.query(ctx, `redis_cluster_size{$sel}`) {
+		t.shards[seriesID(s)] = s.value
+	}
+	for _, s := range p.optionalQuery(ctx, `redis_cluster_current_epoch{$sel}`) {
+		t.epochs[seriesID(s)] = s.value
+	}
+	t.replicas = p.readReplicaLinks(ctx, p.Selector.without("instance"))
+	return t
+}
+
+// split divides primaries with the same labels into systems. Each standalone primary is a system, unless the user has
+// named the instances, as for shards that the clients choose.
+func (t *redisTopology) split(primaries []series, named bool) (parts [][]series) {
+	var rest []series
+	for _, s := range primaries {
+		if t.standalone[seriesID(s)] && !named {
+			parts = append(parts, []series{s})
+		} else {
+			rest = append(rest, s)
+		}
+	}
+	slices.SortFunc(parts, func(a, b []series) int { return cmp.Compare(seriesID(a[0]), seriesID(b[0])) })
+	if len(rest) == 0 {
+		return parts
+	}
+	return append(parts, t.splitClusters(rest)...)
+}
+
+// ordinalPattern matches the numbers in which the names of a cluster's servers differ.
+var ordinalPattern = regexp.MustCompile(`\d+`)
+
+// splitClusters divides more primaries than one cluster has. The exporter does not name a server's cluster, so
+// splitClusters tries the labels, the names without their numbers, and the epochs. It accepts the first grouping in which
+// every group is as large as its servers report. If there is none, it returns a single group.
+func (t *redisTopology) splitClusters(primaries []series) [][]series {
+	if !slices.ContainsFunc(primaries, func(s series) bool { n := t.shards[seriesID(s)]; return n > 0 && n < float64(len(primaries)) }) {
+		return [][]series{primaries}
+	}
+	keys := []func(series) string{func(series) string { return "" }}
+	for _, label := range slices.Sorted(maps.Keys(primaries[0].labels)) {
+		keys = append(keys, func(s series) string { return s.labels[label] })
+	}
+	for _, label := range []string{"pod", "instance"} {
+		keys = append(keys, func(s series) string { return ordinalPattern.ReplaceAllString(s.labels[label], "") })
+	}
+	keys = append(keys, func(s series) string { return fmt.Sprint(t.epochs[seriesID(s)]) })
+	for _, key := range keys {
+		groups := groupSeries(primaries, func(s series) string { return fmt.Sprint(key(s), " ", t.shards[seriesID(s)]) })
+		if !slices.ContainsFunc(groups, func(g []series) bool { return float64(len(g)) != t.shards[seriesID(g[0])] }) {
+			return groups
+		}
+	}
+	return [][]series{primaries}
+}
+
+// members returns the instances of primaries and of their replicas.
+func (t *redisTopology) members(primaries []series) (instances []string) {
+	for _, s := range primaries {
+		instances = append(append(instances, s.labels["instance"]), t.replicas.of(s)...)
+	}
+	return instances
+}

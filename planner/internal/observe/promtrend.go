@@ -1,0 +1,93 @@
+package observe
+
+import (
+	"math"
+	"slices"
+
+	"headroom/planner/model"
+)
+
+const (
+	// trendPoints is the number of intervals into which a history is divided if it is too short for a trend of daily peaks.
+	trendPoints = 12
+	hoursPerDay = 24
+	// A recent trend has lasted between minRecentHours and maxRecentHours. The daily peaks show an older one.
+	minRecentHours, maxRecentHours = 6, 4 * hoursPerDay
+	// minRecentRise is the smallest rise of a recent trend, as a share of the usual daily peak.
+	minRecentRise = 0.03
+)
+
+// isNewPeak reports whether a value is clearly above all earlier ones.
+func isNewPeak(value float64, earlier []point) bool {
+	const margin = 1.05
+	return !slices.ContainsFunc(earlier, func(p point) bool { return margin*p.value > value })
+}
+
+// estimateRecentTrend returns the growth per second of hourly peaks that have risen steadily since some hour of the last
+// days, as after a release with a leak. It returns zero if they have not.
+//
+// It tries each hour as the start, and removes the daily cycle by subtracting the day before that start. The last day's
+// peak must exceed the usual one, which it does not on the day after a quiet weekend.
+func estimateRecentTrend(hourly []point, noise float64) (best model.Triple) {
+	n := len(hourly)
+	if n < hoursPerDay+minRecentHours {
+		return best
+	}
+	var dailyPeaks []float64 // the last day first
+	for end := n; end > 0; end -= hoursPerDay {
+		dailyPeaks = append(dailyPeaks, highestValue(hourly[max(end-hoursPerDay, 0):end]))
+	}
+	usual := slices.Sorted(slices.Values(dailyPeaks[1:]))[(len(dailyPeaks)-1)/2]
+	if dailyPeaks[0] < (1+minRecentRise)*usual {
+		return best
+	}
+	bestRise := 0.0
+	for start := n - minRecentHours; start >= max(hoursPerDay, n-maxRecentHours); start-- {
+		excess := excessOverDayBefore(hourly, start)
+		trend, _ := estimateTrend(excess, max(noise, minRecentRise*usual))
+		if trend.P10 == 0 || !risesThroughout(excess, trend.P50) {
+			continue
+		}
+		if rise := trend.P10 * (excess[len(excess)-1].at - excess[0].at); rise > bestRise {
+			best, bestRise = trend, rise
+		}
+	}
+	return best
+}
+
+func highestValue(points []point) (highest float64) {
+	for _, p := range points {
+		highest = max(highest, p.value)
+	}
+	return highest
+}
+
+// excessOverDayBefore returns the points from start on, each less the value at the same hour of the day before start.
+func excessOverDayBefore(hourly []point, start int) (excess []point) {
+	hourOf := func(p point) int { return int(math.Round(p.at/3600)) % hoursPerDay }
+	before := map[int]float64{}
+	for _, p := range hourly[start-hoursPerDay : start] {
+		before[hourOf(p)] = p.value
+	}
+	for _, p := range hourly[start:] {
+		if value, ok := before[hourOf(p)]; ok {
+			excess = append(excess, point{p.at, p.value - value})
+		}
+	}
+	return excess
+}
+
+// risesThroughout reports whether each third of the points rises by a good part of slope. A single step does not.
+func risesThroughout(points []point, slope float64) bool {
+	const parts, minShare = 3, 0.4
+	for i := range parts {
+		part := points[i*len(points)/parts : (i+1)*len(points)/parts]
+		if len(part) < 2 {
+			return false
+		}
+		if own, _ := fitLine(part); own < minShare*slope {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,74 @@
+package program
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"headroom/loadgen/address"
+	"headroom/loadgen/target"
+	"headroom/planner/internal/observe"
+	"headroom/workloads/text"
+)
+
+// maxHeaderFileBytes bounds a file of headers. Servers accept far less.
+const maxHeaderFileBytes = 64 << 10
+
+func addPrometheusFlags(o *options, f *pflag.FlagSet) {
+	f.StringVar(&o.selector, "selector", "", "label `MATCHERS` that pick one system in Prometheus, such as job=sessions")
+	f.StringArrayVar(&o.headers, "header", nil,
+		"`HEADER` for Prometheus, such as 'X-Scope-OrgID: team-a', or @FILE with one on each line, which keeps secrets out of the process list; repeatable")
+}
+
+func prometheusConfig(o *options, at string) (p observe.Prometheus, err error) {
+	u, err := url.Parse(at)
+	if err != nil {
+		return p, fmt.Errorf("%s is not a valid URL", address.New(at))
+	}
+	password, _ := u.User.Password()
+	login := target.Spec{User: u.User.Username(), Password: address.NewSecret(password)}
+	u.User = nil
+	if u.Scheme == "https" {
+		login.TLS = &tls.Config{}
+	}
+	if err := o.login.Fill(&login, o.insecure); err != nil {
+		return p, err
+	}
+	if login.TLS != nil && u.Scheme != "https" {
+		return p, errors.New("the TLS flags need an https:// address")
+	}
+	p = observe.Prometheus{URL: u.String(), User: login.User, Password: login.Password, TLS: login.TLS}
+	if p.Selector, err = observe.ParseSelector(o.selector); err != nil {
+		return p, fmt.Errorf("--selector: %w", err)
+	}
+	if p.Headers, err = readHeaders(o.headers); err != nil {
+		return p, fmt.Errorf("--header: %w", err)
+	}
+	return p, nil
+}
+
+// readHeaders parses the values of --header. Its errors do not quote them.
+func readHeaders(args []string) (headers []observe.Header, _ error) {
+	for _, arg := range args {
+		lines := []string{arg}
+		if path, ok := strings.CutPrefix(arg, "@"); ok {
+			contents, err := text.Read(path, maxHeaderFileBytes)
+			if err != nil {
+				return nil, err
+			}
+			lines = strings.FieldsFunc(string(contents), func(r rune) bool { return r == '\n' || r == '\r' })
+		}
+		for _, line := range lines {
+			h, err := observe.ParseHeader(line)
+			if err != nil {
+				return nil, fmt.Errorf("header %d: %w", len(headers)+1, err)
+			}
+			headers = append(headers, h)
+		}
+	}
+	return headers, nil
+}

@@ -1,0 +1,144 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"headroom/planner/analysis"
+	"headroom/planner/explain"
+	"headroom/planner/internal/observe"
+	"headroom/planner/model"
+	"headroom/planner/planfile"
+	"headroom/workloads/display"
+	"headroom/workloads/text"
+)
+
+// systemRow is one of several systems with its checks.
+type systemRow struct {
+	observe.System
+	headroom *planfile.Headroom // nil if Err is set
+}
+
+// listSystems prints a table of several systems. It fails if a file was requested, because a script would go on to read it.
+func (o *options) listSystems(ctx context.Context, several *observe.SeveralSystemsError, out io.Writer) error {
+	if o.flags.Changed("out") && o.output == text.Stdin {
+		out = o.stderr
+	}
+	var rows []systemRow
+	for _, s := range several.Observe(ctx) {
+		rows = append(rows, checkSystem(s))
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	slices.SortStableFunc(rows, func(a, b systemRow) int { return cmp.Compare(a.urgency(), b.urgency()) })
+	printSystems(out, rows)
+	switch {
+	case o.flags.Changed("out"):
+		return fmt.Errorf("%d systems match, so no requirements were written; choose one with --selector", len(rows))
+	case !slices.ContainsFunc(rows, func(r systemRow) bool { return r.Err == nil }):
+		return errors.New("none of the systems could be observed")
+	}
+	_, err := fmt.Fprintf(out, "%d systems; add --selector for the evidence, the warnings and the requirements of one\n", len(rows))
+	return err
+}
+
+// printSystems prints the table, followed by the selectors that are too long for it and by the errors.
+func printSystems(out io.Writer, rows []systemRow) {
+	const maxSelectorWidth = 40
+	t := display.Table{Right: []int{1, 2}}
+	t.AppendHeader(table.Row{"--selector", "data", "spare capacity", "first limit", "checks"})
+	var notes []string
+	for i, r := range rows {
+		name := r.Selector.ShellWord()
+		if len(name) > maxSelectorWidth {
+			notes = append(notes, fmt.Sprintf("[%d] --selector %s", i+1, name))
+			name = fmt.Sprintf("[%d] %s", i+1, r.Name)
+		}
+		if r.Err != nil {
+			notes = append(notes, fmt.Sprintf("warning: %s: %v", name, r.Err))
+		}
+		t.AppendRow(append(table.Row{name}, r.cells()...))
+	}
+	fmt.Fprintln(out, strings.Join(append([]string{t.Render()}, notes...), "\n"))
+}
+
+func checkSystem(s observe.System) systemRow {
+	row := systemRow{System: s}
+	if s.Err != nil {
+		return row
+	}
+	seen, err := newObservation(s.Seen)
+	if err == nil {
+		row.headroom, err = analysis.CheckToday(seen.requirements)
+	}
+	row.Err = err
+	return row
+}
+
+// urgency orders the rows: the systems with a problem come first.
+func (r *systemRow) urgency() int {
+	if r.Err != nil {
+		return math.MaxInt
+	}
+	return slices.Index([]planfile.Status{planfile.Failing, planfile.AtRisk, planfile.Incomplete, planfile.Sound}, r.headroom.Health.Status)
+}
+
+// cells returns the columns that follow the selector.
+func (r *systemRow) cells() table.Row {
+	const unknown = "not measured"
+	if r.Err != nil {
+		return table.Row{"", "", "", "not observed"}
+	}
+	health, data, spare := r.headroom.Health, unknown, unknown
+	if space := &r.Seen.Spaces[0]; len(space.Sizes) > 0 {
+		data = display.Bytes(space.Records.Value * space.Sizes[0].Bytes)
+	}
+	share, limit := spareCapacity(r.headroom)
+	switch {
+	case limit == "":
+	case share <= 0:
+		spare = "none"
+	case share > 10:
+		spare = "over 1000%"
+	default:
+		spare = display.Percent(share)
+	}
+	var titles []string
+	for _, c := range health.WithOutcome(planfile.CheckAtRisk) {
+		titles = append(titles, explain.CheckTitle(c.Name))
+	}
+	checks := fmt.Sprintf("%d ok, %d not checked", health.Count(planfile.CheckOK), health.NotChecked)
+	if len(titles) > 0 {
+		checks = "at risk: " + strings.Join(titles, ", ") + "; " + checks
+	}
+	if health.Status == planfile.Incomplete {
+		checks = "incomplete view; " + checks
+	}
+	return table.Row{data, spare, cmp.Or(explain.FirstLimit(health), limit, unknown), checks}
+}
+
+// spareCapacity returns the growth at which the first limit is reached, and the name of that limit. It leaves out resources
+// whose use is only estimated, and adds the checks, which need no machine type. The name is empty if no limit is known.
+func spareCapacity(h *planfile.Headroom) (share float64, limit string) {
+	share = math.Inf(1)
+	for _, r := range h.Resources {
+		if r.Origin != model.Default && planfile.OrInf(r.Spare) < share {
+			share, limit = *r.Spare, r.Name
+		}
+	}
+	for _, c := range h.Health.Checks {
+		if use := planfile.OrInf(c.Utilization); c.Utilization != nil && 1/use-1 < share {
+			share, limit = 1/use-1, explain.CheckTitle(c.Name)
+		}
+	}
+	return share, limit
+}
