@@ -59,8 +59,8 @@ var checkChanges = []struct{ settings, want, says string }{
 	{"unknown=replicas", "replica_limits not_checked", "not observed"},
 	{"past-rejected-writes=1", "rejected_writes at_risk", "1 write in the last 10 days"},
 	{"unknown=rejected-writes", "rejected_writes not_checked", "do not count"},
-	{"peak-cores-used=0.59", "", ""},
-	{"peak-cores-used=0.61", "cpu at_risk", "0.61 cores"},
+	{"peak-cores=0.59", "", ""},
+	{"peak-cores=0.61", "cpu at_risk", "0.61 cores"},
 	{"top-command=zrange top-command-time=70%", "cpu at_risk", "ZRANGE takes 70%"},
 	{"unknown=cpu cores-used=0", "cpu not_checked", "not measured"},
 	{"network-bytes-per-second=150MB", "network at_risk", "143 MiB a second"},
@@ -101,7 +101,7 @@ func TestTheFirstLimitHasTheLeastTimeOrTheHighestUse(t *testing.T) {
 	f("connections, now at 70% of its limit", "connections=700")
 	f("memory, in 3 h", "data-growth-per-hour=1GiB connections=900")
 	f("connections, in 60 min", "data-growth-per-hour=1GiB connections-growth-per-hour=900")
-	f("CPU, now", "data-growth-per-hour=1GiB peak-cores-used=0.9")
+	f("CPU, now", "data-growth-per-hour=1GiB peak-cores=0.9")
 	f("connections, now at 70% of its limit", "connections=700 data-growth-per-hour=1MiB") // the watch was too short
 	f("memory, in 128 days", "connections=700 data-growth-per-hour=1MiB watched=48h")
 }

@@ -177,7 +177,7 @@ today:                         # the cluster that runs now; observe fills it in;
   past-disconnects-ago: 0s
   past-full-syncs: unknown     # without the first of each replica
   past-full-syncs-ago: 0s
-  peak-cores-used: 0           # by the busiest process
+  peak-cores: 0                # by the busiest process
   top-command: ""              # the command that takes most time
   top-command-time: 0%         # its share of the time of its process
   faults: []                   # such as replica-down

@@ -85,7 +85,7 @@ var saturationFields = markOptional(slices.Concat(
 		readingField("today.lower-replica-data-limit", kindSize, func(s *Saturation) *Reading { return &s.ReplicaDataLimit }),
 		readingField("today.lower-replica-connections-limit", kindPlain, func(s *Saturation) *Reading { return &s.ReplicaConnectionLimit }),
 		saturationField("today.history", kindSeconds, func(s *Saturation) *float64 { return &s.History }),
-		saturationField("today.peak-cores-used", kindPlain, func(s *Saturation) *float64 { return &s.PeakCPU }),
+		saturationField("today.peak-cores", kindPlain, func(s *Saturation) *float64 { return &s.PeakCPU }),
 		patternField("today.top-command", CommandPattern, "the name of a command",
 			func(r *Requirements) *string { return &r.Today.Saturation.TopCommand }),
 		saturationField("today.top-command-time", kindFraction, func(s *Saturation) *float64 { return &s.TopCommandTime }),

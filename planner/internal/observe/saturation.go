@@ -96,7 +96,7 @@ func (w *requirementsWriter) writeSaturation(s *requirements.Saturation) {
 	w.writeEvents("  past-disconnects", s.Disconnects, "of clients whose buffers were too large")
 	w.writeEvents("  past-full-syncs", s.FullSyncs, "without the first of each replica")
 	if s.PeakCPU > 0 {
-		w.writeLine("  peak-cores-used: "+formatSignificant(s.PeakCPU, 3), "by the busiest process")
+		w.writeLine("  peak-cores: "+formatSignificant(s.PeakCPU, 3), "by the busiest process")
 	}
 	if s.TopCommand != "" {
 		w.writeLine(fmt.Sprintf("  top-command: %q", s.TopCommand), "the command that takes most time")
