@@ -1,8 +1,10 @@
 package explain
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
+	"strings"
 
 	"headroom/planner/requirements"
 	"headroom/workloads/display"
@@ -48,6 +50,17 @@ func GrowingPart(r *requirements.Requirements, patterns []requirements.Pattern) 
 		return ""
 	}
 	return fmt.Sprintf("Of the keys that cannot be evicted, %s grows fastest, by %s an hour.", fastest.Name, display.Bytes(highest))
+}
+
+// StoredAccount returns Account with GrowingPart, and PatternTable, for the requirements of a plan file. It returns
+// nothing if this release cannot read them.
+func StoredAccount(raw json.RawMessage) (text string, head []string, rows [][]string) {
+	r := &requirements.Requirements{}
+	if json.Unmarshal(raw, r) != nil {
+		return "", nil, nil
+	}
+	head, rows = PatternTable(r.Today.Patterns)
+	return strings.TrimSpace(Account(r) + " " + GrowingPart(r, r.Today.Patterns)), head, rows
 }
 
 // PatternTable returns the heading and the rows of a table of key patterns.

@@ -1,14 +1,11 @@
 package capacity
 
 import (
-	"encoding/json"
 	"slices"
-	"strings"
 
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
-	"headroom/planner/requirements"
 	"headroom/reports/internal/chart"
 	"headroom/reports/page"
 	"headroom/workloads/display"
@@ -27,18 +24,14 @@ func addMemory(d *page.Document, p *planfile.Plan, itemized bool) {
 	d.Add("hit-ratio", "Hit ratio against memory", hitRatioBlocks(p.HitRatio)...)
 }
 
-// addAccount adds how today's memory is used, with the key patterns if the requirements have them. It adds nothing
-// if this release cannot read the requirements.
+// addAccount adds how today's memory is used, with the key patterns if the requirements have them.
 func addAccount(d *page.Document, p *Source) {
-	r := &requirements.Requirements{}
-	if json.Unmarshal(p.RawRequirements, r) != nil {
-		return
-	}
 	var blocks []page.Block
-	if text := strings.TrimSpace(explain.Account(r) + " " + explain.GrowingPart(r, r.Today.Patterns)); text != "" {
+	text, head, rows := explain.StoredAccount(p.RawRequirements)
+	if text != "" {
 		blocks = append(blocks, page.Text(text))
 	}
-	if head, rows := explain.PatternTable(r.Today.Patterns); len(rows) > 0 {
+	if len(rows) > 0 {
 		t := &page.Table{Name: "patterns", Label: "Memory by key pattern", Words: map[int]bool{1: true}, Head: head}
 		for _, row := range rows {
 			var cells []page.Cell
