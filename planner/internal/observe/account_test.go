@@ -15,7 +15,8 @@ import (
 
 // countedProcess records a process with a limit of 100 MB from 30 readings, of which only the key counts divide the
 // memory. at returns its bytes, its keys with a TTL and its keys without.
-func countedProcess(policy string, evicted float64, at func(seconds float64) (bytes, expiring, persistent float64)) *requirements.Requirements {
+func countedProcess(policy string, evicted float64,
+	at func(seconds float64) (bytes, expiring, persistent float64)) *requirements.Requirements {
 	var series []timedSnapshot
 	for i := range 31 {
 		bytes, expiring, persistent := at(float64(i))
@@ -30,7 +31,8 @@ func countedProcess(policy string, evicted float64, at func(seconds float64) (by
 func TestKeyCountsAloneShowWhatCannotBeEvicted(t *testing.T) {
 	fills := func(r *requirements.Requirements, seconds float64) {
 		t.Helper()
-		if f, ok := r.TimeUntilExhausted(); !ok || f.Earliest > seconds || f.Latest < seconds || f.Latest > 3*seconds || r.CanKeepEvicting() {
+		f, ok := r.TimeUntilExhausted()
+		if !ok || f.Earliest > seconds || f.Latest < seconds || f.Latest > 3*seconds || r.CanKeepEvicting() {
 			t.Errorf("exhausted in %.0f s: forecast %+v, a cache: %v", seconds, f, r.CanKeepEvicting())
 		}
 	}
@@ -44,7 +46,8 @@ func TestKeyCountsAloneShowWhatCannotBeEvicted(t *testing.T) {
 	if !countedProcess("allkeys-lru", 0, queue).CanKeepEvicting() {
 		t.Error("allkeys-lru can evict every key")
 	}
-	if !countedProcess("volatile-lru", 0, func(s float64) (float64, float64, float64) { return 10e6 + 1.5e5*s, 1e4 + 100*s, 5 }).CanKeepEvicting() {
+	young := func(s float64) (float64, float64, float64) { return 10e6 + 1.5e5*s, 1e4 + 100*s, 5 }
+	if !countedProcess("volatile-lru", 0, young).CanKeepEvicting() {
 		t.Error("a young cache whose new entries are larger than the mean is not a cache")
 	}
 	for seed := range uint64(100) {
@@ -86,7 +89,8 @@ func TestFivePatternsAreWithinATenthOfTheirMemory(t *testing.T) {
 			before := r.statistic("used_memory")
 			r.fill(calls, size, command)
 			bytes := r.statistic("used_memory") - before
-			want = append(want, requirements.Pattern{Name: name, Type: kind, Keys: keys, Bytes: bytes, Expiring: requirements.Measured(ttlShare)})
+			want = append(want, requirements.Pattern{Name: name, Type: kind, Keys: keys, Bytes: bytes,
+				Expiring: requirements.Measured(ttlShare)})
 			expiring += ttlShare * bytes
 			persistent += (1 - ttlShare) * bytes
 		}
@@ -134,7 +138,8 @@ func TestTheSecondScanFindsTheGrowingPattern(t *testing.T) {
 	for _, word := range strings.Fields("a b c d e f g h i j k l m n o p q r s t") {
 		r.fill(minSupport, 40_000, "'set','xy"+word+":'..i,v")
 	}
-	system := &redisSystem{cfg: &Config{Target: specOf(t, "redis://"+r.addr)}, seen: &Seen{Spaces: []Space{{}}, Today: requirements.Today{Shards: 1}}}
+	system := &redisSystem{cfg: &Config{Target: specOf(t, "redis://"+r.addr)},
+		seen: &Seen{Spaces: []Space{{}}, Today: requirements.Today{Shards: 1}}}
 	if err := system.connectPrimaries(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +188,8 @@ func TestGrowthWithoutATTLDoesNotLevelOff(t *testing.T) {
 	s := &Seen{Today: requirements.Today{Watched: 10}}
 	s.recordProcesses([]process{p}, &Space{longestTTL: 30, typicalTTL: 30})
 	r := requirements.Requirements{Today: s.Today}
-	if f, _ := r.TimeUntilExhausted(); f.Earliest > 81 || f.Latest < 81 || f.Latest > 160 || r.Unevictable().Growing != requirements.PersistentKeys {
+	f, _ := r.TimeUntilExhausted()
+	if f.Earliest > 81 || f.Latest < 81 || f.Latest > 160 || r.Unevictable().Growing != requirements.PersistentKeys {
 		t.Errorf("full in 81 s: forecast %+v of %+v", f, r.Unevictable())
 	}
 }
@@ -194,11 +200,13 @@ func TestASlowLeakShowsBesideTheTurnoverOfACache(t *testing.T) {
 		t.Helper()
 		var series []timedSnapshot
 		for i := range 31 {
-			series = append(series, timedSnapshot{at: time.Unix(int64(i), 0), snapshot: snapshot{gauges: gauges{usedBytes: 20e6, limitBytes: 20e6,
-				keys: 12e3 + 900*float64(i%2), expiringKeys: 10e3 + 900*float64(i%2), watchedKeyBytes: 1e5 + inWatchedKeys*float64(i)}}})
+			series = append(series, timedSnapshot{at: time.Unix(int64(i), 0), snapshot: snapshot{gauges: gauges{usedBytes: 20e6,
+				limitBytes: 20e6, keys: 12e3 + 900*float64(i%2), expiringKeys: 10e3 + 900*float64(i%2),
+				watchedKeyBytes: 1e5 + inWatchedKeys*float64(i)}}})
 		}
 		p := process{gauges: series[30].gauges, growth: growthOf(series), rates: counts{evictions: 500},
-			sample: &keySample{expiringBytes: 14e6, persistentBytes: 5e6, persistentGrowth: 2e4, widespreadGrowth: inManyKeys, complete: true}}
+			sample: &keySample{expiringBytes: 14e6, persistentBytes: 5e6, persistentGrowth: 2e4,
+				widespreadGrowth: inManyKeys, complete: true}}
 		near(t, "growth", p.account().PersistentGrowth.P50/3600, want, 1e-6)
 	}
 	f(2e4, 0, 2e4)

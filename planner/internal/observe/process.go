@@ -25,7 +25,7 @@ type gauges struct {
 	forkCopiedBytes, forkSeconds                   float64 // the bytes that the last fork copied, and its duration
 	keys, expiringKeys                             float64
 	countsExpiring                                 bool    // expiringKeys is known, even if it is zero
-	emptyBytes                                     float64 // the part of dataBytes that is not in keys, such as an empty server and its scripts
+	emptyBytes                                     float64 // the part of dataBytes in an empty server and its scripts
 	clientBytes                                    float64 // the part of bufferBytes that clients other than replicas hold
 	peakIsBuffers                                  bool    // no data was removed before the watch, so only buffers explain an earlier peak
 	watchedKeyBytes                                float64 // the memory of a few large keys without a TTL
