@@ -260,7 +260,8 @@ func (p *promClient) addWarnings(r *promResponse) {
 		r.Warnings = append(r.Warnings, "partial response")
 	}
 	for _, text := range r.Warnings {
-		if text = p.redact(text); !annotationPattern.MatchString(text) && !slices.Contains(p.warnings, text) && len(p.warnings) < maxPromWarnings {
+		text = p.redact(text)
+		if !annotationPattern.MatchString(text) && !slices.Contains(p.warnings, text) && len(p.warnings) < maxPromWarnings {
 			p.warnings = append(p.warnings, text)
 		}
 	}

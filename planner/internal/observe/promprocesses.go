@@ -117,7 +117,8 @@ func (p *promClient) readRates(ctx context.Context, e *exporter, servers *promSe
 	// The peaks of the data and of the buffers need not coincide. Their sum lets peakMemoryBytes subtract the latter.
 	servers.each(peaks, func(s *promServer, v float64) { s.peakBytes = max(s.peakBytes, v+s.bufferBytes) })
 	for k, query := range e.rateQueries {
-		servers.each(p.optionalQuery(ctx, overHistory("sum", byTarget("sum", query))), func(s *promServer, v float64) { s.rates[k] += v / s.steps })
+		servers.each(p.optionalQuery(ctx, overHistory("sum", byTarget("sum", query))),
+			func(s *promServer, v float64) { s.rates[k] += v / s.steps })
 	}
 	for _, s := range servers.list {
 		s.hasEvicted = s.rates[evictions] > 0
@@ -190,7 +191,9 @@ func (p *promClient) readPeaks(ctx context.Context, servers *promServers, gauge 
 // readTrends returns the growth per second of a gauge, for each server with enough history. That is the trend of the
 // daily peaks or, in a shorter history, of all of it. A steeper trend applies if it has lasted for the last hours or days,
 // or if the gauge has just exceeded all its earlier peaks.
-func (p *promClient) readTrends(ctx context.Context, servers *promServers, gauge string, long time.Duration, noise float64) map[*promServer]model.Triple {
+func (p *promClient) readTrends(
+	ctx context.Context, servers *promServers, gauge string, long time.Duration, noise float64,
+) map[*promServer]model.Triple {
 	if gauge == "" {
 		return nil
 	}

@@ -80,12 +80,16 @@ func (p *promClient) observeRedisServers(ctx context.Context, s *system, servers
 	}
 	p.observeReplicas(ctx, s, seen)
 	t.Memory = firstValue(p.optionalQuery(ctx, "min(redis_total_system_memory_bytes{$sel})"))
+	failures := len(p.failedMetrics)
 	for fault, query := range map[requirements.Fault]string{requirements.ReplicaDown: "redis_master_link_up{$sel} == 0",
 		requirements.Unavailable:        "redis_cluster_state{$sel} == 0",
 		requirements.PersistenceFailing: "redis_rdb_last_bgsave_status{$sel} == 0 or redis_aof_last_write_status{$sel} == 0"} {
 		if len(p.optionalQuery(ctx, query)) > 0 {
 			seen.addFault(fault)
 		}
+	}
+	if len(p.failedMetrics) > failures { // a fault may have been missed
+		seen.markUnknown(requirements.UnknownTopology)
 	}
 	p.observeRedisSettings(ctx, seen)
 	return nil

@@ -53,6 +53,7 @@ type SeveralSystemsError struct {
 	systems []*system
 }
 
+// Error lists a selector for each system.
 func (e *SeveralSystemsError) Error() string {
 	var list strings.Builder
 	for _, s := range e.systems[:min(len(e.systems), maxListedNames)] {

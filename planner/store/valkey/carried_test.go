@@ -59,7 +59,8 @@ func TestTheConfigurationStartsFromTodays(t *testing.T) {
 
 	c = threeShards()
 	c.Requirements.Namespaces = []requirements.Namespace{{Observed: requirements.Observed{Collections: 1, MemoryPerKey: 500}}}
-	c.Requirements.Today = requirements.Today{Store: model.StoreID{Name: Name}, Unknown: []requirements.Unknown{requirements.UnknownPersistence}}
+	c.Requirements.Today = requirements.Today{Store: model.StoreID{Name: Name},
+		Unknown: []requirements.Unknown{requirements.UnknownPersistence}}
 	f(NewRedis("7.0"), "encoding limits, such as hash-max-listpack-entries, are unknown", "is not adjusted for collections")
 }
 
@@ -87,7 +88,7 @@ func TestRealServersHaveTheCarriedDirectives(t *testing.T) {
 				t.Errorf("%s has %s: %v", s.id, name, has)
 			}
 			if row.use != replaced {
-				c.Requirements.Store.Config = append(c.Requirements.Store.Config, requirements.Directive{Name: row.name, Value: row.defaultValue})
+				c.Requirements.Store.Config = append(c.Requirements.Store.Config, directives(t, row.name+" "+row.defaultValue)...)
 			}
 		}
 		d := s.Deploy(c)
