@@ -1,6 +1,7 @@
 package program
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,13 +25,14 @@ func TestPatternsAreOnTheTerminalAndInFilesOnlyOnRequest(t *testing.T) {
 			t.Errorf("observe %v wrote:\n%s\nand printed:\n%s", flags, out, stderr)
 		}
 		report := filepath.Join(t.TempDir(), "report.md")
-		code, _, stderr = run(t, append([]string{"plan", "--store", "redis", "--set", "catalog.types=r6g.large", "-o", report}, common...)...)
+		args := []string{"plan", "--store", "redis", "--set", "catalog.types=r6g.large", "-o", report, fmt.Sprint("--verbose=", !saved)}
+		code, _, stderr = run(t, append(args, common...)...)
 		if code != command.Done {
 			t.Fatal(stderr)
 		}
 		text, _ := os.ReadFile(report)
 		if strings.Contains(string(text), pattern) != saved || strings.Contains(string(text), "Key pattern") != saved ||
-			!strings.Contains(string(text), "in keys without") || !strings.Contains(stderr, "user:*:cart") {
+			!strings.Contains(string(text), "in keys without") || strings.Contains(stderr, "user:*:cart") == saved {
 			t.Errorf("plan %v wrote:\n%s\nand printed:\n%s", flags, text, stderr)
 		}
 	}

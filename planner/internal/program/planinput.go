@@ -11,6 +11,7 @@ import (
 	"headroom/loadgen/address"
 	"headroom/planner/catalog"
 	"headroom/planner/examples"
+	"headroom/planner/explain"
 	"headroom/planner/plan"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
@@ -96,7 +97,11 @@ func (o *options) observeForPlan(ctx context.Context) (*requirements.Requirement
 	if err != nil {
 		return nil, err
 	}
-	printPatterns(o.stderr, seen)
+	if o.verbose {
+		printPatterns(o.stderr, seen)
+	} else if text := explain.GrowingPart(seen.requirements, seen.Patterns); text != "" {
+		fmt.Fprintln(o.stderr, display.Wrap(text, display.Width))
+	}
 	warnings := seen.AllWarnings()
 	if more := len(warnings) - maxObservedWarnings; more > 1 && !o.verbose {
 		warnings = append(warnings[:maxObservedWarnings], "--verbose prints "+display.Plural(more, "more warning"))
