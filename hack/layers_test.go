@@ -217,6 +217,7 @@ var layers = map[string][]string{
 	"loadgen/pace":                     {"workloads/text", "workloads/units"},
 	"loadgen/result":                   {"loadgen/address", "workloads/text"},
 	"loadgen/login":                    {"loadgen/address", "loadgen/target", "workloads/text"},
+	"loadgen/health":                   {"loadgen/result", "node/cgroup"},
 	"loadgen/outage":                   {"loadgen/result"},
 	"loadgen/internal/metrics":         {"loadgen/result"},
 	"loadgen/serverstats":              {"loadgen/internal/stream", "loadgen/result", "loadgen/target..."},
@@ -226,7 +227,7 @@ var layers = map[string][]string{
 	"loadgen/trace":                    {"loadgen/result", "workloads", "workloads/..."},
 	"loadgen/drive": {
 		"loadgen/internal/linearizability", "loadgen/pace", "loadgen/result", "loadgen/runstats", "loadgen/target",
-		"loadgen/trace", "node/timer", "workloads", "workloads/...",
+		"loadgen/health", "loadgen/trace", "node/timer", "workloads", "workloads/...",
 	},
 	"loadgen/internal/dataset":  {"loadgen/drive", "loadgen/result", "loadgen/target", "workloads", "workloads/..."},
 	"loadgen/internal/xdraudit": {"loadgen/result", "loadgen/target...", "node/client", "node/record"},

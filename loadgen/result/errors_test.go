@@ -27,6 +27,7 @@ var fileWrites = []fileWrite{
 	{"Workload", "workload.yaml", false, func(w *Writer) { w.Workload([]byte("a")) }},
 	{"Environment", "environment.json", false, func(w *Writer) { w.Environment(&Environment{}) }},
 	{"Summary", "run.json", false, func(w *Writer) { w.Summary(&Summary{}) }},
+	{"Checkpoint", "run.json", false, func(w *Writer) { w.Checkpoint(Summary{}) }},
 	{"Hosts", "hosts.json", false, func(w *Writer) { w.Hosts(&Hosts{}) }},
 	{"Links", "links.json", false, func(w *Writer) { w.Links(&Links{}) }},
 	{"Shard", "shards/2.json", false, func(w *Writer) { w.Shard(2, &Summary{}) }},

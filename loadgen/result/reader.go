@@ -65,6 +65,11 @@ func Open(dir string) (*Run, error) {
 	if err := r.readSeries(); err != nil {
 		return nil, err
 	}
+	if r.Summary.Incomplete && r.Summary.DurationSec == 0 {
+		if err := r.summarizeIncomplete(); err != nil {
+			return nil, err
+		}
+	}
 	if err := ignoreNotExist(r.readEvents()); err != nil {
 		return nil, err
 	}

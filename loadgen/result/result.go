@@ -144,6 +144,8 @@ type Summary struct {
 	Generator    Generator `json:"generator"`
 	// Interrupted is true when the run was stopped before its duration ended.
 	Interrupted bool `json:"interrupted"`
+	// Incomplete is true while the run lasts, and stays true if its process is killed; see Writer.Checkpoint.
+	Incomplete bool `json:"incomplete,omitempty"`
 
 	// Schedule is the offered load in words: "20k/s", "ramp 1k/s to 20k/s in
 	// 1m0s". In a closed loop it names the clients and their think time.
@@ -282,6 +284,8 @@ type Generator struct {
 	SchedP99US          float64     `json:"sched_p99_us"`
 	WallStepMS          float64     `json:"wall_step_ms"` // the largest jump of the wall clock, in either direction
 	Lateness            Percentiles `json:"lateness_us"`  // the scheduling lag of all operations together
+	// Health covers the measured phase, and is nil if it was not measured. A merged run has that of its worst shard.
+	Health *Health `json:"health,omitempty"`
 }
 
 // AddShard adds the generator statistics of one shard to g. It sums counts and rates, and keeps the maximum of
@@ -305,6 +309,9 @@ func (g *Generator) AddShard(shard *Generator) {
 	g.WallStepMS = max(g.WallStepMS, shard.WallStepMS)
 	g.LocalNodes = max(g.LocalNodes, shard.LocalNodes)
 	g.SharedHost = g.SharedHost || shard.SharedHost
+	if h := shard.Health; h != nil && (g.Health == nil || h.Lost() > g.Health.Lost()) {
+		g.Health = h
+	}
 	if lag := shard.WorstLaneLatenessUS; lag != nil && (g.WorstLaneLatenessUS == nil || *lag > *g.WorstLaneLatenessUS) {
 		g.WorstLaneLatenessUS = lag
 	}

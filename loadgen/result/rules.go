@@ -59,6 +59,7 @@ const (
 	RuleClock            Rule = "CLOCK"             // the wall clock jumped
 	RuleEarly            Rule = "EARLY"             // the run ended early because its outcome was decided
 	RuleInterrupted      Rule = "INTERRUPTED"       // the run or study was stopped
+	RuleIncomplete       Rule = "INCOMPLETE"        // the run is in progress, or was killed
 	RuleData             Rule = "DATA"              // a corrupt file of the run folder, or data left on the target
 )
 

@@ -283,7 +283,6 @@ func createHlog(path string, from time.Time) (*hlogFile, error) {
 
 // Flush writes everything buffered so far to the files.
 func (w *Writer) Flush() {
-	w.recordError(w.seriesCSV.flush())
 	w.recordError(w.eventsCSV.flush())
 	if w.generatorCSV != nil {
 		w.recordError(w.generatorCSV.flush())
@@ -300,6 +299,7 @@ func (w *Writer) Flush() {
 	for _, l := range w.hlogs {
 		w.recordError(l.buf.Flush())
 	}
+	w.recordError(w.seriesCSV.flush()) // last, because its rows say which seconds of an incomplete run can be read
 }
 
 // Close flushes and closes the files, and returns the Writer's first error.

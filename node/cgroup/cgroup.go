@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/prometheus/procfs"
 
@@ -44,21 +45,57 @@ func Limits() Resources { return readLimits("/proc", "/") }
 
 // readLimits implements Limits, given the path of /proc and the root directory of the mount points.
 func readLimits(proc, root string) (r Resources) {
+	for _, dir := range findGroups(proc, root) {
+		r.applyLimitsIn(dir)
+	}
+	return r
+}
+
+// ThrottledTime returns a function that reads for how long CPU limits have held this process's cgroups back so far, as
+// a mean over the cores. The time stays zero without a CPU limit.
+func ThrottledTime() func() time.Duration {
+	dirs := slices.DeleteFunc(findGroups("/proc", "/"), func(dir string) bool {
+		var r Resources
+		r.applyLimitsIn(dir)
+		return r.Cores == 0
+	})
+	return func() time.Duration { return readThrottled(dirs) / time.Duration(runtime.NumCPU()) }
+}
+
+// readThrottled returns the sum of the throttled times of cgroup directories, over all cores.
+func readThrottled(dirs []string) (sum time.Duration) {
+	for _, dir := range dirs {
+		words := readFields(dir, "cpu.stat")
+		for i := 0; i+1 < len(words); i += 2 {
+			n, _ := strconv.ParseInt(words[i+1], 10, 64)
+			switch words[i] {
+			case "throttled_usec": // cgroup v2
+				sum += time.Duration(n) * time.Microsecond
+			case "throttled_time": // cgroup v1
+				sum += time.Duration(n)
+			}
+		}
+	}
+	return sum
+}
+
+// findGroups returns the directories of this process's cgroups and of their ancestors.
+func findGroups(proc, root string) (dirs []string) {
 	fs, err := procfs.NewFS(proc)
 	if err != nil {
-		return r
+		return nil
 	}
 	self, err := fs.Self()
 	if err != nil {
-		return r
+		return nil
 	}
 	groups, err := self.Cgroups()
 	if err != nil {
-		return r
+		return nil
 	}
 	mounts, err := fs.GetMounts()
 	if err != nil {
-		return r
+		return nil
 	}
 	for _, g := range groups {
 		for _, m := range mounts {
@@ -66,11 +103,11 @@ func readLimits(proc, root string) (r Resources) {
 				continue
 			}
 			for _, dir := range groupDirs(m, g.Path) {
-				r.applyLimitsIn(filepath.Join(root, dir))
+				dirs = append(dirs, filepath.Join(root, dir))
 			}
 		}
 	}
-	return r
+	return dirs
 }
 
 // isHierarchyMount reports whether m is the mount of g's hierarchy: the cgroup v2 hierarchy, whose ID is zero, or a v1

@@ -122,6 +122,12 @@ func (c *checker) checkMeters() {
 		c.compareFloat("generator.could_over_offered", *g.CouldOverOffered, maxSendRate/s.OfferedOpsPerSec, from)
 	}
 	c.compareWithin("generator.sched_p99_us", g.SchedP99US, c.schedulerDelayP99(), 1e-6*g.SchedP99US, from)
+	if g.Health != nil {
+		for _, m := range g.Health.Meters() {
+			field := "generator.health." + strings.TrimPrefix(m.Name, "generator_")
+			c.compareInt(field, m.To, int64(c.meters[m.Name].Diff()), from)
+		}
+	}
 	if c.hasFileList() {
 		a := s.Audit
 		read := ratio(result.MeterAuditRead, result.MeterAuditReads, 1)

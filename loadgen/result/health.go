@@ -1,0 +1,44 @@
+package result
+
+import "time"
+
+// Health is the time in which the generator itself did not run, as package health measures it.
+type Health struct {
+	Pauses       int64         `json:"pauses"`
+	Paused       time.Duration `json:"paused_ns"` // the total length of the pauses
+	LongestPause time.Duration `json:"longest_pause_ns"`
+	// Throttled is how long a cgroup's CPU limit held the generator back, as a mean over the cores.
+	Throttled time.Duration `json:"throttled_ns"`
+	Stopped   bool          `json:"stopped"` // the process received SIGCONT, which ends a stop
+}
+
+// Add adds a later period of the same generator to h.
+func (h *Health) Add(later Health) {
+	h.Pauses += later.Pauses
+	h.Paused += later.Paused
+	h.LongestPause = max(h.LongestPause, later.LongestPause)
+	h.Throttled += later.Throttled
+	h.Stopped = h.Stopped || later.Stopped
+}
+
+// Lost returns the time that the generator lost. Throttling may pause some threads and spare the one that measures
+// the pauses, so it is the larger of the two times.
+func (h Health) Lost() time.Duration { return max(h.Paused, h.Throttled) }
+
+// Meters returns h as lines of meters.csv. A run whose summary has a Health must write them.
+func (h Health) Meters() []Meter {
+	return []Meter{
+		{Name: MeterPauses, To: h.Pauses},
+		{Name: MeterPaused, To: int64(h.Paused)},
+		{Name: MeterLongestPause, To: int64(h.LongestPause)},
+		{Name: MeterThrottled, To: int64(h.Throttled)},
+	}
+}
+
+// The names of the meters of a Health.
+const (
+	MeterPauses       = "generator_pauses"
+	MeterPaused       = "generator_paused_ns"
+	MeterLongestPause = "generator_longest_pause_ns"
+	MeterThrottled    = "generator_throttled_ns"
+)

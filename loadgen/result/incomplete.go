@@ -1,0 +1,111 @@
+package result
+
+import (
+	"math"
+	"slices"
+
+	hdr "github.com/HdrHistogram/hdrhistogram-go"
+)
+
+// Checkpoint flushes the raw files and writes s as a provisional run.json, which is marked as incomplete. The folder
+// can then be reported even if the process is killed. Summary replaces the file.
+//
+// If s.DurationSec is zero, Open derives the duration, the rates, the operations and the audit from the raw files. One
+// Checkpoint at the start, and a Flush after the series and the intervals of each second, are then enough.
+func (w *Writer) Checkpoint(s Summary) {
+	w.Flush()
+	s.Incomplete, s.Interrupted, s.Files = true, true, nil
+	s.Verdicts = slices.Concat([]Verdict{{Rule: RuleIncomplete, Level: Fail,
+		Text: "the run is still in progress, or was killed: the results cover only the seconds so far, and its final checks were not made"}},
+		s.Verdicts)
+	w.writeJSONFile(runFile, &s)
+}
+
+// summarizeIncomplete derives the summary of an incomplete run from the seconds for which every operation has a row
+// in series.csv. It removes the rows of later seconds.
+func (r *Run) summarizeIncomplete() error {
+	s, lastSecond := &r.Summary, map[string]int{}
+	for _, row := range r.Series {
+		lastSecond[row.Op] = row.TSec
+	}
+	if len(lastSecond) == 0 {
+		return nil
+	}
+	seconds := math.MaxInt
+	for _, last := range lastSecond {
+		seconds = min(seconds, last+1)
+	}
+	r.Series = slices.DeleteFunc(r.Series, func(row SeriesRow) bool { return row.TSec >= seconds })
+	s.DurationSec, s.Operations = float64(max(seconds, 1)), map[string]Operation{}
+	all := newOperationSum()
+	for op := range lastSecond {
+		one := newOperationSum()
+		for _, row := range r.Series {
+			if row.Op == op {
+				one.addRow(row)
+				all.addRow(row)
+			}
+		}
+		for i, kind := range Kinds {
+			if err := ignoreNotExist(r.mergeIntervals(one.histograms[i], op, kind, seconds)); err != nil {
+				return err
+			}
+			all.histograms[i].Merge(one.histograms[i])
+		}
+		s.Operations[op] = one.summary()
+	}
+	s.All = all.summary()
+	s.OfferedOpsPerSec, s.AchievedOpsPerSec = float64(all.offered)/s.DurationSec, float64(all.OK)/s.DurationSec
+	s.GoodputOpsPerSec = s.AchievedOpsPerSec
+	rows, err := r.Audits()
+	for i := range rows {
+		rows[i].Enabled = true // audit.csv has no such column
+		s.Audit.add(&rows[i].Audit)
+	}
+	return ignoreNotExist(err)
+}
+
+// mergeIntervals adds the first n intervals of a log to sum. A later line may be half written, so it is not read.
+func (r *Run) mergeIntervals(sum *hdr.Histogram, op string, kind Kind, n int) error {
+	next, done, err := r.Walk(op, kind)
+	if err != nil {
+		return err
+	}
+	defer done()
+	for range n {
+		interval, ok, err := next()
+		if err != nil || !ok {
+			return err
+		}
+		sum.Merge(interval.Hist)
+	}
+	return nil
+}
+
+// operationSum accumulates the seconds of one or more operations.
+type operationSum struct {
+	Operation
+	offered    int64
+	histograms [len(Kinds)]*hdr.Histogram
+}
+
+func newOperationSum() *operationSum {
+	return &operationSum{histograms: [...]*hdr.Histogram{NewHistogram(), NewHistogram(), NewHistogram()}}
+}
+
+func (o *operationSum) addRow(row SeriesRow) {
+	o.offered += row.Offered
+	o.Count += row.OK + row.Failed + row.InDoubt
+	o.OK += row.OK
+	o.Failed += row.Failed
+	o.InDoubt += row.InDoubt
+	o.NotFound += row.NotFound
+}
+
+func (o *operationSum) summary() Operation {
+	sum := o.Operation
+	sum.Response = Summarize(o.histograms[0], o.Failed+o.InDoubt)
+	sum.Service = Summarize(o.histograms[1], o.Failed+o.InDoubt)
+	sum.Lateness = Summarize(o.histograms[2], 0)
+	return sum
+}
