@@ -18,6 +18,8 @@ const (
 	maxConnections = 4096
 	// maxAddrs limits the addresses of one target. The addresses are seeds, so they need not include every node.
 	maxAddrs = 1024
+	// maxSocketPath is the longest path of a Unix socket on Linux.
+	maxSocketPath = 107
 )
 
 // A Driver connects the generator to the targets of one protocol.
@@ -28,6 +30,8 @@ type Driver struct {
 	Forms []string
 	// Local reports that an address is SCHEME:TEXT, not SCHEME://TEXT.
 	Local bool
+	// Pools reports that the driver's targets implement Pooler, and Replicas that it honours Spec.FindReplicas.
+	Pools, Replicas bool
 	// Parse fills in s from the text after the scheme. Its errors must not quote a password.
 	Parse func(s *Spec, scheme, text string) error
 	// Open connects to the target. The context applies only to connecting.
@@ -37,7 +41,7 @@ type Driver struct {
 // Spec is the parsed address of a target, with the credentials for it.
 type Spec struct {
 	Scheme string   // the first of Driver.Schemes
-	Addrs  []string // host:port
+	Addrs  []string // host:port, or the path of a Unix socket
 	// ThirdParty reports a server other than Headroom, which takes a user, a password and TLS.
 	ThirdParty bool
 	// KeyPrefix reports that KeySpace is a prefix of the keys, not the name of a set.
@@ -50,6 +54,8 @@ type Spec struct {
 	// Connections is the number of connections per lane, or for Headroom per node. Zero selects
 	// the driver's default.
 	Connections int
+	// FindReplicas makes Open discover the replicas of each primary, for Pool.ReadReplicas.
+	FindReplicas bool
 
 	Namespace     string       // the Aerospike namespace
 	DB            int          // the Redis database
@@ -90,6 +96,27 @@ func (s *Spec) ParseURL(text, defaultPort string) (path, query string, err error
 	}
 	return strings.Trim(path, "/"), query, CheckAddrs(s.Addrs)
 }
+
+// ParseSocket parses the text [USER[:PASSWORD]@]/PATH[?QUERY] of a server at a Unix socket, and
+// returns the query.
+func (s *Spec) ParseSocket(text string) (query string, err error) {
+	s.ThirdParty = true
+	if at := strings.LastIndex(text, "@/"); at >= 0 {
+		if err := s.parseLogin(text[:at]); err != nil {
+			return "", err
+		}
+		text = text[at+1:]
+	}
+	path, query, _ := strings.Cut(text, "?")
+	if !IsSocketPath(path) || len(path) > maxSocketPath {
+		return "", fmt.Errorf("want the absolute path of a Unix socket after the ://, of at most %d bytes", maxSocketPath)
+	}
+	s.Addrs = []string{path}
+	return query, nil
+}
+
+// IsSocketPath reports whether an element of Spec.Addrs is the path of a Unix socket.
+func IsSocketPath(addr string) bool { return strings.HasPrefix(addr, "/") }
 
 // ParseQuery parses the settings after the ? of an address. It accepts "connections" and the keys of extra, whose
 // values it stores through extra's pointers. usage describes the accepted settings in errors.

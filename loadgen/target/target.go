@@ -131,6 +131,8 @@ type Result struct {
 	InBurst bool
 	// Foreign reports that a read found data of a shape that the generator never writes.
 	Foreign bool
+	// FromReplica reports that the read was sent to a replica, which may lag behind its primary.
+	FromReplica bool
 	// Stages is set for an Op with Sample if the target measures stages. It is valid during the callback.
 	Stages *Stages
 }

@@ -28,6 +28,11 @@ type RequestSplitter interface {
 	RequestLen(buf []byte) int
 }
 
+// ReplicaReader is a Codec whose connections must be prepared before a replica serves their reads.
+type ReplicaReader interface {
+	AllowReplicaReads(rw *bufio.ReadWriter) error
+}
+
 // Only codecs see these kinds. BatchExpiring is a BatchWrite with a TTL. HashExpiring is a write to a hash,
 // followed by a command that sets its TTL. Asking is the ASKING command that precedes a request after an ASK
 // redirect.

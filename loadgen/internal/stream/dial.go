@@ -53,12 +53,23 @@ func Dial(ctx context.Context, addrs []string, secure *tls.Config) (net.Conn, er
 	return t, nil
 }
 
-// endpoint is one IP address of a host.
+// endpoint is one IP address of a host, or the path of a Unix socket.
 type endpoint struct{ host, addr string }
+
+func (e endpoint) network() string {
+	if target.IsSocketPath(e.addr) {
+		return "unix"
+	}
+	return "tcp"
+}
 
 // resolve lists the addresses of all hosts. It also returns the error of the last failed lookup.
 func resolve(ctx context.Context, addrs []string) (list []endpoint, err error) {
 	for _, a := range addrs {
+		if target.IsSocketPath(a) {
+			list = append(list, endpoint{"localhost", a})
+			continue
+		}
 		host, port, serr := net.SplitHostPort(a)
 		if serr != nil {
 			return nil, serr
@@ -97,7 +108,7 @@ func dialFirstReachable(ctx context.Context, list []endpoint) (net.Conn, int, er
 		next++
 		open++
 		go func() {
-			c, err := dialer.DialContext(ctx, "tcp", list[at].addr)
+			c, err := dialer.DialContext(ctx, list[at].network(), list[at].addr)
 			ends <- end{c, at, err}
 		}()
 	}

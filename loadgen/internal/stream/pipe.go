@@ -2,10 +2,10 @@ package stream
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -14,16 +14,15 @@ import (
 )
 
 const (
-	// deadlineCheckInterval is the interval between deadline checks. It is a hundredth of the usual deadline.
-	deadlineCheckInterval = 10 * time.Millisecond
-	// minRedialDelay and MaxRedial bound the backoff between connection attempts.
-	minRedialDelay = 10 * time.Millisecond
-	MaxRedial      = 200 * time.Millisecond
+	// minTimerDelay is the shortest time between two checks of a pipe's deadlines, and the time after
+	// which a write to a full socket is retried. It is a hundredth of the usual deadline.
+	minTimerDelay = 10 * time.Millisecond
+	// never is the value of pipe.timerAt while the timer is stopped.
+	never = time.Duration(math.MaxInt64)
 	// maxOverdueTime is how long a reply may be missing after its deadline before the connection is closed.
 	maxOverdueTime = 2 * time.Second
 	// maxQueuedBytes limits the unsent requests of one connection.
 	maxQueuedBytes = 64 << 20
-	pipeReadSize   = 64 << 10
 )
 
 // pendingRequest is a request that awaits its reply.
@@ -44,19 +43,22 @@ type pendingRequest struct {
 // The usual clients would cost the generator at least 1 µs more per operation: go-redis and gomemcache
 // hold a goroutine per request, and rueidis allocates and uses a channel for each.
 type pipe struct {
+	lane       *serverLane
 	codec      Codec
-	dial       func(context.Context) (net.Conn, error)
-	isProxy    bool // the server is a proxy, such as twemproxy
+	in         *bufio.Reader // reads from the current connection
 	onComplete func(*target.Result)
 	// afterBurst, if not nil, is called when the reader has handled all replies received so far. It is set before
 	// the first submit. inBurst, which only the reader uses, means that such a call is due.
 	afterBurst func()
 	inBurst    bool
+	needsFlush bool // the pipe is in lane.unflushed; guarded by lane.mu
 	epoch      time.Time
 	done       chan struct{} // closed when run has returned
 	wake       chan struct{} // capacity 1: wakes up run
+	timer      *time.Timer   // wakes up run at timerAt; an idle pipe has no timer running
 
 	mu                sync.Mutex // guards all below; onComplete is never called under it
+	timerAt           time.Duration
 	pendingRing       []pendingRequest
 	ringHead          int
 	numPending        int
@@ -70,21 +72,71 @@ type pipe struct {
 	lastErr           error
 	closing           bool
 	noReplySinceCheck bool // requests were pending at the last call of pollStalled, and no reply came since
+	isAvailable       bool // the pipe is in lane.available, or is lane.filling
+	counts            pipeCounts
 }
 
-func newPipe(s *Server, limit int, complete func(*target.Result)) *pipe {
+// pipeCounts counts the use of a pipe.
+type pipeCounts struct {
+	opened, requests, writes int64
+	retiredAt                int64 // the value of requests when a connection was last retired
+}
+
+// newPipe starts a pipe that holds at most limit requests.
+func newPipe(l *serverLane, limit int, complete func(*target.Result)) *pipe {
+	readSize := pipeReadSize
+	if l.pool.Connections > 0 {
+		readSize = poolReadSize
+	}
 	p := &pipe{
-		codec:       s.Protocol.NewCodec(),
-		dial:        s.Dial,
-		isProxy:     s.Proxy,
+		lane:        l,
+		codec:       l.server.Protocol.NewCodec(),
+		in:          bufio.NewReaderSize(nil, readSize),
 		onComplete:  complete,
 		epoch:       time.Now(),
 		pendingRing: make([]pendingRequest, limit),
 		done:        make(chan struct{}),
 		wake:        make(chan struct{}, 1),
+		timer:       time.NewTimer(never),
+		timerAt:     never,
 	}
+	p.offerLocked()
 	go p.run()
 	return p
+}
+
+// isSpentLocked reports whether the connection has received all its requests and must be replaced.
+func (p *pipe) isSpentLocked() bool {
+	n := p.lane.pool.ReconnectInterval
+	return n > 0 && p.counts.requests-p.counts.retiredAt >= int64(n)
+}
+
+// acceptsLocked reports whether the pool's limits allow another request on this pipe.
+func (p *pipe) acceptsLocked() bool { return p.numPending < p.lane.pool.Pipeline && !p.isSpentLocked() }
+
+// offerLocked adds the pipe to the lane's available pipes if it accepts a request.
+func (p *pipe) offerLocked() {
+	if !p.isAvailable && p.acceptsLocked() {
+		p.isAvailable = true
+		p.lane.available <- p
+	}
+}
+
+// staysAvailable reports whether a pipe that was taken from the available pipes accepts a request. If
+// it does not, the caller must drop it, and the pipe offers itself again later.
+func (p *pipe) staysAvailable() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.isAvailable = p.acceptsLocked()
+	return p.isAvailable
+}
+
+// armLocked makes the timer fire no later than at, or after minTimerDelay if that is later.
+func (p *pipe) armLocked(at time.Duration) {
+	if at < p.timerAt {
+		p.timerAt = at
+		p.timer.Reset(max(at-time.Since(p.epoch), minTimerDelay))
+	}
 }
 
 // submit queues op. If first is not nil, it is queued immediately before op.
@@ -121,6 +173,8 @@ func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
 		streamOffset: p.bytesQueued, size: size}
 	p.bytesQueued += uint64(size)
 	p.numPending++
+	p.counts.requests++
+	p.armLocked(now + op.Budget)
 }
 
 // flush writes as much of the buffer as the kernel accepts.
@@ -129,6 +183,7 @@ func (p *pipe) flush() {
 	for !p.writing && p.conn != nil && (len(p.unsentBytes) > 0 || p.conn.hasBacklog) {
 		c, buf := p.conn, p.unsentBytes
 		p.writing, p.unsentBytes = true, p.spareBuf[:0]
+		p.counts.writes++
 		p.bytesSent += uint64(len(buf)) // these requests are in doubt if the connection breaks
 		p.mu.Unlock()
 		n := c.write(buf)
@@ -141,85 +196,17 @@ func (p *pipe) flush() {
 			p.bytesSent -= uint64(len(buf) - n)
 			p.unsentBytes = append(append(make([]byte, 0, len(buf)-n+len(p.unsentBytes)), buf[n:]...), p.unsentBytes...)
 		}
+		p.armLocked(0) // try again soon
 		break
 	}
 	p.mu.Unlock()
 }
 
-// run keeps reconnecting until the pipe is closed and empty.
-func (p *pipe) run() {
-	defer close(p.done)
-	tick := time.NewTicker(deadlineCheckInterval)
-	defer tick.Stop()
-	pause, next := minRedialDelay, time.Duration(0)
-	for !p.isDrained() {
-		p.expireOverdue()
-		if time.Since(p.epoch) >= next {
-			err := p.connectAndServe(tick)
-			if err == nil {
-				pause = minRedialDelay
-			}
-			p.disconnect(err)
-			next = time.Since(p.epoch) + pause
-			pause = min(2*pause, MaxRedial)
-		}
-		select {
-		case <-tick.C:
-		case <-p.wake:
-		}
-	}
-}
-
-// connectAndServe connects and serves the connection until it ends. It returns nil if the login succeeded.
-func (p *pipe) connectAndServe(tick *time.Ticker) error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	c, err := p.dial(ctx)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	in := bufio.NewReaderSize(c, pipeReadSize)
-	_ = c.SetDeadline(time.Now().Add(time.Second)) // an error shows at the first read
-	if err := p.codec.Hello(bufio.NewReadWriter(in, bufio.NewWriter(c))); err != nil {
-		return err
-	}
-	_ = c.SetDeadline(time.Time{})
-	out := newSender(c, p.codec, p.endBurst)
-	p.mu.Lock()
-	p.conn = out
-	p.mu.Unlock()
-	p.flush()
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		p.readReplies(in)
-		p.endBurst()
-	}()
-	for {
-		select {
-		case <-ended:
-			return nil
-		case <-tick.C:
-		case <-p.wake:
-		}
-		if p.expireOverdue() || p.isDrained() {
-			c.Close()
-			<-ended
-			return nil
-		}
-		p.flush()
-	}
-}
-
 // disconnect completes the requests that were written to a lost connection.
 func (p *pipe) disconnect(err error) {
 	p.mu.Lock()
-	if p.conn = nil; err != nil || p.lastErr == nil {
+	if p.conn = nil; err != errRetired {
 		p.lastErr = err
-	}
-	if p.lastErr == nil {
-		p.lastErr = errors.New("the connection was closed by the other side")
 	}
 	p.mu.Unlock()
 	for {
@@ -238,14 +225,15 @@ func (p *pipe) disconnect(err error) {
 		}
 		err := p.lastErr
 		p.mu.Unlock()
-		if !e.expired {
-			p.fail(e, true, err)
-		}
+		p.fail(e, true, err)
 	}
 }
 
-// fail completes a request that has no reply.
+// fail completes a request that has no reply, unless it has timed out already.
 func (p *pipe) fail(e pendingRequest, written bool, err error) {
+	if e.expired {
+		return
+	}
 	r := target.Result{Token: e.token, Outcome: target.Failed, Err: err}
 	if written && !e.kind.ReadOnly() {
 		r.Outcome = target.InDoubt
@@ -261,14 +249,16 @@ func (p *pipe) expireOverdue() (giveUp bool) {
 	now := time.Since(p.epoch)
 	for {
 		p.mu.Lock()
-		if p.numExpired == p.numPending {
-			giveUp = p.isUnresponsiveLocked(now)
-			p.mu.Unlock()
-			return giveUp
-		}
 		e := &p.pendingRing[(p.ringHead+p.numExpired)%len(p.pendingRing)]
-		if e.deadline > now {
+		if p.numExpired == p.numPending || e.deadline > now {
 			giveUp = p.isUnresponsiveLocked(now)
+			p.timerAt = never
+			if p.numExpired < p.numPending {
+				p.armLocked(e.deadline)
+			}
+			if p.numExpired > 0 {
+				p.armLocked(p.pendingRing[p.ringHead].deadline + maxOverdueTime)
+			}
 			p.mu.Unlock()
 			return giveUp
 		}
@@ -292,13 +282,6 @@ func (p *pipe) expireOverdue() (giveUp bool) {
 
 func (p *pipe) isUnresponsiveLocked(now time.Duration) bool {
 	return p.conn != nil && p.numExpired > 0 && now-p.pendingRing[p.ringHead].deadline > maxOverdueTime
-}
-
-// isConnected reports whether there is a connection at the moment.
-func (p *pipe) isConnected() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.conn != nil
 }
 
 // waitsForConnection reports whether requests wait for a connection.
@@ -335,6 +318,7 @@ func (p *pipe) failUnsent(err error) {
 	}
 }
 
+// popLocked removes the oldest request. It detaches a spent connection, which the reader then closes.
 func (p *pipe) popLocked() {
 	if p.ringHead++; p.ringHead == len(p.pendingRing) {
 		p.ringHead = 0
@@ -343,15 +327,23 @@ func (p *pipe) popLocked() {
 	if p.numExpired > 0 {
 		p.numExpired--
 	}
+	if p.numPending > 0 && p.numExpired == 0 {
+		p.armLocked(p.pendingRing[p.ringHead].deadline)
+	}
+	if p.numPending == 0 && p.isSpentLocked() {
+		p.counts.retiredAt, p.conn = p.counts.requests, nil
+	}
+	p.offerLocked()
 }
 
-// readReplies completes requests as their replies come, until the connection ends.
-func (p *pipe) readReplies(in *bufio.Reader) {
+// readReplies completes requests as their replies come, and returns the reason why the connection ended.
+func (p *pipe) readReplies() error {
+	in := p.in
 	var buf []byte
 	var e pendingRequest
 	var r target.Result // declared once, because it escapes to the heap
 	item := p.onComplete
-	if p.isProxy {
+	if p.lane.server.Proxy {
 		item = func(r *target.Result) {
 			// The proxy's own errors, such as a timeout, do not say whether the server got the write.
 			if r.Outcome == target.Failed && !e.kind.ReadOnly() && !target.IsRefusal(r.Err) && r.Err != target.ErrWrongType {
@@ -366,22 +358,19 @@ func (p *pipe) readReplies(in *bufio.Reader) {
 			p.flush() // retry the bytes that did not fit in the socket buffer
 		}
 		if _, err := in.Peek(1); err != nil {
-			p.setError(err)
-			return
+			return err
 		}
 		p.mu.Lock()
 		if p.numPending == 0 {
 			p.mu.Unlock()
-			p.setError(errors.New("a reply without a request"))
-			return
+			return errors.New("a reply without a request")
 		}
 		e = p.pendingRing[p.ringHead]
 		p.mu.Unlock()
 		r = target.Result{Token: e.token}
 		var err error
 		if buf, err = p.codec.Decode(in, e.kind, e.batchLen, buf, &r, item); err != nil {
-			p.setError(err)
-			return
+			return err
 		}
 		// A primary that was demoted keeps its connections, but its DNS name or its load balancer
 		// leads to the new primary. Reconnecting while nothing is in flight leaves nothing in doubt.
@@ -390,11 +379,10 @@ func (p *pipe) readReplies(in *bufio.Reader) {
 		expired := p.pendingRing[p.ringHead].expired
 		p.popLocked()
 		p.noReplySinceCheck = false
-		reconnect := demoted && p.numPending == 0
-		if reconnect {
+		if demoted && p.numPending == 0 {
 			p.conn = nil
 		}
-		empty := p.numPending == 0 && p.closing
+		detached, empty := p.conn == nil, p.numPending == 0 && p.closing
 		p.mu.Unlock()
 		if !expired {
 			setCountAndForeign(&r, e.kind)
@@ -404,8 +392,8 @@ func (p *pipe) readReplies(in *bufio.Reader) {
 		if empty {
 			p.wakeUp()
 		}
-		if reconnect {
-			return
+		if detached {
+			return errRetired
 		}
 	}
 }
@@ -419,18 +407,17 @@ func (p *pipe) endBurst() {
 	p.inBurst = false
 }
 
-// setError records why the connection ended.
-func (p *pipe) setError(err error) {
+// withoutAddresses returns the error that ended a connection in a form that is the same for all
+// connections, because errors are grouped by their text.
+func withoutAddresses(err error) error {
 	var op *net.OpError
 	switch {
 	case errors.Is(err, io.EOF):
-		err = errors.New("the connection was closed by the other side")
-	case errors.As(err, &op): // drop the addresses, because errors are grouped by their text
-		err = fmt.Errorf("%s: %w", op.Op, op.Err)
+		return errors.New("the connection was closed by the other side")
+	case errors.As(err, &op):
+		return fmt.Errorf("%s: %w", op.Op, op.Err)
 	}
-	p.mu.Lock()
-	p.lastErr = err
-	p.mu.Unlock()
+	return err
 }
 
 func (p *pipe) isDrained() bool {
@@ -446,11 +433,10 @@ func (p *pipe) wakeUp() {
 	}
 }
 
-// close waits until all requests have completed or timed out.
-func (p *pipe) close() {
+// beginClose makes run return when all requests have completed or timed out.
+func (p *pipe) beginClose() {
 	p.mu.Lock()
 	p.closing = true
 	p.mu.Unlock()
 	p.wakeUp()
-	<-p.done
 }

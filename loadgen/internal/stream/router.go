@@ -1,10 +1,10 @@
 package stream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -39,26 +39,41 @@ func Shard(s *target.Spec, servers []*Server, errs []error) (target.Target, erro
 	if len(servers) == 1 {
 		return servers[0], errs[0]
 	}
-	shards := map[string]*Server{}
 	for i, addr := range s.Addrs {
 		if errs[i] != nil {
 			return nil, fmt.Errorf("%s: %w", addr, errs[i])
 		}
-		shards[addr] = servers[i]
 	}
-	m := &SlotMap{Nodes: slices.Sorted(maps.Keys(shards))}
+	return NewStaticRouter(s, EqualRanges(s.Addrs), servers), nil
+}
+
+// EqualRanges returns the map that Shard uses for the servers at addrs.
+func EqualRanges(addrs []string) *SlotMap {
+	m := &SlotMap{Nodes: slices.Compact(slices.Sorted(slices.Values(addrs)))}
 	for slot := range m.Owner {
 		m.Owner[slot] = int16(slot * len(m.Nodes) / Slots)
 	}
-	c := &Router{Spec: s, Server: func(addr string) *Server { return shards[addr] }, Refresh: func(string) {}}
+	return m
+}
+
+// NewStaticRouter returns a Router whose slots never move. servers must include all servers that m names.
+func NewStaticRouter(s *target.Spec, m *SlotMap, servers []*Server) *Router {
+	byAddr := map[string]*Server{}
+	for _, server := range servers {
+		byAddr[server.Spec.Addrs[0]] = server
+	}
+	c := &Router{Spec: s, Refresh: func(string) {}}
+	c.Server = func(addr string) *Server { return cmp.Or(byAddr[addr], servers[0]) } // as in Server.Connect
 	c.Slots.Store(m)
-	return c, nil
+	return c
 }
 
 // Settings implements target.Configured for independent servers.
 func (c *Router) Settings() map[string]string {
 	settings := c.Server(c.Spec.Addrs[0]).Settings()
-	settings["sharding"] = fmt.Sprintf("by the client, CRC16 of the key over %d independent servers", len(c.Servers()))
+	if n := len(c.Servers()); n > 1 {
+		settings["sharding"] = fmt.Sprintf("by the client, CRC16 of the key over %d independent servers", n)
+	}
 	return settings
 }
 
@@ -81,7 +96,10 @@ func (c *Router) Refuse(k target.Kind) error {
 }
 
 // Connections implements target.Connector.
-func (c *Router) Connections(int) int { return max(c.Spec.Connections, 1) * len(c.Slots.Load().Nodes) }
+func (c *Router) Connections(int) int { return max(c.Spec.Connections, 1) * c.NumServers() }
+
+// NumServers implements target.Pooler.
+func (c *Router) NumServers() int { return len(c.Slots.Load().loadedServers(c.Spec.FindReplicas)) }
 
 // Evicted implements target.Evicter. It returns the sum over all primaries.
 func (c *Router) Evicted(ctx context.Context) (sum int64, err error) {
@@ -114,7 +132,12 @@ func (c *Router) Inspect(ctx context.Context) (all target.Inspection, err error)
 
 // NewLane implements target.Target.
 func (c *Router) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	l := &routerLane{router: c, onComplete: complete, maxInFlight: inFlight, servers: map[string]*serverLane{}}
+	return c.NewPoolLane(target.Pool{}, inFlight, complete)
+}
+
+// NewPoolLane implements target.Pooler.
+func (c *Router) NewPoolLane(p target.Pool, inFlight int, complete func(*target.Result)) (target.PoolLane, error) {
+	l := &routerLane{router: c, pool: p, onComplete: complete, maxInFlight: inFlight, servers: map[string]*serverLane{}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lanes = append(c.lanes, l)

@@ -16,6 +16,7 @@ const MaxRedirects = 5
 // to resend it when a slot has moved.
 type routerLane struct {
 	router      *Router
+	pool        target.Pool
 	onComplete  func(*target.Result)
 	maxInFlight int
 	// rerouteMu is held by reroute, so that Close can wait for its completions.
@@ -28,6 +29,8 @@ type routerLane struct {
 	heldRequests []heldRequest
 	inFlight     int // operations in flight; a batch counts as one
 	closed       bool
+	// replicaReads and primaryReads count the read requests if pool.ReadReplicas is set.
+	replicaReads, primaryReads int64
 }
 
 // request is an operation in flight, one server's part of a batch, or a redirected record of a batch.
@@ -38,6 +41,7 @@ type request struct {
 	deadline     time.Time
 	redirects    int
 	addr         string
+	toReplica    bool     // the request was sent to a replica on purpose
 	batch        *request // the batch that the request belongs to, or nil
 	batchIndexes []int    // the index in the batch of each record
 	pendingParts int      // the number of parts of a batch that are in flight
@@ -68,7 +72,7 @@ func (l *routerLane) serverLocked(addr string) *serverLane {
 	d := l.servers[addr]
 	if d == nil {
 		// The limit exceeds maxInFlight because each redirected record of a batch becomes a separate request.
-		d = l.router.Server(addr).newLane(2*l.maxInFlight+64, l.onResult)
+		d = l.router.Server(addr).newLane(l.pool, 2*l.maxInFlight+64, l.onResult)
 		l.servers[addr] = d
 	}
 	return d
@@ -78,7 +82,7 @@ var errNoNode = errors.New("redis: no node of the cluster has the slot")
 
 // sendLocked sends a request to the server at addr.
 func (l *routerLane) sendLocked(t *request, addr string, ask bool) error {
-	if t.addr = addr; addr == "" {
+	if t.addr, t.toReplica = addr, false; addr == "" {
 		return errNoNode
 	}
 	if t.op.Budget = time.Until(t.deadline); t.op.Budget <= 0 {
@@ -89,7 +93,7 @@ func (l *routerLane) sendLocked(t *request, addr string, ask bool) error {
 		first = &target.Op{Kind: Asking, Token: ^uint64(0), Budget: t.op.Budget}
 	}
 	d := l.serverLocked(addr)
-	if !d.pipes[0].isConnected() {
+	if d.isDown() {
 		l.router.Refresh("") // another node may have taken over
 	}
 	return d.submitWithPrefix(first, &t.op)
@@ -108,7 +112,7 @@ func (l *routerLane) reroute(m *SlotMap) (waiting bool) {
 	var gone []*pipe
 	for addr, d := range l.servers {
 		for _, p := range d.pipes {
-			if !slices.Contains(m.Nodes, addr) {
+			if !slices.Contains(m.Nodes, addr) && (!l.pool.ReadReplicas || d.isDown()) {
 				gone = append(gone, p)
 			} else if p.waitsForConnection() {
 				waiting = true
@@ -150,13 +154,7 @@ func (l *routerLane) Submit(op *target.Op) error {
 	if op.Kind == target.BatchRead || op.Kind == target.BatchWrite {
 		unsent = l.sendBatchLocked(op)
 	} else {
-		t := l.newRequestLocked()
-		l.initRequestLocked(t, op)
-		if unsent = l.sendLocked(t, l.router.Slots.Load().Node(SlotOf(l.router.Spec.KeySpace, op.Kind, op.Key)), false); unsent != nil {
-			l.freeLocked(t)
-		} else {
-			l.inFlight++
-		}
+		unsent = l.sendSingleLocked(op)
 	}
 	l.mu.Unlock()
 	if unsent == nil || unsent == target.ErrFull {
@@ -164,6 +162,22 @@ func (l *routerLane) Submit(op *target.Op) error {
 	}
 	l.router.Refresh("")
 	l.onComplete(&target.Result{Token: op.Token, Outcome: target.Failed, Err: unsent})
+	return nil
+}
+
+// sendSingleLocked sends an operation on one record.
+func (l *routerLane) sendSingleLocked(op *target.Op) error {
+	to := l.routeLocked(l.router.Slots.Load(), op.Kind, op.Key)
+	if !l.hasCapacityLocked(to) {
+		return target.ErrFull
+	}
+	t := l.newRequestLocked()
+	l.initRequestLocked(t, op)
+	if err := l.sendNewLocked(t, to); err != nil {
+		l.freeLocked(t)
+		return err
+	}
+	l.inFlight++
 	return nil
 }
 
@@ -177,17 +191,22 @@ func (l *routerLane) initRequestLocked(t *request, op *target.Op) {
 
 // sendBatchLocked sends each server its part of a batch. It returns an error if no part was sent.
 func (l *routerLane) sendBatchLocked(op *target.Op) error {
+	m := l.router.Slots.Load()
+	if l.pool.Connections > 0 && slices.ContainsFunc(op.Keys, func(key uint64) bool {
+		return !l.hasCapacityLocked(l.routeLocked(m, op.Kind, key))
+	}) {
+		return target.ErrFull
+	}
 	b := l.newRequestLocked()
 	b.userToken, b.pendingParts, b.result = op.Token, 0, target.Result{Token: op.Token, Outcome: target.OK}
-	m := l.router.Slots.Load()
-	parts := map[string]*request{}
+	parts := map[route]*request{}
 	for i, key := range op.Keys {
-		addr := m.Node(SlotOf(l.router.Spec.KeySpace, op.Kind, key))
-		t := parts[addr]
+		to := l.routeLocked(m, op.Kind, key)
+		t := parts[to]
 		if t == nil {
 			t = l.newRequestLocked()
 			l.initRequestLocked(t, &target.Op{Kind: op.Kind, TTL: op.TTL, Budget: op.Budget})
-			t.batch, parts[addr] = b, t
+			t.batch, parts[to] = b, t
 			b.pendingParts++
 		}
 		t.batchIndexes, t.op.Keys = append(t.batchIndexes, i), append(t.op.Keys, key)
@@ -195,8 +214,8 @@ func (l *routerLane) sendBatchLocked(op *target.Op) error {
 			t.op.AddValue(op.Values[i])
 		}
 	}
-	for addr, t := range parts {
-		if err := l.sendLocked(t, addr, false); err != nil {
+	for to, t := range parts {
+		if err := l.sendNewLocked(t, to); err != nil {
 			b.result.Merge(&target.Result{Outcome: target.Failed, Err: err})
 			l.freeLocked(t)
 			b.pendingParts--
@@ -242,7 +261,7 @@ func (l *routerLane) onResult(r *target.Result) {
 		l.router.Refresh("") // perhaps a replica has taken over
 	}
 	out := *r
-	out.Token, out.Stages, out.InBurst = t.userToken, nil, false
+	out.Token, out.Stages, out.InBurst, out.FromReplica = t.userToken, nil, false, t.toReplica
 	if t.batch == nil {
 		l.freeLocked(t)
 		l.inFlight--

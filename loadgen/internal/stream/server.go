@@ -3,7 +3,7 @@
 // routing by hash slot. A driver supplies the Protocol.
 //
 // A request that was never written fails; a write that was written and has no reply is in doubt.
-// Start reading at Server, then pipe.
+// Start reading at Server, then serverLane and pipe.
 package stream
 
 import (
@@ -42,6 +42,7 @@ type Server struct {
 	// Proxy reports that the server is a proxy such as twemproxy, which closes the connection when it
 	// receives a command without a key.
 	Proxy bool
+	pacer pacer
 }
 
 // SpecAt returns a copy of s for the one server at addr, with at least one connection per lane.
@@ -54,25 +55,28 @@ func SpecAt(s *target.Spec, addr string) *target.Spec {
 // ErrProxy is returned for requests that a proxy does not forward.
 var ErrProxy = errors.New("the target is a proxy that forwards only data commands, not statistics or MONITOR")
 
-// OpenTimeout limits a login or query whose context has no deadline.
-const OpenTimeout = time.Second
+// OpenTimeout returns the time limit for a login or a short query. It grows with the server's distance.
+func (s *Server) OpenTimeout() time.Duration { return s.pacer.timeout() }
 
-// Exchange opens a new connection, calls exchange and closes the connection.
+// Exchange opens a new connection, calls exchange and closes the connection. If ctx has no deadline,
+// OpenTimeout applies.
 func (s *Server) Exchange(ctx context.Context, exchange func(*bufio.ReadWriter) error) error {
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, s.OpenTimeout())
+		defer cancel()
+	}
+	began := time.Now()
 	c, err := s.Dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })()
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		deadline = time.Now().Add(OpenTimeout)
+	if err = exchange(bufio.NewReadWriter(bufio.NewReader(c), bufio.NewWriter(c))); err == nil {
+		s.pacer.observe(time.Since(began))
 	}
-	if err := c.SetDeadline(deadline); err != nil {
-		return err
-	}
-	return exchange(bufio.NewReadWriter(bufio.NewReader(c), bufio.NewWriter(c)))
+	return err
 }
 
 // Dial opens a connection without logging in.
@@ -118,7 +122,7 @@ func (s *Server) Settings() map[string]string {
 	return map[string]string{
 		"client":            "built in, " + dialect,
 		"connections":       strconv.Itoa(s.Spec.Connections) + " per lane and server, pipelined",
-		"connect_timeout":   OpenTimeout.String(),
+		"connect_timeout":   minOpenTimeout.String() + " plus 4 times the fastest login",
 		"reconnect_backoff": fmt.Sprintf("%v to %v", minRedialDelay, MaxRedial),
 		"read_retries":      "until the deadline while unsent; none once sent",
 		"write_retries":     "until the deadline while unsent; none once sent",
@@ -154,66 +158,15 @@ func (s *Server) Ordered() bool { return s.Spec.Connections == 1 && !s.Proxy }
 // Connections implements target.Connector.
 func (s *Server) Connections(inFlight int) int { return min(s.Spec.Connections, inFlight) }
 
+// NumServers implements target.Pooler.
+func (s *Server) NumServers() int { return 1 }
+
 // NewLane implements target.Target.
 func (s *Server) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	return s.newLane(inFlight, complete), nil
+	return s.NewPoolLane(target.Pool{}, inFlight, complete)
 }
 
-func (s *Server) newLane(inFlight int, complete func(*target.Result)) *serverLane {
-	n := s.Connections(inFlight)
-	l := &serverLane{protocol: s.Protocol}
-	for range n {
-		l.pipes = append(l.pipes, newPipe(s, (inFlight+n-1)/n, complete))
-	}
-	return l
-}
-
-// serverLane distributes operations round-robin over its connections.
-type serverLane struct {
-	pipes    []*pipe
-	nextPipe int
-	protocol Protocol
-}
-
-// Submit implements target.Lane.
-func (l *serverLane) Submit(op *target.Op) error { return l.submitWithPrefix(nil, op) }
-
-// submitWithPrefix queues op on the next connection that is not full. If first is not nil, it is queued
-// immediately before op.
-func (l *serverLane) submitWithPrefix(first, op *target.Op) error {
-	if err := l.protocol.CheckTTL(op.TTL); err != nil {
-		return err
-	}
-	for range l.pipes {
-		p := l.pipes[l.nextPipe]
-		if l.nextPipe++; l.nextPipe == len(l.pipes) {
-			l.nextPipe = 0
-		}
-		if err := p.submit(first, op); err != target.ErrFull {
-			return err
-		}
-	}
-	return target.ErrFull
-}
-
-// AfterBurst implements target.Burster.
-func (l *serverLane) AfterBurst(f func()) {
-	for _, p := range l.pipes {
-		p.afterBurst = f
-	}
-}
-
-// Flush implements target.Lane.
-func (l *serverLane) Flush() {
-	for _, p := range l.pipes {
-		p.flush()
-	}
-}
-
-// Close implements target.Lane.
-func (l *serverLane) Close() error {
-	for _, p := range l.pipes {
-		p.close()
-	}
-	return nil
+// NewPoolLane implements target.Pooler.
+func (s *Server) NewPoolLane(p target.Pool, inFlight int, complete func(*target.Result)) (target.PoolLane, error) {
+	return s.newLane(p, inFlight, complete), nil
 }

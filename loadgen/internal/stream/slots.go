@@ -2,6 +2,7 @@ package stream
 
 import (
 	"net"
+	"slices"
 
 	"headroom/loadgen/target"
 )
@@ -13,6 +14,8 @@ const Slots = 16384
 type SlotMap struct {
 	Nodes []string     // host:port of the masters
 	Owner [Slots]int16 // an index into Nodes, or -1
+	// ReadReplicas lists the replicas of each of Nodes. It may be nil without Spec.FindReplicas.
+	ReadReplicas [][]string
 	// The remaining fields are empty unless the map comes from CLUSTER SLOTS.
 	Replicas  []string          // host:port
 	IDs       []string          // node IDs of the masters
@@ -25,6 +28,22 @@ func (m *SlotMap) Node(slot uint16) string {
 		return m.Nodes[at]
 	}
 	return ""
+}
+
+// loadedServers returns the addresses of the primaries and, if replicas is set, of their replicas.
+func (m *SlotMap) loadedServers(replicas bool) []string {
+	if !replicas {
+		return m.Nodes
+	}
+	return slices.Concat(m.Nodes, slices.Concat(m.ReadReplicas...))
+}
+
+// replicasOf returns the replicas that can serve the reads of a slot.
+func (m *SlotMap) replicasOf(slot uint16) []string {
+	if at := int(m.Owner[slot]); at >= 0 && at < len(m.ReadReplicas) {
+		return m.ReadReplicas[at]
+	}
+	return nil
 }
 
 // WithHost returns addr. If its host is empty or "?", the host of the address from is substituted.

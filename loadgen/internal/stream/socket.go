@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket is the TCP connection that Dial returns, either directly or wrapped in TLS. It is an ordinary
+// socket is the connection that Dial returns, either directly or wrapped in TLS. It is an ordinary
 // net.Conn until newSender takes it over.
 type socket struct {
 	net.Conn

@@ -77,18 +77,29 @@ func parseAddress(text string) (spec target.Spec, err error) {
 	return parseAddress(list[0].Schemes[0] + "://" + text)
 }
 
+// Find returns the driver of a scheme, or the zero Driver if there is none. The empty scheme means Headroom.
+func Find(scheme string) target.Driver { return findDriver(scheme, headroom.Config{}) }
+
+func findDriver(scheme string, h headroom.Config) target.Driver {
+	for _, d := range allDrivers(h) {
+		if scheme == "" || slices.Contains(d.Schemes, scheme) {
+			return d
+		}
+	}
+	return target.Driver{}
+}
+
 // Open connects to the target that s names. The context applies only to connecting, and h only to
 // a Headroom cluster. A Spec without a scheme names the cluster at h.Seeds.
 func Open(ctx context.Context, s *target.Spec, h headroom.Config) (target.Target, error) {
 	if s.Scheme == nullScheme {
 		return target.Null{}, nil
 	}
-	list := allDrivers(h)
-	i := slices.IndexFunc(list, func(d target.Driver) bool { return s.Scheme == "" || d.Schemes[0] == s.Scheme })
-	if i < 0 {
+	d := findDriver(s.Scheme, h)
+	if d.Open == nil {
 		return nil, fmt.Errorf("unknown kind of target %q", s.Scheme)
 	}
-	t, err := list[i].Open(ctx, s)
+	t, err := d.Open(ctx, s)
 	if err != nil { // do not return t, which may be a non-nil interface that holds a nil pointer
 		return nil, err
 	}

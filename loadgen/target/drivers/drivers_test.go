@@ -105,6 +105,7 @@ func TestPipelinedRepliesFindTheirRequests(t *testing.T) {
 				op.Kind = target.Read
 			}
 			if i == n {
+				d.Flush()
 				for k := range uint64(n) { // writes and reads of a key may take different connections
 					d.Await(t, k)
 				}

@@ -231,6 +231,9 @@ func (h *Target) Close() error {
 // Members lists the cluster's nodes as the client knows them.
 func (h *Target) Members() []client.Member { return h.client.Members() }
 
+// SharedConnections implements target.Multiplexer.
+func (h *Target) SharedConnections() int { return len(h.clients) }
+
 // LoadBatch implements target.Batcher. With 256 records each node gets enough of them for its
 // replicas to share packets.
 func (h *Target) LoadBatch() int { return 256 }

@@ -21,16 +21,21 @@ import (
 
 // Driver returns the driver for memcached://.
 func Driver() target.Driver {
-	return target.Driver{Schemes: []string{"memcached"}, Forms: []string{"memcached://[USER@]HOST:PORT"}, Parse: parseSpec, Open: Dial}
+	return target.Driver{Schemes: []string{"memcached", "memcached+unix"}, Pools: true, Parse: parseSpec, Open: Dial,
+		Forms: []string{"memcached://[USER@]HOST:PORT", "memcached+unix:///PATH"}}
 }
 
-func parseSpec(s *target.Spec, _, text string) error {
-	s.KeyPrefix = true
+func parseSpec(s *target.Spec, scheme, text string) error {
+	const usage = "connections=N (per lane)"
+	if s.KeyPrefix = true; scheme == "memcached+unix" {
+		settings, err := s.ParseSocket(text)
+		return cmp.Or(err, s.ParseQuery(settings, usage, nil))
+	}
 	path, settings, err := s.ParseURL(text, "11211")
 	if err == nil && path != "" {
 		err = errors.New("nothing may follow the port but ?connections=N")
 	}
-	return cmp.Or(err, s.ParseQuery(settings, "connections=N (per lane)", nil))
+	return cmp.Or(err, s.ParseQuery(settings, usage, nil))
 }
 
 // Dial connects to memcached 1.4 or later, and shards the keys if there are several addresses.

@@ -33,6 +33,9 @@ type cluster struct {
 	refreshPending bool       // another refresh was requested meanwhile
 	stalledNodes   []string   // nodes that leave requests unanswered
 	wg             sync.WaitGroup
+
+	// servers caches a *stream.Server for each address and announced host name. A server remembers its distance.
+	servers sync.Map
 }
 
 func newCluster(s *target.Spec, m *stream.SlotMap) *cluster {
@@ -54,7 +57,9 @@ func (c *cluster) Close() error {
 
 // serverAt returns the server at addr.
 func (c *cluster) serverAt(addr string) *stream.Server {
-	return newServer(specFor(c.Spec, addr, c.Slots.Load().Hostnames[addr]), true)
+	announced := c.Slots.Load().Hostnames[addr]
+	s, _ := c.servers.LoadOrStore([2]string{addr, announced}, newServer(specFor(c.Spec, addr, announced), true))
+	return s.(*stream.Server)
 }
 
 // specFor returns the spec of the server at addr, which need not be listed in base. announced is the host
@@ -78,7 +83,9 @@ func (c *cluster) Settings() map[string]string {
 	}
 	settings["redirects"] = fmt.Sprintf("MOVED and ASK, at most %d", stream.MaxRedirects)
 	settings["slot_refresh"] = fmt.Sprintf("after a redirect, an error or a stall, at most every %v", minRefreshInterval)
-	settings["read_from"] = "masters"
+	if !c.Spec.FindReplicas {
+		settings["read_from"] = "masters"
+	}
 	return settings
 }
 
@@ -116,6 +123,7 @@ func (c *cluster) refreshSlots(addr string) {
 				c.fetchSlotsFromAny(addr)
 			}
 			c.Resend()
+			c.refreshReplicas()
 			open := c.sleep(minRefreshInterval)
 			waiting := c.Resend()
 			c.mu.Lock()
@@ -171,10 +179,8 @@ func (c *cluster) fetchSlotsFromAny(first string) {
 
 // fetchSlots updates the slot map from the node at addr.
 func (c *cluster) fetchSlots(addr string) error {
-	ctx, cancel := context.WithTimeout(c.ctx, stream.OpenTimeout)
-	defer cancel()
 	s := c.Server(addr)
-	return s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
+	return s.Exchange(c.ctx, func(rw *bufio.ReadWriter) error {
 		if err := s.Protocol.NewCodec().Hello(rw); err != nil {
 			return err
 		}
@@ -228,11 +234,13 @@ func parseSlots(r respReply, from string) (*stream.SlotMap, error) {
 		if at < 0 {
 			at, m.Nodes = len(m.Nodes), append(m.Nodes, addr)
 			m.IDs = append(m.IDs, master[min(2, len(master)-1)].text) // servers before 4.0 send no ID
+			var replicas []string
 			for _, replica := range x.elements[3:] {
 				if len(replica.elements) >= 2 {
-					m.Replicas = append(m.Replicas, parseSlotNode(m, replica.elements, from))
+					replicas = append(replicas, parseSlotNode(m, replica.elements, from))
 				}
 			}
+			m.Replicas, m.ReadReplicas = append(m.Replicas, replicas...), append(m.ReadReplicas, replicas)
 		}
 		for s := first; s <= last; s++ {
 			m.Owner[s] = int16(at)

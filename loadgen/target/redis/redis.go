@@ -22,8 +22,12 @@ import (
 
 // Driver returns the driver for redis://, valkey:// and their TLS variants.
 func Driver() target.Driver {
-	return target.Driver{Schemes: []string{"redis", "valkey", "rediss", "valkeys"}, Parse: parseSpec, Open: Dial,
-		Forms: []string{"redis://[USER@]HOST:PORT[/DB]", "valkey://…", "rediss://… or valkeys://… (over TLS)"}}
+	return target.Driver{
+		Schemes: []string{"redis", "valkey", "rediss", "valkeys", "redis+unix", "valkey+unix", "unix"},
+		Forms: []string{"redis://[USER@]HOST:PORT[/DB]", "valkey://…", "rediss://… or valkeys://… (over TLS)",
+			"redis+unix:///PATH[?db=N]"},
+		Pools: true, Replicas: true, Parse: parseSpec, Open: Dial,
+	}
 }
 
 // Handles reports whether s is an address of this driver.
@@ -33,14 +37,22 @@ func parseSpec(s *target.Spec, scheme, text string) error {
 	if s.KeyPrefix = true; scheme == "rediss" || scheme == "valkeys" {
 		s.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	path, settings, err := s.ParseURL(text, "6379")
+	var db, settings string
+	var err error
+	if strings.HasSuffix(scheme, "unix") {
+		settings, err = s.ParseSocket(text)
+		err = cmp.Or(err, s.ParseQuery(settings, "connections=N (per lane) or db=N", map[string]*string{"db": &db}))
+	} else {
+		db, settings, err = s.ParseURL(text, "6379")
+		err = cmp.Or(err, s.ParseQuery(settings, "connections=N (per lane) or sentinel=NAME", map[string]*string{"sentinel": &s.Sentinel}))
+	}
 	if err != nil {
 		return err
 	}
-	if s.DB, err = strconv.Atoi(cmp.Or(path, "0")); err != nil || s.DB < 0 {
+	if s.DB, err = strconv.Atoi(cmp.Or(db, "0")); err != nil || s.DB < 0 {
 		return errors.New("the database is not a number")
 	}
-	return s.ParseQuery(settings, "connections=N (per lane) or sentinel=NAME", map[string]*string{"sentinel": &s.Sentinel})
+	return nil
 }
 
 // numRedirectProbes is the number of keys that are read to detect a cluster that denies CLUSTER SLOTS. In a
@@ -63,8 +75,13 @@ func Dial(ctx context.Context, cfg *target.Spec) (target.Target, error) {
 		return err
 	})
 	first := slices.IndexFunc(maps, func(m *stream.SlotMap) bool { return m != nil })
-	if first < 0 {
+	switch {
+	case first < 0 && cfg.FindReplicas && errors.Join(errs...) == nil:
+		return shardWithReplicas(ctx, cfg, servers)
+	case first < 0:
 		return stream.Shard(cfg, servers, errs)
+	case target.IsSocketPath(cfg.Addrs[first]):
+		return nil, errors.New("this is a node of a cluster, whose clients connect over TCP: give redis://HOST:PORT")
 	}
 	for i, m := range maps {
 		if errs[i] == nil && (m == nil || !sameCluster(m, maps[first])) { // a seed may be down
@@ -74,6 +91,9 @@ func Dial(ctx context.Context, cfg *target.Spec) (target.Target, error) {
 	c := newCluster(cfg, maps[first])
 	c.slotMapSource = cfg.Addrs[first]
 	if err := c.checkPrimaries(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.requireReplicas(ctx); err != nil {
 		return nil, err
 	}
 	c.wg.Go(c.watchStalls)

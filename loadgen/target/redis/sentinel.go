@@ -44,6 +44,9 @@ func dialSentinel(ctx context.Context, cfg *target.Spec) (target.Target, error) 
 		return nil, errs[max(0, slices.IndexFunc(errs, target.IsRefusal))]
 	}
 	c.Slots.Store(&stream.SlotMap{Nodes: primaries[at : at+1]})
+	if err := c.requireReplicas(ctx); err != nil {
+		return nil, err
+	}
 	for _, addr := range slices.Concat(cfg.Addrs[at:at+1], cfg.Addrs, peers[at]) {
 		if len(c.sentinels) < maxSentinels && !slices.Contains(c.sentinels, addr) {
 			c.sentinels = append(c.sentinels, addr)
@@ -130,9 +133,10 @@ func (c *cluster) followSentinel(addr, known string) {
 // pollSentinel polls over one connection until an error occurs. It returns the last primary that
 // the Sentinel named and that confirmed its role.
 func (c *cluster) pollSentinel(addr, known string) string {
-	dial, cancel := context.WithTimeout(c.ctx, stream.OpenTimeout)
+	s := c.Server(addr)
+	dial, cancel := context.WithTimeout(c.ctx, s.OpenTimeout())
 	defer cancel()
-	conn, err := c.Server(addr).Dial(dial)
+	conn, err := s.Dial(dial)
 	if err != nil {
 		return known
 	}
@@ -140,7 +144,7 @@ func (c *cluster) pollSentinel(addr, known string) string {
 	defer context.AfterFunc(c.ctx, func() { conn.Close() })()
 	rw := bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))
 	for ask := c.querySentinel; ; ask = c.queryPrimaryAddr {
-		_ = conn.SetDeadline(time.Now().Add(stream.OpenTimeout)) // the request reports any error
+		_ = conn.SetDeadline(time.Now().Add(s.OpenTimeout())) // the request reports any error
 		primary, err := ask(rw)
 		if err != nil || primary != known && c.switchPrimary(primary) != nil {
 			return known
@@ -153,9 +157,7 @@ func (c *cluster) pollSentinel(addr, known string) string {
 
 // switchPrimary makes addr the primary and resends the requests that wait for the previous one.
 func (c *cluster) switchPrimary(addr string) error {
-	ctx, cancel := context.WithTimeout(c.ctx, stream.OpenTimeout)
-	defer cancel()
-	if err := c.confirmPrimary(ctx, addr); err != nil {
+	if err := c.confirmPrimary(c.ctx, addr); err != nil {
 		return err
 	}
 	c.Slots.Store(&stream.SlotMap{Nodes: []string{addr}})

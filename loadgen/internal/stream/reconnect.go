@@ -1,0 +1,117 @@
+package stream
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"time"
+)
+
+const (
+	// minRedialDelay and MaxRedial bound the backoff between connection attempts.
+	minRedialDelay = 10 * time.Millisecond
+	MaxRedial      = 200 * time.Millisecond
+	// pipeReadSize is the read buffer of a connection of the default pool. Other pools may have
+	// thousands of connections, and use poolReadSize.
+	pipeReadSize = 64 << 10
+	poolReadSize = 16 << 10
+)
+
+// errRetired ends a connection that has served Pool.ReconnectInterval requests.
+var errRetired = errors.New("the connection was being replaced")
+
+// run keeps a connection open and expires requests, until the pipe is closed and empty.
+func (p *pipe) run() {
+	defer close(p.done)
+	defer p.timer.Stop()
+	for delay, backoff := time.Duration(0), minRedialDelay; !p.isDrained(); {
+		loggedIn, err := p.superviseConnection(delay)
+		if loggedIn {
+			backoff = minRedialDelay
+		}
+		if delay = 0; err != errRetired {
+			p.lane.failure.Store(&err)
+			delay, backoff = backoff, min(2*backoff, MaxRedial)
+		}
+		p.disconnect(err)
+	}
+}
+
+// superviseConnection connects after a delay, and returns when that connection has failed or ended.
+// Meanwhile it handles the pipe's timer.
+func (p *pipe) superviseConnection(delay time.Duration) (loggedIn bool, err error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		loggedIn, err = p.connectAndRead(ctx, delay)
+	}()
+	for {
+		select {
+		case <-ended:
+			return loggedIn, err
+		case <-p.timer.C:
+		case <-p.wake:
+		}
+		if p.expireOverdue() || p.isDrained() {
+			cancel()
+			<-ended
+			return loggedIn, err
+		}
+		p.flush()
+	}
+}
+
+// connectAndRead opens a connection and reads its replies. It returns the reason why the connection ended.
+func (p *pipe) connectAndRead(ctx context.Context, delay time.Duration) (loggedIn bool, err error) {
+	select {
+	case <-time.After(delay):
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+	var c net.Conn
+	err = p.lane.server.pacer.open(ctx, func(ctx context.Context) (err error) {
+		c, err = p.logIn(ctx)
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	out := newSender(c, p.codec, p.endBurst)
+	p.lane.failure.Store(nil)
+	p.mu.Lock()
+	p.conn = out
+	if p.counts.opened++; p.counts.opened == 1 {
+		p.lane.numOpened.Add(1)
+	}
+	p.mu.Unlock()
+	defer p.endBurst()
+	return true, withoutAddresses(p.readReplies())
+}
+
+// logIn opens a connection, attaches p.in to it and prepares it for requests.
+func (p *pipe) logIn(ctx context.Context) (net.Conn, error) {
+	c, err := p.lane.server.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { c.Close() })
+	p.in.Reset(c)
+	rw := bufio.NewReadWriter(p.in, bufio.NewWriter(c))
+	err = p.codec.Hello(rw)
+	if r, ok := p.codec.(ReplicaReader); ok && err == nil && p.lane.pool.ReadReplicas {
+		err = r.AllowReplicaReads(rw)
+	}
+	if !stop() {
+		err = errors.New("the login timed out")
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}

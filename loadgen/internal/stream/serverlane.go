@@ -1,0 +1,190 @@
+package stream
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/loadgen/target"
+)
+
+const (
+	// connectPatience is how long AwaitConnections waits for a server that accepts no further connection.
+	connectPatience     = 3 * time.Second
+	connectPollInterval = 2 * time.Millisecond
+)
+
+// serverLane holds the connections of one lane to one server. The default pool uses them round-robin.
+// Any other pool fills one pipeline until the next Flush, and then takes the connection that has had
+// a free place for the longest time. The cost of an operation does not depend on the number of connections.
+type serverLane struct {
+	server *Server
+	pool   target.Pool
+	pipes  []*pipe
+	// available queues the pipes that accept a request. A pipe is in it at most once, so a send
+	// never blocks. It is nil for the default pool.
+	available chan *pipe
+	numOpened atomic.Int64          // the number of pipes that have been connected at least once
+	failure   atomic.Pointer[error] // why a connection failed; nil if one was opened since
+
+	mu        sync.Mutex // guards all below; taken before a pipe's lock
+	nextPipe  int
+	filling   *pipe   // taken from available; nil after a Flush
+	unflushed []*pipe // the pipes that have received requests since their last flush
+}
+
+// newLane opens a lane. Its pipes together hold capacity requests.
+func (s *Server) newLane(pool target.Pool, capacity int, complete func(*target.Result)) *serverLane {
+	n := cmp.Or(pool.Connections, s.Connections(capacity))
+	l := &serverLane{server: s, pool: pool}
+	if pool.Connections > 0 {
+		l.available = make(chan *pipe, n)
+	}
+	for range n {
+		l.pipes = append(l.pipes, newPipe(l, max((capacity+n-1)/n, pool.Pipeline), complete))
+	}
+	return l
+}
+
+// Submit implements target.Lane.
+func (l *serverLane) Submit(op *target.Op) error {
+	if !l.hasCapacity() {
+		return target.ErrFull
+	}
+	return l.submitWithPrefix(nil, op)
+}
+
+// hasCapacity reports whether the pool's limits allow another request.
+func (l *serverLane) hasCapacity() bool {
+	if l.available == nil {
+		return true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.filling == nil || !l.filling.staysAvailable() {
+		select {
+		case l.filling = <-l.available:
+		default:
+			l.filling = nil
+			return false
+		}
+	}
+	return true
+}
+
+// submitWithPrefix queues op on the connection that hasCapacity chose, or else on the next one that is
+// not full. If first is not nil, it is queued immediately before op.
+func (l *serverLane) submitWithPrefix(first, op *target.Op) error {
+	if err := l.server.Protocol.CheckTTL(op.TTL); err != nil {
+		return err
+	}
+	if len(l.pipes) == 1 {
+		return l.pipes[0].submit(first, op)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for p, tries := l.filling, 0; tries <= len(l.pipes); p, tries = nil, tries+1 {
+		if p == nil {
+			p, l.nextPipe = l.pipes[l.nextPipe], (l.nextPipe+1)%len(l.pipes)
+		}
+		err := p.submit(first, op)
+		if err == nil && !p.needsFlush {
+			p.needsFlush, l.unflushed = true, append(l.unflushed, p)
+		}
+		if err != target.ErrFull {
+			return err
+		}
+	}
+	return target.ErrFull
+}
+
+// Flush implements target.Lane. It may be called concurrently.
+func (l *serverLane) Flush() {
+	if len(l.pipes) == 1 {
+		l.pipes[0].flush()
+		return
+	}
+	var buf [16]*pipe
+	l.mu.Lock()
+	pipes := append(buf[:0], l.unflushed...)
+	for _, p := range pipes {
+		p.needsFlush = false
+	}
+	l.unflushed = l.unflushed[:0]
+	if l.filling != nil && l.filling.staysAvailable() {
+		l.available <- l.filling
+	}
+	l.filling = nil
+	l.mu.Unlock()
+	for _, p := range pipes {
+		p.flush()
+	}
+}
+
+// AfterBurst implements target.Burster.
+func (l *serverLane) AfterBurst(f func()) {
+	for _, p := range l.pipes {
+		p.afterBurst = f
+	}
+}
+
+// isDown reports whether the latest event on any connection was a failure.
+func (l *serverLane) isDown() bool { return l.failure.Load() != nil }
+
+// AwaitConnections implements target.PoolLane.
+func (l *serverLane) AwaitConnections(ctx context.Context) error {
+	poll := time.NewTicker(connectPollInterval)
+	defer poll.Stop()
+	opened, progressAt := l.server.pacer.numOpened(), time.Now()
+	for l.numOpened.Load() < int64(len(l.pipes)) {
+		if n := l.server.pacer.numOpened(); n != opened { // other lanes share the pacer
+			opened, progressAt = n, time.Now()
+		}
+		switch err := l.failure.Load(); {
+		case err == nil:
+		case l.pool.Connections == 0:
+			return nil // the operations will report the error
+		case time.Since(progressAt) > connectPatience:
+			return fmt.Errorf("%s accepts no further connection: %w", l.server.Spec.Addrs[0], *err)
+		}
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// Usage implements target.PoolLane.
+func (l *serverLane) Usage() target.PoolUsage {
+	var u target.PoolUsage
+	l.addUsage(&u)
+	return u
+}
+
+func (l *serverLane) addUsage(u *target.PoolUsage) {
+	u.Connections = max(u.Connections, len(l.pipes))
+	u.Servers++
+	for _, p := range l.pipes {
+		p.mu.Lock()
+		u.Opened += p.counts.opened
+		u.Requests += p.counts.requests
+		u.Writes += p.counts.writes
+		p.mu.Unlock()
+	}
+}
+
+// Close implements target.Lane. It waits until all requests have completed or timed out.
+func (l *serverLane) Close() error {
+	for _, p := range l.pipes {
+		p.beginClose()
+	}
+	for _, p := range l.pipes {
+		<-p.done
+	}
+	return nil
+}

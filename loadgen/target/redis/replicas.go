@@ -1,0 +1,132 @@
+package redis
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/target"
+)
+
+// AllowReplicaReads implements stream.ReplicaReader. Without READONLY, a cluster's replica redirects reads
+// to its primary.
+func (c *codec) AllowReplicaReads(rw *bufio.ReadWriter) error {
+	if inCluster := c.splitsBatches && c.Spec.Sentinel == ""; !inCluster {
+		return nil
+	}
+	return expectStatus(rw, "OK", "READONLY")
+}
+
+// queryReplicas returns the addresses of a primary's synchronized replicas. It is an error if there is none.
+func queryReplicas(ctx context.Context, s *stream.Server) (addrs []string, err error) {
+	if s.Proxy {
+		return nil, errors.New("a proxy does not name its replicas")
+	}
+	err = s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
+		if err := s.Protocol.NewCodec().Hello(rw); err != nil {
+			return err
+		}
+		r, err := query(rw, "ROLE")
+		if err = cmp.Or(err, r.err); err != nil || len(r.elements) < 3 {
+			return err
+		}
+		for _, replica := range r.elements[2].elements {
+			if len(replica.elements) >= 2 {
+				addrs = append(addrs, net.JoinHostPort(replica.elements[0].text, replica.elements[1].text))
+			}
+		}
+		return nil
+	})
+	if err == nil && len(addrs) == 0 {
+		err = errors.New("ROLE lists none")
+	}
+	return addrs, err
+}
+
+// withReplicas returns a copy of m in which the primaries that had no replica have those that they report.
+// CLUSTER SLOTS omits a replica until it has received a write. The error names a primary without a replica.
+func withReplicas(ctx context.Context, m *stream.SlotMap, server func(addr string) *stream.Server) (*stream.SlotMap, error) {
+	next := *m
+	next.ReadReplicas = make([][]string, len(m.Nodes))
+	copy(next.ReadReplicas, m.ReadReplicas)
+	errs := stream.EachAddr(ctx, m.Nodes, func(ctx context.Context, i int) (err error) {
+		if len(next.ReadReplicas[i]) == 0 {
+			next.ReadReplicas[i], err = queryReplicas(ctx, server(m.Nodes[i]))
+		}
+		if err != nil {
+			return fmt.Errorf("no replica of %s to read from: %w", m.Nodes[i], err)
+		}
+		return nil
+	})
+	return &next, cmp.Or(errs...)
+}
+
+// checkReplicas logs in at every replica in m, so that one that is unusable is reported before the load starts.
+func checkReplicas(ctx context.Context, m *stream.SlotMap, server func(addr string) *stream.Server) error {
+	addrs := slices.Concat(m.ReadReplicas...)
+	return cmp.Or(stream.EachAddr(ctx, addrs, func(ctx context.Context, i int) error {
+		s := server(addrs[i])
+		c := &codec{protocol: s.Protocol.(protocol)}
+		err := s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
+			if err := c.Hello(rw); err != nil {
+				return err
+			}
+			return c.AllowReplicaReads(rw)
+		})
+		if err != nil {
+			return fmt.Errorf("the replica %s: %w", addrs[i], err)
+		}
+		return nil
+	})...)
+}
+
+// shardWithReplicas returns the target for one or more independent primaries and their replicas.
+func shardWithReplicas(ctx context.Context, cfg *target.Spec, servers []*stream.Server) (target.Target, error) {
+	m := stream.EqualRanges(cfg.Addrs)
+	m, err := withReplicas(ctx, m, stream.NewStaticRouter(cfg, m, servers).Server)
+	if err != nil {
+		return nil, err
+	}
+	for _, addr := range slices.Concat(m.ReadReplicas...) {
+		servers = append(servers, newServer(specFor(cfg, addr, ""), false))
+	}
+	r := stream.NewStaticRouter(cfg, m, servers)
+	return r, checkReplicas(ctx, m, r.Server)
+}
+
+// requireReplicas finds and checks the replicas of every primary, if the Spec asks for them.
+func (c *cluster) requireReplicas(ctx context.Context) error {
+	if !c.Spec.FindReplicas {
+		return nil
+	}
+	m, err := withReplicas(ctx, c.Slots.Load(), c.Server)
+	if err != nil {
+		return err
+	}
+	c.Slots.Store(m)
+	return checkReplicas(ctx, m, c.Server)
+}
+
+// refreshReplicas looks for replicas of the primaries that have none, as after a failover. Behind
+// Sentinels, it also replaces those that are gone.
+func (c *cluster) refreshReplicas() {
+	if !c.Spec.FindReplicas {
+		return
+	}
+	old := c.Slots.Load()
+	known := old
+	if c.Spec.Sentinel != "" {
+		known = &stream.SlotMap{Nodes: old.Nodes}
+	}
+	// Waiting for a hung primary must not delay the next refresh, which may find its successor.
+	ctx, cancel := context.WithTimeout(c.ctx, c.Server(old.Nodes[0]).OpenTimeout())
+	defer cancel()
+	if m, err := withReplicas(ctx, known, c.Server); err == nil || c.Spec.Sentinel == "" {
+		c.Slots.CompareAndSwap(old, m)
+	}
+}
