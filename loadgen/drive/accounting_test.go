@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"headroom/loadgen/health"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
 	"headroom/loadgen/target"
@@ -46,7 +47,14 @@ func newLedger(t *testing.T, cfg Config) *collector {
 		}
 		r.lanes = append(r.lanes, l)
 	}
-	return newCollector(d, r, w)
+	return newCollector(d, r, w, idleMonitor(t))
+}
+
+// idleMonitor returns a monitor whose clock does not advance, so that it sees no pause.
+func idleMonitor(t *testing.T) *health.Monitor {
+	m := health.Start(func() time.Duration { return 0 })
+	t.Cleanup(m.Close)
+	return m
 }
 
 // finished describes n equal operations. They were due at the given time of the measured phase,

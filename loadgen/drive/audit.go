@@ -54,6 +54,7 @@ type auditCounters struct {
 	staleAgeMaxMS                         atomic.Int64
 	evictedRecords, evictionMisses        atomic.Int64 // evicted records, and reads that missed because of eviction
 	lostIncrements, uncheckedIncrements   atomic.Int64
+	unexplainedMisses                     atomic.Int64 // misses that may be evictions or violations
 	lateWrites                            atomic.Int64 // reads that are valid only if an in-doubt write took effect late
 	expiredReads                          atomic.Int64 // reads that found no record after its TTL
 }
@@ -190,9 +191,10 @@ func (a *audit) endWrite(key uint64, w pendingWrite, out target.Outcome, now tim
 	a.table.endWrite(key, w, out, uint32(now.Milliseconds()))
 }
 
-// summary returns the counts so far. It may query the target's eviction count.
-func (a *audit) summary() result.Audit {
-	s := a.evictions.resolveMisses()
+// summary returns the counts so far. It may query the target's eviction count; see resolveMisses for final.
+func (a *audit) summary(final bool) result.Audit {
+	s := a.evictions.resolveMisses(final)
+	a.unexplainedMisses.Add(s.unexplained)
 	a.evictionMisses.Add(s.evictionMisses)
 	a.falseNotFound.Add(s.falseNotFound)
 	a.evictedRecords.Add(s.evictedRecords)
@@ -203,9 +205,9 @@ func (a *audit) summary() result.Audit {
 	for _, f := range s.findings {
 		a.addFinding(f.At, f.Text)
 	}
-	if s.queryError != "" {
+	if s.queryErr != nil {
 		a.mu.Lock()
-		a.evictionsUnknownReason = s.queryError
+		a.evictionsUnknownReason = s.queryErr.Error()
 		a.mu.Unlock()
 	}
 	a.mu.Lock()
@@ -257,6 +259,7 @@ func (a *audit) notChecked() string {
 	note(a.records.nextInsertKey.Load() > limit, "loss or staleness of keys inserted from number %d on", limit)
 	note(a.preloaded, "loss of records that this run did not write")
 	note(a.expiredReads.Load() > 0, "%d reads of records that may have expired (%s of %v)", a.expiredReads.Load(), ttlName, a.ttl)
+	note(a.unexplainedMisses.Load() > 0, "%d missing records or increments that may have been evicted or lost", a.unexplainedMisses.Load())
 	note(a.uncheckedIncrements.Load() > 0,
 		"%d increments of counters that may have been replaced, deleted, expired or evicted", a.uncheckedIncrements.Load())
 	note(a.lateWrites.Load() > 0,

@@ -8,25 +8,23 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"headroom/loadgen/health"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
 	"headroom/node/timer"
 	"headroom/workloads"
 )
 
-const (
-	// inFlightSampleInterval is how often the operations in flight are counted, for Little's
-	// law: 6000 times in 30 s, at the price of one uncontended lock per lane.
-	inFlightSampleInterval = 5 * time.Millisecond
-	// collectPollInterval is how often the collector checks whether a second has ended.
-	collectPollInterval = 5 * time.Millisecond
-)
+// inFlightSampleInterval is how often the operations in flight are counted, for Little's
+// law: 6000 times in 30 s, at the price of one uncontended lock per lane.
+const inFlightSampleInterval = 5 * time.Millisecond
 
 // collector merges the lanes' statistics once a second, and builds the Report from them.
 type collector struct {
 	driver        *Driver
 	report        *Report
 	window        runWindow
+	monitor       *health.Monitor
 	sink          Sink
 	onProgress    func(Progress)
 	totalByOp     *intervalStats // the measured phase so far, by operation
@@ -44,8 +42,8 @@ type collector struct {
 	inFlightSamples LanesSecond // the in-flight samples since the last closeSecond
 }
 
-func newCollector(d *Driver, r *Report, w runWindow) *collector {
-	c := &collector{driver: d, report: r, window: w,
+func newCollector(d *Driver, r *Report, w runWindow, m *health.Monitor) *collector {
+	c := &collector{driver: d, report: r, window: w, monitor: m,
 		totalByOp: newIntervalStats(d.cfg.Workload), secondByOp: newIntervalStats(d.cfg.Workload),
 		sloCounts: make([]SLOCount, len(d.cfg.SLO))}
 	for i := range c.secondTotal.hist {
@@ -57,35 +55,35 @@ func newCollector(d *Driver, r *Report, w runWindow) *collector {
 // collect calls closeSecond at the end of each second of the run, until done is closed.
 func (c *collector) collect(done <-chan struct{}) {
 	stopSampling := c.startSampling()
-	soon := time.NewTicker(collectPollInterval)
-	defer soon.Stop()
 	k := -int(c.window.measureFrom-c.window.start) / int(time.Second)
 	for {
 		now := c.driver.clock.Now()
 		if now >= c.window.measureFrom && !c.hasCPUAtStart {
 			c.cpuAtStart, c.hasCPUAtStart = cpuTime(), true
 		}
-		if now >= c.window.measureFrom+time.Duration(k+1)*time.Second {
+		next := c.window.measureFrom + time.Duration(k+1)*time.Second
+		if now >= next {
 			c.closeSecond(k)
 			k++
 			continue
 		}
+		if !c.hasCPUAtStart {
+			next = min(next, c.window.measureFrom)
+		}
 		select {
-		case <-soon.C:
-			c.recordPause(now, c.driver.clock.Now())
+		case <-time.After(next - now):
 		case <-done:
 			stopSampling() // later samples would belong to no second
-			c.closeSeconds(k, now)
+			c.closeSeconds(k)
 			return
 		}
 	}
 }
 
-// closeSeconds closes second k at the end of the run. slept is when the collector last ran. If the collector was paused
-// and has fallen behind, closeSeconds also closes all later seconds of the measured phase that have begun.
-func (c *collector) closeSeconds(k int, slept time.Duration) {
+// closeSeconds closes second k at the end of the run. If the collector was paused and has fallen behind,
+// closeSeconds also closes all later seconds of the measured phase that have begun.
+func (c *collector) closeSeconds(k int) {
 	now := c.driver.clock.Now()
-	c.recordPause(slept, now)
 	for ; c.window.measureFrom+time.Duration(k+1)*time.Second < min(now, c.window.end); k++ {
 		c.closeSecond(k)
 	}
@@ -196,6 +194,7 @@ func (c *collector) closeSecond(k int) {
 		c.totalByOp[op].add(cell)
 		cell.reset()
 	}
+	c.countOffered(c.report.Series[firstRow:])
 	c.saveSecondTotal(k)
 	second.Target = c.secondTotal.busyTime
 	second = c.addInFlightSamples(k, second)
@@ -214,7 +213,7 @@ func (c *collector) closeSecond(k int) {
 		P50US:    all.quantileMicros(responseHist, .5),
 		P99US:    all.quantileMicros(responseHist, .99),
 		InFlight: c.countInFlight(),
-		Audit:    c.driver.audit.summary(),
+		Audit:    c.driver.audit.summary(false),
 		Findings: c.driver.audit.takeFindings(),
 		Errors:   c.driver.Errors(),
 		SLO:      c.sloCounts,
@@ -309,7 +308,10 @@ func (c *collector) finish() {
 		sum.Response.Boot95 = c.blocksOf(name).Percentiles(0, seconds+1).Boot95
 		r.Operations[name] = sum
 		r.Achieved += cell.ok
-		c.addOffered(op, name)
+	}
+	c.countOffered(r.Series) // again, because a lane that had fallen behind counted some arrivals late
+	for i := range r.Series {
+		r.Offered += r.Series[i].Offered
 	}
 	r.All = c.total.summary()
 	r.All.Response.Boot95 = c.blocksOf(AllOps).Percentiles(0, seconds+1).Boot95
@@ -318,20 +320,30 @@ func (c *collector) finish() {
 	}
 }
 
-// addOffered adds the lanes' counts of arrivals to the series.
-func (c *collector) addOffered(op int, name string) {
-	for i := range c.report.Series {
-		s := &c.report.Series[i]
-		if s.Op != name {
+// countOffered sets Offered in each row to the lanes' counts of arrivals so far.
+func (c *collector) countOffered(rows []result.SeriesRow) {
+	for op, cell := range c.totalByOp {
+		if cell == nil {
 			continue
 		}
-		for _, l := range c.report.lanes {
-			if s.TSec < len(l.offeredBySecond[op]) {
-				s.Offered += int64(l.offeredBySecond[op][s.TSec])
+		name := workloads.Op(op).String()
+		for i := range rows {
+			if rows[i].Op == name {
+				rows[i].Offered = c.offeredIn(op, rows[i].TSec)
 			}
 		}
-		c.report.Offered += s.Offered
 	}
+}
+
+func (c *collector) offeredIn(op, second int) (sum int64) {
+	for _, l := range c.report.lanes {
+		l.mu.Lock()
+		if second < len(l.offeredBySecond[op]) {
+			sum += int64(l.offeredBySecond[op][second])
+		}
+		l.mu.Unlock()
+	}
+	return sum
 }
 
 // cpuTime returns the user and system CPU time that this process has used so far.

@@ -37,7 +37,7 @@ func (d *Driver) ReadBackAt(
 			a.addFinding(a.clock.Now(), text)
 		}
 	}
-	s := a.summary()
+	s := a.summary(true)
 	return result.LinkedRecords{
 		Keys:               s.ReadBack,
 		AcknowledgedWrites: here.acked.Load(),

@@ -438,8 +438,8 @@ func (d *Driver) Errors() map[string]int64 {
 	return out
 }
 
-// Audit returns the audit's counts so far.
-func (d *Driver) Audit() result.Audit { return d.audit.summary() }
+// Audit returns the audit's counts so far. It may wait for the target, so it must not be called during a Run.
+func (d *Driver) Audit() result.Audit { return d.audit.summary(true) }
 
 // Findings returns the violations found since the last call. A driver lists at most 1000 in all.
 // Violations found during a Run go to its progress function instead.

@@ -8,8 +8,12 @@ import (
 	"headroom/loadgen/target"
 )
 
-// evictionQueryTimeout is the timeout of a query for the target's eviction count.
-const evictionQueryTimeout = 250 * time.Millisecond
+// The timeouts of a query for the target's eviction count. A query during a run delays the collector, so it must be
+// quick. Any other query may have to connect to each node of a distant cluster.
+const (
+	quickQueryTimeout = 250 * time.Millisecond
+	finalQueryTimeout = 15 * time.Second
+)
 
 // evictionTracker distinguishes records that a cache evicted from records that it lost. Misses stay
 // pending until resolveMisses has queried the target's eviction count, which happens at most once a second
@@ -28,9 +32,10 @@ type evictionTracker struct {
 
 	queryMu             sync.Mutex // guards all below; taken before mu
 	started             bool
-	initialCount        int64  // the target's eviction count before the driver's first phase
-	attributedEvictions int64  // the number of records that resolveMisses has attributed to eviction
-	queryError          string // the error of the last query, or empty
+	initialCount        int64 // the target's eviction count before the driver's first phase
+	attributedEvictions int64 // the number of records that resolveMisses has attributed to eviction
+	initialErr          error // why initialCount is unknown
+	quickQueryFailed    bool  // pending misses wait for the next final query
 }
 
 // recordInitialCount records the target's initial eviction count. Only the first call has an effect.
@@ -42,12 +47,12 @@ func (e *evictionTracker) recordInitialCount() {
 	defer e.queryMu.Unlock()
 	if !e.started {
 		e.started = true
-		e.initialCount, _ = e.queryEvictions() // after an error, all evictions since the target started are counted
+		e.initialCount, e.initialErr = e.queryEvictions(finalQueryTimeout)
 	}
 }
 
-func (e *evictionTracker) queryEvictions() (int64, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), evictionQueryTimeout)
+func (e *evictionTracker) queryEvictions(timeout time.Duration) (int64, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return e.evicter.Evicted(ctx)
 }
@@ -85,18 +90,20 @@ func (e *evictionTracker) deferIncrements(n int64, f Finding) bool {
 	return true
 }
 
-// resolvedMisses divides the pending misses into evictions and violations.
+// resolvedMisses divides the pending misses into evictions, violations and misses of unknown cause.
 type resolvedMisses struct {
 	evictionMisses, falseNotFound     int64 // numbers of reads
 	evictedRecords, lost              int64 // numbers of records
 	evictedIncrements, lostIncrements int64
 	findings                          []Finding
-	queryError                        string // why the eviction count is unknown, or empty
+	unexplained                       int64 // the misses of all kinds for which the eviction count is unknown
+	queryErr                          error // why it is unknown
 }
 
 // resolveMisses classifies the pending misses, if there are any, as evictions or violations by querying the target's
 // eviction count. Records that the read-back missed count as evicted up to the eviction count, and the rest as lost.
-func (e *evictionTracker) resolveMisses() (s resolvedMisses) {
+// If the query fails, the misses stay pending, or count as unexplained if final is set.
+func (e *evictionTracker) resolveMisses(final bool) (s resolvedMisses) {
 	if e.evicter == nil {
 		return s
 	}
@@ -104,21 +111,35 @@ func (e *evictionTracker) resolveMisses() (s resolvedMisses) {
 	defer e.queryMu.Unlock()
 	e.mu.Lock()
 	reads, back, increments, texts := e.pendingReads, e.pendingRecords, e.pendingIncrements, e.pendingFindings
-	e.pendingReads, e.pendingRecords, e.pendingIncrements, e.pendingFindings = 0, 0, 0, nil
 	e.mu.Unlock()
-	if reads+back+increments == 0 {
+	if reads+back+increments == 0 || e.quickQueryFailed && !final {
 		return s
 	}
-	n, err := e.queryEvictions()
+	timeout := quickQueryTimeout
+	if final {
+		timeout = finalQueryTimeout
+	}
+	n, err := e.queryEvictions(timeout)
+	e.quickQueryFailed = err != nil && !final
+	if e.quickQueryFailed {
+		return s
+	}
+	e.mu.Lock() // misses since the query began stay pending, because the count may not include their evictions
+	e.pendingReads -= reads
+	e.pendingRecords -= back
+	e.pendingIncrements -= increments
+	e.pendingFindings = e.pendingFindings[len(texts):]
+	e.mu.Unlock()
+	if err == nil && n > 0 { // the evictions may all precede the run, unless the initial count is known
+		err = e.initialErr
+	}
+	if err != nil {
+		return resolvedMisses{unexplained: reads + back + increments, queryErr: err}
+	}
 	if n < e.initialCount { // the target has restarted and counts from zero
 		e.initialCount = 0
 	}
 	n -= e.initialCount
-	e.queryError = ""
-	if err != nil {
-		n, e.queryError = 0, err.Error()
-	}
-	s.queryError = e.queryError
 	s.evictedRecords = min(back, max(0, n*(1+e.extraFields)-e.attributedEvictions))
 	s.lost = back - s.evictedRecords
 	e.attributedEvictions += s.evictedRecords

@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"errors"
+	"reflect"
 	"testing"
 	"time"
 
@@ -36,7 +37,7 @@ func TestEvictedRecordsAreNotLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := d.Audit()
-		if (a.EvictedWhy != "") != (err != nil) {
+		if (a.EvictedWhy != "") != (err != nil) || a.LossChecked() != (err == nil) {
 			t.Errorf("%s: no answer because of %q", name, a.EvictedWhy)
 		}
 		if a.Evicted != evicted || a.Lost != lost || a.ReadBack != 1000 {
@@ -48,7 +49,7 @@ func TestEvictedRecordsAreNotLost(t *testing.T) {
 	f("some evicted", 7, 17, nil, 10, 40)
 	f("evicted before the run only", 7, 7, nil, 0, 50)
 	f("started anew and empty", 7, 0, nil, 0, 50)
-	f("not told", 7, 100, errors.New("gone"), 0, 50)
+	f("not told", 7, 100, errors.New("gone"), 0, 0)
 }
 
 func TestReadsOfEvictedRecordsAreMissesOfACache(t *testing.T) {
@@ -75,4 +76,36 @@ func TestReadsOfEvictedRecordsAreMissesOfACache(t *testing.T) {
 			t.Errorf("%s: %s", v.Rule, v.Text)
 		}
 	}
+}
+
+// distantCache reports its evictions only to a caller that waits for a second.
+type distantCache struct{ cache }
+
+func (c *distantCache) Evicted(ctx context.Context) (int64, error) {
+	if deadline, _ := ctx.Deadline(); time.Until(deadline) < time.Second {
+		return 0, context.DeadlineExceeded
+	}
+	return c.cache.Evicted(ctx)
+}
+
+func TestMissesWaitForASlowEvictionCount(t *testing.T) {
+	f := func(name string, initialErr error, after int64, want resolvedMisses) {
+		t.Helper()
+		c := &distantCache{cache{err: initialErr}}
+		e := evictionTracker{evicter: c}
+		e.recordInitialCount()
+		c.evicted, c.err = after, nil
+		e.deferMiss(false, Finding{})
+		e.deferMiss(true, Finding{})
+		if got := e.resolveMisses(false); !reflect.DeepEqual(got, resolvedMisses{}) {
+			t.Errorf("%s: during the run %+v, want nothing resolved", name, got)
+		}
+		if got := e.resolveMisses(true); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v, want %+v", name, got, want)
+		}
+	}
+	denied := errors.New("denied")
+	f("evicted", nil, 5, resolvedMisses{evictionMisses: 1, evictedRecords: 1})
+	f("evicted at an unknown time", denied, 5, resolvedMisses{unexplained: 2, queryErr: denied})
+	f("never evicted", denied, 0, resolvedMisses{falseNotFound: 1, lost: 1, findings: make([]Finding, 2)})
 }

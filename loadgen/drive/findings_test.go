@@ -94,7 +94,7 @@ func TestEachFindingHasItsOwnCounter(t *testing.T) {
 		}
 	}
 	a.checkReadBack(5, before, ms, responseWith(5, 2), 0)
-	expect.Deep(t, "audit", a.summary(), result.Audit{Enabled: true, AcknowledgedWrites: 3, InDoubtWrites: 1, StaleReads: 2, Corrupt: 2 * 4,
+	expect.Deep(t, "audit", a.summary(true), result.Audit{Enabled: true, AcknowledgedWrites: 3, InDoubtWrites: 1, StaleReads: 2, Corrupt: 2 * 4,
 		FalseNotFound: 5, Lost: 2 + 5 + 1, ReadBack: 1, StaleAgeMaxMS: 1200 - 500})
 	expect.Deep(t, "listed findings", []int{len(a.takeFindings()), len(a.takeFindings())}, []int{23, 0})
 
@@ -112,7 +112,7 @@ func TestACounterMustNotFallBelowItsAcknowledgedIncrements(t *testing.T) {
 		}
 		a.endIncrement(5, a.beginIncrement(5), &target.Result{Outcome: target.InDoubt}, 0)
 		a.endIncrement(5, a.beginIncrement(5), &target.Result{Outcome: target.Failed, Count: 1}, 0)
-		expect.Deep(t, fmt.Sprint(values), a.summary(),
+		expect.Deep(t, fmt.Sprint(values), a.summary(true),
 			result.Audit{Enabled: true, AcknowledgedWrites: int64(len(values)), InDoubtWrites: 1, Lost: lost, LostIncrements: lost})
 	}
 	f(0, 40, 41, 42)
@@ -138,7 +138,7 @@ func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
 			a.countReadBackViolation(falseNotFound, 5, 0, 0)
 		}
 		a.countViolation(falseNotFound, 5, 0, 0, nil, 0)
-		s := a.summary()
+		s := a.summary(true)
 		expect.Deep(t, "evicted, lost, evicted reads and false not-founds",
 			[]int64{s.Evicted, s.Lost, s.EvictedReads, s.FalseNotFound}, want)
 	}

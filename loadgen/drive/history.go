@@ -99,7 +99,7 @@ func (d *Driver) checkLinearizability(r *Report) *result.Linearity {
 	if d.audit.histories == nil {
 		return nil
 	}
-	if d.Audit().EvictedReads > 0 { // eviction removes a value without a write, which a register cannot do
+	if a := d.Audit(); a.EvictedReads > 0 || a.EvictedWhy != "" { // eviction removes a value without a write, which a register cannot do
 		d.audit.histories = nil
 		return nil
 	}

@@ -96,7 +96,7 @@ type lane struct {
 	stopped      bool          // the lane has seen the stop flag and shortened its window
 	unauditedSeq uint32        // supplies the sequence numbers of writes to keys that are not audited
 
-	offeredBySecond [workloads.Ops][]uint32 // the arrivals of each operation, by second of the measured phase
+	offeredBySecond [workloads.Ops][]uint32 // the arrivals of each operation, by measured second; guarded by mu
 	opsSinceSample  [workloads.Ops]int      // the operations of each kind since the last latency breakdown
 	skewCandidates  uint64                  // counts the measured operations offered to classifyKey
 	schedulingLag   *hdr.Histogram          // the scheduling lag of all operations; owned by the collector
@@ -363,12 +363,12 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	l.freeSlots = l.freeSlots[:len(l.freeSlots)-1]
 	l.secondCounters.peakInFlight = max(l.secondCounters.peakInFlight, l.countInFlightLocked())
 	gen, batch := l.slots[i].generation+1, l.slots[i].batch[:0]
-	l.mu.Unlock()
 	if l.held.kind < 0 {
 		l.held.kind = int(l.drawKind(intended))
 		l.countOffered(workloads.Op(l.held.kind), intended)
 		l.held.breakdown = l.maybeNewBreakdown(workloads.Op(l.held.kind))
 	}
+	l.mu.Unlock()
 	s := slot{
 		kind:          workloads.Op(l.held.kind),
 		intendedStart: intended,

@@ -68,6 +68,7 @@ func (d *Driver) LoadFrom(
 // Reuse replaces Load if an earlier run has loaded the workload's records. It writes nothing unless the
 // workload does.
 func (d *Driver) Reuse(ctx context.Context) (err error) {
+	d.audit.evictions.recordInitialCount()
 	d.Assume()
 	d.audit.preloaded = true
 	if d.cfg.Workload.Writes() {

@@ -9,6 +9,7 @@ import (
 
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
+	"headroom/loadgen/health"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
@@ -40,7 +41,7 @@ type Progress struct {
 	SLO []SLOCount
 	// Lanes holds the lanes' counters for the last second.
 	Lanes LanesSecond
-	// Series has the second's row of each operation, without Offered. It is valid during the call.
+	// Series has the second's row of each operation. Offered may still grow. It is valid during the call.
 	Series []result.SeriesRow
 }
 
@@ -77,6 +78,7 @@ type Report struct {
 	InFlightPeak      int
 	LateResults       int64 // responses to operations that had already been abandoned
 	CPU               time.Duration
+	Health            result.Health
 	SLO               []SLOCount // one element for each limit in Config.SLO
 	// All summarizes all operations together. LaneLateness is the scheduling lag of each lane.
 	All          result.Operation
@@ -151,6 +153,8 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 	if d.audit.histories, err = d.newHistorySampler(); err != nil {
 		return nil, err
 	}
+	monitor := health.Start(d.clock.Now)
+	defer monitor.Close()
 	var stop atomic.Bool
 	defer context.AfterFunc(ctx, func() { stop.Store(true) })()
 	var wg sync.WaitGroup
@@ -162,7 +166,7 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 		wg.Wait()
 		close(done)
 	}()
-	c := newCollector(d, r, w)
+	c := newCollector(d, r, w, monitor)
 	c.sink, c.onProgress = sink, progress
 	c.collect(done)
 	c.finish()

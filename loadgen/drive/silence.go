@@ -3,17 +3,13 @@ package drive
 import (
 	"time"
 
+	"headroom/loadgen/health"
 	"headroom/loadgen/result"
 )
 
-const (
-	// minReportedSilence is the shortest period without a success that is reported, whether the target or
-	// the generator caused it. A shorter one may be a failover.
-	minReportedSilence = 3 * time.Second
-	// minPausedShare is the fraction of the measured phase above which the generator's total pause time is considered
-	// to distort the results of the whole run.
-	minPausedShare = 0.10
-)
+// minReportedSilence is the shortest period without a success that is reported, whether the target or
+// the generator caused it. A shorter one may be a failover.
+const minReportedSilence = 3 * time.Second
 
 // silenceStart returns the first second of the period without successful operations that ends the run, or nil if there
 // is no such period. The period counts against the target only if the generator ran for at least minReportedSilence of
@@ -52,17 +48,25 @@ func pausedTime(timeline []result.TimelineRow, from, to time.Duration) (sum time
 	return sum
 }
 
-// PauseVerdicts reports that the generator was stopped or starved of CPU for a long time.
-func PauseVerdicts(s *result.Summary, timeline []result.TimelineRow) []result.Verdict {
-	sum := pausedTime(timeline, 0, time.Duration(s.DurationSec*float64(time.Second)))
-	if sum < minReportedSilence {
-		return nil
+// checkHealth reports pauses of the generator that affect the results.
+func (v *verdictBuilder) checkHealth() {
+	s, g := v.summary, &v.summary.Generator
+	if g.Health == nil {
+		return
 	}
-	v, level := &verdictBuilder{summary: s}, result.Warn
-	if sum.Seconds() > minPausedShare*s.DurationSec {
-		level = v.generatorLimitedLevel()
+	var p99 time.Duration
+	if us := s.All.Response.P99; us != nil {
+		p99 = time.Duration(*us * float64(time.Microsecond))
 	}
-	v.add(result.RuleGeneratorLimited, level, "the generator was stopped or starved of CPU for %.1f of %.1f s",
-		sum.Seconds(), s.DurationSec)
-	return v.verdicts
+	a := health.Assess(*g.Health, time.Duration(s.DurationSec*float64(time.Second)), p99)
+	// A generator that shares its machine with the target competes with it for the CPU, and loses some time by design.
+	competes := a.Cause == health.Starved && (g.SharedHost || s.Target == "null") && g.Health.LongestPause < minReportedSilence
+	switch {
+	case a.State == health.Limited && !competes:
+		v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(), "%v, so the results do not describe the target", a)
+	case s.All.Failed+s.All.InDoubt > 0 && toMillis(g.Health.LongestPause) >= g.DeadlineMS/2:
+		v.add(result.RuleGeneratorLimited, result.Warn, "%v, which may have caused the timeouts", a)
+	case a.State != health.Healthy:
+		v.add(result.RuleGeneratorLimited, result.Warn, "%v, and the latencies include these pauses", a)
+	}
 }

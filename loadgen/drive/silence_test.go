@@ -1,9 +1,11 @@
 package drive
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"headroom/loadgen/health"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
 	"headroom/loadgen/target"
@@ -33,23 +35,37 @@ func TestTheTargetIsNotBlamedForSilenceThatTheGeneratorCaused(t *testing.T) {
 	}
 }
 
-func TestALongPauseLimitsTheGenerator(t *testing.T) {
-	f := func(durationSec float64, localNodes int, pause time.Duration, want result.Level) {
+func TestPausesLimitTheGenerator(t *testing.T) {
+	const ms = time.Millisecond
+	f := func(name string, g result.Generator, h result.Health, failed int64, want result.Level) {
 		t.Helper()
-		var got result.Level
-		s := result.Summary{DurationSec: durationSec, Generator: result.Generator{LocalNodes: localNodes}}
-		for _, v := range PauseVerdicts(&s, pauseAt(2*time.Second, pause)) {
-			got = v.Level
-		}
-		if got != want {
-			t.Errorf("pause of %v in %v s: level %q, want %q", pause, durationSec, got, want)
+		for _, loop := range []string{"open", "closed"} {
+			g.Health, g.DeadlineMS = &h, 500
+			s := result.Summary{Loop: loop, DurationSec: 60, Generator: g}
+			s.All.Failed, s.All.Response.P99 = failed, new(80_000.0)
+			var got result.Level
+			for _, v := range Verdicts(&s, nil) {
+				if v.Rule == result.RuleGeneratorLimited {
+					got = v.Level
+				}
+			}
+			if got != want {
+				t.Errorf("%s, %s loop: level %q, want %q", name, loop, got, want)
+			}
 		}
 	}
-	f(6, 0, time.Second, "")
-	f(4, 0, time.Minute, "") // mostly after the end
-	f(6, 0, time.Minute, result.Fail)
-	f(6, 3, time.Minute, result.Warn)
-	f(600, 0, 5*time.Second, result.Warn)
+	remote, shared := result.Generator{}, result.Generator{SharedHost: true}
+	often, once := result.Health{Paused: 40 * time.Second, LongestPause: 80 * ms}, result.Health{Paused: 300 * ms, LongestPause: 300 * ms}
+	long := result.Health{Paused: 20 * time.Second, LongestPause: 20 * time.Second}
+	f("starved", remote, often, 0, result.Fail)
+	f("starved next to the target", shared, often, 0, result.Warn)
+	f("throttled next to the target", shared, result.Health{Throttled: 40 * time.Second}, 0, result.Fail)
+	f("stopped often", shared, result.Health{Paused: 40 * time.Second, LongestPause: 80 * ms, Stopped: true}, 0, result.Fail)
+	f("frozen", shared, long, 0, result.Fail)
+	f("frozen with local nodes", result.Generator{SharedHost: true, LocalNodes: 3}, long, 0, result.Warn)
+	f("frozen briefly", remote, result.Health{Paused: 3 * time.Second, LongestPause: 3 * time.Second}, 0, result.Warn)
+	f("one short pause", remote, once, 0, "")
+	f("one short pause with timeouts", remote, once, 8, result.Warn)
 }
 
 // After a pause beyond the end of the run, the lanes may finish before the collector runs again.
@@ -57,8 +73,16 @@ func TestTheCollectorClosesTheSecondsThatItMissed(t *testing.T) {
 	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: target.Null{}, Closed: 1})
 	now := d.clock.Now()
 	w := runWindow{start: now - 10*time.Second, measureFrom: now - 10*time.Second, end: now - 4*time.Second}
-	c := newCollector(d, &Report{Blocks: map[string]*runstats.Blocks{}}, w)
-	c.closeSeconds(1, w.measureFrom+1500*time.Millisecond)
+	var clock atomic.Int64
+	clock.Store(int64(w.measureFrom + 1500*time.Millisecond))
+	monitor := health.Start(func() time.Duration { return time.Duration(clock.Load()) })
+	defer monitor.Close()
+	clock.Store(int64(now))
+	c := newCollector(d, &Report{Blocks: map[string]*runstats.Blocks{}}, w, monitor)
+	c.closeSeconds(1)
+	if got := c.report.Health.Paused; got.Round(100*time.Millisecond) != 4500*time.Millisecond {
+		t.Errorf("paused for %v of the measured phase, want 4.5 s", got)
+	}
 	if rows := c.report.Series; len(rows) != 5 || rows[4].TSec != 5 {
 		t.Errorf("series %+v, want seconds 1 to 5", rows)
 	}

@@ -38,23 +38,33 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 	row.Add(&one)
 }
 
-// recordPause records one sleep of the collector, which should wake every collectPollInterval. A much longer
-// sleep means that this process was stopped or starved of CPU.
-func (c *collector) recordPause(from, to time.Duration) {
-	if late := to - from - collectPollInterval; late > c.timeline.Pause.Length {
-		c.timeline.Pause = result.Span{At: to - late - c.window.measureFrom, Length: late}
+// recordHealth adds the generator's pauses since the last call to the report and to the timeline row of second k. It
+// leaves out the warm-up, and the part of the longest pause that lies outside the measured phase.
+func (c *collector) recordHealth(k int) {
+	h := c.monitor.Take()
+	inside := max(0, min(h.Longest.End(), c.window.end)-max(h.Longest.At, c.window.measureFrom))
+	switch {
+	case k < 0 && inside == 0:
+		return
+	case k < 0:
+		h.Health = result.Health{Pauses: 1, Paused: h.LongestPause, Stopped: h.Stopped}
+	}
+	h.Paused, h.LongestPause = h.Paused-h.Longest.Length+inside, inside
+	c.report.Health.Add(h.Health)
+	if h.Longest.Length > c.timeline.Pause.Length {
+		c.timeline.Pause = result.Span{At: h.Longest.At - c.window.measureFrom, Length: h.Longest.Length}
 	}
 }
 
 // saveTimeline stores the timeline row of second k. If k is in the warm-up, any operations recorded so
 // far are kept for second 0.
 func (c *collector) saveTimeline(k int) {
+	c.recordHealth(k)
 	if k < 0 {
-		if c.timeline.Pause.End() <= 0 {
-			c.timeline.Pause = result.Span{}
-		}
 		return
 	}
+	slowest := c.timeline.Slowest
+	c.timeline.SlowestPaused = c.monitor.PausedDuring(result.Span{At: c.window.measureFrom + slowest.At, Length: slowest.Length})
 	c.timeline.TSec = k
 	for _, d := range c.timeline.Durations() {
 		*d = d.Truncate(time.Microsecond) // the resolution of the run folder

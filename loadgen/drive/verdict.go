@@ -2,6 +2,8 @@ package drive
 
 import (
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -28,15 +30,29 @@ const (
 // Below it, the generator may have limited the results.
 const CouldShare = 1.5
 
-// Summarize fills the measured part of s: rates, operations, audit, generator.
-func (d *Driver) Summarize(r *Report, s *result.Summary) {
-	s.Format, s.MeasuredFrom = result.Format, r.Wall
+// Describe fills the part of s that is known before a Run: the load and the generator's settings.
+func (d *Driver) Describe(s *result.Summary) {
+	s.Format = result.Format
 	s.Workload = result.Workload{Name: d.cfg.Workload.Name, SHA256: d.cfg.Workload.SHA256()}
 	s.Loop = "open"
 	s.Schedule = d.describeLoad()
 	if !d.cfg.isOpenLoop() {
 		s.Loop = "closed"
 	}
+	s.Audit.Enabled, s.Audit.Why = d.audit.enabled, d.audit.disabledReason
+	g := &s.Generator
+	g.Lanes, g.Seed = d.cfg.Lanes, d.streamSeed
+	g.Arrivals = string(d.cfg.Arrivals)
+	g.Precise, g.InFlightMax = d.cfg.Precise, d.cfg.InFlight
+	g.WarmupSec = d.cfg.Warmup.Seconds()
+	g.LoadedRecs = d.cfg.Workload.Records
+	g.DeadlineMS, g.ThinkMS = toMillis(d.cfg.Deadline), toMillis(d.cfg.Think)
+}
+
+// Summarize is like Describe, but also fills the measured part of s: rates, operations, audit, generator.
+func (d *Driver) Summarize(r *Report, s *result.Summary) {
+	d.Describe(s)
+	s.MeasuredFrom = r.Wall
 	s.DurationSec, s.Interrupted = r.Duration.Seconds(), r.Interrupted
 	s.Operations, s.All, s.Stages = r.Operations, r.All, r.Stages
 	s.Audit = d.Audit()
@@ -66,14 +82,10 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 			s.GoodputOpsPerSec = min(s.GoodputOpsPerSec, float64(good)/s.DurationSec)
 		}
 	}
-	g.Lanes, g.Seed = d.cfg.Lanes, d.streamSeed
-	g.Arrivals = string(d.cfg.Arrivals)
-	g.Precise, g.CoresAwake = d.cfg.Precise, r.CoresAwake
-	g.InFlightMax, g.InFlightPeak = d.cfg.InFlight, r.InFlightPeak
+	g.CoresAwake, g.InFlightPeak = r.CoresAwake, r.InFlightPeak
 	g.Queued, g.Shed = r.Queued, r.Shed
-	g.WarmupSec = d.cfg.Warmup.Seconds()
-	g.LoadedRecs = d.cfg.Workload.Records
-	g.DeadlineMS, g.ThinkMS = toMillis(d.cfg.Deadline), toMillis(d.cfg.Think)
+	g.Health = &r.Health
+	r.Meters = append(r.Meters, r.Health.Meters()...)
 	g.Lateness = r.All.Lateness
 	g.InFlightMean, g.InFlightSamples = r.InFlightMean, r.InFlightSamples
 	g.LittleResidual = r.littlesLawResidual()
@@ -100,10 +112,10 @@ func Tests(limits []result.Limit, counts []SLOCount) (list []result.LimitTest) {
 func evaluateLatencyLimit(limit result.Limit, n SLOCount) result.LimitTest {
 	t := result.LimitTest{Limit: limit, Samples: n.Samples, Beyond: n.Beyond, Outcome: result.Holds}
 	switch {
-	case n.Samples == 0:
-		t.Outcome = result.Undecided
 	case n.Beyond > limit.Allowed(n.Samples):
 		t.Outcome = result.Fails
+	case n.Samples < limit.MinSamples():
+		t.Outcome = result.Undecided
 	}
 	return t
 }
@@ -143,11 +155,13 @@ func (r *Report) littlesLawResidual() *float64 {
 func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
 	v := &verdictBuilder{summary: s, verdicts: []result.Verdict{}}
 	v.checkEmptyRun()
+	v.checkRejectedOperations(errors)
 	v.checkAudit()
 	v.checkDelivered()
 	v.checkReplay()
 	v.checkSLO()
 	v.checkGenerator(max(1, s.Generator.GOMAXPROCS))
+	v.checkHealth()
 	v.checkMeasurement()
 	if s.Loop == "closed" {
 		v.add(result.RuleClosedLoop, result.Warn,
@@ -199,6 +213,8 @@ func (v *verdictBuilder) checkSLO() {
 			level, word = result.Fail, "not tested"
 			if v.summary.Interrupted {
 				word = "not tested over the whole duration"
+			} else if t.Samples > 0 {
+				word = fmt.Sprintf("not tested, which takes %d operations", t.Limit.MinSamples())
 			}
 		}
 		v.add(result.RuleSLO, level, "%s <= %.4g ms %s: %d of %d operations were slower, %d allowed",
@@ -286,6 +302,11 @@ func (v *verdictBuilder) checkAudit() {
 				"A cache does so; none of them counts as lost. For figures without misses give it more memory, or load fewer records",
 			a.Evicted, a.EvictedReads)
 	}
+	if a.EvictedWhy != "" {
+		v.add(result.RuleEvicted, result.Warn,
+			"records are missing, and it is unknown whether the target evicted or lost them: its eviction count could not be read (%s)",
+			a.EvictedWhy)
+	}
 	if a.CostCPUPct > 0 {
 		part += fmt.Sprintf("; auditing took %.0f ns a read and %.0f ns a write, %.2g %% of a core",
 			a.CostReadNS, a.CostWriteNS, a.CostCPUPct)
@@ -298,15 +319,14 @@ func (v *verdictBuilder) checkAudit() {
 		if !a.LossChecked() {
 			lost = ""
 		}
-		v.add(result.RuleAudit, result.Info, "%d acknowledged writes%s; no stale read, no corrupt value, no false not-found%s",
-			a.AcknowledgedWrites, lost, part)
+		if a.EvictedWhy == "" {
+			part = ", no false not-found" + part
+		}
+		v.add(result.RuleAudit, result.Info, "%d acknowledged writes%s; no stale read, no corrupt value%s", a.AcknowledgedWrites, lost, part)
 		return
 	}
 	if a.LostIncrements > 0 {
 		part = fmt.Sprintf("; %d of the lost writes were increments of counters", a.LostIncrements) + part
-	}
-	if a.EvictedWhy != "" {
-		part += fmt.Sprintf("; the target may have evicted some of them and does not say how many (%s)", a.EvictedWhy)
 	}
 	v.add(result.RuleAudit, result.Fail,
 		"INVALID: of %d acknowledged writes %d were lost; %d stale reads, %d corrupt values, %d false not-founds%s",
@@ -420,17 +440,35 @@ func (v *verdictBuilder) checkFailures(errors map[string]int64) {
 	if failed+doubt == 0 {
 		return
 	}
-	var texts []string
-	for text := range errors {
-		texts = append(texts, text)
-	}
-	slices.SortFunc(texts, func(a, b string) int { return int(errors[b] - errors[a]) })
+	v.add(result.RuleGoodput, result.Warn,
+		"%d operations failed and %d are in doubt; they count as infinitely slow (whole run: %s)", failed, doubt, listErrors(errors))
+}
+
+// listErrors lists the most frequent errors with their counts.
+func listErrors(errors map[string]int64) string {
+	texts := slices.SortedFunc(maps.Keys(errors), func(a, b string) int { return int(errors[b] - errors[a]) })
 	for i, text := range texts {
 		texts[i] = fmt.Sprintf("%d x %s", errors[text], text)
 	}
-	v.add(result.RuleGoodput, result.Warn,
-		"%d operations failed and %d are in doubt; they count as infinitely slow (whole run: %s)",
-		failed, doubt, strings.Join(texts[:min(len(texts), maxErrorsListed)], "; "))
+	return strings.Join(texts[:min(len(texts), maxErrorsListed)], "; ")
+}
+
+// checkRejectedOperations reports each kind of operation that never succeeded while others did. A rare kind is not
+// reported if the failure rate of the others explains its failures.
+func (v *verdictBuilder) checkRejectedOperations(errors map[string]int64) {
+	const maxChance = 0.001
+	var ok, count int64 // of the kinds that succeeded at least once
+	for _, op := range v.summary.Operations {
+		if op.OK > 0 {
+			ok, count = ok+op.OK, count+op.Count
+		}
+	}
+	for _, name := range v.operationNames() {
+		op := v.summary.Operations[name]
+		if op.OK == 0 && ok > 0 && math.Pow(1-float64(ok)/float64(count), float64(op.Count)) < maxChance {
+			v.add(result.RuleRejected, result.Fail, "%s: none of %d operations succeeded (%s)", name, op.Count, listErrors(errors))
+		}
+	}
 }
 
 // checkEmptyRun reports a run in which no operation was measured, or none succeeded.

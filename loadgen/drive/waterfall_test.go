@@ -110,7 +110,7 @@ func TestALateTickOfTheWarmUpLosesNoOperation(t *testing.T) {
 	}
 	r.lanes = []*lane{l}
 	defer r.closeLanes()
-	c := newCollector(d, r, w)
+	c := newCollector(d, r, w, idleMonitor(t))
 	l.currentInterval[workloads.Get].record(target.OK, time.Millisecond, time.Millisecond, 0) // of second 0
 	c.closeSecond(-1)
 	c.closeSecond(0)

@@ -134,10 +134,26 @@ func sumProgress(list []NextSecond, first *drive.Progress) drive.Progress {
 		if p.P50US > sum.P50US {
 			sum.P50US = p.P50US
 		}
-		sum.SLO = addSLO(sum.SLO, p.SLO)
+		sum.SLO, sum.Series = addSLO(sum.SLO, p.SLO), addSeries(sum.Series, p.Series)
 		audits = append(audits, p.Audit)
 	}
 	sum.Audit = result.SumAudits(audits)
+	return sum
+}
+
+// addSeries adds one generator's rows of a second to sum. Percentiles cannot be added, so they become unknown.
+func addSeries(sum, rows []result.SeriesRow) []result.SeriesRow {
+	for _, row := range rows {
+		i := slices.IndexFunc(sum, func(s result.SeriesRow) bool { return s.Op == row.Op })
+		if i < 0 {
+			sum = append(sum, row)
+			continue
+		}
+		s, nan := &sum[i], math.NaN()
+		*s = result.SeriesRow{TSec: s.TSec, Op: s.Op, Offered: s.Offered + row.Offered, OK: s.OK + row.OK,
+			Failed: s.Failed + row.Failed, InDoubt: s.InDoubt + row.InDoubt, NotFound: s.NotFound + row.NotFound,
+			ResponseP50US: nan, ResponseP90US: nan, ResponseP99US: nan, ResponseMaxUS: nan, ServiceP99US: nan, LatenessP99US: nan}
+	}
 	return sum
 }
 

@@ -199,7 +199,7 @@ func (g *generator) Start(r StartRequest, _ *struct{}) error {
 
 // Second implements Observer.
 func (g *generator) Second(p drive.Progress) {
-	p.Series, p.Findings, p.SLO = nil, nil, slices.Clone(p.SLO)
+	p.Series, p.Findings, p.SLO = slices.Clone(p.Series), nil, slices.Clone(p.SLO)
 	g.secondsProgress <- p
 }
 

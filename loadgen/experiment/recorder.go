@@ -27,6 +27,8 @@ type recorder struct {
 	metrics *metrics.Server // may be nil
 	events  []testbed.Event
 	samples []testbed.Sample
+	// savedEvents and savedSamples count the events and samples that saveSecond has written.
+	savedEvents, savedSamples int
 	// generatorSamples holds the samples that were already written, to compute means over the run.
 	generatorSamples []result.GeneratorSample
 }
@@ -101,15 +103,40 @@ func (r *recorder) countEvictions(sinceStart bool) (sum int64) {
 	return sum
 }
 
-// flush writes the events and samples, with times relative to zero, the start of the measured phase.
+// checkpoint writes the provisional summary of a run in progress.
+func (r *recorder) checkpoint(s result.Summary) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.writer.Checkpoint(s)
+}
+
+// saveSecond writes one second's rows and the new events and samples, so that the run can be reported if it never
+// finishes. All of them are provisional: Trial.Finish replaces them.
+func (r *recorder) saveSecond(zero time.Time, rows []result.SeriesRow) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, row := range rows {
+		r.writer.Series(row)
+	}
+	r.writeLocked(zero, r.events[r.savedEvents:], r.samples[r.savedSamples:])
+	r.savedEvents, r.savedSamples = len(r.events), len(r.samples)
+}
+
+// flush writes all events and samples.
 func (r *recorder) flush(zero time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	slices.SortStableFunc(r.events, func(a, b testbed.Event) int { return a.At.Compare(b.At) })
-	for _, e := range r.events {
+	r.writeLocked(zero, r.events, r.samples)
+	r.events, r.samples = nil, nil
+}
+
+// writeLocked writes events and samples, with times relative to zero, the start of the measured phase.
+func (r *recorder) writeLocked(zero time.Time, events []testbed.Event, samples []testbed.Sample) {
+	for _, e := range events {
 		r.writer.Event(result.Event{TSec: e.At.Sub(zero).Seconds(), Kind: e.Kind, Node: e.Node, What: e.What})
 	}
-	for _, s := range r.samples {
+	for _, s := range samples {
 		s.TSec = s.At.Sub(zero).Seconds()
 		r.writer.Node(s.Node, s.NodeSample)
 		for _, d := range s.Devices {
@@ -117,7 +144,6 @@ func (r *recorder) flush(zero time.Time) {
 			r.writer.Device(s.Node, d)
 		}
 	}
-	r.events, r.samples = nil, nil
 	r.writer.Flush()
 }
 

@@ -99,6 +99,7 @@ func (s *Session) NewTrial(dir string) (*Trial, error) {
 	t.env.Flags = o.NodeFlags
 	w.Workload(o.Workload.YAML())
 	w.Environment(&t.env)
+	w.Checkpoint(t.Summary)
 	s.observers.recordTo(t.recorder)
 	if s.Watcher != nil {
 		t.conflictsBefore = s.Watcher.Conflicts()
@@ -114,6 +115,7 @@ type FaultFunc func(ctx context.Context, t *Trial, start time.Duration)
 // nil, sees each measured second and ends the run by returning false. If the generators run on
 // hosts, only MeasuredFrom, Wall and Interrupted of the report are set before Finish.
 func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive.Progress) bool) (*drive.Report, error) {
+	t.Summary.Servers = t.Servers()
 	if err := t.measurement.prepare(ctx); err != nil {
 		return nil, err
 	}
@@ -129,6 +131,7 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 		wg.Go(func() { faults(ctx, t, start) })
 	}
 	report, err := t.measurement.run(ctx, func(p drive.Progress) {
+		t.saveSecond(&p, start)
 		t.observer.Second(p)
 		if p.Second >= 0 && watch != nil && !watch(&p) {
 			stop()
@@ -144,9 +147,27 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 	return report, err
 }
 
+// saveSecond keeps the run folder ready for a report while the run lasts. start is the start of the measured phase on
+// the driver's clock.
+func (t *Trial) saveSecond(p *drive.Progress, start time.Duration) {
+	end := time.Duration(p.Second+1) * time.Second
+	if p.Second < 0 || end > min(p.Elapsed, t.Driver.Config().Duration) { // only whole seconds give the right rates
+		return
+	}
+	zero := t.Driver.Clock().Wall(start)
+	if p.Second == 0 {
+		s := t.Summary
+		t.Driver.Describe(&s)
+		s.MeasuredFrom = zero
+		t.recorder.checkpoint(s)
+	}
+	t.recorder.saveSecond(zero, p.Series)
+}
+
 // Finish completes the run folder, the summary and the report, which is nil if nothing was measured.
 func (t *Trial) Finish(report *drive.Report) error {
 	t.observers.recordTo(nil) // stop recording, so that the verdicts use the same samples as the run folder
+	t.recorder.writer.Rewind()
 	m, g := &t.Summary, &t.Summary.Generator
 	g.LoadSec = t.LoadSec
 	g.CalibratedOpsPerSec, g.CouldOpsPerSec = float64(t.ClosedLoopRate), float64(t.MaxSendRate)
@@ -176,7 +197,7 @@ func (t *Trial) evaluate(report *drive.Report, c measurementExtras) {
 	m.Outages = t.detectOutages(zero, report.Timeline, report.Series)
 	t.findSteadyState(report)
 	m.Use = t.recorder.utilization(zero, report.Duration, m, c.deviceUse)
-	load := append(drive.Verdicts(m, c.errorCounts), drive.PauseVerdicts(m, report.Timeline)...)
+	load := drive.Verdicts(m, c.errorCounts)
 	t.downgradePartitionReads(load)
 	var evictions []result.Verdict
 	if t.Watcher != nil {

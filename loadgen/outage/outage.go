@@ -150,7 +150,7 @@ func (d *detector) joinSeconds(parts []*pendingOutage) (list []*pendingOutage) {
 // latency or a pause of the generator explains their wait.
 func (d *detector) withoutFalseStalls(i int) result.TimelineRow {
 	r := d.Timeline[i]
-	if r.Stalled > 0 && r.Failed+r.InDoubt == 0 && r.Slowest.Length-d.pausedTime(r.Slowest) < d.stallThreshold {
+	if r.Stalled > 0 && r.Failed+r.InDoubt == 0 && r.Slowest.Length-max(r.SlowestPaused, d.pausedTime(r.Slowest)) < d.stallThreshold {
 		r.Stalled = 0
 	}
 	return r
@@ -184,7 +184,7 @@ func (d *detector) describe(e *pendingOutage) result.Outage {
 	o := result.Outage{StartSec: s.At.Seconds(), DurationSec: s.Length.Seconds(), Failed: e.Failed, InDoubt: e.InDoubt, Stalled: e.Stalled,
 		LongestWaitMS: toMillis(e.Slowest.Length), Topology: e.topologyChanges}
 	o.Ongoing = e.Failed+e.InDoubt > 0 && e.LastFailed >= d.duration-min(max(d.outageGap, 50*time.Millisecond), d.duration/2)
-	if paused := d.pausedTime(s); paused >= s.Length/4 && paused >= result.StallAfter/2 {
+	if paused := max(e.SlowestPaused, d.pausedTime(s)); paused >= s.Length/4 && paused >= result.StallAfter/2 {
 		o.GeneratorPauseMS = toMillis(paused)
 	}
 	return o

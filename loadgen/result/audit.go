@@ -18,8 +18,8 @@ type Audit struct {
 	// them. EvictedReads counts the earlier reads that missed such a record.
 	Evicted      int64 `json:"evicted,omitempty"`
 	EvictedReads int64 `json:"evicted_reads,omitempty"`
-	// EvictedWhy is the reason why a target that may evict did not report its evictions. Evicted
-	// records then count as lost.
+	// EvictedWhy is the reason why a target that may evict did not report its evictions. It is set only if
+	// records were missing, which then count as neither evicted nor lost.
 	EvictedWhy string `json:"evicted_why,omitempty"`
 	// KeysWritten counts the keys that the run wrote. ReadBack counts the keys that the final read-back read,
 	// and ReadBackFailed the keys that it failed to read. Lost covers only the keys that were read.
@@ -52,10 +52,10 @@ type Linearity struct {
 	First string `json:"first_violation,omitempty"`
 }
 
-// LossChecked reports whether Lost was measured. It returns false if the audit was off, or if the run wrote
-// keys but read none back.
+// LossChecked reports whether Lost was measured. It returns false if the audit was off, if the run wrote keys but
+// read none back, or if missing records may have been evicted.
 func (a *Audit) LossChecked() bool {
-	return a.Enabled && (a.ReadBack > 0 || a.Lost > 0 || a.AcknowledgedWrites+a.KeysWritten == 0)
+	return a.Enabled && (a.Lost > 0 || a.EvictedWhy == "" && (a.ReadBack > 0 || a.AcknowledgedWrites+a.KeysWritten == 0))
 }
 
 // Anomalies returns the number of lost writes, stale reads, corrupt values and false not-founds.

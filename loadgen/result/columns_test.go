@@ -48,8 +48,8 @@ func TestMeasurementsAreStoredInTheDocumentedColumns(t *testing.T) {
 	checkCSV(t, "histories.csv", "1.500,18446744073709551615,30,violates", []History{{1.5, math.MaxUint64, 30, HistoryViolates}},
 		(*Writer).History, (*Run).Histories)
 	checkCSV(t, "waits.csv", "1.000002,20,3,4", []Wait{{1.000002, 20, 3, 4}}, (*Writer).Wait, (*Run).Waits)
-	checkCSV(t, "timeline.csv", "1,2,3,4,5,6,7,8,9,10,11,12,13",
-		[]TimelineRow{{1, 2, 3, 4, 5, 6 * us, 7 * us, 8 * us, 9 * us, Span{10 * us, 11 * us}, Span{12 * us, 13 * us}}},
+	checkCSV(t, "timeline.csv", "1,2,3,4,5,6,7,8,9,10,11,12,13,14",
+		[]TimelineRow{{1, 2, 3, 4, 5, 6 * us, 7 * us, 8 * us, 9 * us, Span{10 * us, 11 * us}, Span{12 * us, 13 * us}, 14 * us}},
 		(*Writer).Timeline, (*Run).Timeline)
 	checkCSV(t, "sites.csv", "1,2,3,4,5,6,7", []SiteSecond{{1, 2, 3, 4, 5, 6, 7}},
 		func(w *Writer, s SiteSecond) { w.Sites(&Sites{}, []SiteSecond{s}, nil, time.Time{}, time.Time{}) }, (*Run).SiteSeconds)

@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"encoding/csv"
 	"fmt"
 	"io"
@@ -21,6 +22,9 @@ const maxCSVLines = 10_000_000
 type csvFile struct {
 	f *os.File
 	w *text.CSVWriter
+
+	header  []string
+	rewound bool // the rows so far are to be removed before the next write or flush
 }
 
 func createCSV(path string, header []string) (*csvFile, error) {
@@ -28,14 +32,25 @@ func createCSV(path string, header []string) (*csvFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &csvFile{f: f, w: text.NewCSVWriter(f)}
+	c := &csvFile{f: f, w: text.NewCSVWriter(f), header: header}
 	_ = c.w.Write(header) // the write is buffered; flush returns its error
 	return c, c.flush()
 }
 
-func (c *csvFile) writeRow(cells ...string) error { return c.w.Write(cells) }
+func (c *csvFile) writeRow(cells ...string) error {
+	return cmp.Or(c.removeRewoundRows(), c.w.Write(cells))
+}
 
-func (c *csvFile) flush() error { return c.w.Flush() }
+func (c *csvFile) flush() error { return cmp.Or(c.removeRewoundRows(), c.w.Flush()) }
+
+func (c *csvFile) removeRewoundRows() error {
+	if !c.rewound {
+		return nil
+	}
+	c.rewound, c.w = false, text.NewCSVWriter(c.f)
+	_, err := c.f.Seek(0, io.SeekStart)
+	return cmp.Or(err, c.f.Truncate(0), c.w.Write(c.header), c.w.Flush())
+}
 
 // readCSV calls f for each line after the header. The file may have extra columns on the right,
 // which newer writers add. A truncated last line is ignored.

@@ -144,10 +144,11 @@ func hasMeasurements(dir string) bool {
 		probes, _ := os.ReadDir(filepath.Join(dir, "runs"))
 		return slices.ContainsFunc(probes, func(p fs.DirEntry) bool { return hasMeasurements(filepath.Join(dir, "runs", p.Name())) })
 	}
-	if _, err := os.Stat(filepath.Join(dir, runFile)); err == nil {
+	var run struct{ Incomplete bool }
+	if err := readJSON(filepath.Join(dir, runFile), &run); !errors.Is(err, os.ErrNotExist) && !run.Incomplete {
 		return false
 	}
-	// A run that was killed has no run.json, but may have rows in series.csv.
+	// A run that was killed has no totals in run.json, but may have rows in series.csv.
 	info, err := os.Stat(filepath.Join(dir, seriesFile))
 	return err == nil && info.Size() > int64(len(strings.Join(seriesHeader, ","))+1)
 }

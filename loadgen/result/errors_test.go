@@ -106,7 +106,7 @@ func TestEveryWritingMethodIsTestedForErrors(t *testing.T) {
 	for i := range writer.NumMethod() {
 		name := writer.Method(i).Name
 		listed := slices.ContainsFunc(fileWrites, func(f fileWrite) bool { return f.method == name })
-		if !listed && !slices.Contains([]string{"Close", "Dir", "Err", "Flush"}, name) {
+		if !listed && !slices.Contains([]string{"Close", "Dir", "Err", "Flush", "Rewind"}, name) {
 			t.Errorf("Writer.%s is missing from fileWrites", name)
 		}
 	}

@@ -21,6 +21,17 @@ func (w *Writer) Checkpoint(s Summary) {
 	w.writeJSONFile(runFile, &s)
 }
 
+// Rewind discards the provisional rows of series.csv, events.csv and the samples of nodes and devices, so that the
+// final ones can be written. Each file keeps its rows until it is next written or flushed.
+func (w *Writer) Rewind() {
+	w.seriesCSV.rewound, w.eventsCSV.rewound = true, true
+	for _, files := range []map[string]*csvFile{w.nodeCSVs, w.deviceCSVs} {
+		for _, f := range files {
+			f.rewound = true
+		}
+	}
+}
+
 // summarizeIncomplete derives the summary of an incomplete run from the seconds for which every operation has a row
 // in series.csv. It removes the rows of later seconds.
 func (r *Run) summarizeIncomplete() error {
@@ -56,7 +67,6 @@ func (r *Run) summarizeIncomplete() error {
 	}
 	s.All = all.summary()
 	s.OfferedOpsPerSec, s.AchievedOpsPerSec = float64(all.offered)/s.DurationSec, float64(all.OK)/s.DurationSec
-	s.GoodputOpsPerSec = s.AchievedOpsPerSec
 	rows, err := r.Audits()
 	for i := range rows {
 		rows[i].Enabled = true // audit.csv has no such column
@@ -104,8 +114,12 @@ func (o *operationSum) addRow(row SeriesRow) {
 
 func (o *operationSum) summary() Operation {
 	sum := o.Operation
-	sum.Response = Summarize(o.histograms[0], o.Failed+o.InDoubt)
-	sum.Service = Summarize(o.histograms[1], o.Failed+o.InDoubt)
+	infinite := o.Failed + o.InDoubt
+	if o.OK > 0 && o.histograms[0].TotalCount() == 0 { // generators on hosts keep their logs until the end of the run
+		infinite = 0
+	}
+	sum.Response = Summarize(o.histograms[0], infinite)
+	sum.Service = Summarize(o.histograms[1], infinite)
 	sum.Lateness = Summarize(o.histograms[2], 0)
 	return sum
 }

@@ -12,7 +12,7 @@ const timelineFile = "timeline.csv"
 
 var timelineHeader = []string{
 	"t_s", "operations", "failed", "in_doubt", "stalled", "first_us", "last_failed_us", "last_stalled_us", "ended_us",
-	"slowest_at_us", "slowest_us", "pause_at_us", "pause_us",
+	"slowest_at_us", "slowest_us", "pause_at_us", "pause_us", "slowest_paused_us",
 }
 
 // StallAfter is the service time from which a successful operation counts as stalled. It is
@@ -34,6 +34,8 @@ type TimelineRow struct {
 	Ended       time.Duration // latest completion of an affected operation
 	Slowest     Span          // the longest service time, of any operation
 	Pause       Span          // the longest time for which the generator itself did not run
+	// SlowestPaused is the part of Slowest in which the generator did not run, over all its pauses. It is 0 in old folders.
+	SlowestPaused time.Duration
 }
 
 // Span is an interval of the measured phase.
@@ -58,7 +60,7 @@ func (r *TimelineRow) Add(o *TimelineRow) {
 	r.LastStalled = max(r.LastStalled, o.LastStalled)
 	r.Ended = max(r.Ended, o.Ended)
 	if o.Slowest.Length > r.Slowest.Length {
-		r.Slowest = o.Slowest
+		r.Slowest, r.SlowestPaused = o.Slowest, o.SlowestPaused
 	}
 	if o.Pause.Length > r.Pause.Length {
 		r.Pause = o.Pause
@@ -108,13 +110,13 @@ func (w *Writer) Timeline(r TimelineRow) {
 func (r *TimelineRow) Durations() []*time.Duration {
 	return []*time.Duration{
 		&r.First, &r.LastFailed, &r.LastStalled, &r.Ended,
-		&r.Slowest.At, &r.Slowest.Length, &r.Pause.At, &r.Pause.Length,
+		&r.Slowest.At, &r.Slowest.Length, &r.Pause.At, &r.Pause.Length, &r.SlowestPaused,
 	}
 }
 
 // Timeline reads timeline.csv. It returns os.ErrNotExist when the run has none.
 func (r *Run) Timeline() (list []TimelineRow, err error) {
-	err = readCSV(filepath.Join(r.Dir, timelineFile), timelineHeader, func(c *cellReader) {
+	err = readCSV(filepath.Join(r.Dir, timelineFile), timelineHeader[:len(timelineHeader)-1], func(c *cellReader) {
 		row := TimelineRow{
 			TSec:       int(c.readInt(0)),
 			Operations: c.readInt(0),
@@ -123,7 +125,7 @@ func (r *Run) Timeline() (list []TimelineRow, err error) {
 			Stalled:    c.readInt(0),
 		}
 		for _, d := range row.Durations() {
-			*d = time.Duration(c.readInt(0)) * time.Microsecond
+			*d = time.Duration(c.readOptionalInt(0)) * time.Microsecond
 		}
 		list = append(list, row)
 	})

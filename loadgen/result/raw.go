@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -208,7 +209,8 @@ func isRawFile(name string) bool {
 		return !strings.Contains(base, "/") && (dir == nodesDir || dir == devicesDir || dir == shardsDir)
 	default:
 		ext := filepath.Ext(name)
-		return ext == ".csv" || ext == ".hlog" || name == workloadFile || name == environmentFile || name == linksFile || name == HostsFile
+		return ext == ".csv" || ext == ".hlog" ||
+			slices.Contains([]string{workloadFile, environmentFile, linksFile, sitesFile, HostsFile}, name)
 	}
 }
 

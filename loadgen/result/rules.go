@@ -46,6 +46,7 @@ const (
 	RuleOutage           Rule = "OUTAGE"            // the target had an outage
 	RuleTarget           Rule = "TARGET"            // the target stopped responding
 	RuleEmpty            Rule = "EMPTY"             // no operation succeeded
+	RuleRejected         Rule = "REJECTED"          // one kind of operation never succeeded
 	RuleEmulated         Rule = "EMULATED"          // the device was emulated
 	RuleDilated          Rule = "DILATED"           // the emulation ran slower than real time
 	RuleDeviceReads      Rule = "DEVICE-READS"      // the number of device reads per get
@@ -69,6 +70,7 @@ const (
 	RuleMax           Rule = "MAX"           // the rate search reached its maximum rate
 	RuleCells         Rule = "CELLS"         // the number of completed matrix cells
 	RuleUndecided     Rule = "UNDECIDED"     // a probe was too short to decide its rate
+	RuleDisturbed     Rule = "DISTURBED"     // the generator's machine disturbed a probe
 	RuleContradiction Rule = "CONTRADICTION" // a rate passed although the same or a lower rate failed
 	RuleBaseline      Rule = "BASELINE"      // the target was slow before the overload
 	RuleNoOverload    Rule = "NO-OVERLOAD"   // the rate did not overload the target

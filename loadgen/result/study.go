@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -62,6 +63,9 @@ func (l Limit) Allowed(samples int64) int64 {
 	perMillion := int64(math.Round((1 - l.P) * 1e6))
 	return samples * perMillion / 1e6
 }
+
+// MinSamples returns the fewest operations with which the limit can be shown to hold; see Supported.
+func (l Limit) MinSamples() int64 { return max(1, int64(math.Ceil(z99Squared*l.P/(1-l.P)))) }
 
 // Knee is knee.json: the highest rate at which an SLO held.
 type Knee struct {
@@ -280,10 +284,10 @@ type Pace struct {
 // WriteStudy writes the study document v to the file name in dir. It replaces an earlier version
 // atomically, so it may be called after each step of the study.
 func WriteStudy(dir, name string, v any) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("study folder: %w", err)
+	if err := cmp.Or(os.MkdirAll(dir, 0o755), writeJSON(filepath.Join(dir, name), v)); err != nil {
+		return fmt.Errorf("%w study folder: %w", ErrWrite, err)
 	}
-	return writeJSON(filepath.Join(dir, name), v)
+	return nil
 }
 
 // ReadStudy reads the file dir/name into v, which points to a study document such as Knee. It returns an error

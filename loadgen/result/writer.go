@@ -302,6 +302,9 @@ func (w *Writer) Flush() {
 	w.recordError(w.seriesCSV.flush()) // last, because its rows say which seconds of an incomplete run can be read
 }
 
+// ErrWrite is wrapped by the errors of Writer.Close and WriteStudy.
+var ErrWrite = errors.New("write")
+
 // Close flushes and closes the files, and returns the Writer's first error.
 func (w *Writer) Close() error {
 	w.Flush()
@@ -323,7 +326,7 @@ func (w *Writer) Close() error {
 	w.recordError(w.seriesCSV.f.Close())
 	w.recordError(w.eventsCSV.f.Close())
 	if w.err != nil {
-		return fmt.Errorf("write run folder %s: %w", w.dir, w.err)
+		return fmt.Errorf("%w run folder %s: %w", ErrWrite, w.dir, w.err)
 	}
 	return nil
 }

@@ -135,7 +135,7 @@ func (n *kneeSearch) run(ctx context.Context) error {
 			n.doc.Interrupted = ctx.Err() != nil
 			n.doc.SpentSec = time.Since(n.start).Seconds()
 			n.updateDocument()
-			if n.doc.Interrupted && n.probeNumber > 0 {
+			if n.doc.Interrupted && n.probeNumber > 0 && !errors.Is(err, result.ErrWrite) {
 				return nil
 			}
 			return err

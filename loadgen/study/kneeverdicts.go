@@ -104,6 +104,8 @@ func (n *kneeSearch) addVerdicts() {
 	if a.Anomalies() > 0 {
 		add(result.RuleAudit, result.Fail, "INVALID: %d lost writes, %d stale reads, %d corrupt values, %d false not-founds",
 			a.Lost, a.StaleReads, a.Corrupt, a.FalseNotFound)
+	} else if a.EvictedWhy != "" {
+		add(result.RuleEvicted, result.Warn, "records are missing, and it is unknown whether the target evicted or lost them (%s)", a.EvictedWhy)
 	} else if !a.LossChecked() {
 		add(result.RuleAudit, result.Info, "lost writes were not looked for: no key was read back")
 	} else if a.KeysWritten > 0 {

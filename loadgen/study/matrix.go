@@ -232,6 +232,9 @@ func (m *matrixStudy) run(ctx context.Context, obs experiment.Observer) error {
 		err := m.runCell(ctx, m.cellSpec(c), obs)
 		if ctx.Err() != nil {
 			m.doc.Interrupted = true
+			if errors.Is(err, result.ErrWrite) {
+				return errors.Join(err, save())
+			}
 			break
 		}
 		c.State = result.CellDone

@@ -130,7 +130,7 @@ func runOverload(
 func selectRunVerdicts(run []result.Verdict) []result.Verdict {
 	return slices.DeleteFunc(slices.Clone(run), func(v result.Verdict) bool {
 		switch v.Rule {
-		case result.RuleAudit, result.RuleNotAudited, result.RuleData:
+		case result.RuleAudit, result.RuleNotAudited, result.RuleData, result.RuleRejected:
 			return false
 		case result.RuleLinearizable, result.RuleDelivered, result.RuleEvicted,
 			result.RuleTarget, result.RuleCapacity, result.RuleFault, result.RuleOutage:

@@ -3,7 +3,9 @@ package recompute
 import (
 	"errors"
 	"io"
+	"maps"
 	"math"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -123,10 +125,7 @@ func (c *checker) checkMeters() {
 	}
 	c.compareWithin("generator.sched_p99_us", g.SchedP99US, c.schedulerDelayP99(), 1e-6*g.SchedP99US, from)
 	if g.Health != nil {
-		for _, m := range g.Health.Meters() {
-			field := "generator.health." + strings.TrimPrefix(m.Name, "generator_")
-			c.compareInt(field, m.To, int64(c.meters[m.Name].Diff()), from)
-		}
+		c.compareHealth(*g.Health, slices.Collect(maps.Values(c.meters)), from)
 	}
 	if c.hasFileList() {
 		a := s.Audit
@@ -143,6 +142,17 @@ func (c *checker) checkMeters() {
 	if h := s.Shard; h != nil && h.ClockOffsetMS != nil && h.ClockErrorMS != nil {
 		c.compareFloat("shard.clock_offset_ms", *h.ClockOffsetMS, c.meters[result.MeterClockOffset].Diff()/1e6, from)
 		c.compareFloat("shard.clock_error_ms", *h.ClockErrorMS, c.meters[result.MeterClockError].Diff()/1e6, from)
+	}
+}
+
+// compareHealth compares each number of want with the meter of the same name.
+func (c *checker) compareHealth(want result.Health, meters []result.Meter, from string) {
+	got := map[string]int64{}
+	for _, m := range meters {
+		got[m.Name] = m.To - m.From
+	}
+	for _, m := range want.Meters() {
+		c.compareInt("generator.health."+strings.TrimPrefix(m.Name, "generator_"), m.To, got[m.Name], from)
 	}
 }
 

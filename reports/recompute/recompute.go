@@ -72,6 +72,9 @@ func Check(dir string) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	if run.Summary.Incomplete {
+		return nil, fmt.Errorf("%s is incomplete, so it has no results to verify: its run is still in progress, or was killed", dir)
+	}
 	c := &checker{dir: dir, run: run, report: &Report{Problems: problems}, findingIndex: map[string]int{}}
 	c.readMeters()
 	c.checkFiles()
@@ -249,7 +252,7 @@ func (c *checker) checkFiles() {
 	list, err := result.Files(c.dir)
 	c.reportReadError(err)
 	for _, f := range list {
-		if !known[f.Name] {
+		if !known[f.Name] && f.Name != "sites.json" { // releases up to 0.4 did not list that file
 			c.addFinding("files", "", "it was not there when run.json was written", f.Name, Differs)
 		}
 	}

@@ -100,6 +100,9 @@ func (c *checker) compareGenerators(want, got *result.Generator, from string) {
 	for field, v := range numbers(want) {
 		c.compareFloat("generator."+field, v, b[field], from)
 	}
+	if want.Health != nil {
+		c.compareHealth(*want.Health, cmp.Or(got.Health, &result.Health{}).Meters(), from)
+	}
 	c.compareNullable("generator.worst_lane_lateness_p99_us", want.WorstLaneLatenessUS, got.WorstLaneLatenessUS, from)
 	if want.CouldOverOffered != nil {
 		c.compareFloat("generator.could_over_offered",

@@ -487,6 +487,10 @@ func (c *completeRun) addMeters() {
 		c.writer.Meter(result.Meter{Name: name, From: 11, To: 11 + n})
 	}
 	g := &c.summary.Generator
+	g.Health = &result.Health{Pauses: 3, Paused: 320 * time.Millisecond, LongestPause: 300 * time.Millisecond, Throttled: time.Millisecond}
+	for _, m := range g.Health.Meters() {
+		c.writer.Meter(m)
+	}
 	offset, within := -1.25, 0.09
 	g.CPUPct, g.GCCPUPct, g.StealPct = 100*9.0/completeRunSeconds, 100*0.6/completeRunSeconds, 0.4
 	g.LoadSec, g.LoadedRecs = 4, 1000

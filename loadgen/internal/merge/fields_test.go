@@ -38,12 +38,13 @@ var summaryRules = map[rule]string{
 		Generator.SchedP99US Generator.WallStepMS Generator.WorstLaneLatenessUS Generator.LocalNodes`,
 	ofFirstShard: `Format Started Target Workload Loop Faults Conflicts Servers Driver Device
 		Generator.Seed Generator.Arrivals Generator.WarmupSec Generator.DeadlineMS Generator.ThinkMS Generator.Precise`,
-	cleared: `Shard Steady SLO Use NothingFromSec Delivered
+	cleared: `Incomplete Shard Steady SLO Use NothingFromSec Delivered
 		Generator.CalibratedOpsPerSec Generator.InFlightSamples Generator.LittleResidual
 		Audit.CostReadNS Audit.CostWriteNS Audit.CostCPUPct`,
 	elsewhere: `ID Command MeasuredFrom Schedule Interrupted Merged Files Operations Verdicts Outages Stages
 		All.Response All.Service All.Lateness Generator.Lateness Generator.CouldOverOffered
-		Audit.Enabled Audit.Why Audit.NotChecked Audit.EvictedWhy Audit.Linear Generator.SharedHost Generator.CoresAwake`,
+		Audit.Enabled Audit.Why Audit.NotChecked Audit.EvictedWhy Audit.Linear Generator.SharedHost Generator.CoresAwake
+		Generator.Health`,
 	notMerged: `Replay DeviceReadsPerGet`,
 }
 
@@ -124,7 +125,7 @@ func filledShards() []*shard {
 		s.Format, s.Loop, s.Workload = valid.Format, valid.Loop, valid.Workload
 		s.Shard, s.MeasuredFrom, s.Stages = valid.Shard, valid.MeasuredFrom.Add(7*ms), nil
 		s.Operations, s.Merged = map[string]result.Operation{"get": s.All}, nil
-		s.seconds = []second{{op: "get"}}
+		s.Incomplete, s.seconds = false, []second{{op: "get"}}
 	}
 	return shards
 }
@@ -144,6 +145,7 @@ func TestMergeHasARuleForEveryFieldOfTheSummary(t *testing.T) {
 	}
 	checkFields(t, summaryRules, "", reflect.ValueOf(got), values)
 
+	check(t, "the health of the worst shard", got.Generator.Health, shards[1].Generator.Health)
 	if !strings.HasPrefix(got.ID, "merged-cache-") {
 		t.Errorf("ID = %q, want the prefix merged-cache-", got.ID)
 	}

@@ -94,6 +94,9 @@ func Runs(o *Spec) (*result.Summary, error) {
 // missing shards.
 func (m *merger) checkShards(partial bool) (missing int, err error) {
 	for _, r := range m.runs {
+		if r.Summary.Incomplete {
+			return 0, fmt.Errorf("%s is incomplete: its run is still in progress, or was killed", r.Dir)
+		}
 		if r.Summary.Shard == nil {
 			return 0, fmt.Errorf("%s is not a shard (it was not run with --shard), and only shards can be merged; to compare runs use headroom-reports compare", r.Dir)
 		}

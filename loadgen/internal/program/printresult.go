@@ -50,6 +50,9 @@ func (s *runPrinter) describePeriod() string {
 }
 
 func describeLostWrites(a result.Audit) string {
+	if a.EvictedWhy != "" && a.Lost == 0 {
+		return "unknown: missing records may have been evicted"
+	}
 	if !a.Enabled || a.Lost == 0 && !a.LossChecked() {
 		return "not measured"
 	}

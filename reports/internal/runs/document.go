@@ -194,6 +194,8 @@ func statusLabel(f *stats.Facts) string {
 		return "Acknowledged writes lost"
 	case a.Enabled && a.Corrupt > 0:
 		return "Corrupt values read"
+	case f.Run.Summary.Incomplete:
+		return "Incomplete run"
 	}
 	mark := ""
 	for _, v := range f.Run.Summary.Verdicts {

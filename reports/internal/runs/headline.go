@@ -27,6 +27,9 @@ func Title(f *stats.Facts) string {
 		return "The measurements of " + describeCluster(f) + " were discarded, because a host failed: " + why
 	}
 	s := describeCluster(f) + " " + rateClause(f)
+	if f.Run.Summary.Incomplete {
+		s = fmt.Sprintf("Incomplete run of %.0f s: %s", f.Run.Summary.DurationSec, s)
+	}
 	parts := []string{s}
 	hit := disruptiveFaults(f)
 	switch {
@@ -262,6 +265,9 @@ func isLossUnchecked(a result.Audit) bool { return !a.LossChecked() }
 
 // whyLossUnchecked explains why lost writes were not looked for.
 func whyLossUnchecked(a result.Audit) string {
+	if a.EvictedWhy != "" {
+		return "records are missing, and the target did not report its evictions"
+	}
 	if a.KeysWritten == 0 {
 		return "there was no final read-back"
 	}
@@ -556,7 +562,7 @@ func Verdicts(f *stats.Facts) []result.Verdict {
 	if s.Audit.Enabled && s.Audit.Lost > 0 {
 		add(result.RuleAudit, result.Fail, display.Plural(s.Audit.Lost, "acknowledged write")+" lost")
 	}
-	if s.Interrupted {
+	if s.Interrupted && !s.Incomplete {
 		add(result.RuleInterrupted, result.Warn, "the run was stopped before its duration ended")
 	}
 	if s.Loop == "closed" {

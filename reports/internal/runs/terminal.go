@@ -33,6 +33,9 @@ func keyNumbers(f *stats.Facts, report string) page.Values {
 	if whole := overallP99Text(f); whole != "" && discardReason(f) == "" {
 		rate.Note += "; p99 " + whole
 	}
+	if f.Run.Summary.Incomplete {
+		rate.Note = "incomplete run; " + rate.Note
+	}
 	if report == "" {
 		report = "none written; headroom-reports html " + f.Run.Dir + " creates one"
 	}

@@ -35,7 +35,7 @@ func Load(dir string) (run *result.Run, problems []string, err error) {
 		if err != nil {
 			return nil, nil, err
 		}
-	} else {
+	} else if !run.Summary.Incomplete { // the last lines of an incomplete run may be half written
 		problems = truncatedFiles(dir)
 	}
 	return run, append(problems, missingFiles(dir, run)...), nil

@@ -47,6 +47,7 @@ type intervalBatch struct {
 // logReader is an interval log that a separate goroutine reads ahead.
 type logReader struct {
 	name, op                     string
+	lastInterval                 int // the number of the last interval to read
 	batches                      chan *intervalBatch
 	freeBatches                  chan *intervalBatch
 	current                      *intervalBatch
@@ -72,6 +73,9 @@ func (l *logReader) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 		for len(b.intervals) < intervalsPerBatch && b.err == nil {
 			iv, err := r.Next()
 			n++
+			if n > l.lastInterval {
+				err = io.EOF
+			}
 			if err == nil && n > maxIntervals {
 				err = fmt.Errorf("more than %d intervals", maxIntervals)
 			}
@@ -166,6 +170,10 @@ func mergeLogs(run *result.Run, kind result.Kind, visit func(t int, parts []opIn
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer close(done)
+	lastInterval := math.MaxInt
+	if run.Summary.Incomplete { // the logs may have grown since the folder was opened, or end in half a line
+		lastInterval = int(math.Ceil(run.Summary.DurationSec))
+	}
 	var open []*logReader
 	for _, op := range Operations(run) {
 		path := LogPath(run.Dir, op, kind)
@@ -179,6 +187,7 @@ func mergeLogs(run *result.Run, kind result.Kind, visit func(t int, parts []opIn
 		l := &logReader{
 			name:            filepath.Base(path),
 			op:              op,
+			lastInterval:    lastInterval,
 			batches:         make(chan *intervalBatch, 2),
 			freeBatches:     make(chan *intervalBatch, 4),
 			expectedSamples: run.Summary.Operations[op].OK,
