@@ -7,10 +7,13 @@
 package diff
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"headroom/loadgen/result"
 	"headroom/reports/internal/hlog"
@@ -38,6 +41,8 @@ type Run struct {
 	// Rates holds the number of completed operations in each second.
 	Rates    []float64
 	Problems []string
+	// Ops holds the Blocks and All of each operation by itself. It is empty if the run has only one.
+	Ops map[string]*Run
 }
 
 // ErrWorkloads means that the runs are not comparable.
@@ -56,37 +61,62 @@ func Read(dir string) (*Run, error) {
 	r := &Run{Name: filepath.Base(filepath.Clean(dir)), Folder: folder, All: hlog.NewCounts(), Problems: problems}
 	seconds := stats.SecondsOf(folder)
 	r.Seconds = len(seconds)
-	failed := map[int]int64{}
 	for i, s := range seconds {
-		failed[s.T] = s.Failed
 		// The last second is cut short by the end of the run.
 		if i < len(seconds)-1 || float64(s.T+1) <= folder.Summary.DurationSec {
 			r.Rates = append(r.Rates, float64(s.OK))
 		}
 	}
-	per := max(1, int(math.Ceil(float64(len(seconds))/maxBlocks)))
-	at, n := -1, 0
-	remarks, ok := stats.EachSecond(folder, func(t int, c *hlog.Counts) {
-		if t < 0 {
-			return
-		}
-		if at != t/per {
-			n++
-			if n > 10*maxBlocks {
-				return // the clock jumped ahead
-			}
-			r.Blocks = append(r.Blocks, hlog.NewCounts())
-			at = t / per
-		}
-		c.Infinite = failed[t]
-		r.Blocks[len(r.Blocks)-1].Merge(c)
-		r.All.Merge(c)
-	})
+	remarks, ok := r.readBlocks()
 	r.Problems = append(r.Problems, remarks...)
 	if !ok || r.All.Total == 0 {
 		return nil, fmt.Errorf("%s has no response times to compare: its *-response.hlog are missing, corrupt or empty", dir)
 	}
 	return r, nil
+}
+
+// readBlocks reads the response times of all operations together, and of each by itself. Its results are those of
+// stats.EachInterval.
+func (r *Run) readBlocks() (problems []string, ok bool) {
+	type opSecond struct {
+		op string
+		t  int
+	}
+	failed := map[opSecond]int64{}
+	for _, row := range r.Folder.Series {
+		failed[opSecond{row.Op, row.TSec}] = row.Failed + row.InDoubt
+	}
+	r.Ops = map[string]*Run{}
+	if ops := stats.Operations(r.Folder); len(ops) > 1 {
+		for _, op := range ops {
+			r.Ops[op] = &Run{Name: r.Name, Folder: r.Folder, All: hlog.NewCounts()}
+		}
+	}
+	per := max(1, int(math.Ceil(float64(r.Seconds)/maxBlocks)))
+	at, n := -1, 0
+	return stats.EachInterval(r.Folder, func(t int, op string, bins []hlog.Bin) {
+		if t >= 0 && at != t/per {
+			at, n = t/per, n+1
+		}
+		if t < 0 || n > 10*maxBlocks { // the clock jumped
+			return
+		}
+		r.addInterval(n, bins, failed[opSecond{op, t}])
+		if one := r.Ops[op]; one != nil {
+			one.addInterval(n, bins, failed[opSecond{op, t}])
+		}
+	})
+}
+
+// addInterval adds one second of one operation to the nth block.
+func (r *Run) addInterval(n int, bins []hlog.Bin, failed int64) {
+	for len(r.Blocks) < n {
+		r.Blocks = append(r.Blocks, hlog.NewCounts())
+	}
+	for _, c := range []*hlog.Counts{r.Blocks[n-1], r.All} {
+		c.Add(bins)
+		c.Infinite += failed
+	}
 }
 
 // Options configures a comparison.
@@ -130,13 +160,34 @@ func Compare(runs []*Run, o Options) (*Result, error) {
 	}
 	if o.Pairs {
 		r.Runs, r.Repeated = independentPairs(runs)
-		r.Shifts = []Shift{comparePairedRuns(r.Runs)}
+		r.Shifts = []Shift{compareFully(r.Runs, o.Threshold, comparePairedRuns)}
 		return r, nil
 	}
 	for _, b := range runs[1:] {
-		r.Shifts = append(r.Shifts, compareSingleRuns(runs[0], b))
+		single := func(pair []*Run) Shift { return compareSingleRuns(pair[0], pair[1]) }
+		r.Shifts = append(r.Shifts, compareFully([]*Run{runs[0], b}, o.Threshold, single))
 	}
 	return r, nil
+}
+
+// compareFully applies compare to the whole runs and to each operation that the baseline has, and adds the other
+// regressions. runs alternates between baseline and candidate.
+func compareFully(runs []*Run, threshold float64, compare func([]*Run) Shift) Shift {
+	s := compare(runs)
+	s.Regressions = findRegressions(runs, threshold)
+	for _, op := range slices.Sorted(maps.Keys(runs[0].Ops)) {
+		if runs[0].Folder.Summary.Operations[op].Count == 0 {
+			continue
+		}
+		var parts []*Run
+		for _, r := range runs {
+			parts = append(parts, cmp.Or(r.Ops[op], &Run{Name: r.Name, Folder: r.Folder, All: hlog.NewCounts()}))
+		}
+		one := compare(parts)
+		one.Op = op
+		s.Ops = append(s.Ops, one)
+	}
+	return s
 }
 
 // timeDilation returns the time dilation of a run's devices, which is 1 in real time.

@@ -209,7 +209,7 @@ func comparisonTitle(r *Result) string {
 	}
 	n := 0
 	for _, s := range r.Shifts {
-		if slow, fast := significantChanges(s); len(slow)+len(fast) > 0 || firstInfinitePercentile(s) != nil {
+		if slow, fast := significantChanges(s); len(slow)+len(fast) > 0 || firstInfinitePercentile(s) != nil || hiddenChanges(s) != "" {
 			n++
 		}
 	}
@@ -235,7 +235,7 @@ func headline(s Shift) string {
 		}
 		return fmt.Sprintf("%s (%s %s)", namePercentiles(list), display.PercentileName(d.P), formatSignedChange(d.Change))
 	}
-	return fmt.Sprintf("%s is slower than %s at %s, and faster at %s", s.B, s.A, brief(slower), brief(faster))
+	return fmt.Sprintf("%s is slower than %s at %s, and faster at %s", s.B, s.A, brief(slower), brief(faster)) + hiddenChanges(s)
 }
 
 // firstInfinitePercentile returns the lowest percentile that is infinite only in the second run, or nil.
@@ -296,8 +296,39 @@ func formatLatency(us float64) string {
 	return display.Micros(us)
 }
 
-// verdictSentence is the verdict in words.
+// verdictSentence is the verdict in words. It adds the regressions that the latencies of all operations together hide.
 func verdictSentence(s Shift) string {
+	hidden := hiddenChanges(s)
+	if slower, faster := significantChanges(s); hidden != "" && len(slower)+len(faster) == 0 && firstInfinitePercentile(s) == nil {
+		return fmt.Sprintf("%s is worse than %s, although the overall latency shows no significant change%s.", s.B, s.A, hidden)
+	}
+	return strings.TrimSuffix(latencySentence(s), ".") + hidden + "."
+}
+
+// hiddenChanges names a lower throughput, and the operation that slowed down most if it changed more than the median
+// and the tail of all operations. It returns "" if there is neither.
+func hiddenChanges(s Shift) (text string) {
+	var worst float64
+	for _, d := range s.Points {
+		if d.P >= 0.5 && d.Known() && d.ChangeLo > 0 {
+			worst = max(worst, d.ChangeHi)
+		}
+	}
+	for _, op := range s.Ops {
+		for _, d := range op.Points {
+			if isGated(d.P) && d.Known() && d.ChangeLo > worst {
+				worst, text = d.ChangeLo, fmt.Sprintf("; %s is slower: %s", op.Op, changeClause(d))
+			}
+		}
+	}
+	if s.Rate.Known() && s.Rate.ChangeHi < 0 {
+		text += "; the throughput changed by " + formatSignedChange(s.Rate.Change)
+	}
+	return text
+}
+
+// latencySentence describes the change in the latency of all operations together.
+func latencySentence(s Shift) string {
 	if d := firstInfinitePercentile(s); d != nil {
 		return fmt.Sprintf("%s fails more operations than %s: its %s is infinite, that of %s %s.",
 			s.B, s.A, display.PercentileName(d.P), s.A, formatLatency(d.A))
@@ -427,7 +458,7 @@ func shiftTable(s Shift, id string) *page.Table {
 	}
 	r := s.Rate
 	t.Rows = append(t.Rows, []page.Cell{
-		{Text: "Throughput", Note: "median second"},
+		{Text: "Throughput", Note: "mean"},
 		{Text: display.Rate(r.A) + "/s", Raw: formatNumber(r.A)},
 		{Text: display.Rate(r.B) + "/s", Raw: formatNumber(r.B)},
 		{Text: formatWithSign(r.B-r.A, display.Rate) + "/s", Raw: formatNumber(r.B - r.A)},

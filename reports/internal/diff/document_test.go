@@ -28,7 +28,7 @@ func mixedComparison() *Result {
 func TestComparisonShowsEachNumberUnderItsLabel(t *testing.T) {
 	d := Document(mixedComparison(), true)
 	reporttest.Lines(t, "lead and stamp", []string{d.Lead, d.Stamp},
-		"b is slower than a at p99 (+50%), and faster at p50 (−20%).", "Gate: fail")
+		"b is slower than a at p99 (+50%), and faster at p50 (−20%); the throughput changed by −25%.", "Gate: fail")
 	reporttest.Lines(t, "key numbers", reporttest.KeyNumbers(d),
 		"Throughput: −25% (8.00k to 6.00k ops/s) bad", "Latency p50: −20% (400 µs to 320 µs) good",
 		"Latency p99: +50% (1.50 ms to 2.25 ms) bad")
@@ -38,7 +38,7 @@ func TestComparisonShowsEachNumberUnderItsLabel(t *testing.T) {
 		"p90 | 700 µs =700 | 707 µs =707 | +7.00 µs =7 | +1.0% =0.01 | 0% to +12% =0 0.12",
 		"p99 | 1.50 ms =1500 | 2.25 ms =2250 | +750 µs =750 | +50% =0.5 ! | +40% to +60% =0.4 0.6",
 		"p99.9 | not enough samples | not enough samples | unknown | unknown | unknown",
-		"Throughput (median second) | 8.00k/s =8000 | 6.00k/s =6000 | −2.00k/s =-2000 | −25% =-0.25 | −30% to −20% =-0.3 -0.2")
+		"Throughput (mean) | 8.00k/s =8000 | 6.00k/s =6000 | −2.00k/s =-2000 | −25% =-0.25 | −30% to −20% =-0.3 -0.2")
 	reporttest.Lines(t, "operations", reporttest.Named(t, d, "operations"), "Operation | a p50 | a p99 | b p50 | b p99",
 		"get | 110 µs =110 | 120 µs =120 | 210 µs =210 | 220 µs =220", "put | 130 µs =130 | 140 µs =140 | 230 µs =230 | 240 µs =240")
 	figure := reporttest.Figure(t, d, "shift")

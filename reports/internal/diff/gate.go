@@ -20,14 +20,14 @@ const (
 
 // Judgement is the gate's decision on one metric.
 type Judgement struct {
-	Of       string // the metric, such as "p99", "throughput", "validity" or "load"
+	Of       string // the metric, such as "p99", "get.p99", "get.failures", "throughput", "validity" or "load"
 	Run      string // name of the evaluated run
 	Decision Decision
 	Text     string
 }
 
-// Gate evaluates the validity of each run, and the gated percentiles and the throughput of each
-// candidate. The overall decision is the worst of these, or Undecided if there is none.
+// Gate evaluates the validity of each run, and for each candidate the throughput, the gated percentiles of all operations
+// together and of each by itself, and Shift.Regressions. The overall decision is the worst of these, or Undecided if there is none.
 func (r *Result) Gate() (Decision, []Judgement) {
 	list := r.checkValidity()
 	for _, s := range r.Shifts {
@@ -35,23 +35,12 @@ func (r *Result) Gate() (Decision, []Judgement) {
 			list = append(list, Judgement{Of: "load", Run: s.B, Decision: Undecided, Text: s.Confounded})
 			continue
 		}
-		few := true
-		for _, d := range s.Points {
-			if !isGated(d.P) || !d.Supported {
-				continue
-			}
-			few = false
-			list = append(list, evaluateMetric(s, d, display.PercentileName(d.P), r.Options.Threshold))
-		}
-		if few { // the gate must not pass on throughput alone
-			list = append(list, Judgement{
-				Of:       "latency",
-				Run:      s.B,
-				Decision: Undecided,
-				Text:     "no percentile has enough samples in both runs: measure longer",
-			})
-		}
+		list = append(list, evaluateLatency(s, r.Options.Threshold)...)
 		list = append(list, evaluateMetric(s, s.Rate, "throughput", r.Options.Threshold))
+		for _, op := range s.Ops {
+			list = append(list, evaluateLatency(op, r.Options.Threshold)...)
+		}
+		list = append(list, s.Regressions...)
 	}
 	whole := Undecided
 	if len(list) > 0 {
@@ -63,6 +52,27 @@ func (r *Result) Gate() (Decision, []Judgement) {
 		}
 	}
 	return whole, list
+}
+
+// evaluateLatency evaluates the gated percentiles that have enough samples. Without any, the result is undecided.
+func evaluateLatency(s Shift, threshold float64) (list []Judgement) {
+	prefix := ""
+	if s.Op != "" {
+		prefix = s.Op + "."
+	}
+	for _, d := range s.Points {
+		if isGated(d.P) && d.Supported {
+			list = append(list, evaluateMetric(s, d, prefix+display.PercentileName(d.P), threshold))
+		}
+	}
+	if len(list) == 0 {
+		text := "no percentile has enough samples in both runs: measure longer"
+		if s.Op != "" {
+			text = s.Op + ": " + text
+		}
+		return []Judgement{{Of: prefix + "latency", Run: s.B, Decision: Undecided, Text: text}}
+	}
+	return list
 }
 
 // inverseChange turns a change of B against A into that of A against B.

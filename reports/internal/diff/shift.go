@@ -14,12 +14,17 @@ import (
 type Shift struct {
 	A, B   string
 	Points []Difference
-	Rate   Difference // difference in throughput; its P is 0
+	Rate   Difference // difference in mean throughput; its P is 0
 	Pairs  int        // number of pairs, or 0 for two single runs
 	// Why is the reason why there are no confidence intervals, or empty.
 	Why string
 	// Confounded says why the differences are no evidence for or against a regression, or is empty.
 	Confounded string
+	// Ops holds the latency differences of each operation by itself, whose name is in Op.
+	Op  string
+	Ops []Shift
+	// Regressions holds the findings that do not pass the gate, other than latency and throughput.
+	Regressions []Judgement
 }
 
 // Difference compares B with A at one percentile. Change is B/A - 1, and ChangeLo and ChangeHi are
@@ -68,7 +73,7 @@ func latencyQuantiles(c *hlog.Counts) (v []float64, ok []bool) {
 // preserves the autocorrelation within a block. The intervals do not include run-to-run variation.
 func compareSingleRuns(a, b *Run) Shift {
 	s := Shift{A: a.Name, B: b.Name, Points: pointEstimates(a.All, b.All), Confounded: whyConfounded(a, b)}
-	s.Rate = rateDifference(median(a.Rates), median(b.Rates))
+	s.Rate = rateDifference(meanRate(a.Rates), meanRate(b.Rates))
 	if len(a.Blocks) < minBlocks || len(b.Blocks) < minBlocks {
 		s.Why = "an interval needs ten seconds of each run"
 		return s
@@ -129,6 +134,15 @@ func logRatio(a, b float64) float64 {
 
 func changeFromLogRatio(log float64) float64 { return math.Expm1(log) }
 
+// meanRate returns the mean of rates, or NaN if there are none. Unlike the median, it includes the seconds of a stall.
+func meanRate(rates []float64) float64 {
+	sum := 0.0
+	for _, r := range rates {
+		sum += r
+	}
+	return sum / float64(len(rates))
+}
+
 func median(list []float64) float64 {
 	if len(list) == 0 {
 		return math.NaN()
@@ -146,7 +160,7 @@ func median(list []float64) float64 {
 func resampleBlocks(rnd *rand.Rand, r *Run, sum *hlog.Counts) []float64 {
 	sum.Reset()
 	var picked []float64
-	per := max(1, len(r.Rates)/len(r.Blocks))
+	per := (len(r.Rates) + len(r.Blocks) - 1) / len(r.Blocks)
 	for range r.Blocks {
 		i := rnd.IntN(len(r.Blocks))
 		sum.Merge(r.Blocks[i])
@@ -156,7 +170,7 @@ func resampleBlocks(rnd *rand.Rand, r *Run, sum *hlog.Counts) []float64 {
 	}
 	v := make([]float64, len(comparedQuantiles), len(comparedQuantiles)+1)
 	sum.Quantiles(comparedQuantiles, v)
-	return append(v, median(picked))
+	return append(v, meanRate(picked))
 }
 
 // setBootstrapIntervals computes simultaneous confidence intervals from bootstrap samples of the log ratios. Each
@@ -234,7 +248,7 @@ func comparePairedRuns(runs []*Run) Shift {
 		b.Merge(y.All)
 		va, oka := latencyQuantiles(x.All)
 		vb, okb := latencyQuantiles(y.All)
-		ra, rb = append(ra, median(x.Rates)), append(rb, median(y.Rates))
+		ra, rb = append(ra, meanRate(x.Rates)), append(rb, meanRate(y.Rates))
 		va, vb = append(va, ra[i]), append(vb, rb[i])
 		d[i] = make([]float64, k)
 		for j := range k {
@@ -248,7 +262,7 @@ func comparePairedRuns(runs []*Run) Shift {
 		A:      sideName(runs, 0),
 		B:      sideName(runs, 1),
 		Points: pointEstimates(a, b),
-		Rate:   rateDifference(median(ra), median(rb)),
+		Rate:   rateDifference(meanRate(ra), meanRate(rb)),
 		Pairs:  n,
 	}
 	for i := range n {

@@ -106,7 +106,7 @@ func TestSingleRunsAreComparedAtEachPercentile(t *testing.T) {
 			t.Errorf("point %d is %+v, want the share %v", i, d, p)
 		}
 	}
-	reporttest.Equal(t, "median rates", s.Rate, Difference{A: 200, B: 350, Change: 0.75, ChangeLo: nan, ChangeHi: nan, Supported: true})
+	reporttest.Equal(t, "mean rates", s.Rate, Difference{A: 400, B: 425, Change: 0.0625, ChangeLo: nan, ChangeHi: nan, Supported: true})
 
 	// A low percentile needs as many samples as its mirror image: 60 for p10 and p90, 127 for p5 and p95.
 	var supported []float64
@@ -142,21 +142,24 @@ func TestAnIntervalNeedsTenBlocksOfEachRun(t *testing.T) {
 
 func TestResamplingKeepsTheRatesOfABlockWithItsLatencies(t *testing.T) {
 	r := &Run{}
-	for i := range 11 { // block i has two seconds with a median rate of i+1, and latencies of i+1 ms
+	for i := range 11 { // block i has two seconds with a mean rate of i+1, and latencies of i+1 ms
 		r.Blocks = append(r.Blocks, inMemory("", sample.Latencies{float64(i+1) * 1000: 1}, 0).All)
 		r.Rates = append(r.Rates, float64(i+1)-0.25, float64(i+1)+0.25)
 	}
-	rnd, sum, medians := rand.New(rand.NewPCG(1, 1)), hlog.NewCounts(), map[float64]bool{}
+	rnd, sum, rates := rand.New(rand.NewPCG(1, 1)), hlog.NewCounts(), map[float64]bool{}
 	for range 30 {
-		v := resampleBlocks(rnd, r, sum)
-		p50, rate := v[slices.Index(comparedQuantiles, 0.5)]/1e6, v[len(comparedQuantiles)]
-		medians[rate] = true
-		if sum.Total != 11 || math.Abs(p50-rate) > 0.26 {
-			t.Errorf("%d blocks with a p50 of %v ms have the rate %v", sum.Total, p50, rate)
+		rate, meanMS := resampleBlocks(rnd, r, sum)[len(comparedQuantiles)], 0.0
+		sum.Each(func(i int32, n int64) {
+			low, _ := hlog.Value(i)
+			meanMS += float64(low*n) / 1e6 / 11
+		})
+		rates[rate] = true
+		if sum.Total != 11 || math.Abs(meanMS-rate) > 0.02 {
+			t.Errorf("%d blocks with a mean of %v ms have the rate %v", sum.Total, meanMS, rate)
 		}
 	}
-	if len(medians) < 4 {
-		t.Errorf("30 resamples have only the median rates %v", medians)
+	if len(rates) < 4 {
+		t.Errorf("30 resamples have only the rates %v", rates)
 	}
 }
 

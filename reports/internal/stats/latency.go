@@ -209,17 +209,14 @@ func (f *Facts) buildBins(latency map[int]*Bin) []Bin {
 // SecondsOf returns the operation counts for each second of a run's measured phase. It does not compute latencies.
 func SecondsOf(run *result.Run) []Second { return sumBySecond(run) }
 
-// EachSecond calls visit for each second, in order, with the response histogram of all operations.
-// The histogram is valid only during the call. EachSecond returns the problems that it found in the
-// logs, and false if the run has no interval log.
-func EachSecond(run *result.Run, visit func(t int, c *hlog.Counts)) (problems []string, ok bool) {
-	sum := hlog.NewCounts()
+// EachInterval calls visit with the response histogram of each operation in each second, in order of time. The
+// bins are valid only during the call. EachInterval returns the problems that it found in the logs, and false if the
+// run has no interval log.
+func EachInterval(run *result.Run, visit func(t int, op string, bins []hlog.Bin)) (problems []string, ok bool) {
 	m := mergeLogs(run, result.Response, func(t int, parts []opInterval) {
-		sum.Reset()
 		for _, p := range parts {
-			sum.Add(p.bins)
+			visit(t, p.op, p.bins)
 		}
-		visit(t, sum)
 	})
 	return m.problems, len(m.openedOps) > 0
 }

@@ -76,10 +76,15 @@ func TestPercentilesOfASecondCoverAllOperations(t *testing.T) {
 	same(t, "problems", f.Problems, nil)
 	same(t, "operation of the seconds", f.SecondsOf, "")
 
-	var visited [][2]float64
-	_, ok := EachSecond(f.Run, func(t int, c *hlog.Counts) { visited = append(visited, [2]float64{float64(t), float64(c.Total)}) })
-	same(t, "EachSecond", visited, [][2]float64{{0, 1000}, {1, 200}, {2, 197}, {3, 0}})
-	same(t, "EachSecond found a log", ok, true)
+	visited := map[int]int64{}
+	_, ok := EachInterval(f.Run, func(t int, _ string, bins []hlog.Bin) {
+		visited[t] += 0 // an empty second is visited too
+		for _, b := range bins {
+			visited[t] += b.Count
+		}
+	})
+	same(t, "EachInterval", visited, map[int]int64{0: 1000, 1: 200, 2: 197, 3: 0})
+	same(t, "EachInterval found a log", ok, true)
 }
 
 // longRun has 401 seconds: bins of 2 s, heat map columns of 5 s, and windows of 2 s per operation.
@@ -301,7 +306,7 @@ func TestWithoutLogsTheSecondsShowTheBusiestOperation(t *testing.T) {
 	same(t, "operation", f.SecondsOf, "get")
 	same(t, "bins", f.Bins,
 		[]Bin{{Seconds: 1, OK: 14, OKLow: 14, OKHigh: 14, P50: 400, P99: 1500, P999: nan, Max: 6000, P99Low: 1500, P99High: 1500}})
-	if _, ok := EachSecond(f.Run, nil); ok || f.Windows != nil || f.Heat != nil || f.Curves != nil {
+	if _, ok := EachInterval(f.Run, nil); ok || f.Windows != nil || f.Heat != nil || f.Curves != nil {
 		t.Errorf("a run without logs has histograms: %+v", f)
 	}
 }

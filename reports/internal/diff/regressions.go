@@ -1,0 +1,102 @@
+package diff
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/stats"
+	"headroom/workloads/display"
+)
+
+const (
+	// criticalZ is the number of standard errors from which a count has risen significantly.
+	criticalZ = 3
+	// minGatedOutageSec is the length from which a new outage fails the gate. A shorter one leaves it undecided.
+	minGatedOutageSec = 1
+)
+
+// findRegressions returns the regressions that percentiles and throughput can hide: failures, misses, outages and
+// missed latency targets. runs alternates between baseline and candidate.
+func findRegressions(runs []*Run, threshold float64) (list []Judgement) {
+	add := func(of string, d Decision, format string, args ...any) {
+		if d != Pass {
+			list = append(list, Judgement{Of: of, Run: sideName(runs, 1), Decision: d, Text: fmt.Sprintf(format, args...)})
+		}
+	}
+	for _, op := range stats.Operations(runs[0].Folder) {
+		var sums [2]result.Operation
+		for i, r := range runs {
+			sum, o := &sums[i%2], r.Folder.Summary.Operations[op]
+			sum.Count, sum.OK, sum.NotFound = sum.Count+o.Count, sum.OK+o.OK, sum.NotFound+o.NotFound
+		}
+		a, b := share{sums[0].Count - sums[0].OK, sums[0].Count}, share{sums[1].Count - sums[1].OK, sums[1].Count}
+		add(op+".failures", evaluateShare(a, b, threshold), "%s: %v operations failed or are in doubt, against %v before", op, b, a)
+		a, b = share{sums[0].NotFound, sums[0].OK}, share{sums[1].NotFound, sums[1].OK}
+		if evaluateShare(a, b, threshold) == Fail { // a few misses more are normal in a workload that inserts or deletes
+			add(op+".misses", Fail, "%s: %v operations found no record, against %v before", op, b, a)
+		}
+	}
+	var outageSec [2]float64
+	var newOutages, newlyMissed int
+	for pair := range slices.Chunk(runs, 2) {
+		a, b := &pair[0].Folder.Summary, &pair[1].Folder.Summary
+		outageSec[0], outageSec[1] = outageSec[0]+stalledSec(a), outageSec[1]+stalledSec(b)
+		if stalledSec(a) == 0 && stalledSec(b) >= minGatedOutageSec {
+			newOutages++
+		}
+		if missesTargetOf(b, a) {
+			newlyMissed++
+		}
+	}
+	// A regression fails the gate if every pair has it.
+	inAllPairs := func(n int) Decision { return map[bool]Decision{true: Fail, false: Undecided}[2*n == len(runs)] }
+	if outageSec[1] > (1+threshold)*outageSec[0] {
+		add("outages", inAllPairs(newOutages), "outages lasted %.2f s in all, against %.2f s before", outageSec[1], outageSec[0])
+	}
+	if newlyMissed > 0 {
+		add("slo", inAllPairs(newlyMissed), "%s missed a latency target that the baseline met", display.Plural(newlyMissed, "run"))
+	}
+	return list
+}
+
+// share is a count n of a total.
+type share struct{ n, total int64 }
+
+func (s share) String() string { return display.Count(s.n) + " of " + display.Count(s.total) }
+
+// evaluateShare evaluates the rise from a to b. If b is exactly the threshold above a, each counted event belongs to b
+// with a known probability, so b.n is binomial.
+func evaluateShare(a, b share, threshold float64) Decision {
+	weight := (1 + threshold) * float64(b.total)
+	p, n := weight/(weight+float64(a.total)), float64(a.n+b.n)
+	switch excess := float64(b.n) - n*p; {
+	case excess > criticalZ*math.Sqrt(n*p*(1-p)):
+		return Fail
+	case excess > 0:
+		return Undecided
+	}
+	return Pass
+}
+
+// stalledSec returns the total length of the outages that affected clients, without the generator's own pauses.
+func stalledSec(s *result.Summary) (sum float64) {
+	if s.Outages == nil {
+		return 0
+	}
+	for _, o := range s.Outages.List {
+		if o.Failed+o.InDoubt+o.Stalled > 0 {
+			sum += max(0, o.DurationSec-o.GeneratorPauseMS/1000)
+		}
+	}
+	return sum
+}
+
+// missesTargetOf reports whether the candidate missed a latency target that the baseline met.
+func missesTargetOf(candidate, baseline *result.Summary) bool {
+	return slices.ContainsFunc(candidate.SLO, func(b result.LimitTest) bool {
+		return b.Outcome == result.Fails &&
+			slices.ContainsFunc(baseline.SLO, func(a result.LimitTest) bool { return a.Limit == b.Limit && a.Outcome == result.Holds })
+	})
+}

@@ -1,0 +1,103 @@
+package diff
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/hlog"
+	"headroom/reports/internal/reporttest"
+	"headroom/reports/sample"
+)
+
+// mixedRun returns a run of 20 s with 850 gets of 2.5 ms and 150 updates of updateUS in each second.
+func mixedRun(t *testing.T, name string, updateUS float64) *Run {
+	var seconds []sample.Second
+	for s := range 20 {
+		seconds = append(seconds, sample.Second{T: s, Op: "get", OK: sample.Latencies{2500: 850}},
+			sample.Second{T: s, Op: "update", OK: sample.Latencies{updateUS: 150}})
+	}
+	return readExact(t, name, 20, seconds...)
+}
+
+// objections returns the gate's decision, and the metrics that did not pass.
+func objections(t *testing.T, o Options, runs ...*Run) (Decision, []string) {
+	t.Helper()
+	whole, list := compare(t, o, runs...).Gate()
+	var metrics []string
+	for _, j := range list {
+		if j.Decision != Pass {
+			metrics = append(metrics, j.Of)
+		}
+	}
+	return whole, metrics
+}
+
+func TestGateJudgesEachOperation(t *testing.T) {
+	a, b := mixedRun(t, "a", 300), mixedRun(t, "b", 2000)
+	whole, metrics := objections(t, Options{Threshold: 0.5}, a, b)
+	reporttest.Equal(t, "slower updates", append(metrics, string(whole)), []string{"update.p50", "update.p90", "update.p99", "fail"})
+	reporttest.Contains(t, verdictSentence(compare(t, Options{}, a, b).Shifts[0]), "update")
+	whole, _ = objections(t, Options{Threshold: 0.5}, b, a)
+	reporttest.Equal(t, "faster updates", whole, Pass)
+
+	var pairs []*Run
+	for i := range 2 * minPairs {
+		pairs = append(pairs, mixedRun(t, string(rune('a'+i)), []float64{300, 2000}[i%2]))
+	}
+	whole, metrics = objections(t, Options{Threshold: 0.5, Pairs: true}, pairs...)
+	reporttest.Equal(t, "pairs", append(metrics, string(whole)), []string{"update.p50", "update.p90", "update.p99", "fail"})
+}
+
+func TestGateSeesRegressionsThatPercentilesHide(t *testing.T) {
+	a, b := mixedRun(t, "a", 300), mixedRun(t, "b", 300)
+	limit := result.Limit{P: 0.99, LatencyUS: 3000}
+	a.Folder.Summary.SLO = []result.LimitTest{{Limit: limit, Outcome: result.Holds}}
+	equal := b.Folder.Summary
+	f := func(change func(*result.Summary), want ...string) {
+		t.Helper()
+		b.Folder.Summary = equal
+		change(&b.Folder.Summary)
+		whole, metrics := objections(t, Options{Threshold: 0.05}, a, b)
+		reporttest.Equal(t, "gate", append(metrics, string(whole)), want)
+	}
+	gets := func(o result.Operation) func(*result.Summary) {
+		return func(s *result.Summary) {
+			s.Operations = map[string]result.Operation{"get": o, "update": s.Operations["update"]}
+		}
+	}
+	outage := func(o result.Outage) func(*result.Summary) {
+		return func(s *result.Summary) { s.Outages = &result.Outages{List: []result.Outage{o}} }
+	}
+	f(func(*result.Summary) {}, "pass")
+	f(gets(result.Operation{Count: 17_000, OK: 16_985}), "get.failures", "fail")
+	f(gets(result.Operation{Count: 17_000, OK: 16_999}), "get.failures", "undecided")
+	f(gets(result.Operation{Count: 17_000, OK: 17_000, NotFound: 500}), "get.misses", "fail")
+	f(gets(result.Operation{Count: 17_000, OK: 17_000, NotFound: 2}), "pass")
+	f(outage(result.Outage{DurationSec: 3, Stalled: 4}), "outages", "fail")
+	f(outage(result.Outage{DurationSec: 0.3, Stalled: 4}), "outages", "undecided")
+	f(outage(result.Outage{DurationSec: 3, Stalled: 4, GeneratorPauseMS: 3000}), "pass")
+	f(func(s *result.Summary) { s.SLO = []result.LimitTest{{Limit: limit, Outcome: result.Fails}} }, "slo", "fail")
+}
+
+func TestFrozenSecondsLowerTheThroughput(t *testing.T) {
+	a, b := inMemory("a", sample.Latencies{400: 1000}, 0), inMemory("b", sample.Latencies{400: 1000}, 0)
+	a.Rates, b.Rates = slices.Repeat([]float64{100}, 4), []float64{100, 0, 100, 100}
+	reporttest.Equal(t, "change", compare(t, Options{}, a, b).Shifts[0].Rate.Change, -0.25)
+}
+
+func TestResamplingReachesTheLastSecondOfARunOfAnyLength(t *testing.T) {
+	for seconds := 10; seconds < 400; seconds += 7 {
+		per := (seconds + maxBlocks) / maxBlocks // a run has one more, partial second
+		r := &Run{Blocks: slices.Repeat([]*hlog.Counts{hlog.NewCounts()}, (seconds+per)/per), Rates: make([]float64, seconds)}
+		r.Rates[seconds-1] = 1
+		rnd, sum, reached := rand.New(rand.NewPCG(1, 1)), hlog.NewCounts(), false
+		for range 20 {
+			reached = reached || resampleBlocks(rnd, r, sum)[len(comparedQuantiles)] > 0
+		}
+		if !reached {
+			t.Errorf("the last of %d seconds is never drawn", seconds)
+		}
+	}
+}
