@@ -258,7 +258,7 @@ var layers = map[string][]string{
 	"loadgen/study": {
 		"loadgen/address", "loadgen/drive", "loadgen/experiment", "loadgen/internal/ratesearch", "loadgen/outage",
 		"loadgen/pace", "loadgen/result", "loadgen/rounds", "loadgen/runstats", "loadgen/target...", "loadgen/testbed",
-		"workloads", "workloads/exit", "workloads/text", "workloads/units",
+		"loadgen/health", "workloads", "workloads/exit", "workloads/text", "workloads/units",
 	},
 	"loadgen/internal/merge": {
 		"loadgen/drive", "loadgen/outage", "loadgen/result", "loadgen/runstats", "workloads/exit",

@@ -35,12 +35,14 @@ func FaultOf(o result.Outage, faults []result.Fault) *result.Fault {
 // result.Fault.GapMS ends at the same time.
 const faultWindowSec = 5
 
-// Verdicts returns a warning if the run had outages that no injected fault explains.
+// Verdicts returns a warning if the run had outages that neither an injected fault nor a pause of the generator explains.
 func Verdicts(s *result.Summary) []result.Verdict {
 	if s.Outages == nil {
 		return nil
 	}
-	list := slices.DeleteFunc(slices.Clone(s.Outages.List), func(o result.Outage) bool { return FaultOf(o, s.Faults) != nil })
+	list := slices.DeleteFunc(slices.Clone(s.Outages.List), func(o result.Outage) bool {
+		return FaultOf(o, s.Faults) != nil || o.IsGeneratorPause()
+	})
 	if len(list) == 0 {
 		return nil
 	}

@@ -3,6 +3,7 @@ package result
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 )
@@ -66,5 +67,19 @@ func TestRewindReplacesTheProvisionalRows(t *testing.T) {
 	must(t, err)
 	if len(r.Series) != 1 || r.Series[0].Op != "get" || len(r.Events) != 0 || len(r.Nodes["node1"]) != 1 || r.Summary.Incomplete {
 		t.Errorf("got %+v, want a complete run with one row and one node sample", r)
+	}
+}
+
+func TestEveryFileButTheSummaryHasAChecksum(t *testing.T) {
+	w, s := newWriter(t), &Summary{}
+	for _, f := range fileWrites {
+		f.call(w)
+	}
+	w.Summary(s)
+	must(t, w.Close())
+	for _, f := range fileWrites {
+		if f.file != runFile && !slices.ContainsFunc(s.Files, func(x File) bool { return x.Name == f.file }) {
+			t.Errorf("%s is not listed in run.json", f.file)
+		}
 	}
 }

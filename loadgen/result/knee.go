@@ -1,10 +1,29 @@
 package result
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // HeldOnce reports whether any probe met the limits.
 func (k *Knee) HeldOnce() bool {
 	return slices.ContainsFunc(k.Probes, func(p Probe) bool { return p.Outcome == Holds })
+}
+
+// HeldRange returns the lowest and the highest rate at which a probe met the limits, or zeros.
+func (k *Knee) HeldRange() (low, high float64) {
+	for _, p := range k.Probes {
+		if p.Outcome == Holds {
+			low, high = min(cmp.Or(low, p.RateOpsPerSec), p.RateOpsPerSec), max(high, p.RateOpsPerSec)
+		}
+	}
+	return low, high
+}
+
+// Inconclusive reports whether no probe showed anything about the target, because the generator limited all of them.
+func (k *Knee) Inconclusive() bool {
+	return len(k.Probes) > 0 &&
+		!slices.ContainsFunc(k.Probes, func(p Probe) bool { return !p.Repeated && p.Outcome != GeneratorLimited })
 }
 
 // Confirmation returns the confirmation run that passed, or nil.

@@ -96,6 +96,13 @@ type Outage struct {
 // EndSec returns the end of the outage.
 func (o *Outage) EndSec() float64 { return o.StartSec + o.DurationSec }
 
+// IsGeneratorPause reports whether the generator was paused for nearly all of the outage, and no server changed. Such
+// an outage says nothing about the target.
+func (o Outage) IsGeneratorPause() bool {
+	const minShare = 0.8
+	return len(o.Topology) == 0 && o.GeneratorPauseMS > minShare*1000*o.DurationSec
+}
+
 // Timeline appends a line to timeline.csv. Instants are truncated to microseconds.
 func (w *Writer) Timeline(r TimelineRow) {
 	cells := []string{strconv.Itoa(r.TSec), formatIntCell(r.Operations),

@@ -101,12 +101,13 @@ type Knee struct {
 // Outcome is the result of testing a rate against an SLO.
 type Outcome string
 
-// The outcomes of a probe. GeneratorLimited says nothing about the target.
+// The outcomes of a probe. GeneratorLimited and Disturbed say nothing about the target.
 const (
 	Holds            Outcome = "holds"
 	Fails            Outcome = "fails"
 	Undecided        Outcome = "undecided"
 	GeneratorLimited Outcome = "generator-limited"
+	Disturbed        Outcome = "disturbed"
 )
 
 // Phases of a knee search.
@@ -138,6 +139,9 @@ type Probe struct {
 	Gap               *float64     `json:"gap_ms"`
 	Faults            []Fault      `json:"faults"`
 	Migrating         *Percentiles `json:"migrating_us,omitempty"` // with a fault, the response times until redundancy was restored
+	// Disturbance says what happened on the generator's machine that can explain a failure, or is empty.
+	Disturbance string `json:"disturbance,omitempty"`
+	Repeated    bool   `json:"repeated,omitempty"` // the next probe repeats this one, and decides the rate
 }
 
 // LimitTest is the test of one limit of the SLO. Samples counts the operations, and Beyond those that

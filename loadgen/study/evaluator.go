@@ -93,6 +93,7 @@ func (j *probeEvaluator) decide() result.Outcome {
 func (j *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean result.Outcome) {
 	outcome, lean = j.decide(), result.Holds
 	var words []string
+	tooFewSamples := false
 	for i, l := range j.slo {
 		t := result.LimitTest{Limit: l, Samples: r.SLO[i].Samples, Beyond: r.SLO[i].Beyond, Outcome: j.tests[i].Decide()}
 		if j.drill != nil {
@@ -108,6 +109,7 @@ func (j *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean
 				t.Outcome = result.Fails
 			}
 		}
+		tooFewSamples = tooFewSamples || t.Samples < l.MinSamples()
 		p.Tests = append(p.Tests, t)
 		slowPct := 100 * float64(t.Beyond) / math.Max(1, float64(t.Samples))
 		words = append(words, fmt.Sprintf("%.3g %% slower than %s of %s, %.3g %% allowed",
@@ -126,6 +128,10 @@ func (j *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean
 		p.Why = j.overloadReason
 	case j.endsOnlyOnFailure && outcome == result.Undecided:
 		outcome = lean // the probe ran for its full length, so the observed share decides
+	}
+	if outcome == result.Holds && tooFewSamples {
+		outcome = result.Undecided
+		p.Why += "; too few operations to test the limit"
 	}
 	p.Outcome, p.Early = outcome, r.Interrupted
 	return outcome, lean

@@ -234,7 +234,7 @@ func TestStepsReportWriteErrorsOfTheirRunFolders(t *testing.T) {
 	}
 	s, path := connect("runs/001-probe-100")
 	n := &kneeSearch{Session: s, observer: experiment.Quiet{}, kneeSpec: &KneeSpec{}, dir: s.Spec.Dir}
-	_, _, err := n.runProbe(stopped, ratesearch.Step{Phase: result.PhaseProbe, Rate: 100, Length: time.Second})
+	err := n.runProbe(stopped, ratesearch.Step{Phase: result.PhaseProbe, Rate: 100, Length: time.Second})
 	checkWriteError(t, path, err)
 
 	s, path = connect("round01-saturation")

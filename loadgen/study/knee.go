@@ -1,6 +1,7 @@
 package study
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,6 +77,7 @@ type kneeSearch struct {
 	firstTopologyChange            string // the first topology change that no drill caused
 	// loadWarnings says, by probe number, how the load or the data set differed from the workload.
 	loadWarnings map[int][]result.Verdict
+	rejections   []result.Verdict       // the kinds of operation that never succeeded in a probe; they end the search
 	replays      map[int]*result.Replay // the replay result of each probe, by probe number
 }
 
@@ -130,8 +132,7 @@ func (n *kneeSearch) run(ctx context.Context) error {
 		if !ok {
 			break
 		}
-		outcome, lean, err := n.runProbe(ctx, step)
-		if err != nil {
+		if err := n.runProbe(ctx, step); err != nil {
 			n.doc.Interrupted = ctx.Err() != nil
 			n.doc.SpentSec = time.Since(n.start).Seconds()
 			n.updateDocument()
@@ -140,8 +141,6 @@ func (n *kneeSearch) run(ctx context.Context) error {
 			}
 			return err
 		}
-		n.search.Done(outcome, lean)
-		n.search.Took(time.Duration(n.doc.Probes[len(n.doc.Probes)-1].DurationSec * float64(time.Second)))
 		n.updateDocument()
 		if err := n.save(); err != nil {
 			return err
@@ -191,7 +190,7 @@ func (n *kneeSearch) save() error {
 }
 
 // runProbe runs one step of the search, with its own run folder.
-func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) (outcome, lean result.Outcome, err error) {
+func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	n.probeNumber++
 	rate := units.Rate(math.Round(step.Rate))
 	rel := filepath.Join("runs", fmt.Sprintf("%03d-%s-%.0f", n.probeNumber, step.Phase, float64(rate)))
@@ -210,7 +209,7 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) (outcom
 	n.Driver.SetPhases(kneeWarmup, step.Length, planned)
 	t, err := n.NewTrial(filepath.Join(n.dir, rel))
 	if err != nil {
-		return "", "", err
+		return err
 	}
 	p := result.Probe{N: n.probeNumber, Phase: step.Phase, Dir: rel, AtSec: time.Since(n.start).Seconds(), RateOpsPerSec: float64(rate)}
 	j := newProbeEvaluator(n.Spec.SLO, step.Phase, drill != nil, float64(rate), state)
@@ -219,34 +218,53 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) (outcom
 	}
 	report, err := t.Measure(ctx, drill, j.addSecond)
 	if err != nil {
-		return "", "", errors.Join(err, t.Finish(nil))
+		return errors.Join(err, t.Finish(nil))
 	}
 	if report.Interrupted && ctx.Err() == nil {
 		t.EndedEarly = "decided early"
 	}
 	if err := t.Finish(report); err != nil {
-		return "", "", err
+		return err
 	}
 	if ctx.Err() != nil {
-		return "", "", ctx.Err()
+		return ctx.Err()
 	}
-	outcome, lean = j.finish(report, &p)
+	if state.err != nil {
+		return state.err
+	}
+	_, lean := j.finish(report, &p)
 	n.fillProbe(&p, t, report)
 	n.recordTopologyChange(&t.Summary)
 	n.recordLoadWarnings(&t.Summary)
 	n.replays[n.probeNumber] = t.Summary.Replay
-	if outcome == result.Fails && n.isGeneratorLimited(report, j) {
-		p.Outcome, outcome = result.GeneratorLimited, result.GeneratorLimited
-		p.Why += "; by service time alone it would have held"
-	}
-	if state.err != nil {
-		return "", "", state.err
-	}
 	n.AwaitRedundancy(ctx, experiment.DefaultSettle)
-	n.doc.Probes = append(n.doc.Probes, p)
-	n.recordProbe(&n.doc.Probes[len(n.doc.Probes)-1])
+	if overloaded := j.overloadReason != ""; p.Outcome == result.Fails {
+		d := findDisturbance(&t.Summary, p.Tests, overloaded)
+		if n.isGeneratorLimited(report, j) {
+			d = disturbance{text: cmp.Or(d.text, "the generator sent operations late: by service time alone it would have held"), isGenerator: true}
+		}
+		n.reviewFailure(&p, d, overloaded)
+	}
+	n.addProbe(p, lean)
 	n.observer.Logf("%s %v: %s, %s", step.Phase, rate, p.Outcome, p.Why)
-	return outcome, lean, nil
+	return nil
+}
+
+// addProbe adds a finished probe to the document, and to the search unless the probe is repeated. lean is the
+// more likely outcome of an undecided probe.
+func (n *kneeSearch) addProbe(p result.Probe, lean result.Outcome) {
+	n.doc.Probes = append(n.doc.Probes, p)
+	if p.Repeated {
+		return
+	}
+	// An undecided confirmation had too few samples, and one at a lower rate would have even fewer.
+	if p.Phase == result.PhaseConfirm && p.Outcome == result.Undecided || len(n.rejections) > 0 {
+		n.search.Stop()
+		return
+	}
+	n.recordProbe(&p)
+	n.search.Done(p.Outcome, lean)
+	n.search.Took(time.Duration(p.DurationSec * float64(time.Second)))
 }
 
 // isGeneratorLimited reports whether the limits were missed only because of the generator's
@@ -313,7 +331,8 @@ func (n *kneeSearch) recordHysteresis(p *result.Probe) {
 	}
 }
 
-// recordLoadWarnings keeps the current probe's warnings about the delivered load and evictions.
+// recordLoadWarnings keeps the current probe's warnings about the delivered load and evictions, and the
+// operations that the target always rejected.
 func (n *kneeSearch) recordLoadWarnings(s *result.Summary) {
 	if n.loadWarnings == nil {
 		n.loadWarnings = map[int][]result.Verdict{}
@@ -322,6 +341,8 @@ func (n *kneeSearch) recordLoadWarnings(s *result.Summary) {
 		if (v.Rule == result.RuleDelivered || v.Rule == result.RuleEvicted) && v.Level == result.Warn {
 			v.Text = fmt.Sprintf("in probe %d, %s", n.probeNumber, v.Text)
 			n.loadWarnings[n.probeNumber] = append(n.loadWarnings[n.probeNumber], v)
+		} else if v.Rule == result.RuleRejected && !n.doc.HeldOnce() { // later, an overload may be the cause
+			n.rejections = append(n.rejections, v)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package study
 
 import (
 	"fmt"
+	"slices"
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
@@ -129,7 +130,7 @@ func (n *kneeSearch) addVerdicts() {
 	if d.Interrupted {
 		add(result.RuleInterrupted, result.Warn, "stopped after %.0f s of %v: the search was not at its end", d.SpentSec, n.kneeSpec.Budget)
 	}
-	d.Verdicts = append(d.Verdicts, n.resultVerdicts()...)
+	d.Verdicts = slices.Concat(d.Verdicts, n.rejections, n.resultVerdicts(), n.disturbanceVerdicts())
 	if n.search.Short {
 		add(result.RuleBudget, result.Warn, "the budget of %v did not allow all that was left to do", n.kneeSpec.Budget)
 	}
@@ -157,12 +158,15 @@ func (n *kneeSearch) resultVerdicts() (list []result.Verdict) {
 	}
 	undecided := d.Undecided()
 	switch {
+	case len(n.rejections) > 0: // their verdicts explain why the search ended
 	case len(d.Probes) == 0 && d.Interrupted:
 		add(result.RuleInterrupted, result.Fail, "the search was stopped before its first probe ended")
 	case len(d.Probes) == 0:
 		add(result.RuleBudget, result.Fail, "the budget of %v left no time for a probe", n.kneeSpec.Budget)
 	case d.AnswerOpsPerSec == nil && d.HeldOnce():
-		add(result.RuleSLO, result.Fail, "no rate was confirmed to hold the SLO: a rate passed a probe, but failed a later run")
+		add(result.RuleSLO, result.Fail, "no rate was confirmed to hold the SLO: %s passed a probe, but failed a later run", DescribeHeldRange(d))
+	case d.Inconclusive():
+		add(result.RuleGeneratorLimited, result.Fail, "the target was not tested, because the generator limited every probe")
 	case d.AnswerOpsPerSec == nil && undecided != nil:
 		add(result.RuleSLO, result.Fail, "no rate was shown to hold the SLO")
 	case d.AnswerOpsPerSec == nil:
@@ -187,6 +191,15 @@ func (n *kneeSearch) resultVerdicts() (list []result.Verdict) {
 			units.Rate(passed.RateOpsPerSec), passed.DurationSec, passed.N, units.Rate(failed.RateOpsPerSec), failed.N)
 	}
 	return list
+}
+
+// DescribeHeldRange names the rates at which probes met the limits, such as "10k/s to 80k/s".
+func DescribeHeldRange(k *result.Knee) string {
+	low, high := k.HeldRange()
+	if low == high {
+		return units.Rate(low).String()
+	}
+	return fmt.Sprintf("%v to %v", units.Rate(low), units.Rate(high))
 }
 
 // replayVerdicts returns the verdicts on the replay. It also warns if the probe at the reported rate replayed an

@@ -294,8 +294,8 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 // fillCurve adds the probes of a cell's knee search to the cell.
 func fillCurve(c *result.Cell, dir string, k *result.Knee) error {
 	for _, probe := range k.Probes {
-		if probe.Phase == result.PhaseUp || probe.Phase == result.PhaseDown {
-			continue // these test the recovery from overload
+		if probe.Phase == result.PhaseUp || probe.Phase == result.PhaseDown || probe.Repeated {
+			continue // these test the recovery from overload, or another probe replaces them
 		}
 		r, err := result.Open(filepath.Join(dir, probe.Dir))
 		if err != nil {

@@ -96,7 +96,7 @@ func noResultText(d *result.Knee) string {
 	if d.HeldOnce() {
 		return "No rate was confirmed to hold "
 	}
-	if d.Undecided() != nil {
+	if d.Undecided() != nil || d.Inconclusive() {
 		return "No rate was shown to hold "
 	}
 	low, high := math.Inf(1), 0.0
@@ -115,6 +115,9 @@ func describeKnee(d *result.Knee) string {
 	what := strings.Join(slo, " and ")
 	if d.During != "" {
 		what += " while nodes go through " + d.During
+	}
+	if d.AnswerOpsPerSec == nil && d.HeldOnce() {
+		return noResultText(d) + what + ".\nIt held in short probes at " + study.DescribeHeldRange(d) + "."
 	}
 	if d.AnswerOpsPerSec == nil {
 		return noResultText(d) + what + "."

@@ -3,6 +3,7 @@ package program
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
@@ -34,8 +35,10 @@ func (s *runPrinter) printKeyResults() {
 		line("Hit ratio", "%s", hits)
 	}
 	line("Lost writes", "%s", describeLostWrites(m.Audit))
-	if m.Outages != nil && len(m.Outages.List) > 0 {
-		line("Outages", "%d, the longest %s", len(m.Outages.List), outage.Duration(outage.Longest(m.Outages.List)))
+	if m.Outages != nil {
+		if list := slices.DeleteFunc(slices.Clone(m.Outages.List), result.Outage.IsGeneratorPause); len(list) > 0 {
+			line("Outages", "%d, the longest %s", len(list), outage.Duration(outage.Longest(list)))
+		}
 	}
 	fmt.Fprintln(s.stdout)
 }

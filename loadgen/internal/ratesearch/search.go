@@ -127,6 +127,16 @@ func (s *Search) Next(spent time.Duration) (Step, bool) {
 	return Step{s.phase, s.rate, length}, true
 }
 
+// CanRepeat reports whether the budget allows the step that Next returned last to run again. To repeat a step, call Next
+// without calling Done.
+func (s *Search) CanRepeat(spent time.Duration) bool {
+	needed := s.cfg.Overhead + s.expectedTime(s.cfg.Confirm) // one Overhead is a margin until the call of Next
+	if s.phase != result.PhaseConfirm {
+		needed += s.expectedTime(s.cfg.Probe)
+	}
+	return s.numSteps < maxSteps && s.cfg.Budget-spent >= needed
+}
+
 // Took records the duration of the last step.
 func (s *Search) Took(d time.Duration) {
 	if !s.hasTimedStep {
@@ -177,6 +187,9 @@ func (s *Search) Done(outcome, lean result.Outcome) {
 		s.chooseProbe()
 	}
 }
+
+// Stop ends the search without recording an outcome for the last step.
+func (s *Search) Stop() { s.phase = phaseDone }
 
 // chooseProbe chooses the next step after a probe.
 func (s *Search) chooseProbe() {

@@ -24,11 +24,12 @@ func detectedOutages(f *stats.Facts) []result.Outage {
 	return nil
 }
 
-// unplannedOutages returns the detected outages except those of a site that is cut off, whose clients fail by design.
+// unplannedOutages returns the detected outages except those of a site that is cut off, whose clients fail by design,
+// and the generator's own pauses.
 func unplannedOutages(f *stats.Facts) []result.Outage {
 	return slices.DeleteFunc(slices.Clone(detectedOutages(f)), func(o result.Outage) bool {
 		x := outage.FaultOf(o, f.Run.Summary.Faults)
-		return x != nil && affectsSite(*x)
+		return x != nil && affectsSite(*x) || o.IsGeneratorPause()
 	})
 }
 
@@ -66,6 +67,8 @@ func describeNoOutage(f *stats.Facts) (text, note string) {
 		return notMeasured, "the run has no timeline; " + display.Plural(failed, "operation") + " failed or are in doubt"
 	case found == nil:
 		return notMeasured, "the run has no timeline"
+	case slices.ContainsFunc(found.List, result.Outage.IsGeneratorPause):
+		return "none detected", "operations failed while the generator itself was paused"
 	case found.FailedOutside > 0:
 		return "none detected", display.Plural(found.FailedOutside, "operation") + " failed or are in doubt, but less than 1% in any second"
 	}

@@ -51,7 +51,7 @@ func kneeTitle(k *result.Knee) string {
 		word := "No rate met the SLO of"
 		if highestUnconfirmedRate(k) > 0 {
 			word = "No rate was confirmed to meet the SLO of"
-		} else if k.Undecided() != nil {
+		} else if k.Undecided() != nil || k.Inconclusive() {
 			word = "No rate was shown to meet the SLO of"
 		}
 		return fmt.Sprintf("%s %s%s", word, formatSLO(k.SLO), faultClause(k.During))
@@ -216,7 +216,7 @@ func kneeFigure(k *result.Knee) *page.Figure {
 			of = confidence + " "
 			s.Bars = append(s.Bars, chart.Extent{X: x.OfferedOpsPerSec, Low: lo, High: hi})
 		}
-		if x.Phase != result.PhaseDown && x.Outcome != result.GeneratorLimited {
+		if x.Phase != result.PhaseDown && x.Outcome != result.GeneratorLimited && !x.Repeated {
 			curve = append(curve, chart.Point{X: x.OfferedOpsPerSec, Y: v})
 		}
 	}
@@ -234,7 +234,7 @@ func kneeFigure(k *result.Knee) *page.Figure {
 		NameBands: true,
 		Series:    []chart.Series{{Ink: chart.Grey, Width: 1.2, Points: curve, Mute: true}},
 	}
-	for _, o := range []result.Outcome{result.Holds, result.Fails, result.Undecided, result.GeneratorLimited} {
+	for _, o := range []result.Outcome{result.Holds, result.Fails, result.Undecided, result.GeneratorLimited, result.Disturbed} {
 		if s := byOutcome[o]; s != nil {
 			sort.Slice(s.Points, func(i, j int) bool { return s.Points[i].X < s.Points[j].X })
 			panel.Series = append(panel.Series, *s)
@@ -334,7 +334,7 @@ func utilizationFigure(k *result.Knee) *page.Figure {
 		return (x.OfferedOpsPerSec < than.OfferedOpsPerSec) == (x.Outcome == result.Fails)
 	}
 	for i := range k.Probes {
-		if x := &k.Probes[i]; len(x.Use) > 0 && x.Outcome != result.GeneratorLimited && (best == nil || better(x, best)) {
+		if x := &k.Probes[i]; len(x.Use) > 0 && x.Outcome != result.GeneratorLimited && !x.Repeated && (best == nil || better(x, best)) {
 			best = x
 		}
 	}

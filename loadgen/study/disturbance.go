@@ -1,0 +1,111 @@
+package study
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"headroom/loadgen/health"
+	"headroom/loadgen/result"
+)
+
+const (
+	// maxRepeatsPerStep and maxRepeats bound the repetitions of one probe and of the whole search, so that a machine
+	// that is always disturbed does not use up the budget.
+	maxRepeatsPerStep = 2
+	maxRepeats        = 8
+	// backlogFactor is how many times its own length a pause may delay operations, because its backlog must drain.
+	backlogFactor = 3
+	// minStealPct is the steal time, in percent, above which it counts as a disturbance.
+	minStealPct = 1
+	// maxPlausibleDrop is the lowest share of a rate that passed at which a failure is plausibly due to the load.
+	maxPlausibleDrop = 0.8
+)
+
+// disturbance is something on the generator's machine that can explain why a probe failed.
+type disturbance struct {
+	text string // empty if there was none
+	// isGenerator is set if the generator is at fault, rather than a shortage of CPU that the load may have caused.
+	isGenerator bool
+}
+
+// findDisturbance looks for pauses of the generator, or steal time, that are long enough to explain the slow operations
+// of a failed probe. overloaded says that the probe fell behind its rate.
+func findDisturbance(s *result.Summary, tests []result.LimitTest, overloaded bool) disturbance {
+	var excess float64      // the highest share of operations that were slow beyond a limit's allowance
+	var limit time.Duration // the highest latency limit that was missed
+	for _, t := range tests {
+		if t.Beyond > t.Limit.Allowed(t.Samples) {
+			excess = max(excess, float64(t.Beyond)/float64(t.Samples)-(1-t.Limit.P))
+			limit = max(limit, time.Duration(t.Limit.LatencyUS*float64(time.Microsecond)))
+		}
+	}
+	if overloaded {
+		excess = max(excess, 1-minAchievedShare)
+	}
+	h, steal := s.Generator.Health, s.Generator.StealPct
+	switch {
+	case excess == 0:
+	case h != nil && backlogFactor*h.Lost().Seconds() >= excess*s.DurationSec && (h.LongestPause >= limit/2 || h.Throttled > 0):
+		a := health.Assess(*h, time.Duration(s.DurationSec*float64(time.Second)), limit)
+		return disturbance{text: a.String(), isGenerator: a.Cause != health.Starved}
+	case steal > minStealPct && backlogFactor*steal/100 >= excess:
+		return disturbance{text: fmt.Sprintf("the hypervisor stole %.1f %% of the CPU", steal)}
+	}
+	return disturbance{}
+}
+
+// reviewFailure decides whether the failed probe p is repeated, and sets its outcome. A probe that is not repeated
+// counts against the target unless the generator is at fault.
+func (n *kneeSearch) reviewFailure(p *result.Probe, d disturbance, overloaded bool) {
+	if p.Phase == result.PhaseUp { // it is meant to fail
+		return
+	}
+	total, inARow := 0, 0
+	for _, q := range n.doc.Probes {
+		if q.Repeated {
+			total, inARow = total+1, inARow+1
+		} else {
+			inARow = 0
+		}
+	}
+	mayRepeat := total < maxRepeats && inARow < maxRepeatsPerStep && n.search.CanRepeat(time.Since(n.start))
+	switch {
+	case d.text == "":
+		p.Repeated = mayRepeat && inARow == 0 && !overloaded && n.isSurprising(p)
+		return
+	case mayRepeat:
+		p.Outcome, p.Repeated = result.Disturbed, true
+	case d.isGenerator:
+		p.Outcome = result.GeneratorLimited
+	}
+	p.Disturbance = d.text
+	p.Why += "; " + d.text
+}
+
+// isSurprising reports whether a failure may come from a drift of the target's latency rather than from the load. That
+// is so if a much higher rate has passed. The first failure is doubted too, because it bounds the rest of the search.
+func (n *kneeSearch) isSurprising(p *result.Probe) bool {
+	if n.kneeSpec.During != "" || p.Phase == result.PhaseDown {
+		return false
+	}
+	_, highest := n.doc.HeldRange()
+	return p.RateOpsPerSec <= maxPlausibleDrop*highest || p.Phase == result.PhaseProbe && n.lowestFailedProbe == nil
+}
+
+// disturbanceVerdicts names the cause of the last disturbed probe.
+func (n *kneeSearch) disturbanceVerdicts() []result.Verdict {
+	disturbed := slices.DeleteFunc(slices.Clone(n.doc.Probes), func(p result.Probe) bool { return p.Disturbance == "" })
+	if len(disturbed) == 0 {
+		return nil
+	}
+	level, effect := result.Info, "were repeated"
+	last := disturbed[len(disturbed)-1]
+	for _, p := range disturbed {
+		if !p.Repeated {
+			level, effect, last = result.Warn, "the knee may be higher", p
+		}
+	}
+	return []result.Verdict{{Rule: result.RuleDisturbed, Level: level, Text: fmt.Sprintf(
+		"%d of %d probes were disturbed, and %s: in probe %d, %s", len(disturbed), len(n.doc.Probes), effect, last.N, last.Disturbance)}}
+}
