@@ -194,7 +194,8 @@ var layers = map[string][]string{
 	// command-line code shared by the four programs
 	"workloads/command": {"workloads/exit", "workloads/strict", "workloads/text", "workloads/units"},
 	// the formats of other tools
-	"workloads/convert": {"workloads", "workloads/..."},
+	"workloads/template": {},
+	"workloads/convert":  {"workloads", "workloads/..."},
 
 	"loadgen/address": {}, // hides passwords
 
@@ -227,9 +228,12 @@ var layers = map[string][]string{
 	"loadgen/trace":                    {"loadgen/result", "workloads", "workloads/..."},
 	"loadgen/drive": {
 		"loadgen/internal/linearizability", "loadgen/pace", "loadgen/result", "loadgen/runstats", "loadgen/target",
-		"loadgen/health", "loadgen/trace", "node/timer", "workloads", "workloads/...",
+		"loadgen/health", "loadgen/internal/render", "loadgen/trace", "node/timer", "workloads", "workloads/...",
 	},
-	"loadgen/internal/dataset":  {"loadgen/drive", "loadgen/result", "loadgen/target", "workloads", "workloads/..."},
+	"loadgen/internal/dataset": {
+		"loadgen/drive", "loadgen/internal/render", "loadgen/result", "loadgen/target", "workloads", "workloads/...",
+	},
+	"loadgen/internal/render":   {"loadgen/internal/stream", "loadgen/target", "workloads", "workloads/..."},
 	"loadgen/internal/xdraudit": {"loadgen/result", "loadgen/target...", "node/client", "node/record"},
 	"loadgen/relay":             {"loadgen/result", "node/timer"},
 	"loadgen/host": {

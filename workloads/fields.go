@@ -17,7 +17,7 @@ type field struct {
 	set  func(*Workload, string) error
 }
 
-// workloadFields lists every key except version, stages and faults. Both Parse and Set use it.
+// workloadFields lists every key except version, stages, faults and those of command templates. Both Parse and Set use it.
 var workloadFields = makeFields()
 
 func makeFields() []field {
@@ -43,7 +43,7 @@ func makeFields() []field {
 			return err
 		}},
 		{"mix", func(w *Workload, s string) (err error) {
-			w.Mix, err = parseMix(s)
+			w.Mix, err = w.parseMix(s)
 			return err
 		}},
 		{"keys.distribution", func(w *Workload, s string) error {
@@ -67,7 +67,7 @@ func makeFields() []field {
 		{"keys.hot-partitions", countSetter(func(w *Workload) *int { return &w.Keys.HotPartitions })},
 		{"keys.hot-node", countSetter(func(w *Workload) *int { return &w.Keys.HotNode })},
 	}
-	for op := range Ops {
+	for op := range FirstCommand {
 		list = append(list, field{"mix." + op.String(), floatSetter(parsePercent, func(w *Workload) *float64 { return &w.Mix[op] })})
 	}
 	return list
@@ -102,13 +102,14 @@ func parsePercent(s string) (float64, error) {
 }
 
 // parseMix reads a whole mix: "get:95,update:5".
-func parseMix(s string) (mix [Ops]float64, err error) {
+func (w *Workload) parseMix(s string) (mix [Ops]float64, err error) {
+	names := w.opNames()
 	for part := range strings.SplitSeq(s, ",") {
 		name, share, ok := strings.Cut(strings.TrimSpace(part), ":")
-		op := slices.Index(opNames[:], name)
+		op := slices.Index(names, name)
 		if !ok || op < 0 {
-			return mix, fmt.Errorf("%q: want OPERATION:PERCENT,… with %s%s", part, strings.Join(opNames[:], ", "),
-				didYouMean(name, opNames[:]))
+			return mix, fmt.Errorf("%q: want OPERATION:PERCENT,… with %s%s", part, strings.Join(names, ", "),
+				didYouMean(name, names))
 		}
 		if mix[op], err = parsePercent(share); err != nil {
 			return mix, fmt.Errorf("%q: %w", part, err)
@@ -141,12 +142,20 @@ func Keys() []string {
 	return names
 }
 
-// Has reports whether key is a key of a workload.
-func Has(key string) bool { return slices.Contains(Keys(), key) }
+// Has reports whether key is a key of any workload, the share of one of w's commands, or a key of one of its key spaces.
+func (w *Workload) Has(key string) bool { return slices.Contains(w.keys(), key) }
+
+func (w *Workload) keys() []string {
+	names := Keys()
+	for _, f := range w.commandFields() {
+		names = append(names, f.name)
+	}
+	return names
+}
 
 // Set overrides one key, as --set does. It does not Validate.
 func (w *Workload) Set(key, value string) error {
-	for _, f := range workloadFields {
+	for _, f := range slices.Concat(workloadFields, w.commandFields()) {
 		if f.name != key {
 			continue
 		}
@@ -155,7 +164,7 @@ func (w *Workload) Set(key, value string) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("unknown workload key %q%s", key, didYouMean(key, Keys()))
+	return fmt.Errorf("unknown workload key %q%s", key, didYouMean(key, w.keys()))
 }
 
 // didYouMean returns ": did you mean …?" for the nearest candidate, or "".

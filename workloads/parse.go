@@ -26,8 +26,11 @@ func Parse(name string, text []byte) (*Workload, error) {
 	}
 	w := defaultWorkload()
 	p := yamlWalker{File: f, w: &w}
-	if err := f.Versioned("a workload", p.setterFor("")); err != nil {
-		return nil, err
+	// The commands are read first, because a mix may name them.
+	for _, set := range []strict.Set{p.parseCommands, p.setterFor("")} {
+		if err := f.Versioned("a workload", set); err != nil {
+			return nil, err
+		}
 	}
 	return &w, nil
 }
@@ -57,6 +60,12 @@ func (p *yamlWalker) parseValue(key string, at *token.Token, v ast.Node) error {
 			break // mix: get:95,update:5
 		}
 		return p.Block(v, strict.Label{Block: blockLabel(key + "."), Key: key + "."}, p.setterFor(key+"."))
+	case "commands":
+		return nil
+	case "key-spaces":
+		return p.Block(v, strict.Label{Block: "key-spaces: ", Key: "key-spaces."}, p.parseKeySpace)
+	case "load":
+		return p.forEachItem(key, v, p.parseLoadStep)
 	case "stages":
 		return p.forEachItem(key, v, p.parseStage)
 	case "faults":
@@ -72,8 +81,9 @@ func (p *yamlWalker) parseValue(key string, at *token.Token, v ast.Node) error {
 			return nil
 		})
 	}
-	if !Has(key) {
-		return p.Fault(at, "unknown key %q%s", key, didYouMean(key, append(Keys(), "version", "keys", "stages", "faults")))
+	if !p.w.Has(key) {
+		known := append(p.w.keys(), "version", "keys", "stages", "faults", "commands", "key-spaces", "load")
+		return p.Fault(at, "unknown key %q%s", key, didYouMean(key, known))
 	}
 	s, ok := strict.Scalar(v)
 	if !ok {
@@ -119,7 +129,7 @@ func (p *yamlWalker) parseStage(n ast.Node) error {
 	if seen["rate"] && seen["factor"] {
 		return p.Fault(n.GetToken(), "stages: rate and factor are mutually exclusive")
 	}
-	if err := s.validate(); err != nil {
+	if err := s.validate(p.w); err != nil {
 		return p.Fault(n.GetToken(), "stages: %s", err)
 	}
 	p.w.Stages = append(p.w.Stages, s)
@@ -131,8 +141,15 @@ func (p *yamlWalker) parseStageKey(s *Stage, t *token.Token, v ast.Node) error {
 		return p.parseStageMix(s, m)
 	}
 	set := stageFields[t.Value]
+	if t.Value == "mix" {
+		set = func(s *Stage, v string) (err error) {
+			s.Mix, err = p.w.parseMix(v)
+			return err
+		}
+	}
 	if set == nil {
-		known := slices.Sorted(maps.Keys(stageFields))
+		known := append(slices.Collect(maps.Keys(stageFields)), "mix")
+		slices.Sort(known)
 		return p.Fault(t, "unknown key %q of a stage%s; it has %s", t.Value, didYouMean(t.Value, known), strings.Join(known, ", "))
 	}
 	text, ok := strict.Scalar(v)
@@ -148,9 +165,9 @@ func (p *yamlWalker) parseStageKey(s *Stage, t *token.Token, v ast.Node) error {
 func (p *yamlWalker) parseStageMix(s *Stage, m ast.MapNode) error {
 	for it := m.MapRange(); it.Next(); {
 		t := it.Key().GetToken()
-		op := slices.Index(opNames[:], t.Value)
+		op := slices.Index(p.w.opNames(), t.Value)
 		if op < 0 {
-			return p.Fault(t, "unknown operation %q%s", t.Value, didYouMean(t.Value, opNames[:]))
+			return p.Fault(t, "unknown operation %q%s", t.Value, didYouMean(t.Value, p.w.opNames()))
 		}
 		text, _ := strict.Scalar(it.Value())
 		share, err := parsePercent(text)

@@ -104,7 +104,7 @@ func (w *Workload) validateStages() error {
 	busy := len(w.Stages) == 0
 	for i := range w.Stages {
 		s := &w.Stages[i]
-		if err := s.validate(); err != nil {
+		if err := s.validate(w); err != nil {
 			return fmt.Errorf("stage %d %s: %w", i+1, s.Name, err)
 		}
 		busy = busy || s.Rate > 0 || s.RampTo > 0 || s.Factor > 0 || s.RampToFactor > 0
@@ -115,7 +115,7 @@ func (w *Workload) validateStages() error {
 	return nil
 }
 
-func (s *Stage) validate() error {
+func (s *Stage) validate(w *Workload) error {
 	switch {
 	case s.Duration <= 0:
 		return errors.New("duration: missing, want for example 30s")
@@ -132,7 +132,7 @@ func (s *Stage) validate() error {
 		return nil
 	}
 	normalizeToPercent(&s.Mix)
-	return checkMix(s.Mix)
+	return w.checkMix(s.Mix)
 }
 
 // normalizeToPercent turns shares that sum to 1, as YCSB's proportions do, into percent.
@@ -150,16 +150,16 @@ func normalizeToPercent(mix *[Ops]float64) {
 }
 
 // checkMix returns an error if a share is out of range, or the shares do not sum to 100.
-func checkMix(mix [Ops]float64) error {
+func (w *Workload) checkMix(mix [Ops]float64) error {
 	sum := 0.0
 	for op, share := range mix {
 		if !(share >= 0 && share <= 100) {
-			return fmt.Errorf("mix.%v: %v, want a share of 0 to 100 percent", Op(op), share)
+			return fmt.Errorf("mix.%v: %v, want a share of 0 to 100 percent", w.OpName(Op(op)), share)
 		}
 		sum += share
 	}
 	if math.Abs(sum-100) > 0.001 {
-		return fmt.Errorf("mix: the shares sum to %s percent, want 100 (%s)", formatNumber(sum), formatMix(mix))
+		return fmt.Errorf("mix: the shares sum to %s percent, want 100 (%s)", formatNumber(sum), w.formatMix(mix))
 	}
 	return nil
 }
@@ -172,20 +172,20 @@ func (w *Workload) SetReadShare(share float64) {
 }
 
 // MixText prints the mix of the workload: "get:95,update:5".
-func (w *Workload) MixText() string { return formatMix(w.Mix) }
+func (w *Workload) MixText() string { return w.formatMix(w.Mix) }
 
 // formatMix prints the shares that are not zero: "get:95,update:5".
-func formatMix(mix [Ops]float64) string {
+func (w *Workload) formatMix(mix [Ops]float64) string {
 	var parts []string
 	for op, share := range mix {
 		if share > 0 {
-			parts = append(parts, Op(op).String()+":"+formatNumber(share))
+			parts = append(parts, w.OpName(Op(op))+":"+formatNumber(share))
 		}
 	}
 	return strings.Join(parts, ",")
 }
 
-// stageFields holds the setter for each key of a stage, except mix.OPERATION.
+// stageFields holds the setter for each key of a stage, except its mix.
 var stageFields = map[string]func(*Stage, string) error{
 	"name": func(s *Stage, v string) error {
 		s.Name = v
@@ -212,10 +212,6 @@ var stageFields = map[string]func(*Stage, string) error{
 		s.RampToFactor, err = parseFactor(v)
 		return err
 	},
-	"mix": func(s *Stage, v string) (err error) {
-		s.Mix, err = parseMix(v)
-		return err
-	},
 }
 
 // parseFactor reads a multiple of the run's rate: 1.5 or 150%.
@@ -231,7 +227,7 @@ func parseFactor(s string) (float64, error) {
 }
 
 // writeYAML prints the stage as an item of a list.
-func (s *Stage) writeYAML(b *strings.Builder) {
+func (s *Stage) writeYAML(b *strings.Builder, w *Workload) {
 	fmt.Fprintf(b, "  - duration: %v\n", s.Duration)
 	if s.Name != "" {
 		fmt.Fprintf(b, "    name: %q\n", s.Name)
@@ -248,6 +244,6 @@ func (s *Stage) writeYAML(b *strings.Builder) {
 		fmt.Fprintf(b, "    ramp-to-factor: %s\n", formatNumber(s.RampToFactor))
 	}
 	if s.Mix != ([Ops]float64{}) {
-		fmt.Fprintf(b, "    mix: %q\n", formatMix(s.Mix))
+		fmt.Fprintf(b, "    mix: %q\n", w.formatMix(s.Mix))
 	}
 }

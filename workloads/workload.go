@@ -46,10 +46,12 @@ const (
 	BatchGet
 	BatchPut
 	GetField
-	Ops // the number of operations
+	// FirstCommand is the operation of Workload.Commands[0]. Those of the other commands follow it.
+	FirstCommand
+	Ops = FirstCommand + MaxCommands // the number of operations
 )
 
-var opNames = [Ops]string{"get", "put", "update", "read-modify-write", "insert", "scan", "delete", "operate", "touch",
+var opNames = [FirstCommand]string{"get", "put", "update", "read-modify-write", "insert", "scan", "delete", "operate", "touch",
 	"batch-get", "batch-put", "get-field"}
 
 // ReadsOne reports whether the operation only reads one record, or a part of it.
@@ -58,9 +60,9 @@ func (o Op) ReadsOne() bool { return o == Get || o == GetField }
 // ReadOnly reports whether the operation changes nothing.
 func (o Op) ReadOnly() bool { return o.ReadsOne() || o == Scan || o == BatchGet }
 
-// String gives the name used in files, flags and run folders.
+// String gives the name used in files, flags and run folders. Only Workload.OpName knows the name of a command.
 func (o Op) String() string {
-	if o >= Ops {
+	if o >= FirstCommand {
 		return fmt.Sprintf("op(%d)", o)
 	}
 	return opNames[o]
@@ -109,6 +111,10 @@ type Workload struct {
 	// Faults are injected into local nodes during the run, in the syntax of --fault. A time may be a percentage of
 	// the measured phase: "kill node3 @40%".
 	Faults []string
+	// Commands are the operations from FirstCommand on. KeySpaces supply their placeholders, and LoadSteps their data.
+	Commands  []Command
+	KeySpaces []KeySpace
+	LoadSteps []LoadStep
 }
 
 // KeySpec selects the key distribution. See keys.Spec.
@@ -153,9 +159,9 @@ func (w *Workload) HasHottestKey() bool {
 	return w.Keys.Distribution == keys.Hotspot && w.Keys.HotFraction*float64(w.Records) < 1
 }
 
-// Writes reports whether the workload changes any record after the load.
+// Writes reports whether the workload changes any record after the load. The keys of commands are not records.
 func (w *Workload) Writes() bool {
-	for op := range Ops {
+	for op := range FirstCommand {
 		if !op.ReadOnly() && w.Issues(op) {
 			return true
 		}
@@ -227,7 +233,10 @@ func (w *Workload) Validate() error {
 		return fmt.Errorf("value-size: %w", err)
 	}
 	normalizeToPercent(&w.Mix)
-	if err := checkMix(w.Mix); err != nil {
+	if err := w.checkMix(w.Mix); err != nil {
+		return err
+	}
+	if err := w.validateCommands(); err != nil {
 		return err
 	}
 	if err := w.validateStages(); err != nil {
@@ -272,9 +281,10 @@ func (w *Workload) YAML() []byte {
 	fmt.Fprintf(&b, "version: 1\nname: %s\nrecords: %d\nvalue-size: %v\nmix:\n", strconv.Quote(w.Name), w.Records, w.ValueSize)
 	for op, share := range w.Mix {
 		if share > 0 {
-			fmt.Fprintf(&b, "  %v: %s\n", Op(op), formatNumber(share))
+			fmt.Fprintf(&b, "  %s: %s\n", w.OpName(Op(op)), formatNumber(share))
 		}
 	}
+	w.writeCommandsYAML(&b)
 	fmt.Fprintf(&b, "keys:\n  distribution: %s\n  exponent: %s\n  hot-fraction: %s\n  hot-share: %s\n", w.Keys.Distribution,
 		formatNumber(w.Keys.Exponent), formatNumber(w.Keys.HotFraction), formatNumber(w.Keys.HotShare))
 	d := defaultWorkload()
@@ -286,11 +296,7 @@ func (w *Workload) YAML() []byte {
 	differs("  percentile", w.Keys.Percentile, d.Keys.Percentile)
 	differs("  fraction", w.Keys.Fraction, d.Keys.Fraction)
 	if len(w.Keys.Zones) > 0 {
-		var zones []string
-		for _, z := range w.Keys.Zones {
-			zones = append(zones, formatNumber(z.Share)+":"+formatNumber(z.Keys))
-		}
-		fmt.Fprintf(&b, "  zones: %q\n", strings.Join(zones, ","))
+		fmt.Fprintf(&b, "  zones: %q\n", formatZones(w.Keys.Zones))
 	}
 	differs("  hot-partitions", float64(w.Keys.HotPartitions), 1)
 	differs("  hot-node", float64(w.Keys.HotNode), 1)
@@ -302,7 +308,7 @@ func (w *Workload) YAML() []byte {
 		b.WriteString("stages:\n")
 	}
 	for i := range w.Stages {
-		w.Stages[i].writeYAML(&b)
+		w.Stages[i].writeYAML(&b, w)
 	}
 	if len(w.Faults) > 0 {
 		b.WriteString("faults:\n")
@@ -317,6 +323,14 @@ func (w *Workload) YAML() []byte {
 func (w *Workload) SHA256() string {
 	sum := sha256.Sum256(w.YAML())
 	return hex.EncodeToString(sum[:])
+}
+
+func formatZones(zones []keys.Zone) string {
+	var list []string
+	for _, z := range zones {
+		list = append(list, formatNumber(z.Share)+":"+formatNumber(z.Keys))
+	}
+	return strings.Join(list, ",")
 }
 
 func formatNumber(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }

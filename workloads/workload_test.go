@@ -15,7 +15,7 @@ import (
 )
 
 func TestShippedWorkloadsAreValidAndPrintBack(t *testing.T) {
-	want := []string{"ad-profiles", "fraud-series", "pull-a-plug", "sessions", "twitter-12", "twitter-14", "twitter-52", "ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb-f"}
+	want := []string{"ad-profiles", "fraud-series", "leaderboard", "pull-a-plug", "queue", "sessions", "twitter-12", "twitter-14", "twitter-52", "ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb-f"}
 	if d := cmp.Diff(want, Names()); d != "" {
 		t.Errorf("Names (-want +got):\n%s", d)
 	}

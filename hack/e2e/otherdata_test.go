@@ -211,7 +211,7 @@ func TestEveryWorkloadAndCleanLeaveTheOriginalData(t *testing.T) {
 	onOccupiedServers(t, func(t *testing.T, s occupiedServer) {
 		original, dir := s.dump(), filepath.Join(scratchDir(t), "run")
 		for _, name := range workloads.Names() {
-			if name == "ycsb-e" && !s.scans {
+			if w, _ := workloads.Load(name); name == "ycsb-e" && !s.scans || !w.UsesRecords() {
 				continue
 			}
 			s.loadgen(t, false, "remove them with: headroom-loadgen clean --target", "run "+name+" --set records=300"+shortRunFlags+dir)

@@ -266,6 +266,7 @@ func (a *audit) notChecked() string {
 		"%d reads that found an older write or delete which had ended in doubt, and may have been applied late",
 		a.lateWrites.Load())
 	note(a.ttl > 0, "linearizability, because records expire")
+	note(len(a.workload.IssuedCommands()) > 0, "%s", commandsNotAudited(a.workload))
 	note(a.workload.Issues(workloads.Scan), "the records that scans return")
 	note(a.workload.Issues(workloads.Touch), "whether touch renews the TTL")
 	return strings.Join(list, "; ")

@@ -189,7 +189,7 @@ func (c *collector) closeSecond(k int) {
 		if cell == nil || k < 0 {
 			continue // do not reset the cell: a late warm-up tick may see operations that belong to second 0
 		}
-		c.saveSecond(k, workloads.Op(op).String(), cell)
+		c.saveSecond(k, c.driver.cfg.Workload.OpName(workloads.Op(op)), cell)
 		c.secondTotal.add(cell)
 		c.totalByOp[op].add(cell)
 		cell.reset()
@@ -303,7 +303,7 @@ func (c *collector) finish() {
 		if cell == nil {
 			continue
 		}
-		name := workloads.Op(op).String()
+		name := c.driver.cfg.Workload.OpName(workloads.Op(op))
 		sum := cell.summary()
 		sum.Response.Boot95 = c.blocksOf(name).Percentiles(0, seconds+1).Boot95
 		r.Operations[name] = sum
@@ -326,7 +326,7 @@ func (c *collector) countOffered(rows []result.SeriesRow) {
 		if cell == nil {
 			continue
 		}
-		name := workloads.Op(op).String()
+		name := c.driver.cfg.Workload.OpName(workloads.Op(op))
 		for i := range rows {
 			if rows[i].Op == name {
 				rows[i].Offered = c.offeredIn(op, rows[i].TSec)

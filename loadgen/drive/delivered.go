@@ -181,7 +181,7 @@ func (d *Driver) compareDelivered(lanes []*lane) (list []result.Delivered) {
 	}
 	for op := range workloads.Ops {
 		if d.cfg.Workload.Issues(op) {
-			add("mix", op.String(), result.UnitShare, sum.mix[op], mixTolerance)
+			add("mix", d.cfg.Workload.OpName(op), result.UnitShare, sum.mix[op], mixTolerance)
 		}
 	}
 	if d.popularKeys != nil {

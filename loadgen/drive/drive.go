@@ -16,6 +16,7 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -229,6 +230,7 @@ type Driver struct {
 	lastLoadBatchSize atomic.Int64
 	audit             *audit
 	valueGen          *valueGenerator
+	commandSupport    target.CommandSupport
 	hotPartitionKeys  []uint64 // keys of the hot partitions or node
 
 	preloadDuration time.Duration // how long Preload took; ExpirePreloaded resets it to zero
@@ -261,7 +263,7 @@ func New(cfg Config) (*Driver, error) {
 	}
 	d.records.reset(0)
 	d.initAudit()
-	err := checkSupported(cfg.Workload, cfg.Target)
+	err := cmp.Or(d.initCommands(), checkSupported(cfg.Workload, cfg.Target))
 	if err == nil {
 		d.hotPartitionKeys, err = hotKeys(cfg.Workload, cfg.Target, cfg.Seed)
 	}
@@ -291,6 +293,9 @@ func (d *Driver) initAudit() {
 		d.audit.disabledReason = "not available for a replay, whose values have the sizes and TTLs of the trace"
 	case cfg.NoAudit:
 		d.audit.disabledReason = "switched off"
+	case !w.UsesRecords():
+		d.audit.enabled = false
+		d.audit.disabledReason = "it cannot detect " + commandsNotAudited(w)
 	case w.Fields > 0 && int(w.ValueSize.Min) < w.Fields*headerSize:
 		d.audit.enabled = false
 		d.audit.disabledReason = fmt.Sprintf("value-size %v leaves each of the %d fields less than the %d bytes of the audit's header",
@@ -361,6 +366,9 @@ func (d *Driver) newLane(i, n int, w runWindow) (*lane, error) {
 	}
 	var err error
 	if l.chooser, err = d.cfg.Workload.Chooser(d.chooserPlace(i, n)); err != nil {
+		return nil, err
+	}
+	if err = l.initRenderers(d.chooserPlace(i, n)); err != nil {
 		return nil, err
 	}
 	if l.timer, err = timer.New(); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
+	"headroom/loadgen/internal/render"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
@@ -117,6 +118,7 @@ type lane struct {
 type opSource struct {
 	rng            *rand.Rand // draws kinds, keys and scan lengths
 	chooser        keys.Chooser
+	renderers      []*render.Renderer // one for each command template
 	nextKeys       keyBuffer
 	stageMixes     []stageMix // the operation mix of each stage of the workload
 	remainingMixes []stageMix // the suffix of stageMixes that starts with the current mix
@@ -419,6 +421,8 @@ func (l *lane) countOffered(kind workloads.Op, intended time.Duration) {
 func (l *lane) chooseKey(s *slot) {
 	n := l.driver.records.size.Load()
 	switch {
+	case s.kind >= workloads.FirstCommand:
+		return // prepareCommand draws the keys
 	case l.replay != nil:
 		l.replay.fillSlot(s)
 	case s.kind == workloads.BatchGet || s.kind == workloads.BatchPut:
@@ -486,6 +490,8 @@ func (l *lane) prepareRequest(i uint32, s *slot) {
 	o := &l.op
 	*o = target.Op{Key: s.key, Token: uint64(s.generation)<<32 | uint64(i), Budget: l.driver.cfg.Deadline, Sample: s.breakdown != nil}
 	switch {
+	case s.kind >= workloads.FirstCommand:
+		l.prepareCommand(s.kind)
 	case l.replay != nil:
 		l.prepareReplay(s)
 	case l.fieldResults != nil && len(s.batch) > 0:

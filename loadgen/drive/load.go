@@ -19,10 +19,16 @@ const (
 	maxExpiryAttempts = 5
 )
 
-// Load writes records 0 to Records-1 and returns when all are acknowledged. It retries for
-// as long as some writes succeed.
+// Load writes records 0 to Records-1 if the workload uses them, and executes its load steps. It returns
+// when all writes are acknowledged, and retries for as long as some succeed.
 func (d *Driver) Load(ctx context.Context, progress func(BulkProgress)) error {
-	return d.LoadFrom(ctx, 0, progress, nil)
+	if d.cfg.Workload.UsesRecords() {
+		if err := d.LoadFrom(ctx, 0, progress, nil); err != nil {
+			return err
+		}
+	}
+	_, err := d.LoadCommands(ctx, progress)
+	return err
 }
 
 // LoadFrom is like Load, but starts at the key from, because the target already holds the earlier

@@ -33,6 +33,9 @@ func (d *Driver) Each(ctx context.Context, p Pass) error {
 type passJob struct {
 	Pass
 	nextIndex atomic.Uint64
+	// prepareCommand builds the requests of EachCommand, which abort ends. Both are nil in other passes.
+	prepareCommand func(op *target.Op, i uint64)
+	abort          context.CancelCauseFunc
 
 	mu sync.Mutex // held during Visit; guards wrongTypeKeys
 	// wrongTypeKeys holds the keys to read again because a Read found a hash, or a ReadHash found a string.
@@ -50,6 +53,10 @@ func (j *passJob) next(int) (uint64, bool) {
 var alternateReadKind = map[target.Kind]target.Kind{target.Read: target.ReadHash, target.ReadHash: target.Read}
 
 func (j *passJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
+	if j.prepareCommand != nil {
+		j.prepareCommand(op, it.key)
+		return
+	}
 	op.Kind, op.Value, op.TTL = j.Op.Kind, j.Op.Value, j.Op.TTL
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -61,6 +68,10 @@ func (j *passJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 func (j *passJob) done(it *bulkItem, r *target.Result) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.abort != nil && (r.WrongType() || errors.Is(r.Err, target.ErrBadCommand)) {
+		j.abort(r.Err)
+		return false
+	}
 	if r.WrongType() && !j.wrongTypeKeys[it.key] && alternateReadKind[j.Op.Kind] != 0 {
 		j.wrongTypeKeys[it.key] = true
 		return false

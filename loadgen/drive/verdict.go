@@ -45,7 +45,7 @@ func (d *Driver) Describe(s *result.Summary) {
 	g.Arrivals = string(d.cfg.Arrivals)
 	g.Precise, g.InFlightMax = d.cfg.Precise, d.cfg.InFlight
 	g.WarmupSec = d.cfg.Warmup.Seconds()
-	g.LoadedRecs = d.cfg.Workload.Records
+	g.LoadedRecs = d.cfg.Workload.LoadTotal()
 	g.DeadlineMS, g.ThinkMS = toMillis(d.cfg.Deadline), toMillis(d.cfg.Think)
 }
 

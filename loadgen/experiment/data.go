@@ -130,8 +130,8 @@ func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err erro
 			return l.dataSet.Reuse(ctx, l.Driver)
 		}
 	}
-	began, records := time.Now(), o.Workload.Records
-	if records > drive.MaxAuditedRecords && l.Driver.Audit().Enabled {
+	began, records := time.Now(), o.Workload.LoadTotal()
+	if o.Workload.Records > drive.MaxAuditedRecords && l.Driver.Audit().Enabled {
 		l.observer.Logf("to bound the generator's memory, the audit covers a sample of at most %d records", drive.MaxAuditedRecords)
 	}
 	l.recordPhase("load: %d records", records)

@@ -155,6 +155,9 @@ func (o *Spec) DescribeLoad() string {
 	if o.Replay != nil {
 		return fmt.Sprintf("replay %s, %d keys, %d of them preloaded", w.Name, w.Records, o.Replay.Trace.Info.Preloaded)
 	}
+	if !w.UsesRecords() {
+		return fmt.Sprintf("workload %s, command templates", w.Name)
+	}
 	if w.Fields > 0 {
 		return fmt.Sprintf("workload %s, %d records of %v in %d fields", w.Name, w.Records, w.ValueSize, w.Fields)
 	}

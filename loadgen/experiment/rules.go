@@ -19,7 +19,7 @@ func (t *Trial) methodologyVerdicts() (list []result.Verdict) {
 	if o.hasNullTarget() {
 		return nil
 	}
-	if data := units.Bytes(float64(o.Workload.Records) * o.Workload.ValueSize.Mean()); env.MemBytes > 0 {
+	if data := units.Bytes(float64(o.Workload.Records) * o.Workload.ValueSize.Mean()); env.MemBytes > 0 && o.Workload.UsesRecords() {
 		level, word := result.Info, ""
 		if usesDevice(o) && float64(data) < float64(env.MemBytes)/2 {
 			level, word = result.Warn, "; a realistic device test needs more data than memory, a preconditioned device and a long run"

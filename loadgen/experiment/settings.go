@@ -33,7 +33,7 @@ func (o *Spec) AddLimits(texts []string) error {
 
 func (o *Spec) issuesOp(op string) bool {
 	for i := range workloads.Ops {
-		if o.Workload.Issues(i) && i.String() == op {
+		if o.Workload.Issues(i) && o.Workload.OpName(i) == op {
 			return true
 		}
 	}
@@ -97,7 +97,7 @@ func (o *Spec) applySetting(key, value string, nodeKeys []string) error {
 		return o.Workload.Set(name, value)
 	}
 	name, prefixed := strings.CutPrefix(key, "node.")
-	forWorkload, forNode := !prefixed && workloads.Has(name), slices.Contains(nodeKeys, name)
+	forWorkload, forNode := !prefixed && o.Workload.Has(name), slices.Contains(nodeKeys, name)
 	known := nodeKeys
 	if !prefixed {
 		known = append(workloads.Keys(), nodeKeys...)

@@ -43,11 +43,16 @@ const (
 	WriteFields    // writes Op.Fields and keeps the others
 	DeleteFields   // removes Op.Fields, and the record with its last field
 	IncrementField // adds one to the only field in Op.Fields, which is a counter
+
+	// The following kinds send Op.Value, which holds Op.Commands commands in RESP, to the owner of the hash slot Op.Key.
+	// Result.Count is the last reply if that is a number. See Commander.
+	Command
+	ReadCommand // no command changes data
 )
 
 // ReadOnly reports whether the operation changes nothing, so that it is never in doubt.
 func (k Kind) ReadOnly() bool {
-	return k == Read || k == ReadCounter || k == BatchRead || k == Scan || k == ReadHash || k == ReadFields
+	return k == Read || k == ReadCounter || k == BatchRead || k == Scan || k == ReadHash || k == ReadFields || k == ReadCommand
 }
 
 // OnHash reports whether the operation addresses a hash.
@@ -86,6 +91,8 @@ type Op struct {
 	// KeepTTL leaves the expiry of a single record as it is. Memcached cannot do that and uses
 	// TTL, which should therefore be the remaining time.
 	KeepTTL bool
+	// Commands is the number of commands in the Value of a Command or ReadCommand.
+	Commands uint8
 }
 
 // CopyFrom makes o a deep copy of op, reusing the memory of o.

@@ -20,6 +20,7 @@ const (
 // Removed is the result of Clean.
 type Removed struct {
 	Records, Counters int64
+	CommandKeys       int64 // keys of command templates
 	Kept              int64 // keys named like the generator's that hold other data
 	Checked           uint64
 	Manifest          bool
@@ -38,6 +39,11 @@ func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
 	extent, progress := s.storedManifest.Extent, s.cfg.Progress("clean")
 	if !s.Exists() {
 		extent = uint64(s.cfg.Workload.Records)
+	}
+	if data := s.storedManifest.Commands; data != nil {
+		if r.CommandKeys, err = s.deleteCommandKeys(ctx, data.Keys, "clean"); err != nil {
+			return r, err
+		}
 	}
 	var c keyCounts
 	for found := true; found || r.Checked <= extent; {

@@ -3,8 +3,8 @@
 // to fill the target. It does not generate the measured load; package drive does.
 //
 // Invariant: a key is written only after a read has shown that it is free or holds the generator's data, and
-// deleted only after its content was recognised. There are two exceptions: inserts beyond the number that the
-// run expected, and a reused data set, which is only sampled.
+// deleted only after its content was recognised. There are three exceptions: inserts beyond the number that the
+// run expected; a reused data set, which is only sampled; and the keys of command templates; see commandData.
 //
 // Start reading at Set.Load.
 package dataset
@@ -58,7 +58,8 @@ type manifest struct {
 	Shards   int    `json:"shards,omitempty"`
 	// Largest is the value size distribution that had the largest mean among all loads so far. It is used to limit the
 	// number of reads in flight; see target.ReplyBuffer.
-	Largest string `json:"largest_value_size"`
+	Largest  string       `json:"largest_value_size"`
+	Commands *commandData `json:"commands,omitempty"`
 }
 
 // dataSetProperties holds the properties in which a data set must match a workload.
@@ -91,6 +92,7 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 	// Only the value size matters to this driver, and any target can do reads.
 	w := *cfg.Workload
 	w.Mix, w.Stages, w.Fields, w.Keys.Distribution = [workloads.Ops]float64{workloads.Get: 100}, nil, 0, keys.Uniform
+	w.Commands, w.KeySpaces, w.LoadSteps = nil, nil, nil
 	ioConfig := drive.Config{Workload: &w, Target: cfg.Target, Closed: drive.MaxLanes, NoAudit: true}
 	io, err := drive.New(ioConfig)
 	if err != nil {
@@ -195,8 +197,23 @@ func (s *Set) RestoreManifest(ctx context.Context) error {
 }
 
 // Load checks that loading harms no other data, then writes the records with d. With resume
-// it keeps the records of an earlier load with the same dataSetProperties. It returns how many it wrote.
-func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (int64, error) {
+// it keeps the records of an earlier load with the same dataSetProperties. It returns how many it wrote,
+// counted as in Workload.LoadTotal. The data of command templates is always loaded anew.
+func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (written int64, err error) {
+	if err := s.rejectRiskyCommands(); err != nil {
+		return 0, err
+	}
+	if s.cfg.Workload.UsesRecords() {
+		written, err = s.loadRecords(ctx, d, resume)
+	}
+	if err != nil || len(s.cfg.Workload.Commands) == 0 {
+		return written, err
+	}
+	n, err := s.loadCommands(ctx, d)
+	return written + n, err
+}
+
+func (s *Set) loadRecords(ctx context.Context, d *drive.Driver, resume bool) (int64, error) {
 	loaded := uint64(0)
 	if resume && s.storedManifest.dataSetProperties == s.properties() && s.storedManifest.Loaded > 0 {
 		missing, n, err := s.checkSample(ctx, s.storedManifest.Loaded)
@@ -291,7 +308,20 @@ func (s *Set) LoadTime() time.Duration { return s.writeTime }
 
 // Reuse checks that the target holds the workload's data set, and lets d use it.
 func (s *Set) Reuse(ctx context.Context, d *drive.Driver) error {
-	const advice = "run 'headroom-loadgen load' with this workload, or omit --no-load"
+	err := s.rejectRiskyCommands()
+	if err == nil && s.cfg.Workload.UsesRecords() {
+		err = s.reuseRecords(ctx, d)
+	}
+	if err != nil || len(s.cfg.Workload.Commands) == 0 {
+		return err
+	}
+	return s.reuseCommands(ctx)
+}
+
+const reloadAdvice = "run 'headroom-loadgen load' with this workload, or omit --no-load"
+
+func (s *Set) reuseRecords(ctx context.Context, d *drive.Driver) error {
+	const advice = reloadAdvice
 	where, m := s.cfg.Spec.DescribeKeySpace(), s.storedManifest
 	switch {
 	case m.Format == "":
@@ -355,6 +385,10 @@ func (s *Set) Verdicts(d *drive.Driver, clean string) (list []result.Verdict) {
 	if s.capacityWarning != "" {
 		list = append(list, result.Verdict{Rule: result.RuleCapacity, Level: result.Warn, Text: s.capacityWarning})
 	}
+	if s.storedManifest.Commands != nil && !s.cfg.Workload.UsesRecords() {
+		text := "the keys of the commands and a manifest remain in " + s.cfg.Spec.DescribeKeySpace() + "; remove them with: " + clean
+		return append(list, result.Verdict{Rule: result.RuleData, Level: result.Info, Text: text})
+	}
 	if s.storedManifest.Format == "" || d.Keys() == 0 {
 		return list
 	}
@@ -366,6 +400,9 @@ func (s *Set) Verdicts(d *drive.Driver, clean string) (list []result.Verdict) {
 	text := fmt.Sprintf("up to %d records (%s of values)", records, formatBytes(int64(bytes)))
 	if s.storedManifest.Counters {
 		text += " with their counters"
+	}
+	if s.storedManifest.Commands != nil {
+		text += ", the keys of commands"
 	}
 	text += " and a manifest remain in " + s.cfg.Spec.DescribeKeySpace()
 	if w.TTL > 0 && d.Config().Replay == nil {

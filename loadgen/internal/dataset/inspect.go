@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,6 +130,7 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 		Largest:           s.driver.Config().Workload.ValueSize.String(),
 		Extent:            max(s.storedManifest.Extent, uint64(w.Records)+uint64(min(inserts, float64(max(w.Records, minInsertsChecked))))),
 		Counters:          s.storedManifest.Counters || w.Issues(workloads.Operate),
+		Commands:          s.storedManifest.Commands,
 	}
 	in, unknown := s.inspect(ctx)
 	c := &keyCounts{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
@@ -274,13 +276,18 @@ func describeUse(l target.Limit) string {
 func formatBytes(bytes int64) string { return units.Bytes(bytes).Human() }
 
 // Watch monitors a run of d. It extends the manifest's key range as records are inserted, and cancels the
-// returned context before the inserts fill a target that holds other data. The caller must call stop after
+// returned context before inserts or commands fill a target that holds other data. The caller must call stop after
 // the run; it returns the reason for the cancellation, if there was one.
 func (s *Set) Watch(ctx context.Context, d *drive.Driver) (_ context.Context, stop func() error) {
-	if !s.cfg.Workload.Issues(workloads.Insert) && !s.cfg.Workload.Issues(workloads.Operate) && d.Config().Replay == nil {
-		return ctx, func() error { return nil }
+	stopCommands := func() error { return nil }
+	if slices.ContainsFunc(s.cfg.Workload.IssuedCommands(), func(c workloads.Command) bool { return !c.ReadOnly }) {
+		ctx, stopCommands = s.watchUsage(ctx)
 	}
-	return s.watch(ctx, d, false)
+	if !s.cfg.Workload.Issues(workloads.Insert) && !s.cfg.Workload.Issues(workloads.Operate) && d.Config().Replay == nil {
+		return ctx, stopCommands
+	}
+	ctx, stopRecords := s.watch(ctx, d, false)
+	return ctx, func() error { return cmp.Or(stopRecords(), stopCommands()) }
 }
 
 func (s *Set) watch(ctx context.Context, d *drive.Driver, loading bool) (_ context.Context, stop func() error) {
@@ -327,9 +334,13 @@ func (s *Set) checkGrowth(ctx context.Context, inserted float64) error {
 	}
 	for _, l := range in.Limits {
 		if other := s.foreignRecords + l.Neighbors; other > 0 && l.Used+l.Need(s.spaceNeeded(watchAheadIntervals*inserted, 0)) > l.Max {
-			return fmt.Errorf("stopped to protect %d other records: %s is about to %s, as %s; use --ignore-capacity to proceed anyway",
-				other, l.Server, l.Effect, describeUse(l))
+			return s.stoppedError(l)
 		}
 	}
 	return nil
+}
+
+func (s *Set) stoppedError(l target.Limit) error {
+	return fmt.Errorf("stopped to protect %d other records: %s is about to %s, as %s; use --ignore-capacity to proceed anyway",
+		s.foreignRecords+l.Neighbors, l.Server, l.Effect, describeUse(l))
 }

@@ -17,6 +17,7 @@ const (
 	loadHelp = `Loads the records that 'run --no-load' reuses. An interrupted load resumes when the command is repeated.
 The load is refused if it would overwrite or evict other data, or make the target stop writes.`
 	cleanHelp = `Reads each of the generator's keys and deletes it only if the generator wrote it.
+The keys of command templates are deleted if the manifest lists them.
 WORKLOAD is needed only if the data set's manifest is gone; it then gives the number of keys to check.`
 )
 
@@ -87,7 +88,7 @@ func loadDataCommand(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(c.Out, "%d records are loaded; %d were written now\n", o.Workload.Records, written)
+		fmt.Fprintf(c.Out, "%d records are loaded; %d were written now\n", o.Workload.LoadTotal(), written)
 		printVerdicts(c.Out, verdicts)
 		return nil
 	}
@@ -108,6 +109,9 @@ func cleanCommand(f *pflag.FlagSet) command.Run {
 		out.stop()
 		for _, r := range list {
 			fmt.Fprintf(c.Out, "%s: removed %d records and %d counters", r.KeySpace, r.Records, r.Counters)
+			if r.CommandKeys > 0 {
+				fmt.Fprintf(c.Out, ", and %d keys of command templates", r.CommandKeys)
+			}
 			if r.Kept > 0 {
 				fmt.Fprintf(c.Out, "; kept %d keys that hold other data", r.Kept)
 			}

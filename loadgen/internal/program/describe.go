@@ -32,7 +32,11 @@ func listWorkloads(stdout io.Writer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(stdout, "%-13s %s of %v: %s\n", name, w.Keys.Distribution, w.ValueSize, w.MixText())
+		data := fmt.Sprintf("%s of %v", w.Keys.Distribution, w.ValueSize)
+		if !w.UsesRecords() {
+			data = "commands for Redis and Valkey"
+		}
+		fmt.Fprintf(stdout, "%-13s %s: %s\n", name, data, w.MixText())
 	}
 	_, err := fmt.Fprintln(stdout, "'headroom-loadgen workloads NAME' prints one; save it to make your own")
 	return err
@@ -48,7 +52,7 @@ func describeWorkload(name string, stdout io.Writer) error {
 	if err := w.Validate(); err != nil {
 		return command.Usagef("workload %s: %w", name, err)
 	}
-	if _, err := stdout.Write(w.YAML()); err != nil || w.Keys.Placed() {
+	if _, err := stdout.Write(w.YAML()); err != nil || w.Keys.Placed() || !w.UsesRecords() {
 		return err
 	}
 	n := min(w.Records, maxSkewRecords)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,7 +53,7 @@ func (r *rawFlags) checkWorkloadOrReplay(workload string) error {
 	for _, set := range r.overrides {
 		key, _, _ := strings.Cut(set, "=")
 		key = strings.TrimPrefix(strings.TrimSpace(key), "workload.")
-		if workloads.Has(key) && key != "name" && key != "compression-ratio" {
+		if slices.Contains(workloads.Keys(), key) && key != "name" && key != "compression-ratio" {
 			return fmt.Errorf("--set %s: a replay takes this from the trace; only name and compression-ratio can be set", set)
 		}
 	}

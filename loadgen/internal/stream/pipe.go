@@ -31,7 +31,7 @@ type pendingRequest struct {
 	streamOffset uint64 // offset of the request in the stream of all bytes ever queued
 	deadline     time.Duration
 	size         int // encoded length in bytes
-	batchLen     int // number of records in a batch
+	batchLen     int // number of records in a batch, or of commands in a target.Command
 	kind         target.Kind
 	expired      bool // the request has timed out, and a late reply is dropped
 }
@@ -169,8 +169,8 @@ func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
 		kind = HashExpiring
 	}
 	tail := (p.ringHead + p.numPending) % len(p.pendingRing)
-	p.pendingRing[tail] = pendingRequest{token: op.Token, kind: kind, batchLen: len(op.Keys), deadline: now + op.Budget,
-		streamOffset: p.bytesQueued, size: size}
+	p.pendingRing[tail] = pendingRequest{token: op.Token, kind: kind, batchLen: len(op.Keys) + int(op.Commands),
+		deadline: now + op.Budget, streamOffset: p.bytesQueued, size: size}
 	p.bytesQueued += uint64(size)
 	p.numPending++
 	p.counts.requests++

@@ -58,6 +58,9 @@ func WithHost(addr, from string) string {
 
 // SlotOf returns the slot of the key that an operation addresses.
 func SlotOf(k target.KeySpace, kind target.Kind, key uint64) uint16 {
+	if kind.IsCommand() {
+		return uint16(key)
+	}
 	var buf [96]byte
 	return SlotOfName(k.AppendName(buf[:0], key, kind))
 }

@@ -56,6 +56,8 @@ func (c *codec) Encode(b []byte, op *target.Op) []byte {
 		b = c.appendKey(append(b, "*2\r\n$4\r\nINCR\r\n"...), op.Key, op.Kind)
 	case target.Touch, target.TouchCounter:
 		b = c.appendTouch(b, op)
+	case target.Command, target.ReadCommand:
+		b = append(b, op.Value...)
 	case stream.Asking:
 		b = append(b, askingCommand...)
 	case target.BatchRead:
@@ -115,6 +117,8 @@ func (c *codec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r 
 	switch {
 	case kind == target.ReadHash || kind == target.ReadFields:
 		return c.decodeFields(in, kind, buf, r)
+	case kind.IsCommand():
+		return buf, decodeCommands(in, n, r)
 	case kind == stream.HashExpiring:
 		return c.decodeHashWriteWithTTL(in, buf, r)
 	case kind == target.BatchRead && !c.splitsBatches:

@@ -45,7 +45,9 @@ type replyError struct {
 
 func (e *replyError) Error() string { return e.text }
 
-func (e *replyError) Is(err error) bool { return err == stream.ErrReadOnly && e.class == classReadOnly }
+func (e *replyError) Is(err error) bool {
+	return err == stream.ErrReadOnly && e.class == classReadOnly || err == target.ErrBadCommand && e.blamesCommand()
+}
 
 func (e *replyError) Unwrap() error {
 	if e.permanent {

@@ -1,0 +1,97 @@
+package drive
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	"headroom/loadgen/internal/render"
+	"headroom/loadgen/target"
+	"headroom/workloads"
+)
+
+// initCommands checks that the target can execute the workload's command templates, if it has any.
+func (d *Driver) initCommands() (err error) {
+	if len(d.cfg.Workload.Commands) > 0 {
+		d.commandSupport, err = render.Support(d.cfg.Workload, d.cfg.Target)
+	}
+	return err
+}
+
+func (d *Driver) renderConfig(at workloads.Place, rng *rand.Rand) render.Config {
+	values := d.valueGen
+	fill := func(buf []byte, seed uint64) { values.fill(buf, seed, float64(len(buf))/values.compressionRatio) }
+	return render.Config{Workload: d.cfg.Workload, Support: d.commandSupport, Place: at, Rand: rng, Fill: fill}
+}
+
+// initRenderers creates the lane's renderer for each command template.
+func (l *lane) initRenderers(at workloads.Place) error {
+	for _, c := range l.driver.cfg.Workload.Commands {
+		r, err := render.New(l.driver.renderConfig(at, l.rng), c.Template)
+		if err != nil {
+			return err
+		}
+		l.renderers = append(l.renderers, r)
+	}
+	return nil
+}
+
+// prepareCommand fills l.op with a command template. An operation that the target did not accept keeps its keys.
+func (l *lane) prepareCommand(kind workloads.Op) {
+	if r := l.renderers[kind-workloads.FirstCommand]; l.held.key > 0 {
+		r.Repeat(&l.op)
+	} else {
+		r.Next(&l.op)
+	}
+}
+
+// LoadCommands executes the workload's load steps, one at a time, and returns the number of their operations.
+func (d *Driver) LoadCommands(ctx context.Context, progress func(BulkProgress)) (total int64, _ error) {
+	w := d.cfg.Workload
+	for i, step := range w.LoadSteps {
+		r, err := render.New(d.renderConfig(d.chooserPlace(0, 1), rand.New(rand.NewPCG(d.cfg.Seed, ^uint64(i)))), step.Template)
+		if err != nil {
+			return total, err
+		}
+		prepare := r.Combination
+		if step.Times > 0 {
+			prepare = func(op *target.Op, _ uint64) { r.Next(op) }
+		}
+		pass := Pass{Count: uint64(w.LoadCount(step))}
+		if progress != nil {
+			pass.Progress = func(p BulkProgress) {
+				progress(BulkProgress{Done: total + p.Done, Total: w.LoadStepsTotal(), Left: p.Left})
+			}
+		}
+		if err := d.EachCommand(ctx, pass, prepare); err != nil {
+			return total, fmt.Errorf("load step %d (%.60s): %w", i+1, step.Source[0], err)
+		}
+		total += w.LoadCount(step)
+	}
+	return total, nil
+}
+
+// EachCommand is like Each for the commands that prepare builds. It uses neither p.Op nor p.Key, and ends at the first
+// command that the server rejects. The calls of prepare do not overlap.
+func (d *Driver) EachCommand(ctx context.Context, p Pass, prepare func(op *target.Op, i uint64)) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if p.Depth == 0 {
+		p.Depth = bulkOpsInFlight // a single lane, which submits each request before it prepares the next
+	}
+	p.Key = func(i uint64) uint64 { return i }
+	return d.runBulk(ctx, &passJob{Pass: p, prepareCommand: prepare, abort: cancel}, 1, int64(p.Count), p.Progress)
+}
+
+// commandsNotAudited describes the part of w that the audit does not cover, or returns "" if w issues no commands.
+func commandsNotAudited(w *workloads.Workload) string {
+	var names []string
+	for _, c := range w.IssuedCommands() {
+		names = append(names, c.Name)
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "lost, stale or corrupt data of command templates (" + strings.Join(names, ", ") + ")"
+}

@@ -1,0 +1,271 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"headroom/loadgen/drive"
+	"headroom/loadgen/internal/render"
+	"headroom/loadgen/target"
+	"headroom/workloads"
+	"headroom/workloads/template"
+)
+
+const (
+	// maxFillRate, in bytes per second, is more than a Redis server accepts. The growth of command templates cannot be
+	// predicted, so the target is polled before it could fill up at this rate, but at most every minPollInterval.
+	maxFillRate     = 4e9
+	minPollInterval = 5 * time.Millisecond
+)
+
+// commandData is the part of a manifest that describes the keys of command templates. Their content does not identify
+// its writer, so the generator owns a key if the key was free when its pattern was stored here.
+type commandData struct {
+	Keys []workloads.KeyPattern `json:"keys"`
+	// Loaded is the commandFingerprint of the workload whose load steps have completed, or empty.
+	Loaded string `json:"loaded,omitempty"`
+	// OtherRecords is the number of other records before the load. A later count is too low if patterns overlap.
+	OtherRecords int64 `json:"other_records,omitempty"`
+}
+
+// commandFingerprint identifies the keys of a workload's templates and the data that its load steps write.
+func commandFingerprint(w *workloads.Workload) string {
+	data := workloads.Workload{
+		Records: w.Records, ValueSize: w.ValueSize, CompressionRatio: w.CompressionRatio, LoadSteps: w.LoadSteps,
+	}
+	for _, k := range w.KeySpaces {
+		data.KeySpaces = append(data.KeySpaces, workloads.KeySpace{Name: k.Name, Count: k.Count, First: k.First, Digits: k.Digits})
+	}
+	patterns, _ := json.Marshal(w.KeyPatterns()) // cannot fail for this type
+	sum := sha256.Sum256(append(data.YAML(), patterns...))
+	return hex.EncodeToString(sum[:])
+}
+
+// rejectRiskyCommands returns an error if a template could reach data outside its keys, unless the user has agreed.
+func (s *Set) rejectRiskyCommands() error {
+	var templates []*template.Template
+	for _, c := range s.cfg.Workload.IssuedCommands() {
+		templates = append(templates, c.Template)
+	}
+	for _, step := range s.cfg.Workload.LoadSteps {
+		templates = append(templates, step.Template)
+	}
+	for _, t := range templates {
+		if t.Risk != "" && !s.cfg.Overwrite {
+			return fmt.Errorf("refusing to send a command that may reach data outside %s: %s; use --overwrite to send it anyway",
+				s.cfg.Spec.DescribeKeySpace(), t.Risk)
+		}
+	}
+	return nil
+}
+
+// loadCommands replaces the keys of earlier command templates with those of the workload. It returns the number of
+// operations of the load steps.
+func (s *Set) loadCommands(ctx context.Context, d *drive.Driver) (int64, error) {
+	w := s.cfg.Workload
+	if old := s.storedManifest.Commands; old != nil {
+		if err := s.saveCommandData(ctx, &commandData{Keys: old.Keys}); err != nil {
+			return 0, err
+		}
+		if _, err := s.deleteCommandKeys(ctx, old.Keys, "clear"); err != nil {
+			return 0, err
+		}
+	}
+	if err := s.claimCommandKeys(ctx); err != nil {
+		return 0, err
+	}
+	watched, stop := s.watchUsage(ctx)
+	defer func(began time.Time) { s.writeTime += time.Since(began) }(time.Now())
+	n, err := d.LoadCommands(watched, s.cfg.Progress("load"))
+	if err = cmp.Or(stop(), err); err != nil {
+		return 0, err
+	}
+	return n, s.saveCommandData(ctx, &commandData{Keys: w.KeyPatterns(), Loaded: commandFingerprint(w), OtherRecords: s.foreignRecords})
+}
+
+// claimCommandKeys checks that the keys of the workload's templates are free, and lists them in the manifest.
+func (s *Set) claimCommandKeys(ctx context.Context) error {
+	patterns := s.cfg.Workload.KeyPatterns()
+	if err := s.rejectForeignData(&keyCounts{}); err != nil { // checks the manifest's key
+		return err
+	}
+	if in, unknown := s.inspect(ctx); unknown != nil || in.Records > s.numManifests() {
+		n, example, err := s.eachCommandKey(ctx, "EXISTS", patterns, "check")
+		switch {
+		case err != nil:
+			return fmt.Errorf("check %s for other data: %w", s.cfg.Spec.DescribeKeySpace(), err)
+		case n > 0 && !s.cfg.Overwrite:
+			return fmt.Errorf("refusing to write: %s holds other data under keys of the workload's commands, such as %q; "+
+				"use --overwrite to destroy that data, or choose another --key-space", s.cfg.Spec.DescribeKeySpace(), example)
+		case n > 0:
+			if _, err := s.deleteCommandKeys(ctx, patterns, "clear"); err != nil {
+				return err
+			}
+		}
+	}
+	if err := s.findOtherData(ctx, 0, 0); err != nil {
+		return err
+	}
+	s.keySpaceClaimed = true
+	return s.saveCommandData(ctx, &commandData{Keys: patterns})
+}
+
+// numManifests returns the number of keys that the manifest takes.
+func (s *Set) numManifests() int64 {
+	if s.Exists() {
+		return 1
+	}
+	return 0
+}
+
+// findOtherData decides whether the target must be watched to protect other data.
+// The target holds commandKeys keys of templates, and at least minOther other records.
+func (s *Set) findOtherData(ctx context.Context, commandKeys, minOther int64) error {
+	in, unknown := s.inspect(ctx)
+	if unknown != nil {
+		s.capacityWarning = fmt.Sprintf("it was not checked whether the load evicts other data or stops writes: %v", unknown)
+		s.cfg.Logf("warning: %s", s.capacityWarning)
+		return nil
+	}
+	if !s.cfg.Workload.UsesRecords() { // otherwise claimKeySpace has counted
+		s.foreignRecords = max(minOther, in.Records-commandKeys-s.numManifests())
+		s.protectsOtherData = s.foreignRecords > 0 && !s.cfg.IgnoreCapacity
+		s.cfg.Logf("the target holds %d other records", s.foreignRecords)
+	}
+	if in.Unknown != "" && s.foreignRecords > 0 {
+		s.capacityWarning = "it could not be fully checked whether the load evicts other data or stops writes: " + in.Unknown
+	}
+	for _, l := range in.Limits {
+		if s.protectsOtherData && l.Used > l.Max {
+			return s.stoppedError(l)
+		}
+	}
+	return nil
+}
+
+// reuseCommands checks that the workload's load steps have been executed.
+func (s *Set) reuseCommands(ctx context.Context) error {
+	stored := s.storedManifest.Commands
+	if stored == nil || stored.Loaded != commandFingerprint(s.cfg.Workload) {
+		return fmt.Errorf("--no-load: %s holds no data for the workload's commands; %s", s.cfg.Spec.DescribeKeySpace(), reloadAdvice)
+	}
+	n, _, err := s.eachCommandKey(ctx, "EXISTS", stored.Keys, "check")
+	if err != nil {
+		return fmt.Errorf("check %s: %w", s.cfg.Spec.DescribeKeySpace(), err)
+	}
+	if n == 0 && len(s.cfg.Workload.LoadSteps) > 0 {
+		return fmt.Errorf("--no-load: the keys in %s were deleted, evicted or have expired; %s", s.cfg.Spec.DescribeKeySpace(), reloadAdvice)
+	}
+	s.cfg.Logf("reusing the keys of the commands as earlier runs left them")
+	s.keySpaceClaimed = true
+	return s.findOtherData(ctx, n, stored.OtherRecords)
+}
+
+func (s *Set) saveCommandData(ctx context.Context, data *commandData) error {
+	m := s.storedManifest
+	m.Format, m.Shards, m.Commands = manifestFormat, s.cfg.Shards, data
+	return s.writeManifest(ctx, m)
+}
+
+func (s *Set) deleteCommandKeys(ctx context.Context, patterns []workloads.KeyPattern, step string) (int64, error) {
+	n, _, err := s.eachCommandKey(ctx, "DEL", patterns, step)
+	if err != nil {
+		return n, fmt.Errorf("delete the keys of command templates in %s: %w", s.cfg.Spec.DescribeKeySpace(), err)
+	}
+	return n, nil
+}
+
+// eachCommandKey sends a command for each name of the patterns. It returns the sum of the integer replies, and one key
+// whose reply was positive. It uses no SCAN, because proxies do not forward that.
+func (s *Set) eachCommandKey(
+	ctx context.Context, command string, patterns []workloads.KeyPattern, step string,
+) (sum int64, example string, _ error) {
+	c, ok := s.cfg.Target.(target.Commander)
+	if !ok || !c.CommandSupport().Supported {
+		return 0, "", fmt.Errorf("the target does not execute %s", command)
+	}
+	starts := []uint64{0} // the position of each pattern's first name, and the total
+	for i, p := range patterns {
+		if p.Count() > workloads.MaxRecords {
+			return 0, "", errors.New("the manifest has an invalid key pattern")
+		}
+		starts = append(starts, starts[i]+uint64(p.Count()))
+	}
+	prefix := c.CommandSupport().KeyPrefix
+	name := func(i uint64) []byte {
+		after, _ := slices.BinarySearch(starts, i+1)
+		return patterns[after-1].AppendName([]byte(prefix), int64(i-starts[after-1]))
+	}
+	pass := drive.Pass{Count: starts[len(patterns)], Depth: s.pipelineDepth, Progress: s.cfg.Progress(step)}
+	pass.Visit = func(i uint64, r *target.Result) {
+		if sum += r.Count; r.Count > 0 && example == "" {
+			example = string(name(i))
+		}
+	}
+	err := s.driver.EachCommand(ctx, pass, func(op *target.Op, i uint64) { render.OnKey(op, command, name(i)) })
+	return sum, example, err
+}
+
+// watchUsage is Watch for command templates. It predicts the target's growth from the growth that it has observed.
+func (s *Set) watchUsage(ctx context.Context) (_ context.Context, stop func() error) {
+	if !s.protectsOtherData {
+		return ctx, func() error { return nil }
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	full := make(chan error, 1)
+	go func() {
+		defer cancel()
+		full <- s.pollUsage(ctx)
+	}()
+	return ctx, sync.OnceValue(func() error {
+		cancel()
+		return <-full
+	})
+}
+
+// pollUsage returns an error before the target is full, or nil when ctx ends.
+func (s *Set) pollUsage(ctx context.Context) error {
+	trends := map[string]usageTrend{}
+	for {
+		in, _ := s.inspect(ctx) // a failure is not an error, because the run may be measuring an outage
+		wait := watchInterval
+		for _, l := range in.Limits {
+			trend := trends[l.Server].add(time.Now(), l.Used)
+			trends[l.Server] = trend
+			if l.Used+watchAheadIntervals*trend.peakGrowth > l.Max {
+				return s.stoppedError(l)
+			}
+			wait = min(wait, time.Duration(min(float64(l.Max-l.Used)/maxFillRate, 1)*float64(time.Second)))
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(max(wait, minPollInterval)):
+		}
+	}
+}
+
+// usageTrend tracks the growth of one server's usage.
+type usageTrend struct {
+	intervalStart time.Time
+	usedAtStart   int64
+	peakGrowth    int64 // the highest growth within one watchInterval, in bytes
+}
+
+func (t usageTrend) add(now time.Time, used int64) usageTrend {
+	if !t.intervalStart.IsZero() {
+		t.peakGrowth = max(t.peakGrowth, used-t.usedAtStart)
+	}
+	if now.Sub(t.intervalStart) >= watchInterval {
+		t.intervalStart, t.usedAtStart = now, used
+	}
+	return t
+}

@@ -1,0 +1,138 @@
+package program
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"headroom/loadgen/result"
+)
+
+// runCommands runs a workload briefly against addr. It returns the run, which is nil if none was measured, and the output.
+func runCommands(t *testing.T, addr, workload string, flags ...string) (*result.Run, string) {
+	t.Helper()
+	if strings.Contains(workload, "\n") {
+		workload = tempFile(t, "version: 1\nname: w\n"+workload)
+	}
+	dir := filepath.Join(t.TempDir(), "run")
+	args := []string{"run", workload, "--target", "redis://" + addr, "--out", dir, "--verbose"}
+	args = append(args, strings.Fields("--rate 300/s --warmup 0s --duration 1s --deadline 60s")...)
+	_, stdout, stderr := runProgram(t.Context(), append(args, flags...)...)
+	if run, err := result.Open(dir); err == nil && run.Summary.All.Count > 0 {
+		return run, stdout + stderr
+	}
+	return nil, stdout + stderr
+}
+
+// checkCalls checks that no operation failed, and that the servers executed each command as often as the run reports.
+func checkCalls(t *testing.T, run *result.Run, output string, commandOf map[string]string, servers ...*server) {
+	t.Helper()
+	if run == nil || run.Summary.All.OK != run.Summary.All.Count {
+		t.Fatalf("the run has failures:\n%s", output)
+	}
+	for op, command := range commandOf {
+		total := int64(0)
+		for _, s := range servers {
+			var calls int64
+			_, rest, _ := strings.Cut(s.cli("info", "commandstats"), "cmdstat_"+command+":calls=")
+			_, _ = fmt.Sscanf(rest, "%d", &calls)
+			total += calls
+		}
+		if n := run.Summary.Operations[op].Count; n == 0 || n != total {
+			t.Errorf("the run reports %d times %s, and the servers %d times %s", n, op, total, command)
+		}
+	}
+}
+
+func checkRefused(t *testing.T, want, addr, workload string, flags ...string) {
+	t.Helper()
+	if run, output := runCommands(t, addr, workload, flags...); run != nil || !strings.Contains(output, want) {
+		t.Errorf("want a refusal with %q, got:\n%s", want, output)
+	}
+}
+
+func checkCleanLeaves(t *testing.T, want int, addr string, servers ...*server) {
+	t.Helper()
+	code, _, stderr := runProgram(t.Context(), "clean", "--target", "redis://"+addr)
+	left := 0
+	for _, s := range servers {
+		left += s.keys()
+	}
+	if code != 0 || left != want {
+		t.Errorf("clean ended with code %d and left %d keys, want %d: %s", code, left, want, stderr)
+	}
+}
+
+const cartWorkload = `records: 50
+commands:
+  add: [MULTI, "SADD cart:{{key}} {member}", "INCR total:{{key}}", EXEC]
+mix: {add: 50, get: 25, put: 25}
+`
+
+func TestCommandsAreLoadedCountedAndRemoved(t *testing.T) {
+	t.Parallel()
+	s := startRedis(t, "valkey", localhost)
+	s.cli("set", "board:1", "other data")
+	small := []string{"--set", "records=5", "--set", "key-spaces.player.count=20", "--slo", "top-ten.p50=60s"}
+	checkRefused(t, "holds no data", s.addr(), "leaderboard", append(small, "--no-load")...)
+	run, output := runCommands(t, s.addr(), "leaderboard", small...)
+	checkCalls(t, run, output, map[string]string{"add-score": "zincrby", "top-ten": "zrevrange", "rank": "zrevrank"}, s)
+	if s.cli("zcard", "headroom:board:4") != "20" || run.Summary.All.NotFound > 0 || run.Summary.Audit.Enabled {
+		t.Errorf("the boards are incomplete, or the audit claims to cover them:\n%s", output)
+	}
+	run, output = runCommands(t, s.addr(), "leaderboard", append(small, "--no-load")...)
+	if run == nil || !strings.Contains(s.cli("info", "commandstats"), "zadd:calls=100,") {
+		t.Errorf("the data was not reused:\n%s", output)
+	}
+	run, output = runCommands(t, s.addr(), cartWorkload)
+	checkCalls(t, run, output, map[string]string{"add": "exec"}, s)
+	if a := run.Summary.Audit; !a.Enabled || !strings.Contains(a.NotChecked, "command templates (add)") {
+		t.Errorf("audit: %+v", a)
+	}
+	checkCleanLeaves(t, 1, s.addr(), s)
+}
+
+func TestCommandsProtectOtherData(t *testing.T) {
+	t.Parallel()
+	s := startRedis(t, "redis", localhost, "maxmemory 48mb", "maxmemory-policy allkeys-lru")
+	s.cli("set", "headroom:jobs:7", "other data")
+	only := func(command string) string { return "records: 9\nmix: {a: 100}\ncommands:\n  a: " + command + "\n" }
+	checkRefused(t, `such as "headroom:jobs:7"`, s.addr(), only("DEL jobs:{key}"))
+	checkRefused(t, "FLUSHALL affects the whole server", s.addr(), only("FLUSHALL"))
+	checkRefused(t, "the script does more", s.addr(), only("PING")+`load: ["EVAL 'redis.call(\"FLUSHDB\")' 0"]`)
+	checkRefused(t, "load step 1 (ZADD z x y): redis: ERR", s.addr(), only("PING")+"load: [ZADD z x y]")
+	_, output := runCommands(t, s.addr(), only("LPUSH big:{key} {value:16KiB}"), "--duration", "80s", "--rate", "1k/s")
+	if !strings.Contains(output, "stopped to protect 1 other records") || s.cli("get", "headroom:jobs:7") != "other data" {
+		t.Errorf("the other data was not protected:\n%s", output)
+	}
+	checkCleanLeaves(t, 1, s.addr(), s)
+	run, output := runCommands(t, s.addr(), only("LPUSH jobs:{key} a"), "--overwrite")
+	checkCalls(t, run, output, nil)
+}
+
+func TestCommandsOnAClusterNeedNoRedirects(t *testing.T) {
+	t.Parallel()
+	a, b := clusterNode(t, "valkey", localhost), clusterNode(t, "valkey", localhost)
+	joinCluster(t, a, b)
+	checkRefused(t, "give them one hash tag", a.addr(), strings.ReplaceAll(cartWorkload, "{{key}}", "{key}"))
+	run, output := runCommands(t, a.addr(), cartWorkload)
+	checkCalls(t, run, output, map[string]string{"add": "exec"}, a, b)
+	run, output = runCommands(t, a.addr(), "queue")
+	checkCalls(t, run, output, map[string]string{"dequeue": "eval", "backlog": "llen"}, a, b)
+	if errors := a.cli("info", "errorstats") + b.cli("info", "errorstats"); strings.Contains(errors, "MOVED") {
+		t.Error(errors)
+	}
+	checkCleanLeaves(t, 0, a.addr(), a, b)
+}
+
+func TestCommandsBehindAProxy(t *testing.T) {
+	t.Parallel()
+	a, b := startRedis(t, "redis", localhost), startRedis(t, "redis", localhost)
+	proxy := startTwemproxy(t, "", a, b)
+	checkRefused(t, "add has MULTI, but the target is a proxy", proxy.addr(), cartWorkload)
+	run, output := runCommands(t, proxy.addr(), "leaderboard", "--set", "records=5", "--set", "key-spaces.player.count=20")
+	checkCalls(t, run, output, map[string]string{"add-score": "zincrby", "profile": "hgetall"}, a, b)
+	checkCleanLeaves(t, 0, proxy.addr(), a, b)
+	checkRefused(t, "need Redis or Valkey", "", "queue", "--target", "memcached://"+startMemcached(t).addr())
+}

@@ -1,0 +1,242 @@
+// Package render turns the command templates of a workload into requests in RESP. It draws the
+// placeholders, puts the key prefix before every key, and computes the hash slot. Package drive
+// decides when to send which template.
+//
+// Every argument is a length-prefixed string, so no value can end an argument or add a command.
+// Rendering allocates nothing once the buffers have grown. Start reading at Renderer.
+package render
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+
+	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/target"
+	"headroom/workloads"
+	"headroom/workloads/keys"
+	"headroom/workloads/template"
+)
+
+// Config holds everything that a Renderer needs besides its template.
+type Config struct {
+	Workload *workloads.Workload // must be valid
+	Support  target.CommandSupport
+	Place    workloads.Place
+	Rand     *rand.Rand
+	// Fill writes a value that is derived from seed into buf.
+	Fill func(buf []byte, seed uint64)
+}
+
+// Renderer renders one template. It is not safe for concurrent use.
+type Renderer struct {
+	cfg         Config
+	kind        target.Kind
+	numCommands uint8
+	draws       []draw
+	args        []argument
+	tail        []byte // the encoded text after the last of args
+	request     []byte
+	scratch     []byte
+}
+
+// draw is a number that is drawn from a key space once per operation.
+type draw struct {
+	chooser keys.Chooser
+	count   uint64
+	current int64
+}
+
+// argument is an argument that has placeholders or determines the slot.
+type argument struct {
+	before   []byte // the encoded text since the previous argument of this type
+	parts    []part
+	setsSlot bool
+}
+
+type part struct {
+	kind    template.Kind
+	text    []byte // the text of a Literal, or the longest Filler
+	draw    int    // the index in Renderer.draws of an Index
+	numbers workloads.NumberRange
+	size    workloads.Size
+}
+
+// Support returns how t executes commands, or an error if it cannot execute those of w.
+func Support(w *workloads.Workload, t target.Target) (support target.CommandSupport, err error) {
+	if c, ok := t.(target.Commander); ok {
+		support = c.CommandSupport()
+	}
+	if !support.Supported {
+		return support, errors.New("the workload has command templates, which need Redis or Valkey")
+	}
+	list := w.IssuedCommands()
+	for i, s := range w.LoadSteps {
+		list = append(list, workloads.Command{Name: fmt.Sprintf("load step %d", i+1), Template: s.Template})
+	}
+	for _, c := range list {
+		if support.Sharded && !c.SingleSlot() {
+			return support, fmt.Errorf("the keys of %s may be on different servers; give them one hash tag, as in cart:{{key}}", c.Name)
+		}
+		if name := c.KeylessCommand(); support.NeedsKey && name != "" {
+			return support, fmt.Errorf("%s has %s, but the target is a proxy that forwards only commands with keys", c.Name, name)
+		}
+	}
+	return support, nil
+}
+
+// New returns a Renderer for one of the workload's templates.
+func New(cfg Config, t *template.Template) (*Renderer, error) {
+	r := &Renderer{cfg: cfg, kind: target.Command, numCommands: uint8(len(t.Commands))}
+	if t.ReadOnly {
+		r.kind = target.ReadCommand
+	}
+	drawOf := map[template.Part]int{}
+	needsSlot := cfg.Support.Sharded
+	for _, words := range t.Commands {
+		r.tail = appendHeader(r.tail, '*', len(words))
+		for _, w := range words {
+			arg := argument{setsSlot: w.IsKey && needsSlot}
+			if w.IsKey {
+				arg.parts, needsSlot = []part{{text: []byte(cfg.Support.KeyPrefix)}}, false
+			}
+			for _, p := range w.Parts {
+				compiled, err := r.compilePart(p, drawOf)
+				if err != nil {
+					return nil, err
+				}
+				arg.parts = append(arg.parts, compiled)
+			}
+			if arg.setsSlot || slices.ContainsFunc(arg.parts, func(p part) bool { return p.kind != template.Literal }) {
+				arg.before, r.tail = r.tail, nil
+				r.args = append(r.args, arg)
+			} else {
+				r.tail = appendBulk(r.tail, r.appendParts(nil, arg.parts))
+			}
+		}
+	}
+	return r, nil
+}
+
+// compilePart resolves the key space or size of p. drawOf maps the placeholders seen so far to their draws.
+func (r *Renderer) compilePart(p template.Part, drawOf map[template.Part]int) (c part, err error) {
+	w := r.cfg.Workload
+	c.kind = p.Kind
+	switch p.Kind {
+	case template.Literal:
+		c.text = []byte(p.Text)
+	case template.Int:
+		c.numbers = w.RangeOf(p)
+	case template.Value:
+		c.size, err = w.SizeOf(p)
+	case template.Filler:
+		c.size, err = w.SizeOf(p)
+		c.text = bytes.Repeat([]byte{'x'}, int(c.size.Max))
+	case template.Index:
+		if _, seen := drawOf[p]; !seen {
+			drawOf[p] = len(r.draws)
+			err = r.addDraw(p.Text, drawOf)
+		}
+		c.draw, c.numbers = drawOf[p], w.RangeOf(p)
+	}
+	return c, err
+}
+
+// addDraw adds a draw from a key space. All draws from one key space share a chooser, so that sequential ones differ.
+func (r *Renderer) addDraw(name string, drawOf map[template.Part]int) error {
+	for p, i := range drawOf {
+		if p.Text == name && i < len(r.draws) {
+			r.draws = append(r.draws, r.draws[i])
+			return nil
+		}
+	}
+	space, _ := r.cfg.Workload.KeySpace(name)
+	chooser, err := space.Chooser(r.cfg.Place)
+	r.draws = append(r.draws, draw{chooser: chooser, count: uint64(space.Count)})
+	return err
+}
+
+// Next sets op to the template with newly drawn placeholders. op.Value is valid until the next call on r.
+func (r *Renderer) Next(op *target.Op) {
+	for i := range r.draws {
+		d := &r.draws[i]
+		d.current = int64(d.chooser.Next(r.cfg.Rand, d.count))
+	}
+	r.Repeat(op)
+}
+
+// Combination is like Next, but uses combination i of the numbers of the key spaces; see Workload.LoadCount.
+func (r *Renderer) Combination(op *target.Op, i uint64) {
+	for k := range r.draws {
+		d := &r.draws[k]
+		d.current, i = int64(i%d.count), i/d.count
+	}
+	r.Repeat(op)
+}
+
+// Repeat is like Next, but keeps the numbers that were last drawn from the key spaces.
+func (r *Renderer) Repeat(op *target.Op) {
+	op.Kind, op.Commands, op.Key = r.kind, r.numCommands, 0
+	hasSlot := !r.cfg.Support.Sharded
+	b := r.request[:0]
+	for i := range r.args {
+		arg := &r.args[i]
+		r.scratch = r.appendParts(r.scratch[:0], arg.parts)
+		if arg.setsSlot {
+			op.Key, hasSlot = slotOf(r.scratch), true
+		}
+		b = appendBulk(append(b, arg.before...), r.scratch)
+	}
+	if !hasSlot {
+		op.Key = r.cfg.Rand.Uint64N(stream.Slots) // commands without a key go to all servers
+	}
+	r.request = append(b, r.tail...)
+	op.Value = r.request
+}
+
+func (r *Renderer) appendParts(b []byte, parts []part) []byte {
+	for i := range parts {
+		switch p := &parts[i]; p.kind {
+		case template.Literal:
+			b = append(b, p.text...)
+		case template.Index:
+			b = p.numbers.Append(b, r.draws[p.draw].current)
+		case template.Int:
+			b = p.numbers.Append(b, r.cfg.Rand.Int64N(p.numbers.Count))
+		case template.Filler:
+			b = append(b, p.text[:p.size.At(r.cfg.Rand.Uint64())]...)
+		case template.Value:
+			at, n := len(b), p.size.At(r.cfg.Rand.Uint64())
+			b = slices.Grow(b, n)[:at+n]
+			r.cfg.Fill(b[at:], r.cfg.Rand.Uint64())
+		}
+	}
+	return b
+}
+
+// OnKey sets op to a command whose only argument is key, which includes the key prefix.
+func OnKey(op *target.Op, command string, key []byte) {
+	op.Kind, op.Commands, op.Key = target.Command, 1, slotOf(key)
+	op.Value = appendBulk(appendBulk(appendHeader(nil, '*', 2), []byte(command)), key)
+}
+
+// slotOf returns the hash slot of a key. Only the hash tag counts if the key has one (Redis Cluster specification).
+func slotOf(key []byte) uint64 {
+	if open := bytes.IndexByte(key, '{'); open >= 0 {
+		if n := bytes.IndexByte(key[open+1:], '}'); n > 0 {
+			key = key[open+1 : open+1+n]
+		}
+	}
+	return uint64(stream.SlotOfName(key))
+}
+
+func appendHeader(b []byte, kind byte, n int) []byte {
+	return append(strconv.AppendUint(append(b, kind), uint64(n), 10), '\r', '\n')
+}
+
+func appendBulk(b, text []byte) []byte {
+	return append(append(appendHeader(b, '$', len(text)), text...), '\r', '\n')
+}

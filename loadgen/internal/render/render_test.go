@@ -1,0 +1,63 @@
+package render
+
+import (
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"headroom/loadgen/target"
+	"headroom/workloads"
+	"headroom/workloads/template"
+)
+
+func newRenderer(t testing.TB, commands ...string) *Renderer {
+	t.Helper()
+	w, err := workloads.Parse("w", []byte("version: 1\nvalue-size: 4B\nkey-spaces: {n: {count: 3, first: 7, distribution: sequential}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	parsed, err := template.Parse(commands...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := New(Config{
+		Workload: w,
+		Support:  target.CommandSupport{KeyPrefix: "p:", Sharded: true},
+		Rand:     rand.New(rand.NewPCG(1, 2)),
+		Fill:     func(buf []byte, _ uint64) { copy(buf, " \r\n*") },
+	}, parsed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestArgumentsAreSentAsData(t *testing.T) {
+	r := newRenderer(t, "MSET a{n} {value} b{n#2} {filler:2B}{int:-5..-5}", "GET a{n}")
+	var op target.Op
+	for _, n := range []string{"78", "97"} {
+		r.Next(&op)
+		want := strings.NewReplacer("|", "\r\n", "A", n[:1], "B", n[1:]).
+			Replace("*5|$4|MSET|$4|p:aA|$4| |*|$4|p:bB|$4|xx-5|*2|$3|GET|$4|p:aA|")
+		if string(op.Value) != want || op.Commands != 2 || op.Kind != target.Command {
+			t.Errorf("got %+v with %q, want %q", op, op.Value, want)
+		}
+	}
+}
+
+// The slot is that of CLUSTER KEYSLOT foo.
+func TestHashTagSelectsTheSlot(t *testing.T) {
+	var op target.Op
+	newRenderer(t, "LLEN a'{foo}'{n}{}").Next(&op)
+	if op.Key != 12182 || op.Kind != target.ReadCommand {
+		t.Errorf("got slot %d and kind %d", op.Key, op.Kind)
+	}
+}
+
+func TestRenderingAllocatesNothing(t *testing.T) {
+	r := newRenderer(t, "ZADD board:{key} {int} user:{member}", "SET board:{key} {value:uniform(1B..1KiB)}")
+	var op target.Op
+	if n := testing.AllocsPerRun(1000, func() { r.Next(&op) }); n != 0 {
+		t.Errorf("%v allocations per operation", n)
+	}
+}

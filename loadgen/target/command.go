@@ -1,0 +1,25 @@
+package target
+
+import "errors"
+
+// Commander is a Target that may execute operations of the kinds Command and ReadCommand.
+type Commander interface {
+	CommandSupport() CommandSupport
+}
+
+// CommandSupport describes how a target executes commands.
+type CommandSupport struct {
+	Supported bool
+	KeyPrefix string // must precede every key
+	Sharded   bool   // the keys of one operation must share a hash slot
+	NeedsKey  bool   // the target is a proxy that closes the connection at a command without a key
+}
+
+// CommandSupport implements Commander.
+func (Null) CommandSupport() CommandSupport { return CommandSupport{Supported: true} }
+
+// ErrBadCommand matches an error reply that blames the command or its data rather than the server's state.
+var ErrBadCommand = errors.New("target: the server rejected the command")
+
+// IsCommand reports whether the operation is a Command or a ReadCommand.
+func (k Kind) IsCommand() bool { return k == Command || k == ReadCommand }

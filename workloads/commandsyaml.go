@@ -1,0 +1,182 @@
+package workloads
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
+
+	"headroom/workloads/strict"
+	"headroom/workloads/template"
+	"headroom/workloads/units"
+)
+
+// keySpaceKeys lists the keys of a key space. All but the first three are those of the block "keys".
+var keySpaceKeys = []string{
+	"count", "first", "digits", "distribution", "exponent", "hot-fraction", "hot-share", "percentile", "fraction", "zones",
+}
+
+// commandFields lists the keys that exist because of the workload's commands and key spaces.
+func (w *Workload) commandFields() (list []field) {
+	for i, c := range w.Commands {
+		share := func(w *Workload) *float64 { return &w.Mix[FirstCommand+Op(i)] }
+		list = append(list, field{"mix." + c.Name, floatSetter(parsePercent, share)})
+	}
+	for i, k := range w.KeySpaces {
+		for _, key := range keySpaceKeys {
+			set := func(w *Workload, value string) error { return w.KeySpaces[i].set(key, value) }
+			list = append(list, field{"key-spaces." + k.Name + "." + key, set})
+		}
+	}
+	return list
+}
+
+func (k *KeySpace) set(key, value string) (err error) {
+	switch key {
+	case "count":
+		k.Count, err = units.ParseCount(value)
+	case "first":
+		k.First, err = strconv.ParseInt(value, 10, 64)
+	case "digits":
+		k.Digits, err = strconv.Atoi(value)
+	default:
+		holder := Workload{Keys: k.Keys}
+		err = holder.Set("keys."+key, value)
+		k.Keys = holder.Keys
+	}
+	return err
+}
+
+// parseCommands reads the block "commands", and ignores all other keys.
+func (p *yamlWalker) parseCommands(key *token.Token, v ast.Node) error {
+	if key.Value != "commands" {
+		return nil
+	}
+	return p.Block(v, strict.Label{Block: "commands: ", Key: "commands."}, func(name *token.Token, v ast.Node) error {
+		t, err := p.parseTemplate("commands."+name.Value, v)
+		if err != nil {
+			return err
+		}
+		if _, err := p.w.AddCommand(name.Value, t); err != nil {
+			return p.Fault(name, "commands.%s: %v", name.Value, err)
+		}
+		return nil
+	})
+}
+
+// parseTemplate reads a command or a list of commands.
+func (p *yamlWalker) parseTemplate(key string, v ast.Node) (*template.Template, error) {
+	nodes := []ast.Node{v}
+	if list, ok := v.(*ast.SequenceNode); ok {
+		nodes = list.Values
+	}
+	var commands []string
+	for _, n := range nodes {
+		text, ok := strict.Scalar(n)
+		if !ok {
+			return nil, p.Fault(n.GetToken(), "%s: want a command such as \"LPUSH jobs:{key} {value}\", or a list of commands", key)
+		}
+		commands = append(commands, text)
+	}
+	t, err := template.Parse(commands...)
+	if err != nil {
+		return nil, p.Fault(v.GetToken(), "%s: %v", key, err)
+	}
+	return t, nil
+}
+
+func (p *yamlWalker) parseKeySpace(name *token.Token, v ast.Node) error {
+	key := "key-spaces." + name.Value
+	switch {
+	case name.Value == "key":
+		return p.Fault(name, "%s: set records and keys instead, which describe {key}", key)
+	case template.Reserved(name.Value) || !keySpaceNamePattern.MatchString(name.Value):
+		return p.Fault(name, "%s: want a name of lower-case letters, digits and dashes, other than int, value and filler", key)
+	case len(p.w.KeySpaces) == maxKeySpaces:
+		return p.Fault(name, "key-spaces: more than %d", maxKeySpaces)
+	}
+	p.w.KeySpaces = append(p.w.KeySpaces, NewKeySpace(name.Value, 0))
+	return p.Block(v, strict.Label{Block: key + ": ", Key: key + "."}, p.setterFor(key+"."))
+}
+
+func (p *yamlWalker) parseLoadStep(n ast.Node) (err error) {
+	var s LoadStep
+	if _, isBlock := n.(ast.MapNode); isBlock {
+		err = p.Block(n, strict.Label{Key: "load: "}, func(key *token.Token, v ast.Node) error { return p.parseLoadKey(&s, key, v) })
+	} else {
+		s.Template, err = p.parseTemplate("load", n)
+	}
+	if err == nil && s.Template == nil {
+		return p.Fault(n.GetToken(), "load: the step has no command")
+	}
+	p.w.LoadSteps = append(p.w.LoadSteps, s)
+	return err
+}
+
+func (p *yamlWalker) parseLoadKey(s *LoadStep, key *token.Token, v ast.Node) (err error) {
+	switch key.Value {
+	case "command":
+		s.Template, err = p.parseTemplate("load", v)
+		return err
+	case "times":
+		text, _ := strict.Scalar(v)
+		if s.Times, err = units.ParseCount(text); err != nil || s.Times < 1 {
+			return p.Fault(v.GetToken(), "load: times: want a count of 1 or more")
+		}
+		return nil
+	}
+	return p.Fault(key, "unknown key %q of a load step; it has command and times", key.Value)
+}
+
+// writeCommandsYAML prints the blocks commands, key-spaces and load, unless they are empty.
+func (w *Workload) writeCommandsYAML(b *strings.Builder) {
+	if len(w.Commands) > 0 {
+		b.WriteString("commands:\n")
+	}
+	for _, c := range w.Commands {
+		fmt.Fprintf(b, "  %s: %s\n", c.Name, formatTemplate(c.Template))
+	}
+	if len(w.KeySpaces) > 0 {
+		b.WriteString("key-spaces:\n")
+	}
+	usual := NewKeySpace("", 0).values()
+	for _, k := range w.KeySpaces {
+		fmt.Fprintf(b, "  %s:\n", k.Name)
+		for i, value := range k.values() {
+			if value != usual[i] {
+				fmt.Fprintf(b, "    %s: %s\n", keySpaceKeys[i], value)
+			}
+		}
+	}
+	if len(w.LoadSteps) > 0 {
+		b.WriteString("load:\n")
+	}
+	for _, s := range w.LoadSteps {
+		fmt.Fprintf(b, "  - command: %s\n", formatTemplate(s.Template))
+		if s.Times > 0 {
+			fmt.Fprintf(b, "    times: %d\n", s.Times)
+		}
+	}
+}
+
+// values formats the value of each of keySpaceKeys.
+func (k KeySpace) values() []string {
+	return []string{
+		fmt.Sprint(k.Count), fmt.Sprint(k.First), fmt.Sprint(k.Digits), k.Keys.Distribution,
+		formatNumber(k.Keys.Exponent), formatNumber(k.Keys.HotFraction), formatNumber(k.Keys.HotShare),
+		formatNumber(k.Keys.Percentile), formatNumber(k.Keys.Fraction), strconv.Quote(formatZones(k.Keys.Zones)),
+	}
+}
+
+func formatTemplate(t *template.Template) string {
+	var list []string
+	for _, source := range t.Source {
+		list = append(list, strconv.Quote(source))
+	}
+	if len(list) == 1 {
+		return list[0]
+	}
+	return "[" + strings.Join(list, ", ") + "]"
+}

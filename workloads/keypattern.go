@@ -1,0 +1,107 @@
+package workloads
+
+import (
+	"slices"
+	"strconv"
+
+	"headroom/workloads/template"
+)
+
+// KeyPattern enumerates the names that one key of a template can have. It does not depend on the workload, so it can
+// be stored with the data.
+type KeyPattern struct {
+	Numbers []NumberRange `json:"numbers,omitempty"`
+	Parts   []KeyPart     `json:"parts"`
+}
+
+// NumberRange holds Count consecutive numbers, starting at First.
+type NumberRange struct {
+	First  int64 `json:"first"`
+	Count  int64 `json:"count"`
+	Digits int   `json:"digits,omitempty"`
+}
+
+// KeyPart is literal text, or a number from one of the pattern's ranges.
+type KeyPart struct {
+	Text   string `json:"text,omitempty"`
+	Number int    `json:"number,omitempty"` // the index of the range plus one; zero for literal text
+}
+
+// Append appends number i of the range to b.
+func (r NumberRange) Append(b []byte, i int64) []byte {
+	if r.Digits == 0 {
+		return strconv.AppendInt(b, r.First+i, 10)
+	}
+	var buf [maxDigits]byte
+	digits := strconv.AppendInt(buf[:0], r.First+i, 10)
+	for range r.Digits - len(digits) {
+		b = append(b, '0')
+	}
+	return append(b, digits...)
+}
+
+// RangeOf returns the numbers of an {int} or key space placeholder.
+func (w *Workload) RangeOf(p template.Part) NumberRange {
+	if p.Kind == template.Int {
+		return NumberRange{First: p.Min, Count: p.Max - p.Min + 1}
+	}
+	k, _ := w.KeySpace(p.Text)
+	return NumberRange{First: k.First, Count: k.Count, Digits: k.Digits}
+}
+
+func (w *Workload) keyPattern(parts []template.Part) (k KeyPattern) {
+	numberOf := map[template.Part]int{}
+	for _, p := range parts {
+		if p.Kind == template.Literal {
+			k.Parts = append(k.Parts, KeyPart{Text: p.Text})
+			continue
+		}
+		if numberOf[p] == 0 || p.Kind == template.Int {
+			k.Numbers = append(k.Numbers, w.RangeOf(p))
+			numberOf[p] = len(k.Numbers)
+		}
+		k.Parts = append(k.Parts, KeyPart{Number: numberOf[p]})
+	}
+	return k
+}
+
+// Count returns the number of names. It returns a number above MaxRecords if there are more, or if the pattern is invalid.
+func (k KeyPattern) Count() int64 {
+	for _, p := range k.Parts {
+		if p.Number < 0 || p.Number > len(k.Numbers) {
+			return MaxRecords + 1
+		}
+	}
+	n := int64(1)
+	for _, r := range k.Numbers {
+		if r.Count < 1 || r.Count > MaxRecords/n || r.Digits > maxDigits {
+			return MaxRecords + 1
+		}
+		n *= r.Count
+	}
+	return n
+}
+
+// contains reports whether q differs from k only by narrower ranges.
+func (k KeyPattern) contains(q KeyPattern) bool {
+	return slices.Equal(k.Parts, q.Parts) && slices.EqualFunc(k.Numbers, q.Numbers, func(a, b NumberRange) bool {
+		return a.Digits == b.Digits && a.First <= b.First && a.First+a.Count >= b.First+b.Count
+	})
+}
+
+// AppendName appends name i of Count to b.
+func (k KeyPattern) AppendName(b []byte, i int64) []byte {
+	for _, p := range k.Parts {
+		if p.Number == 0 {
+			b = append(b, p.Text...)
+			continue
+		}
+		rest := i
+		for _, r := range k.Numbers[:p.Number-1] {
+			rest /= r.Count
+		}
+		r := k.Numbers[p.Number-1]
+		b = r.Append(b, rest%r.Count)
+	}
+	return b
+}

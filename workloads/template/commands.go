@@ -1,0 +1,218 @@
+package template
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// layout says which arguments of a command are keys.
+type layout uint8
+
+const (
+	unknownCommand layout = iota
+	noKeys
+	firstKey
+	secondKey // after a subcommand
+	twoKeys
+	allKeys
+	allButFirst
+	allButLast
+	keyValuePairs
+	countFirst  // the first argument is the number of keys that follow it
+	countSecond // the second argument is that number
+	storeCount  // a destination key, then as countSecond
+	streamKeys  // the first half of the arguments after STREAMS
+	wholeServer // no keys, and an effect on other clients or their data
+	stateful    // changes how the connection handles later commands
+)
+
+// commandsByLayout lists the commands of Redis and Valkey. A question mark follows those that only read.
+// The channel of PUBLISH counts as a key, so that it gets the key prefix.
+var commandsByLayout = map[layout]string{
+	noKeys: `PING? ECHO? TIME? INFO? DBSIZE? SCAN? RANDOMKEY? LASTSAVE? ROLE? COMMAND? MULTI EXEC WAIT WAITAOF`,
+	firstKey: `GET? GETRANGE? SUBSTR? STRLEN? SET SETNX SETEX PSETEX SETRANGE GETSET GETDEL GETEX APPEND INCR INCRBY
+		INCRBYFLOAT DECR DECRBY DELIFEQ GETBIT? BITCOUNT? BITPOS? BITFIELD_RO? SETBIT BITFIELD PFADD
+		TYPE? TTL? PTTL? EXPIRETIME? PEXPIRETIME? DUMP? RESTORE EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST SORT SORT_RO?
+		HGET? HMGET? HGETALL? HKEYS? HVALS? HLEN? HEXISTS? HSTRLEN? HRANDFIELD? HSCAN? HTTL? HPTTL? HEXPIRETIME?
+		HPEXPIRETIME? HSET HSETNX HMSET HDEL HINCRBY HINCRBYFLOAT HSETEX HGETEX HGETDEL HEXPIRE HPEXPIRE HEXPIREAT
+		HPEXPIREAT HPERSIST LINDEX? LLEN? LPOS? LRANGE? LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP LINSERT LREM LSET LTRIM
+		SCARD? SISMEMBER? SMISMEMBER? SMEMBERS? SRANDMEMBER? SSCAN? SADD SREM SPOP
+		ZCARD? ZCOUNT? ZLEXCOUNT? ZSCORE? ZMSCORE? ZRANK? ZREVRANK? ZRANDMEMBER? ZSCAN? ZRANGE? ZREVRANGE? ZRANGEBYSCORE?
+		ZREVRANGEBYSCORE? ZRANGEBYLEX? ZREVRANGEBYLEX? ZADD ZINCRBY ZREM ZPOPMIN ZPOPMAX ZREMRANGEBYRANK ZREMRANGEBYSCORE
+		ZREMRANGEBYLEX GEOPOS? GEODIST? GEOHASH? GEOSEARCH? GEORADIUS_RO? GEORADIUSBYMEMBER_RO? GEOADD GEORADIUS
+		GEORADIUSBYMEMBER XLEN? XRANGE? XREVRANGE? XPENDING? XADD XDEL XTRIM XACK XCLAIM XAUTOCLAIM XSETID XDELEX XACKDEL
+		PUBLISH SPUBLISH JSON.GET? JSON.TYPE? JSON.SET JSON.DEL JSON.NUMINCRBY JSON.ARRAPPEND`,
+	secondKey:     `OBJECT? XINFO? XGROUP`,
+	twoKeys:       `LCS? RENAME RENAMENX COPY SMOVE LMOVE BLMOVE RPOPLPUSH BRPOPLPUSH ZRANGESTORE GEOSEARCHSTORE`,
+	allKeys:       `MGET? EXISTS? SINTER? SUNION? SDIFF? TOUCH DEL UNLINK WATCH SINTERSTORE SUNIONSTORE SDIFFSTORE PFCOUNT PFMERGE`,
+	allButFirst:   `BITOP`,
+	allButLast:    `BLPOP BRPOP BZPOPMIN BZPOPMAX`,
+	keyValuePairs: `MSET MSETNX`,
+	countFirst:    `ZUNION? ZINTER? ZDIFF? ZINTERCARD? SINTERCARD? LMPOP ZMPOP`,
+	countSecond:   `EVAL_RO? EVALSHA_RO? FCALL_RO? EVAL EVALSHA FCALL BLMPOP BZMPOP`,
+	storeCount:    `ZUNIONSTORE ZINTERSTORE ZDIFFSTORE`,
+	streamKeys:    `XREAD? XREADGROUP`,
+	wholeServer: `FLUSHALL FLUSHDB SWAPDB KEYS CONFIG CLIENT CLUSTER ACL SCRIPT FUNCTION MODULE DEBUG MEMORY SLOWLOG LATENCY
+		PUBSUB SAVE BGSAVE BGREWRITEAOF SHUTDOWN FAILOVER REPLICAOF SLAVEOF MIGRATE`,
+	stateful: `SELECT AUTH HELLO RESET QUIT MONITOR SYNC PSYNC REPLCONF ASKING READONLY READWRITE DISCARD UNWATCH SUBSCRIBE
+		PSUBSCRIBE SSUBSCRIBE UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE`,
+}
+
+type commandInfo struct {
+	layout   layout
+	readOnly bool
+}
+
+var commandTable = func() map[string]commandInfo {
+	table := map[string]commandInfo{}
+	for l, names := range commandsByLayout {
+		for word := range strings.FieldsSeq(names) {
+			name, readOnly := strings.CutSuffix(word, "?")
+			table[name] = commandInfo{l, readOnly}
+		}
+	}
+	return table
+}()
+
+// traits are the properties of one command; see Template.
+type traits struct {
+	readOnly bool
+	risk     string
+}
+
+// markKeys sets IsKey in the arguments of a command.
+func markKeys(words []Word) (traits, error) {
+	upper := make([]string, len(words))
+	for i, w := range words {
+		upper[i] = strings.ToUpper(w.text())
+	}
+	name, args := upper[0], upper[1:]
+	info := commandTable[name]
+	if info.layout == stateful || name == "CLIENT" && len(args) > 0 && (args[0] == "REPLY" || args[0] == "TRACKING") {
+		return traits{}, errors.New("is not supported, because it changes the state of a connection that other operations share")
+	}
+	from, to, err := info.layout.keyRange(args)
+	if err != nil {
+		return traits{}, err
+	}
+	for i := from; i < to; i++ {
+		words[1+i].IsKey = info.layout != keyValuePairs || i%2 == 0
+	}
+	if info.layout == storeCount {
+		words[1].IsKey = true
+	}
+	for i := firstStoreOption[name]; i > 0 && i+1 < len(words); i++ {
+		if upper[i] == "STORE" || upper[i] == "STOREDIST" {
+			i++
+			words[i].IsKey = true
+		}
+	}
+	t := traits{readOnly: info.readOnly}
+	switch {
+	case info.layout == unknownCommand:
+		t.risk = name + " is not a known command, so only its first argument is treated as a key"
+	case info.layout == wholeServer:
+		t.risk = name + " affects the whole server"
+	case name == "COPY" && slices.Contains(args, "DB"):
+		t.risk = "COPY writes to another database"
+	case strings.HasPrefix(name, "SORT") && (slices.Contains(args, "BY") || slices.Contains(args, "GET")):
+		t.risk = "the patterns of SORT read keys without the key prefix"
+	case strings.HasPrefix(name, "EVALSHA") || strings.HasPrefix(name, "FCALL"):
+		t.risk = name + " runs code that is not part of the workload"
+	case strings.HasPrefix(name, "EVAL") && !usesOnlyDeclaredKeys(words[1].text()):
+		t.risk = ScriptRisk
+	}
+	return t, nil
+}
+
+// ScriptRisk is the Risk of a script that may use keys other than those in its arguments.
+const ScriptRisk = "the script does more than call single-key commands on KEYS[n]"
+
+// firstStoreOption is the index of the first word that may be a STORE option, which names a key.
+var firstStoreOption = map[string]int{"SORT": 2, "GEORADIUS": 6, "GEORADIUSBYMEMBER": 5}
+
+// keyRange returns the range of args that holds the keys.
+func (l layout) keyRange(args []string) (from, to int, err error) {
+	n := len(args)
+	switch l {
+	case noKeys, wholeServer:
+		return 0, 0, nil
+	case unknownCommand:
+		return 0, min(1, n), nil
+	case firstKey:
+		to = 1
+	case secondKey:
+		from, to = 1, 2
+	case twoKeys:
+		to = 2
+	case allKeys, keyValuePairs:
+		to = n
+	case allButFirst:
+		from, to = 1, n
+	case allButLast:
+		to = n - 1
+	case streamKeys:
+		options := 0
+		if n > 3 && args[0] == "GROUP" {
+			options = 3 // the group and the consumer may have any name
+		}
+		if at := slices.Index(args[options:], "STREAMS"); at >= 0 {
+			from = options + at + 1
+			to = from + (n-from)/2
+		}
+	default:
+		return l.countedKeyRange(args)
+	}
+	if to <= from || to > n {
+		return 0, 0, errors.New("lacks a key")
+	}
+	return from, to, nil
+}
+
+// countedKeyRange is keyRange for a command that states its number of keys.
+func (l layout) countedKeyRange(args []string) (from, to int, err error) {
+	from = 2
+	if l == countFirst {
+		from = 1
+	}
+	if from <= len(args) {
+		if count, err := strconv.Atoi(args[from-1]); err == nil && count >= 0 && count <= len(args)-from {
+			return from, from + count, nil
+		}
+	}
+	return 0, 0, errors.New("needs the number of its keys as a constant, followed by that many keys")
+}
+
+var (
+	keyAlias     = regexp.MustCompile(`\blocal\s+(\w+)\s*=\s*KEYS\[\d+\]\s*(;|and\b|\b)`)
+	keyCall      = regexp.MustCompile(`\b(?:redis|server)\.p?call\(\s*['"]([\w.]+)['"]\s*,\s*(KEYS\[\d+\]|\w+)\s*([,)])`)
+	harmlessCall = regexp.MustCompile(`\b(?:redis|server)\.(?:error_reply|status_reply|sha1hex|p?call\(\s*['"](?i:time)['"]\s*\))`)
+	otherAccess  = regexp.MustCompile(`\b(?:redis|server|KEYS|_G|getfenv|load|loadstring)\b`)
+)
+
+// usesOnlyDeclaredKeys reports whether each call in a Lua script is a single-key command on KEYS[n], or on a variable
+// that holds nothing else. The check catches mistakes; it is not a sandbox.
+func usesOnlyDeclaredKeys(script string) bool {
+	var aliases []string
+	for _, m := range keyAlias.FindAllStringSubmatch(script, -1) {
+		assignments := regexp.MustCompile(`\b`+m[1]+`\s*=[^=]`).FindAllString(script, 2)
+		if len(assignments) == 1 && m[2] != "and" {
+			aliases = append(aliases, m[1])
+		}
+	}
+	rest := keyCall.ReplaceAllStringFunc(script, func(call string) string {
+		m := keyCall.FindStringSubmatch(call)
+		name := strings.ToUpper(m[1])
+		l := commandTable[name].layout
+		singleKey := l == firstKey && firstStoreOption[name] == 0 || l == allKeys && m[3] == ")"
+		if singleKey && (strings.HasPrefix(m[2], "KEYS[") || slices.Contains(aliases, m[2])) {
+			return " "
+		}
+		return call
+	})
+	rest = harmlessCall.ReplaceAllString(keyAlias.ReplaceAllString(rest, " "), " ")
+	return script != "" && !otherAccess.MatchString(rest)
+}
