@@ -1,4 +1,5 @@
-// Package convert translates YCSB .properties files and asbench stage files into workloads.
+// Package convert translates YCSB .properties files, asbench stage files, and the command lines of
+// memtier_benchmark and valkey-benchmark into workloads.
 //
 // Each line of the input is either converted exactly or named in a Note. A size, count or TTL
 // that a workload cannot express is an error; no other value is substituted for it.
@@ -54,7 +55,7 @@ func (n Note) String() string {
 const MaxFile = 1 << 20
 
 // File converts a file in any common text encoding. It chooses the format by the file's extension: .properties for
-// YCSB, .yaml or .yml for asbench. Without one of these, it goes by the contents.
+// YCSB, .yaml or .yml for asbench. Without one of these, it goes by the contents, as it does for a Script.
 func File(name string, b []byte) (*workloads.Workload, []Note, error) {
 	if len(b) > MaxFile {
 		return nil, nil, fmt.Errorf("%s: %d bytes, want at most %d", name, len(b), MaxFile)
@@ -69,6 +70,8 @@ func File(name string, b []byte) (*workloads.Workload, []Note, error) {
 	start := bytes.TrimSpace(b)
 	stages := bytes.HasPrefix(start, []byte("- ")) || bytes.HasPrefix(start, []byte("---"))
 	switch ext := strings.ToLower(filepath.Ext(name)); {
+	case IsScript(string(b)):
+		return Script(name, string(b))
 	case ext != ".properties" && bytes.HasPrefix(start, []byte("version:")):
 		return nil, nil, fmt.Errorf("%s: this is already a Headroom workload", name)
 	case ext == ".yaml" || ext == ".yml" || ext != ".properties" && stages:
@@ -76,7 +79,7 @@ func File(name string, b []byte) (*workloads.Workload, []Note, error) {
 	case ext == ".properties" || bytes.Contains(b, []byte("=")): // YCSB's own files have no extension: "workloads/workloada"
 		w, notes, err = Properties(name, b)
 	default:
-		return nil, nil, fmt.Errorf("%s: want a YCSB .properties file, an asbench .yaml file or a trace", name)
+		return nil, nil, fmt.Errorf("%s: want a YCSB .properties file, an asbench .yaml file or a trace, or command lines of %s", name, Tools)
 	}
 	slices.SortStableFunc(notes, func(a, b Note) int { return a.Line - b.Line })
 	if err != nil {

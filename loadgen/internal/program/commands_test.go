@@ -136,3 +136,13 @@ func TestCommandsBehindAProxy(t *testing.T) {
 	checkCleanLeaves(t, 0, proxy.addr(), a, b)
 	checkRefused(t, "need Redis or Valkey", "", "queue", "--target", "memcached://"+startMemcached(t).addr())
 }
+
+func TestConvertTakesACommandLineAndHidesItsPassword(t *testing.T) {
+	line := "valkey-benchmark -a hunter2 -r 10 lpush q __rand_int__"
+	for _, args := range [][]string{{"convert", line}, strings.Fields("convert -- " + line)} {
+		code, stdout, stderr := runProgram(t.Context(), args...)
+		if code != 0 || !strings.Contains(stdout, `LPUSH: "lpush q {n1}"`) || strings.Contains(stdout+stderr, "hunter2") {
+			t.Errorf("%q: code %d\n%s%s", args, code, stdout, stderr)
+		}
+	}
+}

@@ -20,12 +20,14 @@ import (
 
 const convertHelp = "FILE is a YCSB .properties file, a .yaml file for asbench's --workload-stages, " +
 	"or any trace that 'run --replay' accepts.\n" +
-	"A trace is summarized by its mix, number of keys, value sizes, skew and TTL."
+	"A trace is summarized by its mix, number of keys, value sizes, skew and TTL.\n" +
+	"A command line of " + convert.Tools + " may follow '--'.\n" +
+	"FILE may hold several such lines: the last one is measured, and the earlier ones load its data."
 
 func convertCommand(f *pflag.FlagSet) command.Run {
 	out := f.StringP("out", "o", "", "workload `FILE` to create (default -, standard output)")
 	return func(ctx context.Context, c *command.Call) error {
-		return convertFile(ctx, c.Args[0], *out, c.Out, c.Err)
+		return convertFile(ctx, c.Args, *out, c.Out, c.Err)
 	}
 }
 
@@ -55,10 +57,27 @@ func importWorkload(ctx context.Context, path string) (*workloads.Workload, []co
 	return convert.File(name, start)
 }
 
+// importArgs converts a command line, given as its words or as one argument, or else the file that args names.
+func importArgs(ctx context.Context, args []string) (*workloads.Workload, []convert.Note, error) {
+	switch isCommand := convert.IsScript(args[0]); {
+	case isCommand && len(args) == 1:
+		return convert.Script("command-line", args[0])
+	case isCommand:
+		return convert.CommandLine(args)
+	case len(args) > 1:
+		return nil, nil, fmt.Errorf("give one FILE, or a command line of %s", convert.Tools)
+	}
+	return importWorkload(ctx, args[0])
+}
+
 // convertFile writes the converted workload to the file out, or to stdout if out is empty. On stderr, it lists
 // the settings that could not be converted exactly.
-func convertFile(ctx context.Context, from, out string, stdout, stderr io.Writer) error {
-	w, notes, err := importWorkload(ctx, from)
+func convertFile(ctx context.Context, args []string, out string, stdout, stderr io.Writer) error {
+	w, notes, err := importArgs(ctx, args)
+	from := args[0]
+	if convert.IsScript(from) {
+		from = "a command line" // which may contain a password
+	}
 	for _, n := range notes {
 		fmt.Fprintln(stderr, n)
 	}

@@ -74,7 +74,8 @@ headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest 
 			{Name: "capture", Args: "SERVER", About: "record the traffic of Redis or Valkey as a trace for --replay", Text: captureHelp,
 				Example: "headroom-loadgen capture redis://10.0.0.1:6379 --duration 30s -o cache.csv.zst",
 				Saves:   true, Make: captureCommand},
-			{Name: "convert", Args: "FILE", About: "convert a YCSB or asbench file, or a trace, to a workload", Text: convertHelp,
+			{Name: "convert", Args: "FILE [WORD…]", Text: convertHelp,
+				About:   "convert a YCSB or asbench file, a memtier or valkey-benchmark command line, or a trace, to a workload",
 				Example: "headroom-loadgen convert workloada.properties -o mine.yaml", Make: convertCommand},
 			{Name: "device", Args: "[DEVICE]", About: "test a storage device, or import results of fio or ACT", Text: deviceHelp,
 				Example: `headroom-loadgen device /data/trial --size 8GiB
@@ -86,6 +87,7 @@ headroom-loadgen device --import-fio fio.json --profile ours.yaml`, Saves: true,
 func argumentKinds() map[string]command.Kind {
 	return map[string]command.Kind{
 		"WORKLOAD": {Text: "a workload file, a requirements file of the planner, or one of ", Words: workloads.Names, Path: command.Files},
+		"WORD":     {Text: "the rest of another tool's command line, which must follow --"},
 		"RUN":      {Text: "the run folder of a shard", Path: command.Dirs},
 		"DEVICE":   {Text: "a file to create, a block device, or emulated:PROFILE:PATH", Path: command.Files},
 		"SERVER":   {Text: "redis://HOST:PORT or valkey://HOST:PORT; rediss:// or valkeys:// for TLS"},

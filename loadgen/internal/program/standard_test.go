@@ -33,7 +33,7 @@ func TestADashIsStandardInputAndOutput(t *testing.T) {
 	}
 	give("recordcount=1234\nreadproportion=1\nupdateproportion=0\n")
 	var out bytes.Buffer
-	if err := convertFile(t.Context(), "-", "-", &out, io.Discard); err != nil || !strings.Contains(out.String(), "records: 1234") {
+	if err := convertFile(t.Context(), []string{"-"}, "-", &out, io.Discard); err != nil || !strings.Contains(out.String(), "records: 1234") {
 		t.Errorf("convert - -o - gives %v\n%s", err, out.String())
 	}
 	give("secret\n")

@@ -1,0 +1,107 @@
+package convert
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// commandLine is one command of a shell script. line is zero if the command is not from a file.
+type commandLine struct {
+	line  int
+	words []string
+}
+
+// splitScript splits a shell script into simple commands. It removes quotes and comments, and expands nothing. It
+// ignores redirections and the later stages of a pipeline. After an error, it returns the commands so far.
+func splitScript(script string) (list []commandLine, err error) {
+	var current commandLine
+	ignoring := false
+	end := func() {
+		if len(current.words) > 0 {
+			list = append(list, current)
+		}
+		current, ignoring = commandLine{}, false
+	}
+	line := 1
+	for s := strings.ReplaceAll(script, "\r\n", "\n"); s != "" && err == nil; {
+		before := s
+		switch {
+		case strings.HasPrefix(s, "\\\n"), strings.HasPrefix(s, ">&"):
+			ignoring, s = ignoring || s[0] == '>', s[2:]
+		case s[0] == ' ' || s[0] == '\t':
+			s = s[1:]
+		case s[0] == '\n' || s[0] == ';' || strings.HasPrefix(s, "&&"):
+			end()
+			s = strings.TrimPrefix(s[1:], "&")
+		case s[0] == '&':
+			err = errors.New("commands that run at the same time cannot be one workload; convert each of them")
+		case s[0] == '#':
+			s = s[strings.IndexByte(s+"\n", '\n'):]
+		case s[0] == '|' || s[0] == '>' || strings.HasPrefix(s, "2>"):
+			ignoring, s = true, s[1:]
+		default:
+			var word string
+			word, s, err = cutShellWord(s)
+			if len(current.words) == 0 {
+				current.line = line
+			}
+			if !ignoring {
+				current.words = append(current.words, word)
+			}
+		}
+		if err != nil {
+			err = fmt.Errorf("line %d: %w", line, err)
+		}
+		line += strings.Count(before[:len(before)-len(s)], "\n")
+	}
+	end()
+	return list, err
+}
+
+func cutShellWord(s string) (word, rest string, err error) {
+	var b strings.Builder
+	var quote byte
+	for ; s != "" && (quote != 0 || strings.IndexByte(" \t\n;&|>", s[0]) < 0); s = s[1:] {
+		switch c := s[0]; {
+		case quote == 0 && (c == '"' || c == '\''):
+			quote = c
+		case quote != 0 && c == quote:
+			quote = 0
+		case c == '\\' && len(s) > 1 && (quote == 0 || quote == '"' && strings.IndexByte("$`\"\\\n", s[1]) >= 0):
+			if s = s[1:]; s[0] != '\n' {
+				b.WriteByte(s[0])
+			}
+		default:
+			b.WriteByte(c)
+		}
+	}
+	if quote != 0 {
+		return "", "", errors.New("a quotation mark is not closed")
+	}
+	return b.String(), s, nil
+}
+
+// option is a flag of a command line with its value.
+type option struct{ name, value string }
+
+// splitOptions separates the leading options of a command from its other arguments. switches lists the options that take
+// no value. Any other option takes the next word, unless that starts with two dashes.
+func splitOptions(args []string, switches string) (options []option, rest []string) {
+	for len(args) > 0 && strings.HasPrefix(args[0], "-") {
+		word := args[0]
+		if args = args[1:]; word == "--" {
+			break
+		}
+		name, value, hasValue := strings.Cut(word, "=")
+		if !strings.HasPrefix(word, "--") && len(word) > 2 {
+			name, value, hasValue = word[:2], word[2:], true
+		}
+		if !hasValue && len(args) > 0 && !strings.HasPrefix(args[0], "--") && !slices.Contains(strings.Fields(switches), name) {
+			value, args = args[0], args[1:]
+		}
+		options = append(options, option{name, value})
+	}
+	return options, args
+}
