@@ -99,13 +99,13 @@ func (n *kneeSearch) disturbanceVerdicts() []result.Verdict {
 	if len(disturbed) == 0 {
 		return nil
 	}
-	level, effect := result.Info, "were repeated"
+	level, effect := result.Info, "and each was repeated"
 	last := disturbed[len(disturbed)-1]
 	for _, p := range disturbed {
 		if !p.Repeated {
-			level, effect, last = result.Warn, "the knee may be higher", p
+			level, effect, last = result.Warn, "so the knee may be higher", p
 		}
 	}
 	return []result.Verdict{{Rule: result.RuleDisturbed, Level: level, Text: fmt.Sprintf(
-		"%d of %d probes were disturbed, and %s: in probe %d, %s", len(disturbed), len(n.doc.Probes), effect, last.N, last.Disturbance)}}
+		"a disturbance affected %d of %d probes, %s: in probe %d, %s", len(disturbed), len(n.doc.Probes), effect, last.N, last.Disturbance)}}
 }

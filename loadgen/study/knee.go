@@ -238,7 +238,8 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	n.recordLoadWarnings(&t.Summary)
 	n.replays[n.probeNumber] = t.Summary.Replay
 	n.AwaitRedundancy(ctx, experiment.DefaultSettle)
-	if overloaded := j.overloadReason != ""; p.Outcome == result.Fails {
+	if p.Outcome == result.Fails && len(n.rejections) == 0 {
+		overloaded := j.overloadReason != ""
 		d := findDisturbance(&t.Summary, p.Tests, overloaded)
 		if n.isGeneratorLimited(report, j) {
 			d = disturbance{text: cmp.Or(d.text, "the generator sent operations late: by service time alone it would have held"), isGenerator: true}
