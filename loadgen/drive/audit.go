@@ -50,6 +50,7 @@ type audit struct {
 type auditCounters struct {
 	acked, inDoubt                        atomic.Int64
 	lost, stale, corrupt, falseNotFound   atomic.Int64
+	staleOnReplica                        atomic.Int64 // the part of stale that replicas served
 	keysWritten, readBack, readBackFailed atomic.Int64
 	staleAgeMaxMS                         atomic.Int64
 	evictedRecords, evictionMisses        atomic.Int64 // evicted records, and reads that missed because of eviction
@@ -111,12 +112,19 @@ func (a *audit) checkRead(key uint64, before auditEntry, beforeMS uint32, r *tar
 
 // countViolation counts and lists a violation that a read revealed during the run.
 func (a *audit) countViolation(f violation, key uint64, before auditEntry, beforeMS uint32, r *target.Result, now time.Duration) {
+	if r.FromReplica && f == falseNotFound { // the replica has not received the record yet, or its primary has evicted it
+		f = staleRead
+	}
 	switch f {
 	case staleRead:
 		a.stale.Add(1)
 		age := now.Milliseconds() - int64(beforeMS)
 		for old := a.staleAgeMaxMS.Load(); age > old && !a.staleAgeMaxMS.CompareAndSwap(old, age); {
 			old = a.staleAgeMaxMS.Load()
+		}
+		if r.FromReplica { // expected, so it must not displace the findings that are violations
+			a.staleOnReplica.Add(1)
+			return
 		}
 		h, _ := parseValue(r.Value)
 		a.addFinding(now, fmt.Sprintf("stale read: %s has write %d, intended %d ms before; write %d was acknowledged %d ms before",
@@ -221,6 +229,7 @@ func (a *audit) summary(final bool) result.Audit {
 		Lost:               a.lost.Load() + lostIncrements,
 		LostIncrements:     lostIncrements,
 		NotChecked:         a.notChecked(),
+		StaleReplicaReads:  a.staleOnReplica.Load(), // loaded first, so that it never exceeds StaleReads
 		StaleReads:         a.stale.Load(),
 		Corrupt:            a.corrupt.Load(),
 		FalseNotFound:      a.falseNotFound.Load(),

@@ -100,6 +100,9 @@ type Config struct {
 	// faster than it normally does.
 	Awake bool
 	Lanes int // default GOMAXPROCS
+	// Pool describes the connections of a Run, and limits Lanes and InFlight. A Target that is no target.Pooler
+	// ignores it otherwise. Load and ReadBack use the default pool.
+	Pool target.Pool
 	// InFlight limits the operations in flight over all lanes; further
 	// arrivals wait inside the generator and keep their intended start.
 	// The default is the arrivals of 1.5 deadlines, but at least 1024 and at most 65536.
@@ -152,6 +155,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.InFlight == 0 {
 		c.InFlight = max(minDefaultInFlight, min(maxDefaultInFlight, int(1.5*c.peakOrMeanRate()*c.Deadline.Seconds())))
+	}
+	if c.Pool.Connections > 0 {
+		c.Lanes, c.InFlight = min(c.Lanes, c.Pool.Connections), min(c.InFlight, c.Pool.MaxInFlight())
 	}
 	if c.Writer == 0 {
 		c.Writer = uint32(splitMix64(uint64(time.Now().UnixNano()))) | 1
@@ -236,6 +242,7 @@ type Driver struct {
 	preloadDuration time.Duration // how long Preload took; ExpirePreloaded resets it to zero
 
 	breakdownSampler *breakdownSampler // the latency breakdowns of the current Run
+	connected        []*lane           // the lanes that Connect has opened for the next Run
 
 	errs           errorCounts
 	requestedLanes int    // Config.Lanes before defaults were applied
@@ -319,9 +326,23 @@ func (d *Driver) Clock() pace.Clock { return d.clock }
 
 // newLane creates lane i of n for a run in the given time window.
 func (d *Driver) newLane(i, n int, w runWindow) (*lane, error) {
-	capacity := evenShare(d.cfg.InFlight, i, n)
-	l := &lane{
+	l, err := d.takeLane(i, n)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.initLane(l, i, n, w); err != nil {
+		l.targetLane.Close()
+		return nil, err
+	}
+	return l, nil
+}
+
+// initLane completes a lane from takeLane.
+func (d *Driver) initLane(l *lane, i, n int, w runWindow) (err error) {
+	capacity := len(l.slots)
+	*l = lane{
 		driver:         d,
+		targetLane:     l.targetLane,
 		opSource:       opSource{rng: rand.New(rand.NewPCG(d.streamSeed, uint64(2*i)))},
 		requestScratch: requestScratch{buf: make([]byte, d.cfg.Workload.ValueSize.Max)},
 		sleeper:        sleeper{wake: make(chan struct{}, 1), tick: time.NewTicker(maxSleep)},
@@ -329,7 +350,7 @@ func (d *Driver) newLane(i, n int, w runWindow) (*lane, error) {
 		nextArrival:    w.start,
 		held:           heldOp{kind: -1},
 		schedulingLag:  result.NewHistogram(),
-		slots:          make([]slot, capacity),
+		slots:          l.slots,
 		freeSlots:      make([]uint32, 0, capacity),
 		resumableSlots: make([]uint32, 0, capacity),
 		laneStats:      laneStats{currentInterval: newLaneInterval(d.cfg.Workload), spareInterval: newLaneInterval(d.cfg.Workload)},
@@ -364,23 +385,18 @@ func (d *Driver) newLane(i, n int, w runWindow) (*lane, error) {
 	if d.cfg.Think > 0 {
 		l.thinkingClients.ring = make([]thinkPause, capacity)
 	}
-	var err error
 	if l.chooser, err = d.cfg.Workload.Chooser(d.chooserPlace(i, n)); err != nil {
-		return nil, err
+		return err
 	}
 	if err = l.initRenderers(d.chooserPlace(i, n)); err != nil {
 		return nil, err
 	}
 	if l.timer, err = timer.New(); err != nil {
-		return nil, err
-	}
-	if l.targetLane, err = d.cfg.Target.NewLane(capacity, l.complete); err != nil {
-		l.timer.Close()
-		return nil, err
+		return err
 	}
 	l.enableBursts()
 	l.sites = newSiteStats(l.targetLane, w, d.cfg.Faults)
-	return l, nil
+	return nil
 }
 
 // newSchedule returns the arrivals of lane i of n. lead is the length of the warm-up.

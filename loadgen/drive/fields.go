@@ -127,7 +127,7 @@ func (f *valueGenerator) appendFieldValues(list []target.Field, buf []byte, h va
 // splitFields splits r, the result of reading a hash, into one result per field. It sets found[i] as if field i had
 // been read alone.
 func splitFields(found []target.Result, r *target.Result) {
-	each := target.Result{Outcome: r.Outcome, Site: r.Site}
+	each := target.Result{Outcome: r.Outcome, Site: r.Site, FromReplica: r.FromReplica}
 	if r.Outcome == target.OK && len(r.Fields) > 0 { // a record without any field is corrupt
 		each.Outcome = target.NotFound
 	}

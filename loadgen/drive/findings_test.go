@@ -137,7 +137,7 @@ func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
 		for range 5 {
 			a.countReadBackViolation(falseNotFound, 5, 0, 0)
 		}
-		a.countViolation(falseNotFound, 5, 0, 0, nil, 0)
+		a.countViolation(falseNotFound, 5, 0, 0, &target.Result{}, 0)
 		s := a.summary(true)
 		expect.Deep(t, "evicted, lost, evicted reads and false not-founds",
 			[]int64{s.Evicted, s.Lost, s.EvictedReads, s.FalseNotFound}, want)

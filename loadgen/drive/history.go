@@ -66,7 +66,7 @@ func (l *lane) updateHistory(key uint64) {
 
 // addReadToHistory adds a completed read to the history of its key.
 func (a *audit) addReadToHistory(key uint64, sent, now time.Duration, r *target.Result) {
-	if !a.histories.Sampled(key) {
+	if !a.histories.Sampled(key) || r.FromReplica { // a replica promises no order
 		return
 	}
 	e, _ := a.table.load(key) // a write that is applied late may belong to no recorded history

@@ -72,7 +72,7 @@ func (q *keyQueue) start(kind workloads.Op) {
 
 func (d *Driver) newReplayer(lane, lanes int) *replayer {
 	r := &replayer{Replay: d.cfg.Replay, cursor: d.cfg.Replay.Trace.Cursor(lane, lanes, d.cfg.Replay.Loop)}
-	if t, ok := d.cfg.Target.(target.Ordered); !ok || !t.Ordered() {
+	if t, ok := d.cfg.Target.(target.Ordered); !ok || !t.Ordered() || d.cfg.Pool.Connections > d.cfg.Lanes {
 		r.keyQueues = map[uint64]keyQueue{}
 	}
 	return r

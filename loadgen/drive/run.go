@@ -127,6 +127,10 @@ func (r *Report) GapAround(at time.Duration) Gap {
 // Run drives the warm-up and the measured phase. If ctx ends early, Run reports the measurements so
 // far with Interrupted set, and no error. sink and progress may be nil; progress must be quick.
 func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*Report, error) {
+	if err := d.Connect(ctx); err != nil {
+		return nil, err
+	}
+	defer d.Disconnect()
 	d.audit.evictions.recordInitialCount()
 	start := d.clock.Now()
 	w := runWindow{start: start, measureFrom: start + d.cfg.Warmup, end: start + d.cfg.Warmup + d.cfg.Duration}

@@ -314,6 +314,12 @@ func (v *verdictBuilder) checkAudit() {
 	if a.NotChecked != "" {
 		defer v.add(result.RuleNotAudited, result.Info, "not checked: %s", a.NotChecked)
 	}
+	fromPrimary := ""
+	if a.StaleReplicaReads > 0 {
+		fromPrimary = " from a primary"
+		v.add(result.RuleAudit, result.Warn, "%d reads from replicas were stale or found no record, up to %.0f ms after a write was acknowledged",
+			a.StaleReplicaReads, a.StaleAgeMaxMS)
+	}
 	if a.Anomalies() == 0 {
 		lost := ", none lost"
 		if !a.LossChecked() {
@@ -322,7 +328,8 @@ func (v *verdictBuilder) checkAudit() {
 		if a.EvictedWhy == "" {
 			part = ", no false not-found" + part
 		}
-		v.add(result.RuleAudit, result.Info, "%d acknowledged writes%s; no stale read, no corrupt value%s", a.AcknowledgedWrites, lost, part)
+		v.add(result.RuleAudit, result.Info, "%d acknowledged writes%s; no stale read%s, no corrupt value%s",
+			a.AcknowledgedWrites, lost, fromPrimary, part)
 		return
 	}
 	if a.LostIncrements > 0 {

@@ -19,7 +19,9 @@ const (
 // fdsNeeded returns the number of file descriptors that a load needs.
 func fdsNeeded(t target.Target, cfg drive.Config, nodes int) int {
 	n := generatorFDs + fdsPerNode*nodes + 2*cfg.Lanes
-	if c, ok := t.(target.Connector); ok {
+	if p, ok := t.(target.Pooler); ok && cfg.Pool.Connections > 0 {
+		n += cfg.Pool.Connections * p.NumServers()
+	} else if c, ok := t.(target.Connector); ok {
 		n += cfg.Lanes * c.Connections(max(1, cfg.InFlight/cfg.Lanes))
 	}
 	return n
@@ -34,7 +36,7 @@ func (l *localMachine) checkFDLimit() error {
 		return nil // the limit is unknown
 	}
 	if need := fdsNeeded(l.Target, l.Driver.Config(), l.Spec.Nodes); uint64(need) > limit.Cur {
-		return exit.Usagef("this load needs %d open files, the limit is %d: raise it (ulimit -n %d), or use fewer ?connections= or --lanes",
+		return exit.Usagef("this load needs %d open files, the limit is %d: raise it (ulimit -n %d), or use fewer connections or --lanes",
 			need, limit.Cur, need)
 	}
 	return nil

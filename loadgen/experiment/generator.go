@@ -169,6 +169,9 @@ func (g *generator) Prepare(p TrialPlan, _ *struct{}) (err error) {
 	}
 	d.SetPhases(p.Warmup, p.Duration, p.Faults)
 	d.SetSeed(p.Seed + uint64(shard.Index+1)<<32)
+	if err := d.Connect(context.Background()); err != nil {
+		return err
+	}
 	g.trial, err = g.session.NewTrial(g.dir)
 	return err
 }

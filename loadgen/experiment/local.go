@@ -67,6 +67,7 @@ func (l *localMachine) connect(ctx context.Context) (err error) {
 		where.Connections, where.Transport = o.Target.Connections, o.Target.Transport
 		cfg.Seeds, cfg.Credentials, cfg.Sites = l.Cluster.Addrs(), l.Cluster.Credentials(), o.clientSites()
 	}
+	where.FindReplicas = o.Pool.ReadReplicas
 	if where.Scheme == "quic" { // each client has its own timeout, so an unreachable cluster still fails soon
 		limit += time.Duration(cmp.Or(where.Connections, o.Clients, runtime.GOMAXPROCS(0))) * time.Second
 	}
@@ -162,6 +163,9 @@ func (l *localMachine) close() {
 	l.restoreManifest()
 	if l.monitor != nil {
 		l.monitor.Close()
+	}
+	if l.Driver != nil {
+		l.Driver.Disconnect()
 	}
 	if l.Target != nil {
 		l.Target.Close() // the operations in flight have been counted

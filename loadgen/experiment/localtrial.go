@@ -41,6 +41,11 @@ func (l *localMachine) newMeasurement(t *Trial) measurement {
 }
 
 func (m *localMeasurement) prepare(ctx context.Context) error {
+	d := m.trial.Driver
+	if err := d.Connect(ctx); err != nil {
+		return err
+	}
+	m.trial.Summary.Clients = describeClients(d.Config(), d.PoolUsage(), 0) // for the report of an incomplete run
 	if err := m.machine.awaitStart(ctx); err != nil {
 		return err
 	}
@@ -142,6 +147,10 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 		return measurementExtras{}, nil
 	}
 	t.Driver.Summarize(report, s)
+	s.Clients = describeClients(t.Driver.Config(), report.PoolUsage(), report.InFlightPeak)
+	if _, ok := l.Target.(target.Pooler); ok && t.Spec.Pool.Connections > 0 {
+		delete(s.Driver, "connections") // describes the default pool
+	}
 	s.Generator.LoadedRecs = l.loadedRecords
 	gc := slices.IndexFunc(m.meters, func(x result.Meter) bool { return x.Name == result.MeterGCCPU })
 	if gc >= 0 && report.Duration > 0 {

@@ -28,6 +28,8 @@ func (o *Spec) UseShard(i, n int, at time.Time) error {
 		return errors.New("--shard: give --rate (of all shards together), the same to every shard; auto would differ")
 	case o.Closed > 0 && o.Closed < n:
 		return fmt.Errorf("--shard: %d clients are fewer than %d shards", o.Closed, n)
+	case o.Pool.Connections > 0 && o.Pool.Connections < n:
+		return fmt.Errorf("--shard: %d connections are fewer than %d shards", o.Pool.Connections, n)
 	}
 	o.Shard = &result.Shard{Index: i, Of: n, StartAt: at, ClockSource: "unknown"}
 	if ahead, bound, ok := linux.ClockOffset(); ok {
@@ -45,13 +47,7 @@ func (o *Spec) reduceToShard(i, n int) {
 	if o.Profile != nil {
 		o.Profile = o.Profile.Part(n)
 	}
-	if o.Closed > 0 {
-		part := o.Closed / n
-		if i < o.Closed%n {
-			part++
-		}
-		o.Closed = part
-	}
+	o.reducePoolToShard(i, n)
 	if o.Trace != nil {
 		var mine []time.Duration
 		for j := i; j < len(o.Trace); j += n {

@@ -78,6 +78,7 @@ type GeneratorOptions struct {
 	Namespace      string
 	Clients        int               // Headroom clients, each with its own connections and lane; zero means one per core
 	ReadFrom       headroom.ReadFrom // where Headroom clients read
+	Pool           target.Pool       // the connections of the measured load; see CompletePool
 	LinkSpeed      int64             // bits per second of the target's machines; zero means what they report
 	TargetCores    int               // cores of each of those machines; zero means what they report
 	Overwrite      bool              // destroy other data on a device target or under the generator's keys
@@ -162,7 +163,8 @@ func (o *Spec) stageVerdicts() []result.Verdict {
 
 // sharesHost reports whether the target, or a part of it, runs on a generator's machine.
 func (o *Spec) sharesHost() bool {
-	return o.sharedMachine || o.Hosts == nil && (o.Nodes > 0 || testbed.OnThisMachine(o.Target.Addrs))
+	isSocket := slices.ContainsFunc(o.Target.Addrs, target.IsSocketPath)
+	return o.sharedMachine || isSocket || o.Hosts == nil && (o.Nodes > 0 || testbed.OnThisMachine(o.Target.Addrs))
 }
 
 // driverConfig returns the configuration of a driver that sends the load to t.
@@ -179,6 +181,7 @@ func (o *Spec) driverConfig(t target.Target) drive.Config {
 		Replay:    o.Replay,
 		Closed:    o.Closed,
 		Think:     o.Think,
+		Pool:      o.Pool,
 		Arrivals:  o.Arrivals,
 		Burst:     o.Burst,
 		Lanes:     cmp.Or(o.Lanes, o.Clients),

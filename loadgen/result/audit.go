@@ -21,6 +21,9 @@ type Audit struct {
 	// EvictedWhy is the reason why a target that may evict did not report its evictions. It is set only if
 	// records were missing, which then count as neither evicted nor lost.
 	EvictedWhy string `json:"evicted_why,omitempty"`
+	// StaleReplicaReads is the part of StaleReads that was sent to replicas on purpose, including reads
+	// that found no record there. Replication is asynchronous, so these are not violations.
+	StaleReplicaReads int64 `json:"stale_replica_reads,omitempty"`
 	// KeysWritten counts the keys that the run wrote. ReadBack counts the keys that the final read-back read,
 	// and ReadBackFailed the keys that it failed to read. Lost covers only the keys that were read.
 	KeysWritten    int64   `json:"keys_written"`
@@ -58,14 +61,18 @@ func (a *Audit) LossChecked() bool {
 	return a.Enabled && (a.Lost > 0 || a.EvictedWhy == "" && (a.ReadBack > 0 || a.AcknowledgedWrites+a.KeysWritten == 0))
 }
 
-// Anomalies returns the number of lost writes, stale reads, corrupt values and false not-founds.
-func (a *Audit) Anomalies() int64 { return a.Lost + a.StaleReads + a.Corrupt + a.FalseNotFound }
+// Anomalies returns the number of lost writes, stale reads, corrupt values and false not-founds. It
+// excludes StaleReplicaReads.
+func (a *Audit) Anomalies() int64 {
+	return a.Lost + a.StaleReads - a.StaleReplicaReads + a.Corrupt + a.FalseNotFound
+}
 
 // counterFields returns the fields that can be added and subtracted.
-func (a *Audit) counterFields() [12]*int64 {
+func (a *Audit) counterFields() [13]*int64 {
 	return [...]*int64{
 		&a.AcknowledgedWrites, &a.InDoubtWrites, &a.Lost, &a.LostIncrements, &a.StaleReads, &a.Corrupt,
 		&a.FalseNotFound, &a.Evicted, &a.EvictedReads, &a.KeysWritten, &a.ReadBack, &a.ReadBackFailed,
+		&a.StaleReplicaReads,
 	}
 }
 

@@ -165,6 +165,8 @@ type Summary struct {
 	Outages *Outages `json:"outages,omitempty"`
 	// Servers describes a target that the run did not start.
 	Servers []Server `json:"servers,omitempty"`
+	// Clients describes the connections. It is nil for a target without any, and in old folders.
+	Clients *Clients `json:"clients,omitempty"`
 	// Driver holds the client's settings: timeouts, retries, connections and put semantics.
 	Driver map[string]string `json:"driver,omitempty"`
 	// Use lists the utilization of each resource, the busiest first.

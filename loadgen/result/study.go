@@ -43,6 +43,7 @@ type Study struct {
 	Workload Workload      `json:"workload"`
 	Machine  Environment   `json:"environment"`
 	SpentSec float64       `json:"spent_s"`
+	Clients  *Clients      `json:"clients,omitempty"` // the clients of the last run
 	// Interrupted is true if the study was stopped early. The document then holds the results so far.
 	Interrupted bool      `json:"interrupted"`
 	Verdicts    []Verdict `json:"verdicts"`

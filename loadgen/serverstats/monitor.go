@@ -110,12 +110,20 @@ func (m *Monitor) startPolling(ctx context.Context, addrs []string) {
 	}
 }
 
+const (
+	// firstPollTimeout limits the polls of a server whose distance is not known yet.
+	firstPollTimeout = 10 * time.Second
+	// roundTripsPerPoll is the most round trips that a poll needs, which it does on a new TLS connection.
+	roundTripsPerPoll = 8
+)
+
 func (m *Monitor) poll(ctx context.Context, addr string) {
 	src := m.openSource(addr)
 	defer src.close()
+	timeout := firstPollTimeout
 	runEverySecond(ctx, func() bool {
 		sent := time.Now()
-		limit, cancel := context.WithTimeout(ctx, pollInterval)
+		limit, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		r, err := src.read(limit)
 		if ctx.Err() != nil {
@@ -124,6 +132,7 @@ func (m *Monitor) poll(ctx context.Context, addr string) {
 		if err != nil {
 			return m.recordError(addr, sent, err)
 		}
+		timeout = min(timeout, pollInterval+roundTripsPerPoll*time.Since(sent))
 		m.startPolling(ctx, r.Peers)
 		return m.record(addr, r)
 	})

@@ -156,7 +156,7 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 // is not the configuration's fault.
 func checkStep(s *result.Summary, starved bool) error {
 	switch a := &s.Audit; {
-	case a.Corrupt > 0 || !starved && a.Lost+a.StaleReads+a.FalseNotFound > 0:
+	case a.Corrupt > 0 || !starved && a.Anomalies() > 0:
 		return errors.New("the audit found wrong data")
 	case !starved && s.Loop == "closed" && s.AchievedOpsPerSec <= 0:
 		return errors.New("no operation succeeded")

@@ -237,6 +237,7 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	n.recordTopologyChange(&t.Summary)
 	n.recordLoadWarnings(&t.Summary)
 	n.replays[n.probeNumber] = t.Summary.Replay
+	n.doc.Clients = t.Summary.Clients
 	n.AwaitRedundancy(ctx, experiment.DefaultSettle)
 	if p.Outcome == result.Fails && len(n.rejections) == 0 {
 		overloaded := j.overloadReason != ""

@@ -269,6 +269,7 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 		c.Limiting, c.LimitingText = k.Limiting.Resource, k.Limiting.Text
 		c.Lost, c.Verdict = k.Audit.Lost, worstVerdict(k.Verdicts)
 		c.LossUnchecked = !k.Audit.LossChecked()
+		m.doc.Clients = k.Clients
 		return fillCurve(c, dir, &k)
 	}
 	r, err := result.Open(dir)
@@ -281,6 +282,7 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 	c.P99US = s.All.Response.P99
 	c.Failed = s.All.Failed + s.All.InDoubt
 	c.Lost = s.Audit.Lost
+	m.doc.Clients = s.Clients
 	c.Verdict = worstVerdict(s.Verdicts)
 	c.LossUnchecked = !s.Audit.LossChecked()
 	limit := experiment.RunBottleneck(s)

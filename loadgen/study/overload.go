@@ -77,7 +77,7 @@ func Overload(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs expe
 		runErr = errors.Join(runErr, err)
 	}
 	if report != nil {
-		doc.SLO = limits
+		doc.SLO, doc.Clients = limits, t.Summary.Clients
 		evaluateRecovery(report, v, &doc)
 		doc.Verdicts = append(doc.Verdicts, selectRunVerdicts(t.Summary.Verdicts)...)
 		doc.Interrupted = report.Interrupted

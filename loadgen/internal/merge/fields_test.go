@@ -33,7 +33,7 @@ var summaryRules = map[rule]string{
 		Generator.Queued Generator.Shed Generator.LoadedRecs Generator.CouldOpsPerSec Generator.CPUPct Generator.GCCPUPct
 		Audit.AcknowledgedWrites Audit.Lost Audit.LostIncrements Audit.StaleReads Audit.Corrupt Audit.FalseNotFound
 		Audit.Evicted Audit.EvictedReads Audit.InDoubtWrites Audit.KeysWritten Audit.ReadBack Audit.ReadBackFailed
-		All.Count All.OK All.Failed All.InDoubt All.NotFound`,
+		Audit.StaleReplicaReads All.Count All.OK All.Failed All.InDoubt All.NotFound`,
 	highest: `DurationSec Audit.StaleAgeMaxMS Generator.LoadSec Generator.StealPct Generator.GCPauseMaxUS
 		Generator.SchedP99US Generator.WallStepMS Generator.WorstLaneLatenessUS Generator.LocalNodes`,
 	ofFirstShard: `Format Started Target Workload Loop Faults Conflicts Servers Driver Device
@@ -41,7 +41,7 @@ var summaryRules = map[rule]string{
 	cleared: `Incomplete Shard Steady SLO Use NothingFromSec Delivered
 		Generator.CalibratedOpsPerSec Generator.InFlightSamples Generator.LittleResidual
 		Audit.CostReadNS Audit.CostWriteNS Audit.CostCPUPct`,
-	elsewhere: `ID Command MeasuredFrom Schedule Interrupted Merged Files Operations Verdicts Outages Stages
+	elsewhere: `ID Command MeasuredFrom Schedule Interrupted Merged Files Operations Verdicts Outages Stages Clients
 		All.Response All.Service All.Lateness Generator.Lateness Generator.CouldOverOffered
 		Audit.Enabled Audit.Why Audit.NotChecked Audit.EvictedWhy Audit.Linear Generator.SharedHost Generator.CoresAwake
 		Generator.Health`,
@@ -153,6 +153,9 @@ func TestMergeHasARuleForEveryFieldOfTheSummary(t *testing.T) {
 	check(t, "MeasuredFrom", got.MeasuredFrom, plannedStart)
 	check(t, "Schedule", got.Schedule, "3 shards of: "+shards[0].Schedule)
 	check(t, "Interrupted", got.Interrupted, true)
+	a, b, c := shards[0].Clients, shards[1].Clients, shards[2].Clients
+	check(t, "connections", got.Clients.Connections, a.Connections+b.Connections+c.Connections)
+	check(t, "pipeline", got.Clients.Pipeline, b.Pipeline)
 	check(t, "Merged", got.Merged, []result.Shard{*shards[0].Shard, *shards[1].Shard, *shards[2].Shard})
 	check(t, "Outages without a timeline", got.Outages, (*result.Outages)(nil))
 	check(t, "the only operation", got.Operations["get"], got.All)

@@ -141,6 +141,7 @@ func (m *merger) startSummary(o *Spec) {
 	s.Generator = result.Generator{Seed: g.Seed, Arrivals: g.Arrivals, WarmupSec: g.WarmupSec, DeadlineMS: g.DeadlineMS,
 		ThinkMS: g.ThinkMS, Precise: g.Precise, CoresAwake: true}
 	var audits []result.Audit
+	var clients []*result.Clients
 	for _, r := range m.runs {
 		t := &r.Summary
 		s.Merged = append(s.Merged, *t.Shard)
@@ -152,9 +153,11 @@ func (m *merger) startSummary(o *Spec) {
 		s.Generator.AddShard(&t.Generator)
 		s.Generator.CoresAwake = s.Generator.CoresAwake && t.Generator.CoresAwake
 		audits = append(audits, t.Audit)
+		clients = append(clients, t.Clients)
 		m.writer.Shard(t.Shard.Index, t)
 	}
 	s.Audit = result.SumAudits(audits)
+	s.Clients = result.SumClients(clients)
 	s.Schedule = fmt.Sprintf("%d shards of: %s", len(m.runs), first.Schedule)
 	m.writer.Workload([]byte(m.runs[0].Workload))
 	m.writer.Environment(&m.runs[0].Environment)

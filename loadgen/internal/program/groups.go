@@ -14,6 +14,7 @@ var commandGroups = []command.Group{
 var flagGroups = []command.Group{
 	{Title: "common flags", Names: "target local-nodes store workload nodes rate duration slo during budget size fault set out json verbose"},
 	{Title: "load", Names: "closed think replay speed trace arrivals warmup deadline seed over under before over-for after"},
+	{Title: "clients", Names: "connections pipeline reconnect-interval read-from"},
 	{Title: "rate search", Names: "confirm probe start max resolution hysteresis down"},
 	{Title: "device test", Names: "limit slice step read-share record-size write-block low-water"},
 	{Title: "nodes and faults", Names: "device replication-factor value-size sites site-latency clusters settle"},
@@ -21,5 +22,5 @@ var flagGroups = []command.Group{
 	{Title: "existing data", Names: "namespace key-space no-load overwrite ignore-capacity filled"},
 	{Title: "authentication and TLS", Names: "credentials insecure target-user target-password-file target-sentinel-user target-sentinel-password-file target-tls target-ca target-server-name target-cert target-key"},
 	{Title: "measurements and output", Names: "audit read-back waterfall link-speed target-cores metrics fit profile import-fio import-act replace retry"},
-	{Title: "generator tuning", Names: "clients lanes in-flight precise read-from"},
+	{Title: "generator tuning", Names: "clients lanes in-flight precise"},
 }

@@ -79,6 +79,7 @@ func printKnee(w io.Writer, dir string, d *result.Knee) error {
 		})
 	}
 	fmt.Fprintf(w, "\n%s\n", describeKnee(d))
+	printClients(w, d.Clients)
 	if d.Replay != nil {
 		fmt.Fprintln(w, d.Replay)
 	}

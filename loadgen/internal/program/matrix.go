@@ -171,6 +171,7 @@ func printMatrix(w io.Writer, dir string, doc *result.Matrix) error {
 		})
 	}
 	fmt.Fprintln(w, t.Render())
+	printClients(w, doc.Clients)
 	printVerdicts(w, doc.Verdicts)
 	_, err := fmt.Fprintf(w, "study folder: %s\n", dir)
 	return err

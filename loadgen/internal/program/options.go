@@ -22,7 +22,6 @@ import (
 	"headroom/loadgen/login"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/target/drivers"
-	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 	"headroom/workloads/command"
 	"headroom/workloads/text"
@@ -65,7 +64,7 @@ func addRunFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&r.rate, "rate", "", "`LOAD` of an open loop: 20k/s, 'ramp 1k/s 20k/s 60s', 'steps 1k/s,5k/s 10s', 'sine 10k/s 5k/s 30s'; auto is a quarter of the throughput of a 3 s closed loop (default auto, or the peak rate of a requirements file)")
 	f.StringVar(&r.trace, "trace", "", "start the workload's operations at the times in `FILE`, in seconds, one per line")
 	addReplayFlags(f, r, "replay the trace `N` times as fast, and shorten its TTLs accordingly")
-	command.Count(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response")
+	command.Count(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response, but they share pipelined connections unless --pipeline 1 is given")
 	f.BoolVar(&o.verbose, "verbose", false, verboseUsage)
 	command.Var(f, &o.Think, "think", "0s",
 		"think time of a closed-loop client between a response and its next operation", durationAtLeast(0))
@@ -92,7 +91,7 @@ func durationAtLeast(least time.Duration) func(string) (time.Duration, error) {
 
 // addCommonFlags adds the flags of all commands that generate load.
 func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
-	f.StringVar(&r.target, "target", "", "`TARGET` to load: quic://HOST:PORT,… (Headroom), redis://…, memcached://…, aerospike://HOST:PORT/NAMESPACE, device:PATH (a file to create, or a block device); null: measures the generator alone")
+	f.StringVar(&r.target, "target", "", "`TARGET` to load: quic://HOST:PORT,… (Headroom), redis://…, redis+unix:///PATH, memcached://…, aerospike://HOST:PORT/NAMESPACE, device:PATH (a file to create, or a block device); null: measures the generator alone")
 	f.BoolVar(&o.NoLoad, "no-load", false, "reuse the data set of an earlier load or run on --target, after checking that it matches the workload")
 	addOverrideFlags(f, o)
 	command.Count(f, &o.Nodes, "local-nodes", "start `N` node processes on this machine instead")
@@ -120,7 +119,7 @@ func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&o.metricsAddr, "metrics", "", "serve the live rate, errors and latency histograms to Prometheus at http://`HOST:PORT`/metrics")
 	command.Count(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
 	command.Count(f, &o.Clients, "clients", "`N` separate Headroom clients, as of N application processes: more clients batch less and cost the nodes more CPU (default one per core)")
-	f.Var(&o.ReadFrom, "read-from", "read an AP namespace of Headroom from replicas in `ZONE`: rackN, siteN, siteN/rackN, or local for each client's own site (run --sites)")
+	addClientFlags(f, o)
 	command.Count(f, &o.InFlight, "in-flight", "at most `N` operations in flight (default 1.5 x deadline x rate)")
 	command.Choice(f, &r.precise, "precise", "auto", "on: each worker busy-waits on its own core for exact start times; off: workers use a timer; auto: on with at least 8 cores and no local nodes", "auto", "on", "off")
 }
@@ -322,19 +321,19 @@ func (o *options) parseLoad(r *rawFlags) (err error) {
 	if err := o.chooseDuration(); err != nil {
 		return err
 	}
-	if o.Think > 0 && o.Closed == 0 {
-		return fmt.Errorf("--think needs --closed")
-	}
 	if o.Lanes < 0 || o.Lanes > drive.MaxLanes || o.InFlight < 0 || o.InFlight > drive.MaxInFlight {
 		return fmt.Errorf("--lanes %d, --in-flight %d: want at most %d and %d, 0 for the default",
 			o.Lanes, o.InFlight, drive.MaxLanes, drive.MaxInFlight)
 	}
 	if o.Clients > drive.MaxLanes || o.Clients > 0 && o.Nodes == 0 && o.Target.Scheme != "quic" {
-		return fmt.Errorf("--clients %d: want at most %d, and a Headroom target; other targets take ?connections=",
+		return fmt.Errorf("--clients %d: want at most %d, and a Headroom target; other targets take --connections",
 			o.Clients, drive.MaxLanes)
 	}
-	if o.ReadFrom != (headroom.ReadFrom{}) && o.Nodes == 0 && o.Target.Scheme != "quic" {
-		return fmt.Errorf("--read-from needs a Headroom target")
+	if err := o.completePool(r); err != nil {
+		return err
+	}
+	if o.Think > 0 && o.Closed == 0 {
+		return fmt.Errorf("--think needs --closed, or --connections without --rate")
 	}
 	if p := o.Profile; p != nil && p.Flat() && len(o.Workload.Stages) > 0 {
 		o.Profile = drive.StagesProfile(o.Workload, p.Peak(), o.Duration)
@@ -364,7 +363,8 @@ const minPreciseCores = 8
 // by default.
 func (o *options) configureBusyWait(precise string) {
 	openLoopOnTarget := o.Hosts == nil && o.Nodes == 0 && o.Closed == 0
-	o.Precise = precise == "on" || precise == "auto" && openLoopOnTarget && testbed.Cores() >= minPreciseCores
+	workerPerConnection := o.Pool.Connections > 0 && o.HasHeadroomTarget()
+	o.Precise = precise == "on" || precise == "auto" && openLoopOnTarget && !workerPerConnection && testbed.Cores() >= minPreciseCores
 	if o.Precise && o.Lanes == 0 && o.Hosts == nil {
 		o.Lanes = min(drive.MaxLanes, max(1, runtime.GOMAXPROCS(0)/2))
 	}

@@ -68,6 +68,7 @@ func printOverload(w io.Writer, dir string, doc *result.Overload) error {
 		after = fmt.Sprintf("recovered after %.0f s", *doc.RecoverSec)
 	}
 	fmt.Fprintf(w, "after     %9v  %s\n", units.Rate(doc.UnderShare*doc.RateOpsPerSec), after)
+	printClients(w, doc.Clients)
 	printVerdicts(w, doc.Verdicts)
 	_, err := fmt.Fprintf(w, "study folder: %s\n", dir)
 	return err

@@ -27,6 +27,9 @@ func (s *runPrinter) printKeyResults() {
 		line("Throughput", "%v achieved of %v offered over %.1f s, open loop",
 			achieved, units.Rate(math.Round(m.OfferedOpsPerSec)), m.DurationSec)
 	}
+	if m.Clients != nil {
+		line("Clients", "%v", m.Clients)
+	}
 	r := &m.All.Response
 	line("Latency", "p50 %s, p99 %s, max %s over %s",
 		formatPercentileCell(r, "p50", r.P50), formatPercentileCell(r, "p99", r.P99), formatPercentileCell(r, "max", r.Max), s.describePeriod())

@@ -64,7 +64,9 @@ func (r *Run) Clients(primaries int) model.Clients {
 	if _, err := fmt.Sscan(setting, &connections); recorded && err != nil {
 		return model.Clients{Pipeline: 1} // each operation in flight has its own connection
 	}
-	if r.sharesConnections() {
+	if s.Clients != nil {
+		connections = s.Clients.Connections
+	} else if r.sharesConnections() {
 		connections *= max(len(s.Merged), 1)
 	} else {
 		connections *= lanes

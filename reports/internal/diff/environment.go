@@ -25,6 +25,7 @@ func environmentFields(r *Run) []environmentField {
 		{"offered rate", display.Rate(s.OfferedOpsPerSec) + " ops/s"},
 		{"loop", strings.Trim(s.Loop+", "+g.Arrivals, ", ")},
 		{"schedule", s.Schedule},
+		{"clients", s.Clients.Settings()},
 		{"local nodes", fmt.Sprint(g.LocalNodes)},
 		{"device", describeDevice(s.Device)},
 		{"audit", formatYesNo(s.Audit.Enabled)},

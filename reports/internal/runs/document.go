@@ -183,6 +183,9 @@ func metaLine(f *stats.Facts) string {
 	if s.DurationSec > 0 {
 		parts = append(parts, display.MeasuredSeconds(s.DurationSec)+" measured")
 	}
+	if s.Clients != nil {
+		parts = append(parts, s.Clients.Settings())
+	}
 	return strings.Join(parts, " · ")
 }
 

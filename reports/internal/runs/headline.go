@@ -443,7 +443,7 @@ func lostWritesValue(f *stats.Facts) page.Value {
 	if isLossUnchecked(a) {
 		v.Text, v.Note = "not known", fmt.Sprintf("of %s acknowledged: %s", display.Count(a.AcknowledgedWrites), whyLossUnchecked(a))
 	}
-	if wrong := a.StaleReads + a.Corrupt + a.FalseNotFound; wrong > 0 {
+	if a.Anomalies() > a.Lost {
 		v.Bad = true
 		v.Note += fmt.Sprintf("; INVALID: %s stale reads, %s corrupt values, %s false not-founds",
 			display.Count(a.StaleReads), display.Count(a.Corrupt), display.Count(a.FalseNotFound))

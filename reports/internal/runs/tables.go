@@ -86,7 +86,10 @@ func auditTable(f *stats.Facts) *page.Table {
 	if a.LostIncrements > 0 {
 		add("Lost increments", a.LostIncrements, true, "included in the lost writes")
 	}
-	add("Stale reads", a.StaleReads, true, staleReadsNote(a))
+	add("Stale reads", a.StaleReads, a.StaleReads > a.StaleReplicaReads, staleReadsNote(a))
+	if a.StaleReplicaReads > 0 {
+		add("Stale reads from replicas", a.StaleReplicaReads, false, "included in the stale reads; replication is asynchronous")
+	}
 	add("Corrupt values", a.Corrupt, true, "checksum, key or length wrong")
 	add("False not-found responses", a.FalseNotFound, true, "for a key with an acknowledged write")
 	if a.Evicted+a.EvictedReads > 0 {
@@ -319,6 +322,9 @@ func generatorTable(f *stats.Facts) *page.Table {
 	add("Achieved over the measured phase", display.Rate(s.AchievedOpsPerSec)+" ops/s")
 	if s.Schedule != "" {
 		add("Schedule", s.Schedule)
+	}
+	if s.Clients != nil {
+		add("Clients", s.Clients.String())
 	}
 	if s.GoodputOpsPerSec > 0 {
 		add("Goodput", display.Rate(s.GoodputOpsPerSec)+" ops/s that succeeded in time")

@@ -385,7 +385,7 @@ func auditTable(a result.Audit) *page.Table {
 	}{
 		{"Acknowledged writes", a.AcknowledgedWrites, false},
 		{"Lost", a.Lost, true},
-		{"Stale reads", a.StaleReads, true},
+		{"Stale reads", a.StaleReads, a.StaleReads > a.StaleReplicaReads},
 		{"Corrupt values", a.Corrupt, true},
 		{"False not-found responses", a.FalseNotFound, true},
 	} {

@@ -86,6 +86,9 @@ func beginDocument(title, lead string, s result.Study) *page.Document {
 	if s.SpentSec > 0 {
 		parts = append(parts, "took "+display.MeasuredSeconds(s.SpentSec))
 	}
+	if s.Clients != nil {
+		parts = append(parts, s.Clients.Settings())
+	}
 	d.Meta = strings.Join(parts, " · ")
 	failures := studyVerdicts(s).Failures()
 	if len(failures) > 0 {

@@ -1,0 +1,80 @@
+package drive
+
+import (
+	"context"
+	"fmt"
+
+	"headroom/loadgen/target"
+)
+
+// Connect opens the connections of the next Run and waits for them, so that the Run starts on time and
+// measures no handshakes. Run calls it if the caller has not. A caller that does not go on to Run must call
+// Disconnect.
+func (d *Driver) Connect(ctx context.Context) error {
+	if d.connected != nil {
+		return nil
+	}
+	for i := range d.cfg.Lanes {
+		l := new(lane)
+		if err := d.openTargetLane(l, i, d.cfg.Lanes); err != nil {
+			d.Disconnect()
+			return fmt.Errorf("open lane %d of %d: %w", i+1, d.cfg.Lanes, err)
+		}
+		d.connected = append(d.connected, l)
+	}
+	for _, l := range d.connected {
+		if p, ok := l.targetLane.(target.PoolLane); ok {
+			if err := p.AwaitConnections(ctx); err != nil && ctx.Err() == nil { // Run reports an interruption
+				d.Disconnect()
+				return fmt.Errorf("open %d connections: %w", d.cfg.Pool.Connections, err)
+			}
+		}
+	}
+	return nil
+}
+
+// Disconnect closes the connections that Connect has opened and no Run has used.
+func (d *Driver) Disconnect() {
+	for _, l := range d.connected {
+		l.targetLane.Close() // nothing was submitted
+	}
+	d.connected = nil
+}
+
+// openTargetLane gives l, which is lane i of n, its slots and its connections.
+func (d *Driver) openTargetLane(l *lane, i, n int) (err error) {
+	pool, capacity := d.cfg.Pool.Split(d.cfg.InFlight, i, n)
+	l.slots = make([]slot, max(capacity, 1))
+	if t, ok := d.cfg.Target.(target.Pooler); ok {
+		l.targetLane, err = t.NewPoolLane(pool, len(l.slots), l.complete)
+	} else {
+		l.targetLane, err = d.cfg.Target.NewLane(len(l.slots), l.complete)
+	}
+	return err
+}
+
+// takeLane returns lane i of n with only its slots and connections set. It uses those from Connect if there are any.
+func (d *Driver) takeLane(i, n int) (*lane, error) {
+	if len(d.connected) == 0 {
+		l := new(lane)
+		return l, d.openTargetLane(l, i, n)
+	}
+	l := d.connected[0]
+	d.connected = d.connected[1:]
+	return l, nil
+}
+
+// PoolUsage returns the connection counts of each lane that has connections of its own.
+func (r *Report) PoolUsage() []target.PoolUsage { return poolUsage(r.lanes) }
+
+// PoolUsage is like Report.PoolUsage, for the connections that Connect has opened.
+func (d *Driver) PoolUsage() []target.PoolUsage { return poolUsage(d.connected) }
+
+func poolUsage(lanes []*lane) (list []target.PoolUsage) {
+	for _, l := range lanes {
+		if p, ok := l.targetLane.(target.PoolLane); ok {
+			list = append(list, p.Usage())
+		}
+	}
+	return list
+}

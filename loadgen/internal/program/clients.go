@@ -1,0 +1,85 @@
+package program
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/pflag"
+
+	"headroom/loadgen/drive"
+	"headroom/loadgen/experiment"
+	"headroom/loadgen/result"
+	"headroom/loadgen/target"
+	"headroom/loadgen/target/headroom"
+	"headroom/workloads/command"
+	"headroom/workloads/units"
+)
+
+// maxReconnectInterval bounds --reconnect-interval. A connection with more requests might as well be permanent.
+const maxReconnectInterval = 1e9
+
+// addClientFlags adds the flags that describe the clients' connections.
+func addClientFlags(f *pflag.FlagSet, o *options) {
+	command.Var(f, &o.Pool.Connections, "connections", "",
+		"`N` connections to each server, as in valkey-benchmark -c; without --rate, run is a closed loop that keeps them busy "+
+			fmt.Sprintf("(default one per worker, pipelined without limit; %d with --pipeline)", experiment.DefaultConnections),
+		countUpTo(drive.MaxClosed))
+	command.Var(f, &o.Pool.Pipeline, "pipeline", "",
+		"at most `N` requests in flight on each connection (default 1 with --connections)", countUpTo(drive.MaxClosed))
+	command.Var(f, &o.Pool.ReconnectInterval, "reconnect-interval", "",
+		"replace each connection after `N` requests (Redis, Valkey, memcached)", countUpTo(maxReconnectInterval))
+	f.Var(readFromFlag{o.Spec}, "read-from", "where to read: master; replica (Redis, Valkey); or, in an AP namespace of Headroom, "+
+		"the replicas in a `ZONE`: rackN, siteN, siteN/rackN, or local for each client's own site (run --sites)")
+}
+
+// printClients prints the clients of a study, if its target has connections.
+func printClients(w io.Writer, c *result.Clients) {
+	if c != nil {
+		fmt.Fprintln(w, "clients:", c.Settings())
+	}
+}
+
+// countUpTo returns a parser that accepts the numbers from 1 to limit.
+func countUpTo(limit int64) func(string) (int, error) {
+	return func(text string) (int, error) {
+		n, err := units.ParseCount(text)
+		if err != nil || n < 1 || int64(n) > limit {
+			return 0, fmt.Errorf("%q: want 1 to %d", text, limit)
+		}
+		return int(n), nil
+	}
+}
+
+// readFromFlag is the value of --read-from, which is either "replica" or a headroom.ReadFrom.
+type readFromFlag struct{ spec *experiment.Spec }
+
+func (r readFromFlag) Set(text string) error {
+	if r.spec.Pool.ReadReplicas = text == "replica"; r.spec.Pool.ReadReplicas {
+		r.spec.ReadFrom = headroom.ReadFrom{}
+		return nil
+	}
+	if err := r.spec.ReadFrom.Set(text); err != nil {
+		return fmt.Errorf("%w, or replica", err)
+	}
+	return nil
+}
+
+func (r readFromFlag) String() string {
+	if r.spec.Pool.ReadReplicas {
+		return "replica"
+	}
+	return r.spec.ReadFrom.String()
+}
+
+func (r readFromFlag) Type() string { return r.spec.ReadFrom.Type() }
+
+// completePool completes the clients' connections. As in memtier_benchmark, they form a closed loop unless the
+// command line or the workload states another load.
+func (o *options) completePool(r *rawFlags) error {
+	if r.sites > 0 && o.Pool != (target.Pool{}) {
+		return errors.New("--sites has one Headroom client at each site, so it excludes --connections, --pipeline and --read-from replica")
+	}
+	statesLoad := r.rate != "" || r.trace != "" || o.Replay != nil || o.defaultRate > 0
+	return o.CompletePool(!statesLoad && r.flags.Lookup("closed") != nil)
+}
