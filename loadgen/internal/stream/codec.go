@@ -28,6 +28,12 @@ type RequestSplitter interface {
 	RequestLen(buf []byte) int
 }
 
+// Relogger is a Codec whose Hello also checks the server. Relogin only logs in, so that connection churn adds no
+// command that an application would not send.
+type Relogger interface {
+	Relogin(rw *bufio.ReadWriter) error
+}
+
 // ReplicaReader is a Codec whose connections must be prepared before a replica serves their reads.
 type ReplicaReader interface {
 	AllowReplicaReads(rw *bufio.ReadWriter) error

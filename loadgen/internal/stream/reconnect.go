@@ -95,6 +95,7 @@ func (p *pipe) connectAndRead(ctx context.Context, delay time.Duration) (loggedI
 
 // logIn opens a connection, attaches p.in to it and prepares it for requests.
 func (p *pipe) logIn(ctx context.Context) (net.Conn, error) {
+	isChurn := p.lane.pool.ReconnectInterval > 0 && p.counts.opened > 0 && !p.lane.isDown() // only this goroutine writes opened
 	c, err := p.lane.server.Dial(ctx)
 	if err != nil {
 		return nil, err
@@ -102,7 +103,11 @@ func (p *pipe) logIn(ctx context.Context) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	p.in.Reset(c)
 	rw := bufio.NewReadWriter(p.in, bufio.NewWriter(c))
-	err = p.codec.Hello(rw)
+	if r, ok := p.codec.(Relogger); ok && isChurn {
+		err = r.Relogin(rw)
+	} else {
+		err = p.codec.Hello(rw)
+	}
 	if r, ok := p.codec.(ReplicaReader); ok && err == nil && p.lane.pool.ReadReplicas {
 		err = r.AllowReplicaReads(rw)
 	}

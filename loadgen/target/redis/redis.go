@@ -169,6 +169,17 @@ func detectRedirects(rw *bufio.ReadWriter, names target.KeySpace) bool {
 
 // Hello logs in, selects the database and checks that the server responds.
 func (c *codec) Hello(rw *bufio.ReadWriter) error {
+	if err := c.Relogin(rw); err != nil {
+		return err
+	}
+	if err := expectStatus(rw, "PONG", "PING"); errorClass(err) != classNoPerm { // a restricted user does not need PING
+		return err
+	}
+	return nil
+}
+
+// Relogin implements stream.Relogger. It logs in and selects the database.
+func (c *codec) Relogin(rw *bufio.ReadWriter) error {
 	if err := logIn(rw, c.Spec); err != nil {
 		return err
 	}
@@ -178,9 +189,6 @@ func (c *codec) Hello(rw *bufio.ReadWriter) error {
 		} else if err != nil {
 			return fmt.Errorf("database %d: %w", c.Spec.DB, err)
 		}
-	}
-	if err := expectStatus(rw, "PONG", "PING"); errorClass(err) != classNoPerm { // a restricted user does not need PING
-		return err
 	}
 	return nil
 }
