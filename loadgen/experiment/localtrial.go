@@ -187,7 +187,7 @@ func (m *localMeasurement) writeReport(report *drive.Report) {
 
 // writeMeters writes the counters of the session, of the trial and of the driver.
 func (m *localMeasurement) writeMeters(driver []result.Meter) {
-	meters := slices.Concat(m.machine.meters, m.meters, driver)
+	meters := slices.Concat(m.machine.meters, m.meters, driver, m.trial.Summary.Clients.Meters())
 	if s := m.trial.Spec.Shard; s != nil && s.ClockOffsetMS != nil {
 		meters = append(meters, result.Meter{Name: result.MeterClockOffset, To: int64(math.Round(1e6 * *s.ClockOffsetMS))},
 			result.Meter{Name: result.MeterClockError, To: int64(math.Round(1e6 * *s.ClockErrorMS))})

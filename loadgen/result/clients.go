@@ -56,6 +56,22 @@ func SumClients(parts []*Clients) *Clients {
 	return sum
 }
 
+// Meters returns the counts for meters.csv, or nothing for nil. Each name is "clients_" and the field's JSON name.
+func (c *Clients) Meters() []Meter {
+	if c == nil {
+		return nil
+	}
+	return []Meter{
+		{Name: "clients_connections", To: int64(c.Connections)},
+		{Name: "clients_servers", To: int64(c.Servers)},
+		{Name: "clients_opened", To: c.Opened},
+		{Name: "clients_requests", To: c.Requests},
+		{Name: "clients_writes", To: c.Writes},
+		{Name: "clients_replica_reads", To: c.ReplicaReads},
+		{Name: "clients_primary_reads", To: c.PrimaryReads},
+	}
+}
+
 // Settings describes the clients without the measured counts: "50 connections, pipeline 16".
 // It returns "not recorded" for nil.
 func (c *Clients) Settings() string { return c.describe(false) }

@@ -32,6 +32,7 @@ var (
 	auditHeader = []string{
 		"t_s", "acknowledged_writes", "in_doubt_writes", "stale_reads", "corrupt", "false_not_found", "lost", "keys_written",
 		"read_back", "read_back_failed", "stale_age_max_ms", "evicted", "evicted_reads", "lost_increments",
+		"stale_replica_reads",
 	}
 	historyHeader = []string{"t_s", "key", "operations", "verdict"}
 	waitsHeader   = []string{"t_s", "worst_us", "failed", "in_doubt"}
@@ -117,7 +118,8 @@ func (w *Writer) Audit(s AuditSample) {
 		formatIntCell(s.AcknowledgedWrites), formatIntCell(s.InDoubtWrites), formatIntCell(s.StaleReads), formatIntCell(s.Corrupt),
 		formatIntCell(s.FalseNotFound), formatIntCell(s.Lost), formatIntCell(s.KeysWritten),
 		formatIntCell(s.ReadBack), formatIntCell(s.ReadBackFailed),
-		formatThreeDecimals(s.StaleAgeMaxMS), formatIntCell(s.Evicted), formatIntCell(s.EvictedReads), formatIntCell(s.LostIncrements))
+		formatThreeDecimals(s.StaleAgeMaxMS), formatIntCell(s.Evicted), formatIntCell(s.EvictedReads), formatIntCell(s.LostIncrements),
+		formatIntCell(s.StaleReplicaReads))
 }
 
 // History appends a line to histories.csv.
@@ -228,7 +230,7 @@ func FileAt(dir, name string) (File, error) {
 
 // Audits reads audit.csv. Like the methods below, it returns os.ErrNotExist if the run folder lacks the file.
 func (r *Run) Audits() (list []AuditSample, err error) {
-	err = readCSV(filepath.Join(r.Dir, auditFile), auditHeader[:len(auditHeader)-3], func(c *cellReader) {
+	err = readCSV(filepath.Join(r.Dir, auditFile), auditHeader[:len(auditHeader)-4], func(c *cellReader) {
 		s := AuditSample{TSec: c.readFloat(0)}
 		for _, p := range []*int64{
 			&s.AcknowledgedWrites, &s.InDoubtWrites, &s.StaleReads, &s.Corrupt, &s.FalseNotFound, &s.Lost,
@@ -238,6 +240,7 @@ func (r *Run) Audits() (list []AuditSample, err error) {
 		}
 		s.StaleAgeMaxMS = c.readFloat(0)
 		s.Evicted, s.EvictedReads, s.LostIncrements = c.readOptionalInt(0), c.readOptionalInt(0), c.readOptionalInt(0)
+		s.StaleReplicaReads = c.readOptionalInt(0)
 		list = append(list, s)
 	})
 	return list, err

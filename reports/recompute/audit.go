@@ -49,6 +49,9 @@ func (c *checker) compareAudits(want, got result.Audit, from string) {
 	} {
 		c.compareInt("audit."+x.field, x.want, x.got, from)
 	}
+	if want.StaleReplicaReads+got.StaleReplicaReads > 0 {
+		c.compareInt("audit.stale_replica_reads", want.StaleReplicaReads, got.StaleReplicaReads, from)
+	}
 	c.compareWithin("audit.stale_age_max_ms", want.StaleAgeMaxMS, got.StaleAgeMaxMS, 0.00051, from)
 }
 

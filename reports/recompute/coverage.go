@@ -23,6 +23,8 @@ var configFieldPatterns = compilePatterns(
 	"generator.think_ms",
 	"generator.local_nodes",
 	"generator.gomaxprocs",
+	"clients.pipeline",
+	"clients.reconnect_interval",
 	"device.dilation",
 	"servers[*].cores",
 	"slo[*].limit.p",

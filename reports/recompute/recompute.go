@@ -91,6 +91,7 @@ func Check(dir string) (*Report, error) {
 	c.checkSteadyState()
 	c.checkStages()
 	c.checkAudit()
+	c.checkClients()
 	c.checkDeliveredLoad()
 	c.checkConflicts()
 	c.checkGenerator()

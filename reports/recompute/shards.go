@@ -16,6 +16,7 @@ func (c *checker) checkShards() {
 	s := &c.run.Summary
 	var sum result.Summary
 	var audits []result.Audit
+	var clients []*result.Clients
 	for i, m := range s.Merged {
 		t, err := c.run.Shard(m.Index)
 		if err != nil {
@@ -31,6 +32,7 @@ func (c *checker) checkShards() {
 		sum.GoodputOpsPerSec += t.GoodputOpsPerSec
 		sum.DurationSec = max(sum.DurationSec, t.DurationSec)
 		audits = append(audits, t.Audit)
+		clients = append(clients, t.Clients)
 		sum.Generator.AddShard(&t.Generator)
 		if i == 0 {
 			sum.Faults, sum.Conflicts = t.Faults, t.Conflicts
@@ -51,6 +53,7 @@ func (c *checker) checkShards() {
 	for field, v := range costs {
 		c.compareFloat("audit."+field, v, 0, "each shard's own")
 	}
+	c.compareClients(s.Clients, result.SumClients(clients), from)
 	c.compareGenerators(&s.Generator, &sum.Generator, from)
 	for i := range min(len(s.Conflicts), len(sum.Conflicts)) {
 		c.compareInt(fmt.Sprintf("conflicts_discarded[%d].discarded", i), s.Conflicts[i].Discarded, sum.Conflicts[i].Discarded, from)

@@ -38,6 +38,7 @@ func runClients(t *testing.T, to, flags string, more ...string) (*result.Summary
 	if err != nil || !completed(code, dir) || r.Summary.All.OK == 0 || r.Summary.All.OK != r.Summary.All.Count {
 		t.Fatalf("run %s: exit %d, %v\n%s%s", flags, code, err, stdout, stderr)
 	}
+	recomputed(t, dir)
 	return &r.Summary, stdout
 }
 
