@@ -389,7 +389,7 @@ func (d *Driver) initLane(l *lane, i, n int, w runWindow) (err error) {
 		return err
 	}
 	if err = l.initRenderers(d.chooserPlace(i, n)); err != nil {
-		return nil, err
+		return err
 	}
 	if l.timer, err = timer.New(); err != nil {
 		return err

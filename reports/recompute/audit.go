@@ -37,6 +37,7 @@ func (c *checker) compareAudits(want, got result.Audit, from string) {
 		{"acknowledged_writes", want.AcknowledgedWrites, got.AcknowledgedWrites},
 		{"in_doubt_writes", want.InDoubtWrites, got.InDoubtWrites},
 		{"stale_reads", want.StaleReads, got.StaleReads},
+		{"stale_replica_reads", want.StaleReplicaReads, got.StaleReplicaReads},
 		{"corrupt", want.Corrupt, got.Corrupt},
 		{"false_not_found", want.FalseNotFound, got.FalseNotFound},
 		{"lost", want.Lost, got.Lost},
@@ -48,9 +49,6 @@ func (c *checker) compareAudits(want, got result.Audit, from string) {
 		{"evicted_reads", want.EvictedReads, got.EvictedReads},
 	} {
 		c.compareInt("audit."+x.field, x.want, x.got, from)
-	}
-	if want.StaleReplicaReads+got.StaleReplicaReads > 0 {
-		c.compareInt("audit.stale_replica_reads", want.StaleReplicaReads, got.StaleReplicaReads, from)
 	}
 	c.compareWithin("audit.stale_age_max_ms", want.StaleAgeMaxMS, got.StaleAgeMaxMS, 0.00051, from)
 }

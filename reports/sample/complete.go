@@ -488,7 +488,8 @@ func (c *completeRun) addMeters() {
 	}
 	g := &c.summary.Generator
 	g.Health = &result.Health{Pauses: 3, Paused: 320 * time.Millisecond, LongestPause: 300 * time.Millisecond, Throttled: time.Millisecond}
-	for _, m := range g.Health.Meters() {
+	c.summary.Clients = &result.Clients{Connections: 50, Pipeline: 4, Servers: 3, Opened: 151, Requests: 90_000, Writes: 60_000}
+	for _, m := range append(g.Health.Meters(), c.summary.Clients.Meters()...) {
 		c.writer.Meter(m)
 	}
 	offset, within := -1.25, 0.09
