@@ -2,7 +2,7 @@ package stream
 
 import (
 	"bufio"
-	"io"
+	"math/rand/v2"
 	"net"
 	"testing"
 	"time"
@@ -24,21 +24,65 @@ func (echoProtocol) Decode(in *bufio.Reader, _ target.Kind, _ int, buf []byte, r
 	return buf, err
 }
 
-func TestIdleConnectionsRunNoTimer(t *testing.T) {
+// startEchoServer starts a server that calls onRead with the size of each read, and the connection's total so far.
+func startEchoServer(t *testing.T, onRead func(n, total int)) *Server {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer listener.Close()
+	t.Cleanup(func() { listener.Close() })
+	serve := func(c net.Conn) {
+		defer c.Close()
+		buf, total := make([]byte, 1024), 0
+		for n, err := c.Read(buf); err == nil; n, err = c.Read(buf) {
+			total += n
+			onRead(n, total)
+			_, _ = c.Write(buf[:n])
+		}
+	}
 	go func() {
 		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
-			go func() {
-				defer c.Close()
-				_, _ = io.Copy(c, c)
-			}()
+			go serve(c)
 		}
 	}()
-	s := &Server{Spec: &target.Spec{Addrs: []string{listener.Addr().String()}}, Protocol: echoProtocol{}}
+	return &Server{Spec: &target.Spec{Addrs: []string{listener.Addr().String()}}, Protocol: echoProtocol{}}
+}
+
+func TestNoConnectionExceedsItsPipelineOrReconnectInterval(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 10 {
+		pool := target.Pool{Connections: 1 + rng.IntN(5), Pipeline: 1 + rng.IntN(6), ReconnectInterval: 1 + rng.IntN(20)}
+		s := startEchoServer(t, func(n, total int) {
+			if n > pool.Pipeline || total > pool.ReconnectInterval {
+				t.Errorf("%+v: a connection carried %d requests at once and %d in all", pool, n, total)
+			}
+		})
+		const requests = 200
+		completed := make(chan struct{}, requests)
+		l := s.newLane(pool, requests, func(r *target.Result) {
+			if r.Outcome != target.OK {
+				t.Errorf("%+v: %v", pool, r.Err)
+			}
+			completed <- struct{}{}
+		})
+		for range requests {
+			for l.Submit(&target.Op{Kind: target.Write, Budget: time.Minute}) == target.ErrFull {
+				l.Flush()
+				<-completed
+			}
+			if rng.IntN(4) == 0 {
+				l.Flush()
+			}
+		}
+		l.Close()
+		if u := l.Usage(); u.Requests != requests || u.Opened > int64(requests/pool.ReconnectInterval+pool.Connections) {
+			t.Errorf("%+v: %+v", pool, u)
+		}
+	}
+}
+
+func TestIdleConnectionsRunNoTimer(t *testing.T) {
+	s := startEchoServer(t, func(int, int) {})
 	completed := make(chan struct{}, 1)
 	l := s.newLane(target.Pool{Connections: 3, Pipeline: 1}, 3, func(*target.Result) { completed <- struct{}{} })
 	defer l.Close()
