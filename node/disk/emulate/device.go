@@ -25,8 +25,8 @@ type Config struct {
 	Dilation float64
 	// Seed seeds the random service times.
 	Seed uint64
-
-	timer *timer.Timer // nil selects a kernel timer, which ignores the clock of a synctest bubble
+	// Timer wakes the callers. Nil selects a kernel timer, which ignores the clock of a synctest bubble.
+	Timer *timer.Timer
 }
 
 // Device is a disk.Device that completes requests no sooner than the profiled device would. The backing device stores
@@ -77,13 +77,13 @@ func (d *Device) init(cfg Config) error {
 		d.stats[i] = newOpStats()
 	}
 	d.epoch = time.Now()
-	if cfg.timer == nil {
+	if cfg.Timer == nil {
 		var err error
-		if cfg.timer, err = timer.New(); err != nil {
+		if cfg.Timer, err = timer.New(); err != nil {
 			return err
 		}
 	}
-	d.alarm = newAlarm(d.now, cfg.timer)
+	d.alarm = newAlarm(d.now, cfg.Timer)
 	return nil
 }
 

@@ -19,7 +19,7 @@ import (
 
 func open(t *testing.T, p *profile.Profile, dilation float64) *Device {
 	t.Helper()
-	d, err := New(disk.NewMemory("m", 1<<20, 4096), Config{Profile: p, Dilation: dilation, timer: timer.NewVirtual()})
+	d, err := New(disk.NewMemory("m", 1<<20, 4096), Config{Profile: p, Dilation: dilation, Timer: timer.NewVirtual()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,6 +30,7 @@ type Schedule struct {
 	iopsWindow      time.Duration
 	stalledUntil    time.Duration // no request starts before this time
 	bytesSinceStall int64         // bytes written since the last stall
+	bytesWritten    int64
 	busy            Busy
 }
 
@@ -89,6 +90,7 @@ func (s *Schedule) Submit(now time.Duration, op profile.Op, size int64) Slot {
 	*next = end
 	s.busy.Channels += (end - start) / time.Duration(len(s.channelFreeAt))
 	if op == profile.Write {
+		s.bytesWritten += size
 		s.stallIfDue(start, size)
 	}
 	if s.profile.HangAfter > 0 && end >= s.profile.HangAfter {
@@ -132,7 +134,11 @@ func (s *Schedule) reserveBandwidth(start time.Duration, op profile.Op, size int
 	if op == profile.Sync {
 		return end
 	}
-	for i, rate := range s.capsFor(op, &s.profile.Bandwidth) {
+	caps := s.profile.Bandwidth
+	if s.bytesWritten >= int64(s.profile.Burst.Bytes) {
+		caps = s.profile.SustainedBandwidth()
+	}
+	for i, rate := range s.capsFor(op, &caps) {
 		if rate > 0 {
 			took := time.Duration(float64(size) * float64(time.Second) / rate)
 			s.bandwidthFreeAt[i] = max(s.bandwidthFreeAt[i], start) + took

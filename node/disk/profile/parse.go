@@ -67,6 +67,10 @@ func (r *profileParser) topLevelKeys() keySetters {
 			"every": valueSetter(&p.Stalls.Every, units.ParseBytes),
 			"for":   valueSetter(&p.Stalls.For, units.ParseDuration),
 		}),
+		"burst": r.blockSetter("burst", keySetters{
+			"bytes": valueSetter(&p.Burst.Bytes, units.ParseBytes),
+			"then":  rateSetter(&p.Burst.Then, units.ParseByteRate),
+		}),
 		"die-after":  valueSetter(&p.DieAfter, units.ParseDuration),
 		"hang-after": valueSetter(&p.HangAfter, units.ParseDuration),
 		"dilation":   valueSetter(&p.Dilation, units.ParseNumber),
@@ -206,9 +210,12 @@ func textSetter(to *string) func(ast.Node) error {
 
 // rateKeys returns the setters for a block of per-second limits. They convert each value with parse and store it in c.
 func rateKeys[T ~int64 | ~float64](c *Caps, parse func(string) (T, error)) keySetters {
-	f := func(s string) (float64, error) {
+	return keySetters{"read": rateSetter(&c.Read, parse), "write": rateSetter(&c.Write, parse), "total": rateSetter(&c.Total, parse)}
+}
+
+func rateSetter[T ~int64 | ~float64](to *float64, parse func(string) (T, error)) func(ast.Node) error {
+	return valueSetter(to, func(s string) (float64, error) {
 		v, err := parse(s)
 		return float64(v), err
-	}
-	return keySetters{"read": valueSetter(&c.Read, f), "write": valueSetter(&c.Write, f), "total": valueSetter(&c.Total, f)}
+	})
 }

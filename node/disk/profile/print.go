@@ -39,6 +39,9 @@ func (p *Profile) YAML() []byte {
 	if p.Stalls.Every > 0 {
 		line("stalls: {every: %v, for: %v}", p.Stalls.Every, p.Stalls.For)
 	}
+	if p.Burst.Bytes > 0 {
+		line("burst: {bytes: %v, then: %v/s}", p.Burst.Bytes, units.Bytes(math.Round(p.Burst.Then)))
+	}
 	if p.DieAfter > 0 {
 		line("die-after: %v", p.DieAfter)
 	}

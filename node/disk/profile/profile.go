@@ -75,6 +75,7 @@ type Profile struct {
 	Bandwidth Caps // bytes per second; zero: not limited
 	IOPS      Caps // requests per second; zero: not limited
 	Stalls    Stalls
+	Burst     Burst
 	// DieAfter is how long after opening an emulated device fails permanently. Zero means never. It is
 	// not dilated.
 	DieAfter time.Duration
@@ -110,6 +111,13 @@ type Stalls struct {
 	For   time.Duration
 }
 
+// Burst describes a write cache or burst credits that run out. Once Bytes have been written, the device writes at most
+// Then bytes per second. The zero value means that the device never slows down.
+type Burst struct {
+	Bytes units.Bytes
+	Then  float64
+}
+
 // Validate returns an error for the first invalid field.
 func (p *Profile) Validate() error {
 	switch {
@@ -125,6 +133,8 @@ func (p *Profile) Validate() error {
 		return fmt.Errorf("service: %d rows, want at most %d", len(p.Service), MaxRows)
 	case (p.Stalls.Every > 0) != (p.Stalls.For > 0) || p.Stalls.Every < 0 || p.Stalls.For < 0 || p.Stalls.For > MaxTime:
 		return fmt.Errorf("stalls: every (bytes written) and for (at most %v) must both be above zero", MaxTime)
+	case p.Burst != Burst{} && !(p.Burst.Bytes > 0 && p.Burst.Then >= 1 && p.Burst.Then < math.Inf(1)):
+		return errors.New("burst: bytes (written at full speed) and then (the write bandwidth afterwards) must both be above zero")
 	case p.DieAfter < 0 || p.HangAfter < 0:
 		return errors.New("die-after, hang-after: cannot be negative")
 	case p.Dilation != 0 && !(p.Dilation >= 1 && p.Dilation <= MaxDilation):
@@ -267,12 +277,22 @@ func (p *Profile) MaxRate(op Op, size int64) float64 {
 			rate = min(rate, c)
 		}
 	}
-	for _, c := range []float64{p.Bandwidth.limitFor(op), p.Bandwidth.Total} {
+	sustained := p.SustainedBandwidth()
+	for _, c := range []float64{sustained.limitFor(op), sustained.Total} {
 		if c > 0 && size > 0 {
 			rate = min(rate, c/float64(size))
 		}
 	}
 	return rate
+}
+
+// SustainedBandwidth returns the bandwidth caps after the end of the burst.
+func (p *Profile) SustainedBandwidth() Caps {
+	c := p.Bandwidth
+	if then := p.Burst.Then; then > 0 && (c.Write == 0 || then < c.Write) {
+		c.Write = then
+	}
+	return c
 }
 
 func (c Caps) limitFor(op Op) float64 {
@@ -301,6 +321,7 @@ func (p *Profile) Dilate(f float64) *Profile {
 	}
 	slow.Bandwidth = Caps{p.Bandwidth.Read / f, p.Bandwidth.Write / f, p.Bandwidth.Total / f}
 	slow.IOPS = Caps{p.IOPS.Read / f, p.IOPS.Write / f, p.IOPS.Total / f}
+	slow.Burst.Then = p.Burst.Then / f
 	slow.Stalls.For = time.Duration(float64(p.Stalls.For) * f)
 	return &slow
 }
