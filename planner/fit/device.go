@@ -105,6 +105,11 @@ func deviceFromProfile(ref string) (name string, d model.Device, err error) {
 	if err != nil {
 		return "", d, fmt.Errorf("%s: %w", ref, err)
 	}
+	write, errWrite := serviceDistFromProfile(p, profile.Write, model.PageBytes)
+	sync, errSync := serviceDistFromProfile(p, profile.Sync, 0)
+	if errWrite == nil && errSync == nil { // otherwise the profile does not give the cost of a sync
+		d.Commit = write.Plus(sync)
+	}
 	return p.Name, d, nil
 }
 

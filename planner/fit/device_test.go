@@ -2,6 +2,8 @@ package fit
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -33,6 +35,24 @@ func deviceRun(readsPerSec, readUS float64) *observation {
 		deviceIO: rig.DeviceIO{Reads: readsPerSec, ReadUS: readUS, WriteBytesPerBusySec: 200 * 128 << 10}}
 	o.serviceHistograms[readKind] = constantTimes(10, 999)
 	return o
+}
+
+func TestTheCostOfACommitComesFromTheProfile(t *testing.T) {
+	f := func(syncRow string) model.Dist {
+		file := filepath.Join(t.TempDir(), "p.yaml")
+		text := "version: 1\nname: p\nchannels: 4\nservice:\n- {op: read, size: 4KiB, p50: 90us}\n- {op: write, size: 4KiB, p50: 30us}\n"
+		if err := os.WriteFile(file, []byte(text+syncRow), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, d, err := deviceFromProfile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d.Commit
+	}
+	if unknown, us := f(""), f("- {op: sync, p50: 2ms}").Mean(); !unknown.IsZero() || us < 2020 || us > 2040 {
+		t.Errorf("a commit takes %g us, want 2030; without a sync, %v", us, unknown)
+	}
 }
 
 func TestLimitsOfARealDeviceFromItsRuns(t *testing.T) {

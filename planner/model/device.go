@@ -29,6 +29,8 @@ type Device struct {
 	WriteIOPS  float64 `json:"write_iops"`        // 4 KiB writes at saturation
 	ReadBytes  float64 `json:"read_bytes_per_s"`  // large reads at saturation
 	WriteBytes float64 `json:"write_bytes_per_s"` // large writes at saturation
+	// Commit is the service time of a 4 KiB write and the sync after it. It is zero if the cost of a sync is unknown.
+	Commit Dist `json:"commit_us,omitzero"`
 	// ReadCPU is the CPU time, in microseconds, that a read from this device adds to
 	// Model.ReadCPU. Zero means that it was not measured.
 	ReadCPU float64 `json:"read_cpu_us,omitempty"`

@@ -33,6 +33,7 @@ type latencyModel struct {
 
 	deviceRead, deviceWrite model.Residual // zero if no device is used or described
 	channelsPerIOPS         float64
+	commit                  float64 // the mean time of a write and its sync; zero if it is unknown
 	awaitsReplicas          bool
 }
 
@@ -44,7 +45,11 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 	some := func(f func(n requirements.Namespace) bool) bool { return slices.ContainsFunc(r.Namespaces, f) }
 	name, dev := m.PlanDevice()
 	onDevice, deviceTime := name != "" && r.OnFlash(), dev.Read.Scale(1e-6)
-	prepare := func(idle model.Dist, needsDevice bool) (list [NumPercentiles]func() *model.Percentile) {
+	commitTime := deviceTime // a read stands in for a commit whose cost is unknown
+	if !dev.Commit.IsZero() {
+		commitTime = dev.Commit.Scale(1e-6)
+	}
+	prepare := func(idle, deviceTime model.Dist, needsDevice bool) (list [NumPercentiles]func() *model.Percentile) {
 		times := sync.OnceValue(func() model.Dist {
 			if onDevice && needsDevice {
 				return idle.Scale(1e-6).Plus(deviceTime)
@@ -57,12 +62,15 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 		return list
 	}
 	t := &latencyModel{variability: m.Read.Variability(), awaitsReplicas: awaitsReplicas(r),
-		read:  prepare(m.Read, some(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })),
-		write: prepare(m.Write, some(func(n requirements.Namespace) bool { return n.SyncWrite }))}
+		read:  prepare(m.Read, deviceTime, some(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })),
+		write: prepare(m.Write, commitTime, some(func(n requirements.Namespace) bool { return n.SyncWrite }))}
 	if onDevice {
 		t.deviceRead = deviceTime.Residual()
 		t.deviceWrite = dev.Write.Scale(1e-6).Residual()
 		t.channelsPerIOPS = float64(dev.Channels) / dev.ReadIOPS
+	}
+	if onDevice && !dev.Commit.IsZero() {
+		t.commit = commitTime.Mean()
 	}
 	return t
 }
@@ -115,8 +123,17 @@ func (d *Demand) delays(s *Shape, state planfile.State, k *Machine, l *Loads) de
 	out.write += writeSync + (d.clients.Pipeline-1)*write
 	if k.latency.channelsPerIOPS > 0 && d.FlashReads+d.SyncWrites > 0 {
 		out.device = d.deviceWaits(&s.States[state], state, k, l)
+		out.write += d.commitWait(&s.States[state], k)
 	}
 	return out
+}
+
+// commitWait returns the seconds for which a write with commit-to-device waits for the commit in progress. Waiting
+// writes share the next commit, so the wait never exceeds one commit, however high the rate is.
+func (d *Demand) commitWait(sp *Spread, k *Machine) float64 {
+	_, take := d.Work(sp)
+	busy := take * d.SyncWrites / max(k.numDevices, 1) * k.latency.commit
+	return min(busy, 1) * k.latency.commit
 }
 
 // deviceWaits treats the devices of a node as one queue, which serves small reads and large blocks.

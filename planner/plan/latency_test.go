@@ -83,6 +83,18 @@ func TestLatencyBehindTheDevice(t *testing.T) {
 	checkP99(t, device("reads=0/s"), skewedShape(), busy, 100, 300)
 }
 
+func TestACommitWaitsForItsSyncAndTheOneInProgress(t *testing.T) {
+	device := func(sets ...string) *fixture {
+		f, d := flashFixture(t, "reads=0/s").set(sets...), roundDevice(t)
+		d.Commit = constantTime(t, 5000)
+		f.machineType().Devices, f.Model.Devices = 1, map[string]model.Device{"nvme": d}
+		return f
+	}
+	checkP99(t, device("writes=10k/s"), skewedShape(), utilizations{}, 100, 300)
+	checkP99(t, device("writes=10k/s", "commit-to-device=true"), skewedShape(), utilizations{}, 100, 300+2*5000)
+	checkP99(t, device("writes=0.1/s", "commit-to-device=true"), skewedShape(), utilizations{}, 100, 300+5000)
+}
+
 func TestRoundTripsBetweenZones(t *testing.T) {
 	f := func(racks, copies int, read, write float64, sets ...string) {
 		t.Helper()

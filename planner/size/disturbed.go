@@ -98,6 +98,7 @@ func (j *job) bestCase(o *option) *model.Model {
 		d.MigrateRecords *= recovery
 		if d.LowerBound {
 			d.Read, d.Write = d.Read.Scale(1/speedup), d.Write.Scale(1/speedup)
+			d.Commit = d.Commit.Scale(1 / speedup)
 			d.ReadIOPS, d.WriteIOPS = d.ReadIOPS*speedup, d.WriteIOPS*speedup
 			d.ReadBytes, d.WriteBytes = d.ReadBytes*speedup, d.WriteBytes*speedup
 		}
