@@ -245,8 +245,8 @@ var layers = map[string][]string{
 	},
 	"loadgen/internal/device/fio": {"workloads/units"}, // fio's output
 	"loadgen/internal/device": {
-		"loadgen/internal/device/fio", "loadgen/pace", "loadgen/result", "node/disk", "node/disk/profile", "node/timer",
-		"workloads/units",
+		"loadgen/internal/device/fio", "loadgen/pace", "loadgen/result", "node/disk", "node/disk/profile", "node/linux",
+		"node/timer", "workloads/units",
 	},
 	"loadgen/experiment": {
 		"loadgen/address", "loadgen/drive", "loadgen/host", "loadgen/internal/dataset", "loadgen/internal/device",
@@ -256,7 +256,7 @@ var layers = map[string][]string{
 		"workloads/strict", "workloads/units",
 	},
 	"loadgen/internal/qualify": {
-		"loadgen/address", "loadgen/internal/device", "loadgen/internal/ratesearch", "loadgen/result", "loadgen/testbed",
+		"loadgen/address", "loadgen/health", "loadgen/internal/device", "loadgen/pace", "loadgen/result", "loadgen/testbed",
 		"node/disk", "node/disk/...", "workloads/exit", "workloads/units",
 	},
 	"loadgen/study": {
@@ -375,8 +375,8 @@ var layers = map[string][]string{
 		"workloads/display",
 	},
 	"reports/internal/studies": {
-		"loadgen/result", "reports/internal/chart", "reports/internal/curves", "reports/internal/runs",
-		"reports/internal/stats", "reports/page", "workloads/display",
+		"loadgen/address", "loadgen/result", "planner/catalog", "reports/internal/chart", "reports/internal/curves",
+		"reports/internal/runs", "reports/internal/stats", "reports/page", "workloads/display",
 	},
 	"reports/internal/curves": {"loadgen/result", "reports/internal/chart", "reports/page"},
 	"reports/internal/diff": {

@@ -124,13 +124,17 @@ func hasMeasurements(dir string) bool {
 		var doc struct {
 			Operations                            map[string]struct{ Count int64 }
 			Probes, Rows, Slices, Cells, Searched []any
-			Profile                               any // the profile file of a device qualification
+			Devices                               []string // the folders of a set of devices
+			Profile                               any      // the profile file of a device qualification
 		}
 		err := readJSON(filepath.Join(dir, name), &doc)
 		for _, op := range doc.Operations { // a run that ends in its warm-up lists operations with a count of zero
 			if op.Count > 0 {
 				return true
 			}
+		}
+		if len(doc.Devices) > 0 && hasMeasurements(filepath.Join(dir, "device1")) {
+			return true
 		}
 		if err == nil && len(doc.Probes)+len(doc.Rows)+len(doc.Slices)+len(doc.Cells)+len(doc.Searched) > 0 ||
 			doc.Profile == ProfileFile {

@@ -18,7 +18,7 @@ import (
 //	slice        1      8     64
 //	    1     1.67   0.00   0.00
 var (
-	actTableHeaderPattern = regexp.MustCompile(`(?m)^\s*slice(\s+\d+)+`)
+	actTableHeaderPattern = regexp.MustCompile(`(?m)^[ \t]*slice[ \t]+\d+`)
 	actTableTimePattern   = regexp.MustCompile(`act_latency\.py.*\s(?:-t|--slice)[ =](\d+)|time slices of (\d+) seconds`)
 )
 

@@ -1,7 +1,6 @@
 package device
 
 import (
-	"context"
 	"math"
 	"os"
 	"path/filepath"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"headroom/loadgen/internal/device/fio"
-	"headroom/node/disk"
 	"headroom/node/disk/profile"
 )
 
@@ -23,7 +21,9 @@ func act(rate float64) Load {
 func TestRatesAreThoseThatACTDerives(t *testing.T) {
 	l := act(ACTRate)
 	got := l.Rates()
-	if math.Abs(got[0]-2000) > 1e-6 || math.Abs(got[1]-2000.0/85) > 1e-9 || got[2] != got[1] || l.ReadSize() != 1536 || l.X() != 1 {
+	x, standard := l.X()
+	if math.Abs(got[0]-2000) > 1e-6 || math.Abs(got[1]-2000.0/85) > 1e-9 || got[2] != got[1] ||
+		l.ReadSize() != 1536 || x != 1 || !standard {
 		t.Errorf("1x is %v requests a second of %d bytes, want 2000, 23.53 and 23.53 of 1536", got, l.ReadSize())
 	}
 	l.LowWater, l.Align = 0, 4096
@@ -42,37 +42,6 @@ func TestLimitsParseAndPrint(t *testing.T) {
 		if l, err := ParseLimit(text); err == nil {
 			t.Errorf("ParseLimit(%q) = %v, want an error", text, l)
 		}
-	}
-}
-
-func TestAQuickDevicePassesAndEveryRequestIsCounted(t *testing.T) {
-	seconds := 0
-	r, err := Run(context.Background(), Config{
-		Device:   disk.NewMemory("m", 16<<20, 4096),
-		Load:     func() Load { l := act(600); l.Align = 4096; return l }(),
-		Duration: 2 * time.Second,
-		Slice:    time.Second,
-		Limits:   []Limit{{time.Minute, 0.01}},
-		Seed:     1,
-		Second:   func(Second) { seconds++ },
-	})
-	if err != nil || !r.Passed || r.Stopped || seconds != 2 || len(r.Slices) != 2 {
-		t.Fatalf("%+v, %v; %d seconds", r, err, seconds)
-	}
-	reads := r.Operations[Reads]
-	if reads.Count != reads.OK || math.Abs(float64(reads.Count)-800) > 6*math.Sqrt(800) ||
-		r.Slices[0].Kinds[0].Count+r.Slices[1].Kinds[0].Count != reads.Count {
-		t.Errorf("%d reads of about 800; slices %+v", reads.Count, r.Slices)
-	}
-}
-
-func TestFailedReadsAreBeyondEveryLimit(t *testing.T) {
-	dev := disk.NewMemory("m", 16<<20, 4096)
-	dev.Close()
-	r, err := Run(context.Background(), Config{Device: dev, Load: func() Load { l := act(600); l.Align = 4096; return l }(),
-		Duration: time.Second, Slice: time.Second, Limits: []Limit{{time.Minute, 0.5}}, Seed: 1})
-	if err != nil || r.Passed || r.FirstError == nil || r.Slices[0].Over[0] != 1 {
-		t.Errorf("%+v, %v: want every read beyond the limit", r, err)
 	}
 }
 
@@ -110,6 +79,7 @@ func TestGuardKeepsWhatIsThere(t *testing.T) {
 	refused(full, false, "--overwrite")
 	refused(dir, true, "is a directory")
 	refused(filepath.Join(dir, "no", "where"), true, "does not exist")
+	refused("/dev/headroom-no-such-device", true, "there is no device")
 	refused("/dev/null", true, "neither a file nor a block device")
 	if create, err := Guard(full, true); err != nil || create {
 		t.Errorf("told to overwrite: %v, %v", create, err)

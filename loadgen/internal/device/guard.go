@@ -29,6 +29,9 @@ func Guard(path string, overwrite bool) (create bool, err error) {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
+		if filepath.Dir(path) == "/dev" { // a file there would be in memory, and pass any test
+			return false, fmt.Errorf("there is no device %s", path)
+		}
 		if _, err := os.Stat(filepath.Dir(path)); err != nil {
 			return false, fmt.Errorf("%s: its directory does not exist: create it, or give another path", path)
 		}

@@ -1,10 +1,10 @@
-// Package device tests whether a storage device meets latency limits under the load of a
-// log-structured engine: small random reads, large-block writes and defragmentation reads. It
-// evaluates each time slice separately, fits a device profile, and imports results of fio and
-// ACT. It does not open devices or print.
+// Package device tests whether a storage device keeps up with the load of a log-structured engine,
+// within latency limits: small random reads, large-block writes, defragmentation reads and syncs.
+// It evaluates each time slice separately, fits a device profile, and imports the results of fio
+// and ACT, and ACT's configuration. It does not print.
 //
-// The load is open loop: latency is measured from each request's intended start, and a failed
-// request exceeds every limit.
+// The load is open loop: latency is measured from the time at which a request was due. A request
+// that fails or never completes exceeds every limit.
 //
 // Start reading at Load, then Run.
 package device
@@ -19,21 +19,40 @@ import (
 	"headroom/workloads/units"
 )
 
-// Request types, as named in files and output.
+// Kind identifies a stream of requests.
+type Kind int
+
+// The streams, in output order.
 const (
-	Reads       = "read"
-	BlockWrites = "block-write"
-	BlockReads  = "block-read"
+	Reads        Kind = iota
+	BlockWrites       // full write blocks
+	BlockReads        // the reads of defragmentation
+	RecordWrites      // with commit-to-device: a record is written and synced
+	Syncs             // the engine pattern's periodic write and sync of its partly filled blocks
+	NumKinds
 )
 
-// requestKinds lists the request types in output order.
-var requestKinds = [...]string{Reads, BlockWrites, BlockReads}
+// String returns the stream's name in files and output.
+func (k Kind) String() string {
+	return [NumKinds]string{"read", "block-write", "block-read", "record-write", "sync"}[k]
+}
 
-// Kinds returns the names of the three request types, in output order.
-func Kinds() []string { return requestKinds[:] }
+// hasLimits reports whether clients wait for the stream's requests, so that the latency limits apply to them.
+func (k Kind) hasLimits() bool { return k == Reads || k == RecordWrites }
+
+// Pattern names the program whose requests a load reproduces.
+type Pattern string
+
+// The patterns.
+const (
+	PatternACT    Pattern = "act"    // act_storage of the Aerospike Certification Tool
+	PatternEngine Pattern = "engine" // the storage engine of a Headroom node
+)
 
 // Load describes a workload of record reads and writes, and how the storage engine lays out the records.
 type Load struct {
+	Pattern   Pattern // empty means PatternACT
+	Commit    bool    // commit-to-device: each write waits until its record is durable
 	Rate      float64 // record reads plus writes per second
 	ReadShare float64 // fraction of Rate that is reads, 0 to 1
 	Record    int     // size of a record on the device, in bytes
@@ -52,6 +71,12 @@ const (
 	ACTLowWater  = 0.5
 )
 
+// EngineBlock is the default size of a node's write blocks.
+const EngineBlock = 1 << 20
+
+// recordAlignment is the multiple to which both patterns pad a record.
+const recordAlignment = 16
+
 // Validate returns an error for the first invalid field of l.
 func (l *Load) Validate() error {
 	switch {
@@ -59,8 +84,8 @@ func (l *Load) Validate() error {
 		return fmt.Errorf("rate %g: want above zero and at most 10M/s", l.Rate)
 	case !(l.ReadShare >= 0 && l.ReadShare <= 1):
 		return fmt.Errorf("share of reads %g: want 0 to 1", l.ReadShare)
-	case l.Record < 1 || l.Record > l.Block:
-		return fmt.Errorf("records of %d bytes: want 1 to the block's %d", l.Record, l.Block)
+	case l.Record < 1 || l.Record > l.blockCapacity():
+		return fmt.Errorf("records of %d bytes: want 1 to the block's %d", l.Record, l.blockCapacity())
 	case l.Align < 1 || l.Block < l.Align || l.Block > 8<<20 || l.Block%l.Align != 0:
 		return fmt.Errorf("blocks of %d bytes: want a multiple of the device's %d, at most 8 MiB", l.Block, l.Align)
 	case !(l.LowWater >= 0 && l.LowWater < 0.95):
@@ -69,24 +94,55 @@ func (l *Load) Validate() error {
 	return nil
 }
 
-// ReadSize returns the size of a small read: the record size, rounded up to a multiple of Align.
-func (l *Load) ReadSize() int { return (l.Record + l.Align - 1) / l.Align * l.Align }
+func roundUp(n, multiple int) int { return (n + multiple - 1) / multiple * multiple }
 
-// Rates returns the requests per second for each of Kinds. A block holds whole records, each padded to a
-// multiple of 16 bytes. Defragmentation rewrites a block's live records, so each block of new records causes
-// 1/(1 - LowWater) block writes, and as many block reads.
-func (l *Load) Rates() [3]float64 {
-	stored := (l.Record + 15) / 16 * 16
-	perBlock := max(l.Block/stored, 1)
-	blocks := l.Rate * (1 - l.ReadShare) / float64(perBlock) / (1 - l.LowWater)
-	return [3]float64{l.Rate * l.ReadShare, blocks, blocks}
+// ReadSize returns the size of a small read: the record size, rounded up to a multiple of Align. In the engine
+// pattern, a read is longer if its record crosses a further boundary.
+func (l *Load) ReadSize() int { return roundUp(l.Record, l.Align) }
+
+func (l *Load) storedRecord() int { return roundUp(l.Record, recordAlignment) }
+
+// blockCapacity returns the bytes of a write block that can hold records.
+func (l *Load) blockCapacity() int {
+	if l.Pattern == PatternEngine {
+		return l.Block - 2*blockHeaderBytes
+	}
+	return l.Block
 }
 
-// X returns the load as a multiple of ACT's "1x". The result is meaningful only for ACT's workload mix.
-func (l *Load) X() float64 { return l.Rate / ACTRate }
+// Rates returns the requests per second of each stream, which is zero for a stream that the load lacks.
+// Defragmentation rewrites a block's live records, so each block of new records causes 1/(1 - LowWater) block
+// writes, and as many block reads. The block rates of the engine pattern are approximate; see engineLog.
+func (l *Load) Rates() (rates [NumKinds]float64) {
+	writes := l.Rate * (1 - l.ReadShare)
+	newBlocks := writes / float64(max(l.blockCapacity()/l.storedRecord(), 1))
+	blocks := newBlocks / (1 - l.LowWater)
+	rates[Reads], rates[BlockWrites], rates[BlockReads] = l.Rate*l.ReadShare, blocks, blocks
+	if l.Commit {
+		rates[RecordWrites], rates[BlockWrites] = writes, blocks-newBlocks
+	}
+	if l.Pattern != PatternEngine {
+		return rates
+	}
+	if l.liveAtDefrag() == 0 {
+		rates[BlockReads] = 0
+	}
+	if l.Commit {
+		rates[BlockWrites] = 0 // the commits write the full blocks
+	} else {
+		rates[Syncs] = min(writes, 1)
+	}
+	return rates
+}
+
+// X returns the load as a multiple of ACT's "1x", and whether it is ACT's standard load, which published ratings use.
+func (l *Load) X() (x float64, standard bool) {
+	return l.Rate / ACTRate, l.Pattern != PatternEngine && !l.Commit && l.ReadShare == ACTReadShare &&
+		l.Record == ACTRecord && l.Block == ACTBlock && l.LowWater == ACTLowWater
+}
 
 // Limit is a latency requirement: in every slice, the fraction of small reads that take longer than Over must
-// be below Share.
+// be below Share. The same holds for record writes.
 type Limit struct {
 	Over  time.Duration
 	Share float64

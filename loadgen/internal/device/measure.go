@@ -1,7 +1,9 @@
 package device
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -107,7 +109,13 @@ func (m *closedLoopMeter) runClosedLoop(op profile.Op, size, depth int, length t
 			mu.Unlock()
 		})
 	}
-	wg.Wait()
+	wait := func() error {
+		wg.Wait()
+		return nil
+	}
+	if m.err = await(m.ctx, length, wait); m.err != nil {
+		return result.NewHistogram(), 0 // the workers may still use all
+	}
 	took := time.Since(began)
 	if e := failed.Load(); e != nil {
 		m.err = *e
@@ -126,6 +134,9 @@ func (m *closedLoopMeter) runWorker(op profile.Op, size int, id uint64, until ti
 			if err := m.dev.WriteAt(buf[:m.dev.BlockSize()], 0); err != nil {
 				return err
 			}
+		}
+		if op == profile.Write {
+			markSectors(buf)
 		}
 		at, err := time.Now(), error(nil)
 		off := int64(0)
@@ -146,6 +157,37 @@ func (m *closedLoopMeter) runWorker(op profile.Op, size int, id uint64, until ti
 		recordClamped(h, time.Since(at))
 	}
 	return nil
+}
+
+// markSectors makes each sector of buf unique, so that storage cannot deduplicate it. Unlike new contents, this is too
+// cheap to lower a measured bandwidth.
+func markSectors(buf []byte) {
+	for i := 0; i < len(buf); i += sectorBytes {
+		binary.LittleEndian.PutUint64(buf[i:], rand.Uint64())
+	}
+}
+
+// errHung is the error for a device that stopped responding outside of Run.
+var errHung = fmt.Errorf("the device did not complete a request within %v", profile.MaxTime)
+
+// await calls do, which is expected to take the given time. A request to a device cannot be canceled, so await
+// abandons the call if ctx ends or the device hangs.
+func await(ctx context.Context, expected time.Duration, do func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- do() }()
+	// Counting ticks, unlike a deadline, leaves out the time in which this process is stopped.
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for range (expected + profile.MaxTime) / time.Second {
+		select {
+		case err := <-done:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+		}
+	}
+	return errHung
 }
 
 // histogramQuantiles converts a histogram to the quantiles of a profile, omitting those for which it has too few samples.
@@ -183,7 +225,7 @@ func Fill(ctx context.Context, d disk.Device, seed uint64, say func(string)) err
 	for off := int64(0); off < total && ctx.Err() == nil; off += fillChunkSize {
 		n := min(fillChunkSize, total-off)
 		rng.Read(buf[:n])
-		if err := d.WriteAt(buf[:n], off); err != nil {
+		if err := await(ctx, 0, func() error { return d.WriteAt(buf[:n], off) }); err != nil {
 			return err
 		}
 		if off/fillChunkSize%64 == 63 {
@@ -191,5 +233,5 @@ func Fill(ctx context.Context, d disk.Device, seed uint64, say func(string)) err
 				units.Bytes(float64(off+n)/time.Since(began).Seconds()).Human()))
 		}
 	}
-	return errors.Join(ctx.Err(), d.Sync())
+	return cmp.Or(ctx.Err(), await(ctx, 0, d.Sync))
 }

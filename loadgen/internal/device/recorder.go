@@ -2,7 +2,6 @@ package device
 
 import (
 	"context"
-	"errors"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -14,151 +13,154 @@ import (
 	"headroom/loadgen/result"
 )
 
-// Second holds the results of one second of a run, to be written to the run folder. Its histograms are valid
-// only during the call of Config.Second.
+// Second holds the results of one second of a run, to be written to the run folder. Its histograms and its Report are
+// valid only during the call of Config.Second.
 type Second struct {
 	T        int // seconds since the start of the measured phase
 	From, To time.Time
-	Kinds    [3]SecondOf
+	Kinds    [NumKinds]SecondOf // zero for a stream that the load lacks
+	// Report returns the results of the slices that have ended.
+	Report func() *Report
 }
 
-// SecondOf holds one second's results for one request type.
+// SecondOf holds one second's results for one stream.
 type SecondOf struct {
 	Offered, OK, Failed         int64
 	Response, Service, Lateness *hdr.Histogram
 }
 
-// Slice holds the results of one interval of the measured phase. A run passes only if its worst slice does.
-type Slice struct {
-	TSec    int        `json:"t_s"`
-	Seconds int        `json:"seconds"`
-	Kinds   [3]SliceOf `json:"kinds"`
-	Over    []float64  `json:"over"` // fraction of small reads that exceeded each limit
-	Passed  bool       `json:"passed"`
-}
-
-// SliceOf holds one slice's results for one request type.
-type SliceOf struct {
-	Kind   string             `json:"kind"`
-	Count  int64              `json:"count"`
-	Failed int64              `json:"failed"`
-	P      result.Percentiles `json:"response_us"`
-}
-
-// Report holds the results of a run.
-type Report struct {
-	Clock      pace.Clock
-	From       time.Duration // start of the measured phase
-	Seconds    int
-	Operations map[string]result.Operation
-	All        result.Operation // all request types combined
-	Offered    [3]int64
-	Slices     []Slice
-	Worst      int    // index into Slices; -1 if there are none
-	Passed     bool   // the run completed, every slice met every limit, and no request failed
-	Why        string // the reason if Passed is false
-	Stopped    bool   // the run ended early
-	// LateSelf reports that the generator itself may have caused a failure: the p99 of its scheduling lag
-	// exceeds both 50 us and a tenth of the p99 read latency.
-	LateSelf   bool
-	FirstError error
-}
-
-// unavoidableLag is the scheduling lag that even a good timer has.
-const unavoidableLag = 50 * time.Microsecond
-
-// requestStats holds the statistics of one request type over an interval.
+// requestStats holds the statistics of one stream over an interval. A request counts in the second in which it ends.
 type requestStats struct {
-	offered, ok, failed    int64
-	overLimit              []int64
+	ok, failed             int64   // failed includes the requests that were unfinished at the end of the run
+	overLimit              []int64 // the requests that exceeded each limit
+	overLimitByDevice      []int64 // those of overLimit that the test machine does not explain
+	behind                 time.Duration
+	serviceTime, syncTime  time.Duration // sums over the successful requests
 	response, service, lag *hdr.Histogram
 }
 
 func newRequestStats(limits int) requestStats {
 	return requestStats{
-		overLimit: make([]int64, limits),
-		response:  result.NewHistogram(),
-		service:   result.NewHistogram(),
-		lag:       result.NewHistogram(),
+		overLimit:         make([]int64, limits),
+		overLimitByDevice: make([]int64, limits),
+		response:          result.NewHistogram(),
+		service:           result.NewHistogram(),
+		lag:               result.NewHistogram(),
 	}
 }
 
+func (c *requestStats) count() int64 { return c.ok + c.failed }
+
 func (c *requestStats) add(d *requestStats) {
-	c.offered, c.ok, c.failed = c.offered+d.offered, c.ok+d.ok, c.failed+d.failed
+	c.ok += d.ok
+	c.failed += d.failed
 	for i := range c.overLimit {
 		c.overLimit[i] += d.overLimit[i]
+		c.overLimitByDevice[i] += d.overLimitByDevice[i]
 	}
+	c.behind = max(c.behind, d.behind)
+	c.serviceTime += d.serviceTime
+	c.syncTime += d.syncTime
 	c.response.Merge(d.response)
 	c.service.Merge(d.service)
 	c.lag.Merge(d.lag)
 }
 
+// addFailures counts n requests that did not succeed.
+func (c *requestStats) addFailures(n int64) {
+	c.failed += n
+	for i := range c.overLimit {
+		c.overLimit[i] += n
+	}
+}
+
 // summary summarises c for run.json.
 func (c *requestStats) summary() result.Operation {
-	return result.Operation{Count: c.offered, OK: c.ok, Failed: c.failed, Response: result.Summarize(c.response, c.failed),
+	return result.Operation{Count: c.count(), OK: c.ok, Failed: c.failed, Response: result.Summarize(c.response, c.failed),
 		Service: result.Summarize(c.service, c.failed), Lateness: result.Summarize(c.lag, 0)}
 }
 
 func (c *requestStats) reset() {
-	c.offered, c.ok, c.failed = 0, 0, 0
+	c.ok, c.failed = 0, 0
+	c.behind, c.serviceTime, c.syncTime = 0, 0, 0
 	clear(c.overLimit)
+	clear(c.overLimitByDevice)
 	c.response.Reset()
 	c.service.Reset()
 	c.lag.Reset()
 }
 
-// recorder collects the workers' results, second by second.
+// recorder collects the workers' results second by second, and decides when the run ends.
 type recorder struct {
-	cfg   *Config
-	clock pace.Clock
-	ended atomic.Bool // the run has ended, so workers drop queued requests
+	cfg       *Config
+	clock     pace.Clock
+	streams   [NumKinds]*stream // nil for a stream that the load lacks
+	stoppedAt atomic.Int64      // the time.Duration at which the recorder stopped the run; zero until then
 
-	mu            sync.Mutex // guards all below
-	currentSecond [3]requestStats
-	firstErr      error
+	mu            sync.Mutex // guards the next two fields
+	currentSecond [NumKinds]requestStats
+	firstError    *Failure
 
-	// Only the goroutine that calls recordSeconds uses these fields.
-	slice, total [3]requestStats
-	slices       []Slice
-	seconds      int
+	// Only the goroutine of Run uses these fields.
+	lastSecond, slice, total [NumKinds]requestStats
+	slices                   []Slice
+	seconds                  int
+	machineBacklog           time.Duration // how far the test machine's pauses may have put a stream behind
+	stoppedBy                *Failure      // nil unless the run ended early, or ended behind its schedule
 }
 
-func newRecorder(cfg *Config, clock pace.Clock) *recorder {
-	r := &recorder{cfg: cfg, clock: clock}
-	for k := range requestKinds {
-		r.currentSecond[k] = newRequestStats(len(cfg.Limits))
-		r.slice[k] = newRequestStats(len(cfg.Limits))
-		r.total[k] = newRequestStats(len(cfg.Limits))
+func newRecorder(cfg *Config) *recorder {
+	r := &recorder{cfg: cfg}
+	for k, rate := range cfg.Load.Rates() {
+		for _, all := range []*[NumKinds]requestStats{&r.currentSecond, &r.lastSecond, &r.slice, &r.total} {
+			if rate > 0 {
+				all[k] = newRequestStats(len(cfg.Limits))
+			}
+		}
 	}
 	return r
 }
 
-// record counts a request in the second in which it ended.
-func (r *recorder) record(kind int, intended, sent, done, late time.Duration, err error) {
-	if intended < r.cfg.Warmup {
-		return
+// activeStreams yields the streams of the load.
+func (r *recorder) activeStreams(yield func(Kind, *stream) bool) {
+	for k, s := range r.streams {
+		if s != nil && !yield(Kind(k), s) {
+			return
+		}
 	}
-	took := done - intended
+}
+
+// record counts a request that has ended. lag is the generator's share of its latency.
+func (r *recorder) record(k Kind, due, lag time.Duration, e execution) {
+	took := e.done - due
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c := &r.currentSecond[kind]
-	c.offered++
-	for i, l := range r.cfg.Limits {
-		if err != nil || took > l.Over {
-			c.overLimit[i]++
-		}
+	c := &r.currentSecond[k]
+	c.behind = max(c.behind, took)
+	if e.err != nil && r.firstError == nil {
+		r.firstError = newRequestFailure(k, e.err)
 	}
-	recordClamped(c.lag, late)
-	if err != nil {
-		c.failed++
-		if r.firstErr == nil {
-			r.firstErr = err
-		}
+	if due < r.cfg.Warmup {
 		return
 	}
+	recordClamped(c.lag, lag)
+	if e.err != nil {
+		c.addFailures(1)
+		return
+	}
+	for i, l := range r.cfg.Limits {
+		if took > l.Over {
+			c.overLimit[i]++
+		}
+		if took-lag > l.Over {
+			c.overLimitByDevice[i]++
+		}
+	}
 	c.ok++
+	c.serviceTime += e.done - e.sent
+	c.syncTime += e.syncTime
 	recordClamped(c.response, took)
-	recordClamped(c.service, done-sent)
+	recordClamped(c.service, e.done-e.sent)
 }
 
 // recordClamped records d in h, clamped to the histogram's range.
@@ -166,134 +168,131 @@ func recordClamped(h *hdr.Histogram, d time.Duration) {
 	_ = h.RecordValue(int64(min(max(d, 0), result.MaxLatency))) // clamped: cannot fail
 }
 
-// recordSeconds records each measured second as it ends, except for the last one. It returns at the end of the run.
-func (r *recorder) recordSeconds(ctx context.Context) {
-	spare := [3]requestStats{}
-	for k := range spare {
-		spare[k] = newRequestStats(len(r.cfg.Limits))
-	}
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	<-timer.C
-	for end := r.cfg.Warmup + time.Second; end <= r.cfg.Warmup+r.cfg.Duration; end += time.Second {
-		timer.Reset(end - r.clock.Now())
+// watch checks the streams once a second, until the run has to stop or idle is closed after its end. It records each
+// measured second but the last, which includes the requests that complete after the end.
+func (r *recorder) watch(ctx context.Context, idle <-chan struct{}) {
+	tick := time.NewTimer(0)
+	defer tick.Stop()
+	for at := time.Second; ; at += time.Second {
+		var drained <-chan struct{}
+		if at > r.cfg.end() {
+			drained = idle
+		}
+		tick.Reset(at - r.clock.Now())
 		select {
-		case <-timer.C:
+		case <-tick.C:
+		case <-drained:
+			r.stoppedBy = r.check(at)
+			return
 		case <-ctx.Done():
+			r.stoppedBy = &Failure{Cause: Interrupted}
 			return
 		}
-		if end == r.cfg.Warmup+r.cfg.Duration {
+		if r.stoppedBy = r.check(at); r.stoppedBy != nil {
+			r.stoppedAt.Store(int64(r.clock.Now()))
 			return
 		}
-		r.mu.Lock()
-		r.currentSecond, spare = spare, r.currentSecond
-		r.mu.Unlock()
-		r.endSecond(end-time.Second, &spare)
-		for k := range spare {
-			spare[k].reset()
+		if at < r.cfg.end() {
+			r.swapSecond()
+			r.endSecond(at > r.cfg.Warmup)
 		}
 	}
 }
 
-// recordLastSecond records the final second. The workers must have exited.
-func (r *recorder) recordLastSecond() {
-	r.endSecond(r.cfg.Warmup+r.cfg.Duration-time.Second, &r.currentSecond)
+// check returns the reason to stop the run in the second that ends at the given time, or nil.
+func (r *recorder) check(at time.Duration) *Failure {
+	if r.cfg.Lost != nil {
+		r.machineBacklog += r.cfg.Lost()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var worst *Failure
+	for k, s := range r.activeStreams {
+		c, now := &r.currentSecond[k], s.behind(r.clock.Now())
+		c.behind = max(c.behind, now)
+		tooFar := c.behind > r.cfg.maxLag() || at == r.cfg.end() && now > r.cfg.maxEndLag()
+		if !tooFar || worst != nil && worst.Behind >= c.behind {
+			continue
+		}
+		worst = &Failure{Cause: FellBehind, Stream: k, Behind: c.behind}
+		if r.machineBacklog+time.Duration(s.latestLag.Load()) > c.behind/2 {
+			worst.Cause = Machine
+		}
+	}
+	if r.firstError != nil {
+		return r.firstError
+	}
+	return worst
 }
 
-// endSecond passes a completed second to cfg.Second and adds it to the current slice.
-func (r *recorder) endSecond(from time.Duration, got *[3]requestStats) {
-	s := Second{T: r.seconds, From: r.clock.Wall(from), To: r.clock.Wall(from + time.Second)}
-	for k := range got {
-		c := &got[k]
-		s.Kinds[k] = SecondOf{c.offered, c.ok, c.failed, c.response, c.service, c.lag}
-		r.slice[k].add(c)
+func (r *recorder) swapSecond() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.currentSecond, r.lastSecond = r.lastSecond, r.currentSecond
+}
+
+// endSecond passes r.lastSecond to cfg.Second and adds it to the current slice, if it belongs to the measured phase.
+func (r *recorder) endSecond(measured bool) {
+	from := r.cfg.Warmup + time.Duration(r.seconds)*time.Second
+	s := Second{T: r.seconds, From: r.clock.Wall(from), To: r.clock.Wall(from + time.Second), Report: r.report}
+	for k := range r.activeStreams {
+		c := &r.lastSecond[k]
+		defer c.reset()
+		if measured {
+			r.excuseMachine(c)
+			s.Kinds[k] = SecondOf{c.count(), c.ok, c.failed, c.response, c.service, c.lag}
+			r.slice[k].add(c)
+		}
 	}
-	if r.cfg.Second != nil {
-		r.cfg.Second(s)
+	r.machineBacklog = max(r.machineBacklog-time.Second/catchUpFactor, 0)
+	if !measured {
+		return
 	}
 	r.seconds++
 	if r.seconds%int(max(r.cfg.Slice, time.Second)/time.Second) == 0 {
 		r.closeSlice()
 	}
+	if r.cfg.Second != nil {
+		r.cfg.Second(s)
+	}
 }
 
-// closeSlice ends the current slice and checks it against the limits.
-func (r *recorder) closeSlice() {
-	began := 0
-	if n := len(r.slices); n > 0 {
-		began = r.slices[n-1].TSec + r.slices[n-1].Seconds
-	}
-	// A slice in which no read completed fails, because all its reads are stalled.
-	s := Slice{TSec: began, Seconds: r.seconds - began, Over: []float64{}, Passed: r.slice[0].offered > 0 || r.cfg.Load.ReadShare == 0}
-	for k := range requestKinds {
-		c := &r.slice[k]
-		s.Kinds[k] = SliceOf{requestKinds[k], c.offered, c.failed, result.Summarize(c.response, c.failed)}
-	}
+// catchUpFactor is how long a pause of the test machine affects requests, as a multiple of its length. A device that is
+// 90 % utilized needs that long to work off the backlog.
+const catchUpFactor = 10
+
+// excuseMachine removes from c.overLimitByDevice as many requests as the test machine's pauses can have delayed.
+func (r *recorder) excuseMachine(c *requestStats) {
+	affected := min(catchUpFactor*r.machineBacklog, time.Second)
+	excused := int64(math.Ceil(affected.Seconds() * float64(c.ok)))
 	for i, l := range r.cfg.Limits {
-		share := float64(r.slice[0].overLimit[i]) / float64(max(r.slice[0].offered, 1))
-		s.Over = append(s.Over, share)
-		s.Passed = s.Passed && share < l.Share
-	}
-	r.slices = append(r.slices, s)
-	for k := range requestKinds {
-		r.total[k].add(&r.slice[k])
-		r.slice[k].reset()
-	}
-}
-
-// report evaluates the run. cause is the reason why its context ended early, or nil.
-func (r *recorder) report(cause error) *Report {
-	if len(r.slices) == 0 && r.seconds > 0 ||
-		r.seconds > 0 && r.slices[len(r.slices)-1].TSec+r.slices[len(r.slices)-1].Seconds < r.seconds {
-		r.closeSlice() // the final, shorter slice
-	}
-	rep := &Report{Clock: r.clock, From: r.cfg.Warmup, Seconds: r.seconds, Operations: map[string]result.Operation{}, Slices: r.slices,
-		Worst: -1, Passed: r.seconds > 0, Stopped: cause != nil, FirstError: r.firstErr}
-	all := newRequestStats(len(r.cfg.Limits))
-	for k, name := range requestKinds {
-		t := &r.total[k]
-		rep.Offered[k] = t.offered
-		if t.offered == 0 {
-			continue
-		}
-		rep.Operations[name] = t.summary()
-		all.add(t)
-	}
-	rep.All = all.summary()
-	if late, ok := result.Quantile(r.total[0].lag, 0, 0.99); ok {
-		p99, _ := result.Quantile(r.total[0].response, r.total[0].failed, 0.99)
-		rep.LateSelf = late > float64(unavoidableLag) && late > p99/10
-	}
-	worst := math.Inf(-1)
-	for i := range r.slices {
-		if b := r.sliceSeverity(&r.slices[i]); b > worst {
-			worst, rep.Worst = b, i
+		// Pauses explain nothing if they are far shorter than the limit, or if even the fastest request exceeded it
+		// although not all can have been in flight during a pause.
+		alwaysSlow := c.ok > maxRecordsInFlight && time.Duration(c.service.Min()) > l.Over
+		if catchUpFactor*r.machineBacklog >= l.Over && !alwaysSlow {
+			c.overLimitByDevice[i] = max(c.overLimitByDevice[i]-excused, 0)
 		}
 	}
-	switch {
-	case rep.Worst >= 0 && !r.slices[rep.Worst].Passed:
-		rep.Passed, rep.Why = false, "the worst slice exceeds a limit"
-	case errors.Is(cause, errFellBehind):
-		rep.Passed, rep.Why = false, errFellBehind.Error()
-	case r.firstErr != nil:
-		rep.Passed, rep.Why = false, "requests failed: "+r.firstErr.Error()
-	case r.seconds == 0:
-		rep.Why = "nothing was measured"
-	case rep.Stopped:
-		rep.Passed, rep.Why = false, "the test was interrupted before the end of its duration"
-	}
-	return rep
 }
 
-// sliceSeverity returns a score by which slices are ranked: the highest ratio of actual to allowed slow reads,
-// over all limits. A score of 1 or more means that the slice fails.
-func (r *recorder) sliceSeverity(s *Slice) float64 {
-	b := 0.0
-	for i, l := range r.cfg.Limits {
-		b = max(b, s.Over[i]/l.Share)
+// finish records the last second and returns the report. The dispatchers must have exited. Requests that were due but
+// have not completed count as failed. An interrupted run omits its last second instead.
+func (r *recorder) finish() *Report {
+	var unfinished [NumKinds]int64
+	interrupted := r.stoppedBy != nil && r.stoppedBy.Cause == Interrupted
+	if !interrupted && r.clock.Now() > r.cfg.Warmup {
+		r.swapSecond()
+		for k, s := range r.activeStreams {
+			unfinished[k] = s.numDue.Load() - r.total[k].count() - r.slice[k].count() - r.lastSecond[k].count()
+			r.lastSecond[k].addFailures(unfinished[k])
+		}
+		r.endSecond(true)
 	}
-	if p := s.Kinds[0].P.P99; p != nil && b == 0 {
-		b = *p * 1e-12 // no read exceeded a limit, so rank by p99
+	r.closeSlice()
+	if n := len(r.slices); n > 0 && r.stoppedBy != nil && !interrupted {
+		r.slices[n-1].Passed = false
 	}
-	return b
+	report := r.report()
+	report.Unfinished = unfinished
+	return report
 }

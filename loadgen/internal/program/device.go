@@ -1,11 +1,13 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,8 +26,8 @@ import (
 // errLimitsMissed is the error for a device that missed its latency limits.
 var errLimitsMissed = command.Missedf("the device does not meet the latency limits")
 
-// defaultFileSize is the default size of the file that the device command creates for its test.
-const defaultFileSize = 1 << 30
+// maxACTConfigBytes limits the size of ACT's configuration file.
+const maxACTConfigBytes = 1 << 20
 
 // deviceOptions is a parsed and checked `device` command line.
 type deviceOptions struct {
@@ -33,14 +35,16 @@ type deviceOptions struct {
 	folder               outFolder
 	profile              string
 	importFio, importACT string
+	actConfig, pattern   string
 	json                 bool
 	// stdout receives the results. It is standard error if the profile goes to standard output.
 	stdout, profileOut io.Writer
 }
 
-const deviceHelp = `Loads a new file, a block device, or emulated:PROFILE:PATH with small random
-reads, large-block writes and the reads of defragmentation, and reports whether the reads
-stay within their limits in every time slice. An import does not access a device.`
+const deviceHelp = `Loads new files, block devices, or emulated:PROFILE:PATH with small random reads,
+large-block writes, syncs and the reads of defragmentation. A device passes if every stream
+keeps up, and the reads stay within their limits in every time slice. Several devices are
+loaded at once. An import does not access a device.`
 
 func deviceCommand(f *pflag.FlagSet) command.Run {
 	o := &deviceOptions{Spec: qualify.Spec{Load: device.Load{ReadShare: device.ACTReadShare}}}
@@ -51,8 +55,10 @@ func deviceCommand(f *pflag.FlagSet) command.Run {
 		if err := errors.Join(o.parseSource(c.Args), o.parseLimits(*limits)); err != nil {
 			return command.Usage(err)
 		}
-		o.setDefaultSize()
-		if o.importACT != "" && !f.Changed("slice") {
+		if err := o.setLoad(f); err != nil {
+			return command.Usage(err)
+		}
+		if o.importACT+o.actConfig != "" && !f.Changed("slice") {
 			o.Slice = device.ACTSliceTime
 		}
 		if o.Dir == "" {
@@ -71,7 +77,37 @@ func deviceCommand(f *pflag.FlagSet) command.Run {
 	}
 }
 
-// run tests the device against the latency limits and prints the result.
+// setLoad applies --pattern or --act-config.
+func (o *deviceOptions) setLoad(f *pflag.FlagSet) error {
+	if o.actConfig == "" {
+		o.Load.Pattern = device.Pattern(o.pattern)
+		if o.Load.Pattern == device.PatternEngine && !f.Changed("write-block") {
+			o.Load.Block = device.EngineBlock
+		}
+		return nil
+	}
+	for _, name := range []string{"pattern", "commit-to-device", "rate", "read-share", "record-size", "write-block", "low-water"} {
+		if f.Changed(name) {
+			return fmt.Errorf("--act-config sets the load; remove --%s", name)
+		}
+	}
+	file, err := text.Read(o.actConfig, maxACTConfigBytes)
+	if err != nil {
+		return err
+	}
+	c, err := device.ParseACTConfig(file)
+	if err != nil {
+		return fmt.Errorf("%s: %w", o.actConfig, err)
+	}
+	o.Paths, o.Load, o.MaxLag = c.Devices, c.Load, c.MaxLag
+	o.Size = cmp.Or(o.Size, units.Bytes(c.FileBytes))
+	if !f.Changed("duration") {
+		o.Duration = c.Duration
+	}
+	return nil
+}
+
+// run tests the devices and prints the result.
 func (o *deviceOptions) run(ctx context.Context, obs qualify.Observer) error {
 	r, err := qualify.Run(ctx, o.Spec, obs)
 	if err != nil {
@@ -82,10 +118,15 @@ func (o *deviceOptions) run(ctx context.Context, obs qualify.Observer) error {
 	} else {
 		err = printDevice(o.stdout, r, o)
 	}
-	if err == nil && !r.Passed {
-		return fmt.Errorf("%w: %s", errLimitsMissed, r.Why)
+	switch {
+	case err != nil || r.Passed:
+		return err
+	case r.Cause == device.Machine:
+		return errors.New("the test is inconclusive, because the test machine may have caused its failure")
+	case r.Cause == device.Interrupted:
+		return command.Missedf("the test is inconclusive: %s", r.Why)
 	}
-	return err
+	return command.Missedf("the test failed: %s", r.Why)
 }
 
 // saveProfile writes a profile to the destination of --profile, if there is one.
@@ -99,19 +140,24 @@ func (o *deviceOptions) saveProfile(p *profile.Profile) (err error) {
 }
 
 func (o *deviceOptions) defineFlags(f *pflag.FlagSet) (limits *[]string) {
+	command.Choice(f, &o.pattern, "pattern", string(device.PatternACT), "whose requests to reproduce: ACT's, or those of a Headroom node",
+		string(device.PatternACT), string(device.PatternEngine))
+	f.BoolVar(&o.Load.Commit, "commit-to-device", false, "make each record write durable, and apply the latency limits to it too")
+	f.StringVar(&o.actConfig, "act-config", "", "take the devices, the load and the duration from act_storage's configuration `FILE`")
 	command.Var(f, &o.Load.Rate, "rate", "",
-		"record reads and writes per second, a `RATE` such as 3k/s, or 1x, 2x … of ACT's 2,000 reads and 1,000 writes (default: search for the highest rate that meets the limits)",
+		"record reads and writes per second and device, a `RATE` such as 3k/s, or 1x, 2x … of ACT's 2,000 reads and 1,000 writes "+
+			"(default: search for the highest rate that passes)",
 		parseACTRate)
 	command.Var(f, &o.Load.ReadShare, "read-share", "", "share of reads, in percent (default 66.7%)", command.Percent(0, 100))
 	command.Var(f, &o.Load.Record, "record-size", "1536B", "`SIZE` of a record on the device", parseBlockSize)
-	command.Var(f, &o.Load.Block, "write-block", "128KiB", "`SIZE` of the engine's large writes", parseBlockSize)
+	command.Var(f, &o.Load.Block, "write-block", "128KiB", "`SIZE` of the large writes; 1MiB by default with --pattern engine", parseBlockSize)
 	command.Var(f, &o.Load.LowWater, "low-water", "50%",
 		"utilization below which a block is defragmented; 0% disables defragmentation", command.Percent(0, 100))
 	limits = f.StringArray("limit", nil, "latency limit `PERCENT%>TIME`: in every slice, fewer than PERCENT of the reads may take longer than TIME; repeatable (default 5%>1ms, 1%>8ms, 0.1%>64ms)")
 	command.Var(f, &o.Duration, "duration", "60s", "length of the measured phase; drives are certified over 24h", wholeSeconds(time.Second))
 	command.Var(f, &o.Warmup, "warmup", "5s", "duration of the warm-up, which is not measured", wholeSeconds(0))
 	command.Var(f, &o.Slice, "slice", "10s",
-		"length of the time slices; the worst slice decides the result; 1h by default with --import-act", wholeSeconds(time.Second))
+		"length of the time slices; the worst slice decides the result; 1h by default with --import-act and --act-config", wholeSeconds(time.Second))
 	command.Var(f, &o.Step, "step", "5s", "length of each step of the search", wholeSeconds(time.Second))
 	command.Var(f, &o.Size, "size", "",
 		"size of the file to create (default 1GiB), or of the part of a block device to use (default all)", parseDeviceSize)
@@ -119,7 +165,7 @@ func (o *deviceOptions) defineFlags(f *pflag.FlagSet) (limits *[]string) {
 	f.BoolVar(&o.Filled, "filled", false, "skip filling DEVICE because an earlier test filled it; needs --overwrite")
 	f.BoolVar(&o.Keep, "keep", false, "do not remove the file afterwards")
 	f.BoolVar(&o.Fit, "fit", true, "measure a device profile before the load (11 s)")
-	f.StringVar(&o.profile, "profile", "", "also write the device profile to `FILE`, for emulated:FILE and the planner")
+	f.StringVar(&o.profile, "profile", "", "also write the profile of the first device to `FILE`, for emulated:FILE and the planner")
 	f.StringVar(&o.importFio, "import-fio", "", "create a device profile from fio's output in `FILE` (--output-format=json or json+), without accessing a device")
 	f.StringVar(&o.importACT, "import-act", "", "evaluate the ACT log or act_latency.py table in `FILE`, without accessing a device")
 	f.StringVar(&o.Dir, "out", "", "`DIR` to create as the run folder (default runs/device-TIME)")
@@ -136,14 +182,16 @@ func (o *deviceOptions) parseSource(args []string) error {
 		return errors.New("give --import-fio or --import-act, not both")
 	case imports && len(args) > 0:
 		return fmt.Errorf("an import does not access a device; remove %s", strings.Join(args, " "))
-	case !imports && len(args) != 1:
-		return fmt.Errorf("device takes one path, got %d: a file to create, a block device, or emulated:PROFILE:PATH", len(args))
+	case o.actConfig != "" && (imports || len(args) > 0):
+		return errors.New("--act-config names the devices to test; give no DEVICE and no import with it")
+	case !imports && o.actConfig == "" && len(args) == 0:
+		return errors.New("device needs a path: a file to create, a block device, or emulated:PROFILE:PATH")
+	case len(slices.Compact(slices.Sorted(slices.Values(args)))) < len(args):
+		return errors.New("a device is given twice")
 	case o.Filled && !o.Overwrite:
 		return errors.New("--filled means that DEVICE holds data; add --overwrite")
 	}
-	if !imports {
-		o.Path = args[0]
-	}
+	o.Paths = args
 	return nil
 }
 
@@ -195,14 +243,6 @@ func parseDeviceSize(text string) (units.Bytes, error) {
 	return size, err
 }
 
-// setDefaultSize sets the default size, unless a size was given or the path is a block device.
-func (o *deviceOptions) setDefaultSize() {
-	info, err := os.Stat(o.Path)
-	if block := err == nil && info.Mode()&os.ModeDevice != 0; o.Size == 0 && !block {
-		o.Size = defaultFileSize
-	}
-}
-
 func parseBlockSize(text string) (int, error) {
 	b, err := units.ParseBytes(text)
 	return int(min(b, 1<<30)), err
@@ -223,52 +263,87 @@ func sliceNote(passed, worst bool) string {
 }
 
 // printDevice prints the result of a device test as tables.
-func printDevice(w io.Writer, d *qualify.Result, o *deviceOptions) error {
-	x := ""
-	if d.ACTX != nil {
-		x = fmt.Sprintf(", %.3gx of ACT", *d.ACTX)
+func printDevice(w io.Writer, r *qualify.Result, o *deviceOptions) error {
+	for _, d := range r.Tested {
+		fmt.Fprintf(w, "\n%s, class %s: %s\n", d.Path, d.Class, d.ClassWhy)
+		fmt.Fprintln(w, describeDeviceLoad(&d.Document))
+		if d.Report != nil && d.Seconds > 0 {
+			fmt.Fprintln(w, formatStreamTable(d.Report))
+			fmt.Fprintln(w, formatSliceTable(&d.Document, o.Limits))
+		}
+		printVerdicts(w, d.Verdicts)
 	}
-	fmt.Fprintf(w, "\n%s, class %s: %s\n", d.Path, d.Class, d.ClassWhy)
-	fmt.Fprintf(w, "open loop, %v of records%s: %.4g reads of %v, %.4g block writes and as many block reads of %v a second\n",
-		units.Rate(d.Rate), x,
-		d.Load.ReadsPerS, d.ReadSize, d.Load.BlocksPerS, units.Bytes(d.Load.BlockBytes))
+	fmt.Fprintln(w)
+	for _, d := range r.Tested {
+		fmt.Fprintf(w, "%s: %s\n", d.Path, d.Outcome)
+	}
+	if len(r.Tested) > 1 {
+		fmt.Fprintf(w, "all %d devices together: %s\n", len(r.Tested), r.Outcome)
+	}
+	_, err := fmt.Fprintf(w, "run folder: %s\n", o.Dir)
+	return err
+}
+
+func describeDeviceLoad(d *qualify.Document) string {
+	l, detail := &d.Load, ""
+	if d.ACTX != nil {
+		detail = fmt.Sprintf(", %.3gx of ACT", *d.ACTX)
+	}
+	if l.Commit {
+		detail = " with commit-to-device"
+	}
+	return fmt.Sprintf("pattern %s, %v of records%s: %.0f reads of %v and %.4g blocks of %v a second",
+		l.Pattern, units.Rate(d.Rate), detail, l.ReadsPerS, units.Bytes(l.ReadBytes), l.BlocksPerS, units.Bytes(l.BlockBytes))
+}
+
+func formatStreamTable(r *device.Report) string {
 	var t display.Table
-	t.AppendHeader(table.Row{"request", "count", "failed", "p50", "p90", "p99", "p99.9", "max", "service p99", "scheduling lag p99"})
-	for _, name := range device.Kinds() {
-		op, ok := d.Report.Operations[name]
+	t.AppendHeader(table.Row{"request", "due", "failed", "unfinished", "p50", "p99", "p99.9", "max", "service p99", "lag p99"})
+	for k := range device.NumKinds {
+		op, ok := r.Operations[k.String()]
 		if !ok {
 			continue
 		}
 		p := &op.Response
 		t.AppendRow(table.Row{
-			name, op.Count, op.Failed,
-			formatPercentileCell(p, "p50", p.P50), formatPercentileCell(p, "p90", p.P90), formatPercentileCell(p, "p99", p.P99),
+			k.String(), op.Count, op.Failed - r.Unfinished[k], r.Unfinished[k],
+			formatPercentileCell(p, "p50", p.P50), formatPercentileCell(p, "p99", p.P99),
 			formatPercentileCell(p, "p99_9", p.P999), formatPercentileCell(p, "max", p.Max),
 			formatPercentileCell(&op.Service, "p99", op.Service.P99), formatPercentileCell(&op.Lateness, "p99", op.Lateness.P99),
 		})
 	}
-	fmt.Fprintln(w, t.Render())
-	t = display.Table{}
+	return t.Render()
+}
+
+// maxPrintedSlices is the number of slices that are printed besides the worst: those of ACT's 24 hours.
+const maxPrintedSlices = 24
+
+func formatSliceTable(d *qualify.Document, limits []device.Limit) string {
+	var t display.Table
 	header := table.Row{"slice", "reads", "p99"}
-	for _, l := range o.Limits {
+	for _, l := range limits {
 		name := "> " + l.Over.String()
 		if e := d.Emulation; e != nil && e.Dilation > 1 {
 			name = fmt.Sprintf("%s (%v here)", name, time.Duration(float64(l.Over)*e.Dilation))
 		}
 		header = append(header, name)
 	}
-	t.AppendHeader(append(header, ""))
+	t.AppendHeader(append(header, "furthest behind", ""))
 	for i := range d.Slices {
+		if i < len(d.Slices)-maxPrintedSlices && i != d.Worst {
+			continue
+		}
 		s := &d.Slices[i]
-		reads := &s.Kinds[0]
+		reads := &s.Kinds[device.Reads]
 		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), reads.Count, formatPercentileCell(&reads.P, "p99", reads.P.P99)}
 		for _, v := range s.Over {
 			row = append(row, formatPercent(v))
 		}
-		t.AppendRow(append(row, sliceNote(s.Passed, i == d.Worst)))
+		last := slices.MaxFunc(s.Kinds, func(a, b device.SliceOf) int { return cmp.Compare(a.BehindUS, b.BehindUS) })
+		t.AppendRow(append(row, last.Kind+" "+units.Micros(last.BehindUS), sliceNote(s.Passed, i == d.Worst)))
 	}
-	fmt.Fprintln(w, t.Render())
-	printVerdicts(w, d.Verdicts)
-	_, err := fmt.Fprintf(w, "run folder: %s\n", o.Dir)
-	return err
+	if len(d.Slices) > maxPrintedSlices {
+		return t.Render() + fmt.Sprintf("\nthe worst and the last of %d slices; %s has all", len(d.Slices), qualify.File)
+	}
+	return t.Render()
 }

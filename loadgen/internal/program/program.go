@@ -77,7 +77,7 @@ headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest 
 			{Name: "convert", Args: "FILE [WORD…]", Text: convertHelp,
 				About:   "convert a YCSB or asbench file, a memtier or valkey-benchmark command line, or a trace, to a workload",
 				Example: "headroom-loadgen convert workloada.properties -o mine.yaml", Make: convertCommand},
-			{Name: "device", Args: "[DEVICE]", About: "test a storage device, or import results of fio or ACT", Text: deviceHelp,
+			{Name: "device", Args: "[DEVICE…]", About: "test storage devices, or import results of fio or ACT", Text: deviceHelp,
 				Example: `headroom-loadgen device /data/trial --size 8GiB
 headroom-loadgen device --import-fio fio.json --profile ours.yaml`, Saves: true, Make: deviceCommand},
 		},

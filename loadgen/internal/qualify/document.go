@@ -1,17 +1,21 @@
 package qualify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"strings"
 	"time"
 
+	hdr "github.com/HdrHistogram/hdrhistogram-go"
+
 	"headroom/loadgen/address"
+	"headroom/loadgen/health"
 	"headroom/loadgen/internal/device"
 	"headroom/loadgen/result"
-	"headroom/loadgen/testbed"
 	"headroom/node/disk/class"
 	"headroom/node/disk/emulate"
 	"headroom/workloads/units"
@@ -23,73 +27,202 @@ const (
 	Format = "headroom-device/1"
 )
 
-// Document is the content of File.
+// Outcome is the verdict on a device or on a set of devices.
+type Outcome string
+
+// The outcomes.
+const (
+	Passed       Outcome = "passed"
+	Failed       Outcome = "failed"
+	Inconclusive Outcome = "inconclusive" // the test machine was at fault, or the test has not run to its end
+)
+
+// Document is the content of File. The document of a set of devices has Devices, and no measurements of its own.
 type Document struct {
-	Format    string           `json:"format"` // the constant Format
-	ID        string           `json:"id"`
-	Command   address.Words    `json:"command"`
-	Started   time.Time        `json:"started"`
-	Path      string           `json:"path"`
-	Class     class.Class      `json:"class"`
-	ClassWhy  string           `json:"class_why"`
-	Facts     class.Facts      `json:"facts"`
-	SizeBytes int64            `json:"size_bytes"`
-	Rate      float64          `json:"rate_ops_per_s"`
-	ACTX      *float64         `json:"act_x"` // the rate as a multiple of ACT's unit; null if the load is not ACT's
-	Load      Load             `json:"load"`
-	Limits    []string         `json:"limits"`
-	Passed    bool             `json:"passed"`
-	Why       string           `json:"why,omitempty"`
-	Slices    []device.Slice   `json:"slices"`
-	Worst     int              `json:"worst_slice"`
-	Searched  []Step           `json:"searched"`
-	Profile   string           `json:"profile,omitempty"` // the name of a file in the run folder
-	Emulation *emulate.Report  `json:"emulation,omitempty"`
-	Verdicts  []result.Verdict `json:"verdicts"`
+	Format     string           `json:"format"` // the constant Format
+	ID         string           `json:"id"`
+	Command    address.Words    `json:"command"`
+	Started    time.Time        `json:"started"`
+	Path       string           `json:"path"`
+	Class      class.Class      `json:"class"`
+	ClassWhy   string           `json:"class_why"`
+	Facts      class.Facts      `json:"facts"`
+	SizeBytes  int64            `json:"size_bytes"`
+	Rate       float64          `json:"rate_ops_per_s"` // of each device
+	ACTX       *float64         `json:"act_x"`          // the rate as a multiple of ACT's unit; null if the load is not ACT's
+	Load       Load             `json:"load"`
+	Limits     []string         `json:"limits"`
+	Passed     bool             `json:"passed"`
+	Outcome    Outcome          `json:"outcome"`
+	Cause      device.Cause     `json:"cause,omitempty"`
+	Stream     string           `json:"stream,omitempty"` // the stream that Cause concerns
+	Why        string           `json:"why,omitempty"`
+	Incomplete bool             `json:"incomplete,omitempty"` // the test is in progress, or its process was killed
+	Seconds    int              `json:"measured_s"`
+	Devices    []string         `json:"devices,omitempty"` // the folders of a set's devices
+	Slices     []device.Slice   `json:"slices"`
+	Worst      int              `json:"worst_slice"`
+	Searched   []Step           `json:"searched"`
+	Profile    string           `json:"profile,omitempty"` // the name of a file in the run folder
+	Emulation  *emulate.Report  `json:"emulation,omitempty"`
+	Verdicts   []result.Verdict `json:"verdicts"`
 }
 
 // Load describes the requests of the final run.
 type Load struct {
-	ReadShare   float64 `json:"read_share"`
-	RecordBytes int     `json:"record_bytes"`
-	BlockBytes  int     `json:"block_bytes"`
-	LowWater    float64 `json:"low_water"`
-	ReadsPerS   float64 `json:"reads_per_s"`
-	BlocksPerS  float64 `json:"blocks_per_s"` // blocks written per second; as many are read
+	Pattern     device.Pattern `json:"pattern"`
+	Commit      bool           `json:"commit_to_device"`
+	ReadShare   float64        `json:"read_share"`
+	RecordBytes int            `json:"record_bytes"`
+	ReadBytes   int            `json:"read_bytes"` // the record size, rounded up to the device's blocks
+	BlockBytes  int            `json:"block_bytes"`
+	LowWater    float64        `json:"low_water"`
+	ReadsPerS   float64        `json:"reads_per_s"`
+	BlocksPerS  float64        `json:"blocks_per_s"` // blocks filled per second; as many are read
 }
 
 // Step is the outcome of one rate that the search tried.
 type Step struct {
-	Rate   float64 `json:"rate_ops_per_s"`
-	Passed bool    `json:"passed"`
-	Why    string  `json:"why,omitempty"`
+	Rate    float64 `json:"rate_ops_per_s"`
+	Passed  bool    `json:"passed"`
+	Outcome Outcome `json:"outcome"`
+	Why     string  `json:"why,omitempty"`
 }
 
+func outcomeOf(f *device.Failure) Outcome {
+	switch {
+	case f == nil:
+		return Passed
+	case f.BlamesDevice():
+		return Failed
+	}
+	return Inconclusive
+}
+
+// setOutcome stores the verdict that f, which may be nil, implies.
+func (d *Document) setOutcome(f *device.Failure) {
+	d.Outcome, d.Passed = outcomeOf(f), f == nil
+	d.Cause, d.Stream, d.Why = "", "", ""
+	if f == nil {
+		return
+	}
+	d.Cause, d.Why = f.Cause, f.String()
+	if f.Cause != device.Interrupted {
+		d.Stream = f.Stream.String()
+	}
+}
+
+func (d *Document) addVerdict(rule result.Rule, level result.Level, format string, args ...any) {
+	d.Verdicts = append(d.Verdicts, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
+}
+
+// setRate describes the load of the final run in the document.
+func (m *member) setRate(rate float64) {
+	l := m.load()
+	l.Rate, m.Rate = rate, rate
+	rates := l.Rates()
+	m.Load = Load{Pattern: cmp.Or(l.Pattern, device.PatternACT), Commit: l.Commit, ReadShare: l.ReadShare, RecordBytes: l.Record,
+		ReadBytes: l.ReadSize(), BlockBytes: l.Block, LowWater: l.LowWater, ReadsPerS: rates[device.Reads],
+		BlocksPerS: max(rates[device.BlockWrites], rates[device.BlockReads])}
+	if x, standard := l.X(); standard {
+		m.ACTX = &x
+	}
+}
+
+// slicesPerSecondSaved spaces out the updates of File during a run, because each one writes all slices again.
+const slicesPerSecondSaved = 20
+
 // recordSecond writes one second of the final run.
-func (q *qualification) recordSecond(s device.Second) {
-	for k, name := range device.Kinds() {
-		c := &s.Kinds[k]
-		if c.Offered == 0 {
+func (m *member) recordSecond(s device.Second) {
+	micros := func(h *hdr.Histogram, failed int64, q float64) float64 {
+		if ns, ok := result.Quantile(h, failed, q); ok {
+			return ns / 1e3
+		}
+		return math.NaN()
+	}
+	status := fmt.Sprintf("%4ds", s.T+1)
+	for k := range device.NumKinds {
+		c, name := &s.Kinds[k], k.String()
+		if c.Response == nil {
 			continue
 		}
-		row := result.SeriesRow{TSec: s.T, Op: name, Offered: c.Offered, OK: c.OK, Failed: c.Failed}
-		for _, p := range []struct {
-			to *float64
-			q  float64
-		}{{&row.ResponseP50US, 0.5}, {&row.ResponseP90US, 0.9}, {&row.ResponseP99US, 0.99}, {&row.ResponseMaxUS, 1}} {
-			ns, _ := result.Quantile(c.Response, c.Failed, p.q)
-			*p.to = ns / 1e3
+		row := result.SeriesRow{TSec: s.T, Op: name, Offered: c.Offered, OK: c.OK, Failed: c.Failed,
+			ResponseP50US: micros(c.Response, c.Failed, 0.5),
+			ResponseP90US: micros(c.Response, c.Failed, 0.9),
+			ResponseP99US: micros(c.Response, c.Failed, 0.99),
+			ResponseMaxUS: micros(c.Response, c.Failed, 1),
+			ServiceP99US:  micros(c.Service, c.Failed, 0.99),
+			LatenessP99US: micros(c.Lateness, 0, 0.99),
 		}
-		service, _ := result.Quantile(c.Service, c.Failed, 0.99)
-		late, _ := result.Quantile(c.Lateness, 0, 0.99)
-		row.ServiceP99US, row.LatenessP99US = service/1e3, late/1e3
-		q.writer.Series(row)
-		q.writer.Interval(name, result.Response, c.Response, s.From, s.To)
-		q.writer.Interval(name, result.Service, c.Service, s.From, s.To)
-		q.writer.Interval(name, result.Lateness, c.Lateness, s.From, s.To)
-		if k == 0 {
-			q.observer.Statusf("%4ds  reads p50 %s  p99 %s  max %s",
-				s.T+1, units.Micros(row.ResponseP50US), units.Micros(row.ResponseP99US), units.Micros(row.ResponseMaxUS))
+		m.writer.Series(row)
+		m.writer.Interval(name, result.Response, c.Response, s.From, s.To)
+		m.writer.Interval(name, result.Service, c.Service, s.From, s.To)
+		m.writer.Interval(name, result.Lateness, c.Lateness, s.From, s.To)
+		if c.OK > 0 {
+			status += fmt.Sprintf("  %s p99 %s", name, units.Micros(row.ResponseP99US))
+		}
+	}
+	m.writer.Flush()
+	m.reportStatus(status)
+	seconds := s.T + 1
+	if seconds%int(m.spec.Slice/time.Second) == 0 && seconds-m.Seconds > len(m.Slices)/slicesPerSecondSaved {
+		m.saveReport(s.Report())
+	}
+}
+
+// saveReport adds the results of the final run so far to the document, and saves it.
+func (m *member) saveReport(r *device.Report) {
+	m.Seconds, m.Slices, m.Worst = r.Seconds, append([]device.Slice{}, r.Slices...), r.Worst
+	m.failure = r.Failure
+	m.saveProgress()
+}
+
+// saveProgress writes File while the test is in progress. The test has failed once a slice of its only run has.
+func (m *member) saveProgress() {
+	d := m.Document
+	d.Incomplete, d.Outcome = true, Inconclusive
+	if m.spec.Load.Rate > 0 && m.failure != nil {
+		d.setOutcome(m.failure)
+	}
+	_ = result.WriteStudy(m.dir, File, &d) // the test goes on, and the final write reports a lasting error
+}
+
+// saveProgress writes the documents of all devices, and that of the set, while the test is in progress.
+func (q *qualification) saveProgress() {
+	for _, m := range q.members {
+		m.saveProgress()
+	}
+	if len(q.members) > 1 {
+		d := q.setDocument()
+		d.Incomplete, d.Outcome = true, Inconclusive
+		_ = result.WriteStudy(q.spec.Dir, File, &d) // as above
+	}
+}
+
+// setDocument returns the document of a set of devices, without a verdict.
+func (q *qualification) setDocument() Document {
+	d, first := q.doc, q.members[0]
+	d.Rate, d.ACTX, d.Load, d.Worst = first.Rate, first.ACTX, first.Load, -1
+	d.Path = strings.Join(q.spec.Paths, ", ")
+	for _, m := range q.members {
+		d.Devices = append(d.Devices, filepath.Base(m.dir))
+		d.SizeBytes += m.SizeBytes
+		d.Seconds = max(d.Seconds, m.Seconds)
+	}
+	return d
+}
+
+// applyVerdictOfSet stores in d the verdict on the latest run of all devices. They pass if each does. A failure of a
+// device outweighs a run that was inconclusive.
+func (q *qualification) applyVerdictOfSet(d *Document) {
+	d.setOutcome(nil)
+	for _, m := range q.members {
+		if m.failure == nil || d.Outcome == Failed || d.Outcome == outcomeOf(m.failure) {
+			continue
+		}
+		d.setOutcome(m.failure)
+		if len(q.members) > 1 {
+			d.Why = q.spec.Paths[m.index] + ": " + d.Why
 		}
 	}
 }
@@ -99,95 +232,138 @@ func (q *qualification) savePartialResult(ctx context.Context, cause error) erro
 	if ctx.Err() != nil {
 		cause = errors.New("interrupted before the final run")
 	}
-	if len(q.doc.Searched) == 0 && q.doc.Profile == "" {
+	if len(q.doc.Searched) == 0 && q.members[0].Profile == "" {
 		return cause
 	}
-	q.doc.Why = cause.Error()
-	q.doc.Verdicts = append(q.doc.Verdicts, result.Verdict{Rule: result.RuleInterrupted, Level: result.Fail, Text: q.doc.Why})
-	q.observer.Logf("the measurements so far are in %s", filepath.Join(q.writer.Dir(), File))
-	return errors.Join(cause, result.WriteStudy(q.writer.Dir(), File, &q.doc))
+	errs := []error{cause}
+	save := func(dir string, d Document) {
+		d.Outcome, d.Why = Inconclusive, cause.Error()
+		d.addVerdict(result.RuleInterrupted, result.Fail, "%s", d.Why)
+		errs = append(errs, result.WriteStudy(dir, File, &d))
+	}
+	for _, m := range q.members {
+		save(m.dir, m.Document)
+	}
+	if len(q.members) > 1 {
+		save(q.spec.Dir, q.setDocument())
+	}
+	q.observer.Logf("the measurements so far are in %s", filepath.Join(q.spec.Dir, File))
+	return errors.Join(errs...)
 }
 
-// finish completes the document and the run folder.
-func (q *qualification) finish(r *device.Report) error {
-	o, d := &q.spec, &q.doc
-	load := o.Load
-	load.Rate = d.Rate
-	rates := load.Rates()
-	d.Load = Load{load.ReadShare, load.Record, load.Block, load.LowWater, rates[0], rates[1]}
-	actSizes := load.Record == device.ACTRecord && load.Block == device.ACTBlock
-	if actSizes && load.LowWater == device.ACTLowWater && load.ReadShare == device.ACTReadShare {
-		x := load.X()
-		d.ACTX = &x
+// finish completes the documents and the run folders.
+func (q *qualification) finish() (*Result, error) {
+	var errs []error
+	r := &Result{}
+	for _, m := range q.members {
+		errs = append(errs, m.finish())
+		r.Tested = append(r.Tested, &m.Tested)
 	}
-	d.Slices = append(d.Slices, r.Slices...)
-	d.Worst, d.Passed, d.Why = r.Worst, r.Passed, r.Why
-	if e, ok := q.dev.(*emulate.Device); ok {
-		rep := e.Report()
-		d.Emulation = &rep
+	r.Document = q.members[0].Document
+	if len(q.members) > 1 {
+		r.Document = q.setDocument()
+		q.applyVerdictOfSet(&r.Document)
+		r.addLimitsVerdict(&q.spec)
+		errs = append(errs, result.WriteStudy(q.spec.Dir, File, &r.Document))
 	}
-	q.addVerdicts(r)
+	return r, errors.Join(errs...)
+}
+
+// finish completes the device's document and run folder.
+func (m *member) finish() error {
+	m.setOutcome(m.failure)
+	if m.Report == nil && m.Passed { // another device has ended the search
+		m.setOutcome(&device.Failure{Cause: device.Interrupted})
+	}
+	if e, ok := m.dev.(*emulate.Device); ok {
+		m.Emulation = new(e.Report())
+	}
+	m.addVerdicts()
+	r := m.Report
+	if r == nil {
+		return result.WriteStudy(m.dir, File, &m.Document)
+	}
+	s := m.newSummary()
+	s.DurationSec, s.MeasuredFrom, s.Interrupted = float64(r.Seconds), r.Clock.Wall(r.From), r.Stopped
+	s.Operations, s.All = r.Operations, r.All
+	s.OfferedOpsPerSec = float64(r.All.Count) / float64(max(r.Seconds, 1))
+	s.AchievedOpsPerSec = float64(r.All.OK) / float64(max(r.Seconds, 1))
+	s.GoodputOpsPerSec = s.AchievedOpsPerSec
+	s.Generator.Lateness, s.Generator.Health = r.All.Lateness, &m.health
+	for _, meter := range append(m.health.Meters(), result.Meter{Name: result.MeterMeasured, To: int64(r.Seconds) * int64(time.Second)}) {
+		m.writer.Meter(meter)
+	}
+	m.writer.Summary(&s)
+	return result.WriteStudy(m.dir, File, &m.Document)
+}
+
+// newSummary returns run.json without its measurements.
+func (m *member) newSummary() result.Summary {
 	s := result.Summary{
-		Format:       result.Format,
-		ID:           d.ID,
-		Command:      d.Command,
-		Started:      d.Started,
-		Target:       address.Text("device:" + d.Path),
-		Workload:     result.Workload{Name: "device"},
-		Loop:         "open",
-		DurationSec:  float64(r.Seconds),
-		Operations:   r.Operations,
-		Faults:       []result.Fault{},
-		Verdicts:     d.Verdicts,
-		MeasuredFrom: r.Clock.Wall(r.From),
-		Interrupted:  r.Stopped,
+		Format:    result.Format,
+		ID:        m.ID,
+		Command:   m.Command,
+		Started:   m.Started,
+		Target:    address.Text("device:" + m.Path),
+		Workload:  result.Workload{Name: "device"},
+		Loop:      "open",
+		Faults:    []result.Fault{},
+		Verdicts:  m.Verdicts,
+		Generator: result.Generator{Lanes: 3, Seed: m.seed(), Arrivals: "poisson", WarmupSec: m.spec.Warmup.Seconds()},
 	}
 	s.Audit.Why = "a device test writes blocks, not records"
-	for k, name := range device.Kinds() {
-		s.OfferedOpsPerSec += float64(r.Offered[k]) / float64(max(r.Seconds, 1))
-		s.AchievedOpsPerSec += float64(r.Operations[name].OK) / float64(max(r.Seconds, 1))
+	return s
+}
+
+// addLimitsVerdict adds the verdict that states d.Outcome.
+func (d *Document) addLimitsVerdict(spec *Spec) {
+	limits := strings.Join(d.Limits, ", ")
+	switch {
+	case d.Passed:
+		d.addVerdict(result.RuleLimits, result.Info, "every stream kept up, and every slice of %v is within %s",
+			min(spec.Slice, spec.Duration), limits)
+	case d.Cause == device.Machine:
+		d.addVerdict(result.RuleGeneratorLimited, result.Fail, "%s; run the test again on an idle machine", d.Why)
+	case d.Cause == device.Interrupted:
+		d.addVerdict(result.RuleInterrupted, result.Fail, "%s, after %d s", d.Why, d.Seconds)
+	case d.Cause == device.TooSlow:
+		d.addVerdict(result.RuleLimits, result.Fail, "%s (limits %s)", d.Why, limits)
+	default:
+		d.addVerdict(result.RuleLimits, result.Fail, "%s", d.Why)
 	}
-	s.All, s.GoodputOpsPerSec = r.All, s.AchievedOpsPerSec
-	s.Generator = result.Generator{Lanes: 3, Seed: o.Seed, Arrivals: "poisson", WarmupSec: o.Warmup.Seconds(), Lateness: r.All.Lateness}
-	q.writer.Meter(result.Meter{Name: result.MeterMeasured, To: int64(time.Duration(r.Seconds) * time.Second)})
-	env := testbed.Machine()
-	q.writer.Environment(&env)
-	q.writer.Summary(&s)
-	return result.WriteStudy(q.writer.Dir(), File, d)
 }
 
 // addVerdicts adds the verdicts on the final run to the document.
-func (q *qualification) addVerdicts(r *device.Report) {
-	add := func(rule result.Rule, level result.Level, format string, args ...any) {
-		q.doc.Verdicts = append(q.doc.Verdicts, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
+func (m *member) addVerdicts() {
+	if m.dilation > 1 {
+		m.addVerdict(result.RuleDilated, result.Warn, "time-dilated %g times: driven at 1/%[1]g of the rate, "+
+			"limits and latencies here are %[1]g times the device's; compare only with runs of the same dilation", m.dilation)
 	}
-	if q.dilation > 1 {
-		add(result.RuleDilated, result.Warn, "time-dilated %g times: driven at 1/%g of the rate, limits and latencies here are %g times the device's; "+
-			"compare only with runs of the same dilation", q.dilation, q.dilation, q.dilation)
+	if a := health.Assess(m.health, time.Duration(m.Seconds)*time.Second, 0); m.Cause == device.Machine && a.State != health.Healthy {
+		m.Why += ": " + a.String()
 	}
-	if r.Passed {
-		add(result.RuleLimits, result.Info, "every slice of %v is within %s",
-			min(q.spec.Slice, q.spec.Duration), strings.Join(q.doc.Limits, ", "))
-	} else {
-		add(result.RuleLimits, result.Fail, "%s (limits %s)", r.Why, strings.Join(q.doc.Limits, ", "))
+	m.addLimitsVerdict(m.spec)
+	if m.Passed && m.nextHigherStep().Outcome == Inconclusive {
+		m.addVerdict(result.RuleLowerBound, result.Warn, "the test machine limited the search, so the device may sustain a higher rate")
 	}
-	reads := r.Operations[device.Reads]
-	if l, p := reads.Lateness.P99, reads.Response.P99; r.LateSelf && l != nil && p != nil {
-		add(result.RuleGeneratorLimited, result.Warn,
-			"the generator's scheduling lag has a p99 of %s, which is %.0f %% of the read p99 of %s: run again on a quieter machine "+
-				"before drawing conclusions about the device", units.Micros(*l), 100**l / *p, units.Micros(*p))
-	}
-	if e := q.doc.Emulation; e != nil {
+	if e := m.Emulation; e != nil {
 		level := result.Info
 		if !e.Faithful() {
 			level = result.Warn
 		}
-		add(result.RuleEmulated, level, "%s", e)
+		m.addVerdict(result.RuleEmulated, level, "%s", e)
 	}
-	if p := q.doc.Facts.Probe; p != nil && !p.Direct {
-		add(result.RuleDataSize, result.Warn, "the file system does not support direct I/O, so these results measure the page cache")
+	if p := m.Facts.Probe; p != nil && !p.Direct {
+		m.addVerdict(result.RuleDataSize, result.Warn, "the file system does not support direct I/O, so these results measure the page cache")
 	}
-	if r.Stopped && r.FirstError == nil {
-		add(result.RuleInterrupted, result.Warn, "ended after %d s", r.Seconds)
+}
+
+// nextHigherStep returns the step with the lowest rate above d.Rate that did not pass, or the zero Step.
+func (d *Document) nextHigherStep() (next Step) {
+	for _, s := range d.Searched {
+		if !s.Passed && s.Rate > d.Rate && (next.Rate == 0 || s.Rate < next.Rate) {
+			next = s
+		}
 	}
+	return next
 }

@@ -1,6 +1,6 @@
-// Package qualify tests whether a storage device meets latency limits under the load of a
-// log-structured store. It prepares the device, measures its profile, searches for the highest
-// rate and writes a run folder. Package device issues the requests.
+// Package qualify tests whether storage devices keep up with the load of a log-structured
+// store, within latency limits. It prepares the devices, measures their profiles, searches for the
+// highest rate and writes a run folder for each. Package device issues the requests.
 //
 // A device that holds data is not written to unless Spec.Overwrite is set.
 //
@@ -13,43 +13,41 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
+	"sync"
 	"time"
 
 	"headroom/loadgen/internal/device"
 	"headroom/loadgen/result"
-	"headroom/node/disk"
-	"headroom/node/disk/class"
-	"headroom/node/disk/emulate"
 	"headroom/node/disk/profile"
 	"headroom/workloads/exit"
 	"headroom/workloads/units"
 )
 
-// Spec configures the qualification test of a device.
+// Spec configures the qualification test of one or more devices.
 type Spec struct {
 	Command []string    // the command line to record in the run folder
 	Dir     string      // the run folder to create
-	Path    string      // a file to create, a block device, or emulated:PROFILE:PATH
-	Size    units.Bytes // the size of the file, or the part of a block device to use; zero means all
-	Load    device.Load // with a Rate of zero, Run searches for the highest rate that meets the limits
+	Paths   []string    // the devices to test at once: files to create, block devices, or emulated:PROFILE:PATH
+	Size    units.Bytes // of a file, or the part of a block device to use; zero means 1 GiB and all
+	Load    device.Load // of each device; with a Rate of zero, Run searches for the highest rate that passes
 	Limits  []device.Limit
 	Seed    uint64
 
 	Duration, Warmup time.Duration // the phases of the final run
 	Slice            time.Duration // the limits apply to each slice of this length
 	Step             time.Duration // the length of each step of the search
+	MaxLag           time.Duration // see device.Config
 
 	Overwrite bool // destroy the data on the device
 	Filled    bool // skip filling the device, because an earlier test has filled it
 	Keep      bool // keep a file that Run created
 	Fit       bool // measure the device's profile
 
-	// SaveProfile, if not nil, receives the profile as soon as it has been measured.
+	// SaveProfile, if not nil, receives the profile of the first device as soon as it has been measured.
 	SaveProfile func(*profile.Profile) error
 }
 
-// An Observer receives the progress of a qualification.
+// An Observer receives the progress of a qualification. Its methods are called concurrently.
 type Observer interface {
 	// Logf reports a step that has been completed.
 	Logf(format string, args ...any)
@@ -57,35 +55,44 @@ type Observer interface {
 	Statusf(format string, args ...any)
 }
 
+// maxDevices is the most devices that a namespace of a node can have, and that ACT tests at once.
+const maxDevices = 128
+
 // Result is the outcome of a qualification.
 type Result struct {
+	Document           // that of the device, or that of the set if there are several
+	Tested   []*Tested // one for each of Spec.Paths
+}
+
+// Tested is the outcome for one device.
+type Tested struct {
 	Document
-	Report   *device.Report // the measurements of the final run
-	ReadSize units.Bytes    // the size of a record read, rounded up to the device's blocks
+	Report *device.Report // the measurements of the final run; nil if there was none
 }
 
 // qualification holds the state of one call of Run.
 type qualification struct {
 	spec     Spec
 	observer Observer
-	dev      disk.Device
-	dilation float64 // 1 for a real device; rates are divided by it, and limits are multiplied
-	doc      Document
-	writer   *result.Writer
 	runLoad  loadRunner
+	doc      Document // the fields that the documents of all devices share
+	members  []*member
 }
 
 // A loadRunner is device.Run, or a substitute in tests.
 type loadRunner func(context.Context, device.Config) (*device.Report, error)
 
-// Run qualifies a device and writes the run folder. A device that misses the limits is not an
-// error; see Document.Passed. If ctx ends during the search, the folder has the steps so far.
+// Run qualifies the devices and writes the run folder. Several devices each get a folder in it. A device that does not
+// pass is not an error; see Document.Outcome. The folder can be read at any time, and holds the results so far.
 func Run(ctx context.Context, spec Spec, obs Observer) (*Result, error) {
 	defer device.RaiseSchedulers()()
 	return runWithLoadRunner(ctx, spec, obs, device.Run)
 }
 
 func runWithLoadRunner(ctx context.Context, spec Spec, obs Observer, runLoad loadRunner) (_ *Result, err error) {
+	if len(spec.Paths) > maxDevices {
+		return nil, exit.Usagef("%d devices: want at most %d", len(spec.Paths), maxDevices)
+	}
 	q, now := &qualification{spec: spec, observer: obs, runLoad: runLoad}, time.Now()
 	q.doc = Document{
 		Format:   Format,
@@ -100,144 +107,69 @@ func runWithLoadRunner(ctx context.Context, spec Spec, obs Observer, runLoad loa
 	for _, l := range spec.Limits {
 		q.doc.Limits = append(q.doc.Limits, l.String())
 	}
-	remove, err := q.openDevice()
-	if err != nil {
+	defer func() {
+		for _, m := range q.members {
+			err = errors.Join(err, m.close())
+		}
+	}()
+	if err := q.openDevices(); err != nil {
 		return nil, err
 	}
-	defer remove()
-	defer func() { err = errors.Join(err, q.dev.Close()) }()
-	q.spec.Load.Align = q.dev.BlockSize()
-	if err := q.checkLoadFits(); err != nil {
-		return nil, exit.Usage(err)
-	}
-	if q.writer, err = result.Create(spec.Dir); err != nil {
-		return nil, err
-	}
-	var report *device.Report
 	if err = q.prepare(ctx); err == nil {
-		report, err = q.searchAndRunFinal(ctx)
+		err = q.searchAndRunFinal(ctx)
 	}
-	if report != nil {
-		err = errors.Join(err, q.finish(report))
-	} else {
-		err = q.savePartialResult(ctx, err)
+	if err != nil {
+		return nil, q.savePartialResult(ctx, err)
 	}
-	return &Result{q.doc, report, units.Bytes(q.spec.Load.ReadSize())}, errors.Join(err, q.writer.Close())
+	return q.finish()
 }
 
-func (q *qualification) reportStatus(text string) { q.observer.Statusf("%s", text) }
-
-// checkLoadFits returns an error if the load does not fit the device. It precedes the first write.
-func (q *qualification) checkLoadFits() error {
-	load := q.spec.Load
-	if load.Rate == 0 {
-		load.Rate = 1 // a placeholder, because the search chooses the rate
+// openDevices opens and checks every device before the first write to any, and then creates the folders.
+func (q *qualification) openDevices() (err error) {
+	for i, path := range q.spec.Paths {
+		m := &member{spec: &q.spec, observer: q.observer, index: i, dir: q.spec.Dir, Tested: Tested{Document: q.doc}}
+		if len(q.spec.Paths) > 1 {
+			m.dir = filepath.Join(q.spec.Dir, fmt.Sprintf("device%d", i+1))
+			m.ID += fmt.Sprintf("-%d", i+1)
+		}
+		q.members = append(q.members, m)
+		if err := m.openDevice(path); err != nil {
+			return err
+		}
+		if err := m.checkLoadFits(); err != nil {
+			return exit.Usage(err)
+		}
 	}
-	if err := load.Validate(); err != nil {
-		return err
-	}
-	if least := 4 * int64(load.Block); q.dev.Size() < least {
-		return fmt.Errorf("device size %v must be at least 4 times the write block size %v; increase --size or reduce --write-block",
-			units.Bytes(q.dev.Size()), units.Bytes(load.Block))
+	for _, m := range q.members {
+		if m.writer, err = result.Create(m.dir); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// openDevice opens the device and collects the facts about it. It returns a function that removes a
-// file that it created.
-func (q *qualification) openDevice() (remove func(), err error) {
-	o := &q.spec
-	remove = func() {}
-	backing, opts := o.Path, disk.Options{Size: int64(o.Size)}
-	spec, isEmulated := emulate.Spec{}, strings.HasPrefix(o.Path, emulate.Prefix)
-	if isEmulated {
-		if spec, err = emulate.ParseSpec(o.Path); err != nil {
-			return nil, exit.Usage(err)
-		}
-		backing = spec.Backing
-	}
-	inMemory := isEmulated && strings.HasPrefix(backing, "memory:")
-	if inMemory {
-		opts.Size = 0
-		q.doc.Facts.Path = backing
-	} else {
-		create, err := device.Guard(backing, o.Overwrite)
-		if err != nil {
-			return nil, err
-		}
-		if create && !o.Keep {
-			remove = func() { _ = os.Remove(backing) } // a failed removal does not affect the results
-		}
-		if q.doc.Facts, err = class.Collect(backing); err != nil {
-			return nil, err
-		}
-	}
-	if isEmulated {
-		q.dev, err = emulate.Open(o.Path, opts, o.Seed)
-	} else {
-		q.dev, err = disk.Open(o.Path, opts)
-	}
-	if err != nil {
-		remove()
-		return nil, err
-	}
-	q.doc.Path, q.doc.SizeBytes = q.dev.Info().Path, q.dev.Size()
-	q.dilation = 1
-	if e, ok := q.dev.(*emulate.Device); ok {
-		rep := e.Report()
-		q.dilation = rep.Dilation
-		q.doc.Class, q.doc.ClassWhy = class.Class(rep.Class), "as profile "+rep.Profile+" says; emulated"
-	}
-	return remove, nil
-}
-
-// prepare fills the device, detects its class and measures its profile.
+// prepare fills all devices at once, and then measures each alone.
 func (q *qualification) prepare(ctx context.Context) error {
-	if _, emulated := q.dev.(*emulate.Device); !q.spec.Filled && !emulated {
-		if err := device.Fill(ctx, q.dev, q.spec.Seed, q.reportStatus); err != nil {
-			return fmt.Errorf("fill the device: %w", err)
-		}
-	}
-	if q.doc.ClassWhy == "" {
-		q.classifyDevice(ctx)
-	}
-	q.observer.Logf("%s is %s (%s), %v", q.doc.Path, q.doc.Class, q.doc.ClassWhy, units.Bytes(q.dev.Size()).Human())
-	if !q.spec.Fit || q.dilation != 1 { // a dilated device already has a profile
-		return nil
-	}
-	p, err := device.Measure(ctx, q.dev, q.spec.Load, q.reportStatus)
-	if err != nil {
-		return fmt.Errorf("measure the device: %w", err)
-	}
-	p.Name, p.Class = "measured", string(q.doc.Class)
-	if q.doc.Facts.Model != "" {
-		p.Name = strings.ReplaceAll(strings.ToLower(q.doc.Facts.Model), " ", "-")
-	}
-	p.About = fmt.Sprintf("%s of %v, measured by headroom-loadgen device", q.doc.Path, units.Bytes(q.dev.Size()).Human())
-	p.Source = profile.SourceMeasured + " " + q.doc.Started.UTC().Format(time.RFC3339) + ", service times at queue depth 1"
-	switch q.dev.Info().Kind {
-	case "emulated":
-		p.Source += "; " + profile.SourceEmulated
-	case "block":
-		p.Capacity = units.Bytes(q.dev.Size())
-	}
-	if err := p.Validate(); err != nil {
-		return fmt.Errorf("the measured profile: %w", err)
-	}
-	q.doc.Profile = result.ProfileFile
-	if err := os.WriteFile(filepath.Join(q.spec.Dir, result.ProfileFile), p.YAML(), 0o644); err != nil || q.spec.SaveProfile == nil {
+	if err := q.forAllAtOnce(func(m *member) error { return m.fill(ctx) }); err != nil {
 		return err
 	}
-	return q.spec.SaveProfile(p)
-}
-
-// classifyDevice detects the class of the device. It may time reads, so the device must be filled.
-func (q *qualification) classifyDevice(ctx context.Context) {
-	f := &q.doc.Facts
-	if !class.Decided(f) {
-		if p, err := class.RunProbe(ctx, f.Path, class.ProbeTime); err == nil {
-			f.Probe = &p
+	for _, m := range q.members {
+		if err := m.measure(ctx); err != nil {
+			return err
+		}
+		if err := m.openForLoad(ctx); err != nil {
+			return err
 		}
 	}
-	q.doc.Class, q.doc.ClassWhy = class.Classify(f)
+	return nil
+}
+
+func (q *qualification) forAllAtOnce(do func(*member) error) error {
+	errs := make([]error, len(q.members))
+	var wg sync.WaitGroup
+	for i, m := range q.members {
+		wg.Go(func() { errs[i] = do(m) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -31,7 +32,7 @@ const (
 
 // newSpec returns a search with ACT's load on a device that exists only in memory.
 func newSpec(t *testing.T) Spec {
-	return Spec{Dir: t.TempDir(), Path: "emulated:nvme@1:memory:1MiB", Seed: 7,
+	return Spec{Dir: t.TempDir(), Paths: []string{"emulated:nvme@1:memory:1MiB"}, Seed: 7,
 		Load: device.Load{ReadShare: device.ACTReadShare, Record: device.ACTRecord, Block: device.ACTBlock,
 			LowWater: device.ACTLowWater},
 		Limits:   []device.Limit{{Over: time.Millisecond, Share: 0.05}},
@@ -54,13 +55,29 @@ func mustQualify(t *testing.T, spec Spec, report func(device.Config) device.Repo
 	return r
 }
 
-func TestTheSearchDoublesBisectsAndBacksOffByATenth(t *testing.T) {
+var (
+	tooSlow     = &device.Failure{Cause: device.TooSlow, Limit: device.Limit{Over: time.Millisecond}, Over: 0.5}
+	busyMachine = &device.Failure{Cause: device.Machine, Behind: 2 * time.Second}
+)
+
+func passesIf(ok bool) device.Report {
+	if ok {
+		return device.Report{}
+	}
+	return device.Report{Failure: tooSlow}
+}
+
+// searchUpTo searches on a device that passes the steps and the final runs up to the given rates.
+func searchUpTo(t *testing.T, stepLimit, finalLimit float64) *Result {
+	return mustQualify(t, newSpec(t), func(cfg device.Config) device.Report {
+		return passesIf(cfg.Load.Rate <= map[time.Duration]float64{stepLength: stepLimit, finalLength: finalLimit}[cfg.Duration])
+	})
+}
+
+func TestTheSearchDoublesBisectsAndConfirms(t *testing.T) {
 	f := func(stepLimit, finalLimit, wantRate float64, wantPassed bool, wantSteps ...float64) {
 		t.Helper()
-		r := mustQualify(t, newSpec(t), func(cfg device.Config) device.Report {
-			return device.Report{Passed: cfg.Load.Rate <= map[time.Duration]float64{stepLength: stepLimit,
-				finalLength: finalLimit}[cfg.Duration]}
-		})
+		r := searchUpTo(t, stepLimit, finalLimit)
 		var steps []float64 // negative if the rate failed
 		for _, s := range r.Searched {
 			steps = append(steps, map[bool]float64{true: s.Rate, false: -s.Rate}[s.Passed])
@@ -68,30 +85,97 @@ func TestTheSearchDoublesBisectsAndBacksOffByATenth(t *testing.T) {
 		expect.Deep(t, "steps", steps, wantSteps)
 		expect.Deep(t, "result", []any{r.Rate, r.Passed}, []any{wantRate, wantPassed})
 	}
-	// The bisection ends at a ratio of 4875/4500 = 1.083.
-	f(4600, 4600, 4500, true, 375, 750, 1500, 3000, -6000, 4500, -5250, -4875)
-	f(4600, 4100, 4050, true, 375, 750, 1500, 3000, -6000, 4500, -5250, -4875, -4500)
-	f(4600, 0, 3280.5, false, 375, 750, 1500, 3000, -6000, 4500, -5250, -4875, -4500, -4050, -3645)
-	// A ratio of 468.75/421.875 = 1.111 is bisected once more. The result has two digits.
-	f(430, 430, 420, true, 375, -750, -562.5, -468.75, 421.875, -445.3125)
+	// The rungs from 3000 are 3200, 3500, 3800, 4200, 4600, 5000, 5500 and 6000.
+	f(4700, 4700, 4600, true, 375, 750, 1500, 3000, -6000, 4200, -5000, 4600)
+	f(4700, 4300, 4200, true, 375, 750, 1500, 3000, -6000, 4200, -5000, 4600, -4600)
+	f(4700, 3600, 3500, true, 375, 750, 1500, 3000, -6000, 4200, -5000, 4600, -4600, -4200, -3800)
+	f(800, 0, 375, false, 375, 750, -1500, -1000, -890, -810, -750, -680, -570, -400, -375)
 	f(0, 400, 375, true, -375)
+	expect.Deep(t, "the highest rate", searchUpTo(t, 1e9, 1e9).Rate, 1.5e6)
+}
 
-	r := mustQualify(t, newSpec(t), func(device.Config) device.Report { return device.Report{Passed: true} })
-	expect.Deep(t, "the last doubling, and the bisection below it", []float64{r.Searched[12].Rate, r.Searched[13].Rate},
-		[]float64{375 << 12, 375 * 3 << 10})
+// A device with a write cache passes short steps at far higher rates than it sustains.
+func TestTheRatingDependsOnlyOnTheSustainedRate(t *testing.T) {
+	for _, stepLimit := range []float64{4100, 4700, 9000, 50_000} {
+		r := searchUpTo(t, stepLimit, 4100)
+		expect.Deep(t, "rating", []any{r.Rate, r.Passed}, []any{3800.0, true})
+	}
+}
+
+func TestAFailedRequestEndsTheSearch(t *testing.T) {
+	r := mustQualify(t, newSpec(t), func(cfg device.Config) device.Report {
+		if cfg.Load.Rate == 1500 {
+			return device.Report{Failure: &device.Failure{Cause: device.RequestFailed, Err: syscall.EIO}}
+		}
+		return device.Report{}
+	})
+	expect.Deep(t, "result", []any{r.Outcome, r.Cause, len(r.Searched)}, []any{Failed, device.RequestFailed, 3})
+}
+
+func TestARatingThatTheMachineLimitedIsALowerBound(t *testing.T) {
+	r := mustQualify(t, newSpec(t), func(cfg device.Config) device.Report {
+		if cfg.Load.Rate > 3000 {
+			return device.Report{Failure: busyMachine}
+		}
+		return device.Report{}
+	})
+	expect.Deep(t, "result", []any{r.Rate, levels(r.Verdicts)}, []any{3000.0, "info LIMITS warn LOWER-BOUND info EMULATED"})
+}
+
+func TestEachDeviceOfASetHasItsOwnVerdict(t *testing.T) {
+	f := func(first, second *device.Failure, want ...Outcome) {
+		t.Helper()
+		spec := newSpec(t)
+		spec.Paths, spec.Load.Rate = append(spec.Paths, "emulated:hdd@1:memory:2MiB"), 3000
+		var together sync.WaitGroup
+		together.Add(2)
+		mustQualify(t, spec, func(cfg device.Config) device.Report {
+			together.Done()
+			together.Wait()
+			return device.Report{Failure: map[int64]*device.Failure{1 << 20: first, 2 << 20: second}[cfg.Device.Size()]}
+		})
+		var got []Outcome
+		for _, dir := range []string{"device1", "device2", "."} {
+			got = append(got, readDocument(t, filepath.Join(spec.Dir, dir)).Outcome)
+		}
+		expect.Deep(t, "outcomes", got, want)
+	}
+	f(nil, nil, Passed, Passed, Passed)
+	f(nil, tooSlow, Passed, Failed, Failed)
+	f(busyMachine, nil, Inconclusive, Passed, Inconclusive)
+	f(busyMachine, tooSlow, Inconclusive, Failed, Failed)
+	f(tooSlow, busyMachine, Failed, Inconclusive, Failed)
+}
+
+func TestNoDeviceIsWrittenIfOneHoldsData(t *testing.T) {
+	spec, dir := newSpec(t), t.TempDir()
+	spec.Paths, spec.Size = []string{filepath.Join(dir, "new"), filepath.Join(dir, "full")}, 1<<20
+	if err := os.WriteFile(spec.Paths[1], []byte("precious"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err := qualifyWith(t, spec, nil)
+	files, _ := os.ReadDir(dir)
+	if text, _ := os.ReadFile(spec.Paths[1]); err == nil || string(text) != "precious" || len(files) != 1 {
+		t.Errorf("%v; %d files remain, and the second device holds %.20q", err, len(files), text)
+	}
+}
+
+func readDocument(t *testing.T, dir string) (doc Document) {
+	t.Helper()
+	if err := result.ReadStudy(dir, File, Format, &doc); err != nil {
+		t.Error(err)
+	}
+	return doc
 }
 
 func TestALateGeneratorIsNotBlamedOnTheDevice(t *testing.T) {
 	spec := newSpec(t)
-	_, err := qualifyWith(t, spec, func(device.Config) device.Report { return device.Report{LateSelf: true, Why: "slow"} })
+	_, err := qualifyWith(t, spec, func(device.Config) device.Report { return device.Report{Failure: busyMachine} })
 	if err == nil || !strings.Contains(err.Error(), "too busy") {
 		t.Errorf("got %v, want an error about the machine", err)
 	}
-	var doc Document
-	if err := result.ReadStudy(spec.Dir, File, Format, &doc); err != nil {
-		t.Fatal(err)
-	}
-	expect.Deep(t, "steps", doc.Searched, []Step{{Rate: 375, Why: "slow"}})
+	doc := readDocument(t, spec.Dir)
+	expect.Deep(t, "steps", doc.Searched, []Step{{Rate: 375, Outcome: Inconclusive, Why: busyMachine.String()}})
 	expect.Deep(t, "verdicts", levels(doc.Verdicts), "fail INTERRUPTED")
 }
 
@@ -105,11 +189,11 @@ func levels(list []result.Verdict) string {
 
 func TestADilatedDeviceGetsLowerRatesAndLongerLimits(t *testing.T) {
 	spec := newSpec(t)
-	spec.Path = "emulated:nvme@5:memory:1MiB"
+	spec.Paths[0] = "emulated:nvme@5:memory:1MiB"
 	var runs [][]any
 	r := mustQualify(t, spec, func(cfg device.Config) device.Report {
 		runs = append(runs, []any{cfg.Load.Rate, cfg.Limits, cfg.Warmup, cfg.Duration, cfg.Slice, cfg.Second != nil})
-		return device.Report{Passed: cfg.Duration == finalLength}
+		return passesIf(cfg.Duration == finalLength)
 	})
 	limits := []device.Limit{{Over: 5 * time.Millisecond, Share: 0.05}}
 	expect.Deep(t, "runs", runs, [][]any{{75.0, limits, time.Second, stepLength, stepLength, false},
@@ -118,19 +202,16 @@ func TestADilatedDeviceGetsLowerRatesAndLongerLimits(t *testing.T) {
 }
 
 func TestTheFinalRunIsSummarized(t *testing.T) {
-	spec, kinds := newSpec(t), device.Kinds()
+	spec := newSpec(t)
 	spec.Load.Rate = 7650
-	reads := result.Operation{OK: 300, Lateness: result.Percentiles{P99: new(200.0)}, Response: result.Percentiles{P99: new(800.0)}}
 	r := mustQualify(t, spec, func(device.Config) device.Report {
-		return device.Report{Seconds: 4, Offered: [3]int64{400, 40, 8}, All: result.Operation{Count: 448}, Why: "slow", Worst: 1,
-			Stopped: true, LateSelf: true, Operations: map[string]result.Operation{kinds[0]: reads, kinds[1]: {OK: 20}, kinds[2]: {OK: 4}}}
+		return device.Report{Seconds: 4, All: result.Operation{Count: 448, OK: 324}, Failure: tooSlow, Worst: 1, Stopped: true}
 	})
 	// A block holds 85 records. 2,550 writes fill 30 blocks, and defragmentation doubles that.
-	expect.Deep(t, "load", r.Load, Load{ReadShare: 2.0 / 3, RecordBytes: 1536, BlockBytes: 128 << 10, LowWater: 0.5, ReadsPerS: 5100,
-		BlocksPerS: 60})
-	expect.Deep(t, "result", []any{r.ACTX, r.Passed, r.Why, r.Worst}, []any{new(7650.0 / 3000), false, "slow", 1})
-	expect.Deep(t, "verdicts", levels(r.Verdicts), "fail LIMITS warn GENERATOR-LIMITED info EMULATED warn INTERRUPTED")
-	expect.Deep(t, "the share of the lag", strings.Contains(r.Verdicts[1].Text, " is 25 % of "), true)
+	expect.Deep(t, "load", r.Load, Load{Pattern: "act", ReadShare: 2.0 / 3, RecordBytes: 1536, ReadBytes: 4096, BlockBytes: 128 << 10,
+		LowWater: 0.5, ReadsPerS: 5100, BlocksPerS: 60})
+	expect.Deep(t, "result", []any{r.ACTX, r.Passed, r.Stream, r.Worst}, []any{new(7650.0 / 3000), false, "read", 1})
+	expect.Deep(t, "verdicts", levels(r.Verdicts), "fail LIMITS info EMULATED")
 
 	run, err := result.Open(spec.Dir)
 	if err != nil {
@@ -144,7 +225,8 @@ func TestTheFinalRunIsSummarized(t *testing.T) {
 	expect.Deep(t, "measured time", []any{meters[result.MeterMeasured].Diff(), err}, []any{4e9, nil})
 
 	for _, change := range []func(l *device.Load){func(l *device.Load) { l.Record++ }, func(l *device.Load) { l.Block *= 2 },
-		func(l *device.Load) { l.LowWater = 0.4 }, func(l *device.Load) { l.ReadShare = 0.5 }} {
+		func(l *device.Load) { l.LowWater = 0.4 }, func(l *device.Load) { l.ReadShare = 0.5 },
+		func(l *device.Load) { l.Commit = true }, func(l *device.Load) { l.Pattern = device.PatternEngine }} {
 		other := spec
 		change(&other.Load)
 		expect.Deep(t, "ACT's unit for another load",
@@ -164,14 +246,14 @@ func TestASecondIsRecordedWithItsFailures(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		cfg.Second(device.Second{T: 2, From: time.Unix(2e9, 0), To: time.Unix(2e9+1, 0), Kinds: [3]device.SecondOf{1: c}})
+		cfg.Second(device.Second{T: 2, From: time.Unix(2e9, 0), To: time.Unix(2e9+1, 0), Kinds: [device.NumKinds]device.SecondOf{1: c}})
 		return device.Report{}
 	})
 	run, err := result.Open(spec.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	op, threeDigits := device.Kinds()[1], cmpopts.EquateApprox(0.002, 0)
+	op, threeDigits := device.BlockWrites.String(), cmpopts.EquateApprox(0.002, 0)
 	want := []result.SeriesRow{{TSec: 2, Op: op, Offered: 101, OK: 99, Failed: 1, ResponseP50US: 200e3, ResponseP90US: 360e3,
 		ResponseP99US: 396e3, ResponseMaxUS: math.Inf(1), ServiceP99US: 297e3, LatenessP99US: 99e3}}
 	if d := cmp.Diff(want, run.Series, threeDigits); d != "" {
@@ -210,8 +292,8 @@ func TestWriteErrorsOfTheRunFolderFailAQualification(t *testing.T) {
 	}
 	f("run.json.tmp", 100, device.Report{}, syscall.EISDIR)
 	f("device.json.tmp", 100, device.Report{}, syscall.EISDIR)
-	f("device.json.tmp", 0, device.Report{LateSelf: true}, syscall.EISDIR) // the search is abandoned
-	f("meters.csv", 0, device.Report{}, syscall.ENOTEMPTY)                 // the folder is cleared for the final run
+	f("device.json.tmp", 0, device.Report{Failure: busyMachine}, syscall.EISDIR) // the search is abandoned
+	f("meters.csv", 0, device.Report{}, syscall.ENOTEMPTY)                       // the folder is cleared for the final run
 
 	spec := newSpec(t)
 	spec.Dir = filepath.Join(os.DevNull, "run")

@@ -3,115 +3,207 @@ package qualify
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"time"
 
 	"headroom/loadgen/internal/device"
-	"headroom/loadgen/internal/ratesearch"
 	"headroom/loadgen/result"
+	"headroom/loadgen/testbed"
 	"headroom/workloads/units"
 )
 
+// A search tries only the rungs of one ladder of rates, which are 9 % apart and reach from 1/8 of ACT's unit to 512
+// times that unit. If devices were tried at different rates, a slower one could get the higher rating by chance.
 const (
-	// The search starts at minSearchRate (375/s) and doubles the rate up to maxSearchRate (about 1.5M/s). A step at
-	// maxSearchRate always counts as failed.
-	minSearchRate = device.ACTRate / 8
-	maxSearchRate = minSearchRate * (1 << 12)
-	// searchResolution is the relative distance between the passing and the failing rate at which the search ends.
-	searchResolution = 0.10
-	// maxRateReductions is how often a rate that fails over the whole duration is lowered by a tenth.
-	maxRateReductions = 3
+	lowestRate       = device.ACTRate / 8
+	rungsPerDoubling = 8
+	highestRung      = 12 * rungsPerDoubling
 )
 
-// searchAndRunFinal makes the final run, at the given rate or at the highest rate that meets the limits.
-func (q *qualification) searchAndRunFinal(ctx context.Context) (*device.Report, error) {
+func rateAt(rung int) float64 {
+	return max(float64(units.TwoDigits(lowestRate*math.Exp2(float64(rung)/rungsPerDoubling))), lowestRate)
+}
+
+// errSearchEnded ends a search whose latest run is its result: a device is broken, or the final run was interrupted.
+var errSearchEnded = errors.New("the search has ended")
+
+// searchAndRunFinal makes the final run, at the given rate or at the highest rate that all devices pass together.
+func (q *qualification) searchAndRunFinal(ctx context.Context) error {
 	if q.spec.Load.Rate > 0 {
-		return q.runOnce(ctx, q.spec.Load.Rate, q.spec.Duration, true)
+		return q.runOnce(ctx, q.spec.Load.Rate, true)
 	}
-	rate, err := q.search(ctx)
-	if err != nil {
-		return nil, err
+	rung, err := q.searchSteps(ctx)
+	if err == nil {
+		err = q.confirm(ctx, rung)
 	}
-	for range maxRateReductions {
-		report, err := q.runOnce(ctx, rate, q.spec.Duration, true)
-		if err != nil || report.Passed || ctx.Err() != nil {
-			return report, err
-		}
-		q.recordStep(rate, report)
-		rate *= 0.9
+	if errors.Is(err, errSearchEnded) {
+		return nil
 	}
-	return q.runOnce(ctx, rate, q.spec.Duration, true)
+	return err
 }
 
-// search returns the highest rate that meets the limits for the length of a step. If even the
-// lowest rate fails, it returns that rate, so that the final run reports the failure.
-func (q *qualification) search(ctx context.Context) (float64, error) {
-	b := ratesearch.Bracket{Min: minSearchRate, Resolution: searchResolution, Linear: true}
-	for rate, more := b.Min, true; more; rate, more = b.Next() {
-		report, err := q.runOnce(ctx, rate, q.spec.Step, false)
-		if err = cmp.Or(err, ctx.Err()); err != nil {
-			return 0, err
-		}
-		q.recordStep(rate, report)
+// searchSteps returns the highest rung that passes for the length of a step. If even the lowest fails, it returns that
+// rung, so that the final run reports the failure.
+func (q *qualification) searchSteps(ctx context.Context) (int, error) {
+	for rung := 0; rung <= highestRung; rung += rungsPerDoubling {
+		outcome, err := q.try(ctx, rung, false)
 		switch {
-		case report.Passed && rate < maxSearchRate:
-			b.Low = rate
-		case b.Low == 0 && report.LateSelf:
+		case err != nil:
+			return 0, err
+		case outcome == Inconclusive && rung == 0:
 			return 0, fmt.Errorf("this machine is too busy to measure the device: at %v the generator falls behind its schedule; "+
-				"retry on an idle machine, or give a fixed --rate", units.Rate(rate))
+				"retry on an idle machine, or give a fixed --rate", units.Rate(rateAt(0)))
+		case outcome != Passed:
+			return q.bisect(ctx, max(rung-rungsPerDoubling, 0), rung, false)
+		}
+	}
+	return highestRung, nil
+}
+
+// confirm makes final runs from the given rung downwards, and ends with the highest rung that passes, or the lowest.
+func (q *qualification) confirm(ctx context.Context, rung int) error {
+	failed := rung + 1
+	for stride := 1; ; stride *= 2 {
+		outcome, err := q.try(ctx, rung, true)
+		if err != nil || outcome != Passed && rung == 0 {
+			return err
+		}
+		if outcome == Passed {
+			break
+		}
+		failed, rung = rung, max(rung-stride, 0)
+	}
+	rung, err := q.bisect(ctx, rung, failed, true)
+	if err != nil || q.members[0].Rate == rateAt(rung) {
+		return err
+	}
+	return q.runOnce(ctx, rateAt(rung), true) // the run folders hold a later run, which failed
+}
+
+// bisect returns the highest rung that passes, given one that passed and a higher one that did not.
+func (q *qualification) bisect(ctx context.Context, passed, failed int, final bool) (int, error) {
+	for failed-passed > 1 {
+		rung := (passed + failed) / 2
+		outcome, err := q.try(ctx, rung, final)
+		switch {
+		case err != nil:
+			return 0, err
+		case outcome == Passed:
+			passed = rung
 		default:
-			b.High = rate
+			failed = rung
 		}
 	}
-	if b.Low == 0 {
-		return b.Min, nil
-	}
-	return float64(units.TwoDigits(b.Low)), nil
+	return passed, nil
 }
 
-// recordStep records the outcome of one rate.
-func (q *qualification) recordStep(rate float64, r *device.Report) {
-	q.doc.Searched = append(q.doc.Searched, Step{rate, r.Passed, r.Why})
-	word := "holds"
-	if !r.Passed {
-		word = "fails: " + r.Why
-		if r.LateSelf {
-			word += "; the generator fell behind its schedule"
-		}
+// try runs one rung, and records it as a step of the search unless it is a final run that passed.
+func (q *qualification) try(ctx context.Context, rung int, final bool) (Outcome, error) {
+	rate := rateAt(rung)
+	err := q.runOnce(ctx, rate, final)
+	if err == nil && final && ctx.Err() != nil {
+		err = errSearchEnded
 	}
-	q.observer.Logf("%9v  %s", units.Rate(rate), word)
-}
-
-// runOnce runs the load once. Only a final run is written to the run folder.
-func (q *qualification) runOnce(ctx context.Context, rate float64, length time.Duration, final bool) (*device.Report, error) {
-	load := q.spec.Load
-	load.Rate = rate / q.dilation
-	cfg := device.Config{
-		Device:   q.dev,
-		Load:     load,
-		Warmup:   q.spec.Warmup,
-		Duration: length,
-		Slice:    min(q.spec.Slice, length),
-		Seed:     q.spec.Seed,
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return Inconclusive, err
 	}
-	for _, l := range q.spec.Limits {
-		cfg.Limits = append(cfg.Limits, device.Limit{Over: time.Duration(float64(l.Over) * q.dilation), Share: l.Share})
+	var all Document
+	q.applyVerdictOfSet(&all)
+	if all.Passed && final {
+		return Passed, nil
 	}
-	if !final {
-		cfg.Warmup = min(q.spec.Warmup, time.Second)
+	q.doc.Searched = append(q.doc.Searched, Step{Rate: rate, Passed: all.Passed, Outcome: all.Outcome, Why: all.Why})
+	for _, m := range q.members {
+		m.Searched = q.doc.Searched
+	}
+	q.saveProgress()
+	if all.Passed {
+		q.observer.Logf("%9v  passed", units.Rate(rate))
 	} else {
-		// Recreate the run folder, because it may hold an earlier final run at a higher rate.
-		if err := q.writer.Close(); err != nil {
-			return nil, err
+		q.observer.Logf("%9v  %s: %s", units.Rate(rate), all.Outcome, all.Why)
+	}
+	if slices.ContainsFunc(q.members, func(m *member) bool { return m.broken }) {
+		return Failed, errSearchEnded
+	}
+	return all.Outcome, nil
+}
+
+// runOnce loads all devices at once. Only a final run is written to the run folders.
+func (q *qualification) runOnce(ctx context.Context, rate float64, final bool) error {
+	length := q.spec.Step
+	for _, m := range q.members {
+		m.setRate(rate)
+	}
+	if final {
+		length = q.spec.Duration
+		for _, m := range q.members {
+			if err := m.beginFinalRun(); err != nil {
+				return err
+			}
 		}
-		w, err := result.Create(q.spec.Dir)
-		if err != nil {
-			return nil, err // q.writer must stay set, because savePartialResult uses it
-		}
-		q.writer = w
-		q.doc.Rate = rate
-		cfg.Second = q.recordSecond
+		q.saveProgress()
 	}
 	q.observer.Statusf("driving %v for %v", units.Rate(rate), length)
-	return q.runLoad(ctx, cfg)
+	return q.forAllAtOnce(func(m *member) error { return m.run(ctx, q.runLoad, length, final) })
+}
+
+// beginFinalRun recreates the run folder, because it may hold an earlier final run at another rate.
+func (m *member) beginFinalRun() error {
+	err := m.writer.Close()
+	m.writer = nil
+	if err != nil {
+		return err
+	}
+	if m.writer, err = result.Create(m.dir); err != nil {
+		return err
+	}
+	m.Seconds, m.Slices, m.Worst = 0, []device.Slice{}, -1
+	m.failure, m.health = nil, result.Health{}
+	m.writer.Environment(new(testbed.Machine()))
+	m.writer.Checkpoint(m.newSummary())
+	return nil
+}
+
+// run loads the device at m.Rate.
+func (m *member) run(ctx context.Context, runLoad loadRunner, length time.Duration, final bool) error {
+	machine := watchMachine()
+	defer machine.Close()
+	dilated := func(d time.Duration) time.Duration { return time.Duration(float64(d) * m.dilation) }
+	cfg := device.Config{
+		Device:       m.loadDev,
+		SyncedWrites: m.loadDev != m.dev,
+		Load:         m.load(),
+		Warmup:       min(m.spec.Warmup, time.Second),
+		Duration:     length,
+		Slice:        min(m.spec.Slice, length),
+		MaxLag:       m.spec.MaxLag,
+		SyncPeriod:   dilated(time.Second),
+		Seed:         m.seed(),
+		Lost:         machine.lost,
+	}
+	cfg.Load.Rate = m.Rate / m.dilation
+	for _, l := range m.spec.Limits {
+		cfg.Limits = append(cfg.Limits, device.Limit{Over: dilated(l.Over), Share: l.Share})
+	}
+	if final {
+		cfg.Warmup = m.spec.Warmup
+		cfg.Second = func(s device.Second) {
+			m.health.Add(machine.latest)
+			m.recordSecond(s)
+		}
+	}
+	r, err := runLoad(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	m.failure = r.Failure
+	m.broken = r.Failure != nil && r.Failure.BlamesDevice() && (r.Hung || r.Failure.Cause == device.RequestFailed)
+	if final {
+		m.Report = r
+		m.saveReport(r) // other devices may run on for hours
+	}
+	return nil
 }

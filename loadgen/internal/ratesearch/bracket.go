@@ -9,7 +9,7 @@ const (
 	shrinkFactor = 4.0
 )
 
-// Bracket is the core of every rate search. It doubles the rate until a rate fails, or lowers it
+// Bracket is the core of a rate search. It doubles the rate until a rate fails, or lowers it
 // until a rate passes, and then bisects. The caller measures the rates and updates Low and High.
 type Bracket struct {
 	// Low is the highest rate that passed, and High the lowest that failed. Zero means none.
@@ -18,8 +18,6 @@ type Bracket struct {
 	Min, Max float64
 	// Resolution ends the bisection when High/Low - 1 is at most this value.
 	Resolution float64
-	// Linear bisects at the arithmetic mean instead of the geometric mean.
-	Linear bool
 }
 
 // Next returns the next rate to measure, or false if the search has ended. At least one of Low
@@ -34,8 +32,6 @@ func (b *Bracket) Next() (rate float64, ok bool) {
 		return b.Low * growthFactor, true
 	case b.High/b.Low <= 1+b.Resolution:
 		return 0, false
-	case b.Linear:
-		return (b.Low + b.High) / 2, true
 	}
 	return math.Sqrt(b.Low * b.High), true
 }

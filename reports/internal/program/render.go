@@ -10,6 +10,7 @@ import (
 
 	"headroom/reports/internal/chart"
 	"headroom/reports/internal/runs"
+	"headroom/reports/internal/studies"
 	"headroom/reports/page"
 	"headroom/workloads/command"
 )
@@ -50,7 +51,7 @@ func runHTML(words []string, o options, out io.Writer) error {
 // runTerminal prints the result of a run, study or plan as text.
 func runTerminal(words []string, o options, out io.Writer) error {
 	path := words[0]
-	if !hasFile(path, "run.json") {
+	if !hasFile(path, "run.json") || hasFile(path, "device.json") {
 		d, err := loadDocument(path)
 		if err != nil {
 			return err
@@ -64,8 +65,15 @@ func runTerminal(words []string, o options, out io.Writer) error {
 	return runs.Terminal(out, f, o.reportPath, o.verbose)
 }
 
-// runSummary prints the five-line summary of a run.
+// runSummary prints the five-line summary of a run, or the verdict of a device test.
 func runSummary(words []string, o options, out io.Writer) error {
+	if hasFile(words[0], "device.json") {
+		values, err := studies.DeviceSummary(words[0])
+		for _, v := range values {
+			fmt.Fprintln(out, v.Line())
+		}
+		return err
+	}
 	f, err := loadFacts(words[0])
 	if err != nil {
 		return err

@@ -1,11 +1,15 @@
 package studies
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"headroom/loadgen/address"
 	"headroom/loadgen/result"
 	"headroom/reports/internal/chart"
 	"headroom/reports/internal/runs"
@@ -30,21 +34,30 @@ type deviceResult struct {
 	Rate      float64  `json:"rate_ops_per_s"`
 	ACTX      *float64 `json:"act_x"`
 	Load      struct {
+		Pattern     string  `json:"pattern"` // empty in old folders, whose load had no syncs
+		Commit      bool    `json:"commit_to_device"`
 		ReadShare   float64 `json:"read_share"`
 		RecordBytes int     `json:"record_bytes"`
 		BlockBytes  int     `json:"block_bytes"`
 		ReadsPerS   float64 `json:"reads_per_s"`
 		BlocksPerS  float64 `json:"blocks_per_s"`
 	} `json:"load"`
-	Limits   []string    `json:"limits"`
-	Passed   bool        `json:"passed"`
-	Why      string      `json:"why"`
-	Slices   []timeSlice `json:"slices"`
-	Worst    int         `json:"worst_slice"`
-	Searched []struct {
-		Rate   float64 `json:"rate_ops_per_s"`
-		Passed bool    `json:"passed"`
-		Why    string  `json:"why"`
+	Limits     []string         `json:"limits"`
+	Passed     bool             `json:"passed"`
+	Outcome    string           `json:"outcome"` // empty in old folders
+	Why        string           `json:"why"`
+	Incomplete bool             `json:"incomplete"`
+	Seconds    int              `json:"measured_s"`
+	Devices    []string         `json:"devices"` // the folders of a set's devices
+	Verdicts   []result.Verdict `json:"verdicts"`
+	Command    address.Words    `json:"command"`
+	Slices     []timeSlice      `json:"slices"`
+	Worst      int              `json:"worst_slice"`
+	Searched   []struct {
+		Rate    float64 `json:"rate_ops_per_s"`
+		Passed  bool    `json:"passed"`
+		Outcome string  `json:"outcome"`
+		Why     string  `json:"why"`
 	} `json:"searched"`
 	Profile   string `json:"profile"`
 	Emulation *struct {
@@ -59,40 +72,109 @@ type timeSlice struct {
 	TSec    int `json:"t_s"`
 	Seconds int `json:"seconds"`
 	Kinds   []struct {
-		Kind   string             `json:"kind"`
-		Count  int64              `json:"count"`
-		Failed int64              `json:"failed"`
-		P      result.Percentiles `json:"response_us"`
+		Kind     string             `json:"kind"`
+		Count    int64              `json:"count"`
+		Failed   int64              `json:"failed"`
+		P        result.Percentiles `json:"response_us"`
+		BehindUS *float64           `json:"behind_us"` // nil in old folders
 	} `json:"kinds"`
 	Over   []float64 `json:"over"`
 	Passed bool      `json:"passed"`
 }
 
-// deviceDocument returns the run's report, with sections on the device inserted at the top.
+// inconclusive is the outcome of a test that says nothing about the device.
+const inconclusive = "inconclusive"
+
+// sectionsWithoutMeaning lists the sections of a run's report that do not apply to a device.
+var sectionsWithoutMeaning = []string{"alerts", "figures", "audit", "redundancy", "nodes", "availability", "stages", "generator", "workload"}
+
+// deviceDocument returns the report of a device or of a set of devices. It ends with the report of the final run, if
+// there is one.
 func deviceDocument(dir string, v *deviceResult) (*page.Document, error) {
-	run, problems, err := stats.Load(dir)
+	verdict, err := verdictValues(dir, v)
 	if err != nil {
 		return nil, err
 	}
-	d := runs.Document(stats.Derive(run, problems))
-	d.Kind = "Headroom device report"
-	d.Title = "Device qualification"
-	d.Lead = deviceTitle(v) + "."
-	own := &page.Document{}
-	own.Place(page.Bare, "class", "Key numbers", deviceValues(v))
-	own.Add("device", "Latency against the limits", sliceFigure(v), page.Text(deviceText(v)), sliceTable(v), searchTable(v))
-	at := slices.IndexFunc(d.Sections, func(s page.Section) bool { return s.ID == "figures" })
-	sections := append([]page.Section(nil), d.Sections[:at]...)
-	for _, s := range append(own.Sections, d.Sections[at:]...) {
-		if s.ID != "figures" && s.ID != "audit" && s.ID != "redundancy" && s.ID != "nodes" { // a device has none of these
-			sections = append(sections, s)
+	d := &page.Document{Kind: "Headroom device report", Title: "Device qualification", Lead: deviceTitle(v) + "."}
+	d.Stamp = map[string]string{"failed": "Failed", inconclusive: "Inconclusive"}[v.outcome()]
+	d.Place(page.Bare, "class", "Key numbers", append(verdict, deviceValues(v)...))
+	var facts *stats.Facts
+	if _, err := os.Stat(filepath.Join(dir, "run.json")); err == nil {
+		run, problems, err := stats.Load(dir)
+		if err != nil {
+			return nil, err
 		}
+		facts = stats.Derive(run, problems)
+		d.Add("streams", "Streams over time", streamFigures(run.Series)...)
 	}
-	d.Sections = sections
+	if t := ratingTable(v); t != nil {
+		d.Add("rating", "ACT rating", t, page.Text(ratingText(v)))
+	}
+	d.Add("device", "Latency against the limits", sliceFigure(v), page.Text(deviceText(v)), sliceTable(v), searchTable(v))
+	if facts == nil {
+		d.Add("verdicts", "Checks", page.Checks(runs.Checks(v.Verdicts))...)
+		d.Add("commands", "Commands", commandBlock(v.Command))
+		return d, nil
+	}
+	run := runs.Document(facts)
+	d.Meta, d.Footer, d.Exports, d.Windows = run.Meta, run.Footer, run.Exports, run.Windows
+	d.Sections = append(d.Sections, slices.DeleteFunc(run.Sections, func(s page.Section) bool {
+		return slices.Contains(sectionsWithoutMeaning, s.ID)
+	})...)
 	return d, nil
 }
 
+// DeviceSummary returns the verdict of the device test in dir. The error is fs.ErrNotExist if dir holds none.
+func DeviceSummary(dir string) (page.Values, error) {
+	var v deviceResult
+	if err := result.ReadStudy(dir, deviceFile, deviceFormat, &v); err != nil {
+		return nil, err
+	}
+	verdict, err := verdictValues(dir, &v)
+	return append(page.Values{{Label: "Device test", Text: deviceTitle(&v)}}, verdict...), err
+}
+
+// verdictValues returns the verdict, followed by that of each device of a set.
+func verdictValues(dir string, v *deviceResult) (page.Values, error) {
+	out := page.Values{v.verdict("Verdict")}
+	for _, folder := range v.Devices {
+		var member deviceResult
+		if err := result.ReadStudy(filepath.Join(dir, filepath.Base(folder)), deviceFile, deviceFormat, &member); err != nil {
+			return nil, fmt.Errorf("a device of the set: %v", err) // not wrapped, because the set itself exists
+		}
+		value := member.verdict(folder)
+		value.Note = strings.TrimSuffix(member.Path+"; "+value.Note, "; ")
+		out = append(out, value)
+	}
+	return out, nil
+}
+
+func (v *deviceResult) outcome() string {
+	return cmp.Or(v.Outcome, map[bool]string{true: "passed", false: "failed"}[v.Passed])
+}
+
+func (v *deviceResult) verdict(label string) page.Value {
+	value := page.Value{Label: label, Text: v.outcome(), Note: v.Why, Good: v.Passed, Caution: v.outcome() == inconclusive}
+	value.Bad = !value.Good && !value.Caution
+	switch {
+	case v.Incomplete && v.Why == "":
+		value.Note = "the test is still running, or was killed"
+		if len(v.Slices) > 0 && !slices.ContainsFunc(v.Slices, func(s timeSlice) bool { return !s.Passed }) {
+			value.Note += "; the first " + display.MeasuredSeconds(float64(v.Seconds)) + " passed"
+		}
+	case v.Passed && v.Seconds > 0:
+		value.Note = "every stream kept up for " + display.MeasuredSeconds(float64(v.Seconds))
+	}
+	if i := slices.IndexFunc(v.Verdicts, func(x result.Verdict) bool { return x.Rule == result.RuleLowerBound }); i >= 0 {
+		value.Note += "; " + v.Verdicts[i].Text
+	}
+	return value
+}
+
 func (v *deviceResult) name() string {
+	if len(v.Devices) > 0 {
+		return "The set of " + display.Plural(len(v.Devices), "device")
+	}
 	if e := v.Emulation; e != nil {
 		return "The emulated device " + e.Profile
 	}
@@ -100,13 +182,19 @@ func (v *deviceResult) name() string {
 }
 
 func deviceTitle(v *deviceResult) string {
-	did := "does not pass"
-	if v.Passed {
-		did = "passes"
+	did := map[string]string{"passed": "passes", "failed": "does not pass"}[v.outcome()]
+	t := fmt.Sprintf("%s %s at %s", v.name(), cmp.Or(did, "has no verdict"), formatRate(v.Rate))
+	if len(v.Devices) > 0 {
+		t += " each"
 	}
-	t := fmt.Sprintf("%s %s at %s", v.name(), did, formatRate(v.Rate))
 	if v.ACTX != nil {
 		t += fmt.Sprintf(" (%.3gx of ACT)", *v.ACTX)
+	}
+	if v.Load.Pattern == "engine" {
+		t += ", in the pattern of a Headroom node"
+	}
+	if v.Load.Commit {
+		t += ", with commit-to-device"
 	}
 	if v.Emulation != nil && v.Emulation.Dilation != 1 {
 		t += fmt.Sprintf(", time-dilated %g times", v.Emulation.Dilation)
@@ -124,6 +212,9 @@ func deviceValues(v *deviceResult) page.Values {
 				display.Rate(v.Load.BlocksPerS), display.MeasuredBytes(float64(v.Load.BlockBytes))),
 		},
 		{Label: "Size", Text: display.MeasuredBytes(float64(v.SizeBytes))}}
+	if len(v.Devices) > 0 { // each device has its own class
+		out = out[1:]
+	}
 	if e := v.Emulation; e != nil && e.Dilation > 0 && e.Dilation != 1 {
 		out = append(out, page.Value{
 			Label: "Dilation",
@@ -177,7 +268,7 @@ func sliceFigure(v *deviceResult) *page.Figure {
 	return panelFigure("slices", p)
 }
 
-// maxSliceRows bounds the table of slices.
+// maxSliceRows bounds the table of slices, which always has the worst one too.
 const maxSliceRows = 100
 
 func sliceTable(v *deviceResult) *page.Table {
@@ -188,8 +279,8 @@ func sliceTable(v *deviceResult) *page.Table {
 		Words: map[int]bool{1: true},
 	}
 	for i, s := range v.Slices {
-		if i == maxSliceRows {
-			break
+		if i >= maxSliceRows && i != v.Worst {
+			continue
 		}
 		verdict := page.Cell{Text: "passed"}
 		if !s.Passed {
@@ -200,10 +291,14 @@ func sliceTable(v *deviceResult) *page.Table {
 			row[0].Note = "the worst"
 		}
 		for _, k := range s.Kinds {
-			if i == 0 {
-				t.Head = append(t.Head, k.Kind+" p99")
+			head, cell := k.Kind+" p99", latencyCell(k.P, "p99")
+			if k.Kind != "read" && k.BehindUS != nil { // the other streams have too few requests for a p99
+				head, cell = k.Kind+" max", page.Cell{Text: display.Micros(*k.BehindUS), Raw: formatCSVNumber(*k.BehindUS)}
 			}
-			row = append(row, latencyCell(k.P, "p99"))
+			if i == 0 {
+				t.Head = append(t.Head, head)
+			}
+			row = append(row, cell)
 		}
 		if len(row) == len(t.Head) {
 			t.Rows = append(t.Rows, row)
@@ -236,7 +331,7 @@ func searchTable(v *deviceResult) *page.Table {
 	for _, s := range v.Searched {
 		verdict := page.Cell{Text: "passed"}
 		if !s.Passed {
-			verdict = page.Cell{Text: "failed", Bad: true}
+			verdict = page.Cell{Text: cmp.Or(s.Outcome, "failed"), Bad: s.Outcome != inconclusive}
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: formatRate(s.Rate), Raw: formatCSVNumber(s.Rate)}, verdict, {Text: s.Why}})
 	}

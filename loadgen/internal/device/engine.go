@@ -1,0 +1,142 @@
+package device
+
+import (
+	"cmp"
+	"iter"
+	"math"
+	"math/rand/v2"
+	"time"
+)
+
+// blockHeaderBytes is the size of the header, and of the trailer, of a node's write block.
+const blockHeaderBytes = 64
+
+// engineLog reproduces the writes and the defragmentation of node/storage in its steady state, without records or an
+// index. In that state every block that fills up is defragmented sooner or later, so engineLog defragments one block for
+// each block that it closes. TestTheEnginePatternMatchesTheEngine compares the two.
+type engineLog struct {
+	cfg *Config
+	rng *rand.Rand
+
+	client, defrag openBlock // new records and moved records fill separate blocks
+	toMove         int       // records that defragmentation has yet to append
+	writes, reads  []extent  // the requests that have become due; see take
+}
+
+// openBlock is a write block that is being filled.
+type openBlock struct {
+	off           int64
+	used, written int // bytes
+	records       int
+}
+
+func newEngineLog(c *Config) *engineLog {
+	g := &engineLog{cfg: c, rng: c.newRand(BlockWrites)}
+	// In the steady state, the open blocks are half full on average.
+	l := &c.Load
+	half := l.Block / 2 / l.Align * l.Align
+	for _, b := range []*openBlock{&g.client, &g.defrag} {
+		*b = g.newBlock()
+		b.used, b.written, b.records = max(half, b.used), half, half/l.storedRecord()
+	}
+	return g
+}
+
+// liveAtDefrag returns the number of live records with which a block falls below the low-water mark.
+func (l *Load) liveAtDefrag() int {
+	below := int(math.Ceil(l.LowWater*float64(l.blockCapacity())/float64(l.storedRecord()))) - 1
+	return max(min(below, l.blockCapacity()/l.storedRecord()-1), 0)
+}
+
+func (g *engineLog) newBlock() openBlock {
+	return openBlock{off: g.cfg.randomBlock(g.rng).off, used: blockHeaderBytes}
+}
+
+// addRecord appends a client's record, and the records that defragmentation moves.
+func (g *engineLog) addRecord() {
+	g.appendTo(&g.client)
+	for ; g.toMove > 0; g.toMove-- {
+		g.appendTo(&g.defrag)
+	}
+}
+
+func (g *engineLog) appendTo(b *openBlock) {
+	l := &g.cfg.Load
+	if b.used+l.storedRecord() > l.Block-blockHeaderBytes {
+		g.closeBlock(b)
+	}
+	b.used += l.storedRecord()
+	b.records++
+}
+
+// closeBlock writes the rest of a block and defragments one. If padding keeps the block below the low-water mark, the
+// engine moves its records at once, from memory.
+func (g *engineLog) closeBlock(b *openBlock) {
+	l := &g.cfg.Load
+	g.writes = append(g.writes, extent{b.off + int64(b.written), l.Block - b.written})
+	live := l.liveAtDefrag()
+	if b.records > live && live > 0 {
+		g.reads = append(g.reads, g.cfg.randomBlock(g.rng))
+	}
+	g.toMove += min(b.records, live)
+	*b = g.newBlock()
+}
+
+// flush writes the new records of the open blocks. The next record starts at the next device block.
+func (g *engineLog) flush() {
+	l := &g.cfg.Load
+	for _, b := range []*openBlock{&g.client, &g.defrag} {
+		switch to := roundUp(b.used, l.Align); {
+		case b.used == max(b.written, blockHeaderBytes):
+		case to == l.Block:
+			g.closeBlock(b)
+		default:
+			g.writes = append(g.writes, extent{b.off + int64(b.written), to - b.written})
+			b.used, b.written = to, to
+		}
+	}
+}
+
+// take returns the writes and the reads that have become due since its last call.
+func (g *engineLog) take() (writes, reads []extent) {
+	writes, reads = g.writes, g.reads
+	g.writes, g.reads = nil, nil
+	return writes, reads
+}
+
+// engineSchedule yields the block writes, block reads or syncs of a node without commit-to-device. Each stream replays
+// the same log, so that a stream that falls behind does not delay the others.
+func (c *Config) engineSchedule(k Kind) iter.Seq[request] {
+	return func(yield func(request) bool) {
+		g, interval := newEngineLog(c), float64(time.Second)/(c.Load.Rate*(1-c.Load.ReadShare))
+		period := cmp.Or(c.SyncPeriod, time.Second)
+		nextSync := period
+		for n := 0.0; ; n++ {
+			due := time.Duration(min(n*interval, float64(c.end())))
+			if due >= nextSync && nextSync < c.end() {
+				g.flush()
+				writes := g.writes
+				g.writes = nil
+				if k == Syncs && !yield(request{due: nextSync, writes: writes, sync: true}) {
+					return
+				}
+				nextSync = due.Truncate(period) + period
+			}
+			if due >= c.end() {
+				return
+			}
+			g.addRecord()
+			writes, reads := g.take()
+			for i := 0; k == BlockWrites && i < len(writes); i++ {
+				if !yield(request{due: due, writes: writes[i : i+1]}) {
+					return
+				}
+			}
+			for i := 0; k == BlockReads && i < len(reads); i++ {
+				if !yield(request{due: due, read: reads[i]}) {
+					return
+				}
+			}
+		}
+	}
+}

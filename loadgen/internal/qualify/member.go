@@ -1,0 +1,214 @@
+package qualify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"headroom/loadgen/internal/device"
+	"headroom/loadgen/result"
+	"headroom/node/disk"
+	"headroom/node/disk/class"
+	"headroom/node/disk/emulate"
+	"headroom/node/disk/profile"
+	"headroom/workloads/exit"
+	"headroom/workloads/units"
+)
+
+// defaultFileSize is the default size of a file under test.
+const defaultFileSize = 1 << 30
+
+// member is one device of a qualification.
+type member struct {
+	Tested
+	spec     *Spec
+	observer Observer
+	index    int    // the position in Spec.Paths
+	dir      string // the device's run folder
+	writer   *result.Writer
+
+	dev         disk.Device
+	loadDev     disk.Device // dev as the load's pattern opens it
+	createdFile string      // a file to remove after the test, or empty
+	dilation    float64     // 1 for a real device; rates are divided by it, and limits are multiplied
+
+	failure *device.Failure // why the latest run did not pass, or nil
+	broken  bool            // a request has failed or hung, so no rate can pass
+	health  result.Health   // of the measured phase of the final run
+}
+
+func (m *member) seed() uint64 { return m.spec.Seed + uint64(m.index) }
+
+func (m *member) load() device.Load {
+	load := m.spec.Load
+	load.Align = m.loadDev.BlockSize()
+	return load
+}
+
+// reportStatus reports the activity of the first device, which stands for all.
+func (m *member) reportStatus(text string) {
+	if m.index == 0 {
+		m.observer.Statusf("%s", text)
+	}
+}
+
+// checkLoadFits returns an error if the load does not fit the device. It precedes the first write.
+func (m *member) checkLoadFits() error {
+	load := m.load()
+	if load.Rate == 0 {
+		load.Rate = 1 // a placeholder, because the search chooses the rate
+	}
+	if err := load.Validate(); err != nil {
+		return err
+	}
+	if least := 4 * int64(load.Block); m.dev.Size() < least {
+		return fmt.Errorf("device size %v must be at least 4 times the write block size %v; increase --size or reduce --write-block",
+			units.Bytes(m.dev.Size()), units.Bytes(load.Block))
+	}
+	return nil
+}
+
+// openDevice opens the device and collects the facts about it.
+func (m *member) openDevice(path string) (err error) {
+	o := m.spec
+	backing, opts := path, disk.Options{Size: int64(o.Size)}
+	spec, isEmulated := emulate.Spec{}, strings.HasPrefix(path, emulate.Prefix)
+	if isEmulated {
+		if spec, err = emulate.ParseSpec(path); err != nil {
+			return exit.Usage(err)
+		}
+		backing = spec.Backing
+	}
+	inMemory := isEmulated && strings.HasPrefix(backing, "memory:")
+	if inMemory {
+		opts.Size = 0
+		m.Facts.Path = backing
+	} else {
+		create, err := device.Guard(backing, o.Overwrite)
+		if err != nil {
+			return err
+		}
+		if info, err := os.Stat(backing); opts.Size == 0 && (err != nil || info.Mode().IsRegular()) {
+			opts.Size = defaultFileSize
+		}
+		if create && !o.Keep {
+			m.createdFile = backing
+		}
+		if m.Facts, err = class.Collect(backing); err != nil {
+			return err
+		}
+	}
+	var dev disk.Device
+	if isEmulated {
+		dev, err = emulate.Open(path, opts, m.seed())
+	} else {
+		dev, err = disk.Open(path, opts)
+	}
+	if err != nil {
+		return err
+	}
+	m.dev, m.loadDev = dev, dev
+	m.Path, m.SizeBytes = m.dev.Info().Path, m.dev.Size()
+	m.dilation = 1
+	if e, ok := m.dev.(*emulate.Device); ok {
+		rep := e.Report()
+		m.dilation = rep.Dilation
+		m.Class, m.ClassWhy = class.Class(rep.Class), "as profile "+rep.Profile+" says; emulated"
+	}
+	return nil
+}
+
+func (m *member) isEmulated() bool {
+	_, emulated := m.dev.(*emulate.Device)
+	return emulated
+}
+
+func (m *member) fill(ctx context.Context) error {
+	if m.spec.Filled || m.isEmulated() {
+		return nil
+	}
+	if err := device.Fill(ctx, m.dev, m.seed(), m.reportStatus); err != nil {
+		return fmt.Errorf("fill %s: %w", m.Path, err)
+	}
+	return nil
+}
+
+// openForLoad opens a real device as ACT does, if the load has ACT's pattern.
+func (m *member) openForLoad(ctx context.Context) error {
+	if m.spec.Load.Pattern == device.PatternEngine || m.isEmulated() {
+		return nil
+	}
+	dev, err := device.OpenLikeACT(ctx, m.dev)
+	if err == nil {
+		m.loadDev = dev
+	}
+	return err
+}
+
+// close closes the run folder and the device, and removes a file that the test created.
+func (m *member) close() (err error) {
+	if m.writer != nil {
+		err = m.writer.Close()
+	}
+	if m.loadDev != m.dev {
+		err = errors.Join(err, m.loadDev.Close())
+	}
+	if m.dev != nil {
+		err = errors.Join(err, m.dev.Close())
+	}
+	if m.createdFile != "" {
+		_ = os.Remove(m.createdFile) // a failed removal does not affect the results
+	}
+	return err
+}
+
+// measure detects the device's class and measures its profile.
+func (m *member) measure(ctx context.Context) error {
+	if m.ClassWhy == "" {
+		m.classifyDevice(ctx)
+	}
+	m.observer.Logf("%s is %s (%s), %v", m.Path, m.Class, m.ClassWhy, units.Bytes(m.dev.Size()).Human())
+	if !m.spec.Fit || m.dilation != 1 { // a dilated device already has a profile
+		return nil
+	}
+	p, err := device.Measure(ctx, m.dev, m.load(), m.reportStatus)
+	if err != nil {
+		return fmt.Errorf("measure %s: %w", m.Path, err)
+	}
+	p.Name, p.Class = "measured", string(m.Class)
+	if m.Facts.Model != "" {
+		p.Name = strings.ReplaceAll(strings.ToLower(m.Facts.Model), " ", "-")
+	}
+	p.About = fmt.Sprintf("%s of %v, measured by headroom-loadgen device", m.Path, units.Bytes(m.dev.Size()).Human())
+	p.Source = profile.SourceMeasured + " " + m.Started.UTC().Format(time.RFC3339) + ", service times at queue depth 1"
+	switch m.dev.Info().Kind {
+	case "emulated":
+		p.Source += "; " + profile.SourceEmulated
+	case "block":
+		p.Capacity = units.Bytes(m.dev.Size())
+	}
+	if err := p.Validate(); err != nil {
+		return fmt.Errorf("the measured profile: %w", err)
+	}
+	m.Profile = result.ProfileFile
+	err = os.WriteFile(filepath.Join(m.dir, result.ProfileFile), p.YAML(), 0o644)
+	if err != nil || m.spec.SaveProfile == nil || m.index > 0 {
+		return err
+	}
+	return m.spec.SaveProfile(p)
+}
+
+// classifyDevice detects the class of the device. It may time reads, so the device must be filled.
+func (m *member) classifyDevice(ctx context.Context) {
+	f := &m.Facts
+	if !class.Decided(f) {
+		if p, err := class.RunProbe(ctx, f.Path, class.ProbeTime); err == nil {
+			f.Probe = &p
+		}
+	}
+	m.Class, m.ClassWhy = class.Classify(f)
+}
