@@ -98,6 +98,11 @@ func (r *Run) OpsPerSec() float64 {
 func (r *Run) ReadShare() float64 {
 	end := r.Summary.DurationSec
 	reads := r.completedOps(workloads.Get.String(), 0, end) + r.completedOps(workloads.GetField.String(), 0, end)
+	for op := range r.Summary.Operations {
+		if IsReadTemplate(op) {
+			reads += r.completedOps(op, 0, end)
+		}
+	}
 	return reads / r.completedOps("", 0, end)
 }
 

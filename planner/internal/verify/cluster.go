@@ -38,6 +38,7 @@ type dataset struct {
 	records               int64
 	valueBytes, bodyBytes int // bytes of the value, and of the encoded record
 	hashShape
+	collections *collectionShape // nil unless the test sends command templates
 }
 
 // newDataset returns the largest data set within the limits on records and on bytes, but at least minRecords.
@@ -82,6 +83,11 @@ func (v *verifier) newSpec(s testSetup) (*experiment.Spec, error) {
 		return nil, err
 	}
 	w.Fields, w.Mix = s.data.numFields, s.data.operationMix(s.readShare)
+	if s.data.collections != nil {
+		if w, err = s.data.commandWorkload(s.readShare); err != nil {
+			return nil, err
+		}
+	}
 	c := rig.Cluster{TestCluster: s.TestCluster, Settings: v.rig.PlannedSettings(v.Plan, v.recommended, s.Copies), Threads: s.threads}
 	if s.onDevice {
 		c.Storage = &v.storage

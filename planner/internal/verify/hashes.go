@@ -70,10 +70,17 @@ func isCollection(n *requirements.Namespace) bool {
 // not strings. A test has the records of one namespace.
 func (v *verifier) hasUntestedCollections(resource string) bool {
 	tested := v.busiestNamespace()
+	valueBytes := meanValueBytes(tested)
 	if resource == resourceMemory {
-		tested, _ = v.dominantKeyShape()
+		n, key := v.dominantKeyShape()
+		tested, valueBytes = n, float64(key.Value)
 	} else if resource != resourceCPU {
 		return false
+	}
+	if c := v.collectionsOf(tested, valueBytes); c != nil {
+		leftOut := func(n requirements.Namespace) bool { return v.leavesOut(c, &n) }
+		return resource == resourceCPU && c.Scripts != nil || resource == resourceMemory && c.isTruncated ||
+			slices.ContainsFunc(v.Plan.Requirements.Namespaces, leftOut)
 	}
 	return v.hasCollections() && slices.ContainsFunc(v.Plan.Requirements.Namespaces, func(n requirements.Namespace) bool {
 		return isCollection(&n) && (v.fieldCount(&n) == 0 || v.fieldCount(tested) == 0)
@@ -172,13 +179,13 @@ func (v *verifier) splitIntoFields(d dataset, h hashShape, minField int) dataset
 	return d
 }
 
-// hashMemoryFinding evaluates the memory of the test's synthetic hashes, for a plan that uses the memory observed with
-// real hashes. If the two differ, the observation is the more accurate.
+// hashMemoryFinding evaluates the memory of the test's synthetic collections, for a plan that uses the memory observed
+// with real ones. If the two differ, the observation is the more accurate.
 func (v *verifier) hashMemoryFinding(c measuredCost, observed float64) finding {
 	c.planned = multiplyFactor(v.evaluator.Model.MemoryFactor, observed)
 	if ratio := c.ratio(); max(ratio, 1/ratio) > c.tolerance {
 		f := finding{resource: c.resource, name: c.name, runDir: c.runDir, deterministic: true, text: c.describe()}
-		f.markNotChecked("the test's hashes do not reproduce the observed ones, whose memory the plan uses")
+		f.markNotChecked("the test's collections do not reproduce the observed ones, whose memory the plan uses")
 		return f
 	}
 	return v.evaluateCost(c)

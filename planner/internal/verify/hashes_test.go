@@ -42,6 +42,6 @@ func TestTheTestsUseThePlannedFieldsAndOperations(t *testing.T) {
 	f(r.plan("a.bins=5", "a.updates=100/s"), 5, "get:50,put:50", false)
 	f(r.valkeyPlan("a.bins=100", "a.updates=100/s", "a.writes=100/s"), 100, "get:50,put:25,update:25", false)
 	f(r.valkeyPlan("a.bins=10", "a.collection-share=100%", "a.hash-share=100%", "a.observed-read-size=20B"), 10, "put:50,get-field:50", false)
-	f(r.valkeyPlan("a.bins=10", "a.collection-share=100%", "a.hash-share=95%"), 0, "get:50,put:50", true)
-	f(r.valkeyPlan("a.bins=10", "a.collection-share=50%", "a.hash-share=50%"), 0, "get:50,put:50", true)
+	f(r.valkeyPlan("a.bins=10", "a.collection-share=100%", "a.hash-share=95%"), 0, "get:50,put:50", false)
+	f(r.valkeyPlan("a.bins=10", "a.collection-share=50%", "a.hash-share=50%"), 0, "get:50,put:50", false)
 }

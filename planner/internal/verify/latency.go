@@ -64,7 +64,7 @@ func (r latencyRuns) p99Millis(t latencyTarget) float64 {
 
 // latencyFindings checks the targets against the load test.
 func (v *verifier) latencyFindings(runs latencyRuns, onDevice bool) (list []finding) {
-	for _, t := range v.latencyTargets() {
+	for _, t := range v.latencyTargetsIn(runs.nearestRun) {
 		f := latencyFinding(t, runs)
 		// The device test adds the latency of reads from an emulated device.
 		covered := onDevice || !t.onDevice || t.op == workloads.Get.String() && v.Device != ""

@@ -67,11 +67,17 @@ func (v *verifier) pipelineDepth() int {
 	return int(min(max(math.Round(v.evaluator.Demand.Clients.Pipeline), 1), maxPipelineDepth))
 }
 
+func (v *verifier) loadTestData() dataset {
+	n := v.busiestNamespace()
+	d := v.splitIntoFields(newDataset(v.evaluator.Demand.OpBytes, 100_000, 64<<20), v.loadTestShape(), 1)
+	return d.withCollections(v.collectionsOf(n, meanValueBytes(n)), meanValueBytes(n))
+}
+
 func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	d := &v.evaluator.Demand
 	set := testSetup{
 		TestCluster: v.rig.Group(v.recommended.Copies, v.recommended.Copies),
-		data:        v.splitIntoFields(newDataset(d.OpBytes, 100_000, 64<<20), v.loadTestShape(), 1),
+		data:        v.loadTestData(),
 		readShare:   v.readShare(),
 		onDevice:    v.onRealDevice() && d.FlashReads >= d.Reads,
 		threads:     1,
@@ -107,7 +113,7 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	}
 	timed := latencyRuns{runs.openLoop, runs.openLoop, runs.servedPlannedLoad(runs.openLoop), 1}
 	missed := func(t latencyTarget) bool { return timed.p99Millis(t) > 1e3*t.seconds }
-	if rate > lightLoadRate && slices.ContainsFunc(v.latencyTargets(), missed) {
+	if rate > lightLoadRate && slices.ContainsFunc(v.latencyTargetsIn(runs.openLoop), missed) {
 		if timed.lightRun, err = s.measureOpenLoop(ctx, "load-light", max(min(lightLoadRate, highest/10), 1)); err != nil {
 			return nil, err
 		}
@@ -167,9 +173,11 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 		clients.Pipeline = float64(v.pipelineDepth())
 	}
 	reads := m.ReadShare()
-	bytes := reads*set.data.bytesPerOp(set.data.fieldReadShare) + (1-reads)*set.data.bytesPerOp(set.data.fieldWriteShare)
+	readBytes, writtenBytes := set.data.operationBytes()
+	bytes := reads*readBytes + (1-reads)*writtenBytes
 	cores := v.evaluator.Cores(plan.TestLoad{Nodes: set.Nodes, Copies: set.Copies, Reads: rate * reads, Writes: rate * (1 - reads),
-		RecordBytes: bytes, OnDevice: set.onDevice, Hashes: set.data.numFields > 0, Clients: clients})
+		RecordBytes: bytes, OnDevice: set.onDevice, Clients: clients,
+		Hashes: set.data.numFields > 0 || set.data.collections != nil})
 	c := measuredCost{resource: resourceCPU, name: cpuFindingName, unit: "us", tolerance: cpuTolerance,
 		runDir: m.Dir, dependsOnProcessor: true, opsPerSec: rate,
 		measured:      1e6 * m.PerOperation(rig.CPUTime),
@@ -188,6 +196,9 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 		c.whyUnconfirmed = cmp.Or(c.whyUnconfirmed, withoutDevicesText)
 		c.conditions += ", with memory in place of the devices"
 	}
+	if set.data.collections != nil {
+		set.data.collections.limitCPUVerdict(&c)
+	}
 	c.planned = 1e6 * cores / rate
 	c.disturbance = m.Disturbance(0, m.Summary.DurationSec)
 	if c.ratio() <= disturbedTolerance {
@@ -201,8 +212,8 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 	reads, copies := m.ReadShare(), float64(set.Copies)
 	header := v.evaluator.Costs.RequestBytes
-	read := set.data.bytesPerOp(set.data.fieldReadShare) + header
-	written := set.data.bytesPerOp(set.data.fieldWriteShare) + header
+	read, written := set.data.operationBytes()
+	read, written = read+header, written+header
 	plannedOut := reads*read + (1-reads)*(header+(copies-1)*written)
 	plannedIn := header + (1-reads)*copies*written
 	out := m.PerOperation(rig.SentBytes)

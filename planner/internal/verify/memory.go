@@ -110,12 +110,16 @@ func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	key.Value = min(max(key.Value, minValueBytes, shape.numFields), workloads.MaxValueSize-shape.numFields*workloads.FieldOverhead)
 	data := dataset{valueBytes: key.Value, hashShape: shape}
 	data.records = int64(min(maxKeys, maxBytes/key.Value, maxTestFields/max(shape.numFields, 1)))
+	data = data.withCollections(v.collectionsOf(n, float64(key.Value)), float64(key.Value))
 	spec, err := v.newSpec(testSetup{TestCluster: v.rig.MemoryCluster(v.recommended), readShare: 1, data: data})
 	if err != nil {
 		return nil, err
 	}
 	// The generator's keys are a prefix, a colon and a number.
 	suffix := 1 + len(strconv.FormatInt(data.records-1, 10))
+	if data.collections != nil {
+		suffix++ // the letter for the kind of collection
+	}
 	if v.Hosts != nil {
 		suffix += len(":shard0")
 	}
@@ -133,13 +137,17 @@ func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	}
 	c := measuredCost{resource: resourceMemory, name: memoryFindingName, unit: "B", tolerance: keyMemoryTolerance,
 		deterministic: true, runDir: m.Dir,
-		conditions:    fmt.Sprintf(" for %d-byte keys with %d-byte values", key.Key, key.Value) + shape.describe(),
+		conditions:    fmt.Sprintf(" for %d-byte keys with %d-byte values", key.Key, key.Value) + data.describe(),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Memory = ratio }}
 	if servers := m.Summary.Servers; len(servers) > 0 {
 		c.conditions += fmt.Sprintf(" on %s %s", servers[0].Product, servers[0].Version)
 	}
 	c.measured, c.planned = v.store.KeyMemory(m.Run, key)
-	if shape.numFields > 0 && n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 {
+	if shape := data.collections; shape != nil {
+		c.planned = shape.MedianKeyMemory(n, float64(key.Value), c.planned)
+		c.whyUnconfirmed = "the test's collections have elements of one assumed size"
+	}
+	if (shape.numFields > 0 || data.collections != nil) && n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 {
 		return []finding{v.hashMemoryFinding(c, n.Observed.MemoryPerKey)}, nil
 	}
 	c.planned = multiplyFactor(v.evaluator.Model.MemoryFactor, c.planned)

@@ -250,8 +250,8 @@ func TestFieldsOfTheTestRecords(t *testing.T) {
 		untested                  bool
 	}{
 		{1.4, 0, 0, 0, 0, false}, {1.5, 0, 0, 2, 2, false}, {1000, 0, 0, 1000, 1000, false}, {1001, 0, 0, 0, 0, true},
-		{5, 0.9, 0.9, 5, 5, false}, {5, 0.89, 0.89, 5, 0, true}, {5, 1, 0.95, 5, 0, true}, {1, 1, 1, 0, 1, false},
-		{1, 0.5, 0, 0, 0, true},
+		{5, 0.9, 0.9, 5, 5, false}, {5, 0.89, 0.89, 5, 0, false}, {5, 1, 0.95, 5, 0, false}, {1, 1, 1, 0, 1, false},
+		{1, 0.5, 0, 0, 0, false},
 	} {
 		v := valkeyVerifier(t, 3)
 		n := &v.Plan.Requirements.Namespaces[0]
