@@ -16,7 +16,7 @@ const (
 	// MaxCommands bounds the named command templates of a workload. Each has histograms of its own.
 	MaxCommands = 32
 	// maxKeySpaces bounds the named key spaces of a workload.
-	maxKeySpaces = 64
+	maxKeySpaces = 128
 	// maxDigits bounds the width to which a number is padded.
 	maxDigits = 20
 	// defaultMembers is the count of the key space "member" in a workload that does not define it.

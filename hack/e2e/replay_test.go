@@ -158,7 +158,7 @@ func knownLoad(c redisConsole, requests int) (hitRatio float64) {
 			time.Sleep(2 * time.Millisecond)
 		}
 	}
-	c.do("LPUSH", "private:list", "private")
+	c.do("PFADD", "private:visitors", "private")
 	return hits / gets
 }
 
@@ -184,7 +184,7 @@ func TestACaptureReplaysTheOriginalLoad(t *testing.T) {
 		var out string
 		replayed := monitorRedis(t, dest, func() { out, _ = replay() })
 		r, err := result.Open(run)
-		if err != nil || len(replayed) < requests || r.Summary.All.OK != requests || !strings.Contains(out, "LPUSH 1") {
+		if err != nil || len(replayed) < requests || r.Summary.All.OK != requests || !strings.Contains(out, "PFADD 1") {
 			t.Fatalf("%d requests at the server: %v\n%s", len(replayed), err, out)
 		}
 		want, got := trafficMeasures(original), trafficMeasures(replayed[len(replayed)-requests:]) // without the checks and the preload

@@ -37,11 +37,25 @@ func (l *lane) initRenderers(at workloads.Place) error {
 	return nil
 }
 
+// collectionKeyBit distinguishes the key of a replayed command from the record with the same number.
+const collectionKeyBit = 1 << 32
+
+// chooseCommandKey sets the key of a replayed command. Other commands get their keys in prepareCommand.
+func (l *lane) chooseCommandKey(s *slot) {
+	if l.replay != nil {
+		s.key = uint64(l.replay.nextRequest.Key) | collectionKeyBit
+	}
+}
+
 // prepareCommand fills l.op with a command template. An operation that the target did not accept keeps its keys.
-func (l *lane) prepareCommand(kind workloads.Op) {
-	if r := l.renderers[kind-workloads.FirstCommand]; l.held.key > 0 {
+func (l *lane) prepareCommand(s *slot) {
+	switch r := l.renderers[s.kind-workloads.FirstCommand]; {
+	case l.replay != nil:
+		key := uint32(s.key)
+		r.ForKey(&l.op, int64(key), l.replay.Trace.Members(s.kind, key))
+	case l.held.key > 0:
 		r.Repeat(&l.op)
-	} else {
+	default:
 		r.Next(&l.op)
 	}
 }

@@ -422,7 +422,8 @@ func (l *lane) chooseKey(s *slot) {
 	n := l.driver.records.size.Load()
 	switch {
 	case s.kind >= workloads.FirstCommand:
-		return // prepareCommand draws the keys
+		l.chooseCommandKey(s)
+		return
 	case l.replay != nil:
 		l.replay.fillSlot(s)
 	case s.kind == workloads.BatchGet || s.kind == workloads.BatchPut:
@@ -491,7 +492,7 @@ func (l *lane) prepareRequest(i uint32, s *slot) {
 	*o = target.Op{Key: s.key, Token: uint64(s.generation)<<32 | uint64(i), Budget: l.driver.cfg.Deadline, Sample: s.breakdown != nil}
 	switch {
 	case s.kind >= workloads.FirstCommand:
-		l.prepareCommand(s.kind)
+		l.prepareCommand(s)
 	case l.replay != nil:
 		l.prepareReplay(s)
 	case l.fieldResults != nil && len(s.batch) > 0:

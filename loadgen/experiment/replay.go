@@ -30,9 +30,12 @@ var wipingCommands = []string{"FLUSHALL", "FLUSHDB", "SWAPDB"}
 
 // preload prepares the target for a replay and returns the number of records written.
 func (l *localMachine) preload(ctx context.Context) (int64, error) {
-	records := l.Spec.Replay.Trace.Info.Preloaded
+	records := l.Spec.Replay.Trace.Info.Preloaded + l.Spec.Workload.LoadStepsTotal()
 	if l.dataSet != nil {
 		return records, l.dataSet.Preload(ctx, l.Driver)
+	}
+	if _, err := l.Driver.LoadCommands(ctx, l.observer.Bulk("preload")); err != nil {
+		return 0, err
 	}
 	return records, l.Driver.Preload(ctx, l.observer.Bulk("preload"))
 }
@@ -113,6 +116,12 @@ func (list *replayVerdicts) checkGuessed(t *result.Trace) {
 	list.add(d.UnknownTTLs > 0, levelForSkipped(d.UnknownTTLs, t.Keys),
 		"the trace does not show whether %d of its %d keys had a TTL when it began; in the replay, they never expire",
 		d.UnknownTTLs, t.Keys)
+	list.add(d.CollectionRequests > 0, result.Info,
+		"%d commands on lists, sets, sorted sets and streams use random members and scores; DEL and EXPIRE do not affect these keys",
+		d.CollectionRequests)
+	list.add(d.AssumedLengths > 0, result.Warn,
+		"the trace does not state the length of %d collections; each starts empty if its first command adds to it, or else with 100 elements",
+		d.AssumedLengths)
 	list.add(d.PartialHashes > 0, levelForSkipped(d.PartialHashes, t.Keys),
 		"%d hashes have more than %d fields and are preloaded with that many", d.PartialHashes, workloads.MaxFields)
 }

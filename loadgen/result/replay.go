@@ -64,6 +64,10 @@ type Deviations struct {
 	MergedFields  int64 `json:"merged_fields"`  // requests for a field beyond the maximum number of fields
 	PartialHashes int64 `json:"partial_hashes"` // keys of which a capture has listed only some fields
 	RetypedKeys   int64 `json:"retyped_keys"`   // keys that are used both as a hash and as a plain value
+	// CollectionRequests counts the commands on lists, sets, sorted sets and streams, which get synthetic members and scores.
+	// AssumedLengths counts their keys whose length the trace does not state.
+	CollectionRequests int64 `json:"collection_requests,omitempty"`
+	AssumedLengths     int64 `json:"assumed_lengths,omitempty"`
 }
 
 // Command counts one command of a trace, under the name that the trace uses.

@@ -261,7 +261,7 @@ func (r *recorder) record() error {
 		} else if err != nil {
 			return err
 		}
-		row.events = row.events[:0]
+		row.events, row.collection = row.events[:0], nil
 		if len(line) > maxMonitorLineBytes {
 			row.command, r.parser.client = otherCommand, nil
 		} else if err := r.parser.parse(bytes.TrimSpace(line), &row); err != nil {
@@ -323,7 +323,9 @@ func readLine(in *bufio.Reader, b []byte) ([]byte, error) {
 
 // writeCommand writes the rows for a command of another client.
 func (r *recorder) writeCommand(row *row) {
-	if len(row.events) == 0 {
+	if row.collection != nil {
+		r.writeCollection(row)
+	} else if len(row.events) == 0 {
 		r.skipped++
 		r.rowSpool.write(fmt.Appendf(r.startRow(), "%s,%s,,,,,,\n", skippedRowOp, row.command))
 	}

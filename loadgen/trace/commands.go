@@ -9,7 +9,7 @@ import (
 )
 
 // translate adds to r the events for a Redis string or hash command. It adds none for other commands, or for
-// arguments that the server would reject.
+// arguments that the server would reject. For a command on another collection, it may set r.collection.
 func (r *row) translate(args [][]byte) {
 	if len(args) == 0 {
 		return
@@ -56,6 +56,7 @@ func (r *row) translate(args [][]byte) {
 		r.translateExpire(key, args[1:])
 	default:
 		r.translateHash(key, args[1:])
+		r.translateCollection(key, args[1:])
 	}
 }
 

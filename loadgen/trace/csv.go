@@ -203,6 +203,9 @@ func (t *headerParser) parse(line []byte, r *row) error {
 		r.statValue, err = parseCount("size", fields[t.size], math.MaxInt64>>16)
 		return err
 	}
+	if op := string(fields[t.op]); t.isCapture && (op == collectionRowOp || op == lengthRowOp) {
+		return t.parseCollection(fields, r)
+	}
 	e := event{key: fields[t.key], size: unknownSize}
 	if r.command, e.op, err = lookUpOp(t.ops, fields[t.op]); err != nil {
 		return err

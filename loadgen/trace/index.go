@@ -44,9 +44,10 @@ const (
 
 // Options control how a trace is read.
 type Options struct {
-	Skip       []workloads.Op   // operations that the target does not support
-	SkipHashes bool             // the target has no hashes
-	Progress   func(rows int64) // may be nil
+	Skip        []workloads.Op   // operations that the target does not support
+	SkipHashes  bool             // the target has no hashes
+	Collections bool             // the target executes commands on lists, sets, sorted sets and streams
+	Progress    func(rows int64) // may be nil
 }
 
 func (o *Options) skips(k eventKind) bool {
@@ -105,10 +106,11 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 	}
 	defer r.close()
 	t := &Trace{
-		Info:      result.Trace{File: name, Format: r.format},
-		Timed:     r.hasTimestamps,
-		ttlCounts: map[time.Duration]int64{},
-		keys:      newKeyStats(),
+		Info:        result.Trace{File: name, Format: r.format},
+		Timed:       r.hasTimestamps,
+		ttlCounts:   map[time.Duration]int64{},
+		keys:        newKeyStats(),
+		collections: collectionIndex{keyIndex: map[collectionID]int32{}, shapeOf: map[string]int{}},
 	}
 	x := &indexer{Trace: t, opts: opts, commandCounts: map[string]int64{}, skippedCounts: map[string]int64{}}
 	defer func() {
@@ -120,7 +122,7 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 			t.Close()
 		}
 	}()
-	for _, s := range []**spool{&t.requests, &t.preloads, &t.preloadEnds, &x.orderSpool} {
+	for _, s := range []**spool{&t.requests, &t.preloads, &t.preloadEnds, &t.collections.requests, &x.orderSpool} {
 		if *s, err = newSpool(); err != nil {
 			return nil, err
 		}
@@ -137,6 +139,7 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 	if err != nil {
 		return nil, err
 	}
+	x.finishCollections()
 	return t, x.writeRequests(ctx, requests)
 }
 
@@ -187,7 +190,9 @@ func (x *indexer) addStat(r *row) {
 
 // addRow counts a row and spools its accesses.
 func (x *indexer) addRow(r *row) (err error) {
-	if len(r.events) == 0 {
+	if r.collection != nil {
+		x.addCollection(r)
+	} else if len(r.events) == 0 {
 		countCommand(x.skippedCounts, r.command, 1)
 	}
 	for i := range r.events {
@@ -310,6 +315,10 @@ func (x *indexer) fillInfo() {
 
 // writeRequests writes the requests of all partitions in order, with their final key numbers and times.
 func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*bufio.Reader) error {
+	if err := x.collections.requests.flush(); err != nil {
+		return err
+	}
+	collections := x.collections.requests.reader(0, x.collections.requests.size)
 	order := x.orderSpool.reader(0, x.orderSpool.size)
 	seconds := subsecondSpreader{lookahead: x.orderSpool.reader(0, x.orderSpool.size)}
 	var r Request
@@ -318,11 +327,16 @@ func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*b
 		if err != nil {
 			return err
 		}
-		at := time.Duration(littleEndian.Uint64(b))
-		if b, err = nextRecord(requests[b[8]]); err != nil {
+		at, in := orderTime(b), requests[b[8]]
+		if littleEndian.Uint64(b)&collectionBit != 0 {
+			in = collections
+		}
+		if b, err = nextRecord(in); err != nil {
 			return err
 		}
-		if r.decode(b); r.Key&preloadedBit != 0 {
+		if in == collections {
+			r = x.collections.request(b)
+		} else if r.decode(b); r.Key&preloadedBit != 0 {
 			r.Key &^= preloadedBit
 		} else {
 			r.Key += uint32(x.Info.Preloaded)
@@ -341,6 +355,11 @@ func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*b
 	return x.requests.flush()
 }
 
+// orderTime returns the time of an entry of indexer.orderSpool.
+func orderTime(entry []byte) time.Duration {
+	return time.Duration(littleEndian.Uint64(entry) &^ collectionBit)
+}
+
 // subsecondSpreader spaces the requests that share a whole-second timestamp evenly over that second.
 // Sending them all at once would measure bursts that the source did not have.
 type subsecondSpreader struct {
@@ -352,7 +371,7 @@ type subsecondSpreader struct {
 func (s *subsecondSpreader) offset(second time.Duration) time.Duration {
 	if s.numPlaced == s.total {
 		for s.numPlaced, s.total = 0, 0; ; s.total++ {
-			if b, err := s.lookahead.Peek(orderEntrySize); err != nil || time.Duration(littleEndian.Uint64(b)) != second {
+			if b, err := s.lookahead.Peek(orderEntrySize); err != nil || orderTime(b) != second {
 				break
 			}
 			_, _ = s.lookahead.Discard(orderEntrySize) // cannot fail after Peek

@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -26,6 +27,8 @@ type lookup struct {
 	key  string
 	hash uint64
 	op   eventKind // opLookupSize or opLookupFields
+	// lengthCommand replaces STRLEN if the key is a list, set, sorted set or stream.
+	lengthCommand string
 }
 
 // pendingKey identifies a lookup in the output of MONITOR.
@@ -79,7 +82,7 @@ func (r *recorder) sendLookups() {
 			commands = append(commands, []string{"PTTL", l.key})
 		}
 		if l.op == opLookupSize {
-			commands = append(commands, []string{"STRLEN", l.key})
+			commands = append(commands, []string{cmp.Or(l.lengthCommand, "STRLEN"), l.key})
 		} else {
 			commands = append(commands, []string{"HSCAN", l.key, "0", "COUNT", strconv.Itoa(workloads.MaxFields)})
 		}
@@ -105,7 +108,11 @@ func (r *recorder) sendLookups() {
 		if withTTL {
 			ttl = replies[ends[i]-2]
 		}
-		if e, ok := r.lookupResultLocked(l, ttl, replies[ends[i]-1]); ok && !r.deniedCommands["SELECT"] {
+		switch e, ok := r.lookupResultLocked(l, ttl, replies[ends[i]-1]); {
+		case !ok || r.deniedCommands["SELECT"]:
+		case l.lengthCommand != "":
+			r.writeLength(l, e.size)
+		default:
 			r.pendingLookups[pendingKey{l.hash, l.op}], r.pendingSize = e, r.pendingSize+1+len(e.fields)
 		}
 	}

@@ -52,12 +52,14 @@ const (
 var ErrUnknownFormat = errors.New("not a trace: want a file of 'headroom-loadgen capture', the output of Redis MONITOR, " +
 	"a Twitter cache trace, or a Meta trace with the columns key, op and size; plain, or compressed with gzip or zstd")
 
-// row is one parsed line. A command without events is not replayed.
+// row is one parsed line. A command without events or a collection is not replayed.
 type row struct {
 	at      time.Duration // on the source's clock
 	command string        // the command's name in the source
 	db      int64
 	events  []event
+	// collection is set instead of events for a list, set, sorted set or stream.
+	collection *collectionEvent
 	// statName is set if the line holds a statistic of the whole capture. It names the statistic, whose value is statValue.
 	statName  string
 	statValue int64

@@ -84,7 +84,9 @@ func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
 		return nil, err
 	}
 	// The histogram's last bucket holds only the mean of its sizes, so set the true maximum.
-	w.ValueSize.Max = units.Bytes(slices.Max(slices.Collect(maps.Keys(t.keys.byMaxSize))))
+	if t.Info.Keys > 0 {
+		w.ValueSize.Max = units.Bytes(slices.Max(slices.Collect(maps.Keys(t.keys.byMaxSize))))
+	}
 	if t.keys.numHashes > 0 {
 		w.Fields = max(1, int((t.keys.numFields+t.Info.Keys-1)/t.Info.Keys))
 	}
@@ -96,7 +98,10 @@ func (t *Trace) workload(name string, sizes map[int32]int64, ops [workloads.Ops]
 	if err != nil {
 		return nil, err
 	}
-	w.Name, w.Records, w.TTL, w.Mix = name, t.Info.Keys, t.commonTTL(), mixOf(ops)
+	w.Name, w.Records, w.TTL, w.Mix = name, max(t.Info.Keys, 1), t.commonTTL(), mixOf(ops)
+	if err := t.collections.addTo(w); err != nil || t.Info.Keys == 0 {
+		return w, err
+	}
 	if err := w.Set("value-size", sizeHistogram(sizes)); err != nil {
 		return nil, err
 	}
@@ -184,7 +189,7 @@ func sizeHistogram(counts map[int32]int64) string {
 // zipfExponent returns the Zipf exponent at which two requests go to the same key as often as in
 // the trace. Unlike a regression over ranks, this is not biased by the keys that appear once.
 func (t *Trace) zipfExponent() float64 {
-	n := float64(t.Info.Requests)
+	n := float64(t.Info.Requests - t.Info.Deviations.CollectionRequests)
 	if t.Info.Keys < 2 {
 		return 0
 	}

@@ -23,6 +23,7 @@ type Trace struct {
 	// preloads holds one encoded request for each key to preload. preloadEnds holds the end offset of each request.
 	preloads, preloadEnds *spool
 	keys                  keyStats
+	collections           collectionIndex
 	ttlCounts             map[time.Duration]int64 // number of puts and touches with each TTL
 }
 
@@ -37,7 +38,7 @@ const (
 	Hash
 )
 
-// Request is one operation on one key.
+// Request is one operation on one key. The Key of a command template counts the collections of one type.
 type Request struct {
 	At time.Duration // since the start of the trace
 	// TTL is the time to live that a put or touch sets; zero means none. With KeepTTL, it is the key's
@@ -98,6 +99,7 @@ func (r *Request) decode(b []byte) {
 // Close removes the temporary files.
 func (t *Trace) Close() {
 	t.requests.close()
+	t.collections.requests.close()
 	t.preloads.close()
 	t.preloadEnds.close()
 }

@@ -297,8 +297,13 @@ func (s *Set) Preload(ctx context.Context, d *drive.Driver) error {
 			return err
 		}
 	}
+	if len(s.cfg.Workload.Commands) > 0 {
+		if _, err := s.loadCommands(ctx, d); err != nil {
+			return err
+		}
+	}
 	watched, stop := s.watch(ctx, d, true)
-	defer func(began time.Time) { s.writeTime = time.Since(began) }(time.Now())
+	defer func(began time.Time) { s.writeTime += time.Since(began) }(time.Now())
 	err := d.Preload(watched, s.cfg.Progress("preload"))
 	return cmp.Or(stop(), err)
 }

@@ -2,7 +2,9 @@ package program
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -145,4 +147,38 @@ func TestConvertTakesACommandLineAndHidesItsPassword(t *testing.T) {
 			t.Errorf("%q: code %d\n%s%s", args, code, stdout, stderr)
 		}
 	}
+}
+
+func TestReplayKeepsTheCommandsOnCollections(t *testing.T) {
+	onEachServer(t, func(t *testing.T, start func() dataServer) {
+		source, dest := start(), start()
+		source.do("ZADD board 1 secret-a 2 secret-b 3 secret-c; ZADD small 1 secret; SADD seen secret; RPUSH jobs secret secret")
+		file := source.capture(func() {
+			for range 5 {
+				source.do("ZINCRBY board 7654321 secret-a; ZSCORE small secret; ZREVRANGE board 0 9 WITHSCORES; SISMEMBER seen secret")
+				source.do("LRANGE jobs 0 -1; XADD log MAXLEN ~ 100 * secret secret; ZRANGEBYSCORE board 7654321 +inf")
+			}
+		})
+		if text, err := os.ReadFile(file); err != nil || regexp.MustCompile(`secret|\b7654321\b`).Match(text) {
+			t.Errorf("the capture holds data: %v\n%s", err, text)
+		}
+		summary, _ := dest.run("--replay", file)
+		stats := dest.do("INFO commandstats").Text
+		for _, name := range strings.Fields("ZINCRBY ZSCORE ZREVRANGE SISMEMBER LRANGE") {
+			op := summary.Operations[name]
+			if op.OK != 5 || op.NotFound > 0 || !strings.Contains(stats, "cmdstat_"+strings.ToLower(name)+":calls=5,") {
+				t.Errorf("%s: %+v\n%s", name, op, stats)
+			}
+		}
+		got := fmt.Sprintf("%s %s %d %v", dest.do("ZCARD headroom:zset:0").Text, dest.do("LLEN headroom:list:0").Text,
+			summary.Operations["XADD"].OK, summary.Replay.Trace.Skipped)
+		if want := "2 2 5 ZRANGEBYSCORE 5"; got != want { // the two sorted sets share a length class
+			t.Errorf("got %s, want %s", got, want)
+		}
+		_, workload, _ := runProgram(t.Context(), "convert", file)
+		dest.run(tempFile(t, workload), "--rate", "100/s", "--warmup", "0s", "--duration", "1s")
+		if dest.clean(); dest.do("DBSIZE").Text != "0" {
+			t.Error("clean left keys")
+		}
+	})
 }

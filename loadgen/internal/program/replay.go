@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/loadgen/drive"
+	"headroom/loadgen/target/drivers"
+	"headroom/loadgen/target/redis"
 	"headroom/loadgen/trace"
 	"headroom/workloads"
 	"headroom/workloads/command"
@@ -82,6 +84,7 @@ func traceName(path string) string {
 func (o *options) openReplay(ctx context.Context, r *rawFlags, stderr io.Writer) error {
 	device := strings.HasPrefix(r.target, "device:")
 	opts := trace.Options{SkipHashes: device || strings.HasPrefix(strings.ToLower(r.target), "memcache")}
+	opts.Collections = o.targetHasCollections(r)
 	if device {
 		opts.Skip = []workloads.Op{workloads.Operate, workloads.Touch}
 	}
@@ -98,6 +101,15 @@ func (o *options) openReplay(ctx context.Context, r *rawFlags, stderr io.Writer)
 	}
 	o.notes = append(o.notes, t.Info.String())
 	return nil
+}
+
+// targetHasCollections reports whether the flags name Redis or Valkey, as the target or as the store of local nodes.
+func (o *options) targetHasCollections(r *rawFlags) bool {
+	if r.target == "" {
+		return o.Store == "redis" || o.Store == "valkey"
+	}
+	spec, err := drivers.Parse(r.target)
+	return err == nil && redis.Handles(&spec)
 }
 
 // setReplayTiming sets the speed and the phases of a replay. By default, the whole trace is measured once.
@@ -134,7 +146,7 @@ func (o *options) setReplayTiming(r *rawFlags) error {
 
 // summarizeTrace converts a trace to a workload. The notes say what the workload leaves out.
 func summarizeTrace(ctx context.Context, name string, in io.Reader) (*workloads.Workload, []convert.Note, error) {
-	t, err := trace.Read(ctx, name, in, trace.Options{})
+	t, err := trace.Read(ctx, name, in, trace.Options{Collections: true})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -164,6 +176,8 @@ func summarizeTrace(ctx context.Context, name string, in io.Reader) (*workloads.
 		100*t.HashShare())
 	note(w.Fields == 0 && t.HashShare() > 0, "fields", convert.Close,
 		"%.3g %% of the keys are hashes; they become plain values", 100*t.HashShare())
+	note(len(w.Commands) > 0, "collections", convert.Close,
+		"their commands become templates, which need Redis or Valkey; their keys are chosen uniformly")
 	note(len(info.Skipped) > 0, "commands", convert.Dropped, "%v", info.Skipped)
 	return w, notes, nil
 }

@@ -177,6 +177,15 @@ func (r *Renderer) Combination(op *target.Op, i uint64) {
 	r.Repeat(op)
 }
 
+// ForKey is like Next, but the first key space of the template yields key, and the others yield numbers below members.
+func (r *Renderer) ForKey(op *target.Op, key, members int64) {
+	r.draws[0].current = key
+	for i := 1; i < len(r.draws); i++ {
+		r.draws[i].current = r.cfg.Rand.Int64N(members)
+	}
+	r.Repeat(op)
+}
+
 // Repeat is like Next, but keeps the numbers that were last drawn from the key spaces.
 func (r *Renderer) Repeat(op *target.Op) {
 	op.Kind, op.Commands, op.Key = r.kind, r.numCommands, 0

@@ -1,0 +1,278 @@
+package trace
+
+import (
+	"cmp"
+	"fmt"
+	"math/bits"
+	"slices"
+	"strconv"
+	"strings"
+
+	"headroom/workloads"
+	"headroom/workloads/template"
+)
+
+const (
+	// maxCollections and maxShapes bound the memory for the commands on collections. Further ones are skipped.
+	maxCollections, maxShapes = 5_000_000, 10_000
+	// assumedLength is the length of a collection that is read before it is written, if the trace does not state it.
+	assumedLength = 100
+	// minMembers is the fewest members from which a write to a collection that starts empty draws.
+	minMembers = 100
+	// numLengthClasses is the number of groups in which collections are loaded. The lengths in a group differ by less than a
+	// factor of 4, except in the last one.
+	numLengthClasses = 12
+	// memberDigits is the width of the number that identifies a member.
+	memberDigits = 7
+	// maxElementBytes bounds a value or member. Together with maxShapeArgs, it keeps a template within its limits.
+	maxElementBytes = 8 << 10
+	// collectionBit is set in the time of an entry of indexer.orderSpool whose request is in collectionIndex.requests.
+	collectionBit = 1 << 63
+)
+
+// collectionIndex holds the commands on lists, sets, sorted sets and streams. They are replayed as command templates,
+// with their times and keys, but with synthetic members, scores and values.
+type collectionIndex struct {
+	requests *spool // the index of the shape and of the key of each request
+	keyIndex map[collectionID]int32
+	keys     []collectionKey
+	shapeOf  map[string]int
+	shapes   []*commandShape
+	elements [numCollectionTypes]average // the sizes of the members, or of the values
+	// The remaining fields are set by finish.
+	byType    [numCollectionTypes][]*collectionKey // in the order of their numbers
+	templates []*commandShape                      // in the order of their operations
+}
+
+type collectionID struct {
+	hash uint64
+	of   collectionType
+}
+
+type collectionKey struct {
+	of          collectionType
+	number      uint32
+	length      int64
+	lengthKnown bool
+}
+
+// commandShape is a command whose arguments differ only in their data.
+type commandShape struct {
+	command string
+	tokens  []string  // as collectionEvent.shape, without sizes
+	sizes   []average // of each token
+	count   int64
+	op      workloads.Op
+}
+
+// addCollection indexes a row with a collectionEvent.
+func (x *indexer) addCollection(r *row) {
+	c, e, of := &x.collections, r.collection, collectionCommands[r.command].of
+	id := collectionID{hashKey(r.db, e.key), of}
+	i, known := c.keyIndex[id]
+	if e.isLookup {
+		if known && !c.keys[i].lengthKnown {
+			c.keys[i].length, c.keys[i].lengthKnown = e.length, true
+		}
+		return
+	}
+	shape := -1
+	if x.opts.Collections && (known || len(c.keys) < maxCollections) {
+		shape = c.addShape(r.command, e.shape)
+	}
+	if shape < 0 {
+		countCommand(x.skippedCounts, r.command, 1)
+		return
+	}
+	if !known {
+		k := collectionKey{of: of, length: assumedLength}
+		if strings.HasSuffix(r.command, "ADD") || strings.HasSuffix(r.command, "PUSH") {
+			k.length = 0
+		}
+		i, c.keys = int32(len(c.keys)), append(c.keys, k)
+		c.keyIndex[id] = i
+	}
+	countCommand(x.commandCounts, r.command, 1)
+	x.Info.Requests++
+	x.Info.Deviations.CollectionRequests++
+	x.Info.Deviations.Moved += boolToInt(r.at < x.lastTime)
+	c.requests.writeRecord(appendVarints(c.requests.scratch(), int64(shape), int64(i)))
+	x.orderSpool.write(append(littleEndian.AppendUint64(x.orderSpool.scratch(), uint64(x.lastTime-x.firstTime)|collectionBit), 0))
+}
+
+// addShape counts a command, and returns the index of its shape, or -1 if there are too many.
+func (c *collectionIndex) addShape(command string, args []string) int {
+	tokens, sizes := slices.Clone(args), make([]int64, len(args))
+	for i, token := range args {
+		if token[0] == valueArg || token[0] == memberArg {
+			sizes[i], _ = strconv.ParseInt(token[1:], 10, 64) // the token has been validated
+			tokens[i] = token[:1]
+		}
+	}
+	name := command + " " + strings.Join(tokens, " ")
+	at, known := c.shapeOf[name]
+	if !known {
+		if at = len(c.shapes); at == maxShapes {
+			return -1
+		}
+		c.shapeOf[name] = at
+		c.shapes = append(c.shapes, &commandShape{command: command, tokens: tokens, sizes: make([]average, len(tokens))})
+	}
+	s := c.shapes[at]
+	s.count++
+	for i, size := range sizes {
+		s.sizes[i].add(size)
+		c.elements[collectionCommands[command].of].add(size)
+	}
+	return at
+}
+
+func lengthClass(length int64) int { return min((bits.Len64(uint64(length))+1)/2, numLengthClasses-1) }
+
+func lengthsByClass(keys []*collectionKey) (lengths [numLengthClasses]average) {
+	for _, k := range keys {
+		lengths[lengthClass(k.length)].add(k.length)
+	}
+	return lengths
+}
+
+// finishCollections numbers the keys of each type by their length class, and gives each the mean length of its class. It
+// also gives each shape an operation. If there are too many shapes, the rarer ones use
+// the most frequent shape of their command.
+func (x *indexer) finishCollections() {
+	c := &x.collections
+	for i := range c.keys {
+		k := &c.keys[i]
+		c.byType[k.of] = append(c.byType[k.of], k)
+		x.Info.Deviations.AssumedLengths += boolToInt(!k.lengthKnown)
+	}
+	for _, keys := range c.byType {
+		slices.SortStableFunc(keys, func(a, b *collectionKey) int { return lengthClass(a.length) - lengthClass(b.length) })
+		lengths := lengthsByClass(keys)
+		for i, k := range keys {
+			class := lengths[lengthClass(k.length)]
+			k.number, k.length = uint32(i), class.sum/max(class.n, 1)
+		}
+	}
+	byCount := slices.Clone(c.shapes)
+	slices.SortStableFunc(byCount, func(a, b *commandShape) int { return cmp.Compare(b.count, a.count) })
+	mainShape := map[string]*commandShape{}
+	for _, s := range byCount {
+		if mainShape[s.command] == nil {
+			mainShape[s.command] = s
+		}
+	}
+	spare := workloads.MaxCommands - len(mainShape)
+	for _, s := range byCount {
+		isMain := mainShape[s.command] == s
+		if isMain || spare > 0 {
+			s.op, c.templates = workloads.FirstCommand+workloads.Op(len(c.templates)), append(c.templates, s)
+			spare -= int(boolToInt(!isMain))
+		} else {
+			s.op = mainShape[s.command].op
+			x.Info.Deviations.Similar += s.count
+		}
+		x.opCounts[s.op] += s.count
+	}
+	c.keyIndex, c.shapeOf = nil, nil
+}
+
+// request decodes a record of c.requests.
+func (c *collectionIndex) request(record []byte) Request {
+	n := varintReader(record)
+	shape := c.shapes[n.next()]
+	return Request{Op: shape.op, Key: c.keys[n.next()].number}
+}
+
+// Members returns the number of members from which a request for the command template op and the given key draws.
+func (t *Trace) Members(op workloads.Op, key uint32) int64 {
+	c := &t.collections
+	of := collectionCommands[c.templates[op-workloads.FirstCommand].command].of
+	return cmp.Or(c.byType[of][key].length, minMembers)
+}
+
+// element returns the template for a member or a loaded element, whose number comes from the named key space.
+func (c *collectionIndex) element(of collectionType, keySpace string) string {
+	size := min(cmp.Or(int(c.elements[of].mean()), defaultValueSize), maxElementBytes)
+	if size <= memberDigits {
+		return "{" + keySpace + "}"
+	}
+	return fmt.Sprintf("{filler:%dB}{%s}", size-memberDigits, keySpace)
+}
+
+// addTo adds the templates, their key spaces and their load steps to w. The key is the first key space of each template.
+func (c *collectionIndex) addTo(w *workloads.Workload) error {
+	for of, keys := range c.byType {
+		if len(keys) > 0 {
+			if err := c.addKeys(w, collectionType(of)); err != nil {
+				return err
+			}
+		}
+	}
+	numNamed := map[string]int{}
+	for _, s := range c.templates {
+		t, err := template.Parse(c.templateOf(s))
+		if err != nil {
+			return err
+		}
+		name := s.command
+		if numNamed[s.command]++; numNamed[s.command] > 1 {
+			name += "-" + strconv.Itoa(numNamed[s.command])
+		}
+		if _, err := w.AddCommand(name, t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *collectionIndex) templateOf(s *commandShape) string {
+	of := collectionCommands[s.command].of
+	name := collectionTypes[of].name
+	words := []string{s.command, fmt.Sprintf("%s:{%[1]s}", name)}
+	for i, token := range s.tokens {
+		switch token[0] {
+		case scoreArg:
+			token = "{int}"
+		case memberArg:
+			token = c.element(of, fmt.Sprintf("%s-member#%d", name, i))
+		case valueArg:
+			limit := min(workloads.MaxValueSize, maxShapeArgs*maxElementBytes/len(s.tokens))
+			token = fmt.Sprintf("{value:%dB}", min(max(int(s.sizes[i].mean()), 1), limit))
+		}
+		words = append(words, token)
+	}
+	return strings.Join(words, " ")
+}
+
+// addKeys adds the key spaces of one type, and a load step for each length class.
+func (c *collectionIndex) addKeys(w *workloads.Workload, of collectionType) error {
+	keys, name := c.byType[of], collectionTypes[of].name
+	addSpace := func(name string, first, count int64, digits int) {
+		k := workloads.NewKeySpace(name, count)
+		k.First, k.Digits = first, digits
+		w.KeySpaces = append(w.KeySpaces, k)
+	}
+	var all average
+	for _, k := range keys {
+		all.add(k.length)
+	}
+	addSpace(name, 0, int64(len(keys)), 0)
+	addSpace(name+"-member", 0, cmp.Or(int64(all.mean()), minMembers), memberDigits)
+	first := int64(len(keys)) - all.n // the empty collections come first
+	for class, length := range lengthsByClass(keys) {
+		if length.n == 0 {
+			continue
+		}
+		group := fmt.Sprintf("%s-%d", name, class)
+		addSpace(group, first, length.n, 0)
+		addSpace(group+"-member", 0, length.sum/length.n, memberDigits)
+		first += length.n
+		t, err := template.Parse(fmt.Sprintf(collectionTypes[of].load, name+":{"+group+"}", c.element(of, group+"-member")))
+		if err != nil {
+			return err
+		}
+		w.LoadSteps = append(w.LoadSteps, workloads.LoadStep{Template: t})
+	}
+	return nil
+}
