@@ -34,6 +34,7 @@ const (
 	Kubernetes                     // the store can run in the testbed's pods
 	AnySetting                     // the store has settings besides its SettingKeys
 	MillisecondTTLs                // the store does not round TTLs up to whole seconds
+	Commands                       // the store executes command templates
 )
 
 // A Server describes the server program of a Store. A binary is the program's path on this machine.

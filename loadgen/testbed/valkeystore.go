@@ -15,7 +15,7 @@ import (
 // valkeyStore returns the Store of Valkey or of Redis.
 func valkeyStore(name string) *Store {
 	return &Store{Name: name, Faults: []Action{Kill, Term, Stop, Cont, Restart, Cut, Heal},
-		Features: []Feature{AnySetting, MillisecondTTLs}, Server: valkeyServer(name)}
+		Features: []Feature{AnySetting, MillisecondTTLs, Commands}, Server: valkeyServer(name)}
 }
 
 // valkeyServer implements Server for Valkey or Redis. Its value is the name of the store.

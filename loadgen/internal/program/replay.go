@@ -15,6 +15,7 @@ import (
 	"headroom/loadgen/drive"
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/target/redis"
+	"headroom/loadgen/testbed"
 	"headroom/loadgen/trace"
 	"headroom/workloads"
 	"headroom/workloads/command"
@@ -106,7 +107,8 @@ func (o *options) openReplay(ctx context.Context, r *rawFlags, stderr io.Writer)
 // targetHasCollections reports whether the flags name Redis or Valkey, as the target or as the store of local nodes.
 func (o *options) targetHasCollections(r *rawFlags) bool {
 	if r.target == "" {
-		return o.Store == "redis" || o.Store == "valkey"
+		store, _ := testbed.StoreNamed(o.Store)
+		return store.Supports(testbed.Commands)
 	}
 	spec, err := drivers.Parse(r.target)
 	return err == nil && redis.Handles(&spec)
