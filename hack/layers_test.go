@@ -194,7 +194,8 @@ var layers = map[string][]string{
 	// command-line code shared by the four programs
 	"workloads/command": {"workloads/exit", "workloads/strict", "workloads/text", "workloads/units"},
 	// the formats of other tools
-	"workloads/convert": {"workloads", "workloads/..."},
+	"workloads/template": {},
+	"workloads/convert":  {"workloads", "workloads/..."},
 
 	"loadgen/address": {}, // hides passwords
 
@@ -217,6 +218,7 @@ var layers = map[string][]string{
 	"loadgen/pace":                     {"workloads/text", "workloads/units"},
 	"loadgen/result":                   {"loadgen/address", "workloads/text"},
 	"loadgen/login":                    {"loadgen/address", "loadgen/target", "workloads/text"},
+	"loadgen/health":                   {"loadgen/result", "node/cgroup"},
 	"loadgen/outage":                   {"loadgen/result"},
 	"loadgen/internal/metrics":         {"loadgen/result"},
 	"loadgen/serverstats":              {"loadgen/internal/stream", "loadgen/result", "loadgen/target..."},
@@ -226,9 +228,12 @@ var layers = map[string][]string{
 	"loadgen/trace":                    {"loadgen/result", "workloads", "workloads/..."},
 	"loadgen/drive": {
 		"loadgen/internal/linearizability", "loadgen/pace", "loadgen/result", "loadgen/runstats", "loadgen/target",
-		"loadgen/trace", "node/timer", "workloads", "workloads/...",
+		"loadgen/health", "loadgen/internal/render", "loadgen/trace", "node/timer", "workloads", "workloads/...",
 	},
-	"loadgen/internal/dataset":  {"loadgen/drive", "loadgen/result", "loadgen/target", "workloads", "workloads/..."},
+	"loadgen/internal/dataset": {
+		"loadgen/drive", "loadgen/internal/render", "loadgen/result", "loadgen/target", "workloads", "workloads/...",
+	},
+	"loadgen/internal/render":   {"loadgen/internal/stream", "loadgen/target", "workloads", "workloads/..."},
 	"loadgen/internal/xdraudit": {"loadgen/result", "loadgen/target...", "node/client", "node/record"},
 	"loadgen/relay":             {"loadgen/result", "node/timer"},
 	"loadgen/host": {
@@ -240,8 +245,8 @@ var layers = map[string][]string{
 	},
 	"loadgen/internal/device/fio": {"workloads/units"}, // fio's output
 	"loadgen/internal/device": {
-		"loadgen/internal/device/fio", "loadgen/pace", "loadgen/result", "node/disk", "node/disk/profile", "node/timer",
-		"workloads/units",
+		"loadgen/internal/device/fio", "loadgen/pace", "loadgen/result", "node/disk", "node/disk/profile", "node/linux",
+		"node/timer", "workloads/units",
 	},
 	"loadgen/experiment": {
 		"loadgen/address", "loadgen/drive", "loadgen/host", "loadgen/internal/dataset", "loadgen/internal/device",
@@ -251,13 +256,13 @@ var layers = map[string][]string{
 		"workloads/strict", "workloads/units",
 	},
 	"loadgen/internal/qualify": {
-		"loadgen/address", "loadgen/internal/device", "loadgen/internal/ratesearch", "loadgen/result", "loadgen/testbed",
+		"loadgen/address", "loadgen/health", "loadgen/internal/device", "loadgen/pace", "loadgen/result", "loadgen/testbed",
 		"node/disk", "node/disk/...", "workloads/exit", "workloads/units",
 	},
 	"loadgen/study": {
 		"loadgen/address", "loadgen/drive", "loadgen/experiment", "loadgen/internal/ratesearch", "loadgen/outage",
 		"loadgen/pace", "loadgen/result", "loadgen/rounds", "loadgen/runstats", "loadgen/target...", "loadgen/testbed",
-		"workloads", "workloads/exit", "workloads/text", "workloads/units",
+		"loadgen/health", "workloads", "workloads/exit", "workloads/text", "workloads/units",
 	},
 	"loadgen/internal/merge": {
 		"loadgen/drive", "loadgen/outage", "loadgen/result", "loadgen/runstats", "workloads/exit",
@@ -370,8 +375,8 @@ var layers = map[string][]string{
 		"workloads/display",
 	},
 	"reports/internal/studies": {
-		"loadgen/result", "reports/internal/chart", "reports/internal/curves", "reports/internal/runs",
-		"reports/internal/stats", "reports/page", "workloads/display",
+		"loadgen/address", "loadgen/result", "planner/catalog", "reports/internal/chart", "reports/internal/curves",
+		"reports/internal/runs", "reports/internal/stats", "reports/page", "workloads/display",
 	},
 	"reports/internal/curves": {"loadgen/result", "reports/internal/chart", "reports/page"},
 	"reports/internal/diff": {

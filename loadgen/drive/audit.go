@@ -50,10 +50,12 @@ type audit struct {
 type auditCounters struct {
 	acked, inDoubt                        atomic.Int64
 	lost, stale, corrupt, falseNotFound   atomic.Int64
+	staleOnReplica                        atomic.Int64 // the part of stale that replicas served
 	keysWritten, readBack, readBackFailed atomic.Int64
 	staleAgeMaxMS                         atomic.Int64
 	evictedRecords, evictionMisses        atomic.Int64 // evicted records, and reads that missed because of eviction
 	lostIncrements, uncheckedIncrements   atomic.Int64
+	unexplainedMisses                     atomic.Int64 // misses that may be evictions or violations
 	lateWrites                            atomic.Int64 // reads that are valid only if an in-doubt write took effect late
 	expiredReads                          atomic.Int64 // reads that found no record after its TTL
 }
@@ -110,12 +112,19 @@ func (a *audit) checkRead(key uint64, before auditEntry, beforeMS uint32, r *tar
 
 // countViolation counts and lists a violation that a read revealed during the run.
 func (a *audit) countViolation(f violation, key uint64, before auditEntry, beforeMS uint32, r *target.Result, now time.Duration) {
+	if r.FromReplica && f == falseNotFound { // the replica has not received the record yet, or its primary has evicted it
+		f = staleRead
+	}
 	switch f {
 	case staleRead:
 		a.stale.Add(1)
 		age := now.Milliseconds() - int64(beforeMS)
 		for old := a.staleAgeMaxMS.Load(); age > old && !a.staleAgeMaxMS.CompareAndSwap(old, age); {
 			old = a.staleAgeMaxMS.Load()
+		}
+		if r.FromReplica { // expected, so it must not displace the findings that are violations
+			a.staleOnReplica.Add(1)
+			return
 		}
 		h, _ := parseValue(r.Value)
 		a.addFinding(now, fmt.Sprintf("stale read: %s has write %d, intended %d ms before; write %d was acknowledged %d ms before",
@@ -190,9 +199,10 @@ func (a *audit) endWrite(key uint64, w pendingWrite, out target.Outcome, now tim
 	a.table.endWrite(key, w, out, uint32(now.Milliseconds()))
 }
 
-// summary returns the counts so far. It may query the target's eviction count.
-func (a *audit) summary() result.Audit {
-	s := a.evictions.resolveMisses()
+// summary returns the counts so far. It may query the target's eviction count; see resolveMisses for final.
+func (a *audit) summary(final bool) result.Audit {
+	s := a.evictions.resolveMisses(final)
+	a.unexplainedMisses.Add(s.unexplained)
 	a.evictionMisses.Add(s.evictionMisses)
 	a.falseNotFound.Add(s.falseNotFound)
 	a.evictedRecords.Add(s.evictedRecords)
@@ -203,9 +213,9 @@ func (a *audit) summary() result.Audit {
 	for _, f := range s.findings {
 		a.addFinding(f.At, f.Text)
 	}
-	if s.queryError != "" {
+	if s.queryErr != nil {
 		a.mu.Lock()
-		a.evictionsUnknownReason = s.queryError
+		a.evictionsUnknownReason = s.queryErr.Error()
 		a.mu.Unlock()
 	}
 	a.mu.Lock()
@@ -219,6 +229,7 @@ func (a *audit) summary() result.Audit {
 		Lost:               a.lost.Load() + lostIncrements,
 		LostIncrements:     lostIncrements,
 		NotChecked:         a.notChecked(),
+		StaleReplicaReads:  a.staleOnReplica.Load(), // loaded first, so that it never exceeds StaleReads
 		StaleReads:         a.stale.Load(),
 		Corrupt:            a.corrupt.Load(),
 		FalseNotFound:      a.falseNotFound.Load(),
@@ -257,12 +268,14 @@ func (a *audit) notChecked() string {
 	note(a.records.nextInsertKey.Load() > limit, "loss or staleness of keys inserted from number %d on", limit)
 	note(a.preloaded, "loss of records that this run did not write")
 	note(a.expiredReads.Load() > 0, "%d reads of records that may have expired (%s of %v)", a.expiredReads.Load(), ttlName, a.ttl)
+	note(a.unexplainedMisses.Load() > 0, "%d missing records or increments that may have been evicted or lost", a.unexplainedMisses.Load())
 	note(a.uncheckedIncrements.Load() > 0,
 		"%d increments of counters that may have been replaced, deleted, expired or evicted", a.uncheckedIncrements.Load())
 	note(a.lateWrites.Load() > 0,
 		"%d reads that found an older write or delete which had ended in doubt, and may have been applied late",
 		a.lateWrites.Load())
 	note(a.ttl > 0, "linearizability, because records expire")
+	note(len(a.workload.IssuedCommands()) > 0, "%s", commandsNotAudited(a.workload))
 	note(a.workload.Issues(workloads.Scan), "the records that scans return")
 	note(a.workload.Issues(workloads.Touch), "whether touch renews the TTL")
 	return strings.Join(list, "; ")

@@ -8,6 +8,7 @@ import (
 
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
+	"headroom/loadgen/internal/render"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
@@ -96,7 +97,7 @@ type lane struct {
 	stopped      bool          // the lane has seen the stop flag and shortened its window
 	unauditedSeq uint32        // supplies the sequence numbers of writes to keys that are not audited
 
-	offeredBySecond [workloads.Ops][]uint32 // the arrivals of each operation, by second of the measured phase
+	offeredBySecond [workloads.Ops][]uint32 // the arrivals of each operation, by measured second; guarded by mu
 	opsSinceSample  [workloads.Ops]int      // the operations of each kind since the last latency breakdown
 	skewCandidates  uint64                  // counts the measured operations offered to classifyKey
 	schedulingLag   *hdr.Histogram          // the scheduling lag of all operations; owned by the collector
@@ -117,6 +118,7 @@ type lane struct {
 type opSource struct {
 	rng            *rand.Rand // draws kinds, keys and scan lengths
 	chooser        keys.Chooser
+	renderers      []*render.Renderer // one for each command template
 	nextKeys       keyBuffer
 	stageMixes     []stageMix // the operation mix of each stage of the workload
 	remainingMixes []stageMix // the suffix of stageMixes that starts with the current mix
@@ -363,12 +365,12 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	l.freeSlots = l.freeSlots[:len(l.freeSlots)-1]
 	l.secondCounters.peakInFlight = max(l.secondCounters.peakInFlight, l.countInFlightLocked())
 	gen, batch := l.slots[i].generation+1, l.slots[i].batch[:0]
-	l.mu.Unlock()
 	if l.held.kind < 0 {
 		l.held.kind = int(l.drawKind(intended))
 		l.countOffered(workloads.Op(l.held.kind), intended)
 		l.held.breakdown = l.maybeNewBreakdown(workloads.Op(l.held.kind))
 	}
+	l.mu.Unlock()
 	s := slot{
 		kind:          workloads.Op(l.held.kind),
 		intendedStart: intended,
@@ -419,6 +421,9 @@ func (l *lane) countOffered(kind workloads.Op, intended time.Duration) {
 func (l *lane) chooseKey(s *slot) {
 	n := l.driver.records.size.Load()
 	switch {
+	case s.kind >= workloads.FirstCommand:
+		l.chooseCommandKey(s)
+		return
 	case l.replay != nil:
 		l.replay.fillSlot(s)
 	case s.kind == workloads.BatchGet || s.kind == workloads.BatchPut:
@@ -486,6 +491,8 @@ func (l *lane) prepareRequest(i uint32, s *slot) {
 	o := &l.op
 	*o = target.Op{Key: s.key, Token: uint64(s.generation)<<32 | uint64(i), Budget: l.driver.cfg.Deadline, Sample: s.breakdown != nil}
 	switch {
+	case s.kind >= workloads.FirstCommand:
+		l.prepareCommand(s)
 	case l.replay != nil:
 		l.prepareReplay(s)
 	case l.fieldResults != nil && len(s.batch) > 0:

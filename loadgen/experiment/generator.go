@@ -169,6 +169,9 @@ func (g *generator) Prepare(p TrialPlan, _ *struct{}) (err error) {
 	}
 	d.SetPhases(p.Warmup, p.Duration, p.Faults)
 	d.SetSeed(p.Seed + uint64(shard.Index+1)<<32)
+	if err := d.Connect(context.Background()); err != nil {
+		return err
+	}
 	g.trial, err = g.session.NewTrial(g.dir)
 	return err
 }
@@ -199,7 +202,7 @@ func (g *generator) Start(r StartRequest, _ *struct{}) error {
 
 // Second implements Observer.
 func (g *generator) Second(p drive.Progress) {
-	p.Series, p.Findings, p.SLO = nil, nil, slices.Clone(p.SLO)
+	p.Series, p.Findings, p.SLO = slices.Clone(p.Series), nil, slices.Clone(p.SLO)
 	g.secondsProgress <- p
 }
 

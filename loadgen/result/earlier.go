@@ -124,13 +124,17 @@ func hasMeasurements(dir string) bool {
 		var doc struct {
 			Operations                            map[string]struct{ Count int64 }
 			Probes, Rows, Slices, Cells, Searched []any
-			Profile                               any // the profile file of a device qualification
+			Devices                               []string // the folders of a set of devices
+			Profile                               any      // the profile file of a device qualification
 		}
 		err := readJSON(filepath.Join(dir, name), &doc)
 		for _, op := range doc.Operations { // a run that ends in its warm-up lists operations with a count of zero
 			if op.Count > 0 {
 				return true
 			}
+		}
+		if len(doc.Devices) > 0 && hasMeasurements(filepath.Join(dir, "device1")) {
+			return true
 		}
 		if err == nil && len(doc.Probes)+len(doc.Rows)+len(doc.Slices)+len(doc.Cells)+len(doc.Searched) > 0 ||
 			doc.Profile == ProfileFile {
@@ -144,10 +148,11 @@ func hasMeasurements(dir string) bool {
 		probes, _ := os.ReadDir(filepath.Join(dir, "runs"))
 		return slices.ContainsFunc(probes, func(p fs.DirEntry) bool { return hasMeasurements(filepath.Join(dir, "runs", p.Name())) })
 	}
-	if _, err := os.Stat(filepath.Join(dir, runFile)); err == nil {
+	var run struct{ Incomplete bool }
+	if err := readJSON(filepath.Join(dir, runFile), &run); !errors.Is(err, os.ErrNotExist) && !run.Incomplete {
 		return false
 	}
-	// A run that was killed has no run.json, but may have rows in series.csv.
+	// A run that was killed has no totals in run.json, but may have rows in series.csv.
 	info, err := os.Stat(filepath.Join(dir, seriesFile))
 	return err == nil && info.Size() > int64(len(strings.Join(seriesHeader, ","))+1)
 }

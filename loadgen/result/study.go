@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ type Study struct {
 	Workload Workload      `json:"workload"`
 	Machine  Environment   `json:"environment"`
 	SpentSec float64       `json:"spent_s"`
+	Clients  *Clients      `json:"clients,omitempty"` // the clients of the last run
 	// Interrupted is true if the study was stopped early. The document then holds the results so far.
 	Interrupted bool      `json:"interrupted"`
 	Verdicts    []Verdict `json:"verdicts"`
@@ -62,6 +64,9 @@ func (l Limit) Allowed(samples int64) int64 {
 	perMillion := int64(math.Round((1 - l.P) * 1e6))
 	return samples * perMillion / 1e6
 }
+
+// MinSamples returns the fewest operations with which the limit can be shown to hold; see Supported.
+func (l Limit) MinSamples() int64 { return max(1, int64(math.Ceil(z99Squared*l.P/(1-l.P)))) }
 
 // Knee is knee.json: the highest rate at which an SLO held.
 type Knee struct {
@@ -97,12 +102,13 @@ type Knee struct {
 // Outcome is the result of testing a rate against an SLO.
 type Outcome string
 
-// The outcomes of a probe. GeneratorLimited says nothing about the target.
+// The outcomes of a probe. GeneratorLimited and Disturbed say nothing about the target.
 const (
 	Holds            Outcome = "holds"
 	Fails            Outcome = "fails"
 	Undecided        Outcome = "undecided"
 	GeneratorLimited Outcome = "generator-limited"
+	Disturbed        Outcome = "disturbed"
 )
 
 // Phases of a knee search.
@@ -134,6 +140,9 @@ type Probe struct {
 	Gap               *float64     `json:"gap_ms"`
 	Faults            []Fault      `json:"faults"`
 	Migrating         *Percentiles `json:"migrating_us,omitempty"` // with a fault, the response times until redundancy was restored
+	// Disturbance says what happened on the generator's machine that can explain a failure, or is empty.
+	Disturbance string `json:"disturbance,omitempty"`
+	Repeated    bool   `json:"repeated,omitempty"` // the next probe repeats this one, and decides the rate
 }
 
 // LimitTest is the test of one limit of the SLO. Samples counts the operations, and Beyond those that
@@ -280,10 +289,10 @@ type Pace struct {
 // WriteStudy writes the study document v to the file name in dir. It replaces an earlier version
 // atomically, so it may be called after each step of the study.
 func WriteStudy(dir, name string, v any) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("study folder: %w", err)
+	if err := cmp.Or(os.MkdirAll(dir, 0o755), writeJSON(filepath.Join(dir, name), v)); err != nil {
+		return fmt.Errorf("%w study folder: %w", ErrWrite, err)
 	}
-	return writeJSON(filepath.Join(dir, name), v)
+	return nil
 }
 
 // ReadStudy reads the file dir/name into v, which points to a study document such as Knee. It returns an error

@@ -283,7 +283,6 @@ func createHlog(path string, from time.Time) (*hlogFile, error) {
 
 // Flush writes everything buffered so far to the files.
 func (w *Writer) Flush() {
-	w.recordError(w.seriesCSV.flush())
 	w.recordError(w.eventsCSV.flush())
 	if w.generatorCSV != nil {
 		w.recordError(w.generatorCSV.flush())
@@ -300,7 +299,11 @@ func (w *Writer) Flush() {
 	for _, l := range w.hlogs {
 		w.recordError(l.buf.Flush())
 	}
+	w.recordError(w.seriesCSV.flush()) // last, because its rows say which seconds of an incomplete run can be read
 }
+
+// ErrWrite is wrapped by the errors of Writer.Close and WriteStudy.
+var ErrWrite = errors.New("write")
 
 // Close flushes and closes the files, and returns the Writer's first error.
 func (w *Writer) Close() error {
@@ -323,7 +326,7 @@ func (w *Writer) Close() error {
 	w.recordError(w.seriesCSV.f.Close())
 	w.recordError(w.eventsCSV.f.Close())
 	if w.err != nil {
-		return fmt.Errorf("write run folder %s: %w", w.dir, w.err)
+		return fmt.Errorf("%w run folder %s: %w", ErrWrite, w.dir, w.err)
 	}
 	return nil
 }

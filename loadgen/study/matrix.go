@@ -232,6 +232,9 @@ func (m *matrixStudy) run(ctx context.Context, obs experiment.Observer) error {
 		err := m.runCell(ctx, m.cellSpec(c), obs)
 		if ctx.Err() != nil {
 			m.doc.Interrupted = true
+			if errors.Is(err, result.ErrWrite) {
+				return errors.Join(err, save())
+			}
 			break
 		}
 		c.State = result.CellDone
@@ -266,6 +269,7 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 		c.Limiting, c.LimitingText = k.Limiting.Resource, k.Limiting.Text
 		c.Lost, c.Verdict = k.Audit.Lost, worstVerdict(k.Verdicts)
 		c.LossUnchecked = !k.Audit.LossChecked()
+		m.doc.Clients = k.Clients
 		return fillCurve(c, dir, &k)
 	}
 	r, err := result.Open(dir)
@@ -278,6 +282,7 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 	c.P99US = s.All.Response.P99
 	c.Failed = s.All.Failed + s.All.InDoubt
 	c.Lost = s.Audit.Lost
+	m.doc.Clients = s.Clients
 	c.Verdict = worstVerdict(s.Verdicts)
 	c.LossUnchecked = !s.Audit.LossChecked()
 	limit := experiment.RunBottleneck(s)
@@ -291,8 +296,8 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 // fillCurve adds the probes of a cell's knee search to the cell.
 func fillCurve(c *result.Cell, dir string, k *result.Knee) error {
 	for _, probe := range k.Probes {
-		if probe.Phase == result.PhaseUp || probe.Phase == result.PhaseDown {
-			continue // these test the recovery from overload
+		if probe.Phase == result.PhaseUp || probe.Phase == result.PhaseDown || probe.Repeated {
+			continue // these test the recovery from overload, or another probe replaces them
 		}
 		r, err := result.Open(filepath.Join(dir, probe.Dir))
 		if err != nil {

@@ -77,7 +77,7 @@ func Overload(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs expe
 		runErr = errors.Join(runErr, err)
 	}
 	if report != nil {
-		doc.SLO = limits
+		doc.SLO, doc.Clients = limits, t.Summary.Clients
 		evaluateRecovery(report, v, &doc)
 		doc.Verdicts = append(doc.Verdicts, selectRunVerdicts(t.Summary.Verdicts)...)
 		doc.Interrupted = report.Interrupted
@@ -130,7 +130,7 @@ func runOverload(
 func selectRunVerdicts(run []result.Verdict) []result.Verdict {
 	return slices.DeleteFunc(slices.Clone(run), func(v result.Verdict) bool {
 		switch v.Rule {
-		case result.RuleAudit, result.RuleNotAudited, result.RuleData:
+		case result.RuleAudit, result.RuleNotAudited, result.RuleData, result.RuleRejected:
 			return false
 		case result.RuleLinearizable, result.RuleDelivered, result.RuleEvicted,
 			result.RuleTarget, result.RuleCapacity, result.RuleFault, result.RuleOutage:

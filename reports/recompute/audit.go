@@ -37,6 +37,7 @@ func (c *checker) compareAudits(want, got result.Audit, from string) {
 		{"acknowledged_writes", want.AcknowledgedWrites, got.AcknowledgedWrites},
 		{"in_doubt_writes", want.InDoubtWrites, got.InDoubtWrites},
 		{"stale_reads", want.StaleReads, got.StaleReads},
+		{"stale_replica_reads", want.StaleReplicaReads, got.StaleReplicaReads},
 		{"corrupt", want.Corrupt, got.Corrupt},
 		{"false_not_found", want.FalseNotFound, got.FalseNotFound},
 		{"lost", want.Lost, got.Lost},

@@ -16,6 +16,7 @@ func (c *checker) checkShards() {
 	s := &c.run.Summary
 	var sum result.Summary
 	var audits []result.Audit
+	var clients []*result.Clients
 	for i, m := range s.Merged {
 		t, err := c.run.Shard(m.Index)
 		if err != nil {
@@ -31,6 +32,7 @@ func (c *checker) checkShards() {
 		sum.GoodputOpsPerSec += t.GoodputOpsPerSec
 		sum.DurationSec = max(sum.DurationSec, t.DurationSec)
 		audits = append(audits, t.Audit)
+		clients = append(clients, t.Clients)
 		sum.Generator.AddShard(&t.Generator)
 		if i == 0 {
 			sum.Faults, sum.Conflicts = t.Faults, t.Conflicts
@@ -51,6 +53,7 @@ func (c *checker) checkShards() {
 	for field, v := range costs {
 		c.compareFloat("audit."+field, v, 0, "each shard's own")
 	}
+	c.compareClients(s.Clients, result.SumClients(clients), from)
 	c.compareGenerators(&s.Generator, &sum.Generator, from)
 	for i := range min(len(s.Conflicts), len(sum.Conflicts)) {
 		c.compareInt(fmt.Sprintf("conflicts_discarded[%d].discarded", i), s.Conflicts[i].Discarded, sum.Conflicts[i].Discarded, from)
@@ -99,6 +102,9 @@ func (c *checker) compareGenerators(want, got *result.Generator, from string) {
 	b := numbers(got)
 	for field, v := range numbers(want) {
 		c.compareFloat("generator."+field, v, b[field], from)
+	}
+	if want.Health != nil {
+		c.compareHealth(*want.Health, cmp.Or(got.Health, &result.Health{}).Meters(), from)
 	}
 	c.compareNullable("generator.worst_lane_lateness_p99_us", want.WorstLaneLatenessUS, got.WorstLaneLatenessUS, from)
 	if want.CouldOverOffered != nil {

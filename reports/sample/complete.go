@@ -487,6 +487,11 @@ func (c *completeRun) addMeters() {
 		c.writer.Meter(result.Meter{Name: name, From: 11, To: 11 + n})
 	}
 	g := &c.summary.Generator
+	g.Health = &result.Health{Pauses: 3, Paused: 320 * time.Millisecond, LongestPause: 300 * time.Millisecond, Throttled: time.Millisecond}
+	c.summary.Clients = &result.Clients{Connections: 50, Pipeline: 4, Servers: 3, Opened: 151, Requests: 90_000, Writes: 60_000}
+	for _, m := range append(g.Health.Meters(), c.summary.Clients.Meters()...) {
+		c.writer.Meter(m)
+	}
 	offset, within := -1.25, 0.09
 	g.CPUPct, g.GCCPUPct, g.StealPct = 100*9.0/completeRunSeconds, 100*0.6/completeRunSeconds, 0.4
 	g.LoadSec, g.LoadedRecs = 4, 1000

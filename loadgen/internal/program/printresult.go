@@ -3,6 +3,7 @@ package program
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
@@ -26,6 +27,9 @@ func (s *runPrinter) printKeyResults() {
 		line("Throughput", "%v achieved of %v offered over %.1f s, open loop",
 			achieved, units.Rate(math.Round(m.OfferedOpsPerSec)), m.DurationSec)
 	}
+	if m.Clients != nil {
+		line("Clients", "%v", m.Clients)
+	}
 	r := &m.All.Response
 	line("Latency", "p50 %s, p99 %s, max %s over %s",
 		formatPercentileCell(r, "p50", r.P50), formatPercentileCell(r, "p99", r.P99), formatPercentileCell(r, "max", r.Max), s.describePeriod())
@@ -34,8 +38,10 @@ func (s *runPrinter) printKeyResults() {
 		line("Hit ratio", "%s", hits)
 	}
 	line("Lost writes", "%s", describeLostWrites(m.Audit))
-	if m.Outages != nil && len(m.Outages.List) > 0 {
-		line("Outages", "%d, the longest %s", len(m.Outages.List), outage.Duration(outage.Longest(m.Outages.List)))
+	if m.Outages != nil {
+		if list := slices.DeleteFunc(slices.Clone(m.Outages.List), result.Outage.IsGeneratorPause); len(list) > 0 {
+			line("Outages", "%d, the longest %s", len(list), outage.Duration(outage.Longest(list)))
+		}
 	}
 	fmt.Fprintln(s.stdout)
 }
@@ -50,6 +56,9 @@ func (s *runPrinter) describePeriod() string {
 }
 
 func describeLostWrites(a result.Audit) string {
+	if a.EvictedWhy != "" && a.Lost == 0 {
+		return "unknown: missing records may have been evicted"
+	}
 	if !a.Enabled || a.Lost == 0 && !a.LossChecked() {
 		return "not measured"
 	}

@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"headroom/loadgen/drive"
+	"headroom/loadgen/target/drivers"
+	"headroom/loadgen/target/redis"
+	"headroom/loadgen/testbed"
 	"headroom/loadgen/trace"
 	"headroom/workloads"
 	"headroom/workloads/command"
@@ -52,7 +56,7 @@ func (r *rawFlags) checkWorkloadOrReplay(workload string) error {
 	for _, set := range r.overrides {
 		key, _, _ := strings.Cut(set, "=")
 		key = strings.TrimPrefix(strings.TrimSpace(key), "workload.")
-		if workloads.Has(key) && key != "name" && key != "compression-ratio" {
+		if slices.Contains(workloads.Keys(), key) && key != "name" && key != "compression-ratio" {
 			return fmt.Errorf("--set %s: a replay takes this from the trace; only name and compression-ratio can be set", set)
 		}
 	}
@@ -81,6 +85,7 @@ func traceName(path string) string {
 func (o *options) openReplay(ctx context.Context, r *rawFlags, stderr io.Writer) error {
 	device := strings.HasPrefix(r.target, "device:")
 	opts := trace.Options{SkipHashes: device || strings.HasPrefix(strings.ToLower(r.target), "memcache")}
+	opts.Collections = o.targetHasCollections(r)
 	if device {
 		opts.Skip = []workloads.Op{workloads.Operate, workloads.Touch}
 	}
@@ -97,6 +102,16 @@ func (o *options) openReplay(ctx context.Context, r *rawFlags, stderr io.Writer)
 	}
 	o.notes = append(o.notes, t.Info.String())
 	return nil
+}
+
+// targetHasCollections reports whether the flags name Redis or Valkey, as the target or as the store of local nodes.
+func (o *options) targetHasCollections(r *rawFlags) bool {
+	if r.target == "" {
+		store, _ := testbed.StoreNamed(o.Store)
+		return store.Supports(testbed.Commands)
+	}
+	spec, err := drivers.Parse(r.target)
+	return err == nil && redis.Handles(&spec)
 }
 
 // setReplayTiming sets the speed and the phases of a replay. By default, the whole trace is measured once.
@@ -133,7 +148,7 @@ func (o *options) setReplayTiming(r *rawFlags) error {
 
 // summarizeTrace converts a trace to a workload. The notes say what the workload leaves out.
 func summarizeTrace(ctx context.Context, name string, in io.Reader) (*workloads.Workload, []convert.Note, error) {
-	t, err := trace.Read(ctx, name, in, trace.Options{})
+	t, err := trace.Read(ctx, name, in, trace.Options{Collections: true})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -163,6 +178,8 @@ func summarizeTrace(ctx context.Context, name string, in io.Reader) (*workloads.
 		100*t.HashShare())
 	note(w.Fields == 0 && t.HashShare() > 0, "fields", convert.Close,
 		"%.3g %% of the keys are hashes; they become plain values", 100*t.HashShare())
+	note(len(w.Commands) > 0, "collections", convert.Close,
+		"their commands become templates, which need Redis or Valkey; their keys are chosen uniformly")
 	note(len(info.Skipped) > 0, "commands", convert.Dropped, "%v", info.Skipped)
 	return w, notes, nil
 }

@@ -28,6 +28,17 @@ type RequestSplitter interface {
 	RequestLen(buf []byte) int
 }
 
+// Relogger is a Codec whose Hello also checks the server. Relogin only logs in, so that connection churn adds no
+// command that an application would not send.
+type Relogger interface {
+	Relogin(rw *bufio.ReadWriter) error
+}
+
+// ReplicaReader is a Codec whose connections must be prepared before a replica serves their reads.
+type ReplicaReader interface {
+	AllowReplicaReads(rw *bufio.ReadWriter) error
+}
+
 // Only codecs see these kinds. BatchExpiring is a BatchWrite with a TTL. HashExpiring is a write to a hash,
 // followed by a command that sets its TTL. Asking is the ASKING command that precedes a request after an ASK
 // redirect.

@@ -64,7 +64,9 @@ func (r *Run) Clients(primaries int) model.Clients {
 	if _, err := fmt.Sscan(setting, &connections); recorded && err != nil {
 		return model.Clients{Pipeline: 1} // each operation in flight has its own connection
 	}
-	if r.sharesConnections() {
+	if s.Clients != nil {
+		connections = s.Clients.Connections
+	} else if r.sharesConnections() {
 		connections *= max(len(s.Merged), 1)
 	} else {
 		connections *= lanes
@@ -96,6 +98,11 @@ func (r *Run) OpsPerSec() float64 {
 func (r *Run) ReadShare() float64 {
 	end := r.Summary.DurationSec
 	reads := r.completedOps(workloads.Get.String(), 0, end) + r.completedOps(workloads.GetField.String(), 0, end)
+	for op := range r.Summary.Operations {
+		if IsReadTemplate(op) {
+			reads += r.completedOps(op, 0, end)
+		}
+	}
 	return reads / r.completedOps("", 0, end)
 }
 

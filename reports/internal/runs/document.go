@@ -183,6 +183,9 @@ func metaLine(f *stats.Facts) string {
 	if s.DurationSec > 0 {
 		parts = append(parts, display.MeasuredSeconds(s.DurationSec)+" measured")
 	}
+	if s.Clients != nil {
+		parts = append(parts, s.Clients.Settings())
+	}
 	return strings.Join(parts, " · ")
 }
 
@@ -194,6 +197,8 @@ func statusLabel(f *stats.Facts) string {
 		return "Acknowledged writes lost"
 	case a.Enabled && a.Corrupt > 0:
 		return "Corrupt values read"
+	case f.Run.Summary.Incomplete:
+		return "Incomplete run"
 	}
 	mark := ""
 	for _, v := range f.Run.Summary.Verdicts {
