@@ -31,7 +31,7 @@ func Blank() *Requirements {
 // Apply applies the outline and then the overrides to r. The overrides are KEY=VALUE pairs, as for Set. The number of
 // records is derived last, so that the data keeps its size if an override changes the record size.
 func (o *Outline) Apply(r *Requirements, overrides ...string) error {
-	settings := o.namespaceSettings()
+	settings, measured := o.namespaceSettings(), r.Today.hasMeasurements()
 	if len(r.Namespaces) > 1 && (len(settings) > 0 || o.Data > 0) {
 		return fmt.Errorf("--data, --reads, --writes and --value-size describe one namespace, but there are %d; "+
 			"change one of them with --set %s.KEY=VALUE", len(r.Namespaces), r.Namespaces[0].Name)
@@ -50,6 +50,9 @@ func (o *Outline) Apply(r *Requirements, overrides ...string) error {
 	}
 	if n := &r.Namespaces[0]; HasSetting(overrides, "records", n.Name+".records") || n.InsertRate.P90 > 0 {
 		return errors.New("--data determines the number of records, and cannot be combined with --set records or with insert-rate")
+	}
+	if !measured { // measurements among the overrides describe the data of the outline
+		defer func(stated Today) { r.Today = stated }(r.Today)
 	}
 	return r.setRecordsForDataSize(o.Data)
 }

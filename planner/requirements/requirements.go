@@ -415,7 +415,7 @@ func (r *Requirements) Clone() *Requirements {
 // where there is one namespace. A value may be a list or a mapping as in the file.
 // The result is validated once, so the order of the keys does not matter.
 func (r *Requirements) Set(list ...string) error {
-	measured := r.Today.DataUsed+r.Today.CPUUsed+r.Today.Resident+r.Today.NetworkUsed > 0
+	measured := r.Today.hasMeasurements()
 	data, rate := r.Volume()
 	for _, s := range list {
 		key, value, ok := strings.Cut(s, "=")

@@ -248,3 +248,6 @@ func patternField(name string, valid *regexp.Regexp, want string, at func(*Requi
 // HeldByScripts reports whether scripts explain most of Fragmentation, so that defragmenting would
 // not release it.
 func (t *Today) HeldByScripts() bool { return t.ScriptMemory > t.Fragmentation/2 }
+
+// hasMeasurements reports whether t has measurements that scale with the data or the load.
+func (t *Today) hasMeasurements() bool { return t.DataUsed+t.CPUUsed+t.Resident+t.NetworkUsed > 0 }
