@@ -21,19 +21,23 @@ func (p *Prometheus) observe(ctx context.Context) (*Seen, error) {
 	c := p.newClient()
 	defer c.http.CloseIdleConnections()
 	var systems []*system
+	var down []System
 	for _, e := range []*exporter{&redisExporter, &memcachedExporter} {
-		systems = append(systems, c.findSystems(ctx, e)...)
+		found := c.findSystems(ctx, e)
+		systems, down = append(systems, found...), append(down, c.findDownServers(ctx, e, found)...)
 	}
 	switch {
 	case c.err != nil:
 		return nil, c.err
+	case len(systems) == 0 && len(down) > 0:
+		return nil, fmt.Errorf("%s: %w", down[0].Name, ErrServerDown)
 	case len(systems) == 0 && len(c.warnings) > 0:
 		return nil, fmt.Errorf("it found no keys, and warns: %s", strings.Join(c.warnings, "; "))
 	case len(systems) == 0:
 		return nil, fmt.Errorf("it has no keys in redis_db_keys{%s} or memcached_current_items{%[1]s}: "+
 			"does it scrape the system's exporter?", p.Selector)
 	case len(systems) > 1:
-		return nil, &SeveralSystemsError{c, systems}
+		return nil, &SeveralSystemsError{c, systems, down}
 	}
 	return c.readHistory(ctx, systems[0].exporter).observe(ctx, systems[0], p.Selector)
 }

@@ -38,7 +38,7 @@ func (r replicaLinks) of(primary series) (instances []string) {
 	host, port, _ := net.SplitHostPort(addr)
 	within, id := systemSelector(primary.labels), r.ids[seriesID(primary)]
 	for _, s := range r.links {
-		if !within.hasLabelsOf(s.labels) {
+		if !within.matches(s.labels) {
 			continue
 		}
 		replicates := s.labels["master_host"] == cmp.Or(host, addr) && (!scraped || s.labels["master_port"] == port)

@@ -3,6 +3,7 @@ package observe
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -38,19 +39,27 @@ func (s *system) records() (total float64) {
 }
 
 func (s *system) shortName() string {
-	first := slices.MinFunc(s.primaries, func(a, b series) int { return cmp.Compare(seriesID(a), seriesID(b)) })
+	return serverName(slices.MinFunc(s.primaries, func(a, b series) int { return cmp.Compare(seriesID(a), seriesID(b)) }))
+}
+
+// serverName returns the values of the labels that name the system of a server, and its pod or instance.
+func serverName(s series) string {
 	var words []string
-	for _, m := range systemSelector(first.labels).matchers {
+	for _, m := range systemSelector(s.labels).matchers {
 		words = append(words, m.value)
 	}
-	words = append(words, cmp.Or(first.labels["pod"], first.labels["instance"]))
+	words = append(words, cmp.Or(s.labels["pod"], s.labels["instance"]))
 	return sanitizeLine(strings.Join(slices.Compact(words), " "))
 }
+
+// ErrServerDown reports a server that its exporter cannot reach.
+var ErrServerDown = errors.New("its exporter reports that the server is down")
 
 // SeveralSystemsError is returned by Run if a selector matches several systems.
 type SeveralSystemsError struct {
 	client  *promClient
 	systems []*system
+	down    []System // the servers that are down and belong to none of the systems
 }
 
 // Error lists a selector for each system.
@@ -72,7 +81,7 @@ type System struct {
 	Err      error
 }
 
-// Observe observes each of the systems.
+// Observe observes each of the systems. It adds each other server that is down, with ErrServerDown.
 func (e *SeveralSystemsError) Observe(ctx context.Context) []System {
 	defer e.client.http.CloseIdleConnections()
 	list, past := make([]System, len(e.systems)), map[*exporter]*promHistory{}
@@ -97,6 +106,17 @@ func (e *SeveralSystemsError) Observe(ctx context.Context) []System {
 		})
 	}
 	wg.Wait()
+	return append(list, e.down...)
+}
+
+// findDownServers returns the servers that are down and that the selector of no system matches.
+func (p *promClient) findDownServers(ctx context.Context, e *exporter, systems []*system) (list []System) {
+	for _, s := range p.query(ctx, e.downQuery) {
+		if !slices.ContainsFunc(systems, func(other *system) bool { return other.selector.matches(s.labels) }) {
+			sel := systemSelector(s.labels).with(instanceMatcher([]string{s.labels["instance"]}))
+			list = append(list, System{Name: serverName(s), Selector: sel, Err: ErrServerDown})
+		}
+	}
 	return list
 }
 
@@ -134,7 +154,7 @@ func (p *promClient) findSystems(ctx context.Context, e *exporter) (list []*syst
 		sel := systemSelector(group[0].labels)
 		for _, other := range groups { // exclude a system that has the same labels and more
 			for _, m := range systemSelector(other[0].labels).matchers {
-				if !sel.hasLabel(m.label) && sel.hasLabelsOf(other[0].labels) {
+				if !sel.hasLabel(m.label) && sel.matches(other[0].labels) {
 					sel = sel.with(matcher{m.label, "=", ""})
 				}
 			}

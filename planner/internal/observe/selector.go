@@ -56,9 +56,15 @@ func (s Selector) hasLabel(label string) bool {
 	return slices.ContainsFunc(s.matchers, func(m matcher) bool { return m.label == label })
 }
 
-// hasLabelsOf reports whether the value of each matcher is that of its label.
-func (s Selector) hasLabelsOf(labels map[string]string) bool {
-	return !slices.ContainsFunc(s.matchers, func(m matcher) bool { return labels[m.label] != m.value })
+// matches reports whether a series with the given labels satisfies every matcher.
+func (s Selector) matches(labels map[string]string) bool {
+	return !slices.ContainsFunc(s.matchers, func(m matcher) bool {
+		equal := labels[m.label] == m.value
+		if strings.HasSuffix(m.op, "~") {
+			equal, _ = regexp.MatchString("^(?:"+m.value+")$", labels[m.label]) // the server has accepted the expression
+		}
+		return equal == strings.HasPrefix(m.op, "!")
+	})
 }
 
 func (s Selector) with(more ...matcher) Selector { return Selector{slices.Concat(s.matchers, more)} }

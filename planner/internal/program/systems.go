@@ -86,7 +86,9 @@ func checkSystem(s observe.System) systemRow {
 
 // urgency orders the rows: the systems with a problem come first.
 func (r *systemRow) urgency() int {
-	if r.Err != nil {
+	if errors.Is(r.Err, observe.ErrServerDown) {
+		return -1
+	} else if r.Err != nil {
 		return math.MaxInt
 	}
 	return slices.Index([]planfile.Status{planfile.Failing, planfile.AtRisk, planfile.Incomplete, planfile.Sound}, r.headroom.Health.Status)
@@ -95,7 +97,9 @@ func (r *systemRow) urgency() int {
 // cells returns the columns that follow the selector.
 func (r *systemRow) cells() table.Row {
 	const unknown = "not measured"
-	if r.Err != nil {
+	if errors.Is(r.Err, observe.ErrServerDown) {
+		return table.Row{"", "", "", "at risk: availability"}
+	} else if r.Err != nil {
 		return table.Row{"", "", "", "not observed"}
 	}
 	health, data, spare := r.headroom.Health, unknown, unknown

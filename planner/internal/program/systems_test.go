@@ -20,6 +20,7 @@ func twoSystems(t *testing.T) string {
 		"redis_memory_used_bytes{":         {"roomy": "1e9", "tight": "3.9e9"},
 		"sum(redis_memory_used_bytes{":     {"roomy": "1e9", "tight": "3.9e9"},
 		"count(redis_memory_used_bytes{":   {"roomy": "1", "tight": "1"},
+		"redis_up{":                        {"dead": "0"},
 		"redis_memory_max_bytes{":          {"roomy": "4e9", "tight": "4e9"},
 	}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -42,7 +43,8 @@ func twoSystems(t *testing.T) string {
 func TestSeveralSystemsAreATableAndNeverAFile(t *testing.T) {
 	url, header := twoSystems(t), "--header=@"+writeFile(t, "Other: 1\r\nX-Scope-OrgID: team-a\n")
 	code, out, errOut := run(t, "observe", url, header)
-	if rows := regexp.MustCompile(`(?s)'job="tight"'[^\n]* memory[^\n]*at risk: memory.*'job="roomy"'[^\n]* 300% +\w*memory`); code != command.Done || !rows.MatchString(out) {
+	rows := regexp.MustCompile(`(?s)"dead"[^\n]*availability.*'job="tight"'[^\n]* memory[^\n]*at risk: memory.*'job="roomy"'[^\n]* 300% +\w*memory`)
+	if code != command.Done || !rows.MatchString(out) {
 		t.Errorf("exit code %d:\n%s%s", code, out, errOut)
 	}
 	path := filepath.Join(t.TempDir(), "needs.yaml")
@@ -54,6 +56,7 @@ func TestSeveralSystemsAreATableAndNeverAFile(t *testing.T) {
 		t.Errorf("-o -: exit code %d, and the output %q", code, out)
 	}
 	exits(t)(command.Failed, `--selector 'job="roomy"'`, "plan", url, header)
+	exits(t)(command.Failed, "the server is down", "observe", url, header, "--selector", "job=dead")
 	exits(t)(command.Failed, "a tenant needs --header", "observe", url)
 	if code, _, errOut := run(t, "observe", url, "--header", "Authorization Bearer hunter2"); code == command.Done || strings.Contains(errOut, "hunter2") {
 		t.Errorf("an invalid header: exit code %d: %s", code, errOut)
