@@ -261,7 +261,8 @@ func (k *checker) checkConnections() planfile.HealthCheck {
 	return c
 }
 
-// checkClientBuffers checks the largest buffer against its own limit, and against the memory that it shares with the data.
+// checkClientBuffers checks the largest buffer against its own limit, and all buffers against the memory that they share
+// with the data.
 func (k *checker) checkClientBuffers() planfile.HealthCheck {
 	t, b := k.today, k.today.Saturation.ClientBuffer
 	c := k.newCheck(planfile.CheckClientBuffers, b.Used.Known && (b.Limit.Known || b.Used.Value < smallBufferBytes))
@@ -272,6 +273,10 @@ func (k *checker) checkClientBuffers() planfile.HealthCheck {
 		k.applyLevel(&c, b, b.Limit.Value, nearBufferLimit)
 	default:
 		k.applyLevel(&c, b, min(memory, cmp.Or(b.Limit.Value, memory)), largeBufferShare)
+	}
+	if all := t.Saturation.ClientMemory; all > max(largeBufferShare*memory, smallBufferBytes) && c.Outcome != planfile.CheckAtRisk {
+		c.Utilization = new(all / memory)
+		flagIf(&c, true, planfile.Crowded)
 	}
 	flagIf(&c, k.isRecurring(t.Saturation.Disconnects), planfile.FailedBefore)
 	return c

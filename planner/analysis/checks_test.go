@@ -44,6 +44,8 @@ var checkChanges = []struct{ settings, want, says string }{
 	{"client-buffer=1100MiB client-buffer-limit=0B", "client_buffers at_risk", "of 4 GiB"},
 	{"client-buffer-limit=unknown", "", ""},
 	{"client-buffer=2MiB client-buffer-limit=unknown", "client_buffers not_checked", "limit is unknown"},
+	{"client-memory=1GiB", "", ""},
+	{"client-memory=1100MiB", "client_buffers at_risk", "all clients hold 1.07 GiB"},
 	{"past-disconnects=1", "", ""},
 	{"past-disconnects=1 past-disconnects-ago=10s", "client_buffers at_risk", "disconnected 1 client"},
 	{"replica-delay=4s", "", ""},
@@ -98,11 +100,11 @@ func TestTheFirstLimitHasTheLeastTimeOrTheHighestUse(t *testing.T) {
 		t.Helper()
 		wantSame(t, settings, explain.FirstLimit(checkedRedis(t, todaySettings(settings)...)), want)
 	}
-	f("connections, now at 70% of its limit", "connections=700")
+	f("connections, at 70% of its limit", "connections=700")
 	f("memory, in 3 h", "data-growth-per-hour=1GiB connections=900")
 	f("connections, in 60 min", "data-growth-per-hour=1GiB connections-growth-per-hour=900")
 	f("CPU, now", "data-growth-per-hour=1GiB peak-cores=0.9")
-	f("connections, now at 70% of its limit", "connections=700 data-growth-per-hour=1MiB") // the watch was too short
+	f("connections, at 70% of its limit", "connections=700 data-growth-per-hour=1MiB") // the watch was too short
 	f("memory, in 128 days", "connections=700 data-growth-per-hour=1MiB watched=48h")
 }
 

@@ -160,7 +160,7 @@ func TestShardDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 	line(driftLine("bytes per shard", 190*mib, 150*mib, false, "150 MiB in the fullest process, 79% of the 190 MiB planned"),
 		func(d *today) { d.Copies = 1 })
 	line(driftLine("maxmemory", 250*mib, nan, false, "not set; the plan has 250 MiB"), func(d *today) { d.DataLimit = 0 })
-	line(driftLine("maxmemory", 250*mib, 190*mib, true, "190 MiB, less than the planned data"),
+	line(driftLine("maxmemory", 250*mib, 190*mib, true, "190 MiB, less than the planned data and its replication backlog of 10 MiB"),
 		func(d *today) { d.DataLimit = 190 * mib })
 	line(driftLine("resident memory", 1000*mib, 180*mib, false, "180 MiB of the 1000 MiB that a process has"),
 		func(d *today) { d.Processes = 0 })

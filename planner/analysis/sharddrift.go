@@ -159,9 +159,10 @@ func (d *shardDrift) checkMemory() {
 		d.addLine("bytes per shard", shards.DataBytes, math.NaN(), false, "not measured")
 		return
 	}
-	planned := shards.DataBytes + limits.EmptyData
-	if t.Copies > 1 {
+	planned, backlog := shards.DataBytes+limits.EmptyData, ""
+	if t.Copies > 1 && shards.BacklogBytes > 0 {
 		planned += shards.BacklogBytes
+		backlog = " and its replication backlog of " + display.Bytes(shards.BacklogBytes)
 	}
 	d.addLine("bytes per shard", planned, t.DataUsed, !d.evicting && exceedsPlan(t.DataUsed-t.Buffers-idleProcessBytes, planned),
 		"%s in the fullest process, %s of the %s planned", display.Bytes(t.DataUsed), display.Percent(t.DataUsed/planned),
@@ -170,7 +171,7 @@ func (d *shardDrift) checkMemory() {
 	case t.DataLimit == 0:
 		d.addLine(limits.DataLimit, shards.MaxMemory, math.NaN(), false, "not set; the plan has %s", display.Bytes(shards.MaxMemory))
 	case exceedsPlan(planned, t.DataLimit):
-		d.addLine(limits.DataLimit, shards.MaxMemory, t.DataLimit, true, "%s, less than the planned data", display.Bytes(t.DataLimit))
+		d.addLine(limits.DataLimit, shards.MaxMemory, t.DataLimit, true, "%s, less than the planned data%s", display.Bytes(t.DataLimit), backlog)
 	default:
 		share, _ := d.checker.unevictableShare()
 		unplannedEviction := d.planned.Store.Policy == "" && t.DataUsed > planfile.NearlyFull*t.DataLimit

@@ -162,6 +162,7 @@ today:                         # the cluster that runs now; observe fills it in;
   client-buffer: unknown       # the largest output or query buffer of a client
   client-buffer-limit: unknown
   client-buffer-growth-per-hour: 0B
+  client-memory: 0B            # the buffers of all clients of a process
   replica-lag: unknown         # the bytes that the slowest replica has not acknowledged
   replica-lag-limit: unknown   # of the replica's output buffer
   replica-lag-growth-per-hour: 0B

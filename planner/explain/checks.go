@@ -38,7 +38,7 @@ func FirstLimit(x *planfile.Health) string {
 	case c == nil:
 		return ""
 	case c.SecondsLeft == nil:
-		return fmt.Sprintf("%s, now at %s of its limit", CheckTitle(c.Name), display.Percent(*c.Utilization))
+		return fmt.Sprintf("%s, at %s of its limit", CheckTitle(c.Name), display.Percent(*c.Utilization))
 	case *c.SecondsLeft == 0:
 		return CheckTitle(c.Name) + ", now"
 	default:
@@ -281,6 +281,9 @@ func (w *checkWriter) clientBuffers() (evidence, remedy string) {
 	switch {
 	case w.Cause == planfile.FailedBefore:
 		return w.pastEvents(s.Disconnects, "full buffers disconnected %s", "client"), remedy
+	case w.Cause == planfile.Crowded:
+		return fmt.Sprintf("the buffers of all clients hold %s, which is %s of the memory for the data", display.Bytes(s.ClientMemory),
+			display.Percent(*w.Utilization)), "Find the slow or idle clients (tot-mem in CLIENT LIST), and set maxmemory-clients."
 	case !b.Used.Known:
 		return notMeasured, ""
 	case w.Outcome == planfile.CheckNotRun:

@@ -88,9 +88,11 @@ func (w *checkWriter) evictions() (evidence, remedy string) {
 		return "it is unknown whether the server holds a queue", ""
 	case w.Outcome == planfile.CheckAtRisk:
 		return policy + " evicts keys without a TTL beside a queue, so waiting jobs can be lost",
-			"Use a volatile-* policy, or give the queue a server with noeviction."
+			"Give the queue a server with noeviction. A volatile-* policy keeps the jobs, but can evict their locks."
 	case w.today.Account.Queue && w.req.Store.EvictsAnyKey():
 		return policy + " can evict the jobs of a queue, but does not yet", ""
+	case w.today.Account.Queue:
+		return policy + " keeps jobs without a TTL, but can evict locks that have one", ""
 	case w.req.Store.EvictsAnyKey():
 		return policy + " evicts any key, and no queue was seen", ""
 	default:

@@ -62,6 +62,7 @@ const (
 	FailedBefore  Cause = "failed_before" // the servers or their history report earlier failures
 	NearLimit     Cause = "near_limit"    // the use is close to its limit, or above it
 	Grows         Cause = "grows"         // a steady growth will soon reach the limit
+	Crowded       Cause = "crowded"       // many small uses together come close to a limit
 	Misconfigured Cause = "configuration" // a setting does not suit the data
 )
 

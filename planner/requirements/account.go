@@ -176,11 +176,11 @@ func (r *Requirements) CanKeepEvicting() bool {
 	return r.Store.EvictsAnyKey() || a.Expiring > 0 && (t.Evicting || a.Expiring >= a.Persistent)
 }
 
-// EvictsQueue reports whether waiting jobs can be evicted without an error: the server holds a queue and keys without
-// a TTL, its policy evicts any key, and it is full or will be soon.
+// EvictsQueue reports whether waiting jobs can be evicted without an error: the server holds a queue, its policy
+// evicts any key, and it is full or will be soon. It has keys without a TTL, or may have evicted them all.
 func (r *Requirements) EvictsQueue() bool {
 	t := &r.Today
-	if !t.Account.Queue || t.Account.Persistent == 0 || !r.Store.EvictsAnyKey() || !r.evictsKeys() {
+	if !t.Account.Queue || t.Account.Persistent == 0 && t.Evictions == 0 || !r.Store.EvictsAnyKey() || !r.evictsKeys() {
 		return false
 	}
 	f, ok := t.TimeUntilFull()

@@ -58,8 +58,19 @@ func TestAQueueIsEvictedOnlyIfAnyKeyCanBe(t *testing.T) {
 	}
 	f(true, "allkeys-lru")
 	f(false, "volatile-lru")
+	f(true, "allkeys-lru", "today.persistent-keys=0B", "today.evictions=5/s") // the jobs are gone already
 	f(false, "allkeys-lru", "today.queue=false")
 	f(false, "allkeys-lru", "today.persistent-keys=0B")
 	f(false, "allkeys-lru", "today.data-limit=5GB")
 	f(true, "allkeys-lru", "today.data-limit=5GB", "today.data-growth-per-hour=1GB")
+}
+
+func TestMeasurementsGivenWithAnOutlineDescribeItsData(t *testing.T) {
+	r, o := Blank(), Outline{Data: 1e9}
+	if err := o.Apply(r, "today.data-used=1GB"); err != nil || r.DataScale() != 1 {
+		t.Errorf("the measurements are scaled by %g: %v", r.DataScale(), err)
+	}
+	if o.Data = 2e9; o.Apply(r) != nil || math.Abs(r.DataScale()-2) > 0.01 {
+		t.Errorf("earlier measurements are scaled by %g for twice the data", r.DataScale())
+	}
 }

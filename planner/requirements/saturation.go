@@ -12,6 +12,8 @@ type Saturation struct {
 	Connections Level
 	// ClientBuffer is the largest output or query buffer of a client that is not a replica, in bytes.
 	ClientBuffer Level
+	// ClientMemory is the bytes that all of those clients hold together.
+	ClientMemory float64
 	// ReplicaLag is the bytes that the slowest replica has not acknowledged. Its limit is that of the replica's output
 	// buffer. ReplicaDelay is a lower bound of the age of those bytes, in seconds.
 	ReplicaLag   Level
@@ -81,6 +83,7 @@ var saturationFields = markOptional(slices.Concat(
 	eventFields("today.past-disconnects", func(s *Saturation) *Events { return &s.Disconnects }),
 	eventFields("today.past-full-syncs", func(s *Saturation) *Events { return &s.FullSyncs }),
 	[]field[Requirements]{
+		saturationField("today.client-memory", kindSize, func(s *Saturation) *float64 { return &s.ClientMemory }),
 		saturationField("today.replica-delay", kindSeconds, func(s *Saturation) *float64 { return &s.ReplicaDelay }),
 		readingField("today.lower-replica-data-limit", kindSize, func(s *Saturation) *Reading { return &s.ReplicaDataLimit }),
 		readingField("today.lower-replica-connections-limit", kindPlain, func(s *Saturation) *Reading { return &s.ReplicaConnectionLimit }),

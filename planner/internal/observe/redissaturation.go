@@ -63,6 +63,7 @@ func (s *redisServer) readSaturation(info serverstats.Table, g *gauges) (err err
 		}
 	}
 	x.ReplicaLag.Limit = cmp.Or(readingOf(s.limits, "slave"), readingOf(s.limits, "replica"))
+	x.ClientMemory = sumStatistics(info, "mem_clients_normal")
 	x.ClientBuffer, err = s.readOutputBuffer(info, g)
 	if !g.isReplica { // on a replica, the largest query buffer is that of its primary
 		x.ClientBuffer = closerToLimit(x.ClientBuffer, s.clientBuffer(info, "client_recent_max_input_buffer", "client-query-buffer-limit"))

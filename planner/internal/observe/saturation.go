@@ -20,6 +20,7 @@ func (s *Seen) recordSaturation(list []process) {
 		p := &list[i].saturation
 		all.Connections = closerToLimit(all.Connections, p.Connections)
 		all.ClientBuffer = closerToLimit(all.ClientBuffer, p.ClientBuffer)
+		all.ClientMemory = max(all.ClientMemory, p.ClientMemory)
 		all.ReplicaLag = closerToLimit(all.ReplicaLag, p.ReplicaLag)
 		all.ReplicaDelay = max(all.ReplicaDelay, p.ReplicaDelay)
 		all.History = max(all.History, p.History)
@@ -86,6 +87,7 @@ func lowerReplicaLimit(list []process, limit func(*process) requirements.Reading
 func (w *requirementsWriter) writeSaturation(s *requirements.Saturation) {
 	w.writeLevel("  connections", s.Connections, "", "of the process that is closest to its limit")
 	w.writeLevel("  client-buffer", s.ClientBuffer, "B", "the largest of a client")
+	w.writeNumber("  client-memory", Number{min(s.ClientMemory, requirements.MaxReading), "of all clients of a process"}, "B")
 	w.writeLevel("  replica-lag", s.ReplicaLag, "B", "that the slowest replica has not acknowledged")
 	w.writeNumber("  replica-delay", Number{math.Floor(min(s.ReplicaDelay, maxSeconds)), "at least"}, "s")
 	w.writeReading("  lower-replica-data-limit", s.ReplicaDataLimit, "B", "0: no replica has less than its primary")

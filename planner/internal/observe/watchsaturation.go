@@ -24,6 +24,7 @@ func saturationOf(series []timedSnapshot, totals, rates counts) requirements.Sat
 	for i := range series {
 		x.Connections = closerToLimit(x.Connections, series[i].saturation.Connections)
 		x.ClientBuffer = closerToLimit(x.ClientBuffer, series[i].saturation.ClientBuffer)
+		x.ClientMemory = max(x.ClientMemory, series[i].saturation.ClientMemory)
 	}
 	growth := func(level func(*requirements.Saturation) requirements.Level, noise float64) float64 {
 		var points []point
