@@ -97,14 +97,14 @@ func TestCommandsAreLoadedCountedAndRemoved(t *testing.T) {
 
 func TestCommandsProtectOtherData(t *testing.T) {
 	t.Parallel()
-	s := startRedis(t, "redis", localhost, "maxmemory 48mb", "maxmemory-policy allkeys-lru")
+	s := startRedis(t, "redis", localhost, "maxmemory 16mb", "maxmemory-policy allkeys-lru")
 	s.cli("set", "headroom:jobs:7", "other data")
 	only := func(command string) string { return "records: 9\nmix: {a: 100}\ncommands:\n  a: " + command + "\n" }
 	checkRefused(t, `such as "headroom:jobs:7"`, s.addr(), only("DEL jobs:{key}"))
 	checkRefused(t, "FLUSHALL affects the whole server", s.addr(), only("FLUSHALL"))
 	checkRefused(t, "the script does more", s.addr(), only("PING")+`load: ["EVAL 'redis.call(\"FLUSHDB\")' 0"]`)
 	checkRefused(t, "load step 1 (ZADD z x y): redis: ERR", s.addr(), only("PING")+"load: [ZADD z x y]")
-	_, output := runCommands(t, s.addr(), only("LPUSH big:{key} {value:16KiB}"), "--duration", "80s", "--rate", "1k/s")
+	_, output := runCommands(t, s.addr(), only("LPUSH big:{key} {value:16KiB}"), "--duration", "80s", "--rate", "100/s")
 	if !strings.Contains(output, "stopped to protect 1 other records") || s.cli("get", "headroom:jobs:7") != "other data" {
 		t.Errorf("the other data was not protected:\n%s", output)
 	}

@@ -57,26 +57,6 @@ func within(t *testing.T, what string, got, want, share float64) {
 // Pollaczek-Khinchine: the mean wait in an M/G/1 queue is
 // rho S (1 + cs2) / 2(1 - rho); cs2 is 0 for a constant service time and
 // 1/3 for one uniform from 0.
-func TestWritesSlowDownWhenTheBurstEnds(t *testing.T) {
-	p, err := profile.Parse("p.yaml", []byte("version: 1\nname: p\nchannels: 1\nburst: {bytes: 2MB, then: 1MB/s}\nservice:\n"+
-		"- {op: read, size: 4KiB, p50: 1ms}\n- {op: write, size: 4KiB, p50: 1ms}\n"))
-	if err == nil {
-		p, err = profile.Parse("again.yaml", p.YAML())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := NewSchedule(p.Dilate(2), 1)
-	for i, want := range []time.Duration{2 * time.Millisecond, 2 * time.Millisecond, 2 * time.Second} {
-		if slot := s.Submit(0, profile.Write, 1e6); slot.End-slot.Start != want {
-			t.Errorf("write %d takes %v, want %v", i, slot.End-slot.Start, want)
-		}
-	}
-	if got := p.MaxRate(profile.Write, 1e6); got != 1 {
-		t.Errorf("the device sustains %g writes of 1 MB a second, want 1", got)
-	}
-}
-
 func TestOneChannelWaitsLikePollaczekKhinchine(t *testing.T) {
 	uniform := "service: [{op: read, size: 4KiB, p0: 0us, p100: 2ms}, {op: write, size: 4KiB, p50: 1ms}]"
 	for _, c := range []struct {
@@ -272,5 +252,25 @@ func TestBusyTellsTheResourceThatEndsTheRate(t *testing.T) {
 	}
 	if got, want := s.Busy().Bandwidth[capWrite], 10*time.Millisecond; got != want {
 		t.Errorf("100 writes of 4 KiB at 40.96 MB/s took the pipe for %v after %v, want %v", got, before, want)
+	}
+}
+
+func TestWritesSlowDownWhenTheBurstEnds(t *testing.T) {
+	p, err := profile.Parse("p.yaml", []byte("version: 1\nname: p\nchannels: 1\nburst: {bytes: 2MB, then: 1MB/s}\nservice:\n"+
+		"- {op: read, size: 4KiB, p50: 1ms}\n- {op: write, size: 4KiB, p50: 1ms}\n"))
+	if err == nil {
+		p, err = profile.Parse("again.yaml", p.YAML())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := NewSchedule(p.Dilate(2), 1)
+	for i, want := range []time.Duration{2 * time.Millisecond, 2 * time.Millisecond, 2 * time.Second} {
+		if slot := s.Submit(0, profile.Write, 1e6); slot.End-slot.Start != want {
+			t.Errorf("write %d takes %v, want %v", i, slot.End-slot.Start, want)
+		}
+	}
+	if got := p.MaxRate(profile.Write, 1e6); got != 1 {
+		t.Errorf("the device sustains %g writes of 1 MB a second, want 1", got)
 	}
 }
