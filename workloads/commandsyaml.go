@@ -20,6 +20,9 @@ var keySpaceKeys = []string{
 
 // commandFields lists the keys that exist because of the workload's commands and key spaces.
 func (w *Workload) commandFields() (list []field) {
+	if w == nil {
+		return nil
+	}
 	for i, c := range w.Commands {
 		share := func(w *Workload) *float64 { return &w.Mix[FirstCommand+Op(i)] }
 		list = append(list, field{"mix." + c.Name, floatSetter(parsePercent, share)})

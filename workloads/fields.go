@@ -143,6 +143,7 @@ func Keys() []string {
 }
 
 // Has reports whether key is a key of any workload, the share of one of w's commands, or a key of one of its key spaces.
+// w may be nil.
 func (w *Workload) Has(key string) bool { return slices.Contains(w.keys(), key) }
 
 func (w *Workload) keys() []string {
