@@ -121,7 +121,9 @@ func (p *promClient) readClientBuffers(ctx context.Context, servers *promServers
 			s.saturation.ClientBuffer = closerToLimit(s.saturation.ClientBuffer, *level)
 		}
 	}
-	servers.each(p.optionalQuery(ctx, redisExporter.clientBytesQuery), func(s *promServer, bytes float64) { s.saturation.ClientMemory = bytes })
+	servers.each(p.optionalQuery(ctx, redisExporter.clientBytesQuery), func(s *promServer, bytes float64) {
+		s.saturation.ClientMemory = bytes
+	})
 	p.readEvents(ctx, servers, disconnectsQuery, func(s *promServer) *requirements.Events { return &s.saturation.Disconnects })
 }
 

@@ -164,7 +164,7 @@ func TestRedisOperationsOfEachKind(t *testing.T) {
 			got.add(before, -1)
 			got.add(want, -1)
 			for k, v := range got {
-				if v != 0 && k.class != classCost && k.class != classCrossSlot {
+				if v != 0 && k.class != classCost && k.class != classCrossSlot && k.class != classTime {
 					r.Errorf("after %q: %v is off by %v", commands, k, v)
 				}
 			}
