@@ -155,7 +155,7 @@ func (d *osDevice) setFileSize(have, want int64) error {
 		err = d.growWithZeros(have, want)
 	}
 	if errors.Is(err, unix.ENOSPC) {
-		return fmt.Errorf("the file system has no space for %d bytes: free some, or configure a smaller device-size (%w)", want, err)
+		return fmt.Errorf("the file system has no space for %d bytes: free some, or configure a smaller size (%w)", want, err)
 	}
 	if err != nil {
 		return fmt.Errorf("allocate %d bytes: %w", want, err)

@@ -78,7 +78,7 @@ func (s *actSettings) set(key, value string) error {
 				key, truncateLine(value))
 		}
 	case !slices.Contains(actIgnored, key):
-		return fmt.Errorf("%q is not a setting of act_storage; act_index is not supported", truncateLine(key))
+		return fmt.Errorf("%q is not a setting of the current act_storage; older versions and act_index are not supported", truncateLine(key))
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func TestACTConfigRejectsWhatItCannotReproduce(t *testing.T) {
 	for text, want := range map[string]string{
 		twoDevicesAt30x + "tomb-raider: yes":       "line 8: tomb-raider: yes is not supported",
 		twoDevicesAt30x + "compress-pct: 40":       "compress-pct: 40 is not supported",
-		twoDevicesAt30x + "cache-threads: 8":       "act_index is not supported",
+		twoDevicesAt30x + "cache-threads: 8":       "act_index are not supported",
 		twoDevicesAt30x + "record-bytes: 1k":       "not a whole number",
 		twoDevicesAt30x + "record-bytes: 200000":   "records of 200000 bytes",
 		twoDevicesAt30x + "max-lag-sec: 0":         "not supported",

@@ -110,13 +110,13 @@ func (o *deviceOptions) setLoad(f *pflag.FlagSet) error {
 // run tests the devices and prints the result.
 func (o *deviceOptions) run(ctx context.Context, obs qualify.Observer) error {
 	r, err := qualify.Run(ctx, o.Spec, obs)
-	if err != nil {
+	if r == nil {
 		return err
 	}
 	if o.json {
-		err = o.printJSON(&r.Document)
+		err = errors.Join(err, o.printJSON(&r.Document))
 	} else {
-		err = printDevice(o.stdout, r, o)
+		err = errors.Join(err, printDevice(o.stdout, r, o))
 	}
 	switch {
 	case err != nil || r.Passed:

@@ -163,6 +163,15 @@ func (m *member) recordSecond(s device.Second) {
 		}
 	}
 	m.writer.Flush()
+	if s.T == 0 { // a reader of the incomplete run needs the start, to assign the intervals of the logs to seconds
+		summary := m.newSummary()
+		summary.MeasuredFrom = s.From
+		m.writer.Checkpoint(summary)
+	}
+	if err := m.writer.Err(); err != nil && !m.folderFailed {
+		m.folderFailed = true
+		m.observer.Logf("warning: the test goes on, but its run folder will lack measurements: %v", err)
+	}
 	m.reportStatus(status)
 	seconds := s.T + 1
 	if seconds%int(m.spec.Slice/time.Second) == 0 && seconds-m.Seconds > len(m.Slices)/slicesPerSecondSaved {
@@ -345,6 +354,9 @@ func (m *member) addVerdicts() {
 	m.addLimitsVerdict(m.spec)
 	if m.Passed && m.nextHigherStep().Outcome == Inconclusive {
 		m.addVerdict(result.RuleLowerBound, result.Warn, "the test machine limited the search, so the device may sustain a higher rate")
+	}
+	if m.folderFailed {
+		m.addVerdict(result.RuleIncomplete, result.Warn, "the run folder lacks measurements: %v", m.writer.Err())
 	}
 	if e := m.Emulation; e != nil {
 		level := result.Info

@@ -141,7 +141,8 @@ func TestARunningTestCanBeRead(t *testing.T) {
 			doc := readDocument(t, spec.Dir)
 			expect.Deep(t, "document", []any{doc.Incomplete, doc.Passed, doc.Outcome, len(doc.Slices)}, []any{true, false, want, 2})
 			run, err := result.Open(spec.Dir)
-			read = err == nil && run.Summary.Incomplete && run.Summary.DurationSec == 7 && run.Summary.Operations["block-write"].OK > 0
+			read = err == nil && run.Summary.Incomplete && run.Summary.DurationSec == 7 && run.Summary.Operations["block-write"].OK > 0 &&
+				!run.Summary.MeasuredFrom.IsZero()
 		})
 		expect.Deep(t, "read during the run, incomplete after it", []bool{read, readDocument(t, spec.Dir).Incomplete}, []bool{true, false})
 	}

@@ -30,6 +30,8 @@ type member struct {
 	index    int    // the position in Spec.Paths
 	dir      string // the device's run folder
 	writer   *result.Writer
+	// folderFailed is set once a write to the run folder has failed during the final run.
+	folderFailed bool
 
 	dev         disk.Device
 	loadDev     disk.Device // dev as the load's pattern opens it

@@ -13,11 +13,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
 	"headroom/loadgen/internal/device"
 	"headroom/loadgen/result"
+	"headroom/node/disk/emulate"
 	"headroom/node/disk/profile"
 	"headroom/workloads/exit"
 	"headroom/workloads/units"
@@ -84,6 +86,7 @@ type loadRunner func(context.Context, device.Config) (*device.Report, error)
 
 // Run qualifies the devices and writes the run folder. Several devices each get a folder in it. A device that does not
 // pass is not an error; see Document.Outcome. The folder can be read at any time, and holds the results so far.
+// If the test ran to its end but the folder could not be written, Run returns both the result and the error.
 func Run(ctx context.Context, spec Spec, obs Observer) (*Result, error) {
 	defer device.RaiseSchedulers()()
 	return runWithLoadRunner(ctx, spec, obs, device.Run)
@@ -126,7 +129,14 @@ func runWithLoadRunner(ctx context.Context, spec Spec, obs Observer, runLoad loa
 
 // openDevices opens and checks every device before the first write to any, and then creates the folders.
 func (q *qualification) openDevices() (err error) {
+	seen := map[string]bool{}
 	for i, path := range q.spec.Paths {
+		if abs, err := filepath.Abs(path); err == nil && !strings.HasPrefix(path, emulate.Prefix) {
+			if seen[abs] {
+				return exit.Usagef("%s is listed twice", path)
+			}
+			seen[abs] = true
+		}
 		m := &member{spec: &q.spec, observer: q.observer, index: i, dir: q.spec.Dir, Tested: Tested{Document: q.doc}}
 		if len(q.spec.Paths) > 1 {
 			m.dir = filepath.Join(q.spec.Dir, fmt.Sprintf("device%d", i+1))

@@ -160,6 +160,14 @@ func TestNoDeviceIsWrittenIfOneHoldsData(t *testing.T) {
 	}
 }
 
+func TestADeviceThatIsListedTwiceIsRejected(t *testing.T) {
+	spec, dir := newSpec(t), t.TempDir()
+	spec.Paths, spec.Size = []string{dir + "/a", dir + "/./a"}, 1<<20
+	if _, err := qualifyWith(t, spec, nil); err == nil || !strings.Contains(err.Error(), "listed twice") {
+		t.Errorf("got %v, want an error about the repeated path", err)
+	}
+}
+
 func readDocument(t *testing.T, dir string) (doc Document) {
 	t.Helper()
 	if err := result.ReadStudy(dir, File, Format, &doc); err != nil {
@@ -280,14 +288,14 @@ func TestWriteErrorsOfTheRunFolderFailAQualification(t *testing.T) {
 		t.Helper()
 		spec := newSpec(t)
 		spec.Load.Rate = rate
-		_, err := qualifyWith(t, spec, func(device.Config) device.Report {
+		r, err := qualifyWith(t, spec, func(device.Config) device.Report {
 			if err := os.MkdirAll(filepath.Join(spec.Dir, blocked, "occupied"), 0o700); err != nil {
 				t.Fatal(err)
 			}
 			return report
 		})
-		if !errors.Is(err, want) {
-			t.Errorf("%s is a directory: got %v, want %v", blocked, err, want)
+		if !errors.Is(err, want) || rate > 0 && r == nil { // the verdict of a finished test must not be lost
+			t.Errorf("%s is a directory: got %v and %v, want %v", blocked, r, err, want)
 		}
 	}
 	f("run.json.tmp", 100, device.Report{}, syscall.EISDIR)

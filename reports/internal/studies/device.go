@@ -165,8 +165,10 @@ func (v *deviceResult) verdict(label string) page.Value {
 	case v.Passed && v.Seconds > 0:
 		value.Note = "every stream kept up for " + display.MeasuredSeconds(float64(v.Seconds))
 	}
-	if i := slices.IndexFunc(v.Verdicts, func(x result.Verdict) bool { return x.Rule == result.RuleLowerBound }); i >= 0 {
-		value.Note += "; " + v.Verdicts[i].Text
+	for _, x := range v.Verdicts {
+		if x.Rule == result.RuleLowerBound || x.Rule == result.RuleIncomplete {
+			value.Note += "; " + x.Text
+		}
 	}
 	return value
 }
@@ -189,6 +191,9 @@ func deviceTitle(v *deviceResult) string {
 	}
 	if v.ACTX != nil {
 		t += fmt.Sprintf(" (%.3gx of ACT)", *v.ACTX)
+		if len(v.Limits) > 0 && !slices.Equal(v.Limits, actLimits) {
+			t += ", with other limits than ACT's (" + strings.Join(v.Limits, ", ") + ")"
+		}
 	}
 	if v.Load.Pattern == "engine" {
 		t += ", in the pattern of a Headroom node"

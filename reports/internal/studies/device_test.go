@@ -48,6 +48,8 @@ func TestARatingIsShownAmongThePublishedOnes(t *testing.T) {
 		"The device /dev/a | 30x | 90.0k ops/s =90000 | measured; no higher rate was tried",
 		"i3en.xlarge, a drive of 2500 GB | 18x | 54.0k ops/s =54000 | from a published rating")
 	reporttest.Contains(t, ratingText(&v), "ACT certifies over 24 hours")
+	v.Limits = []string{"5%>1s"}
+	reporttest.Contains(t, deviceTitle(&v), "(30x of ACT), with other limits than ACT's (5%>1s)")
 }
 
 func TestTheCollapseOfOneStreamIsDrawn(t *testing.T) {

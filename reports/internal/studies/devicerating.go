@@ -19,6 +19,9 @@ const (
 	actSeconds = 24 * 3600
 )
 
+// actLimits are ACT's latency limits, as device.json states them.
+var actLimits = []string{"5%>1ms", "1%>8ms", "0.1%>64ms"}
+
 // ratingTable returns the result among the published ratings of the catalog, in descending order. It returns nil unless
 // the device passed ACT's standard test.
 func ratingTable(v *deviceResult) *page.Table {
@@ -57,7 +60,7 @@ func ratingTable(v *deviceResult) *page.Table {
 // ratingText says how the test differs from those behind the published ratings.
 func ratingText(v *deviceResult) string {
 	text := "The catalog scales the published rating of a family to its smaller drives."
-	if !slices.Equal(v.Limits, []string{"5%>1ms", "1%>8ms", "0.1%>64ms"}) {
+	if !slices.Equal(v.Limits, actLimits) {
 		text += " This test had other latency limits than ACT, so its rating is not comparable."
 	}
 	if v.Seconds < actSeconds {
