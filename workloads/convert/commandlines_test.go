@@ -56,6 +56,14 @@ func TestValkeyBenchmark(t *testing.T) {
 	checkScript(t, "valkey-benchmark", "XADD mystream * myfield {filler}", "GET key:__rand_int__")
 }
 
+func TestKeysWithATagShareTheirSlot(t *testing.T) {
+	w, _, err := Script("s", "valkey-benchmark --cluster -r 9 -- mset 'a:{tag}:__rand_int__' x 'b:{tag}:__rand_int__' y")
+	if err != nil || !w.Commands[0].SingleSlot() {
+		t.Errorf("the keys may be in different slots: %v", err)
+	}
+	checkScript(t, "valkey-benchmark --cluster -r 9 get 'a{tag}:__rand_int__'", "get a:{n1}")
+}
+
 func TestCommandLinesThatCannotBeConverted(t *testing.T) {
 	for script, want := range map[string]string{
 		"memtier_benchmark -P memcache_text":                              "need Redis or Valkey",

@@ -147,6 +147,7 @@ var valkeyPlaceholder = regexp.MustCompile(`__rand_(int|1st|2nd|3rd|[4-9]th)__|_
 func (v *valkeyBenchmark) translate(args []string) operation {
 	op := operation{weight: 1}
 	drawOf := map[string]int{}
+	args = v.translateTags(args)
 	for len(args) > 0 {
 		end := slices.Index(append(slices.Clip(args), ";"), ";")
 		command, repeat := args[:end], 1
@@ -167,14 +168,26 @@ func (v *valkeyBenchmark) translate(args []string) operation {
 	return op
 }
 
+// translateTags handles {tag}, which the tool replaces with a hash tag of each primary in turn.
+func (v *valkeyBenchmark) translateTags(args []string) []string {
+	const tag = "{tag}"
+	hasTag := func(arg string) bool { return strings.Contains(arg, tag) }
+	switch i := slices.IndexFunc(args, hasTag); {
+	case i < 0:
+	case slices.ContainsFunc(args[i+1:], hasTag):
+		v.c.note(tag, Close, "it stays literal, because several keys must share a slot; one server of a cluster gets the whole load")
+	default:
+		v.c.note(tag, Close, "it is removed, so that the keys are spread over all slots")
+		args = slices.Clone(args)
+		args[i] = strings.ReplaceAll(args[i], tag, "")
+	}
+	return args
+}
+
 // translateArg converts one argument. drawOf numbers the draws of the operation.
 func (v *valkeyBenchmark) translateArg(arg string, drawOf map[string]int) string {
 	if arg == "" {
 		return template.Quote(arg)
-	}
-	if strings.Contains(arg, "{tag}") {
-		v.c.note("{tag}", Close, "it is removed, so that the keys are spread over all slots")
-		arg = strings.ReplaceAll(arg, "{tag}", "")
 	}
 	var b strings.Builder
 	literals := valkeyPlaceholder.Split(arg, -1)
