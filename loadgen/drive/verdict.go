@@ -499,7 +499,7 @@ func (v *verdictBuilder) checkTargetAlive() {
 	switch from := v.summary.NothingFromSec; {
 	case from != nil:
 		v.add(result.RuleTarget, level,
-			"nothing succeeded from second %.0f to the end: the target stopped or was unreachable", *from)
+			"nothing succeeded from second %.0f to the end: the target stopped, was unreachable or rejected every operation", *from)
 	case a.Enabled && a.ReadBack == 0 && a.ReadBackFailed > 0:
 		v.add(result.RuleTarget, level,
 			"no record could be read back after the measured phase: the target stopped or was unreachable")

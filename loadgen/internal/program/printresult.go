@@ -36,6 +36,8 @@ func (s *runPrinter) printKeyResults() {
 	line("Errors", "%d failed and %d in doubt, of %d operations", m.All.Failed, m.All.InDoubt, m.All.Count)
 	if hits := m.DescribeHits(); hits != "" {
 		line("Hit ratio", "%s", hits)
+	} else if m.All.NotFound > 0 {
+		line("Not found", "%d operations, whose replies were empty", m.All.NotFound)
 	}
 	line("Lost writes", "%s", describeLostWrites(m.Audit))
 	if m.Outages != nil {
