@@ -24,7 +24,7 @@ import (
 	"headroom/node/storage"
 )
 
-// These tests count the requests to a loop device. They run in virtual time, which stands still during a system call,
+// These tests count the requests to a loop device. They run in virtual time, which does not advance during a system call,
 // so the counts do not depend on the speed of the machine.
 
 // loopDevice is a loop device on a new file in memory.
