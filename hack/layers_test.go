@@ -294,8 +294,12 @@ var layers = map[string][]string{
 		"node/cluster", "planner/catalog", "planner/model", "planner/planfile", "planner/requirements", "planner/store",
 		"planner/store/registry", "planner/topology", "workloads/strict",
 	},
+	"planner/internal/keypattern": {},
+	"planner/internal/timeseries": {"planner/model"},
+	"planner/internal/promql":     {"loadgen/address", "planner/internal/timeseries", "workloads/display"},
 	"planner/internal/observe": {
 		"loadgen/address", "loadgen/serverstats", "loadgen/target...", "node/client", "node/cluster", "node/record",
+		"planner/internal/keypattern", "planner/internal/promql", "planner/internal/timeseries",
 		"planner/model", "planner/requirements", "planner/store", "planner/store/...", "workloads/display",
 		"workloads/units",
 	},

@@ -16,7 +16,9 @@ import (
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/headroom"
+	"headroom/planner/internal/promql"
 	"headroom/planner/requirements"
+	"headroom/workloads/display"
 )
 
 // Config names the system to observe.
@@ -26,7 +28,7 @@ type Config struct {
 	// Headroom has the credentials of a Headroom cluster.
 	Headroom headroom.Config
 	// Prometheus is used instead of Target if its URL is set.
-	Prometheus Prometheus
+	Prometheus promql.Server
 	// Watch is how long rates are measured.
 	Watch time.Duration
 	// SkipSample leaves the keys of Redis and Valkey unread. Their sizes and types are then unknown.
@@ -75,11 +77,11 @@ func (r *Remarks) warn(format string, args ...any) {
 // AllWarnings returns the warnings about the system and about each namespace.
 func (s *Seen) AllWarnings() (list []string) {
 	for _, w := range s.Warnings {
-		list = append(list, sanitizeLine(w))
+		list = append(list, display.Printable(w))
 	}
 	for i := range s.Spaces {
 		for _, w := range s.Spaces[i].Warnings {
-			list = append(list, sanitizeLine(s.Spaces[i].Name+": "+w))
+			list = append(list, display.Printable(s.Spaces[i].Name+": "+w))
 		}
 	}
 	return list
@@ -138,7 +140,7 @@ func Run(ctx context.Context, cfg Config) (*Seen, error) {
 
 func observeSource(ctx context.Context, cfg Config) (*Seen, error) {
 	if cfg.Prometheus.URL != "" {
-		return cfg.Prometheus.observe(ctx)
+		return observePrometheus(ctx, &cfg.Prometheus)
 	}
 	switch cfg.Target.Scheme {
 	case "redis":

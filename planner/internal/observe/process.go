@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"headroom/planner/internal/timeseries"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
 	"headroom/workloads/display"
@@ -77,11 +78,11 @@ type growthRates struct {
 
 // trend returns the growth per second of a value of the readings.
 func (g *growthRates) trend(value func(*gauges) float64, noise float64) model.Triple {
-	points := make([]point, len(g.series))
+	points := make([]timeseries.Point, len(g.series))
 	for i := range g.series {
-		points[i] = point{g.series[i].at.Sub(g.series[0].at).Seconds(), value(&g.series[i].gauges)}
+		points[i] = timeseries.Point{At: g.series[i].at.Sub(g.series[0].at).Seconds(), Value: value(&g.series[i].gauges)}
 	}
-	t, _ := estimateTrend(points, noise)
+	t, _ := timeseries.Trend(points, noise)
 	return t
 }
 
@@ -105,7 +106,7 @@ const (
 // growthOf returns the trend of a series of gauges. The number of keys is exact, so it shows a
 // slow growth that is lost in the noise of the memory.
 func growthOf(series []timedSnapshot) (g growthRates) {
-	g.series, g.known = series, len(series) >= minTrendPoints && series[len(series)-1].at.After(series[0].at)
+	g.series, g.known = series, len(series) >= timeseries.MinTrendPoints && series[len(series)-1].at.After(series[0].at)
 	keys := g.trend(func(p *gauges) float64 { return p.keys }, keyCountNoise)
 	expiring := g.trend(func(p *gauges) float64 { return p.expiringKeys }, keyCountNoise)
 	bytes := g.trend(func(p *gauges) float64 { return cmp.Or(p.dataBytes, p.usedBytes) }, memoryNoiseBytes)
@@ -342,4 +343,8 @@ func (s *Seen) recordDataPeak(primaries []process, space *Space) {
 	space.DataPeak.From = "new keys times their TTL"
 	s.warn("The data takes %s now. New keys times their TTL will take it to %s. Plans are sized for that (data-peak-factor).",
 		formatBytes(used), formatBytes(used+extra))
+}
+
+func scaleTriple(t model.Triple, factor float64) model.Triple {
+	return model.Triple{P10: t.P10 * factor, P50: t.P50 * factor, P90: t.P90 * factor}
 }

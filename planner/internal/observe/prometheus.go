@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"headroom/planner/internal/promql"
 	"headroom/planner/requirements"
 )
 
@@ -17,9 +18,9 @@ import (
 const maxNameLen, maxPeakFactor = 100, 1000
 
 // observe reads the history of the one system that the selector matches.
-func (p *Prometheus) observe(ctx context.Context) (*Seen, error) {
-	c := p.newClient()
-	defer c.http.CloseIdleConnections()
+func observePrometheus(ctx context.Context, p *promql.Server) (*Seen, error) {
+	c := &promClient{p.NewClient(historyPeriods[0])}
+	defer c.Close()
 	var systems []*system
 	var down []System
 	for _, e := range []*exporter{&redisExporter, &memcachedExporter} {
@@ -27,12 +28,12 @@ func (p *Prometheus) observe(ctx context.Context) (*Seen, error) {
 		systems, down = append(systems, found...), append(down, c.findDownServers(ctx, e, found)...)
 	}
 	switch {
-	case c.err != nil:
-		return nil, c.err
+	case c.Err != nil:
+		return nil, c.Err
 	case len(systems) == 0 && len(down) > 0:
 		return nil, fmt.Errorf("%s: %w", down[0].Name, ErrServerDown)
-	case len(systems) == 0 && len(c.warnings) > 0:
-		return nil, fmt.Errorf("it found no keys, and warns: %s", strings.Join(c.warnings, "; "))
+	case len(systems) == 0 && len(c.Warnings) > 0:
+		return nil, fmt.Errorf("it found no keys, and warns: %s", strings.Join(c.Warnings, "; "))
 	case len(systems) == 0:
 		return nil, fmt.Errorf("it has no keys in redis_db_keys{%s} or memcached_current_items{%[1]s}: "+
 			"does it scrape the system's exporter?", p.Selector)
@@ -46,10 +47,10 @@ func (p *Prometheus) observe(ctx context.Context) (*Seen, error) {
 func (p *promClient) observePresent(ctx context.Context, s *system, servers *promServers) (*Seen, error) {
 	name := s.systemName + " " + s.selector.String()
 	seen := &Seen{Name: strings.ToValidUTF8(name[:min(len(name), maxNameLen)], ""), Spaces: []Space{p.observeRecords(ctx, s)}}
-	seen.Servers = Number{firstValue(p.query(ctx, "count("+s.serverQuery+")")), "the servers that are scraped"}
+	seen.Servers = Number{promql.FirstValue(p.Query(ctx, "count("+s.serverQuery+")")), "the servers that are scraped"}
 	var instances []string
 	for _, primary := range s.primaries {
-		instances = append(instances, primary.labels["instance"])
+		instances = append(instances, primary.Labels["instance"])
 	}
 	slices.Sort(instances)
 	seen.note("The records are those of %s: %s.", formatCount(len(instances), "instance"),
@@ -63,8 +64,8 @@ func (p *promClient) observePresent(ctx context.Context, s *system, servers *pro
 	} else if err := p.observeRedisServers(ctx, s, servers, seen); err != nil {
 		return nil, err
 	}
-	recentlyUp := fmt.Sprintf("last_over_time(%s[%.0fs])", s.serverQuery, min(p.period, day).Seconds())
-	if down := len(p.query(ctx, s.downQuery)) + len(p.optionalQuery(ctx, "up{$sel} == 0 and on (job, instance) "+recentlyUp)); down > 0 {
+	recentlyUp := fmt.Sprintf("last_over_time(%s[%.0fs])", s.serverQuery, min(p.Period, day).Seconds())
+	if down := len(p.Query(ctx, s.downQuery)) + len(p.OptionalQuery(ctx, "up{$sel} == 0 and on (job, instance) "+recentlyUp)); down > 0 {
 		seen.addFault(requirements.ServerDown)
 		seen.markUnknown(requirements.UnknownTopology)
 		seen.warn("The records of %s that cannot be scraped are not counted.", formatCount(down, "server"))
@@ -76,7 +77,7 @@ func (p *promClient) observePresent(ctx context.Context, s *system, servers *pro
 func (p *promClient) observePast(ctx context.Context, e *exporter, servers *promServers, seen *Seen) {
 	long := p.readSpan(ctx, e, servers, seen)
 	seen.Today.Watched = long.Seconds()
-	seen.Clients.Connections = Number{firstValue(p.optionalQuery(ctx, overHistory("max", "avg("+e.connectionsQuery+")"))),
+	seen.Clients.Connections = Number{promql.FirstValue(p.OptionalQuery(ctx, overHistory("max", "avg("+e.connectionsQuery+")"))),
 		"of one server, at the peak"}
 	p.readRates(ctx, e, servers)
 	p.readGrowth(ctx, e, servers, long)
@@ -85,7 +86,7 @@ func (p *promClient) observePast(ctx context.Context, e *exporter, servers *prom
 		seen.warn("The servers rejected about %.0f writes in the last %v. They count as load.", rejected, long)
 	}
 	// The totals include retired instances, which may have been scraped earlier than any present server.
-	loaded := max(time.Duration(firstValue(p.query(ctx, overHistory("count", "count("+e.serverQuery+")"))))*historyStep, historyStep)
+	loaded := max(time.Duration(promql.FirstValue(p.Query(ctx, overHistory("count", "count("+e.serverQuery+")"))))*promql.Step, promql.Step)
 	rates := p.observeLoad(ctx, e, seen, loaded, rejected/loaded.Seconds())
 	if e == &redisExporter {
 		p.observeRedisCosts(ctx, seen, servers, rates, loaded)
@@ -103,13 +104,13 @@ func (p *promClient) observePast(ctx context.Context, e *exporter, servers *prom
 // observeRecords returns the namespace with the number and the mean size of its records.
 func (p *promClient) observeRecords(ctx context.Context, s *system) Space {
 	space := Space{Name: s.systemName, Records: Number{s.records(), "as last scraped"}}
-	bytes := firstValue(p.query(ctx, "sum("+s.bytesQuery+")"))
+	bytes := promql.FirstValue(p.Query(ctx, "sum("+s.bytesQuery+")"))
 	mean := item{weight: s.records(), valueBytes: max(bytes/s.records()-s.overheadBytes, 1), ttl: unknownTTL, sizeUnknown: bytes == 0}
 	sample{mean}.setSizesAndTTL(&space, "memory / records")
 	space.hasLargeValues = false // the mean includes the memory of an empty server
 	space.warn("The size distribution and the largest key are not measured, and the mean includes keys and the server's overhead. Observe the servers directly for those.")
 	if s.expiringQuery != "" {
-		space.Expiring = min(firstValue(p.optionalQuery(ctx, "sum("+s.expiringQuery+")"))/s.records(), 1)
+		space.Expiring = min(promql.FirstValue(p.OptionalQuery(ctx, "sum("+s.expiringQuery+")"))/s.records(), 1)
 		space.Costs.MemoryPerKey = Number{bytes / space.Records.Value, "memory / records; remove it if you change the sizes"}
 	}
 	return space
@@ -122,12 +123,12 @@ func (p *promClient) observeLoad(ctx context.Context, e *exporter, seen *Seen, l
 	rates := counts{{space.Name, classWrite, ""}: rejected}
 	var planned, parts []string
 	if e.readsQuery != "" {
-		rates[counter{space.Name, classRead, ""}] = firstValue(p.query(ctx, overHistory("avg", e.readsQuery)))
+		rates[counter{space.Name, classRead, ""}] = promql.FirstValue(p.Query(ctx, overHistory("avg", e.readsQuery)))
 		parts = []string{"(" + e.readsQuery + " or vector(0))"}
 	}
 	commands := map[string]float64{}
-	for _, s := range p.optionalQuery(ctx, overHistory("sum", fmt.Sprintf("sum by (%s) (%s)", e.commandLabel, fmt.Sprintf(e.callsQuery, "")))) {
-		commands[s.labels[e.commandLabel]] = s.value / numSteps(long)
+	for _, s := range p.OptionalQuery(ctx, overHistory("sum", fmt.Sprintf("sum by (%s) (%s)", e.commandLabel, fmt.Sprintf(e.callsQuery, "")))) {
+		commands[s.Labels[e.commandLabel]] = s.Value / numSteps(long)
 	}
 	if len(commands) == 0 {
 		seen.warn("Writes and the commands in use are not measured, because the exporter reports no commands.")
@@ -153,10 +154,30 @@ func (p *promClient) observeLoad(ctx context.Context, e *exporter, seen *Seen, l
 	if mean := rates.plannedOps(space.Name); mean > 0 {
 		only := e.commandLabel + "=~" + strconv.Quote(strings.Join(planned, "|")) + ","
 		parts = append(parts, "(sum("+fmt.Sprintf(e.callsQuery, only)+") or vector(0))", "(sum("+e.failureQueries[rejections]+") or vector(0))")
-		if peak := firstValue(p.optionalQuery(ctx, overHistory("max", strings.Join(parts, " + ")))); peak > 0 {
+		if peak := promql.FirstValue(p.OptionalQuery(ctx, overHistory("max", strings.Join(parts, " + ")))); peak > 0 {
 			space.Load.Peak = min(max(peak/mean, 1), maxPeakFactor)
-			space.Load.PeakBy = fmt.Sprintf("the busiest %v of %v", historyStep, long)
+			space.Load.PeakBy = fmt.Sprintf("the busiest %v of %v", promql.Step, long)
 		}
 	}
 	return rates
+}
+
+// promClient reads a system from Prometheus.
+type promClient struct{ *promql.Client }
+
+func (p *promClient) withSelector(sel promql.Selector) *promClient {
+	return &promClient{p.WithSelector(sel)}
+}
+
+// reportGaps warns of partial responses and failed queries.
+func (p *promClient) reportGaps(seen *Seen) {
+	if len(p.Warnings) > 0 {
+		seen.markUnknown(requirements.UnknownTopology)
+		seen.warn("Prometheus reports that its responses may be incomplete, so servers or parts of the history may be missing: %s",
+			strings.Join(p.Warnings, "; "))
+	}
+	if p.Failure != nil {
+		names := slices.Compact(slices.Sorted(slices.Values(p.FailedMetrics)))
+		seen.warn("Queries of %s failed, so their results are not measured: %v", strings.Join(names, ", "), p.Failure)
+	}
 }

@@ -13,15 +13,16 @@ import (
 	"time"
 
 	"headroom/loadgen/address"
+	"headroom/planner/internal/promql"
 	"headroom/planner/requirements"
 )
 
 func TestSelectorsAreOnlyLabelMatchers(t *testing.T) {
 	for text, want := range map[string]string{"": "", "job=a-b": `job="a-b"`, `{ job="a,\"}", env =~ 'x|y' }`: `job="a,\"}",env=~"x|y"`,
 		`job="a"} or vector(1) or x{`: "error", "job": "error", `job="a" env="b"`: "error"} {
-		s, err := ParseSelector(text)
+		s, err := promql.ParseSelector(text)
 		if err != nil && want != "error" || err == nil && s.String() != want {
-			t.Errorf("ParseSelector(%q) = %s, %v, want %s", text, s, err, want)
+			t.Errorf("promql.ParseSelector(%q) = %s, %v, want %s", text, s, err, want)
 		}
 	}
 }
@@ -36,7 +37,7 @@ func TestPrometheusGetsTheCredentials(t *testing.T) {
 	defer s.Close()
 	f := func(user, password, want string) {
 		t.Helper()
-		_, err := Run(t.Context(), Config{Prometheus: Prometheus{URL: s.URL + "/", User: user, Password: address.NewSecret(password)}})
+		_, err := Run(t.Context(), Config{Prometheus: promql.Server{URL: s.URL + "/", User: user, Password: address.NewSecret(password)}})
 		wantText(t, fmt.Sprint(err), want)
 	}
 	f("", "", "401 Unauthorized: give --target-user")
@@ -55,7 +56,7 @@ func TestSeveralSystemsAreListed(t *testing.T) {
 		fmt.Fprintf(w, `{"status":"success","data":{"resultType":"vector","result":[%s]}}`, result)
 	}))
 	defer s.Close()
-	_, err := Run(t.Context(), Config{Prometheus: Prometheus{URL: s.URL}})
+	_, err := Run(t.Context(), Config{Prometheus: promql.Server{URL: s.URL}})
 	wantText(t, fmt.Sprint(err), `--selector 'job="sessions"'   redis, 1000 records`, `--selector 'job="other-team"'   redis, 50000000 records`)
 }
 
@@ -119,8 +120,8 @@ func TestQueriesOnARealPrometheus(t *testing.T) {
 	}
 	url := startPrometheus(t, time.Hour, 30*time.Second, lines)
 	observe := func(selector string) (*Seen, error) {
-		s, _ := ParseSelector(selector)
-		return Run(t.Context(), Config{Prometheus: Prometheus{URL: url, Selector: s}})
+		s, _ := promql.ParseSelector(selector)
+		return Run(t.Context(), Config{Prometheus: promql.Server{URL: url, Selector: s}})
 	}
 	_, err := observe("")
 	wantText(t, fmt.Sprint(err), "these 4", `'job="shared",instance="b"'`, `'job="pages"'   memcached`,
@@ -176,8 +177,8 @@ func TestPeaksAndTrendsOfAPrometheusHistory(t *testing.T) {
 	}
 	url := startPrometheus(t, 5*24*time.Hour, 2*time.Minute, series)
 	run := func(job string) (*Seen, error) {
-		s, _ := ParseSelector("job=" + job)
-		return Run(t.Context(), Config{Prometheus: Prometheus{URL: url, Selector: s}})
+		s, _ := promql.ParseSelector("job=" + job)
+		return Run(t.Context(), Config{Prometheus: promql.Server{URL: url, Selector: s}})
 	}
 	observe := func(job string) *requirements.Requirements {
 		t.Helper()

@@ -3,6 +3,8 @@ package observe
 import (
 	"fmt"
 	"strings"
+
+	"headroom/planner/internal/promql"
 )
 
 // exporter has the queries for one kind of system. See promClient.expandQuery for $sel, $period and $step.
@@ -50,7 +52,7 @@ func redisRejectionsQuery() string {
 	const by, errors = "sum by (" + targetLabels + ", err) ", `redis_errors_total{err=~"OOM|MISCONF|NOREPLICAS",$sel}`
 	first := fmt.Sprintf("(%s(%s) unless %[1]s(%[2]s offset $step)) and on (%s) (redis_memory_used_bytes{$sel} offset $step)",
 		by, errors, targetLabels)
-	return fmt.Sprintf("(%s) / %.0f or %s(rate(%s[$step])) or 0 * redis_total_error_replies{$sel}", first, historyStep.Seconds(), by, errors)
+	return fmt.Sprintf("(%s) / %.0f or %s(rate(%s[$step])) or 0 * redis_total_error_replies{$sel}", first, promql.Step.Seconds(), by, errors)
 }
 
 // redisExporter describes oliver006/redis_exporter.

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"headroom/planner/internal/promql"
 )
 
 const (
 	day = 24 * time.Hour
-	// historyStep is the period over which a peak is averaged.
-	historyStep = 5 * time.Minute
 	// maxHandoverSeconds bounds the gap or the overlap between the series of a server and those of its replacement.
 	maxHandoverSeconds = 3600
 	// targetLabels identify a scrape target within a system. The pod is needed because another one may get its address.
@@ -40,7 +40,7 @@ func byTarget(aggregate, query string) string {
 // targetID identifies the scrape target of a series within its system.
 type targetID struct{ instance, pod string }
 
-func targetOf(s series) targetID { return targetID{s.labels["instance"], s.labels["pod"]} }
+func targetOf(s promql.Series) targetID { return targetID{s.Labels["instance"], s.Labels["pod"]} }
 
 // lifetime is the time during which a server was scraped under the same labels.
 type lifetime struct {
@@ -53,8 +53,8 @@ type lifetime struct {
 type promHistory struct {
 	client    *promClient // has the period that the server accepts
 	lifetimes []lifetime
-	running   []series // the targets that are scraped now
-	rejection error    // why the period is shorter than a week
+	running   []promql.Series // the targets that are scraped now
+	rejection error           // why the period is shorter than a week
 }
 
 // readHistory finds the past and present targets of an exporter. It ignores the selector's instances, because a
@@ -63,21 +63,21 @@ func (p *promClient) readHistory(ctx context.Context, e *exporter) *promHistory 
 	h := &promHistory{}
 	scraped := "max by (" + targetLabels + ", " + strings.Join(systemLabels, ", ") + ") (timestamp(" + e.serverQuery + "))"
 	for _, period := range historyPeriods {
-		h.client = p.withSelector(p.Selector.without("instance"))
-		h.client.period = period
-		firsts, lasts := h.client.query(ctx, overHistory("min", scraped)), h.client.query(ctx, overHistory("max", scraped))
-		if h.client.err != nil {
-			h.rejection = cmp.Or(h.rejection, h.client.err)
+		h.client = p.withSelector(p.Selector.Without("instance"))
+		h.client.Period = period
+		firsts, lasts := h.client.Query(ctx, overHistory("min", scraped)), h.client.Query(ctx, overHistory("max", scraped))
+		if h.client.Err != nil {
+			h.rejection = cmp.Or(h.rejection, h.client.Err)
 			continue
 		}
-		h.running = h.client.query(ctx, e.serverQuery)
+		h.running = h.client.Query(ctx, e.serverQuery)
 		ends := map[lifetime]float64{}
 		for _, s := range lasts {
-			ends[lifetimeOf(s)] = s.value
+			ends[lifetimeOf(s)] = s.Value
 		}
 		for _, s := range firsts {
 			l := lifetimeOf(s)
-			l.first, l.last = s.value, ends[l]
+			l.first, l.last = s.Value, ends[l]
 			h.lifetimes = append(h.lifetimes, l)
 		}
 		break
@@ -85,29 +85,29 @@ func (p *promClient) readHistory(ctx context.Context, e *exporter) *promHistory 
 	return h
 }
 
-func lifetimeOf(s series) lifetime {
-	return lifetime{targetID: targetOf(s), system: systemSelector(s.labels).String()}
+func lifetimeOf(s promql.Series) lifetime {
+	return lifetime{targetID: targetOf(s), system: systemSelector(s.Labels).String()}
 }
 
 // observe reads the history of the system whose present servers sel matches.
-func (h *promHistory) observe(ctx context.Context, s *system, sel Selector) (*Seen, error) {
+func (h *promHistory) observe(ctx context.Context, s *system, sel promql.Selector) (*Seen, error) {
 	p := h.client.withSelector(sel)
-	present := p.query(ctx, s.serverQuery)
+	present := p.Query(ctx, s.serverQuery)
 	if len(present) == 0 {
-		return nil, cmp.Or(p.err, errors.New("its memory use is not scraped"))
+		return nil, cmp.Or(p.Err, errors.New("its memory use is not scraped"))
 	}
 	servers := h.join(present, slices.Concat(present, h.running), sel)
 	seen, err := p.observePresent(ctx, s, servers)
-	if err = cmp.Or(p.err, err); err != nil {
+	if err = cmp.Or(p.Err, err); err != nil {
 		return nil, err
 	}
 	past := p.withSelector(servers.selector)
 	past.observePast(ctx, s.exporter, servers, seen)
-	if past.err != nil {
-		return nil, past.err
+	if past.Err != nil {
+		return nil, past.Err
 	}
 	if h.rejection != nil {
-		seen.warn("Prometheus rejects a query of a week, so only the last %v are read: %v", p.period, h.rejection)
+		seen.warn("Prometheus rejects a query of a week, so only the last %v are read: %v", p.Period, h.rejection)
 	}
 	past.reportGaps(seen)
 	return seen, nil
@@ -115,7 +115,7 @@ func (h *promHistory) observe(ctx context.Context, s *system, sel Selector) (*Se
 
 // join returns the present servers of a system with their earlier targets. scraped lists the present servers regardless
 // of the instances in sel.
-func (h *promHistory) join(present, scraped []series, sel Selector) *promServers {
+func (h *promHistory) join(present, scraped []promql.Series, sel promql.Selector) *promServers {
 	servers := &promServers{byTarget: map[targetID]*promServer{}, selector: sel}
 	systems, running := map[string]bool{}, map[targetID]bool{}
 	for _, s := range present {
@@ -136,7 +136,7 @@ func (h *promHistory) join(present, scraped []series, sel Selector) *promServers
 		}
 	}
 	maxGap := math.Inf(1)
-	if sel.hasLabel("instance") { // other systems have the same labels
+	if sel.HasLabel("instance") { // other systems have the same labels
 		maxGap = maxHandoverSeconds
 	}
 	successors := findSuccessors(lifetimes, running, maxGap)
@@ -153,17 +153,17 @@ func (h *promHistory) join(present, scraped []series, sel Selector) *promServers
 		if s := servers.byTarget[last]; s != nil {
 			servers.byTarget[l.targetID] = s
 			s.starts = append(s.starts, l.first)
-		} else if sel.hasLabel("instance") {
+		} else if sel.HasLabel("instance") {
 			continue
 		} else {
 			servers.retired = append(servers.retired, l.instance)
 		}
 		instances = append(instances, l.instance)
 	}
-	if sel.hasLabel("instance") {
-		servers.selector = sel.without("instance").with(instanceMatcher(instances))
+	if sel.HasLabel("instance") {
+		servers.selector = sel.Without("instance").With(promql.InstanceMatcher(instances))
 	} else if foreign && len(systems) == 1 { // leave out the systems that have been deleted
-		servers.selector = sel.with(systemSelector(present[0].labels).matchers...)
+		servers.selector = sel.With(systemSelector(present[0].Labels).Matchers...)
 	}
 	return servers
 }

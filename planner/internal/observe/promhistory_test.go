@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"headroom/loadgen/address"
+	"headroom/planner/internal/promql"
 	"headroom/planner/requirements"
 )
 
@@ -94,8 +94,8 @@ func incidentHistory() history {
 func TestIncidentsInAPrometheusHistory(t *testing.T) {
 	server := startPrometheus(t, historyDays*day, 2*time.Minute, incidentHistory())
 	run := func(url, selector string) (*Seen, error) {
-		s, _ := ParseSelector(selector)
-		return Run(t.Context(), Config{Prometheus: Prometheus{URL: url, Selector: s}})
+		s, _ := promql.ParseSelector(selector)
+		return Run(t.Context(), Config{Prometheus: promql.Server{URL: url, Selector: s}})
 	}
 	observe := func(url, selector string) (*requirements.Requirements, string) {
 		t.Helper()
@@ -173,40 +173,6 @@ func rejectingProxy(t *testing.T, to string, words ...string) string {
 	return s.URL
 }
 
-func TestARecentTrendIsALeakAndNothingElse(t *testing.T) {
-	const week, perHour = 7 * 24, 4e7
-	for seed := range uint64(200) {
-		rng := rand.New(rand.NewPCG(seed, 0))
-		phase, since := rng.Float64()*24, 12+rng.IntN(60)
-		estimate := func(extra func(hoursAgo int) float64) float64 {
-			var points []point
-			for hour := range week {
-				cycle := 3e8*math.Sin(2*math.Pi*(float64(hour)+phase)/24) + 1e7*rng.NormFloat64()
-				points = append(points, point{3600 * float64(hour), 5e9 + cycle + extra(week-1-hour)})
-			}
-			return 3600 * estimateRecentTrend(points, memoryNoiseBytes).P50
-		}
-		if got := estimate(func(ago int) float64 { return perHour * float64(max(since+12-ago, 0)) }); math.Abs(got/perHour-1) > 0.25 {
-			t.Errorf("seed %d: a leak of %g bytes an hour for %d hours is estimated as %g", seed, perHour, since+12, got)
-		}
-		between := func(ago, from, to int, bytes float64) float64 {
-			if ago <= from && ago > to {
-				return bytes
-			}
-			return 0
-		}
-		for name, extra := range map[string]func(int) float64{
-			"a daily cycle":   func(int) float64 { return 0 },
-			"a single import": func(ago int) float64 { return between(ago, since-10, -1, 1e9) },
-			"a weekend":       func(ago int) float64 { return between(ago, since+48, since, -1e9) },
-		} {
-			if got := estimate(extra); got > 0 {
-				t.Errorf("seed %d: %s is a growth of %g bytes an hour", seed, name, got)
-			}
-		}
-	}
-}
-
 func TestPrometheusWarningsAreHeededWithoutSecrets(t *testing.T) {
 	f := func(fields string, incomplete bool) {
 		t.Helper()
@@ -218,7 +184,8 @@ func TestPrometheusWarningsAreHeededWithoutSecrets(t *testing.T) {
 			fmt.Fprintf(w, `{"status":"success",%s,"data":{"result":[%s]}}`, fields, result)
 		}))
 		defer s.Close()
-		seen, err := Run(t.Context(), Config{Prometheus: Prometheus{URL: s.URL, Headers: []Header{{"Authorization", address.NewSecret("Bearer hunter2")}}}})
+		headers := []promql.Header{{Name: "Authorization", Value: address.NewSecret("Bearer hunter2")}}
+		seen, err := Run(t.Context(), Config{Prometheus: promql.Server{URL: s.URL, Headers: headers}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -246,7 +213,8 @@ func TestHeadersStayWithTheirHost(t *testing.T) {
 	s := httptest.NewServer(mux)
 	defer s.Close()
 	for path, want := range map[string]string{"/same": "keyBearer token", "/other": ""} {
-		p := Prometheus{URL: s.URL + path, Password: address.NewSecret("token"), Headers: []Header{{"X-Key", address.NewSecret("key")}}}
+		p := promql.Server{URL: s.URL + path, Password: address.NewSecret("token"),
+			Headers: []promql.Header{{Name: "X-Key", Value: address.NewSecret("key")}}}
 		if _, err := Run(t.Context(), Config{Prometheus: p}); err == nil || <-got != want {
 			t.Errorf("%s: %v; want the headers %q", path, err, want)
 		}

@@ -9,8 +9,13 @@ import (
 	"slices"
 	"time"
 
+	"headroom/planner/internal/promql"
+	"headroom/planner/internal/timeseries"
 	"headroom/planner/model"
 )
+
+// trendPoints is the number of intervals into which a history is divided if it is too short for a trend of daily peaks.
+const trendPoints = 12
 
 // promServer is a server with the history of all the scrape targets that it has been.
 type promServer struct {
@@ -25,10 +30,10 @@ type promServers struct {
 	list     []*promServer            // in the order of their instance labels
 	byTarget map[targetID]*promServer // includes the earlier targets
 	retired  []string                 // the instances that ended without a successor
-	selector Selector                 // matches all of these targets
+	selector promql.Selector          // matches all of these targets
 }
 
-func (servers *promServers) add(present series) {
+func (servers *promServers) add(present promql.Series) {
 	target := targetOf(present)
 	if servers.byTarget[target] != nil {
 		return
@@ -39,10 +44,10 @@ func (servers *promServers) add(present series) {
 }
 
 // each passes the value of each series to set, which may be called once for each target of a server.
-func (servers *promServers) each(list []series, set func(*promServer, float64)) {
+func (servers *promServers) each(list []promql.Series, set func(*promServer, float64)) {
 	for _, s := range list {
 		if to := servers.byTarget[targetOf(s)]; to != nil {
-			set(to, s.value)
+			set(to, s.Value)
 		}
 	}
 }
@@ -56,27 +61,29 @@ func (servers *promServers) processes() (list []process) {
 
 // readGauges reads the present state of each server.
 func (p *promClient) readGauges(ctx context.Context, e *exporter, servers *promServers) {
-	servers.each(p.query(ctx, e.bytesQuery), func(s *promServer, _ float64) { s.isReplica = false })
-	servers.each(p.query(ctx, e.usedQuery), func(s *promServer, v float64) { s.usedBytes = v })
-	servers.each(p.query(ctx, e.limitQuery), func(s *promServer, v float64) { s.limitBytes = v })
-	servers.each(p.query(ctx, byTarget("sum", e.recordsQuery)), func(s *promServer, v float64) { s.keys = v })
-	servers.each(p.optionalQuery(ctx, byTarget("sum", e.expiringQuery)), func(s *promServer, v float64) {
+	servers.each(p.Query(ctx, e.bytesQuery), func(s *promServer, _ float64) { s.isReplica = false })
+	servers.each(p.Query(ctx, e.usedQuery), func(s *promServer, v float64) { s.usedBytes = v })
+	servers.each(p.Query(ctx, e.limitQuery), func(s *promServer, v float64) { s.limitBytes = v })
+	servers.each(p.Query(ctx, byTarget("sum", e.recordsQuery)), func(s *promServer, v float64) { s.keys = v })
+	servers.each(p.OptionalQuery(ctx, byTarget("sum", e.expiringQuery)), func(s *promServer, v float64) {
 		s.expiringKeys, s.countsExpiring = v, true
 	})
-	servers.each(p.optionalQuery(ctx, byTarget("sum", e.buffersQuery)), func(s *promServer, v float64) { s.dataBytes = max(s.usedBytes-v, 0) })
-	servers.each(p.optionalQuery(ctx, e.emptyQuery), func(s *promServer, v float64) { s.emptyBytes = v })
-	servers.each(p.optionalQuery(ctx, e.forkCopiedQuery), func(s *promServer, v float64) { s.forkCopiedBytes = v })
-	servers.each(p.optionalQuery(ctx, e.residentQuery), func(s *promServer, v float64) {
+	servers.each(p.OptionalQuery(ctx, byTarget("sum", e.buffersQuery)), func(s *promServer, v float64) {
+		s.dataBytes = max(s.usedBytes-v, 0)
+	})
+	servers.each(p.OptionalQuery(ctx, e.emptyQuery), func(s *promServer, v float64) { s.emptyBytes = v })
+	servers.each(p.OptionalQuery(ctx, e.forkCopiedQuery), func(s *promServer, v float64) { s.forkCopiedBytes = v })
+	servers.each(p.OptionalQuery(ctx, e.residentQuery), func(s *promServer, v float64) {
 		s.residentBytes, s.fragmentationBytes = v, max(v-s.usedBytes, 0)
 	})
 }
 
 // readSpan counts the steps of each server's history, and returns the length of the longest history of a primary.
 func (p *promClient) readSpan(ctx context.Context, e *exporter, servers *promServers, seen *Seen) time.Duration {
-	servers.each(p.query(ctx, overHistory("count", byTarget("max", e.serverQuery))), func(s *promServer, n float64) { s.steps += n })
-	long := historyStep
+	servers.each(p.Query(ctx, overHistory("count", byTarget("max", e.serverQuery))), func(s *promServer, n float64) { s.steps += n })
+	long := promql.Step
 	for _, s := range servers.list {
-		s.steps = min(max(s.steps, 1), numSteps(p.period)) // the targets of a server may overlap
+		s.steps = min(max(s.steps, 1), numSteps(p.Period)) // the targets of a server may overlap
 		if !s.isReplica {
 			long = max(long, s.span())
 		}
@@ -96,28 +103,28 @@ func (p *promClient) readSpan(ctx context.Context, e *exporter, servers *promSer
 	return long
 }
 
-func (s *promServer) span() time.Duration { return time.Duration(s.steps) * historyStep }
+func (s *promServer) span() time.Duration { return time.Duration(s.steps) * promql.Step }
 
-// numSteps returns the number of historyStep intervals in a history of the given length. A series may have fewer
+// numSteps returns the number of promql.Step intervals in a history of the given length. A series may have fewer
 // values than that, such as that of a command before its first call.
-func numSteps(long time.Duration) float64 { return max(float64(long/historyStep), 1) }
+func numSteps(long time.Duration) float64 { return max(float64(long/promql.Step), 1) }
 
 // readRates reads the peaks and the mean rates of each server. A mean covers the server's own history.
 func (p *promClient) readRates(ctx context.Context, e *exporter, servers *promServers) {
-	var peaks []series
+	var peaks []promql.Series
 	if slices.ContainsFunc(servers.list, func(s *promServer) bool { return s.dataBytes > 0 }) { // the buffers are scraped
-		peaks = p.optionalQuery(ctx, "max_over_time(("+e.dataQuery()+")[$period:1m])")
+		peaks = p.OptionalQuery(ctx, "max_over_time(("+e.dataQuery()+")[$period:1m])")
 	}
 	if len(peaks) > 0 {
-		servers.each(p.optionalQuery(ctx, overHistory("max", byTarget("sum", e.buffersQuery))),
+		servers.each(p.OptionalQuery(ctx, overHistory("max", byTarget("sum", e.buffersQuery))),
 			func(s *promServer, v float64) { s.bufferBytes = max(s.bufferBytes, v) })
 	} else {
-		peaks = p.query(ctx, "max_over_time("+e.usedQuery+"[$period])")
+		peaks = p.Query(ctx, "max_over_time("+e.usedQuery+"[$period])")
 	}
 	// The peaks of the data and of the buffers need not coincide. Their sum lets peakMemoryBytes subtract the latter.
 	servers.each(peaks, func(s *promServer, v float64) { s.peakBytes = max(s.peakBytes, v+s.bufferBytes) })
 	for k, query := range e.rateQueries {
-		servers.each(p.optionalQuery(ctx, overHistory("sum", byTarget("sum", query))),
+		servers.each(p.OptionalQuery(ctx, overHistory("sum", byTarget("sum", query))),
 			func(s *promServer, v float64) { s.rates[k] += v / s.steps })
 	}
 	for _, s := range servers.list {
@@ -161,13 +168,15 @@ func (p *promClient) readGrowth(ctx context.Context, e *exporter, servers *promS
 var plainSelectorPattern = regexp.MustCompile(`^\w+\{\$sel\}$`)
 
 // readPeaks returns the highest value of a gauge in each interval of the last span, for each server.
-func (p *promClient) readPeaks(ctx context.Context, servers *promServers, gauge string, span, every time.Duration) map[*promServer][]point {
+func (p *promClient) readPeaks(
+	ctx context.Context, servers *promServers, gauge string, span, every time.Duration,
+) map[*promServer][]timeseries.Point {
 	peaks := map[*promServer]map[float64]float64{}
 	query := byTarget("max", fmt.Sprintf("max_over_time(%s[%.0fs])", gauge, every.Seconds()))
 	if !plainSelectorPattern.MatchString(gauge) {
-		query = fmt.Sprintf("max_over_time((%s)[%.0fs:%.0fs])", byTarget("max", gauge), every.Seconds(), min(every, historyStep).Seconds())
+		query = fmt.Sprintf("max_over_time((%s)[%.0fs:%.0fs])", byTarget("max", gauge), every.Seconds(), min(every, promql.Step).Seconds())
 	}
-	for _, target := range p.optionalRange(ctx, query, span-every, every) {
+	for _, target := range p.OptionalRange(ctx, query, span-every, every) {
 		s := servers.byTarget[targetOf(target)]
 		if s == nil {
 			continue
@@ -175,14 +184,14 @@ func (p *promClient) readPeaks(ctx context.Context, servers *promServers, gauge 
 		if peaks[s] == nil {
 			peaks[s] = map[float64]float64{}
 		}
-		for _, at := range target.points {
-			peaks[s][at.at] = max(peaks[s][at.at], at.value)
+		for _, at := range target.Points {
+			peaks[s][at.At] = max(peaks[s][at.At], at.Value)
 		}
 	}
-	points := map[*promServer][]point{}
+	points := map[*promServer][]timeseries.Point{}
 	for s, byTime := range peaks {
 		for _, at := range slices.Sorted(maps.Keys(byTime)) {
-			points[s] = append(points[s], point{at, byTime[at]})
+			points[s] = append(points[s], timeseries.Point{At: at, Value: byTime[at]})
 		}
 	}
 	return points
@@ -198,24 +207,24 @@ func (p *promClient) readTrends(
 		return nil
 	}
 	every := day
-	if long < minTrendPoints*day {
+	if long < timeseries.MinTrendPoints*day {
 		every = max((long / trendPoints).Truncate(time.Second), time.Minute)
 	}
-	lastHour := p.readPeaks(ctx, servers, gauge, time.Hour, historyStep)
-	var hourly map[*promServer][]point
+	lastHour := p.readPeaks(ctx, servers, gauge, time.Hour, promql.Step)
+	var hourly map[*promServer][]timeseries.Point
 	if long > day {
-		hourly = p.readPeaks(ctx, servers, gauge, p.period, time.Hour)
+		hourly = p.readPeaks(ctx, servers, gauge, p.Period, time.Hour)
 	}
 	trends := map[*promServer]model.Triple{}
 	for s, points := range p.readPeaks(ctx, servers, gauge, long.Truncate(every), every) {
-		trend, known := estimateTrend(points, noise)
-		recent := estimateRecentTrend(hourly[s], noise)
+		trend, known := timeseries.Trend(points, noise)
+		recent := timeseries.RecentTrend(hourly[s], noise)
 		if recent.P10 > trend.P10 && recent.P50 > trend.P50 {
 			trend, known = recent, true
 		}
-		if last := lastHour[s]; len(last) > 0 && isNewPeak(last[len(last)-1].value, points[:len(points)-1]) {
+		if last := lastHour[s]; len(last) > 0 && timeseries.IsNewPeak(last[len(last)-1].Value, points[:len(points)-1]) {
 			const cycleFactor = 5 // during a recent trend, the rising part of the daily cycle also reaches new peaks
-			if burst, _ := estimateTrend(last, noise); burst.P10 > max(trend.P90, cycleFactor*recent.P90) {
+			if burst, _ := timeseries.Trend(last, noise); burst.P10 > max(trend.P90, cycleFactor*recent.P90) {
 				trend, known = burst, true
 			}
 		}

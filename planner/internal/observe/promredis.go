@@ -9,44 +9,46 @@ import (
 	"time"
 
 	"headroom/loadgen/serverstats"
+	"headroom/planner/internal/promql"
 	"headroom/planner/requirements"
+	"headroom/workloads/display"
 )
 
 // replicaLinks tells which Redis servers replicate which.
 type replicaLinks struct {
 	ids   map[string]string // by seriesID; a replica has the replication ID of its primary
-	links []series          // one for each replica
+	links []promql.Series   // one for each replica
 }
 
 // readReplicaLinks reads the links of the servers that sel matches.
-func (p *promClient) readReplicaLinks(ctx context.Context, sel Selector) replicaLinks {
-	defer func(own Selector) { p.Selector = own }(p.Selector)
+func (p *promClient) readReplicaLinks(ctx context.Context, sel promql.Selector) replicaLinks {
+	defer func(own promql.Selector) { p.Selector = own }(p.Selector)
 	p.Selector = sel
-	r := replicaLinks{ids: map[string]string{}, links: p.query(ctx, "redis_master_link_up{$sel}")}
-	for _, s := range p.query(ctx, "redis_instance_info{$sel}") {
-		r.ids[seriesID(s)] = s.labels["master_replid"]
+	r := replicaLinks{ids: map[string]string{}, links: p.Query(ctx, "redis_master_link_up{$sel}")}
+	for _, s := range p.Query(ctx, "redis_instance_info{$sel}") {
+		r.ids[seriesID(s)] = s.Labels["master_replid"]
 	}
 	return r
 }
 
 // of returns the instances that replicate a primary and have its system labels.
-func (r replicaLinks) of(primary series) (instances []string) {
-	scheme, addr, scraped := strings.Cut(primary.labels["instance"], "://") // the exporter scrapes several servers
+func (r replicaLinks) of(primary promql.Series) (instances []string) {
+	scheme, addr, scraped := strings.Cut(primary.Labels["instance"], "://") // the exporter scrapes several servers
 	if !scraped {
 		addr = scheme
 	}
 	host, port, _ := net.SplitHostPort(addr)
-	within, id := systemSelector(primary.labels), r.ids[seriesID(primary)]
+	within, id := systemSelector(primary.Labels), r.ids[seriesID(primary)]
 	for _, s := range r.links {
-		if !within.matches(s.labels) {
+		if !within.Matches(s.Labels) {
 			continue
 		}
-		replicates := s.labels["master_host"] == cmp.Or(host, addr) && (!scraped || s.labels["master_port"] == port)
+		replicates := s.Labels["master_host"] == cmp.Or(host, addr) && (!scraped || s.Labels["master_port"] == port)
 		if own := r.ids[seriesID(s)]; id != "" && own != "" {
 			replicates = id == own
 		}
 		if replicates {
-			instances = append(instances, s.labels["instance"])
+			instances = append(instances, s.Labels["instance"])
 		}
 	}
 	return instances
@@ -55,22 +57,23 @@ func (r replicaLinks) of(primary series) (instances []string) {
 // observeRedisServers records the version, layout and settings of a Redis system. It returns an error
 // if the selector matches only a part of a cluster, several clusters, or one server twice.
 func (p *promClient) observeRedisServers(ctx context.Context, s *system, servers *promServers, seen *Seen) error {
-	t, primaries := &seen.Today, firstValue(p.query(ctx, "count("+s.bytesQuery+")"))
+	t, primaries := &seen.Today, promql.FirstValue(p.Query(ctx, "count("+s.bytesQuery+")"))
 	t.Store, t.Shards = redisStore(nil), int(max(primaries, 1))
 	instances := map[string]string{}
-	for _, info := range p.query(ctx, "redis_instance_info{$sel}") {
-		if id := info.labels["run_id"]; id != "" && instances[id] != "" {
-			return fmt.Errorf("%s and %s are the same server: select one of them", sanitizeLine(instances[id]), sanitizeLine(info.labels["instance"]))
+	for _, info := range p.Query(ctx, "redis_instance_info{$sel}") {
+		if id := info.Labels["run_id"]; id != "" && instances[id] != "" {
+			return fmt.Errorf("%s and %s are the same server: select one of them",
+				display.Printable(instances[id]), display.Printable(info.Labels["instance"]))
 		}
-		t.Store, instances[info.labels["run_id"]] = redisStore(info.labels), info.labels["instance"]
-		if policy := info.labels["maxmemory_policy"]; requirements.IsEvictionPolicy(policy) {
+		t.Store, instances[info.Labels["run_id"]] = redisStore(info.Labels), info.Labels["instance"]
+		if policy := info.Labels["maxmemory_policy"]; requirements.IsEvictionPolicy(policy) {
 			seen.Settings.Policy = policy
 		}
 		if server := servers.byTarget[targetOf(info)]; server != nil {
-			server.replicationID = info.labels["master_replid"]
+			server.replicationID = info.Labels["master_replid"]
 		}
 	}
-	switch shards := firstValue(p.query(ctx, "max(redis_cluster_size{$sel})")); {
+	switch shards := promql.FirstValue(p.Query(ctx, "max(redis_cluster_size{$sel})")); {
 	case shards > primaries:
 		return fmt.Errorf("the cluster has %.0f shards, but only %.0f of their primaries are scraped and selected: widen --selector, or observe the cluster directly",
 			shards, primaries)
@@ -79,16 +82,16 @@ func (p *promClient) observeRedisServers(ctx context.Context, s *system, servers
 			"name the servers of one cluster in --selector, as in instance=~\"a|b|c\"", len(s.primaries), shards)
 	}
 	p.observeReplicas(ctx, s, seen)
-	t.Memory = firstValue(p.optionalQuery(ctx, "min(redis_total_system_memory_bytes{$sel})"))
-	failures := len(p.failedMetrics)
+	t.Memory = promql.FirstValue(p.OptionalQuery(ctx, "min(redis_total_system_memory_bytes{$sel})"))
+	failures := len(p.FailedMetrics)
 	for fault, query := range map[requirements.Fault]string{requirements.ReplicaDown: "redis_master_link_up{$sel} == 0",
 		requirements.Unavailable:        "redis_cluster_state{$sel} == 0",
 		requirements.PersistenceFailing: "redis_rdb_last_bgsave_status{$sel} == 0 or redis_aof_last_write_status{$sel} == 0"} {
-		if len(p.optionalQuery(ctx, query)) > 0 {
+		if len(p.OptionalQuery(ctx, query)) > 0 {
 			seen.addFault(fault)
 		}
 	}
-	if len(p.failedMetrics) > failures { // a fault may have been missed
+	if len(p.FailedMetrics) > failures { // a fault may have been missed
 		seen.markUnknown(requirements.UnknownTopology)
 	}
 	p.observeRedisSettings(ctx, seen)
@@ -96,35 +99,35 @@ func (p *promClient) observeRedisServers(ctx context.Context, s *system, servers
 }
 
 func (p *promClient) observeRedisSettings(ctx context.Context, seen *Seen) {
-	settings := p.optionalQuery(ctx, `redis_config_key_value{key=~"`+strings.Join(redisSettings, "|")+`",$sel}`+mastersOnlyFilter)
+	settings := p.OptionalQuery(ctx, `redis_config_key_value{key=~"`+strings.Join(redisSettings, "|")+`",$sel}`+mastersOnlyFilter)
 	var configs []serverstats.Table
 	for _, ofServer := range groupSeries(settings, seriesID) {
 		config := serverstats.Table{}
 		for _, setting := range ofServer {
-			config[setting.labels["key"]] = setting.labels["value"]
+			config[setting.Labels["key"]] = setting.Labels["value"]
 		}
 		configs = append(configs, config)
 	}
 	if len(configs) == 0 {
 		configs = append(configs, nil)
 	}
-	aof := firstValue(p.optionalQuery(ctx, "max(redis_aof_enabled{$sel})")) > 0
+	aof := promql.FirstValue(p.OptionalQuery(ctx, "max(redis_aof_enabled{$sel})")) > 0
 	for _, config := range configs {
 		seen.mergeSettings(config, aof)
 	}
 	seen.recordConfig(configs)
 	seen.applyPersistence(&seen.Spaces[0], "the exporter runs without --include-config-metrics")
-	for _, db := range p.query(ctx, `sum by (db) (redis_db_keys{db!="db0",$sel}) > 0`) {
-		seen.recordDatabaseInUse(int(min(parseNumber(strings.TrimPrefix(db.labels["db"], "db")), 1<<16)))
+	for _, db := range p.Query(ctx, `sum by (db) (redis_db_keys{db!="db0",$sel}) > 0`) {
+		seen.recordDatabaseInUse(int(min(parseNumber(strings.TrimPrefix(db.Labels["db"], "db")), 1<<16)))
 	}
 }
 
 // observeReplicas sets the replication factor, and reports replicas that are not selected.
 func (p *promClient) observeReplicas(ctx context.Context, s *system, seen *Seen) {
 	primaries := float64(seen.Today.Shards)
-	replicas := firstValue(p.optionalQuery(ctx, "sum(redis_connected_slaves{$sel}"+mastersOnlyFilter+")"))
+	replicas := promql.FirstValue(p.OptionalQuery(ctx, "sum(redis_connected_slaves{$sel}"+mastersOnlyFilter+")"))
 	if primary := s.primaries[0]; len(s.primaries) == 1 { // the search includes instances that the selector excludes
-		replicas = max(replicas, float64(len(p.readReplicaLinks(ctx, systemSelector(primary.labels)).of(primary))))
+		replicas = max(replicas, float64(len(p.readReplicaLinks(ctx, systemSelector(primary.Labels)).of(primary))))
 	}
 	if selected := seen.Servers.Value - primaries; replicas > selected {
 		seen.markUnknown(requirements.UnknownReplicas)
@@ -140,7 +143,7 @@ func (p *promClient) observeReplicas(ctx context.Context, s *system, seen *Seen)
 func (p *promClient) monitoredBySentinel(ctx context.Context, seen *Seen, published float64) bool {
 	const fewest, most = 0.8 * sentinelMessagesPerSec, 2 * 7 * sentinelMessagesPerSec
 	each := published / float64(seen.Today.Shards)
-	channels := firstValue(p.optionalQuery(ctx, "max("+overHistory("max", "redis_pubsub_channels{$sel} + redis_pubsub_patterns{$sel}")+")"))
+	channels := promql.FirstValue(p.OptionalQuery(ctx, "max("+overHistory("max", "redis_pubsub_channels{$sel} + redis_pubsub_patterns{$sel}")+")"))
 	return seen.Copies.Value > 1 && channels <= 1 && each >= fewest && each <= most
 }
 
@@ -152,17 +155,17 @@ func (p *promClient) observeRedisCosts(ctx context.Context, seen *Seen, servers 
 	excludeFailoverCommands(totals)
 	used := seen.countersInUse(nil, totals)
 	seen.addDependencies(used)
-	if seen.Today.Shards == 1 && firstValue(p.query(ctx, "max(redis_cluster_enabled{$sel})")) == 0 {
+	if seen.Today.Shards == 1 && promql.FirstValue(p.Query(ctx, "max(redis_cluster_enabled{$sel})")) == 0 {
 		seen.recordCrossSlotCommands(used, rates, false)
 	}
 	query := overHistory("sum", "sum by ("+targetLabels+", cmd) ("+promRate("redis_commands_duration_seconds_total", "")+")")
-	for _, s := range p.optionalQuery(ctx, query) {
+	for _, s := range p.OptionalQuery(ctx, query) {
 		if to := servers.byTarget[targetOf(s)]; to != nil {
-			u, _ := classifyRedis(s.labels["cmd"])
-			u.countTime(to.rates, s.labels["cmd"], 1e6*s.value/to.steps)
+			u, _ := classifyRedis(s.Labels["cmd"])
+			u.countTime(to.rates, s.Labels["cmd"], 1e6*s.Value/to.steps)
 		}
 	}
-	servers.each(p.optionalQuery(ctx, "max_over_time(redis_io_threads_active{$sel}[$period]) > 0"), func(s *promServer, _ float64) {
+	servers.each(p.OptionalQuery(ctx, "max_over_time(redis_io_threads_active{$sel}[$period]) > 0"), func(s *promServer, _ float64) {
 		s.busyWaits, s.saturation.PeakCPU = true, 0
 	})
 	for _, s := range servers.list { // an operation is at most two socket calls

@@ -7,19 +7,21 @@ import (
 	"slices"
 	"time"
 
+	"headroom/planner/internal/promql"
+	"headroom/planner/internal/timeseries"
 	"headroom/planner/requirements"
 )
 
 // readPeak raises a reading of each server to the highest value that a query had in the history.
 func (p *promClient) readPeak(ctx context.Context, servers *promServers, query string, at func(*promServer) *requirements.Reading) {
-	servers.each(p.optionalQuery(ctx, overHistory("max", byTarget("max", query))), func(s *promServer, v float64) {
+	servers.each(p.OptionalQuery(ctx, overHistory("max", byTarget("max", query))), func(s *promServer, v float64) {
 		*at(s) = requirements.Measured(max(at(s).Value, v))
 	})
 }
 
 // readLimit lowers a reading of each server to the present value of a query. Zero is no limit.
 func (p *promClient) readLimit(ctx context.Context, servers *promServers, query string, at func(*promServer) *requirements.Reading) {
-	servers.each(p.optionalQuery(ctx, query), func(s *promServer, v float64) {
+	servers.each(p.OptionalQuery(ctx, query), func(s *promServer, v float64) {
 		*at(s) = requirements.Measured(lowestPositive(at(s).Value, v))
 	})
 }
@@ -28,16 +30,16 @@ func (p *promClient) readLimit(ctx context.Context, servers *promServers, query 
 // retired instance go to the first server.
 func (p *promClient) readEvents(ctx context.Context, servers *promServers, rate string, at func(*promServer) *requirements.Events) {
 	rate = byTarget("sum", rate)
-	add := func(list []series, events func(float64) requirements.Events) {
+	add := func(list []promql.Series, events func(float64) requirements.Events) {
 		for _, s := range list {
-			addEvents(at(cmp.Or(servers.byTarget[targetOf(s)], servers.list[0])), events(s.value))
+			addEvents(at(cmp.Or(servers.byTarget[targetOf(s)], servers.list[0])), events(s.Value))
 		}
 	}
-	step := historyStep.Seconds()
-	add(p.optionalQuery(ctx, overHistory("sum", rate)), func(sum float64) requirements.Events {
+	step := promql.Step.Seconds()
+	add(p.OptionalQuery(ctx, overHistory("sum", rate)), func(sum float64) requirements.Events {
 		return requirements.Events{Count: requirements.Measured(math.Round(sum * step))}
 	})
-	add(p.optionalQuery(ctx, "time() - "+overHistory("max", "timestamp("+rate+" > 0)")), func(ago float64) requirements.Events {
+	add(p.OptionalQuery(ctx, "time() - "+overHistory("max", "timestamp("+rate+" > 0)")), func(ago float64) requirements.Events {
 		return requirements.Events{Ago: ago + step}
 	})
 }
@@ -50,7 +52,7 @@ func (p *promClient) readSaturation(ctx context.Context, e *exporter, servers *p
 	for s, trend := range p.readTrends(ctx, servers, e.clientsQuery, long, connectionNoise) {
 		s.saturation.Connections.Growth = 3600 * trend.P50
 	}
-	servers.each(p.optionalQuery(ctx, overHistory("max", byTarget("max", e.rateQueries[cpuTime]))), func(s *promServer, cores float64) {
+	servers.each(p.OptionalQuery(ctx, overHistory("max", byTarget("max", e.rateQueries[cpuTime]))), func(s *promServer, cores float64) {
 		s.saturation.PeakCPU = max(s.saturation.PeakCPU, cores)
 	})
 	for k, at := range map[counter]func(*promServer) *requirements.Events{
@@ -58,12 +60,12 @@ func (p *promClient) readSaturation(ctx context.Context, e *exporter, servers *p
 		refusedConns: func(s *promServer) *requirements.Events { return &s.saturation.RejectedConnections },
 	} {
 		p.readEvents(ctx, servers, e.failureQueries[k], at)
-		servers.each(p.optionalQuery(ctx, byTarget("sum", e.failureQueries[k])), func(s *promServer, rate float64) {
+		servers.each(p.OptionalQuery(ctx, byTarget("sum", e.failureQueries[k])), func(s *promServer, rate float64) {
 			s.rates[k] += rate
 			if rate > 0 { // the last step of the history may be earlier
 				*at(s) = requirements.Events{
-					Count: requirements.Measured(max(at(s).Count.Value, math.Ceil(rate*historyStep.Seconds()))),
-					Ago:   historyStep.Seconds(),
+					Count: requirements.Measured(max(at(s).Count.Value, math.Ceil(rate*promql.Step.Seconds()))),
+					Ago:   promql.Step.Seconds(),
 				}
 			}
 		})
@@ -113,15 +115,15 @@ func (p *promClient) readClientBuffers(ctx context.Context, servers *promServers
 		}
 		p.readPeak(ctx, servers, kind.used, func(s *promServer) *requirements.Reading { return &levels[s].Used })
 		p.readLimit(ctx, servers, kind.limit, func(s *promServer) *requirements.Reading { return &levels[s].Limit })
-		for s, points := range p.readPeaks(ctx, servers, kind.used, min(long, time.Hour), historyStep) {
-			trend, _ := estimateTrend(points, bufferNoiseBytes)
+		for s, points := range p.readPeaks(ctx, servers, kind.used, min(long, time.Hour), promql.Step) {
+			trend, _ := timeseries.Trend(points, bufferNoiseBytes)
 			levels[s].Growth = 3600 * trend.P50
 		}
 		for s, level := range levels {
 			s.saturation.ClientBuffer = closerToLimit(s.saturation.ClientBuffer, *level)
 		}
 	}
-	servers.each(p.optionalQuery(ctx, redisExporter.clientBytesQuery), func(s *promServer, bytes float64) {
+	servers.each(p.OptionalQuery(ctx, redisExporter.clientBytesQuery), func(s *promServer, bytes float64) {
 		s.saturation.ClientMemory = bytes
 	})
 	p.readEvents(ctx, servers, disconnectsQuery, func(s *promServer) *requirements.Events { return &s.saturation.Disconnects })
@@ -132,23 +134,23 @@ func (p *promClient) readReplication(ctx context.Context, servers *promServers, 
 	p.readPeak(ctx, servers, lagQuery, func(s *promServer) *requirements.Reading { return &s.saturation.ReplicaLag.Used })
 	p.readLimit(ctx, servers, bufferLimitQuery("slave|replica"),
 		func(s *promServer) *requirements.Reading { return &s.saturation.ReplicaLag.Limit })
-	servers.each(p.optionalQuery(ctx, `redis_connected_slave_lag_seconds{slave_state="online",$sel}`), func(s *promServer, seconds float64) {
+	servers.each(p.OptionalQuery(ctx, `redis_connected_slave_lag_seconds{slave_state="online",$sel}`), func(s *promServer, seconds float64) {
 		s.saturation.ReplicaDelay = max(s.saturation.ReplicaDelay, seconds-1) // whole seconds since its last acknowledgement
 	})
-	servers.each(p.optionalQuery(ctx, overHistory("count", stalledQuery)+" or "+stalledQuery), func(s *promServer, _ float64) {
-		s.saturation.ReplicaDelay = max(s.saturation.ReplicaDelay, historyStep.Seconds()/2) // a rate needs two scrapes in a step
+	servers.each(p.OptionalQuery(ctx, overHistory("count", stalledQuery)+" or "+stalledQuery), func(s *promServer, _ float64) {
+		s.saturation.ReplicaDelay = max(s.saturation.ReplicaDelay, promql.Step.Seconds()/2) // a rate needs two scrapes in a step
 	})
 
 	p.readEvents(ctx, servers, promRate("redis_replica_resyncs_full", ""),
 		func(s *promServer) *requirements.Events { return &s.saturation.FullSyncs })
 	// The start of a server is a reason for a synchronization of each replica of its shard.
-	starts, first := firstValue(p.optionalQuery(ctx, "sum(resets(redis_uptime_in_seconds{$sel}[$period]))")), math.Inf(1)
+	starts, first := promql.FirstValue(p.OptionalQuery(ctx, "sum(resets(redis_uptime_in_seconds{$sel}[$period]))")), math.Inf(1)
 	for _, s := range servers.list {
 		first = min(first, slices.Min(s.starts))
 	}
 	for _, s := range servers.list {
 		for _, at := range s.starts {
-			if at > first+historyStep.Seconds() {
+			if at > first+promql.Step.Seconds() {
 				starts++
 			}
 		}

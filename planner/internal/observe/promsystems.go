@@ -10,6 +10,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"headroom/planner/internal/promql"
+	"headroom/workloads/display"
 )
 
 const (
@@ -27,29 +30,29 @@ var systemLabels = []string{"job", "cluster", "namespace", "service", "app", "re
 // system is a group of servers that hold one data set.
 type system struct {
 	*exporter
-	selector  Selector // matches no other system
-	primaries []series // the records of each primary that has any
+	selector  promql.Selector // matches no other system
+	primaries []promql.Series // the records of each primary that has any
 }
 
 func (s *system) records() (total float64) {
 	for _, primary := range s.primaries {
-		total += primary.value
+		total += primary.Value
 	}
 	return total
 }
 
 func (s *system) shortName() string {
-	return serverName(slices.MinFunc(s.primaries, func(a, b series) int { return cmp.Compare(seriesID(a), seriesID(b)) }))
+	return serverName(slices.MinFunc(s.primaries, func(a, b promql.Series) int { return cmp.Compare(seriesID(a), seriesID(b)) }))
 }
 
 // serverName returns the values of the labels that name the system of a server, and its pod or instance.
-func serverName(s series) string {
+func serverName(s promql.Series) string {
 	var words []string
-	for _, m := range systemSelector(s.labels).matchers {
-		words = append(words, m.value)
+	for _, m := range systemSelector(s.Labels).Matchers {
+		words = append(words, m.Value)
 	}
-	words = append(words, cmp.Or(s.labels["pod"], s.labels["instance"]))
-	return sanitizeLine(strings.Join(slices.Compact(words), " "))
+	words = append(words, cmp.Or(s.Labels["pod"], s.Labels["instance"]))
+	return display.Printable(strings.Join(slices.Compact(words), " "))
 }
 
 // ErrServerDown reports a server that its exporter cannot reach.
@@ -76,14 +79,14 @@ func (e *SeveralSystemsError) Error() string {
 // System is one of several systems that a Prometheus server scrapes.
 type System struct {
 	Name     string // the values of its labels, and its first primary
-	Selector Selector
+	Selector promql.Selector
 	Seen     *Seen // nil if Err is set
 	Err      error
 }
 
 // Observe observes each of the systems. It adds each other server that is down, with ErrServerDown.
 func (e *SeveralSystemsError) Observe(ctx context.Context) []System {
-	defer e.client.http.CloseIdleConnections()
+	defer e.client.Close()
 	list, past := make([]System, len(e.systems)), map[*exporter]*promHistory{}
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxParallelSystems)
@@ -111,9 +114,9 @@ func (e *SeveralSystemsError) Observe(ctx context.Context) []System {
 
 // findDownServers returns the servers that are down and that the selector of no system matches.
 func (p *promClient) findDownServers(ctx context.Context, e *exporter, systems []*system) (list []System) {
-	for _, s := range p.query(ctx, e.downQuery) {
-		if !slices.ContainsFunc(systems, func(other *system) bool { return other.selector.matches(s.labels) }) {
-			sel := systemSelector(s.labels).with(instanceMatcher([]string{s.labels["instance"]}))
+	for _, s := range p.Query(ctx, e.downQuery) {
+		if !slices.ContainsFunc(systems, func(other *system) bool { return other.selector.Matches(s.Labels) }) {
+			sel := systemSelector(s.Labels).With(promql.InstanceMatcher([]string{s.Labels["instance"]}))
 			list = append(list, System{Name: serverName(s), Selector: sel, Err: ErrServerDown})
 		}
 	}
@@ -121,18 +124,18 @@ func (p *promClient) findDownServers(ctx context.Context, e *exporter, systems [
 }
 
 // systemSelector returns the matchers for those of a server's labels that name its system.
-func systemSelector(labels map[string]string) (sel Selector) {
+func systemSelector(labels map[string]string) (sel promql.Selector) {
 	for _, label := range systemLabels {
 		if labels[label] != "" {
-			sel = sel.with(matcher{label, "=", labels[label]})
+			sel = sel.With(promql.Matcher{Label: label, Op: "=", Value: labels[label]})
 		}
 	}
 	return sel
 }
 
 // groupSeries groups series by a key, in the order of the keys.
-func groupSeries(list []series, key func(series) string) (groups [][]series) {
-	byKey := map[string][]series{}
+func groupSeries(list []promql.Series, key func(promql.Series) string) (groups [][]promql.Series) {
+	byKey := map[string][]promql.Series{}
 	for _, s := range list {
 		byKey[key(s)] = append(byKey[key(s)], s)
 	}
@@ -144,30 +147,30 @@ func groupSeries(list []series, key func(series) string) (groups [][]series) {
 
 // findSystems groups the servers of an exporter into systems: first by their labels, and then by their Redis topology.
 func (p *promClient) findSystems(ctx context.Context, e *exporter) (list []*system) {
-	primaries := p.query(ctx, "sum without (db) ("+e.recordsQuery+") > 0")
+	primaries := p.Query(ctx, "sum without (db) ("+e.recordsQuery+") > 0")
 	var topology redisTopology
 	if e == &redisExporter && len(primaries) > 1 {
 		topology = p.readTopology(ctx)
 	}
-	groups := groupSeries(primaries, func(s series) string { return systemSelector(s.labels).String() })
+	groups := groupSeries(primaries, func(s promql.Series) string { return systemSelector(s.Labels).String() })
 	for _, group := range groups {
-		sel := systemSelector(group[0].labels)
+		sel := systemSelector(group[0].Labels)
 		for _, other := range groups { // exclude a system that has the same labels and more
-			for _, m := range systemSelector(other[0].labels).matchers {
-				if !sel.hasLabel(m.label) && sel.matches(other[0].labels) {
-					sel = sel.with(matcher{m.label, "=", ""})
+			for _, m := range systemSelector(other[0].Labels).Matchers {
+				if !sel.HasLabel(m.Label) && sel.Matches(other[0].Labels) {
+					sel = sel.With(promql.Matcher{Label: m.Label, Op: "=", Value: ""})
 				}
 			}
 		}
-		parts := topology.split(group, p.Selector.hasLabel("instance"))
+		parts := topology.split(group, p.Selector.HasLabel("instance"))
 		for _, part := range parts {
 			s := &system{exporter: e, selector: sel, primaries: part}
 			if len(parts) > 1 {
-				s.selector = sel.with(instanceMatcher(topology.members(part)))
+				s.selector = sel.With(promql.InstanceMatcher(topology.members(part)))
 			}
-			for _, m := range p.Selector.matchers {
-				if !s.selector.hasLabel(m.label) || m.label == "instance" && len(parts) == 1 {
-					s.selector = s.selector.with(m)
+			for _, m := range p.Selector.Matchers {
+				if !s.selector.HasLabel(m.Label) || m.Label == "instance" && len(parts) == 1 {
+					s.selector = s.selector.With(m)
 				}
 			}
 			list = append(list, s)
@@ -185,35 +188,37 @@ type redisTopology struct {
 }
 
 // seriesID identifies the server of a series among all systems.
-func seriesID(s series) string { return systemSelector(s.labels).String() + " " + s.labels["instance"] }
+func seriesID(s promql.Series) string {
+	return systemSelector(s.Labels).String() + " " + s.Labels["instance"]
+}
 
 func (p *promClient) readTopology(ctx context.Context) redisTopology {
 	t := redisTopology{standalone: map[string]bool{}, shards: map[string]float64{}, epochs: map[string]float64{}}
-	for _, s := range p.query(ctx, `redis_cluster_enabled{$sel} == 0`) {
+	for _, s := range p.Query(ctx, `redis_cluster_enabled{$sel} == 0`) {
 		t.standalone[seriesID(s)] = true
 	}
-	for _, s := range p.query(ctx, `redis_cluster_size{$sel}`) {
-		t.shards[seriesID(s)] = s.value
+	for _, s := range p.Query(ctx, `redis_cluster_size{$sel}`) {
+		t.shards[seriesID(s)] = s.Value
 	}
-	for _, s := range p.optionalQuery(ctx, `redis_cluster_current_epoch{$sel}`) {
-		t.epochs[seriesID(s)] = s.value
+	for _, s := range p.OptionalQuery(ctx, `redis_cluster_current_epoch{$sel}`) {
+		t.epochs[seriesID(s)] = s.Value
 	}
-	t.replicas = p.readReplicaLinks(ctx, p.Selector.without("instance"))
+	t.replicas = p.readReplicaLinks(ctx, p.Selector.Without("instance"))
 	return t
 }
 
 // split divides primaries with the same labels into systems. Each standalone primary is a system, unless the user has
 // named the instances, as for shards that the clients choose.
-func (t *redisTopology) split(primaries []series, named bool) (parts [][]series) {
-	var rest []series
+func (t *redisTopology) split(primaries []promql.Series, named bool) (parts [][]promql.Series) {
+	var rest []promql.Series
 	for _, s := range primaries {
 		if t.standalone[seriesID(s)] && !named {
-			parts = append(parts, []series{s})
+			parts = append(parts, []promql.Series{s})
 		} else {
 			rest = append(rest, s)
 		}
 	}
-	slices.SortFunc(parts, func(a, b []series) int { return cmp.Compare(seriesID(a[0]), seriesID(b[0])) })
+	slices.SortFunc(parts, func(a, b []promql.Series) int { return cmp.Compare(seriesID(a[0]), seriesID(b[0])) })
 	if len(rest) == 0 {
 		return parts
 	}
@@ -226,31 +231,34 @@ var ordinalPattern = regexp.MustCompile(`\d+`)
 // splitClusters divides more primaries than one cluster has. The exporter does not name a server's cluster, so
 // splitClusters tries the labels, the names without their numbers, and the epochs. It accepts the first grouping in which
 // every group is as large as its servers report. If there is none, it returns a single group.
-func (t *redisTopology) splitClusters(primaries []series) [][]series {
-	if !slices.ContainsFunc(primaries, func(s series) bool { n := t.shards[seriesID(s)]; return n > 0 && n < float64(len(primaries)) }) {
-		return [][]series{primaries}
+func (t *redisTopology) splitClusters(primaries []promql.Series) [][]promql.Series {
+	inSmallerCluster := func(s promql.Series) bool {
+		return t.shards[seriesID(s)] > 0 && t.shards[seriesID(s)] < float64(len(primaries))
 	}
-	keys := []func(series) string{func(series) string { return "" }}
-	for _, label := range slices.Sorted(maps.Keys(primaries[0].labels)) {
-		keys = append(keys, func(s series) string { return s.labels[label] })
+	if !slices.ContainsFunc(primaries, inSmallerCluster) {
+		return [][]promql.Series{primaries}
+	}
+	keys := []func(promql.Series) string{func(promql.Series) string { return "" }}
+	for _, label := range slices.Sorted(maps.Keys(primaries[0].Labels)) {
+		keys = append(keys, func(s promql.Series) string { return s.Labels[label] })
 	}
 	for _, label := range []string{"pod", "instance"} {
-		keys = append(keys, func(s series) string { return ordinalPattern.ReplaceAllString(s.labels[label], "") })
+		keys = append(keys, func(s promql.Series) string { return ordinalPattern.ReplaceAllString(s.Labels[label], "") })
 	}
-	keys = append(keys, func(s series) string { return fmt.Sprint(t.epochs[seriesID(s)]) })
+	keys = append(keys, func(s promql.Series) string { return fmt.Sprint(t.epochs[seriesID(s)]) })
 	for _, key := range keys {
-		groups := groupSeries(primaries, func(s series) string { return fmt.Sprint(key(s), " ", t.shards[seriesID(s)]) })
-		if !slices.ContainsFunc(groups, func(g []series) bool { return float64(len(g)) != t.shards[seriesID(g[0])] }) {
+		groups := groupSeries(primaries, func(s promql.Series) string { return fmt.Sprint(key(s), " ", t.shards[seriesID(s)]) })
+		if !slices.ContainsFunc(groups, func(g []promql.Series) bool { return float64(len(g)) != t.shards[seriesID(g[0])] }) {
 			return groups
 		}
 	}
-	return [][]series{primaries}
+	return [][]promql.Series{primaries}
 }
 
 // members returns the instances of primaries and of their replicas.
-func (t *redisTopology) members(primaries []series) (instances []string) {
+func (t *redisTopology) members(primaries []promql.Series) (instances []string) {
 	for _, s := range primaries {
-		instances = append(append(instances, s.labels["instance"]), t.replicas.of(s)...)
+		instances = append(append(instances, s.Labels["instance"]), t.replicas.of(s)...)
 	}
 	return instances
 }

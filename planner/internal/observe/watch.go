@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"headroom/loadgen/serverstats"
+	"headroom/planner/internal/timeseries"
 	"headroom/planner/requirements"
 )
 
@@ -132,7 +133,7 @@ func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) err
 	w.countsByServer = map[string]counts{}
 	w.peakRates = map[string]float64{}
 	w.failures = map[string]error{}
-	clock := time.NewTicker(max(min(pollInterval, long/minTrendPoints), time.Millisecond))
+	clock := time.NewTicker(max(min(pollInterval, long/timeseries.MinTrendPoints), time.Millisecond))
 	defer clock.Stop()
 	began := time.Now()
 	w.pollServers(0)

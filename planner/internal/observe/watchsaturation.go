@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"headroom/planner/internal/timeseries"
 	"headroom/planner/requirements"
 )
 
@@ -27,13 +28,13 @@ func saturationOf(series []timedSnapshot, totals, rates counts) requirements.Sat
 		x.ClientMemory = max(x.ClientMemory, series[i].saturation.ClientMemory)
 	}
 	growth := func(level func(*requirements.Saturation) requirements.Level, noise float64) float64 {
-		var points []point
+		var points []timeseries.Point
 		for i := range series {
 			if used := level(&series[i].saturation).Used; used.Known {
-				points = append(points, point{series[i].at.Sub(first.at).Seconds(), used.Value})
+				points = append(points, timeseries.Point{At: series[i].at.Sub(first.at).Seconds(), Value: used.Value})
 			}
 		}
-		trend, _ := estimateTrend(points, noise)
+		trend, _ := timeseries.Trend(points, noise)
 		return 3600 * trend.P50
 	}
 	x.Connections.Growth = growth(func(s *requirements.Saturation) requirements.Level { return s.Connections },

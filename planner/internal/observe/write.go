@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"headroom/planner/requirements"
+	"headroom/workloads/display"
 )
 
 // commentColumn is the column at which comments begin.
@@ -65,29 +65,19 @@ type requirementsWriter struct {
 	parsed *requirements.Requirements // the output of a first pass, parsed; may be nil
 }
 
-// sanitizeLine makes text from a server safe for a comment or a terminal.
-func sanitizeLine(text string) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, text)
-}
-
 func (w *requirementsWriter) writeRemarks(indent string, r Remarks) {
 	for _, text := range r.Notes {
-		w.writeLine(indent+"# "+sanitizeLine(text), "")
+		w.writeLine(indent+"# "+display.Printable(text), "")
 	}
 	for _, text := range r.Warnings {
-		w.writeLine(indent+"# Warning: "+sanitizeLine(text), "")
+		w.writeLine(indent+"# Warning: "+display.Printable(text), "")
 	}
 }
 
 // writeLine writes a line with an optional comment.
 func (w *requirementsWriter) writeLine(text, comment string) {
 	if comment != "" {
-		text = fmt.Sprintf("%-*s # %s", commentColumn, text, sanitizeLine(comment))
+		text = fmt.Sprintf("%-*s # %s", commentColumn, text, display.Printable(comment))
 	}
 	w.WriteString(text + "\n")
 }

@@ -11,7 +11,7 @@ import (
 
 	"headroom/loadgen/address"
 	"headroom/loadgen/target"
-	"headroom/planner/internal/observe"
+	"headroom/planner/internal/promql"
 	"headroom/workloads/text"
 )
 
@@ -24,7 +24,7 @@ func addPrometheusFlags(o *options, f *pflag.FlagSet) {
 		"`HEADER` for Prometheus, such as 'X-Scope-OrgID: team-a', or @FILE with one on each line, which keeps secrets out of the process list; repeatable")
 }
 
-func prometheusConfig(o *options, at string) (p observe.Prometheus, err error) {
+func prometheusConfig(o *options, at string) (p promql.Server, err error) {
 	u, err := url.Parse(at)
 	if err != nil {
 		return p, fmt.Errorf("%s is not a valid URL", address.New(at))
@@ -41,8 +41,8 @@ func prometheusConfig(o *options, at string) (p observe.Prometheus, err error) {
 	if login.TLS != nil && u.Scheme != "https" {
 		return p, errors.New("the TLS flags need an https:// address")
 	}
-	p = observe.Prometheus{URL: u.String(), User: login.User, Password: login.Password, TLS: login.TLS}
-	if p.Selector, err = observe.ParseSelector(o.selector); err != nil {
+	p = promql.Server{URL: u.String(), User: login.User, Password: login.Password, TLS: login.TLS}
+	if p.Selector, err = promql.ParseSelector(o.selector); err != nil {
 		return p, fmt.Errorf("--selector: %w", err)
 	}
 	if p.Headers, err = readHeaders(o.headers); err != nil {
@@ -52,7 +52,7 @@ func prometheusConfig(o *options, at string) (p observe.Prometheus, err error) {
 }
 
 // readHeaders parses the values of --header. Its errors do not quote them.
-func readHeaders(args []string) (headers []observe.Header, _ error) {
+func readHeaders(args []string) (headers []promql.Header, _ error) {
 	for _, arg := range args {
 		lines := []string{arg}
 		if path, ok := strings.CutPrefix(arg, "@"); ok {
@@ -63,7 +63,7 @@ func readHeaders(args []string) (headers []observe.Header, _ error) {
 			lines = strings.FieldsFunc(string(contents), func(r rune) bool { return r == '\n' || r == '\r' })
 		}
 		for _, line := range lines {
-			h, err := observe.ParseHeader(line)
+			h, err := promql.ParseHeader(line)
 			if err != nil {
 				return nil, fmt.Errorf("header %d: %w", len(headers)+1, err)
 			}

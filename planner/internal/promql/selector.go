@@ -1,4 +1,4 @@
-package observe
+package promql
 
 import (
 	"fmt"
@@ -9,9 +9,10 @@ import (
 )
 
 // Selector is a list of PromQL label matchers. The zero Selector matches everything.
-type Selector struct{ matchers []matcher }
+type Selector struct{ Matchers []Matcher }
 
-type matcher struct{ label, op, value string }
+// Matcher compares a label with a value. Op is =, !=, =~ or !~.
+type Matcher struct{ Label, Op, Value string }
 
 // matcherPattern reads one matcher and the comma after it. Quotes are optional, because a shell
 // removes them from job="sessions".
@@ -34,7 +35,7 @@ func ParseSelector(text string) (s Selector, err error) {
 				return s, fmt.Errorf("%s: %w", m[3], err)
 			}
 		}
-		s.matchers = append(s.matchers, matcher{m[1], m[2], value})
+		s.Matchers = append(s.Matchers, Matcher{m[1], m[2], value})
 		rest = rest[len(m[0]):]
 	}
 	return s, nil
@@ -43,8 +44,8 @@ func ParseSelector(text string) (s Selector, err error) {
 // String returns the matchers as PromQL, without braces.
 func (s Selector) String() string {
 	var list []string
-	for _, m := range s.matchers {
-		list = append(list, m.label+m.op+strconv.Quote(m.value))
+	for _, m := range s.Matchers {
+		list = append(list, m.Label+m.Op+strconv.Quote(m.Value))
 	}
 	return strings.Join(list, ",")
 }
@@ -52,35 +53,38 @@ func (s Selector) String() string {
 // ShellWord returns the matchers as one word of a shell command.
 func (s Selector) ShellWord() string { return "'" + strings.ReplaceAll(s.String(), "'", `'\''`) + "'" }
 
-func (s Selector) hasLabel(label string) bool {
-	return slices.ContainsFunc(s.matchers, func(m matcher) bool { return m.label == label })
+// HasLabel reports whether a matcher names the label.
+func (s Selector) HasLabel(label string) bool {
+	return slices.ContainsFunc(s.Matchers, func(m Matcher) bool { return m.Label == label })
 }
 
-// matches reports whether a series with the given labels satisfies every matcher.
-func (s Selector) matches(labels map[string]string) bool {
-	return !slices.ContainsFunc(s.matchers, func(m matcher) bool {
-		equal := labels[m.label] == m.value
-		if strings.HasSuffix(m.op, "~") {
-			equal, _ = regexp.MatchString("^(?:"+m.value+")$", labels[m.label]) // the server has accepted the expression
+// Matches reports whether a series with the given labels satisfies every matcher.
+func (s Selector) Matches(labels map[string]string) bool {
+	return !slices.ContainsFunc(s.Matchers, func(m Matcher) bool {
+		equal := labels[m.Label] == m.Value
+		if strings.HasSuffix(m.Op, "~") {
+			equal, _ = regexp.MatchString("^(?:"+m.Value+")$", labels[m.Label]) // the server has accepted the expression
 		}
-		return equal == strings.HasPrefix(m.op, "!")
+		return equal == strings.HasPrefix(m.Op, "!")
 	})
 }
 
-func (s Selector) with(more ...matcher) Selector { return Selector{slices.Concat(s.matchers, more)} }
+// With returns s with further matchers.
+func (s Selector) With(more ...Matcher) Selector { return Selector{slices.Concat(s.Matchers, more)} }
 
-func (s Selector) without(label string) Selector {
-	return Selector{slices.DeleteFunc(slices.Clone(s.matchers), func(m matcher) bool { return m.label == label })}
+// Without returns s without the matchers of a label.
+func (s Selector) Without(label string) Selector {
+	return Selector{slices.DeleteFunc(slices.Clone(s.Matchers), func(m Matcher) bool { return m.Label == label })}
 }
 
-// instanceMatcher matches exactly the given instances.
-func instanceMatcher(instances []string) matcher {
+// InstanceMatcher matches exactly the given instances.
+func InstanceMatcher(instances []string) Matcher {
 	instances = slices.Compact(slices.Sorted(slices.Values(instances)))
 	if len(instances) == 1 {
-		return matcher{"instance", "=", instances[0]}
+		return Matcher{"instance", "=", instances[0]}
 	}
 	for i, instance := range instances {
 		instances[i] = regexp.QuoteMeta(instance)
 	}
-	return matcher{"instance", "=~", strings.Join(instances, "|")}
+	return Matcher{"instance", "=~", strings.Join(instances, "|")}
 }

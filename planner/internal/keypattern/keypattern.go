@@ -1,4 +1,7 @@
-package observe
+// Package keypattern groups keys by their structure, such as user:*:cart, and keeps identifiers out of the result.
+//
+// Start reading at Of.
+package keypattern
 
 import (
 	"cmp"
@@ -13,8 +16,8 @@ const (
 	wildcard = "*"
 	// maxPatternBytes and maxSegments bound the start of a key from which its pattern is derived.
 	maxPatternBytes, maxSegments = 60, 16
-	// minSupport is the number of keys that must share a word before it can be taken as part of their structure.
-	minSupport = 20
+	// MinSupport is the number of keys that must share a word before it can be taken as part of their structure.
+	MinSupport = 20
 	// maxPrefixes is the most uncommon words that keys can start with. More are taken to be the names of users or tenants.
 	maxPrefixes = 24
 )
@@ -99,9 +102,9 @@ func commonPrefix(segment string) string {
 	return ""
 }
 
-// keyPatterns returns the pattern of each key, such as user:*:cart. Patterns contain only letters, separators and
+// Of returns the pattern of each key, such as user:*:cart. Patterns contain only letters, separators and
 // wildcards. When in doubt, a segment becomes a wildcard; see structuralWords.
-func keyPatterns(names []string) []string {
+func Of(names []string) []string {
 	keys, patterns := make([]*keyParser, len(names)), make([]string, len(names))
 	for i, name := range names {
 		if strings.Contains(name, "@") {
@@ -156,7 +159,7 @@ func finishPattern(prefix string, truncated bool) string {
 }
 
 // structuralWords returns the current words of the keys that describe their structure. All keys have the given prefix.
-// A common word qualifies, unless it is a rare one among many others. An application's own word needs minSupport keys,
+// A common word qualifies, unless it is a rare one among many others. An application's own word needs MinSupport keys,
 // and must not look like a name: it may not follow a word such as "user", nor be one of several alternatives.
 func structuralWords(prefix string, keys []*keyParser) map[string]bool {
 	afterWildcard := strings.HasSuffix(prefix, wildcard)
@@ -169,7 +172,7 @@ func structuralWords(prefix string, keys []*keyParser) map[string]bool {
 		if support[k.word] == nil {
 			support[k.word] = map[string]bool{}
 		}
-		if len(support[k.word]) < minSupport {
+		if len(support[k.word]) < MinSupport {
 			support[k.word][witness] = true
 		}
 	}
@@ -178,7 +181,7 @@ func structuralWords(prefix string, keys []*keyParser) map[string]bool {
 	for word, keys := range support {
 		if !isCommonWord(word) {
 			own++
-			repeated += min(len(keys)/(minSupport/4), 1)
+			repeated += min(len(keys)/(MinSupport/4), 1)
 		}
 	}
 	previous := strings.ToLower(prefix[strings.LastIndexAny(prefix, separators)+1:])
@@ -188,7 +191,7 @@ func structuralWords(prefix string, keys []*keyParser) map[string]bool {
 	}
 	words := map[string]bool{}
 	for word, keys := range support {
-		frequent := len(keys) == minSupport
+		frequent := len(keys) == MinSupport
 		if isCommonWord(word) {
 			words[word] = frequent || prefix == "" || own <= maxPrefixes
 		} else {

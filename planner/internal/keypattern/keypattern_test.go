@@ -1,4 +1,4 @@
-package observe
+package keypattern
 
 import (
 	"encoding/base64"
@@ -12,7 +12,7 @@ import (
 )
 
 func distinctPatterns(names []string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(keyPatterns(names))))
+	return slices.Compact(slices.Sorted(slices.Values(Of(names))))
 }
 
 func TestKeysAreGroupedByTheirStructure(t *testing.T) {

@@ -1,4 +1,7 @@
-package observe
+// Package promql sends queries to the HTTP API of Prometheus or of a compatible server, such as Mimir or Thanos.
+//
+// Start reading at Client.
+package promql
 
 import (
 	"cmp"
@@ -18,24 +21,28 @@ import (
 	"time"
 
 	"headroom/loadgen/address"
-	"headroom/planner/requirements"
+	"headroom/planner/internal/timeseries"
+	"headroom/workloads/display"
 )
 
+// Step is the period over which rates and peaks are averaged.
+const Step = 5 * time.Minute
+
 const (
-	// maxPromResponseBytes bounds a response, which has a series for each server or command.
-	maxPromResponseBytes = 16 << 20
-	// promTimeout bounds one query.
-	promTimeout = 30 * time.Second
-	// maxLostQueries bounds the optional queries that get no response, because each can take promTimeout.
+	// maxResponseBytes bounds a response, which has a series for each server or command.
+	maxResponseBytes = 16 << 20
+	// queryTimeout bounds one query.
+	queryTimeout = 30 * time.Second
+	// maxLostQueries bounds the optional queries that get no response, because each can take queryTimeout.
 	maxLostQueries = 3
 	// maxRedirects bounds the redirects of one query.
 	maxRedirects = 10
-	// maxPromWarnings and maxPromMessageLen bound the text from the server that is reported.
-	maxPromWarnings, maxPromMessageLen = 3, 300
+	// maxWarnings and maxMessageLen bound the text from the server that is reported.
+	maxWarnings, maxMessageLen = 3, 300
 )
 
-// Prometheus is a Prometheus server that scrapes the system.
-type Prometheus struct {
+// Server is a Prometheus server that scrapes the system.
+type Server struct {
 	URL      string
 	Selector Selector // picks one system
 	// User and Password are sent with basic authentication. A Password without a User is sent
@@ -63,38 +70,42 @@ func ParseHeader(text string) (Header, error) {
 	return Header{m[1], address.NewSecret(m[2])}, nil
 }
 
-// series is one result of a query.
-type series struct {
-	labels map[string]string
-	value  float64
-	points []point // the result of a range query, which leaves value unset
+// Series is one result of a query.
+type Series struct {
+	Labels map[string]string
+	Value  float64
+	Points []timeseries.Point // the result of a range query, which leaves Value unset
 }
 
-// promClient runs the queries for one selector. It keeps the first error of a required query, and returns empty results
+// Client runs the queries for one selector. It keeps the first error of a required query, and returns empty results
 // after it.
-type promClient struct {
-	Prometheus
+type Client struct {
+	Server
 	http   *http.Client
-	period time.Duration // how far back the queries of the history reach
-	err    error
+	Period time.Duration // how far back the queries of the history reach
+	Err    error
 
-	warnings      []string // from the responses; the data may be incomplete
-	failedMetrics []string // the first metric of each optional query that failed
-	failure       error    // the first error of an optional query
+	Warnings      []string // from the responses; the data may be incomplete
+	FailedMetrics []string // the first metric of each optional query that failed
+	Failure       error    // the first error of an optional query
 	lostQueries   int      // the optional queries that got no response
 }
 
-func (p *Prometheus) newClient() *promClient {
-	return &promClient{
-		Prometheus: *p,
-		period:     historyPeriods[0],
+// NewClient returns a client whose queries of the history reach back by period. The caller must close it.
+func (p *Server) NewClient(period time.Duration) *Client {
+	return &Client{
+		Server: *p,
+		Period: period,
 		http: &http.Client{
-			Timeout:       promTimeout,
+			Timeout:       queryTimeout,
 			Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: p.TLS},
 			CheckRedirect: checkRedirect,
 		},
 	}
 }
+
+// Close closes the connections, which p shares with the results of WithSelector.
+func (p *Client) Close() { p.http.CloseIdleConnections() }
 
 // checkRedirect removes all headers from a request that is redirected to another host or port, or from HTTPS to HTTP.
 func checkRedirect(req *http.Request, via []*http.Request) error {
@@ -107,28 +118,28 @@ func checkRedirect(req *http.Request, via []*http.Request) error {
 	return nil
 }
 
-// withSelector returns a client for another selector. It has the warnings and failures so far, and shares the connections.
-func (p *promClient) withSelector(sel Selector) *promClient {
+// WithSelector returns a client for another selector. It has the warnings and failures so far, and shares the connections.
+func (p *Client) WithSelector(sel Selector) *Client {
 	c := *p
-	c.Selector, c.warnings, c.failedMetrics = sel, slices.Clone(p.warnings), slices.Clone(p.failedMetrics)
+	c.Selector, c.Warnings, c.FailedMetrics = sel, slices.Clone(p.Warnings), slices.Clone(p.FailedMetrics)
 	return &c
 }
 
-// query runs an instant query without which the requirements would be wrong.
-func (p *promClient) query(ctx context.Context, query string) (list []series) {
-	if p.err == nil {
-		list, p.err = p.send(ctx, "query", query, url.Values{})
+// Query runs an instant query without which the requirements would be wrong.
+func (p *Client) Query(ctx context.Context, query string) (list []Series) {
+	if p.Err == nil {
+		list, p.Err = p.send(ctx, "query", query, url.Values{})
 	}
 	return list
 }
 
-// optionalQuery runs an instant query whose failure is only reported. An empty query has no result.
-func (p *promClient) optionalQuery(ctx context.Context, query string) []series {
+// OptionalQuery runs an instant query whose failure is only reported. An empty query has no result.
+func (p *Client) OptionalQuery(ctx context.Context, query string) []Series {
 	return p.optionalRequest(ctx, "query", query, url.Values{})
 }
 
-// optionalRange runs an optional range query that ends now.
-func (p *promClient) optionalRange(ctx context.Context, query string, long, every time.Duration) []series {
+// OptionalRange runs an optional range query that ends now.
+func (p *Client) OptionalRange(ctx context.Context, query string, long, every time.Duration) []Series {
 	end := time.Now().Unix()
 	return p.optionalRequest(ctx, "query_range", query, url.Values{
 		"step":  {fmt.Sprintf("%.0f", every.Seconds())},
@@ -137,18 +148,18 @@ func (p *promClient) optionalRange(ctx context.Context, query string, long, ever
 	})
 }
 
-// firstValue returns the value of the first series, or 0 if there is none.
-func firstValue(list []series) float64 {
+// FirstValue returns the value of the first series, or 0 if there is none.
+func FirstValue(list []Series) float64 {
 	if len(list) == 0 {
 		return 0
 	}
-	return list[0].value
+	return list[0].Value
 }
 
 var metricPattern = regexp.MustCompile(`\w+\{`)
 
-func (p *promClient) optionalRequest(ctx context.Context, route, query string, params url.Values) []series {
-	if p.err != nil || query == "" {
+func (p *Client) optionalRequest(ctx context.Context, route, query string, params url.Values) []Series {
+	if p.Err != nil || query == "" {
 		return nil
 	}
 	list, err := p.send(ctx, route, query, params)
@@ -159,31 +170,18 @@ func (p *promClient) optionalRequest(ctx context.Context, route, query string, p
 		p.lostQueries++
 	}
 	if p.lostQueries >= maxLostQueries || ctx.Err() != nil {
-		p.err = err
+		p.Err = err
 	}
-	p.failure = cmp.Or(p.failure, err)
-	p.failedMetrics = append(p.failedMetrics, strings.TrimSuffix(metricPattern.FindString(query), "{"))
+	p.Failure = cmp.Or(p.Failure, err)
+	p.FailedMetrics = append(p.FailedMetrics, strings.TrimSuffix(metricPattern.FindString(query), "{"))
 	return nil
 }
 
-// reportGaps warns of partial responses and failed queries.
-func (p *promClient) reportGaps(seen *Seen) {
-	if len(p.warnings) > 0 {
-		seen.markUnknown(requirements.UnknownTopology)
-		seen.warn("Prometheus reports that its responses may be incomplete, so servers or parts of the history may be missing: %s",
-			strings.Join(p.warnings, "; "))
-	}
-	if p.failure != nil {
-		names := slices.Compact(slices.Sorted(slices.Values(p.failedMetrics)))
-		seen.warn("Queries of %s failed, so their results are not measured: %v", strings.Join(names, ", "), p.failure)
-	}
-}
-
-// expandQuery replaces $sel in a query by the selector, $period by the length of the history, and $step by historyStep,
+// expandQuery replaces $sel in a query by the selector, $period by the length of the history, and $step by Step,
 // the window over which rates are computed.
-func (p *promClient) expandQuery(query string) string {
+func (p *Client) expandQuery(query string) string {
 	seconds := func(d time.Duration) string { return fmt.Sprintf("%.0fs", d.Seconds()) }
-	return strings.NewReplacer("$sel", p.Selector.String(), "$period", seconds(p.period), "$step", seconds(historyStep)).Replace(query)
+	return strings.NewReplacer("$sel", p.Selector.String(), "$period", seconds(p.Period), "$step", seconds(Step)).Replace(query)
 }
 
 // noResponseError is the failure of a connection, or a timeout.
@@ -191,8 +189,8 @@ type noResponseError struct{ error }
 
 func (e noResponseError) Unwrap() error { return e.error }
 
-// promResponse is the body of a response to a query.
-type promResponse struct {
+// queryResponse is the body of a response to a query.
+type queryResponse struct {
 	Status, Error string
 	Warnings      []string
 	IsPartial     bool // VictoriaMetrics sets it instead of a warning
@@ -205,7 +203,7 @@ type promResponse struct {
 	}
 }
 
-func (p *promClient) send(ctx context.Context, route, query string, params url.Values) ([]series, error) {
+func (p *Client) send(ctx context.Context, route, query string, params url.Values) ([]Series, error) {
 	params.Set("query", p.expandQuery(query))
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(p.URL, "/")+"/api/v1/"+route+"?"+params.Encode(), nil)
 	if err != nil {
@@ -217,8 +215,8 @@ func (p *promClient) send(ctx context.Context, route, query string, params url.V
 		return nil, noResponseError{errors.Unwrap(err)} // the outer error would repeat the whole query
 	}
 	defer resp.Body.Close()
-	var response promResponse
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxPromResponseBytes)).Decode(&response)
+	var response queryResponse
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(&response)
 	status := fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))
 	switch denied := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden; {
 	case denied && resp.Request.URL.Host != req.URL.Host:
@@ -234,10 +232,10 @@ func (p *promClient) send(ctx context.Context, route, query string, params url.V
 			route, status)
 	}
 	p.addWarnings(&response)
-	return response.series(), nil
+	return response.results(), nil
 }
 
-func (p *promClient) setHeaders(req *http.Request) {
+func (p *Client) setHeaders(req *http.Request) {
 	for _, h := range p.Headers {
 		req.Header.Add(h.Name, h.Value.Reveal())
 	}
@@ -255,20 +253,20 @@ func (p *promClient) setHeaders(req *http.Request) {
 // lists them as warnings, but the data is complete.
 var annotationPattern = regexp.MustCompile(`^PromQL info: `)
 
-func (p *promClient) addWarnings(r *promResponse) {
+func (p *Client) addWarnings(r *queryResponse) {
 	if r.IsPartial {
 		r.Warnings = append(r.Warnings, "partial response")
 	}
 	for _, text := range r.Warnings {
 		text = p.redact(text)
-		if !annotationPattern.MatchString(text) && !slices.Contains(p.warnings, text) && len(p.warnings) < maxPromWarnings {
-			p.warnings = append(p.warnings, text)
+		if !annotationPattern.MatchString(text) && !slices.Contains(p.Warnings, text) && len(p.Warnings) < maxWarnings {
+			p.Warnings = append(p.Warnings, text)
 		}
 	}
 }
 
 // redact prepares text from the server for a message. It hides the credentials, which a server may repeat.
-func (p *promClient) redact(text string) string {
+func (p *Client) redact(text string) string {
 	secrets := []string{p.Password.Reveal()}
 	for _, h := range p.Headers {
 		value := h.Value.Reveal()
@@ -280,20 +278,20 @@ func (p *promClient) redact(text string) string {
 			text = strings.ReplaceAll(text, secret, "***")
 		}
 	}
-	return sanitizeLine(strings.ToValidUTF8(text[:min(len(text), maxPromMessageLen)], ""))
+	return display.Printable(strings.ToValidUTF8(text[:min(len(text), maxMessageLen)], ""))
 }
 
-// series returns the results that have a valid value.
-func (r *promResponse) series() (list []series) {
+// results returns the series that have a valid value.
+func (r *queryResponse) results() (list []Series) {
 	for _, result := range r.Data.Result {
-		s := series{labels: result.Metric}
+		s := Series{Labels: result.Metric}
 		for _, pair := range result.Values {
 			if at, ok := parsePoint(pair); ok {
-				s.points = append(s.points, at)
+				s.Points = append(s.Points, at)
 			}
 		}
-		if at, ok := parsePoint(result.Value); ok || len(s.points) > 0 {
-			s.value = at.value
+		if at, ok := parsePoint(result.Value); ok || len(s.Points) > 0 {
+			s.Value = at.Value
 			list = append(list, s)
 		}
 	}
@@ -301,9 +299,9 @@ func (r *promResponse) series() (list []series) {
 }
 
 // parsePoint reads a time and a value. It reports false unless the value is finite and not negative.
-func parsePoint(pair [2]any) (point, bool) {
+func parsePoint(pair [2]any) (timeseries.Point, bool) {
 	at, _ := pair[0].(float64)
 	text, _ := pair[1].(string)
 	v, err := strconv.ParseFloat(text, 64)
-	return point{at, v}, err == nil && v >= 0 && !math.IsInf(v, 0)
+	return timeseries.Point{At: at, Value: v}, err == nil && v >= 0 && !math.IsInf(v, 0)
 }

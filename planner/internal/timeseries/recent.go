@@ -1,4 +1,4 @@
-package observe
+package timeseries
 
 import (
 	"math"
@@ -8,8 +8,6 @@ import (
 )
 
 const (
-	// trendPoints is the number of intervals into which a history is divided if it is too short for a trend of daily peaks.
-	trendPoints = 12
 	hoursPerDay = 24
 	// A recent trend has lasted between minRecentHours and maxRecentHours. The daily peaks show an older one.
 	minRecentHours, maxRecentHours = 6, 4 * hoursPerDay
@@ -17,18 +15,18 @@ const (
 	minRecentRise = 0.03
 )
 
-// isNewPeak reports whether a value is clearly above all earlier ones.
-func isNewPeak(value float64, earlier []point) bool {
+// IsNewPeak reports whether a value is clearly above all earlier ones.
+func IsNewPeak(value float64, earlier []Point) bool {
 	const margin = 1.05
-	return !slices.ContainsFunc(earlier, func(p point) bool { return margin*p.value > value })
+	return !slices.ContainsFunc(earlier, func(p Point) bool { return margin*p.Value > value })
 }
 
-// estimateRecentTrend returns the growth per second of hourly peaks that have risen steadily since some hour of the last
+// RecentTrend returns the growth per second of hourly peaks that have risen steadily since some hour of the last
 // days, as after a release with a leak. It returns zero if they have not.
 //
 // It tries each hour as the start, and removes the daily cycle by subtracting the day before that start. The last day's
 // peak must exceed the usual one, which it does not on the day after a quiet weekend.
-func estimateRecentTrend(hourly []point, noise float64) (best model.Triple) {
+func RecentTrend(hourly []Point, noise float64) (best model.Triple) {
 	n := len(hourly)
 	if n < hoursPerDay+minRecentHours {
 		return best
@@ -44,41 +42,41 @@ func estimateRecentTrend(hourly []point, noise float64) (best model.Triple) {
 	bestRise := 0.0
 	for start := n - minRecentHours; start >= max(hoursPerDay, n-maxRecentHours); start-- {
 		excess := excessOverDayBefore(hourly, start)
-		trend, _ := estimateTrend(excess, max(noise, minRecentRise*usual))
+		trend, _ := Trend(excess, max(noise, minRecentRise*usual))
 		if trend.P10 == 0 || !risesThroughout(excess, trend.P50) {
 			continue
 		}
-		if rise := trend.P10 * (excess[len(excess)-1].at - excess[0].at); rise > bestRise {
+		if rise := trend.P10 * (excess[len(excess)-1].At - excess[0].At); rise > bestRise {
 			best, bestRise = trend, rise
 		}
 	}
 	return best
 }
 
-func highestValue(points []point) (highest float64) {
+func highestValue(points []Point) (highest float64) {
 	for _, p := range points {
-		highest = max(highest, p.value)
+		highest = max(highest, p.Value)
 	}
 	return highest
 }
 
 // excessOverDayBefore returns the points from start on, each less the value at the same hour of the day before start.
-func excessOverDayBefore(hourly []point, start int) (excess []point) {
-	hourOf := func(p point) int { return int(math.Round(p.at/3600)) % hoursPerDay }
+func excessOverDayBefore(hourly []Point, start int) (excess []Point) {
+	hourOf := func(p Point) int { return int(math.Round(p.At/3600)) % hoursPerDay }
 	before := map[int]float64{}
 	for _, p := range hourly[start-hoursPerDay : start] {
-		before[hourOf(p)] = p.value
+		before[hourOf(p)] = p.Value
 	}
 	for _, p := range hourly[start:] {
 		if value, ok := before[hourOf(p)]; ok {
-			excess = append(excess, point{p.at, p.value - value})
+			excess = append(excess, Point{p.At, p.Value - value})
 		}
 	}
 	return excess
 }
 
 // risesThroughout reports whether each third of the points rises by a good part of slope. A single step does not.
-func risesThroughout(points []point, slope float64) bool {
+func risesThroughout(points []Point, slope float64) bool {
 	const parts, minShare = 3, 0.4
 	for i := range parts {
 		part := points[i*len(points)/parts : (i+1)*len(points)/parts]

@@ -1,0 +1,67 @@
+package timeseries
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"headroom/planner/model"
+	"headroom/workloads/expect"
+)
+
+func TestRangeOfATrend(t *testing.T) {
+	f := func(noise float64, want model.Triple, values ...float64) {
+		t.Helper()
+		var points []Point
+		for i, v := range values {
+			points = append(points, Point{100 + 2*float64(i), v})
+		}
+		got, ok := Trend(points, noise)
+		expect.Digits(t, fmt.Sprint("trend of ", values), got, want)
+		expect.Equal(t, "known", ok, len(values) >= 4)
+	}
+	f(0, model.Triple{}, 0, 8, 16)
+	f(23, model.Between(0.75*4, 4, 1.35*4), 50, 58, 66, 74)
+	f(24, model.Between(0, 0, 1.35*4), 50, 58, 66, 74) // no more than the noise
+	f(60, model.Between(0, 0, 10), 74, 66, 58, 50)
+	// The residuals are 1, -1, -1 and 1, so the standard error is sqrt(4/2/20). The halves have slopes of 9.5 and 10.5.
+	f(0, model.Between(0.75*(10-3*math.Sqrt(0.1)), 10, 1.35*(10+3*math.Sqrt(0.1))), 1, 19, 39, 61)
+	// The halves of nine points have slopes of 9 and 11. Three standard errors are less than 1.
+	f(0, model.Between(0.75*9, 10, 1.35*11), 0, 18, 36, 54, 72, 94, 116, 138, 160)
+	f(0, model.Between(0.75*9, 10, 1.35*11), 0, 22, 44, 66, 88, 106, 124, 142, 160)
+}
+
+func TestARecentTrendIsALeakAndNothingElse(t *testing.T) {
+	const week, perHour = 7 * 24, 4e7
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		phase, since := rng.Float64()*24, 12+rng.IntN(60)
+		estimate := func(extra func(hoursAgo int) float64) float64 {
+			var points []Point
+			for hour := range week {
+				cycle := 3e8*math.Sin(2*math.Pi*(float64(hour)+phase)/24) + 1e7*rng.NormFloat64()
+				points = append(points, Point{3600 * float64(hour), 5e9 + cycle + extra(week-1-hour)})
+			}
+			return 3600 * RecentTrend(points, 64<<10).P50
+		}
+		if got := estimate(func(ago int) float64 { return perHour * float64(max(since+12-ago, 0)) }); math.Abs(got/perHour-1) > 0.25 {
+			t.Errorf("seed %d: a leak of %g bytes an hour for %d hours is estimated as %g", seed, perHour, since+12, got)
+		}
+		between := func(ago, from, to int, bytes float64) float64 {
+			if ago <= from && ago > to {
+				return bytes
+			}
+			return 0
+		}
+		for name, extra := range map[string]func(int) float64{
+			"a daily cycle":   func(int) float64 { return 0 },
+			"a single import": func(ago int) float64 { return between(ago, since-10, -1, 1e9) },
+			"a weekend":       func(ago int) float64 { return between(ago, since+48, since, -1e9) },
+		} {
+			if got := estimate(extra); got > 0 {
+				t.Errorf("seed %d: %s is a growth of %g bytes an hour", seed, name, got)
+			}
+		}
+	}
+}

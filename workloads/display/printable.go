@@ -1,0 +1,16 @@
+package display
+
+import (
+	"strings"
+	"unicode"
+)
+
+// Printable makes text from a server safe for a comment or a terminal.
+func Printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}
