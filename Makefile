@@ -105,10 +105,11 @@ race-others:
 # These tests would take half of the detector's time, and start no goroutine that others do not.
 # The first runs four nodes in real time, whose view changes time out under the detector on a busy machine.
 UNRACED = $(subst $() ,|,$(strip \
-	RevocationsStayInTheirCluster \
+	RevocationsStayInTheirCluster TheEnginePatternMatchesTheEngine ASlowerDeviceNeverGetsAHigherRating \
 	WhatIsAvailableAfterWhichLoss DiagnoseNamesTheCauseFirst OtherFillsDoNotStopWrites ReplicasRepairASector \
 	ANodeStoresWhatItsPlanSays ValuesCompressToTheAskedRatio HeadroomWithSkewedContents AHigherCostIsPlannedWith \
 	PlotsAndTablesComeByName EveryPageIsAccessible WorkloadsAreListedAndDescribed ShardsWhoseSecondsDiffer \
+	ReliabilityAgreesWithSimulation \
 	ABackupOfChangesNeeds ALaterBackupAppliesOnTop BackupsApplyInOrder ExpiredInALaterBackup CorruptInALaterBackup))
 
 # Use fewer partitions, because each of thousands of crashes reopens them all. Skip the
