@@ -230,7 +230,7 @@ func (m *memtier) addOperations() error {
 	return nil
 }
 
-// translate returns a command as a template. draws counts the keys of the operation, each of which is drawn anew.
+// translate returns a command as a template. draws counts the keys of the operation, each of which is drawn separately.
 func (m *memtier) translate(command memtierCommand, draws *int) (string, error) {
 	words := make([]string, len(command.args))
 	for i, arg := range command.args {

@@ -200,7 +200,7 @@ func (v *valkeyBenchmark) translateArg(arg string, drawOf map[string]int) string
 			b.WriteString(name) // the tool replaces it only with -r
 		default:
 			if name == "__rand_int__" {
-				name = strconv.Itoa(len(drawOf)) // each occurrence is drawn anew
+				name = strconv.Itoa(len(drawOf)) // each occurrence is drawn separately
 			}
 			if drawOf[name] == 0 {
 				drawOf[name] = len(drawOf) + 1

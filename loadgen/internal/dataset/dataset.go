@@ -198,7 +198,7 @@ func (s *Set) RestoreManifest(ctx context.Context) error {
 
 // Load checks that loading harms no other data, then writes the records with d. With resume
 // it keeps the records of an earlier load with the same dataSetProperties. It returns how many it wrote,
-// counted as in Workload.LoadTotal. The data of command templates is always loaded anew.
+// counted as in Workload.LoadTotal. The data of command templates is always loaded again.
 func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (written int64, err error) {
 	if err := s.rejectRiskyCommands(); err != nil {
 		return 0, err
