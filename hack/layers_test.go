@@ -231,7 +231,8 @@ var layers = map[string][]string{
 		"loadgen/health", "loadgen/internal/render", "loadgen/trace", "node/timer", "workloads", "workloads/...",
 	},
 	"loadgen/internal/dataset": {
-		"loadgen/drive", "loadgen/internal/render", "loadgen/result", "loadgen/target", "workloads", "workloads/...",
+		"loadgen/drive", "loadgen/internal/render", "loadgen/result", "loadgen/target", "loadgen/target/redis",
+		"workloads", "workloads/...",
 	},
 	"loadgen/internal/render":   {"loadgen/internal/stream", "loadgen/target", "workloads", "workloads/..."},
 	"loadgen/internal/xdraudit": {"loadgen/result", "loadgen/target...", "node/client", "node/record"},

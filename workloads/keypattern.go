@@ -3,6 +3,7 @@ package workloads
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"headroom/workloads/template"
 )
@@ -104,4 +105,39 @@ func (k KeyPattern) AppendName(b []byte, i int64) []byte {
 		b = r.Append(b, rest%r.Count)
 	}
 	return b
+}
+
+// Matches reports whether name is one of the pattern's names. The pattern must be valid; see Count.
+func (k KeyPattern) Matches(name string) bool {
+	return k.matchParts(k.Parts, name, make([]string, len(k.Numbers)))
+}
+
+// matchParts reports whether parts can produce name. chosen holds the text of each number that an earlier part has used.
+func (k KeyPattern) matchParts(parts []KeyPart, name string, chosen []string) bool {
+	if len(parts) == 0 {
+		return name == ""
+	}
+	text, at := parts[0].Text, parts[0].Number-1
+	if at >= 0 {
+		text = chosen[at]
+	}
+	if at < 0 || text != "" {
+		rest, ok := strings.CutPrefix(name, text)
+		return ok && k.matchParts(parts[1:], rest, chosen)
+	}
+	for n := 1; n <= min(len(name), maxDigits); n++ { // digits may follow the number, so its length is unknown
+		chosen[at] = name[:n]
+		if k.Numbers[at].has(name[:n]) && k.matchParts(parts[1:], name[n:], chosen) {
+			return true
+		}
+	}
+	chosen[at] = ""
+	return false
+}
+
+// has reports whether text is a number of the range, exactly as Append writes it.
+func (r NumberRange) has(text string) bool {
+	v, err := strconv.ParseInt(text, 10, 64)
+	var buf [maxDigits]byte
+	return err == nil && v >= r.First && v < r.First+r.Count && string(r.Append(buf[:0], v-r.First)) == text
 }

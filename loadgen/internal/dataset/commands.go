@@ -6,15 +6,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"headroom/loadgen/drive"
-	"headroom/loadgen/internal/render"
-	"headroom/loadgen/target"
 	"headroom/workloads"
 	"headroom/workloads/template"
 )
@@ -181,37 +177,6 @@ func (s *Set) deleteCommandKeys(ctx context.Context, patterns []workloads.KeyPat
 		return n, fmt.Errorf("delete the keys of command templates in %s: %w", s.cfg.Spec.DescribeKeySpace(), err)
 	}
 	return n, nil
-}
-
-// eachCommandKey sends a command for each name of the patterns. It returns the sum of the integer replies, and one key
-// whose reply was positive. It uses no SCAN, because proxies do not forward that.
-func (s *Set) eachCommandKey(
-	ctx context.Context, command string, patterns []workloads.KeyPattern, step string,
-) (sum int64, example string, _ error) {
-	c, ok := s.cfg.Target.(target.Commander)
-	if !ok || !c.CommandSupport().Supported {
-		return 0, "", fmt.Errorf("the target does not execute %s", command)
-	}
-	starts := []uint64{0} // the position of each pattern's first name, and the total
-	for i, p := range patterns {
-		if p.Count() > workloads.MaxRecords {
-			return 0, "", errors.New("the manifest has an invalid key pattern")
-		}
-		starts = append(starts, starts[i]+uint64(p.Count()))
-	}
-	prefix := c.CommandSupport().KeyPrefix
-	name := func(i uint64) []byte {
-		after, _ := slices.BinarySearch(starts, i+1)
-		return patterns[after-1].AppendName([]byte(prefix), int64(i-starts[after-1]))
-	}
-	pass := drive.Pass{Count: starts[len(patterns)], Depth: s.pipelineDepth, Progress: s.cfg.Progress(step)}
-	pass.Visit = func(i uint64, r *target.Result) {
-		if sum += r.Count; r.Count > 0 && example == "" {
-			example = string(name(i))
-		}
-	}
-	err := s.driver.EachCommand(ctx, pass, func(op *target.Op, i uint64) { render.OnKey(op, command, name(i)) })
-	return sum, example, err
 }
 
 // watchUsage is Watch for command templates. It predicts the target's growth from the growth that it has observed.

@@ -34,17 +34,22 @@ func checkCalls(t *testing.T, run *result.Run, output string, commandOf map[stri
 		t.Fatalf("the run has failures:\n%s", output)
 	}
 	for op, command := range commandOf {
-		total := int64(0)
-		for _, s := range servers {
-			var calls int64
-			_, rest, _ := strings.Cut(s.cli("info", "commandstats"), "cmdstat_"+command+":calls=")
-			_, _ = fmt.Sscanf(rest, "%d", &calls)
-			total += calls
-		}
+		total := countCalls(command, servers...)
 		if n := run.Summary.Operations[op].Count; n == 0 || n != total {
 			t.Errorf("the run reports %d times %s, and the servers %d times %s", n, op, total, command)
 		}
 	}
+}
+
+// countCalls returns how often the servers have executed a command.
+func countCalls(command string, servers ...*server) (total int64) {
+	for _, s := range servers {
+		var calls int64
+		_, rest, _ := strings.Cut(s.cli("info", "commandstats"), "cmdstat_"+command+":calls=")
+		_, _ = fmt.Sscanf(rest, "%d", &calls)
+		total += calls
+	}
+	return total
 }
 
 func checkRefused(t *testing.T, want, addr, workload string, flags ...string) {
@@ -111,6 +116,35 @@ func TestCommandsProtectOtherData(t *testing.T) {
 	checkCleanLeaves(t, 1, s.addr(), s)
 	run, output := runCommands(t, s.addr(), only("LPUSH jobs:{key} a"), "--overwrite")
 	checkCalls(t, run, output, nil)
+}
+
+func TestCommandKeysAreScannedWhereThatIsCheaper(t *testing.T) {
+	t.Parallel()
+	a, b := clusterNode(t, "valkey", localhost), clusterNode(t, "valkey", localhost)
+	joinCluster(t, a, b)
+	others := strings.Fields("a*[1]:007 a*[1]:2000 a*[1]:7x a*1:7 ab1:7 a*[1]:")
+	for _, key := range others {
+		a.cli("-c", "set", "headroom:"+key, "other data")
+	}
+	const workload = "records: 2000\nmix: {a: 100}\nload: ['INCR a*[1]:{key}']\ncommands:\n  a: GET a*[1]:{key}\n"
+	check := func(wantExists int64, workload string) {
+		t.Helper()
+		a.cli("config", "resetstat")
+		b.cli("config", "resetstat")
+		run, output := runCommands(t, a.addr(), workload)
+		checkCalls(t, run, output, nil)
+		checkCleanLeaves(t, len(others), a.addr(), a, b)
+		if n := countCalls("exists", a, b); n != wantExists {
+			t.Errorf("%d times EXISTS, want %d", n, wantExists)
+		}
+	}
+	check(0, workload)
+	check(3, strings.Replace(workload, "2000", "3", 1))
+	a.cli("-c", "set", "headroom:a*[1]:1999", "other data")
+	checkRefused(t, `such as "headroom:a*[1]:1999"`, a.addr(), workload)
+	a.cli("-c", "del", "headroom:a*[1]:1999")
+	b.cli("acl", "setuser", "default", "-scan")
+	check(2000, workload)
 }
 
 func TestCommandsOnAClusterNeedNoRedirects(t *testing.T) {
