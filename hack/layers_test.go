@@ -22,6 +22,7 @@ var layers = map[string][]string{
 	"node/retention":        {},
 	"node/sizing":           {},
 	"node/hlc":              {},
+	"node/compression":      {},
 	"node/record":           {"node/cluster", "node/hlc"},
 	"node/wire":             {"node/cluster", "node/hlc", "node/record"},
 	// deterministic protocol cores
@@ -77,7 +78,7 @@ var layers = map[string][]string{
 	"node/disk/emulate":      {"node/disk", "node/disk/profile", "node/timer", "workloads/units"},
 	"node/disk/faulty":       {"node/disk"}, // for tests
 	"node/storage": {
-		"node/cluster", "node/contention", "node/disk", "node/disk/ring", "node/hlc", "node/internal/planted",
+		"node/cluster", "node/compression", "node/contention", "node/disk", "node/disk/ring", "node/hlc", "node/internal/planted",
 		"node/record",
 	},
 	"node/transport": {

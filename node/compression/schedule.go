@@ -1,0 +1,70 @@
+package compression
+
+import "time"
+
+const (
+	// Training needs minRecords records, or MinSamples records that are minBytes long together. Less data would not
+	// repay the dictionary's memory.
+	minRecords = 1000
+	minBytes   = 1 << 20
+
+	// The pause between attempts grows from minPause to maxPause while they bring no gain. If new records compress
+	// worse than expected, it is at most maxPauseAfterDrop.
+	minPause          = 10 * time.Second
+	maxPause          = 10 * time.Minute
+	maxPauseAfterDrop = time.Minute
+	// A further attempt needs 1/newRecordsDivisor of the records to be new.
+	newRecordsDivisor = 20
+	// tolerance is the factor by which a ratio may be below the expected one.
+	tolerance = 1.15
+)
+
+// Census describes the records of a namespace. Its values may be estimates.
+type Census struct {
+	Records int64 // records of at least MinSize bytes
+	Bytes   int64 // their original size
+	// NewRecords is the number of records that were written or received since the last attempt, and NewRatio is their
+	// compression ratio.
+	NewRecords int64
+	NewRatio   float64
+}
+
+// Schedule decides when to attempt a new dictionary, and whether to use it. The zero value is the state before the
+// first attempt. Times are monotonic.
+type Schedule struct {
+	attemptedAt time.Duration
+	pause       time.Duration // the time from attemptedAt to the next regular attempt; zero before the first
+	expected    float64       // the ratio that the last attempt measured for the dictionary that it chose
+}
+
+// Due reports whether to call Attempt.
+func (s *Schedule) Due(now time.Duration, c Census) bool {
+	switch {
+	case c.Records < MinSamples || c.Records < minRecords && c.Bytes < minBytes:
+		return false
+	case s.pause == 0:
+		return true
+	case c.NewRecords*newRecordsDivisor < c.Records:
+		return false
+	case s.IsPoor(c.NewRatio):
+		return now-s.attemptedAt >= min(s.pause, maxPauseAfterDrop)
+	}
+	return now-s.attemptedAt >= s.pause
+}
+
+// Attempt trains a dictionary, and returns it if it compresses the samples better than current does. Otherwise it
+// returns nil. current may be nil.
+func (s *Schedule) Attempt(now time.Duration, samples [][]byte, current *Dictionary) *Dictionary {
+	training, test := split(samples)
+	d := Train(training)
+	before, after := current.Ratio(test), d.Ratio(test)
+	if after < before*minGain {
+		*s = Schedule{attemptedAt: now, pause: min(max(4*s.pause, minPause), maxPause), expected: before}
+		return nil
+	}
+	*s = Schedule{attemptedAt: now, pause: minPause, expected: after}
+	return d
+}
+
+// IsPoor reports whether a ratio is well below what the last attempt measured.
+func (s *Schedule) IsPoor(ratio float64) bool { return ratio*tolerance < s.expected }
