@@ -97,17 +97,29 @@ func Parse(commands ...string) (*Template, error) {
 
 // checkTransaction rejects a template that could leave a transaction open on a shared connection.
 func (t *Template) checkTransaction() error {
-	var shape strings.Builder
+	previous, open := "", false
 	for i := range t.Commands {
-		shape.WriteString(cmp.Or(map[string]string{"WATCH": "w", "MULTI": "(", "EXEC": ")"}[t.Name(i)], "c"))
-	}
-	if !validShape.MatchString(shape.String()) {
-		return errors.New("a transaction is one list: any WATCH commands, MULTI, other commands, and EXEC")
+		name, problem := t.Name(i), ""
+		switch {
+		case previous == "EXEC":
+			problem = "follows EXEC"
+		case (name == "WATCH" || name == "MULTI") && previous != "" && previous != "WATCH":
+			problem = "follows " + previous
+		case previous == "WATCH" && name != "WATCH" && name != "MULTI":
+			problem = "is between WATCH and MULTI"
+		case name == "EXEC" && !open:
+			problem = "has no MULTI"
+		case i == len(t.Commands)-1 && name != "EXEC" && (open || name == "WATCH" || name == "MULTI"):
+			problem = "is not followed by EXEC"
+		}
+		if problem != "" {
+			return fmt.Errorf("command %d (%.40s) %.50s; a transaction is one list: any WATCH commands, MULTI, other commands, and EXEC",
+				i+1, name, problem)
+		}
+		previous, open = name, open || name == "MULTI"
 	}
 	return nil
 }
-
-var validShape = regexp.MustCompile(`^(c+|w*\(c*\))$`)
 
 // Name returns the name of command i in upper case.
 func (t *Template) Name(i int) string { return strings.ToUpper(t.Commands[i][0].text()) }

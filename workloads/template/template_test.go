@@ -59,8 +59,11 @@ func TestInvalidTemplatesAreRejected(t *testing.T) {
 		"": "command name", "{value} k": "command name", `SET k "a`: "not closed", "GET": "lacks a key",
 		"SELECT 1": "state of a connection", "client reply off": "state of a connection", "SET {value} 1": "only UTF-8 text",
 		"EVAL 'return 1' {int} k": "number of its keys", "ZUNION 3 a b": "number of its keys", "SET k {int:5..1}": "MIN..MAX",
-		"SET k {key:3}": "not a placeholder", "MULTI;SET k 1": "transaction", "WATCH k": "transaction",
-		"GET k;MULTI;EXEC": "transaction", "MULTI;MULTI;EXEC": "transaction",
+		"SET k {key:3}": "not a placeholder", "MULTI;SET k 1": "command 2 (SET) is not followed by EXEC",
+		"WATCH k": "command 1 (WATCH) is not followed", "MULTI": "command 1 (MULTI) is not followed",
+		"GET k;MULTI;EXEC": "command 2 (MULTI) follows GET", "MULTI;MULTI;EXEC": "command 2 (MULTI) follows MULTI",
+		"MULTI;WATCH k;EXEC": "command 2 (WATCH) follows MULTI", "MULTI;EXEC;get k": "command 3 (GET) follows EXEC",
+		"WATCH k;GET k;MULTI;EXEC": "command 2 (GET) is between", "GET k;EXEC": "command 2 (EXEC) has no MULTI",
 	} {
 		if _, err := Parse(strings.Split(list, ";")...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want an error with %q", list, err, want)
