@@ -354,6 +354,20 @@ func worstVerdict(list []result.Verdict) string {
 	return ""
 }
 
+// MatrixFailure returns the error with which a matrix ends: for an interruption, for a cell that could not be measured, or
+// for a verdict of level fail. It returns nil if there is none of these.
+func MatrixFailure(doc *result.Matrix) error {
+	if doc.Interrupted {
+		return errors.New("stopped before all cells were done: run the same command again to resume")
+	}
+	for _, c := range doc.Cells {
+		if c.State == result.CellFailed {
+			return fmt.Errorf("cell %d failed: %s; add --retry to repeat the failed cells", c.N, c.Error)
+		}
+	}
+	return experiment.Failure(doc.Verdicts)
+}
+
 // setVerdicts sets the matrix's verdicts, including the number of cells in each state.
 func (m *matrixStudy) setVerdicts() {
 	count := map[result.CellState]int{}
@@ -370,6 +384,10 @@ func (m *matrixStudy) setVerdicts() {
 			Text: "each combination ran once; repeat the runs to confirm a difference"},
 	}
 	for _, c := range m.doc.Cells {
+		if level, rule, _ := strings.Cut(c.Verdict, " "); result.Level(level) == result.Fail {
+			m.doc.Verdicts = append(m.doc.Verdicts, result.Verdict{Rule: result.Rule(rule), Level: result.Fail,
+				Text: fmt.Sprintf("cell %d failed this check; see %s", c.N, c.Dir)})
+		}
 		if v := c.DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReads {
 			m.doc.Verdicts = append(m.doc.Verdicts, result.Verdict{Rule: result.RuleDeviceReads, Level: result.Warn,
 				Text: fmt.Sprintf("cell %d made %.2f device reads per get, so it measured memory rather than %s: use more records or less skewed keys",

@@ -10,6 +10,7 @@ import (
 
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
+	"headroom/workloads/exit"
 )
 
 // matrixOf lays out a matrix whose cells are carried out by cell.
@@ -84,6 +85,32 @@ func TestAMatrixIsResumedWhereItStopped(t *testing.T) {
 	if err != nil || strings.Count(string(text), "\n") != 9 || !strings.Contains(string(text), "no such luck") || strings.Contains(string(text), "second line") {
 		t.Errorf("%v, matrix.csv:\n%s", err, text)
 	}
+}
+
+func TestAMatrixEndsLikeItsWorstCell(t *testing.T) {
+	f := func(want int, level result.Level, cellErr error) {
+		t.Helper()
+		m := matrixOf(t, t.TempDir(), func(dir string) error {
+			if !strings.Contains(dir, "0004-") {
+				return fakeRun(dir, 1)
+			}
+			w, err := result.Create(dir)
+			if err != nil {
+				return err
+			}
+			w.Summary(&result.Summary{Format: result.Format, Verdicts: []result.Verdict{{Rule: result.RuleAudit, Level: level}}})
+			return errors.Join(w.Close(), cellErr)
+		})
+		if err := m.run(t.Context(), experiment.Quiet{}); err != nil {
+			t.Fatal(err)
+		}
+		if err := MatrixFailure(&m.doc); exit.Code(err) != want || err != nil && !strings.Contains(err.Error(), "cell 4 ") {
+			t.Errorf("the matrix ends with %v and exit code %d, want %d", err, exit.Code(err), want)
+		}
+	}
+	f(exit.Done, result.Warn, nil)
+	f(exit.Missed, result.Fail, nil)
+	f(exit.Failed, result.Warn, errors.New("no nodes"))
 }
 
 func TestAMatrixRefusesAnotherCommandsFolder(t *testing.T) {

@@ -85,10 +85,7 @@ func matrixCommand(f *pflag.FlagSet) command.Run {
 		default:
 			err = printMatrix(c.Out, m.Dir, doc)
 		}
-		if err == nil && doc.Interrupted {
-			err = errors.New("stopped before all cells were done: run the same command again to resume")
-		}
-		return err
+		return cmp.Or(err, study.MatrixFailure(doc))
 	}
 }
 
