@@ -52,6 +52,7 @@ type bulkItem struct {
 	entryBefore auditEntry
 	ackedMS     uint32
 	fields      []batchItem // the fields of a hash that is written
+	growth      int64       // the bytes taken from Driver.quota
 	ended       bool
 }
 
@@ -219,7 +220,17 @@ func (l *bulkLane) run(ctx context.Context) {
 			}
 			continue
 		}
-		if err := l.targetLane.Submit(l.prepare(slot)); err != nil {
+		op := l.prepare(slot)
+		for !l.phase.driver.quota.Take(op.Growth) {
+			l.targetLane.Flush()
+			select {
+			case <-ctx.Done():
+				return
+			case <-idle.C:
+			}
+		}
+		l.slots[slot][0].growth = op.Growth
+		if err := l.targetLane.Submit(op); err != nil {
 			if errors.Is(err, target.ErrFull) {
 				err = nil // back pressure is not an error, and the keys are retried
 			}
@@ -334,6 +345,7 @@ func (l *bulkLane) endAttempt(it *bulkItem, r *target.Result) {
 		return
 	}
 	it.ended = true
+	l.phase.driver.quota.Complete(it.growth)
 	now := l.phase.driver.clock.Now()
 	good := l.phase.job.done(it, r)
 	l.phase.mu.Lock()

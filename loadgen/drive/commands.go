@@ -19,6 +19,9 @@ func (d *Driver) initCommands() (err error) {
 	return err
 }
 
+// LimitGrowth makes the command templates of later phases wait until q allows them. A nil q removes the limit.
+func (d *Driver) LimitGrowth(q *target.Quota) { d.quota = q }
+
 func (d *Driver) renderConfig(at workloads.Place, rng *rand.Rand) render.Config {
 	values := d.valueGen
 	fill := func(buf []byte, seed uint64) { values.fill(buf, seed, float64(len(buf))/values.compressionRatio) }

@@ -96,6 +96,7 @@ func (l *lane) endRequestLocked(i uint32, s *slot, r *target.Result, now time.Du
 			l.currentInterval[s.kind].numWithStages++
 		}
 	}
+	l.driver.quota.Complete(s.growth)
 	l.recordLocked(s, out, now, r.Site)
 	s.state, s.breakdown = slotIdle, nil
 	if think := l.driver.cfg.Think; think > 0 {

@@ -237,7 +237,8 @@ type Driver struct {
 	audit             *audit
 	valueGen          *valueGenerator
 	commandSupport    target.CommandSupport
-	hotPartitionKeys  []uint64 // keys of the hot partitions or node
+	quota             *target.Quota // nil unless LimitGrowth has set it
+	hotPartitionKeys  []uint64      // keys of the hot partitions or node
 
 	preloadDuration time.Duration // how long Preload took; ExpirePreloaded resets it to zero
 

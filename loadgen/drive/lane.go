@@ -55,6 +55,7 @@ type slot struct {
 	skew                  skewSample
 	size                  int           // the size of the value written, or of the first value of a batch
 	ttl                   time.Duration // the TTL of a write or touch
+	growth                int64         // the bytes taken from Driver.quota
 	nextQueued            uint32        // the slot that is queued after this one; see keyQueue
 	generation            uint32        // counts the uses of the slot, to detect the result of an earlier use
 	kind                  workloads.Op
@@ -144,6 +145,7 @@ type heldOp struct {
 	kind      int        // a workloads.Op, or -1 if no operation is held
 	key       uint64     // the operation's key plus one, or 0 if no key has been chosen
 	breakdown *breakdown // nil unless the operation is sampled
+	overQuota bool       // Driver.quota has denied the operation
 }
 
 // laneStats holds the statistics of a lane's completed operations.
@@ -193,7 +195,7 @@ func (l *lane) run(stop *atomic.Bool) {
 			l.window.end = min(l.window.end, now)
 			l.mu.Unlock()
 		}
-		overrun := now >= l.window.end+l.driver.cfg.Deadline
+		overrun := now >= l.window.end+l.driver.cfg.Deadline || l.stopped && l.held.overQuota // no quota is renewed after a stop
 		blocked := overrun || l.allArrivalsIssued()
 		if !blocked {
 			blocked = !l.issueDue(now)
@@ -387,6 +389,13 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	}
 	l.chooseKey(&s)
 	l.prepareRequest(i, &s)
+	if s.growth = l.op.Growth; !l.driver.quota.Take(s.growth) {
+		l.held.key, l.held.overQuota = s.key+1, true
+		l.mu.Lock()
+		l.freeSlots = append(l.freeSlots, i)
+		l.mu.Unlock()
+		return 0, false
+	}
 	s.sentAt = l.driver.clock.Now()
 	l.mu.Lock()
 	l.slots[i] = s
@@ -397,6 +406,7 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 		err = l.targetLane.Submit(&l.op)
 	}
 	if err == target.ErrFull {
+		l.driver.quota.Cancel(s.growth)
 		l.cancelUnsentWrites(&s)
 		l.releaseSlot(i)
 		return 0, false

@@ -93,6 +93,8 @@ type Op struct {
 	KeepTTL bool
 	// Commands is the number of commands in the Value of a Command or ReadCommand.
 	Commands uint8
+	// Growth estimates from above by how many bytes a Command increases the server's memory usage; see Quota.
+	Growth int64
 }
 
 // CopyFrom makes o a deep copy of op, reusing the memory of o.

@@ -7,19 +7,11 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"sync"
 	"time"
 
 	"headroom/loadgen/drive"
 	"headroom/workloads"
 	"headroom/workloads/template"
-)
-
-const (
-	// maxFillRate, in bytes per second, is more than a Redis server accepts. The growth of command templates cannot be
-	// predicted, so the target is polled before it could fill up at this rate, but at most every minPollInterval.
-	maxFillRate     = 4e9
-	minPollInterval = 5 * time.Millisecond
 )
 
 // commandData is the part of a manifest that describes the keys of command templates. Their content does not identify
@@ -78,7 +70,7 @@ func (s *Set) loadCommands(ctx context.Context, d *drive.Driver) (int64, error) 
 	if err := s.claimCommandKeys(ctx); err != nil {
 		return 0, err
 	}
-	watched, stop := s.watchUsage(ctx)
+	watched, stop := s.watchUsage(ctx, d, true)
 	defer func(began time.Time) { s.writeTime += time.Since(began) }(time.Now())
 	n, err := d.LoadCommands(watched, s.cfg.Progress("load"))
 	if err = cmp.Or(stop(), err); err != nil {
@@ -177,60 +169,4 @@ func (s *Set) deleteCommandKeys(ctx context.Context, patterns []workloads.KeyPat
 		return n, fmt.Errorf("delete the keys of command templates in %s: %w", s.cfg.Spec.DescribeKeySpace(), err)
 	}
 	return n, nil
-}
-
-// watchUsage is Watch for command templates. It predicts the target's growth from the growth that it has observed.
-func (s *Set) watchUsage(ctx context.Context) (_ context.Context, stop func() error) {
-	if !s.protectsOtherData {
-		return ctx, func() error { return nil }
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	full := make(chan error, 1)
-	go func() {
-		defer cancel()
-		full <- s.pollUsage(ctx)
-	}()
-	return ctx, sync.OnceValue(func() error {
-		cancel()
-		return <-full
-	})
-}
-
-// pollUsage returns an error before the target is full, or nil when ctx ends.
-func (s *Set) pollUsage(ctx context.Context) error {
-	trends := map[string]usageTrend{}
-	for {
-		in, _ := s.inspect(ctx) // a failure is not an error, because the run may be measuring an outage
-		wait := watchInterval
-		for _, l := range in.Limits {
-			trend := trends[l.Server].add(time.Now(), l.Used)
-			trends[l.Server] = trend
-			if l.Used+watchAheadIntervals*trend.peakGrowth > l.Max {
-				return s.stoppedError(l)
-			}
-			wait = min(wait, time.Duration(min(float64(l.Max-l.Used)/maxFillRate, 1)*float64(time.Second)))
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(max(wait, minPollInterval)):
-		}
-	}
-}
-
-// usageTrend tracks the growth of one server's usage.
-type usageTrend struct {
-	intervalStart time.Time
-	usedAtStart   int64
-	peakGrowth    int64 // the highest growth within one watchInterval, in bytes
-}
-
-func (t usageTrend) add(now time.Time, used int64) usageTrend {
-	if !t.intervalStart.IsZero() {
-		t.peakGrowth = max(t.peakGrowth, used-t.usedAtStart)
-	}
-	if now.Sub(t.intervalStart) >= watchInterval {
-		t.intervalStart, t.usedAtStart = now, used
-	}
-	return t
 }

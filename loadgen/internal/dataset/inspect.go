@@ -281,7 +281,7 @@ func formatBytes(bytes int64) string { return units.Bytes(bytes).Human() }
 func (s *Set) Watch(ctx context.Context, d *drive.Driver) (_ context.Context, stop func() error) {
 	stopCommands := func() error { return nil }
 	if slices.ContainsFunc(s.cfg.Workload.IssuedCommands(), func(c workloads.Command) bool { return !c.ReadOnly }) {
-		ctx, stopCommands = s.watchUsage(ctx)
+		ctx, stopCommands = s.watchUsage(ctx, d, false)
 	}
 	if !s.cfg.Workload.Issues(workloads.Insert) && !s.cfg.Workload.Issues(workloads.Operate) && d.Config().Replay == nil {
 		return ctx, stopCommands

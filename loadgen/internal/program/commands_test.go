@@ -109,13 +109,27 @@ func TestCommandsProtectOtherData(t *testing.T) {
 	checkRefused(t, "FLUSHALL affects the whole server", s.addr(), only("FLUSHALL"))
 	checkRefused(t, "the script does more", s.addr(), only("PING")+`load: ["EVAL 'redis.call(\"FLUSHDB\")' 0"]`)
 	checkRefused(t, "load step 1 (ZADD z x y): redis: ERR", s.addr(), only("PING")+"load: [ZADD z x y]")
-	_, output := runCommands(t, s.addr(), only("LPUSH big:{key} {value:16KiB}"), "--duration", "80s", "--rate", "100/s")
-	if !strings.Contains(output, "stopped to protect 1 other records") || s.cli("get", "headroom:jobs:7") != "other data" {
-		t.Errorf("the other data was not protected:\n%s", output)
+	for _, workload := range []string{ // each has more in flight than the server can hold, or than fits at all
+		only("LPUSH big:{key} {filler:256KiB}"),
+		only("PING") + `load: [{command: "LPUSH big:{key} {filler:256KiB}", times: 1000}]`,
+		only("LPUSH big:{key}" + strings.Repeat(" {filler:1000KiB}", 16)),
+	} {
+		_, output := runCommands(t, s.addr(), workload, "--duration", "80s", "--rate=", "--closed", "256")
+		if !strings.Contains(output, "stopped to protect 1 other records") || !strings.Contains(s.cli("info", "stats"), "evicted_keys:0") {
+			t.Fatalf("the other data was not protected from %s:\n%s", workload, output)
+		}
+		checkCleanLeaves(t, 1, s.addr(), s)
 	}
-	checkCleanLeaves(t, 1, s.addr(), s)
-	run, output := runCommands(t, s.addr(), only("LPUSH jobs:{key} a"), "--overwrite")
-	checkCalls(t, run, output, nil)
+	run, output := runCommands(t, s.addr(), only("LPOP empty:{key}"))
+	checkCalls(t, run, output, map[string]string{"a": "lpop"}, s)
+	if want := fmt.Sprintf("Not found    %d operations", countCalls("lpop", s)); !strings.Contains(output, want) ||
+		strings.Contains(output, "writes waited") {
+		t.Errorf("want %q, and no writes that waited:\n%s", want, output)
+	}
+	run, output = runCommands(t, s.addr(), only("LPUSH jobs:{key} a"), "--overwrite")
+	if checkCalls(t, run, output, nil); strings.Contains(output, "Not found") {
+		t.Errorf("LPUSH has no empty reply:\n%s", output)
+	}
 }
 
 func TestCommandKeysAreScannedWhereThatIsCheaper(t *testing.T) {

@@ -21,6 +21,17 @@ import (
 	"headroom/workloads/template"
 )
 
+// These constants determine target.Op.Growth.
+const (
+	// growthPerByte covers the server's copy in the connection's buffer, and the size classes of its allocator.
+	growthPerByte = 3
+	// growthPerWord covers the structures of a key or an element. A member of a large sorted set, which takes two words,
+	// needs about 100 bytes.
+	growthPerWord = 128
+	// growthPerStreamNode is the memory that XADD allocates in advance for a new stream (stream-node-max-bytes).
+	growthPerStreamNode = 5 << 10
+)
+
 // Config holds everything that a Renderer needs besides its template.
 type Config struct {
 	Workload *workloads.Workload // must be valid
@@ -36,6 +47,7 @@ type Renderer struct {
 	cfg         Config
 	kind        target.Kind
 	numCommands uint8
+	overhead    int64 // the part of target.Op.Growth that does not depend on the request's size
 	draws       []draw
 	args        []argument
 	tail        []byte // the encoded text after the last of args
@@ -96,7 +108,11 @@ func New(cfg Config, t *template.Template) (*Renderer, error) {
 	}
 	drawOf := map[template.Part]int{}
 	needsSlot := cfg.Support.Sharded
-	for _, words := range t.Commands {
+	for i, words := range t.Commands {
+		r.overhead += growthPerWord * int64(len(words))
+		if t.Name(i) == "XADD" {
+			r.overhead += growthPerStreamNode
+		}
 		r.tail = appendHeader(r.tail, '*', len(words))
 		for _, w := range words {
 			arg := argument{setsSlot: w.IsKey && needsSlot}
@@ -203,7 +219,10 @@ func (r *Renderer) Repeat(op *target.Op) {
 		op.Key = r.cfg.Rand.Uint64N(stream.Slots) // commands without a key go to all servers
 	}
 	r.request = append(b, r.tail...)
-	op.Value = r.request
+	op.Value, op.Growth = r.request, 0
+	if r.kind == target.Command {
+		op.Growth = r.overhead + growthPerByte*int64(len(r.request))
+	}
 }
 
 func (r *Renderer) appendParts(b []byte, parts []part) []byte {

@@ -126,6 +126,7 @@ func (c *Router) Inspect(ctx context.Context) (all target.Inspection, err error)
 			return all, fmt.Errorf("%s: %w", addr, err)
 		}
 		all.Records, all.Limits = all.Records+one.Records, append(all.Limits, one.Limits...)
+		all.Unknown = cmp.Or(all.Unknown, one.Unknown)
 	}
 	return all, nil
 }

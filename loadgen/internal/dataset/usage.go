@@ -1,0 +1,105 @@
+package dataset
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"headroom/loadgen/drive"
+	"headroom/loadgen/target"
+)
+
+const (
+	// maxFillRate, in bytes per second, is more than a Redis server accepts. The target is polled before it could fill up
+	// at this rate, so that writes rarely wait for a reading, but at most every minPollInterval.
+	maxFillRate     = 4e9
+	minPollInterval = 5 * time.Millisecond
+)
+
+// usageGuard keeps command templates from filling a target that holds other data. Its quota bounds the writes between
+// two readings, however late a reading is. Its trends cover commands that store more than they send.
+type usageGuard struct {
+	set           *Set
+	quota         target.Quota
+	trends        map[string]usageTrend // by server
+	wait          time.Duration         // the time from the last reading to the next
+	delayedWrites bool                  // a write has waited for a reading
+}
+
+// watchUsage is Watch for command templates. loading means that d is not being measured.
+func (s *Set) watchUsage(ctx context.Context, d *drive.Driver, loading bool) (_ context.Context, stop func() error) {
+	if !s.protectsOtherData {
+		return ctx, func() error { return nil }
+	}
+	g := &usageGuard{set: s, trends: map[string]usageTrend{}}
+	d.LimitGrowth(&g.quota)
+	full := g.check(ctx)
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		defer cancel()
+		for full == nil {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(max(g.wait, minPollInterval)):
+				full = g.check(ctx)
+			}
+		}
+	})
+	return ctx, func() error {
+		cancel()
+		wg.Wait()
+		d.LimitGrowth(nil)
+		if !loading && (g.delayedWrites || g.quota.Denied() > 0) {
+			s.capacityWarning = "to protect other data, writes waited for a reading of the target's free memory, which " +
+				"lowers the throughput and adds to the latency; free more memory or use --ignore-capacity"
+		}
+		return full
+	}
+}
+
+// check reads the target's usage and renews the quota. It returns an error if the target is about to be full.
+func (g *usageGuard) check(ctx context.Context) (full error) {
+	g.wait = watchInterval
+	g.quota.Renew(func() (quota int64, ok bool) {
+		in, err := g.set.inspect(ctx)
+		if err != nil {
+			return 0, false // not an error, because the run may be measuring an outage
+		}
+		denied := g.quota.Denied()
+		g.delayedWrites = g.delayedWrites || denied > 0
+		quota = math.MaxInt64
+		for _, l := range in.Limits {
+			trend := g.trends[l.Server].add(time.Now(), l.Used)
+			g.trends[l.Server] = trend
+			free := l.Max - l.Used
+			quota = min(quota, free/int64(max(1, g.set.cfg.Shards))) // all writes of all shards may go to this server
+			if watchAheadIntervals*trend.peakGrowth > free || denied > quota {
+				full = g.set.stoppedError(l)
+				return 0, true
+			}
+			g.wait = min(g.wait, time.Duration(min(float64(quota)/maxFillRate, 1)*float64(time.Second)))
+		}
+		return quota, true
+	})
+	return full
+}
+
+// usageTrend tracks the growth of one server's usage.
+type usageTrend struct {
+	intervalStart time.Time
+	usedAtStart   int64
+	peakGrowth    int64 // the highest growth within one watchInterval, in bytes
+}
+
+func (t usageTrend) add(now time.Time, used int64) usageTrend {
+	if !t.intervalStart.IsZero() {
+		t.peakGrowth = max(t.peakGrowth, used-t.usedAtStart)
+	}
+	if now.Sub(t.intervalStart) >= watchInterval {
+		t.intervalStart, t.usedAtStart = now, used
+	}
+	return t
+}
