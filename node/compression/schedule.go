@@ -1,6 +1,9 @@
 package compression
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// Training needs minRecords records, or MinSamples records that are minBytes long together. Less data would not
@@ -32,6 +35,9 @@ type Census struct {
 // Schedule decides when to attempt a new dictionary, and whether to use it. The zero value is the state before the
 // first attempt. Times are monotonic.
 type Schedule struct {
+	// MinRecords replaces the minimum amount of data for training, if it is not zero.
+	MinRecords int64
+
 	attemptedAt time.Duration
 	pause       time.Duration // the time from attemptedAt to the next regular attempt; zero before the first
 	expected    float64       // the ratio that the last attempt measured for the dictionary that it chose
@@ -40,7 +46,7 @@ type Schedule struct {
 // Due reports whether to call Attempt.
 func (s *Schedule) Due(now time.Duration, c Census) bool {
 	switch {
-	case c.Records < MinSamples || c.Records < minRecords && c.Bytes < minBytes:
+	case c.Records < cmp.Or(s.MinRecords, minRecords) && (c.Records < MinSamples || c.Bytes < minBytes):
 		return false
 	case s.pause == 0:
 		return true
@@ -58,13 +64,17 @@ func (s *Schedule) Attempt(now time.Duration, samples [][]byte, current *Diction
 	training, test := split(samples)
 	d := Train(training)
 	before, after := current.Ratio(test), d.Ratio(test)
+	s.attemptedAt = now
 	if after < before*minGain {
-		*s = Schedule{attemptedAt: now, pause: min(max(4*s.pause, minPause), maxPause), expected: before}
+		s.pause, s.expected = min(max(4*s.pause, minPause), maxPause), before
 		return nil
 	}
-	*s = Schedule{attemptedAt: now, pause: minPause, expected: after}
+	s.pause, s.expected = minPause, after
 	return d
 }
+
+// Reset returns to the state before the first attempt.
+func (s *Schedule) Reset() { *s = Schedule{MinRecords: s.MinRecords} }
 
 // IsPoor reports whether a ratio is well below what the last attempt measured.
 func (s *Schedule) IsPoor(ratio float64) bool { return ratio*tolerance < s.expected }

@@ -102,6 +102,9 @@ type NamespaceConfig struct {
 	// EvictUsed is the usage, in percent of the memory limit or of any device, above which the
 	// records closest to expiry are evicted; zero: no eviction.
 	EvictUsed int
+	// Compression stores records compressed, with dictionaries that the node trains from them. Nodes may differ in
+	// it. Releases without compression reject devices on which it was used.
+	Compression bool
 	// MissingFresh automatically revives a partition without a complete replica, from the most
 	// complete one that remains. Otherwise the partition is unavailable until a complete replica
 	// returns.

@@ -27,7 +27,7 @@ const defaultDeviceTimeout = 10 * time.Second
 // openStore opens a namespace's engine, with its devices if it has any.
 func (n *Node) openStore(ns *namespace) error {
 	c := &ns.cfg
-	cfg := storage.Config{MemoryLimit: c.MemoryLimit}
+	cfg := storage.Config{MemoryLimit: c.MemoryLimit, Compression: c.Compression}
 	if len(c.Devices) > 0 {
 		// This limit applies during the startup scan. deriveMemoryLimits sets the final one.
 		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, memoryForRecords(n.usableResources.Memory))
@@ -66,6 +66,7 @@ func (n *Node) openStore(ns *namespace) error {
 		n.log.Error("unreadable sectors: the device's partitions are served again after replicas have repaired them; replace the device",
 			"namespace", c.Name, "sectors", bad)
 	}
+	n.logDictionaryRecovery(ns)
 	if store.Waits() {
 		for range c.Devices {
 			ns.readers = append(ns.readers, newDeviceReaders(sizing.DeviceReaders(n.cfg.Cores, len(c.Devices))))

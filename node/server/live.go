@@ -6,8 +6,8 @@ import (
 )
 
 // Apply updates the running node with these settings from cfg: migrate-rate, migrate-fill-delay,
-// and each namespace's memory-limit and evict-used. It ignores all others. set lists the
-// overrides that are not in the node's configuration file, for Status.Set.
+// and each namespace's memory-limit, evict-used and compression. It ignores all others. set
+// lists the overrides that are not in the node's configuration file, for Status.Set.
 func (n *Node) Apply(cfg Config, set map[string]string) error {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
@@ -27,7 +27,8 @@ func (n *Node) Apply(cfg Config, set map[string]string) error {
 	n.limitsMu.Lock()
 	for _, ns := range n.namespaces {
 		c, to := ns.cfg, next[ns.cfg.Name]
-		c.MemoryLimit, c.EvictUsed = to.MemoryLimit, to.EvictUsed
+		c.MemoryLimit, c.EvictUsed, c.Compression = to.MemoryLimit, to.EvictUsed, to.Compression
+		ns.store.SetCompression(c.Compression)
 		ns.store.SetLimit(c.MemoryLimit)
 		ns.Eviction.SetThreshold(c.EvictUsed)
 		ns.memoryLimit.Store(c.MemoryLimit)

@@ -113,6 +113,10 @@ func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *
 	s.WriteHistogram.collect(ch, s.Name, "write")
 	addGauge(ch, "headroom_damaged_records",
 		"Corrupt records on this node that have not yet been repaired or overwritten.", s.Damaged, "namespace", s.Name)
+	addGauge(ch, "headroom_compression_ratio",
+		"Original size of the record bodies on this node, divided by their stored size.", s.CompressionRatio, of...)
+	addGauge(ch, "headroom_compression_dictionaries_retiring",
+		"Compression dictionaries that are being replaced, as after a truncate.", s.RetiringDictionaries, of...)
 	for kind, v := range map[string]uint64{"live": s.LiveRecords, "dead": s.DeadRecords, "tombstone": s.Tombstones} {
 		addGauge(ch, "headroom_records",
 			"Records stored on this node, by kind: live, dead (expired or evicted, and not yet removed) or tombstone.",

@@ -135,6 +135,14 @@ type StatusNamespace struct {
 	ConflictsRecounted StatusConflicts `json:"conflicts_recounted"` // always zero, except on nodes of older releases
 	StopWrites         bool            `json:"stop_writes"`
 
+	// Compression is the setting. CompressionRatio is the original size of this node's record bodies divided by their
+	// stored size; it is 1 if none is compressed. The sizes elsewhere in the status are stored sizes.
+	Compression      bool    `json:"compression"`
+	CompressionRatio float64 `json:"compression_ratio"`
+	// Dictionaries counts the compression dictionaries. RetiringDictionaries counts those that are being replaced.
+	Dictionaries         int `json:"dictionaries"`
+	RetiringDictionaries int `json:"retiring_dictionaries"`
+
 	// RejectedEarly counts the writes that did not fit in memory although StopWrites was false.
 	RejectedEarly uint64 `json:"writes_rejected_early"`
 
@@ -498,6 +506,7 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		StopWritesUsedPct: cmp.Or(ns.currentConfig().StopWritesUsed, storage.DefaultStopUsed),
 		EvictUsedPct:      ns.currentConfig().EvictUsed,
 	}
+	ns.addCompressionStats(&s)
 	s.Eviction = ns.evictionState(s.UsedPct).String()
 	if ns.cfg.CommitMaster {
 		s.Commit = "master"

@@ -74,8 +74,8 @@ func (v *volume) recordOffset(off, need int) int {
 
 // copyBufferedBody appends a record's body to dst if its block is in memory. The caller holds the lock of the
 // record's partition, so the block stays in use.
-func (v *volume) copyBufferedBody(loc uint64, size uint32, dst []byte) (body []byte, ok bool) {
-	_, n, off := splitLoc(loc)
+func (v *volume) copyBufferedBody(l *locatedRecord, dst []byte) (body []byte, ok bool) {
+	_, n, off := splitLoc(l.loc)
 	if v.inMemoryBits[n/64].Load()&(1<<(n%64)) == 0 { // most reads of a large device end here, without the lock
 		return dst, false
 	}
@@ -85,11 +85,12 @@ func (v *volume) copyBufferedBody(loc uint64, size uint32, dst []byte) (body []b
 		v.mu.Unlock()
 		return dst, false
 	}
-	stored := b.data[off+recordHeaderSize:][:size]
+	stored := b.data[off+recordHeaderSize:][:l.size]
 	v.copiesInFlight.Add(1)
 	v.mu.Unlock()
 	defer v.copiesInFlight.Done()
-	return append(dst, stored...), true
+	body, err := l.dictionary.appendOriginal(dst, stored)
+	return body, err == nil
 }
 
 // setInMemoryLocked records b as the buffer of block n. A nil b means that the block has no buffer.

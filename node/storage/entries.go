@@ -10,7 +10,7 @@ import (
 )
 
 // entry is one record of the primary index, unpacked. It is a copy: saveEntryLocked stores changes.
-// The index file holds entries in this layout, so the fields must not move.
+// The index file holds the first fileEntrySize bytes of each entry, so the fields must not move.
 type entry struct {
 	digest     record.Digest
 	regime     uint32
@@ -18,11 +18,11 @@ type entry struct {
 	node       uint64
 	loc        uint64 // location of the body in memory (if size > 0) or of the record on a device
 	expiry     uint32
-	size       uint32 // bytes of the body
-	handle     uint32 // identifies the packed entry in the entryArena; meaningless in the index file
+	size       uint32 // bytes of the body as it is stored
+	handle     uint32 // identifies the packed entry in the entryArena; in the index file, the dictionary's ID
 	generation uint16
 	flags      uint8
-	_          uint8
+	encoding
 }
 
 const (
@@ -36,7 +36,7 @@ const (
 	flagHadTTL          = 64 // record.Meta.AlwaysHadTTL
 )
 
-var _ [fileEntrySize]byte = [unsafe.Sizeof(entry{})]byte{}
+var _ [fileEntrySize]byte = [unsafe.Offsetof(entry{}.dictionary)]byte{}
 
 func (en *entry) version() record.Version {
 	return record.Version{Regime: en.regime, Stamp: hlc.Stamp(en.stamp), Node: cluster.NodeID(en.node)}
@@ -53,7 +53,7 @@ func (en *entry) copyMetaTo(m *record.Meta) {
 	m.Version = en.version()
 	m.Generation = en.generation
 	m.Expiry = en.expiry
-	m.Unreadable = en.isCorrupt()
+	m.Unreadable = en.isUnreadable()
 	m.Tombstone = en.flags&flagTombstone != 0
 	m.Shortens = en.flags&flagShortensTTL != 0
 	m.AlwaysHadTTL = en.flags&flagHadTTL != 0
@@ -61,6 +61,9 @@ func (en *entry) copyMetaTo(m *record.Meta) {
 
 // isCorrupt reports whether the record is unreadable, on this node or on the node that sent it.
 func (en *entry) isCorrupt() bool { return en.version().IsDamaged() && en.flags&flagTombstone == 0 }
+
+// isUnreadable reports whether the record is corrupt or its dictionary is lost.
+func (en *entry) isUnreadable() bool { return en.isCorrupt() || en.dictionary == lostDictionary }
 
 func (en *entry) setMeta(m *record.Meta) {
 	en.setVersion(m.Version)
@@ -82,9 +85,9 @@ func (en *entry) setVersion(v record.Version) {
 }
 
 // packedEntry is an entry as the index stores it, without loss and without pointers. The fields that
-// many records have in common are in a row of the partition's dictionary.
+// many records have in common are in one of the partition's shared rows.
 type packedEntry struct {
-	key          record.Digest // the digest, with the number of the dictionary row in place of the partition bits
+	key          record.Digest // the digest, with the number of the shared row in place of the partition bits
 	next         uint32        // handle of the next entry in the bucket's chain
 	expiry       uint32
 	stampAndGen  [8]byte // low 48 bits of the stamp | generation 16
@@ -97,8 +100,10 @@ const (
 	stampBits = 48 // the stamp's upper 16 bits change only every 49 days
 	locBits   = 37 // covers all slots in memory, or 2 TiB of a device
 	sizeBits  = 21
-	flagBits  = 6
-	rowMask   = cluster.Partitions - 1
+	// The size field of a compressed record holds the low bits of its size, and then encoding.share in 8 bits.
+	compressedSizeBits = sizeBits - 8
+	flagBits           = 6
+	rowMask            = cluster.Partitions - 1
 )
 
 var _ [entrySize]byte = [unsafe.Sizeof(packedEntry{})]byte{}
@@ -130,14 +135,19 @@ func (e *Engine) unpackEntryLocked(p int, h uint32, en *entry) {
 	en.expiry = pk.expiry
 	setPartition(&en.digest, p)
 	en.regime, en.node = s.regime, s.node
-	en.stamp = uint64(s.stampHigh)<<stampBits | clock>>(64-stampBits)
+	en.stamp = uint64(uint16(s.rest))<<stampBits | clock>>(64-stampBits)
 	en.generation = uint16(clock)
 	en.loc = e.expandLoc(uint64(s.locHigh)<<locBits | extent>>(64-locBits))
 	en.size = uint32(extent>>flagBits) & (1<<sizeBits - 1)
 	en.flags = uint8(extent&15 | extent&48<<1)
+	en.encoding = encoding{}
+	if slot := s.dictionary(); slot != noDictionary {
+		en.encoding = encoding{share: uint8(en.size), dictionary: slot}
+		en.size = s.rest>>24<<compressedSizeBits | en.size>>8
+	}
 }
 
-// packEntryLocked stores en at its handle, which must not refer to a dictionary row yet. It leaves the link of the hash
+// packEntryLocked stores en at its handle, which must not refer to a shared row yet. It leaves the link of the hash
 // chain unchanged.
 func (e *Engine) packEntryLocked(en *entry) { e.writePacked(en, e.retainRowLocked(en)) }
 
@@ -161,8 +171,12 @@ func (e *Engine) writePacked(en *entry, row int) {
 	pk.expiry = en.expiry
 	setPartition(&pk.key, row)
 	flags := en.flags&15 | en.flags&(flagShortensTTL|flagHadTTL)>>1
+	size := en.size
+	if en.dictionary != noDictionary {
+		size = size%(1<<compressedSizeBits)<<8 | uint32(en.share)
+	}
 	binary.LittleEndian.PutUint64(pk.stampAndGen[:], en.stamp<<(64-stampBits)|uint64(en.generation))
-	binary.LittleEndian.PutUint64(pk.locSizeFlags[:], e.compactLoc(en.loc)<<(64-locBits)|uint64(en.size)<<flagBits|uint64(flags))
+	binary.LittleEndian.PutUint64(pk.locSizeFlags[:], e.compactLoc(en.loc)<<(64-locBits)|uint64(size)<<flagBits|uint64(flags))
 }
 
 // compactLoc removes the bits of a location that are always the same.

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"slices"
 
 	"headroom/node/record"
 )
@@ -16,7 +17,7 @@ func (e *Engine) GetNow(d *record.Digest, dst []byte) (m record.Meta, body []byt
 		m, body, ok = e.Get(d, dst)
 		return m, body, ok, true
 	}
-	return e.getFromLog(d, dst, false)
+	return e.getFromLog(d, dst, readBuffered)
 }
 
 // OnDevices reports whether the engine has devices.
@@ -25,20 +26,45 @@ func (e *Engine) OnDevices() bool { return e.log != nil }
 // Waits reports whether Get may wait for a device.
 func (e *Engine) Waits() bool { return e.log != nil && !e.log.cfg.InMemory }
 
+// readMode selects how a body is read.
+type readMode uint8
+
+const (
+	readBuffered readMode = iota // only from memory
+	readDevice                   // from the device if necessary
+	readStored                   // like readDevice, but a compressed body is not expanded
+)
+
+// getStored is like Get, but returns the body as it is stored.
+func (e *Engine) getStored(d *record.Digest) (m record.Meta, body []byte, ok bool) {
+	if e.Waits() {
+		m, body, ok, _ = e.getFromLog(d, nil, readStored)
+		return m, body, ok
+	}
+	var en entry
+	sh, link := e.lockAndLookup(d, &en)
+	defer sh.mu.Unlock()
+	if link == nil {
+		return m, nil, false
+	}
+	e.readMeta(&en, &m)
+	return m, slices.Clone(e.body(&en)), true
+}
+
 // getFromLog finds a record in the buffers or reads it from its device. It holds no lock during the read, and verifies
 // afterwards that it read the right record.
-func (e *Engine) getFromLog(d *record.Digest, dst []byte, wait bool) (m record.Meta, body []byte, ok, ready bool) {
+func (e *Engine) getFromLog(d *record.Digest, dst []byte, mode readMode) (m record.Meta, body []byte, ok, ready bool) {
 	var at uint64 // location of the last read that failed or did not verify
 	for range maxReadAttempts {
-		l, found := e.locate(d, dst, wait)
+		l, found := e.locate(d, dst, mode)
 		if !found || l.bodyReady {
 			return l.meta, l.body, found, true
 		}
-		if !wait {
+		if mode == readBuffered {
 			return l.meta, dst, true, false
 		}
 		v := e.log.volumes[l.slot()]
-		r, body, err := v.read(l.loc, l.size, l.seq, dst)
+		r, body, err := v.read(&l, dst)
 		var broken *DeviceError
 		switch {
 		case errors.As(err, &broken) && (v.isFailed() || l.loc == at && !v.passesProbe()):
@@ -52,19 +78,20 @@ func (e *Engine) getFromLog(d *record.Digest, dst []byte, wait bool) (m record.M
 		}
 		at = l.loc
 	}
-	l, found := e.locate(d, dst, false)
+	l, found := e.locate(d, dst, readBuffered)
 	l.meta.Unreadable = found && !l.bodyReady
 	return l.meta, l.body, found, true
 }
 
 // locatedRecord is a copy of a record's index entry, with its body if that is in memory.
 type locatedRecord struct {
-	meta      record.Meta
-	loc       uint64
-	size      uint32
-	seq       uint64
-	body      []byte
-	bodyReady bool // body is set, or there is none to read
+	meta       record.Meta
+	loc        uint64
+	size       uint32
+	seq        uint64
+	dictionary *dictionary // expands the body; nil if the body is returned as it is stored
+	body       []byte
+	bodyReady  bool // body is set, or there is none to read
 }
 
 func (l *locatedRecord) slot() int {
@@ -72,9 +99,8 @@ func (l *locatedRecord) slot() int {
 	return int(slot)
 }
 
-// locate looks up a record, and appends its body to dst if the body is in memory. The parameter reads says whether the
-// caller will otherwise read the body from the device.
-func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l locatedRecord, found bool) {
+// locate looks up a record, and appends its body to dst if the body is in memory.
+func (e *Engine) locate(d *record.Digest, dst []byte, mode readMode) (l locatedRecord, found bool) {
 	var en entry
 	sh, link := e.lockAndLookup(d, &en)
 	defer sh.mu.Unlock()
@@ -90,9 +116,12 @@ func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l locatedReco
 	v := e.log.volumes[l.slot()]
 	_, block, _ := splitLoc(en.loc)
 	l.seq = v.blocks[block].seq
-	l.body, l.bodyReady = v.copyBufferedBody(en.loc, en.size, dst)
+	if mode != readStored {
+		l.dictionary = e.compressor.dictionaryAt(en.dictionary)
+	}
+	l.body, l.bodyReady = v.copyBufferedBody(&l, dst)
 	switch {
-	case l.bodyReady || !reads:
+	case l.bodyReady || mode == readBuffered:
 	case v.isFailed():
 		l.meta.Unreadable, l.bodyReady = true, true
 	default:
@@ -109,10 +138,7 @@ func (e *Engine) markCorrupt(d *record.Digest, l locatedRecord) record.Meta {
 	here := link != nil && en.loc == l.loc
 	first := here && !en.isCorrupt()
 	if first {
-		e.countEntryLocked(d.Partition(), &en, -1)
-		en.setVersion(en.version().Damaged())
-		e.saveEntryLocked(&en)
-		e.countEntryLocked(d.Partition(), &en, 1)
+		e.markCorruptLocked(&en, encoding{}) // the entry must not keep a dictionary in use
 	}
 	if here {
 		e.readMeta(&en, &l.meta)
@@ -129,6 +155,15 @@ func (e *Engine) markCorrupt(d *record.Digest, l locatedRecord) record.Meta {
 	}
 	l.meta.Unreadable = true
 	return l.meta
+}
+
+// markCorruptLocked gives an entry the version of a corrupt record, and the encoding enc.
+func (e *Engine) markCorruptLocked(en *entry, enc encoding) {
+	e.countEntryLocked(en.digest.Partition(), en, -1)
+	en.setVersion(en.version().Damaged())
+	en.encoding = enc
+	e.saveEntryLocked(en)
+	e.countEntryLocked(en.digest.Partition(), en, 1)
 }
 
 // scanFromLog implements Scan for bodies on devices. It collects entries under the partition's lock, and then reads

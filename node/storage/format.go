@@ -98,13 +98,19 @@ func storedRecordSize(n int) int {
 // storedRecord is a record as it is stored in a block. Its checksum starts with the block's seed, covers all other fields,
 // and is mixed with the record's offset in the block.
 type storedRecord struct {
-	digest    record.Digest
-	meta      record.Meta
-	dropCount uint32 // how often the partition had been dropped; a record with an outdated count is ignored
-	body      []byte
+	digest     record.Digest
+	meta       record.Meta
+	dropCount  uint32 // how often the partition had been dropped; a record with an outdated count is ignored
+	body       []byte
+	compressed bool // body is in the format of package compression
 }
 
-const storedShortensTTL = 2
+// Flags of a stored record, in addition to flagTombstone. Releases without compression reject a record with
+// storedCompressed.
+const (
+	storedShortensTTL = 2
+	storedCompressed  = 4
+)
 
 // recordChecksum returns the checksum of an encoded record. It mixes in at, the record's offset in its block, so that a
 // record copied to another offset fails verification.
@@ -123,6 +129,9 @@ func (r *storedRecord) encode(block []byte, at int, seed uint32) {
 		b[2] = flagTombstone
 	} else if r.meta.Shortens {
 		b[2] = storedShortensTTL
+	}
+	if r.compressed {
+		b[2] |= storedCompressed
 	}
 	binary.LittleEndian.PutUint32(b[8:], uint32(len(r.body)))
 	binary.LittleEndian.PutUint32(b[12:], r.meta.Version.Regime)
@@ -145,7 +154,7 @@ func (r *storedRecord) encode(block []byte, at int, seed uint32) {
 // base onward. The record's body aliases the slice.
 func (r *storedRecord) parse(block []byte, base, at int, seed uint32) bool {
 	b := block[at-base:]
-	if len(b) < recordHeaderSize || binary.LittleEndian.Uint16(b) != recordMagic || b[2] > storedShortensTTL {
+	if len(b) < recordHeaderSize || binary.LittleEndian.Uint16(b) != recordMagic || b[2]&^storedCompressed > storedShortensTTL {
 		return false
 	}
 	size := int(binary.LittleEndian.Uint32(b[8:]))
@@ -164,9 +173,10 @@ func (r *storedRecord) parse(block []byte, base, at int, seed uint32) bool {
 		Expiry:       binary.LittleEndian.Uint32(b[52:]),
 		Generation:   binary.LittleEndian.Uint16(b[60:]),
 		Tombstone:    b[2] == flagTombstone,
-		Shortens:     b[2] == storedShortensTTL,
+		Shortens:     b[2]&storedShortensTTL != 0,
 		AlwaysHadTTL: b[62] == 1,
 	}
+	r.compressed = b[2]&storedCompressed != 0
 	r.digest = record.Digest(b[32:52])
 	r.dropCount = binary.LittleEndian.Uint32(b[56:])
 	r.body = b[recordHeaderSize : recordHeaderSize+size]

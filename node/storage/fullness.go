@@ -39,7 +39,8 @@ func (v *volume) nominalCapacity() float64 {
 	return float64(pct) * float64(v.blockCapacity()) / 100
 }
 
-// Size returns the length of a record's body in bytes, or zero if there is none. It reads no device.
+// Size returns the length of a record's body in bytes, or zero if there is none. It reads no device. For a
+// compressed record it returns an estimate of the original length, within 0.2 % times the record's compression ratio.
 func (e *Engine) Size(d *record.Digest) int {
 	var en entry
 	sh, link := e.lockAndLookup(d, &en)
@@ -47,5 +48,5 @@ func (e *Engine) Size(d *record.Digest) int {
 	if link == nil {
 		return 0
 	}
-	return int(en.size)
+	return en.originalSize()
 }

@@ -26,13 +26,13 @@ type shard struct {
 	mu            contention.Mutex // guards all below, the entries in the table and Engine.bucketHashes
 	closed        bool
 	bucketBits    uint8  // log2 of the number of buckets; 0: no table
-	lastRow       uint16 // the dictionary row that was used last
+	lastRow       uint16 // the shared row that was used last
 	numEntries    uint32
 	tableLoc      uint64 // location of the buckets, each the u32 handle of a chain
-	dictRows      []dictRow
+	sharedRows    []sharedRow
 	numTombstones uint32
 	numCorrupt    uint32
-	bytes         int64
+	bytes         int64 // total size of the bodies as they are stored
 }
 
 func (e *Engine) buckets(sh *shard) []uint32 { return e.tableAt(sh.tableLoc, sh.bucketBits) }
@@ -71,27 +71,24 @@ func (e *Engine) lockAndLookup(d *record.Digest, en *entry) (sh *shard, link *ui
 }
 
 // insertLocked adds a record whose digest is not in the table.
-func (e *Engine) insertLocked(p int, d *record.Digest, m *record.Meta, body []byte) error {
-	loc, err := e.storeBody(d, m, body)
+// It allocates before it writes, so that a rejected record cannot appear after a crash.
+func (e *Engine) insertLocked(p int, d *record.Digest, m *record.Meta, body storedBody) (err error) {
+	sh := &e.shards[p]
+	if err := e.ensureTableLocked(sh, m.Tombstone); err != nil {
+		return err
+	}
+	en := entry{digest: *d, size: uint32(len(body.data)), encoding: body.encoding}
+	if en.handle, err = e.entries.alloc(m.Tombstone); err == nil {
+		if en.loc, err = e.storeBody(d, m, body); err != nil {
+			e.entries.free(en.handle)
+		}
+	}
 	if err != nil {
+		if sh.numEntries == 0 {
+			e.freeTableLocked(sh)
+		}
 		return err
 	}
-	if err = e.addEntryLocked(p, d, m, loc, uint32(len(body))); err != nil {
-		e.freeBody(loc, uint32(len(body)))
-	}
-	return err
-}
-
-// addEntryLocked creates the entry for a record whose body is at loc.
-func (e *Engine) addEntryLocked(p int, d *record.Digest, m *record.Meta, loc uint64, size uint32) error {
-	if err := e.ensureTableLocked(&e.shards[p], m.Tombstone); err != nil {
-		return err
-	}
-	h, err := e.entries.alloc(m.Tombstone)
-	if err != nil {
-		return err
-	}
-	en := entry{digest: *d, handle: h, loc: loc, size: size}
 	en.setMeta(m)
 	e.linkEntryLocked(p, &en)
 	e.indexBytes.Add(entrySize)
@@ -123,8 +120,8 @@ func (e *Engine) linkEntryLocked(p int, en *entry) {
 
 // replaceLocked replaces the version and the body of an entry. The new body reuses the slot of the old
 // one if it fits there.
-func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body []byte) error {
-	loc, size := en.loc, uint32(len(body))
+func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body storedBody) error {
+	loc, size := en.loc, uint32(len(body.data))
 	moves := e.log != nil || !e.slab.canReuseSlot(loc, en.size, size)
 	if moves {
 		var err error
@@ -138,7 +135,7 @@ func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body []byte) er
 		}
 	}
 	if !moves {
-		copy(e.slab.bytes(loc, uint32(len(body))), body)
+		copy(e.slab.bytes(loc, size), body.data)
 	}
 	e.countEntryLocked(p, en, -1)
 	if moves {
@@ -148,7 +145,7 @@ func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body []byte) er
 	if e.log != nil {
 		en.flags |= flagHasOlderVersion
 	}
-	en.loc, en.size = loc, uint32(len(body))
+	en.loc, en.size, en.encoding = loc, size, body.encoding
 	e.saveEntryLocked(en)
 	e.countEntryLocked(p, en, 1)
 	return nil
@@ -197,11 +194,14 @@ func (e *Engine) clearPartitionLocked(p int, freeBody func(loc uint64, size uint
 func (e *Engine) countEntryLocked(p int, en *entry, sign int64) {
 	sh := &e.shards[p]
 	sh.bytes += sign * int64(en.size)
+	if en.dictionary != noDictionary {
+		e.savedBytes[p] += sign * int64(en.originalSize()-int(en.size))
+	}
 	if en.flags&flagTombstone != 0 {
 		sh.numTombstones += uint32(sign)
 		e.tombstoneCount.Add(sign)
 	}
-	if en.isCorrupt() {
+	if en.isUnreadable() {
 		sh.numCorrupt += uint32(sign)
 		e.corruptCount.Add(sign)
 	}
@@ -243,18 +243,23 @@ const slotPrefixSize = 8
 
 // storeBody stores a body in a memory slot, on the partition's device, or both, and returns its location. An empty body
 // needs no slot.
-func (e *Engine) storeBody(d *record.Digest, m *record.Meta, body []byte) (loc uint64, err error) {
+func (e *Engine) storeBody(d *record.Digest, m *record.Meta, body storedBody) (loc uint64, err error) {
 	if e.log == nil {
-		return e.newSlot(body, 0, false)
+		return e.newSlot(body.data, 0, false)
 	}
-	at, err := e.log.append(d, m, body, purposeClientWrite)
-	if err != nil || !e.log.cfg.InMemory {
-		return at, err
+	if !e.log.cfg.InMemory {
+		return e.log.append(d, m, body)
 	}
-	if loc, err = e.newSlot(body, at, m.Tombstone); err != nil {
-		e.log.release(at, uint32(len(body)))
+	if loc, err = e.newSlot(body.data, locOnDevice, m.Tombstone); err != nil {
+		return 0, err
 	}
-	return loc, err
+	at, err := e.log.append(d, m, body)
+	if err != nil {
+		e.freeSlot(loc, uint32(len(body.data)))
+		return 0, err
+	}
+	binary.LittleEndian.PutUint64(e.slab.bytes(loc, slotPrefixSize), at)
+	return loc, nil
 }
 
 // newSlot copies body into a new memory slot. The parameter at is the record's device location, or zero if it has none.
@@ -319,7 +324,7 @@ func (e *Engine) setDeviceLoc(en *entry, at uint64) {
 	e.saveEntryLocked(en)
 }
 
-// body returns the body of a record that is kept in memory.
+// body returns the stored body of a record that is kept in memory.
 func (e *Engine) body(en *entry) []byte {
 	if e.log != nil {
 		return e.slab.bytes(en.loc, en.size+slotPrefixSize)[slotPrefixSize:]

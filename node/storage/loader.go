@@ -31,8 +31,8 @@ func (l *indexLoader) consumeEntry() {
 	l.entriesUsed++
 }
 
-// addEntryLocked is like Engine.addEntryLocked, but uses one of the loader's entries.
-func (l *indexLoader) addEntryLocked(p int, r *storedRecord, loc uint64) error {
+// addEntryLocked creates the entry for a record whose body is at loc.
+func (l *indexLoader) addEntryLocked(p int, r *storedRecord, loc uint64, enc encoding) error {
 	e := l.engine
 	if err := e.ensureTableLocked(&e.shards[p], r.meta.Tombstone); err != nil {
 		return err
@@ -42,7 +42,7 @@ func (l *indexLoader) addEntryLocked(p int, r *storedRecord, loc uint64) error {
 		return err
 	}
 	l.consumeEntry()
-	en := entry{digest: r.digest, handle: h, loc: loc, size: uint32(len(r.body))}
+	en := entry{digest: r.digest, handle: h, loc: loc, size: uint32(len(r.body)), encoding: enc}
 	en.setMeta(&r.meta)
 	e.linkEntryLocked(p, &en)
 	return nil

@@ -29,7 +29,7 @@ type LogConfig struct {
 	Name    string // name of the namespace; at most 31 bytes
 	Node    uint64
 	Devices []disk.Device // nil for a device that could not be opened, whose partitions are lost
-	Dir     disk.Dir      // keeps NAME.volume, NAME.index, NAME.dead and NAME.uptime
+	Dir     disk.Dir      // keeps NAME.volume, NAME.index, NAME.dead, NAME.uptime and the dictionaries
 
 	WriteBlock int  // bytes; a multiple of every device's block size up to 8 MiB; zero: 1 MiB
 	LowWater   int  // percent of live bytes below which a block is defragmented; zero: 50
@@ -101,6 +101,7 @@ type log struct {
 	changeCount      atomic.Uint64
 	savedChangeCount uint64
 	failedSlots      [maxDeviceSlots]bool
+	everCompressed   bool // the devices may hold compressed records; see formatCompressed
 	// The pools are pointers because the runtime retains a used Pool until the second garbage collection after its
 	// use. A Pool inside this struct would retain the whole engine, which costs the simulator 6 GB over thousands of
 	// engines.
@@ -182,14 +183,14 @@ func (l *log) homeVolume(p int) (v *volume, drops uint32) {
 }
 
 // append puts a record into the log of its partition's device.
-func (l *log) append(d *record.Digest, m *record.Meta, body []byte, why appendPurpose) (uint64, error) {
+func (l *log) append(d *record.Digest, m *record.Meta, body storedBody) (uint64, error) {
 	v, drops := l.homeVolume(d.Partition())
 	if v == nil {
 		return 0, &DeviceError{Path: "of " + l.cfg.Name, Err: errors.New("all devices failed")}
 	}
 	l.dead.lowerWatermarkLocked(d.Partition(), m)
-	r := storedRecord{digest: *d, meta: *m, dropCount: drops, body: body}
-	return v.append(&r, why)
+	r := storedRecord{digest: *d, meta: *m, dropCount: drops, body: body.data, compressed: body.dictionary != noDictionary}
+	return v.append(&r, purposeClientWrite)
 }
 
 func (l *log) release(loc uint64, size uint32) {
@@ -252,6 +253,10 @@ const (
 	stateMagic = "HDRMVOL\x00"
 	stateSize  = 40 + maxDeviceSlots + 8*cluster.Partitions
 
+	// formatCompressed is the format of the state file from the first dictionary on. Its layout is unchanged; it makes
+	// releases without compression reject the devices.
+	formatCompressed = 2
+
 	phaseOpening = 1 // the superblocks are being written with this epoch
 	phaseOpen    = 2 // in use
 	phaseClean   = 3 // shut down cleanly; NAME.index is valid
@@ -267,6 +272,9 @@ func (l *log) encodeState(phase uint32) []byte {
 		Slots:  uint32(len(l.volumes)),
 		Failed: l.failedSlots,
 	}
+	if l.everCompressed {
+		s.Format = formatCompressed
+	}
 	for p := range l.partitionHomes {
 		s.Homes[p] = l.partitionHomes[p].Load()
 	}
@@ -281,8 +289,8 @@ func decodeState(b []byte) (*stateFile, error) {
 		return nil, fmt.Errorf("%w is corrupt", errStateFile)
 	}
 	s := new(stateFile)
-	if _, err := binary.Decode(b, binary.LittleEndian, s); err != nil || s.Format != formatVersion {
-		return nil, fmt.Errorf("%w has format %d, this program reads %d", errStateFile, s.Format, formatVersion)
+	if _, err := binary.Decode(b, binary.LittleEndian, s); err != nil || s.Format != formatVersion && s.Format != formatCompressed {
+		return nil, fmt.Errorf("%w has format %d, this program reads up to %d", errStateFile, s.Format, formatCompressed)
 	}
 	return s, nil
 }

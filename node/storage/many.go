@@ -24,6 +24,8 @@ const (
 // at once, so that the misses overlap: 180 ns per record instead of 680 with a million records (BenchmarkGetMany).
 func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool)) {
 	var found [lookupBatchSize]entry
+	var buf expansionBuffer
+	defer buf.release()
 	for at := 0; at < len(digests); {
 		some := e.lockPartitions(digests[at:])
 		e.findLocked(some, &found)
@@ -33,7 +35,8 @@ func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, b
 			} else {
 				var m record.Meta
 				e.readMeta(en, &m)
-				f(at+i, m, e.body(en), true)
+				body := e.originalBody(&buf, en, &m)
+				f(at+i, m, body, true)
 			}
 		}
 		e.unlockPartitions(some)
@@ -93,7 +96,7 @@ func (e *Engine) findLocked(digests []record.Digest, found *[lookupBatchSize]ent
 		if sh := &e.shards[digests[i].Partition()]; sh.numEntries != 0 {
 			links[i] = e.bucket(sh, &digests[i])
 			prefetch(unsafe.Pointer(links[i]))
-			prefetch(unsafe.Pointer(unsafe.SliceData(sh.dictRows)))
+			prefetch(unsafe.Pointer(unsafe.SliceData(sh.sharedRows)))
 		}
 	}
 	for _, link := range links[:len(digests)] {

@@ -12,7 +12,7 @@ type Reader struct {
 	volume        *volume
 	stream        *disk.Stream
 	pending       [disk.StreamDepth]pendingRead
-	body          []byte // reused buffer for a body that is copied from memory
+	body          []byte // reused buffer for a body that is copied from memory or expanded
 	bytesInFlight int    // total size of the records being read
 	answer        Answer // the argument of done, kept here to save an allocation
 }
@@ -74,7 +74,7 @@ func (r *Reader) Ready() bool { return r.stream.Ready() }
 // Get starts a get. The result is passed to done, either at once or by Wait. The caller passes the same function to
 // Wait.
 func (r *Reader) Get(d *record.Digest, tag any, done func(a *Answer)) {
-	at, found := r.engine.locate(d, r.body[:0], true)
+	at, found := r.engine.locate(d, r.body[:0], readDevice)
 	switch {
 	case !found || at.bodyReady:
 		r.body = at.body[:0]
@@ -130,6 +130,13 @@ func (r *Reader) finishRead(i int, part []byte, err error, done func(a *Answer))
 	if !s.parse(part, g.blockOffset, off, head.checksumSeed()) || s.digest != g.digest || s.meta.Version != g.record.meta.Version {
 		r.getBlocking(&g.digest, g.tag, done)
 		return
+	}
+	if dict := g.record.dictionary; dict != nil {
+		if r.body, err = dict.Expand(r.body[:0], s.body); err != nil {
+			r.getBlocking(&g.digest, g.tag, done)
+			return
+		}
+		s.body = r.body
 	}
 	r.answer = Answer{Tag: g.tag, Meta: g.record.meta, Body: s.body, Found: true}
 	done(&r.answer)

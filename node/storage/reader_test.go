@@ -152,7 +152,7 @@ func TestAReaderSaysWhatCannotBeRead(t *testing.T) {
 	e, r, path := readerEngine(t)
 	defer e.Close()
 	d := numbered(7)
-	at, found := e.locate(&d, nil, false)
+	at, found := e.locate(&d, nil, readBuffered)
 	if !found {
 		t.Fatal("record 7 is not there")
 	}

@@ -327,8 +327,7 @@ func (l *log) isCurrent(v *volume, r *storedRecord) bool {
 	return home == v && drops == r.dropCount
 }
 
-// indexRecord makes the index point to a version at offset at of block n, if it is the newest of its record so far. If
-// the same version is in two blocks, the copy in the later block wins.
+// indexRecord makes the index point to a version at offset at of block n, if it is the newest of its record so far.
 func (w *scanWorker) indexRecord(v *volume, n uint32, r *storedRecord, at int) {
 	e := w.engine
 	var en entry
@@ -337,12 +336,13 @@ func (w *scanWorker) indexRecord(v *volume, n uint32, r *storedRecord, at int) {
 	if link == nil && w.scanner.pass == passRemoved {
 		return
 	}
+	enc := e.compressor.encodingOf(r)
 	if link != nil {
 		old := en.version()
 		newer := r.meta.Version.Newer(old)
 		if r.meta.Version == old {
 			_, b, _ := splitLoc(e.deviceLoc(en.loc))
-			newer = v.blocks[n].seq > v.blocks[b].seq
+			newer = prefersCopy(r, enc, &en, v.blocks[n].seq > v.blocks[b].seq)
 		}
 		en.flags |= flagHasOlderVersion
 		if !newer {
@@ -353,7 +353,20 @@ func (w *scanWorker) indexRecord(v *volume, n uint32, r *storedRecord, at int) {
 	if w.scanner.deferBodies {
 		r.body = nil
 	}
-	w.recordError(w.pointIndexLocked(r.digest.Partition(), &en, r, makeLoc(v.slot, n, at)))
+	w.recordError(w.pointIndexLocked(r.digest.Partition(), &en, r, makeLoc(v.slot, n, at), enc))
+}
+
+// prefersCopy reports whether r, with the encoding enc, should replace another copy of the same version. The copy in
+// the later block wins, unless compression distinguishes them: a recompressed copy may lie in an earlier block than the
+// one that it replaced, whose dictionary may be gone.
+func prefersCopy(r *storedRecord, enc encoding, other *entry, inLaterBlock bool) bool {
+	if lost := other.dictionary == lostDictionary; lost != (enc.dictionary == lostDictionary) {
+		return lost
+	}
+	if enc.share != other.share && !r.meta.Tombstone && other.flags&flagTombstone == 0 {
+		return enc.ratio() > other.ratio()
+	}
+	return inLaterBlock
 }
 
 // loadBody loads the body of the version at the location at, if the index points to it.
@@ -363,7 +376,7 @@ func (w *scanWorker) loadBody(r *storedRecord, at uint64) {
 	defer sh.mu.Unlock()
 	if link != nil && w.engine.deviceLoc(en.loc) == at {
 		w.totals.bodies++
-		w.recordError(w.pointIndexLocked(r.digest.Partition(), &en, r, at))
+		w.recordError(w.pointIndexLocked(r.digest.Partition(), &en, r, at, en.encoding))
 	}
 }
 
@@ -379,7 +392,7 @@ func (w *scanWorker) recordError(err error) {
 // pointIndexLocked points the index to the record r at the device location at. en is the record's existing entry, or
 // the zero entry if it has none.
 // It changes blocks without their volume's lock, because only scan workers use them at this stage.
-func (w *scanWorker) pointIndexLocked(p int, en *entry, r *storedRecord, at uint64) (err error) {
+func (w *scanWorker) pointIndexLocked(p int, en *entry, r *storedRecord, at uint64, enc encoding) (err error) {
 	e := w.engine
 	loc := at
 	if e.log.cfg.InMemory {
@@ -389,7 +402,7 @@ func (w *scanWorker) pointIndexLocked(p int, en *entry, r *storedRecord, at uint
 	}
 	e.log.addLiveBytes(at, storedRecordSize(len(r.body)))
 	if en.handle == 0 {
-		if err = w.addEntryLocked(p, r, loc); err != nil {
+		if err = w.addEntryLocked(p, r, loc, enc); err != nil {
 			e.freeSlot(loc, uint32(len(r.body)))
 		}
 		return err
@@ -399,7 +412,7 @@ func (w *scanWorker) pointIndexLocked(p int, en *entry, r *storedRecord, at uint
 	e.freeSlot(en.loc, en.size)
 	past := en.flags & flagHasOlderVersion
 	en.setMeta(&r.meta)
-	en.loc, en.size = loc, uint32(len(r.body))
+	en.loc, en.size, en.encoding = loc, uint32(len(r.body)), enc
 	en.flags |= past
 	e.saveEntryLocked(en)
 	e.countEntryLocked(p, en, 1)

@@ -33,6 +33,10 @@ type Recovery struct {
 	// Doubtful lists the partitions of devices with corruption that cannot be traced to particular records. Older
 	// versions of some of their records may have reappeared.
 	Doubtful []int
+	// DictionaryErr is why a dictionary file could not be used, or nil. WithoutDictionary counts the records that are
+	// unavailable because neither file has their dictionary.
+	DictionaryErr     error
+	WithoutDictionary int64
 }
 
 // Recovery returns what Open found.
@@ -51,6 +55,7 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	if err := l.checkConfig(); err != nil {
 		return err
 	}
+	e.maxBody = MaxBody(cfg.WriteBlock)
 	if !cfg.InMemory {
 		e.blockPositionBits = uint8(bits.Len(uint(cfg.WriteBlock/recordAlignment - 1)))
 	}
@@ -70,6 +75,9 @@ func (e *Engine) openLog(cfg LogConfig) error {
 		return err
 	}
 	if err := e.loadDeadFile(); err != nil {
+		return err
+	}
+	if err := e.loadDictionaries(st); err != nil {
 		return err
 	}
 	for i, d := range cfg.Devices {
@@ -104,6 +112,7 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	if err := l.reserveDeadFile(); err != nil {
 		return err
 	}
+	e.resolveLostDictionaries()
 	return e.rebalanceDevices()
 }
 
@@ -406,6 +415,7 @@ func (e *Engine) closeDevices() (err error) {
 // Shutdown makes all records durable, stores the index and closes the engine. If it succeeds, the next Open need not
 // scan the devices. The caller must have stopped all writes.
 func (e *Engine) Shutdown() error {
+	e.compressor.stop()
 	err := e.shutdown()
 	return errors.Join(err, e.Close())
 }

@@ -33,8 +33,10 @@ func (e *Engine) Scan(p int, c Cursor, max int, fn func(d *record.Digest, m *rec
 	if e.Waits() {
 		return e.scanFromLog(p, c, max, fn)
 	}
+	var buf expansionBuffer
+	defer buf.release()
 	return e.visitEntries(p, c, max, func(en *entry, m *record.Meta) {
-		fn(&en.digest, m, e.body(en))
+		fn(&en.digest, m, e.originalBody(&buf, en, m))
 	})
 }
 

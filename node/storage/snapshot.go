@@ -35,6 +35,11 @@ func (e *Engine) storeIndex() error {
 			b = append(b[:0], 0, 0, 0, 0)
 			n := uint32(0)
 			e.visitAll(p, func(en *entry) {
+				if dict := e.compressor.dictionaryAt(en.dictionary); dict != nil {
+					en.handle = dict.ID()
+				} else {
+					en.handle = 0
+				}
 				b = append(b, (*[fileEntrySize]byte)(unsafe.Pointer(en))[:]...)
 				n++
 			})
@@ -205,6 +210,14 @@ func (l *indexLoader) addPartition(t indexPartition) error {
 		copy((*[fileEntrySize]byte)(unsafe.Pointer(&en))[:], entries)
 		if en.digest.Partition() != t.pid {
 			return fmt.Errorf("partition %d: %w", t.pid, errBadIndexFile)
+		}
+		if !e.log.everCompressed {
+			en.share = 0 // an older release may have written the file
+		}
+		if en.share != 0 {
+			if en.dictionary = e.compressor.slotOf(en.handle); en.dictionary == lostDictionary {
+				return errBadIndexFile // the scan reads each record's dictionary ID, which may be usable again
+			}
 		}
 		h, err := l.peekEntry(false)
 		if err != nil {

@@ -15,9 +15,14 @@ const rebalanceBatch = 64
 
 // movedRecord is a record that is being moved to another device or block.
 type movedRecord struct {
-	digest   record.Digest
-	from, to uint64 // device locations; to is 0 until the record is copied
-	size     uint32
+	digest     record.Digest
+	from, to   uint64 // device locations; to is 0 until the record is copied
+	size       uint32
+	compressed bool
+}
+
+func (e *Engine) movedRecordOf(en *entry) movedRecord {
+	return movedRecord{digest: en.digest, from: e.deviceLoc(en.loc), size: en.size, compressed: en.dictionary != noDictionary}
 }
 
 // rebalancedShare is the fraction of its fair share of partitions at which a device counts as balanced and receives no
@@ -125,15 +130,14 @@ func (e *Engine) movePartitions(list []partitionMove) error {
 func (e *Engine) copyPartition(p int, slot uint8) (list []movedRecord, whole bool, err error) {
 	v := e.log.volumes[slot]
 	drops := e.log.nextDropCount(p)
-	e.visitAll(p, func(en *entry) { list = append(list, movedRecord{digest: en.digest, from: e.deviceLoc(en.loc)}) })
+	e.visitAll(p, func(en *entry) { list = append(list, e.movedRecordOf(en)) })
 	done := 0
 	for i := range list {
-		m, body, ok := e.Get(&list[i].digest, nil)
+		m, body, ok := e.getStored(&list[i].digest)
 		if !ok || m.Unreadable {
 			return list[:done], false, nil
 		}
-		list[i].size = uint32(len(body))
-		r := storedRecord{digest: list[i].digest, meta: m, dropCount: drops, body: body}
+		r := storedRecord{digest: list[i].digest, meta: m, dropCount: drops, body: body, compressed: list[i].compressed}
 		list[i].to, err = v.append(&r, purposeClientWrite)
 		if errors.Is(err, ErrOverload) {
 			if err = v.flush(true); err == nil {

@@ -6,13 +6,14 @@
 // Invariant: under a partition's lock, its index entries, counters and bucket hashes are
 // consistent. An entry never points to the bytes of another record.
 //
-// Lock order: shard.mu, then sizeClass.mu, then pagePool.mu, with at most one of each held at a
+// Lock order: compressor.mu, then shard.mu, then sizeClass.mu, then pagePool.mu, with at most one of each held at a
 // time.
 //
-// Start reading at Engine, then index.go (hash tables), entries.go and dictionary.go (index
+// Start reading at Engine, then index.go (hash tables), entries.go and rows.go (index
 // entries), slab.go and pages.go (memory allocation), scan.go and summary.go. For devices, read
 // volume.go (the log of one device), work.go (background work), restart.go, rescan.go and
-// dead.go (recovery) and format.go (the layout).
+// dead.go (recovery) and format.go (the layout). For compression, read compress.go, dictionaries.go and
+// recompress.go.
 package storage
 
 import (
@@ -41,6 +42,10 @@ type Config struct {
 	// MemoryLimit bounds index and bodies together, in bytes. Zero is no
 	// limit.
 	MemoryLimit int64
+	// Compression makes the engine compress records, once Compress has trained a dictionary.
+	Compression bool
+	// MinTrainingRecords lowers the number of records at which the first dictionary is trained, for simulations.
+	MinTrainingRecords int
 	// Log puts the records on devices. Nil keeps them in memory only.
 	Log *LogConfig
 }
@@ -70,10 +75,14 @@ type Engine struct {
 	// valid until the shard is closed.
 	bucketHashes      *summaries
 	unmapBucketHashes func() error
-	// dictOverflow holds, by handle, the shared fields that did not fit into a partition's dictionary. The
+	// rowOverflow holds, by handle, the shared fields that did not fit into a partition's rows. The
 	// shard's mu guards it.
-	dictOverflow      [cluster.Partitions]map[uint32]sharedFields
+	rowOverflow [cluster.Partitions]map[uint32]sharedFields
+	// savedBytes is the size by which compression has reduced each partition's bodies. The shard's mu guards it.
+	savedBytes        [cluster.Partitions]int64
+	compressor        compressor
 	blockPositionBits uint8 // width in bits of a record's position in a write block; 0 if bodies are in memory
+	maxBody           int   // the size of the largest body
 	entries           entryArena
 	slab              slab
 	log               *log // nil if the engine has no devices
@@ -85,13 +94,14 @@ func Open(cfg Config) (*Engine, error) {
 	if cfg.MemoryLimit < 0 {
 		return nil, errors.New("storage: memory limit is negative")
 	}
-	e := &Engine{}
+	e := &Engine{maxBody: record.MaxSize}
 	if err := e.mapBucketHashes(); err != nil {
 		return nil, err
 	}
 	e.memoryLimit.Store(cfg.MemoryLimit)
 	e.entries.init(e)
 	e.slab.init(e)
+	e.compressor.init(cfg)
 	if cfg.Log == nil {
 		return e, nil
 	}
@@ -105,6 +115,7 @@ func Open(cfg Config) (*Engine, error) {
 // Close releases all memory and closes the devices, without writing to them; see Shutdown. It waits for calls in
 // progress. Later calls find an empty engine, and Put returns ErrClosed. Close is idempotent.
 func (e *Engine) Close() error {
+	e.compressor.stop()
 	for p := range e.shards {
 		sh := &e.shards[p]
 		sh.mu.Lock()
@@ -128,7 +139,7 @@ func (e *Engine) resetCountersLocked(p int) {
 	e.tombstoneCount.Add(-int64(sh.numTombstones))
 	e.corruptCount.Add(-int64(sh.numCorrupt))
 	sh.numEntries, sh.numTombstones, sh.numCorrupt, sh.bytes = 0, 0, 0, 0
-	sh.dictRows, e.dictOverflow[p] = nil, nil
+	sh.sharedRows, e.rowOverflow[p], e.savedBytes[p] = nil, nil, 0
 	e.bucketHashes[p] = [SubBuckets]uint64{}
 }
 
@@ -157,7 +168,7 @@ func (e *Engine) shouldStopWrites() bool {
 // if dst has room.
 func (e *Engine) Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool) {
 	if e.Waits() {
-		m, body, ok, _ = e.getFromLog(d, dst, true)
+		m, body, ok, _ = e.getFromLog(d, dst, readDevice)
 		return m, body, ok
 	}
 	var en entry
@@ -167,7 +178,7 @@ func (e *Engine) Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, 
 		return m, dst, false
 	}
 	e.readMeta(&en, &m)
-	return m, append(dst, e.body(&en)...), true
+	return m, e.appendOriginal(dst, &en, &m), true
 }
 
 // Meta is like Get, but returns only the metadata.
@@ -207,9 +218,19 @@ func (e *Engine) store(
 		body = nil
 	}
 	p := d.Partition()
+	stored := storedBody{data: body}
+	dict := e.compressor.forWrites.Load()
+	if dict != nil {
+		buf := takeScratch()
+		defer putScratch(buf)
+		stored = dict.compress(buf, body)
+	}
 	var en entry
 	sh, link := e.lockAndLookup(d, &en)
 	defer sh.mu.Unlock()
+	if dict != nil && e.compressor.forWrites.Load() != dict { // the dictionary may be about to be deleted
+		stored = storedBody{data: body}
+	}
 	if link != nil {
 		e.readMeta(&en, &old)
 		if onlyNewer && !m.Version.Newer(old.Version) {
@@ -221,16 +242,16 @@ func (e *Engine) store(
 	switch {
 	case sh.closed:
 		err = ErrClosed
-	case len(body) > record.MaxSize:
+	case len(body) > e.maxBody: // even if it shrinks, because it may be stored uncompressed later
 		err = record.ErrTooBig
 	case !m.Tombstone && !onlyNewer && e.shouldStopWrites():
 		err = ErrStopWrites
 	case !m.Tombstone && !onlyNewer && e.log != nil && e.log.shouldStopWrites(p):
 		err = ErrDeviceFull
 	case link != nil:
-		err = e.replaceLocked(p, &en, m, body)
+		err = e.replaceLocked(p, &en, m, stored)
 	default:
-		err = e.insertLocked(p, d, m, body)
+		err = e.insertLocked(p, d, m, stored)
 	}
 	if errors.Is(err, ErrStopWrites) && !e.shouldStopWrites() {
 		e.rejectedWrites.Add(1)
@@ -254,6 +275,7 @@ func (e *Engine) Remove(d *record.Digest, v record.Version) bool {
 	}
 	if e.log != nil {
 		e.log.dead.unsavedBytes.Add(entrySize + e.bodyMemory(en.size))
+		e.noteReaped(&en)
 	}
 	e.removeLocked(d.Partition(), link, &en)
 	return true
@@ -271,7 +293,8 @@ func (e *Engine) Bury(d *record.Digest, v record.Version) bool {
 		return false
 	}
 	m := record.Meta{Version: v, Generation: en.generation, Tombstone: true, AlwaysHadTTL: en.flags&flagHadTTL != 0}
-	return e.replaceLocked(p, &en, &m, nil) == nil
+	e.noteReaped(&en)
+	return e.replaceLocked(p, &en, &m, storedBody{}) == nil
 }
 
 // NextStamp returns a stamp greater than those of all records in the engine.
@@ -284,7 +307,7 @@ type Stats struct {
 	Tombstones int64
 	Damaged    int64 // records that are unreadable, on this node or on the node that sent them
 	IndexBytes int64 // entries and hash tables in use
-	DataBytes  int64 // bodies, each rounded up to its size class
+	DataBytes  int64 // bodies as they are stored, each rounded up to its size class
 	HeldBytes  int64 // bytes that count against the limit: IndexBytes, DataBytes and free slots
 	Mapped     int64 // address space; pages never touched cost nothing
 	StopWrites bool  // Put returns ErrStopWrites or ErrDeviceFull
@@ -312,7 +335,7 @@ func (e *Engine) Stats() Stats {
 type PartitionStats struct {
 	Records    int64 // includes expired records
 	Tombstones int64
-	Bytes      int64  // total size of the bodies, without rounding
+	Bytes      int64  // total original size of the bodies; see Engine.Size
 	Digest64   uint64 // XOR of all Fingerprints; equal for equal contents
 }
 
@@ -327,7 +350,7 @@ func (e *Engine) Partition(p int) PartitionStats {
 	s := PartitionStats{
 		Records:    int64(sh.numEntries - sh.numTombstones),
 		Tombstones: int64(sh.numTombstones),
-		Bytes:      sh.bytes,
+		Bytes:      sh.bytes + e.savedBytes[p],
 	}
 	if sh.numEntries > 0 { // skips empty partitions, because a view change queries thousands
 		for _, sum := range e.bucketHashes[p] {

@@ -15,7 +15,7 @@ type Usage struct {
 	// Refusals counts the writes that were rejected below Capacity, because the free memory
 	// was in slots of other sizes.
 	Refusals uint64
-	// Cost returns the bytes that a record with a body of the given size uses. Cost(0) is the
+	// Cost returns the bytes that a record with a body of the given stored size uses. Cost(0) is the
 	// cost of a tombstone. The cost includes an equal share of the index's hash tables.
 	Cost func(size int) int64
 }
@@ -63,8 +63,16 @@ func (e *Engine) bodyMemory(size uint32) int64 {
 
 // Sample calls fn for about n entries, tombstones included, or for all if there are no more than
 // n. It selects them by digest and equally from all partitions, so the sample is uniform. fn gets
-// the metadata as EachStored does, and the size of the body. It must not call the engine.
+// the metadata as EachStored does, and the stored size of the body. It must not call the engine.
 func (e *Engine) Sample(n int, fn func(m *record.Meta, size int)) {
+	e.sampleEntries(n, func(en *entry, m *record.Meta) {
+		m.Expiry = en.expiry
+		fn(m, int(en.size))
+	})
+}
+
+// sampleEntries calls fn for the entries that Sample selects, under their partition's lock.
+func (e *Engine) sampleEntries(n int, fn func(en *entry, m *record.Meta)) {
 	entries := e.entryCount.Load()
 	if entries == 0 {
 		return
@@ -72,8 +80,7 @@ func (e *Engine) Sample(n int, fn func(m *record.Meta, size int)) {
 	end := Cursor(float64(scanEnd) * min(float64(n)/float64(entries), 1))
 	visit := func(en *entry, m *record.Meta) {
 		if Place(&en.digest) < end {
-			m.Expiry = en.expiry
-			fn(m, int(en.size))
+			fn(en, m)
 		}
 	}
 	for p := range cluster.Partitions {

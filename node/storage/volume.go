@@ -531,9 +531,9 @@ func (v *volume) isLost() bool {
 
 // read reads a record from the device and verifies its checksum. The caller checks
 // that it is the right record.
-func (v *volume) read(loc uint64, size uint32, seq uint64, dst []byte) (r storedRecord, body []byte, err error) {
-	_, n, off := splitLoc(loc)
-	from, to := v.alignedRange(off, int(size))
+func (v *volume) read(l *locatedRecord, dst []byte) (r storedRecord, body []byte, err error) {
+	_, n, off := splitLoc(l.loc)
+	from, to := v.alignedRange(off, int(l.size))
 	buf := v.log.takeBuffer(to - from)
 	part := (*buf)[:to-from]
 	if err := v.dev.ReadAt(part, v.blockOffset(n)+int64(from)); err != nil {
@@ -541,11 +541,12 @@ func (v *volume) read(loc uint64, size uint32, seq uint64, dst []byte) (r stored
 	}
 	defer v.log.putBuffer(buf)
 	v.readSucceeded()
-	head := blockHeader{slot: v.slot, block: n, seq: seq, setID: v.log.setID}
+	head := blockHeader{slot: v.slot, block: n, seq: l.seq, setID: v.log.setID}
 	if !r.parse(part, from, off, head.checksumSeed()) {
 		return r, dst, errCorrupt
 	}
-	return r, append(dst, r.body...), nil
+	body, err = l.dictionary.appendOriginal(dst, r.body)
+	return r, body, err
 }
 
 // alignedRange returns the part of a block to read for a record at off, aligned to device blocks.

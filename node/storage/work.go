@@ -220,9 +220,9 @@ func (v *volume) hasRecordsToMove(n uint32, seq uint64) bool {
 // one at a time.
 func (e *Engine) evacuateBlockByRecord(v *volume, n uint32) (stuck bool) {
 	e.forEachRecordInBlock(v, n, func(x *movedRecord) {
-		m, body, ok := e.Get(&x.digest, nil)
+		m, body, ok := e.getStored(&x.digest)
 		if ok && (!m.Unreadable || x.size == 0) {
-			stuck = !e.moveRecord(v, &storedRecord{digest: x.digest, body: body}, x.from) || stuck
+			stuck = !e.moveRecord(v, &storedRecord{digest: x.digest, body: body, compressed: x.compressed}, x.from) || stuck
 		}
 	})
 	return stuck
@@ -238,9 +238,8 @@ func (e *Engine) forEachRecordInBlock(v *volume, n uint32, f func(x *movedRecord
 	for _, p := range e.log.partitionsOnDevice(int(v.slot)) {
 		var list []movedRecord
 		e.visitAll(p, func(en *entry) {
-			loc := e.deviceLoc(en.loc)
-			if _, at, _ := splitLoc(loc); at == n {
-				list = append(list, movedRecord{digest: en.digest, from: loc, size: en.size})
+			if _, at, _ := splitLoc(e.deviceLoc(en.loc)); at == n {
+				list = append(list, e.movedRecordOf(en))
 			}
 		})
 		for i := range list {

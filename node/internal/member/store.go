@@ -40,6 +40,7 @@ type Store interface {
 	Lost(slot int) []int
 	Recovery() storage.Recovery
 	Flush() error
+	RetireDictionaries() error
 	Shutdown() error
 }
 

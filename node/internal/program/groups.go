@@ -14,7 +14,7 @@ var commandGroups = []command.Group{
 
 // flagGroups groups the flags in the help of commands that have many. Flags in no group are listed last.
 var flagGroups = []command.Group{
-	{Title: "common flags", Names: "config listen seed credentials data-dir http namespace replication-factor device memory-limit"},
+	{Title: "common flags", Names: "config listen seed credentials data-dir http namespace replication-factor device memory-limit compression"},
 	{Title: "identity and placement", Names: "node-id cluster-name cluster-number rack site witness"},
 	{Title: "network", Names: "advertise multicast transport node-transport insecure heartbeat-interval inflight-limit"},
 	{Title: "consistency", Names: "consistency commit reads missing-copies"},

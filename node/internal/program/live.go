@@ -20,7 +20,7 @@ import (
 )
 
 // reloadableKeys are the settings that can change while a node runs.
-var reloadableKeys = []string{"log-level", "migrate-rate", "migrate-fill-delay", "memory-limit", "evict-used"}
+var reloadableKeys = []string{"log-level", "migrate-rate", "migrate-fill-delay", "memory-limit", "evict-used", "compression"}
 
 // The admin commands that the program adds to those of package server. adminSet takes a settingChange as JSON.
 const (
@@ -147,7 +147,8 @@ func withoutLiveSettings(cfg server.Config) server.Config {
 	cfg.MigrateRate, cfg.MigrateFillDelay = 0, 0
 	cfg.Namespaces = slices.Clone(cfg.Namespaces)
 	for i := range cfg.Namespaces {
-		cfg.Namespaces[i].MemoryLimit, cfg.Namespaces[i].EvictUsed = 0, 0
+		ns := &cfg.Namespaces[i]
+		ns.MemoryLimit, ns.EvictUsed, ns.Compression = 0, 0, false
 	}
 	return cfg
 }

@@ -305,6 +305,12 @@ var namespaceSettings = settings[server.NamespaceConfig]{
 		set:         valueSetter(parseBool, func(n *server.NamespaceConfig) *bool { return &n.InMemory }),
 	},
 	{
+		key:         "compression",
+		placeholder: "true|false",
+		help:        "compress records in memory and on devices, with dictionaries that the node trains from them (default false)",
+		set:         valueSetter(parseBool, func(n *server.NamespaceConfig) *bool { return &n.Compression }),
+	},
+	{
 		key:         "memory-limit",
 		placeholder: "SIZE",
 		help:        "memory for the index and data; writes stop at 90 % of it (default: derived from the memory of the control group or machine)",

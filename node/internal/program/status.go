@@ -241,11 +241,28 @@ func latencyText(what string, l *server.StatusLatency) string {
 	return text
 }
 
+func compressionText(n *server.StatusNamespace) string {
+	if n.Dictionaries == 0 {
+		return "on, but there are too few records, or they do not shrink"
+	}
+	text := fmt.Sprintf("ratio %.2f", n.CompressionRatio)
+	if !n.Compression {
+		text = "off for new writes, " + text
+	}
+	if n.RetiringDictionaries > 0 {
+		text += fmt.Sprintf(", replacing %d of %d dictionaries", n.RetiringDictionaries, n.Dictionaries)
+	}
+	return text
+}
+
 func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	fmt.Fprintf(w, "\nnamespace %s: replication factor %d, commit %s, %d records and %d tombstones on this node\n",
 		n.Name, n.RF, n.Commit, n.Records-n.DeadRecords, n.Tombstones)
 	if n.DeadRecords > 0 {
 		fmt.Fprintf(w, "  %d more records have expired or are evicted, and still take space\n", n.DeadRecords)
+	}
+	if n.Compression || n.Dictionaries > 0 {
+		fmt.Fprintln(w, "  compression:", compressionText(n))
 	}
 	if n.Eviction == "stalled" {
 		fmt.Fprintln(w, "  eviction is stalled: records without a TTL and tombstones keep the usage above evict-used")

@@ -33,7 +33,7 @@ func (t *State) storeLocked(swept bool) error {
 // again.
 func (t *State) storeSweepStatus() {
 	t.file.mu.Lock()
-	marks, swept := t.marks.Load(), !t.Pending()
+	marks, swept := t.marks.Load(), !t.Pending() && !t.schedule.retirementDue.Load()
 	current := swept == t.file.sweepComplete && !t.file.writeFailed
 	t.file.mu.Unlock()
 	if t.cfg.Dir == nil || current || swept && t.cfg.Store.Flush() != nil {

@@ -11,6 +11,8 @@ type sweepSchedule struct {
 	// requestCounts counts the requests to sweep each partition. completedCounts holds the value that
 	// requestCounts had when the partition's last complete sweep began.
 	requestCounts, completedCounts [cluster.Partitions]atomic.Uint32
+	// retirementDue is set by a request, and cleared when the store has retired its dictionaries after the sweep.
+	retirementDue atomic.Bool
 }
 
 func (w *sweepSchedule) Due(pid int) bool {
@@ -21,7 +23,10 @@ func (w *sweepSchedule) Requests(pid int) uint32 { return w.requestCounts[pid].L
 
 func (w *sweepSchedule) Complete(pid int, requests uint32) { w.completedCounts[pid].Store(requests) }
 
-func (w *sweepSchedule) request(pid int) { w.requestCounts[pid].Add(1) }
+func (w *sweepSchedule) request(pid int) {
+	w.requestCounts[pid].Add(1)
+	w.retirementDue.Store(true)
+}
 
 func (w *sweepSchedule) requestAll() {
 	for pid := range w.requestCounts {

@@ -3,7 +3,8 @@
 // Package truncate decides what a mark covers, and package member passes an operator's request to the
 // cluster.
 //
-// Invariant: the file says that the devices hold no truncated record only after they were flushed.
+// Invariant: the file says that the devices hold no truncated record only after they were flushed, and
+// the compression dictionaries were retired.
 //
 // Start reading at State.
 package truncation
@@ -22,6 +23,7 @@ import (
 type Store interface {
 	truncate.Store
 	Flush() error
+	RetireDictionaries() error
 }
 
 // Config configures a State. Only Dir is optional.
@@ -110,11 +112,22 @@ func (t *State) Sweep() (more bool) {
 	sweep := t.sweep
 	if t.marks.Load() == nil {
 		sweep.Reset()
+		t.retireDictionaries()
 		return false
 	}
 	if idle := sweep.Step(); !idle {
 		return true
 	}
+	t.retireDictionaries()
 	t.storeSweepStatus()
 	return sweep.AwaitsDeletes()
+}
+
+// retireDictionaries makes the store replace its compression dictionaries after a sweep, because they may hold pieces
+// of truncated records. After an error the next call tries again.
+func (t *State) retireDictionaries() {
+	due := &t.schedule.retirementDue
+	if due.Swap(false) && (t.Pending() || t.cfg.Store.RetireDictionaries() != nil) {
+		due.Store(true)
+	}
 }

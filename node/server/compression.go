@@ -1,0 +1,29 @@
+package server
+
+import "context"
+
+// runCompression trains and replaces a namespace's dictionaries until ctx ends.
+func (n *Node) runCompression(ctx context.Context, ns *namespace) {
+	ns.store.RunCompression(ctx, func(err error) {
+		n.log.Warn("cannot update the compression dictionaries; will try again", "namespace", ns.cfg.Name, "err", err)
+	})
+}
+
+// logDictionaryRecovery reports the dictionary files that the engine could not use when it was opened.
+func (n *Node) logDictionaryRecovery(ns *namespace) {
+	switch rec := ns.store.Recovery(); {
+	case rec.WithoutDictionary > 0:
+		n.log.Error("a compression dictionary is lost: its records are unavailable until replicas repair them, "+
+			"or until you restore the file NAME.dictionaries and restart the node",
+			"namespace", ns.cfg.Name, "records", rec.WithoutDictionary, "err", rec.DictionaryErr)
+	case rec.DictionaryErr != nil:
+		n.log.Warn("a compression dictionary file is unusable and will be rewritten; no record is affected",
+			"namespace", ns.cfg.Name, "err", rec.DictionaryErr)
+	}
+}
+
+func (ns *namespace) addCompressionStats(s *StatusNamespace) {
+	c := ns.store.Compression()
+	s.Compression, s.CompressionRatio = ns.currentConfig().Compression, c.Ratio
+	s.Dictionaries, s.RetiringDictionaries = c.Dictionaries, c.Retiring
+}

@@ -1,0 +1,321 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/compression"
+	"headroom/node/hlc"
+	"headroom/node/record"
+)
+
+// Compress checks regularly whether to train or delete a dictionary. A new dictionary starts a pass over the index,
+// which compresses again the records that compress poorly or use a retiring dictionary.
+
+const (
+	// CompressInterval is how long the caller should wait after Compress has returned false.
+	CompressInterval = 200 * time.Millisecond
+	// checkInterval is the time between two checks. A check takes a few milliseconds.
+	checkInterval = 10 * time.Second
+	// RunCompression pauses pauseFactor times as long as a step took, and so uses at most a quarter of a core.
+	pauseFactor = 3
+	// A step of a pass ends after visiting about stepEntries entries, or reading about stepBytes.
+	stepEntries = 256
+	stepBytes   = 1 << 20
+	// censusEntries is the number of index entries in a census. It lets the new records alone give a training sample if
+	// they are a tenth of all.
+	censusEntries = 6000
+	// maxCensusEntries bounds the search for records among tombstones, to about 0.1 s.
+	maxCensusEntries = 64 * censusEntries
+	// minNewSamples is the fewest new records that are used for training without the older ones.
+	minNewSamples = 500
+	// maxSampleSize is the part of a long body that a training sample keeps.
+	maxSampleSize = 16 << 10
+	// A compressed record is rewritten for a better ratio only if it shrinks by 1/minShrinkDivisor.
+	minShrinkDivisor = 8
+)
+
+// compressionWork is the state of Engine.Compress between its calls.
+type compressionWork struct {
+	schedule       compression.Schedule
+	nextCheckAt    time.Duration
+	entriesAtCheck int64 // the size of the index at the last check
+	wasEnabled     bool
+	// The stamp and the number of records at the last training attempt identify the records that are new since then.
+	attemptStamp   hlc.Stamp
+	attemptRecords int64
+
+	partitionsLeft int // the partitions that the pass has yet to finish; zero if no pass is running
+	partition      int
+	cursor         Cursor
+}
+
+// RunCompression calls Compress until ctx is done. It calls report with each error that follows a success.
+func (e *Engine) RunCompression(ctx context.Context, report func(error)) {
+	start, failing := time.Now(), false
+	for {
+		began := time.Since(start)
+		more, err := e.Compress(began)
+		if err != nil && !failing {
+			report(err)
+		}
+		failing = err != nil
+		var due <-chan time.Time
+		if c := &e.compressor; more {
+			due = time.After(pauseFactor * (time.Since(start) - began))
+		} else if failing || c.enabled.Load() || c.stats.Load().Dictionaries > 0 {
+			due = time.After(CompressInterval)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-due:
+		case <-e.compressor.changed:
+		}
+	}
+}
+
+// Compress does one step of the background work for compression, and reports whether more work is ready. It may block
+// on devices. now is a monotonic time. After an error no data is lost, and a later call tries again.
+func (e *Engine) Compress(now time.Duration) (more bool, err error) {
+	c := &e.compressor
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	w := &c.work
+	if c.stopped {
+		return false, nil
+	}
+	if c.filesStale {
+		if err := e.saveDictionariesLocked(c.dictionaries); err != nil {
+			return false, err
+		}
+	}
+	if on := c.enabled.Load(); on != w.wasEnabled {
+		w.wasEnabled, w.nextCheckAt = on, 0
+		w.forgetAttempts()
+		c.setDictionariesLocked(c.dictionaries)
+	}
+	// Until the first attempt, growth triggers a check, so that a bulk load stores few records uncompressed.
+	entries := e.entryCount.Load()
+	if now >= w.nextCheckAt || w.wasEnabled && w.attemptRecords == 0 && entries > w.entriesAtCheck+w.entriesAtCheck/16 {
+		w.nextCheckAt, w.entriesAtCheck = now+checkInterval, entries
+		if err := e.checkDictionariesLocked(now); err != nil {
+			return false, err
+		}
+	}
+	return e.advancePassLocked(), nil
+}
+
+func (w *compressionWork) forgetAttempts() {
+	w.schedule.Reset()
+	w.attemptStamp, w.attemptRecords = 0, 0
+}
+
+// checkDictionariesLocked deletes and trains dictionaries, and starts a pass if one is needed.
+func (e *Engine) checkDictionariesLocked(now time.Duration) error {
+	c, w := &e.compressor, &e.compressor.work
+	had := len(c.dictionaries) > 0
+	err := e.deleteUnusedDictionariesLocked()
+	newest := c.newestLocked()
+	switch {
+	case err != nil || len(c.dictionaries) >= compression.MaxDictionaries:
+	case had && newest == nil:
+		w.forgetAttempts()
+		w.nextCheckAt = 0
+	case newest != nil && newest.retiring:
+		err = e.replaceNewestLocked()
+	case w.wasEnabled && e.Stats().Records > 0:
+		err = e.attemptTrainingLocked(now)
+	}
+	if n := len(c.dictionaries); n > 1 && w.partitionsLeft == 0 && slices.ContainsFunc(c.dictionaries[:n-1], isRetiring) {
+		w.startPass()
+	}
+	return err
+}
+
+// replaceNewestLocked trains a successor for the newest dictionary, which is retiring. It does so from however few
+// records there are, and with compression off too, because the expanded records might not fit.
+func (e *Engine) replaceNewestLocked() error {
+	w := &e.compressor.work
+	w.forgetAttempts()
+	var found census
+	for n := censusEntries; n <= maxCensusEntries && len(found.all) < minNewSamples; n *= 8 {
+		found = e.takeCensus(n, w) // after a truncate, most entries may be tombstones
+	}
+	samples, _ := e.readSamples(found.all)
+	return e.addDictionaryLocked(compression.Train(samples))
+}
+
+// attemptTrainingLocked trains a dictionary if that is due, and uses it if it is better than the newest.
+func (e *Engine) attemptTrainingLocked(now time.Duration) error {
+	c, w := &e.compressor, &e.compressor.work
+	found := e.takeCensus(censusEntries, w)
+	if int64(len(found.all)) < min(found.Records, compression.MinSamples) || !w.schedule.Due(now, found.Census) {
+		return nil
+	}
+	w.attemptStamp, w.attemptRecords = e.NextStamp(), found.Records
+	digests := found.all
+	if len(found.new) >= minNewSamples {
+		digests = found.new
+	}
+	samples, ratio := e.readSamples(digests)
+	var current *compression.Dictionary
+	if d := c.newestLocked(); d != nil {
+		current = d.Dictionary
+	}
+	if d := w.schedule.Attempt(now, samples, current); d != nil {
+		err := e.addDictionaryLocked(d)
+		if err != nil {
+			w.attemptStamp, w.attemptRecords = 0, 0 // the records stay new, so that the attempt is repeated
+		}
+		return err
+	}
+	if current != nil && w.schedule.IsPoor(ratio) { // compression was off, or a restart interrupted a pass
+		w.startPass()
+	}
+	return nil
+}
+
+func (e *Engine) addDictionaryLocked(d *compression.Dictionary) error {
+	list := e.compressor.withDictionaryLocked(d)
+	if list == nil {
+		return nil
+	}
+	if err := e.saveDictionariesLocked(list); err != nil {
+		return err
+	}
+	e.compressor.work.startPass()
+	return nil
+}
+
+// census is a uniform sample of the records that could be compressed.
+type census struct {
+	compression.Census
+	all, new []sampledRecord
+}
+
+type sampledRecord struct {
+	digest record.Digest
+	ratio  float64 // as it is stored
+}
+
+// takeCensus samples about n entries of the index.
+func (e *Engine) takeCensus(n int, w *compressionWork) (c census) {
+	var newOriginal, newStored int64
+	sec := uint32(max(e.newestStampMS.Load()/1000, evictedExpiry))
+	e.sampleEntries(n, func(en *entry, m *record.Meta) {
+		size := en.originalSize()
+		if size < compression.MinSize || m.Unreadable || m.Expired(sec) {
+			return
+		}
+		c.Bytes += int64(size)
+		c.all = append(c.all, sampledRecord{en.digest, en.ratio()})
+		if m.Version.Stamp >= w.attemptStamp {
+			c.new = append(c.new, c.all[len(c.all)-1])
+			newOriginal += int64(size)
+			newStored += int64(en.size)
+		}
+	})
+	scale := max(float64(e.entryCount.Load())/float64(n), 1)
+	c.Records, c.Bytes = int64(float64(len(c.all))*scale), int64(float64(c.Bytes)*scale)
+	// Migrated records have old stamps, but make the namespace grow.
+	c.NewRecords = max(int64(float64(len(c.new))*scale), c.Records-w.attemptRecords)
+	c.NewRatio = float64(newOriginal+1) / float64(newStored+1)
+	return c
+}
+
+// readSamples returns the bodies of some of the records, and the ratio with which they are stored.
+func (e *Engine) readSamples(list []sampledRecord) (samples [][]byte, ratio float64) {
+	var body []byte
+	original, stored := 0, 0.0
+	for i := 0; i < len(list) && len(samples) < compression.MaxSamples && original < compression.MaxSampleBytes; i++ {
+		_, body, _ = e.Get(&list[i].digest, body[:0])
+		if n := min(len(body), maxSampleSize); n > 0 {
+			samples = append(samples, slices.Clone(body[:n]))
+			original += n
+			stored += float64(n) / list[i].ratio
+		}
+	}
+	return samples, float64(original+1) / (stored + 1)
+}
+
+// startPass makes the pass visit every partition once more. It continues from its position, so that frequent calls
+// cannot keep it from reaching a partition.
+func (w *compressionWork) startPass() {
+	w.partitionsLeft = cluster.Partitions
+	if w.cursor != 0 {
+		w.partitionsLeft++
+	}
+}
+
+// advancePassLocked does a step of the pass, and reports whether the next step should follow at once.
+func (e *Engine) advancePassLocked() (more bool) {
+	c, w := &e.compressor, &e.compressor.work
+	target := c.newestLocked()
+	if target == nil {
+		w.partitionsLeft = 0
+	}
+	buffers := [2]*[]byte{takeScratch(), takeScratch()}
+	defer putScratch(buffers[0])
+	defer putScratch(buffers[1])
+	var due []entry
+	for visited, bytes := 0, 0; w.partitionsLeft > 0 && visited < stepEntries && bytes < stepBytes; visited++ {
+		due = due[:0]
+		next, done := e.visitEntries(w.partition, w.cursor, stepEntries/16, func(en *entry, _ *record.Meta) {
+			visited++
+			if c.needsRewriteLocked(en, target) {
+				due = append(due, *en)
+			}
+		})
+		for i := range due {
+			bytes += due[i].originalSize()
+			if errors.Is(e.recompressLocked(&due[i], target, buffers), ErrOverload) {
+				return false
+			}
+		}
+		if w.cursor = next; done {
+			w.partition, w.cursor = (w.partition+1)%cluster.Partitions, 0
+			w.partitionsLeft--
+		}
+	}
+	return w.partitionsLeft > 0
+}
+
+// needsRewriteLocked reports whether the pass should try to compress a record with target.
+func (c *compressor) needsRewriteLocked(en *entry, target *dictionary) bool {
+	switch d := c.dictionaryAt(en.dictionary); {
+	case en.isUnreadable() || d == target:
+		return false
+	case d == nil:
+		return c.work.wasEnabled && en.size >= compression.MinSize
+	default:
+		return d.retiring || c.work.wasEnabled && c.work.schedule.IsPoor(en.ratio())
+	}
+}
+
+// recompressLocked stores a record again, compressed with target, unless it has changed or would gain too little. old
+// is a copy of its entry.
+func (e *Engine) recompressLocked(old *entry, target *dictionary, buffers [2]*[]byte) error {
+	m, original, ok := e.Get(&old.digest, (*buffers[0])[:0])
+	*buffers[0] = original
+	if !ok || m.Unreadable || m.Tombstone || m.Version != old.version() {
+		return nil
+	}
+	body := target.compress(buffers[1], original)
+	switch d := e.compressor.dictionaryAt(old.dictionary); {
+	case d == nil && body.dictionary == noDictionary,
+		d != nil && !d.retiring && len(body.data) > int(old.size-old.size/minShrinkDivisor):
+		return nil
+	}
+	var en entry
+	sh, link := e.lockAndLookup(&old.digest, &en)
+	defer sh.mu.Unlock()
+	if link == nil || en.version() != m.Version || en.flags&flagTombstone != 0 {
+		return nil
+	}
+	m = en.meta()
+	return e.replaceLocked(en.digest.Partition(), &en, &m, body)
+}
