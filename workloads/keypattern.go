@@ -35,10 +35,19 @@ func (r NumberRange) Append(b []byte, i int64) []byte {
 	}
 	var buf [maxDigits]byte
 	digits := strconv.AppendInt(buf[:0], r.First+i, 10)
-	for range r.Digits - len(digits) {
-		b = append(b, '0')
+	return append(append(b, zeros[:max(0, r.Digits-len(digits))]...), digits...)
+}
+
+// zeros has maxDigits characters.
+const zeros = "00000000000000000000"
+
+// Width returns the length of the range's numbers if they all have the same, and otherwise zero.
+func (r NumberRange) Width() int {
+	first, last := len(r.Append(nil, 0)), len(r.Append(nil, r.Count-1))
+	if r.First < 0 || first != last {
+		return 0
 	}
-	return append(b, digits...)
+	return first
 }
 
 // RangeOf returns the numbers of an {int} or key space placeholder.

@@ -119,7 +119,11 @@ func (l *localMachine) checkSendRate() error {
 		peak = o.Replay.Rate()
 	}
 	cfg := l.Driver.Config()
-	for _, length := range []time.Duration{sendRateTestDuration, sendRateRetestDuration} {
+	lengths := []time.Duration{sendRateTestDuration, sendRateRetestDuration}
+	if l.staysClosed {
+		lengths[0] = closedSendRateTestDuration
+	}
+	for _, length := range lengths {
 		probe := drive.Config{Workload: cfg.Workload, Target: cfg.Target, Lanes: cfg.Lanes, Deadline: cfg.Deadline, Seed: cfg.Seed}
 		could, err := drive.MeasureCapacity(probe, length)
 		if could.Rate > l.MaxSendRate {

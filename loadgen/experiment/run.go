@@ -34,7 +34,9 @@ const (
 	sendRateTestDuration   = 200 * time.Millisecond
 	sendRateRetestDuration = 2 * time.Second
 	sendRateMarginFactor   = 2
-	dialTimeout            = 10 * time.Second
+	// closedSendRateTestDuration is shorter, because the maximum is only recorded for a closed loop, and not evaluated.
+	closedSendRateTestDuration = 20 * time.Millisecond
+	dialTimeout                = 10 * time.Second
 )
 
 // Result is the outcome of Run. The run folder holds the same and more.
@@ -52,6 +54,7 @@ type Result struct {
 // errors: see Failure.
 func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	s := NewSession(spec, obs)
+	s.staysClosed = spec.Closed > 0
 	defer s.Close()
 	t, err := s.NewTrial(spec.Dir)
 	if err != nil {

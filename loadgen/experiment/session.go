@@ -34,6 +34,7 @@ type Session struct {
 	machines    machines
 	clusterPair *testbed.Pair // nil with one cluster; Cluster is the first of the pair
 	observers   observerTee
+	staysClosed bool // the session runs only a closed loop
 }
 
 // machines run the generators and the nodes of a session. They are either this machine, with the

@@ -67,6 +67,8 @@ type argument struct {
 	before   []byte // the encoded text since the previous argument of this type
 	parts    []part
 	setsSlot bool
+	// hasFixedLen means that the argument is written in place, because the text around it already holds its framing.
+	hasFixedLen bool
 }
 
 type part struct {
@@ -127,14 +129,42 @@ func New(cfg Config, t *template.Template) (*Renderer, error) {
 				arg.parts = append(arg.parts, compiled)
 			}
 			if arg.setsSlot || slices.ContainsFunc(arg.parts, func(p part) bool { return p.kind != template.Literal }) {
-				arg.before, r.tail = r.tail, nil
-				r.args = append(r.args, arg)
+				r.addArgument(arg)
 			} else {
 				r.tail = appendBulk(r.tail, r.appendParts(nil, arg.parts))
 			}
 		}
 	}
 	return r, nil
+}
+
+// addArgument adds an argument after the text in r.tail.
+func (r *Renderer) addArgument(arg argument) {
+	arg.before, r.tail = r.tail, nil
+	if n, ok := fixedLen(arg.parts); ok {
+		arg.before, arg.hasFixedLen, r.tail = appendHeader(arg.before, '$', n), true, []byte("\r\n")
+	}
+	r.args = append(r.args, arg)
+}
+
+// fixedLen returns the length of the parts, if that is the same in every operation.
+func fixedLen(parts []part) (n int, ok bool) {
+	for _, p := range parts {
+		switch {
+		case p.kind == template.Literal:
+			n += len(p.text)
+		case p.kind == template.Index || p.kind == template.Int:
+			if p.numbers.Width() == 0 {
+				return 0, false
+			}
+			n += p.numbers.Width()
+		case p.size.Min == p.size.Max:
+			n += int(p.size.Max)
+		default:
+			return 0, false
+		}
+	}
+	return n, true
 }
 
 // compilePart resolves the key space or size of p. drawOf maps the placeholders seen so far to their draws.
@@ -209,11 +239,18 @@ func (r *Renderer) Repeat(op *target.Op) {
 	b := r.request[:0]
 	for i := range r.args {
 		arg := &r.args[i]
-		r.scratch = r.appendParts(r.scratch[:0], arg.parts)
-		if arg.setsSlot {
-			op.Key, hasSlot = slotOf(r.scratch), true
+		b = append(b, arg.before...)
+		var text []byte
+		if at := len(b); arg.hasFixedLen {
+			b = r.appendParts(b, arg.parts)
+			text = b[at:]
+		} else {
+			r.scratch = r.appendParts(r.scratch[:0], arg.parts)
+			b, text = appendBulk(b, r.scratch), r.scratch
 		}
-		b = appendBulk(append(b, arg.before...), r.scratch)
+		if arg.setsSlot {
+			op.Key, hasSlot = slotOf(text), true
+		}
 	}
 	if !hasSlot {
 		op.Key = r.cfg.Rand.Uint64N(stream.Slots) // commands without a key go to all servers

@@ -2,6 +2,7 @@ package render
 
 import (
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -41,6 +42,26 @@ func TestArgumentsAreSentAsData(t *testing.T) {
 			Replace("*5|$4|MSET|$4|p:aA|$4| |*|$4|p:bB|$4|xx-5|*2|$3|GET|$4|p:aA|")
 		if string(op.Value) != want || op.Commands != 2 || op.Kind != target.Command {
 			t.Errorf("got %+v with %q, want %q", op, op.Value, want)
+		}
+	}
+}
+
+func TestEveryArgumentHasItsOwnLength(t *testing.T) {
+	r := newRenderer(t, "RPUSH k{n} {int:8..11} {int:10..99} {int:-10..100} {int:-1..10} {value} {filler:uniform(9B..10B)} a{n}b{filler:3B}")
+	var op target.Op
+	for range 200 {
+		r.Next(&op)
+		rest := strings.TrimPrefix(string(op.Value), "*9\r\n")
+		for range 9 {
+			header, text, _ := strings.Cut(rest, "\r\n")
+			n, err := strconv.Atoi(strings.TrimPrefix(header, "$"))
+			if err != nil || n+2 > len(text) || text[n:n+2] != "\r\n" {
+				t.Fatalf("invalid argument at %q in %q", rest, op.Value)
+			}
+			rest = text[n+2:]
+		}
+		if rest != "" {
+			t.Fatalf("%q follows the arguments of %q", rest, op.Value)
 		}
 	}
 }

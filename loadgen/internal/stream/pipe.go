@@ -59,6 +59,7 @@ type pipe struct {
 
 	mu                sync.Mutex // guards all below; onComplete is never called under it
 	timerAt           time.Duration
+	batchStart        time.Duration // the first submit since the last flush, or zero; saves reading the clock for the others
 	pendingRing       []pendingRequest
 	ringHead          int
 	numPending        int
@@ -141,7 +142,6 @@ func (p *pipe) armLocked(at time.Duration) {
 
 // submit queues op. If first is not nil, it is queued immediately before op.
 func (p *pipe) submit(first, op *target.Op) error {
-	now := time.Since(p.epoch)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -151,10 +151,13 @@ func (p *pipe) submit(first, op *target.Op) error {
 		len(p.unsentBytes) > maxQueuedBytes:
 		return target.ErrFull
 	}
-	if first != nil {
-		p.queueLocked(first, now)
+	if p.batchStart == 0 || p.conn == nil {
+		p.batchStart = time.Since(p.epoch)
 	}
-	p.queueLocked(op, now)
+	if first != nil {
+		p.queueLocked(first, p.batchStart)
+	}
+	p.queueLocked(op, p.batchStart)
 	return nil
 }
 
@@ -168,7 +171,10 @@ func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
 	} else if RenewsHashTTL(op) {
 		kind = HashExpiring
 	}
-	tail := (p.ringHead + p.numPending) % len(p.pendingRing)
+	tail := p.ringHead + p.numPending
+	if tail >= len(p.pendingRing) {
+		tail -= len(p.pendingRing)
+	}
 	p.pendingRing[tail] = pendingRequest{token: op.Token, kind: kind, batchLen: len(op.Keys) + int(op.Commands),
 		deadline: now + op.Budget, streamOffset: p.bytesQueued, size: size}
 	p.bytesQueued += uint64(size)
@@ -180,6 +186,7 @@ func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
 // flush writes as much of the buffer as the kernel accepts.
 func (p *pipe) flush() {
 	p.mu.Lock()
+	p.batchStart = 0
 	for !p.writing && p.conn != nil && (len(p.unsentBytes) > 0 || p.conn.hasBacklog) {
 		c, buf := p.conn, p.unsentBytes
 		p.writing, p.unsentBytes = true, p.spareBuf[:0]

@@ -51,10 +51,18 @@ func (s *Server) newLane(pool target.Pool, capacity int, complete func(*target.R
 
 // Submit implements target.Lane.
 func (l *serverLane) Submit(op *target.Op) error {
-	if !l.hasCapacity() {
+	if l.available == nil {
+		return l.submitWithPrefix(nil, op)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.hasCapacityLocked() {
 		return target.ErrFull
 	}
-	return l.submitWithPrefix(nil, op)
+	if err := l.server.Protocol.CheckTTL(op.TTL); err != nil {
+		return err
+	}
+	return l.submitLocked(nil, op)
 }
 
 // hasCapacity reports whether the pool's limits allow another request.
@@ -64,6 +72,10 @@ func (l *serverLane) hasCapacity() bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.hasCapacityLocked()
+}
+
+func (l *serverLane) hasCapacityLocked() bool {
 	for l.filling == nil || !l.filling.staysAvailable() {
 		select {
 		case l.filling = <-l.available:
@@ -86,6 +98,13 @@ func (l *serverLane) submitWithPrefix(first, op *target.Op) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.submitLocked(first, op)
+}
+
+func (l *serverLane) submitLocked(first, op *target.Op) error {
+	if len(l.pipes) == 1 {
+		return l.pipes[0].submit(first, op)
+	}
 	for p, tries := l.filling, 0; tries <= len(l.pipes); p, tries = nil, tries+1 {
 		if p == nil {
 			p, l.nextPipe = l.pipes[l.nextPipe], (l.nextPipe+1)%len(l.pipes)
