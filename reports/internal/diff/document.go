@@ -45,7 +45,9 @@ func Document(r *Result, gate bool) *page.Document {
 			if len(r.Shifts) > 1 {
 				text = j.Run + ": " + text
 			}
-			v = append(v, page.Verdict{Level: level, Rule: result.RuleName(result.RuleGate), Text: text})
+			if one := (page.Verdict{Level: level, Rule: result.RuleName(result.RuleGate), Text: text}); !slices.Contains(v, one) {
+				v = append(v, one)
+			}
 		}
 	}
 	v = append(v, shiftVerdicts(r, gate)...)

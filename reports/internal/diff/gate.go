@@ -98,8 +98,10 @@ func evaluateMetric(s Shift, d Difference, of string, threshold float64) Judgeme
 	switch {
 	case math.IsInf(d.B, 1) && !math.IsInf(d.A, 1):
 		j.Decision, j.Text = Fail, fmt.Sprintf("%s of %s is infinite: it includes failed operations", of, s.B)
+	case !d.Known() && s.Why != "": // the same text for every metric, so that a report states it once
+		j.Decision, j.Text = Undecided, "no metric has an interval: "+s.Why
 	case !d.Known():
-		j.Decision, j.Text = Undecided, fmt.Sprintf("%s: no interval, %s", of, whyNoInterval(s, d))
+		j.Decision, j.Text = Undecided, fmt.Sprintf("%s: no interval, %s", of, whyNoInterval(d))
 	case d.ChangeLo > threshold:
 		j.Decision, j.Text = Fail, fmt.Sprintf("%s changed by %s, worse than the %s allowed",
 			of, changed, display.MeasuredPercent(threshold))
@@ -113,10 +115,7 @@ func evaluateMetric(s Shift, d Difference, of string, threshold float64) Judgeme
 	return j
 }
 
-func whyNoInterval(s Shift, d Difference) string {
-	if s.Why != "" {
-		return s.Why
-	}
+func whyNoInterval(d Difference) string {
 	if math.IsInf(d.A, 1) || math.IsInf(d.B, 1) {
 		return "it includes failed operations"
 	}

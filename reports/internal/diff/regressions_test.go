@@ -3,11 +3,13 @@ package diff
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"headroom/loadgen/result"
 	"headroom/reports/internal/hlog"
 	"headroom/reports/internal/reporttest"
+	"headroom/reports/page"
 	"headroom/reports/sample"
 )
 
@@ -48,6 +50,17 @@ func TestGateJudgesEachOperation(t *testing.T) {
 	}
 	whole, metrics = objections(t, Options{Threshold: 0.5, Pairs: true}, pairs...)
 	reporttest.Equal(t, "pairs", append(metrics, string(whole)), []string{"update.p50", "update.p90", "update.p99", "fail"})
+}
+
+func TestGateSaysOnceThatTheRunsAreTooShort(t *testing.T) {
+	seconds := []sample.Second{{Op: "top-ten", OK: sample.Latencies{2500: 850}}, {Op: "add-score", OK: sample.Latencies{300: 850}}}
+	var text strings.Builder
+	r := compare(t, Options{Threshold: 0.05}, readExact(t, "a", 1, seconds...), readExact(t, "b", 1, seconds...))
+	if err := page.Markdown(&text, Document(r, true)); err != nil {
+		t.Fatal(err)
+	}
+	reporttest.Equal(t, "warnings", strings.Count(text.String(), "GATE: "), 1)
+	reporttest.Contains(t, text.String(), "| top-ten |")
 }
 
 func TestGateSeesRegressionsThatPercentilesHide(t *testing.T) {
