@@ -124,6 +124,8 @@ func (o *Spec) hostRequirements() host.Needs {
 		Firewall: slices.ContainsFunc(o.Faults, func(f testbed.Fault) bool { return f.Action == testbed.Cut })}
 	if o.Nodes > 0 {
 		n.Server = o.store().HostNeeds(o.clusterConfig())
+	} else {
+		n.TCPOnly = o.Target.ThirdParty
 	}
 	if size, err := units.ParseBytes(o.NodeFlags["device-size"]); err == nil {
 		n.DeviceBytes = int64(size)

@@ -35,6 +35,7 @@ type Needs struct {
 	Devices     bool  // the nodes keep their records in files
 	DeviceBytes int64 // the size of each file
 	Firewall    bool  // a fault is a network partition
+	TCPOnly     bool  // the generators send no UDP, because the target is another database
 	// Server, if not nil, is the program that the nodes run instead of headroom-node.
 	Server *Server
 }
@@ -64,7 +65,7 @@ func (c *Checked) addProblem(format string, args ...any) {
 // Check examines the host. On a node host it responds to probes until EndCheck.
 func (s *agentService) Check(r CheckRequest, out *Checked) error {
 	checkSpace(out, s.dir, minFreeBytes)
-	if r.Server == nil &&
+	if r.Server == nil && !r.TCPOnly &&
 		min(readNumberField("/proc/sys/net/core/rmem_max", 0), readNumberField("/proc/sys/net/core/wmem_max", 0)) < udpBufferBytes {
 		out.Warnings = append(out.Warnings, fmt.Sprintf(
 			"UDP buffers are below 7 MiB, so bursts may be dropped; run sysctl -w net.core.rmem_max=%d net.core.wmem_max=%[1]d", udpBufferBytes))
