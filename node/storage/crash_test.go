@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -93,9 +94,12 @@ type rig struct {
 	e        *Engine
 	rnd      *rand.Rand
 	inMemory bool
-	stamp    uint64
-	ops      int
-	alarms   int // crashes called damage: an old filling of which a new one overwrote a part without a header
+	// compresses adds the background work of compression to the script, and gives records the text of orders.
+	compresses    bool
+	stamp         uint64
+	ops           int
+	compressedOps int // operations after which most records were compressed
+	alarms        int // crashes called damage: an old filling of which a new one overwrote a part without a header
 }
 
 func crashConfig(dev disk.Device, dir disk.Dir, inMemory bool) Config {
@@ -104,7 +108,9 @@ func crashConfig(dev disk.Device, dir disk.Dir, inMemory bool) Config {
 }
 
 func (r *rig) open() error {
-	e, err := Open(crashConfig(r.schedule.Device(r.mem), r.schedule.Dir(r.dir), r.inMemory))
+	c := crashConfig(r.schedule.Device(r.mem), r.schedule.Dir(r.dir), r.inMemory)
+	c.Compression, c.MinTrainingRecords = r.compresses, 8
+	e, err := Open(c)
 	r.e = e
 	return err
 }
@@ -154,10 +160,27 @@ func (r *rig) step() error {
 			return steps > 0
 		})
 	}
+	if r.compresses {
+		r.compress()
+	}
 	if r.ops%150 == 0 {
 		return r.restart()
 	}
 	return nil
+}
+
+// compress does some of the work of compression. Dictionaries are replaced often, and passes are interrupted.
+func (r *rig) compress() {
+	r.e.SetCompression(r.ops%100 < 80)
+	if r.rnd.IntN(30) == 0 {
+		_ = r.e.RetireDictionaries() // it fails only with an injected fault
+	}
+	for more := r.rnd.IntN(3) == 0; more; more = more && r.rnd.IntN(16) > 0 {
+		more, _ = r.e.Compress(time.Duration(r.ops) * time.Second)
+	}
+	if r.e.Compression().Ratio > 1.5 {
+		r.compressedOps++
+	}
 }
 
 func (r *rig) put(k, size int, tombstone bool) {
@@ -167,6 +190,9 @@ func (r *rig) put(k, size int, tombstone bool) {
 		Tombstone:  tombstone, Shortens: !tombstone && r.stamp%3 == 0}}
 	if !tombstone {
 		c.body = bytes.Repeat([]byte{byte(r.stamp), byte(k)}, size/2)
+	}
+	if !tombstone && r.compresses {
+		c.body = orderText(uint64(r.ops/60), r.stamp, size)
 	}
 	r.ledger.record(k, c) // it may be on the disk before Put returns
 	if err := r.e.Put(&r.ledger.keys[k], c.meta, c.body); err != nil {
@@ -261,7 +287,11 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0) // else 2 MiB are cleared for each of thousands of engines
 	defer unix.Prctl(unix.PR_SET_THP_DISABLE, 0, 0, 0, 0)
 	points, failed := 0, false
-	for _, inMemory := range []bool{false, true} {
+	for _, mode := range []struct{ inMemory, compresses bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+		inMemory, ops := mode.inMemory, *crashOps
+		if mode.compresses {
+			ops = min(ops/2, 400) // each operation causes more disk operations
+		}
 		var r *rig
 		var last faulty.Op
 		hook := func(op faulty.Op) faulty.Fault {
@@ -282,7 +312,7 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 			for i, keep := range modes {
 				points++
 				if err := r.crash(keep); err != nil {
-					t.Errorf("in memory %v, script operation %d, disk operation %+v, mode %d: %v", inMemory, r.ops, last, i, err)
+					t.Errorf("%+v, script operation %d, disk operation %+v, mode %d: %v", mode, r.ops, last, i, err)
 					failed = true
 					break
 				}
@@ -293,7 +323,8 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 		if r, err = newRig(7, inMemory, hook); err != nil {
 			t.Fatal(err)
 		}
-		for range *crashOps {
+		r.compresses = mode.compresses
+		for range ops {
 			if err := r.step(); err != nil {
 				t.Fatalf("script operation %d: %v", r.ops, err)
 			}
@@ -304,10 +335,13 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 		if err := r.ledger.check(r.e); err != nil {
 			t.Error(err)
 		}
+		if mode.compresses && ops >= 100 && r.compressedOps < ops/3 {
+			t.Errorf("records were compressed during only %d of %d operations", r.compressedOps, ops)
+		}
 		if r.alarms*50 > points {
 			t.Errorf("%d of %d crashes are called damage", r.alarms, points)
 		}
-		t.Logf("in memory %v: %d crash points so far, %+v", inMemory, points, r.e.Devices()[0].VolumeStats)
+		t.Logf("%+v: %d crash points so far, %+v", mode, points, r.e.Devices()[0].VolumeStats)
 		r.e.Close()
 	}
 	if *crashOps >= 2000 && points < 10_000 && !failed {
@@ -322,7 +356,10 @@ func TestFaultAtAnyOperationIsNeverAcknowledged(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	for n := uint64(20); n < 600; n += 7 {
-		for _, fault := range []faulty.Fault{faulty.Error, faulty.Torn} {
+		for i, fault := range []faulty.Fault{faulty.Error, faulty.Torn, faulty.Error, faulty.Torn} {
+			if i >= 2 && n%3 != 0 {
+				continue
+			}
 			r, err := newRig(n, false, func(op faulty.Op) faulty.Fault {
 				if op.N == n && op.Kind != faulty.OpRead {
 					return fault
@@ -332,6 +369,7 @@ func TestFaultAtAnyOperationIsNeverAcknowledged(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			r.compresses = i >= 2
 			for range 250 {
 				if err := r.step(); err != nil {
 					t.Fatalf("fault %d in operation %d: %v", fault, n, err)

@@ -33,6 +33,8 @@ type Recovery struct {
 	// Doubtful lists the partitions of devices with corruption that cannot be traced to particular records. Older
 	// versions of some of their records may have reappeared.
 	Doubtful []int
+	// NeedRepair lists the partitions with records that are known to be unreadable.
+	NeedRepair []int
 	// DictionaryErr is why a dictionary file could not be used, or nil. WithoutDictionary counts the records that are
 	// unavailable because neither file has their dictionary.
 	DictionaryErr     error
@@ -113,6 +115,11 @@ func (e *Engine) openLog(cfg LogConfig) error {
 		return err
 	}
 	e.resolveLostDictionaries()
+	for p := range e.shards {
+		if e.shards[p].numCorrupt > 0 {
+			l.recovery.NeedRepair = append(l.recovery.NeedRepair, p)
+		}
+	}
 	return e.rebalanceDevices()
 }
 

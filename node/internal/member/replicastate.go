@@ -9,6 +9,7 @@ import (
 	"headroom/node/disk"
 	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/storage"
@@ -140,6 +141,11 @@ func (s *Space) loadReplicaStates() error {
 	clean := state == statefile.Clean
 	s.downgradeReplicaStates(r, rec, clean && rec.Clean, state != statefile.Unsynced && s.cfg.CommitToDevice)
 	s.migration.core.Load(r)
+	if s.cfg.RF > 1 { // replicas that were shut down together are not compared otherwise
+		for _, pid := range rec.NeedRepair {
+			s.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: pid}})
+		}
+	}
 	s.files.hadStateFile = true
 	s.files.previousProcessCrashed = !clean || !rec.Clean
 	s.Reaper.NoteTTLOrTombstone() // the recovered records have not been checked for expiry times

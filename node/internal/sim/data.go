@@ -48,6 +48,8 @@ type DataConfig struct {
 	AutoRevive       bool // revive partitions without a Full replica automatically
 	// AllowDeviceFaults allows failed devices and corrupt records.
 	AllowDeviceFaults bool
+	// Compression makes nodes compress records, replace their dictionaries often, and switch the setting at random.
+	Compression bool
 	// ReapEvery is the interval at which a node removes expired records [never].
 	ReapEvery time.Duration
 	// Pad is the number of padding bytes in a value [random, below 64].
@@ -104,6 +106,7 @@ type Data struct {
 // DataStats counts the outcomes that clients have observed.
 type DataStats struct {
 	Acked, Reads, NotFound, InDoubt, Refused int
+	CompressedRounds                         int                // rounds of background work after which a node held compressed records
 	Reaped                                   int                // records removed completely
 	Tombstoned                               int                // expired records that left a tombstone
 	MaxLatency                               time.Duration      // the longest latency of an operation

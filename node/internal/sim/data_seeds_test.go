@@ -50,6 +50,7 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Space
 		more(r, &dc.Spaces[i])
 	}
 	cfg := Config{Nodes: 3 + r.IntN(r.IntN(7)+1), Seed: seed, Net: net, Log: log}
+	dc.Compression = seed&compressedSeed != 0
 	if seed&rackedSeed != 0 {
 		drawRacks(r, &cfg, &dc)
 	}

@@ -35,6 +35,8 @@ const (
 	minStateStoreGap   = 100 * time.Millisecond
 	// maxDefragBlocks bounds the blocks that one round of device work defragments.
 	maxDefragBlocks = 8
+	// minTrainingRecords lets the few records of a simulation give a compression dictionary.
+	minTrainingRecords = 8
 )
 
 // storageMedia is the persistent state of one namespace on a node: its devices, and the directory of its
@@ -106,6 +108,7 @@ type volume struct {
 // openStore opens a space's engine, with its devices if it has any.
 func (s *space) openStore() {
 	c := storage.Config{MemoryLimit: cmp.Or(s.p.d.cfg.Limits[s.p.n.ID], s.p.d.cfg.Spaces[s.id].MemoryLimit)}
+	c.Compression, c.MinTrainingRecords = s.p.d.cfg.Compression, minTrainingRecords
 	if m := s.p.d.mediaOf(s.p.n.ID, s.id); m != nil {
 		v := &volume{
 			storageMedia:  m,
@@ -163,6 +166,9 @@ func (s *space) checkRecovery() {
 	ambiguous := s.p.d.cfg.Pad > largeRecordBytes && !rec.Clean
 	if rec.Corrupt > rec.MaybeTorn && !s.p.d.cfg.AllowDeviceFaults && !ambiguous {
 		w.fail("node%d: recovery reported corruption after a mere crash: %+v", s.p.n.ID, rec)
+	}
+	if rec.WithoutDictionary > 0 && !s.p.d.cfg.AllowDeviceFaults {
+		w.fail("node%d: recovery found records without their dictionary: %+v", s.p.n.ID, rec)
 	}
 	w.addToTrace("recovery", uint64(s.p.n.ID), uint64(rec.Records), uint64(rec.Torn), uint64(len(rec.LostPartitions)))
 	w.logf("node%d finds %d records, clean %v, torn %d, lost partitions %d",

@@ -315,6 +315,7 @@ func (p *process) tick(now cluster.Instant) {
 	if now >= p.sendProgressAt {
 		p.sendProgressAt = now.Add(progress.SendEvery)
 		p.core.SendProgress()
+		p.compress(now)
 	}
 	if now >= p.reapAt {
 		p.reapAt = now.Add(p.d.cfg.ReapEvery)
@@ -342,6 +343,26 @@ func (p *process) reap() {
 			p.d.Stats.Tombstoned += buried
 		}
 		s.sweepTruncated()
+	}
+}
+
+// compress does a random part of the background work for compression, so that faults can interrupt a pass.
+func (p *process) compress(now cluster.Instant) {
+	if p.d == nil || !p.d.cfg.Compression || p.d.rand.IntN(4) > 0 {
+		return
+	}
+	const speedup = 10 // a simulation lasts only a few of the engine's intervals
+	for _, s := range p.openedSpaces {
+		s.store.SetCompression(p.d.rand.IntN(16) > 0)
+		if p.d.rand.IntN(8) == 0 {
+			_ = s.store.RetireDictionaries() // it fails only with an injected fault
+		}
+		for more := true; more; more = more && p.d.rand.IntN(32) > 0 {
+			more, _ = s.store.Compress(speedup * time.Duration(now))
+		}
+		if s.store.Compression().Ratio > 1 {
+			p.d.Stats.CompressedRounds++
+		}
 	}
 }
 

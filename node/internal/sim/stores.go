@@ -26,6 +26,9 @@ func (s *space) checkStore() {
 	var records, tombstones int64
 	for pid := range cluster.Partitions {
 		got, want := s.countByScan(pid), s.store.Partition(pid)
+		if diff := got.Bytes - want.Bytes; s.p.d.cfg.Compression && max(diff, -diff) <= got.Bytes/20+got.Records {
+			want.Bytes = got.Bytes // the engine estimates the size of compressed records
+		}
 		if got != want {
 			s.p.d.W.fail("node%d: a scan of partition %d found %+v, but the partition's counters are %+v", s.p.n.ID, pid, got, want)
 		}

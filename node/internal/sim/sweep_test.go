@@ -71,7 +71,7 @@ var scenarios = slices.Concat([]scenario{
 	powerCuts,
 	rollbacksScenario,
 	otherCluster,
-}, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios)
+}, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios)
 
 // strong and linkedScenarios are not in rounds: seeds run them in addition.
 var (
@@ -322,6 +322,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%8 == 6 && i < 8*stripedSeeds {
 		list = append(list, history{seed, stripedScenarios[i/8%len(stripedScenarios)]})
+	}
+	if i%8 == 1 {
+		list = append(list, history{seed, compressedScenarios[i/8%len(compressedScenarios)]})
 	}
 	if i%4 == 2 {
 		list = append(list, history{seed, powerCuts})

@@ -1,0 +1,573 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/compression"
+	"headroom/node/disk"
+	"headroom/node/disk/faulty"
+	"headroom/node/record"
+)
+
+// orderText returns size bytes of fields with random numbers. The field names depend on schema, and occur in no other
+// schema, so that only a dictionary for this schema compresses the text well.
+func orderText(schema, seed uint64, size int) (b []byte) {
+	names, values := rand.New(rand.NewPCG(schema, 1)), rand.New(rand.NewPCG(seed, 2))
+	for len(b) < size {
+		b = fmt.Appendf(b, `"%016x%08x":%d,`, names.Uint64(), names.Uint32(), values.IntN(1e5))
+	}
+	return b[:size]
+}
+
+// compressedStore is an engine with compression, and the bodies that it must hold.
+type compressedStore struct {
+	*Engine
+	t          *testing.T
+	media      *rack // nil without devices
+	inMemory   bool
+	replicated bool
+	now        time.Duration
+	stamp      int
+	want       map[record.Digest][]byte
+}
+
+const compressedRecords = 1200
+
+// onEachStorage runs test on an empty engine in memory, on a device, and on both.
+func onEachStorage(t *testing.T, test func(*testing.T, *compressedStore)) {
+	t.Run("memory", func(t *testing.T) { test(t, newCompressedStore(t, nil, false)) })
+	onDevices(t, test)
+}
+
+func onDevices(t *testing.T, test func(*testing.T, *compressedStore)) {
+	for name, inMemory := range map[string]bool{"device": false, "data-in-memory": true} {
+		t.Run(name, func(t *testing.T) {
+			media := &rack{dir: faulty.NewDir(), devs: []*disk.Memory{disk.NewMemory("d0", 12<<20, crashAlign)}}
+			test(t, newCompressedStore(t, media, inMemory))
+		})
+	}
+}
+
+func newCompressedStore(t *testing.T, media *rack, inMemory bool) *compressedStore {
+	s := &compressedStore{t: t, media: media, inMemory: inMemory, want: map[record.Digest][]byte{}}
+	s.open()
+	return s
+}
+
+func (s *compressedStore) config() Config {
+	if s.media == nil {
+		return Config{Compression: true}
+	}
+	c := crashConfig(nil, s.media.dir, s.inMemory)
+	c.Compression, c.Log.WriteBlock, c.Log.Replicated, c.Log.Devices = true, 128<<10, s.replicated, nil
+	for _, d := range s.media.devs {
+		c.Log.Devices = append(c.Log.Devices, d)
+	}
+	return c
+}
+
+func (s *compressedStore) open() { s.Engine = open(s.t, s.config()) }
+
+// restart ends the engine cleanly or like a crash after a flush, calls whileDown, and opens it again.
+func (s *compressedStore) restart(clean bool, whileDown func()) {
+	s.t.Helper()
+	end := s.Flush
+	if clean {
+		end = s.shutdown
+	}
+	if err := end(); err != nil {
+		s.t.Fatal(err)
+	}
+	s.media = s.media.crashed(nil)
+	s.Close()
+	if whileDown != nil {
+		whileDown()
+	}
+	s.open()
+}
+
+func (s *compressedStore) put(k int, body []byte, change func(*record.Meta)) {
+	s.t.Helper()
+	s.stamp++
+	d, m := numbered(k), versioned(s.stamp<<16)
+	if change != nil {
+		change(&m)
+	}
+	if err := s.Put(&d, m, body); err != nil {
+		s.t.Fatalf("put %d: %v", k, err)
+	}
+	s.want[d] = body
+}
+
+// fill writes the records from the key first on.
+func (s *compressedStore) fill(first int, schema uint64) {
+	for k := first; k < first+compressedRecords; k++ {
+		s.put(k, orderText(schema, uint64(k), 200+k%400), nil)
+	}
+}
+
+// settle does the background work of the given time.
+func (s *compressedStore) settle(d time.Duration) {
+	s.t.Helper()
+	for end := s.now + d; s.now < end; {
+		more, err := s.Compress(s.now)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		if !more {
+			work(s.t, s.Engine)
+			s.now += 5 * time.Second
+		}
+	}
+}
+
+// check reads all records in every way, and compares the engine's ratio and sizes with those of the stored bodies.
+func (s *compressedStore) check(minRatio float64) {
+	s.t.Helper()
+	var original, stored, counted int64
+	var digests []record.Digest
+	compare := func(how string, d *record.Digest, m *record.Meta, body []byte) {
+		if m.Unreadable || !bytes.Equal(body, s.want[*d]) {
+			s.t.Fatalf("%s: %+v with %d bytes, want %d other bytes", how, m, len(body), len(s.want[*d]))
+		}
+	}
+	for d, want := range s.want {
+		m, body, _ := s.Get(&d, []byte("x"))
+		compare("Get", &d, &m, body[1:])
+		if size := s.Size(&d); math.Abs(float64(size-len(want))) > 1+float64(len(want))/20 {
+			s.t.Fatalf("Size = %d, want about %d", size, len(want))
+		}
+		_, body, _ = s.getStored(&d)
+		original, stored, digests = original+int64(len(want)), stored+int64(len(body)), append(digests, d)
+	}
+	if !s.Waits() {
+		s.GetMany(digests, func(i int, m record.Meta, body []byte, _ bool) { compare("GetMany", &digests[i], &m, body) })
+	}
+	for p := range cluster.Partitions {
+		counted += s.Partition(p).Bytes
+		s.Scan(p, 0, 32, func(d *record.Digest, m *record.Meta, body []byte) { compare("Scan", d, m, body) })
+	}
+	ratio := float64(original) / float64(stored)
+	if got := s.Compression().Ratio; ratio < minRatio || math.Abs(got/ratio-1) > 0.02 || math.Abs(float64(counted)/float64(original)-1) > 0.02 {
+		s.t.Fatalf("%d bytes are stored in %d, want a ratio of at least %v; the engine counts %d and %.2f", original, stored, minRatio, counted, got)
+	}
+}
+
+func (s *compressedStore) usedBytes() int64 {
+	if s.Waits() {
+		return s.Devices()[0].UsedBytes
+	}
+	return s.Stats().DataBytes
+}
+
+func (s *compressedStore) writeFile(name string, b []byte) {
+	err := disk.Replace(s.media.dir, name, func(w io.Writer) error { _, err := w.Write(b); return err })
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *compressedStore) readFile(name string) []byte {
+	b, err := disk.ReadFile(s.media.dir, name, 1<<20)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return b
+}
+
+var dictionaryFiles = []string{"test.dictionaries", "test.dictionaries-copy"}
+
+func TestCompressionIsSwitchedWithDataInPlace(t *testing.T) {
+	onEachStorage(t, func(t *testing.T, s *compressedStore) {
+		s.SetCompression(false)
+		s.fill(0, 1)
+		for i, size := range []int{0, 1, 31, 32, 9000, 100_000} {
+			s.put(-1-i, orderText(1, 1, size), nil)
+		}
+		s.settle(time.Minute)
+		before := s.usedBytes()
+		if c := s.Compression(); c != (CompressionStats{Ratio: 1}) {
+			t.Fatalf("with compression off: %+v", c)
+		}
+		s.SetCompression(true)
+		s.settle(time.Second)
+		s.check(2)
+		if after := s.usedBytes(); after > before*6/10 {
+			t.Errorf("used bytes fell from %d to only %d", before, after)
+		}
+		for _, clean := range []bool{true, false} {
+			if s.media != nil {
+				s.restart(clean, nil)
+				if s.Recovery().Warm != (clean && !s.inMemory) {
+					t.Errorf("after a restart (clean: %v): %+v", clean, s.Recovery())
+				}
+				s.check(2)
+			}
+		}
+		s.SetCompression(false)
+		s.settle(time.Minute)
+		s.check(2)
+		for k := -6; k < compressedRecords; k++ {
+			s.put(k, orderText(1, 7, 300), nil)
+		}
+		s.settle(time.Minute)
+		s.check(1)
+		if c := s.Compression(); c != (CompressionStats{Ratio: 1}) {
+			t.Errorf("after all records were overwritten with compression off: %+v", c)
+		}
+	})
+}
+
+func TestDictionariesFollowTheDataAndStayFew(t *testing.T) {
+	s := newCompressedStore(t, nil, false)
+	most := 0
+	for schema := range compression.MaxDictionaries + 2 {
+		s.fill(schema*compressedRecords, uint64(schema))
+		s.settle(90 * time.Second)
+		if most = max(most, s.Compression().Dictionaries); schema < 5 {
+			s.check(2.5)
+		}
+	}
+	s.check(1.5)
+	if most < 5 || most > compression.MaxDictionaries {
+		t.Errorf("up to %d dictionaries, want 5 to %d", most, compression.MaxDictionaries)
+	}
+}
+
+func TestRandomRecordsGetNoDictionary(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		r := rand.NewChaCha8([32]byte{})
+		for k := range compressedRecords {
+			body := make([]byte, 300)
+			r.Read(body)
+			s.put(k, body, nil)
+		}
+		s.settle(time.Minute)
+		s.restart(true, nil)
+		s.check(1)
+		if format := binary.LittleEndian.Uint32(s.readFile("test.volume")[12:]); format != 1 || s.Compression().Dictionaries != 0 {
+			t.Errorf("format %d and %+v, want what older releases read", format, s.Compression())
+		}
+		s.fill(0, 1)
+		s.settle(time.Minute)
+		if format := binary.LittleEndian.Uint32(s.readFile("test.volume")[12:]); format != 2 {
+			t.Errorf("format %d with compressed records, want 2", format)
+		}
+	})
+}
+
+func TestRetiredDictionariesLeaveNoTraceOfDeletedRecords(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		for _, on := range []bool{true, false} {
+			s.SetCompression(true)
+			s.fill(0, 1)
+			s.fill(compressedRecords, 2)
+			s.settle(2 * time.Minute)
+			secret := orderText(2, 0, 20)
+			if !bytes.Contains(s.readFile(dictionaryFiles[0]), secret) {
+				t.Fatal("proves nothing: no dictionary has the text")
+			}
+			for k := range compressedRecords {
+				s.put(compressedRecords+k, nil, func(m *record.Meta) { m.Tombstone = true })
+			}
+			if err := s.RetireDictionaries(); err != nil {
+				t.Fatal(err)
+			}
+			s.restart(false, nil)
+			s.SetCompression(on)
+			s.settle(3 * checkInterval)
+			for _, name := range dictionaryFiles {
+				if bytes.Contains(s.readFile(name), secret) {
+					t.Errorf("compression %v: %s still has text of the deleted records", on, name)
+				}
+			}
+			s.restart(false, nil) // the devices still have copies that need the deleted dictionary
+			s.check(2.5)
+		}
+	})
+}
+
+func TestOneDictionaryFileIsEnough(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		s.fill(0, 1)
+		s.settle(time.Second)
+		intact := s.readFile(dictionaryFiles[0])
+		for _, name := range dictionaryFiles {
+			s.restart(true, func() { s.writeFile(name, append(slices.Clone(intact[:100]), 1)) })
+			if rec := s.Recovery(); rec.DictionaryErr == nil || rec.WithoutDictionary != 0 {
+				t.Errorf("with %s corrupt: %+v", name, rec)
+			}
+			s.check(2.5)
+			s.settle(time.Second)
+			if !bytes.Equal(s.readFile(name), intact) {
+				t.Errorf("%s was not repaired", name)
+			}
+		}
+	})
+}
+
+func TestRecordsWithoutTheirDictionaryAreUnavailableAndRepairable(t *testing.T) {
+	for _, replicated := range []bool{false, true} {
+		onDevices(t, func(t *testing.T, s *compressedStore) {
+			s.replicated = replicated
+			s.fill(0, 1)
+			s.settle(time.Second)
+			s.fill(0, 1) // otherwise the scan falls back on the uncompressed copies
+			intact := s.readFile(dictionaryFiles[0])
+			first := numbered(0)
+			before, _ := s.Meta(&first)
+			for _, clean := range []bool{true, false} {
+				s.restart(clean, func() {
+					s.writeFile(dictionaryFiles[0], nil)
+					_ = s.media.dir.Remove(dictionaryFiles[1]) // it is gone already in the second round
+				})
+				for d := range s.want {
+					if m, body, ok := s.Get(&d, nil); !ok || !m.Unreadable || len(body) > 0 || m.Version.IsDamaged() != replicated {
+						t.Fatalf("replicated %v: Get = %+v, %d bytes, %v", replicated, m, len(body), ok)
+					}
+				}
+				if s.Stats().Damaged != compressedRecords {
+					t.Errorf("%d records count as damaged, want all", s.Stats().Damaged)
+				}
+				s.settle(time.Minute)
+			}
+			if replicated {
+				if applied, _, _, err := s.PutNewer(&first, before, s.want[first]); !applied || err != nil {
+					t.Fatalf("the repair from a replica: %v, %v", applied, err)
+				}
+				s.restart(false, nil)
+				if _, body, _ := s.Get(&first, nil); !bytes.Equal(body, s.want[first]) {
+					t.Error("a restart undid the repair")
+				}
+			}
+			s.restart(true, func() { s.writeFile(dictionaryFiles[1], intact) })
+			s.check(2.5)
+		})
+	}
+}
+
+type unreadableDictionaries struct{ disk.Dir }
+
+func (d unreadableDictionaries) Open(name string) (disk.File, error) {
+	if slices.Contains(dictionaryFiles, name) {
+		return nil, faulty.ErrInjected
+	}
+	return d.Dir.Open(name)
+}
+
+func TestUnreadableDictionaryFilesAreNotOverwritten(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		s.fill(0, 1)
+		s.settle(time.Second)
+		s.restart(true, func() {
+			c := s.config()
+			c.Log.Devices = []disk.Device{s.media.devs[0].Crashed(nil)}
+			c.Log.Dir = unreadableDictionaries{s.media.dir}
+			if _, err := Open(c); !errors.Is(err, faulty.ErrInjected) {
+				t.Errorf("Open = %v, want the read error", err)
+			}
+		})
+		s.check(2.5)
+	})
+}
+
+// An expired record leaves the index without a tombstone, and stays on the device after its dictionary is deleted.
+func TestExpiredRecordsThatOutlastTheirDictionaryStayGone(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		s.fill(0, 1)
+		s.settle(time.Second)
+		for k := range 100 {
+			d := numbered(-1 - k)
+			s.put(-1-k, orderText(1, 1, 300), func(m *record.Meta) { m.Expiry = uint32(1000 + k) })
+			if m, _ := s.Meta(&d); !s.Remove(&d, m.Version) {
+				t.Fatal("the record was not removed")
+			}
+			delete(s.want, d)
+		}
+		s.SetCompression(false)
+		s.settle(time.Second)
+		s.fill(0, 1)
+		for s.Compression().Dictionaries > 0 { // without defragmentation, so that the records stay
+			s.now += checkInterval
+			s.Compress(s.now)
+		}
+		s.restart(false, nil)
+		if st := s.Stats(); st.Records != compressedRecords || st.Damaged != 0 || s.Recovery().Records < 2*compressedRecords+100 {
+			t.Errorf("after a crash: %+v, %+v", st, s.Recovery())
+		}
+	})
+}
+
+func TestCompressedRecordsMoveToANewDevice(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		s.fill(0, 1)
+		s.settle(time.Second)
+		s.restart(true, func() { s.media.devs = append(s.media.devs, disk.NewMemory("d1", 12<<20, crashAlign)) })
+		if s.Devices()[1].UsedBytes == 0 {
+			t.Fatal("the new device got no record")
+		}
+		s.restart(false, nil)
+		s.check(2.5)
+	})
+}
+
+func TestABodyThatFitsOnlyCompressedIsRejected(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		s.fill(0, 1)
+		s.settle(time.Second)
+		d := numbered(0)
+		if err := s.Put(&d, versioned(1<<40), make([]byte, 200<<10)); !errors.Is(err, record.ErrTooBig) {
+			t.Errorf("Put of a body larger than a write block: %v", err)
+		}
+	})
+}
+
+func TestEveryCompressedSizeSurvivesPacking(t *testing.T) {
+	s := newCompressedStore(t, nil, false)
+	s.fill(0, 1)
+	s.settle(time.Second)
+	for size := 64; size <= record.MaxSize; size *= 2 {
+		body := make([]byte, size)
+		rand.NewChaCha8([32]byte{}).Read(body[size/4:])
+		s.put(-size, body, nil)
+	}
+	s.check(1.3)
+}
+
+func TestAReaderExpandsRecords(t *testing.T) {
+	e, r, _ := readerEngine(t)
+	defer e.Close()
+	defer r.Close()
+	e.SetCompression(true)
+	s := &compressedStore{Engine: e, t: t}
+	s.settle(time.Second)
+	for k := range 3 { // pushes most of the rewritten records out of the write buffers
+		noise := make([]byte, 900<<10)
+		rand.NewChaCha8([32]byte{}).Read(noise)
+		putting(t, e, readerRecords+k, 1, noise)
+	}
+	work(t, e)
+	before := e.Devices()[0].DeviceReads
+	readAll(t, r, readerRecords, func(k int, a *Answer) {
+		if !bytes.Equal(a.Body, readerBody(k, 1)) {
+			t.Fatalf("record %d has %d other bytes", k, len(a.Body))
+		}
+	})
+	if reads := e.Devices()[0].DeviceReads - before; reads < readerRecords/2 || reads > readerRecords || e.Compression().Ratio < 1.3 {
+		t.Errorf("%d device reads for %d records, with %+v", reads, readerRecords, e.Compression())
+	}
+}
+
+func TestCompressedReadsAndWritesDoNotAllocate(t *testing.T) {
+	s := newCompressedStore(t, nil, false)
+	s.fill(0, 1)
+	s.settle(time.Second)
+	d, buf := numbered(0), make([]byte, 0, 1000)
+	body := s.want[d]
+	// The race detector makes pools drop a quarter of their items, which the integer average hides.
+	if n := testing.AllocsPerRun(1000, func() { s.Put(&d, versioned(1), body); s.Get(&d, buf) }); n > 0 {
+		t.Errorf("%v allocations per write and read", n)
+	}
+}
+
+func TestRecordsStayReadableWhileDictionariesAreReplaced(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	onEachStorage(t, func(t *testing.T, s *compressedStore) {
+		s.fill(0, 1)
+		ctx, stop := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		wg.Go(func() { s.Run(ctx, false) })
+		for w := range 2 {
+			wg.Go(func() {
+				for i := 0; ctx.Err() == nil; i++ {
+					k := (2*i + w) % 100
+					d, body := numbered(k), orderText(1, uint64(i), 300)
+					if s.Put(&d, versioned((s.stamp+i+1)<<16), body) != nil {
+						continue // the device is overloaded
+					}
+					if m, got, _ := s.Get(&d, nil); m.Unreadable || !bytes.Equal(got, body) {
+						t.Errorf("record %d: %+v with other bytes than were written", k, m)
+						return
+					}
+				}
+			})
+		}
+		for round := range 6 {
+			s.SetCompression(round%4 != 3)
+			if err := s.RetireDictionaries(); err != nil {
+				t.Error(err)
+			}
+			for more := true; more; {
+				more, _ = s.Compress(time.Duration(round) * checkInterval)
+			}
+		}
+		stop()
+		wg.Wait()
+		for k := range 100 {
+			d := numbered(k)
+			_, s.want[d], _ = s.Get(&d, nil)
+		}
+		s.check(1.5)
+	})
+}
+
+// FuzzCompressedRecord stores arbitrary bytes as a compressed body with a valid checksum. A restart must then read the
+// record as unavailable or within the bound of expansion, and the others unchanged.
+func FuzzCompressedRecord(f *testing.F) {
+	f.Add([]byte{0x40, 0, 'a', 62<<2 | 2, 1, 0}, false)
+	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0x0f, 0}, true)
+	f.Add([]byte{40, 39<<2 | 2, 0xff, 0xff}, false)
+	f.Fuzz(func(t *testing.T, block []byte, inMemory bool) {
+		r, err := newRig(1, inMemory, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.e.Close()
+		r.compresses = true
+		r.e.SetCompression(true)
+		for k := range 16 {
+			r.put(k, 200, false)
+		}
+		r.e.Compress(0)
+		d, m := numbered(1), versioned(1)
+		body := append(binary.LittleEndian.AppendUint32(nil, r.e.compressor.forWrites.Load().ID()), block...)
+		if _, err := r.e.log.append(&d, &m, storedBody{body, encoding{dictionary: 1}}); err != nil || r.flush() != nil {
+			t.Skip("larger than a write block")
+		}
+		e := open(t, crashConfig(r.mem.Crashed(nil), r.dir.Crashed(nil), inMemory))
+		if m, got, ok := e.Get(&d, nil); !ok || m.Unreadable != (len(got) == 0) || len(got) > compression.MaxRatio*len(body) {
+			t.Errorf("Get = %+v, %d bytes, %v", m, len(got), ok)
+		}
+		if err := r.ledger.check(e); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestAWriteThatFindsNoMemoryLeavesNothingOnTheDevice(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		s.SetLimit(1)
+		d := numbered(0)
+		if _, _, _, err := s.PutNewer(&d, versioned(1), []byte("body")); err == nil {
+			t.Fatal("the write succeeded")
+		}
+		s.restart(false, nil)
+		if _, ok := s.Meta(&d); ok {
+			t.Error("the rejected record appeared after a crash")
+		}
+	})
+}
