@@ -56,6 +56,7 @@ const (
 	CodeAssumed      Code = "assumed"       // an assumption about today's cluster
 	CodeScaled       Code = "scaled"        // a measurement was scaled to changed requirements
 	CodeNotEvaluated Code = "not_evaluated" // a resource or a measurement was left out
+	CodeStringsOnly  Code = "strings_only"  // the measurements lack the application's collections or scripts
 	CodeMachine      Code = "machine"       // a fact about the measured machine, for every store alike
 )
 

@@ -121,6 +121,7 @@ func (j *job) measure(ctx context.Context, later ...time.Duration) (*model.Model
 	j.markLowerBounds(m)
 	j.summarizeCurves(series, m)
 	j.addFitNotes(m)
+	j.addCommandNote()
 	return m, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -20,6 +21,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
 	"headroom/workloads"
 	"headroom/workloads/expect"
 	"headroom/workloads/units"
@@ -289,4 +291,19 @@ func TestFewDeviceReadsAreNoted(t *testing.T) {
 		j.addDeviceNotes()
 		expect.Equal(t, fmt.Sprint("notes at ", reads), len(j.notes), notes)
 	}
+}
+
+func TestCommandsThatAreNotMeasuredAreNoted(t *testing.T) {
+	f := func(want string, features ...requirements.Feature) {
+		t.Helper()
+		j := roundJob(t, "valkey", 1)
+		j.Requirements.Application.Features = features
+		j.addCommandNote()
+		text := strings.Join(planfile.Texts(j.notes), "")
+		expect.Equal(t, fmt.Sprint(features), strings.Join(regexp.MustCompile("GET|collections|scripts").FindAllString(text, -1), " "), want)
+	}
+	f("")
+	f("GET collections", requirements.SortedSets)
+	f("GET scripts", requirements.Scripts)
+	f("GET collections scripts", requirements.Lists, requirements.Scripts)
 }

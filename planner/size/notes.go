@@ -45,6 +45,25 @@ func (j *job) addFitNotes(m *model.Model) {
 	}
 }
 
+// addCommandNote adds a note if the application uses commands that the measurements do not send.
+func (j *job) addCommandNote() {
+	collections, scripts := false, false
+	for i := range j.Requirements.Namespaces {
+		mix := plan.CommandsOf(j.Requirements, &j.Requirements.Namespaces[i], j.store)
+		collections, scripts = collections || mix.Share > 0, scripts || mix.Scripts != nil
+	}
+	text := "The measured latency and throughput are those of GET and SET."
+	if collections {
+		text += " Only the verification tests collections, with typical commands."
+	}
+	if scripts {
+		text += " No test runs scripts, so their CPU time is not checked."
+	}
+	if collections || scripts {
+		j.notes = append(j.notes, planfile.Note{Code: planfile.CodeStringsOnly, Text: text})
+	}
+}
+
 // addDeviceNotes adds caveats about the results of each device type.
 func (j *job) addDeviceNotes() {
 	for _, s := range j.devices {

@@ -60,6 +60,11 @@ func sizingAlerts(s *planfile.Sizing) (list []string) {
 	if s.InDoubt() {
 		list = append(list, "DISTURBED: "+explain.Disturbance(s))
 	}
+	for i := 0; s != nil && i < len(s.Notes); i++ {
+		if s.Notes[i].Code == planfile.CodeStringsOnly {
+			list = append(list, s.Notes[i].Text)
+		}
+	}
 	return list
 }
 

@@ -55,6 +55,14 @@ func TestADisturbanceRaisesTheAlarmOnlyIfTheAnswerMoves(t *testing.T) {
 	f(seven, seven, nil, "the targets could be out of reach")
 }
 
+func TestSizeSaysBrieflyWhichCommandsItMeasured(t *testing.T) {
+	p := disturbedSizing(t)
+	p.Sizing.Notes = []planfile.Note{{Text: "A detail."}, {Code: planfile.CodeStringsOnly, Text: "Only GET."}}
+	if text := plainText(t, SizingOutput(p.Plan, Detail{})); !strings.Contains(text, "Only GET.") || strings.Contains(text, "A detail.") {
+		t.Errorf("want only the note about the commands:\n%s", text)
+	}
+}
+
 func TestSizePrintsTheAnswerFirstAndFitsOnAScreen(t *testing.T) {
 	p := disturbedSizing(t).Plan
 	c := &planfile.StoreComparison{Recommended: new(0), Options: p.Options}

@@ -195,9 +195,10 @@ func (c *collectionShape) expand(command, key string) string {
 
 // limitCPUVerdict states what a test with typical commands cannot show about the CPU time of the application's commands.
 func (c *collectionShape) limitCPUVerdict(cost *measuredCost) {
-	if cost.whyUnconfirmed == "" {
-		cost.whyUnconfirmed = typicalCommandsText
+	if cost.whyUnconfirmed != "" {
+		cost.whyUnconfirmed += "; "
 	}
+	cost.whyUnconfirmed += typicalCommandsText
 	if o := &c.namespace.Observed; o.ReadCPU+o.WriteCPU > 0 {
 		cost.whyNotRefuting = "the plan uses the observed cost of the application's commands"
 	}

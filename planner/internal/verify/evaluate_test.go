@@ -124,6 +124,8 @@ func TestWhatACostConfirmsAndWhenItIsRaised(t *testing.T) {
 	f(0.1, 1.51, func(*measuredCost) {}, confirmed+"|||true")
 	f(0.1, 1.5, func(c *measuredCost) { c.whyUnconfirmed = "loopback" }, consistent+"|traffic|loopback|false")
 	f(0.1, 1.5, func(c *measuredCost) { c.dependsOnProcessor = true }, consistent+"|traffic under the test's conditions|other|false")
+	f(0.1, 1.5, func(c *measuredCost) { c.hasCollections, c.whyUnconfirmed = true, "typical" },
+		consistent+"|traffic with typical collections|typical|false")
 	f(0.1, 1.5, func(c *measuredCost) { c.higherIsBetter = true }, consistent+"||other|false")
 	f(0.1, 1.5, func(c *measuredCost) { c.higherIsBetter, c.whyUnconfirmed = true, "emulated" }, consistent+"||emulated|false")
 	f(0.1, 3, func(c *measuredCost) { c.whyUnreliable = "busy" }, confirmed+"|||false")

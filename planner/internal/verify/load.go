@@ -225,6 +225,7 @@ func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 		c.measured += headers
 		c.conditions = " with the headers of one packet added"
 	}
+	c.hasCollections = set.data.collections != nil
 	c.whyUnconfirmed = "the traffic went over loopback, which confirms no link"
 	if v.Hosts != nil {
 		c.whyUnconfirmed = "no test filled the link"

@@ -145,7 +145,7 @@ func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	c.measured, c.planned = v.store.KeyMemory(m.Run, key)
 	if shape := data.collections; shape != nil {
 		c.planned = shape.MedianKeyMemory(n, float64(key.Value), c.planned)
-		c.whyUnconfirmed = "the test's collections have elements of one assumed size"
+		c.hasCollections, c.whyUnconfirmed = true, "the test's collections have elements of one assumed size"
 	}
 	if (shape.numFields > 0 || data.collections != nil) && n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 {
 		return []finding{v.hashMemoryFinding(c, n.Observed.MemoryPerKey)}, nil

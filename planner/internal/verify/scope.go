@@ -61,6 +61,8 @@ func (v *verifier) recordScope(f *finding, c *measuredCost, correction plan.Corr
 		f.verdict = planfile.Consistent
 	}
 	switch agrees := c.ratio() <= math.Sqrt(c.tolerance); {
+	case agrees && c.hasCollections:
+		f.confirmedMeasurement = c.name + " with typical collections"
 	case agrees && c.dependsOnProcessor && f.whyUnconfirmed != "":
 		f.confirmedMeasurement = c.name + " under the test's conditions"
 	case agrees && (f.whyUnconfirmed == "" || !c.higherIsBetter):

@@ -107,6 +107,7 @@ type measuredCost struct {
 	// dependsOnProcessor marks a cost that depends on the processor. Like a measured rate, such a cost
 	// confirms a plan only on the planned machine type.
 	dependsOnProcessor bool
+	hasCollections     bool    // the test used typical collections in place of the application's
 	opsPerSec          float64 // operations per second of the test, if the cost depends on them
 	// whyUnreliable, if not empty, is why a bad result may be the test machine's fault.
 	whyUnreliable string
