@@ -261,6 +261,7 @@ func TestTheSetupOfARunIsChecked(t *testing.T) {
 	f("redis", result.Environment{MemBytes: 200_002, Governor: "performance", Cores: 3, LoadAvg: "1.5 9 9"}, "info R6 info R7 info R8")
 	f("redis", result.Environment{Governor: "powersave", GitDirty: true, Cores: 3, LoadAvg: "1.51 0 0"},
 		"info R7 info R8 warn R9 info R9 warn R10")
+	f("redis", result.Environment{Cores: 1, MachineCores: 3, LoadAvg: "1.5 0 0"}, "info R7 info R8")
 	f("null", result.Environment{Governor: "powersave"}, "")
 	s := Session{MaxSendRate: 500}
 	expect.Deep(t, "rates that are accepted", []bool{s.CheckRate(1000) == nil, s.CheckRate(1001) == nil}, []bool{true, false})

@@ -40,9 +40,10 @@ func (t *Trial) methodologyVerdicts() (list []result.Verdict) {
 	if env.GitDirty {
 		add(result.RuleEnvironment, result.Info, "built from a tree with uncommitted changes")
 	}
-	if load, err := strconv.ParseFloat(firstWord(env.LoadAvg), 64); err == nil && load > float64(env.Cores)/2 {
+	cores := max(env.Cores, env.MachineCores) // the load average is that of the whole machine
+	if load, err := strconv.ParseFloat(firstWord(env.LoadAvg), 64); err == nil && load > float64(cores)/2 {
 		add(result.RuleInterference, result.Warn,
-			"other load on this machine: load average %.1f at the start, on %d cores", load, env.Cores)
+			"other load on this machine: load average %.1f at the start, on %d cores", load, cores)
 	}
 	if o.Workload.Keys.Distribution == "uniform" && o.Workload.ValueSize.Min == o.Workload.ValueSize.Max {
 		add(result.RuleKeyDistribution, result.Info, "uniform keys of one size only: real keys are skewed and sizes differ")

@@ -408,6 +408,8 @@ type Environment struct {
 	LoadAvg    string            `json:"load_avg"` // at the start of the run
 	StealPct   float64           `json:"steal_pct"`
 	Flags      map[string]string `json:"flags"` // node keys given with --set
+	// MachineCores is the number of cores without the limit of a cgroup, which Cores includes. It is zero if unknown.
+	MachineCores int `json:"machine_cores,omitempty"`
 }
 
 // GeneratorSample is a line of generator.csv. A negative value is unknown.

@@ -31,6 +31,7 @@ func Machine() result.Environment {
 		GOARCH:     runtime.GOARCH,
 		Flags:      map[string]string{},
 	}
+	e.MachineCores = runtime.NumCPU()
 	var u unix.Utsname
 	if unix.Uname(&u) == nil {
 		e.Kernel = unix.ByteSliceToString(u.Sysname[:]) + " " + unix.ByteSliceToString(u.Release[:])
