@@ -64,17 +64,16 @@ func (b *bubble) dictionaryFiles() []string {
 	return files
 }
 
-// loseDictionaries stops all nodes with their records flushed, and starts them without the dictionaries of node 1.
+// loseDictionaries stops all nodes at once, and starts them without the dictionaries of node 1.
 func (b *bubble) loseDictionaries() {
 	b.putDocuments("orders")
 	b.awaitCompression(1)
 	b.putDocuments("orders") // these versions have no uncompressed copy
 	files := b.dictionaryFiles()
 	for _, n := range b.nodes {
-		if err := n.namespaces[0].Shutdown(); err != nil {
-			b.t.Fatal(err)
-		}
+		n.Close()
 	}
+	clear(b.nodes)
 	for _, f := range files {
 		os.Remove(f)
 	}
