@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -570,4 +571,24 @@ func TestAWriteThatFindsNoMemoryLeavesNothingOnTheDevice(t *testing.T) {
 			t.Error("the rejected record appeared after a crash")
 		}
 	})
+}
+
+func TestAWriteDoesNotUseADictionaryThatWasWithdrawnMeanwhile(t *testing.T) {
+	s := newCompressedStore(t, nil, false)
+	s.fill(0, 1)
+	s.settle(time.Second)
+	d := numbered(0)
+	sh := &s.shards[d.Partition()]
+	sh.mu.Lock()
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Put(&d, versioned(1), s.want[d]) })
+	for range 10_000 { // lets the write reach the lock; if it is later, it finds no dictionary
+		runtime.Gosched()
+	}
+	s.compressor.forWrites.Store(nil)
+	sh.mu.Unlock()
+	wg.Wait()
+	if _, body, _ := s.getStored(&d); !bytes.Equal(body, s.want[d]) {
+		t.Error("the record is compressed with a dictionary that may have been deleted")
+	}
 }
