@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,11 +30,14 @@ type singleNode struct {
 	addr, gateway string
 }
 
-func startSingleNode(t *testing.T, program, dir string) *singleNode {
+// singleNodeArgs are the arguments of a singleNode, other than its addresses.
+var singleNodeArgs = []string{"run", "--node-id", "1", "--insecure", "--http", "off", "--replication-factor", "1",
+	"--data-dir", "data", "--device", "device1", "--device-size", "8MiB", "--write-block-size", "128KiB", "--commit-to-device=true"}
+
+func startSingleNode(t *testing.T, program, dir string, flags ...string) *singleNode {
 	t.Helper()
 	n := &singleNode{addr: freeAddr(t), gateway: freeAddr(t)}
-	n.process = exec.Command(program, "run", "--node-id", "1", "--insecure", "--listen", n.addr, "--client-protocol", n.gateway, "--http", "off",
-		"--replication-factor", "1", "--data-dir", "data", "--device", "device1", "--device-size", "8MiB", "--write-block-size", "128KiB", "--commit-to-device=true")
+	n.process = exec.Command(program, slices.Concat(singleNodeArgs, []string{"--listen", n.addr, "--client-protocol", n.gateway}, flags)...)
 	n.process.Dir = dir
 	err := n.process.Start()
 	if err != nil {

@@ -144,6 +144,23 @@ func FuzzFile(f *testing.F) {
 	})
 }
 
+// TestStoredFormatsNeverChange reads a file and a record that were assembled by hand from the documented layouts.
+func TestStoredFormatsNeverChange(t *testing.T) {
+	const content = "the quick brown fox jumps over "
+	le := binary.LittleEndian
+	payload := "\x07\x00\x00\x00" + "\x01" + "\x1f\x00" + content
+	file := append(le.AppendUint32([]byte("HDRMDIC1"), crc32.Checksum([]byte(payload), castagnoli)), payload...)
+	f, err := DecodeFile(file)
+	if err != nil || f.ReapedExpiry != 7 || len(f.Entries) != 1 || !f.Entries[0].Retiring {
+		t.Fatalf("DecodeFile = %+v, %v", f, err)
+	}
+	// The length 33, a copy of 31 bytes from offset 31, and a literal of 2 bytes.
+	stored := append(le.AppendUint32(nil, crc32.Checksum([]byte(content), castagnoli)), "\x21"+"\x7a\x1f\x00"+"\x04me"...)
+	if got, err := f.Entries[0].Expand(nil, stored); err != nil || string(got) != content+"me" {
+		t.Errorf("Expand = %q, %v", got, err)
+	}
+}
+
 func TestEveryChangeToAFileIsDetected(t *testing.T) {
 	b := (&File{7, []Entry{{Train(orders(1, 8)), true}}}).Encode()
 	if f, err := DecodeFile(b); err != nil || f.ReapedExpiry != 7 || len(f.Entries) != 1 || !f.Entries[0].Retiring {
