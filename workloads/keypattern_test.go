@@ -7,7 +7,8 @@ import (
 
 func randomKeyPattern(rng *rand.Rand) (k KeyPattern) {
 	for range 1 + rng.IntN(3) {
-		r := NumberRange{First: []int64{0, 0, 7, 95, 1 << 60}[rng.IntN(5)], Count: 1 + rng.Int64N(14), Digits: []int{0, 0, 2, 20}[rng.IntN(4)]}
+		r := NumberRange{First: []int64{0, 0, 7, 95, 1 << 60}[rng.IntN(5)], Count: 1 + rng.Int64N(14)}
+		r.Digits = []int{0, 0, 2, 20}[rng.IntN(4)]
 		if rng.IntN(5) == 0 {
 			r.First, r.Digits = -11, 0
 		}
