@@ -20,7 +20,7 @@ func TestCollectionsAreTestedWithTemplates(t *testing.T) {
 		if err := w.Validate(); err != nil || w.UsesRecords() || w.LoadTotal() > 2*maxTestElements {
 			t.Errorf("%s: %v, with %d operations to load", sets, err, w.LoadTotal())
 		}
-		if v.hasUntestedCollections(resourceCPU) != untested {
+		if (v.untestedPart(resourceCPU) != "") != untested {
 			t.Errorf("%s: want untested %v", sets, untested)
 		}
 		for _, text := range want {
@@ -33,4 +33,6 @@ func TestCollectionsAreTestedWithTemplates(t *testing.T) {
 		"lists-read: 40\n  lists-write: 5\n  lists-remove: 5\n  strings-read: 40\n  strings-write: 10\n", "LRANGE a{key} 0 3")
 	f(false, "a.collection-share=100% a.bins=2", "HMGET a{key} {element#2} {element#3}\"", "SREM c{key}", "MAXLEN ~ 2 ")
 	f(true, "application.features=sets,scripts")
+	v := newTestVerifier(t, Config{Plan: r.valkeyPlan("application.features=scripts"), NodeBinary: fakeNode})
+	wantText(t, v.coverageCaveat(resourceCPU), "left out the application's scripts")
 }

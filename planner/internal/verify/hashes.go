@@ -66,6 +66,17 @@ func isCollection(n *requirements.Namespace) bool {
 	return n.Observed.Collections > 0 || n.Bins.P50 >= 1.5
 }
 
+// untestedPart names the part of the planned workload that the test of a resource left out, or returns "".
+func (v *verifier) untestedPart(resource string) string {
+	switch {
+	case resource == resourceCPU && v.Plan.Requirements.Application.Uses(requirements.Scripts):
+		return "the application's scripts"
+	case v.hasUntestedCollections(resource):
+		return "some of the collections"
+	}
+	return ""
+}
+
 // hasUntestedCollections reports whether the test of a resource left out planned keys that are
 // not strings. A test has the records of one namespace.
 func (v *verifier) hasUntestedCollections(resource string) bool {
@@ -79,8 +90,7 @@ func (v *verifier) hasUntestedCollections(resource string) bool {
 	}
 	if c := v.collectionsOf(tested, valueBytes); c != nil {
 		leftOut := func(n requirements.Namespace) bool { return v.leavesOut(c, &n) }
-		return resource == resourceCPU && c.Scripts != nil || resource == resourceMemory && c.isTruncated ||
-			slices.ContainsFunc(v.Plan.Requirements.Namespaces, leftOut)
+		return resource == resourceMemory && c.isTruncated || slices.ContainsFunc(v.Plan.Requirements.Namespaces, leftOut)
 	}
 	return v.hasCollections() && slices.ContainsFunc(v.Plan.Requirements.Namespaces, func(n requirements.Namespace) bool {
 		return isCollection(&n) && (v.fieldCount(&n) == 0 || v.fieldCount(tested) == 0)

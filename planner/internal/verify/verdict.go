@@ -278,7 +278,7 @@ func (v *verifier) checkResource(r resource, findings []finding, correction plan
 	var texts []string
 	for _, f := range findings {
 		c.Verdict = weakestVerdict(c.Verdict, f.verdict)
-		if v.hasUntestedCollections(r.key) {
+		if v.untestedPart(r.key) != "" {
 			c.Verdict = weakestVerdict(c.Verdict, planfile.NotChecked)
 		}
 		if f.runDir != "" && !slices.Contains(c.Runs, f.runDir) {
@@ -294,7 +294,7 @@ func (v *verifier) checkResource(r resource, findings []finding, correction plan
 		}
 	}
 	if c.Verdict == planfile.NotChecked {
-		c.Reason = reasonNotChecked(findings)
+		c.Reason = reasonNotChecked(findings, v.untestedPart(r.key))
 	}
 	// An inconclusive measurement beyond the limit may be the real bottleneck.
 	if c.Verdict == planfile.NotChecked && c.Measured != nil && *c.Measured > 1 {
@@ -308,14 +308,14 @@ func (v *verifier) checkResource(r resource, findings []finding, correction plan
 }
 
 // reasonNotChecked explains why a resource that was measured is not checked. If no finding is inconclusive, the cause
-// must be collections that the test left out.
-func reasonNotChecked(findings []finding) string {
+// must be the untested part of the workload.
+func reasonNotChecked(findings []finding, untested string) string {
 	for _, f := range findings {
 		if f.verdict == planfile.NotChecked {
 			return cmp.Or(f.reason, f.text)
 		}
 	}
-	return "the test passed, but left out some of the collections"
+	return "the test passed, but left out " + untested
 }
 
 func (v *verifier) whyNotChecked(key string) string {
@@ -335,8 +335,8 @@ func (v *verifier) whyNotChecked(key string) string {
 // coverageCaveat names the part of a resource that the tests do not cover.
 func (v *verifier) coverageCaveat(key string) string {
 	switch {
-	case v.hasUntestedCollections(key):
-		return "the test left out some of the collections, so their figures are not verified"
+	case v.untestedPart(key) != "":
+		return "the test left out " + v.untestedPart(key) + ", so their figures are not verified"
 	case key == resourceCPU || key == resourceDeviceIO:
 		return v.machineMismatch
 	case key == resourceMemory:
