@@ -65,25 +65,26 @@ var layers = map[string][]string{
 		"node/internal/protocol/truncate", "node/lineage", "node/partition", "node/storage", "node/wire",
 	},
 	// I/O
-	"node/linux":             {}, // any package may import it, like golang.org/x/sys/unix
-	"node/internal/fdlimit":  {},
-	"node/internal/inflight": {},
-	"node/contention":        {},
-	"node/cgroup":            {},
-	"node/timer":             {},
-	"node/disk":              {"node/disk/ring"},
-	"node/disk/ring":         {},
-	"node/disk/profile":      {"workloads/strict", "workloads/text", "workloads/units"},
-	"node/disk/class":        {"node/disk"},
-	"node/disk/emulate":      {"node/disk", "node/disk/profile", "node/timer", "workloads/units"},
-	"node/disk/faulty":       {"node/disk"}, // for tests
+	"node/linux":              {}, // any package may import it, like golang.org/x/sys/unix
+	"node/internal/fdlimit":   {},
+	"node/internal/inflight":  {},
+	"node/internal/tlsrecord": {},
+	"node/contention":         {},
+	"node/cgroup":             {},
+	"node/timer":              {},
+	"node/disk":               {"node/disk/ring"},
+	"node/disk/ring":          {},
+	"node/disk/profile":       {"workloads/strict", "workloads/text", "workloads/units"},
+	"node/disk/class":         {"node/disk"},
+	"node/disk/emulate":       {"node/disk", "node/disk/profile", "node/timer", "workloads/units"},
+	"node/disk/faulty":        {"node/disk"}, // for tests
 	"node/storage": {
 		"node/cluster", "node/compression", "node/contention", "node/disk", "node/disk/ring", "node/hlc", "node/internal/planted",
 		"node/record",
 	},
 	"node/transport": {
 		"node/cluster", "node/contention", "node/internal/fdlimit", "node/internal/inflight",
-		"node/internal/protocol/watchdog", "node/sizing", "node/transport/certs", "node/wire",
+		"node/internal/protocol/watchdog", "node/internal/tlsrecord", "node/sizing", "node/transport/certs", "node/wire",
 	},
 	"node/transport/certs": {"node/cluster"},
 	// routing, without I/O
@@ -97,8 +98,8 @@ var layers = map[string][]string{
 	// the gateway for Aerospike clients
 	"node/gateway/message": {},
 	"node/gateway": {
-		"node/cluster", "node/gateway/message", "node/internal/fdlimit", "node/internal/inflight", "node/record",
-		"node/wire",
+		"node/cluster", "node/gateway/message", "node/internal/fdlimit", "node/internal/inflight",
+		"node/internal/tlsrecord", "node/record", "node/wire",
 	},
 	// the whole node, without I/O
 	"node/internal/xdrlink": {
@@ -428,8 +429,8 @@ var layers = map[string][]string{
 
 	"hack/bench/sdkbench": {"node/client", "node/record", "node/wire"},
 	"hack/bench": {
-		"hack/release", "hack/rig", "loadgen/...", "node/client", "node/contention", "node/disk", "node/hlc",
-		"node/record", "node/storage", "node/timer", "planner/...", "workloads", "workloads/...",
+		"hack/release", "hack/rig", "loadgen/...", "node/client", "node/contention", "node/disk", "node/gateway/message",
+		"node/hlc", "node/record", "node/storage", "node/timer", "node/transport", "planner/...", "workloads", "workloads/...",
 	},
 
 	// Each program has two main packages: `go build ./node` produces a binary named node, while `go install`

@@ -11,6 +11,7 @@ import (
 
 	"headroom/node/gateway/message"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/tlsrecord"
 )
 
 // conn is a client's connection. One goroutine at a time serves it.
@@ -89,7 +90,7 @@ func (g *Gateway) openConn(nc net.Conn) {
 	}
 	c.netConn = nc
 	if g.cfg.TLS != nil {
-		c.netConn = tls.Server(nc, g.cfg.TLS)
+		c.netConn = tls.Server(&tlsrecord.Conn{Conn: nc}, g.cfg.TLS)
 		c.stuckSince.Store(g.uptimeSeconds()) // until the handshake is over
 	}
 	if g.addConn(c) {

@@ -49,6 +49,7 @@ func effectiveProtocol(pc net.PacketConn, p Protocol) Protocol {
 type carrier interface {
 	io.ReadWriter
 	SetDeadline(time.Time) error
+	SetReadDeadline(time.Time) error
 	// State returns the TLS state, which identifies the peer.
 	State() tls.ConnectionState
 	RemoteAddr() net.Addr

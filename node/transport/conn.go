@@ -33,6 +33,8 @@ type Conn struct {
 
 	progress   streamProgress
 	watchState watchState // state of the hang detection; only the host's watcher uses it
+	idle       idleState
+	readBuf    readBuffer // only the reader uses it
 
 	lastTraffic atomic.Pointer[Traffic] // the byte counts as last read, for use after the socket is closed
 
@@ -67,10 +69,11 @@ type Conn struct {
 	pendingFrames int            // frames in pendingBuf
 
 	// Notifications.
-	flusherWoken bool          // the channel wake holds a signal
-	spaceFreed   chan struct{} // closed when bytes were sent; nil if no goroutine waits
-	onSent       []func()      // callbacks to run when the pending frames have been sent
-	onWritten    []func()      // callbacks to run when the write in progress ends
+	flusherRunning bool          // the flusher goroutine exists
+	flusherWoken   bool          // the channel wake holds a signal
+	spaceFreed     chan struct{} // closed when bytes were sent; nil if no goroutine waits
+	onSent         []func()      // callbacks to run when the pending frames have been sent
+	onWritten      []func()      // callbacks to run when the write in progress ends
 }
 
 func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
@@ -92,14 +95,14 @@ func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
 	c.throttled = h.budget != nil && accepted && p.Class == ClassClient
 	if s, ok := by.(tlsCarrier); ok {
 		c.sock = s.sock
-		c.sock.cork()
+		c.sock.cork(s.Conn)
 	}
 	return c
 }
 
-// start starts the reader and the flusher goroutine of c.
+// start starts the reader goroutine of c. The flusher starts when it is first needed.
 func (c *Conn) start() {
-	c.host.wg.Go(c.flushLoop)
+	c.trackThrottled(true)
 	c.host.wg.Go(c.readLoop)
 }
 

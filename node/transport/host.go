@@ -141,7 +141,7 @@ func (h *host) trackConnLocked(c *Conn, open bool) {
 func (h *host) filterConns(want func(c *Conn) bool) []*Conn {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var cs []*Conn
+	cs := make([]*Conn, 0, len(h.conns))
 	for c := range h.conns {
 		if want(c) {
 			cs = append(cs, c)
@@ -150,7 +150,7 @@ func (h *host) filterConns(want func(c *Conn) bool) []*Conn {
 	return cs
 }
 
-// closeStalledLoop closes connections whose peer stopped reading.
+// closeStalledLoop closes connections whose peer stopped reading, and frees the memory of idle ones.
 func (h *host) closeStalledLoop() {
 	t := time.NewTicker(stallCheckInterval)
 	defer t.Stop()
@@ -163,6 +163,7 @@ func (h *host) closeStalledLoop() {
 		now := h.now()
 		for _, c := range h.filterConns(func(*Conn) bool { return true }) {
 			c.checkStall(now)
+			c.checkIdle()
 		}
 	}
 }

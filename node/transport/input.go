@@ -3,6 +3,8 @@ package transport
 import (
 	"io"
 	"os"
+
+	"headroom/node/internal/tlsrecord"
 )
 
 // errNoInput is the result of reading a polled socket that has no input. It is a timeout, after which
@@ -18,9 +20,23 @@ type socketInput struct {
 	fd       uintptr
 	drained  bool // the kernel has no further input, and has not reported any since
 	receiver receiver
+
+	records      tlsrecord.Splitter
+	hasPlaintext bool // package tls may hold data that it has decrypted and not yet returned
 }
 
-// Read implements net.Conn for package tls, which reads one record at a time.
+// readDecrypted reads from the TLS connection. It skips package tls if the result is known to be errNoInput.
+func (s *socket) readDecrypted(b []byte) (int, error) {
+	in := &s.in
+	if in.polled && in.drained && in.start == in.end && !in.hasPlaintext {
+		return 0, errNoInput
+	}
+	n, err := s.tls.Read(b)
+	in.hasPlaintext = n == len(b)
+	return n, err
+}
+
+// Read implements net.Conn for package tls. It stops at the end of a record, so package tls never reads ahead.
 func (s *socket) Read(b []byte) (int, error) {
 	in := &s.in
 	if in.start == in.end {
@@ -28,16 +44,18 @@ func (s *socket) Read(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	n := copy(b, in.buf[in.start:in.end])
-	in.start += n
+	n := in.records.Next(in.buf[in.start:min(in.end, in.start+len(b))])
+	in.start += copy(b, in.buf[in.start:in.start+n])
 	return n, nil
 }
 
 // fill reads at least one byte. The buffer doubles if the previous read filled it.
 func (s *socket) fill() (err error) {
 	in := &s.in
-	if in.end == len(in.buf) && in.end < maxReadBuffer {
-		in.buf = make([]byte, max(minReadBuffer, 2*in.end))
+	if in.buf == nil {
+		in.buf = borrowBuffer()
+	} else if in.end == len(in.buf) && in.end < maxReadBuffer {
+		in.buf = make([]byte, 2*in.end)
 	}
 	in.start, in.end = 0, 0
 	switch {
@@ -68,6 +86,9 @@ func (s *socket) poll(read func() error) (err error) {
 		}
 		in.drained = false
 		err = read()
+		if in.start == in.end && len(in.buf) == smallBufferSize {
+			in.buf, in.start, in.end = returnIfSmall(in.buf), 0, 0
+		}
 		return err != errNoInput
 	})
 	in.polled = false

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"syscall"
 	"time"
@@ -14,14 +15,9 @@ import (
 	"headroom/node/wire"
 )
 
-const (
-	// minReadBuffer is the initial size of the read buffer. It is small, because most of a node's thousands of clients
-	// are idle. The buffer doubles as long as reads fill it, up to maxReadBuffer.
-	minReadBuffer = 4 << 10
-	// maxReadBuffer is the read buffer of a busy connection. Only for a larger frame does it
-	// grow further, and it shrinks to maxReadBuffer afterwards.
-	maxReadBuffer = 64 << 10
-)
+// maxReadBuffer is the read buffer of a busy connection. The buffer doubles from smallBufferSize as long as reads fill
+// it. Only for a larger frame does it grow further, and it shrinks to maxReadBuffer afterwards.
+const maxReadBuffer = 64 << 10
 
 // readBuffer holds the bytes data[start:end] that have arrived and not been
 // handled.
@@ -81,27 +77,42 @@ func (r *readBuffer) markFilled(n int) {
 // grow doubles the buffer, which is full of received bytes. The buffer never exceeds twice wire.MaxPayload, the size of
 // the largest frame.
 func (r *readBuffer) grow() {
-	b := make([]byte, max(minReadBuffer, 2*len(r.data)))
+	if r.data == nil {
+		r.data = borrowBuffer()
+		return
+	}
+	b := make([]byte, 2*len(r.data))
 	r.end = copy(b, r.data[r.start:r.end])
 	r.data, r.start = b, 0
 }
 
-// readLoop reads frames and calls the Handler until the connection ends.
+// returnIfEmpty returns a small buffer to the pool, unless it holds a part of a frame.
+func (r *readBuffer) returnIfEmpty() {
+	if r.start == r.end {
+		r.data, r.start, r.end = returnIfSmall(r.data), 0, 0
+	}
+}
+
+// readLoop reads frames and calls the Handler until the connection ends. When the connection becomes idle, readLoop
+// continues on a new goroutine, because the runtime shrinks a stack only over several garbage collections.
 func (c *Conn) readLoop() {
 	contention.Label()
-	var buf readBuffer
 	var err error
-	if c.throttled {
-		defer c.registerThrottled()()
-	}
+	buf := &c.readBuf
 	if c.sock != nil && hasNonblockingIO {
-		err = c.sock.poll(func() error { return c.readFrames(&buf, true) })
+		err = c.sock.poll(func() error { return c.readFrames(buf, true) })
 	} else {
-		err = c.readFrames(&buf, false)
+		err = c.readFrames(buf, false)
 	}
-	c.releaseLargeFrame(&buf)
+	if errors.Is(err, os.ErrDeadlineExceeded) && !c.closed.Load() { // only checkIdle sets a deadline
+		c.releaseIdleMemory(buf)
+		c.host.wg.Go(c.readLoop)
+		return
+	}
+	c.releaseLargeFrame(buf)
 	c.fail(err)
 	c.handler.Closed(c, c.Err())
+	c.trackThrottled(false)
 }
 
 // readFrames reads and handles frames until a read fails. If polled is true, reads do not wait, and
@@ -115,6 +126,7 @@ func (c *Conn) readFrames(buf *readBuffer, polled bool) error {
 		if err := c.readOnce(buf); err != nil {
 			if polled && err == errNoInput {
 				c.handleDrained()
+				buf.returnIfEmpty()
 			}
 			return err
 		}
@@ -142,11 +154,19 @@ func (c *Conn) handleDrained() {
 }
 
 // readOnce reads from the carrier into the buffer, with a single call.
-func (c *Conn) readOnce(buf *readBuffer) error {
-	n, err := c.carrier.Read(buf.prepareRead())
+func (c *Conn) readOnce(buf *readBuffer) (err error) {
+	var n int
+	if c.sock != nil {
+		n, err = c.sock.readDecrypted(buf.prepareRead())
+	} else {
+		n, err = c.carrier.Read(buf.prepareRead())
+	}
 	switch {
 	case n > 0:
 		c.lastReadAt = c.host.now()
+		if c.idle.isIdle.Load() {
+			c.idle.isIdle.Store(false)
+		}
 		buf.markFilled(n)
 		c.progress.recordRead(buf.data[buf.start:buf.end], n)
 		c.host.countIfEnabled(&c.host.stats.BytesIn, n)

@@ -39,6 +39,7 @@ func (s tlsCarrier) End(quic.ApplicationErrorCode, string) {
 type socket struct {
 	*net.TCPConn
 	raw       syscall.RawConn
+	tls       *tls.Conn // the TLS connection on top of this socket; set by cork
 	closeOnce sync.Once
 	onClose   func() // called by the first Close; nil if the connection counts against no limit
 
@@ -59,7 +60,7 @@ const (
 	// outage a connection would stay unusable for about as long as the outage lasted. A new connection takes less than
 	// a second.
 	clientUserTimeout = 5 * time.Second
-	// maxIdleOutBuffer is the largest output buffer that an idle connection keeps, enough for a large batch.
+	// maxIdleOutBuffer is the largest output buffer that a connection keeps between writes, enough for a large batch.
 	maxIdleOutBuffer = 128 << 10
 )
 
@@ -94,12 +95,13 @@ func (s *socket) Write(b []byte) (int, error) {
 	if !s.corked {
 		return s.TCPConn.Write(b)
 	}
-	s.out = append(s.out, b...)
+	s.out = append(orBorrowed(s.out), b...)
 	return len(b), nil
 }
 
-// cork makes Write buffer its data.
-func (s *socket) cork() {
+// cork makes Write buffer its data, once the handshake of conn is complete.
+func (s *socket) cork(conn *tls.Conn) {
+	s.tls = conn
 	s.mu.Lock()
 	s.corked = true
 	s.mu.Unlock()
@@ -122,7 +124,7 @@ func (s *socket) sendBuffered(wait bool) (done bool, err error) {
 	if err != nil || s.sentBytes < len(s.out) {
 		return false, err
 	}
-	s.out = s.out[:0]
+	s.out = returnIfSmall(s.out[:0])
 	s.sentBytes = 0
 	if cap(s.out) > maxIdleOutBuffer {
 		s.out = nil

@@ -147,8 +147,12 @@ func (c *Conn) releaseLargeFrame(buf *readBuffer) {
 // buffer.
 const idleBufferBytes = 32 << 20
 
-// BufferShare is the size of the largest buffer that should be kept for reuse with c.
+// BufferShare is the size of the largest buffer that should be kept for reuse with c. It is zero while a
+// client is idle. Handler.Drained is also called when the client becomes idle.
 func (c *Conn) BufferShare() int {
+	if c.idle.isIdle.Load() {
+		return 0
+	}
 	if !c.throttled {
 		return idleBufferBytes
 	}
@@ -186,14 +190,17 @@ func (e *Endpoint) acceptConfig() *quic.Config {
 	return listener
 }
 
-// registerThrottled counts a throttled connection until the returned function is called.
-func (c *Conn) registerThrottled() (leave func()) {
+// trackThrottled counts a throttled connection when it opens, and stops counting it when it has ended.
+func (c *Conn) trackThrottled(open bool) {
 	s, overQUIC := c.carrier.(quicCarrier)
-	c.host.throttledConns.Add(1)
-	if overQUIC {
-		c.host.quicClients.Store(s.conn, nil)
-	}
-	return func() {
+	switch {
+	case !c.throttled:
+	case open:
+		c.host.throttledConns.Add(1)
+		if overQUIC {
+			c.host.quicClients.Store(s.conn, nil)
+		}
+	default:
 		c.host.throttledConns.Add(-1)
 		if overQUIC {
 			c.host.quicClients.Delete(s.conn)

@@ -4,7 +4,7 @@
 // not interpret other frames than its keepalives, track membership or detect failed nodes.
 //
 // Invariant: reading and writing never wait for each other. A connection has one reader
-// goroutine, which calls the Handler, and one flusher goroutine, which is the only one that
+// goroutine, which calls the Handler, and at most one flusher goroutine, the only one that
 // blocks on the peer. Other goroutines append to a bounded buffer, and may write to a TCP socket
 // if that does not block. No lock of a Conn is held across a call to its carrier or a callback.
 //
@@ -14,7 +14,7 @@
 // Start reading at Conn (writer.go and reader.go) and carrier.go. Then read Endpoint for
 // listening, Mesh for connections between nodes, heartbeat.go for heartbeats, note.go, and Dialer
 // for clients. stripes.go and sockets.go spread the work over the cores of a large machine.
-// progress.go and watcher.go detect hung connections.
+// progress.go and watcher.go detect hung connections, and idle.go keeps idle ones small.
 package transport
 
 import (
@@ -181,8 +181,8 @@ const (
 	// DefaultMaxPending is the default of Config.MaxPending. Its 8 MiB are half of a connection's
 	// flow-control window, and hold several of the largest frames.
 	DefaultMaxPending = 8 << 20
-	// DefaultMaxConns is the default of Config.MaxConns. A connection was measured to take about 50 KB,
-	// so 4096 take at most 200 MB.
+	// DefaultMaxConns is the default of Config.MaxConns. An idle connection takes about 30 KiB over TCP and
+	// 100 KiB over QUIC, so 4096 take 120 to 400 MiB.
 	DefaultMaxConns = 4096
 	// maxPeerConns limits the accepted connections from nodes. It is several times the number that the
 	// largest cluster opens to one node.

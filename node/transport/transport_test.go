@@ -260,7 +260,7 @@ func testLargestFramePasses(t *testing.T, p Protocol) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range []int{0, 1, minReadBuffer, maxReadBuffer - wire.HeaderSize, maxReadBuffer, wire.MaxPayload} {
+	for _, n := range []int{0, 1, smallBufferSize, maxReadBuffer - wire.HeaderSize, maxReadBuffer, wire.MaxPayload} {
 		mustEcho(t, k, c, strings.Repeat("y", n))
 	}
 	mustEcho(t, k, c, "small again")

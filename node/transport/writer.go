@@ -23,7 +23,7 @@ const (
 	// until they amount to fullFlushBytes. That nearly fills one 64 KiB segment of TCP's offload.
 	earlyFlushFrames = 8
 	fullFlushBytes   = 48 << 10
-	// maxIdleSendBuffer is the size of the largest send buffer that an idle connection may keep.
+	// maxIdleSendBuffer is the size of the largest send buffer that a connection keeps after a small batch.
 	maxIdleSendBuffer = 256 << 10
 )
 
@@ -53,7 +53,7 @@ func (c *Conn) appendFrame(add func(b []byte) []byte, wakeAt, limit int) error {
 		c.mu.Unlock()
 		return c.sendError(err)
 	}
-	c.pendingBuf = add(c.pendingBuf)
+	c.pendingBuf = add(orBorrowed(c.pendingBuf))
 	c.afterAppendLocked(wakeAt)
 	c.mu.Unlock()
 	return nil
@@ -75,7 +75,7 @@ func (c *Conn) reply(add func(b []byte) []byte, wakeAt int) {
 	lost := c.isClosing || c.overflowed
 	full := len(c.pendingBuf)+c.unsentBytes >= replyLimitFactor*c.maxPending
 	if !lost && !full {
-		c.pendingBuf = add(c.pendingBuf)
+		c.pendingBuf = add(orBorrowed(c.pendingBuf))
 		c.afterAppendLocked(wakeAt)
 	}
 	c.overflowed = c.overflowed || full
@@ -197,7 +197,12 @@ func (c *Conn) afterAppendLocked(wakeAt int) {
 	c.publishBacklogLocked()
 }
 
+// wakeFlusherLocked wakes the flusher, and starts it if necessary.
 func (c *Conn) wakeFlusherLocked() {
+	if !c.flusherRunning && !c.isClosing { // the host still waits for the reader, so it may wait for more
+		c.flusherRunning = true
+		c.host.wg.Go(c.flushLoop)
+	}
 	if !c.flusherWoken {
 		c.flusherWoken = true
 		c.wake <- struct{}{} // does not block: the capacity is 1, and flusherWoken was false
@@ -212,7 +217,7 @@ func (c *Conn) spaceFreedLocked() <-chan struct{} {
 }
 
 // flushLoop is the flusher goroutine. It sends the pending frames whenever it is woken, and is the only
-// writer that may block on the peer.
+// writer that may block on the peer. It exits when the connection is closed or idle.
 func (c *Conn) flushLoop() {
 	contention.Label()
 	batching := false // the last batch had several frames, so the next one probably will too
@@ -241,7 +246,18 @@ func (c *Conn) flushLoop() {
 			}
 			batching = n > 1
 		}
+		if c.idle.isIdle.Load() && c.tryStopFlusher() {
+			return
+		}
 	}
+}
+
+// tryStopFlusher marks the flusher as stopped, unless it has been woken again.
+func (c *Conn) tryStopFlusher() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.flusherRunning = c.flusherWoken
+	return !c.flusherRunning
 }
 
 // hasSeveralFrames reports whether more than one frame is pending.
@@ -275,7 +291,9 @@ func (c *Conn) sendPending(wait bool) (frames int, more bool, err error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.spareBuf = c.shrinkBuffer(batch)
+	if err == nil { // after an error, QUIC may still refer to the batch
+		c.spareBuf = c.shrinkBuffer(batch)
+	}
 	c.sending = false
 	c.writeBlocked = stuck
 	if stuck {
@@ -326,7 +344,7 @@ func (c *Conn) writeTCP(batch []byte, wait bool) (stuck bool, err error) {
 		part := batch[:min(len(batch), maxWriteChunk)]
 		batch = batch[len(part):]
 		if len(part) > 0 {
-			if _, err := c.carrier.Write(part); err != nil {
+			if _, err := c.sock.tls.Write(part); err != nil {
 				return false, err
 			}
 			c.countWrite(len(part))
@@ -379,5 +397,5 @@ func (c *Conn) shrinkBuffer(b []byte) []byte {
 	if cap(b) > maxIdleSendBuffer && len(b) < cap(b)/4 || cap(b) > maxReadBuffer && cap(b) > c.BufferShare() {
 		return nil
 	}
-	return b[:0]
+	return returnIfSmall(b[:0])
 }

@@ -82,6 +82,9 @@ func (s *Session) Trim(limit int) {
 	if cap(s.scan.bodies) > limit {
 		s.scan = scanner{}
 	}
+	if cap(s.digests)*len(record.Digest{}) > limit {
+		s.digests, s.routes, s.batch.Items = nil, nil, nil
+	}
 	s.req.Body = nil // s.req.Body and s.batch.Items alias the read buffer
 	clear(s.batch.Items)
 	s.batch.Items = s.batch.Items[:0]

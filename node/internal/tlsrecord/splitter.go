@@ -1,0 +1,32 @@
+// Package tlsrecord finds the boundaries of TLS records in a stream. It reads only their lengths (RFC 8446 §5.1).
+//
+// Package tls never shrinks the input buffer of a connection, and doubles it to keep what it has read beyond the current
+// record. If each read ends at a record boundary, the buffer has to hold only one record.
+package tlsrecord
+
+// headerSize is the size of a record's header, whose last two bytes are the length of the body.
+const headerSize = 5
+
+// Splitter follows one stream from its first byte. The zero Splitter is ready for use.
+type Splitter struct {
+	headerBytes uint8  // the bytes of the current record's header that have passed
+	bodyLeft    uint16 // the bytes of its body that have not passed; valid once the header is complete
+}
+
+// Next returns the number of leading bytes of b that belong to the current record, and advances past them.
+// The result is zero only if b is empty.
+func (s *Splitter) Next(b []byte) (n int) {
+	for ; s.headerBytes < headerSize; n++ {
+		if n == len(b) {
+			return n
+		}
+		s.bodyLeft = s.bodyLeft<<8 | uint16(b[n])
+		s.headerBytes++
+	}
+	body := min(int(s.bodyLeft), len(b)-n)
+	s.bodyLeft -= uint16(body)
+	if s.bodyLeft == 0 {
+		s.headerBytes = 0
+	}
+	return n + body
+}
