@@ -3,6 +3,7 @@ package program
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -71,5 +72,46 @@ func limitHeap(ctx context.Context, s *server.Status) {
 			return
 		case <-t.C:
 		}
+	}
+}
+
+const (
+	// quietCheckInterval is long enough for idle client connections to have freed their buffers.
+	quietCheckInterval = 10 * time.Second
+	// minReleaseBytes is the least garbage that is worth a collection.
+	minReleaseBytes = 2 << 20
+	// A node is quiet if it would need more than quietIntervals to allocate its garbage again.
+	quietIntervals = 16
+)
+
+// isWorthReleasing reports whether to return garbage to the system, given the bytes allocated in the last
+// quietCheckInterval and since the last release, and the size of the heap.
+func isWorthReleasing(recent, sinceRelease, heap uint64) bool {
+	garbage := min(sinceRelease, heap)
+	return garbage >= minReleaseBytes && recent < garbage/quietIntervals
+}
+
+// releaseHeapWhenQuiet returns garbage to the system after a burst of work, such as the handshakes of many clients,
+// until ctx ends. The runtime alone takes minutes to do that.
+func releaseHeapWhenQuiet(ctx context.Context) {
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"}}
+	var atLastCheck, atLastRelease uint64
+	t := time.NewTicker(quietCheckInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C:
+		}
+		metrics.Read(samples)
+		allocated, heap := samples[0].Value.Uint64(), samples[1].Value.Uint64()+samples[2].Value.Uint64()
+		if isWorthReleasing(allocated-atLastCheck, allocated-atLastRelease, heap) {
+			runtime.GC() // a sync.Pool keeps its items for one more collection
+			debug.FreeOSMemory()
+			atLastRelease = allocated
+		}
+		atLastCheck = allocated
 	}
 }

@@ -16,3 +16,16 @@ func TestBuffersDoNotRaiseTheGarbageAllowed(t *testing.T) {
 	f(200, 50, 100)
 	f(4000, 4, 25)
 }
+
+func TestOnlyAQuietNodeReleasesItsGarbage(t *testing.T) {
+	f := func(recentKiB, sinceReleaseKiB, heapKiB uint64, want bool) {
+		t.Helper()
+		if got := isWorthReleasing(recentKiB<<10, sinceReleaseKiB<<10, heapKiB<<10); got != want {
+			t.Errorf("isWorthReleasing(%d KiB, %d KiB, %d KiB) = %v, want %v", recentKiB, sinceReleaseKiB, heapKiB, got, want)
+		}
+	}
+	f(100, 200_000, 100_000, true)       // after a burst
+	f(50_000, 200_000, 100_000, false)   // during the burst
+	f(50_000, 9_000_000, 100_000, false) // under steady load, however long it has lasted
+	f(10, 1000, 100_000, false)          // idle since the last release
+}

@@ -72,6 +72,7 @@ func run(ctx context.Context, cfg server.Config, stdout io.Writer, showHints boo
 	defer wg.Wait()
 	defer stop()
 	wg.Go(func() { limitHeap(running, n.Status()) })
+	wg.Go(func() { releaseHeapWhenQuiet(running) })
 	fmt.Fprintf(stdout, "%v listens on %s, http on %s\n", n.ID(), n.Addr(), cmp.Or(n.HTTPAddr(), "no port"))
 	if showHints {
 		fmt.Fprintf(stdout, firstRunHints, n.Addr(), cfg.DataDir, n.HTTPAddr())
