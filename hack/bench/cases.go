@@ -15,7 +15,7 @@ var caseGroups = map[string]string{
 	"gate": "small large cluster flash puts-1KiB-500us puts-1KiB-2ms puts-8KiB-500us puts-8KiB-2ms hot-keys " +
 		"latency latency-single latency-500us sdk-get sdk-batch-get sdk-batch-put sdk-put",
 	"failures":  "kills million heavy paused formation",
-	"footprint": "idle memory index links",
+	"footprint": "idle memory index connections links",
 	"engine":    "dram restart reads writes many",
 	"scaling":   "memory-reads replicated-writes device-reads device-writes migration",
 }
@@ -99,6 +99,8 @@ var allCases = []benchCase{
 	{"idle", "CPU of a node without clients, alone and in a cluster of five", measureIdle},
 	{"memory", "5 million records of 100 B in memory: resident size and garbage collection", measureMemory},
 	{"index", "1 and 10 million records of 100 B on a file: resident size", measureIndex},
+	{"connections", "client connections that have become idle: resident size of each", measureConnections},
+	{"compression", "the records in --data with and without compression: memory, device space and CPU", measureCompression},
 	{"links", "CPU and bytes to ship a record to another cluster", measureLinks},
 
 	// The storage engine alone.

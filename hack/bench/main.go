@@ -43,6 +43,9 @@ type options struct {
 	includeTCP bool
 	rate       units.Rate
 
+	// This flag applies to the case "compression".
+	dataFile string
+
 	// These flags apply to the cases of the storage engine.
 	recordSize int
 	threads    bool
@@ -116,6 +119,8 @@ func (o *options) parse(args []string) ([]string, error) {
 		o.rate, err = units.ParseRate(s)
 		return err
 	})
+
+	f.StringVar(&o.dataFile, "data", "", "compression: `FILE` with one record per line")
 
 	f.IntVar(&o.recordSize, "record-size", 4000, "writes: `BYTES` of a record; the CPU limits the rate of small ones")
 	f.BoolVar(&o.threads, "threads", false, "engine: use blocking I/O in threads instead of io_uring")
