@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// minDataRecords is the smallest data set, because a node trains its first dictionary on about 1,000 records.
-	minDataRecords = 2000
+	// minDataLines is the smallest data set, because a node trains its first dictionary on about 1,000 records.
+	minDataLines = 2000
 	// loadBatchSize is the number of records that one request loads.
 	loadBatchSize = 100
 )
@@ -36,22 +36,28 @@ func (d dataSet) keyBins(key, value int) client.KeyBins {
 	return client.KeyBins{Key: client.Key{Value: record.String(dataKey(key))}, Bins: []record.Bin{{Name: "v", Value: record.Bytes(d[value])}}}
 }
 
-// readDataSet reads the first --records lines of --data, or all of them.
+// readDataSet reads --data, and repeats or cuts its lines to --records. The default is enough records that a node's fixed
+// costs are small in comparison. Records are compressed one at a time, so repetition does not raise the ratio.
 func (b *bench) readDataSet() dataSet {
 	if b.dataFile == "" {
 		failf("want --data FILE, with one record per line")
 	}
-	d := bytes.FieldsFunc(must(os.ReadFile(b.dataFile)), func(r rune) bool { return r == '\n' })
-	if len(d) < minDataRecords {
-		failf("%s has %d records, want %d or more", b.dataFile, len(d), minDataRecords)
+	lines := bytes.FieldsFunc(must(os.ReadFile(b.dataFile)), func(r rune) bool { return r == '\n' })
+	if len(lines) < minDataLines {
+		failf("%s has %d records, want %d or more", b.dataFile, len(lines), minDataLines)
 	}
-	return d[:min(len(d), cmp.Or(b.records, len(d)))]
+	records := cmp.Or(b.records, 500_000)
+	return slices.Repeat(lines, records/len(lines)+1)[:records]
 }
 
 func measureCompression(b *bench) {
 	d := b.readDataSet()
 	b.record("records", float64(len(d)))
-	b.record("mean size of a value, bytes", float64(len(slices.Concat(d...)))/float64(len(d)))
+	size := 0
+	for _, value := range d {
+		size += len(value)
+	}
+	b.record("mean size of a value, bytes", float64(size)/float64(len(d)))
 	b.interleave(3, func() { b.runInScope(func() { b.measureStoredSizes(d) }) })
 	b.measureCompressionCPU(d)
 }
