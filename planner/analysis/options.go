@@ -15,6 +15,7 @@ func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Choice) planf
 	result := pl.Result(c)
 	result.Feasible, result.Cost = true, pl.Bill(c)
 	o := planfile.PlanOption{Kind: kind, Store: pl.Store.ID(), Cost: result.Cost, Storage: planfile.OnFlash}
+	o.Compressed = pl.Req.UsesDictionary()
 	o.Answer = planfile.NewAnswer(&result, pl.Req.Redundancy.Sites)
 	switch {
 	case !pl.Req.OnFlash():

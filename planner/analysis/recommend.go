@@ -14,9 +14,9 @@ import (
 	"headroom/planner/store"
 )
 
-// Recommend is like Make, but adds the options that need separate searches: the other kind of storage, other stores,
-// and a year of growth. If the requirements allow both memory and flash, Recommend chooses the cheaper storage. It
-// also returns the input for which Make gives that recommendation.
+// Recommend is like Make, but adds the options that need separate searches: the other kind of storage, compression,
+// other stores, and a year of growth. If the requirements leave the storage or compression open, Recommend makes the
+// cheaper choice. It also returns the input for which Make gives that recommendation.
 func Recommend(ctx context.Context, input plan.Input) (*planfile.Plan, plan.Input, error) {
 	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
 	pl, err := plan.New(input)
@@ -30,13 +30,15 @@ func Recommend(ctx context.Context, input plan.Input) (*planfile.Plan, plan.Inpu
 	if !open {
 		input = planned // the alternatives use the same storage as the recommendation
 	}
-	p, err := makeWithOptions(ctx, planned, func(best *planfile.PlanOption) (list []planfile.PlanOption) {
+	chosen := ChooseCompression(ctx, planned)
+	p, err := makeWithOptions(ctx, chosen, func(best *planfile.PlanOption) (list []planfile.PlanOption) {
 		if pl.Store.Traits().Storage.Flash {
 			list = otherStorageOption(ctx, planned, best, open)
 		}
+		list = append(list, CompressionOption(ctx, chosen, best)...)
 		return slices.Concat(list, otherStoreOptions(ctx, input, pl, best), GrowthOption(ctx, input, best))
 	})
-	return p, planned, err
+	return p, chosen, err
 }
 
 // PrefersFlash reports whether the planner may choose the storage and flash is clearly cheaper than memory. It
@@ -171,13 +173,18 @@ func (v variant) withStorage(flash bool) variant {
 	if flash {
 		setting = "storage=flash"
 	}
+	for _, n := range v.Requirements.Namespaces {
+		v = v.withNamespaceSetting(n.Name, setting)
+	}
+	return v
+}
+
+// withNamespaceSetting applies a setting to the namespace with the given name.
+func (v variant) withNamespaceSetting(name, setting string) variant {
 	if len(v.Requirements.Namespaces) == 1 {
 		return v.withSetting(setting)
 	}
-	for _, n := range v.Requirements.Namespaces {
-		v = v.withSetting(n.Name + "." + setting)
-	}
-	return v
+	return v.withSetting(name + "." + setting)
 }
 
 // search returns the best cluster of the variant as an option, or nothing if there is none.
@@ -185,7 +192,7 @@ func (v variant) search(ctx context.Context, kind planfile.OptionKind, obstacle 
 	if v.invalid {
 		return nil
 	}
-	o := BestOption(ctx, v.Input)
+	o := BestOption(ctx, ChooseCompression(ctx, v.Input))
 	if o == nil {
 		return nil
 	}

@@ -9,8 +9,9 @@ namespaces:
     commit: all                # or master: a write does not wait for the replicas; not with mode sc
     commit-to-device: false    # flash: a write waits for its device
     index: dram                # Aerospike: or flash, for the primary index on local devices
-    compression: none          # Aerospike: or lz4, snappy or zstd
-    compression-ratio: 0       # * required with compression: the stored share of a record's size, such as 0.25
+    compression: auto          # dictionary if that costs less; or none, dictionary (Headroom), or lz4, snappy or zstd (Aerospike)
+    dictionary-ratio: 0        # * Headroom: original size divided by stored size, such as 2; 0: not known
+    compression-ratio: 0       # * Aerospike, required with compression: the stored share of a record's size, such as 0.25
     records: 100M              # * required, unless insert-rate and ttl are set
     # insert-rate: 20k/s       # * new records
     # ttl: 30m                 # * lifetime of a record

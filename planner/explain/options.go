@@ -48,6 +48,11 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 	} else if o.Kind == planfile.OptionPlanned || o.Kind == planfile.OptionGrowth { // other kinds differ only in their type
 		add(o.Storage != best.Storage || o.Device != best.Device, storageName(o))
 	}
+	if o.Compressed && (o == best || !best.Compressed) {
+		add(true, "compressed")
+	} else {
+		add(best.Compressed && !o.Compressed && o.Store == best.Store, "uncompressed")
+	}
 	add(o.Copies != best.Copies, fmt.Sprintf("with RF %d", o.Copies))
 	if cloud := cmp.Or(catalog.ProviderTitle(o.Provider), "own machines"); len(words) == 0 {
 		add(o.Provider != best.Provider, "on "+cloud)
@@ -124,6 +129,7 @@ func costRankText(options []planfile.PlanOption) string {
 		return "not ranked by cost, because it has no price"
 	}
 	var ties []string
+	var compression string
 	margin, adjective, scope, cloud := 0.0, "", "", ""
 	for i := 1; i < len(options); i++ {
 		switch o := &options[i]; {
@@ -138,13 +144,17 @@ func costRankText(options []planfile.PlanOption) string {
 			cloud = " on " + Where(best.Provider, best.Region)
 		case o.Kind == planfile.OptionToday:
 			adjective = "new "
+		case o.Obstacle == planfile.OtherCompression && o.Compressed:
+			compression = "uncompressed "
+		case o.Obstacle == planfile.OtherCompression:
+			compression = "compressed "
 		case o.Obstacle == planfile.OtherHosting && o.Service != "":
 			scope = " for self-managed " + deploymentName(best, best)
 		default:
 			scope = cmp.Or(scope, " for "+deploymentName(best, best))
 		}
 	}
-	text := "the cheapest " + adjective + "option" + scope + cloud
+	text := "the cheapest " + adjective + compression + "option" + scope + cloud
 	if margin > 0 {
 		text = "within " + display.Dollars(margin) + " of " + text
 	}

@@ -1,6 +1,10 @@
 package plan
 
-import "headroom/planner/model"
+import (
+	"headroom/planner/model"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
+)
 
 // batchCosts are the CPU costs that do not grow with the number of operations in a batch, in
 // seconds. See model.Batches.
@@ -152,6 +156,10 @@ func (e *Evaluator) Cores(t TestLoad) float64 {
 	if t.Hashes {
 		d.commandReadCores = t.Reads * e.demand.readCommandCores(&k) / max(e.demand.Reads, 1)
 		d.commandWriteCores = t.Writes * (e.demand.commandWriteCores + e.demand.extraWrites*k.WriteCPU) / max(e.demand.Writes, 1)
+	}
+	if s, ok := e.Store.(store.SpaceSaver); ok && e.demand.Req.UsesDictionary() {
+		cost := s.CompressionCPU(requirements.Dictionary)
+		d.compressCores, d.decompressCores = d.WriteBytes*cost.Write, d.ReadBytes*cost.Read
 	}
 	if t.OnDevice {
 		d.FlashReads, d.flashWrites = t.Reads, t.Writes

@@ -55,6 +55,7 @@ type Costs struct {
 type PeakLoad struct {
 	Records          float64       // the records of one replica
 	RecordBytes      float64       // mean encoded size of a stored record
+	CompressionRatio float64       // the size of all bodies divided by their stored size; 1 without compression
 	OpBytes          float64       // mean encoded size of the record in an operation
 	Reads, Writes    float64       // operations per second in the whole cluster
 	FlashReads       float64       // the reads that go to a device
@@ -114,7 +115,8 @@ func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 // Otherwise a test on that machine would mistake the speed of the planned processor for an error of the model.
 func (e *Evaluator) TestOnMeasuredMachine() {
 	e.testsOnMeasuredMachine = true
-	e.Costs.MigrateCPU, e.Costs.PerByteCPU = e.measuredMachine.migrateCPU, e.measuredMachine.perByteCPU
+	k := &e.measuredMachine
+	e.Costs.MigrateCPU, e.Costs.PerByteCPU = k.migrateCPU+e.demand.recompressCPU(k), k.perByteCPU
 }
 
 // machineAndModel returns the machine type and the model of a plan's recommendation.
@@ -194,7 +196,7 @@ func (e *Evaluator) setMachineType(t *catalog.Type) {
 		PerByteCPU:     k.perByteCPU,
 		DeviceWriteCPU: k.deviceWriteCPU,
 		ReplicaByteCPU: k.replicaByteCPU,
-		MigrateCPU:     k.migrateCPU,
+		MigrateCPU:     k.migrateCPU + d.recompressCPU(k),
 		RequestBytes:   k.RequestBytes,
 		MigrateBytes:   k.migrateBytesPerSec,
 		MigrateRecords: k.migrateRate(d),
@@ -205,6 +207,7 @@ func (e *Evaluator) setMachineType(t *catalog.Type) {
 	e.Demand = PeakLoad{Records: d.Records, RecordBytes: d.Body / d.Records, Reads: d.Reads, Writes: d.Writes, FlashReads: d.FlashReads,
 		FlashWrites: d.FlashBytes, SyncWrites: d.SyncWrites > 0, VCPU: k.VCPU, Devices: t.Devices, Clients: d.clients}
 	e.Demand.OpBytes = e.Demand.RecordBytes
+	e.Demand.CompressionRatio = d.Body / d.compressedBody
 	if ops := d.Reads + d.Writes; ops > 0 {
 		e.Demand.OpBytes = (d.ReadBytes + d.WriteBytes) / ops
 	}
@@ -251,10 +254,10 @@ func (c Correction) Apply(d *Demand, k *Machine) {
 	body := d.Body / max(d.Records, 1)
 	migrated := k.migrateCPU + k.perByteCPU*body
 	scale(c.CPU, &k.ReadCPU, &k.WriteCPU, &k.ReplicaCPU, &k.perByteCPU, &k.DeviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU,
-		&d.commandReadCores, &d.commandWriteCores,
+		&d.commandReadCores, &d.commandWriteCores, &d.compressCores, &d.decompressCores,
 		&k.Batch.Client, &k.Batch.Replica, &k.Batch.wake, &k.Batch.replicaWake,
 		&k.Batch.deviceWake, &k.Batch.idleCores, &k.Batch.correctionFactor)
-	scale(c.MigrateCPU, &migrated)
+	scale(c.MigrateCPU, &migrated, &d.recompressTime)
 	k.migrateCPU = migrated - k.perByteCPU*body
 	scale(1/c.Network, &k.Network)
 	scale(c.Memory, &d.Index, &d.Memory, &d.tableScale)

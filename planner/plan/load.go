@@ -254,7 +254,7 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	d.WriteBytes += puts * peak * writeSize
 	d.largestOpBytes = max(d.largestOpBytes, readSize, writeSize)
 	load := flashLoad{stored, reads, puts, deletes, peak, growth}
-	d.addStorageOptions(n, body, load)
+	d.addStorageOptions(n, body, load, at)
 	if n.Flash {
 		d.addFlashLoad(n, store.Size{Flash: flash, Pages: pages}, dead, load)
 	} else {

@@ -18,7 +18,7 @@ func (processPerNode) maxProcesses(*catalog.Type, *requirements.Requirements) in
 func (processPerNode) measuredSpeed(t *catalog.Type) float64 { return t.VCPUSpeed() }
 
 func (processPerNode) addIndex(d *Demand, n *requirements.Namespace, records float64) {
-	if s, ok := d.Store.(store.SpaceSaver); ok && n.FlashIndex {
+	if s, ok := d.Store.(store.FlashIndexer); ok && n.FlashIndex {
 		memory, device := s.FlashIndex(records)
 		d.Index += memory
 		d.FlashIndex += device

@@ -14,7 +14,7 @@ const MaxFactor = 1e6
 func (d Demand) Scaled(data, rates float64) Demand {
 	for _, v := range []*float64{
 		&d.deadRecordScale, &d.Records, &d.Index, &d.Memory, &d.Flash, &d.Body, &d.flashRecords, &d.flashPages,
-		&d.tableKeys, &d.expiringKeys, &d.FlashIndex,
+		&d.tableKeys, &d.expiringKeys, &d.FlashIndex, &d.recompressTime, &d.compressedBody,
 	} {
 		*v *= data
 	}

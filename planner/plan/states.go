@@ -130,7 +130,7 @@ func PerMigratedByte(d *Demand, k *Machine) float64 {
 	if d.Body <= 0 {
 		return 0
 	}
-	return k.migrateCPU*d.Records/d.Body + k.perByteCPU
+	return (k.migrateCPU*d.Records+d.recompressTime*k.relativeCPUTime)/d.Body + k.perByteCPU
 }
 
 // minMigrationShare is the share of its rate that migration keeps under any client load, because

@@ -15,20 +15,25 @@ type storageOptionDemand struct {
 	// compressCores is the cores needed to compress the writes of one replica, and decompressCores is the cores needed
 	// to decompress all reads. Both are cores of the reference machine.
 	compressCores, decompressCores float64
+	// recompressTime is the CPU seconds that compression adds to the migration of one replica, on the reference machine.
+	recompressTime float64
+	// compressedBody is Demand.Body after compression.
+	compressedBody float64
 }
 
 // addStorageOptions adds the load of a namespace's storage options. body is the size of its mean record.
-func (d *Demand) addStorageOptions(n *requirements.Namespace, body float64, l flashLoad) {
-	s, ok := d.Store.(store.SpaceSaver)
-	if ok && n.FlashIndex {
+func (d *Demand) addStorageOptions(n *requirements.Namespace, body float64, l flashLoad, at valueResolver) {
+	d.compressedBody += l.stored * body * n.StoredShare(at)
+	if _, ok := d.Store.(store.FlashIndexer); ok && n.FlashIndex {
 		d.indexedReads += l.reads * l.peak
 		d.indexedWrites += (l.puts + l.deletes) * l.peak
 		d.averageIndexedWrites += (l.puts + l.deletes) * l.growth
 	}
-	if ok && n.Compression != "" {
-		compress, decompress := s.CompressionCPU(n.Compression)
-		d.compressCores += l.puts * l.peak * body * compress
-		d.decompressCores += l.reads * l.peak * body * decompress
+	if s, ok := d.Store.(store.SpaceSaver); ok && n.Compression != "" {
+		cost := s.CompressionCPU(n.Compression)
+		d.compressCores += l.puts * l.peak * body * cost.Write
+		d.decompressCores += l.reads * l.peak * body * cost.Read
+		d.recompressTime += l.stored * body * cost.Migrate
 	}
 }
 
@@ -52,6 +57,11 @@ func (d *Demand) storageOptionCores(serve, take float64, k *Machine) float64 {
 		cores += (reads + writes) * k.DeviceCPU
 	}
 	return cores
+}
+
+// recompressCPU returns the CPU seconds that compression adds to the migration of the mean record.
+func (d *Demand) recompressCPU(k *Machine) float64 {
+	return d.recompressTime * k.relativeCPUTime / max(d.Records, 1)
 }
 
 // recordFill returns the share of a node's device space that its records fill, not counting the space for indexes.

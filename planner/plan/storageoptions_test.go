@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,8 @@ import (
 	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
 )
 
 func TestCompressionSavesSpaceAndCostsCPU(t *testing.T) {
@@ -23,6 +26,43 @@ func TestCompressionSavesSpaceAndCostsCPU(t *testing.T) {
 	equal(t, "bytes in memory", d.Memory, 25e9)
 	d, _ = aerospikeFixture(t, sets...).set("compression-ratio=0.001").medians()
 	equal(t, "bytes of empty records", d.Memory, 50e6*48)
+}
+
+func TestADictionaryShrinksOnlyTheStoredBodies(t *testing.T) {
+	for _, storage := range []string{"storage=dram", "storage=flash"} {
+		medians := func(sets ...string) (*Demand, *Machine) {
+			return newFixture(t, "headroom", append(sets, storage, "records=1M", "value-size=1017B", "bins=1", "bin-name-bytes=2",
+				"key-bytes=0", "reads=8k/s", "writes=2k/s")...).medians() // the body has 1,024 bytes
+		}
+		plain, k := medians()
+		d, _ := medians("compression=dictionary", "dictionary-ratio=4")
+		equal(t, "index", d.Index, plain.Index)
+		equal(t, "bytes sent", d.ReadBytes+d.Body, plain.ReadBytes+plain.Body)
+		if want := map[bool]float64{false: 256e6, true: 320e6}[d.Flash > 0]; math.Abs((d.Memory+d.Flash)/want-1) > 0.001 {
+			t.Errorf("%s: %.0f bytes are stored, want %.0f", storage, d.Memory+d.Flash, want)
+		}
+		cost, l := d.Store.(store.SpaceSaver).CompressionCPU(requirements.Dictionary), Layout{Nodes: 4, Copies: 2}
+		equal(t, "cores", d.NodeCPU(l, 0.25, 0.5, k).Data-plain.NodeCPU(l, 0.25, 0.5, k).Data, 1024*(2000*cost.Read+1000*cost.Write))
+		equal(t, "ns per migrated byte", 1e9*(PerMigratedByte(d, k)-PerMigratedByte(plain, k)), 1e9*(cost.Read+cost.Write))
+		unused, _ := medians("dictionary-ratio=4")
+		equal(t, "bytes with only a ratio", unused.Memory+unused.Flash, plain.Memory+plain.Flash)
+	}
+}
+
+func TestOtherStoresGainNothingFromADictionary(t *testing.T) {
+	for _, name := range []string{"aerospike", "valkey"} {
+		planner := func(sets ...string) *Planner {
+			f := newFixture(t, name, sets...)
+			f.Store, f.Requirements.ChoseDictionary = model.StoreID{Name: name}, true
+			return f.planner()
+		}
+		plain, observed, stated := planner(), planner("dictionary-ratio=4"), planner("dictionary-ratio=4", "compression=dictionary")
+		equal(t, name+" with a ratio", observed.Base.Memory, plain.Base.Memory)
+		equal(t, name+" with compression", stated.Base.Memory, plain.Base.Memory)
+		if n := len(plain.Req.Warnings); len(observed.Req.Warnings) != n || len(stated.Req.Warnings) != n+1 {
+			t.Errorf("%s: want a warning for the setting only, got %q and %q", name, observed.Req.Warnings, stated.Req.Warnings)
+		}
+	}
 }
 
 func TestFlashIndexTradesMemoryForDevices(t *testing.T) {

@@ -73,7 +73,7 @@ func (d *Demand) recordSize(n *requirements.Namespace, value float64, at valueRe
 	}
 	size := d.Store.RecordSize(r, n.ExpiringShare())
 	if s, ok := d.Store.(store.SpaceSaver); ok && n.Compression != "" {
-		return s.Compress(size, at(&n.CompressionRatio))
+		return s.Compress(size, n.StoredShare(at))
 	}
 	return size
 }

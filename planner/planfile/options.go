@@ -13,6 +13,8 @@ type PlanOption struct {
 	Store   model.StoreID `json:"store,omitzero"`
 	Storage Storage       `json:"storage,omitempty"`
 	Device  string        `json:"device,omitempty"` // the device type that size measured
+	// Compressed reports that records are compressed with a dictionary.
+	Compressed bool `json:"compressed,omitempty"`
 	Answer
 	Cost        *Bill `json:"cost"` // the whole bill; null if the price is unknown
 	Recommended bool  `json:"recommended,omitempty"`
@@ -60,16 +62,17 @@ type Obstacle string
 
 // The values of Obstacle.
 const (
-	Insufficient Obstacle = "insufficient"  // the option does not meet the requirements
-	Unchecked    Obstacle = "not_checked"   // too little is known to evaluate the option
-	NotSelected  Obstacle = "not_selected"  // the requirements or flags select another store or other machines
-	OtherStorage Obstacle = "other_storage" // the option moves the records between memory and devices
-	OtherHosting Obstacle = "other_hosting" // the option moves to or from a managed service
-	OtherCloud   Obstacle = "other_cloud"   // the option moves to another cloud
-	OtherRegion  Obstacle = "other_region"  // the option's prices are for another region
-	OtherStore   Obstacle = "other_store"   // the option runs a non-default store, and no store runs today
-	OtherServer  Obstacle = "other_server"  // the option runs another store with the same protocol
-	OtherClients Obstacle = "other_clients" // the option runs a store for which the application needs other clients
+	Insufficient     Obstacle = "insufficient"      // the option does not meet the requirements
+	Unchecked        Obstacle = "not_checked"       // too little is known to evaluate the option
+	NotSelected      Obstacle = "not_selected"      // the requirements or flags select another store or other machines
+	OtherStorage     Obstacle = "other_storage"     // the option moves the records between memory and devices
+	OtherCompression Obstacle = "other_compression" // the option switches compression on or off
+	OtherHosting     Obstacle = "other_hosting"     // the option moves to or from a managed service
+	OtherCloud       Obstacle = "other_cloud"       // the option moves to another cloud
+	OtherRegion      Obstacle = "other_region"      // the option's prices are for another region
+	OtherStore       Obstacle = "other_store"       // the option runs a non-default store, and no store runs today
+	OtherServer      Obstacle = "other_server"      // the option runs another store with the same protocol
+	OtherClients     Obstacle = "other_clients"     // the option runs a store for which the application needs other clients
 )
 
 // Comparable reports whether the option meets the requirements and has a bill that can be compared with the others.
@@ -144,7 +147,7 @@ func FillTable(rows, more []PlanOption) []PlanOption {
 
 // sameDeployment reports whether a buyer would get the same servers with both options.
 func (o *PlanOption) sameDeployment(other PlanOption) bool {
-	return o.Store.Name == other.Store.Name && o.Storage == other.Storage && o.Device == other.Device &&
+	return o.Store.Name == other.Store.Name && o.Storage == other.Storage && o.Device == other.Device && o.Compressed == other.Compressed &&
 		o.Type == other.Type && o.Servers == other.Servers && o.Copies == other.Copies && other.Obstacle != Insufficient
 }
 

@@ -58,6 +58,10 @@ type Requirements struct {
 	Seed        uint64       // accepted for files of earlier releases; plans do not depend on it
 	MaxNodes    int
 
+	// ChoseDictionary reports that the planner chose compression for the namespaces with MayChooseDictionary.
+	// store.Adapt applies the choice. It is not a key of the file.
+	ChoseDictionary bool
+
 	// Warnings describe values that were accepted but have a second plausible reading.
 	// They are not part of the file.
 	Warnings []string

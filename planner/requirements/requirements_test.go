@@ -129,6 +129,8 @@ func TestFaultsNamePlaceAndRemedy(t *testing.T) {
 	f(smallRequirements+"    commit-to-device: true\n", "storage: flash")
 	f(smallRequirements+"    index: flash\n", "storage: flash")
 	f(smallRequirements+"    compression: lz4\n", "compression-ratio")
+	f(smallRequirements+"    compression: dictionary\n    compression-ratio: 0.5\n", "dictionary-ratio")
+	f(smallRequirements+"    dictionary-ratio: 0.5\n", "at least 1")
 	f(smallRequirements+"    compression: gzip\n", "snappy")
 	f(smallRequirements+"    compression-ratio: 4\n", "0 to 1")
 	f(smallRequirements+"redundancy: {replication-factor: 17}\n", "replication-factor", "1 to 16")

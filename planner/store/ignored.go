@@ -20,6 +20,8 @@ func Ignores(s Store, key string) bool {
 		return !Replicates(s)
 	case is("redundancy.migrate-fill-delay"):
 		return !t.Replication.FillDelay
+	case is("dictionary-ratio"):
+		return !HasDictionary(s)
 	case is("limits.drive-writes-per-day"):
 		return !t.Storage.Flash
 	case is("limits.device", "limits.device-iops", "limits.device-bandwidth"):

@@ -2,43 +2,64 @@ package store
 
 import (
 	"fmt"
+	"slices"
 
+	"headroom/planner/model"
 	"headroom/planner/requirements"
 )
 
-// SpaceSaver is a Store that supports requirements.StorageOptions.
+// SpaceSaver is a Store that compresses records. Storage.Compression of its Traits lists the algorithms.
 type SpaceSaver interface {
+	Store
+	// Compress returns the size of a record that is stored at the given share of its uncompressed size.
+	Compress(s Size, share float64) Size
+	// CompressionCPU returns the cost of an algorithm.
+	CompressionCPU(algorithm string) CompressionCPU
+}
+
+// CompressionCPU holds CPU seconds per uncompressed byte, on a core of the catalog's reference processor.
+type CompressionCPU struct {
+	Write   float64 // on each replica
+	Read    float64
+	Migrate float64 // on a node that both sends and receives records
+}
+
+// FlashIndexer is a Store that can keep its primary index on flash.
+type FlashIndexer interface {
 	Store
 	// FlashIndex returns the bytes that one replica of an index on flash needs in memory and on devices.
 	FlashIndex(records float64) (memory, device float64)
-	// Compress returns the size of a record that is stored at the given share of its uncompressed size.
-	Compress(s Size, ratio float64) Size
-	// CompressionCPU returns the CPU seconds per uncompressed byte, on a core of the catalog's reference processor.
-	CompressionCPU(algorithm string) (compress, decompress float64)
+}
+
+// HasDictionary reports whether a store can compress records with a dictionary.
+func HasDictionary(s Store) bool {
+	return slices.Contains(s.Traits().Storage.Compression, requirements.Dictionary)
 }
 
 // adaptStorageOptions clears the storage options that the store lacks. It returns a warning if n sets an option
-// that has no effect.
-func adaptStorageOptions(s Store, n *requirements.Namespace) []string {
-	if _, ok := s.(SpaceSaver); ok {
-		if n.Compression == "" && n.CompressionRatio.P90 > 0 {
-			return []string{n.Name + ": compression-ratio has no effect without compression: lz4, snappy or zstd"}
-		}
-		return nil
-	}
+// that has no effect. A dictionary-ratio causes no warning, because observe measures it for any store.
+func adaptStorageOptions(s Store, n *requirements.Namespace) (warnings []string) {
+	algorithms := s.Traits().Storage.Compression
 	var settings []string
-	if n.FlashIndex {
-		settings = append(settings, "index=flash")
+	if _, ok := s.(FlashIndexer); n.FlashIndex && !ok {
+		settings, n.FlashIndex = append(settings, "index=flash"), false
 	}
-	if n.Compression != "" {
-		settings = append(settings, "compression="+n.Compression)
+	if n.Compression != "" && !slices.Contains(algorithms, n.Compression) {
+		settings, n.Compression = append(settings, "compression="+n.Compression), ""
 	}
-	if n.CompressionRatio.P90 > 0 {
+	switch {
+	case n.CompressionRatio.P90 == 0:
+	case !slices.ContainsFunc(algorithms, func(a string) bool { return a != requirements.Dictionary }):
 		settings = append(settings, "compression-ratio="+n.CompressionRatio.String())
+		n.CompressionRatio = model.Triple{}
+	case n.Compression == "":
+		warnings = append(warnings, n.Name+": compression-ratio has no effect without compression: lz4, snappy or zstd")
 	}
-	if len(settings) == 0 {
-		return nil
+	if !HasDictionary(s) {
+		n.DictionaryRatio = model.Triple{}
 	}
-	n.StorageOptions = requirements.StorageOptions{}
-	return []string{fmt.Sprintf("%s: setting %s has no effect on %s", n.Name, requirements.Join(settings), s.ID().Title())}
+	if len(settings) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s: setting %s has no effect on %s", n.Name, requirements.Join(settings), s.ID().Title()))
+	}
+	return warnings
 }

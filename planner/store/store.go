@@ -190,6 +190,9 @@ func Adapt(s Store, r *requirements.Requirements) *requirements.Requirements {
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
 		r.Warnings = append(r.Warnings, adaptStorageOptions(s, n)...)
+		if r.ChoseDictionary && n.MayChooseDictionary() { // other stores have no ratio left
+			n.Compression = requirements.Dictionary
+		}
 		toMemory := n.Flash && !f.Flash && f.Snapshots
 		if toMemory && r.Store.AOF != "" { // the append-only file provides durability in place of flash
 			if n.SyncWrite {

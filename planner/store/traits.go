@@ -48,6 +48,8 @@ type Storage struct {
 	Snapshots  bool // a forked process writes the records in memory to a disk
 	Eviction   bool // a full process can evict the least recently used keys
 	StoredKeys bool // every record contains its key
+	// Compression lists the values of the key compression that the store supports, if it is a SpaceSaver.
+	Compression []string
 }
 
 // Replication lists the modes of replication that a store supports.

@@ -51,7 +51,7 @@ func New(version string) store.Store {
 			IgnoredKeys: []string{"multiplexing", "keep-deletes", "application.largest-key", "today.max-item-size"},
 
 			Product:     store.Product{DefaultVersion: defaultVersion, ConfigFile: Name + ".conf", Licensed: true},
-			Storage:     store.Storage{Flash: true},
+			Storage:     store.Storage{Flash: true, Compression: requirements.CompressionAlgorithms},
 			Replication: store.Replication{Sync: true, Strong: true, StrongXDR: true, FillDelay: true},
 			API: store.API{
 				ExclusiveConnections: true,

@@ -25,7 +25,7 @@ const (
 	sprigDeviceBytes = model.PageBytes / mountFill * fileSystemFactor
 )
 
-// FlashIndex implements store.SpaceSaver. It rounds the number of sprigs per partition up to a power of two, as the
+// FlashIndex implements store.FlashIndexer. It rounds the number of sprigs per partition up to a power of two, as the
 // server requires.
 func (s *server) FlashIndex(records float64) (memory, device float64) {
 	sprigs := partitions * math.Exp2(math.Ceil(math.Log2(max(records/partitions/recordsPerSprig, minSprigs))))
@@ -49,9 +49,9 @@ var compressionSpeeds = map[string]struct{ compress, decompress float64 }{
 }
 
 // CompressionCPU assumes half of the published speeds, which are for large files on a desktop core at 4.9 GHz.
-func (s *server) CompressionCPU(algorithm string) (compress, decompress float64) {
+func (s *server) CompressionCPU(algorithm string) store.CompressionCPU {
 	speed := compressionSpeeds[algorithm]
-	return 2 / speed.compress, 2 / speed.decompress
+	return store.CompressionCPU{Write: 2 / speed.compress, Read: 2 / speed.decompress}
 }
 
 // mountBytes returns the size of the file systems that hold a namespace's index on one node.

@@ -11,7 +11,7 @@ import (
 // Aerospike's example has two replicas of 4 billion records on three nodes. It needs 32,768 sprigs per
 // partition, 3,328 MiB of memory in all, and 427 GiB on each node.
 func TestFlashIndexMatchesThePublishedExample(t *testing.T) {
-	s, c := New("").(store.SpaceSaver), twoNamespaces()
+	s, c := New("").(store.FlashIndexer), twoNamespaces()
 	memory, device := s.FlashIndex(4e9)
 	if 2*memory != 3328<<20 {
 		t.Errorf("one replica takes %g bytes of memory", memory)

@@ -74,6 +74,9 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 	if n.TTL.P50 > 0 && n.TTL.P50 <= maxTTL {
 		fmt.Fprintf(b, "    default-ttl: %s\n", time.Duration(n.TTL.P50*1e9))
 	}
+	if n.Compression != "" {
+		fmt.Fprintf(b, "    compression: true           # planned for a compression_ratio of %.3g, which status shows\n", n.DictionaryRatio.P50)
+	}
 	if n.Flash {
 		writeDevice(b, c, n)
 	}

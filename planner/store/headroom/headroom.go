@@ -6,6 +6,7 @@ package headroom
 
 import (
 	"fmt"
+	"math"
 
 	"headroom/node/cluster"
 	"headroom/node/record"
@@ -38,7 +39,7 @@ func New(string) store.Store {
 			ConfigFile:  "node.yaml",
 			Monitoring:  store.MetricsEndpoints,
 		},
-		Storage: store.Storage{Flash: true},
+		Storage: store.Storage{Flash: true, Compression: []string{requirements.Dictionary}},
 		Replication: store.Replication{Sync: true, Strong: true, FillDelay: true, SilentFailureDelay: silentFailureDelay,
 			ThrottleFloor: throttleFloor},
 		API: store.API{
@@ -75,12 +76,30 @@ func (*headroomStore) RecordSize(r model.Record, _ float64) store.Size {
 	if err != nil {
 		b = r.Value // a rare sample may exceed the size limits, because Check tests only the p90
 	}
+	return storedSize(b, b)
+}
+
+// storedSize returns the size of a record with a body of the given length, which the node stores in stored bytes.
+func storedSize(body, stored int) store.Size {
 	return store.Size{
-		Body:   b,
-		Memory: float64(slotBytes(b)),
-		Flash:  float64(flashBytes(b)) * blockOverheadFactor(b),
-		Pages:  pagesPerRead(b),
+		Body:   body,
+		Memory: float64(slotBytes(stored)),
+		Flash:  float64(flashBytes(stored)) * blockOverheadFactor(stored),
+		Pages:  pagesPerRead(stored),
 	}
+}
+
+// Compress shrinks only the stored body. The record's header, its index entry and all traffic stay the same.
+func (*headroomStore) Compress(s store.Size, share float64) store.Size {
+	return storedSize(s.Body, int(math.Ceil(float64(s.Body)*share)))
+}
+
+// compressTime and expandTime are the CPU seconds for each byte of a body; see package node/compression.
+const compressTime, expandTime = 4.5e-9, 1.4e-9
+
+// CompressionCPU counts both directions for migration, which carries uncompressed bodies.
+func (*headroomStore) CompressionCPU(string) store.CompressionCPU {
+	return store.CompressionCPU{Write: compressTime, Read: expandTime, Migrate: compressTime + expandTime}
 }
 
 func (*headroomStore) IndexBytes(records float64) float64 { return clusterIndexBytes(records) }

@@ -58,11 +58,16 @@ func (*headroomStore) DeadRecords(r *requirements.Requirements, n *requirements.
 	return d
 }
 
-// Caveats states how dead records are counted.
+// Caveats states how dead records are counted, and which compression ratio is assumed.
 func (*headroomStore) Caveats(r *requirements.Requirements) store.Caveats {
 	var c store.Caveats
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
+		if n.Compression != "" {
+			c.Assumptions = append(c.Assumptions, planfile.Assumption{Prior: true,
+				Text: fmt.Sprintf("%s: records compress %.3g times (dictionary-ratio), for a default estimate of CPU time",
+					n.Name, n.DictionaryRatio.P50)})
+		}
 		if n.Deletes.P50 > 0 && !r.Redundancy.Strong {
 			c.Assumptions = append(c.Assumptions, planfile.Assumption{
 				Text: fmt.Sprintf("%s: each delete leaves a tombstone for %s (keep-deletes)", n.Name, display.Seconds(tombstoneRetention(r, n)))})
