@@ -26,4 +26,5 @@ func (ns *namespace) addCompressionStats(s *StatusNamespace) {
 	c := ns.store.Compression()
 	s.Compression, s.CompressionRatio = ns.currentConfig().Compression, c.Ratio
 	s.Dictionaries, s.RetiringDictionaries = c.Dictionaries, c.Retiring
+	s.Compressing = c.Busy
 }

@@ -139,6 +139,8 @@ type StatusNamespace struct {
 	// stored size; it is 1 if none is compressed. The sizes elsewhere in the status are stored sizes.
 	Compression      bool    `json:"compression"`
 	CompressionRatio float64 `json:"compression_ratio"`
+	// Compressing reports that the node is training a dictionary, or compressing stored records with it.
+	Compressing bool `json:"compressing"`
 	// Dictionaries counts the compression dictionaries. RetiringDictionaries counts those that are being replaced.
 	Dictionaries         int `json:"dictionaries"`
 	RetiringDictionaries int `json:"retiring_dictionaries"`

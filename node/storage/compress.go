@@ -121,11 +121,13 @@ type CompressionStats struct {
 	Dictionaries int
 	Retiring     int     // dictionaries that are deleted once their records have been compressed with a newer one
 	Ratio        float64 // the original size of all bodies divided by their stored size; 1 if there are none
+	Busy         bool    // a dictionary is being trained, or stored records are being compressed with it
 }
 
 // Compression returns the engine's CompressionStats. If there are dictionaries, it locks each partition briefly.
 func (e *Engine) Compression() CompressionStats {
 	s := *e.compressor.stats.Load()
+	s.Busy = e.compressor.busy.Load()
 	var stored, saved int64
 	for p := 0; p < cluster.Partitions && s.Dictionaries > 0; p++ {
 		sh := &e.shards[p]

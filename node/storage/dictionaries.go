@@ -25,6 +25,7 @@ type compressor struct {
 	forWrites atomic.Pointer[dictionary]                     // nil if writes are not compressed
 	stats     atomic.Pointer[CompressionStats]               // without Ratio
 	enabled   atomic.Bool
+	busy      atomic.Bool // see CompressionStats.Busy
 	// reapedExpiry is compression.File.ReapedExpiry.
 	reapedExpiry atomic.Uint32
 	changed      chan struct{} // capacity 1: enabled has changed

@@ -93,6 +93,7 @@ func (e *Engine) Compress(now time.Duration) (more bool, err error) {
 			return false, err
 		}
 	}
+	defer func() { c.busy.Store(w.partitionsLeft > 0) }()
 	if on := c.enabled.Load(); on != w.wasEnabled {
 		w.wasEnabled, w.nextCheckAt = on, 0
 		w.forgetAttempts()
@@ -156,6 +157,7 @@ func (e *Engine) attemptTrainingLocked(now time.Duration) error {
 	if int64(len(found.all)) < min(found.Records, compression.MinSamples) || !w.schedule.Due(now, found.Census) {
 		return nil
 	}
+	c.busy.Store(true)
 	w.attemptStamp, w.attemptRecords = e.NextStamp(), found.Records
 	digests := found.all
 	if len(found.new) >= minNewSamples {
