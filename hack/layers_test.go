@@ -230,7 +230,7 @@ var layers = map[string][]string{
 	"loadgen/trace":                    {"loadgen/result", "workloads", "workloads/..."},
 	"loadgen/drive": {
 		"loadgen/internal/linearizability", "loadgen/pace", "loadgen/result", "loadgen/runstats", "loadgen/target",
-		"loadgen/health", "loadgen/internal/render", "loadgen/trace", "node/timer", "workloads", "workloads/...",
+		"loadgen/health", "loadgen/internal/render", "loadgen/trace", "node/compression", "node/timer", "workloads", "workloads/...",
 	},
 	"loadgen/internal/dataset": {
 		"loadgen/drive", "loadgen/internal/render", "loadgen/result", "loadgen/target", "loadgen/target/redis",
@@ -285,10 +285,10 @@ var layers = map[string][]string{
 	},
 	"planner/fit": {
 		"loadgen/result", "node/disk/profile", "planner/internal/rig", "planner/model", "planner/store",
-		"planner/store/registry", "planner/topology", "workloads", "workloads/units",
+		"planner/requirements", "planner/store/registry", "planner/topology", "workloads", "workloads/units",
 	},
 	"planner/internal/verify": {
-		"loadgen/experiment", "loadgen/pace", "loadgen/result", "loadgen/target...", "loadgen/testbed",
+		"loadgen/drive", "loadgen/experiment", "loadgen/pace", "loadgen/result", "loadgen/target...", "loadgen/testbed",
 		"node/disk/emulate", "node/disk/profile", "node/record", "planner/catalog", "planner/explain", "planner/fit",
 		"planner/internal/rig", "planner/model", "planner/plan", "planner/planfile", "planner/requirements",
 		"planner/store", "planner/topology", "workloads", "workloads/display", "workloads/units",
@@ -297,12 +297,13 @@ var layers = map[string][]string{
 		"node/cluster", "planner/catalog", "planner/model", "planner/planfile", "planner/requirements", "planner/store",
 		"planner/store/registry", "planner/topology", "workloads/strict",
 	},
-	"planner/internal/keypattern": {},
-	"planner/internal/timeseries": {"planner/model"},
-	"planner/internal/promql":     {"loadgen/address", "planner/internal/timeseries", "workloads/display"},
+	"planner/internal/keypattern":  {},
+	"planner/internal/timeseries":  {"planner/model"},
+	"planner/internal/promql":      {"loadgen/address", "planner/internal/timeseries", "workloads/display"},
+	"planner/internal/valuesample": {"node/compression", "node/record"},
 	"planner/internal/observe": {
 		"loadgen/address", "loadgen/serverstats", "loadgen/target...", "node/client", "node/cluster", "node/record",
-		"planner/internal/keypattern", "planner/internal/promql", "planner/internal/timeseries",
+		"planner/internal/keypattern", "planner/internal/promql", "planner/internal/timeseries", "planner/internal/valuesample",
 		"planner/model", "planner/requirements", "planner/store", "planner/store/...", "workloads/display",
 		"workloads/units",
 	},

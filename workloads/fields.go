@@ -36,6 +36,7 @@ func makeFields() []field {
 		}},
 		{"fields", countSetter(func(w *Workload) *int { return &w.Fields })},
 		{"compression-ratio", floatSetter(units.ParseNumber, func(w *Workload) *float64 { return &w.CompressionRatio })},
+		{"dictionary-ratio", floatSetter(units.ParseNumber, func(w *Workload) *float64 { return &w.DictionaryRatio })},
 		{"scan-length", countSetter(func(w *Workload) *int { return &w.ScanLength })},
 		{"batch-size", countSetter(func(w *Workload) *int { return &w.BatchSize })},
 		{"ttl", func(w *Workload, s string) (err error) {

@@ -97,6 +97,9 @@ type Workload struct {
 	// CompressionRatio is a value's size divided by its size after a good general-purpose compressor. 1 means
 	// incompressible.
 	CompressionRatio float64
+	// DictionaryRatio, unless it is zero, replaces CompressionRatio. It is a record's size divided by its size on a
+	// Headroom node with compression.
+	DictionaryRatio float64
 	// Mix holds the share of each operation in percent; they sum to 100.
 	Mix  [Ops]float64
 	Keys KeySpec
@@ -224,6 +227,9 @@ func (w *Workload) Validate() error {
 	case !(w.CompressionRatio >= 1 && w.CompressionRatio <= MaxCompressionRatio):
 		return fmt.Errorf("compression-ratio: %v, want 1 (not compressible) to %d (size over compressed size)", w.CompressionRatio,
 			MaxCompressionRatio)
+	case w.DictionaryRatio != 0 && !(w.DictionaryRatio >= 1 && w.DictionaryRatio <= MaxCompressionRatio):
+		return fmt.Errorf("dictionary-ratio: %v, want 1 (not compressible) to %d (size over compressed size)", w.DictionaryRatio,
+			MaxCompressionRatio)
 	case slices.ContainsFunc(w.Faults, IsExecFault):
 		return errExecFault
 	case len(w.Faults) > maxFaults:
@@ -303,6 +309,7 @@ func (w *Workload) YAML() []byte {
 	fmt.Fprintf(&b, "scan-length: %d\nttl: %v\n", w.ScanLength, w.TTL)
 	differs("fields", float64(w.Fields), 0)
 	differs("compression-ratio", w.CompressionRatio, 1)
+	differs("dictionary-ratio", w.DictionaryRatio, 0)
 	differs("batch-size", float64(w.BatchSize), float64(d.BatchSize))
 	if len(w.Stages) > 0 {
 		b.WriteString("stages:\n")

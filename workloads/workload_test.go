@@ -132,6 +132,7 @@ func TestValuesThatCannotBeAreRefused(t *testing.T) {
 	f("value-size", "log-normal(sigma=1)", "median")
 	f("value-size", "log-normal(median=1KiB,sigma=-1)", "sigma above 0")
 	f("value-size", "log-normal(mean=1KiB)", "median=")
+	f("dictionary-ratio", "0.5", "1 (not compressible)")
 	f("compression-ratio", "0.5", "1 (not compressible)")
 	f("batch-size", "0", "batch-size: 0")
 	f("keys.distribution", "zoned", "zones: 0, want 1 to 64")

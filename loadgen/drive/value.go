@@ -24,7 +24,8 @@ import (
 //
 // The size and the filler are functions of the key and the sequence. The share of random bytes
 // yields the workload's compression ratio. The repeated word is also XORed into the random bytes,
-// and differs between values, so that no value helps to compress another.
+// and differs between values, so that no value helps to compress another. A workload with a dictionary
+// ratio has the filler of phraseFiller instead.
 const (
 	headerSize    = 40
 	crcOffset     = 36
@@ -56,6 +57,7 @@ type valueGenerator struct {
 	fillerPool       []byte
 	size             workloads.Size
 	compressionRatio float64
+	phrases          *phraseFiller // nil unless the workload has a dictionary ratio
 }
 
 func newValueGenerator(w *workloads.Workload, seed uint64) *valueGenerator {
@@ -63,6 +65,9 @@ func newValueGenerator(w *workloads.Workload, seed uint64) *valueGenerator {
 		fillerPool:       make([]byte, min(maxPoolBytes, w.ValueSize.Max&^7+poolSpareBytes)),
 		size:             w.ValueSize,
 		compressionRatio: w.CompressionRatio,
+	}
+	if w.DictionaryRatio > 0 {
+		f.phrases, _ = calibratePhrases(w)
 	}
 	rng := rand.NewPCG(seed, 0x6a09e667f3bcc908)
 	for i := 0; i+8 <= len(f.fillerPool); i += 8 {
@@ -130,6 +135,10 @@ func writeHeader(buf []byte, h valueHeader) {
 
 // fill fills buf with partly compressible data. dense is its approximate size after compression, in bytes.
 func (f *valueGenerator) fill(buf []byte, word uint64, dense float64) {
+	if f.phrases != nil {
+		f.phrases.fill(buf, word)
+		return
+	}
 	share := 1.0
 	if f.compressionRatio > 1 {
 		share = max(0, dense/float64(max(len(buf), 1)))

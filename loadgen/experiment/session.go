@@ -88,6 +88,7 @@ func (s *Session) Open(ctx context.Context) error {
 	if err := s.machines.load(ctx); err != nil {
 		return err
 	}
+	s.awaitCompression(ctx)
 	s.DrainDevices(ctx)
 	return nil
 }

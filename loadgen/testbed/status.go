@@ -32,6 +32,7 @@ type Status struct {
 		Unavailable int64            `json:"unavailable_partitions"`
 		StopWrites  bool             `json:"stop_writes"`
 		Evicted     int64            `json:"evicted"`
+		Compressing bool             `json:"compressing"`
 		Conflicts   map[string]int64 `json:"conflicts"` // discarded acknowledged versions by cause, since the process started
 	} `json:"namespaces"`
 	Links []struct {

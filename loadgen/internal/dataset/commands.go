@@ -27,7 +27,8 @@ type commandData struct {
 // commandFingerprint identifies the keys of a workload's templates and the data that its load steps write.
 func commandFingerprint(w *workloads.Workload) string {
 	data := workloads.Workload{
-		Records: w.Records, ValueSize: w.ValueSize, CompressionRatio: w.CompressionRatio, LoadSteps: w.LoadSteps,
+		Records: w.Records, ValueSize: w.ValueSize, LoadSteps: w.LoadSteps,
+		CompressionRatio: w.CompressionRatio, DictionaryRatio: w.DictionaryRatio,
 	}
 	for _, k := range w.KeySpaces {
 		data.KeySpaces = append(data.KeySpaces, workloads.KeySpace{Name: k.Name, Count: k.Count, First: k.First, Digits: k.Digits})

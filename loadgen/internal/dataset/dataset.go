@@ -67,6 +67,7 @@ type dataSetProperties struct {
 	Records          int64   `json:"records"`
 	ValueSize        string  `json:"value_size"`
 	CompressionRatio float64 `json:"compression_ratio"`
+	DictionaryRatio  float64 `json:"dictionary_ratio,omitempty"`
 	TTLSec           float64 `json:"ttl_s"`
 	Fields           int     `json:"fields,omitempty"`
 }
@@ -152,6 +153,7 @@ func (s *Set) properties() dataSetProperties {
 		Records:          w.Records,
 		ValueSize:        w.ValueSize.String(),
 		CompressionRatio: w.CompressionRatio,
+		DictionaryRatio:  w.DictionaryRatio,
 		TTLSec:           w.TTL.Seconds(),
 		Fields:           w.Fields,
 	}
@@ -357,7 +359,7 @@ func (have dataSetProperties) differences(want dataSetProperties) string {
 	var list []string
 	for _, p := range [][3]any{{"records", have.Records, want.Records}, {"value-size", have.ValueSize, want.ValueSize},
 		{"compression-ratio", have.CompressionRatio, want.CompressionRatio}, {"ttl in seconds", have.TTLSec, want.TTLSec},
-		{"fields", have.Fields, want.Fields}} {
+		{"fields", have.Fields, want.Fields}, {"dictionary-ratio", have.DictionaryRatio, want.DictionaryRatio}} {
 		if p[1] != p[2] {
 			list = append(list, fmt.Sprintf("%v is %v, the workload has %v", p[:]...))
 		}

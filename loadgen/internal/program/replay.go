@@ -56,8 +56,8 @@ func (r *rawFlags) checkWorkloadOrReplay(workload string) error {
 	for _, set := range r.overrides {
 		key, _, _ := strings.Cut(set, "=")
 		key = strings.TrimPrefix(strings.TrimSpace(key), "workload.")
-		if slices.Contains(workloads.Keys(), key) && key != "name" && key != "compression-ratio" {
-			return fmt.Errorf("--set %s: a replay takes this from the trace; only name and compression-ratio can be set", set)
+		if slices.Contains(workloads.Keys(), key) && !slices.Contains([]string{"name", "compression-ratio", "dictionary-ratio"}, key) {
+			return fmt.Errorf("--set %s: a replay takes this from the trace; only name, compression-ratio and dictionary-ratio can be set", set)
 		}
 	}
 	return nil
