@@ -2,7 +2,9 @@ package aerospike
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -149,12 +151,14 @@ type SampleRequest struct {
 	Limit             int    // maximum number of records
 }
 
-// SampledRecord describes a record without its contents.
+// SampledRecord describes a record.
 type SampledRecord struct {
 	Set      string
 	KeyBytes int           // zero if the key is not stored
 	TTL      time.Duration // zero if it never expires
 	Bins     []SampledBin
+	Key      string   // the stored key as text
+	Contents []string // the name and the bytes of each bin, alternating
 }
 
 // SampledBin describes a bin without its contents.
@@ -183,41 +187,45 @@ func (a *Target) Sample(ctx context.Context, q SampleRequest) (list []SampledRec
 		r := SampledRecord{Set: res.Record.Key.SetName()}
 		if key := res.Record.Key.Value(); key != nil {
 			r.KeyBytes, _ = key.EstimateSize() // cannot fail for the types of keys
+			r.Key = key.String()
 		}
 		if res.Record.Expiration != as.TTLDontExpire {
 			r.TTL = time.Duration(max(res.Record.Expiration, 1)) * time.Second
 		}
 		for name, v := range res.Record.Bins {
-			size, kind := describeValue(v)
-			r.Bins = append(r.Bins, SampledBin{len(name), size, kind})
+			contents, kind := describeValue(v)
+			r.Bins = append(r.Bins, SampledBin{len(name), len(contents), kind})
+			r.Contents = append(r.Contents, name, contents)
 		}
 		list = append(list, r)
 	}
 	return list, err
 }
 
-func describeValue(v any) (bytes int, kind string) {
+func describeValue(v any) (contents, kind string) {
 	const mapParticle = 19
 	switch v := v.(type) {
-	case int, int64:
-		return 8, "int"
+	case int:
+		return describeValue(int64(v))
+	case int64:
+		return string(binary.BigEndian.AppendUint64(nil, uint64(v))), "int"
 	case float64:
-		return 8, "float"
+		return string(binary.BigEndian.AppendUint64(nil, math.Float64bits(v))), "float"
 	case bool:
-		return 1, "bool"
+		return strconv.FormatBool(v)[:1], "bool"
 	case string:
-		return len(v), "string"
+		return v, "string"
 	case []byte:
-		return len(v), "bytes"
+		return string(v), "bytes"
 	case as.GeoJSONValue:
-		return len(v), "geojson"
+		return string(v), "geojson"
 	case as.HLLValue:
-		return len(v), "sketch"
+		return string(v), "sketch"
 	case *as.RawBlobValue:
 		if v.ParticleType == mapParticle {
-			return len(v.Data), "map"
+			return string(v.Data), "map"
 		}
-		return len(v.Data), "list"
+		return string(v.Data), "list"
 	}
-	return 0, "other" // a blob serialized by another language's client, which the Go client drops
+	return "", "other" // a blob serialized by another language's client, which the Go client drops
 }

@@ -11,6 +11,7 @@ import (
 
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/aerospike"
+	"headroom/planner/internal/valuesample"
 	"headroom/planner/model"
 )
 
@@ -69,11 +70,12 @@ func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *Space) {
 		space.note("The servers compress to %.0f %%. Sizes are before compression.", 100*r)
 	}
 	var all sample
+	var values valuesample.Sample
 	scanned := 0
 	for _, set := range strata {
 		var r Remarks
 		s, complete, err := samplePartitions(ctx, set.objects*share, maxSamplingTime/time.Duration(min(len(strata), 4)),
-			a.newScanner(set, strata, space.Flash))
+			a.newScanner(set, strata, space.Flash, &values))
 		if err != nil {
 			r.warn("Some records could not be read: %v.", err)
 		}
@@ -86,7 +88,12 @@ func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *Space) {
 		if ratio < 1 { // the ratio is a moving average over all sets
 			t.slackBytes = t.bytes / 2
 		}
-		all = append(all, s.reconcile(t, complete, &r)...)
+		if a.isHeadroom && !t.agreesWith(s.storedBytes()) { // the nodes may compress, and the sizes then include that
+			values = valuesample.Sample{}
+		}
+		s = s.reconcile(t, complete, &r)
+		values.EndGroup(s.weightedSum((*item).bodyBytes))
+		all = append(all, s...)
 		label := "Other records: "
 		if set.name != "" {
 			label = fmt.Sprintf("Set %q: ", set.name)
@@ -101,15 +108,19 @@ func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *Space) {
 		}
 	}
 	all.setSizesAndTTL(space, fmt.Sprintf("%d records of random partitions, weighted by set", scanned))
+	space.setDictionaryRatio(&values)
 }
 
-func (a *aerospikeNamespace) newScanner(set aerospikeSet, strata []aerospikeSet, flash bool) partitionScanner {
+func (a *aerospikeNamespace) newScanner(set aerospikeSet, strata []aerospikeSet, flash bool, values *valuesample.Sample) partitionScanner {
 	return func(ctx context.Context, first, n, limit int) (s sample, err error) {
 		records, err := a.cluster.Sample(ctx, aerospike.SampleRequest{Set: set.name, First: first, Partitions: n, Limit: limit})
 		for i := range records {
 			r := &records[i]
 			if r.Set == set.name || !slices.ContainsFunc(strata, func(x aerospikeSet) bool { return x.name == r.Set && x.name != "" }) {
 				s = append(s, a.toItem(r, flash))
+				if !values.GroupFull() && len(r.Contents) > 0 {
+					values.Add(valuesample.Body(r.Set, r.Key, r.Contents...), s[len(s)-1].bodyBytes())
+				}
 			}
 		}
 		return s, err

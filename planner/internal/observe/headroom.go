@@ -13,6 +13,7 @@ import (
 	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
 	"headroom/node/record"
+	"headroom/planner/internal/valuesample"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
 	headroomstore "headroom/planner/store/headroom"
@@ -58,9 +59,11 @@ type statusNamespace struct {
 		EvictUsedPct int `json:"evict_used_pct"`
 	} `json:"limits"`
 	// Older releases do not report the following fields.
-	RecordBytes *float64 `json:"record_bytes"`
-	Updates     float64  `json:"updates"`
-	Deletes     float64  `json:"deletes"`
+	RecordBytes      *float64 `json:"record_bytes"`
+	Updates          float64  `json:"updates"`
+	Deletes          float64  `json:"deletes"`
+	Compression      bool     `json:"compression"`
+	CompressionRatio float64  `json:"compression_ratio"`
 }
 
 // onFlash reports whether a namespace is stored on devices. The status lists an in-memory namespace as one device with
@@ -222,7 +225,7 @@ func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
 
 // addHeadroomNamespace samples a namespace, unless it is empty.
 func (s *Seen) addHeadroomNamespace(ctx context.Context, c *client.Client, ns statusNamespace, flash bool, nodes []*nodeStatus) {
-	var replicas, bytes float64
+	var replicas, bytes, expandedBytes float64
 	reported := true
 	for _, node := range nodes {
 		for _, x := range node.Namespaces {
@@ -233,6 +236,7 @@ func (s *Seen) addHeadroomNamespace(ctx context.Context, c *client.Client, ns st
 			reported = reported && x.RecordBytes != nil
 			if reported {
 				bytes += *x.RecordBytes
+				expandedBytes += *x.RecordBytes * max(x.CompressionRatio, 1)
 			}
 		}
 	}
@@ -250,15 +254,8 @@ func (s *Seen) addHeadroomNamespace(ctx context.Context, c *client.Client, ns st
 		bytes = 0
 		space.warn("A node runs an older release, which counts updates and deletes as writes.")
 	}
-	scan := func(ctx context.Context, first, n, limit int) (part sample, err error) {
-		err = c.Scan(ctx, "", func(r client.Record) error {
-			part = append(part, headroomItem(&r, flash))
-			return nil
-		}, client.WithNamespace(ns.Name), client.WithPartitions(first, n), client.WithLimit(limit),
-			client.WithUnreadable(0, func(client.Record) error { return nil })) // a sample can skip corrupt records
-		return part, err
-	}
-	records, complete, err := samplePartitions(ctx, space.Records.Value, maxSamplingTime, scan)
+	scanner := headroomScanner{client: c, namespace: ns.Name, flash: flash, ratio: max(expandedBytes/max(bytes, 1), 1)}
+	records, complete, err := samplePartitions(ctx, space.Records.Value, maxSamplingTime, scanner.scan)
 	if err != nil {
 		space.warn("Some records could not be read: %v.", err)
 	}
@@ -268,11 +265,34 @@ func (s *Seen) addHeadroomNamespace(ctx context.Context, c *client.Client, ns st
 	}
 	records.scaleTo(space.Records.Value)
 	records.reconcile(serverTotal{bytes: bytes * share, name: "record_bytes of its status"}, complete, &space.Remarks).setSizesAndTTL(&space, from)
+	if ns.Compression && scanner.ratio > 1 {
+		space.Storage.Compression, space.DictionaryRatio = requirements.Dictionary, Number{scanner.ratio, "compression_ratio of the nodes"}
+	} else {
+		space.setDictionaryRatio(&scanner.values)
+	}
 	s.Copies, s.Strong = Number{max(s.Copies.Value, ns.RF), "as configured"}, s.Strong || ns.Mode == "strong"
 	s.Spaces = append(s.Spaces, space)
 }
 
-func headroomItem(r *client.Record, flash bool) item {
+// headroomScanner samples the records of one namespace.
+type headroomScanner struct {
+	client    *client.Client
+	namespace string
+	flash     bool
+	ratio     float64 // the compression ratio that the nodes report, or 1
+	values    valuesample.Sample
+}
+
+func (h *headroomScanner) scan(ctx context.Context, first, n, limit int) (part sample, err error) {
+	err = h.client.Scan(ctx, "", func(r client.Record) error {
+		part = append(part, h.addRecord(&r))
+		return nil
+	}, client.WithNamespace(h.namespace), client.WithPartitions(first, n), client.WithLimit(limit),
+		client.WithUnreadable(0, func(client.Record) error { return nil })) // a sample can skip corrupt records
+	return part, err
+}
+
+func (h *headroomScanner) addRecord(r *client.Record) item {
 	it := item{weight: 1, setNameBytes: float64(len(r.Set)), keyBytes: valueBytes(r.Key), ttl: remainingTTL(r.Expiry)}
 	var kinds []string
 	for b := range r.Bins.All() {
@@ -283,7 +303,11 @@ func headroomItem(r *client.Record, flash bool) item {
 	}
 	it.kind = binTypesOf(kinds)
 	head, _ := record.AppendBody(nil, r.Set, r.Key, nil) // cannot fail for a stored record
-	it.storedBytes = headroomBytes(len(head)-1+len(r.Bins), flash)
+	body := append(head[:len(head)-1], r.Bins...)
+	it.storedBytes = headroomBytes(int(float64(len(body))/h.ratio), h.flash)
+	if !h.values.GroupFull() {
+		h.values.Add(body, float64(len(body)))
+	}
 	return it
 }
 

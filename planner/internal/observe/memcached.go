@@ -11,6 +11,7 @@ import (
 
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/memcached"
+	"headroom/planner/internal/valuesample"
 	"headroom/planner/requirements"
 )
 
@@ -143,6 +144,8 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *Space
 	items, rejection := c.Stats("items")
 	slabs, _ := c.Stats("slabs") // optional; versions before 1.5 report the bytes here
 	var unlisted sample
+	var values valuesample.Sample
+	defer space.setDictionaryRatio(&values)
 	for _, key := range slices.Sorted(maps.Keys(items)) { // items:5:number
 		class, ok := strings.CutSuffix(strings.TrimPrefix(key, "items:"), ":number")
 		n := sumStatistics(items, key)
@@ -153,8 +156,10 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *Space
 		if rejection == nil {
 			lines, rejection = c.Dump(class, itemsPerSlabClass)
 		}
-		listed := parseCacheDump(lines, stats)
+		listed, keys := parseCacheDump(lines, stats)
 		bytes := max(sumStatistics(items, "items:"+class+":mem_requested"), sumStatistics(slabs, class+":mem_requested"))
+		addMemcachedValues(c, keys, &values)
+		values.EndGroup(cmp.Or(bytes, n*sumStatistics(slabs, class+":chunk_size")))
 		if len(listed) == 0 { // the server lists only its cold items
 			each := cmp.Or(bytes/n, sumStatistics(slabs, class+":chunk_size"))
 			unlisted = append(unlisted, item{weight: n, valueBytes: max(each-itemHeaderBytes, 1), storedBytes: each, ttl: unknownTTL})
@@ -186,8 +191,9 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *Space
 	return s
 }
 
-// parseCacheDump reads lines of the form "ITEM key [300 b; 1790000000 s]".
-func parseCacheDump(lines []string, stats serverstats.Table) (s sample) {
+// parseCacheDump reads lines of the form "ITEM key [300 b; 1790000000 s]". It also returns the keys of the values
+// that are small enough to sample.
+func parseCacheDump(lines []string, stats serverstats.Table) (s sample, keys []string) {
 	now := sumStatistics(stats, "time")
 	for _, line := range lines {
 		var key string
@@ -201,6 +207,9 @@ func parseCacheDump(lines []string, stats serverstats.Table) (s sample) {
 			it.ttl = max(expires-now, 1)
 		}
 		s = append(s, it)
+		if bytes <= maxPeekedBytes {
+			keys = append(keys, key)
+		}
 	}
-	return s
+	return s, keys
 }

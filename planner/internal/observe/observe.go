@@ -109,6 +109,7 @@ type Space struct {
 	Load                                   Load
 	Costs                                  Costs
 	DataPeak                               Number // the size of the data at its peak, as a multiple of today's
+	DictionaryRatio                        Number // the original size of the records divided by their size on a compressing node
 	Remarks
 
 	longestTTL, typicalTTL float64 // in seconds, among the records that have a TTL

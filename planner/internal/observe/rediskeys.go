@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"headroom/loadgen/serverstats"
+	"headroom/planner/internal/valuesample"
 )
 
 const (
@@ -56,6 +57,7 @@ type database struct {
 	allKeysListed    bool // all keys were listed
 	measuredKeys     []measuredKey
 	inspectedKeys    []inspectedKey
+	readKeys         map[string]bool // the keys whose values were sampled
 	watchedKeys      []string
 	later            *database // the same database after the watch; nil if it was not scanned again
 	totalStoredBytes float64   // the memory of all measured keys together
@@ -114,6 +116,7 @@ func (k *keyspace) addDatabase(s *redisServer, number int, keys, expiring float6
 			numKeys:       keys,
 			overheadBytes: bucketBytes + expiryBytes*expiring/keys,
 			scanCursor:    "0",
+			readKeys:      map[string]bool{},
 		})
 		k.numKeys += keys
 		k.memory.slackBytes += keySlackBytes * (keys + expiring)
@@ -128,9 +131,10 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 		return err
 	}
 	var all sample
+	var values valuesample.Sample
 	complete, inspected := true, 0
 	for _, db := range k.databases {
-		s, err := db.inspectSubset(ctx, k.numKeys, k.estimateMemory())
+		s, err := db.inspectSubset(ctx, k.numKeys, k.estimateMemory(), &values)
 		if err != nil {
 			return fmt.Errorf("%s: %w", db.server.Addr, err)
 		}
@@ -152,6 +156,7 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 			unsized.records())
 	}
 	all.setSizesAndTTL(space, fmt.Sprintf("%d keys measured, %d inspected", measured, inspected))
+	space.setDictionaryRatio(&values)
 	k.setMemoryPerKey(all, space, seen)
 	k.recordSlotUsage(seen)
 	seen.recordDataTypes(all)
@@ -270,26 +275,24 @@ func (db *database) listKeys() (names []string, err error) {
 
 // inspectSubset inspects a weighted subset of the measured keys. Half of the subset is selected in proportion to size and
 // half uniformly. allKeys and allBytes are the totals of all databases. Large keys are always selected.
-func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64) (s sample, err error) {
+func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64, values *valuesample.Sample) (s sample, err error) {
 	if ok, err := db.server.selectDatabase(db.number); !ok || len(db.measuredKeys) == 0 {
 		return nil, err
 	}
 	// Systematic sampling in the order of size has far less variance than independent draws.
 	slices.SortFunc(db.measuredKeys, func(a, b measuredKey) int { return cmp.Compare(a.storedBytes, b.storedBytes) })
 	each, due := db.numKeys/float64(len(db.measuredKeys)), rand.Float64()
-	var chosen []string
-	var keys []inspectedKey
+	var chosen []inspectedKey
 	for _, key := range db.measuredKeys {
 		p := min(1, max(each*numInspectedKeys/2*(key.storedBytes/allBytes+1/allKeys), 20/float64(len(db.measuredKeys))))
 		due += p
 		if due >= 1 {
 			due--
-			chosen = append(chosen, key.name)
-			keys = append(keys, inspectedKey{measuredKey: key, weight: each / p})
+			chosen = append(chosen, inspectedKey{measuredKey: key, weight: each / p})
 		}
 	}
-	for names := range slices.Chunk(chosen, keysPerPage/5) {
-		items, err := db.server.inspectKeys(names)
+	for keys := range slices.Chunk(chosen, keysPerPage/5) {
+		items, err := db.sampleBodies(keys, values)
 		if err = errors.Join(err, sleep(ctx, samplePause)); err != nil {
 			return nil, err
 		}
@@ -302,7 +305,6 @@ func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64
 				s = append(s, it)
 			}
 		}
-		keys = keys[len(names):]
 	}
 	return s, nil
 }

@@ -32,6 +32,8 @@ type redisValue struct {
 	length, memoryBytes float64 // length counts bytes of a string or elements of a collection; negative if unknown
 	replyBudget         float64 // the most bytes of elements to fetch; zero means no limit
 	elementSizes        []int   // sizes of sampled elements; of a hash, fields and values alternate
+	wantsBody           bool
+	body                []byte // the record as a Headroom node would store it; nil if it was not read
 }
 
 // measureKeys returns the memory of those keys that still exist.
@@ -44,18 +46,18 @@ func (s *redisServer) measureKeys(names []string) (found []measuredKey, err erro
 	if err != nil {
 		return nil, err
 	}
-	var rejected []string
+	var rejected []redisValue
 	for i, r := range replies {
 		if bytes, ok := replyInteger(r); ok {
 			found = append(found, measuredKey{names[i], bytes})
 		} else if r.Err != nil {
-			rejected = append(rejected, names[i])
+			rejected = append(rejected, redisValue{name: names[i]})
 		}
 	}
-	items, err := s.inspectKeys(rejected)
+	items, err := s.inspectValues(rejected)
 	for i, it := range items {
 		if it.weight > 0 {
-			found = append(found, measuredKey{rejected[i], it.storedBytes})
+			found = append(found, measuredKey{rejected[i].name, it.storedBytes})
 		}
 	}
 	return found, err
@@ -65,16 +67,21 @@ func (s *redisServer) measureKeys(names []string) (found []measuredKey, err erro
 type inspectionStep struct {
 	commands func(*redisValue) [][]string
 	parse    func(*redisValue, []redis.Reply)
-	fetches  bool // the replies hold elements, of which only the sizes are kept
+	// replyBytes estimates the size of the replies about a key, if they hold its contents. Otherwise it is nil.
+	replyBytes func(*redisValue) float64
+	sizesOnly  bool // only the sizes of the replies' elements are kept
 }
 
 var inspectionSteps = []inspectionStep{
-	{(*redisValue).metadataCommands, (*redisValue).parseMetadata, false},
-	{(*redisValue).ttlCommands, (*redisValue).parseTTL, false},
-	{(*redisValue).lengthCommands, (*redisValue).parseLength, false},
-	{(*redisValue).elementCommands, (*redisValue).parseElements, true},
-	{(*redisValue).scanCommands, (*redisValue).parseScan, true},
+	{(*redisValue).metadataCommands, (*redisValue).parseMetadata, nil, false},
+	{(*redisValue).ttlCommands, (*redisValue).parseTTL, nil, false},
+	{(*redisValue).lengthCommands, (*redisValue).parseLength, nil, false},
+	{(*redisValue).elementCommands, (*redisValue).parseElements, (*redisValue).fetchedBytes, true},
+	{(*redisValue).scanCommands, (*redisValue).parseScan, (*redisValue).fetchedBytes, true},
+	bodyStep,
 }
+
+func (v *redisValue) fetchedBytes() float64 { return float64(v.elementsToFetch()) * v.elementBytes() }
 
 // runStep runs a step in one round trip, for as many of the values as the budget allows and at least one. It returns their number.
 func (s *redisServer) runStep(step inspectionStep, values []redisValue, budget float64) (int, error) {
@@ -87,8 +94,8 @@ func (s *redisServer) runStep(step inspectionStep, values []redisValue, budget f
 			own = step.commands(v)
 		}
 		budget -= float64(len(own) * (len(v.name) + commandBytes))
-		if step.fetches && len(own) > 0 {
-			budget -= float64(v.elementsToFetch()) * v.elementBytes()
+		if step.replyBytes != nil && len(own) > 0 {
+			budget -= step.replyBytes(v)
 		}
 		if budget < 0 && len(commands) > 0 {
 			break
@@ -97,7 +104,7 @@ func (s *redisServer) runStep(step inspectionStep, values []redisValue, budget f
 		ends = append(ends, len(commands))
 	}
 	via := s.Do
-	if step.fetches {
+	if step.sizesOnly {
 		via = s.DoSizes
 	}
 	replies, err := s.send(via, commands)
@@ -112,11 +119,11 @@ func (s *redisServer) runStep(step inspectionStep, values []redisValue, budget f
 	return len(ends) - 1, nil
 }
 
-// inspectKeys returns an item for each key, with weight zero if the key no longer exists.
-func (s *redisServer) inspectKeys(names []string) ([]item, error) {
-	values, budget := make([]redisValue, len(names)), s.replyBudget()
-	for i, name := range names {
-		values[i] = redisValue{name: name, ttl: unknownTTL, length: -1, memoryBytes: -1, replyBudget: budget}
+// inspectValues fills in the named values, and returns an item for each. Its weight is zero if the key no longer exists.
+func (s *redisServer) inspectValues(values []redisValue) ([]item, error) {
+	budget := s.replyBudget()
+	for i, v := range values {
+		values[i] = redisValue{name: v.name, wantsBody: v.wantsBody, ttl: unknownTTL, length: -1, memoryBytes: -1, replyBudget: budget}
 	}
 	for _, step := range inspectionSteps {
 		for rest := values; len(rest) > 0; {

@@ -207,8 +207,9 @@ func TestStatisticsOfMemcached(t *testing.T) {
 	expect.Digits(t, "gauges", []float64{g.usedBytes, g.limitBytes, g.keys, memcachedGauges(stats, nil).usedBytes},
 		[]float64{1440, 5000, 14, 1000})
 	var got []float64
-	for _, it := range parseCacheDump([]string{"ITEM abc [300 b; 10090 s]", "END", "ITEM a [7 b; 9400 s]",
-		"ITEM a [7 b; 9401 s]"}, stats) {
+	items, _ := parseCacheDump([]string{"ITEM abc [300 b; 10090 s]", "END", "ITEM a [7 b; 9400 s]",
+		"ITEM a [7 b; 9401 s]"}, stats)
+	for _, it := range items {
 		got = append(got, it.keyBytes, it.valueBytes, it.storedBytes, it.ttl)
 	}
 	expect.Digits(t, "items", got, []float64{3, 300, 59 + 303, 90, 1, 7, 67, 0, 1, 7, 67, 1}) // the start of the server means no expiry

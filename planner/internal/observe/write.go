@@ -128,8 +128,13 @@ func (w *requirementsWriter) writeNamespace(s *Space) {
 	if s.Storage.FlashIndex {
 		w.writeLine("    index: flash", "")
 	}
-	if o := &s.Storage; o.Compression != "" {
-		w.writeLine("    compression: "+o.Compression, "")
+	if s.Storage.Compression != "" {
+		w.writeLine("    compression: "+s.Storage.Compression, "")
+	}
+	if ratio := s.DictionaryRatio; ratio.Value > 0 {
+		w.writeLine(fmt.Sprintf("    dictionary-ratio: %.2f", ratio.Value), ratio.From)
+	}
+	if o := &s.Storage; o.CompressionRatio.P50 > 0 {
 		w.writeLine(fmt.Sprintf("    compression-ratio: %.3g", o.CompressionRatio.P50), "data_compression_ratio of one node")
 	}
 	if s.SyncWrite {

@@ -1,0 +1,128 @@
+// Package valuesample estimates from sampled records how well a Headroom node would compress them.
+//
+// The invariant to know: values and dictionaries stay in memory, and only the ratio leaves the package.
+//
+// Start reading at Sample.
+package valuesample
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"headroom/node/compression"
+	"headroom/node/record"
+)
+
+const (
+	// MaxValueBytes is the part of a value that is sampled. A longer part would compress only slightly better.
+	MaxValueBytes = 8000
+	// maxBytes bounds the memory of a Sample. Further records count as incompressible.
+	maxBytes = 80 << 20
+	// A group of records that were drawn with equal probability is large enough at either of these limits.
+	maxGroupRecords, maxGroupBytes = 2 * compression.MaxSamples, 2 * compression.MaxSampleBytes
+	// minRecords is the fewest records that give a ratio.
+	minRecords = 2 * compression.MinSamples
+)
+
+// Sample is a weighted sample of distinct records. The zero value is empty.
+type Sample struct {
+	bodies      []weightedBody
+	bytes       int     // the length of all bodies
+	unreadBytes float64 // the part of the data set that no body represents
+
+	groupStart, groupBytes int // the index of the current group's first body, and the length of its bodies
+}
+
+type weightedBody struct {
+	data   []byte
+	weight float64 // the bytes of the data set that the body represents
+}
+
+// Body encodes a record as a node stores it, up to MaxValueBytes. The key is stored unless it is empty. Bins that a
+// node would reject, such as those with long names, become a single bin.
+func Body(set, key string, namesAndValues ...string) []byte {
+	var storedKey record.Value
+	if key != "" {
+		storedKey = record.String(key)
+	}
+	var bins []record.Bin
+	for pair := range slices.Chunk(namesAndValues[:len(namesAndValues)&^1], 2) {
+		bins = append(bins, record.Bin{Name: pair[0], Value: record.String(pair[1])})
+	}
+	body, err := record.AppendBody(nil, set, storedKey, bins)
+	if err != nil {
+		for _, s := range append([]string{set, key}, namesAndValues...) {
+			body = append(body, s[:min(len(s), MaxValueBytes-len(body))]...)
+		}
+	}
+	return body[:min(len(body), MaxValueBytes)]
+}
+
+// Add adds a copy of a record's body, which represents the given bytes of the data set. A nil body stands for a record
+// that could not be read, which counts as incompressible.
+func (s *Sample) Add(body []byte, bytes float64) {
+	body = body[:min(len(body), MaxValueBytes)]
+	if len(body) == 0 || s.Full() {
+		s.unreadBytes += bytes
+		return
+	}
+	s.bodies = append(s.bodies, weightedBody{slices.Clone(body), bytes})
+	s.bytes += len(body)
+	s.groupBytes += len(body)
+}
+
+// Full reports whether the sample keeps no more bodies.
+func (s *Sample) Full() bool { return s.bytes >= maxBytes }
+
+// GroupFull reports whether enough records were added since the last EndGroup, if they were drawn with equal probability.
+func (s *Sample) GroupFull() bool {
+	return len(s.bodies)-s.groupStart >= maxGroupRecords || s.groupBytes >= maxGroupBytes || s.Full()
+}
+
+// EndGroup scales the bodies that were added since the last call, so that together they represent the given bytes.
+func (s *Sample) EndGroup(bytes float64) {
+	group, sum := s.bodies[s.groupStart:], 0.0
+	for _, b := range group {
+		sum += b.weight
+	}
+	if sum == 0 {
+		s.unreadBytes += bytes
+	}
+	for i := range group {
+		group[i].weight *= bytes / max(sum, 1)
+	}
+	s.groupStart, s.groupBytes = len(s.bodies), 0
+}
+
+// Estimate is the result of a Sample.
+type Estimate struct {
+	Ratio       float64 // the original bytes of the data set divided by its stored bytes
+	Records     int     // the number of records that were compressed
+	UnreadShare float64 // the share of the data set that counts as incompressible, because it was not read
+}
+
+// Estimate compresses each half of the sample with a dictionary that it trains on the other half. It reports false if
+// there are too few records. The sample must not be used afterwards.
+func (s *Sample) Estimate() (e Estimate, ok bool) {
+	if len(s.bodies) < minRecords {
+		return e, false
+	}
+	rand.Shuffle(len(s.bodies), func(i, j int) { s.bodies[i], s.bodies[j] = s.bodies[j], s.bodies[i] })
+	halves := [2][]weightedBody{s.bodies[:len(s.bodies)/2], s.bodies[len(s.bodies)/2:]}
+	original, stored := s.unreadBytes, s.unreadBytes
+	for i, half := range halves {
+		var training [][]byte
+		for _, b := range half[:min(len(half), trainingRecords)] {
+			training = append(training, b.data)
+		}
+		d := compression.Train(training)
+		for _, b := range halves[1-i] {
+			original += b.weight
+			stored += b.weight / d.Ratio([][]byte{b.data})
+		}
+	}
+	return Estimate{Ratio: original / stored, Records: len(s.bodies), UnreadShare: s.unreadBytes / original}, stored > 0
+}
+
+// trainingRecords is about as many records as a node trains its first dictionary on.
+const trainingRecords = 1000
