@@ -48,10 +48,11 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 	} else if o.Kind == planfile.OptionPlanned || o.Kind == planfile.OptionGrowth { // other kinds differ only in their type
 		add(o.Storage != best.Storage || o.Device != best.Device, storageName(o))
 	}
-	if o.Compressed && (o == best || !best.Compressed) {
-		add(true, "compressed")
-	} else {
-		add(best.Compressed && !o.Compressed && o.Store == best.Store, "uncompressed")
+	if name := compressionName(o, best); name != "" {
+		if len(words) > 0 {
+			words[len(words)-1] += ","
+		}
+		add(true, name)
 	}
 	add(o.Copies != best.Copies, fmt.Sprintf("with RF %d", o.Copies))
 	if cloud := cmp.Or(catalog.ProviderTitle(o.Provider), "own machines"); len(words) == 0 {
@@ -60,6 +61,17 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 		add(o.Provider != best.Provider, "("+cloud+")")
 	}
 	return cmp.Or(strings.Join(words, " "), "other machine type")
+}
+
+// compressionName says whether an option is compressed, if it is the recommended one or differs from that.
+func compressionName(o, best *planfile.PlanOption) string {
+	switch {
+	case o.Compressed && (o == best || !best.Compressed):
+		return "compressed"
+	case !o.Compressed && best.Compressed && o.Store == best.Store:
+		return "uncompressed"
+	}
+	return ""
 }
 
 // deploymentName names the store of an option, and its service or storage.

@@ -40,7 +40,7 @@ func hasUniformRecords(w *workloads.Workload) bool {
 func (o *observation) observeRecordBytes(r *rig.Run, w *workloads.Workload, from float64) {
 	body, err := o.bodyBytes()
 	foreign := r.Summary.Generator.LocalNodes == 0 && r.Summary.Device == nil // the nodes may hold other data
-	if err != nil || o.device != nil || foreign || !hasUniformRecords(w) {
+	if err != nil || o.device != nil || foreign || o.compressionRatio > 1 || !hasUniformRecords(w) {
 		return
 	}
 	used := 0.0

@@ -122,7 +122,7 @@ func (g *regression) predict(o *observation) float64 {
 	for i, v := range o.workPerTerm() {
 		sum += v * g.mean[i]
 	}
-	return sum / 1e6
+	return sum/1e6 + o.compressionCores
 }
 
 // regress fits the CPU costs to the given runs, whose errors have the standard deviation sd, in cores. The positive
@@ -136,7 +136,7 @@ func regress(runs []*observation, priors [numTerms]model.Triple, sd func(*observ
 	}
 	for _, o := range runs {
 		x, sd := o.workPerTerm(), sd(o)
-		unexplained := o.usedCores
+		unexplained := o.usedCores - o.compressionCores
 		for i := range x {
 			unexplained -= x[i] * priors[i].P50 / 1e6
 			x[i] *= priorStdDev(priors[i]) / (sd * 1e6)

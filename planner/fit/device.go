@@ -154,7 +154,7 @@ func deviceFromRuns(runs []*observation, d model.Device) (model.Device, error) {
 	}
 	d.ReadIOPS = max(d.ReadIOPS, top.deviceIO.Reads)
 	d.ReadBytes = max(d.ReadBytes, top.deviceIO.ReadBytes,
-		top.deviceIO.Reads*top.store.Footprint(int(top.valueBytes)).ReadPages*model.PageBytes)
+		top.deviceIO.Reads*top.store.Footprint(int(top.valueBytes/max(top.compressionRatio, 1))).ReadPages*model.PageBytes)
 	d.Channels = max(d.Channels, int(math.Ceil(d.ReadIOPS*d.Read.Mean()/1e6))) // Little's law
 	return d, nil
 }

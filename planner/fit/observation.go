@@ -41,6 +41,8 @@ type observation struct {
 	copies     int
 	valueBytes float64 // the mean size of a value in bytes
 
+	compressionUse
+
 	readRate, writeRate float64 // records read and written per second
 	clientRate          float64 // successful client operations per second
 	isSaturated         bool    // the load was a closed loop without think time
@@ -196,6 +198,7 @@ func readObservation(dir string) (*observation, error) {
 		return nil, err
 	}
 	o.observeUsage(r, from, to)
+	o.observeCompression(r)
 	o.observeStoreMetrics(r, w, from, to)
 	if o.store.Servers(r.Run).UnsampledDevice {
 		o.serviceDist = [numOpKinds]model.Dist{} // the latency includes the device

@@ -157,7 +157,7 @@ func (o *PlanOption) shortlistRank(recommended *PlanOption) int {
 	switch {
 	case o.Kind == OptionToday, o.Kind == OptionGrowth:
 		return 0
-	case cheaper && o.Kind != OptionLowestCost:
+	case cheaper && o.Kind != OptionLowestCost, o.Obstacle == OtherCompression:
 		return 1
 	case cheaper, o.Kind == OptionPlanned, o.Kind == OptionHosting, o.Kind == OptionFewerServers:
 		return 2

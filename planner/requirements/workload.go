@@ -55,7 +55,7 @@ func (r *Requirements) Workload() (*workloads.Workload, error) {
 		return nil, err
 	}
 	w.Name, w.Records = "sizing", 1
-	var reads, total, zipf float64
+	var reads, total, zipf, bytes, compressedBytes float64
 	sizes := map[units.Bytes]float64{}
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
@@ -68,10 +68,15 @@ func (r *Requirements) Workload() (*workloads.Workload, error) {
 		zipf += n.Zipf.P50 * (read + write)
 		for _, s := range n.Sizes(func(t *model.Triple) float64 { return t.P50 }) {
 			sizes[equivalentValueSize(n, s.Bytes)] += s.Share * (read + write)
+			bytes += s.Share * (read + write) * s.Bytes
+			compressedBytes += s.Share * (read + write) * s.Bytes / max(n.DictionaryRatio.P50, 1)
 		}
 		if n.TTL.P50 > 0 {
 			w.TTL = minTTL
 		}
+	}
+	if compressedBytes < bytes {
+		w.DictionaryRatio = math.Round(100*bytes/compressedBytes) / 100
 	}
 	w.SetReadShare(reads / total)
 	keys := [][2]string{{"keys.distribution", "uniform"}}

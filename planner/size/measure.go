@@ -344,10 +344,11 @@ func (j *job) profileStep(s *storage) step {
 		}}
 }
 
-// uniformWorkload returns a workload with uniform keys and values of one size.
+// uniformWorkload returns a workload with uniform keys and values of one size, which the nodes do not compress.
 func (j *job) uniformWorkload(readShare float64, value units.Bytes) workloads.Workload {
 	w := *j.workload
 	w.ValueSize, w.TTL = workloads.FixedSize(value), 0
+	w.DictionaryRatio = 0
 	_ = w.Set("keys.distribution", "uniform") // a valid constant
 	w.SetReadShare(readShare)
 	return w

@@ -307,3 +307,27 @@ func TestCommandsThatAreNotMeasuredAreNoted(t *testing.T) {
 	f("GET scripts", requirements.Scripts)
 	f("GET collections scripts", requirements.Lists, requirements.Scripts)
 }
+
+func TestOnlyThePlannedWorkloadIsMeasuredWithCompression(t *testing.T) {
+	f := func(name, keys, want string) {
+		t.Helper()
+		j := roundJob(t, name, 4)
+		j.rig.Binary = config(t).NodeBinary
+		j.Requirements = parse(t, "- {name: a, records: 1M, value-size: 1000B, reads: 3k/s, "+keys+"}")
+		if err := j.deriveWorkload(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, tr := range []trial{j.curveTrial(nil), j.cpuTrial(j.uniformWorkload(1, 100), 1, 1)} {
+			spec, err := j.trialSpec(tr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got = append(got, fmt.Sprint(spec.NodeFlags["compression"], spec.Workload.DictionaryRatio))
+		}
+		expect.Equal(t, name+" with "+keys, fmt.Sprint(got), want)
+	}
+	f("headroom", "compression: dictionary, dictionary-ratio: 2.5", "[true2.5 0]")
+	f("headroom", "compression: none, dictionary-ratio: 2.5", "[0 0]")
+	f("valkey", "compression: dictionary, dictionary-ratio: 2.5", "[0 0]")
+}

@@ -24,6 +24,7 @@ import (
 	"headroom/planner/internal/rig"
 	"headroom/planner/internal/verify"
 	"headroom/planner/model"
+	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
@@ -194,7 +195,7 @@ func checkJob(ctx context.Context, cfg Config) (*job, error) {
 		err = j.Requirements.Validate()
 	}
 	if err == nil {
-		j.workload, err = j.Requirements.Workload()
+		err = j.deriveWorkload(ctx)
 	}
 	if err != nil {
 		return nil, exit.Usage(err)
@@ -209,6 +210,20 @@ func checkJob(ctx context.Context, cfg Config) (*job, error) {
 		return nil, exit.Usage(err)
 	}
 	return j, exit.Usage(j.checkPlanning())
+}
+
+// deriveWorkload sets the workload of the measurements. Compression is chosen first, with default costs, so that the
+// measurements and the plans agree on it.
+func (j *job) deriveWorkload(ctx context.Context) (err error) {
+	j.Requirements = analysis.ChooseCompression(ctx, plan.Input{Requirements: j.Requirements, Store: j.store.ID()}).Requirements
+	r := store.Adapt(j.store, j.Requirements)
+	for i := range r.Namespaces {
+		if n := &r.Namespaces[i]; n.Compression != requirements.Dictionary {
+			n.DictionaryRatio = model.Triple{}
+		}
+	}
+	j.workload, err = r.Workload()
+	return err
 }
 
 // claimFolder marks a folder as a job's and removes the results of an earlier job.

@@ -96,6 +96,8 @@ type TestbedTraits struct {
 	SharedConnections bool
 	// UncountedBytes is the size of the packet headers that the servers leave out of their traffic.
 	UncountedBytes float64
+	// CompressionSetting is the node setting whose value "true" compresses records with a dictionary.
+	CompressionSetting string
 	// MemoryCaveat is a clause that names the memory which no test measures.
 	MemoryCaveat string
 	// FailoverSource is a clause that names the source of the failover time when fit does not measure it.

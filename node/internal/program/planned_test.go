@@ -17,6 +17,7 @@ import (
 	"github.com/quic-go/quic-go/testutils/simnet"
 
 	"headroom/node/client"
+	"headroom/node/compression"
 	"headroom/node/disk"
 	"headroom/node/record"
 	"headroom/node/server"
@@ -43,6 +44,7 @@ const (
 type scenario struct {
 	name               string
 	flash, xdr, strong bool
+	compressed         bool       // values are text, and the plan gets the ratio of a sample
 	ttl                [2]float64 // range in seconds; zero: no TTL
 	updates            bool       // records with a TTL are rewritten during their life
 	deletes            float64    // seconds in which the deletes equal the records; zero: none
@@ -53,6 +55,8 @@ type scenario struct {
 var scenarios = []scenario{
 	{name: "memory", watch: minute},
 	{name: "flash", flash: true, watch: minute},
+	{name: "memory-compressed", compressed: true, settle: minute, watch: minute},
+	{name: "flash-compressed", flash: true, compressed: true, settle: minute, watch: minute},
 	{name: "memory-short-ttl", ttl: [2]float64{5, 60}, updates: true, settle: minute, watch: minute},
 	{name: "flash-short-ttl", flash: true, ttl: [2]float64{20, 60}, settle: hour, watch: 2 * hour, long: true},
 	{name: "flash-ttl", flash: true, ttl: [2]float64{10 * minute, 20 * minute}, settle: hour, watch: hour},
@@ -84,6 +88,8 @@ func drawLoad(s scenario, seed uint64) *plannedLoad {
 		binName: 2 + rng.IntN(13), set: rng.IntN(30), key: rng.IntN(2) * (12 + rng.IntN(60))}
 	size := between(30, 3000)
 	switch {
+	case s.compressed:
+		size = between(300, 1000) // so that the memory of the dictionary hardly counts
 	case s.flash && (s.updates || s.deletes > 0):
 		size = between(3000, 5000) // so that the load overwrites the whole device in time
 	case s.flash && s.ttl[0] > 0:
@@ -118,6 +124,9 @@ func (l *plannedLoad) requirements() string {
 	population := fmt.Sprintf("records: %d, writes: %.6f/s, deletes: %.6f/s", l.records, l.inserts+l.updates, l.deletes)
 	if l.ttl > 0 {
 		population = fmt.Sprintf("insert-rate: %.6f/s, ttl: %.0fs, writes: %.6f/s", l.inserts, l.ttl, l.updates)
+	}
+	if l.compressed {
+		population += fmt.Sprintf(", compression: dictionary, dictionary-ratio: %.2f", l.sampledRatio())
 	}
 	either := map[bool]int{true: 1}
 	return fmt.Sprintf(`version: 1
@@ -196,16 +205,38 @@ func (l *plannedLoad) keyOf(i int) client.Key {
 	return client.Key{Set: strings.Repeat("s", l.set), Value: record.String(fmt.Sprintf("%0*d", l.key, i))}
 }
 
-func (l *plannedLoad) put(t *testing.T, c *client.Client, i int, opts ...client.Option) {
+func (l *plannedLoad) binsOf(i int) (bins []record.Bin) {
 	size := l.sizes[i%4/3]
-	var bins []record.Bin
 	for b := range l.bins {
-		bins = append(bins, record.Bin{Name: fmt.Sprintf("%0*d", l.binName, b), Value: record.Bytes(make([]byte, (size+b)/l.bins))})
+		value := make([]byte, (size+b)/l.bins)
+		for rest := value; l.compressed && len(rest) > 0; {
+			rest = rest[copy(rest, fmt.Sprintf(`"attribute_number_%d":"%x",`, l.rng.IntN(50), l.rng.Uint32())):]
+		}
+		bins = append(bins, record.Bin{Name: fmt.Sprintf("%0*d", l.binName, b), Value: record.Bytes(value)})
 	}
+	return bins
+}
+
+// sampledRatio returns the compression ratio of a sample of the records.
+func (l *plannedLoad) sampledRatio() float64 {
+	var bodies [][]byte
+	for _, i := range l.rng.Perm(l.records)[:1000] {
+		key := l.keyOf(i)
+		if l.key == 0 {
+			key.Value = record.Value{}
+		}
+		body, _ := record.AppendBody(nil, key.Set, key.Value, l.binsOf(i)) // put reports an invalid record
+		bodies = append(bodies, body)
+	}
+	ratio, _ := compression.Ratio(bodies)
+	return ratio
+}
+
+func (l *plannedLoad) put(t *testing.T, c *client.Client, i int, opts ...client.Option) {
 	if l.key > 0 {
 		opts = append(opts, client.WithStoredKey())
 	}
-	if err := c.Put(t.Context(), l.keyOf(i), bins, opts...); err != nil {
+	if err := c.Put(t.Context(), l.keyOf(i), l.binsOf(i), opts...); err != nil {
 		t.Fatal(err)
 	}
 }

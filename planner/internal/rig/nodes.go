@@ -160,3 +160,21 @@ func (r *Run) ReportedThreads() (threads float64) {
 	}
 	return threads
 }
+
+// CompressionRatio returns the lowest compression ratio that a node reported at the end of the run, or zero if none
+// reported one.
+func (r *Run) CompressionRatio() (lowest float64) {
+	for name := range r.Nodes {
+		var status struct {
+			Namespaces []struct {
+				Ratio float64 `json:"compression_ratio"`
+			}
+		}
+		if r.readStatus(name, &status) && len(status.Namespaces) > 0 {
+			if ratio := status.Namespaces[0].Ratio; ratio > 0 && (lowest == 0 || ratio < lowest) {
+				lowest = ratio
+			}
+		}
+	}
+	return lowest
+}

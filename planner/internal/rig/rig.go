@@ -77,7 +77,8 @@ type Cluster struct {
 }
 
 // Spec returns an experiment that starts the cluster and loads the records of w. It has no load
-// yet and does not read its writes back. Local nodes and the load generator get disjoint cores.
+// yet and does not read its writes back. Local nodes and the load generator get disjoint cores. The nodes compress
+// their records if w has a dictionary ratio.
 func (r *Rig) Spec(w *workloads.Workload, c Cluster) (*experiment.Spec, error) {
 	spec := experiment.NewSpec(w)
 	spec.Command = r.Command
@@ -92,6 +93,9 @@ func (r *Rig) Spec(w *workloads.Workload, c Cluster) (*experiment.Spec, error) {
 	}
 	maps.Copy(spec.NodeFlags, c.Settings)
 	spec.NodeFlags["replication-factor"] = strconv.Itoa(c.Copies)
+	if key := r.Traits().CompressionSetting; key != "" && w.DictionaryRatio > 0 {
+		spec.NodeFlags[key] = "true"
+	}
 	if c.Shards > 0 {
 		spec.NodeFlags["shards"] = strconv.Itoa(c.Shards)
 	}

@@ -88,6 +88,7 @@ func (v *verifier) newSpec(s testSetup) (*experiment.Spec, error) {
 			return nil, err
 		}
 	}
+	w.DictionaryRatio = v.plannedRatio()
 	c := rig.Cluster{TestCluster: s.TestCluster, Settings: v.rig.PlannedSettings(v.Plan, v.recommended, s.Copies), Threads: s.threads}
 	if s.onDevice {
 		c.Storage = &v.storage

@@ -156,7 +156,8 @@ func (v *verifier) newDeviceSession(readShare float64) (*session, dataset, error
 	if v.evaluator.Demand.SyncWrites {
 		records /= 10 // each write waits for the device
 	}
-	data := newDataset(v.evaluator.Demand.FlashRecordBytes-float64(v.store.Footprint(0).Device), records, bytes)
+	ratio, stored := max(v.plannedRatio(), 1), v.evaluator.Demand.FlashRecordBytes-float64(v.store.Footprint(0).Device)
+	data := newDataset(stored*ratio, records, bytes)
 	spec, err := v.newSpec(testSetup{TestCluster: v.rig.Group(1, 1), data: data, readShare: readShare, onDevice: true})
 	if err != nil {
 		return nil, data, err
@@ -177,13 +178,14 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := []finding{v.evaluateCost(measuredCost{
+	size := v.storedFootprint(data)
+	list := []finding{v.evaluateSpace(measuredCost{
 		resource: resourceDeviceSpace, name: deviceBytesFindingName, unit: "B", tolerance: bytesTolerance,
 		deterministic: true, runDir: m.Dir,
-		planned:       multiplyFactor(v.evaluator.Model.DeviceFactor, float64(v.store.Footprint(data.bodyBytes).Device)),
+		planned:       multiplyFactor(v.evaluator.Model.DeviceFactor, float64(size.Device)),
 		measured:      m.UsedBytes(m.Summary.DurationSec) / float64(data.records),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.DeviceBytes = ratio },
-	})}
+	}, m, data)}
 	d, k, r := &v.evaluator.Demand, &v.evaluator.Costs, m.DeviceRates()
 	if d.FlashReads == 0 {
 		return list, nil
@@ -195,7 +197,7 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 		v.evaluateCost(measuredCost{resource: resourceDeviceIO, name: "the number of device requests per read", tolerance: countTolerance, runDir: m.Dir,
 			planned: 1, measured: r.Reads / r.Operations, whyUnreliable: whyCountUnreliable(m), setCorrection: atLeast}),
 		v.evaluateCost(measuredCost{resource: resourceDeviceIO, name: "device traffic per read", unit: "B", tolerance: countTolerance, runDir: m.Dir,
-			planned: v.store.Footprint(data.bodyBytes).ReadPages * model.PageBytes, measured: r.ReadBytes / r.Operations,
+			planned: size.ReadPages * model.PageBytes, measured: r.ReadBytes / r.Operations,
 			whyUnreliable: whyCountUnreliable(m), setCorrection: atLeast}),
 		v.throughputFinding(m, measuredCost{name: "device read throughput", unit: "IOPS", measured: r.Reads, setCorrection: scale},
 			max(r.Reads/k.ReadIOPS, r.ReadBytes/k.ReadBytes)))
@@ -222,7 +224,7 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	k, r := &v.evaluator.Costs, m.DeviceRates()
-	size := v.store.Footprint(data.bodyBytes)
+	size := v.storedFootprint(data)
 	planned := float64(size.Device) * size.BlockFactor * model.WriteAmplification(v.lowWaterMark())
 	syncs := 0.0
 	if v.evaluator.Demand.SyncWrites {

@@ -62,13 +62,13 @@ func (v *verifier) runRecordMemoryTest(ctx context.Context) ([]finding, error) {
 // records, and the resident size of a node before it had any records.
 func (v *verifier) memoryFindings(m *rig.Run, set testSetup) []finding {
 	records := float64(set.data.records)
-	perRecord := v.store.IndexBytes(records)/records + float64(v.store.Footprint(set.data.bodyBytes).Memory)
-	list := []finding{v.evaluateCost(measuredCost{
+	perRecord := v.store.IndexBytes(records)/records + float64(v.storedFootprint(set.data).Memory)
+	list := []finding{v.evaluateSpace(measuredCost{
 		resource: resourceMemory, name: memoryFindingName, unit: "B", tolerance: bytesTolerance, deterministic: true, runDir: m.Dir,
 		planned:       multiplyFactor(v.evaluator.Model.MemoryFactor, perRecord),
 		measured:      m.UsedBytes(m.Summary.DurationSec) / records,
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Memory = ratio },
-	})}
+	}, m, set.data)}
 	empty := math.Inf(1)
 	for _, samples := range m.Nodes {
 		if len(samples) > 0 && samples[0].RSSBytes > 0 && samples[0].UsedBytes == 0 {

@@ -94,8 +94,9 @@ func (*headroomStore) Compress(s store.Size, share float64) store.Size {
 	return storedSize(s.Body, int(math.Ceil(float64(s.Body)*share)))
 }
 
-// compressTime and expandTime are the CPU seconds for each byte of a body; see package node/compression.
-const compressTime, expandTime = 4.5e-9, 1.4e-9
+// compressTime and expandTime are the CPU seconds for each byte of a body. They are from BenchmarkRecords of
+// package node/compression, on the machine that the other default costs were measured on.
+const compressTime, expandTime = 10e-9, 2e-9
 
 // CompressionCPU counts both directions for migration, which carries uncompressed bodies.
 func (*headroomStore) CompressionCPU(string) store.CompressionCPU {

@@ -37,7 +37,9 @@ func (*headroomStore) ShippingCaveat() string { return "" }
 // testServer implements store.Testbed.
 type testServer struct{}
 
-func (testServer) Traits() store.TestbedTraits { return store.TestbedTraits{SharedConnections: true} }
+func (testServer) Traits() store.TestbedTraits {
+	return store.TestbedTraits{SharedConnections: true, CompressionSetting: "compression"}
+}
 
 func (testServer) CostSettings() map[string]string { return nil }
 

@@ -1,0 +1,56 @@
+package verify
+
+import (
+	"fmt"
+	"math"
+
+	"headroom/loadgen/drive"
+	"headroom/planner/internal/rig"
+	"headroom/planner/store"
+	"headroom/workloads"
+	"headroom/workloads/units"
+)
+
+// plannedRatio returns the compression ratio of all planned records, or zero if the plan has no compression.
+func (v *verifier) plannedRatio() float64 {
+	if !v.Plan.Requirements.UsesDictionary() {
+		return 0
+	}
+	return max(math.Round(100*v.evaluator.Demand.CompressionRatio)/100, 1)
+}
+
+// testRatio returns the ratio at which the records of a test should be stored. It is the planned ratio, unless the
+// load generator has no values of that size that compress so.
+func (v *verifier) testRatio(d dataset) float64 {
+	planned := v.plannedRatio()
+	if planned == 0 {
+		return 1
+	}
+	w := workloads.Workload{Records: d.records, ValueSize: workloads.FixedSize(units.Bytes(d.valueBytes)), DictionaryRatio: planned}
+	if reached := drive.DictionaryRatio(&w); math.Abs(reached/planned-1) > (bytesTolerance-1)/2 {
+		return reached
+	}
+	return planned
+}
+
+// storedFootprint returns the space that the plan predicts for a record of a test.
+func (v *verifier) storedFootprint(d dataset) store.Footprint {
+	return v.store.Footprint(int(math.Ceil(float64(d.bodyBytes) / v.testRatio(d))))
+}
+
+// evaluateSpace is evaluateCost for the stored size of a record. It also compares the nodes' compression ratio with the
+// plan's. A lower ratio needs no verdict of its own, because it shows in the size.
+func (v *verifier) evaluateSpace(c measuredCost, m *rig.Run, d dataset) finding {
+	planned := v.plannedRatio()
+	if planned == 0 {
+		return v.evaluateCost(c)
+	}
+	measured := max(m.CompressionRatio(), 1)
+	c.conditions += fmt.Sprintf(" with generated values, which compress %.2f times for the planned %.2f", measured, planned)
+	if ratio := v.testRatio(d); ratio != planned {
+		c.whyUnconfirmed = fmt.Sprintf("generated values of %d bytes compress %.2f times instead of the planned %.2f", d.valueBytes, ratio, planned)
+	}
+	f := v.evaluateCost(c)
+	f.comparedRows = append(f.comparedRows, newComparedRow("compression ratio", "", planned, measured))
+	return f
+}
