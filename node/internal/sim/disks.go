@@ -130,6 +130,7 @@ func (s *space) openStore() {
 			WriteBlock: v.cfg.WriteBlock,
 			InMemory:   v.cfg.InMemory,
 			Serial:     true,
+			Replicated: c.Compression && s.p.d.cfg.Spaces[s.id].RF > 1, // replicas repair the records of a lost dictionary
 			NewID:      v.rand.Uint64,
 			Failed:     s.deviceFailed,
 			Damaged:    s.reportCorruptRecord,

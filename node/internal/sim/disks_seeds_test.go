@@ -131,6 +131,8 @@ func (d *Data) diskFault(r *rand.Rand, backup *diskImage) {
 		n.Start()
 	case x < 9:
 		d.singleFault(r)
+	case x < 10 && d.cfg.Compression:
+		d.loseDictionaries(n, r)
 	default:
 		w.countFault(FaultCrash)
 		n.Crash(r.IntN(3) == 0)
@@ -147,6 +149,10 @@ func (d *Data) putBack(n *Node, old *diskImage, only bool) {
 		c := m.afterCrash(nil)
 		if only {
 			now := d.mediaOf(n.ID, i)
+			d.W.logf("node%d gets old devices, and keeps its directory", n.ID)
+			if d.cfg.Compression { // the directory may lack the dictionaries of the old devices
+				d.cfg.AllowDeviceFaults = true
+			}
 			if c.dir = now.dir; old.inc != n.Inc || uptimeFile(m, i) != uptimeFile(now, i) {
 				c.devices = newMedia(&d.cfg.Spaces[i].DeviceConfig).devices
 			}
