@@ -14,7 +14,7 @@ func (n *Node) logDictionaryRecovery(ns *namespace) {
 	switch rec := ns.store.Recovery(); {
 	case rec.WithoutDictionary > 0:
 		n.log.Error("a compression dictionary is lost: its records are unavailable until replicas repair them, "+
-			"or until you restore the file NAME.dictionaries and restart the node",
+			"or until you stop the node and restore a dictionary file as "+ns.cfg.Name+".dictionaries-copy",
 			"namespace", ns.cfg.Name, "records", rec.WithoutDictionary, "err", rec.DictionaryErr)
 	case rec.DictionaryErr != nil:
 		n.log.Warn("a compression dictionary file is unusable and will be rewritten; no record is affected",

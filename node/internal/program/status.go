@@ -261,7 +261,7 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	if n.DeadRecords > 0 {
 		fmt.Fprintf(w, "  %d more records have expired or are evicted, and still take space\n", n.DeadRecords)
 	}
-	if n.Compression || n.Dictionaries > 0 {
+	if n.Compression && n.Damaged == 0 || n.Dictionaries > 0 {
 		fmt.Fprintln(w, "  compression:", compressionText(n))
 	}
 	if n.Eviction == "stalled" {
@@ -272,7 +272,7 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	}
 	if n.Damaged > 0 {
 		fmt.Fprintf(w,
-			"  CORRUPT: %d records cannot be read; the log lists them; overwrite or delete those that no replica repairs\n",
+			"  CORRUPT: %d records cannot be read; the log says why; overwrite or delete those that no replica repairs\n",
 			n.Damaged)
 	}
 	if n.Strong != nil {

@@ -30,6 +30,6 @@ func ReportCorrupt(w io.Writer, n int64, list []record.Digest) error {
 		fmt.Fprintf(w, "skipped: digest:%x\n", d[:])
 	}
 	return command.Missedf("%d records were skipped because they are corrupt on all nodes; "+
-		"the first %d are listed above, and the nodes' logs list all. "+
+		"the first %d are listed above. "+
 		"Overwrite them, or delete them with: headroom-node delete digest:…", n, len(list))
 }

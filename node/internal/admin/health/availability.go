@@ -221,6 +221,32 @@ func findFailedDevices(_, now *Round) (list []Finding) {
 	return list
 }
 
+// findUnreadableRecords finds records that are corrupt or have lost their dictionary, unless they are being repaired.
+func findUnreadableRecords(before, now *Round) (list []Finding) {
+	for l := range now.respondingNodes() {
+		for i := range l.Status.Namespaces {
+			ns := &l.Status.Namespaces[i]
+			var was *server.StatusNamespace
+			if r := before.responseOf(l.Node); r != nil {
+				was = namespaceOf(r, ns.Name)
+			}
+			if ns.Damaged == 0 || was != nil && ns.Damaged < was.Damaged {
+				continue
+			}
+			list = append(list, Finding{
+				urgencyWeight: 60,
+				Cause:         "unreadable-records",
+				Node:          l.Node,
+				Text:          fmt.Sprintf("%s cannot read %d records of namespace %s", l.Node, ns.Damaged, ns.Name),
+				Evidence:      "damaged_records is not falling, so no replica is repairing them",
+				Next: "if the node's log reports a lost compression dictionary, restore its file; " +
+					"otherwise overwrite or delete the records, which headroom-node scan lists",
+			})
+		}
+	}
+	return list
+}
+
 func (r *Round) hasUnavailablePartitions(namespace string) bool {
 	for l := range r.nodesInService() {
 		if ns := namespaceOf(l, namespace); ns != nil && ns.Unavailable > 0 {

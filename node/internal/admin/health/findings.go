@@ -31,7 +31,7 @@ type Finding struct {
 var checks = []func(before, now *Round) []Finding{
 	findForeignNodes, findUnreachedSeeds,
 	findOutOfServiceNodes, findHungDataDirs, findDuplicateIDs, findRejectedNodes, findExcludedNodes, findExpiringCertificates,
-	findSilentNodes, findFailedDevices, findRolledBackPartitions,
+	findSilentNodes, findFailedDevices, findUnreadableRecords, findRolledBackPartitions,
 	findBlockedLinks, findBrokenLinks, findNetworkPartitions, findNonServingNodes,
 	findUnavailablePartitions, findLostQuorums, findUnderReplication, findDelayedReplication, findSetAsideReplicas,
 	findFullNamespaces, findLossyLinks, findHungConnections, findSlowDevices, findCPUStarvation, findClockSkew, findHotKeys,
