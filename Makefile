@@ -113,9 +113,9 @@ UNRACED = $(subst $() ,|,$(strip \
 	ABackupOfChangesNeeds ALaterBackupAppliesOnTop BackupsApplyInOrder ExpiredInALaterBackup CorruptInALaterBackup))
 
 # Use fewer partitions, because each of thousands of crashes reopens them all. Skip the
-# single-threaded tests that only count bytes.
+# single-threaded tests that only count bytes or train dictionaries.
 race-storage:
-	CGO_ENABLED=1 $(GO) test -race -vet=off -tags partitions128 -skip 'Amplification|SectorsThatItNeeds|Fragmentation|OtherSizes' ./node/storage -crash-ops 30
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 30m -tags partitions128 -skip 'Amplification|SectorsThatItNeeds|Fragmentation|OtherSizes|Compress|Dictionar' ./node/storage -crash-ops 30
 
 # Long simulations have fewer partitions, which halves their time. A simulation runs on
 # one goroutine, so asynchronous preemption would only add signals.

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -161,7 +160,8 @@ func (s *compressedStore) check(minRatio float64) {
 		s.Scan(p, 0, 32, func(d *record.Digest, m *record.Meta, body []byte) { compare("Scan", d, m, body) })
 	}
 	ratio := float64(original) / float64(stored)
-	if got := s.Compression().Ratio; ratio < minRatio || math.Abs(got/ratio-1) > 0.02 || math.Abs(float64(counted)/float64(original)-1) > 0.02 {
+	got := s.Compression().Ratio
+	if ratio < minRatio || math.Abs(got/ratio-1) > 0.02 || math.Abs(float64(counted)/float64(original)-1) > 0.02 {
 		s.t.Fatalf("%d bytes are stored in %d, want a ratio of at least %v; the engine counts %d and %.2f", original, stored, minRatio, counted, got)
 	}
 }
@@ -331,7 +331,7 @@ func TestRecordsWithoutTheirDictionaryAreUnavailableAndRepairable(t *testing.T) 
 			before, _ := s.Meta(&first)
 			for _, clean := range []bool{true, false} {
 				s.restart(clean, func() {
-					s.writeFile(dictionaryFiles[0], nil)
+					s.writeFile(dictionaryFiles[0], intact[1:])
 					_ = s.media.dir.Remove(dictionaryFiles[1]) // it is gone already in the second round
 				})
 				for d := range s.want {
@@ -343,6 +343,9 @@ func TestRecordsWithoutTheirDictionaryAreUnavailableAndRepairable(t *testing.T) 
 					t.Errorf("%d records count as damaged, want all", s.Stats().Damaged)
 				}
 				s.settle(time.Minute)
+				if !bytes.Equal(s.readFile(dictionaryFiles[0]+".corrupt"), intact[1:]) {
+					t.Error("the corrupt file was not kept")
+				}
 			}
 			if replicated {
 				if applied, _, _, err := s.PutNewer(&first, before, s.want[first]); !applied || err != nil {
@@ -477,48 +480,41 @@ func TestCompressedReadsAndWritesDoNotAllocate(t *testing.T) {
 	s.settle(time.Second)
 	d, buf := numbered(0), make([]byte, 0, 1000)
 	body := s.want[d]
-	// The race detector makes pools drop a quarter of their items, which the integer average hides.
 	if n := testing.AllocsPerRun(1000, func() { s.Put(&d, versioned(1), body); s.Get(&d, buf) }); n > 0 {
 		t.Errorf("%v allocations per write and read", n)
 	}
 }
 
-func TestRecordsStayReadableWhileDictionariesAreReplaced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+func TestRecordsStayReadableWhileTheyAreRewritten(t *testing.T) {
 	onEachStorage(t, func(t *testing.T, s *compressedStore) {
-		s.fill(0, 1)
-		ctx, stop := context.WithCancel(t.Context())
-		var wg sync.WaitGroup
-		wg.Go(func() { s.Run(ctx, false) })
-		for w := range 2 {
-			wg.Go(func() {
-				for i := 0; ctx.Err() == nil; i++ {
-					k := (2*i + w) % 100
-					d, body := numbered(k), orderText(1, uint64(i), 300)
-					if s.Put(&d, versioned((s.stamp+i+1)<<16), body) != nil {
-						continue // the device is overloaded
-					}
-					if m, got, _ := s.Get(&d, nil); m.Unreadable || !bytes.Equal(got, body) {
-						t.Errorf("record %d: %+v with other bytes than were written", k, m)
-						return
-					}
-				}
-			})
+		const keys = 100
+		s.compressor.work.schedule.MinRecords = keys / 2
+		for k := range keys {
+			s.put(k, orderText(1, 0, 300), nil)
 		}
 		for round := range 6 {
-			s.SetCompression(round%4 != 3)
+			var wg sync.WaitGroup
+			for w := range 2 {
+				wg.Go(func() {
+					for i := range 500 {
+						d, body := numbered((2*i+w)%(keys/2)), orderText(1, uint64(i), 300)
+						err := s.Put(&d, versioned((keys+500*round+i+1)<<16), body)
+						if m, got, _ := s.Get(&d, nil); err != nil || m.Unreadable || !bytes.Equal(got, body) {
+							t.Errorf("%+v with other bytes than were written, error %v", m, err)
+							return
+						}
+						runtime.Gosched()
+					}
+				})
+			}
+			s.SetCompression(round != 3)
 			if err := s.RetireDictionaries(); err != nil {
 				t.Error(err)
 			}
-			for more := true; more; {
-				more, _ = s.Compress(time.Duration(round) * checkInterval)
-			}
+			s.settle(2 * checkInterval)
+			wg.Wait()
 		}
-		stop()
-		wg.Wait()
-		for k := range 100 {
+		for k := range keys / 2 {
 			d := numbered(k)
 			_, s.want[d], _ = s.Get(&d, nil)
 		}
@@ -573,7 +569,7 @@ func TestAWriteThatFindsNoMemoryLeavesNothingOnTheDevice(t *testing.T) {
 	})
 }
 
-func TestAWriteDoesNotUseADictionaryThatWasWithdrawnMeanwhile(t *testing.T) {
+func TestAWriteChecksItsEncodingUnderTheLock(t *testing.T) {
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	s.settle(time.Second)
@@ -591,4 +587,16 @@ func TestAWriteDoesNotUseADictionaryThatWasWithdrawnMeanwhile(t *testing.T) {
 	if _, body, _ := s.getStored(&d); !bytes.Equal(body, s.want[d]) {
 		t.Error("the record is compressed with a dictionary that may have been deleted")
 	}
+}
+
+func TestTheEngineIsBusyUntilTheRecordsAreCompressed(t *testing.T) {
+	s := newCompressedStore(t, nil, false)
+	s.fill(0, 1)
+	for more := true; more; {
+		var err error
+		if more, err = s.Compress(0); err != nil || s.Compression().Busy != more {
+			t.Fatalf("Compress = %v, %v with %+v", more, err, s.Compression())
+		}
+	}
+	s.check(2)
 }

@@ -351,15 +351,16 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 
 // TestFaultAtAnyOperationIsNeverAcknowledged lets the n-th operation fail or
 // tear, goes on with the script, and then crashes.
-func TestFaultAtAnyOperationIsNeverAcknowledged(t *testing.T) {
+func TestFaultAtAnyOperationIsNeverAcknowledged(t *testing.T) { sweepFaults(t, 7, false) }
+
+func TestFaultAtAnyOperationOfCompressionLosesNothing(t *testing.T) { sweepFaults(t, 23, true) }
+
+func sweepFaults(t *testing.T, stride uint64, compresses bool) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	for n := uint64(20); n < 600; n += 7 {
-		for i, fault := range []faulty.Fault{faulty.Error, faulty.Torn, faulty.Error, faulty.Torn} {
-			if i >= 2 && n%3 != 0 {
-				continue
-			}
+	for n := uint64(20); n < 600; n += stride {
+		for _, fault := range []faulty.Fault{faulty.Error, faulty.Torn} {
 			r, err := newRig(n, false, func(op faulty.Op) faulty.Fault {
 				if op.N == n && op.Kind != faulty.OpRead {
 					return fault
@@ -369,7 +370,7 @@ func TestFaultAtAnyOperationIsNeverAcknowledged(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.compresses = i >= 2
+			r.compresses = compresses
 			for range 250 {
 				if err := r.step(); err != nil {
 					t.Fatalf("fault %d in operation %d: %v", fault, n, err)

@@ -191,6 +191,7 @@ func (l *log) writeDictionaryFiles(b []byte) error {
 func (e *Engine) loadDictionaries(st *stateFile) error {
 	l, c := e.log, &e.compressor
 	var intact [][]byte
+	var corrupt []string
 	var failure, readErr error
 	names := l.dictionaryFileNames()
 	for _, name := range slices.Backward(names[:]) { // the file that is written first has the last word
@@ -200,7 +201,9 @@ func (e *Engine) loadDictionaries(st *stateFile) error {
 			_ = l.cfg.Dir.Remove(name) // left from earlier devices; the first dictionary replaces it anyway
 			continue
 		case err == nil:
-			err = c.loadFile(b)
+			if err = c.loadFile(b); err != nil {
+				corrupt = append(corrupt, name)
+			}
 		case !errors.Is(err, fs.ErrNotExist):
 			readErr = err
 		}
@@ -215,6 +218,13 @@ func (e *Engine) loadDictionaries(st *stateFile) error {
 	}
 	if len(intact) == 0 && readErr != nil {
 		return fmt.Errorf("%w: make %s or its copy readable, or remove both to start with the compressed records unavailable", readErr, names[0])
+	}
+	if len(intact) == 0 { // the files are about to be rewritten, and these may be all that is left of the dictionaries
+		for _, name := range corrupt {
+			if err := l.cfg.Dir.Rename(name, name+".corrupt"); err != nil {
+				return err
+			}
+		}
 	}
 	l.recovery.DictionaryErr = failure
 	c.filesStale = len(intact) < 2 || !slices.Equal(intact[0], intact[1])

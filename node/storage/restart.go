@@ -115,12 +115,17 @@ func (e *Engine) openLog(cfg LogConfig) error {
 		return err
 	}
 	e.resolveLostDictionaries()
+	l.recovery.NeedRepair = e.partitionsWithCorruptRecords()
+	return e.rebalanceDevices()
+}
+
+func (e *Engine) partitionsWithCorruptRecords() (list []int) {
 	for p := range e.shards {
 		if e.shards[p].numCorrupt > 0 {
-			l.recovery.NeedRepair = append(l.recovery.NeedRepair, p)
+			list = append(list, p)
 		}
 	}
-	return e.rebalanceDevices()
+	return list
 }
 
 func (l *log) checkConfig() error {
