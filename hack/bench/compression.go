@@ -33,7 +33,8 @@ type dataSet [][]byte
 func dataKey(i int) string { return fmt.Sprintf("key:%012d", i) }
 
 func (d dataSet) keyBins(key, value int) client.KeyBins {
-	return client.KeyBins{Key: client.Key{Value: record.String(dataKey(key))}, Bins: []record.Bin{{Name: "v", Value: record.Bytes(d[value])}}}
+	bins := []record.Bin{{Name: "v", Value: record.Bytes(d[value])}}
+	return client.KeyBins{Key: client.Key{Value: record.String(dataKey(key))}, Bins: bins}
 }
 
 // readDataSet reads --data, and repeats or cuts its lines to --records. The default is enough records that a node's fixed
