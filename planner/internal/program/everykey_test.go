@@ -78,7 +78,7 @@ func (k *keyTester) plan(settings []string) keyResult {
 		k.t.Fatal(err)
 	}
 	k.input.Requirements = r
-	p, err := analysis.Make(k.t.Context(), k.input)
+	p, err := analysis.Make(k.t.Context(), analysis.ChooseCompression(k.t.Context(), k.input))
 	if err != nil {
 		k.t.Fatalf("%s: %v", id, err)
 	}
