@@ -47,7 +47,7 @@ func (b *bench) readDataSet() dataSet {
 	if len(lines) < minDataLines {
 		failf("%s has %d records, want %d or more", b.dataFile, len(lines), minDataLines)
 	}
-	records := cmp.Or(b.records, 500_000)
+	records := cmp.Or(b.records, 1_000_000)
 	return slices.Repeat(lines, records/len(lines)+1)[:records]
 }
 
@@ -59,11 +59,11 @@ func measureCompression(b *bench) {
 		size += len(value)
 	}
 	b.record("mean size of a value, bytes", float64(size)/float64(len(d)))
-	b.interleave(3, func() { b.runInScope(func() { b.measureStoredSizes(d) }) })
+	b.runInScope(func() { b.measureStoredSizes(d) })
 	b.measureCompressionCPU(d)
 }
 
-// measureStoredSizes runs one round, in which new servers hold the records at the same time.
+// measureStoredSizes loads the records into new servers. Sizes hardly vary, so it needs no rounds.
 func (b *bench) measureStoredSizes(d dataSet) {
 	plain, compressed := b.startDataNode(false, ""), b.startDataNode(true, "")
 	plainFile, compressedFile := b.startDataNode(false, "4GiB"), b.startDataNode(true, "4GiB")
