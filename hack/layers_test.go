@@ -79,9 +79,10 @@ var layers = map[string][]string{
 	"node/disk/emulate":       {"node/disk", "node/disk/profile", "node/timer", "workloads/units"},
 	"node/disk/faulty":        {"node/disk"}, // for tests
 	"node/storage": {
-		"node/cluster", "node/compression", "node/contention", "node/disk", "node/disk/ring", "node/hlc", "node/internal/planted",
-		"node/record",
+		"node/cluster", "node/compression", "node/contention", "node/disk", "node/hlc", "node/internal/planted",
+		"node/internal/slab", "node/record",
 	},
+	"node/internal/slab": {"node/contention", "node/disk/ring", "node/linux"},
 	"node/transport": {
 		"node/cluster", "node/contention", "node/internal/fdlimit", "node/internal/inflight",
 		"node/internal/protocol/watchdog", "node/internal/tlsrecord", "node/sizing", "node/transport/certs", "node/wire",

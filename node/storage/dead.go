@@ -67,7 +67,7 @@ func (e *Engine) MarkReaped(p int, w Watermark) {
 	mark.expiry.Store(max(mark.expiry.Load(), w.Expiry))
 	mark.tombstones.Store(max(mark.tombstones.Load(), uint64(w.Tombstones)))
 	threshold := int64(maxUnsavedBytes)
-	if limit := e.memoryLimit.Load(); limit > 0 {
+	if limit := e.memory.Limit.Load(); limit > 0 {
 		threshold = min(threshold, limit/unsavedDivisor)
 	}
 	if d := &e.log.dead; d.unsavedBytes.Load() > threshold {

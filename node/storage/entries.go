@@ -6,6 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/internal/slab"
 	"headroom/node/record"
 )
 
@@ -182,7 +183,7 @@ func (e *Engine) writePacked(en *entry, row int) {
 // compactLoc removes the bits of a location that are always the same.
 func (e *Engine) compactLoc(loc uint64) uint64 {
 	if e.blockPositionBits == 0 {
-		return loc / fineClassStep
+		return loc / slab.Alignment
 	}
 	return loc&^locOnDevice>>locUnitBits<<e.blockPositionBits | loc&(1<<locUnitBits-1)
 }
@@ -190,48 +191,42 @@ func (e *Engine) compactLoc(loc uint64) uint64 {
 // expandLoc is the inverse of compactLoc.
 func (e *Engine) expandLoc(compact uint64) uint64 {
 	if e.blockPositionBits == 0 {
-		return compact * fineClassStep
+		return compact * slab.Alignment
 	}
 	return locOnDevice | compact>>e.blockPositionBits<<locUnitBits | compact&(1<<e.blockPositionBits-1)
 }
 
 const (
-	entriesPerPage = pageSize / entrySize
+	entriesPerPage = slab.PageSize / entrySize
 	// maxEntryChunks allows 4 billion entries, the most that 32-bit handles can address.
-	maxEntryChunks = (1<<32 - 1) / (entriesPerPage * pagesPerChunk)
+	maxEntryChunks = (1<<32 - 1) / (entriesPerPage * (slab.ChunkSize / slab.PageSize))
 )
 
 // entryArena allocates packed entries, from pages of their own. All partitions share it,
 // so that a small namespace fills one huge page instead of one per partition. Entries
 // never move. A handle is the number of an entry plus one; 0 is none.
 type entryArena struct {
-	pool  pagePool
-	class sizeClass
-}
-
-func (a *entryArena) init(e *Engine) {
-	a.pool.init(e, maxEntryChunks, maxSpareForEntries)
-	a.class.init(&a.pool, classOf(entrySize))
+	slots slab.Arena
 }
 
 // entryAt returns the entry with handle h. The handle must be in use and its shard locked.
-func (a *entryArena) entryAt(h uint32) *packedEntry { return (*packedEntry)(a.pool.addr(entryLoc(h))) }
+func (a *entryArena) entryAt(h uint32) *packedEntry { return (*packedEntry)(a.slots.Addr(entryLoc(h))) }
 
 // alloc returns the handle of a new entry with undefined contents. It fails with ErrNoMemory, or with ErrStopWrites at
 // the memory limit. If force is set, it ignores that limit.
 func (a *entryArena) alloc(force bool) (uint32, error) {
-	loc, err := a.class.alloc(force)
+	loc, err := a.slots.Alloc(force)
 	return handleAt(loc), err
 }
 
-func (a *entryArena) free(h uint32) { a.class.free(entryLoc(h)) }
+func (a *entryArena) free(h uint32) { a.slots.Free(entryLoc(h)) }
 
 // handleAt returns the handle of the entry at loc.
 func handleAt(loc uint64) uint32 {
-	return uint32(loc/pageSize*entriesPerPage+loc%pageSize/entrySize) + 1
+	return uint32(loc/slab.PageSize*entriesPerPage+loc%slab.PageSize/entrySize) + 1
 }
 
 // entryLoc is the inverse of handleAt.
 func entryLoc(h uint32) uint64 {
-	return uint64((h-1)/entriesPerPage)*pageSize + uint64((h-1)%entriesPerPage)*entrySize
+	return uint64((h-1)/entriesPerPage)*slab.PageSize + uint64((h-1)%entriesPerPage)*entrySize
 }

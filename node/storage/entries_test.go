@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/internal/slab"
 	"headroom/node/record"
 )
 
@@ -30,7 +31,7 @@ func TestPackingKeepsEveryBitOfAnEntry(t *testing.T) {
 			want := entry{digest: digestIn(rng.IntN(cluster.Partitions), n), regime: rng.Uint32(), stamp: rng.Uint64(), node: rng.Uint64(),
 				expiry: rng.Uint32(), generation: uint16(rng.Uint32()), size: min(rng.Uint32N(2*record.MaxSize), record.MaxSize),
 				flags: uint8(rng.Uint32()) & (flagTombstone | flagHasOlderVersion | flagRemovePending | flagNoOlderFound | flagShortensTTL),
-				loc:   rng.Uint64N(maxDataChunks*chunkSize/fineClassStep) * fineClassStep}
+				loc:   rng.Uint64N(slab.MaxChunks*slab.ChunkSize/slab.Alignment) * slab.Alignment}
 			if writeBlock > 0 {
 				want.loc = makeLoc(uint16(rng.IntN(maxDeviceSlots)), rng.Uint32(), rng.IntN(writeBlock))
 			}
@@ -116,8 +117,8 @@ func TestAClosedEngineHasAnEmptySummary(t *testing.T) {
 }
 
 func TestHandlesCoverTheArena(t *testing.T) {
-	last := uint64(maxEntryChunks*chunkSize - pageSize + (entriesPerPage-1)*entrySize)
-	for _, loc := range []uint64{0, entrySize, (entriesPerPage - 1) * entrySize, pageSize, last} {
+	last := uint64(maxEntryChunks*slab.ChunkSize - slab.PageSize + (entriesPerPage-1)*entrySize)
+	for _, loc := range []uint64{0, entrySize, (entriesPerPage - 1) * entrySize, slab.PageSize, last} {
 		if h := handleAt(loc); h == 0 || entryLoc(h) != loc {
 			t.Errorf("location %d has handle %d, which leads to %d", loc, h, entryLoc(h))
 		}

@@ -5,7 +5,7 @@ import "headroom/node/record"
 // Fullness returns how full partition p's storage would be if extra bytes were added, where 1 is the level at which writes stop.
 // It returns the higher of the values for the memory limit and for the partition's device, or zero if there is neither.
 func (e *Engine) Fullness(p, extra int) (f float64) {
-	if limit := e.memoryLimit.Load(); limit > 0 {
+	if limit := e.memory.Limit.Load(); limit > 0 {
 		used := e.indexBytes.Load() + e.dataBytes.Load()
 		if !e.Waits() { // bodies are in memory
 			used += int64(extra)

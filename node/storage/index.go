@@ -5,6 +5,7 @@ import (
 	"unsafe"
 
 	"headroom/node/contention"
+	"headroom/node/internal/slab"
 	"headroom/node/record"
 )
 
@@ -41,13 +42,13 @@ func (e *Engine) tableAt(loc uint64, bits uint8) []uint32 {
 	if bits == 0 {
 		return nil
 	}
-	return unsafe.Slice((*uint32)(e.slab.pool.addr(loc)), 1<<bits)
+	return unsafe.Slice((*uint32)(e.slab.Addr(loc)), 1<<bits)
 }
 
 // bucket returns the head of the record's hash chain. The shard must have a table.
 func (e *Engine) bucket(sh *shard, d *record.Digest) *uint32 {
 	at := d.Place() >> (32 - sh.bucketBits)
-	return (*uint32)(unsafe.Add(e.slab.pool.addr(sh.tableLoc), uintptr(at)*4))
+	return (*uint32)(unsafe.Add(e.slab.Addr(sh.tableLoc), uintptr(at)*4))
 }
 
 // lockAndLookup locks a record's partition, and copies the record's entry to en. It returns the link
@@ -122,20 +123,20 @@ func (e *Engine) linkEntryLocked(p int, en *entry) {
 // one if it fits there.
 func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body storedBody) error {
 	loc, size := en.loc, uint32(len(body.data))
-	moves := e.log != nil || !e.slab.canReuseSlot(loc, en.size, size)
+	moves := e.log != nil || !e.slab.CanReuseSlot(loc, en.size, size)
 	if moves {
 		var err error
 		if loc, err = e.storeBody(&en.digest, m, body); err != nil {
-			if e.log != nil || !e.slab.lendSlotToNewBody(en.loc, en.size, size) {
+			if e.log != nil || !e.slab.LendSlotToNewBody(en.loc, en.size, size) {
 				return err
 			}
-			e.dataBytes.Add(int64(slotSize(size)) - int64(slotSize(en.size)))
+			e.dataBytes.Add(int64(slab.SlotSize(size)) - int64(slab.SlotSize(en.size)))
 			moves = false
 			loc = en.loc
 		}
 	}
 	if !moves {
-		copy(e.slab.bytes(loc, size), body.data)
+		copy(e.slab.Bytes(loc, size), body.data)
 	}
 	e.countEntryLocked(p, en, -1)
 	if moves {
@@ -211,11 +212,11 @@ func (e *Engine) countEntryLocked(p int, en *entry, sign int64) {
 // resizeTableLocked moves the partition to a table of 2^bits buckets. That takes about 30 ns per entry, or tens of
 // microseconds for a typical partition of 1,000 records.
 func (e *Engine) resizeTableLocked(sh *shard, bits uint8, force bool) error {
-	loc, err := e.slab.alloc(4<<bits, force)
+	loc, err := e.slab.Alloc(4<<bits, force)
 	if err != nil {
 		return err
 	}
-	e.indexBytes.Add(int64(slotSize(4 << bits)))
+	e.indexBytes.Add(int64(slab.SlotSize(4 << bits)))
 	to := e.tableAt(loc, bits)
 	clear(to)
 	for _, h := range e.buckets(sh) {
@@ -232,8 +233,8 @@ func (e *Engine) resizeTableLocked(sh *shard, bits uint8, force bool) error {
 
 func (e *Engine) freeTableLocked(sh *shard) {
 	if sh.bucketBits != 0 {
-		e.slab.free(sh.tableLoc, 4<<sh.bucketBits)
-		e.indexBytes.Add(-int64(slotSize(4 << sh.bucketBits)))
+		e.slab.Free(sh.tableLoc, 4<<sh.bucketBits)
+		e.indexBytes.Add(-int64(slab.SlotSize(4 << sh.bucketBits)))
 		sh.bucketBits, sh.tableLoc = 0, 0
 	}
 }
@@ -258,7 +259,7 @@ func (e *Engine) storeBody(d *record.Digest, m *record.Meta, body storedBody) (l
 		e.freeSlot(loc, uint32(len(body.data)))
 		return 0, err
 	}
-	binary.LittleEndian.PutUint64(e.slab.bytes(loc, slotPrefixSize), at)
+	binary.LittleEndian.PutUint64(e.slab.Bytes(loc, slotPrefixSize), at)
 	return loc, nil
 }
 
@@ -270,17 +271,17 @@ func (e *Engine) newSlot(body []byte, at uint64, force bool) (loc uint64, err er
 		if size == 0 {
 			return 0, nil
 		}
-		if loc, err = e.slab.alloc(size, force); err == nil {
-			copy(e.slab.bytes(loc, size), body)
-			e.dataBytes.Add(int64(slotSize(size)))
+		if loc, err = e.slab.Alloc(size, force); err == nil {
+			copy(e.slab.Bytes(loc, size), body)
+			e.dataBytes.Add(int64(slab.SlotSize(size)))
 		}
 		return loc, err
 	}
-	if loc, err = e.slab.alloc(size+slotPrefixSize, force); err == nil {
-		b := e.slab.bytes(loc, size+slotPrefixSize)
+	if loc, err = e.slab.Alloc(size+slotPrefixSize, force); err == nil {
+		b := e.slab.Bytes(loc, size+slotPrefixSize)
 		binary.LittleEndian.PutUint64(b, at)
 		copy(b[slotPrefixSize:], body)
-		e.dataBytes.Add(int64(slotSize(size + slotPrefixSize)))
+		e.dataBytes.Add(int64(slab.SlotSize(size + slotPrefixSize)))
 	}
 	return loc, err
 }
@@ -301,15 +302,15 @@ func (e *Engine) freeSlot(loc uint64, size uint32) {
 		size += slotPrefixSize
 	}
 	if size > 0 {
-		e.slab.free(loc, size)
-		e.dataBytes.Add(-int64(slotSize(size)))
+		e.slab.Free(loc, size)
+		e.dataBytes.Add(-int64(slab.SlotSize(size)))
 	}
 }
 
 // deviceLoc returns a record's location on a device, given its entry's loc.
 func (e *Engine) deviceLoc(loc uint64) uint64 {
 	if e.log.cfg.InMemory {
-		return binary.LittleEndian.Uint64(e.slab.bytes(loc, slotPrefixSize))
+		return binary.LittleEndian.Uint64(e.slab.Bytes(loc, slotPrefixSize))
 	}
 	return loc
 }
@@ -317,7 +318,7 @@ func (e *Engine) deviceLoc(loc uint64) uint64 {
 // setDeviceLoc records a record's new device location, and saves the entry.
 func (e *Engine) setDeviceLoc(en *entry, at uint64) {
 	if e.log.cfg.InMemory {
-		binary.LittleEndian.PutUint64(e.slab.bytes(en.loc, slotPrefixSize), at)
+		binary.LittleEndian.PutUint64(e.slab.Bytes(en.loc, slotPrefixSize), at)
 	} else {
 		en.loc = at
 	}
@@ -327,7 +328,7 @@ func (e *Engine) setDeviceLoc(en *entry, at uint64) {
 // body returns the stored body of a record that is kept in memory.
 func (e *Engine) body(en *entry) []byte {
 	if e.log != nil {
-		return e.slab.bytes(en.loc, en.size+slotPrefixSize)[slotPrefixSize:]
+		return e.slab.Bytes(en.loc, en.size+slotPrefixSize)[slotPrefixSize:]
 	}
-	return e.slab.bytes(en.loc, en.size)
+	return e.slab.Bytes(en.loc, en.size)
 }

@@ -18,7 +18,7 @@ type indexLoader struct {
 func (l *indexLoader) peekEntry(force bool) (h uint32, err error) {
 	if l.next == l.end {
 		l.next = 0
-		if l.end, err = l.engine.entries.class.allocMany(l.freeEntries[:], force); err != nil {
+		if l.end, err = l.engine.entries.slots.AllocMany(l.freeEntries[:], force); err != nil {
 			return 0, err
 		}
 	}
@@ -51,7 +51,7 @@ func (l *indexLoader) addEntryLocked(p int, r *storedRecord, loc uint64, enc enc
 // finish frees the unused entries and adds the used ones to the engine's counters.
 func (l *indexLoader) finish() {
 	for ; l.next < l.end; l.next++ {
-		l.engine.entries.class.free(l.freeEntries[l.next])
+		l.engine.entries.slots.Free(l.freeEntries[l.next])
 	}
 	l.engine.indexBytes.Add(l.entriesUsed * entrySize)
 	l.engine.entryCount.Add(l.entriesUsed)

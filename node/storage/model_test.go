@@ -10,6 +10,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/internal/slab"
 	"headroom/node/record"
 )
 
@@ -179,7 +180,7 @@ func (m *model) check() {
 		m.checkPartition(p)
 		table := len(m.e.buckets(&m.e.shards[p]))
 		if table > 0 {
-			want.IndexBytes += int64(slotSize(uint32(table) * 4))
+			want.IndexBytes += int64(slab.SlotSize(uint32(table) * 4))
 		}
 	}
 	rows := map[[3]uint64]bool{}
@@ -191,7 +192,7 @@ func (m *model) check() {
 			want.Records++
 		}
 		want.IndexBytes += entrySize
-		want.DataBytes += int64(slotSize(uint32(len(k.body))))
+		want.DataBytes += int64(slab.SlotSize(uint32(len(k.body))))
 	}
 	want.IndexBytes += int64(len(rows)) * rowSize
 	got = m.e.Stats()

@@ -89,7 +89,7 @@ func (e *Engine) scanDevices(fresh []bool) error {
 	}
 	hasExpired := s.totals.earliestExpiry != 0 && s.totals.earliestExpiry <= w.Expiry
 	if err == nil && (s.hitMemoryLimit.Load() || e.shouldStopWrites() && (hasExpired || !l.dead.fileExisted && w != Watermark{})) {
-		defer e.memoryLimit.Store(e.memoryLimit.Swap(0))
+		defer e.memory.Limit.Store(e.memory.Limit.Swap(0))
 		e.resetIndex()
 		for p := range cluster.Partitions {
 			e.MarkReaped(p, w)

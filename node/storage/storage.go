@@ -6,11 +6,10 @@
 // Invariant: under a partition's lock, its index entries, counters and bucket hashes are
 // consistent. An entry never points to the bytes of another record.
 //
-// Lock order: compressor.mu, then shard.mu, then sizeClass.mu, then pagePool.mu, with at most one of each held at a
-// time.
+// Lock order: compressor.mu, then shard.mu, then the locks of package slab.
 //
 // Start reading at Engine, then index.go (hash tables), entries.go and rows.go (index
-// entries), slab.go and pages.go (memory allocation), scan.go and summary.go. For devices, read
+// entries), scan.go and summary.go. For devices, read
 // volume.go (the log of one device), work.go (background work), restart.go, rescan.go and
 // dead.go (recovery) and format.go (the layout). For compression, read compress.go, dictionaries.go and
 // recompress.go.
@@ -23,13 +22,14 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/internal/slab"
 	"headroom/node/record"
 )
 
 // Errors of Put and PutNewer, in addition to record.ErrTooBig.
 var (
-	ErrStopWrites = errors.New("storage: more than 90 % of the namespace's memory limit is in use; raise the limit, add nodes or delete records")
-	ErrNoMemory   = errors.New("storage: out of memory for this namespace")
+	ErrStopWrites = slab.ErrLimit
+	ErrNoMemory   = slab.ErrNoMemory
 	ErrClosed     = errors.New("storage: engine is closed")
 )
 
@@ -55,9 +55,7 @@ type Config struct {
 type Engine struct {
 	shards [cluster.Partitions]shard // the first field, so that each shard has its own cache line
 
-	memoryLimit atomic.Int64 // Config.MemoryLimit, or the latest value given to SetLimit
-	heldBytes   atomic.Int64 // bytes of pages in spans
-	mappedBytes atomic.Int64 // bytes of address space
+	memory slab.Budget // its Limit is Config.MemoryLimit, or the latest value given to SetLimit
 
 	indexBytes     atomic.Int64 // bytes of live entries and tables
 	dataBytes      atomic.Int64 // bytes of slots that hold bodies
@@ -84,7 +82,7 @@ type Engine struct {
 	blockPositionBits uint8 // width in bits of a record's position in a write block; 0 if bodies are in memory
 	maxBody           int   // the size of the largest body
 	entries           entryArena
-	slab              slab
+	slab              slab.Slab
 	log               *log // nil if the engine has no devices
 }
 
@@ -98,9 +96,9 @@ func Open(cfg Config) (*Engine, error) {
 	if err := e.mapBucketHashes(); err != nil {
 		return nil, err
 	}
-	e.memoryLimit.Store(cfg.MemoryLimit)
-	e.entries.init(e)
-	e.slab.init(e)
+	e.memory.Limit.Store(cfg.MemoryLimit)
+	e.entries.slots.Init(&e.memory, entrySize, maxEntryChunks)
+	e.slab.Init(&e.memory)
 	e.compressor.init(cfg)
 	if cfg.Log == nil {
 		return e, nil
@@ -128,7 +126,7 @@ func (e *Engine) Close() error {
 	}
 	e.indexBytes.Store(0)
 	e.dataBytes.Store(0)
-	return errors.Join(e.closeDevices(), e.entries.pool.close(), e.slab.pool.close(), e.unmapBucketHashes())
+	return errors.Join(e.closeDevices(), e.entries.slots.Close(), e.slab.Close(), e.unmapBucketHashes())
 }
 
 // resetCountersLocked zeroes the counters and the summary of a partition, whose entries are
@@ -143,21 +141,11 @@ func (e *Engine) resetCountersLocked(p int) {
 	e.bucketHashes[p] = [SubBuckets]uint64{}
 }
 
-// reserveMemory adds n bytes to heldBytes. If that would exceed the memory limit and force is false, it adds nothing
-// and reports false.
-func (e *Engine) reserveMemory(n int64, force bool) bool {
-	if held, limit := e.heldBytes.Add(n), e.memoryLimit.Load(); limit == 0 || force || held <= limit {
-		return true
-	}
-	e.heldBytes.Add(-n)
-	return false
-}
-
 // SetLimit changes Config.MemoryLimit.
-func (e *Engine) SetLimit(bytes int64) { e.memoryLimit.Store(bytes) }
+func (e *Engine) SetLimit(bytes int64) { e.memory.Limit.Store(bytes) }
 
 func (e *Engine) shouldStopWrites() bool {
-	limit := e.memoryLimit.Load()
+	limit := e.memory.Limit.Load()
 	return limit > 0 && e.indexBytes.Load()+e.dataBytes.Load() > limit/100*stopWritesPct
 }
 
@@ -319,8 +307,8 @@ func (e *Engine) Stats() Stats {
 	s := Stats{
 		IndexBytes: e.indexBytes.Load(),
 		DataBytes:  e.dataBytes.Load(),
-		HeldBytes:  e.heldBytes.Load(),
-		Mapped:     e.mappedBytes.Load(),
+		HeldBytes:  e.memory.Held.Load(),
+		Mapped:     e.memory.Mapped.Load(),
 		StopWrites: e.shouldStopWrites(),
 	}
 	s.Tombstones, s.Damaged = e.tombstoneCount.Load(), e.corruptCount.Load()

@@ -12,6 +12,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
+	"headroom/node/internal/slab"
 	"headroom/node/record"
 )
 
@@ -32,28 +33,11 @@ func TestLocksHaveCacheLinesOfTheirOwn(t *testing.T) {
 	if n := unsafe.Sizeof(shard{}); n != 64 {
 		t.Errorf("a shard is %d bytes, want a cache line", n)
 	}
-	if n := unsafe.Sizeof(sizeClass{}); n != 64 {
-		t.Errorf("a size class is %d bytes, want a cache line", n)
-	}
 }
 
-func TestSlotSizesRoundUpByAnEighthAtMost(t *testing.T) {
-	for c, last := 0, uint32(0); c < numSizeClasses; c++ {
-		slot := classSlotSize(c)
-		if slot <= last || slot%fineClassStep != 0 || classOf(slot) != c || classOf(last+1) != c {
-			t.Fatalf("class %d: slot %d after %d, found as %d and %d", c, slot, last, classOf(slot), classOf(last+1))
-		}
-		if slot > smallClassMaxBytes && float64(slot) > float64(last+1)*1.126 {
-			t.Errorf("class %d: %d bytes take a slot of %d", c, last+1, slot)
-		}
-		span := uint32(spanPages(slot)) * pageSize
-		if waste := float64(span%slot) / float64(span); waste > 1.0/maxSpanWaste+0.001 {
-			t.Errorf("class %d: a span of %d for slots of %d wastes %.3f", c, span, slot, waste)
-		}
-		last = slot
-	}
-	if classSlotSize(numSizeClasses-1) != maxSlotSize || record.MaxSize+slotPrefixSize > maxSlotSize {
-		t.Errorf("largest slot is %d, want %d", classSlotSize(numSizeClasses-1), maxSlotSize)
+func TestTheLargestBodyFitsASlot(t *testing.T) {
+	if record.MaxSize+slotPrefixSize > slab.MaxSlotSize {
+		t.Errorf("the largest slot has only %d bytes", slab.MaxSlotSize)
 	}
 }
 
@@ -93,8 +77,8 @@ func TestRecordOf100BytesTakesAtMost165(t *testing.T) {
 	if s := e.Stats(); s.IndexBytes != 0 || s.DataBytes != 0 || s.HeldBytes != 0 {
 		t.Errorf("dropped, but still %+v", s)
 	}
-	if idle := e.slab.pool.idleHugePages + e.entries.pool.idleHugePages; idle > 2*maxIdleHugePages {
-		t.Errorf("dropped, but %d huge pages stay resident, want <= %d", idle, 2*maxIdleHugePages)
+	if idle := e.slab.IdleBytes() + e.entries.slots.IdleBytes(); idle > 2*slab.MaxIdleBytes {
+		t.Errorf("dropped, but %d bytes stay resident, want <= %d", idle, 2*slab.MaxIdleBytes)
 	}
 }
 
@@ -128,7 +112,7 @@ func TestFreedSpaceIsUsedForOtherSizes(t *testing.T) {
 			}
 		}
 	}
-	if s := e.Stats(); s.HeldBytes != 0 || s.Mapped > 4*chunkSize {
+	if s := e.Stats(); s.HeldBytes != 0 || s.Mapped > 4*slab.ChunkSize {
 		t.Errorf("emptied, but still %+v", s)
 	}
 }
@@ -187,7 +171,7 @@ func TestFragmentationCannotPassTheLimit(t *testing.T) {
 		case !errors.Is(err, ErrStopWrites):
 			t.Fatal(err)
 		}
-		lent = max(lent, e.slab.lentSlots.Load())
+		lent = max(lent, e.slab.LentSlots())
 		if m, ok := e.Meta(&d); ok && rng.IntN(2) == 0 {
 			e.Remove(&d, m.Version)
 			delete(bodies, k)
@@ -202,7 +186,7 @@ func TestFragmentationCannotPassTheLimit(t *testing.T) {
 		if _, got, ok := e.Get(&d, nil); !ok || !bytes.Equal(got, want) {
 			t.Fatalf("key %d: %d bytes, %v, want %d", k, len(got), ok, len(want))
 		}
-		data += int64(slotSize(uint32(len(want))))
+		data += int64(slab.SlotSize(uint32(len(want))))
 	}
 	if s := e.Stats(); s.DataBytes != data {
 		t.Errorf("%d bytes of data, want %d", s.DataBytes, data)
@@ -212,8 +196,8 @@ func TestFragmentationCannotPassTheLimit(t *testing.T) {
 		m, _ := e.Meta(&d)
 		e.Remove(&d, m.Version)
 	}
-	if s := e.Stats(); s.HeldBytes != 0 || e.slab.lentSlots.Load() != 0 {
-		t.Errorf("emptied, but %d slots lent, %+v", e.slab.lentSlots.Load(), s)
+	if s := e.Stats(); s.HeldBytes != 0 || e.slab.LentSlots() != 0 {
+		t.Errorf("emptied, but %d slots lent, %+v", e.slab.LentSlots(), s)
 	}
 }
 
@@ -263,8 +247,8 @@ func TestRecordsOfOneSizeDoNotKeepOthersOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s := e.Stats(); e.slab.lentSlots.Load() != 0 || s.HeldBytes > 2<<20 {
-		t.Errorf("written again with room, but %d slots lent, %+v", e.slab.lentSlots.Load(), s)
+	if s := e.Stats(); e.slab.LentSlots() != 0 || s.HeldBytes > 2<<20 {
+		t.Errorf("written again with room, but %d slots lent, %+v", e.slab.LentSlots(), s)
 	}
 }
 
@@ -284,7 +268,7 @@ func TestALentSlotTakesAnotherSize(t *testing.T) {
 		put(k, 2, nil)
 	}
 	const small = 1000
-	last, lent, taken := fill(small, 50), e.slab.lentSlots.Load(), int64(0)
+	last, lent, taken := fill(small, 50), e.slab.LentSlots(), int64(0)
 	for k := int64(small); k < last; k++ {
 		if put(k, 2, make([]byte, 300)) {
 			taken++

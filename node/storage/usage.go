@@ -2,6 +2,7 @@ package storage
 
 import (
 	"headroom/node/cluster"
+	"headroom/node/internal/slab"
 	"headroom/node/record"
 )
 
@@ -22,7 +23,7 @@ type Usage struct {
 
 // Usages returns the usage of the memory limit, if there is one, and of the fullest working device.
 func (e *Engine) Usages() (list []Usage) {
-	if limit := e.memoryLimit.Load(); limit > 0 {
+	if limit := e.memory.Limit.Load(); limit > 0 {
 		index := e.indexBytes.Load()
 		perEntry := index / max(e.entryCount.Load(), 1)
 		list = append(list, Usage{
@@ -54,9 +55,9 @@ func (e *Engine) Usages() (list []Usage) {
 func (e *Engine) bodyMemory(size uint32) int64 {
 	switch {
 	case e.log == nil:
-		return int64(slotSize(size))
+		return int64(slab.SlotSize(size))
 	case e.log.cfg.InMemory:
-		return int64(slotSize(size + slotPrefixSize))
+		return int64(slab.SlotSize(size + slotPrefixSize))
 	}
 	return 0
 }

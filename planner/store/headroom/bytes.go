@@ -27,7 +27,7 @@ func Footprint(body int) store.Footprint {
 	}
 }
 
-// The layout of the memory engine; see entries.go, index.go and slab.go in node/storage. The tests
+// The layout of the memory engine; see node/storage and node/internal/slab. The tests
 // compare it with a running engine.
 const (
 	indexEntryBytes = 44 // one record in the primary index

@@ -1,4 +1,9 @@
-package storage
+// Package slab allocates the memory of the storage engine, outside the Go heap. It knows nothing about records.
+//
+// Invariant: a slot never moves, and Budget.Held counts every page that holds a slot in use.
+//
+// Lock order: sizeClass.mu, then pagePool.mu. Start reading at Slab and Arena, then pages.go.
+package slab
 
 import (
 	"math/bits"
@@ -9,7 +14,7 @@ import (
 )
 
 // Bodies and hash tables live in slots of fixed sizes: every 4 bytes up to 128, every 16
-// bytes up to 1 KiB, then eight sizes per doubling up to maxSlotSize. So rounding costs at most an eighth.
+// bytes up to 1 KiB, then eight sizes per doubling up to MaxSlotSize. So rounding costs at most an eighth.
 // Slots of one size share spans of whole pages. A span whose slots are all free
 // goes back to the pool, for any size.
 //
@@ -18,18 +23,20 @@ import (
 //
 // A location is an offset into the pool's pages.
 const (
-	fineClassStep      = 4
+	// Alignment divides every location and slot size.
+	Alignment          = 4
 	fineClassMaxBytes  = 128
-	numFineClasses     = fineClassMaxBytes / fineClassStep
+	numFineClasses     = fineClassMaxBytes / Alignment
 	slotStep           = 16
 	smallClassMaxBytes = 1 << 10
 	numSmallClasses    = numFineClasses + (smallClassMaxBytes-fineClassMaxBytes)/slotStep
 	numSizeClasses     = numSmallClasses + 8*10 + 1
-	maxSlotSize        = 9 << 17 // the first size that holds record.MaxSize and slotPrefixSize
+	// MaxSlotSize is the first size that holds the largest record with its location on a device.
+	MaxSlotSize = 9 << 17
 
-	// maxDataChunks bounds the bodies and tables of a namespace on one node:
+	// MaxChunks bounds the bodies and tables of a namespace on one node:
 	// 512 GiB.
-	maxDataChunks = 1 << 14
+	MaxChunks = 1 << 14
 
 	// maxSpanPages bounds a span: 2 MiB, a huge page.
 	maxSpanPages = 32
@@ -37,10 +44,10 @@ const (
 	maxSpanWaste = 16
 )
 
-// classOf returns the size class for size bytes, 0 < size <= maxSlotSize.
+// classOf returns the size class for size bytes, 0 < size <= MaxSlotSize.
 func classOf(size uint32) int {
 	if size <= fineClassMaxBytes {
-		return int((size - 1) / fineClassStep)
+		return int((size - 1) / Alignment)
 	}
 	if size <= smallClassMaxBytes {
 		return numFineClasses + int((size-1-fineClassMaxBytes)/slotStep)
@@ -53,7 +60,7 @@ func classOf(size uint32) int {
 // classSlotSize returns the bytes of a slot of class c.
 func classSlotSize(c int) uint32 {
 	if c < numFineClasses {
-		return uint32(c+1) * fineClassStep
+		return uint32(c+1) * Alignment
 	}
 	if c < numSmallClasses {
 		return fineClassMaxBytes + uint32(c+1-numFineClasses)*slotStep
@@ -62,8 +69,8 @@ func classSlotSize(c int) uint32 {
 	return uint32(c%8+9) << (c/8 + 7)
 }
 
-// slotSize returns the bytes that a body of size bytes occupies.
-func slotSize(size uint32) uint32 {
+// SlotSize returns the bytes that a body of size bytes occupies.
+func SlotSize(size uint32) uint32 {
 	if size == 0 {
 		return 0
 	}
@@ -75,7 +82,7 @@ func slotSize(size uint32) uint32 {
 func spanPages(slot uint32) int {
 	best, bestWaste := 1, uint32(1<<31)
 	for n := 1; n <= maxSpanPages; n++ {
-		span := uint32(n) * pageSize
+		span := uint32(n) * PageSize
 		if span < slot {
 			continue
 		}
@@ -91,31 +98,44 @@ func spanPages(slot uint32) int {
 	return best
 }
 
-// slab allocates slots for bodies and tables.
-type slab struct {
+// Slab allocates slots of many sizes, for bodies and tables. Its methods may be called from any goroutine.
+type Slab struct {
 	pool      pagePool
 	classes   [numSizeClasses]sizeClass
 	lentSlots atomic.Int64 // slots that hold a body of a smaller class
 }
 
-func (s *slab) init(e *Engine) {
-	s.pool.init(e, maxDataChunks, maxSpareForBodies)
+// Init prepares an empty Slab that draws on b.
+func (s *Slab) Init(b *Budget) {
+	s.pool.init(b, MaxChunks, maxSpareForBodies)
 	for c := range s.classes {
 		s.classes[c].init(&s.pool, c)
 	}
 }
 
-// bytes returns size bytes of the slot at loc. The result is empty if size is zero.
-func (s *slab) bytes(loc uint64, size uint32) []byte {
+// Close releases all memory.
+func (s *Slab) Close() error { return s.pool.close() }
+
+// Addr returns the address of the slot at loc.
+func (s *Slab) Addr(loc uint64) unsafe.Pointer { return s.pool.addr(loc) }
+
+// LentSlots returns the number of slots that hold a body of a smaller size class.
+func (s *Slab) LentSlots() int64 { return s.lentSlots.Load() }
+
+// IdleBytes returns the free memory that is kept resident, at most MaxIdleBytes.
+func (s *Slab) IdleBytes() int { return s.pool.idleBytes() }
+
+// Bytes returns size bytes of the slot at loc. The result is empty if size is zero.
+func (s *Slab) Bytes(loc uint64, size uint32) []byte {
 	if size == 0 {
 		return nil
 	}
 	return unsafe.Slice((*byte)(s.pool.addr(loc)), size)
 }
 
-// alloc returns a slot for size bytes, 0 < size <= maxSlotSize, with undefined contents. It fails with ErrNoMemory, or
-// with ErrStopWrites at the memory limit. If force is set, it ignores that limit.
-func (s *slab) alloc(size uint32, force bool) (loc uint64, err error) {
+// Alloc returns a slot for size bytes, 0 < size <= MaxSlotSize, with undefined contents. It fails with ErrNoMemory, or
+// with ErrLimit at the memory limit. If force is set, it ignores that limit.
+func (s *Slab) Alloc(size uint32, force bool) (loc uint64, err error) {
 	c := classOf(size)
 	if loc, err = s.classes[c].alloc(force); err == nil {
 		return loc, nil
@@ -129,23 +149,23 @@ func (s *slab) alloc(size uint32, force bool) (loc uint64, err error) {
 	return 0, err
 }
 
-// free releases the slot at loc that was allocated for size bytes.
-func (s *slab) free(loc uint64, size uint32) {
+// Free releases the slot at loc that was allocated for size bytes.
+func (s *Slab) Free(loc uint64, size uint32) {
 	if n := s.lentCountAt(loc, size); n > 0 { // avoids writing the shared cache line in the common case
 		s.lentSlots.Add(-n)
 	}
 	s.classes[s.classAt(loc)].free(loc)
 }
 
-// canReuseSlot reports whether a new body may reuse the slot at loc. size and other are the lengths of the current body
+// CanReuseSlot reports whether a new body may reuse the slot at loc. size and other are the lengths of the current body
 // and of the new one. A borrowed slot is not reused, so that it returns to its own class.
-func (s *slab) canReuseSlot(loc uint64, size, other uint32) bool {
-	return slotSize(size) == slotSize(other) && (size == 0 || s.lentSlots.Load() == 0 || s.lentCountAt(loc, size) == 0)
+func (s *Slab) CanReuseSlot(loc uint64, size, other uint32) bool {
+	return SlotSize(size) == SlotSize(other) && (size == 0 || s.lentSlots.Load() == 0 || s.lentCountAt(loc, size) == 0)
 }
 
-// lendSlotToNewBody lends the slot at loc to a new body. size and other are the lengths of the current body
+// LendSlotToNewBody lends the slot at loc to a new body. size and other are the lengths of the current body
 // and of the new one. It reports false if the slot is too small.
-func (s *slab) lendSlotToNewBody(loc uint64, size, other uint32) bool {
+func (s *Slab) LendSlotToNewBody(loc uint64, size, other uint32) bool {
 	if size == 0 || other == 0 || classOf(other) > s.classAt(loc) {
 		return false
 	}
@@ -155,7 +175,7 @@ func (s *slab) lendSlotToNewBody(loc uint64, size, other uint32) bool {
 
 // lentCountAt returns the amount that the slot at loc adds to lentSlots while it holds a body of size bytes. That is 1
 // if the slot and the body have different size classes, and otherwise 0.
-func (s *slab) lentCountAt(loc uint64, size uint32) int64 {
+func (s *Slab) lentCountAt(loc uint64, size uint32) int64 {
 	if s.classAt(loc) == classOf(size) {
 		return 0
 	}
@@ -163,8 +183,8 @@ func (s *slab) lentCountAt(loc uint64, size uint32) int64 {
 }
 
 // classAt returns the size class of the slot at loc, which is in use.
-func (s *slab) classAt(loc uint64) int {
-	id := uint32(loc / pageSize)
+func (s *Slab) classAt(loc uint64) int {
+	id := uint32(loc / PageSize)
 	return int(s.pool.span(id - uint32(s.pool.span(id).pagesFromStart)).class)
 }
 
@@ -188,7 +208,7 @@ func (k *sizeClass) init(pool *pagePool, class int) {
 	k.firstPartialSpan = noPage
 	k.slotBytes = slot
 	k.pagesPerSpan = uint32(spanPages(slot))
-	k.slotsPerSpan = k.pagesPerSpan * pageSize / slot
+	k.slotsPerSpan = k.pagesPerSpan * PageSize / slot
 }
 
 // alloc returns a slot with undefined contents, or the pool's error.
@@ -255,10 +275,10 @@ func (k *sizeClass) allocLocked(force bool) (loc uint64, err error) {
 func (k *sizeClass) free(loc uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	id := uint32(loc / pageSize)
+	id := uint32(loc / PageSize)
 	id -= uint32(k.pool.span(id).pagesFromStart)
 	sp := k.pool.span(id)
-	n := uint32(loc-uint64(id)*pageSize) / k.slotBytes
+	n := uint32(loc-uint64(id)*PageSize) / k.slotBytes
 	*k.freeLink(id, n) = sp.freeListHead
 	sp.freeListHead = n + 1
 	if sp.usedSlots == k.slotsPerSpan {
@@ -272,7 +292,7 @@ func (k *sizeClass) free(loc uint64) {
 }
 
 func (k *sizeClass) loc(id, n uint32) uint64 {
-	return uint64(id)*pageSize + uint64(n)*uint64(k.slotBytes)
+	return uint64(id)*PageSize + uint64(n)*uint64(k.slotBytes)
 }
 
 // freeLink returns the first word of a free slot, which holds the index plus one of the next free slot in its span.

@@ -1,4 +1,4 @@
-package storage
+package slab
 
 import (
 	"errors"
@@ -11,16 +11,18 @@ import (
 )
 
 const (
-	// chunkSize bytes of address space are mapped at a time. A page costs memory only
+	// ChunkSize bytes of address space are mapped at a time. A page costs memory only
 	// when it is touched.
-	chunkSize = 32 << 20
-	// pageSize is the unit in which spans take memory. It is small, so that the
+	ChunkSize = 32 << 20
+	// PageSize is the unit in which spans take memory. It is small, so that the
 	// many slot sizes of a small namespace share a few huge pages.
-	pageSize         = 64 << 10
-	pagesPerChunk    = chunkSize / pageSize
-	pagesPerHugePage = hugePageSize / pageSize // 32, a word of chunkInfo.takenPages
+	PageSize         = 64 << 10
+	pagesPerChunk    = ChunkSize / PageSize
+	pagesPerHugePage = hugePageSize / PageSize // 32, a word of chunkInfo.takenPages
 	// maxIdleHugePages is how many free huge pages a pool keeps resident, 32 MiB.
 	maxIdleHugePages = 16
+	// MaxIdleBytes is the size of those pages.
+	MaxIdleBytes = maxIdleHugePages * hugePageSize
 	// The first touch of a huge page takes 0.3 ms, or 5 to 15 ms in a virtual machine whose host has to find the
 	// memory. A node with one processor is stalled for that time. A growing pool therefore keeps spare huge pages
 	// resident: one for every usedPagesPerSpare in use, up to a limit. The ratio covers the failure of one node in four,
@@ -59,7 +61,7 @@ type chunkInfo struct {
 // pagePool allocates runs of pages. A page's number is its chunk's index times pagesPerChunk, plus its index in the
 // chunk. A location is a byte offset into the concatenated chunks.
 type pagePool struct {
-	engine            *Engine
+	budget            *Budget
 	maxSpareHugePages int64 // maximum number of spare huge pages to populate
 	// An element of chunks and infos is written under mu before any of its pages is allocated. A caller that obtained
 	// a location under a lock may therefore read it without mu.
@@ -78,8 +80,8 @@ type pagePool struct {
 	populator       pagePopulator // used only by the populate goroutine
 }
 
-func (p *pagePool) init(e *Engine, chunks int, maxAhead int64) {
-	p.engine = e
+func (p *pagePool) init(b *Budget, chunks int, maxAhead int64) {
+	p.budget = b
 	p.maxSpareHugePages = maxAhead
 	p.populateNow = make(chan struct{}, 1)
 	p.populateDelay = populateDelay
@@ -89,7 +91,7 @@ func (p *pagePool) init(e *Engine, chunks int, maxAhead int64) {
 
 // addr returns the address of an allocated location.
 func (p *pagePool) addr(loc uint64) unsafe.Pointer {
-	return unsafe.Add(p.chunks[loc/chunkSize], loc%chunkSize)
+	return unsafe.Add(p.chunks[loc/ChunkSize], loc%ChunkSize)
 }
 
 func (p *pagePool) span(id uint32) *span {
@@ -97,16 +99,16 @@ func (p *pagePool) span(id uint32) *span {
 }
 
 // alloc allocates the lowest run of n free pages as a span, and returns the number of its first page. It fails with
-// ErrNoMemory, or with ErrStopWrites at the memory limit. If force is set, it ignores that limit.
+// ErrNoMemory, or with ErrLimit at the memory limit. If force is set, it ignores that limit.
 func (p *pagePool) alloc(n int, force bool) (uint32, error) {
-	if !p.engine.reserveMemory(int64(n)*pageSize, force) {
-		return 0, ErrStopWrites
+	if !p.budget.reserve(int64(n)*PageSize, force) {
+		return 0, ErrLimit
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c, at, err := p.findFreePagesLocked(n)
 	if err != nil {
-		p.engine.heldBytes.Add(-int64(n) * pageSize)
+		p.budget.Held.Add(-int64(n) * PageSize)
 		return 0, err
 	}
 	info := p.infos[c]
@@ -189,7 +191,7 @@ func (p *pagePool) nextUntouchedLocked() (chunk, r int) {
 		if p.infos[c] == nil && p.mapChunkLocked(c) != nil {
 			break
 		}
-		if r := bits.TrailingZeros16(^p.infos[c].residentHugePages); r < chunkSize/hugePageSize {
+		if r := bits.TrailingZeros16(^p.infos[c].residentHugePages); r < ChunkSize/hugePageSize {
 			return c, r
 		}
 	}
@@ -223,7 +225,7 @@ func (p *pagePool) mapChunkLocked(c int) error {
 	}
 	p.chunks[c] = chunk
 	p.infos[c] = &chunkInfo{freePages: pagesPerChunk}
-	p.engine.mappedBytes.Add(chunkSize)
+	p.budget.Mapped.Add(ChunkSize)
 	return nil
 }
 
@@ -257,7 +259,7 @@ func (i *chunkInfo) isHugePageFree(r int) bool {
 // free releases a span of n pages. Huge pages that become unused are returned to the system, except for maxIdleHugePages of
 // them.
 func (p *pagePool) free(id uint32, n int) {
-	p.engine.heldBytes.Add(-int64(n) * pageSize)
+	p.budget.Held.Add(-int64(n) * PageSize)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c, at := int(id/pagesPerChunk), int(id%pagesPerChunk)
@@ -280,6 +282,20 @@ func (p *pagePool) free(id uint32, n int) {
 	}
 }
 
+func (p *pagePool) idleBytes() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.idleHugePages * hugePageSize
+}
+
+// signal sends on c, which has capacity 1, unless a signal is already pending.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
 func (p *pagePool) close() error {
 	p.mu.Lock()
 	p.closed = true
@@ -288,10 +304,10 @@ func (p *pagePool) close() error {
 	p.populateWG.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	err := errors.Join(p.populator.close(), unmapAll(p.chunks, &p.engine.mappedBytes))
+	err := errors.Join(p.populator.close(), unmapAll(p.chunks, &p.budget.Mapped))
 	p.populator = pagePopulator{}
 	clear(p.infos)
-	p.engine.heldBytes.Add(-p.pagesInUse * pageSize)
+	p.budget.Held.Add(-p.pagesInUse * PageSize)
 	p.pagesInUse, p.lowestFreeChunk, p.idleHugePages = 0, 0, 0
 	return err
 }

@@ -1,4 +1,4 @@
-package storage
+package slab
 
 import (
 	"fmt"
@@ -15,10 +15,10 @@ import (
 // Huge pages save a TLB miss on each random read, and a killed process releases 3 GB in 20 ms instead of up to 1 s.
 const hugePageSize = 2 << 20
 
-// mapChunk maps chunkSize bytes of zeros, aligned to hugePageSize and outside the
+// mapChunk maps ChunkSize bytes of zeros, aligned to hugePageSize and outside the
 // Go heap. Nothing is resident before it is touched.
 func mapChunk() (unsafe.Pointer, error) {
-	const span = chunkSize + hugePageSize // extra space, so that an aligned chunk fits
+	const span = ChunkSize + hugePageSize // extra space, so that an aligned chunk fits
 	base, err := unix.MmapPtr(-1, 0, nil, span, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return nil, fmt.Errorf("map %d MiB: %w", span>>20, err)
@@ -29,13 +29,13 @@ func mapChunk() (unsafe.Pointer, error) {
 		err = unix.MunmapPtr(base, before)
 	}
 	if after := hugePageSize - before; err == nil && after > 0 {
-		err = unix.MunmapPtr(unsafe.Add(chunk, chunkSize), after)
+		err = unix.MunmapPtr(unsafe.Add(chunk, ChunkSize), after)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cut %d MiB to size: %w", span>>20, err)
 	}
 	// An error means that the kernel has no huge pages. Small pages work as well.
-	_ = unix.Madvise(unsafe.Slice((*byte)(chunk), chunkSize), linux.MadvHugePage)
+	_ = unix.Madvise(unsafe.Slice((*byte)(chunk), ChunkSize), linux.MadvHugePage)
 	return chunk, nil
 }
 
@@ -82,11 +82,11 @@ func unmapAll(chunks []unsafe.Pointer, mapped *atomic.Int64) (first error) {
 		if c == nil {
 			continue
 		}
-		if err := unix.MunmapPtr(c, chunkSize); err != nil && first == nil {
+		if err := unix.MunmapPtr(c, ChunkSize); err != nil && first == nil {
 			first = fmt.Errorf("unmap: %w", err)
 		}
 		chunks[i] = nil
-		mapped.Add(-chunkSize)
+		mapped.Add(-ChunkSize)
 	}
 	return first
 }

@@ -1,4 +1,4 @@
-package storage
+package slab
 
 import (
 	"math/rand/v2"
@@ -7,6 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 )
+
+func newPool(t *testing.T) *pagePool {
+	p := new(pagePool)
+	p.init(new(Budget), MaxChunks, maxSpareForBodies)
+	t.Cleanup(func() { p.close() })
+	return p
+}
 
 func TestRunFindsTheFirstFreePages(t *testing.T) {
 	rng := rand.New(rand.NewPCG(4, 4))
@@ -36,8 +43,7 @@ func TestRunFindsTheFirstFreePages(t *testing.T) {
 // Spans come and go at random; the pool must never hand out a page twice,
 // and must know which huge pages are idle.
 func TestPoolNeverHandsOutAPageTwice(t *testing.T) {
-	e := open(t, Config{})
-	p := &e.slab.pool
+	p := newPool(t)
 	rng := rand.New(rand.NewPCG(5, 5))
 	type taken struct{ id, n uint32 }
 	var spans []taken
@@ -77,16 +83,15 @@ func TestPoolNeverHandsOutAPageTwice(t *testing.T) {
 			}
 		}
 	}
-	if idle != p.idleHugePages || idle > maxIdleHugePages || e.Stats().HeldBytes != int64(len(owner))*pageSize {
-		t.Errorf("%d huge pages are idle, pool says %d; %d pages taken, %+v", idle, p.idleHugePages, len(owner), e.Stats())
+	if idle != p.idleHugePages || idle > maxIdleHugePages || p.budget.Held.Load() != int64(len(owner))*PageSize {
+		t.Errorf("%d huge pages are idle, pool says %d; %d pages taken, %d bytes held", idle, p.idleHugePages, len(owner), p.budget.Held.Load())
 	}
 }
 
 // A pool that grows has its next huge pages resident before it takes them,
 // over the end of a chunk too, and closes while that goes on.
 func TestAGrowingPoolIsAheadOfItsNeeds(t *testing.T) {
-	e := open(t, Config{})
-	p := &e.slab.pool
+	p := newPool(t)
 	for used := 1; used <= 3*usedPagesPerSpare; used++ {
 		p.populateWG.Wait()
 		before := p.idleHugePages
@@ -97,7 +102,7 @@ func TestAGrowingPoolIsAheadOfItsNeeds(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := e.Close(); err != nil {
+	if err := p.close(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -140,8 +145,7 @@ func TestAPoolThatGrowsDoesNotReplaceItsReserve(t *testing.T) {
 // A pool that needs more than its reserve does not wait for it to rest, and
 // closes while it does.
 func TestAGrowingPoolHurries(t *testing.T) {
-	e := open(t, Config{})
-	p := &e.slab.pool
+	p := newPool(t)
 	p.populateDelay = time.Hour
 	for range 15 * usedPagesPerSpare {
 		if _, err := p.alloc(pagesPerHugePage, false); err != nil {
@@ -153,7 +157,7 @@ func TestAGrowingPoolHurries(t *testing.T) {
 			p.mu.Unlock()
 		}
 	}
-	if err := e.Close(); err != nil {
+	if err := p.close(); err != nil {
 		t.Fatal(err)
 	}
 }

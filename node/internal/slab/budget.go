@@ -1,0 +1,28 @@
+package slab
+
+import (
+	"errors"
+	"sync/atomic"
+)
+
+// Errors of an allocation. Their texts are the storage engine's, which passes them on.
+var (
+	ErrLimit    = errors.New("storage: more than 90 % of the namespace's memory limit is in use; raise the limit, add nodes or delete records")
+	ErrNoMemory = errors.New("storage: out of memory for this namespace")
+)
+
+// Budget limits and counts the memory of several allocators, in bytes.
+type Budget struct {
+	Limit  atomic.Int64 // bounds Held; zero means no limit
+	Held   atomic.Int64 // pages in spans
+	Mapped atomic.Int64 // address space
+}
+
+// reserve adds n bytes to Held. If that would exceed the limit and force is false, it adds nothing and reports false.
+func (b *Budget) reserve(n int64, force bool) bool {
+	if held, limit := b.Held.Add(n), b.Limit.Load(); limit == 0 || force || held <= limit {
+		return true
+	}
+	b.Held.Add(-n)
+	return false
+}
