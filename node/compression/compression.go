@@ -1,8 +1,7 @@
 // Package compression compresses small records with a dictionary of the strings that they have in common. It trains
 // dictionaries, encodes the file that holds them, and decides when to train. It does no I/O and is deterministic.
 //
-// A compressed record is the ID of its dictionary (u32, little-endian) and a block in the S2 format. For JSON records
-// of 850 bytes, compressing takes about 10 ns per original byte, and expanding 2 ns (BenchmarkRecords).
+// A compressed record is the ID of its dictionary (u32, little-endian) and a block in the S2 format.
 //
 // Invariant: Compress returns only data that Expand has turned back into the original.
 //

@@ -22,7 +22,7 @@ const (
 	// QUIC runs over UDP.
 	QUIC Protocol = "quic"
 	// TCP carries twice as many requests as QUIC on the same cores, because the kernel segments and acknowledges the
-	// packets (hack/docs/benchmarks.md).
+	// packets.
 	TCP Protocol = "tcp"
 )
 

@@ -188,7 +188,7 @@ func (m *Model) UsesDefaultRebuildRate() bool {
 func (m *Model) Latency() bool { return !m.Prior && !m.Read.IsZero() && !m.Write.IsZero() }
 
 // Priors returns the default model of Headroom. Its values were measured on a virtual machine with
-// two cores (hack/docs/benchmarks.md), and its ranges are wide enough for other machines. It
+// two AMD EPYC cores (make bench-cpu), and its ranges are wide enough for other machines. It
 // predicts no latency.
 func Priors() *Model {
 	return &Model{

@@ -84,7 +84,7 @@ func (s *server) Defaults() *model.Model {
 	m.BatchCPU, m.ReplicaBatchCPU = t(2, 2.7, 4.5), t(3, 6, 14)
 	m.WakeCPU, m.ReplicaWakeCPU = t(5, 12, 25), t(10, 24, 50)
 	m.PerKiBCPU = t(0.2, 0.5, 1.5)
-	// fio needs 9.5 us of CPU time per read on a virtual machine (hack/docs/benchmarks.md). That machine's network
+	// fio needs 9.5 us of CPU time per read on a virtual machine (make bench-cpu, AMD EPYC). That machine's network
 	// calls are four times as slow as in the published benchmarks, which suggests 2.3 us on the published hardware.
 	// The estimate is the geometric mean of 9.5 and 2.3.
 	m.FlashReadCPU = 4.7

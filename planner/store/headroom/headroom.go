@@ -94,8 +94,9 @@ func (*headroomStore) Compress(s store.Size, share float64) store.Size {
 	return storedSize(s.Body, int(math.Ceil(float64(s.Body)*share)))
 }
 
-// compressTime and expandTime are the CPU seconds for each byte of a body. They are from BenchmarkRecords of
-// package node/compression, on the machine that the other default costs were measured on.
+// compressTime and expandTime are the CPU seconds for each byte of a body. BenchmarkRecords of package
+// node/compression gives 20 and 3.4 ns on a machine that takes twice as long for a get as the one of the other
+// default costs.
 const compressTime, expandTime = 10e-9, 2e-9
 
 // CompressionCPU counts both directions for migration, which carries uncompressed bodies.
