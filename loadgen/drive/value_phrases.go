@@ -18,7 +18,7 @@ const (
 	// A phrase has a mean length of phraseBytes times the scale. Unique bytes precede uniqueShare of the phrases, at most
 	// uniqueBytes divided by the scale. At a ratio of 2.4, that gives about 50 matches per kB, as in JSON records.
 	phraseBytes, uniqueBytes, uniqueShare = 12, 28, 0.5
-	minScale, maxScale = 1.0 / 64, 20
+	minScale, maxScale                    = 1.0 / 64, 20
 
 	// Each step of the calibration compresses values of up to maxSampleValueBytes, and about sampleBytes in all.
 	calibrationSteps                 = 10

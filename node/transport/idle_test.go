@@ -92,7 +92,7 @@ func TestFramesSurviveIdleChecksAtAnyMoment(t *testing.T) {
 			callers.Go(func() {
 				r := rand.New(rand.NewPCG(seed, 2))
 				for i := range 150 {
-					size := r.IntN(1<<r.IntN(19))
+					size := r.IntN(1 << r.IntN(19))
 					mustEcho(t, k, client, strings.Repeat(string(rune('a'+i%26)), size))
 				}
 			})
