@@ -325,6 +325,9 @@ func TestRecordsWithoutTheirDictionaryAreUnavailableAndRepairable(t *testing.T) 
 			s.replicated = replicated
 			s.fill(0, 1)
 			s.settle(time.Second)
+			// This record had expired by the time of the last write, so it does not count as damaged.
+			s.put(-1, orderText(1, 1, 300), func(m *record.Meta) { m.Expiry = 2 })
+			delete(s.want, numbered(-1))
 			s.fill(0, 1) // otherwise the scan falls back on the uncompressed copies
 			intact := s.readFile(dictionaryFiles[0])
 			first := numbered(0)
@@ -357,6 +360,7 @@ func TestRecordsWithoutTheirDictionaryAreUnavailableAndRepairable(t *testing.T) 
 				}
 			}
 			s.restart(true, func() { s.writeFile(dictionaryFiles[1], intact) })
+			s.want[numbered(-1)] = orderText(1, 1, 300) // it is still on the device, as any expired record may be
 			s.check(2.5)
 		})
 	}

@@ -270,7 +270,12 @@ func (c *compressor) raiseReapedExpiry(expiry uint32) {
 // restored.
 func (e *Engine) resolveLostDictionaries() {
 	l := e.log
-	reaped := e.compressor.reapedExpiry.Load()
+	// A copy that was replaced by recompression may have expired after its dictionary was deleted.
+	reaped := uint32(e.newestStampMS.Load() / 1000)
+	if l.cfg.Reapable != nil && e.corruptCount.Load() > 0 {
+		reaped = l.cfg.Reapable(e.NextStamp() - 1).Expiry
+	}
+	reaped = max(reaped, e.compressor.reapedExpiry.Load())
 	for p := 0; p < cluster.Partitions && e.corruptCount.Load() > 0; p++ {
 		var lost []entry
 		e.visitAll(p, func(en *entry) {
