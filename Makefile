@@ -109,7 +109,8 @@ UNRACED = $(subst $() ,|,$(strip \
 	WhatIsAvailableAfterWhichLoss DiagnoseNamesTheCauseFirst OtherFillsDoNotStopWrites ReplicasRepairASector \
 	ANodeStoresWhatItsPlanSays ValuesCompressToTheAskedRatio HeadroomWithSkewedContents AHigherCostIsPlannedWith \
 	PlotsAndTablesComeByName EveryPageIsAccessible WorkloadsAreListedAndDescribed ShardsWhoseSecondsDiffer \
-	ReliabilityAgreesWithSimulation \
+	ReliabilityAgreesWithSimulation ValuesReachTheDictionaryRatio ValuesNeedTheDictionary ARatioThatSmallValues \
+	ALowerRatioThanPlanned ACompressedNamespaceKeeps \
 	ABackupOfChangesNeeds ALaterBackupAppliesOnTop BackupsApplyInOrder ExpiredInALaterBackup CorruptInALaterBackup))
 
 # Use fewer partitions, because each of thousands of crashes reopens them all. Skip the
