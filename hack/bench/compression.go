@@ -38,7 +38,7 @@ func (d dataSet) keyBins(key, value int) client.KeyBins {
 }
 
 // readDataSet reads --data, and repeats or cuts its lines to --records. The default is enough records that a node's fixed
-// costs are small in comparison. Records are compressed one at a time, so repetition does not raise the ratio.
+// costs are small in comparison. Repetition raises the ratio of a small file, because the dictionary learns part of it.
 func (b *bench) readDataSet() dataSet {
 	if b.dataFile == "" {
 		failf("want --data FILE, with one record per line")
