@@ -70,9 +70,11 @@ func (s *subject) await(what string, ok func() bool) {
 	}
 }
 
-// connect opens a connection, sends a command and reads the first line of the response.
-func (s *subject) connect(command string) net.Conn {
-	c, err := net.Dial("tcp", s.Addr)
+// connect opens a TCP connection, sends a command and reads the first line of the response.
+func (s *subject) connect(command string) net.Conn { return s.connectTo("tcp", s.Addr, command) }
+
+func (s *subject) connectTo(network, address, command string) net.Conn {
+	c, err := net.Dial(network, address)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -142,7 +144,7 @@ var incidents = []scenario{
 		want: planfile.CheckCPU, says: "KEYS takes", failed: func(s *subject) bool { return s.do("GET", "late") == "1" }},
 	{name: "a connection leak", config: "--maxclients 100", start: connectionLeak,
 		want: planfile.CheckConnections, says: "of 100 connections", failed: func(s *subject) bool { return s.info().Number("rejected_connections") > 0 }},
-	{name: "a stalled subscriber", config: "--hz 100", start: stalledSubscriber,
+	{name: "a stalled subscriber", config: "--hz 100 --unixsocket socket", start: stalledSubscriber,
 		want: planfile.CheckClientBuffers, says: "of 24 MiB", failed: func(s *subject) bool { return s.info().Number("pubsub_channels") == 0 }},
 	{name: "a stalled replica", start: stalledReplica, want: planfile.CheckReplicaLag, says: "lags by",
 		failed: func(s *subject) bool {
@@ -207,10 +209,12 @@ func connectionLeak(s *subject) func(int) {
 	}
 }
 
+// stalledSubscriber subscribes over a Unix socket, whose buffer has a fixed size. The kernel enlarges the buffers of a TCP
+// socket after they first fill, so they would take the messages of an unpredictable number of steps.
 func stalledSubscriber(s *subject) func(int) {
 	s.do("CONFIG", "SET", "client-output-buffer-limit", "pubsub 24mb 0 0")
 	s.loop(0, 100, steadyLoad)
-	s.connect("SUBSCRIBE events")
+	s.connectTo("unix", fmt.Sprintf("/proc/%d/cwd/socket", s.pid), "SUBSCRIBE events")
 	publish := func() { s.loop(0, 500, `call('publish', 'events', v)`) }
 	s.await("the socket is full", func() bool { publish(); return !strings.Contains(s.do("CLIENT", "LIST", "TYPE", "pubsub"), " omem=0 ") })
 	return func(int) {
