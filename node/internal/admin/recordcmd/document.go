@@ -26,12 +26,25 @@ type document struct {
 	Key        *value           `json:"key,omitempty"` // nil if unknown; a scan returns only stored keys
 	Digest     string           `json:"digest"`
 	Generation uint16           `json:"generation"`
-	Expires    *time.Time       `json:"expires"` // null: never
+	Expires    expiry           `json:"expires"`
 	Bins       map[string]value `json:"bins"`
 
 	// JSON strings hold only UTF-8, so names that are not valid UTF-8 are written in base64.
 	RawSet  []byte               `json:"set_base64,omitempty"`
 	RawBins map[base64Name]value `json:"bins_base64,omitempty"`
+}
+
+// expiry is the expiry time of a document. An input document may omit it, which differs from null.
+type expiry struct {
+	at     *time.Time // nil means never
+	stated bool       // the input has the field
+}
+
+func (e expiry) MarshalJSON() ([]byte, error) { return json.Marshal(e.at) }
+
+func (e *expiry) UnmarshalJSON(text []byte) error {
+	e.stated = true
+	return json.Unmarshal(text, &e.at)
 }
 
 // base64Name is a bin name that is written in base64.
@@ -64,7 +77,7 @@ func documentOf(r *client.Record) *document {
 	}
 	if r.Expiry != 0 {
 		at := time.Unix(int64(r.Expiry), 0).UTC()
-		d.Expires = &at
+		d.Expires.at = &at
 	}
 	for b := range r.Bins.All() {
 		if utf8.ValidString(b.Name) {
@@ -144,9 +157,9 @@ func (d *document) bins() []record.Bin {
 
 // ttl returns the record's remaining lifetime, and whether the record is still live.
 func (d *document) ttl(now time.Time) (left time.Duration, lives bool) {
-	if d.Expires == nil {
+	if d.Expires.at == nil {
 		return 0, true
 	}
-	left = d.Expires.Sub(now)
+	left = d.Expires.at.Sub(now)
 	return left, left > 0
 }

@@ -81,7 +81,11 @@ func (p *putFlags) putDocument(ctx context.Context, db *client.Client, object []
 	if err != nil {
 		return false, err
 	}
-	err = db.Put(ctx, k, d.bins(), client.WithTTL(left), client.WithStoredKey())
+	opts := []client.Option{client.WithStoredKey()}
+	if d.Expires.stated {
+		opts = append(opts, client.WithTTL(left))
+	}
+	err = db.Put(ctx, k, d.bins(), opts...)
 	return err == nil, err
 }
 

@@ -135,6 +135,16 @@ func TestATTLOfACenturyIsRejectedAndKeepsTheRecord(t *testing.T) {
 	f(0, "Ada", "get 7")
 }
 
+func TestImportedRecordsWithoutAnExpiryGetTheDefaultTTL(t *testing.T) {
+	f, _ := callerOn(t, t.TempDir(), server.NamespaceConfig{Name: "default", DefaultTTL: 3600})
+	f(0, "3 records written", "put --from "+file(t, `{"key":1,"bins":{"v":1}}
+		{"key":2,"expires":null,"bins":{"v":1}}
+		{"key":3,"expires":"2100-01-01T00:00:00Z","bins":{"v":1}}`))
+	f(0, `"expires":"20`, "get 1")
+	f(0, `"expires":null`, "get 2")
+	f(0, `"expires":"2100-01-01T`, "get 3")
+}
+
 func TestValuesKeepTheirTypeInJSON(t *testing.T) {
 	for _, v := range []record.Value{{}, record.Int(math.MinInt64), record.Int(12), record.Float(12),
 		record.Float(-0.5), record.Float(1e300), record.Float(math.Inf(-1)),
