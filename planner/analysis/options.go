@@ -14,18 +14,24 @@ import (
 func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Choice) planfile.PlanOption {
 	result := pl.Result(c)
 	result.Feasible, result.Cost = true, pl.Bill(c)
-	o := planfile.PlanOption{Kind: kind, Store: pl.Store.ID(), Cost: result.Cost, Storage: planfile.OnFlash}
-	o.Compressed = pl.Req.UsesDictionary()
+	s := recordStorage(pl, c.Kind)
+	o := planfile.PlanOption{Kind: kind, Store: pl.Store.ID(), Cost: result.Cost, Storage: s.Storage, Compressed: s.Compressed}
 	o.Answer = planfile.NewAnswer(&result, pl.Req.Redundancy.Sites)
+	return o
+}
+
+// recordStorage returns how machines of type t store the records.
+func recordStorage(pl *plan.Planner, t *catalog.Type) planfile.RecordStorage {
+	s := planfile.RecordStorage{Storage: planfile.OnFlash, Compressed: pl.Req.UsesDictionary()}
 	switch {
 	case !pl.Req.OnFlash():
-		o.Storage = planfile.InMemory
+		s.Storage = planfile.InMemory
 	case pl.Base.Memory > 0:
-		o.Storage = planfile.Mixed
-	case c.Kind.Volume != nil:
-		o.Storage = planfile.OnNetworkDisks
+		s.Storage = planfile.Mixed
+	case t.Volume != nil:
+		s.Storage = planfile.OnNetworkDisks
 	}
-	return o
+	return s
 }
 
 // listOptions returns the options that one search yields, the recommended one first. choices start with the

@@ -30,6 +30,7 @@ func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) 
 	if err != nil {
 		return nil, err
 	}
+	r.RecordStorage = recordStorage(pl, sides[1].machineType)
 	for n := range nodeCountSteps(to.Nodes, layout.Racks) {
 		r.Steps = append(r.Steps, &planfile.Mixture{Old: from.Nodes, New: n})
 	}

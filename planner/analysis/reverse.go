@@ -114,6 +114,7 @@ func clusterCapacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, machines 
 		Both:         planfile.Finite(both),
 		CopiesSpread: s.States[planfile.Healthy].Stored * float64(l.Nodes) / float64(l.Copies),
 	}
+	out.RecordStorage = recordStorage(pl, t)
 	out.OneMore = s.LostUnits()
 	if shards := len(s.Placement); shards > 0 {
 		out.Note = display.Plural(shards, "shard")

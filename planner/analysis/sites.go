@@ -122,6 +122,7 @@ func (s *Sites) quorumDelay(master string) float64 {
 // Span plans two designs for several sites: one strongly consistent cluster that spans them all,
 // and one cluster at each site with XDR between them.
 func Span(ctx context.Context, input plan.Input, s *Sites) ([]planfile.Spanning, error) {
+	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
 	one, err := planStretchCluster(ctx, input, s)
 	if err != nil {
 		return nil, err
@@ -130,14 +131,18 @@ func Span(ctx context.Context, input plan.Input, s *Sites) ([]planfile.Spanning,
 	return []planfile.Spanning{one, linked}, err
 }
 
-// planDesign plans with changed requirements and stores the recommendation in out.
+// planDesign plans with changed requirements and stores the recommendation in out. It chooses the storage and the
+// compression as Recommend does.
 func planDesign(ctx context.Context, input plan.Input, out *planfile.Spanning, sites int, sets ...string) error {
 	r := input.Requirements.Clone()
 	if err := r.Set(sets...); err != nil {
 		return err
 	}
 	input.Requirements = r
-	p, err := Make(ctx, input)
+	if PrefersFlash(ctx, input) {
+		input = variant{Input: input}.withStorage(true).Input
+	}
+	p, err := Make(ctx, ChooseCompression(ctx, input))
 	if err != nil {
 		return err
 	}
@@ -149,6 +154,7 @@ func planDesign(ctx context.Context, input plan.Input, out *planfile.Spanning, s
 	out.Nodes = best.Nodes * sites
 	out.Type = best.Type
 	out.Copies = best.Copies
+	out.Storage, out.Compressed = p.Options[0].Storage, p.Options[0].Compressed
 	out.USDPerHour = best.USDPerHour
 	if best.USDPerHour != nil {
 		usd := *best.USDPerHour * float64(sites)

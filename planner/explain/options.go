@@ -98,6 +98,14 @@ func storageName(o *planfile.PlanOption) string {
 	return storageNames[o.Storage]
 }
 
+// RecordStorage says in a few words how a cluster stores its records, such as "on flash, compressed".
+func RecordStorage(s planfile.RecordStorage) string {
+	if s.Compressed {
+		return storageNames[s.Storage] + ", compressed"
+	}
+	return storageNames[s.Storage]
+}
+
 var obstacleNames = map[planfile.Obstacle]string{
 	planfile.Insufficient: "not sufficient",
 	planfile.Unchecked:    "not checked",

@@ -10,6 +10,7 @@ type Capacity struct {
 	Copies     int      `json:"rf"`
 	Racks      int      `json:"racks"`
 	USDPerHour *float64 `json:"usd_per_hour"`
+	RecordStorage
 	// Rates, Data and Both are the largest factors by which the request rates, the number of records, or both together
 	// can grow. Null means that no limit was found, and zero that nothing fits.
 	Rates *float64 `json:"rates"`
@@ -56,6 +57,8 @@ type Replacement struct {
 	To    Machines   `json:"to"`
 	Steps []*Mixture `json:"steps"`
 	Text  []string   `json:"text"` // the instructions, in order
+	// RecordStorage is that of the new machines.
+	RecordStorage
 }
 
 // Way is the latency that distance adds to an operation, given the client's site and the site of the record's master.
@@ -79,6 +82,7 @@ type Spanning struct {
 	Type       string   `json:"type"`
 	Copies     int      `json:"rf"` // the replication factor of each cluster
 	USDPerHour *float64 `json:"usd_per_hour"`
+	RecordStorage
 	// USDPerMonth is the whole bill, with traffic between the sites at the XDR price.
 	USDPerMonth *float64 `json:"usd_per_month"`
 	Ways        []Way    `json:"ways"`

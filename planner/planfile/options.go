@@ -56,6 +56,12 @@ const (
 	OnNetworkDisks Storage = "network_disks"
 )
 
+// RecordStorage says how a cluster stores its records.
+type RecordStorage struct {
+	Storage    Storage `json:"storage,omitempty"`
+	Compressed bool    `json:"compressed,omitempty"` // with a dictionary
+}
+
 // Obstacle is a reason not to recommend an option: it does not meet the requirements, or it needs a change that only the
 // user can decide on.
 type Obstacle string

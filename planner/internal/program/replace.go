@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/planner/analysis"
+	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
 	"headroom/workloads/display"
@@ -52,6 +53,7 @@ func runReplace(ctx context.Context, o *options, out io.Writer) error {
 	if from.Nodes == 0 || from.Type == "" {
 		return command.Usagef("replace needs --from NxTYPE, or today.servers and today.type in the requirements")
 	}
+	in = analysis.ChooseCompression(ctx, in)
 	if to.Nodes == 0 {
 		p, err := analysis.Make(ctx, in)
 		if err != nil {
@@ -83,7 +85,8 @@ func runReplace(ctx context.Context, o *options, out io.Writer) error {
 }
 
 func printReplacement(out io.Writer, r *planfile.Replacement, prior bool) {
-	fmt.Fprintf(out, "From %d x %s to %d x %s\n", r.From.Nodes, r.From.Type, r.To.Nodes, r.To.Type)
+	fmt.Fprintf(out, "From %d x %s to %d x %s (records %s)\n", r.From.Nodes, r.From.Type, r.To.Nodes, r.To.Type,
+		explain.RecordStorage(r.RecordStorage))
 	for _, line := range r.Text {
 		printBullet(out, line)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"headroom/planner/analysis"
+	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
 	"headroom/workloads/display"
@@ -62,7 +63,7 @@ func (o *options) runCapacities(ctx context.Context, out io.Writer, sizes []int)
 	if err != nil {
 		return err
 	}
-	list, err := analysis.Reverse(ctx, in, o.machineType, o.copies, o.racks, sizes)
+	list, err := analysis.Reverse(ctx, analysis.ChooseCompression(ctx, in), o.machineType, o.copies, o.racks, sizes)
 	if err != nil {
 		return inputError(ctx, err)
 	}
@@ -92,9 +93,10 @@ func printCapacities(out io.Writer, list []planfile.Capacity, prior bool) {
 	if n := list[0].Racks; n > 1 {
 		racks = fmt.Sprintf(" in %d racks", n)
 	}
-	const scope = "The rebuild time is that of unthrottled copying. Data loss covers independent failures only.\n"
-	fmt.Fprintf(out, "Capacity of %s%s as a multiple of the requirements, in every failure state. Later columns are at the load of \"both\".\n%s\n%s",
-		list[0].Type, racks, t.Render(), scope+defaultEstimatesNote(prior))
+	const scope = "The columns after \"both\" are at that load.\n" +
+		"The rebuild time is that of unthrottled copying. Data loss covers independent failures only.\n"
+	fmt.Fprintf(out, "Capacity of %s%s (records %s) as a multiple of the requirements, in every failure state.\n%s\n%s",
+		list[0].Type, racks, explain.RecordStorage(list[0].RecordStorage), t.Render(), scope+defaultEstimatesNote(prior))
 }
 
 // defaultEstimatesNote returns a line saying that the results use default estimates, or "" if prior is false.

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/planner/analysis"
+	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
 	"headroom/workloads/display"
@@ -96,6 +97,7 @@ func printSites(out io.Writer, list []planfile.Spanning, prior bool) {
 			printBullet(out, s.Why)
 			continue
 		}
+		printBullet(out, "Records are "+explain.RecordStorage(s.RecordStorage)+".")
 		for _, line := range s.Text {
 			printBullet(out, line)
 		}
