@@ -12,6 +12,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"sort"
 
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
@@ -184,23 +185,16 @@ func bootstrapIntervals(blocks []block, p *result.Percentiles) map[string][2]*fl
 	if len(blocks) < minBootstrapBlocks {
 		return nil
 	}
-	values, counts := countTable(blocks)
+	values, counts := cumulativeCounts(blocks)
 	r := rand.New(rand.NewPCG(uint64(p.Samples), 0xb007)) // the same run gives the same intervals
 	ends := make([][]float64, len(reportedPercentiles))
-	sum := make([]int64, len(values)+1) // the last element counts infinite latencies
+	resample := make([][]int64, len(blocks))
 	for range numResamples {
-		clear(sum)
-		for range blocks {
-			for v, n := range counts[r.IntN(len(blocks))] {
-				sum[v] += n
-			}
-		}
-		n := int64(0)
-		for _, c := range sum {
-			n += c
+		for i := range resample {
+			resample[i] = counts[r.IntN(len(blocks))]
 		}
 		for i, q := range reportedPercentiles {
-			ends[i] = append(ends[i], valueAtRank(values, sum, int64(math.Ceil(q.p*float64(n)))))
+			ends[i] = append(ends[i], quantile(values, resample, q.p))
 		}
 	}
 	out := map[string][2]*float64{}
@@ -214,9 +208,9 @@ func bootstrapIntervals(blocks []block, p *result.Percentiles) map[string][2]*fl
 	return out
 }
 
-// countTable returns the distinct latencies of all blocks in ascending order, and one row of counts per block.
-// Each row has an extra last column for infinite latencies.
-func countTable(blocks []block) (values []int64, counts [][]int64) {
+// cumulativeCounts returns the distinct latencies of all blocks in ascending order, and one row per block with its number
+// of samples up to each latency. An extra last column includes the infinite latencies.
+func cumulativeCounts(blocks []block) (values []int64, counts [][]int64) {
 	seen := map[int64]bool{}
 	for i := range blocks {
 		for _, x := range blocks[i].buckets {
@@ -237,18 +231,26 @@ func countTable(blocks []block) (values []int64, counts [][]int64) {
 			row[v] = x.count
 		}
 		row[len(values)] = blocks[i].numInfinite
+		for v := range values {
+			row[v+1] += row[v]
+		}
 		counts = append(counts, row)
 	}
 	return values, counts
 }
 
-// valueAtRank returns the value with the given 1-based rank, where values[i] occurs counts[i] times. It returns +Inf
-// if the rank lies beyond the finite values.
-func valueAtRank(values, counts []int64, rank int64) float64 {
-	for i, c := range counts {
-		if rank -= c; rank <= 0 && i < len(values) {
-			return float64(values[i])
+// quantile returns the p-quantile of the samples in the given rows of cumulativeCounts. It returns +Inf if the quantile
+// lies beyond the finite values.
+func quantile(values []int64, rows [][]int64, p float64) float64 {
+	samplesUpTo := func(column int) (n int64) {
+		for _, row := range rows {
+			n += row[column]
 		}
+		return n
+	}
+	rank := int64(math.Ceil(p * float64(samplesUpTo(len(values)))))
+	if i := sort.Search(len(values), func(i int) bool { return samplesUpTo(i) >= rank }); i < len(values) {
+		return float64(values[i])
 	}
 	return math.Inf(1)
 }
