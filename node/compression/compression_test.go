@@ -86,6 +86,17 @@ func TestRecordsShrinkOnlyWithTheDictionary(t *testing.T) {
 	}
 }
 
+func TestTextAfterNoiseIsCompressed(t *testing.T) {
+	d, text := Train(nil), slices.Concat(orders(1, 400)...)
+	alone, _ := d.Compress(nil, text)
+	for seed := range uint64(20) {
+		head := noise(seed, 1, 1000<<(seed%10))[0]
+		if got, limit := len(d.appendBlock(nil, slices.Concat(head, text)))-len(head), len(alone)+len(text)/10; got > limit {
+			t.Errorf("after %d random bytes, the text takes %d bytes, want at most %d", len(head), got, limit)
+		}
+	}
+}
+
 func TestRatioIsMeasuredOnOtherRecordsThanItTrainsOn(t *testing.T) {
 	if got, ok := Ratio(noise(1, 100, 200)); got != 1 || !ok {
 		t.Errorf("Ratio of random records = %v, %v; want 1, true", got, ok)

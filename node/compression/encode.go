@@ -19,8 +19,9 @@ const (
 	dictionaryHashBits = 15
 	maxRecordHashBits  = 14
 	// The search takes longer strides for every 1<<strideShift bytes without a match, so that data that does not
-	// compress costs little.
+	// compress costs little. maxStride lets it find matches again after such data.
 	strideShift = 5
+	maxStride   = 64
 
 	tagLiteral = 0
 	tagCopy1   = 1 // 4 to 11 bytes from an offset below 2048, in 2 bytes
@@ -75,7 +76,7 @@ func (d *Dictionary) appendBlock(dst, src []byte) []byte {
 		}
 		*slot = uint32(at)
 		if best.length == 0 {
-			at += 1 + (at-done)>>strideShift
+			at += min(1+(at-done)>>strideShift, maxStride)
 			continue
 		}
 		dst = appendLiteral(dst, src[done:done+best.start])

@@ -190,6 +190,17 @@ func (s *compressedStore) readFile(name string) []byte {
 
 var dictionaryFiles = []string{"test.dictionaries", "test.dictionaries-copy"}
 
+func TestLongRecordsWithARandomStartAreCompressed(t *testing.T) {
+	s, noise := newCompressedStore(t, nil, false), rand.NewChaCha8([32]byte{})
+	for k := range 100 {
+		body := make([]byte, 4*maxSampleSize)
+		noise.Read(body[:maxSampleSize])
+		s.put(k, body, nil)
+	}
+	s.settle(time.Minute)
+	s.check(3)
+}
+
 func TestCompressionIsSwitchedWithDataInPlace(t *testing.T) {
 	onEachStorage(t, func(t *testing.T, s *compressedStore) {
 		s.SetCompression(false)

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -32,7 +33,7 @@ const (
 	maxCensusEntries = 64 * censusEntries
 	// minNewSamples is the fewest new records that are used for training without the older ones.
 	minNewSamples = 500
-	// maxSampleSize is the part of a long body that a training sample keeps.
+	// maxSampleSize is the longest part of a body that a training sample keeps.
 	maxSampleSize = 16 << 10
 	// A compressed record is rewritten for a better ratio only if it shrinks by 1/minShrinkDivisor.
 	minShrinkDivisor = 8
@@ -229,17 +230,21 @@ func (e *Engine) takeCensus(n int, w *compressionWork) (c census) {
 	return c
 }
 
-// readSamples returns the bodies of some of the records, and the ratio with which they are stored.
+// readSamples returns the bodies of some of the records, and the ratio with which they are stored. Of a long body it
+// takes a random part, because the start may compress unlike the rest.
 func (e *Engine) readSamples(list []sampledRecord) (samples [][]byte, ratio float64) {
 	var body []byte
-	original, stored := 0, 0.0
+	original, stored, random := 0, 0.0, rand.New(rand.NewPCG(0, 0))
 	for i := 0; i < len(list) && len(samples) < compression.MaxSamples && original < compression.MaxSampleBytes; i++ {
 		_, body, _ = e.Get(&list[i].digest, body[:0])
-		if n := min(len(body), maxSampleSize); n > 0 {
-			samples = append(samples, slices.Clone(body[:n]))
-			original += n
-			stored += float64(n) / list[i].ratio
+		if len(body) == 0 {
+			continue
 		}
+		parts := (len(body) + maxSampleSize - 1) / maxSampleSize
+		n := len(body) / parts
+		samples = append(samples, slices.Clone(body[n*random.IntN(parts):][:n]))
+		original += n
+		stored += float64(n) / list[i].ratio
 	}
 	return samples, float64(original+1) / (stored + 1)
 }
