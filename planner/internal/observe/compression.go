@@ -12,9 +12,10 @@ import (
 func (s *Space) setDictionaryRatio(values *valuesample.Sample) {
 	e, ok := values.Estimate()
 	if !ok {
+		s.note("dictionary-ratio is not measured, because too few values could be read.")
 		return
 	}
-	s.DictionaryRatio = Number{e.Ratio, fmt.Sprintf("Headroom's compression of %d sampled values", e.Records)}
+	s.DictionaryRatio = Number{e.Ratio, fmt.Sprintf("Headroom's compression of %d sampled values with their stored keys", e.Records)}
 	if e.UnreadShare >= 0.01 {
 		s.DictionaryRatio.From += fmt.Sprintf("; %.0f %% of the data was not read, and counts as incompressible", 100*e.UnreadShare)
 	}
@@ -25,7 +26,7 @@ func (it *item) bodyBytes() float64 {
 	return it.valueBytes + it.binNameBytes + it.keyBytes + it.setNameBytes
 }
 
-// bodyStep reads the start of each string, and each small hash. Headroom does not serve the other types.
+// bodyStep reads a part of each string, and each small hash. Headroom does not serve the other types.
 var bodyStep = inspectionStep{commands: (*redisValue).bodyCommands, parse: (*redisValue).parseBody,
 	replyBytes: func(v *redisValue) float64 { return min(v.contentBytes(), valuesample.MaxValueBytes) }}
 
@@ -42,7 +43,8 @@ func (v *redisValue) bodyCommands() [][]string {
 	switch {
 	case !v.wantsBody:
 	case v.kind == "string" && v.length > 0:
-		return [][]string{{"GETRANGE", v.name, "0", fmt.Sprint(valuesample.MaxValueBytes - 1)}}
+		from, to := valuesample.RandomPart(int(v.length))
+		return [][]string{{"GETRANGE", v.name, fmt.Sprint(from), fmt.Sprint(to - 1)}}
 	case v.kind == "hash" && len(v.elementSizes) > 0 && v.contentBytes() <= valuesample.MaxValueBytes:
 		return [][]string{{"HGETALL", v.name}}
 	}

@@ -79,6 +79,22 @@ func TestTheRatioOfRedisValuesIsMeasured(t *testing.T) {
 	near(t, "the ratio of hashes", r.observedRatio(url), want, 0.05)
 }
 
+func TestEveryPartOfLongValuesCounts(t *testing.T) {
+	r := startRedis(t, "valkey-server")
+	const records, partBytes = 1000, 7500
+	noise := rand.NewChaCha8([32]byte{})
+	var sample valuesample.Sample
+	for i := range records { // each value has a header that compresses to almost nothing, and a rest that does not compress
+		value := make([]byte, 4*partBytes)
+		noise.Read(value[partBytes:])
+		r.do("SET", orderKey(i), string(value))
+		sample.Add(valuesample.Body("", orderKey(i), "v", string(value)), float64(len(value)))
+	}
+	near(t, "the ratio of strings", r.observedRatio("redis://"+r.addr), 4.0/3, 0.15)
+	e, _ := sample.Estimate()
+	near(t, "the ratio of whole records", e.Ratio, 4.0/3, 0.15)
+}
+
 func TestSampledValuesDoNotCountAsUsed(t *testing.T) {
 	r := startRedis(t, "valkey-server", "--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0")
 	r.loadOrders(200, "SET")

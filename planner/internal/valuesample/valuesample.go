@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// MaxValueBytes is the part of a value that is sampled. A longer part would compress only slightly better.
+	// MaxValueBytes is the longest part of a value that is sampled. A longer part would compress only slightly better.
 	MaxValueBytes = 8000
 	// maxBytes bounds the memory of a Sample. Further records count as incompressible.
 	maxBytes = 80 << 20
@@ -38,8 +38,16 @@ type weightedBody struct {
 	weight float64 // the bytes of the data set that the body represents
 }
 
-// Body encodes a record as a node stores it, up to MaxValueBytes. The key is stored unless it is empty. Bins that a
-// node would reject, such as those with long names, become a single bin.
+// RandomPart divides a value into equal parts of at most MaxValueBytes, and returns the bounds of a random one. The start
+// of a value, such as the header of an image, may compress unlike the rest. length must be positive.
+func RandomPart(length int) (from, to int) {
+	parts := (length + MaxValueBytes - 1) / MaxValueBytes
+	i := rand.IntN(parts)
+	return i * length / parts, (i + 1) * length / parts
+}
+
+// Body encodes a record as a node stores it. The key is stored unless it is empty. Bins that a node would reject, such
+// as those with long names, become a single bin.
 func Body(set, key string, namesAndValues ...string) []byte {
 	var storedKey record.Value
 	if key != "" {
@@ -52,21 +60,22 @@ func Body(set, key string, namesAndValues ...string) []byte {
 	body, err := record.AppendBody(nil, set, storedKey, bins)
 	if err != nil {
 		for _, s := range append([]string{set, key}, namesAndValues...) {
-			body = append(body, s[:min(len(s), MaxValueBytes-len(body))]...)
+			body = append(body, s...)
 		}
 	}
-	return body[:min(len(body), MaxValueBytes)]
+	return body
 }
 
-// Add adds a copy of a record's body, which represents the given bytes of the data set. A nil body stands for a record
-// that could not be read, which counts as incompressible.
+// Add adds a copy of a RandomPart of a record's body, which represents the given bytes of the data set. A nil body stands
+// for a record that could not be read, which counts as incompressible.
 func (s *Sample) Add(body []byte, bytes float64) {
-	body = body[:min(len(body), MaxValueBytes)]
 	if len(body) == 0 || s.Full() {
 		s.unreadBytes += bytes
 		return
 	}
-	s.bodies = append(s.bodies, weightedBody{slices.Clone(body), bytes})
+	from, to := RandomPart(len(body))
+	body = slices.Clone(body[from:to])
+	s.bodies = append(s.bodies, weightedBody{body, bytes})
 	s.bytes += len(body)
 	s.groupBytes += len(body)
 }
