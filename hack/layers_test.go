@@ -324,9 +324,9 @@ var layers = map[string][]string{
 	},
 
 	"planner/store/headroom": {
-		"loadgen/result", "node/cluster", "node/record", "node/retention", "node/sizing", "node/storage", "planner/model",
-		"planner/planfile", "planner/requirements", "planner/store", "planner/topology", "planner/topology/partitioned",
-		"workloads/display", "workloads/units",
+		"loadgen/result", "node/cluster", "node/compression", "node/record", "node/retention", "node/sizing", "node/storage",
+		"planner/model", "planner/planfile", "planner/requirements", "planner/store", "planner/topology",
+		"planner/topology/partitioned", "workloads/display", "workloads/units",
 	},
 	"planner/store/valkey": {
 		"loadgen/result", "planner/model", "planner/planfile", "planner/requirements", "planner/store", "planner/topology",

@@ -9,6 +9,7 @@ import (
 	"math"
 
 	"headroom/node/cluster"
+	"headroom/node/compression"
 	"headroom/node/record"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
@@ -91,6 +92,9 @@ func storedSize(body, stored int) store.Size {
 
 // Compress shrinks only the stored body. The record's header, its index entry and all traffic stay the same.
 func (*headroomStore) Compress(s store.Size, share float64) store.Size {
+	if s.Body < compression.MinSize {
+		return s
+	}
 	return storedSize(s.Body, int(math.Ceil(float64(s.Body)*share)))
 }
 

@@ -35,6 +35,15 @@ func TestRecordSize(t *testing.T) {
 	}
 }
 
+func TestBodiesBelow32BytesAreNotCompressed(t *testing.T) {
+	s := New("").(store.SpaceSaver)
+	for body, want := range map[int]float64{31: 32, 32: 8} {
+		if got := s.Compress(storedSize(body, body), 0.25).Memory; got != want {
+			t.Errorf("a body of %d bytes takes %g bytes of memory, want %g", body, got, want)
+		}
+	}
+}
+
 func TestCheckAcceptsUpToTheLimits(t *testing.T) {
 	f := func(name int, value float64, valid bool) {
 		t.Helper()
