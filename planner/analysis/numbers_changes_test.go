@@ -118,6 +118,27 @@ func TestCoverageAndFewestNodesOfRoundMachines(t *testing.T) {
 	wantText(t, "type with the fewest nodes", []any{name, err}, "[large <nil>]")
 }
 
+func TestAWitnessLetsTwoSitesSurviveTheLossOfOne(t *testing.T) {
+	stretched := func(witness string, rtt map[string]float64) planfile.Spanning {
+		sites, err := analysis.NewSites(rtt, witness)
+		if err != nil {
+			t.Fatal(err)
+		}
+		list, err := analysis.Span(t.Context(), roundInput(t, "", []catalog.Type{holding("box", 60e6, 0.5)}, "max-nodes=6"), sites)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return list[0]
+	}
+	if d := stretched("", map[string]float64{"a-b": 0.01}); d.Nodes != 0 {
+		t.Errorf("two sites without a witness are feasible with %d nodes", d.Nodes)
+	}
+	d := stretched("c", map[string]float64{"a-b": 0.01, "a-c": 0.07, "b-c": 0.06})
+	if d.Nodes == 0 || d.Nodes%2 != 0 || len(d.Losses) != 3 {
+		t.Errorf("two sites and a witness have %d nodes and %d losses: %s", d.Nodes, len(d.Losses), d.Why)
+	}
+}
+
 func TestBothDesignsForThreeSites(t *testing.T) {
 	sites, err := analysis.NewSites(map[string]float64{"a-b": 0.01, "a-c": 0.07, "b-c": 0.06}, "")
 	if err != nil {

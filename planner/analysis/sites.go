@@ -177,6 +177,10 @@ func planStretchCluster(ctx context.Context, input plan.Input, s *Sites) (planfi
 	}
 	input.Requirements = input.Requirements.Clone()
 	input.Requirements.Traffic.RacksAreRegions = true
+	if s.Witness != "" {
+		input.Requirements.Redundancy.Witnesses = 1
+		out.Text = append(out.Text, explain.WitnessNode(s.Witness))
+	}
 	for i := range input.Requirements.Namespaces {
 		input.Requirements.Namespaces[i].CommitAll = true // strong consistency requires it
 	}

@@ -14,6 +14,11 @@ func StretchedDesign() planfile.Spanning {
 		"The plan assumes the same load from every site, with masters spread over all sites."}}
 }
 
+// WitnessNode describes the node at a site that holds no records.
+func WitnessNode(site string) string {
+	return "The cluster also needs one small witness node at " + site + ", which is not in the servers or the cost."
+}
+
 // LinkedDesign returns the name and description of one cluster at each site, with XDR between them. rtt holds the round
 // trips between the sites in seconds, keyed by the two site names in sorted order.
 func LinkedDesign(sites []string, rtt map[[2]string]float64) planfile.Spanning {

@@ -46,7 +46,7 @@ func (pl *Planner) Reject(t *catalog.Type, l Layout) Reason {
 		return Reason{Rule: rule}
 	case pl.Req.Redundancy.Strong && l.FailNodes > MaxVoters/2:
 		return Reason{Rule: planfile.RuleVoters}
-	case pl.Req.Redundancy.Strong && 2*l.FailRacks >= max(l.Racks, 1):
+	case pl.Req.Redundancy.Strong && 2*l.FailRacks >= max(l.Racks, 1)+pl.Req.Redundancy.Witnesses:
 		return Reason{Rule: planfile.RuleZoneQuorum}
 	case math.IsNaN(t.NetBase) && math.IsNaN(t.NetBurst):
 		return Reason{Rule: planfile.RuleUnknownNetwork}

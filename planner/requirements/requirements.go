@@ -123,6 +123,8 @@ type Redundancy struct {
 	// ZoneRoundTrip is the time, in seconds, that a round trip between two racks or zones adds.
 	// Zero means that it is not known.
 	ZoneRoundTrip model.Triple
+	// Witnesses is the number of further racks that vote but hold no records. It is not a key of the file.
+	Witnesses int
 }
 
 // Targets are the service levels to meet. Zero means no target. Times are in seconds.
