@@ -159,6 +159,19 @@ func TestEachLevelOfRedundancyHasItsBill(t *testing.T) {
 	near(t, "saved dollars at two sites", *p.Instead.SavesUSD, 7-3, 1e-9)
 }
 
+func TestReverseNamesTheResourceThatEndsTheCapacity(t *testing.T) {
+	// Memory suffices for 1.6 times the data, and is the busiest resource at the likely rate. The network suffices for
+	// 19 times that rate, but the rate may be 25 times as high.
+	in := memoryBound(t, 80e6, "reads=[16k/s, 16k/s, 400k/s]")
+	list, err := analysis.Reverse(t.Context(), in, "box", 2, 0, []int{3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c := list[0]; *c.Both > 1.5 || c.Binding.Resource != "network" {
+		t.Errorf("%g times the workload, limited by %s; want less than 1.5, limited by the network", *c.Both, c.Binding.Resource)
+	}
+}
+
 func TestReverseScalesUpToTheFirstLimit(t *testing.T) {
 	list, err := analysis.Reverse(t.Context(), memoryBound(t, 80e6, "redundancy.replication-factor=[3, 2]"), "box", 0, 0, []int{3, 4})
 	if err != nil {

@@ -99,6 +99,9 @@ func reverseLayouts(pl *plan.Planner, t *catalog.Type, copies, racks int) ([]pla
 	return list, nil
 }
 
+// limitPrecision exceeds the relative error of plan.Planner.LargestFactor.
+const limitPrecision = 1e-4
+
 func clusterCapacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, machines []plan.Machine) planfile.Capacity {
 	s := pl.Shapes.Of(l)
 	k := pl.MedianMachine(t)
@@ -119,13 +122,18 @@ func clusterCapacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, machines 
 	if shards := len(s.Placement); shards > 0 {
 		out.Note = display.Plural(shards, "shard")
 	}
-	if math.IsInf(both, 1) || both == 0 {
+	isLimit := !math.IsInf(both, 1) && both > 0
+	if !isLimit {
 		both = 1
 	}
 	d := pl.Base.Scaled(both, both)
 	var at plan.Loads
 	plan.Evaluate(s, 1, &d, &k, &at)
 	state, resource, use := at.Worst()
+	if isLimit && use < 1-limitPrecision { // the median is below every limit, so an uncertain resource ends the capacity
+		state, resource = pl.LikeliestOverload(s, machines, both*(1+limitPrecision))
+		use = at.Use[state][resource]
+	}
 	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use)}
 	out.Records = d.Records
 	out.ReadsPerSec = d.Reads

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"headroom/planner/catalog"
+	"headroom/planner/planfile"
 )
 
 // MaxFactor is the largest multiple of the demand that is tried.
@@ -28,6 +29,18 @@ func (d Demand) Scaled(data, rates float64) Demand {
 	}
 	d.Stated.add(d.Stated, rates-1)
 	return d
+}
+
+// LikeliestOverload returns the state and resource that exceed their limit in most samples, at a multiple of the demand.
+func (pl *Planner) LikeliestOverload(s *Shape, machines []Machine, factor float64) (planfile.State, planfile.Resource) {
+	var over overloadCounts
+	var l Loads
+	for i := range machines {
+		d := pl.Samples.Demands[i].Scaled(factor, factor)
+		Evaluate(s, 1, &d, &machines[i], &l)
+		l.countOverloads(&over)
+	}
+	return mostFrequentOverload(&over)
 }
 
 // LargestFactor returns the largest multiple of the demand with which a shape is feasible, or +Inf beyond MaxFactor.
