@@ -64,7 +64,7 @@ func (n *Namespace) validateStorage() error {
 	case n.DictionaryRatio.P90 > 0 && n.DictionaryRatio.P10 < 1:
 		return fmt.Errorf("dictionary-ratio: %v, want at least 1, such as 2 for half the size", n.DictionaryRatio)
 	case n.Compression == Dictionary && n.DictionaryRatio.P90 == 0:
-		return errors.New("compression: want a dictionary-ratio as well, such as 2 for half the size (observe measures it), or compression: none")
+		return errors.New("compression: want none, or a dictionary-ratio as well, such as 2 for half the size; observe measures it")
 	case slices.Contains(CompressionAlgorithms, n.Compression) && n.CompressionRatio.P10 <= 0:
 		return errors.New("compression: want a compression-ratio as well, such as 0.25 for a quarter of the size")
 	}
