@@ -78,8 +78,8 @@ test-sim:
 release-check: ## run everything that a release must pass (hours; needs root and a quiet machine)
 	RELEASE=1 .ci/run
 
-mutate: ## test a seeded sample of mutants: make mutate SEED=1 COUNT=100 PACKAGES=planner/plan
-	$(GO) -C hack/mutate run . --seed $(or $(SEED),1) --count $(or $(COUNT),100) $(FLAGS) $(PACKAGES)
+mutate: ## test a seeded sample of mutants: make mutate SINCE=COMMIT COUNT=20 PACKAGES=planner/plan
+	$(GO) -C hack/mutate run . --seed $(or $(SEED),1) --count $(or $(COUNT),100) --since '$(SINCE)' --run '$(RUN)' $(FLAGS) $(PACKAGES)
 
 check: fmt-check lint test ## run the format check, lint and tests; every commit must pass
 

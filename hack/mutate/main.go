@@ -4,7 +4,7 @@
 //
 // Usage:
 //
-//	go -C hack/mutate run . [--seed N] [--count N] [--neighbours=false] [PACKAGE...]
+//	go -C hack/mutate run . [--seed N] [--count N] [--since COMMIT] [--run REGEXP] [--neighbours=false] [PACKAGE...]
 //
 // A PACKAGE is a directory relative to the repository's root, such as loadgen/internal/ratesearch. The exit code is
 // 0 whatever the score, unless the tests could not be run. See hack/docs/mutation.md.
@@ -60,7 +60,9 @@ var defaultPackages = map[string][]string{
 
 type config struct {
 	root              string              // root directory of the module under test
-	packages          []string            // packages to mutate, relative to root
+	packages          []string            // packages to mutate, relative to root; empty selects the default
+	since             string              // if not empty, only the lines changed since this commit are mutated
+	testPattern       string              // regular expression that selects the tests; empty selects all
 	extraTestPackages map[string][]string // further packages to test if a package's own tests pass
 	seed              uint64
 	numMutants        int           // number of mutants to test
@@ -72,15 +74,14 @@ func main() {
 	flag.StringVar(&cfg.root, "root", "../..", "root directory of the repository")
 	flag.Uint64Var(&cfg.seed, "seed", 1, "seed of the sample")
 	flag.IntVar(&cfg.numMutants, "count", 100, "number of mutants to test")
+	flag.StringVar(&cfg.since, "since", "", "mutate only the lines changed since this commit, in any package")
+	flag.StringVar(&cfg.testPattern, "run", "", "run only the tests that match this regular expression")
 	neighbours := flag.Bool("neighbours", true, "test a survivor with the tests of neighbouring packages too")
 	flag.Parse()
 	if *neighbours {
 		cfg.extraTestPackages = defaultPackages
 	}
 	cfg.packages = flag.Args()
-	if len(cfg.packages) == 0 {
-		cfg.packages = slices.Sorted(maps.Keys(defaultPackages))
-	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx, cfg, os.Stdout)
 	stop()
@@ -95,7 +96,7 @@ func run(ctx context.Context, cfg config, w io.Writer) error {
 	if cfg.numMutants < 1 {
 		return errors.New("--count must be at least 1")
 	}
-	all, err := loadMutants(ctx, cfg.root, cfg.packages)
+	all, err := loadCandidates(ctx, cfg)
 	if err != nil {
 		return err
 	}
@@ -104,7 +105,7 @@ func run(ctx context.Context, cfg config, w io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(tmp)
-	t := &tester{root: cfg.root, tempDir: tmp, extraTimeout: cfg.extraTimeout, timeouts: map[string]time.Duration{}}
+	t := &tester{root: cfg.root, tempDir: tmp, testPattern: cfg.testPattern, extraTimeout: cfg.extraTimeout, timeouts: map[string]time.Duration{}}
 
 	fmt.Fprintf(w, "seed %d: sampling %d of %d candidates\n", cfg.seed, min(cfg.numMutants, len(all)), len(all))
 	shuffle(all, cfg.seed)
@@ -131,6 +132,32 @@ func run(ctx context.Context, cfg config, w io.Writer) error {
 		return errors.New("the packages have no mutant that compiles")
 	}
 	return writeSummary(w, results)
+}
+
+// loadCandidates returns the mutants from which the sample is drawn.
+func loadCandidates(ctx context.Context, cfg config) ([]mutant, error) {
+	if cfg.since == "" {
+		if len(cfg.packages) == 0 {
+			cfg.packages = slices.Sorted(maps.Keys(defaultPackages))
+		}
+		return loadMutants(ctx, cfg.root, cfg.packages)
+	}
+	if len(cfg.packages) == 0 {
+		cfg.packages = []string{"..."}
+	}
+	changes, err := changesSince(ctx, cfg.root, cfg.since)
+	if err != nil {
+		return nil, err
+	}
+	packages, err := changes.packages(ctx, cfg.root, cfg.packages)
+	if err != nil {
+		return nil, err
+	}
+	if len(packages) == 0 {
+		return nil, fmt.Errorf("no source line of the packages has changed since %s", cfg.since)
+	}
+	all, err := loadMutants(ctx, cfg.root, packages)
+	return slices.DeleteFunc(all, func(m mutant) bool { return !changes.contains(m) }), err
 }
 
 type result struct {

@@ -46,10 +46,7 @@ type listedPackage struct {
 // loadMutants returns all mutants of the named packages. Their order depends only on the source.
 func loadMutants(ctx context.Context, root string, names []string) ([]mutant, error) {
 	args := []string{"list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,DepOnly,Module"}
-	for _, name := range names {
-		args = append(args, "./"+path.Clean(name))
-	}
-	out, err := runGo(ctx, root, args...)
+	out, err := runTool(ctx, root, "go", append(args, relativePatterns(names)...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -96,6 +93,14 @@ func loadMutants(ctx context.Context, root string, names []string) ([]mutant, er
 	return all, nil
 }
 
+// relativePatterns turns directories into the package patterns of the go command.
+func relativePatterns(dirs []string) (patterns []string) {
+	for _, dir := range dirs {
+		patterns = append(patterns, "./"+path.Clean(dir))
+	}
+	return patterns
+}
+
 func (p *sourcePackage) typeCheck(files []*ast.File) error {
 	conf := types.Config{Importer: p.importer}
 	_, err := conf.Check(p.name, p.fset, files, nil)
@@ -119,6 +124,9 @@ func (m mutant) typeChecks() bool {
 }
 
 func (m mutant) position() token.Position { return m.pkg.fset.Position(m.pos) }
+
+// filePath returns the path of the mutated file, relative to the module's root.
+func (m mutant) filePath() string { return m.pkg.name + "/" + filepath.Base(m.position().Filename) }
 
 // splitAtEdit returns the original source before, within and after the edit.
 func (m mutant) splitAtEdit() (before, old, after string) {
@@ -151,5 +159,5 @@ func (m mutant) String() string {
 		text = "(removed)"
 	}
 	p := m.position()
-	return fmt.Sprintf("%s/%s:%d:%d  %s -> %s", m.pkg.name, filepath.Base(p.Filename), p.Line, p.Column, old, text)
+	return fmt.Sprintf("%s:%d:%d  %s -> %s", m.filePath(), p.Line, p.Column, old, text)
 }

@@ -15,6 +15,12 @@ func writeModule(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()
 	files["go.mod"] = "module example\n\ngo 1.26\n"
+	writeFiles(t, root, files)
+	return root
+}
+
+func writeFiles(t *testing.T, root string, files map[string]string) {
+	t.Helper()
 	for name, text := range files {
 		name = filepath.Join(root, name)
 		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
@@ -24,7 +30,6 @@ func writeModule(t *testing.T, files map[string]string) string {
 			t.Fatal(err)
 		}
 	}
-	return root
 }
 
 // testFile returns a test file of pkg whose only test has the given body.
@@ -109,6 +114,52 @@ func TestRunReportsCaughtAndSurvivingMutants(t *testing.T) {
 	}
 }
 
+func TestSinceSelectsTheChangedLines(t *testing.T) {
+	const moved = "package c\nconst Moved = 50\n"
+	root := writeModule(t, map[string]string{
+		"a/a.go":   "package a\nconst A = 1\nconst B = 2\nconst C = 3\nconst Deleted = 4\nconst D = 5\nconst E = 6\n",
+		"b/b.go":   "package b\nconst Same = 40\n",
+		"c/old.go": moved,
+	})
+	git := func(args ...string) {
+		t.Helper()
+		args = append([]string{"-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"}, args...)
+		if _, err := runTool(t.Context(), root, "git", args...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	git("init")
+	git("add", ".")
+	git("commit", "-m", "first")
+	git("mv", "c/old.go", "c/new.go")
+	writeFiles(t, root, map[string]string{"d/d.go": "package d\nconst Committed = 60\n"})
+	git("add", ".")
+	git("commit", "-m", "second")
+	writeFiles(t, root, map[string]string{
+		"a/a.go":       "package a\nconst A = 10\nconst B = 20\nconst C = 3\nconst D = 5\nconst E = 30\nconst Same = 6\n",
+		"b/b_test.go":  testFile("b", "_ = 1"),
+		"e/e.go":       "package e\nconst Untracked = 70\n",
+		"other/go.mod": "module other\n",
+		"other/o.go":   "package other\nconst OtherModule = 80\n",
+	})
+	f := func(since, packages, want string) {
+		t.Helper()
+		all, err := loadCandidates(t.Context(), config{root: root, since: since, packages: strings.Fields(packages)})
+		var got []string
+		for _, m := range all {
+			got = append(got, strings.Fields(m.sourceLine())[1])
+		}
+		if strings.Join(got, " ") != want || (err != nil) != (want == "") {
+			t.Errorf("since %s in %q: %q, %v, want %q", since, packages, got, err, want)
+		}
+	}
+	f("HEAD~", "", "A B E Same Committed Untracked")
+	f("HEAD", "", "A B E Same Untracked")
+	f("HEAD~", "b d/", "Committed")
+	f("HEAD~", "b c", "")
+	f("unknown", "", "")
+}
+
 func TestRunRejectsTestsThatFailWithoutAMutant(t *testing.T) {
 	root := writeModule(t, map[string]string{"a/a.go": "package a\nconst N = 1\n", "a/a_test.go": testFile("a", "t.Fail()")})
 	err := run(t.Context(), config{root: root, packages: []string{"a"}, numMutants: 1}, t.Output())
@@ -125,9 +176,10 @@ func TestHangsAndCrashesAreFailures(t *testing.T) {
 	}{
 		{"sleep 3600 & wait", 100 * time.Millisecond, "timeout"},
 		{"exit 2", time.Hour, "crash"},
+		{`test "$3 $4" = "-test.run A|B"`, time.Hour, ""},
 		{`test "$(ulimit -v)" != unlimited`, time.Hour, ""},
 	} {
-		tr := &tester{root: t.TempDir(), tempDir: t.TempDir()}
+		tr := &tester{root: t.TempDir(), tempDir: t.TempDir(), testPattern: "A|B"}
 		if err := os.WriteFile(tr.binaryPath(), []byte("#!/bin/sh\n"+c.script+"\n"), 0o700); err != nil {
 			t.Fatal(err)
 		}

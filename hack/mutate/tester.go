@@ -32,6 +32,7 @@ var (
 type tester struct {
 	root         string                   // root directory of the module under test
 	tempDir      string                   // directory for the overlay and the test binary
+	testPattern  string                   // regular expression that selects the tests; empty selects all
 	extraTimeout time.Duration            // added to each timeout
 	timeouts     map[string]time.Duration // the test timeout of each package whose unmutated tests have passed
 }
@@ -97,7 +98,7 @@ func (t *tester) build(ctx context.Context, pkg, overlay string) error {
 	if err := os.RemoveAll(t.binaryPath()); err != nil {
 		return err
 	}
-	_, err := runGo(ctx, t.root, "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay="+overlay, "-o", t.binaryPath(), "./"+pkg)
+	_, err := runTool(ctx, t.root, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay="+overlay, "-o", t.binaryPath(), "./"+pkg)
 	return err
 }
 
@@ -115,8 +116,8 @@ func (t *tester) runTests(ctx context.Context, pkg string, timeout time.Duration
 
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	script := fmt.Sprintf(`ulimit -v %d; exec "$0" -test.failfast -test.paniconexit0`, maxMemoryKiB)
-	cmd := exec.CommandContext(limited, "sh", "-c", script, t.binaryPath())
+	script := fmt.Sprintf(`ulimit -v %d; exec "$0" -test.failfast -test.paniconexit0 -test.run "$1"`, maxMemoryKiB)
+	cmd := exec.CommandContext(limited, "sh", "-c", script, t.binaryPath(), t.testPattern)
 	cmd.Dir = filepath.Join(t.root, pkg)
 	cmd.Env = append(cmd.Environ(), "TMPDIR="+scratch)
 	var out cappedBuffer
@@ -150,15 +151,15 @@ func (b *cappedBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// runGo runs the go command in dir and returns its standard output.
-func runGo(ctx context.Context, dir string, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, "go", args...)
+// runTool runs a program in dir and returns its standard output.
+func runTool(ctx context.Context, dir, program string, args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir = dir
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("go %s: %w\n%s", args[0], err, &stderr)
+		return nil, fmt.Errorf("%s %s: %w\n%s", program, args[0], err, &stderr)
 	}
 	return out, nil
 }
