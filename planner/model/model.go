@@ -2,6 +2,7 @@ package model
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -85,6 +86,8 @@ type Model struct {
 	// or device time. If they are zero, no percentile is predicted.
 	Read  Dist `json:"read_us"`
 	Write Dist `json:"write_us"`
+	// Curves holds the measured latency against load, by the name of the device or InMemory; see SetCurve.
+	Curves map[string]LatencyCurve `json:"latency_curves,omitempty"`
 
 	// Devices are the device profiles by name. Device names the one that plans use; see
 	// PlanDevice for the choice when it is empty.
@@ -277,7 +280,7 @@ func (m *Model) Validate() error {
 	if s := m.Scale; !(s.Alpha >= 0) || !(s.Beta >= 0) || math.IsInf(s.Alpha+s.Beta, 0) {
 		return fmt.Errorf("scale: alpha %g and beta %g, want at least 0", s.Alpha, s.Beta)
 	}
-	if err := m.validateDevices(); err != nil {
+	if err := cmp.Or(m.validateDevices(), m.validateCurves()); err != nil {
 		return err
 	}
 	return m.checkConsistency()
