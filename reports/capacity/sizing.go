@@ -93,6 +93,11 @@ func capacityAfterFailure(c *planfile.Coverage) (factors string, product float64
 	return fmt.Sprintf("%d × %s", c.Servers, display.Thousands(c.OpsPerSecPerServer)), float64(c.Servers) * c.OpsPerSecPerServer
 }
 
+// deviceCell names the device type with the given label. CSV has the label.
+func deviceCell(s *planfile.Sizing, label string) page.Cell {
+	return page.Cell{Text: s.DeviceName(label), Raw: label}
+}
+
 // storageCell says where an option keeps its records. The cell's note gives any caveat about the device's rates.
 func storageCell(s *planfile.Sizing, o *planfile.Option) page.Cell {
 	c := textCell(storageOf(s, o))
@@ -122,6 +127,7 @@ func optionTable(s *planfile.Sizing) *page.Table {
 	byCost := func(a, b planfile.Option) int { return compareByCost(key(a), key(b)) }
 	for _, o := range slices.SortedStableFunc(slices.Values(s.Options), byCost) {
 		row := page.Plain(o.Device, "target missed", "", "", o.Type, o.Bottleneck, strconv.Itoa(o.Copies), "none", "", string(o.Origin))
+		row[0] = deviceCell(s, o.Device)
 		if at := o.Measured; at != nil {
 			row[1] = page.Cell{Text: display.Thousands(at.OpsPerSec), Raw: formatCSVNumber(&at.OpsPerSec)}
 			row[2].Text, row[3].Text = formatLatency(at.P50US), formatLatency(at.P99US)
