@@ -105,7 +105,10 @@ func run(ctx context.Context, cfg config, w io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(tmp)
-	t := &tester{root: cfg.root, tempDir: tmp, testPattern: cfg.testPattern, extraTimeout: cfg.extraTimeout, timeouts: map[string]time.Duration{}}
+	t := &tester{
+		root: cfg.root, tempDir: tmp, testPattern: cfg.testPattern, extraTimeout: cfg.extraTimeout,
+		timeouts: map[string]time.Duration{},
+	}
 
 	fmt.Fprintf(w, "seed %d: sampling %d of %d candidates\n", cfg.seed, min(cfg.numMutants, len(all)), len(all))
 	shuffle(all, cfg.seed)
