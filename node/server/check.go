@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/devicecheck"
-	"headroom/node/internal/nodemeta"
 	"headroom/node/storage"
 	"headroom/node/transport/certs"
 	"headroom/workloads/loopback"
@@ -65,8 +63,8 @@ func (c *Config) configuredID() (cluster.NodeID, error) {
 
 // storedMeta loads the metadata that an earlier process of this node stored in data-dir. It returns
 // nil if there is none.
-func (c *Config) storedMeta(id cluster.NodeID) (*nodemeta.Meta, error) {
-	m, err := nodemeta.Load(c.DataDir)
+func (c *Config) storedMeta(id cluster.NodeID) (*nodeMeta, error) {
+	m, err := loadMeta(c.DataDir)
 	if err == nil && m != nil && id != 0 && m.Node != id {
 		err = fmt.Errorf("data-dir %s belongs to %v, but --node-id is %v: use another directory, or omit --node-id", c.DataDir, m.Node, id)
 	}
@@ -89,8 +87,8 @@ func (c *Config) checkStorage() error {
 		}
 		var broken error
 		for _, path := range ns.Devices {
-			identity, err := devicecheck.Config{Size: ns.DeviceSize, WriteBlock: ns.WriteBlock}.Check(path)
-			var gone *devicecheck.MissingError
+			identity, err := deviceSettings{Size: ns.DeviceSize, WriteBlock: ns.WriteBlock}.check(path)
+			var gone *missingDeviceError
 			if errors.As(err, &gone) {
 				broken = err // the device counts as lost if another one works
 				continue

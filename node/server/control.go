@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/machine"
 	"headroom/node/timer"
 	"headroom/node/wire"
 )
@@ -27,10 +26,10 @@ func (n *Node) postControlEvent(f func(now cluster.Instant)) bool {
 
 // controlLoop is the control plane's state outside package member. The control plane works in turns: see runControlTurn.
 type controlLoop struct {
-	mu         chanMutex               // held while the control plane works; guards all below, Node.meta and Node.wasBlocked
-	suspension machine.SuspendDetector // detects that the machine was suspended
-	nextTurnAt cluster.Instant         // when the next turn is due, unless an event arrives earlier
-	alarm      *timer.Timer            // expires at nextTurnAt; created before the control plane starts
+	mu         chanMutex       // held while the control plane works; guards all below, Node.meta and Node.wasBlocked
+	suspension suspendDetector // detects that the machine was suspended
+	nextTurnAt cluster.Instant // when the next turn is due, unless an event arrives earlier
+	alarm      *timer.Timer    // expires at nextTurnAt; created before the control plane starts
 }
 
 // chanMutex is a mutex made of a channel with capacity 1. The control plane holds it while it waits

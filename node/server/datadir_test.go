@@ -12,7 +12,6 @@ import (
 
 	"headroom/node/client"
 	"headroom/node/disk"
-	"headroom/node/internal/nodemeta"
 	"headroom/node/record"
 )
 
@@ -137,7 +136,7 @@ func TestAHungDataDirDoesNotBlockAQuorum(t *testing.T) {
 		if _, err := b.nodes[1].Quiesce(true); err != nil { // causes a view change
 			t.Fatal(err)
 		}
-		b.awaitContinuesWithout(3, nodemeta.FileName)
+		b.awaitContinuesWithout(3, metaFileName)
 		b.check(30, same)
 		f.thaw()
 		b.await("the node's return", func() bool { return b.redundant() && b.open("default") })

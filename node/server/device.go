@@ -16,7 +16,6 @@ import (
 	"headroom/node/disk/class"
 	"headroom/node/disk/emulate"
 	"headroom/node/hlc"
-	"headroom/node/internal/devicecheck"
 	"headroom/node/record"
 	"headroom/node/sizing"
 	"headroom/node/storage"
@@ -134,7 +133,7 @@ func openDevice(path string, size int64) (disk.Device, error) {
 	info, err := os.Stat(file)
 	empty := errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0
 	if empty && size == 0 {
-		size = devicecheck.DefaultSize
+		size = defaultDeviceSize
 	}
 	return emulate.OpenPath(path, size)
 }

@@ -7,7 +7,6 @@ import (
 
 	"headroom/node/contention"
 	"headroom/node/internal/member"
-	"headroom/node/internal/readlimit"
 	"headroom/node/storage"
 )
 
@@ -71,7 +70,7 @@ func (r *deviceReaders) serveGet(e *storage.Engine, g *member.DeviceGet) {
 // queued gets with one system call, and sends the responses to a batch of completed reads with
 // one write for each connection.
 type getStream struct {
-	readTime     readlimit.Estimate // estimated duration of a read; per stream, so that streams share no cache line
+	readTime     readEstimate // estimated duration of a read; per stream, so that streams share no cache line
 	gets         chan *member.DeviceGet
 	activeReader atomic.Pointer[storage.Reader] // publishes reader to other goroutines; nil unless run is running
 

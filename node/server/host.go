@@ -8,7 +8,6 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/framing"
-	"headroom/node/internal/nodemeta"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/storage"
@@ -98,7 +97,7 @@ func (h memberHost) Persist(st *membership.State, durable bool) bool {
 	if h.node.cfg.DataDir == "" || !durable {
 		return true
 	}
-	return h.node.retryUntilStored(func() error { return nodemeta.Store(h.node.dir.guard, m) })
+	return h.node.retryUntilStored(func() error { return storeMeta(h.node.dir.guard, m) })
 }
 
 func (h memberHost) StoreReplicaStatesNow(s *member.Space) {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/machine"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/xdrlink"
 	"headroom/node/transport"
@@ -263,7 +262,7 @@ func (l *xdrShipper) Wake() { signal(l.wake) }
 
 // CPUWaitTime implements xdrlink.Host.
 func (l *xdrShipper) CPUWaitTime() time.Duration {
-	return machine.RunQueueTime() / time.Duration(runtime.GOMAXPROCS(0))
+	return runQueueTime() / time.Duration(runtime.GOMAXPROCS(0))
 }
 
 // logState logs changes of the link's state.

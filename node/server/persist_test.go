@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"headroom/node/internal/nodemeta"
 )
 
 // alone starts a one-node cluster with a data directory and waits until it
@@ -31,7 +29,7 @@ func TestAPromiseThatCannotBeKeptIsNotGiven(t *testing.T) {
 	dir := t.TempDir()
 	n := alone(t, dir)
 	before := n.View().Key
-	spare := filepath.Join(dir, nodemeta.FileName+".new")
+	spare := filepath.Join(dir, metaFileName+".new")
 	if err := errors.Join(os.Remove(spare), os.Symlink("/dev/full", spare)); err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +53,7 @@ func TestAPromiseThatCannotBeKeptIsNotGiven(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "it goes on by itself", func() bool { return n.Status().State == "serving" && n.View().Key != before })
-	m, err := nodemeta.Load(dir)
+	m, err := loadMeta(dir)
 	if err != nil || m.View.Key != n.View().Key {
 		t.Errorf("stored: %+v, %v, want View %v", m, err, n.View().Key)
 	}
@@ -64,7 +62,7 @@ func TestAPromiseThatCannotBeKeptIsNotGiven(t *testing.T) {
 func TestANodeWithoutRoomCanBeClosed(t *testing.T) {
 	dir := t.TempDir()
 	n := alone(t, dir)
-	spare := filepath.Join(dir, nodemeta.FileName+".new")
+	spare := filepath.Join(dir, metaFileName+".new")
 	if err := errors.Join(os.Remove(spare), os.Symlink("/dev/full", spare)); err != nil {
 		t.Fatal(err)
 	}
@@ -78,14 +76,14 @@ func TestANodeWithoutRoomCanBeClosed(t *testing.T) {
 func TestOtherErrorsOfTheMetadataEndTheNode(t *testing.T) {
 	dir := t.TempDir()
 	n := alone(t, dir)
-	spare := filepath.Join(dir, nodemeta.FileName+".new")
+	spare := filepath.Join(dir, metaFileName+".new")
 	if err := errors.Join(os.Remove(spare), os.Mkdir(spare, 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.Quiesce(true); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-n.Failed(); !strings.Contains(err.Error(), nodemeta.FileName) {
+	if err := <-n.Failed(); !strings.Contains(err.Error(), metaFileName) {
 		t.Errorf("the node ends with %v, want the file's name", err)
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"headroom/node/contention"
 	"headroom/node/internal/member"
-	"headroom/node/internal/readlimit"
 )
 
 const (
@@ -18,7 +17,7 @@ const (
 	// numMigrationReaders limits the concurrent reads for migrations per device. A namespace requests
 	// maxMigrationReads at a time. That is a few more than numMigrationReaders, so that the next reads are
 	// already queued.
-	numMigrationReaders = readlimit.MaxReads
+	numMigrationReaders = 16
 	maxMigrationReads   = 20
 )
 
@@ -27,15 +26,15 @@ type deviceReaders struct {
 	requests       chan func()
 	streams        []*getStream
 	migrationReads chan member.Fetch
-	budget         *readlimit.Budget
-	readTime       readlimit.Estimate
+	budget         *readBudget
+	readTime       readEstimate
 }
 
 func newDeviceReaders(streams int) *deviceReaders {
 	r := &deviceReaders{
 		requests:       make(chan func(), readQueueLen),
 		migrationReads: make(chan member.Fetch, readQueueLen),
-		budget:         readlimit.NewBudget(),
+		budget:         newReadBudget(),
 	}
 	for range streams {
 		r.streams = append(r.streams, &getStream{gets: make(chan *member.DeviceGet, readQueueLen)})

@@ -34,9 +34,7 @@ import (
 	"headroom/node/disk"
 	"headroom/node/gateway"
 	"headroom/node/internal/inflight"
-	"headroom/node/internal/machine"
 	"headroom/node/internal/member"
-	"headroom/node/internal/nodemeta"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/throttle"
 	"headroom/node/linux"
@@ -92,7 +90,7 @@ type networkState struct {
 	multicast     *transport.Multicast // nil unless configured
 	gateway       *gateway.Gateway     // nil unless configured
 	web           *webServer           // nil if HTTP is off
-	nic           machine.Interface    // the network interface of the endpoint
+	nic           netInterface         // the network interface of the endpoint
 	creds         certs.Credentials
 	revocations   *revocationSync
 	inbound       inboundConns
@@ -119,7 +117,7 @@ type controlState struct {
 	pushMapNow    chan struct{}                  // capacity 1: clients need a new partition map immediately
 
 	// Only the control plane uses the remaining fields.
-	meta         nodemeta.Meta
+	meta         nodeMeta
 	wasBlocked   bool // the control plane was blocked on the data-dir
 	heartbeatBuf [wire.MaxPulse]byte
 }
@@ -189,27 +187,27 @@ func (n *Node) loadIdentity() error {
 		}
 		// Without stored metadata, the clock makes incarnations unique.
 		n.incarnation = cluster.Incarnation(time.Now().UnixNano())
-		n.meta = nodemeta.Meta{Node: n.id, Inc: n.incarnation}
+		n.meta = nodeMeta{Node: n.id, Inc: n.incarnation}
 		return nil
 	}
 	if n.dirLock, err = disk.Guarded(n.dir.guard, lockFileName, func() (*os.File, error) { return lockDir(n.cfg.DataDir) }); err != nil {
 		return err
 	}
-	m, err := disk.Guarded(n.dir.guard, nodemeta.FileName, func() (*nodemeta.Meta, error) { return n.cfg.storedMeta(n.id) })
+	m, err := disk.Guarded(n.dir.guard, metaFileName, func() (*nodeMeta, error) { return n.cfg.storedMeta(n.id) })
 	switch {
 	case err != nil:
 		return err
 	case m == nil:
 		// The directory may have been wiped while other nodes remember this node's incarnations. They would treat a
 		// heartbeat with a smaller incarnation as a delayed packet, so the clock supplies a greater one.
-		m = &nodemeta.Meta{Node: n.id, Inc: cluster.Incarnation(time.Now().UnixNano())}
+		m = &nodeMeta{Node: n.id, Inc: cluster.Incarnation(time.Now().UnixNano())}
 		if n.id == 0 {
 			m.Node = randomID()
 		}
 	}
 	m.Inc = nextIncarnation(m.Inc)
 	n.id, n.incarnation, n.meta = m.Node, m.Inc, *m
-	return nodemeta.Store(n.dir.guard, m)
+	return storeMeta(n.dir.guard, m)
 }
 
 // nextIncarnation returns an incarnation greater than last. Its low 16 bits are random, so that a
@@ -314,8 +312,8 @@ func (n *Node) listen() error {
 	if n.addr == "" {
 		n.addr = n.endpoint.Addr().String()
 	}
-	if n.nic = machine.FindInterface(n.addr); n.nic.Name == "" { // addr is a name, or another machine's address
-		n.nic = machine.FindInterface(n.endpoint.Addr().String())
+	if n.nic = findInterface(n.addr); n.nic.Name == "" { // addr is a name, or another machine's address
+		n.nic = findInterface(n.endpoint.Addr().String())
 	}
 	n.mesh = transport.NewMesh(n.endpoint)
 	if n.cfg.Multicast != "" {

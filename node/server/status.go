@@ -9,7 +9,6 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk/emulate"
-	"headroom/node/internal/machine"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/heartbeat"
@@ -437,9 +436,9 @@ func (n *Node) statusProcess() StatusProcess {
 		Cores:       n.usableResources.Cores,
 		MemoryBytes: n.usableResources.Memory,
 		Goroutines:  runtime.NumGoroutine(),
-		HeapBytes:   machine.HeapBytes(),
-		RSSBytes:    machine.ResidentBytes(),
-		CPUS:        machine.CPUTime().Seconds(),
+		HeapBytes:   heapBytes(),
+		RSSBytes:    residentBytes(),
+		CPUS:        processCPUTime().Seconds(),
 		Version:     version.String(),
 		CPUModel:    cpuinfo.Local().Name,
 		CPUID:       cpuinfo.Local().ID,

@@ -3,7 +3,6 @@ package server
 import (
 	"encoding/hex"
 
-	"headroom/node/internal/machine"
 	"headroom/workloads/version"
 )
 
@@ -33,7 +32,7 @@ func (n *Node) vitals() Vitals {
 	v := Vitals{
 		Node:       n.id.String(),
 		Version:    version.String(),
-		CPUWaitedS: machine.RunQueueTime().Seconds(),
+		CPUWaitedS: runQueueTime().Seconds(),
 		Links:      n.heartbeats.list(),
 		Hottest:    []VitalsRecord{},
 		Revoked:    n.creds.RevokedSum(),
@@ -43,7 +42,7 @@ func (n *Node) vitals() Vitals {
 			v.Hottest = append(v.Hottest, VitalsRecord{ns.cfg.Name, hex.EncodeToString(d[:]), of, samples})
 		}
 	}
-	v.CPUS = machine.CPUTime().Seconds()
+	v.CPUS = processCPUTime().Seconds()
 	_, v.UnixNS = memberHost{n}.Clocks()
 	return v
 }

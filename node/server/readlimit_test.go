@@ -1,4 +1,4 @@
-package readlimit
+package server
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 )
 
 func TestAReadThatCannotEndInTimeIsNotBegun(t *testing.T) {
-	var r Estimate
+	var r readEstimate
 	if !r.InTime(time.Millisecond) {
 		t.Error("refused although no read was timed yet")
 	}
@@ -27,7 +27,7 @@ func TestAReadThatCannotEndInTimeIsNotBegun(t *testing.T) {
 func TestMigrationsReadInParallelUnlessTheDeviceIsCongested(t *testing.T) {
 	f := func(fast, slow time.Duration, least, most int) {
 		t.Helper()
-		b := NewBudget()
+		b := newReadBudget()
 		for i := range 400 {
 			b.Acquire()
 			b.Release(1, []time.Duration{fast, fast, slow}[i%3])
@@ -36,7 +36,7 @@ func TestMigrationsReadInParallelUnlessTheDeviceIsCongested(t *testing.T) {
 			t.Errorf("reads of %v and %v: %d in flight, want %d to %d", fast, slow, got, least, most)
 		}
 	}
-	f(30*time.Microsecond, 200*time.Microsecond, MaxReads, MaxReads)
+	f(30*time.Microsecond, 200*time.Microsecond, numMigrationReaders, numMigrationReaders)
 	f(100*time.Microsecond, 2*time.Millisecond, 1, 2)
 	f(8*time.Millisecond, 30*time.Millisecond, 1, 2)
 }

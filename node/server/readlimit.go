@@ -1,7 +1,4 @@
-// Package readlimit decides which reads to start on a device. Budget limits the concurrency of
-// migration reads, so that client reads do not queue behind them, and Estimate rejects client reads
-// that would miss their deadline. The package does no I/O: callers report how long reads took.
-package readlimit
+package server
 
 import (
 	"sync"
@@ -9,35 +6,31 @@ import (
 	"time"
 )
 
-const (
-	// MaxReads is the maximum number of concurrent reads that a Budget allows.
-	MaxReads = 16
-	// maxUncongestedRead is the read time up to which Budget considers a device not congested. On
-	// flash, thread scheduling alone often doubles the time of a read.
-	maxUncongestedRead = 500 * time.Microsecond
-)
+// maxUncongestedRead is the read time up to which readBudget considers a device not congested. On
+// flash, thread scheduling alone often doubles the time of a read.
+const maxUncongestedRead = 500 * time.Microsecond
 
-// Budget limits the concurrent reads for migrations on a device. The limit grows additively
+// readBudget limits the concurrent reads for migrations on a device. The limit grows additively
 // while reads take about their best time. It is halved when a read takes twice that time and more
 // than maxUncongestedRead, because client reads are then queueing too. A hard disk thus gets one read at a
 // time, and a flash device as many as it can sustain.
-type Budget struct {
+type readBudget struct {
 	mu           sync.Mutex // guards all below
 	slotFreed    *sync.Cond
 	slotsInUse   int           // the number of reads in progress
-	slotLimit    float64       // the number of concurrent reads allowed, from 1 to MaxReads
+	slotLimit    float64       // the number of concurrent reads allowed, from 1 to numMigrationReaders
 	bestReadTime time.Duration // the lowest mean time of a read; it drifts slowly towards the current mean
 }
 
-// NewBudget returns a Budget that starts with one slot.
-func NewBudget() *Budget {
-	b := &Budget{slotLimit: 1}
+// newReadBudget returns a readBudget that starts with one slot.
+func newReadBudget() *readBudget {
+	b := &readBudget{slotLimit: 1}
 	b.slotFreed = sync.NewCond(&b.mu)
 	return b
 }
 
 // Acquire waits for a free slot.
-func (b *Budget) Acquire() {
+func (b *readBudget) Acquire() {
 	b.mu.Lock()
 	for b.slotsInUse >= int(b.slotLimit) {
 		b.slotFreed.Wait()
@@ -47,7 +40,7 @@ func (b *Budget) Acquire() {
 }
 
 // Release releases a slot that was used for n device reads with the given total duration.
-func (b *Budget) Release(n int, took time.Duration) {
+func (b *readBudget) Release(n int, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.slotsInUse--
@@ -62,19 +55,19 @@ func (b *Budget) Release(n int, took time.Duration) {
 	if mean > max(2*b.bestReadTime, maxUncongestedRead) {
 		b.slotLimit = max(b.slotLimit/2, 1)
 	} else {
-		b.slotLimit = min(b.slotLimit+1/b.slotLimit, MaxReads)
+		b.slotLimit = min(b.slotLimit+1/b.slotLimit, numMigrationReaders)
 	}
 	b.bestReadTime += (mean - b.bestReadTime) / 64
 }
 
-// Estimate predicts how long the device read for a client's get request takes.
-type Estimate struct {
+// readEstimate predicts how long the device read for a client's get request takes.
+type readEstimate struct {
 	averageNanos atomic.Int64 // moving average in nanoseconds; 0 if unknown
 }
 
 // Record adds the duration of a read to the average. Concurrent calls may lose samples, which is
 // acceptable for an estimate.
-func (e *Estimate) Record(d time.Duration) {
+func (e *readEstimate) Record(d time.Duration) {
 	old := e.averageNanos.Load()
 	if old == 0 {
 		e.averageNanos.Store(int64(d))
@@ -86,7 +79,7 @@ func (e *Estimate) Record(d time.Duration) {
 // InTime reports whether a read that starts now is expected to finish within left. Each false
 // result lowers the estimate a little, so that a read is eventually tried again and shows whether
 // the device has recovered.
-func (e *Estimate) InTime(left time.Duration) bool {
+func (e *readEstimate) InTime(left time.Duration) bool {
 	usual := e.averageNanos.Load()
 	if usual <= int64(left) {
 		return true

@@ -1,6 +1,4 @@
-// Package machine reads what the operating system knows about a node's process and machine: CPU time,
-// memory, network interfaces and suspensions. It changes nothing, and an unknown value is zero.
-package machine
+package server
 
 import (
 	"fmt"
@@ -12,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CPUTime returns the user and system CPU time of this process; 0 if it is unknown.
-func CPUTime() time.Duration {
+// processCPUTime returns the user and system CPU time of this process; 0 if it is unknown.
+func processCPUTime() time.Duration {
 	var u unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {
 		return 0
@@ -21,17 +19,17 @@ func CPUTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// ResidentBytes returns the resident memory of this process; 0 if it is unknown.
-func ResidentBytes() int64 {
+// residentBytes returns the resident memory of this process; 0 if it is unknown.
+func residentBytes() int64 {
 	var size, resident int64
 	statm, _ := os.ReadFile("/proc/self/statm")
 	_, _ = fmt.Sscan(string(statm), &size, &resident) // an error leaves 0
 	return resident * int64(os.Getpagesize())
 }
 
-// RunQueueTime returns the total time that this process's threads have spent on a run queue. It
+// runQueueTime returns the total time that this process's threads have spent on a run queue. It
 // undercounts when threads exit, which is rare.
-func RunQueueTime() (sum time.Duration) {
+func runQueueTime() (sum time.Duration) {
 	self, _ := procfs.Self() // in a container, /proc may be the host's, whose process IDs differ from os.Getpid
 	threads, _ := procfs.AllThreads(self.PID)
 	for _, t := range threads {
@@ -41,9 +39,9 @@ func RunQueueTime() (sum time.Duration) {
 	return sum
 }
 
-// HeapBytes returns the size of the Go heap's objects. It avoids runtime.ReadMemStats, which stops all goroutines,
+// heapBytes returns the size of the Go heap's objects. It avoids runtime.ReadMemStats, which stops all goroutines,
 // because a node's status is polled ten times a second.
-func HeapBytes() uint64 {
+func heapBytes() uint64 {
 	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(sample)
 	if sample[0].Value.Kind() != metrics.KindUint64 {

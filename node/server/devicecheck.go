@@ -1,8 +1,4 @@
-// Package devicecheck checks a device against a namespace's configuration before the storage engine
-// opens it. It never creates or changes a file.
-//
-// Start reading at Config.Check.
-package devicecheck
+package server
 
 import (
 	"cmp"
@@ -20,19 +16,19 @@ import (
 	"headroom/workloads/units"
 )
 
-// DefaultSize is the size in bytes of a new device file for which none is configured.
-const DefaultSize = 1 << 30
+// defaultDeviceSize is the size in bytes of a new device file for which none is configured.
+const defaultDeviceSize = 1 << 30
 
-// Config holds the settings that a device must match. Zero means the default.
-type Config struct {
+// deviceSettings holds the settings that a device must match. Zero means the default.
+type deviceSettings struct {
 	Size       int64 // the device size in bytes
 	WriteBlock int   // the size of a write block in bytes
 }
 
-// Check returns an error if the device at path does not match c. The error is a *MissingError if
+// check returns an error if the device at path does not match c. The error is a *missingDeviceError if
 // the device cannot be opened. The identity is equal for all paths that lead to the same device,
-// and empty for an emulated device in memory.
-func (c Config) Check(path string) (identity string, err error) {
+// and empty for an emulated device in memory. It never creates or changes a file.
+func (c deviceSettings) check(path string) (identity string, err error) {
 	d, err := c.findDevice(path)
 	if err != nil {
 		return "", err
@@ -40,8 +36,8 @@ func (c Config) Check(path string) (identity string, err error) {
 	return d.identity, c.checkSizes(&d)
 }
 
-// device describes a device before it is opened.
-type device struct {
+// inspectedDevice describes a device before it is opened.
+type inspectedDevice struct {
 	path          string        // the path as configured
 	backingFile   string        // the backing file; empty for an emulated device in memory
 	identity      string        // equal for all paths that lead to the same device
@@ -50,18 +46,18 @@ type device struct {
 	format        *storage.Made // the parameters with which it was formatted; nil if it is blank
 }
 
-// MissingError is the error of a device that cannot be opened.
-type MissingError struct{ err error }
+// missingDeviceError is the error of a device that cannot be opened.
+type missingDeviceError struct{ err error }
 
 // Error implements error.
-func (e *MissingError) Error() string { return e.err.Error() }
+func (e *missingDeviceError) Error() string { return e.err.Error() }
 
 // Unwrap returns the cause.
-func (e *MissingError) Unwrap() error { return e.err }
+func (e *missingDeviceError) Unwrap() error { return e.err }
 
 // findDevice resolves a device's path and inspects the device.
-func (c Config) findDevice(path string) (device, error) {
-	d := device{path: path, backingFile: path}
+func (c deviceSettings) findDevice(path string) (inspectedDevice, error) {
+	d := inspectedDevice{path: path, backingFile: path}
 	if strings.HasPrefix(path, emulate.Prefix) {
 		s, err := emulate.ParseSpec(path)
 		if err != nil {
@@ -77,13 +73,13 @@ func (c Config) findDevice(path string) (device, error) {
 }
 
 // inspect reads the identity, size and format of the backing file.
-func (d *device) inspect() error {
+func (d *inspectedDevice) inspect() error {
 	info, err := os.Stat(d.backingFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return d.identifyMissingFile()
 	}
 	if err != nil {
-		return &MissingError{err}
+		return &missingDeviceError{err}
 	}
 	st, _ := info.Sys().(*syscall.Stat_t) // present on all Unix systems
 	switch mode := info.Mode(); {
@@ -96,16 +92,16 @@ func (d *device) inspect() error {
 	}
 	f, err := os.Open(d.backingFile)
 	if err != nil {
-		return &MissingError{err}
+		return &missingDeviceError{err}
 	}
 	defer f.Close()
 	if d.size, err = f.Seek(0, io.SeekEnd); err != nil {
-		return &MissingError{err}
+		return &missingDeviceError{err}
 	}
 	d.format, err = storage.ReadMade(d.backingFile, func(b []byte, off int64) error {
 		_, err := f.ReadAt(b, off)
 		if err != nil && !errors.Is(err, io.EOF) { // bytes beyond the end count as zeros
-			return &MissingError{err}
+			return &missingDeviceError{err}
 		}
 		return nil
 	})
@@ -113,7 +109,7 @@ func (d *device) inspect() error {
 }
 
 // identifyMissingFile sets the identity of a file that does not exist yet. Its path may be a symbolic link.
-func (d *device) identifyMissingFile() error {
+func (d *inspectedDevice) identifyMissingFile() error {
 	file := d.backingFile
 	if to, err := os.Readlink(file); err == nil {
 		if !filepath.IsAbs(to) {
@@ -123,26 +119,26 @@ func (d *device) identifyMissingFile() error {
 	}
 	dir, err := filepath.EvalSymlinks(filepath.Dir(file))
 	if err != nil {
-		return &MissingError{fmt.Errorf("device %s: directory %s does not exist", d.path, filepath.Dir(file))}
+		return &missingDeviceError{fmt.Errorf("device %s: directory %s does not exist", d.path, filepath.Dir(file))}
 	}
 	if dir, err = filepath.Abs(dir); err != nil {
-		return &MissingError{err}
+		return &missingDeviceError{err}
 	}
 	d.identity = "new " + filepath.Join(dir, filepath.Base(file))
 	return nil
 }
 
-// replaceAdvice is the advice for a device that cannot be used as it is.
-const replaceAdvice = "remove the file to start empty and be refilled by the other nodes"
+// replaceDeviceAdvice is the advice for a device that cannot be used as it is.
+const replaceDeviceAdvice = "remove the file to start empty and be refilled by the other nodes"
 
 // checkSizes checks a device's size and write block size against the configuration and its stored
 // values.
-func (c Config) checkSizes(d *device) error {
+func (c deviceSettings) checkSizes(d *inspectedDevice) error {
 	const block = 4096 // sizes are whole blocks
 	want, have := c.Size/block*block, d.size/block*block
 	size := max(want, have)
 	if size == 0 {
-		size = DefaultSize
+		size = defaultDeviceSize
 	}
 	if d.isBlockDevice {
 		size = cmp.Or(want, have)
@@ -152,13 +148,13 @@ func (c Config) checkSizes(d *device) error {
 	switch m := d.format; {
 	case m != nil && m.Size > have:
 		return fmt.Errorf("device %s is truncated: it has %s of at least %s, perhaps after an incomplete copy: restore the whole device, or %s",
-			d.path, units.Bytes(have).Human(), units.Bytes(m.Size).Human(), replaceAdvice)
+			d.path, units.Bytes(have).Human(), units.Bytes(m.Size).Human(), replaceDeviceAdvice)
 	case m != nil && m.WriteBlock != int64(writeBlock):
 		return fmt.Errorf("device %s was created with write-block-size %v, but the configuration has %v: set write-block-size: %v, or %s",
-			d.path, units.Bytes(m.WriteBlock), units.Bytes(writeBlock), units.Bytes(m.WriteBlock), replaceAdvice)
+			d.path, units.Bytes(m.WriteBlock), units.Bytes(writeBlock), units.Bytes(m.WriteBlock), replaceDeviceAdvice)
 	case d.backingFile != "" && !d.isBlockDevice && want > 0 && want < have, m != nil && want > 0 && want < m.Size:
 		return fmt.Errorf("device %s has %v, but device-size is %v, and a device cannot shrink: set device-size: %v, or %s",
-			d.path, units.Bytes(have), units.Bytes(want), units.Bytes(have), replaceAdvice)
+			d.path, units.Bytes(have), units.Bytes(want), units.Bytes(have), replaceDeviceAdvice)
 	case d.isBlockDevice && want > have:
 		return fmt.Errorf("device %s has %v, but device-size is %v: omit device-size to use all of it",
 			d.path, units.Bytes(have), units.Bytes(want))

@@ -1,4 +1,4 @@
-package machine
+package server
 
 import (
 	"net"
@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Interface is a network interface.
-type Interface struct {
+// netInterface is a network interface.
+type netInterface struct {
 	Name     string // empty if unknown
 	BitsPerS int64  // the link speed; 0 if it is unknown or the link is virtual
 }
@@ -18,35 +18,35 @@ type Interface struct {
 // sysfsNetDir is where Linux describes network interfaces.
 const sysfsNetDir = "/sys/class/net"
 
-// FindInterface returns the interface that has the IP address of host:port, or the zero value.
-func FindInterface(addr string) Interface {
+// findInterface returns the interface that has the IP address of host:port, or the zero value.
+func findInterface(addr string) netInterface {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
-		return Interface{}
+		return netInterface{}
 	}
 	ip := net.ParseIP(host)
 	list, err := net.Interfaces()
 	if err != nil || ip == nil {
-		return Interface{}
+		return netInterface{}
 	}
 	for _, i := range list {
 		own, _ := i.Addrs() // an interface that has disappeared has no addresses
 		for _, a := range own {
 			n, ok := a.(*net.IPNet)
 			if ok && (n.IP.Equal(ip) || ip.IsLoopback() && n.IP.IsLoopback()) {
-				return Interface{i.Name, linkSpeed(sysfsNetDir, i.Name)}
+				return netInterface{i.Name, linkSpeed(sysfsNetDir, i.Name)}
 			}
 		}
 	}
-	return Interface{}
+	return netInterface{}
 }
 
 // Traffic returns the bytes that the whole interface has sent and received, or zeros if it is unknown.
-func (i Interface) Traffic() (sent, received uint64) {
+func (i netInterface) Traffic() (sent, received uint64) {
 	if i.Name == "" {
 		return 0, 0
 	}
-	return uint64(readNumber(sysfsNetDir, i.Name, "statistics/tx_bytes")), uint64(readNumber(sysfsNetDir, i.Name, "statistics/rx_bytes"))
+	return uint64(readAttribute(sysfsNetDir, i.Name, "statistics/tx_bytes")), uint64(readAttribute(sysfsNetDir, i.Name, "statistics/rx_bytes"))
 }
 
 // virtualDrivers lists the drivers of virtual interfaces. They report a nominal speed that is unrelated
@@ -63,7 +63,7 @@ func linkSpeed(dir, name string) int64 {
 	if !hasNetworkCard(dir, name, maxInterfaceNesting) {
 		return 0
 	}
-	return max(0, readNumber(dir, name, "speed")) * 1e6
+	return max(0, readAttribute(dir, name, "speed")) * 1e6
 }
 
 // hasNetworkCard reports whether an interface is a network card, or is built only on cards, like a bond
@@ -81,8 +81,8 @@ func hasNetworkCard(dir, name string, depth int) bool {
 	return len(below) > 0
 }
 
-// readNumber reads a numeric attribute of an interface. It returns 0 if there is none.
-func readNumber(dir, name, file string) int64 {
+// readAttribute reads a numeric attribute of an interface. It returns 0 if there is none.
+func readAttribute(dir, name, file string) int64 {
 	text, err := os.ReadFile(filepath.Join(dir, name, file))
 	if err != nil {
 		return 0

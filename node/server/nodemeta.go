@@ -1,10 +1,4 @@
-// Package nodemeta reads and writes the file node.meta, which holds the state that a node must keep
-// across a restart, apart from its records. The storage documentation describes the format.
-//
-// An update writes and syncs a spare file, exchanges the names of the two files, and syncs the
-// directory. A crash therefore leaves either the old or the new contents, and an update succeeds
-// even on a full file system.
-package nodemeta
+package server
 
 import (
 	"encoding/binary"
@@ -19,18 +13,19 @@ import (
 	"headroom/node/wire"
 )
 
-// FileName is the name of the file in the data-dir.
-const FileName = "node.meta"
+// metaFileName is the name of the file in the data-dir.
+const metaFileName = "node.meta"
 
 const (
-	magic         = "HDRMMETA"
-	formatVersion = 1
-	maxHistory    = 256     // maximum length of History; membership keeps 32 keys
-	maxFileSize   = 1 << 20 // a View of 256 members is 40 KiB
+	metaMagic         = "HDRMMETA"
+	metaFormatVersion = 1
+	maxMetaHistory    = 256     // maximum length of History; membership keeps 32 keys
+	maxMetaFileSize   = 1 << 20 // a View of 256 members is 40 KiB
 )
 
-// Meta is the durable state of a node.
-type Meta struct {
+// nodeMeta is the state that a node must keep across a restart, apart from its records. The storage
+// documentation describes the format.
+type nodeMeta struct {
 	Node     cluster.NodeID
 	Inc      cluster.Incarnation
 	Promised cluster.ViewKey   // highest ballot promised
@@ -41,8 +36,8 @@ type Meta struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func (m *Meta) encode() []byte {
-	p := wire.AppendU16(nil, formatVersion)
+func (m *nodeMeta) encode() []byte {
+	p := wire.AppendU16(nil, metaFormatVersion)
 	p = wire.AppendU64(p, uint64(m.Node))
 	p = wire.AppendU64(p, uint64(m.Inc))
 	p = wire.AppendViewKey(p, m.Promised)
@@ -52,14 +47,14 @@ func (m *Meta) encode() []byte {
 	for _, k := range m.History {
 		p = wire.AppendViewKey(p, k)
 	}
-	b := append([]byte(magic), 0, 0, 0, 0, 0, 0, 0, 0)
+	b := append([]byte(metaMagic), 0, 0, 0, 0, 0, 0, 0, 0)
 	binary.LittleEndian.PutUint32(b[8:], uint32(len(p)))
 	binary.LittleEndian.PutUint32(b[12:], crc32.Checksum(p, castagnoli))
 	return append(b, p...)
 }
 
-func decode(b []byte) (*Meta, error) {
-	if len(b) < 16 || string(b[:8]) != magic {
+func decodeMeta(b []byte) (*nodeMeta, error) {
+	if len(b) < 16 || string(b[:8]) != metaMagic {
 		return nil, errors.New("it is not a headroom metadata file")
 	}
 	p := b[16:]
@@ -70,40 +65,41 @@ func decode(b []byte) (*Meta, error) {
 		return nil, errors.New("its checksum does not match")
 	}
 	r := wire.NewReader(p)
-	if f := r.U16(); f != formatVersion {
-		return nil, fmt.Errorf("it has format %d, this program reads %d", f, formatVersion)
+	if f := r.U16(); f != metaFormatVersion {
+		return nil, fmt.Errorf("it has format %d, this program reads %d", f, metaFormatVersion)
 	}
-	m := &Meta{Node: cluster.NodeID(r.U64()), Inc: cluster.Incarnation(r.U64())}
+	m := &nodeMeta{Node: cluster.NodeID(r.U64()), Inc: cluster.Incarnation(r.U64())}
 	m.Promised, m.Accepted = r.ViewKey(), r.ViewKey()
 	m.View = wire.ReadView(&r)
-	for range r.Count(maxHistory, 24) {
+	for range r.Count(maxMetaHistory, 24) {
 		m.History = append(m.History, r.ViewKey())
 	}
 	return m, r.Done()
 }
 
-// Load reads the metadata in dir. It returns nil if there is none.
-func Load(dir string) (*Meta, error) {
-	b, err := disk.ReadFile(disk.OSDir(dir), FileName, maxFileSize)
+// loadMeta reads the metadata in dir. It returns nil if there is none.
+func loadMeta(dir string) (*nodeMeta, error) {
+	b, err := disk.ReadFile(disk.OSDir(dir), metaFileName, maxMetaFileSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("data-dir %s: %w", dir, err)
 	}
-	m, err := decode(b)
+	m, err := decodeMeta(b)
 	if err != nil {
 		return nil,
 			fmt.Errorf("read %s: %w; put the right file back, or remove it to start as a new node with no data",
-				filepath.Join(dir, FileName), err)
+				filepath.Join(dir, metaFileName), err)
 	}
 	return m, nil
 }
 
-// Store replaces the metadata of dir and returns when it is durable.
-func Store(dir disk.Dir, m *Meta) error {
-	if err := disk.Rewrite(dir, FileName, m.encode()); err != nil {
-		return fmt.Errorf("store %s: %w", FileName, err)
+// storeMeta replaces the metadata of dir and returns when it is durable. A crash leaves either the
+// old or the new contents, and the update succeeds even on a full file system.
+func storeMeta(dir disk.Dir, m *nodeMeta) error {
+	if err := disk.Rewrite(dir, metaFileName, m.encode()); err != nil {
+		return fmt.Errorf("store %s: %w", metaFileName, err)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package machine
+package server
 
 import (
 	"time"
@@ -6,9 +6,9 @@ import (
 	"headroom/node/linux"
 )
 
-// SuspendDetector detects that the machine was suspended. The monotonic clock stops during a suspension,
+// suspendDetector detects that the machine was suspended. The monotonic clock stops during a suspension,
 // so an expired lease would appear valid. It is not safe for concurrent use.
-type SuspendDetector struct {
+type suspendDetector struct {
 	// Limit is the longest suspension that is ignored.
 	Limit time.Duration
 
@@ -16,14 +16,14 @@ type SuspendDetector struct {
 }
 
 // Check reports whether the machine was suspended since the last call.
-func (s *SuspendDetector) Check() bool {
+func (s *suspendDetector) Check() bool {
 	before, boot, after := linux.Monotonic(), linux.Boottime(), linux.Monotonic()
 	return boot != 0 && s.detectSuspension(boot-after, boot-before)
 }
 
 // detectSuspension reports whether the boot clock has gained on the monotonic clock, given the lower and
 // upper bounds of their offset. The bounds differ if the process was preempted between the readings.
-func (s *SuspendDetector) detectSuspension(lower, upper time.Duration) bool {
+func (s *suspendDetector) detectSuspension(lower, upper time.Duration) bool {
 	was := s.bootClockOffset != 0 && lower-s.bootClockOffset > s.Limit
 	if was || s.bootClockOffset == 0 || upper < s.bootClockOffset {
 		s.bootClockOffset = max(upper, 1)

@@ -1,4 +1,4 @@
-package machine
+package server
 
 import (
 	"testing"
@@ -9,7 +9,7 @@ import (
 
 func TestALostProcessorIsNoSleep(t *testing.T) {
 	const ms = time.Millisecond
-	s := SuspendDetector{Limit: member.SleepLimit}
+	s := suspendDetector{Limit: member.SleepLimit}
 	f := func(least, most time.Duration, want bool) {
 		t.Helper()
 		if got := s.detectSuspension(least, most); got != want {
