@@ -150,12 +150,8 @@ var layers = map[string][]string{
 	"node/internal/member/truncation": {
 		"node/cluster", "node/disk", "node/internal/protocol/truncate", "node/record",
 	},
-	// parts of node/server
-	"node/internal/throttle":    {"node/cluster", "node/timer"},
-	"node/internal/machine":     {},
-	"node/internal/readlimit":   {},
-	"node/internal/devicecheck": {"node/disk/emulate", "node/storage", "workloads/units"},
-	"node/internal/nodemeta":    {"node/cluster", "node/disk", "node/wire"},
+	// used by node/server
+	"node/internal/throttle": {"node/cluster", "node/timer"},
 	// these run member on a real and on a simulated machine: see rules_test.go
 	"node/server":       {"node/...", "workloads/cpuinfo", "workloads/loopback", "workloads/units"},
 	"node/internal/sim": {"node/..."},
@@ -298,13 +294,11 @@ var layers = map[string][]string{
 		"node/cluster", "planner/catalog", "planner/model", "planner/planfile", "planner/requirements", "planner/store",
 		"planner/store/registry", "planner/topology", "workloads/strict",
 	},
-	"planner/internal/keypattern":  {},
-	"planner/internal/timeseries":  {"planner/model"},
-	"planner/internal/promql":      {"loadgen/address", "planner/internal/timeseries", "workloads/display"},
-	"planner/internal/valuesample": {"node/compression", "node/record"},
+	"planner/internal/timeseries": {"planner/model"},
+	"planner/internal/promql":     {"loadgen/address", "planner/internal/timeseries", "workloads/display"},
 	"planner/internal/observe": {
-		"loadgen/address", "loadgen/serverstats", "loadgen/target...", "node/client", "node/cluster", "node/record",
-		"planner/internal/keypattern", "planner/internal/promql", "planner/internal/timeseries", "planner/internal/valuesample",
+		"loadgen/address", "loadgen/serverstats", "loadgen/target...", "node/client", "node/cluster", "node/compression",
+		"node/record", "planner/internal/promql", "planner/internal/timeseries",
 		"planner/model", "planner/requirements", "planner/store", "planner/store/...", "workloads/display",
 		"workloads/units",
 	},

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"headroom/loadgen/serverstats"
-	"headroom/planner/internal/keypattern"
 	"headroom/planner/requirements"
 )
 
@@ -137,7 +136,7 @@ func TestTheSecondScanFindsTheGrowingPattern(t *testing.T) {
 	}
 	write("1")
 	for _, word := range strings.Fields("a b c d e f g h i j k l m n o p q r s t") {
-		r.fill(keypattern.MinSupport, 40_000, "'set','xy"+word+":'..i,v")
+		r.fill(minPatternSupport, 40_000, "'set','xy"+word+":'..i,v")
 	}
 	system := &redisSystem{cfg: &Config{Target: specOf(t, "redis://"+r.addr)},
 		seen: &Seen{Spaces: []Space{{}}, Today: requirements.Today{Shards: 1}}}

@@ -11,7 +11,6 @@ import (
 
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/aerospike"
-	"headroom/planner/internal/valuesample"
 	"headroom/planner/model"
 )
 
@@ -70,7 +69,7 @@ func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *Space) {
 		space.note("The servers compress to %.0f %%. Sizes are before compression.", 100*r)
 	}
 	var all sample
-	var values valuesample.Sample
+	var values valueSample
 	scanned := 0
 	for _, set := range strata {
 		var r Remarks
@@ -89,7 +88,7 @@ func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *Space) {
 			t.slackBytes = t.bytes / 2
 		}
 		if a.isHeadroom && !t.agreesWith(s.storedBytes()) { // the nodes may compress, and the sizes then include that
-			values = valuesample.Sample{}
+			values = valueSample{}
 		}
 		s = s.reconcile(t, complete, &r)
 		values.EndGroup(s.weightedSum((*item).bodyBytes))
@@ -111,7 +110,7 @@ func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *Space) {
 	space.setDictionaryRatio(&values)
 }
 
-func (a *aerospikeNamespace) newScanner(set aerospikeSet, strata []aerospikeSet, flash bool, values *valuesample.Sample) partitionScanner {
+func (a *aerospikeNamespace) newScanner(set aerospikeSet, strata []aerospikeSet, flash bool, values *valueSample) partitionScanner {
 	return func(ctx context.Context, first, n, limit int) (s sample, err error) {
 		records, err := a.cluster.Sample(ctx, aerospike.SampleRequest{Set: set.name, First: first, Partitions: n, Limit: limit})
 		for i := range records {
@@ -119,7 +118,7 @@ func (a *aerospikeNamespace) newScanner(set aerospikeSet, strata []aerospikeSet,
 			if r.Set == set.name || !slices.ContainsFunc(strata, func(x aerospikeSet) bool { return x.name == r.Set && x.name != "" }) {
 				s = append(s, a.toItem(r, flash))
 				if !values.GroupFull() && len(r.Contents) > 0 {
-					values.Add(valuesample.Body(r.Set, r.Key, r.Contents...), s[len(s)-1].bodyBytes())
+					values.Add(recordBody(r.Set, r.Key, r.Contents...), s[len(s)-1].bodyBytes())
 				}
 			}
 		}

@@ -5,12 +5,11 @@ import (
 
 	"headroom/loadgen/target/memcached"
 	"headroom/loadgen/target/redis"
-	"headroom/planner/internal/valuesample"
 )
 
 // setDictionaryRatio sets the compression ratio of the records, unless too few of their values could be read.
-func (s *Space) setDictionaryRatio(values *valuesample.Sample) {
-	e, ok := values.Estimate()
+func (s *Space) setDictionaryRatio(values *valueSample) {
+	e, ok := values.estimate()
 	if !ok {
 		s.note("dictionary-ratio is not measured, because too few values could be read.")
 		return
@@ -28,7 +27,7 @@ func (it *item) bodyBytes() float64 {
 
 // bodyStep reads a part of each string, and each small hash. Headroom does not serve the other types.
 var bodyStep = inspectionStep{commands: (*redisValue).bodyCommands, parse: (*redisValue).parseBody,
-	replyBytes: func(v *redisValue) float64 { return min(v.contentBytes(), valuesample.MaxValueBytes) }}
+	replyBytes: func(v *redisValue) float64 { return min(v.contentBytes(), maxSampledValueBytes) }}
 
 // contentBytes estimates the size of a reply with the whole value.
 func (v *redisValue) contentBytes() float64 {
@@ -43,9 +42,9 @@ func (v *redisValue) bodyCommands() [][]string {
 	switch {
 	case !v.wantsBody:
 	case v.kind == "string" && v.length > 0:
-		from, to := valuesample.RandomPart(int(v.length))
+		from, to := randomPart(int(v.length))
 		return [][]string{{"GETRANGE", v.name, fmt.Sprint(from), fmt.Sprint(to - 1)}}
-	case v.kind == "hash" && len(v.elementSizes) > 0 && v.contentBytes() <= valuesample.MaxValueBytes:
+	case v.kind == "hash" && len(v.elementSizes) > 0 && v.contentBytes() <= maxSampledValueBytes:
 		return [][]string{{"HGETALL", v.name}}
 	}
 	return nil
@@ -53,15 +52,15 @@ func (v *redisValue) bodyCommands() [][]string {
 
 func (v *redisValue) parseBody(r []redis.Reply) {
 	if fields := r[0].Words(); len(fields) > 0 {
-		v.body = valuesample.Body("", v.name, fields...)
+		v.body = recordBody("", v.name, fields...)
 	} else if r[0].Text != "" {
-		v.body = valuesample.Body("", v.name, "v", r[0].Text)
+		v.body = recordBody("", v.name, "v", r[0].Text)
 	}
 }
 
 // sampleBodies inspects keys and adds their values to the sample. A key that was listed twice is read once, because a
 // dictionary that has learned a value compresses it too well.
-func (db *database) sampleBodies(keys []inspectedKey, into *valuesample.Sample) ([]item, error) {
+func (db *database) sampleBodies(keys []inspectedKey, into *valueSample) ([]item, error) {
 	values := make([]redisValue, len(keys))
 	for i, key := range keys {
 		values[i] = redisValue{name: key.name, wantsBody: !db.readKeys[key.name] && !into.Full()}
@@ -77,14 +76,14 @@ func (db *database) sampleBodies(keys []inspectedKey, into *valuesample.Sample) 
 }
 
 // maxPeekedBytes is the largest value that is read from memcached, which cannot return a part of a value.
-const maxPeekedBytes = 2 * valuesample.MaxValueBytes
+const maxPeekedBytes = 2 * maxSampledValueBytes
 
 // addMemcachedValues adds the values of keys to the sample.
-func addMemcachedValues(c *memcached.Console, keys []string, into *valuesample.Sample) {
+func addMemcachedValues(c *memcached.Console, keys []string, into *valueSample) {
 	values, _ := c.Peek(keys, maxPeekedBytes) // the next request reports a lost connection
 	for i, v := range values {
 		if v != "" {
-			into.Add(valuesample.Body("", keys[i], "v", v), float64(len(keys[i])+len(v)))
+			into.Add(recordBody("", keys[i], "v", v), float64(len(keys[i])+len(v)))
 		}
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"headroom/node/compression"
 	"headroom/node/record"
 	"headroom/node/server"
-	"headroom/planner/internal/valuesample"
 	"headroom/planner/requirements"
 )
 
@@ -32,7 +31,7 @@ func orderKey(i int) string { return fmt.Sprint("order:", i) }
 func ratioOfOrders() float64 {
 	var bodies [][]byte
 	for i := range 1200 {
-		bodies = append(bodies, valuesample.Body("", orderKey(i), "v", order(i)))
+		bodies = append(bodies, recordBody("", orderKey(i), "v", order(i)))
 	}
 	ratio, _ := compression.Ratio(bodies)
 	return ratio
@@ -83,15 +82,15 @@ func TestEveryPartOfLongValuesCounts(t *testing.T) {
 	r := startRedis(t, "valkey-server")
 	const records, partBytes = 1000, 7500
 	noise := rand.NewChaCha8([32]byte{})
-	var sample valuesample.Sample
+	var sample valueSample
 	for i := range records { // each value has a header that compresses to almost nothing, and a rest that does not compress
 		value := make([]byte, 4*partBytes)
 		noise.Read(value[partBytes:])
 		r.do("SET", orderKey(i), string(value))
-		sample.Add(valuesample.Body("", orderKey(i), "v", string(value)), float64(len(value)))
+		sample.Add(recordBody("", orderKey(i), "v", string(value)), float64(len(value)))
 	}
 	near(t, "the ratio of strings", r.observedRatio("redis://"+r.addr), 4.0/3, 0.15)
-	e, _ := sample.Estimate()
+	e, _ := sample.estimate()
 	near(t, "the ratio of whole records", e.Ratio, 4.0/3, 0.15)
 }
 

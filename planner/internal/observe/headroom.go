@@ -13,7 +13,6 @@ import (
 	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
 	"headroom/node/record"
-	"headroom/planner/internal/valuesample"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
 	headroomstore "headroom/planner/store/headroom"
@@ -280,7 +279,7 @@ type headroomScanner struct {
 	namespace string
 	flash     bool
 	ratio     float64 // the compression ratio that the nodes report, or 1
-	values    valuesample.Sample
+	values    valueSample
 }
 
 func (h *headroomScanner) scan(ctx context.Context, first, n, limit int) (part sample, err error) {

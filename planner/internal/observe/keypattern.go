@@ -1,7 +1,4 @@
-// Package keypattern groups keys by their structure, such as user:*:cart, and keeps identifiers out of the result.
-//
-// Start reading at Of.
-package keypattern
+package observe
 
 import (
 	"cmp"
@@ -10,14 +7,14 @@ import (
 )
 
 const (
-	// separators divide a key into segments. Any other byte belongs to a segment.
-	separators = ":/|._-#{}="
+	// keySeparators divide a key into segments. Any other byte belongs to a segment.
+	keySeparators = ":/|._-#{}="
 	// wildcard replaces one or more segments that may identify something.
 	wildcard = "*"
 	// maxPatternBytes and maxSegments bound the start of a key from which its pattern is derived.
 	maxPatternBytes, maxSegments = 60, 16
-	// MinSupport is the number of keys that must share a word before it can be taken as part of their structure.
-	MinSupport = 20
+	// minPatternSupport is the number of keys that must share a word before it can be taken as part of their structure.
+	minPatternSupport = 20
 	// maxPrefixes is the most uncommon words that keys can start with. More are taken to be the names of users or tenants.
 	maxPrefixes = 24
 )
@@ -70,9 +67,9 @@ type keyParser struct {
 
 // next moves to the next segment. It reports false at the end of the key.
 func (k *keyParser) next() bool {
-	text := strings.TrimLeft(k.rest, separators)
+	text := strings.TrimLeft(k.rest, keySeparators)
 	k.separator = k.rest[:min(len(k.rest)-len(text), 3)]
-	end := strings.IndexAny(text, separators)
+	end := strings.IndexAny(text, keySeparators)
 	if end < 0 {
 		end = len(text)
 	}
@@ -102,9 +99,9 @@ func commonPrefix(segment string) string {
 	return ""
 }
 
-// Of returns the pattern of each key, such as user:*:cart. Patterns contain only letters, separators and
+// keyPatterns returns the pattern of each key, such as user:*:cart. Patterns contain only letters, separators and
 // wildcards. When in doubt, a segment becomes a wildcard; see structuralWords.
-func Of(names []string) []string {
+func keyPatterns(names []string) []string {
 	keys, patterns := make([]*keyParser, len(names)), make([]string, len(names))
 	for i, name := range names {
 		if strings.Contains(name, "@") {
@@ -159,7 +156,7 @@ func finishPattern(prefix string, truncated bool) string {
 }
 
 // structuralWords returns the current words of the keys that describe their structure. All keys have the given prefix.
-// A common word qualifies, unless it is a rare one among many others. An application's own word needs MinSupport keys,
+// A common word qualifies, unless it is a rare one among many others. An application's own word needs minPatternSupport keys,
 // and must not look like a name: it may not follow a word such as "user", nor be one of several alternatives.
 func structuralWords(prefix string, keys []*keyParser) map[string]bool {
 	afterWildcard := strings.HasSuffix(prefix, wildcard)
@@ -172,7 +169,7 @@ func structuralWords(prefix string, keys []*keyParser) map[string]bool {
 		if support[k.word] == nil {
 			support[k.word] = map[string]bool{}
 		}
-		if len(support[k.word]) < MinSupport {
+		if len(support[k.word]) < minPatternSupport {
 			support[k.word][witness] = true
 		}
 	}
@@ -181,17 +178,17 @@ func structuralWords(prefix string, keys []*keyParser) map[string]bool {
 	for word, keys := range support {
 		if !isCommonWord(word) {
 			own++
-			repeated += min(len(keys)/(MinSupport/4), 1)
+			repeated += min(len(keys)/(minPatternSupport/4), 1)
 		}
 	}
-	previous := strings.ToLower(prefix[strings.LastIndexAny(prefix, separators)+1:])
+	previous := strings.ToLower(prefix[strings.LastIndexAny(prefix, keySeparators)+1:])
 	allowsOwn := own == 1 && (scopeWords[previous] || !isCommonWord(previous))
 	if prefix == "" {
 		allowsOwn = repeated <= maxPrefixes
 	}
 	words := map[string]bool{}
 	for word, keys := range support {
-		frequent := len(keys) == MinSupport
+		frequent := len(keys) == minPatternSupport
 		if isCommonWord(word) {
 			words[word] = frequent || prefix == "" || own <= maxPrefixes
 		} else {

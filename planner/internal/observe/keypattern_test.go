@@ -1,4 +1,4 @@
-package keypattern
+package observe
 
 import (
 	"encoding/base64"
@@ -12,7 +12,7 @@ import (
 )
 
 func distinctPatterns(names []string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(Of(names))))
+	return slices.Compact(slices.Sorted(slices.Values(keyPatterns(names))))
 }
 
 func TestKeysAreGroupedByTheirStructure(t *testing.T) {
@@ -43,7 +43,7 @@ func TestKeysAreGroupedByTheirStructure(t *testing.T) {
 	f(1, "alice bob \x1b[2J\xff ::", "*")
 }
 
-// Whatever the identifiers, separators and number of keys, a pattern has only the words of the keys' structure.
+// Whatever the identifiers, keySeparators and number of keys, a pattern has only the words of the keys' structure.
 func TestPatternsContainNoIdentifier(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -70,7 +70,7 @@ func TestPatternsContainNoIdentifier(t *testing.T) {
 		}
 		for _, pattern := range distinctPatterns(names) {
 			rest := strings.NewReplacer("user", "", "cart", "", "session", "", "profile", "").Replace(pattern)
-			if strings.Trim(rest, separators+wildcard) != "" {
+			if strings.Trim(rest, keySeparators+wildcard) != "" {
 				t.Fatalf("seed %d: keys such as %q have the pattern %q", seed, names[0], pattern)
 			}
 			if err := requirements.Blank().Set("today.patterns=" + requirements.Pattern{Name: pattern, Type: "set"}.String()); err != nil {

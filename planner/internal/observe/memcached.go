@@ -11,7 +11,6 @@ import (
 
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/memcached"
-	"headroom/planner/internal/valuesample"
 	"headroom/planner/requirements"
 )
 
@@ -144,7 +143,7 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *Space
 	items, rejection := c.Stats("items")
 	slabs, _ := c.Stats("slabs") // optional; versions before 1.5 report the bytes here
 	var unlisted sample
-	var values valuesample.Sample
+	var values valueSample
 	defer space.setDictionaryRatio(&values)
 	for _, key := range slices.Sorted(maps.Keys(items)) { // items:5:number
 		class, ok := strings.CutSuffix(strings.TrimPrefix(key, "items:"), ":number")

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"headroom/planner/internal/keypattern"
 	"headroom/planner/requirements"
 )
 
@@ -59,7 +58,7 @@ func (k *keyspace) indexPatterns() *patternIndex {
 		}
 	}
 	names := slices.Collect(maps.Keys(x.byKey))
-	for i, pattern := range keypattern.Of(names) {
+	for i, pattern := range keyPatterns(names) {
 		if x.byName[pattern] == nil {
 			x.byName[pattern] = &patternTotals{name: pattern, bytesByKind: map[string]float64{}}
 		}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"headroom/loadgen/serverstats"
-	"headroom/planner/internal/valuesample"
 )
 
 const (
@@ -131,7 +130,7 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 		return err
 	}
 	var all sample
-	var values valuesample.Sample
+	var values valueSample
 	complete, inspected := true, 0
 	for _, db := range k.databases {
 		s, err := db.inspectSubset(ctx, k.numKeys, k.estimateMemory(), &values)
@@ -275,7 +274,7 @@ func (db *database) listKeys() (names []string, err error) {
 
 // inspectSubset inspects a weighted subset of the measured keys. Half of the subset is selected in proportion to size and
 // half uniformly. allKeys and allBytes are the totals of all databases. Large keys are always selected.
-func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64, values *valuesample.Sample) (s sample, err error) {
+func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64, values *valueSample) (s sample, err error) {
 	if ok, err := db.server.selectDatabase(db.number); !ok || len(db.measuredKeys) == 0 {
 		return nil, err
 	}

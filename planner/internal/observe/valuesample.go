@@ -1,9 +1,4 @@
-// Package valuesample estimates from sampled records how well a Headroom node would compress them.
-//
-// The invariant to know: values and dictionaries stay in memory, and only the ratio leaves the package.
-//
-// Start reading at Sample.
-package valuesample
+package observe
 
 import (
 	"math/rand/v2"
@@ -14,18 +9,19 @@ import (
 )
 
 const (
-	// MaxValueBytes is the longest part of a value that is sampled. A longer part would compress only slightly better.
-	MaxValueBytes = 8000
-	// maxBytes bounds the memory of a Sample. Further records count as incompressible.
-	maxBytes = 80 << 20
+	// maxSampledValueBytes is the longest part of a value that is sampled. A longer part would compress only slightly better.
+	maxSampledValueBytes = 8000
+	// maxValueSampleBytes bounds the memory of a valueSample. Further records count as incompressible.
+	maxValueSampleBytes = 80 << 20
 	// A group of records that were drawn with equal probability is large enough at either of these limits.
 	maxGroupRecords, maxGroupBytes = 2 * compression.MaxSamples, 2 * compression.MaxSampleBytes
-	// minRecords is the fewest records that give a ratio.
-	minRecords = 2 * compression.MinSamples
+	// minRecordsForRatio is the fewest records that give a ratio.
+	minRecordsForRatio = 2 * compression.MinSamples
 )
 
-// Sample is a weighted sample of distinct records. The zero value is empty.
-type Sample struct {
+// valueSample is a weighted sample of distinct records. It estimates how well a Headroom node would
+// compress them. Its values and dictionaries stay in memory, and only the ratio is reported. The zero value is empty.
+type valueSample struct {
 	bodies      []weightedBody
 	bytes       int     // the length of all bodies
 	unreadBytes float64 // the part of the data set that no body represents
@@ -38,17 +34,17 @@ type weightedBody struct {
 	weight float64 // the bytes of the data set that the body represents
 }
 
-// RandomPart divides a value into equal parts of at most MaxValueBytes, and returns the bounds of a random one. The start
+// randomPart divides a value into equal parts of at most maxSampledValueBytes, and returns the bounds of a random one. The start
 // of a value, such as the header of an image, may compress unlike the rest. length must be positive.
-func RandomPart(length int) (from, to int) {
-	parts := (length + MaxValueBytes - 1) / MaxValueBytes
+func randomPart(length int) (from, to int) {
+	parts := (length + maxSampledValueBytes - 1) / maxSampledValueBytes
 	i := rand.IntN(parts)
 	return i * length / parts, (i + 1) * length / parts
 }
 
-// Body encodes a record as a node stores it. The key is stored unless it is empty. Bins that a node would reject, such
+// recordBody encodes a record as a node stores it. The key is stored unless it is empty. Bins that a node would reject, such
 // as those with long names, become a single bin.
-func Body(set, key string, namesAndValues ...string) []byte {
+func recordBody(set, key string, namesAndValues ...string) []byte {
 	var storedKey record.Value
 	if key != "" {
 		storedKey = record.String(key)
@@ -66,14 +62,14 @@ func Body(set, key string, namesAndValues ...string) []byte {
 	return body
 }
 
-// Add adds a copy of a RandomPart of a record's body, which represents the given bytes of the data set. A nil body stands
+// Add adds a copy of a randomPart of a record's body, which represents the given bytes of the data set. A nil body stands
 // for a record that could not be read, which counts as incompressible.
-func (s *Sample) Add(body []byte, bytes float64) {
+func (s *valueSample) Add(body []byte, bytes float64) {
 	if len(body) == 0 || s.Full() {
 		s.unreadBytes += bytes
 		return
 	}
-	from, to := RandomPart(len(body))
+	from, to := randomPart(len(body))
 	body = slices.Clone(body[from:to])
 	s.bodies = append(s.bodies, weightedBody{body, bytes})
 	s.bytes += len(body)
@@ -81,15 +77,15 @@ func (s *Sample) Add(body []byte, bytes float64) {
 }
 
 // Full reports whether the sample keeps no more bodies.
-func (s *Sample) Full() bool { return s.bytes >= maxBytes }
+func (s *valueSample) Full() bool { return s.bytes >= maxValueSampleBytes }
 
 // GroupFull reports whether enough records were added since the last EndGroup, if they were drawn with equal probability.
-func (s *Sample) GroupFull() bool {
+func (s *valueSample) GroupFull() bool {
 	return len(s.bodies)-s.groupStart >= maxGroupRecords || s.groupBytes >= maxGroupBytes || s.Full()
 }
 
 // EndGroup scales the bodies that were added since the last call, so that together they represent the given bytes.
-func (s *Sample) EndGroup(bytes float64) {
+func (s *valueSample) EndGroup(bytes float64) {
 	group, sum := s.bodies[s.groupStart:], 0.0
 	for _, b := range group {
 		sum += b.weight
@@ -103,17 +99,17 @@ func (s *Sample) EndGroup(bytes float64) {
 	s.groupStart, s.groupBytes = len(s.bodies), 0
 }
 
-// Estimate is the result of a Sample.
-type Estimate struct {
+// ratioEstimate is the result of a valueSample.
+type ratioEstimate struct {
 	Ratio       float64 // the original bytes of the data set divided by its stored bytes
 	Records     int     // the number of records that were compressed
 	UnreadShare float64 // the share of the data set that counts as incompressible, because it was not read
 }
 
-// Estimate compresses each half of the sample with a dictionary that it trains on the other half. It reports false if
+// estimate compresses each half of the sample with a dictionary that it trains on the other half. It reports false if
 // there are too few records. The sample must not be used afterwards.
-func (s *Sample) Estimate() (e Estimate, ok bool) {
-	if len(s.bodies) < minRecords {
+func (s *valueSample) estimate() (e ratioEstimate, ok bool) {
+	if len(s.bodies) < minRecordsForRatio {
 		return e, false
 	}
 	rand.Shuffle(len(s.bodies), func(i, j int) { s.bodies[i], s.bodies[j] = s.bodies[j], s.bodies[i] })
@@ -130,7 +126,7 @@ func (s *Sample) Estimate() (e Estimate, ok bool) {
 			stored += b.weight / d.Ratio([][]byte{b.data})
 		}
 	}
-	return Estimate{Ratio: original / stored, Records: len(s.bodies), UnreadShare: s.unreadBytes / original}, stored > 0
+	return ratioEstimate{Ratio: original / stored, Records: len(s.bodies), UnreadShare: s.unreadBytes / original}, stored > 0
 }
 
 // trainingRecords is about as many records as a node trains its first dictionary on.
