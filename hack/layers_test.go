@@ -171,7 +171,7 @@ var layers = map[string][]string{
 		"workloads/command", "workloads/units",
 	},
 	"node/internal/admin/recordcmd": {
-		"node/client", "node/cluster", "node/internal/admin/adminclient", "node/record", "workloads/command",
+		"node/client", "node/cluster", "node/internal/admin/adminclient", "node/record", "node/server", "workloads/command",
 		"workloads/text", "workloads/units",
 	},
 	"node/internal/program": {"node/...", "workloads/..."},

@@ -188,13 +188,14 @@ func statusHistogram(l *stats.Latency) StatusHistogram {
 	return StatusHistogram{Counts: h.Counts[:], SumS: h.Sum.Seconds()}
 }
 
-// StatusLimits holds the settings at which a namespace evicts records or stops writes.
+// StatusLimits holds the settings at which a namespace expires or evicts records, or stops writes.
 type StatusLimits struct {
 	MemoryUsedBytes   int64 `json:"memory_used_bytes"`
 	MemoryLimitBytes  int64 `json:"memory_limit_bytes"` // 0: none
 	DataInMemory      bool  `json:"data_in_memory"`     // false: only the index is in memory
 	StopWritesUsedPct int   `json:"stop_writes_used_pct"`
 	EvictUsedPct      int   `json:"evict_used_pct"` // 0: eviction is off
+	DefaultTTLS       int64 `json:"default_ttl_s"`  // 0: records without a TTL never expire
 }
 
 // StatusLatency summarizes a sample of the reads or writes that clients sent to this node in the
@@ -506,6 +507,7 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		DataInMemory:      len(devices) == 0 || ns.cfg.InMemory,
 		StopWritesUsedPct: cmp.Or(ns.currentConfig().StopWritesUsed, storage.DefaultStopUsed),
 		EvictUsedPct:      ns.currentConfig().EvictUsed,
+		DefaultTTLS:       int64(ns.cfg.DefaultTTL),
 	}
 	ns.addCompressionStats(&s)
 	s.Eviction = ns.evictionState(s.UsedPct).String()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"headroom/node/client"
+	"headroom/node/server"
 	"headroom/workloads/command"
 	"headroom/workloads/text"
 )
@@ -20,7 +21,7 @@ import (
 const maxDocumentBytes = 64 << 20
 
 // putFromFile writes the records of a file. It stops at the first one that fails.
-func (p *putFlags) putFromFile(ctx context.Context, c *command.Call) error {
+func (p *putFlags) putFromFile(ctx context.Context, c *command.Call, opts []client.Option) error {
 	in := os.Stdin
 	if p.inputPath != text.Stdin {
 		file, err := os.Open(p.inputPath)
@@ -42,12 +43,13 @@ func (p *putFlags) putFromFile(ctx context.Context, c *command.Call) error {
 	written, expired := 0, 0
 	for err == nil && objects.Scan() {
 		var wrote bool
-		if wrote, err = p.putDocument(ctx, db, objects.Bytes()); wrote {
+		if wrote, err = p.putDocument(ctx, db, objects.Bytes(), opts); wrote {
 			written++
 		} else if err == nil {
 			expired++
 		}
 	}
+	p.warnOfUnusedDefaultTTL(c.Err)
 	if err == nil {
 		if err = objects.Err(); errors.Is(err, bufio.ErrTooLong) {
 			err = fmt.Errorf("the record has more than %d MiB of JSON", maxDocumentBytes>>20)
@@ -62,8 +64,23 @@ func (p *putFlags) putFromFile(ctx context.Context, c *command.Call) error {
 	return err
 }
 
-// putDocument writes the record of one JSON object, unless it has expired.
-func (p *putFlags) putDocument(ctx context.Context, db *client.Client, object []byte) (wrote bool, err error) {
+// warnOfUnusedDefaultTTL warns if records never expire although their namespace has a default TTL. It is
+// silent if the node does not report that setting.
+func (p *putFlags) warnOfUnusedDefaultTTL(w io.Writer) {
+	var status server.Status
+	if p.withoutExpiry == 0 || p.ttl != "" || p.SendCommand(server.AdminStatus, &status) != nil {
+		return
+	}
+	for _, ns := range status.Namespaces {
+		if ns.Name == p.namespace && ns.Limits.DefaultTTLS > 0 {
+			fmt.Fprintf(w, "warning: %d records have no \"expires\" and never expire; --ttl default applies the namespace's default-ttl of %v\n",
+				p.withoutExpiry, time.Duration(ns.Limits.DefaultTTLS)*time.Second)
+		}
+	}
+}
+
+// putDocument writes the record of one JSON object, unless it has expired. opts apply if the object states no expiry.
+func (p *putFlags) putDocument(ctx context.Context, db *client.Client, object []byte, opts []client.Option) (wrote bool, err error) {
 	d, err := parseDocument(object)
 	if err != nil {
 		return false, err
@@ -81,11 +98,12 @@ func (p *putFlags) putDocument(ctx context.Context, db *client.Client, object []
 	if err != nil {
 		return false, err
 	}
-	opts := []client.Option{client.WithStoredKey()}
 	if d.Expires.stated {
-		opts = append(opts, client.WithTTL(left))
+		opts = []client.Option{client.WithStoredKey(), client.WithTTL(left)}
 	}
-	err = db.Put(ctx, k, d.bins(), opts...)
+	if err = db.Put(ctx, k, d.bins(), opts...); err == nil && !d.Expires.stated {
+		p.withoutExpiry++
+	}
 	return err == nil, err
 }
 

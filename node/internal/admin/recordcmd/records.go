@@ -37,7 +37,8 @@ func Commands() []command.Verb {
 		{Name: "put", Args: "[KEY] [BIN=VALUE…]", About: "write a record", Text: keyHelp + `
 VALUE uses the same notation: 1 is an integer, 1.0 a float, true a boolean, 0x00ff bytes, '"1"' a string,
 '[1,2]' a list, '{"a":1}' a map. put replaces the whole record. With --merge it changes only the given
-bins, and null removes a bin. With --from, --set writes all records into that set.`,
+bins, and null removes a bin. With --from, --set writes all records into that set, and --ttl applies to
+those without "expires", which otherwise never expire.`,
 			Example: `headroom-node put 7 name=Ada age=36 --set users
 headroom-node put 7 age=37 --merge --set users
 headroom-node put --from users.jsonl`, Make: putCommand},
@@ -225,11 +226,13 @@ type putFlags struct {
 	inputPath          string
 	merge              bool
 	expectedGeneration int
+	withoutExpiry      int // the number of imported records that stated no expiry
 }
 
 func putCommand(f *pflag.FlagSet) command.Run {
 	p := &putFlags{targetFlags: addTargetFlags(f), flags: f, expectedGeneration: -1}
-	f.StringVar(&p.ttl, "ttl", "", "time to live: a `DURATION`, or never (default: the namespace's default-ttl; with --merge, unchanged)")
+	f.StringVar(&p.ttl, "ttl", "", "time to live: a `DURATION`, never, or default for the namespace's default-ttl (default: that TTL; "+
+		"with --merge, unchanged; with --from, never)")
 	f.BoolVar(&p.merge, "merge", false, "change only the given bins and keep the others")
 	command.Count(f, &p.expectedGeneration, "generation", "write only if the record has this generation; 0 writes only if the record does not exist")
 	f.StringVar(&p.inputPath, "from", "", "`FILE` of records in the format of get and scan, or a JSON array of them; - reads standard input")
@@ -237,18 +240,18 @@ func putCommand(f *pflag.FlagSet) command.Run {
 }
 
 func (p *putFlags) run(ctx context.Context, c *command.Call) error {
-	if p.inputPath != "" {
-		if len(c.Args) > 0 || p.merge || p.expectedGeneration >= 0 || p.ttl != "" {
-			return command.Usagef("put --from cannot be combined with KEY, --merge, --generation or --ttl")
-		}
-		return p.putFromFile(ctx, c)
-	}
-	if len(c.Args) < 2 {
-		return command.Usagef("put needs a KEY and at least one BIN=VALUE, or --from FILE")
-	}
 	opts, err := p.options()
 	if err != nil {
 		return command.Usage(err)
+	}
+	if p.inputPath != "" {
+		if len(c.Args) > 0 || p.merge || p.expectedGeneration >= 0 {
+			return command.Usagef("put --from cannot be combined with KEY, --merge or --generation")
+		}
+		return p.putFromFile(ctx, c, opts)
+	}
+	if len(c.Args) < 2 {
+		return command.Usagef("put needs a KEY and at least one BIN=VALUE, or --from FILE")
 	}
 	var bins []record.Bin
 	for _, arg := range c.Args[1:] {
@@ -290,12 +293,13 @@ func binWriteOps(bins []record.Bin) []record.Op {
 func (p *putFlags) options() ([]client.Option, error) {
 	opts := []client.Option{client.WithStoredKey()}
 	switch {
-	case p.ttl == "never":
+	case p.ttl == "default": // the node applies it to a write without a TTL
+	case p.ttl == "never", p.ttl == "" && p.inputPath != "":
 		opts = append(opts, client.WithTTL(0))
 	case p.ttl != "":
 		d, err := units.ParseDuration(p.ttl)
 		if err != nil || d <= 0 {
-			return nil, fmt.Errorf("--ttl: %q: expected a duration such as 30m, or never", p.ttl)
+			return nil, fmt.Errorf("--ttl: %q: expected a duration such as 30m, never or default", p.ttl)
 		}
 		opts = append(opts, client.WithTTL(d))
 	case p.merge:

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"headroom/node/disk/faulty"
 	"headroom/node/record"
@@ -22,6 +23,9 @@ func caller(t *testing.T) func(code int, want, line string, args ...string) stri
 	f, _ := callerOn(t, t.TempDir())
 	return f
 }
+
+// endOfOutput follows standard output and standard error in the text that a caller searches.
+const endOfOutput = "<end>"
 
 func callerOn(t *testing.T, dir string, spaces ...server.NamespaceConfig) (f func(code int, want, line string, args ...string) string,
 	stop func()) {
@@ -38,7 +42,7 @@ func callerOn(t *testing.T, dir string, spaces ...server.NamespaceConfig) (f fun
 		p := command.Program{Name: "headroom-node", Verbs: Commands()}
 		args = append(append([]string{"headroom-node"}, strings.Fields(line)...), args...)
 		got := p.Main(context.Background(), append(args, "--addr", n.Addr(), "--credentials", dir+"/certs", "--timeout", "1m"), &out, &errs)
-		if text := out.String() + errs.String(); got != code || !strings.Contains(text, want) {
+		if text := out.String() + errs.String() + endOfOutput; got != code || !strings.Contains(text, want) {
 			t.Errorf("%q: exit %d, %s; want %d and %q", args, got, text, code, want)
 		}
 		return out.String()
@@ -135,14 +139,36 @@ func TestATTLOfACenturyIsRejectedAndKeepsTheRecord(t *testing.T) {
 	f(0, "Ada", "get 7")
 }
 
-func TestImportedRecordsWithoutAnExpiryGetTheDefaultTTL(t *testing.T) {
-	f, _ := callerOn(t, t.TempDir(), server.NamespaceConfig{Name: "default", DefaultTTL: 3600})
-	f(0, "3 records written", "put --from "+file(t, `{"key":1,"bins":{"v":1}}
-		{"key":2,"expires":null,"bins":{"v":1}}
-		{"key":3,"expires":"2100-01-01T00:00:00Z","bins":{"v":1}}`))
-	f(0, `"expires":"20`, "get 1")
-	f(0, `"expires":null`, "get 2")
-	f(0, `"expires":"2100-01-01T`, "get 3")
+func TestImportedRecordsExpireOnlyOnRequest(t *testing.T) {
+	f, _ := callerOn(t, t.TempDir(), server.NamespaceConfig{Name: "default", DefaultTTL: 7200}, server.NamespaceConfig{Name: "other"})
+	const stated = `{"key":2,"expires":null,"bins":{"v":1}} {"key":3,"expires":"2100-01-01T00:00:00Z","bins":{"v":1}}`
+	path := file(t, `{"key":1,"bins":{"v":1}}`+stated)
+	const warning = `warning: 1 records have no "expires" and never expire; --ttl default applies the namespace's default-ttl of 2h0m0s` + "\n"
+	for _, c := range []struct {
+		namespace, flags, warning string
+		ttl                       time.Duration
+	}{
+		{"default", "", warning, 0},
+		{"default", "--ttl default", "", 2 * time.Hour},
+		{"default", "--ttl never", "", 0},
+		{"default", "--ttl 5h", "", 5 * time.Hour},
+		{"other", "", "", 0},
+		{"other", "--ttl default", "", 0},
+	} {
+		in := " --namespace " + c.namespace
+		f(0, "3 records written, 0 had expired\n"+c.warning+endOfOutput, "put --from "+path+" "+c.flags+in)
+		d, err := parseDocument([]byte(f(0, "", "get 1"+in)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if left, _ := d.ttl(time.Now()); left.Round(time.Hour) != c.ttl {
+			t.Errorf("%+v: the record lives for %v", c, left)
+		}
+		f(0, `"expires":null`, "get 2"+in)
+		f(0, `"expires":"2100-01-01T`, "get 3"+in)
+	}
+	f(0, "2 records written, 0 had expired\n"+endOfOutput, "put --from "+file(t, stated))
+	f(1, warning, "put --from "+file(t, `{"key":1,"bins":{"v":1}} oops`))
 }
 
 func TestValuesKeepTheirTypeInJSON(t *testing.T) {
