@@ -26,9 +26,6 @@ const (
 	UDPSegment        = unix.UDP_SEGMENT
 )
 
-// GetTermios is the ioctl request that reads a terminal's settings.
-const GetTermios = unix.TCGETS
-
 // Fallocate allocates the first size bytes of a file.
 func Fallocate(fd int, mode uint32, size int64) error { return unix.Fallocate(fd, mode, 0, size) }
 

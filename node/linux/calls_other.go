@@ -27,9 +27,6 @@ const (
 	UDPSegment        = 0
 )
 
-// GetTermios is the ioctl request that reads a terminal's settings.
-const GetTermios = unix.TIOCGETA
-
 // Fallocate is not supported.
 func Fallocate(int, uint32, int64) error { return Require("fallocate") }
 

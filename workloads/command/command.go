@@ -12,9 +12,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
+	"github.com/charmbracelet/x/term"
 	"github.com/spf13/pflag"
 )
 
@@ -205,4 +207,10 @@ func (p *Program) commandNames() []string {
 // allCommands returns the program's verbs and those that every program has.
 func (p *Program) allCommands() []Verb {
 	return append(slices.Clone(p.Verbs), p.builtinCommands()...)
+}
+
+// IsTerminal reports whether w is a terminal. A file, a pipe and /dev/null are not.
+func IsTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	return ok && term.IsTerminal(f.Fd())
 }

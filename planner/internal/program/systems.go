@@ -17,8 +17,8 @@ import (
 	"headroom/planner/internal/observe"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
+	"headroom/workloads/command"
 	"headroom/workloads/display"
-	"headroom/workloads/text"
 )
 
 // systemRow is one of several systems with its checks.
@@ -27,9 +27,11 @@ type systemRow struct {
 	headroom *planfile.Headroom // nil if Err is set
 }
 
-// listSystems prints a table of several systems. It fails if a file was requested, because a script would go on to read it.
+// listSystems prints a table of several systems. Unless a terminal was to get the requirements, it prints to
+// standard error and fails, because a script would go on to read them.
 func (o *options) listSystems(ctx context.Context, several *observe.SeveralSystemsError, out io.Writer) error {
-	if o.flags.Changed("out") && o.output == text.Stdin {
+	wantsFile := o.flags.Changed("out") || !command.IsTerminal(out)
+	if wantsFile {
 		out = o.stderr
 	}
 	var rows []systemRow
@@ -42,7 +44,7 @@ func (o *options) listSystems(ctx context.Context, several *observe.SeveralSyste
 	slices.SortStableFunc(rows, func(a, b systemRow) int { return cmp.Compare(a.urgency(), b.urgency()) })
 	printSystems(out, rows)
 	switch {
-	case o.flags.Changed("out"):
+	case wantsFile:
 		return fmt.Errorf("%d systems match, so no requirements were written; choose one with --selector", len(rows))
 	case !slices.ContainsFunc(rows, func(r systemRow) bool { return r.Err == nil }):
 		return errors.New("none of the systems could be observed")

@@ -44,8 +44,20 @@ func TestSeveralSystemsAreATableAndNeverAFile(t *testing.T) {
 	url, header := twoSystems(t), "--header=@"+writeFile(t, "Other: 1\r\nX-Scope-OrgID: team-a\n")
 	code, out, errOut := run(t, "observe", url, header)
 	rows := regexp.MustCompile(`(?s)"dead"[^\n]*availability.*'job="tight"'[^\n]* memory[^\n]*at risk: memory.*'job="roomy"'[^\n]* 300% +\w*memory`)
-	if code != command.Done || !rows.MatchString(out) {
+	if code != command.Failed || out != "" || !rows.MatchString(errOut) {
 		t.Errorf("exit code %d:\n%s%s", code, out, errOut)
+	}
+	for device, want := range map[string]int{"/dev/ptmx": command.Done, os.DevNull: command.Failed} {
+		f, err := os.OpenFile(device, os.O_RDWR, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		var errOut strings.Builder
+		code := newProgram().Main(t.Context(), []string{"headroom-planner", "observe", url, header}, f, &errOut)
+		if code != want || rows.MatchString(errOut.String()) != (want == command.Failed) {
+			t.Errorf("to %s: exit code %d, want %d; standard error:\n%s", device, code, want, &errOut)
+		}
 	}
 	path := filepath.Join(t.TempDir(), "needs.yaml")
 	exits(t)(command.Failed, "no requirements were written", "observe", url, header, "-o", path)

@@ -5,17 +5,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/pflag"
-	"golang.org/x/sys/unix"
 
 	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/admin/health"
-	"headroom/node/linux"
 	"headroom/workloads/command"
 	"headroom/workloads/units"
 )
@@ -106,7 +103,7 @@ func topCommand(f *pflag.FlagSet) command.Run {
 		}
 		defer p.Close()
 		before := p.PollAll(ctx)
-		screen := isTerminal(c.Out)
+		screen := command.IsTerminal(c.Out)
 		for sleep(ctx, time.Second) {
 			now := p.PollAll(ctx)
 			text := renderTop(health.Examine(before, now))
@@ -120,15 +117,6 @@ func topCommand(f *pflag.FlagSet) command.Run {
 		}
 		return nil
 	}
-}
-
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	_, err := unix.IoctlGetTermios(int(f.Fd()), linux.GetTermios)
-	return err == nil
 }
 
 // renderTop returns one screen of the top command: totals, a table of the nodes, and the findings.
