@@ -110,8 +110,12 @@ func (k *checker) measured(aspect requirements.Unknown) bool {
 // isRecurring reports whether there were more than maxEventsPerDay events a day, or one within recentSeconds.
 func (k *checker) isRecurring(e requirements.Events) bool {
 	const secondsPerDay = 24 * 3600
-	recent := e.Count.Value > 0 && e.Ago > 0 && e.Ago <= recentSeconds
-	return recent || e.Count.Value > maxEventsPerDay*k.today.Saturation.History/secondsPerDay
+	return isRecent(e) || e.Count.Value > maxEventsPerDay*k.today.Saturation.History/secondsPerDay
+}
+
+// isRecent reports whether an event is known to have happened within recentSeconds.
+func isRecent(e requirements.Events) bool {
+	return e.Count.Value > 0 && e.Ago > 0 && e.Ago <= recentSeconds
 }
 
 // applyUtilization raises the utilization of a check, which then has run. Above 1, the limit is reached.

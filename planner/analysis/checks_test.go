@@ -145,7 +145,7 @@ func TestOtherStoresLackTheChecksOfRedis(t *testing.T) {
 		"cpu not_checked", "network not_checked", "connections at_risk"})
 }
 
-func TestEveryRiskExceedsThePlanInDrift(t *testing.T) {
+func TestEveryPresentRiskExceedsThePlanInDrift(t *testing.T) {
 	p, _, drift := threeShards(t)
 	p.Basis = &planfile.Basis{NetworkBytes: 1e9}
 	f := func(want string, change func(*requirements.Saturation, *today)) {
@@ -160,8 +160,30 @@ func TestEveryRiskExceedsThePlanInDrift(t *testing.T) {
 	f("", leak(449)) // the horizon is two hours
 	f("connections", leak(451))
 	f("CPU", func(s *requirements.Saturation, _ *today) { s.PeakCPU = 0.7 })
-	f("rejected writes", func(s *requirements.Saturation, _ *today) { s.RejectedWrites.Count = requirements.Measured(5) })
 	f("replica lag", func(s *requirements.Saturation, _ *today) { s.ReplicaDelay = 9 })
 	f("", func(_ *requirements.Saturation, d *today) { d.NetworkUsed = 0.29e9 }) // two processes share 60 % of the link
 	f("network", func(_ *requirements.Saturation, d *today) { d.NetworkUsed = 0.31e9 })
+}
+
+func TestPastEventsExceedThePlanInDriftOnlyIfTheyAreRecent(t *testing.T) {
+	_, _, drift := threeShards(t)
+	for what, events := range map[string]func(*today) *requirements.Events{
+		"rejected writes": func(d *today) *requirements.Events { return &d.Saturation.RejectedWrites },
+		"connections":     func(d *today) *requirements.Events { return &d.Saturation.RejectedConnections },
+		"client buffers":  func(d *today) *requirements.Events { return &d.Saturation.Disconnects },
+		"full syncs":      func(d *today) *requirements.Events { return &d.Saturation.FullSyncs },
+	} {
+		for _, count := range []float64{5, 1e6} {
+			for ago, want := range map[float64]string{0: "", 10: what, 3600: what, 3601: ""} { // zero is unknown
+				lines := drift(func(d *today) {
+					d.Saturation.History = 7200
+					*events(d) = requirements.Events{Count: requirements.Measured(count), Ago: ago}
+				})
+				wantSame(t, fmt.Sprint(count, " ", what, ", seconds ago: ", ago), exceededLines(lines), want)
+				if !slices.ContainsFunc(lines, func(l planfile.DriftLine) bool { return l.What == what }) {
+					t.Errorf("%s have no line", what)
+				}
+			}
+		}
+	}
 }

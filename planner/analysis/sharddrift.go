@@ -31,7 +31,8 @@ type shardDrift struct {
 
 // ShardDrift compares the observed requirements of a running cluster with the recommendation of p, whose store s must
 // be sharded, and checks the cluster under the plan's limits. within is a time in seconds: a limit that a steady growth
-// reaches sooner is a risk. Each check that is at risk has a line that exceeds the plan.
+// reaches sooner is a risk. Each check that is at risk has a line. The line exceeds the plan unless the risk is only
+// in past events that are not known to be recent, because a server counts those until it restarts.
 func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements, within float64) *planfile.Drift {
 	d := &shardDrift{store: s, recommended: p.Best(), planned: p.Requirements, observed: seen, today: &seen.Today,
 		checker: driftChecker(s, p, seen, within), reported: map[planfile.CheckName]bool{}}
@@ -43,9 +44,15 @@ func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements
 	d.checkLoad()
 	d.checkMemory()
 	d.checkTimeUntilFull(within)
+	past := &seen.Today.Saturation
+	events := map[planfile.CheckName]requirements.Events{
+		planfile.CheckRejectedWrites: past.RejectedWrites, planfile.CheckConnections: past.RejectedConnections,
+		planfile.CheckClientBuffers: past.Disconnects, planfile.CheckFullSyncs: past.FullSyncs,
+	}
 	for _, c := range x.WithOutcome(planfile.CheckAtRisk) {
 		if !d.reported[c.Name] && len(c.Faults) == 0 {
-			d.addLine(explain.CheckTitle(c.Name), math.NaN(), math.NaN(), true, "%s", c.Evidence)
+			over := c.Cause != planfile.FailedBefore || isRecent(events[c.Name])
+			d.addLine(explain.CheckTitle(c.Name), math.NaN(), math.NaN(), over, "%s", c.Evidence)
 		}
 	}
 	return &planfile.Drift{Lines: d.lines, Health: x}
