@@ -256,3 +256,27 @@ func TestMeasuredCPUAlsoScalesTheObservedTimeInCommands(t *testing.T) {
 	f(0.29/0.5, 0)
 	f(0.4/0.5, 0.4)
 }
+
+func TestTodaysClusterIsOnFlashIfItsReplicasExceedItsMemory(t *testing.T) {
+	// One replica of the records takes 100 GB.
+	f := func(want bool, ramBytes, devices float64, sets ...string) {
+		t.Helper()
+		in := memoryBound(t, 0, append(sets, "key-bytes=48", "today.store=aerospike", "today.type=box", "today.servers=4")...)
+		k := &in.Types[0]
+		k.RAMBytes, k.Devices, k.DeviceBytes = ramBytes, devices, 1e12
+		if got := analysis.PrefersFlash(t.Context(), in); got != want {
+			t.Errorf("4 servers with %g bytes and %g devices, %v: on flash = %v", ramBytes, devices, sets, got)
+		}
+	}
+	for replicas := 1; replicas <= 3; replicas++ {
+		perServer := 25e9 * float64(replicas)
+		for _, sets := range [][]string{
+			{fmt.Sprint("today.replication-factor=", replicas), "redundancy.replication-factor=2"},
+			{fmt.Sprint("redundancy.replication-factor=", replicas), "redundancy.fail-nodes=0"}, // today's is unknown
+		} {
+			f(true, 0.99*perServer, 1, sets...)
+			f(false, 1.01*perServer, 1, sets...)
+			f(false, 0.99*perServer, 0, sets...)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -80,5 +81,30 @@ func TestRenderingAllocatesNothing(t *testing.T) {
 	var op target.Op
 	if n := testing.AllocsPerRun(1000, func() { r.Next(&op) }); n != 0 {
 		t.Errorf("%v allocations per operation", n)
+	}
+}
+
+// The counts share a factor, so numbers that advance together would miss most combinations.
+func TestALoadStepCoversEveryCombinationOnce(t *testing.T) {
+	const command = "SADD k{n} {n#2} {n#3}"
+	r := newRenderer(t, command)
+	parsed, _ := template.Parse(command)
+	if n := r.cfg.Workload.LoadCount(workloads.LoadStep{Template: parsed}); n != 27 {
+		t.Errorf("the step has %d operations, want 27", n)
+	}
+	var op target.Op
+	sent := map[string]bool{}
+	for i := range uint64(27) {
+		r.Combination(&op, i)
+		sent[string(op.Value)] = true
+	}
+	for _, key := range "789" {
+		for _, second := range "789" {
+			for _, third := range "789" {
+				if !sent[fmt.Sprintf("*4\r\n$4\r\nSADD\r\n$4\r\np:k%c\r\n$1\r\n%c\r\n$1\r\n%c\r\n", key, second, third)] {
+					t.Errorf("SADD k%c %c %c is not sent", key, second, third)
+				}
+			}
+		}
 	}
 }

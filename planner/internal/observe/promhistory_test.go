@@ -81,7 +81,8 @@ func incidentHistory() history {
 		"redis_memory_used_bytes{": during(6, 5, 1e9, 4e9), "redis_mem_clients_normal{": during(6, 5, 1e5, 3e9),
 		"redis_client_recent_max_output_buffer_bytes{": during(6, 5, 0, 3e9), "redis_replica_resyncs_full{": linearSeries(0, 1.0/3600),
 		"redis_master_repl_offset{": linearSeries(0, 1e4), `redis_connected_slave_offset_bytes{slave_state="online",`: linearSeries(-6e6, 1e4),
-		`redis_config_client_output_buffer_limit_bytes{class="slave",limit="hard",`: linearSeries(1e7, 0),
+		`redis_config_client_output_buffer_limit_bytes{class="slave",limit="hard",`: linearSeries(4e7, 0),
+		`redis_config_client_output_buffer_limit_bytes{class="slave",limit="soft",`: linearSeries(1e7, 0),
 		`redis_config_key_value{key="hash-max-listpack-entries",value="1024",`:      linearSeries(1, 0)})
 	shard := metrics{"redis_cluster_enabled{": linearSeries(1, 0), "redis_cluster_size{": linearSeries(3, 0)}
 	for i := range 6 {

@@ -279,3 +279,33 @@ func TestAnEvictingCacheIsRecorded(t *testing.T) {
 		near(r.T, "measured data", needs.Today.MeasuredData, data, 0.001)
 	})
 }
+
+func TestABufferHasTheLowestOfItsLimits(t *testing.T) {
+	onRedisAndValkey(t, func(r *realRedis) {
+		f := func(want float64, hardSoftSeconds, allClients string) {
+			r.Helper()
+			r.do("CONFIG", "SET", "client-output-buffer-limit", "normal "+hardSoftSeconds+" replica "+hardSoftSeconds+" pubsub "+hardSoftSeconds)
+			r.do("CONFIG", "SET", "maxmemory-clients", allClients)
+			s, err := newRedisServer(r.admin, 0)
+			if err != nil {
+				r.Fatal(err)
+			}
+			var g gauges
+			if err := s.readSaturation(s.info, &g); err != nil {
+				r.Fatal(err)
+			}
+			for _, class := range []string{"normal", "pubsub"} {
+				near(r.T, class+" "+hardSoftSeconds, s.clientBuffer(s.info, "client_recent_max_output_buffer", class).Limit.Value, want, 0)
+			}
+			if allClients == "0" { // it does not apply to replicas
+				near(r.T, "replica "+hardSoftSeconds, g.saturation.ReplicaLag.Limit.Value, want, 0)
+			}
+		}
+		f(8e6, "32m 8m 60", "0")
+		f(8e6, "0 8m 60", "0")
+		f(32e6, "32m 0 0", "0")
+		f(4e6, "4m 8m 60", "0")
+		f(0, "0 0 0", "0")
+		f(6e6, "32m 8m 60", "6m")
+	})
+}
