@@ -264,3 +264,13 @@ func BenchmarkGet(b *testing.B) {
 		}
 	}
 }
+
+func TestAScanThatIsCutShortByAShutdownFails(t *testing.T) {
+	w, _ := getter(t)
+	w.mayBlock = true
+	w.gateway.Close()
+	q := message.Request{Fields: message.Fields{Namespace: []byte("test"), Partitions: []byte{0, 0}}}
+	if err := w.handleScan(&q); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("handleScan() = %v, want an error that ends the connection", err)
+	}
+}

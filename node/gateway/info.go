@@ -93,6 +93,7 @@ func (g *Gateway) appendInfo(out []byte, c *conn, name string) []byte {
 // commands that list indexes and UDFs are in infoHandlers, and return empty lists.
 var unsupportedInfos = []struct{ prefix, feature string }{
 	{"sindex", "secondary indexes"}, {"udf-", "user-defined functions"}, {"xdr-set-filter", "XDR filters"},
+	{"sets", "statistics of sets"},
 }
 
 // appendService appends this node's service address. It uses the address that the client dialed, because the client
@@ -132,7 +133,6 @@ var infoHandlers = map[string]func(g *Gateway, of string, args map[string]string
 	"namespace":          (*Gateway).infoNamespace,
 	"statistics":         (*Gateway).infoStatistics,
 	"latencies":          (*Gateway).infoLatencies,
-	"sets":               (*Gateway).infoSets,
 	"truncate":           (*Gateway).infoTruncate,
 	"truncate-namespace": (*Gateway).infoTruncate,
 }
@@ -189,7 +189,6 @@ func (g *Gateway) infoNamespace(name string, _ map[string]string) string {
 		"prole_objects", f.Records-min(f.Records, f.Mastered),
 		"tombstones", f.Tombstones,
 		"evicted_objects", f.Evicted,
-		"expired_objects", 0,
 		"default-ttl", s.DefaultTTL,
 		"nsup-period", reportedNsupPeriod,
 		"allow-ttl-without-nsup", true,
@@ -236,9 +235,6 @@ func (g *Gateway) infoStatistics(string, map[string]string) string {
 		"info_complete", g.stats.Requests.Load(),
 	)
 }
-
-// infoSets returns "", because the node does not count the records of each set.
-func (g *Gateway) infoSets(string, map[string]string) string { return "" }
 
 // infoTruncate deletes the records of a set, or of a namespace, that were written before
 // now or before lut, in nanoseconds since the Unix epoch.

@@ -94,8 +94,10 @@ func (w *worker) translateWrite(q *message.Request, a *nodeRequest) message.Resu
 	case q.Info2&message.Delete != 0:
 		c.ops = append(c.ops, record.Op{Kind: record.OpClear})
 		c.deleteIfEmpty = true
+	case c.replaces && (c.needsOldBins || c.numWrites == 0 && !c.deleteIfEmpty): // it would only erase the bins
+		return message.Parameter
 	}
-	if !c.createsRecord { // the record must already exist
+	if !c.createsRecord || c.touches { // the record must already exist
 		c.ops = append(c.ops, record.Op{Kind: record.OpIfThere})
 	}
 	if c.deleteIfEmpty {
@@ -103,10 +105,10 @@ func (w *worker) translateWrite(q *message.Request, a *nodeRequest) message.Resu
 	}
 	at := len(w.body)
 	var err error
-	if c.isPlainPut(q) {
+	if c.isPlainPut() {
 		a.kind = wire.KindPut
 		w.bins = w.bins[:0]
-		for _, op := range c.ops[1:] {
+		for _, op := range c.ops[len(c.ops)-c.numWrites:] {
 			w.bins = append(w.bins, record.Bin{Name: op.Bin, Value: op.Value})
 		}
 		w.body, err = record.AppendBody(w.body, asString(q.Set), key, w.bins)
@@ -128,6 +130,9 @@ type opList struct {
 	numWrites     int            // the number of ops that set a bin
 	otherOps      int            // the number of other ops and conditions
 	createsRecord bool           // an op creates the record if it does not exist
+	replaces      bool           // the policy replaces the record
+	needsOldBins  bool           // an op modifies a bin or touches the record
+	touches       bool           // an op touches the record
 	readsAll      bool           // an op reads all bins
 	info1         byte           // the request's Info1 flags
 	deleteIfEmpty bool           // the record is deleted if no bin is left
@@ -142,6 +147,12 @@ func (c *opList) addConditions(q *message.Request, key record.Value) {
 		add(record.OpIfGeneration, record.Int(int64(q.Generation)))
 		c.otherOps++
 	}
+	if !key.IsNil() {
+		add(record.OpKey, key)
+	}
+	if q.Info2&message.Delete != 0 { // a delete ignores the policy for existing records
+		return
+	}
 	if q.Info2&message.CreateOnly != 0 {
 		add(record.OpIfAbsent, record.Value{})
 		c.otherOps++
@@ -152,17 +163,13 @@ func (c *opList) addConditions(q *message.Request, key record.Value) {
 	}
 	if q.Info3&(message.ReplaceOnly|message.CreateOrReplace) != 0 {
 		add(record.OpClear, record.Value{})
-	} else if !key.IsNil() {
-		add(record.OpKey, key)
+		c.replaces = true
 	}
 }
 
 // isPlainPut reports whether the request can be sent as a put, because it does not depend on the
-// record that it replaces.
-func (c *opList) isPlainPut(q *message.Request) bool {
-	return q.Info3&message.CreateOrReplace != 0 && c.otherOps == 0 && c.createsRecord && !c.deleteIfEmpty &&
-		c.ops[0].Kind == record.OpClear && len(c.ops) == c.numWrites+1
-}
+// bins that it replaces.
+func (c *opList) isPlainPut() bool { return c.replaces && c.otherOps == 0 && !c.deleteIfEmpty }
 
 // add translates one op. It reports false after an error.
 func (c *opList) add(op *message.Op) bool {
@@ -189,6 +196,7 @@ func (c *opList) add(op *message.Op) bool {
 		out.Kind = record.OpPrepend
 	case message.OpTouch:
 		out = record.Op{Kind: record.OpTouch}
+		c.touches = true
 	case message.OpDelete:
 		out = record.Op{Kind: record.OpClear}
 		c.deleteIfEmpty = true
@@ -202,6 +210,7 @@ func (c *opList) add(op *message.Op) bool {
 	}
 	if out.Kind != record.OpWrite {
 		c.otherOps++
+		c.needsOldBins = c.needsOldBins || out.Kind != record.OpClear
 	}
 	c.createsRecord = c.createsRecord || !v.IsNil()
 	c.ops = append(c.ops, out)

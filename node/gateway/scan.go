@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"net"
 	"slices"
 	"time"
 
@@ -92,7 +93,10 @@ func (s *scan) sendPartition(pid int, after *record.Digest) error {
 	if s.request.Rate > 0 { // a page holds at most one second's records
 		page = min(page, uint64(s.request.Rate))
 	}
-	for s.recordsLeft > 0 && !s.worker.gateway.isClosing() {
+	for s.recordsLeft > 0 {
+		if s.worker.gateway.isClosing() { // a regular end would tell the client that the scan is complete
+			return net.ErrClosed
+		}
 		q.Max = uint16(min(page, s.recordsLeft))
 		r := s.worker.gateway.node.Scan(q)
 		switch r.Status {
@@ -130,10 +134,8 @@ func compareScanOrder(a, b *record.Digest) int {
 	return bytes.Compare(a[:], b[:])
 }
 
-// appendRecord appends one record to the pending response.
+// appendRecord appends one record to the pending response, unless it has none of the selected bins.
 func (s *scan) appendRecord(it *wire.ScanItem) {
-	s.recordsLeft--
-	s.recordsSent++
 	body := record.Body(it.Body)
 	set, key := body.Set(), body.Key()
 	h := message.Head{Generation: uint32(it.Generation), TTL: message.Expiry(it.Expiry), Fields: 2}
@@ -155,9 +157,14 @@ func (s *scan) appendRecord(it *wire.ScanItem) {
 	if s.request.Info1&message.NoBins == 0 {
 		var n int
 		out, n = appendBins(out, s.request, body.RawBins())
+		if n == 0 && s.request.Ops > 0 {
+			return
+		}
 		message.PutOps(out, at, n)
 	}
 	s.worker.out = out
+	s.recordsLeft--
+	s.recordsSent++
 }
 
 // limitRate enforces the client's limit on records per second. It sends the pending records before it

@@ -241,6 +241,12 @@ func (b Body) Validate() error {
 	return Bins(rest).Validate()
 }
 
+// HasSet reports whether the record is in a set. It does not require a valid encoding.
+func (b Body) HasSet() bool { return len(b) > 0 && b[0]&headSetLenMask != 0 }
+
+// HasKey reports whether a key is stored. It does not require a valid encoding.
+func (b Body) HasKey() bool { return len(b) > 0 && b[0]&headHasKey != 0 }
+
 // Set returns the record's set, "" for none.
 func (b Body) Set() string {
 	if len(b) == 0 {
@@ -251,7 +257,7 @@ func (b Body) Set() string {
 
 // Key returns the stored key, or the absent value if no key was stored.
 func (b Body) Key() Value {
-	if len(b) == 0 || b[0]&headHasKey == 0 {
+	if !b.HasKey() {
 		return Value{}
 	}
 	at := 1 + int(b[0]&headSetLenMask)

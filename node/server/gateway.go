@@ -203,7 +203,7 @@ var requestPool = sync.Pool{New: func() any { return new(txn.Request) }}
 // Ask implements gateway.Node.
 func (b *gatewayNode) Ask(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
 	r := requestPool.Get().(*txn.Request)
-	*r = txn.Request{Request: *q, Kind: kind, From: txn.Origin{Conn: c, ID: id},
+	*r = txn.Request{Request: *q, Kind: kind, Gateway: true, From: txn.Origin{Conn: c, ID: id},
 		Deadline: (*Node)(b).monotonicNow().Add(time.Duration(q.DeadlineMS) * time.Millisecond)}
 	b.core.Submit(r)
 	*r = txn.Request{}

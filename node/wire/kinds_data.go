@@ -76,6 +76,9 @@ const FlagUnconfirmed uint8 = 16
 // that does not know it, a page with such a record fails as unavailable.
 const FlagUnreadable uint8 = 32
 
+// FlagGateway on a forwarded request means that it comes from an Aerospike client; see txn.Request.
+const FlagGateway uint8 = 128
+
 // Status is the outcome of a request. For a caller, there are three classes: completed (OK,
 // NotFound), failed without effect, and in doubt.
 type Status uint8

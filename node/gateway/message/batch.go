@@ -2,7 +2,7 @@ package message
 
 import "encoding/binary"
 
-// MaxBatch limits the records of a batch. It is the default of Aerospike's batch-max-requests.
+// MaxBatch limits the records of a batch, and so the memory for its pending items.
 const MaxBatch = 5000
 
 // Flags of an item of a batch (command.go).

@@ -32,6 +32,9 @@ func (s *Space) forward(to cluster.NodeID, q *txn.Request) {
 	if m := q.From.StageTimes; m != nil && !m.Private {
 		h.Flags |= wire.FlagStages
 	}
+	if q.Gateway {
+		h.Flags |= wire.FlagGateway
+	}
 	q.Namespace = space
 	sent := n.host.Send(to, framing.Replication, h, &q.Request)
 	q.Namespace = s.id

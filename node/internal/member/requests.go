@@ -10,6 +10,7 @@ import (
 func (n *Node) receiveRequest(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	q := &s.req
 	*q = txn.Request{Kind: h.Kind, From: txn.Origin{Conn: c, ID: h.ID}, Forwarded: h.Flags&wire.FlagForwarded != 0}
+	q.Gateway = h.Flags&wire.FlagGateway != 0
 	if err := q.Parse(payload); err != nil {
 		c.Close(err)
 		return

@@ -126,6 +126,7 @@ type Space struct {
 	origin         *identity.Namespace
 	provenance     statefile.Provenance
 	files          replicaFiles
+	names          storedNames
 	repairs        repairState
 	commands       pendingCommands
 	discardCounter discardCounter
@@ -184,6 +185,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 // initCores creates the migration core and the shards' transaction cores.
 func (s *Space) initCores() {
 	n, c := s.n, &s.cfg
+	s.names.since = s.store.NextStamp()
 	s.migration.core = migrate.New(migrate.Config{
 		Self:       n.id,
 		Namespace:  s.id,
@@ -213,6 +215,7 @@ func (s *Space) initCores() {
 			Unsettled:     s.trackUnsettledWrite,
 			Truncations:   s.Truncation,
 			Evictions:     s.Eviction,
+			MayDropName:   s.mayDropName,
 			Reaped:        s.Reaper.LastReaped,
 			SafeMS:        n.Clock.SafeMS,
 			RoundTrip:     n.cfg.RoundTrip,

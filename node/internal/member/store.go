@@ -1,6 +1,7 @@
 package member
 
 import (
+	"sync/atomic"
 	"time"
 
 	"headroom/node/hlc"
@@ -51,9 +52,29 @@ type trackingStore struct {
 	space *Space
 }
 
-// trackWrite updates the namespace's origin, provenance and Reaper for a version that is about to be stored.
+// storedNames tells which records may have a set or a stored key, which the index does not show.
+type storedNames struct {
+	since      hlc.Stamp   // any record with an earlier stamp may have both
+	sets, keys atomic.Bool // a record with a set, or with a key, was stored since startup
+}
+
+// mayDropName implements txn.Config.MayDropName.
+func (s *Space) mayDropName(d *record.Digest, body record.Body) bool {
+	m, ok := s.store.Meta(d)
+	unknown := m.Version.Stamp < s.names.since
+	return ok && (!body.HasSet() && (unknown || s.names.sets.Load()) || !body.HasKey() && (unknown || s.names.keys.Load()))
+}
+
+// trackWrite updates the namespace's names, origin, provenance and Reaper for a version that is about to be stored.
 // It may set m.Shortens.
-func (r trackingStore) trackWrite(m *record.Meta) {
+func (r trackingStore) trackWrite(m *record.Meta, body record.Body) {
+	names := &r.space.names
+	if body.HasSet() && !names.sets.Load() {
+		names.sets.Store(true)
+	}
+	if body.HasKey() && !names.keys.Load() {
+		names.keys.Store(true)
+	}
 	r.space.markIfExpiredOnArrival(m)
 	r.space.origin.TrackVersion(m)
 	if m.Expiry == 0 && !m.Tombstone {
@@ -68,13 +89,13 @@ func (r trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
 	if c := r.space.plan.Load(); c != nil && c.Policy.MaxRecord != 0 && len(body) > int(c.Policy.MaxRecord) {
 		return record.ErrTooBig
 	}
-	r.trackWrite(&m)
+	r.trackWrite(&m, body)
 	return r.Store.Put(d, m, body)
 }
 
 // PutNewer implements txn.Store and migrate.Store.
 func (r trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
-	r.trackWrite(&m)
+	r.trackWrite(&m, body)
 	if n := r.space.n; m.Version.Node != n.id {
 		n.Clock.NoteStamp(m.Version.Stamp.Millis())
 	}

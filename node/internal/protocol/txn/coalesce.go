@@ -41,12 +41,12 @@ func (c *Core) lastCoalesciblePut(now Now, queue []*Request) (last int) {
 		return 0
 	}
 	d := &queue[0].Digest
-	if !c.Serves(d.Partition()) || len(c.stateOfPartition(d.Partition()).WriteSet) == 0 || c.writesInFlight[*d] != nil || c.needsBody(d) {
+	if !c.Serves(d.Partition()) || len(c.stateOfPartition(d.Partition()).WriteSet) == 0 || c.writesInFlight[*d] != nil {
 		return 0
 	}
 	largest := 0 // the size of the largest earlier put; coalescing must not hide that a put is too large
 	for i, q := range queue {
-		if !c.isPlainPut(now, q) {
+		if !c.isPlainPut(now, q) || !c.isBlindWrite(q) || i > 0 && q.keepsNameOf(queue[i-1].Body) {
 			break
 		}
 		if largest <= max(len(q.Body), minRecordLimitBytes) {

@@ -1,10 +1,12 @@
 package txn
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -98,5 +100,36 @@ func TestCoalescedPutsShareAFailure(t *testing.T) {
 func TestGenerationsSkipZero(t *testing.T) {
 	if a, b := generationAfter(0xFFFE, 1), generationAfter(0xFFFE, 3); a != 0xFFFF || b != 2 {
 		t.Errorf("got %d and %d, want 65535 and 2", a, b)
+	}
+}
+
+// Whether puts are coalesced or not, a put of the gateway keeps the key of its predecessor, and one of the SDK drops it.
+func TestQueuedPutsPassOnTheirKey(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(1, 2))
+	w := newWorld(t, 2)
+	w.commit(1, 2, 2, 1)
+	for round := range 200 {
+		master, d := w.nodes[2], digest(round)
+		storedKey := func() record.Value {
+			_, b, _ := master.store.Get(&d, nil)
+			return record.Body(b).Key()
+		}
+		master.core.cfg.MayDropName = func(_ *record.Digest, b record.Body) bool { return !b.HasKey() && !storedKey().IsNil() }
+		var want record.Value
+		for range 5 {
+			key, gateway := [...]record.Value{{}, {}, record.Int(7)}[rnd.IntN(3)], rnd.IntN(4) > 0
+			if !gateway || !key.IsNil() {
+				want = key
+			}
+			b, _ := record.AppendBody(nil, "", key, nil)
+			w.nextID++
+			q := Request{Kind: wire.KindPut, Gateway: gateway, From: Origin{ID: w.nextID}, Request: wire.Request{Digest: d, Body: b}}
+			master.core.Request(w.now, &q)
+			w.collect(master)
+		}
+		w.deliver()
+		if got := storedKey(); got != want {
+			t.Fatalf("round %d: the stored key is %v, want %v", round, got, want)
+		}
 	}
 }

@@ -231,7 +231,7 @@ func (c *Core) startRequest(now Now, p *partitionState, q *Request) {
 		return
 	}
 	unreplicated := len(p.WriteSet) == 0 && !p.needsResolving() && !c.cfg.Strong
-	if unreplicated && (q.Kind == wire.KindPut || q.Kind == wire.KindDelete) && !c.needsBody(&q.Digest) {
+	if unreplicated && c.isBlindWrite(q) {
 		if q.IsShipped() {
 			c.executeShippedUnreplicated(now, p, q)
 		} else {
@@ -359,11 +359,17 @@ func (c *Core) retainUntilReset(b []byte) []byte {
 // currentRecord returns the record that the op's write replaces. It includes the body only if the write
 // builds on it, or if the record may be truncated. If ready is false, the record is being loaded.
 func (c *Core) currentRecord(now Now, o *op) (r Record, ready bool) {
-	if (o.req.Kind == wire.KindPut || o.req.Kind == wire.KindDelete) && !c.needsBody(&o.req.Digest) {
+	if c.isBlindWrite(&o.req) {
 		r.Meta, r.Found = c.cfg.Store.Meta(&o.req.Digest)
 		return r, true
 	}
 	return c.getOrLoad(now, o)
+}
+
+// isBlindWrite reports whether q can be executed without the body of the stored record.
+func (c *Core) isBlindWrite(q *Request) bool {
+	blind := q.Kind == wire.KindDelete || q.Kind == wire.KindPut && !(q.Gateway && c.cfg.MayDropName(&q.Digest, q.Body))
+	return blind && !c.needsBody(&q.Digest)
 }
 
 // computeWrite computes the record with which the write q replaces r. If changed is true, the caller
@@ -380,7 +386,7 @@ func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body 
 	if percent, ok := q.ReadTouch(q.Kind); ok && live {
 		return c.computeReadTouch(now, r, percent)
 	}
-	m = record.Meta{Generation: 1, Expiry: c.computeExpiry(now, q.TTL, 0)}
+	m = record.Meta{Generation: 1, Expiry: c.computeExpiry(now, q.creationTTL(), 0)}
 	if live {
 		m.Generation = generationAfter(old.Generation, 1)
 		m.Expiry = c.computeExpiry(now, q.TTL, old.Expiry)
@@ -390,13 +396,13 @@ func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body 
 	if q.OnlyVersion != (record.Version{}) && q.OnlyVersion != old.Version {
 		return old, nil, nil, false, wire.StatusGeneration
 	}
-	if q.CheckGen && (live && old.Generation != q.Generation || !live && q.Generation != 0) {
+	if q.CheckGen && (live && old.Generation != q.Generation || !live && q.Generation != 0 && !q.needsRecord()) {
 		return old, nil, nil, false, wire.StatusGeneration
 	}
 	switch q.Kind {
 	case wire.KindPut:
-		_, body, _ = wire.CutRestored(q.Body)
-		if err := record.Body(body).Validate(); err != nil {
+		var err error
+		if body, err = q.putBody(oldBody); err != nil {
 			return m, nil, nil, false, recordErrorStatus(err)
 		}
 	case wire.KindDelete:

@@ -56,7 +56,7 @@ func (c *Core) execute(now Now, p *partitionState, o *op) {
 	if changed && c.putsToCoalesce != nil {
 		m.Generation = generationAfter(first, len(c.putsToCoalesce))
 	}
-	o.reply = wire.Reply{Status: s, Generation: m.Generation, Expiry: m.Expiry, Bins: bins}
+	o.reply = o.req.replyFor(s, &m, bins)
 	if !changed {
 		c.finishOp(now, o)
 		return
@@ -110,10 +110,7 @@ func (c *Core) executeUnreplicated(now Now, q *Request) {
 		c.notifyUnsettled(&q.Digest, 0, 0)
 	}
 	q.markFinished(now)
-	c.effects.Replies = append(c.effects.Replies, Reply{
-		To:    q.From,
-		Reply: wire.Reply{Status: s, Generation: m.Generation, Expiry: m.Expiry},
-	})
+	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: q.replyFor(s, &m, nil)})
 }
 
 // executeAdoptedWrite applies a write that the previous master had applied but not acknowledged. The write gets a

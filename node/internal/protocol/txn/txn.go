@@ -98,6 +98,9 @@ type Config struct {
 	Truncations Truncations
 	// Evictions describes the namespace's eviction. If it is nil, no record is evicted.
 	Evictions Evictions
+	// MayDropName reports whether the stored record may have a set or a key that body lacks. It is required
+	// only for requests with Gateway set.
+	MayDropName func(d *record.Digest, body record.Body) bool
 	// Reaped returns the greatest stamp of the versions that this node has removed from a partition
 	// and that a replica may still hold. If it is nil, no version is ever removed.
 	Reaped func(pid int) hlc.Stamp
@@ -134,6 +137,7 @@ type Request struct {
 	From        Origin
 	AnyReplica  bool            // a get that any complete replica may serve; package member implements that
 	Forwarded   bool            // already forwarded once by another node
+	Gateway     bool            // the rules for Aerospike clients apply; see gateway.go
 	Deadline    cluster.Instant // if zero, the Core derives it from DeadlineMS or Config.Deadline
 	OnlyVersion record.Version  // if not zero, the write applies only to this version
 	Backdate    hlc.Stamp       // if not zero, the write gets this stamp, unless the replaced version is later

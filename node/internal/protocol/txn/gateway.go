@@ -1,0 +1,52 @@
+package txn
+
+import (
+	"cmp"
+	"slices"
+
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// This file holds the rules by which a write of an Aerospike client differs from one of the SDK.
+
+// keepsNameOf reports whether the put q must keep the set or the stored key of the body that it replaces.
+func (q *Request) keepsNameOf(old record.Body) bool {
+	body := record.Body(q.Body)
+	return q.Gateway && (old.HasSet() && !body.HasSet() || old.HasKey() && !body.HasKey())
+}
+
+// putBody validates and returns the body with which the put q replaces old.
+func (q *Request) putBody(old record.Body) ([]byte, error) {
+	_, b, _ := wire.CutRestored(q.Body)
+	body := record.Body(b)
+	if err := body.Validate(); err != nil || !q.keepsNameOf(old) {
+		return body, err
+	}
+	return record.AppendBody(nil, cmp.Or(body.Set(), old.Set()), cmp.Or(body.Key(), old.Key()), slices.Collect(body.All()))
+}
+
+// creationTTL returns the TTL field that applies if q creates its record.
+func (q *Request) creationTTL() uint32 {
+	if q.Gateway && q.TTL == wire.TTLKeep {
+		return wire.TTLDefault
+	}
+	return q.TTL
+}
+
+// needsRecord reports whether a missing record fails q as not found, before its generation is checked.
+func (q *Request) needsRecord() bool {
+	if !q.Gateway || q.Kind != wire.KindOperate {
+		return q.Gateway && q.Kind == wire.KindDelete
+	}
+	ops, _, _, _ := wire.ParseOps(q.Body) // applyOperations reports an error
+	return record.Check(nil, ops) != nil
+}
+
+// replyFor returns the reply to the write q, which leaves the record with the metadata m.
+func (q *Request) replyFor(s wire.Status, m *record.Meta, bins []byte) wire.Reply {
+	if q.Gateway && m.Tombstone {
+		return wire.Reply{Status: s, Bins: bins}
+	}
+	return wire.Reply{Status: s, Generation: m.Generation, Expiry: m.Expiry, Bins: bins}
+}
