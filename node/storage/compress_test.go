@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -38,6 +39,7 @@ type compressedStore struct {
 	media      *rack // nil without devices
 	inMemory   bool
 	replicated bool
+	wrap       func(*LogConfig) // if set, it wraps the devices or the directory at each start
 	now        time.Duration
 	stamp      int
 	want       map[record.Digest][]byte
@@ -74,6 +76,9 @@ func (s *compressedStore) config() Config {
 	c.Compression, c.Log.WriteBlock, c.Log.Replicated, c.Log.Devices = true, 128<<10, s.replicated, nil
 	for _, d := range s.media.devs {
 		c.Log.Devices = append(c.Log.Devices, d)
+	}
+	if s.wrap != nil {
+		s.wrap(c.Log)
 	}
 	return c
 }
@@ -602,6 +607,149 @@ func TestAWriteChecksItsEncodingUnderTheLock(t *testing.T) {
 	if _, body, _ := s.getStored(&d); !bytes.Equal(body, s.want[d]) {
 		t.Error("the record is compressed with a dictionary that may have been deleted")
 	}
+}
+
+// hookedDevice calls afterRead after each read.
+type hookedDevice struct {
+	disk.Device
+	afterRead func()
+}
+
+func (d *hookedDevice) ReadAt(p []byte, off int64) error {
+	defer d.afterRead()
+	return d.Device.ReadAt(p, off)
+}
+
+// Recompression reads a record from its device without a lock. Here a client changes the record meanwhile.
+func TestRecompressionKeepsAConcurrentWrite(t *testing.T) {
+	for name, change := range map[string]func(s *compressedStore, d *record.Digest, old record.Version){
+		"put": func(s *compressedStore, d *record.Digest, _ record.Version) {
+			s.put(0, orderText(1, 99, 300), nil)
+		},
+		"delete": func(s *compressedStore, d *record.Digest, _ record.Version) {
+			s.put(0, nil, func(m *record.Meta) { m.Tombstone = true })
+		},
+		"expiry": func(s *compressedStore, d *record.Digest, old record.Version) {
+			s.Bury(d, old)
+			s.want[*d] = nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newCompressedStore(t, &rack{dir: faulty.NewDir(), devs: []*disk.Memory{disk.NewMemory("d0", 12<<20, crashAlign)}}, false)
+			s.fill(0, 1)
+			s.settle(time.Second)
+			s.SetCompression(false)
+			s.settle(time.Second)
+			s.put(0, orderText(1, 0, 300), nil)
+			dev := &hookedDevice{afterRead: func() {}}
+			s.wrap = func(c *LogConfig) { dev.Device, c.Devices[0] = c.Devices[0], dev }
+			s.restart(true, nil) // empties the cache
+
+			d, changed := numbered(0), false
+			var en entry
+			sh, _ := s.lockAndLookup(&d, &en)
+			sh.mu.Unlock()
+			dev.afterRead = func() {
+				if !changed {
+					changed = true
+					change(s, &d, en.version())
+				}
+			}
+			if err := s.recompressLocked(&en, s.compressor.newestLocked(), [2]*[]byte{new([]byte), new([]byte)}); err != nil || !changed {
+				t.Fatalf("recompression returned %v; it read the device: %v", err, changed)
+			}
+			s.check(2)
+		})
+	}
+}
+
+// A record must survive the loss of either dictionary file, so no write may use a dictionary that only one file has.
+func TestWritesUseOnlyDictionariesThatBothFilesHave(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		failing, duringSave := false, func() {}
+		dir := faulty.New(func(op faulty.Op) faulty.Fault {
+			if op.Kind == faulty.OpWrite && strings.Contains(op.Path, dictionaryFiles[0]) {
+				duringSave()
+			}
+			if failing && strings.Contains(op.Path, dictionaryFiles[1]) {
+				return faulty.Error
+			}
+			return faulty.None
+		})
+		s.wrap = func(c *LogConfig) { c.Dir = dir.Dir(s.media.dir) }
+		s.restart(true, nil)
+		// write stores a record, and requires each file to have its dictionary.
+		write := func(when string, schema uint64) (compressed bool) {
+			t.Helper()
+			d := numbered(0)
+			s.put(0, orderText(schema, 0, 400), nil)
+			_, stored, _ := s.getStored(&d)
+			if bytes.Equal(stored, s.want[d]) {
+				return false
+			}
+			id, _, _ := compression.ParseHeader(stored)
+			for _, name := range dictionaryFiles {
+				b, _ := disk.ReadFile(s.media.dir, name, 1<<20)
+				f, err := compression.DecodeFile(b)
+				if err != nil || !slices.ContainsFunc(f.Entries, func(x compression.Entry) bool { return x.ID() == id }) {
+					t.Fatalf("%s: a write used a dictionary that %s lacks", when, name)
+				}
+			}
+			return true
+		}
+		failToSave := func() {
+			t.Helper()
+			failing = true
+			for range 20 {
+				s.now += checkInterval
+				if _, err := s.Compress(s.now); err != nil {
+					return
+				}
+			}
+			t.Fatal("no dictionary was saved")
+		}
+		for schema := range uint64(2) { // the first dictionary, and a further one
+			duringSave = func() { write("during a save", schema) }
+			s.fill(0, schema)
+			failToSave()
+			write("after a failed save", schema)
+			failing = false
+			s.restart(false, nil)
+			write("after a restart with different files", schema)
+			failToSave()
+			write("after a failed repair", schema)
+			failing = false
+			s.settle(time.Second)
+			if !write("after the repair", schema) {
+				t.Error("writes are not compressed after the repair")
+			}
+		}
+	})
+}
+
+// The newest dictionary is deleted from the first file only, and so must not be used again.
+func TestWritesDoNotUseAHalfDeletedDictionary(t *testing.T) {
+	onDevices(t, func(t *testing.T, s *compressedStore) {
+		s.fill(0, 1)
+		s.settle(time.Second)
+		for p := range cluster.Partitions {
+			s.Drop(p)
+		}
+		s.log.cfg.Dir = faulty.New(func(op faulty.Op) faulty.Fault {
+			if strings.Contains(op.Path, dictionaryFiles[1]) {
+				return faulty.Error
+			}
+			return faulty.None
+		}).Dir(s.media.dir)
+		if _, err := s.Compress(s.now + checkInterval); err == nil {
+			t.Fatal("the dictionary was not deleted")
+		}
+		d := numbered(0)
+		s.put(0, s.want[d], nil)
+		if _, stored, _ := s.getStored(&d); !bytes.Equal(stored, s.want[d]) {
+			t.Error("a write used the dictionary")
+		}
+	})
 }
 
 func TestTheEngineIsBusyUntilTheRecordsAreCompressed(t *testing.T) {
