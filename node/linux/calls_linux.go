@@ -16,6 +16,7 @@ const (
 	FallocKeepSize    = unix.FALLOC_FL_KEEP_SIZE
 	MapPopulate       = unix.MAP_POPULATE
 	MadvHugePage      = unix.MADV_HUGEPAGE
+	MadvNoHugePage    = unix.MADV_NOHUGEPAGE
 	MadvPopulateWrite = unix.MADV_POPULATE_WRITE
 	SysRingSetup      = unix.SYS_IO_URING_SETUP
 	SysRingEnter      = unix.SYS_IO_URING_ENTER

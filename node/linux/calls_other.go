@@ -17,6 +17,7 @@ const (
 	FallocKeepSize    = 0
 	MapPopulate       = 0
 	MadvHugePage      = 0
+	MadvNoHugePage    = 0
 	MadvPopulateWrite = 0
 	SysRingSetup      = 0
 	SysRingEnter      = 0

@@ -382,6 +382,7 @@ func (n *Node) startLoops() {
 		n.wg.Go(func() { n.runEviction(ctx, ns) })
 		n.wg.Go(func() { ns.sweepTruncated(ctx) })
 		n.wg.Go(func() { n.runCompression(ctx, ns) })
+		n.wg.Go(func() { ns.store.RunCompaction(ctx) })
 		for i := 0; ns.migrationReads != nil && i < migrationCopiers; i++ {
 			n.wg.Go(func() { ns.copyRecords(ctx) })
 		}

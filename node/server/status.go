@@ -145,6 +145,7 @@ type StatusNamespace struct {
 	RetiringDictionaries int `json:"retiring_dictionaries"`
 
 	// RejectedEarly counts the writes that did not fit in memory although StopWrites was false.
+	// Only nodes of release 0.5 report any.
 	RejectedEarly uint64 `json:"writes_rejected_early"`
 
 	Capacity      string        `json:"capacity"`   // roomy, nearly full (writes will stop soon), stopped
@@ -497,9 +498,6 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	s.Capacity = fullnessOf(ns.currentConfig(), st, devices).String()
 	s.UsedPct = usedPct(ns.currentConfig(), st, devices)
 	s.RecordBytes = recordBytes(st, devices)
-	for _, u := range ns.store.Usages() {
-		s.RejectedEarly += u.Refusals
-	}
 	s.FilledPct = 100 * stopWritesShare(ns.currentConfig(), st, devices)
 	s.Limits = StatusLimits{
 		MemoryUsedBytes:   st.IndexBytes + st.DataBytes,

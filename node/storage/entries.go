@@ -203,8 +203,8 @@ const (
 )
 
 // entryArena allocates packed entries, from pages of their own. All partitions share it,
-// so that a small namespace fills one huge page instead of one per partition. Entries
-// never move. A handle is the number of an entry plus one; 0 is none.
+// so that a small namespace fills one huge page instead of one per partition.
+// A handle is the number of an entry plus one; 0 is none.
 type entryArena struct {
 	slots slab.Arena
 }

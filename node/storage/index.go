@@ -80,7 +80,7 @@ func (e *Engine) insertLocked(p int, d *record.Digest, m *record.Meta, body stor
 	}
 	en := entry{digest: *d, size: uint32(len(body.data)), encoding: body.encoding}
 	if en.handle, err = e.entries.alloc(m.Tombstone); err == nil {
-		if en.loc, err = e.storeBody(d, m, body); err != nil {
+		if en.loc, err = e.storeBody(d, m, body, m.Tombstone); err != nil {
 			e.entries.free(en.handle)
 		}
 	}
@@ -120,22 +120,16 @@ func (e *Engine) linkEntryLocked(p int, en *entry) {
 }
 
 // replaceLocked replaces the version and the body of an entry. The new body reuses the slot of the old
-// one if it fits there.
+// one if it has the same size class. A body that does not grow ignores the memory limit.
 func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body storedBody) error {
 	loc, size := en.loc, uint32(len(body.data))
-	moves := e.log != nil || !e.slab.CanReuseSlot(loc, en.size, size)
+	moves := e.log != nil || slab.SlotSize(size) != slab.SlotSize(en.size)
 	if moves {
 		var err error
-		if loc, err = e.storeBody(&en.digest, m, body); err != nil {
-			if e.log != nil || !e.slab.LendSlotToNewBody(en.loc, en.size, size) {
-				return err
-			}
-			e.dataBytes.Add(int64(slab.SlotSize(size)) - int64(slab.SlotSize(en.size)))
-			moves = false
-			loc = en.loc
+		if loc, err = e.storeBody(&en.digest, m, body, size <= en.size); err != nil {
+			return err
 		}
-	}
-	if !moves {
+	} else {
 		copy(e.slab.Bytes(loc, size), body.data)
 	}
 	e.countEntryLocked(p, en, -1)
@@ -243,15 +237,15 @@ func (e *Engine) freeTableLocked(sh *shard) {
 const slotPrefixSize = 8
 
 // storeBody stores a body in a memory slot, on the partition's device, or both, and returns its location. An empty body
-// needs no slot.
-func (e *Engine) storeBody(d *record.Digest, m *record.Meta, body storedBody) (loc uint64, err error) {
+// needs no slot. If force is set, it ignores the memory limit.
+func (e *Engine) storeBody(d *record.Digest, m *record.Meta, body storedBody, force bool) (loc uint64, err error) {
 	if e.log == nil {
-		return e.newSlot(body.data, 0, false)
+		return e.newSlot(body.data, 0, force)
 	}
 	if !e.log.cfg.InMemory {
 		return e.log.append(d, m, body)
 	}
-	if loc, err = e.newSlot(body.data, locOnDevice, m.Tombstone); err != nil {
+	if loc, err = e.newSlot(body.data, locOnDevice, force); err != nil {
 		return 0, err
 	}
 	at, err := e.log.append(d, m, body)

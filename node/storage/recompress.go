@@ -317,6 +317,7 @@ func (e *Engine) recompressLocked(old *entry, target *dictionary, buffers [2]*[]
 		d != nil && !d.retiring && len(body.data) > int(old.size-old.size/minShrinkDivisor):
 		return nil
 	}
+	e.paceCompaction()
 	var en entry
 	sh, link := e.lockAndLookup(&old.digest, &en)
 	defer sh.mu.Unlock()

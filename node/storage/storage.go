@@ -6,10 +6,10 @@
 // Invariant: under a partition's lock, its index entries, counters and bucket hashes are
 // consistent. An entry never points to the bytes of another record.
 //
-// Lock order: compressor.mu, then shard.mu, then the locks of package slab.
+// Lock order: compressor.mu, then compactor.mu, then shard.mu, then the locks of package slab.
 //
 // Start reading at Engine, then index.go (hash tables), entries.go and rows.go (index
-// entries), scan.go and summary.go. For devices, read
+// entries), scan.go, summary.go and compact.go. For devices, read
 // volume.go (the log of one device), work.go (background work), restart.go, rescan.go and
 // dead.go (recovery) and format.go (the layout). For compression, read compress.go, dictionaries.go and
 // recompress.go.
@@ -63,10 +63,9 @@ type Engine struct {
 	tombstoneCount atomic.Int64 // sum of the shards' tombstones
 	corruptCount   atomic.Int64 // sum of the shards' corrupt records
 
-	newestStampMS  atomic.Int64            // the time of the greatest stamp that the index has held
-	rejectedWrites atomic.Uint64           // writes that found no memory although usage was below the stop-writes threshold
-	cutoffs        atomic.Pointer[Cutoffs] // the cutoffs in force; nil if there are none
-	evictMu        sync.Mutex              // serializes changes of cutoffs
+	newestStampMS atomic.Int64            // the time of the greatest stamp that the index has held
+	cutoffs       atomic.Pointer[Cutoffs] // the cutoffs in force; nil if there are none
+	evictMu       sync.Mutex              // serializes changes of cutoffs
 
 	// bucketHashes holds the hashes by which replicas are compared; see Summary. It is mapped outside the Go heap, so
 	// that it does not raise the garbage collector's heap target. The shard's mu guards a partition's part, which is
@@ -79,6 +78,7 @@ type Engine struct {
 	// savedBytes is the size by which compression has reduced each partition's bodies. The shard's mu guards it.
 	savedBytes        [cluster.Partitions]int64
 	compressor        compressor
+	compactor         compactor
 	blockPositionBits uint8 // width in bits of a record's position in a write block; 0 if bodies are in memory
 	maxBody           int   // the size of the largest body
 	entries           entryArena
@@ -100,13 +100,14 @@ func Open(cfg Config) (*Engine, error) {
 	e.entries.slots.Init(&e.memory, entrySize, maxEntryChunks)
 	e.slab.Init(&e.memory)
 	e.compressor.init(cfg)
-	if cfg.Log == nil {
-		return e, nil
+	if cfg.Log != nil {
+		if err := e.openLog(*cfg.Log); err != nil {
+			e.Close()
+			return nil, err
+		}
 	}
-	if err := e.openLog(*cfg.Log); err != nil {
-		e.Close()
-		return nil, err
-	}
+	// This is set last, because recovery counts its entries late and relies on the limit.
+	e.memory.MayExceed = func() bool { return e.indexBytes.Load()+e.dataBytes.Load() < e.denseLimit() }
 	return e, nil
 }
 
@@ -114,6 +115,9 @@ func Open(cfg Config) (*Engine, error) {
 // progress. Later calls find an empty engine, and Put returns ErrClosed. Close is idempotent.
 func (e *Engine) Close() error {
 	e.compressor.stop()
+	e.compactor.mu.Lock()
+	e.compactor.stopped = true
+	e.compactor.mu.Unlock()
 	for p := range e.shards {
 		sh := &e.shards[p]
 		sh.mu.Lock()
@@ -213,6 +217,7 @@ func (e *Engine) store(
 		defer putScratch(buf)
 		stored = dict.compress(buf, body)
 	}
+	e.paceCompaction()
 	var en entry
 	sh, link := e.lockAndLookup(d, &en)
 	defer sh.mu.Unlock()
@@ -240,9 +245,6 @@ func (e *Engine) store(
 		err = e.replaceLocked(p, &en, m, stored)
 	default:
 		err = e.insertLocked(p, d, m, stored)
-	}
-	if errors.Is(err, ErrStopWrites) && !e.shouldStopWrites() {
-		e.rejectedWrites.Add(1)
 	}
 	return err == nil, old, link != nil, err
 }

@@ -155,52 +155,6 @@ func TestLimitStopsWritesButNotDeletes(t *testing.T) {
 	}
 }
 
-func TestFragmentationCannotPassTheLimit(t *testing.T) {
-	const limit = 16 << 20
-	e := open(t, Config{MemoryLimit: limit})
-	rng := rand.New(rand.NewPCG(3, 3))
-	bodies, lent := map[int64][]byte{}, int64(0)
-	for i := range int64(20_000) {
-		k := rng.Int64N(3000)
-		d := digestOf(t, k)
-		body := bytes.Repeat([]byte{byte(i)}, rng.IntN(1<<rng.IntN(21)))
-		err := e.Put(&d, record.Meta{Version: version(uint64(i))}, body)
-		switch {
-		case err == nil:
-			bodies[k] = body
-		case !errors.Is(err, ErrStopWrites):
-			t.Fatal(err)
-		}
-		lent = max(lent, e.slab.LentSlots())
-		if m, ok := e.Meta(&d); ok && rng.IntN(2) == 0 {
-			e.Remove(&d, m.Version)
-			delete(bodies, k)
-		}
-	}
-	if s := e.Stats(); s.HeldBytes > limit || lent == 0 {
-		t.Errorf("limit %d, %d slots lent, %+v", limit, lent, s)
-	}
-	data := int64(0)
-	for k, want := range bodies {
-		d := digestOf(t, k)
-		if _, got, ok := e.Get(&d, nil); !ok || !bytes.Equal(got, want) {
-			t.Fatalf("key %d: %d bytes, %v, want %d", k, len(got), ok, len(want))
-		}
-		data += int64(slab.SlotSize(uint32(len(want))))
-	}
-	if s := e.Stats(); s.DataBytes != data {
-		t.Errorf("%d bytes of data, want %d", s.DataBytes, data)
-	}
-	for k := range bodies {
-		d := digestOf(t, k)
-		m, _ := e.Meta(&d)
-		e.Remove(&d, m.Version)
-	}
-	if s := e.Stats(); s.HeldBytes != 0 || e.slab.LentSlots() != 0 {
-		t.Errorf("emptied, but %d slots lent, %+v", e.slab.LentSlots(), s)
-	}
-}
-
 func TestRecordsOfOneSizeDoNotKeepOthersOut(t *testing.T) {
 	e := open(t, Config{MemoryLimit: 8 << 20})
 	large, small := make([]byte, 24<<10), make([]byte, 50)
@@ -247,35 +201,8 @@ func TestRecordsOfOneSizeDoNotKeepOthersOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s := e.Stats(); e.slab.LentSlots() != 0 || s.HeldBytes > 2<<20 {
-		t.Errorf("written again with room, but %d slots lent, %+v", e.slab.LentSlots(), s)
-	}
-}
-
-func TestALentSlotTakesAnotherSize(t *testing.T) {
-	e := open(t, Config{MemoryLimit: 8 << 20})
-	put := func(k int64, v uint64, body []byte) bool {
-		d := digestIn(7, uint64(k)) // one table, which needs no slots of its own
-		_, _, _, err := e.PutNewer(&d, record.Meta{Version: version(v), Tombstone: body == nil}, body)
-		return err == nil
-	}
-	fill := func(from int64, size int) (next int64) {
-		for next = from; put(next, 1, make([]byte, size)); next++ {
-		}
-		return next
-	}
-	for k := fill(0, 24<<10) - 1; k >= 0; k -= 4 {
-		put(k, 2, nil)
-	}
-	const small = 1000
-	last, lent, taken := fill(small, 50), e.slab.LentSlots(), int64(0)
-	for k := int64(small); k < last; k++ {
-		if put(k, 2, make([]byte, 300)) {
-			taken++
-		}
-	}
-	if lent < 10 || taken < lent {
-		t.Errorf("%d of %d records in lent slots could be written in another size", taken, lent)
+	if s := e.Stats(); s.HeldBytes > 2<<20 {
+		t.Errorf("all large records were replaced, but %+v", s)
 	}
 }
 

@@ -13,9 +13,6 @@ type Usage struct {
 	// StopPct is the configured percentage at which writes stop. Capacity corresponds to it,
 	// even on a device so small that its reserved blocks stop writes earlier.
 	StopPct int
-	// Refusals counts the writes that were rejected below Capacity, because the free memory
-	// was in slots of other sizes.
-	Refusals uint64
 	// Cost returns the bytes that a record with a body of the given stored size uses. Cost(0) is the
 	// cost of a tombstone. The cost includes an equal share of the index's hash tables.
 	Cost func(size int) int64
@@ -30,7 +27,6 @@ func (e *Engine) Usages() (list []Usage) {
 			Used:     index + e.dataBytes.Load(),
 			Capacity: limit / 100 * stopWritesPct,
 			StopPct:  stopWritesPct,
-			Refusals: e.rejectedWrites.Load(),
 			Cost:     func(size int) int64 { return perEntry + e.bodyMemory(uint32(size)) },
 		})
 	}

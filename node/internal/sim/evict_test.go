@@ -343,15 +343,13 @@ func TestEvictionThatCannotHelpStops(t *testing.T) {
 	}
 }
 
-// Evicting small records frees slots that large ones cannot use, so the usage stays below the threshold.
+// Evicting small records frees slots that large ones can use only after compaction.
 func TestEvictionFreesSpaceForRecordsOfAnotherSize(t *testing.T) {
 	r, rnd := newCacheRun(t, 1, SpaceConfig{RF: 1, MemoryLimit: 8 * cacheMemory}, 80, 200), rand.New(rand.NewPCG(1, 2))
 	r.insert(0, 8000, func(key int) { r.put(key, cacheDay+rnd.Uint32N(cacheDay)) })
 	r.pad = 900
-	r.insert(8000, 14000, func(key int) { r.put(key, 3*cacheDay) })
-	clear(r.failed)
-	r.insert(14000, 15000, func(key int) { r.put(key, 3*cacheDay) })
+	r.insert(8000, 15000, func(key int) { r.put(key, 3*cacheDay) })
 	if len(r.failed) > 0 {
-		t.Errorf("writes still fail with %v", r.failed)
+		t.Errorf("writes fail with %v", r.failed)
 	}
 }

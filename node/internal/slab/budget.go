@@ -16,11 +16,18 @@ type Budget struct {
 	Limit  atomic.Int64 // bounds Held; zero means no limit
 	Held   atomic.Int64 // pages in spans
 	Mapped atomic.Int64 // address space
+	// Resident is Held plus the free pages that may be resident.
+	Resident atomic.Int64
+	// MayExceed, if not nil, reports whether an allocation may ignore Limit. It must not take locks.
+	MayExceed func() bool
+
+	pools   []*pagePool
+	classes []*sizeClass
 }
 
-// reserve adds n bytes to Held. If that would exceed the limit and force is false, it adds nothing and reports false.
+// reserve adds n bytes to Held. If that would exceed the limit without permission, it adds nothing and reports false.
 func (b *Budget) reserve(n int64, force bool) bool {
-	if held, limit := b.Held.Add(n), b.Limit.Load(); limit == 0 || force || held <= limit {
+	if held, limit := b.Held.Add(n), b.Limit.Load(); limit == 0 || force || held <= limit || b.MayExceed != nil && b.MayExceed() {
 		return true
 	}
 	b.Held.Add(-n)

@@ -34,16 +34,17 @@ func mapChunk() (unsafe.Pointer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cut %d MiB to size: %w", span>>20, err)
 	}
-	// An error means that the kernel has no huge pages. Small pages work as well.
-	_ = unix.Madvise(unsafe.Slice((*byte)(chunk), ChunkSize), linux.MadvHugePage)
+	advise(chunk, ChunkSize, linux.MadvHugePage) // small pages work as well
 	return chunk, nil
 }
 
-// releaseHugePage returns a huge page's memory to the system but keeps it mapped, so that it reads as zeros. It reports
-// whether that succeeded.
-func releaseHugePage(at unsafe.Pointer) bool {
-	return unix.Madvise(unsafe.Slice((*byte)(at), hugePageSize), unix.MADV_DONTNEED) == nil
+// advise calls madvise, and reports whether that succeeded.
+func advise(at unsafe.Pointer, size, advice int) bool {
+	return unix.Madvise(unsafe.Slice((*byte)(at), size), advice) == nil
 }
+
+// release returns memory to the system but keeps it mapped. It reports whether that succeeded.
+func release(at unsafe.Pointer, size int) bool { return advise(at, size, unix.MADV_DONTNEED) }
 
 // pagePopulator makes huge pages resident. Its zero value is ready to use, by one
 // goroutine at a time.

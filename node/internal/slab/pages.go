@@ -3,7 +3,9 @@ package slab
 import (
 	"errors"
 	"math/bits"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -36,26 +38,29 @@ const (
 	minSpareHugePages  = 2
 	populateDelay      = time.Second
 
-	noPage = ^uint32(0)
+	noPage   = ^uint32(0)
+	allPages = ^uint32(0) // a mask of the pages in a huge page
 )
 
 // span describes a run of pages that one size class uses. Every page has a span value, but it is filled in only for the run's
 // first page; the other pages set only pagesFromStart. The size class's mu guards all fields except pagesFromStart.
 type span struct {
-	prev, next     uint32 // neighbours in the list of spans with a free slot, or noPage
-	usedSlots      uint32 // slots in use
-	firstFreshSlot uint32 // index of the first slot that was never used; all later ones are unused too
-	freeListHead   uint32 // index plus one of the first slot in the free list; 0 if it is empty
-	pagesFromStart uint16 // distance in pages to the first page of the span
-	class          uint16 // size class of its slots
+	prev, next     uint32      // neighbours in the list of spans with a free slot, or noPage
+	usedSlots      uint32      // slots in use
+	firstFreshSlot uint32      // index of the first slot that was never used; all later ones are unused too
+	freeListHead   uint32      // index plus one of the first slot in the free list; 0 if it is empty
+	pagesFromStart uint16      // distance in pages to the first page of the span
+	class          uint16      // size class of its slots
+	draining       atomic.Bool // Move empties the span; may be read without the lock
 }
 
 // chunkInfo holds the allocation state of a chunk. It is on the Go heap, and contains no pointers.
 type chunkInfo struct {
-	spans             [pagesPerChunk]span
-	takenPages        [pagesPerChunk / 64]uint64 // one bit per page, set if the page belongs to a span
-	freePages         int                        // the number of pages that belong to no span
-	residentHugePages uint16                     // one bit per huge page, set if the page may be resident
+	spans          [pagesPerChunk]span
+	takenPages     [pagesPerChunk / 64]uint64       // one bit per page, set if the page belongs to a span
+	freePages      int                              // the number of pages that belong to no span
+	residentPages  [ChunkSize / hugePageSize]uint32 // one bit per page, set if the page may be resident
+	splitHugePages int                              // huge pages that are partly resident
 }
 
 // pagePool allocates runs of pages. A page's number is its chunk's index times pagesPerChunk, plus its index in the
@@ -82,6 +87,7 @@ type pagePool struct {
 
 func (p *pagePool) init(b *Budget, chunks int, maxAhead int64) {
 	p.budget = b
+	b.pools = append(b.pools, p)
 	p.maxSpareHugePages = maxAhead
 	p.populateNow = make(chan struct{}, 1)
 	p.populateDelay = populateDelay
@@ -98,12 +104,19 @@ func (p *pagePool) span(id uint32) *span {
 	return &p.infos[id/pagesPerChunk].spans[id%pagesPerChunk]
 }
 
+// spanID returns the number of the first page of the span that contains an allocated location.
+func (p *pagePool) spanID(loc uint64) uint32 {
+	id := uint32(loc / PageSize)
+	return id - uint32(p.span(id).pagesFromStart)
+}
+
 // alloc allocates the lowest run of n free pages as a span, and returns the number of its first page. It fails with
 // ErrNoMemory, or with ErrLimit at the memory limit. If force is set, it ignores that limit.
 func (p *pagePool) alloc(n int, force bool) (uint32, error) {
 	if !p.budget.reserve(int64(n)*PageSize, force) {
 		return 0, ErrLimit
 	}
+	defer p.budget.trim()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c, at, err := p.findFreePagesLocked(n)
@@ -112,16 +125,17 @@ func (p *pagePool) alloc(n int, force bool) (uint32, error) {
 		return 0, err
 	}
 	info := p.infos[c]
-	for r := at / pagesPerHugePage; r <= (at+n-1)/pagesPerHugePage; r++ {
-		if info.residentHugePages>>r&1 == 1 && info.isHugePageFree(r) {
+	info.freePages -= n
+	for i := at; i < at+n; i++ {
+		r := i / pagesPerHugePage
+		if info.residentPages[r] == 0 {
+			p.setResidentLocked(c, r, allPages)
+		} else if info.takenIn(r) == 0 {
 			p.idleHugePages--
 		}
-		info.residentHugePages |= 1 << r
-	}
-	info.freePages -= n
-	for i := range n {
-		info.takenPages[(at+i)/64] |= 1 << ((at + i) % 64)
-		info.spans[at+i] = span{pagesFromStart: uint16(i)}
+		p.setResidentLocked(c, r, info.residentPages[r]|1<<(i%pagesPerHugePage))
+		info.takenPages[i/64] |= 1 << (i % 64)
+		info.spans[i] = span{pagesFromStart: uint16(i - at)}
 	}
 	p.pagesInUse += int64(n)
 	if !p.populating && p.needsSpareLocked(p.maxSpareHugePages) {
@@ -135,8 +149,11 @@ func (p *pagePool) alloc(n int, force bool) (uint32, error) {
 }
 
 // needsSpareLocked reports whether the pool needs more spare huge pages. The target is one spare for every
-// usedPagesPerSpare huge pages in use, but at most limit.
+// usedPagesPerSpare huge pages in use, but at most limit. No spare page may exceed the memory limit.
 func (p *pagePool) needsSpareLocked(limit int64) bool {
+	if memory := p.budget.Limit.Load(); memory > 0 && p.budget.Resident.Load()+hugePageSize > memory {
+		return false
+	}
 	return !p.closed && int64(p.idleHugePages) < min(p.pagesInUse/pagesPerHugePage/usedPagesPerSpare, limit)
 }
 
@@ -174,10 +191,10 @@ func (p *pagePool) populate() {
 		p.mu.Unlock()
 		ok = p.populator.populate(at)
 		p.mu.Lock()
-		switch info := p.infos[c]; {
-		case !ok || info.residentHugePages>>r&1 == 1: // populating failed, or the page was allocated meanwhile
-		case p.idleHugePages < maxIdleHugePages || !releaseHugePage(at):
-			info.residentHugePages |= 1 << r
+		switch {
+		case !ok || p.infos[c].residentPages[r] != 0: // populating failed, or the page was allocated meanwhile
+		case p.idleHugePages < maxIdleHugePages || !release(at, hugePageSize):
+			p.setResidentLocked(c, r, allPages)
 			p.idleHugePages++
 		}
 	}
@@ -191,7 +208,7 @@ func (p *pagePool) nextUntouchedLocked() (chunk, r int) {
 		if p.infos[c] == nil && p.mapChunkLocked(c) != nil {
 			break
 		}
-		if r := bits.TrailingZeros16(^p.infos[c].residentHugePages); r < ChunkSize/hugePageSize {
+		if r := slices.Index(p.infos[c].residentPages[:], 0); r >= 0 {
 			return c, r
 		}
 	}
@@ -250,10 +267,10 @@ func findFreeRun(taken *[pagesPerChunk / 64]uint64, n int) int {
 	return -1
 }
 
-// isHugePageFree reports whether no page of the r-th huge page is taken.
-func (i *chunkInfo) isHugePageFree(r int) bool {
+// takenIn returns the mask of the taken pages in the r-th huge page.
+func (i *chunkInfo) takenIn(r int) uint32 {
 	at := r * pagesPerHugePage
-	return uint32(i.takenPages[at/64]>>(at%64)) == 0 // the 32 bits cover exactly one huge page
+	return uint32(i.takenPages[at/64] >> (at % 64))
 }
 
 // free releases a span of n pages. Huge pages that become unused are returned to the system, except for maxIdleHugePages of
@@ -271,14 +288,13 @@ func (p *pagePool) free(id uint32, n int) {
 	p.pagesInUse -= int64(n)
 	p.lowestFreeChunk = min(p.lowestFreeChunk, c)
 	for r := at / pagesPerHugePage; r <= (at+n-1)/pagesPerHugePage; r++ {
-		if !info.isHugePageFree(r) {
+		if info.takenIn(r) != 0 {
 			continue
 		}
-		if p.idleHugePages < maxIdleHugePages || !releaseHugePage(unsafe.Add(p.chunks[c], r*hugePageSize)) {
-			p.idleHugePages++
-			continue
+		p.idleHugePages++
+		if p.idleHugePages > maxIdleHugePages {
+			p.releaseFreePagesLocked(c, r)
 		}
-		info.residentHugePages &^= 1 << r
 	}
 }
 

@@ -78,7 +78,7 @@ func TestPoolNeverHandsOutAPageTwice(t *testing.T) {
 	idle := 0
 	for _, info := range p.infos {
 		for r := 0; info != nil && r < pagesPerChunk/pagesPerHugePage; r++ {
-			if info.residentHugePages>>r&1 == 1 && info.isHugePageFree(r) {
+			if info.residentPages[r] != 0 && info.takenIn(r) == 0 {
 				idle++
 			}
 		}
@@ -122,7 +122,7 @@ func TestAPoolThatGrowsDoesNotReplaceItsReserve(t *testing.T) {
 		{"it closes", func(p *pagePool) { p.closed = true; signal(p.populateNow) }, populateDelay / 2, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &pagePool{maxSpareHugePages: maxSpareForBodies, idleHugePages: minSpareHugePages,
+			p := &pagePool{budget: new(Budget), maxSpareHugePages: maxSpareForBodies, idleHugePages: minSpareHugePages,
 				pagesInUse:  usedPagesPerSpare * maxSpareForBodies * pagesPerHugePage,
 				populateNow: make(chan struct{}, 1), populateDelay: populateDelay}
 			signal(p.populateNow) // long ago

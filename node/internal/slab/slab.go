@@ -1,13 +1,12 @@
 // Package slab allocates the memory of the storage engine, outside the Go heap. It knows nothing about records.
 //
-// Invariant: a slot never moves, and Budget.Held counts every page that holds a slot in use.
+// Invariant: a slot moves only in Move, and Budget.Held counts every page that holds a slot in use.
 //
-// Lock order: sizeClass.mu, then pagePool.mu. Start reading at Slab and Arena, then pages.go.
+// Lock order: sizeClass.mu, then pagePool.mu. Start reading at Slab and Arena, then pages.go and compact.go.
 package slab
 
 import (
 	"math/bits"
-	"sync/atomic"
 	"unsafe"
 
 	"headroom/node/contention"
@@ -17,9 +16,6 @@ import (
 // bytes up to 1 KiB, then eight sizes per doubling up to MaxSlotSize. So rounding costs at most an eighth.
 // Slots of one size share spans of whole pages. A span whose slots are all free
 // goes back to the pool, for any size.
-//
-// When the memory limit allows no further span, a body borrows a free slot of a larger size. Otherwise records of one
-// size could lock out all others: deleting only a few in each span would free no span.
 //
 // A location is an offset into the pool's pages.
 const (
@@ -100,9 +96,8 @@ func spanPages(slot uint32) int {
 
 // Slab allocates slots of many sizes, for bodies and tables. Its methods may be called from any goroutine.
 type Slab struct {
-	pool      pagePool
-	classes   [numSizeClasses]sizeClass
-	lentSlots atomic.Int64 // slots that hold a body of a smaller class
+	pool    pagePool
+	classes [numSizeClasses]sizeClass
 }
 
 // Init prepares an empty Slab that draws on b.
@@ -119,9 +114,6 @@ func (s *Slab) Close() error { return s.pool.close() }
 // Addr returns the address of the slot at loc.
 func (s *Slab) Addr(loc uint64) unsafe.Pointer { return s.pool.addr(loc) }
 
-// LentSlots returns the number of slots that hold a body of a smaller size class.
-func (s *Slab) LentSlots() int64 { return s.lentSlots.Load() }
-
 // IdleBytes returns the free memory that is kept resident, at most MaxIdleBytes.
 func (s *Slab) IdleBytes() int { return s.pool.idleBytes() }
 
@@ -136,74 +128,30 @@ func (s *Slab) Bytes(loc uint64, size uint32) []byte {
 // Alloc returns a slot for size bytes, 0 < size <= MaxSlotSize, with undefined contents. It fails with ErrNoMemory, or
 // with ErrLimit at the memory limit. If force is set, it ignores that limit.
 func (s *Slab) Alloc(size uint32, force bool) (loc uint64, err error) {
-	c := classOf(size)
-	if loc, err = s.classes[c].alloc(force); err == nil {
-		return loc, nil
-	}
-	for c++; c < numSizeClasses; c++ {
-		if loc, ok := s.classes[c].allocFromExistingSpan(); ok {
-			s.lentSlots.Add(1)
-			return loc, nil
-		}
-	}
-	return 0, err
+	return s.classes[classOf(size)].alloc(force)
 }
 
 // Free releases the slot at loc that was allocated for size bytes.
-func (s *Slab) Free(loc uint64, size uint32) {
-	if n := s.lentCountAt(loc, size); n > 0 { // avoids writing the shared cache line in the common case
-		s.lentSlots.Add(-n)
-	}
-	s.classes[s.classAt(loc)].free(loc)
-}
-
-// CanReuseSlot reports whether a new body may reuse the slot at loc. size and other are the lengths of the current body
-// and of the new one. A borrowed slot is not reused, so that it returns to its own class.
-func (s *Slab) CanReuseSlot(loc uint64, size, other uint32) bool {
-	return SlotSize(size) == SlotSize(other) && (size == 0 || s.lentSlots.Load() == 0 || s.lentCountAt(loc, size) == 0)
-}
-
-// LendSlotToNewBody lends the slot at loc to a new body. size and other are the lengths of the current body
-// and of the new one. It reports false if the slot is too small.
-func (s *Slab) LendSlotToNewBody(loc uint64, size, other uint32) bool {
-	if size == 0 || other == 0 || classOf(other) > s.classAt(loc) {
-		return false
-	}
-	s.lentSlots.Add(s.lentCountAt(loc, other) - s.lentCountAt(loc, size))
-	return true
-}
-
-// lentCountAt returns the amount that the slot at loc adds to lentSlots while it holds a body of size bytes. That is 1
-// if the slot and the body have different size classes, and otherwise 0.
-func (s *Slab) lentCountAt(loc uint64, size uint32) int64 {
-	if s.classAt(loc) == classOf(size) {
-		return 0
-	}
-	return 1
-}
-
-// classAt returns the size class of the slot at loc, which is in use.
-func (s *Slab) classAt(loc uint64) int {
-	id := uint32(loc / PageSize)
-	return int(s.pool.span(id - uint32(s.pool.span(id).pagesFromStart)).class)
-}
+func (s *Slab) Free(loc uint64, size uint32) { s.classes[classOf(size)].free(loc) }
 
 // sizeClass allocates the slots of one size.
 type sizeClass struct {
 	pool *pagePool
 
-	mu               contention.Mutex // guards firstPartialSpan and the spans of this class
+	mu               contention.Mutex // guards freeSlots, firstPartialSpan and the spans of this class
+	freeSlots        int64            // unused slots in all spans
 	firstPartialSpan uint32           // first of the spans that have a free slot, or noPage
 	slotBytes        uint32           // size of a slot
 	slotsPerSpan     uint32           // number of slots in a span
 	pagesPerSpan     uint32           // number of pages in a span
 	class            uint16           // index of this class, as classOf returns it
-	_                [30]byte         // fills a cache line
+	_                [22]byte         // fills a cache line
 }
 
 func (k *sizeClass) init(pool *pagePool, class int) {
 	slot := classSlotSize(class)
 	k.pool = pool
+	pool.budget.classes = append(pool.budget.classes, k)
 	k.class = uint16(class)
 	k.firstPartialSpan = noPage
 	k.slotBytes = slot
@@ -216,17 +164,6 @@ func (k *sizeClass) alloc(force bool) (loc uint64, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.allocLocked(force)
-}
-
-// allocFromExistingSpan is like alloc, but never allocates a new span.
-func (k *sizeClass) allocFromExistingSpan() (loc uint64, ok bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.firstPartialSpan == noPage {
-		return 0, false
-	}
-	loc, err := k.allocLocked(false)
-	return loc, err == nil
 }
 
 // allocMany fills dst with slots and returns how many it found. It returns the pool's
@@ -254,6 +191,7 @@ func (k *sizeClass) allocLocked(force bool) (loc uint64, err error) {
 		}
 		k.pool.span(id).class = k.class
 		k.pushLocked(id)
+		k.freeSlots += int64(k.slotsPerSpan)
 	}
 	id := k.firstPartialSpan
 	sp := k.pool.span(id)
@@ -265,6 +203,7 @@ func (k *sizeClass) allocLocked(force bool) (loc uint64, err error) {
 		sp.firstFreshSlot++
 	}
 	sp.usedSlots++
+	k.freeSlots--
 	if sp.usedSlots == k.slotsPerSpan {
 		k.unlinkLocked(id)
 	}
@@ -275,8 +214,7 @@ func (k *sizeClass) allocLocked(force bool) (loc uint64, err error) {
 func (k *sizeClass) free(loc uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	id := uint32(loc / PageSize)
-	id -= uint32(k.pool.span(id).pagesFromStart)
+	id := k.pool.spanID(loc)
 	sp := k.pool.span(id)
 	n := uint32(loc-uint64(id)*PageSize) / k.slotBytes
 	*k.freeLink(id, n) = sp.freeListHead
@@ -285,7 +223,9 @@ func (k *sizeClass) free(loc uint64) {
 		k.pushLocked(id)
 	}
 	sp.usedSlots--
+	k.freeSlots++
 	if sp.usedSlots == 0 {
+		k.freeSlots -= int64(k.slotsPerSpan)
 		k.unlinkLocked(id)
 		k.pool.free(id, int(k.pagesPerSpan))
 	}
@@ -303,6 +243,7 @@ func (k *sizeClass) freeLink(id, n uint32) *uint32 {
 // pushLocked inserts a span at the head of the list of spans with a free slot.
 func (k *sizeClass) pushLocked(id uint32) {
 	sp := k.pool.span(id)
+	sp.draining.Store(false)
 	sp.prev, sp.next = noPage, k.firstPartialSpan
 	if k.firstPartialSpan != noPage {
 		k.pool.span(k.firstPartialSpan).prev = id

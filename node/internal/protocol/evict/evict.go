@@ -75,8 +75,6 @@ type Core struct {
 	deleteCutoffs storage.Cutoffs
 	// nextSampleAt is the earliest time at which the index is sampled again.
 	nextSampleAt cluster.Instant
-	// lastRejectedWrites is the store's count of rejected writes when the index was last sampled.
-	lastRejectedWrites uint64
 	// lastReclaimed is the value of Load.Reclaimed at lastProgressAt. lastProgressAt is the last time at which
 	// that value changed or the usage was below the threshold.
 	lastReclaimed  uint64
@@ -182,10 +180,6 @@ func (c *Core) byteLimits(u *storage.Usage) (threshold, halfway float64) {
 	if c.usageLimitForFills > 0 {
 		threshold = min(threshold, float64(u.Capacity)*c.usageLimitForFills)
 	}
-	if u.Refusals > c.lastRejectedWrites { // memory is fragmented, so writes fail at the present usage
-		below := float64(u.Used) * (1 + targetShareOfThreshold) / 2
-		return min(threshold, below), min(halfway, below)
-	}
 	return threshold, halfway
 }
 
@@ -211,9 +205,6 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 		if !c.targetUnreachable {
 			break
 		}
-	}
-	for i := range short {
-		c.lastRejectedWrites = max(c.lastRejectedWrites, short[i].Refusals)
 	}
 	c.nextSampleAt = now.Add(replanInterval)
 	if c.targetUnreachable || c.stalled {

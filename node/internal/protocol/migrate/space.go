@@ -104,7 +104,7 @@ func encodedSize(records []wire.MigrateRecord) (size int) {
 }
 
 // handleStoreError declines an incomplete replica whose records the store rejects permanently. That can
-// happen below the limits if memory is fragmented.
+// happen below the limits if the system has no memory.
 func (c *Core) handleStoreError(pid int, err error) {
 	var transient interface{ Retryable() bool }
 	if c.cfg.Fullness != nil && !errors.As(err, &transient) && c.replicaStates.Copies[pid].State == lineage.Subset {

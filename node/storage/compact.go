@@ -1,0 +1,137 @@
+package storage
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+)
+
+// Compaction is a pass over the index that moves bodies, entries and tables out of sparse spans, so that other sizes
+// can use their pages. It runs in the background. Near the limit, writes that take new pages also advance the pass, so
+// that they cannot outrun it.
+
+const (
+	// A pass starts if it would free 1/idleWasteDivisor of the held memory, or 1/tightWasteDivisor near the limit.
+	// There, held memory grows by at most 1/tightWasteDivisor during the pass.
+	idleWasteDivisor  = 8
+	tightWasteDivisor = 64
+	// bucketsPerMove buckets are compacted under one lock, and a background step makes movesPerStep such moves.
+	bucketsPerMove = 1 << minBucketBits
+	movesPerStep   = 16
+)
+
+type compactor struct {
+	// baseBytes is the held memory at the last check for a pass, less the memory that the pass has freed since.
+	baseBytes atomic.Int64
+	partition atomic.Int64 // the partition that the pass has reached
+
+	mu               sync.Mutex // guards all below, and changes of all above
+	cursor           Cursor
+	running, stopped bool
+}
+
+// denseLimit returns the usage that fits into the memory limit after compaction, whatever the sizes: a full span wastes
+// at most a sixteenth. Below that usage no allocation fails. The result is zero if there is no limit.
+func (e *Engine) denseLimit() int64 { return e.memory.Limit.Load() / 16 * 15 }
+
+// RunCompaction compacts memory until ctx is done.
+func (e *Engine) RunCompaction(ctx context.Context) {
+	for {
+		began, pause := time.Now(), time.Second
+		if e.compact(movesPerStep) {
+			pause = pauseFactor * time.Since(began)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+	}
+}
+
+// paceCompaction advances the pass if it lags. A write calls it before it locks a partition.
+func (e *Engine) paceCompaction() {
+	if e.compactionLags() {
+		e.compact(0)
+	}
+}
+
+func (e *Engine) compactionLags() bool {
+	c, dense := &e.compactor, e.denseLimit()
+	earned := dense / tightWasteDivisor * c.partition.Load() / cluster.Partitions
+	return dense > 0 && e.memory.Held.Load() > max(dense, c.baseBytes.Load())+earned
+}
+
+// compact starts a pass if one is due, and advances it by the given number of moves, or further while it lags. It
+// reports whether the pass is still running.
+func (e *Engine) compact(moves int) bool {
+	c := &e.compactor
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopped {
+		return false
+	}
+	if !c.running {
+		held := e.memory.Held.Load()
+		c.baseBytes.Store(held)
+		tolerated := held / idleWasteDivisor
+		if dense := e.denseLimit(); dense > 0 {
+			tolerated = min(tolerated, max(dense-held, held/tightWasteDivisor))
+		}
+		if c.running = e.memory.Reclaimable() > tolerated; c.running {
+			e.memory.Drain()
+		}
+	}
+	for ; c.running && (moves > 0 || e.compactionLags()); moves-- {
+		before := e.memory.Held.Load()
+		c.cursor = e.moveBuckets(int(c.partition.Load()), c.cursor) % scanEnd
+		c.baseBytes.Add(min(e.memory.Held.Load()-before, 0))
+		if c.cursor == 0 {
+			c.partition.Store((c.partition.Load() + 1) % cluster.Partitions)
+			c.running = c.partition.Load() > 0
+		}
+	}
+	if !c.running {
+		c.baseBytes.Store(e.memory.Held.Load())
+	}
+	return c.running
+}
+
+// moveBuckets compacts partition p's table and the records of bucketsPerMove buckets at c. It returns the next cursor.
+func (e *Engine) moveBuckets(p int, c Cursor) Cursor {
+	sh := &e.shards[p]
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if sh.bucketBits == 0 {
+		return scanEnd
+	}
+	sh.tableLoc = e.slab.Move(sh.tableLoc)
+	shift := 32 - sh.bucketBits
+	first := c >> shift &^ (bucketsPerMove - 1)
+	for i := range Cursor(bucketsPerMove) {
+		for link := &e.buckets(sh)[first+i]; *link != 0; link = &e.entries.entryAt(*link).next {
+			e.moveRecordLocked(p, link)
+		}
+	}
+	return (first + bucketsPerMove) << shift
+}
+
+func (e *Engine) moveRecordLocked(p int, link *uint32) {
+	old := *link
+	*link = handleAt(e.entries.slots.Move(entryLoc(old)))
+	if shared, ok := e.rowOverflow[p][old]; ok {
+		delete(e.rowOverflow[p], old)
+		e.rowOverflow[p][*link] = shared
+	}
+	var en entry
+	if e.unpackEntryLocked(p, *link, &en); e.bodyMemory(en.size) == 0 {
+		return
+	}
+	if to := e.slab.Move(en.loc); to != en.loc {
+		en.loc = to
+		e.saveEntryLocked(&en)
+	}
+}
