@@ -46,7 +46,7 @@ func (Topology) MinNodes(l topology.Layout, _ *requirements.Requirements) (int, 
 	return 1, planfile.RuleOneNode
 }
 
-// NewShapes returns an empty cache of partition tables.
+// NewShapes returns an empty cache of placements.
 func (Topology) NewShapes() topology.Shapes { return newShapeCache() }
 
 // Simpler returns nil, because each node runs one process.

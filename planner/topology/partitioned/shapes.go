@@ -11,18 +11,20 @@ import (
 	"headroom/planner/topology"
 )
 
-// shapeCache caches the shapes of layouts, and the tables and pools that several layouts share.
+// Pools and tables depend only on their keys and never change, so each is computed once for the whole
+// process. The keys are bounded by requirements.MaxNodes.
+var (
+	poolOf   = topology.Memoize(func(nodes int) *partition.Pool { return partition.NewPool(membership{nodes: nodes}.viewWithout(nil)) })
+	tablesOf = topology.Memoize(func(m membership) *partitionTables { return newTables(m, poolOf(poolSize(m.nodes))) })
+)
+
+// shapeCache caches the shapes of layouts.
 type shapeCache struct {
 	realShapeOf, evenShapeOf func(topology.Layout) *topology.Shape
-	tablesOf                 func(membership) *partitionTables
 }
 
 func newShapeCache() *shapeCache {
-	pools := topology.Memoize(func(nodes int) *partition.Pool { return partition.NewPool(membership{nodes: nodes}.viewWithout(nil)) })
-	c := &shapeCache{evenShapeOf: topology.Memoize(evenShape)}
-	c.tablesOf = topology.Memoize(func(m membership) *partitionTables { return newTables(m, pools(poolSize(m.nodes))) })
-	c.realShapeOf = topology.Memoize(func(l topology.Layout) *topology.Shape { return realShape(l, c.tablesOf(membershipOf(l))) })
-	return c
+	return &shapeCache{realShapeOf: topology.Memoize(realShape), evenShapeOf: topology.Memoize(evenShape)}
 }
 
 func (c *shapeCache) Of(l topology.Layout) *topology.Shape   { return c.realShapeOf(l) }
@@ -39,7 +41,8 @@ func poolSize(nodes int) int {
 }
 
 // realShape computes a layout's spreads in each failure state.
-func realShape(l topology.Layout, t *partitionTables) *topology.Shape {
+func realShape(l topology.Layout) *topology.Shape {
+	t := tablesOf(membershipOf(l))
 	s := &topology.Shape{Layout: l, Survives: t.survivalChances, RackLosses: t.rackLosses}
 	s.LostUnits = func() int { return t.countUnavailable(t.nodeRange(1, min(l.Copies, l.Nodes))) }
 	s.States[planfile.Healthy] = t.healthySpread

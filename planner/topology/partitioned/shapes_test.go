@@ -69,7 +69,7 @@ func checkLoss(t *testing.T, l membership, dead []int, real *partition.Plan) {
 			fill[m]++
 		}
 	}
-	got := newShapeCache().tablesOf(l).spreadsWithout(dead, false).migrating
+	got := tablesOf(l).spreadsWithout(dead, false).migrating
 	if got.Unavailable != unavailable || got.Masters != maxPartitionShare(masters) || got.Fill != maxPartitionShare(fill) {
 		t.Errorf("%+v without %v: %+v, the nodes plan %d unavailable, %g masters, %g fills",
 			l, dead, got, unavailable, maxPartitionShare(masters), maxPartitionShare(fill))
@@ -108,13 +108,13 @@ func TestEvenShapeIsNeverWorseThanTheRealOne(t *testing.T) {
 func TestRackAwarePlacementSurvivesARack(t *testing.T) {
 	l := membership{nodes: 9, copies: 2, racks: 3}
 	for r := range 3 {
-		if n := newShapeCache().tablesOf(l).countUnavailable(l.nodesOfRacks(r, 1)); n != 0 {
+		if n := tablesOf(l).countUnavailable(l.nodesOfRacks(r, 1)); n != 0 {
 			t.Errorf("rack %d lost: %d partitions unavailable", r, n)
 		}
 	}
 	// Without racks a third of the nodes takes some partitions with it.
 	l.racks = 1
-	if n := newShapeCache().tablesOf(l).countUnavailable([]int{1, 4, 7}); n == 0 {
+	if n := tablesOf(l).countUnavailable([]int{1, 4, 7}); n == 0 {
 		t.Error("no partition lost although placement knows no racks")
 	}
 }

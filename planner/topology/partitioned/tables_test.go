@@ -13,7 +13,7 @@ func TestNoLossIsMuchWorseThanTheOnesEvaluated(t *testing.T) {
 	shapes := newShapeCache()
 	f := func(what string, l topology.Layout, evaluated topology.Spread, all int, lose func(first int) failure) {
 		t.Helper()
-		g, worst := shapes.tablesOf(membershipOf(l)), evaluated
+		g, worst := tablesOf(membershipOf(l)), evaluated
 		for i := range all {
 			mergeWorst(&worst, g.afterFailure(lose(i)).migrating)
 		}
