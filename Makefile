@@ -15,7 +15,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 BUILD = $(GO) build $(shell git status -s >/dev/null 2>&1 && echo -buildvcs=auto)
 
 .DEFAULT_GOAL := help
-.PHONY: help release-check mutate accuracy apidiff build cross install uninstall packages image test check static race race-others race-storage sim sim-planted sim-figures sim-verdicts soak crash bench bench-engine bench-null bench-planner bench-commands bench-peers bench-cpu bench-gate bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode clean
+.PHONY: help release-check mutate accuracy apidiff build cross install uninstall packages image test check static race sim sim-planted sim-figures sim-verdicts soak crash bench bench-engine bench-null bench-planner bench-commands bench-peers bench-cpu bench-gate bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -53,70 +53,60 @@ image: ## write the container image to out/headroom-image.tar, without Docker: m
 # These tests run the programs in bin/ instead of building their own.
 test e2e accuracy lint: export HEADROOM_BIN = $(abspath $(BIN))
 
-# FULL=1 adds the tests that testing.Short skips, more seeds and the race detector. RACE= omits the detector.
-RACE = $(FULL)
-
-test: build $(if $(RACE),race) ## run the quick tests, a few simulated seeds and one run of real programs; FULL=1 adds the slow tests and the race detector
-	@$(MAKE) --no-print-directory -j2 test-packages test-sim
+test: build ## run the quick tests, a few simulated seeds and one run of real programs; FULL=1 adds the slow tests
+	@$(MAKE) --no-print-directory -k -j2 test-packages test-sim
 
 # Many tests wait for networks, files and timers. More packages than CPUs therefore run
 # at once, and the simulation uses the idle time. CPU is the bottleneck, so GOGC is as high
 # as in headroom-node.
 .PHONY: test-packages test-sim
-test-packages test-sim: export GOGC := 400
-TEST = $(GO) test -vet=off -timeout 30m $(if $(FULL),,-short)
+test-packages test-sim race: export GOGC := 400
+TEST = $(GO) test -vet=off -timeout 30m $(FLAGS)
+SHORT = $(if $(FULL),,-short)
 AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 2))
 
-test-packages:
-	$(TEST) -p $(AT_ONCE) $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' headroom/node/internal/sim headroom/hack/e2e $(if $(RACE),$(RACED)))")
+# The simulator and the storage engine treat all partitions alike, and their tests take half the time with 128.
+PARTITIONS = 128
 
-# These seeds have all 4096 partitions, unlike those of make sim.
+# make lint runs the checks of the repository. FULL=1 adds them here, with the tests of the tools in hack.
+test-packages:
+	$(TEST) $(SHORT) -p $(AT_ONCE) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
+		grep -vxE 'headroom/(node/internal/sim|node/storage|$(if $(FULL),hack/e2e,hack.*))')
+
+# FULL=1 repeats the quick tests with 4096 partitions, which the stored data and the output of the scripts need.
 test-sim:
 	$(TEST) ./hack/e2e -run TestARunSurvivesAKill
-	GODEBUG=asyncpreemptoff=1 nice $(TEST) ./node/internal/sim -seeds $(if $(FULL),24,2)
+	$(TEST) $(SHORT) -tags partitions$(PARTITIONS) ./node/storage
+	GODEBUG=asyncpreemptoff=1 nice $(TEST) $(SHORT) -tags partitions$(PARTITIONS) ./node/internal/sim -seeds $(if $(FULL),24,2)
+	$(if $(FULL),$(TEST) -short ./node/storage)
+	$(if $(FULL),GODEBUG=asyncpreemptoff=1 nice $(TEST) -short ./node/internal/sim -seeds 6)
 
-release-check: ## run everything that a release must pass (hours; needs root and a quiet machine)
-	RELEASE=1 .ci/run
+release-check: ## run everything that a release must pass (hours; needs root and a quiet machine); PARTS='sim e2e' selects parts
+	RELEASE=1 .ci/run $(PARTS)
 
 mutate: ## test a seeded sample of mutants: make mutate SINCE=COMMIT COUNT=20 PACKAGES=planner/plan
 	$(GO) -C hack/mutate run . --seed $(or $(SEED),1) --count $(or $(COUNT),100) --since '$(SINCE)' --run '$(RUN)' $(FLAGS) $(PACKAGES)
 
 check: fmt-check lint test ## run the format check, lint and tests; every commit must pass
 
-race: race-storage race-others ## run the concurrent packages under the race detector (needs a C compiler)
-
-# Packages that start goroutines, in their code or their tests. No other package can race.
-# make test FULL=1 runs these only under the race detector. The simulator uses goroutines only to
-# run independent seeds, and race-storage covers the storage engine. The planner's searches are ten
-# times slower under the detector, so it sees only a few tests that reach all of their goroutines.
-RACED = $$(grep -rlE '^\s+go \w|\.Go\(|t\.Parallel|synctest|time\.AfterFunc' --include=*.go node loadgen planner reports workloads | xargs -n1 dirname | sort -u | grep -vxE 'node/(internal/sim|storage)|planner/(analysis|internal/program)' | sed 's,^,headroom/,')
-
-# By default, a program sleeps for a second before it exits under the detector. Some tests run
-# their own binary a hundred times.
-race-others race-storage: export GORACE := atexit_sleep_ms=0
+# Packages that start goroutines, in their code or their tests. No other package can race. The simulator
+# uses goroutines only to run independent seeds, and TestRace covers the planner's searches.
+RACED = $$(grep -rlE '^\s+go \w|\.Go\(|time\.AfterFunc' --include=*.go node loadgen planner reports workloads | xargs -n1 dirname | sort -u | \
+	grep -vxE 'node/(internal/sim|storage)|planner/(analysis|plan|internal/program)' | sed 's,^,./,')
 
 # Two single-threaded packages are not instrumented. Computing partition tables under the
 # race detector would take a third of the CPU time of the nodes that these tests start.
-race-others:
-	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -p $(AT_ONCE) -skip '$(UNRACED)' $(RACED)
-	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -run 'EveryScenario|EachProviderGets' ./planner/analysis
-	$(GO) test -vet=off -timeout 30m -run '$(UNRACED)' $$(grep -rlE '^func Test\w*($(UNRACED))' --include=*_test.go ./node ./loadgen ./planner ./reports ./workloads | xargs -n1 dirname | sort -u)
+RACE = CGO_ENABLED=1 $(TEST) -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false
 
-# These tests would take half of the detector's time, and start no goroutine that others do not.
-# The first runs four nodes in real time, whose view changes time out under the detector on a busy machine.
-UNRACED = $(subst $() ,|,$(strip \
-	RevocationsStayInTheirCluster TheEnginePatternMatchesTheEngine ASlowerDeviceNeverGetsAHigherRating \
-	WhatIsAvailableAfterWhichLoss DiagnoseNamesTheCauseFirst OtherFillsDoNotStopWrites ReplicasRepairASector \
-	ANodeStoresWhatItsPlanSays ValuesCompressToTheAskedRatio HeadroomWithSkewedContents AHigherCostIsPlannedWith \
-	PlotsAndTablesComeByName EveryPageIsAccessible WorkloadsAreListedAndDescribed ShardsWhoseSecondsDiffer \
-	ReliabilityAgreesWithSimulation ValuesReachTheDictionaryRatio ValuesNeedTheDictionary ARatioThatSmallValues \
-	ALowerRatioThanPlanned ACompressedNamespaceKeeps \
-	ABackupOfChangesNeeds ALaterBackupAppliesOnTop BackupsApplyInOrder ExpiredInALaterBackup CorruptInALaterBackup))
-
-# Use fewer partitions, because each of thousands of crashes reopens them all. Skip the
-# single-threaded tests that only count bytes or train dictionaries.
-race-storage:
-	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 30m -tags partitions128 -skip 'Amplification|SectorsThatItNeeds|Fragmentation|OtherSizes|Compress|Dictionar' ./node/storage -crash-ops 30
+# By default, a program sleeps for a second before it exits under the detector. Some tests run
+# their own binary a hundred times.
+race: export GORACE := atexit_sleep_ms=0
+race: ## run the quick tests of the concurrent packages under the race detector (needs a C compiler); FULL=1 adds the slow tests
+	@code=0; set -x; \
+	$(RACE) $(SHORT) -p $(AT_ONCE) $(RACED) || code=1; \
+	$(RACE) $(SHORT) -tags partitions128 ./node/storage -crash-ops 30 || code=1; \
+	$(RACE) -run '^TestRace$$' ./planner/analysis || code=1; \
+	exit $$code
 
 # Long simulations have fewer partitions, which halves their time. A simulation runs on
 # one goroutine, so asynchronous preemption would only add signals.
@@ -157,8 +147,8 @@ compat: build ## run the official Aerospike Go client's tests against three node
 apidiff: ## compare node/client, node/server and node/record with the releases
 	$(GO) run ./hack/apicheck
 
-crash: ## test storage recovery from 10,000 crash points in 2,000 operations
-	$(GO) test ./node/storage -tags partitions128 -run "TestCrash|TestFault" -crash-ops 2000 -v -timeout $(or $(LIMIT),10m)
+crash: ## test storage recovery from 10,000 crash points in 2,000 operations; OPS= changes their number
+	$(GO) test ./node/storage -tags partitions128 -run "TestCrash|TestFault" -crash-ops $(or $(OPS),2000) -v -timeout $(or $(LIMIT),10m)
 
 soak: ## simulate 10,000 node-hours, then random seeds until interrupted; failing seeds go to out/soak.txt
 	@mkdir -p out

@@ -417,6 +417,8 @@ var layers = map[string][]string{
 	"hack/mutate":     {}, // a module of its own
 	"hack/manifests":  {}, // a module of its own: tests only
 	"hack/isolate":    {},
+	"hack/testmark":   {}, // for tests
+	"hack/testlog":    {},
 	"hack/programs":   {},
 	"hack/release":    {}, // source and programs of released commits
 	"hack/apicheck":   {"hack/release"},

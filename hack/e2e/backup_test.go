@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -98,6 +99,7 @@ func (s *backupCluster) copyFiles(t *testing.T, node, from, to string) {
 // TestCopiesOfStoppedNodesAreABackup follows the file-level backup procedure in node/docs/backup.md: the
 // nodes are stopped and copied one at a time, while the others keep serving.
 func TestCopiesOfStoppedNodesAreABackup(t *testing.T) {
+	testmark.Exhaustive(t)
 	s := startBackupCluster(t)
 	backup := t.TempDir()
 	for i, name := range s.Names() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -134,6 +135,7 @@ func TestACacheOnFlashKeepsItsSizeAcrossACrash(t *testing.T) {
 }
 
 func TestAFullCacheTakesWritesDuringAnUpgrade(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	forEachRelease(t, releasesSince(release.Third), upgradeFullCache)
 }

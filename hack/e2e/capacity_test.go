@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/record"
 	"headroom/node/server"
@@ -64,6 +65,7 @@ func TestCommandsWarnThatANodeCannotBeAbsorbed(t *testing.T) {
 }
 
 func TestOverloadDoesNotOutgrowTheMemory(t *testing.T) {
+	testmark.Exhaustive(t)
 	c, run := startThreeNodes(t, testbed.Config{Device: new(string), Flags: map[string]string{"memory-limit": "256MiB", "device-size": "512MiB"}})
 	cl, value := dial(t.Context(), t, c), []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 500_000))}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

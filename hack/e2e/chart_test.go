@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"headroom/hack/testmark"
 )
 
 const chartDir = "../deploy/chart"
@@ -64,6 +66,7 @@ resources: {limits: {memory: 2147483648}}
 // The test runs the commands that the chart prints. It plays the parts of the controllers and of
 // the storage driver itself.
 func TestTheChartGuidesThroughGrowingTheVolumes(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsHelm(t)
 	a := startAPIServer(t)
 	helm := func(args ...string) (string, int) {

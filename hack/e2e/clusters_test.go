@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 )
 
 // TestTwoClustersEndUpEqual writes to two clusters that replicate to each other, while the XDR link is cut
 // and later a node of the second cluster is killed.
 func TestTwoClustersEndUpEqual(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	dir := scratchDir(t)
 	run := filepath.Join(dir, "run")

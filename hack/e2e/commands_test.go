@@ -17,6 +17,7 @@ import (
 
 	"headroom/hack/isolate"
 	"headroom/hack/pages"
+	"headroom/hack/testmark"
 )
 
 // networkShell names the environment variable that makes this test binary run a shell script instead of
@@ -47,7 +48,8 @@ func runAsNetworkShell(script string) error {
 }
 
 // TestCommandsOfPagesRun runs the marked shell blocks of each documentation page in order. Each page gets an
-// empty directory and a network namespace in which all ports are free.
+// empty directory and a network namespace in which all ports are free. Blocks marked e2e count as exhaustive,
+// except those of the README.
 func TestCommandsOfPagesRun(t *testing.T) {
 	list, err := pages.Read(filepath.Join("..", ".."))
 	if err != nil {
@@ -56,7 +58,7 @@ func TestCommandsOfPagesRun(t *testing.T) {
 	ran := 0
 	for i := range list {
 		p := &list[i]
-		script := pageScript(p, *longTests)
+		script := pageScript(p, *longTests && (p.Path == "README.md" || !testmark.SkipsExhaustive()))
 		if !strings.Contains(script, "\nstep ") {
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 )
 
@@ -131,6 +132,7 @@ func TestAFailedDeviceCostsItsOwnCopiesOnly(t *testing.T) {
 }
 
 func TestARemovedDeviceIsGivenUp(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := startWithDevices(t, nil, nil)
 	path := r.Cluster.Devices("node3")[1]
 	if err := os.Remove(path); err != nil {
@@ -154,6 +156,7 @@ func writeProfile(t *testing.T, line string) string {
 }
 
 func TestADeviceThatHangsIsGivenUp(t *testing.T) {
+	testmark.Exhaustive(t)
 	prefix := writeProfile(t, "hang-after: 25s")
 	r := startWithDevices(t, map[string]string{"node2.device2": prefix}, map[string]string{"device-timeout": "6s"})
 	awaitDeviceFailed(t, r, "node2", prefix+r.Cluster.Devices("node2")[1], "longer than 6s")
@@ -162,6 +165,7 @@ func TestADeviceThatHangsIsGivenUp(t *testing.T) {
 }
 
 func TestADeviceThatDiesIsGivenUp(t *testing.T) {
+	testmark.Exhaustive(t)
 	prefix := writeProfile(t, "die-after: 25s")
 	r := startWithDevices(t, map[string]string{"node1.device": prefix}, nil)
 	awaitDeviceFailed(t, r, "node1", prefix+r.Cluster.Devices("node1")[0], "as its profile specifies")
@@ -172,6 +176,7 @@ func TestADeviceThatDiesIsGivenUp(t *testing.T) {
 // A node whose devices have all failed holds no replicas, and other nodes take over the partitions that it
 // was master of.
 func TestANodeWithoutADeviceHandsOver(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := startWithDevices(t, nil, nil)
 	f := injectFault(t, r, testbed.FailDevice, "node2")
 	if err := os.Truncate(r.Cluster.Devices("node2")[1], 0); err != nil {
@@ -186,6 +191,7 @@ func TestANodeWithoutADeviceHandsOver(t *testing.T) {
 }
 
 func TestFlippedBytesAreCountedAndRepaired(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := startWithDevices(t, nil, nil)
 	injectFault(t, r, testbed.CorruptDevice, "node1")
 	path := r.Cluster.Devices("node1")[0]
@@ -205,14 +211,15 @@ func TestFlippedBytesAreCountedAndRepaired(t *testing.T) {
 	finishLoad(t, r, nil)
 }
 
-// powerLoops is the number of kill-and-restart rounds. Every third round kills one random node, and the
-// others kill all nodes at once.
-const powerLoops = 10
-
+// Every third round kills one random node, and the others kill all nodes at once.
 func TestKilledNodesKeepWhatTheyAcknowledged(t *testing.T) {
 	r := startWithDevices(t, nil, map[string]string{"commit-to-device": "true"})
 	var faults []rig.Fault
-	for i := range powerLoops {
+	rounds := 10
+	if testmark.SkipsExhaustive() {
+		rounds = 3
+	}
+	for i := range rounds {
 		wait(t, 2*time.Second)
 		node := "all"
 		if i%3 == 0 {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 )
 
@@ -12,6 +13,7 @@ import (
 const numKills = 30
 
 func TestRandomKillsLoseNothing(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := startScenario(t)
 	var faults []rig.Fault
 	for range numKills {
@@ -27,6 +29,7 @@ func TestRandomKillsLoseNothing(t *testing.T) {
 // A node that restarts before its failure is detected comes back empty. The cluster must not mistake it for
 // its previous incarnation.
 func TestAKillWithAnImmediateRestartLosesNothing(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := startScenario(t)
 	var faults []rig.Fault
 	for range 5 {
@@ -38,18 +41,8 @@ func TestAKillWithAnImmediateRestartLosesNothing(t *testing.T) {
 	finishLoad(t, r, faults)
 }
 
-func TestAGracefulStopFailsNoOperation(t *testing.T) {
-	r := startScenarioWithDeadline(t, generousDeadline)
-	term := injectFault(t, r, testbed.Term, "node2")
-	awaitRedundancy(t, r)
-	start := injectFault(t, r, testbed.Restart, "node2")
-	awaitRedundancy(t, r)
-	if failed, doubt := finishLoad(t, r, []rig.Fault{term, start}); failed+doubt != 0 {
-		t.Errorf("%d operations failed and %d are in doubt, want none", failed, doubt)
-	}
-}
-
 func TestARollingRestartFailsNoOperation(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := startScenarioWithDeadline(t, generousDeadline)
 	var faults []rig.Fault
 	for _, node := range r.Cluster.Names() {
@@ -64,6 +57,7 @@ func TestARollingRestartFailsNoOperation(t *testing.T) {
 }
 
 func TestAPausedNodeServesNothingStale(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := startScenario(t)
 	var faults []rig.Fault
 	for _, node := range []string{"node4", "node1"} {
@@ -78,6 +72,7 @@ func TestAPausedNodeServesNothingStale(t *testing.T) {
 
 // The pauses end near the default failure timeout, where mistakes about a lease or a view are most likely.
 func TestShortPausesServeNothingStale(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	cfg := inMemoryConfig()
 	delete(cfg.Flags, "heartbeat-interval")

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/record"
 )
@@ -19,6 +20,7 @@ import (
 // Every listener receives more connections than the node's file descriptor limit. The loss of a node then
 // forces the others to write a new view to disk.
 func TestIdleConnectionsLeaveANodeItsFileDescriptors(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	const limit, records = 128, 200
 	dir := scratchDir(t)

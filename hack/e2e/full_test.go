@@ -11,12 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
 	"headroom/node/record"
 )
 
 func TestAFullFileSystemStopsWritesAndNothingElse(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	dir := mountSmallDisk(t, "72m") // space for one node and little else
 	c := startOne(t, dir)

@@ -6,11 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
 )
 
 func TestVerifyTestsTheHashesOfAValkeyPlan(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	r := newShardRig(t)
 	p := r.plan("a.records=5M", "a.key-bytes=24", "a.value-size=2000B", "a.bins=20", "a.updates=100/s", "store.node-timeout=2s")
@@ -36,6 +38,7 @@ func TestVerifyTestsTheHashesOfAValkeyPlan(t *testing.T) {
 }
 
 func TestBinsSurviveTheLossOfANode(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	dir := filepath.Join(scratchDir(t), "run")
 	out, code := runCommand(t, 5*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "3", "--rate", "500/s", "--warmup", "0s", "--duration", "6s",

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -329,6 +330,7 @@ func explainedByWrites(v string, a, b linkWrite) bool {
 }
 
 func TestTwoClustersKeepEachOtherUpToDate(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	m, clusters := startXDRClusters(t, "")
 	t.Cleanup(func() {

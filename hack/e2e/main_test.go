@@ -27,16 +27,17 @@ var (
 // longestTests are the tests that take minutes, longest first. make e2e prints the time of each test.
 var longestTests = []string{
 	"TestTheDemoSizesACluster",
+	"TestTheTutorialLeadsFromAServerToAReport",
 	"TestCommandsOfPagesRun",
 	"TestRandomKillsLoseNothing",
 	"TestKilledNodesKeepWhatTheyAcknowledged",
-	"TestTheTutorialLeadsFromAServerToAReport",
 	"TestHostsOverSSH",
 	"TestMachinesInNetworkNamespaces",
 	"TestVerifyKillsAWholeRack",
 	"TestNamespacesChangeByRollingRestart",
 	"TestARollingUpgradeOfTwoRegionsLosesNoWrite",
 	"TestARollingUpgradeInMemoryFailsNoOperation",
+	"TestARollingUpgradeOnDevicesFailsNoOperation",
 }
 
 func TestMain(m *testing.M) {

@@ -4,9 +4,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"headroom/hack/testmark"
 )
 
 func TestMachinesInNetworkNamespaces(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	for _, name := range []string{"three-machines", "multicast", "pods", "change"} {
 		t.Run(name, func(t *testing.T) { runNetnsScript(t, name) })

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
@@ -113,6 +114,7 @@ func (c cpuCheck) check(t *testing.T, samples []result.NodeSample) {
 }
 
 func TestAPausedServerIsAnOutage(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	for _, scheme := range []string{"redis", "memcached"} {
 		t.Run(scheme, func(t *testing.T) {
@@ -160,6 +162,7 @@ func scrapeUntil(t *testing.T, addr, want string) (text string) {
 }
 
 func TestAKilledRedisClusterMasterIsAnOutage(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	var addrs []string
 	pid := 0
@@ -188,6 +191,7 @@ func TestAKilledRedisClusterMasterIsAnOutage(t *testing.T) {
 }
 
 func TestAKilledNodeOfARemoteClusterIsAnOutage(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratchDir(t)})
 	if err != nil {

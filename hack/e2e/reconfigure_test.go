@@ -14,6 +14,7 @@ import (
 	as "github.com/aerospike/aerospike-client-go/v8"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -46,6 +47,7 @@ const (
 // clusters with XDR in both directions. Clients of the current version, of a release and of
 // Aerospike stay connected.
 func TestNamespacesChangeByRollingRestart(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	forEachRelease(t, releasesSince(release.Second), changeNamespaces)
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -44,6 +45,7 @@ func roundOf(ctx context.Context, t *testing.T, cl *client.Client, i int) int64 
 // rewritten. It kills one node and the backup process along the way, and then restores into a two-node
 // cluster.
 func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

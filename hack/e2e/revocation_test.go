@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 )
 
 func TestRevocationsCrossAnUpgrade(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	forEachRelease(t, releasesSince(release.Third), revokeAcrossUpgrade)
 }

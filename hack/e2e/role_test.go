@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"headroom/hack/testmark"
 )
 
 // cautiousKuberc has defaults that would keep kubectl delete from deleting.
@@ -20,6 +22,7 @@ defaults:
 // The test acts as the controllers and the kubelet until the pods are running. The run then fails, because
 // the pods have no machine to exec into, and must clean up.
 func TestTheShippedRoleSufficesAndAKubercDoesNotStopTheCleanUp(t *testing.T) {
+	testmark.Exhaustive(t)
 	a := startAPIServer(t)
 	a.kubectl("", "apply", "--filename=../deploy/benchmark-role.yaml")
 	a.kubectl("", "create", "rolebinding", "bench", "--role=headroom-benchmark", "--user=bench")

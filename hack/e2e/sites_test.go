@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 )
@@ -15,6 +16,7 @@ import (
 // TestASiteIsCutOff puts load on three sites that are 5 ms apart, and isolates one. With a strong-consistency
 // namespace only the other two keep serving; with an AP namespace all three do.
 func TestASiteIsCutOff(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	for _, consistency := range []string{"strong", "available"} {
 		t.Run(consistency, func(t *testing.T) { isolateSite(t, consistency) })
@@ -131,6 +133,7 @@ func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
 
 // Two sites have a replica of every record each, so no read has to reach the other site.
 func TestClientsReadAtTheirOwnSite(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	run := filepath.Join(scratchDir(t), "run")
 	out, code := runCommand(t, 2*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "2", "--sites", "2", "--site-latency", "5ms",

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -22,6 +23,7 @@ import (
 // TestSizeTakesAnObservedRedisAndResumes covers the whole workflow: it observes a Redis under load, starts a
 // comparison of stores for that workload, interrupts the comparison, and resumes it.
 func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	dir := scratchDir(t)
 	needs, out := filepath.Join(dir, "needs.yaml"), filepath.Join(dir, "sizing")

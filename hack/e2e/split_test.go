@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -277,12 +278,14 @@ func (s *side) prepare(t *testing.T) {
 }
 
 func TestASplitHealsWithEveryDiscardedWriteCounted(t *testing.T) {
+	testmark.Exhaustive(t)
 	runSplitTest(t, &splitTest{pauseWrites: true})
 }
 
 // Node 1 joins the other side before node 2 does. Node 2 has writes in flight at that moment,
 // which their clients resend to the other side. heal fails the test if that view does not form.
 func TestASplitThatHealsInTwoViewsIsNotCountedTooLow(t *testing.T) {
+	testmark.Exhaustive(t)
 	runSplitTest(t, &splitTest{pauseWrites: true, healDelay: 1500 * time.Millisecond})
 }
 

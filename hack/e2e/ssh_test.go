@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -33,15 +34,20 @@ func TestHostsOverSSH(t *testing.T) {
 	needsLong(t)
 	l := newSSHLab(t)
 	l.write(t, "my hosts.yaml", labInventory)
-	for _, s := range []struct {
+	const numBasic = 2 // the cases of the first line; the others are exhaustive
+	for i, s := range []struct {
 		name string
 		run  func(*testing.T)
 	}{
-		{"preflight", l.testPreflight}, {"faults", l.testFaults}, {"cut", l.testIsolation}, {"valkey", l.testValkey},
+		{"preflight", l.testPreflight}, {"faults", l.testFaults},
+		{"cut", l.testIsolation}, {"valkey", l.testValkey},
 		{"knee", l.testKnee}, {"overload", l.testOverload}, {"matrix", l.testMatrix}, {"keep", l.testKeep}, {"interrupt", l.testInterrupt},
 		{"killed controller", l.testKilledController}, {"lost generator", l.testLostGenerator}, {"lost connection", l.testLostConnection},
 	} {
 		if !t.Run(s.name, func(t *testing.T) {
+			if i >= numBasic {
+				testmark.Exhaustive(t)
+			}
 			s.run(t)
 			l.await(t, "the clean-up", 2*time.Minute, func() bool { return len(l.leftovers()) == 0 })
 		}) {
@@ -271,6 +277,7 @@ func (l *sshLab) testLostConnection(t *testing.T) {
 }
 
 func TestVerifyOverSSH(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	l := newSSHLab(t)
 	needs := l.write(t, "needs.yaml", strings.NewReplacer("dram", "flash", "600/s", "300k/s").Replace(labRequirements))
@@ -291,6 +298,7 @@ func TestVerifyOverSSH(t *testing.T) {
 }
 
 func TestSizeOverSSH(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	l := newSSHLab(t)
 	needs, device := l.write(t, "needs.yaml", labRequirements), l.path("db1/my device") // all hosts share the file system

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/planner/planfile"
@@ -68,6 +69,7 @@ var quickFailover = []string{"--set", "cluster-node-timeout=2000", "--set", "dow
 	"--set", "maxmemory=100mb", "--rate", "300/s", "--warmup", "1s"}
 
 func TestStoresFailOver(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	stores := installedStores(t)
 	for name, c := range map[string]struct {
@@ -177,6 +179,7 @@ func newShardRig(t *testing.T) *verifyRig {
 }
 
 func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	r := newShardRig(t)
 	p := r.plan("a.records=40M", "a.key-bytes=24", "a.value-size=300B", "a.ttl=1d", "store.node-timeout=2s")

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 	"headroom/node/server"
@@ -119,6 +120,7 @@ func awaitReplicationConns(t *testing.T, addrs []string, want int) {
 }
 
 func TestLargeNodesSurviveTheLossOfOneConnection(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	asLargeMachines(t)
 	addrs := []string{freeAddr(t), freeAddr(t)}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
 )
@@ -16,6 +17,7 @@ import (
 // Clients on all nodes read and write while a master is paused for a minute. Their timeout exceeds the pause,
 // so the requests that they sent to that master are still pending when it resumes.
 func TestAMasterThatStoodStillForAMinuteMisleadsNobody(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := strongRig(t, rig.Config{Nodes: 3, Rate: 500})
 	var sides []*strongSide
 	keys, apart := make([]register, strongKeys), &atomic.Bool{}

@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 )
 
 // All nodes are killed at once under write load, and then restarted. Without any manual revive, every
 // acknowledged write must survive, and the history across the restart must be linearizable.
 func TestAStrongNamespaceOnDevicesSurvivesTheKillOfAllNodes(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := strongRig(t, rig.Config{Nodes: 4, Device: new(string), Flags: map[string]string{"device-size": "96MiB", "commit-to-device": "true"}, Rate: 500})
 	kill := injectFault(t, r, testbed.Kill, "all")
 	wait(t, time.Second)
@@ -22,6 +24,7 @@ func TestAStrongNamespaceOnDevicesSurvivesTheKillOfAllNodes(t *testing.T) {
 }
 
 func TestAChangeOfTheRosterUnderLoadFailsNothing(t *testing.T) {
+	testmark.Exhaustive(t)
 	r := strongRig(t, rig.Config{Nodes: 4, Rate: 1000, Deadline: generousDeadline})
 	for _, nodes := range []string{"1,2,3", "2,3,4", "4", "all"} {
 		out, code := runCommand(t, time.Minute, program("node"), "roster", "set", "--nodes", nodes, "--addr", r.Cluster.Addrs()[1], "--credentials", r.Cluster.Credentials())

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
@@ -45,16 +46,6 @@ func checkLinearizable(t *testing.T, r *rig.Rig, faults []rig.Fault) (failed, in
 		dataError(t, "%d histories are not linearizable: %s", l.Violations, l.First)
 	}
 	return failed, inDoubt
-}
-
-func TestAStoppedMasterOfAStrongNamespaceMisleadsNobody(t *testing.T) {
-	r := strongRig(t, rig.Config{Nodes: 3, Rate: 1000})
-	stop := injectFault(t, r, testbed.Stop, "node2")
-	wait(t, 10*time.Second)
-	cont := injectFault(t, r, testbed.Cont, "node2")
-	awaitRedundancy(t, r)
-	wait(t, 2*time.Second)
-	checkLinearizable(t, r, []rig.Fault{stop, cont})
 }
 
 func TestAnyNodeOfAStrongNamespaceMayBeKilled(t *testing.T) {
@@ -159,6 +150,7 @@ func (s *strongSide) checkRead(ctx context.Context, key client.Key, k *register,
 // The network partitions five nodes into groups of two and three. Clients on both sides read and write the
 // same records.
 func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	m := newMachines(t, 5, "--consistency", "strong")
 	m.startNodes(t)

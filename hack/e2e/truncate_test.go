@@ -15,6 +15,7 @@ import (
 	as "github.com/aerospike/aerospike-client-go/v8"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -22,6 +23,7 @@ import (
 // TestATruncateIsAPointInTimeAndOutlivesItsNode fills a set with counters and truncates it with an Aerospike
 // client. It then kills the node that acknowledged the truncate, and immediately increments 200 counters.
 func TestATruncateIsAPointInTimeAndOutlivesItsNode(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

@@ -13,11 +13,13 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
 
 func TestARollingUpgradeOfTwoRegionsLosesNoWrite(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	forEachRelease(t, releasesSince(release.Second), upgradeRegions)
 }

@@ -13,6 +13,7 @@ import (
 
 	"headroom/hack/release"
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 )
 
@@ -127,6 +128,7 @@ func (u *upgradeTest) checkNothingFailed(t *testing.T) {
 }
 
 func TestARollingUpgradeInMemoryFailsNoOperation(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	asLargeMachines(t) // the new nodes offer connections that releases before 0.4 decline
 	forEachRelease(t, release.All(), func(t *testing.T, from release.Commit) { startUpgradeTest(t, from, nil).upgradeAll(t) })
@@ -151,6 +153,7 @@ func (u *upgradeTest) upgradeAll(t *testing.T) {
 }
 
 func TestANewNodeJoinsAnOldClusterAndLeavesAgain(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	forEachRelease(t, release.All(), joinAndLeave)
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/analysis"
 	"headroom/planner/catalog"
@@ -312,6 +313,7 @@ func TestAccuracyVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
 }
 
 func TestVerifyKillsAWholeRack(t *testing.T) {
+	testmark.Exhaustive(t)
 	needsLong(t)
 	r := newVerifyRig(t)
 	r.model.ReadCPU = model.Point(10)

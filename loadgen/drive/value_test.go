@@ -9,6 +9,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"headroom/hack/testmark"
 	"headroom/workloads"
 )
 
@@ -24,6 +25,7 @@ func values(f *valueGenerator, n int) (all []byte) {
 }
 
 func TestValuesCompressToTheAskedRatio(t *testing.T) {
+	testmark.NoRace(t)
 	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedDefault), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/admin/health"
 	"headroom/node/server"
@@ -72,6 +73,7 @@ var diagnoses = map[string]diagnosis{
 }
 
 func TestDiagnoseNamesTheCauseFirst(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/cluster"
 	"headroom/node/record"
@@ -54,6 +55,7 @@ func TestAForeignNodeWithTheIDOfAMemberDisturbsNothing(t *testing.T) {
 }
 
 func TestRevocationsStayInTheirCluster(t *testing.T) {
+	testmark.NoRace(t) // the nodes run in real time, and their view changes would time out on a busy machine
 	dir := t.TempDir()
 	revokeAndStop(t, dir, 3)
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/disk"
 	"headroom/node/record"
@@ -139,6 +140,7 @@ func TestReReplicationResumesWhenThereIsSpace(t *testing.T) {
 
 // Copies also move when the replication factor rises, and when a node joins.
 func TestOtherFillsDoNotStopWrites(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/disk"
 )
@@ -129,6 +130,7 @@ func scannedDevices(t *testing.T, rf int, read *func(int64, int) error) func(byt
 }
 
 func TestReplicasRepairASectorThatTheScanCannotRead(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

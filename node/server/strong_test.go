@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/cluster"
 	"headroom/node/record"
@@ -105,6 +106,7 @@ func (b *bubble) left(name string) string {
 
 // The rows of the table in node/docs/strong-consistency.md.
 func TestWhatIsAvailableAfterWhichLoss(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

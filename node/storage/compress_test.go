@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/compression"
 	"headroom/node/disk"
@@ -196,6 +197,7 @@ func (s *compressedStore) readFile(name string) []byte {
 var dictionaryFiles = []string{"test.dictionaries", "test.dictionaries-copy"}
 
 func TestLongRecordsWithARandomStartAreCompressed(t *testing.T) {
+	testmark.NoRace(t)
 	s, noise := newCompressedStore(t, nil, false), rand.NewChaCha8([32]byte{})
 	for k := range 100 {
 		body := make([]byte, 4*maxSampleSize)
@@ -207,6 +209,7 @@ func TestLongRecordsWithARandomStartAreCompressed(t *testing.T) {
 }
 
 func TestCompressionIsSwitchedWithDataInPlace(t *testing.T) {
+	testmark.NoRace(t)
 	onEachStorage(t, func(t *testing.T, s *compressedStore) {
 		s.SetCompression(false)
 		s.fill(0, 1)
@@ -248,6 +251,7 @@ func TestCompressionIsSwitchedWithDataInPlace(t *testing.T) {
 }
 
 func TestDictionariesFollowTheDataAndStayFew(t *testing.T) {
+	testmark.NoRace(t)
 	s := newCompressedStore(t, nil, false)
 	most := 0
 	for schema := range compression.MaxDictionaries + 2 {
@@ -264,6 +268,7 @@ func TestDictionariesFollowTheDataAndStayFew(t *testing.T) {
 }
 
 func TestRandomRecordsGetNoDictionary(t *testing.T) {
+	testmark.NoRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		r := rand.NewChaCha8([32]byte{})
 		for k := range compressedRecords {
@@ -286,6 +291,7 @@ func TestRandomRecordsGetNoDictionary(t *testing.T) {
 }
 
 func TestRetiredDictionariesLeaveNoTraceOfDeletedRecords(t *testing.T) {
+	testmark.NoRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		for _, on := range []bool{true, false} {
 			s.SetCompression(true)
@@ -317,6 +323,7 @@ func TestRetiredDictionariesLeaveNoTraceOfDeletedRecords(t *testing.T) {
 }
 
 func TestOneDictionaryFileIsEnough(t *testing.T) {
+	testmark.NoRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -336,6 +343,7 @@ func TestOneDictionaryFileIsEnough(t *testing.T) {
 }
 
 func TestRecordsWithoutTheirDictionaryAreUnavailableAndRepairable(t *testing.T) {
+	testmark.NoRace(t)
 	for _, replicated := range []bool{false, true} {
 		onDevices(t, func(t *testing.T, s *compressedStore) {
 			s.replicated = replicated
@@ -392,6 +400,7 @@ func (d unreadableDictionaries) Open(name string) (disk.File, error) {
 }
 
 func TestUnreadableDictionaryFilesAreNotOverwritten(t *testing.T) {
+	testmark.NoRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -409,6 +418,7 @@ func TestUnreadableDictionaryFilesAreNotOverwritten(t *testing.T) {
 
 // An expired record leaves the index without a tombstone, and stays on the device after its dictionary is deleted.
 func TestExpiredRecordsThatOutlastTheirDictionaryStayGone(t *testing.T) {
+	testmark.NoRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -435,6 +445,7 @@ func TestExpiredRecordsThatOutlastTheirDictionaryStayGone(t *testing.T) {
 }
 
 func TestCompressedRecordsMoveToANewDevice(t *testing.T) {
+	testmark.NoRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -448,6 +459,7 @@ func TestCompressedRecordsMoveToANewDevice(t *testing.T) {
 }
 
 func TestABodyThatFitsOnlyCompressedIsRejected(t *testing.T) {
+	testmark.NoRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -459,6 +471,7 @@ func TestABodyThatFitsOnlyCompressedIsRejected(t *testing.T) {
 }
 
 func TestEveryCompressedSizeSurvivesPacking(t *testing.T) {
+	testmark.NoRace(t)
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	s.settle(time.Second)
@@ -495,6 +508,7 @@ func TestAReaderExpandsRecords(t *testing.T) {
 }
 
 func TestCompressedReadsAndWritesDoNotAllocate(t *testing.T) {
+	testmark.NoRace(t)
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	s.settle(time.Second)
@@ -753,6 +767,7 @@ func TestWritesDoNotUseAHalfDeletedDictionary(t *testing.T) {
 }
 
 func TestTheEngineIsBusyUntilTheRecordsAreCompressed(t *testing.T) {
+	testmark.NoRace(t)
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	for more := true; more; {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
 	"headroom/node/hlc"
@@ -353,7 +354,10 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 // tear, goes on with the script, and then crashes.
 func TestFaultAtAnyOperationIsNeverAcknowledged(t *testing.T) { sweepFaults(t, 7, false) }
 
-func TestFaultAtAnyOperationOfCompressionLosesNothing(t *testing.T) { sweepFaults(t, 23, true) }
+func TestFaultAtAnyOperationOfCompressionLosesNothing(t *testing.T) {
+	testmark.NoRace(t)
+	sweepFaults(t, 23, true)
+}
 
 func sweepFaults(t *testing.T, stride uint64, compresses bool) {
 	if testing.Short() {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
 	"headroom/node/hlc"
@@ -53,6 +54,7 @@ func work(tb testing.TB, e *Engine) {
 // which a low-water mark m is just sustained, (1-m)/ln(1/m), where
 // defragmentation must cost 1/(1-m) bytes for each.
 func TestWriteAmplificationFollowsTheFormula(t *testing.T) {
+	testmark.NoRace(t)
 	for _, mark := range []int{20, 50} {
 		const blocks, size, body = 300, 64 << 10, 960
 		c := crashConfig(disk.NewMemory("dev", volumeHeaderSize+blocks*size, 4096), faulty.NewDir(), false)

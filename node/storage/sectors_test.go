@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
 )
@@ -25,6 +26,7 @@ func (c *countingReads) ReadAt(p []byte, off int64) error {
 // TestDefragmentationReadsTheSectorsThatItNeeds overwrites four fifths of the
 // records of a device in place of which others come, and lets it defragment.
 func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
+	testmark.NoRace(t)
 	const blocks, size, keep = 64, 1 << 20, 5
 	f := func(length int, durableBelow bool) {
 		t.Helper()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"unsafe"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
@@ -92,6 +93,7 @@ func TestEmptyEngineMapsNothing(t *testing.T) {
 }
 
 func TestFreedSpaceIsUsedForOtherSizes(t *testing.T) {
+	testmark.NoRace(t)
 	e := open(t, Config{})
 	body := make([]byte, record.MaxSize)
 	for round, size := range []int{500, 5000, 70_000, 900, record.MaxSize} {

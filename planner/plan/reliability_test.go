@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/planner/topology"
 )
@@ -38,6 +39,7 @@ type simScenario struct {
 }
 
 func TestReliabilityAgreesWithSimulation(t *testing.T) {
+	testmark.NoRace(t)
 	common := []simScenario{
 		{name: "quick replacement", downtime: 600},
 		{name: "slow replacement", downtime: 20_000},

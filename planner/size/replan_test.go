@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/internal/verify"
 	"headroom/planner/model"
@@ -35,6 +36,7 @@ func (v *fakeVerifier) Raise(m *model.Model) (*model.Model, []planfile.Compared)
 }
 
 func TestAHigherCostIsPlannedWith(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
 	"headroom/node/hlc"
@@ -138,6 +139,7 @@ func TestTheACTPatternSyncsEachBlockAndReadsSectors(t *testing.T) {
 const testBlock = EngineBlock / 2
 
 func TestTheEnginePatternMatchesTheEngine(t *testing.T) {
+	testmark.NoRace(t)
 	loop := newLoopDevice(t, 96<<20)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // otherwise the engine's syncs race with its defragmentation
 	buffered := Load{Pattern: PatternEngine, Rate: 1200, ReadShare: 1.0 / 6, Record: ACTRecord, Block: testBlock,

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/workloads"
 	"headroom/workloads/command"
@@ -186,6 +187,7 @@ func TestWrongUsageSaysWhatIsRight(t *testing.T) {
 }
 
 func TestWorkloadsAreListedAndDescribed(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -14,6 +14,7 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/workloads/command"
 )
@@ -290,6 +291,7 @@ func TestShardsWantACommonLoad(t *testing.T) {
 // TestShardsWhoseSecondsDifferAreRefused: a shard's start by its own clock, less
 // what that clock is off, is its start in true time.
 func TestShardsWhoseSecondsDifferAreRefused(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

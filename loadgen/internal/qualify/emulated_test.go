@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/internal/device"
 	"headroom/loadgen/result"
 	"headroom/node/disk"
@@ -90,6 +91,7 @@ var typicalDrive = drive{readMS: 6, writeMS: 30, syncMS: 40, msPerMBRead: 70, ms
 	inverseChannels: 1.0 / 16, inverseBurstMB: 1.0 / 12}
 
 func TestASlowerDeviceNeverGetsAHigherRating(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

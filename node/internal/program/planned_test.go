@@ -16,6 +16,7 @@ import (
 
 	"github.com/quic-go/quic-go/testutils/simnet"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/compression"
 	"headroom/node/disk"
@@ -279,6 +280,7 @@ func (l *plannedLoad) run(t *testing.T, node *server.Node, c *client.Client) (me
 }
 
 func TestANodeStoresWhatItsPlanSays(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

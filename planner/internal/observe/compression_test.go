@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/compression"
 	"headroom/node/record"
@@ -169,6 +170,7 @@ func TestTheRatioOfScannedRecordsIsMeasured(t *testing.T) {
 }
 
 func TestACompressedNamespaceKeepsItsOriginalSizes(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -55,6 +56,7 @@ func startNode(t *testing.T, ns server.NamespaceConfig) (n *server.Node, c *clie
 }
 
 func TestHeadroomWithSkewedContents(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

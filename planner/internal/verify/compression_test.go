@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/internal/rig"
 	"headroom/planner/topology"
 	"headroom/workloads/expect"
@@ -45,6 +46,7 @@ func TestTestClustersCompressAsPlanned(t *testing.T) {
 }
 
 func TestALowerRatioThanPlannedRaisesTheMemory(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/reports/internal/diff"
 	"headroom/reports/page"
@@ -73,6 +74,7 @@ func pages(t *testing.T) map[string]string {
 }
 
 func TestEveryPageIsAccessible(t *testing.T) {
+	testmark.NoRace(t)
 	for name, text := range pages(t) {
 		text, _, _ = strings.Cut(text, "<script>\"use strict\"")
 		level := 0
@@ -111,6 +113,7 @@ func TestEveryPageIsAccessible(t *testing.T) {
 }
 
 func TestPlotsAndTablesComeByName(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

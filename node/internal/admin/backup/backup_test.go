@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 	"headroom/node/server"
@@ -126,6 +127,7 @@ func TestRestoredIsWhatWasBackedUp(t *testing.T) {
 }
 
 func TestABackupOfChangesNeedsTheOneBefore(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -40,6 +41,7 @@ func twoBackups(s *site) (one, two string) {
 }
 
 func TestALaterBackupAppliesOnTopOfAnEarlierRestore(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -82,6 +84,7 @@ func TestALaterBackupKeepsWhatApplicationsWroteSince(t *testing.T) {
 
 // Tombstones are newer than both backups, so the restored records cannot have their own stamps.
 func TestBackupsApplyInOrderAfterAllRecordsWereDeleted(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -100,6 +103,7 @@ func TestBackupsApplyInOrderAfterAllRecordsWereDeleted(t *testing.T) {
 }
 
 func TestARecordThatExpiredInALaterBackupRemovesItsOlderVersion(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -120,6 +124,7 @@ func TestARecordThatExpiredInALaterBackupRemovesItsOlderVersion(t *testing.T) {
 }
 
 func TestARecordThatWasCorruptInALaterBackupIsNotDeleted(t *testing.T) {
+	testmark.NoRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

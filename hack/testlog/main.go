@@ -1,0 +1,64 @@
+// Command testlog reads the output of go test -json. It prints what a plain go test would: a line for each
+// package, and the output of the failed tests. It then lists the slowest tests. Other lines pass through.
+// It does not report a failure by its exit code, so run it with the shell option pipefail.
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+)
+
+const numSlowest = 25
+
+// event is a line of go test -json; see go doc cmd/test2json.
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed                       float64 // seconds
+}
+
+func main() { summarize(os.Stdout, os.Stdin) }
+
+func summarize(w io.Writer, r io.Reader) {
+	var finished []event
+	pending := map[string][]event{} // the output of each package, without that of its passed tests
+	for in := bufio.NewReader(r); ; {
+		line, _ := in.ReadBytes('\n')
+		if len(line) == 0 {
+			break
+		}
+		var e event
+		if json.Unmarshal(line, &e) != nil {
+			e.Output = string(line)
+		}
+		isResult := e.Action == "pass" || e.Action == "fail" || e.Action == "skip"
+		switch {
+		case e.Package == "": // a build error, or a line of make
+			fmt.Fprint(w, e.Output)
+		case !isResult:
+			pending[e.Package] = append(pending[e.Package], e)
+		case e.Test == "":
+			for _, o := range pending[e.Package] {
+				if e.Action == "fail" && !strings.HasPrefix(o.Output, "=== ") || o.Test == "" && strings.HasPrefix(o.Output, "ok ") {
+					fmt.Fprint(w, o.Output)
+				}
+			}
+			delete(pending, e.Package)
+		case e.Action != "fail":
+			pending[e.Package] = slices.DeleteFunc(pending[e.Package], func(o event) bool { return o.Test == e.Test })
+		}
+		if isResult && e.Test != "" && strings.Count(e.Test, "/") < 2 {
+			finished = append(finished, e)
+		}
+	}
+	slices.SortStableFunc(finished, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
+	fmt.Fprintln(w, "The slowest tests:")
+	for _, e := range finished[:min(len(finished), numSlowest)] {
+		fmt.Fprintf(w, "%6.1f s  %s %s\n", e.Elapsed, e.Package, e.Test)
+	}
+}

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestFailuresAndTheSlowestTestsArePrinted(t *testing.T) {
+	const input = `go test ./a ./b ./c ./d
+{"ImportPath":"d","Action":"build-output","Output":"d.go:1: syntax error\n"}
+{"Action":"output","Package":"a","Test":"TestGood","Output":"a log line\n"}
+{"Action":"output","Package":"b","Test":"TestGood","Output":"=== RUN TestGood\n"}
+{"Action":"output","Package":"b","Test":"TestBad","Output":"=== RUN TestBad\n"}
+{"Action":"output","Package":"b","Test":"TestGood","Output":"a log line\n"}
+{"Action":"output","Package":"b","Test":"TestBad","Output":"got 1, want 2\n"}
+{"Action":"pass","Package":"a","Test":"TestGood","Elapsed":1}
+{"Action":"pass","Package":"b","Test":"TestGood","Elapsed":3}
+{"Action":"fail","Package":"b","Test":"TestBad","Elapsed":2}
+{"Action":"output","Package":"a","Output":"PASS\n"}
+{"Action":"output","Package":"a","Output":"ok  \ta\t1s\n"}
+{"Action":"pass","Package":"a","Elapsed":9}
+{"Action":"output","Package":"b","Output":"FAIL\tb\t5s\n"}
+{"Action":"fail","Package":"b","Elapsed":9}
+{"Action":"output","Package":"c","Test":"TestHangs","Output":"panic: test timed out\n"}
+{"Action":"fail","Package":"c","Elapsed":9}`
+	const want = "go test ./a ./b ./c ./d\nd.go:1: syntax error\nok  \ta\t1s\ngot 1, want 2\nFAIL\tb\t5s\npanic: test timed out\n" +
+		"The slowest tests:\n   3.0 s  b TestGood\n   2.0 s  b TestBad\n   1.0 s  a TestGood\n"
+	var got strings.Builder
+	summarize(&got, strings.NewReader(input))
+	if got.String() != want {
+		t.Errorf("got:\n%s\nwant:\n%s", &got, want)
+	}
+}

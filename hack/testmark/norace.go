@@ -1,0 +1,5 @@
+//go:build !race
+
+package testmark
+
+const raceDetector = false
