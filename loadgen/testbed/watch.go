@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"headroom/loadgen/result"
+	"headroom/node/linux"
 )
 
 const (
@@ -203,16 +204,28 @@ func (w *Watcher) poll(ctx context.Context, n *node, kick <-chan struct{}) {
 		case <-kick:
 		case <-timer.C:
 		}
-		asked := time.Now()
-		var s *Status
-		if n.isRunning() && !n.isPaused() {
-			s, _ = w.cluster.store.status(ctx, n) // a node that does not respond counts as down
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		w.recordPoll(n, asked, s)
+		w.pollOnce(ctx, n)
 		timer.Reset(w.pollInterval(time.Now()))
+	}
+}
+
+// Poll polls every node once, and returns when the observer has the samples. It also works after Close.
+func (w *Watcher) Poll(ctx context.Context) {
+	var wg sync.WaitGroup
+	for _, n := range w.cluster.nodes {
+		wg.Go(func() { w.pollOnce(ctx, n) })
+	}
+	wg.Wait()
+}
+
+func (w *Watcher) pollOnce(ctx context.Context, n *node) {
+	asked := time.Now()
+	var s *Status
+	if n.isRunning() && !n.isPaused() {
+		s, _ = w.cluster.store.status(ctx, n) // a node that does not respond counts as down
+	}
+	if ctx.Err() == nil {
+		w.recordPoll(n, asked, s)
 	}
 }
 
@@ -286,9 +299,8 @@ func (w *Watcher) sampleProcess(l *nodeState, pid int, s *result.NodeSample) {
 	if err != nil {
 		return
 	}
-	now, cpu := time.Now(), stat.CPUTime()
+	now, cpu := time.Now(), linux.ProcessCPU(pid).Seconds() // more exact than the clock ticks in stat
 	s.RSSBytes, s.CPUSec = int64(stat.ResidentMemory()), cpu
-	// The kernel counts CPU time in ticks of 10 ms, so over 100 ms one tick would be an error of 10 %.
 	if l.pid == pid && now.Sub(l.cpuSampledAt) < minUseInterval {
 		s.CPUPct = l.cpuPct
 		return
