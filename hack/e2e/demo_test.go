@@ -100,7 +100,7 @@ func TestTheDemoSizesACluster(t *testing.T) {
 			t.Errorf("%s: %s device reads per get", c.Name, formatOptional(reads))
 		}
 	}
-	if want := []string{"dram", "file", "emulated:sata-ssd"}; !slices.Equal(devices, want) {
+	if want := []string{"dram", "file", "emulated:cloud-network"}; !slices.Equal(devices, want) {
 		t.Errorf("measured %v, want %v", devices, want)
 	}
 	checkMeasurements(t, r.plan, out)
@@ -198,6 +198,19 @@ func (r *demoRun) estimates() map[string]*result.Estimate {
 	return all
 }
 
+// checkPrecision checks that size measured every result of its table as precisely as it should on an idle machine.
+func checkPrecision(t *testing.T, name string, s *planfile.Sizing) {
+	t.Helper()
+	for _, c := range s.Curves {
+		m := c.Summary
+		for i, e := range []*result.Estimate{&m.OpsPerSecPerCore, m.CPUUS, m.P50US, m.P99US} {
+			if limit := []float64{1.15, 1.15, 1.25, 2}[i]; e == nil || e.FromMemory || e.Spread() > limit {
+				missedTarget(t, "%s, %s: %s is %+v, want it within a factor of %g", name, c.Name, []string{"ops/s", "CPU", "p50", "p99"}[i], e, limit)
+			}
+		}
+	}
+}
+
 // intervalCoverage returns how often a result of one run lies inside the interval of another run.
 func intervalCoverage(runs []*demoRun, name string) float64 {
 	inside, pairs := 0.0, 0.0
@@ -286,6 +299,7 @@ func TestAccuracyOfTheDemo(t *testing.T) {
 		if slices.ContainsFunc(calm, func(other *demoRun) bool { return !r.agrees(other) }) {
 			t.Errorf("run %s recommends %d x %s, unlike another run", r.name, r.recommended.Nodes, r.recommended.Type)
 		}
+		checkPrecision(t, "run "+r.name, r.sizing)
 		if r.took > maxTime {
 			t.Errorf("run %s took %v, want about five minutes", r.name, r.took)
 		}

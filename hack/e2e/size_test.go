@@ -38,7 +38,7 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	}
 	said := ""
 	for lines := bufio.NewScanner(progress); lines.Scan(); said += lines.Text() + "\n" {
-		if strings.HasPrefix(lines.Text(), other+" [3/") {
+		if strings.HasPrefix(lines.Text(), other+" [2/") {
 			_ = first.Process.Signal(os.Interrupt) // a failure shows in the exit code
 		}
 	}
@@ -47,8 +47,8 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	}
 
 	text, code := runCommand(t, 20*time.Minute, program("planner"), args...)
-	if code != 0 || strings.Count(text, "reusing") < 2 {
-		t.Fatalf("resumed size: exit code %d, want a result and two reused steps\n%s", code, text)
+	if code != 0 || !strings.Contains(text, "slices: reusing") {
+		t.Fatalf("resumed size: exit code %d, want a result and the reused rounds\n%s", code, text)
 	}
 	t.Log(text)
 	wantTexts(t, text, "Recommended: ", "Acknowledged writes", "Today's cluster")
@@ -101,6 +101,7 @@ func checkComparison(t *testing.T, dir string, stores ...string) {
 		}
 		if measured {
 			checkMeasurements(t, p, filepath.Join(dir, stores[i]))
+			checkPrecision(t, stores[i], p.Sizing)
 			checkKillTest(t, p, s.Kill, filepath.Join(dir, s.Kill.Run))
 		}
 	}
@@ -110,8 +111,8 @@ func checkComparison(t *testing.T, dir string, stores ...string) {
 func checkMeasurements(t *testing.T, p *planfile.Plan, dir string) {
 	t.Helper()
 	for _, c := range p.Sizing.Curves {
-		if c.Summary == nil || c.Summary.CPUUS == nil {
-			t.Fatalf("%s: no summary with a CPU time: %+v", c.Name, c)
+		if c.Summary == nil || c.Summary.CPUUS == nil || c.Summary.MachineP99US == nil {
+			t.Fatalf("%s: no summary with a CPU time and the machine's delay: %+v", c.Name, c)
 		}
 		if e := c.Summary.OpsPerSecPerCore; e.Rounds < 3 || !(0 < e.Low && e.Low < e.Value && e.Value < e.High) {
 			t.Errorf("%s: throughput %+v, want three rounds and an interval", c.Name, e)

@@ -17,7 +17,8 @@ const (
 	MinDeviceReads = 0.5
 	// drainTimeout bounds the wait for the write queues. A full queue of 64 MiB takes that long
 	// on a device that writes 1 MB/s.
-	drainTimeout = time.Minute
+	drainTimeout      = time.Minute
+	drainPollInterval = 20 * time.Millisecond
 )
 
 // setDeviceReads sets the run's device reads per get and returns the verdict on that ratio. It must
@@ -57,10 +58,10 @@ func (r *recorder) deviceSamples(zero time.Time) map[string][]result.DeviceSampl
 }
 
 // DrainDevices waits until the local nodes have written their queued blocks, so that the
-// next measurement does not compete with earlier writes.
-func (s *Session) DrainDevices(ctx context.Context) {
+// next measurement does not compete with earlier writes. It returns how long it slept.
+func (s *Session) DrainDevices(ctx context.Context) (slept time.Duration) {
 	if s.Cluster == nil || s.Spec.Storage.Prefix == nil {
-		return
+		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
@@ -68,6 +69,8 @@ func (s *Session) DrainDevices(ctx context.Context) {
 		status, err := s.Cluster.Status(ctx, node) // a node that is down has no queue
 		return err == nil && slices.ContainsFunc(status.Devices, func(d testbed.DeviceStatus) bool { return d.Queued > 1 })
 	}
-	for slices.ContainsFunc(s.Cluster.Names(), queued) && Sleep(ctx, 100*time.Millisecond) {
+	for slices.ContainsFunc(s.Cluster.Names(), queued) && Sleep(ctx, drainPollInterval) {
+		slept += drainPollInterval
 	}
+	return slept
 }

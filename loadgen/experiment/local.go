@@ -65,6 +65,7 @@ func (l *localMachine) connect(ctx context.Context) (err error) {
 		}
 		where.Password = address.NewSecret(password)
 		where.Connections, where.Transport = o.Target.Connections, o.Target.Transport
+		where.KeySpace, cfg.Set = o.Target.KeySpace, string(o.Target.KeySpace)
 		cfg.Seeds, cfg.Credentials, cfg.Sites = l.Cluster.Addrs(), l.Cluster.Credentials(), o.clientSites()
 	}
 	where.FindReplicas = o.Pool.ReadReplicas
@@ -183,7 +184,7 @@ func (l *localMachine) close() {
 	}
 	if l.clusterPair != nil {
 		l.clusterPair.Close()
-	} else if l.Cluster != nil {
+	} else if l.Cluster != nil && l.owner == nil {
 		l.Cluster.Close() // a temporary directory that remains does no harm
 	}
 	if l.restoreAffinity != nil {

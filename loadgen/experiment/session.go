@@ -34,7 +34,8 @@ type Session struct {
 	machines    machines
 	clusterPair *testbed.Pair // nil with one cluster; Cluster is the first of the pair
 	observers   observerTee
-	staysClosed bool // the session runs only a closed loop
+	owner       *Session // the session that started Cluster, if that is another one
+	staysClosed bool     // the session runs only a closed loop
 }
 
 // machines run the generators and the nodes of a session. They are either this machine, with the
@@ -80,6 +81,12 @@ func NewSession(spec *Spec, obs Observer) *Session {
 	return s
 }
 
+// Share makes the session use the running local nodes of owner, with its records in a key space of their own. It must
+// precede Open, and the session must be closed before its owner.
+func (s *Session) Share(owner *Session, keys target.KeySpace) {
+	s.owner, s.Spec.Target.KeySpace = owner, keys
+}
+
 // Open connects, checks that the generators can send the rate, and loads the records.
 func (s *Session) Open(ctx context.Context) error {
 	if err := s.Connect(ctx); err != nil {
@@ -115,6 +122,10 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 	o, cfg := s.Spec, s.Spec.clusterConfig()
 	if err := s.machines.reserve(ctx, cfg); err != nil || o.Nodes == 0 {
 		return err
+	}
+	if s.owner != nil {
+		s.Cluster = s.owner.Cluster
+		return nil
 	}
 	ctx, stop := s.machines.watch(ctx)
 	defer stop()

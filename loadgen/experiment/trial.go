@@ -29,6 +29,7 @@ type Trial struct {
 	// CPUUse is set by Measure if the session is pinned.
 	CPUUse *result.CPUUse
 
+	isSlice         bool
 	measurement     measurement
 	recorder        *recorder
 	env             result.Environment // the machine that methodologyVerdicts checks; zero to check none
@@ -257,6 +258,7 @@ func (t *Trial) findSteadyState(report *drive.Report) {
 // closeFolder writes the nodes' last status, the events, the samples and the summary.
 func (t *Trial) closeFolder(zero time.Time, failed bool) error {
 	m := &t.Summary
+	m.Slice = t.isSlice
 	if t.Watcher != nil {
 		m.Conflicts = conflictsSince(t.Watcher.Conflicts(), t.conflictsBefore)
 		m.Verdicts = append(m.Verdicts, emulationWarnings(t.Watcher.Raw())...)

@@ -27,6 +27,15 @@ type CurveSummary struct {
 	P50US       *Estimate `json:"p50_us"`
 	P99US       *Estimate `json:"p99_us"`
 	LoadCPUUS   *Estimate `json:"cpu_us_per_op_at_load"`
+	// MachineP99US is the p99 of a server that does nothing, measured in the same rounds. It is nil if it was not measured.
+	MachineP99US *Estimate `json:"machine_p99_us,omitempty"`
+}
+
+// Latency holds the response times of one kind of operation. A nil percentile is infinite, and a value of zero means
+// that the workload has no such operations.
+type Latency struct {
+	P50 *Estimate `json:"p50_us"`
+	P99 *Estimate `json:"p99_us"`
 }
 
 // Estimate is a result of several rounds. A repetition of all rounds is expected to fall between
@@ -39,18 +48,8 @@ type Estimate struct {
 	// LimitedBy is set if the test rig limited the rounds. A rate is then a lower bound, and a
 	// latency an upper bound.
 	LimitedBy Interference `json:"limited_by,omitempty"`
-	// FromMemory reports that the estimate was taken from the in-memory configuration, because the device's own result
-	// was unknown or better than the in-memory result.
+	// FromMemory reports that the estimate is that of the in-memory configuration, because the device's own is unknown.
 	FromMemory bool `json:"from_memory,omitempty"`
-}
-
-// MaxIntervalRatio is the highest ratio of High to Low at which an Estimate still gives the order of magnitude.
-const MaxIntervalRatio = 10
-
-// Unresolved reports whether the estimate says nothing about its configuration, because its interval is too
-// wide or FromMemory is set. It returns false for nil.
-func (e *Estimate) Unresolved() bool {
-	return e != nil && (e.FromMemory || e.High > MaxIntervalRatio*e.Low)
 }
 
 // Spread returns the ratio of High to Value. It is 1 for nil and for a value of zero.
@@ -64,7 +63,7 @@ func (e *Estimate) Spread() float64 {
 // CurvePoint is one load of a Curve. Rates and times are in real time, also if the run's
 // device was time-dilated. A nil percentile is infinite, because operations failed.
 type CurvePoint struct {
-	Dir string `json:"dir,omitempty"` // the run folder (of the last round, if several), relative to the study
+	Dir string `json:"dir,omitempty"` // the run folder (of the typical round, if several), relative to the study
 	// Closed marks a closed loop. Its rate is the maximum throughput, but its latency omits
 	// the time that independent clients would have queued.
 	Closed    bool     `json:"closed"`
@@ -78,6 +77,8 @@ type CurvePoint struct {
 	// The following are set if the point was measured in rounds.
 	P50       *Estimate    `json:"p50_estimate_us,omitempty"`
 	P99       *Estimate    `json:"p99_estimate_us,omitempty"`
+	Reads     *Latency     `json:"reads,omitempty"`
+	Writes    *Latency     `json:"writes,omitempty"`
 	LimitedBy Interference `json:"limited_by,omitempty"`
 }
 

@@ -146,6 +146,8 @@ type Summary struct {
 	Interrupted bool `json:"interrupted"`
 	// Incomplete is true while the run lasts, and stays true if its process is killed; see Writer.Checkpoint.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Slice is true for one of many short runs on the same nodes. They were sampled only at its start and its end.
+	Slice bool `json:"slice,omitempty"`
 
 	// Schedule is the offered load in words: "20k/s", "ramp 1k/s to 20k/s in
 	// 1m0s". In a closed loop it names the clients and their think time.

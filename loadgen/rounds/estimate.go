@@ -1,6 +1,7 @@
 package rounds
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -10,42 +11,54 @@ import (
 	"headroom/loadgen/result"
 )
 
-// geoMeanEstimate returns the geometric mean of values, which holds one positive value per round. The interval is the
-// 95 % prediction interval for the mean of a repetition with the same number of rounds. It allows for the error of both
-// means, so it is √2 times as wide as the confidence interval. The statistics are computed on logarithms, because a
-// change in the machine's speed multiplies times and rates.
-func geoMeanEstimate(values []float64) result.Estimate {
-	logs := make([]float64, len(values))
-	for i, v := range values {
-		logs[i] = math.Log(v)
+const (
+	// numPeriods is the number of consecutive periods into which the slices of a load are divided to measure the drift.
+	numPeriods = 5
+	// infiniteUS stands for an infinite latency in the statistics. No operation of a slice may take that long.
+	infiniteUS = 60e6
+)
+
+// medianEstimate returns the median of values, which are positive and in the order of their measurement.
+//
+// The interval is the 95 % prediction interval for the median of one more of numPeriods periods. It does not assume that
+// drift averages out: a repetition may differ from these rounds as much as one period differs from another. The
+// statistics are computed on logarithms, because a change in the machine's speed multiplies times and rates.
+func medianEstimate(values []float64) result.Estimate {
+	n := min(len(values), numPeriods)
+	logs := make([]float64, n)
+	for i := range logs {
+		logs[i] = math.Log(median(values[i*len(values)/n : (i+1)*len(values)/n]))
 	}
-	mean, sd := stat.MeanStdDev(logs, nil)
-	n, margin := float64(len(values)), 0.0
+	factor := 1.0
 	if n > 1 {
-		margin = distuv.StudentsT{Sigma: 1, Nu: n - 1}.Quantile(0.975) * sd * math.Sqrt(2/n)
+		factor = math.Exp(distuv.StudentsT{Sigma: 1, Nu: float64(n - 1)}.Quantile(0.975) * stat.StdDev(logs, nil) * math.Sqrt(1+1/float64(n)))
 	}
-	return result.Estimate{Value: math.Exp(mean), Low: math.Exp(mean - margin), High: math.Exp(mean + margin), Rounds: len(values)}
+	mid := median(values)
+	return result.Estimate{Value: mid, Low: mid / factor, High: mid * factor, Rounds: len(values)}
 }
 
-// usableSamples returns the samples of one step that were free of interference. If fewer than MinRounds were, it
-// returns all samples, and limitedBy is the most frequent kind of interference.
-func usableSamples(samples []Sample) (list []Sample, limitedBy result.Interference) {
-	count := map[result.Interference]int{}
+func median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}
+
+// LimitedBy returns the interference that limited at least half of the slices of a load, and so can move their median.
+// If several kinds did that together, it returns the most frequent one.
+func (c *Series) LimitedBy(load float64) (by result.Interference) {
+	samples, count := c.samplesAt(load), map[result.Interference]int{}
 	for _, s := range samples {
 		count[s.LimitedBy]++
-		if s.LimitedBy == "" {
-			list = append(list, s)
-		} else if limitedBy == "" || count[s.LimitedBy] > count[limitedBy] {
-			limitedBy = s.LimitedBy
+		if s.LimitedBy != "" && (by == "" || count[s.LimitedBy] > count[by]) {
+			by = s.LimitedBy
 		}
 	}
-	if len(list) >= MinRounds {
-		return list, ""
+	if 2*count[""] > len(samples) {
+		return ""
 	}
-	return samples, limitedBy
+	return by
 }
 
-// loads returns the distinct loads of the samples in ascending order. The first is zero, which means a closed loop.
+// loads returns the distinct loads of the samples in ascending order.
 func (c *Series) loads() (list []float64) {
 	for _, s := range c.Samples {
 		list = append(list, s.Load)
@@ -54,57 +67,70 @@ func (c *Series) loads() (list []float64) {
 	return slices.Compact(list)
 }
 
-// UsableRuns returns the run folders of the samples that count towards the results.
-func (c *Series) UsableRuns() (dirs []string) {
-	for _, load := range c.loads() {
-		samples, _ := usableSamples(c.samplesAt(load))
-		for _, s := range samples {
-			dirs = append(dirs, s.Dir)
+// typicalSample returns the slice of a load that has the median CPU time per operation.
+func (c *Series) typicalSample(load float64) Sample {
+	samples := c.samplesAt(load)
+	slices.SortStableFunc(samples, func(a, b Sample) int { return cmp.Compare(a.CPUUS, b.CPUUS) })
+	known := max(slices.IndexFunc(samples, func(s Sample) bool { return s.CPUUS > 0 }), 0)
+	return samples[(known+len(samples))/2]
+}
+
+// DropAtypicalRuns keeps the run folder of each load's typical slice, whose CPU time per operation is the median. It
+// removes the other folders from the samples, and returns them.
+func (c *Series) DropAtypicalRuns() (dirs []string) {
+	for i := range c.Samples {
+		if s := &c.Samples[i]; s.Dir != "" && s.Step != c.typicalSample(s.Load).Step {
+			dirs, s.Dir = append(dirs, s.Dir), ""
 		}
 	}
 	return dirs
 }
 
-// loadPoint holds the results of one step over all rounds. A nil latency is infinite, and a nil CPU
+// loadPoint holds the results of one load over all rounds. A nil latency is infinite, and a nil CPU
 // time is unknown.
 type loadPoint struct {
-	load                        float64
-	opsPerCore, cpuPerOp        *result.Estimate // the rate per node core, and the CPU time per operation
-	p50, p99, readP99, writeP99 *result.Estimate
-	limitedBy                   result.Interference
-	lastSample                  Sample
+	load                 float64
+	opsPerCore, cpuPerOp *result.Estimate // the rate per node core, and the CPU time per operation
+	all, reads, writes   result.Latency
+	limitedBy            result.Interference
+	typical              Sample
 }
 
 // summarizeLoad summarizes the samples of one load, without correcting for time dilation.
 func (c *Series) summarizeLoad(load float64) loadPoint {
-	samples, by := usableSamples(c.samplesAt(load))
+	samples, by := c.samplesAt(load), c.LimitedBy(load)
 	of := func(value func(s *Sample) *float64) *result.Estimate {
 		var values []float64
 		for i := range samples {
-			v := value(&samples[i])
-			if v == nil {
-				return nil
-			} else if *v > 0 {
-				values = append(values, *v)
+			if v := *cmp.Or(value(&samples[i]), new(infiniteUS)); v > 0 {
+				values = append(values, v)
 			}
 		}
 		var e result.Estimate
 		if len(values) > 0 {
-			e = geoMeanEstimate(values)
+			e = medianEstimate(values)
 		}
 		e.LimitedBy = by
 		return &e
 	}
+	latency := func(kind func(s *Sample) Percentiles) result.Latency {
+		l := result.Latency{P50: of(func(s *Sample) *float64 { return kind(s).P50US }), P99: of(func(s *Sample) *float64 { return kind(s).P99US })}
+		for _, e := range []**result.Estimate{&l.P50, &l.P99} {
+			if (*e).Value >= infiniteUS/2 {
+				*e = nil
+			}
+		}
+		return l
+	}
 	p := loadPoint{
 		load:       load,
 		limitedBy:  by,
-		lastSample: samples[len(samples)-1],
+		typical:    c.typicalSample(load),
 		opsPerCore: of(func(s *Sample) *float64 { return new(s.OpsPerSec / float64(c.Cores)) }),
 		cpuPerOp:   of(func(s *Sample) *float64 { return &s.CPUUS }),
-		p50:        of(func(s *Sample) *float64 { return s.P50US }),
-		p99:        of(func(s *Sample) *float64 { return s.P99US }),
-		readP99:    of(func(s *Sample) *float64 { return s.ReadP99US }),
-		writeP99:   of(func(s *Sample) *float64 { return s.WriteP99US }),
+		all:        latency(func(s *Sample) Percentiles { return s.All }),
+		reads:      latency(func(s *Sample) Percentiles { return s.Reads }),
+		writes:     latency(func(s *Sample) Percentiles { return s.Writes }),
 	}
 	if p.cpuPerOp.Value == 0 {
 		p.cpuPerOp = nil
@@ -113,8 +139,8 @@ func (c *Series) summarizeLoad(load float64) loadPoint {
 }
 
 // latencies returns pointers to the point's latency fields, for code that treats them alike.
-func (p *loadPoint) latencies() [4]**result.Estimate {
-	return [...]**result.Estimate{&p.p50, &p.p99, &p.readP99, &p.writeP99}
+func (p *loadPoint) latencies() [6]**result.Estimate {
+	return [...]**result.Estimate{&p.all.P50, &p.all.P99, &p.reads.P50, &p.reads.P99, &p.writes.P50, &p.writes.P99}
 }
 
 // mapEstimate applies a non-decreasing function to an estimate. Nil stays nil.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,16 +12,19 @@ import (
 	"headroom/workloads/expect"
 )
 
-func TestAnEstimateIsAGeometricMeanWithAPredictionInterval(t *testing.T) {
-	f := func(margin float64, values ...float64) {
+func TestAnEstimateIsAMedianWithThePredictionIntervalOfItsPeriods(t *testing.T) {
+	f := func(value, margin float64, values ...float64) {
 		t.Helper()
-		want := result.Estimate{Value: 200, Low: 200 / math.Exp(margin), High: 200 * math.Exp(margin), Rounds: len(values)}
-		expect.Deep(t, fmt.Sprint(values), geoMeanEstimate(values), want)
+		want := result.Estimate{Value: value, Low: value / math.Exp(margin), High: value * math.Exp(margin), Rounds: len(values)}
+		expect.Deep(t, fmt.Sprint(values), medianEstimate(values), want)
 	}
-	// The margin is t * sd * sqrt(2/n). Student's t has closed forms for 1 and 2 degrees of freedom.
-	f(0, 200)
-	f(math.Tan(0.475*math.Pi)*math.Sqrt2*math.Ln2, 100, 400)
-	f(0.95*math.Sqrt(2/(1-0.95*0.95))*math.Ln2*math.Sqrt(2.0/3), 100, 200, 400)
+	// The margin is t * sd * sqrt(1 + 1/n). Student's t has closed forms for 1 and 2 degrees of freedom.
+	f(200, 0, 200)
+	f(250, math.Tan(0.475*math.Pi)*math.Sqrt2*math.Ln2*math.Sqrt(1.5), 100, 400)
+	f(200, 0.95*math.Sqrt(2/(1-0.95*0.95))*math.Ln2*math.Sqrt(4.0/3), 100, 200, 400)
+	// The same values are stalls if they are scattered, and drift if they are consecutive.
+	f(1, 0, 1, 1, 9, 1, 9, 1, 1, 1, 1, 9, 1, 1, 1, 1, 1)
+	f(1, 2.7764451051978*math.Log(9)/math.Sqrt(5)*math.Sqrt(1.2), 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 9, 9, 9)
 
 	a := &result.Estimate{Value: 20, Low: 10, High: 30, Rounds: 5}
 	b := &result.Estimate{Value: 2, Low: 1, High: 4, Rounds: 3, LimitedBy: result.BySteal}
@@ -31,20 +35,30 @@ func TestAnEstimateIsAGeometricMeanWithAPredictionInterval(t *testing.T) {
 		[]*result.Estimate{want, want, nil})
 }
 
-func TestDisturbedSamplesAreLeftOutIfThreeOthersRemain(t *testing.T) {
+func TestInterferenceCountsIfItCanMoveTheMedian(t *testing.T) {
 	var c Series
-	for i, by := range []result.Interference{result.BySteal, "", result.ByGenerator, result.ByGenerator, "", result.BySharedCPU, ""} {
-		c.Samples = append(c.Samples, Sample{Dir: fmt.Sprint(i), LimitedBy: by})
+	for _, by := range []result.Interference{result.BySteal, "", result.ByGenerator, result.ByGenerator, "", "", ""} {
+		c.Samples = append(c.Samples, Sample{LimitedBy: by})
 	}
-	expect.Deep(t, "three undisturbed runs", c.UsableRuns(), []string{"1", "4", "6"})
-	list, by := usableSamples(c.Samples[:6])
-	expect.Deep(t, "two undisturbed runs", []any{len(list), by}, []any{6, result.ByGenerator})
+	expect.Deep(t, "three of seven", c.LimitedBy(0), result.Interference(""))
+	c.Samples = c.Samples[:6]
+	expect.Deep(t, "three of six", c.LimitedBy(0), result.ByGenerator)
+}
+
+func TestEachLoadKeepsTheRunWithTheMedianCPUTime(t *testing.T) {
+	var c Series
+	for i, cpuUS := range []float64{0, 0, 0, 90, 10, 20} { // zero is unknown
+		c.Samples = append(c.Samples, Sample{Step: Step{Round: i}, Dir: fmt.Sprint(i), CPUUS: cpuUS})
+	}
+	c.Samples = append(c.Samples, Sample{Step: Step{Load: 5}, Dir: "only"}, Sample{Step: Step{Load: 7}}, Sample{Step: Step{Round: 1, Load: 7}})
+	expect.Deep(t, "dropped", c.DropAtypicalRuns(), []string{"0", "1", "2", "3", "4"})
+	expect.Deep(t, "kept", []string{c.Samples[4].Dir, c.summarizeLoad(0).typical.Dir, c.Samples[6].Dir}, []string{"", "5", "only"})
 }
 
 // sampleAt returns a sample with its p50, p99, read p99 and write p99.
 func sampleAt(load, opsPerSec, cpuUS float64, us [4]float64) Sample {
 	return Sample{Step: Step{Load: load}, OpsPerSec: opsPerSec, CPUUS: cpuUS,
-		P50US: &us[0], P99US: &us[1], ReadP99US: &us[2], WriteP99US: &us[3]}
+		All: Percentiles{&us[0], &us[1]}, Reads: Percentiles{&us[0], &us[2]}, Writes: Percentiles{&us[0], &us[3]}}
 }
 
 func memorySeries() Series {
@@ -96,36 +110,34 @@ func TestADilatedDeviceIsConvertedToRealTime(t *testing.T) {
 		[]any{*exactly(1000), exactly(100 + 140), 2, true})
 }
 
-func TestResultsBetterThanMemoryAreReplaced(t *testing.T) {
+func TestEveryDeviceTypeShowsItsOwnResultsAndTheMachinesDelay(t *testing.T) {
 	device := Series{Cores: 1, StatedLoad: 1000, Samples: []Sample{
 		sampleAt(0, 11_000, 30, [4]float64{1, 2, 1, 1}),
-		sampleAt(1000, 1000, 55, [4]float64{90, 210, 1, 1}),
-		sampleAt(2000, 2000, 55, [4]float64{120, 190, 1, 1}), // at least memory's results at the load below
-		sampleAt(10_500, 0, 0, [4]float64{1, 1, 1, 1}),       // beyond the maximum
+		sampleAt(1000, 1000, 55, [4]float64{90, 210, 200, 400}),
+		sampleAt(11_500, 0, 0, [4]float64{1, 1, 1, 1}), // beyond the maximum
 	}}
-	c := Summarize([]Series{memorySeries(), device}, Limits{WriteP99US: 299}, 20)[1]
-	checkCurve(t, c, []any{1000.0, 100.0, 210.0, false}, []any{2000.0, 120.0, 200.0, false}, []any{10e3, 1.0, 2.0, false})
-	borrowed := func(v float64) *result.Estimate {
-		return &result.Estimate{Value: v, Low: v, High: v, Rounds: 1, FromMemory: true}
-	}
-	expect.Deep(t, "summary", c.Summary, &result.CurveSummary{OpsPerSecPerCore: *borrowed(10e3), CPUUS: borrowed(40),
-		LoadPerCore: 1000, P50US: borrowed(100), P99US: exactly(210), LoadCPUUS: borrowed(60)})
-
-	first := memorySeries()
-	first.Memory = false
-	expect.Deep(t, "without memory", Summarize([]Series{first, device}, Limits{}, 20)[1].Summary.OpsPerSecPerCore, *exactly(11e3))
+	baseline := Series{Role: Baseline, Cores: 1, Samples: []Sample{sampleAt(1000, 0, 0, [4]float64{30, 70})}}
+	curves := Summarize([]Series{memorySeries(), device, baseline, {Role: Probe, Cores: 1, Samples: device.Samples}}, Limits{}, 20)
+	checkCurve(t, curves[1], []any{1000.0, 90.0, 210.0, true}, []any{11e3, 1.0, 2.0, true})
+	expect.Deep(t, "summary", curves[1].Summary, &result.CurveSummary{OpsPerSecPerCore: *exactly(11e3), CPUUS: exactly(30),
+		LoadPerCore: 1000, P50US: exactly(90), P99US: exactly(210), LoadCPUUS: exactly(55), MachineP99US: exactly(70)})
+	expect.Deep(t, "reads and writes", []*result.Latency{curves[1].Points[0].Reads, curves[1].Points[0].Writes},
+		[]*result.Latency{{P50: exactly(90), P99: exactly(200)}, {P50: exactly(90), P99: exactly(400)}})
+	expect.Deep(t, "curves, and the delay in memory", []any{len(curves), curves[0].Summary.MachineP99US}, []any{2, exactly(70)})
 }
 
-func TestOneRoundWithFailuresMakesALatencyInfinite(t *testing.T) {
+func TestALatencyIsInfiniteIfHalfOfItsSlicesFail(t *testing.T) {
 	c := memorySeries()
 	c.Samples[0].CPUUS, c.Samples[0].LimitedBy, c.Samples[1].LimitedBy = 0, result.ByGenerator, result.BySteal
-	c.Samples = append(c.Samples, Sample{Step: Step{Load: 1000}, Dir: "last", P50US: new(0.0), DeviceReadsPerGet: new(0.7)})
+	c.Samples = append(c.Samples, Sample{Step: Step{Load: 1000}, All: Percentiles{P50US: new(0.0)}})
 	got := Summarize([]Series{c}, Limits{}, 0)[0]
 	expect.Deep(t, "point", got.Points[0],
-		result.CurvePoint{Dir: "last", OpsPerSec: 2000, P50US: new(100.0), P50: exactly(100), DeviceReadsPerGet: new(0.7)})
+		result.CurvePoint{OpsPerSec: 2000, P50US: new(100.0), P50: exactly(100), Reads: &result.Latency{}, Writes: &result.Latency{}})
 	expect.Deep(t, "unknown CPU time", got.Summary.CPUUS, (*result.Estimate)(nil))
 	expect.Deep(t, "limits", []any{got.Points[1].LimitedBy, got.Points[2].LimitedBy, got.Points[2].Closed},
 		[]any{result.BySteal, result.ByGenerator, true})
+	c.Samples = append(c.Samples, c.Samples[2])
+	expect.Deep(t, "one of three slices failed", Summarize([]Series{c}, Limits{}, 0)[0].Summary.P99US.Value, 200.0)
 	limits := Limits{ReadP99US: 10, WriteP99US: 20}
 	expect.Deep(t, "hold", []bool{limits.metBy(new(10.0), new(20.0)), limits.metBy(new(11.0), new(5.0)), limits.metBy(new(5.0), new(21.0))},
 		[]bool{true, false, false})
@@ -137,21 +149,23 @@ func TestLoadsAreRoundSharesOfTheThroughput(t *testing.T) {
 	}
 	f := func(dilation, opsPerSec float64, want ...[]float64) {
 		t.Helper()
-		s := roundScheduler{Config: Config{Shares: []float64{0.5, 0.6, 0.8}}, series: []Series{
-			{Cores: 2, Samples: []Sample{{OpsPerSec: 20_000}}},
-			{Cores: 4, Device: &result.Device{Dilation: dilation}, Samples: []Sample{{OpsPerSec: opsPerSec}}}}}
-		expect.Deep(t, "loads", s.chooseLoads(), want)
-		expect.Deep(t, "stated load", s.series[1].StatedLoad, want[1][1])
+		series := []Series{{Cores: 2}, {Cores: 4, Device: &result.Device{Dilation: dilation}}}
+		calls := 0
+		err := Run(Config{Shares: []float64{0.05, 0.4, 0.8}}, series, func(i int, _ Step) (Sample, error) {
+			calls++
+			return Sample{OpsPerSec: []float64{20_000, opsPerSec}[i] / float64(1+calls%2)}, nil // the first slice is cold
+		})
+		expect.Deep(t, "loads", []any{err, series[0].loads(), series[1].loads()}, []any{nil, want[0], want[1]})
 	}
-	// A share is left out unless it is over 1.2 times the load before it.
-	f(1, 40_000, []float64{0, 2000, 5000, 8000}, []float64{0, 2000, 5000, 8000})
-	f(0, 12_000, []float64{0, 1000, 5000, 8000}, []float64{0, 1000, 1500, 2400})
-	f(1, 7600, []float64{0, 2000, 5000, 8000}, []float64{0, 500, 950, 1500}) // too slow to lower the common load
-	f(10, 2000, []float64{0, 2000, 5000, 8000}, []float64{0, 2000, 2500, 4000})
-	f(10, 9000, []float64{0, 2000, 5000, 8000}, []float64{0, 2000, 3000, 4800}) // at most 60 % of memory
+	// A share is left out if it is within a factor of 2 of the stated load.
+	f(1, 84_000, []float64{0, 500, 2000, 8000}, []float64{0, 2000, 8400, 16_000})
+	f(0, 12_000, []float64{0, 1000, 4000, 8000}, []float64{0, 150, 1000, 2400})
+	f(1, 7600, []float64{0, 500, 2000, 8000}, []float64{0, 95, 500, 1500}) // too slow to lower the common load
+	f(10, 2000, []float64{0, 500, 2000, 8000}, []float64{0, 250, 2000})
+	f(10, 9000, []float64{0, 500, 2000, 8000}, []float64{0, 300, 2000, 4800}) // at most 60 % of memory
 }
 
-// stepsOf runs rounds whose steps take a second, and returns each step as "series/round/load".
+// stepsOf runs rounds whose slices take a second, and returns each slice as "series/round/load".
 func stepsOf(t *testing.T, cfg Config, series []Series, change func(s *Sample)) (steps []string) {
 	t.Helper()
 	err := Run(cfg, series, func(i int, step Step) (Sample, error) {
@@ -167,47 +181,46 @@ func stepsOf(t *testing.T, cfg Config, series []Series, change func(s *Sample)) 
 	return steps
 }
 
-func TestRoundsRotateAndEndByPrecisionOrBudget(t *testing.T) {
-	series := []Series{{Cores: 1}, {Cores: 1, Device: &result.Device{Dilation: 2}}}
-	steps := stepsOf(t, Config{Limits: Limits{WriteP99US: 400}}, series, func(*Sample) {})
-	expect.Deep(t, "steps", fmt.Sprint(steps), "[0/1/0 1/1/0 0/1/2000 0/1/400 1/1/2000 "+ // only the first misses the limit
-		"1/2/0 1/2/2000 0/2/0 0/2/2000 0/2/400 0/3/0 0/3/2000 0/3/400 1/3/0 1/3/2000]")
-	expect.Deep(t, "a complete series", series[0].Validate(), nil)
-	for _, c := range []Series{{StatedLoad: 1000}, {Cores: 1}, {Cores: 1, StatedLoad: 5},
+func TestTheOrderOfSlices(t *testing.T) {
+	f := func(grouped bool, want string) {
+		t.Helper()
+		series := []Series{{Cores: 1}, {Cores: 1, Role: Baseline}, {Cores: 1, Role: Probe}}
+		steps := stepsOf(t, Config{Shares: []float64{0.5}, Grouped: grouped}, series, func(*Sample) {})
+		expect.Deep(t, "slices", strings.Join(steps[:strings.Count(want, " ")+1], " "), want)
+		for _, c := range series {
+			expect.Deep(t, "a complete series", c.Validate(), nil)
+		}
+		expect.Deep(t, "slices of each load", []int{len(series[0].samplesAt(0)), len(series[0].samplesAt(5000)), len(series[1].Samples),
+			len(series[2].Samples)}, []int{9, 3, 9, 3})
+	}
+	f(false, "0/0/0 0/0/0 0/1/2000 0/1/0 1/1/2000 1/2/2000 2/2/0 0/2/2000 0/2/0 0/3/2000 0/3/5000 0/3/0 1/3/2000")
+	f(true, "0/0/0 0/0/0 0/1/2000 0/1/0 0/2/2000 0/2/0 0/3/2000 0/3/0 1/1/2000 1/2/2000 1/3/2000 1/4/2000 1/5/2000 1/6/2000 2/4/0 2/5/0 2/6/0")
+
+	for _, c := range []Series{{StatedLoad: 1000}, {Cores: 1}, {Cores: 1, StatedLoad: 5}, {Cores: 1, Role: Probe, Samples: []Sample{}},
 		{Cores: 1, StatedLoad: 1000, Samples: memorySeries().Samples[1:]}} {
 		if c.Samples == nil {
 			c.Samples = memorySeries().Samples
 		}
 		expect.Deep(t, "an incomplete series is rejected", c.Validate() != nil, true)
 	}
-
-	f := func(cfg Config, change func(s *Sample), rounds int) {
-		t.Helper()
-		expect.Deep(t, fmt.Sprintf("steps with %+v", cfg), len(stepsOf(t, cfg, []Series{{Cores: 1}}, change)), 2*rounds)
-	}
-	growing := func(s *Sample) { *s.P50US = float64(s.Round) }
-	f(Config{Budget: 9 * time.Second}, growing, 4)
-	f(Config{Budget: 10 * time.Second}, growing, 5)
-	f(Config{Budget: time.Hour}, growing, 30)
-	f(Config{Budget: time.Hour, Precision: 0.1}, func(s *Sample) { s.LimitedBy = result.BySteal }, 30)
-	// Rates in the ratio 1 : 1.01 : 1.0201 give an upper end of 1.01^(4.303 * 0.8165) = 1.0356 times their mean.
-	drifting := func(s *Sample) { s.OpsPerSec *= math.Pow(1.01, float64(s.Round)) }
-	f(Config{Budget: 8 * time.Second, Precision: 0.036}, drifting, 3)
-	f(Config{Budget: 8 * time.Second, Precision: 0.035}, drifting, 4)
 }
 
-func TestADisturbedStepIsRepeatedWithinTheBudget(t *testing.T) {
-	f := func(by result.Interference, budget time.Duration, first, later int) {
+func TestRoundsEndByPrecisionOrBudget(t *testing.T) {
+	f := func(budget time.Duration, change func(s *Sample), rounds int) {
 		t.Helper()
-		series := []Series{{Cores: 1}}
-		stepsOf(t, Config{Repeats: 3, Budget: budget}, series, func(s *Sample) { s.LimitedBy = by })
-		closed := series[0].samplesAt(0)
-		expect.Deep(t, "repeats with "+string(by), []int{closed[0].Repeats, closed[1].Repeats}, []int{first, later})
+		expect.Deep(t, fmt.Sprint("slices in ", budget), len(stepsOf(t, Config{Budget: budget}, []Series{{Cores: 1}}, change)), 2+2*rounds)
 	}
-	f(result.BySteal, time.Minute, 3, 0)
-	f(result.BySteal, 2*time.Second, 1, 0)
-	f(result.BySharedCPU, time.Minute, 0, 0)
-	f("", time.Minute, 0, 0)
+	steady := func(*Sample) {}
+	f(0, steady, MinRounds)
+	f(25*time.Second, steady, 11)
+	f(26*time.Second, steady, 12)
+	f(time.Hour, steady, minPreciseRounds)
+	for _, value := range []func(s *Sample) *float64{
+		func(s *Sample) *float64 { return &s.OpsPerSec }, func(s *Sample) *float64 { return &s.CPUUS },
+		func(s *Sample) *float64 { return s.All.P50US }, func(s *Sample) *float64 { return s.All.P99US },
+	} {
+		f(time.Hour, func(s *Sample) { *value(s) *= 1 + float64(s.Round) }, maxRounds)
+	}
 
 	broken := errors.New("broken")
 	for failAt := 1; failAt <= 4; failAt++ {

@@ -1,10 +1,10 @@
-// Package rounds compares configurations on a machine whose speed drifts. The configurations take
-// turns in interleaved rounds, and every result gets an interval from the variation between rounds.
+// Package rounds compares configurations on a machine whose speed drifts. The configurations take turns in many short
+// slices. Each result is the median of its slices, and its interval comes from the drift during the rounds.
 //
 // The package is pure: it starts no process and reads no clock. The caller supplies the function
-// that measures one step.
+// that measures one slice.
 //
-// Start reading at Run, which schedules the steps, then Summarize.
+// Start reading at Run, which schedules the slices, then Summarize.
 package rounds
 
 import (
@@ -17,15 +17,26 @@ import (
 	"headroom/workloads/units"
 )
 
-// Series holds the samples of one configuration. If a comparison includes a time-dilated device, its first Series must
-// be a configuration that keeps its records in memory.
+// Role is the purpose of a Series.
+type Role string
+
+// The values of Role.
+const (
+	Compared Role = ""         // measured at its maximum throughput and at several lower loads
+	Probe    Role = "probe"    // measured at one load of its own, for the CPU time per operation
+	Baseline Role = "baseline" // a server that does nothing, measured at the stated load of the first Series
+)
+
+// Series holds the samples of one configuration. The Compared ones come first. If one of them has a time-dilated
+// device, the very first must keep its records in memory.
 type Series struct {
 	Name   string         `json:"name"`
+	Role   Role           `json:"role,omitempty"`
 	Device *result.Device `json:"device"`
 	Memory bool           `json:"memory"` // the records are in memory
 	Nodes  int            `json:"nodes"`
 	Cores  int            `json:"node_cores"` // the cores of all nodes together
-	// StatedLoad is the load at which latency is quoted, in operations per second and node core.
+	// StatedLoad is the load at which latency is quoted, in operations per second and node core. It is zero for a Probe.
 	StatedLoad float64  `json:"stated_load"`
 	Samples    []Sample `json:"samples"`
 }
@@ -33,36 +44,41 @@ type Series struct {
 // Validate returns an error if the Series is incomplete, for example without samples of the closed loop or of
 // StatedLoad. It is meant for a Series that was read from a file.
 func (c *Series) Validate() error {
-	if c.Cores < 1 || !(c.StatedLoad > 0) || len(c.samplesAt(c.StatedLoad)) == 0 || c.loads()[0] != 0 {
+	if c.Cores < 1 || len(c.samplesAt(c.StatedLoad)) == 0 || c.Role == Compared && (!(c.StatedLoad > 0) || c.loads()[0] != 0) {
 		return fmt.Errorf("the rounds of %q are incomplete", c.Name)
 	}
 	return nil
 }
 
-// Step identifies one run.
+// Step identifies one slice.
 type Step struct {
-	Round int `json:"round"` // counted from 1
-	// Load is the offered rate for each node core, in real time. Zero means a closed loop.
+	Round int `json:"round"` // counted from 1; the slices of round 0 only find the loads
+	// Load is the offered rate for each node core, in real time. Zero means a closed loop, or the load of a Probe.
 	Load float64 `json:"load"`
 }
 
-// Sample is the result of a Step as measured, without correction for time dilation. Latencies are in microseconds, and
-// nil if they are infinite.
+// Percentiles are response times in microseconds. Nil means infinite.
+type Percentiles struct {
+	P50US *float64 `json:"p50_us"`
+	P99US *float64 `json:"p99_us"`
+}
+
+// NoOperations returns the Percentiles of a kind of operation that the workload lacks.
+func NoOperations() Percentiles { return Percentiles{new(0.0), new(0.0)} }
+
+// Sample is the result of a Step as measured, without correction for time dilation.
 type Sample struct {
 	Step
-	Dir       string   `json:"dir"`       // the run folder
-	OpsPerSec float64  `json:"ops_per_s"` // the throughput of all nodes together
-	P50US     *float64 `json:"p50_us"`
-	P99US     *float64 `json:"p99_us"`
-	// ReadP99US and WriteP99US are zero if the workload has no such operations.
-	ReadP99US         *float64            `json:"read_p99_us"`
-	WriteP99US        *float64            `json:"write_p99_us"`
+	Dir               string              `json:"dir,omitempty"` // the run folder, if it was kept
+	OpsPerSec         float64             `json:"ops_per_s"`     // the throughput of all nodes together
+	All               Percentiles         `json:"all"`
+	Reads             Percentiles         `json:"reads"`
+	Writes            Percentiles         `json:"writes"`
 	CPUUS             float64             `json:"cpu_us_per_op"` // the CPU time per operation on all nodes; zero if unknown
 	DeviceReadsPerGet *float64            `json:"device_reads_per_get,omitempty"`
 	CPUUse            *result.CPUUse      `json:"cpu_use,omitempty"`
 	LimitedBy         result.Interference `json:"limited_by,omitempty"`
-	Repeats           int                 `json:"repeats,omitempty"` // discarded runs of the step
-	Took              time.Duration       `json:"took_ns"`
+	Took              time.Duration       `json:"took_ns"` // includes the time to start the nodes, if the slice did that
 }
 
 // Limits are latency targets in microseconds. Zero means none.
@@ -70,22 +86,31 @@ type Limits struct{ ReadP99US, WriteP99US float64 }
 
 // Config configures Run.
 type Config struct {
-	// Shares are the loads to measure above StatedLoad, as shares of a configuration's throughput.
+	// Shares are the loads to measure besides StatedLoad, as ascending shares of a configuration's throughput.
 	Shares []float64
-	Limits Limits
-	// Budget limits the total measuring time. Once it is spent, no step is repeated and no further round begins, except
-	// that MinRounds rounds always run.
+	// Budget is the time after which no further round ends, except that MinRounds rounds always run.
 	Budget time.Duration
-	// Repeats is the maximum number of times that a step is retried within a round because of interference.
-	Repeats int
-	// Precision is the relative half-width of the intervals at which the rounds end early.
-	Precision float64
+	// Grouped runs a configuration's slices of several rounds in a row. It is for configurations that take long to start.
+	Grouped bool
+	// OnRound is called before each round or group of rounds, unless it is nil.
+	OnRound func(round int)
 }
 
 const (
-	// MinRounds is the minimum number of rounds that gives a useful interval.
-	MinRounds = 3
-	maxRounds = 30
+	// Each round measures the maximum throughput and StatedLoad. The other loads and the probes take turns, so that each
+	// is measured in one of rotation rounds.
+	rotation = 3
+	// MinRounds is the minimum number of rounds. It gives every load three slices, so that one stall moves no median.
+	MinRounds = 3 * rotation
+	// minPreciseRounds is the minimum number of rounds whose precision can end the measurement. Fewer would show too
+	// little of the machine's drift.
+	minPreciseRounds = 20
+	maxRounds        = 99
+	// A result is precise if its interval is within these factors of it: one for rates and CPU times, one for the
+	// median latency, and one for the p99.
+	preciseRate, preciseP50, preciseP99 = 1.07, 1.12, 1.4
+	// pilotSlices is the number of slices from whose highest throughput the loads are chosen. The first warms up the nodes.
+	pilotSlices = 2
 	// StatedLoad is the load at which latency is quoted, in operations per second and node core. It is fixed, so
 	// that the latencies of different jobs can be compared. It is lowered if it exceeds maxStatedLoadShare of a
 	// configuration's throughput.
@@ -97,115 +122,127 @@ const (
 	// deviceThroughputShare is the approximate ratio of a node's throughput with a device to its throughput in memory.
 	// It is used only to choose the loads for a time-dilated device.
 	deviceThroughputShare = 0.6
-	// If a configuration misses the limits at its stated load, it is also measured at that load divided by lightLoadDivisor.
-	lightLoadDivisor = 5
 )
 
-// Measure runs one step for the configuration with the given index.
+// Measure runs one slice for the configuration with the given index.
 type Measure func(series int, step Step) (Sample, error)
 
 // roundScheduler holds the state of one call of Run.
 type roundScheduler struct {
 	Config
 	series    []Series
+	turns     [][]turn // the loads of each series
 	measure   Measure
 	timeSpent time.Duration
 }
 
-// Run measures the configurations in rounds and adds the samples to them. A round measures the
-// maximum throughput and the latency at several loads. The rounds end when the intervals are
-// narrow enough or the budget is spent.
+// turn is a load, and the rounds in which it is measured.
+type turn struct {
+	load  float64
+	phase int // zero means every round; other phases take turns
+}
+
+// Run measures the configurations in rounds and adds the samples to them. The rounds end when the results are precise
+// or the budget is spent.
 func Run(cfg Config, series []Series, measure Measure) error {
 	s := &roundScheduler{Config: cfg, series: series, measure: measure}
-	for i := range series { // the loads of all rounds depend on these throughputs
-		if err := s.runStep(i, Step{Round: 1}); err != nil {
+	tops, err := s.measureThroughputs()
+	if err != nil {
+		return err
+	}
+	s.chooseLoads(tops)
+	size := 1
+	if s.Grouped {
+		size = rotation
+	}
+	for group := 0; group*size < maxRounds; group++ {
+		before := s.timeSpent
+		if err := s.runGroup(group, size); err != nil {
 			return err
 		}
-	}
-	loads := s.chooseLoads()
-	for round := 1; round <= maxRounds; round++ {
-		for turn := range series {
-			i := (turn + round - 1) % len(series) // rotate the order, so that no configuration always runs in the same position
-			if err := s.runRound(i, round, &loads[i]); err != nil {
-				return err
-			}
-		}
-		if next := s.timeSpent / time.Duration(round); round >= MinRounds && (s.timeSpent+next > s.Budget || s.isPrecise()) {
+		done, next := (group+1)*size, s.timeSpent-before
+		if done >= MinRounds && s.timeSpent+next > s.Budget || done >= minPreciseRounds && s.isPrecise() {
 			break
 		}
 	}
 	return nil
 }
 
-// runRound runs the steps of one configuration in one round. In the first round, it adds a lighter
-// load if the lightest one missed the limits.
-func (s *roundScheduler) runRound(i, round int, loads *[]float64) error {
-	for _, load := range *loads {
-		if round == 1 && load == 0 {
-			continue
+// measureThroughputs returns the approximate throughput of each Compared series, per core and in real time.
+func (s *roundScheduler) measureThroughputs() (tops []float64, err error) {
+	for i := 0; i < len(s.series) && s.series[i].Role == Compared; i++ {
+		c, top := &s.series[i], 0.0
+		for range pilotSlices {
+			sample, err := s.measure(i, Step{})
+			if err != nil {
+				return nil, err
+			}
+			s.timeSpent += sample.Took
+			top = max(top, sample.OpsPerSec*c.dilation()/float64(c.Cores))
 		}
-		if err := s.runStep(i, Step{Round: round, Load: load}); err != nil {
-			return err
+		if c.dilation() > 1 && i > 0 {
+			top = min(top, deviceThroughputShare*tops[0])
 		}
+		tops = append(tops, top)
 	}
-	if round > 1 {
-		return nil
-	}
-	c := &s.series[i]
-	at := c.samplesAt(c.StatedLoad)[0]
-	scale := result.Timescale{Dilation: c.dilation()}
-	if at.LimitedBy != "" || s.Limits.metBy(scale.Latency(at.ReadP99US), scale.Latency(at.WriteP99US)) {
-		return nil
-	}
-	*loads = append(*loads, c.StatedLoad/lightLoadDivisor)
-	return s.runStep(i, Step{Round: 1, Load: c.StatedLoad / lightLoadDivisor})
+	return tops, nil
 }
 
-// runStep measures a step, and retries it up to Repeats times while there is interference. It does not retry if the
-// step had the same kind of interference in the previous round, because the rounds are repetitions too.
-func (s *roundScheduler) runStep(i int, step Step) error {
-	c, persistent := &s.series[i], result.Interference("")
-	if earlier := c.samplesAt(step.Load); len(earlier) > 0 {
-		persistent = earlier[len(earlier)-1].LimitedBy
+// runGroup runs size rounds, with the slices of each configuration in a row.
+func (s *roundScheduler) runGroup(group, size int) error {
+	if s.OnRound != nil {
+		s.OnRound(group*size + 1)
 	}
-	for repeats := 0; ; repeats++ {
-		sample, err := s.measure(i, step)
-		if err != nil {
-			return err
-		}
-		s.timeSpent += sample.Took
-		by := sample.LimitedBy
-		if by == "" || by == persistent || by == result.BySharedCPU || repeats >= s.Repeats || s.timeSpent >= s.Budget {
-			sample.Step, sample.Repeats = step, repeats
-			c.Samples = append(c.Samples, sample)
-			return nil
-		}
-	}
-}
-
-// chooseLoads sets the stated load of each configuration and returns the loads of its steps.
-func (s *roundScheduler) chooseLoads() [][]float64 {
-	tops, common := make([]float64, len(s.series)), float64(StatedLoad)
-	for i, c := range s.series {
-		tops[i] = c.Samples[0].OpsPerSec * c.dilation() / float64(c.Cores)
-		if c.dilation() > 1 {
-			tops[i] = min(tops[i], deviceThroughputShare*tops[0])
-		}
-		if load := roundLoad(maxStatedLoadShare * tops[i]); load >= minCommonLoad {
-			common = min(common, load)
-		}
-	}
-	loads := make([][]float64, len(s.series))
-	for i, top := range tops {
-		stated := min(common, roundLoad(maxStatedLoadShare*top))
-		s.series[i].StatedLoad, loads[i] = stated, []float64{0, stated}
-		for _, share := range s.Shares {
-			if load := float64(units.TwoDigits(share * top)); load > 1.2*slices.Max(loads[i]) {
-				loads[i] = append(loads[i], load)
+	for n := range s.series {
+		i := (n + group) % len(s.series) // rotate the order, so that no configuration always runs in the same position
+		for round := group*size + 1; round <= (group+1)*size; round++ {
+			for _, t := range s.turns[i] {
+				if t.phase > 0 && (group+t.phase)%rotation != 0 {
+					continue
+				}
+				step := Step{Round: round, Load: t.load}
+				sample, err := s.measure(i, step)
+				if err != nil {
+					return err
+				}
+				sample.Step = step
+				s.timeSpent += sample.Took
+				s.series[i].Samples = append(s.series[i].Samples, sample)
 			}
 		}
 	}
-	return loads
+	return nil
+}
+
+// chooseLoads sets the stated load and the turns of each configuration. tops holds the result of measureThroughputs.
+func (s *roundScheduler) chooseLoads(tops []float64) {
+	common, phase := float64(StatedLoad), 0
+	for _, top := range tops {
+		if load := roundLoad(maxStatedLoadShare * top); load >= minCommonLoad {
+			common = min(common, load)
+		}
+	}
+	s.turns = make([][]turn, len(s.series))
+	for i := range s.series {
+		switch c := &s.series[i]; c.Role {
+		case Probe:
+			phase++
+			s.turns[i] = []turn{{phase: phase}}
+		case Baseline:
+			c.StatedLoad = s.series[0].StatedLoad
+			s.turns[i] = []turn{{load: c.StatedLoad}}
+		default:
+			c.StatedLoad = min(common, roundLoad(maxStatedLoadShare*tops[i]))
+			s.turns[i] = []turn{{load: c.StatedLoad}}
+			for _, share := range s.Shares {
+				if load := float64(units.TwoDigits(share * tops[i])); load >= 1 && load < c.StatedLoad/2 || load > 2*c.StatedLoad {
+					phase++
+					s.turns[i] = append(s.turns[i], turn{load, phase})
+				}
+			}
+			s.turns[i] = append(s.turns[i], turn{})
+		}
+	}
 }
 
 // roundLoad rounds down to 1, 2 or 5 times a power of ten, and to at least 1.
@@ -219,19 +256,16 @@ func roundLoad(load float64) float64 {
 	return unit
 }
 
-// isPrecise reports whether the throughput and the median latency of every configuration are known to within
-// Config.Precision, from runs without interference.
+// isPrecise reports whether the main results of every Compared series are precise.
 func (s *roundScheduler) isPrecise() bool {
-	narrow := func(e *result.Estimate) bool {
-		return e != nil && e.LimitedBy == "" && e.High <= (1+s.Precision)*e.Value
-	}
-	for i := range s.series {
-		c := &s.series[i]
-		if !narrow(c.summarizeLoad(0).opsPerCore) || !narrow(c.summarizeLoad(c.StatedLoad).p50) {
+	return !slices.ContainsFunc(s.series, func(c Series) bool {
+		if c.Role != Compared {
 			return false
 		}
-	}
-	return true
+		top, stated := c.summarizeLoad(0), c.summarizeLoad(c.StatedLoad)
+		return max(top.opsPerCore.Spread(), top.cpuPerOp.Spread()) > preciseRate ||
+			stated.all.P50.Spread() > preciseP50 || stated.all.P99.Spread() > preciseP99
+	})
 }
 
 func (c *Series) dilation() float64 {

@@ -2,15 +2,13 @@ package rounds
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"headroom/loadgen/result"
 )
 
-// Summarize returns the curve of each configuration that Run measured, converted to real time. To make the curves
-// comparable, every result includes the node's own CPU time and latency. If the first configuration keeps its records
-// in memory, the other configurations' results are capped so that none is better than the in-memory result.
+// Summarize returns the curve of each Compared series that Run measured, converted to real time. To make the curves
+// comparable, every result includes the node's own CPU time and latency.
 //
 // deviceCPUUS is the CPU time that a real device adds to an operation. It is needed for
 // time-dilated devices, whose runs leave the node almost idle.
@@ -23,13 +21,18 @@ func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Cur
 		for _, load := range c.loads() {
 			list = append(list, c.summarizeLoad(load))
 		}
-		if i == 0 && c.Memory {
-			memory = list
-		} else if memory != nil {
-			if c.dilation() > 1 {
-				list = list.toRealTime(c, memory, deviceCPUUS)
+		switch {
+		case c.Role == Probe:
+			continue
+		case c.Role == Baseline:
+			for _, curve := range curves {
+				curve.Summary.MachineP99US = list[0].all.P99
 			}
-			list.capAtMemoryResults(memory)
+			continue
+		case i == 0 && c.Memory:
+			memory = list
+		case memory != nil && c.dilation() > 1:
+			list = list.toRealTime(c, memory, deviceCPUUS)
 		}
 		curves = append(curves, c.curve(list, limits))
 	}
@@ -48,14 +51,17 @@ func (list loadPoints) toRealTime(c *Series, memory loadPoints, deviceCPUUS floa
 		slowdown += deviceCPUUS / cpu.Value
 	}
 	floor := 0.0 // the node's part of a dilated run's latency
-	if idle := memory[1].p50; idle != nil {
+	if idle := memory[1].all.P50; idle != nil {
 		floor = idle.Value
 	}
 	for _, p := range list {
 		node := memory[0]
 		if p.load == 0 {
 			device := mapEstimate(p.opsPerCore, func(v float64) float64 { return v * c.dilation() })
-			p.opsPerCore = worseEstimate(device, mapEstimate(node.opsPerCore, func(v float64) float64 { return v / slowdown }), math.Min)
+			p.opsPerCore = mapEstimate(node.opsPerCore, func(v float64) float64 { return v / slowdown })
+			if device.Value <= p.opsPerCore.Value {
+				p.opsPerCore = device
+			}
 			p.cpuPerOp = mapEstimate(node.cpuPerOp, func(v float64) float64 { return v * slowdown })
 			p.opsPerCore.FromMemory = slowdown == 1 && p.opsPerCore != device
 			if p.cpuPerOp != nil {
@@ -100,61 +106,32 @@ func (list loadPoints) interpolate(load float64) loadPoint {
 	return p
 }
 
-// capAtMemoryResults substitutes the in-memory result wherever a device's result is better. Only noise can make a
-// device look faster than memory.
-func (list loadPoints) capAtMemoryResults(memory loadPoints) {
-	limit := func(own **result.Estimate, best *result.Estimate, pick func(a, b float64) float64) {
-		if worseEstimate(*own, best, pick) != *own {
-			*own = new(*best)
-			(*own).FromMemory = true
-		}
-	}
-	limit(&list[0].opsPerCore, memory[0].opsPerCore, math.Min)
-	limit(&list[0].cpuPerOp, memory[0].cpuPerOp, math.Max)
-	for k := 1; k < len(list); k++ {
-		below, above := memory.neighbors(list[k].load)
-		if below.load == list[k].load {
-			limit(&list[k].cpuPerOp, below.cpuPerOp, math.Max)
-		}
-		for i, latency := range list[k].latencies() {
-			limit(latency, combineEstimates(*below.latencies()[i], *above.latencies()[i], math.Min), math.Max)
-		}
-	}
-}
-
-// worseEstimate returns the worse of own and limit, where pick selects the worse of two values. It returns own if
-// either estimate is nil.
-func worseEstimate(own, limit *result.Estimate, pick func(a, b float64) float64) *result.Estimate {
-	if own == nil || limit == nil || pick(own.Value, limit.Value) == own.Value {
-		return own
-	}
-	return limit
-}
-
 // curve converts the points to their stored form.
 func (c *Series) curve(list loadPoints, limits Limits) result.Curve {
 	out := result.Curve{Name: c.Name, Device: c.Device, Nodes: c.Nodes, Cores: c.Cores,
 		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].opsPerCore, CPUUS: list[0].cpuPerOp, LoadPerCore: c.StatedLoad}}
 	for _, p := range list {
 		at := result.CurvePoint{
-			Dir:               p.lastSample.Dir,
+			Dir:               p.typical.Dir,
 			OpsPerSec:         p.load * float64(c.Cores),
-			P50US:             valueOf(p.p50),
-			P99US:             valueOf(p.p99),
-			P50:               p.p50,
-			P99:               p.p99,
-			Holds:             limits.metBy(valueOf(p.readP99), valueOf(p.writeP99)),
-			DeviceReadsPerGet: p.lastSample.DeviceReadsPerGet,
+			P50US:             valueOf(p.all.P50),
+			P99US:             valueOf(p.all.P99),
+			P50:               p.all.P50,
+			P99:               p.all.P99,
+			Reads:             &p.reads,
+			Writes:            &p.writes,
+			Holds:             limits.metBy(valueOf(p.reads.P99), valueOf(p.writes.P99)),
+			DeviceReadsPerGet: p.typical.DeviceReadsPerGet,
 			LimitedBy:         p.limitedBy,
 		}
 		if p.load == 0 { // a closed loop cannot show that it met a latency limit
 			at.Closed, at.Holds = true, limits == Limits{}
 			at.OpsPerSec, at.LimitedBy = p.opsPerCore.Value*float64(c.Cores), p.opsPerCore.LimitedBy
-		} else if p.p99 != nil {
-			at.LimitedBy = p.p99.LimitedBy
+		} else if at.P99 != nil {
+			at.LimitedBy = at.P99.LimitedBy
 		}
 		if s := out.Summary; p.load == c.StatedLoad {
-			s.P50US, s.P99US, s.LoadCPUUS = p.p50, p.p99, p.cpuPerOp
+			s.P50US, s.P99US, s.LoadCPUUS = at.P50, at.P99, p.cpuPerOp
 		}
 		if p.load <= max(list[0].opsPerCore.Value, c.StatedLoad) {
 			out.Points = append(out.Points, at)

@@ -106,15 +106,10 @@ func TestAMatrixCellHasTheResultsOfItsKnee(t *testing.T) {
 	expect.Deep(t, "verdicts", levels(m.doc.Verdicts), "info CELLS warn R10 warn R8")
 }
 
-func TestTheBusyCoresOfAStepAreThoseOfAllNodes(t *testing.T) {
-	dir := t.TempDir()
-	must(t, writeRun(dir, result.Summary{}))
-	expect.Deep(t, "from samples", busyNodeCores(&experiment.Trial{Dir: dir}), 0.5+0.25)
-	expect.Deep(t, "pinned", busyNodeCores(&experiment.Trial{CPUUse: &result.CPUUse{Nodes: result.CPUShares{CPUs: 3, Own: 0.5}}}), 1.5)
-	expect.Deep(t, "unknown", busyNodeCores(&experiment.Trial{Dir: t.TempDir()}), 0.0)
+func TestWrongDataFailsASlice(t *testing.T) {
 	for _, a := range []result.Audit{{Lost: 1}, {StaleReads: 1}, {FalseNotFound: 1}, {Corrupt: 1}} {
 		s := &result.Summary{Audit: a}
-		expect.Deep(t, "rejected, and rejected if starved", []bool{checkStep(s, false) != nil, checkStep(s, true) != nil},
+		expect.Deep(t, "rejected, and rejected if starved", []bool{checkSlice(s, false) != nil, checkSlice(s, true) != nil},
 			[]bool{true, a.Corrupt > 0})
 	}
 }
@@ -237,7 +232,7 @@ func TestStepsReportWriteErrorsOfTheirRunFolders(t *testing.T) {
 	err := n.runProbe(stopped, ratesearch.Step{Phase: result.PhaseProbe, Rate: 100, Length: time.Second})
 	checkWriteError(t, path, err)
 
-	s, path = connect("round01-saturation")
-	_, err = (&curveStudy{sessions: []*experiment.Session{s}}).measure(stopped, 0, rounds.Step{Round: 1})
+	s, path = connect("round01")
+	_, err = (&curveStudy{contenders: []Contender{{Spec: s.Spec}}, sessions: []*experiment.Session{s}}).measure(stopped, 0, rounds.Step{Round: 1})
 	checkWriteError(t, path, err)
 }

@@ -166,7 +166,9 @@ func readObservation(dir string) (*observation, error) {
 			"measure an AP namespace, because plans add the cost of strong consistency")
 	}
 	from, to := steadyPeriod(s)
-	if to-from < minSteadySec {
+	if s.Slice { // the nodes' samples lie just outside the measured phase
+		from, to = -0.5, math.Ceil(s.DurationSec)+0.5
+	} else if to-from < minSteadySec {
 		return nil, fmt.Errorf("only %.1f s without faults, but at least %.0f s are needed", to-from, minSteadySec)
 	}
 	w, err := workloads.Parse("workload.yaml", []byte(r.Workload))
@@ -267,8 +269,8 @@ func (o *observation) observeOperations(r *rig.Run, w *workloads.Workload, from,
 		o.writeRate += n * write
 		o.clientRate += n
 	}
-	span := math.Floor(to) - math.Ceil(from)
-	if span < 1 || o.clientRate == 0 {
+	span := min(math.Floor(to), r.Summary.DurationSec) - math.Ceil(from)
+	if span <= 0 || o.clientRate == 0 {
 		return errors.New("no operation succeeded in its fault-free period")
 	}
 	o.readRate = o.readRate / span

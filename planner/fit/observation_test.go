@@ -123,6 +123,24 @@ func TestOnlyTheSteadyPartOfARunIsObserved(t *testing.T) {
 	wantNear(t, "rate of the whole seconds", f(0.5, 4.5).clientRate, 300, 1e-9)
 }
 
+func TestASliceIsObservedBetweenItsTwoSamples(t *testing.T) {
+	observe := func(isSlice bool) (*observation, error) {
+		return readObservation(writeRun(t, func(w *result.Writer) {
+			w.Workload([]byte("version: 1\nname: w\nrecords: 1000\nvalue-size: 200B\nmix: {get: 100}\n"))
+			w.Environment(&result.Environment{Cores: 8})
+			w.Series(result.SeriesRow{Op: "get", OK: 6000})
+			w.Node("node1", result.NodeSample{TSec: -0.01, Up: true, CPUSec: 10, CPUPct: 3})
+			w.Node("node1", result.NodeSample{TSec: 0.61, Up: true, CPUSec: 10.31, CPUPct: 50})
+			w.Summary(&result.Summary{Format: result.Format, ID: "id", Loop: "closed", DurationSec: 0.6, Slice: isSlice})
+		}))
+	}
+	o, err := observe(true)
+	if _, short := observe(false); err != nil || short == nil {
+		t.Fatalf("errors %v and %v, want only the ordinary run to be too short", err, short)
+	}
+	expect.Digits(t, "reads, cores and busiest node", []float64{o.readRate, o.usedCores, o.busiestNodeCores}, []float64{10_000, 0.5, 0.5})
+}
+
 func TestWhichRunsAreUsable(t *testing.T) {
 	kills := func(at ...float64) func(*result.Summary) {
 		return func(s *result.Summary) {

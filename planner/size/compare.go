@@ -144,8 +144,10 @@ func (j *job) planOptions(ctx context.Context, s *storage, in plan.Input) ([]*op
 }
 
 // lacksDevice reports whether s is memory although a namespace must commit its writes to a device.
-func (j *job) lacksDevice(s *storage) bool {
-	return !s.onDevice() && slices.ContainsFunc(j.Requirements.Namespaces, func(n requirements.Namespace) bool { return n.SyncWrite })
+func (j *job) lacksDevice(s *storage) bool { return !s.onDevice() && j.commitsToDevice() }
+
+func (j *job) commitsToDevice() bool {
+	return slices.ContainsFunc(j.Requirements.Namespaces, func(n requirements.Namespace) bool { return n.SyncWrite })
 }
 
 // restrictToType returns the input with only one machine type.

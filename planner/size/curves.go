@@ -17,17 +17,16 @@ import (
 	"headroom/loadgen/study"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
+	"headroom/planner/store"
 	"headroom/workloads"
 )
 
 const (
 	curvesStepName = "curves"
 	roundsFile     = "rounds.json"
-	// targetPrecision ends the measurement rounds early once their results have this relative precision. The value is
-	// about half of the model's own error.
-	targetPrecision = 0.07
-	// lightLoopDuration is the length of a run at light load, from which the fit takes idle latency and wake-up costs.
-	lightLoopDuration = 3 * time.Second
+	// A slice is short, so that there are many. It is still long enough for the p99 at rounds.StatedLoad, and for a
+	// sample of a node's devices. The generator creates its workers during the warm-up.
+	sliceWarmup, sliceDuration = 100 * time.Millisecond, 600 * time.Millisecond
 )
 
 // comparedDevices returns the device types that the rounds measure, with memory first. It adds memory if any device is
@@ -50,59 +49,52 @@ func (j *job) latencyLimits() rounds.Limits {
 	return rounds.Limits{ReadP99US: 1e6 * t.ReadP99, WriteP99US: 1e6 * t.WriteP99}
 }
 
-func (j *job) curveTrial(s *storage) trial {
-	return trial{workload: *j.workload, nodes: j.replicationFactor(), storage: s, dataBytes: j.dataPerNode()}
-}
-
-// newCurvesStep returns the step that measures throughput and latency on all device types.
-func (j *job) newCurvesStep() step {
-	devices := j.comparedDevices()
-	budget := time.Duration(len(devices)) * j.effort.roundsBudget
-	inputs := fmt.Sprint(j.latencyLimits())
-	for _, s := range devices {
-		t := j.curveTrial(s)
-		inputs += fmt.Sprint(j.describeTrial(&t), j.rig.CommitSettings(j.Requirements, s.onDevice()))
+// newCurvesStep returns the step that measures the contenders in rounds.
+func (j *job) newCurvesStep(contenders []contender) step {
+	budget := j.effort.probeBudget + time.Duration(len(j.comparedDevices()))*j.effort.deviceBudget
+	inputs := ""
+	for _, k := range contenders {
+		inputs += fmt.Sprint(j.describeTrial(&k.trial), j.commitSettings(&k))
 	}
-	return step{name: curvesStepName, description: "throughput and latency in interleaved rounds", inputs: inputs,
-		duration: budget + time.Duration(len(devices))*(startupTime+loadingTime(j.dataPerNode())),
+	return step{name: curvesStepName, description: "throughput, latency and CPU time in alternating slices", inputs: inputs, duration: budget,
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
-			return "", j.runRounds(ctx, dir, budget) // the rounds repeat their own steps
+			return "", j.runRounds(ctx, dir, contenders, budget) // each series records its own disturbance
 		}}
 }
 
+// commitSettings returns the node settings that make a device type commit writes as the requirements ask.
+func (j *job) commitSettings(k *contender) map[string]string {
+	if k.role != rounds.Compared {
+		return nil
+	}
+	return j.rig.CommitSettings(j.Requirements, k.storage.onDevice())
+}
+
 // runRounds measures the rounds and writes their samples to dir.
-func (j *job) runRounds(ctx context.Context, dir string, budget time.Duration) error {
-	var contenders []study.Contender
-	for _, s := range j.comparedDevices() {
-		o, err := j.trialSpec(j.curveTrial(s))
+func (j *job) runRounds(ctx context.Context, dir string, contenders []contender, budget time.Duration) error {
+	var list []study.Contender
+	for _, k := range contenders {
+		o, err := j.trialSpec(k.trial)
 		if err != nil {
 			return err
 		}
-		o.Dir = filepath.Join(dir, s.slug())
-		maps.Copy(o.NodeFlags, j.rig.CommitSettings(j.Requirements, s.onDevice()))
-		contenders = append(contenders, study.Contender{Name: s.label, Spec: o, Cores: j.nodeCores(o.Nodes)})
+		o.Dir, o.Warmup, o.Duration = filepath.Join(dir, k.dir), sliceWarmup, sliceDuration
+		maps.Copy(o.NodeFlags, j.commitSettings(&k))
+		showsKeyBytes := o.Nodes == 1 && j.store.Offers(store.KeyBytes) // the fit divides the node's memory by the probe's keys
+		list = append(list, study.Contender{Name: k.name, Role: k.role, Spec: o, Cores: j.nodeCores(o.Nodes),
+			Shareable: k.role == rounds.Probe && !showsKeyBytes})
 	}
-	shown := 1
-	series, err := study.Curves(ctx, contenders, &study.CurveSpec{OpenLoop: j.effort.openLoopDuration, LightLoop: lightLoopDuration,
-		Config: rounds.Config{
-			Shares:    j.effort.loadShares,
-			Limits:    j.latencyLimits(),
-			Budget:    budget,
-			Repeats:   j.effort.maxRepeats,
-			Precision: targetPrecision,
-		},
-		OnStep: func(_ string, s rounds.Step) {
-			if s.Round > shown {
-				shown = s.Round
-				j.progress.reportSubstep(fmt.Sprint("round ", s.Round))
-			}
-		}}, experiment.Quiet{})
+	series, err := study.Curves(ctx, list, rounds.Config{Shares: j.effort.loadShares, Budget: budget,
+		OnRound: func(round int) { j.progress.reportSubstep(fmt.Sprint("round ", round)) }})
 	if err != nil {
 		return err
 	}
 	for _, c := range series {
-		for i := range c.Samples {
-			if c.Samples[i].Dir, err = filepath.Rel(j.Dir, c.Samples[i].Dir); err != nil {
+		for i, s := range c.Samples {
+			if s.Dir == "" {
+				continue
+			}
+			if c.Samples[i].Dir, err = filepath.Rel(j.Dir, s.Dir); err != nil {
 				return err
 			}
 		}
@@ -110,11 +102,11 @@ func (j *job) runRounds(ctx context.Context, dir string, budget time.Duration) e
 	return result.WriteStudy(dir, roundsFile, series)
 }
 
-// readRounds reads the samples that runRounds wrote.
-func (j *job) readRounds() (series []rounds.Series, err error) {
+// readRounds reads the n series that runRounds wrote.
+func (j *job) readRounds(n int) (series []rounds.Series, err error) {
 	text, err := os.ReadFile(filepath.Join(j.stepDir(curvesStepName), roundsFile))
-	if err = cmp.Or(err, json.Unmarshal(text, &series)); err == nil && len(series) != len(j.comparedDevices()) {
-		err = fmt.Errorf("%d device types instead of %d", len(series), len(j.comparedDevices()))
+	if err = cmp.Or(err, json.Unmarshal(text, &series)); err == nil && len(series) != n {
+		err = fmt.Errorf("%d series instead of %d", len(series), n)
 	}
 	for i := range series {
 		err = cmp.Or(err, series[i].Validate())
@@ -125,8 +117,8 @@ func (j *job) readRounds() (series []rounds.Series, err error) {
 	return series, nil
 }
 
-// summarizeCurves sets the throughput and latency curve of each device type. It records a disturbance for each curve
-// that outside interference limited.
+// summarizeCurves sets the throughput and latency curve of each device type, and adds its latencies to m. It records a
+// disturbance for each series that outside interference limited.
 func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 	added := 0.0
 	for _, d := range m.Devices { // all devices have the same CPU costs
@@ -136,6 +128,7 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 	curves := rounds.Summarize(series, j.latencyLimits(), added)
 	for i, s := range j.comparedDevices() {
 		s.curve = &curves[i]
+		m.SetCurve(s.modelName(), j.latencyCurve(s))
 		if s.Dilation > 1 && added == 0 {
 			j.addNote("The CPU time that a device adds was not measured, so the results of %s omit it.", s.label)
 		}
@@ -147,6 +140,29 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 			}
 		}
 	}
+	for _, c := range series {
+		if by := c.LimitedBy(0); c.Role == rounds.Probe && by.Disturbance() && (by != result.BySteal || c.Memory) {
+			j.addDisturbance(planfile.Disturbance{Step: c.Name, Cause: by}, cpuTime)
+		}
+	}
+}
+
+// latencyCurve returns the open-loop latencies of a device type in the form of the model.
+func (j *job) latencyCurve(s *storage) model.LatencyCurve {
+	c := model.LatencyCurve{Copies: j.replicationFactor(), CommitToDevice: s.onDevice() && j.commitsToDevice()}
+	for _, p := range s.curve.Points {
+		load := s.curve.PerUnit(p.OpsPerSec) / s.curve.Summary.OpsPerSecPerCore.Value
+		for list, l := range map[*[]model.LatencyPoint]*result.Latency{&c.Reads: p.Reads, &c.Writes: p.Writes} {
+			if !p.Closed && l.P50 != nil && l.P99 != nil {
+				*list = append(*list, model.LatencyPoint{Load: load, P50: intervalOf(l.P50), P99: intervalOf(l.P99)})
+			}
+		}
+	}
+	return c
+}
+
+func intervalOf(e *result.Estimate) model.Interval {
+	return model.Interval{Value: e.Value, Low: e.Low, High: e.High}
 }
 
 // disturbedBy reports whether the interference with a run on s comes from outside the job. A

@@ -84,9 +84,8 @@ func (j *job) bestCase(o *option) *model.Model {
 		speedup = max(speedup, s.OpsPerSecPerCore.Spread())
 		latencyFactor = min(latencyFactor, 1/s.P99US.Spread())
 	}
-	if j.disturbedQuantities&idleLatency != 0 && m.Latency() {
-		latencyFactor = min(max(latencyFactor, m.ReadCPU.P50/m.Read.Mean()), 1) // a read takes at least its CPU time
-		m.Read, m.Write = m.Read.Scale(latencyFactor), m.Write.Scale(latencyFactor)
+	if j.disturbedQuantities&idleLatency != 0 {
+		m = m.ScaleLatency(latencyFactor)
 	}
 	recovery := 1.0
 	if j.disturbedQuantities&recoveryTime != 0 {
@@ -116,7 +115,7 @@ func (j *job) worstCase(o *option) *model.Model {
 	}
 	m := o.input.Model.ScaleCPU(j.cpuSpread(o))
 	if measured := j.modelWithLatency; measured != nil {
-		m.Read, m.Write, m.Unmeasured = measured.Read, measured.Write, measured.Unmeasured
+		m.Read, m.Write, m.Curves, m.Unmeasured = measured.Read, measured.Write, measured.Curves, measured.Unmeasured
 	}
 	return m
 }

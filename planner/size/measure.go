@@ -29,30 +29,26 @@ import (
 
 // effort is how long and how often a job measures.
 type effort struct {
-	phaseDuration  time.Duration // measured phase of each run
-	numRounds      int           // repetitions of the CPU runs
+	phaseDuration  time.Duration // the time that a run continues after a node is killed
 	maxDataPerNode units.Bytes   // the most data that a test node loads for a throughput curve
-	// A run that the test rig limited is repeated up to maxRepeats times. Outside the interleaved rounds, all repeats
-	// together take at most repeatBudget.
+	// A disturbed step other than the rounds is repeated up to maxRepeats times. All repeats together take at most
+	// repeatBudget.
 	maxRepeats   int
 	repeatBudget time.Duration
-	// These fields configure the interleaved rounds. roundsBudget is the time for each device type, and
-	// openLoopDuration is the measured phase of an open-loop run. loadShares are the open-loop rates, as shares of the
-	// maximum throughput.
-	roundsBudget, openLoopDuration time.Duration
-	loadShares                     []float64
+	// The rounds take at most probeBudget, and deviceBudget for each device type. loadShares are their open-loop rates,
+	// as shares of the maximum throughput.
+	probeBudget, deviceBudget time.Duration
+	loadShares                []float64
 	// Nominal lengths of the steps that are not measurements.
 	planningTime, verifyingTime time.Duration
 }
 
 var (
-	fullEffort = effort{phaseDuration: 5 * time.Second, numRounds: 2, maxDataPerNode: 256 << 20, maxRepeats: 2,
-		repeatBudget: 2 * time.Minute,
-		roundsBudget: 2 * time.Minute, openLoopDuration: 3 * time.Second, loadShares: []float64{0.3, 0.5, 0.7, 0.9},
+	fullEffort = effort{phaseDuration: 5 * time.Second, maxDataPerNode: 256 << 20, maxRepeats: 2, repeatBudget: 2 * time.Minute,
+		probeBudget: 2 * time.Minute, deviceBudget: 2 * time.Minute, loadShares: []float64{0.1, 0.3, 0.5, 0.7, 0.9},
 		planningTime: 5 * time.Second, verifyingTime: 100 * time.Second}
-	quickEffort = effort{phaseDuration: 3 * time.Second, numRounds: 1, maxDataPerNode: minDataBytes,
-		maxRepeats: 1, repeatBudget: 20 * time.Second,
-		roundsBudget: 36 * time.Second, openLoopDuration: time.Second, loadShares: []float64{0.45, 0.8},
+	quickEffort = effort{phaseDuration: 3 * time.Second, maxDataPerNode: minDataBytes, maxRepeats: 1, repeatBudget: 20 * time.Second,
+		probeBudget: 80 * time.Second, deviceBudget: 40 * time.Second, loadShares: []float64{0.1, 0.4, 0.7},
 		planningTime: 5 * time.Second, verifyingTime: 40 * time.Second}
 )
 
@@ -102,14 +98,15 @@ func (j *job) dataPerNode() units.Bytes {
 
 // measure runs all measurements and fits the model to them.
 func (j *job) measure(ctx context.Context, later ...time.Duration) (*model.Model, error) {
-	steps, err := j.listSteps(ctx)
+	contenders, err := j.listContenders(ctx)
 	if err != nil {
 		return nil, err
 	}
+	steps := j.listSteps(contenders)
 	if err := j.runSteps(ctx, steps, later); err != nil {
 		return nil, err
 	}
-	series, err := j.readRounds()
+	series, err := j.readRounds(len(contenders))
 	if err != nil {
 		return nil, err
 	}
@@ -130,21 +127,24 @@ func (j *job) measure(ctx context.Context, later ...time.Duration) (*model.Model
 func (j *job) fitModel(steps []step, series []rounds.Series) (*model.Model, error) {
 	cfg := fit.Config{Type: cmp.Or(j.Type, defaultTypeName), Name: "size", Store: j.Store, Now: time.Now()}
 	var undisturbed []string
-	for _, s := range steps {
-		switch dir := j.stepDir(s.name); {
-		case strings.HasPrefix(s.name, profilePrefix):
-			cfg.Devices = append(cfg.Devices, dir)
-		case s.name == curvesStepName:
-		case j.disturbanceOf(&s) == "":
+	addRun := func(dir string, by result.Interference) {
+		cfg.Runs = append(cfg.Runs, dir)
+		if !by.Disturbance() {
 			undisturbed = append(undisturbed, dir)
-			fallthrough
-		default:
-			cfg.Runs = append(cfg.Runs, dir)
+		}
+	}
+	for _, s := range steps {
+		if strings.HasPrefix(s.name, profilePrefix) {
+			cfg.Devices = append(cfg.Devices, j.stepDir(s.name))
+		} else if s.name != curvesStepName {
+			addRun(j.stepDir(s.name), j.disturbanceOf(&s))
 		}
 	}
 	for _, c := range series {
-		for _, dir := range c.UsableRuns() {
-			cfg.Runs = append(cfg.Runs, filepath.Join(j.Dir, dir))
+		for _, s := range c.Samples {
+			if s.Dir != "" {
+				addRun(filepath.Join(j.Dir, s.Dir), s.LimitedBy)
+			}
 		}
 	}
 	for _, s := range j.devices {
@@ -174,45 +174,17 @@ func (j *job) fitModel(steps []step, series []rounds.Series) (*model.Model, erro
 	return m, err
 }
 
-// listSteps lists the measurements. The rounds of CPU runs are spread over the job, so that a
-// temporary disturbance does not affect all repetitions of one.
-func (j *job) listSteps(ctx context.Context) ([]step, error) {
-	list := j.cpuSteps(1)
+// listSteps lists the measurements: the failover, the limits and the rebuild rate of each real device, and the rounds.
+func (j *job) listSteps(contenders []contender) (list []step) {
 	if j.store.Offers(store.RebuildProgress) {
 		list = append(list, j.newFailoverStep())
 	}
-	onDevices, err := j.deviceSteps(ctx)
-	if err != nil {
-		return nil, err
-	}
-	list = append(append(list, onDevices...), j.newCurvesStep())
-	for round := 2; round <= j.effort.numRounds; round++ {
-		list = append(list, j.cpuSteps(round)...)
-	}
-	return list, nil
-}
-
-// deviceSteps lists the measurements of the device types and of the CPU time that a device adds.
-func (j *job) deviceSteps(ctx context.Context) (list []step, err error) {
-	if !j.store.Traits().Storage.Flash {
-		return nil, nil
-	}
-	if i := slices.IndexFunc(j.devices, (*storage).onRealDevice); i >= 0 {
-		list = j.deviceCPUSteps(j.devices[i])
-	} else if slices.ContainsFunc(j.devices, (*storage).isEmulated) {
-		// An emulator's own CPU time hides that of the node's device path.
-		file, err := j.checkDevice(ctx, "file")
-		if err != nil {
-			return nil, err
-		}
-		list = j.deviceCPUSteps(file)
-	}
 	for _, s := range j.devices {
-		if s.onRealDevice() {
+		if s.onRealDevice() && j.store.Traits().Storage.Flash {
 			list = append(list, j.profileStep(s), j.deviceRebuildStep(s))
 		}
 	}
-	return list, nil
+	return append(list, j.newCurvesStep(contenders))
 }
 
 func loadingTime(data units.Bytes) time.Duration {
@@ -300,19 +272,17 @@ func (j *job) trialSpec(t trial) (*experiment.Spec, error) {
 	return spec, nil
 }
 
-// experimentStep returns the step that runs one experiment. adjust may be nil. These steps measure costs
-// rather than rates, so a generator at its limit does not disturb them.
-func (j *job) experimentStep(name, text string, t trial, adjust func(*experiment.Spec)) step {
-	return step{name: name, description: text, measures: cpuTime,
-		duration: startupTime + loadingTime(t.dataBytes) + warmupDuration + j.effort.phaseDuration, inputs: j.describeTrial(&t),
+// killStep returns the step in which one of three nodes is killed under a light load. It measures costs rather than
+// rates, so a generator at its limit does not disturb it.
+func (j *job) killStep(name, text string, t trial, measures quantities) step {
+	return step{name: name, description: text, measures: measures, inputs: j.describeTrial(&t),
+		duration: startupTime + min(loadingTime(t.dataBytes), 6*time.Second) + warmupDuration + timeBeforeKill + j.effort.phaseDuration,
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			spec, err := j.trialSpec(t)
 			if err != nil {
 				return "", err
 			}
-			if adjust != nil {
-				adjust(spec)
-			}
+			j.addNodeKill(spec)
 			r, err := rig.Measure(ctx, spec, filepath.Join(dir, "run"))
 			if err != nil {
 				return j.attributeToDisturbance(ctx, err)
@@ -358,53 +328,6 @@ func (j *job) meanValueBytes() units.Bytes {
 	return units.Bytes(math.Round(j.workload.ValueSize.Mean()))
 }
 
-// cpuDataBytes is the data per node of a CPU measurement. It is larger than the processors' caches and quick to load.
-const cpuDataBytes = 16 << 20
-
-// cpuDataPerNode returns the data of each of n nodes. Nodes that share cores divide cpuDataBytes between them.
-func (j *job) cpuDataPerNode(n int) units.Bytes {
-	return cpuDataBytes * units.Bytes(min(j.nodeCores(n), n)) / units.Bytes(n)
-}
-
-// cpuTrial returns a trial on one replication group of a cluster with up to the given number of nodes.
-func (j *job) cpuTrial(w workloads.Workload, nodes, copies int) trial {
-	if j.Hosts != nil {
-		nodes = min(nodes, len(j.Hosts.Inventory.Nodes))
-	}
-	nodes = j.rig.Group(nodes, copies).Nodes
-	return trial{workload: w, nodes: nodes, copies: copies, dataBytes: j.cpuDataPerNode(nodes)}
-}
-
-// cpuSteps returns the runs that identify the CPU costs in memory. The planned workload is one
-// of them, so that the model is most accurate near it.
-func (j *job) cpuSteps(round int) []step {
-	var list []step
-	for _, p := range fit.Probes() {
-		t := j.cpuTrial(j.uniformWorkload(1, fit.SmallValue), p.Nodes, min(p.Nodes, 2))
-		t.probe = &p
-		if p.Writes {
-			t.workload.SetReadShare(0)
-		}
-		if p.Large {
-			t.workload.ValueSize = workloads.FixedSize(max(fit.LargeValue, j.meanValueBytes()))
-		}
-		list = append(list, j.experimentStep(fmt.Sprintf("cpu%d-%s", round, p.Name), p.About, t, nil))
-	}
-	t := j.cpuTrial(*j.workload, fit.ClusterNodes, j.replicationFactor())
-	t.dataBytes = j.cpuDataPerNode(j.cpuTrial(t.workload, fit.ClusterNodes, 2).nodes) // as in the probes of replication
-	return append(list, j.experimentStep(fmt.Sprintf("cpu%d-workload", round), "CPU under the planned workload", t, nil))
-}
-
-// deviceCPUSteps returns the runs that identify the CPU time that a real device adds. They have one node,
-// because the fit skips a run in which each node does little.
-func (j *job) deviceCPUSteps(s *storage) []step {
-	value := max(j.meanValueBytes(), 512) // small records take long to load
-	return []step{
-		j.experimentStep("cpu-device-read", "CPU per device read", trial{workload: j.uniformWorkload(1, value), nodes: 1, storage: s, dataBytes: minDataBytes / 2}, nil),
-		j.experimentStep("cpu-device-write", "CPU per device write", trial{workload: j.uniformWorkload(0, value), nodes: 1, storage: s, dataBytes: cpuDataBytes}, nil),
-	}
-}
-
 // newFailoverStep returns the run that measures latency on idle nodes and bytes per record, then
 // kills a node. The nodes rebuild at full speed, as they do after the first seconds of a real
 // rebuild.
@@ -415,20 +338,14 @@ func (j *job) newFailoverStep() step {
 		data /= 2
 	}
 	t := trial{workload: j.uniformWorkload(0.5, j.meanValueBytes()), nodes: 3, dataBytes: data}
-	s := j.experimentStep(failoverStepName, "idle latency, bytes per record, failover and rebuild", t, j.addNodeKill)
-	s.measures = idleLatency | recoveryTime
-	s.duration = startupTime + min(loadingTime(data), 6*time.Second) + warmupDuration + timeBeforeKill + j.effort.phaseDuration
-	return s
+	return j.killStep(failoverStepName, "idle latency, bytes per record, failover and rebuild", t, idleLatency|recoveryTime)
 }
 
 // deviceRebuildStep returns the run that measures the rebuild rate from a real device, which is
 // often a tenth of that from memory.
 func (j *job) deviceRebuildStep(s *storage) step {
 	t := trial{workload: j.uniformWorkload(0.5, max(j.meanValueBytes(), 1024)), nodes: 3, storage: s, dataBytes: 2 * cpuDataBytes}
-	st := j.experimentStep("rebuild-"+s.slug(), "the rebuild rate on "+s.label, t, j.addNodeKill)
-	st.measures = recoveryTime
-	st.duration += timeBeforeKill
-	return st
+	return j.killStep("rebuild-"+s.slug(), "the rebuild rate on "+s.label, t, recoveryTime)
 }
 
 // addNodeKill changes a three-node experiment so that it runs a light load and kills one node.

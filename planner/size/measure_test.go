@@ -98,11 +98,12 @@ func TestSizeOfTheDataSets(t *testing.T) {
 func TestStepsAndTheirNominalLengths(t *testing.T) {
 	j := roundJob(t, "headroom", 4)
 	j.devices = []*storage{onDevice("file", ""), {label: "dram"}}
-	f := func(count int, want map[string]float64) {
+	f := func(count, probes int, want map[string]float64) {
 		t.Helper()
-		steps, err := j.listSteps(t.Context())
-		if err != nil || len(steps) != count {
-			t.Fatalf("%d steps, want %d; %v", len(steps), count, err)
+		contenders, err := j.listContenders(t.Context())
+		steps := j.listSteps(contenders)
+		if err != nil || len(steps) != count || len(contenders) != len(j.devices)+1+probes {
+			t.Fatalf("%d steps and %d contenders, want %d steps and %d probes; %v", len(steps), len(contenders), count, probes, err)
 		}
 		for _, s := range steps {
 			if seconds, ok := want[s.name]; ok {
@@ -113,15 +114,14 @@ func TestStepsAndTheirNominalLengths(t *testing.T) {
 		expect.Equal(t, "missing steps", fmt.Sprint(want), "map[]")
 	}
 	// A run starts in 1.5 s, loads 24 MiB/s, warms up for 0.5 s and measures for 5 s. A kill adds 4.5 s.
-	f(2*10+6, map[string]float64{"cpu2-read": 7 + 16.0/24, "cpu-device-read": 7 + 32.0/24, "cpu-device-write": 7 + 16.0/24,
-		"failover": 7 + 6 + 4.5, "rebuild-file": 7 + 32.0/24 + 4.5, "profile-file": 12 + 128.0/24,
-		"curves": 2 * (120 + 1.5 + 256.0/24)})
+	f(4, 12, map[string]float64{"failover": 7 + 6 + 4.5, "rebuild-file": 7 + 32.0/24 + 4.5, "profile-file": 12 + 128.0/24, "curves": 3 * 120})
 	j.devices, j.effort, j.cpus.Nodes, j.host.MemBytes = j.devices[1:], quickEffort, []int{0}, 16*96<<20
-	f(10+2, map[string]float64{"cpu1-replica": 5 + 4.0/24, "failover": 5 + 48.0/24 + 4.5, "curves": 36 + 1.5 + 64.0/24})
+	f(2, 10, map[string]float64{"failover": 5 + 48.0/24 + 4.5, "curves": (quickEffort.probeBudget + quickEffort.deviceBudget).Seconds()})
 	j.workload.ValueSize, j.host.MemBytes = workloads.FixedSize(352), 32<<30
-	f(10+2, map[string]float64{"failover": 5 + 400e3*(352+48)/2/(24<<20) + 4.5})
+	f(2, 10, map[string]float64{"failover": 5 + 400e3*(352+48)/2/(24<<20) + 4.5})
 	j = roundJob(t, "valkey", 4)
-	f(2*10+1, map[string]float64{"cpu2-workload": 7 + 16.0/24})
+	j.devices = []*storage{{label: "dram"}}
+	f(1, 10, nil)
 	const failover = 1.5*15 + 2 // with the default node timeout
 	expect.Equal(t, "verification", fmt.Sprintf("%.3f", j.verifyingTime().Seconds()), fmt.Sprintf("%.3f", 50+1.5+15+failover))
 }
@@ -184,7 +184,8 @@ func steadySeries(s *storage, by result.Interference) rounds.Series {
 		for load, ops := range map[float64]float64{0: 100e3, 2000: 2000} {
 			c.Samples = append(c.Samples, rounds.Sample{Step: rounds.Step{Round: round, Load: load}, OpsPerSec: ops,
 				CPUUS: 10, LimitedBy: by,
-				P50US: new(100.0), P99US: new(300.0), ReadP99US: new(300.0), WriteP99US: new(700.0)})
+				All: rounds.Percentiles{P50US: new(100.0), P99US: new(300.0)}, Reads: rounds.Percentiles{P50US: new(90.0), P99US: new(300.0)},
+				Writes: rounds.Percentiles{P50US: new(200.0), P99US: new(700.0)}})
 		}
 	}
 	return c
@@ -203,13 +204,29 @@ func TestAnEmulatedDeviceAddsItsCPUTimeForEachReplica(t *testing.T) {
 	expect.Equal(t, "notes without that time", len(j.notes), 1)
 }
 
+func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
+	j, m := roundJob(t, "headroom", 4), &model.Model{}
+	j.devices, j.Requirements.Namespaces[0].SyncWrite = []*storage{{label: "dram"}, onDevice("file", "")}, true
+	j.summarizeCurves([]rounds.Series{steadySeries(j.devices[0], ""), steadySeries(j.devices[1], "")}, m)
+	at := func(p50, p99 float64) []model.LatencyPoint {
+		return []model.LatencyPoint{{Load: 0.02, P50: model.Interval{Value: p50, Low: p50, High: p50}, P99: model.Interval{Value: p99, Low: p99, High: p99}}}
+	}
+	expect.Deep(t, "curves", m.Curves, map[string]model.LatencyCurve{
+		model.InMemory: {Reads: at(90, 300), Writes: at(200, 700), Copies: 2},
+		"file":         {Reads: at(90, 300), Writes: at(200, 700), Copies: 2, CommitToDevice: true}})
+}
+
 func TestStealTimeDisturbsAllButRealDevices(t *testing.T) {
-	for by, want := range map[result.Interference]int{result.ByOtherProcess: 3, result.BySteal: 2, result.ByGenerator: 0} {
+	for by, want := range map[result.Interference]int{result.ByOtherProcess: 5, result.BySteal: 3, result.ByGenerator: 0} {
 		j := roundJob(t, "headroom", 4)
 		j.devices = []*storage{onDevice("file", ""), {label: "dram"}, onDevice("emulated:nvme", "nvme")}
 		var series []rounds.Series
 		for _, s := range j.comparedDevices() {
 			series = append(series, steadySeries(s, by))
+		}
+		for _, s := range j.devices[:2] {
+			series = append(series, steadySeries(s, by))
+			series[len(series)-1].Role = rounds.Probe
 		}
 		j.summarizeCurves(series, &model.Model{})
 		expect.Equal(t, "first series", series[0].Name, "dram")

@@ -82,7 +82,7 @@ func (j *job) isLatencyUnreliable(m *model.Model) bool {
 // withoutLatency returns a copy of m that predicts no latency.
 func withoutLatency(m *model.Model) *model.Model {
 	c := *m
-	c.Read, c.Write = model.Dist{}, model.Dist{}
+	c.Read, c.Write, c.Curves = model.Dist{}, model.Dist{}, nil
 	c.Unmeasured = slices.Clone(m.Unmeasured)
 	for _, name := range []string{"read_us", "write_us"} {
 		if !slices.Contains(c.Unmeasured, name) {

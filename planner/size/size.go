@@ -5,7 +5,7 @@
 // Every measurement is a step with its own folder. A completed step is reused while its
 // inputs stay the same, so an interrupted job resumes where it stopped.
 //
-// Start reading at Run, then listSteps in measure.go. Compare runs one job for each of several stores.
+// Start reading at Run, then listSteps in measure.go and listContenders. Compare runs one job for each of several stores.
 package size
 
 import (

@@ -21,28 +21,29 @@ import (
 // the intervals as the notes of its cells. It returns nil if the sizing has no intervals.
 func measuredTable(s *planfile.Sizing) *page.Table {
 	t := &page.Table{Name: "measured", Label: "What was measured", Notes: page.NotesBelow,
-		Words: map[int]bool{6: true}, Units: map[int]string{2: "us", 4: "us", 5: "us"},
-		Head: []string{"Device type", "Max ops/s per core", "CPU per op", "At ops/s per core", "p50", "p99", "Origin"}}
+		Words: map[int]bool{7: true}, Units: map[int]string{2: "us", 4: "us", 5: "us", 6: "us"},
+		Head: []string{"Device type", "Max ops/s per core", "CPU per op", "At ops/s per core", "p50", "p99", "Machine's p99", "Origin"}}
 	for _, c := range s.Curves {
 		m := c.Summary
 		if m == nil {
 			return nil
 		}
-		cpu := page.Cell{Text: "not measured", Faint: true}
+		cpu, machine := notMeasured, notMeasured
 		if m.CPUUS != nil {
 			cpu = estimateCell(m.CPUUS, "≈ ", units.Micros)
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: c.Name}, estimateCell(&m.OpsPerSecPerCore, "≥ ", formatRate), cpu,
-			{Text: formatRate(m.LoadPerCore), Raw: formatCSVNumber(&m.LoadPerCore)},
-			estimateCell(m.P50US, "≤ ", units.Micros), estimateCell(m.P99US, "≤ ", units.Micros), measurementMethodCell(&c)})
+		if m.MachineP99US != nil {
+			machine = estimateCell(m.MachineP99US, "", units.Micros)
+		}
+		t.AddRow(deviceCell(s, c.Name), estimateCell(&m.OpsPerSecPerCore, "≥ ", formatRate), cpu,
+			page.Cell{Text: formatRate(m.LoadPerCore), Raw: formatCSVNumber(&m.LoadPerCore)},
+			estimateCell(m.P50US, "≤ ", units.Micros), estimateCell(m.P99US, "≤ ", units.Micros), machine, measurementMethodCell(&c))
 	}
 	if len(t.Rows) == 0 {
 		return nil
 	}
 	return t
 }
-
-const notResolved = "not resolved"
 
 // estimateCell shows an estimate and its interval. If the test rig limited the measurement, the value is prefixed
 // with sign, such as "≥ ".
@@ -51,10 +52,7 @@ func estimateCell(e *result.Estimate, sign string, format func(float64) string) 
 		return page.Cell{Text: "infinite", Bad: true}
 	}
 	if e.FromMemory {
-		return page.Cell{Text: notResolved, Faint: true}
-	}
-	if e.Unresolved() {
-		return page.Cell{Text: notResolved, Faint: true, Raw: formatCSVNumber(&e.Value)}
+		return notMeasured
 	}
 	if e.LimitedBy == "" {
 		sign = ""
@@ -101,30 +99,24 @@ func measuredNotes(s *planfile.Sizing) []string {
 			display.Plural(r.NodeCores, "core"), len(r.GeneratorCPUs), s.Host)
 	}
 	lines := []string{fmt.Sprintf("%s %s. %s kept up to %d requests in flight. Results are per node core and include the work of all replicas. "+
-		"CPU per op is measured at the maximum throughput. Each range is the 95 %% interval for a repetition of the interleaved rounds.",
+		"CPU per op is measured at the maximum throughput. Each value is the median of the rounds, with the 95 %% interval for a repetition.",
 		display.Plural(r.Nodes, "test node"), where, display.Plural(r.Clients, "client"), r.InFlight)}
+	if slices.ContainsFunc(s.Curves, func(c result.Curve) bool { return c.Summary != nil && c.Summary.MachineP99US != nil }) {
+		lines = append(lines, "The machine's p99 is that of a server that does nothing. It is part of every p99, and no store can lower it.")
+	}
 	if s.OverSSH {
 		lines = append(lines, "Other processes on the hosts were not measured, so the results assume that the hosts were idle.")
 	}
 	for _, c := range s.Curves {
 		if c.Device != nil && c.Device.Dilation > 1 {
-			lines = append(lines, fmt.Sprintf("%s ran %g times slower than real time. Its results combine the device's part, converted back, "+
-				"with the node's part from the runs in memory.", c.Name, c.Device.Dilation))
+			lines = append(lines, fmt.Sprintf("%s was emulated %g times slower than real time. Its results combine the device's part, converted back, "+
+				"with the node's part from the runs in memory.", display.Capitalize(s.DeviceName(c.Name)), c.Device.Dilation))
 		}
-	}
-	if slices.ContainsFunc(s.Curves, hasUnresolvedEstimate) {
-		lines = append(lines, fmt.Sprintf("A result is not resolved if its interval spans more than a factor of %d, "+
-			"or if the runs could not distinguish a device type from memory.", result.MaxIntervalRatio))
 	}
 	if s.Disturbed && !s.InDoubt() {
 		lines = append(lines, display.Capitalize(explain.Disturbance(s)))
 	}
 	return append(lines, rigLimitNotes(s.Curves)...)
-}
-
-func hasUnresolvedEstimate(c result.Curve) bool {
-	m := c.Summary
-	return m != nil && (m.OpsPerSecPerCore.Unresolved() || m.CPUUS.Unresolved() || m.P50US.Unresolved() || m.P99US.Unresolved())
 }
 
 // rigLimitNotes returns a note for each bottleneck of the test rig. The note names the device types whose runs were limited.
@@ -168,7 +160,7 @@ func pointDetails(s *planfile.Sizing) []page.Block {
 		unit += " core"
 	}
 	return []page.Block{throughputFigure(s.Curves), curves.Figure(s.Curves, unit, cmp.Or(s.ReadP99US, s.WriteP99US)),
-		collapseTable("Every measured point", pointTable(s.Curves))}
+		collapseTable("Every measured point", pointTable(s))}
 }
 
 // throughputFigure draws the maximum throughput of each device type, or returns nil if there is
@@ -182,7 +174,7 @@ func throughputFigure(list []result.Curve) *page.Figure {
 			return nil
 		}
 		e, kind := &c.Summary.OpsPerSecPerCore, exact
-		if e.Unresolved() {
+		if e.FromMemory {
 			continue
 		}
 		if e.LimitedBy != "" {
@@ -201,12 +193,12 @@ func throughputFigure(list []result.Curve) *page.Figure {
 	return page.Draw("throughput", r.Alt, r, chart.Wide)
 }
 
-func pointTable(list []result.Curve) *page.Table {
+func pointTable(s *planfile.Sizing) *page.Table {
 	t := &page.Table{Name: "points", Label: "Measured points", Words: map[int]bool{1: true, 6: true, 7: true},
 		Head: []string{"Device type", "Loop", "Throughput per node (ops/s)", "Latency p50", "Latency p99",
 			"Device reads per get", "Run folder", "Limited by"}, ScreenOnly: map[int]bool{6: true}}
 	t.CSVHead = map[int]string{2: t.Head[2]} // CSV gives the throughput per node, even if the page shows it per core
-	for _, c := range list {
+	for _, c := range s.Curves {
 		if c.Cores > 0 {
 			t.Head[2] = "Throughput per core (ops/s)"
 		}
@@ -222,6 +214,7 @@ func pointTable(list []result.Curve) *page.Table {
 				reads = fmt.Sprintf("%.2f", *p.DeviceReadsPerGet)
 			}
 			row := page.Plain(c.Name, loop, ops, formatLatency(p.P50US), formatLatency(p.P99US), reads, p.Dir, p.LimitedBy.Cause())
+			row[0] = deviceCell(s, c.Name)
 			if c.Summary != nil {
 				row[3], row[4] = estimateCell(p.P50, slower, units.Micros), estimateCell(p.P99, slower, units.Micros)
 			}
@@ -234,7 +227,7 @@ func pointTable(list []result.Curve) *page.Table {
 	return t
 }
 
-// hideMemoryResults marks a cell as not resolved if its value comes from the in-memory runs instead of the curve's
+// hideMemoryResults marks a cell as not measured if its value comes from the in-memory runs instead of the curve's
 // device type. cells holds the throughput, the p50 and the p99 of the point p.
 func hideMemoryResults(c *result.Curve, p *result.CurvePoint, cells []page.Cell) {
 	var throughput *result.Estimate
@@ -243,7 +236,7 @@ func hideMemoryResults(c *result.Curve, p *result.CurvePoint, cells []page.Cell)
 	}
 	for i, e := range []*result.Estimate{throughput, p.P50, p.P99} {
 		if e != nil && e.FromMemory {
-			cells[i] = page.Cell{Text: notResolved, Faint: true}
+			cells[i] = notMeasured
 		}
 	}
 }

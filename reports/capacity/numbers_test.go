@@ -165,10 +165,10 @@ func TestMeasurementsAreShownPerCoreAndExportedPerNode(t *testing.T) {
 		LoadCPUUS: around(70)}}
 	s := &planfile.Sizing{ReadP99US: 600, WriteP99US: 800, Curves: []result.Curve{c}}
 	reporttest.Lines(t, "summary", reporttest.Table(measuredTable(s)),
-		"Device type | Max ops/s per core | CPU per op [us] | At ops/s per core | p50 [us] | p99 [us] | Origin",
+		"Device type | Max ops/s per core | CPU per op [us] | At ops/s per core | p50 [us] | p99 [us] | Machine's p99 [us] | Origin",
 		"flash | 900 (890–920) | 50 us (40–70 us) =50 | 12,300 =12345 | 130 us (120–150 us) =130 | "+
-			"440 us (430–460 us) =440 | measured (5 rounds)")
-	reporttest.Equal(t, "points", reporttest.Table(pointTable(s.Curves))[1],
+			"440 us (430–460 us) =440 | not measured | measured (5 rounds)")
+	reporttest.Equal(t, "points", reporttest.Table(pointTable(s))[1],
 		"flash | open | 750 =3000 | 110 us (100–130 us) | 420 us (410–440 us) | 0.75 |  | ")
 	reporttest.Equal(t, "throughput", reporttest.Chart(throughputFigure([]result.Curve{c, c}))[0],
 		"flash: 900, bar 0 to 900, span 890 to 920")

@@ -81,16 +81,18 @@ func TestSizePrintsTheAnswerFirstAndFitsOnAScreen(t *testing.T) {
 	}
 }
 
-func TestWideIntervalsAndResultsOfMemoryAreNotResolved(t *testing.T) {
+func TestEveryMeasuredValueIsShownButNoneFromMemory(t *testing.T) {
 	p, c := disturbedSizing(t), curveOf("file", 43_200, "")
 	c.Summary.OpsPerSecPerCore.FromMemory = true
 	c.Summary.P99US = &result.Estimate{Value: 9800, Low: 249, High: 387_000}
 	c.Points[0].P99 = c.Summary.P99US
+	c.Summary.MachineP99US = &result.Estimate{Value: 123, Low: 100, High: 150}
 	p.Sizing.Curves[0] = c
 	html, md := render(t, p)
 	for _, text := range []string{html, md, plainText(t, SizingOutput(p.Plan, Detail{}))} {
-		if strings.Count(text, "not resolved") < 2 || strings.Contains(text, "43,200") || strings.Contains(text, "387 ms") {
-			t.Errorf("want neither the throughput of memory nor the wide interval:\n%.3000s", text)
+		wantAll(t, text, "not measured", "9.8", "123 ")
+		if strings.Contains(text, "43,200") {
+			t.Errorf("the throughput of memory is shown as that of a device:\n%.3000s", text)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 	list = list[:len(list)-omitted]
 	p := chart.Panel{Unit: "p99 latency, log scale", XUnit: xUnit, X: chart.Amounts, Log: true, Height: 200,
 		Alt: "p99 latency against throughput. Each dot is one open-loop run."}
-	var inRounds, limited, unresolved bool
+	var inRounds, limited bool
 	for i, c := range list {
 		s := chart.Series{Name: c.Name, Ink: chart.Lines[i], Dots: true}
 		for _, at := range c.Points {
@@ -28,11 +28,7 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 				y = *at.P99US
 			}
 			p.To = max(p.To, x)
-			if at.Closed { // a closed loop understates latency
-				continue
-			}
-			if at.P99.Unresolved() {
-				unresolved = true
+			if at.Closed || at.P99 != nil && at.P99.FromMemory { // a closed loop understates latency
 				continue
 			}
 			s.Points = append(s.Points, chart.Point{X: x, Y: y})
@@ -47,17 +43,14 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 		}
 		p.Series = append(p.Series, s)
 	}
-	if p.To == 0 || unresolved && !inRounds {
+	if p.To == 0 {
 		return nil
 	}
 	if inRounds {
-		p.Alt = "p99 latency against throughput. Each dot is the mean of the open-loop runs at one load, with its 95 % interval."
+		p.Alt = "p99 latency against throughput. Each dot is the median of the open-loop runs at one load, with its 95 % interval."
 	}
 	if limited {
 		p.Alt += " The test rig limited runs of the dashed curves, so their latency is an upper bound."
-	}
-	if unresolved {
-		p.Alt += " Points that were not resolved are omitted."
 	}
 	useLogXIfCrowded(&p)
 	if targetUS > 0 {

@@ -1,0 +1,31 @@
+package experiment
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// pollLead is how long before the measured phase of a slice the nodes are polled, so that the poll delays no measured
+// operation.
+const pollLead = 10 * time.Millisecond
+
+// Slice runs one short trial with the driver's current settings, and finishes it. From the first slice on, the nodes
+// are polled only at the start and the end of each measured phase. Their samples then cover exactly that phase, and an
+// idle session does not disturb the slices of other sessions.
+func (s *Session) Slice(ctx context.Context, dir string) (*Trial, error) {
+	t, err := s.NewTrial(dir)
+	if err != nil {
+		return nil, err
+	}
+	t.isSlice = true
+	s.Watcher.Close()
+	report, err := t.Measure(ctx, func(_ context.Context, _ *Trial, start time.Duration) { // the last poll outlasts the load
+		for _, at := range []time.Duration{start - pollLead, start + s.Driver.Config().Duration} {
+			if s.Watcher != nil && Sleep(ctx, at-s.Driver.Clock().Now()) {
+				s.Watcher.Poll(ctx)
+			}
+		}
+	}, nil)
+	return t, errors.Join(err, t.Finish(report), ctx.Err())
+}

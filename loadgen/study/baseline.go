@@ -1,0 +1,72 @@
+package study
+
+import (
+	"context"
+	"encoding/binary"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"headroom/loadgen/drive"
+	"headroom/loadgen/result"
+	"headroom/loadgen/target"
+	"headroom/loadgen/testbed"
+	"headroom/workloads"
+	"headroom/workloads/units"
+)
+
+// measureEcho measures the response times of a server that does nothing, which are the delay of the machine and of the
+// generator. w supplies the mix of operations, which all take the same round trip.
+func measureEcho(ctx context.Context, w *workloads.Workload, rate float64, warmup, length time.Duration) (*result.Operation, error) {
+	d, err := drive.New(drive.Config{Workload: w, Target: echoTarget{}, Rate: units.Rate(rate), Lanes: 1, NoAudit: true,
+		Warmup: warmup, Duration: length, Seed: uint64(time.Now().UnixNano())})
+	if err != nil {
+		return nil, err
+	}
+	d.Assume()
+	r, err := d.Run(ctx, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &r.All, ctx.Err()
+}
+
+// echoTarget is a target whose lanes send the token of each operation to an echo server of their own.
+type echoTarget struct{}
+
+func (echoTarget) Close() error { return nil }
+
+func (echoTarget) NewLane(_ int, complete func(*target.Result)) (target.Lane, error) {
+	conn, err := testbed.StartEcho()
+	if err != nil {
+		return nil, err
+	}
+	l := &echoLane{conn: conn}
+	l.reader.Go(func() {
+		var token [8]byte
+		for r := new(target.Result); ; complete(r) {
+			if _, err := io.ReadFull(conn, token[:]); err != nil {
+				return
+			}
+			*r = target.Result{Token: binary.BigEndian.Uint64(token[:]), Outcome: target.OK}
+		}
+	})
+	return l, nil
+}
+
+type echoLane struct {
+	conn   net.Conn
+	reader sync.WaitGroup
+}
+
+func (l *echoLane) Submit(op *target.Op) error {
+	return binary.Write(l.conn, binary.BigEndian, op.Token)
+}
+
+func (l *echoLane) Flush() {}
+
+func (l *echoLane) Close() error {
+	defer l.reader.Wait()
+	return l.conn.Close()
+}
