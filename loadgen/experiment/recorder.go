@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -118,8 +119,19 @@ func (r *recorder) saveSecond(zero time.Time, rows []result.SeriesRow) {
 	for _, row := range rows {
 		r.writer.Series(row)
 	}
+	dropForeignCPU(r.samples[r.savedSamples:], zero, math.MaxInt64)
 	r.writeLocked(zero, r.events[r.savedEvents:], r.samples[r.savedSamples:])
 	r.savedEvents, r.savedSamples = len(r.events), len(r.samples)
+}
+
+// dropForeignCPU marks a CPU usage as unknown if it is the mean of a period that may not lie within the measured phase,
+// which starts at zero and lasts for d.
+func dropForeignCPU(samples []testbed.Sample, zero time.Time, d time.Duration) {
+	for i := range samples {
+		if s := &samples[i]; !s.CPUSince.IsZero() && (s.CPUSince.Before(zero) || s.At.Sub(zero) > d) {
+			s.CPUPct, s.CPUBusyPct = -1, nil
+		}
+	}
 }
 
 // flush writes all events and samples.

@@ -58,8 +58,8 @@ func (l *localMachine) startPollingTarget(ctx context.Context, cfg headroom.Conf
 	}
 	if o.Target.Scheme != "quic" {
 		l.monitor = serverstats.Start(serverstats.Config{Target: l.Target, Spec: &o.Target, Limits: o.machineLimits(),
-			Sample: func(at time.Time, server string, s result.NodeSample) {
-				l.observers.Sample(testbed.Sample{At: at, Node: server, NodeSample: s})
+			Sample: func(at, cpuSince time.Time, server string, s result.NodeSample) {
+				l.observers.Sample(testbed.Sample{At: at, CPUSince: cpuSince, Node: server, NodeSample: s})
 			}})
 		return nil
 	}

@@ -97,6 +97,7 @@ func RunBottleneck(s *result.Summary) result.Limiting {
 func (r *recorder) utilization(zero time.Time, d time.Duration, m *result.Summary, list []result.Use) []result.Use {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	dropForeignCPU(r.samples, zero, d)
 	nodes := map[string]*nodeUtilization{}
 	for i := range r.samples {
 		s := &r.samples[i]

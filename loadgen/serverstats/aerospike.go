@@ -4,9 +4,13 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+	"time"
 
 	"headroom/loadgen/result"
 )
+
+// aerospikeCPUPeriod is the period in which Aerospike replaces process_cpu_pct with the mean of the period that just ended.
+const aerospikeCPUPeriod = 10 * time.Second
 
 // AerospikeCommands returns the info commands whose responses the function Aerospike needs.
 func AerospikeCommands(namespace string) []string {
@@ -32,7 +36,7 @@ func Aerospike(responses map[string]string, namespace string, limits Limits) *Re
 	r.Instance = responses["node"]
 	g := &r.Gauges
 	g.ViewKey, g.Members = stats["cluster_key"], int(stats.Number("cluster_size"))
-	g.CPUPct = stats.Number("process_cpu_pct")
+	g.CPUPct, r.cpuPeriod = stats.Number("process_cpu_pct"), aerospikeCPUPeriod
 	g.Evicted = int64(ns.Number("evicted_objects"))
 	g.StopWrites = ns["stop_writes"] == "true"
 	g.PartitionsLeft = int64(ns.Number("migrate_tx_partitions_remaining"))
@@ -46,6 +50,7 @@ func Aerospike(responses map[string]string, namespace string, limits Limits) *Re
 		r.netRates, r.NetInBytes, r.NetOutBytes = &[2]float64{in, out}, 0, 0
 	}
 	r.markNotMeasured(limits.Cores == 0, "CPU utilization: Aerospike does not report its number of cores (give --target-cores)")
+	r.markNotMeasured(true, "CPU in the first 10 to 20 s of a run: Aerospike reports it for ten seconds at a time")
 	r.markNotMeasured(true, "resident memory: Aerospike reports only the bytes of its index and data")
 	r.markNotMeasured(true, "client traffic and network utilization: Aerospike reports only the traffic between its nodes")
 	return r.markMissingStats(limits)

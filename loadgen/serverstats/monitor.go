@@ -28,8 +28,9 @@ type Config struct {
 	Target target.Target
 	Spec   *target.Spec // the spec from which Target was opened
 	Limits Limits
-	// Sample receives each sample, without TSec. Calls do not overlap.
-	Sample func(at time.Time, server string, s result.NodeSample)
+	// Sample receives each sample, without TSec. Calls do not overlap. If the server reports its CPU usage as the mean
+	// of an earlier period, cpuSince is the earliest time at which that period may have begun. Otherwise it is zero.
+	Sample func(at, cpuSince time.Time, server string, s result.NodeSample)
 }
 
 // Monitor polls every server of a Redis, memcached or Aerospike target once a second.
@@ -45,9 +46,25 @@ type Monitor struct {
 
 // serverState is the latest state of one server.
 type serverState struct {
-	lastReading   *Reading // nil until the first response
-	lastReadingAt time.Time
-	err           error // the error of the last poll
+	lastReading     *Reading // nil until the first response
+	lastReadingAt   time.Time
+	cpuChangedAfter time.Time // the time of the last reading that had another CPU usage than lastReading
+	err             error     // the error of the last poll
+}
+
+// cpuSince returns the earliest start of the period that the CPU usage of the next reading covers, or zero if the
+// reading has no such period. The period ended after the usage last changed, and at most one period ago.
+func (s *serverState) cpuSince(now time.Time, r *Reading) time.Time {
+	if r.cpuPeriod == 0 {
+		return time.Time{}
+	}
+	if s.lastReading != nil && s.lastReading.Gauges.CPUPct != r.Gauges.CPUPct {
+		s.cpuChangedAfter = s.lastReadingAt
+	}
+	if now.Sub(s.cpuChangedAfter) < r.cpuPeriod {
+		return s.cpuChangedAfter.Add(-r.cpuPeriod)
+	}
+	return now.Add(-2 * r.cpuPeriod)
 }
 
 // Start starts polling; Close stops it. It returns nil for other kinds of target.
@@ -146,7 +163,7 @@ func (m *Monitor) recordError(addr string, sent time.Time, err error) bool {
 	s := m.servers[addr]
 	s.err = err
 	if s.lastReading != nil {
-		m.cfg.Sample(sent, Name(addr), result.NodeSample{})
+		m.cfg.Sample(sent, time.Time{}, Name(addr), result.NodeSample{})
 		return true
 	}
 	return !errors.Is(err, errInfoRejected) && !errors.Is(err, stream.ErrProxy)
@@ -167,7 +184,7 @@ func (m *Monitor) record(addr string, r *Reading) bool {
 			}
 		}
 	}
-	m.cfg.Sample(now, Name(addr), r.Sample(s.lastReading, now.Sub(s.lastReadingAt), m.cfg.Limits))
+	m.cfg.Sample(now, s.cpuSince(now, r), Name(addr), r.Sample(s.lastReading, now.Sub(s.lastReadingAt), m.cfg.Limits))
 	s.lastReading, s.lastReadingAt, s.err = r, now, nil
 	return true
 }

@@ -99,7 +99,7 @@ func TestAerospikeRatesAreIntegrated(t *testing.T) {
 	expect.Deep(t, "after 5 s", read().Sample(second, 3*time.Second, Limits{LinkBitsPerSec: 1000}), want)
 	expect.Deep(t, "server", []any{first.Instance, first.Raw["namespace.dead_partitions"], first.Server.Settings, gaps(first.Server)},
 		[]any{"A", "4", map[string]string{"heartbeat.timeout": "10"},
-			[]string{"resident memory", "client traffic and network utilization"}})
+			[]string{"CPU in the first 10 to 20 s of a run", "resident memory", "client traffic and network utilization"}})
 }
 
 func TestAHeadroomStatusDescribesOneNamespace(t *testing.T) {
@@ -165,7 +165,7 @@ func TestAMonitorSamplesEachServerOnceASecond(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		m := &Monitor{servers: map[string]*serverState{}, cancel: cancel,
 			openSource: func(addr string) statsSource { return sources[addr] },
-			cfg: Config{Spec: &target.Spec{Scheme: "redis"}, Sample: func(at time.Time, name string, s result.NodeSample) {
+			cfg: Config{Spec: &target.Spec{Scheme: "redis"}, Sample: func(at, _ time.Time, name string, s result.NodeSample) {
 				samples = append(samples, fmt.Sprint(at.Sub(start), " ", name, " ", s.Up, s.CPUPct))
 			}}}
 		m.startPolling(ctx, []string{"a:1"})

@@ -71,6 +71,8 @@ type Reading struct {
 	// netRates are the bytes per second received from and sent to other nodes, if the server
 	// reports no counters. Sample integrates them.
 	netRates *[2]float64
+	// cpuPeriod is set if Gauges.CPUPct is the mean of the last complete period of that length.
+	cpuPeriod time.Duration
 }
 
 // Limits holds the machine capacities that the servers do not report themselves. Zero means unknown.

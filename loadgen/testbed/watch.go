@@ -30,6 +30,8 @@ type Sample struct {
 	Node string
 	result.NodeSample
 	Devices []result.DeviceSample // the use since the previous device samples; their TSec is not set
+	// CPUSince is set if the CPU usage is the mean of a period that may have begun that early; see serverstats.Config.
+	CPUSince time.Time
 }
 
 // Event is something that happened during a run. The watcher reports new views, the start and end
