@@ -79,25 +79,6 @@ func TestStatedRoundTripsRuleOutATargetWithoutAModel(t *testing.T) {
 	f(true, "targets.read-p99=1ms", "traffic.read-from=zone", "redundancy.replication-factor=3", "targets.degraded-read-p99=6ms")
 }
 
-func TestARareStallWidensTheRangeButDoesNotSetTheCount(t *testing.T) {
-	f := func(longest float64) *planfile.Plan {
-		m := measuredModel()
-		d := m.Devices["nvme"]
-		d.Channels, d.ReadIOPS = 2, 30e3
-		d.Read, _ = model.NewDist([]float64{0, 0.5, 0.99, 0.999, 1}, []float64{30, 60, 120, 300, longest})
-		m.Devices["nvme"] = d
-		return oneNamespace(t, m, "storage=flash", "reads=80k/s", "writes=100/s", "targets.read-p99=5ms")
-	}
-	calm, stalled := f(500), f(300e3)
-	a, b := calm.Best(), stalled.Best()
-	if b.Nodes != a.Nodes || b.PFeasible >= a.PFeasible || b.States[0].P99Range[1] < 3*a.States[0].P99Range[1] {
-		t.Errorf("%d nodes, probability %g, p99 in %v; with a stall %d, %g, %v", a.Nodes, a.PFeasible, *a.States[0].P99Range, b.Nodes, b.PFeasible, *b.States[0].P99Range)
-	}
-	if len(calm.Warnings) > 0 || !strings.Contains(strings.Join(planfile.Texts(stalled.Warnings), ""), "rare stalls") {
-		t.Errorf("warnings %q, and with a stall %q", calm.Warnings, stalled.Warnings)
-	}
-}
-
 func TestTheProbabilityIncludesTheModelsError(t *testing.T) {
 	f := func(e model.Errors, says string, sets ...string) int {
 		t.Helper()

@@ -126,14 +126,14 @@ func (q trial) harderTrials(rng *rand.Rand, r *requirements.Requirements) []tria
 }
 
 // percentilesOf returns all percentiles of a cluster size: when healthy, and in the worst state.
-func percentilesOf(pl *plan.Planner, c *plan.Choice, nodes int) (list [2][plan.NumPercentiles][2]float64) {
+func percentilesOf(pl *plan.Planner, c *plan.Choice, nodes int) (list [2][model.NumPercentiles][2]float64) {
 	layout := c.Layout.Scalable()
 	layout.Nodes = nodes
 	s, k := pl.Shapes.Of(layout), pl.MedianMachine(c.Kind)
 	var l plan.Loads
 	plan.EvaluateStates(s, &pl.Base, &k, &l)
 	for state := range planfile.NumStates {
-		for p := 0; p < plan.NumPercentiles && s.States[state].Used; p++ {
+		for p := 0; p < model.NumPercentiles && s.States[state].Used; p++ {
 			read, write := pl.Base.Latency(s, state, p, &k, &l)
 			if list[1][p] = [2]float64{max(list[1][p][0], read), max(list[1][p][1], write)}; state == planfile.Healthy {
 				list[0][p] = [2]float64{read, write}
@@ -159,7 +159,7 @@ func TestDemandingMoreNeverSavesNodesOrLatency(t *testing.T) {
 				t.Errorf("%d nodes, but %d for the easier question\n%v", got, nodes, harder)
 			}
 			after := percentilesOf(w, &other[0], size)
-			for i := range 2 * plan.NumPercentiles * 2 {
+			for i := range 2 * model.NumPercentiles * 2 {
 				if a, b := before[i%2][i/4][i/2%2], after[i%2][i/4][i/2%2]; !(b >= a*(1-1e-9)) {
 					t.Errorf("the percentiles fall from %.4g to %.4g\n%v", before, after, harder)
 					break

@@ -159,15 +159,15 @@ func TestOneNodeFewerFailsWhenAskedDirectly(t *testing.T) {
 	}
 }
 
-func TestWithoutModelNoPercentileAndEveryFigureIsMarked(t *testing.T) {
+func TestWithoutModelEveryFigureIsMarkedAsADefault(t *testing.T) {
 	p := cachedPlan(t, flashRequirements)
 	if !p.Model.Prior {
 		t.Error("the model is not marked as prior")
 	}
 	for _, c := range p.Candidates {
 		for _, s := range c.States {
-			if s.P99 != nil || s.P50 != nil || len(s.Unsupported) == 0 {
-				t.Errorf("%s in %s has a percentile without a model", c.Type, s.State)
+			if s.P99 == nil || s.Resources["read_p99"] != nil || !p.HasDefaultLatency() {
+				t.Errorf("%s in %s: want a p99 that is named as a default and meets no target: %+v", c.Type, s.State, s)
 			}
 		}
 	}

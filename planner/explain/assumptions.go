@@ -25,6 +25,9 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 	if !mo.Latency() && pl.Req.Targets.Percentiles() {
 		add(true, "the p99 targets were not evaluated: the model has no latency measurements")
 	}
+	if read, write := pl.LatencySources(); max(read, write) > plan.IdleLatency {
+		add(false, "at the same share of its maximum throughput, a node has the latency of the test cluster, over the test's network")
+	}
 	if pl.Req.Redundancy.Strong {
 		add(true, "strong consistency: a partition needs a quorum and a complete replica, and a read costs %.2g us more CPU time",
 			plan.StrongRead*1e6)

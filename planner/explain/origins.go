@@ -33,10 +33,6 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 			planfile.InputOrigin{Input: "replica_batch_cpu_us", Name: "CPU per replica batch"},
 			planfile.InputOrigin{Input: "wake_cpu_us", Name: "CPU per wake-up"})
 	}
-	if mo.Latency() {
-		list = append(list, planfile.InputOrigin{Input: "read_us", Name: "read latency"},
-			planfile.InputOrigin{Input: "write_us", Name: "write latency"})
-	}
 	if !pl.Replicates() {
 		list = slices.DeleteFunc(list, func(in planfile.InputOrigin) bool { return slices.Contains(replicationInputs, in.Input) })
 	}
@@ -46,6 +42,7 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 			list[i].Origin = model.Default
 		}
 	}
+	list = append(list, latencyOrigins(pl)...)
 	if d := pl.DeviceLimits(c.Kind); d != nil {
 		name := fmt.Sprintf("device limits (%s read IOPS per node, from the catalog)", display.Thousands(d.ReadIOPS))
 		if v := c.Kind.Volume; v != nil {
@@ -69,28 +66,48 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 		Origin: plan.CatalogOrigin(c.Kind)})
 }
 
+// latencyOrigins lists the origins of the latency of reads and writes, and of its growth with the load.
+func latencyOrigins(pl *plan.Planner) (list []planfile.InputOrigin) {
+	read, write := pl.LatencySources()
+	_, device := pl.Model.PlanDevice()
+	for i, source := range []plan.LatencySource{read, write} {
+		op := []string{"read", "write"}[i]
+		in := planfile.InputOrigin{Input: op + "_us", Name: op + " latency", Origin: model.Measured}
+		if !isLatencyMeasured(pl, op, source) {
+			in.Origin = model.Default
+		} else if source == plan.DeviceCurve && cmp.Or(device.Origin, model.Measured) != model.Measured {
+			in.Origin = model.Emulated
+		}
+		list = append(list, in)
+	}
+	if read == plan.IdleLatency || write == plan.IdleLatency {
+		list = append(list, planfile.InputOrigin{Input: "latency_curves", Name: "growth of latency with load", Origin: model.Default})
+	}
+	return list
+}
+
+// isLatencyMeasured reports whether the latency of op, which is "read" or "write", was measured on such operations.
+func isLatencyMeasured(pl *plan.Planner, op string, source plan.LatencySource) bool {
+	return source > plan.IdleLatency || source == plan.IdleLatency && !pl.Model.UsesDefault(op+"_us")
+}
+
 // UnevaluatedTargets lists the latency targets whose result depends on a time that was not measured. Every other target
 // is always evaluated.
 func UnevaluatedTargets(pl *plan.Planner) []planfile.Unevaluated {
-	const noLatency = "the model has no latency measurements"
-	const noDevice = "the model has no device profile, so only the latency without the device was checked"
-	var read, write string // why each target was not evaluated
 	device, _ := pl.Model.PlanDevice()
-	switch mo := pl.Model; {
-	case !mo.Latency():
-		read, write = noLatency, noLatency
-	default:
-		if mo.UsesDefault("read_us") {
-			read = "the model has no read latency measurements"
-		} else if device == "" && pl.Base.FlashReads > 0 {
-			read = noDevice
+	whyNot := func(op string, source plan.LatencySource, deviceOps float64) string {
+		switch {
+		case !pl.Model.Latency():
+			return "the model has no latency measurements"
+		case !isLatencyMeasured(pl, op, source):
+			return "the model has no " + op + " latency measurements"
+		case device == "" && deviceOps > 0:
+			return "the model has no device profile, so only the latency without the device was checked"
 		}
-		if mo.UsesDefault("write_us") {
-			write = "the model has no write latency measurements"
-		} else if device == "" && pl.Base.SyncWrites > 0 {
-			write = noDevice
-		}
+		return ""
 	}
+	readSource, writeSource := pl.LatencySources()
+	read, write := whyNot("read", readSource, pl.Base.FlashReads), whyNot("write", writeSource, pl.Base.SyncWrites)
 	var list []planfile.Unevaluated
 	add := func(key string, seconds float64, reason string) {
 		if seconds > 0 && reason != "" {

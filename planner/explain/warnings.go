@@ -2,7 +2,6 @@ package explain
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -55,11 +54,6 @@ func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	list = append(list, migrationWarnings(pl, best)...)
 	if t, shipped := best.Kind, catalog.ShippedRegion(best.Kind.Provider); t.Volume != nil && t.Region != "" && t.Region != shipped {
 		warn(planfile.CodeCatalog, "the %s disks have the prices of %s, not of %s", t.Volume.Disk.Name, shipped, t.Region)
-	}
-	if use := pl.UseWithStalls(best); use > 1+plan.Tolerance && !math.IsInf(use, 0) {
-		warn(planfile.CodeDeviceStalls,
-			"the device profile contains rare stalls; if they recur at that rate, a p99 reaches %s of its target; measure the device for longer",
-			display.Percent(use))
 	}
 	return list
 }

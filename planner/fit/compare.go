@@ -157,50 +157,25 @@ func rSquared(g *regression, known []*observation) *float64 {
 	return new(1 - rest/all)
 }
 
-// maxComparedUtilization is the highest utilization at which percentiles are compared. At higher utilization, a run is
-// too short to reach its steady state.
-const maxComparedUtilization = 0.8
-
-// maxOtherProcessShare is the highest share of a machine that other programs may use in a run whose
-// percentiles are compared.
-const maxOtherProcessShare = 0.25
-
-// compareLatency predicts the latency of a run's reads from the idle latency and the wait for a CPU. It
-// returns the relative errors of the mean and the p99. It returns nil if the run is unsuitable, or
-// is the source of the idle latency.
+// compareLatency predicts the latency of a run's reads from memory as a plan would. It returns the relative errors of the
+// mean and the p99. It returns nil if the run is unsuitable, or is the source of the idle latency.
 func (f *fitter) compareLatency(o *observation, fit *RunFit) *[2]float64 {
-	h := o.responseHistograms[readKind]
-	if o.device != nil || o.isSaturated || o.isLowerBound || o.utilization > maxComparedUtilization {
+	idle := f.model.Read
+	if o.load == 0 || o.device != nil || o.isLowerBound || o.numResponses(readKind) < minDistSamples || idle.IsZero() {
 		return nil
 	}
-	if h == nil || h.TotalCount() < minDistSamples || f.model.Read.IsZero() || !(o.usedCores > 0) || o.clientRate <= 0 {
-		return nil
+	points := f.model.Curves[model.InMemory].Reads
+	if len(points) == 0 {
+		points = []model.LatencyPoint{idle.Point(0)}
 	}
-	servers, busy := int(max(o.nodeCores, 1)), o.usedCores/float64(o.nodes)
-	rate := o.clientRate / float64(o.nodes)
-	if o.sharedHost {
-		servers = max(o.env.Cores, 1)
-		busy = o.usedCores + o.generatorCores
-		rate = o.clientRate
-		if o.hostUtilization-busy/float64(servers) > maxOtherProcessShare {
-			return nil
-		}
-	}
-	use := busy / float64(servers)
-	wait := model.NewQueue(float64(servers), use).Behind(use, busy/rate*1e6*f.model.Read.Variability())
-	if math.IsInf(wait.Mean, 0) {
-		return nil
-	}
-	mean, p99 := f.model.Read.Mean()+wait.Chance*wait.Mean, model.NewPercentile(f.model.Read, 0.99).With(wait)
-	gotMean, gotP99 := h.Mean()/1e3, percentileMicros(h, 99)
-	fit.Mean = &gotMean
-	fit.MeanModel = &mean
-	fit.P99 = &gotP99
-	fit.P99Model = &p99
+	r, h := model.NewResponse(points), o.responseHistograms[readKind]
+	mean, p99 := idle.Mean()*r.At(model.P50, o.load)/idle.Quantile(0.5), r.At(model.P99, o.load)
+	fit.Mean, fit.MeanModel = new(h.Mean()/1e3), &mean
+	fit.P99, fit.P99Model = new(percentileMicros(h, 99)), &p99
 	if o == f.idleRun {
 		return nil
 	}
-	return &[2]float64{min(math.Abs(mean/gotMean-1), 1), min(math.Abs(p99/gotP99-1), 1)}
+	return &[2]float64{min(math.Abs(mean / *fit.Mean - 1), 1), min(math.Abs(p99 / *fit.P99 - 1), 1)}
 }
 
 func percentileMicros(h *hdr.Histogram, p float64) float64 {

@@ -312,45 +312,6 @@ func TestIdleLatencyIsThatOfATypicalQuietRun(t *testing.T) {
 	f("100 300 []", run(0, 300, 300), closed, replicated)
 }
 
-func TestPredictedLatencyOfARun(t *testing.T) {
-	run := func(change func(*observation)) (*fitter, RunFit) {
-		o := &observation{nodes: 2, nodeCores: 1, usedCores: 1, clientRate: 10e3, utilization: 0.8, env: &result.Environment{Cores: 3}}
-		o.responseHistograms[readKind] = constantTimes(1000, 400)
-		change(o)
-		f := newFitter(t, o)
-		f.model.Read = constantDist(t, 150)
-		f.compareWithRuns()
-		return f, f.report.Runs[0]
-	}
-	// M/M/1 at half load with 100 us of service: half of the reads wait, for 200 us on average.
-	f, r := run(func(*observation) {})
-	p99 := 150 + 200*math.Log(0.5/0.01)
-	wantNear(t, "predicted mean", *r.MeanModel, 250, 1e-9)
-	wantNear(t, "predicted p99", *r.P99Model, p99, 0.005)
-	wantNear(t, "measured mean", *r.Mean, 400, 0.002)
-	wantNear(t, "measured p99", *r.P99, 400, 0.002)
-	wantNear(t, "error of the mean", f.model.Errors.Mean, 1-250.0/400, 0.005)
-	expect.Equal(t, "error of the p99", f.model.Errors.P99, 1)
-	f, _ = run(func(o *observation) { o.responseHistograms[readKind] = constantTimes(1000, 2000) })
-	wantNear(t, "error of a p99 of 2 ms", f.model.Errors.P99, 1-p99/2000, 0.005)
-
-	// Sakasegawa's wait for three shared cores at half load, with 150 us of service.
-	_, r = run(func(o *observation) { o.sharedHost, o.generatorCores, o.hostUtilization = true, 0.5, 0.75 })
-	wantNear(t, "mean on a shared host", *r.MeanModel, 150+150*math.Pow(0.5, math.Sqrt(8)-1)/(3*0.5), 1e-9)
-	for i, change := range []func(*observation){
-		func(o *observation) { o.sharedHost, o.generatorCores, o.hostUtilization = true, 0.5, 0.76 },
-		func(o *observation) { o.utilization = 0.81 },
-		func(o *observation) { o.isSaturated = true }, func(o *observation) { o.isLowerBound = true },
-		func(o *observation) { o.usedCores = 2 },
-		func(o *observation) { o.device = &result.Device{} },
-		func(o *observation) { o.responseHistograms[readKind] = constantTimes(999, 400) },
-	} {
-		if _, r := run(change); r.MeanModel != nil {
-			t.Errorf("case %d has a predicted latency", i)
-		}
-	}
-}
-
 func TestLoadsOfTheProbes(t *testing.T) {
 	f := func(style Style, cores, clients, closed int, rate float64) {
 		t.Helper()

@@ -1,5 +1,5 @@
 // Package fit derives a performance model from run folders and device profiles: the CPU cost and
-// idle latency of operations, the rebuild rate, and how throughput scales with the number of
+// latency of operations, the rebuild rate, and how throughput scales with the number of
 // nodes. It also reports how well the model predicts those runs. It starts no servers.
 //
 // A parameter that the runs do not identify keeps its default and is listed as unmeasured.
@@ -142,6 +142,7 @@ func Make(cfg Config) (*model.Model, *Report, error) {
 	f.fitCPU()
 	f.compareRecordMemory()
 	f.fitIdleLatency()
+	f.fitCurves()
 	f.runEstimators()
 	f.fitScalability()
 	f.recordMeasuredRanges()
@@ -227,7 +228,7 @@ func (f *fitter) recordMeasuredRanges() {
 	var others []float64
 	for _, o := range f.observations {
 		if o.sharedHost && o.hostUtilization > 0 && o.usedCores > 0 {
-			others = append(others, max(o.hostUtilization-(o.usedCores+o.generatorCores)/float64(o.env.Cores), 0))
+			others = append(others, o.otherProcessShare())
 		}
 	}
 	if len(others) > 0 {

@@ -20,7 +20,7 @@ const (
 func (f *fitter) fitIdleLatency() {
 	quiet := slices.DeleteFunc(slices.Clone(f.observations), func(o *observation) bool { return o.utilization > maxIdleUtilization })
 	if len(quiet) == 0 && len(f.observations) > 0 {
-		f.markUnmeasured(fmt.Sprintf("idle latency is not measured, so no percentile is predicted: "+
+		f.markUnmeasured(fmt.Sprintf("idle latency is not measured: "+
 			"in every run the machine or a node was more than %.0f %% busy; run at a lower rate on an idle machine",
 			maxIdleUtilization*100), "read_us", "write_us")
 		return
@@ -29,7 +29,7 @@ func (f *fitter) fitIdleLatency() {
 	_, f.model.Write = selectMedianIdleRun(quiet, writeKind)
 	switch {
 	case f.model.Read.IsZero() && f.model.Write.IsZero():
-		f.markUnmeasured(fmt.Sprintf("idle latency is not measured, so no percentile is predicted: "+
+		f.markUnmeasured(fmt.Sprintf("idle latency is not measured: "+
 			"no run in memory has %d reads or writes", minDistSamples), "read_us", "write_us")
 	case f.model.Read.IsZero():
 		f.model.Read = f.model.Write

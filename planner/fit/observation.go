@@ -48,7 +48,9 @@ type observation struct {
 	isSaturated         bool    // the load was a closed loop without think time
 	sharedHost          bool    // nodes and generator share one host
 	isLowerBound        bool    // the test rig limited or disturbed the run, so the nodes may be faster
+	commitsToDevice     bool    // writes waited for the device
 	clients             model.Clients
+	load                float64 // the rate as a share of the maximum throughput; see fitter.loadOf
 
 	// schedulingLagMS is the p90 of an open loop's scheduling lag in milliseconds. Late requests are sent in bursts, so
 	// they cost the nodes less than the independent requests that the model assumes.
@@ -189,6 +191,7 @@ func readObservation(dir string) (*observation, error) {
 	}
 	o.observeTarget(r)
 	if o.device != nil {
+		o.commitsToDevice = r.NodeSetting("commit-to-device") == "true"
 		o.deviceIO = r.DeviceIO(from, to)
 		o.readsPerGet = *cmp.Or(result.DeviceReadsPerGet(r.Devices, s), new(0.0))
 	}

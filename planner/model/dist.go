@@ -74,6 +74,15 @@ func (d Dist) Scale(k float64) Dist {
 	return Dist{quantiles: d.quantiles, values: v}
 }
 
+// Plus returns the distribution of the sum of two times that are slow together, so that their quantiles add up.
+func (d Dist) Plus(other Dist) Dist {
+	v := slices.Clone(d.values)
+	for i, q := range d.quantiles {
+		v[i] += other.Quantile(q)
+	}
+	return Dist{quantiles: d.quantiles, values: v}
+}
+
 // Shape returns the distribution scaled to a mean of 1. It returns the zero Dist unchanged.
 func (d Dist) Shape() Dist {
 	if d.IsZero() {

@@ -99,40 +99,6 @@ func TestQuantilesAreInterpolatedGeometrically(t *testing.T) {
 	}
 }
 
-func TestWaitsOfAQueue(t *testing.T) {
-	expect.Digits(t, "one server", NewQueue(0.5, 0.75).Behind(0.25, 10), Wait{0.25, 10 / 0.25})
-	expect.Digits(t, "seven servers", NewQueue(7, 0.5).Behind(0.2, 70), Wait{0.2 * 0.5 * 0.5, 70 / 3.5}) // the exponent is sqrt(16) - 2
-	expect.Digits(t, "overload", NewQueue(7, 3).Behind(0.5, 1), Wait{0.5, math.Inf(1)})
-	expect.Digits(t, "certain wait", NewQueue(1, 2).Behind(2, 1).Chance, 1.0)
-	expect.Digits(t, "no work", []Wait{NewQueue(1, 0.5).Behind(0, 1), NewQueue(1, 0.5).Behind(0.5, 0)}, []Wait{{}, {}})
-}
-
-func TestPercentileOfAConstantTimeWithWaits(t *testing.T) {
-	p := NewPercentile(newDist(t, []float64{0, 1}, []float64{100, 100}), 0.99)
-	// The tail of a wait is chance * exp(-t/mean). The means lie below, within and above the table.
-	for _, w := range []Wait{{1, 0.01}, {0.5, 25}, {0.3, 70}, {0.8, 1e6}} {
-		near(t, fmt.Sprint("delay of ", w), p.With(w)-100, w.Mean*math.Log(w.Chance/0.01), 0.005)
-	}
-	near(t, "two waits and none", p.With(Wait{0, math.Inf(1)}, Wait{1, 50}, Wait{0.25, 200}),
-		100+50*math.Log(100)+200*math.Log(25), 1e-6)
-	near(t, "a wait that is rarer than the percentile", p.With(Wait{0.005, 50}), 100, 1e-9)
-	// A very short wait shifts any percentile by about its mean.
-	spread := NewPercentile(Exponential(100), 0.9)
-	near(t, "shift", spread.With(Wait{0.5, 2})-100*math.Log(10), 1, 0.05)
-	near(t, "shift by a very rare wait", spread.With(Wait{1e-6, 2})-spread.With(), 2e-6, 0.1)
-}
-
-func TestResidualTimes(t *testing.T) {
-	// One job in 200 takes 50 times as long as the others, and so stalls for 40 beyond the limit of 10.
-	r := newDist(t, []float64{0, 0.995, 0.99501, 1}, []float64{1, 1, 50, 50}).Residual()
-	near(t, "regular", r.Regular, (0.995+0.005*100)/(2*(0.995+0.005*10)), 0.02)
-	near(t, "stall", r.Stall, 40.0/2, 1e-6)
-	near(t, "use", r.StallUse, 0.005*40/(0.995+0.005*10), 0.06)
-	near(t, "variability", Lognormal(5, 2).Variability(), (1+2)/2.0, 0.03)
-	expect.Equal(t, "variability of a constant", newDist(t, []float64{0, 1}, []float64{3, 3}).Variability(), 1)
-	expect.Equal(t, "no times", Dist{}.Residual(), Residual{})
-}
-
 func TestTimeToDataLossOfSmallChains(t *testing.T) {
 	f := func(c Cluster, want float64) {
 		t.Helper()

@@ -83,7 +83,7 @@ type Model struct {
 	ScaleNodes int `json:"scale_nodes"`
 
 	// The latency of an operation on an idle node, including network and CPU time but no queueing
-	// or device time. If they are zero, no percentile is predicted.
+	// or device time. Plans use them only where Curves has no points. They are zero if they were not measured.
 	Read  Dist `json:"read_us"`
 	Write Dist `json:"write_us"`
 	// Curves holds the measured latency against load, by the name of the device or InMemory; see SetCurve.
@@ -187,8 +187,10 @@ func (m *Model) UsesDefaultRebuildRate() bool {
 	return m.UsesDefault("migrate_bytes_per_s", "migrate_records_per_s")
 }
 
-// Latency reports whether the model predicts percentiles.
-func (m *Model) Latency() bool { return !m.Prior && !m.Read.IsZero() && !m.Write.IsZero() }
+// Latency reports whether the model has latency measurements.
+func (m *Model) Latency() bool {
+	return !m.Prior && (len(m.Curves) > 0 || !m.Read.IsZero() && !m.Write.IsZero())
+}
 
 // Priors returns the default model of Headroom. Its values were measured on a virtual machine with
 // two AMD EPYC cores (make bench-cpu), and its ranges are wide enough for other machines. It

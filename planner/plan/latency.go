@@ -3,129 +3,164 @@ package plan
 import (
 	"cmp"
 	"slices"
-	"sync"
 
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 )
 
-// deviceBlockBytes is the default request size for converting block writes and defragmentation reads to IOPS.
-const deviceBlockBytes = 128 << 10
+// LatencySource names the evidence for the latency of reads or of writes.
+type LatencySource int
 
-// The percentiles that plans predict.
+// The sources, from the weakest to the strongest.
 const (
-	p50 = iota
-	p99
-	p999
-	NumPercentiles
+	DefaultLatency LatencySource = iota // model.DefaultCurve; no target is evaluated with it
+	IdleLatency                         // measured at one load, with the default growth
+	MemoryCurve                         // measured at several loads with records in memory
+	DeviceCurve                         // measured at several loads on the planned device type
 )
 
-var quantiles = [NumPercentiles]float64{0.5, 0.99, 0.999}
-
-// latencyModel holds the parts of the latency prediction that are the same for all machines and
-// samples. Times are in seconds.
-type latencyModel struct {
-	// read and write are the latency percentiles on an idle node. They include the device's latency if any request of
-	// that kind accesses a device. Each percentile is computed on first use.
-	read, write [NumPercentiles]func() *model.Percentile
-	variability float64 // the variability of the CPU time of requests; see model.Dist.Variability
-
-	deviceRead, deviceWrite model.Residual // zero if no device is used or described
-	channelsPerIOPS         float64
-	commit                  float64 // the mean time of a write and its sync; zero if it is unknown
-	awaitsReplicas          bool
+// opLatency is the latency of reads or of writes.
+type opLatency struct {
+	*model.Response
+	source       LatencySource
+	unreplicated bool       // the measured operations had no replica to wait for
+	deviceTime   model.Dist // the time of a device request that the measurement lacks, in microseconds
 }
 
-// newLatencyModel returns nil if the model predicts no percentile.
+// latencyModel holds the parts of the latency prediction that are the same for all machines and samples.
+type latencyModel struct {
+	read, write    opLatency
+	commit         float64 // the mean seconds of a write and its sync, if write.deviceTime includes a sync
+	valueBytes     float64 // the largest value in the model's runs
+	awaitsReplicas bool
+}
+
 func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel {
-	if !m.Latency() {
-		return nil
-	}
 	some := func(f func(n requirements.Namespace) bool) bool { return slices.ContainsFunc(r.Namespaces, f) }
+	deviceReads := some(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })
+	commits := some(func(n requirements.Namespace) bool { return n.Flash && n.SyncWrite })
 	name, dev := m.PlanDevice()
-	onDevice, deviceTime := name != "" && r.OnFlash(), dev.Read.Scale(1e-6)
-	commitTime := deviceTime // a read stands in for a commit whose cost is unknown
-	if !dev.Commit.IsZero() {
-		commitTime = dev.Commit.Scale(1e-6)
+	curves := [...]model.LatencyCurve{DefaultLatency: model.DefaultCurve(), DeviceCurve: {}}
+	if m.Latency() {
+		curves[MemoryCurve], curves[DeviceCurve] = m.Curves[model.InMemory], m.Curves[name]
 	}
-	prepare := func(idle, deviceTime model.Dist, needsDevice bool) (list [NumPercentiles]func() *model.Percentile) {
-		times := sync.OnceValue(func() model.Dist {
-			if onDevice && needsDevice {
-				return idle.Scale(1e-6).Plus(deviceTime)
-			}
-			return idle.Scale(1e-6)
-		})
-		for i, q := range quantiles {
-			list[i] = sync.OnceValue(func() *model.Percentile { return model.NewPercentile(times(), q) })
+	if m.Latency() && !m.Read.IsZero() {
+		curves[IdleLatency] = model.LatencyCurve{Reads: []model.LatencyPoint{m.Read.Point(0)}, Writes: []model.LatencyPoint{m.Write.Point(0)}}
+	}
+	if !deviceReads {
+		curves[DeviceCurve].Reads = nil
+	}
+	if !r.OnFlash() || curves[DeviceCurve].CommitToDevice != commits {
+		curves[DeviceCurve].Writes = nil
+	}
+	t := &latencyModel{valueBytes: m.Measured.ValueMost, awaitsReplicas: awaitsReplicas(r)}
+	for source, c := range curves {
+		if len(c.Reads) > 0 {
+			t.read = opLatency{Response: model.NewResponse(c.Reads), source: LatencySource(source)}
 		}
-		return list
+		if len(c.Writes) > 0 {
+			t.write = opLatency{Response: model.NewResponse(c.Writes), source: LatencySource(source), unreplicated: c.Copies == 1}
+		}
 	}
-	t := &latencyModel{variability: m.Read.Variability(), awaitsReplicas: awaitsReplicas(r),
-		read:  prepare(m.Read, deviceTime, some(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })),
-		write: prepare(m.Write, commitTime, some(func(n requirements.Namespace) bool { return n.SyncWrite }))}
-	if onDevice {
-		t.deviceRead = deviceTime.Residual()
-		t.deviceWrite = dev.Write.Scale(1e-6).Residual()
-		t.channelsPerIOPS = float64(dev.Channels) / dev.ReadIOPS
+	if deviceReads && t.read.source != DeviceCurve {
+		t.read.deviceTime = dev.Read
 	}
-	if onDevice && !dev.Commit.IsZero() {
-		t.commit = commitTime.Mean()
+	if commits && t.write.source != DeviceCurve {
+		t.write.deviceTime, t.commit = dev.Commit, dev.Commit.Mean()*1e-6
+		if dev.Commit.IsZero() {
+			t.write.deviceTime = dev.Read // a read stands in for a commit whose cost is unknown
+		}
 	}
 	return t
 }
 
-// hasStalls reports whether the device profile contains stalls.
-func (t *latencyModel) hasStalls() bool {
-	return t != nil && t.deviceRead.Stall+t.deviceWrite.Stall > 0
+// isMeasured reports whether the latency of reads or of writes was measured.
+func (t *latencyModel) isMeasured() bool { return max(t.read.source, t.write.source) > DefaultLatency }
+
+// LatencySources returns the evidence for the latency of reads and of writes.
+func (in *Inputs) LatencySources() (read, write LatencySource) {
+	return in.latency.read.source, in.latency.write.source
 }
 
-// latencySample is the latencyModel with one sample of its uncertain inputs.
+// latencySample is the latencyModel with one sample of its error.
 type latencySample struct {
-	*latencyModel                // nil if the model predicts no percentile
-	errorFactor          float64 // the model's error
-	includesDeviceStalls bool    // the device stalls as often as in its profile
+	*latencyModel
+	errorFactor float64
+	// end selects an end of the range of the p99, in which errorFactor is the width. Zero selects the estimate.
+	end rangeEnd
 }
 
-// delays are the times that a loaded cluster adds to the latency of an idle node.
-type delays struct {
-	cpu, replicas model.Wait
-	device        [4]model.Wait // the waits behind reads, writes, stalled reads and stalled writes
-	read, write   float64       // fixed times: round trips between zones, fsync, and the rest of a pipeline
+type rangeEnd int
+
+const (
+	lowEnd rangeEnd = iota + 1
+	highEnd
+)
+
+// nodeLoad is the load of the busiest node, as a share of the maximum throughput that each resource allows.
+type nodeLoad struct{ cpu, device float64 }
+
+// seconds returns a percentile of the measured part of an operation's latency.
+func (t *latencySample) seconds(op *opLatency, percentile int, load nodeLoad) float64 {
+	share, device := load.cpu, 0.0
+	if op.source == DeviceCurve {
+		share = max(load.cpu, load.device)
+	} else if !op.deviceTime.IsZero() {
+		device = op.deviceTime.Quantile(model.Quantiles[percentile]) * model.Slowdown(load.device)
+	}
+	if t.end == 0 {
+		return 1e-6 * t.errorFactor * (op.At(percentile, share) + device)
+	}
+	low, high := op.P99Range(share, t.errorFactor)
+	if t.end == lowEnd {
+		return 1e-6 * (low + device/t.errorFactor)
+	}
+	return 1e-6 * (high + device*t.errorFactor)
 }
 
-// delays returns the delays at the busiest node in one state, whose utilization is in l.
-func (d *Demand) delays(s *Shape, state planfile.State, k *Machine, l *Loads) delays {
-	// All batches are assumed to be as long as the longest kind, so that adding cheap requests never shortens a wait.
-	var read, write, batch float64
+// latencyAt returns a percentile of reads and of writes in seconds, with the round trips between zones.
+func (d *Demand) latencyAt(l Layout, state planfile.State, percentile int, t *latencySample, load nodeLoad) (read, write float64) {
+	replicated := l.Copies > 1 && d.traits.Replication.Sync && t.awaitsReplicas
+	read, write = d.zoneDelays(l, state, replicated)
+	if replicated && t.write.unreplicated { // the replica takes as long as the master, and both commit at the same time
+		replica := t.write
+		replica.deviceTime = model.Dist{}
+		write += t.seconds(&replica, percentile, load)
+	}
+	return read + t.seconds(&t.read, percentile, load), write + t.seconds(&t.write, percentile, load)
+}
+
+// Latency returns a percentile of reads and of writes in seconds, at the busiest node of a state whose utilization is
+// in l. It is the only evaluation of latency: the search, the Monte Carlo samples and the tables all use it.
+func (d *Demand) Latency(s *Shape, state planfile.State, percentile int, k *Machine, l *Loads) (read, write float64) {
+	use := &l.Use[state]
+	load := nodeLoad{cpu: d.server.cpuLoad(s, state, d, k, l),
+		device: max(use[planfile.DeviceIOPS]*d.Limits.IOPS, use[planfile.DeviceBandwidth]*d.Limits.Bandwidth)}
+	read, write = d.latencyAt(s.Layout, state, percentile, &k.latency, load)
+	readCPU, writeCPU := d.unmeasuredCPU(k)
+	queued := 0.0
+	if longest := max(readCPU, writeCPU); longest > 0 { // any request may wait behind the longest
+		queued = longest * (model.Slowdown(load.cpu) - 1)
+	}
+	readSync, writeSync := d.fsyncDelays(s, k)
+	return read + readCPU + queued + readSync, write + writeCPU + queued + writeSync + d.commitWait(&s.States[state], k)
+}
+
+// unmeasuredCPU returns the CPU time of a read and a write that the measured requests did not have: that of larger
+// values, of commands on collections, and of the rest of a pipeline.
+func (d *Demand) unmeasuredCPU(k *Machine) (read, write float64) {
+	extra := func(op, perByte, commands float64) float64 {
+		return commands + max(d.largestOpBytes-k.latency.valueBytes, 0)*perByte +
+			(d.clients.Pipeline-1)*(op+d.largestOpBytes*perByte+commands)
+	}
 	if d.Reads > 0 {
-		read = k.ReadCPU + d.largestOpBytes*k.perByteCPU + d.readCommandCores(k)/d.Reads
-		batch = d.clients.Pipeline * read
+		read = extra(k.ReadCPU, k.perByteCPU, d.readCommandCores(k)/d.Reads)
 	}
 	if d.Writes > 0 {
-		write = k.WriteCPU + d.largestOpBytes*(k.perByteCPU+k.replicaByteCPU) + d.writeCommandCores(k)/d.Writes
-		batch = max(batch, d.clients.Pipeline*write)
+		write = extra(k.WriteCPU, k.perByteCPU+k.replicaByteCPU, d.writeCommandCores(k)/d.Writes)
 	}
-	if d.FlashReads > 0 {
-		batch = max(batch, d.clients.Pipeline*(read+k.DeviceCPU))
-	}
-	use := l.Use[state][planfile.CPU] * d.Limits.CPU
-	threads := d.server.queueThreads(k)
-	replicas := float64(s.Copies - 1)
-	if !d.traits.Replication.Sync || !k.latency.awaitsReplicas {
-		replicas = 0
-	}
-	out := delays{cpu: model.NewQueue(threads, use).Behind(use, (k.Batch.Client+batch)*k.latency.variability)}
-	out.replicas = model.Wait{Chance: min(replicas*out.cpu.Chance, 1), Mean: out.cpu.Mean}
-	out.read, out.write = d.zoneDelays(s.Layout, state, replicas > 0)
-	readSync, writeSync := d.fsyncDelays(s, k)
-	out.read += readSync + (d.clients.Pipeline-1)*read
-	out.write += writeSync + (d.clients.Pipeline-1)*write
-	if k.latency.channelsPerIOPS > 0 && d.FlashReads+d.SyncWrites > 0 {
-		out.device = d.deviceWaits(&s.States[state], state, k, l)
-		out.write += d.commitWait(&s.States[state], k)
-	}
-	return out
+	return read, write
 }
 
 // commitWait returns the seconds for which a write with commit-to-device waits for the commit in progress. Waiting
@@ -134,38 +169,6 @@ func (d *Demand) commitWait(sp *Spread, k *Machine) float64 {
 	_, take := d.Work(sp)
 	busy := take * d.SyncWrites / max(k.numDevices, 1) * k.latency.commit
 	return min(busy, 1) * k.latency.commit
-}
-
-// deviceWaits treats the devices of a node as one queue, which serves small reads and large blocks.
-func (d *Demand) deviceWaits(sp *Spread, state planfile.State, k *Machine, l *Loads) (waits [4]model.Wait) {
-	busy := func(iops, bandwidth float64) float64 { return max(iops*d.Limits.IOPS, bandwidth*d.Limits.Bandwidth) }
-	serve, _ := d.Work(sp)
-	use, t := &l.Use[state], k.latency
-	reads, _ := DeviceUse(serve, 0, d, k, l.Mark)
-	readUse := busy(reads[0], reads[1])
-	otherUse := busy(use[planfile.DeviceIOPS]-reads[0], use[planfile.DeviceBandwidth]-reads[1])
-	q := model.NewQueue(t.channelsPerIOPS*k.ReadIOPS, busy(use[planfile.DeviceIOPS], use[planfile.DeviceBandwidth]))
-	waits[0], waits[1] = q.Behind(readUse, t.deviceRead.Regular), q.Behind(otherUse, t.deviceWrite.Regular)
-	if t.includesDeviceStalls {
-		waits[2] = q.Behind(readUse*t.deviceRead.StallUse, t.deviceRead.Stall)
-		waits[3] = q.Behind(otherUse*t.deviceWrite.StallUse, t.deviceWrite.Stall)
-	}
-	return waits
-}
-
-// Latency returns a percentile of reads and of writes in seconds. It is the only evaluation of
-// latency: the search, the Monte Carlo samples and the tables all use it.
-func (d *Demand) Latency(s *Shape, state planfile.State, percentile int, k *Machine, l *Loads) (read, write float64) {
-	w := d.delays(s, state, k, l)
-	reads, writes := [5]model.Wait{w.cpu}, [6]model.Wait{w.cpu, w.replicas}
-	if d.FlashReads > 0 {
-		copy(reads[1:], w.device[:])
-	}
-	if d.SyncWrites > 0 {
-		copy(writes[2:], w.device[:])
-	}
-	t := &k.latency
-	return t.errorFactor*t.read[percentile]().With(reads[:]...) + w.read, t.errorFactor*t.write[percentile]().With(writes[:]...) + w.write
 }
 
 // p99Targets returns the targets of a state; zero means none.
@@ -184,14 +187,23 @@ func (d *Demand) p99Targets(state planfile.State) (read, write float64) {
 	return read, write
 }
 
-// EvaluateLatency adds the p99 of every state, as a share of its target, to the utilization in l.
-func EvaluateLatency(s *Shape, d *Demand, k *Machine, l *Loads) {
-	if k.latency.latencyModel == nil {
-		return
+// withoutDefaults returns the times of a read and a write, with zero in place of a default estimate.
+func (t *latencyModel) withoutDefaults(read, write float64) (float64, float64) {
+	if t.read.source == DefaultLatency {
+		read = 0
 	}
+	if t.write.source == DefaultLatency {
+		write = 0
+	}
+	return read, write
+}
+
+// EvaluateLatency adds the p99 of every state, as a share of its target, to the utilization in l. A default estimate
+// is not compared with a target.
+func EvaluateLatency(s *Shape, d *Demand, k *Machine, l *Loads) {
 	for i := range planfile.NumStates {
-		if readTarget, writeTarget := d.p99Targets(i); s.States[i].Used && readTarget+writeTarget > 0 {
-			read, write := d.Latency(s, i, p99, k, l)
+		if readTarget, writeTarget := k.latency.withoutDefaults(d.p99Targets(i)); s.States[i].Used && readTarget+writeTarget > 0 {
+			read, write := d.Latency(s, i, model.P99, k, l)
 			l.Use[i][planfile.ReadLatency] = shareOfTarget(read, readTarget)
 			l.Use[i][planfile.WriteLatency] = shareOfTarget(write, writeTarget)
 		}
@@ -204,16 +216,4 @@ func shareOfTarget(v, target float64) float64 {
 		return 0
 	}
 	return v / target
-}
-
-// UseWithStalls returns the highest p99 of a choice as a share of its target, if the device stalls
-// as often as in its profile. It returns 0 if the profile has no stalls.
-func (pl *Planner) UseWithStalls(c *Choice) float64 {
-	if !pl.latency.hasStalls() {
-		return 0
-	}
-	k, l := pl.MedianMachine(c.Kind), c.Loads
-	k.latency.includesDeviceStalls = true
-	EvaluateLatency(pl.Shapes.Of(c.Layout), &pl.Base, &k, &l)
-	return max(l.Highest(planfile.ReadLatency), l.Highest(planfile.WriteLatency))
 }

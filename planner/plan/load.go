@@ -130,6 +130,9 @@ type valueResolver = requirements.Pick
 // SecondsPerYear converts durability between seconds and years.
 const SecondsPerYear = model.HoursPerYear * 3600
 
+// deviceBlockBytes is the default request size for converting block writes and defragmentation reads to IOPS.
+const deviceBlockBytes = 128 << 10
+
 // IOUnit is the size in bytes of the device requests that catalogs count.
 const IOUnit = model.PageBytes
 

@@ -79,7 +79,7 @@ func (pl *Planner) BoundSampled(c *Candidate) {
 	c.boundIsSampled = true
 	k := pl.MedianMachine(c.Kind)
 	check := func(t *searchState) attempt { return pl.tryEvenPlacementSampled(&c.Choice, &k, c.Machines, t) }
-	if t := &pl.Req.Targets; pl.latency != nil && t.Percentiles() && pl.Base.Budget+t.Durability+t.Unavailable == 0 {
+	if t := &pl.Req.Targets; pl.latency.isMeasured() && t.Percentiles() && pl.Base.Budget+t.Durability+t.Unavailable == 0 {
 		// Removing nodes never improves latency, so if the largest cluster misses a latency target, every cluster does.
 		step := c.Layout.Step()
 		c.Layout.Nodes = c.Least + (pl.maxNodes(&c.Choice, c.Least)-c.Least)/step*step

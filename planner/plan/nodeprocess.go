@@ -55,7 +55,16 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 	}
 }
 
-func (processPerNode) queueThreads(k *Machine) float64 { return k.VCPU }
+func (processPerNode) cpuLoad(s *Shape, state planfile.State, d *Demand, k *Machine, l *Loads) float64 {
+	sp := &s.States[state]
+	serve, take := d.Work(sp)
+	cores := k.VCPU * k.Scale.Efficiency(float64(sp.Alive))
+	var c CPUUse
+	return l.Moves[state]*PerMigratedByte(d, k)/cores + model.ShareOfMaximum(func(multiple float64) float64 {
+		c.compute(d, &s.Layout, multiple*serve, multiple*take, k)
+		return (c.Total() - c.Waking) / cores
+	})
+}
 
 // vcpusNeeded finds the multiple of the vCPUs by bisection. The result exceeds use, because the added cores spend part
 // of their time on wake-ups.

@@ -63,7 +63,7 @@ func evaluateSample(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) b
 	if t := &d.Req.Targets; t.Durability > 0 || t.Unavailable > 0 {
 		evaluateReliability(s, losses, d, k, l)
 	}
-	if k.latency.latencyModel == nil { // evaluateReliability changes only the healthy state
+	if !k.latency.isMeasured() { // evaluateReliability changes only the healthy state
 		return l.feasibleIn(planfile.Healthy)
 	}
 	EvaluateLatency(s, d, k, l)

@@ -124,28 +124,29 @@ func (pl *Planner) stateLoad(c *Choice, s *Shape, i planfile.State) planfile.Sta
 
 // setLatency fills in the percentiles of a state, with every input at its median.
 func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.State, k Machine, l *Loads) {
-	fields := []string{"p50_ms", "p99_ms", "p99_9_ms", "write_p50_ms", "write_p99_ms", "write_p99_9_ms"}
-	if pl.latency == nil {
-		out.Unsupported = fields
-		return
-	}
-	ms := func(percentile int) (read, write *float64) {
-		r, w := pl.Base.Latency(s, state, percentile, &k, l)
-		return planfile.Finite(r * 1e3), planfile.Finite(w * 1e3)
-	}
-	out.P50, out.WriteP50 = ms(p50)
-	out.P99, out.WriteP99 = ms(p99)
-	out.P999, out.WriteP999 = ms(p999)
-	for i, v := range []*float64{out.P50, out.P99, out.P999, out.WriteP50, out.WriteP99, out.WriteP999} {
-		if v == nil {
-			out.Infinite = append(out.Infinite, fields[i])
+	names := [model.NumPercentiles]string{"p50_ms", "p99_ms", "p99_9_ms"}
+	fields := [model.NumPercentiles][2]**float64{{&out.P50, &out.WriteP50}, {&out.P99, &out.WriteP99}, {&out.P999, &out.WriteP999}}
+	for p, name := range names {
+		if !k.latency.read.Has(p) || !k.latency.write.Has(p) {
+			out.Unsupported = append(out.Unsupported, name, "write_"+name)
+			continue
+		}
+		read, write := pl.Base.Latency(s, state, p, &k, l)
+		*fields[p][0], *fields[p][1] = planfile.Finite(read*1e3), planfile.Finite(write*1e3)
+		for i, prefix := range []string{"", "write_"} {
+			if *fields[p][i] == nil {
+				out.Infinite = append(out.Infinite, prefix+name)
+			}
 		}
 	}
-	k.latency.errorFactor = pl.Errors.Latency.P10
-	low, _ := ms(p99)
-	k.latency.errorFactor, k.latency.includesDeviceStalls = pl.Errors.Latency.P90, true
-	if high, _ := ms(p99); low != nil && high != nil {
-		out.P99Range = &[2]float64{*low, *high}
+	var ends [2]float64
+	for i, end := range []rangeEnd{lowEnd, highEnd} {
+		k.latency.errorFactor, k.latency.end = max(pl.Errors.Latency.P90, 1+k.latency.read.Error()), end
+		read, _ := pl.Base.Latency(s, state, model.P99, &k, l)
+		ends[i] = read * 1e3
+	}
+	if out.P99 != nil {
+		out.P99Range = &ends
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"headroom/planner/catalog"
+	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/store"
 )
@@ -96,14 +97,13 @@ func (pl *Planner) Shipped() (need, link float64) {
 // checkIdleLatency returns a reason if even an idle cluster misses a latency target, at the median or at
 // the required probability of the model's error.
 func (pl *Planner) checkIdleLatency(l Layout) Reason {
-	t, d := pl.latency, &pl.Base
-	if r := pl.RoundTripsTooLong(l); r.Rule != "" || t == nil {
+	if r := pl.RoundTripsTooLong(l); r.Rule != "" || !pl.latency.isMeasured() {
 		return r
 	}
-	factor := pl.Errors.Latency.At(max(normalQuantile(pl.Req.Probability), 0))
-	read, write := d.zoneDelays(l, planfile.Healthy, pl.writesAwaitReplicas(l))
-	r := Reason{Rule: planfile.RuleIdleLatency, ModelError: factor > 1, AcrossZones: write > 0}
-	return d.checkLatency(r, read+factor*t.read[p99]().With(), write+factor*t.write[p99]().With(), 1+Tolerance)
+	t := latencySample{latencyModel: pl.latency, errorFactor: pl.Errors.Latency.At(max(normalQuantile(pl.Req.Probability), 0))}
+	read, write := t.withoutDefaults(pl.Base.latencyAt(l, planfile.Healthy, model.P99, &t, nodeLoad{}))
+	r := Reason{Rule: planfile.RuleIdleLatency, ModelError: t.errorFactor > 1, AcrossZones: l.Racks > 1}
+	return pl.Base.checkLatency(r, read, write, 1+Tolerance)
 }
 
 // RoundTripsTooLong returns a reason if the stated round trips between zones alone use up a p99

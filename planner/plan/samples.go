@@ -22,7 +22,7 @@ type Inputs struct {
 	Req     *requirements.Requirements
 	Model   *model.Model
 	Store   store.Store
-	latency *latencyModel // nil if the model predicts no percentile
+	latency *latencyModel
 	Errors  modelErrors
 	Vars    []model.Named // the uncertain inputs; those of the catalog come last and have no Value
 	indexOf map[*model.Triple]int
@@ -119,8 +119,7 @@ func (in *Inputs) resolveType(t *catalog.Type, z Point, at valueResolver) Machin
 	n := len(z)
 	deviates := normalDeviates{packets: z[n-4], iops: z[n-3], network: z[n-2], transfer: z[n-1]}
 	k := resolveMachine(t, in.Model, at, deviates, at(&in.Errors.CPU))
-	stalls, sampled := in.indexOf[&in.Errors.stalls]
-	k.latency = latencySample{in.latency, at(&in.Errors.Latency), sampled && z[stalls] > stallDeviate}
+	k.latency = latencySample{latencyModel: in.latency, errorFactor: at(&in.Errors.Latency)}
 	k.serviceIO = in.ServiceThreads(t)
 	k.ZonePrice, k.XDRPrice = trafficPrices(t, &in.Req.Traffic)
 	if in.Req.Store.Forks() {
@@ -208,23 +207,14 @@ func (in *Inputs) Resolve(at valueResolver, months float64) Demand {
 // input, so that it moves all the costs that it covers together.
 type modelErrors struct {
 	CPU, Latency, Memory model.Triple
-	// stalls has no value of its own. The device stalls in the samples whose deviate exceeds
-	// stallDeviate.
-	stalls model.Triple
 }
-
-// stallDeviate selects 2.3 % of the samples. The stalls of a profile therefore lower the probability of a cluster that
-// they would overload, but affect its size only if the required probability exceeds 97.7 %.
-const stallDeviate = 2
 
 func newModelErrors(m *model.Model, t *latencyModel) modelErrors {
 	one := model.Point(1)
 	e := modelErrors{CPU: one.Widen(m.Errors.Throughput), Latency: one, Memory: one.Widen(m.Errors.Bytes)}
-	if t != nil {
-		e.Latency = one.Widen(m.Errors.P99)
-	}
-	if t.hasStalls() {
-		e.stalls.P90 = 1
+	if t.isMeasured() {
+		read, write := t.withoutDefaults(t.read.Error(), t.write.Error())
+		e.Latency = one.Widen(max(m.Errors.P99, read, write))
 	}
 	return e
 }
@@ -232,6 +222,5 @@ func newModelErrors(m *model.Model, t *latencyModel) modelErrors {
 // uncertainInputs lists the errors that are not zero.
 func (e *modelErrors) uncertainInputs() []model.Named {
 	return slices.DeleteFunc([]model.Named{{Name: "model.cpu_error", Value: &e.CPU}, {Name: "model.p99_error", Value: &e.Latency},
-		{Name: "model.bytes_error", Value: &e.Memory}, {Name: "model.device_stalls", Value: &e.stalls}},
-		func(v model.Named) bool { return !v.Value.Uncertain() })
+		{Name: "model.bytes_error", Value: &e.Memory}}, func(v model.Named) bool { return !v.Value.Uncertain() })
 }

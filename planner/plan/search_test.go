@@ -335,7 +335,7 @@ func TestSamplesIncludeAvailabilityAndLatency(t *testing.T) {
 	f.Model.Failover = model.Between(3, 4, 6)
 	equal(t, "with an availability target", probability(f), 0.9)
 
-	f = memoryBound(t, 80e6, "targets.read-p99=150us", "probability=0.8").withLatency()
+	f = memoryBound(t, 80e6, "targets.read-p99=150us", "probability=0.8").withoutCPU().withLatency()
 	f.Model.Errors.P99 = 0.5
 	equal(t, "with a latency target", probability(f), 0.9)
 	if _, choices := f.search(); !choices[0].Feasible || choices[0].Layout.Nodes != 3 {
@@ -343,7 +343,8 @@ func TestSamplesIncludeAvailabilityAndLatency(t *testing.T) {
 	}
 
 	// The rest of a pipeline takes 4 us for each read, however many nodes there are.
-	f = memoryBound(t, 80e6, "targets.read-p99=140us", "pipeline=[2, 5, 11]", "probability=0.95", "max-nodes=9").withLatency()
+	f = memoryBound(t, 80e6, "reads=1k/s", "writes=0/s", "targets.read-p99=140us", "pipeline=[2, 5, 11]", "probability=0.95", "max-nodes=9").withLatency()
+	f.Model.Measured.ValueMost = 2000
 	_, choices := f.search()
 	if c := choices[0]; c.Feasible || c.Layout.Nodes != 9 || c.Reason.Resource != planfile.ReadLatency || c.Probability != 0.9 {
 		t.Errorf("%d nodes, %+v with a probability of %g; want 9 that are too slow in a tenth of the samples", c.Layout.Nodes,

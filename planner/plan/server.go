@@ -26,8 +26,8 @@ type serverModel interface {
 	// rebuildUse returns the utilization that a rebuild adds to l.Use[state], if the rebuild lasts l.Rebuild[state]
 	// seconds.
 	rebuildUse(s *Shape, state planfile.State, d *Demand, k *Machine, l *Loads) resourceUse
-	// queueThreads returns the number of threads that serve one queue of requests.
-	queueThreads(k *Machine) float64
+	// cpuLoad returns the load of the busiest process as a share of the maximum throughput that its CPU allows.
+	cpuLoad(s *Shape, state planfile.State, d *Demand, k *Machine, l *Loads) float64
 	// vcpusNeeded implements VCPUsNeeded.
 	vcpusNeeded(s *Shape, d *Demand, k *Machine, use float64) float64
 	// knowsCPULimit reports whether the specifications of a type determine the CPU limit of a process.

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"headroom/planner/catalog"
+	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
@@ -39,7 +40,16 @@ func (m processPerShard) finishDemand(d *Demand, growth float64) {
 	}
 }
 
-func (processPerShard) queueThreads(*Machine) float64 { return 1 }
+// cpuLoad returns the load of the busiest thread, which is higher if processes share its vCPU.
+func (processPerShard) cpuLoad(s *Shape, state planfile.State, d *Demand, k *Machine, _ *Loads) float64 {
+	sp, p := &s.States[state], d.ShardLoad(s, k)
+	thread, mean := p.CPU(sp, d, k)
+	primary := d.withReadShare(d.primaryReadShare(s, sp))
+	load := model.ShareOfMaximum(func(multiple float64) float64 {
+		return k.coreSharingFactor(mean) * primary.shardCPU(s.Copies, multiple*p.Busiest, k).busiestThread
+	})
+	return load*max(shareOfTarget(mean, thread), 1) + d.FsyncUse(p.Busiest, k)
+}
 
 func (processPerShard) vcpusNeeded(_ *Shape, _ *Demand, _ *Machine, use float64) float64 { return use }
 

@@ -65,7 +65,7 @@ func (l *Loads) feasibleIn(s planfile.State) bool {
 func Evaluate(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) {
 	EvaluateStates(s, d, k, l)
 	evaluateReliability(s, losses, d, k, l)
-	if k.latency.latencyModel != nil && l.Feasible() {
+	if k.latency.isMeasured() && l.Feasible() {
 		EvaluateLatency(s, d, k, l)
 	}
 }

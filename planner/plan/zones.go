@@ -23,7 +23,8 @@ func ZoneRoundTrip(r *requirements.Requirements) *model.Triple {
 // defaultZoneRoundTrip.
 func (pl *Planner) AssumesRoundTrip() bool {
 	r := pl.Req
-	return pl.latency != nil && r.Targets.Percentiles() && r.Redundancy.ZoneRoundTrip.P90 == 0 && slices.Max(r.Redundancy.Racks) > 1
+	return pl.latency.isMeasured() && r.Targets.Percentiles() &&
+		r.Redundancy.ZoneRoundTrip.P90 == 0 && slices.Max(r.Redundancy.Racks) > 1
 }
 
 // awaitsReplicas reports whether a write of some namespace waits for its replicas.

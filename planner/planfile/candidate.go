@@ -123,7 +123,7 @@ type StateLoad struct {
 	WriteP50    *float64            `json:"write_p50_ms"`
 	WriteP99    *float64            `json:"write_p99_ms"`
 	WriteP999   *float64            `json:"write_p99_9_ms"`
-	// P99Range is P99 widened by the model's known error. Its upper end includes device stalls.
+	// P99Range is P99 widened by the model's known error. It contains the intervals that were measured at a similar load.
 	P99Range    *[2]float64 `json:"p99_ms_range,omitempty"`
 	Unsupported []string    `json:"unsupported,omitempty"`
 	Infinite    []string    `json:"infinite,omitempty"`

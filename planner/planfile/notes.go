@@ -40,7 +40,7 @@ const (
 	CodeStore          Code = "store"           // a limit of the store, or of its formulas
 	CodeQuota          Code = "quota"           // the cluster exceeds a default quota of its service
 	CodeSurcharge      Code = "surcharge"       // a service charges more for an old version
-	CodeDeviceStalls   Code = "device_stalls"   // stalls of the device could break a latency target
+	CodeDeviceStalls   Code = "device_stalls"   // only in plans of earlier releases: stalls could break a latency target
 )
 
 // The codes of the parts of a plan that verify does not test, besides CodeStore.

@@ -2,6 +2,7 @@ package planfile
 
 import (
 	"math"
+	"slices"
 	"strings"
 
 	"headroom/planner/model"
@@ -190,4 +191,11 @@ func Finite(v float64) *float64 {
 		return nil
 	}
 	return &v
+}
+
+// HasDefaultLatency reports whether the latency of reads or of writes is a default estimate.
+func (p *Plan) HasDefaultLatency() bool {
+	return slices.ContainsFunc(p.Origins, func(in InputOrigin) bool {
+		return (in.Input == "read_us" || in.Input == "write_us") && in.Origin == model.Default
+	})
 }

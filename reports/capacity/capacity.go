@@ -97,7 +97,11 @@ func addAnalysis(d *page.Document, p *Source) {
 	d.Add("states", "Utilization in each failure scenario", page.Text(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b))),
 		figureOrReason(stateFigure(b), "The plan lists no failure scenario."), serialNote(b),
 		collapseTable("Table", stateTable(b)), shadowPriceTable(p))
-	d.Add("latency", "Predicted latency", figureOrReason(latencyFigure(b), noLatencyText(p)), collapseTable("Table", latencyTable(b)))
+	title := "Predicted latency"
+	if p.HasDefaultLatency() {
+		title += " (default estimate)"
+	}
+	d.Add("latency", title, figureOrReason(latencyFigure(b), noLatencyText(p)), collapseTable("Table", latencyTable(b)))
 	d.Add("redundancy", "Recovery and durability", redundancyTable(p.Plan, b))
 	d.Place(page.Half, "uncertainty", "Probability by cluster size",
 		figureOrReason(probabilityFigure(p), "The plan has no probabilities by cluster size."), regretNote(p),

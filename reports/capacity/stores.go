@@ -87,8 +87,10 @@ func newStoreRow(s *planfile.StoreResult, p *planfile.Plan) storeRow {
 	} else if b := p.Best(); b != nil && len(b.States) > 0 {
 		healthy := b.States[0]
 		r.isPredicted = true
-		r.readP99 = optionalCell(scaleOptional(healthy.P99, 1e3), formatMillis(healthy.P99))
-		r.writeP99 = optionalCell(scaleOptional(healthy.WriteP99, 1e3), formatMillis(healthy.WriteP99))
+		if !p.HasDefaultLatency() { // the default is the same for all stores
+			r.readP99 = optionalCell(scaleOptional(healthy.P99, 1e3), formatMillis(healthy.P99))
+			r.writeP99 = optionalCell(scaleOptional(healthy.WriteP99, 1e3), formatMillis(healthy.WriteP99))
+		}
 		if p.Basis != nil && p.Basis.Model != nil {
 			seconds := new(r.machineFailover(p.Basis.Model.Failover.P50))
 			r.failover = optionalCell(scaleOptional(seconds, 1e3), formatDuration(seconds))

@@ -95,7 +95,13 @@ func printFit(out io.Writer, m *model.Model, r *fit.Report) {
 		t.AppendRow(table.Row{"memory per record",
 			fmt.Sprintf("%.0f B with a value of %.0f B; plans count %.0f B", b.Measured, b.ValueBytes, b.Predicted), originName(false)})
 	}
-	if m.Latency() {
+	for _, name := range slices.Sorted(maps.Keys(m.Curves)) {
+		for _, p := range m.Curves[name].Reads {
+			t.AppendRow(table.Row{fmt.Sprintf("read latency on %s at %s of the maximum", name, display.Percent(p.Load)),
+				fmt.Sprintf("p50 %.4g us, p99 %.4g us", p.P50.Value, p.P99.Value), originName(false)})
+		}
+	}
+	if !m.Read.IsZero() {
 		t.AppendRow(table.Row{"idle read latency",
 			fmt.Sprintf("p50 %.4g us, p99 %.4g us", m.Read.Quantile(0.5), m.Read.Quantile(0.99)), originName(m.UsesDefault("read_us"))})
 		t.AppendRow(table.Row{"idle write latency",

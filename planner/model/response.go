@@ -1,0 +1,139 @@
+package model
+
+import (
+	"math"
+	"slices"
+	"sort"
+)
+
+// The percentiles of a LatencyPoint.
+const (
+	P50 = iota
+	P99
+	P999
+	NumPercentiles
+)
+
+// Quantiles holds the quantile of each percentile.
+var Quantiles = [NumPercentiles]float64{0.5, 0.99, 0.999}
+
+// DefaultCurve is the latency of every store without measurements. Its intervals span the gets of Headroom, Valkey and
+// Aerospike at a light load on one virtual machine; see planner/docs/model.md.
+func DefaultCurve() LatencyCurve {
+	points := []LatencyPoint{{Load: 0.05, P50: Interval{137, 115, 163}, P99: Interval{660, 253, 1720}}}
+	return LatencyCurve{Reads: points, Writes: points, Copies: 1}
+}
+
+// Point returns the percentiles of d as a point without intervals.
+func (d Dist) Point(load float64) LatencyPoint {
+	at := func(percentile int) Interval {
+		v := d.Quantile(Quantiles[percentile])
+		return Interval{v, v, v}
+	}
+	return LatencyPoint{load, at(P50), at(P99), at(P999)}
+}
+
+// Response is the response time of one kind of operation as a function of the load. It follows the measured points
+// as closely as a function can that never falls, so that a search can rely on more nodes being no slower.
+type Response struct {
+	points []LatencyPoint
+	logs   [NumPercentiles][]float64 // the logarithm of the time at each point; nil if a point lacks the percentile
+}
+
+// NewResponse returns the response for valid points in order of load. There must be at least one.
+func NewResponse(points []LatencyPoint) *Response {
+	// minWidth keeps the weight of a point without an interval finite.
+	const minWidth = 0.1
+	r := &Response{points: points}
+	var weights []float64
+	for _, p := range points {
+		weights = append(weights, math.Pow(max(math.Log(p.P99.High/p.P99.Low), minWidth), -2))
+		for i, v := range []Interval{p.P50, p.P99, p.P999} {
+			r.logs[i] = append(r.logs[i], math.Log(v.Value))
+		}
+	}
+	if slices.Contains(r.logs[P999], math.Inf(-1)) {
+		r.logs[P999] = nil
+	}
+	for _, logs := range r.logs {
+		makeAscending(logs, weights)
+	}
+	return r
+}
+
+// makeAscending replaces each run of values that falls by its weighted mean. That is isotonic regression by pooling
+// adjacent violators.
+func makeAscending(values, weights []float64) {
+	for i := range values {
+		first, mean, weight := i, values[i], weights[i]
+		for first > 0 && values[first-1] > mean {
+			first--
+			weight += weights[first]
+			mean += (values[first] - mean) * weights[first] / weight
+		}
+		for j := first; j <= i; j++ {
+			values[j] = mean
+		}
+	}
+}
+
+// Has reports whether every point has the percentile.
+func (r *Response) Has(percentile int) bool { return r.logs[percentile] != nil }
+
+// At returns a percentile in microseconds. It is constant below the first point, and interpolated logarithmically between
+// points. Above the last point it grows as Slowdown does.
+func (r *Response) At(percentile int, load float64) float64 {
+	logs := r.logs[percentile]
+	i := sort.Search(len(logs), func(i int) bool { return r.points[i].Load > load })
+	switch i {
+	case 0:
+		return math.Exp(logs[0])
+	case len(logs):
+		return math.Exp(logs[i-1]) * (1 - r.points[i-1].Load) * Slowdown(load)
+	}
+	part := (load - r.points[i-1].Load) / (r.points[i].Load - r.points[i-1].Load)
+	return math.Exp(logs[i-1] + part*(logs[i]-logs[i-1]))
+}
+
+// Slowdown is the default growth of a response time with the load, where none was measured. It is that of every
+// percentile of an M/M/1 queue, and infinite from a load of 1.
+func Slowdown(load float64) float64 { return 1 / max(1-load, 0) }
+
+// Error returns the relative error of the p99 at its 90th percentile, from the median width of the intervals.
+func (r *Response) Error() float64 {
+	const normalQuantile975 = 1.96
+	var widths []float64
+	for _, p := range r.points {
+		widths = append(widths, p.P99.High/p.P99.Low)
+	}
+	slices.Sort(widths)
+	return math.Pow(widths[len(widths)/2], normalQuantile90/normalQuantile975/2) - 1
+}
+
+// loadError is the relative error of a predicted maximum throughput that make bench-planner accepts.
+const loadError = 0.15
+
+// P99Range returns the p99 over the loads that a predicted load may stand for, widened by the factor spread. The range
+// contains the interval of every point at one of those loads.
+func (r *Response) P99Range(load, spread float64) (low, high float64) {
+	from, to := load/(1+loadError), min(load*(1+loadError), (1+load)/2)
+	low, high = r.At(P99, from)/spread, r.At(P99, to)*spread
+	for _, p := range r.points {
+		if from <= p.Load && p.Load <= to {
+			low, high = min(low, p.P99.Low), max(high, p.P99.High)
+		}
+	}
+	return low, high
+}
+
+// ShareOfMaximum returns a rate as a share of the maximum throughput. use returns the utilization without wake-ups at a
+// multiple of that rate. The result is less than use(1) if batches grow with the rate.
+func ShareOfMaximum(use func(multiple float64) float64) float64 {
+	const rounds = 5 // each leaves less than half of the error, unless batches cause most of the cost
+	share, factor := 1.0, 0.0
+	for i := 0; i < rounds && share > 0 && math.Abs(factor-1) > 1e-12; i++ {
+		factor = use(1 / share)
+		share *= factor
+	}
+	return share
+}
