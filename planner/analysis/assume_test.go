@@ -142,11 +142,11 @@ func TestAnAssumptionCostsWhatItSays(t *testing.T) {
 }
 
 func TestNotKnowingTheCPUCosts(t *testing.T) {
-	q := randomCase{text: twoBillionRecords, typeNames: testCatalog(t)[:1], sets: []string{"storage=dram", "records=1M", "value-size=100B", "reads=3M/s", "writes=0/s"}}
+	q := randomCase{text: twoBillionRecords, typeNames: testCatalog(t)[:1], sets: []string{"storage=dram", "records=1M", "value-size=100B", "reads=12M/s", "writes=0/s"}}
 	a := q.plan(t).Assumptions
 	i := slices.IndexFunc(a, func(a planfile.Assumption) bool { return a.Input == "model.cpu" })
 	if i < 0 || a[i].Saves < 1 || !a[i].Prior {
-		t.Errorf("a range of 3 to 25 us a read is free: %+v", a)
+		t.Errorf("the range of the CPU costs is free: %+v", a)
 	}
 }
 

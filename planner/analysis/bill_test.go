@@ -35,25 +35,25 @@ func wantDollars(t *testing.T, what string, got, want float64) {
 //
 //	replication  100,000/s x 2,137 B x 1 replica = 213.7 MB/s = 523,034 GiB x $0.02 = $10,461
 //	clients      300,000/s x 2,267 B x 2/3 remote = 453.4 MB/s = 1,109,703 GiB x $0.02 = $22,194
-//	machines     15 x $0.686 x 730 h = $7,512
+//	machines     12 x $0.686 x 730 h = $6,009
 func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
 	p := planWithCatalogs(t, threeZones, "catalog.types=i4i.2xlarge")
 	best := p.Best()
-	if best.Nodes != 15 {
-		t.Fatalf("%d nodes, want 15", best.Nodes)
+	if best.Nodes != 12 {
+		t.Fatalf("%d nodes, want 12", best.Nodes)
 	}
 	b := best.Cost
 	wantDollars(t, "replication", b.Replication, 10_461)
 	wantDollars(t, "clients", b.Clients, 22_194)
-	wantDollars(t, "machines", b.Machines, 7512)
-	wantDollars(t, "total", b.USDPerMonth, 40_166)
-	wantDollars(t, "usd_per_hour, the machines alone", *best.USDPerHour*planfile.HoursPerMonth, 7512)
+	wantDollars(t, "machines", b.Machines, 6009)
+	wantDollars(t, "total", b.USDPerMonth, 38_664)
+	wantDollars(t, "usd_per_hour, the machines alone", *best.USDPerHour*planfile.HoursPerMonth, 6009)
 	sum := 0.0
 	for _, item := range p.CostItems {
 		sum += item.USDPerMonth
 	}
-	wantDollars(t, "the items together", sum, 40_166)
-	for _, want := range []string{"Total: $40,166 a month", "Cross-zone replication: $10,461", "Cross-zone client traffic: $22,194", "Not included: ", "in 3 zones"} {
+	wantDollars(t, "the items together", sum, 38_664)
+	for _, want := range []string{"Total: $38,664 a month", "Cross-zone replication: $10,461", "Cross-zone client traffic: $22,194", "Not included: ", "in 3 zones"} {
 		if !strings.Contains(p.Summary, want) {
 			t.Errorf("the summary lacks %q: %s", want, p.Summary)
 		}
@@ -108,12 +108,12 @@ func TestCandidatesRankByTheirTotal(t *testing.T) {
 }
 
 func TestTheBudgetCoversTheWholeBill(t *testing.T) {
-	r := parse(t, threeZones+"catalog: {types: [i4i.2xlarge]}\nbudget-usd-per-hour: 20\n") // the machines cost $10.29
+	r := parse(t, threeZones+"catalog: {types: [i4i.2xlarge]}\nbudget-usd-per-hour: 20\n") // the machines cost $8.23
 	p, err := Make(t.Context(), plan.Input{Requirements: r, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p.Answer != nil || !slices.ContainsFunc(p.Remedies, func(r planfile.Remedy) bool { return r.Set == "budget-usd-per-hour=55.03" }) {
+	if p.Answer != nil || !slices.ContainsFunc(p.Remedies, func(r planfile.Remedy) bool { return r.Set == "budget-usd-per-hour=52.97" }) {
 		t.Error(p.Summary)
 	}
 }

@@ -292,9 +292,10 @@ func TestBiggerMachinesNeverNeedMore(t *testing.T) {
 }
 
 func TestScalingEverythingScalesTheNodes(t *testing.T) {
-	a := cachedPlan(t, flashRequirements)
+	const noRebuildTarget = "targets.rebuild=0s" // the load of a rebuild does not grow with the cluster
+	a := cachedPlan(t, flashRequirements, noRebuildTarget)
 	for _, k := range []int{2, 4} {
-		b := cachedPlan(t, flashRequirements, fmt.Sprintf("a.records=%dM", 400*k), fmt.Sprintf("b.records=%dM", 50*k), fmt.Sprintf("a.reads=%dk/s", 150*k),
+		b := cachedPlan(t, flashRequirements, noRebuildTarget, fmt.Sprintf("a.records=%dM", 400*k), fmt.Sprintf("b.records=%dM", 50*k), fmt.Sprintf("a.reads=%dk/s", 150*k),
 			fmt.Sprintf("b.reads=%dk/s", 50*k), fmt.Sprintf("a.writes=%dk/s", 50*k))
 		for _, kind := range []string{"even", "memory"} {
 			x, y := fewestNodesOf(a, kind), fewestNodesOf(b, kind)

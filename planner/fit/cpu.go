@@ -55,12 +55,17 @@ const (
 	minCPUBoundRate = 2500
 )
 
-// cpuPriors returns the priors of all terms, in microseconds, for the store of the runs.
-func cpuPriors(runs []*observation) [numTerms]model.Triple {
-	p := model.Priors()
-	if len(runs) > 0 {
-		p = cmp.Or(runs[0].store.Priors(), runs[0].store.Defaults())
+// priorModel returns the costs from which the fit starts, for the store of the runs.
+func priorModel(runs []*observation) *model.Model {
+	if len(runs) == 0 {
+		return model.Priors()
 	}
+	return cmp.Or(runs[0].store.Priors(), runs[0].store.Defaults())
+}
+
+// cpuPriors returns the priors of all terms, in microseconds.
+func cpuPriors(runs []*observation) [numTerms]model.Triple {
+	p := priorModel(runs)
 	priors := [numTerms]model.Triple{deviceReadTerm: {P10: 2, P50: 12, P90: 50}, deviceWriteTerm: {P10: 0.5, P50: 3, P90: 30},
 		deviceWakeTerm: {P10: 5, P50: 30, P90: 100}, idleTerm: model.Point(p.IdleCPU).Widen(0.5)}
 	for i, cost := range p.CPUCosts() {
@@ -229,6 +234,13 @@ func (f *fitter) fitCPU() {
 	known := identifiedTerms(f.cpuRuns)
 	if len(f.cpuRuns) > 0 {
 		f.cpuFit = regressRobust(f.cpuRuns, estimateNoise(f.cpuRuns, known))
+	}
+	if slices.Contains(known[:], true) { // the defaults are for tuned machines, and too low beside the measured costs
+		prior := priorModel(f.cpuRuns)
+		for i, cost := range prior.CPUCosts() {
+			*f.model.CPUCosts()[i] = *cost
+		}
+		f.model.FlashReadCPU = prior.FlashReadCPU
 	}
 	var missing []string
 	for i, cost := range f.model.CPUCosts() {

@@ -123,7 +123,7 @@ func TestIntervalOfAFittedCost(t *testing.T) {
 		f.fitCPU()
 		spread := 1.2815516 / math.Sqrt(1.0/16+float64(n)/(10*noise*10*noise))
 		expect.Digits(t, fmt.Sprint("read cost of ", n, " runs"), f.model.ReadCPU, model.Between(10-spread, 10, 10+spread))
-		expect.Equal(t, "write cost", f.model.WriteCPU, model.Priors().WriteCPU)
+		expect.Equal(t, "write cost", f.model.WriteCPU, readCostOnly{}.Priors().WriteCPU)
 		expect.Equal(t, "unmeasured", strings.Join(f.model.Unmeasured, " "), strings.Join(termFields[1:], " "))
 		wantNear(t, "idle time", f.model.IdleCPU, 1e-6, 1e-3)
 	}

@@ -13,6 +13,7 @@ import (
 	"headroom/loadgen/result"
 	"headroom/planner/fit"
 	"headroom/planner/model"
+	"headroom/planner/store/headroom"
 )
 
 // truth is what the synthetic nodes cost, in microseconds.
@@ -357,7 +358,7 @@ func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
 	idle := synthetic{id: "idle", nodes: 3, reads: 100, write: 10, value: 100}
 	idle.save(t, root)
 	m, r := made(t, fit.Config{Runs: []string{root}})
-	if m.ReadCPU != model.Priors().ReadCPU || !m.UsesDefault("read_cpu_us") || len(r.Next) != len(fit.Probes())+1 {
+	if m.ReadCPU != headroom.New("").Defaults().ReadCPU || !m.UsesDefault("read_cpu_us") || len(r.Next) != len(fit.Probes())+1 {
 		t.Fatalf("read CPU %v, unmeasured %v, next %q", m.ReadCPU, m.Unmeasured, r.Next)
 	}
 	for _, p := range fit.Probes() {

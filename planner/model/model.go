@@ -192,9 +192,8 @@ func (m *Model) Latency() bool {
 	return !m.Prior && (len(m.Curves) > 0 || !m.Read.IsZero() && !m.Write.IsZero())
 }
 
-// Priors returns the default model of Headroom. Its values were measured on a virtual machine with
-// two AMD EPYC cores (make bench-cpu), and its ranges are wide enough for other machines. It
-// predicts no latency.
+// Priors returns a model of Headroom that was measured on a virtual machine with two AMD EPYC cores (make bench-cpu),
+// with ranges that are wide enough for other machines. Every store's defaults start from it, and replace its CPU costs.
 func Priors() *Model {
 	return &Model{
 		Format: Format, Name: "shipped priors", Prior: true,

@@ -41,12 +41,13 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 	deviceReads := some(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })
 	commits := some(func(n requirements.Namespace) bool { return n.Flash && n.SyncWrite })
 	name, dev := m.PlanDevice()
-	curves := [...]model.LatencyCurve{DefaultLatency: model.DefaultCurve(), DeviceCurve: {}}
+	curves := [DeviceCurve + 1]model.LatencyCurve{DefaultLatency: model.DefaultCurve()}
 	if m.Latency() {
 		curves[MemoryCurve], curves[DeviceCurve] = m.Curves[model.InMemory], m.Curves[name]
 	}
 	if m.Latency() && !m.Read.IsZero() {
-		curves[IdleLatency] = model.LatencyCurve{Reads: []model.LatencyPoint{m.Read.Point(0)}, Writes: []model.LatencyPoint{m.Write.Point(0)}}
+		curves[IdleLatency] = model.LatencyCurve{Reads: []model.LatencyPoint{m.Read.Point(0)},
+			Writes: []model.LatencyPoint{m.Write.Point(0)}}
 	}
 	if !deviceReads {
 		curves[DeviceCurve].Reads = nil

@@ -46,7 +46,7 @@ func TestScreeningChangesNoDecision(t *testing.T) {
 
 func TestAFailedSearchReportsAnExactProbability(t *testing.T) {
 	t.Parallel()
-	pl := examplePlanner(t, "fraud", "draws=150", "catalog.types=r6gd.large", "max-nodes=72")
+	pl := examplePlanner(t, "fraud", "draws=150", "catalog.types=r6gd.large", "max-nodes=44")
 	c := pl.Candidates()[0]
 	pl.Bound(c)
 	pl.FindFewest(c, 1)

@@ -34,7 +34,7 @@ func (d *Demand) BusiestSection(s *Shape, sp *Spread, cpu *CPUUse, k *Machine) S
 				need *= pair / (sp.Masters * replicas)
 			}
 		case store.DeviceReads:
-			need = serve * d.FlashReads * perMicrosecond
+			need = serve * d.FlashReads * k.DeviceCPU * k.dedicatedCoreFactor
 		case store.DeviceWrites:
 			need = take * d.flashWrites * perMicrosecond
 		case store.Writes:

@@ -254,6 +254,7 @@ func TestNodeCPUByPurpose(t *testing.T) {
 func TestSerialSections(t *testing.T) {
 	fx := flashFixture(t, "hot-key-share=0.1")
 	fx.machineType().Provider, fx.machineType().Speed, fx.machineType().Cores = "aws", 0.5, 4
+	fx.Model.FlashReadCPU = 5
 	d, k := fx.medians()
 	s, cpu := skewedShape(), &CPUUse{Reads: 0.7, Writes: 0.3, Replicas: 0.5, Waking: 0.9}
 	instances := func(n store.Node) float64 { return 100*n.VCPUs + 10*n.Peers + n.Devices } // 832
@@ -276,7 +277,7 @@ func TestSerialSections(t *testing.T) {
 	f(store.ReplicatedWrites, false, 0, replicated, 0.5)
 	f(store.ReplicatedWrites, true, 0, replicated/3, 0.5)
 	f(store.ReplicatedWrites, true, 0.24, replicated*0.24/0.6, 0.5)
-	f(store.DeviceReads, false, 0, 0.37*160e3*2e-6*0.66, 0.5)
+	f(store.DeviceReads, false, 0, 0.37*160e3*5*2e-6*0.66, 0.5)
 	f(store.DeviceWrites, false, 0, 0.82*40e3*2e-6*0.66, 0.5)
 	f(store.ReplicaBytes, false, 0.24, (0.1+0.9*0.24)*82.4e6, 0.4*5e9/8)
 

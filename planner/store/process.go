@@ -47,9 +47,10 @@ const (
 	AllRequests Path = iota + 1
 	// ReplicatedWrites is the path of replicated writes. Section.Cost is a share of their modeled CPU time.
 	ReplicatedWrites
-	// DeviceReads and DeviceWrites are the paths of device I/O. Section.Cost is in microseconds per record, on a core
-	// of the catalog's reference processor.
+	// DeviceReads is the path of reads from devices. Section.Cost is a share of the CPU time that the device adds to them.
 	DeviceReads
+	// DeviceWrites is the path of writes to devices. Section.Cost is in microseconds per record, on a core of the
+	// catalog's reference processor.
 	DeviceWrites
 	// ReplicaBytes is the path of replication traffic. Section.Cost is a share of the bytes that are replicated to the
 	// busiest peer. Each instance is one network flow, which a provider may limit.

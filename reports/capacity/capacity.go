@@ -225,7 +225,7 @@ func evidenceVerdicts(p *Source) page.Verdicts {
 	switch {
 	case p.Model.Prior:
 		add("warn", "Default estimates",
-			"nothing was measured, so the plan uses default performance estimates and predicts no latency; run headroom-planner size or fit to calibrate them")
+			"nothing was measured, so the plan uses default performance estimates; run headroom-planner size or fit to calibrate them")
 	case p.Model.PriorCPU:
 		add("warn", "Default estimates", "the model was fitted, but some or all of its CPU costs are default estimates")
 	}

@@ -70,24 +70,20 @@ func (s *server) ID() model.StoreID           { return s.id }
 func (s *server) Traits() *store.Traits       { return &s.traits }
 func (s *server) Topology() topology.Topology { return partitioned.Topology{} }
 
-// Defaults returns costs that match the published result in planner/docs/accuracy.md. There, a read from memory
-// takes 4.7 us of core time at a p99 below 1 ms. That load is assumed to be 80% of the maximum throughput. The
-// costs of writes and migrations are estimates.
+// Defaults returns CPU costs in the ratio to Headroom's that was measured side by side; see planner/docs/stores.md. A get
+// takes 0.93 times the CPU time of Headroom's, a put 1.04 times, and a put with two replicas 1.23 times. The other costs
+// are estimates.
 func (s *server) Defaults() *model.Model {
 	m, t := model.Priors(), model.Between
 	m.Store = Name
 	m.StoreVersion = s.id.Version
 	m.ReplicaKiBCPU = model.Triple{}
-	m.ReadCPU = t(0.7, 1.1, 2)
-	m.WriteCPU = t(2, 4, 10)
-	m.ReplicaCPU = t(4, 7, 14)
-	m.BatchCPU, m.ReplicaBatchCPU = t(2, 2.7, 4.5), t(3, 6, 14)
+	m.ReadCPU, m.BatchCPU = t(0.75, 0.95, 1.3), t(3.8, 4.7, 5.9)
+	m.WriteCPU = t(2.4, 5.3, 8.2)
+	m.ReplicaCPU, m.ReplicaBatchCPU = t(7.5, 14.3, 23), t(6, 13, 24)
 	m.WakeCPU, m.ReplicaWakeCPU = t(5, 12, 25), t(10, 24, 50)
 	m.PerKiBCPU = t(0.2, 0.5, 1.5)
-	// fio needs 9.5 us of CPU time per read on a virtual machine (make bench-cpu, AMD EPYC). That machine's network
-	// calls are four times as slow as in the published benchmarks, which suggests 2.3 us on the published hardware.
-	// The estimate is the geometric mean of 9.5 and 2.3.
-	m.FlashReadCPU = 4.7
+	m.FlashReadCPU = 6.5
 	m.MigrateCPU = t(4, 10, 25)
 	m.RequestBytes = t(100, 130, 180)
 	m.MigrateBytes, m.MigrateRecords = t(50e6, 100e6, 200e6), t(20e3, 40e3, 100e3)

@@ -1,7 +1,6 @@
 package aerospike
 
 import (
-	"math"
 	"strings"
 	"testing"
 
@@ -64,9 +63,8 @@ func TestDocumentedLimitsAndCosts(t *testing.T) {
 		l.MinMark != 0.5 || d.TombstoneBytes != 64 {
 		t.Errorf("%+v, %+v; want 256 nodes, 70%% of memory, 50%% of a device, a mark of 50%% and tombstones of 64 bytes", l, d)
 	}
-	// The published read takes 4.7 us at 80% of the maximum.
-	if m := s.Defaults(); math.Abs(m.ReadCPU.P50+m.BatchCPU.P50-0.8*4.7) > 0.05 || m.EmptyBytes != 1<<30 {
-		t.Errorf("a read takes %v + %v us, and an empty node %g bytes; want 3.8 us and 1 GiB", m.ReadCPU, m.BatchCPU, m.EmptyBytes)
+	if m := s.Defaults(); m.EmptyBytes != 1<<30 {
+		t.Errorf("an empty node takes %g bytes, want 1 GiB", m.EmptyBytes)
 	}
 	f := func(name int, bin, set, value float64, valid bool) {
 		t.Helper()

@@ -59,7 +59,19 @@ func New(string) store.Store {
 func (*headroomStore) ID() model.StoreID           { return model.StoreID{Name: Name} }
 func (s *headroomStore) Traits() *store.Traits     { return &s.traits }
 func (*headroomStore) Topology() topology.Topology { return partitioned.Topology{} }
-func (*headroomStore) Defaults() *model.Model      { return model.Priors() }
+
+// Defaults returns CPU costs in the ratio to Valkey's that was measured side by side; see planner/docs/stores.md. A get
+// takes 1.2 times the CPU time of Valkey's, a put 1.59 gets, and a put with two replicas 3.75 gets.
+func (*headroomStore) Defaults() *model.Model {
+	m, t := model.Priors(), model.Between
+	m.ReadCPU, m.BatchCPU = t(0.8, 1, 1.4), t(4.1, 5.1, 6.4)
+	m.WriteCPU = t(2, 4.5, 7)
+	m.ReplicaCPU, m.ReplicaBatchCPU = t(5, 9.5, 15), t(6, 13, 24)
+	m.WakeCPU, m.ReplicaWakeCPU = t(5, 12, 25), t(10, 24, 50)
+	m.PerKiBCPU = t(0.45, 0.9, 2.3)
+	m.FlashReadCPU = 6.5
+	return m
+}
 
 func (*headroomStore) Check(n *requirements.Namespace) error {
 	if len(n.Name) > record.MaxNamespace {

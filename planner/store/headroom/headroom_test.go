@@ -130,7 +130,7 @@ func TestSerialSections(t *testing.T) {
 		{store.ReplicatedWrites, 0.26, true, [3]float64{2, 3, 32}},
 		{store.ReplicaBytes, 1, false, [3]float64{1, 1, 1}},
 		{store.AllRequests, 0.08, false, [3]float64{1, 12, 32}},
-		{store.DeviceReads, 12.5, false, [3]float64{2 * 2, 4 * 6, 3 * 8}},
+		{store.DeviceReads, 0.92, false, [3]float64{2 * 2, 4 * 6, 3 * 8}},
 		{store.DeviceWrites, 1.45, false, [3]float64{2, 4, 3}},
 	}
 	var got []row

@@ -29,7 +29,7 @@ func serialSections() []store.Section {
 		},
 		{Name: "the network flow to the busiest peer", Path: store.ReplicaBytes, Cost: 1, Instances: one},
 		{Name: "the readers of the UDP port", Path: store.AllRequests, Cost: 0.08, Instances: sockets},
-		{Name: "the readers of the devices", Path: store.DeviceReads, Cost: 12.5, Instances: readers},
+		{Name: "the readers of the devices", Path: store.DeviceReads, Cost: 0.92, Instances: readers},
 		{
 			Name:      "the write locks of the devices",
 			Path:      store.DeviceWrites,

@@ -10,7 +10,7 @@ import (
 // Defaults returns the CPU costs of one process without TLS, and the rates of one full
 // synchronization. The CPU costs follow the published results in planner/docs/accuracy.md: a
 // command takes about 1.1 us in a long pipeline, and 4 to 6 us without pipelining. The ranges leave out the
-// differences between machines, which Model.Transfer covers.
+// differences between machines, which Model.Transfer covers. The defaults of the other stores are derived from these.
 func (s *server) Defaults() *model.Model {
 	m, t := model.Priors(), model.Between
 	m.Store = s.id.Name
