@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/disk"
+	"headroom/node/disk/faulty"
 	"headroom/node/record"
 )
 
@@ -28,16 +30,29 @@ type driftingStore struct {
 	keys     int // all keys so far are below it
 	stamp    int
 	peakHeld int64
+	// minLiveShare is the least live data, as a share of the threshold, at which writes may stop.
+	minLiveShare float64
 }
 
 func newDriftingStore(t *testing.T, seed uint64, cfg Config) *driftingStore {
 	s := &driftingStore{Engine: open(t, cfg), t: t, rng: rand.New(rand.NewPCG(seed, 73)), want: map[int][]byte{}}
+	s.minLiveShare = 0.99
 	s.text = orderText(seed, seed, record.MaxSize+1<<10)
 	return s
 }
 
 // share returns the usage as a share of the stop-writes threshold.
 func (s *driftingStore) share() float64 { return s.Fullness(0, 0) }
+
+// liveShare is like share, but counts only the bytes of records.
+func (s *driftingStore) liveShare() float64 {
+	st := s.Stats()
+	share := float64(st.IndexBytes+st.DataBytes) / (0.9 * float64(s.memory.Limit.Load()))
+	for _, v := range s.volumes() {
+		share = max(share, float64(v.liveBytes)/(0.7*float64(len(v.blocks)*v.blockCapacity())))
+	}
+	return share
+}
 
 // write writes a record as a client or as a replica, and reports whether the engine accepted it. It fails the test if
 // that disagrees with the engine's statistics.
@@ -55,6 +70,9 @@ func (s *driftingStore) write(k, size int) bool {
 	})
 	if stopped != (err != nil) {
 		s.t.Fatalf("a write of %d bytes at %.3f of the threshold returned %v: %+v", size, s.share(), err, s.Stats())
+	}
+	if live := s.liveShare(); stopped && live < s.minLiveShare {
+		s.t.Fatalf("writes stopped with live data at %.3f of the threshold", live)
 	}
 	if err == nil {
 		s.want[k] = body
@@ -190,15 +208,55 @@ func TestWritesSucceedWhileLiveDataIsBelowTheLimit(t *testing.T) {
 					cfg.Log.InMemory, cfg.Log.Serial = storage == "data-in-memory", true
 					cfg.Log.WriteBlock, cfg.Log.StopUsed = 128<<10, DefaultStopUsed
 					t.Cleanup(func() { cfg.Log.Devices[0].Close() })
-					most = cfg.Log.WriteBlock / 4
+					most = cfg.Log.WriteBlock/int(1+seed%2*3) - 256
 				}
 				cfg.MemoryLimit, cfg.Compression = limit, seed%3 == 2
 				s := newDriftingStore(t, seed, cfg)
+				if storage != "memory" && most > cfg.Log.WriteBlock/2 {
+					s.minLiveShare = 0.5 // a record may leave half of its block empty
+				}
 				s.drift(int(limit>>14), most)
 				if s.peakHeld > limit+partlyFilledSpans {
 					t.Errorf("%d bytes were held with a limit of %d", s.peakHeld, limit)
 				}
 			})
+		}
+	}
+}
+
+// In these cases the blocks run out before live data reaches the threshold.
+func TestADeviceThatRunsOutOfBlocksReportsThatWritesAreStopped(t *testing.T) {
+	const block = 128 << 10
+	for _, c := range []struct{ blocks, size int }{{128, block * 55 / 100}, {64, block * 34 / 100}, {20, 1000}} {
+		cfg := crashConfig(disk.NewMemory("dev", volumeHeaderSize+int64(c.blocks)*block, crashAlign), faulty.NewDir(), false)
+		cfg.Log.WriteBlock = block
+		s := newDriftingStore(t, 1, cfg)
+		fill := func() (err error) {
+			for ; err == nil; s.keys++ {
+				d := numbered(s.keys)
+				if err = s.retry(func() error { return s.Put(&d, versioned(0), s.text[:c.size]) }); err == nil {
+					s.want[s.keys] = s.text[:c.size]
+				}
+			}
+			return err
+		}
+		if err := fill(); !errors.Is(err, ErrDeviceFull) || !s.Stats().StopWrites || s.share() < 1 || s.Defragment() {
+			t.Fatalf("%+v: Put returned %v at %.2f of the threshold: %+v", c, err, s.share(), s.Devices())
+		}
+		full := len(s.want)
+		s.remove(func(int) bool { return s.rng.IntN(2) == 0 })
+		work(t, s.Engine)
+		if s.Stats().StopWrites {
+			t.Errorf("%+v: writes are stopped after deletes: %+v", c, s.Devices())
+		}
+		if err := fill(); !errors.Is(err, ErrDeviceFull) || len(s.want) < full*8/10 {
+			t.Errorf("%+v: %v with %d records, although %d fitted before", c, err, len(s.want), full)
+		}
+		for p := range cluster.Partitions {
+			s.Drop(p)
+		}
+		if work(t, s.Engine); s.Devices()[0].UsedBytes != 0 {
+			t.Errorf("%+v: dropped, but %+v", c, s.Devices())
 		}
 	}
 }

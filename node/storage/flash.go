@@ -234,7 +234,12 @@ func (l *log) shouldStopWrites(p int) bool {
 }
 
 func (v *volume) writesStoppedLocked() bool {
-	return v.fileSystemFull || v.liveBytes*100 > int64(len(v.blocks))*int64(v.blockCapacity())*int64(v.log.cfg.StopUsed)
+	return v.fileSystemFull || v.usedLocked()*100 > int64(len(v.blocks))*int64(v.blockCapacity())*int64(v.log.cfg.StopUsed)
+}
+
+// outOfBlocksLocked reports whether only reserved blocks are left. A small device gets there below StopUsed.
+func (v *volume) outOfBlocksLocked() bool {
+	return len(v.freeBlocks)+len(v.pendingFree) <= defragReserveBlocks+deleteReserveBlocks && !v.canDefragLocked()
 }
 
 // DeviceStats describes one device.
@@ -243,7 +248,7 @@ type DeviceStats struct {
 	Slot       int
 	Err        error // why the device was marked failed; nil if it works
 	StopWrites bool
-	UsedBytes  int64 // bytes of live records
+	UsedBytes  int64 // bytes of live records, and of blocks that large records leave partly empty
 	SizeBytes  int64
 	FreeBlocks int // blocks that are free, or will be after the next sync
 	Blocks     int
@@ -267,8 +272,8 @@ func (e *Engine) Devices() []DeviceStats {
 			VolumeStats: v.stats,
 			Slot:        i,
 			Err:         v.failure,
-			StopWrites:  v.writesStoppedLocked(),
-			UsedBytes:   v.liveBytes,
+			StopWrites:  v.writesStoppedLocked() || v.outOfBlocksLocked(),
+			UsedBytes:   v.usedLocked(),
 			SizeBytes:   v.dev.Size(),
 			FreeBlocks:  len(v.freeBlocks) + len(v.pendingFree),
 			Blocks:      len(v.blocks),

@@ -21,13 +21,13 @@ func (e *Engine) Fullness(p, extra int) (f float64) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return max(f, float64(v.liveBytes+int64(extra))/v.capacityLocked())
+	return max(f, float64(v.usedLocked()+int64(extra))/v.capacityLocked())
 }
 
 // capacityLocked returns the number of live bytes at which clients' writes stop.
 func (v *volume) capacityLocked() float64 {
 	if v.fileSystemFull { // the file system has no space
-		return float64(max(v.liveBytes, 1))
+		return float64(max(v.usedLocked(), 1))
 	}
 	return v.nominalCapacity()
 }
@@ -35,8 +35,18 @@ func (v *volume) capacityLocked() float64 {
 // nominalCapacity is like capacityLocked, but assumes that the file system has space. On a small
 // device, or with a high StopUsed, writes reach the reserved blocks before they reach StopUsed.
 func (v *volume) nominalCapacity() float64 {
-	pct := min(len(v.blocks)*v.log.cfg.StopUsed, max(len(v.blocks)-defragReserveBlocks-deleteReserveBlocks, 1)*maxSparsePct)
-	return float64(pct) * float64(v.blockCapacity()) / 100
+	return float64(min(len(v.blocks)*v.log.cfg.StopUsed, v.usablePct())) * float64(v.blockCapacity()) / 100
+}
+
+// usablePct returns the space that defragmentation can provide for clients' writes, in percent of a block.
+func (v *volume) usablePct() int {
+	return max(len(v.blocks)-defragReserveBlocks-deleteReserveBlocks, 1) * maxSparsePct
+}
+
+// usedLocked returns the live bytes, plus the blocks' tails as far as they do not fit above the stop-writes threshold.
+func (v *volume) usedLocked() int64 {
+	spare := int64(v.usablePct())*int64(v.blockCapacity())/100 - int64(v.nominalCapacity())
+	return v.liveBytes + max(v.tailBytes-spare, 0)
 }
 
 // Size returns the length of a record's body in bytes, or zero if there is none. It reads no device. For a

@@ -33,7 +33,7 @@ func (e *Engine) Usages() (list []Usage) {
 	fullest := Usage{Cost: func(size int) int64 { return int64(storedRecordSize(size)) }}
 	for _, v := range e.volumes() {
 		v.mu.Lock()
-		used := v.liveBytes
+		used := v.usedLocked()
 		capacity := v.nominalCapacity()
 		works := v.failure == nil
 		v.mu.Unlock()

@@ -82,9 +82,12 @@ type block struct {
 	seq       uint64
 	liveBytes uint32 // bytes of records that the index points to
 	state     blockState
+	tailKiB   uint16 // the unused end of the block, if that alone makes it sparse; zero after a restart
 	// liveRecordsBySector counts the live records in each device block. It is nil if they are not counted.
 	liveRecordsBySector []uint8
 }
+
+func (b *block) tailBytes() uint32 { return uint32(b.tailKiB) << 10 }
 
 // buffer is a block in memory that is being filled, being written, or cached for reads.
 type buffer struct {
@@ -130,6 +133,7 @@ type volume struct {
 	freeBlocks      []uint32      // free blocks, in the order in which they were freed
 	sparseSearchPos uint32        // block at which the search for a sparse block continues
 	pendingFree     []pendingFree // empty blocks that become free with a sync
+	tailBytes       int64         // sum of the blocks' tails
 	defragQueue     []uint32      // blocks queued for defragmentation
 
 	// Buffers.
@@ -224,6 +228,11 @@ func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer,
 		return nil, ErrDeviceFull
 	}
 	if b := v.openBuffers[why]; b != nil {
+		// No record spans two blocks, so defragmentation cannot free the tails that large records leave.
+		if tail := v.writeBlockSize - b.off; tail*100 > v.writeBlockSize*(100-maxSparsePct) {
+			v.blocks[b.block].tailKiB = uint16(tail >> 10)
+			v.tailBytes += int64(v.blocks[b.block].tailBytes())
+		}
 		v.closeBufferLocked(b, why)
 	}
 	return v.beginBufferLocked(why), nil
@@ -236,7 +245,7 @@ const maxSparsePct = 90
 // canDefragLocked reports whether defragmentation can free blocks.
 func (v *volume) canDefragLocked() bool {
 	used := len(v.blocks) - len(v.freeBlocks) - len(v.pendingFree)
-	return v.liveBytes*100 < int64(used)*int64(v.blockCapacity())*maxSparsePct
+	return (v.liveBytes+v.tailBytes)*100 < int64(used)*int64(v.blockCapacity())*maxSparsePct
 }
 
 // slackBlocks returns the number of blocks, beyond the reserves, that client writes leave free while defragmentation can
@@ -316,6 +325,7 @@ func (v *volume) reclaimIfSparseLocked(n uint32) {
 	case b.state != blockUsed && b.state != blockDefragQueued && b.state != blockMoving:
 	case b.liveBytes == 0:
 		v.stats.Freed++
+		v.tailBytes -= int64(b.tailBytes())
 		b.state = blockPendingFree // takeDefragBlock skips the block if it is in defragQueue
 		v.pendingFree = append(v.pendingFree, pendingFree{block: n, appendSeq: v.appendSeq})
 	case b.state == blockUsed && int(b.liveBytes)*100 < v.log.cfg.LowWater*v.blockCapacity():

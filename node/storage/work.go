@@ -276,9 +276,9 @@ func (v *volume) takeSparsestBlockLocked() (n uint32, seq uint64, ok bool) {
 	least := uint32(v.blockCapacity() * maxSparsePct / 100)
 	for range min(maxSparseSearch, len(v.blocks)) {
 		v.sparseSearchPos = (v.sparseSearchPos + 1) % uint32(len(v.blocks))
-		if b := &v.blocks[v.sparseSearchPos]; b.state == blockUsed && b.liveBytes < least {
+		if b := &v.blocks[v.sparseSearchPos]; b.state == blockUsed && b.liveBytes+b.tailBytes() < least {
 			n, seq, ok = v.sparseSearchPos, b.seq, true
-			least = b.liveBytes
+			least = b.liveBytes + b.tailBytes()
 		}
 	}
 	if ok {
