@@ -156,7 +156,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "eviction cannot bring {{ $labels.namespace }} below evict-used on {{ $labels.instance }}"
-          do: "Records without a TTL and tombstones fill the namespace. Add memory, device space or a node before writes stop."
+          do: "Records without a TTL and tombstones fill the namespace, or the limit of this node is far below the others. Raise the limit or add a node before writes stop."
       - alert: HeadroomReplicasSetAside
         expr: max by (job, cluster, namespace) (headroom_replicas_set_aside) > 0
         for: 5m

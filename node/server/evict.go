@@ -77,6 +77,8 @@ func (n *Node) runEviction(ctx context.Context, ns *namespace) {
 func (n *Node) logEviction(ns *namespace, was, is evictionState, pct float64) {
 	log := n.log.With("namespace", ns.cfg.Name, "used_pct", fmt.Sprintf("%.1f", pct), "evict_used", ns.currentConfig().EvictUsed)
 	switch {
+	case is == evictStalled && ns.Eviction.HoldsBack():
+		log.Error("eviction is held back, because it would remove most records from all nodes: correct this node's limits, or lower them on all nodes")
 	case is == evictStalled:
 		log.Error("eviction is stalled: records without a TTL and tombstones keep the usage above evict-used; raise the limit, or add nodes")
 	case is == evictSoon && was < is:

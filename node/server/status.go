@@ -144,6 +144,9 @@ type StatusNamespace struct {
 	Dictionaries         int `json:"dictionaries"`
 	RetiringDictionaries int `json:"retiring_dictionaries"`
 
+	// EvictionHeldBack reports that the node does not evict, because its limit is far below its usage and the other nodes' limits.
+	EvictionHeldBack bool `json:"eviction_held_back,omitempty"`
+
 	// RejectedEarly counts the writes that did not fit in memory although StopWrites was false.
 	// Only nodes of release 0.5 report any.
 	RejectedEarly uint64 `json:"writes_rejected_early"`
@@ -509,6 +512,7 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	}
 	ns.addCompressionStats(&s)
 	s.Eviction = ns.evictionState(s.UsedPct).String()
+	s.EvictionHeldBack = ns.Eviction.HoldsBack()
 	if ns.cfg.CommitMaster {
 		s.Commit = "master"
 	}

@@ -147,7 +147,7 @@ func (n *Node) receiveControlFrame(c framing.Conn, s *Session, h wire.Header, pa
 	case h.Kind == wire.KindProgress:
 		n.receiveProgress(c, s.Peer, h, payload)
 	case h.Kind == wire.KindCutoffs:
-		n.receiveCutoffs(c, s.Peer, payload)
+		n.receiveCutoffs(c, s.Peer, h, payload)
 	case h.Kind == wire.KindSeal:
 		n.receiveSeal(c, s.Peer, payload)
 	case h.Kind == wire.KindLosses || h.Kind == wire.KindLossesKnown:

@@ -93,8 +93,8 @@ func (s reclaimAdapter) Deliveries() *xdr.Deliveries {
 }
 
 // receiveCutoffs handles a member's KindCutoffs message.
-func (n *Node) receiveCutoffs(c framing.Conn, from cluster.NodeID, payload []byte) {
-	var m wire.Cutoffs
+func (n *Node) receiveCutoffs(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+	m := wire.Cutoffs{Capacity: h.ID}
 	err := m.Parse(payload)
 	theirs, bad := storage.ParseCutoffs(m.Cutoffs)
 	if err = errors.Join(err, bad); err != nil {
@@ -105,5 +105,5 @@ func (n *Node) receiveCutoffs(c framing.Conn, from cluster.NodeID, payload []byt
 	if at < 0 {
 		return
 	}
-	n.spaces[at].Eviction.Receive(from, theirs, m.WantReply)
+	n.spaces[at].Eviction.Receive(from, theirs, &m)
 }

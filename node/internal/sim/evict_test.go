@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/framing"
 	"headroom/node/record"
@@ -41,15 +43,16 @@ const (
 // cacheRun drives a namespace with eviction, and remembers the last write of each key.
 type cacheRun struct {
 	discardConn
-	t         *testing.T
-	d         *Data
-	threshold int
-	pad       int
-	last      map[int]uint64 // the number of the last write; zero after a delete
-	writes    uint64
-	failed    map[wire.Status]int
-	sent      []func() // sends each write
-	busy      []uint64 // the writes to repeat, as a client would
+	t           *testing.T
+	d           *Data
+	threshold   int
+	pad         int
+	thresholdOf map[cluster.NodeID]int // overrides threshold for individual nodes
+	last        map[int]uint64         // the number of the last write; zero after a delete
+	writes      uint64
+	failed      map[wire.Status]int
+	sent        []func() // sends each write
+	busy        []uint64 // the writes to repeat, as a client would
 }
 
 func newCacheRun(t *testing.T, nodes int, c SpaceConfig, threshold, pad int) *cacheRun {
@@ -110,7 +113,7 @@ func (r *cacheRun) run(d time.Duration) {
 			r.sent[id]()
 		}
 		r.d.eachSpace(func(s *space) {
-			s.Eviction.SetThreshold(r.threshold)
+			s.Eviction.SetThreshold(cmp.Or(r.thresholdOf[s.p.n.ID], r.threshold))
 			s.Eviction.Step()
 		})
 		if err := r.d.W.Run(10 * time.Millisecond); err != nil {

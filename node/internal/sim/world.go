@@ -198,11 +198,11 @@ func fnvWord(h, v uint64) uint64 {
 // arenaSize is the size of the blocks from which encode allocates frames. One block holds hundreds of frames.
 const arenaSize = 16 << 10
 
-// encodeHeader encodes the flags and ID of a replication or progress frame. Other frames need neither, so their
-// header is empty. The result is valid until the next call.
+// encodeHeader encodes the flags and ID of a replication, progress or cutoffs frame. Other frames need neither, so
+// their header is empty. The result is valid until the next call.
 func (w *World) encodeHeader(c framing.Class, h wire.Header) []byte {
 	w.headerBuf = w.headerBuf[:0]
-	if c == framing.Replication || h.Kind == wire.KindProgress {
+	if c == framing.Replication || h.Kind == wire.KindProgress || h.Kind == wire.KindCutoffs {
 		w.headerBuf = wire.AppendU64(append(w.headerBuf, h.Flags), h.ID)
 	}
 	return w.headerBuf

@@ -54,6 +54,7 @@ type Evictor struct {
 	pendingDeletes   atomic.Int64 // deletes that wait for their reply
 	active           atomic.Bool  // records were evicted within the minute before the last Step
 	stalled          atomic.Bool  // at the last Step, eviction could not bring the usage below the threshold
+	holdsBack        atomic.Bool  // the result of evict.Core.HoldsBack at the last Step
 }
 
 // NewEvictor returns an Evictor without a threshold, which frees space through r.
@@ -73,6 +74,9 @@ func (e *Evictor) Active() bool { return e.active.Load() }
 
 // Stalled reports whether the usage exceeds the threshold and eviction cannot bring it back.
 func (e *Evictor) Stalled() bool { return e.stalled.Load() }
+
+// HoldsBack is evict.Core.HoldsBack.
+func (e *Evictor) HoldsBack() bool { return e.holdsBack.Load() }
 
 // Floor implements txn.Evictions. It returns the lowest stamp that is not evicted at the given expiry.
 func (e *Evictor) Floor(expiry uint32) hlc.Stamp { return e.cfg.Store.Cutoffs().Floor(expiry) }
@@ -100,18 +104,15 @@ func (e *Evictor) Step() time.Duration {
 	// A node evicts nothing if any member ships the namespace over XDR, because that member would ship the
 	// evictions as deletes.
 	if threshold > 0 && !c.Policy.Shipped {
-		e.reportMissingReplicas(c)
-		load := evict.Load{
-			Threshold: threshold,
-			Usages:    e.cfg.Store.Usages(),
-			Reclaimed: e.reaper.reclaimedEntries.Load(),
-			Deletes:   int(e.pendingDeletes.Load()),
+		if e.replicas.HasDeclinedReplicas() || e.core.IsFreeingSpace() {
+			e.core.SetFills(e.countReplicas(c))
 		}
-		e.proposeCutoffs(e.core.CheckUsage(now.Mono, load, func() evict.Sample { return e.sampleIndex(now, c) }))
+		e.proposeCutoffs(e.core.CheckUsage(now.Mono, e.measureLoad(threshold), func() evict.Sample { return e.sampleIndex(now, c) }))
 	} else {
 		e.core.Disable(now.Mono)
 	}
 	e.stalled.Store(e.core.Stalled())
+	e.holdsBack.Store(e.core.HoldsBack())
 	waiting := e.exchangeCutoffs(now.Mono)
 	if e.core.Enforce(e.cfg.Store.Cutoffs()) {
 		e.core.Sweep(now.Mono, &evictionSweep{e, now, e.cfg.Namespace.Deliveries()})
@@ -120,25 +121,46 @@ func (e *Evictor) Step() time.Duration {
 	return e.core.Delay(waiting, threshold > 0)
 }
 
-// reportMissingReplicas tells the core which replicas this node still lacks. That matters only while the node has
-// declined replicas or is freeing space.
-func (e *Evictor) reportMissingReplicas(c *viewplan.Namespace) {
-	f := evict.Fills{Declined: e.replicas.HasDeclinedReplicas()}
-	if !f.Declined && !e.core.IsFreeingSpace() {
-		return
+func (e *Evictor) measureLoad(threshold int) evict.Load {
+	return evict.Load{
+		Threshold:      threshold,
+		Usages:         e.cfg.Store.Usages(),
+		Reclaimed:      e.reaper.reclaimedEntries.Load(),
+		Deletes:        int(e.pendingDeletes.Load()),
+		Records:        e.cfg.Store.Stats().Records,
+		OthersCapacity: e.othersCapacity,
 	}
+}
+
+func (e *Evictor) othersCapacity() uint64 {
+	now := e.cfg.Host.Now()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.exchange.LargestCapacity(now)
+}
+
+// countReplicas counts the replicas that this node has, and those that it still lacks.
+func (e *Evictor) countReplicas(c *viewplan.Namespace) evict.Fills {
+	f := evict.Fills{Declined: e.replicas.HasDeclinedReplicas()}
 	self := uint16(c.View.Index(e.cfg.Self))
 	e.replicas.WithReplicaStates(func(r *partition.Report) {
 		for pid, k := range &r.Copies {
 			f.Filling = f.Filling || k.State == lineage.Subset
-			if k.State == lineage.None && slices.Contains(c.Plan.Parts[pid].Replicas, self) {
+			incomplete := k.State != lineage.Full && slices.Contains(c.Plan.Parts[pid].Replicas, self)
+			if incomplete {
+				f.Incomplete++
+			}
+			if incomplete && k.State == lineage.None {
 				f.Missing++
 			} else if !e.cfg.Store.Partition(pid).Empty() {
 				f.Held++
+				if !incomplete {
+					f.Complete++
+				}
 			}
 		}
 	})
-	e.core.SetFills(f)
+	return f
 }
 
 // sampleIndex takes a uniform sample of the index.
@@ -148,6 +170,7 @@ func (e *Evictor) sampleIndex(now txn.Now, c *viewplan.Namespace) evict.Sample {
 		Entries:    make([]evict.Entry, 0, evict.SampleSize),
 		NowMS:      now.WallMS,
 		ByDeleting: c.Eviction.Unsupported,
+		Fills:      e.countReplicas(c),
 	}
 	links := e.cfg.Namespace.Deliveries()
 	e.cfg.Store.Sample(evict.SampleSize, func(m *record.Meta, size int) {
@@ -250,15 +273,17 @@ func (e *Evictor) exchangeCutoffs(now cluster.Instant) (waiting bool) {
 	e.mu.Unlock()
 	for _, x := range round.Sends {
 		x.Msg.Namespace = e.cfg.Name
-		e.cfg.Host.Send(x.To, framing.Control, wire.Header{Kind: wire.KindCutoffs}, &x.Msg)
+		capacity := e.measureLoad(int(e.thresholdPercent.Load())).Capacity()
+		e.cfg.Host.Send(x.To, framing.Control, wire.Header{Kind: wire.KindCutoffs, ID: capacity}, &x.Msg)
 	}
 	e.cfg.Store.Evict(round.Agreed)
 	return round.Waiting
 }
 
 // Receive handles the cutoffs of another member.
-func (e *Evictor) Receive(from cluster.NodeID, theirs storage.Cutoffs, wantReply bool) {
+func (e *Evictor) Receive(from cluster.NodeID, theirs storage.Cutoffs, m *wire.Cutoffs) {
+	now := e.cfg.Host.Now()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.exchange.Receive(from, theirs, wantReply)
+	e.exchange.Receive(now, from, theirs, m)
 }

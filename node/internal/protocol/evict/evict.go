@@ -13,6 +13,7 @@
 package evict
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -31,6 +32,13 @@ const (
 	// minRefillLimitShare limits eviction that frees space for declined replicas. The node lowers its usage limit to no
 	// less than this share of migrate.RefillBelow.
 	minRefillLimitShare = 0.5
+
+	// maxShrinkAlone is the factor by which a node may shrink the namespace if another member could hold that
+	// many times more records. A node that needs more probably has a mistyped setting, and holds back.
+	maxShrinkAlone = 2
+	// holdBackLimitShare is the share of the capacity above which a node that holds back still evicts, so that
+	// writes continue.
+	holdBackLimitShare = 0.95
 
 	// entriesPerSweep is about how many index entries one call of Sweep visits.
 	entriesPerSweep = 8192
@@ -89,6 +97,7 @@ type Core struct {
 	// targetUnreachable is set if, at the latest sample, no cutoff could bring the usage below the threshold.
 	targetUnreachable bool
 	stalled           bool // the usage exceeds the threshold, and eviction cannot lower it enough
+	holdsBack         bool // see HoldsBack
 }
 
 // Active reports whether records were evicted within the last minute.
@@ -96,6 +105,10 @@ func (c *Core) Active(now cluster.Instant) bool { return now < c.activeUntil }
 
 // Stalled reports whether the usage exceeds the threshold and eviction cannot bring it back.
 func (c *Core) Stalled() bool { return c.stalled }
+
+// HoldsBack reports whether the node does not evict, because its threshold is far below its usage and below the
+// threshold of another member.
+func (c *Core) HoldsBack() bool { return c.holdsBack }
 
 // Pause is called instead of a whole step while the node has no View. Time without a View does not count
 // towards a stall.
@@ -106,7 +119,7 @@ func (c *Core) Disable(now cluster.Instant) {
 	c.lastProgressAt = now
 	c.thresholdPct = 0
 	c.nearStopWrites = false
-	c.stalled = false
+	c.stalled, c.holdsBack = false, false
 }
 
 // Fills describes a node's replicas, for SetFills.
@@ -115,6 +128,8 @@ type Fills struct {
 	Missing  int  // replicas that are assigned to the node and absent
 	Declined bool // the node has declined a replica for lack of space
 	Filling  bool // a replica is incomplete
+	// Complete counts the complete replicas with records, and Incomplete the assigned replicas that are not complete.
+	Complete, Incomplete int
 }
 
 // IsFreeingSpace reports whether the threshold is lowered to make room for replicas.
@@ -139,6 +154,23 @@ type Load struct {
 	Reclaimed uint64
 	// Deletes is the number of deletes that Replicas.Free has started and that wait for their reply.
 	Deletes int
+	// Records is the number of records on this node.
+	Records int64
+	// OthersCapacity is Exchange.LargestCapacity. It may be nil if there is no other member.
+	OthersCapacity func() uint64
+}
+
+// Capacity estimates how many records the node holds when it starts to evict. It is zero if there are none.
+func (l Load) Capacity() uint64 {
+	growth := float64(1 << 20) // applies if there is no limit
+	for _, u := range l.Usages {
+		growth = min(growth, thresholdBytes(&u, cmp.Or(l.Threshold, u.StopPct))/float64(max(u.Used, 1)))
+	}
+	return uint64(growth * float64(max(l.Records, 0)))
+}
+
+func thresholdBytes(u *storage.Usage, pct int) float64 {
+	return float64(u.Capacity) * float64(pct) / float64(u.StopPct)
 }
 
 // Sample holds the inputs for choosing a cutoff.
@@ -149,6 +181,7 @@ type Sample struct {
 	SafeMS  int64           // the safe time: a time that has passed even if the clock is ahead
 	// ByDeleting is set if a member does not support cutoffs, so that records must be deleted.
 	ByDeleting bool
+	Fills      Fills
 }
 
 // CheckUsage compares the usage with the threshold. If a resource is above it and a new cutoff is due, it
@@ -156,6 +189,8 @@ type Sample struct {
 func (c *Core) CheckUsage(now cluster.Instant, l Load, sample func() Sample) (proposal storage.Cutoffs) {
 	c.thresholdPct = l.Threshold
 	c.nearStopWrites = false
+	capacity := l.Capacity()
+	isSmall := func() bool { return l.OthersCapacity != nil && l.OthersCapacity() > maxShrinkAlone*capacity }
 	short := slices.DeleteFunc(l.Usages, func(u storage.Usage) bool {
 		threshold, halfway := c.byteLimits(&u)
 		c.nearStopWrites = c.nearStopWrites || float64(u.Used) > halfway
@@ -165,9 +200,10 @@ func (c *Core) CheckUsage(now cluster.Instant, l Load, sample func() Sample) (pr
 		c.lastReclaimed, c.lastProgressAt = l.Reclaimed, now
 	}
 	if len(short) > 0 && now >= c.nextSampleAt && c.deleteCutoffs == nil && l.Deletes == 0 {
-		proposal = c.chooseCutoffs(now, sample(), short)
+		proposal = c.chooseCutoffs(now, sample(), short, isSmall)
 	}
 	c.targetUnreachable = c.targetUnreachable && len(short) > 0
+	c.holdsBack = c.holdsBack && len(short) > 0
 	c.stalled = c.targetUnreachable || now.Sub(c.lastProgressAt) > stallTimeout
 	return proposal
 }
@@ -175,7 +211,7 @@ func (c *Core) CheckUsage(now cluster.Instant, l Load, sample func() Sample) (pr
 // byteLimits returns two levels of usage in bytes: the threshold at which eviction starts, and the level halfway
 // between the threshold and stop-writes.
 func (c *Core) byteLimits(u *storage.Usage) (threshold, halfway float64) {
-	threshold = float64(u.Capacity) * float64(c.thresholdPct) / float64(u.StopPct)
+	threshold = thresholdBytes(u, c.thresholdPct)
 	halfway = (threshold + float64(u.Capacity)) / 2
 	if c.usageLimitForFills > 0 {
 		threshold = min(threshold, float64(u.Capacity)*c.usageLimitForFills)
@@ -187,8 +223,10 @@ func (c *Core) byteLimits(u *storage.Usage) (threshold, halfway float64) {
 // must be deleted instead, it starts a sweep that does so, and returns nil.
 //
 // If too little is evictable, evicting would only empty the cache. The node then evicts just enough to keep writes from
-// stopping, or nothing if even that is impossible.
-func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usage) storage.Cutoffs {
+// stopping, or nothing if even that is impossible. isSmall reports whether another member has far more capacity.
+func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usage, isSmall func() bool) storage.Cutoffs {
+	heldBack := c.holdsBack // the first time, the node may only be waiting for the other members' capacities
+	c.holdsBack = false
 	p := cutoffPlanner{sample: s.Entries, nowStamp: hlc.Stamp(s.NowMS) << 16}
 	for _, p.writeTimeBound = range p.writeTimeBounds(hlc.Stamp(s.SafeMS) << 16) {
 		p.knownCutoffs = s.Known
@@ -197,6 +235,15 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 			u := &short[i]
 			threshold, halfway := c.byteLimits(u)
 			p.recordCost = u.Cost
+			need := float64(u.Used) * (1 + float64(s.Fills.Incomplete)/float64(max(s.Fills.Complete, 1)))
+			if need > maxShrinkAlone*thresholdBytes(u, c.thresholdPct) && isSmall() {
+				c.holdsBack = true
+				if need > thresholdBytes(u, 100) { // writes cannot have caused this usage
+					continue
+				}
+				threshold = holdBackLimitShare * float64(u.Capacity)
+				halfway = threshold
+			}
 			if !p.extendToLimit(u.Used, threshold) {
 				c.targetUnreachable = true
 				p.extendToLimit(u.Used, halfway)
@@ -207,7 +254,7 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 		}
 	}
 	c.nextSampleAt = now.Add(replanInterval)
-	if c.targetUnreachable || c.stalled {
+	if c.targetUnreachable || c.stalled || heldBack && c.holdsBack {
 		c.nextSampleAt = now.Add(stalledReplanInterval)
 	}
 	byDeleting := s.ByDeleting || planted.Is(planted.EvictionLeavesTombstones)

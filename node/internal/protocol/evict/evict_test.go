@@ -143,3 +143,39 @@ func TestRecordsAreDeletedIfAMemberDoesNotSupportCutoffs(t *testing.T) {
 	c.Sweep(0, &r)
 	checkEvicted(t, r.deleting, s, 388)
 }
+
+func TestASmallNodeHoldsBack(t *testing.T) {
+	// At a threshold of 30 % the node holds 300 bytes, and as many records. Writes stop at 900.
+	for _, tc := range []struct {
+		name      string
+		used      int64
+		fills     Fills
+		others    uint64
+		want      int
+		holdsBack bool
+	}{
+		{"half is enough", 600, Fills{}, 9999, 510, false}, // 98 % of 300 is 294
+		{"more than half is needed", 601, Fills{}, 9999, 0, true},
+		{"the others hold at most twice as much", 800, Fills{}, 600, 633, false}, // 506/800 = 63.25 %
+		{"another holds more than twice as much", 800, Fills{}, 601, 0, true},
+		{"writes are about to stop", 900, Fills{}, 9999, 69, true}, // 98 % of 855 is 837.9
+		{"the usage is above the limit", 1001, Fills{}, 9999, 0, true},
+		{"a third of the replicas is incomplete", 400, Fills{Complete: 2, Incomplete: 1}, 9999, 265, false},
+		{"half of the replicas are incomplete", 400, Fills{Complete: 2, Incomplete: 2}, 9999, 0, true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var c Core
+			s, l := newSample(1000), newLoad(30, tc.used)
+			s.Fills, l.Records, l.OthersCapacity = tc.fills, tc.used, func() uint64 { return tc.others }
+			cutoffs, evicted := c.CheckUsage(0, l, func() Sample { return s }), 0
+			for _, e := range s.Entries {
+				if cutoffs.Evicts(&e.Meta) {
+					evicted++
+				}
+			}
+			if evicted < tc.want || evicted > tc.want+min(tc.want, 1) || c.HoldsBack() != tc.holdsBack { // the share is rounded up
+				t.Errorf("%d of 1000 are evicted, HoldsBack() = %v; want %d and %v", evicted, c.HoldsBack(), tc.want, tc.holdsBack)
+			}
+		})
+	}
+}

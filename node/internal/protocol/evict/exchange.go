@@ -1,6 +1,7 @@
 package evict
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -12,6 +13,9 @@ import (
 
 // resendAfter is how long a node waits for a member's reply before it sends its cutoffs again.
 const resendAfter = 250 * time.Millisecond
+
+// capacityLifetime is how long a member's reported capacity is used. It exceeds the IdleDelay before a reply.
+const capacityLifetime = 2 * time.Second
 
 // Reported summarizes the eviction cutoffs that the members of a View have reported for a namespace.
 type Reported struct {
@@ -54,6 +58,24 @@ type peer struct {
 	sentCutoffs  storage.Cutoffs // the contents of the last message to the member
 	sentAt       cluster.Instant // when that message was sent
 	wantsReply   bool            // the member waits for a message
+
+	capacity      uint64          // the member's Load.Capacity; zero if its release does not report it
+	capacityUntil cluster.Instant // when capacity becomes outdated
+	askCapacity   bool            // the next Tick requests a message
+}
+
+// LargestCapacity returns the largest capacity of the other members, and requests it anew. The capacity of a member
+// that has not reported it recently counts as unlimited.
+func (x *Exchange) LargestCapacity(now cluster.Instant) (largest uint64) {
+	for i := range x.peers {
+		p := &x.peers[i]
+		p.askCapacity = true
+		largest = max(largest, p.capacity)
+		if now >= p.capacityUntil {
+			largest = math.MaxUint64
+		}
+	}
+	return largest
 }
 
 // Propose adds to the known cutoffs, and returns all of them.
@@ -81,7 +103,7 @@ type Round struct {
 	Waiting bool            // some member has not acknowledged all known cutoffs yet
 }
 
-// Send is a message to a member. The caller fills in the namespace.
+// Send is a message to a member. The caller fills in the namespace and the capacity.
 type Send struct {
 	To  cluster.NodeID
 	Msg wire.Cutoffs
@@ -97,21 +119,22 @@ func (x *Exchange) Tick(now cluster.Instant) Round {
 			r.Agreed = r.Agreed.Intersect(p.knownCutoffs)
 			r.Waiting = true
 		}
-		if p.wantsReply || !slices.Equal(p.sentCutoffs, x.knownCutoffs) || lacks && now.Sub(p.sentAt) >= resendAfter {
+		if p.wantsReply || p.askCapacity || !slices.Equal(p.sentCutoffs, x.knownCutoffs) || lacks && now.Sub(p.sentAt) >= resendAfter {
 			p.sentCutoffs, p.sentAt = x.knownCutoffs, now
-			p.wantsReply = false
-			r.Sends = append(r.Sends, Send{p.node, wire.Cutoffs{WantReply: lacks, Cutoffs: x.knownCutoffs.Append(nil)}})
+			r.Sends = append(r.Sends, Send{p.node, wire.Cutoffs{WantReply: lacks || p.askCapacity, Cutoffs: x.knownCutoffs.Append(nil)}})
+			p.wantsReply, p.askCapacity = false, false
 		}
 	}
 	return r
 }
 
-// Receive handles the cutoffs that a member knows. It ignores nodes outside the View.
-func (x *Exchange) Receive(from cluster.NodeID, theirs storage.Cutoffs, wantReply bool) {
+// Receive handles a member's message m, whose cutoffs are theirs. It ignores nodes outside the View.
+func (x *Exchange) Receive(now cluster.Instant, from cluster.NodeID, theirs storage.Cutoffs, m *wire.Cutoffs) {
 	if i := slices.IndexFunc(x.peers, func(p peer) bool { return p.node == from }); i >= 0 {
 		p := &x.peers[i]
 		x.knownCutoffs = x.knownCutoffs.Union(theirs...)
 		p.knownCutoffs = theirs
-		p.wantsReply = p.wantsReply || wantReply
+		p.wantsReply = p.wantsReply || m.WantReply
+		p.capacity, p.capacityUntil = m.Capacity, now.Add(capacityLifetime)
 	}
 }

@@ -1,6 +1,7 @@
 package evict
 
 import (
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/storage"
+	"headroom/node/wire"
 )
 
 // exchangeCluster runs the members of one view on a network that loses, duplicates and reorders messages.
@@ -45,7 +47,7 @@ func (c *exchangeCluster) tick(t *testing.T, now cluster.Instant, i int) Round {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.members[p.To-1].Receive(p.from, cutoffs, p.Msg.WantReply)
+		c.members[p.To-1].Receive(now, p.from, cutoffs, &p.Msg)
 		return true
 	})
 	round := c.members[i].Tick(now)
@@ -86,8 +88,26 @@ func TestCutoffsTakeEffectOnlyWhenAllMembersKnowThem(t *testing.T) {
 
 func TestCutoffsFromOutsideTheViewAreIgnored(t *testing.T) {
 	x := &newExchangeCluster(0).members[0]
-	x.Receive(9, storage.Cutoffs{{Expiry: 1, Before: 1}}, true)
+	x.Receive(0, 9, storage.Cutoffs{{Expiry: 1, Before: 1}}, &wire.Cutoffs{WantReply: true})
 	if round := x.Tick(0); len(round.Sends) > 0 || len(x.Propose(nil)) > 0 {
 		t.Errorf("the node knows %v and sends %v, want nothing", x.Propose(nil), round.Sends)
 	}
+}
+
+func TestACapacityIsUnlimitedUnlessItIsRecent(t *testing.T) {
+	x := &newExchangeCluster(1).members[0]
+	f := func(at time.Duration, want uint64) {
+		t.Helper()
+		if got := x.LargestCapacity(cluster.Instant(at)); got != want {
+			t.Errorf("at %v: LargestCapacity() = %d, want %d", at, got, want)
+		}
+		if s := x.Tick(cluster.Instant(at)).Sends; len(s) != 2 || !s[0].Msg.WantReply || len(x.Tick(cluster.Instant(at)).Sends) > 0 {
+			t.Errorf("at %v: the node sends %v, want one request to each member", at, s)
+		}
+	}
+	x.Receive(0, 2, nil, &wire.Cutoffs{Capacity: 70})
+	f(0, math.MaxUint64)
+	x.Receive(0, 3, nil, &wire.Cutoffs{}) // a member of an older release
+	f(time.Second, 70)
+	f(2*time.Second, math.MaxUint64)
 }

@@ -1,0 +1,81 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+)
+
+const (
+	roomyLimit    = 8 * cacheMemory
+	limitsRecords = 3000 // they fill about half of roomyLimit on each of three nodes
+)
+
+// newHalfFullCache returns a cache of three nodes that is below its threshold.
+func newHalfFullCache(t *testing.T) *cacheRun {
+	r := newCacheRun(t, 3, SpaceConfig{RF: 2, MemoryLimit: roomyLimit}, 80, 400)
+	r.insert(0, limitsRecords, func(key int) { r.put(key, cacheDay) })
+	return r
+}
+
+func (r *cacheRun) spaceOf(id cluster.NodeID) *space { return r.d.W.Node(id).proc.spaces[0] }
+
+func TestAMistypedLimitOnSomeNodesEvictsNothing(t *testing.T) {
+	for name, mistype := range map[string]func(r *cacheRun){
+		"memory-limit": func(r *cacheRun) { r.spaceOf(2).store.SetLimit(roomyLimit / 4) },
+		"on two nodes": func(r *cacheRun) {
+			r.spaceOf(1).store.SetLimit(roomyLimit / 8)
+			r.spaceOf(2).store.SetLimit(roomyLimit / 8)
+		},
+		"evict-used": func(r *cacheRun) { r.thresholdOf = map[cluster.NodeID]int{2: 8} },
+		"the others have no threshold": func(r *cacheRun) {
+			r.threshold, r.thresholdOf = 0, map[cluster.NodeID]int{2: 8}
+		},
+		"restart": func(r *cacheRun) {
+			r.d.cfg.Limits = map[cluster.NodeID]int64{2: roomyLimit / 8}
+			r.d.W.Node(2).Crash(false)
+			r.d.W.Node(2).Start()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newHalfFullCache(t)
+			mistype(r)
+			r.run(6 * time.Second)
+			e := r.spaceOf(2).Eviction
+			if n := len(r.live()); n != limitsRecords || !e.HoldsBack() || !e.Stalled() {
+				t.Fatalf("%d of %d records are left; holds back: %v, stalled: %v", n, limitsRecords, e.HoldsBack(), e.Stalled())
+			}
+			r.thresholdOf = nil
+			r.d.eachSpace(func(s *space) { s.store.SetLimit(roomyLimit) })
+			r.run(time.Second)
+			if n := len(r.live()); n != limitsRecords || e.HoldsBack() || e.Stalled() {
+				t.Errorf("after the correction: %d records; holds back: %v, stalled: %v", n, e.HoldsBack(), e.Stalled())
+			}
+		})
+	}
+}
+
+func TestALimitThatIsLoweredEverywhereTakesEffect(t *testing.T) {
+	r := newHalfFullCache(t)
+	for _, n := range r.d.W.Nodes {
+		if left := len(r.live()); left != limitsRecords {
+			t.Fatalf("%d records are left before node%d has the limit, want all", left, n.ID)
+		}
+		r.spaceOf(n.ID).store.SetLimit(roomyLimit / 4)
+		r.run(500 * time.Millisecond)
+	}
+	r.insert(limitsRecords, limitsRecords+1000, func(key int) { r.put(key, cacheDay) })
+	if n := len(r.live()); n < 1000 || n > 1500 || len(r.failed) > 0 {
+		t.Errorf("%d records are left, and writes failed with %v; want about 1,250 and no failures", n, r.failed)
+	}
+}
+
+func TestASmallerNodeDecidesWhileACacheGrows(t *testing.T) {
+	r := newCacheRun(t, 3, SpaceConfig{RF: 2, MemoryLimit: 4 * roomyLimit}, 50, 400)
+	r.spaceOf(2).store.SetLimit(roomyLimit / 2)
+	r.insert(0, 3000, func(key int) { r.put(key, cacheDay) })
+	if n := len(r.live()); n < 1300 || n > 2000 || len(r.failed) > 0 { // node 2 holds two thirds, at about 480 bytes each
+		t.Errorf("%d records are left, and writes failed with %v; want about 1,650 and no failures", n, r.failed)
+	}
+}
