@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -18,7 +19,12 @@ import (
 func running(t *testing.T) (addr, credentials string) {
 	t.Helper()
 	dir := t.TempDir()
-	path := write(t, "node-id: 3\nlisten: 127.0.0.1:0\nhttp: off\nmigrate-rate: 1MiB/s\ndata-dir: "+dir)
+	return startNode(t, write(t, "node-id: 3\nlisten: 127.0.0.1:0\nhttp: off\nmigrate-rate: 1MiB/s\ndata-dir: "+dir)).Addr(), dir + "/certs"
+}
+
+// startNode starts a node from a configuration file.
+func startNode(t *testing.T, path string) *server.Node {
+	t.Helper()
 	f := pflag.NewFlagSet("run", pflag.ContinueOnError)
 	g := addConfigFlags(f)
 	if err := f.Parse([]string{"--config", path}); err != nil {
@@ -28,13 +34,16 @@ func running(t *testing.T) (addr, credentials string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Admin = newLiveConfig(g, cfg, level).handleAdmin
+	l := newLiveConfig(g, cfg, level)
+	cfg.Admin = l.handleAdmin
 	n, err := server.Start(context.Background(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { n.Close() })
-	return n.Addr(), dir + "/certs"
+	var wg sync.WaitGroup
+	wg.Go(func() { l.watchConfigFile(t.Context(), n) })
+	t.Cleanup(func() { wg.Wait(); n.Close() })
+	return n
 }
 
 func TestCommandsAgainstARunningNode(t *testing.T) {

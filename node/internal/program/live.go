@@ -8,10 +8,12 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -43,11 +45,12 @@ type liveConfig struct {
 	mu        sync.Mutex        // guards all below
 	initial   server.Config     // the configuration from the file and the flags at startup
 	current   server.Config     // the current configuration, including runtime overrides
-	overrides map[string]string // the runtime overrides as text
+	overrides []settingChange   // the runtime overrides
+	unsaved   map[string]string // the overrides that a restart would lose, as the node reports them
 }
 
 func newLiveConfig(g *configSource, cfg server.Config, level slog.Level) *liveConfig {
-	l := &liveConfig{source: g, logLevel: new(slog.LevelVar), initial: cfg, current: cfg, overrides: map[string]string{}}
+	l := &liveConfig{source: g, logLevel: new(slog.LevelVar), initial: cfg, current: cfg}
 	l.logLevel.Set(level)
 	return l
 }
@@ -81,47 +84,96 @@ func (l *liveConfig) applyChange(n *server.Node, c *settingChange) (string, erro
 		return "", fmt.Errorf("%s cannot be changed at runtime (only %s can): change it in the configuration file and restart",
 			c.Key, strings.Join(reloadableKeys, ", "))
 	}
-	next := l.current
-	set := maps.Clone(l.overrides)
-	name := c.Key
-	level := l.logLevel.Level()
-	var err error
+	next, level, err := c.applyTo(l.current, l.logLevel.Level())
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", c.Key, err)
+	}
+	if namespaceSettings.find(c.Key) == nil {
+		c.Namespace = ""
+	}
+	overrides := slices.DeleteFunc(slices.Clone(l.overrides), func(o settingChange) bool {
+		return o.Key == c.Key && (c.Namespace == "" || o.Namespace == c.Namespace)
+	})
+	if err := l.apply(n, next, append(overrides, *c)); err != nil {
+		return "", err
+	}
+	l.logLevel.Set(level)
+	return fmt.Sprintf("set %s to %s until it restarts", c.name(), c.Value), nil
+}
+
+// apply passes cfg to the node, with those of the overrides that a restart would lose.
+func (l *liveConfig) apply(n *server.Node, cfg server.Config, overrides []settingChange) error {
+	unsaved := l.findUnsaved(overrides)
+	if err := n.Apply(cfg, unsaved); err != nil {
+		return err
+	}
+	l.current, l.overrides, l.unsaved = cfg, overrides, unsaved
+	return nil
+}
+
+// findUnsaved returns the overrides that differ from the configuration with which the node would restart.
+func (l *liveConfig) findUnsaved(overrides []settingChange) map[string]string {
+	unsaved := map[string]string{}
+	if len(overrides) == 0 {
+		return unsaved
+	}
+	saved := l.initial
+	if info, err := os.Stat(expandHome(l.source.configPath)); err == nil && info.Mode().IsRegular() { // a pipe could block
+		saved, _, _ = l.source.buildConfig() // an invalid file lacks the settings after the error
+	}
+	for _, c := range overrides {
+		next, level, err := c.applyTo(saved, l.source.logLevel)
+		if err != nil || level != l.source.logLevel || !reflect.DeepEqual(next, withOwnNamespaces(saved)) {
+			unsaved[c.name()] = c.Value
+		}
+	}
+	return unsaved
+}
+
+// watchConfigFile keeps the node's list of unsaved overrides current while the file is edited, until ctx ends.
+func (l *liveConfig) watchConfigFile(ctx context.Context, n *server.Node) {
+	for tick := time.Tick(time.Second); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		l.mu.Lock()
+		if !maps.Equal(l.findUnsaved(l.overrides), l.unsaved) {
+			_ = l.apply(n, l.current, l.overrides) // the node has accepted this configuration before
+		}
+		l.mu.Unlock()
+	}
+}
+
+func (c *settingChange) name() string { return strings.TrimPrefix(c.Namespace+"."+c.Key, ".") }
+
+// applyTo returns cfg and level with the change.
+func (c *settingChange) applyTo(cfg server.Config, level slog.Level) (_ server.Config, _ slog.Level, err error) {
+	cfg = withOwnNamespaces(cfg)
 	switch {
 	case c.Key == "log-level":
 		level, err = parseLogLevel(c.Value)
 	case namespaceSettings.find(c.Key) != nil:
-		next.Namespaces = slices.Clone(next.Namespaces)
-		if len(next.Namespaces) == 0 {
-			next.Namespaces = []server.NamespaceConfig{{Name: "default"}}
-		}
-		found := false
-		for i := range next.Namespaces {
-			if ns := &next.Namespaces[i]; c.Namespace == "" || c.Namespace == ns.Name {
-				found = true
-				err = errors.Join(err, namespaceSettings.set(ns, c.Key, c.Value))
+		err = fmt.Errorf("there is no namespace %q", c.Namespace)
+		for i := range cfg.Namespaces {
+			if ns := &cfg.Namespaces[i]; c.Namespace == "" || c.Namespace == ns.Name {
+				err = namespaceSettings.set(ns, c.Key, c.Value)
 			}
 		}
-		if !found {
-			err = fmt.Errorf("there is no namespace %q", c.Namespace)
-		}
-		if c.Namespace != "" {
-			name = c.Namespace + "." + c.Key
-		} else { // a value for all namespaces replaces their individual overrides
-			maps.DeleteFunc(set, func(k, _ string) bool { return strings.HasSuffix(k, "."+c.Key) })
-		}
 	default:
-		err = nodeSettings.set(&next, c.Key, c.Value)
+		err = nodeSettings.set(&cfg, c.Key, c.Value)
 	}
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", c.Key, err)
+	return cfg, level, err
+}
+
+// withOwnNamespaces returns cfg with a copy of its namespaces, or with the default one.
+func withOwnNamespaces(cfg server.Config) server.Config {
+	cfg.Namespaces = slices.Clone(cfg.Namespaces)
+	if len(cfg.Namespaces) == 0 {
+		cfg.Namespaces = []server.NamespaceConfig{{Name: "default"}}
 	}
-	set[name] = c.Value
-	if err := n.Apply(next, set); err != nil {
-		return "", err
-	}
-	l.logLevel.Set(level)
-	l.current, l.overrides = next, set
-	return fmt.Sprintf("set %s to %s until it restarts", name, c.Value), nil
+	return cfg
 }
 
 // reload rereads the configuration file and discards the runtime overrides.
@@ -130,7 +182,7 @@ func (l *liveConfig) reload(n *server.Node) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := n.Apply(cfg, nil); err != nil {
+	if err := l.apply(n, cfg, nil); err != nil {
 		return "", err
 	}
 	done := "reloaded its configuration"
@@ -138,14 +190,13 @@ func (l *liveConfig) reload(n *server.Node) (string, error) {
 		done += fmt.Sprintf("; changes to keys other than %s need a restart", strings.Join(reloadableKeys, ", "))
 	}
 	l.logLevel.Set(level)
-	l.current, l.overrides = cfg, map[string]string{}
 	return done, nil
 }
 
 // withoutLiveSettings returns cfg without the settings that can change at runtime.
 func withoutLiveSettings(cfg server.Config) server.Config {
 	cfg.MigrateRate, cfg.MigrateFillDelay = 0, 0
-	cfg.Namespaces = slices.Clone(cfg.Namespaces)
+	cfg = withOwnNamespaces(cfg)
 	for i := range cfg.Namespaces {
 		ns := &cfg.Namespaces[i]
 		ns.MemoryLimit, ns.EvictUsed, ns.Compression = 0, 0, false
@@ -187,28 +238,6 @@ func (a *adminFlags) forEachMember(f func(node string) error) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-func setConfigCommand(f *pflag.FlagSet) command.Run {
-	a := newAdminFlags(f)
-	namespace := f.String("namespace", "", "`NAME` of the namespace to change (default: all)")
-	execute := allNodesFlag(f, a)
-	return func(_ context.Context, c *command.Call) error {
-		for _, arg := range c.Args {
-			key, value, ok := strings.Cut(arg, "=")
-			if !ok {
-				return command.Usagef("%q: expected KEY=VALUE", arg)
-			}
-			b, err := json.Marshal(settingChange{Namespace: *namespace, Key: key, Value: value})
-			if err != nil {
-				return err
-			}
-			if err := execute(adminSet+" "+string(b), c.Out); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 }
 
 func reloadConfigCommand(f *pflag.FlagSet) command.Run {

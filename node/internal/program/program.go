@@ -93,7 +93,7 @@ func nodeCommands() []command.Verb {
 			Name:    "set",
 			Args:    "KEY=VALUE…",
 			About:   "change a setting of a running node: " + strings.Join(reloadableKeys, ", "),
-			Text:    "The change lasts until the node restarts or reloads its configuration. status lists such overrides.",
+			Text:    "The change lasts until the node restarts or reloads its configuration. status, diagnose and safe-to-stop list such overrides.",
 			Example: "headroom-node set migrate-rate=50MiB/s log-level=debug --all",
 			Make:    setConfigCommand,
 		},

@@ -36,7 +36,7 @@ func runNodeCommand(f *pflag.FlagSet) command.Run {
 			return err
 		}
 		cfg.Log = slog.New(slog.NewTextHandler(c.Err, &slog.HandlerOptions{Level: l.logLevel}))
-		return run(command.Interrupted(), cfg, c.Out, f.NFlag() == 0)
+		return l.run(command.Interrupted(), cfg, c.Out, f.NFlag() == 0)
 	}
 }
 
@@ -54,7 +54,7 @@ func coresFromEnv() (int, error) {
 }
 
 // run runs a node until ctx ends or the node fails. If showHints is set, it prints firstRunHints.
-func run(ctx context.Context, cfg server.Config, stdout io.Writer, showHints bool) error {
+func (l *liveConfig) run(ctx context.Context, cfg server.Config, stdout io.Writer, showHints bool) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(maxGCPercent)
 	}
@@ -73,6 +73,7 @@ func run(ctx context.Context, cfg server.Config, stdout io.Writer, showHints boo
 	defer stop()
 	wg.Go(func() { limitHeap(running, n.Status()) })
 	wg.Go(func() { releaseHeapWhenQuiet(running) })
+	wg.Go(func() { l.watchConfigFile(running, n) })
 	fmt.Fprintf(stdout, "%v listens on %s, http on %s\n", n.ID(), n.Addr(), cmp.Or(n.HTTPAddr(), "no port"))
 	if showHints {
 		fmt.Fprintf(stdout, firstRunHints, n.Addr(), cfg.DataDir, n.HTTPAddr())

@@ -12,11 +12,11 @@ import (
 // safeToStopResult is the output of safe-to-stop: the node's response, and the command's own warnings.
 type safeToStopResult struct {
 	server.SafeToStop
-	// Warnings name the namespaces whose replicas on this node do not fit on the other nodes.
+	// Warnings name the settings that a restart would lose, and the namespaces that do not fit on the other nodes.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// stopWarnings checks whether the other nodes have space for the replicas of the node at a.Addr.
+// stopWarnings returns safeToStopResult.Warnings for the node at a.Addr.
 func (a *adminFlags) stopWarnings() []string {
 	var self server.Clock
 	if a.SendCommand(server.AdminClock, &self) != nil {

@@ -114,12 +114,15 @@ func findCapacityShortfalls(_, now *Round) (list []Finding) {
 	return list
 }
 
-// StopWarnings lists the namespaces that would stay under-replicated while a node
-// is stopped.
+// StopWarnings lists the settings that a restart would lose, and the namespaces that would stay under-replicated
+// while a node is stopped.
 func StopWarnings(now Round, node string) (list []string) {
 	l := now.responseOf(node)
 	if l == nil {
 		return nil
+	}
+	if len(l.Status.Set) > 0 {
+		list = append(list, describeUnsaved(l.Status.Set))
 	}
 	const text = "namespace %s will stay under-replicated while this node is stopped, because the other nodes have no space for its replicas (%s)"
 	for _, s := range estimateShortfalls(&now, l) {

@@ -36,7 +36,7 @@ var checks = []func(before, now *Round) []Finding{
 	findUnavailablePartitions, findLostQuorums, findUnderReplication, findDelayedReplication, findSetAsideReplicas,
 	findFullNamespaces, findLossyLinks, findHungConnections, findSlowDevices, findCPUStarvation, findClockSkew, findHotKeys,
 	findDifferingRevocations, findRevocationErrors, findSmallUDPBuffers, findRejectedConnections,
-	findUnevenUsage, findMismatchedNodes, findCapacityShortfalls, findStalledXDRLinks,
+	findUnevenUsage, findMismatchedNodes, findCapacityShortfalls, findStalledXDRLinks, findUnsavedSettings,
 }
 
 func runChecks(before, now Round) []Finding {
@@ -74,11 +74,15 @@ func findFullNamespaces(before, now *Round) []Finding {
 				Next:          "add a node, raise memory-limit with `headroom-node set`, or raise device-size and restart",
 			}
 			stopped := ns.StopWrites || ns.Capacity == "stopped" || rejectsWritesBelowLimit(namespaceOf(was, ns.Name), ns)
-			if ns.Eviction == "stalled" {
+			if ns.Eviction == "stalled" || ns.EvictionHeldBack {
 				stalled := f
 				stalled.urgencyWeight, stalled.Cause = 60, "eviction-stalled"
 				stalled.Text = fmt.Sprintf("eviction cannot free enough of namespace %s on %s: records without a TTL and tombstones fill it",
 					ns.Name, l.Node)
+				if ns.EvictionHeldBack {
+					stalled.Text = fmt.Sprintf("%s does not evict from namespace %s, because that would remove most records from all nodes", l.Node, ns.Name)
+					stalled.Next = "correct memory-limit, device-size or evict-used on this node, or lower them with `headroom-node set --all`"
+				}
 				if stopped {
 					stalled.urgencyWeight = 95 // rank it above the next finding, which it causes
 				}

@@ -1,0 +1,32 @@
+package health
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestSettingsThatARestartWouldLoseAreReported(t *testing.T) {
+	for key, urgency := range map[string]string{
+		"compression": "soon", "orders.memory-limit": "soon", "evict-used": "soon",
+		"log-level": "note", "migrate-rate": "note", "migrate-fill-delay": "note",
+	} {
+		r := filledCluster(2, 10, 0, 0, 0)
+		r.Responses[0].Status.Set = map[string]string{key: "1"}
+		r.Responses[2].Status.Set = map[string]string{key: "1"}
+		f := Examine(Round{}, r).Findings
+		if len(f) != 1 || f[0].Urgency != urgency || !strings.HasSuffix(f[0].Text, key+"=1") || !strings.HasSuffix(f[0].Evidence, "node1, node3") {
+			t.Errorf("%s: findings %+v, want one with urgency %s", key, f, urgency)
+		}
+		if with, without := StopWarnings(r, "node1"), StopWarnings(r, "node2"); len(with) != 1 || len(without) != 0 {
+			t.Errorf("%s: warnings %q and %q, want one for node1 only", key, with, without)
+		}
+	}
+}
+
+func TestANodeThatHoldsEvictionBackIsReported(t *testing.T) {
+	r := filledCluster(2, 10, 0, 0)
+	r.Responses[1].Status.Namespaces[0].EvictionHeldBack = true
+	if f := Examine(Round{}, r).Findings; len(f) != 1 || f[0].Node != "node2" || !strings.Contains(f[0].Next, "set --all") {
+		t.Errorf("findings %+v, want one that tells how to correct node2", f)
+	}
+}

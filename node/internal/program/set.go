@@ -1,0 +1,96 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"headroom/node/server"
+	"headroom/workloads/command"
+)
+
+// stopWritesPct is the percentage of memory-limit at which writes stop.
+const stopWritesPct = 90
+
+func setConfigCommand(f *pflag.FlagSet) command.Run {
+	a := newAdminFlags(f)
+	namespace := f.String("namespace", "", "`NAME` of the namespace to change (default: all)")
+	yes := f.Bool("yes", false, "on a terminal, do not ask before a limit is lowered below the present usage")
+	execute := allNodesFlag(f, a)
+	return func(_ context.Context, c *command.Call) error {
+		var changes []settingChange
+		for _, arg := range c.Args {
+			key, value, ok := strings.Cut(arg, "=")
+			if !ok {
+				return command.Usagef("%q: expected KEY=VALUE", arg)
+			}
+			changes = append(changes, settingChange{Namespace: *namespace, Key: key, Value: value})
+		}
+		all, _ := f.GetBool("all") // allNodesFlag has defined it
+		if !*yes && !a.json && command.IsTerminal(os.Stdin) && command.IsTerminal(c.Out) && !a.confirmLimits(changes, all, c) {
+			return errors.New("nothing was changed")
+		}
+		for _, change := range changes {
+			b, err := json.Marshal(change)
+			if err != nil {
+				return err
+			}
+			if err := execute(adminSet+" "+string(b), c.Out); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// confirmLimits asks the user if the changes would stop writes or evict records. It reports whether to go on.
+func (a *adminFlags) confirmLimits(changes []settingChange, all bool, c *command.Call) bool {
+	defer func(addr string) { a.Addr = addr }(a.Addr)
+	var warnings string
+	check := func(string) error {
+		var s server.Status
+		err := a.SendCommand(server.AdminStatus, &s)
+		for i := range s.Namespaces {
+			if ns := &s.Namespaces[i]; loadAfter(ns, changes) > max(loadAfter(ns, nil), 1) {
+				warnings += fmt.Sprintf("%s: namespace %s would be at %.0f %% of the usage at which it evicts or stops writes\n",
+					s.Node, ns.Name, 100*loadAfter(ns, changes))
+			}
+		}
+		return err
+	}
+	if all { // the change itself reports a node that does not respond
+		_ = a.forEachMember(check)
+	} else {
+		_ = check("")
+	}
+	answer := "y"
+	if warnings != "" {
+		fmt.Fprint(c.Out, warnings, "Continue? [y/N] ")
+		answer = ""
+		_, _ = fmt.Scanln(&answer) // an empty line means no
+	}
+	return strings.EqualFold(answer, "y") || strings.EqualFold(answer, "yes")
+}
+
+// loadAfter returns a namespace's usage after the changes, as a multiple of the usage at which it evicts or stops writes.
+func loadAfter(ns *server.StatusNamespace, changes []settingChange) (load float64) {
+	cfg := server.NamespaceConfig{MemoryLimit: ns.Limits.MemoryLimitBytes, EvictUsed: ns.Limits.EvictUsedPct}
+	for _, c := range changes {
+		if c.Namespace == "" || c.Namespace == ns.Name {
+			_ = namespaceSettings.set(&cfg, c.Key, c.Value) // the node reports an invalid change
+		}
+	}
+	if cfg.MemoryLimit > 0 {
+		load = 100 * float64(ns.Limits.MemoryUsedBytes) / float64(cfg.MemoryLimit) / float64(cmp.Or(cfg.EvictUsed, stopWritesPct))
+	}
+	if cfg.EvictUsed > 0 { // UsedPct includes the devices
+		load = max(load, ns.UsedPct/float64(cfg.EvictUsed))
+	}
+	return load
+}
