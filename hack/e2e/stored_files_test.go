@@ -151,7 +151,8 @@ func writeFiles(t *testing.T, c release.Commit, out string) {
 	}
 	earlier("loadgen run ycsb-b --local-nodes 3 --rate 300/s --warmup 1s --duration 14s --seed 1 --set replication-factor=2 --set records=1k"+
 		" --set mix.get=70 --set mix.update=30 --out run", "--fault", "kill node3 @8s", "--fault", "start node3 @10s")
-	earlier("loadgen device test.dev --size 64MiB --rate 300/s --duration 3s --slice 1s --warmup 1s --profile profile.yaml --out device")
+	earlier("loadgen device test.dev --size 64MiB --rate 300/s --duration 3s --slice 1s --warmup 1s --profile profile.yaml --out device",
+		"--limit", "99%>30s")
 	earlier("planner fit run --device profile.yaml -o model.json")
 	earlier("planner plan profiles --model model.json --set catalog.types=i4i.32xlarge --set draws=200 -o plan.json")
 	if err := os.WriteFile(filepath.Join(out, "metrics.txt"), releasedMetrics(t, c), 0o600); err != nil {

@@ -108,12 +108,12 @@ func writeNode(t *testing.T, c release.Commit, dir string) {
 	n.stop(syscall.SIGKILL)
 }
 
-// TestStoredCapturesAndSizingFoldersAreRead reads the archive of kind "sizing", which holds a
-// capture and a sizing folder. It takes nearly a megabyte, so only a release that changes their
+// TestStoredCapturesAndSizingFoldersAreRead reads the archives of kind "sizing", which hold a
+// capture and a sizing folder. Each takes nearly a megabyte, so only a release that changes their
 // formats adds another.
 func TestStoredCapturesAndSizingFoldersAreRead(t *testing.T) {
 	needsLong(t)
-	forEachRelease(t, []release.Commit{release.Third}, checkStoredSizing)
+	forEachRelease(t, []release.Commit{release.Third, release.Fifth}, checkStoredSizing)
 }
 
 func checkStoredSizing(t *testing.T, c release.Commit) {
@@ -127,6 +127,8 @@ func checkStoredSizing(t *testing.T, c release.Commit) {
 	wantSuccessWith(t, "Recommended", program("planner"), "plan", "local", "--model", file("sizing/model.json"), "-o", file("plan.json"))
 	wantSuccessWith(t, "", program("planner"), "diff", file("sizing/plan.json"), file("plan.json"))
 	runs, _ := filepath.Glob(file("sizing/*/*/run.json"))
+	rounds, _ := filepath.Glob(file("sizing/runs/*/*/run.json"))
+	runs = append(runs, rounds...)
 	if len(runs) < 5 {
 		t.Fatalf("the sizing folder has only the runs %v", runs)
 	}
@@ -156,7 +158,12 @@ func writeSizing(t *testing.T, c release.Commit, dir string) {
 	}
 	for lines := bufio.NewScanner(messages); lines.Scan() && !strings.HasPrefix(lines.Text(), "recording"); {
 	}
-	knownLoad(redis, capturedRequests)
+	collections := 0
+	for ; c != release.Third && collections < 20; collections += 2 { // 0.3 captures only strings
+		redis.do("ZADD", "private:board", "1", fmt.Sprint("private", collections))
+		redis.do("HSET", "private:cart", fmt.Sprint("private", collections), "private")
+	}
+	knownLoad(redis, capturedRequests-collections)
 	if rest, _ := io.ReadAll(messages); capture.Wait() != nil {
 		t.Fatalf("capture: %s", rest)
 	}
@@ -166,4 +173,21 @@ func writeSizing(t *testing.T, c release.Commit, dir string) {
 	if err := os.Remove("sizing/report.html"); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// The manifest of command templates is stored in the target, so a release writes it in each run of the test.
+func TestStoredKeysOfTemplatesAreReusedAndRemoved(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, releasesSince(release.Fifth), func(t *testing.T, c release.Commit) {
+		old, redis := releasedProgram(t, c, "loadgen"), startRedisConsole(t)
+		redis.do("SET", "other", "data")
+		data := []string{"leaderboard", "--target", "redis://" + redis.Addr, "--set", "records=5"}
+		wantSuccessWith(t, "", old, append([]string{"load", "--deadline", "1m"}, data...)...)
+		wantSuccessWith(t, "reusing the keys", program("loadgen"), slices.Concat([]string{"run", "--no-load", "--closed", "1", "--deadline", "1m",
+			"--warmup", "0s", "--duration", "1s", "--out", filepath.Join(t.TempDir(), "run")}, data)...)
+		wantSuccessWith(t, "", program("loadgen"), append([]string{"clean"}, data...)...)
+		if keys := redis.do("KEYS", "*").Words(); !slices.Equal(keys, []string{"other"}) {
+			t.Errorf("the keys after clean are %q, want only the other data", keys)
+		}
+	})
 }
