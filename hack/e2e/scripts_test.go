@@ -1,0 +1,163 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"headroom/hack/isolate"
+	"headroom/hack/release"
+	"headroom/hack/stored"
+)
+
+// userScriptPrelude defines the functions of the scripts in testdata/scripts, which hack/docs/releasing.md
+// describes. A command outside check must succeed.
+const userScriptPrelude = `set -euo pipefail
+servers=()
+trap 'code=$?; kill "${servers[@]}" 2>/dev/null || true; wait; exit $code' EXIT
+check() { local code=0; echo "$ $3"; bash -o pipefail -c "$3" || code=$?; echo "$2 $code $1" >>.exits; }
+varies() { printf '%s\n' "$@" >>.varies; }
+only() { echo "$@" >>.only; }
+needs() { for p; do command -v "$p" >/dev/null || { echo "$p is not installed"; exit 77; }; done; }
+serve() { "$@" >>.servers.log 2>&1 & servers+=($!); }
+await() { for ((i = 0; i < 1200; i++)); do "$@" >/dev/null 2>&1 && return; sleep 0.1; done; cat .servers.log; return 1; }
+: >.exits >.varies >.only
+`
+
+// exitSkipped is the exit code of a script that lacks a program.
+const exitSkipped = 77
+
+// TestScriptsBehaveAsWithTheNewestRelease runs each script with the programs of the release and with those of this
+// tree. Their results must differ exactly as the compatibility page says.
+func TestScriptsBehaveAsWithTheNewestRelease(t *testing.T) {
+	needsLong(t)
+	c, releasedBin := release.Newest(), ""
+	for _, name := range []string{"node", "loadgen", "planner", "reports"} {
+		releasedBin = filepath.Dir(releasedProgram(t, c, name))
+	}
+	for _, name := range userScripts(t) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old, current := prepareUserScript(t, c, name), prepareUserScript(t, c, name)
+			var oldErr, currentErr error
+			var wg sync.WaitGroup
+			wg.Go(func() { oldErr = runUserScript(t.Context(), old, releasedBin) })
+			currentErr = runUserScript(t.Context(), current, filepath.Dir(program("node")))
+			wg.Wait()
+			if exit, ok := errors.AsType[*exec.ExitError](currentErr); ok && exit.ExitCode() == exitSkipped || errors.Is(currentErr, os.ErrPermission) {
+				t.Skipf("%v: %s", currentErr, readFile(t, filepath.Join(current, ".log")))
+			}
+			if err := errors.Join(oldErr, currentErr); err != nil {
+				t.Fatalf("%v; see .log in %s (release) and %s", err, old, current)
+			}
+			results := readResults(t, name, current)
+			checkUserScript(t, name, current, results)
+			problems := compareResults(readResults(t, name, old), results, listedCorrections(t, name))
+			for _, p := range problems[:min(len(problems), *maxDifferences)] {
+				t.Error(p)
+			}
+			if len(problems) > 0 {
+				t.Errorf("%d results differ from release %s and from node/docs/compatibility.md", len(problems), c.Number())
+			}
+		})
+	}
+}
+
+// userScripts returns the names of the scripts.
+func userScripts(t *testing.T) (names []string) {
+	paths, _ := filepath.Glob(filepath.Join("testdata", "scripts", "*.sh"))
+	for _, path := range paths {
+		names = append(names, strings.TrimSuffix(filepath.Base(path), ".sh"))
+	}
+	if len(names) == 0 {
+		t.Fatal("there are no scripts")
+	}
+	return names
+}
+
+// prepareUserScript returns a new directory with a script, and with the release's archive of kind "files" in .stored.
+func prepareUserScript(t *testing.T, c release.Commit, name string) (dir string) {
+	dir = scratchDir(t)
+	script := userScriptPrelude + string(readFile(t, filepath.Join("testdata", "scripts", name+".sh")))
+	err := errors.Join(os.WriteFile(filepath.Join(dir, ".script.sh"), []byte(script), 0o600),
+		stored.Unpack(archiveOf(c, "files"), filepath.Join(dir, ".stored")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// runUserScript runs the script in dir with the programs in bin, in a network of its own.
+func runUserScript(ctx context.Context, dir, bin string) error {
+	log, err := os.Create(filepath.Join(dir, ".log"))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Minute) // only guards against a hang
+	defer cancel()
+	cmd := exec.CommandContext(ctx, os.Args[0])
+	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, log, log
+	cmd.Env = append(os.Environ(), networkShell+"=.script.sh", "PATH="+bin+":"+os.Getenv("PATH"))
+	cmd.SysProcAttr = isolate.NewNetwork()
+	cmd.SysProcAttr.Setpgid = true
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	return cmd.Run()
+}
+
+// checkUserScript checks the exit codes and the fields that a script states. Otherwise a wrong command line or field
+// would pass, because it is wrong with both versions.
+func checkUserScript(t *testing.T, name, dir string, r results) {
+	names := slices.Collect(maps.Keys(r.values))
+	for _, f := range readFields(t, filepath.Join(dir, ".only")) {
+		for _, field := range f[1:] {
+			if pattern := name + "/" + f[0] + "/" + field; !slices.ContainsFunc(names, func(n string) bool { return matches(pattern, n) }) {
+				t.Errorf("no value matches %s", pattern)
+			}
+		}
+	}
+	for _, f := range readFields(t, filepath.Join(dir, ".exits")) {
+		if f[1] != f[2] {
+			t.Errorf("%s: exit code %s, want %s; see .log in %s", f[0], f[1], f[2], dir)
+		}
+	}
+}
+
+// readFields returns the words of each line of a file.
+func readFields(t *testing.T, path string) (lines [][]string) {
+	for line := range strings.Lines(string(readFile(t, path))) {
+		lines = append(lines, strings.Fields(line))
+	}
+	return lines
+}
+
+// listedCorrections returns the entries for a script in the last column of the table of results that differ from the
+// newest release.
+func listedCorrections(t *testing.T, script string) (list []correction) {
+	heading := "\n## Corrected results since " + release.Newest().Number() + "\n"
+	_, section, ok := strings.Cut(string(readFile(t, filepath.Join(sourceRoot, "node", "docs", "compatibility.md"))), heading)
+	if !ok {
+		t.Fatalf("the compatibility page lacks %q", heading)
+	}
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, row := range regexp.MustCompile(`(?m)^\|.*\|([^|]*)\|$`).FindAllStringSubmatch(section, -1) {
+		for _, span := range regexp.MustCompile("`("+script+"/[^`]+)`").FindAllStringSubmatch(row[1], -1) {
+			c, err := parseCorrection(span[1])
+			if err != nil {
+				t.Fatal(err)
+			}
+			list = append(list, c)
+		}
+	}
+	return list
+}
