@@ -43,7 +43,7 @@ func NewOption(p *planfile.Plan, c *result.Curve) planfile.Option {
 	}
 	if d := best.Device; d != nil && p.Basis != nil {
 		_, profile := p.Basis.Model.PlanDevice()
-		o.LowerBound, o.CatalogLimits = d.LowerBound, profile.LowerBound && !d.LowerBound
+		o.LowerBound, o.CatalogLimits = d.LowerBound, profile.LowerBound && !d.LowerBound || best.Volume != nil && best.Transferred
 	}
 	if best.Cost != nil {
 		o.USDPerMonth, o.Cost = &best.Cost.USDPerMonth, best.Cost

@@ -14,7 +14,7 @@ import (
 )
 
 var storageNames = map[planfile.Storage]string{
-	planfile.InMemory: "in memory", planfile.OnFlash: "on flash", planfile.OnNetworkDisks: "on disks",
+	planfile.InMemory: "in memory", planfile.OnFlash: "on local flash", planfile.OnNetworkDisks: "on network disk",
 	planfile.Mixed: "partly on flash",
 }
 
@@ -46,7 +46,7 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 	if o == best || o.Store != best.Store {
 		add(true, deploymentName(o, best))
 	} else if o.Kind == planfile.OptionPlanned || o.Kind == planfile.OptionGrowth { // other kinds differ only in their type
-		add(o.Storage != best.Storage || o.Device != best.Device, storageName(o))
+		add(storageName(o) != storageName(best), storageName(o))
 	}
 	if name := compressionName(o, best); name != "" {
 		if len(words) > 0 {
@@ -92,13 +92,13 @@ func storeName(id, other model.StoreID) string {
 
 // storageName says where an option keeps its records. A measured device type stands for its kind of storage.
 func storageName(o *planfile.PlanOption) string {
-	if o.Device != "" && o.Storage != planfile.InMemory {
-		return "on " + o.Device
+	if o.Storage != planfile.InMemory && (o.DeviceName != "" || o.Type == planfile.MeasuredType && o.Device != "") {
+		return "on " + cmp.Or(o.DeviceName, o.Device)
 	}
 	return storageNames[o.Storage]
 }
 
-// RecordStorage says in a few words how a cluster stores its records, such as "on flash, compressed".
+// RecordStorage says in a few words how a cluster stores its records, such as "on local flash, compressed".
 func RecordStorage(s planfile.RecordStorage) string {
 	if s.Compressed {
 		return storageNames[s.Storage] + ", compressed"

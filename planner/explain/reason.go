@@ -90,8 +90,7 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 		return "its device performance is unknown: measure it with headroom-loadgen device, or add read_iops and write_iops to the catalog"
 	case planfile.RuleDeviceProfile:
 		name, _ := pl.Model.PlanDevice()
-		return fmt.Sprintf("the plan is for the device profile %s: a network disk needs a profile named %s, or a model without one",
-			name, t.Volume.Disk.Name)
+		return "the plan's device profile (" + name + ") is not that of a network disk"
 	}
 	return serviceRejection(pl, t, r)
 }

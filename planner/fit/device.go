@@ -95,7 +95,7 @@ func deviceFromProfile(ref string) (name string, d model.Device, err error) {
 	if err != nil {
 		return "", d, err
 	}
-	d = model.Device{Channels: p.Channels, Origin: profileOrigin(ref, p), Source: p.Source,
+	d = model.Device{Channels: p.Channels, Origin: profileOrigin(ref, p), Source: p.Source, Network: p.Class == networkClass,
 		ReadIOPS: p.MaxRate(profile.Read, model.PageBytes), WriteIOPS: p.MaxRate(profile.Write, model.PageBytes),
 		ReadBytes:  p.MaxRate(profile.Read, writeBlockBytes) * writeBlockBytes,
 		WriteBytes: p.MaxRate(profile.Write, writeBlockBytes) * writeBlockBytes}
@@ -173,7 +173,7 @@ func (o *observation) setDeviceRates(d *model.Device) error {
 	if h == nil || h.TotalCount() == 0 || o.deviceIO.WriteBytesPerBusySec == 0 {
 		return errors.New("its runs have no gets, or did not write a block to it")
 	}
-	d.Origin = model.Measured
+	d.Origin, d.Network = model.Measured, o.device.Class == networkClass
 	d.Source = "the highest rates that nodes reached on " + o.device.Spec + "; the device may do more"
 	d.WriteBytes, d.WriteIOPS = o.deviceIO.WriteBytesPerBusySec, o.deviceIO.WriteBytesPerBusySec/writeBlockBytes
 	// Nodes report mean times only, so the distributions have the shape of the gets' latency.
@@ -190,6 +190,9 @@ func (o *observation) setDeviceRates(d *model.Device) error {
 	d.Write, err2 = scaled(1e6 / d.WriteIOPS)
 	return errors.Join(err, err2)
 }
+
+// networkClass is the device class of a network disk.
+const networkClass = "network"
 
 // writeBlockBytes is the size of the engine's large writes.
 const writeBlockBytes = 128 << 10

@@ -48,6 +48,8 @@ type Device struct {
 	Dilation float64 `json:"dilation,omitempty"`
 	// LowerBound reports that the benchmark was disturbed, so the device may reach higher rates.
 	LowerBound bool `json:"lower_bound,omitempty"`
+	// Network reports that the device is a network disk.
+	Network bool `json:"network,omitempty"`
 	// Origin is the origin of the rates. Empty means Default.
 	Origin Origin `json:"origin,omitempty"`
 	// Source names the evidence for readers, such as "file:/mnt/nvme" or "fio job randread".

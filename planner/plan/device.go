@@ -54,7 +54,7 @@ func (pl *Planner) DeviceLimits(t *catalog.Type) *planfile.DeviceLimits {
 	n := t.Devices
 	fromProfile := t.ReadIOPS == d.ReadIOPS*n || t.WriteIOPS == d.WriteIOPS*n ||
 		t.ReadBytes == d.ReadBytes*n || t.WriteBytes == d.WriteBytes*n
-	if name != "" && fromProfile {
+	if name != "" && fromProfile && t.Volume == nil {
 		l.Profile = name
 		l.Origin = cmp.Or(d.Origin, model.Default)
 		l.Source = d.Source

@@ -84,8 +84,8 @@ func (pl *Planner) MinNodes(l Layout) (n int, rule planfile.Rule) {
 // lacksDiskProfile reports whether t has a network disk that the model's device profile does not describe. A profile
 // that was measured on the same machine type is assumed to describe its network disk.
 func (pl *Planner) lacksDiskProfile(t *catalog.Type) bool {
-	name, _ := pl.Model.PlanDevice()
-	return t.Volume != nil && name != "" && name != t.Volume.Disk.Name && t.Machine() != pl.Model.Host.Type
+	name, d := pl.Model.PlanDevice()
+	return t.Volume != nil && name != "" && !d.Network && name != t.Volume.Disk.Name && t.Machine() != pl.Model.Host.Type
 }
 
 // Shipped returns the peak bytes per second that XDR ships, and the capacity of the link, which is

@@ -83,6 +83,11 @@ func (pl *Planner) selectTypes() error {
 			pl.otherHostingTypes = append(pl.otherHostingTypes, t)
 		}
 	}
+	// The profile of a network disk does not describe local devices.
+	lacksVolume := func(t catalog.Type) bool { return t.Volume == nil }
+	if _, d := pl.Model.PlanDevice(); d.Network && slices.ContainsFunc(pl.Types, func(t catalog.Type) bool { return !lacksVolume(t) }) {
+		pl.Types = slices.DeleteFunc(pl.Types, lacksVolume)
+	}
 	staysManaged := r.Provider != requirements.AllProviders &&
 		slices.ContainsFunc(pl.otherHostingTypes, func(t catalog.Type) bool { return t.Service == pl.TodayService })
 	if len(r.Types) == 0 && len(pl.otherHostingTypes) > 0 && (len(pl.Types) == 0 || staysManaged) {

@@ -13,6 +13,8 @@ type PlanOption struct {
 	Store   model.StoreID `json:"store,omitzero"`
 	Storage Storage       `json:"storage,omitempty"`
 	Device  string        `json:"device,omitempty"` // the device type that size measured
+	// DeviceName is the Sizing.DeviceName of Device. It is empty if the servers have another kind of device.
+	DeviceName string `json:"device_name,omitempty"`
 	// Compressed reports that records are compressed with a dictionary.
 	Compressed bool `json:"compressed,omitempty"`
 	Answer
@@ -153,8 +155,8 @@ func FillTable(rows, more []PlanOption) []PlanOption {
 
 // sameDeployment reports whether a buyer would get the same servers with both options.
 func (o *PlanOption) sameDeployment(other PlanOption) bool {
-	return o.Store.Name == other.Store.Name && o.Storage == other.Storage && o.Device == other.Device && o.Compressed == other.Compressed &&
-		o.Type == other.Type && o.Servers == other.Servers && o.Copies == other.Copies && other.Obstacle != Insufficient
+	return o.Store.Name == other.Store.Name && o.SameMachines(&other) && o.Compressed == other.Compressed &&
+		o.Servers == other.Servers && other.Obstacle != Insufficient
 }
 
 // shortlistRank returns the priority of an option in the table. Options with lower ranks are kept first.

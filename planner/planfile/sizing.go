@@ -120,9 +120,9 @@ type Option struct {
 	Today bool `json:"today,omitempty"`
 	// Flash reports that the servers keep records on devices.
 	Flash bool `json:"flash,omitempty"`
-	// If the device's benchmark was disturbed, a feasible option sets one of the next two fields. LowerBound reports
-	// that the option uses the disturbed rates, so fewer servers may be enough. CatalogLimits reports that the option
-	// uses the catalog's rates instead.
+	// LowerBound reports that the option uses the rates of a disturbed device benchmark, so fewer servers may be enough.
+	// CatalogLimits reports that the option uses the catalog's rates, because the benchmark was disturbed or because
+	// network disks are provisioned for the load.
 	LowerBound    bool `json:"device_lower_bound,omitempty"`
 	CatalogLimits bool `json:"catalog_device_limits,omitempty"`
 	// Coverage is nil if the option is not feasible or has no load.

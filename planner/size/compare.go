@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"headroom/loadgen/result"
+	"headroom/node/disk/class"
 	"headroom/planner/analysis"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -23,6 +24,8 @@ type option struct {
 	plan   *planfile.Plan
 	input  plan.Input // the input from which plan was computed
 	row    planfile.Option
+	// deviceName is the name of the device type, or empty if the planned servers have another kind of device.
+	deviceName string
 }
 
 // compareOptions plans every option and returns the recommended one, with the comparison in its plan.
@@ -56,14 +59,17 @@ func (j *job) compareOptions(ctx context.Context, m *model.Model) (*option, erro
 		Disturbances: j.disturbances,
 		Rig:          j.describeRig(),
 	}
-	for _, o := range all {
-		sizing.Options = append(sizing.Options, o.row)
-	}
 	for _, s := range j.devices {
 		sizing.Curves = append(sizing.Curves, *s.curve)
 	}
+	for _, o := range all {
+		sizing.Options = append(sizing.Options, o.row)
+		if o.hasMeasuredKind() {
+			o.deviceName = sizing.DeviceName(o.device.label)
+		}
+	}
 	j.addDeviceNotes()
-	sizing.Notes = j.notes
+	sizing.Notes = slices.Compact(slices.Clone(j.notes)) // planOptions repeats its note for each replication factor
 	sizing.Rank()
 	best := all[*cmp.Or(sizing.Recommended, new(0))]
 	j.options = all
@@ -132,6 +138,12 @@ func (j *job) planOptions(ctx context.Context, s *storage, in plan.Input) ([]*op
 		return []*option{first}, err
 	}
 	list := []*option{first}
+	// Local flash is not planned as if it were a slow disk, unless that disk is all that the machine had to measure.
+	isSlow := s.Class == string(class.Network) || s.Class == string(class.HDD)
+	if isSlow && !cheapest.hasMeasuredKind() && (s.isEmulated() || len(j.devices) > 1) {
+		j.addNote("No selected machine type has a device like %s, so only the measured machine is planned with it.", s.label)
+		return list, nil
+	}
 	if cheapest.row.Type != first.row.Type {
 		list = append(list, cheapest)
 	}
@@ -141,6 +153,14 @@ func (j *job) planOptions(ctx context.Context, s *storage, in plan.Input) ([]*op
 	}
 	fewest, err := j.makePlan(ctx, s, restrictToType(in, largest))
 	return append(list, fewest), err
+}
+
+// hasMeasuredKind reports whether the planned servers have the kind of device that was measured. A cloud's machines
+// have local flash or network disks. Other machines are assumed to have the measured device.
+func (o *option) hasMeasuredKind() bool {
+	b, c := o.plan.Best(), class.Class(o.device.Class)
+	return b == nil || b.Provider == "" || !b.Transferred ||
+		b.Volume != nil && c == class.Network || b.Volume == nil && (c == class.NVMe || c == class.SSD)
 }
 
 // lacksDevice reports whether s is memory although a namespace must commit its writes to a device.

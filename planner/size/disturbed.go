@@ -56,7 +56,7 @@ func (j *job) recommendWith(ctx context.Context, modelOf func(*option) *model.Mo
 			return
 		}
 		if found := analysis.BestOption(ctx, in); found != nil {
-			found.Device = o.device.label
+			found.Device, found.DeviceName = o.device.label, o.deviceName
 			list = append(list, *found)
 		}
 	}

@@ -13,7 +13,7 @@ func (o *option) tableRow() planfile.PlanOption { return o.withDeviceResult(o.pl
 
 // withDeviceResult adds the option's device type and its measured outcome to a row of the option's plan.
 func (o *option) withDeviceResult(row planfile.PlanOption) planfile.PlanOption {
-	row.Device = o.device.label
+	row.Device, row.DeviceName = o.device.label, o.deviceName
 	if o.row.TooSlow() {
 		row.Obstacle, row.Reason = planfile.Insufficient, "it missed the latency targets at every measured rate"
 	}
@@ -43,7 +43,9 @@ func (j *job) listOptions(ctx context.Context, s *planfile.Sizing) []planfile.Pl
 	for _, i := range s.ByCost() {
 		if o := j.options[i]; !listed[o.device] {
 			listed[o.device] = true
-			rows = add(rows, o, planfile.OptionPlanned)
+			if slices.Contains(s.Clusters, i) { // otherwise another device type stands for the same purchase
+				rows = add(rows, o, planfile.OptionPlanned)
+			}
 		}
 	}
 	var more []planfile.PlanOption

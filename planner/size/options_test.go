@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"headroom/loadgen/result"
+	"headroom/planner/fit"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 )
@@ -31,18 +32,55 @@ func plannedJob(t *testing.T, cfg Config, m *model.Model, needs string) *job {
 	return j
 }
 
-func TestEveryDeviceTypeIsARowOfTheOptions(t *testing.T) {
-	j := plannedJob(t, config(t, "dram", "emulated:cloud-network@1", "emulated:nvme@1"), fitted(t),
-		"- {name: a, records: 100M, value-size: 1KiB, reads: 5k/s}\ncatalog: {types: [i4i.xlarge]}")
-	p := j.recommended.plan
-	var devices []string
+// purchases returns the storage and the machine type of each priced row for a device type, in alphabetical order.
+func purchases(p *planfile.Plan) (list []string) {
 	for _, o := range p.Options {
-		if o.Kind == planfile.OptionPlanned {
-			devices = append(devices, o.Device)
+		if o.Kind == planfile.OptionPlanned && o.USDPerMonth != nil {
+			list = append(list, cmp.Or(o.DeviceName, string(o.Storage))+": "+o.Type)
 		}
 	}
-	if want := []string{"emulated:nvme@1", "emulated:cloud-network@1", "dram"}; !slices.Equal(devices, want) {
-		t.Errorf("rows %v, want %v", devices, want)
+	return slices.Sorted(slices.Values(list))
+}
+
+func TestARowIsADistinctPurchaseOfItsDeviceType(t *testing.T) {
+	m, _, err := fit.Make(fit.Config{Devices: []string{"nvme", "sata-ssd", "hdd", "cloud-network"}, Type: defaultTypeName})
+	if err != nil {
+		t.Fatal(err)
+	}
+	slow := m.Devices["sata-ssd"]
+	slow.ReadIOPS = 5000
+	m.Devices["sata-ssd"] = slow
+	f := func(load string, devices []string, want ...string) {
+		t.Helper()
+		j := plannedJob(t, config(t, devices...), m,
+			"- {name: a, records: 1M, "+load+"}\ncatalog: {types: [i4i.xlarge]}")
+		if got := purchases(j.recommended.plan); !slices.Equal(got, want) {
+			t.Errorf("%v: rows %q, want %q", devices, got, want)
+		}
+	}
+	// Both device types lead to the same machines, in equal and in different numbers.
+	f("reads: 1k/s", []string{"emulated:nvme@1", "emulated:sata-ssd@1"}, "local flash (emulated nvme@1): i4i.xlarge")
+	f("reads: 20k/s", []string{"emulated:sata-ssd@1", "emulated:nvme@1"}, "local flash (emulated nvme@1): i4i.xlarge")
+	// The machine has neither of these devices.
+	f("reads: 100/s", []string{"emulated:hdd@1", "emulated:cloud-network@1"})
+}
+
+func TestAMeasuredDiskCannotRefuteTheRatesOfAProvisionedOne(t *testing.T) {
+	j := plannedJob(t, config(t, "emulated:cloud-network@1"), fitted(t),
+		"- {name: a, records: 10M, value-size: 1KiB, reads: 10k/s}\ncatalog: {types: [r7g.xlarge+gp3]}")
+	v := j.recommended.plan.Best().Volume
+	if device := j.verifyConfig(j.recommended).Device; v == nil || v.IOPS <= 3000 || device != "" {
+		t.Errorf("volume %+v is verified on %q, want more than the profile's 3,000 IOPS and no device", v, device)
+	}
+}
+
+func TestEveryDeviceTypeIsARowOfTheOptions(t *testing.T) {
+	j := plannedJob(t, config(t, "dram", "emulated:cloud-network@1", "emulated:nvme@1"), fitted(t),
+		"- {name: a, records: 100M, value-size: 1KiB, reads: 5k/s}\ncatalog: {types: [i4i.xlarge, r7g.xlarge]}")
+	p := j.recommended.plan
+	want := []string{"local flash: i4i.xlarge", "memory: r7g.xlarge", "network disk: r7g.xlarge+gp3"}
+	if got := purchases(p); !slices.Equal(got, want) {
+		t.Errorf("rows %q, want %q", got, want)
 	}
 	first, row := p.Options[0], p.Sizing.Options[*p.Sizing.Recommended]
 	if planfile.Choose(p.Options) != 0 || first.Servers != p.Best().Nodes ||

@@ -99,16 +99,16 @@ func TestEveryMeasuredValueIsShownButNoneFromMemory(t *testing.T) {
 
 func TestOptionsOnMeasuredDevicesTakeOneLineEach(t *testing.T) {
 	option := func(device, provider, machine string) planfile.PlanOption {
-		o := planfile.PlanOption{Kind: planfile.OptionPlanned, Storage: planfile.OnFlash, Device: device}
+		o := planfile.PlanOption{Kind: planfile.OptionPlanned, Storage: planfile.OnFlash, DeviceName: device}
 		o.Store.Name, o.Provider, o.Type = "headroom", provider, machine
 		o.Servers, o.USDPerMonth = 11, new(27308.0)
 		o.Obstacle = planfile.OtherClients // the longest note
 		return o
 	}
-	options := []planfile.PlanOption{option("emulated:sata-ssd", "aws", "i8g.xlarge"), option("file", "gcp", "z3-highmem-8-highlssd")}
+	options := []planfile.PlanOption{option("network disk", "aws", "i8g.xlarge"), option("local flash", "gcp", "z3-highmem-8-highlssd")}
 	text := narrowAnswerTable(options).String()
 	if lines := strings.Count(text, "\n") + 1; lines != 3 {
 		t.Errorf("the header and two options take %d lines:\n%s", lines, text)
 	}
-	wantAll(t, text, "Headroom on emulated:sata-ssd", "on file (Google Cloud)")
+	wantAll(t, text, "Headroom on network disk", "on local flash (Google Cloud)")
 }
