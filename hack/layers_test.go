@@ -391,8 +391,8 @@ var layers = map[string][]string{
 		"loadgen/outage", "loadgen/result", "loadgen/runstats", "reports/internal/hlog", "reports/internal/stats",
 	},
 	"reports/internal/serve": {
-		"loadgen/address", "loadgen/result", "reports/internal/stats", "reports/page", "workloads/display",
-		"workloads/loopback", "workloads/text",
+		"loadgen/address", "loadgen/result", "planner/planfile", "reports/internal/stats", "reports/page",
+		"workloads/display", "workloads/loopback", "workloads/text",
 	},
 	// the plan file's types
 	"reports/capacity": {

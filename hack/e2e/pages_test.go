@@ -12,7 +12,9 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"headroom/hack/stored"
 	"headroom/loadgen/result"
+	"headroom/planner/planfile"
 	"headroom/reports/sample"
 	"headroom/workloads/display"
 )
@@ -208,6 +210,31 @@ func TestTheCapacitySummaryFitsOneScreenAndOnePrintedPage(t *testing.T) {
 		t.Errorf("the first screen has %q, want %q", got, want)
 	}
 	b.checkNoErrors(t, page)
+	wantOnePrintedPage(t, b)
+}
+
+func TestAMeasuredPlanShowsItsCurvesOnTheFirstScreenAndPrintsOnOnePage(t *testing.T) {
+	needsLong(t)
+	dir := scratchDir(t)
+	if err := stored.Unpack(filepath.Join("testdata", "0.3-sizing.tar.zst"), dir); err != nil {
+		t.Fatal(err)
+	}
+	// A full table of options and a failure make the summary as long as that of a disturbed demo.
+	file := filepath.Join(dir, "sizing", planfile.PlanFile)
+	p := readStoredPlan(t, file)
+	p.Sizing.Disturbed = true
+	for range planfile.MaxOptions {
+		p.Options = append(p.Options, planfile.PlanOption{Kind: planfile.OptionPlanned, Answer: p.Summarize()})
+	}
+	if err := p.Write(file); err != nil {
+		t.Fatal(err)
+	}
+	b := openTab(t, 1280)
+	b.navigate(t, renderReport(t, "html", file))
+	const first = `[...document.querySelectorAll(".figures dt, figure")].filter(e => e.getBoundingClientRect().top < innerHeight / 1.5)[0].id`
+	if got := eval[string](t, b, first); got != "plot-curves" {
+		t.Errorf("the first chart or key number is %q, want the curves", got)
+	}
 	wantOnePrintedPage(t, b)
 }
 

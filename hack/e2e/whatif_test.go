@@ -64,7 +64,7 @@ func TestTheSelectorsOfTheCapacityReportShowWhatPlanComputes(t *testing.T) {
 	check(planned, "1×", "1 server", "on demand")
 
 	const firstScreen = `[...document.querySelectorAll(".lead, .figures>div, .selector")].filter(e => e.getBoundingClientRect().bottom <= innerHeight).map(e => e.innerText).join(" ")`
-	wantTexts(t, eval[string](t, b, firstScreen), "AWS", "us-east-1", "1 zone", "in memory", "peak of 120,000", "Saving per month", "To survive a zone", "Highest utilization")
+	wantTexts(t, eval[string](t, b, firstScreen), "AWS", "us-east-1", "1 zone", "in memory", "120,000 operations per second", "Saving per month", "To survive a zone", "Highest utilization")
 	const download = `atob(document.querySelector("a[download='%s']").href.split(",")[1])`
 	wantTexts(t, eval[string](t, b, fmt.Sprintf(download, "plan.json")), `"format":"headroom-plan/1"`)
 	wantTexts(t, eval[string](t, b, fmt.Sprintf(download, "node.yaml")), "replication-factor: 2")

@@ -1,8 +1,8 @@
 package planfile
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 )
 
 // CardFormat is the format number of a verification card.
@@ -29,8 +29,11 @@ const NotDistinguishable Verdict = "not distinguishable"
 
 // Label returns the verdict as it is shown to users.
 func (v Verdict) Label() string {
-	if v == Confirmed {
+	switch v {
+	case Confirmed:
 		return "confirmed by measurement"
+	case Consistent:
+		return "passed, partly estimated"
 	}
 	return string(v)
 }
@@ -63,12 +66,26 @@ type Verification struct {
 	Compared     []Compared `json:"compared"`
 }
 
-// Headline returns the outcome in capitals.
-func (v *Verification) Headline() string {
-	if v.Outcome == "" {
-		return strings.ToUpper(string(v.Verdict))
+// Result returns Outcome. A verification without one throttled the nodes to the plan's own assumptions, so it can
+// refute a plan but not confirm it.
+func (v *Verification) Result() Verdict {
+	if v.Outcome == "" && v.Verdict != Refuted {
+		return NotChecked
 	}
-	return strings.ToUpper(v.Outcome.Label())
+	return cmp.Or(v.Outcome, v.Verdict)
+}
+
+// Headline states the result in plain words.
+func (v *Verification) Headline() string {
+	switch v.Result() {
+	case Confirmed:
+		return "the tests confirm the plan"
+	case Consistent:
+		return "the tests passed, but part of the plan remains an estimate"
+	case Refuted:
+		return "a test refuted the plan; do not deploy it"
+	}
+	return "the tests neither confirm nor refute the plan"
 }
 
 // Higher returns the measurements whose cost is higher than planned.

@@ -34,12 +34,14 @@ func Document(p *Source) *page.Document {
 	} else {
 		d.Stamp = "Not feasible"
 		d.Add("answer", "Why no cluster fits", page.Text(infeasibleText(p)), remedyTable(p))
+		d.Add("curves", "Latency against throughput", latencyCurves(p.Sizing))
 		d.Add("stores", "Stores compared", storeSummaryTable(p.stores()), storeLoadNote(p.stores(), needs))
 	}
-	if p.Sizing.InDoubt() && d.Stamp == "" {
-		d.Stamp = "Disturbed measurements"
+	title, warnings := "Warnings and notes", evidenceVerdicts(p)
+	if n := len(warnings.Failures()); feasible && n > 0 { // the summary shows the failures, which come first
+		title, warnings = "Other warnings and notes", warnings[n:]
 	}
-	d.Add("verdicts", "Warnings and notes", page.Checks(evidenceVerdicts(p))...)
+	d.Add("verdicts", title, page.Checks(warnings)...)
 	if feasible {
 		d.Add("scenarios", "Other loads, failures and prices", scenarioBlocks(p)...)
 	}
@@ -202,8 +204,8 @@ func evidenceVerdicts(p *Source) page.Verdicts {
 	if b == nil {
 		add("fail", "Feasibility", "no candidate meets the requirements")
 	}
-	if c := p.Verification; c != nil && verificationOutcome(c) == planfile.Refuted {
-		add("fail", "Plan refuted", replaceKeysWithNames(c.Text))
+	if outcomeOf(p.Plan) == planfile.Refuted {
+		add("fail", "Plan refuted", replaceKeysWithNames(p.Verification.Text))
 	}
 	if s := p.Sizing; s != nil && b != nil && s.Missed() {
 		add("fail", "Latency target", missedTargetsText)

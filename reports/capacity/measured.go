@@ -150,17 +150,30 @@ func addMeasurements(d *page.Document, s *planfile.Sizing, further []page.Block)
 	}
 }
 
-// pointDetails returns the charts and the table of all measured points.
-func pointDetails(s *planfile.Sizing) []page.Block {
-	if len(s.Curves) == 0 {
+// latencyCurves draws the latency of each device type against its throughput. It returns nil without measurements.
+func latencyCurves(s *planfile.Sizing) *page.Figure {
+	if s == nil {
 		return nil
 	}
 	unit := "operations per second per node"
 	if measuredTable(s) != nil {
 		unit += " core"
 	}
-	return []page.Block{throughputFigure(s.Curves), curves.Figure(s.Curves, unit, cmp.Or(s.ReadP99US, s.WriteP99US)),
-		collapseTable("Every measured point", pointTable(s))}
+	return curves.Figure(namedCurves(s), unit, cmp.Or(s.ReadP99US, s.WriteP99US))
+}
+
+// namedCurves returns copies of the curves with the names of their device types in place of the labels.
+func namedCurves(s *planfile.Sizing) []result.Curve {
+	list := slices.Clone(s.Curves)
+	for i := range list {
+		list[i].Name = s.DeviceName(list[i].Name)
+	}
+	return list
+}
+
+// pointDetails returns the chart of the maximum throughputs and the table of all measured points.
+func pointDetails(s *planfile.Sizing) []page.Block {
+	return []page.Block{throughputFigure(namedCurves(s)), collapseTable("Every measured point", pointTable(s))}
 }
 
 // throughputFigure draws the maximum throughput of each device type, or returns nil if there is

@@ -42,7 +42,7 @@ func TestMeasurementsAndPurchasesAreShownSeparately(t *testing.T) {
 	}
 	p.Sizing.Disturbed, p.Sizing.Disturbances = true, []planfile.Disturbance{{Step: "CPU per read", Cause: result.ByOtherProcess}}
 	html, _ = render(t, p)
-	wantAll(t, html, "Disturbed measurements", "(CPU per read) was disturbed by other processes", "if the disturbed measurements are right")
+	wantAll(t, html, ">Disturbed<", "(CPU per read) was disturbed by other processes", "if the disturbed measurements are right")
 }
 
 func TestASizingWithoutRoundsOpens(t *testing.T) {

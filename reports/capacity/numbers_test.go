@@ -95,8 +95,8 @@ func TestSummaryAddsUpNamespacesAndSites(t *testing.T) {
 	n := p.readRequirements()
 	// The peak is 3,100 * 2 * 1.5² + 50.
 	reporttest.Contains(t, leadSentence(p, n),
-		"6 × big at each of 2 sites for 4,300 records and 3,150 operations per second, plus 2 months of growth",
-		"peak of 14,000 operations")
+		"6 × big at each of 2 sites for $1,460 a month, with 4,300 records in memory and 3,150 operations per second, plus 2 months of growth",
+		"peak of 14,000.")
 	values := reporttest.Values(serversValue(p.Best(), n), toleranceValue(p), confidenceValue(p))
 	reporttest.Equal(t, "servers", values[0], "Servers: 12 (big, replication factor 2, in 3 zones or racks, 6 per site)")
 	reporttest.Contains(t, values[1]+values[2], "Survives the loss of: 2 ", "rebuild time 12 min", "Confidence: 97% ")
@@ -173,9 +173,7 @@ func TestMeasurementsAreShownPerCoreAndExportedPerNode(t *testing.T) {
 	reporttest.Equal(t, "throughput", reporttest.Chart(throughputFigure([]result.Curve{c, c}))[0],
 		"flash: 900, bar 0 to 900, span 890 to 920")
 	curves := func() []string {
-		d := &page.Document{}
-		d.Add("", "", pointDetails(s)...)
-		return reporttest.Chart(reporttest.Figure(t, d, "curves"))
+		return reporttest.Chart(latencyCurves(s))
 	}
 	reporttest.Lines(t, "read target", curves(), "flash: (750, 420), bar 410 to 440 at 750", "target 600 µs: (0, 600) (750, 600)")
 	s.ReadP99US = 0
@@ -211,6 +209,6 @@ func TestVerificationShowsPredictedBesideMeasuredValues(t *testing.T) {
 		"Memory | 3.0 MiB | 2.5 MiB | 0% | –")
 	reporttest.Contains(t, reporttest.Named(t, d, "checks")[1], " | 50% | 66% | ")
 	reporttest.Lines(t, "failure tests", reporttest.Named(t, d, "trials"), "Nodes | Killed | Outcome | Run folder", "4 | 1 |  | ")
-	reporttest.Equal(t, "a gap of more than 15 points", verificationValue(p).Note,
-		"under emulation only; cpu measured at 66%, planned at 50%")
+	reporttest.Equal(t, "a gap of more than 15 points", verdictLines(p.Plan)[2],
+		"Worse than planned: cpu at 66% of its limit instead of 50%.")
 }

@@ -13,7 +13,7 @@ import (
 
 // option is a cluster in a chart of servers and cost.
 type option struct {
-	group       string // the device type, store or machine type; each group gets a row if possible
+	group       string // the store or machine type; each group gets a row if possible
 	label       string
 	provider    string // the provider's title, or empty
 	nodes       int
@@ -94,39 +94,17 @@ func rowHeight(n int, width float64) float64 {
 }
 
 // optionFigure returns the summary's main chart and its title. It compares the stores if there
-// are several, else the device types if any were measured, else the machine types.
+// are several, and otherwise the machine types.
 func optionFigure(p *Source) (title string, f *page.Figure) {
 	list, title := storeOptions(p.stores()), "Servers and cost by store"
-	if len(list) < 2 {
-		list, title = deviceOptions(p), "Servers and cost by device type"
-	}
 	caption := "The smallest clusters that meet the requirements. RF is the replication factor."
-	if len(list) == 0 {
+	if len(list) < 2 {
 		list, title = machineOptions(p), "Servers and cost by machine type"
 		if len(list) > 0 && !slices.MinFunc(list, compareByCost).recommended {
 			caption += " At nearly equal cost, the plan prefers fewer servers, a measured type and a newer processor."
 		}
 	}
 	return title, optionChart("options", caption, shortlistOptions(list, maxSummaryRows), chart.Half)
-}
-
-func deviceOptions(p *Source) (list []option) {
-	s := p.Sizing
-	if s == nil {
-		return nil
-	}
-	for _, i := range s.Distinct() {
-		o := &s.Options[i]
-		label := fmt.Sprintf("%s, %s, RF %d", o.Type, storageOf(s, o), o.Copies)
-		if o.TooSlow() {
-			label += " (too slow)"
-		} else if o.LowerBound {
-			label += " (device rates are a lower bound)"
-		}
-		list = append(list, option{o.Device, label, providerOf(p.Plan, o.Type), o.Nodes, o.USDPerMonth,
-			s.Recommended != nil && *s.Recommended == i})
-	}
-	return list
 }
 
 // machineOptions returns the cheapest feasible layout of each machine type.

@@ -2,6 +2,7 @@ package capacity
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -53,21 +54,28 @@ func (p *Source) readRequirements() *requirementsView {
 
 func (n *requirementsView) sites() int { return max(int(n.Redundancy.Sites), 1) }
 
-// describeLoad describes the data and the request rate, or is empty.
-func (n *requirementsView) describeLoad() string {
+// describeLoad describes the records and their storage in a candidate, and the request rate.
+func (n *requirementsView) describeLoad(c *planfile.Candidate) string {
 	var records, ops medianValue
 	for _, ns := range n.Namespaces {
 		records += ns.Records
 		ops = ops + ns.Reads + ns.Writes + ns.Updates + ns.Deletes + ns.Inserts
 	}
-	var parts []string
+	text := "records " + n.describeStorage(c)
 	if records > 0 {
-		parts = append(parts, display.Amount(float64(records))+" records")
+		text = display.Amount(float64(records)) + " " + text
 	}
+	rate, peak := display.Amount(float64(ops)), display.Amount(n.peakRate())
 	if ops >= 1 {
-		parts = append(parts, display.Amount(float64(ops))+" operations per second")
+		text += " and " + rate + " operations per second"
 	}
-	return strings.Join(parts, " and ")
+	if n.Horizon > 0 {
+		text += fmt.Sprintf(", plus %g months of growth", n.Horizon)
+	}
+	if n.peakRate() >= 1 && peak != rate {
+		text += ", sized for a peak of " + peak
+	}
+	return text
 }
 
 // peakRate returns the operations per second at the peak, at the planning horizon.
@@ -84,7 +92,7 @@ func (n *requirementsView) peakRate() (ops float64) {
 
 // describeStorage says where a candidate keeps its records, such as "in memory".
 func (n *requirementsView) describeStorage(c *planfile.Candidate) string {
-	device, onFlash := "on local SSDs", 0
+	device, onFlash := "on local flash", 0
 	if c.Volume != nil {
 		device = "on network disks (" + c.Volume.Disk.Name + ")"
 	}

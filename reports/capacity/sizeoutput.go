@@ -7,6 +7,7 @@ import (
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
+	"headroom/workloads/display"
 )
 
 // maxSizingLines limits the default output of the size command. Three more lines name the files that were written.
@@ -21,7 +22,12 @@ func SizingOutput(p *planfile.Plan, detail Detail) *page.Document {
 	} else {
 		addText(d, answerHeading(newSource(p)), "No option meets the requirements.")
 	}
-	addText(d, slices.Concat(sizingAlerts(s), describeInfeasibleDevices(s), []string{verdictSentence(p)})...)
+	addText(d, slices.Concat(sizingAlerts(s), describeInfeasibleDevices(s))...)
+	if p.Verification != nil {
+		addText(d, verdictLines(p)...)
+	} else if p.Best() != nil {
+		addText(d, "Verification: not run; --verbose gives the reason.")
+	}
 	if detail.Verbose {
 		addSizingDetails(d, p)
 		return d
@@ -41,7 +47,12 @@ func addSizingDetails(d *page.Document, p *planfile.Plan) {
 	addClusterOptions(d, p.Sizing, narrowClusterTable(p))
 	var results page.List
 	if v := p.Verification; v != nil {
-		results = append(results, outcomeText(v))
+		results = verdictReasons(v)
+		for _, k := range v.Checks {
+			if k.Verdict == planfile.Refuted || k.Verdict == planfile.NotChecked {
+				results = append(results, display.Capitalize(k.Name)+": "+k.Text+".")
+			}
+		}
 		for _, t := range v.Trials {
 			results = append(results, "Failure test: "+t.Why+".")
 		}
@@ -79,26 +90,12 @@ func describeInfeasibleDevices(s *planfile.Sizing) []string {
 		if len(names) == 0 {
 			reason = joinNonEmpty(": ", o.Type, o.Reason)
 		}
-		names = slices.Compact(append(names, o.Device))
+		names = slices.Compact(append(names, s.DeviceName(o.Device)))
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	return []string{"No cluster is feasible on " + strings.Join(names, ", ") + " (" + reason + ")."}
-}
-
-// verdictSentence states the outcome of a plan's verification briefly. It is empty without a recommendation.
-func verdictSentence(p *planfile.Plan) string {
-	switch v := p.Verification; {
-	case p.Best() == nil:
-		return ""
-	case v == nil:
-		return "Verification: not run; --verbose gives the reason."
-	case verificationOutcome(v) == planfile.Refuted:
-		return "Verification: " + v.Headline() + ": " + verificationValue(newSource(p)).Note + ". Do not deploy this plan."
-	default:
-		return "Verification: " + v.Headline() + ": " + verificationValue(newSource(p)).Note + "."
-	}
+	return []string{"No cluster is feasible with " + strings.Join(names, ", ") + " (" + reason + ")."}
 }
 
 // StoreSizingOutput returns the output of `headroom-planner size --store`: the short answer, and the verification and
@@ -143,7 +140,7 @@ func storeCaveats(rows []storeRow) (list []string) {
 		case r.Servers == 0:
 			own = append(own, r.Reason)
 		case r.Outcome == planfile.Refuted:
-			own = append(own, verdictSentence(r.plan))
+			own = append(own, "do not deploy this plan, because a test refuted it: "+r.OutcomeText+".")
 		case r.Outcome == planfile.NotChecked:
 			own = append(own, "not checked: "+strings.TrimSuffix(r.whyNotChecked, ".")+".")
 		}
@@ -204,19 +201,8 @@ func (r *storeRow) results() page.List {
 	if len(r.Guarantees) > 0 {
 		list = append(list, r.title+": "+r.Guarantees[0])
 	}
-	add := func(label, text string) {
-		if text != "" {
-			list = append(list, r.title+": "+label+": "+text+".")
-		}
+	if r.plan.Verification != nil {
+		return append(list, r.title+": "+strings.Join(verdictLines(r.plan), " "))
 	}
-	if r.Outcome == planfile.NotChecked {
-		add("not checked", r.whyNotChecked)
-	}
-	if v := r.plan.Verification; v != nil {
-		add("the capacity is extrapolated", strings.Join(v.Extrapolated, "; "))
-		add("confirmed", strings.Join(v.Confirmed, ", "))
-		add("planned again with", explain.CostsText(v.ReplannedWith))
-		add("worse than planned", explain.CostsText(v.Higher()))
-	}
-	return list
+	return append(list, r.title+": not checked: "+strings.TrimSuffix(r.whyNotChecked, ".")+".")
 }

@@ -20,11 +20,7 @@ func addClusterOptions(d *page.Document, s *planfile.Sizing, t *page.Table) {
 	if i := slices.IndexFunc(s.Options, func(o planfile.Option) bool { return o.Coverage != nil }); i >= 0 {
 		title += " for " + display.Thousands(s.Options[i].Coverage.LoadOpsPerSec) + " operations/s" // the same in all options
 	}
-	blocks := []page.Block{t}
-	for _, text := range describeBestOptions(s) {
-		blocks = append(blocks, page.Text(text))
-	}
-	d.Add("devices", title, append(blocks, noteBlocks(clusterTableNotes(s)...)...)...)
+	d.Add("devices", title, append([]page.Block{t}, noteBlocks(clusterTableNotes(s)...)...)...)
 }
 
 // The columns of clusterTable that narrowClusterTable changes.
@@ -109,7 +105,7 @@ func storageCell(s *planfile.Sizing, o *planfile.Option) page.Cell {
 	case o.CatalogLimits:
 		c.Note = "catalog limits"
 	case usesCatalogDevices(s, o):
-		c.Note = "≤ " + o.Device
+		c.Note = "≤ measured"
 	}
 	return c
 }
@@ -160,44 +156,16 @@ func usesCatalogDevices(s *planfile.Sizing, o *planfile.Option) bool {
 func storageOf(s *planfile.Sizing, o *planfile.Option) string {
 	switch {
 	case s.Rig == nil || o.Flash && o.Type == planfile.MeasuredType:
-		return o.Device
+		return s.DeviceName(o.Device)
+	case o.Flash && o.Cost != nil && o.Cost.Disks > 0:
+		return "network disk"
 	case o.Flash:
-		return "flash"
+		return "local flash"
 	}
 	return "memory"
 }
 
 const missedTargetsText = "No device type met the latency target at any measured rate, so this cluster may miss it too."
-
-// describeBestOptions names the cheapest option and the one with the fewest servers, a sentence each.
-func describeBestOptions(s *planfile.Sizing) []string {
-	if s.Recommended == nil {
-		return []string{"No option meets the requirements."}
-	}
-	describe := func(i int) string {
-		o := &s.Options[i]
-		where := "on " + storageOf(s, o)
-		if s.Rig != nil && !o.Flash {
-			where = "in memory"
-		}
-		text := fmt.Sprintf("%d x %s, records %s, replication factor %d", o.Nodes, o.Type, where, o.Copies)
-		if o.USDPerMonth != nil {
-			text += ", " + formatDollars(o.USDPerMonth) + " a month"
-		}
-		if i == *s.Recommended {
-			text += " (recommended)"
-		}
-		return text + "."
-	}
-	lines := []string{"Cheapest: unknown, because no feasible option has a price.", "Fewest servers: " + describe(*s.Fewest)}
-	if s.Cheapest != nil {
-		lines[0] = "Cheapest: " + describe(*s.Cheapest)
-	}
-	if s.Missed() {
-		lines = append(lines, missedTargetsText)
-	}
-	return lines
-}
 
 // clusterTableNotes explains clusterTable, and why other options are not feasible.
 func clusterTableNotes(s *planfile.Sizing) []string {
@@ -207,12 +175,12 @@ func clusterTableNotes(s *planfile.Sizing) []string {
 			"and targets, with the required probability. It comes from the measured CPU costs and device limits, scaled to the machine type.")
 	}
 	if slices.ContainsFunc(s.Distinct(), func(i int) bool { return usesCatalogDevices(s, &s.Options[i]) }) {
-		lines = append(lines, "A catalog machine comes with the provider's devices, which its price includes. They are planned as no faster than the device type marked ≤.")
+		lines = append(lines, "A catalog machine comes with the provider's devices, which its price includes. Those marked ≤ are planned as no faster than the measured device.")
 	}
 	for _, o := range s.Options {
 		if o.Nodes == 0 {
 			lines = append(lines, fmt.Sprintf("%s on %s with replication factor %d is not feasible: %s.",
-				o.Type, o.Device, o.Copies, o.Reason))
+				o.Type, s.DeviceName(o.Device), o.Copies, o.Reason))
 		}
 	}
 	return append(lines, planfile.Texts(s.Notes)...)

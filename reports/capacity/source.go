@@ -36,7 +36,21 @@ func Load(path string) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.Options = mergeDeviceRows(f.Options)
 	return &Source{File: *f}, nil
+}
+
+// mergeDeviceRows removes options that repeat an earlier one's machines for another device type. Older plan files have them.
+func mergeDeviceRows(options []planfile.PlanOption) (list []planfile.PlanOption) {
+	for _, o := range options {
+		repeats := func(x planfile.PlanOption) bool {
+			return x.Device != o.Device && x.Kind == o.Kind && x.SameMachines(&o)
+		}
+		if !slices.ContainsFunc(list, repeats) {
+			list = append(list, o)
+		}
+	}
+	return list
 }
 
 func loadComparison(path string) (*Source, error) {

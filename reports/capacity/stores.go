@@ -70,7 +70,7 @@ func newStoreRow(s *planfile.StoreResult, p *planfile.Plan) storeRow {
 	case s.Outcome == planfile.NotChecked:
 		r.whyNotChecked = s.OutcomeText
 	case s.Outcome == planfile.Consistent && len(s.Extrapolated) > 0:
-		r.whyNotChecked = "the capacity is extrapolated"
+		r.whyNotChecked = "the capacity is an estimate"
 	}
 	if k := s.Kill; k != nil {
 		r.readP99 = optionalCell(k.ReadP99US, formatLatency(k.ReadP99US))
@@ -111,7 +111,9 @@ func (r *storeRow) machineFailover(seconds float64) float64 {
 // notes returns the notes on the store, its verification and its failure test.
 func (r *storeRow) notes() []string {
 	list := slices.Clone(r.Notes)
-	if r.OutcomeText != "" {
+	if r.plan.Verification != nil {
+		list = slices.Concat(list, verdictLines(r.plan), verdictReasons(r.plan.Verification))
+	} else if r.OutcomeText != "" {
 		list = append(list, "Verification: "+strings.TrimSuffix(r.OutcomeText, ".")+".")
 	}
 	if k := r.Kill; k != nil {

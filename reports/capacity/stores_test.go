@@ -89,9 +89,10 @@ func TestAnUncheckedOutcomeHasOneNameAndItsReason(t *testing.T) {
 		{Name: "memory", Verdict: planfile.NotChecked, Bottleneck: true, Busiest: true, Reason: "hashes were not tested"},
 		{Name: "redundancy", Verdict: planfile.Confirmed, Bottleneck: true}}}
 	const reason = "memory (busiest resource): hashes were not tested"
-	if v := verificationValue(p); v.Text != "Not checked" || !strings.HasPrefix(v.Note, reason) {
+	if v := verificationValue(p); v.Text != "Not checked" {
 		t.Errorf("key number: %+v", v)
 	}
+	wantAll(t, plainText(t, VerificationOutput(p.Plan)), "the tests neither confirm nor refute the plan", "Reason: "+reason)
 	c := &planfile.StoreComparison{Stores: []planfile.StoreResult{{Store: "valkey", Servers: 2, Outcome: planfile.NotChecked}}}
 	plans := []*planfile.Plan{p.Plan}
 	if c := storeSummaryTable(newStoreRows(c, plans)).Rows[0][8]; c.Text != "not checked" || c.Note != reason {

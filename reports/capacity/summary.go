@@ -30,41 +30,36 @@ func leadSentence(p *Source, n *requirementsView) string {
 	if n.sites() > 1 {
 		text += fmt.Sprintf(" at each of %d sites", n.sites())
 	}
-	if load := n.describeLoad(); load != "" {
-		text += " for " + load
+	if usd := monthlyTotal(b); usd != nil {
+		text += " for " + formatDollars(usd) + " a month"
 	}
-	if n.Horizon > 0 {
-		text += fmt.Sprintf(", plus %g months of growth", n.Horizon)
+	if where := explain.Where(b.Provider, b.Region); where != "" {
+		text += " on " + where
 	}
-	text += ". " + describeDeployment(b, n)
-	if p.Verification != nil && verificationOutcome(p.Verification) == planfile.Refuted {
-		return "Planned: " + text + ". A test refuted this plan; do not deploy it."
+	text += ", with " + n.describeLoad(b) + "."
+	switch {
+	case outcomeOf(p.Plan) == planfile.Refuted:
+		return "Do not deploy: " + text
+	case p.Instead != nil && p.Instead.Keep:
+		return "Keep today's cluster: " + text
 	}
-	if p.Instead != nil && p.Instead.Keep {
-		return "Keep today's cluster: " + text + "."
-	}
-	return "Recommended: " + text + "."
-}
-
-// describeDeployment names the provider, zones and storage medium of a cluster, and its peak load.
-func describeDeployment(b *planfile.Candidate, n *requirementsView) string {
-	zones := display.Plural(max(b.Racks, 1), explain.ZoneWord(b.Provider))
-	text := joinNonEmpty(", ", explain.Where(b.Provider, b.Region), zones, "records "+n.describeStorage(b))
-	if peak := n.peakRate(); peak >= 1 {
-		text += ", sized for a peak of " + display.Amount(peak) + " operations per second"
-	}
-	return display.Capitalize(text)
+	return "Recommended: " + text
 }
 
 // addSummary adds the first printed page of a plan that has a recommendation.
 func addSummary(d *page.Document, p *Source, n *requirementsView) {
 	b := p.Best()
-	if p.Verification != nil && verificationOutcome(p.Verification) == planfile.Refuted {
+	if outcomeOf(p.Plan) == planfile.Refuted {
 		d.Stamp = "Refuted by measurement"
 	}
-	d.Place(page.Bare, "alerts", "Failures", evidenceVerdicts(p).Failures())
 	if len(p.Options) > 0 {
 		d.Add("ranking", "Options", answerTable(p.Options), page.Text(strings.Join(remarkTexts(explain.Remarks(p.Plan)), " ")))
+	}
+	d.Add("curves", "Latency against throughput", latencyCurves(p.Sizing))
+	d.Place(page.Bare, "alerts", "Failures", evidenceVerdicts(p).Failures())
+	if p.Verification != nil {
+		lines := verdictLines(p.Plan)
+		d.Add("verdict", strings.TrimSuffix(lines[0], "."), page.List(lines[1:]))
 	}
 	values := page.Values{serversValue(b, n), costValue(b, n)}
 	if v, ok := savingValue(p); ok {
@@ -74,18 +69,30 @@ func addSummary(d *page.Document, p *Source, n *requirementsView) {
 	if v, ok := zoneToleranceValue(p, n); ok {
 		values = append(values, v)
 	}
-	d.Place(page.Bare, "answer", "Key numbers", append(values, confidenceValue(p), verificationValue(p)))
+	values = append(values, confidenceValue(p))
+	if p.Verification == nil {
+		values = append(values, verificationValue(p))
+	}
+	d.Place(page.Bare, "answer", "Key numbers", values)
 	if text := describeCurrentCluster(p); text != "" && p.Option(planfile.OptionToday) == nil {
 		d.Place(page.Bare, "current", "Current cluster", page.Text(text))
 	}
 	d.Add("what-if", "What if?", scenarioSelector(p))
-	title, options := optionFigure(p)
-	d.Place(page.Half, "alternatives", title, options)
-	d.Place(page.Half, "binding", "Predicted utilization", utilizationFigure(b))
+	addCharts := func() {
+		title, options := optionFigure(p)
+		d.Place(page.Half, "alternatives", title, options)
+		d.Place(page.Half, "binding", "Predicted utilization", utilizationFigure(b))
+	}
+	if p.Sizing == nil {
+		addCharts()
+	}
 	d.Add("stores", "Stores compared on the same workload", storeSummaryTable(p.stores()), storeLoadNote(p.stores(), n))
 	d.Place(page.Half, "bill", "Monthly cost", billBlocks(p)...)
-	d.Place(page.Half, "evidence", "Measured and verified", evidenceTable(p))
+	d.Place(page.Half, "evidence", "Origin of the inputs", evidenceTable(p))
 	d.EndPage()
+	if p.Sizing != nil { // the measured curves take their place on the first page
+		addCharts()
+	}
 }
 
 func serversValue(b *planfile.Candidate, n *requirementsView) page.Value {
@@ -157,11 +164,6 @@ func toleranceValue(p *Source) page.Value {
 		return page.Value{Label: "Survives", Text: "no failure", Note: "the cluster is not sized for the loss of a server", Caution: true}
 	}
 	v := page.Value{Label: "Survives the loss of", Text: explain.Survives(t, p.Best().Provider), Note: "calculated for full load"}
-	if c := p.Verification; c != nil && len(c.Trials) > 0 {
-		if t := c.Trials[len(c.Trials)-1]; t.LoadShare != nil {
-			v.Note += ", tested at " + explain.LoadText(*t.LoadShare)
-		}
-	}
 	if s := p.Best().RebuildSec; s != nil && *s > 0 {
 		v.Note += "; predicted rebuild time " + formatRebuild(p.Best())
 		if p.Best().Sharding != nil {
@@ -196,67 +198,6 @@ func confidenceValue(p *Source) page.Value {
 	return v
 }
 
-// verificationOutcome returns the result of a verification. An older verification, which has no Outcome, throttled
-// the nodes to the plan's own assumptions. It can therefore refute a plan but not confirm it.
-func verificationOutcome(c *planfile.Verification) planfile.Verdict {
-	if c.Outcome == "" && c.Verdict != planfile.Refuted {
-		return planfile.NotChecked
-	}
-	return cmp.Or(c.Outcome, c.Verdict)
-}
-
-// checksWithVerdict returns the names of the checks that have the given verdict.
-func checksWithVerdict(c *planfile.Verification, verdict planfile.Verdict) (names []string) {
-	for _, k := range c.Checks {
-		if k.Verdict == verdict {
-			names = append(names, k.Name)
-		}
-	}
-	return names
-}
-
-// minUtilizationGap is the margin, as a share of the limit, by which a measured utilization must exceed the
-// prediction before the summary mentions the difference.
-const minUtilizationGap = 0.15
-
-func verificationValue(p *Source) page.Value {
-	c := p.Verification
-	v := page.Value{Label: "Verification", Text: "Not verified", Note: "not tested on a running cluster", Caution: true}
-	if c == nil {
-		return v
-	}
-	v.Text, v.Note = display.Capitalize(planfile.NotChecked.Label()), explain.WhyNotChecked(c)
-	switch verificationOutcome(c) {
-	case planfile.Refuted:
-		return page.Value{Label: v.Label, Text: "Refuted", Bad: true,
-			Note: "contradicted by measurement: " + cmp.Or(strings.Join(checksWithVerdict(c, planfile.Refuted), ", "), "failure test")}
-	case planfile.Confirmed:
-		v.Text, v.Note = "Confirmed", "on a scaled-down test cluster"
-		v.Caution, v.Good = false, true
-		if p.Best().Transferred && len(c.Confirmed) == 0 { // older verifications ignored the machine type
-			v.Text, v.Note = "Consistent", "on another machine type; the capacity is extrapolated"
-			v.Caution, v.Good = true, false
-		}
-	case planfile.Consistent:
-		v.Text, v.Note = "Consistent", "under emulation only"
-		if len(c.Extrapolated) > 0 {
-			v.Note = "the capacity is extrapolated"
-			if list := checksWithVerdict(c, planfile.Confirmed); len(list) > 0 {
-				v.Note += "; confirmed: " + strings.Join(list, ", ")
-			}
-		}
-	}
-	for _, k := range c.Checks {
-		if k.Planned != nil && k.Measured != nil && *k.Measured > *k.Planned+minUtilizationGap {
-			v.Note += fmt.Sprintf("; %s measured at %s, planned at %s", k.Name, display.Percent(*k.Measured), display.Percent(*k.Planned))
-		}
-	}
-	if list := checksWithVerdict(c, planfile.NotChecked); len(list) > 0 {
-		v.Note += "; not checked: " + strings.Join(list, ", ")
-	}
-	return v
-}
-
 // isStoreTestable reports whether verify can start the plan's store. It returns true for an unknown store.
 func isStoreTestable(p *planfile.Plan) bool {
 	s, err := registry.Open(p.Store)
@@ -269,9 +210,9 @@ func storeHasReplicas(p *planfile.Plan) bool {
 	return err != nil || store.Replicates(s)
 }
 
-// evidenceTable lists the origin of the plan's inputs and the results of its verification.
+// evidenceTable lists the origin of the plan's inputs, and says if the plan was not verified.
 func evidenceTable(p *Source) *page.Table {
-	t := &page.Table{Name: "evidence", Label: "Origin of the inputs and results of the verification",
+	t := &page.Table{Name: "evidence", Label: "Origin of the inputs",
 		Head: []string{"Status", "Items"}, Words: map[int]bool{1: true}}
 	add := func(status string, items []string) {
 		if len(items) > 0 {
@@ -298,10 +239,6 @@ func evidenceTable(p *Source) *page.Table {
 			text = "the whole plan; headroom-planner verify does not start " + p.Store.Title()
 		}
 		add("Not verified", []string{text})
-		return t
-	}
-	for _, verdict := range []planfile.Verdict{planfile.Refuted, planfile.Confirmed, planfile.Consistent, planfile.NotChecked} {
-		add(display.Capitalize(verdict.Label()), checksWithVerdict(p.Verification, verdict))
 	}
 	return t
 }

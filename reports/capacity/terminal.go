@@ -206,6 +206,7 @@ func storeRemarks(rows []storeRow) page.List {
 // VerificationOutput returns the output of `headroom-planner verify` for a verified plan.
 func VerificationOutput(p *planfile.Plan) *page.Document {
 	d := &page.Document{}
+	addText(d, verdictLines(p)...)
 	d.Place(page.Bare, "verification", "", append(verificationBlocks(p), page.List(planfile.Texts(p.OnPaper)))...)
 	return d
 }

@@ -6,13 +6,12 @@ import (
 	"regexp"
 	"strings"
 
-	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 )
 
-// verificationBlocks shows the outcome and the verdict on each resource.
+// verificationBlocks shows the evidence for verdictLines, with the verdict on each resource.
 func verificationBlocks(p *planfile.Plan) []page.Block {
 	v := p.Verification
 	if v == nil && !isStoreTestable(p) {
@@ -26,19 +25,10 @@ func verificationBlocks(p *planfile.Plan) []page.Block {
 	if len(v.Checks) == 0 {
 		return legacyVerification(v)
 	}
-	blocks := []page.Block{page.Text(outcomeText(v))}
-	if text := explain.CostsText(v.ReplannedWith); text != "" {
-		blocks = append(blocks, page.Text("The plan includes these measurements from the verification of an earlier plan: "+text+"."))
-	}
-	if v.Fewer != "" {
-		blocks = append(blocks, page.Text(v.Fewer))
-	}
 	note := fmt.Sprintf("Measured at %s on %s. Utilization is the share of the limit in the worst scenario, with the planned and with the measured costs.",
 		v.When, v.Host)
-	return append(blocks, checkTable(v), page.Note(note))
+	return []page.Block{verdictReasons(v), checkTable(v), page.Note(note)}
 }
-
-func outcomeText(v *planfile.Verification) string { return v.Headline() + ": " + v.Text + "." }
 
 func checkTable(v *planfile.Verification) *page.Table {
 	t := &page.Table{Name: "checks", Label: "Verdict on each resource", Words: map[int]bool{1: true, 4: true}, Prose: 4,
@@ -61,12 +51,12 @@ func checkTable(v *planfile.Verification) *page.Table {
 
 // legacyVerification shows a verification that has no verdicts per resource.
 func legacyVerification(c *planfile.Verification) []page.Block {
-	verdict := c.Headline()
+	text := "Recorded result: " + replaceKeysWithNames(c.Text)
 	if c.ByArithmetic {
-		verdict += " (the claim about fewer servers is calculated, not tested)"
+		text += " (the claim about fewer servers is calculated, not tested)"
 	}
 	m := c.Miniature
-	blocks := []page.Block{page.Text(verdict + ": " + replaceKeysWithNames(c.Text) + "."),
+	blocks := []page.Block{page.Text(text + "."),
 		page.Text("This verification throttled the nodes to the plan's own assumptions, so it does not check them. Run headroom-planner verify again."),
 		page.Text(fmt.Sprintf("Run at %s on %s on a scaled-down cluster: %d nodes, %s operations per second (the plan's divided by %s), %s records of %s (divided by %s). Emulated: %s.",
 			c.When, c.Host, m.Nodes, formatSignificant(m.OpsPerSec), formatSignificant(m.Rates), display.Thousands(float64(m.Records)),

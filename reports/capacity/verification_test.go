@@ -18,9 +18,9 @@ func TestAVerifiedPlanShowsPredictedBesideMeasured(t *testing.T) {
 		t.Fatal(err)
 	}
 	html, md := render(t, p)
-	for _, want := range []string{"CONFIRMED: 5 nodes held and 4 failed in the state",
+	for _, want := range []string{"Recorded result: 5 nodes held and 4 failed in the state",
 		"binds (during rebuild, index memory)", "500 operations per second (the plan's divided by 100)",
-		"695,809 records of 100B (divided by 1,290)", "48.3 MiB | 48.4 MiB | −0.2%", "Verification: **Not checked**",
+		"695,809 records of 100B (divided by 1,290)", "48.3 MiB | 48.4 MiB | −0.2%", "the tests neither confirm nor refute the plan",
 		"| Full redundancy | 2.03 s | not recorded | not recorded |"} {
 		if !strings.Contains(md, want) {
 			t.Errorf("the report does not say %q", want)
@@ -44,17 +44,18 @@ func TestTheReportGivesAVerdictOnEachResource(t *testing.T) {
 		t.Fatal(err)
 	}
 	html, md := render(t, p)
-	for _, want := range []string{"CONSISTENT UNDER EMULATION: no check refutes", "Verification: **Consistent**",
-		"| CPU | confirmed by measurement | 20", "(bottleneck) | consistent under emulation"} {
+	for _, want := range []string{"Verification: the tests passed, but part of the plan remains an estimate",
+		"Held: CPU; under the test's conditions: device I/O.", "Still an estimate: the capacity of the planned servers.",
+		"| CPU | confirmed by measurement | 20", "(bottleneck) | passed, partly estimated"} {
 		if !strings.Contains(md, want) {
 			t.Errorf("the report does not say %q", want)
 		}
 	}
-	if strings.Contains(md, "CONFIRMED") || strings.Contains(html, "<b>4") {
+	if strings.Contains(md, "the tests confirm") || strings.Contains(md, "under emulation") || strings.Contains(html, "<b>4") {
 		t.Error("the headline claims more than the bottleneck's verdict, or a check's text became HTML")
 	}
 	p.Verification.Verdict, p.Verification.Outcome = "refuted", "refuted"
-	if _, md := render(t, p); !strings.Contains(md, "**Refuted by measurement**") || !strings.Contains(md, "Verification: **Refuted**") {
+	if _, md := render(t, p); !strings.Contains(md, "**Refuted by measurement**") || !strings.Contains(md, "Do not deploy: 7 ×") {
 		t.Error("a refuted plan is not flagged at the top of the report")
 	}
 }
@@ -72,8 +73,9 @@ func TestTheReportSaysWhatWasConfirmedAndAtWhichLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, text := render(t, p)
-	for _, want := range []string{"the capacity is extrapolated; confirmed: memory", "CPU measured at 50%, planned at 7%",
-		"tested at 2% of the planned load per core",
+	for _, want := range []string{"Held: memory; under the test's conditions: CPU.", "CPU at 50% of its limit instead of 7%",
+		"Tested: real nodes, and the loss of 1 of 3 nodes at 2% of the planned load per core.",
+		"The capacity is an estimate, because the tests ran on another machine.", "agree with the plan: memory per record.",
 		"2,400 ops/s", "failover time of 300 ms (planned: 100 ms)"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the report does not say %q", want)
@@ -82,7 +84,7 @@ func TestTheReportSaysWhatWasConfirmedAndAtWhichLoad(t *testing.T) {
 	// An earlier release wrote this.
 	p.Verification.Outcome, p.Verification.Confirmed, p.Verification.Extrapolated = "confirmed", nil, nil
 	p.Best().Transferred = true
-	if _, md := render(t, p); !strings.Contains(md, "Verification: **Consistent**") {
+	if _, md := render(t, p); !strings.Contains(md, "part of the plan remains an estimate") {
 		t.Error("an old verification on another machine type is shown as confirmed")
 	}
 }

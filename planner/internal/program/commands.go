@@ -65,7 +65,7 @@ func commands() []command.Verb {
 			Example: "headroom-planner fit runs/* --type i4i.xlarge -o model.json", Make: newCommand(runFit, addJSONFlag, addFitFlags)},
 		{Name: "verify", Args: "PLAN",
 			About:   "check a plan against measurements on real nodes, and inject the failures it must survive",
-			Text:    "Each resource is confirmed by measurement, consistent under emulation, refuted or not checked. XDR is not run. Exit code 3: the plan is refuted.",
+			Text:    "The result says what was tested, what held and what remains an estimate. XDR is not run. Exit code 3: the plan is refuted.",
 			Example: "headroom-planner verify plan.json", Saves: true, Make: newCommand(runVerify, addJSONFlag, addVerifyFlags)},
 		{Name: "whatif", Args: "REQUIREMENTS|PLAN", Needs: "--set KEY=VALUE",
 			About:   "compare the plans before and after a change to the requirements",

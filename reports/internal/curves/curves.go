@@ -5,6 +5,7 @@ package curves
 import (
 	"fmt"
 	"math"
+	"strings"
 
 	"headroom/loadgen/result"
 	"headroom/reports/internal/chart"
@@ -20,6 +21,7 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 	p := chart.Panel{Unit: "p99 latency, log scale", XUnit: xUnit, X: chart.Amounts, Log: true, Height: 200,
 		Alt: "p99 latency against throughput. Each dot is one open-loop run."}
 	var inRounds, limited bool
+	var emulated []string
 	for i, c := range list {
 		s := chart.Series{Name: c.Name, Ink: chart.Lines[i], Dots: true}
 		for _, at := range c.Points {
@@ -42,6 +44,9 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 			}
 		}
 		p.Series = append(p.Series, s)
+		if c.Device != nil && c.Device.Profile != "" {
+			emulated = append(emulated, c.Name)
+		}
 	}
 	if p.To == 0 {
 		return nil
@@ -51,6 +56,9 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 	}
 	if limited {
 		p.Alt += " The test rig limited runs of the dashed curves, so their latency is an upper bound."
+	}
+	if len(emulated) > 0 {
+		p.Alt += " Emulated: " + strings.Join(emulated, ", ") + "."
 	}
 	useLogXIfCrowded(&p)
 	if targetUS > 0 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"headroom/planner/planfile"
 	"headroom/workloads/display"
 )
 
@@ -61,7 +62,7 @@ func (e *folderEntry) readSizing(document []byte) error {
 	}
 	e.Target = r.Store
 	e.Cluster = fmt.Sprintf("%d × %s", r.Servers, r.Type)
-	e.Reason = r.Outcome
+	e.Reason = planfile.Verdict(r.Outcome).Label()
 	e.servers = float64(r.Servers)
 	e.usdPerMonth = *cmp.Or(r.USDPerMonth, &e.usdPerMonth)
 	e.Verdict = map[string]verdict{

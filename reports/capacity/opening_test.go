@@ -1,0 +1,93 @@
+package capacity
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/planner/planfile"
+	"headroom/reports/internal/reporttest"
+	"headroom/reports/page"
+)
+
+func sectionIDs(d *page.Document) (ids []string) {
+	for _, s := range d.Sections {
+		ids = append(ids, s.ID)
+	}
+	return ids
+}
+
+func TestTheReportOpensWithTheAnswerTheOptionsAndTheCurves(t *testing.T) {
+	p := disturbedSizing(t)
+	p.Sizing.Curves = nil
+	for _, d := range [][2]string{{"dram", "dram"}, {"file", "nvme"}, {"emulated:cloud-network", "network"}} {
+		c := curveOf(d[0], 30_000, "")
+		c.Device = &result.Device{Class: d[1]}
+		p.Sizing.Curves = append(p.Sizing.Curves, c)
+	}
+	p.Sizing.Curves[2].Device.Profile = "cloud-network"
+	d := Document(p)
+	reporttest.Contains(t, reporttest.Figure(t, d, "curves").Caption, "Emulated: network disk.")
+	if strings.Contains(d.Lead, ". ") {
+		t.Errorf("the report opens with several sentences: %s", d.Lead)
+	}
+	reporttest.Contains(t, d.Lead, "7 × big.2x for $1,825 a month")
+	if got, want := sectionIDs(d)[:5], []string{"ranking", "curves", "alerts", "verdict", "answer"}; !slices.Equal(got, want) {
+		t.Errorf("the report starts with %v, want %v", got, want)
+	}
+	for _, name := range []string{"curves", "throughput"} {
+		reporttest.Contains(t, strings.Join(reporttest.Chart(reporttest.Figure(t, d, name)), "\n"), "memory: ", "local flash: ", "network disk: ")
+	}
+
+	p.Sizing, p.Verification = nil, nil
+	if got, want := sectionIDs(Document(p))[:2], []string{"ranking", "answer"}; !slices.Equal(got, want) {
+		t.Errorf("without measurements, the report starts with %v, want %v", got, want)
+	}
+}
+
+func TestAStoredPlanListsEachPurchaseOnce(t *testing.T) {
+	p := load(t)
+	for _, row := range [][2]string{{"file", "big"}, {"emulated:sata-ssd", "big"}, {"file", planfile.MeasuredType}, {"file:/a", planfile.MeasuredType}} {
+		o := optionOf(row[1], 7+len(p.Options))
+		o.Device, o.Storage = row[0], planfile.OnFlash
+		p.Options = append(p.Options, *o)
+	}
+	file := filepath.Join(t.TempDir(), "plan.json")
+	if err := p.Write(file); err != nil {
+		t.Fatal(err)
+	}
+	p, err := Load(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, row := range answerTable(p.Options).Rows {
+		got = append(got, row[0].Text)
+	}
+	reporttest.Lines(t, "options", got, "Headroom on local flash", "on file", "on file:/a")
+}
+
+func TestEveryWarningAppearsOnce(t *testing.T) {
+	for _, feasible := range []bool{true, false} {
+		p := disturbedSizing(t)
+		p.Verification = &planfile.Verification{Outcome: planfile.Refuted, Text: "the CPU is too slow", Checks: []planfile.Check{{Name: "CPU"}}}
+		p.Warnings = planfile.Notes("", "an odd input")
+		p.Sizing.Options = []planfile.Option{{Device: "file:/mnt/0", Type: "big", Nodes: 7}} // it missed the latency target
+		p.Sizing.Rank()
+		if !feasible {
+			p.Answer = nil
+		}
+		_, md := render(t, p)
+		warnings := evidenceVerdicts(p)
+		if len(warnings.Failures()) != 3 {
+			t.Fatalf("failures %v, want three", warnings.Failures())
+		}
+		for _, w := range warnings {
+			if n := strings.Count(md, strings.TrimSuffix(w.Text, ".")); n != 1 {
+				t.Errorf("feasible %v: the report says %d times: %s", feasible, n, w.Text)
+			}
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package capacity
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"headroom/planner/explain"
+	"headroom/planner/planfile"
+	"headroom/reports/page"
+	"headroom/workloads/display"
+)
+
+// outcomeOf returns the result of a plan's verification, or "" without one.
+func outcomeOf(p *planfile.Plan) planfile.Verdict {
+	v, b := p.Verification, p.Best()
+	if v == nil {
+		return ""
+	}
+	if v.Result() == planfile.Confirmed && b != nil && b.Transferred && len(v.Confirmed) == 0 {
+		return planfile.Consistent // older verifications ignored the machine type
+	}
+	return v.Result()
+}
+
+// verificationValue returns the result of a plan's verification as a key number.
+func verificationValue(p *Source) page.Value {
+	outcome := outcomeOf(p.Plan)
+	v := page.Value{Label: "Verification", Text: display.Capitalize(cmp.Or(outcome.Label(), "not verified")),
+		Note: "not tested on a running cluster", Good: outcome == planfile.Confirmed, Bad: outcome == planfile.Refuted}
+	v.Caution = !v.Good && !v.Bad
+	return v
+}
+
+// minUtilizationGap is the margin, as a share of the limit, by which a measured utilization must exceed the
+// prediction before the verdict mentions the difference.
+const minUtilizationGap = 0.15
+
+// verdictLines states the result of a verified plan: a headline, and then the tests, the resources that held and
+// those that remain an estimate.
+func verdictLines(p *planfile.Plan) []string {
+	v := *p.Verification
+	v.Outcome = outcomeOf(p)
+	names := map[planfile.Verdict]string{}
+	var worse, capacity string
+	for _, k := range v.Checks {
+		names[k.Verdict] = joinNonEmpty(", ", names[k.Verdict], k.Name)
+		if k.Planned != nil && k.Measured != nil && *k.Measured > *k.Planned+minUtilizationGap {
+			worse = joinNonEmpty("; ", worse,
+				fmt.Sprintf("%s at %s of its limit instead of %s", k.Name, display.Percent(*k.Measured), display.Percent(*k.Planned)))
+		}
+	}
+	if v.Outcome == planfile.Consistent || v.Outcome == planfile.NotChecked {
+		capacity = "the capacity of the planned servers"
+	}
+	lines := []string{"Verification: " + v.Headline() + "."}
+	add := func(label string, parts ...string) {
+		if text := joinNonEmpty("; ", parts...); text != "" {
+			lines = append(lines, label+": "+text+".")
+		}
+	}
+	add("Tested", describeTests(&v))
+	add("Did not hold", names[planfile.Refuted])
+	add("Held", names[planfile.Confirmed], labeled("under the test's conditions", names[planfile.Consistent]))
+	add("Worse than planned", worse)
+	add("Still an estimate", capacity, labeled("not checked", names[planfile.NotChecked]))
+	if v.Outcome == planfile.NotChecked {
+		add("Reason", explain.WhyNotChecked(&v))
+	}
+	return lines
+}
+
+// labeled puts a label before text, unless text is empty.
+func labeled(label, text string) string {
+	if text == "" {
+		return ""
+	}
+	return label + ": " + text
+}
+
+// describeTests describes the test cluster and its last failure test.
+func describeTests(v *planfile.Verification) string {
+	text := "real nodes"
+	if v.Miniature.Dilation > 0 {
+		text += " with emulated devices"
+	}
+	if n := len(v.Trials); n > 0 {
+		t := &v.Trials[n-1]
+		text += fmt.Sprintf(", and the loss of %d of %d nodes", t.Killed, t.Nodes)
+		if t.LoadShare != nil {
+			text += " at " + explain.LoadText(*t.LoadShare)
+		}
+	}
+	return text
+}
+
+// verdictReasons gives the details behind verdictLines.
+func verdictReasons(v *planfile.Verification) (list page.List) {
+	add := func(label, text string) {
+		if text != "" {
+			list = append(list, label+text+".")
+		}
+	}
+	add("The capacity is an estimate, because ", strings.Join(v.Extrapolated, "; "))
+	add("Measurements that agree with the plan: ", strings.Join(v.Confirmed, ", "))
+	add("Measurements that are worse than planned: ", explain.CostsText(v.Higher()))
+	add("The plan includes these measurements from the verification of an earlier plan: ", explain.CostsText(v.ReplannedWith))
+	add("", strings.TrimSuffix(v.Fewer, "."))
+	return list
+}
