@@ -150,8 +150,6 @@ var layers = map[string][]string{
 	"node/internal/member/truncation": {
 		"node/cluster", "node/disk", "node/internal/protocol/truncate", "node/record",
 	},
-	// used by node/server
-	"node/internal/throttle": {"node/cluster", "node/timer"},
 	// these run member on a real and on a simulated machine: see rules_test.go
 	"node/server":       {"node/...", "workloads/cpuinfo", "workloads/loopback", "workloads/units"},
 	"node/internal/sim": {"node/..."},

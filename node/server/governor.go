@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"headroom/node/internal/protocol/txn"
-	"headroom/node/internal/throttle"
 )
 
 const (
@@ -21,16 +20,16 @@ const (
 
 // migrationGovernor holds the controller of the migration rate, and its measurements. The periodic tasks own it.
 type migrationGovernor struct {
-	controller  throttle.Controller
-	totals      throttle.Sample // the node's counters at the last adjustment; Elapsed is its uptime
-	wakeSampler *throttle.WakeSampler
+	controller  throttle
+	totals      loadSample // the node's counters at the last adjustment; Elapsed is its uptime
+	wakeSampler *wakeSampler
 }
 
 // adjustMigrationRate sets this node's migration rate, which the migrating namespaces share. It uses the configured
 // rate if there is one, and otherwise the adaptive controller's rate. It reports whether any migration is running.
 func (n *Node) adjustMigrationRate(g *migrationGovernor) bool {
 	now, migrating := n.loadTotals(g)
-	s := throttle.Sample{
+	s := loadSample{
 		Elapsed:   now.Elapsed - g.totals.Elapsed,
 		Migrating: migrating > 0,
 		SentBytes: now.SentBytes - g.totals.SentBytes,
@@ -38,7 +37,7 @@ func (n *Node) adjustMigrationRate(g *migrationGovernor) bool {
 	}
 	for i, l := range now.Latencies {
 		last := g.totals.Latencies[i]
-		s.Latencies[i] = throttle.Timing{Count: l.Count - last.Count, SumNS: l.SumNS - last.SumNS}
+		s.Latencies[i] = latencyTotal{Count: l.Count - last.Count, SumNS: l.SumNS - last.SumNS}
 	}
 	g.totals = now
 
@@ -63,12 +62,12 @@ func (n *Node) adjustMigrationRate(g *migrationGovernor) bool {
 }
 
 // loadTotals returns the node's counters since its start, and the number of migrating namespaces.
-func (n *Node) loadTotals(g *migrationGovernor) (totals throttle.Sample, migrating int) {
+func (n *Node) loadTotals(g *migrationGovernor) (totals loadSample, migrating int) {
 	f := n.foregroundStats()
-	totals = throttle.Sample{Elapsed: time.Duration(n.monotonicNow()), Requests: f.Requests}
-	totals.Latencies[throttle.WriteLatency] = throttle.Timing(f.Writes)
-	totals.Latencies[throttle.ReadLatency] = throttle.Timing(f.Reads)
-	totals.Latencies[throttle.WakeLatency] = g.wakeSampler.Total()
+	totals = loadSample{Elapsed: time.Duration(n.monotonicNow()), Requests: f.Requests}
+	totals.Latencies[writeLatency] = latencyTotal(f.Writes)
+	totals.Latencies[readLatency] = latencyTotal(f.Reads)
+	totals.Latencies[wakeLatency] = g.wakeSampler.Total()
 	for _, ns := range n.namespaces {
 		p := ns.Progress()
 		totals.SentBytes += p.BytesMoved

@@ -4,8 +4,6 @@ import (
 	"math"
 	"testing"
 	"time"
-
-	"headroom/node/internal/throttle"
 )
 
 // governed returns the throttle's rate, and the number of wake latency samples so far.
@@ -18,10 +16,10 @@ func governed(n *Node) (rate float64, wakes uint64) {
 func TestANodeLimitsMigrationAndSamplesOnlyWhileItHasClients(t *testing.T) {
 	inBubble(t, 3, func(b *bubble) {
 		b.fill(600)
-		if rate, wakes := governed(b.nodes[1]); rate != throttle.FloorRate || wakes == 0 {
+		if rate, wakes := governed(b.nodes[1]); rate != minMigrationRate || wakes == 0 {
 			t.Errorf("with clients: %.0f B/s and %d samples, want the floor and some", rate, wakes)
 		}
-		time.Sleep(3 * throttle.ActiveWindow)
+		time.Sleep(3 * activeWindow)
 		_, before := governed(b.nodes[1])
 		time.Sleep(time.Second)
 		if rate, wakes := governed(b.nodes[1]); !math.IsInf(rate, 1) || wakes != before {

@@ -7,7 +7,6 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
-	"headroom/node/internal/throttle"
 )
 
 const (
@@ -88,7 +87,7 @@ func (n *Node) runTasksLocked() {
 		c.emptySweeps = 0
 	}
 	if now >= c.nextRateAdjustAt {
-		c.nextRateAdjustAt = now.Add(throttle.Interval - member.SweepEvery/2) // half a sweep early, as the timer can only be late
+		c.nextRateAdjustAt = now.Add(throttleInterval - member.SweepEvery/2) // half a sweep early, as the timer can only be late
 		n.core.SendProgress()
 		n.updateReadiness()
 		if n.adjustMigrationRate(&c.governor) {

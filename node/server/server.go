@@ -36,7 +36,6 @@ import (
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/membership"
-	"headroom/node/internal/throttle"
 	"headroom/node/linux"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
@@ -361,7 +360,7 @@ func (n *Node) startLoops() {
 	n.cancel, n.done = cancel, ctx.Done()
 	n.dir.guard.AbandonWhen(n.done)
 	n.tasks.timer = time.NewTimer(member.SweepEvery)
-	n.tasks.governor.wakeSampler = throttle.NewWakeSampler(newControlTimer(n.cfg.PacketConn != nil), n.monotonicNow)
+	n.tasks.governor.wakeSampler = newWakeSampler(newControlTimer(n.cfg.PacketConn != nil), n.monotonicNow)
 	n.control.alarm = newControlTimer(n.cfg.PacketConn != nil)
 	_ = n.control.alarm.Arm(0) // triggers the first turn of the control plane
 	n.wg.Go(func() { n.runControlTimer(ctx) })

@@ -40,7 +40,7 @@ func (*headroomStore) Deploy(c *store.Cluster) store.Deployment {
 	return store.Deployment{Config: b.String(), Changes: store.PartitionedChanges(r)}
 }
 
-// throttleFloor is FloorRate of package node/internal/throttle, in bytes per second.
+// throttleFloor is minMigrationRate of package node/server, in bytes per second.
 const throttleFloor = 5 << 19
 
 // writeMigrateRate writes the migrate-rate setting. A fixed rate achieves the planned rebuild time even under load,

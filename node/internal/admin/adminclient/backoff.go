@@ -9,8 +9,8 @@ import (
 	"headroom/node/server"
 )
 
-// Bulk work, such as a backup, runs for a fraction of the time: its duty cycle. Like the migration rate in
-// package throttle, the duty cycle shrinks while foreground requests are slower than their baseline, and
+// Bulk work, such as a backup, runs for a fraction of the time: its duty cycle. Like the migration rate of
+// a node, the duty cycle shrinks while foreground requests are slower than their baseline, and
 // grows otherwise.
 const (
 	probeInterval = 100 * time.Millisecond

@@ -1,4 +1,4 @@
-package throttle
+package server
 
 import (
 	"context"
@@ -9,25 +9,25 @@ import (
 	"headroom/node/timer"
 )
 
-// WakeSampler measures how long an arriving request waits for a CPU. Its timer wakes a goroutine
+// wakeSampler measures how long an arriving request waits for a CPU. Its timer wakes a goroutine
 // through the network poller, as a packet does.
-type WakeSampler struct {
+type wakeSampler struct {
 	timer *timer.Timer
 	now   func() cluster.Instant
 
 	mu         sync.Mutex      // guards all below
 	period     time.Duration   // the time between samples; zero stops the sampling
 	timerDueAt cluster.Instant // when the timer expires; zero while it is not armed
-	delays     Timing          // all samples so far
+	delays     latencyTotal    // all samples so far
 }
 
-// NewWakeSampler returns a sampler that takes no samples until SetPeriod is called. Run closes t.
-func NewWakeSampler(t *timer.Timer, now func() cluster.Instant) *WakeSampler {
-	return &WakeSampler{timer: t, now: now}
+// newWakeSampler returns a sampler that takes no samples until SetPeriod is called. Run closes t.
+func newWakeSampler(t *timer.Timer, now func() cluster.Instant) *wakeSampler {
+	return &wakeSampler{timer: t, now: now}
 }
 
 // Run takes samples until ctx ends.
-func (w *WakeSampler) Run(ctx context.Context) {
+func (w *wakeSampler) Run(ctx context.Context) {
 	context.AfterFunc(ctx, func() { w.timer.Close() })
 	for w.timer.Wait() == nil && ctx.Err() == nil {
 		now := w.now()
@@ -42,14 +42,14 @@ func (w *WakeSampler) Run(ctx context.Context) {
 
 // SetPeriod sets the time between samples, from the next sample on. Zero stops the sampling, so
 // that an idle node does not wake up for it.
-func (w *WakeSampler) SetPeriod(period time.Duration) {
+func (w *wakeSampler) SetPeriod(period time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.period = period
 	w.armLocked()
 }
 
-func (w *WakeSampler) armLocked() {
+func (w *wakeSampler) armLocked() {
 	if w.timerDueAt == 0 && w.period > 0 {
 		w.timerDueAt = w.now().Add(w.period)
 		_ = w.timer.Arm(w.period) // fails only after shutdown has closed the timer
@@ -57,7 +57,7 @@ func (w *WakeSampler) armLocked() {
 }
 
 // Total returns the count and the sum of all samples so far.
-func (w *WakeSampler) Total() Timing {
+func (w *wakeSampler) Total() latencyTotal {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.delays

@@ -1,8 +1,4 @@
-// Package throttle adapts a node's migration rate to the latency that its clients see. The caller
-// measures the node and applies the rate; Controller states the invariants.
-//
-// Start reading at Controller.Adjust.
-package throttle
+package server
 
 import (
 	"math"
@@ -10,16 +6,16 @@ import (
 )
 
 const (
-	// Interval is the interval at which the migration rate is adjusted.
-	Interval = 100 * time.Millisecond
-	// FloorRate is the lowest adaptive rate in bytes per second, so that migrations always
+	// throttleInterval is the interval at which the migration rate is adjusted.
+	throttleInterval = 100 * time.Millisecond
+	// minMigrationRate is the lowest adaptive rate in bytes per second, so that migrations always
 	// finish. It restores 1 million records of 100 bytes within 10 s after the loss of one of
 	// four nodes (three masters send 25 MB each).
-	FloorRate = 5 << 19
-	// A node counts as having clients if it handles at least minActiveRequests within ActiveWindow. Health
+	minMigrationRate = 5 << 19
+	// A node counts as having clients if it handles at least minActiveRequests within activeWindow. Health
 	// checks alone do not reach that number.
 	minActiveRequests = 10
-	ActiveWindow      = time.Second
+	activeWindow      = time.Second
 
 	// Each adjustment multiplies the rate by rateIncreaseFactor while clients are unaffected, which is tenfold
 	// in 2.4 s. It multiplies the rate by rateDecreaseFactor when a latency exceeds its tolerance.
@@ -36,8 +32,8 @@ const (
 	toleratedDelay        = 40 * time.Microsecond
 	// The rate grows only while less than maxExcessForGrowth of the tolerance is used.
 	maxExcessForGrowth = 0.5
-	// minSamples is the minimum number of samples in a mean. A mean of fewer samples would mostly measure noise.
-	minSamples = 8
+	// minSamplesPerMean is the minimum number of samples in a mean. A mean of fewer samples would mostly measure noise.
+	minSamplesPerMean = 8
 	// maxMeanAge is the age after which a mean latency stops affecting the rate.
 	maxMeanAge = 2 * time.Second
 	// meansPerBaseline is the length of the baseline's moving average: a new mean has a weight of 1/meansPerBaseline.
@@ -46,37 +42,37 @@ const (
 
 // The latencies that the throttle watches.
 const (
-	// WriteLatency includes the wait for the replicas' acknowledgements, so it also reflects the load on the replicas.
-	WriteLatency = iota
-	// ReadLatency includes the wait for a device.
-	ReadLatency
-	// WakeLatency is the time that an arriving request waits for a CPU before the node reads it.
+	// writeLatency includes the wait for the replicas' acknowledgements, so it also reflects the load on the replicas.
+	writeLatency = iota
+	// readLatency includes the wait for a device.
+	readLatency
+	// wakeLatency is the time that an arriving request waits for a CPU before the node reads it.
 	// The other two latencies begin after that wait.
-	WakeLatency
+	wakeLatency
 	numLatencies
 )
 
-// Timing is a count of measurements and their total duration.
-type Timing struct {
+// latencyTotal is a count of measurements and their total duration.
+type latencyTotal struct {
 	Count uint64
 	SumNS int64
 }
 
-// Sample describes a node's work during one interval.
-type Sample struct {
-	Elapsed   time.Duration        // the length of the interval
-	Migrating bool                 // whether the node has partitions to send
-	SentBytes uint64               // the bytes that the node's migrations moved
-	Requests  uint64               // the client requests that the node handled, as master or as replica
-	Latencies [numLatencies]Timing // the latencies that were measured
+// loadSample describes a node's work during one interval.
+type loadSample struct {
+	Elapsed   time.Duration              // the length of the interval
+	Migrating bool                       // whether the node has partitions to send
+	SentBytes uint64                     // the bytes that the node's migrations moved
+	Requests  uint64                     // the client requests that the node handled, as master or as replica
+	Latencies [numLatencies]latencyTotal // the latencies that were measured
 }
 
-// Controller computes the adaptive migration rate. It has no clock and no lock, and the
-// zero value is ready to use.
+// throttle adapts the migration rate to the latency that clients see. It has no clock and no
+// lock, and the zero value is ready to use.
 //
-// Invariants: without clients, the rate is unlimited. With clients, it is at least FloorRate, and
+// Invariants: without clients, the rate is unlimited. With clients, it is at least minMigrationRate, and
 // it is reduced only when a latency exceeds its baseline by more than the tolerance.
-type Controller struct {
+type throttle struct {
 	// rate is the limit in bytes per second, or +Inf for none.
 	rate float64
 	// hasClients reports whether the last complete window reached minActiveRequests.
@@ -89,11 +85,11 @@ type Controller struct {
 }
 
 // Adjust processes the sample of one interval, and returns the rate for the next interval.
-func (t *Controller) Adjust(s Sample) float64 {
+func (t *throttle) Adjust(s loadSample) float64 {
 	t.detectClients(s)
-	// At FloorRate, migration costs little. A latency that stays high then has another cause, such
+	// At minMigrationRate, migration costs little. A latency that stays high then has another cause, such
 	// as the clients of a lost node, and becomes the new baseline.
-	undisturbed := !s.Migrating || t.rate <= FloorRate
+	undisturbed := !s.Migrating || t.rate <= minMigrationRate
 	suffering, unaffected := false, true
 	for i := range t.latencies {
 		l := &t.latencies[i]
@@ -107,7 +103,7 @@ func (t *Controller) Adjust(s Sample) float64 {
 	case !t.hasClients:
 		t.rate = math.Inf(1)
 	case !s.Migrating:
-		t.rate = FloorRate
+		t.rate = minMigrationRate
 	case suffering:
 		t.rate = min(t.rate, sent) * rateDecreaseFactor
 	case unaffected:
@@ -115,31 +111,31 @@ func (t *Controller) Adjust(s Sample) float64 {
 	default:
 		t.rate = min(t.rate, sent*maxRateToSentRatio)
 	}
-	t.rate = max(t.rate, FloorRate)
+	t.rate = max(t.rate, minMigrationRate)
 	return t.rate
 }
 
 // Rate returns the result of the last call of Adjust.
-func (t *Controller) Rate() float64 { return t.rate }
+func (t *throttle) Rate() float64 { return t.rate }
 
-// detectClients updates hasClients. It detects new clients immediately, but takes ActiveWindow to detect that
+// detectClients updates hasClients. It detects new clients immediately, but takes activeWindow to detect that
 // they have left.
-func (t *Controller) detectClients(s Sample) {
+func (t *throttle) detectClients(s loadSample) {
 	t.windowRequests, t.windowElapsed = t.windowRequests+s.Requests, t.windowElapsed+s.Elapsed
-	if t.windowRequests >= minActiveRequests || t.windowElapsed >= ActiveWindow {
+	if t.windowRequests >= minActiveRequests || t.windowElapsed >= activeWindow {
 		t.hasClients, t.windowRequests, t.windowElapsed = t.windowRequests >= minActiveRequests, 0, 0
 	}
 }
 
 // latencyTracker compares the recent mean of one latency with its mean without migration.
 type latencyTracker struct {
-	// pendingSamples accumulates samples until there are minSamples. lastMeanAge is the time since the last
+	// pendingSamples accumulates samples until there are minSamplesPerMean. lastMeanAge is the time since the last
 	// mean was computed.
-	pendingSamples Timing
+	pendingSamples latencyTotal
 	lastMeanAge    time.Duration
 	// baseline is a moving average of the means that migration did not disturb. baselineMeanCount counts those
 	// means, up to meansPerBaseline. The baseline starts at zero, so latencies look excessive at first. The
-	// rate then falls to FloorRate, where the baseline is measured.
+	// rate then falls to minMigrationRate, where the baseline is measured.
 	baseline          time.Duration
 	baselineMeanCount int
 	// excessOverBaseline is the last mean's distance above the baseline, as a fraction of the tolerance. It
@@ -149,17 +145,17 @@ type latencyTracker struct {
 
 // add takes the samples of an interval, and reports whether they complete a new mean. If
 // undisturbed is set, that mean also updates the baseline.
-func (l *latencyTracker) add(samples Timing, elapsed time.Duration, undisturbed bool) bool {
+func (l *latencyTracker) add(samples latencyTotal, elapsed time.Duration, undisturbed bool) bool {
 	l.pendingSamples.Count += samples.Count
 	l.pendingSamples.SumNS += samples.SumNS
 	if l.lastMeanAge += elapsed; l.lastMeanAge > maxMeanAge {
 		l.excessOverBaseline = 0
 	}
-	if l.pendingSamples.Count < minSamples {
+	if l.pendingSamples.Count < minSamplesPerMean {
 		return false
 	}
 	mean := time.Duration(l.pendingSamples.SumNS / int64(l.pendingSamples.Count))
-	l.pendingSamples, l.lastMeanAge = Timing{}, 0
+	l.pendingSamples, l.lastMeanAge = latencyTotal{}, 0
 	if undisturbed {
 		l.updateBaseline(mean)
 	}

@@ -1,4 +1,4 @@
-package throttle
+package server
 
 import (
 	"math"
@@ -9,7 +9,7 @@ import (
 
 // modelNode is a node whose latencies are a function of its migration rate.
 type modelNode struct {
-	Controller
+	throttle
 	capacity float64 // the bytes per second that it sends without a limit
 	requests uint64  // per interval
 	// latency returns one of the latencies while the node sends at a rate; zero means no samples.
@@ -18,16 +18,16 @@ type modelNode struct {
 
 // run simulates some seconds, and returns the mean rate at which the node sent.
 func (m *modelNode) run(seconds int, migrating bool) (mean float64) {
-	steps := seconds * int(time.Second/Interval)
+	steps := seconds * int(time.Second/throttleInterval)
 	for range steps {
-		s, sent := Sample{Elapsed: Interval, Migrating: migrating, Requests: m.requests}, 0.0
+		s, sent := loadSample{Elapsed: throttleInterval, Migrating: migrating, Requests: m.requests}, 0.0
 		if migrating {
 			sent = min(m.rate, m.capacity)
 		}
-		s.SentBytes = uint64(sent * Interval.Seconds())
+		s.SentBytes = uint64(sent * throttleInterval.Seconds())
 		for kind := range s.Latencies {
 			if d := m.latency(kind, sent); d > 0 {
-				s.Latencies[kind] = Timing{Count: 10, SumNS: 10 * int64(d)}
+				s.Latencies[kind] = latencyTotal{Count: 10, SumNS: 10 * int64(d)}
 			}
 		}
 		m.Adjust(s)
@@ -48,7 +48,7 @@ func TestWithoutClientsMigrationIsNotLimitedHoweverBusyTheMachineIs(t *testing.T
 		t.Errorf("%.0f B/s in the first second, want %.0f", got, m.capacity)
 	}
 	for i := range 100 { // a health check five times a second
-		if got := m.Adjust(Sample{Elapsed: Interval, Migrating: true, Requests: uint64(i % 2)}); !math.IsInf(got, 1) {
+		if got := m.Adjust(loadSample{Elapsed: throttleInterval, Migrating: true, Requests: uint64(i % 2)}); !math.IsInf(got, 1) {
 			t.Fatalf("health checks limit the rate to %.0f B/s", got)
 		}
 	}
@@ -60,7 +60,7 @@ func TestUnaffectedClientsDoNotHoldMigrationBack(t *testing.T) {
 		return 2*time.Millisecond + time.Duration(random.Int64N(int64(400*time.Microsecond))) // always late, and noisy
 	}}
 	m.run(5, false)
-	if got := m.run(1, true); got > 2*FloorRate {
+	if got := m.run(1, true); got > 2*minMigrationRate {
 		t.Errorf("%.0f B/s in the first second, want a start near the floor", got)
 	}
 	m.run(5, true)
@@ -115,7 +115,7 @@ func TestALatencyThatMigrationDoesNotCauseBecomesTheBaseline(t *testing.T) {
 	m := modelNode{capacity: 100e6, requests: 100, latency: constantLatency(300 * time.Microsecond)}
 	m.run(5, false)
 	m.latency = constantLatency(3 * time.Millisecond) // the clients of the lost node have arrived
-	if got := m.run(2, true); math.Abs(got-FloorRate) > 1 {
+	if got := m.run(2, true); math.Abs(got-minMigrationRate) > 1 {
 		t.Errorf("%.0f B/s while clients suffer, want the floor", got)
 	}
 	m.run(15, true)
@@ -127,10 +127,10 @@ func TestALatencyThatMigrationDoesNotCauseBecomesTheBaseline(t *testing.T) {
 func TestAFailoverStallDoesNotRaiseTheBaseline(t *testing.T) {
 	var l latencyTracker
 	for range 50 {
-		l.add(Timing{Count: 10, SumNS: int64(10 * time.Millisecond)}, Interval, true)
+		l.add(latencyTotal{Count: 10, SumNS: int64(10 * time.Millisecond)}, throttleInterval, true)
 	}
-	l.add(Timing{Count: 10, SumNS: int64(2 * time.Second)}, Interval, true)
-	if l.add(Timing{Count: 10, SumNS: int64(20 * time.Millisecond)}, Interval, false); l.excessOverBaseline <= 1 {
+	l.add(latencyTotal{Count: 10, SumNS: int64(2 * time.Second)}, throttleInterval, true)
+	if l.add(latencyTotal{Count: 10, SumNS: int64(20 * time.Millisecond)}, throttleInterval, false); l.excessOverBaseline <= 1 {
 		t.Errorf("twice the usual latency uses %.2f of the tolerance, with a baseline of %v", l.excessOverBaseline, l.baseline)
 	}
 }
