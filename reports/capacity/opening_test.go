@@ -40,6 +40,11 @@ func TestTheReportOpensWithTheAnswerTheOptionsAndTheCurves(t *testing.T) {
 	for _, name := range []string{"curves", "throughput"} {
 		reporttest.Contains(t, strings.Join(reporttest.Chart(reporttest.Figure(t, d, name)), "\n"), "memory: ", "local flash: ", "network disk: ")
 	}
+	var digest strings.Builder
+	if err := page.Terminal(&digest, d, false); err != nil {
+		t.Fatal(err)
+	}
+	reporttest.Contains(t, digest.String(), "Verification: the tests passed", "Still an estimate: the capacity")
 
 	p.Sizing, p.Verification = nil, nil
 	if got, want := sectionIDs(Document(p))[:2], []string{"ranking", "answer"}; !slices.Equal(got, want) {

@@ -164,8 +164,8 @@ func LevelName(l string) string {
 	return levelLabel(l)
 }
 
-// Terminal writes a digest of the document: its lead, key numbers, tables and checks. Unless verbose
-// is set, it omits the notes and prints only the first table.
+// Terminal writes a digest of the document: its lead, key numbers, the section "verdict", tables and checks. Unless
+// verbose is set, it omits the notes and prints only the first table.
 func Terminal(w io.Writer, d *Document, verbose bool) error {
 	var head, checks, tables strings.Builder
 	if d.Stamp != "" {
@@ -200,6 +200,12 @@ func Terminal(w io.Writer, d *Document, verbose bool) error {
 	for _, s := range d.Sections {
 		if text, ok := s.Blocks[0].(Text); ok && s.Layout == Bare {
 			fmt.Fprintf(&head, "\n%s\n", Printable(string(text)))
+		}
+		if list, ok := s.Blocks[0].(List); ok && s.ID == "verdict" {
+			fmt.Fprintf(&head, "\n%s\n", Printable(s.Title))
+			for _, item := range list {
+				fmt.Fprintln(&head, Bullet(item))
+			}
 		}
 	}
 	if omitted {
