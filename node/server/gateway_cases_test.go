@@ -236,7 +236,9 @@ func runCases(t *testing.T, c *as.Client, cases map[string]func(s *subject)) {
 
 func TestTheGatewayAgreesWithAerospike(t *testing.T) {
 	_, _, c := twoDoors(t, nil)
-	for _, cases := range []map[string]func(*subject){recordCases, policyCases, generationCases, ttlCases, operateCases, batchCases, scanCases} {
+	for _, cases := range []map[string]func(*subject){
+		recordCases, policyCases, generationCases, ttlCases, operateCases, batchCases, scanCases,
+	} {
 		runCases(t, c, cases)
 	}
 }

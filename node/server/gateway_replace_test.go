@@ -67,7 +67,8 @@ func TestAForwardedReplaceKeepsTheSet(t *testing.T) {
 			len(b.View().Members) == 2 && own.Put(t.Context(), key, []record.Bin{{Name: "a", Value: record.Int(1)}}) == nil
 	})
 	head := message.Head{Info2: message.Write, Info3: message.CreateOrReplace, Timeout: 60_000, Fields: 2, Ops: 1}
-	put := message.AppendField(message.AppendField(head.Append(message.Begin(nil)), message.FieldNamespace, "default"), message.FieldDigest, d[:])
+	put := message.AppendField(head.Append(message.Begin(nil)), message.FieldNamespace, "default")
+	put = message.AppendField(put, message.FieldDigest, d[:])
 	put = append(binary.BigEndian.AppendUint32(put, 6), message.OpWrite, message.String, 0, 1, 'b', 'x')
 	message.End(put, 0, message.TypeRecord)
 	exchange(t, a, string(put))

@@ -78,14 +78,17 @@ func openTerminal(t *testing.T, typed string) *os.File {
 }
 
 func TestSetAsksOnATerminalBeforeItLowersALimitBelowTheUsage(t *testing.T) {
-	n := startNode(t, write(t, "listen: 127.0.0.1:0\nhttp: off\ninsecure: true\ndata-dir: "+t.TempDir()+"\nnamespaces:\n- name: default\n  memory-limit: 20MiB"))
-	c, err := client.Dial(t.Context(), client.Config{Seeds: []string{n.Addr()}, Insecure: true, Timeout: time.Minute, DialTimeout: time.Minute})
+	const config = "listen: 127.0.0.1:0\nhttp: off\ninsecure: true\nnamespaces:\n- name: default\n  memory-limit: 20MiB\ndata-dir: "
+	n := startNode(t, write(t, config+t.TempDir()))
+	cfg := client.Config{Seeds: []string{n.Addr()}, Insecure: true, Timeout: time.Minute, DialTimeout: time.Minute}
+	c, err := client.Dial(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
+	bins := []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 100<<10))}}
 	for i := range int64(40) { // about 4 MiB
-		if err := c.Put(t.Context(), client.Key{Value: record.Int(i)}, []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 100<<10))}}); err != nil {
+		if err := c.Put(t.Context(), client.Key{Value: record.Int(i)}, bins); err != nil {
 			t.Fatal(err)
 		}
 	}
