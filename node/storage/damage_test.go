@@ -287,3 +287,39 @@ func TestAGivenUpDeviceFailsItsOperationsOnly(t *testing.T) {
 		t.Errorf("a write to the other device: %v", err)
 	}
 }
+
+// The index that a clean shutdown stored must not describe records of a device that was replaced since.
+func TestAReplacedDeviceHasNoRecordsAfterACleanShutdown(t *testing.T) {
+	const size, records = volumeHeaderSize + 64*4096, 200
+	for replaced := range 2 {
+		dir := faulty.NewDir()
+		devices := []*disk.Memory{disk.NewMemory("a", size, 512), disk.NewMemory("b", size, 512)}
+		open := func() *Engine {
+			c := crashConfig(devices[0], dir, false)
+			c.Log.Devices, c.Log.WriteBlock = []disk.Device{devices[0], devices[1]}, 4096
+			e, err := Open(c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return e
+		}
+		e := open()
+		for k := range records {
+			putting(t, e, k, 1, []byte("body"))
+		}
+		if err := e.Shutdown(); err != nil {
+			t.Fatal(err)
+		}
+		devices[1-replaced] = devices[1-replaced].Crashed(nil)
+		devices[replaced] = disk.NewMemory("new", size, 512)
+		e = open()
+		for k := range records {
+			d := numbered(k)
+			m, _, found := e.Get(&d, nil)
+			if want := d.Partition()%2 != replaced; found != want || m.Unreadable {
+				t.Fatalf("device %d replaced: record %d: found = %v, unreadable = %v; want %v, false", replaced, k, found, m.Unreadable, want)
+			}
+		}
+		e.Close()
+	}
+}

@@ -99,7 +99,9 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	l.recovery.Fresh = st == nil
 	l.recovery.Clean = warm
 	if warm && !cfg.InMemory {
-		warm = e.loadIndex() == nil // after an error, the devices are scanned
+		// The devices are scanned if the index lists the records of a lost device, and after an error.
+		hadPartitions := func(slot int) bool { return len(l.partitionsOnDevice(slot)) > 0 }
+		warm = !slices.ContainsFunc(l.recovery.LostSlots, hadPartitions) && e.loadIndex() == nil
 	}
 	l.recovery.Warm = warm && !cfg.InMemory
 	if !l.recovery.Warm {
