@@ -27,6 +27,10 @@ type Settings struct {
 	// Origin is the encoded origin.Origin that identifies the member's cluster. It is sent only with Absences, and is
 	// empty if the member's release has no origins.
 	Origin []byte
+	// WithoutDevice lists the namespaces whose devices have all failed on the member. ReportsDevices is false if the
+	// member's release neither reports nor reads that list. Both are sent only with Absences.
+	WithoutDevice  []string
+	ReportsDevices bool
 }
 
 // maxLease bounds Settings.Lease, and so the time for which a view change waits for a lease to expire.
@@ -91,6 +95,7 @@ func (s *Settings) Append(b []byte) []byte {
 	if s.Absences != nil {
 		b = appendDataAge(s.Absences.append(b), s.DataAge)
 		b = wire.AppendBytes(b, s.Origin)
+		b = appendNames(wire.AppendBool(b, s.ReportsDevices), s.WithoutDevice)
 	}
 	return b
 }
@@ -108,6 +113,9 @@ func ParseSettings(b []byte) (*Settings, error) {
 	}
 	if in.Len() > 0 {
 		s.Origin = append([]byte(nil), in.Bytes(in.Len())...)
+	}
+	if in.Len() > 0 {
+		s.ReportsDevices, s.WithoutDevice = in.Bool(), readNames(&in)
 	}
 	return s, in.Err()
 }

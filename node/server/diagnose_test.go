@@ -19,6 +19,7 @@ import (
 // diagnosis is the expected result for one of server.Faults.
 type diagnosis struct {
 	first    string // matches the text of the first finding
+	also     string // matches the text of any finding
 	allowed  advice // the advice that is justified
 	realTime bool   // the cluster runs in real time, so the test does not wait between its rounds
 }
@@ -47,7 +48,7 @@ var diagnoses = map[string]diagnosis{
 	"hung data-dir":             {first: "node3 .* data-dir"},
 	"hung data-dir, not needed": {first: "data-dir of node3"},
 	"full data-dir":             {first: "node3 .* data-dir"},
-	"failed device":             {first: "device dev of node2 failed"},
+	"failed device":             {first: "device dev of node2 failed", also: "replication factor 2, but only 1 of the nodes"},
 	"failed device, no replica": {first: "device dev of node2 failed"},
 	"hung device":               {first: "device dev of node2 failed"},
 	"full namespace":            {first: "default is full"},
@@ -112,6 +113,9 @@ func (want diagnosis) check(t *testing.T, findings []health.Finding) {
 	t.Log(all.String())
 	if !regexp.MustCompile(want.first).MatchString(first) {
 		t.Errorf("the first finding is %q, want %q", first, want.first)
+	}
+	if !regexp.MustCompile(want.also).MatchString(all.String()) {
+		t.Errorf("no finding says %q", want.also)
 	}
 	for a, pattern := range advicePatterns {
 		if text := pattern.FindString(all.String()); text != "" && want.allowed&a == 0 {

@@ -17,7 +17,7 @@ import (
 // read records through this node.
 const (
 	// checkRejoined is the default, for load balancers. If the node started empty, it must also have found its cluster.
-	// If it joined running nodes, the resulting migrations must have ended.
+	// If it joined running nodes, the resulting migrations must have ended. It must also be able to store records.
 	checkRejoined = ""
 	// checkServing requires only that clients can read records through this node.
 	checkServing = "serving"
@@ -31,7 +31,7 @@ const (
 const failoverIntervals = 20
 
 // migrationStallTimeout is how long a joining node waits for migrations that make no progress, for example
-// because their target has no working device.
+// because their target runs an older release and has no working device.
 const migrationStallTimeout = time.Minute
 
 // readiness holds the state from which /readyz decides whether the node is ready.
@@ -90,6 +90,8 @@ func (n *Node) whyNotReady(check string) string {
 	}
 	separated := n.ready.hadPeers && !n.core.HasMetPeers()
 	switch {
+	case check != checkServing && n.core.StoresNothing():
+		return member.NoDevice
 	case check == checkRejoined && n.core.JoinedRunningNodes() && !n.ready.rejoined.Load():
 		return n.core.WhyMigrating()
 	case check != checkServing && n.core.Identity.AwaitsSeeds():
@@ -141,7 +143,7 @@ func (n *Node) servedRecently() bool {
 }
 
 // readyz responds with 200 if the node passes the requested check, and otherwise with 503 and the
-// reason. A node with a failed device still serves, and the body names the device.
+// reason. The body of a 200 response names the failed devices.
 func (n *Node) readyz(w http.ResponseWriter, r *http.Request) {
 	check := r.URL.Query().Get("check")
 	if check != checkRejoined && check != checkServing && check != checkRedundant {

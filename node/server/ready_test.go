@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"headroom/node/disk"
 )
 
 // probe requests /readyz with a query.
@@ -272,7 +274,53 @@ func TestOnlyALongWaitForALeaseFailsReadiness(t *testing.T) {
 	})
 }
 
+// stallingReads is a device whose reads hang while its freezer is frozen.
+type stallingReads struct {
+	disk.Device
+	stalled *freezer
+}
+
+func (d stallingReads) ReadAt(p []byte, off int64) error {
+	if c := d.stalled.thawed.Load(); c != nil {
+		<-*c
+	}
+	return d.Device.ReadAt(p, off)
+}
+
 func TestMigrationsThatCannotEndDoNotKeepANodeUnready(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	var reads freezer
+	f := newFailableDevices(t, NamespaceConfig{Name: "default", DeviceTimeout: 10 * time.Minute})
+	f.devices[2] = map[string]disk.Device{"default": stallingReads{reusable{disk.NewMemory("default", 4<<20, 4096)}, &reads}}
+	inBubbleWith(t, 2, f.configure, func(b *bubble) {
+		for k := range 20 {
+			if err := b.putSized(k, 50_000); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b.leave(2) // after a restart, its write buffers hold no records
+		b.start(2, 12, 2)
+		b.await("full redundancy", func() bool { return b.agreed(2) && b.settled() })
+		reads.freeze()
+		defer reads.thaw()
+		b.crash(1)
+		delete(f.devices, 1)
+		b.with = withSeed(b.with, b.nodes[2].Addr())
+		b.start(1, 11, 2)
+		time.Sleep(migrationStallTimeout / 2)
+		if isReady(b.nodes[1], "") {
+			t.Error("the node is ready although it has not waited for its migrations")
+		}
+		time.Sleep(migrationStallTimeout)
+		if code, body := probe(b.nodes[1], ""); code != http.StatusOK || b.settled() {
+			t.Errorf("/readyz: %d %q, migrations ended: %v; want 200 while they stall", code, body, b.settled())
+		}
+	})
+}
+
+func TestANodeThatRestartsBesideAFailedDeviceBecomesReady(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -286,7 +334,7 @@ func TestMigrationsThatCannotEndDoNotKeepANodeUnready(t *testing.T) {
 		b.await("a View of one", func() bool { return b.agreed(1) })
 		b.wantNotReady(2, "no available partition with records")
 		b.start(1, 11, 2)
-		time.Sleep(migrationStallTimeout + 10*time.Second)
+		time.Sleep(5 * time.Second)
 		if code, body := probe(b.nodes[1], ""); code != http.StatusOK {
 			t.Errorf("/readyz: %d %q", code, body)
 		}

@@ -124,6 +124,8 @@ type StatusNamespace struct {
 	Awaited []string `json:"awaited_nodes,omitempty"`
 	// Lacking lists the members that do not have the namespace.
 	Lacking []string `json:"missing_on,omitempty"`
+	// WithoutDevice lists the members that hold no replicas of the namespace, because all its devices have failed on them.
+	WithoutDevice []string `json:"without_device,omitempty"`
 	// SetAside lists the members whose replicas are set aside until an operator runs `resolve`.
 	SetAside []StatusSetAside `json:"set_aside,omitempty"`
 	// RolledBack lists the members whose replicas of unavailable partitions come from snapshots.
@@ -417,7 +419,7 @@ func (n *Node) Status() *Status {
 		n.statusMembers(s, v)
 		sum, silent := n.core.ClusterProgress(v)
 		s.Redundant = silent == 0 && sum.Partitions == 0 && sum.Unavailable == 0 &&
-			!n.core.IsFrozen() && !n.core.UnderReplicatedBySetAside()
+			!n.core.IsFrozen() && !n.core.UnderReplicatedBySetAside() && !n.core.UnderReplicatedByFailedDevices()
 		s.PartsLeft, s.BytesLeft, s.Waiting = sum.Partitions, sum.Bytes, waitingReason(&sum)
 	}
 	for _, ns := range n.namespaces {
@@ -523,6 +525,7 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		ns.countOwners(com, &s)
 		s.Balance = balanceOf(com.View, com.Table)
 		s.Awaited, s.Lacking = nodeNames(ns.AwaitedNodes()), nodeNames(com.MembersWithout)
+		s.WithoutDevice = nodeNames(com.WithoutDevice)
 		s.SetAside, s.RolledBack = n.statusSetAside(ns, com), nodeNames(com.RolledBack())
 	}
 	p := ns.Progress()

@@ -24,6 +24,8 @@ func (n *Node) settingsForReport() *partition.Settings {
 		Empty:   n.holdsNoData(),
 		Numbers: n.control.knownNamespaces.Numbers,
 		Removed: n.control.knownNamespaces.Removed(n.spaceNames()),
+
+		ReportsDevices: true,
 	}
 }
 

@@ -106,7 +106,7 @@ func (s *Space) shardAssignments(c *viewplan.Namespace, index int, self uint16) 
 	members := c.View.Members
 	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
 		part := &c.Plan.Parts[pid]
-		a := txn.Assignment{Partition: pid}
+		a := txn.Assignment{Partition: pid, Dropped: s.migration.core.Declined(pid)}
 		if part.Available {
 			a.Master, a.Replica = members[part.Master].Node, slices.Contains(part.WriteSet, self)
 		}

@@ -93,7 +93,7 @@ func (s *Space) applyMigrationEffectsLocked() {
 	}
 	for i := range out.Sends { // the core retransmits lost messages
 		x := &out.Sends[i]
-		if x.Msg.Declines() && !s.repairs.hasDeclinedReplicas.Swap(true) {
+		if x.Msg.Declines() && !s.IsWithoutDevice() && !s.repairs.hasDeclinedReplicas.Swap(true) {
 			s.n.log.Warn("no space for more replicas: their partitions stay under-replicated so that writes can continue; "+
 				"add a node or capacity", "namespace", s.cfg.Name)
 		}

@@ -2,7 +2,6 @@ package member
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"headroom/node/cluster"
@@ -93,9 +92,8 @@ func (n *Node) Quiesce(on bool) (string, error) {
 		return "", errors.New("this node is shutting down and is already handing its partitions over")
 	case n.fatalProblem.Load() != nil:
 		return "", errors.New(*n.fatalProblem.Load())
-	}
-	if s := n.namespaceWithoutDevices(); s != "" && !on {
-		return "", fmt.Errorf("all devices of namespace %s have failed: replace them and restart this node", s)
+	case !on && n.mustStayQuiesced():
+		return "", errors.New("all devices of a namespace have failed: replace them and restart this node")
 	}
 	if n.quiesced.Swap(on) == on {
 		if on {
@@ -120,26 +118,16 @@ func (n *Node) Quiesce(on bool) (string, error) {
 	return "no longer quiesced: it gets its partitions back", nil
 }
 
-// IsQuiesced reports whether this node is quiesced: by an operator, or because none
-// of its devices works.
+// IsQuiesced reports whether this node is quiesced: by an operator, or because its devices
+// have failed.
 func (n *Node) IsQuiesced() bool { return n.quiesced.Load() }
 
-// namespaceWithoutDevices returns the name of a namespace whose devices have all failed, or "".
-func (n *Node) namespaceWithoutDevices() string {
-	for _, s := range n.spaces {
-		if s.cfg.Dir != nil && s.store.Healthy() == 0 {
-			return s.cfg.Name
-		}
-	}
-	return ""
-}
-
 // isMasterOfAnyPartition reports whether this node is the acting master of any partition. A namespace that no
-// other member has does not count, because no node could take it over.
+// other member has, or has a working device for, does not count, because no node could take it over.
 func (n *Node) isMasterOfAnyPartition() bool {
 	for _, s := range n.spaces {
 		c := s.Committed()
-		if c == nil || len(c.MembersWithout) > 0 && len(c.View.Members) == 1 {
+		if c == nil || len(c.MembersWithout)+len(c.WithoutDevice) > 0 && len(c.View.Members)-len(c.WithoutDevice) == 1 {
 			continue
 		}
 		self := c.View.Index(n.id)

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"fmt"
 
 	"headroom/node/cluster"
@@ -48,6 +49,9 @@ func (n *Node) WhyNotRedundant() string {
 	if why := n.whyDegraded(n.view.Load()); why != "" {
 		return why
 	}
+	if n.UnderReplicatedByFailedDevices() {
+		return "some partitions are under-replicated because a node has no working device; see headroom-node diagnose"
+	}
 	for _, s := range n.spaces {
 		if s.votes != nil && s.votes.LostVote() {
 			return fmt.Sprintf("this node is on the roster of namespace %s but has no vote; see headroom-node roster", s.cfg.Name)
@@ -58,22 +62,18 @@ func (n *Node) WhyNotRedundant() string {
 
 // SafeToStop reports whether this node may be stopped, and why. It may if every partition has a
 // complete replica elsewhere. The partitions are then under-replicated only until the node returns
-// or other nodes have rebuilt the replicas.
+// or other nodes have rebuilt the replicas. A node that stores nothing is needed only for its votes.
 func (n *Node) SafeToStop() (bool, string) {
 	v := n.view.Load()
 	if v == nil {
 		return true, "this node is not a member of a cluster"
 	}
-	if why := n.whyDegraded(v); why != "" {
-		return false, why
-	}
-	if why := n.whySetAsideBlocksStop(); why != "" {
-		return false, why
-	}
-	if why := n.whyQuiesceIncomplete(v); why != "" {
-		return false, why
-	}
 	whySafe := "every partition has a complete replica on another node"
+	if n.StoresNothing() && n.numbering.Load() != nil { // the namespaces have committed a View
+		whySafe = NoDevice
+	} else if why := cmp.Or(n.whyDegraded(v), n.whySetAsideBlocksStop(), n.whyQuiesceIncomplete(v)); why != "" {
+		return false, why
+	}
 	for _, s := range n.spaces {
 		why := ""
 		if s.votes != nil {
@@ -82,7 +82,7 @@ func (n *Node) SafeToStop() (bool, string) {
 		c := s.Committed()
 		if why == "" && c.Table.RF() < 2 && s.holdsAnyReplica() {
 			why = "namespace " + s.cfg.Name + ": this node holds the only replica of its partitions"
-			if len(c.View.Members) > 1 && !n.quiesced.Load() {
+			if len(c.View.Members)-len(c.WithoutDevice) > 1 && !n.quiesced.Load() {
 				why += "; run `headroom-node quiesce --wait 5m` to move them to other nodes first"
 			}
 		}

@@ -1,12 +1,14 @@
 package member
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/repair"
+	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/txn"
 )
 
@@ -19,6 +21,7 @@ type repairState struct {
 	divergence          repair.Divergence
 	drainedForNextView  atomic.Bool // this node has drained partitions for the next View
 	hasDeclinedReplicas atomic.Bool // this node has declined replicas in the current View
+	withoutDevice       atomic.Bool // all devices have failed; only a restart clears it
 
 	mu                sync.Mutex // guards failedDeviceSlots
 	failedDeviceSlots []int      // devices that have failed since this node's last report
@@ -32,6 +35,10 @@ type repairState struct {
 // are in doubt. This node's next report lists the device's replicas as lost.
 func (s *Space) DeviceFailed(slot int) {
 	s.Gate.Fail()
+	if s.store.Healthy() == 0 && !s.repairs.withoutDevice.Swap(true) {
+		s.n.log.Error("all devices have failed, so this node holds no replicas of the namespace; replace the devices and restart it",
+			"namespace", s.cfg.Name)
+	}
 	s.repairs.mu.Lock()
 	s.repairs.failedDeviceSlots = append(s.repairs.failedDeviceSlots, slot)
 	s.repairs.mu.Unlock()
@@ -52,12 +59,12 @@ func (s *Space) ReportCorruptRecord(pid int) {
 // requestViewForRepairs requests a new View if replicas were lost since this node's last report, or if they
 // may have diverged and can be compared.
 func (n *Node) requestViewForRepairs(now cluster.Instant) {
+	if n.mustStayQuiesced() && !n.quiesced.Swap(true) {
+		n.control.heartbeat.SetQuiesced(now, true)
+		n.control.membership.SetSelf(now, n.selfMember())
+	}
 	for _, s := range n.spaces {
 		r := &s.repairs
-		wants := s.WantsRepair()
-		if wants {
-			s.quiesceWithoutDevice(now)
-		}
 		if !n.frozen.Load() && s.repairs.drainedForNextView.Swap(false) { // requests for the drained partitions wait for the new View
 			n.control.membership.WantView(now)
 		}
@@ -69,7 +76,7 @@ func (n *Node) requestViewForRepairs(now cluster.Instant) {
 			n.log.Info("comparing replicas to repair a corrupt record, or a write that was missed for lack of space",
 				"namespace", s.cfg.Name)
 		}
-		if differ || wants || s.claimRefillAttempt(now) {
+		if differ || s.WantsRepair() || s.claimRefillAttempt(now) {
 			r.nextViewRequestAt = now.Add(minRepairInterval)
 			n.control.membership.WantView(now)
 		}
@@ -89,23 +96,39 @@ func (s *Space) WantsRepair() bool {
 	return len(s.repairs.failedDeviceSlots) > 0
 }
 
-// quiesceWithoutDevice quiesces a node whose last device has failed. Other nodes
-// get its partitions, and it stays a member.
-func (s *Space) quiesceWithoutDevice(now cluster.Instant) {
-	n := s.n
-	if s.cfg.Dir == nil || s.store.Healthy() > 0 || n.quiesced.Swap(true) {
-		return
-	}
-	n.log.Error("all devices have failed, so this node is quiesced; replace the devices and restart it", "namespace", s.cfg.Name)
-	n.control.heartbeat.SetQuiesced(now, true)
-	n.control.membership.SetSelf(now, n.selfMember())
+// IsWithoutDevice reports whether all devices of the namespace have failed.
+func (s *Space) IsWithoutDevice() bool { return s.repairs.withoutDevice.Load() }
+
+// NoDevice is the reason why a node stores nothing; see StoresNothing.
+const NoDevice = "this node has no working device and holds no replicas; replace the devices and restart it"
+
+// StoresNothing reports whether all devices of all namespaces have failed.
+func (n *Node) StoresNothing() bool {
+	return len(n.spaces) > 0 && !slices.ContainsFunc(n.spaces, func(s *Space) bool { return !s.IsWithoutDevice() })
+}
+
+// mustStayQuiesced reports whether failed devices require that the whole node is quiesced. While a member ignores
+// failed devices, only quiescing moves the partitions of one namespace to other nodes.
+func (n *Node) mustStayQuiesced() bool {
+	x := n.numbering.Load()
+	return n.StoresNothing() || slices.ContainsFunc(n.spaces, (*Space).IsWithoutDevice) && x != nil && x.IgnoresFailedDevices()
+}
+
+// UnderReplicatedByFailedDevices reports whether a namespace has fewer replicas than configured because members have no
+// working device for it.
+func (n *Node) UnderReplicatedByFailedDevices() bool {
+	return slices.ContainsFunc(n.spaces, func(s *Space) bool {
+		c := s.Committed()
+		return c != nil && len(c.WithoutDevice) > 0 && c.Table.RF() < c.Policy.RF
+	})
 }
 
 // rejectsWrites reports whether this node rejects the namespace's writes. It still accepts deletes.
 func (s *Space) rejectsWrites() bool { return s.store.Stats().StopWrites }
 
-// markLostReplicas passes the lost replicas to the migration core, for the report that is about to be made.
-func (s *Space) markLostReplicas() {
+// markLostReplicas passes the lost replicas to the migration core, for the report that is about to be made. It
+// reports whether no working device is left.
+func (s *Space) markLostReplicas() (withoutDevice bool) {
 	r := &s.repairs
 	r.mu.Lock()
 	slots := r.failedDeviceSlots
@@ -117,4 +140,10 @@ func (s *Space) markLostReplicas() {
 		s.migration.core.MarkLost(pids)
 		s.migration.mu.Unlock()
 	}
+	if withoutDevice = s.IsWithoutDevice() && !planted.Is(planted.FailedDeviceIgnored); withoutDevice {
+		s.migration.mu.Lock()
+		s.migration.core.MarkWithoutDevice()
+		s.migration.mu.Unlock()
+	}
+	return withoutDevice
 }

@@ -43,6 +43,8 @@ func (n *Node) Revive(name string) (string, error) {
 		return "", errors.New("this node has not joined a cluster yet")
 	case v.Principal() != n.id:
 		return "", &NotPrincipal{v.Principal(), v.Members[0].Addr}
+	case s.Committed().Table.RF() == 0:
+		return "", errors.New("no member can store replicas of " + name + ": replace the failed devices or start the other nodes first")
 	}
 	if err := s.checkRevivable(); err != nil {
 		return "", err

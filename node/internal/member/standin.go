@@ -16,12 +16,15 @@ import (
 // node is absent, or nil if no node is absent. The function compares the View's placement with the placement
 // that includes the absent nodes. The latter is computed on first use, so a failover without a fill delay
 // does not wait for it. While a namespace is being removed, the members that no longer have it count as
-// absent.
+// absent. So do the members without a working device.
 func (s *Space) standInPredicate(c *viewplan.Namespace) migrate.StandIn {
 	v := c.View
 	withAbsent := s.n.absentees.ViewWithAbsentNodes(v)
 	if c.Removing {
 		withAbsent = cmp.Or(s.n.absentees.ViewWithAbsentNodes(s.n.View()), s.n.View())
+	}
+	if len(c.WithoutDevice) > 0 {
+		withAbsent = cmp.Or(withAbsent, v)
 	}
 	if withAbsent == nil {
 		return nil

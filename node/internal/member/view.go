@@ -16,7 +16,9 @@ import (
 func (n *Node) freezeAndReport(members []cluster.Member) []byte {
 	r := partition.MemberReport{History: n.control.membership.History(), Settings: n.settingsForReport()}
 	for _, s := range n.spaces {
-		s.markLostReplicas()
+		if s.markLostReplicas() && r.Settings != nil {
+			r.Settings.WithoutDevice = append(r.Settings.WithoutDevice, s.cfg.Name)
+		}
 		s.applyOperatorDecision()
 		s.commands.reviveReported = s.isRevivePending()
 		x := partition.NamespaceReport{Name: s.cfg.Name, RF: s.cfg.RF, Fresh: s.cfg.AutoRevive,

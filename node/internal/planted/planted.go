@@ -112,6 +112,7 @@ const (
 	RollbackUnnoticed
 	OnlyCopyDropped
 	ForeignNodeAdmitted
+	FailedDeviceIgnored
 	End // one more than the highest Bug
 )
 
@@ -218,4 +219,5 @@ var Rules = [End]string{
 	RollbackUnnoticed:        "a replica is as old as its files, whenever its node left",
 	OnlyCopyDropped:          "an old replica is dropped only if the serving replica descends from it",
 	ForeignNodeAdmitted:      "a node of another cluster joins only if neither side can harm the other's records",
+	FailedDeviceIgnored:      "a node without a working device leaves the write sets",
 }

@@ -114,6 +114,9 @@ func printStatus(w io.Writer, s *server.Status) {
 		redundancy = describeMissingReplicas(s, redundancy)
 	case s.PartsLeft == 0 && hasSetAside(s):
 		redundancy = "UNDER-REPLICATED while replicas are set aside"
+	case (s.PartsLeft == 0 || s.Waiting == server.WaitingNoRoom) &&
+		slices.ContainsFunc(s.Namespaces, func(ns server.StatusNamespace) bool { return ns.WithoutDevice != nil }):
+		redundancy = "UNDER-REPLICATED until the failed devices are replaced"
 	case s.PartsLeft == 0:
 		redundancy = "redundancy not confirmed by all members yet"
 	case s.Waiting == server.WaitingNoRoom:
@@ -269,6 +272,9 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	}
 	if len(n.Lacking) > 0 {
 		fmt.Fprintln(w, "  not configured on", strings.Join(n.Lacking, ", "))
+	}
+	if len(n.WithoutDevice) > 0 {
+		fmt.Fprintln(w, "  NO WORKING DEVICE on", strings.Join(n.WithoutDevice, ", "))
 	}
 	if n.Damaged > 0 {
 		fmt.Fprintf(w,

@@ -48,3 +48,19 @@ func TestADerivedLimitDoesNotEndTheDeviceLine(t *testing.T) {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}
 }
+
+func TestStatusNamesTheNodesWithoutAWorkingDevice(t *testing.T) {
+	f := func(s server.Status, want string) {
+		t.Helper()
+		s.ClusterKey, s.Members = "1", []server.StatusMember{{Node: "node1"}, {Node: "node2"}}
+		s.Namespaces = []server.StatusNamespace{{Name: "orders", RF: 2, WithoutDevice: []string{"node2"}}}
+		var out strings.Builder
+		printStatus(&out, &s)
+		if !strings.Contains(out.String(), want) || !strings.Contains(out.String(), "NO WORKING DEVICE on node2") {
+			t.Errorf("the status lacks %q or the node without a device:\n%s", want, &out)
+		}
+	}
+	f(server.Status{}, "UNDER-REPLICATED until the failed devices are replaced")
+	f(server.Status{PartsLeft: 9, Waiting: server.WaitingNoRoom}, "UNDER-REPLICATED until the failed devices are replaced")
+	f(server.Status{PartsLeft: 9}, "left to copy")
+}

@@ -386,6 +386,9 @@ func (c *Client) expire(x *call) {
 func (c *Client) finish(x *call, st wire.Status, r *wire.Reply, view cluster.ViewKey) {
 	x.ended = true
 	c.unfinishedOps--
+	if x.kind == wire.KindPut && c.d.onPut != nil {
+		c.d.onPut(x.key, st)
+	}
 	if x.operation != nil {
 		if c.d.recordOutcome(x.operation, st, r) {
 			c.Failed++

@@ -40,6 +40,7 @@ func crowdedWorld(seed uint64, log func(string), strong, ledger bool) (*Data, *r
 	d := NewData(Config{Nodes: s.RF + 1 + r.IntN(2), Seed: seed, Log: log,
 		Net: NetConfig{Batch: 0.5 * float64(r.IntN(2)), SendFailure: 0.03 * float64(r.IntN(2))}}, dc)
 	d.Watch(*keyFlag)
+	d.checkWritesSucceed()
 	if ledger {
 		d.ledger = newConflictLedger(d)
 	}

@@ -101,6 +101,11 @@ type Data struct {
 	ledger                     *conflictLedger // nil unless the run has network partitions
 	xdrCluster                 *linkedCluster  // nil unless the cluster is linked with another
 	Stats                      DataStats
+
+	// onPut, if not nil, is called with the outcome of each put outside a batch.
+	onPut func(k *testKey, st wire.Status)
+	// editReports, if not nil, may replace the reports of a commit while its plans are computed.
+	editReports func(c *wire.Commit) (undo func())
 }
 
 // DataStats counts the outcomes that clients have observed.
@@ -214,6 +219,9 @@ func (d *Data) Settled() bool {
 func (d *Data) sharedViewPlan(c *wire.Commit, compute func() *viewplan.Cluster) *viewplan.Cluster {
 	if m := d.viewPlans[c.View.Key]; m != nil {
 		return m
+	}
+	if d.editReports != nil {
+		defer d.editReports(c)()
 	}
 	m := compute()
 	d.viewPlans[c.View.Key] = m

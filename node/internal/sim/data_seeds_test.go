@@ -50,6 +50,9 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Space
 		more(r, &dc.Spaces[i])
 	}
 	cfg := Config{Nodes: 3 + r.IntN(r.IntN(7)+1), Seed: seed, Net: net, Log: log}
+	if seed&smallSeed != 0 {
+		cfg.Nodes = 2 + r.IntN(3)
+	}
 	dc.Compression = seed&compressedSeed != 0
 	if seed&rackedSeed != 0 {
 		drawRacks(r, &cfg, &dc)
@@ -65,6 +68,7 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Space
 		d.narrowPaths(rand.New(rand.NewPCG(seed, 56)), seed&blockedSeed != 0)
 	}
 	d.Watch(*keyFlag)
+	d.checkWritesSucceed()
 	for _, n := range d.W.Nodes {
 		n.Drift = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
 	}

@@ -206,6 +206,8 @@ func scenarioFor(b planted.Bug) string {
 		return "strong"
 	case b == planted.ForeignNodeAdmitted:
 		return "other-cluster"
+	case b == planted.FailedDeviceIgnored:
+		return "no-device"
 	case b == planted.FillIgnoresSpace:
 		return "crowded"
 	case b == planted.NamespaceByPosition:

@@ -300,5 +300,7 @@ func fullWorld(seed uint64, log func(string)) (d *Data, r *rand.Rand, pad int) {
 	pad = 8 << 10
 	s.MemoryLimit = int64(dc.Keys * pad * s.RF / nodes * 2 / 3)
 	dc.Spaces = []SpaceConfig{s}
-	return NewData(Config{Nodes: nodes, Seed: seed, Log: log}, dc), r, pad
+	d = NewData(Config{Nodes: nodes, Seed: seed, Log: log}, dc)
+	d.checkWritesSucceed()
+	return d, r, pad
 }

@@ -71,6 +71,7 @@ var scenarios = slices.Concat([]scenario{
 	powerCuts,
 	rollbacksScenario,
 	otherCluster,
+	noDeviceScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios)
 
 // strong and linkedScenarios are not in rounds: seeds run them in addition.
@@ -331,6 +332,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%16 == 4 {
 		list = append(list, history{seed, narrowScenarios[i/16%len(narrowScenarios)]})
+	}
+	if i%8 == 4 {
+		list = append(list, history{seed, noDeviceScenario})
 	}
 	if i%8 == 7 {
 		list = append(list, history{seed, rollbacksScenario})

@@ -202,8 +202,8 @@ func findFailedDevices(_, now *Round) (list []Finding) {
 					Next:          "replace the device and restart the node; its records are re-replicated automatically",
 				}
 				if now.hasUnavailablePartitions(d.Namespace) {
-					f.Next = "keep the device, which may hold the only replica of some records: " +
-						"repair it, or else replace it, and restart the node"
+					f.Next = "replace the device and restart the node; records that only this device held need a backup, " +
+						"because the node does not read them from a repaired device"
 				}
 				list = append(list, f)
 			case d.Corrupt > 0:

@@ -403,7 +403,9 @@ func findUnevenUsage(_, now *Round) (list []Finding) {
 	for l := range now.respondingNodes() {
 		if l.Status.PartsLeft == 0 && !l.Status.Quiesced {
 			for _, ns := range l.Status.Namespaces {
-				spaces[ns.Name] = append(spaces[ns.Name], part{l.Node, ns.UsedPct})
+				if !slices.Contains(ns.WithoutDevice, l.Node) {
+					spaces[ns.Name] = append(spaces[ns.Name], part{l.Node, ns.UsedPct})
+				}
 			}
 		}
 	}
@@ -554,17 +556,18 @@ func findUnderReplication(before, now *Round) []Finding {
 	return []Finding{f}
 }
 
-// findTooFewNodes finds namespaces whose replication factor exceeds the number of nodes.
+// findTooFewNodes finds namespaces whose replication factor exceeds the number of nodes with a working device.
 func findTooFewNodes(now *Round) []Finding {
 	for l := range now.nodesInService() {
 		for _, ns := range l.Status.Namespaces {
-			if n := len(l.Status.Members); n > 1 && ns.RF > n { // a single node is taken to be deliberate
+			members := len(l.Status.Members)
+			if n := members - len(ns.WithoutDevice); members > 1 && ns.RF > n { // a single node is taken to be deliberate
 				return []Finding{{
 					urgencyWeight: 32,
 					layer:         layerData,
 					Cause:         "under-replicated",
 					Next:          now.startNodesAdvice(", or ") + "add nodes",
-					Text:          fmt.Sprintf("namespace %s has replication factor %d, but there are only %d nodes", ns.Name, ns.RF, n),
+					Text:          fmt.Sprintf("namespace %s has replication factor %d, but only %d of the nodes can store it", ns.Name, ns.RF, n),
 				}}
 			}
 		}

@@ -120,7 +120,7 @@ func (v *Votes) AwaitsFirstRoster() bool {
 // and "" otherwise.
 func (v *Votes) NeedsVote() string {
 	x := v.snapshot.Load()
-	if x == nil || !x.open {
+	if x == nil || !x.decision.Open {
 		return ""
 	}
 	voters := x.decision.Voters(x.members)

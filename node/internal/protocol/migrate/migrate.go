@@ -155,6 +155,7 @@ type Core struct {
 	standIn           StandIn
 	fillsDelayedUntil cluster.Instant               // when stand-in replicas may be filled
 	fillStates        [cluster.Partitions]fillState // the state of each incomplete local replica
+	withoutDevice     bool                          // all devices have failed
 	changesAtCommit   uint64                        // the value of changeCount at the commit
 
 	// The fields below implement the rules of durable.go.
@@ -205,6 +206,19 @@ func (c *Core) Load(r *partition.Report) { c.replicaStates = *r }
 // Freeze, which reports the loss, and request a new View.
 func (c *Core) MarkLost(pids []int) {
 	for _, pid := range pids {
+		c.setReplicaState(pid, lineage.Copy{})
+	}
+}
+
+// MarkWithoutDevice is like MarkLost for all partitions. From then on the Core declines every replica, unless this
+// node is its master. That happens only to an empty partition, whose only Full replica it may be, so further calls do
+// nothing.
+func (c *Core) MarkWithoutDevice() {
+	if c.withoutDevice {
+		return
+	}
+	c.withoutDevice = true
+	for pid := range cluster.Partitions {
 		c.setReplicaState(pid, lineage.Copy{})
 	}
 }

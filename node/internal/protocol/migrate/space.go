@@ -15,6 +15,9 @@ import (
 // whose job then waits (wait.go). Pausing the fill would not be enough, because an incomplete
 // replica also grows with every replicated write.
 //
+// A node without a working device declines all replicas at the commit. It is assigned replicas only while a member
+// runs a release that ignores failed devices.
+//
 // The limits are fractions of the usage at which writes stop.
 const (
 	// StandInLimit is the usage up to which a node accepts replicas that replace those of an absent node. The
@@ -39,17 +42,29 @@ type fillState uint8
 const (
 	fillMerged   fillState = iota // the acting master has every record of the replica
 	fillUnmerged                  // the replica may hold records that the acting master lacks
-	fillDeclined                  // the replica was dropped for lack of space
+	fillDeclined                  // the replica was dropped for lack of space or of a working device
 )
 
-// resetFillState records at the commit whether the local replica has yet to be merged.
+// resetFillState records at the commit whether the local replica has yet to be merged, or is declined.
 func (c *Core) resetFillState(pid int) {
 	part := &c.plan.Parts[pid]
 	c.fillStates[pid] = fillMerged
 	if slices.Contains(part.Duplicates, c.selfIndex) || slices.Contains(part.Represented, c.selfIndex) {
 		c.fillStates[pid] = fillUnmerged
 	}
+	if !c.withoutDevice || part.Master == c.selfIndex || !slices.Contains(part.WriteSet, c.selfIndex) {
+		return
+	}
+	c.fillStates[pid] = fillDeclined
+	c.setReplicaState(pid, lineage.Copy{})
+	if part.Fresh { // the master has no job that would count the partition
+		c.progress.NoSpace++
+		c.progress.UnderReplicated++
+	}
 }
+
+// Declined reports whether this node has declined its replica of a partition in the current View.
+func (c *Core) Declined(pid int) bool { return c.fillStates[pid] == fillDeclined }
 
 // markMerged records that the acting master has all records of this node's replica.
 func (c *Core) markMerged(pid int) {

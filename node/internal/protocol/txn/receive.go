@@ -61,7 +61,7 @@ func (c *Core) holdMessage(from Origin, kind wire.Kind, rep *wire.Replicate, res
 func (c *Core) handleReplicate(now Now, from Origin, m *wire.Replicate) {
 	p := c.stateOfPartition(m.Digest.Partition())
 	a := PeerResponse{To: from, Kind: wire.KindReplicated}
-	if p != nil && p.dropped {
+	if p != nil && p.Dropped {
 		a.Status = wire.StatusNotFound // this node has left the write set
 	} else if p == nil || !p.Replica {
 		a.Status = wire.StatusStaleView

@@ -226,6 +226,7 @@ type Assignment struct {
 	Master    cluster.NodeID   // the acting master; zero if the partition is unavailable
 	WriteSet  []cluster.NodeID // the members other than the master that get every write; used by the master
 	Replica   bool             // this node is in the write set
+	Dropped   bool             // this node has dropped or declined its replica, so masters remove it from the write set
 	// Compare lists the members of WriteSet that may hold a newer version than the master, written by
 	// an earlier master. They are queried before the Duplicates.
 	Compare    []cluster.NodeID
@@ -239,7 +240,6 @@ func (a *Assignment) needsResolving() bool { return len(a.Compare)+len(a.Duplica
 type partitionState struct {
 	assigned bool // Assignment is valid
 	draining bool // the partition is being handed over; see Drain
-	dropped  bool // this node has dropped its replica at the final master's request
 	Assignment
 	opsInFlight int // the partition's ops that have not ended
 	// reconciled holds records that are known to be equal on all in-sync replicas, while other

@@ -206,7 +206,7 @@ func (c *Core) BecomeMaster(now Now, pid int, writeSet []cluster.NodeID) {
 // partition in this View, and notifies a master that sends one.
 func (c *Core) ReplicaDropped(pid int) {
 	if p := c.stateOfPartition(pid); p != nil && p.Replica {
-		p.Replica, p.dropped = false, true
+		p.Replica, p.Dropped = false, true
 	}
 }
 

@@ -24,6 +24,8 @@ type Namespace struct {
 	// namespace was removed from the configuration of one of them.
 	MembersWithout []cluster.NodeID
 	Removing       bool
+	// WithoutDevice lists the members whose devices for the namespace have all failed; see Cluster.placementView.
+	WithoutDevice []cluster.NodeID
 	// Decision and VoterReports are set for a strong-consistency namespace. VoterReports holds the members' reports,
 	// and Decision says whether the View may serve, and with which roster.
 	Decision     *roster.Decision
@@ -65,7 +67,8 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 		}
 	}
 	c.Policy = partition.PolicyOf(members, name)
-	c.Table = cfg.Table(c.View, c.Policy.RF)
+	c.Table = cfg.Table(m.placementView(c), c.Policy.RF)
+	c.Policy.Revive = c.Policy.Revive && c.Table.RF() > 0 // otherwise no member could hold a revived replica
 	if c.Policy.Strong {
 		c.planStrong(members, reports, name)
 	} else {
@@ -74,6 +77,26 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 	c.Truncation = truncate.Decide(c.View, members, name, c.Decision != nil && !c.Decision.Open)
 	c.Eviction = evict.MergeReports(members, name)
 	return c
+}
+
+// placementView returns the View from which the table of a namespace is computed. In it, the members without a
+// working device are witnesses: they vote and forward requests, but hold no replicas. All members must compute the
+// same table, so the View is unchanged if one of them would ignore the failures.
+func (m *Cluster) placementView(c *Namespace) *cluster.View {
+	if m.IgnoresFailedDevices() {
+		return c.View
+	}
+	v := &cluster.View{Key: c.View.Key, Members: slices.Clone(c.View.Members)}
+	for _, id := range c.WithoutDevice {
+		x := &v.Members[v.Index(id)]
+		x.Quiesced, x.Rack = true, x.Rack.OfWitness()
+	}
+	return v
+}
+
+// IgnoresFailedDevices reports whether a member runs a release that assigns replicas to nodes without a working device.
+func (m *Cluster) IgnoresFailedDevices() bool {
+	return slices.ContainsFunc(m.Members, func(x Member) bool { return !x.ReportsDevices })
 }
 
 // selectMembers returns a Namespace, still without a plan, whose View lists the members that have the
@@ -93,6 +116,9 @@ func (m *Cluster) selectMembers(name string) *Namespace {
 				continue
 			}
 			id = NoID
+		}
+		if slices.Contains(x.WithoutDevice, name) {
+			c.WithoutDevice = append(c.WithoutDevice, m.View.Members[i].Node)
 		}
 		members = append(members, m.View.Members[i])
 		c.ClusterIndex = append(c.ClusterIndex, uint16(i))

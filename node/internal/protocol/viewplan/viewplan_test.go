@@ -113,3 +113,24 @@ func TestNamespacesKeepTheirNumbers(t *testing.T) {
 	const used = "a b c d e f g h i j k l m n o p q r s t u v w x y z A B C D E F"
 	f(strings.Replace(used, "b", "new", 1), member(5, used, "a c new"))
 }
+
+func TestAMemberWithoutADeviceGetsNoReplicasIfAllMembersAgree(t *testing.T) {
+	member := func(reports bool, failed ...string) *partition.MemberReport {
+		return reportOf(&partition.Settings{Absences: &partition.Absences{}, ReportsDevices: reports, WithoutDevice: failed}, "a", "b")
+	}
+	f := func(m *Cluster, name string, want ...int) {
+		t.Helper()
+		if got := m.Spaces[name].Table.Balance().Copies; !slices.Equal(got, want) {
+			t.Errorf("replicas of namespace %s by member = %v, want %v", name, got, want)
+		}
+	}
+	const all = cluster.Partitions
+	m := planFor(member(true, "a"), member(true))
+	f(m, "a", 0, all)
+	f(m, "b", all, all)
+	m = planFor(member(true, "a", "b"), member(true, "b"))
+	f(m, "a", 0, all)
+	f(m, "b", 0, 0)
+	f(planFor(member(true, "a"), member(false)), "a", all, all)
+	f(planFor(member(true, "a"), reportOf(nil, "a", "b")), "a", all, all)
+}

@@ -1,0 +1,229 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/disk/faulty"
+	"headroom/node/partition"
+	"headroom/node/wire"
+)
+
+// smallSeed marks the seeds whose cluster has two to four nodes, and thus often as many nodes as replicas.
+const smallSeed = 1 << 52
+
+var noDeviceScenario = scenario{"no-device", onData(noDevice)}
+
+// noDevice fails all devices of a namespace on one node after another, while one node with a working device remains.
+// Then it replaces the devices. All keys must be writable throughout, and no write may be lost. In a third of the
+// runs, one node reports like a release that ignores failed devices.
+func noDevice(seed uint64, log func(string)) (*Data, int, error) {
+	strong := seed%3 == 0
+	d, r := dataWorldOn(seed|smallSeed, log, func(r *rand.Rand, s *SpaceConfig) {
+		s.Strong = strong
+		s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 64 + r.IntN(32), WriteBlock: 4096 << r.IntN(2),
+			CommitToDevice: r.IntN(2) == 0, InMemory: r.IntN(3) == 0, Latency: 200 * time.Microsecond}
+	})
+	d.cfg.AllowDeviceFaults, d.cfg.Skew = true, max(d.cfg.Skew, 2*time.Second) // without records that expire
+	x := &deviceFailures{Data: d, r: r}
+	if r.IntN(3) == 0 {
+		x.older = d.W.Nodes[r.IntN(len(d.W.Nodes))]
+		d.editReports = x.reportAsOlderRelease
+	}
+	if err := d.startTwoClients(); err != nil {
+		return d, 0, err
+	}
+	if r.IntN(3) == 0 { // all partitions are empty, so no migration reveals the failure to their masters
+		x.failOneNode()
+	}
+	if err := d.FillRecorded(d.Clients[0]); err != nil {
+		return d, 0, err
+	}
+	for _, c := range d.Clients {
+		c.Load = Load{Pause: time.Duration(60+r.IntN(200)) * time.Millisecond, Mix: randomMix(r, d)}
+	}
+	for end := d.W.now.Add(minRunTime); d.W.now < end && d.W.Err == nil; {
+		for range 1 + r.IntN(3) {
+			x.failOneNode()
+			x.interruptOneNode()
+		}
+		x.replaceDevices()
+	}
+	if d.W.Err != nil {
+		return d, 0, d.W.Err
+	}
+	return d, d.W.FaultCounts[FaultDevice], d.stopAndCheckOperations()
+}
+
+// deviceFailures is the state of the scenario no-device. Its methods leave their errors in World.Err.
+type deviceFailures struct {
+	*Data
+	r      *rand.Rand
+	older  *Node       // the node of an older release, whose devices never fail; nil if there is none
+	failed []nodeSpace // the namespaces without a working device
+}
+
+// reportAsOlderRelease implements Data.editReports.
+func (x *deviceFailures) reportAsOlderRelease(c *wire.Commit) (undo func()) {
+	original := c.Payloads
+	if i := c.View.Index(x.older.ID); i >= 0 {
+		report, err := partition.ParseMemberReport(original[i])
+		if err != nil {
+			panic("sim: invariant: a node's report is valid: " + err.Error())
+		}
+		report.Settings.ReportsDevices = false
+		c.Payloads = slices.Clone(original)
+		c.Payloads[i] = report.Append(nil)
+	}
+	return func() { c.Payloads = original }
+}
+
+func (x *deviceFailures) hasFailed(node cluster.NodeID, space int) bool {
+	return slices.Contains(x.failed, nodeSpace{node, space})
+}
+
+// workingNodes counts the nodes that have a working device for a namespace.
+func (x *deviceFailures) workingNodes(space int) (count int) {
+	for _, n := range x.W.Nodes {
+		if !x.hasFailed(n.ID, space) {
+			count++
+		}
+	}
+	return count
+}
+
+// failOneNode fails all devices of one or all namespaces on a random node, except where it has the last working ones.
+func (x *deviceFailures) failOneNode() {
+	n := x.W.Nodes[x.r.IntN(len(x.W.Nodes))]
+	if n == x.older {
+		n = x.W.randomOtherNode(n)
+	}
+	only := x.r.IntN(len(x.cfg.Spaces) + 1)
+	for _, s := range n.proc.spaces {
+		if (only == s.id || only == len(x.cfg.Spaces)) && !x.hasFailed(n.ID, s.id) && x.workingNodes(s.id) > 1 {
+			x.failDevices(s)
+		}
+	}
+	_ = x.W.Run(3 * time.Second) // puts that meet the failure are in doubt, which slows the linearizability check
+	if x.Stats.Acked > 0 {
+		_ = x.FillRecorded(x.Clients[0])
+	}
+	x.awaitPlacement()
+}
+
+// failDevices fails the devices of s one at a time. Each returns errors or disappears.
+func (x *deviceFailures) failDevices(s *space) {
+	x.W.countFault(FaultDevice)
+	x.failed = append(x.failed, nodeSpace{s.p.n.ID, s.id})
+	s.volume.failedOps++
+	for slot, device := range s.volume.devices {
+		kind := []faulty.OpKind{faulty.OpRead, faulty.OpWrite, faulty.OpSync}[x.r.IntN(3)]
+		s.volume.failingOps = map[string]faulty.OpKind{device.Info().Path: kind}
+		if x.r.IntN(2) == 0 {
+			_ = x.W.Run(time.Duration(x.r.Int64N(int64(1500 * time.Millisecond))))
+		}
+		s.store.GiveUp(slot, syscall.ENOENT)
+	}
+}
+
+// awaitPlacement waits until the migrations have ended. Then it asserts that the nodes without a device hold no
+// replicas. Unless an older release prevents it, the other nodes must hold as many replicas as they can.
+func (x *deviceFailures) awaitPlacement() {
+	if x.Await("the migrations end", 40*time.Second, x.migrationsEnded) != nil {
+		return
+	}
+	x.eachSpace(func(s *space) {
+		id, c, failed := s.p.n.ID, s.Committed(), x.hasFailed(s.p.n.ID, s.id)
+		if failed != slices.Contains(c.WithoutDevice, id) || failed && s.store.Stats().Records > 0 {
+			x.W.fail("node%d has %d records of %s, and the view lists %v as without a device, but %v have failed",
+				id, s.store.Stats().Records, spaceName(s.id), c.WithoutDevice, x.failed)
+		}
+		want := min(x.cfg.Spaces[s.id].RF, x.workingNodes(s.id))
+		if x.older == nil && (c.Table.RF() != want || failed != (c.Table.Balance().Copies[s.memberIndex()] == 0)) {
+			x.W.fail("%s has %d replicas of each partition, and %v for each member; want %d, on all nodes but %v",
+				spaceName(s.id), c.Table.RF(), c.Table.Balance().Copies, want, x.failed)
+		}
+		if want < min(x.cfg.Spaces[s.id].RF, len(x.W.Nodes)) && s.p.core.WhyNotRedundant() == "" {
+			x.W.fail("node%d reports full redundancy, but %s has only %d replicas", id, spaceName(s.id), want)
+		}
+		if safe, why := s.p.core.SafeToStop(); safe && want == 1 && !failed {
+			x.W.fail("node%d has the only replica of %s, but is safe to stop: %s", id, spaceName(s.id), why)
+		}
+	})
+}
+
+// migrationsEnded is like Settled, but accepts partitions whose replicas a node has declined.
+func (x *deviceFailures) migrationsEnded() bool {
+	if !x.W.OneView() {
+		return false
+	}
+	for n := range x.W.liveNodes() {
+		sum, silent := n.proc.core.ClusterProgress(n.View())
+		if p := n.proc.core.OwnProgress(); p.Migrating || p.Unavailable > 0 || silent != 0 || sum.Migrating {
+			return false
+		}
+		if n.View().Members[n.View().Index(n.ID)].Quiesced != n.proc.core.IsQuiesced() {
+			return false
+		}
+		for _, s := range n.proc.spaces {
+			if t := s.Strong(); s.WantsRepair() || t != nil && !t.Open {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// interruptOneNode sometimes pauses a node, or restarts one whose devices all work.
+func (x *deviceFailures) interruptOneNode() {
+	n := x.W.Nodes[x.r.IntN(len(x.W.Nodes))]
+	switch x.r.IntN(4) {
+	case 0:
+		x.W.countFault(FaultPause)
+		n.Pause()
+		_ = x.W.Run(time.Duration(x.r.Int64N(int64(3 * time.Second))))
+		n.Resume()
+		_ = x.W.Run(time.Second)
+		x.awaitPlacement()
+	case 1:
+		if !slices.ContainsFunc(x.failed, func(f nodeSpace) bool { return f.node == n.ID }) {
+			x.restart(n)
+		}
+	}
+}
+
+// replaceDevices restarts the nodes with failed devices one at a time, and waits for full redundancy.
+func (x *deviceFailures) replaceDevices() {
+	for len(x.failed) > 0 && x.W.Err == nil {
+		x.restart(x.W.Node(x.failed[x.r.IntN(len(x.failed))].node))
+	}
+	_ = x.Await("redundancy after the devices were replaced", 20*time.Second, x.Settled)
+}
+
+// restart stops a node, replaces its failed devices and starts it again. The node crashes only if it stores nothing,
+// because it may have the only replica of its other namespaces.
+func (x *deviceFailures) restart(n *Node) {
+	if n.proc.core.StoresNothing() && x.r.IntN(2) == 0 {
+		x.W.countFault(FaultCrash)
+		n.Crash(x.r.IntN(2) == 0)
+	} else {
+		x.W.countFault(FaultLeave)
+		x.Leave(n, 10*time.Second)
+	}
+	if x.Await("the node has stopped", 11*time.Second, func() bool { return !n.Up }) != nil {
+		return
+	}
+	_ = x.W.Run(time.Duration(x.r.Int64N(int64(2 * time.Second))))
+	x.unplug(n)
+	for i := range x.cfg.Spaces {
+		if x.hasFailed(n.ID, i) {
+			x.mediaOf(n.ID, i).devices = newMedia(&x.cfg.Spaces[i].DeviceConfig).devices
+		}
+	}
+	x.failed = slices.DeleteFunc(x.failed, func(f nodeSpace) bool { return f.node == n.ID })
+	n.Start()
+	x.awaitPlacement()
+}
