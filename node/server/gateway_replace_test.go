@@ -32,20 +32,26 @@ func TestAReplaceKeepsAKeyThatWasStoredBeforeARestart(t *testing.T) {
 
 // While no record has a key, a replace has nothing to keep.
 func TestAReplaceReadsTheDeviceOnlyIfItMayHaveToKeepAKey(t *testing.T) {
-	e := &engine{device: true}
-	e.n, e.own, e.other = twoDoors(t, func(c *Config) {
+	n, _, other := twoDoors(t, func(c *Config) {
 		c.DataDir = t.TempDir()
 		c.Namespaces = []NamespaceConfig{
 			{Name: "default", Devices: []string{filepath.Join(c.DataDir, "a.dev")}, DeviceSize: 64 << 20, WriteBlock: engineBlock},
 		}
 	})
 	key, _ := as.NewKey("default", "users", 7)
-	s := &subject{t, e.other, key}
+	s, store := &subject{t, other, key}, n.namespaces[0].store
+	fillers := s.keys(1000)[8:]
+	isBuffered := func() bool {
+		_, _, _, ready := store.GetNow((*record.Digest)(key.Digest()), nil)
+		return ready
+	}
 	reads := func(options ...policyOption) bool {
-		e.flush(t)
-		before := e.n.namespaces[0].store.Devices()[0].DeviceReads
+		for ; isBuffered(); fillers = fillers[1:] { // each filler stays live, so that defragmentation moves no record
+			(&subject{t, other, fillers[0]}).put(binMap{"v": make([]byte, engineBlock*3/4)}, "ok")
+		}
+		before := store.Devices()[0].DeviceReads
 		s.seed(append(options, ifExists(as.REPLACE))...)
-		return e.n.namespaces[0].store.Devices()[0].DeviceReads > before
+		return store.Devices()[0].DeviceReads > before
 	}
 	s.seed()
 	if without, with, after := reads(), reads(sendKey), reads(); without || with || !after {
