@@ -87,6 +87,10 @@ func (f *fitter) fitCurves() {
 			f.model.SetCurve(first.deviceName(), c)
 		}
 	}
+	if len(f.model.Curves) == 0 && len(f.observations) > 0 {
+		f.markUnmeasured("the growth of latency with the load is the default: " +
+			"measuring it needs the same run at two or more rates, on an otherwise idle machine")
+	}
 }
 
 // curvePoints returns a point for each load of the runs, which are in order of load, or nil for fewer than two loads.

@@ -49,6 +49,7 @@ func TestRunsAtSeveralLoadsGiveACurve(t *testing.T) {
 		openLoop(1000, 500, dilated), openLoop(2000, 700, dilated), openLoop(4000, 1, dilated, saturated))
 	f.fitCurves()
 	expect.Equal(t, "curves from one load, and from a dilated device", len(f.model.Curves), 0)
+	expect.Equal(t, "notes about that", len(f.report.Notes), 1)
 }
 
 func TestWithoutAClosedLoopTheCPUCostsGiveTheMaximum(t *testing.T) {

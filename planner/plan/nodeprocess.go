@@ -58,6 +58,10 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 func (processPerNode) cpuLoad(s *Shape, state planfile.State, d *Demand, k *Machine, l *Loads) float64 {
 	sp := &s.States[state]
 	serve, take := d.Work(sp)
+	// The cost of a replica write includes its sender's, so a replica that becomes a master keeps that cost.
+	if healthy, _ := d.Work(&s.States[planfile.Healthy]); s.Copies > 1 {
+		take += serve - healthy
+	}
 	cores := k.VCPU * k.Scale.Efficiency(float64(sp.Alive))
 	var c CPUUse
 	return l.Moves[state]*PerMigratedByte(d, k)/cores + model.ShareOfMaximum(func(multiple float64) float64 {
