@@ -147,8 +147,8 @@ compat: build ## run the official Aerospike Go client's tests against three node
 apidiff: ## compare node/client, node/server and node/record with the releases
 	$(GO) run ./hack/apicheck
 
-crash: ## test storage recovery from 10,000 crash points in 2,000 operations; OPS= changes their number
-	$(GO) test ./node/storage -tags partitions128 -run "TestCrash|TestFault" -crash-ops $(or $(OPS),2000) -v -timeout $(or $(LIMIT),10m)
+crash: ## test storage recovery from 10,000 crash points in 2,000 operations
+	$(GO) test ./node/storage -tags partitions128 -run "TestCrash|TestFault" -crash-ops 2000 -v -timeout $(or $(LIMIT),10m)
 
 soak: ## simulate 10,000 node-hours, then random seeds until interrupted; failing seeds go to out/soak.txt
 	@mkdir -p out
