@@ -43,7 +43,7 @@ func TestAHigherCostIsPlannedWith(t *testing.T) {
 	f := func(v *fakeVerifier, plans int, note string) {
 		t.Helper()
 		cfg := config(t)
-		cfg.Requirements = parse(t, "- {name: a, records: 1M, reads: 200k/s}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
+		cfg.Requirements = parse(t, "- {name: a, records: 1M, reads: 700k/s}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
 		cfg.Type = "i4i.xlarge"
 		j, err := prepareJob(t.Context(), cfg)
 		if err != nil {
