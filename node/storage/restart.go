@@ -99,9 +99,7 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	l.recovery.Fresh = st == nil
 	l.recovery.Clean = warm
 	if warm && !cfg.InMemory {
-		// The devices are scanned if the index lists the records of a lost device, and after an error.
-		hadPartitions := func(slot int) bool { return len(l.partitionsOnDevice(slot)) > 0 }
-		warm = !slices.ContainsFunc(l.recovery.LostSlots, hadPartitions) && e.loadIndex() == nil
+		warm = !slices.ContainsFunc(l.recovery.LostSlots, l.holdsPartitions) && e.loadIndex() == nil // otherwise scan the devices
 	}
 	l.recovery.Warm = warm && !cfg.InMemory
 	if !l.recovery.Warm {
@@ -120,6 +118,10 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	l.recovery.NeedRepair = e.partitionsWithCorruptRecords()
 	return e.rebalanceDevices()
 }
+
+// holdsPartitions reports whether the device in slot is the home of any partition. If it is lost, the stored index
+// may list records that no device has.
+func (l *log) holdsPartitions(slot int) bool { return len(l.partitionsOnDevice(slot)) > 0 }
 
 func (e *Engine) partitionsWithCorruptRecords() (list []int) {
 	for p := range e.shards {
