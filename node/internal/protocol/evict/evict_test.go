@@ -179,3 +179,30 @@ func TestASmallNodeHoldsBack(t *testing.T) {
 		})
 	}
 }
+
+func TestHoldingBackEndsWithItsCause(t *testing.T) {
+	check := func(c *Core, at time.Duration, used int64, others uint64) {
+		l := newLoad(30, used)
+		l.Records, l.OthersCapacity = used, func() uint64 { return others }
+		c.CheckUsage(cluster.Instant(at), l, func() Sample { return newSample(1000) })
+	}
+	for name, end := range map[string]func(c *Core){
+		"the others shrink too": func(c *Core) { check(c, time.Second, 800, 300) },
+		"the usage falls":       func(c *Core) { check(c, time.Second, 200, 9999) },
+		"eviction is disabled":  func(c *Core) { c.Disable(cluster.Instant(time.Second)) },
+	} {
+		var c Core
+		check(&c, 0, 800, 9999)
+		held := c.HoldsBack()
+		if end(&c); !held || c.HoldsBack() || c.Stalled() {
+			t.Errorf("%s: held back %v, then %v, stalled %v; want only the first", name, held, c.HoldsBack(), c.Stalled())
+		}
+	}
+}
+
+func TestMembersThatAgreeSendNothing(t *testing.T) {
+	x := &newExchangeCluster(0).members[0]
+	if s := x.Tick(cluster.Instant(time.Minute)).Sends; len(s) > 0 {
+		t.Errorf("the node sends %v", s)
+	}
+}
