@@ -222,6 +222,9 @@ func TestTheSummaryRecoversAWorkload(t *testing.T) {
 
 // Every request has a key of its own, which is the worst case for memory.
 func TestMemoryDoesNotGrowWithTheTrace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	const rows = 400_000
 	live := func() int64 {
 		var m runtime.MemStats

@@ -237,6 +237,9 @@ func TestANodeWhoseRecordsAreAllUnavailableIsNotReady(t *testing.T) {
 }
 
 func TestANodeWithoutAQuorumIsNotReady(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	inBubbleWith(t, 3, strongly(t), func(b *bubble) {
 		b.await("readiness for the first roster", b.allReady("?check=redundant"))
 		if isReady(b.nodes[1], "") || !isReady(b.nodes[1], "?check=serving") {
@@ -343,6 +346,9 @@ func TestANodeThatRestartsBesideAFailedDeviceBecomesReady(t *testing.T) {
 }
 
 func TestANewNodeIsReadyOnlyWithItsClusterOrAsTheFirstSeed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, c := range []struct {
 		seeds []byte // of the node on host 13
 		ready bool

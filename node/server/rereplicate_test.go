@@ -116,6 +116,9 @@ func TestReReplicationDoesNotStopWrites(t *testing.T) {
 }
 
 func TestReReplicationResumesWhenThereIsSpace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	limit := func(bytes int64) []NamespaceConfig { return []NamespaceConfig{{Name: "default", MemoryLimit: bytes}} }
 	inBubbleWith(t, 3, func(_ byte, c *Config) { c.Namespaces = limit(4 << 20) }, func(b *bubble) {
 		for k := range 560 {
@@ -203,6 +206,9 @@ func TestARestartWithinTheFillDelayMovesNoData(t *testing.T) {
 }
 
 func TestFillsBeginWhenTheDelayEnds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for name, end := range map[string]func(b *bubble){
 		"expired": func(*bubble) { time.Sleep(5 * time.Second) }, // of the bubble
 		"set to zero": func(b *bubble) {

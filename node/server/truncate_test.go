@@ -183,6 +183,9 @@ func restoreCounter(t *testing.T, c *client.Client, key client.Key, written time
 }
 
 func TestTruncateGoesByWriteTimeAndSparesLaterRestores(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	inBubble(t, 3, func(b *bubble) {
 		t := b.t
 		old := time.Now().Add(-48 * time.Hour)

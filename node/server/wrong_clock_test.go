@@ -12,6 +12,9 @@ import (
 )
 
 func TestANodeWithAWrongClockSaysWhyAndRejoinsWhenItIsCorrected(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	var ahead atomic.Int64
 	with := func(id byte, c *Config) {
 		if id == 3 {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
@@ -197,6 +198,7 @@ func (s *driftingStore) drift(least, most int) {
 
 // Whatever the history of sizes, a write fails exactly if the statistics say that writes are stopped.
 func TestWritesSucceedWhileLiveDataIsBelowTheLimit(t *testing.T) {
+	testmark.NoRace(t)
 	const partlyFilledSpans = 14 << 20 // see node/docs/memory.md
 	for _, storage := range []string{"memory", "file", "data-in-memory"} {
 		for seed := range uint64(*driftSeeds) {
@@ -263,6 +265,7 @@ func TestADeviceThatRunsOutOfBlocksReportsThatWritesAreStopped(t *testing.T) {
 
 // No background work runs here, so the writes themselves must keep memory within the limit.
 func TestMemoryStaysWithinTheLimitWhenSizesChange(t *testing.T) {
+	testmark.NoRace(t)
 	const limit = 32 << 20
 	fixed := func(size int) func() int { return func() int { return size } }
 	overwrite := func(share float64, from, to int) func(*driftingStore) {

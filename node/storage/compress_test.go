@@ -251,6 +251,9 @@ func TestCompressionIsSwitchedWithDataInPlace(t *testing.T) {
 }
 
 func TestDictionariesFollowTheDataAndStayFew(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	testmark.NoRace(t)
 	s := newCompressedStore(t, nil, false)
 	most := 0
@@ -291,6 +294,9 @@ func TestRandomRecordsGetNoDictionary(t *testing.T) {
 }
 
 func TestRetiredDictionariesLeaveNoTraceOfDeletedRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	testmark.NoRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		for _, on := range []bool{true, false} {
@@ -679,6 +685,7 @@ func TestRecompressionKeepsAConcurrentWrite(t *testing.T) {
 
 // A record must survive the loss of either dictionary file, so no write may use a dictionary that only one file has.
 func TestWritesUseOnlyDictionariesThatBothFilesHave(t *testing.T) {
+	testmark.NoRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		failing, duringSave := false, func() {}
 		dir := faulty.New(func(op faulty.Op) faulty.Fault {

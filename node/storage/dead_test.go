@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
 	"headroom/node/hlc"
@@ -163,6 +164,7 @@ func TestACrashRevivesNothingAndNeedsNoMoreMemory(t *testing.T) {
 }
 
 func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
+	testmark.NoRace(t)
 	f := func(name string, inMemory bool, round func(a *aging, key int), beforeCrash func(a *aging)) {
 		t.Run(name, func(t *testing.T) {
 			a := newAging(t, inMemory)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/slab"
@@ -259,6 +260,7 @@ func (m *model) checkScan(p int, want int64) {
 }
 
 func TestEngineDoesWhatAMapDoes(t *testing.T) {
+	testmark.NoRace(t)
 	f := func(seed, keys uint64, steps int, parts ...int) {
 		t.Helper()
 		m := &model{

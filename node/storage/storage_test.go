@@ -59,6 +59,7 @@ func digestOf(t testing.TB, n int64) record.Digest {
 }
 
 func TestRecordOf100BytesTakesAtMost165(t *testing.T) {
+	testmark.NoRace(t)
 	const n = 120_000
 	e := open(t, Config{})
 	body := body100(t)

@@ -94,6 +94,9 @@ func TestTooDearOnesAreNotWorkedOut(t *testing.T) {
 }
 
 func TestWearOfOwnDevicesBinds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	nodes := func(change func(*catalog.Type), sets ...string) int {
 		t.Helper()
 		machines := testCatalog(t)[:1]

@@ -171,6 +171,9 @@ func TestAHyperthreadDoesLessThanACore(t *testing.T) {
 
 // Each row of the trade-off table is what a plan for that redundancy recommends.
 func TestTradeOffsAgreeWithSeparatePlans(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, kind := range []string{"i4i.4xlarge", "r7g.16xlarge+gp3"} {
 		p := planWithCatalogs(t, threeZones, "catalog.types="+kind)
 		if len(p.TradeOffs) != 5 || !p.TradeOffs[3].Chosen || !slices.Equal(p.TradeOffs[0].Misses, []string{"fail-zones"}) {

@@ -59,6 +59,9 @@ func TestCompressionIsChosenIfItLowersTheBill(t *testing.T) {
 }
 
 func TestCompressionIsNotChosenIfCPUIsTheBottleneck(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	busy := []string{"records=1M", "value-size=4kB", "reads=500k/s", "writes=500k/s", "catalog.types=m7g.large", "dictionary-ratio=2"}
 	p, forced := recommendWith(t, busy...), recommendWith(t, append(busy, "compression=dictionary")...)
 	if isCompressed(p) || otherCompression(p) != nil || forced.Best().Nodes <= p.Best().Nodes {

@@ -99,6 +99,9 @@ func TestTheProbabilityIncludesTheModelsError(t *testing.T) {
 }
 
 func TestCPUDependsOnClientsAndLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, name := range registry.Names() {
 		m := openStore(t, name).Defaults()
 		planWith := func(sets ...string) *planfile.Plan {

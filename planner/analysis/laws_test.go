@@ -171,6 +171,9 @@ func TestDemandingMoreNeverSavesNodesOrLatency(t *testing.T) {
 }
 
 func TestTheSeedDoesNotChangeTheAnswer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	forEveryStore(t, 2, func(t *testing.T, rng *rand.Rand, q trial) bool {
 		_, a := q.search(t)
@@ -183,6 +186,9 @@ func TestTheSeedDoesNotChangeTheAnswer(t *testing.T) {
 }
 
 func TestARecommendationMeetsEveryTargetInEveryState(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	forEveryStore(t, 3, func(t *testing.T, _ *rand.Rand, q trial) bool {
 		pl, choices := q.search(t)

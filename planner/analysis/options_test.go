@@ -127,6 +127,9 @@ func TestARecommendedClusterIsKeptOnceItRuns(t *testing.T) {
 }
 
 func TestTheFlagsOfAnOptionRecommendIt(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	forRandomWorkloads(t, 12, func(t *testing.T, store string, sets []string) {
 		sets = append(sets, "today.usd-per-hour=0")
 		for _, o := range mustRecommend(t, marketInput(t, store, sets...)).Options {
@@ -147,6 +150,9 @@ func TestTheFlagsOfAnOptionRecommendIt(t *testing.T) {
 }
 
 func TestADiscountNeitherRaisesTheBillNorChangesTheCloud(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	forRandomWorkloads(t, 18, func(t *testing.T, store string, sets []string) {
 		onDemand := mustRecommend(t, marketInput(t, store, sets...)).Best()
 		for _, price := range []string{"reserved-1y", "reserved-3y"} {

@@ -292,6 +292,9 @@ func TestBiggerMachinesNeverNeedMore(t *testing.T) {
 }
 
 func TestScalingEverythingScalesTheNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	const noRebuildTarget = "targets.rebuild=0s" // the load of a rebuild does not grow with the cluster
 	a := cachedPlan(t, flashRequirements, noRebuildTarget)
 	for _, k := range []int{2, 4} {
@@ -483,6 +486,9 @@ func TestThePlanFixesTheMigrationRateUnlessOnlyLatencyHasATarget(t *testing.T) {
 }
 
 func TestShippingTakesNetworkAndALinkThatCarriesIt(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	busy := []string{"writes=500k/s", "value-size=2KiB"}
 	a, b := cachedPlan(t, smallRequirements, busy...), cachedPlan(t, smallRequirements, append(busy, "xdr.targets=3")...)
 	if x, y := fewestNodesOf(a, "cores"), fewestNodesOf(b, "cores"); y <= x || y == math.MaxInt {

@@ -169,6 +169,9 @@ func writeSources(w *strings.Builder, list []replayed) {
 // The test bounds only the errors of fitted results, because costs that are tuned until a result passes are fitted to it.
 // The comparison with the page makes any change to the other errors visible.
 func TestPublishedBenchmarks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	var page strings.Builder
 	page.WriteString("| results | cases | predicted maximum | within 1.5 times | beyond 2 times | default limits, highest | above 0.8 |\n")

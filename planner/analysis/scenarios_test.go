@@ -66,6 +66,9 @@ func TestEveryScenarioIsTheAnswerOfItsOwnPlan(t *testing.T) {
 }
 
 func TestScenariosSearchTheProvidersOfThePlan(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	answerTo := func(sets ...string) (plan.Input, *planfile.Plan) {
 		t.Helper()

@@ -162,6 +162,9 @@ func made(t *testing.T, cfg fit.Config) (*model.Model, *fit.Report) {
 }
 
 func TestADeviceReadCostsMoreAtLightLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	root := campaign(t, 0)
 	for i, rate := range []float64{1000, 3000, 15_000} {
 		s := synthetic{
@@ -217,6 +220,9 @@ func TestKnownCostsAreRecovered(t *testing.T) {
 }
 
 func TestRunsThatContradictOneAnotherAreRefused(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	root := campaign(t, 0.02)
 	odd := synthetic{id: "odd", nodes: 3, reads: 2000, write: 100, value: 100, dear: 20, closed: true}
 	odd.save(t, root)
@@ -354,6 +360,9 @@ func TestOnlyARebuildThatNothingLimitedIsAMeasurement(t *testing.T) {
 }
 
 func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	root := t.TempDir()
 	idle := synthetic{id: "idle", nodes: 3, reads: 100, write: 10, value: 100}
 	idle.save(t, root)

@@ -51,6 +51,9 @@ func TestRunsAgainstAnUnknownStoreAreNotFitted(t *testing.T) {
 func pipelinedRead(m *model.Model) float64 { return m.ReadCPU.P50 + m.BatchCPU.P50/32 }
 
 func TestEachStoreGetsAModelOfItsOwn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	root := t.TempDir()
 	servers := map[string]result.Server{
 		"valkey":    {Product: "valkey", Version: "9.1.0", Cores: 1, Settings: map[string]string{"replication-factor": "3"}},

@@ -39,6 +39,9 @@ type simScenario struct {
 }
 
 func TestReliabilityAgreesWithSimulation(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	testmark.NoRace(t)
 	common := []simScenario{
 		{name: "quick replacement", downtime: 600},

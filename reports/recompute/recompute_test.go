@@ -60,6 +60,9 @@ func changeOp(name string, change func(*result.Operation)) func(*result.Summary)
 }
 
 func TestEveryChangedNumberIsFound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	up := func(v *float64) *float64 {
 		x := *v + 0.01
 		return &x

@@ -76,6 +76,9 @@ func wantFailure(t *testing.T, r *Report, cause Cause, text string) {
 }
 
 func TestEachDriveFailsForItsOwnReason(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	headroom := func(c *Config) { c.Load.Pattern = PatternEngine }
 	commit := func(c *Config) { c.Load.Commit = true }
 	type changes []func(*Config)

@@ -232,6 +232,9 @@ func TestRangeHoldsTheHitRatioOfAWarmCache(t *testing.T) {
 }
 
 func TestSampleIsCloseToTheExactCurve(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	tr := index(t, cacheAside(zipfKeys(1, 100_000, 200_000), math.MaxInt32))
 	exact, sampled := compute(t, tr, Options{}), compute(t, tr, Options{MaxKeys: int(tr.Info.Keys / 5)})
 	if exact.SampledShare != 1 || math.Abs(sampled.SampledShare-0.2) > 0.001 {

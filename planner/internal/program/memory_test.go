@@ -10,6 +10,9 @@ import (
 )
 
 func TestHitRatioTargetSizesTheCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	trace := "cache.trace=" + writeTrace(t, skewedKeys(3000, 40_000))
 	today := []string{trace, "today.store=redis", "today.servers=2", "today.data-limit=2MiB", "today.data-used=2MiB",
 		"store.maxmemory-policy=allkeys-lru"}

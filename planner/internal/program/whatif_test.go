@@ -26,6 +26,9 @@ func TestWhatIfShowsTheClusterEvenIfItStaysTheSame(t *testing.T) {
 }
 
 func TestWhatIfTakesThePlanOfAMovedFolderWithItsModel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	dir := filepath.Join(t.TempDir(), "job")
 	catalog, modelFile := filepath.Join(dir, "ours.csv"), filepath.Join(t.TempDir(), "slow.json")
 	const row = "type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date\nours,4,32,0,,,,10,10,1,measured,test,undated\n"
@@ -74,6 +77,9 @@ func TestWhatIfTakesThePlanOfAMovedFolderWithItsModel(t *testing.T) {
 }
 
 func TestWhatIfNamesTheStoresAndThePartsOfTheBillThatChange(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	file := filepath.Join(t.TempDir(), "plan.json")
 	_, out, errOut := run(t, "plan", "local", "-o", file, "--set", "catalog.types=r6g.xlarge", "--set", "draws=100", "--set",
 		"max-nodes=12")

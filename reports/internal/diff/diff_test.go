@@ -165,6 +165,9 @@ func TestOtherWorkloadsAreRefusedUnlessForced(t *testing.T) {
 }
 
 func TestFewPairsAreUndecidedAndSayHowManyMore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	var runs []*Run
 	for i := range 6 {
 		runs = append(runs, newScaledRun(t, fmt.Sprintf("a%d", i), 1, uint64(10+i)), newScaledRun(t, fmt.Sprintf("b%d", i), 1.2, uint64(20+i)))

@@ -64,6 +64,9 @@ func TestGateSaysOnceThatTheRunsAreTooShort(t *testing.T) {
 }
 
 func TestGateSeesRegressionsThatPercentilesHide(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	a, b := mixedRun(t, "a", 300), mixedRun(t, "b", 300)
 	limit := result.Limit{P: 0.99, LatencyUS: 3000}
 	a.Folder.Summary.SLO = []result.LimitTest{{Limit: limit, Outcome: result.Holds}}

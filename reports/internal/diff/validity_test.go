@@ -9,6 +9,9 @@ import (
 )
 
 func TestOnlyValidAndComparableRunsPassAGate(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 9)
 	f := func(want Decision, says string, change func(baseline, candidate *result.Summary)) {
 		t.Helper()
@@ -50,6 +53,9 @@ func TestALowerOfferedRateIsNoRegression(t *testing.T) {
 }
 
 func TestRepeatedRunsCountAsOnePair(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	var runs []*Run
 	for range minPairs { // copies in folders of their own
 		runs = append(runs, newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 9))

@@ -291,6 +291,9 @@ func TestNamesOfARunAreEscaped(t *testing.T) {
 }
 
 func TestDamagedRunsSayWhatIsMissing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	write := func(name, text string) func(string) {
 		return func(dir string) {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {

@@ -182,6 +182,9 @@ func TestLargeRecordsOfOnePartitionAreBackedUp(t *testing.T) {
 }
 
 func TestAnUnfinishedBackupGoesOn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	s, dir := open1(t), filepath.Join(t.TempDir(), "b")
 	for i := range int64(100) {
 		s.put(i, record.Int(i))
@@ -237,6 +240,9 @@ func emptyBackup(s *site) string {
 }
 
 func TestDamageIsNamed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	s, dir := open1(t), filepath.Join(t.TempDir(), "b")
 	for i := range int64(100) {
 		s.put(i, record.Int(i))

@@ -75,6 +75,9 @@ func (w *world) conflicts() (n uint64) {
 }
 
 func TestSplitMergesNewestAndCountsConflictsExactly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for seed := range uint64(8) {
 		w := newWorld(t, 10+seed, 4)
 		w.onDevices(seed)
