@@ -31,7 +31,8 @@ func medianEstimate(values []float64) result.Estimate {
 	}
 	factor := 1.0
 	if n > 1 {
-		factor = math.Exp(distuv.StudentsT{Sigma: 1, Nu: float64(n - 1)}.Quantile(0.975) * stat.StdDev(logs, nil) * math.Sqrt(1+1/float64(n)))
+		t := distuv.StudentsT{Sigma: 1, Nu: float64(n - 1)}.Quantile(0.975)
+		factor = math.Exp(t * stat.StdDev(logs, nil) * math.Sqrt(1+1/float64(n)))
 	}
 	mid := median(values)
 	return result.Estimate{Value: mid, Low: mid / factor, High: mid * factor, Rounds: len(values)}
@@ -114,7 +115,10 @@ func (c *Series) summarizeLoad(load float64) loadPoint {
 		return &e
 	}
 	latency := func(kind func(s *Sample) Percentiles) result.Latency {
-		l := result.Latency{P50: of(func(s *Sample) *float64 { return kind(s).P50US }), P99: of(func(s *Sample) *float64 { return kind(s).P99US })}
+		l := result.Latency{
+			P50: of(func(s *Sample) *float64 { return kind(s).P50US }),
+			P99: of(func(s *Sample) *float64 { return kind(s).P99US }),
+		}
 		for _, e := range []**result.Estimate{&l.P50, &l.P99} {
 			if (*e).Value >= infiniteUS/2 {
 				*e = nil

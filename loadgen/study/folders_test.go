@@ -233,6 +233,7 @@ func TestStepsReportWriteErrorsOfTheirRunFolders(t *testing.T) {
 	checkWriteError(t, path, err)
 
 	s, path = connect("round01")
-	_, err = (&curveStudy{contenders: []Contender{{Spec: s.Spec}}, sessions: []*experiment.Session{s}}).measure(stopped, 0, rounds.Step{Round: 1})
+	c := &curveStudy{contenders: []Contender{{Spec: s.Spec}}, sessions: []*experiment.Session{s}}
+	_, err = c.measure(stopped, 0, rounds.Step{Round: 1})
 	checkWriteError(t, path, err)
 }

@@ -184,7 +184,8 @@ func steadySeries(s *storage, by result.Interference) rounds.Series {
 		for load, ops := range map[float64]float64{0: 100e3, 2000: 2000} {
 			c.Samples = append(c.Samples, rounds.Sample{Step: rounds.Step{Round: round, Load: load}, OpsPerSec: ops,
 				CPUUS: 10, LimitedBy: by,
-				All: rounds.Percentiles{P50US: new(100.0), P99US: new(300.0)}, Reads: rounds.Percentiles{P50US: new(90.0), P99US: new(300.0)},
+				All:    rounds.Percentiles{P50US: new(100.0), P99US: new(300.0)},
+				Reads:  rounds.Percentiles{P50US: new(90.0), P99US: new(300.0)},
 				Writes: rounds.Percentiles{P50US: new(200.0), P99US: new(700.0)}})
 		}
 	}
@@ -209,7 +210,8 @@ func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
 	j.devices, j.Requirements.Namespaces[0].SyncWrite = []*storage{{label: "dram"}, onDevice("file", "")}, true
 	j.summarizeCurves([]rounds.Series{steadySeries(j.devices[0], ""), steadySeries(j.devices[1], "")}, m)
 	at := func(p50, p99 float64) []model.LatencyPoint {
-		return []model.LatencyPoint{{Load: 0.02, P50: model.Interval{Value: p50, Low: p50, High: p50}, P99: model.Interval{Value: p99, Low: p99, High: p99}}}
+		return []model.LatencyPoint{{Load: 0.02, P50: model.Interval{Value: p50, Low: p50, High: p50},
+			P99: model.Interval{Value: p99, Low: p99, High: p99}}}
 	}
 	expect.Deep(t, "curves", m.Curves, map[string]model.LatencyCurve{
 		model.InMemory: {Reads: at(90, 300), Writes: at(200, 700), Copies: 2},

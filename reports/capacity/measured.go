@@ -116,7 +116,7 @@ func measuredNotes(s *planfile.Sizing) []string {
 	if s.Disturbed && !s.InDoubt() {
 		lines = append(lines, display.Capitalize(explain.Disturbance(s)))
 	}
-	return append(lines, rigLimitNotes(s.Curves)...)
+	return append(lines, rigLimitNotes(namedCurves(s))...)
 }
 
 // rigLimitNotes returns a note for each bottleneck of the test rig. The note names the device types whose runs were limited.
