@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -203,6 +204,9 @@ func TestWritesSucceedWhileLiveDataIsBelowTheLimit(t *testing.T) {
 	for _, storage := range []string{"memory", "file", "data-in-memory"} {
 		for seed := range uint64(*driftSeeds) {
 			t.Run(fmt.Sprintf("%s/seed=%d", storage, seed), func(t *testing.T) {
+				if testing.Short() && storage != "memory" && seed > 0 {
+					t.Skip("slow")
+				}
 				limit, most := int64(2<<20)<<(seed%4), record.MaxSize
 				var cfg Config
 				if storage != "memory" {
@@ -287,7 +291,7 @@ func TestMemoryStaysWithinTheLimitWhenSizesChange(t *testing.T) {
 		"large records grow":              overwrite(0.8, 30_000, 33_000),
 		"large records follow small ones": replace(500, 100_000),
 		"small records follow large ones": replace(20_000, 300),
-		"bodies follow index entries":     replace(40, 4000),
+		"bodies follow index entries":     replace(100, 4000),
 		"one of two sizes is deleted": func(s *driftingStore) {
 			s.insert(1, func() int { return 1000 + s.keys%2*500 })
 			s.remove(func(size int) bool { return size == 1500 })
@@ -295,6 +299,9 @@ func TestMemoryStaysWithinTheLimitWhenSizesChange(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && strings.Contains(name, "follow") {
+				t.Skip("slow")
+			}
 			s := newDriftingStore(t, 1, Config{MemoryLimit: limit})
 			change(s)
 			s.check()
