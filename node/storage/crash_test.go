@@ -96,7 +96,9 @@ type rig struct {
 	rnd      *rand.Rand
 	inMemory bool
 	// compresses adds the background work of compression to the script, and gives records the text of orders.
-	compresses    bool
+	compresses bool
+	// erases adds Erase to the script, and raids that overwrite blocks.
+	erases        bool
 	stamp         uint64
 	ops           int
 	compressedOps int // operations after which most records were compressed
@@ -132,6 +134,12 @@ func (r *rig) step() error {
 		k %= 30 // hot
 	}
 	switch n := r.rnd.IntN(100); {
+	case n < 15 && r.erases:
+		r.erase(k)
+	case n < 20 && r.erases:
+		r.e.SetLimit(100) // the raid overwrites blocks when space is short
+		r.e.Raid(func() bool { return true })
+		r.e.SetLimit(0)
 	case n < 62:
 		r.put(k, r.rnd.IntN(700), false)
 	case n < 68:
@@ -224,6 +232,20 @@ func (r *rig) bury(k int) {
 	}
 }
 
+// erase removes a record, which must not come back after the next flush.
+func (r *rig) erase(k int) {
+	c := r.ledger.last(k)
+	if !c.there || c.meta.Tombstone {
+		return
+	}
+	r.ledger.record(k, content{there: true, meta: record.Meta{Version: c.meta.Version, Generation: c.meta.Generation, Tombstone: true}})
+	r.ledger.record(k, content{collected: true})
+	if !r.e.Erase(&r.ledger.keys[k], c.meta.Version) {
+		h := &r.ledger.history[k]
+		*h = (*h)[:len(*h)-2]
+	}
+}
+
 func (r *rig) drop(p int) {
 	r.e.Drop(p)
 	for k := range r.ledger.keys {
@@ -288,9 +310,11 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0) // else 2 MiB are cleared for each of thousands of engines
 	defer unix.Prctl(unix.PR_SET_THP_DISABLE, 0, 0, 0, 0)
 	points, failed := 0, false
-	for _, mode := range []struct{ inMemory, compresses bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+	for _, mode := range []struct{ inMemory, compresses, erases bool }{
+		{}, {inMemory: true}, {compresses: true}, {inMemory: true, compresses: true}, {erases: true},
+	} {
 		inMemory, ops := mode.inMemory, *crashOps
-		if mode.compresses {
+		if mode.compresses || mode.erases {
 			ops = min(ops/2, 400) // each operation causes more disk operations
 		}
 		var r *rig
@@ -324,7 +348,7 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 		if r, err = newRig(7, inMemory, hook); err != nil {
 			t.Fatal(err)
 		}
-		r.compresses = mode.compresses
+		r.compresses, r.erases = mode.compresses, mode.erases
 		for range ops {
 			if err := r.step(); err != nil {
 				t.Fatalf("script operation %d: %v", r.ops, err)

@@ -196,11 +196,19 @@ func (e *Engine) countEntryLocked(p int, en *entry, sign int64) {
 		sh.numTombstones += uint32(sign)
 		e.tombstoneCount.Add(sign)
 	}
+	if en.flags&flagRemovePending != 0 {
+		e.countObsoleteLocked(p, sign)
+	}
 	if en.isUnreadable() {
 		sh.numCorrupt += uint32(sign)
 		e.corruptCount.Add(sign)
 	}
 	e.bucketHashes[p][subBucket(&en.digest)] ^= Fingerprint(&en.digest, en.version())
+}
+
+func (e *Engine) countObsoleteLocked(p int, n int64) {
+	e.obsoleteEntries[p] += n
+	e.obsoleteCount.Add(n)
 }
 
 // resizeTableLocked moves the partition to a table of 2^bits buckets. That takes about 30 ns per entry, or tens of

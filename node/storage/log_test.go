@@ -208,6 +208,10 @@ func TestARaidKeepsWhatHidesAnOlderVersion(t *testing.T) {
 	putting(t, e, 0, 1, body)
 	work(t, e)
 	d, m := numbered(0), versioned(2)
+	neighbor := digestIn(d.Partition(), 1<<40) // without it, Remove would drop the partition
+	if err := e.Put(&neighbor, m, nil); err != nil {
+		t.Fatal(err)
+	}
 	m.Tombstone = true
 	if err := e.Put(&d, m, nil); err != nil {
 		t.Fatal(err)

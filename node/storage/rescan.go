@@ -358,12 +358,15 @@ func (w *scanWorker) indexRecord(v *volume, n uint32, r *storedRecord, at int) {
 
 // prefersCopy reports whether r, with the encoding enc, should replace another copy of the same version. The copy in
 // the later block wins, unless compression distinguishes them: a recompressed copy may lie in an earlier block than the
-// one that it replaced, whose dictionary may be gone.
+// one that it replaced, whose dictionary may be gone. A tombstone always wins against the record that it has replaced.
 func prefersCopy(r *storedRecord, enc encoding, other *entry, inLaterBlock bool) bool {
+	if r.meta.Tombstone != (other.flags&flagTombstone != 0) {
+		return r.meta.Tombstone
+	}
 	if lost := other.dictionary == lostDictionary; lost != (enc.dictionary == lostDictionary) {
 		return lost
 	}
-	if enc.share != other.share && !r.meta.Tombstone && other.flags&flagTombstone == 0 {
+	if enc.share != other.share {
 		return enc.ratio() > other.ratio()
 	}
 	return inLaterBlock

@@ -78,6 +78,10 @@ func (e *Engine) Drop(p int) {
 	sh := &e.shards[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+	e.dropLocked(p)
+}
+
+func (e *Engine) dropLocked(p int) {
 	e.clearPartitionLocked(p, e.freeBody)
 	if e.log != nil {
 		e.log.resetPartition(p)

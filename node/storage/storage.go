@@ -10,7 +10,7 @@
 //
 // Start reading at Engine, then index.go (hash tables), entries.go and rows.go (index
 // entries), scan.go, summary.go and compact.go. For devices, read
-// volume.go (the log of one device), work.go (background work), restart.go, rescan.go and
+// volume.go (the log of one device), work.go and raid.go (background work), restart.go, rescan.go and
 // dead.go (recovery) and format.go (the layout). For compression, read compress.go, dictionaries.go and
 // recompress.go.
 package storage
@@ -62,6 +62,7 @@ type Engine struct {
 	entryCount     atomic.Int64 // sum of the shards' entries
 	tombstoneCount atomic.Int64 // sum of the shards' tombstones
 	corruptCount   atomic.Int64 // sum of the shards' corrupt records
+	obsoleteCount  atomic.Int64 // sum of obsoleteEntries
 
 	newestStampMS atomic.Int64            // the time of the greatest stamp that the index has held
 	cutoffs       atomic.Pointer[Cutoffs] // the cutoffs in force; nil if there are none
@@ -75,6 +76,8 @@ type Engine struct {
 	// rowOverflow holds, by handle, the shared fields that did not fit into a partition's rows. The
 	// shard's mu guards it.
 	rowOverflow [cluster.Partitions]map[uint32]sharedFields
+	// obsoleteEntries counts each partition's entries with flagRemovePending. The shard's mu guards it.
+	obsoleteEntries [cluster.Partitions]int64
 	// savedBytes is the size by which compression has reduced each partition's bodies. The shard's mu guards it.
 	savedBytes        [cluster.Partitions]int64
 	compressor        compressor
@@ -140,6 +143,7 @@ func (e *Engine) resetCountersLocked(p int) {
 	e.entryCount.Add(-int64(sh.numEntries))
 	e.tombstoneCount.Add(-int64(sh.numTombstones))
 	e.corruptCount.Add(-int64(sh.numCorrupt))
+	e.countObsoleteLocked(p, -e.obsoleteEntries[p])
 	sh.numEntries, sh.numTombstones, sh.numCorrupt, sh.bytes = 0, 0, 0, 0
 	sh.sharedRows, e.rowOverflow[p], e.savedBytes[p] = nil, nil, 0
 	e.bucketHashes[p] = [SubBuckets]uint64{}
@@ -258,23 +262,44 @@ func (e *Engine) Remove(d *record.Digest, v record.Version) bool {
 	if link == nil || en.version() != v {
 		return false
 	}
-	if m := en.meta(); e.log != nil && en.flags&flagHasOlderVersion != 0 && !e.Cutoffs().Erases(&m) {
+	p, m := d.Partition(), en.meta()
+	stays := e.log != nil && en.flags&flagHasOlderVersion != 0 && !e.Cutoffs().Erases(&m)
+	switch {
+	case !stays:
+		if e.log != nil {
+			e.log.dead.unsavedBytes.Add(entrySize + e.bodyMemory(en.size))
+			e.noteReaped(&en)
+		}
+		e.removeLocked(p, link, &en)
+	case en.flags&flagRemovePending == 0:
 		en.flags |= flagRemovePending
 		e.saveEntryLocked(&en)
+		e.countObsoleteLocked(p, 1)
+	}
+	if n := e.obsoleteEntries[p]; n > 0 && n == int64(sh.numEntries) { // a drop invalidates all older versions at once
+		e.dropLocked(p)
+		return true
+	}
+	return !stays
+}
+
+// Erase removes a live record if its version is still v, so that no restart finds it or an older version. It returns
+// false in the same cases as Bury. On devices, a tombstone stands in for the record until Raid removes it.
+func (e *Engine) Erase(d *record.Digest, v record.Version) bool {
+	if !e.bury(d, v, func(*entry) {}) {
 		return false
 	}
-	if e.log != nil {
-		e.log.dead.unsavedBytes.Add(entrySize + e.bodyMemory(en.size))
-		e.noteReaped(&en)
-	}
-	e.removeLocked(d.Partition(), link, &en)
+	e.Remove(d, v)
 	return true
 }
 
 // Bury replaces an expired record with a tombstone of the same version, if its version is still v. It reports whether
 // it did, and also returns false if the device has no free space at the moment. Other replicas may still hold the
 // expired record, which counts as equal to the tombstone because their versions are the same.
-func (e *Engine) Bury(d *record.Digest, v record.Version) bool {
+func (e *Engine) Bury(d *record.Digest, v record.Version) bool { return e.bury(d, v, e.noteReaped) }
+
+// bury implements Bury. It calls found with the record's entry before it replaces the entry.
+func (e *Engine) bury(d *record.Digest, v record.Version, found func(en *entry)) bool {
 	p := d.Partition()
 	var en entry
 	sh, link := e.lockAndLookup(d, &en)
@@ -283,7 +308,7 @@ func (e *Engine) Bury(d *record.Digest, v record.Version) bool {
 		return false
 	}
 	m := record.Meta{Version: v, Generation: en.generation, Tombstone: true, AlwaysHadTTL: en.flags&flagHadTTL != 0}
-	e.noteReaped(&en)
+	found(&en)
 	return e.replaceLocked(p, &en, &m, storedBody{}) == nil
 }
 
@@ -295,6 +320,7 @@ func (e *Engine) NextStamp() hlc.Stamp { return hlc.Stamp(e.newestStampMS.Load()
 type Stats struct {
 	Records    int64 // includes expired records
 	Tombstones int64
+	Obsolete   int64 // those of Records and Tombstones that Remove has left for Raid
 	Damaged    int64 // records that are unreadable, on this node or on the node that sent them
 	IndexBytes int64 // entries and hash tables in use
 	DataBytes  int64 // bodies as they are stored, each rounded up to its size class
@@ -307,6 +333,7 @@ type Stats struct {
 // frequent calls do not slow requests down.
 func (e *Engine) Stats() Stats {
 	s := Stats{
+		Obsolete:   e.obsoleteCount.Load(),
 		IndexBytes: e.indexBytes.Load(),
 		DataBytes:  e.dataBytes.Load(),
 		HeldBytes:  e.memory.Held.Load(),

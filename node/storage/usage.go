@@ -47,6 +47,19 @@ func (e *Engine) Usages() (list []Usage) {
 	return list
 }
 
+// minFreeDivisor makes Pressure count 1/256 of a resource as free, so that a few entries in a full namespace start no
+// expensive work.
+const minFreeDivisor = 256
+
+// Pressure returns the space that the given number of tombstones take, divided by the space that is free before
+// writes stop. It returns the highest value among the resources of Usages.
+func (e *Engine) Pressure(tombstones int64) (ratio float64) {
+	for _, u := range e.Usages() {
+		ratio = max(ratio, float64(tombstones*u.Cost(0))/float64(max(u.Capacity-u.Used, u.Capacity/minFreeDivisor, 1)))
+	}
+	return ratio
+}
+
 // bodyMemory returns the memory that a body of the given size uses.
 func (e *Engine) bodyMemory(size uint32) int64 {
 	switch {

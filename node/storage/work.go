@@ -7,10 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"headroom/node/cluster"
 	"headroom/node/contention"
 	"headroom/node/disk"
-	"headroom/node/record"
 )
 
 // Background work consists of steps. Run calls them from each device's goroutines. A simulation calls them one at a
@@ -339,90 +337,5 @@ func (e *Engine) moveRecord(v *volume, r *storedRecord, loc uint64) bool {
 	en.flags |= flagHasOlderVersion // the old location still holds the record too
 	e.setDeviceLoc(&en, to)
 	v.release(loc, uint32(len(r.body)))
-	return true
-}
-
-// raidBatchPartitions is the number of partitions that Raid visits between two calls of its callback rest.
-const raidBatchPartitions = 64
-
-// Raid removes the entries that Remove had to keep because a device might hold an older version of the record. Without
-// the entry, a restart after a crash would bring that version back. Raid marks these entries, reads every block, and
-// removes the entries for which it found no older version. It calls rest between its steps, and stops if rest returns
-// false.
-func (e *Engine) Raid(rest func() bool) {
-	_ = e.Flush() // puts all older versions into blocks, which are read below
-	if !e.markOrRemoveObsolete(false, rest) {
-		return
-	}
-	for _, v := range e.volumes() {
-		for n := range v.blocks {
-			if !e.unmarkEntriesWithOlderVersion(v, uint32(n)) || !rest() {
-				return
-			}
-		}
-	}
-	e.markOrRemoveObsolete(true, rest)
-}
-
-// markOrRemoveObsolete marks the entries that await removal or, if remove is set, removes those that are still marked.
-func (e *Engine) markOrRemoveObsolete(remove bool, rest func() bool) bool {
-	for p := range cluster.Partitions {
-		e.markOrRemoveInPartition(p, remove)
-		if (p+1)%raidBatchPartitions == 0 && !rest() {
-			return false
-		}
-	}
-	return true
-}
-
-func (e *Engine) markOrRemoveInPartition(p int, remove bool) {
-	var gone []record.DigestVersion
-	e.visitAll(p, func(en *entry) {
-		if en.flags&flagRemovePending != 0 && !remove {
-			en.flags |= flagNoOlderFound
-			e.saveEntryLocked(en)
-		} else if en.flags&flagNoOlderFound != 0 {
-			en.flags &^= flagNoOlderFound | flagHasOlderVersion
-			e.saveEntryLocked(en)
-			gone = append(gone, record.DigestVersion{Digest: en.digest, Version: en.version()})
-		}
-	})
-	for i := range gone {
-		e.Remove(&gone[i].Digest, gone[i].Version)
-	}
-}
-
-func (e *Engine) visitAll(p int, fn func(en *entry)) {
-	for c, done := Cursor(0), false; !done; {
-		c, done = e.visitEntries(p, c, maxBucketsPerScan, func(en *entry, _ *record.Meta) { fn(en) })
-	}
-}
-
-// unmarkEntriesWithOlderVersion unmarks each entry whose record has an older version in block n. It reports
-// false if the block cannot be read, and so might hold such a version.
-func (e *Engine) unmarkEntriesWithOlderVersion(v *volume, n uint32) bool {
-	v.mu.Lock()
-	none := v.blocks[n].seq == 0 || v.recordsDropped // records on a lost device are invalid
-	v.mu.Unlock()
-	if none {
-		return true
-	}
-	data, err := v.readBlock(n)
-	if err != nil {
-		return false
-	}
-	defer v.putBlock(data)
-	walkBlock(data, e.log.setID, v.slot, n, v.deviceBlockSize, func(r *storedRecord, _ int) {
-		if _, drops := e.log.homeVolume(r.digest.Partition()); r.dropCount != drops {
-			return
-		}
-		var en entry
-		sh, link := e.lockAndLookup(&r.digest, &en)
-		if link != nil && en.version().Newer(r.meta.Version) {
-			en.flags &^= flagNoOlderFound
-			e.saveEntryLocked(&en)
-		}
-		sh.mu.Unlock()
-	})
 	return true
 }

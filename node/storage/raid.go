@@ -1,0 +1,149 @@
+package storage
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/record"
+)
+
+// raidBatchPartitions is the number of partitions that Raid visits between two calls of its callback rest.
+const raidBatchPartitions = 64
+
+// Raid removes the entries that Remove had to keep because a device might hold an older version of the record. Without
+// the entry, a restart after a crash would bring that version back. Raid marks these entries, reads every block, and
+// removes the entries for which it found no older version. While NeedsRaid is true, it overwrites the blocks with such
+// versions, and so removes all the entries.
+//
+// Raid calls rest between its steps, and stops if rest returns false. It reports whether it has finished.
+func (e *Engine) Raid(rest func() bool) bool {
+	_ = e.Flush() // puts all older versions into blocks, which are read below
+	if !e.markOrRemoveObsolete(false, rest) {
+		return false
+	}
+	for _, v := range e.volumes() {
+		for n := range v.blocks {
+			if !e.unmarkEntriesWithOlderVersion(v, uint32(n)) || !rest() {
+				return false
+			}
+		}
+	}
+	// The blocks must be overwritten on the device before those of the tombstones are reused.
+	return e.Flush() == nil && e.markOrRemoveObsolete(true, rest)
+}
+
+// NeedsRaid reports whether the entries that wait for Raid take more space than is free. Rewriting a device is
+// expensive, but at that point it at least doubles the free space.
+func (e *Engine) NeedsRaid() bool { return e.Pressure(e.obsoleteCount.Load()) > 1 }
+
+// markOrRemoveObsolete marks the entries that await removal or, if remove is set, removes those that are still marked.
+func (e *Engine) markOrRemoveObsolete(remove bool, rest func() bool) bool {
+	for p := range cluster.Partitions {
+		e.markOrRemoveInPartition(p, remove)
+		if (p+1)%raidBatchPartitions == 0 && !rest() {
+			return false
+		}
+	}
+	return true
+}
+
+func (e *Engine) markOrRemoveInPartition(p int, remove bool) {
+	var gone []record.DigestVersion
+	e.visitAll(p, func(en *entry) {
+		if en.flags&flagRemovePending != 0 && !remove {
+			en.flags |= flagNoOlderFound
+			e.saveEntryLocked(en)
+		} else if en.flags&flagNoOlderFound != 0 {
+			en.flags &^= flagNoOlderFound | flagHasOlderVersion
+			e.saveEntryLocked(en)
+			gone = append(gone, record.DigestVersion{Digest: en.digest, Version: en.version()})
+		}
+	})
+	for i := range gone {
+		e.Remove(&gone[i].Digest, gone[i].Version)
+	}
+}
+
+func (e *Engine) visitAll(p int, fn func(en *entry)) {
+	for c, done := Cursor(0), false; !done; {
+		c, done = e.visitEntries(p, c, maxBucketsPerScan, func(en *entry, _ *record.Meta) { fn(en) })
+	}
+}
+
+// unmarkEntriesWithOlderVersion unmarks each entry whose record has an older version in block n, unless it overwrites
+// the block instead. It reports false if the block cannot be read, and so might hold such a version.
+func (e *Engine) unmarkEntriesWithOlderVersion(v *volume, n uint32) bool {
+	v.mu.Lock()
+	seq := v.blocks[n].seq
+	none := seq == 0 || v.recordsDropped // records on a lost device are invalid
+	v.mu.Unlock()
+	if none {
+		return true
+	}
+	data, err := v.readBlock(n)
+	if err != nil {
+		return false
+	}
+	defer v.putBlock(data)
+	visitHiding := func(fn func(en *entry)) {
+		walkBlock(data, e.log.setID, v.slot, n, v.deviceBlockSize, func(r *storedRecord, _ int) {
+			var en entry
+			sh, link := e.lockAndLookup(&r.digest, &en)
+			defer sh.mu.Unlock()
+			if link != nil && en.flags&flagNoOlderFound != 0 && e.log.isCurrent(v, r) && en.hides(r) {
+				fn(&en)
+			}
+		})
+	}
+	found := false
+	visitHiding(func(*entry) { found = true })
+	if found && !(e.NeedsRaid() && e.overwriteBlock(v, n, seq)) {
+		visitHiding(func(en *entry) {
+			en.flags &^= flagNoOlderFound
+			e.saveEntryLocked(en)
+		})
+	}
+	return true
+}
+
+// hides reports whether r is an older version of the entry's record, or the record that Bury or Erase has replaced.
+func (en *entry) hides(r *storedRecord) bool {
+	return en.version().Newer(r.meta.Version) || en.flags&flagTombstone != 0 && !r.meta.Tombstone
+}
+
+// overwriteBlock moves the live records out of block n, and queues an empty block in its place. It reports whether the
+// contents with the given seq will be gone after the next flush.
+func (e *Engine) overwriteBlock(v *volume, n uint32, seq uint64) bool {
+	v.mu.Lock()
+	for why, b := range v.openBuffers {
+		if b != nil && b.block == n {
+			v.closeBufferLocked(b, appendPurpose(why))
+		}
+	}
+	v.mu.Unlock()
+	_ = v.flush(false) // after any error, the block does not become free
+
+	v.mu.Lock()
+	b := &v.blocks[n]
+	used := b.seq == seq && (b.state == blockUsed || b.state == blockDefragQueued || b.state == blockMoving)
+	if used {
+		b.state = blockMoving
+	}
+	v.appendSeq++ // makes the next flush sync, which frees the block
+	v.mu.Unlock()
+	if used {
+		_, _ = e.evacuateBlock(v, nil, n, seq)
+		v.requeueDefragBlock(n, seq) // if any record is left
+	}
+	_ = v.flush(true)
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if i := slices.Index(v.freeBlocks, n); i >= 0 {
+		v.freeBlocks[0], v.freeBlocks[i] = n, v.freeBlocks[0]
+		open := v.openBuffers[purposeDefrag]
+		v.closeBufferLocked(v.beginBufferLocked(purposeDefrag), purposeDefrag)
+		v.openBuffers[purposeDefrag] = open
+	}
+	return b.seq != seq
+}

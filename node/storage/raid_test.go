@@ -1,0 +1,101 @@
+package storage
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"headroom/node/disk"
+	"headroom/node/record"
+)
+
+// fill writes new keys from the given one on until writes stop, and returns the next key.
+func (a *aging) fill(key int) int {
+	for ; !a.e.Stats().StopWrites; key++ {
+		a.write(key, record.Meta{}, 8)
+	}
+	return key
+}
+
+// free erases a key, or deletes it and removes the tombstone.
+func (a *aging) free(key int, erase bool) {
+	d := a.digest(key)
+	if !erase {
+		a.write(key, record.Meta{Tombstone: true}, 8)
+		a.e.Remove(&d, a.last[key].Version)
+	} else if !a.e.Erase(&d, a.last[key].Version) {
+		a.t.Fatalf("key %d cannot be erased", key)
+	}
+	a.last[key] = record.Meta{Tombstone: true}
+}
+
+func TestAnyShareOfAFullIndexCanBeFreedForGood(t *testing.T) {
+	for seed, pct := range []int{2, 50, 97} {
+		t.Run(fmt.Sprint(pct), func(t *testing.T) {
+			a, rnd := newAging(t, seed == 1), rand.New(rand.NewPCG(uint64(seed), 1))
+			keys, freed := a.fill(0), 0
+			for key := range keys {
+				if rnd.IntN(100) < pct {
+					a.free(key, key%2 == 0)
+					freed++
+				}
+			}
+			if st := a.e.Stats(); st.Obsolete != int64(freed) || !a.e.NeedsRaid() {
+				t.Fatalf("%d entries are obsolete, want %d and a raid", st.Obsolete, freed)
+			}
+			if !a.e.Raid(func() bool { return true }) || a.e.Stats().Tombstones+a.e.Stats().Obsolete != 0 || a.e.NeedsRaid() {
+				t.Fatalf("after the raid: %+v", a.e.Stats())
+			}
+			a.expectOnlyLiveVersionsOnDevice()
+			a.crash()
+			a.check(nil)
+			if rec := a.e.Recovery(); rec.Corrupt+rec.Torn > 0 {
+				t.Errorf("after the crash: %+v", rec)
+			}
+		})
+	}
+}
+
+func TestARaidOverwritesNothingWhileSpaceIsFree(t *testing.T) {
+	a := newAging(t, false)
+	for key := range 1000 {
+		a.write(key, record.Meta{}, 8)
+	}
+	for key := range 500 {
+		a.free(key, true)
+	}
+	a.e.Raid(func() bool { return true })
+	if moved := a.e.Devices()[0].MovedBytes; moved > 0 || a.e.Stats().Obsolete != 500 {
+		t.Errorf("the raid moved %d bytes and left %d entries, want 0 and 500", moved, a.e.Stats().Obsolete)
+	}
+}
+
+func TestAnEmptiedPartitionNeedsNoRaid(t *testing.T) {
+	a := newAging(t, false)
+	for key := range a.fill(0) {
+		a.free(key, key%3 == 0)
+	}
+	for _, when := range []string{"before", "after"} {
+		if st := a.e.Stats(); st.IndexBytes != 0 || st.Obsolete != 0 {
+			t.Errorf("%s a crash: %+v, want an empty index", when, st)
+		}
+		a.crash()
+	}
+}
+
+// expectOnlyLiveVersionsOnDevice fails if a block holds a deleted record, which a scan would find once the block of
+// its tombstone is reused.
+func (a *aging) expectOnlyLiveVersionsOnDevice() {
+	v, data := a.e.log.volumes[0], disk.Aligned(a.e.log.cfg.WriteBlock)
+	durable := a.dev.Crashed(nil)
+	for n := range uint32(len(v.blocks)) {
+		if err := durable.ReadAt(data, v.blockOffset(n)); err != nil {
+			a.t.Fatal(err)
+		}
+		walkBlock(data, a.e.log.setID, v.slot, n, v.deviceBlockSize, func(r *storedRecord, _ int) {
+			if _, ok := a.e.Meta(&r.digest); !ok && !r.meta.Tombstone {
+				a.t.Fatalf("block %d holds the deleted record %x", n, r.digest)
+			}
+		})
+	}
+}
