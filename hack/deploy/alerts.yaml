@@ -64,7 +64,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is full: writes to {{ $labels.namespace }} are rejected"
-          do: "Add a node, raise memory-limit or device-size, or delete records. Reads and deletes continue."
+          do: "Add a node, or raise memory-limit or device-size. Deleting records helps unless `headroom-node diagnose` names tombstones."
       - alert: HeadroomNoRoomForReplicas
         expr: sum by (job, cluster, namespace) (headroom_migrate_partitions_waiting{reason="no_room"}) > 0
         for: 5m

@@ -21,7 +21,8 @@ var (
 	ErrExists      = errors.New("client: record already exists")
 	ErrTooBig      = errors.New("client: record is larger than 1 MiB")
 	ErrBinType     = errors.New("client: operation does not match the bin's type")
-	ErrStopWrites  = errors.New("client: the node is out of space and rejects writes; reads and deletes continue")
+	ErrStopWrites  = errors.New("client: the node is out of space and rejects writes; reads and deletes continue; " +
+		"`headroom-node status` shows whether records or tombstones fill it")
 	ErrNoNamespace = errors.New("client: the cluster has no such namespace")
 	ErrBadRequest  = errors.New("client: the node rejected the request as malformed")
 	ErrStamps      = errors.New("client: a node of an older release does not return write timestamps, upgrade it first")

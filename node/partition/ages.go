@@ -36,6 +36,11 @@ type DataAge struct {
 	LastViews []LastView
 	// SetAside says that the member has replicas that are set aside.
 	SetAside bool
+	// Released is the counter of the last view that released the tombstones of all earlier views, as far as the
+	// member knows. A replica from before that view is too old to merge. Released is at least 1, unless the member's
+	// release cannot release tombstones. WantsRelease requests a release in the proposed view.
+	Released     uint64
+	WantsRelease bool
 }
 
 // Served records until when a member served requests in a view. Zero means unknown.
@@ -76,7 +81,7 @@ func appendDataAge(outer []byte, d *DataAge) []byte {
 	for _, v := range views {
 		b = wire.AppendUvarint(wire.AppendUvarint(wire.AppendUvarint(b, uint64(v.Node)), v.Counter), v.Returned)
 	}
-	return wire.AppendBytes(outer, b)
+	return wire.AppendBytes(outer, wire.AppendBool(wire.AppendUvarint(b, d.Released), d.WantsRelease))
 }
 
 // readDataAge reads what appendDataAge wrote. It returns nil if the section is missing or empty.
@@ -94,6 +99,9 @@ func readDataAge(outer *wire.Reader) *DataAge {
 	}
 	for range in.Count(maxDepartures, 3) {
 		d.LastViews = append(d.LastViews, LastView{cluster.NodeID(in.Uvarint()), in.Uvarint(), in.Uvarint()})
+	}
+	if in.Len() > 0 { // release 0.5 ends here
+		d.Released, d.WantsRelease = in.Uvarint(), in.Bool()
 	}
 	if in.Err() != nil {
 		outer.Fail("corrupt data age")
@@ -131,7 +139,8 @@ type Ages struct {
 	members                                  []*MemberReport
 	maxAbsenceSeconds, rollbackMarginSeconds int64    // the AgeLimits, in seconds
 	rollbackCounters                         []uint64 // by member: the newest view in which it was rolled back
-	returnCounters                           []uint64 // by member: the view in which its last long absence ended
+	returnCounters                           []uint64 // by member: the view of its last return from a long absence, or released
+	released                                 uint64   // the highest DataAge.Released; zero unless all members report one
 	tooOldCache                              map[mergeCandidate]bool
 }
 
@@ -171,8 +180,16 @@ func AgesOf(v *cluster.View, members []*MemberReport, limits AgeLimits) *Ages {
 	}
 	a.tooOldCache = map[mergeCandidate]bool{}
 	longest := longestServingMember(members)
+	byReleased := func(x, y *MemberReport) int { return cmp.Compare(x.dataAge().Released, y.dataAge().Released) }
+	releaser := slices.MaxFunc(members, byReleased)
+	if slices.MinFunc(members, byReleased).dataAge().Released != 0 && !planted.Is(planted.ReleaseForgotten) {
+		a.released = releaser.dataAge().Released
+	}
 	for index, m := range members {
 		last, _ := longest.lastView(v.Members[index].Node)
+		if a.released > 1 && releaser.lastSharedCounter(v.Members[index].Node, m) != 0 { // a stranger has missed no delete
+			last.Returned = max(last.Returned, a.released)
+		}
 		a.returnCounters = append(a.returnCounters, last.Returned)
 		counter := m.Settings.DataAge.RolledBack
 		for i, k := range m.History {
@@ -235,7 +252,7 @@ func (a *Ages) isTooOldToMerge(r mergeCandidate) bool {
 }
 
 // predatesReturn reports whether a member's replica dates from a view before the member's return from a
-// long absence.
+// long absence, or before the last release of tombstones.
 func (a *Ages) predatesReturn(member uint16, c lineage.Copy) bool {
 	return a != nil && c.Key.Counter < a.returnCounters[member]
 }
@@ -266,6 +283,18 @@ func (a *Ages) separatedByRollback(i, j int) bool {
 	return a.exceedsMaxAbsence(m, at) && settled-at > a.rollbackMarginSeconds
 }
 
+// separatedByRelease reports whether member j knows of a release of tombstones since its last view with member i.
+// Member i was then rolled back, and may have served its old replicas in later views.
+func (a *Ages) separatedByRelease(i, j int) bool {
+	m, o := a.members[i], a.members[j]
+	released := min(a.released, o.dataAge().Released)
+	if m.dataAge().Released >= released {
+		return false
+	}
+	k := CommonAncestor(m.History, o.History)
+	return !k.IsZero() && k.Counter < released
+}
+
 // With adds the ages of the members' data to a, which may be nil, and returns the resulting Absence. A plan that uses
 // the result sets aside replicas that are too old, instead of dropping them.
 func (a *Absence) With(ages *Ages) *Absence {
@@ -287,7 +316,7 @@ func (a *Absence) With(ages *Ages) *Absence {
 	for i, m := range ages.members {
 		a.serviceMS[i] = cmp.Or(m.Settings.Absences, &Absences{}).Service
 		for j := range ages.members {
-			if ages.separatedByRollback(i, j) {
+			if ages.separatedByRollback(i, j) || ages.separatedByRelease(i, j) {
 				a.separatedPairs[i*a.memberCount+j], a.separatedPairs[j*a.memberCount+i] = true, true
 			}
 		}

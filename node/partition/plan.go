@@ -22,6 +22,9 @@ type Plan struct {
 	Loss Loss
 	// SetAside counts the replicas that wait for an operator's decision.
 	SetAside SetAside
+	// Diverged means that some replica with records may differ from its acting master's. It does not consider
+	// unavailable partitions and Part.Aside; see MergesAll.
+	Diverged bool
 
 	ages    *Ages            // the ages of the members' data; nil unless some Part.Aside is set
 	members []cluster.Member // the members of the View
@@ -115,7 +118,10 @@ func NewPlan(absence *Absence, v *cluster.View, t *Table, reports []*Report) *Pl
 	}
 	p := &Plan{Key: v.Key, members: v.Members}
 	for pid := range p.Parts {
-		b.planPartition(pid, &p.Parts[pid])
+		part := &p.Parts[pid]
+		b.planPartition(pid, part)
+		p.Diverged = p.Diverged || part.MayDiffer ||
+			slices.ContainsFunc(b.replicas, func(c lineage.Copy) bool { return c.HoldsRecords() && !part.InSync(c) })
 	}
 	if b.anyReplicaSetAside {
 		p.ages, p.SetAside = absence.ages, b.countSetAside(p)

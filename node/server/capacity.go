@@ -70,21 +70,27 @@ func (n *Node) watchCapacity(ctx context.Context) {
 		for _, ns := range n.namespaces {
 			was := fullness(ns.loggedFullness.Load())
 			is := fullnessOf(ns.currentConfig(), ns.store.Stats(), ns.store.Devices())
-			if was != is {
+			cause := n.tombstoneCause(ns, is)
+			if was != is || cause != "" && !ns.loggedTombstones {
 				ns.loggedFullness.Store(uint32(is))
-				n.logFullness(ns, was, is)
+				ns.loggedTombstones = cause != ""
+				n.logFullness(ns, was, is, cause)
 			}
 		}
 	})
 }
 
-func (n *Node) logFullness(ns *namespace, was, is fullness) {
+func (n *Node) logFullness(ns *namespace, was, is fullness, cause string) {
 	log := n.log.With("namespace", ns.cfg.Name)
+	advice := "delete records, raise the limit, or add nodes"
+	if cause != "" {
+		advice, log = "wait, raise the limit, or add nodes", log.With("cause", cause)
+	}
 	switch {
 	case is == writesStopped:
-		log.Error("out of space: writes are rejected, reads and deletes continue; delete records, raise the limit, or add nodes")
-	case is == nearlyFull && was == hasFreeSpace:
-		log.Warn("nearly full: usage is above nine tenths of the stop-writes threshold; delete records, raise the limit, or add nodes")
+		log.Error("out of space: writes are rejected, reads and deletes continue; " + advice)
+	case is == nearlyFull && was != writesStopped:
+		log.Warn("nearly full: usage is above nine tenths of the stop-writes threshold; " + advice)
 	default:
 		log.Info("space is available again", "level", is.String())
 	}

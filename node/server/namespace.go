@@ -27,10 +27,11 @@ type namespace struct {
 	failedSlots     chan int                      // the slots of failed devices; has capacity for all devices
 	storeStatesSoon chan struct{}                 // capacity 1: requests that the replica states be stored soon
 
-	changedCfg     atomic.Pointer[NamespaceConfig] // cfg as changed by Apply or deriveMemoryLimits; nil if unchanged
-	memoryLimit    atomic.Int64                    // the configured limit; zero if deriveMemoryLimits sets it
-	rejectedReads  atomic.Uint64                   // reads rejected because a device's queue was full
-	loggedFullness atomic.Uint32                   // the fullness that was logged last
+	changedCfg       atomic.Pointer[NamespaceConfig] // cfg as changed by Apply or deriveMemoryLimits; nil if unchanged
+	memoryLimit      atomic.Int64                    // the configured limit; zero if deriveMemoryLimits sets it
+	rejectedReads    atomic.Uint64                   // reads rejected because a device's queue was full
+	loggedFullness   atomic.Uint32                   // the fullness that was logged last
+	loggedTombstones bool                            // that message named tombstones as the cause; belongs to watchCapacity
 }
 
 // openNamespace opens a namespace's engine and adds the namespace to the node.

@@ -12,19 +12,27 @@ import (
 // devices that frees obsolete index entries; see storage.Engine.Raid.
 const minIndexCleanupDelay = time.Minute
 
+// urgentRaidStep replaces retention.RaidStep while space is short. It limits reads to 500 MB/s with blocks of 1 MiB.
+const urgentRaidStep = 2 * time.Millisecond
+
 // indexCleanupSuffix is the suffix of the file that records when a namespace began to wait for its next index cleanup.
 const indexCleanupSuffix = ".raid"
 
 // runIndexCleanups periodically frees obsolete index entries: see storage.Engine.Raid.
 func (n *Node) runIndexCleanups(ctx context.Context, ns *namespace) {
-	scheduleIndexCleanups(ctx, ns.dir, ns.cfg.Name+indexCleanupSuffix, func() {
-		ns.store.Raid(func() bool { return sleep(ctx, retention.RaidStep) })
+	scheduleIndexCleanups(ctx, ns.dir, ns.cfg.Name+indexCleanupSuffix, ns.store.NeedsRaid, func() {
+		if !ns.store.NeedsRaid() { // a regular cleanup gives way to an urgent one
+			ns.store.Raid(func() bool { return sleep(ctx, retention.RaidStep) && !ns.store.NeedsRaid() })
+		} else if !ns.store.Raid(func() bool { return sleep(ctx, urgentRaidStep) }) {
+			sleep(ctx, minIndexCleanupDelay) // a device has failed to read or write
+		}
 	})
 }
 
 // scheduleIndexCleanups calls raid after each pause of retention.RaidEvery, until ctx ends. The file called
-// name records when the pause began, so that a restarted node waits only for the rest of the pause.
-func scheduleIndexCleanups(ctx context.Context, dir disk.Dir, name string, raid func()) {
+// name records when the pause began, so that a restarted node waits only for the rest of the pause. A pause ends
+// early when urgent returns true.
+func scheduleIndexCleanups(ctx context.Context, dir disk.Dir, name string, urgent func() bool, raid func()) {
 	beginPause := func() time.Duration {
 		// An error is harmless: it only changes when the first cleanup runs after a restart.
 		_ = disk.Rewrite(dir, name, []byte(time.Now().UTC().Format(time.RFC3339)))
@@ -36,7 +44,10 @@ func scheduleIndexCleanups(ctx context.Context, dir disk.Dir, name string, raid 
 	if err != nil || began.After(time.Now()) {
 		wait = beginPause()
 	}
-	for sleep(ctx, wait) {
+	for sleep(ctx, time.Second) {
+		if wait -= time.Second; wait > 0 && !urgent() {
+			continue
+		}
 		raid()
 		if ctx.Err() == nil {
 			wait = beginPause()

@@ -16,7 +16,7 @@ func TestRestartsDoNotPostponeRaids(t *testing.T) {
 		raids := 0
 		for range processes {
 			ctx, cancel := context.WithTimeout(t.Context(), life)
-			scheduleIndexCleanups(ctx, dir, "default.raid", func() { raids++ })
+			scheduleIndexCleanups(ctx, dir, "default.raid", func() bool { return false }, func() { raids++ })
 			cancel()
 		}
 		if raids != 3 {

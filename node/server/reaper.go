@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"headroom/node/cluster"
@@ -11,25 +13,59 @@ import (
 	"headroom/node/storage"
 )
 
-// reapInterval is the pause between two steps of the reaper.
-const reapInterval = time.Second
+const (
+	// reapInterval is the pause between two steps of the reaper.
+	reapInterval = time.Second
+	// releasePressure is the storage.Engine.Pressure above which tombstones are worth the view change that releases them.
+	releasePressure = 1.0 / 16
+)
 
 // runReaper removes expired records and old tombstones, a few partitions at a time,
-// until ctx ends.
+// until ctx ends. It requests a release of the tombstones when they take too much space, and then visits all partitions.
 func (n *Node) runReaper(ctx context.Context) {
-	next := 0
+	next, released := 0, uint64(1)
 	runEvery(ctx, reapInterval, func() {
 		n.warnIfNoPeers()
 		n.warnAwaitedMembers()
-		for range int(cluster.Partitions * reapInterval / retention.ReapLap) {
+		count := int(cluster.Partitions * reapInterval / retention.ReapLap)
+		if last := n.core.ReleasedView(); last > released && n.core.WhyTombstonesStay() == "" {
+			count, released = cluster.Partitions, last
+		} else if slices.ContainsFunc(n.namespaces, (*namespace).needsRelease) {
+			n.core.ReleaseTombstones()
+		}
+		for range count {
 			for _, ns := range n.namespaces {
-				if ns.Reaper.HasTTLsOrTombstones() {
+				if ns.Reaper.HasTTLsOrTombstones() && ctx.Err() == nil {
 					ns.Reaper.Reap(next, n.core.Clock.SafeMS(), ns.TombstoneRetention())
 				}
 			}
 			next = (next + 1) % cluster.Partitions
 		}
 	})
+}
+
+// needsRelease reports whether the namespace has enough tombstones to request their release.
+func (ns *namespace) needsRelease() bool {
+	st := ns.store.Stats()
+	return !ns.cfg.Strong && ns.store.Pressure(st.Tombstones-st.Obsolete) > releasePressure
+}
+
+// tombstoneCause returns "" unless tombstones take more space than is free in a namespace that is at least nearly
+// full. It then explains when their space is freed.
+func (n *Node) tombstoneCause(ns *namespace, level fullness) string {
+	st := ns.store.Stats()
+	count := max(st.Tombstones, st.Obsolete)
+	if level == hasFreeSpace || ns.store.Pressure(count) <= 1 {
+		return ""
+	}
+	why := n.core.WhyTombstonesStay()
+	switch {
+	case 2*st.Obsolete > count:
+		why = "they are freed by a pass over the devices"
+	case ns.cfg.Strong || why == "":
+		why = "they are released within a few minutes"
+	}
+	return fmt.Sprintf("%d tombstones of deleted or expired records take the space; %s", count, why)
 }
 
 // reapableWatermark returns the times up to which a device scan may omit expired records and tombstones. It uses the

@@ -136,6 +136,9 @@ type StatusNamespace struct {
 	ConflictsRecounted StatusConflicts `json:"conflicts_recounted"` // always zero, except on nodes of older releases
 	StopWrites         bool            `json:"stop_writes"`
 
+	// TombstoneCause is set if tombstones make the namespace full or nearly full, and says when they are freed.
+	TombstoneCause string `json:"tombstone_cause,omitempty"`
+
 	// Compression is the setting. CompressionRatio is the original size of this node's record bodies divided by their
 	// stored size; it is 1 if none is compressed. The sizes elsewhere in the status are stored sizes.
 	Compression      bool    `json:"compression"`
@@ -500,7 +503,8 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		MemoryBytes: st.IndexBytes + st.DataBytes,
 	}
 	devices := ns.store.Devices()
-	s.Capacity = fullnessOf(ns.currentConfig(), st, devices).String()
+	level := fullnessOf(ns.currentConfig(), st, devices)
+	s.Capacity, s.TombstoneCause = level.String(), n.tombstoneCause(ns, level)
 	s.UsedPct = usedPct(ns.currentConfig(), st, devices)
 	s.RecordBytes = recordBytes(st, devices)
 	s.FilledPct = 100 * stopWritesShare(ns.currentConfig(), st, devices)

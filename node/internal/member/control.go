@@ -30,6 +30,7 @@ type controlPlane struct {
 	knownNamespaces statefile.Namespaces
 	nextLinkCheck   cluster.Instant // when publishBrokenLinks is next due
 
+	nextRelease    cluster.Instant // when ReleaseTombstones may next request a view
 	nextClockCheck cluster.Instant // when the next regular check of the clock is due
 	withdrawn      bool            // at the last clock check, Withdraw had taken the node out of service
 }

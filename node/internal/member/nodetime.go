@@ -52,6 +52,7 @@ func (n *Node) finishCompletedMerges() {
 			a.NoteMigrated(v)
 		}
 	}
+	n.finishRelease()
 	if a.Core.IsUnmerged() && !slices.ContainsFunc(n.spaces, (*Space).hasUnmergedReplica) {
 		a.Core.SetMerged()
 	}

@@ -22,7 +22,8 @@ type replicaFiles struct {
 	previousProcessCrashed bool  // that process did not close its devices
 	maybeTornPartitions    []int // partitions with a block that the crash has probably torn
 
-	uptimeStoredAtMS int64 // when StoreUptime last stored the uptime, in Unix milliseconds
+	uptimeStoredAtMS int64  // when StoreUptime last stored the uptime, in Unix milliseconds
+	uptimeRelease    uint64 // the last Node.ReleasedView that StoreUptime has seen
 
 	mu                sync.Mutex // guards all below; taken before the locks of the cores
 	storedStates      string     // contents of the replica state file

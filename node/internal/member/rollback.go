@@ -32,6 +32,11 @@ func (s *Space) StoreUptime() error {
 		s.files.uptimeStoredAtMS = nowMS
 	}
 	passed := (time.Duration(nowMS-s.files.uptimeStoredAtMS) * time.Millisecond).Abs()
+	if released := s.n.ReleasedView(); released > max(s.files.uptimeRelease, 1) {
+		// No tombstone is left to correct a device from before the release, so even a small rollback must be detected.
+		s.files.uptimeRelease = released
+		passed += 2 * storage.UptimeEvery
+	}
 	if passed < storage.UptimeEvery {
 		return nil
 	}

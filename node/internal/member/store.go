@@ -31,6 +31,7 @@ type Store interface {
 	ListBucket(p, bucket int, dst []wire.DigestVersion) []wire.DigestVersion
 	NextStamp() hlc.Stamp
 	Drop(p int)
+	Erase(d *record.Digest, v record.Version) bool
 	Regimes(p int) []uint32
 	AddUptime(d time.Duration) error
 
@@ -98,6 +99,9 @@ func (r trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (b
 	r.trackWrite(&m, body)
 	if n := r.space.n; m.Version.Node != n.id {
 		n.Clock.NoteStamp(m.Version.Stamp.Millis())
+	}
+	if !m.Tombstone && r.space.Truncation.Truncated(m.Version, body) && r.space.marksReplaceTombstones() {
+		return false, record.Meta{}, false, nil // a returning node must not fill this one with truncated records
 	}
 	applied, old, existed, err := r.Store.PutNewer(d, m, body)
 	if applied && !m.Tombstone && r.space.Truncation.Truncated(m.Version, body) {

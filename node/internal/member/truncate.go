@@ -116,6 +116,11 @@ func (s *truncationAdapter) Marks() *truncate.Marks { return s.Truncation.Marks(
 
 func (s *truncationAdapter) Serves(pid int) bool { return s.Routes.Serves(pid) }
 
+func (s *truncationAdapter) Erase(v record.DigestVersion) bool {
+	// The tombstone of a corrupt version would lose against the intact one on the device.
+	return s.marksReplaceTombstones() && !v.Version.IsDamaged() && s.store.Erase(&v.Digest, v.Version)
+}
+
 func (s *truncationAdapter) Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant) {
 	s.pendingDeletes.Add(1)
 	s.deleteVersion(v, s.backdatedStamp(at), s, deadline)

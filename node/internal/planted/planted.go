@@ -113,6 +113,7 @@ const (
 	OnlyCopyDropped
 	ForeignNodeAdmitted
 	FailedDeviceIgnored
+	ReleaseForgotten
 	End // one more than the highest Bug
 )
 
@@ -220,4 +221,5 @@ var Rules = [End]string{
 	OnlyCopyDropped:          "an old replica is dropped only if the serving replica descends from it",
 	ForeignNodeAdmitted:      "a node of another cluster joins only if neither side can harm the other's records",
 	FailedDeviceIgnored:      "a node without a working device leaves the write sets",
+	ReleaseForgotten:         "a replica from before a release of tombstones is not merged",
 }

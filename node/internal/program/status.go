@@ -325,4 +325,7 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	if n.StopWrites {
 		fmt.Fprintln(w, "  STOP WRITES: out of space; reads and deletes continue")
 	}
+	if n.TombstoneCause != "" {
+		fmt.Fprintln(w, " ", n.TombstoneCause)
+	}
 }

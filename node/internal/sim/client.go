@@ -121,7 +121,7 @@ func (c *Client) runWorker() {
 		return
 	}
 	switch x := c.rand.Float64(); {
-	case x < c.Load.Deletes && k.deletable:
+	case k.deletable && (x < c.Load.Deletes || c.d.cfg.Releases && x < c.Load.Writes): // a release needs lasting tombstones
 		c.Do(wire.KindDelete, k, pause)
 	case x < c.Load.Deletes+c.Load.Writes:
 		c.Do(wire.KindPut, k, pause)

@@ -168,18 +168,24 @@ func (d *Data) checkReplicas(index, pid int) {
 	}
 }
 
-// versionsHash returns a hash of all versions in a replica. With strong consistency it omits
-// tombstones, because each replica removes them independently.
+// versionsHash returns a hash of all versions in a replica. It omits tombstones if each replica removes them
+// independently: with strong consistency, and after a release.
 func (d *Data) versionsHash(s *space, pid int) (sum uint64) {
-	if !d.cfg.Spaces[s.id].Strong {
+	if !d.cfg.Spaces[s.id].Strong && !d.cfg.Releases {
 		return s.store.Partition(pid).Digest64
 	}
 	for _, k := range d.keys {
-		if m, ok := s.store.Meta(&k.digest); ok && !m.Tombstone && k.pid() == pid && k.space == s.id {
+		if m, ok := s.store.Meta(&k.digest); ok && d.isCompared(&m) && k.pid() == pid && k.space == s.id {
 			sum ^= storage.Fingerprint(&k.digest, m.Version)
 		}
 	}
 	return sum
+}
+
+// isCompared reports whether all replicas must hold a version. With releases, the reapers run in scenarios that do not
+// wait for them, so a record with a TTL may be gone on some replicas.
+func (d *Data) isCompared(m *record.Meta) bool {
+	return !m.Tombstone && (!d.cfg.Releases || m.Expiry == 0)
 }
 
 // contentsHash returns a hash of the writes in a replica, regardless of their versions.
@@ -188,7 +194,7 @@ func (d *Data) contentsHash(s *space, pid int) (sum uint64) {
 		if k.pid() != pid || k.space != s.id {
 			continue
 		}
-		if m, b, ok := s.store.Get(&k.digest, nil); ok && !m.Tombstone {
+		if m, b, ok := s.store.Get(&k.digest, nil); ok && d.isCompared(&m) {
 			sum = (sum ^ writeID(b)) * 1099511628211
 		} else {
 			sum *= 1099511628211

@@ -52,6 +52,8 @@ type DataConfig struct {
 	Compression bool
 	// ReapEvery is the interval at which a node removes expired records [never].
 	ReapEvery time.Duration
+	// Releases makes a node request a release of the tombstones in some passes of its reaper.
+	Releases bool
 	// Pad is the number of padding bytes in a value [random, below 64].
 	Pad int
 	// Limits overrides SpaceConfig.MemoryLimit for individual nodes.

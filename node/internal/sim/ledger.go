@@ -122,6 +122,11 @@ func (l *conflictLedger) discardedWrites(k *testKey, p *writeGraph) []*write {
 	if m, ok := l.d.masterMeta(k); ok {
 		p.versions[versionIDOf(m.Version)].addAncestors(gone)
 	}
+	for _, x := range p.versions {
+		if l.d.cfg.Releases && !x.isPut { // a write that follows a released tombstone replaces nothing
+			x.addAncestors(gone)
+		}
+	}
 	list := slices.DeleteFunc(slices.Clone(k.writes), func(w *write) bool {
 		return !w.acked || w.removesRecord || gone[p.puts[w.id]] || l.checkCoalesced(k, p, w)
 	})

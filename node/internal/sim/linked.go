@@ -114,7 +114,7 @@ func (s *Clusters) Cut(from, to int, cut bool) { s.cutLinks[[2]int{from, to}] = 
 
 // xdrIdentity returns the cluster's number, and the clusters from which it accepts changes.
 func (x *linkedCluster) xdrIdentity() (number uint8, accepts []member.Accept) {
-	if x == nil {
+	if x == nil || len(x.group.clusters) == 1 {
 		return 0, nil
 	}
 	for i := range x.group.clusters {

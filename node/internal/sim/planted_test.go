@@ -170,6 +170,8 @@ func testFor(b planted.Bug) string {
 		return "TestAColdStartWithWrongClocksRemovesNothing"
 	case planted.RollbackUnnoticed:
 		return "TestDeletedRecordsStayDeletedAfterARollback"
+	case planted.ReleaseForgotten:
+		return "TestReleasedRecordsDoNotReturnFromASnapshot"
 	case planted.OnlyCopyDropped:
 		return "TestTheOnlyCopyIsSetAsideAfterARevive"
 	case planted.TombstoneReapedEarly:

@@ -336,6 +336,9 @@ func (p *process) afterEvent() {
 
 // reap runs a whole pass of the reaper at once.
 func (p *process) reap() {
+	if p.d.cfg.Releases && p.d.rand.IntN(16) == 0 {
+		p.core.ReleaseTombstones()
+	}
 	for _, s := range p.spaces {
 		for _, pid := range p.d.usedPartitions {
 			removed, buried := s.Reaper.Reap(pid, p.core.Clock.SafeMS(), p.d.cfg.TombstoneRetention)

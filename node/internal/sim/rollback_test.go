@@ -38,6 +38,7 @@ func (t *timeline) rollBack(snapshots ...*snapshot) {
 		t.unplug(n)
 		t.putBack(n, &s.diskImage, false)
 		t.stateDirs[nodeSpace{n.ID, nodeFilesSpaceIndex}], n.Disk = s.files.Crashed(nil), s.state
+		n.newestCommitted = s.state.View.Key
 	}
 }
 

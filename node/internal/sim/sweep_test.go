@@ -72,7 +72,8 @@ var scenarios = slices.Concat([]scenario{
 	rollbacksScenario,
 	otherCluster,
 	noDeviceScenario,
-}, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios)
+}, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
+	releasingScenarios)
 
 // strong and linkedScenarios are not in rounds: seeds run them in addition.
 var (
@@ -326,6 +327,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%8 == 1 {
 		list = append(list, history{seed, compressedScenarios[i/8%len(compressedScenarios)]})
+	}
+	if i%8 == 4 {
+		list = append(list, history{seed, releasingScenarios[i/8%len(releasingScenarios)]})
 	}
 	if i%4 == 2 {
 		list = append(list, history{seed, powerCuts})

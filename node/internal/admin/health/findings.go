@@ -65,6 +65,9 @@ func findFullNamespaces(before, now *Round) []Finding {
 			if when, ok := estimateFullTime(was, l, i); ok {
 				used += "; at the current growth rate, writes stop on " + when.Format("2 January 2006, 15:04 MST")
 			}
+			if ns.TombstoneCause != "" {
+				used += "; " + ns.TombstoneCause
+			}
 			f := Finding{
 				urgencyWeight: 50,
 				Cause:         "nearly-full",

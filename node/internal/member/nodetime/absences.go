@@ -23,6 +23,7 @@ type Absences struct {
 	merging       atomic.Bool                              // the migrations of the current view have not finished
 	missingNodes  atomic.Pointer[[]cluster.NodeID]         // the awaited nodes that the last view lacks
 	departedAtMS  atomic.Pointer[map[cluster.NodeID]int64] // when each former member left, as of the last commit
+	releases      atomic.Pointer[absence.Releases]         // the latest result of Core.Releases
 }
 
 // NewAbsences returns Absences that are stored in dir, which may be nil. Call Load before any other
@@ -44,6 +45,7 @@ func (a *Absences) Commit(m *viewplan.Cluster, history []cluster.ViewKey, self c
 	}
 	for _, x := range m.Spaces {
 		c.MergesAll = c.MergesAll && (x.Policy.Strong || x.Plan.MergesAll())
+		c.Diverged = c.Diverged || !x.Policy.Strong && x.Plan.Diverged
 	}
 	now := a.Time(a.clock.host.Now())
 	a.Core.Commit(now, &c)
@@ -54,7 +56,23 @@ func (a *Absences) Commit(m *viewplan.Cluster, history []cluster.ViewKey, self c
 	}
 	a.missingNodes.Store(new(a.Core.Missing()))
 	a.departedAtMS.Store(new(a.Core.Departures()))
+	a.releases.Store(new(a.Core.Releases()))
 	a.merging.Store(true)
+}
+
+// Release calls Core.Release, and publishes and stores the result.
+func (a *Absences) Release() {
+	a.Core.Release()
+	a.releases.Store(new(a.Core.Releases()))
+	a.StoreSoon(0)
+}
+
+// Releases returns Core.Releases, or zero before the first view. It may be called from any goroutine.
+func (a *Absences) Releases() absence.Releases {
+	if r := a.releases.Load(); r != nil {
+		return *r
+	}
+	return absence.Releases{}
 }
 
 // Tick advances the time of Core. leased reports whether the node holds a lease.

@@ -1,6 +1,7 @@
 package reclaim
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -53,13 +54,13 @@ func (r *Reaper) NoteTTLOrTombstone() {
 	}
 }
 
-// Reap removes the expired and evicted records of a partition, and the tombstones that are older
-// than horizon. It returns the number of entries that it removed, and the number of records that
+// Reap removes the expired and evicted records of a partition, and the tombstones that are released
+// or older than horizon. It returns the number of entries that it removed, and the number of records that
 // it replaced with a tombstone.
 //
 // A version that shortened its record's life leaves a tombstone, because a replica that missed it
-// may hold an older version that lives longer. No View can rule that out, as such a replica may be
-// on a node that is not a member. A version that a linked cluster may not have received also
+// may hold an older version that lives longer. Only a release rules that out (see
+// Namespace.IsReleased). A version that a linked cluster may not have received also
 // leaves a tombstone: see xdr.Deliveries.
 func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, tombstoned int) {
 	if r.cfg.Strong {
@@ -70,7 +71,8 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, to
 	}
 	sec := uint32(wallMS / 1000)
 	oldest := wallMS - horizon.Milliseconds()
-	if r.cfg.Namespace.KeepsTombstones(pid) {
+	keeps := r.cfg.Namespace.KeepsTombstones(pid)
+	if keeps {
 		oldest = 0
 	}
 	links := r.cfg.Namespace.Deliveries()
@@ -80,12 +82,20 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, to
 	if links != nil {
 		reaped.Expiry -= min(sec, uint32(maxXDRDeliveryWait/time.Second))
 	}
-	var dead, toTombstone []record.DigestVersion // to remove, and to replace with a tombstone
+	var dead, toTombstone []record.DigestVersion                          // to remove, and to replace with a tombstone
+	afterReleased, firstNeeded := hlc.Stamp(0), hlc.Stamp(math.MaxUint64) // bound the stamps of the two kinds of tombstones
 	var cursor storage.Cursor
 	for done := false; !done; {
 		dead, toTombstone = dead[:0], toTombstone[:0]
 		cursor, done = r.cfg.Store.Each(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
 			old := m.Version.Stamp.Millis() < oldest
+			switch {
+			case old || !m.Tombstone && !m.Shortens:
+			case !keeps && r.cfg.Namespace.IsReleased(m.Version):
+				old, afterReleased = true, max(afterReleased, m.Version.Written()+1)
+			default:
+				firstNeeded = min(firstNeeded, m.Version.Written())
+			}
 			undelivered := links != nil && !old && m.Expired(sec) && !m.Shortens && !links.Reached(m)
 			switch {
 			case undelivered && sec-m.Expiry < uint32(maxXDRDeliveryWait/time.Second): // left for a later pass
@@ -108,6 +118,7 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, to
 			}
 		}
 	}
+	reaped.Tombstones = max(reaped.Tombstones, min(afterReleased, firstNeeded))
 	r.cfg.Store.MarkReaped(pid, reaped)
 	return removed, tombstoned
 }

@@ -55,6 +55,8 @@ type Namespace interface {
 	Deliveries() *xdr.Deliveries
 	// KeepsTombstones reports whether a partition must keep its tombstones whatever their age.
 	KeepsTombstones(pid int) bool
+	// IsReleased reports whether a version needs no tombstone, however young it is. It must not call the Store.
+	IsReleased(v record.Version) bool
 	// ExpiryTimeMS returns the time against which a read at wallMS checks expiry.
 	ExpiryTimeMS(wallMS int64) int64
 	// Delete starts to delete a record on all replicas if it still has the given version. A nonzero backdate is

@@ -6,9 +6,9 @@
 // keeps the times that go into those reports, and encodes them for the node's next process.
 //
 // Invariant: a tombstone is removed only if every replica that may have missed the delete would
-// be reported as absent for too long.
+// be reported as absent for too long, or as older than the last release of tombstones.
 //
-// No type is safe for concurrent use. Start reading at Tracker, then ages.go and successors.go.
+// No type is safe for concurrent use. Start reading at Tracker, then ages.go, release.go and successors.go.
 package absence
 
 import (
@@ -80,7 +80,8 @@ type Tracker struct {
 	awaitedNodes       []cluster.NodeID
 	awaitedViewCounter uint64
 
-	ages dataAges
+	ages    dataAges
+	release releaseState
 }
 
 // New returns the Tracker of the node self. limit is how long nodes may be apart and still merge. Call
@@ -193,6 +194,8 @@ type Commit struct {
 	MergedUpTo uint64
 	// MergesAll is set if the view's migrations leave no replica of an AP namespace unmerged.
 	MergesAll bool
+	// Diverged is set if partition.Plan.Diverged is set for any AP namespace.
+	Diverged bool
 }
 
 // Commit records the absences that a new view causes, and adopts those that its members remember.
@@ -218,6 +221,7 @@ func (a *Tracker) Commit(now Time, c *Commit) {
 		a.awaitedNodes = nil
 	}
 	a.commitDataAges(now, c, shared)
+	a.commitRelease(c, shared)
 }
 
 // Tick advances the service time and the grace periods. Call it after each check of the clock, before any record is

@@ -56,6 +56,7 @@ func (a *Tracker) NoteServing(now Time, view cluster.ViewKey) (store bool) {
 func (a *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cluster.View, members []cluster.Member) *partition.DataAge {
 	ages := &a.ages
 	d := &partition.DataAge{Now: clampedSeconds(now.NodeMS), RolledBack: ages.rollbackViewCounter, Merged: ages.lastViews[a.self].Counter}
+	d.Released, d.WantsRelease = max(a.release.counter, 1), a.release.wanted
 	for _, k := range history {
 		d.Served = append(d.Served, ages.lastServedByView[k])
 	}

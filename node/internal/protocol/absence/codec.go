@@ -11,8 +11,8 @@ import (
 )
 
 // Encode returns the state for the next process. It consists of the safe time, the service time, the unmerged
-// absence, the awaited nodes, the members, the absences from views and of departed nodes, and the dataAges. A later
-// release may append fields.
+// absence, the awaited nodes, the members, the absences from views and of departed nodes, the dataAges, and the last
+// release of tombstones. A later release may append fields.
 func (a *Tracker) Encode(safeMS int64) []byte {
 	b := wire.AppendU64(nil, uint64(safeMS))
 	b = wire.AppendU64(b, uint64(a.clusterServiceTime))
@@ -29,7 +29,7 @@ func (a *Tracker) Encode(safeMS int64) []byte {
 	for _, id := range slices.Sorted(maps.Keys(a.departedNodes)) {
 		b = a.departedNodes[id].append(wire.AppendU64(b, uint64(id)))
 	}
-	return a.ages.append(b)
+	return wire.AppendU64(a.ages.append(b), a.release.counter)
 }
 
 // DecodeSafeMS extracts the safe time from the bytes that Encode has produced.
@@ -60,6 +60,9 @@ func (a *Tracker) Decode(b []byte) (safeMS int64, err error) {
 		a.departedNodes[id] = readAbsenceStart(in)
 	}
 	a.ages.read(in)
+	if in.Len() > 0 { // the file of release 0.5 ends here
+		a.release.counter = in.U64()
+	}
 	return safeMS, in.Err()
 }
 

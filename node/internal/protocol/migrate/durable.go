@@ -48,6 +48,9 @@ func (c *Core) Stored(view cluster.ViewKey, node cluster.NodeID) bool {
 	return i >= 0 && c.establishView(uint16(i))
 }
 
+// IsEstablished reports whether all members have stored the current view, or have committed it if they have no devices.
+func (c *Core) IsEstablished() bool { return !slices.Contains(c.establishedByMaster, false) }
+
 // hasStoredView reports whether this node's devices have the replica states of the current view.
 func (c *Core) hasStoredView() bool {
 	return c.cfg.Persistent && c.view != nil && c.persistedChanges >= c.changesAtCommit

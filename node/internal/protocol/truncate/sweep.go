@@ -43,14 +43,18 @@ type Namespace interface {
 	Marks() *Marks
 	// Serves reports whether this node is the partition's master.
 	Serves(pid int) bool
+	// Erase removes a version from this node's replica without a tombstone. It returns false if the record needs
+	// a Delete.
+	Erase(v record.DigestVersion) bool
 	// Delete starts to delete a version. at is the last stamp that its truncation covers.
 	Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant)
 	// Deletes returns the number of deletes that wait for their reply.
 	Deletes() int
 }
 
-// Sweep frees the space of truncated records. Every node searches all its replicas for them. The
-// master removes each with an ordinary delete, which reaches the replicas and linked clusters. A
+// Sweep frees the space of truncated records. Every node searches all its replicas for them, and
+// erases them there: the mark keeps them from returning. If Namespace.Erase declines, the master
+// removes the record with an ordinary delete, which reaches the replicas and linked clusters. A
 // replica node waits until the records that it found are gone, so that it can continue the sweep if
 // it becomes master. A delete that failed is repeated, because its record is still there.
 type Sweep struct {
@@ -136,6 +140,7 @@ func (w *Sweep) advancePass(pid int) (examined int, progress bool) {
 		progress = ok
 		p.retryAt = 0
 	}
+	p.pendingRecords = slices.DeleteFunc(p.pendingRecords, func(r truncatedRecord) bool { return w.ns.Erase(r.DigestVersion) })
 	if len(p.pendingRecords) == 0 && p.searchDone { // a request that arrived during the pass keeps the partition due
 		w.schedule.Complete(pid, p.requestsAtStart)
 		delete(w.passes, pid)

@@ -1,0 +1,73 @@
+package member
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/partition"
+	"headroom/node/record"
+)
+
+// This file frees tombstones before their retention ends. Package absence explains why that is safe.
+
+// minReleaseInterval limits the view changes that a node requests for releasing tombstones.
+const minReleaseInterval = 10 * time.Second
+
+// ReleaseTombstones requests a view that releases the tombstones of all AP namespaces, so that their Reapers remove
+// them. It does nothing if WhyTombstonesStay has a reason, or within minReleaseInterval of the last request.
+func (n *Node) ReleaseTombstones() {
+	n.host.Post(func(now cluster.Instant) {
+		if now >= n.control.nextRelease && n.WhyTombstonesStay() == "" {
+			n.control.nextRelease = now.Add(minReleaseInterval)
+			n.absences.Core.WantRelease()
+			n.control.membership.WantView(now)
+		}
+	})
+}
+
+// WhyTombstonesStay returns the reason why AP namespaces cannot release their tombstones, or "".
+func (n *Node) WhyTombstonesStay() string {
+	switch r, absent := n.absences.Releases(), n.AbsentNodes(); {
+	case n.cfg.ClusterNumber != 0:
+		return "linked clusters may need them until keep-deletes ends"
+	case len(absent) > 0:
+		return fmt.Sprintf("absent nodes %v may need them until they return or have been away for a day", slices.Sorted(maps.Keys(absent)))
+	case !r.MergesAll || n.absences.AwaitsMerges():
+		return "replicas that are migrating, unavailable or set aside may need them"
+	case !r.Supported:
+		return "a member of an older release needs them until it is upgraded"
+	}
+	return ""
+}
+
+// ReleasedView returns the counter of the last view that released tombstones.
+func (n *Node) ReleasedView() uint64 { return n.absences.Releases().Counter }
+
+// finishRelease releases the tombstones if the current view calls for that, and all members have stored it.
+func (n *Node) finishRelease() {
+	if n.absences.Core.ReleaseDue() && !slices.ContainsFunc(n.spaces, (*Space).awaitsStoredView) {
+		n.absences.Release()
+		n.log.Info("tombstones released")
+	}
+}
+
+// awaitsStoredView reports whether a crash could still take a member's replicas of an AP namespace back to an earlier view.
+func (s *Space) awaitsStoredView() (awaits bool) {
+	s.WithReplicaStates(func(*partition.Report) { awaits = s.votes == nil && !s.migration.core.IsEstablished() })
+	return awaits
+}
+
+// marksReplaceTombstones reports whether truncated records need no tombstones. A linked cluster learns of a truncation
+// only through deletes, and a replica on a node of an older release waits for its master's deletes.
+func (s *Space) marksReplaceTombstones() bool {
+	return s.n.cfg.ClusterNumber == 0 && s.n.absences.Releases().Supported
+}
+
+// IsReleased reports whether no replica needs a tombstone of the version v, because a view has released it or a
+// truncation of the namespace covers it. It implements reclaim.Namespace.
+func (s *Space) IsReleased(v record.Version) bool {
+	return uint64(v.Regime) < s.n.ReleasedView() || s.marksReplaceTombstones() && s.Truncation.Truncated(v, nil)
+}

@@ -1,0 +1,59 @@
+package absence
+
+import (
+	"slices"
+
+	"headroom/node/partition"
+)
+
+// A view can release the tombstones of all earlier views, whatever their age. The members are frozen during a view
+// change, so their reports can show that all replicas are identical. If no node is absent either, and every member has
+// stored the view with its records, no replica lacks any of those deletes.
+//
+// A replica from before that view can still turn up, from a snapshot. Package partition treats it as too old to merge.
+
+// releaseState tracks the releases of tombstones.
+type releaseState struct {
+	counter   uint64 // see partition.DataAge.Released; zero if no release is known
+	wanted    bool   // this node requests a release in its next view
+	due       bool   // the current view releases tombstones once all members have stored it
+	supported bool   // all members of the current view can release tombstones
+}
+
+// WantRelease requests that the next view releases tombstones. The caller then requests a view change.
+func (a *Tracker) WantRelease() { a.release.wanted = true }
+
+// commitRelease adopts the last release that any member knows, and decides whether the new view releases tombstones.
+func (a *Tracker) commitRelease(c *Commit, shared *partition.Absences) {
+	r := releaseState{counter: a.release.counter, supported: true}
+	for _, d := range c.DataAges {
+		if d == nil || d.Released == 0 {
+			r.supported = false
+			continue
+		}
+		r.counter, r.due = max(r.counter, d.Released), r.due || d.WantsRelease
+	}
+	mayReturn := func(d partition.Departure) bool {
+		return !hasNode(c.View.Members, d.Node) && !a.isTooOldToMerge(d.AbsenceStart)
+	}
+	r.due = r.due && r.supported && c.MergesAll && !c.Diverged && !slices.ContainsFunc(shared.Departed, mayReturn)
+	a.release = r
+}
+
+// ReleaseDue reports whether the caller must call Release once all members have stored the current view.
+func (a *Tracker) ReleaseDue() bool { return a.release.due }
+
+// Release releases the tombstones of all views before the current one.
+func (a *Tracker) Release() { a.release.counter, a.release.due = a.lastView.Counter, false }
+
+// Releases describes the state of releasing tombstones in the current view.
+type Releases struct {
+	Counter   uint64 // the tombstones of the views with lower counters are released
+	Supported bool   // all members can release tombstones
+	MergesAll bool   // see Commit.MergesAll
+}
+
+// Releases returns the state of releasing tombstones.
+func (a *Tracker) Releases() Releases {
+	return Releases{a.release.counter, a.release.supported, a.ages.viewMergesAllReplicas}
+}

@@ -1,0 +1,171 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/node/internal/protocol/membership"
+	"headroom/node/retention"
+)
+
+// releasingScenarios repeat other scenarios while the nodes keep releasing their tombstones.
+var releasingScenarios = []scenario{
+	{"releasing-disks", onData(withReleases(disks))},
+	{"releasing-splits", onData(withReleases(splits))},
+	{"releasing-single", onData(withReleases(singleFaults))},
+	{"releasing-broken-disks", onData(withReleases(brokenDisks))},
+	{"releasing-pauses", onData(withReleases(pauses))},
+}
+
+// releasingSeed marks a seed for which dataWorldOn configures releases.
+const releasingSeed = 1 << 52
+
+func withReleases(run dataScenario) dataScenario {
+	return func(seed uint64, log func(string)) (*Data, int, error) { return run(seed|releasingSeed, log) }
+}
+
+// release requests a release through n, lets the reapers run, and returns the number of tombstones that are left.
+func (t *timeline) release(n *Node) (left int64) {
+	n.proc.core.ReleaseTombstones()
+	t.run(3 * time.Second)
+	t.skip(retention.ReapLap)
+	t.raid()
+	_, left = t.entries(durableSpace)
+	return left
+}
+
+// deleteAndRelease deletes all records, and fails unless a release removes their tombstones.
+func (t *timeline) deleteAndRelease() {
+	t.delete(t.records)
+	if left := t.release(t.W.Nodes[0]); left > 0 {
+		t.W.fail("%d tombstones are left after a release", left)
+	}
+	t.insert(durableSpace, 30, 0)
+}
+
+func TestReleasedRecordsDoNotReturnFromASnapshot(t *testing.T) {
+	for name, start := range map[string]func(l *timeline, n []*Node){
+		"at once": func(_ *timeline, n []*Node) { n[2].Start() },
+		"after the history is lost": func(l *timeline, n []*Node) {
+			l.changeViews(n[0], membership.HistoryLen)
+			n[2].Start()
+		},
+		"after a restart of all nodes": func(l *timeline, n []*Node) {
+			l.restart(0, n[:2]...)
+			n[2].Start()
+		},
+		"after views of its own": func(l *timeline, n []*Node) {
+			l.isolate(n[2])
+			n[2].Start()
+			l.run(15 * time.Second)
+			l.changeViews(n[2], 5)
+			l.W.Net.HealAll()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onAPTimeline(t, 3, func(l *timeline, n []*Node) {
+				s := l.snapshot(n[2])
+				l.deleteAndRelease()
+				l.rollBack(s)
+				start(l, n)
+			})
+		})
+	}
+}
+
+func TestADeviceFromBeforeAReleaseIsRejected(t *testing.T) {
+	l := newAPTimeline(2, 1, nil)
+	defer l.Close()
+	n := l.W.Nodes[1]
+	l.insert(durableSpace, 100, 0)
+	l.settle()
+	s := l.snapshot(n)
+	l.deleteAndRelease()
+	l.stop(n, true)
+	l.unplug(n)
+	l.mediaOf(n.ID, durableSpace).devices = s.media[durableSpace].devices
+	n.Start()
+	if err := l.W.Err; err == nil || !strings.Contains(err.Error(), "is an older copy") {
+		t.Errorf("the start with an old device: %v; want it rejected", err)
+	}
+}
+
+func TestTombstonesStayWhileANodeMayNeedThem(t *testing.T) {
+	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.stop(n[2], true)
+		l.settle()
+		l.delete(l.records)
+		if why, left := n[0].proc.core.WhyTombstonesStay(), l.release(n[0]); left != 200 || !strings.Contains(why, "node3") {
+			l.W.fail("%d tombstones are left while node3 is absent (%q), want 200", left, why)
+		}
+		n[2].Start()
+		l.settle()
+		if left := l.release(n[1]); left > 0 || l.dropped() > 0 {
+			l.W.fail("after node3 is back, %d tombstones are left and %d replicas were dropped, want none", left, l.dropped())
+		}
+	})
+}
+
+func TestAViewThatLosesANodeReleasesNothing(t *testing.T) {
+	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.delete(l.records[:50])
+		l.stop(n[2], true)
+		l.release(n[0]) // the request comes before the failure is detected
+		if got := n[0].proc.core.ReleasedView(); got > 1 {
+			l.W.fail("view %d has released tombstones without node3", got)
+		}
+		n[2].Start()
+	})
+}
+
+func TestAReleaseWaitsUntilAllMembersHaveStoredTheDeletes(t *testing.T) {
+	devices := timelineDevices
+	devices.CommitToDevice = false
+	l := startTimeline(Config{Nodes: 2, Seed: 1}, []SpaceConfig{{RF: 2, DeviceConfig: devices}})
+	defer l.Close()
+	n := l.W.Nodes
+	l.insert(durableSpace, 100, 0)
+	l.settle()
+	l.run(2 * time.Second)
+	n[1].DelaySyncs(day)
+	l.run(2 * time.Second)
+	l.delete(l.records)
+	if left := l.release(n[0]); left != 200 {
+		l.W.fail("%d tombstones are left while node2 has not stored them, want 200", left)
+	}
+	l.stop(n[1], true)
+	n[1].DelaySyncs(0)
+	n[1].Start()
+	if l.settleAndAudit(); l.W.Err != nil {
+		t.Fatal(l.W.Err)
+	}
+}
+
+func TestTruncatedRecordsLeaveNoTombstonesAndDoNotReturn(t *testing.T) {
+	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.delete(l.records[:10])
+		l.stop(n[2], true)
+		l.settle()
+		n[0].proc.spaces[durableSpace].Truncate("", 0, func(err error) {
+			if err != nil {
+				l.W.fail("truncate: %v", err)
+			}
+		})
+		for _, x := range l.records {
+			x.value = 0
+		}
+		l.run(time.Second)
+		for range 20 { // each pass of the reaper runs a part of the sweep
+			l.skip(retention.ReapLap)
+		}
+		if records, tombstones := l.entries(durableSpace); records+tombstones > 0 {
+			l.W.fail("%d records and %d tombstones are left while node3 is absent", records, tombstones)
+		}
+		l.idle(20 * time.Hour)
+		n[2].Start()
+		l.settleAndAudit()
+		l.idle(2 * day) // the mark expires
+		l.restart(0, n...)
+	})
+}
