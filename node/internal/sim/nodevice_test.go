@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"syscall"
+	"testing"
 	"time"
 
 	"headroom/node/cluster"
@@ -226,4 +227,31 @@ func (x *deviceFailures) restart(n *Node) {
 	x.failed = slices.DeleteFunc(x.failed, func(f nodeSpace) bool { return f.node == n.ID })
 	n.Start()
 	x.awaitPlacement()
+}
+
+// The restart of the older node quiesces all members, which makes the failed node the master of empty partitions.
+func TestANodeWithoutADeviceDeclinesItsReplicasBesideAnOlderRelease(t *testing.T) {
+	for _, strong := range []bool{false, true} {
+		devices := DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, Latency: time.Millisecond}
+		d := NewData(Config{Nodes: 3, Seed: 1}, DataConfig{Keys: 32, Parts: 8, AllowDeviceFaults: true,
+			Spaces: []SpaceConfig{{RF: 2, Strong: strong, DeviceConfig: devices}}})
+		x := &deviceFailures{Data: d, r: rand.New(rand.NewPCG(1, 1)), older: d.W.Node(1)}
+		d.editReports = x.reportAsOlderRelease
+		d.checkWritesSucceed()
+		if d.startTwoClients() == nil {
+			for _, n := range d.W.Nodes[1:] {
+				x.failDevices(n.proc.spaces[0])
+				_ = d.W.Run(3 * time.Second)
+				x.awaitPlacement()
+			}
+			_ = d.FillRecorded(d.Clients[0]) // into empty partitions
+			x.restart(x.older)
+			_ = d.FillRecorded(d.Clients[0])
+			x.replaceDevices()
+			_ = d.stopAndCheckOperations()
+		}
+		if d.Close(); d.W.Err != nil {
+			t.Errorf("strong = %v: %v", strong, d.W.Err)
+		}
+	}
 }
