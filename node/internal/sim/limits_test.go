@@ -9,7 +9,7 @@ import (
 
 const (
 	roomyLimit    = 8 * cacheMemory
-	limitsRecords = 3000 // they fill about half of roomyLimit on each of three nodes
+	limitsRecords = 3600 // they fill a little over half of roomyLimit on each of three nodes
 )
 
 // newHalfFullCache returns a cache of three nodes that is below its threshold.
