@@ -134,3 +134,17 @@ func TestAMemberWithoutADeviceGetsNoReplicasIfAllMembersAgree(t *testing.T) {
 	f(planFor(member(true, "a"), member(false)), "a", all, all)
 	f(planFor(member(true, "a"), reportOf(nil, "a", "b")), "a", all, all)
 }
+
+func TestPartitionsAreRevivedOnlyIfAMemberCanStoreThem(t *testing.T) {
+	f := func(requested bool, failed []string, want bool) {
+		t.Helper()
+		r := reportOf(&partition.Settings{Absences: &partition.Absences{}, ReportsDevices: true, WithoutDevice: failed}, "a")
+		r.Namespaces[0].Revive = requested
+		if got := planFor(r).Spaces["a"].Plan.Revive; got != want {
+			t.Errorf("requested = %v, without a device for %v: revive = %v, want %v", requested, failed, got, want)
+		}
+	}
+	f(true, nil, true)
+	f(false, nil, false)
+	f(true, []string{"a"}, false)
+}
