@@ -29,11 +29,12 @@ func smallIndex(t *testing.T, flash bool) func(byte, *Config) {
 // number. The ballast bypasses the network, which keeps the tests cheap.
 func (b *bubble) fillSet(set string) (count int) {
 	body, _ := record.AppendBody(nil, "ballast", record.Value{}, nil)
+	meta := record.Meta{Version: record.Version{Regime: 1, Stamp: 1 << 16, Node: 1}, Generation: 1}
 	for _, n := range b.nodes {
 		store := n.namespaces[0].store
 		for i := 0; store.Fullness(0, 0) < 0.95; i++ {
 			d, _ := counterKey("ballast", i).Digest()
-			if err := store.Put(&d, record.Meta{Version: record.Version{Regime: 1, Stamp: 1 << 16, Node: 1}, Generation: 1}, body); err != nil {
+			if err := store.Put(&d, meta, body); err != nil {
 				b.t.Fatal(err)
 			}
 		}
@@ -90,7 +91,8 @@ func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
 		{"shorten the TTL", 1, true, func(b *bubble, count int) {
 			b.nodes[1].namespaces[0].store.SetLimit(0)
 			for i := range count {
-				if err := b.c.Put(b.t.Context(), counterKey("s", i), []record.Bin{{Name: "v", Value: record.Int(2)}}, client.WithTTL(time.Second)); err != nil {
+				bins := []record.Bin{{Name: "v", Value: record.Int(2)}}
+				if err := b.c.Put(b.t.Context(), counterKey("s", i), bins, client.WithTTL(time.Second)); err != nil {
 					b.t.Fatal(err)
 				}
 			}

@@ -322,6 +322,11 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 		fmt.Fprintf(w, "  writes lost to conflicts after network partitions: %d on this node (%d resolved by merging, %d on access)\n",
 			n.ConflictsDiscarded, n.Conflicts.Merge, n.Conflicts.Access)
 	}
+	printFullness(w, n)
+}
+
+// printFullness prints whether a namespace rejects writes, and whether tombstones fill it.
+func printFullness(w io.Writer, n *server.StatusNamespace) {
 	if n.StopWrites {
 		fmt.Fprintln(w, "  STOP WRITES: out of space; reads and deletes continue")
 	}

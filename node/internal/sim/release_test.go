@@ -119,6 +119,17 @@ func TestAViewThatLosesANodeReleasesNothing(t *testing.T) {
 	})
 }
 
+func TestAViewWithAnUnmergedReplicaReleasesNothing(t *testing.T) {
+	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.delete(l.records[:50])
+		l.restart(0, n[2]) // the request comes before the new process is noticed
+		l.release(n[0])
+		if got := n[0].proc.core.ReleasedView(); got > 1 {
+			l.W.fail("view %d has released tombstones before node3 was merged", got)
+		}
+	})
+}
+
 func TestAReleaseWaitsUntilAllMembersHaveStoredTheDeletes(t *testing.T) {
 	devices := timelineDevices
 	devices.CommitToDevice = false

@@ -1,0 +1,47 @@
+package absence
+
+import (
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/partition"
+)
+
+func TestAViewReleasesTombstonesOnlyIfNoReplicaCanNeedThem(t *testing.T) {
+	f := func(name string, want bool, change func(c *Commit)) {
+		t.Helper()
+		c := &Commit{
+			View:      &cluster.View{Key: cluster.ViewKey{Counter: 9}, Members: []cluster.Member{{Node: 2}, {Node: 1}}},
+			Absences:  []*partition.Absences{{Service: 2}, {Service: 1}},
+			DataAges:  []*partition.DataAge{{Released: 1}, {Released: 4, WantsRelease: true}},
+			MergesAll: true,
+		}
+		change(c)
+		a, next, released := New(1, time.Hour), New(1, time.Hour), uint64(4)
+		a.Commit(Time{}, c)
+		if a.ReleaseDue() {
+			a.Release()
+		}
+		if want {
+			released = 9
+		}
+		if _, err := next.Decode(a.Encode(0)); err != nil || next.Releases().Counter != released {
+			t.Errorf("%s: the next process knows of a release in view %d (%v), want %d", name, next.Releases().Counter, err, released)
+		}
+	}
+	absentFor := func(id cluster.NodeID, seconds uint32) func(c *Commit) {
+		return func(c *Commit) {
+			c.Absences[0].Departed = []partition.Departure{{Node: id, AbsenceStart: partition.AbsenceStart{Age: seconds}}}
+		}
+	}
+	f("a healthy cluster", true, func(*Commit) {})
+	f("no request", false, func(c *Commit) { c.DataAges[1].WantsRelease = false })
+	f("a member of 0.5", false, func(c *Commit) { c.DataAges[0].Released = 0 })
+	f("a member of 0.4", false, func(c *Commit) { c.DataAges[0] = nil })
+	f("replicas differ", false, func(c *Commit) { c.Diverged = true })
+	f("a partition is unavailable", false, func(c *Commit) { c.MergesAll = false })
+	f("a node is absent", false, absentFor(3, 3599))
+	f("a node is absent for too long", true, absentFor(3, 3601))
+	f("a node returns", true, absentFor(2, 10))
+}
