@@ -52,9 +52,8 @@ func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 	c, cl := nodesInMemory(ctx, t, 3)
 	const records = 10_000
 	write := func(i int, n int64) error {
-		return cl.Put(ctx, numberKey(t, i),
-			[]record.Bin{{Name: "round", Value: record.Int(n)}, {Name: "pad", Value: record.Bytes(make([]byte, 500))}},
-			client.WithStoredKey())
+		bins := []record.Bin{{Name: "round", Value: record.Int(n)}, {Name: "pad", Value: record.Bytes(make([]byte, 500))}}
+		return cl.Put(ctx, numberKey(t, i), bins, client.WithStoredKey())
 	}
 	for i := range records {
 		if err := write(i, 1); err != nil {
