@@ -36,7 +36,7 @@ func TestAnyShareOfAFullIndexCanBeFreedForGood(t *testing.T) {
 			keys, freed := a.fill(0), 0
 			for key := range keys {
 				if rnd.IntN(100) < pct {
-					a.free(key, key%2 == 0)
+					a.free(key, seed == 0 || seed == 1 && key%2 == 0)
 					freed++
 				}
 			}

@@ -122,10 +122,12 @@ func TestAViewThatLosesANodeReleasesNothing(t *testing.T) {
 func TestAViewWithAnUnmergedReplicaReleasesNothing(t *testing.T) {
 	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
 		l.delete(l.records[:50])
-		l.restart(0, n[2]) // the request comes before the new process is noticed
-		l.release(n[0])
-		if got := n[0].proc.core.ReleasedView(); got > 1 {
-			l.W.fail("view %d has released tombstones before node3 was merged", got)
+		l.run(2 * time.Second)
+		l.stop(n[0], true)
+		n[0].Start()
+		l.release(n[2]) // the view that it requests is the first with the new process
+		if got := n[2].proc.core.ReleasedView(); got > 1 {
+			l.W.fail("view %d has released tombstones before node1 was merged", got)
 		}
 	})
 }
