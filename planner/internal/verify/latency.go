@@ -21,7 +21,7 @@ type latencyTarget struct {
 	name      string
 	op        string
 	seconds   float64
-	plannedMS float64 // the plan's prediction in ms, or NaN
+	plannedMS float64 // the plan's prediction for the slowest state in ms, or NaN
 	// onDevice reports that the operation waits for a device.
 	onDevice bool
 }
@@ -34,7 +34,7 @@ func (v *verifier) latencyTargets() (list []latencyTarget) {
 	read := latencyTarget{planfile.ReadLatency.Name(), readOp.String(), cmp.Or(t.ReadP99, t.DegradedReadP99), math.NaN(), d.FlashReads > 0}
 	write := latencyTarget{planfile.WriteLatency.Name(), writeOp.String(), cmp.Or(t.WriteP99, t.DegradedWriteP99), math.NaN(), d.SyncWrites}
 	for _, s := range v.recommended.States {
-		if s.P99 != nil && s.WriteP99 != nil && s.State == planfile.Healthy.Key() {
+		if s.P99 != nil && s.WriteP99 != nil && !(*s.P99 <= read.plannedMS) {
 			read.plannedMS, write.plannedMS = *s.P99, *s.WriteP99
 		}
 	}

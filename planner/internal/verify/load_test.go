@@ -229,8 +229,8 @@ func TestLatencyTargetsFollowTheRequirementsAndTheLoad(t *testing.T) {
 	f("get 7 NaN false, put 9 NaN true")
 	targets.ReadP99, targets.WriteP99, d.SyncWrites, d.FlashReads = 2, 3, false, 1
 	v.recommended.States = []planfile.StateLoad{{State: planfile.Healthy.Key(), P99: new(4.0), WriteP99: new(5.0)},
-		{P99: new(8.0), WriteP99: new(8.0)}}
-	f("get 2 4 true, put 3 5 false")
+		{P99: new(8.0), WriteP99: new(9.0)}, {P99: new(6.0), WriteP99: new(7.0)}}
+	f("get 2 8 true, put 3 9 false")
 
 	m := timedGets(t, time.Millisecond, time.Millisecond, time.Millisecond)
 	read := func(onDevice bool) planfile.Verdict {
