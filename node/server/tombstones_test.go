@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 	"headroom/node/retention"
@@ -74,6 +75,7 @@ func (b *bubble) awaitSpaceFor(count int) {
 }
 
 func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
+	testmark.NoRace(t)
 	deleteAll := func(b *bubble, count int) { b.deleteSet("s", count) }
 	for _, c := range []struct {
 		name   string
