@@ -23,8 +23,8 @@ import (
 
 var maxDifferences = flag.Int("differences", 40, "the number of differences from the release to print for each script")
 
-// results holds the values that a script produced. A name is a path: SCRIPT/exit/CHECK for an exit code, SCRIPT/FILE for
-// a fileState, and SCRIPT/FILE/FIELD/… for the content of a document. A list has the fields 0, 1, … and "length".
+// results holds the values that a script produced. A name is a path: SCRIPT:exit/CHECK for an exit code, SCRIPT:FILE for
+// a fileState, and SCRIPT:FILE/FIELD/… for the content of a document. A list has the fields 0, 1, … and "length".
 type results struct {
 	values  map[string]any // a float64, string, bool, nil, fileState or opaque
 	varying []string       // the patterns of the values that differ from run to run
@@ -121,10 +121,10 @@ func decodeDocument(extension string, content []byte) (document any, err error) 
 func readResults(t *testing.T, script, dir string) results {
 	r := results{values: map[string]any{}}
 	for _, f := range readFields(t, filepath.Join(dir, ".exits")) {
-		r.values[script+"/exit/"+f[0]], _ = strconv.ParseFloat(f[1], 64)
+		r.values[script+":exit/"+f[0]], _ = strconv.ParseFloat(f[1], 64)
 	}
 	for _, f := range readFields(t, filepath.Join(dir, ".varies")) {
-		r.varying = append(r.varying, script+"/"+f[0])
+		r.varying = append(r.varying, script+":"+f[0])
 	}
 	only := readFields(t, filepath.Join(dir, ".only"))
 	err := filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error {
@@ -138,7 +138,7 @@ func readResults(t *testing.T, script, dir string) results {
 				fields = append(fields, f[1:]...)
 			}
 		}
-		r.addFile(script+"/"+name, readFile(t, file), fields)
+		r.addFile(script+":"+name, readFile(t, file), fields)
 		return nil
 	})
 	if err != nil {
@@ -162,9 +162,9 @@ type correction struct {
 }
 
 func parseCorrection(text string) (correction, error) {
-	m := regexp.MustCompile(`^([^ /]+/[^ ]+)(?: = (.+)| ±([1-9][0-9]*)%)?$`).FindStringSubmatch(text)
+	m := regexp.MustCompile(`^([^ :]+:[^ ]+)(?: = (.+)| ±([1-9][0-9]*)%)?$`).FindStringSubmatch(text)
 	if m == nil {
-		return correction{}, fmt.Errorf("the correction %q is not SCRIPT/NAME, optionally with = VALUE or ±N%%", text)
+		return correction{}, fmt.Errorf("the correction %q is not SCRIPT:NAME, optionally with = VALUE or ±N%%", text)
 	}
 	percent, _ := strconv.ParseFloat(m[3], 64)
 	return correction{text: text, pattern: m[1], value: m[2], share: percent / 100}, nil
@@ -212,7 +212,8 @@ func differences(old, current results) (list []difference) {
 		case ok:
 			_, isOpaque := was.(opaque)
 			_, isFile := was.(fileState)
-			list = append(list, difference{name, was, is, was == nil || is == nil || !isOpaque && !isFile && reflect.TypeOf(was) == reflect.TypeOf(is)})
+			sameType := !isOpaque && !isFile && reflect.TypeOf(was) == reflect.TypeOf(is)
+			list = append(list, difference{name, was, is, sameType || was == nil || is == nil})
 		case oldParent == aList || hasParent && current.values[path.Dir(name)] != oldParent: // the length or the parent differs
 		default:
 			list = append(list, difference{name, was, absent, fields[listIndex.ReplaceAllString(name, "/")]})
@@ -255,8 +256,8 @@ func TestOnlyListedDifferencesFromAReleasePass(t *testing.T) {
 	f := func(from, to, listed string, want ...string) {
 		t.Helper()
 		old, current := results{values: map[string]any{}}, results{values: map[string]any{}}
-		old.addFile("s/f.json", []byte(document), nil)
-		current.addFile("s/f.json", []byte(strings.Replace(document, from, to, 1)), nil)
+		old.addFile("s:f.json", []byte(document), nil)
+		current.addFile("s:f.json", []byte(strings.Replace(document, from, to, 1)), nil)
 		var list []correction
 		if c, err := parseCorrection(listed); err == nil {
 			list = append(list, c)
@@ -269,21 +270,21 @@ func TestOnlyListedDifferencesFromAReleasePass(t *testing.T) {
 	f("", "", "")
 	f(`"n"`, `"new":1,"n"`, "")
 	f("four five", "four five six", "")
-	f("100", "101", "", "s/f.json/n is 101")
+	f("100", "101", "", "s:f.json/n is 101")
 	f(`"ok"`, `"fine"`, "", "code is fine")
 	f(`"n":100,`, "", "", "n is absent")
 	f(`,{"a":3}`, "", "", "list/length is 1")
 	f(document, "", "", "f.json is empty")
 	f(document, "a table", "", "f.json is malformed")
 
-	f("100", "120", "s/f.json/n = 120")
-	f("100", "121", "s/f.json/n = 120", unused, "n is 121")
-	f("", "", "s/f.json/n = 120", unused) // the correction was undone
-	f("100", "80", "s/f.json/n ±20%")
-	f("100", "79", "s/f.json/n ±20%", unused, "n is 79")
-	f(`"a":3`, `"a":30`, "s/f.json/list/*/a")
-	f(`"b":2`, `"b":20`, "s/f.json/list/*/a", unused, "b is 20")
-	f(`{"a":1,"b":2},{"a":3}`, `{"a":3},{"a":1,"b":2}`, "s/f.json/list")
-	f(`,"b":2`, "", "s/f.json/list", unused, "b is absent")
-	f("100", `"100"`, "s/f.json", unused, "n is 100")
+	f("100", "120", "s:f.json/n = 120")
+	f("100", "121", "s:f.json/n = 120", unused, "n is 121")
+	f("", "", "s:f.json/n = 120", unused) // the correction was undone
+	f("100", "80", "s:f.json/n ±20%")
+	f("100", "79", "s:f.json/n ±20%", unused, "n is 79")
+	f(`"a":3`, `"a":30`, "s:f.json/list/*/a")
+	f(`"b":2`, `"b":20`, "s:f.json/list/*/a", unused, "b is 20")
+	f(`{"a":1,"b":2},{"a":3}`, `{"a":3},{"a":1,"b":2}`, "s:f.json/list")
+	f(`,"b":2`, "", "s:f.json/list", unused, "b is absent")
+	f("100", `"100"`, "s:f.json", unused, "n is 100")
 }

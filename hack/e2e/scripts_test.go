@@ -54,7 +54,8 @@ func TestScriptsBehaveAsWithTheNewestRelease(t *testing.T) {
 			wg.Go(func() { oldErr = runUserScript(t.Context(), old, releasedBin) })
 			currentErr = runUserScript(t.Context(), current, filepath.Dir(program("node")))
 			wg.Wait()
-			if exit, ok := errors.AsType[*exec.ExitError](currentErr); ok && exit.ExitCode() == exitSkipped || errors.Is(currentErr, os.ErrPermission) {
+			exit, exited := errors.AsType[*exec.ExitError](currentErr)
+			if exited && exit.ExitCode() == exitSkipped || errors.Is(currentErr, os.ErrPermission) {
 				t.Skipf("%v: %s", currentErr, readFile(t, filepath.Join(current, ".log")))
 			}
 			if err := errors.Join(oldErr, currentErr); err != nil {
@@ -121,7 +122,7 @@ func checkUserScript(t *testing.T, name, dir string, r results) {
 	names := slices.Collect(maps.Keys(r.values))
 	for _, f := range readFields(t, filepath.Join(dir, ".only")) {
 		for _, field := range f[1:] {
-			if pattern := name + "/" + f[0] + "/" + field; !slices.ContainsFunc(names, func(n string) bool { return matches(pattern, n) }) {
+			if pattern := name + ":" + f[0] + "/" + field; !slices.ContainsFunc(names, func(n string) bool { return matches(pattern, n) }) {
 				t.Errorf("no value matches %s", pattern)
 			}
 		}
@@ -151,7 +152,7 @@ func listedCorrections(t *testing.T, script string) (list []correction) {
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, row := range regexp.MustCompile(`(?m)^\|.*\|([^|]*)\|$`).FindAllStringSubmatch(section, -1) {
-		for _, span := range regexp.MustCompile("`("+script+"/[^`]+)`").FindAllStringSubmatch(row[1], -1) {
+		for _, span := range regexp.MustCompile("`("+script+":[^`]+)`").FindAllStringSubmatch(row[1], -1) {
 			c, err := parseCorrection(span[1])
 			if err != nil {
 				t.Fatal(err)

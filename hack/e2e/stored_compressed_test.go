@@ -147,7 +147,8 @@ func writeCompressed(t *testing.T, old, dir string) {
 	wait(t, 21*time.Minute) // for two updates of the uptime
 	status, err := json.Marshal(n.compression(t, old))
 	n.stop(syscall.SIGKILL)
-	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, compressionFile), status, 0o600), os.CopyFS(ended, os.DirFS(killed))); err != nil {
+	err = errors.Join(err, os.WriteFile(filepath.Join(dir, compressionFile), status, 0o600), os.CopyFS(ended, os.DirFS(killed)))
+	if err != nil {
 		t.Fatal(err)
 	}
 	n = startSingleNode(t, old, ended)
