@@ -241,7 +241,7 @@ func TestLatencyTargetsFollowTheRequirementsAndTheLoad(t *testing.T) {
 	v.Device = "emulated:nvme"
 	expect.Equal(t, "flash reads with a device test", read(false), planfile.Consistent)
 	d.Reads = 0
-	f("put 3 5 false")
+	f("put 3 9 false")
 	d.Writes = 0
 	f("")
 }
