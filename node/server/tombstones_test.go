@@ -75,6 +75,9 @@ func (b *bubble) awaitSpaceFor(count int) {
 }
 
 func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	testmark.NoRace(t)
 	deleteAll := func(b *bubble, count int) { b.deleteSet("s", count) }
 	for _, c := range []struct {

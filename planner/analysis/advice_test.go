@@ -22,6 +22,9 @@ func hasWarning(p *planfile.Plan, text string) bool {
 }
 
 func TestLargerShardsRemedyTheProcessLimit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	sets := []string{"catalog.types=r7g.16xlarge", "store.max-shard-size=150MB", "max-nodes=20"}
 	p, err := Make(t.Context(), shippedInput(t, typicalRequirements, "valkey", sets...))

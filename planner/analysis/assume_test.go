@@ -145,6 +145,9 @@ func TestAnAssumptionCostsWhatItSays(t *testing.T) {
 }
 
 func TestNotKnowingTheCPUCosts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	q := randomCase{text: twoBillionRecords, typeNames: testCatalog(t)[:1], sets: []string{"storage=dram", "records=1M", "value-size=100B", "reads=12M/s", "writes=0/s"}}
 	a := q.plan(t).Assumptions
 	i := slices.IndexFunc(a, func(a planfile.Assumption) bool { return a.Input == "model.cpu" })
@@ -154,6 +157,9 @@ func TestNotKnowingTheCPUCosts(t *testing.T) {
 }
 
 func TestUncheckedRowsWinOnlyAloud(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	machines := testCatalog(t)[:2]
 	machines[0].Confidence = catalog.Uncertain
 	p := randomCase{text: twoBillionRecords, typeNames: machines, sets: []string{"records=100M"}}.plan(t)

@@ -61,6 +61,9 @@ func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
 }
 
 func TestTrafficFollowsProviderAndLayout(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	f := func(replication, clients, xdr float64, sets ...string) *planfile.Plan {
 		t.Helper()
 		p := planWithCatalogs(t, threeZones, append([]string{"catalog.types=i4i.4xlarge"}, sets...)...)
@@ -127,6 +130,9 @@ func TestASmallCacheGetsSmallMachines(t *testing.T) {
 }
 
 func TestNetworkDisksAreProvisionedForTheLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	const archive = "version: 1\nnamespaces: [{name: a, storage: flash, records: 20M, value-size: 10kB, reads: 500/s, writes: 100/s}]\n"
 	quiet := planWithCatalogs(t, archive, "catalog.types=r7g.large").Best()
 	// Of three nodes, two hold a whole replica of 202 GB after a failure. That is 65 % of 290 GiB.

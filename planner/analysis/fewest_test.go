@@ -57,6 +57,9 @@ func TestTypesWithoutAPriceHideNoPrice(t *testing.T) {
 
 // A budget that pays for the answer without it leaves the answer as it is.
 func TestABudgetThatIsEnoughChangesNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	q := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=256"}, typeNames: testCatalog(t)[:1]}
 	free := q.plan(t).Best()
 	if free == nil || free.Nodes <= plan.ExactUpTo {

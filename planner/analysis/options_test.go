@@ -267,6 +267,9 @@ func TestGrowthWithoutAHorizonAddsAYear(t *testing.T) {
 }
 
 func TestAMuchSmallerClusterForLittleMoreIsShown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	const cache = `version: 1
 namespaces: [{name: c, records: 80M, value-size: 1200B, key-bytes: 48, reads: 180k/s, writes: 20k/s, peak-factor: 2, expiring-share: 100%}]

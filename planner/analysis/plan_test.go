@@ -234,6 +234,9 @@ func TestNothingFeasibleIsAnAnswer(t *testing.T) {
 
 // Whatever the answer is, a harder question never has a smaller one.
 func TestHarderRequirementsNeverNeedFewerNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	f := func(base []string, harder ...string) {
 		t.Helper()
@@ -341,6 +344,9 @@ func TestUncertaintyNeedsNoFewerAndShowsInTheTornado(t *testing.T) {
 }
 
 func TestTrapsGiveAnAnswerOrAReason(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	f := func(feasible bool, reason string, sets ...string) {
 		t.Helper()
 		p := cachedPlan(t, flashRequirements, sets...)

@@ -161,6 +161,9 @@ func TestHarderQuestionsNeverNeedFewerNodes(t *testing.T) {
 
 // TestMoreOfAMachineNeverNeedsMoreNodes asks the same of machines at random.
 func TestMoreOfAMachineNeverNeedsMoreNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	for seed := range uint64(numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 7))
