@@ -19,7 +19,7 @@ var releasingScenarios = []scenario{
 }
 
 // releasingSeed marks a seed for which dataWorldOn configures releases.
-const releasingSeed = 1 << 52
+const releasingSeed = 1 << 51
 
 func withReleases(run dataScenario) dataScenario {
 	return func(seed uint64, log func(string)) (*Data, int, error) { return run(seed|releasingSeed, log) }
