@@ -69,7 +69,8 @@ func TestAForwardedReplaceKeepsTheSet(t *testing.T) {
 		i++
 		key.Value = record.Int(i)
 		d, _ = key.Digest()
-		return len(a.View().Members) == 2 && b.namespaces[0].Routes.Serves(d.Partition()) && !a.namespaces[0].Routes.Serves(d.Partition()) &&
+		return len(a.View().Members) == 2 && b.namespaces[0].Routes.Serves(d.Partition()) &&
+			!a.namespaces[0].Routes.Serves(d.Partition()) &&
 			len(b.View().Members) == 2 && own.Put(t.Context(), key, []record.Bin{{Name: "a", Value: record.Int(1)}}) == nil
 	})
 	head := message.Head{Info2: message.Write, Info3: message.CreateOrReplace, Timeout: 60_000, Fields: 2, Ops: 1}
