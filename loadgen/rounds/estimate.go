@@ -14,37 +14,47 @@ import (
 const (
 	// numPeriods is the number of consecutive periods into which the slices of a load are divided to measure the drift.
 	numPeriods = 5
+	// One in outlierDivisor slices at each end of the range counts as an outlier.
+	outlierDivisor = 5
 	// infiniteUS stands for an infinite latency in the statistics. No operation of a slice may take that long.
 	infiniteUS = 60e6
 )
 
-// medianEstimate returns the median of values, which are positive and in the order of their measurement.
+// robustEstimate returns the winsorized geometric mean of values, which are positive and in the order of their
+// measurement. A stall does not move it, and unlike the median it does not jump when a machine has two speeds. It is
+// computed on logarithms, because a change in the machine's speed multiplies times and rates.
 //
-// The interval is the 95 % prediction interval for the median of one more of numPeriods periods. It does not assume that
-// drift averages out: a repetition may differ from these rounds as much as one period differs from another. The
-// statistics are computed on logarithms, because a change in the machine's speed multiplies times and rates.
-func medianEstimate(values []float64) result.Estimate {
-	n := min(len(values), numPeriods)
-	logs := make([]float64, n)
-	for i := range logs {
-		logs[i] = math.Log(median(values[i*len(values)/n : (i+1)*len(values)/n]))
+// The interval is the 95 % prediction interval for the mean of one more of numPeriods periods. It does not assume that
+// drift averages out: a repetition may differ from these rounds as much as one period differs from another.
+func robustEstimate(values []float64) result.Estimate {
+	k := len(values) / outlierDivisor
+	logs := winsorizedLogs(values, k)
+	periods, factor := make([]float64, min(len(logs), numPeriods)), 1.0
+	for i := range periods {
+		periods[i] = stat.Mean(logs[i*len(logs)/len(periods):(i+1)*len(logs)/len(periods)], nil)
 	}
-	factor := 1.0
-	if n > 1 {
-		t := distuv.StudentsT{Sigma: 1, Nu: float64(n - 1)}.Quantile(0.975)
-		factor = math.Exp(t * stat.StdDev(logs, nil) * math.Sqrt(1+1/float64(n)))
+	if n := float64(len(periods)); n > 1 {
+		sd := stat.StdDev(periods, nil) / (1 - 2*float64(k)/float64(len(logs))) // Tukey and McLaughlin's correction for winsorizing
+		factor = math.Exp(distuv.StudentsT{Sigma: 1, Nu: n - 1}.Quantile(0.975) * sd * math.Sqrt(1+1/n))
 	}
-	mid := median(values)
-	return result.Estimate{Value: mid, Low: mid / factor, High: mid * factor, Rounds: len(values)}
+	if len(values) > 2 && len(values) < outlierDivisor { // the interval needs all of so few values, but the mean does not
+		logs = winsorizedLogs(values, 1)
+	}
+	mean := math.Exp(stat.Mean(logs, nil))
+	return result.Estimate{Value: mean, Low: mean / factor, High: mean * factor, Rounds: len(values)}
 }
 
-func median(values []float64) float64 {
+// winsorizedLogs returns the logarithms of values, with the k lowest and the k highest replaced by the nearest other.
+func winsorizedLogs(values []float64, k int) (logs []float64) {
 	sorted := slices.Sorted(slices.Values(values))
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+	for _, v := range values {
+		logs = append(logs, math.Log(min(max(v, sorted[k]), sorted[len(sorted)-1-k])))
+	}
+	return logs
 }
 
-// LimitedBy returns the interference that limited at least half of the slices of a load, and so can move their median.
-// If several kinds did that together, it returns the most frequent one.
+// LimitedBy returns the interference that limited at least half of the slices of a load. If several kinds did that
+// together, it returns the most frequent one.
 func (c *Series) LimitedBy(load float64) (by result.Interference) {
 	samples, count := c.samplesAt(load), map[result.Interference]int{}
 	for _, s := range samples {
@@ -102,29 +112,29 @@ func (c *Series) summarizeLoad(load float64) loadPoint {
 	samples, by := c.samplesAt(load), c.LimitedBy(load)
 	of := func(value func(s *Sample) *float64) *result.Estimate {
 		var values []float64
+		infinite := 0
 		for i := range samples {
-			if v := *cmp.Or(value(&samples[i]), new(infiniteUS)); v > 0 {
-				values = append(values, v)
+			if v := value(&samples[i]); v == nil {
+				values, infinite = append(values, infiniteUS), infinite+1
+			} else if *v > 0 {
+				values = append(values, *v)
 			}
+		}
+		if infinite > len(samples)/outlierDivisor {
+			return nil
 		}
 		var e result.Estimate
 		if len(values) > 0 {
-			e = medianEstimate(values)
+			e = robustEstimate(values)
 		}
 		e.LimitedBy = by
 		return &e
 	}
 	latency := func(kind func(s *Sample) Percentiles) result.Latency {
-		l := result.Latency{
+		return result.Latency{
 			P50: of(func(s *Sample) *float64 { return kind(s).P50US }),
 			P99: of(func(s *Sample) *float64 { return kind(s).P99US }),
 		}
-		for _, e := range []**result.Estimate{&l.P50, &l.P99} {
-			if (*e).Value >= infiniteUS/2 {
-				*e = nil
-			}
-		}
-		return l
 	}
 	p := loadPoint{
 		load:       load,

@@ -12,19 +12,21 @@ import (
 	"headroom/workloads/expect"
 )
 
-func TestAnEstimateIsAMedianWithThePredictionIntervalOfItsPeriods(t *testing.T) {
+func TestAnEstimateIsAWinsorizedMeanWithThePredictionIntervalOfItsPeriods(t *testing.T) {
 	f := func(value, margin float64, values ...float64) {
 		t.Helper()
 		want := result.Estimate{Value: value, Low: value / math.Exp(margin), High: value * math.Exp(margin), Rounds: len(values)}
-		expect.Deep(t, fmt.Sprint(values), medianEstimate(values), want)
+		expect.Deep(t, fmt.Sprint(values), robustEstimate(values), want)
 	}
 	// The margin is t * sd * sqrt(1 + 1/n). Student's t has closed forms for 1 and 2 degrees of freedom.
 	f(200, 0, 200)
-	f(250, math.Tan(0.475*math.Pi)*math.Sqrt2*math.Ln2*math.Sqrt(1.5), 100, 400)
+	f(200, math.Tan(0.475*math.Pi)*math.Sqrt2*math.Ln2*math.Sqrt(1.5), 100, 400)
 	f(200, 0.95*math.Sqrt(2/(1-0.95*0.95))*math.Ln2*math.Sqrt(4.0/3), 100, 200, 400)
-	// The same values are stalls if they are scattered, and drift if they are consecutive.
-	f(1, 0, 1, 1, 9, 1, 9, 1, 1, 1, 1, 9, 1, 1, 1, 1, 1)
-	f(1, 2.7764451051978*math.Log(9)/math.Sqrt(5)*math.Sqrt(1.2), 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 9, 9, 9)
+	f(200, 0.95*math.Sqrt(2/(1-0.95*0.95))*math.Log(10)*math.Sqrt(4.0/3), 20, 200, 2000)
+	f(1, 0, 1, 1, 900, 900, 1, 1, 1, 1, 1, 900, 1, 1, 0.1, 1, 1) // stalls
+	// The same values are noise if they alternate, and drift if they are consecutive.
+	f(2, 0, 1, 4, 1, 4, 1, 4, 1, 4, 1, 4)
+	f(2, 2.7764451051978*math.Ln2/0.6*math.Sqrt(1.2), 1, 1, 1, 1, 1, 4, 4, 4, 4, 4)
 
 	a := &result.Estimate{Value: 20, Low: 10, High: 30, Rounds: 5}
 	b := &result.Estimate{Value: 2, Low: 1, High: 4, Rounds: 3, LimitedBy: result.BySteal}
@@ -35,7 +37,7 @@ func TestAnEstimateIsAMedianWithThePredictionIntervalOfItsPeriods(t *testing.T) 
 		[]*result.Estimate{want, want, nil})
 }
 
-func TestInterferenceCountsIfItCanMoveTheMedian(t *testing.T) {
+func TestInterferenceCountsFromHalfOfTheSlices(t *testing.T) {
 	var c Series
 	for _, by := range []result.Interference{result.BySteal, "", result.ByGenerator, result.ByGenerator, "", "", ""} {
 		c.Samples = append(c.Samples, Sample{LimitedBy: by})
@@ -126,7 +128,7 @@ func TestEveryDeviceTypeShowsItsOwnResultsAndTheMachinesDelay(t *testing.T) {
 	expect.Deep(t, "curves, and the delay in memory", []any{len(curves), curves[0].Summary.MachineP99US}, []any{2, exactly(70)})
 }
 
-func TestALatencyIsInfiniteIfHalfOfItsSlicesFail(t *testing.T) {
+func TestALatencyIsInfiniteIfMoreThanAFifthOfItsSlicesFail(t *testing.T) {
 	c := memorySeries()
 	c.Samples[0].CPUUS, c.Samples[0].LimitedBy, c.Samples[1].LimitedBy = 0, result.ByGenerator, result.BySteal
 	c.Samples = append(c.Samples, Sample{Step: Step{Load: 1000}, All: Percentiles{P50US: new(0.0)}})
@@ -136,8 +138,8 @@ func TestALatencyIsInfiniteIfHalfOfItsSlicesFail(t *testing.T) {
 	expect.Deep(t, "unknown CPU time", got.Summary.CPUUS, (*result.Estimate)(nil))
 	expect.Deep(t, "limits", []any{got.Points[1].LimitedBy, got.Points[2].LimitedBy, got.Points[2].Closed},
 		[]any{result.BySteal, result.ByGenerator, true})
-	c.Samples = append(c.Samples, c.Samples[2])
-	expect.Deep(t, "one of three slices failed", Summarize([]Series{c}, Limits{}, 0)[0].Summary.P99US.Value, 200.0)
+	c.Samples = append(c.Samples, c.Samples[2], c.Samples[2], c.Samples[2])
+	expect.Deep(t, "one of five slices failed", Summarize([]Series{c}, Limits{}, 0)[0].Summary.P99US.Value, 200.0)
 	limits := Limits{ReadP99US: 10, WriteP99US: 20}
 	expect.Deep(t, "hold", []bool{limits.metBy(new(10.0), new(20.0)), limits.metBy(new(11.0), new(5.0)), limits.metBy(new(5.0), new(21.0))},
 		[]bool{true, false, false})

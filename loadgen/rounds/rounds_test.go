@@ -3,6 +3,7 @@ package rounds
 import (
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -85,13 +86,13 @@ func TestARepetitionFallsInsideTheIntervalDespiteDriftAndStalls(t *testing.T) {
 				inside++
 			}
 		}
-		if inside/pairs < minInside || median(spreads) > maxSpread {
-			t.Errorf("%+v: %.0f of %d repetitions fell inside intervals with a median factor of %.2f", m, inside, pairs, median(spreads))
+		if slices.Sort(spreads); inside/pairs < minInside || spreads[pairs/2] > maxSpread {
+			t.Errorf("%+v: %.0f of %d repetitions fell inside intervals with a median factor of %.2f", m, inside, pairs, spreads[pairs/2])
 		}
 	}
 	f(machine{noise: 0.05}, 0.95, 1.12)
 	f(machine{noise: 0.05, stalls: 0.05}, 0.95, 1.12)
-	f(machine{noise: 0.03, drift: 0.01}, 0.8, 1.15)
+	f(machine{noise: 0.03, drift: 0.01}, 0.85, 1.2)
 }
 
 func TestAPersistentLimitGivesBoundsAndNoVerdict(t *testing.T) {

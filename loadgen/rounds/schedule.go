@@ -1,5 +1,5 @@
 // Package rounds compares configurations on a machine whose speed drifts. The configurations take turns in many short
-// slices. Each result is the median of its slices, and its interval comes from the drift during the rounds.
+// slices. Each result is a robust mean of its slices, and its interval comes from the drift during the rounds.
 //
 // The package is pure: it starts no process and reads no clock. The caller supplies the function
 // that measures one slice.
@@ -100,7 +100,7 @@ const (
 	// Each round measures the maximum throughput and StatedLoad. The other loads and the probes take turns, so that each
 	// is measured in one of rotation rounds.
 	rotation = 3
-	// MinRounds is the minimum number of rounds. It gives every load three slices, so that one stall moves no median.
+	// MinRounds is the minimum number of rounds. It gives every load three slices, so that one stall moves no result.
 	MinRounds = 3 * rotation
 	// minPreciseRounds is the minimum number of rounds whose precision can end the measurement. Fewer would show too
 	// little of the machine's drift.

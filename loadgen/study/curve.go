@@ -1,15 +1,17 @@
 package study
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
+
+	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/pace"
@@ -136,7 +138,7 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 		if err != nil {
 			return rounds.Sample{}, err
 		}
-		return rounds.Sample{All: percentilesOf(all)}, nil
+		return rounds.Sample{All: rounds.Percentiles{P50US: all.Response.P50, P99US: all.Response.P99OrMax()}}, nil
 	}
 	if err := c.openSessions(ctx, i); err != nil {
 		return rounds.Sample{}, err
@@ -158,11 +160,12 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 	if err := checkSlice(&t.Summary, c.sawInterference); err != nil {
 		return rounds.Sample{}, fmt.Errorf("%w; see %s", err, t.Dir)
 	}
-	sample := sampleOf(t)
+	sample, err := sampleOf(t.Dir)
+	sample.CPUUse, sample.LimitedBy = t.CPUUse, t.Interference()
 	// The write queues can absorb a whole slice, so the time until they are empty counts toward its throughput.
 	loaded := o.Warmup + length
 	sample.OpsPerSec *= float64(loaded) / float64(loaded+s.DrainDevices(ctx))
-	return sample, nil
+	return sample, err
 }
 
 // checkSlice returns an error if the audit found wrong data or no operation of a closed loop succeeded. If the nodes
@@ -178,36 +181,64 @@ func checkSlice(s *result.Summary, starved bool) error {
 	return nil
 }
 
-// sampleOf returns the results of a finished slice.
-func sampleOf(t *experiment.Trial) rounds.Sample {
-	s := &t.Summary
-	out := rounds.Sample{Dir: t.Dir, OpsPerSec: s.AchievedOpsPerSec, All: percentilesOf(&s.All), Reads: rounds.NoOperations(),
-		Writes: rounds.NoOperations(), DeviceReadsPerGet: s.DeviceReadsPerGet, CPUUse: t.CPUUse, LimitedBy: t.Interference()}
-	if out.OpsPerSec > 0 {
-		out.CPUUS = 1e6 * busyNodeCores(t.Dir) / out.OpsPerSec
+// sampleOf returns the results of the slice whose run folder is dir.
+func sampleOf(dir string) (rounds.Sample, error) {
+	r, err := result.Open(dir)
+	if err != nil {
+		return rounds.Sample{}, err
 	}
-	for name, op := range s.Operations {
-		worst := &out.Writes
+	var all, reads, writes responseTimes
+	for name, op := range r.Summary.Operations {
+		h, err := r.Histogram(name, result.Response)
+		if err != nil {
+			return rounds.Sample{}, err
+		}
+		kind := &writes
 		if name == workloads.Get.String() {
-			worst = &out.Reads
+			kind = &reads
 		}
-		if p := percentilesOf(&op); op.Count > 0 && worst.P99US != nil && (p.P99US == nil || *p.P99US > *worst.P99US) {
-			*worst = p
-		}
+		kind.add(h, op.Count)
+		all.add(h, op.Count)
 	}
-	return out
+	out := rounds.Sample{Dir: dir, OpsPerSec: r.Summary.AchievedOpsPerSec, DeviceReadsPerGet: r.Summary.DeviceReadsPerGet,
+		All: all.percentiles(), Reads: reads.percentiles(), Writes: writes.percentiles()}
+	if out.OpsPerSec > 0 {
+		out.CPUUS = 1e6 * busyNodeCores(r) / out.OpsPerSec
+	}
+	return out, nil
 }
 
-func percentilesOf(op *result.Operation) rounds.Percentiles {
-	return rounds.Percentiles{P50US: cmp.Or(op.Response.P50, op.Response.P99OrMax()), P99US: op.Response.P99OrMax()}
+// responseTimes holds count operations. Those that are not in the histogram have failed.
+type responseTimes struct {
+	hist  *hdr.Histogram
+	count int64
+}
+
+func (t *responseTimes) add(h *hdr.Histogram, count int64) {
+	if t.hist == nil {
+		t.hist = result.NewHistogram()
+	}
+	t.hist.Merge(h)
+	t.count += count
+}
+
+// percentiles returns the percentiles even of few operations, because a result combines many slices. The maximum in
+// their place would overstate it.
+func (t *responseTimes) percentiles() rounds.Percentiles {
+	if t.count == 0 {
+		return rounds.NoOperations()
+	}
+	at := func(p float64) *float64 {
+		if ns, _ := result.Quantile(t.hist, t.count-t.hist.TotalCount(), p); !math.IsInf(ns, 0) {
+			return new(ns / 1e3)
+		}
+		return nil
+	}
+	return rounds.Percentiles{P50US: at(0.5), P99US: at(0.99)}
 }
 
 // busyNodeCores returns the total CPU use of the nodes of a slice in cores, or 0 if it is unknown.
-func busyNodeCores(dir string) (cores float64) {
-	r, err := result.Open(dir)
-	if err != nil {
-		return 0
-	}
+func busyNodeCores(r *result.Run) (cores float64) {
 	for _, samples := range r.Nodes {
 		if len(samples) != 2 || !(samples[0].CPUSec > 0 && samples[1].CPUSec > 0 && samples[1].TSec > samples[0].TSec) {
 			return 0

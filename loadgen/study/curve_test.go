@@ -2,51 +2,54 @@ package study
 
 import (
 	"fmt"
+	"math"
 	"testing"
 	"time"
 
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
+	"headroom/loadgen/rounds"
 	"headroom/workloads"
 	"headroom/workloads/expect"
 )
 
-func TestASampleHasTheWorstLatencyOfReadsAndOfWrites(t *testing.T) {
-	op := func(p99 *float64) result.Operation {
-		return result.Operation{Count: 1, Response: result.Percentiles{P99: p99}}
+func TestASampleHasThePercentilesOfReadsAndOfWrites(t *testing.T) {
+	dir := t.TempDir()
+	w, err := result.Create(dir)
+	must(t, err)
+	s := &result.Summary{Format: result.Format, AchievedOpsPerSec: 1000,
+		Operations: map[string]result.Operation{"get": {Count: 200}, "put": {Count: 200}, "update": {Count: 210}}} // ten updates failed
+	for op := range s.Operations {
+		h := result.NewHistogram()
+		for ms := range int64(200) {
+			must(t, h.RecordValue((ms+1)*1e6))
+		}
+		w.Interval(op, result.Response, h, time.Unix(1, 0), time.Unix(2, 0))
 	}
-	s := &experiment.Trial{Dir: t.TempDir()}
-	s.Summary.Operations = map[string]result.Operation{"get": op(new(900.0)), "put": op(new(4000.0)), "update": op(new(5000.0)), "insert": {}}
-	if got := sampleOf(s); *got.Reads.P99US != 900 || *got.Writes.P99US != 5000 {
-		t.Errorf("p99 of reads %v and of writes %v, want 900 and 5000", *got.Reads.P99US, *got.Writes.P99US)
-	}
-	s.Summary.Operations["put"] = op(nil) // operations failed
-	if got := sampleOf(s); got.Writes.P99US != nil {
-		t.Errorf("p99 of writes %v, want infinite", *got.Writes.P99US)
-	}
+	w.Node("node1", result.NodeSample{Up: true, CPUSec: 5})
+	w.Node("node1", result.NodeSample{Up: true, TSec: 0.5, CPUSec: 5.25})
+	w.Summary(s)
+	must(t, w.Close())
+	got, err := sampleOf(dir)
+	must(t, err)
+	ms := func(us *float64) float64 { return math.Round(*us / 1e3) }
+	expect.Deep(t, "reads, writes, all and CPU time",
+		[]any{ms(got.Reads.P50US), ms(got.Reads.P99US), ms(got.Writes.P50US), got.Writes.P99US == nil, ms(got.All.P50US), got.CPUUS},
+		[]any{100.0, 198.0, 103.0, true, 102.0, 500.0})
+	expect.Deep(t, "no operations", new(responseTimes).percentiles(), rounds.NoOperations())
 }
 
 func TestTheCPUUseOfASliceNeedsBothSamplesOfEveryNode(t *testing.T) {
 	f := func(want float64, second ...result.NodeSample) {
 		t.Helper()
-		dir := t.TempDir()
-		w, err := result.Create(dir)
-		must(t, err)
-		w.Workload([]byte("version: 1"))
-		w.Environment(&result.Environment{})
-		for _, node := range []string{"node1", "node2"} {
-			w.Node(node, result.NodeSample{Up: true, TSec: -0.1, CPUSec: 5})
-		}
-		for i, s := range second {
-			w.Node(fmt.Sprint("node", i+1), s)
-		}
-		w.Summary(&result.Summary{Format: result.Format})
-		must(t, w.Close())
-		expect.Deep(t, "cores", busyNodeCores(dir), want)
+		first := result.NodeSample{TSec: -0.1, CPUSec: 5}
+		r := &result.Run{Nodes: map[string][]result.NodeSample{"a": {first, {TSec: 0.4, CPUSec: 5.25}},
+			"b": append([]result.NodeSample{first}, second...)}}
+		expect.Deep(t, "cores", busyNodeCores(r), want)
 	}
-	f(0.75, result.NodeSample{Up: true, TSec: 0.4, CPUSec: 5.25}, result.NodeSample{Up: true, TSec: 0.9, CPUSec: 5.25})
-	f(0, result.NodeSample{Up: true, TSec: 0.4, CPUSec: 5.25})
-	f(0, result.NodeSample{Up: true, TSec: 0.4, CPUSec: 5.25}, result.NodeSample{TSec: 0.9}) // the node was down
+	f(0.75, result.NodeSample{TSec: 0.9, CPUSec: 5.25})
+	f(0)
+	f(0, result.NodeSample{TSec: 0.9}) // the node was down
 }
 
 func TestAServerThatDoesNothingAnswersEveryOperation(t *testing.T) {

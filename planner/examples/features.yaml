@@ -15,5 +15,5 @@ redundancy:
   fail-nodes: 1
 
 targets:
-  read-p99: 10ms
+  read-p99: 20ms
   write-p99: 20ms

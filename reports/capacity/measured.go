@@ -99,7 +99,7 @@ func measuredNotes(s *planfile.Sizing) []string {
 			display.Plural(r.NodeCores, "core"), len(r.GeneratorCPUs), s.Host)
 	}
 	lines := []string{fmt.Sprintf("%s %s. %s kept up to %d requests in flight. Results are per node core and include the work of all replicas. "+
-		"CPU per op is measured at the maximum throughput. Each value is the median of the rounds, with the 95 %% interval for a repetition.",
+		"CPU per op is measured at the maximum throughput. Each value is a robust mean of the rounds, with the 95 %% interval for a repetition.",
 		display.Plural(r.Nodes, "test node"), where, display.Plural(r.Clients, "client"), r.InFlight)}
 	if slices.ContainsFunc(s.Curves, func(c result.Curve) bool { return c.Summary != nil && c.Summary.MachineP99US != nil }) {
 		lines = append(lines, "The machine's p99 is that of a server that does nothing. It is part of every p99, and no store can lower it.")
