@@ -376,12 +376,5 @@ func (e *Engine) makeIndexDurable() error {
 	if e.log == nil {
 		return nil
 	}
-	mark := e.Mark()
-	if err := cmp.Or(e.Flush(), e.log.saveState()); err != nil {
-		return err
-	}
-	if e.DurableMark() < mark {
-		return ErrDeviceFull // the file system is full
-	}
-	return nil
+	return cmp.Or(e.Flush(), e.log.saveState())
 }

@@ -1,11 +1,14 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"syscall"
 	"testing"
 
 	"headroom/node/disk"
+	"headroom/node/disk/faulty"
 	"headroom/node/record"
 )
 
@@ -97,5 +100,32 @@ func (a *aging) expectOnlyLiveVersionsOnDevice() {
 				a.t.Fatalf("block %d holds the deleted record %x", n, r.digest)
 			}
 		})
+	}
+}
+
+// fillableDevice is a device whose file system can become full.
+type fillableDevice struct {
+	disk.Device
+	full *bool
+}
+
+func (d fillableDevice) WriteAt(p []byte, off int64) error {
+	if *d.full {
+		return syscall.ENOSPC
+	}
+	return d.Device.WriteAt(p, off)
+}
+
+func TestNothingCountsAsDurableOnAFullFileSystem(t *testing.T) {
+	full := false
+	e := open(t, crashConfig(fillableDevice{disk.NewMemory("dev", crashDevice, crashAlign), &full}, faulty.NewDir(), false))
+	putting(t, e, 0, 1, []byte("body"))
+	full = true
+	if err := e.Flush(); !errors.Is(err, ErrDeviceFull) || e.Healthy() != 1 || e.Raid(func() bool { return true }) {
+		t.Errorf("Flush() = %v with %d healthy devices, or a raid has finished; want ErrDeviceFull and one device", err, e.Healthy())
+	}
+	full = false
+	if err := e.Flush(); err != nil || e.DurableMark() < e.Mark() || !e.Raid(func() bool { return true }) {
+		t.Errorf("with free space: Flush() = %v, %d of %d records are durable, or a raid has not finished", err, e.DurableMark(), e.Mark())
 	}
 }

@@ -343,7 +343,7 @@ type bufferPiece struct {
 
 // flush writes the full buffers to the device. If all is set, it also writes the partly filled buffers and syncs, so
 // that all records appended earlier survive a crash. Other flushes may write while it syncs. An error marks the device
-// failed; a full file system is not an error.
+// failed, except for ErrDeviceFull, which means that its file system is full.
 func (v *volume) flush(all bool) error {
 	v.mu.Lock()
 	v.awaitFlushTurnLocked(all)
@@ -370,7 +370,8 @@ func (v *volume) flush(all bool) error {
 		v.markWrittenLocked(pieces)
 	} else if errors.Is(err, syscall.ENOSPC) {
 		v.fileSystemFull = true
-		err = nil
+		v.mu.Unlock()
+		return ErrDeviceFull
 	}
 	v.syncing = v.syncing || sync
 	before := len(v.unsyncedBlockSeqs)

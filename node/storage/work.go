@@ -125,7 +125,8 @@ func (v *volume) needsSync() bool {
 
 // Flush writes all buffers to their devices and syncs them. Afterwards all records
 // that were put before the call survive a crash. The error is that of the first
-// device that has failed; the others are flushed regardless. A device whose records Lost has removed is skipped.
+// device that has failed or whose file system is full (ErrDeviceFull); the others are flushed regardless.
+// A device whose records Lost has removed is skipped.
 func (e *Engine) Flush() (err error) {
 	for _, v := range e.volumes() {
 		if !v.isLost() {

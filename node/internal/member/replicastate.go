@@ -46,14 +46,18 @@ func (s *Space) StoreReplicaStates() error {
 	if err := errors.Join(s.storeSuccessorsLocked(false), s.storeProvenance()); err != nil {
 		return err
 	}
-	if err := s.store.Flush(); err != nil {
-		return err
+	unflushed := s.store.Flush()
+	if unflushed != nil && !errors.Is(unflushed, storage.ErrDeviceFull) {
+		return unflushed
 	}
 	if string(b) != k.storedStates {
 		if err := disk.Rewrite(s.cfg.Dir, statefile.ReplicasName(s.cfg.Name), b); err != nil {
 			return err
 		}
 		k.storedStates = string(b)
+	}
+	if unflushed != nil { // the node keeps serving reads, but the view does not count as stored until a later call
+		return nil
 	}
 	k.storedChangeCount = mark
 	announced := s.Progress().Stored
