@@ -594,10 +594,10 @@ func TestRewritesKeepTheSetAndTheKey(t *testing.T) {
 	})
 }
 
-func TestAKeptTTLIsTheDefaultForANewRecord(t *testing.T) {
+func TestAKeptTTLNeverMakesARecordExpire(t *testing.T) {
 	_, _, c := twoDoors(t, func(c *Config) { c.Namespaces = []NamespaceConfig{{Name: "default", DefaultTTL: 7200}} })
 	runCases(t, c, map[string]func(*subject){
-		"new": func(s *subject) { s.seed(expiresIn(as.TTLDontUpdate)); s.is("g1 2h a:1 s:x") },
+		"new": func(s *subject) { s.seed(expiresIn(as.TTLDontUpdate)); s.is("g1 a:1 s:x") },
 		"existing": func(s *subject) {
 			s.seed(expiresIn(as.TTLDontExpire))
 			s.seed(expiresIn(as.TTLDontUpdate))

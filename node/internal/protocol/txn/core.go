@@ -386,7 +386,7 @@ func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body 
 	if percent, ok := q.ReadTouch(q.Kind); ok && live {
 		return c.computeReadTouch(now, r, percent)
 	}
-	m = record.Meta{Generation: 1, Expiry: c.computeExpiry(now, q.creationTTL(), 0)}
+	m = record.Meta{Generation: 1, Expiry: c.computeExpiry(now, q.TTL, 0)}
 	if live {
 		m.Generation = generationAfter(old.Generation, 1)
 		m.Expiry = c.computeExpiry(now, q.TTL, old.Expiry)

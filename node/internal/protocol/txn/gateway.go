@@ -26,14 +26,6 @@ func (q *Request) putBody(old record.Body) ([]byte, error) {
 	return record.AppendBody(nil, cmp.Or(body.Set(), old.Set()), cmp.Or(body.Key(), old.Key()), slices.Collect(body.All()))
 }
 
-// creationTTL returns the TTL field that applies if q creates its record.
-func (q *Request) creationTTL() uint32 {
-	if q.Gateway && q.TTL == wire.TTLKeep {
-		return wire.TTLDefault
-	}
-	return q.TTL
-}
-
 // needsRecord reports whether a missing record fails q as not found, before its generation is checked.
 func (q *Request) needsRecord() bool {
 	if !q.Gateway || q.Kind != wire.KindOperate {
