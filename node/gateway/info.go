@@ -239,6 +239,11 @@ func (g *Gateway) infoStatistics(string, map[string]string) string {
 // infoTruncate deletes the records of a set, or of a namespace, that were written before
 // now or before lut, in nanoseconds since the Unix epoch.
 func (g *Gateway) infoTruncate(_ string, args map[string]string) string {
+	for key, value := range args { // ignoring a mistyped argument would delete more than intended
+		if key != "" && (value == "" || key != "namespace" && key != "set" && key != "lut") {
+			return "ERROR:4:truncate takes namespace, set and lut, each with a value"
+		}
+	}
 	space := g.namespaceIndex([]byte(args["namespace"]))
 	if space < 0 {
 		return "ERROR:20:no such namespace"

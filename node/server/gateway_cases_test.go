@@ -606,6 +606,18 @@ func TestAKeptTTLNeverMakesARecordExpire(t *testing.T) {
 	})
 }
 
+func TestAMistypedTruncateDeletesNothing(t *testing.T) {
+	_, _, c := twoDoors(t, nil)
+	runCases(t, c, map[string]func(*subject){"kept": func(s *subject) {
+		s.seed()
+		for _, args := range []string{"set=", "sett=other", "set=kept;lutt=1"} {
+			s.check(strings.HasPrefix(s.info("truncate:namespace=default;"+args), "ERROR:4"), "true")
+		}
+		s.check(s.info("truncate:namespace=default;set=other;"), "ok")
+		s.is("g1 a:1 s:x")
+	}})
+}
+
 func TestTheGatewayAcceptsMoreThanAerospike(t *testing.T) {
 	_, _, c := twoDoors(t, nil)
 	runCases(t, c, map[string]func(*subject){
