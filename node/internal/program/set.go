@@ -30,6 +30,9 @@ func setConfigCommand(f *pflag.FlagSet) command.Run {
 			if !ok {
 				return command.Usagef("%q: expected KEY=VALUE", arg)
 			}
+			if _, _, err := (&settingChange{Key: key, Value: value}).applyTo(server.Config{}, 0); err != nil && len(c.Args) > 1 {
+				return fmt.Errorf("%s: %w; nothing was changed", key, err) // the node would apply the settings before this one
+			}
 			changes = append(changes, settingChange{Namespace: *namespace, Key: key, Value: value})
 		}
 		all, _ := f.GetBool("all") // allNodesFlag has defined it

@@ -113,6 +113,8 @@ func TestSetAsksOnATerminalBeforeItLowersALimitBelowTheUsage(t *testing.T) {
 	f(false, "n\n", "set memory-limit=2MiB")
 	f(false, "\n", "set log-level=warn memory-limit=2MiB --all")
 	f(false, "n\n", "set evict-used=8 --namespace default")
+	f(false, "y\n", "set memory-limit=2MiB evict-used=x")
+	f(false, "y\n", "set memory-limit=2MiB evict-usd=80")
 	f(true, "y\n", "set memory-limit=2MiB")
 	f(true, "n\n", "set memory-limit=2MiB --yes")
 	f(true, "n\n", "set memory-limit=2MiB --all >/dev/null")
