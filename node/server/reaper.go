@@ -22,6 +22,7 @@ const (
 
 // runReaper removes expired records and old tombstones, a few partitions at a time,
 // until ctx ends. It requests a release of the tombstones when they take too much space, and then visits all partitions.
+// It also visits them all if expired records fill a namespace.
 func (n *Node) runReaper(ctx context.Context) {
 	next, released := 0, uint64(1)
 	runEvery(ctx, reapInterval, func() {
@@ -33,6 +34,9 @@ func (n *Node) runReaper(ctx context.Context) {
 		} else if slices.ContainsFunc(n.namespaces, (*namespace).needsRelease) {
 			n.core.ReleaseTombstones()
 		}
+		if n.core.Clock.State().Lead <= 0 && slices.ContainsFunc(n.namespaces, (*namespace).isFilledByDeadRecords) {
+			count = cluster.Partitions
+		}
 		for range count {
 			for _, ns := range n.namespaces {
 				if ns.Reaper.HasTTLsOrTombstones() && ctx.Err() == nil {
@@ -42,6 +46,17 @@ func (n *Node) runReaper(ctx context.Context) {
 			next = (next + 1) % cluster.Partitions
 		}
 	})
+}
+
+// isFilledByDeadRecords reports whether the namespace is nearly full, and a pass would remove a good part of its records.
+func (ns *namespace) isFilledByDeadRecords() bool {
+	const minDeadDivisor = 32
+	st := ns.store.Stats()
+	if fullnessOf(ns.currentConfig(), st, ns.store.Devices()) == hasFreeSpace {
+		return false
+	}
+	_, dead := ns.Reaper.CountRecords()
+	return dead-st.Obsolete > st.Records/minDeadDivisor
 }
 
 // needsRelease reports whether the namespace has enough tombstones to request their release.

@@ -122,6 +122,24 @@ func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
 	}
 }
 
+func TestExpiredRecordsFreeAFullNamespaceAtOnce(t *testing.T) {
+	inBubbleWith(t, 1, smallIndex(t, false), func(b *bubble) {
+		time.Sleep(5 * time.Minute) // of the bubble; the node trusts its clock
+		bins, began := []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 1000))}}, time.Now()
+		put := func(i int) error { return b.c.Put(b.t.Context(), counterKey("s", i), bins, client.WithTTL(10*time.Second)) }
+		count := 0
+		for put(count) == nil {
+			count++
+		}
+		time.Sleep(15*time.Second - time.Since(began))
+		for i := range count / 2 {
+			if err := put(count + i); err != nil || count < 100 {
+				b.t.Fatalf("record %d after %d have expired: %v", i, count, err)
+			}
+		}
+	})
+}
+
 // lastMessage is a log that remembers its last line about space.
 type lastMessage struct {
 	mu   sync.Mutex

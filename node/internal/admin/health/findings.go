@@ -68,6 +68,9 @@ func findFullNamespaces(before, now *Round) []Finding {
 			if ns.TombstoneCause != "" {
 				used += "; " + ns.TombstoneCause
 			}
+			if l.Status.Clock.ExpiryHeld && ns.DeadRecords > 0 {
+				used += fmt.Sprintf("; %d expired records stay until the node trusts its clock, as after a restart of all nodes", ns.DeadRecords)
+			}
 			f := Finding{
 				urgencyWeight: 50,
 				Cause:         "nearly-full",
