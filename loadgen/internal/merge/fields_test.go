@@ -36,7 +36,7 @@ var summaryRules = map[rule]string{
 		Audit.StaleReplicaReads All.Count All.OK All.Failed All.InDoubt All.NotFound`,
 	highest: `DurationSec Audit.StaleAgeMaxMS Generator.LoadSec Generator.StealPct Generator.GCPauseMaxUS
 		Generator.SchedP99US Generator.WallStepMS Generator.WorstLaneLatenessUS Generator.LocalNodes`,
-	ofFirstShard: `Format Started Target Workload Loop Faults Conflicts Servers Driver Device
+	ofFirstShard: `Format Started Slice Target Workload Loop Faults Conflicts Servers Driver Device
 		Generator.Seed Generator.Arrivals Generator.WarmupSec Generator.DeadlineMS Generator.ThinkMS Generator.Precise`,
 	cleared: `Incomplete Shard Steady SLO Use NothingFromSec Delivered
 		Generator.CalibratedOpsPerSec Generator.InFlightSamples Generator.LittleResidual
