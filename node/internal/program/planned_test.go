@@ -94,7 +94,8 @@ func drawLoad(s scenario, seed uint64) *plannedLoad {
 	case s.flash && (s.updates || s.deletes > 0):
 		size = between(3000, 5000) // so that the load overwrites the whole device in time
 	case s.flash && s.ttl[0] > 0:
-		size = between(500, 3000) // below a few kB/s, flush padding leaves every block sparse
+		size = between(250, 750) // below a few kB/s, flush padding leaves every block sparse
+		l.records *= 4           // a partition without live records frees its dead ones at once, which no real namespace benefits from
 	}
 	l.sizes = [2]int{int(size), int(size * between(1, 3))}
 	if !s.flash {
