@@ -165,6 +165,7 @@ func TestLoadsAreRoundSharesOfTheThroughput(t *testing.T) {
 	f(1, 7600, []float64{0, 500, 2000, 8000}, []float64{0, 95, 500, 1500}) // too slow to lower the common load
 	f(10, 2000, []float64{0, 500, 2000, 8000}, []float64{0, 250, 2000})
 	f(10, 9000, []float64{0, 500, 2000, 8000}, []float64{0, 300, 2000, 4800}) // at most 60 % of memory
+	f(2, 45_000, []float64{0, 500, 2000, 8000}, []float64{0, 300, 2000, 4800})
 }
 
 // stepsOf runs rounds whose slices take a second, and returns each slice as "series/round/load".
@@ -187,7 +188,10 @@ func TestTheOrderOfSlices(t *testing.T) {
 	f := func(grouped bool, want string) {
 		t.Helper()
 		series := []Series{{Cores: 1}, {Cores: 1, Role: Baseline}, {Cores: 1, Role: Probe}}
-		steps := stepsOf(t, Config{Shares: []float64{0.5}, Grouped: grouped}, series, func(*Sample) {})
+		var reported []int
+		cfg := Config{Shares: []float64{0.5}, Grouped: grouped, OnRound: func(round int) { reported = append(reported, round) }}
+		steps := stepsOf(t, cfg, series, func(*Sample) {})
+		expect.Deep(t, "reported rounds", reported[:2], map[bool][]int{false: {1, 2}, true: {1, 4}}[grouped])
 		expect.Deep(t, "slices", strings.Join(steps[:strings.Count(want, " ")+1], " "), want)
 		for _, c := range series {
 			expect.Deep(t, "a complete series", c.Validate(), nil)
