@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"headroom/planner/model"
@@ -26,6 +27,9 @@ type opLatency struct {
 	source       LatencySource
 	unreplicated bool       // the measured operations had no replica to wait for
 	deviceTime   model.Dist // the time of a device request that the measurement lacks, in microseconds
+	// precision is the part of the sampled error, on a logarithmic scale, that this operation does not have. Reads and
+	// writes share one sample, which is as wide as the less precise of them.
+	precision float64
 }
 
 // latencyModel holds the parts of the latency prediction that are the same for all machines and samples.
@@ -33,6 +37,7 @@ type latencyModel struct {
 	read, write    opLatency
 	commit         float64 // the mean seconds of a write and its sync, if write.deviceTime includes a sync
 	valueBytes     float64 // the largest value in the model's runs
+	p99Error       float64 // the larger relative error of the measured p99 of reads and of writes
 	awaitsReplicas bool
 }
 
@@ -73,6 +78,13 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 			t.write.deviceTime = dev.Read // a read stands in for a commit whose cost is unknown
 		}
 	}
+	read, write := t.withoutDefaults(t.read.Error(), t.write.Error())
+	t.p99Error = max(m.Errors.P99, read, write)
+	for _, op := range []*opLatency{&t.read, &t.write} {
+		if op.source > IdleLatency && t.p99Error > 0 {
+			op.precision = 1 - math.Log1p(max(m.Errors.P99, op.Error()))/math.Log1p(t.p99Error)
+		}
+	}
 	return t
 }
 
@@ -110,14 +122,15 @@ func (t *latencySample) seconds(op *opLatency, percentile int, load nodeLoad) fl
 	} else if !op.deviceTime.IsZero() {
 		device = op.deviceTime.Quantile(model.Quantiles[percentile]) * model.Slowdown(load.device)
 	}
+	factor := math.Pow(t.errorFactor, 1-op.precision)
 	if t.end == 0 {
-		return 1e-6 * t.errorFactor * (op.At(percentile, share) + device)
+		return 1e-6 * factor * (op.At(percentile, share) + device)
 	}
-	low, high := op.P99Range(share, t.errorFactor)
+	low, high := op.P99Range(share, factor)
 	if t.end == lowEnd {
-		return 1e-6 * (low + device/t.errorFactor)
+		return 1e-6 * (low + device/factor)
 	}
-	return 1e-6 * (high + device*t.errorFactor)
+	return 1e-6 * (high + device*factor)
 }
 
 // latencyAt returns a percentile of reads and of writes in seconds, with the round trips between zones.

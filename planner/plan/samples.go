@@ -213,8 +213,7 @@ func newModelErrors(m *model.Model, t *latencyModel) modelErrors {
 	one := model.Point(1)
 	e := modelErrors{CPU: one.Widen(m.Errors.Throughput), Latency: one, Memory: one.Widen(m.Errors.Bytes)}
 	if t.isMeasured() {
-		read, write := t.withoutDefaults(t.read.Error(), t.write.Error())
-		e.Latency = one.Widen(max(m.Errors.P99, read, write))
+		e.Latency = one.Widen(t.p99Error)
 	}
 	return e
 }
