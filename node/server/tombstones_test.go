@@ -126,7 +126,9 @@ func TestExpiredRecordsFreeAFullNamespaceAtOnce(t *testing.T) {
 	inBubbleWith(t, 1, smallIndex(t, false), func(b *bubble) {
 		time.Sleep(5 * time.Minute) // of the bubble; the node trusts its clock
 		bins, began := []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 1000))}}, time.Now()
-		put := func(i int) error { return b.c.Put(b.t.Context(), counterKey("s", i), bins, client.WithTTL(10*time.Second)) }
+		put := func(i int) error {
+			return b.c.Put(b.t.Context(), counterKey("s", i), bins, client.WithTTL(10*time.Second))
+		}
 		count := 0
 		for put(count) == nil {
 			count++
