@@ -23,21 +23,32 @@ func SizingOutput(p *planfile.Plan, detail Detail) *page.Document {
 		addText(d, answerHeading(newSource(p)), "No option meets the requirements.")
 	}
 	addText(d, slices.Concat(sizingAlerts(s), describeInfeasibleDevices(s))...)
+	var verdict []string
 	if p.Verification != nil {
-		addText(d, verdictLines(p)...)
+		verdict = verdictLines(p)
 	} else if p.Best() != nil {
-		addText(d, "Verification: not run; --verbose gives the reason.")
+		verdict = []string{"Verification: not run; --verbose gives the reason."}
 	}
+	answer := slices.Clone(d.Sections)
+	addText(d, verdict...)
 	if detail.Verbose {
 		addSizingDetails(d, p)
 		return d
 	}
-	if t := measuredTable(s); t != nil {
-		d.Place(page.Bare, "measured", "", t)
-		if countLines(d) > maxSizingLines {
-			t.Notes = page.NotesHidden
-		}
+	t := measuredTable(s)
+	if t == nil {
+		return d
 	}
+	// If the output is too long, the notes of the table are omitted first, and then the end of the verdict.
+	withoutTable := countLines(d)
+	d.Place(page.Bare, "measured", "", t)
+	if countLines(d) > maxSizingLines {
+		t.Notes = page.NotesHidden
+	}
+	tableLines := countLines(d) - withoutTable
+	d.Sections = answer
+	addTextWithinLimit(d, maxSizingLines-tableLines, verdict)
+	d.Place(page.Bare, "measured", "", t)
 	return d
 }
 

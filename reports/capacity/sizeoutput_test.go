@@ -112,3 +112,17 @@ func TestOptionsOnMeasuredDevicesTakeOneLineEach(t *testing.T) {
 	}
 	wantAll(t, text, "Headroom on network disk", "on local flash (Google Cloud)")
 }
+
+func TestSizeShortensALongVerdict(t *testing.T) {
+	p := disturbedSizing(t)
+	for i := range 40 {
+		p.Verification.Checks = append(p.Verification.Checks,
+			planfile.Check{Name: fmt.Sprint("a resource with the number ", i), Verdict: planfile.Confirmed})
+	}
+	d := SizingOutput(p.Plan, Detail{})
+	text := plainText(t, d)
+	if n := countLines(d); n > maxSizingLines {
+		t.Errorf("%d lines, want at most %d:\n%s", n, maxSizingLines, text)
+	}
+	wantAll(t, text, "Verification: ", "--verbose", "p99")
+}
