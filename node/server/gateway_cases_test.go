@@ -12,7 +12,7 @@ import (
 	"github.com/aerospike/aerospike-client-go/v8/types"
 )
 
-// The expected results in this file are those of Aerospike Community Edition 8.1.0.3, except in the tests of the
+// The expected results in this file are derived from answers of Aerospike Community Edition 8.1.0.3, except for the
 // differences that docs/aerospike-clients.md lists.
 
 // subject is one record under test, in a set of its own. Its methods fail the test unless an operation has the wanted
