@@ -83,6 +83,11 @@ func inBubbleWith(t *testing.T, n int, with func(id byte, c *Config), f func(b *
 			t.Fatal(err)
 		}
 		defer b.net.sim.Close()
+		defer func() { // also after a failure: a goroutine left in the bubble would panic, and end all tests
+			for _, n := range b.nodes {
+				n.Close()
+			}
+		}()
 		for h := byte(1); int(h) <= n; h++ {
 			b.start(h, h, n)
 		}
@@ -95,11 +100,8 @@ func inBubbleWith(t *testing.T, n int, with func(id byte, c *Config), f func(b *
 		if err != nil {
 			t.Fatal(err)
 		}
+		defer b.c.Close()
 		f(b)
-		b.c.Close()
-		for _, n := range b.nodes {
-			n.Close()
-		}
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"headroom/node/record"
@@ -58,6 +59,7 @@ func compressedOnNode1(t *testing.T) func(byte, *Config) {
 
 func (b *bubble) dictionaryFiles() []string {
 	files, _ := filepath.Glob(filepath.Join(b.nodes[1].cfg.DataDir, "*dictionaries*"))
+	files = slices.DeleteFunc(files, func(f string) bool { return filepath.Ext(f) == ".new" }) // a write in flight
 	if len(files) != 2 {
 		b.t.Fatalf("dictionary files %q, want two", files)
 	}
