@@ -66,8 +66,10 @@ func Read(path string, limit int64) ([]byte, error) {
 }
 
 func readRaw(path string, limit int64) ([]byte, error) {
-	from := os.Stdin
-	if path != Stdin {
+	var from io.Reader
+	if path == Stdin {
+		from = os.Stdin
+	} else {
 		f, err := os.Open(path)
 		if err != nil {
 			return nil, withFileName(path, err)
