@@ -21,8 +21,8 @@ const (
 type Point struct{ At, Value float64 }
 
 // Trend returns a range for the growth of a series per second. The range covers the slope of each half of the
-// series, and the overall slope plus or minus three standard errors. Its low end is positive only if both halves rise
-// and the total rise exceeds noise. Trend reports false if there are too few points.
+// series, and the overall slope plus or minus three standard errors. Its low end is positive only if each half rises by
+// more than its share of noise, so a single step is no growth. Trend reports false if there are too few points.
 func Trend(points []Point, noise float64) (model.Triple, bool) {
 	n := len(points)
 	if n < MinTrendPoints || points[n-1].At <= points[0].At {
@@ -30,10 +30,10 @@ func Trend(points []Point, noise float64) (model.Triple, bool) {
 	}
 	slope, stdErr := fitLine(points)
 	early, _ := fitLine(points[:n/2+1])
-	late, _ := fitLine(points[(n-1)/2:])
+	late, _ := fitLine(points[n/2:])
 	floor := noise / (points[n-1].At - points[0].At)
 	low, high := trendLowFactor*min(early, late, slope-3*stdErr), trendHighFactor*max(early, late, slope+3*stdErr)
-	if low <= 0 || slope <= floor {
+	if low <= 0 || min(early, late) <= floor {
 		return model.Triple{P90: max(high, floor)}, true
 	}
 	return model.Triple{P10: low, P50: slope, P90: high}, true

@@ -25,11 +25,30 @@ func TestRangeOfATrend(t *testing.T) {
 	f(23, model.Between(0.75*4, 4, 1.35*4), 50, 58, 66, 74)
 	f(24, model.Between(0, 0, 1.35*4), 50, 58, 66, 74) // no more than the noise
 	f(60, model.Between(0, 0, 10), 74, 66, 58, 50)
-	// The residuals are 1, -1, -1 and 1, so the standard error is sqrt(4/2/20). The halves have slopes of 9.5 and 10.5.
-	f(0, model.Between(0.75*(10-3*math.Sqrt(0.1)), 10, 1.35*(10+3*math.Sqrt(0.1))), 1, 19, 39, 61)
+	// The residuals are 1, -1, -1 and 1, so the standard error is sqrt(4/2/20). The halves have slopes of 9.5 and 11.
+	f(0, model.Between(0.75*(10-3*math.Sqrt(0.1)), 10, 1.35*11), 1, 19, 39, 61)
+	f(0, model.Between(0.75*9, 10, 1.35*(10+3*math.Sqrt(0.1))), -1, 21, 41, 59) // mirrored
 	// The halves of nine points have slopes of 9 and 11. Three standard errors are less than 1.
 	f(0, model.Between(0.75*9, 10, 1.35*11), 0, 18, 36, 54, 72, 94, 116, 138, 160)
 	f(0, model.Between(0.75*9, 10, 1.35*11), 0, 22, 44, 66, 88, 106, 124, 142, 160)
+}
+
+func TestASingleStepIsNoGrowth(t *testing.T) {
+	const noise = 64 << 10
+	for n := MinTrendPoints; n <= 30; n++ {
+		for step := 1; step < n; step++ {
+			points := make([]Point, n)
+			for i := range points {
+				points[i] = Point{float64(i), 10 * float64(i)} // far below the noise
+				if i >= step {
+					points[i].Value += 100 * noise
+				}
+			}
+			if got, _ := Trend(points, noise); got.P10 > 0 {
+				t.Fatalf("a step at point %d of %d is a growth of %v", step, n, got)
+			}
+		}
+	}
 }
 
 func TestARecentTrendIsALeakAndNothingElse(t *testing.T) {
