@@ -61,6 +61,14 @@ func TestLinksOfPagesResolve(t *testing.T) {
 	}
 }
 
+func TestPagesHaveNoMergeConflict(t *testing.T) {
+	for _, p := range readPages(t) {
+		if strings.Contains(readPage(t, p.Path), "\n<<<<<<< ") {
+			t.Errorf("%s has the markers of a merge conflict", p.Path)
+		}
+	}
+}
+
 // TestEveryPageIsInAnIndex requires a link to each page from README.md, or from the README of
 // its top folder.
 func TestEveryPageIsInAnIndex(t *testing.T) {

@@ -43,7 +43,7 @@ func TestKeysAreGroupedByTheirStructure(t *testing.T) {
 	f(1, "alice bob \x1b[2J\xff ::", "*")
 }
 
-// Whatever the identifiers, keySeparators and number of keys, a pattern has only the words of the keys' structure.
+// Whatever the identifiers, separators and number of keys, a pattern has only the words of the keys' structure.
 func TestPatternsContainNoIdentifier(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
