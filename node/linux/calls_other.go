@@ -5,8 +5,6 @@ package linux
 import (
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Constants that only Linux defines.
