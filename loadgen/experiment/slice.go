@@ -12,7 +12,8 @@ const pollLead = 10 * time.Millisecond
 
 // Slice runs one short trial with the driver's current settings, and finishes it. From the first slice on, the nodes
 // are polled only at the start and the end of each measured phase. Their samples then cover exactly that phase, and an
-// idle session does not disturb the slices of other sessions.
+// idle session does not disturb the slices of other sessions. Slice fails if a node has exited, because the results
+// would then be those of a smaller cluster.
 func (s *Session) Slice(ctx context.Context, dir string) (*Trial, error) {
 	t, err := s.NewTrial(dir)
 	if err != nil {
@@ -27,5 +28,8 @@ func (s *Session) Slice(ctx context.Context, dir string) (*Trial, error) {
 			}
 		}
 	}, nil)
-	return t, errors.Join(err, t.Finish(report), ctx.Err())
+	if err = errors.Join(err, t.Finish(report), ctx.Err()); err == nil && s.Cluster != nil {
+		err = s.Cluster.CheckRunning()
+	}
+	return t, err
 }

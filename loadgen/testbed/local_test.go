@@ -163,6 +163,9 @@ func TestAKillAndARestartAreObserved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if err := c.CheckRunning(); err != nil {
+		t.Errorf("before the kill: %v", err)
+	}
 	at := time.Now()
 	began := at
 	hit, err := c.Inject(context.Background(), kill, nil)
@@ -171,6 +174,9 @@ func TestAKillAndARestartAreObserved(t *testing.T) {
 	}
 	w.Faulted(Kill, hit, at)
 	settled(t, w)
+	if err := c.CheckRunning(); err == nil || !strings.HasPrefix(err.Error(), "node2 ended") {
+		t.Errorf("after the kill: %v, want an error that names node2", err)
+	}
 	at = time.Now()
 	if hit, err = c.Inject(context.Background(), Fault{Action: Restart, Node: "all"}, nil); err != nil || len(hit) != 1 {
 		t.Fatalf("start all hit %v, %v, want the dead one", hit, err)

@@ -145,10 +145,26 @@ func (c *Cluster) pollUntilReady(ctx context.Context, ready func(context.Context
 		if why = ready(ctx); why == nil {
 			return nil
 		}
-		for _, n := range append([]*node{c.sentinel}, c.nodes...) {
-			if n != nil && n.hasExitedProcess() {
-				return fmt.Errorf("%s ended while starting%s", n.name, n.formatLogTail())
-			}
+		if n := c.exitedNode(); n != nil {
+			return fmt.Errorf("%s ended while starting%s", n.name, n.formatLogTail())
 		}
 	}
+}
+
+// exitedNode returns a node of which a process has exited, or nil.
+func (c *Cluster) exitedNode() *node {
+	for _, n := range append([]*node{c.sentinel}, c.nodes...) {
+		if n != nil && n.hasExitedProcess() {
+			return n
+		}
+	}
+	return nil
+}
+
+// CheckRunning returns an error with the end of a node's log if one of its processes has exited.
+func (c *Cluster) CheckRunning() error {
+	if n := c.exitedNode(); n != nil {
+		return fmt.Errorf("%s ended unexpectedly%s", n.name, n.formatLogTail())
+	}
+	return nil
 }
