@@ -509,3 +509,11 @@ type NodeSample struct {
 	// CPUBusyPct is the CPU use of a remote server in percent of its Server.Cores; nil if unknown.
 	CPUBusyPct *float64
 }
+
+// LoadedSec returns the seconds between two samples of a node, without the idle time after the end of a slice.
+func (s *Summary) LoadedSec(from, to float64) float64 {
+	if s.Slice {
+		to = min(to, s.DurationSec)
+	}
+	return to - from
+}

@@ -37,9 +37,10 @@ type Contender struct {
 
 const (
 	// An open-loop slice is lengthened until it has minSliceSamples operations, which is enough for a p99, but to at most
-	// maxSliceStretch times its duration.
-	minSliceSamples = 1200
-	maxSliceStretch = 3
+	// maxSliceStretch times its duration. It always gets fewestSliceSamples, because the slowest of fewer operations is
+	// usually below the p99.
+	minSliceSamples, fewestSliceSamples = 1200, 100
+	maxSliceStretch                     = 3
 	// minSliceRate is the lowest rate of a slice, in operations per second. It keeps a slice on a slow or
 	// time-dilated device from having no operations.
 	minSliceRate = 10
@@ -131,7 +132,7 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 	rate, length := max(step.Load*float64(k.Cores)/max(o.Storage.Dilation, 1), minSliceRate), o.Duration
 	if step.Load > 0 {
 		dir += fmt.Sprintf("-%.0f", step.Load)
-		length = min(max(length, time.Duration(minSliceSamples/rate*float64(time.Second))), maxSliceStretch*length)
+		length = openLoopLength(length, rate)
 	}
 	if k.Role == rounds.Baseline {
 		all, err := measureEcho(ctx, o.Workload, rate, o.Warmup, length)
@@ -166,6 +167,12 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 	loaded := o.Warmup + length
 	sample.OpsPerSec *= float64(loaded) / float64(loaded+s.DrainDevices(ctx))
 	return sample, err
+}
+
+// openLoopLength returns the length of a slice at the given rate, which is at least d.
+func openLoopLength(d time.Duration, rate float64) time.Duration {
+	timeFor := func(ops float64) time.Duration { return time.Duration(ops / rate * float64(time.Second)) }
+	return max(d, timeFor(fewestSliceSamples), min(timeFor(minSliceSamples), maxSliceStretch*d))
 }
 
 // checkSlice returns an error if the audit found wrong data or no operation of a closed loop succeeded. If the nodes
@@ -240,10 +247,10 @@ func (t *responseTimes) percentiles() rounds.Percentiles {
 // busyNodeCores returns the total CPU use of the nodes of a slice in cores, or 0 if it is unknown.
 func busyNodeCores(r *result.Run) (cores float64) {
 	for _, samples := range r.Nodes {
-		if len(samples) != 2 || !(samples[0].CPUSec > 0 && samples[1].CPUSec > 0 && samples[1].TSec > samples[0].TSec) {
+		if len(samples) != 2 || !(samples[0].CPUSec > 0 && samples[1].CPUSec > 0 && r.Summary.LoadedSec(samples[0].TSec, samples[1].TSec) > 0) {
 			return 0
 		}
-		cores += (samples[1].CPUSec - samples[0].CPUSec) / (samples[1].TSec - samples[0].TSec)
+		cores += (samples[1].CPUSec - samples[0].CPUSec) / r.Summary.LoadedSec(samples[0].TSec, samples[1].TSec)
 	}
 	return cores
 }

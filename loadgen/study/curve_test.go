@@ -43,13 +43,20 @@ func TestTheCPUUseOfASliceNeedsBothSamplesOfEveryNode(t *testing.T) {
 	f := func(want float64, second ...result.NodeSample) {
 		t.Helper()
 		first := result.NodeSample{TSec: -0.1, CPUSec: 5}
-		r := &result.Run{Nodes: map[string][]result.NodeSample{"a": {first, {TSec: 0.4, CPUSec: 5.25}},
+		r := &result.Run{Summary: result.Summary{Slice: true, DurationSec: 0.9}, Nodes: map[string][]result.NodeSample{"a": {first, {TSec: 0.4, CPUSec: 5.25}},
 			"b": append([]result.NodeSample{first}, second...)}}
 		expect.Deep(t, "cores", busyNodeCores(r), want)
 	}
 	f(0.75, result.NodeSample{TSec: 0.9, CPUSec: 5.25})
+	f(0.75, result.NodeSample{TSec: 10, CPUSec: 5.25}) // the generator was suspended
 	f(0)
 	f(0, result.NodeSample{TSec: 0.9}) // the node was down
+}
+
+func TestASliceAtALowRateIsLonger(t *testing.T) {
+	for rate, want := range map[float64]time.Duration{5000: time.Second, 600: 2 * time.Second, 100: 3 * time.Second, 10: 10 * time.Second} {
+		expect.Deep(t, fmt.Sprint("at ", rate), openLoopLength(time.Second, rate), want)
+	}
 }
 
 func TestAServerThatDoesNothingAnswersEveryOperation(t *testing.T) {

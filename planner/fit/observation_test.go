@@ -130,7 +130,7 @@ func TestASliceIsObservedBetweenItsTwoSamples(t *testing.T) {
 			w.Environment(&result.Environment{Cores: 8})
 			w.Series(result.SeriesRow{Op: "get", OK: 6000})
 			w.Node("node1", result.NodeSample{TSec: -0.01, Up: true, CPUSec: 10, CPUPct: 3})
-			w.Node("node1", result.NodeSample{TSec: 0.61, Up: true, CPUSec: 10.31, CPUPct: 50})
+			w.Node("node1", result.NodeSample{TSec: 0.9, Up: true, CPUSec: 10.305, CPUPct: 50})
 			w.Summary(&result.Summary{Format: result.Format, ID: "id", Loop: "closed", DurationSec: 0.6, Slice: isSlice})
 		}))
 	}

@@ -139,10 +139,11 @@ func (r *Run) PerSecond(counter Counter, from, to float64) (sum float64) {
 	for _, samples := range r.Nodes {
 		samples = slices.DeleteFunc(slices.Clone(samples), func(s result.NodeSample) bool { return !(counter(&s) > 0) })
 		first, last, ok := firstAndLastSample(samples, from, to)
-		if !ok {
+		seconds := r.Summary.LoadedSec(first.TSec, last.TSec)
+		if !ok || seconds <= 0 {
 			return math.NaN()
 		}
-		sum += (counter(&last) - counter(&first)) / (last.TSec - first.TSec)
+		sum += (counter(&last) - counter(&first)) / seconds
 	}
 	return sum
 }
