@@ -85,6 +85,8 @@ func TestBadInputIsRejectedBeforeAnyMeasurement(t *testing.T) {
 	f(config(t, "file:/dev/null"), "never writes to a raw device")
 	f(config(t, "tape"), "want dram, file")
 	f(config(t, "dram", "dram"), "given twice")
+	empty := t.TempDir()
+	f(config(t, "file:"+empty, "file:"+empty+"/."), "given twice")
 	cfg := config(t)
 	cfg.Type = "abacus"
 	f(cfg, "no such type")

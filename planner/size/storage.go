@@ -45,6 +45,13 @@ func (s *storage) onRealDevice() bool { return s.onDevice() && !s.isEmulated() }
 // dir returns the directory of the nodes' device files.
 func (s *storage) dir() string { return cmp.Or(s.Dir, os.TempDir()) }
 
+// isSameAs reports whether two values of --device name the same device type, such as two paths of one directory.
+func (s *storage) isSameAs(other *storage) bool {
+	a, _ := os.Stat(s.Dir) // nil without a directory
+	b, _ := os.Stat(other.Dir)
+	return s.modelName() == other.modelName() || s.onRealDevice() && other.onRealDevice() && os.SameFile(a, b)
+}
+
 // modelName returns the device's name in the model, or "" for memory.
 func (s *storage) modelName() string {
 	if !s.onDevice() {
@@ -79,7 +86,7 @@ func (j *job) checkDevices(ctx context.Context) error {
 	var errs []error
 	for _, label := range j.Devices {
 		s, err := j.checkDevice(ctx, strings.TrimSpace(label))
-		if err == nil && slices.ContainsFunc(j.devices, func(o *storage) bool { return o.modelName() == s.modelName() }) {
+		if err == nil && slices.ContainsFunc(j.devices, s.isSameAs) {
 			err = fmt.Errorf("--device: %s is given twice", label)
 		}
 		errs = append(errs, err)
