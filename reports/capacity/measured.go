@@ -57,7 +57,11 @@ func estimateCell(e *result.Estimate, sign string, format func(float64) string) 
 	if e.LimitedBy == "" {
 		sign = ""
 	}
-	return page.Cell{Text: sign + format(e.Value), Note: formatInterval(format(e.Low), format(e.High)), Raw: formatCSVNumber(&e.Value)}
+	c := page.Cell{Text: sign + format(e.Value), Note: formatInterval(format(e.Low), format(e.High)), Raw: formatCSVNumber(&e.Value)}
+	if e.Rounds == 1 {
+		c.Note = "one sample"
+	}
+	return c
 }
 
 // formatInterval joins two formatted values, and gives a common unit only once.

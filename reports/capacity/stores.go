@@ -154,7 +154,8 @@ func storeTable(rows []storeRow) *page.Table {
 				textCell(fmt.Sprint("RF ", r.Copies, shardText(r.Shards))), dollarCell(r.USDPerMonth),
 				textCell(planfile.BottleneckLabel(r.Bottleneck)), textCell(string(r.Origin))}
 		}
-		verdict := page.Cell{Text: cmp.Or(r.Outcome.Label(), "not verified"), Note: r.whyNotChecked, Bad: r.Outcome == planfile.Refuted}
+		verdict := verdictCell(r.Outcome)
+		verdict.Note, verdict.Bad = r.whyNotChecked, r.Outcome == planfile.Refuted
 		if r.isPredicted {
 			r.readP99, r.writeP99 = withOrigin(r.readP99, "predicted"), withOrigin(r.writeP99, "predicted")
 			r.failover = withOrigin(r.failover, "estimated")

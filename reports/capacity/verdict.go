@@ -32,6 +32,15 @@ func verificationValue(p *Source) page.Value {
 	return v
 }
 
+// verdictCell shows a verdict in a table. CSV has the words that scripts compare with.
+func verdictCell(v planfile.Verdict) page.Cell {
+	c := textCell(cmp.Or(v.Label(), "not verified"))
+	if v == planfile.Consistent {
+		c.Raw = string(v)
+	}
+	return c
+}
+
 // minUtilizationGap is the margin, as a share of the limit, by which a measured utilization must exceed the
 // prediction before the verdict mentions the difference.
 const minUtilizationGap = 0.15

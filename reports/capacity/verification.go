@@ -44,7 +44,7 @@ func checkTable(v *planfile.Verification) *page.Table {
 		if k.Bottleneck {
 			name.Note, name.Raw = k.Role(), name.Text+" ("+k.Role()+")"
 		}
-		t.AddRow(name, textCell(k.Verdict.Label()), use(k.Planned), use(k.Measured), textCell(k.Text))
+		t.AddRow(name, verdictCell(k.Verdict), use(k.Planned), use(k.Measured), textCell(k.Text))
 	}
 	return t
 }

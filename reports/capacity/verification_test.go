@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"headroom/reports/internal/reporttest"
 )
 
 const verificationJSON = `{"when":"2026-11-23T00:00:00Z","host":"h","verdict":"confirmed","text":"5 nodes held and 4 failed in the state that binds (nodes_lost_migrating, index_memory)",
@@ -54,6 +56,7 @@ func TestTheReportGivesAVerdictOnEachResource(t *testing.T) {
 	if strings.Contains(md, "the tests confirm") || strings.Contains(md, "under emulation") || strings.Contains(html, "<b>4") {
 		t.Error("the headline claims more than the bottleneck's verdict, or a check's text became HTML")
 	}
+	reporttest.Contains(t, reporttest.Named(t, Document(p), "checks")[2], "=consistent under emulation")
 	p.Verification.Verdict, p.Verification.Outcome = "refuted", "refuted"
 	if _, md := render(t, p); !strings.Contains(md, "**Refuted by measurement**") || !strings.Contains(md, "Do not deploy: 7 ×") {
 		t.Error("a refuted plan is not flagged at the top of the report")
