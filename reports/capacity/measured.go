@@ -45,6 +45,15 @@ func measuredTable(s *planfile.Sizing) *page.Table {
 	return t
 }
 
+// narrowMeasuredTable is like measuredTable, but has each origin below its device type, to leave room for the intervals.
+func narrowMeasuredTable(s *planfile.Sizing) *page.Table {
+	t := measuredTable(s)
+	for _, row := range t.Rows {
+		row[0].Note = row[len(row)-1].Text
+	}
+	return t.Without("Origin")
+}
+
 // estimateCell shows an estimate and its interval. If the test rig limited the measurement, the value is prefixed
 // with sign, such as "≥ ".
 func estimateCell(e *result.Estimate, sign string, format func(float64) string) page.Cell {

@@ -41,14 +41,16 @@ func SizingOutput(p *planfile.Plan, detail Detail) *page.Document {
 	}
 	// If the output is too long, the notes of the table are omitted first, and then the end of the verdict.
 	withoutTable := countLines(d)
-	d.Place(page.Bare, "measured", "", t)
+	narrow := narrowMeasuredTable(s)
+	d.Place(page.Bare, "measured", "", narrow)
 	if countLines(d) > maxSizingLines {
 		t.Notes = page.NotesHidden
+		*narrow = *t
 	}
 	tableLines := countLines(d) - withoutTable
 	d.Sections = answer
 	addTextWithinLimit(d, maxSizingLines-tableLines, verdict)
-	d.Place(page.Bare, "measured", "", t)
+	d.Place(page.Bare, "measured", "", narrow)
 	return d
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
+	"headroom/reports/page"
 )
 
 func optionOf(machine string, servers int) *planfile.PlanOption {
@@ -125,4 +126,17 @@ func TestSizeShortensALongVerdict(t *testing.T) {
 		t.Errorf("%d lines, want at most %d:\n%s", n, maxSizingLines, text)
 	}
 	wantAll(t, text, "Verification: ", "--verbose", "p99")
+}
+
+func TestWideIntervalsFitOneLine(t *testing.T) {
+	c := curveOf("emulated:cloud-network", 30_000, "")
+	c.Device = &result.Device{Class: "network", Profile: "cloud-network"}
+	wide := &result.Estimate{Value: 1760, Low: 635, High: 4880}
+	c.Summary.P50US, c.Summary.P99US, c.Summary.MachineP99US = wide, wide, wide
+	d := &page.Document{}
+	d.Place(page.Bare, "measured", "", narrowMeasuredTable(&planfile.Sizing{Curves: []result.Curve{c}}))
+	text := plainText(t, d)
+	if strings.Count(text, "635 us–4.88 ms") != 3 || !strings.Contains(text, "emulated") {
+		t.Errorf("want the origin and three whole intervals:\n%s", text)
+	}
 }
