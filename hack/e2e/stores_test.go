@@ -205,11 +205,11 @@ func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
 func TestAccuracyVerifyRefutesAValkeyPlanWithTooFewShards(t *testing.T) {
 	needsAccuracy(t)
 	r := newShardRig(t)
-	r.machineType.NetBase = 1e12
+	r.machineType.NetBase, r.machineType.NetPackets = 1e12, 1e12
 	r.model.ReadCPU = r.model.ReadCPU.Times(100) // 10 ns, so that one shard seems to suffice
 	p := r.plan("a.reads=30M/s")
 	if shards := p.Best().Sharding.Shards; shards != 1 {
-		t.Fatalf("the plan has %d shards, want 1", shards)
+		t.Fatalf("the plan has %d shards, want 1:\n%s", shards, p.Summary)
 	}
 	if _, check := r.verify(p, "cpu"); check.Verdict != planfile.Refuted {
 		t.Errorf("one shard for 30 million reads per second is %s: %s", check.Verdict, check.Text)

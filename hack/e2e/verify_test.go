@@ -194,8 +194,11 @@ func TestAccuracyVerifyRefutesFalseWriteAndReplicaCosts(t *testing.T) {
 	const flood, threeCopies = "a.writes=50M/s", "redundancy.replication-factor=3"
 	alone := r.measure(r.plan(append(singleReplica, flood)...), "cpu", cpuPerOperation)
 	replicated := r.measure(r.plan(threeCopies, flood), "cpu", cpuPerOperation)
-	r.model.WriteCPU, r.model.ReplicaCPU = model.Point(alone), model.Point((replicated-alone)/2)
+	tiny := r.model.WriteCPU
+	r.model.WriteCPU = model.Point(alone)
 	withInputDividedByThree(&r.model.WriteCPU, func() { r.checkRefutes(r.plan(append(singleReplica, cpuLoad("writes", alone))...), "cpu") })
+	// The replicas get the whole cost, so that the false model is three times too favourable in total.
+	r.model.WriteCPU, r.model.ReplicaCPU = tiny, model.Point(replicated/2)
 	withInputDividedByThree(&r.model.ReplicaCPU, func() { r.checkRefutes(r.plan(threeCopies, cpuLoad("writes", replicated/3)), "cpu") })
 }
 
@@ -290,6 +293,9 @@ func (r *verifyRig) withDevice(name string, change func(*model.Device)) {
 	change(&d)
 	d.Channels *= 3 // a model must not contradict itself
 	r.model.Devices = map[string]model.Device{name: d}
+	r.model.FlashReadCPU = 1e-4
+	k := &r.machineType // a plan uses the lower of the catalog's limits and the profile's
+	k.ReadIOPS, k.WriteIOPS, k.ReadBytes, k.WriteBytes = d.ReadIOPS, d.WriteIOPS, d.ReadBytes, d.WriteBytes
 }
 
 func TestAccuracyVerifyRefutesFalseDeviceReadLimits(t *testing.T) {
