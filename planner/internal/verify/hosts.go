@@ -39,6 +39,11 @@ func (v *verifier) recordHosts() {
 	scale := fmt.Sprintf("all %d planned nodes", tested.Nodes)
 	if tested.Nodes < v.recommended.Nodes {
 		scale = fmt.Sprintf("only %d of the %d planned nodes, for lack of hosts,", tested.Nodes, v.recommended.Nodes)
+		for i := range v.result.Checks {
+			if k := &v.result.Checks[i]; k.Resource == resourceRedundancy {
+				k.Text += "; " + scale + " took part"
+			}
+		}
 	}
 	d := &v.evaluator.Demand
 	v.result.Text += fmt.Sprintf(". The test cluster had %s and %d records. Its load was %.0f operations/s per node; the plan has %.0f",
