@@ -247,10 +247,14 @@ func (t *responseTimes) percentiles() rounds.Percentiles {
 // busyNodeCores returns the total CPU use of the nodes of a slice in cores, or 0 if it is unknown.
 func busyNodeCores(r *result.Run) (cores float64) {
 	for _, samples := range r.Nodes {
-		if len(samples) != 2 || !(samples[0].CPUSec > 0 && samples[1].CPUSec > 0 && r.Summary.LoadedSec(samples[0].TSec, samples[1].TSec) > 0) {
+		if len(samples) != 2 {
 			return 0
 		}
-		cores += (samples[1].CPUSec - samples[0].CPUSec) / r.Summary.LoadedSec(samples[0].TSec, samples[1].TSec)
+		seconds := r.Summary.LoadedSec(samples[0].TSec, samples[1].TSec)
+		if !(samples[0].CPUSec > 0 && samples[1].CPUSec > 0 && seconds > 0) {
+			return 0
+		}
+		cores += (samples[1].CPUSec - samples[0].CPUSec) / seconds
 	}
 	return cores
 }

@@ -43,8 +43,9 @@ func TestTheCPUUseOfASliceNeedsBothSamplesOfEveryNode(t *testing.T) {
 	f := func(want float64, second ...result.NodeSample) {
 		t.Helper()
 		first := result.NodeSample{TSec: -0.1, CPUSec: 5}
-		r := &result.Run{Summary: result.Summary{Slice: true, DurationSec: 0.9}, Nodes: map[string][]result.NodeSample{"a": {first, {TSec: 0.4, CPUSec: 5.25}},
+		r := &result.Run{Nodes: map[string][]result.NodeSample{"a": {first, {TSec: 0.4, CPUSec: 5.25}},
 			"b": append([]result.NodeSample{first}, second...)}}
+		r.Summary = result.Summary{Slice: true, DurationSec: 0.9}
 		expect.Deep(t, "cores", busyNodeCores(r), want)
 	}
 	f(0.75, result.NodeSample{TSec: 0.9, CPUSec: 5.25})

@@ -100,7 +100,7 @@ func inBubbleWith(t *testing.T, n int, with func(id byte, c *Config), f func(b *
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer b.c.Close()
+		defer func() { b.c.Close() }() // f may replace the client
 		f(b)
 	})
 }
