@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"headroom/node/cluster"
 )
@@ -24,11 +25,28 @@ type dataScenario = func(seed uint64, log func(string)) (*Data, int, error)
 func withReplicaReads(run dataScenario) dataScenario {
 	return func(seed uint64, log func(string)) (*Data, int, error) {
 		d, faults, err := run(seed|rackedSeed, log)
-		if err == nil && d.Stats.ReplicaReads == 0 {
+		if err == nil && d.Stats.ReplicaReads == 0 && d.hasReplicaInReadRack() {
 			err = fmt.Errorf("proves nothing: no replica served a read: %+v", d.Stats)
 		}
 		return d, faults, err
 	}
+}
+
+// hasReplicaInReadRack reports whether a client's rack has a replica of some key, but not its master. With two
+// partitions, all replicas may be in the third rack.
+func (d *Data) hasReplicaInReadRack() bool {
+	racks := d.W.cfg.Racks
+	for _, k := range d.keys {
+		for _, m := range d.W.Nodes {
+			isNearby := func(id cluster.NodeID) bool {
+				return racks[id-1] != racks[m.ID-1] && slices.Contains(d.cfg.ReadRacks, racks[id-1])
+			}
+			if m.Up && m.proc.spaces[k.space].Routes.Serves(k.pid()) && slices.ContainsFunc(d.replicasOf(m, k), isNearby) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // drawRacks distributes the nodes round-robin over two or three racks, and the clients over two.
