@@ -42,14 +42,14 @@ func TestASampleHasThePercentilesOfReadsAndOfWrites(t *testing.T) {
 func TestTheCPUUseOfASliceNeedsBothSamplesOfEveryNode(t *testing.T) {
 	f := func(want float64, second ...result.NodeSample) {
 		t.Helper()
-		first := result.NodeSample{TSec: -0.1, CPUSec: 5}
-		r := &result.Run{Nodes: map[string][]result.NodeSample{"a": {first, {TSec: 0.4, CPUSec: 5.25}},
+		first := result.NodeSample{TSec: -0.1, CPUSec: 0.5}
+		r := &result.Run{Nodes: map[string][]result.NodeSample{"a": {first, {TSec: 0.4, CPUSec: 0.75}},
 			"b": append([]result.NodeSample{first}, second...)}}
 		r.Summary = result.Summary{Slice: true, DurationSec: 0.9}
 		expect.Deep(t, "cores", busyNodeCores(r), want)
 	}
-	f(0.75, result.NodeSample{TSec: 0.9, CPUSec: 5.25})
-	f(0.75, result.NodeSample{TSec: 10, CPUSec: 5.25}) // the generator was suspended
+	f(0.75, result.NodeSample{TSec: 0.9, CPUSec: 0.75})
+	f(0.75, result.NodeSample{TSec: 10, CPUSec: 0.75}) // the generator was suspended
 	f(0)
 	f(0, result.NodeSample{TSec: 0.9}) // the node was down
 }

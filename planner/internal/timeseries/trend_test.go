@@ -24,6 +24,7 @@ func TestRangeOfATrend(t *testing.T) {
 	f(0, model.Triple{}, 0, 8, 16)
 	f(23, model.Between(0.75*4, 4, 1.35*4), 50, 58, 66, 74)
 	f(24, model.Between(0, 0, 1.35*4), 50, 58, 66, 74) // no more than the noise
+	f(0, model.Between(0.75*0.5, 0.5, 1.35*0.5), 0, 1, 2, 3)
 	f(60, model.Between(0, 0, 10), 74, 66, 58, 50)
 	// The residuals are 1, -1, -1 and 1, so the standard error is sqrt(4/2/20). The halves have slopes of 9.5 and 11.
 	f(0, model.Between(0.75*(10-3*math.Sqrt(0.1)), 10, 1.35*11), 1, 19, 39, 61)
