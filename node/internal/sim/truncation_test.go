@@ -63,7 +63,6 @@ type counterLoad struct {
 	increments  [][]*interval // by key
 	truncations map[string][]*truncationRun
 	waitUntil   []cluster.Instant // by key: its last request may be in flight until then
-	skew        time.Duration     // the largest offset of a clock in an AP namespace, and zero in a strong one
 }
 
 // truncationRun is one command. If it is not acknowledged, it takes effect before latest or never.
@@ -80,7 +79,7 @@ func setOf(key int) string { return []string{"a", "b", ""}[key%3] }
 func (c *counterLoad) bounds(key int, at interval) (least, most int64) {
 	var cleared, safe cluster.Instant
 	for _, t := range slices.Concat(c.truncations[setOf(key)], c.truncations[""]) {
-		if t.end < at.begin && !c.mayOutlive(key, t) {
+		if t.end < at.begin {
 			cleared = max(cleared, t.begin)
 		}
 		safe = max(safe, min(t.end, t.latest))
@@ -94,14 +93,6 @@ func (c *counterLoad) bounds(key int, at interval) (least, most int64) {
 		}
 	}
 	return least, most
-}
-
-// mayOutlive reports whether a counter may survive t, as the limits in docs/truncate.md allow: in an AP namespace, a node
-// that then failed may have stored an unacknowledged increment with a timestamp after the truncation's.
-func (c *counterLoad) mayOutlive(key int, t *truncationRun) bool {
-	return c.skew > 0 && slices.ContainsFunc(c.increments[key], func(inc *interval) bool {
-		return inc.end == cluster.Never && inc.begin < t.begin && inc.begin.Add(2*c.skew) > t.begin
-	})
 }
 
 // access increments or reads a counter, and checks the value in the reply.
@@ -203,10 +194,7 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 		return s, err
 	}
 	x := s.clusters[0]
-	c := &counterLoad{x, make([][]*interval, len(s.keys)), map[string][]*truncationRun{}, make([]cluster.Instant, len(s.keys)), 0}
-	if !space.Strong {
-		c.skew = time.Second
-	}
+	c := &counterLoad{x, make([][]*interval, len(s.keys)), map[string][]*truncationRun{}, make([]cluster.Instant, len(s.keys))}
 	healthy := func() bool { return x.isHealthy() && (!space.Strong || x.settledWithAllVotes()) }
 	if err := s.Run(time.Second); err != nil { // a strong namespace gets its roster
 		return s, err
