@@ -7,7 +7,6 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
-	"headroom/reports/page"
 )
 
 func optionOf(machine string, servers int) *planfile.PlanOption {
@@ -133,10 +132,9 @@ func TestWideIntervalsFitOneLine(t *testing.T) {
 	c.Device = &result.Device{Class: "network", Profile: "cloud-network"}
 	wide := &result.Estimate{Value: 1760, Low: 635, High: 4880}
 	c.Summary.P50US, c.Summary.P99US, c.Summary.MachineP99US = wide, wide, wide
-	d := &page.Document{}
-	d.Place(page.Bare, "measured", "", narrowMeasuredTable(&planfile.Sizing{Curves: []result.Curve{c}}))
-	text := plainText(t, d)
-	if strings.Count(text, "635 us–4.88 ms") != 3 || !strings.Contains(text, "emulated") {
-		t.Errorf("want the origin and three whole intervals:\n%s", text)
+	c.Summary.OpsPerSecPerCore = result.Estimate{Value: 30_000, Low: 19_500, High: 46_100}
+	text := plainText(t, SizingOutput(&planfile.Plan{Sizing: &planfile.Sizing{Curves: []result.Curve{c}}}, Detail{}))
+	if strings.Count(text, "635 us–4.88 ms") != 3 || !strings.Contains(text, "emulated      19,500–46,100") {
+		t.Errorf("want the origin below the device type, and whole intervals:\n%s", text)
 	}
 }
