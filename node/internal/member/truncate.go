@@ -63,6 +63,7 @@ func (s *Space) reportTruncation() []byte {
 	now := s.n.Now()
 	r.Clock = s.store.NextStamp() // the shards have not seen the stamps of earlier processes and of migrations
 	s.eachShard(func(core *txn.Core) { r.Clock = max(r.Clock, core.NextStamp(now)) })
+	r.Clock = max(r.Clock, hlc.Stamp(s.n.Clock.LatestMS(s.n.host.Now()))<<16) // a failed peer may return with later writes
 	return r.Append(nil)
 }
 

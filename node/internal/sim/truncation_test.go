@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"testing"
 	"time"
 
 	"headroom/node/cluster"
@@ -63,6 +65,11 @@ type counterLoad struct {
 	increments  [][]*interval // by key
 	truncations map[string][]*truncationRun
 	waitUntil   []cluster.Instant // by key: its last request may be in flight until then
+}
+
+func newCounterLoad(x *linkedCluster) *counterLoad {
+	keys := len(x.group.keys)
+	return &counterLoad{x, make([][]*interval, keys), map[string][]*truncationRun{}, make([]cluster.Instant, keys)}
 }
 
 // truncationRun is one command. If it is not acknowledged, it takes effect before latest or never.
@@ -194,7 +201,7 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 		return s, err
 	}
 	x := s.clusters[0]
-	c := &counterLoad{x, make([][]*interval, len(s.keys)), map[string][]*truncationRun{}, make([]cluster.Instant, len(s.keys))}
+	c := newCounterLoad(x)
 	healthy := func() bool { return x.isHealthy() && (!space.Strong || x.settledWithAllVotes()) }
 	if err := s.Run(time.Second); err != nil { // a strong namespace gets its roster
 		return s, err
@@ -239,6 +246,42 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 		return s, err
 	}
 	return s, x.CheckStores()
+}
+
+// TestATruncateCoversTheLastWritesOfAFailedNode crashes the node with the fastest clock while it stores increments, and
+// truncates before the other clocks have reached their stamps.
+func TestATruncateCoversTheLastWritesOfAFailedNode(t *testing.T) {
+	space := SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: true,
+		Latency: 200 * time.Microsecond}}
+	for seed := range uint64(8) {
+		s := NewClusters(1, Config{Nodes: 3, Seed: seed, Net: NetConfig{ReportClosedPorts: true}},
+			DataConfig{Spaces: []SpaceConfig{space}, Parts: 6, Keys: 24})
+		x := s.clusters[0]
+		fast := x.W.Nodes[seed%3]
+		fast.WallOffset = 5 * time.Second
+		err := s.Start()
+		c := newCounterLoad(x)
+		if err := errors.Join(err, c.load(time.Second), s.Run(time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		for _, other := range x.W.Nodes {
+			x.W.Net.Cut(fast.ID, other.ID)
+		}
+		for key := range s.keys {
+			c.access(key, true)
+		}
+		x.W.After(10*time.Millisecond, func() { x.crashFor(fast, 3*time.Second) })
+		x.W.After(2*time.Second, x.W.Net.HealAll)
+		x.W.After(time.Second, func() {
+			for len(c.truncations) == 0 {
+				c.truncate("", func(*Node) {})
+			}
+		})
+		if err := errors.Join(s.Run(6*time.Second), c.load(time.Second)); err != nil || c.truncations[""][0].end == cluster.Never {
+			t.Errorf("seed %d: %v; the truncate ran during %v", seed, err, c.truncations[""][0].interval)
+		}
+		s.Close()
+	}
 }
 
 func (x *linkedCluster) crashFor(n *Node, d time.Duration) {

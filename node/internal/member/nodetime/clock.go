@@ -43,6 +43,9 @@ type Clock struct {
 	// legacyClockOffsetsMS holds, for each member that runs an older release, its estimated wall time when
 	// this node's monotonic clock was zero. Admit derives the estimates from the members' reports.
 	legacyClockOffsetsMS map[processID]int64
+	// checkedLatestMS is the result of LatestMS at the last check, and peerLeadMS how far the fastest clock among the
+	// peers was then ahead of the node time.
+	checkedLatestMS, peerLeadMS int64
 }
 
 // NewClock returns a Clock that starts at the machine's wall time.
@@ -70,6 +73,13 @@ func (k *Clock) NowMS(now cluster.Instant) int64 { return k.times.Load().NowMS(n
 func (k *Clock) SafeMS() int64 {
 	now := k.host.Now()
 	return k.times.Load().SafeMS(now)
+}
+
+// LatestMS returns the latest time that this node or a peer with an acceptable clock can have reached while they were in
+// contact, in milliseconds since the Unix epoch. It bounds the stamps of the writes that a failed peer did not replicate.
+func (k *Clock) LatestMS(now cluster.Instant) int64 {
+	ms := k.NowMS(now)
+	return min(max(k.checkedLatestMS, ms+k.peerLeadMS), ms+k.tolerance.Milliseconds())
 }
 
 // State returns the state of the node's clock. It may be called from any goroutine.
@@ -103,10 +113,14 @@ type processID struct {
 func (k *Clock) Check(hb *heartbeat.Core, isMember bool) wallclock.State {
 	k.peers = k.peers[:0]
 	at, wall := k.host.Clocks()
+	k.checkedLatestMS, k.peerLeadMS = k.LatestMS(at), 0
 	hb.Clocks(at, func(m cluster.Member, p wallclock.Peer) {
 		if zeroMS, ok := k.legacyClockOffsetsMS[processID{m.Node, m.Inc}]; ok && p.Standing == wire.ClockUnknown {
 			ms := zeroMS + time.Duration(at).Milliseconds()
 			p.Clock = wire.Clock{Standing: wire.ClockConfirmed, NodeMS: ms, MachineMS: ms}
+		}
+		if k.core.Agrees(at, p.NodeMS) {
+			k.peerLeadMS = max(k.peerLeadMS, p.NodeMS-k.NowMS(at))
 		}
 		k.peers = append(k.peers, p)
 	})

@@ -122,7 +122,7 @@ func (t *Marks) Covering(v record.Version, body []byte) *Mark {
 // Report holds a member's truncation marks and pending commands for one namespace. It is sent in
 // partition.NamespaceReport.Truncation.
 type Report struct {
-	Clock         hlc.Stamp // greater than the stamps of all writes that the member has stored
+	Clock         hlc.Stamp // greater than the stamps of all writes that the member or a failed peer has stored
 	Marks         []Mark    // the marks that are in force on the member
 	requests      []Mark    // the member's pending requests; only set and Before are used, and a zero Before means now
 	lastRequestID uint64    // the ID of the last element of requests
