@@ -283,7 +283,9 @@ func (v *verifier) throughputFinding(m *rig.Run, c measuredCost, plannedUse floa
 	}
 	c.conditions, c.whyUnreliable = " on "+v.storage.Spec, m.Disturbance(0, m.Summary.DurationSec)
 	// On the planned machine type, the node must reach the planned rate even if the device is not the bottleneck.
-	if c.whyUnreliable == "" && busy < saturatedUtilization && v.machineMismatch != "" {
+	// Readers that wait for a core count as busy too.
+	cpuBound := m.PinnedCores > 0 && m.NodeCores(0, m.Summary.DurationSec) > saturatedUtilization*float64(m.PinnedCores)
+	if c.whyUnreliable == "" && (busy < saturatedUtilization || cpuBound) && v.machineMismatch != "" {
 		c.whyUnreliable = "this machine could not saturate the device"
 	}
 	return v.evaluateCost(c)

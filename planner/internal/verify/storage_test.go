@@ -101,8 +101,10 @@ func TestDeviceCostsOfARead(t *testing.T) {
 }
 
 func TestDeviceThroughputCountsOnlyIfTheDeviceWasTheLimit(t *testing.T) {
+	nodeCores := 0.0
 	f := func(v *verifier, busyPct, hostPct float64) finding {
-		m := withHostCPU(withDeviceUse(steadyRun(1, 0), result.DeviceSample{BusyPct: busyPct}), hostPct)
+		m := withHostCPU(withDeviceUse(steadyRun(1, 0, nodeUse{cores: nodeCores}), result.DeviceSample{BusyPct: busyPct}), hostPct)
+		m.PinnedCores = 2
 		return v.throughputFinding(m, measuredCost{unit: "IOPS", measured: 400, setCorrection: func(*plan.Correction, float64) {}}, 0.01)
 	}
 	v := flashVerifier(t)
@@ -111,6 +113,10 @@ func TestDeviceThroughputCountsOnlyIfTheDeviceWasTheLimit(t *testing.T) {
 	v.machineMismatch = "other"
 	expect.Equal(t, "raised at 74% on another machine", f(v, 74, 0).raiseModelCost != nil, false)
 	expect.Equal(t, "raised at 75% on another machine", f(v, 75, 0).raiseModelCost != nil, true)
+	for cores, want := range map[float64]bool{1.4: true, 1.6: false} {
+		nodeCores = cores
+		expect.Equal(t, fmt.Sprint("raised with a node that uses ", cores, " of 2 cores"), f(v, 100, 0).raiseModelCost != nil, want)
+	}
 	v.storage.Profile, v.storage.Dilation = "nvme", 20
 	wantRow(t, f(v, 40, 0), "IOPS", 400/0.01, 400*20/0.4)
 	v.Device = ""
