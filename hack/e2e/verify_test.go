@@ -275,7 +275,10 @@ func TestAccuracyVerifyRefutesAFalseLatency(t *testing.T) {
 	r := newVerifyRig(t)
 	for op, load := range map[string]string{"read": "a.reads=3k/s", "write": "a.writes=3k/s"} {
 		r.model.Read, r.model.Write = model.Dist{}, model.Dist{}
-		us := r.bestSecond(r.plan(load, "targets."+op+"-p99=1us"), map[string]string{"read": "get", "write": "put"}[op])
+		us := math.Inf(1)
+		for range 2 { // one run on a slow machine would make the false model a nearly true one
+			us = min(us, r.bestSecond(r.plan(load, "targets."+op+"-p99=1us"), map[string]string{"read": "get", "write": "put"}[op]))
+		}
 		r.model.Read = model.Lognormal(us/3/model.Lognormal(1, 0.3).Quantile(0.99), 0.3)
 		r.model.Write = r.model.Read
 		r.checkRefutes(r.plan(load, fmt.Sprintf("targets.%s-p99=%.0fus", op, 1.1*us/3)), "latency")

@@ -197,9 +197,9 @@ func TestTheOrderOfSlices(t *testing.T) {
 			expect.Deep(t, "a complete series", c.Validate(), nil)
 		}
 		expect.Deep(t, "slices of each load", []int{len(series[0].samplesAt(0)), len(series[0].samplesAt(5000)), len(series[1].Samples),
-			len(series[2].Samples)}, []int{9, 3, 9, 3})
+			len(series[2].Samples)}, []int{9, 3, map[bool]int{false: 3, true: 9}[grouped], 3})
 	}
-	f(false, "0/0/0 0/0/0 0/1/2000 0/1/0 1/1/2000 1/2/2000 2/2/0 0/2/2000 0/2/0 0/3/2000 0/3/5000 0/3/0 1/3/2000")
+	f(false, "0/0/0 0/0/0 0/1/2000 0/1/0 1/1/2000 2/2/0 0/2/0 0/3/5000 0/3/0 0/4/2000 0/4/0 1/4/2000 2/5/0")
 	f(true, "0/0/0 0/0/0 0/1/2000 0/1/0 0/2/2000 0/2/0 0/3/2000 0/3/0 1/1/2000 1/2/2000 1/3/2000 1/4/2000 1/5/2000 1/6/2000 2/4/0 2/5/0 2/6/0")
 
 	for _, c := range []Series{{StatedLoad: 1000}, {Cores: 1}, {Cores: 1, StatedLoad: 5}, {Cores: 1, Role: Probe, Samples: []Sample{}},
@@ -214,12 +214,13 @@ func TestTheOrderOfSlices(t *testing.T) {
 func TestRoundsEndByPrecisionOrBudget(t *testing.T) {
 	f := func(budget time.Duration, change func(s *Sample), rounds int) {
 		t.Helper()
-		expect.Deep(t, fmt.Sprint("slices in ", budget), len(stepsOf(t, Config{Budget: budget}, []Series{{Cores: 1}}, change)), 2+2*rounds)
+		steps := stepsOf(t, Config{Budget: budget}, []Series{{Cores: 1}}, change)
+		expect.Deep(t, fmt.Sprint("the last slice in ", budget), steps[len(steps)-1], fmt.Sprint("0/", rounds, "/0"))
 	}
 	steady := func(*Sample) {}
 	f(0, steady, MinRounds)
-	f(25*time.Second, steady, 11)
-	f(26*time.Second, steady, 12)
+	f(17*time.Second, steady, 10) // after 16 s, of which the last round took two
+	f(18*time.Second, steady, 12)
 	f(time.Hour, steady, minPreciseRounds)
 	for _, value := range []func(s *Sample) *float64{
 		func(s *Sample) *float64 { return &s.OpsPerSec }, func(s *Sample) *float64 { return &s.CPUUS },

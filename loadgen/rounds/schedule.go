@@ -97,14 +97,14 @@ type Config struct {
 }
 
 const (
-	// Each round measures the maximum throughput and StatedLoad. The other loads and the probes take turns, so that each
-	// is measured in one of rotation rounds.
+	// Each round measures the maximum throughputs, which have the narrowest target. The other loads and the probes take
+	// turns, so that each is measured in one of rotation rounds.
 	rotation = 3
 	// MinRounds is the minimum number of rounds. It gives every load three slices, so that one stall moves no result.
 	MinRounds = 3 * rotation
 	// minPreciseRounds is the minimum number of rounds whose precision can end the measurement. Fewer would show too
 	// little of the machine's drift.
-	minPreciseRounds = 20
+	minPreciseRounds = 30
 	maxRounds        = 99
 	// A result is precise if its interval is within these factors of it: one for rates and CPU times, one for the
 	// median latency, and one for the p99.
@@ -222,6 +222,10 @@ func (s *roundScheduler) chooseLoads(tops []float64) {
 			common = min(common, load)
 		}
 	}
+	statedPhase := rotation // the baseline and all configurations have the stated load in the same rounds
+	if s.Grouped {
+		statedPhase = 0 // the slice costs little beside the start of the nodes
+	}
 	s.turns = make([][]turn, len(s.series))
 	for i := range s.series {
 		switch c := &s.series[i]; c.Role {
@@ -230,10 +234,10 @@ func (s *roundScheduler) chooseLoads(tops []float64) {
 			s.turns[i] = []turn{{phase: phase}}
 		case Baseline:
 			c.StatedLoad = s.series[0].StatedLoad
-			s.turns[i] = []turn{{load: c.StatedLoad}}
+			s.turns[i] = []turn{{c.StatedLoad, statedPhase}}
 		default:
 			c.StatedLoad = min(common, roundLoad(maxStatedLoadShare*tops[i]))
-			s.turns[i] = []turn{{load: c.StatedLoad}}
+			s.turns[i] = []turn{{c.StatedLoad, statedPhase}}
 			for _, share := range s.Shares {
 				if load := float64(units.TwoDigits(share * tops[i])); load >= 1 && load < c.StatedLoad/2 || load > 2*c.StatedLoad {
 					phase++

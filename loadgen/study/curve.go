@@ -40,7 +40,7 @@ const (
 	// maxSliceStretch times its duration. It always gets fewestSliceSamples, because the slowest of fewer operations is
 	// usually below the p99.
 	minSliceSamples, fewestSliceSamples = 1200, 100
-	maxSliceStretch                     = 3
+	maxSliceStretch                     = 6
 	// minSliceRate is the lowest rate of a slice, in operations per second. It keeps a slice on a slow or
 	// time-dilated device from having no operations.
 	minSliceRate = 10

@@ -9,7 +9,7 @@ import (
 
 // minUseInterval is the shortest interval over which device and CPU use is computed. Counts over a
 // tenth of a second are too noisy.
-const minUseInterval = 500 * time.Millisecond
+const minUseInterval = 250 * time.Millisecond
 
 // DeviceStatus is the status that a node reports for one of its devices.
 type DeviceStatus struct {

@@ -24,9 +24,9 @@ import (
 const (
 	curvesStepName = "curves"
 	roundsFile     = "rounds.json"
-	// A slice is short, so that there are many. It is still long enough for the p99 at rounds.StatedLoad, and for a
-	// sample of a node's devices. The generator creates its workers during the warm-up.
-	sliceWarmup, sliceDuration = 100 * time.Millisecond, 600 * time.Millisecond
+	// A slice is short, so that there are many. It is still long enough for a sample of a node's devices. The generator
+	// creates its workers during the warm-up.
+	sliceWarmup, sliceDuration = 100 * time.Millisecond, 300 * time.Millisecond
 )
 
 // comparedDevices returns the device types that the rounds measure, with memory first. It adds memory if any device is
