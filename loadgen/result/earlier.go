@@ -115,7 +115,7 @@ func replaceResult(old, dir string) error {
 }
 
 // resultFiles lists the main documents of runs and studies. Each result folder has one of them.
-var resultFiles = []string{runFile, KneeFile, OverloadFile, CalibrateFile, MatrixFile, "device.json"}
+var resultFiles = []string{runFile, KneeFile, OverloadFile, CalibrateFile, MatrixFile, SurveyFile, ComparisonFile, "device.json"}
 
 // hasMeasurements reports whether dir holds measurements: a run with operations, or a study with steps,
 // finished or not. A run or study that failed before it measured anything does not count.

@@ -87,6 +87,7 @@ type Meter struct {
 // Names of meters. Times are nanoseconds.
 const (
 	MeterMeasured     = "measured_ns"
+	MeterActive       = "active_ns_"       // followed by an operation: the length of the stages that issue it
 	MeterCPU          = "generator_cpu_ns" // the generator's CPU time in the measured phase
 	MeterGCCPU        = "generator_gc_cpu_ns"
 	MeterTicks        = "host_ticks" // from the warm-up to the end of the measured phase

@@ -324,14 +324,16 @@ func (g *Generator) AddShard(shard *Generator) {
 // Operation is the summary of one operation kind over the measured phase.
 // Count = OK + Failed + InDoubt; NotFound is a part of OK.
 type Operation struct {
-	Count    int64       `json:"count"`
-	OK       int64       `json:"ok"`
-	Failed   int64       `json:"failed"`
-	InDoubt  int64       `json:"in_doubt"`
-	NotFound int64       `json:"not_found"`
-	Response Percentiles `json:"response_us"`
-	Service  Percentiles `json:"service_us"`
-	Lateness Percentiles `json:"lateness_us"`
+	Count    int64 `json:"count"`
+	OK       int64 `json:"ok"`
+	Failed   int64 `json:"failed"`
+	InDoubt  int64 `json:"in_doubt"`
+	NotFound int64 `json:"not_found"`
+	// OpsPerSec is the rate of OK during the stages that issue the operation. It is zero in the total, and in merged runs.
+	OpsPerSec float64     `json:"ops_per_s,omitempty"`
+	Response  Percentiles `json:"response_us"`
+	Service   Percentiles `json:"service_us"`
+	Lateness  Percentiles `json:"lateness_us"`
 }
 
 // Percentiles holds latencies in microseconds. A nil percentile is listed in Unsupported (too few

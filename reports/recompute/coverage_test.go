@@ -77,6 +77,9 @@ func TestNoNumberOfRunJSONIsForgotten(t *testing.T) {
 		if strings.Contains(pattern, "service_us.boot95") || strings.Contains(pattern, "lateness_us.boot95") {
 			continue // only response times have bootstrap intervals; any other is reported as Differs
 		}
+		if pattern == "all.ops_per_s" {
+			continue // the total is achieved_ops_per_s
+		}
 		re := compilePatterns(pattern)[0]
 		if !isConfigField(strings.ReplaceAll(pattern, "*", "x")) && !slices.ContainsFunc(slices.Collect(maps.Keys(seen)), re.MatchString) {
 			t.Errorf("%s is neither recomputed nor configuration: recompute it, or list it in configFields with the reason", pattern)

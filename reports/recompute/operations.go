@@ -232,6 +232,9 @@ func (c *checker) checkTotalFailureStart() {
 func (c *checker) checkOperation(op string) {
 	recorded := c.run.Summary.Operations[op]
 	c.checkResponses("operations."+op+".", op, recorded)
+	if m, ok := c.meters[result.MeterActive+op]; ok && recorded.OpsPerSec > 0 {
+		c.compareFloat("operations."+op+".ops_per_s", recorded.OpsPerSec, 1e9*float64(c.ops[op].seriesTotals.OK)/m.Diff(), "series.csv, meters.csv")
+	}
 	for kind, want := range map[result.Kind]result.Percentiles{result.Service: recorded.Service, result.Lateness: recorded.Lateness} {
 		field := "operations." + op + "." + string(kind) + "_us"
 		file := filepath.Base(stats.LogPath(c.dir, op, kind))

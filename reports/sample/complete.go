@@ -459,7 +459,11 @@ func (c *completeRun) addMeters() {
 	for _, m := range c.summary.Delivered[0].Meters(0) {
 		c.writer.Meter(m)
 	}
+	get := c.summary.Operations["get"]
+	get.OpsPerSec = float64(get.OK) / completeRunSeconds
+	c.summary.Operations["get"] = get
 	counters := map[string]int64{
+		result.MeterActive + "get":  completeRunSeconds * 1e9,
 		result.MeterMeasured:        completeRunSeconds * 1e9,
 		result.MeterCPU:             9e9,
 		result.MeterGCCPU:           6e8,

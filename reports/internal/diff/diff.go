@@ -127,7 +127,11 @@ type Options struct {
 	Force bool
 	// Threshold is the largest relative regression that passes the gate.
 	Threshold float64
+	// GateOn lists the groups of metrics that the gate evaluates; nil means all.
+	GateOn []string
 }
+
+func (o Options) gate() result.Gate { return result.Gate{Threshold: o.Threshold, Metrics: o.GateOn} }
 
 // Result is a finished comparison. It compares the first run with each other run or, with Options.Pairs, all baseline
 // runs with all candidate runs.

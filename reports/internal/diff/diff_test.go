@@ -109,10 +109,9 @@ func TestAGateSaysWhatChangedInItsOwnDirection(t *testing.T) {
 	f := func(of string, change, lo, hi float64, want Decision, says string) {
 		t.Helper()
 		d := Difference{A: 1000, B: 1000 * (1 + change), Change: change, ChangeLo: lo, ChangeHi: hi, Supported: true}
-		if of != "throughput" {
-			d.P = 0.99
-		}
-		if j := evaluateMetric(Shift{A: "a", B: "b"}, d, of, 0.05); j.Decision != want || !strings.Contains(j.Text, says) {
+		d.P = map[string]float64{"p50": 0.5, "p99": 0.99}[of]
+		j := evaluateMetric(Shift{A: "a", B: "b"}, d, of, result.Gate{Threshold: 0.05})
+		if j.Decision != want || !strings.Contains(j.Text, says) {
 			t.Errorf("%s by %g: %s, %q; want %s and %q", of, change, j.Decision, j.Text, want, says)
 		}
 	}
@@ -120,7 +119,8 @@ func TestAGateSaysWhatChangedInItsOwnDirection(t *testing.T) {
 	f("p99", -0.2, -0.25, -0.15, Pass, "p99 is worse by no more than 5%: it changed by −20%")
 	f("throughput", -0.2, -0.25, -0.15, Fail, "throughput changed by −20% (−25% to −15%), worse")
 	f("throughput", 0.2, 0.15, 0.25, Pass, "it changed by +20%")
-	f("p99", 0.04, -0.02, 0.1, Undecided, "the interval is too wide")
+	f("p50", 0.04, -0.02, 0.1, Undecided, "the interval is too wide")
+	f("p99", 0.04, -0.02, 0.1, Pass, "within its noise")
 	pairs := Shift{A: "a", B: "b", Pairs: 6}
 	d := Difference{P: 0.99, A: 1, B: 1.1, Change: 0.1, ChangeLo: 0.02, ChangeHi: 0.19, Supported: true}
 	if got := morePairsAdvice(pairs, d, 0.05); got != "a decision needs about 11 more pairs" {

@@ -40,6 +40,9 @@ func Document(r *Result, gate bool) *page.Document {
 			d.Stamp = "Gate: " + string(whole)
 		}
 		for _, j := range list {
+			if j.Width > 0 && slices.ContainsFunc(list, func(other Judgement) bool { return other.Run == j.Run && other.Width > j.Width }) {
+				continue // the widest interval speaks for all undecided metrics
+			}
 			level := map[Decision]string{Pass: "info", Fail: "fail", Undecided: "warn"}[j.Decision]
 			text := j.Text
 			if len(r.Shifts) > 1 {

@@ -58,9 +58,9 @@ func TestComparisonShowsEachNumberUnderItsLabel(t *testing.T) {
 	for _, v := range reporttest.Blocks[page.Verdicts](d)[1] {
 		checks = append(checks, fmt.Sprintf("%s %s %.12s", v.Level, v.Rule, v.Text))
 	}
-	reporttest.Lines(t, "checks", checks, "fail GATE p99 changed ", "fail GATE throughput c", "warn GATE p90 changed ",
+	reporttest.Lines(t, "checks", checks, "fail GATE p99 changed ", "fail GATE throughput c",
 		"warn REPETITIONS a and b are ",
-		"info GATE p50 is worse", "info VERDICT b is slower ")
+		"info GATE p50 is worse", "info GATE p90 is withi", "info VERDICT b is slower ")
 }
 
 func TestKeyNumbersAreColoredOnlyIfTheirIntervalExcludesZero(t *testing.T) {

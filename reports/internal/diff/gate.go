@@ -4,18 +4,18 @@ import (
 	"fmt"
 	"math"
 
+	"headroom/loadgen/result"
 	"headroom/workloads/display"
 )
 
 // Decision is the result of the regression gate.
-type Decision string
+type Decision = result.Decision
 
-// The gate passes if the change is shown to be within the threshold, and fails if it is shown to
-// exceed it. Otherwise the result is undecided.
+// The values of Decision.
 const (
-	Pass      Decision = "pass"
-	Fail      Decision = "fail"
-	Undecided Decision = "undecided"
+	Pass      = result.GatePass
+	Fail      = result.GateFail
+	Undecided = result.GateUndecided
 )
 
 // Judgement is the gate's decision on one metric.
@@ -24,10 +24,12 @@ type Judgement struct {
 	Run      string // name of the evaluated run
 	Decision Decision
 	Text     string
+	// Width is the width of the interval, if that is why the metric is undecided.
+	Width float64
 }
 
 // Gate evaluates the validity of each run, and for each candidate the throughput, the gated percentiles of all operations
-// together and of each by itself, and Shift.Regressions. The overall decision is the worst of these, or Undecided if there is none.
+// together and of each by itself, and Shift.Regressions. The overall decision is the worst of these, or Undecided without a candidate.
 func (r *Result) Gate() (Decision, []Judgement) {
 	list := r.checkValidity()
 	for _, s := range r.Shifts {
@@ -35,37 +37,40 @@ func (r *Result) Gate() (Decision, []Judgement) {
 			list = append(list, Judgement{Of: "load", Run: s.B, Decision: Undecided, Text: s.Confounded})
 			continue
 		}
-		list = append(list, evaluateLatency(s, r.Options.Threshold)...)
-		list = append(list, evaluateMetric(s, s.Rate, "throughput", r.Options.Threshold))
+		g := r.Options.gate()
+		list = append(list, evaluateLatency(s, g)...)
+		if g.Covers(result.GateThroughput) {
+			list = append(list, evaluateMetric(s, s.Rate, "throughput", g))
+		}
 		for _, op := range s.Ops {
-			list = append(list, evaluateLatency(op, r.Options.Threshold)...)
+			list = append(list, evaluateLatency(op, g)...)
 		}
-		list = append(list, s.Regressions...)
+		if g.Covers(result.GateErrors) {
+			list = append(list, s.Regressions...)
+		}
 	}
-	whole := Undecided
-	if len(list) > 0 {
-		whole = Pass
-	}
+	whole := Pass
 	for _, j := range list {
-		if j.Decision == Fail || j.Decision == Undecided && whole == Pass {
-			whole = j.Decision
-		}
+		whole = whole.Worse(j.Decision)
+	}
+	if len(r.Shifts) == 0 {
+		whole = whole.Worse(Undecided)
 	}
 	return whole, list
 }
 
 // evaluateLatency evaluates the gated percentiles that have enough samples. Without any, the result is undecided.
-func evaluateLatency(s Shift, threshold float64) (list []Judgement) {
+func evaluateLatency(s Shift, g result.Gate) (list []Judgement) {
 	prefix := ""
 	if s.Op != "" {
 		prefix = s.Op + "."
 	}
 	for _, d := range s.Points {
-		if isGated(d.P) && d.Supported {
-			list = append(list, evaluateMetric(s, d, prefix+display.PercentileName(d.P), threshold))
+		if isGated(d.P) && d.Supported && g.Covers(map[bool]string{false: result.GateP50, true: result.GateTails}[d.P > 0.5]) {
+			list = append(list, evaluateMetric(s, d, prefix+display.PercentileName(d.P), g))
 		}
 	}
-	if len(list) == 0 {
+	if len(list) == 0 && (g.Covers(result.GateP50) || g.Covers(result.GateTails)) {
 		text := "no percentile has enough samples in both runs: measure longer"
 		if s.Op != "" {
 			text = s.Op + ": " + text
@@ -89,26 +94,30 @@ func isGated(p float64) bool {
 
 // evaluateMetric evaluates one metric, which is a latency percentile or the throughput. The text quotes the
 // change as measured, although a decrease is the regression for throughput.
-func evaluateMetric(s Shift, d Difference, of string, threshold float64) Judgement {
-	j := Judgement{Of: of, Run: s.B}
+func evaluateMetric(s Shift, d Difference, of string, g result.Gate) Judgement {
+	j, threshold := Judgement{Of: of, Run: s.B}, g.Threshold
 	changed := fmt.Sprintf("%s (%s to %s)", formatSignedChange(d.Change), formatSignedChange(d.ChangeLo), formatSignedChange(d.ChangeHi))
 	if d.P == 0 { // invert the throughput, so that a regression is positive below
 		d.Change, d.ChangeLo, d.ChangeHi = inverseChange(d.Change), inverseChange(d.ChangeHi), inverseChange(d.ChangeLo)
 	}
-	switch {
+	width := (1+d.ChangeHi)/(1+d.ChangeLo) - 1
+	switch decision := g.Decide(d.ChangeLo, d.ChangeHi); {
 	case math.IsInf(d.B, 1) && !math.IsInf(d.A, 1):
 		j.Decision, j.Text = Fail, fmt.Sprintf("%s of %s is infinite: it includes failed operations", of, s.B)
 	case !d.Known() && s.Why != "": // the same text for every metric, so that a report states it once
 		j.Decision, j.Text = Undecided, "no metric has an interval: "+s.Why
 	case !d.Known():
 		j.Decision, j.Text = Undecided, fmt.Sprintf("%s: no interval, %s", of, whyNoInterval(d))
-	case d.ChangeLo > threshold:
+	case d.P > 0.5 && decision != Pass && g.DecideTail(d.ChangeLo, width/2) == Pass:
+		j.Decision, j.Text = Pass, fmt.Sprintf("%s is within its noise: it changed by %s", of, changed)
+	case decision == Fail:
 		j.Decision, j.Text = Fail, fmt.Sprintf("%s changed by %s, worse than the %s allowed",
 			of, changed, display.MeasuredPercent(threshold))
-	case d.ChangeHi <= threshold:
+	case decision == Pass:
 		j.Decision, j.Text = Pass, fmt.Sprintf("%s is worse by no more than %s: it changed by %s",
 			of, display.MeasuredPercent(threshold), changed)
 	default:
+		j.Width = width
 		j.Decision, j.Text = Undecided, fmt.Sprintf("%s changed by %s: the interval is too wide to decide against %s; %s",
 			of, changed, display.MeasuredPercent(threshold), morePairsAdvice(s, d, threshold))
 	}
@@ -129,7 +138,7 @@ const maxSuggestedPairs = 100
 // with the square root of the number of pairs.
 func morePairsAdvice(s Shift, d Difference, threshold float64) string {
 	if s.Pairs == 0 {
-		return fmt.Sprintf("use interleaved pairs (--pairs, at least %d)", minPairs)
+		return fmt.Sprintf("use 'headroom-loadgen compare' on the live targets, or interleaved pairs (--pairs, at least %d)", minPairs)
 	}
 	half := (math.Log1p(d.ChangeHi) - math.Log1p(d.ChangeLo)) / 2
 	margin := math.Abs(math.Log1p(threshold) - math.Log1p(d.Change))

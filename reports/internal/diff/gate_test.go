@@ -5,6 +5,7 @@ import (
 	"math"
 	"testing"
 
+	"headroom/loadgen/result"
 	"headroom/reports/internal/reporttest"
 )
 
@@ -18,12 +19,15 @@ func TestGateComparesTheWholeIntervalWithTheThreshold(t *testing.T) {
 		p, lo, hi float64
 		want      Decision
 	}{
-		{0.99, 0.1, 0.25, Pass}, {0.99, 0.1, 0.251, Undecided}, {0.99, 0.25, 0.4, Undecided}, {0.99, 0.251, 0.4, Fail},
+		{0.5, 0.1, 0.25, Pass}, {0.5, 0.1, 0.251, Undecided}, {0.5, 0.25, 0.4, Undecided}, {0.5, 0.251, 0.4, Fail},
+		// A tail must also exceed half the width of its interval.
+		{0.99, 0.25, 0.4, Pass}, {0.99, 0.251, 0.4, Fail}, {0.99, 0.3, 1.07, Fail}, {0.99, 0.3, 1.09, Pass},
 		{0.99, nan, 0.1, Undecided}, {0.99, 0.3, nan, Undecided},
 		// 20 % less throughput is 25 % more time for each operation.
 		{0, -0.199, -0.1, Pass}, {0, -0.201, -0.1, Undecided}, {0, -0.3, -0.199, Undecided}, {0, -0.3, -0.201, Fail},
 	} {
-		if j := evaluateMetric(Shift{}, relativeDifference(c.p, 1000, 0, c.lo, c.hi), "", 0.25); j.Decision != c.want {
+		j := evaluateMetric(Shift{}, relativeDifference(c.p, 1000, 0, c.lo, c.hi), "", result.Gate{Threshold: 0.25})
+		if j.Decision != c.want {
 			t.Errorf("share %v, interval %v to %v: %s, want %s", c.p, c.lo, c.hi, j.Decision, c.want)
 		}
 	}
@@ -32,7 +36,7 @@ func TestGateComparesTheWholeIntervalWithTheThreshold(t *testing.T) {
 		"p99: no interval, too few samples, or it includes failed operations": {A: 1, B: 2},
 	} {
 		d.ChangeLo = nan
-		reporttest.Equal(t, "reason", evaluateMetric(Shift{}, d, "p99", 0.25).Text, want)
+		reporttest.Equal(t, "reason", evaluateMetric(Shift{}, d, "p99", result.Gate{Threshold: 0.25}).Text, want)
 	}
 }
 
@@ -51,11 +55,19 @@ func TestGateTakesTheWorstOfFourPercentilesAndTheThroughput(t *testing.T) {
 	}
 	for _, p := range []float64{0, 0.5, 0.9, 0.99, 0.999} {
 		f(Fail, map[float64]Decision{p: Fail})
-		f(Undecided, map[float64]Decision{p: Undecided})
+		f(map[bool]Decision{false: Undecided, true: Pass}[p > 0.5], map[float64]Decision{p: Undecided})
 	}
 	f(Pass, map[float64]Decision{0.95: Fail, 0.9999: Fail})
 	f(Fail, map[float64]Decision{0.5: Fail, 0.99: Undecided})
 	f(Fail, map[float64]Decision{0.5: Undecided, 0.99: Fail})
+	bad := Shift{Rate: relativeDifference(0, 1000, 0, -0.3, -0.2), Regressions: []Judgement{{Of: "get.failures", Decision: Fail}},
+		Points: []Difference{relativeDifference(0.5, 1000, 0, 0.1, 0.2), relativeDifference(0.99, 1000, 0, 0.1, 0.2)}}
+	for group, want := range map[string]string{"throughput": "throughput", "p50": "p50", "tails": "p99", "errors": "get.failures"} {
+		_, list := (&Result{Shifts: []Shift{bad}, Options: Options{GateOn: []string{group}}}).Gate()
+		if len(list) != 1 || list[0].Of != want {
+			t.Errorf("gate on %s: %v", group, list)
+		}
+	}
 	if got, _ := (&Result{}).Gate(); got != Undecided {
 		t.Errorf("gate without any metric = %s, want undecided", got)
 	}

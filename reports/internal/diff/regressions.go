@@ -2,7 +2,6 @@ package diff
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
 	"headroom/loadgen/result"
@@ -10,12 +9,8 @@ import (
 	"headroom/workloads/display"
 )
 
-const (
-	// criticalZ is the number of standard errors from which a count has risen significantly.
-	criticalZ = 3
-	// minGatedOutageSec is the length from which a new outage fails the gate. A shorter one leaves it undecided.
-	minGatedOutageSec = 1
-)
+// minGatedOutageSec is the length from which a new outage fails the gate. A shorter one leaves it undecided.
+const minGatedOutageSec = 1
 
 // findRegressions returns the regressions that percentiles and throughput can hide: failures, misses, outages and
 // missed latency targets. runs alternates between baseline and candidate.
@@ -61,23 +56,12 @@ func findRegressions(runs []*Run, threshold float64) (list []Judgement) {
 	return list
 }
 
-// share is a count n of a total.
-type share struct{ n, total int64 }
+type share result.Share
 
-func (s share) String() string { return display.Count(s.n) + " of " + display.Count(s.total) }
+func (s share) String() string { return display.Count(s.N) + " of " + display.Count(s.Total) }
 
-// evaluateShare evaluates the rise from a to b. If b is exactly the threshold above a, each counted event belongs to b
-// with a known probability, so b.n is binomial.
 func evaluateShare(a, b share, threshold float64) Decision {
-	weight := (1 + threshold) * float64(b.total)
-	p, n := weight/(weight+float64(a.total)), float64(a.n+b.n)
-	switch excess := float64(b.n) - n*p; {
-	case excess > criticalZ*math.Sqrt(n*p*(1-p)):
-		return Fail
-	case excess > 0:
-		return Undecided
-	}
-	return Pass
+	return result.Gate{Threshold: threshold}.DecideShare(result.Share(a), result.Share(b))
 }
 
 // stalledSec returns the total length of the outages that affected clients, without the generator's own pauses.

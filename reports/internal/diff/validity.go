@@ -75,7 +75,7 @@ func whyConfounded(a, b *Run) string {
 	case sameRun(a, b):
 		return fmt.Sprintf("%s and %s are the same run", a.Name, b.Name)
 	case x.Loop == "closed" && x.Schedule != y.Schedule:
-		return fmt.Sprintf("%s and %s ran different loads (%s; %s): repeat them with the same --closed and --think",
+		return fmt.Sprintf("%s and %s ran different loads (%s; %s): repeat them with the same --connections, --pipeline and --think",
 			a.Name, b.Name, x.Schedule, y.Schedule)
 	case x.Loop != "closed" && !sameRate(x, y):
 		return fmt.Sprintf("%s and %s were offered different rates (%s and %s ops/s): repeat them with the same --rate", a.Name, b.Name,

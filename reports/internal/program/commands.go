@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"headroom/loadgen/result"
 	"headroom/workloads/command"
 	"headroom/workloads/units"
 )
@@ -20,6 +21,7 @@ type options struct {
 	markdown, json, listAll bool
 	threshold               float64
 	undecidedResult         string
+	gateOn                  []string
 	listenAddr              string
 	plot, table             string
 }
@@ -35,6 +37,7 @@ func (o *options) newFlagSet() *pflag.FlagSet {
 	f.BoolVar(&o.pairs, "pairs", false, "treat the runs as interleaved pairs: A B A B …")
 	f.BoolVar(&o.gate, "gate", false, "exit with code 3 if latency or throughput regressed by more than --threshold")
 	command.Var(f, &o.threshold, "threshold", "5%", "largest regression that --gate accepts", command.Between(units.ParseShare, 0, 10))
+	command.Choices(f, &o.gateOn, "gate-on", "the metrics that decide --gate", result.GateMetrics...)
 	command.Choice(f, &o.undecidedResult, "undecided", "fail", "result of --gate when the comparison is inconclusive", "fail", "pass")
 	f.BoolVar(&o.markdown, "markdown", false, "print Markdown, for example for a pull request")
 	f.StringVar(&o.plot, "plot", "", "write only the plot `NAME` to --out, which must end in .png, .svg or .pdf")
@@ -83,7 +86,7 @@ headroom-reports compare runs/before runs/after  # compare two runs`,
 			plotCommand("png"), plotCommand("svg"), plotCommand("pdf"),
 			{Name: "compare", Args: "RUN RUN…", About: "compare each run with the first, with confidence intervals, or compare plans",
 				Example: "headroom-reports compare runs/before runs/after --gate --threshold 5%",
-				Make: makeWithFlags(runCompare, "out", "force", "pairs", "gate", "threshold", "undecided", "markdown", "json", "plot",
+				Make: makeWithFlags(runCompare, "out", "force", "pairs", "gate", "threshold", "gate-on", "undecided", "markdown", "json", "plot",
 					"table", "narrow", "dark", "verbose")},
 			{Name: "trend", Args: "RUN…", About: "plot runs over time and detect change points",
 				Text:    "Given one directory, it uses all runs below it.",

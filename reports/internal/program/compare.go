@@ -32,7 +32,7 @@ func runCompare(dirs []string, o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	r, err := diff.Compare(runs, diff.Options{Pairs: o.pairs, Force: o.force, Threshold: o.threshold})
+	r, err := diff.Compare(runs, diff.Options{Pairs: o.pairs, Force: o.force, Threshold: o.threshold, GateOn: o.gateOn})
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package runs
 import (
 	"fmt"
 	"math"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -221,6 +222,10 @@ func operationTable(f *stats.Facts) *page.Table {
 		Head:  []string{"Operation", "count", "failed", "in doubt", "not found", "p50", "p90", "p99", "p99.9", "max"},
 		Units: map[int]string{5: "us", 6: "us", 7: "us", 8: "us", 9: "us"},
 	}
+	hasRates := slices.ContainsFunc(ops, func(op string) bool { return f.Run.Summary.Operations[op].OpsPerSec > 0 })
+	if hasRates {
+		t.Head = append(t.Head, "ops/s")
+	}
 	for _, op := range ops {
 		o := f.Run.Summary.Operations[op]
 		row := []page.Cell{
@@ -232,6 +237,9 @@ func operationTable(f *stats.Facts) *page.Table {
 		}
 		for _, p := range percentileNames {
 			row = append(row, percentileCell(o.Response, p.field))
+		}
+		if hasRates {
+			row = append(row, page.Cell{Text: display.Rate(o.OpsPerSec), Raw: formatCSVNumber(&o.OpsPerSec)})
 		}
 		t.Rows = append(t.Rows, row)
 	}

@@ -1,0 +1,55 @@
+package result
+
+// The formats and files of a survey and of a comparison of two live targets.
+const (
+	SurveyFormat, SurveyFile         = "headroom-survey/1", "survey.json"
+	ComparisonFormat, ComparisonFile = "headroom-comparison/1", "comparison.json"
+)
+
+// Survey is survey.json: the maximum throughput of a target, and its latency at shares of that.
+type Survey struct {
+	Study
+	Rows     []SurveyRow `json:"rows"`     // the first row is the closed loop
+	Limiting Limiting    `json:"limiting"` // the bottleneck of the closed loop
+}
+
+// SurveyRow summarizes one run of a survey.
+type SurveyRow struct {
+	Dir       string    `json:"dir"`   // the run folder, which is named after the load
+	Share     float64   `json:"share"` // the offered rate as a share of the maximum
+	OpsPerSec float64   `json:"ops_per_s"`
+	All       Operation `json:"all"`
+}
+
+// Comparison is comparison.json: the change from the baseline in Target to a candidate.
+type Comparison struct {
+	Study
+	Candidate string   `json:"candidate"`
+	Pairs     int      `json:"pairs"`
+	Threshold float64  `json:"threshold"`
+	Rows      []Change `json:"rows"`
+	Gate      Decision `json:"gate"`
+}
+
+// Change is the change of one metric from A to B: operations per second, microseconds, or a share of failures.
+type Change struct {
+	Metric string  `json:"metric"` // one of GateMetrics; the tail is the p99
+	A      float64 `json:"a"`
+	B      float64 `json:"b"`
+	// Change is relative to A, with a 99 % confidence interval from Low to High. All three are zero for errors.
+	Change   float64  `json:"change"`
+	Low      float64  `json:"low"`
+	High     float64  `json:"high"`
+	Decision Decision `json:"decision,omitempty"` // empty if the gate does not cover the metric
+}
+
+// Decide returns the worst decision on the changes.
+func Decide(list []Change) Decision {
+	whole := GatePass
+	for _, c := range list {
+		if c.Decision != "" {
+			whole = whole.Worse(c.Decision)
+		}
+	}
+	return whole
+}
