@@ -207,7 +207,9 @@ func checkCommand(t *testing.T, line string) error {
 		for i, a := range args {
 			args[i] = strings.ReplaceAll(a, "$i", "1")
 		}
-		if i := slices.Index(args, "--"); i > 0 { // matrix passes the arguments after "--" to run
+		if i := slices.Index(args, "--"); i > 0 && args[0] != "matrix" { // the rest is another tool's command line
+			args = args[:i]
+		} else if i > 0 { // matrix passes the rest to run
 			if err := checkParses(t, c.Program, append([]string{"run", "ycsb-a"}, args[i+1:]...)); err != nil {
 				return err
 			}

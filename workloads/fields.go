@@ -71,7 +71,7 @@ func makeFields() []field {
 	for op := range FirstCommand {
 		list = append(list, field{"mix." + op.String(), floatSetter(parsePercent, func(w *Workload) *float64 { return &w.Mix[op] })})
 	}
-	return list
+	return append(list, testFields...)
 }
 
 func checkName(s string) error {

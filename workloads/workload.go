@@ -9,6 +9,7 @@
 package workloads
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -87,7 +88,7 @@ const (
 	maxFaults           = 100
 )
 
-// Workload describes the operations on the target, without their rate and duration.
+// Workload describes the operations on the target.
 type Workload struct {
 	Name      string
 	Records   int64 // number of records loaded before the measurement
@@ -118,6 +119,7 @@ type Workload struct {
 	Commands  []Command
 	KeySpaces []KeySpace
 	LoadSteps []LoadStep
+	Test      Test
 }
 
 // KeySpec selects the key distribution. See keys.Spec.
@@ -170,6 +172,12 @@ func (w *Workload) Writes() bool {
 		}
 	}
 	return false
+}
+
+// OnlyReadsKeys reports whether the workload consists of commands that read, and loads no data.
+func (w *Workload) OnlyReadsKeys() bool {
+	writes := func(c Command) bool { return !c.ReadOnly }
+	return !w.UsesRecords() && len(w.LoadSteps) == 0 && !slices.ContainsFunc(w.IssuedCommands(), writes)
 }
 
 func (w *Workload) keySpec(at Place) keys.Spec {
@@ -245,10 +253,7 @@ func (w *Workload) Validate() error {
 	if err := w.validateCommands(); err != nil {
 		return err
 	}
-	if err := w.validateStages(); err != nil {
-		return err
-	}
-	if err := w.validateFields(); err != nil {
+	if err := cmp.Or(w.validateStages(), w.validateFields(), w.validateTest()); err != nil {
 		return err
 	}
 	if w.Keys.Distribution == keys.HotPartition && w.Keys.HotPartitions < 1 {
@@ -311,6 +316,7 @@ func (w *Workload) YAML() []byte {
 	differs("compression-ratio", w.CompressionRatio, 1)
 	differs("dictionary-ratio", w.DictionaryRatio, 0)
 	differs("batch-size", float64(w.BatchSize), float64(d.BatchSize))
+	w.Test.writeYAML(&b)
 	if len(w.Stages) > 0 {
 		b.WriteString("stages:\n")
 	}

@@ -149,8 +149,8 @@ func TestRatesAreCountsOverTheMeasuredPhase(t *testing.T) {
 		[]any{20.0, new(5.0), new(70.0), 7, int64(103), int64(1030), 1000.0, 2.0})
 	expect.Deep(t, "the audit's share of a core", s.Audit.CostCPUPct, 100*(100*s.Audit.CostReadNS+6*s.Audit.CostWriteNS)/2.5e9)
 	for n, want := range map[SLOCount]result.Outcome{{}: result.Undecided, {Samples: 200, Beyond: 50}: result.Holds,
-		{Samples: 200, Beyond: 51}: result.Fails} {
-		expect.Deep(t, fmt.Sprint(n), Tests([]result.Limit{{P: 0.75}}, []SLOCount{n})[0].Outcome, want)
+		{Samples: 200, Beyond: 51, ByService: 51}: result.Fails} {
+		expect.Deep(t, fmt.Sprint(n), (&Report{SLO: []SLOCount{n}}).Tests([]result.Limit{{P: 0.75}})[0].Outcome, want)
 	}
 }
 

@@ -1,7 +1,9 @@
 package drive
 
 import (
+	"cmp"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -206,7 +208,7 @@ func (c *collector) closeSecond(k int) {
 	c.onProgress(Progress{
 		Second:   k,
 		Elapsed:  at - c.window.measureFrom,
-		Left:     max(0, c.window.end-at),
+		Left:     c.driver.timeLeft(at - c.window.measureFrom),
 		OK:       all.ok,
 		Failed:   all.failed,
 		InDoubt:  all.inDoubt,
@@ -282,8 +284,12 @@ func (c *collector) finish() {
 	r.Duration, r.SLO = c.window.end-c.window.measureFrom, c.sloCounts
 	r.StageSamples, r.Stages = c.driver.breakdownSampler.report()
 	r.Operations = map[string]result.Operation{}
+	if slices.ContainsFunc(r.lanes, func(l *lane) bool { return l.sentAllRequests }) {
+		last := slices.MaxFunc(r.lanes, func(a, b *lane) int { return cmp.Compare(a.drainedAt, b.drainedAt) })
+		r.Duration = last.drainedAt - c.window.measureFrom
+	}
 	for _, l := range r.lanes {
-		if l.window.end < c.window.end {
+		if l.window.end < c.window.end && !l.sentAllRequests {
 			r.Interrupted = true
 			r.Duration = min(r.Duration, max(0, l.window.end-c.window.measureFrom))
 		}
@@ -306,6 +312,7 @@ func (c *collector) finish() {
 		name := c.driver.cfg.Workload.OpName(workloads.Op(op))
 		sum := cell.summary()
 		sum.Response.Boot95 = c.blocksOf(name).Percentiles(0, seconds+1).Boot95
+		r.setRate(workloads.Op(op), name, &sum)
 		r.Operations[name] = sum
 		r.Achieved += cell.ok
 	}

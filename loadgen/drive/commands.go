@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"headroom/loadgen/internal/render"
 	"headroom/loadgen/target"
 	"headroom/workloads"
+	"headroom/workloads/keys"
 )
 
 // initCommands checks that the target can execute the workload's command templates, if it has any.
@@ -17,6 +19,21 @@ func (d *Driver) initCommands() (err error) {
 		d.commandSupport, err = render.Support(d.cfg.Workload, d.cfg.Target)
 	}
 	return err
+}
+
+// DropKeyPrefix makes the command templates of later phases use their keys as they are written.
+func (d *Driver) DropKeyPrefix() { d.commandSupport.KeyPrefix = "" }
+
+// maxRedraws returns how often a closed loop draws new keys for a command whose server has no free connection. Each
+// server then works at its own pace, as under memtier_benchmark. Sequential keys are never skipped.
+func (d *Driver) maxRedraws() int {
+	const drawsPerServer = 5 // they miss a given server in about 1 to 3 % of the cases
+	w := d.cfg.Workload
+	isSequential := func(k workloads.KeySpace) bool { return k.Keys.Distribution == keys.Sequential }
+	if d.cfg.isOpenLoop() || w.Keys.Distribution == keys.Sequential || slices.ContainsFunc(w.KeySpaces, isSequential) {
+		return 0
+	}
+	return drawsPerServer * (d.cfg.numServers() - 1)
 }
 
 // LimitGrowth makes the command templates of later phases wait until q allows them. A nil q removes the limit.

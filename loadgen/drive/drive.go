@@ -110,7 +110,10 @@ type Config struct {
 	Deadline time.Duration // the timeout of each operation; default DefaultDeadline
 	Warmup   time.Duration // the length of the phase that has the same load but is not measured
 	Duration time.Duration // the length of the measured phase
-	Seed     uint64        // determines the arrivals, keys and values
+	// Requests, unless it is zero, ends the measured phase after this many operations. Duration is then only a limit,
+	// and the workload's stages divide the operations instead of the time.
+	Requests int64
+	Seed     uint64 // determines the arrivals, keys and values
 	NoAudit  bool
 	// Writer marks the values of this run; it must differ between runs on the
 	// same target. The default is derived from the clock.
@@ -128,6 +131,14 @@ type Config struct {
 
 // isOpenLoop reports whether the load is an open loop, whose arrivals do not depend on responses.
 func (c *Config) isOpenLoop() bool { return c.Profile != nil || c.Trace != nil || c.Replay != nil }
+
+// numServers returns the number of servers that each have the connections of c.Pool.
+func (c *Config) numServers() int {
+	if p, ok := c.Target.(target.Pooler); ok {
+		return max(p.NumServers(), 1)
+	}
+	return 1
+}
 
 func (c Config) withDefaults() Config {
 	if c.Arrivals == "" {
@@ -157,7 +168,10 @@ func (c Config) withDefaults() Config {
 		c.InFlight = max(minDefaultInFlight, min(maxDefaultInFlight, int(1.5*c.peakOrMeanRate()*c.Deadline.Seconds())))
 	}
 	if c.Pool.Connections > 0 {
-		c.Lanes, c.InFlight = min(c.Lanes, c.Pool.Connections), min(c.InFlight, c.Pool.MaxInFlight())
+		c.Lanes = min(c.Lanes, c.Pool.Connections)
+		if c.Pool.Queues = c.isOpenLoop() && c.numServers() > 1; !c.Pool.Queues {
+			c.InFlight = min(c.InFlight, c.Pool.MaxInFlight()*c.numServers())
+		}
 	}
 	if c.Writer == 0 {
 		c.Writer = uint32(splitMix64(uint64(time.Now().UnixNano()))) | 1
@@ -243,6 +257,7 @@ type Driver struct {
 	preloadDuration time.Duration // how long Preload took; ExpirePreloaded resets it to zero
 
 	breakdownSampler *breakdownSampler // the latency breakdowns of the current Run
+	requestsTaken    atomic.Int64      // the operations of the current Run that count against Config.Requests
 	connected        []*lane           // the lanes that Connect has opened for the next Run
 
 	errs           errorCounts
@@ -365,11 +380,7 @@ func (d *Driver) initLane(l *lane, i, n int, w runWindow) (err error) {
 	l.stageMixes = d.stageMixes(w.end - w.measureFrom)
 	l.unauditedSeq = uint32(splitMix64(d.streamSeed + uint64(i)))
 	l.remainingMixes = l.stageMixes
-	for op := range l.currentInterval {
-		if l.currentInterval[op] != nil {
-			l.offeredBySecond[op] = make([]uint32, int((w.end-w.measureFrom)/time.Second)+1)
-		}
-	}
+	l.maxRedraws = d.maxRedraws()
 	planned := slices.Clone(d.cfg.Faults)
 	for f := range planned {
 		planned[f] += w.measureFrom - w.start
@@ -524,7 +535,7 @@ func (d *Driver) Calibrate(ctx context.Context, clients int, length time.Duratio
 	d.cfg.Rate, d.cfg.Profile, d.cfg.Trace, d.cfg.Replay = 0, nil, nil, nil
 	d.cfg.Closed, d.cfg.Think = clients, 0
 	d.cfg.Lanes, d.cfg.InFlight = d.requestedLanes, 0
-	d.cfg.Faults = nil
+	d.cfg.Faults, d.cfg.Requests = nil, 0
 	// The first third warms up connections and code.
 	d.cfg.Warmup, d.cfg.Duration = length/3, length-length/3
 	d.cfg = d.cfg.withDefaults()

@@ -2,6 +2,7 @@ package drive
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -14,6 +15,8 @@ const (
 	quickQueryTimeout = 250 * time.Millisecond
 	finalQueryTimeout = 15 * time.Second
 )
+
+var errCountReset = errors.New("it was reset during the run")
 
 // evictionTracker distinguishes records that a cache evicted from records that it lost. Misses stay
 // pending until resolveMisses has queried the target's eviction count, which happens at most once a second
@@ -34,6 +37,8 @@ type evictionTracker struct {
 	started             bool
 	initialCount        int64 // the target's eviction count before the driver's first phase
 	attributedEvictions int64 // the number of records that resolveMisses has attributed to eviction
+	lastCount           int64 // the result of the last query
+	lostCount           bool  // the target has reset a count that included evictions since initialCount
 	initialErr          error // why initialCount is unknown
 	quickQueryFailed    bool  // pending misses wait for the next final query
 }
@@ -48,6 +53,7 @@ func (e *evictionTracker) recordInitialCount() {
 	if !e.started {
 		e.started = true
 		e.initialCount, e.initialErr = e.queryEvictions(finalQueryTimeout)
+		e.lastCount = e.initialCount
 	}
 }
 
@@ -136,14 +142,19 @@ func (e *evictionTracker) resolveMisses(final bool) (s resolvedMisses) {
 	if err != nil {
 		return resolvedMisses{unexplained: reads + back + increments, queryErr: err}
 	}
-	if n < e.initialCount { // the target has restarted and counts from zero
+	if n < e.lastCount { // the target has restarted or reset its statistics, and counts from zero
+		e.lostCount = e.lostCount || e.lastCount > e.initialCount || n > 0
 		e.initialCount = 0
 	}
+	e.lastCount = n
 	n -= e.initialCount
 	s.evictedRecords = min(back, max(0, n*(1+e.extraFields)-e.attributedEvictions))
 	s.lost = back - s.evictedRecords
 	e.attributedEvictions += s.evictedRecords
-	if n > 0 {
+	if e.lostCount && s.lost > 0 {
+		s.unexplained, s.lost, s.queryErr = s.lost, 0, errCountReset
+	}
+	if n > 0 || e.lostCount {
 		s.evictionMisses, s.evictedIncrements = reads, increments
 	} else {
 		s.falseNotFound, s.lostIncrements = reads, increments

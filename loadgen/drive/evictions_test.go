@@ -37,7 +37,7 @@ func TestEvictedRecordsAreNotLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := d.Audit()
-		if (a.EvictedWhy != "") != (err != nil) || a.LossChecked() != (err == nil) {
+		if isKnown := evicted+lost == 50; (a.EvictedWhy == "") != isKnown || a.LossChecked() != isKnown {
 			t.Errorf("%s: no answer because of %q", name, a.EvictedWhy)
 		}
 		if a.Evicted != evicted || a.Lost != lost || a.ReadBack != 1000 {
@@ -49,6 +49,7 @@ func TestEvictedRecordsAreNotLost(t *testing.T) {
 	f("some evicted", 7, 17, nil, 10, 40)
 	f("evicted before the run only", 7, 7, nil, 0, 50)
 	f("started anew and empty", 7, 0, nil, 0, 50)
+	f("evicting since a reset", 70, 10, nil, 10, 0)
 	f("not told", 7, 100, errors.New("gone"), 0, 0)
 }
 

@@ -146,7 +146,7 @@ func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
 	f(101, 1, 9, 1, 1)
 	f(104, 4, 11, 2, 1)
 	f(200, 9, 11, 3, 1)
-	f(12, 12, 13, 4, 1) // the target has restarted and counts from zero
+	f(12, 12, 11, 4, 1) // the target counts from zero, so the records beyond its count may have been evicted before
 }
 
 // goodRun returns the summary of an open loop without any finding, which is at the threshold of
@@ -154,7 +154,7 @@ func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
 func goodRun() *result.Summary {
 	op := result.Operation{Count: 1000, OK: 1000, Response: result.Percentiles{P99: new(1000.0)},
 		Lateness: result.Percentiles{P99: new(100.0)}}
-	return &result.Summary{Loop: "open", OfferedOpsPerSec: 1000, AchievedOpsPerSec: 990, All: op,
+	return &result.Summary{Loop: "open", DurationSec: 10, OfferedOpsPerSec: 1000, AchievedOpsPerSec: 990, All: op,
 		Operations: map[string]result.Operation{"get": op},
 		Audit:      result.Audit{Enabled: true}, Steady: result.Steady{Rule: "MSER", Reached: true},
 		Generator: result.Generator{GOMAXPROCS: 2, CPUPct: 160, StealPct: 1, CouldOverOffered: new(1.5), LittleResidual: new(0.05),
@@ -176,13 +176,10 @@ func TestVerdictsBeginBeyondTheirThresholds(t *testing.T) {
 	}
 	const limited = "fail GENERATOR-LIMITED"
 	f("", func(*result.Summary) {})
-	f(limited, func(s *result.Summary) { *s.All.Lateness.P99 = 101 })
-	f("", func(s *result.Summary) { *s.All.Lateness.P99, *s.All.Response.P99 = 50, 60 })
-	f(limited, func(s *result.Summary) { *s.All.Lateness.P99, *s.All.Response.P99 = 51, 60 })
-	f(limited, func(s *result.Summary) { *s.Generator.WorstLaneLatenessUS = 201 })
-	f("", func(s *result.Summary) { *s.Generator.WorstLaneLatenessUS, *s.All.Response.P99 = 300, 3000 })
-	f(limited, func(s *result.Summary) { s.Generator.CPUPct = 161 })
-	f(limited, func(s *result.Summary) { *s.Generator.CouldOverOffered = 1.49 })
+	f("warn GENERATOR-LIMITED", func(s *result.Summary) { s.Generator.CPUPct = 161 })
+	f("", func(s *result.Summary) { s.Generator.CPUPct, s.DurationSec = 400, 0.1 })
+	f("warn GENERATOR-LIMITED", func(s *result.Summary) { *s.Generator.CouldOverOffered = 1.49 })
+	f(limited, func(s *result.Summary) { s.Generator.Shed = 1 })
 	f("warn GENERATOR-LIMITED warn R10", func(s *result.Summary) { s.Generator.Shed, s.Generator.LocalNodes = 1, 1 })
 	f("", func(s *result.Summary) { s.Generator.Shed, s.Generator.Queued = 1, 1 })
 	for lagUS, want := range map[float64]string{1000: "", 1001: "warn GENERATOR-LIMITED", 10_000: "warn GENERATOR-LIMITED",
@@ -232,7 +229,7 @@ func TestVerdictsQuoteTheirNumbers(t *testing.T) {
 	for _, want := range []string{
 		"of 90 acknowledged writes 7 were lost; 6 stale reads, 5 corrupt values, 4 false not-founds (20 of 30 written keys",
 		"get.p99 <= 1.5 ms missed: 9 of 800 operations were slower, 8 allowed",
-		"p99 of 500 us, which is 20 % of the response p99 of 2.5 ms",
+		"scheduling lag, whose p99 is 500 us",
 		"achieved 750 of 1000 offered operations/s (75.0 %)",
 		"11 operations failed and 22 are in doubt", "9 x b; 5 x d; 2 x a)",
 	} {

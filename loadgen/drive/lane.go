@@ -89,14 +89,16 @@ type lane struct {
 	opSource
 	requestScratch
 	sleeper
-	schedule     pace.Schedule // nil in closed loop
-	replay       *replayer     // nil unless schedule replays a trace
-	window       runWindow
-	nextArrival  time.Duration // intended start of the next arrival
-	held         heldOp
-	unblockedAt  time.Duration // when the lane was last unblocked; arrivals due earlier were held back
-	stopped      bool          // the lane has seen the stop flag and shortened its window
-	unauditedSeq uint32        // supplies the sequence numbers of writes to keys that are not audited
+	schedule        pace.Schedule // nil in closed loop
+	replay          *replayer     // nil unless schedule replays a trace
+	window          runWindow
+	nextArrival     time.Duration // intended start of the next arrival
+	held            heldOp
+	unblockedAt     time.Duration // when the lane was last unblocked; arrivals due earlier were held back
+	stopped         bool          // the lane has seen the stop flag and shortened its window
+	sentAllRequests bool          // the window has ended because of Config.Requests
+	drainedAt       time.Duration // when the lane's last operation had completed
+	unauditedSeq    uint32        // supplies the sequence numbers of writes to keys that are not audited
 
 	offeredBySecond [workloads.Ops][]uint32 // the arrivals of each operation, by measured second; guarded by mu
 	opsSinceSample  [workloads.Ops]int      // the operations of each kind since the last latency breakdown
@@ -123,6 +125,10 @@ type opSource struct {
 	nextKeys       keyBuffer
 	stageMixes     []stageMix // the operation mix of each stage of the workload
 	remainingMixes []stageMix // the suffix of stageMixes that starts with the current mix
+	// position is the time of the current operation in the measured phase. With Config.Requests, it is the same share of
+	// Config.Duration as the operations so far are of all.
+	position   time.Duration
+	maxRedraws int // see Driver.maxRedraws
 }
 
 // requestScratch is the memory that a lane reuses for each request.
@@ -206,6 +212,7 @@ func (l *lane) run(stop *atomic.Bool) {
 			l.abandonOverdue(now)
 		}
 		if (overrun || l.allArrivalsIssued()) && l.isDrained() {
+			l.drainedAt = l.driver.clock.Now()
 			l.shedUnstarted()
 			return
 		}
@@ -234,7 +241,13 @@ func (l *lane) issueDue(now time.Duration) bool {
 			return true
 		}
 		sent, ok := l.issue(l.nextArrival)
-		if !ok {
+		for i := 0; !ok && i < l.maxRedraws && l.held.kind >= int(workloads.FirstCommand) && !l.held.overQuota; i++ {
+			l.held.key = 0
+			sent, ok = l.issue(l.nextArrival)
+		}
+		if !ok && l.sentAllRequests {
+			return true
+		} else if !ok {
 			if l.schedule != nil {
 				l.mu.Lock()
 				l.secondCounters.heldBack++
@@ -337,13 +350,15 @@ func (l *lane) countInFlightLocked() int {
 	return len(l.slots) - len(l.freeSlots) - l.thinkingClients.length
 }
 
-// drawKind picks the kind of an operation from the mix that applies at its intended start.
+// drawKind picks the kind of an operation from the mix that applies at l.position.
 func (l *lane) drawKind(intended time.Duration) workloads.Op {
 	if l.replay != nil {
 		return l.replay.nextRequest.Op
 	}
-	for len(l.remainingMixes) > 1 && intended-l.window.measureFrom >= l.remainingMixes[1].startsAt {
-		l.remainingMixes = l.remainingMixes[1:]
+	for len(l.remainingMixes) > 1 && l.position >= l.remainingMixes[1].startsAt {
+		if l.remainingMixes = l.remainingMixes[1:]; l.driver.cfg.Requests > 0 {
+			l.remainingMixes[0].beganAt = intended - l.window.measureFrom
+		}
 	}
 	m := &l.remainingMixes[0]
 	u := l.rng.Float64() * 100
@@ -352,14 +367,14 @@ func (l *lane) drawKind(intended time.Duration) workloads.Op {
 			return op
 		}
 	}
-	return m.lastOp
+	return m.ops[len(m.ops)-1] // the rounding remainder
 }
 
 // issue starts one operation with the given intended start. ok is false if the operation cannot
 // start until another one completes; the next call then retries it.
 func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	l.mu.Lock()
-	if len(l.freeSlots) == 0 {
+	if len(l.freeSlots) == 0 || l.held.kind < 0 && !l.takeRequestLocked(intended) {
 		l.mu.Unlock()
 		return 0, false
 	}
@@ -420,9 +435,11 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 // countOffered counts an arrival as offered in the second of its intended start.
 func (l *lane) countOffered(kind workloads.Op, intended time.Duration) {
 	if t := intended - l.window.measureFrom; t >= 0 {
-		if s := int(t / time.Second); s < len(l.offeredBySecond[kind]) {
-			l.offeredBySecond[kind][s]++
+		s := int(t / time.Second)
+		for len(l.offeredBySecond[kind]) <= s {
+			l.offeredBySecond[kind] = append(l.offeredBySecond[kind], 0)
 		}
+		l.offeredBySecond[kind][s]++
 	}
 }
 
@@ -583,6 +600,9 @@ func (l *lane) shedUnstarted() {
 	for ; l.nextArrival < l.window.end; l.advanceSchedule() {
 		kind := workloads.Op(l.held.kind)
 		if l.held.kind < 0 {
+			if !l.takeRequestLocked(l.nextArrival) {
+				return
+			}
 			kind = l.drawKind(l.nextArrival)
 			l.countOffered(kind, l.nextArrival)
 		}

@@ -132,6 +132,7 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 	}
 	defer d.Disconnect()
 	d.audit.evictions.recordInitialCount()
+	d.requestsTaken.Store(0)
 	start := d.clock.Now()
 	w := runWindow{start: start, measureFrom: start + d.cfg.Warmup, end: start + d.cfg.Warmup + d.cfg.Duration}
 	if err := CheckAuditedLength(w.end); err != nil && d.audit.enabled {

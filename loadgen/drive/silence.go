@@ -51,7 +51,7 @@ func pausedTime(timeline []result.TimelineRow, from, to time.Duration) (sum time
 // checkHealth reports pauses of the generator that affect the results.
 func (v *verdictBuilder) checkHealth() {
 	s, g := v.summary, &v.summary.Generator
-	if g.Health == nil {
+	if g.Health == nil || s.DurationSec < minTimedSec {
 		return
 	}
 	var p99 time.Duration

@@ -12,8 +12,9 @@ import (
 // stageMix is the operation mix that applies from a given time of the measured phase.
 type stageMix struct {
 	startsAt      time.Duration
+	beganAt       time.Duration          // differs from startsAt only with Config.Requests
+	ops           []workloads.Op         // the operations that have a share
 	cumulativePct [workloads.Ops]float64 // the cumulative share in percent, up to and including each operation
-	lastOp        workloads.Op           // the last operation with a share, which gets the rounding remainder
 	// delivered counts the measured operations that succeeded; guarded by the lane's mutex.
 	delivered [workloads.Ops]int64
 }
@@ -22,12 +23,12 @@ type stageMix struct {
 func (d *Driver) stageMixes(length time.Duration) []stageMix {
 	var list []stageMix
 	for _, s := range d.cfg.Workload.Segments(1, length) {
-		m, sum := stageMix{startsAt: s.From}, 0.0
+		m, sum := stageMix{startsAt: s.From, beganAt: s.From}, 0.0
 		for op, part := range s.Mix {
 			sum += part
 			m.cumulativePct[op] = sum
 			if part > 0 {
-				m.lastOp = workloads.Op(op)
+				m.ops = append(m.ops, workloads.Op(op))
 			}
 		}
 		list = append(list, m)

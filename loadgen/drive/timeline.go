@@ -13,13 +13,16 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 	if sent < 0 { // never sent
 		sent = s.intendedStart
 	}
+	answered := out == target.OK || out == target.NotFound
+	if c := l.driver.cfg.Workload.Command(s.kind); c != nil && answered {
+		sent = min(sent+c.Wait, now) // the time that a blocking command was asked to wait is no stall
+	}
 	row := &l.secondCounters.timeline
 	op := result.Span{At: sent - l.window.measureFrom, Length: now - sent}
 	row.Operations++
 	if op.Length > row.Slowest.Length {
 		row.Slowest = op
 	}
-	answered := out == target.OK || out == target.NotFound
 	if answered && op.Length < result.StallAfter {
 		return
 	}

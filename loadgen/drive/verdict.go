@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -14,11 +15,13 @@ import (
 
 // Thresholds of the verdicts.
 const (
-	maxLagShare           = 0.10   // the highest p99 of scheduling lag, as a share of the response p99
+	maxLagShare           = 0.10   // the p99 of scheduling lag, as a share of the response p99, from which it is reported
 	minAchievedShare      = 0.99   // the lowest achieved rate, as a share of the offered rate
 	maxCPUShare           = 0.80   // the highest CPU usage of the generator, as a share of GOMAXPROCS
 	maxStealPct           = 1.0    // the highest CPU steal time, in percent
 	lagFloorUS            = 50.0   // scheduling lag up to this many us is the timer's own error, and is not reported
+	maxBacklogShare       = 0.10   // the highest p99 of a worker's scheduling lag, as a share of the duration
+	minTimedSec           = 0.2    // a shorter run says nothing about the generator's CPU time and pauses
 	maxNullTargetLagUS    = 1000.0 // the highest p99 of lag against a null target, in us; ten times as much fails the run
 	maxLittlesLawResidual = 0.05   // the highest deviation from Little's law; see Report.littlesLawResidual
 	minLittlesLawSamples  = 1000   // the fewest in-flight samples for checking Little's law
@@ -76,8 +79,8 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	}
 	s.GoodputOpsPerSec = s.AchievedOpsPerSec
 	s.NothingFromSec = r.silenceStart()
+	s.SLO = r.Tests(d.cfg.SLO)
 	for i, limit := range d.cfg.SLO {
-		s.SLO = append(s.SLO, evaluateLatencyLimit(limit, r.SLO[i]))
 		if good := r.SLO[i].Samples - r.SLO[i].Beyond; limit.Op == AllOps && s.DurationSec > 0 {
 			s.GoodputOpsPerSec = min(s.GoodputOpsPerSec, float64(good)/s.DurationSec)
 		}
@@ -100,19 +103,27 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	}
 }
 
-// Tests evaluates each limit with its counts.
-func Tests(limits []result.Limit, counts []SLOCount) (list []result.LimitTest) {
+// Tests evaluates each limit with its counts in r.SLO.
+func (r *Report) Tests(limits []result.Limit) (list []result.LimitTest) {
 	for i, limit := range limits {
-		list = append(list, evaluateLatencyLimit(limit, counts[i]))
+		list = append(list, r.evaluateLatencyLimit(limit, r.SLO[i]))
 	}
 	return list
 }
 
+// HeldByServiceTime reports whether a limit would have held without the generator's scheduling lag. That is never so if
+// the target kept arrivals from starting.
+func (r *Report) HeldByServiceTime(limit result.Limit, n SLOCount) bool {
+	return r.Queued == 0 && n.ByService <= limit.Allowed(n.Samples)
+}
+
 // evaluateLatencyLimit evaluates a latency limit by the share of operations that exceeded it.
-func evaluateLatencyLimit(limit result.Limit, n SLOCount) result.LimitTest {
+func (r *Report) evaluateLatencyLimit(limit result.Limit, n SLOCount) result.LimitTest {
 	t := result.LimitTest{Limit: limit, Samples: n.Samples, Beyond: n.Beyond, Outcome: result.Holds}
-	switch {
-	case n.Beyond > limit.Allowed(n.Samples):
+	switch missed := n.Beyond > limit.Allowed(n.Samples); {
+	case missed && r.HeldByServiceTime(limit, n):
+		t.Outcome = result.Undecided
+	case missed:
 		t.Outcome = result.Fails
 	case n.Samples < limit.MinSamples():
 		t.Outcome = result.Undecided
@@ -211,7 +222,9 @@ func (v *verdictBuilder) checkSLO() {
 			level, word = result.Fail, "missed"
 		case result.Undecided:
 			level, word = result.Fail, "not tested"
-			if v.summary.Interrupted {
+			if t.Beyond > t.Limit.Allowed(t.Samples) {
+				word = "is undecided, because it was missed only with the generator's scheduling lag"
+			} else if v.summary.Interrupted {
 				word = "not tested over the whole duration"
 			} else if t.Samples > 0 {
 				word = fmt.Sprintf("not tested, which takes %d operations", t.Limit.MinSamples())
@@ -226,7 +239,7 @@ func (v *verdictBuilder) checkSLO() {
 // unsteady on purpose.
 func (v *verdictBuilder) checkSteadyState() {
 	s := &v.summary.Steady
-	onPurpose := len(v.summary.Faults) > 0 || v.summary.Loop == "open" && s.Why == result.ScheduleChanges
+	onPurpose := len(v.summary.Faults) > 0 || s.Why == result.ScheduleChanges
 	switch {
 	case s.Rule == "":
 		v.add(result.RuleSteadyState, result.Info, "the first %g s were warm-up; no steady-state test was made",
@@ -259,7 +272,7 @@ func (v *verdictBuilder) checkMeasurement() {
 				"absolute times are not", g.WallStepMS)
 	}
 	if c := g.CouldOverOffered; c != nil && *c < CouldShare && v.summary.Target != "null" {
-		v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(),
+		v.add(result.RuleGeneratorLimited, result.Warn,
 			"this generator sends %.0f operations/s to a null target, %.2f times what was offered; "+
 				"want %.1f: lower the rate or shard the load (--shard)", g.CouldOpsPerSec, *c, CouldShare)
 	}
@@ -272,7 +285,7 @@ func (v *verdictBuilder) hasManyFailures() bool {
 	return 100*(a.Failed+a.InDoubt) > a.Count
 }
 
-// generatorLimitedLevel returns the level of a verdict that the generator limited the run. It is only a
+// generatorLimitedLevel returns the level of a verdict that the generator did not offer the load. It is only a
 // warning if the generator shares its host with the nodes, because they compete for the same CPU.
 func (v *verdictBuilder) generatorLimitedLevel() result.Level {
 	if v.summary.Generator.LocalNodes > 0 {
@@ -362,40 +375,34 @@ func (v *verdictBuilder) checkLinearizable(l *result.Linearity) {
 	}
 }
 
+// checkLag reports scheduling lag. It makes the run invalid only if the generator fell behind its schedule.
+func (v *verdictBuilder) checkLag() {
+	s, lag := v.summary, &v.summary.All.Lateness
+	worst := cmp.Or(s.Generator.WorstLaneLatenessUS, lag.P99)
+	switch null, p99 := s.Target == "null", s.All.Response.P99; {
+	case s.Loop == "closed" || lag.P99 == nil:
+	case *worst > maxBacklogShare*1e6*max(s.DurationSec, minTimedSec):
+		v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(),
+			"the load was not offered: a worker of the generator fell %s behind its schedule", formatMicros(*worst))
+	case null && *lag.P99 > maxNullTargetLagUS:
+		level := result.Warn
+		if *lag.P99 > 10*maxNullTargetLagUS {
+			level = result.Fail
+		}
+		v.add(result.RuleGeneratorLimited, level, "scheduling lag has a p99 of %s against a null target", formatMicros(*lag.P99))
+	case !null && p99 != nil && *lag.P99 > max(lagFloorUS, maxLagShare**p99):
+		v.add(result.RuleGeneratorLimited, result.Info,
+			"the latencies are upper bounds: they include the generator's scheduling lag, whose p99 is %s", formatMicros(*lag.P99))
+	}
+}
+
 // checkGenerator reports whether the generator, which may use procs cores, was the bottleneck.
 func (v *verdictBuilder) checkGenerator(procs int) {
+	v.checkLag()
 	null := v.summary.Target == "null"
-	deadline := 1000 * v.summary.Generator.DeadlineMS
-	for _, name := range v.operationNames() {
-		op := v.summary.Operations[name]
-		late, resp := op.Lateness.P99, op.Response.P99
-		if resp == nil && slices.Contains(op.Response.Infinite, "p99") {
-			resp = &deadline // a failed operation counts as having waited at least this long
-		}
-		switch {
-		case late == nil || resp == nil || v.summary.Loop == "closed":
-		case null && *late > maxNullTargetLagUS:
-			level := result.Warn
-			if *late > 10*maxNullTargetLagUS {
-				level = result.Fail
-			}
-			v.add(result.RuleGeneratorLimited, level, "%s: scheduling lag has a p99 of %s against a null target", name, formatMicros(*late))
-		case !null && *late > lagFloorUS && *late > maxLagShare**resp:
-			v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(),
-				"%s: the generator's scheduling lag has a p99 of %s, which is %.0f %% of the response p99 of %s",
-				name, formatMicros(*late), 100**late / *resp, formatMicros(*resp))
-		}
-	}
-	worst, p99 := v.summary.Generator.WorstLaneLatenessUS, v.summary.All.Response.P99
-	all := v.summary.Generator.Lateness.P99
-	applies := worst != nil && p99 != nil && all != nil && v.summary.Loop == "open" && !null
-	if applies && *worst > lagFloorUS && *worst > 2**all && *worst > maxLagShare**p99 {
-		v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(),
-			"one of %d workers was starved: its scheduling lag has a p99 of %s, against %s overall",
-			v.summary.Generator.Lanes, formatMicros(*worst), formatMicros(*all))
-	}
-	if cpu := v.summary.Generator.CPUPct; cpu > 100*maxCPUShare*float64(procs) && !null {
-		v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(), "the generator used %.0f %% of a core, of %d it may use", cpu, procs)
+	if cpu := v.summary.Generator.CPUPct; cpu > 100*maxCPUShare*float64(procs) && !null && v.summary.DurationSec >= minTimedSec {
+		v.add(result.RuleGeneratorLimited, result.Warn,
+			"the generator used %.0f %% of a core, of %d it may use, so the target may be faster", cpu, procs)
 	}
 	offered, achieved := v.summary.OfferedOpsPerSec, v.summary.AchievedOpsPerSec
 	if v.summary.Loop == "open" && null && achieved < minAchievedShare*offered {

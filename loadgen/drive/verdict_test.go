@@ -9,16 +9,43 @@ import (
 
 func TestALimitHoldsOnlyWithEnoughSamples(t *testing.T) {
 	for n, want := range map[SLOCount]result.Outcome{
-		{}:                        result.Undecided,
-		{Samples: 656}:            result.Undecided,
-		{Samples: 657, Beyond: 6}: result.Holds,
-		{Samples: 657, Beyond: 7}: result.Fails,
-		{Samples: 50, Beyond: 20}: result.Fails,
+		{}:                                       result.Undecided,
+		{Samples: 656}:                           result.Undecided,
+		{Samples: 657, Beyond: 6}:                result.Holds,
+		{Samples: 657, Beyond: 7, ByService: 7}:  result.Fails,
+		{Samples: 657, Beyond: 7, ByService: 6}:  result.Undecided, // the generator's lag decides
+		{Samples: 50, Beyond: 20, ByService: 20}: result.Fails,
 	} {
-		if got := evaluateLatencyLimit(result.Limit{P: 0.99}, n).Outcome; got != want {
+		if got := new(Report).evaluateLatencyLimit(result.Limit{P: 0.99}, n).Outcome; got != want {
 			t.Errorf("p99 with %+v: %s, want %s", n, got, want)
 		}
 	}
+	queued := &Report{Queued: 1}
+	if got := queued.evaluateLatencyLimit(result.Limit{P: 0.99}, SLOCount{Samples: 657, Beyond: 7}).Outcome; got != result.Fails {
+		t.Errorf("p99 with arrivals that the target held back: %s", got)
+	}
+}
+
+func TestLagIsReportedOnceAndFailsARunOnlyIfTheLoadWasNotOffered(t *testing.T) {
+	f := func(seconds, lagUS, worstLagUS float64, want ...result.Level) {
+		t.Helper()
+		s := goodRun()
+		s.Operations["put"], s.DurationSec, *s.All.Lateness.P99, *s.Generator.WorstLaneLatenessUS = s.All, seconds, lagUS, worstLagUS
+		var got []result.Level
+		for _, v := range Verdicts(s, nil) {
+			if v.Rule == result.RuleGeneratorLimited {
+				got = append(got, v.Level)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("a lag of %v us, and %v us in one worker, in %v s: %v, want %v", lagUS, worstLagUS, seconds, got, want)
+		}
+	}
+	f(10, 100, 500)
+	f(10, 101, 500, result.Info)
+	f(10, 990e3, 990e3, result.Info)
+	f(10, 100, 1010e3, result.Fail)
+	f(0.01, 19e3, 19e3, result.Info)
 }
 
 func TestAnOperationThatNeverSucceedsFailsTheRun(t *testing.T) {

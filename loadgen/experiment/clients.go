@@ -49,7 +49,7 @@ func (o *Spec) CompletePool(closedByDefault bool) error {
 		p.Pipeline = ceilDiv(o.Closed, p.Connections)
 	}
 	if closedByDefault && o.Closed == 0 {
-		o.Closed = p.MaxInFlight()
+		o.Closed, o.FillsPool = p.MaxInFlight(), true
 	}
 	if err := o.checkPool(); err != nil {
 		return err
@@ -58,6 +58,21 @@ func (o *Spec) CompletePool(closedByDefault bool) error {
 		o.Clients, o.Lanes = p.Connections, p.Connections
 	}
 	return nil
+}
+
+// fitPoolTo applies SharesPool and FillsPool, once the servers of the target are known.
+func (o *Spec) fitPoolTo(t target.Target) {
+	p, ok := t.(target.Pooler)
+	if !ok {
+		return
+	}
+	servers := max(p.NumServers(), 1)
+	if o.SharesPool {
+		o.Pool.Connections, o.SharesPool = ceilDiv(o.Pool.Connections, servers), false
+	}
+	if o.FillsPool {
+		o.Closed = min(o.Pool.MaxInFlight()*servers, drive.MaxClosed)
+	}
 }
 
 func (o *Spec) checkPool() error {
@@ -74,11 +89,12 @@ func (o *Spec) checkPool() error {
 		return fmt.Errorf("--connections %d: want a connection for each of the %d generators", p.Connections, len(o.Hosts.Inventory.Generators))
 	case o.driver().Pools:
 		return nil
-	case !o.HasHeadroomTarget():
-		return errors.New("--connections, --pipeline and --reconnect-interval need Redis, Valkey, memcached or Headroom; " +
-			"for other targets, --closed or --in-flight sets the concurrency")
 	case p.ReconnectInterval > 0:
-		return errors.New("--reconnect-interval needs Redis, Valkey or memcached: a Headroom client keeps its connections")
+		return errors.New("--reconnect-interval needs Redis, Valkey or memcached: any other client keeps its connections")
+	case !o.HasHeadroomTarget() && p.Pipeline > 1:
+		return errors.New("--pipeline needs Redis, Valkey, memcached or Headroom; for other targets, --connections sets the requests in flight")
+	case !o.HasHeadroomTarget():
+		return nil
 	case p.Connections > drive.MaxLanes:
 		return fmt.Errorf("%d connections: want at most %d to a Headroom node", p.Connections, drive.MaxLanes)
 	case o.Lanes > 0:

@@ -60,6 +60,8 @@ func (o *Spec) expectedOps() float64 {
 		return float64(o.Replay.Trace.Info.Requests)
 	case o.Trace != nil:
 		return float64(len(o.Trace))
+	case o.Requests > 0:
+		return float64(o.Requests)
 	case o.Profile != nil:
 		return float64(o.Profile.Peak()) * (o.Warmup + o.Duration).Seconds()
 	}
@@ -122,10 +124,13 @@ func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err erro
 		if loadOnly {
 			operations = 0
 		}
-		l.observer.Logf("the generator writes only to %s (--key-space)", o.targetWithKeySpace().DescribeKeySpace())
 		if l.dataSet, err = l.openDataSet(ctx, o.targetWithKeySpace(), l.Target, operations); err != nil {
 			return err
 		}
+		if o.Workload.OnlyReadsKeys() && o.Replay == nil {
+			return l.dataSet.ReadExisting(ctx, l.Driver, o.Target.KeySpace != "")
+		}
+		l.observer.Logf("the generator writes only to %s (--key-space)", o.targetWithKeySpace().DescribeKeySpace())
 		if o.NoLoad {
 			return l.dataSet.Reuse(ctx, l.Driver)
 		}

@@ -36,7 +36,7 @@ func (l *localMachine) checkFDLimit() error {
 		return nil // the limit is unknown
 	}
 	if need := fdsNeeded(l.Target, l.Driver.Config(), l.Spec.Nodes); uint64(need) > limit.Cur {
-		return exit.Usagef("this load needs %d open files, the limit is %d: raise it (ulimit -n %d), or use fewer connections or --lanes",
+		return exit.Usagef("this load needs %d open files, the limit is %d: raise it (ulimit -n %d), or use fewer --connections",
 			need, limit.Cur, need)
 	}
 	return nil

@@ -192,7 +192,8 @@ func (m *fleetMeasurement) collect(report *drive.Report) (measurementExtras, err
 	t.recorder.writer.Environment(&env)
 	t.recorder.writer.Workload(t.Spec.Workload.YAML())
 	c := measurementExtras{errorCounts: m.addShards(load, shards, report)}
-	s.SLO = drive.Tests(t.Spec.SLO, report.SLO)
+	report.Queued = s.Generator.Queued
+	s.SLO = report.Tests(t.Spec.SLO)
 	m.writeWaits(shards)
 	return c, nil
 }

@@ -90,6 +90,7 @@ func (l *localMachine) connect(ctx context.Context) (err error) {
 	if err := l.startPollingTarget(dial, cfg); err != nil {
 		return err
 	}
+	o.fitPoolTo(l.Target)
 	if l.Driver, err = drive.New(o.driverConfig(l.Target)); err != nil {
 		return err
 	}
@@ -107,7 +108,10 @@ func (l *localMachine) load(ctx context.Context) error {
 		return err
 	}
 	l.detectDeviceClass(ctx)
-	return nil
+	if l.dataSet == nil {
+		return nil
+	}
+	return l.dataSet.CheckConnections(ctx, l.Spec.Pool)
 }
 
 // checkSendRate measures MaxSendRate and rejects a load that is far beyond it. The generator

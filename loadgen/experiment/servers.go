@@ -20,7 +20,7 @@ import (
 // machineLimits returns the known core count and link speed of the target's machines.
 func (o *Spec) machineLimits() serverstats.Limits {
 	l := serverstats.Limits{Cores: float64(o.TargetCores), LinkBitsPerSec: o.LinkSpeed}
-	if l.Cores == 0 && o.sharesHost() {
+	if l.Cores == 0 && o.SharesHost() {
 		l.Cores = float64(testbed.Cores())
 	}
 	return l

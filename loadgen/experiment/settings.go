@@ -16,28 +16,36 @@ import (
 	"headroom/workloads/units"
 )
 
-// AddLimits adds latency limits such as "p99=2ms" and "get.p99_9=10ms" to the SLO.
+// AddLimits adds limits such as "p99=2ms", "get.p99_9=10ms" and "errors=0.1%" to SLO or Limits.
 func (o *Spec) AddLimits(texts []string) error {
 	for _, t := range texts {
+		if ok, err := o.Limits.Add(t); err != nil {
+			return err
+		} else if ok {
+			continue
+		}
 		limit, err := ParseLimit(t)
 		if err != nil {
 			return err
 		}
-		if limit.Op != "" && !o.issuesOp(limit.Op) {
-			return fmt.Errorf("--slo %s: the workload has no operation %q", t, limit.Op)
+		if name := o.issuedOp(limit.Op); name != "" {
+			limit.Op = name
+		} else if limit.Op != "" {
+			return fmt.Errorf("--slo %s: the workload has no operation %q; its mix is %s", t, limit.Op, o.Workload.MixText())
 		}
 		o.SLO = append(o.SLO, limit)
 	}
 	return nil
 }
 
-func (o *Spec) issuesOp(op string) bool {
+// issuedOp returns the workload's name for an operation that it issues, ignoring case, or "".
+func (o *Spec) issuedOp(op string) (found string) {
 	for i := range workloads.Ops {
-		if o.Workload.Issues(i) && o.Workload.OpName(i) == op {
-			return true
+		if name := o.Workload.OpName(i); o.Workload.Issues(i) && strings.EqualFold(name, op) && found != op {
+			found = name
 		}
 	}
-	return false
+	return found
 }
 
 // quantileByName maps the name of each percentile that can have a limit to its quantile.
@@ -45,7 +53,8 @@ var quantileByName = map[string]float64{"p50": 0.5, "p90": 0.9, "p95": 0.95, "p9
 
 // ParseLimit reads a latency limit such as "p99=2ms" or "get.p99_9=10ms".
 func ParseLimit(t string) (result.Limit, error) {
-	wrong := fmt.Errorf("--slo %q: want [OPERATION.]PERCENTILE=TIME, such as p99=2ms or get.p99_9=10ms, with p50, p90, p95, p99, p99_9 or p99_99", t)
+	wrong := fmt.Errorf("--slo %q: want [OPERATION.]PERCENTILE=TIME, such as p99=2ms or get.p99_9=10ms, with p50, p90, p95, p99, p99_9 or p99_99; "+
+		"or errors=0.1%%, or throughput=50k/s", t)
 	left, right, ok := strings.Cut(t, "=")
 	if !ok {
 		return result.Limit{}, wrong

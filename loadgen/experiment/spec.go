@@ -57,7 +57,10 @@ type Spec struct {
 	// Configure, if not nil, adjusts the cluster's configuration before the nodes start.
 	Configure func(*testbed.Config)
 
-	Replay   *drive.Replay // replaces Profile, Trace and Closed; Workload is then the trace's Footprint
+	Replay *drive.Replay // replaces Profile, Trace and Closed; Workload is then the trace's Footprint
+	// Requests ends the measured phase after this many operations; see drive.Config. It excludes Hosts and Shard.
+	Requests int64
+	Limits   Limits
 	Shard    *result.Shard // nil if this process generates the whole load
 	Faults   []testbed.Fault
 	Settle   time.Duration // longest wait for full redundancy after the measured phase
@@ -74,16 +77,18 @@ type Spec struct {
 // GeneratorOptions is the part of a Spec that is sent to the generators on hosts, so package gob
 // must be able to encode its fields.
 type GeneratorOptions struct {
-	Insecure       bool
-	Namespace      string
-	Clients        int               // Headroom clients, each with its own connections and lane; zero means one per core
-	ReadFrom       headroom.ReadFrom // where Headroom clients read
-	Pool           target.Pool       // the connections of the measured load; see CompletePool
-	LinkSpeed      int64             // bits per second of the target's machines; zero means what they report
-	TargetCores    int               // cores of each of those machines; zero means what they report
-	Overwrite      bool              // destroy other data on a device target or under the generator's keys
-	IgnoreCapacity bool              // write even if the target would evict other data or stop writes
-	NoLoad         bool              // reuse the data set of an earlier load
+	Insecure  bool
+	Namespace string
+	Clients   int               // Headroom clients, each with its own connections and lane; zero means one per core
+	ReadFrom  headroom.ReadFrom // where Headroom clients read
+	Pool      target.Pool       // the connections of the measured load; see CompletePool
+	// SharesPool divides Pool.Connections among the target's servers. FillsPool keeps all their pipelines full in a closed loop.
+	SharesPool, FillsPool bool
+	LinkSpeed             int64 // bits per second of the target's machines; zero means what they report
+	TargetCores           int   // cores of each of those machines; zero means what they report
+	Overwrite             bool  // destroy other data on a device target or under the generator's keys
+	IgnoreCapacity        bool  // write even if the target would evict other data or stop writes
+	NoLoad                bool  // reuse the data set of an earlier load
 
 	// The load: an open loop that follows Profile or Trace, or Closed clients. With none of
 	// the three, Run offers a quarter of the throughput of a short closed loop.
@@ -151,18 +156,15 @@ func (o *Spec) hasNullTarget() bool { return o.Target.Scheme == "null" }
 
 // stageVerdicts warns if the workload's stages set rates that the load cannot follow.
 func (o *Spec) stageVerdicts() []result.Verdict {
-	paced := slices.ContainsFunc(o.Workload.Stages, func(s workloads.Stage) bool {
-		return s.Factor != 1 || s.RampTo >= 0 || s.RampToFactor >= 0
-	})
-	if !paced || o.Closed == 0 && o.Trace == nil {
+	if !o.Workload.HasPacedStages() || o.Closed == 0 && o.Trace == nil {
 		return nil
 	}
 	return []result.Verdict{{Rule: result.RuleDelivered, Level: result.Warn,
 		Text: "the rates and pauses of the workload's stages were not applied: a closed loop or a trace sets its own pace; use --rate"}}
 }
 
-// sharesHost reports whether the target, or a part of it, runs on a generator's machine.
-func (o *Spec) sharesHost() bool {
+// SharesHost reports whether the target, or a part of it, runs on a generator's machine.
+func (o *Spec) SharesHost() bool {
 	isSocket := slices.ContainsFunc(o.Target.Addrs, target.IsSocketPath)
 	return o.sharedMachine || isSocket || o.Hosts == nil && (o.Nodes > 0 || testbed.OnThisMachine(o.Target.Addrs))
 }
@@ -189,13 +191,14 @@ func (o *Spec) driverConfig(t target.Target) drive.Config {
 		Deadline:  o.Deadline,
 		Warmup:    o.Warmup,
 		Duration:  o.Duration,
+		Requests:  o.Requests,
 		Seed:      o.Seed,
 		NoAudit:   !o.Audit || o.hasNullTarget(),
 		Faults:    faults,
 		SLO:       o.SLO,
 		Precise:   o.Precise,
 		Waterfall: o.Waterfall,
-		Awake:     !o.sharesHost() && o.Target.Scheme != "device",
+		Awake:     !o.SharesHost() && o.Target.Scheme != "device",
 	}
 	if n := o.Target.Connections; !o.Target.ThirdParty && o.Lanes == 0 && n > runtime.GOMAXPROCS(0) {
 		cfg.Lanes = min(n, drive.MaxLanes) // a lane uses one connection to each Headroom node

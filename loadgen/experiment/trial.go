@@ -30,6 +30,7 @@ type Trial struct {
 	CPUUse *result.CPUUse
 
 	isSlice         bool
+	limits          Limits // zero in a trial of a study
 	measurement     measurement
 	recorder        *recorder
 	env             result.Environment // the machine that methodologyVerdicts checks; zero to check none
@@ -92,7 +93,7 @@ func (s *Session) NewTrial(dir string) (*Trial, error) {
 		Faults:     []result.Fault{},
 		Verdicts:   []result.Verdict{},
 	}
-	t.Summary.Generator.LocalNodes, t.Summary.Generator.SharedHost = o.LocalNodes(), o.sharesHost()
+	t.Summary.Generator.LocalNodes, t.Summary.Generator.SharedHost = o.LocalNodes(), o.SharesHost()
 	if o.Nodes > 0 {
 		t.Summary.Device = &o.Storage.Device
 	}
@@ -207,6 +208,8 @@ func (t *Trial) evaluate(report *drive.Report, c measurementExtras) {
 	m.Verdicts = slices.Concat(
 		t.faultVerdicts,
 		load,
+		t.limitVerdicts(),
+		t.missVerdicts(),
 		outage.Verdicts(m),
 		t.SetupVerdicts(),
 		t.writeSites(report),
@@ -234,12 +237,16 @@ func (t *Trial) withholdSLOPass() {
 
 // findSteadyState tests the seconds before the first fault for a steady state.
 func (t *Trial) findSteadyState(report *drive.Report) {
+	if t.Spec.Requests > 0 {
+		return // such a run measures all its requests, however briefly
+	}
 	m := &t.Summary
 	to := len(report.Seconds)
 	for _, f := range m.Faults {
 		to = min(to, max(0, int(f.AtSec)))
 	}
-	if p := t.Driver.Config().Profile; t.Driver.Config().Trace != nil || t.Spec.Replay != nil || p != nil && !p.Flat() {
+	cfg := t.Driver.Config()
+	if p := cfg.Profile; cfg.Trace != nil || cfg.Replay != nil || p != nil && !p.Flat() || p == nil && len(cfg.Workload.Stages) > 0 {
 		m.Steady = result.Steady{Rule: runstats.SteadyRule, ToSec: float64(to), Why: result.ScheduleChanges}
 		return
 	}

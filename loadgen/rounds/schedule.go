@@ -71,6 +71,8 @@ type Sample struct {
 	Step
 	Dir               string              `json:"dir,omitempty"` // the run folder, if it was kept
 	OpsPerSec         float64             `json:"ops_per_s"`     // the throughput of all nodes together
+	Operations        int64               `json:"operations,omitempty"`
+	Failures          int64               `json:"failures,omitempty"` // the operations that failed or are in doubt
 	All               Percentiles         `json:"all"`
 	Reads             Percentiles         `json:"reads"`
 	Writes            Percentiles         `json:"writes"`

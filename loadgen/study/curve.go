@@ -65,21 +65,32 @@ func Curves(ctx context.Context, contenders []Contender, cfg rounds.Config) ([]r
 			Memory: k.Spec.Storage.Prefix == nil, Nodes: k.Spec.Nodes, Cores: k.Cores})
 	}
 	cfg.Grouped = contenders[0].Spec.Hosts != nil
-	err := rounds.Run(cfg, series, func(i int, step rounds.Step) (rounds.Sample, error) {
+	if err := rounds.Run(cfg, series, c.timedMeasure(ctx)); err != nil {
+		return series, err
+	}
+	return series, removeAtypicalRuns(series)
+}
+
+// timedMeasure returns a function that runs one slice and records how long it took.
+func (c *curveStudy) timedMeasure(ctx context.Context) rounds.Measure {
+	return func(i int, step rounds.Step) (rounds.Sample, error) {
 		began := time.Now()
 		sample, err := c.measure(ctx, i, step)
 		if err != nil {
-			err = fmt.Errorf("%s: %w", contenders[i].Name, err)
+			err = fmt.Errorf("%s: %w", c.contenders[i].Name, err)
 		}
 		sample.Took = time.Since(began)
 		return sample, err
-	})
-	for i := 0; err == nil && i < len(series); i++ {
+	}
+}
+
+func removeAtypicalRuns(series []rounds.Series) (err error) {
+	for i := range series {
 		for _, dir := range series[i].DropAtypicalRuns() {
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}
-	return series, err
+	return err
 }
 
 func (c *curveStudy) closeAll() {
@@ -208,6 +219,7 @@ func sampleOf(dir string) (rounds.Sample, error) {
 		all.add(h, op.Count)
 	}
 	out := rounds.Sample{Dir: dir, OpsPerSec: r.Summary.AchievedOpsPerSec, DeviceReadsPerGet: r.Summary.DeviceReadsPerGet,
+		Operations: r.Summary.All.Count, Failures: r.Summary.All.Count - r.Summary.All.OK,
 		All: all.percentiles(), Reads: reads.percentiles(), Writes: writes.percentiles()}
 	if out.OpsPerSec > 0 {
 		out.CPUUS = 1e6 * busyNodeCores(r) / out.OpsPerSec

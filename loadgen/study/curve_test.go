@@ -55,7 +55,7 @@ func TestTheCPUUseOfASliceNeedsBothSamplesOfEveryNode(t *testing.T) {
 }
 
 func TestASliceAtALowRateIsLonger(t *testing.T) {
-	for rate, want := range map[float64]time.Duration{5000: time.Second, 600: 2 * time.Second, 100: 3 * time.Second, 10: 10 * time.Second} {
+	for rate, want := range map[float64]time.Duration{5000: time.Second, 600: 2 * time.Second, 100: 6 * time.Second, 10: 10 * time.Second} {
 		expect.Deep(t, fmt.Sprint("at ", rate), openLoopLength(time.Second, rate), want)
 	}
 }

@@ -50,7 +50,7 @@ type KneeSpec struct {
 func (k *KneeSpec) Check(o *experiment.Spec) error {
 	switch {
 	case len(o.SLO) == 0:
-		return errors.New("knee needs a limit, such as --slo p99=2ms")
+		return errors.New("knee needs a limit on latency, such as --slo p99=2ms")
 	case k.During != "" && !slices.Contains(Drills, k.During):
 		return fmt.Errorf("--during %s: want one of %s", k.During, strings.Join(Drills, ", "))
 	case k.During != "" && o.Nodes < 2:
@@ -247,6 +247,9 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 		}
 		n.reviewFailure(&p, d, overloaded)
 	}
+	if list := n.Spec.Limits.ErrorVerdicts(&t.Summary); len(list) > 0 {
+		p.Outcome, p.Repeated, p.Why, lean = result.Fails, false, list[0].Text, result.Fails
+	}
 	n.addProbe(p, lean)
 	n.observer.Logf("%s %v: %s, %s", step.Phase, rate, p.Outcome, p.Why)
 	return nil
@@ -273,15 +276,12 @@ func (n *kneeSearch) addProbe(p result.Probe, lean result.Outcome) {
 // scheduling lag. It returns false with local nodes: they compete with the generator for the CPU,
 // so the machine is the limit.
 func (n *kneeSearch) isGeneratorLimited(r *drive.Report, j *probeEvaluator) bool {
-	if n.Spec.LocalNodes() > 0 || r.Queued > 0 {
-		return false
-	}
 	for i, limit := range n.Spec.SLO {
-		if r.SLO[i].ByService > limit.Allowed(r.SLO[i].Samples) {
+		if !r.HeldByServiceTime(limit, r.SLO[i]) {
 			return false
 		}
 	}
-	return true
+	return n.Spec.LocalNodes() == 0
 }
 
 // fillProbe copies the rates, latencies, utilization and faults of a probe's run into p.

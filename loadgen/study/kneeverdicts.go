@@ -144,6 +144,7 @@ func (n *kneeSearch) addVerdicts() {
 	}
 	if d.AnswerOpsPerSec != nil {
 		add(result.RuleSameRun, result.Info, "the rate and its latencies come from the same run")
+		d.Verdicts = append(d.Verdicts, n.Spec.Limits.ThroughputVerdicts(*d.AnswerOpsPerSec, d.Limiting.Resource == "generator")...)
 	}
 	if c := d.CouldOverOffered; c != nil && *c < drive.CouldShare {
 		add(result.RuleGeneratorLimited, result.Warn, "this generator sends only %.2g times the answer to a null target", *c)

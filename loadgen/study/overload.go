@@ -40,8 +40,8 @@ func (v *OverloadSpec) Check(o *experiment.Spec) error {
 			return errors.New("--slo: overload checks the per-second p99 of all operations; give p99=TIME")
 		}
 	}
-	if len(o.SLO) > 1 {
-		return errors.New("--slo: give one limit")
+	if len(o.SLO) > 1 || o.Limits != (experiment.Limits{}) {
+		return errors.New("--slo: give one limit, on the p99")
 	}
 	return nil
 }

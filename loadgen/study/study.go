@@ -8,6 +8,8 @@
 package study
 
 import (
+	"runtime"
+	"slices"
 	"time"
 
 	"headroom/loadgen/address"
@@ -15,6 +17,16 @@ import (
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 )
+
+// leaveCoresToTarget limits the generator to half of the cores until restore is called, if a target runs on this machine.
+// On two cores, that raises the throughput of Valkey and halves the variation of its latency.
+func leaveCoresToTarget(specs ...*experiment.Spec) (restore func()) {
+	procs := runtime.GOMAXPROCS(0)
+	if slices.ContainsFunc(specs, (*experiment.Spec).SharesHost) {
+		runtime.GOMAXPROCS(max(procs/2, 1))
+	}
+	return func() { runtime.GOMAXPROCS(procs) }
+}
 
 // newStudy returns the fields that all study documents share.
 func newStudy(o *experiment.Spec, format, name string) result.Study {

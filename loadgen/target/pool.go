@@ -13,9 +13,12 @@ type Pool struct {
 	ReconnectInterval int
 	// ReadReplicas sends reads to replicas. It requires Spec.FindReplicas.
 	ReadReplicas bool
+	// Queues makes a lane with several servers accept a request for one whose pipelines are full. The request waits in a
+	// queue for that server, so that it does not hold up those for the others.
+	Queues bool
 }
 
-// MaxInFlight returns the number of requests that fill every pipeline, or zero for the default pool.
+// MaxInFlight returns the number of requests that fill every pipeline to one server, or zero for the default pool.
 func (p Pool) MaxInFlight() int { return p.Connections * p.Pipeline }
 
 // Split divides the pool and inFlight operations into n parts, and returns part i of each. Unless

@@ -144,7 +144,7 @@ func deviceFromRuns(runs []*observation, d model.Device) (model.Device, error) {
 	case d.Channels == 0 && top == nil:
 		return d, errors.New("its runs were served from memory; use more records")
 	case d.Channels == 0 && !top.isSaturated && top.utilization < saturatedUtilization:
-		return d, errors.New("no run saturated it, so its limits are unknown; run with --closed 128, or a matrix with --slo")
+		return d, errors.New("no run saturated it, so its limits are unknown; run with --connections 16 --pipeline 8, or a matrix with --slo")
 	case d.Channels == 0 && top.isLowerBound:
 		return d, errors.New("the test rig limited its fastest run, so its limits are unknown; measure it with headroom-loadgen device")
 	case d.Channels == 0:

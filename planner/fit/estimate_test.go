@@ -322,13 +322,13 @@ func TestLoadsOfTheProbes(t *testing.T) {
 	f(Unpipelined, 3, 192, 192, 0)
 	f(Light, 5, 256, 0, 10000)
 
-	for name, want := range map[string]string{"headroom": "--local-nodes 4 --clients 2 --closed 256 --duration 10s --set value-size=4096",
-		"valkey": "--store valkey --local-nodes 2 --clients 2 --closed 64 --duration 10s --set value-size=4096"} {
+	for name, want := range map[string]string{"headroom": "--local-nodes 4 --connections 2 --pipeline 128 --duration 10s --set value-size=4096",
+		"valkey": "--store valkey --local-nodes 2 --connections 2 --pipeline 32 --duration 10s --set value-size=4096"} {
 		fit := newFitter(t)
 		fit.store = openStore(t, name)
 		fit.suggestRuns()
 		if next := fit.report.Next; !strings.Contains(next[4], "mix=update:100 "+want) || !strings.Contains(next[7],
-			"--clients 64 --rate 2000/s") {
+			"--connections 64 --rate 2000/s") {
 			t.Errorf("%s: %q", name, next)
 		}
 	}

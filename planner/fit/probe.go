@@ -115,11 +115,11 @@ func (f *fitter) suggestRuns() {
 		}
 		group := f.store.Topology().Group(p.Nodes, min(p.Nodes, 2))
 		clients, closed, rate := p.Load(group.Primaries(), 1)
-		load := fmt.Sprintf("--closed %d", closed)
+		load := fmt.Sprintf("--pipeline %d", closed/clients)
 		if closed == 0 {
 			load = fmt.Sprintf("--rate %.0f/s", float64(rate))
 		}
-		f.report.Next = append(f.report.Next, fmt.Sprintf("headroom-loadgen run %s --local-nodes %d --clients %d %s --duration 10s "+
+		f.report.Next = append(f.report.Next, fmt.Sprintf("headroom-loadgen run %s --local-nodes %d --connections %d %s --duration 10s "+
 			"--set value-size=%d --set records=20k --set keys.distribution=uniform --out runs/%s",
 			workload+storeFlag, group.Nodes, clients, load, size, p.Name))
 	}

@@ -86,6 +86,18 @@ func Choice[T ~string](f *pflag.FlagSet, to *T, name string, byDefault T, usage 
 	addFlag(f, &flagValue[T]{dest: to, parse: one, placeholder: strings.Join(texts, "|")}, name, string(byDefault), usage)
 }
 
+// Choices is like Choice for a list of words with commas between them. The default is all words, and leaves *to nil.
+func Choices(f *pflag.FlagSet, to *[]string, name, usage string, words ...string) {
+	some := func(s string) ([]string, error) {
+		list := strings.Split(s, ",")
+		if slices.ContainsFunc(list, func(w string) bool { return !slices.Contains(words, w) }) {
+			return nil, fmt.Errorf("%q: want a list of %s", s, joinWithOr(words))
+		}
+		return list, nil
+	}
+	addFlag(f, &flagValue[[]string]{dest: to, parse: some, placeholder: "LIST"}, name, "", usage+" (default "+strings.Join(words, ",")+")")
+}
+
 // Percent returns a parser for a percentage from least to most, such as "66.7%" or "66.7". The value of 50% is 0.5.
 func Percent(least, most float64) func(string) (float64, error) {
 	return func(s string) (float64, error) {

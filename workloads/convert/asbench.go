@@ -200,7 +200,7 @@ func (a *asbenchConverter) convertTiming(s *asbenchStage, st *workloads.Stage) e
 		a.addNote(s, "tps", Close, "asbench's rate falls when the target stalls; here the load is open loop, so requests queue up")
 	} else {
 		a.addNote(s, "stage", Flag,
-			"--closed 16: the stage sets no tps, so asbench would run 16 unthrottled threads (-z); use --rate for a fixed rate")
+			"--connections 16: the stage sets no tps, so asbench would run 16 unthrottled threads (-z); use --rate for a fixed rate")
 	}
 	pause, err := s.parseNumber("pause", 0)
 	if err != nil {

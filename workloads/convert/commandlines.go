@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,13 +14,18 @@ import (
 
 	"headroom/workloads"
 	"headroom/workloads/template"
+	"headroom/workloads/units"
 )
 
 // Tools names the programs whose command lines can be converted.
 const Tools = "memtier_benchmark, valkey-benchmark or redis-benchmark"
 
-// stageLength is the duration of each of several tests that are limited by a number of requests.
-const stageLength = 10 * time.Second
+const (
+	// stageLength is the nominal duration of each of several tests that are limited by a number of requests.
+	stageLength = 10 * time.Second
+	// maxScriptBytes bounds a script. A command line with many commands has a few kilobytes.
+	maxScriptBytes = 64 << 10
+)
 
 // benchmark is what one command line of another tool does.
 type benchmark struct {
@@ -28,10 +34,22 @@ type benchmark struct {
 	valueSize  workloads.Size
 	randomData bool
 	clients    int64 // the total over all threads
-	pipeline   int64
-	requests   int64 // the total number of commands, or that of each test in a sequence; zero if duration applies
-	duration   time.Duration
-	flags      []string // further flags of run
+	// sharesClients means that the servers of a cluster share the clients. Otherwise each server has that many.
+	sharesClients bool
+	pipeline      int64
+	requests      int64 // the total number of commands, or that of each test in a sequence; zero if duration applies
+	duration      time.Duration
+	rate          int64 // the operations per second; zero for a closed loop
+}
+
+// Conversion is the result of converting command lines.
+type Conversion struct {
+	Workload *workloads.Workload
+	Notes    []Note
+	// Flags holds the values of the flags of run that replace the last line's other options, by name. The target is always
+	// one of them, and includes the password.
+	Flags   map[string]string
+	Secrets []string // the values of all options that may be passwords
 }
 
 // operation is a template, in which valueMark stands for a value.
@@ -51,11 +69,15 @@ type scriptConverter struct {
 	line      int
 	isLoading bool  // the current line loads data for a later one
 	err       error // the first invalid option value
+	// flags and targetParts describe the current line; see Conversion.Flags and targetOptions.
+	flags, targetParts map[string]string
+	secrets            []string
 }
 
 // parserOf returns the parser for the arguments of a program, or nil.
 func (c *scriptConverter) parserOf(program string) func([]string) (*benchmark, error) {
-	switch path.Base(program) {
+	name, _, _ := strings.Cut(path.Base(program), ":") // an image has a tag
+	switch strings.TrimSuffix(name, ".exe") {
 	case "memtier_benchmark":
 		return c.parseMemtier
 	case "valkey-benchmark", "redis-benchmark":
@@ -66,41 +88,72 @@ func (c *scriptConverter) parserOf(program string) func([]string) (*benchmark, e
 	return nil
 }
 
+// wrapperPattern matches a shell's prompt, an assignment, or a program that runs another.
+var wrapperPattern = regexp.MustCompile(
+	`^([$%]|[A-Z_]+=.*|(\S*/)?(nohup|taskset|numactl|nice|chrt|sudo|env|time|timeout|docker|podman|kubectl))$`)
+
+// unwrap removes the words before the tool's name, if the first one matches wrapperPattern. The last mention counts,
+// because a container, its image and its command may all have the name.
+func (c *scriptConverter) unwrap(words []string) []string {
+	for i := len(words) - 1; i > 0 && wrapperPattern.MatchString(words[0]); i-- {
+		if c.parserOf(words[i]) != nil {
+			return words[i:]
+		}
+	}
+	return words
+}
+
+var toolPattern = regexp.MustCompile(`(memtier|redis|valkey)[-_]benchmark\s`)
+
+// MentionsTool reports whether text looks like a command line of one of Tools, even if Script rejects it. Such a text
+// may hold a password, so an error must not quote it.
+func MentionsTool(text string) bool { return IsScript(text) || toolPattern.MatchString(text) }
+
 // IsScript reports whether text starts with a command line that Script converts.
 func IsScript(text string) bool {
-	lines, _ := splitScript(text)
-	return len(lines) > 0 && new(scriptConverter).parserOf(lines[0].words[0]) != nil
+	lines, _ := splitScript(text[:min(len(text), maxScriptBytes)])
+	c := new(scriptConverter)
+	return len(lines) > 0 && c.parserOf(c.unwrap(lines[0].words)[0]) != nil
 }
 
 // Script converts command lines of Tools in the syntax of a shell. The last one is the measured load. The earlier ones,
-// which may also be valkey-cli or redis-cli, become its load steps.
-func Script(name, text string) (*workloads.Workload, []Note, error) {
+// which may also be valkey-cli or redis-cli, become its load steps. After an error, the result has only the notes.
+func Script(name, text string) (Conversion, error) {
+	if len(text) > maxScriptBytes {
+		return Conversion{}, fmt.Errorf("%s: %d bytes, want a script of at most %d", name, len(text), maxScriptBytes)
+	}
 	lines, err := splitScript(text)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", name, err)
+		return Conversion{}, fmt.Errorf("%s: %w", name, err)
 	}
 	return convertLines(name, lines)
 }
 
-// CommandLine is like Script for the words of one command line.
-func CommandLine(words []string) (*workloads.Workload, []Note, error) {
-	return convertLines(path.Base(words[0]), []commandLine{{words: words}})
+// CommandLine is like Script for the words of one command line. A single word is a whole script.
+func CommandLine(words []string) (Conversion, error) {
+	if len(words) == 1 {
+		return Script("command-line", words[0])
+	}
+	words = new(scriptConverter).unwrap(words)
+	name, _, _ := strings.Cut(path.Base(words[0]), ":")
+	return convertLines(name, []commandLine{{words: words}})
 }
 
-func convertLines(name string, lines []commandLine) (*workloads.Workload, []Note, error) {
+func convertLines(name string, lines []commandLine) (Conversion, error) {
 	w, err := workloads.Parse(name, []byte("version: 1"))
 	if err != nil {
-		return nil, nil, err
+		return Conversion{}, err
 	}
 	w.Name = WorkloadName(name)
 	c := &scriptConverter{w: w}
 	for i, l := range lines {
 		c.line, c.isLoading = l.line, i < len(lines)-1
-		if err := c.convertLine(l.words); err != nil {
+		c.flags, c.targetParts = map[string]string{}, map[string]string{}
+		if err := c.convertLine(c.unwrap(l.words)); err != nil {
 			if l.line > 0 {
 				name = fmt.Sprintf("%s:%d", name, l.line)
 			}
-			return nil, c.notes, fmt.Errorf("%s: %w", name, err)
+			return Conversion{Notes: c.notes}, fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	// Parsing the result applies the limits of a file, too.
@@ -108,23 +161,25 @@ func convertLines(name string, lines []commandLine) (*workloads.Workload, []Note
 		err = w.Validate()
 	}
 	if err != nil {
-		return nil, c.notes, fmt.Errorf("%s: it does not describe a valid workload: %w", name, err)
+		return Conversion{Notes: c.notes}, fmt.Errorf("%s: it does not describe a valid workload: %w", name, err)
 	}
-	return w, c.notes, nil
+	c.flags["target"] = targetURL(c.targetParts)
+	return Conversion{w, c.notes, c.flags, c.secrets}, nil
 }
 
 func (c *scriptConverter) convertLine(words []string) error {
 	parse := c.parserOf(words[0])
 	if parse == nil {
-		return fmt.Errorf("%.60q is not %s", words[0], Tools)
+		return fmt.Errorf("%.60q is not %s", strings.Split(words[0], "=")[0], Tools)
 	}
 	b, err := parse(words[1:])
 	if err = cmp.Or(c.err, err); err != nil {
 		return err
 	}
-	var totalWeight int64
+	var totalWeight, opWeight int64
 	for _, op := range b.operations {
 		totalWeight += op.weight * int64(len(op.commands))
+		opWeight += op.weight
 	}
 	for _, op := range b.operations {
 		t, err := c.parseOperation(b, op)
@@ -143,7 +198,7 @@ func (c *scriptConverter) convertLine(words []string) error {
 	}
 	if !c.isLoading {
 		c.finishMix(b)
-		c.noteRunFlags(b)
+		c.setTest(b, float64(totalWeight)/float64(opWeight))
 	}
 	return nil
 }
@@ -215,17 +270,22 @@ func (c *scriptConverter) finishMix(b *benchmark) {
 		s.Mix[workloads.FirstCommand+workloads.Op(i)] = 100
 		w.Stages = append(w.Stages, s)
 	}
-	c.note("-t", Close, "each test is a stage of %v, so its rate over the whole run is lower than in its stage", w.Stages[0].Duration)
 }
 
-func (c *scriptConverter) noteRunFlags(b *benchmark) {
-	flags := fmt.Sprintf("--connections %d --pipeline %d", b.clients, b.pipeline)
-	if b.duration > 0 && len(c.w.Stages) == 0 {
-		flags += fmt.Sprintf(" --duration %.0fs", b.duration.Seconds())
-	} else if b.duration == 0 {
-		c.note("-n", Dropped, "a run ends after --duration, and not after %d requests", b.requests)
+// setTest gives the workload the clients, the rate and the length of b. An operation may consist of several commands.
+func (c *scriptConverter) setTest(b *benchmark, commandsPerOp float64) {
+	tests := int64(max(len(c.w.Stages), 1))
+	c.w.Test = workloads.Test{Connections: int(b.clients), Pipeline: int(b.pipeline), Rate: units.Rate(b.rate),
+		Duration: time.Duration(tests) * b.duration, Requests: tests * int64(math.Ceil(float64(b.requests)/commandsPerOp))}
+	if b.sharesClients {
+		c.w.Test.Connections, c.w.Test.TotalConnections = 0, int(b.clients)
 	}
-	c.note("run", Flag, "%s", strings.Join(append([]string{flags}, b.flags...), " "))
+}
+
+// useFlag records that a flag of run replaces the option o. The value must not be secret.
+func (c *scriptConverter) useFlag(o option, flag, value string) {
+	c.flags[flag] = cmp.Or(value, "true")
+	c.note(o.name, Flag, "%s", strings.TrimSpace("--"+flag+" "+value))
 }
 
 // note adds a note on the current line, unless an earlier line has the same.
@@ -288,22 +348,19 @@ func quotePart(text string) string {
 	return template.Quote(text)
 }
 
-// connectionFlags maps the options that describe the connection to the flags that replace them.
-var connectionFlags = map[string]string{
-	"-h": "--target", "--host": "--target", "--server": "--target", "-s": "--target", "-S": "--target", "--unix-socket": "--target",
-	"-p": "--target", "--port": "--target", "-u": "--target", "--uri": "--target", "--select-db": "--target", "--dbnum": "--target",
-	"-a": "--target-password-file", "--authenticate": "--target-password-file", "--user": "--target-user",
-	"--tls": "--target-tls", "--insecure": "--insecure", "--tls-skip-verify": "--insecure",
-	"--cacert": "--target-ca", "--cert": "--target-cert", "--key": "--target-key", "--seed": "--seed",
-}
-
 // noteOther names an option that is not part of a workload. It omits the value, which may be a password. irrelevant lists
 // the options that need no note, because they do not affect the load.
 func (c *scriptConverter) noteOther(o option, irrelevant string) {
-	switch flag := connectionFlags[o.name]; {
+	if o.value != "" && (o.name == "-a" || strings.HasPrefix(o.name, "--auth") || strings.Contains(o.name, "pass")) {
+		c.secrets = append(c.secrets, o.value)
+	}
+	switch part := targetOptions[o.name]; {
 	case slices.Contains(strings.Fields(irrelevant), o.name):
-	case flag != "":
-		c.note(o.name, Flag, "%s", flag)
+	case part != "":
+		c.targetParts[part] = o.value
+		c.note(o.name, Flag, "%s", cmp.Or(map[string]string{"password": "--target-password-file", "user": "--target-user"}[part], "--target"))
+	case runFlags[o.name] != "":
+		c.useFlag(o, runFlags[o.name], o.value)
 	default:
 		c.note(o.name, Dropped, "a workload has no such setting")
 	}

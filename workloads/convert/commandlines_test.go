@@ -1,7 +1,7 @@
 package convert
 
 import (
-	"slices"
+	"maps"
 	"strings"
 	"testing"
 )
@@ -24,7 +24,7 @@ func checkScript(t *testing.T, script string, want ...string) string {
 
 func TestMemtierDefaults(t *testing.T) {
 	checkScript(t, "memtier_benchmark", "value-size: 32B", "SET: 9.090909\n  GET: 90.909091", `SET: "SET memtier-{n1} {filler}"`,
-		"count: 10000001\n", "use: --connections 200 --pipeline 1\n", "not after 2000000 requests")
+		"count: 10000001\n", "connections: 200\npipeline: 1\nrequests: 2000000\n")
 	checkScript(t, "memtier_benchmark --ratio=1:5 --multi-key-get 2 --expiry-range=5-9 -R --data-size-range 10-20",
 		"SETEX memtier-{n1} {int:5..9} {value}", "MGET: 50\n  MGET-2: 25", "uniform(10B..20B)")
 }
@@ -40,7 +40,7 @@ memtier_benchmark --ratio 1:0 --key-pattern P:P -n allkeys --key-minimum 1 --key
 		`- command: "XGROUP CREATE s g $ MKSTREAM"`, "\"SET memtier-{n1} {filler:7B}\"\n    times: 100\n",
 		"count: 100\n    first: 1\n    distribution: sequential", "count: 10\n    distribution: zipfian\n    exponent: 1\n",
 		`HSET \"a b:{\"{n2}} {n2#2} {filler} \"\\{key}\"`, `transaction: ["MULTI", "INCR c", "INCR c", "EXEC"]`, "HSET: 75",
-		"line 4, --wait-ratio: not converted", "--connections 10 --pipeline 3 --duration 9s --rate 100/s")
+		"line 4, --wait-ratio: not converted", "connections: 10\npipeline: 3\nrate: 100/s\nduration: 9s\n")
 	if strings.Contains(got, "hunter2") {
 		t.Error("the result contains the password")
 	}
@@ -49,19 +49,62 @@ memtier_benchmark --ratio 1:0 --key-pattern P:P -n allkeys --key-minimum 1 --key
 func TestValkeyBenchmark(t *testing.T) {
 	checkScript(t, "valkey-benchmark -q -t set,LRANGE_100,fcall -r 500 -d 64 -P 16 --duration 3",
 		`SET: "SET key:{n1} {filler}"`, "count: 500\n    digits: 12", "duration: 3s\n    name: \"LRANGE_FILL\"", `mix: "LRANGE_100:100"`,
-		"test fcall: not converted", "--connections 50 --pipeline 16\n")
+		"test fcall: not converted", "connections: 50\npipeline: 16\nduration: 9s\n")
 	checkScript(t, "redis-benchmark -r 9 -- 2 sadd s __rand_int__ ';' set k:__rand_1st__ __rand_1st__-__data__",
 		`["sadd s {n1}", "sadd s {n1#2}", "set k:{n1#3} {n1#3}-{filler}"]`)
 	checkScript(t, "valkey-benchmark flushall", "use: --overwrite, because FLUSHALL")
-	checkScript(t, "valkey-benchmark", "XADD mystream * myfield {filler}", "GET key:__rand_int__")
+	checkScript(t, "valkey-benchmark", "XADD mystream * myfield {filler}", "GET key:__rand_int__", "ZADD myzset 0 element",
+		"requests: 2200000\n")
+	checkScript(t, "valkey-benchmark -r 9 -t zadd", "ZADD myzset {n1} element:{n1#2}")
+	checkScript(t, "valkey-benchmark -n 10 -- set a b ';' get a", "requests: 5\n")
 }
 
 func TestKeysWithATagShareTheirSlot(t *testing.T) {
-	w, _, err := Script("s", "valkey-benchmark --cluster -r 9 -- mset 'a:{tag}:__rand_int__' x 'b:{tag}:__rand_int__' y")
-	if err != nil || !w.Commands[0].SingleSlot() {
+	c, err := Script("s", "valkey-benchmark --cluster -r 9 -- mset 'a:{tag}:__rand_int__' x 'b:{tag}:__rand_int__' y")
+	if err != nil || !c.Workload.Commands[0].SingleSlot() {
 		t.Errorf("the keys may be in different slots: %v", err)
 	}
-	checkScript(t, "valkey-benchmark --cluster -r 9 get 'a{tag}:__rand_int__'", "get a:{n1}")
+	checkScript(t, "valkey-benchmark --cluster -r 9 get 'a{tag}:__rand_int__'", "get a{{tag}}:{n2}", "count: 16384", "total-connections: 50")
+	checkScript(t, "valkey-benchmark --cluster -r 100000000 -t lpush,mset", "LPUSH mylist:{{tag}} ", "count: 40\n")
+	checkScript(t, "valkey-benchmark get 'a{tag}'", `get a\"\\{tag}\"`, "\nconnections: 50")
+}
+
+func TestLinesWorkAsPeoplePasteThem(t *testing.T) {
+	const options = " -s db -p 7 -c 3 -n 5"
+	want, _ := Script("s", "memtier_benchmark"+options)
+	for _, line := range []string{
+		"$ memtier_benchmark" + options, "root@host:~# ./memtier_benchmark" + options, "A=b sudo time memtier_benchmark.exe" + options,
+		"[root@db redis-stable]# memtier_benchmark" + options, "mac:~ me$ memtier_benchmark" + options, "~ > memtier_benchmark" + options,
+		"> docker run hub/redis:<tag> memtier_benchmark" + options,
+		"nohup taskset -c 0-3 /usr/bin/memtier_benchmark" + options + " > log 2>&1 &\n",
+		"docker run --rm --name memtier_benchmark --network host redislabs/memtier_benchmark:2.1" + options,
+		"kubectl exec -it pod -- memtier_benchmark -s db \\ \r\n\u00a0-p 7 \u2014clients=3 -o <your file> -n 5",
+	} {
+		got, err := Script("s", line)
+		if err != nil || !IsScript(line) || got.Workload.SHA256() != want.Workload.SHA256() || got.Flags["target"] != "redis://db:7" {
+			t.Errorf("%q: %+v, %v", line, got, err)
+		}
+	}
+	if IsScript("echo memtier_benchmark") {
+		t.Error("echo counts as a wrapper")
+	}
+	if _, err := Script("s", strings.Repeat("redis-benchmark\n", 5000)); err == nil || !strings.Contains(err.Error(), "at most 65536") {
+		t.Errorf("a long script: %v", err)
+	}
+}
+
+func TestTheLastLineGivesTheFlagsOfRun(t *testing.T) {
+	for line, want := range map[string]map[string]string{
+		"redis-cli -p 1 set a b\nredis-benchmark":           {"target": "redis://127.0.0.1:6379"},
+		"memtier_benchmark -s ::1 -a me:p@ss --select-db 2": {"target": "redis://me:p%40ss@[::1]:6379/2"},
+		"valkey-benchmark -s /run/v.sock -a a:b":            {"target": "redis+unix://:a%3Ab@/run/v.sock?db=0"},
+		"valkey-benchmark -u rediss://h:1 --rfr no -k 0":    {"target": "rediss://h:1", "reconnect-interval": "1"},
+		"valkey-benchmark -h h --tls --cacert ca --rfr yes": {"target": "redis://h:6379", "target-tls": "true", "target-ca": "ca", "read-from": "replica"},
+	} {
+		if got, err := Script("s", line); err != nil || !maps.Equal(got.Flags, want) {
+			t.Errorf("%q: got %v, %v, want %v", line, got.Flags, err, want)
+		}
+	}
 }
 
 func TestCommandLinesThatCannotBeConverted(t *testing.T) {
@@ -87,9 +130,8 @@ func FuzzScript(f *testing.F) {
 	f.Add("valkey-benchmark -r 9 -- 2 sadd s __rand_int__ ';' ';' -1 x '{tag}'")
 	f.Add("memtier_benchmark -n allkeys --key-pattern G:S --command")
 	f.Fuzz(func(t *testing.T, script string) {
-		w, notes, err := Script("s", script)
-		if err == nil && !slices.ContainsFunc(notes, func(n Note) bool { return n.Key == "run" }) {
-			t.Error("no flags for", w.MixText())
+		if c, err := Script("s", script); err == nil && c.Workload.Test.Pipeline == 0 {
+			t.Error("no clients for", c.Workload.MixText())
 		}
 	})
 }

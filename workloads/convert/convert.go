@@ -71,7 +71,8 @@ func File(name string, b []byte) (*workloads.Workload, []Note, error) {
 	stages := bytes.HasPrefix(start, []byte("- ")) || bytes.HasPrefix(start, []byte("---"))
 	switch ext := strings.ToLower(filepath.Ext(name)); {
 	case IsScript(string(b)):
-		return Script(name, string(b))
+		c, err := Script(name, string(b))
+		return c.Workload, c.Notes, err
 	case ext != ".properties" && bytes.HasPrefix(start, []byte("version:")):
 		return nil, nil, fmt.Errorf("%s: this is already a Headroom workload", name)
 	case ext == ".yaml" || ext == ".yml" || ext != ".properties" && stages:

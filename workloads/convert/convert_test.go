@@ -102,7 +102,7 @@ whatever=1
 		w.ValueSize.String() != "uniform(100B..400B)" || w.Keys.Percentile != 90 || w.Keys.Fraction != 0.5 || w.ScanLength != 50 {
 		t.Errorf("want %s\n%s", want, got)
 	}
-	for _, want := range []string{"use: --rate 2000/s", "use: --closed 16", "use: --duration 60s", "line 28, whatever: not converted: unknown property of YCSB"} {
+	for _, want := range []string{"use: --rate 2000/s", "use: --connections 16", "use: --duration 60s", "line 28, whatever: not converted: unknown property of YCSB"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("no note %q in\n%s", want, notes)
 		}

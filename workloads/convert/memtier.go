@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -65,8 +66,9 @@ func (c *scriptConverter) parseMemtier(args []string) (*benchmark, error) {
 		return nil, errors.New("--key-minimum exceeds --key-maximum")
 	}
 	m.clients = m.threads * m.perThread
-	if m.ratePerClient > 0 {
-		m.flags = append(m.flags, fmt.Sprintf("--rate %d/s", m.ratePerClient*m.clients))
+	m.rate = m.ratePerClient * m.clients
+	if m.rate > 0 && slices.Contains(args, "--cluster-mode") {
+		c.note("--rate-limiting", Close, "the rate applies to the whole cluster, and not to each of its servers")
 	}
 	if m.duration == 0 {
 		m.requests = m.totalRequests()
@@ -108,7 +110,7 @@ func (m *memtier) setOption(o option) (err error) {
 	case "--rate-limiting":
 		m.ratePerClient = c.count(o)
 	case "--reconnect-interval":
-		m.flags = append(m.flags, fmt.Sprintf("--reconnect-interval %d", c.count(o)))
+		c.useFlag(o, "reconnect-interval", fmt.Sprint(c.count(o)))
 	case "-P", "--protocol":
 		if strings.HasPrefix(o.value, "memcache") {
 			return errors.New("command templates need Redis or Valkey; for memcached, write a workload with get and put")
@@ -171,6 +173,13 @@ func (m *memtier) setRequestOption(o option) error {
 		}
 	case "-R", "--random-data":
 		m.randomData = true
+	case "-s":
+		c.noteOther(option{"--server", o.value}, "")
+	case "-a", "--authenticate":
+		if user, password, ok := strings.Cut(o.value, ":"); ok {
+			c.targetParts["user"], o.value = user, password
+		}
+		c.noteOther(o, "")
 	default:
 		c.noteOther(o, memtierIrrelevant)
 	}

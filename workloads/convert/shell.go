@@ -3,6 +3,7 @@ package convert
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -12,6 +13,17 @@ type commandLine struct {
 	line  int
 	words []string
 }
+
+var (
+	// typography undoes the changes that web pages and Windows make to a command line.
+	typography = strings.NewReplacer("\r\n", "\n", "\u00a0", " ", " \u2013-", " --", " \u2014", " --")
+	// continuationPattern matches a continued line with spaces after its backslash.
+	continuationPattern = regexp.MustCompile(`\\[ \t]+\n`)
+	// promptPattern matches a shell's prompt, such as "[root@db ~]# " or "> ".
+	promptPattern = regexp.MustCompile(`(?m)^(\[?[\w.-]+[@:][^\n]{0,60}?[$#%>]|(~ )?[$%>~]) `)
+	// blankPattern matches a value that the reader of a manual must fill in, such as <host>. It is not a redirection.
+	blankPattern = regexp.MustCompile(`^<[\w -]+>`)
+)
 
 // splitScript splits a shell script into simple commands. It removes quotes and comments, and expands nothing. It
 // ignores redirections and the later stages of a pipeline. After an error, it returns the commands so far.
@@ -25,7 +37,8 @@ func splitScript(script string) (list []commandLine, err error) {
 		current, ignoring = commandLine{}, false
 	}
 	line := 1
-	for s := strings.ReplaceAll(script, "\r\n", "\n"); s != "" && err == nil; {
+	script = continuationPattern.ReplaceAllString(typography.Replace(script), "\\\n")
+	for s := promptPattern.ReplaceAllString(script, ""); s != "" && err == nil; {
 		before := s
 		switch {
 		case strings.HasPrefix(s, "\\\n"), strings.HasPrefix(s, ">&"):
@@ -35,6 +48,8 @@ func splitScript(script string) (list []commandLine, err error) {
 		case s[0] == '\n' || s[0] == ';' || strings.HasPrefix(s, "&&"):
 			end()
 			s = strings.TrimPrefix(s[1:], "&")
+		case s[0] == '&' && strings.TrimSpace(s[1:]) == "": // as after nohup
+			s = ""
 		case s[0] == '&':
 			err = errors.New("commands that run at the same time cannot be one workload; convert each of them")
 		case s[0] == '#':
@@ -65,6 +80,10 @@ func cutShellWord(s string) (word, rest string, err error) {
 	var quote byte
 	for ; s != "" && (quote != 0 || strings.IndexByte(" \t\n;&|>", s[0]) < 0); s = s[1:] {
 		switch c := s[0]; {
+		case quote == 0 && c == '<' && blankPattern.MatchString(s):
+			blank := blankPattern.FindString(s)
+			b.WriteString(blank)
+			s = s[len(blank)-1:]
 		case quote == 0 && (c == '"' || c == '\''):
 			quote = c
 		case quote != 0 && c == quote:

@@ -16,36 +16,36 @@ import (
 
 const (
 	// valkeyIrrelevant lists the options that concern only the output or the tool's own threads and routing.
-	valkeyIrrelevant = `-q --csv --precision --threads --cluster -e`
+	valkeyIrrelevant = `-q --csv --precision --threads -e`
 	valkeySwitches   = `-q --csv --cluster -e -l -I -x -3 --tls --insecure --enable-tracking --sequential --mptcp --fuzz`
 	// valkeyDigits is the width of the numbers that replace __rand_int__.
 	valkeyDigits = 12
 )
 
-// valkeyTests lists the built-in tests in the order in which they run.
+// valkeyTests lists the built-in tests in the order in which they run. See builtInCommand for <tag> and <score>.
 var valkeyTests = []struct{ name, command string }{
 	{"ping_inline", "PING"},
 	{"ping_mbulk", "PING"},
-	{"set", "SET key:__rand_int__ __data__"},
-	{"get", "GET key:__rand_int__"},
-	{"incr", "INCR counter:__rand_int__"},
-	{"lpush", "LPUSH mylist __data__"},
-	{"rpush", "RPUSH mylist __data__"},
-	{"lpop", "LPOP mylist"},
-	{"rpop", "RPOP mylist"},
-	{"sadd", "SADD myset element:__rand_int__"},
-	{"hset", "HSET myhash element:__rand_int__ __data__"},
-	{"spop", "SPOP myset"},
-	{"zadd", "ZADD myzset __rand_int__ element:__rand_int__"},
-	{"zpopmin", "ZPOPMIN myzset"},
-	{"lrange_fill", "LPUSH mylist __data__"},
-	{"lrange_100", "LRANGE mylist 0 99"},
-	{"lrange_300", "LRANGE mylist 0 299"},
-	{"lrange_500", "LRANGE mylist 0 499"},
-	{"lrange_600", "LRANGE mylist 0 599"},
-	{"mset", "MSET" + strings.Repeat(" key:__rand_int__ __data__", 10)},
-	{"mget", "MGET" + strings.Repeat(" key:__rand_int__", 10)},
-	{"xadd", "XADD mystream * myfield __data__"},
+	{"set", "SET key<tag>:__rand_int__ __data__"},
+	{"get", "GET key<tag>:__rand_int__"},
+	{"incr", "INCR counter<tag>:__rand_int__"},
+	{"lpush", "LPUSH mylist<tag> __data__"},
+	{"rpush", "RPUSH mylist<tag> __data__"},
+	{"lpop", "LPOP mylist<tag>"},
+	{"rpop", "RPOP mylist<tag>"},
+	{"sadd", "SADD myset<tag> element:__rand_int__"},
+	{"hset", "HSET myhash<tag> element:__rand_int__ __data__"},
+	{"spop", "SPOP myset<tag>"},
+	{"zadd", "ZADD myzset<tag> <score> element:__rand_int__"},
+	{"zpopmin", "ZPOPMIN myzset<tag>"},
+	{"lrange_fill", "LPUSH mylist<tag> __data__"},
+	{"lrange_100", "LRANGE mylist<tag> 0 99"},
+	{"lrange_300", "LRANGE mylist<tag> 0 299"},
+	{"lrange_500", "LRANGE mylist<tag> 0 499"},
+	{"lrange_600", "LRANGE mylist<tag> 0 599"},
+	{"mset", "MSET" + strings.Repeat(" key<tag>:__rand_int__ __data__", 10)},
+	{"mget", "MGET" + strings.Repeat(" key<tag>:__rand_int__", 10)},
+	{"xadd", "XADD mystream<tag> * myfield __data__"},
 }
 
 // valkeyBenchmark holds the options of valkey-benchmark or redis-benchmark.
@@ -90,15 +90,19 @@ func (v *valkeyBenchmark) setOption(o option) error {
 	case "--duration":
 		v.requests, v.duration = 0, time.Duration(c.count(o))*time.Second
 	case "--warmup":
-		v.flags = append(v.flags, fmt.Sprintf("--warmup %ds", c.count(o)))
+		c.useFlag(o, "warmup", fmt.Sprintf("%ds", c.count(o)))
 	case "--rps":
-		v.flags = append(v.flags, fmt.Sprintf("--rate %d/s", c.count(o)))
+		v.rate = c.count(o)
+	case "--cluster":
+		v.sharesClients = true
 	case "-k":
 		if o.value == "0" {
-			v.flags = append(v.flags, "--reconnect-interval 1")
+			c.useFlag(o, "reconnect-interval", "1")
 		}
 	case "--rfr":
-		c.note(o.name, Flag, "--read-from")
+		if o.value != "no" {
+			c.useFlag(o, "read-from", "replica")
+		}
 	case "-d":
 		v.valueSize = c.size(o, o.value)
 	case "-r":
@@ -129,7 +133,7 @@ func (v *valkeyBenchmark) addTests() {
 			continue
 		}
 		unknown = slices.DeleteFunc(unknown, selects)
-		op := v.translate(strings.Fields(test.command))
+		op := v.translate(v.builtInCommand(test.command))
 		op.name = strings.ToUpper(test.name)
 		v.operations = append(v.operations, op)
 		if test.name == "ping_inline" {
@@ -141,13 +145,18 @@ func (v *valkeyBenchmark) addTests() {
 	}
 }
 
-var valkeyPlaceholder = regexp.MustCompile(`__rand_(int|1st|2nd|3rd|[4-9]th)__|__data__`)
+// builtInCommand returns the words of a test. Its keys have a hash tag only on a cluster, and its scores vary only with -r.
+func (v *valkeyBenchmark) builtInCommand(text string) []string {
+	return strings.Fields(strings.NewReplacer("<tag>", ifElse(v.sharesClients, ":{tag}", ""),
+		"<score>", ifElse(v.keys.Count > 0, "__rand_int__", "0")).Replace(text))
+}
+
+var valkeyPlaceholder = regexp.MustCompile(`__rand_(int|1st|2nd|3rd|[4-9]th)__|__data__|\{tag\}`)
 
 // translate converts commands that are separated by ";". A leading number repeats a command.
 func (v *valkeyBenchmark) translate(args []string) operation {
 	op := operation{weight: 1}
 	drawOf := map[string]int{}
-	args = v.translateTags(args)
 	for len(args) > 0 {
 		end := slices.Index(append(slices.Clip(args), ";"), ";")
 		command, repeat := args[:end], 1
@@ -168,20 +177,14 @@ func (v *valkeyBenchmark) translate(args []string) operation {
 	return op
 }
 
-// translateTags handles {tag}, which the tool replaces with a hash tag of each primary in turn.
-func (v *valkeyBenchmark) translateTags(args []string) []string {
-	const tag = "{tag}"
-	hasTag := func(arg string) bool { return strings.Contains(arg, tag) }
-	switch i := slices.IndexFunc(args, hasTag); {
-	case i < 0:
-	case slices.ContainsFunc(args[i+1:], hasTag):
-		v.c.note(tag, Close, "it stays literal, because several keys must share a slot; one server of a cluster gets the whole load")
-	default:
-		v.c.note(tag, Close, "it is removed, so that the keys are spread over all slots")
-		args = slices.Clone(args)
-		args[i] = strings.ReplaceAll(args[i], tag, "")
+// tagPlaceholder returns the placeholder for {tag}, which the tool replaces with the hash tag of a random slot in each
+// request. There are fewer tags if the keys would otherwise be too many.
+func (v *valkeyBenchmark) tagPlaceholder() string {
+	const name, slots = "tag", 16384
+	if _, ok := v.c.w.KeySpace(name); !ok {
+		v.c.w.KeySpaces = append(v.c.w.KeySpaces, workloads.NewKeySpace(name, min(slots, workloads.MaxRecords/max(v.keys.Count, 1))))
 	}
-	return args
+	return "{{" + name + "}}"
 }
 
 // translateArg converts one argument. drawOf numbers the draws of the operation.
@@ -196,8 +199,10 @@ func (v *valkeyBenchmark) translateArg(arg string, drawOf map[string]int) string
 		switch {
 		case name == "__data__":
 			b.WriteString(valueMark)
-		case v.keys.Count == 0:
-			b.WriteString(name) // the tool replaces it only with -r
+		case name == "{tag}" && v.sharesClients:
+			b.WriteString(v.tagPlaceholder())
+		case name == "{tag}" || v.keys.Count == 0: // the tool replaces them only with --cluster and -r
+			b.WriteString(template.Quote(name))
 		default:
 			if name == "__rand_int__" {
 				name = strconv.Itoa(len(drawOf)) // each occurrence is drawn separately

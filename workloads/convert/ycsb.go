@@ -345,7 +345,7 @@ func (y *ycsbConverter) noteRunFlags() {
 			strconv.FormatFloat(target, 'f', -1, 64))
 	}
 	if y.has("threadcount") {
-		y.addNote("threadcount", Flag, "--closed %d for the same closed loop, instead of --rate", threads)
+		y.addNote("threadcount", Flag, "--connections %d for the same closed loop, instead of --rate", threads)
 	}
 	if seconds > 0 {
 		y.addNote("maxexecutiontime", Flag, "--duration %ds", seconds)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // layout says which arguments of a command are keys.
@@ -81,6 +82,7 @@ var commandTable = func() map[string]commandInfo {
 type traits struct {
 	readOnly bool
 	risk     string
+	wait     time.Duration
 }
 
 // markKeys sets IsKey in the arguments of a command.
@@ -110,7 +112,7 @@ func markKeys(words []Word) (traits, error) {
 			words[i].IsKey = true
 		}
 	}
-	t := traits{readOnly: info.readOnly}
+	t := traits{readOnly: info.readOnly, wait: blockingTime(name, args)}
 	switch {
 	case info.layout == unknownCommand:
 		t.risk = name + " is not a known command, so only its first argument is treated as a key"
@@ -126,6 +128,26 @@ func markKeys(words []Word) (traits, error) {
 		t.risk = ScriptRisk
 	}
 	return t, nil
+}
+
+// blockingTime returns the timeout of a command that waits for data, or zero for any other command.
+func blockingTime(name string, args []string) time.Duration {
+	at, unit := len(args)-1, time.Second
+	switch name {
+	case "BLPOP", "BRPOP", "BZPOPMIN", "BZPOPMAX", "BLMOVE", "BRPOPLPUSH":
+	case "BLMPOP", "BZMPOP":
+		at = 0
+	case "XREAD", "XREADGROUP":
+		if at, unit = slices.Index(args, "BLOCK")+1, time.Millisecond; at == 0 || at == len(args) {
+			return 0
+		}
+	default:
+		return 0
+	}
+	if n, _ := strconv.ParseFloat(args[at], 64); n > 0 { // zero waits forever, and a placeholder is unknown
+		return time.Duration(min(n*float64(unit), float64(MaxWait)))
+	}
+	return MaxWait
 }
 
 // ScriptRisk is the Risk of a script that may use keys other than those in its arguments.

@@ -16,12 +16,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
 const (
 	// MaxCommands bounds the commands of one template.
 	MaxCommands = 255
+	// MaxWait stands for a longer or unlimited timeout of a blocking command.
+	MaxWait = time.Minute
 	// defaultMaxInt is the highest value of {int}.
 	defaultMaxInt = 999_999
 )
@@ -31,6 +34,8 @@ type Template struct {
 	Source   []string // the text of each command
 	Commands [][]Word
 	ReadOnly bool // no command changes data
+	// Wait is how long the blocking commands ask the server to wait for data. It is at most MaxWait.
+	Wait time.Duration
 	// Risk says why the template could reach more than its own keys. It is empty if the template cannot.
 	Risk string
 }
@@ -83,7 +88,7 @@ func Parse(commands ...string) (*Template, error) {
 		}
 		t.Commands = append(t.Commands, words)
 		t.ReadOnly = t.ReadOnly && traits.readOnly
-		t.Risk = cmp.Or(t.Risk, traits.risk)
+		t.Risk, t.Wait = cmp.Or(t.Risk, traits.risk), min(t.Wait+traits.wait, MaxWait)
 	}
 	for _, key := range t.Keys() {
 		for _, p := range key.Parts {

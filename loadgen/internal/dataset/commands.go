@@ -7,9 +7,11 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"headroom/loadgen/drive"
+	"headroom/loadgen/target"
 	"headroom/workloads"
 	"headroom/workloads/template"
 )
@@ -80,6 +82,25 @@ func (s *Set) loadCommands(ctx context.Context, d *drive.Driver) (int64, error) 
 	return n, s.saveCommandData(ctx, &commandData{Keys: w.KeyPatterns(), Loaded: commandFingerprint(w), OtherRecords: s.foreignRecords})
 }
 
+// ReadExisting prepares d for commands that only read. It writes and deletes nothing. The commands read the key space if
+// the user has named it, or if an earlier run has written such keys there. Otherwise their keys get no prefix.
+func (s *Set) ReadExisting(ctx context.Context, d *drive.Driver, isNamed bool) error {
+	if err := s.rejectRiskyCommands(); err != nil {
+		return err
+	}
+	stored := s.storedManifest.Commands
+	isOwn := func(k workloads.KeyPattern) bool {
+		return slices.ContainsFunc(stored.Keys, func(own workloads.KeyPattern) bool { return slices.Equal(own.Parts, k.Parts) })
+	}
+	if isNamed || stored != nil && slices.ContainsFunc(s.cfg.Workload.KeyPatterns(), isOwn) {
+		s.cfg.Logf("the workload only reads, in %s", s.cfg.Spec.DescribeKeySpace())
+	} else {
+		s.cfg.Logf("the workload only reads, so it uses the existing keys, without a key prefix")
+		d.DropKeyPrefix()
+	}
+	return s.findOtherData(ctx, 0, 0)
+}
+
 // claimCommandKeys checks that the keys of the workload's templates are free, and lists them in the manifest.
 func (s *Set) claimCommandKeys(ctx context.Context) error {
 	patterns := s.cfg.Workload.KeyPatterns()
@@ -133,7 +154,8 @@ func (s *Set) findOtherData(ctx context.Context, commandKeys, minOther int64) er
 		s.capacityWarning = "it could not be fully checked whether the load evicts other data or stops writes: " + in.Unknown
 	}
 	for _, l := range in.Limits {
-		if s.protectsOtherData && l.Used > l.Max {
+		s.protectsMachine = s.protectsMachine || l.Effect == target.ExhaustsMemory && !s.cfg.IgnoreCapacity
+		if s.protectsOtherData && l.Used > l.Max && !s.cfg.Workload.OnlyReadsKeys() {
 			return s.stoppedError(l)
 		}
 	}

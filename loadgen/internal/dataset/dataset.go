@@ -85,6 +85,7 @@ type Set struct {
 	countsBeforeLoad  keyCounts     // contents of the key space before the load
 	writeTime         time.Duration // time that the last load spent writing
 	protectsOtherData bool          // the target holds other data, so Watch must stop a run before it is full
+	protectsMachine   bool          // a server is limited only by its machine's memory, so Watch must stop a run before that is full
 	capacityWarning   string        // warning from the capacity check, or empty
 }
 

@@ -32,6 +32,8 @@ const (
 	watchInterval = 250 * time.Millisecond
 	// watchAheadIntervals is the number of polling intervals whose inserts must fit in the free space.
 	watchAheadIntervals = 4
+	// connectionBytes is the memory of an active connection to Redis: 20 KiB each for its request and reply buffers.
+	connectionBytes = 40 << 10
 	// shallowPipelineDepth is how many operations are in flight on a server that has no space for buffers.
 	shallowPipelineDepth = 16
 )
@@ -242,6 +244,7 @@ func (s *Set) checkCapacity(in target.Inspection, c *keyCounts) error {
 	for _, l := range in.Limits {
 		other, need := s.foreignRecords+l.Neighbors, l.Need(d)
 		s.protectsOtherData = s.protectsOtherData || other > 0 && !s.cfg.IgnoreCapacity
+		s.protectsMachine = s.protectsMachine || l.Effect == target.ExhaustsMemory && !s.cfg.IgnoreCapacity
 		if need == 0 || l.Used+need <= l.Max {
 			continue
 		}
@@ -325,7 +328,7 @@ func (s *Set) watch(ctx context.Context, d *drive.Driver, loading bool) (_ conte
 // checkGrowth returns an error if the next inserts would exceed a limit shared with other data. inserted is
 // the highest number of inserts per watchInterval so far.
 func (s *Set) checkGrowth(ctx context.Context, inserted float64) error {
-	if !s.protectsOtherData {
+	if !s.protectsOtherData && !s.protectsMachine {
 		return nil
 	}
 	in, err := s.inspect(ctx)
@@ -333,14 +336,34 @@ func (s *Set) checkGrowth(ctx context.Context, inserted float64) error {
 		return nil // not an error, because the run may be measuring an outage
 	}
 	for _, l := range in.Limits {
-		if other := s.foreignRecords + l.Neighbors; other > 0 && l.Used+l.Need(s.spaceNeeded(watchAheadIntervals*inserted, 0)) > l.Max {
+		isGuarded := s.foreignRecords+l.Neighbors > 0 || l.Effect == target.ExhaustsMemory
+		if isGuarded && l.Used+l.Need(s.spaceNeeded(watchAheadIntervals*inserted, 0)) > l.Max {
 			return s.stoppedError(l)
 		}
 	}
 	return nil
 }
 
+// CheckConnections returns an error if the buffers of the pool's connections would make a server evict other data.
+func (s *Set) CheckConnections(ctx context.Context, pool target.Pool) error {
+	if !s.protectsOtherData || pool.Connections == 0 {
+		return nil
+	}
+	need := int64(pool.Connections) * (connectionBytes + int64(float64(pool.Pipeline)*s.cfg.Workload.ValueSize.Mean()))
+	in, _ := s.inspect(ctx) // the load has warned if that fails
+	for _, l := range in.Limits {
+		if l.Reserve > 0 && l.Used+need > l.Max+l.Reserve/2 { // only a server with a reserve counts buffers as used memory
+			return fmt.Errorf("refusing to connect: the target holds %d other records, and %s would %s: %d connections need about %s, but %s; "+
+				"use fewer --connections, or --ignore-capacity", s.foreignRecords, l.Server, l.Effect, pool.Connections, formatBytes(need), describeUse(l))
+		}
+	}
+	return nil
+}
+
 func (s *Set) stoppedError(l target.Limit) error {
+	if s.foreignRecords+l.Neighbors == 0 {
+		return fmt.Errorf("stopped: %s is about to %s, as %s; use --ignore-capacity to proceed anyway", l.Server, l.Effect, describeUse(l))
+	}
 	return fmt.Errorf("stopped to protect %d other records: %s is about to %s, as %s; use --ignore-capacity to proceed anyway",
 		s.foreignRecords+l.Neighbors, l.Server, l.Effect, describeUse(l))
 }

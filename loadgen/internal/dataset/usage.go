@@ -17,8 +17,8 @@ const (
 	minPollInterval = 5 * time.Millisecond
 )
 
-// usageGuard keeps command templates from filling a target that holds other data. Its quota bounds the writes between
-// two readings, however late a reading is. Its trends cover commands that store more than they send.
+// usageGuard keeps command templates from filling a machine, or a target that holds other data. Its quota bounds the
+// writes between two readings, however late a reading is. Its trends cover commands that store more than they send.
 type usageGuard struct {
 	set           *Set
 	quota         target.Quota
@@ -29,7 +29,7 @@ type usageGuard struct {
 
 // watchUsage is Watch for command templates. loading means that d is not being measured.
 func (s *Set) watchUsage(ctx context.Context, d *drive.Driver, loading bool) (_ context.Context, stop func() error) {
-	if !s.protectsOtherData {
+	if !s.protectsOtherData && !s.protectsMachine {
 		return ctx, func() error { return nil }
 	}
 	g := &usageGuard{set: s, trends: map[string]usageTrend{}}
@@ -53,7 +53,7 @@ func (s *Set) watchUsage(ctx context.Context, d *drive.Driver, loading bool) (_ 
 		wg.Wait()
 		d.LimitGrowth(nil)
 		if !loading && (g.delayedWrites || g.quota.Denied() > 0) {
-			s.capacityWarning = "to protect other data, writes waited for a reading of the target's free memory, which " +
+			s.capacityWarning = "writes waited for a reading of the target's free memory, which " +
 				"lowers the throughput and adds to the latency; free more memory or use --ignore-capacity"
 		}
 		return full
@@ -72,6 +72,9 @@ func (g *usageGuard) check(ctx context.Context) (full error) {
 		g.delayedWrites = g.delayedWrites || denied > 0
 		quota = math.MaxInt64
 		for _, l := range in.Limits {
+			if !g.set.protectsOtherData && l.Effect != target.ExhaustsMemory {
+				continue
+			}
 			trend := g.trends[l.Server].add(time.Now(), l.Used)
 			g.trends[l.Server] = trend
 			free := l.Max - l.Used

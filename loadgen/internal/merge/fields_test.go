@@ -38,7 +38,7 @@ var summaryRules = map[rule]string{
 		Generator.SchedP99US Generator.WallStepMS Generator.WorstLaneLatenessUS Generator.LocalNodes`,
 	ofFirstShard: `Format Started Slice Target Workload Loop Faults Conflicts Servers Driver Device
 		Generator.Seed Generator.Arrivals Generator.WarmupSec Generator.DeadlineMS Generator.ThinkMS Generator.Precise`,
-	cleared: `Incomplete Shard Steady SLO Use NothingFromSec Delivered
+	cleared: `Incomplete Shard Steady SLO Use NothingFromSec Delivered All.OpsPerSec
 		Generator.CalibratedOpsPerSec Generator.InFlightSamples Generator.LittleResidual
 		Audit.CostReadNS Audit.CostWriteNS Audit.CostCPUPct`,
 	elsewhere: `ID Command MeasuredFrom Schedule Interrupted Merged Files Operations Verdicts Outages Stages Clients

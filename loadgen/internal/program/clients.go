@@ -81,5 +81,5 @@ func (o *options) completePool(r *rawFlags) error {
 		return errors.New("--sites has one Headroom client at each site, so it excludes --connections, --pipeline and --read-from replica")
 	}
 	statesLoad := r.rate != "" || r.trace != "" || o.Replay != nil || o.defaultRate > 0
-	return o.CompletePool(!statesLoad && r.flags.Lookup("closed") != nil)
+	return o.CompletePool(!statesLoad && r.takesLoad)
 }

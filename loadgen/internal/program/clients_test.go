@@ -74,8 +74,8 @@ func TestClientFlagsThatCannotBeHonouredAreUsageErrors(t *testing.T) {
 		}
 	}
 	const addr = "127.0.0.1:1"
-	f("null", "--connections 2", "need Redis")
-	f("aerospike://"+addr+"/test", "--pipeline 2", "need Redis")
+	f("null", "--reconnect-interval 2", "needs Redis")
+	f("aerospike://"+addr+"/test", "--pipeline 2", "needs Redis")
 	f("memcached://"+addr, "--read-from replica", "needs Redis")
 	f("redis://"+addr, "--read-from rack1", "needs a Headroom target")
 	f("redis://"+addr, "--connections 0", "want 1 to")

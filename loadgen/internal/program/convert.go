@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -57,13 +58,14 @@ func importWorkload(ctx context.Context, path string) (*workloads.Workload, []co
 	return convert.File(name, start)
 }
 
+func isCommandLine(args []string) bool { return convert.MentionsTool(strings.Join(args, " ")) }
+
 // importArgs converts a command line, given as its words or as one argument, or else the file that args names.
 func importArgs(ctx context.Context, args []string) (*workloads.Workload, []convert.Note, error) {
-	switch isCommand := convert.IsScript(args[0]); {
-	case isCommand && len(args) == 1:
-		return convert.Script("command-line", args[0])
-	case isCommand:
-		return convert.CommandLine(args)
+	switch {
+	case isCommandLine(args):
+		c, err := convert.CommandLine(args)
+		return c.Workload, c.Notes, err
 	case len(args) > 1:
 		return nil, nil, fmt.Errorf("give one FILE, or a command line of %s", convert.Tools)
 	}
@@ -75,7 +77,7 @@ func importArgs(ctx context.Context, args []string) (*workloads.Workload, []conv
 func convertFile(ctx context.Context, args []string, out string, stdout, stderr io.Writer) error {
 	w, notes, err := importArgs(ctx, args)
 	from := args[0]
-	if convert.IsScript(from) {
+	if isCommandLine(args) {
 		from = "a command line" // which may contain a password
 	}
 	for _, n := range notes {

@@ -4,7 +4,7 @@ import "headroom/workloads/command"
 
 // commandGroups groups the commands by task in the help text. Commands without a group are listed last.
 var commandGroups = []command.Group{
-	{Title: "measure performance", Names: "run knee overload matrix"},
+	{Title: "measure performance", Names: "run compare knee overload matrix"},
 	{Title: "prepare workloads and data", Names: "workloads capture convert load clean"},
 	{Title: "use several machines", Names: "hosts merge agent"},
 	{Title: "test the hardware", Names: "device calibrate"},
@@ -12,8 +12,8 @@ var commandGroups = []command.Group{
 
 // flagGroups groups the flags of the large commands in the help text. Flags without a group are listed last.
 var flagGroups = []command.Group{
-	{Title: "common flags", Names: "target local-nodes store workload nodes rate duration slo during budget size fault set out json verbose"},
-	{Title: "load", Names: "closed think replay speed trace arrivals warmup deadline seed over under before over-for after"},
+	{Title: "common flags", Names: "target local-nodes store workload nodes rate duration slo threshold gate-on undecided during budget size fault set out json verbose"},
+	{Title: "load", Names: "think replay speed trace arrivals warmup deadline seed over under before over-for after"},
 	{Title: "clients", Names: "connections pipeline reconnect-interval read-from"},
 	{Title: "rate search", Names: "confirm probe start max resolution hysteresis down"},
 	{Title: "device test", Names: "limit slice step read-share record-size write-block low-water"},
@@ -22,5 +22,5 @@ var flagGroups = []command.Group{
 	{Title: "existing data", Names: "namespace key-space no-load overwrite ignore-capacity filled"},
 	{Title: "authentication and TLS", Names: "credentials insecure target-user target-password-file target-sentinel-user target-sentinel-password-file target-tls target-ca target-server-name target-cert target-key"},
 	{Title: "measurements and output", Names: "audit read-back waterfall link-speed target-cores metrics fit profile import-fio import-act replace retry"},
-	{Title: "generator tuning", Names: "clients lanes in-flight precise"},
+	{Title: "generator tuning", Names: "lanes precise"},
 }

@@ -26,7 +26,7 @@ func kneeCommand(f *pflag.FlagSet) command.Run { return kneeLoadCommand(&study.K
 func kneeLoadCommand(k *study.KneeSpec) loadCommand {
 	return loadCommand{
 		addFlags: func(f *pflag.FlagSet, _ *options, r *rawFlags) {
-			f.StringArrayVar(&r.slo, "slo", nil, "`p99=2ms` or get.p99_9=10ms: the latency limit to meet; repeatable")
+			f.StringArrayVar(&r.slo, "slo", nil, "`p99=2ms` or get.p99_9=10ms: the latency limit to meet; also errors=0.1% and throughput=50k/s; repeatable")
 			addKneeFlags(f, k)
 			addReplayFlags(f, r, "start the search at `N` times the speed of the trace")
 		},

@@ -56,6 +56,9 @@ func matrixCommand(f *pflag.FlagSet) command.Run {
 			return command.Usagef("matrix needs at least one of --workload, --device, --nodes, --replication-factor and --value-size; the others have defaults ('headroom-loadgen matrix --help')")
 		}
 		for _, text := range *slo {
+			if ok, _ := new(experiment.Limits).Add(text); ok { // each cell parses it
+				continue
+			}
 			limit, err := experiment.ParseLimit(text)
 			if err != nil {
 				return command.Usage(err)
@@ -63,7 +66,8 @@ func matrixCommand(f *pflag.FlagSet) command.Run {
 			m.SLO = append(m.SLO, limit)
 		}
 		m.Command, m.Dir = address.MaskAll(c.Line), cmp.Or(m.Dir, defaultDir("run", "matrix"))
-		cells := cellFlags{command: m.Command, flags: c.Args, slo: *slo, hosts: *hosts, store: store, kubernetes: kubernetes}
+		cells := cellFlags{command: m.Command, flags: c.Args, slo: *slo, isKnee: len(m.SLO) > 0,
+			hosts: *hosts, store: store, kubernetes: kubernetes}
 		if _, err := kubernetes.Inventory(); err != nil {
 			return command.Usage(err)
 		}
@@ -95,6 +99,7 @@ var setsRecordsPattern = regexp.MustCompile(`^(--set=)?\s*(workload\.)?records\s
 // cellFlags is the part of a matrix's command line that applies to every cell.
 type cellFlags struct {
 	command, flags, slo []string
+	isKnee              bool // slo has a limit on latency
 	hosts, store        string
 	kubernetes          host.KubernetesFlags
 	metrics             *metrics.Server
@@ -103,7 +108,7 @@ type cellFlags struct {
 // spec returns the experiment of one cell.
 func (cf cellFlags) spec(c study.CellSpec) (*experiment.Spec, *study.KneeSpec, error) {
 	l, knee := runLoadCommand, (*study.KneeSpec)(nil)
-	if len(cf.slo) > 0 {
+	if cf.isKnee {
 		knee = &study.KneeSpec{}
 		l = kneeLoadCommand(knee)
 	}

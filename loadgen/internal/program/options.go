@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,7 +39,8 @@ type options struct {
 	json        bool
 	verbose     bool
 	metricsAddr string
-	defaultRate units.Rate // the peak rate of a requirements file; if zero, calibration chooses the rate
+	defaultRate units.Rate // the rate of the workload or the requirements file; if zero, calibration chooses the rate
+	isSurvey    bool       // run was given neither a workload nor a load
 	notes       []string   // printed before the command starts
 }
 
@@ -57,11 +59,13 @@ type rawFlags struct {
 	replay                                               string
 	speed                                                float64
 	siteLatency                                          string
+	takesLoad                                            bool // the command has one load, which the workload or its connections may set
 }
 
 // addRunFlags adds the flags that only `run` has, such as the load's schedule and the faults.
 func addRunFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
-	f.StringVar(&r.rate, "rate", "", "`LOAD` of an open loop: 20k/s, 'ramp 1k/s 20k/s 60s', 'steps 1k/s,5k/s 10s', 'sine 10k/s 5k/s 30s'; auto is a quarter of the throughput of a 3 s closed loop (default auto, or the peak rate of a requirements file)")
+	r.takesLoad = true
+	f.StringVar(&r.rate, "rate", "", "`LOAD` of an open loop: 20k/s, 'ramp 1k/s 20k/s 60s', 'steps 1k/s,5k/s 10s', 'sine 10k/s 5k/s 30s'; auto is a quarter of the throughput of a 3 s closed loop (default auto, unless the workload or --connections sets the load)")
 	f.StringVar(&r.trace, "trace", "", "start the workload's operations at the times in `FILE`, in seconds, one per line")
 	addReplayFlags(f, r, "replay the trace `N` times as fast, and shorten its TTLs accordingly")
 	command.Count(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response, but they share pipelined connections unless --pipeline 1 is given")
@@ -69,9 +73,9 @@ func addRunFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	command.Var(f, &o.Think, "think", "0s",
 		"think time of a closed-loop client between a response and its next operation", durationAtLeast(0))
 	command.Var(f, &o.Duration, "duration", "",
-		"length of the measured phase (default 30s, or as long as the trace or the workload's stages)", durationAtLeast(time.Second))
+		"length of the measured phase (default 30s, or the length of the trace or the workload)", durationAtLeast(time.Second))
 	command.Var(f, &o.Warmup, "warmup", "5s",
-		"duration of the warm-up, which is not measured; 0s by default with --replay", durationAtLeast(0))
+		"duration of the warm-up, which is not measured; 0s by default with --replay, and if the workload has a duration or requests", durationAtLeast(0))
 	f.StringArrayVar(&r.faults, "fault", nil, "inject a fault such as `'kill node3 @10s'` (or @40%). Local nodes support kill, term, stop, cont, start, fail-device, corrupt-device, fill and empty of node1…, all or random; 'cut link' and 'heal link' with --clusters 2; 'cut site2' and 'heal site2' with --sites; with --hosts, kill, term, stop, cont, start, cut or heal of node1… or rack1…; with --kubernetes the same without cut and heal, and kill deletes the pod; 'exec COMMAND @20s' runs a shell command, with any target; repeatable (default those of the workload)")
 	command.Var(f, &o.Clusters, "clusters", "1",
 		"`2` starts two clusters of --local-nodes each, linked by XDR; the run writes to both and compares them at the end", parseClusters)
@@ -81,7 +85,7 @@ func addRunFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 		"after a fault, how long to wait beyond the measured phase for full redundancy", durationAtLeast(0))
 	f.StringVar(&r.shard, "shard", "", "`I/N`: generate part I (0 to N-1) of the load, on separate records; merge combines the runs")
 	f.StringVar(&r.startAt, "start-at", "", "`TIME` at which all shards start measuring: 2026-11-22T22:00:00Z or seconds since 1970")
-	f.StringArrayVar(&r.slo, "slo", nil, "`p99=2ms` or get.p99_9=10ms: a latency limit; the exit code is 3 if the run misses it; repeatable")
+	f.StringArrayVar(&r.slo, "slo", nil, "`p99=2ms`, get.p99_9=10ms, errors=0.1% or throughput=50k/s: a limit; the exit code is 3 if the run misses it; repeatable (default errors=1% without faults)")
 }
 
 // durationAtLeast returns a parser that accepts durations between the given minimum and drive.MaxPhase.
@@ -133,10 +137,18 @@ type loadCommand struct {
 	usesWorkloadFaults bool
 }
 
-var runLoadCommand = loadCommand{addFlags: addRunFlags, usesWorkloadFaults: true, run: runOnce}
+var runLoadCommand = loadCommand{addFlags: addRunFlags, usesWorkloadFaults: true, run: runOnce, finishOptions: func(o *options) error {
+	if o.Limits.MaxErrorShare == nil && len(o.Faults) == 0 {
+		o.Limits.MaxErrorShare = new(experiment.DefaultMaxErrorShare)
+	}
+	return nil
+}}
 
 // runOnce executes the run command.
 func runOnce(ctx context.Context, o *options, c *command.Call) error {
+	if o.isSurvey {
+		return runSurvey(ctx, o, c)
+	}
 	out := newProgressPrinter(c.Err).startPanel()
 	r, err := experiment.Run(ctx, o.Spec, out)
 	out.stop() // remove the panel before writing to stdout, which may be the same terminal
@@ -154,8 +166,8 @@ func (l loadCommand) register(f *pflag.FlagSet) command.Run {
 	o, r := l.defineFlags(f)
 	return func(ctx context.Context, c *command.Call) error {
 		o.Command = address.MaskAll(c.Line)
-		workload := strings.Join(c.Args, "")
-		if err := r.checkWorkloadOrReplay(workload); err != nil {
+		workload, err := o.chooseWorkload(c.Args, r)
+		if err != nil {
 			return command.Usage(err)
 		}
 		if r.replay != "" {
@@ -174,7 +186,6 @@ func (l loadCommand) register(f *pflag.FlagSet) command.Run {
 			o.Dir = defaultDir(c.Line[1], o.Workload.Name)
 		}
 		if o.metricsAddr != "" {
-			var err error
 			if o.Metrics, err = serveMetrics(o.metricsAddr, c.Err); err != nil {
 				return err
 			}
@@ -182,6 +193,23 @@ func (l loadCommand) register(f *pflag.FlagSet) command.Run {
 		}
 		return o.folder.write(o.Dir, c.Err, func() error { return l.run(ctx, o, c) })
 	}
+}
+
+// chooseWorkload reads the arguments, which may include the target, and returns the name of the workload.
+func (o *options) chooseWorkload(args []string, r *rawFlags) (string, error) {
+	workload, targets, err := o.parseArguments(args, r)
+	switch {
+	case err != nil:
+		return "", err
+	case len(targets) > 1 || len(targets) == 1 && r.target != "":
+		return "", errors.New("give one target; 'headroom-loadgen compare' takes two")
+	case len(targets) == 1:
+		r.target = targets[0]
+	}
+	if r.takesLoad && workload == "" && r.replay == "" && strings.Contains(r.target, "://") {
+		workload, o.isSurvey = r.useDefaultWorkload(surveyConnections(r.target)), !slices.ContainsFunc(loadFlags, r.flags.Changed)
+	}
+	return workload, r.checkWorkloadOrReplay(workload)
 }
 
 // serveMetrics starts the server of --metrics and prints its address.
@@ -210,12 +238,15 @@ func (l loadCommand) defineFlags(f *pflag.FlagSet) (*options, *rawFlags) {
 	o.Duration = 0 // chooseDuration sets the default later
 	l.addFlags(f, o, r)
 	addCommonFlags(f, o, r)
+	for _, name := range []string{"closed", "clients", "in-flight", "lanes"} {
+		_ = f.MarkHidden(name) // --connections and --pipeline replace them; only run has --closed
+	}
 	return o, r
 }
 
 // completeOptions loads the workload and checks the flags that depend on it or on each other.
 func (l loadCommand) completeOptions(o *options, r *rawFlags, workload string) (err error) {
-	if o.Replay == nil {
+	if o.Workload == nil {
 		if err = r.checkWorkloadOrReplay(workload); err != nil {
 			return err
 		}
@@ -229,10 +260,11 @@ func (l loadCommand) completeOptions(o *options, r *rawFlags, workload string) (
 	}
 	for _, step := range []func() error{
 		func() error { return o.parseTarget(r) },
+		func() error { return o.Set(r.overrides) },
+		func() error { return o.applyTestDefaults(r) },
 		func() error { return o.parseLoad(r) },
 		func() error { return o.parseSites(r) },
 		func() error { return o.UseKeySpace(r.keySpace) },
-		func() error { return o.Set(r.overrides) },
 		addFaults,
 		func() error { return o.AddLimits(r.slo) },
 		o.Workload.Validate,
@@ -333,7 +365,7 @@ func (o *options) parseLoad(r *rawFlags) (err error) {
 		return err
 	}
 	if o.Think > 0 && o.Closed == 0 {
-		return fmt.Errorf("--think needs --closed, or --connections without --rate")
+		return fmt.Errorf("--think needs --connections without --rate")
 	}
 	if p := o.Profile; p != nil && p.Flat() && len(o.Workload.Stages) > 0 {
 		o.Profile = drive.StagesProfile(o.Workload, p.Peak(), o.Duration)

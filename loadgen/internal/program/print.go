@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
@@ -79,7 +80,7 @@ func printJSON(w io.Writer, v any) error {
 func (s *runPrinter) printOperations() {
 	m := &s.Summary
 	var t display.Table
-	head := table.Row{"operation", "count", "failed", "in doubt", "p50", "p90", "p99", "p99.9", "max"}
+	head := table.Row{"operation", "count", "rate", "failed", "in doubt", "p50", "p90", "p99", "p99.9", "max"}
 	if s.verbose {
 		head = append(head, "service p99", "scheduling lag p99")
 	}
@@ -92,7 +93,10 @@ func (s *runPrinter) printOperations() {
 	marked := map[percentileMark]bool{}
 	for _, name := range names {
 		o := m.Operations[name]
-		row := table.Row{name, o.Count, o.Failed, o.InDoubt}
+		row := table.Row{name, o.Count, "-", o.Failed, o.InDoubt}
+		if o.OpsPerSec > 0 {
+			row[2] = units.Rate(math.Round(o.OpsPerSec))
+		}
 		add := func(p *result.Percentiles, name string, v *float64) {
 			row = append(row, formatPercentileCell(p, name, v))
 			marked[percentileMarkFor(p, name, v)] = true

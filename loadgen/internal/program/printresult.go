@@ -21,7 +21,16 @@ func (s *runPrinter) printKeyResults() {
 		fmt.Fprintf(s.stdout, "%-12s %s\n", label, fmt.Sprintf(format, args...))
 	}
 	achieved := units.Rate(math.Round(m.AchievedOpsPerSec))
-	if m.Loop == "closed" {
+	if top := m.Generator.CalibratedOpsPerSec; top > 0 {
+		line("Maximum", "%v in a short closed loop; the run offered a quarter of that", units.TwoDigits(top))
+	}
+	sum := 0.0
+	for _, op := range m.Operations {
+		sum += op.OpsPerSec
+	}
+	if m.Loop == "closed" && sum > 1.01*m.AchievedOpsPerSec {
+		line("Throughput", "%v as the mean of all stages over %.1f s, closed loop; the table has the rate of each", achieved, m.DurationSec)
+	} else if m.Loop == "closed" {
 		line("Throughput", "%v achieved over %.1f s, closed loop", achieved, m.DurationSec)
 	} else {
 		line("Throughput", "%v achieved of %v offered over %.1f s, open loop",

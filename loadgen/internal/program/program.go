@@ -14,6 +14,7 @@ import (
 	"headroom/loadgen/study"
 	"headroom/workloads"
 	"headroom/workloads/command"
+	"headroom/workloads/convert"
 )
 
 // Main runs the process's command line and returns its exit code.
@@ -22,7 +23,9 @@ func Main() int { return newProgram().Main(command.Interrupted(), os.Args, os.St
 const (
 	loadArgsUsage = "WORKLOAD"
 	replayHelp    = "Give a WORKLOAD, or a trace with --replay FILE."
-	targetUsage   = "(--local-nodes N | --hosts FILE | --kubernetes NAMESPACE | --target quic://HOST:PORT,…)"
+	runHelp       = "With only a TARGET, run measures its maximum throughput, and its latency at a light and a heavy load.\n" +
+		"Otherwise give a WORKLOAD, a trace with --replay FILE, or after -- a command line of " + convert.Tools + "."
+	targetUsage = "(--local-nodes N | --hosts FILE | --kubernetes NAMESPACE | --target quic://HOST:PORT,…)"
 )
 
 // newProgram returns the table of the load generator's commands.
@@ -30,17 +33,21 @@ func newProgram() *command.Program {
 	return &command.Program{
 		Name:  "headroom-loadgen",
 		About: "generates load and measures throughput, latency and failover time",
-		Start: `headroom-loadgen run ycsb-b --local-nodes 4                  # start four local nodes and load them
-headroom-loadgen run ycsb-b --target quic://10.0.0.1:4300    # load a running cluster
+		Start: `headroom-loadgen run redis://10.0.0.1:6379                   # how fast is this server?
+headroom-loadgen compare redis://old:6379 redis://new:6379   # did a change make it slower?
+headroom-loadgen run -- memtier_benchmark -s 10.0.0.1 -c 10  # run another tool's command line
+headroom-loadgen run ycsb-b --local-nodes 4                  # start four local nodes and load them
 headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest rate that meets an SLO`,
 		Kinds:      argumentKinds(),
 		Hide:       address.Hide,
 		VerbGroups: commandGroups,
 		FlagGroups: flagGroups,
 		Verbs: []command.Verb{
-			{Name: "run", Args: "[WORKLOAD]", Text: replayHelp, Needs: targetUsage, About: "run a load test and write a run folder",
+			{Name: "run", Args: "[WORKLOAD] [TARGET] [WORD…]", Text: runHelp, Needs: targetUsage, About: "run a load test and write a run folder",
 				Example: "headroom-loadgen run ycsb-b --local-nodes 4 --rate 20k/s --duration 1m --fault 'kill node3 @20s'",
 				Saves:   true, Make: runLoadCommand.register},
+			{Name: "compare", Args: "TARGET TARGET [WORKLOAD] [WORD…]", Text: compareHelp, About: "test whether one live target is slower than another",
+				Example: "headroom-loadgen compare redis://10.0.0.1:6379 redis://10.0.0.2:6379", Saves: true, Make: compareCommand},
 			{Name: "load", Args: loadArgsUsage, Needs: "--target TARGET",
 				About: "load a workload's records once, for runs with --no-load", Text: loadHelp,
 				Example: "headroom-loadgen load ycsb-b --target redis://10.0.0.1:6379 --set records=10M",
@@ -92,7 +99,7 @@ func argumentKinds() map[string]command.Kind {
 		"DEVICE":   {Text: "a file to create, a block device, or emulated:PROFILE:PATH", Path: command.Files},
 		"SERVER":   {Text: "redis://HOST:PORT or valkey://HOST:PORT; rediss:// or valkeys:// for TLS"},
 		"STORAGE":  {Words: experiment.StorageNames},
-		"TARGET": {Words: func() []string {
+		"TARGET": {Text: "an address that begins with ", Words: func() []string {
 			return strings.Fields("quic:// redis:// valkey:// memcached:// aerospike:// device: null")
 		}},
 		"KEY=VALUE": {Words: completionsForSetFlag},

@@ -55,6 +55,16 @@ func (p *progressPrinter) stop() {
 	p.endLineLocked()
 }
 
+// erase removes the status line from a terminal.
+func (p *progressPrinter) erase() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lineOpen {
+		fmt.Fprint(p.w, "\r\x1b[K")
+		p.lineOpen = false
+	}
+}
+
 // sendToPanel passes msg to the panel. It returns false if there is no panel.
 func (p *progressPrinter) sendToPanel(msg any) bool {
 	p.mu.Lock()

@@ -138,7 +138,8 @@ func (c *Router) NewLane(inFlight int, complete func(*target.Result)) (target.La
 
 // NewPoolLane implements target.Pooler.
 func (c *Router) NewPoolLane(p target.Pool, inFlight int, complete func(*target.Result)) (target.PoolLane, error) {
-	l := &routerLane{router: c, pool: p, onComplete: complete, maxInFlight: inFlight, servers: map[string]*serverLane{}}
+	l := &routerLane{router: c, pool: p, onComplete: complete, maxInFlight: inFlight, servers: map[string]*serverLane{},
+		waiting: map[string][]*request{}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lanes = append(c.lanes, l)

@@ -27,7 +27,8 @@ type routerLane struct {
 	requests     []*request
 	freeTokens   []uint32
 	heldRequests []heldRequest
-	inFlight     int // operations in flight; a batch counts as one
+	waiting      map[string][]*request // by server; see sendWaiting
+	inFlight     int                   // operations in flight; a batch counts as one
 	closed       bool
 	// replicaReads and primaryReads count the read requests if pool.ReadReplicas is set.
 	replicaReads, primaryReads int64
@@ -168,12 +169,15 @@ func (l *routerLane) Submit(op *target.Op) error {
 // sendSingleLocked sends an operation on one record.
 func (l *routerLane) sendSingleLocked(op *target.Op) error {
 	to := l.routeLocked(l.router.Slots.Load(), op.Kind, op.Key)
-	if !l.hasCapacityLocked(to) {
+	waits := len(l.waiting[to.addr]) > 0 || !l.hasCapacityLocked(to)
+	if waits && !l.pool.Queues {
 		return target.ErrFull
 	}
 	t := l.newRequestLocked()
 	l.initRequestLocked(t, op)
-	if err := l.sendNewLocked(t, to); err != nil {
+	if waits {
+		l.waiting[to.addr] = append(l.waiting[to.addr], t)
+	} else if err := l.sendNewLocked(t, to); err != nil {
 		l.freeLocked(t)
 		return err
 	}
@@ -265,8 +269,11 @@ func (l *routerLane) onResult(r *target.Result) {
 	if t.batch == nil {
 		l.freeLocked(t)
 		l.inFlight--
+		hasWaiting := len(l.waiting[t.addr]) > 0
 		l.mu.Unlock()
-		l.onComplete(&out)
+		if l.onComplete(&out); hasWaiting {
+			l.Flush()
+		}
 		return
 	}
 	l.completePartLocked(t, &out)
@@ -354,6 +361,9 @@ func (l *routerLane) retryLocked(t *request, r *target.Result, send func(*reques
 
 // Flush implements target.Lane.
 func (l *routerLane) Flush() {
+	if l.pool.Queues {
+		l.sendWaiting()
+	}
 	var room [16]*serverLane
 	l.mu.Lock()
 	servers := room[:0]
@@ -375,6 +385,7 @@ func (l *routerLane) Close() error {
 	l.closed = true
 	servers := l.servers
 	l.mu.Unlock()
+	l.sendWaiting()
 	for _, d := range servers {
 		_ = d.Close()
 	}

@@ -1,0 +1,56 @@
+package drive
+
+import (
+	"slices"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/workloads"
+)
+
+// takeRequestLocked counts an operation with the given intended start against Config.Requests. If none is left, it ends
+// the lane's window and returns false.
+func (l *lane) takeRequestLocked(intended time.Duration) bool {
+	cfg := &l.driver.cfg
+	if l.position = intended - l.window.measureFrom; cfg.Requests == 0 || l.position < 0 {
+		return true
+	}
+	n := l.driver.requestsTaken.Add(1)
+	if n > cfg.Requests {
+		l.window.end, l.nextArrival, l.sentAllRequests = intended+1, intended+1, true
+		return false
+	}
+	l.position = time.Duration((float64(n) - 0.5) / float64(cfg.Requests) * float64(cfg.Duration))
+	return true
+}
+
+// timeLeft returns the remaining time of a measured phase that began elapsed ago. With Config.Requests it is an estimate.
+func (d *Driver) timeLeft(elapsed time.Duration) time.Duration {
+	if n := d.requestsTaken.Load(); n > 0 {
+		return max(0, time.Duration(float64(elapsed)*float64(d.cfg.Requests-n)/float64(n)))
+	}
+	return max(0, d.cfg.Duration-elapsed)
+}
+
+// setRate sets the rate of an operation during the stages that issue it, and adds their length to the meters.
+func (r *Report) setRate(op workloads.Op, name string, sum *result.Operation) {
+	beginning := func(stage int) time.Duration {
+		at := r.Duration
+		for _, l := range r.lanes {
+			if stage < len(l.stageMixes) {
+				at = min(at, l.stageMixes[stage].beganAt)
+			}
+		}
+		return at
+	}
+	var active time.Duration
+	for i, m := range r.lanes[0].stageMixes {
+		if slices.Contains(m.ops, op) {
+			active += beginning(i+1) - beginning(i)
+		}
+	}
+	if active > 0 {
+		sum.OpsPerSec = float64(sum.OK) / active.Seconds()
+		r.Meters = append(r.Meters, result.Meter{Name: result.MeterActive + name, To: int64(active)})
+	}
+}

@@ -1,0 +1,93 @@
+package experiment
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"headroom/loadgen/result"
+	"headroom/workloads"
+	"headroom/workloads/units"
+)
+
+const (
+	// DefaultMaxErrorShare is the limit on errors of a run without faults.
+	DefaultMaxErrorShare = 0.01
+	// allMissShare is the share of misses from which reads measure an empty server.
+	allMissShare = 0.99
+)
+
+// Limits are the terms of an SLO other than those on latency.
+type Limits struct {
+	// MaxErrorShare is the share of each kind of operation that may fail or be in doubt. Nil means no limit.
+	MaxErrorShare *float64
+	MinThroughput units.Rate // zero means no limit
+}
+
+// Add adds a limit such as "errors=0.1%" or "throughput=50k/s". ok is false if text is another kind of limit.
+func (l *Limits) Add(text string) (ok bool, err error) {
+	switch name, value, _ := strings.Cut(text, "="); name {
+	case "errors":
+		l.MaxErrorShare = new(float64)
+		if *l.MaxErrorShare, err = units.ParseShare(value); err != nil || !(*l.MaxErrorShare >= 0 && *l.MaxErrorShare <= 1) {
+			return true, fmt.Errorf("--slo %q: want a share from 0%% to 100%%, such as errors=0.1%%", text)
+		}
+	case "throughput":
+		if l.MinThroughput, err = units.ParseRate(value); err != nil {
+			return true, fmt.Errorf("--slo throughput: %w", err)
+		}
+	default:
+		return false, nil
+	}
+	return true, nil
+}
+
+// ErrorVerdicts returns a failure for each kind of operation that exceeded the limit on errors.
+func (l Limits) ErrorVerdicts(s *result.Summary) (list []result.Verdict) {
+	for _, name := range slices.Sorted(maps.Keys(s.Operations)) {
+		if op := s.Operations[name]; l.MaxErrorShare != nil && float64(op.Count-op.OK) > *l.MaxErrorShare*float64(op.Count) {
+			list = append(list, result.Verdict{Rule: result.RuleSLO, Level: result.Fail, Text: fmt.Sprintf(
+				"errors <= %.4g %% missed: %d of %d operations of %s failed or are in doubt", 100**l.MaxErrorShare, op.Count-op.OK, op.Count, name)})
+		}
+	}
+	return list
+}
+
+// ThroughputVerdicts evaluates the limit on throughput, if there is one. isBound means that the generator limited the rate.
+func (l Limits) ThroughputVerdicts(opsPerSec float64, isBound bool) []result.Verdict {
+	level, word := result.Fail, "missed"
+	switch {
+	case l.MinThroughput == 0:
+		return nil
+	case opsPerSec >= float64(l.MinThroughput):
+		level, word = result.Info, "held"
+	case isBound:
+		word = "is undecided, because the generator was the limit"
+	}
+	text := fmt.Sprintf("throughput >= %v %s: %.0f operations/s", l.MinThroughput, word, opsPerSec)
+	return []result.Verdict{{Rule: result.RuleSLO, Level: level, Text: text}}
+}
+
+func (t *Trial) limitVerdicts() []result.Verdict {
+	s := &t.Summary
+	return append(t.limits.ErrorVerdicts(s), t.limits.ThroughputVerdicts(s.AchievedOpsPerSec, t.Interference() == result.ByGenerator)...)
+}
+
+// missVerdicts warns of the reads that found almost nothing.
+func (t *Trial) missVerdicts() []result.Verdict {
+	var names []string
+	for op := range workloads.Ops {
+		c, name := t.Spec.Workload.Command(op), t.Spec.Workload.OpName(op)
+		sum := t.Summary.Operations[name]
+		if (op.ReadsOne() || c != nil && c.ReadOnly) && sum.OK > 0 && float64(sum.NotFound) >= allMissShare*float64(sum.OK) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 || t.Spec.hasNullTarget() {
+		return nil
+	}
+	return []result.Verdict{{Rule: result.RuleDelivered, Level: result.Warn, Text: fmt.Sprintf(
+		"at least %.0f %% of the reads missed (%s), so they measure an empty server; load their keys first, or check their range and --key-space",
+		100*allMissShare, strings.Join(names, ", "))}}
+}

@@ -1,0 +1,113 @@
+package program
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"headroom/workloads/convert"
+)
+
+const (
+	// defaultWorkload, with defaultOverrides, is the workload of a command that names none. Its data fits any server.
+	defaultWorkload = "ycsb-b"
+	// maxCountedDuration limits a run that ends after a number of requests.
+	maxCountedDuration = 24 * time.Hour
+)
+
+var defaultOverrides = []string{"workload.records=10k", "workload.value-size=100B"}
+
+// parseArguments separates the arguments into at most one workload, and targets. A command line of another tool takes
+// the place of the workload, and sets those flags that the user has not given.
+func (o *options) parseArguments(args []string, r *rawFlags) (workload string, targets []string, err error) {
+	for i, arg := range args {
+		switch {
+		case strings.Contains(arg, "://") && !isCommandLine(args[i:i+1]):
+			targets = append(targets, arg)
+		case workload != "":
+			return "", nil, errors.New("give one WORKLOAD; a target begins with its scheme, as in redis://HOST")
+		case isCommandLine(args[i:]):
+			return "command-line", targets, o.useCommandLine(args[i:], r, len(targets) > 0)
+		default:
+			workload = arg
+		}
+	}
+	return workload, targets, nil
+}
+
+// useCommandLine converts a command line of another tool. It hides the line's password in the recorded command.
+func (o *options) useCommandLine(words []string, r *rawFlags, hasTarget bool) error {
+	c, err := convert.CommandLine(words)
+	if err != nil {
+		return err
+	}
+	for i, word := range o.Command {
+		isWholeLine := len(words) == 1 && isCommandLine([]string{word}) // it may have a secret in quotes
+		if slices.ContainsFunc(c.Secrets, func(secret string) bool { return isWholeLine || strings.Contains(word, secret) }) {
+			o.Command[i] = "***"
+		}
+	}
+	if hasTarget || r.target != "" || o.Nodes > 0 || r.isRemote() {
+		delete(c.Flags, "target")
+		if len(c.Secrets) > 0 {
+			o.notes = append(o.notes, "the command line's login is for its own target; give --target-password-file instead")
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Flags)) {
+		if f := r.flags.Lookup(name); f != nil && !f.Changed {
+			if err := r.flags.Set(name, c.Flags[name]); err != nil {
+				return err
+			}
+		}
+	}
+	for _, n := range c.Notes {
+		if n.Kind != convert.Flag {
+			o.notes = append(o.notes, n.String())
+		}
+	}
+	o.Workload = c.Workload
+	return nil
+}
+
+// useDefaultWorkload selects the workload of a command that names none, with the given number of connections.
+func (r *rawFlags) useDefaultWorkload(connections int) string {
+	r.overrides = slices.Concat(defaultOverrides, []string{fmt.Sprint("workload.connections=", connections)}, r.overrides)
+	return defaultWorkload
+}
+
+// applyTestDefaults takes from the workload the settings for which the command line has no flag.
+func (o *options) applyTestDefaults(r *rawFlags) error {
+	t, given := o.Workload.Test, r.flags.Changed
+	if !given("closed") && o.Clients == 0 && o.Target.Connections == 0 && r.sites == 0 {
+		o.SharesPool = t.TotalConnections > 0 && o.Pool.Connections == 0
+		o.Pool.Connections = cmp.Or(o.Pool.Connections, t.Connections, t.TotalConnections)
+		o.Pool.Pipeline = cmp.Or(o.Pool.Pipeline, t.Pipeline)
+	}
+	if deadline := o.Deadline; !given("deadline") {
+		for _, c := range o.Workload.IssuedCommands() {
+			o.Deadline = max(o.Deadline, deadline+c.Wait)
+		}
+	}
+	if !r.takesLoad {
+		return nil
+	}
+	o.defaultRate = cmp.Or(t.Rate, o.defaultRate)
+	if (t.Duration > 0 || t.Requests > 0) && !given("warmup") {
+		o.Warmup = 0
+	}
+	if o.Duration > 0 || r.trace != "" {
+		return nil
+	}
+	if o.Duration, o.Requests = t.Duration, t.Requests; o.Requests == 0 {
+		return nil
+	}
+	o.Duration = maxCountedDuration
+	if o.Hosts != nil || r.shard != "" || len(r.faults)+len(o.Workload.Faults) > 0 || strings.Contains(strings.TrimSpace(r.rate), " ") {
+		return errors.New("the workload ends after a number of requests, but faults, shards, hosts and a changing rate need a --duration")
+	}
+	return nil
+}

@@ -1,0 +1,141 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/pflag"
+
+	"headroom/loadgen/address"
+	"headroom/loadgen/experiment"
+	"headroom/loadgen/result"
+	"headroom/loadgen/rounds"
+	"headroom/loadgen/study"
+	"headroom/workloads/command"
+	"headroom/workloads/display"
+	"headroom/workloads/units"
+)
+
+const compareHelp = "The first TARGET is the baseline, and the second the candidate. They take turns in short slices, " +
+	"so that changes in the machine's speed affect both alike.\nThe exit code is 3 unless the candidate is shown to be within the threshold."
+
+// failedLatencyUS is a latency that only stands for failed operations.
+const failedLatencyUS = 30e6
+
+func compareCommand(f *pflag.FlagSet) command.Run {
+	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, takesLoad: true, device: "dram"}
+	var cfg rounds.PairConfig
+	var rate units.Rate
+	var undecided result.Decision
+	command.Var(f, &rate, "rate", "", "compare the latencies at this rate, instead of the maximum throughput", units.ParseRate)
+	command.Var(f, &cfg.Budget, "budget", "100s", "time limit; the comparison ends earlier once it is decided", durationAtLeast(time.Second))
+	command.Var(f, &cfg.Gate.Threshold, "threshold", "5%", "largest regression that passes", command.Between(units.ParseShare, 0, 10))
+	command.Choices(f, &cfg.Gate.Metrics, "gate-on", "the metrics that decide", result.GateMetrics...)
+	command.Choice(f, &undecided, "undecided", result.GateFail, "result of an undecided comparison", result.GateFail, result.GatePass)
+	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
+	f.BoolVar(&o.NoLoad, "no-load", false, "reuse the data sets of an earlier load")
+	f.StringVar(&o.Dir, "out", "", "`DIR` to create for the results (default runs/compare-WORKLOAD-TIME)")
+	f.BoolVar(&o.json, "json", false, "print comparison.json on stdout instead of the table")
+	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationAtLeast(time.Millisecond))
+	o.folder.addFlags(f)
+	addOverrideFlags(f, o)
+	addConnectionFlags(f, o, r)
+	addClientFlags(f, o)
+	return func(ctx context.Context, c *command.Call) error {
+		o.Command = address.MaskAll(c.Line)
+		specs, err := o.comparedSpecs(c, r, &rate)
+		if err != nil {
+			return command.Usage(err)
+		}
+		dir := cmp.Or(o.Dir, defaultDir("compare", specs[0].Workload.Name))
+		cfg.Load = float64(rate)
+		return o.folder.write(dir, c.Err, func() error {
+			out := newProgressPrinter(c.Err)
+			doc, err := study.Compare(ctx, specs, dir, cfg, briefProgress{out: out})
+			out.erase()
+			switch {
+			case err != nil:
+				printVerdicts(c.Err, doc.Verdicts)
+				return err
+			case o.json:
+				err = printJSON(c.Out, doc)
+			default:
+				printComparison(c.Out, dir, doc)
+			}
+			if doc.Gate == result.GateFail || doc.Gate == result.GateUndecided && undecided == result.GateFail {
+				return command.Missedf("target not met: the result of the regression gate is %q", doc.Gate)
+			}
+			return err
+		})
+	}
+}
+
+// comparedSpecs returns the experiments of the baseline and the candidate. It sets a zero rate to that of the workload.
+func (o *options) comparedSpecs(c *command.Call, r *rawFlags, rate *units.Rate) (specs [2]*experiment.Spec, _ error) {
+	workload, targets, err := o.parseArguments(c.Args, r)
+	if err != nil || len(targets) != len(specs) {
+		return specs, cmp.Or(err, errors.New("give two targets, such as redis://OLD:6379 redis://NEW:6379"))
+	}
+	if workload == "" {
+		workload = r.useDefaultWorkload(experiment.DefaultConnections)
+	}
+	for i := range specs {
+		one := *o
+		one.Spec, r.target = new(*o.Spec), targets[i]
+		if err := (loadCommand{}).completeOptions(&one, r, workload); err != nil {
+			return specs, err
+		}
+		if *rate = cmp.Or(*rate, one.defaultRate); one.Closed == 0 && *rate == 0 {
+			one.Closed = experiment.CalibrationClients
+		}
+		specs[i] = one.Spec
+	}
+	for _, note := range o.notes {
+		fmt.Fprintln(c.Err, note)
+	}
+	return specs, nil
+}
+
+func printComparison(w io.Writer, dir string, doc *result.Comparison) {
+	var t display.Table
+	t.AppendHeader(table.Row{"metric", "baseline", "candidate", "change", "99 % interval", "gate"})
+	var resolution float64 // the smallest change that the least precise undecided metric could show
+	for _, x := range doc.Rows {
+		row := table.Row{x.Metric, units.Micros(x.A), units.Micros(x.B), fmt.Sprintf("%+.1f %%", 100*x.Change),
+			fmt.Sprintf("%+.1f to %+.1f %%", 100*x.Low, 100*x.High), x.Decision}
+		switch x.Metric {
+		case result.GateThroughput:
+			row[1], row[2] = units.Rate(math.Round(x.A)), units.Rate(math.Round(x.B))
+		case result.GateTails:
+			row[0] = "p99"
+		case result.GateErrors:
+			row[1], row[2], row[3], row[4] = fmt.Sprintf("%.3g %%", 100*x.A), fmt.Sprintf("%.3g %%", 100*x.B), "", ""
+		}
+		if x.Metric != result.GateThroughput && x.B > failedLatencyUS {
+			row[2], row[3], row[4] = markInfinite.symbol, "", ""
+		}
+		if t.AppendRow(row); x.Decision == result.GateUndecided {
+			resolution = max(resolution, (x.High-x.Low)/2)
+		}
+	}
+	switch allowed := fmt.Sprintf("%.3g %%", 100*doc.Threshold); {
+	case doc.Gate == result.GatePass:
+		fmt.Fprintf(w, "Pass: the candidate is not worse by more than %s.\n", allowed)
+	case doc.Gate == result.GateFail:
+		fmt.Fprintf(w, "Fail: the candidate is worse by more than %s.\n", allowed)
+	case resolution == 0:
+		fmt.Fprintln(w, "Undecided: the candidate had more errors, but too few to rule out chance; raise --budget.")
+	default:
+		fmt.Fprintf(w, "Undecided: only a change that differs from %s by %.1f points could be seen; --budget %.0fs halves that, "+
+			"or choose another --threshold.\n", allowed, 100*resolution, 4*doc.SpentSec)
+	}
+	fmt.Fprintln(w, t.Render())
+	printVerdicts(w, doc.Verdicts)
+	fmt.Fprintf(w, "study folder: %s (%d pairs in %.0f s)\n", dir, doc.Pairs, doc.SpentSec)
+}

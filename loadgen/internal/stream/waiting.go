@@ -1,0 +1,37 @@
+package stream
+
+import (
+	"time"
+
+	"headroom/loadgen/target"
+)
+
+// sendWaiting sends the requests that wait for a place in the pipelines of their server, as far as there is one. It
+// fails those whose deadline has passed, and all of them once the lane is closed. See target.Pool.Queues.
+func (l *routerLane) sendWaiting() {
+	var failed []target.Result
+	l.mu.Lock()
+	for addr, queue := range l.waiting {
+		for ; len(queue) > 0; queue = queue[1:] {
+			t, err := queue[0], target.ErrClosed
+			to := l.routeLocked(l.router.Slots.Load(), t.op.Kind, t.op.Key) // the slot may have moved
+			if !l.closed && time.Now().Before(t.deadline) && !l.hasCapacityLocked(to) {
+				break
+			} else if !l.closed {
+				err = l.sendNewLocked(t, to)
+			}
+			if err != nil {
+				failed = append(failed, target.Result{Token: t.userToken, Outcome: target.Failed, Err: err})
+				l.freeLocked(t)
+				l.inFlight--
+			}
+		}
+		if l.waiting[addr] = queue; len(queue) == 0 {
+			delete(l.waiting, addr)
+		}
+	}
+	l.mu.Unlock()
+	for i := range failed {
+		l.onComplete(&failed[i])
+	}
+}

@@ -1,0 +1,93 @@
+package rounds
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/workloads/expect"
+)
+
+// comparePairs compares synthetic servers, whose slices take 160 ms and vary by 12 % around a speed that drifts by a
+// third. change modifies each sample of the candidate.
+func comparePairs(t *testing.T, seed uint64, cfg PairConfig, change func(*Sample)) ([]result.Change, int) {
+	t.Helper()
+	rng, drift := rand.New(rand.NewPCG(seed, 3)), 0.0
+	var series [2]Series
+	list, err := RunPairs(cfg, &series, func(i int, _ Step) (Sample, error) {
+		drift = 0.99*drift + 0.04*rng.NormFloat64()
+		speed := math.Exp(drift + 0.12*rng.NormFloat64())
+		s := Sample{Took: 160 * time.Millisecond, OpsPerSec: 50e3 * speed, Operations: 5000,
+			All: Percentiles{new(500 / speed), new(2000 / speed * math.Exp(0.4*rng.NormFloat64()))}}
+		if i == 1 {
+			change(&s)
+		}
+		return s, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return list, len(series[1].Samples)
+}
+
+func TestTheGateDecidesNineTimesInTenDespiteDrift(t *testing.T) {
+	f := func(name string, metrics []string, want result.Decision, change func(*Sample)) {
+		t.Helper()
+		cfg, right := PairConfig{Gate: result.Gate{Threshold: 0.05, Metrics: metrics}, Budget: 100 * time.Second}, 0
+		for seed := range uint64(100) {
+			if list, _ := comparePairs(t, seed, cfg, change); result.Decide(list) == want {
+				right++
+			}
+		}
+		if right < 90 {
+			t.Errorf("%s: %s in %d of 100 comparisons", name, want, right)
+		}
+	}
+	f("unchanged", nil, result.GatePass, func(*Sample) {})
+	f("less throughput", nil, result.GateFail, func(s *Sample) { s.OpsPerSec *= 0.85 })
+	f("more throughput", nil, result.GatePass, func(s *Sample) { s.OpsPerSec *= 1.15 })
+	f("a higher p50", nil, result.GateFail, func(s *Sample) { *s.All.P50US *= 1.15 })
+	f("a higher p50 that is not gated", []string{result.GateThroughput}, result.GatePass, func(s *Sample) { *s.All.P50US *= 1.15 })
+	f("a p99 within its noise", nil, result.GatePass, func(s *Sample) { *s.All.P99US *= 1.3 })
+	f("a p99 beyond its noise", nil, result.GateFail, func(s *Sample) { *s.All.P99US *= 3 })
+	f("an infinite p99", nil, result.GateFail, func(s *Sample) { s.All.P99US = nil })
+	f("one error in each slice", nil, result.GateFail, func(s *Sample) { s.Failures = 1 })
+	f("a change at the threshold", nil, result.GateUndecided, func(s *Sample) { s.OpsPerSec /= 1.05 })
+}
+
+func TestPairsEndAtADecisionOrWithTheBudget(t *testing.T) {
+	f := func(budget time.Duration, factor float64, want int) {
+		t.Helper()
+		cfg := PairConfig{Gate: result.Gate{Threshold: 0.05}, Budget: budget}
+		_, pairs := comparePairs(t, 1, cfg, func(s *Sample) { s.OpsPerSec *= factor })
+		expect.Deep(t, fmt.Sprint("pairs in ", budget), pairs, want)
+	}
+	f(time.Hour, 0.5, 40)
+	f(0, 0.5, 5)
+	f(32*time.Second, 1/1.05, 99) // the first pair is a warm-up
+
+	var order []int
+	broken := errors.New("broken")
+	_, err := RunPairs(PairConfig{}, new([2]Series), func(i int, _ Step) (Sample, error) {
+		order = append(order, i)
+		return Sample{}, map[int]error{6: broken}[len(order)]
+	})
+	expect.Deep(t, "slices until the error", []any{order, errors.Is(err, broken)}, []any{[]int{0, 1, 1, 0, 0, 1}, true})
+}
+
+func TestTheIntervalOfAChangeIsThatOfAWinsorizedMean(t *testing.T) {
+	var series [2]Series
+	for _, ratio := range []float64{0.001, 1, 2, 4, 1000} { // winsorized, the logarithms to base 2 are 0, 0, 1, 2 and 2
+		series[0].Samples = append(series[0].Samples, Sample{OpsPerSec: 1e4})
+		series[1].Samples = append(series[1].Samples, Sample{OpsPerSec: 1e4 * ratio})
+	}
+	got, noise := changeOf("rate", &series, func(s *Sample) float64 { return s.OpsPerSec })
+	sd := math.Ln2 / 0.6
+	factor := math.Exp(0.99 * math.Sqrt(2/(1-0.99*0.99)) * sd / math.Sqrt(5)) // Student's t with 2 degrees of freedom
+	expect.Deep(t, "change", []any{got, noise},
+		[]any{result.Change{Metric: "rate", A: 1e4, B: 2e4, Change: 1, Low: 2/factor - 1, High: 2*factor - 1}, math.Expm1(sd / math.Sqrt2)})
+}

@@ -1,0 +1,67 @@
+package workloads
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"headroom/workloads/units"
+)
+
+// Test holds the clients, the rate and the length of a load test. They are defaults for the flags of the load
+// generator, and zero means that the workload does not state a value.
+type Test struct {
+	Connections      int // the connections to each server
+	TotalConnections int // the connections to all servers together, in place of Connections
+	Pipeline         int // the requests in flight on each connection
+	Rate             units.Rate
+	Duration         time.Duration
+	// Requests is the number of operations after which the test ends, in place of Duration. Stages share
+	// them in proportion to their durations.
+	Requests int64
+}
+
+var testFields = []field{
+	{"connections", countSetter(func(w *Workload) *int { return &w.Test.Connections })},
+	{"total-connections", countSetter(func(w *Workload) *int { return &w.Test.TotalConnections })},
+	{"pipeline", countSetter(func(w *Workload) *int { return &w.Test.Pipeline })},
+	{"rate", func(w *Workload, s string) (err error) {
+		w.Test.Rate, err = units.ParseRateOrZero(s)
+		return err
+	}},
+	{"duration", func(w *Workload, s string) (err error) {
+		w.Test.Duration, err = units.ParseDuration(s)
+		return err
+	}},
+	{"requests", func(w *Workload, s string) (err error) {
+		w.Test.Requests, err = units.ParseCount(s)
+		return err
+	}},
+}
+
+// HasPacedStages reports whether a stage changes the rate of the run.
+func (w *Workload) HasPacedStages() bool {
+	return slices.ContainsFunc(w.Stages, func(s Stage) bool { return s.Factor != 1 || s.RampTo >= 0 || s.RampToFactor >= 0 })
+}
+
+func (w *Workload) validateTest() error {
+	switch t := &w.Test; {
+	case t.Connections > 0 && t.TotalConnections > 0:
+		return errors.New("connections and total-connections are mutually exclusive")
+	case t.Requests > 0 && t.Duration > 0:
+		return errors.New("requests and duration are mutually exclusive")
+	case t.Requests > 0 && w.HasPacedStages():
+		return errors.New("requests: stages with rates or pauses need a duration instead")
+	}
+	return nil
+}
+
+func (t *Test) writeYAML(b *strings.Builder) {
+	for i, v := range []any{t.Connections, t.TotalConnections, t.Pipeline, formatNumber(float64(t.Rate)) + "/s", t.Duration, t.Requests} {
+		if text := fmt.Sprint(v); !slices.Contains([]string{"0", "0/s", "0s"}, text) {
+			fmt.Fprintf(b, "%s: %s\n", testFields[i].name, text)
+		}
+	}
+}
