@@ -32,6 +32,11 @@ func TestAMistypedLimitOnSomeNodesEvictsNothing(t *testing.T) {
 		"the others have no threshold": func(r *cacheRun) {
 			r.threshold, r.thresholdOf = 0, map[cluster.NodeID]int{2: 8}
 		},
+		"the others have stopped": func(r *cacheRun) {
+			r.d.eachSpace(func(s *space) { s.store.SetLimit(2 * roomyLimit) }) // space for all records
+			r.thresholdOf = map[cluster.NodeID]int{2: 4}
+			r.restartOthers(2, 3*time.Second)
+		},
 		"restart": func(r *cacheRun) {
 			r.d.cfg.Limits = map[cluster.NodeID]int64{2: roomyLimit / 8}
 			r.d.W.Node(2).Crash(false)
@@ -53,6 +58,17 @@ func TestAMistypedLimitOnSomeNodesEvictsNothing(t *testing.T) {
 				t.Errorf("after the correction: %d records; holds back: %v, stalled: %v", n, e.HoldsBack(), e.Stalled())
 			}
 		})
+	}
+}
+
+// restartOthers crashes all nodes but one, one at a time so that no record is lost, and starts them after down.
+func (r *cacheRun) restartOthers(id cluster.NodeID, down time.Duration) {
+	for _, n := range r.d.W.Nodes {
+		if n.ID != id {
+			n.Crash(false)
+			r.run(down)
+			defer n.Start()
+		}
 	}
 }
 

@@ -166,11 +166,12 @@ func (e *Evictor) countReplicas(c *viewplan.Namespace) evict.Fills {
 // sampleIndex takes a uniform sample of the index.
 func (e *Evictor) sampleIndex(now txn.Now, c *viewplan.Namespace) evict.Sample {
 	x := evict.Sample{
-		Known:      e.KnownCutoffs(),
-		Entries:    make([]evict.Entry, 0, evict.SampleSize),
-		NowMS:      now.WallMS,
-		ByDeleting: c.Eviction.Unsupported,
-		Fills:      e.countReplicas(c),
+		Known:            e.KnownCutoffs(),
+		Entries:          make([]evict.Entry, 0, evict.SampleSize),
+		NowMS:            now.WallMS,
+		ByDeleting:       c.Eviction.Unsupported,
+		Fills:            e.countReplicas(c),
+		HasAbsentMembers: len(e.cfg.Node.AbsentNodes()) > 0,
 	}
 	links := e.cfg.Namespace.Deliveries()
 	e.cfg.Store.Sample(evict.SampleSize, func(m *record.Meta, size int) {

@@ -9,6 +9,8 @@
 package reclaim
 
 import (
+	"time"
+
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/member/framing"
@@ -47,6 +49,7 @@ type Node interface {
 	Now() txn.Now
 	View() *cluster.View
 	IsFrozen() bool
+	AbsentNodes() map[cluster.NodeID]time.Duration
 }
 
 // Namespace provides the state and the operations of the namespace that a Reaper needs.

@@ -182,6 +182,8 @@ type Sample struct {
 	// ByDeleting is set if a member does not support cutoffs, so that records must be deleted.
 	ByDeleting bool
 	Fills      Fills
+	// HasAbsentMembers is set while a former member may return. Its capacity is unknown, and may be far larger.
+	HasAbsentMembers bool
 }
 
 // CheckUsage compares the usage with the threshold. If a resource is above it and a new cutoff is due, it
@@ -236,7 +238,8 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 			threshold, halfway := c.byteLimits(u)
 			p.recordCost = u.Cost
 			need := float64(u.Used) * (1 + float64(s.Fills.Incomplete)/float64(max(s.Fills.Complete, 1)))
-			if need > maxShrinkAlone*thresholdBytes(u, c.thresholdPct) && isSmall() {
+			tooMuch := maxShrinkAlone * thresholdBytes(u, c.thresholdPct)
+			if need > tooMuch && isSmall() || float64(u.Used) > tooMuch && s.HasAbsentMembers {
 				c.holdsBack = true
 				if need > thresholdBytes(u, 100) { // writes cannot have caused this usage
 					continue
