@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"headroom/loadgen/experiment"
@@ -26,7 +27,7 @@ func Compare(
 	doc := &result.Comparison{Study: newStudy(specs[0], result.ComparisonFormat, "compare-"+specs[0].Workload.Name),
 		Candidate: specs[1].Address.String(), Threshold: cfg.Gate.Threshold}
 	defer leaveCoresToTarget(specs[:]...)()
-	c := &curveStudy{sessions: make([]*experiment.Session, len(specs))}
+	c := &curveStudy{sessions: make([]*experiment.Session, len(specs)), sawInterference: true} // one stall can fill a slice
 	defer c.closeAll()
 	var series [2]rounds.Series
 	for i, o := range specs {
@@ -49,6 +50,9 @@ func Compare(
 	}
 	if err = errors.Join(err, removeAtypicalRuns(series[:])); err != nil {
 		return doc, err
+	}
+	if !slices.ContainsFunc(series[0].Samples, func(s rounds.Sample) bool { return s.OpsPerSec > 0 }) {
+		return doc, errors.New("no operation of the baseline succeeded; 'headroom-loadgen run' lists the errors")
 	}
 	doc.Pairs, doc.Gate, doc.SpentSec = len(series[0].Samples), result.Decide(doc.Rows), time.Since(doc.Started).Seconds()
 	if doc.Gate == result.GatePass && series[1].LimitedBy(cfg.Load) == result.ByGenerator {

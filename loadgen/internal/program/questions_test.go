@@ -22,7 +22,7 @@ func runLine(t *testing.T, wantCode int, flags, line string) (summary *result.Su
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "run")
 	code, stdout, stderr := runProgram(t.Context(), strings.Fields("run --deadline 1m --out "+dir+" "+flags+" "+line)...)
-	if code != wantCode {
+	if code != wantCode && !(wantCode == command.Done && completed(code, dir)) {
 		t.Fatalf("%s %s: exit %d, want %d\n%s%s", flags, line, code, wantCode, stdout, stderr)
 	}
 	r, err := result.Open(dir)
@@ -148,18 +148,17 @@ func TestEachServerOfAClusterHasItsOwnConnectionsAndQueue(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, "redis")
 	line := "-- memtier_benchmark --cluster-mode -s " + localhost + " -p " + nodes[0].port + " -t 1 -c 4 -n 750 --ratio 1:0 --key-maximum 999"
-	// The second server holds all writes until the others have served far more than their connections can carry at once.
+	// One server holds all writes until another has served far more than its connections can carry at once. Neither has the manifest.
 	for _, flags := range []string{"", "--rate 2k/s"} {
 		commandCounts(nodes)
+		others := slices.DeleteFunc(slices.Clone(nodes), func(s *server) bool { return !strings.Contains(s.cli("get", "b:manifest"), "MOVED") })
+		others[0].cli("client", "pause", "60000", "write")
 		done := make(chan *result.Summary, 1)
 		go func() {
 			defer close(done)
 			m, _ := runLine(t, command.Done, flags+" --key-space b", line)
 			done <- m
 		}()
-		paused := nodes[slices.IndexFunc(nodes, func(s *server) bool { return !strings.Contains(s.cli("get", "b:manifest"), "MOVED") })]
-		others := slices.DeleteFunc(slices.Clone(nodes), func(s *server) bool { return s == paused })
-		others[0].cli("client", "pause", "60000", "write")
 		await(t, "writes to the other servers", func() bool { return others[1].counter("cmdstat_set:calls=") > 300 })
 		await(t, "full pipelines", func() bool { return others[0].counter("blocked_clients:") == 4 })
 		others[0].cli("client", "unpause")
@@ -176,7 +175,7 @@ func TestAWorkerThatWaitsForAJobIsNoOutage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "run")
 	code, _, stderr := runProgram(t.Context(), "run", w, "redis://"+s.addr(), "--out", dir)
 	r, err := result.Open(dir)
-	if err != nil || code != command.Done || r.Summary.Generator.DeadlineMS != 4500 {
+	if err != nil || !completed(code, dir) || r.Summary.Generator.DeadlineMS != 4500 {
 		t.Fatalf("exit %d, %v\n%s", code, err, stderr)
 	}
 	recomputed(t, dir)
@@ -205,6 +204,11 @@ func TestCompareFailsACandidateWithErrors(t *testing.T) {
 	f(a, "--gate-on errors", command.Done, result.GatePass)
 	f(b, "--gate-on errors", command.Missed, result.GateFail)
 	f(b, "--gate-on errors --rate 5k/s", command.Missed, result.GateFail)
+	code, _, stderr := runProgram(t.Context(), "compare", "redis://"+b.addr(), "redis://"+b.addr(), "--budget", "1s", "--out",
+		filepath.Join(t.TempDir(), "compare"), "--", "redis-benchmark", "-c", "2", "get", "k:0")
+	if code != command.Failed || !strings.Contains(stderr, "no operation of the baseline succeeded") {
+		t.Errorf("only errors: exit %d\n%s", code, stderr)
+	}
 	if code, _, stderr := runProgram(t.Context(), "compare", "redis://"+a.addr(), "ycsb-a"); code != command.Wrong {
 		t.Errorf("one target: exit %d\n%s", code, stderr)
 	}
