@@ -230,3 +230,22 @@ func TestALoadThatCannotFitReadsOnlyTheManifest(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEmptyTargetMayFillItsOwnLimitButNotItsMachine(t *testing.T) {
+	for effect, wantStop := range map[string]bool{target.Evicts: false, target.ExhaustsMemory: true} {
+		to := newStore()
+		to.effect = effect
+		s, d := open(t, to, 10, nil)
+		if _, err := s.Load(t.Context(), d, false); err != nil {
+			t.Fatal(err)
+		}
+		to.limit, to.records = 1000, 11
+		watched, stop := s.watchUsage(t.Context(), d, false)
+		if wantStop {
+			<-watched.Done()
+		}
+		if commands, inserts := stop(), s.checkGrowth(t.Context(), 1); (commands != nil) != wantStop || (inserts != nil) != wantStop {
+			t.Errorf("%s: commands stop with %v, and inserts with %v", effect, commands, inserts)
+		}
+	}
+}
