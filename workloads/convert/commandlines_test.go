@@ -65,7 +65,7 @@ func TestKeysWithATagShareTheirSlot(t *testing.T) {
 		t.Errorf("the keys may be in different slots: %v", err)
 	}
 	checkScript(t, "valkey-benchmark --cluster -r 9 get 'a{tag}:__rand_int__'", "get a{{tag}}:{n2}", "count: 16384", "total-connections: 50")
-	checkScript(t, "valkey-benchmark --cluster -r 100000000 -t lpush,mset", "LPUSH mylist:{{tag}} ", "count: 40\n")
+	checkScript(t, "valkey-benchmark --cluster -r 100000000 -t lpush,mset", "LPUSH mylist:{{tag}} ", "count: 40\n", "{n2#10} {filler}\"")
 	checkScript(t, "valkey-benchmark get 'a{tag}'", `get a\"\\{tag}\"`, "\nconnections: 50")
 }
 

@@ -105,7 +105,7 @@ func (o *options) comparedSpecs(c *command.Call, r *rawFlags, rate *units.Rate) 
 func printComparison(w io.Writer, dir string, doc *result.Comparison) {
 	var t display.Table
 	t.AppendHeader(table.Row{"metric", "baseline", "candidate", "change", "99 % interval", "gate"})
-	var resolution float64 // the smallest change that the least precise undecided metric could show
+	var resolution float64 // half of the widest undecided interval
 	for _, x := range doc.Rows {
 		row := table.Row{x.Metric, units.Micros(x.A), units.Micros(x.B), fmt.Sprintf("%+.1f %%", 100*x.Change),
 			fmt.Sprintf("%+.1f to %+.1f %%", 100*x.Low, 100*x.High), x.Decision}
@@ -132,8 +132,8 @@ func printComparison(w io.Writer, dir string, doc *result.Comparison) {
 	case resolution == 0:
 		fmt.Fprintln(w, "Undecided: the candidate had more errors, but too few to rule out chance; raise --budget.")
 	default:
-		fmt.Fprintf(w, "Undecided: only a change that differs from %s by %.1f points could be seen; --budget %.0fs halves that, "+
-			"or choose another --threshold.\n", allowed, 100*resolution, 4*doc.SpentSec)
+		fmt.Fprintf(w, "Undecided: the smallest regression that could have been seen is %.1f %%; use --budget %.0fs, or that --threshold.\n",
+			100*(doc.Threshold+resolution), 4*doc.SpentSec)
 	}
 	fmt.Fprintln(w, t.Render())
 	printVerdicts(w, doc.Verdicts)
