@@ -338,11 +338,14 @@ func distFromHistogram(h *hdr.Histogram) model.Dist {
 // observeUsage records the CPU use and the utilization of the busiest resource.
 func (o *observation) observeUsage(r *rig.Run, from, to float64) {
 	o.usedCores = math.NaN()
-	sum, known := 0.0, 0
+	sum, known, first := 0.0, 0, from+1 // a sample covers the second before it
+	if r.Summary.Slice {
+		first = r.Summary.DurationSec / 2 // the last sample covers the slice, however short
+	}
 	for _, samples := range r.Nodes {
 		var list []float64
 		for _, n := range samples {
-			if n.Up && n.CPUPct >= 0 && n.TSec-1 >= from && n.TSec <= to {
+			if n.Up && n.CPUPct >= 0 && n.TSec >= first && n.TSec <= to {
 				list = append(list, n.CPUPct/100)
 			}
 		}
@@ -353,7 +356,7 @@ func (o *observation) observeUsage(r *rig.Run, from, to float64) {
 		}
 	}
 	if exact := r.PerSecond(rig.CPUTime, from, to); exact > 0 {
-		sum = exact // the percentages are means over half a second or more
+		sum = exact // the percentages are means over a longer time
 	}
 	o.nodeCores = float64(r.Environment.Cores)
 	if o.sharedHost {

@@ -128,10 +128,10 @@ func TestASliceIsObservedBetweenItsTwoSamples(t *testing.T) {
 		return readObservation(writeRun(t, func(w *result.Writer) {
 			w.Workload([]byte("version: 1\nname: w\nrecords: 1000\nvalue-size: 200B\nmix: {get: 100}\n"))
 			w.Environment(&result.Environment{Cores: 8})
-			w.Series(result.SeriesRow{Op: "get", OK: 6000})
+			w.Series(result.SeriesRow{Op: "get", OK: 3000})
 			w.Node("node1", result.NodeSample{TSec: -0.01, Up: true, CPUSec: 10, CPUPct: 3})
-			w.Node("node1", result.NodeSample{TSec: 0.9, Up: true, CPUSec: 10.305, CPUPct: 50})
-			w.Summary(&result.Summary{Format: result.Format, ID: "id", Loop: "closed", DurationSec: 0.6, Slice: isSlice})
+			w.Node("node1", result.NodeSample{TSec: 0.32, Up: true, CPUSec: 10.155, CPUPct: 50})
+			w.Summary(&result.Summary{Format: result.Format, ID: "id", Loop: "closed", DurationSec: 0.3, Slice: isSlice})
 		}))
 	}
 	o, err := observe(true)
