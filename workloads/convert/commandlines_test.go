@@ -96,6 +96,7 @@ func TestLinesWorkAsPeoplePasteThem(t *testing.T) {
 func TestTheLastLineGivesTheFlagsOfRun(t *testing.T) {
 	for line, want := range map[string]map[string]string{
 		"redis-cli -p 1 set a b\nredis-benchmark":           {"target": "redis://127.0.0.1:6379"},
+		"valkey-benchmark -u redis://h:7 -a p":              {"target": "redis://:p@h:7"},
 		"memtier_benchmark -s ::1 -a me:p@ss --select-db 2": {"target": "redis://me:p%40ss@[::1]:6379/2"},
 		"valkey-benchmark -s /run/v.sock -a a:b":            {"target": "redis+unix://:a%3Ab@/run/v.sock?db=0"},
 		"valkey-benchmark -u rediss://h:1 --rfr no -k 0":    {"target": "rediss://h:1", "reconnect-interval": "1"},

@@ -23,14 +23,18 @@ var runFlags = map[string]string{
 
 // targetURL returns the address of the server from its parts, with the defaults of the tools.
 func targetURL(parts map[string]string) string {
-	if parts["uri"] != "" {
-		return parts["uri"]
-	}
 	u := url.URL{Scheme: "redis", Host: net.JoinHostPort(strings.Trim(cmp.Or(parts["host"], "127.0.0.1"), "[]"), cmp.Or(parts["port"], "6379"))}
 	if parts["socket"] != "" {
 		u = url.URL{Scheme: "redis+unix", Path: parts["socket"], RawQuery: url.Values{"db": {cmp.Or(parts["db"], "0")}}.Encode()}
 	} else if parts["db"] != "" {
 		u.Path = "/" + parts["db"]
+	}
+	if parts["uri"] != "" {
+		given, err := url.Parse(parts["uri"])
+		if err != nil || given.User != nil || parts["password"] == "" {
+			return parts["uri"]
+		}
+		u = *given
 	}
 	if parts["password"] != "" {
 		u.User = url.UserPassword(parts["user"], parts["password"])
