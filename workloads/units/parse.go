@@ -70,7 +70,7 @@ func siPrefixPower(prefix string) int {
 }
 
 // ParseBytes reads "100B", "1KiB", "1.5 MiB", "2GB", "2G" or a bare number of
-// bytes.
+// bytes. A size with a prefix is rounded to whole bytes.
 func ParseBytes(s string) (Bytes, error) {
 	v, unit, err := parseScaled(s, sizePattern, func(groups []string) int {
 		if groups[2] == "i" {
@@ -80,6 +80,9 @@ func ParseBytes(s string) (Bytes, error) {
 	})
 	if err == nil && unit[2] == "i" {
 		v *= float64(uint64(1) << (10 * siPrefixPower(unit[1])))
+	}
+	if err == nil && unit[1] != "" && v >= 1 { // dashboards print sizes such as 13.07 GiB
+		v = math.Round(v)
 	}
 	if err != nil || v != math.Trunc(v) || v > maxExactValue {
 		return 0, parseError("size", s, err, "whole bytes such as 100B, 1KiB, 64MiB or 2GB")
