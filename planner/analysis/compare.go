@@ -76,7 +76,7 @@ func recommendationLines(p *planfile.Plan) [][2]string {
 	set(3, "%s in state %s at %s", planfile.ResourceName(c.Binding.Resource), planfile.StateName(c.Binding.State),
 		display.Percent(*c.Binding.Utilisation))
 	set(4, "%s in state %s", planfile.ResourceName(c.WhyNotFewer.Resource), planfile.StateName(c.WhyNotFewer.State))
-	set(5, "%s", display.Odds(c.PFeasible))
+	lines[5][1], _ = explain.Confidence(p, c.PFeasible)
 	if c.RebuildSec != nil {
 		set(6, "%s", display.Seconds(*c.RebuildSec))
 	}

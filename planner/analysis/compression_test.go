@@ -19,7 +19,7 @@ func recommendWith(t *testing.T, sets ...string) *planfile.Plan {
 	if err := r.Set(append(base, sets...)...); err != nil {
 		t.Fatal(err)
 	}
-	p, _, err := Recommend(t.Context(), plan.Input{Requirements: r})
+	p, err := Recommend(t.Context(), plan.Input{Requirements: r})
 	if err != nil || p.Answer == nil {
 		t.Fatalf("%v: no plan: %v", sets, err)
 	}
@@ -71,9 +71,13 @@ func TestCompressionIsNotChosenIfCPUIsTheBottleneck(t *testing.T) {
 
 func TestTodaysClusterIsEvaluatedAsItRuns(t *testing.T) {
 	today := []string{"today.servers=8", "today.type=r7g.4xlarge", "dictionary-ratio=2"}
-	p := recommendWith(t, append(today, "today.store=headroom")...)
+	p := recommendWith(t, append(today, "today.store=headroom", "today.watched=30s")...)
 	if p.Option(planfile.OptionToday).Obstacle != planfile.Insufficient || isCompressed(p) || otherCompression(p) == nil {
 		t.Errorf("eight uncompressed nodes must be too few, and compression an option: %+v", p.Options)
+	}
+	p = recommendWith(t, append(today, "today.store=headroom")...)
+	if p.Option(planfile.OptionToday).Obstacle != "" || !slices.Contains(p.TodayAssumed, "compression=dictionary") {
+		t.Errorf("a cluster that was not observed may be compressed, and the plan must say so: %v", p.TodayAssumed)
 	}
 	p = recommendWith(t, append(today, "today.store=aerospike", "compression=lz4", "compression-ratio=0.25")...)
 	if p.Option(planfile.OptionToday).Obstacle == planfile.Insufficient || !isCompressed(p) {

@@ -1,7 +1,7 @@
-// Package analysis builds the planner's results with the search of package plan. Make computes a whole plan, with its
-// sensitivity, growth, redundancy options and the spare capacity of today's cluster. Reverse, Replace, Span and Compare
-// implement the other commands of the planner. The results are documents of package planfile, and package explain
+// Package analysis makes the planner's decision, and builds the views of it that the commands print. The function decide
+// searches all that the requirements leave open. Recommend describes its result as a plan, and AddScenarios, Reverse,
+// Replace and Span call it with changed requirements. The results are documents of package planfile, and package explain
 // supplies their summaries.
 //
-// Start reading at Make.
+// Start reading at Recommend, then decide.go.
 package analysis

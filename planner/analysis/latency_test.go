@@ -23,7 +23,7 @@ func oneNamespace(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 func summarizedPlan(t *testing.T, pl *plan.Planner, choices []plan.Choice) *planfile.Plan {
 	p := buildPlan(t.Context(), pl, choices)
 	if p.Answer != nil {
-		p.Options = listOptions(pl, choices, nil, nil)
+		p.Options = listOptions(pl, choices, nil, nil, nil)
 	}
 	explain.Summarize(pl, p, choices)
 	return p

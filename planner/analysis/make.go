@@ -1,9 +1,11 @@
 package analysis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,36 +19,38 @@ import (
 	"headroom/planner/store"
 )
 
-// Make finds the fewest nodes of each machine type that meet the requirements in every state, and ranks them together
-// with today's cluster. It may take several seconds, and stops early if ctx ends. If no cluster is feasible, the plan's
-// Answer is nil; that is not an error.
+// Make describes the best cluster for the storage and compression that the input has; Decide chooses them. It ranks the
+// fewest nodes of each machine type together with today's cluster. It may take several seconds, and stops early if ctx
+// ends. If no cluster is feasible, the plan's Answer is nil; that is not an error.
 func Make(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
-	return makeWithOptions(ctx, input, func(*planfile.PlanOption) []planfile.PlanOption { return nil })
+	d, err := newDeployment(input, nil)
+	if err != nil {
+		return nil, err
+	}
+	return d.describe(ctx, func(*planfile.PlanOption) []planfile.PlanOption { return nil })
 }
 
-// makeWithOptions is Make with a function that returns further alternatives to the recommended option.
-func makeWithOptions(ctx context.Context, input plan.Input, more func(*planfile.PlanOption) []planfile.PlanOption) (*planfile.Plan, error) {
-	pl, err := plan.New(input)
+// describe is Make with a function that returns further alternatives to the recommended option.
+func (d *deployment) describe(ctx context.Context, more func(*planfile.PlanOption) []planfile.PlanOption) (*planfile.Plan, error) {
+	pl, choices, hosting, err := searchBothHostings(ctx, d.pl)
 	if err != nil {
 		return nil, err
 	}
-	pl, choices, hosting, err := searchBothHostings(ctx, pl)
+	running, err := d.forTodaysStore()
 	if err != nil {
 		return nil, err
 	}
-	memory := todayMemoryBudget(pl, input.Requirements)
-	spare := todayHeadroom(pl, input.Requirements, memory)
-	existing, today, err := evaluateToday(input, pl, spare)
-	if err != nil {
-		return nil, err
-	}
+	memory := todayMemoryBudget(pl, running.input.Requirements)
+	spare := todayHeadroom(pl, running.input.Requirements, memory)
+	existing, today := evaluateToday(running.pl, pl, spare)
 	if len(choices) > 0 {
 		if c := pl.PreferExisting(existing, &choices[0], pl.Req.Price); c != nil {
 			choices = plan.Promote(c, choices)
 		}
 	}
 	p := buildPlan(ctx, pl, choices)
-	p.Memory, p.Headroom, p.HitRatio = memory, spare, describeHitRatio(input.Requirements)
+	p.Memory, p.Headroom, p.HitRatio = memory, spare, describeHitRatio(d.input.Requirements)
+	p.Sources, p.TodayAssumed = d.input.Requirements.Sources, running.todayFlags
 	if hosting != nil && hosting.Kind.Managed() {
 		p.Managed = hosting.Offer()
 	}
@@ -54,11 +58,11 @@ func makeWithOptions(ctx context.Context, input plan.Input, more func(*planfile.
 		if choices[0].Kind.Managed() && pl.OtherHosting() != nil {
 			p.Managed = choices[0].Offer()
 		}
-		options := listOptions(pl, choices, today, hosting)
+		options := listOptions(pl, choices, today, hosting, choiceFlags(d.input, pl))
 		p.Options = planfile.Shortlist(append(options, more(&options[0])...))
 		p.Instead, p.Saving = compareWithToday(pl, &choices[0], today), largestSaving(pl, &choices[0])
 	} else if len(choices) > 0 && len(p.Unserved) == 0 {
-		p.Remedies = findRemedies(ctx, pl)
+		p.Remedies = findRemedies(ctx, d.input, pl)
 	}
 	explain.Summarize(pl, p, choices)
 	return p, ctx.Err()
@@ -176,18 +180,11 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 // WhyInfeasible returns why no cluster meets the requirements, or "" if one does. It is faster than
 // Make, because it does not describe the result.
 func WhyInfeasible(ctx context.Context, input plan.Input) (string, error) {
-	pl, err := plan.New(input)
-	if err != nil {
-		return "", err
+	d, err := newDeployment(input, nil)
+	if err != nil || len(d.search(ctx)) == 0 || d.winners[0].Feasible {
+		return "", cmp.Or(err, ctx.Err())
 	}
-	pl, choices, _, err := searchBothHostings(ctx, pl)
-	if err != nil || len(choices) == 0 {
-		return "", err
-	}
-	if choices[0].Feasible {
-		return "", nil
-	}
-	return choices[0].Kind.Name + ": " + explain.Reason(pl, &choices[0]), nil
+	return d.winners[0].Kind.Name + ": " + explain.Reason(d.pl, &d.winners[0]), ctx.Err()
 }
 
 // WhyTooDistant returns why the stated round trips between zones rule out every cluster, whatever
@@ -217,6 +214,7 @@ func InputOf(p *planfile.Plan, dir string) (in plan.Input, err error) {
 		return in, errors.New("the plan has no requirements: run plan again")
 	}
 	in = plan.Input{Requirements: p.Requirements.Clone(), Store: p.Store.OrDefault()}
+	in.Requirements.Reopen(maps.Clone(p.Sources))
 	for i, file := range in.Requirements.Catalogs { // the folder may have moved with its catalogs
 		for _, moved := range []string{filepath.Join(filepath.Base(filepath.Dir(file)), filepath.Base(file)), filepath.Base(file)} {
 			if !slices.Contains(catalog.Shipped(), file) && !fileExists(file) && fileExists(filepath.Join(dir, moved)) {

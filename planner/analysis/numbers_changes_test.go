@@ -91,7 +91,7 @@ func TestEachStepOfAReplacementHasItsCapacityAndPrice(t *testing.T) {
 	for _, c := range []struct {
 		from     int
 		to, want string
-	}{{2, "large", "2 x box: at least"}, {997, "large", "exceed the limit of 1000"}, {996, "missing", "missing"}} {
+	}{{2, "large", "box: 2 nodes: want 3"}, {997, "large", "exceed the limit of 1000"}, {996, "missing", "missing"}} {
 		if _, err := replace(c.from, c.to); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%d x box to %s: %v, want %q", c.from, c.to, err, c.want)
 		}
@@ -114,8 +114,7 @@ func TestCoverageAndFewestNodesOfRoundMachines(t *testing.T) {
 	in = memoryBound(t, 28e6)
 	in.Types = append(in.Types, holding("medium", 40e6, 1), holding("unpriced", 60e6, math.NaN()),
 		holding("huge", 90e6, 4), holding("large", 60e6, 3))
-	name, err := analysis.FewestNodes(t.Context(), in, planOf(t, in))
-	wantText(t, "type with the fewest nodes", []any{name, err}, "[large <nil>]")
+	wantText(t, "type with the fewest nodes", analysis.FewestNodes(planOf(t, in)), "large")
 }
 
 func TestAWitnessLetsTwoSitesSurviveTheLossOfOne(t *testing.T) {

@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"headroom/planner/catalog"
@@ -16,6 +17,9 @@ func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Choice) planf
 	result.Feasible, result.Cost = true, pl.Bill(c)
 	s := recordStorage(pl, c.Kind)
 	o := planfile.PlanOption{Kind: kind, Store: pl.Store.ID(), Cost: result.Cost, Storage: s.Storage, Compressed: s.Compressed}
+	if c.Kept {
+		o.Kind = planfile.OptionToday
+	}
 	o.Answer = planfile.NewAnswer(&result, pl.Req.Redundancy.Sites)
 	return o
 }
@@ -35,8 +39,9 @@ func recordStorage(pl *plan.Planner, t *catalog.Type) planfile.RecordStorage {
 }
 
 // listOptions returns the options that one search yields, the recommended one first. choices start with the
-// recommendation, and hosting is the best choice of pl.OtherHosting. today and hosting may be nil.
-func listOptions(pl *plan.Planner, choices []plan.Choice, today *planfile.PlanOption, hosting *plan.Choice) []planfile.PlanOption {
+// recommendation, and hosting is the best choice of pl.OtherHosting. today and hosting may be nil. flags state the
+// storage and compression of pl.
+func listOptions(pl *plan.Planner, choices []plan.Choice, today *planfile.PlanOption, hosting *plan.Choice, flags []string) []planfile.PlanOption {
 	best := &choices[0]
 	list := []planfile.PlanOption{newOption(pl, planfile.OptionPlanned, best)}
 	add := func(kind planfile.OptionKind, c *plan.Choice, obstacle planfile.Obstacle) {
@@ -45,11 +50,13 @@ func listOptions(pl *plan.Planner, choices []plan.Choice, today *planfile.PlanOp
 		if kind == planfile.OptionProvider && c.Kind.Provider != "" {
 			o.Flags = []string{"--provider", c.Kind.Provider}
 		}
+		o.Flags = append(o.Flags, flags...)
+		if red := &pl.Req.Redundancy; len(red.Copies)*len(red.Racks) > 1 {
+			o.Flags = append(o.Flags, "--set", fmt.Sprint(requirements.KeyCopies, "=", o.Copies), "--set", fmt.Sprint("redundancy.zones=", o.Racks))
+		}
 		list = append(list, o)
 	}
-	if best.Kept {
-		list[0].Kind = planfile.OptionToday
-	} else if today != nil {
+	if !best.Kept && today != nil {
 		list = append(list, *today)
 	}
 	if hosting != nil {

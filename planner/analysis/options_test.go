@@ -42,7 +42,7 @@ func marketInput(t *testing.T, store string, sets ...string) plan.Input {
 
 func mustRecommend(t *testing.T, in plan.Input) *planfile.Plan {
 	t.Helper()
-	p, _, err := Recommend(t.Context(), in)
+	p, err := Recommend(t.Context(), in)
 	if err != nil || p.Answer == nil {
 		t.Fatalf("no recommendation: %v", err)
 	}
@@ -295,7 +295,7 @@ func TestTheSmallestClusterHasPriorityOnlyIfItCostsLittleMore(t *testing.T) {
 	f := func(nodes int, usd float64, confidence catalog.Confidence, want planfile.OptionKind) {
 		t.Helper()
 		choices := []plan.Choice{choice("small", 12, 10, catalog.Measured), choice("large", nodes, usd, confidence)}
-		if table := planfile.Shortlist(listOptions(pl, choices, nil, nil)); len(table) != 2 || table[1].Kind != want {
+		if table := planfile.Shortlist(listOptions(pl, choices, nil, nil, nil)); len(table) != 2 || table[1].Kind != want {
 			t.Errorf("%d nodes for $%g: got %+v, want a second row of kind %s", nodes, usd, table, want)
 		}
 	}

@@ -20,9 +20,6 @@ import (
 const (
 	numRemedySamples = 200
 	maxRemedies      = 3
-	// maxLargeEvaluations is the maximum number of clusters with more than plan.ExactUpTo nodes that are evaluated for
-	// each remedy that is tried.
-	maxLargeEvaluations = 4
 )
 
 // maxDoublings is the maximum number of times that the search for a remedy doubles a value, such as a target or a link's capacity.
@@ -123,17 +120,17 @@ func shardRelaxations(s *requirements.Store) (list []relaxation) {
 
 // findRemedies finds single changes that make the requirements feasible, cheapest first, or else a
 // combination of changes.
-func findRemedies(ctx context.Context, pl *plan.Planner) []planfile.Remedy {
+func findRemedies(ctx context.Context, input plan.Input, pl *plan.Planner) []planfile.Remedy {
 	var list []planfile.Remedy
 	changes := slices.Concat(shardRelaxations(&pl.Req.Store), possibleRelaxations(pl.Req, pl.Store.Topology().MaxCopies()))
 	changes = slices.DeleteFunc(changes, func(c relaxation) bool { return !store.Reads(pl.Store, c.key) })
 	for _, c := range changes {
-		if kept, best := findStrictestValue(ctx, pl, []relaxation{c}, 0); best != nil {
+		if kept, best := findStrictestValue(ctx, input, []relaxation{c}, 0); best != nil {
 			list = append(list, newRemedy(best, []relaxation{kept}))
 		}
 	}
 	if len(list) == 0 {
-		return combinedRemedy(ctx, pl, changes)
+		return combinedRemedy(ctx, input, changes)
 	}
 	slices.SortStableFunc(list, func(a, b planfile.Remedy) int {
 		return cmp.Compare(planfile.OrInf(a.USDPerMonth), planfile.OrInf(b.USDPerMonth))
@@ -142,18 +139,18 @@ func findRemedies(ctx context.Context, pl *plan.Planner) []planfile.Remedy {
 }
 
 // combinedRemedy applies all relaxations, and then undoes each unnecessary relaxation, starting with the most harmful.
-func combinedRemedy(ctx context.Context, pl *plan.Planner, changes []relaxation) []planfile.Remedy {
-	if cheapestWhenRelaxed(ctx, pl, changes) == nil {
+func combinedRemedy(ctx context.Context, input plan.Input, changes []relaxation) []planfile.Remedy {
+	if bestWhenRelaxed(ctx, input, changes) == nil {
 		return nil
 	}
 	for i := len(changes) - 1; i >= 0; i-- {
-		if rest := slices.Delete(slices.Clone(changes), i, i+1); cheapestWhenRelaxed(ctx, pl, rest) != nil {
+		if rest := slices.Delete(slices.Clone(changes), i, i+1); bestWhenRelaxed(ctx, input, rest) != nil {
 			changes = rest
 		}
 	}
-	var best *plan.Candidate
+	var best *plan.Choice
 	for i := range changes {
-		changes[i], best = findStrictestValue(ctx, pl, changes, i)
+		changes[i], best = findStrictestValue(ctx, input, changes, i)
 	}
 	if best == nil {
 		return nil
@@ -163,8 +160,8 @@ func combinedRemedy(ctx context.Context, pl *plan.Planner, changes []relaxation)
 
 // findStrictestValue finds the strictest value of changes[i] that allows a plan while all other changes have their most
 // relaxed values. The returned candidate is nil if no value allows a plan.
-func findStrictestValue(ctx context.Context, pl *plan.Planner, changes []relaxation, i int) (relaxation, *plan.Candidate) {
-	easiest := cheapestWhenRelaxed(ctx, pl, changes)
+func findStrictestValue(ctx context.Context, input plan.Input, changes []relaxation, i int) (relaxation, *plan.Choice) {
+	easiest := bestWhenRelaxed(ctx, input, changes)
 	c := changes[i]
 	if easiest == nil {
 		return c, nil
@@ -172,7 +169,7 @@ func findStrictestValue(ctx context.Context, pl *plan.Planner, changes []relaxat
 	for low, high := 1, len(c.values); low < high; {
 		mid, tried := (low+high)/2, slices.Clone(changes)
 		tried[i].values = c.values[:mid]
-		if best := cheapestWhenRelaxed(ctx, pl, tried); best != nil {
+		if best := bestWhenRelaxed(ctx, input, tried); best != nil {
 			changes, easiest, high = tried, best, mid
 		} else {
 			low = mid + 1
@@ -183,7 +180,7 @@ func findStrictestValue(ctx context.Context, pl *plan.Planner, changes []relaxat
 
 // newRemedy describes the changes and the resulting cluster. A relaxed budget, node limit, type list
 // or replication factor is narrowed to that cluster's value.
-func newRemedy(c *plan.Candidate, changes []relaxation) planfile.Remedy {
+func newRemedy(c *plan.Choice, changes []relaxation) planfile.Remedy {
 	var sets []string
 	for _, ch := range changes {
 		value := ch.values[len(ch.values)-1]
@@ -202,41 +199,19 @@ func newRemedy(c *plan.Candidate, changes []relaxation) planfile.Remedy {
 	return planfile.Remedy{Set: sets[0], Also: sets[1:], Cluster: c.Cluster()}
 }
 
-// cheapestWhenRelaxed returns the cheapest cluster with every change at its most relaxed value, or nil if
-// there is none. It skips types whose lower bound costs more than the best so far.
-func cheapestWhenRelaxed(ctx context.Context, pl *plan.Planner, changes []relaxation) *plan.Candidate {
-	r := pl.Req.Clone()
-	r.Draws = min(r.Draws, numRemedySamples)
-	var sets []string
+// bestWhenRelaxed returns the recommendation with every change at its most relaxed value, or nil if there is none.
+func bestWhenRelaxed(ctx context.Context, input plan.Input, changes []relaxation) *plan.Choice {
+	r, sets := input.Requirements.Clone(), []string{}
+	input.Requirements, r.Draws, r.Chosen = r, min(r.Draws, numRemedySamples), requirements.Choices{}
 	for _, c := range changes {
 		sets = append(sets, c.key+"="+c.values[len(c.values)-1])
 	}
 	if r.Set(sets...) != nil {
 		return nil
 	}
-	w, err := pl.With(r)
-	if err != nil {
+	d, err := decide(ctx, input)
+	if err != nil || d.option(ctx, len(d.prices)-1) == nil {
 		return nil
 	}
-	list := w.Candidates()
-	plan.Each(ctx, list, w.Bound)
-	list = slices.DeleteFunc(list, func(c *plan.Candidate) bool { return c.Least == 0 })
-	slices.SortStableFunc(list, func(a, b *plan.Candidate) int { return cmp.Compare(a.RankedCost(), b.RankedCost()) })
-	var best *plan.Candidate
-	limit, large := math.Inf(1), 0
-	for _, c := range list {
-		if ctx.Err() != nil || best != nil && c.RankedCost() >= limit || large == maxLargeEvaluations {
-			break
-		}
-		if c.Least > plan.ExactUpTo {
-			large++ // partition tables for hundreds of nodes take seconds to compute
-		}
-		c.Layout.Nodes = c.Least
-		w.Extend(c, limit)
-		w.Provision(c)
-		if c.Feasible && (best == nil || c.Total() < limit) {
-			best, limit = c, planfile.OrInf(planfile.Finite(c.Total()))
-		}
-	}
-	return best
+	return &d.winners[len(d.prices)-1]
 }

@@ -12,25 +12,44 @@ import (
 	"headroom/planner/explain"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
 )
 
 // maxMixtureSteps is the largest number of steps that are evaluated for adding machines, and again for
 // removing them.
 const maxMixtureSteps = 12
 
-// Replace computes a cluster's capacity at each step of replacing its machines. All new machines
-// are added before the old ones are removed.
+// Replace computes a cluster's capacity at each step of replacing its machines. All new machines are added before the
+// old ones are removed. If to is zero, it is the recommendation, and the result is nil if there is none. The shards of a
+// store.Sharder are moved explicitly, so only its old and its new cluster are evaluated.
 func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) (*planfile.Replacement, error) {
-	pl, err := plan.New(input)
+	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
+	d, err := decide(ctx, input)
 	if err != nil {
 		return nil, err
 	}
-	r := &planfile.Replacement{From: from, To: to}
-	layout, sides, err := chooseReplacementLayout(pl, from, to)
+	pl, red := d.pl, d.pl.Req.Redundancy
+	if to.Nodes > 0 {
+		pl, err = decideOnType(ctx, input, to.Type)
+	} else if best := d.option(ctx, len(d.prices)-1); best != nil {
+		to, red.Copies, red.Racks = planfile.Machines{Nodes: best.Nodes, Type: best.Type}, []int{best.Copies}, []int{best.Racks}
+	} else {
+		return nil, ctx.Err()
+	}
+	input.Requirements = input.Requirements.Clone()
+	if t := &input.Requirements.Today; t.Servers != from.Nodes || t.Type != from.Type || t.Store.Name == "" {
+		*t = requirements.Today{Servers: from.Nodes, Type: from.Type, Store: d.pl.Store.ID(), USD: t.USD, VCPU: t.VCPU, Memory: t.Memory}
+	}
+	old, oldErr := decideOnType(ctx, input, from.Type)
+	if err := cmp.Or(err, oldErr); err != nil {
+		return nil, err
+	}
+	layout, sides, err := chooseReplacementLayout([2]*plan.Planner{old, pl}, &red, from, to)
 	if err != nil {
 		return nil, err
 	}
-	r.RecordStorage = recordStorage(pl, sides[1].machineType)
+	r := &planfile.Replacement{From: from, To: to, Store: pl.Store.ID(), RecordStorage: recordStorage(pl, sides[1].machineType)}
 	for n := range nodeCountSteps(to.Nodes, layout.Racks) {
 		r.Steps = append(r.Steps, &planfile.Mixture{Old: from.Nodes, New: n})
 	}
@@ -40,28 +59,32 @@ func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) 
 	}
 	slices.Reverse(leaving)
 	r.Steps = append(r.Steps, leaving[1:]...)
-	plan.Each(ctx, r.Steps, func(x *planfile.Mixture) { evaluateMixture(pl, x, layout, sides) })
+	if _, ok := pl.Store.(store.Sharder); ok {
+		r.Steps = []*planfile.Mixture{r.Steps[0], r.Steps[len(r.Steps)-1]}
+	}
+	plan.Each(ctx, r.Steps, func(x *planfile.Mixture) { evaluateMixture(x, layout, sides) })
 	r.Text = explain.ReplacementSteps(r)
 	return r, ctx.Err()
 }
 
 // chooseReplacementLayout returns both machine types, and the layout whose replication factor gives the new
 // machines the highest capacity.
-func chooseReplacementLayout(pl *plan.Planner, from, to planfile.Machines) (best plan.Layout, sides *[2]sampledType, err error) {
-	red := &pl.Req.Redundancy
+func chooseReplacementLayout(
+	planners [2]*plan.Planner, red *requirements.Redundancy, from, to planfile.Machines,
+) (best plan.Layout, sides *[2]sampledType, err error) {
 	if from.Nodes+to.Nodes > plan.MaxNodes {
 		return best, nil, fmt.Errorf("%d old and %d new nodes exceed the limit of %d", from.Nodes, to.Nodes, plan.MaxNodes)
 	}
 	takes := -1.0
 	for _, copies := range red.Copies {
 		l := plan.Layout{Copies: copies, Racks: red.Racks[0], FailNodes: red.FailNodes, FailRacks: red.FailRacks}
-		both, why := oldAndNewMachines(pl, from, to, l)
+		both, why := oldAndNewMachines(planners, from, to, l)
 		if why != nil {
 			err = cmp.Or(err, why)
 			continue
 		}
 		x := planfile.Mixture{New: to.Nodes}
-		evaluateMixture(pl, &x, l, both)
+		evaluateMixture(&x, l, both)
 		if planfile.OrInf(x.Times) > takes {
 			best, sides, takes = l, both, planfile.OrInf(x.Times)
 		}
@@ -72,35 +95,32 @@ func chooseReplacementLayout(pl *plan.Planner, from, to planfile.Machines) (best
 	return best, sides, err
 }
 
-func oldAndNewMachines(pl *plan.Planner, from, to planfile.Machines, l plan.Layout) (*[2]sampledType, error) {
+func oldAndNewMachines(planners [2]*plan.Planner, from, to planfile.Machines, l plan.Layout) (*[2]sampledType, error) {
 	var both [2]sampledType
 	for i, x := range []planfile.Machines{from, to} {
-		if first, rule := pl.MinNodes(l); x.Nodes < first || x.Nodes%l.Racks != 0 {
-			return nil, fmt.Errorf("%d x %s: at least %d nodes are needed (%s)", x.Nodes, x.Type, first, explain.Minimum(rule, l))
-		}
-		var err error
-		if both[i], err = newSampledType(pl, x.Type, l); err != nil {
+		pl := planners[i]
+		t, err := pl.FindType(x.Type)
+		if err != nil {
 			return nil, err
 		}
+		l := pl.LayoutOn(t, l)
+		l.Nodes = x.Nodes
+		if err := checkNodeCount(pl, l); err != nil {
+			return nil, fmt.Errorf("%s: %w", x.Type, err)
+		}
+		if r := pl.Reject(t, l); r.Rule != "" {
+			return nil, fmt.Errorf("%s: %s", t.Name, explain.Rejection(pl, t, l, r))
+		}
+		both[i] = sampledType{pl, t, sync.OnceValue(func() []plan.Machine { return pl.Machines(t, pl.Samples) })}
 	}
 	return &both, nil
 }
 
-// sampledType is the old or the new machine type, with its machine in every sample.
+// sampledType is the old or the new machine type, with its planner and its machine in every sample.
 type sampledType struct {
+	pl              *plan.Planner
 	machineType     *catalog.Type
 	sampledMachines func() []plan.Machine
-}
-
-func newSampledType(pl *plan.Planner, name string, l plan.Layout) (sampledType, error) {
-	t, err := pl.FindType(name)
-	if err != nil {
-		return sampledType{}, err
-	}
-	if r := pl.Reject(t, l); r.Rule != "" {
-		return sampledType{}, fmt.Errorf("%s: %s", t.Name, explain.Rejection(pl, t, l, r))
-	}
-	return sampledType{t, sync.OnceValue(func() []plan.Machine { return pl.Machines(t, pl.Samples) })}, nil
 }
 
 // nodeCountSteps yields node counts from 0 to n in at most maxMixtureSteps steps. The step size is a multiple of racks.
@@ -117,15 +137,15 @@ func nodeCountSteps(n, racks int) func(yield func(int) bool) {
 }
 
 // evaluateMixture sets the capacity and the price of a mixture of old and new machines.
-func evaluateMixture(pl *plan.Planner, x *planfile.Mixture, l plan.Layout, sides *[2]sampledType) {
+func evaluateMixture(x *planfile.Mixture, l plan.Layout, sides *[2]sampledType) {
 	l.Nodes = x.Old + x.New
-	s, lowest, usd := pl.Shapes.Of(l), math.Inf(1), 0.0
+	lowest, usd := math.Inf(1), 0.0
 	for i, n := range [2]int{x.Old, x.New} {
 		if n == 0 {
 			continue
 		}
-		t := sides[i].machineType
-		k := pl.MedianMachine(t)
+		pl, t := sides[i].pl, sides[i].machineType
+		s, k := pl.Shapes.Of(pl.LayoutOn(t, l)), pl.MedianMachine(t)
 		usd += float64(n) * t.USDPerHour
 		if v := pl.LargestFactor(s, &k, sides[i].sampledMachines(), 1, 1); v < lowest || x.Binds == "" {
 			lowest, x.Binds = v, t.Name

@@ -106,7 +106,7 @@ func TestAReplacementKeepsTheFirstOfEquallyGoodReplicationFactors(t *testing.T) 
 	pl := mustPlanner(t, shippedInput(t, smallRequirements, "", "records=1", "reads=0/s", "writes=0/s", "draws=100",
 		"redundancy.replication-factor=2,3"))
 	machines := planfile.Machines{Nodes: 4, Type: "r6g.xlarge"}
-	l, _, err := chooseReplacementLayout(pl, machines, machines)
+	l, _, err := chooseReplacementLayout([2]*plan.Planner{pl, pl}, &pl.Req.Redundancy, machines, machines)
 	if want := (plan.Layout{Copies: 2, Racks: 1, FailNodes: 1}); err != nil || l != want {
 		t.Errorf("layout %+v, %v, want %+v", l, err, want)
 	}

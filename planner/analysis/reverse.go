@@ -14,14 +14,19 @@ import (
 	"headroom/workloads/display"
 )
 
-// Reverse computes the capacity of clusters of one type, for each node count. If copies is 0, it
+// Reverse computes the capacity of clusters of one type, for each node count. They store their records as the
+// recommended cluster of that type does. If copies is 0, it
 // uses the requirements' replication factor with the highest capacity. If racks is 0, it uses their
 // first number of racks. It stops early if ctx ends.
 func Reverse(ctx context.Context, input plan.Input, kind string, copies, racks int, sizes []int) ([]planfile.Capacity, error) {
-	pl, err := plan.New(input)
+	pl, err := decideOnType(ctx, input, kind)
 	if err != nil {
 		return nil, err
 	}
+	return capacities(ctx, pl, kind, copies, racks, sizes)
+}
+
+func capacities(ctx context.Context, pl *plan.Planner, kind string, copies, racks int, sizes []int) ([]planfile.Capacity, error) {
 	t, err := pl.FindType(kind)
 	if err != nil {
 		return nil, err

@@ -22,30 +22,31 @@ var (
 // scenarioSearch is the search for one load and tolerance. It yields a result for every price type.
 type scenarioSearch struct {
 	planfile.Scenario
-	req     *requirements.Requirements
+	input   plan.Input
 	results []planfile.Scenario // one for each price type
 }
 
-// AddScenarios sets the Scenarios of p, which Make returned for input. Each is the recommendation that Make gives for
-// the changed requirements, without a budget. A price type is omitted if no scenario has such a price. A plan without a
-// recommendation gets no scenarios.
+// AddScenarios sets the Scenarios of p, which is the plan for input. Each is the recommendation for the changed
+// requirements on the cloud of p, without a budget. A price type is omitted if no scenario has such a price. A plan
+// without a recommendation gets no scenarios.
 func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error {
 	if p.Answer == nil {
 		return nil
 	}
-	pl, err := plan.New(input)
+	s, err := input.Open(p.Store)
 	if err != nil {
 		return err
 	}
-	pl.ShareMachines()
-	own := planfile.Tolerance{FailNodes: pl.Req.Redundancy.FailNodes, FailRacks: pl.Req.Redundancy.FailRacks}
-	searches := scenarioSearches(pl, own)
-	plan.Each(ctx, searches, func(s *scenarioSearch) { s.run(ctx, pl) })
+	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
+	r := input.Requirements
+	own := planfile.Tolerance{FailNodes: r.Redundancy.FailNodes, FailRacks: r.Redundancy.FailRacks}
+	searches := scenarioSearches(onSameCloud(input, &p.Options[0]).Input, own, s.Topology().MaxCopies())
+	plan.Each(ctx, searches, func(s *scenarioSearch) { s.run(ctx) })
 	var list []planfile.Scenario
-	budget := pl.Req.Budget.P50 * planfile.HoursPerMonth
+	budget := r.Budget.P50 * planfile.HoursPerMonth
 	for _, search := range searches {
 		for _, s := range search.results {
-			s.Planned = s.Load == 1 && s.Tolerance == own && s.Price == pl.Req.Price
+			s.Planned = s.Load == 1 && s.Tolerance == own && s.Price == r.Price
 			if s.Planned {
 				s.Answer = p.Summarize()
 			}
@@ -53,7 +54,7 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 			list = append(list, s)
 		}
 	}
-	priced := map[catalog.Price]bool{pl.Req.Price: true}
+	priced := map[catalog.Price]bool{r.Price: true}
 	for _, s := range list {
 		priced[s.Price] = priced[s.Price] || s.USDPerMonth != nil && s.BilledPrice == s.Price
 	}
@@ -62,31 +63,29 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 }
 
 // scenarioSearches returns a search for each tolerance and load.
-func scenarioSearches(pl *plan.Planner, own planfile.Tolerance) (list []*scenarioSearch) {
+func scenarioSearches(input plan.Input, own planfile.Tolerance, maxCopies int) (list []*scenarioSearch) {
 	tolerances := scenarioTolerances
 	if !slices.Contains(tolerances, own) {
 		tolerances = append([]planfile.Tolerance{own}, tolerances...)
 	}
 	for _, tolerance := range tolerances {
 		for _, load := range scenarioLoads {
-			r := pl.Req.Clone()
-			r.Budget = model.Point(0)
-			scaleRates(r, load)
+			s := &scenarioSearch{Scenario: planfile.Scenario{Load: load, Tolerance: tolerance}, input: input}
+			r := input.Requirements.Clone()
+			s.input.Requirements, r.Budget = r, model.Point(0)
+			r.ScaleRates(load)
 			if tolerance != own {
-				setTolerance(&r.Redundancy, tolerance, pl.Store.Topology().MaxCopies())
+				setTolerance(&r.Redundancy, tolerance, maxCopies)
 			}
-			list = append(list, &scenarioSearch{Scenario: planfile.Scenario{Load: load, Tolerance: tolerance}, req: r})
+			list = append(list, s)
 		}
 	}
 	return list
 }
 
 // run sets the results of s.
-func (s *scenarioSearch) run(ctx context.Context, pl *plan.Planner) {
-	err := s.req.Validate()
-	if err == nil {
-		pl, err = pl.With(s.req)
-	}
+func (s *scenarioSearch) run(ctx context.Context) {
+	d, err := decide(ctx, s.input, catalog.Prices...)
 	for _, s.Price = range catalog.Prices {
 		if err != nil {
 			s.Reason = err.Error()
@@ -96,38 +95,13 @@ func (s *scenarioSearch) run(ctx context.Context, pl *plan.Planner) {
 	if err != nil {
 		return
 	}
-	for i, c := range bestByPrice(ctx, pl) {
-		result, r := pl.Result(&c), &s.results[i]
+	for i, c := range d.search(ctx) {
+		result, r := d.pl.Result(&c), &s.results[i]
 		result.Price = c.Kind.BilledPrice(r.Price)
-		result.Reason = c.Kind.Name + ": " + explain.Reason(pl, &c)
-		r.Answer = planfile.NewAnswer(&result, s.req.Redundancy.Sites)
-		if r.USDPerMonth != nil && c.Kind.StalePrice(result.Price, pl.Now) {
+		result.Reason = c.Kind.Name + ": " + explain.Reason(d.pl, &c)
+		r.Answer = planfile.NewAnswer(&result, d.pl.Req.Redundancy.Sites)
+		if r.USDPerMonth != nil && c.Kind.StalePrice(result.Price, d.pl.Now) {
 			r.StalePrice = c.Kind.PriceDate(result.Price)
-		}
-	}
-}
-
-// bestByPrice returns, for each price type, the choice that Make would recommend. If no choice is feasible, it returns
-// the choice that comes closest to the requirements.
-func bestByPrice(ctx context.Context, pl *plan.Planner) []plan.Choice {
-	list := pl.BestByPrice(ctx, catalog.Prices)
-	if other := pl.OtherHosting(); other != nil && len(list) > 0 && !list[0].Feasible && list[0].Kind.Managed() {
-		list = other.BestByPrice(ctx, catalog.Prices)
-	}
-	existing := evaluateExistingCluster(pl)
-	for i := range list {
-		list[i] = *cmp.Or(pl.PreferExisting(existing, &list[i], catalog.Prices[i]), &list[i])
-	}
-	return list
-}
-
-// scaleRates multiplies all request rates. The number of records stays the same, unless it
-// follows from insert-rate and ttl.
-func scaleRates(r *requirements.Requirements, factor float64) {
-	for i := range r.Namespaces {
-		n := &r.Namespaces[i]
-		for _, rate := range []*model.Triple{&n.Reads, &n.Writes, &n.Updates, &n.Deletes, &n.InsertRate} {
-			*rate = rate.Times(factor)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestEveryScenarioIsTheAnswerOfItsOwnPlan(t *testing.T) {
 	}
 }
 
-func TestScenariosSearchTheProvidersOfThePlan(t *testing.T) {
+func TestScenariosStayOnTheCloudOfThePlan(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -73,7 +73,7 @@ func TestScenariosSearchTheProvidersOfThePlan(t *testing.T) {
 	answerTo := func(sets ...string) (plan.Input, *planfile.Plan) {
 		t.Helper()
 		in := plan.Input{Requirements: parse(t, scenarioBase), Shapes: sharedShapes, Now: time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC)}
-		if err := in.Requirements.Set(append(sets, "catalog.types=E4ps_v6,r7g.xlarge,c4a-highmem-4", "catalog.provider=all")...); err != nil {
+		if err := in.Requirements.Set(append([]string{"catalog.types=E4ps_v6,r7g.xlarge,c4a-highmem-4", "catalog.provider=all"}, sets...)...); err != nil {
 			t.Fatal(err)
 		}
 		p, err := Make(t.Context(), in)
@@ -91,7 +91,8 @@ func TestScenariosSearchTheProvidersOfThePlan(t *testing.T) {
 		if s.Load != 1 || s.FailNodes != 1 {
 			continue
 		}
-		_, own := answerTo("catalog.price="+string(s.Price), fmt.Sprint("redundancy.fail-zones=", s.FailRacks), fmt.Sprint("redundancy.zones=", 1+2*s.FailRacks))
+		_, own := answerTo("catalog.provider="+p.Best().Provider, "catalog.price="+string(s.Price),
+			fmt.Sprint("redundancy.fail-zones=", s.FailRacks), fmt.Sprint("redundancy.zones=", 1+2*s.FailRacks))
 		if d := cmp.Diff(own.Summarize(), s.Answer); d != "" {
 			t.Errorf("%+v, %s (-plan +scenario):\n%s", s.Tolerance, s.Price, d)
 		}
@@ -100,8 +101,8 @@ func TestScenariosSearchTheProvidersOfThePlan(t *testing.T) {
 		}
 		providers[s.Provider] = true
 	}
-	if len(providers) < 2 {
-		t.Errorf("all scenarios are at %v", providers)
+	if len(providers) != 1 {
+		t.Errorf("the scenarios are at %v", providers)
 	}
 }
 
@@ -179,16 +180,16 @@ func TestScenariosCoverFourLoadsOfEachTolerance(t *testing.T) {
 	r := smallWith(t, "updates=30/s", "deletes=20/s", "budget-usd-per-hour=1", "redundancy.fail-nodes=0",
 		"redundancy.replication-factor=1")
 	r.Namespaces[0].InsertRate = model.Point(7)
-	pl := &plan.Planner{Inputs: &plan.Inputs{Req: r, Store: openStore(t, "headroom")}}
-	list := scenarioSearches(pl, planfile.Tolerance{})
+	in := plan.Input{Requirements: r}
+	list := scenarioSearches(in, planfile.Tolerance{}, 8)
 	wantSame(t, "scenarios with a further tolerance", len(list), 4*4)
-	wantSame(t, "scenarios", len(scenarioSearches(pl, planfile.Tolerance{FailNodes: 2})), 3*4)
+	wantSame(t, "scenarios", len(scenarioSearches(in, planfile.Tolerance{FailNodes: 2}, 8)), 3*4)
 	for i, s := range list {
-		load, n, red := []float64{1, 1.5, 2, 3}[i%4], s.req.Namespaces[0], s.req.Redundancy
+		load, n, red := []float64{1, 1.5, 2, 3}[i%4], s.input.Requirements.Namespaces[0], s.input.Requirements.Redundancy
 		want := [][2]int{{0, 0}, {1, 0}, {2, 0}, {1, 1}}[i/4]
 		wantSame(t, "tolerance", [][2]int{{s.FailNodes, s.FailRacks}, {red.FailNodes, red.FailRacks}}, [][2]int{want, want})
 		wantSame(t, "load, budget, records and rates",
-			[]float64{s.Load, s.req.Budget.P50, n.Records.P50, n.Reads.P50, n.Writes.P50, n.Updates.P50, n.Deletes.P50,
+			[]float64{s.Load, s.input.Requirements.Budget.P50, n.Records.P50, n.Reads.P50, n.Writes.P50, n.Updates.P50, n.Deletes.P50,
 				n.InsertRate.P50},
 			[]float64{load, 0, 1e6, load * 10e3, load * 1e3, load * 30, load * 20, load * 7})
 	}

@@ -131,18 +131,18 @@ func Span(ctx context.Context, input plan.Input, s *Sites) ([]planfile.Spanning,
 	return []planfile.Spanning{one, linked}, err
 }
 
-// planDesign plans with changed requirements and stores the recommendation in out. It chooses the storage and the
-// compression as Recommend does.
+// planDesign plans with changed requirements and stores the recommendation in out.
 func planDesign(ctx context.Context, input plan.Input, out *planfile.Spanning, sites int, sets ...string) error {
 	r := input.Requirements.Clone()
 	if err := r.Set(sets...); err != nil {
 		return err
 	}
 	input.Requirements = r
-	if PrefersFlash(ctx, input) {
-		input = variant{Input: input}.withStorage(true).Input
+	input, err := Decide(ctx, input)
+	if err != nil {
+		return err
 	}
-	p, err := Make(ctx, ChooseCompression(ctx, input))
+	p, err := Make(ctx, input)
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,11 @@ func SetCapacity(ctx context.Context, o *planfile.Option, in plan.Input, p *plan
 	}
 	factor := new(1.0) // a network disk is provisioned for exactly the planned load
 	if best.Volume == nil {
-		list, err := Reverse(ctx, in, best.Type, best.Copies, best.Racks, []int{best.Nodes})
+		pl, err := plan.New(in)
+		if err != nil {
+			return err
+		}
+		list, err := capacities(ctx, pl, best.Type, best.Copies, best.Racks, []int{best.Nodes})
 		if err != nil && in.Requirements.Today.Servers > 0 {
 			return ctx.Err() // today's machine type or layout may be one that Reverse cannot evaluate
 		}
@@ -87,37 +91,11 @@ func SetCapacity(ctx context.Context, o *planfile.Option, in plan.Input, p *plan
 	return nil
 }
 
-// FewestNodes returns the machine type that needs the fewest nodes, and the cheapest such type in case of a tie.
-// cheapest is the plan that was made from the same input, and must have a recommendation.
-func FewestNodes(ctx context.Context, in plan.Input, cheapest *planfile.Plan) (string, error) {
-	best := cheapest.Best()
-	if best.WhyNotFewer.Structural() {
-		return best.Type, nil
-	}
-	pl, err := plan.New(in)
-	if err != nil {
-		return "", err
-	}
-	list := pl.Candidates()
-	plan.Each(ctx, list, pl.Bound)
-	price := func(c *plan.Candidate) float64 { return cmp.Or(plan.ZeroNaN(c.Kind.USDPerHour), math.Inf(1)) }
-	slices.SortStableFunc(list, func(a, b *plan.Candidate) int {
-		return cmp.Or(cmp.Compare(a.Least, b.Least), cmp.Compare(price(a), price(b)))
-	})
-	name, nodes := best.Type, best.Nodes
-	for _, c := range list {
-		if c.Least >= nodes || ctx.Err() != nil {
-			break // Least is a lower bound, and the list is sorted by it
-		}
-		if c.Least == 0 {
-			continue
-		}
-		pl.Decide(c, plan.NoLimits(0))
-		if c.Feasible && c.Layout.Nodes < nodes {
-			name, nodes = c.Kind.Name, c.Layout.Nodes
-		}
-	}
-	return name, ctx.Err()
+// FewestNodes returns the machine type of a feasible plan that needs the fewest nodes, and the first such type in case
+// of a tie.
+func FewestNodes(p *planfile.Plan) string {
+	feasible := slices.DeleteFunc(slices.Clone(p.Candidates), func(c planfile.Candidate) bool { return !c.Feasible })
+	return slices.MinFunc(feasible, func(a, b planfile.Candidate) int { return cmp.Compare(a.Nodes, b.Nodes) }).Type
 }
 
 // NewStoreResult summarizes a plan for a comparison of stores. The caller sets Kill and Plan.

@@ -50,6 +50,8 @@ func storeOption(c *planfile.StoreComparison, plans []*planfile.Plan, i int) pla
 	o := plans[i].Options[0]
 	if c.Stores[i].Outcome == planfile.Refuted {
 		o.Obstacle, o.Reason = planfile.Insufficient, "a test refuted its plan"
+	} else if c.LacksReplicas(i) {
+		o.Obstacle = planfile.OtherStore
 	} else if o.Obstacle == "" && explain.NeedsOtherClients(&c.Requirements.Today, o.Store) {
 		o.Obstacle = planfile.OtherClients
 	}

@@ -1,28 +1,38 @@
 package analysis
 
 import (
+	"cmp"
 	"slices"
 
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
 )
 
-// evaluateToday evaluates today's cluster with the store that it runs, and returns the cluster as a choice and as an
-// option. pl is the planner for input. If h shows spare capacity although the cluster misses a requirement, a note is
-// added to h. h may be nil. Both results are nil if the requirements describe no cluster.
-func evaluateToday(input plan.Input, pl *plan.Planner, h *planfile.Headroom) (*plan.Existing, *planfile.PlanOption, error) {
-	if pl.Today.Servers == 0 {
-		return nil, nil, nil
+// forTodaysStore returns the deployment with which today's cluster is evaluated. That is d, unless the cluster runs
+// another store.
+func (d *deployment) forTodaysStore() (*deployment, error) {
+	s, input := d.pl.TodayStore, d.input
+	if s == nil || s.ID() == d.pl.Store.ID() {
+		return d, nil
 	}
-	own := pl
-	if s := pl.TodayStore; s != nil && s.ID() != pl.Store.ID() {
-		input.Store, input.Model, input.FromBasis = s.ID(), nil, false
-		var err error
-		if own, err = plan.New(input); err != nil {
-			return nil, nil, err
-		}
+	input.Store, input.Model, input.FromBasis, input.Requirements = s.ID(), nil, false, input.Requirements.Clone()
+	input.Requirements.Chosen = requirements.Choices{}
+	list, err := listDeployments(input, nil)
+	if err != nil {
+		return nil, err
+	}
+	return cmp.Or(todaysDeployment(list), list[0]), nil
+}
+
+// evaluateToday evaluates today's cluster with own, the planner of its store, and returns the cluster as a choice and
+// as an option. If h shows spare capacity although the cluster misses a requirement, a note is added to h. h may be
+// nil. Both results are nil if the requirements describe no cluster.
+func evaluateToday(own, pl *plan.Planner, h *planfile.Headroom) (*plan.Existing, *planfile.PlanOption) {
+	if pl.Today.Servers == 0 {
+		return nil, nil
 	}
 	e := own.Existing()
 	applyMeasurements(e, h)
@@ -43,7 +53,7 @@ func evaluateToday(input plan.Input, pl *plan.Planner, h *planfile.Headroom) (*p
 	if pl.Req.Today.USD > 0 { // the price is not from a catalog
 		o.Region = ""
 	}
-	return e, &o, nil
+	return e, &o
 }
 
 // evaluateExistingCluster evaluates today's cluster for a search. It returns nil unless the cluster runs the planned store.

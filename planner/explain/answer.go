@@ -29,6 +29,7 @@ func Remarks(p *planfile.Plan) (list []Remark) {
 		{Text: Decision(p.Options)},
 		{Text: HealthAlert(p.Headroom)},
 		{Text: todaySufficiencyText(p)},
+		{Text: assumedText(p)},
 		{Text: todayPriceText(p)},
 		{Text: migrationWarningText(p)},
 		{Text: whyNotFewerText(p), Optional: p.Options[0].Kind == planfile.OptionToday},
@@ -105,6 +106,48 @@ func todaySufficiencyText(p *planfile.Plan) string {
 		return fmt.Sprintf("It has %s spare capacity; %s runs out first.", Spare(&planfile.ResourceHeadroom{Spare: h.Spare}), h.Bottleneck)
 	}
 	return ""
+}
+
+var guessNames = map[string]string{
+	"value-size": "value size", "key-bytes": "key size", "peak-factor": "peak load", "pipeline": "pipelining",
+}
+
+// assumedText names the assumptions that decide the answer, each with its flag.
+func assumedText(p *planfile.Plan) string {
+	var list []string
+	for _, g := range p.Guesses {
+		what := map[string]string{"value-size": "values of ", "key-bytes": "keys of ", "peak-factor": "no peak", "pipeline": "no pipelining"}[g.Key]
+		if g.Bytes > 0 {
+			what += display.Bytes(g.Bytes)
+		}
+		bill := "no cluster"
+		if g.USDPerMonth != nil {
+			bill = display.Dollars(*g.USDPerMonth)
+		}
+		list = append(list, fmt.Sprintf("%s (%s with %s)", what, bill, CommandLine(g.Flags...)))
+	}
+	if len(p.TodayAssumed) > 0 {
+		list = append(list, "today's cluster has "+CommandLine(p.TodayAssumed...))
+	}
+	if len(list) == 0 {
+		return ""
+	}
+	return "Assumed: " + strings.Join(list, "; ") + "."
+}
+
+// Confidence formats the probability that a cluster of a plan meets the requirements. The probability is unknown if
+// another value of an assumed input needs a more expensive cluster; dependsOn then names those inputs.
+func Confidence(p *planfile.Plan, probability float64) (text, dependsOn string) {
+	var names []string
+	for _, g := range p.Guesses {
+		if len(p.Options) > 0 && planfile.OrInf(g.USDPerMonth) > planfile.OrInf(p.Options[0].USDPerMonth) {
+			names = append(names, guessNames[g.Key])
+		}
+	}
+	if len(names) > 0 {
+		return "unknown", "the assumed " + strings.Join(names, " and ")
+	}
+	return display.Odds(probability), ""
 }
 
 // todayPriceText warns if today's cluster and the other options may not be priced on the same terms.

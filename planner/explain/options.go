@@ -130,8 +130,10 @@ func OptionNote(o, best *planfile.PlanOption) string {
 		return "managed service"
 	case obstacleNames[o.Obstacle] != "" || b == nil || b.Utilisation == nil:
 		return obstacleNames[o.Obstacle]
+	case b.Limit > 0:
+		return fmt.Sprintf("%s %.0f%%, limit %.0f%%", planfile.ResourceName(b.Resource), 100**b.Utilisation*b.Limit, 100*b.Limit)
 	default:
-		return planfile.ResourceName(b.Resource) + " at " + display.Percent(*b.Utilisation)
+		return planfile.ResourceName(b.Resource) + " at " + display.Percent(*b.Utilisation) + " of limit"
 	}
 }
 

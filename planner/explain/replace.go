@@ -21,6 +21,10 @@ func ReplacementSteps(r *planfile.Replacement) []string {
 		list = append(list, fmt.Sprintf("%d x %s are already too few: they can carry %s of the load.",
 			r.From.Nodes, r.From.Type, display.Percent(*r.Steps[0].Times)))
 	}
+	if len(r.Steps) == 2 {
+		return append(list, fmt.Sprintf("Add the %d x %s, move the shards and their replicas to them, then remove the %d x %s. "+
+			"The states in between are not checked.", r.To.Nodes, r.To.Type, r.From.Nodes, r.From.Type))
+	}
 	list = append(list, adviceToAddMachines(r))
 	left := r.From.Nodes // the fewest old machines that can remain
 	for _, x := range r.Steps {

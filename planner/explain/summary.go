@@ -85,8 +85,8 @@ func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, 
 	if len(p.Unevaluated) > 0 {
 		meets = "the requirements that could be evaluated"
 	}
-	s.addf("Recommended: %d x %s%s, replication factor %d. It is %s, and meets %s (%s probability).",
-		best.Nodes, best.Type, placementText(c), best.Copies, costRankText(p.Options), meets, display.Odds(best.PFeasible))
+	s.addf("Recommended: %d x %s%s, replication factor %d. It is %s, and meets %s.",
+		best.Nodes, best.Type, placementText(c), best.Copies, costRankText(p.Options), meets)
 	s.addf("%s", p.Conditions)
 	if best.Sharding != nil {
 		s.addf("Store: %s, %s.", p.Store.Title(), Sharding(best.Sharding))

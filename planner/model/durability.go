@@ -9,32 +9,6 @@ import (
 // HoursPerYear is 365.25 days.
 const HoursPerYear = 8766
 
-// Repairs says whether failed replicas are restored in parallel or one at a time.
-type Repairs bool
-
-// The repair modes.
-const (
-	Parallel Repairs = false
-	Serial   Repairs = true
-)
-
-// ReplicaMTTDL returns the mean time until all r replicas of one partition are lost, in the unit of mttf and mttr. It
-// solves a birth-death chain exactly.
-func ReplicaMTTDL(r int, mttf, mttr float64, repairs Repairs) float64 {
-	lambda, mu := 1/mttf, 1/mttr
-	// next is the mean time from k live replicas to k-1.
-	next, sum := 1/(float64(r)*lambda), 1/(float64(r)*lambda)
-	for k := r - 1; k >= 1; k-- {
-		rate := mu
-		if repairs == Parallel {
-			rate = float64(r-k) * mu
-		}
-		next = 1/(float64(k)*lambda) + rate/(float64(k)*lambda)*next
-		sum += next
-	}
-	return sum
-}
-
 // Cluster holds the properties of a cluster that determine its durability.
 type Cluster struct {
 	Nodes, Copies int
@@ -125,22 +99,6 @@ func Choose(n, k int) float64 {
 		v = v * float64(n-k+i) / float64(i)
 	}
 	return v
-}
-
-// LossAtOnce returns the probability that some partition has all its replicas on failed nodes. Each of n nodes is down
-// independently with probability p, and each partition has r randomly placed replicas (Kleppmann).
-func LossAtOnce(n, r, partitions int, p float64) float64 {
-	sum := 0.0
-	for f := r; f <= n; f++ {
-		lg := logChoose(n, f) + float64(f)*math.Log(p) + float64(n-f)*math.Log1p(-p)
-		share := math.Exp(logChoose(f, r) - logChoose(n, r))
-		miss := -math.Expm1(float64(partitions) * math.Log1p(-min(share, 1-1e-16)))
-		if share >= 1 {
-			miss = 1
-		}
-		sum += math.Exp(lg) * miss
-	}
-	return sum
 }
 
 func logChoose(n, k int) float64 {

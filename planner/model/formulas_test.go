@@ -181,3 +181,45 @@ func TestScalabilityLaw(t *testing.T) {
 		}
 	}
 }
+
+// Repairs says whether failed replicas are restored in parallel or one at a time.
+type Repairs bool
+
+// The repair modes.
+const (
+	Parallel Repairs = false
+	Serial   Repairs = true
+)
+
+// ReplicaMTTDL returns the mean time until all r replicas of one partition are lost, in the unit of mttf and mttr. It
+// solves a birth-death chain exactly.
+func ReplicaMTTDL(r int, mttf, mttr float64, repairs Repairs) float64 {
+	lambda, mu := 1/mttf, 1/mttr
+	// next is the mean time from k live replicas to k-1.
+	next, sum := 1/(float64(r)*lambda), 1/(float64(r)*lambda)
+	for k := r - 1; k >= 1; k-- {
+		rate := mu
+		if repairs == Parallel {
+			rate = float64(r-k) * mu
+		}
+		next = 1/(float64(k)*lambda) + rate/(float64(k)*lambda)*next
+		sum += next
+	}
+	return sum
+}
+
+// LossAtOnce returns the probability that some partition has all its replicas on failed nodes. Each of n nodes is down
+// independently with probability p, and each partition has r randomly placed replicas (Kleppmann).
+func LossAtOnce(n, r, partitions int, p float64) float64 {
+	sum := 0.0
+	for f := r; f <= n; f++ {
+		lg := logChoose(n, f) + float64(f)*math.Log(p) + float64(n-f)*math.Log1p(-p)
+		share := math.Exp(logChoose(f, r) - logChoose(n, r))
+		miss := -math.Expm1(float64(partitions) * math.Log1p(-min(share, 1-1e-16)))
+		if share >= 1 {
+			miss = 1
+		}
+		sum += math.Exp(lg) * miss
+	}
+	return sum
+}

@@ -29,6 +29,7 @@ var testShapes = testCache.forTopology(partitioned.Topology{})
 func newFixture(t *testing.T, store string, sets ...string) *fixture {
 	t.Helper()
 	f := &fixture{t: t, Input: Input{Requirements: smallRequirements(t), Types: []catalog.Type{roundType("box")}, Shapes: testCache}}
+	f.Requirements.Sources = nil // no value is a guess
 	f.Model = &model.Model{
 		Format: model.Format, Store: store, Transfer: model.Point(1),
 		ReadCPU: model.Point(2), WriteCPU: model.Point(3), ReplicaCPU: model.Point(5), MigrateCPU: model.Point(7),

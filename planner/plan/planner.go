@@ -2,7 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"sync"
 	"time"
 
 	"headroom/planner/catalog"
@@ -43,9 +42,8 @@ type Planner struct {
 	TodayType         *catalog.Type
 	Provider          string // the only provider that Types has; empty if it is not restricted
 	Now               time.Time
-	machinesByType    map[string]func() []Machine // the sampled machines by type name; see ShareMachines
-	otherHostingTypes []catalog.Type              // see OtherHosting
-	onDemandChoice    *Choice                     // the recommendation at on-demand prices, during a search with other prices
+	otherHostingTypes []catalog.Type // see OtherHosting
+	onDemandChoice    *Choice        // the recommendation at on-demand prices, during a search with other prices
 	// neverFailedSamples marks the samples in which no candidate has failed yet. The slice has no lock, so only
 	// BestByPrice, which evaluates one candidate at a time, sets it.
 	neverFailedSamples []bool
@@ -123,7 +121,6 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 		change(r)
 	}
 	w := *pl
-	w.machinesByType = nil
 	w.Inputs = NewInputs(r, pl.Store, pl.Model)
 	if len(w.Vars) != len(pl.Vars) { // a range became a single value
 		w.Samples = w.monteCarloSamples()
@@ -135,29 +132,6 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 	}
 	w.Base = w.baseDemand()
 	return &w
-}
-
-// With returns a planner for other requirements, with the same model, catalogs and cache.
-func (pl *Planner) With(r *requirements.Requirements) (*Planner, error) {
-	w := *pl
-	w.Inputs = NewInputs(r, pl.Store, pl.Model)
-	if err := w.selectTypes(); err != nil {
-		return nil, err
-	}
-	w.Samples = w.monteCarloSamples()
-	w.Base = w.baseDemand()
-	return &w, nil
-}
-
-// ShareMachines makes the planners that With returns compute the sampled machines of each type only
-// once. Their requirements may differ from pl's only in rates, tolerated failures, provider and budget.
-// It must be called before pl is used concurrently.
-func (pl *Planner) ShareMachines() {
-	pl.machinesByType = map[string]func() []Machine{}
-	for i := range pl.Types {
-		t := &pl.Types[i]
-		pl.machinesByType[t.Name] = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
-	}
 }
 
 // withRebuildError returns a copy of the model whose rebuild rates include their known error. The model's other errors

@@ -17,6 +17,9 @@ import (
 // price types share their evaluations. If there are several, the first must be OnDemand, and the
 // requirements must have no budget, because node counts would then depend on the price.
 func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Choice {
+	if prices[0] != catalog.OnDemand {
+		pl = pl.withOnDemandChoice(ctx)
+	}
 	pl = new(*pl)
 	pl.neverFailedSamples = slices.Repeat([]bool{true}, len(pl.Samples.Demands))
 	list := pl.Candidates()
@@ -42,7 +45,7 @@ func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Ch
 
 // Best returns the choice that Search would recommend, or nil if none is feasible. It skips the runners-up.
 func (pl *Planner) Best(ctx context.Context) *Choice {
-	best := pl.withOnDemandChoice(ctx).BestByPrice(ctx, []catalog.Price{pl.Req.Price})
+	best := pl.BestByPrice(ctx, []catalog.Price{pl.Req.Price})
 	if len(best) == 0 || !best[0].Feasible {
 		return nil
 	}

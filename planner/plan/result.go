@@ -36,7 +36,7 @@ func (pl *Planner) Result(c *Choice) planfile.Candidate {
 		return out // a rule rejected the choice before any evaluation
 	}
 	state, resource, use := c.Loads.Worst()
-	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use)}
+	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use), Limit: pl.limitOf(c, resource)}
 	out.BytesPerNode = c.Loads.storedBytes
 	out.DeviceBytesPerNode = c.Loads.onDeviceBytes
 	out.DriveWrites = c.Loads.Wear
@@ -75,6 +75,17 @@ func (pl *Planner) Result(c *Choice) planfile.Candidate {
 		}
 	}
 	return out
+}
+
+// limitOf returns the share of a machine's resource that may be used, or 0 if the limit is no such share.
+func (pl *Planner) limitOf(c *Choice, r planfile.Resource) float64 {
+	d, k := &pl.Base, pl.MedianMachine(c.Kind)
+	memory := ZeroNaN(d.Limits.Memory * d.Usable(&k) / k.RAM)
+	return map[planfile.Resource]float64{
+		planfile.Memory: memory, planfile.IndexMemory: memory, planfile.CPU: d.Limits.CPU, planfile.Network: d.Limits.Network,
+		planfile.Packets: d.Limits.Network, planfile.DeviceIOPS: d.Limits.IOPS, planfile.DeviceBandwidth: d.Limits.Bandwidth,
+		planfile.DeviceBytes: cmp.Or(d.Limits.Device, model.MaxPlannedFill()),
+	}[r]
 }
 
 // setRebuild fills in the rebuild after the tolerated node failures, or after one if none is tolerated.

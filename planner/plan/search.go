@@ -134,10 +134,7 @@ func (pl *Planner) Candidates() []*Candidate {
 	red := &pl.Req.Redundancy
 	for i := range pl.Types {
 		t := &pl.Types[i]
-		machines := pl.machinesByType[t.Name]
-		if machines == nil {
-			machines = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
-		}
+		machines := sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
 		for _, copies := range red.Copies {
 			for _, racks := range red.Racks {
 				c := pl.NewCandidate(t, Layout{Copies: copies, Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks})

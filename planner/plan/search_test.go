@@ -419,22 +419,6 @@ func TestEqualBillsAreOrderedByUtilizationAndRebuildTime(t *testing.T) {
 	}
 }
 
-func TestWithPlansOtherRequirements(t *testing.T) {
-	f := memoryBound(t, 22e6)
-	pl := f.planner()
-	pl.ShareMachines()
-	other, err := pl.With(f.set("reads=7k/s").Requirements)
-	if err != nil {
-		t.Fatal(err)
-	}
-	equal(t, "reads", other.Base.Reads, 7e3)
-	equal(t, "reads of a sample", other.Samples.Demands[0].Reads, 7e3)
-	equal(t, "reads of the original", pl.Base.Reads, 16e3)
-	if _, err := pl.With(f.set("catalog.types=none").Requirements); err == nil || CheckInput(f.Input) == nil {
-		t.Error("an unknown machine type is accepted")
-	}
-}
-
 func TestStrongConsistencyNeedsAMajorityOfZones(t *testing.T) {
 	for zones, want := range map[string]planfile.Rule{"2": planfile.RuleZoneQuorum, "3": ""} {
 		_, choices := aerospikeFixture(t, "redundancy.mode=sc", "redundancy.racks="+zones, "redundancy.fail-racks=1").search()

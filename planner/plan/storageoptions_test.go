@@ -53,7 +53,7 @@ func TestOtherStoresGainNothingFromADictionary(t *testing.T) {
 	for _, name := range []string{"aerospike", "valkey"} {
 		planner := func(sets ...string) *Planner {
 			f := newFixture(t, name, sets...)
-			f.Store, f.Requirements.ChoseDictionary = model.StoreID{Name: name}, true
+			f.Store, f.Requirements.Chosen.Dictionary = model.StoreID{Name: name}, true
 			return f.planner()
 		}
 		plain, observed, stated := planner(), planner("dictionary-ratio=4"), planner("dictionary-ratio=4", "compression=dictionary")

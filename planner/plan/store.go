@@ -42,6 +42,14 @@ func chooseStore(input *Input) (store.Store, *model.Model, error) {
 	return s, &own, nil
 }
 
+// StoreID returns the store that the input or its model names, or else the default store.
+func (input *Input) StoreID() model.StoreID {
+	if input.Model != nil {
+		return cmp.Or(input.Store, input.Model.StoreID())
+	}
+	return input.Store.OrDefault()
+}
+
 // Open returns a store of the input's registry.
 func (input *Input) Open(id model.StoreID) (store.Store, error) {
 	if input.Stores == nil {

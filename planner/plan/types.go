@@ -150,6 +150,9 @@ func typeHint(name string, names []string) string {
 func (pl *Planner) resolveTodayType() error {
 	today := &pl.Today
 	t, found := catalog.Find(pl.Offered, today.Type)
+	if !found && strings.Contains(today.Type, "+") {
+		t, found = catalog.Find(catalog.WithDisks(pl.Offered), today.Type)
+	}
 	switch {
 	case !found && (today.Type == "" || today.USD > 0):
 		pl.TodayProvider, pl.TodayService = catalog.Identify(today.Type)

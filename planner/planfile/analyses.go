@@ -1,5 +1,7 @@
 package planfile
 
+import "headroom/planner/model"
+
 import "math"
 
 // Capacity is the largest multiple of the required data and load that a given cluster carries in
@@ -53,10 +55,11 @@ func (x *Mixture) Enough() bool { return OrInf(x.Times) >= 1-1e-9 }
 
 // Replacement lists the steps from one machine type to another, with the capacity at each step.
 type Replacement struct {
-	From  Machines   `json:"from"`
-	To    Machines   `json:"to"`
-	Steps []*Mixture `json:"steps"`
-	Text  []string   `json:"text"` // the instructions, in order
+	Store model.StoreID `json:"store,omitzero"`
+	From  Machines      `json:"from"`
+	To    Machines      `json:"to"`
+	Steps []*Mixture    `json:"steps"`
+	Text  []string      `json:"text"` // the instructions, in order
 	// RecordStorage is that of the new machines.
 	RecordStorage
 }

@@ -83,6 +83,8 @@ type Binding struct {
 	State       string   `json:"state"`
 	Resource    string   `json:"resource"`
 	Utilisation *float64 `json:"utilisation"`
+	// Limit is the share of the machine's resource at which Utilisation is 1. It is zero if there is no such share.
+	Limit float64 `json:"limit,omitempty"`
 }
 
 // Fewer explains why the next smaller cluster is not feasible.

@@ -96,16 +96,22 @@ type KillTest struct {
 
 // Rank sets Recommended. The cost decides, then the number of servers, then the order of Stores.
 func (c *StoreComparison) Rank() {
-	key := func(s *StoreResult) []float64 {
-		return []float64{*cmp.Or(s.USDPerMonth, new(math.Inf(1))), float64(s.Servers)}
+	key := func(i int) []float64 {
+		s := &c.Stores[i]
+		return []float64{map[bool]float64{true: 1}[c.LacksReplicas(i)], *cmp.Or(s.USDPerMonth, new(math.Inf(1))), float64(s.Servers)}
 	}
 	c.Recommended = nil
 	for i := range c.Stores {
 		s := &c.Stores[i]
-		if s.Servers > 0 && s.Outcome != Refuted && (c.Recommended == nil || slices.Compare(key(s), key(&c.Stores[*c.Recommended])) < 0) {
+		if s.Servers > 0 && s.Outcome != Refuted && (c.Recommended == nil || slices.Compare(key(i), key(*c.Recommended)) < 0) {
 			c.Recommended = new(i)
 		}
 	}
+}
+
+// LacksReplicas reports whether the i-th store has no replicas, although the other stores have.
+func (c *StoreComparison) LacksReplicas(i int) bool {
+	return c.Requirements != nil && c.Stores[i].Copies == 1 && slices.Min(c.Requirements.Redundancy.Copies) > 1
 }
 
 // PlanOfToday returns the plan of today's store, or the first plan if that store was not compared.

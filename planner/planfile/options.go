@@ -163,7 +163,7 @@ func (o *PlanOption) sameDeployment(other PlanOption) bool {
 func (o *PlanOption) shortlistRank(recommended *PlanOption) int {
 	cheaper := compareBills(*o, *recommended) < 0
 	switch {
-	case o.Kind == OptionToday, o.Kind == OptionGrowth:
+	case o.Kind == OptionToday, o.Kind == OptionGrowth, o.Obstacle == OtherStore:
 		return 0
 	case cheaper && o.Kind != OptionLowestCost, o.Obstacle == OtherCompression:
 		return 1
@@ -181,6 +181,14 @@ func (p *Plan) Option(kind OptionKind) *PlanOption {
 		return &p.Options[i]
 	}
 	return nil
+}
+
+// Guess is an assumed input for which another plausible value gives a clearly different bill.
+type Guess struct {
+	Key         string   `json:"key"`                     // a key of the requirements
+	Bytes       float64  `json:"assumed_bytes,omitempty"` // the assumed value, if it is a size
+	Flags       []string `json:"flags"`                   // the flags that state the other value
+	USDPerMonth *float64 `json:"usd_per_month"`           // the recommended bill with those flags; null if no cluster is feasible
 }
 
 // Saving is a change to the requirements that lowers the bill of the recommended cluster.

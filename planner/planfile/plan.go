@@ -19,6 +19,12 @@ type Plan struct {
 	Format       string                     `json:"format"`
 	Requirements *requirements.Requirements `json:"requirements"`
 	Model        ModelRef                   `json:"model"`
+	// Sources says which keys of Requirements were stated or observed. The other keys were assumed or chosen.
+	Sources map[string]requirements.Source `json:"sources,omitempty"`
+	// Guesses lists the assumed inputs on which the recommended bill depends.
+	Guesses []Guess `json:"decisive_assumptions,omitempty"`
+	// TodayAssumed holds the flags that state the configuration which today's cluster is assumed to have.
+	TodayAssumed []string `json:"today_assumed,omitempty"`
 	// Store is the database that was sized. It is zero in older files, which are for Headroom.
 	Store model.StoreID `json:"store,omitzero"`
 	// Unserved lists the features that the application depends on and the store lacks.

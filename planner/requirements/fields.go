@@ -124,10 +124,7 @@ func choiceField[T any](name, no, yes string, at func(*T) *bool) field[T] {
 }
 
 var namespaceFields = slices.Concat([]field[Namespace]{
-	{name: "storage", get: func(n *Namespace) string { return ifElse(n.Flash, "flash", "dram") }, set: func(n *Namespace, s string) error {
-		n.StorageStated = true
-		return parseChoice(&n.Flash, s, "dram", "flash")
-	}},
+	choiceField("storage", "dram", "flash", func(n *Namespace) *bool { return &n.Flash }),
 	choiceField("commit", "master", "all", func(n *Namespace) *bool { return &n.CommitAll }),
 	choiceField("commit-to-device", "false", "true", func(n *Namespace) *bool { return &n.SyncWrite }),
 	numericField("records", kindCount, 0, 1e13, func(n *Namespace) *model.Triple { return &n.Records }),
@@ -162,7 +159,7 @@ var topLevelFields = slices.Concat([]field[Requirements]{
 	numericField("pipeline", kindPlain, 1, 1e5, func(r *Requirements) *model.Triple { return &r.Pipeline }),
 	multiplexingField(),
 	{
-		name: "redundancy.replication-factor",
+		name: KeyCopies,
 		get:  func(r *Requirements) string { return formatIntList(r.Redundancy.Copies) },
 		set: func(r *Requirements, s string) (err error) {
 			if s == "choose" {

@@ -16,6 +16,11 @@ func Keys() (keys []string) {
 	return keys
 }
 
+// IsNamespaceKey reports whether each namespace has its own value of a key.
+func IsNamespaceKey(key string) bool {
+	return slices.ContainsFunc(namespaceFields, func(f field[Namespace]) bool { return f.name == key })
+}
+
 // ChangedKeys returns the Keys whose values differ from their defaults, in any namespace.
 func (r *Requirements) ChangedKeys() (keys []string) {
 	top, namespace := Defaults(), namespaceDefaults()

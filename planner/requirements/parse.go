@@ -48,6 +48,7 @@ func parseAndCheck(name string, b []byte, check func(*Requirements) error) (*Req
 		return nil, err
 	}
 	r := Defaults()
+	r.Sources = map[string]Source{}
 	w := yamlWalker{File: f, r: &r}
 	if err := f.Versioned("requirements", w.setTopLevel); err != nil {
 		return nil, err
@@ -55,6 +56,7 @@ func parseAndCheck(name string, b []byte, check func(*Requirements) error) (*Req
 	if err := check(&r); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
+	r.markObserved()
 	return &r, nil
 }
 
@@ -79,11 +81,13 @@ func (w *yamlWalker) setTopLevel(key *token.Token, v ast.Node) error {
 				return w.Fault(inner, "%s and %s are the same setting: give one of them", other, inner.Value)
 			}
 			given[name] = inner.Value
+			w.r.MarkStated(name)
 			return setFieldFromNode(w, w.r, topLevelFields, key.Value+".", inner, v)
 		})
 	case w.IsTemplate(key) && !slices.ContainsFunc(topLevelFields, func(f field[Requirements]) bool { return f.name == key.Value }):
 		return nil
 	}
+	w.r.MarkStated(key.Value)
 	return setFieldFromNode(w, w.r, topLevelFields, "", key, v)
 }
 
@@ -93,9 +97,10 @@ func (w *yamlWalker) setNamespaces(v ast.Node) error {
 		return w.Fault(v.GetToken(), "namespaces: want a list, \"- name: …\"")
 	}
 	for _, item := range list.Values {
-		n := namespaceDefaults()
+		n, keys := namespaceDefaults(), []string{}
 		err := w.Block(item, strict.Label{}, func(key *token.Token, v ast.Node) error {
 			if key.Value != "name" {
+				keys = append(keys, key.Value)
 				return setFieldFromNode(w, &n, namespaceFields, "", key, v)
 			}
 			s, ok := strict.Scalar(v)
@@ -110,6 +115,9 @@ func (w *yamlWalker) setNamespaces(v ast.Node) error {
 		}
 		if err := n.validate(); err != nil {
 			return w.Fault(item.GetToken(), "namespace %q: %v", n.Name, err)
+		}
+		for _, key := range keys {
+			w.r.MarkStated(n.Name + "." + key)
 		}
 		w.r.Namespaces = append(w.r.Namespaces, n)
 	}

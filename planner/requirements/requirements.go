@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -58,24 +59,29 @@ type Requirements struct {
 	Seed        uint64       // accepted for files of earlier releases; plans do not depend on it
 	MaxNodes    int
 
-	// ChoseDictionary reports that the planner chose compression for the namespaces with MayChooseDictionary.
-	// store.Adapt applies the choice. It is not a key of the file.
-	ChoseDictionary bool
+	// Sources holds the source of each key that is not assumed. If it is nil, all keys count as stated.
+	Sources map[string]Source
+	// Chosen is not a key of the file. store.Adapt applies it.
+	Chosen Choices
 
 	// Warnings describe values that were accepted but have a second plausible reading.
 	// They are not part of the file.
 	Warnings []string
 }
 
+// Choices are the planner's choices for the keys that the requirements leave open.
+type Choices struct {
+	Flash      bool // all namespaces are on flash
+	Dictionary bool // the namespaces with MayChooseDictionary are compressed
+}
+
 // Namespace is the data and the load of one namespace. Rates are averages per second. The cluster must sustain
 // PeakFactor times those rates.
 type Namespace struct {
-	Name  string
-	Flash bool // records are on devices instead of in memory
-	// StorageStated reports that the "storage" key was given. Otherwise the planner may choose memory or flash.
-	StorageStated bool
-	CommitAll     bool // a write waits for all replicas
-	SyncWrite     bool // a write waits for the device (commit-to-device)
+	Name      string
+	Flash     bool // records are on devices instead of in memory
+	CommitAll bool // a write waits for all replicas
+	SyncWrite bool // a write waits for the device (commit-to-device)
 	StorageOptions
 
 	Records    model.Triple
@@ -411,7 +417,7 @@ func (r *Requirements) Clone() *Requirements {
 	}
 	c.Redundancy.Copies, c.Redundancy.Racks = slices.Clone(r.Redundancy.Copies), slices.Clone(r.Redundancy.Racks)
 	c.Catalogs, c.Types = slices.Clone(r.Catalogs), slices.Clone(r.Types)
-	c.Warnings = slices.Clone(r.Warnings)
+	c.Warnings, c.Sources = slices.Clone(r.Warnings), maps.Clone(r.Sources)
 	c.Application, c.Today = r.Application.clone(), r.Today.clone()
 	return &c
 }
@@ -421,8 +427,7 @@ func (r *Requirements) Clone() *Requirements {
 // where there is one namespace. A value may be a list or a mapping as in the file.
 // The result is validated once, so the order of the keys does not matter.
 func (r *Requirements) Set(list ...string) error {
-	measured := r.Today.hasMeasurements()
-	data, rate := r.Volume()
+	defer r.keepMeasuredVolume()()
 	for _, s := range list {
 		key, value, ok := strings.Cut(s, "=")
 		if !ok {
@@ -438,10 +443,30 @@ func (r *Requirements) Set(list ...string) error {
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("--set %s: %w", strings.Join(list, " --set "), err)
 	}
-	if d, ops := r.Volume(); measured && r.Today.MeasuredData == 0 && (d != data || ops != rate) {
-		r.Today.MeasuredData, r.Today.MeasuredRate = data, rate
-	}
 	return nil
+}
+
+// keepMeasuredVolume returns a function to call after a change of the namespaces. That function records the data and
+// load for which today's measurements hold.
+func (r *Requirements) keepMeasuredVolume() func() {
+	measured := r.Today.hasMeasurements()
+	data, rate := r.Volume()
+	return func() {
+		if d, ops := r.Volume(); measured && r.Today.MeasuredData == 0 && (d != data || ops != rate) {
+			r.Today.MeasuredData, r.Today.MeasuredRate = data, rate
+		}
+	}
+}
+
+// ScaleRates multiplies all request rates. The number of records stays the same, unless it follows from insert-rate.
+func (r *Requirements) ScaleRates(factor float64) {
+	defer r.keepMeasuredVolume()()
+	for i := range r.Namespaces {
+		n := &r.Namespaces[i]
+		for _, rate := range []*model.Triple{&n.Reads, &n.Writes, &n.Updates, &n.Deletes, &n.InsertRate} {
+			*rate = rate.Times(factor)
+		}
+	}
 }
 
 func (r *Requirements) set(key, value string) error {
@@ -451,6 +476,7 @@ func (r *Requirements) set(key, value string) error {
 				return fmt.Errorf("%s: %w", key, err)
 			}
 			r.warn("--set "+key, f.ambiguityWarning(value))
+			r.MarkStated(f.name)
 			return nil
 		}
 	}
@@ -466,6 +492,7 @@ func (r *Requirements) set(key, value string) error {
 					return fmt.Errorf("%s: %w", key, err)
 				}
 				r.warn("--set "+key, f.ambiguityWarning(value))
+				r.MarkStated(n.Name + "." + f.name)
 				if n.forgetObservedSizes(rest) {
 					r.warn("--set "+key, "the observed sizes do not apply to the changed records and are ignored")
 				}

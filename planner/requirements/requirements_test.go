@@ -44,9 +44,7 @@ func TestExamplesParseAndSurviveJSON(t *testing.T) {
 		if err := json.Unmarshal(b, &back); err != nil {
 			t.Fatalf("%s: %v\n%s", name, err, b)
 		}
-		for i := range r.Namespaces {
-			r.Namespaces[i].StorageStated = true // a plan file states the storage that was planned
-		}
+		back.Sources = r.Sources // a plan file holds them beside the requirements
 		if d := cmp.Diff(*r, back); d != "" {
 			t.Errorf("%s changes in JSON:\n%s", name, d)
 		}
@@ -58,6 +56,7 @@ func TestExamplesParseAndSurviveJSON(t *testing.T) {
 func TestTheExampleOfEveryKeyHasTheDefaults(t *testing.T) {
 	text := string(examples.Text("every-key"))
 	got, want := parse(t, text), parse(t, "version: 1\nname: every key\nnamespaces: [{name: store, storage: flash, records: 100M}]\n")
+	got.Sources = want.Sources
 	if d := cmp.Diff(want, got, cmp.AllowUnexported()); d != "" {
 		t.Errorf("the example does not say the defaults:\n%s", d)
 	}

@@ -104,6 +104,7 @@ func (s *storage) ratePerNode() *result.CurvePoint {
 func (j *job) requirementsOn(s *storage, rf int) *requirements.Requirements {
 	r := j.Requirements.Clone()
 	r.Redundancy.Copies = []int{rf}
+	r.MarkStated(requirements.KeyCopies)
 	if !j.store.Traits().Storage.Flash {
 		return r // the plan warns of namespaces on flash
 	}
@@ -111,6 +112,7 @@ func (j *job) requirementsOn(s *storage, rf int) *requirements.Requirements {
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
 		n.Flash = n.SyncWrite || s.onDevice() && (n.Flash || !someOnFlash)
+		r.MarkStated(n.Name + ".storage")
 	}
 	return r
 }
@@ -147,12 +149,20 @@ func (j *job) planOptions(ctx context.Context, s *storage, in plan.Input) ([]*op
 	if cheapest.row.Type != first.row.Type {
 		list = append(list, cheapest)
 	}
-	largest, err := analysis.FewestNodes(ctx, in, cheapest.plan)
-	if err != nil || slices.ContainsFunc(list, func(o *option) bool { return o.row.Type == largest }) {
-		return list, err
+	largest := analysis.FewestNodes(cheapest.plan)
+	if slices.ContainsFunc(list, func(o *option) bool { return o.row.Type == largest }) {
+		return list, nil
 	}
 	fewest, err := j.makePlan(ctx, s, restrictToType(in, largest))
 	return append(list, fewest), err
+}
+
+// addNearbyAnswers adds the scenarios and the decisive assumptions to the option's plan.
+func (o *option) addNearbyAnswers(ctx context.Context) error {
+	if len(o.plan.Options) > 0 {
+		o.plan.Guesses = analysis.DecisiveGuesses(ctx, o.input, &o.plan.Options[0])
+	}
+	return analysis.AddScenarios(ctx, o.input, o.plan)
 }
 
 // hasMeasuredKind reports whether the planned servers have the kind of device that was measured. A cloud's machines

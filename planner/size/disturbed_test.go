@@ -28,7 +28,7 @@ func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := config(t)
 			cfg.Requirements = parse(t, "- {name: a, records: 1M, reads: 1k/s}\ntargets: {read-p99: 10ms}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
-			cfg.Type = "i4i.xlarge"
+			cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
 			j, err := prepareJob(t.Context(), cfg)
 			if err != nil {
 				t.Fatal(err)

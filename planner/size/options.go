@@ -49,8 +49,7 @@ func (j *job) listOptions(ctx context.Context, s *planfile.Sizing) []planfile.Pl
 		}
 	}
 	var more []planfile.PlanOption
-	growth, compression := analysis.GrowthOption(ctx, best.input, &rows[0]), analysis.CompressionOption(ctx, best.input, &rows[0])
-	for _, row := range slices.Concat(growth, compression, best.plan.Options[1:]) {
+	for _, row := range slices.Concat(analysis.RelatedOptions(ctx, best.input, &rows[0]), best.plan.Options[1:]) {
 		if row.Kind != planfile.OptionToday && row.Kind != planfile.OptionFewestServers {
 			more = append(more, best.withDeviceResult(row))
 		}

@@ -54,7 +54,7 @@ type Config struct {
 	// Store names the store that Run measures, which the testbed must be able to start.
 	Store string
 	// Devices are the device types to compare: dram, file[:DIR] or emulated:PROFILE. The
-	// default is file if the requirements have a namespace on flash, and dram otherwise.
+	// default is the stated storage, or dram and, if the planner would choose flash, file.
 	Devices []string
 	Dir     string
 	Quick   bool // shorter and fewer runs, which widens the intervals
@@ -98,6 +98,7 @@ type job struct {
 	effort              effort
 	devices             []*storage
 	workload            *workloads.Workload
+	prefersFlash        bool   // the recommendation with default costs is on flash, although no storage is stated
 	binaryID            string // SHA-256 of the node binary
 	notes               []planfile.Note
 	progress            *progressTracker
@@ -128,7 +129,7 @@ func (j *job) run(ctx context.Context) (*Result, error) {
 		err = j.planBestAndWorstCase(ctx)
 	}
 	if err == nil {
-		err = analysis.AddScenarios(ctx, j.recommended.input, j.recommended.plan)
+		err = j.recommended.addNearbyAnswers(ctx)
 	}
 	if err != nil {
 		return nil, explainInterruption(ctx, err)
@@ -153,24 +154,8 @@ func explainInterruption(ctx context.Context, err error) error {
 	return err
 }
 
-// Check returns the error with which Run would reject the job before its first measurement. It writes nothing.
-func Check(ctx context.Context, cfg Config) error {
-	_, err := checkSingleJob(ctx, cfg)
-	return err
-}
-
 // prepareJob checks the job and claims its folder.
 func prepareJob(ctx context.Context, cfg Config) (*job, error) {
-	j, err := checkSingleJob(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
-	return j, claimFolder(j.Dir)
-}
-
-// checkSingleJob is like checkJob, but also rejects requirements that the store cannot meet. It is used when only one
-// store is sized.
-func checkSingleJob(ctx context.Context, cfg Config) (*job, error) {
 	j, err := checkJob(ctx, cfg)
 	if err == nil {
 		err = exit.Usage(store.CheckAll(j.store, j.Requirements))
@@ -178,7 +163,10 @@ func checkSingleJob(ctx context.Context, cfg Config) (*job, error) {
 	if err == nil {
 		err = checkFeasible(ctx, j)
 	}
-	return j, err
+	if err != nil {
+		return nil, err
+	}
+	return j, claimFolder(j.Dir)
 }
 
 // checkJob checks everything that can be checked without measuring.
@@ -215,7 +203,9 @@ func checkJob(ctx context.Context, cfg Config) (*job, error) {
 // deriveWorkload sets the workload of the measurements. Compression is chosen first, with default costs, so that the
 // measurements and the plans agree on it.
 func (j *job) deriveWorkload(ctx context.Context) (err error) {
-	j.Requirements = analysis.ChooseCompression(ctx, plan.Input{Requirements: j.Requirements, Store: j.store.ID()}).Requirements
+	decided, _ := analysis.Decide(ctx, plan.Input{Requirements: j.Requirements, Store: j.store.ID()}) // checkPlanning reports errors
+	j.Requirements = j.Requirements.Clone()
+	j.Requirements.Chosen.Dictionary, j.prefersFlash = decided.Requirements.Chosen.Dictionary, decided.Requirements.Chosen.Flash
 	r := store.Adapt(j.store, j.Requirements)
 	for i := range r.Namespaces {
 		if n := &r.Namespaces[i]; n.Compression != requirements.Dictionary {

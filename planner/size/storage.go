@@ -78,6 +78,12 @@ func (j *job) checkDevices(ctx context.Context) error {
 		j.Devices = []string{"dram"}
 		if j.Requirements.OnFlash() && j.store.Traits().Storage.Flash {
 			j.Devices = []string{"file"}
+		} else if j.prefersFlash {
+			j.Devices = []string{"dram", "file"}
+			if _, err := j.checkDevice(ctx, "file"); err != nil {
+				j.Devices = j.Devices[:1]
+				j.addNote("Flash would be cheaper, but only memory was measured: %v.", err)
+			}
 		}
 	}
 	if len(j.Devices) > maxDevices {

@@ -125,7 +125,7 @@ func (j *job) planOnly(ctx context.Context, s model.StoreID, m *model.Model) (*p
 	if m != nil && m.StoreID().Name != s.Name {
 		m = nil
 	}
-	p, err := analysis.Make(ctx, plan.Input{Requirements: j.Requirements, Store: s, Model: m, Now: j.Now})
+	p, err := analysis.Recommend(ctx, plan.Input{Requirements: j.Requirements, Store: s, Model: m, Now: j.Now})
 	if err != nil {
 		return nil, err
 	}

@@ -182,15 +182,20 @@ func CheckAll(s Store, r *requirements.Requirements) error {
 	return nil
 }
 
-// Adapt returns a copy of the requirements without the settings that the store lacks. The copy's Warnings describe
-// the ignored settings.
+// Adapt returns the complete requirements for a store: a copy with the planner's choices and the store's defaults, and
+// without the settings that the store lacks. The copy's Warnings describe the ignored settings.
 func Adapt(s Store, r *requirements.Requirements) *requirements.Requirements {
 	r = r.Clone()
 	f, title := s.Traits().Storage, s.ID().Title()
+	r.SpreadAssumedSizes()
+	if r.IsAssumed(nil, requirements.KeyCopies) && !Replicates(s) {
+		r.Redundancy.Copies = []int{1}
+	}
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
+		n.Flash = n.Flash || r.Chosen.Flash && f.Flash
 		r.Warnings = append(r.Warnings, adaptStorageOptions(s, n)...)
-		if r.ChoseDictionary && n.MayChooseDictionary() { // other stores have no ratio left
+		if r.Chosen.Dictionary && n.MayChooseDictionary() { // other stores have no ratio left
 			n.Compression = requirements.Dictionary
 		}
 		toMemory := n.Flash && !f.Flash && f.Snapshots
@@ -206,11 +211,6 @@ func Adapt(s Store, r *requirements.Requirements) *requirements.Requirements {
 			}
 			r.Warnings = append(r.Warnings, text)
 			n.Flash, n.SyncWrite, r.Store.Snapshots = false, false, true // the data must survive a restart
-		}
-		const largeValue = 20 * requirements.DefaultKeyBytes // from this value size on, the assumed key size hardly matters
-		if n.Key.P90 == 0 && f.StoredKeys && (len(n.ValueSizes) > 0 || n.ValueBytes.P50 < largeValue) {
-			r.Warnings = append(r.Warnings, fmt.Sprintf("%s: key-bytes is not set; the plan for %s assumes keys of %d bytes",
-				n.Name, title, requirements.DefaultKeyBytes))
 		}
 	}
 	return r

@@ -78,7 +78,6 @@ func TestAdaptKeepsFlashDataDurable(t *testing.T) {
 	const flash, sync, aof = "storage=flash", "commit-to-device=true", "store.aof=everysec"
 	f(headroom.New(""), result{flash: true, sync: true, aof: "everysec"}, flash, sync, aof, "key-bytes=0")
 	f(valkey.New(""), result{})
-	f(valkey.New(""), result{warnings: 1}, "key-bytes=0")
 	f(valkey.New(""), result{snapshots: true, warnings: 1}, flash, sync)
 	f(valkey.New(""), result{aof: "everysec"}, flash, aof)
 	f(valkey.New(""), result{aof: "always"}, flash, sync, aof)

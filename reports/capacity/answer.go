@@ -20,7 +20,7 @@ func answerTable(options []planfile.PlanOption) *page.Table {
 		return nil
 	}
 	t := &page.Table{Name: "answer", Label: "Ways to run the workload; the first is recommended", MarkFirst: true,
-		Head:  []string{"Option", "Servers", "Machines", "Traffic", "Per month", "Change", "Note (% of limit)"},
+		Head:  []string{"Option", "Servers", "Machines", "Traffic", "Per month", "Change", "Note (% of a server)"},
 		Words: map[int]bool{1: true, 6: true}}
 	best, today := &options[0], (&planfile.Plan{Options: options}).Option(planfile.OptionToday)
 	hasTraffic := slices.ContainsFunc(options, func(o planfile.PlanOption) bool { return o.Cost != nil && o.Cost.Traffic() >= 1 })
@@ -101,6 +101,12 @@ func answerHeading(p *Source) string {
 		tolerance = "survives the loss of " + explain.Survives(toleratedFailures(b), b.Provider)
 	}
 	return joinNonEmpty(": ", name, joinNonEmpty(", ", load, tolerance))
+}
+
+// confidenceText is the text of explain.Confidence.
+func confidenceText(p *planfile.Plan, probability float64) string {
+	text, _ := explain.Confidence(p, probability)
+	return text
 }
 
 // formatDataSize formats bytes in decimal units, in which people usually state the size of their data.

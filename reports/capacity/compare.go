@@ -8,7 +8,6 @@ import (
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
-	"headroom/workloads/display"
 )
 
 // Summarize returns the recommendation of the plan in brief.
@@ -39,7 +38,7 @@ func Compare(names []string, plans []*Source) *page.Document {
 			change = explain.CostChange(&base, &a)
 		}
 		if b := p.Best(); b != nil {
-			survives, confidence = explain.Survives(toleratedFailures(b), b.Provider), display.Odds(b.PFeasible)
+			survives, confidence = explain.Survives(toleratedFailures(b), b.Provider), confidenceText(p.Plan, b.PFeasible)
 		}
 		addFactColumn(t, []explain.Fact{
 			{Label: "Store", Text: p.Store.Title()}, {Label: "Provider", Text: where}, facts[0], facts[1],

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/internal/chart"
 	"headroom/reports/page"
@@ -136,6 +137,9 @@ func probabilityFigure(p *Source) *page.Figure {
 	}
 	panel.Alt = fmt.Sprintf("With %s, the probability is %s. It comes from Monte Carlo samples of the uncertain inputs.",
 		formatServers(b.Nodes), display.Odds(b.PFeasible))
+	if _, inputs := explain.Confidence(p.Plan, b.PFeasible); inputs != "" {
+		panel.Alt += " It holds only for " + inputs + "."
+	}
 	return page.Draw("probability", panel.Alt, panel, chart.Half)
 }
 

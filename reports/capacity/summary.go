@@ -179,6 +179,9 @@ func confidenceValue(p *Source) page.Value {
 		return page.Value{Label: "Confidence", Text: "Unknown", Caution: true,
 			Note: display.Odds(b.PFeasible) + " if the disturbed measurements are right"}
 	}
+	if _, inputs := explain.Confidence(p.Plan, b.PFeasible); inputs != "" {
+		return page.Value{Label: "Confidence", Text: "Unknown", Note: "it depends on " + inputs, Caution: true}
+	}
 	v := page.Value{Label: "Confidence", Text: display.Odds(b.PFeasible),
 		Caution: p.Model.Prior || p.Model.PriorCPU || len(p.Unevaluated) > 0}
 	switch {

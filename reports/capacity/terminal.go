@@ -38,7 +38,12 @@ func addPlan(d *page.Document, plan *planfile.Plan, detail Detail) {
 		addLeadingSections(d, p.Headroom, detail, plan)
 		if len(p.Unserved) == 0 { // otherwise addLeadingSections has shown the whole summary
 			for _, s := range p.Page {
-				d.Add(string(s.Topic), s.About, page.List(planfile.Texts(s.Lines)))
+				lines := planfile.Texts(s.Lines)
+				if s.Topic == planfile.TopicRecommendation && p.Best() != nil {
+					v := confidenceValue(p)
+					lines = slices.Insert(lines, min(len(lines), 1), "Confidence: "+v.Text+" ("+v.Note+").")
+				}
+				d.Add(string(s.Topic), s.About, page.List(lines))
 			}
 		}
 		addHeadroom(d, p.Headroom, true)
@@ -232,7 +237,7 @@ func DifferenceOutput(a, b *planfile.Plan, differences []planfile.Difference) *p
 		for _, part := range parts {
 			add("Cost of "+part.Name, display.Dollars(part.Before), display.Dollars(part.After))
 		}
-		add("Confidence", display.Odds(a.Best().PFeasible), display.Odds(b.Best().PFeasible))
+		add("Confidence", confidenceText(a, a.Best().PFeasible), confidenceText(b, b.Best().PFeasible))
 	}
 	t := &page.Table{Name: "plans", Head: []string{"", "before", "after"}, Words: map[int]bool{1: true, 2: true}, Notes: page.NotesBelow}
 	addFactColumn(t, before)

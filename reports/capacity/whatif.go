@@ -143,7 +143,7 @@ func scenarioValues(p *Source, s *planfile.Scenario) (list page.Values) {
 	if s.Nodes == 0 {
 		list[0].Bad, list[0].Note = true, s.Reason
 	} else {
-		list[0].Note += ", " + display.Odds(s.PFeasible) + " confidence"
+		list[0].Note += ", " + confidenceText(p.Plan, s.PFeasible) + " confidence"
 	}
 	if name := otherProviderTitle(p, s); name != "" {
 		list[0].Text += " (" + name + ")"
@@ -194,7 +194,7 @@ func scenarioBlocks(p *Source) []page.Block {
 			row = append(row, page.Cell{Text: explain.ShardCount(&s.Answer)})
 		}
 		if s.Nodes > 0 {
-			row[8] = page.Cell{Text: display.Odds(s.PFeasible), Raw: formatCSVNumber(&s.PFeasible)}
+			row[8] = page.Cell{Text: confidenceText(p.Plan, s.PFeasible), Raw: formatCSVNumber(&s.PFeasible)}
 		}
 		if s.Binding != nil {
 			row[6] = shareCell(s.Binding.Utilisation)
@@ -218,17 +218,16 @@ func zoneToleranceValue(p *Source, n *requirementsView) (v page.Value, ok bool) 
 		t := &p.TradeOffs[i]
 		a = planfile.NewAnswer(&planfile.Candidate{Feasible: true, Type: b.Type, Nodes: t.Nodes, Racks: t.Racks, Cost: t.Cost}, n.sites())
 	}
-	if own := p.plannedScenario(); own != nil && p.scenario(1, zone, own.Price) != nil {
-		a = p.scenario(1, zone, own.Price).Answer
+	if own := p.plannedScenario(); own != nil {
+		if s := p.scenario(1, zone, own.Price); s != nil && otherProviderTitle(p, s) == "" { // older files have other clouds
+			a = s.Answer
+		}
 	}
 	if a.Nodes == 0 || toleratedFailures(b).FailRacks > 0 {
 		return v, false
 	}
 	word, own := explain.ZoneWord(b.Provider), planfile.NewAnswer(b, n.sites())
 	v = page.Value{Label: "To survive a " + word, Text: formatServers(a.Servers), Note: "in " + display.Plural(a.Racks, word)}
-	if a.Provider != "" && a.Provider != b.Provider {
-		v.Note += " on " + catalog.ProviderTitle(a.Provider)
-	}
 	if a.USDPerMonth != nil {
 		v.Text, v.Note = formatDollars(a.USDPerMonth), joinNonEmpty(", ", "per month for "+v.Text+" "+v.Note, explain.CostChange(&own, &a))
 		v.Note = joinNonEmpty("; ", v.Note, machineCostText(&a))

@@ -63,7 +63,9 @@ func TestAScenarioAtAnotherProviderSaysSo(t *testing.T) {
 		Answer: p.Scenarios[1].Answer}
 	p.Scenarios = append(p.Scenarios, zone)
 	tile, _ := zoneToleranceValue(p, p.readRequirements())
-	wantAll(t, tile.Note, "on AWS")
+	if strings.Contains(tile.Text, formatDollars(zone.USDPerMonth)) {
+		t.Errorf("the tile %+v prices another cloud", tile)
+	}
 }
 
 func TestACostNamesItsPriceTypeAndRisks(t *testing.T) {

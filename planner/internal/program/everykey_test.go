@@ -78,7 +78,8 @@ func (k *keyTester) plan(settings []string) keyResult {
 		k.t.Fatal(err)
 	}
 	k.input.Requirements = r
-	p, err := analysis.Make(k.t.Context(), analysis.ChooseCompression(k.t.Context(), k.input))
+	in, _ := analysis.Decide(k.t.Context(), k.input) // Make reports the error
+	p, err := analysis.Make(k.t.Context(), in)
 	if err != nil {
 		k.t.Fatalf("%s: %v", id, err)
 	}

@@ -54,6 +54,7 @@ type inputOptions struct {
 	region       string
 	overrides    []string
 	outline      requirements.Outline
+	today        planfile.Machines
 	// zoneFailureImplied reports that the requirement to survive a zone failure was implied by --zones, not stated explicitly.
 	zoneFailureImplied bool
 }
@@ -289,7 +290,7 @@ func (o *options) applySettings(ctx context.Context, r *requirements.Requirement
 		r.Redundancy.Racks = []int{o.racks}
 	}
 	o.zoneFailureImplied = o.outline.Zones > 1 && r.Redundancy.FailRacks == 0 && !requirements.HasSetting(o.overrides, "redundancy.fail-zones")
-	if err := o.outline.Apply(r, o.overrides...); err != nil {
+	if err := o.outline.Apply(r, append(o.todaySettings(r), o.overrides...)...); err != nil {
 		return command.Usage(err)
 	}
 	return o.loadHitRatioCurve(ctx, r)

@@ -14,10 +14,8 @@ import (
 // runPlan computes the plan for one store, or compares several.
 func runPlan(ctx context.Context, o *options, out io.Writer) error {
 	defer o.holdWarnings()()
-	if o.output != "" {
-		if err := checkWritable(o.output); err != nil {
-			return err
-		}
+	if err := o.checkOutput(); err != nil {
+		return err
 	}
 	r, err := o.planRequirements(ctx)
 	if err != nil {
@@ -55,7 +53,7 @@ func runPlan(ctx context.Context, o *options, out io.Writer) error {
 // makePlan makes a plan and prints its warnings. It computes the what-if scenarios only if --out is set, because
 // only the capacity report shows them.
 func (o *options) makePlan(ctx context.Context, in plan.Input) (*planfile.Plan, error) {
-	p, in, err := analysis.Recommend(ctx, in)
+	p, err := analysis.Recommend(ctx, in)
 	if err == nil && o.output != "" {
 		err = analysis.AddScenarios(ctx, in, p)
 	}

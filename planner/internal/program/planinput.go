@@ -3,6 +3,7 @@ package program
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"headroom/planner/catalog"
 	"headroom/planner/examples"
 	"headroom/planner/explain"
+	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
@@ -40,11 +42,39 @@ func addWorkloadFlags(o *options, f *pflag.FlagSet) {
 	command.Var(f, &o.outline.Reads, "reads", "", "`RATE` of reads, such as 160k/s", parseRate)
 	command.Var(f, &o.outline.Writes, "writes", "", "`RATE` of writes, such as 20k/s", parseRate)
 	command.Var(f, &o.outline.ValueSize, "value-size", "", "size of one value (default: as in the requirements, or 1KiB)", parseSize)
+	command.Var(f, &o.outline.Keys, "keys", "", "`NUMBER` of keys, such as 200M", command.Between(units.ParseCount, 1, math.MaxInt64))
+	f.Func("peak", "`FACTOR` by which the peak load exceeds the given rates, such as 2 (default 1)", func(text string) error {
+		o.outline.Peak = strings.TrimSuffix(text, "x")
+		return nil
+	})
+	f.StringVar(&o.outline.Growth, "growth", "", "`SHARE` by which data and load grow each month, such as 3%")
+	f.Func("today", "the cluster that runs --store today, as `NxTYPE`, such as 6xcache.r6g.2xlarge", machinesFlagParser(&o.today))
 	command.Var(f, &o.outline.Zones, "zones", "", "use `N` zones, and survive the loss of one if the store can",
 		func(text string) (int, error) {
 			n, err := command.Between(units.ParseCount, 1, requirements.MaxNodes)(text)
 			return int(n), err
 		})
+}
+
+// todaySettings returns the keys that --today sets. Unless the requirements name today's store, it is the first of
+// --store. Without that flag it is Redis on a managed service, and otherwise the default store.
+func (o *options) todaySettings(r *requirements.Requirements) []string {
+	if o.today.Nodes == 0 {
+		return nil
+	}
+	list := []string{fmt.Sprint("today.servers=", o.today.Nodes), "today.type=" + o.today.Type}
+	if r.Today.Store.Name != "" || requirements.HasSetting(o.overrides, "today.store") {
+		return list
+	}
+	if len(o.stores) > 0 {
+		return append(list, "today.store="+o.stores[0])
+	}
+	id := model.StoreID{}.OrDefault()
+	if _, service := catalog.Identify(o.today.Type); service != "" {
+		id.Name = "redis"
+	}
+	o.warn("today's cluster is assumed to run " + id.Title() + "; --store names another store")
+	return append(list, "today.store="+id.Name)
 }
 
 // planRequirements returns the requirements for the plan command. They come from a file, from observing a running
@@ -67,8 +97,8 @@ func (o *options) requirementsFromFileOrFlags(ctx context.Context) (*requirement
 	if len(o.args) > 0 {
 		return o.loadRequirements(ctx, true)
 	}
-	if o.outline.Data == 0 {
-		return nil, command.Usagef("the workload is missing: give --data SIZE with --reads RATE and --writes RATE, "+
+	if o.outline.Data == 0 && o.outline.Keys == 0 {
+		return nil, command.Usagef("the workload is missing: give --data SIZE or --keys NUMBER with --reads RATE and --writes RATE, "+
 			"or REQUIREMENTS (a file, or one of %s)", strings.Join(examples.Names(), ", "))
 	}
 	r, err := o.applyFlags(ctx, requirements.Blank(), true)
@@ -132,6 +162,6 @@ func (o *options) impliesImpossibleZoneFailure(r *requirements.Requirements, sto
 		if err != nil { // planning reports the error
 			return store.SurvivesZoneFailures(s, r, &catalog.Type{})
 		}
-		return slices.ContainsFunc(pl.Types, func(t catalog.Type) bool { return store.SurvivesZoneFailures(s, r, &t) })
+		return slices.ContainsFunc(pl.Types, func(t catalog.Type) bool { return store.SurvivesZoneFailures(s, pl.Req, &t) })
 	})
 }

@@ -13,17 +13,32 @@ import (
 	"headroom/planner/planfile"
 	"headroom/reports/capacity"
 	"headroom/reports/page"
+	"headroom/workloads/command"
 )
 
 // reportRenderer returns the renderer that a file's extension selects, or nil if the file is for JSON.
 func reportRenderer(path string) func(io.Writer, *page.Document) error {
 	switch strings.ToLower(filepath.Ext(path)) {
-	case ".html":
+	case ".html", ".htm":
 		return page.HTML
 	case ".md":
 		return page.Markdown
 	}
 	return nil
+}
+
+// unsupportedFormats lists the extensions of documents that a user may expect, and that JSON would not satisfy.
+var unsupportedFormats = strings.Fields(".pdf .doc .docx .xls .xlsx .ppt .pptx .csv .png .jpg .svg")
+
+// checkOutput returns an error if the --out file cannot be written.
+func (o *options) checkOutput() error {
+	if ext := strings.ToLower(filepath.Ext(o.output)); slices.Contains(unsupportedFormats, ext) {
+		return command.Usagef("--out: want a .html, .md or .json file, not %s; a browser prints the HTML report as PDF", ext)
+	}
+	if o.output == "" {
+		return nil
+	}
+	return checkWritable(o.output)
 }
 
 // writeOutput writes the --out file, if the flag is set. writeJSON writes a plan or a comparison to a path. A

@@ -139,7 +139,7 @@ func TestPlanComparesStores(t *testing.T) {
 	}
 	f(command.Done, "> Valkey", append(args, "--model", valkeyModel)...)
 	f(command.Wrong, "which --store does not list", append(args, "--model", valkeyModel, "--store", "headroom")...)
-	f(command.Wrong, "supports only Headroom", "sites", "local", "--rtt", "a-b=12ms", "--model", valkeyModel)
+	f(command.Wrong, "sites cannot plan", "sites", "local", "--rtt", "a-b=12ms", "--model", valkeyModel)
 	f(command.Done, "6 shards", "reverse", "local", "--store", "valkey", "--nodes", "3", "--type", "i4i.xlarge", "--set", "draws=100")
 	f(command.Wrong, "takes one store", "whatif", "local", "--store", "valkey,redis", "--set", "reads=1/s")
 }

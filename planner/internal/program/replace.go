@@ -42,33 +42,23 @@ func runReplace(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	in, err := o.defaultStoreInput(r)
+	in, err := o.singleStoreInput(r)
 	if err != nil {
 		return err
 	}
-	from, to := o.from, o.to
+	from := o.from
 	if from.Nodes == 0 {
 		from = planfile.Machines{Nodes: r.Today.Servers, Type: r.Today.Type}
 	}
 	if from.Nodes == 0 || from.Type == "" {
 		return command.Usagef("replace needs --from NxTYPE, or today.servers and today.type in the requirements")
 	}
-	in = analysis.ChooseCompression(ctx, in)
-	if to.Nodes == 0 {
-		p, err := analysis.Make(ctx, in)
-		if err != nil {
-			return inputError(ctx, err)
-		}
-		best := p.Best()
-		if best == nil {
-			fmt.Fprintln(out, p.Summary)
-			return errInfeasible
-		}
-		to = planfile.Machines{Nodes: best.Nodes, Type: best.Type}
-	}
-	done, err := analysis.Replace(ctx, in, from, to)
+	done, err := analysis.Replace(ctx, in, from, o.to)
 	if err != nil {
 		return inputError(ctx, err)
+	}
+	if done == nil {
+		return fmt.Errorf("%w; headroom-planner plan says why", errInfeasible)
 	}
 	if o.json {
 		err = printJSON(out, struct {
@@ -85,7 +75,7 @@ func runReplace(ctx context.Context, o *options, out io.Writer) error {
 }
 
 func printReplacement(out io.Writer, r *planfile.Replacement, prior bool) {
-	fmt.Fprintf(out, "From %d x %s to %d x %s (records %s)\n", r.From.Nodes, r.From.Type, r.To.Nodes, r.To.Type,
+	fmt.Fprintf(out, "From %d x %s to %d x %s (%s, records %s)\n", r.From.Nodes, r.From.Type, r.To.Nodes, r.To.Type, r.Store.Title(),
 		explain.RecordStorage(r.RecordStorage))
 	for _, line := range r.Text {
 		printBullet(out, line)

@@ -63,7 +63,7 @@ func (o *options) runCapacities(ctx context.Context, out io.Writer, sizes []int)
 	if err != nil {
 		return err
 	}
-	list, err := analysis.Reverse(ctx, analysis.ChooseCompression(ctx, in), o.machineType, o.copies, o.racks, sizes)
+	list, err := analysis.Reverse(ctx, in, o.machineType, o.copies, o.racks, sizes)
 	if err != nil {
 		return inputError(ctx, err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"headroom/planner/analysis"
 	"headroom/planner/explain"
+	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
 	"headroom/workloads/display"
@@ -55,9 +56,12 @@ func runSites(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	in, err := o.defaultStoreInput(r)
+	in, err := o.singleStoreInput(r)
 	if err != nil {
 		return err
+	}
+	if id := in.StoreID(); id.Name != model.DefaultStore {
+		return command.Usagef("sites cannot plan %s; --store %s plans Headroom clusters instead", id.Title(), model.DefaultStore)
 	}
 	list, err := analysis.Span(ctx, in, sites)
 	if err != nil {

@@ -12,9 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/planner/analysis"
 	"headroom/planner/model"
-	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/size"
 	"headroom/planner/store"
@@ -87,51 +85,19 @@ func parsePrice(text string) (float64, error) {
 	return usd, nil
 }
 
-// storeToMeasure returns the name of the store that the size command measures without --store. It prefers today's
-// store. If that store cannot be measured, it returns "", which selects the default store.
-func (o *options) storeToMeasure(ctx context.Context, cfg size.Config) string {
-	today, fallback := model.StoreID{Name: registry.OfToday(&cfg.Requirements.Today).Name}, model.StoreID{}.OrDefault()
-	s, err := registry.Open(today)
-	if err != nil || today.OrDefault() == fallback { // size.Run reports the error
-		return ""
-	}
-	cfg.Store = today.Name
-	compare := fmt.Sprintf("--store %s,%s compares both", today.Name, fallback.Name)
-	switch {
-	case !store.Testable(s):
-		err = fmt.Errorf("size can only calculate it; %s", compare)
-	case len(cfg.Devices) > 0 && !s.Traits().Storage.Flash:
-		err = fmt.Errorf("--device does not apply to it; %s", compare)
-	default:
-		if o.impliesImpossibleZoneFailure(cfg.Requirements, s) { // the caller drops it if the store is chosen
-			cfg.Requirements = cfg.Requirements.Clone()
-			cfg.Requirements.Redundancy.FailRacks = 0
-		}
-		err = size.Check(ctx, cfg)
-	}
-	if err != nil {
-		o.warn(fmt.Sprintf("sizing %s instead of today's %s: %v", fallback.Title(), today.Title(), err))
-		return ""
-	}
-	return today.Name
-}
-
-// sizeOneStore is the size command without --store.
+// sizeOneStore is the size command without --store. It measures today's store, or else the default one.
 func (o *options) sizeOneStore(ctx context.Context, cfg size.Config, out io.Writer) error {
-	cfg.Store = o.storeToMeasure(ctx, cfg)
+	cfg.Store = registry.OfToday(&cfg.Requirements.Today).Name
 	stores, err := openStores([]model.StoreID{{Name: cfg.Store}})
 	if err != nil {
 		return err
 	}
+	if s := stores[0]; !store.Testable(s) || len(cfg.Devices) > 0 && !s.Traits().Storage.Flash {
+		return command.Usagef("size cannot measure today's store, %s, as requested: --store %s,%s compares it with a measured Headroom cluster",
+			model.StoreID{Name: cfg.Store}.Title(), cfg.Store, model.DefaultStore)
+	}
 	o.dropImpossibleZoneFailure(cfg.Requirements, stores)
 	o.warnUnusedSettings(stores, cfg.Requirements)
-	if len(cfg.Devices) == 0 && cfg.Store == "" && analysis.PrefersFlash(ctx, plan.Input{Requirements: cfg.Requirements}) {
-		cfg.Devices = []string{"dram", "file"}
-		if err := size.Check(ctx, cfg); err != nil {
-			cfg.Devices = nil
-			o.warn(fmt.Sprintf("flash would be cheaper, but only memory is measured: %v", err))
-		}
-	}
 	r, err := size.Run(ctx, cfg)
 	if err != nil {
 		return err

@@ -81,9 +81,6 @@ func (o *options) storeInputs(needs ...*requirements.Requirements) ([]plan.Input
 				in.Model, ids[i].Name, used = m, name, true
 			}
 		}
-		if !used && o.flags.Lookup("store") == nil {
-			return nil, command.Usagef("the model describes %s, but this command supports only %s", m.StoreID().Title(), ids[0].Title())
-		}
 		if !used {
 			return nil, command.Usagef("the model %s describes %s, which --store does not list", path, name)
 		}
@@ -126,10 +123,14 @@ func (o *options) adaptToStores(list []plan.Input, ids []model.StoreID, needs []
 	o.warnUnusedSettings(stores, needs...)
 	if !slices.ContainsFunc(stores, func(s store.Store) bool { return s.Traits().Storage.Flash }) {
 		o.warnUnusedFlags("the selected stores keep all data in memory", "device")
-	} else if !slices.ContainsFunc(needs, (*requirements.Requirements).OnFlash) {
+	} else if !slices.ContainsFunc(needs, mayUseFlash) {
 		o.warnUnusedFlags("all records are in memory; add --set storage=flash to put them on the device", "device")
 	}
 	return list, nil
+}
+
+func mayUseFlash(r *requirements.Requirements) bool {
+	return r.OnFlash() || r.IsAssumed(&r.Namespaces[0], "storage")
 }
 
 // checkStoreLimits returns the first error of store.CheckAll.
@@ -153,20 +154,11 @@ func (o *options) singleStoreInput(needs ...*requirements.Requirements) (plan.In
 	return list[0], nil
 }
 
-// defaultStoreInput returns the input of a command that has no --store flag.
-func (o *options) defaultStoreInput(r *requirements.Requirements) (plan.Input, error) {
-	o.stores = []string{model.DefaultStore}
-	return o.singleStoreInput(r)
-}
-
 // withSameDeviceFill applies store.AtSameFill to r for the stores of the inputs.
 func withSameDeviceFill(r *requirements.Requirements, inputs ...plan.Input) *requirements.Requirements {
 	var stores []store.Store
 	for _, in := range inputs {
-		if in.Model != nil {
-			in.Store = cmp.Or(in.Store, in.Model.StoreID())
-		}
-		if s, err := in.Open(in.Store); err == nil { // planning reports the error
+		if s, err := in.Open(in.StoreID()); err == nil { // planning reports the error
 			stores = append(stores, s)
 		}
 	}

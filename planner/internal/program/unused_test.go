@@ -16,7 +16,7 @@ func TestAFlagWithoutEffectIsReported(t *testing.T) {
 	dir := t.TempDir()
 	modelFile, needs := filepath.Join(dir, "model.json"), filepath.Join(dir, "needs.yaml")
 	if err := os.WriteFile(needs,
-		[]byte("version: 1\nnamespaces: [{name: a, records: 1M, reads: 1k/s}]\ncatalog: {types: [i4i.xlarge]}\ndraws: 100\n"),
+		[]byte("version: 1\nnamespaces: [{name: a, storage: dram, records: 1M, reads: 1k/s}]\ncatalog: {types: [i4i.xlarge]}\ndraws: 100\n"),
 		0o644); err != nil {
 		t.Fatal(err)
 	}

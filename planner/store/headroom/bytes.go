@@ -51,16 +51,6 @@ func slotBytes(n int) int {
 	return (n + eighth - 1) / eighth * eighth
 }
 
-// partitionIndexBytes returns the size of the primary index for one replica of a partition: an entry
-// for each record, the hash table, and one dictionary row.
-func partitionIndexBytes(records int) int {
-	if records <= 0 {
-		return 0
-	}
-	b := min(max(bits.Len(uint(records-1)/maxTableLoad), tableMinBits), tableMaxBits)
-	return records*indexEntryBytes + slotBytes(4<<b) + indexRowBytes
-}
-
 // clusterIndexBytes returns the expected size of the primary index for one replica of a namespace.
 // Records fall on partitions at random, so some partitions double their hash table before the average
 // partition does.

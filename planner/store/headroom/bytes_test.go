@@ -3,6 +3,7 @@ package headroom
 import (
 	"fmt"
 	"math"
+	"math/bits"
 	"testing"
 
 	"headroom/node/disk"
@@ -156,4 +157,14 @@ func TestSizesOnADevice(t *testing.T) {
 	expect.Digits(t, "block share", []float64{blockOverheadFactor(400e3 - 64), blockOverheadFactor(1<<19 - 64), blockOverheadFactor(1<<20 - 64)},
 		[]float64{1048576 / 800e3, 2, 8.0 / 7})
 	expect.Digits(t, "pages", pagesPerRead(1040), 1+1088.0/4096)
+}
+
+// partitionIndexBytes returns the size of the primary index for one replica of a partition: an entry
+// for each record, the hash table, and one dictionary row.
+func partitionIndexBytes(records int) int {
+	if records <= 0 {
+		return 0
+	}
+	b := min(max(bits.Len(uint(records-1)/maxTableLoad), tableMinBits), tableMaxBits)
+	return records*indexEntryBytes + slotBytes(4<<b) + indexRowBytes
 }

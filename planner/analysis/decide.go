@@ -1,0 +1,253 @@
+package analysis
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"headroom/planner/catalog"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
+)
+
+// A deployment is an input with one choice of storage and compression. Its planner searches the other dimensions:
+// hosting, machine type, replication factor and count.
+type deployment struct {
+	input      plan.Input
+	pl         *plan.Planner
+	prices     []catalog.Price // the price types of winners
+	winners    []plan.Choice   // see search
+	todayFlags []string        // the flags that state what is assumed about today's cluster
+}
+
+// Decide returns the input with the choices of the recommended cluster, for which Make describes that cluster.
+func Decide(ctx context.Context, input plan.Input) (plan.Input, error) {
+	d, err := decide(ctx, input)
+	if err != nil {
+		return input, err
+	}
+	return d.input, nil
+}
+
+// BestOption returns the recommendation alone. It returns nil if no cluster is feasible or the input is invalid.
+func BestOption(ctx context.Context, input plan.Input) *planfile.PlanOption {
+	d, err := decide(ctx, input)
+	if err != nil {
+		return nil
+	}
+	return d.option(ctx, len(d.prices)-1)
+}
+
+// decide is the search behind every command. It returns the deployment of today's cluster if that can meet the
+// requirements, and otherwise the first one that is nearly as cheap as any. Without a budget it compares on-demand
+// prices, because a discount could otherwise change the storage and, as a result, the cloud. prices are the price types
+// that the caller needs, if not the stated one.
+func decide(ctx context.Context, input plan.Input, prices ...catalog.Price) (*deployment, error) {
+	list, err := listDeployments(input, prices)
+	if err != nil {
+		return nil, err
+	}
+	if d := todaysDeployment(list); d != nil && (len(list) == 1 || d.option(ctx, 0) != nil) {
+		return d, nil
+	}
+	if len(list) == 1 {
+		return list[0], nil
+	}
+	var options []planfile.PlanOption
+	for _, d := range list {
+		options = append(options, *cmp.Or(d.option(ctx, 0), &planfile.PlanOption{Obstacle: planfile.Insufficient}))
+	}
+	best := planfile.Choose(options)
+	if best < 0 && input.Requirements.Budget.P50 > 0 { // explain the deployment that needs the lowest budget
+		d, err := decide(ctx, variant{Input: input}.with("budget-usd-per-hour=0").Input)
+		best = slices.IndexFunc(list, func(o *deployment) bool {
+			return err == nil && o.input.Requirements.Chosen == d.input.Requirements.Chosen
+		})
+	}
+	return list[max(best, 0)], ctx.Err()
+}
+
+// listDeployments returns the deployments that the input allows, the simplest first.
+func listDeployments(input plan.Input, prices []catalog.Price) ([]*deployment, error) {
+	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
+	first, err := newDeployment(input, prices)
+	if err != nil {
+		return nil, err
+	}
+	r, list := input.Requirements, []*deployment{first}
+	storage, compression := openChoices(r, first.pl.Store)
+	for _, c := range []requirements.Choices{{Dictionary: true}, {Flash: true}, {Flash: true, Dictionary: true}} {
+		if r.Chosen != (requirements.Choices{}) || c.Dictionary && !compression || c.Flash && (!storage || needsMemoryLatency(first.pl)) {
+			continue
+		}
+		input.Requirements = r.Clone()
+		input.Requirements.Chosen = c
+		if d, err := newDeployment(input, prices); err == nil { // the selected types may exist for one storage only
+			list = append(list, d)
+		}
+	}
+	return list, nil
+}
+
+func newDeployment(input plan.Input, prices []catalog.Price) (*deployment, error) {
+	if r := input.Requirements; len(prices) == 0 && r.Budget.P50 > 0 {
+		prices = []catalog.Price{r.Price}
+	} else if len(prices) == 0 {
+		prices = slices.Compact([]catalog.Price{catalog.OnDemand, r.Price})
+	}
+	pl, err := plan.New(input)
+	return &deployment{input: input, pl: pl, prices: prices}, err
+}
+
+// openChoices reports which choices the requirements leave to the planner. Storage is stated if any namespace states it.
+func openChoices(r *requirements.Requirements, s store.Store) (storage, compression bool) {
+	storage = s.Traits().Storage.Flash
+	for i := range r.Namespaces {
+		n := &r.Namespaces[i]
+		storage = storage && !n.Flash && r.IsAssumed(n, "storage")
+		compression = compression || store.HasDictionary(s) && n.MayChooseDictionary()
+	}
+	return storage, compression
+}
+
+// minFlashP99 is the lowest latency target, in seconds, for which flash is recommended without a measurement.
+const minFlashP99 = 5e-3
+
+// needsMemoryLatency reports whether a latency target is tight, and the model cannot check it for a device.
+func needsMemoryLatency(pl *plan.Planner) bool {
+	t := &pl.Req.Targets
+	device, _ := pl.Model.PlanDevice()
+	return (device == "" || !pl.Model.Latency()) && slices.ContainsFunc([]float64{t.ReadP99, t.WriteP99, t.DegradedReadP99, t.DegradedWriteP99},
+		func(target float64) bool { return target > 0 && target < minFlashP99 })
+}
+
+// search returns, for each of d.prices, the recommended choice or else the nearest miss. Plain machines stand in for a
+// managed service that cannot meet the requirements.
+func (d *deployment) search(ctx context.Context) []plan.Choice {
+	if d.winners != nil {
+		return d.winners
+	}
+	list := d.pl.BestByPrice(ctx, d.prices)
+	if other := d.pl.OtherHosting(); other != nil && len(list) > 0 && !list[0].Feasible && list[0].Kind.Managed() {
+		list = other.BestByPrice(ctx, d.prices)
+	}
+	existing := evaluateExistingCluster(d.pl)
+	for i := range list {
+		list[i] = *cmp.Or(d.pl.PreferExisting(existing, &list[i], d.prices[i]), &list[i])
+	}
+	d.winners = list
+	return list
+}
+
+// option returns the recommendation for the i-th price type, or nil if no cluster is feasible.
+func (d *deployment) option(ctx context.Context, i int) *planfile.PlanOption {
+	if list := d.search(ctx); i < len(list) && list[i].Feasible {
+		return new(newOption(d.pl, planfile.OptionPlanned, &list[i]))
+	}
+	return nil
+}
+
+// todaysDeployment returns the deployment of today's cluster, or nil if no cluster of the planned store runs. What the
+// requirements do not say about a running cluster is taken to be the simplest configuration that suffices. If none
+// does, the cluster is on flash if its replicas exceed its memory.
+func todaysDeployment(list []*deployment) *deployment {
+	pl := list[0].pl
+	t, k := &pl.Today, cmp.Or(pl.TodayType, &catalog.Type{})
+	if t.Servers == 0 || pl.TodayStore == nil || pl.TodayStore.ID().Name != pl.Store.ID().Name {
+		return nil
+	}
+	data, _ := pl.Req.Volume()
+	mustUseFlash := k.Volume != nil || k.Devices > 0 && data*float64(cmp.Or(t.Copies, pl.Req.Redundancy.Copies[0])) > k.RAMBytes*float64(t.Servers)
+	var fallback *deployment
+	for _, d := range list {
+		c := d.input.Requirements.Chosen
+		if c.Flash && k.Devices == 0 || c.Dictionary && t.Watched > 0 || k.Volume != nil && !d.pl.Req.OnFlash() {
+			continue
+		}
+		if running := d.withSufficientLayout(); running != nil {
+			if d != list[0] {
+				running.todayFlags = append(choiceFlags(d.input, d.pl), running.todayFlags...)
+			}
+			return running
+		}
+		if fallback == nil || c.Flash && mustUseFlash && !fallback.pl.Req.OnFlash() {
+			fallback = d
+		}
+	}
+	return fallback
+}
+
+// withSufficientLayout returns d with a replication factor and shards for which today's cluster meets the
+// requirements, or nil. It changes only what is neither stated nor observed.
+func (d *deployment) withSufficientLayout() *deployment {
+	t := &d.pl.Today
+	if d.pl.Existing().Feasible {
+		return d
+	}
+	for _, copies := range d.pl.Req.Redundancy.Copies {
+		if t.Watched > 0 || t.Copies > 0 && t.Copies != copies {
+			continue
+		}
+		other := d.withToday(copies, t.Shards)
+		if e := other.pl.Existing(); !e.Feasible && e.Resized != nil && t.Shards == 0 { // try the shards of a new cluster
+			other = d.withToday(copies, len(other.pl.Shapes.Of(e.Resized.Layout).Placement))
+		}
+		if other.pl.Existing().Feasible {
+			return other
+		}
+	}
+	return nil
+}
+
+// withToday returns d with an assumed replication factor and number of shards of today's cluster.
+func (d *deployment) withToday(copies, shards int) *deployment {
+	input := d.input
+	input.Requirements = input.Requirements.Clone()
+	input.Requirements.Today.Copies, input.Requirements.Today.Shards = copies, shards
+	other, err := newDeployment(input, d.prices)
+	if err != nil {
+		return d
+	}
+	if copies != cmp.Or(d.pl.Today.Copies, d.pl.Req.Redundancy.Copies[0]) {
+		other.todayFlags = []string{"--set", fmt.Sprint("today.replication-factor=", copies)}
+	}
+	if shards != d.pl.Today.Shards {
+		other.todayFlags = append(other.todayFlags, "--set", fmt.Sprint("today.shards=", shards))
+	}
+	return other
+}
+
+// choiceFlags returns the flags that state the storage and compression of pl, as far as input leaves them open.
+func choiceFlags(input plan.Input, pl *plan.Planner) []string {
+	v := variant{Input: input}
+	storage, compression := openChoices(input.Requirements, pl.Store)
+	if storage {
+		v = v.withStorage(pl.Req.OnFlash())
+	}
+	if compression {
+		v = v.withCompression(input.Requirements.Chosen.Dictionary, (*requirements.Namespace).MayChooseDictionary)
+	}
+	return v.flags
+}
+
+// decideOnType returns the planner with which plan would search one machine type. A type that the catalogs lack gets
+// the choices of the whole search.
+func decideOnType(ctx context.Context, input plan.Input, name string) (*plan.Planner, error) {
+	own := input
+	own.Requirements = input.Requirements.Clone()
+	own.Requirements.Types, own.Requirements.Provider, own.Requirements.Budget = []string{name}, "", model.Point(0)
+	if d, err := decide(ctx, own); err == nil {
+		input.Requirements = input.Requirements.Clone()
+		input.Requirements.Chosen = d.input.Requirements.Chosen
+		return plan.New(input)
+	}
+	d, err := decide(ctx, input)
+	if err != nil {
+		return nil, err
+	}
+	return d.pl, nil
+}

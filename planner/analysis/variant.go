@@ -1,0 +1,75 @@
+package analysis
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+)
+
+// variant is a changed input, with the command-line flags that make the same change.
+type variant struct {
+	plan.Input
+	flags   []string
+	invalid bool // the change contradicts other requirements
+}
+
+// onSameCloud restricts an input to the cloud of o, so that an alternative differs from o in one respect only.
+func onSameCloud(input plan.Input, o *planfile.PlanOption) variant {
+	v, r := variant{Input: input}, input.Requirements
+	if o.Provider != "" && o.Provider != r.Provider && r.Region == "" {
+		v.Requirements = r.Clone()
+		v.Requirements.Provider = o.Provider
+		if r.Provider != "" || r.Today.Type == "" || len(r.Types) > 0 { // otherwise today's type implies the cloud
+			v.flags = []string{"--provider", o.Provider}
+		}
+	}
+	return v
+}
+
+// with returns a copy of v with a setting applied, as --set does.
+func (v variant) with(setting string) variant {
+	v.Requirements = v.Requirements.Clone()
+	v.invalid = v.Requirements.Set(setting) != nil || v.invalid
+	v.flags = slices.Concat(v.flags, []string{"--set", setting})
+	return v
+}
+
+// withEach applies a setting to the selected namespaces, or once if its key is a top-level key.
+func (v variant) withEach(setting string, selects func(*requirements.Namespace) bool) variant {
+	key, _, _ := strings.Cut(setting, "=")
+	if !requirements.IsNamespaceKey(key) {
+		return v.with(setting)
+	}
+	for _, n := range v.Requirements.Namespaces {
+		if selects(&n) && len(v.Requirements.Namespaces) == 1 {
+			v = v.with(setting)
+		} else if selects(&n) {
+			v = v.with(n.Name + "." + setting)
+		}
+	}
+	return v
+}
+
+// withStorage puts all namespaces on flash or in memory.
+func (v variant) withStorage(flash bool) variant {
+	return v.withEach(map[bool]string{false: "storage=dram", true: "storage=flash"}[flash], func(*requirements.Namespace) bool { return true })
+}
+
+// withCompression switches the dictionary of the selected namespaces on or off.
+func (v variant) withCompression(on bool, selects func(*requirements.Namespace) bool) variant {
+	return v.withEach(map[bool]string{false: "compression=none", true: "compression=dictionary"}[on], selects)
+}
+
+// options returns the recommendation for the variant as a row of the table, or nothing if there is none.
+func (v variant) options(ctx context.Context, kind planfile.OptionKind, obstacle planfile.Obstacle) []planfile.PlanOption {
+	o := BestOption(ctx, v.Input)
+	if v.invalid || o == nil {
+		return nil
+	}
+	o.Kind, o.Obstacle, o.Flags = kind, obstacle, v.flags
+	return []planfile.PlanOption{*o}
+}

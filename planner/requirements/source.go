@@ -1,0 +1,95 @@
+package requirements
+
+import (
+	"cmp"
+	"math"
+	"strings"
+)
+
+// Source says where the value of a key comes from.
+type Source string
+
+// The sources of a value.
+const (
+	SourceStated   Source = "stated"   // a file or a flag gives it
+	SourceObserved Source = "observed" // it was read from a running system
+	SourceAssumed  Source = "assumed"  // it is a default, or the planner may choose it
+)
+
+// Source returns the source of a top-level key, or of NAMESPACE.KEY.
+func (r *Requirements) Source(key string) Source {
+	if r.Sources == nil {
+		return SourceStated
+	}
+	return cmp.Or(r.Sources[key], SourceAssumed)
+}
+
+// IsAssumed reports whether the value of a key is a default. n is nil for a top-level key.
+func (r *Requirements) IsAssumed(n *Namespace, key string) bool {
+	if n == nil {
+		return r.Source(key) == SourceAssumed
+	}
+	return r.IsAssumed(nil, n.Name+"."+key) && (key != "value-size" || r.IsAssumed(n, "value-sizes"))
+}
+
+// MarkStated records that a key has a value which the planner must not change.
+func (r *Requirements) MarkStated(key string) {
+	if r.Sources != nil {
+		r.Sources[key] = SourceStated
+	}
+}
+
+// markObserved changes the source of the keys that an observation writes, if the file is one.
+func (r *Requirements) markObserved() {
+	for key := range r.Sources {
+		section, _, _ := strings.Cut(key, ".")
+		for i := range r.Namespaces {
+			if r.Today.Watched > 0 && (section == "today" || strings.HasPrefix(key, r.Namespaces[i].Name+".")) {
+				r.Sources[key] = SourceObserved
+			}
+		}
+	}
+}
+
+// SpreadAssumedSizes replaces each assumed value size with sizes from 60 to 140 % of it. A single size would lie on one
+// side of the size classes of an allocator, and favor some stores by chance.
+func (r *Requirements) SpreadAssumedSizes() {
+	const steps = 4
+	for i := range r.Namespaces {
+		n := &r.Namespaces[i]
+		if !r.IsAssumed(n, "value-size") || len(n.ValueSizes) > 0 {
+			continue
+		}
+		for step := -steps; step <= steps; step++ {
+			bytes := n.ValueBytes.P50 + float64(step)*math.Floor(n.ValueBytes.P50/10)
+			n.ValueSizes = append(n.ValueSizes, SizeShare{bytes, 1.0 / (2*steps + 1)})
+		}
+	}
+}
+
+// Reopen takes the requirements of a stored plan, and undoes the planner's choices for the keys that are not among
+// the sources. Plans without sources keep their choices.
+func (r *Requirements) Reopen(sources map[string]Source) {
+	r.Sources = sources
+	for i := range r.Namespaces {
+		n := &r.Namespaces[i]
+		n.Flash = n.Flash && !r.IsAssumed(n, "storage")
+		if r.IsAssumed(n, "compression") {
+			n.Compression = ""
+		}
+		if r.IsAssumed(n, "value-size") {
+			n.ValueSizes = nil
+		}
+	}
+	if r.IsAssumed(nil, KeyCopies) {
+		r.Redundancy.Copies = Defaults().Redundancy.Copies
+	}
+	for key, count := range map[string]*int{"today.shards": &r.Today.Shards, "today.replication-factor": &r.Today.Copies} {
+		if r.IsAssumed(nil, key) {
+			*count = 0
+		}
+	}
+}
+
+// KeyCopies is the key of Redundancy.Copies.
+const KeyCopies = "redundancy.replication-factor"
