@@ -121,8 +121,9 @@ const minFlashP99 = 5e-3
 func needsMemoryLatency(pl *plan.Planner) bool {
 	t := &pl.Req.Targets
 	device, _ := pl.Model.PlanDevice()
-	return (device == "" || !pl.Model.Latency()) && slices.ContainsFunc([]float64{t.ReadP99, t.WriteP99, t.DegradedReadP99, t.DegradedWriteP99},
-		func(target float64) bool { return target > 0 && target < minFlashP99 })
+	isTight := func(target float64) bool { return target > 0 && target < minFlashP99 }
+	targets := []float64{t.ReadP99, t.WriteP99, t.DegradedReadP99, t.DegradedWriteP99}
+	return (device == "" || !pl.Model.Latency()) && slices.ContainsFunc(targets, isTight)
 }
 
 // search returns, for each of d.prices, the recommended choice or else the nearest miss. Plain machines stand in for a
@@ -161,7 +162,7 @@ func todaysDeployment(list []*deployment) *deployment {
 		return nil
 	}
 	data, _ := pl.Req.Volume()
-	mustUseFlash := k.Volume != nil || k.Devices > 0 && data*float64(cmp.Or(t.Copies, pl.Req.Redundancy.Copies[0])) > k.RAMBytes*float64(t.Servers)
+	exceedsMemory := data*float64(cmp.Or(t.Copies, pl.Req.Redundancy.Copies[0])) > k.RAMBytes*float64(t.Servers)
 	var fallback *deployment
 	for _, d := range list {
 		c := d.input.Requirements.Chosen
@@ -174,7 +175,7 @@ func todaysDeployment(list []*deployment) *deployment {
 			}
 			return running
 		}
-		if fallback == nil || c.Flash && mustUseFlash && !fallback.pl.Req.OnFlash() {
+		if fallback == nil || c.Flash && exceedsMemory && !fallback.pl.Req.OnFlash() {
 			fallback = d
 		}
 	}

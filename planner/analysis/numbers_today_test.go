@@ -263,7 +263,7 @@ func TestTodaysClusterIsOnFlashIfItsReplicasExceedItsMemory(t *testing.T) {
 		t.Helper()
 		in := memoryBound(t, 0, append(sets, "key-bytes=48", "today.store=aerospike", "today.type=box", "today.servers=4")...)
 		k := &in.Types[0]
-		k.RAMBytes, k.Devices, k.DeviceBytes = ramBytes, devices, 1e9 // too small, so that neither storage suffices
+		k.RAMBytes, k.Devices, k.DeviceBytes = ramBytes, devices, ramBytes // too small, so that neither storage suffices
 		in.Store = in.Requirements.Today.Store
 		decided, err := analysis.Decide(t.Context(), in)
 		if got := decided.Requirements.Chosen.Flash; got != want || err != nil {

@@ -52,7 +52,8 @@ func listOptions(pl *plan.Planner, choices []plan.Choice, today *planfile.PlanOp
 		}
 		o.Flags = append(o.Flags, flags...)
 		if red := &pl.Req.Redundancy; len(red.Copies)*len(red.Racks) > 1 {
-			o.Flags = append(o.Flags, "--set", fmt.Sprint(requirements.KeyCopies, "=", o.Copies), "--set", fmt.Sprint("redundancy.zones=", o.Racks))
+			o.Flags = append(o.Flags, "--set", fmt.Sprint(requirements.KeyCopies, "=", o.Copies),
+				"--set", fmt.Sprint("redundancy.zones=", o.Racks))
 		}
 		list = append(list, o)
 	}

@@ -23,7 +23,8 @@ func Recommend(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 		return nil, err
 	}
 	p, err := d.describe(ctx, func(best *planfile.PlanOption) []planfile.PlanOption {
-		return slices.Concat(d.otherStorageOption(ctx, input, best), RelatedOptions(ctx, input, best), d.otherStoreOptions(ctx, input, best))
+		return slices.Concat(d.otherStorageOption(ctx, input, best), RelatedOptions(ctx, input, best),
+			d.otherStoreOptions(ctx, input, best))
 	})
 	if err == nil && p.Answer != nil {
 		p.Guesses = DecisiveGuesses(ctx, input, &p.Options[0])
@@ -44,12 +45,9 @@ func (d *deployment) otherStorageOption(ctx context.Context, input plan.Input, b
 	return list
 }
 
-// referenceStore is the store that a reader who has chosen none would otherwise buy.
-const referenceStore = "valkey"
-
 // otherStoreOptions returns the options of other stores that are clearly cheaper than best. It tries the stores with
 // the same protocol as today's store, and the stores that can keep the records on flash. If the user chose no store,
-// it tries one store of each family, and returns referenceStore at any price. It skips stores that may need a paid
+// it tries one store of each family, and returns the reference store at any price. It skips stores that may need a paid
 // license or lack the replicas of best.
 func (d *deployment) otherStoreOptions(ctx context.Context, input plan.Input, best *planfile.PlanOption) (list []planfile.PlanOption) {
 	all, pl := input.AllStores(), d.pl
@@ -77,7 +75,8 @@ func (d *deployment) otherStoreOptions(ctx context.Context, input plan.Input, be
 		}
 	}
 	return slices.DeleteFunc(list, func(o planfile.PlanOption) bool {
-		return best.CloseTo(&o) && (o.Obstacle != planfile.OtherStore || o.Store.Name != referenceStore)
+		s, err := input.Open(o.Store)
+		return best.CloseTo(&o) && (o.Obstacle != planfile.OtherStore || err != nil || !s.Traits().Reference)
 	})
 }
 

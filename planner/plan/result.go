@@ -36,7 +36,8 @@ func (pl *Planner) Result(c *Choice) planfile.Candidate {
 		return out // a rule rejected the choice before any evaluation
 	}
 	state, resource, use := c.Loads.Worst()
-	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use), Limit: pl.limitOf(c, resource)}
+	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use)}
+	out.Binding.Limit = pl.limitOf(c, resource)
 	out.BytesPerNode = c.Loads.storedBytes
 	out.DeviceBytesPerNode = c.Loads.onDeviceBytes
 	out.DriveWrites = c.Loads.Wear

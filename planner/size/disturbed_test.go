@@ -28,7 +28,7 @@ func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := config(t)
 			cfg.Requirements = parse(t, "- {name: a, records: 1M, reads: 1k/s}\ntargets: {read-p99: 10ms}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
-			cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
+			cfg.Type = "i4i.xlarge"
 			j, err := prepareJob(t.Context(), cfg)
 			if err != nil {
 				t.Fatal(err)
@@ -66,7 +66,7 @@ func TestOnlyADisturbanceOfTheBottleneckMovesTheAnswer(t *testing.T) {
 	f := func(namespace string, disturbed quantities, moves bool) {
 		t.Helper()
 		cfg := config(t)
-		cfg.Type = "i4i.xlarge"
+		cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
 		j := plannedJob(t, cfg, fitted(t), "- {name: a, "+namespace+"}\ncatalog: {types: [i4i.xlarge]}")
 		j.addDisturbance(planfile.Disturbance{Cause: result.BySteal}, disturbed)
 		if err := j.planBestAndWorstCase(t.Context()); err != nil {

@@ -28,6 +28,8 @@ type Product struct {
 	ConfigFile string
 	// Licensed reports that the store has an edition with a paid license.
 	Licensed bool
+	// Reference reports that a user who has chosen no store would otherwise buy this one.
+	Reference bool
 	// Monitoring selects how the drift command queries a running cluster.
 	Monitoring Monitoring
 }
@@ -58,6 +60,8 @@ type Replication struct {
 	Strong    bool // a namespace can be strongly consistent
 	StrongXDR bool // a strong-consistency namespace can be shipped to other clusters
 	FillDelay bool // re-replication can be postponed
+	// QuorumReads reports that a strongly consistent read waits for a quorum, as the sites command assumes.
+	QuorumReads bool
 	// SilentFailureDelay is the extra time, in seconds, to detect a lost machine compared with a crashed process,
 	// whose closed port reveals the crash. It is zero if the same timeout detects both failures.
 	SilentFailureDelay float64

@@ -60,8 +60,8 @@ func runSites(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if id := in.StoreID(); id.Name != model.DefaultStore {
-		return command.Usagef("sites cannot plan %s; --store %s plans Headroom clusters instead", id.Title(), model.DefaultStore)
+	if s, err := in.Open(in.StoreID()); err == nil && !s.Traits().Replication.QuorumReads {
+		return command.Usagef("sites cannot plan %s; --store %s plans Headroom clusters instead", s.ID().Title(), model.DefaultStore)
 	}
 	list, err := analysis.Span(ctx, in, sites)
 	if err != nil {

@@ -41,7 +41,7 @@ func New(string) store.Store {
 			Monitoring:  store.MetricsEndpoints,
 		},
 		Storage: store.Storage{Flash: true, Compression: []string{requirements.Dictionary}},
-		Replication: store.Replication{Sync: true, Strong: true, FillDelay: true, SilentFailureDelay: silentFailureDelay,
+		Replication: store.Replication{Sync: true, Strong: true, QuorumReads: true, FillDelay: true, SilentFailureDelay: silentFailureDelay,
 			ThrottleFloor: throttleFloor},
 		API: store.API{
 			Serves:    []requirements.Feature{requirements.Hashes},

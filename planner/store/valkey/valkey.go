@@ -67,7 +67,7 @@ func newServer(name, version, defaultVersion string) *server {
 		traits: store.Traits{
 			IgnoredKeys: []string{"set-bytes", "keep-deletes", "today.max-item-size"},
 
-			Product: store.Product{Family: RedisName, DefaultVersion: defaultVersion, ConfigFile: name + ".conf",
+			Product: store.Product{Family: RedisName, DefaultVersion: defaultVersion, ConfigFile: name + ".conf", Reference: name != RedisName,
 				Monitoring: store.InfoCommand},
 			Storage: store.Storage{StoredKeys: true, Snapshots: true, Eviction: true},
 			API:     store.API{Collections: true, Serves: builtinFeatures, ServesOwn: []requirements.Feature{requirements.Modules}},
