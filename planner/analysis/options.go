@@ -79,7 +79,7 @@ func listOptions(pl *plan.Planner, choices []plan.Choice, today *planfile.PlanOp
 		add(planfile.OptionFewerServers, c, "")
 	}
 	if c := fewestServers(best, others); c != nil {
-		add(planfile.OptionFewestServers, c, "")
+		add(planfile.OptionFewestServers, c, cloudObstacle(best, c))
 	}
 	for i := range list {
 		if o := &list[i]; o.InOtherRegion(&list[0].Offer) && o.Comparable() {

@@ -126,7 +126,7 @@ func findRemedies(ctx context.Context, input plan.Input, pl *plan.Planner) []pla
 	changes = slices.DeleteFunc(changes, func(c relaxation) bool { return !store.Reads(pl.Store, c.key) })
 	for _, c := range changes {
 		if kept, best := findStrictestValue(ctx, input, []relaxation{c}, 0); best != nil {
-			list = append(list, newRemedy(best, []relaxation{kept}))
+			list = append(list, withEnoughBudget(ctx, input, newRemedy(best, []relaxation{kept})))
 		}
 	}
 	if len(list) == 0 {
@@ -155,7 +155,7 @@ func combinedRemedy(ctx context.Context, input plan.Input, changes []relaxation)
 	if best == nil {
 		return nil
 	}
-	return []planfile.Remedy{newRemedy(best, changes)}
+	return []planfile.Remedy{withEnoughBudget(ctx, input, newRemedy(best, changes))}
 }
 
 // findStrictestValue finds the strictest value of changes[i] that allows a plan while all other changes have their most
@@ -197,6 +197,23 @@ func newRemedy(c *plan.Choice, changes []relaxation) planfile.Remedy {
 		sets = append(sets, ch.key+"="+value)
 	}
 	return planfile.Remedy{Set: sets[0], Also: sets[1:], Cluster: c.Cluster()}
+}
+
+// withEnoughBudget raises the budget of a remedy, which is its first change, until it covers the uncertain traffic too.
+func withEnoughBudget(ctx context.Context, input plan.Input, r planfile.Remedy) planfile.Remedy {
+	const key, step = "budget-usd-per-hour=", 1.03
+	v := variant{Input: input}
+	for _, setting := range r.Also {
+		v = v.with(setting)
+	}
+	for range maxDoublings {
+		usd, err := strconv.ParseFloat(strings.TrimPrefix(r.Set, key), 64)
+		if err != nil || BestOption(ctx, v.with(r.Set).Input) != nil {
+			break
+		}
+		r.Set = fmt.Sprint(key, math.Ceil(usd*step*100)/100)
+	}
+	return r
 }
 
 // bestWhenRelaxed returns the recommendation with every change at its most relaxed value, or nil if there is none.

@@ -25,6 +25,9 @@ const maxMixtureSteps = 12
 // store.Sharder are moved explicitly, so only its old and its new cluster are evaluated.
 func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) (*planfile.Replacement, error) {
 	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
+	input.Requirements = input.Requirements.Clone()
+	t := &input.Requirements.Today
+	t.Type = cmp.Or(t.Type, from.Type) // the new machines join the old ones, on their cloud
 	d, err := decide(ctx, input)
 	if err != nil {
 		return nil, err
@@ -37,8 +40,7 @@ func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) 
 	} else {
 		return nil, ctx.Err()
 	}
-	input.Requirements = input.Requirements.Clone()
-	if t := &input.Requirements.Today; t.Servers != from.Nodes || t.Type != from.Type || t.Store.Name == "" {
+	if t.Servers != from.Nodes || t.Type != from.Type || t.Store.Name == "" {
 		*t = requirements.Today{Servers: from.Nodes, Type: from.Type, Store: d.pl.Store.ID(), USD: t.USD, VCPU: t.VCPU, Memory: t.Memory}
 	}
 	old, oldErr := decideOnType(ctx, input, from.Type)

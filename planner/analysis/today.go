@@ -50,6 +50,9 @@ func evaluateToday(own, pl *plan.Planner, h *planfile.Headroom) (*plan.Existing,
 		h.Notes = append(h.Notes, planfile.Notef(planfile.CodeRequirements,
 			"Despite this spare capacity, the cluster does not meet all requirements: %s.", o.Reason))
 	}
+	if v := e.Kind.Volume; v != nil && v.Unsized && e.Checked { // no disk suffices, so its price is unknown
+		o.USDPerMonth, o.Cost = nil, nil
+	}
 	if pl.Req.Today.USD > 0 { // the price is not from a catalog
 		o.Region = ""
 	}

@@ -43,7 +43,7 @@ func Index(list []Type, name string) int {
 	for _, key := range []func(string) string{strings.TrimSpace, canonicalName} {
 		want := key(name)
 		for i := range list {
-			if t := &list[i]; key(t.Name) == want || t.Volume != nil && key(t.Machine()) == want {
+			if t := &list[i]; key(t.Name) == want || t.Volume != nil && (key(t.Machine()) == want || key(t.Machine()+anyDisk) == want) {
 				return i
 			}
 		}
@@ -60,6 +60,9 @@ func (t *Type) Match(patterns []string) bool {
 		return true
 	}
 	names := []string{normalizeName(t.Name), normalizeName(t.Machine())}
+	if t.Volume != nil {
+		names = append(names, names[1]+anyDisk)
+	}
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		if (t.Managed() || t.OnRequest()) && strings.HasPrefix(p, "*") {
 			return false
@@ -74,6 +77,9 @@ func (t *Type) Match(patterns []string) bool {
 		})
 	})
 }
+
+// anyDisk is the suffix with which a narrow table abbreviates the name of a network disk.
+const anyDisk = "+disk"
 
 // ec2NamePattern matches the family and size of an EC2 instance type.
 const ec2NamePattern = `[a-z]{1,3}-?\d[a-z0-9-]*\.(nano|micro|small|medium|large|\d*xlarge|metal)`

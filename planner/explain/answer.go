@@ -122,12 +122,12 @@ func assumedText(p *planfile.Plan) string {
 		}
 		bill := "no cluster"
 		if g.USDPerMonth != nil {
-			bill = display.Dollars(*g.USDPerMonth)
+			bill = display.Dollars(*g.USDPerMonth) + " a month"
 		}
 		list = append(list, fmt.Sprintf("%s (%s with %s)", what, bill, CommandLine(g.Flags...)))
 	}
 	if len(p.TodayAssumed) > 0 {
-		list = append(list, "today's cluster has "+CommandLine(p.TodayAssumed...))
+		list = append(list, "today's configuration ("+CommandLine(p.TodayAssumed...)+")")
 	}
 	if len(list) == 0 {
 		return ""

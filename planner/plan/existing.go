@@ -21,15 +21,23 @@ type Existing struct {
 	Resized *Choice
 }
 
-// Existing evaluates today's cluster with the planner's store. The cluster is assumed to span the required zones. Existing
-// returns nil if the requirements describe no cluster.
-func (pl *Planner) Existing() *Existing {
-	today, red := &pl.Today, &pl.Req.Redundancy
-	if today.Servers == 0 {
-		return nil
+// Existing evaluates today's cluster with the planner's store. The cluster is assumed to span the fewest of the allowed
+// numbers of zones that suffice. Existing returns nil if the requirements describe no cluster.
+func (pl *Planner) Existing() (e *Existing) {
+	for _, racks := range pl.Req.Redundancy.Racks {
+		if pl.Today.Servers == 0 || e != nil && e.Feasible {
+			break
+		}
+		if next := pl.existingIn(racks); e == nil || e.Resized == nil || next.Feasible {
+			e = next
+		}
 	}
-	t := pl.existingType()
-	l := Layout{Racks: slices.Max(red.Racks), FailNodes: red.FailNodes, FailRacks: red.FailRacks}
+	return e
+}
+
+func (pl *Planner) existingIn(racks int) *Existing {
+	today, red, t := &pl.Today, &pl.Req.Redundancy, pl.existingType()
+	l := Layout{Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks}
 	l.Copies = cmp.Or(today.Copies, red.Copies[0])
 	if today.Copies == 0 && today.Shards > 0 && t.Managed() {
 		l.Copies = max(today.Servers/red.Sites/today.Shards, 1)

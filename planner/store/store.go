@@ -205,7 +205,7 @@ func Adapt(s Store, r *requirements.Requirements) *requirements.Requirements {
 			}
 			n.Flash, n.SyncWrite = false, false
 		} else if toMemory {
-			text := fmt.Sprintf("%s: %s keeps all data in memory, so storage: flash is ignored", n.Name, title)
+			text := fmt.Sprintf("%s: %s keeps all data in memory, so storage: flash is planned as snapshots", n.Name, title)
 			if n.SyncWrite {
 				text += "; commit-to-device needs store.aof=always"
 			}

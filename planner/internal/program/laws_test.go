@@ -33,7 +33,7 @@ func randomQuestion(t *testing.T, rng *rand.Rand, store string) question {
 	pick := func(list ...string) string { return list[rng.IntN(len(list))] }
 	between := func(low, high float64) float64 { return 2 * math.Round(low*math.Pow(high/low, rng.Float64())/2) }
 	q := question{T: t, file: filepath.Join(t.TempDir(), "needs.yaml"), reads: between(2e3, 6e5), writes: between(200, 6e4)}
-	redundancy := pick("{}", "{}", "{zones: 3, fail-zones: 1}", "{replication-factor: [2, 3]}")
+	redundancy := pick("{}", "{}", "{zones: 3, fail-zones: 1}", "{replication-factor: [2, 3], zones: [1, 3]}")
 	if store == "memcached" {
 		redundancy = "{}"
 	}
@@ -67,12 +67,12 @@ func (q question) ask(result any, verb string, flags ...string) bool {
 	}
 	args = append(args, flags...)
 	code, out, errs := run(q.T, append(args, "--json")...)
-	if code == 0 {
+	if code != 0 && code != command.Missed {
+		q.Errorf("%v: exit code %d: %s", args, code, errs)
+	} else if out != "" {
 		if err := json.Unmarshal([]byte(out), result); err != nil {
 			q.Fatal(err)
 		}
-	} else if code != command.Missed {
-		q.Errorf("%v: exit code %d: %s", args, code, errs)
 	}
 	q.checkAdvice(verb, errs)
 	return code == 0
@@ -96,7 +96,7 @@ func purchase(a *planfile.Answer) string {
 // wantAnswer checks the recommendation of plan with more flags, and returns it.
 func (q question) wantAnswer(what, want string, flags ...string) *planfile.PlanOption {
 	q.Helper()
-	p := planfile.Plan{Options: make([]planfile.PlanOption, 1)}
+	p := planfile.Plan{Options: make([]planfile.PlanOption, 1)} // an infeasible plan has no options
 	q.ask(&p, "plan", flags...)
 	if got := purchase(&p.Options[0].Answer); !strings.HasSuffix(got, want) {
 		q.Errorf("%s is %s, but plan %v recommends %s", what, want, flags, got)
@@ -145,6 +145,11 @@ func checkLaws(q question, rng *rand.Rand) (feasible bool) {
 		q.Error("no row is a Valkey cluster")
 	}
 	checkRecommendedCluster(q, best)
+	var poor planfile.Plan
+	q.ask(&poor, "plan", "--set", "budget-usd-per-hour=0.01")
+	if len(poor.Remedies) == 0 || !q.ask(new(planfile.Plan), "plan", "--set", poor.Remedies[0].Set) {
+		q.Errorf("the remedies for a low budget allow no plan: %+v", poor.Remedies)
+	}
 	for range 2 {
 		s := p.Scenarios[rng.IntN(len(p.Scenarios))]
 		flags := []string{"--provider", best.Provider, "--reads", fmt.Sprintf("%.0f/s", q.reads*s.Load),
@@ -197,7 +202,7 @@ func TestCommandsAdviseOnlyTheirOwnFlags(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, line := range []string{"plan", "whatif --set reads=2k/s", "replace", "replace --to 3xcache.r7g.large", "sites --rtt a-b=1ms",
-			"reverse --nodes 4 --type cache.r7g.large", "fleet --nodes 4 --type r7g.large"} {
+			"reverse --nodes 4 --type cache.r7g.large", "fleet --nodes 4 --type r7g.large --set catalog.region=eu-central-1"} {
 			args := strings.Fields(line)
 			_, out, errs := run(t, append(args, file)...)
 			question{T: t}.checkAdvice(args[0], out+errs)
@@ -238,6 +243,8 @@ func TestFlagsStateWhatWouldBeAssumed(t *testing.T) {
 	if text, _ := os.ReadFile(report); !strings.Contains(string(text), "it depends on the assumed value size") || strings.Contains(string(text), "% confidence") {
 		t.Errorf("the report's confidence ignores the value size:\n%s", text)
 	}
+	exit(0, "to 2 x cache.", "replace", "local", "--store", "valkey", "--from", "4xcache.r6g.large", "--set", "draws=100")
+	exit(0, "on network disk", "reverse", "carts", "--type", "n4-standard-2+disk", "--nodes", "7", "--set", "draws=100")
 	exit(2, "not .pdf", "plan", "--data", "1GB", "-o", filepath.Join(t.TempDir(), "report.pdf"))
 	exit(2, "two of the three", "plan", "--data", "1GB", "--keys", "1M", "--value-size", "1kB")
 	exit(0, "replication factor 1", "plan", "--data", "10GB", "--store", "memcached", "--set", "catalog.types=r7g.*")

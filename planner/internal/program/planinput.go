@@ -42,13 +42,13 @@ func addWorkloadFlags(o *options, f *pflag.FlagSet) {
 	command.Var(f, &o.outline.Reads, "reads", "", "`RATE` of reads, such as 160k/s", parseRate)
 	command.Var(f, &o.outline.Writes, "writes", "", "`RATE` of writes, such as 20k/s", parseRate)
 	command.Var(f, &o.outline.ValueSize, "value-size", "", "size of one value (default: as in the requirements, or 1KiB)", parseSize)
-	command.Var(f, &o.outline.Keys, "keys", "", "`NUMBER` of keys, such as 200M", command.Between(units.ParseCount, 1, math.MaxInt64))
+	command.Var(f, &o.outline.Keys, "keys", "", "the `NUMBER` of keys, such as 200M", command.Between(units.ParseCount, 1, math.MaxInt64))
 	f.Func("peak", "`FACTOR` by which the peak load exceeds the given rates, such as 2 (default 1)", func(text string) error {
 		o.outline.Peak = strings.TrimSuffix(text, "x")
 		return nil
 	})
 	f.StringVar(&o.outline.Growth, "growth", "", "`SHARE` by which data and load grow each month, such as 3%")
-	f.Func("today", "the cluster that runs --store today, as `NxTYPE`, such as 6xcache.r6g.2xlarge", machinesFlagParser(&o.today))
+	f.Func("today", "the cluster that runs today, as `NxTYPE`, such as 6xcache.r6g.2xlarge", machinesFlagParser(&o.today))
 	command.Var(f, &o.outline.Zones, "zones", "", "use `N` zones, and survive the loss of one if the store can",
 		func(text string) (int, error) {
 			n, err := command.Between(units.ParseCount, 1, requirements.MaxNodes)(text)
@@ -63,6 +63,9 @@ func (o *options) todaySettings(r *requirements.Requirements) []string {
 		return nil
 	}
 	list := []string{fmt.Sprint("today.servers=", o.today.Nodes), "today.type=" + o.today.Type}
+	if r.Today.Servers > 0 && r.Today.Servers != o.today.Nodes { // the layout is that of another cluster
+		r.Today.Shards, r.Today.Copies = 0, 0
+	}
 	if r.Today.Store.Name != "" || requirements.HasSetting(o.overrides, "today.store") {
 		return list
 	}
