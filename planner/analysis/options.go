@@ -41,7 +41,9 @@ func recordStorage(pl *plan.Planner, t *catalog.Type) planfile.RecordStorage {
 // listOptions returns the options that one search yields, the recommended one first. choices start with the
 // recommendation, and hosting is the best choice of pl.OtherHosting. today and hosting may be nil. flags state the
 // storage and compression of pl.
-func listOptions(pl *plan.Planner, choices []plan.Choice, today *planfile.PlanOption, hosting *plan.Choice, flags []string) []planfile.PlanOption {
+func listOptions(
+	pl *plan.Planner, choices []plan.Choice, today *planfile.PlanOption, hosting *plan.Choice, flags []string,
+) []planfile.PlanOption {
 	best := &choices[0]
 	list := []planfile.PlanOption{newOption(pl, planfile.OptionPlanned, best)}
 	add := func(kind planfile.OptionKind, c *plan.Choice, obstacle planfile.Obstacle) {

@@ -40,9 +40,11 @@ func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) 
 	} else {
 		return nil, ctx.Err()
 	}
-	if t.Servers != from.Nodes || t.Type != from.Type || t.Store.Name == "" {
-		*t = requirements.Today{Servers: from.Nodes, Type: from.Type, Store: d.pl.Store.ID(), USD: t.USD, VCPU: t.VCPU, Memory: t.Memory}
+	if t.Type != from.Type {
+		*t = requirements.Today{Type: from.Type}
 	}
+	t.USD *= float64(from.Nodes) / float64(cmp.Or(t.Servers, from.Nodes))
+	t.Servers, t.Store = from.Nodes, d.pl.Store.ID()
 	old, oldErr := decideOnType(ctx, input, from.Type)
 	if err := cmp.Or(err, oldErr); err != nil {
 		return nil, err
