@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/types"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -88,7 +89,11 @@ func TestReferenceOfJSONDocuments(t *testing.T) {
 	}
 	for _, d := range jsonDocuments {
 		g := schemaGenerator{t: t, document: &d, names: map[*ast.TypeSpec]string{}}
-		checkGenerated(t, d.file(), g.generate())
+		schema := g.generate()
+		checkGenerated(t, d.file(), schema)
+		if names := goNamesIn(schema); len(names) > 0 {
+			t.Errorf("%s: the descriptions use Go names that a reader of the JSON cannot look up: %v", d.file(), names)
+		}
 		stale = slices.DeleteFunc(stale, func(name string) bool { return name == "../"+d.file() })
 	}
 	if len(stale) > 0 {
@@ -392,10 +397,10 @@ func (g *schemaGenerator) definition(p *sourcePackage, spec *ast.TypeSpec) objec
 	}
 	keys := map[string]string{}
 	if fields, ok := spec.Type.(*ast.StructType); ok {
-		keys = jsonNames(fields)
+		keys = g.namesWithEmbedded(p, fields)
 		delete(keys, name)
 	}
-	return s.withDescription(withJSONNames(commentText(spec.Doc), keys, ""))
+	return s.withDescription(p.withJSONNames(withoutSubject(commentText(spec.Doc), name), keys, ""))
 }
 
 // knownValues lists the constants of a string type. It allows other values, which later releases may add.
@@ -405,7 +410,8 @@ func knownValues(p *sourcePackage, typeName string) object {
 	p.inspect(func(n ast.Node) {
 		if v, ok := n.(*ast.ValueSpec); ok && v.Type != nil && lastName(v.Type) == typeName && len(v.Values) == 1 {
 			values = append(values, stringValue(v.Values[0]))
-			described = append(described, object{{"const", values[len(values)-1]}}.withDescription(commentText(cmp.Or(v.Comment, v.Doc))))
+			text := p.withJSONNames(withoutSubject(commentText(cmp.Or(v.Comment, v.Doc)), v.Names[0].Name), nil, "")
+			described = append(described, object{{"const", values[len(values)-1]}}.withDescription(text))
 		}
 	})
 	switch {
@@ -447,10 +453,50 @@ func (g *schemaGenerator) customSchema(p *sourcePackage, name string) object {
 				columns = append(columns, member{column, []object{ofType("number").orNull(), ofType("string")}[i]})
 			}
 		}
+		for i, c := range columns {
+			columns[i].value = c.value.(object).withDescription(catalogColumns[c.key])
+		}
 		return ofType("object", member{"properties", columns}).withDescription("A row of a catalog, by column. Unknown numbers are null.")
 	}
 	g.t.Fatalf("%s.%s has a MarshalJSON method: add its schema to customSchema", p.dir, name)
 	return nil
+}
+
+// catalogColumns describes the columns of a catalog. The comments of catalog.Type do not apply, because its units differ.
+var catalogColumns = map[string]string{
+	"type":                "the name of the machine type",
+	"owned":               "the operator owns the devices and pays for their wear",
+	"catalog":             "the catalog that lists the type",
+	"nvme_n":              "the number of local devices",
+	"nvme_gb":             "the capacity of each device, in 10^9 bytes",
+	"read_iops":           "4 KiB reads per second, of all local devices together",
+	"write_iops":          "writes per second, of all local devices together",
+	"net_base_gbps":       "the sustained network bandwidth in each direction, in Gbit/s",
+	"net_burst_gbps":      "the burst or best-effort network bandwidth, in Gbit/s",
+	"od_usd_h":            "US dollars an hour, on demand",
+	"ri1y_usd_h":          "US dollars an hour, reserved for one year",
+	"ri3y_usd_h":          "US dollars an hour, reserved for three years",
+	"spot_usd_h":          "US dollars an hour, as a spot machine",
+	"read_mbps":           "the read bandwidth of all local devices together, in 10^6 bytes per second",
+	"write_mbps":          "the write bandwidth of all local devices together, in 10^6 bytes per second",
+	"dwpd":                "the rated drive writes per day",
+	"cores":               "physical cores; null or 0 means as many as `vcpu`",
+	"disk_iops":           "the machine's IOPS limit for all its network disks",
+	"disk_mbps":           "the machine's bandwidth limit for all its network disks, in 10^6 bytes per second",
+	"cpu_speed":           "the speed of one vCPU while all are busy, where 1 is an AMD Milan core",
+	"act_ops":             "operations per second that all local devices together sustain in the ACT test",
+	"shards":              "the shards that a managed service runs inside a node; null or 0 means one",
+	"max_ops":             "the operations per second that a managed service publishes for a node",
+	"net_pps":             "network packets per second in each direction",
+	"reserved_memory_pct": "the memory that a managed service keeps free of data, in percent",
+	"confidence":          "measured, published, derived or uncertain",
+	"date":                `the date of the row, or "undated"`,
+	"service":             "the managed service; empty for a plain machine",
+	"engines":             `the stores that the service runs, with price factors, such as "redis valkey=0.8"; empty means all`,
+	"region":              "the region that the prices apply to",
+	"search":              `"on-request" if plans consider the type only when it is named or in use today`,
+	"ri1y_date":           "the date of `ri1y_usd_h`, if it differs from `price_date`",
+	"ri3y_date":           "the date of `ri3y_usd_h`, if it differs from `price_date`",
 }
 
 func jsonTag(f *ast.Field) string {
@@ -473,9 +519,30 @@ func jsonNames(s *ast.StructType) map[string]string {
 	return keys
 }
 
+// embeddedStruct returns the struct that a field embeds, and its package.
+func (g *schemaGenerator) embeddedStruct(p *sourcePackage, f *ast.Field) (*sourcePackage, *ast.StructType) {
+	from, spec := g.resolve(p, f.Type)
+	for lastName(spec.Type) != "" {
+		from, spec = g.resolve(from, spec.Type)
+	}
+	return from, spec.Type.(*ast.StructType)
+}
+
+// namesWithEmbedded is like jsonNames, but includes the fields of embedded structs.
+func (g *schemaGenerator) namesWithEmbedded(p *sourcePackage, s *ast.StructType) map[string]string {
+	keys := map[string]string{}
+	for _, f := range s.Fields.List {
+		if len(f.Names) == 0 && jsonTag(f) == "" {
+			maps.Copy(keys, g.namesWithEmbedded(g.embeddedStruct(p, f)))
+		}
+	}
+	maps.Copy(keys, jsonNames(s))
+	return keys
+}
+
 // properties returns the schemas of the fields of a struct, including those of embedded structs.
 func (g *schemaGenerator) properties(p *sourcePackage, s *ast.StructType) (list object) {
-	keys := jsonNames(s)
+	keys, known := jsonNames(s), g.namesWithEmbedded(p, s)
 	add := func(m member, shadows bool) {
 		if i := list.index(m.key); i < 0 {
 			list = append(list, m)
@@ -488,11 +555,7 @@ func (g *schemaGenerator) properties(p *sourcePackage, s *ast.StructType) (list 
 		key, options, _ := strings.Cut(jsonTag(f), ",")
 		above = cmp.Or(commentText(f.Doc), above)
 		if len(f.Names) == 0 && key == "" {
-			from, spec := g.resolve(p, f.Type)
-			for lastName(spec.Type) != "" {
-				from, spec = g.resolve(from, spec.Type)
-			}
-			for _, m := range g.properties(from, spec.Type.(*ast.StructType)) {
+			for _, m := range g.properties(g.embeddedStruct(p, f)) {
 				add(m, false)
 			}
 		} else if len(f.Names) == 0 && key != "-" {
@@ -506,7 +569,7 @@ func (g *schemaGenerator) properties(p *sourcePackage, s *ast.StructType) (list 
 			if f.Doc != nil || slices.Contains(wordPattern.FindAllString(above, -1), name.Name) {
 				text = strings.TrimSpace(above + " " + text)
 			}
-			add(member{keys[name.Name], g.fieldSchema(p, f.Type, options).withDescription(withJSONNames(text, keys, options))}, true)
+			add(member{keys[name.Name], g.fieldSchema(p, f.Type, options).withDescription(p.withJSONNames(text, known, options))}, true)
 		}
 	}
 	return list
@@ -531,25 +594,4 @@ func (g *schemaGenerator) fieldSchema(p *sourcePackage, e ast.Expr, options stri
 		}
 	}
 	return s
-}
-
-var wordPattern = regexp.MustCompile(`[\w.]*\w`)
-
-// withJSONNames replaces the names of Go fields in a comment with their JSON names, and nil with its form in JSON.
-func withJSONNames(text string, keys map[string]string, options string) string {
-	none := "null"
-	if strings.Contains(options, "omit") {
-		none = "absent"
-	}
-	return wordPattern.ReplaceAllStringFunc(text, func(word string) string {
-		switch {
-		case keys[word] != "":
-			return "`" + keys[word] + "`"
-		case word == "nil":
-			return none
-		case word == "Nil":
-			return strings.ToUpper(none[:1]) + none[1:]
-		}
-		return word
-	})
 }

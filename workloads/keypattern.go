@@ -12,14 +12,14 @@ import (
 // be stored with the data.
 type KeyPattern struct {
 	Numbers []NumberRange `json:"numbers,omitempty"`
-	Parts   []KeyPart     `json:"parts"`
+	Parts   []KeyPart     `json:"parts"` // the parts of a name, in order
 }
 
 // NumberRange holds Count consecutive numbers, starting at First.
 type NumberRange struct {
 	First  int64 `json:"first"`
 	Count  int64 `json:"count"`
-	Digits int   `json:"digits,omitempty"`
+	Digits int   `json:"digits,omitempty"` // the width to which a number is padded with zeros
 }
 
 // KeyPart is literal text, or a number from one of the pattern's ranges.

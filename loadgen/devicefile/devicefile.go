@@ -28,44 +28,45 @@ const (
 
 // Document is the content of the file. The document of a set of devices has Devices, and no measurements of its own.
 type Document struct {
-	Format     string           `json:"format"` // the constant Format
-	ID         string           `json:"id"`
-	Command    address.Words    `json:"command"`
-	Started    time.Time        `json:"started"`
-	Path       string           `json:"path"`
-	Class      class.Class      `json:"class"`
-	ClassWhy   string           `json:"class_why"`
-	Facts      class.Facts      `json:"facts"`
-	SizeBytes  int64            `json:"size_bytes"`
-	Rate       float64          `json:"rate_ops_per_s"` // the rate of each device
-	ACTX       *float64         `json:"act_x"`          // the rate as a multiple of ACT's unit; null if the load is not ACT's
+	Format    string        `json:"format"` // always "headroom-device/1"
+	ID        string        `json:"id"`
+	Command   address.Words `json:"command"` // the command line
+	Started   time.Time     `json:"started"`
+	Path      string        `json:"path"`
+	Class     class.Class   `json:"class"`
+	ClassWhy  string        `json:"class_why"` // the evidence for Class
+	Facts     class.Facts   `json:"facts"`
+	SizeBytes int64         `json:"size_bytes"`
+	Rate      float64       `json:"rate_ops_per_s"` // the rate of each device
+	// ACTX is the rate as a multiple of ACT's 1x load, 3,000 operations a second. It is null if the load is not ACT's.
+	ACTX       *float64         `json:"act_x"`
 	Load       Load             `json:"load"`
-	Limits     []string         `json:"limits"`
+	Limits     []string         `json:"limits"` // the latency limits; "5%>1ms" lets 5 % of the requests exceed 1 ms
 	Passed     bool             `json:"passed"`
 	Outcome    Outcome          `json:"outcome"` // empty in old folders
 	Cause      Cause            `json:"cause,omitempty"`
-	Stream     string           `json:"stream,omitempty"` // the stream that Cause concerns
-	Why        string           `json:"why,omitempty"`
+	Stream     string           `json:"stream,omitempty"`     // the kind of request that Cause concerns
+	Why        string           `json:"why,omitempty"`        // the reason for the outcome, in words
 	Incomplete bool             `json:"incomplete,omitempty"` // the test is in progress, or its process was killed
 	Seconds    int              `json:"measured_s"`
 	Devices    []string         `json:"devices,omitempty"` // the folders of a set's devices
 	Slices     []Slice          `json:"slices"`
-	Worst      int              `json:"worst_slice"`
-	Searched   []Step           `json:"searched"`
-	Profile    string           `json:"profile,omitempty"` // the name of a file in the run folder
-	Emulation  *emulate.Report  `json:"emulation,omitempty"`
+	Worst      int              `json:"worst_slice"`         // an index into Slices; -1 if there are none
+	Searched   []Step           `json:"searched"`            // the rates that the search tried, in order
+	Profile    string           `json:"profile,omitempty"`   // the name of a file in the run folder
+	Emulation  *emulate.Report  `json:"emulation,omitempty"` // set for an emulated device
 	Verdicts   []result.Verdict `json:"verdicts"`
 }
 
 // Load describes the requests of the final run.
 type Load struct {
-	Pattern     string  `json:"pattern"` // empty in old folders, whose load had no syncs
-	Commit      bool    `json:"commit_to_device"`
-	ReadShare   float64 `json:"read_share"`
+	Pattern     string  `json:"pattern"`          // act or engine; empty in old folders, whose load had no syncs
+	Commit      bool    `json:"commit_to_device"` // each write waits until its record is durable
+	ReadShare   float64 `json:"read_share"`       // the share of reads in the rate, from 0 to 1
 	RecordBytes int     `json:"record_bytes"`
-	ReadBytes   int     `json:"read_bytes"` // the record size, rounded up to the device's blocks
-	BlockBytes  int     `json:"block_bytes"`
-	LowWater    float64 `json:"low_water"`
+	ReadBytes   int     `json:"read_bytes"`  // the record size, rounded up to the device's blocks
+	BlockBytes  int     `json:"block_bytes"` // the size of a write block
+	LowWater    float64 `json:"low_water"`   // the share of live bytes below which a block is defragmented
 	ReadsPerS   float64 `json:"reads_per_s"`
 	BlocksPerS  float64 `json:"blocks_per_s"` // blocks filled per second; as many are read
 }
@@ -92,17 +93,18 @@ const (
 
 // Slice holds the results of one interval of the measured phase. A run passes only if every slice does.
 type Slice struct {
-	TSec    int       `json:"t_s"`
-	Seconds int       `json:"seconds"`
-	Kinds   []SliceOf `json:"kinds"` // reads, block writes and block reads, then any further streams of the load
-	// Over is the fraction of small reads that exceeded each limit, or that of record writes if it is higher.
+	TSec    int       `json:"t_s"`     // the start, in seconds since the start of the measured phase
+	Seconds int       `json:"seconds"` // the length
+	Kinds   []SliceOf `json:"kinds"`   // reads, block writes and block reads, then any further streams of the load
+	// Over is the fraction of small reads that exceeded each of the document's limits, or that of record writes if it
+	// is higher.
 	Over   []float64 `json:"over"`
 	Passed bool      `json:"passed"`
 }
 
 // SliceOf holds one slice's results for one stream.
 type SliceOf struct {
-	Kind     string             `json:"kind"`
+	Kind     string             `json:"kind"` // read, block-write, block-read, record-write or sync
 	Count    int64              `json:"count"`
 	Failed   int64              `json:"failed"` // includes the requests that never completed
 	P        result.Percentiles `json:"response_us"`

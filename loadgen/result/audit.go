@@ -13,7 +13,7 @@ type Audit struct {
 	StaleReads         int64 `json:"stale_reads"`     // reads older than a write acknowledged before the read was submitted
 	Corrupt            int64 `json:"corrupt"`         // values whose checksum, key or length is wrong
 	FalseNotFound      int64 `json:"false_not_found"` // "not found" for a key with an acknowledged write
-	InDoubtWrites      int64 `json:"in_doubt_writes"`
+	InDoubtWrites      int64 `json:"in_doubt_writes"` // writes that may or may not have taken effect
 	// Evicted counts the records that the final read-back missed because the target had evicted
 	// them. EvictedReads counts the earlier reads that missed such a record.
 	Evicted      int64 `json:"evicted,omitempty"`
@@ -26,17 +26,18 @@ type Audit struct {
 	StaleReplicaReads int64 `json:"stale_replica_reads,omitempty"`
 	// KeysWritten counts the keys that the run wrote. ReadBack counts the keys that the final read-back read,
 	// and ReadBackFailed the keys that it failed to read. Lost covers only the keys that were read.
-	KeysWritten    int64   `json:"keys_written"`
-	ReadBack       int64   `json:"read_back"`
-	ReadBackFailed int64   `json:"read_back_failed"`
-	StaleAgeMaxMS  float64 `json:"stale_age_max_ms"`
-	Why            string  `json:"why,omitempty"` // the reason why the audit was disabled
+	KeysWritten    int64 `json:"keys_written"`
+	ReadBack       int64 `json:"read_back"`
+	ReadBackFailed int64 `json:"read_back_failed"`
+	// StaleAgeMaxMS is the longest time from an acknowledged write to a stale read of its key.
+	StaleAgeMaxMS float64 `json:"stale_age_max_ms"`
+	Why           string  `json:"why,omitempty"` // the reason why the audit was disabled
 	// LostIncrements is the number of counter increments included in Lost. Each increment also counts as a write.
 	LostIncrements int64 `json:"lost_increments,omitempty"`
 	// NotChecked lists what the audit could not check in this run, separated by semicolons.
 	NotChecked string `json:"not_checked,omitempty"`
-	// The cost of the audit is measured on the generator's machine after the run. CostCPUPct is
-	// the share of one core at the run's rate.
+	// CostReadNS and CostWriteNS are the audit's time for one read and one write, measured on the generator's machine
+	// after the run. CostCPUPct is the resulting CPU use at the run's rate, in percent of one core.
 	CostReadNS  float64    `json:"cost_read_ns"`
 	CostWriteNS float64    `json:"cost_write_ns"`
 	CostCPUPct  float64    `json:"cost_cpu_pct"`
@@ -46,8 +47,8 @@ type Audit struct {
 // Linearity is the result of checking the histories of a few sampled keys for linearizability.
 type Linearity struct {
 	Promised   bool `json:"promised"` // the target guarantees linearizability
-	Keys       int  `json:"keys"`
-	Windows    int  `json:"windows"` // the sections of key histories that were checked
+	Keys       int  `json:"keys"`     // the keys that were checked
+	Windows    int  `json:"windows"`  // the sections of key histories that were checked
 	Operations int  `json:"operations"`
 	Violations int  `json:"violations"` // windows that are not linearizable
 	Undecided  int  `json:"undecided"`  // windows whose check ran out of time

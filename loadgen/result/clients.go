@@ -17,12 +17,13 @@ type Clients struct {
 	ReconnectInterval int  `json:"reconnect_interval,omitempty"`
 	ReadReplicas      bool `json:"read_replicas,omitempty"` // reads were routed to replicas
 
-	// The counts include the warm-up. They are zero if the driver does not count.
-	Servers      int   `json:"servers,omitempty"`
-	Opened       int64 `json:"opened,omitempty"` // the connections opened, including replacements
-	Requests     int64 `json:"requests,omitempty"`
-	Writes       int64 `json:"writes,omitempty"` // the socket writes that carried the requests
-	ReplicaReads int64 `json:"replica_reads,omitempty"`
+	// The following counts include the warm-up. They are zero if the driver does not count.
+
+	Servers      int   `json:"servers,omitempty"`       // the number of servers that the client connected to
+	Opened       int64 `json:"opened,omitempty"`        // the connections opened, including replacements
+	Requests     int64 `json:"requests,omitempty"`      // the requests sent, including the warm-up
+	Writes       int64 `json:"writes,omitempty"`        // the socket writes that carried the requests
+	ReplicaReads int64 `json:"replica_reads,omitempty"` // reads that were sent to a replica
 	PrimaryReads int64 `json:"primary_reads,omitempty"` // reads for which no replica was reachable
 }
 

@@ -8,7 +8,7 @@ import (
 
 // Curve is latency against throughput for one configuration, by ascending throughput.
 type Curve struct {
-	Name   string       `json:"name"`
+	Name   string       `json:"name"`   // the device type, as given to --device
 	Device *Device      `json:"device"` // nil for a remote target
 	Nodes  int          `json:"nodes"`
 	Points []CurvePoint `json:"points"`
@@ -20,9 +20,10 @@ type Curve struct {
 // CurveSummary holds the main results of a Curve. A nil latency is infinite, and a nil CPU time
 // was not measured. CPU times are those of all replicas together, for one client operation.
 type CurveSummary struct {
-	OpsPerSecPerCore Estimate  `json:"max_ops_per_s_per_core"`
-	CPUUS            *Estimate `json:"cpu_us_per_op"` // the CPU time per operation at the maximum throughput
-	// LoadPerCore is the load at which the following fields were measured, in operations per second per node core.
+	OpsPerSecPerCore Estimate  `json:"max_ops_per_s_per_core"` // the maximum throughput per node core
+	CPUUS            *Estimate `json:"cpu_us_per_op"`          // the CPU time per operation at the maximum throughput
+	// LoadPerCore is the load at which P50US, P99US and LoadCPUUS were measured, in operations per second per node
+	// core.
 	LoadPerCore float64   `json:"load_ops_per_s_per_core"`
 	P50US       *Estimate `json:"p50_us"`
 	P99US       *Estimate `json:"p99_us"`
@@ -74,11 +75,10 @@ type CurvePoint struct {
 	Holds             bool     `json:"holds"`
 	DeviceReadsPerGet *float64 `json:"device_reads_per_get,omitempty"`
 
-	// The following are set if the point was measured in rounds.
-	P50       *Estimate    `json:"p50_estimate_us,omitempty"`
-	P99       *Estimate    `json:"p99_estimate_us,omitempty"`
-	Reads     *Latency     `json:"reads,omitempty"`
-	Writes    *Latency     `json:"writes,omitempty"`
+	P50       *Estimate    `json:"p50_estimate_us,omitempty"` // the p50 of several rounds, with its interval
+	P99       *Estimate    `json:"p99_estimate_us,omitempty"` // the p99 of several rounds, with its interval
+	Reads     *Latency     `json:"reads,omitempty"`           // set if the point was measured in rounds
+	Writes    *Latency     `json:"writes,omitempty"`          // set if the point was measured in rounds
 	LimitedBy Interference `json:"limited_by,omitempty"`
 }
 

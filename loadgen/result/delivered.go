@@ -15,11 +15,11 @@ const (
 // Delivered compares one property of the operations that succeeded in the measured phase with
 // the workload's definition. A property without samples has no entry.
 type Delivered struct {
-	Aspect    string  `json:"aspect"` // mix, skew, size or hit ratio
-	Of        string  `json:"of"`
-	Unit      string  `json:"unit"`
-	Intended  float64 `json:"intended"`
-	Delivered float64 `json:"delivered"`
+	Aspect    string  `json:"aspect"`    // mix, skew, size or hit ratio
+	Of        string  `json:"of"`        // the property, such as "get" or "mean value written"
+	Unit      string  `json:"unit"`      // share (from 0 to 1), bytes or records
+	Intended  float64 `json:"intended"`  // the value that the workload defines
+	Delivered float64 `json:"delivered"` // the measured value
 	Samples   int64   `json:"samples"`
 	// Differs is set if the difference exceeds both the sampling error and a tolerance.
 	Differs bool `json:"differs"`

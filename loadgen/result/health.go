@@ -2,9 +2,9 @@ package result
 
 import "time"
 
-// Health is the time in which the generator itself did not run, as package health measures it.
+// Health is the time in which the generator itself did not run.
 type Health struct {
-	Pauses       int64         `json:"pauses"`
+	Pauses       int64         `json:"pauses"`    // the wake-ups of the generator that were at least 2 ms late
 	Paused       time.Duration `json:"paused_ns"` // the total length of the pauses
 	LongestPause time.Duration `json:"longest_pause_ns"`
 	// Throttled is how long a cgroup's CPU limit held the generator back, as a mean over the cores.

@@ -24,7 +24,7 @@ type Host struct {
 	Role     string      `json:"role"` // node1, …, or generator0, …
 	Address  string      `json:"address"`
 	Rack     string      `json:"rack,omitempty"`
-	Type     string      `json:"type,omitempty"`
+	Type     string      `json:"type,omitempty"`    // the machine type, as a label
 	Machine  string      `json:"machine,omitempty"` // the Kubernetes node of a pod
 	Hardware Environment `json:"hardware"`
 	// ClockOffsetMS is the host's clock minus the controller's, within ClockErrorMS.

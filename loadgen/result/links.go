@@ -59,8 +59,8 @@ type LinkLag struct {
 
 // LinkFault is a fault of the link or of a node of the second cluster.
 type LinkFault struct {
-	AtSec float64 `json:"at_s"`
-	What  string  `json:"what"` // cut, heal, or a value of Fault.What
+	AtSec float64 `json:"at_s"` // seconds since the start of the measured phase
+	What  string  `json:"what"` // cut, heal, or an action on a node, as in run.json
 	Node  string  `json:"node"`
 	// CaughtUpSec is the time from a heal until all markers written before it had arrived.
 	CaughtUpSec *float64 `json:"caught_up_s,omitempty"`

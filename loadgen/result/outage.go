@@ -78,13 +78,13 @@ type Outages struct {
 
 // Outage is a period in which the target failed or stalled operations, or lost a server.
 type Outage struct {
-	StartSec    float64 `json:"start_s"`
+	StartSec    float64 `json:"start_s"` // seconds since the start of the measured phase
 	DurationSec float64 `json:"duration_s"`
 	// Ongoing is true if the outage lasted until the end of the run.
 	Ongoing       bool    `json:"ongoing"`
-	Failed        int64   `json:"failed"`
-	InDoubt       int64   `json:"in_doubt"`
-	Stalled       int64   `json:"stalled"`
+	Failed        int64   `json:"failed"`          // operations that failed
+	InDoubt       int64   `json:"in_doubt"`        // operations that may or may not have taken effect
+	Stalled       int64   `json:"stalled"`         // operations that succeeded, but reached the stall threshold
 	LongestWaitMS float64 `json:"longest_wait_ms"` // the longest service time
 	// GeneratorPauseMS is how long the generator itself was paused during the outage. The
 	// target may not be the cause of that part.

@@ -18,10 +18,10 @@ type Replay struct {
 // Trace describes a whole trace file, whichever part of it was replayed.
 type Trace struct {
 	File        string  `json:"file"`
-	Format      string  `json:"format"` // capture, monitor, twitter or meta
-	Rows        int64   `json:"rows"`
-	Requests    int64   `json:"requests"` // operations on one key each
-	Keys        int64   `json:"keys"`
+	Format      string  `json:"format"`     // capture, monitor, twitter or meta
+	Rows        int64   `json:"rows"`       // the rows of the file, including skipped ones
+	Requests    int64   `json:"requests"`   // operations on one key each
+	Keys        int64   `json:"keys"`       // distinct keys
 	DurationSec float64 `json:"duration_s"` // zero if the trace has no timestamps
 	// Preloaded counts the keys that are read before they are written. AssumedSizes counts the preloaded keys
 	// whose value size the trace does not state.
@@ -34,7 +34,7 @@ type Trace struct {
 	// HitRatio is the hit ratio of the traced system; nil if the trace does not record responses.
 	HitRatio *float64 `json:"hit_ratio"`
 	Commands Commands `json:"commands"` // the commands that are replayed
-	Skipped  Commands `json:"skipped"`
+	Skipped  Commands `json:"skipped"`  // the commands that are not replayed
 	// MeanKeyBytes is zero if the trace does not state the sizes of its keys.
 	MeanKeyBytes int64 `json:"mean_key_bytes"`
 	// ServerCounted reports that a capture has the server's own count of hits and misses.
@@ -45,7 +45,7 @@ type Trace struct {
 }
 
 // Deviations counts the ways in which a replay differs from its trace. Each field counts requests, unless its
-// comment says otherwise.
+// description says otherwise.
 type Deviations struct {
 	Moved   int64 `json:"moved"`   // requests that were delayed because their timestamps were out of order
 	Spread  int64 `json:"spread"`  // requests that were spread over a second because their timestamps are whole seconds

@@ -121,17 +121,17 @@ var Kinds = [...]Kind{Response, Service, Lateness}
 type Summary struct {
 	Format   string        `json:"format"`
 	ID       string        `json:"id"`
-	Command  address.Words `json:"command"`
+	Command  address.Words `json:"command"` // the command line
 	Started  time.Time     `json:"started"`
-	Target   address.Text  `json:"target"`
+	Target   address.Text  `json:"target"` // the address of the target
 	Workload Workload      `json:"workload"`
 	// Loop is "open" or "closed". The latencies of a closed loop do not predict the latencies of requests that
-	// arrive independently (see RuleClosedLoop).
+	// arrive independently.
 	Loop              string               `json:"loop"`
-	OfferedOpsPerSec  float64              `json:"offered_ops_per_s"`
-	AchievedOpsPerSec float64              `json:"achieved_ops_per_s"`
-	DurationSec       float64              `json:"duration_s"`
-	Operations        map[string]Operation `json:"operations"`
+	OfferedOpsPerSec  float64              `json:"offered_ops_per_s"`  // the rate of operations that were due to start
+	AchievedOpsPerSec float64              `json:"achieved_ops_per_s"` // the rate of operations that succeeded
+	DurationSec       float64              `json:"duration_s"`         // the length of the measured phase
+	Operations        map[string]Operation `json:"operations"`         // by kind of operation
 	Audit             Audit                `json:"audit"`
 	Faults            []Fault              `json:"faults"`
 	// Conflicts counts the acknowledged versions that the nodes discarded when a network partition
@@ -144,7 +144,7 @@ type Summary struct {
 	Generator    Generator `json:"generator"`
 	// Interrupted is true when the run was stopped before its duration ended.
 	Interrupted bool `json:"interrupted"`
-	// Incomplete is true while the run lasts, and stays true if its process is killed; see Writer.Checkpoint.
+	// Incomplete is true while the run lasts, and stays true if its process is killed.
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Slice is true for one of many short runs on the same nodes. They were sampled only at its start and its end.
 	Slice bool `json:"slice,omitempty"`
@@ -176,7 +176,8 @@ type Summary struct {
 	// Device is the storage of the nodes, or the device target. It is nil for any other target that
 	// the run did not start.
 	Device *Device `json:"device,omitempty"`
-	// DeviceReadsPerGet is the number of device reads per get; see the function DeviceReadsPerGet.
+	// DeviceReadsPerGet is the number of device reads, including those of defragmentation, per operation that read one
+	// existing record.
 	DeviceReadsPerGet *float64 `json:"device_reads_per_get,omitempty"`
 	// Stages is the latency breakdown of sampled operations; nil if none was sampled.
 	Stages *Stages `json:"stages,omitempty"`
@@ -188,7 +189,7 @@ type Summary struct {
 	Shard *Shard `json:"shard,omitempty"`
 	// Merged lists the shards that this folder was merged from.
 	Merged []Shard `json:"merged,omitempty"`
-	// Files lists the raw files, from which every number above can be recomputed. The list is empty in folders
+	// Files lists the raw files, from which every number of the summary can be recomputed. The list is empty in folders
 	// of old versions, which lack some of the raw files.
 	Files []File `json:"files,omitempty"`
 }
@@ -201,8 +202,8 @@ type Conflict struct {
 	Discarded int64  `json:"discarded"`
 }
 
-// Steady is the part of the measured phase that was in a steady state, as the field Rule defines it. A run
-// without a steady state has no headline result (see RuleSteadyState).
+// Steady is the part of the measured phase that was in a steady state, as Rule defines it. A run
+// without a steady state has no headline result.
 type Steady struct {
 	Rule    string  `json:"rule"` // the criterion in words, with its thresholds
 	Reached bool    `json:"reached"`
@@ -215,9 +216,9 @@ type Steady struct {
 
 // Shard is one part of a load that several processes generate together.
 type Shard struct {
-	ID      string    `json:"id"`    // the ID of the shard's run
-	Index   int       `json:"index"` // 0 to Of-1
-	Of      int       `json:"of"`
+	ID      string    `json:"id"`       // the ID of the shard's run
+	Index   int       `json:"index"`    // 0 to Of-1
+	Of      int       `json:"of"`       // the number of shards
 	StartAt time.Time `json:"start_at"` // planned start of the measured phase
 	// ClockOffsetMS is this machine's wall clock minus the reference clock, within ClockErrorMS. It
 	// shifts the time axis, and never changes a latency. ClockSource names the method: "target" (the
@@ -233,11 +234,11 @@ type Shard struct {
 // Device describes the storage that a run measured. An emulated device's times are multiplied, and
 // its rates divided, by Dilation. Runs with different dilations must not be compared.
 type Device struct {
-	Spec     string  `json:"spec"`  // as given: dram, file:PATH, emulated:PROFILE@DILATION
-	Class    string  `json:"class"` // the class of the real device, or of the one that is emulated
-	Why      string  `json:"why"`   // the evidence for Class
-	Profile  string  `json:"profile,omitempty"`
-	Dilation float64 `json:"dilation"` // 1 means real time
+	Spec     string  `json:"spec"`              // as given: dram, file:PATH, emulated:PROFILE@DILATION
+	Class    string  `json:"class"`             // the class of the real device, or of the one that is emulated
+	Why      string  `json:"why"`               // the evidence for Class
+	Profile  string  `json:"profile,omitempty"` // the profile of an emulated device
+	Dilation float64 `json:"dilation"`          // 1 means real time
 }
 
 // Workload identifies the workload of a run. Runs whose SHA256 differs are not comparable.
@@ -248,16 +249,16 @@ type Workload struct {
 
 // Generator holds the load generator's settings and its measurements of itself.
 type Generator struct {
-	Lanes        int     `json:"lanes"`
+	Lanes        int     `json:"lanes"` // the number of workers
 	Seed         uint64  `json:"seed"`
 	Arrivals     string  `json:"arrivals"`       // poisson, constant or closed
 	InFlightMax  int     `json:"in_flight_max"`  // the limit on operations in flight, over all workers
 	InFlightPeak int     `json:"in_flight_peak"` // the highest per-second sum of the workers' peaks
 	Queued       int64   `json:"queued"`         // times that the in-flight limit held arrivals back
 	WarmupSec    float64 `json:"warmup_s"`
-	LoadSec      float64 `json:"load_s"`
+	LoadSec      float64 `json:"load_s"` // the time that loading the records took before the run
 	LoadedRecs   int64   `json:"loaded_records"`
-	DeadlineMS   float64 `json:"deadline_ms"`
+	DeadlineMS   float64 `json:"deadline_ms"` // the time limit of each operation
 	// CalibratedOpsPerSec is the closed-loop rate found by a calibration, zero without one.
 	CalibratedOpsPerSec float64 `json:"calibrated_ops_per_s"`
 	LocalNodes          int     `json:"local_nodes"` // nodes sharing this host, zero for a remote target
@@ -271,7 +272,7 @@ type Generator struct {
 	Shed       int64   `json:"shed"`        // operations that were due but never started; they count as failed
 	GOMAXPROCS int     `json:"gomaxprocs"`
 	// CouldOpsPerSec is the generator's maximum rate against a null target, measured just before the
-	// run with the same workload and lanes; 0 if it was not measured. CouldOverOffered is its ratio
+	// run with the same workload and workers; 0 if it was not measured. CouldOverOffered is its ratio
 	// to the offered rate.
 	CouldOpsPerSec   float64  `json:"could_ops_per_s"`
 	CouldOverOffered *float64 `json:"could_over_offered"`
@@ -285,7 +286,7 @@ type Generator struct {
 	WorstLaneLatenessUS *float64    `json:"worst_lane_lateness_p99_us"`
 	GCCPUPct            float64     `json:"gc_cpu_pct"` // in percent of one core
 	GCPauseMaxUS        float64     `json:"gc_pause_max_us"`
-	SchedP99US          float64     `json:"sched_p99_us"`
+	SchedP99US          float64     `json:"sched_p99_us"` // the p99 time that the generator's goroutines waited for a CPU
 	WallStepMS          float64     `json:"wall_step_ms"` // the largest jump of the wall clock, in either direction
 	Lateness            Percentiles `json:"lateness_us"`  // the scheduling lag of all operations together
 	// Health covers the measured phase, and is nil if it was not measured. A merged run has that of its worst shard.
@@ -327,7 +328,7 @@ type Operation struct {
 	Count    int64 `json:"count"`
 	OK       int64 `json:"ok"`
 	Failed   int64 `json:"failed"`
-	InDoubt  int64 `json:"in_doubt"`
+	InDoubt  int64 `json:"in_doubt"` // operations that may or may not have taken effect
 	NotFound int64 `json:"not_found"`
 	// OpsPerSec is the rate of OK during the stages that issue the operation. It is zero in the total, and in merged runs.
 	OpsPerSec float64     `json:"ops_per_s,omitempty"`
@@ -348,7 +349,7 @@ type Percentiles struct {
 	Unsupported []string `json:"unsupported"`
 	Infinite    []string `json:"infinite"`
 	// Wide names the percentiles that have a confidence interval (CI99), but too few samples for a margin of
-	// (1-p)/20 at 99 % confidence (see Precise).
+	// (1-p)/20 at 99 % confidence.
 	Wide []string `json:"wide"`
 	// CI99 holds the 99 % confidence interval [low, high] of each supported, finite percentile, in
 	// microseconds. The intervals come from order statistics, and assume independent samples. An upper end that
@@ -361,9 +362,10 @@ type Percentiles struct {
 
 // Fault is one injected fault. Nil fields were not observed.
 type Fault struct {
-	AtSec float64 `json:"at_s"`
-	What  string  `json:"what"` // kill, term, stop, cont, start, exec, …
-	Node  string  `json:"node"`
+	AtSec float64 `json:"at_s"` // seconds since the start of the measured phase
+	// What is kill, term, stop, cont, start, fail-device, corrupt-device, fill, empty, cut, heal or exec.
+	What string `json:"what"`
+	Node string `json:"node"`
 	// GapMS is the longest response time of the operations that were due to start between 1 s before and 5 s
 	// after the fault. A failed operation counts as taking until its deadline.
 	GapMS   *float64 `json:"gap_ms"`
@@ -396,22 +398,23 @@ type Verdict struct {
 
 // Environment is environment.json: the machine and the build that a run used.
 type Environment struct {
-	Kernel     string            `json:"kernel"`
-	CPUModel   string            `json:"cpu_model"`
-	CPUID      string            `json:"cpu_id,omitempty"` // see cpuinfo.Processor.ID
+	Kernel   string `json:"kernel"`
+	CPUModel string `json:"cpu_model"`
+	// CPUID is the processor's ID, such as "AuthenticAMD-25-1" or "arm-0x41-0xd0c".
+	CPUID      string            `json:"cpu_id,omitempty"`
 	Cores      int               `json:"cores"`
 	MemBytes   uint64            `json:"mem_bytes"`
 	GoVersion  string            `json:"go_version"`
 	GOMAXPROCS int               `json:"gomaxprocs"`
 	GOOS       string            `json:"goos"`
 	GOARCH     string            `json:"goarch"`
-	GitSHA     string            `json:"git_sha"` // empty if the binary has no version information
-	GitDirty   bool              `json:"git_dirty"`
-	Governor   string            `json:"governor"`
+	GitSHA     string            `json:"git_sha"`   // empty if the binary has no version information
+	GitDirty   bool              `json:"git_dirty"` // the binary was built with uncommitted changes
+	Governor   string            `json:"governor"`  // the kernel's CPU frequency governor
 	Clock      string            `json:"clock_source"`
-	LoadAvg    string            `json:"load_avg"` // at the start of the run
-	StealPct   float64           `json:"steal_pct"`
-	Flags      map[string]string `json:"flags"` // node keys given with --set
+	LoadAvg    string            `json:"load_avg"`  // the load averages over 1, 5 and 15 minutes at the start of the run
+	StealPct   float64           `json:"steal_pct"` // always 0; run.json has the steal time in generator.steal_pct
+	Flags      map[string]string `json:"flags"`     // node keys given with --set
 	// MachineCores is the number of cores without the limit of a cgroup, which Cores includes. It is zero if unknown.
 	MachineCores int `json:"machine_cores,omitempty"`
 }

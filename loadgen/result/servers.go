@@ -17,12 +17,12 @@ const (
 type Server struct {
 	Name    string `json:"name"` // the server's samples are in nodes/NAME.csv
 	Addr    string `json:"addr"`
-	Product string `json:"product"`
+	Product string `json:"product"` // headroom, redis, valkey, memcached or aerospike
 	Version string `json:"version"` // empty if the server did not report one
 	// Cores is how many cores the server can use for requests; 0 if unknown.
 	Cores    float64 `json:"cores,omitempty"`
 	CPUModel string  `json:"cpu_model,omitempty"`
-	CPUID    string  `json:"cpu_id,omitempty"` // see cpuinfo.Processor.ID
+	CPUID    string  `json:"cpu_id,omitempty"` // the processor's ID, such as "AuthenticAMD-25-1" or "arm-0x41-0xd0c"
 	// Settings holds the server's replication, durability and eviction settings, under the names that the product uses.
 	Settings map[string]string `json:"settings,omitempty"`
 	// NotMeasured lists the statistics that are missing, each with the reason.

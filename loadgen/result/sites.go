@@ -42,13 +42,14 @@ type SiteList struct {
 // SitePair describes the traffic between two sites, in both directions together, or within one
 // site. It covers the warm-up and the measured phase.
 type SitePair struct {
-	A         int     `json:"a"`
-	B         int     `json:"b"`
+	A         int     `json:"a"`          // a site
+	B         int     `json:"b"`          // the other site; equal to A for the traffic within a site
 	LatencyMS float64 `json:"latency_ms"` // the configured one-way latency
 	Datagrams int64   `json:"datagrams"`
 	Bytes     int64   `json:"bytes"`
 	Dropped   int64   `json:"dropped"` // datagrams that the relay dropped because its queue was full
-	// The delay that the relay added beyond LatencyMS; nil with too few datagrams.
+	// AddedP50US and AddedP99US are percentiles of the delay that the relay added beyond LatencyMS; nil with too few
+	// datagrams.
 	AddedP50US *float64 `json:"added_p50_us"`
 	AddedP99US *float64 `json:"added_p99_us"`
 }
@@ -64,15 +65,15 @@ type SiteLatency struct {
 // SiteCut is a site that was cut off from all others.
 type SiteCut struct {
 	Site      int        `json:"site"`
-	AtSec     float64    `json:"at_s"`
-	HealedSec float64    `json:"healed_s"`
-	Cost      []SiteCost `json:"cost"` // the effect of the cut on the clients of each site
+	AtSec     float64    `json:"at_s"`     // seconds since the start of the measured phase
+	HealedSec float64    `json:"healed_s"` // when the cut ended, or else the end of the run
+	Cost      []SiteCost `json:"cost"`     // the effect of the cut on the clients of each site
 }
 
 // SiteCost is the outcome of the operations that one site's clients were due to start during a cut. Some of the
 // operations may have completed after the cut ended.
 type SiteCost struct {
-	Client  int   `json:"client"`
+	Client  int   `json:"client"` // the site of the clients
 	OK      int64 `json:"ok"`
 	Failed  int64 `json:"failed"`
 	InDoubt int64 `json:"in_doubt"`

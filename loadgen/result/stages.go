@@ -33,7 +33,7 @@ type StageSample struct {
 
 // Stages is the latency breakdown of the sampled operations.
 type Stages struct {
-	Operations map[string]StageSummary `json:"operations"`
+	Operations map[string]StageSummary `json:"operations"` // by kind of operation
 }
 
 // StageSummary summarizes the samples of one kind of operation.
@@ -53,16 +53,18 @@ type StageSummary struct {
 // StageRow is the mean of the sampled operations around a percentile of the
 // response time: ResponseUS is the sum of StagesUS and RestUS.
 type StageRow struct {
-	At         string             `json:"at"`      // p50 or p99
-	Samples    int                `json:"samples"` // the number of operations in the mean
-	FromUS     float64            `json:"from_us"` // the lowest response time among those operations
-	ToUS       float64            `json:"to_us"`   // the highest response time among those operations
-	ResponseUS float64            `json:"response_us"`
-	StagesUS   map[string]float64 `json:"stages_us"`
-	RestUS     float64            `json:"rest_us"` // the time that no stage accounts for
+	At         string  `json:"at"`      // p50 or p99
+	Samples    int     `json:"samples"` // the number of operations in the mean
+	FromUS     float64 `json:"from_us"` // the lowest response time among those operations
+	ToUS       float64 `json:"to_us"`   // the highest response time among those operations
+	ResponseUS float64 `json:"response_us"`
+	// StagesUS holds the mean time of each stage: lateness, wait, send, queue, admission, storage, replication,
+	// durable, forward, reply, network and receive.
+	StagesUS map[string]float64 `json:"stages_us"`
+	RestUS   float64            `json:"rest_us"` // the time that no stage accounts for
 }
 
-// StagePercentiles are percentiles of one stage; nil without enough samples.
+// StagePercentiles are percentiles of one stage, in microseconds; nil without enough samples.
 type StagePercentiles struct {
 	P50 *float64 `json:"p50"`
 	P99 *float64 `json:"p99"`

@@ -37,12 +37,12 @@ const (
 type Study struct {
 	Format   string        `json:"format"`
 	ID       string        `json:"id"`
-	Command  address.Words `json:"command"`
+	Command  address.Words `json:"command"` // the command line
 	Started  time.Time     `json:"started"`
-	Target   address.Text  `json:"target"`
+	Target   address.Text  `json:"target"` // the address of the target
 	Workload Workload      `json:"workload"`
 	Machine  Environment   `json:"environment"`
-	SpentSec float64       `json:"spent_s"`
+	SpentSec float64       `json:"spent_s"`           // the duration of the whole study
 	Clients  *Clients      `json:"clients,omitempty"` // the clients of the last run
 	// Interrupted is true if the study was stopped early. The document then holds the results so far.
 	Interrupted bool      `json:"interrupted"`
@@ -93,8 +93,8 @@ type Knee struct {
 	Limiting            Limiting    `json:"limiting"`
 	Hysteresis          *Hysteresis `json:"hysteresis"` // nil if the time budget did not allow the test
 	Probes              []Probe     `json:"probes"`     // in the order in which they were run
-	BudgetSec           float64     `json:"budget_s"`
-	Audit               Audit       `json:"audit"` // the audit of all probes together
+	BudgetSec           float64     `json:"budget_s"`   // the time limit of the search
+	Audit               Audit       `json:"audit"`      // the audit of all probes together
 	// Replay is set if the probes replayed a trace. It holds the speed and the hit ratio at AnswerOpsPerSec.
 	Replay *Replay `json:"replay,omitempty"`
 }
@@ -122,22 +122,24 @@ const (
 
 // Probe is one run of a knee search.
 type Probe struct {
-	N                 int          `json:"n"`
-	Phase             string       `json:"phase"`
-	Dir               string       `json:"dir"`
-	AtSec             float64      `json:"at_s"`       // the probe's start, in seconds since the start of the search
-	DurationSec       float64      `json:"duration_s"` // the measured time; shorter than planned if the probe was decided early
-	RateOpsPerSec     float64      `json:"rate_ops_per_s"`
-	OfferedOpsPerSec  float64      `json:"offered_ops_per_s"`
-	AchievedOpsPerSec float64      `json:"achieved_ops_per_s"`
-	Response          Percentiles  `json:"response_us"` // the response times of all operations together
-	LatenessP99US     *float64     `json:"lateness_p99_us"`
-	Tests             []LimitTest  `json:"tests"` // one per term of the SLO
+	N int `json:"n"` // the probe's number
+	// Phase is probe (the rate grows), bisect, up and down (the hysteresis test), or confirm.
+	Phase string  `json:"phase"`
+	Dir   string  `json:"dir"`  // the run folder, relative to the study
+	AtSec float64 `json:"at_s"` // the probe's start, in seconds since the start of the search
+	// DurationSec is the measured time. It is shorter than planned if the probe was decided early.
+	DurationSec       float64      `json:"duration_s"`
+	RateOpsPerSec     float64      `json:"rate_ops_per_s"`     // the rate that was requested
+	OfferedOpsPerSec  float64      `json:"offered_ops_per_s"`  // the rate of operations that were due to start
+	AchievedOpsPerSec float64      `json:"achieved_ops_per_s"` // the rate of operations that succeeded
+	Response          Percentiles  `json:"response_us"`        // the response times of all operations together
+	LatenessP99US     *float64     `json:"lateness_p99_us"`    // the p99 scheduling lag of the generator
+	Tests             []LimitTest  `json:"tests"`              // one per term of the SLO
 	Outcome           Outcome      `json:"outcome"`
-	Early             bool         `json:"early"` // the sequential test ended the run
-	Why               string       `json:"why"`   // the reason for the outcome, in one line
-	Use               []Use        `json:"use"`   // the utilization of each resource, the busiest first
-	Gap               *float64     `json:"gap_ms"`
+	Early             bool         `json:"early"`  // the sequential test ended the run
+	Why               string       `json:"why"`    // the reason for the outcome, in one line
+	Use               []Use        `json:"use"`    // the utilization of each resource, the busiest first
+	Gap               *float64     `json:"gap_ms"` // the longest gap_ms of the faults; null without one
 	Faults            []Fault      `json:"faults"`
 	Migrating         *Percentiles `json:"migrating_us,omitempty"` // with a fault, the response times until redundancy was restored
 	// Disturbance says what happened on the generator's machine that can explain a failure, or is empty.
@@ -168,7 +170,7 @@ type Use struct {
 type Limiting struct {
 	Resource    string   `json:"resource"` // as in Use, "clients" (of a closed loop, when no resource was busy enough), or "unknown"
 	Node        string   `json:"node"`
-	Utilisation *float64 `json:"utilisation"`
+	Utilisation *float64 `json:"utilisation"` // from 0 to 1
 	Text        string   `json:"text"`
 }
 
@@ -179,28 +181,29 @@ type Hysteresis struct {
 	DownOpsPerSec  float64 `json:"down_ops_per_s"` // the rate after the overload, below the knee
 	P99BeforeUS    float64 `json:"p99_before_us"`  // the p99 near DownOpsPerSec before the overload; 0 if not measured
 	P99AfterUS     float64 `json:"p99_after_us"`   // the p99 after the overload; 0 if infinite
-	Recovered      bool    `json:"recovered"`
-	RecoverSeconds float64 `json:"recover_s"` // always 0, because only an overload study measures this time
+	Recovered      bool    `json:"recovered"`      // the SLO held after the overload
+	RecoverSeconds float64 `json:"recover_s"`      // always 0, because only an overload study measures this time
 }
 
 // Overload is overload.json: how a target recovers at 80 % of a rate after a period at 120 %.
 type Overload struct {
 	Study
-	SLO             []Limit  `json:"slo"`
-	RateOpsPerSec   float64  `json:"rate_ops_per_s"` // the base rate, to which the shares refer
-	OverShare       float64  `json:"over"`           // the overload's share of the base rate, such as 1.2
-	UnderShare      float64  `json:"under"`          // the share before and after the overload, such as 0.8
-	BeforeSec       float64  `json:"before_s"`       // the time at UnderShare before the overload
-	OverSec         float64  `json:"over_s"`
-	AfterSec        float64  `json:"after_s"` // the time at UnderShare after the overload
-	BaselineP99US   *float64 `json:"baseline_p99_us"`
-	OverP99US       *float64 `json:"over_p99_us"`  // the p99 during the overload; nil if infinite or with too few samples
-	ThresholdUS     float64  `json:"threshold_us"` // a second whose p99 is at most this counts as recovered
-	StableSec       float64  `json:"stable_s"`     // the consecutive seconds that must count as recovered
-	RecoverSec      *float64 `json:"recover_s"`    // the time to recover after the overload; nil if longer than AfterSec
-	OverloadReached bool     `json:"overloaded"`   // the overload pushed the p99 over the threshold, or throughput fell short
-	InFlightPeak    int      `json:"in_flight_peak"`
-	Dir             string   `json:"dir"` // the run folder
+	SLO           []Limit  `json:"slo"`
+	RateOpsPerSec float64  `json:"rate_ops_per_s"`  // the base rate, to which the shares refer
+	OverShare     float64  `json:"over"`            // the overload's share of the base rate, such as 1.2
+	UnderShare    float64  `json:"under"`           // the share before and after the overload, such as 0.8
+	BeforeSec     float64  `json:"before_s"`        // the time at UnderShare before the overload
+	OverSec       float64  `json:"over_s"`          // the length of the overload
+	AfterSec      float64  `json:"after_s"`         // the time at UnderShare after the overload
+	BaselineP99US *float64 `json:"baseline_p99_us"` // the median of the per-second p99 before the overload
+	OverP99US     *float64 `json:"over_p99_us"`     // the p99 during the overload; nil if infinite or with too few samples
+	ThresholdUS   float64  `json:"threshold_us"`    // a second whose p99 is at most this counts as recovered
+	StableSec     float64  `json:"stable_s"`        // the consecutive seconds that must count as recovered
+	RecoverSec    *float64 `json:"recover_s"`       // the time to recover after the overload; nil if longer than AfterSec
+	// OverloadReached reports that the overload pushed the p99 over the threshold, or that throughput fell short.
+	OverloadReached bool   `json:"overloaded"`
+	InFlightPeak    int    `json:"in_flight_peak"`
+	Dir             string `json:"dir"` // the run folder
 }
 
 // Axis is one dimension of a matrix.
@@ -230,26 +233,29 @@ type Matrix struct {
 
 // Cell is one combination of a matrix.
 type Cell struct {
-	N                 int               `json:"n"`
+	N                 int               `json:"n"`      // the cell's number
 	Values            map[string]string `json:"values"` // one per axis
 	Dir               string            `json:"dir"`    // a run folder, or a folder with knee.json
 	State             CellState         `json:"state"`
 	Error             string            `json:"error,omitempty"`
-	Loop              string            `json:"loop"`
+	Loop              string            `json:"loop"` // open or closed
 	OfferedOpsPerSec  float64           `json:"offered_ops_per_s"`
 	AchievedOpsPerSec float64           `json:"achieved_ops_per_s"`
-	KneeOpsPerSec     *float64          `json:"knee_ops_per_s"`
+	KneeOpsPerSec     *float64          `json:"knee_ops_per_s"` // set if the cell is a knee search that found a rate
 	P50US             *float64          `json:"p50_us"`
 	P99US             *float64          `json:"p99_us"`
-	Failed            int64             `json:"failed"`
-	Lost              int64             `json:"lost"`
-	LossUnchecked     bool              `json:"loss_unchecked,omitempty"` // Lost was not measured
-	NodeCPUPct        *float64          `json:"node_cpu_pct"`             // the sum over all nodes, in percent of one core
-	NodeRSSBytes      int64             `json:"node_rss_bytes"`
-	Limiting          string            `json:"limiting"`
-	LimitingText      string            `json:"limiting_text,omitempty"` // describes the bottleneck, or else the busiest resource
-	Verdict           string            `json:"verdict"`                 // the most severe verdict
-	// Device is the nodes' storage; nil before the cell has run. The rates and times above
+	// Failed counts the operations that failed or are in doubt; 0 for a knee search.
+	Failed        int64    `json:"failed"`
+	Lost          int64    `json:"lost"`                     // keys whose last acknowledged write was lost
+	LossUnchecked bool     `json:"loss_unchecked,omitempty"` // Lost was not measured
+	NodeCPUPct    *float64 `json:"node_cpu_pct"`             // the sum over all nodes, in percent of one core
+	NodeRSSBytes  int64    `json:"node_rss_bytes"`           // the sum of the nodes' peak resident memory
+	// Limiting is the bottleneck resource, such as node-cpu or device, or "unknown".
+	Limiting     string `json:"limiting"`
+	LimitingText string `json:"limiting_text,omitempty"` // describes the bottleneck, or else the busiest resource
+	// Verdict is the level and rule of the most severe verdict, such as "warn R5"; empty without warnings.
+	Verdict string `json:"verdict"`
+	// Device is the nodes' storage; nil before the cell has run. The rates and times of the cell
 	// are as measured, so they are dilated if the device is.
 	Device *Device `json:"device,omitempty"`
 	// Curve holds the cell's runs, converted to real time.
@@ -272,8 +278,8 @@ type Calibration struct {
 	NSPerOp       float64 `json:"ns_per_op"` // CPU time of one operation into a null target
 	AllocsPerOp   float64 `json:"allocs_per_op"`
 	NullOpsPerSec float64 `json:"null_ops_per_s"` // the open-loop rate against a null target, with no arrival shed
-	Lanes         int     `json:"lanes"`
-	CoresAwake    bool    `json:"cores_awake"` // CPU idle states were disabled while the rows were measured
+	Lanes         int     `json:"lanes"`          // the number of workers
+	CoresAwake    bool    `json:"cores_awake"`    // CPU idle states were disabled while the rows were measured
 	Rows          []Pace  `json:"rows"`
 }
 
@@ -282,8 +288,8 @@ type Pace struct {
 	Waiter            string      `json:"waiter"` // timer or precise
 	RateOpsPerSec     float64     `json:"rate_ops_per_s"`
 	AchievedOpsPerSec float64     `json:"achieved_ops_per_s"`
-	Lateness          Percentiles `json:"lateness_us"`
-	CPUPct            float64     `json:"cpu_pct"` // in percent of one core
+	Lateness          Percentiles `json:"lateness_us"` // the scheduling lag
+	CPUPct            float64     `json:"cpu_pct"`     // in percent of one core
 }
 
 // WriteStudy writes the study document v to the file name in dir. It replaces an earlier version

@@ -18,24 +18,24 @@ type SurveyRow struct {
 	Dir       string    `json:"dir"`   // the run folder, which is named after the load
 	Share     float64   `json:"share"` // the offered rate as a share of the maximum
 	OpsPerSec float64   `json:"ops_per_s"`
-	All       Operation `json:"all"`
+	All       Operation `json:"all"` // all kinds of operation together
 }
 
 // Comparison is comparison.json: the change from the baseline in Target to a candidate.
 type Comparison struct {
 	Study
-	Candidate string   `json:"candidate"`
-	Pairs     int      `json:"pairs"`
-	Threshold float64  `json:"threshold"`
+	Candidate string   `json:"candidate"` // the address of the candidate
+	Pairs     int      `json:"pairs"`     // the pairs of runs, each with one run of the baseline and one of the candidate
+	Threshold float64  `json:"threshold"` // the largest relative regression that passes; 0.1 means 10 %
 	Rows      []Change `json:"rows"`
-	Gate      Decision `json:"gate"`
+	Gate      Decision `json:"gate"` // the decision for all metrics together
 }
 
 // Change is the change of one metric from A to B: operations per second, microseconds, or a share of failures.
 type Change struct {
-	Metric string  `json:"metric"` // one of GateMetrics; the tail is the p99
-	A      float64 `json:"a"`
-	B      float64 `json:"b"`
+	Metric string  `json:"metric"` // throughput, p50, tails (the p99) or errors
+	A      float64 `json:"a"`      // the baseline's value
+	B      float64 `json:"b"`      // the candidate's value
 	// Change is relative to A, with a 99 % confidence interval from Low to High. All three are zero for errors.
 	Change   float64  `json:"change"`
 	Low      float64  `json:"low"`

@@ -50,9 +50,9 @@ type Outcome struct {
 
 // SafeToStop is the result of `headroom-node safe-to-stop`.
 type SafeToStop struct {
-	Safe   bool   `json:"safe"`
+	Safe   bool   `json:"safe"` // the node can be stopped now
 	Reason string `json:"reason"`
-	// Members is the number of nodes in the View. AllQuiesced is set if all of them are
+	// Members is the number of nodes in the view. AllQuiesced is set if all of them are
 	// quiesced, so that none can take over partitions.
 	Members     int  `json:"members,omitempty"`
 	AllQuiesced bool `json:"all_quiesced,omitempty"`

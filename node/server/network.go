@@ -15,7 +15,8 @@ type StatusNetwork struct {
 	SendUsed      int64  `json:"send_used"`      // bytes currently in the send buffer
 	SendBuffer    int64  `json:"send_buffer"`    // size of the send buffer in bytes
 	Refused       uint64 `json:"sends_refused"`  // sends rejected because a peer's queue was full
-	// The traffic of this node's own connections to clients and peers, with packet headers.
+	// OwnSentBytes and OwnReceivedBytes are the traffic of this node's own connections to clients and peers, with
+	// packet headers.
 	OwnSentBytes     uint64 `json:"own_sent_bytes"`
 	OwnReceivedBytes uint64 `json:"own_received_bytes"`
 	// RejectedConns counts the connections rejected because the limit on clients or on open files was reached.
@@ -29,7 +30,7 @@ type StatusHang struct {
 	Peer  string  `json:"peer"`  // a node, "clients", or "link NAME" for an XDR link
 	Addr  string  `json:"addr"`  // remote address of the last hung connection
 	Class string  `json:"class"` // control, replication, bulk or client
-	Count int     `json:"count"`
+	Count int     `json:"count"` // connections closed in the last five minutes
 	AgoS  float64 `json:"ago_s"` // seconds since the last connection was closed
 }
 

@@ -26,22 +26,22 @@ import (
 // never renamed.
 type Status struct {
 	Format      string `json:"format"`
-	Node        string `json:"node"`
-	Incarnation uint64 `json:"incarnation"`
+	Node        string `json:"node"`        // the node's ID
+	Incarnation uint64 `json:"incarnation"` // identifies this run of the process; increases with every start
 	Addr        string `json:"addr"`
 	ClusterName string `json:"cluster_name"`
-	ClusterKey  string `json:"cluster_key"`
-	ViewKey     string `json:"view_key"`               // the same as cluster_key
-	CommittedMS int64  `json:"view_committed_unix_ms"` // when the view took effect; 0: no view yet
-	Principal   string `json:"principal"`
-	Insecure    bool   `json:"insecure"`
+	ClusterKey  string `json:"cluster_key"`             // identifies the current view; empty if there is no view yet
+	ViewKey     string `json:"view_key"`                // the same as cluster_key
+	CommittedMS int64  `json:"view_committed_unix_ms"`  // when the view took effect; 0: no view yet
+	Principal   string `json:"principal"`               // the first member in the view's succession list
+	Insecure    bool   `json:"insecure"`                // the node runs without certificates
 	CertEndsS   int64  `json:"certificate_ends_unix_s"` // earliest expiry in the certificate chains; 0: no certificate
 
 	// State is joining, serving, waiting, frozen, leaving, unstored (metadata cannot be written),
 	// wrong-clock, revoked, duplicate or rejected.
 	State string `json:"state"`
 
-	Problem     string            `json:"problem,omitempty"`
+	Problem     string            `json:"problem,omitempty"`  // the node's most serious problem, in words
 	Excluded    []string          `json:"excluded,omitempty"` // reasons why nodes with a conflicting configuration are excluded
 	Set         map[string]string `json:"set,omitempty"`      // runtime overrides that are not in the configuration file
 	Quiesced    bool              `json:"quiesced"`           // an operator quiesced this node
@@ -50,7 +50,7 @@ type Status struct {
 	PartsLeft   uint32            `json:"partitions_left"`              // partitions left to migrate in the whole cluster
 	BytesLeft   uint64            `json:"bytes_left"`                   // estimated bytes left to migrate in the whole cluster
 	Waiting     string            `json:"migrations_waiting,omitempty"` // why all remaining migrations are postponed: no-room or fill-delay
-	BrokenLinks []string          `json:"broken_links"`                 // link_faults as text
+	BrokenLinks []string          `json:"broken_links"`                 // LinkFaults as text
 	LinkFaults  []StatusLink      `json:"link_faults"`
 	Namespaces  []StatusNamespace `json:"namespaces"`
 	Links       []StatusShipping  `json:"links"` // XDR links
@@ -82,7 +82,7 @@ type Status struct {
 	Foreign []StatusForeign `json:"foreign_nodes,omitempty"`
 	// AwaitsSeeds is set if the node is new, and has not found the cluster of its seeds.
 	AwaitsSeeds bool `json:"awaits_seeds,omitempty"`
-	// LatencyBoundsUS are the inclusive upper bounds of the buckets of each StatusHistogram.
+	// LatencyBoundsUS are the inclusive upper bounds of the buckets of the read and write histograms.
 	LatencyBoundsUS []int64 `json:"latency_bounds_us"`
 }
 
@@ -93,14 +93,14 @@ type StatusLink struct {
 	To   string `json:"to"`
 }
 
-// StatusMember is one node of the View.
+// StatusMember is one node of the view.
 type StatusMember struct {
 	Node     string `json:"node"`
 	Addr     string `json:"addr"`
-	Rack     uint32 `json:"rack"`
-	Site     uint8  `json:"site,omitempty"`
+	Rack     uint32 `json:"rack"`              // 0: the node is its own rack
+	Site     uint8  `json:"site,omitempty"`    // the failure domain above the rack; 0: none
 	Witness  bool   `json:"witness,omitempty"` // votes, but stores no replicas
-	Up       bool   `json:"up"`
+	Up       bool   `json:"up"`                // the reporting node receives the member's heartbeats, or is the member
 	Quiesced bool   `json:"quiesced"`
 	// Replication is the protocol of the replication connection to the member: "quic" or "tcp".
 	// It is empty for the reporting node itself, and while there is no connection.
@@ -111,13 +111,14 @@ type StatusMember struct {
 
 // StatusNamespace is one namespace.
 type StatusNamespace struct {
-	Name        string           `json:"name"`
-	RF          int              `json:"rf"`   // the replication factor
-	Mode        string           `json:"mode"` // "ap" or "strong"
-	Strong      *StatusStrong    `json:"strong,omitempty"`
+	Name   string        `json:"name"`
+	RF     int           `json:"rf"`   // the replication factor
+	Mode   string        `json:"mode"` // "ap" or "strong"
+	Strong *StatusStrong `json:"strong,omitempty"`
+	// Commit says which replicas have a write before it is acknowledged: "all" or "master".
 	Commit      string           `json:"commit"`
-	Masters     map[string]int   `json:"masters"` // the number of partitions that each member masters
-	Copies      map[string]int   `json:"copies"`  // the number of replicas that each member is assigned
+	Masters     map[string]int   `json:"masters"` // the number of partitions that each member masters, by node ID
+	Copies      map[string]int   `json:"copies"`  // the number of replicas that each member is assigned, by node ID
 	Balance     StatusBalance    `json:"balance"`
 	Migrations  StatusMigrations `json:"migrations"`
 	Unavailable int              `json:"unavailable_partitions"`
@@ -132,16 +133,18 @@ type StatusNamespace struct {
 	// RolledBack lists the members whose replicas of unavailable partitions come from snapshots.
 	RolledBack []string `json:"rolled_back,omitempty"`
 
-	ConflictsDiscarded uint64          `json:"conflicts_discarded"`
+	ConflictsDiscarded uint64          `json:"conflicts_discarded"` // the sum of the counts in Conflicts
 	Conflicts          StatusConflicts `json:"conflicts"`           // the discarded writes by cause
 	ConflictsRecounted StatusConflicts `json:"conflicts_recounted"` // always zero, except on nodes of older releases
-	StopWrites         bool            `json:"stop_writes"`
+	// StopWrites reports that the namespace is too full on this node to accept writes.
+	StopWrites bool `json:"stop_writes"`
 
 	// TombstoneCause is set if tombstones make the namespace full or nearly full, and says when they are freed.
 	TombstoneCause string `json:"tombstone_cause,omitempty"`
 
-	// Compression is the setting. CompressionRatio is the original size of this node's record bodies divided by their
-	// stored size; it is 1 if none is compressed. The sizes elsewhere in the status are stored sizes.
+	// Compression reports that compression is configured. CompressionRatio is the original size of this node's record
+	// bodies divided by their stored size; it is 1 if none is compressed. The sizes elsewhere in the status are stored
+	// sizes.
 	Compression      bool    `json:"compression"`
 	CompressionRatio float64 `json:"compression_ratio"`
 	// Compressing reports that the node is training a dictionary, or compressing stored records with it.
@@ -157,29 +160,30 @@ type StatusNamespace struct {
 	// Only nodes of release 0.5 report any.
 	RejectedEarly uint64 `json:"writes_rejected_early"`
 
-	Capacity      string        `json:"capacity"`   // roomy, nearly full (writes will stop soon), stopped
-	UsedPct       float64       `json:"used_pct"`   // usage in percent of the fullest device or of the memory limit
-	FilledPct     float64       `json:"filled_pct"` // usage in percent of the stop-writes threshold
-	Eviction      string        `json:"eviction"`   // off, idle, soon, evicting, stalled
-	Evicted       uint64        `json:"evicted"`    // records evicted since the process started
-	Limits        StatusLimits  `json:"limits"`
-	Records       uint64        `json:"records"`      // LiveRecords plus DeadRecords
-	LiveRecords   uint64        `json:"live_records"` // records that clients can read
-	DeadRecords   uint64        `json:"dead_records"` // expired or evicted records that still take space
-	Tombstones    uint64        `json:"tombstones"`
-	MemoryBytes   int64         `json:"memory_used_bytes"` // memory used by the index and by in-memory records
-	Damaged       uint64        `json:"damaged_records"`   // corrupt records that have not yet been repaired or overwritten
-	Reads         uint64        `json:"reads"`
-	Writes        uint64        `json:"writes"`
-	Updates       uint64        `json:"updates"`      // the subset of Writes that change part of a record or its TTL
-	Deletes       uint64        `json:"deletes"`      // the subset of Writes that delete a record
-	RecordBytes   int64         `json:"record_bytes"` // size in memory or on devices, without index and tombstones
-	ReplicaWrites uint64        `json:"replica_writes"`
-	InDoubt       uint64        `json:"in_doubt"`
-	Parked        uint64        `json:"parked"`
-	Forwarded     uint64        `json:"forwarded"`
-	ReadLatency   StatusLatency `json:"read_latency"`  // latency of the gets that clients sent to this node
-	WriteLatency  StatusLatency `json:"write_latency"` // latency of all other requests that clients sent to this node
+	Capacity      string       `json:"capacity"`   // roomy, nearly full (writes will stop soon), stopped
+	UsedPct       float64      `json:"used_pct"`   // usage in percent of the fullest device or of the memory limit
+	FilledPct     float64      `json:"filled_pct"` // usage in percent of the stop-writes threshold
+	Eviction      string       `json:"eviction"`   // off, idle, soon, evicting, stalled
+	Evicted       uint64       `json:"evicted"`    // records evicted since the process started
+	Limits        StatusLimits `json:"limits"`
+	Records       uint64       `json:"records"`           // LiveRecords plus DeadRecords on this node
+	LiveRecords   uint64       `json:"live_records"`      // records that clients can read
+	DeadRecords   uint64       `json:"dead_records"`      // expired or evicted records that still take space
+	Tombstones    uint64       `json:"tombstones"`        // markers of deleted records on this node
+	MemoryBytes   int64        `json:"memory_used_bytes"` // memory used by the index and by in-memory records
+	Damaged       uint64       `json:"damaged_records"`   // corrupt records that have not yet been repaired or overwritten
+	Reads         uint64       `json:"reads"`             // reads that this node has served since it started
+	Writes        uint64       `json:"writes"`            // writes that this node has executed as master since it started
+	Updates       uint64       `json:"updates"`           // the subset of Writes that change part of a record or its TTL
+	Deletes       uint64       `json:"deletes"`           // the subset of Writes that delete a record
+	RecordBytes   int64        `json:"record_bytes"`      // size in memory or on devices, without index and tombstones
+	ReplicaWrites uint64       `json:"replica_writes"`    // writes that this node has applied as a replica
+	// InDoubt counts the writes that may or may not have taken effect.
+	InDoubt      uint64        `json:"in_doubt"`
+	Parked       uint64        `json:"parked"`        // requests that had to wait until their partition could serve them
+	Forwarded    uint64        `json:"forwarded"`     // requests that this node forwarded to the partition's master
+	ReadLatency  StatusLatency `json:"read_latency"`  // latency of the gets that clients sent to this node
+	WriteLatency StatusLatency `json:"write_latency"` // latency of all other requests that clients sent to this node
 	// ReadHistogram and WriteHistogram hold all read and write latencies sampled since the process started.
 	ReadHistogram  StatusHistogram `json:"read_histogram"`
 	WriteHistogram StatusHistogram `json:"write_histogram"`
@@ -190,7 +194,7 @@ type StatusHistogram struct {
 	// Counts has an element for each of Status.LatencyBoundsUS, and a last one for slower
 	// requests. The elements are not cumulative.
 	Counts []uint64 `json:"counts"`
-	SumS   float64  `json:"sum_s"`
+	SumS   float64  `json:"sum_s"` // the sum of the sampled latencies
 }
 
 func statusHistogram(l *stats.Latency) StatusHistogram {
@@ -201,11 +205,11 @@ func statusHistogram(l *stats.Latency) StatusHistogram {
 // StatusLimits holds the settings at which a namespace expires or evicts records, or stops writes.
 type StatusLimits struct {
 	MemoryUsedBytes   int64 `json:"memory_used_bytes"`
-	MemoryLimitBytes  int64 `json:"memory_limit_bytes"` // 0: none
-	DataInMemory      bool  `json:"data_in_memory"`     // false: only the index is in memory
-	StopWritesUsedPct int   `json:"stop_writes_used_pct"`
-	EvictUsedPct      int   `json:"evict_used_pct"` // 0: eviction is off
-	DefaultTTLS       int64 `json:"default_ttl_s"`  // 0: records without a TTL never expire
+	MemoryLimitBytes  int64 `json:"memory_limit_bytes"`   // 0: none
+	DataInMemory      bool  `json:"data_in_memory"`       // false: only the index is in memory
+	StopWritesUsedPct int   `json:"stop_writes_used_pct"` // writes stop at this usage, in percent
+	EvictUsedPct      int   `json:"evict_used_pct"`       // eviction starts at this usage, in percent; 0: eviction is off
+	DefaultTTLS       int64 `json:"default_ttl_s"`        // 0: records without a TTL never expire
 }
 
 // StatusLatency summarizes a sample of the reads or writes that clients sent to this node in the
@@ -229,8 +233,8 @@ type StatusConflicts struct {
 type StatusMigrations struct {
 	PartitionsLeft int      `json:"partitions_left"`
 	BytesLeft      int64    `json:"bytes_left"`
-	ETAS           *float64 `json:"eta_s"` // estimated seconds remaining; null if unknown
-	BytesMoved     uint64   `json:"bytes_moved"`
+	ETAS           *float64 `json:"eta_s"`       // estimated seconds remaining; null if unknown
+	BytesMoved     uint64   `json:"bytes_moved"` // bytes sent to new replicas or fetched from unmerged ones
 	// Delayed counts the partitions that wait for migrate-fill-delay, which ends in DelayLeftS
 	// seconds. NoRoom counts those with a replica node that has no space. UnderReplicated counts
 	// the partitions of either kind that have too few complete replicas; PartitionsLeft includes
@@ -244,27 +248,27 @@ type StatusMigrations struct {
 
 // StatusDevice describes one device. An in-memory namespace appears as a device of class dram.
 type StatusDevice struct {
-	Path      string `json:"path"`
+	Path      string `json:"path"` // the file or device, or "memory:NAMESPACE" for an in-memory namespace
 	Namespace string `json:"namespace"`
-	Class     string `json:"class"`
-	ClassWhy  string `json:"class_why,omitempty"`
+	Class     string `json:"class"`               // dram, tmpfs, nvme, ssd, hdd, network, loop or unknown
+	ClassWhy  string `json:"class_why,omitempty"` // the evidence for Class
 	// Emulation reports the latencies of an emulated device, in real and in dilated time.
 	Emulation *emulate.Report `json:"emulation,omitempty"`
 	// Threads is the reason why the device uses blocking I/O instead of io_uring; empty if it does not use blocking I/O.
 	Threads      string      `json:"threads,omitempty"`
-	State        string      `json:"state"`
+	State        string      `json:"state"` // ok, stop-writes or failed
 	UsedBytes    int64       `json:"used_bytes"`
 	SizeBytes    int64       `json:"size_bytes"`             // 0: bounded by the machine's memory only
 	SizeDerived  bool        `json:"size_derived,omitempty"` // SizeBytes is a memory limit that the node derived
 	Error        string      `json:"error,omitempty"`
-	Corrupt      uint64      `json:"corrupt"` // corrupt records and regions found since startup
-	WrittenBytes uint64      `json:"written_bytes"`
-	UserBytes    uint64      `json:"user_bytes"`
-	MovedBytes   uint64      `json:"moved_bytes"` // bytes rewritten by defragmentation
-	Queued       int         `json:"queued_blocks"`
-	Overloads    uint64      `json:"overloads"`
-	FreeBlocks   int         `json:"free_blocks"`
-	Blocks       int         `json:"blocks"`
+	Corrupt      uint64      `json:"corrupt"`        // corrupt records and regions found since startup
+	WrittenBytes uint64      `json:"written_bytes"`  // all bytes written to the device since it was opened
+	UserBytes    uint64      `json:"user_bytes"`     // bytes appended by record writes, with headers and padding
+	MovedBytes   uint64      `json:"moved_bytes"`    // bytes rewritten by defragmentation
+	Queued       int         `json:"queued_blocks"`  // write blocks that wait to be written
+	Overloads    uint64      `json:"overloads"`      // writes rejected because the write queue was full
+	FreeBlocks   int         `json:"free_blocks"`    // write blocks that are free, or will be after the next sync
+	Blocks       int         `json:"blocks"`         // the device's size in write blocks
 	Load         *StatusLoad `json:"load,omitempty"` // nil for memory, or if the device could not be opened
 }
 
@@ -368,12 +372,12 @@ type StatusProcess struct {
 	Cores       float64 `json:"cores"`
 	MemoryBytes int64   `json:"memory_bytes"`
 	Goroutines  int     `json:"goroutines"`
-	HeapBytes   uint64  `json:"heap_bytes"`
+	HeapBytes   uint64  `json:"heap_bytes"`          // bytes of objects on the Go heap
 	RSSBytes    int64   `json:"rss_bytes,omitempty"` // resident memory; 0 if unknown
 	CPUS        float64 `json:"cpu_s,omitempty"`     // user and system CPU time since the start
 	Version     string  `json:"version,omitempty"`
 	CPUModel    string  `json:"cpu_model,omitempty"`
-	CPUID       string  `json:"cpu_id,omitempty"` // see cpuinfo.Processor.ID
+	CPUID       string  `json:"cpu_id,omitempty"` // the processor's ID, such as "AuthenticAMD-25-1" or "arm-0x41-0xd0c"
 }
 
 // Status returns the state of the cluster as this node sees it. It holds locks only briefly, to

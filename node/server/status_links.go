@@ -29,16 +29,17 @@ type StatusShipped struct {
 	LagMS        int64  `json:"lag_ms"`            // age of the oldest change that the remote cluster may not have
 	Waiting      int    `json:"waiting"`           // records queued or in flight
 	Behind       int    `json:"partitions_behind"` // partitions that must be compared to find missing changes
-	Shipped      uint64 `json:"shipped"`
+	Shipped      uint64 `json:"shipped"`           // records sent
 	ShippedBytes uint64 `json:"shipped_bytes"`
-	Confirmed    uint64 `json:"confirmed"`
-	OlderThere   uint64 `json:"already_there"` // shipped records for which the remote cluster had the same or a later version
-	Refused      uint64 `json:"refused"`       // records that the remote cluster rejected; they are shipped again
-	RefusedFull  uint64 `json:"refused_full"`  // the subset of Refused rejected for lack of space
-	RefusedAhead uint64 `json:"refused_ahead"` // the subset of Refused rejected because this cluster's clock is ahead
-	Bad          uint64 `json:"refused_for_good"`
-	Compared     uint64 `json:"partitions_compared"`
-	Differed     uint64 `json:"partitions_differed"`
+	Confirmed    uint64 `json:"confirmed"` // records that the remote cluster has acknowledged
+	// OlderThere counts the shipped records for which the remote cluster had the same or a later version.
+	OlderThere   uint64 `json:"already_there"`
+	Refused      uint64 `json:"refused"`             // records that the remote cluster rejected; they are shipped again
+	RefusedFull  uint64 `json:"refused_full"`        // the subset of Refused rejected for lack of space
+	RefusedAhead uint64 `json:"refused_ahead"`       // the subset of Refused rejected because this cluster's clock is ahead
+	Bad          uint64 `json:"refused_for_good"`    // records that the remote cluster rejected permanently
+	Compared     uint64 `json:"partitions_compared"` // partitions compared with the remote cluster
+	Differed     uint64 `json:"partitions_differed"` // compared partitions in which the remote cluster lacked records
 }
 
 // The states of a link.

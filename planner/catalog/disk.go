@@ -20,13 +20,13 @@ type Disk struct {
 	USDPerGiB  float64 `json:"usd_per_gib_month"`
 	IOPSTiers  []Tier  `json:"iops_tiers"`
 	USDPerMBps float64 `json:"usd_per_mbps_month"` // per 10^6 bytes a second above FreeBytes
-	FreeBytes  float64 `json:"free_bytes_per_s"`
+	FreeBytes  float64 `json:"free_bytes_per_s"`   // the throughput that is included in the price
 
 	MinIOPS  float64 `json:"min_iops"`
 	MaxIOPS  float64 `json:"max_iops"`
 	MaxBytes float64 `json:"max_bytes_per_s"`
 
-	Source string `json:"source"`
+	Source string `json:"source"` // the source of the prices and limits
 	Date   string `json:"date"`
 	Note   string `json:"note,omitempty"` // names any value that is an estimate
 }

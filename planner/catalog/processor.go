@@ -11,14 +11,14 @@ type Processor struct {
 	Name string `json:"name"`
 	// Year is when the clouds began to offer the processor. The year orders the generations.
 	Year int `json:"year"`
-	// Speed is the speed of a core that runs one thread, where 1 is a core of ReferenceProcessor.
+	// Speed is the speed of a core that runs one thread, where 1 is an AMD Milan core.
 	Speed  float64 `json:"core_speed,omitempty"`
 	Source string  `json:"source"`
 	Date   string  `json:"date"`
-	// ID holds the numbers that identify the processor, in the format of cpuinfo.Processor.ID.
+	// ID holds the numbers that identify the processor, such as "AuthenticAMD-25-1" or "arm-0x41-0xd0c".
 	ID string `json:"cpu_id,omitempty"`
 	// Kernel is a correction factor for CPU time in the OS kernel, applied after scaling by Speed. It is 1 for the
-	// median processor. See KernelSource.
+	// median processor. It is derived from the Redis benchmark of Spare Cores.
 	Kernel float64 `json:"kernel_factor"`
 
 	modelPattern *regexp.Regexp // matches the model names that Linux reports

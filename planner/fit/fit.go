@@ -96,14 +96,14 @@ type RunFit struct {
 	ID           string   `json:"id"`
 	Nodes        int      `json:"nodes"`
 	OpsPerSec    float64  `json:"ops_per_s"`
-	Utilisation  float64  `json:"utilisation"`   // the utilization of the busiest measured resource
-	CPU          *float64 `json:"cpu_cores"`     // the cores that all nodes used together
-	CPUPredicted *float64 `json:"cpu_predicted"` // the cores that the fit predicts
-	CPUError     *float64 `json:"cpu_error"`     // the relative error of that prediction
-	LeftOutError *float64 `json:"left_out_error"`
-	Mean         *float64 `json:"mean_us"` // the mean response time of reads
+	Utilisation  float64  `json:"utilisation"`    // the utilization of the busiest measured resource
+	CPU          *float64 `json:"cpu_cores"`      // the cores that all nodes used together
+	CPUPredicted *float64 `json:"cpu_predicted"`  // the cores that the fit predicts
+	CPUError     *float64 `json:"cpu_error"`      // the predicted divided by the used cores, minus one
+	LeftOutError *float64 `json:"left_out_error"` // the same error, for a fit without this run
+	Mean         *float64 `json:"mean_us"`        // the mean response time of reads
 	MeanModel    *float64 `json:"mean_predicted_us"`
-	P99          *float64 `json:"p99_us"`
+	P99          *float64 `json:"p99_us"` // the p99 response time of reads
 	P99Model     *float64 `json:"p99_predicted_us"`
 }
 

@@ -67,7 +67,7 @@ func (c *HitCurve) MemoryFor(ratio float64) (possible, certain float64) {
 	return possible, certain
 }
 
-// TraceFacts describes the trace from which a HitCurve was computed.
+// TraceFacts describes the trace from which a hit ratio curve was computed.
 type TraceFacts struct {
 	File     string   `json:"file"`
 	Requests int64    `json:"requests"`

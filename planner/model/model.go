@@ -31,26 +31,25 @@ type Model struct {
 
 	Prior bool     `json:"prior"`          // nothing in the model was measured on the planned machines
 	Runs  []string `json:"runs,omitempty"` // the IDs of the runs that it was fitted to
-	// Unmeasured names the fields below that the runs do not identify. They hold the defaults.
+	// Unmeasured names the fields that the runs do not identify. They hold the defaults.
 	Unmeasured []string `json:"unmeasured,omitempty"`
 	Host       Host     `json:"host"`
 
-	// The CPU time of a read on its master, a write on its master, a write on each replica, each
-	// KiB of a value, and a migrated record.
-	ReadCPU    Triple `json:"read_cpu_us"`
-	WriteCPU   Triple `json:"write_cpu_us"`
-	ReplicaCPU Triple `json:"replica_cpu_us"`
-	PerKiBCPU  Triple `json:"per_kib_cpu_us"`
-	MigrateCPU Triple `json:"migrate_cpu_us"`
+	ReadCPU    Triple `json:"read_cpu_us"`    // the CPU time of a read on its master
+	WriteCPU   Triple `json:"write_cpu_us"`   // the CPU time of a write on its master
+	ReplicaCPU Triple `json:"replica_cpu_us"` // the CPU time of a write on each replica
+	PerKiBCPU  Triple `json:"per_kib_cpu_us"` // the CPU time of each KiB of a value
+	MigrateCPU Triple `json:"migrate_cpu_us"` // the CPU time of a migrated record
 	// ReplicaKiBCPU is the CPU time of each KiB that is sent to a replica, on both nodes together, in addition to
 	// PerKiBCPU.
 	ReplicaKiBCPU Triple `json:"replica_per_kib_cpu_us,omitzero"`
-	// The CPU time of a batch of client requests, and of a batch of replica writes on both nodes
-	// together; see Batches. Both are zero in a model of an earlier release, whose costs per
-	// operation include the batches of its runs.
+	// BatchCPU is the CPU time of a batch of client requests, and ReplicaBatchCPU that of a batch of replica writes on
+	// both nodes together. Both are zero in a model of an earlier release, whose costs per operation include the
+	// batches of its runs.
 	BatchCPU        Triple `json:"batch_cpu_us,omitzero"`
 	ReplicaBatchCPU Triple `json:"replica_batch_cpu_us,omitzero"`
-	// The additional CPU time of a client batch and of a replica batch if it wakes an idle thread.
+	// WakeCPU and ReplicaWakeCPU are the additional CPU time of a client batch and of a replica batch if it wakes an
+	// idle thread.
 	WakeCPU        Triple `json:"wake_cpu_us,omitzero"`
 	ReplicaWakeCPU Triple `json:"replica_wake_cpu_us,omitzero"`
 	// IdleCPU is the CPU time per second of a process without requests.
@@ -64,7 +63,7 @@ type Model struct {
 	// RequestBytes is the network overhead of a message in addition to its record.
 	RequestBytes Triple `json:"request_bytes"`
 
-	// These are the highest rates at which one node sends migrated data.
+	// MigrateBytes and MigrateRecords are the highest rates at which one node sends migrated data.
 	MigrateBytes   Triple `json:"migrate_bytes_per_s"`
 	MigrateRecords Triple `json:"migrate_records_per_s"`
 	// Failover is the seconds for which a partition is unavailable after its master's process crashes.
@@ -76,20 +75,20 @@ type Model struct {
 	MemoryFactor float64 `json:"memory_factor,omitempty"`
 	DeviceFactor float64 `json:"device_factor,omitempty"`
 
-	// Scale is the Universal Scalability Law with Gamma set to 1. It was measured with up to ScaleNodes nodes, or is an
+	// Scale is the Universal Scalability Law with gamma set to 1. It was measured with up to ScaleNodes nodes, or is an
 	// assumption if ScaleNodes is zero.
 	Scale      USL `json:"scale"`
 	ScaleNodes int `json:"scale_nodes"`
 
-	// The latency of an operation on an idle node, including network and CPU time but no queueing
+	// Read and Write are the latency of an operation on an idle node, including network and CPU time but no queueing
 	// or device time. Plans use them only where Curves has no points. They are zero if they were not measured.
 	Read  Dist `json:"read_us"`
 	Write Dist `json:"write_us"`
-	// Curves holds the measured latency against load, by the name of the device or InMemory; see SetCurve.
+	// Curves holds the measured latency against load, by the name of the device or InMemory.
 	Curves map[string]LatencyCurve `json:"latency_curves,omitempty"`
 
-	// Devices are the device profiles by name. Device names the one that plans use; see
-	// PlanDevice for the choice when it is empty.
+	// Devices are the device profiles by name. Device names the one that plans use. If it is empty, they use "nvme", or
+	// else the slowest device.
 	Devices map[string]Device `json:"devices,omitempty"`
 	Device  string            `json:"device,omitempty"`
 
@@ -101,9 +100,9 @@ type Model struct {
 
 // Host is the machine that a model was measured on.
 type Host struct {
-	Type  string `json:"type,omitempty"` // the machine type in the catalog; may be empty
-	CPU   string `json:"cpu,omitempty"`
-	CPUID string `json:"cpu_id,omitempty"` // see cpuinfo.Processor.ID
+	Type  string `json:"type,omitempty"`   // the machine type in the catalog; may be empty
+	CPU   string `json:"cpu,omitempty"`    // the processor's model name
+	CPUID string `json:"cpu_id,omitempty"` // the processor's ID, such as "AuthenticAMD-25-1" or "arm-0x41-0xd0c"
 	Cores int    `json:"cores,omitempty"`
 	// Speed is derived from Type, CPU and CPUID for each plan, so it is not part of the file.
 	Speed Speed `json:"-"`
@@ -121,20 +120,20 @@ type Speed struct {
 
 // Errors holds relative errors. 0.1 means 10 %.
 type Errors struct {
-	Throughput float64 `json:"throughput"`
-	Mean       float64 `json:"mean"`
-	P99        float64 `json:"p99"`
-	Rebuild    float64 `json:"rebuild"`
-	Bytes      float64 `json:"bytes"`
+	Throughput float64 `json:"throughput"` // the error of the CPU time per operation
+	Mean       float64 `json:"mean"`       // the error of the mean latency
+	P99        float64 `json:"p99"`        // the error of the p99 latency
+	Rebuild    float64 `json:"rebuild"`    // the error of the rebuild time
+	Bytes      float64 `json:"bytes"`      // the error of a record's size in memory or on a device
 }
 
 // Range describes the conditions of a model's runs. Zero values mean that the model has no runs.
 type Range struct {
-	NodesLeast int     `json:"nodes_least"`
-	NodesMost  int     `json:"nodes_most"`
-	ValueLeast float64 `json:"value_bytes_least"`
-	ValueMost  float64 `json:"value_bytes_most"`
-	// UtilisationMost is the highest utilisation of the busiest resource.
+	NodesLeast int     `json:"nodes_least"`       // the fewest nodes of any run
+	NodesMost  int     `json:"nodes_most"`        // the most nodes of any run
+	ValueLeast float64 `json:"value_bytes_least"` // the smallest value size of any run
+	ValueMost  float64 `json:"value_bytes_most"`  // the largest value size of any run
+	// UtilisationMost is the highest utilization of the busiest resource.
 	UtilisationMost float64 `json:"utilisation_most"`
 	// Clients is the highest number of connections to a node in the runs behind the CPU costs.
 	Clients int `json:"clients,omitempty"`

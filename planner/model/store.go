@@ -10,8 +10,7 @@ import (
 // DefaultStore is the store of a model, plan or run that names none.
 const DefaultStore = "headroom"
 
-// StoreID names a database and its version. The zero StoreID stands for DefaultStore. Package
-// store/registry resolves it to the rules of that database.
+// StoreID names a database and its version. An empty name means Headroom.
 type StoreID struct {
 	Name    string `json:"name"`
 	Version string `json:"version,omitempty"` // such as "9.1.0"; empty means the default version

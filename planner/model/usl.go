@@ -10,8 +10,8 @@ import (
 // linearly.
 type USL struct {
 	Gamma float64 `json:"gamma"` // throughput of one node
-	Alpha float64 `json:"alpha"`
-	Beta  float64 `json:"beta"`
+	Alpha float64 `json:"alpha"` // the share of the work that is serial
+	Beta  float64 `json:"beta"`  // the cost of coherence between pairs of nodes
 }
 
 // At returns the throughput of n nodes.

@@ -2,9 +2,9 @@ package planfile
 
 // Cluster is a number of nodes of one machine type, with their cost.
 type Cluster struct {
-	Type        string   `json:"type"`
+	Type        string   `json:"type"` // the machine type
 	Nodes       int      `json:"nodes"`
-	Copies      int      `json:"rf"`
+	Copies      int      `json:"rf"` // the replication factor
 	Racks       int      `json:"racks"`
 	USDPerHour  *float64 `json:"usd_per_hour"`  // the price of the machines at one site; null if unknown
 	USDPerMonth *float64 `json:"usd_per_month"` // the whole bill; null if unknown
@@ -36,7 +36,7 @@ type TradeOff struct {
 	Tolerates string `json:"tolerates"` // the failures in words
 	FailNodes int    `json:"fail_nodes"`
 	FailRacks int    `json:"fail_racks"`
-	Copies    int    `json:"rf"`
+	Copies    int    `json:"rf"` // the replication factor
 	Racks     int    `json:"racks"`
 	Chosen    bool   `json:"chosen,omitempty"` // this row is the recommendation
 
@@ -44,8 +44,8 @@ type TradeOff struct {
 	Reason string `json:"reason,omitempty"` // why no number of nodes is enough
 	Cost   *Bill  `json:"cost,omitempty"`
 
-	// The risk from independent node failures. The loss of a zone is not part of these
-	// numbers; FailRacks says whether the cluster tolerates it.
+	// MTTDLYears is the mean time to data loss, and Unavailable the downtime, from independent node failures. The loss
+	// of a zone is not part of these numbers; FailRacks says whether the cluster tolerates it.
 	MTTDLYears  *float64 `json:"mttdl_years,omitempty"`
 	Unavailable *float64 `json:"unavailable_s_per_year,omitempty"`
 	// Misses lists the keys of the requirements that this cluster does not meet.
@@ -55,7 +55,7 @@ type TradeOff struct {
 // Shadow is the shadow price of a constraint: the additional amount of a resource per node that
 // makes the next smaller cluster feasible. If Together is set, both listed amounts are needed.
 type Shadow struct {
-	Resource string  `json:"resource"`
+	Resource string  `json:"resource"`           // a resource's key, as in Binding.Resource
 	More     float64 `json:"more"`               // the additional share; 0.18 means 18% more
 	Amount   string  `json:"amount"`             // the additional amount, as text
 	Saves    int     `json:"saves_nodes"`        // the nodes saved at each site
@@ -66,14 +66,14 @@ type Shadow struct {
 // Chance is the probability that a node count is enough, and the expected regret of choosing it.
 type Chance struct {
 	Nodes     int     `json:"nodes"`
-	PFeasible float64 `json:"p_feasible"`
-	Regret    float64 `json:"regret"` // the mean penalty for having too many or too few nodes
+	PFeasible float64 `json:"p_feasible"` // the probability of meeting the requirements, from 0 to 1
+	Regret    float64 `json:"regret"`     // the mean penalty for having too many or too few nodes
 }
 
 // Swing is the sensitivity to one uncertain input: the fewest nodes with that input at its p10 and
 // at its p90, and all others at their medians.
 type Swing struct {
-	Input string `json:"input"`
+	Input string `json:"input"` // the name of the input
 	P10   int    `json:"nodes_p10"`
 	P90   int    `json:"nodes_p90"`
 }

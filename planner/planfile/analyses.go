@@ -7,9 +7,9 @@ import "math"
 // Capacity is the largest multiple of the required data and load that a given cluster carries in
 // every state, with the required probability.
 type Capacity struct {
-	Type       string   `json:"type"`
+	Type       string   `json:"type"` // the machine type
 	Nodes      int      `json:"nodes"`
-	Copies     int      `json:"rf"`
+	Copies     int      `json:"rf"` // the replication factor
 	Racks      int      `json:"racks"`
 	USDPerHour *float64 `json:"usd_per_hour"`
 	RecordStorage
@@ -20,12 +20,12 @@ type Capacity struct {
 	Both  *float64 `json:"both"`
 	// Binding is the bottleneck at the load of Both.
 	Binding *Binding `json:"binding"`
-	// The following values are at the load of Both.
+	// Records, ReadsPerSec and WritesPerS are the data and the peak load after growth by the factor Both.
 	Records     float64  `json:"records"`
-	ReadsPerSec float64  `json:"reads_per_s"` // at the peak
+	ReadsPerSec float64  `json:"reads_per_s"`
 	WritesPerS  float64  `json:"writes_per_s"`
-	RebuildSec  *float64 `json:"rebuild_s"`
-	MTTDLYears  *float64 `json:"mttdl_years"`
+	RebuildSec  *float64 `json:"rebuild_s"`   // the rebuild time after one node fails, at the factor Both
+	MTTDLYears  *float64 `json:"mttdl_years"` // the mean time to data loss, at the factor Both
 	// CopiesSpread is the fullest node's number of partitions, divided by the mean.
 	CopiesSpread float64 `json:"copies_spread"`
 	// OneMore is the number of partitions or shards that are unavailable when the number of failed nodes equals the
@@ -46,7 +46,7 @@ type Mixture struct {
 	Old        int      `json:"old"`   // the number of old machines
 	New        int      `json:"new"`   // the number of new machines
 	Times      *float64 `json:"times"` // the capacity as a multiple of the load; null if unlimited
-	Binds      string   `json:"binds"` // the type with the lower capacity
+	Binds      string   `json:"binds"` // the machine type that is the bottleneck
 	USDPerHour *float64 `json:"usd_per_hour"`
 }
 
@@ -66,8 +66,8 @@ type Replacement struct {
 
 // PathLatency is the latency that distance adds to an operation, given the client's site and the site of the record's master.
 type PathLatency struct {
-	Client  string  `json:"client"`
-	Master  string  `json:"master"`
+	Client  string  `json:"client"` // the client's site
+	Master  string  `json:"master"` // the master's site
 	ReadMS  float64 `json:"read_ms"`
 	WriteMS float64 `json:"write_ms"` // with the replicas at the farthest possible sites
 }
@@ -88,11 +88,11 @@ type MultiSiteDesign struct {
 	RecordStorage
 	// USDPerMonth is the whole bill, with traffic between the sites at the XDR price.
 	USDPerMonth *float64      `json:"usd_per_month"`
-	Ways        []PathLatency `json:"ways"`
-	// Traffic between sites: at the peak, and in a month on average.
+	Ways        []PathLatency `json:"ways"` // the added latency, by the sites of client and master
+	// BytesPerSec is the traffic between sites at the peak, and BytesPerMonth that of an average month.
 	BytesPerSec   float64 `json:"bytes_per_s"`
 	BytesPerMonth float64 `json:"bytes_per_month"`
-	Losses        []Loss  `json:"losses"`
+	Losses        []Loss  `json:"losses"` // the effect of losing each site
 	// Text describes the design's consistency and latency.
 	Text []string `json:"text"`
 	Why  string   `json:"why,omitempty"` // why the design is not feasible, if it has no nodes
@@ -100,7 +100,7 @@ type MultiSiteDesign struct {
 
 // Difference is one line in which two plans differ.
 type Difference struct {
-	What   string `json:"what"`
+	What   string `json:"what"` // the key or property that differs
 	Before string `json:"before"`
 	After  string `json:"after"`
 	Kind   Code   `json:"kind"`
@@ -115,10 +115,10 @@ const (
 
 // DriftLine compares one planned value with the measured one.
 type DriftLine struct {
-	What    string   `json:"what"`
-	Planned *float64 `json:"planned"`
-	Found   *float64 `json:"found"`
-	// Over reports that the measured value exceeds the planned one.
+	What    string   `json:"what"`    // the quantity or check, such as "keys" or "CPU"
+	Planned *float64 `json:"planned"` // in the unit that Text states; null if it does not apply
+	Found   *float64 `json:"found"`   // the measured value; null if it does not apply or was not measured
+	// Over reports that the measured value is worse than the planned one, or that the check found a problem.
 	Over bool   `json:"over"`
 	Text string `json:"text"`
 }

@@ -7,7 +7,7 @@ import (
 
 // Candidate is the smallest cluster of one machine type, replication factor and number of racks.
 type Candidate struct {
-	Type       string   `json:"type"`
+	Type       string   `json:"type"` // the machine type
 	Nodes      int      `json:"nodes"`
 	Copies     int      `json:"rf"`           // the replication factor
 	Racks      int      `json:"racks"`        // 1 if there are no racks
@@ -32,14 +32,14 @@ type Candidate struct {
 
 	Binding     *Binding    `json:"binding"`
 	WhyNotFewer *Fewer      `json:"why_not_fewer"`
-	States      []StateLoad `json:"states,omitempty"`
+	States      []StateLoad `json:"states,omitempty"` // the load in each state
 
 	BytesPerNode       float64  `json:"bytes_per_node"`                  // index and records on the fullest healthy node
 	DeviceBytesPerNode float64  `json:"device_bytes_per_node,omitempty"` // the part of BytesPerNode on devices
 	RebuildSec         *float64 `json:"rebuild_s"`                       // the rebuild time after fail-nodes nodes fail
 	MTTDLYears         *float64 `json:"mttdl_years"`                     // the mean time until the first partition is lost
 	Unavailable        *float64 `json:"unavailable_s_per_year"`
-	PFeasible          float64  `json:"p_feasible"`     // the probability of meeting the requirements
+	PFeasible          float64  `json:"p_feasible"`     // the probability of meeting the requirements, from 0 to 1
 	LowWaterMark       *float64 `json:"low_water_mark"` // the defragmentation threshold; null without devices
 	// DriveWrites is the number of drive writes per day on the fullest node, or 0 without devices.
 	// It is limited by the endurance resource if the user owns the devices.
@@ -48,7 +48,7 @@ type Candidate struct {
 	// Device holds the device rates and their origin. It is nil if no namespace is on flash.
 	Device *DeviceLimits `json:"device,omitempty"`
 
-	Confidence  string `json:"confidence"` // the confidence level of the catalog row
+	Confidence  string `json:"confidence"` // the catalog row's confidence: measured, published, derived or uncertain
 	Source      string `json:"source"`     // the source of the catalog row
 	Date        string `json:"date"`       // the date of the catalog row
 	Note        string `json:"note,omitempty"`
@@ -80,7 +80,11 @@ func BottleneckLabel(name string) string {
 
 // Binding is the bottleneck: the state and resource with the highest utilization.
 type Binding struct {
-	State       string   `json:"state"` // the key of a state; resources.go lists the states and resources
+	// State is healthy, nodes_lost, nodes_lost_migrating, re_replicated, rack_lost or rolling_restart.
+	State string `json:"state"`
+	// Resource is index_memory, memory, device_bytes, device_iops, device_bandwidth, cpu, network, migration_bandwidth,
+	// endurance, redundancy, durability, availability, budget, read_p99, write_p99, shard_size, network_packets or
+	// serial_section.
 	Resource    string   `json:"resource"`
 	Utilisation *float64 `json:"utilisation"` // 1 means that the resource is exactly at its limit
 	// Limit is the share of the machine's resource at which Utilisation is 1. It is zero if there is no such share.
@@ -90,15 +94,15 @@ type Binding struct {
 // Fewer explains why the next smaller cluster is not feasible.
 type Fewer struct {
 	Nodes       int      `json:"nodes"`
-	State       string   `json:"state"` // Structure if a rule forbids the cluster
-	Resource    string   `json:"resource"`
-	Utilisation *float64 `json:"utilisation"`
+	State       string   `json:"state"`            // as in Binding.State, or Structure if a rule forbids the cluster
+	Resource    string   `json:"resource"`         // the resource that rules the cluster out, as in Binding.Resource
+	Utilisation *float64 `json:"utilisation"`      // the resource's utilization; 1 is its limit
 	Shards      int      `json:"shards,omitempty"` // zero for a store without shards, and if a rule forbids the cluster
 	// Failing is the share of Monte Carlo samples in which the smaller cluster fails.
 	Failing float64 `json:"draws_failing"`
-	// The next three fields are set only for the recommendation. EnoughAt and FewerAt are the resource's utilization
-	// with the recommended and with fewer nodes, at the quantile Level of the samples. Level is the quantile at which
-	// both are farthest from the limit.
+	// Level, EnoughAt and FewerAt are set only for the recommendation. EnoughAt and FewerAt are the resource's
+	// utilization with the recommended and with fewer nodes, at the quantile Level of the samples. Level is the
+	// quantile at which both are farthest from the limit.
 	Level    float64  `json:"level,omitempty"`
 	EnoughAt *float64 `json:"enough_at_level,omitempty"`
 	FewerAt  *float64 `json:"at_level,omitempty"`
@@ -114,14 +118,14 @@ func (f *Fewer) Structural() bool { return f.State == Structure }
 
 // StateLoad is the load on a candidate in one state.
 type StateLoad struct {
-	State       string              `json:"state"`
+	State       string              `json:"state"`     // as in Binding.State
 	Nodes       int                 `json:"nodes"`     // the nodes that are up
 	Resources   map[string]*float64 `json:"resources"` // the utilization of each resource; 1 is its limit
 	Unavailable int                 `json:"unavailable_partitions"`
-	RebuildSec  *float64            `json:"rebuild_s,omitempty"`
-	P50         *float64            `json:"p50_ms"` // the median latency of reads
-	P99         *float64            `json:"p99_ms"`
-	P999        *float64            `json:"p99_9_ms"`
+	RebuildSec  *float64            `json:"rebuild_s,omitempty"` // the time until redundancy is restored
+	P50         *float64            `json:"p50_ms"`              // the median latency of reads
+	P99         *float64            `json:"p99_ms"`              // the p99 latency of reads
+	P999        *float64            `json:"p99_9_ms"`            // the p99.9 latency of reads
 	WriteP50    *float64            `json:"write_p50_ms"`
 	WriteP99    *float64            `json:"write_p99_ms"`
 	WriteP999   *float64            `json:"write_p99_9_ms"`
@@ -155,12 +159,13 @@ type DeviceLimits struct {
 	LowerBound bool `json:"lower_bound,omitempty"`
 	// Extrapolated reports that the profile was not measured on this machine type.
 	Extrapolated bool    `json:"extrapolated,omitempty"`
-	Devices      float64 `json:"devices"`
+	Devices      float64 `json:"devices"` // the number of devices in a node
 	ReadIOPS     float64 `json:"read_iops"`
 	WriteIOPS    float64 `json:"write_iops"`
 	ReadBytes    float64 `json:"read_bytes_per_s"`
 	WriteBytes   float64 `json:"write_bytes_per_s"`
-	// Interference slows reads and writes that run together; see catalog.MixedUse.
+	// Interference is how much reads and writes slow each other. The utilization grows by this factor times the
+	// geometric mean of the read share and the write share.
 	Interference float64 `json:"interference,omitempty"`
 }
 
@@ -177,9 +182,9 @@ type Sharding struct {
 	Threads int `json:"threads_per_process,omitempty"`
 
 	Keys         float64 `json:"keys_per_shard"`
-	BytesPerKey  float64 `json:"bytes_per_key"` // including the hash tables
-	DataBytes    float64 `json:"data_bytes"`
-	BacklogBytes float64 `json:"backlog_bytes"`
+	BytesPerKey  float64 `json:"bytes_per_key"`     // including the hash tables
+	DataBytes    float64 `json:"data_bytes"`        // the size of the shard's data
+	BacklogBytes float64 `json:"backlog_bytes"`     // the replication backlog
 	BufferBytes  float64 `json:"sync_buffer_bytes"` // the writes that queue up during a full synchronization
 	ForkShare    float64 `json:"fork_share"`        // the share of DataBytes that is copied while a forked child runs
 	MaxMemory    float64 `json:"maxmemory_bytes"`   // of one process
@@ -209,8 +214,8 @@ type Bill struct {
 	Machines    float64 `json:"machines"`
 	Disks       float64 `json:"disks"` // network disks; local devices are part of the machines
 	Replication float64 `json:"cross_zone_replication"`
-	Clients     float64 `json:"cross_zone_clients"`
-	XDR         float64 `json:"xdr"`
+	Clients     float64 `json:"cross_zone_clients"` // traffic between clients and servers in different zones
+	XDR         float64 `json:"xdr"`                // traffic between clusters
 	Licenses    float64 `json:"licenses,omitempty"`
 }
 
@@ -219,7 +224,7 @@ func (b *Bill) Traffic() float64 { return b.Replication + b.Clients + b.XDR }
 
 // BillItem is one line of the recommended cluster's bill.
 type BillItem struct {
-	Item        string  `json:"item"` // the field of Bill
+	Item        string  `json:"item"` // the name of a field of Bill
 	Name        string  `json:"name"` // the display name of the item
 	USDPerMonth float64 `json:"usd_per_month"`
 	Basis       string  `json:"basis"` // quantity and unit price

@@ -21,7 +21,7 @@ type HealthCheck struct {
 	SecondsLeft *float64 `json:"time_left_s"`
 	// Servers holds the addresses of the servers that the evidence is about, if they are known.
 	Servers  []string `json:"servers,omitempty"`
-	Evidence string   `json:"evidence"` // a clause
+	Evidence string   `json:"evidence"` // what was observed, as a clause
 	// Remedy is a sentence. For CheckNotRun it says how to run the check, and for CheckOK it makes the evidence a note.
 	Remedy string `json:"remedy,omitempty"`
 }

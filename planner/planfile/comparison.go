@@ -20,8 +20,8 @@ const ComparisonFormat = "headroom-comparison/1"
 type StoreComparison struct {
 	Format       string                     `json:"format"`
 	Requirements *requirements.Requirements `json:"requirements"`
-	Host         string                     `json:"host"` // the measured machine
-	Quick        bool                       `json:"quick"`
+	Host         string                     `json:"host"`  // the measured machine
+	Quick        bool                       `json:"quick"` // the job ran with --quick, so its intervals are wider
 	Stores       []StoreResult              `json:"stores"`
 	// Recommended is the index of the cheapest store whose plan is feasible and not refuted. It
 	// is null if there is none.
@@ -45,13 +45,14 @@ type StoreResult struct {
 	Servers int    `json:"servers"`          // zero if no cluster meets the requirements
 	Reason  string `json:"reason,omitempty"` // why no cluster meets the requirements
 	// Unserved lists the features that the application depends on and the store lacks.
-	Unserved    []requirements.Feature `json:"unserved,omitempty"`
-	Type        string                 `json:"type,omitempty"`
-	Copies      int                    `json:"rf,omitempty"`
-	Shards      int                    `json:"shards,omitempty"` // primaries of Valkey or Redis
-	Bottleneck  string                 `json:"bottleneck,omitempty"`
-	USDPerMonth *float64               `json:"usd_per_month"`
-	Origin      model.Origin           `json:"origin"` // the origin of the CPU costs
+	Unserved []requirements.Feature `json:"unserved,omitempty"`
+	Type     string                 `json:"type,omitempty"`   // the machine type
+	Copies   int                    `json:"rf,omitempty"`     // the replication factor
+	Shards   int                    `json:"shards,omitempty"` // primaries of Valkey or Redis
+	// Bottleneck is the name of the resource that sets the number of servers.
+	Bottleneck  string       `json:"bottleneck,omitempty"`
+	USDPerMonth *float64     `json:"usd_per_month"`
+	Origin      model.Origin `json:"origin"` // the origin of the CPU costs
 	// DeviceFill is the limits.device of the plan. It is zero if that is not set or the records are in memory.
 	DeviceFill float64 `json:"device_fill,omitempty"`
 
@@ -89,7 +90,7 @@ type KillTest struct {
 	// service did not come back.
 	FailoverMS *float64 `json:"failover_ms"`
 	Failed     int64    `json:"failed"` // operations that failed or are in doubt
-	// LostWrites counts the acknowledged writes that the audit found to be lost.
+	// AcknowledgedWrites counts all acknowledged writes, and LostWrites those that the audit found to be lost.
 	AcknowledgedWrites int64  `json:"acknowledged_writes"`
 	LostWrites         *int64 `json:"lost_writes"`
 	Run                string `json:"run"` // the test's run folder, relative to the comparison

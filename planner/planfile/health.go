@@ -38,10 +38,10 @@ const (
 // Forecast is the range of time in which the measured growth of the data reaches a limit.
 type Forecast struct {
 	Name string `json:"limit"` // the name of the limit, such as "maxmemory"
-	// A bound is null if the limit may never be reached.
+	// EarliestSec and LatestSec bound the time that is left. Either is null if the limit may never be reached.
 	EarliestSec *float64 `json:"earliest_s"`
 	LatestSec   *float64 `json:"latest_s"`
-	WatchedSec  float64  `json:"watched_s"`
+	WatchedSec  float64  `json:"watched_s"` // the length of the observation
 	// Short reports that the observation was too short for a forecast so far ahead.
 	Short bool `json:"window_too_short"`
 }

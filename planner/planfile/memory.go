@@ -19,7 +19,7 @@ type HitRatio struct {
 
 // HitRatioTarget is the memory for targets.hit-ratio. A size of zero means that no size qualifies.
 type HitRatioTarget struct {
-	Ratio float64 `json:"hit_ratio"`
+	Ratio float64 `json:"hit_ratio"` // the target, from 0 to 1
 	// Possible is the least memory that may reach the target, and Certain is the least memory for which the trace shows
 	// that the target is reached. Planned is the memory that the plan is sized for.
 	Possible float64 `json:"possible_bytes"`

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Code identifies the subject of a Note or a Section. Programs branch on codes and never on text,
+// Code identifies the subject of a note or a section. Programs branch on codes and never on text,
 // so any sentence can be reworded. The code is empty in older files, and in notes that no program
 // needs to tell apart.
 type Code string
@@ -101,6 +101,8 @@ type planFields Plan
 // planJSON is the JSON form of a Plan.
 type planJSON struct {
 	*planFields
+	// Codes holds a code for each line of a list of notes, by the path of the list, such as "warnings" or
+	// "page.0.lines".
 	Codes map[string][]Code `json:"note_codes,omitempty"`
 }
 

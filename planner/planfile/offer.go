@@ -14,7 +14,7 @@ type Offer struct {
 // because throttling adds latency.
 type Pod struct {
 	PerServer   int     `json:"pods_per_server"`
-	CPU         float64 `json:"cpu_request"`
+	CPU         float64 `json:"cpu_request"` // in vCPUs
 	MemoryBytes float64 `json:"memory_bytes"`
 }
 

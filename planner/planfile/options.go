@@ -14,7 +14,8 @@ type PlanOption struct {
 	Store   model.StoreID `json:"store,omitzero"`
 	Storage Storage       `json:"storage,omitempty"`
 	Device  string        `json:"device,omitempty"` // the device type that size measured
-	// DeviceName is the Sizing.DeviceName of Device. It is empty if the servers have another kind of device.
+	// DeviceName is the display name of Device, such as "local flash". It is empty if the servers have another kind of
+	// device.
 	DeviceName string `json:"device_name,omitempty"`
 	// Compressed reports that records are compressed with a dictionary.
 	Compressed bool `json:"compressed,omitempty"`
@@ -44,7 +45,7 @@ const (
 	OptionFewestServers OptionKind = "fewest_servers" // the cluster with the fewest servers
 	OptionFewerServers  OptionKind = "fewer_servers"  // a much smaller cluster that costs little more
 	OptionProvider      OptionKind = "provider"       // the best cluster on another cloud
-	OptionGrowth        OptionKind = "growth"         // the best cluster that lasts GrowthMonths
+	OptionGrowth        OptionKind = "growth"         // the best cluster that lasts 12 months
 )
 
 // UnnamedType is the name of today's machine type if the requirements state none.
@@ -67,7 +68,7 @@ const (
 // RecordStorage says how a cluster stores its records.
 type RecordStorage struct {
 	Storage    Storage `json:"storage,omitempty"`
-	Compressed bool    `json:"compressed,omitempty"` // with a dictionary
+	Compressed bool    `json:"compressed,omitempty"` // records are compressed with a dictionary
 }
 
 // Obstacle is a reason not to recommend an option: it does not meet the requirements, or it needs a change that only the
@@ -222,8 +223,8 @@ type Guess struct {
 
 // Saving is a change to the requirements that lowers the bill of the recommended cluster.
 type Saving struct {
-	Key         string  `json:"key"` // a key of the requirements
-	Value       string  `json:"value"`
+	Key         string  `json:"key"`           // a key of the requirements
+	Value       string  `json:"value"`         // the key's new value
 	USDPerMonth float64 `json:"usd_per_month"` // the amount that is saved
 }
 

@@ -40,7 +40,7 @@ type Plan struct {
 	HitRatio *HitRatio `json:"hit_ratio,omitempty"`
 	// Answer is the index of the recommended candidate, null for none. The others are sorted by cost.
 	Answer     *int        `json:"answer"`
-	Candidates []Candidate `json:"candidates"`
+	Candidates []Candidate `json:"candidates"` // the smallest cluster of each machine type and layout
 	// Options is the table of ways to run the workload: the recommendation first, and the others by their bills.
 	Options []PlanOption `json:"options,omitempty"`
 	// Saving is the change to the requirements that would lower the recommended bill most.
@@ -57,22 +57,27 @@ type Plan struct {
 	Warnings []Note `json:"warnings,omitempty"`
 
 	// The following fields describe the recommended candidate.
-	CostItems    []BillItem `json:"cost_items,omitempty"`         // the lines of its bill
-	CostExcluded []string   `json:"cost_excluded,omitempty"`      // costs that the bill does not include
-	TradeOffs    []TradeOff `json:"redundancy_options,omitempty"` // its machine type at other levels of redundancy
-	Summary      string     `json:"summary,omitempty"`            // a paragraph in plain words
-	Page         []Section  `json:"page,omitempty"`               // the summary, section by section
-	Instead      *Instead   `json:"instead,omitempty"`            // the comparison with today's cluster
-	Remedies     []Remedy   `json:"remedies,omitempty"`           // changes that would make an infeasible plan feasible
-	Working      []string   `json:"arithmetic,omitempty"`         // the calculation of the bottleneck, line by line
-	Shadow       []Shadow   `json:"shadow_prices,omitempty"`
-	Curve        []Chance   `json:"p_feasible_by_nodes,omitempty"`
-	Tornado      []Swing    `json:"tornado,omitempty"`
-	LeastRegret  *int       `json:"least_regret_nodes,omitempty"` // the node count with the lowest expected regret
-	Full         *TimeUntil `json:"time_to_full_months,omitempty"`
-	Growth       []Quarter  `json:"growth,omitempty"` // the quarters after horizon-months
-	NodeConfig   string     `json:"node_config,omitempty"`
-	Pod          *Pod       `json:"kubernetes,omitempty"` // set for a new cluster that the user runs
+
+	CostItems    []BillItem `json:"cost_items,omitempty"`    // the lines of the recommendation's bill
+	CostExcluded []string   `json:"cost_excluded,omitempty"` // costs that the bill does not include
+	// TradeOffs lists the recommended machine type at other levels of redundancy.
+	TradeOffs []TradeOff `json:"redundancy_options,omitempty"`
+	Summary   string     `json:"summary,omitempty"`    // a paragraph in plain words
+	Page      []Section  `json:"page,omitempty"`       // the summary, section by section
+	Instead   *Instead   `json:"instead,omitempty"`    // the comparison with today's cluster
+	Remedies  []Remedy   `json:"remedies,omitempty"`   // changes that would make an infeasible plan feasible
+	Working   []string   `json:"arithmetic,omitempty"` // the calculation of the bottleneck, line by line
+	// Shadow lists the additional resources that would make a smaller cluster feasible.
+	Shadow []Shadow `json:"shadow_prices,omitempty"`
+	// Curve holds the probability of meeting the requirements for node counts around the recommended one.
+	Curve []Chance `json:"p_feasible_by_nodes,omitempty"`
+	// Tornado lists the inputs that change the node count, the largest effect first.
+	Tornado     []Swing    `json:"tornado,omitempty"`
+	LeastRegret *int       `json:"least_regret_nodes,omitempty"` // the node count with the lowest expected regret
+	Full        *TimeUntil `json:"time_to_full_months,omitempty"`
+	Growth      []Quarter  `json:"growth,omitempty"`      // the quarters after horizon-months
+	NodeConfig  string     `json:"node_config,omitempty"` // the text of the recommended servers' configuration file
+	Pod         *Pod       `json:"kubernetes,omitempty"`  // set for a new cluster that the user runs
 	// Origins lists the inputs behind the recommendation and where each comes from.
 	Origins []InputOrigin `json:"origins,omitempty"`
 	// Unevaluated lists the targets that the recommendation may miss, because a measurement is missing.
@@ -138,7 +143,7 @@ type Unevaluated struct {
 }
 
 // Basis holds the model and the machine behind a plan's recommendation, so that the plan file alone is
-// enough to verify it. The device rates are in the recommendation's Candidate.Device.
+// enough to verify it. The device rates are in the recommended candidate.
 type Basis struct {
 	Model        *model.Model `json:"model"`
 	VCPU         float64      `json:"vcpu"`
@@ -146,8 +151,8 @@ type Basis struct {
 	RAMBytes     float64      `json:"ram_bytes"`
 	DeviceBytes  float64      `json:"device_bytes"`        // all devices of a node together
 	NetworkBytes float64      `json:"network_bytes_per_s"` // sustained, in each direction
-	// Speed is the speed of a vCPU on the catalog's scale. Model.Transfer includes the speed of the measured machine.
-	// Older files have no speed.
+	// Speed is the speed of a vCPU on the catalog's scale. The model's transfer factor includes the speed of the measured
+	// machine. Older files have no speed.
 	Speed   float64 `json:"cpu_speed,omitempty"`
 	Packets float64 `json:"network_packets_per_s,omitempty"` // zero means no limit
 	// Kernel is the factor on kernel time relative to the measured machine. Zero means 1.

@@ -11,17 +11,17 @@ import (
 
 // Sizing compares the device types and machines that `headroom-planner size` considered.
 type Sizing struct {
-	Host  string `json:"host"` // the measured machine
-	Quick bool   `json:"quick"`
+	Host  string `json:"host"`  // the measured machine
+	Quick bool   `json:"quick"` // the job ran with --quick, so its intervals are wider
 	// OverSSH is set if each test node had a machine like Host to itself.
 	OverSSH bool `json:"over_ssh,omitempty"`
-	// The latency targets of the requirements; zero means none.
+	// ReadP99US and WriteP99US are the latency targets of the requirements; zero means none.
 	ReadP99US  float64 `json:"read_p99_us"`
 	WriteP99US float64 `json:"write_p99_us"`
 
 	Options []Option `json:"options"`
-	// These are indexes into Options, or null if no option qualifies. Recommended is the
-	// option that Choose selects, or the one with the fewest servers if none has a price.
+	// Recommended, Cheapest and Fewest are indexes into Options, or null if no option qualifies. Fewest is the option
+	// with the fewest servers, which is also recommended if none has a price.
 	Recommended *int `json:"recommended"`
 	Cheapest    *int `json:"cheapest"`
 	Fewest      *int `json:"fewest"`
@@ -55,7 +55,7 @@ type Rig struct {
 
 // Disturbance names a measurement that was disturbed, and the cause.
 type Disturbance struct {
-	Step  string              `json:"step"`
+	Step  string              `json:"step"` // the measurement, in words
 	Cause result.Interference `json:"cause"`
 }
 
@@ -65,7 +65,7 @@ type AnswerRange struct {
 	Planned   *PlanOption `json:"planned"`
 	BestCase  *PlanOption `json:"best_case"`
 	WorstCase *PlanOption `json:"worst_case"`
-	Moves     bool        `json:"moves"` // Changes is not empty
+	Moves     bool        `json:"moves"` // the best or the worst case would change the buying decision
 }
 
 // NewAnswerRange returns the range of the given recommendations, each of which may be nil.
@@ -105,9 +105,9 @@ const Inconsistent result.Interference = "inconsistent-runs"
 
 // Option is the smallest cluster of one machine type, device type and replication factor.
 type Option struct {
-	Device string `json:"device"`
-	Type   string `json:"type"`
-	Copies int    `json:"rf"`
+	Device string `json:"device"`           // the device type, as given to --device
+	Type   string `json:"type"`             // the machine type
+	Copies int    `json:"rf"`               // the replication factor
 	Nodes  int    `json:"nodes"`            // zero if no number of nodes is enough
 	Reason string `json:"reason,omitempty"` // why no number of nodes is enough
 
@@ -130,7 +130,7 @@ type Option struct {
 	// Coverage is nil if the option is not feasible or has no load.
 	Coverage *Coverage `json:"coverage,omitempty"`
 
-	Bottleneck  string   `json:"bottleneck"` // the resource that sets the number of nodes
+	Bottleneck  string   `json:"bottleneck"` // the name of the resource that sets the number of nodes
 	USDPerMonth *float64 `json:"usd_per_month"`
 	Cost        *Bill    `json:"cost,omitempty"` // the parts of USDPerMonth
 	// Origin is the weakest origin among the CPU costs and the device limits. Extrapolated

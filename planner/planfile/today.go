@@ -4,8 +4,8 @@ import "headroom/planner/model"
 
 // Instead compares the recommendation with the cluster that runs today.
 type Instead struct {
-	Servers    int      `json:"servers"`
-	Type       string   `json:"type,omitempty"`
+	Servers    int      `json:"servers"`            // the number of servers today
+	Type       string   `json:"type,omitempty"`     // today's machine type
 	USDPerHour *float64 `json:"usd_per_hour"`       // the price of all servers; null if unknown
 	SavesNodes int      `json:"saves_nodes"`        // negative if the recommendation has more servers
 	SavesUSD   *float64 `json:"saves_usd_per_hour"` // on machines only; null across regions of a provider
@@ -24,7 +24,7 @@ type Instead struct {
 type Headroom struct {
 	Store   model.StoreID `json:"store"`
 	Cluster string        `json:"cluster"` // a description, such as "6 servers of Redis 7.0.15, 3 shards"
-	// Failure names the failure of the AfterFailure results. Survives reports whether all data
+	// Failure names the failure that Resources refers to. Survives reports whether all data
 	// is served after it.
 	Failure   string             `json:"failure"`
 	Survives  bool               `json:"survives_failure"`
@@ -42,10 +42,11 @@ type Headroom struct {
 // ResourceHeadroom is the spare capacity of one resource. Utilizations are at the peak rate, and 1 is
 // the limit that the requirements state.
 type ResourceHeadroom struct {
-	Resource     string   `json:"resource"`
-	Name         string   `json:"name"` // the resource in words
-	Healthy      *float64 `json:"healthy"`
-	AfterFailure *float64 `json:"after_failure"` // null if the cluster does not survive the failure
+	Resource string   `json:"resource"` // a resource's key, as in Binding.Resource
+	Name     string   `json:"name"`     // the resource in words
+	Healthy  *float64 `json:"healthy"`  // the utilization without a failure
+	// AfterFailure is the utilization after the failure; null if the cluster does not survive it.
+	AfterFailure *float64 `json:"after_failure"`
 	// Spare is the growth in data and load at which the higher of Healthy and AfterFailure reaches the limit: 0.4 is
 	// 40%. It is negative if the limit is exceeded, and null if it is not within reach.
 	Spare *float64 `json:"headroom"`

@@ -42,8 +42,8 @@ func (v Verdict) Label() string {
 type Verification struct {
 	Format string `json:"format"`
 	When   string `json:"when"` // RFC 3339
-	Host   string `json:"host"`
-	// Outcome is Refuted if any check is refuted, and otherwise the verdict on the bottleneck. It is Confirmed only if
+	Host   string `json:"host"` // the machine that ran the tests
+	// Outcome is Refuted if any check is refuted, and otherwise the verdict on the bottleneck. It is "confirmed" only if
 	// Extrapolated is empty. It is empty in files that have no Checks.
 	Outcome Verdict `json:"outcome,omitempty"`
 	// Verdict is Outcome, with NotDistinguishable in place of Consistent and NotChecked.
@@ -60,7 +60,7 @@ type Verification struct {
 	Fewer string `json:"fewer,omitempty"`
 	// ByArithmetic reports that the claim about fewer nodes was calculated, not run.
 	ByArithmetic bool       `json:"by_arithmetic"`
-	Binding      *Binding   `json:"binding"`
+	Binding      *Binding   `json:"binding"` // the bottleneck of the plan
 	Miniature    Miniature  `json:"miniature"`
 	Trials       []Trial    `json:"trials"`
 	Compared     []Compared `json:"compared"`
@@ -95,10 +95,11 @@ func (v *Verification) Higher() []Compared {
 
 // Check is the verdict on one resource.
 type Check struct {
+	// Resource is cpu, memory, network, device_bytes, device_io, endurance, latency, rebuild, failover or redundancy.
 	Resource   string  `json:"resource"`
 	Name       string  `json:"name"` // the resource in words
 	Verdict    Verdict `json:"verdict"`
-	Bottleneck bool    `json:"bottleneck"`
+	Bottleneck bool    `json:"bottleneck"` // the resource is the plan's bottleneck
 	Text       string  `json:"text"`
 	// Busiest reports that Bottleneck is set because of the resource's utilization, while another
 	// resource sets the number of nodes.
@@ -128,7 +129,7 @@ type Miniature struct {
 	Nodes     int     `json:"nodes"`
 	OpsPerSec float64 `json:"ops_per_s"`
 	Records   int64   `json:"records"`
-	ValueSize string  `json:"value_size"`
+	ValueSize string  `json:"value_size"` // the distribution of value sizes, as in a workload file
 	// Rates and Bytes are the planned amounts divided by the amounts in the test.
 	Rates float64 `json:"rates_divided_by"`
 	Bytes float64 `json:"bytes_divided_by"`
@@ -141,7 +142,7 @@ type Miniature struct {
 // Trial is one failure test: a cluster that was started and then lost nodes.
 type Trial struct {
 	Nodes  int    `json:"nodes"`
-	Killed int    `json:"killed"`
+	Killed int    `json:"killed"`                 // the number of nodes that were killed
 	Racks  int    `json:"racks_killed,omitempty"` // the killed nodes were this many whole racks
 	Holds  bool   `json:"holds"`                  // the cluster met the requirements during the failure
 	Why    string `json:"why"`
@@ -155,10 +156,10 @@ type Trial struct {
 // Compared is a cost with its predicted and its measured value.
 type Compared struct {
 	Name      string   `json:"name"`
-	Unit      string   `json:"unit"`
+	Unit      string   `json:"unit"` // the unit of Predicted and Measured
 	Predicted *float64 `json:"predicted"`
 	Measured  *float64 `json:"measured"`
-	Error     *float64 `json:"error"` // the error of the prediction, relative to the measurement
+	Error     *float64 `json:"error"` // Predicted divided by Measured, minus one
 	// OpsPerSec is the load of the test cluster, or zero if the value does not depend on it.
 	OpsPerSec float64 `json:"ops_per_s,omitempty"`
 	// Higher reports a cost that exceeds the planned one by more than the measurement error and any disturbance

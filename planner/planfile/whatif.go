@@ -8,13 +8,14 @@ type Answer struct {
 	Servers int `json:"servers"` // the number of servers at all sites together
 	// BilledPrice is the price type of the machines. It is on-demand if their type lacks the requested one.
 	BilledPrice catalog.Price `json:"billed_price,omitempty"`
-	// Shards and Threads are copied from Sharding, and are zero for a store without shards.
+	// Shards and Threads are the number of shards and the threads of each process. They are zero for a store without
+	// shards.
 	Shards  int `json:"shards,omitempty"`
 	Threads int `json:"threads_per_process,omitempty"`
 	// Bottleneck is the key of the resource that rules out fewer nodes, and Binding is the busiest resource.
 	Bottleneck string   `json:"bottleneck,omitempty"`
 	Binding    *Binding `json:"binding"`
-	PFeasible  float64  `json:"p_feasible"`
+	PFeasible  float64  `json:"p_feasible"`       // the probability of meeting the requirements, from 0 to 1
 	Reason     string   `json:"reason,omitempty"` // why no cluster is feasible
 }
 

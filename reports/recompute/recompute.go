@@ -51,7 +51,7 @@ type Finding struct {
 	State                             State
 }
 
-// Report is the result of Check.
+// Report is the result of recomputing run.json from the raw files of its run folder.
 type Report struct {
 	Findings []Finding
 	Problems []string      // corrupt or missing files

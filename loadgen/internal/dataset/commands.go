@@ -20,7 +20,7 @@ import (
 // its writer, so the generator owns a key if the key was free when its pattern was stored here.
 type commandData struct {
 	Keys []workloads.KeyPattern `json:"keys"`
-	// Loaded is the commandFingerprint of the workload whose load steps have completed, or empty.
+	// Loaded is a fingerprint of the workload whose load steps have completed, or empty.
 	Loaded string `json:"loaded,omitempty"`
 	// OtherRecords is the number of other records before the load. A later count is too low if patterns overlap.
 	OtherRecords int64 `json:"other_records,omitempty"`

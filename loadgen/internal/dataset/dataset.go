@@ -51,16 +51,16 @@ type Config struct {
 	Progress       func(step string) func(drive.BulkProgress)
 }
 
-// manifest describes the data set. It is stored in the key space, under target.ManifestKey.
+// manifest describes the data set. It is stored in the key space, under a reserved key.
 type manifest struct {
 	Format string `json:"format"`
 	dataSetProperties
 	Loaded   uint64 `json:"loaded"`             // all records with lower keys have been written
 	Extent   uint64 `json:"extent"`             // all lower keys may be in use
 	Counters bool   `json:"counters,omitempty"` // a workload with increments has used the data set
-	Shards   int    `json:"shards,omitempty"`
+	Shards   int    `json:"shards,omitempty"`   // the generators that shared the load; zero if it was not sharded
 	// Largest is the value size distribution that had the largest mean among all loads so far. It is used to limit the
-	// number of reads in flight; see target.ReplyBuffer.
+	// number of reads in flight.
 	Largest  string       `json:"largest_value_size"`
 	Commands *commandData `json:"commands,omitempty"`
 }
@@ -68,11 +68,12 @@ type manifest struct {
 // dataSetProperties holds the properties in which a data set must match a workload.
 type dataSetProperties struct {
 	Records          int64   `json:"records"`
-	ValueSize        string  `json:"value_size"`
-	CompressionRatio float64 `json:"compression_ratio"`
-	DictionaryRatio  float64 `json:"dictionary_ratio,omitempty"`
-	TTLSec           float64 `json:"ttl_s"`
-	Fields           int     `json:"fields,omitempty"`
+	ValueSize        string  `json:"value_size"`        // the distribution of value sizes, as in a workload file
+	CompressionRatio float64 `json:"compression_ratio"` // a value's size divided by its compressed size
+	// DictionaryRatio is the compression ratio with a dictionary. If it is set, it replaces CompressionRatio.
+	DictionaryRatio float64 `json:"dictionary_ratio,omitempty"`
+	TTLSec          float64 `json:"ttl_s"`            // zero: records never expire
+	Fields          int     `json:"fields,omitempty"` // the fields of each record, if records are hashes
 }
 
 // Set is the generator's data in one key space. Its methods must not be called concurrently.

@@ -36,29 +36,29 @@ func readImportFile(path string, limit int64) ([]byte, error) {
 // fioDocument is the output of --import-fio --json.
 type fioDocument struct {
 	Format  string   `json:"format"` // headroom-fio/1
-	Source  string   `json:"source"`
+	Source  string   `json:"source"` // the imported file
 	Version string   `json:"fio_version"`
 	Rows    []fioRow `json:"rows"`
 	Notes   []string `json:"notes"`
-	Profile string   `json:"profile"` // YAML
+	Profile string   `json:"profile"` // the resulting device profile, in YAML
 }
 
 type fioRow struct {
-	Group     int           `json:"group"`
-	Op        string        `json:"op"`
-	SizeBytes int64         `json:"size_bytes"`
-	Mixed     bool          `json:"mixed_sizes,omitempty"`
-	Jobs      int           `json:"jobs"`
-	Depth     int64         `json:"depth"`
+	Group     int           `json:"group"`                 // rows of the same group ran concurrently
+	Op        string        `json:"op"`                    // read, write, trim or sync
+	SizeBytes int64         `json:"size_bytes"`            // the request size; zero for sync
+	Mixed     bool          `json:"mixed_sizes,omitempty"` // the requests had several sizes, and SizeBytes is their mean
+	Jobs      int           `json:"jobs"`                  // the processes that issued the requests
+	Depth     int64         `json:"depth"`                 // requests in flight, summed over the jobs
 	Rate      float64       `json:"rate_per_s"`
 	Bandwidth float64       `json:"bandwidth_bytes_per_s"`
-	Latency   string        `json:"latency"` // completion, total, or empty
+	Latency   string        `json:"latency"` // the latency that Quantiles describes: completion, total, or empty
 	Quantiles []fioQuantile `json:"quantiles"`
 }
 
 // fioQuantile is the range in which a percentile lies. It is exact if both ends are equal.
 type fioQuantile struct {
-	Percent float64 `json:"percent"`
+	Percent float64 `json:"percent"` // from 0 to 100
 	LowUS   float64 `json:"low_us"`
 	HighUS  float64 `json:"high_us"`
 }
@@ -147,10 +147,10 @@ func toMicros(d time.Duration) float64 { return float64(d) / 1e3 }
 // actDocument is the output of --import-act --json.
 type actDocument struct {
 	Format  string        `json:"format"` // headroom-act/1
-	Source  string        `json:"source"`
-	Limits  []string      `json:"limits"`
+	Source  string        `json:"source"` // the imported file
+	Limits  []string      `json:"limits"` // the latency limits; "5%>1ms" lets 5 % of the reads exceed 1 ms
 	Passed  bool          `json:"passed"`
-	Stopped string        `json:"stopped,omitempty"`
+	Stopped string        `json:"stopped,omitempty"` // the message with which ACT aborted, which fails the run
 	Slices  []actSliceRow `json:"slices"`
 	Notes   []string      `json:"notes"`
 }
@@ -158,9 +158,9 @@ type actDocument struct {
 type actSliceRow struct {
 	FromSec int64     `json:"from_sec"`
 	ToSec   int64     `json:"to_sec"`
-	Reads   *int64    `json:"reads"` // null if the input was a table, which has only percentages
-	Over    []float64 `json:"over"`  // share of the reads beyond each limit
-	Partial bool      `json:"partial,omitempty"`
+	Reads   *int64    `json:"reads"`             // null if the input was a table, which has only percentages
+	Over    []float64 `json:"over"`              // share of the reads beyond each limit
+	Partial bool      `json:"partial,omitempty"` // shorter than a full slice, so it neither passes nor fails
 	Passed  bool      `json:"passed"`
 }
 

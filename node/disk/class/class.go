@@ -40,12 +40,12 @@ type Facts struct {
 	Model      string `json:"model,omitempty"`
 	Vendor     string `json:"vendor,omitempty"`
 	Firmware   string `json:"firmware,omitempty"`
-	Transport  string `json:"transport,omitempty"`  // NVMe transport: pcie, tcp, rdma or fc
-	Rotational string `json:"rotational,omitempty"` // "0" or "1", as the kernel says
-	Scheduler  string `json:"scheduler,omitempty"`
-	WriteCache string `json:"write_cache,omitempty"` // the cache mode; "write back" can lose unflushed data
-	Logical    int    `json:"logical_block,omitempty"`
-	Physical   int    `json:"physical_block,omitempty"`
+	Transport  string `json:"transport,omitempty"`      // NVMe transport: pcie, tcp, rdma or fc
+	Rotational string `json:"rotational,omitempty"`     // "0" or "1", as the kernel says
+	Scheduler  string `json:"scheduler,omitempty"`      // the kernel's I/O scheduler
+	WriteCache string `json:"write_cache,omitempty"`    // the cache mode; "write back" can lose unflushed data
+	Logical    int    `json:"logical_block,omitempty"`  // in bytes
+	Physical   int    `json:"physical_block,omitempty"` // in bytes
 	SizeBytes  int64  `json:"size_bytes,omitempty"`
 	// Backing is a loop device's file, or the drives below a volume.
 	Backing []string `json:"backing,omitempty"`

@@ -39,21 +39,21 @@ func (s *opStats) record(virtual, measured time.Duration) {
 // Report describes the accuracy of an emulation. Its times are wall-clock times; dividing them by Dilation gives
 // those of the emulated device.
 type Report struct {
-	Profile  string     `json:"profile"`
-	Class    string     `json:"class"`
-	Dilation float64    `json:"dilation"`
+	Profile  string     `json:"profile"`    // the name of the device profile
+	Class    string     `json:"class"`      // the class of the emulated device, such as nvme
+	Dilation float64    `json:"dilation"`   // how many times slower than real time the device runs
 	Ops      []OpReport `json:"operations"` // only the kinds of request that occurred
 }
 
 // OpReport holds the latencies of one kind of request.
 type OpReport struct {
-	Op          string  `json:"op"`
+	Op          string  `json:"op"` // read, write or sync
 	Count       int64   `json:"count"`
-	VirtualP50  float64 `json:"virtual_p50_us"` // the median service time that the emulator scheduled
-	VirtualP99  float64 `json:"virtual_p99_us"`
+	VirtualP50  float64 `json:"virtual_p50_us"`  // the median service time that the emulator scheduled
+	VirtualP99  float64 `json:"virtual_p99_us"`  // the p99 service time that the emulator scheduled
 	MeasuredP50 float64 `json:"measured_p50_us"` // the median service time that the callers observed
-	MeasuredP99 float64 `json:"measured_p99_us"`
-	RealP99     float64 `json:"real_p99_us"` // the scheduled p99 divided by the dilation
+	MeasuredP99 float64 `json:"measured_p99_us"` // the p99 service time that the callers observed
+	RealP99     float64 `json:"real_p99_us"`     // the scheduled p99 divided by the dilation
 	// Error is the ratio of the measured to the virtual p99, minus one.
 	Error float64 `json:"p99_error"`
 	// Judged is false when there were too few requests to bound a p99.

@@ -70,7 +70,7 @@ func runSites(ctx context.Context, o *options, out io.Writer) error {
 	if o.json {
 		err = command.PrintJSON(out, struct {
 			Format string                     `json:"format"`
-			Ways   []planfile.MultiSiteDesign `json:"spanning"`
+			Ways   []planfile.MultiSiteDesign `json:"spanning"` // the designs for several sites
 		}{"headroom-sites/1", list})
 	} else {
 		printSites(out, list, in.Model == nil)

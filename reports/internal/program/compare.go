@@ -79,7 +79,7 @@ func comparePlans(paths []string, o options, out io.Writer) error {
 		return command.Usagef("compare takes at most %d plans, not %d", maxComparedPlans, len(paths))
 	}
 	type named struct {
-		Path  string `json:"path"`
+		Path  string `json:"path"` // the plan's file
 		Store string `json:"store"`
 		planfile.Answer
 	}
@@ -175,18 +175,19 @@ func writePlotOrTable(d *page.Document, o options, out io.Writer) error {
 
 // comparisonDocument is the JSON form of a comparison.
 type comparisonDocument struct {
-	Format   string        `json:"format"`
-	Forced   string        `json:"forced,omitempty"`         // why the runs are not comparable, if --force overrode that
-	Repeated int           `json:"repeated_pairs,omitempty"` // the pairs that were left out because they repeat a run
-	Gate     string        `json:"gate"`                     // the decision of the regression gate for all runs and metrics
-	Judged   []gateResult  `json:"judged"`
-	Shifts   []shiftResult `json:"shifts"`
+	Format   string `json:"format"`
+	Forced   string `json:"forced,omitempty"`         // why the runs are not comparable, if --force overrode that
+	Repeated int    `json:"repeated_pairs,omitempty"` // the pairs that were left out because they repeat a run
+	// Gate is the regression gate's decision for all runs and metrics: pass, fail or undecided.
+	Gate   string        `json:"gate"`
+	Judged []gateResult  `json:"judged"` // the gate's decision for each run and metric
+	Shifts []shiftResult `json:"shifts"` // the changes from the baseline to each candidate
 }
 
 type gateResult struct {
 	Run      string `json:"run"`
-	Of       string `json:"of"` // the metric, such as p99, get.p99 or throughput
-	Decision string `json:"decision"`
+	Of       string `json:"of"`       // the metric, such as p99, get.p99 or throughput
+	Decision string `json:"decision"` // pass, fail or undecided
 	Text     string `json:"text"`
 }
 
@@ -195,15 +196,15 @@ type shiftResult struct {
 	B          string             `json:"b"`     // the name of the candidate
 	Pairs      int                `json:"pairs"` // the number of pairs, or 0 for two single runs
 	Points     []percentileResult `json:"points"`
-	Throughput *float64           `json:"throughput_change"`     // the change relative to the baseline
+	Throughput *float64           `json:"throughput_change"`     // the change relative to the baseline; 0.1 means 10 % more
 	Interval   *[2]float64        `json:"throughput_interval95"` // the 95 % confidence interval of that change
 }
 
 type percentileResult struct {
-	Percentile float64     `json:"percentile"`
-	A          *float64    `json:"a_us"`
-	B          *float64    `json:"b_us"`
-	Change     *float64    `json:"change"`     // the change relative to the baseline
+	Percentile float64     `json:"percentile"` // as a fraction, such as 0.99
+	A          *float64    `json:"a_us"`       // the baseline's latency; null if infinite or unknown
+	B          *float64    `json:"b_us"`       // the candidate's latency; null if infinite or unknown
+	Change     *float64    `json:"change"`     // the change relative to the baseline; 0.1 means 10 % more
 	Interval   *[2]float64 `json:"interval95"` // the 95 % confidence interval of that change
 }
 

@@ -53,9 +53,9 @@ type sliceFile struct {
 	Records    int64    `json:"records"`
 	Unchanged  int64    `json:"unchanged"`
 	Unreadable int64    `json:"unreadable,omitempty"`
-	Digests    []string `json:"unreadable_digests,omitempty"` // the first maxListedDigests unreadable records
+	Digests    []string `json:"unreadable_digests,omitempty"` // the digests of the first 64 unreadable records
 	Bytes      int64    `json:"bytes"`
-	CRC32C     uint32   `json:"crc32c"`
+	CRC32C     uint32   `json:"crc32c"` // the checksum of the whole file
 }
 
 // maxListedDigests bounds sliceFile.Digests, so that a manifest stays below maxManifestSize.

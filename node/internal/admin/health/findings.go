@@ -13,12 +13,12 @@ import (
 
 // Finding is one problem, with its remedy.
 type Finding struct {
-	Urgency  string `json:"urgency"` // now, soon, note
-	Cause    string `json:"cause"`   // an identifier for scripts, such as slow-device or silent-node
-	Node     string `json:"node,omitempty"`
-	Text     string `json:"text"`
+	Urgency  string `json:"urgency"`        // now, soon or note
+	Cause    string `json:"cause"`          // an identifier for scripts, such as slow-device or silent-node
+	Node     string `json:"node,omitempty"` // the node that the finding concerns, if there is one
+	Text     string `json:"text"`           // the problem, in words
 	Evidence string `json:"evidence,omitempty"`
-	Next     string `json:"next"`
+	Next     string `json:"next"` // the remedy
 
 	urgencyWeight       int        // the urgency, from 0 to 99; see minWeightNow and minWeightSoon
 	layer               causeLayer // the finding's place in a chain of cause and effect

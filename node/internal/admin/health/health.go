@@ -57,18 +57,18 @@ func (r *Round) responseOf(node string) *Response {
 	return nil
 }
 
-// Cluster is the console's JSON document, in the format headroom-cluster/1. Fields may be added but
+// Cluster is a summary of the cluster's health, in the format headroom-cluster/1. Fields may be added but
 // are never renamed.
 type Cluster struct {
 	Format    string    `json:"format"`
 	Name      string    `json:"cluster"`
-	UnixMS    int64     `json:"unix_ms"`
-	Members   int       `json:"members"`
+	UnixMS    int64     `json:"unix_ms"` // when the nodes were polled
+	Members   int       `json:"members"` // the number of nodes in the view
 	ReadsS    float64   `json:"reads_per_s"`
 	WritesS   float64   `json:"writes_per_s"`
 	PartsLeft uint32    `json:"partitions_left"` // partitions left to migrate in the whole cluster
-	BytesLeft uint64    `json:"bytes_left"`
-	ETAS      *float64  `json:"eta_s"` // estimated seconds remaining; null if unknown or nothing is left
+	BytesLeft uint64    `json:"bytes_left"`      // estimated bytes left to migrate in the whole cluster
+	ETAS      *float64  `json:"eta_s"`           // estimated seconds remaining; null if unknown or nothing is left
 	Nodes     []Node    `json:"nodes"`
 	Findings  []Finding `json:"findings"`
 	Latency   Latency   `json:"latency"`
@@ -79,16 +79,16 @@ type Node struct {
 	Node       string    `json:"node"`
 	Addr       string    `json:"addr"`
 	Rack       uint32    `json:"rack"`
-	State      string    `json:"state"` // server.Status.State, or quiesced, silent or stopped
-	SilentS    float64   `json:"silent_s"`
+	State      string    `json:"state"`    // the state in the node's own status, or quiesced, silent or stopped
+	SilentS    float64   `json:"silent_s"` // the time since a silent or stopped node last responded
 	ReadsS     float64   `json:"reads_per_s"`
 	WritesS    float64   `json:"writes_per_s"`
-	ReadP99US  *float64  `json:"read_p99_us"`
-	WriteP99US *float64  `json:"write_p99_us"`
-	CPU        float64   `json:"cpu_cores"` // cores in use
-	Cores      float64   `json:"cores"`
-	Masters    int       `json:"masters"` // partitions that it masters, in all namespaces
-	Records    uint64    `json:"records"`
+	ReadP99US  *float64  `json:"read_p99_us"`     // the highest among the namespaces; null with too few samples
+	WriteP99US *float64  `json:"write_p99_us"`    // the highest among the namespaces; null with too few samples
+	CPU        float64   `json:"cpu_cores"`       // cores in use
+	Cores      float64   `json:"cores"`           // cores available to the process
+	Masters    int       `json:"masters"`         // partitions that it masters, in all namespaces
+	Records    uint64    `json:"records"`         // the records on this node, including replicas, in all namespaces
 	PartsLeft  int       `json:"partitions_left"` // partitions that it has yet to migrate
 	UptimeS    float64   `json:"uptime_s"`
 	Devices    []Storage `json:"devices"`
@@ -97,7 +97,7 @@ type Node struct {
 // Storage is a device, or the memory of a namespace.
 type Storage struct {
 	Path      string `json:"path"`
-	State     string `json:"state"`
+	State     string `json:"state"` // ok, stop-writes or failed
 	UsedBytes int64  `json:"used_bytes"`
 	SizeBytes int64  `json:"size_bytes"` // 0: bounded by the machine's memory only
 	Errors    uint64 `json:"errors"`     // corrupt records and regions

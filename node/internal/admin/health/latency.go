@@ -2,7 +2,7 @@ package health
 
 import "slices"
 
-// Latency holds the histograms of the requests that all nodes sampled between two rounds.
+// Latency holds the histograms of the requests that all nodes sampled between two polls.
 // All fields are empty until a node has reported its histograms twice.
 type Latency struct {
 	BoundsUS []int64 `json:"bounds_us"` // inclusive upper bounds of the buckets

@@ -24,13 +24,13 @@ type document struct {
 	Format     string           `json:"format"`
 	Set        string           `json:"set"`
 	Key        *value           `json:"key,omitempty"` // nil if unknown; a scan returns only stored keys
-	Digest     string           `json:"digest"`
-	Generation uint16           `json:"generation"`
+	Digest     string           `json:"digest"`        // the hash that identifies the record, in hexadecimal
+	Generation uint16           `json:"generation"`    // incremented by each write; wraps from 65535 to 1
 	Expires    expiry           `json:"expires"`
 	Bins       map[string]value `json:"bins"`
 
-	// JSON strings hold only UTF-8, so names that are not valid UTF-8 are written in base64.
-	RawSet  []byte               `json:"set_base64,omitempty"`
+	RawSet []byte `json:"set_base64,omitempty"` // replaces Set if the name is not valid UTF-8
+	// RawBins holds the bins whose names are not valid UTF-8, by their names in base64.
 	RawBins map[base64Name]value `json:"bins_base64,omitempty"`
 }
 
