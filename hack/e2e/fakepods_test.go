@@ -45,8 +45,8 @@ func TestPodsOfAFakeKubectl(t *testing.T) {
 		return out
 	}
 	t.Run("a killed pod returns at another address", func(t *testing.T) {
-		r, err := result.Open(measure(t, "run", "ycsb-a", "--pods", "racks=3", "--rate", "200/s", "--set", "records=1000", "--deadline", "10s", "--lanes", "1",
-			"--warmup", "1s", "--duration", "20s", "--fault", "kill rack1 @1s", "--fault", "start node1 @4s"))
+		r, err := result.Open(measure(t, "run", "ycsb-a", "--pods", "zones=3", "--rate", "200/s", "--set", "records=1000", "--deadline", "10s", "--lanes", "1",
+			"--warmup", "1s", "--duration", "20s", "--fault", "kill zone1 @1s", "--fault", "start node1 @4s"))
 		if err != nil {
 			t.Fatal(err)
 		}

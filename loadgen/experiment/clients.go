@@ -36,7 +36,7 @@ func (o *Spec) CompletePool(closedByDefault bool) error {
 	p := &o.Pool
 	switch {
 	case p.ReadReplicas && !o.driver().Replicas:
-		return errors.New("--read-from replica needs Redis or Valkey; for Headroom, name a zone such as rack2")
+		return errors.New("--read-from replica needs Redis or Valkey; for Headroom, name a zone such as zone2")
 	case o.ReadFrom != (headroom.ReadFrom{}) && !o.HasHeadroomTarget():
 		return errors.New("--read-from with a zone needs a Headroom target; for Redis or Valkey, give --read-from replica")
 	case p.Connections == 0 && p.Pipeline == 0 && p.ReconnectInterval == 0:

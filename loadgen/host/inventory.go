@@ -90,7 +90,7 @@ func Parse(path string, b []byte) (*Inventory, error) {
 	}
 	for i, e := range inv.Nodes {
 		if (e.Rack == "") != (inv.Nodes[0].Rack == "") {
-			return nil, f.Fault(nil, "give a rack to all nodes or to none")
+			return nil, f.Fault(nil, "give a zone to all nodes or to none")
 		}
 		if slices.ContainsFunc(inv.Nodes[:i], func(o Entry) bool { return o.Name == e.Name && max(o.Port-e.Port, e.Port-o.Port) < 2 }) {
 			return nil, f.Fault(nil, "node host %s is listed twice: give its nodes ports that are at least 2 apart", e.Name)

@@ -86,7 +86,7 @@ func (k *KubernetesFlags) Inventory() (*Inventory, error) {
 	}
 	for _, s := range k.Settings {
 		key, value, _ := strings.Cut(s, "=")
-		set := c.setters()[key]
+		set := c.setters()[strings.Replace(key, "racks", "zones", 1)] // racks is an alias
 		if near := strict.Nearest(key, PodKeys()); set == nil && near != "" {
 			return nil, fmt.Errorf("--pods: unknown key %q: did you mean %q?", key, near)
 		}
@@ -98,7 +98,7 @@ func (k *KubernetesFlags) Inventory() (*Inventory, error) {
 		}
 	}
 	if c.Racks > c.Nodes {
-		return nil, fmt.Errorf("--pods racks=%d: want at most one rack for each of the %d nodes", c.Racks, c.Nodes)
+		return nil, fmt.Errorf("--pods zones=%d: want at most one zone for each of the %d nodes", c.Racks, c.Nodes)
 	}
 	return c.Inventory(), nil
 }
@@ -122,7 +122,7 @@ func (k *Kubernetes) setters() map[string]func(string) error {
 		}
 	}
 	return map[string]func(string) error{
-		"nodes": count(&k.Nodes), "generators": count(&k.Generators), "racks": count(&k.Racks),
+		"nodes": count(&k.Nodes), "generators": count(&k.Generators), "zones": count(&k.Racks),
 		"cpu": amount(&k.Node.CPU, "4 or 500m"), "generator-cpu": amount(&k.Generator.CPU, "4 or 500m"),
 		"memory": amount(&k.Node.Memory, "8Gi"), "generator-memory": amount(&k.Generator.Memory, "8Gi"),
 		"selector": k.Node.addSelector, "generator-selector": k.Generator.addSelector,

@@ -103,9 +103,10 @@ func ParseFault(s string) (Fault, error) {
 // Site returns the number of the site that f names, and whether it names one.
 func (f Fault) Site() (int, bool) { return f.numberAfter("site") }
 
-// numberAfter returns the number of the site or rack that f names with the given prefix, and whether it names one.
+// numberAfter returns the number of the site or zone that f names with the given prefix, and whether it names one.
+// The prefix "rack" is an alias of "zone".
 func (f Fault) numberAfter(prefix string) (int, bool) {
-	text, ok := strings.CutPrefix(f.Node, prefix)
+	text, ok := strings.CutPrefix(strings.Replace(f.Node, "rack", "zone", 1), prefix)
 	n, err := strconv.Atoi(text)
 	return n, ok && err == nil && n > 0
 }

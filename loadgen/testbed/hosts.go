@@ -84,8 +84,8 @@ func (n *node) formatLogTail() string {
 	return fmt.Sprintf("\n--- %s\n%s", name, text)
 }
 
-// ParseHostFault is like ParseFault, but for nodes on hosts. A fault may also name a rack, such as
-// rack2, and cut and heal apply to a node or a rack.
+// ParseHostFault is like ParseFault, but for nodes on hosts. A fault may also name a zone, as
+// zone2 or rack2, and cut and heal apply to a node or a zone.
 func ParseHostFault(s string, inv *host.Inventory) (Fault, error) {
 	words := strings.Fields(strings.ReplaceAll(s, "@", " @"))
 	if len(words) < 3 {
@@ -99,10 +99,10 @@ func ParseHostFault(s string, inv *host.Inventory) (Fault, error) {
 	if partition {
 		words[0] = string(Kill)
 	}
-	if rack, ok := (Fault{Node: name}).numberAfter("rack"); ok {
+	if rack, ok := (Fault{Node: name}).numberAfter("zone"); ok {
 		words[1] = "all"
 		if rack > len(inv.Racks()) {
-			return Fault{}, fmt.Errorf("fault %q: %s names %d racks", s, inv.Path, len(inv.Racks()))
+			return Fault{}, fmt.Errorf("fault %q: %s names %d zones", s, inv.Path, len(inv.Racks()))
 		}
 	}
 	f, err := ParseFault(strings.Join(words, " "))
@@ -111,8 +111,8 @@ func ParseHostFault(s string, inv *host.Inventory) (Fault, error) {
 		supported = name != "all" && name != "random"
 	}
 	if err != nil || !supported {
-		return Fault{}, fmt.Errorf("fault %q: with %s, want kill, term, stop, cont or start of nodeN, rackN, all or random, "+
-			"or cut or heal of nodeN or rackN, such as 'kill rack2 @10s'", s, inv.Flag())
+		return Fault{}, fmt.Errorf("fault %q: with %s, want kill, term, stop, cont or start of nodeN, zoneN, all or random, "+
+			"or cut or heal of nodeN or zoneN, such as 'kill zone2 @10s'", s, inv.Flag())
 	}
 	f.Action, f.Node = action, name
 	return f, nil
@@ -122,7 +122,7 @@ func ParseHostFault(s string, inv *host.Inventory) (Fault, error) {
 func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out Injection, err error) {
 	out.OnHosts = true
 	var hit []*node
-	if rack, ok := f.numberAfter("rack"); ok {
+	if rack, ok := f.numberAfter("zone"); ok {
 		hit = slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n.rack != rack })
 	} else if hit, err = c.nodesForFault(f, r); err != nil {
 		return out, err

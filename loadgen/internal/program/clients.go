@@ -30,7 +30,7 @@ func addClientFlags(f *pflag.FlagSet, o *options) {
 	command.Var(f, &o.Pool.ReconnectInterval, "reconnect-interval", "",
 		"replace each connection after `N` requests (Redis, Valkey, memcached)", countUpTo(maxReconnectInterval))
 	f.Var(readFromFlag{o.Spec}, "read-from", "where to read: master; replica (Redis, Valkey); or, in an AP namespace of Headroom, "+
-		"the replicas in a `ZONE`: rackN, siteN, siteN/rackN, or local for each client's own site (run --sites)")
+		"the replicas in a `ZONE`: zoneN, siteN, siteN/zoneN, or local for each client's own site (run --sites)")
 }
 
 // printClients prints the clients of a study, if its target has connections.

@@ -28,7 +28,7 @@ func parseClusters(text string) (int, error) {
 // parseSites reads --sites and --site-latency.
 func (o *options) parseSites(r *rawFlags) (err error) {
 	if o.ReadFrom.OwnSite && r.sites < 2 {
-		return fmt.Errorf("--read-from local needs run with --sites; otherwise name the zone, such as rack1")
+		return fmt.Errorf("--read-from local needs run with --sites; otherwise name the zone, such as zone1")
 	}
 	switch {
 	case r.sites == 0:

@@ -196,7 +196,7 @@ func TestReadFromParsesWhatItPrints(t *testing.T) {
 			t.Errorf("Set(%q) gives %v, %v", s, r, err)
 		}
 	}
-	for _, s := range []string{"", "2", "rack0", "rack-1", "site256", "rack1/site1", "rack1/rack2", "site1/"} {
+	for _, s := range []string{"", "2", "rack0", "rack-1", "site256", "rack1/site1", "rack1/rack2", "zone1/zone2", "zone1/rack2", "site1/"} {
 		if err := r.Set(s); err == nil {
 			t.Errorf("Set(%q) gives %v, want an error", s, r)
 		}
@@ -205,7 +205,8 @@ func TestReadFromParsesWhatItPrints(t *testing.T) {
 
 func TestReadFromNeedsANodeInTheZone(t *testing.T) {
 	members := []client.Member{{Rack: 1}, {Rack: cluster.Place(2, 3)}}
-	for zone, want := range map[string]bool{"master": true, "rack1": true, "site2": true, "site2/rack3": true, "rack3": false, "site1": false, "site2/rack1": false} {
+	for zone, want := range map[string]bool{"master": true, "rack1": true, "site2": true, "site2/rack3": true, "rack3": false, "site1": false, "site2/rack1": false,
+		"zone1": true, "site2/zone3": true, "zone3": false} {
 		var r ReadFrom
 		if err := r.Set(zone); err != nil {
 			t.Fatal(err)

@@ -16,20 +16,20 @@ type ReadFrom struct {
 	OwnSite bool        // each client reads at the simulated site where it runs
 }
 
-// Set parses "master", "local", "rack2", "site1" or "site1/rack2". With String and Type, it makes
-// ReadFrom a flag value.
+// Set parses "master", "local", "zone2", "site1" or "site1/zone2". A zone may also be written as "rack2",
+// after the node's setting. With String and Type, Set makes ReadFrom a flag value.
 func (r *ReadFrom) Set(s string) error {
 	*r = ReadFrom{OwnSite: s == "local"}
 	if s == "master" || r.OwnSite {
 		return nil
 	}
-	for part := range strings.SplitSeq(s, "/") {
+	for part := range strings.SplitSeq(strings.Replace(s, "zone", "rack", 1), "/") {
 		if n, ok := parseNumberAfter("site", part, 8); ok && r.Zone.IsZero() {
 			r.Zone.Site = cluster.SiteID(n)
 		} else if n, ok := parseNumberAfter("rack", part, 32); ok && r.Zone.Rack == 0 {
 			r.Zone.Rack = cluster.RackID(n)
 		} else {
-			return fmt.Errorf("%q: want master, local, rackN, siteN or siteN/rackN", s)
+			return fmt.Errorf("%q: want master, local, zoneN, siteN or siteN/zoneN", s)
 		}
 	}
 	return nil
@@ -42,7 +42,7 @@ func parseNumberAfter(prefix, s string, bits int) (uint64, bool) {
 	return n, ok && err == nil && n > 0
 }
 
-// String is the inverse of Set.
+// String is the inverse of Set. It writes a zone as "rack2", the spelling that run folders hold and diff compares.
 func (r ReadFrom) String() string {
 	switch z := r.Zone; {
 	case r.OwnSite:

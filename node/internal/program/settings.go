@@ -86,7 +86,7 @@ func nodeSettings(c *server.Config) settings {
 		{"insecure", "true|false", valueSetter(parseBool, &c.Insecure),
 			"run without certificates; anyone who can reach the port has full access"},
 		{"rack", "NUMBER", valueSetter(parseRack, &c.Rack),
-			"failure domain of this node; replicas are placed in different racks (default: each node is its own rack)"},
+			"zone (failure domain) of this node; replicas are placed in different racks (default: each node is its own rack)"},
 		{"cluster-number", "NUMBER", valueSetter(parseByteID[uint8], &c.Number),
 			"ID of this cluster in cross-datacenter replication (XDR), 1 to 255; must be the same on all its nodes (default: none)"},
 		{"site", "NUMBER", valueSetter(parseByteID[cluster.SiteID], &c.Site),
