@@ -315,7 +315,7 @@ func TestSizeOverSSH(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v := p.Verification; v == nil || len(v.Trials) == 0 || v.Trials[0].Killed == 0 || !strings.Contains(v.Text, "planned nodes") {
+	if v := p.Verification; v == nil || len(v.Trials) == 0 || v.Trials[0].Killed == 0 || !strings.Contains(v.Text, "planned servers") {
 		t.Errorf("the verification has no kill, or does not state its scale: %+v", v)
 	}
 	m, err := model.Load(l.path("size/" + planfile.ModelFile))

@@ -190,7 +190,7 @@ func TestThePriceIsThatOfTheContract(t *testing.T) {
 		best.Price != catalog.OnDemand || !strings.Contains(p.Summary, "no lower spot price") {
 		t.Errorf("%d x %s for %v: %s", best.Nodes, best.Type, best.USDPerHour, p.Summary)
 	}
-	if p := cachedPlan(t, smallRequirements); !strings.Contains(p.Summary, "1 of 6 machine types without a published price") {
+	if p := cachedPlan(t, smallRequirements); !strings.Contains(p.Summary, "1 of 6 server types without a published price") {
 		t.Error(p.Summary)
 	}
 	if err := parse(t, twoBillionRecords).Set("catalog.price=cheap"); err == nil || !strings.Contains(err.Error(), "reserved-1y") {

@@ -74,7 +74,7 @@ func Drift(p *planfile.Plan, o Observed) ([]planfile.DriftLine, error) {
 		}
 		if seen.Migrating > 0 {
 			add(n.Name+" migrating", 0, seen.Migrating, false,
-				"%.0f partitions are being migrated, so the results per node are temporary", seen.Migrating)
+				"%.0f partitions are being migrated, so the results per server are temporary", seen.Migrating)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Namespaces)) {
@@ -113,7 +113,7 @@ func describeShare(found, planned float64, what string) string {
 
 // describeBytes compares the bytes of the fullest node with the plan and with the limit.
 func describeBytes(p *planfile.Plan, best *planfile.Candidate, found float64) string {
-	text := describeShare(found, best.BytesPerNode, "bytes at the fullest node")
+	text := describeShare(found, best.BytesPerNode, "bytes at the fullest server")
 	for _, s := range best.States {
 		if s.State != planfile.Healthy.Key() || best.BytesPerNode <= 0 {
 			continue

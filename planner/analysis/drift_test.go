@@ -58,7 +58,7 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 		return lines
 	}
 	// Half of the planned records take three quarters of the planned bytes.
-	const bytes = "3,000 bytes at the fullest node, 75% of the 4,000 planned; the plan has memory at 80% of its limit, this is 60%"
+	const bytes = "3,000 bytes at the fullest server, 75% of the 4,000 planned; the plan has memory at 80% of its limit, this is 60%"
 	wantSame(t, "lines", drift(func(*Observed, *Seen) {}), []planfile.DriftLine{
 		driftLine("nodes", 6, 6, false, "6 planned, 6 in the cluster"),
 		driftLine("a records", 1e6, 1.6e6/2, false, "800,000 records, 80% of the 1,000,000 planned"),
@@ -86,7 +86,7 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 		"6 planned, 6 in the cluster, but 7 nodes run: some have not joined, or the network is partitioned"))
 	wantLine(t, lines, driftLine("a unavailable", 0, 1, true, "1 partitions have no complete replica"))
 	wantLine(t, lines, driftLine("a migrating", 0, 1, false,
-		"1 partitions are being migrated, so the results per node are temporary"))
+		"1 partitions are being migrated, so the results per server are temporary"))
 	wantLine(t, lines, driftLine("b", nan, nan, true, `the cluster has no namespace "b"`))
 	wantLine(t, lines, driftLine("c", nan, 1, true, `namespace "c" is not in the plan and holds records`))
 	wantSame(t, "lines over the plan", exceededLines(lines), "nodes, a unavailable, b, c")

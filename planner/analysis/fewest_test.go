@@ -70,7 +70,7 @@ func TestABudgetThatIsEnoughChangesNothing(t *testing.T) {
 		t.Errorf("%+v with a budget of $%g, without one %d nodes", best, *free.USDPerHour, free.Nodes)
 	}
 	q.sets[len(q.sets)-1] = fmt.Sprintf("budget-usd-per-hour=%g", *free.USDPerHour-1)
-	if p := q.plan(t); p.Best() != nil || !strings.Contains(p.Summary, fmt.Sprintf("the budget pays for %d nodes", free.Nodes-1)) {
+	if p := q.plan(t); p.Best() != nil || !strings.Contains(p.Summary, fmt.Sprintf("the budget pays for %d servers", free.Nodes-1)) {
 		t.Errorf("a dollar less: %s", p.Summary)
 	}
 }
@@ -109,7 +109,7 @@ func TestADipOfTheChanceIsExplained(t *testing.T) {
 		t.Errorf("a thousandth is explained: %q", note)
 	}
 	p.Curve[1].PFeasible = 0.8
-	if note := explain.CurveNote(p); !strings.Contains(note, "105 nodes are less likely to be enough than 99") {
+	if note := explain.CurveNote(p); !strings.Contains(note, "105 servers are less likely to be enough than 99") {
 		t.Errorf("note %q", note)
 	}
 }

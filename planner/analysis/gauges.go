@@ -51,7 +51,7 @@ func (c *currentCluster) buildGauges() []resourceGauge {
 		}
 	}
 	if len(unknown) > 0 {
-		c.addNote(planfile.CodeNotEvaluated, "Not evaluated: %s. Set today.type to a machine type of the catalog.",
+		c.addNote(planfile.CodeNotEvaluated, "Not evaluated: %s. Set today.type to a server type of the catalog.",
 			strings.Join(unknown, ", "))
 	}
 	return slices.DeleteFunc(list, func(g resourceGauge) bool { return g.utilization == nil })

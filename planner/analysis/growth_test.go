@@ -7,6 +7,7 @@ import (
 
 	"headroom/planner/catalog"
 	"headroom/planner/explain"
+	"headroom/workloads/display"
 )
 
 const growingRequirements = `version: 1
@@ -35,7 +36,7 @@ func TestEachQuarterNamesWhatAPlanForItWould(t *testing.T) {
 		want := randomCase{text: growingRequirements, typeNames: machines, sets: []string{fmt.Sprintf("horizon-months=%g", q.Months)}}.plan(t).Best()
 		if q.Step != "" {
 			steps++
-			if q.Nodes != want.Nodes || q.Step != "add "+explain.Nodes(q.Nodes-had) || q.PBefore >= 0.9 {
+			if q.Nodes != want.Nodes || q.Step != "add "+display.Plural(q.Nodes-had, "node") || q.PBefore >= 0.9 {
 				t.Errorf("%+v after %d nodes: a plan for it wants %d", q, had, want.Nodes)
 			}
 		} else if q.Nodes != had || want.Nodes > had || q.PBefore < 0.9 {

@@ -40,8 +40,8 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 	}
 	h := &planfile.Headroom{
 		Store:   t.Store,
-		Cluster: fmt.Sprintf("%s on %s", title, display.Plural(t.Servers, "server")),
-		Failure: explain.Nodes(max(r.Redundancy.FailNodes, 1)),
+		Cluster: fmt.Sprintf("%s on %s", title, explain.Nodes(t.Servers)),
+		Failure: display.Plural(max(r.Redundancy.FailNodes, 1), "node"),
 	}
 	if t.Shards > 1 {
 		h.Cluster += fmt.Sprintf(", %d shards", t.Shards)
@@ -58,7 +58,7 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 	}
 	if c.Kind.Managed() {
 		c.addNote(planfile.CodeAssumed,
-			"%s is assumed to reserve %s of a node's memory. For more data, choose a larger node type or add shards.",
+			"%s is assumed to reserve %s of a server's memory. For more data, choose a larger server type or add shards.",
 			c.Kind.Service, display.Percent(plan.ZeroNaN(c.Kind.ReservedMemory)))
 	}
 	if text := c.Store.Topology().Wording().Existing; c.isModeled && text != "" {
@@ -100,7 +100,7 @@ func (c *currentCluster) summarize(h *planfile.Headroom) {
 		h.Text = explain.FullCache(h)
 	}
 	if !h.Survives {
-		h.Text += fmt.Sprintf(" The cluster does not tolerate the loss of %s.", h.Failure)
+		h.Text += fmt.Sprintf(" The cluster does not tolerate the loss of %s.", explain.Reword(h.Failure))
 	}
 }
 

@@ -91,7 +91,7 @@ func TestEachStepOfAReplacementHasItsCapacityAndPrice(t *testing.T) {
 	for _, c := range []struct {
 		from     int
 		to, want string
-	}{{2, "large", "box: 2 nodes: want 3"}, {997, "large", "exceed the limit of 1000"}, {996, "missing", "missing"}} {
+	}{{2, "large", "box: 2 servers: want 3"}, {997, "large", "exceed the limit of 1000"}, {996, "missing", "missing"}} {
 		if _, err := replace(c.from, c.to); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%d x box to %s: %v, want %q", c.from, c.to, err, c.want)
 		}

@@ -357,7 +357,7 @@ func TestTrapsGiveAnAnswerOrAReason(t *testing.T) {
 			t.Errorf("%v: %v", sets, err)
 		}
 	}
-	f(false, "the simultaneous loss of 1 node loses data", "redundancy.replication-factor=1")
+	f(false, "the simultaneous loss of 1 server loses data", "redundancy.replication-factor=1")
 	f(true, "only one replica", "redundancy.replication-factor=1", "redundancy.fail-nodes=0")
 	f(true, "2 zones", "redundancy.replication-factor=3", "redundancy.racks=2") // two copies share a rack
 	f(false, "at least 3 replicas are needed", "redundancy.fail-nodes=2")

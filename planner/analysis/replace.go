@@ -77,7 +77,7 @@ func chooseReplacementLayout(
 	planners [2]*plan.Planner, red *requirements.Redundancy, from, to planfile.Machines,
 ) (best plan.Layout, sides *[2]sampledType, err error) {
 	if from.Nodes+to.Nodes > plan.MaxNodes {
-		return best, nil, fmt.Errorf("%d old and %d new nodes exceed the limit of %d", from.Nodes, to.Nodes, plan.MaxNodes)
+		return best, nil, fmt.Errorf("%d old and %d new servers exceed the limit of %d", from.Nodes, to.Nodes, plan.MaxNodes)
 	}
 	takes := -1.0
 	for _, copies := range red.Copies {

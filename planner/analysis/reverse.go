@@ -148,13 +148,13 @@ func clusterCapacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, machines 
 		out.RebuildSec = planfile.Finite(at.Rebuild[planfile.RollingRestart])
 	}
 	if t.Volume != nil {
-		out.Note = "with the largest volume that the machine can use, " + explain.Volume(t.Volume) + ", which is not in the price"
+		out.Note = "with the largest volume that the server can use, " + explain.Volume(t.Volume) + ", which is not in the price"
 	}
 	if limit := pl.Store.Traits().Limits.Nodes; limit > 0 && l.Nodes > limit {
-		out.Note = fmt.Sprintf("theoretical: a %s cluster has at most %d nodes", pl.Store.ID().Title(), limit)
+		out.Note = fmt.Sprintf("theoretical: a %s cluster has at most %d servers", pl.Store.ID().Title(), limit)
 	}
 	if limit := pl.NodeLimit(t); l.Nodes > limit {
-		out.Note = fmt.Sprintf("theoretical: %s allows %d nodes in a cluster", t.Service, limit)
+		out.Note = fmt.Sprintf("theoretical: %s allows %d servers in a cluster", t.Service, limit)
 	}
 	return out
 }

@@ -197,7 +197,7 @@ func TestTodaysHeadroom(t *testing.T) {
 	// The two survivors of three Aerospike nodes each hold half as much again.
 	h, r = f("today.store=aerospike", "today.servers=3", "today.type=even", "today.data-limit=100GiB", "today.data-used=80GiB")
 	within(t, "data after a failure", *r["data_limit"].AfterFailure, 1.2, 0.02)
-	if *h.Months != 0 || !strings.Contains(h.Text, "exceeds its limit after the loss of 1 node") {
+	if *h.Months != 0 || !strings.Contains(h.Text, "exceeds its limit after the loss of 1 server") {
 		t.Errorf("%+v", h)
 	}
 }

@@ -3,6 +3,7 @@ package analysis
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"headroom/planner/explain"
 	"headroom/planner/plan"
@@ -72,7 +73,8 @@ func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) 
 func computeTradeOff(pl *plan.Planner, c *plan.Choice) planfile.TradeOff {
 	l := c.Layout
 	row := planfile.TradeOff{
-		Tolerates: explain.Tolerated(l),
+		// The file keeps the released spelling of the label. See explain.Reword.
+		Tolerates: strings.Replace(explain.Survives(planfile.Tolerance{FailNodes: l.FailNodes, FailRacks: l.FailRacks}), "server", "node", 1),
 		FailNodes: l.FailNodes,
 		FailRacks: l.FailRacks,
 		Copies:    l.Copies,

@@ -160,7 +160,7 @@ func TestFaultsAreNamed(t *testing.T) {
 		}
 	}
 	f("", "x.csv", "empty")
-	f(validCSV, "no machine types")
+	f(validCSV, "no server types")
 	f(strings.Replace(validCSV, ",ram_gib", "", 1)+"a,4\n", "x.csv:1", "ram_gib", "missing")
 	f(strings.Replace(validCSV, "ram_gib", "ram_gb", 1), "unknown column", "did you mean \"ram_gib\"")
 	f(strings.Replace(validCSV, "date", "date,cores", 1)+"a,4,32,0,,,,,10,,published,me,undated,8\n", "8 cores", "4 vCPUs")

@@ -77,7 +77,7 @@ func parseCatalog(file string, r io.Reader, base []Type) ([]Type, error) {
 		types = append(types, t)
 	}
 	if len(types) == 0 {
-		return nil, fmt.Errorf("%s: no machine types after the header line", file)
+		return nil, fmt.Errorf("%s: no server types after the header line", file)
 	}
 	return types, nil
 }
@@ -175,7 +175,7 @@ func zeroPriceWarning(rows []text.Row) string {
 				continue
 			}
 			if v, err := parsePrice(r.Cells[slices.Index(rows[0].Cells, c.name)]); err == nil && v == 0 {
-				return fmt.Sprintf("line %d: %s is 0, so the machine is planned as free; leave the cell empty if it has no price",
+				return fmt.Sprintf("line %d: %s is 0, so the server is planned as free; leave the cell empty if it has no price",
 					r.Line, c.name)
 			}
 		}
@@ -323,7 +323,7 @@ func (t *Type) check() error {
 	case t.ReservedMemory >= 1:
 		return fmt.Errorf("reserved_memory_pct %g, want less than 100", t.ReservedMemory*100)
 	case t.ReservedMemory > 0 && !t.Managed():
-		return errors.New("reserved_memory_pct needs a service; for your own machines, set limits.memory-reserve in the requirements")
+		return errors.New("reserved_memory_pct needs a service; for your own servers, set limits.memory-reserve in the requirements")
 	}
 	_, err := parseEngines(t.Engines)
 	return err

@@ -126,7 +126,7 @@ func (e *MissingPricesError) Error() string {
 }
 
 func priceListTitle(provider, service string) string {
-	return cmp.Or(service, strings.TrimSpace(ProviderTitle(provider)+" machines"))
+	return cmp.Or(service, strings.TrimSpace(ProviderTitle(provider)+" servers"))
 }
 
 // MissingPricesWarning says that a plan leaves out a provider's machines or service, and how to add them.

@@ -63,7 +63,7 @@ targets:                       # 0: none
   unavailable-per-year: 0s     # expected downtime of a partition
   hit-ratio: 0                 # of a cache, such as 95%; needs cache.trace, and replaces records
 
-limits:                        # shares of a machine that the plan may use
+limits:                        # shares of a server that the plan may use
   memory: 70%                  # * of the memory beyond memory-reserve
   memory-reserve: 4GiB         # * for the operating system
   device: 0                    # * of the capacity; 0: as full as defragmentation allows
@@ -72,7 +72,7 @@ limits:                        # shares of a machine that the plan may use
   cpu: 60%                     # * of the CPU time
   network: 60%                 # * of the network bandwidth
   drive-writes-per-day: 0      # * endurance of devices without a rating; 0: unlimited
-                               #   for rented machines, and 1 for your own
+                               #   for rented servers, and 1 for your own
 
 xdr:                           # cross-datacenter replication
   targets: 0                   # clusters; 0: all other redundancy.sites

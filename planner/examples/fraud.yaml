@@ -1,5 +1,5 @@
 # Fraud scores for payment decisions: three replicas tolerate the loss of two
-# machines. Scores are in memory, and their history is on flash.
+# servers. Scores are in memory, and their history is on flash.
 version: 1
 name: fraud scores
 

@@ -229,7 +229,7 @@ func whyNotFewerText(p *planfile.Plan) string {
 		return ""
 	}
 	when := describeStateBriefly(f.State)
-	servers, resource := display.Plural(f.Nodes, "server"), planfile.ResourceName(f.Resource)
+	servers, resource := Nodes(f.Nodes), planfile.ResourceName(f.Resource)
 	if p.Options[0].Servers > p.Options[0].Nodes {
 		servers += " per site"
 	}
@@ -342,7 +342,7 @@ func unmeasuredCoresText(p *planfile.Plan) string {
 // evidenceAndPricingText says whether the performance costs were measured, which targets were not evaluated, and which
 // prices were used.
 func evidenceAndPricingText(p *planfile.Plan) string {
-	b, text := p.Best(), "Measured on this machine type"
+	b, text := p.Best(), "Measured on this server type"
 	switch {
 	case p.Model.Prior:
 		text = "Estimated, not measured"
@@ -369,7 +369,7 @@ func evidenceAndPricingText(p *planfile.Plan) string {
 	if b.Cost != nil && b.Price != "" && b.Provider != "" {
 		terms = append(terms, PriceName(b.Price))
 	}
-	terms = append(terms, display.Plural(max(b.Racks, 1), "zone"))
+	terms = append(terms, formatZones(max(b.Racks, 1)))
 	if b.Cost != nil && b.Cost.Traffic() >= 1 {
 		terms = append(terms, "with "+display.Dollars(b.Cost.Traffic())+" of traffic")
 	}

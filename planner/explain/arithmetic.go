@@ -37,7 +37,7 @@ func Arithmetic(pl *plan.Planner, c *plan.Choice) []string {
 	if !w.Known {
 		return nil
 	}
-	head := fmt.Sprintf("Calculation of %s%s, for the busiest node, with every input at its median:",
+	head := fmt.Sprintf("Calculation of %s%s, for the busiest server, with every input at its median:",
 		resource.Name(), describeState(pl, state, resource))
 	return append([]string{head}, w.Lines...)
 }
@@ -124,7 +124,7 @@ func nodeCalculation(s *plan.Shape, state planfile.State, resource planfile.Reso
 	case planfile.Network:
 		w.addNetworkLines(s, sp, l.Moves[state], d, k)
 	case planfile.Endurance:
-		w.addLine("the fullest node receives %.4g of all writes, with a write amplification of %.3g: %s a day to %s of devices",
+		w.addLine("the fullest server receives %.4g of all writes, with a write amplification of %.3g: %s a day to %s of devices",
 			take, model.WriteAmplification(l.Mark),
 			display.Bytes(l.Wear*k.Device), display.Bytes(k.Device))
 		w.setQuotient(l.Wear, d.Limits.AllowedWear(k), func(v float64) string { return fmt.Sprintf("%.3g drive writes a day", v) })
@@ -136,7 +136,7 @@ func nodeCalculation(s *plan.Shape, state planfile.State, resource planfile.Reso
 func costCalculation(s *plan.Shape, d *plan.Demand, k *plan.Machine) Calculation {
 	var w Calculation
 	b := d.Bill(&d.Stated, s.Layout, k)
-	w.addLine("%d nodes at $%.4g an hour at %.0f sites, and $%.2f an hour for traffic",
+	w.addLine("%d servers at $%.4g an hour at %.0f sites, and $%.2f an hour for traffic",
 		s.Nodes, (b.Machines+b.Disks)/planfile.HoursPerMonth/d.Sites/float64(s.Nodes), d.Sites, b.Traffic()/planfile.HoursPerMonth)
 	if b.Licenses > 0 {
 		w.addLine("$%.2f an hour for licenses", b.Licenses/planfile.HoursPerMonth)
@@ -151,7 +151,7 @@ func (w *Calculation) addDeviceLines(
 	reads := serve * d.FlashReads
 	written := take * d.FlashBytes * model.WriteAmplification(mark)
 	syncs := take * d.SyncWrites
-	w.addLine("the busiest node reads %s records a second from devices and writes %s a second, with a write amplification of %.3g at a low-water mark of %.0f%%",
+	w.addLine("the busiest server reads %s records a second from devices and writes %s a second, with a write amplification of %.3g at a low-water mark of %.0f%%",
 		display.Number(reads), display.Bytes(written), model.WriteAmplification(mark), mark*100)
 	if syncs > 0 {
 		w.addLine("and flushes %s times a second", display.Number(syncs))
@@ -234,9 +234,9 @@ func formatIfReplicated(d *plan.Demand, format string, args ...any) string {
 // describeWorstNode names the node that a calculation describes, such as "the fullest of 3 nodes".
 func describeWorstNode(superlative string, sp *plan.Spread) string {
 	if sp.Alive == 1 {
-		return "the only node"
+		return "the only server"
 	}
-	return fmt.Sprintf("the %s of %d nodes", superlative, sp.Alive)
+	return fmt.Sprintf("the %s of %d servers", superlative, sp.Alive)
 }
 
 // describeStoredShare says how much of the data the fullest node holds.

@@ -26,20 +26,20 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 		add(true, "the p99 targets were not evaluated: the model has no latency measurements")
 	}
 	if read, write := pl.LatencySources(); max(read, write) > plan.IdleLatency {
-		add(false, "at the same share of its maximum throughput, a node has the latency of the test cluster, over the test's network")
+		add(false, "at the same share of its maximum throughput, a server has the latency of the test cluster, over the test's network")
 	}
 	if pl.Req.Redundancy.Strong {
 		add(true, "strong consistency: a partition needs a quorum and a complete replica, and a read costs %.2g us more CPU time",
 			plan.StrongRead*1e6)
 	}
 	if mo.ScaleNodes == 0 {
-		add(true, "throughput grows linearly with the number of nodes")
+		add(true, "throughput grows linearly with the number of servers")
 	}
 	for _, c := range choices[:min(1, len(choices))] {
 		addTypeAssumptions(pl, &c, add)
 		list = append(list, priced...)
 		if n := c.Layout.Nodes; mo.ScaleNodes > 0 && n > 2*mo.ScaleNodes {
-			add(true, "extrapolation: %d nodes, measured up to %d", n, mo.ScaleNodes)
+			add(true, "extrapolation: %d servers, measured up to %d", n, mo.ScaleNodes)
 		}
 	}
 	addSizeAssumptions(pl, add)
@@ -97,7 +97,7 @@ func addReadAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 	case pl.Base.ReplicasRelievePrimaries():
 		add(false, "the replicas that are up take reads off their primary, and may return stale values")
 	case pl.Req.Traffic.SpreadReads:
-		add(false, "traffic.read-from=any adds no capacity, because every node already serves reads")
+		add(false, "traffic.read-from=any adds no capacity, because every server already serves reads")
 	}
 }
 
@@ -154,7 +154,7 @@ func addTypeAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string,
 			t.Name, c.Loads.Wear)
 	}
 	if pl.Req.Price == catalog.Spot {
-		add(true, "the provider may reclaim many spot machines at once, which redundancy.server-mttf does not include")
+		add(true, "the provider may reclaim many spot servers at once, which redundancy.server-mttf does not include")
 	}
 }
 
@@ -237,7 +237,7 @@ func deadRecordsText(pl *plan.Planner, c *plan.Choice) string {
 	if d.Waiting < noticeable*d.Records {
 		return ""
 	}
-	return fmt.Sprintf("%s of the stored records are deleted or expired ones that a node keeps until a scan of its %s of devices finds no older version of them; a smaller device-size frees them sooner",
+	return fmt.Sprintf("%s of the stored records are deleted or expired ones that a server keeps until a scan of its %s of devices finds no older version of them; a smaller device-size frees them sooner",
 		display.Percent(d.Waiting/d.Records), display.Bytes(k.Device))
 }
 
@@ -268,7 +268,7 @@ func PricedAssumption(pl *plan.Planner, t *catalog.Type, a planfile.Assumption) 
 		"catalog.device_bandwidth": t.Name + ": the device bandwidth is taken as the IOPS times 4 KiB",
 	}[a.Input], a.Input)
 	if a.Saves > 0 {
-		text += ": this assumption costs " + display.Plural(a.Saves, "server")
+		text += ": this assumption costs " + Nodes(a.Saves)
 		if pl.Req.Redundancy.Sites > 1 {
 			text += " per site"
 		}

@@ -19,7 +19,7 @@ func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []
 	s.addf("%s", missingPriceText(p))
 	if len(p.CostItems) > 1 {
 		for _, item := range p.CostItems {
-			s.addf("%s: $%s (%s).", item.Name, display.Thousands(item.USDPerMonth), item.Basis)
+			s.addf("%s: $%s (%s).", Reword(item.Name), display.Thousands(item.USDPerMonth), item.Basis)
 		}
 	}
 	s.add(planfile.CodeDetail, "Not included: "+strings.Join(p.CostExcluded, "; ")+".")
@@ -46,7 +46,7 @@ func describeTotalCost(pl *plan.Planner, c *plan.Choice) string {
 		text += fmt.Sprintf(", for all %.0f sites", c.Sites)
 	}
 	if c.Traffic == 0 && pl.Bill(c).Disks == 0 && c.Layout.Racks == 1 && !pl.Req.License.Priced() {
-		text += ", for machines only"
+		text += ", for servers only"
 	}
 	return text
 }
@@ -70,7 +70,7 @@ func placementText(c *plan.Choice) string {
 	if c.Layout.Racks <= 1 {
 		return ""
 	}
-	return " in " + display.Plural(c.Layout.Racks, "zone")
+	return " in " + formatZones(c.Layout.Racks)
 }
 
 // unpricedTypesText says how many types could not be ranked because their price is unknown.
@@ -87,7 +87,7 @@ func unpricedTypesText(choices []plan.Choice) string {
 		return ""
 	}
 	return fmt.Sprintf("Not ranked: %d of %s without a published price. Add their prices with --catalog.",
-		len(unknown), display.Plural(len(all), "machine type"))
+		len(unknown), display.Plural(len(all), "server type"))
 }
 
 // uncheckedTypeText warns that the recommended type's catalog row was not checked against the provider's page, and
@@ -107,7 +107,7 @@ func uncheckedTypeText(choices []plan.Choice) string {
 
 // priceTypeSuffixes names each price type after an amount. The on-demand price has no suffix.
 var priceTypeSuffixes = map[catalog.Price]string{
-	catalog.Reserved1Yr: ", reserved for one year", catalog.Reserved3Yr: ", reserved for three years", catalog.Spot: ", as spot machines",
+	catalog.Reserved1Yr: ", reserved for one year", catalog.Reserved3Yr: ", reserved for three years", catalog.Spot: ", as spot servers",
 }
 
 // BillItems lists the items that apply to a choice, each with its arithmetic.
@@ -172,13 +172,13 @@ func Exclusions(pl *plan.Planner, c *plan.Choice) []string {
 	case zoned && !cloud && own.CrossZone == nil:
 		list = append(list, "traffic between zones, which is free in your own data center")
 	case !zoned && cloud:
-		list = append(list, "cross-zone traffic, because nodes and clients are assumed to be in one zone")
+		list = append(list, "cross-zone traffic, because servers and clients are assumed to be in one zone")
 	}
 	if pl.Base.Ships > 0 && !cloud && own.XDR == nil {
 		list = append(list, "XDR traffic, whose price is unknown")
 	}
 	if v, billed := c.FileVolume(); v != nil && !billed && !(c.Kind.Bytes() >= v.Bytes) {
-		list = append(list, describeFileDisk(c)+" on each node")
+		list = append(list, describeFileDisk(c)+" on each server")
 	}
 	if pl.Base.Ships >= pl.Base.Sites {
 		list = append(list, "XDR target clusters beyond redundancy.sites")

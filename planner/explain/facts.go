@@ -28,7 +28,7 @@ func Facts(a *planfile.Answer) [4]Fact {
 		servers.Detail += ", " + ShardCount(a)
 	}
 	if a.Racks > 1 {
-		servers.Detail += ", " + display.Plural(a.Racks, "zone")
+		servers.Detail += ", " + formatZones(a.Racks)
 	}
 	if a.Servers > a.Nodes {
 		servers.Detail += fmt.Sprintf(", %d per site", a.Nodes)
@@ -66,7 +66,7 @@ func ShardCount(a *planfile.Answer) string {
 
 // Survives names the simultaneous failures that a cluster tolerates.
 func Survives(t planfile.Tolerance) string {
-	switch zones, servers := display.Plural(t.FailRacks, "zone"), display.Plural(t.FailNodes, "server"); {
+	switch zones, servers := formatZones(t.FailRacks), Nodes(t.FailNodes); {
 	case t.FailRacks > 0 && t.FailNodes > 1:
 		return zones + " or " + servers
 	case t.FailRacks > 0:
@@ -116,7 +116,7 @@ func BillChanges(from, to *planfile.Bill) []BillChange {
 	if len(others) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc(append([]BillChange{{"machines", from.Machines, to.Machines}}, others...), same)
+	return slices.DeleteFunc(append([]BillChange{{"servers", from.Machines, to.Machines}}, others...), same)
 }
 
 // String returns the name and the signed difference, such as "machines +$120".

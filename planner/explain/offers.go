@@ -50,9 +50,9 @@ func describeCheapest(pl *plan.Planner, p *planfile.Plan, c *plan.Choice) string
 	} else if o.Provider != c.Kind.Provider && pl.Req.Price != catalog.OnDemand {
 		why = "the cloud that is cheapest on demand"
 	} else if n := o.Nodes - c.Layout.Nodes; n > 0 {
-		why = display.Plural(n, "server") + " fewer"
+		why = Nodes(n) + " fewer"
 	} else if c.Kind.Machine() == pl.Model.Host.Type {
-		why = "the machine type that was measured"
+		why = "the server type that was measured"
 	}
 	text := Offer(p, o)
 	if where := Where(o.Provider, o.Region); where != "" && o.Provider != c.Kind.Provider {
@@ -131,9 +131,9 @@ func serviceCaveats(s store.Store, o *planfile.Offer) (list []string) {
 		list = append(list, o.Service+" divides this size into shards, so scripts and most commands on several keys need one hash slot")
 	}
 	if o.Service != "" && o.CPUBound && !(t.MaxOps > 0) {
-		text := " may need far fewer nodes: CPU is the bottleneck, and the service's own I/O threads are not modeled"
+		text := " may need far fewer servers: CPU is the bottleneck, and the service's own I/O threads are not modeled"
 		if t.Terms(id.Name, id.Version).IO != nil {
-			text = " is limited by CPU; its I/O threads are estimated from the vendor's best cases, and only larger nodes have them"
+			text = " is limited by CPU; its I/O threads are estimated from the vendor's best cases, and only larger servers have them"
 		}
 		list = append(list, o.Service+text)
 	}
@@ -178,11 +178,11 @@ func addMachineAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, stri
 		}
 	}
 	if t.Managed() {
-		add(true, "%s runs one process on each node, with %s of its memory reserved",
+		add(true, "%s runs one process on each server, with %s of its memory reserved",
 			t.Service, display.Percent(plan.ZeroNaN(t.ReservedMemory)))
 	}
 	if t.MaxOps > 0 {
-		add(true, "a node serves at most %s operations a second, as its vendor publishes for values of 1 kB", display.Thousands(t.MaxOps))
+		add(true, "a server serves at most %s operations a second, as its vendor publishes for values of 1 kB", display.Thousands(t.MaxOps))
 	}
 	if t.Tiered() {
 		add(true, "all keys and %s of the data are in memory, and the application rarely reads the rest", display.Percent(plan.TieredHotShare))

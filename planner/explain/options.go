@@ -59,12 +59,12 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 		}
 		add(true, name)
 	}
-	if cloud := cmp.Or(catalog.ProviderTitle(o.Provider), "own machines"); len(words) == 0 {
+	if cloud := cmp.Or(catalog.ProviderTitle(o.Provider), "own servers"); len(words) == 0 {
 		add(o.Provider != best.Provider, "on "+cloud)
 	} else {
 		add(o.Provider != best.Provider, "("+cloud+")")
 	}
-	return cmp.Or(strings.Join(words, " "), "other machine type")
+	return cmp.Or(strings.Join(words, " "), "other server type")
 }
 
 func isTiered(o *planfile.PlanOption) bool { return o.Service != "" && o.Storage == planfile.Mixed }

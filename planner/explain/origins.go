@@ -44,14 +44,14 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 	}
 	list = append(list, latencyOrigins(pl)...)
 	if d := pl.DeviceLimits(c.Kind); d != nil {
-		name := fmt.Sprintf("device limits (%s read IOPS per node, from the catalog)", display.Thousands(d.ReadIOPS))
+		name := fmt.Sprintf("device limits (%s read IOPS per server, from the catalog)", display.Thousands(d.ReadIOPS))
 		if v := c.Kind.Volume; v != nil {
-			name = "device limits (" + Volume(v) + " per node)"
+			name = "device limits (" + Volume(v) + " per server)"
 		} else if d.LowerBound {
-			name = fmt.Sprintf("device limits (at least %s read IOPS per node, from a disturbed benchmark of %s)",
+			name = fmt.Sprintf("device limits (at least %s read IOPS per server, from a disturbed benchmark of %s)",
 				display.Thousands(d.ReadIOPS), d.Profile)
 		} else if d.Profile != "" {
-			name = fmt.Sprintf("device limits (%s read IOPS per node, from profile %s)", display.Thousands(d.ReadIOPS), d.Profile)
+			name = fmt.Sprintf("device limits (%s read IOPS per server, from profile %s)", display.Thousands(d.ReadIOPS), d.Profile)
 		}
 		list = append(list, planfile.InputOrigin{Input: "device", Name: name, Origin: d.Origin})
 		if d.Interference > 0 {

@@ -21,7 +21,7 @@ func CurveNote(p *planfile.Plan) string {
 	for i := 1; i < len(p.Curve); i++ {
 		a, b := p.Curve[i-1], p.Curve[i]
 		if b.PFeasible < a.PFeasible-minProbabilityDrop {
-			return fmt.Sprintf("%d nodes are less likely to be enough than %d, because the data of %d nodes is spread less evenly after a failure; check a node count with reverse --servers before you grow to it",
+			return fmt.Sprintf("%d servers are less likely to be enough than %d, because the data of %d servers is spread less evenly after a failure; check a server count with reverse --servers before you grow to it",
 				b.Nodes, a.Nodes, b.Nodes)
 		}
 	}
@@ -44,7 +44,7 @@ func Growth(p *planfile.Plan) string {
 		if q.Step == "" {
 			continue
 		}
-		text := fmt.Sprintf("%s The cheapest step that lasts until month %.0f: %s", timeUntilFullText(p), q.Months, q.Step)
+		text := fmt.Sprintf("%s The cheapest step that lasts until month %.0f: %s", timeUntilFullText(p), q.Months, Reword(q.Step))
 		if q.USDPerMonth != nil {
 			text += fmt.Sprintf(", $%s a month in total", display.Thousands(*q.USDPerMonth))
 		}
@@ -53,25 +53,12 @@ func Growth(p *planfile.Plan) string {
 	return strings.TrimSuffix(timeUntilFullText(p), ".")
 }
 
-// Tolerated names the failures that a layout tolerates.
-func Tolerated(l plan.Layout) string {
-	switch zones := display.Plural(l.FailRacks, "zone"); {
-	case l.FailRacks > 0 && l.FailNodes > 1:
-		return fmt.Sprintf("%s or %s", zones, Nodes(l.FailNodes))
-	case l.FailRacks > 0:
-		return zones
-	case l.FailNodes > 0:
-		return Nodes(l.FailNodes)
-	}
-	return "no failure"
-}
-
 // TradeOffNote explains the risk in a table of redundancy options.
 func TradeOffNote(rows []planfile.TradeOff) string {
-	text := "The risk columns count independent node failures only. A cluster in one zone is down, and may lose data, " +
+	text := "The risk columns count independent server failures only. A cluster in one zone is down, and may lose data, " +
 		"whenever that zone fails."
 	if slices.ContainsFunc(rows, func(r planfile.TradeOff) bool { return r.Copies > 1 }) {
-		text += " Tolerating two nodes needs three replicas."
+		text += " Tolerating two servers needs three replicas."
 	}
 	return text
 }
@@ -79,7 +66,7 @@ func TradeOffNote(rows []planfile.TradeOff) string {
 // GrowthStep describes how to expand a cluster that has become too small. had is its current number of nodes. extended
 // is the same cluster with more nodes, and next is a cheaper replacement, or nil.
 func GrowthStep(pl *plan.Planner, had int, extended, next *plan.Choice) string {
-	more := "add " + Nodes(extended.Layout.Nodes-had)
+	more := "add " + display.Plural(extended.Layout.Nodes-had, "node")
 	switch {
 	case next == nil && extended.Feasible:
 		return more

@@ -19,23 +19,23 @@ import (
 func Reason(pl *plan.Planner, c *plan.Choice) string {
 	switch r := &c.Reason; r.Rule {
 	case planfile.RuleMaxNodes:
-		return fmt.Sprintf("at least %d nodes are needed (%s), but max-servers is %d", r.Nodes, Minimum(r.Minimum, c.Layout), pl.Req.MaxNodes)
+		return fmt.Sprintf("at least %d servers are needed (%s), but max-servers is %d", r.Nodes, Minimum(r.Minimum, c.Layout), pl.Req.MaxNodes)
 	case planfile.RuleBurstable:
 		return "a burstable type is considered only if its smallest cluster is enough at a known CPU baseline; " +
 			"select it alone with catalog.types"
 	case planfile.RuleTooExpensive:
-		return fmt.Sprintf("at least %d nodes and %s: more than the cheapest option, so not evaluated; select it with catalog.types",
+		return fmt.Sprintf("at least %d servers and %s: more than the cheapest option, so not evaluated; select it with catalog.types",
 			r.Nodes, formatMonthly(r.Value))
 	case planfile.RuleOverLimit, planfile.RuleImprobable:
-		none := fmt.Sprintf("no cluster of up to %d nodes is enough", pl.Req.MaxNodes)
+		none := fmt.Sprintf("no cluster of up to %d servers is enough", pl.Req.MaxNodes)
 		if s := c.Layout.Shards; s.Count == 0 && pl.Req.MaxNodes*s.VCPUs > sharded.MaxProcesses {
-			none = fmt.Sprintf("no cluster within the limits of %d nodes and %s processes is enough",
+			none = fmt.Sprintf("no cluster within the limits of %d servers and %s processes is enough",
 				pl.Req.MaxNodes, display.Thousands(sharded.MaxProcesses))
 		}
 		if r.Nodes == pl.Terms(c.Kind).MaxNodes && r.Nodes > 0 {
-			none = fmt.Sprintf("%s allows %d nodes, which are not enough", c.Kind.Service, r.Nodes)
+			none = fmt.Sprintf("%s allows %d servers, which are not enough", c.Kind.Service, r.Nodes)
 		} else if r.Nodes < pl.Req.MaxNodes && r.Nodes >= c.Layout.Nodes {
-			none = fmt.Sprintf("the budget pays for %d nodes, which are not enough", r.Nodes)
+			none = fmt.Sprintf("the budget pays for %d servers, which are not enough", r.Nodes)
 		}
 		cause := overLimitText(pl, &c.Loads)
 		if r.Rule == planfile.RuleImprobable {
@@ -56,7 +56,7 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 		return r.Err.Error()
 	case planfile.RuleZoneQuorum:
 		return fmt.Sprintf("failover in %s needs a majority, so tolerating the loss of %s needs at least %d zones",
-			pl.Store.ID().Title(), display.Plural(l.FailRacks, "zone"), 2*l.FailRacks+1)
+			pl.Store.ID().Title(), formatZones(l.FailRacks), 2*l.FailRacks+1)
 	case planfile.RuleNodeReplicas:
 		return fmt.Sprintf("with replication factor %d, the simultaneous loss of %s loses data; at least %d replicas are needed",
 			l.Copies, Nodes(l.FailNodes), l.FailNodes+1)
@@ -66,12 +66,12 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 		return fmt.Sprintf("none of the %d zones is left after the loss of %d", l.Racks, l.FailRacks)
 	case planfile.RuleRackReplicas:
 		return fmt.Sprintf("with replication factor %d, the loss of %s loses data; at least %d replicas are needed",
-			l.Copies, display.Plural(l.FailRacks, "zone"), l.FailRacks+1)
+			l.Copies, formatZones(l.FailRacks), l.FailRacks+1)
 	case planfile.RuleVoters:
-		return fmt.Sprintf("strong consistency has at most %d voters, so the loss of %d nodes can leave no quorum",
+		return fmt.Sprintf("strong consistency has at most %d voters, so the loss of %d servers can leave no quorum",
 			plan.MaxVoters, l.FailNodes)
 	case planfile.RuleEngine:
-		return fmt.Sprintf("the catalog has no price of %s for %s on this node type", cmp.Or(t.Service, "the provider"), pl.Store.ID().Title())
+		return fmt.Sprintf("the catalog has no price of %s for %s on this server type", cmp.Or(t.Service, "the provider"), pl.Store.ID().Title())
 	case planfile.RuleUnknownNetwork:
 		return "its network bandwidth is unknown: add net_base_gbps to the catalog"
 	case planfile.RuleUnknownPrice:
@@ -112,7 +112,7 @@ func explainUnreachableLatency(pl *plan.Planner, r plan.Reason) string {
 		if r.State != planfile.Healthy {
 			detail = " after a failure"
 		}
-		return fmt.Sprintf("the round trips between zones take %s for each %s%s, and its p99 target is %s, so more nodes do not help",
+		return fmt.Sprintf("the round trips between zones take %s for each %s%s, and its p99 target is %s, so more servers do not help",
 			latency, op, detail, target)
 	}
 	if r.ModelError {
@@ -124,7 +124,7 @@ func explainUnreachableLatency(pl *plan.Planner, r plan.Reason) string {
 			detail += " (evaluated with " + assumedRoundTripText + ")"
 		}
 	}
-	return fmt.Sprintf("the %s p99 of an idle node is %s%s, above the target of %s, so more nodes do not help", op, latency, detail, target)
+	return fmt.Sprintf("the %s p99 of an idle server is %s%s, above the target of %s, so more servers do not help", op, latency, detail, target)
 }
 
 // Minimum explains why a layout needs its minimum number of nodes. rule is the rule that Planner.MinNodes returned.
@@ -133,17 +133,17 @@ func Minimum(rule planfile.Rule, l plan.Layout) string {
 	case planfile.RuleOneNode:
 		return "there is one replica, and no failure must be tolerated"
 	case planfile.RuleReplicaNodes:
-		return fmt.Sprintf("%d replicas each need a node after the loss of %s", l.Copies, Nodes(l.FailNodes))
+		return fmt.Sprintf("%d replicas each need a server after the loss of %s", l.Copies, Nodes(l.FailNodes))
 	case planfile.RuleSurvivor:
-		return "a node must remain after the loss of " + Nodes(l.FailNodes)
+		return "a server must remain after the loss of " + Nodes(l.FailNodes)
 	case planfile.RuleShardNodes:
-		return fmt.Sprintf("a primary and %s need a node each", display.Plural(l.Copies-1, "replica"))
+		return fmt.Sprintf("a primary and %s need a server each", display.Plural(l.Copies-1, "replica"))
 	case planfile.RulePrimaryQuorum:
 		return "failover needs a majority of the primaries after the loss of " + Nodes(l.FailNodes)
 	case planfile.RuleStrongQuorum:
 		return "strong consistency needs a majority after the loss of " + Nodes(l.FailNodes)
 	case planfile.RuleEqualRacks:
-		return fmt.Sprintf("the %d zones must have the same number of nodes", l.Racks)
+		return fmt.Sprintf("the %d zones must have the same number of servers", l.Racks)
 	}
 	return string(rule)
 }
@@ -166,7 +166,7 @@ func WhyNotFewer(pl *plan.Planner, c *plan.Choice) string {
 // requirements, which is the most useful. Without such a candidate, it gives the most common reason.
 func whyNoRecommendation(p *planfile.Plan, choices []plan.Choice) string {
 	if len(choices) == 0 {
-		return "There is no machine type to choose from."
+		return "There is no server type to choose from."
 	}
 	count := map[string]int{}
 	common := p.Candidates[0].Reason
@@ -184,9 +184,9 @@ func whyNoRecommendation(p *planfile.Plan, choices []plan.Choice) string {
 		why = fmt.Sprintf("The closest is %s%s with replication factor %d: %s",
 			c.Kind.Name, placementText(c), c.Layout.Copies, p.Candidates[near].Reason)
 	}
-	none := fmt.Sprintf("None of the %d combinations of machine type, replication factor and zones meets", len(choices))
+	none := fmt.Sprintf("None of the %d combinations of server type, replication factor and zones meets", len(choices))
 	if len(choices) == 1 {
-		none = "The only combination of machine type, replication factor and zones does not meet"
+		none = "The only combination of server type, replication factor and zones does not meet"
 	}
 	return fmt.Sprintf("%s the requirements. %s.", none, why)
 }
@@ -217,11 +217,11 @@ func describeState(pl *plan.Planner, state planfile.State, resource planfile.Res
 	case planfile.Restored:
 		return lost + ", after " + rebuild
 	case planfile.RackLost:
-		return " after the loss of " + display.Plural(d.FailRacks, "zone")
+		return " after the loss of " + formatZones(d.FailRacks)
 	case planfile.RollingRestart:
 		return " during a rolling restart"
 	}
-	return " with all nodes up"
+	return " with all servers up"
 }
 
 // utilizationText describes the utilization of a resource in a state.
@@ -231,7 +231,7 @@ func utilizationText(pl *plan.Planner, state planfile.State, resource planfile.R
 	case resource == planfile.Redundant:
 		return "some data is unavailable" + describeState(pl, state, resource)
 	case math.IsInf(use, 0):
-		of = "needed, but the machine has none available"
+		of = "needed, but the server has none available"
 	case use >= 10:
 		of = fmt.Sprintf("at %.3g times its limit", use)
 	}
@@ -282,7 +282,7 @@ func remedyText(list []planfile.Remedy) string {
 			requirements.Respell(strings.Join(append([]string{r.Set}, r.Also...), " with ")), r.Nodes, r.Type, price))
 	}
 	if len(parts) == 0 {
-		return "No change to the budget, machine types, replication factor, tolerated failures or targets allows a plan."
+		return "No change to the budget, server types, replication factor, tolerated failures or targets allows a plan."
 	}
 	return "The cheapest change that allows a plan: " + strings.Join(parts, "; or ") + "."
 }

@@ -37,7 +37,7 @@ func ReplacementSteps(r *planfile.Replacement) []string {
 	together := slices.ContainsFunc(r.Steps, func(x *planfile.Mixture) bool { return x.New == r.To.Nodes && x.Old > 0 && !x.Enough() })
 	switch {
 	case !together:
-		list = append(list, fmt.Sprintf("Quiesce and stop the %d x %s one at a time. The remaining nodes carry the load at every step.",
+		list = append(list, fmt.Sprintf("Quiesce and stop the %d x %s one at a time. The remaining servers carry the load at every step.",
 			r.From.Nodes, r.From.Type))
 	case left == r.From.Nodes:
 		list = append(list, fmt.Sprintf("Quiesce all %d x %s together, then stop them. In a smaller cluster they would be overloaded.",

@@ -17,21 +17,21 @@ func serviceRejection(pl *plan.Planner, t *catalog.Type, r plan.Reason) string {
 	switch terms := pl.Terms(t); r.Rule {
 	case planfile.RuleServiceVersion:
 		oldest := model.StoreID{Name: pl.Store.ID().Name, Version: terms.Oldest}
-		return fmt.Sprintf("%s needs %s or later on this node type", t.Service, oldest.Title())
+		return fmt.Sprintf("%s needs %s or later on this server type", t.Service, oldest.Title())
 	case planfile.RuleServiceFeatures:
 		return fmt.Sprintf("%s offers no version after %s, and %v", t.Service, terms.Newest, r.Err)
 	case planfile.RuleServiceShards:
 		return t.Service + " divides this size into shards (application.cross-slot)"
 	case planfile.RuleServiceReplicas:
 		if terms.MinReplicas > 0 {
-			return t.Service + " gives every node of this type a replica"
+			return t.Service + " gives every server of this type a replica"
 		}
 		return fmt.Sprintf("%s allows %d replicas of a shard, so the replication factor must be at most %d",
 			t.Service, terms.MaxReplicas, terms.MaxReplicas+1)
 	case planfile.RuleServiceNodes:
-		return fmt.Sprintf("%s allows %d nodes in a cluster, and each primary and replica is a node", t.Service, terms.MaxNodes)
+		return fmt.Sprintf("%s allows %d servers in a cluster, and each primary and replica is a server", t.Service, terms.MaxNodes)
 	case planfile.RuleServiceConnections:
-		return fmt.Sprintf("%s allows %s connections to a node of this type", t.Service, display.Thousands(float64(terms.MaxConnections)))
+		return fmt.Sprintf("%s allows %s connections to a server of this type", t.Service, display.Thousands(float64(terms.MaxConnections)))
 	case planfile.RuleServiceAOF:
 		return t.Service + " has no append-only file (store.aof)"
 	case planfile.RuleServiceModules:
@@ -51,7 +51,7 @@ func serviceWarnings(pl *plan.Planner, best *plan.Choice) (list []planfile.Note)
 	granted := pl.TodayService == t.Service && pl.Today.Servers >= best.Layout.Nodes*pl.Req.Redundancy.Sites
 	if quota := pl.Terms(t).NodeQuota; quota > 0 && best.Layout.Nodes > quota && !granted {
 		list = append(list, planfile.Notef(planfile.CodeQuota,
-			"%s's default quota is %d nodes: request more, or add --set max-servers=%[2]d", t.Service, quota))
+			"%s's default quota is %d servers: request more, or add --set max-servers=%[2]d", t.Service, quota))
 	}
 	surcharge := surchargeWarning(pl, t, pl.Store.ID())
 	if surcharge == nil && today != nil {

@@ -54,7 +54,7 @@ func (l SiteLoss) String() string {
 	case 2*l.VotesLeft < l.Votes:
 		return "the cluster is unavailable, because it has no quorum"
 	case 2*l.VotesLeft == l.Votes:
-		return "the cluster stays available only if the node with the casting vote is at another site; a witness at a third site removes this risk"
+		return "the cluster stays available only if the server with the casting vote is at another site; a witness at a third site removes this risk"
 	case l.Witness:
 		return "all data stays available, but a second failure may end the quorum"
 	}

@@ -94,7 +94,7 @@ func addShardAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string
 	add(pl.Model.UsesDefaultRebuildRate(), "fork reserve: copy-on-write duplicates %s of a shard while %s",
 		display.Percent(s.ForkShare), when)
 	if disk := describeFileDisk(c); disk != "" {
-		add(false, "an average node needs %s; the files are not compressed", disk)
+		add(false, "an average server needs %s; the files are not compressed", disk)
 	}
 	if s.Replicas > 0 {
 		add(false, "each process has a replication backlog of %s, and a full synchronization buffers %s of writes",
@@ -128,11 +128,11 @@ func shardCalculation(s *plan.Shape, state planfile.State, resource planfile.Res
 	case planfile.CPU:
 		thread, mean := p.CPU(sp, d, k)
 		if k.MaxOps > 0 {
-			w.addLine("a node counts as fully used at its published %s operations a second", display.Thousands(k.MaxOps))
+			w.addLine("a server counts as fully used at its published %s operations a second", display.Thousands(k.MaxOps))
 		}
 		w.addLine("all primaries together use %.3g cores, and the busiest of %s serves %.4g of the operations",
 			p.PrimaryCPU, display.Plural(len(s.Placement), "shard"), p.Busiest)
-		w.addLine("its busiest thread uses %.3g cores, and the processes of the busiest node use %.3g per vCPU; the higher of the two counts",
+		w.addLine("its busiest thread uses %.3g cores, and the processes of the busiest server use %.3g per vCPU; the higher of the two counts",
 			thread, mean)
 		if wait := d.FsyncUse(p.Busiest, k); wait > 0 {
 			w.addLine("the thread also spends at least %s of its time in fsync", display.Percent(wait))
@@ -191,5 +191,5 @@ func serialBottleneckNotes(pl *plan.Planner, c *plan.Choice) []string {
 		return nil
 	}
 	return []string{"the busiest serial section is " + l.Name +
-		", whose capacity is derived and was not observed; more cores per node may not help"}
+		", whose capacity is derived and was not observed; more cores per server may not help"}
 }

@@ -105,10 +105,10 @@ func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, 
 	state, resource, use := c.Loads.Worst()
 	text := "Bottleneck, with every input at its median: %s."
 	if best.WhyNotFewer.Structural() {
-		text = "Redundancy sets the node count. Busiest resource, with every input at its median: %s."
+		text = "Redundancy sets the server count. Busiest resource, with every input at its median: %s."
 	}
 	s.addf(text, utilizationText(pl, state, resource, use))
-	s.addf("Why not fewer nodes: %s.", best.WhyNotFewer.Text)
+	s.addf("Why not fewer servers: %s.", best.WhyNotFewer.Text)
 }
 
 // writeCostlyAssumptions lists the assumptions that increase the number of servers.
@@ -129,7 +129,7 @@ func writeCostlyAssumptions(p *planfile.Plan, s *summaryBuilder) {
 		s.addf("%s%s.", display.Capitalize(a.Text), price)
 	}
 	if free > 0 {
-		s.addf("Of the plan's %s, %d do not affect the node count.", display.Plural(len(p.Assumptions), "assumption"), free)
+		s.addf("Of the plan's %s, %d do not affect the server count.", display.Plural(len(p.Assumptions), "assumption"), free)
 	}
 }
 
@@ -137,7 +137,7 @@ func writeCostlyAssumptions(p *planfile.Plan, s *summaryBuilder) {
 func sensitivitySentences(p *planfile.Plan) []string {
 	var list, more []string
 	for _, s := range p.Shadow {
-		more = append(more, fmt.Sprintf("%s more %s (%s)", display.Percent(s.More), planfile.ResourceName(s.Resource), s.Amount))
+		more = append(more, fmt.Sprintf("%s more %s (%s)", display.Percent(s.More), planfile.ResourceName(s.Resource), Reword(s.Amount)))
 	}
 	switch {
 	case len(more) == 0:
@@ -165,17 +165,17 @@ func writeFailureTolerance(pl *plan.Planner, s *summaryBuilder, c *plan.Choice) 
 		lost = append(lost, Nodes(red.FailNodes))
 	}
 	if red.FailRacks > 0 {
-		lost = append(lost, display.Plural(red.FailRacks, "zone"))
+		lost = append(lost, formatZones(red.FailRacks))
 	}
 	if len(lost) > 0 {
 		s.addf("The cluster tolerates the simultaneous loss of %s: %s.", strings.Join(lost, ", or of "), words.Tolerated)
 	}
 	if c.Kind.BilledPrice(pl.Req.Price) == catalog.Spot {
-		s.addf("The provider may reclaim several spot machines at once, which can exceed this tolerance.")
+		s.addf("The provider may reclaim several spot servers at once, which can exceed this tolerance.")
 	}
 	switch {
 	case c.Layout.Nodes == 1:
-		s.addf("There is only one node. When it stops, no requests are served and records in memory are lost.")
+		s.addf("There is only one server. When it stops, no requests are served and records in memory are lost.")
 	case c.Layout.Copies == 1:
 		s.addf("%s", words.Unreplicated)
 	default:
@@ -226,7 +226,7 @@ func fillDelayText(d *plan.Demand, copies int) string {
 	case wait == 0:
 		return ""
 	case d.ReturnsInTime(copies):
-		return fmt.Sprintf("That includes %s until the node returns, which is within migrate-fill-delay. The plan has no space for the data of a node "+
+		return fmt.Sprintf("That includes %s until the server returns, which is within migrate-fill-delay. The plan has no space for the data of a server "+
 			"that stays away longer: its partitions may then remain under-replicated.", display.Seconds(wait))
 	}
 	return fmt.Sprintf("That includes the migrate-fill-delay of %s.", display.Seconds(wait))
@@ -246,8 +246,14 @@ func formatNodesOrNone(n int) string {
 	return Nodes(n)
 }
 
-// Nodes formats a number of nodes.
-func Nodes(n int) string { return display.Plural(n, "node") }
+// Nodes formats a number of servers.
+func Nodes(n int) string { return display.Plural(n, "server") }
+
+func formatZones(n int) string { return display.Plural(n, "zone") }
+
+// Reword returns a short label of a plan file in the manual's words, such as "add 2 servers" for "add 2 nodes". The file
+// keeps the released spelling, because scripts may compare labels.
+var Reword = strings.NewReplacer(" node", " server", "Machines", "Servers").Replace
 
 // Counted joins a formatted number and a phrase whose first word is a plural in s. That word becomes
 // singular after 1: "1 read a second", "1.5 reads a second".

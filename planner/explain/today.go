@@ -43,9 +43,9 @@ func Headroom(h *planfile.Headroom, tightest, first *planfile.ResourceHeadroom, 
 	case tightest.Spare == nil:
 		text += "is not limited by any resource that was evaluated."
 	case *tightest.Spare <= 0:
-		when := "with all nodes up"
+		when := "with all servers up"
 		if planfile.OrInf(tightest.Healthy) <= 1+plan.Tolerance {
-			when = "after the loss of " + h.Failure
+			when = "after the loss of " + Reword(h.Failure)
 		}
 		text += fmt.Sprintf("has no spare capacity: %s exceeds its limit %s.", tightest.Name, when)
 	default:
@@ -79,7 +79,7 @@ func FullCache(h *planfile.Headroom) string {
 
 // Instead compares the recommendation with today's servers. bill is their total monthly cost, or nil if unknown.
 func Instead(x *planfile.Instead, bill *float64) string {
-	today := display.Plural(x.Servers, "server")
+	today := Nodes(x.Servers)
 	price := "at an unknown price"
 	servers := "the same number of servers"
 	if x.Type != "" {
@@ -92,7 +92,7 @@ func Instead(x *planfile.Instead, bill *float64) string {
 		return fmt.Sprintf("Today: %s, %s. Keep it.", today, price)
 	}
 	if n := x.SavesNodes; n > 0 {
-		servers = display.Plural(n, "server") + " fewer"
+		servers = Nodes(n) + " fewer"
 	} else if n < 0 {
 		servers = display.Plural(-n, "more server")
 	}
@@ -130,9 +130,9 @@ func shortfall(pl *plan.Planner, c *plan.Choice, limit string) string {
 	switch r := &c.Reason; r.Rule {
 	case planfile.RuleRedundancy:
 		if l := c.Layout; l.FailNodes > 0 && (l.Copies == 1 || l.Nodes == 1) {
-			return "it does not survive the loss of a server"
+			return "it does not survive the loss of a server; add a replica on another server"
 		}
-		return "it lacks the required redundancy"
+		return "it lacks the required redundancy; add replicas, on more servers if needed"
 	case planfile.RuleOverLimit:
 		use := c.Loads.Use[r.State][r.Resource]
 		if r.Resource == planfile.ShardSize {

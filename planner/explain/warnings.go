@@ -80,7 +80,7 @@ func Untested(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	}
 	if limit := pl.Store.Traits().Limits.Nodes; best != nil && limit > 0 && best.Layout.Nodes > limit {
 		list = append(list, planfile.Notef(planfile.CodeClusterSize,
-			"%d nodes exceed %s's limit of %d per cluster, and not every smaller node count was evaluated; verify does not test this",
+			"%d servers exceed %s's limit of %d per cluster, and not every smaller server count was evaluated; verify does not test this",
 			best.Layout.Nodes, pl.Store.ID().Title(), limit))
 	}
 	return list

@@ -89,7 +89,7 @@ func (pl *Planner) selectTypes() error {
 	}
 	pl.selectHosting()
 	if len(pl.Types) == 0 && len(pl.Offered) > 0 {
-		return fmt.Errorf("none of the selected machine types is available for %s on %s; check catalog.files, catalog.types and catalog.provider",
+		return fmt.Errorf("none of the selected server types is available for %s on %s; check catalog.files, catalog.types and catalog.provider",
 			pl.Store.ID().Title(), cmp.Or(catalog.ProviderTitle(provider), "any provider"))
 	}
 	return nil
@@ -138,7 +138,7 @@ func (pl *Planner) selectedProvider(types []catalog.Type) (string, error) {
 	case want == "" || want == requirements.AllProviders:
 		return "", nil
 	case !slices.Contains(known, want):
-		return "", fmt.Errorf("catalog.provider: the catalogs have no machine of %q; want one of %s", want,
+		return "", fmt.Errorf("catalog.provider: the catalogs have no server of %q; want one of %s", want,
 			strings.Join(append(known, requirements.AllProviders), ", "))
 	}
 	return pl.Req.Provider, nil
@@ -194,7 +194,7 @@ func (pl *Planner) resolveTodayType() error {
 	pl.TodayType, today.Type = &t, t.Name
 	if n := 1 + pl.Terms(&t).MinReplicas; today.Servers == 1 && n > 1 {
 		today.Servers, pl.Req.Today.Servers = n, n
-		pl.Req.Warnings = append(pl.Req.Warnings, fmt.Sprintf("one instance of %s has %d nodes, which count as today's servers", t.Name, n))
+		pl.Req.Warnings = append(pl.Req.Warnings, fmt.Sprintf("one instance of %s consists of %d servers, which all count for today's cluster", t.Name, n))
 	}
 	if usd := t.Billed(pl.Req.Price) * float64(today.Servers); today.USD == 0 && usd > 0 {
 		today.USD = usd
@@ -211,7 +211,7 @@ func (pl *Planner) FindType(name string) (*catalog.Type, error) {
 		return t, nil
 	}
 	if i < 0 {
-		return nil, fmt.Errorf("no machine type %q in the catalog; headroom-planner catalog lists them", name)
+		return nil, fmt.Errorf("no server type %q in the catalog; headroom-planner catalog lists them", name)
 	}
 	t := pl.withStorePrices(types[i])
 	t.USDPerHour = t.Billed(pl.Req.Price)

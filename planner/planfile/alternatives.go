@@ -1,8 +1,8 @@
 package planfile
 
-// Cluster is a number of nodes of one machine type, with their cost.
+// Cluster is a number of nodes of one server type, with their cost.
 type Cluster struct {
-	Type        string   `json:"type"` // the machine type
+	Type        string   `json:"type"` // the server type
 	Nodes       int      `json:"nodes"`
 	Copies      int      `json:"rf"` // the replication factor
 	Racks       int      `json:"racks"`
@@ -30,7 +30,7 @@ type Quarter struct {
 	Cluster
 }
 
-// TradeOff is the smallest cluster of the recommended machine type for one level of
+// TradeOff is the smallest cluster of the recommended server type for one level of
 // redundancy, with its cost and its risk. Beyond 64 nodes, sizes are tried in steps of 3 %.
 type TradeOff struct {
 	Tolerates string `json:"tolerates"` // the failures in words

@@ -1,13 +1,15 @@
 package planfile
 
-import "headroom/planner/model"
+import (
+	"math"
 
-import "math"
+	"headroom/planner/model"
+)
 
 // Capacity is the largest multiple of the required data and load that a given cluster carries in
 // every state, with the required probability.
 type Capacity struct {
-	Type       string   `json:"type"` // the machine type
+	Type       string   `json:"type"` // the server type
 	Nodes      int      `json:"nodes"`
 	Copies     int      `json:"rf"` // the replication factor
 	Racks      int      `json:"racks"`
@@ -34,7 +36,7 @@ type Capacity struct {
 	Note    string `json:"note,omitempty"`
 }
 
-// Machines is a number of nodes of one machine type.
+// Machines is a number of nodes of one server type.
 type Machines struct {
 	Nodes int    `json:"nodes"`
 	Type  string `json:"type"`
@@ -46,14 +48,14 @@ type Mixture struct {
 	Old        int      `json:"old"`   // the number of old machines
 	New        int      `json:"new"`   // the number of new machines
 	Times      *float64 `json:"times"` // the capacity as a multiple of the load; null if unlimited
-	Binds      string   `json:"binds"` // the machine type that is the bottleneck
+	Binds      string   `json:"binds"` // the server type that is the bottleneck
 	USDPerHour *float64 `json:"usd_per_hour"`
 }
 
 // Enough reports whether the mixture carries the whole load.
 func (x *Mixture) Enough() bool { return OrInf(x.Times) >= 1-1e-9 }
 
-// Replacement lists the steps from one machine type to another, with the capacity at each step.
+// Replacement lists the steps from one server type to another, with the capacity at each step.
 type Replacement struct {
 	Store model.StoreID `json:"store,omitzero"`
 	From  Machines      `json:"from"`
@@ -110,7 +112,7 @@ type Difference struct {
 const (
 	DiffInput     Code = "input"     // a requirement, the store or the model
 	DiffAnswer    Code = "answer"    // a property of the recommendation
-	DiffCandidate Code = "candidate" // the node count of a machine type
+	DiffCandidate Code = "candidate" // the node count of a server type
 )
 
 // DriftLine compares one planned value with the measured one.

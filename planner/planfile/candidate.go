@@ -5,12 +5,12 @@ import (
 	"headroom/planner/model"
 )
 
-// Candidate is the smallest cluster of one machine type, replication factor and number of racks.
+// Candidate is the smallest cluster of one server type, replication factor and number of zones.
 type Candidate struct {
-	Type       string   `json:"type"` // the machine type
+	Type       string   `json:"type"` // the server type
 	Nodes      int      `json:"nodes"`
 	Copies     int      `json:"rf"`           // the replication factor
-	Racks      int      `json:"racks"`        // 1 if there are no racks
+	Racks      int      `json:"racks"`        // 1 if there are no zones
 	USDPerHour *float64 `json:"usd_per_hour"` // the price of the machines at one site
 	// Cost is the whole bill. It is nil if the candidate is infeasible or has no price.
 	Cost *Bill `json:"cost,omitempty"`
@@ -157,7 +157,7 @@ type DeviceLimits struct {
 	Source  string       `json:"source,omitempty"`
 	// LowerBound reports that the rates come from a disturbed benchmark.
 	LowerBound bool `json:"lower_bound,omitempty"`
-	// Extrapolated reports that the profile was not measured on this machine type.
+	// Extrapolated reports that the profile was not measured on this server type.
 	Extrapolated bool    `json:"extrapolated,omitempty"`
 	Devices      float64 `json:"devices"` // the number of devices in a node
 	ReadIOPS     float64 `json:"read_iops"`

@@ -46,7 +46,7 @@ type StoreResult struct {
 	Reason  string `json:"reason,omitempty"` // why no cluster meets the requirements
 	// Unserved lists the features that the application depends on and the store lacks.
 	Unserved []requirements.Feature `json:"unserved,omitempty"`
-	Type     string                 `json:"type,omitempty"`   // the machine type
+	Type     string                 `json:"type,omitempty"`   // the server type
 	Copies   int                    `json:"rf,omitempty"`     // the replication factor
 	Shards   int                    `json:"shards,omitempty"` // primaries of Valkey or Redis
 	// Bottleneck is the name of the resource that sets the number of servers.

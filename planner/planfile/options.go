@@ -48,7 +48,7 @@ const (
 	OptionGrowth        OptionKind = "growth"         // the best cluster that lasts 12 months
 )
 
-// UnnamedType is the name of today's machine type if the requirements state none.
+// UnnamedType is the name of today's server type if the requirements state none.
 const UnnamedType = "current server"
 
 // GrowthMonths is the horizon of OptionGrowth.

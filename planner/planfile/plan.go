@@ -40,7 +40,7 @@ type Plan struct {
 	HitRatio *HitRatio `json:"hit_ratio,omitempty"`
 	// Answer is the index of the recommended candidate, null for none. The others are sorted by cost.
 	Answer     *int        `json:"answer"`
-	Candidates []Candidate `json:"candidates"` // the smallest cluster of each machine type and layout
+	Candidates []Candidate `json:"candidates"` // the smallest cluster of each server type and layout
 	// Options is the table of ways to run the workload: the recommendation first, and the others by their bills.
 	Options []PlanOption `json:"options,omitempty"`
 	// Saving is the change to the requirements that would lower the recommended bill most.
@@ -60,7 +60,7 @@ type Plan struct {
 
 	CostItems    []BillItem `json:"cost_items,omitempty"`    // the lines of the recommendation's bill
 	CostExcluded []string   `json:"cost_excluded,omitempty"` // costs that the bill does not include
-	// TradeOffs lists the recommended machine type at other levels of redundancy.
+	// TradeOffs lists the recommended server type at other levels of redundancy.
 	TradeOffs []TradeOff `json:"redundancy_options,omitempty"`
 	Summary   string     `json:"summary,omitempty"`    // a paragraph in plain words
 	Page      []Section  `json:"page,omitempty"`       // the summary, section by section

@@ -71,10 +71,10 @@ var resourceTerms = [NumResources]displayTerm{
 
 var stateTerms = [NumStates]displayTerm{
 	Healthy:            {"healthy", "healthy"},
-	NodesLost:          {"nodes_lost", "node failure"},
+	NodesLost:          {"nodes_lost", "server failure"},
 	NodesLostMigrating: {"nodes_lost_migrating", "during rebuild"},
 	Restored:           {"re_replicated", "after rebuild"},
-	RackLost:           {"rack_lost", "zone or rack failure"},
+	RackLost:           {"rack_lost", "zone failure"},
 	RollingRestart:     {"rolling_restart", "rolling restart"},
 }
 

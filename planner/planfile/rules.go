@@ -3,13 +3,13 @@ package planfile
 // Rule identifies the reason why a cluster is not feasible.
 type Rule string
 
-// These rules reject a machine type in a layout, whatever the number of nodes.
+// These rules reject a server type in a layout, whatever the number of nodes.
 const (
 	RuleStore          Rule = "store"           // the store lacks a required feature
 	RuleNodeReplicas   Rule = "node_replicas"   // the tolerated node failures lose every replica
-	RuleRackReplicas   Rule = "rack_replicas"   // the tolerated rack failures lose every replica
+	RuleRackReplicas   Rule = "rack_replicas"   // the tolerated zone failures lose every replica
 	RuleNoReplicas     Rule = "no_replicas"     // the store cannot keep several replicas
-	RuleRacks          Rule = "racks"           // the tolerated failures leave no rack
+	RuleRacks          Rule = "racks"           // the tolerated failures leave no zone
 	RuleZoneQuorum     Rule = "zone_quorum"     // the tolerated zone failures leave no majority of the primaries or voters
 	RuleVoters         Rule = "voters"          // the tolerated failures can leave no quorum
 	RuleEngine         Rule = "engine"          // the managed service does not run the store
@@ -44,7 +44,7 @@ const (
 	RuleShardNodes    Rule = "shard_nodes"    // each process of a shard needs a node
 	RulePrimaryQuorum Rule = "primary_quorum" // failover needs a majority of the primaries
 	RuleStrongQuorum  Rule = "strong_quorum"  // strong consistency needs a majority of the nodes
-	RuleEqualRacks    Rule = "equal_racks"    // all racks have the same number of nodes
+	RuleEqualRacks    Rule = "equal_racks"    // all zones have the same number of servers
 )
 
 // These rules are results of the search.

@@ -103,10 +103,10 @@ func (s *Sizing) InDoubt() bool {
 // Inconsistent is the cause given for a Disturbance whose only evidence is that runs contradict each other.
 const Inconsistent result.Interference = "inconsistent-runs"
 
-// Option is the smallest cluster of one machine type, device type and replication factor.
+// Option is the smallest cluster of one server type, device type and replication factor.
 type Option struct {
 	Device string `json:"device"`           // the device type, as given to --device
-	Type   string `json:"type"`             // the machine type
+	Type   string `json:"type"`             // the server type
 	Copies int    `json:"rf"`               // the replication factor
 	Nodes  int    `json:"nodes"`            // zero if no number of nodes is enough
 	Reason string `json:"reason,omitempty"` // why no number of nodes is enough
@@ -134,7 +134,7 @@ type Option struct {
 	USDPerMonth *float64 `json:"usd_per_month"`
 	Cost        *Bill    `json:"cost,omitempty"` // the parts of USDPerMonth
 	// Origin is the weakest origin among the CPU costs and the device limits. Extrapolated
-	// reports that they were measured on another machine type.
+	// reports that they were measured on another server type.
 	Origin       model.Origin `json:"origin"`
 	Extrapolated bool         `json:"extrapolated"`
 	Plan         string       `json:"plan"` // the option's plan file, relative to the job's folder
@@ -202,7 +202,7 @@ func (s *Sizing) ByCost() (list []int) {
 	return list
 }
 
-// MeasuredType is the machine type of the measured machine, unless the user names one.
+// MeasuredType is the server type of the measured machine, unless the user names one.
 const MeasuredType = "this-machine"
 
 // Distinct computes the list for Clusters, so it also works for a file that lacks that field. It drops options that

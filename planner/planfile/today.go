@@ -5,7 +5,7 @@ import "headroom/planner/model"
 // Instead compares the recommendation with the cluster that runs today.
 type Instead struct {
 	Servers    int      `json:"servers"`            // the number of servers today
-	Type       string   `json:"type,omitempty"`     // today's machine type
+	Type       string   `json:"type,omitempty"`     // today's server type
 	USDPerHour *float64 `json:"usd_per_hour"`       // the price of all servers; null if unknown
 	SavesNodes int      `json:"saves_nodes"`        // negative if the recommendation has more servers
 	SavesUSD   *float64 `json:"saves_usd_per_hour"` // on machines only; null across regions of a provider

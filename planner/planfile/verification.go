@@ -16,7 +16,7 @@ const (
 	// Confirmed means that measurements on real nodes support the plan.
 	Confirmed Verdict = "confirmed"
 	// Consistent means that measurements support the plan, but an emulated device, loopback, a
-	// smaller cluster, another machine type or another load stood in for the planned one.
+	// smaller cluster, another server type or another load stood in for the planned one.
 	Consistent Verdict = "consistent under emulation"
 	// Refuted means that a measurement contradicts the plan.
 	Refuted Verdict = "refuted"
@@ -143,7 +143,7 @@ type Miniature struct {
 type Trial struct {
 	Nodes  int    `json:"nodes"`
 	Killed int    `json:"killed"`                 // the number of nodes that were killed
-	Racks  int    `json:"racks_killed,omitempty"` // the killed nodes were this many whole racks
+	Racks  int    `json:"racks_killed,omitempty"` // the killed nodes were this many whole zones
 	Holds  bool   `json:"holds"`                  // the cluster met the requirements during the failure
 	Why    string `json:"why"`
 	Run    string `json:"run"` // the trial's run folder

@@ -144,7 +144,7 @@ func (j *job) planOptions(ctx context.Context, s *storage, in plan.Input) ([]*op
 	// only device type.
 	isSlow := s.Class == string(class.Network) || s.Class == string(class.HDD)
 	if isSlow && !cheapest.hasMeasuredKind() && (s.isEmulated() || len(j.devices) > 1) {
-		j.addNote("No selected machine type has a device like %s, so only the measured machine is planned with it.", s.label)
+		j.addNote("No selected server type has a device like %s, so only the measured machine is planned with it.", s.label)
 		return list, nil
 	}
 	if cheapest.row.Type != first.row.Type {

@@ -29,7 +29,7 @@ func (j *job) surveyHosts(ctx context.Context) error {
 	j.host, j.hostLinkSpeed = first.Info.Hardware, first.Info.LinkSpeed
 	for _, a := range nodes {
 		if hw := &a.Info.Hardware; hw.Cores != j.host.Cores || hw.CPUModel != j.host.CPUModel {
-			return exit.Usagef("%s has %d cores of %s, but %s has %d of %s: list node hosts of one machine type",
+			return exit.Usagef("%s has %d cores of %s, but %s has %d of %s: list node hosts of one server type",
 				a.Name, hw.Cores, hw.CPUModel, first.Name, j.host.Cores, j.host.CPUModel)
 		}
 	}

@@ -30,7 +30,7 @@ func (j *job) addFitNotes(m *model.Model) {
 	defaults := slices.DeleteFunc(slices.Clone(m.Unmeasured), func(f string) bool { return slices.Contains(never, f) })
 	if slices.Contains(defaults, "read_us") {
 		defaults = slices.DeleteFunc(defaults, func(f string) bool { return f == "read_us" || f == "write_us" })
-		j.addNote("Idle latency was not measured, because the machine was too busy. Node counts therefore ignore latency targets.")
+		j.addNote("Idle latency was not measured, because the machine was too busy. Server counts therefore ignore latency targets.")
 	}
 	if len(defaults) > 0 {
 		j.addNote("Not measured, so left at the default: %s. `headroom-planner fit %s` gives the reasons.",
@@ -73,7 +73,7 @@ func (j *job) addDeviceNotes() {
 		}
 		if j.isProfileDisturbed(s) {
 			j.addNote("The benchmark of %s was disturbed, so its rates are lower bounds. "+
-				"Other machine types use the catalog's device limits. "+
+				"Other server types use the catalog's device limits. "+
 				"A cluster that is marked \"lower bound\" rests on those rates, and may need fewer servers.", s.label)
 		}
 		if v := c.Points[len(c.Points)-1].DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReads {

@@ -68,7 +68,7 @@ func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier
 }
 
 // ignoredLatencyNote explains why a plan ignores the latency targets.
-var ignoredLatencyNote = planfile.Notef("", "Node counts ignore latency targets. No cluster was feasible with the measured idle latency, "+
+var ignoredLatencyNote = planfile.Notef("", "Server counts ignore latency targets. No cluster was feasible with the measured idle latency, "+
 	"but that is only an upper bound, because the measurements were disturbed.")
 
 // isLatencyUnreliable reports whether the requirements have a latency target and the idle latency in m may come from a

@@ -165,7 +165,7 @@ func (c *Comparison) add(j *job, p *planfile.Plan, kill *planfile.KillTest) {
 	} else if s == nil {
 		r.OutcomeText = "the testbed does not start " + p.Store.Title()
 		if j.USDPerHour > 0 {
-			r.Notes = append(r.Notes, "Only the catalog's machines were considered, not the measured machine at its --price.")
+			r.Notes = append(r.Notes, "Only the catalog's servers were considered, not the measured machine at its --price.")
 		}
 	} else {
 		c.Host = s.Host
@@ -192,7 +192,7 @@ func (c *Comparison) rankAndSummarize() {
 	analysis.RankStores(c.StoreComparison, c.Plans)
 	if slices.ContainsFunc(c.Stores, func(s planfile.StoreResult) bool { return s.Kill != nil }) {
 		c.Notes = append(c.Notes, "Latency, failover time and lost writes come from one run of each store at the same light load. "+
-			"A killed process still delivers what it has sent, so a machine failure can lose more writes with asynchronous replication.")
+			"A killed process still delivers what it has sent, so a server failure can lose more writes with asynchronous replication.")
 	}
 }
 

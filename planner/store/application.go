@@ -55,7 +55,7 @@ func PartitionedChanges(r *requirements.Requirements) (list []string) {
 			"but the planned cluster evicts only records with a TTL, those that expire first", p))
 	}
 	if r.Store.MinReplicas > 0 && !r.Redundancy.Strong {
-		list = append(list, "today a primary without replicas rejects writes, but an isolated planned node accepts them; "+
+		list = append(list, "today a primary without replicas rejects writes, but an isolated planned server accepts them; "+
 			"set redundancy.mode: sc to prevent that")
 	}
 	return list

@@ -59,8 +59,8 @@ const (
 // PartitionedGuarantees returns the guarantees of a partitioned store that supports synchronous
 // replication and strong consistency.
 func PartitionedGuarantees(r *requirements.Requirements) []string {
-	list := []string{"Replication is synchronous: a node failure loses no acknowledged write, but a network partition can.",
-		"The remaining nodes restore lost replicas automatically."}
+	list := []string{"Replication is synchronous: a server failure loses no acknowledged write, but a network partition can.",
+		"The remaining servers restore lost replicas automatically."}
 	if r.Redundancy.Strong {
 		list[0] = "Replication is synchronous and strongly consistent: a failover loses no acknowledged write."
 	} else if slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.CommitAll }) {

@@ -33,8 +33,8 @@ func (Replicated) Servers(l *Layout) int { return min(l.Copies, l.Nodes) }
 func (Replicated) Wording() Wording {
 	return Wording{
 		Replication: "replicates asynchronously",
-		Tolerated:   "every record keeps a replica, and the remaining nodes carry the load",
-		Unreplicated: "There is only one replica. When a node fails, its records are unavailable until it returns, " +
+		Tolerated:   "every record keeps a replica, and the remaining servers carry the load",
+		Unreplicated: "There is only one replica. When a server fails, its records are unavailable until it returns, " +
 			"and records in memory are lost.",
 	}
 }

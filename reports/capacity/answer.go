@@ -20,8 +20,8 @@ func answerTable(options []planfile.PlanOption) *page.Table {
 		return nil
 	}
 	t := &page.Table{Name: "answer", Label: "Ways to run the workload; the first is recommended", MarkFirst: true,
-		Head:        []string{"Option", "Servers", "Machines", "Traffic", "Per month", "Change", "Note (% of a server)"},
-		TextColumns: map[int]bool{1: true, 6: true}}
+		Head:        []string{"Option", "Servers", "Server cost", "Traffic", "Per month", "Change", "Note (% of a server)"},
+		TextColumns: map[int]bool{1: true, 6: true}, CSVHead: releasedNames}
 	best, today := &options[0], (&planfile.Plan{Options: options}).Option(planfile.OptionToday)
 	hasTraffic := slices.ContainsFunc(options, func(o planfile.PlanOption) bool { return o.Cost != nil && o.Cost.Traffic() >= 1 })
 	for i := range options {
@@ -51,12 +51,12 @@ func answerTable(options []planfile.PlanOption) *page.Table {
 }
 
 // narrowAnswerTable shortens answerTable for a terminal. As long as a cell wraps, it drops these parts in order: the
-// Machines column, the product names of network disks, and the Traffic column.
+// server cost column, the product names of network disks, and the Traffic column.
 func narrowAnswerTable(options []planfile.PlanOption) *page.Table {
 	t := answerTable(options)
 	wraps := func() bool { return strings.Count(t.String(), "\n") > len(t.Rows) }
 	if wraps() {
-		t = t.Without("Machines")
+		t = t.Without("Server cost")
 	}
 	for i := len(t.Rows) - 1; i >= 0 && wraps(); i-- {
 		if machine, disk, _ := strings.Cut(options[i].Type, "+"); len(disk) > len("disk") {

@@ -56,14 +56,14 @@ func costNote(c *planfile.Candidate, price catalog.Price) string {
 		where += ", on " + w
 	}
 	if b == nil || b.USDPerMonth == b.Machines {
-		return "machines only" + where
+		return "servers only" + where
 	}
 	return billParts(b) + where
 }
 
 // billParts lists the cost of the machines, and the other parts of a bill that are not zero.
 func billParts(b *planfile.Bill) string {
-	text := display.Dollars(b.Machines) + " machines"
+	text := display.Dollars(b.Machines) + " servers"
 	add := func(usd float64, name string) {
 		if usd > 0 {
 			text += ", " + display.Dollars(usd) + " " + name
@@ -79,7 +79,7 @@ func billParts(b *planfile.Bill) string {
 func billBlocks(p *Source) []page.Block {
 	t := billTable(p)
 	if t == nil {
-		return []page.Block{page.Absent("The catalog has no price for this machine type.")}
+		return []page.Block{page.Absent("The catalog has no price for this server type.")}
 	}
 	blocks := []page.Block{t}
 	if len(p.CostExcluded) > 0 {
@@ -97,10 +97,10 @@ func billTable(p *Source) *page.Table {
 	t := &page.Table{Name: "bill", Label: "Monthly bill of the recommended cluster",
 		Head: []string{"Item", "Per month", "Basis"}, TextColumns: map[int]bool{2: true}}
 	for _, item := range p.CostItems {
-		t.Rows = append(t.Rows, []page.Cell{{Text: item.Name}, dollarCell(&item.USDPerMonth), {Text: item.Basis}})
+		t.Rows = append(t.Rows, []page.Cell{labelCell(item.Name), dollarCell(&item.USDPerMonth), {Text: item.Basis}})
 	}
 	if len(t.Rows) == 0 {
-		t.Rows = append(t.Rows, []page.Cell{{Text: "Machines"}, dollarCell(monthlyMachineCost(b)), {Text: formatCluster(b.Nodes, b.Type)}})
+		t.Rows = append(t.Rows, []page.Cell{labelCell("Machines"), dollarCell(monthlyMachineCost(b)), {Text: formatCluster(b.Nodes, b.Type)}})
 	}
 	t.Rows = append(t.Rows, []page.Cell{{Text: "Total"}, dollarCell(monthlyTotal(b)), {}})
 	return t
@@ -116,11 +116,11 @@ func addTradeOffs(d *page.Document, p *Source) {
 
 func tradeOffTable(p *Source) *page.Table {
 	t := &page.Table{Name: "redundancy-options", Label: "The fewest servers of type " + p.Best().Type + " for each level of redundancy",
-		Head: []string{"Survives the loss of", "RF", "Racks", "Servers", "Per month",
+		Head: []string{"Survives the loss of", "RF", "Zones", "Servers", "Per month",
 			"Mean time to data loss", "Mean downtime per record and year", "Requirements not met"},
-		CSVHead: map[int]string{6: "Downtime per year"}, TextColumns: map[int]bool{7: true}}
+		CSVHead: releasedNames, TextColumns: map[int]bool{7: true}}
 	for _, o := range p.TradeOffs {
-		level, misses := textCell(o.Tolerates), keyCell(strings.Join(o.Misses, ", "))
+		level, misses := labelCell(o.Tolerates), keyCell(strings.Join(o.Misses, ", "))
 		if o.Nodes == 0 {
 			t.AddRow(level, countCell(o.Copies), countCell(o.Racks),
 				textCell("none"), textCell(""), textCell(""), textCell(""), textCell(o.Reason))

@@ -35,9 +35,9 @@ draws: 200
 	}
 	_, md := render(t, p)
 	for _, want := range []string{
-		"Cost per month: **$38,664**", "Survives the loss of: **1 zone**", "$6,009 machines, $32,655 traffic",
+		"Cost per month: **$38,664**", "Survives the loss of: **1 zone**", "$6,009 servers, $32,655 traffic",
 		"| Cross-zone replication | $10,461 | 523,034 GiB at $0.02 |", "| Total | $38,664 |", "Not included: ",
-		"| 1 zone (recommended) | 2 | 3 | 12 | $38,664 ($6,009 machines, $32,655 traffic) |", "| fail-zones |",
+		"| 1 zone (recommended) | 2 | 3 | 12 | $38,664 ($6,009 servers, $32,655 traffic) |", "| fail-zones |",
 		"2 is read as 2%, not as 200%",
 	} {
 		if !strings.Contains(md, want) {

@@ -38,7 +38,7 @@ func addCandidates(d *page.Document, p *Source, view candidateView) {
 	if len(t.Rows) < len(p.Candidates) {
 		rest = page.Note(describeFeasibleCount(p.Candidates))
 	}
-	d.Add("cost", "Servers and cost by machine type", machineFigure(p), collapseIfLong("All machine types", t), rest)
+	d.Add("cost", "Servers and cost by server type", machineFigure(p), collapseIfLong("All server types", t), rest)
 }
 
 // describeFeasibleCount counts the candidates that are feasible, and those that were not evaluated.
@@ -65,11 +65,11 @@ func candidateTable(p *Source, view candidateView) *page.Table {
 		return nil
 	}
 	const reasonColumn = 9
-	t := &page.Table{Name: "candidates", Label: "Machine types and layouts, the cheapest feasible first",
-		Head: []string{"Machine type", "RF", "Racks", "Servers", "Machines per month", "Disks", "Traffic", "Total per month", "Probability",
+	t := &page.Table{Name: "candidates", Label: "Server types and layouts, the cheapest feasible first",
+		Head: []string{"Server type", "RF", "Zones", "Servers", "Server cost per month", "Disks", "Traffic", "Total per month", "Probability",
 			"Bottleneck, or why not feasible", "Utilization", "Data per server", "Rebuild time", "Mean time to data loss",
 			"Specifications"},
-		TextColumns: map[int]bool{reasonColumn: true, 14: true}}
+		TextColumns: map[int]bool{reasonColumn: true, 14: true}, CSVHead: releasedNames}
 	var infeasible [][]page.Cell
 	for i := range p.Candidates {
 		c := &p.Candidates[i]

@@ -189,7 +189,7 @@ func infeasibleText(p *Source) string {
 	if p.Summary != "" {
 		return p.Summary
 	}
-	return "No candidate passes every failure scenario. The table of machine types gives the reason for each."
+	return "No candidate passes every failure scenario. The table of server types gives the reason for each."
 }
 
 // evidenceVerdicts lists the failures, warnings and notes about the plan's evidence, the most severe first.

@@ -22,8 +22,10 @@ var releasedHeaders = map[string][]string{
 	"points": {"Device type", "Loop", "Throughput per node (ops/s)", "Latency p50", "Latency p99",
 		"Device reads per get", "Run folder"},
 	"redundancy": {"Metric", "Predicted"},
-	"redundancy-options": {"Survives the loss of", "RF", "Servers", "Per month", "Mean time to data loss",
+	"redundancy-options": {"Survives the loss of", "RF", "Racks", "Servers", "Per month", "Mean time to data loss",
 		"Downtime per year", "Requirements not met"},
+	"states":  {"Share of the limit", "healthy", "node failure"},
+	"catalog": {"Machine type", "Origin"},
 	"stores": {"Store", "Servers", "Per month", "Read p99", "Write p99", "Failover time",
 		"Acknowledged writes lost", "Verification"},
 }
@@ -72,6 +74,8 @@ func TestReleasedCSVColumnsKeepTheirNamesAndUnits(t *testing.T) {
 			t.Errorf("%s, %s = %q, want %q", name, header, got, want)
 		}
 	}
+	f("redundancy-options", "Survives the loss of", "1 node")
+	f("bill", "Item", "Machines")
 	f("devices", "Servers", "9")
 	f("devices", "Throughput per node (ops/s)", "2823")
 	f("points", "Throughput per node (ops/s)", "1000")

@@ -7,12 +7,13 @@ import (
 	"strconv"
 	"strings"
 
+	"headroom/planner/explain"
 	"headroom/planner/requirements"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 )
 
-func formatServers(n int) string { return display.Plural(n, "server") }
+var formatServers = explain.Nodes
 
 func formatCluster(nodes int, machine string) string { return fmt.Sprintf("%d × %s", nodes, machine) }
 
@@ -55,6 +56,21 @@ func textCell(text string) page.Cell { return page.Cell{Text: text} }
 // keyCell returns a cell with requirement keys, spelled as in the example files. CSV output keeps the spelling of the
 // plan file.
 func keyCell(keys string) page.Cell { return page.Cell{Text: requirements.Respell(keys), Raw: keys} }
+
+// labelCell returns a cell with a short label of a plan file. CSV output keeps the spelling of the plan file.
+func labelCell(label string) page.Cell { return page.Cell{Text: explain.Reword(label), Raw: label} }
+
+// releasedNames maps the headers and row names of a page to their spelling in CSV, by which scripts select them.
+var releasedNames = map[string]string{
+	"Server type":                       "Machine type",
+	"Server cost":                       "Machines",
+	"Server cost per month":             "Machines per month",
+	"Zones":                             "Racks",
+	"server failure":                    "node failure",
+	"zone failure":                      "zone or rack failure",
+	"Throughput per core (ops/s)":       "Throughput per node (ops/s)",
+	"Mean downtime per record and year": "Downtime per year",
+}
 
 func countCell(n int) page.Cell { return textCell(strconv.Itoa(n)) }
 

@@ -111,7 +111,7 @@ func quarterTable(p *Source) *page.Table {
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: fmt.Sprintf("%.0f months", q.Months)},
 			{Text: fmt.Sprintf("× %.2f", q.Records)}, probabilityCell(q.PBefore),
-			textCell(cmp.Or(q.Step, "none")), {Text: after}, dollarCell(quarterCost(&q))})
+			labelCell(cmp.Or(q.Step, "none")), {Text: after}, dollarCell(quarterCost(&q))})
 	}
 	return t
 }

@@ -34,7 +34,7 @@ func TestOptionsAreDrawnByCostWithTheServersOfAllSites(t *testing.T) {
 	p.Candidates = append(p.Candidates, planfile.Candidate{Type: "own", Nodes: 2, Copies: 2, Feasible: true},
 		planfile.Candidate{Type: "tiny"},
 		planfile.Candidate{Type: "small", Nodes: 11, Copies: 3, Feasible: true, Cost: &planfile.Bill{USDPerMonth: 3400}})
-	reporttest.Lines(t, "machine types", reporttest.Chart(machineFigure(p)), "big, RF 2, 3 zones: 12 servers, $3,000, bar 0 to 3000",
+	reporttest.Lines(t, "server types", reporttest.Chart(machineFigure(p)), "big, RF 2, 3 zones: 12 servers, $3,000, bar 0 to 3000",
 		"small, RF 3: 22 servers, $3,400, bar 0 to 3400", "own, RF 2: 4 servers, no price")
 	p.TradeOffs = []planfile.TradeOff{{Tolerates: "1 server", Copies: 2, Nodes: 5}, {Tolerates: "2 servers", Copies: 3}}
 	reporttest.Lines(t, "redundancy", reporttest.Chart(tradeOffFigure(p)), "Survives 1 server, RF 2: 10 servers, bar 0 to 10")

@@ -224,8 +224,8 @@ func throughputFigure(list []result.Curve) *page.Figure {
 func pointTable(s *planfile.Sizing) *page.Table {
 	t := &page.Table{Name: "points", Label: "Measured points", TextColumns: map[int]bool{1: true, 6: true, 7: true},
 		Head: []string{"Device type", "Loop", "Throughput per node (ops/s)", "Latency p50", "Latency p99",
-			"Device reads per get", "Run folder", "Limited by"}, ScreenOnly: map[int]bool{6: true}}
-	t.CSVHead = map[int]string{2: t.Head[2]} // CSV gives the throughput per node, even if the page shows it per core
+			"Device reads per get", "Run folder", "Limited by"}, ScreenOnly: map[int]bool{6: true},
+		CSVHead: releasedNames} // CSV gives the throughput per node, even if the page shows it per core
 	for _, c := range s.Curves {
 		if c.Cores > 0 {
 			t.Head[2] = "Throughput per core (ops/s)"

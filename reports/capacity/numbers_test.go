@@ -31,17 +31,17 @@ func TestPredictedLatencyKeepsReadsAndWritesApart(t *testing.T) {
 	b := sixServers().Best()
 	reporttest.Lines(t, "table", reporttest.Table(latencyTable(b)), "Scenario | Read p50 | Read p99 | Read p99.9 | Write p50 | Write p99",
 		"healthy | 110 µs =0.11 | 120 µs (100 µs to 150 µs) =0.12 | 130 µs =0.13 | 210 µs =0.21 | 220 µs =0.22",
-		"node failure | 310 µs =0.31 | 320 µs =0.32 | not recorded | 410 µs =0.41 | 4.2 ms =4.2")
+		"server failure =node failure | 310 µs =0.31 | 320 µs =0.32 | not recorded | 410 µs =0.41 | 4.2 ms =4.2")
 	reporttest.Lines(t, "chart", reporttest.Chart(latencyFigure(b)),
 		"reads, healthy: 120 µs, bar 110 to 120, span 100 to 150, dot 120", "writes, healthy: 220 µs, bar 210 to 220, dot 220",
-		"reads, node failure: 320 µs, bar 310 to 320, dot 320", "writes, node failure: 4.2 ms, bar 410 to 4200, dot 4200")
-	reporttest.Equal(t, "caption", latencyFigure(b).Caption, "The highest predicted p99 is 4.2 ms, for writes (node failure).")
+		"reads, server failure: 320 µs, bar 310 to 320, dot 320", "writes, server failure: 4.2 ms, bar 410 to 4200, dot 4200")
+	reporttest.Equal(t, "caption", latencyFigure(b).Caption, "The highest predicted p99 is 4.2 ms, for writes (server failure).")
 
 	b.States[1].P99, b.States[1].WriteP99, b.States[1].Infinite = nil, nil, []string{"write_p99_ms"}
 	reporttest.Equal(t, "overloaded writes", reporttest.Table(latencyTable(b))[2],
-		"node failure | 310 µs =0.31 | not recorded | not recorded | 410 µs =0.41 | ∞ (overloaded) !")
+		"server failure =node failure | 310 µs =0.31 | not recorded | not recorded | 410 µs =0.41 | ∞ (overloaded) !")
 	reporttest.Equal(t, "caption", latencyFigure(b).Caption,
-		"Overloaded, with an infinite p99: writes (node failure). The highest finite p99 is 220 µs, for writes (healthy).")
+		"Overloaded, with an infinite p99: writes (server failure). The highest finite p99 is 220 µs, for writes (healthy).")
 }
 
 func TestComparedStoresKeepReadsAndWritesApart(t *testing.T) {
@@ -65,13 +65,13 @@ func TestComparedStoresKeepReadsAndWritesApart(t *testing.T) {
 
 func TestUtilizationIsShownByResourceAndScenario(t *testing.T) {
 	b := sixServers().Best()
-	reporttest.Lines(t, "table", reporttest.Table(stateTable(b)), "Share of the limit | healthy | node failure", "servers up | 6 | 4",
+	reporttest.Lines(t, "table", reporttest.Table(stateTable(b)), "Share of the limit | healthy | server failure", "servers up | 6 | 4",
 		"CPU | 60% =0.6 | 90% =0.9", "memory | 70% =0.7 | 80% =0.8", "read p99 | 20% =0.2 | 100% =1",
 		"write p99 | 30% =0.3 | 150% =1.5 !")
 	m := stateFigure(b).Wide.Data.(chart.Matrix)
 	reporttest.Lines(t, "columns", m.Columns, "CPU", "memory", "read p99", "write p99")
 	reporttest.Equal(t, "cells", m.Cells, [][]float64{{0.6, 0.7, 0.2, 0.3}, {0.9, 0.8, 1, 1.5}})
-	reporttest.Contains(t, m.Alt, "The highest is write p99 (node failure) at 150%.")
+	reporttest.Contains(t, m.Alt, "The highest is write p99 (server failure) at 150%.")
 
 	b.States = append(b.States, planfile.StateLoad{State: "nodes_lost_migrating",
 		Resources: map[string]*float64{"memory": new(0.95), "cpu": new(0.5), "serial_section": new(0.49)}})
@@ -81,7 +81,7 @@ func TestUtilizationIsShownByResourceAndScenario(t *testing.T) {
 	reporttest.Equal(t, "single thread", reporttest.Chart(utilizationFigure(b))[2], "Single-thread capacity: 50%, bar 0 to 0.5")
 	b.WhyNotFewer = &planfile.Fewer{Nodes: 5, State: "healthy", Resource: "memory", Utilisation: new(1.2)}
 	reporttest.Lines(t, "sentences", []string{bottleneckText(b), whyNotFewerText(b)},
-		"The bottleneck is CPU, at 90% of its limit (node failure).",
+		"The bottleneck is CPU, at 90% of its limit (server failure).",
 		"With 5 servers, memory would be at 120% of its limit (healthy).")
 }
 
@@ -106,8 +106,8 @@ func TestSummaryAddsUpNamespacesAndSites(t *testing.T) {
 		planfile.StateLoad{State: "nodes_lost", Nodes: 1, Unavailable: 1})
 	reporttest.Equal(t, "tolerance", toleratedFailures(b), planfile.Tolerance{FailNodes: 2, FailRacks: 2})
 	reporttest.Lines(t, "durability", reporttest.Table(redundancyTable(&planfile.Plan{}, b))[1:6], "Replication factor | 2",
-		"Time to restore redundancy after a node failure | 12 min",
-		"Time to restore redundancy (node failure) | 15 min", "Unavailable partitions (node failure) | 1",
+		"Time to restore redundancy after a server failure =Time to restore redundancy after a node failure | 12 min",
+		"Time to restore redundancy (server failure) | 15 min", "Unavailable partitions (server failure) | 1",
 		"Mean time to data loss (covers independent failures only) | 420 years")
 	reporttest.Contains(t, redundancyTable(&planfile.Plan{}, b).String(), "31 s", "5 GiB")
 }
@@ -119,21 +119,21 @@ func TestCostsAreMonthlyAndInTheirColumns(t *testing.T) {
 		Cost: &planfile.Bill{Machines: 1500, Disks: 200, Licenses: 30, USDPerMonth: 1730}})
 	// A month has 730 hours.
 	reporttest.Lines(t, "candidates", reporttest.Table(candidateTable(p, reportCandidateView)),
-		"Machine type | RF | Racks | Servers | Machines per month | Total per month | Probability | Bottleneck, or why not feasible",
-		"big (recommended) | 2 | 3 | 6 | $1,460 =1460 | $1,460 =1460 | 97% =0.97 | CPU (node failure)",
+		"Server type | RF | Zones | Servers | Server cost per month | Total per month | Probability | Bottleneck, or why not feasible",
+		"big (recommended) | 2 | 3 | 6 | $1,460 =1460 | $1,460 =1460 | 97% =0.97 | CPU (server failure)",
 		"small | 3 | 1 | 11 | $1,500 =1500 | $1,730 =1730 | 50% =0.5 | ")
 	reporttest.Lines(t, "all columns", reporttest.Table(candidateTable(p, fullCandidateView))[1:],
 		"big (recommended) | 2 | 3 | 6 | $1,460 =1460 | not recorded | not recorded | $1,460 =1460 | 97% =0.97 | "+
-			"CPU (node failure) | 90% =0.9 | 5 GiB | 12 min | 420 years | ",
+			"CPU (server failure) | 90% =0.9 | 5 GiB | 12 min | 420 years | ",
 		"small | 3 | 1 | 11 | $1,500 =1500 | $200 =200 | $0 =0 | $1,730 =1730 | 50% =0.5 |  |  | 0 B | not recorded | not recorded | ")
 	reporttest.Lines(t, "larger servers", reporttest.Table(shadowPriceTable(p)),
 		"With more | Extra per server | Servers saved | Saving per month", "CPU | 25% =0.25 | 2 | $365 =365")
 	reporttest.Lines(t, "key number", reporttest.Values(costValue(&p.Candidates[1], p.readRequirements())),
-		"Cost per month: $1,730 ($1,500 machines, $200 disks, $30 licenses)")
+		"Cost per month: $1,730 ($1,500 servers, $200 disks, $30 licenses)")
 	p.TradeOffs = []planfile.TradeOff{{Tolerates: "1 server", Copies: 2, Racks: 1, Nodes: 5, Cost: p.Candidates[1].Cost,
 		MTTDLYears: new(70.0), Unavailable: new(8.0)}}
 	reporttest.Equal(t, "redundancy options", reporttest.Table(tradeOffTable(p))[1],
-		"1 server | 2 | 1 | 5 | $1,730 ($1,500 machines, $200 disks, $30 licenses) =1730 | 70 years =70 | 8 s =8 | ")
+		"1 server | 2 | 1 | 5 | $1,730 ($1,500 servers, $200 disks, $30 licenses) =1730 | 70 years =70 | 8 s =8 | ")
 }
 
 func TestUncertaintyIsShownByClusterSizeAndInput(t *testing.T) {

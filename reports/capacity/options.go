@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"headroom/planner/catalog"
+	"headroom/planner/explain"
 	"headroom/reports/internal/chart"
 	"headroom/reports/page"
 )
@@ -100,7 +101,7 @@ func optionFigure(p *Source) (title string, f *page.Figure) {
 	list, title := storeOptions(p.stores()), "Servers and cost by store"
 	caption := "The smallest clusters that meet the requirements. RF is the replication factor."
 	if len(list) < 2 {
-		list, title = machineOptions(p), "Servers and cost by machine type"
+		list, title = machineOptions(p), "Servers and cost by server type"
 		if len(list) > 0 && !slices.MinFunc(list, compareByCost).recommended {
 			caption += " At nearly equal cost, the plan prefers fewer servers, a measured type and a newer processor."
 		}
@@ -134,7 +135,7 @@ func machineOptions(p *Source) (list []option) {
 const maxChartRows = 12
 
 func machineFigure(p *Source) *page.Figure {
-	return optionChart("cost", "The cheapest cluster of each machine type that meets the requirements.",
+	return optionChart("cost", "The cheapest cluster of each server type that meets the requirements.",
 		shortlistOptions(machineOptions(p), maxChartRows), chart.Wide)
 }
 
@@ -142,7 +143,7 @@ func tradeOffFigure(p *Source) *page.Figure {
 	var list []option
 	sites := p.readRequirements().sites()
 	for _, t := range p.TradeOffs {
-		o := option{label: fmt.Sprintf("Survives %s, RF %d", t.Tolerates, t.Copies), nodes: t.Nodes * sites, recommended: t.Chosen}
+		o := option{label: fmt.Sprintf("Survives %s, RF %d", explain.Reword(t.Tolerates), t.Copies), nodes: t.Nodes * sites, recommended: t.Chosen}
 		if t.Racks > 1 && t.FailRacks == 0 {
 			o.label += fmt.Sprintf(", %d zones", t.Racks)
 		}

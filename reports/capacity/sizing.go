@@ -113,9 +113,9 @@ func storageCell(s *planfile.Sizing, o *planfile.Option) page.Cell {
 // optionTable lists all clusters that `headroom-planner size` considered, by ascending cost, with the measured
 // throughput and latency of their device types. The infeasible ones come last.
 func optionTable(s *planfile.Sizing) *page.Table {
-	t := &page.Table{Name: "devices", Label: "Every combination of device type, machine and replication factor",
-		TextColumns: map[int]bool{4: true, 5: true, 9: true},
-		Head: []string{"Device type", "Throughput per node (ops/s)", "Latency p50", "Latency p99", "Machine", "Bottleneck",
+	t := &page.Table{Name: "devices", Label: "Every combination of device type, server type and replication factor",
+		TextColumns: map[int]bool{4: true, 5: true, 9: true}, CSVHead: map[string]string{"Server type": "Machine"},
+		Head: []string{"Device type", "Throughput per node (ops/s)", "Latency p50", "Latency p99", "Server type", "Bottleneck",
 			"RF", "Servers", "Cost per month", "Origin"}}
 	key := func(o planfile.Option) option {
 		return option{nodes: cmp.Or(o.Nodes, math.MaxInt), usdPerMonth: o.USDPerMonth}
@@ -172,10 +172,10 @@ func clusterTableNotes(s *planfile.Sizing) []string {
 	var lines []string
 	if s.Recommended != nil && s.Rig != nil {
 		lines = append(lines, "Ops/s after a failure is the servers that remain, times the predicted load that each can serve within the utilization limits "+
-			"and targets, with the required probability. It comes from the measured CPU costs and device limits, scaled to the machine type.")
+			"and targets, with the required probability. It comes from the measured CPU costs and device limits, scaled to the server type.")
 	}
 	if slices.ContainsFunc(s.Distinct(), func(i int) bool { return usesCatalogDevices(s, &s.Options[i]) }) {
-		lines = append(lines, "A catalog machine comes with the provider's devices, which its price includes. Those marked ≤ are planned as no faster than the measured device.")
+		lines = append(lines, "A catalog server comes with the provider's devices, which its price includes. Those marked ≤ are planned as no faster than the measured device.")
 	}
 	for _, o := range s.Options {
 		if o.Nodes == 0 {

@@ -77,7 +77,7 @@ func newStoreRow(s *planfile.StoreResult, p *planfile.Plan) storeRow {
 		r.writeP99 = optionalCell(k.WriteP99US, formatLatency(k.WriteP99US))
 		r.failover = optionalCell(k.FailoverMS, formatMillis(k.FailoverMS))
 		if crash := scaleOptional(k.FailoverMS, 1e-3); crash != nil && r.machineFailover(*crash) > *crash {
-			r.failover.Note = "machine loss: about " + formatDuration(new(r.machineFailover(*crash)))
+			r.failover.Note = "server loss: about " + formatDuration(new(r.machineFailover(*crash)))
 		}
 		r.failedOps = page.Cell{Text: display.Thousands(float64(k.Failed)), Raw: fmt.Sprint(k.Failed)}
 		if lost := k.LostWrites; lost != nil {
@@ -196,7 +196,7 @@ func storeLoadNote(rows []storeRow, n *requirementsView) page.Block {
 			" operations per second on a test cluster that lost one node to a process kill. Failed operations include those in doubt."
 	}
 	if slices.ContainsFunc(rows, func(r storeRow) bool { return r.isPredicted }) {
-		text += " Estimated failover times are for the loss of a machine."
+		text += " Estimated failover times are for the loss of a server."
 	}
 	return page.Note(joinNonEmpty(" ", text, storeFillText(rows)))
 }

@@ -115,7 +115,7 @@ func serversValue(b *planfile.Candidate, n *requirementsView) page.Value {
 
 func costValue(b *planfile.Candidate, n *requirementsView) page.Value {
 	if monthlyTotal(b) == nil {
-		return page.Value{Label: "Cost per month", Text: "no price", Note: "the catalog has no price for this machine"}
+		return page.Value{Label: "Cost per month", Text: "no price", Note: "the catalog has no price for this server"}
 	}
 	price := cmp.Or(b.Price, n.Catalog.Price)
 	caveat := priceCaveat(price, "")
@@ -136,7 +136,7 @@ func savingValue(p *Source) (v page.Value, ok bool) {
 		v.Note = "today's whole bill is " + formatDollars(today.USDPerMonth)
 	case bill == nil || bill.USDPerMonth == bill.Machines:
 		saved = *hourlyToMonthly(x.SavesUSD)
-		v.Note = fmt.Sprintf("on machines; today's %s cost %s", formatServers(x.Servers), formatDollars(hourlyToMonthly(x.USDPerHour)))
+		v.Note = fmt.Sprintf("on servers; today's %s cost %s", formatServers(x.Servers), formatDollars(hourlyToMonthly(x.USDPerHour)))
 	default:
 		return v, false
 	}

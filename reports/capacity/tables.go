@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
 	"headroom/workloads/display"
@@ -16,7 +17,7 @@ func shadowPriceTable(p *Source) *page.Table {
 	t := &page.Table{Name: "shadow-prices", Label: "Savings from larger servers",
 		Head: []string{"With more", "Extra per server", "Servers saved", "Saving per month"}}
 	for _, s := range p.Shadow {
-		amount := s.Amount
+		amount := explain.Reword(s.Amount)
 		if amount == "" {
 			amount = display.Percent(s.More)
 		}
@@ -41,7 +42,7 @@ func stateTable(b *planfile.Candidate) *page.Table {
 		return nil
 	}
 	t := &page.Table{Name: "states", Label: "Utilization of each resource in each scenario; 100% is the limit",
-		Head: []string{"Share of the limit"}}
+		Head: []string{"Share of the limit"}, CSVHead: releasedNames}
 	up := []page.Cell{{Text: "servers up"}}
 	for _, s := range b.States {
 		t.Head = append(t.Head, planfile.StateName(s.State))
@@ -63,7 +64,8 @@ func latencyTable(b *planfile.Candidate) *page.Table {
 		Head: []string{"Scenario", "Read p50", "Read p99", "Read p99.9", "Write p50", "Write p99"}}
 	known := false
 	for _, s := range b.States {
-		row := []page.Cell{{Text: planfile.StateName(s.State)}}
+		name := planfile.StateName(s.State)
+		row := []page.Cell{{Text: name, Raw: releasedNames[name]}}
 		for _, x := range []struct {
 			name string
 			v    *float64
@@ -103,10 +105,11 @@ func redundancyTable(p *planfile.Plan, b *planfile.Candidate) *page.Table {
 	outages := "failovers"
 	if storeHasReplicas(p) {
 		outages += " and too few live replicas"
-		add("Time to restore redundancy after a node failure", formatRebuild(b), "")
+		add("Time to restore redundancy after a server failure", formatRebuild(b), "")
+		t.Rows[1][0].Raw = "Time to restore redundancy after a node failure" // the released name of the row
 	}
 	if b.RebuildWaitSec > 0 {
-		add("Wait before the rebuild starts", display.Seconds(b.RebuildWaitSec), "for the failed node's replacement, or the fill delay")
+		add("Wait before the rebuild starts", display.Seconds(b.RebuildWaitSec), "for the failed server's replacement, or the fill delay")
 	}
 	for _, s := range b.States {
 		if s.RebuildSec != nil && formatDuration(s.RebuildSec) != formatDuration(b.RebuildSec) {
@@ -122,7 +125,7 @@ func redundancyTable(p *planfile.Plan, b *planfile.Candidate) *page.Table {
 	}
 	add("Mean time to data loss", formatYears(b.MTTDLYears), scope)
 	add("Mean downtime per record and year", formatDuration(b.Unavailable),
-		"counts only "+outages+" after independent failures of nodes, and of zones with zone-mttf; not network or operator faults")
+		"counts only "+outages+" after independent failures of servers, and of zones with zone-mttf; not network or operator faults")
 	add("Data on the fullest server", display.Bytes(b.BytesPerNode), "index and records, healthy")
 	return t
 }
@@ -159,7 +162,8 @@ func tornadoTable(p *Source) *page.Table {
 
 func catalogTable(p *Source) *page.Table {
 	t := &page.Table{Name: "catalog", Label: "Catalog rows of the candidates",
-		Head: []string{"Machine type", "Origin", "Source", "Date", "Note"}, TextColumns: map[int]bool{1: true, 2: true, 3: true, 4: true}}
+		Head: []string{"Server type", "Origin", "Source", "Date", "Note"}, CSVHead: releasedNames,
+		TextColumns: map[int]bool{1: true, 2: true, 3: true, 4: true}}
 	seen := map[string]bool{}
 	for _, c := range p.Candidates {
 		if seen[c.Type] || !c.Feasible && p.Answer != nil || len(t.Rows) == maxCandidates {

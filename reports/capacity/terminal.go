@@ -185,7 +185,7 @@ func comparisonRemarks(rows []storeRow) []explain.Remark {
 	}
 	return []explain.Remark{
 		{Text: joinNonEmpty(" ", sentence("Ruled out", infeasible), sentence("Without licenses", licenses), storeFillText(rows))},
-		{Text: sentence("Estimated failover after a machine loss", failovers), Optional: true},
+		{Text: sentence("Estimated failover after a server loss", failovers), Optional: true},
 		{Text: "Next: --verbose compares the guarantees; size --store measures latency, failover and lost writes.", Optional: true},
 	}
 }

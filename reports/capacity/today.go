@@ -82,11 +82,11 @@ func headroomTable(h *planfile.Headroom) *page.Table {
 	if len(h.Resources) == 0 {
 		return nil
 	}
+	failed := "After losing " + cmp.Or(explain.Reword(h.Failure), "a server")
 	t := &page.Table{Name: "headroom", Label: "Spare capacity of the current cluster", TextColumns: map[int]bool{5: true},
-		Head: []string{"Share of the limit", "Healthy", "After losing " + cmp.Or(h.Failure, "a server"), "Spare capacity",
-			"Runs out", "Origin"},
-		CSVHead: map[int]string{0: "Resource", 1: "Utilization when healthy", 2: "Utilization after a failure",
-			3: "Room for growth", 4: "Full in"}}
+		Head: []string{"Share of the limit", "Healthy", failed, "Spare capacity", "Runs out", "Origin"},
+		CSVHead: map[string]string{"Share of the limit": "Resource", "Healthy": "Utilization when healthy",
+			failed: "Utilization after a failure", "Spare capacity": "Room for growth", "Runs out": "Full in"}}
 	use := func(v *float64) page.Cell {
 		if v == nil { // the utilization is infinite
 			return page.Cell{Text: "no capacity", Bad: true}
@@ -109,7 +109,7 @@ func headroomTable(h *planfile.Headroom) *page.Table {
 }
 
 func headroomFigure(h *planfile.Headroom) *page.Figure {
-	failure := cmp.Or(h.Failure, "a server")
+	failure := cmp.Or(explain.Reword(h.Failure), "a server")
 	rows := utilizationChart("Utilization of " + h.Cluster + " at the peak rate, healthy and after the loss of " + failure + ".")
 	for _, r := range h.Resources {
 		if r.Healthy != nil {

@@ -88,6 +88,6 @@ func TestTheReportSaysWhatWasConfirmedAndAtWhichLoad(t *testing.T) {
 	p.Verification.Outcome, p.Verification.Confirmed, p.Verification.Extrapolated = "confirmed", nil, nil
 	p.Best().Transferred = true
 	if _, md := render(t, p); !strings.Contains(md, "part of the plan remains an estimate") {
-		t.Error("an old verification on another machine type is shown as confirmed")
+		t.Error("an old verification on another server type is shown as confirmed")
 	}
 }

@@ -24,7 +24,7 @@ func scenarioNote(p *Source) string {
 			catalog.ProviderTitle(own.Provider))
 	}
 	if own.USDPerMonth != nil && !slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.Price != own.Price }) {
-		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these machines. For other types, plan with another --provider or an imported price list.",
+		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these servers. For other types, plan with another --provider or an imported price list.",
 			explain.PriceName(own.Price))
 	}
 	return text
@@ -245,5 +245,5 @@ func machineCostText(a *planfile.Answer) string {
 	if *a.USDPerMonth-usd < 1 {
 		return ""
 	}
-	return formatDollars(&usd) + " of it for machines"
+	return formatDollars(&usd) + " of it for servers"
 }

@@ -122,10 +122,10 @@ func TestACostWithTrafficNamesThePartOfTheMachines(t *testing.T) {
 	zone.USDPerHour, zone.USDPerMonth = new(2.0), new(6000.0)
 	p.Scenarios = append(p.Scenarios, zone)
 	tile, _ := zoneToleranceValue(p, p.readRequirements())
-	wantAll(t, tile.Note, "$1,460 of it for machines")
-	wantAll(t, scenarioValues(p, &zone)[1].Note, "$1,460 of it for machines")
+	wantAll(t, tile.Note, "$1,460 of it for servers")
+	wantAll(t, scenarioValues(p, &zone)[1].Note, "$1,460 of it for servers")
 	if note := scenarioValues(p, p.plannedScenario())[1].Note; strings.Contains(note, "of it") {
-		t.Errorf("a bill of machines only has the note %q", note)
+		t.Errorf("a bill of servers only has the note %q", note)
 	}
 }
 

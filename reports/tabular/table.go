@@ -22,9 +22,9 @@ type Table struct {
 	ScreenOnly map[int]bool
 	// Units holds the unit of the Raw values by column, for the CSV header.
 	Units map[int]string
-	// CSVHead replaces headers in CSV, by column. Scripts select columns by name, so a released
-	// header keeps its spelling there.
-	CSVHead map[int]string
+	// CSVHead replaces headers in CSV, by their text in Head. Scripts select columns by name, so a
+	// released header keeps its spelling there.
+	CSVHead map[string]string
 	// MarkFirst emphasizes the first row.
 	MarkFirst bool
 	// Notes selects where plain text output shows the notes of the cells.
@@ -83,7 +83,7 @@ func (t *Table) Columns(headers ...string) *Table {
 	out := &Table{
 		Name: t.Name, Label: t.Label, Head: slices.Clone(headers), Notes: t.Notes, MarkFirst: t.MarkFirst,
 		TextColumns: selectColumns(t.TextColumns, indexes), ScreenOnly: selectColumns(t.ScreenOnly, indexes),
-		Units: selectColumns(t.Units, indexes), CSVHead: selectColumns(t.CSVHead, indexes),
+		Units: selectColumns(t.Units, indexes), CSVHead: t.CSVHead,
 	}
 	if t.Prose > 0 {
 		out.Prose = max(slices.Index(indexes, t.Prose), 0)

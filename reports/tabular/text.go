@@ -96,12 +96,12 @@ func EscapeMarkdown(s string) string {
 // CSV writes the table as CSV, with the Raw value of each cell that has one.
 func (t *Table) CSV(w io.Writer) error {
 	c := text.NewCSVWriter(w)
-	head := append([]string(nil), t.Head...)
+	var head []string
+	for _, name := range t.Head {
+		head = append(head, cmp.Or(t.CSVHead[name], name))
+	}
 	for i, unit := range t.Units {
 		head[i] += " [" + unit + "]"
-	}
-	for i, name := range t.CSVHead {
-		head[i] = name
 	}
 	if err := c.Write(head); err != nil {
 		return err

@@ -25,7 +25,7 @@ func (s *Seen) formatRequirements(at time.Time, parsed *requirements.Requirement
 	w := &requirementsWriter{parsed: parsed}
 	w.writeRemarks("", Remarks{Notes: []string{
 		fmt.Sprintf("Requirements of %s, observed on %s.", s.Name, at.Format("2006-01-02 at 15:04 MST")),
-		`Review the numbers, name the current machines under "today", and run headroom-planner plan.`}})
+		`Review the numbers, name the current servers under "today", and run headroom-planner plan.`}})
 	w.writeRemarks("", Remarks{Warnings: s.Warnings})
 	w.writeRemarks("", Remarks{Notes: s.Notes})
 	w.writeLine("version: 1", "")

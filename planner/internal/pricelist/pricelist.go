@@ -219,13 +219,13 @@ func (l *List) Write(w io.Writer) (Summary, error) {
 	s.Unpriced, s.DuplicatePages, s.Gap = l.unpricedTypes(), l.pages.duplicates, l.gap
 	switch {
 	case len(l.seenRegions) == 0:
-		return s, errors.New("the files have no prices of Linux machines or cache nodes")
+		return s, errors.New("the files have no prices of Linux servers or managed caches")
 	case l.cfg.Region == "" && len(l.seenRegions) > 1:
 		return s, fmt.Errorf("the files have prices for %d regions; choose one with --region: %s", len(l.seenRegions), l.regionNames())
 	case l.region == "":
 		return s, fmt.Errorf("the files have no prices for region %.64q, but for %s", l.cfg.Region, l.regionNames())
 	case len(l.prices) == 0:
-		return s, fmt.Errorf("none of the %d machine types in %s is in the catalogs and has a price", len(l.unknownTypes), l.region)
+		return s, fmt.Errorf("none of the %d server types in %s is in the catalogs and has a price", len(l.unknownTypes), l.region)
 	}
 	rows := [][]string{{"type", "region", "od_usd_h", "ri1y_usd_h", "ri3y_usd_h", "spot_usd_h", "engines", "price_date", "note"}}
 	engines := map[*catalog.Type][]string{}

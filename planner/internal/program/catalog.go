@@ -19,7 +19,7 @@ import (
 // addProviderFlag adds --provider and --region.
 func addProviderFlag(o *options, f *pflag.FlagSet) {
 	f.StringVar(&o.provider, "provider", "",
-		"consider only the machines of this `PROVIDER`: aws, azure, gcp or all (default: that of today.type, or else all)")
+		"consider only the servers of this `PROVIDER`: aws, azure, gcp or all (default: that of today.type, or else all)")
 	f.StringVar(&o.region, "region", "",
 		"use only the prices of this `REGION`, such as eu-central-1; it implies its provider (default: that of the catalogs)")
 }

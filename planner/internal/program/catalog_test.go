@@ -23,7 +23,7 @@ func TestImportedPricesReachThePlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, out, errOut := run(t, "catalog", "import", prices, "-o", list); code != command.Done ||
-		!strings.Contains(out, "1 machine type in brazilsouth") {
+		!strings.Contains(out, "1 server type in brazilsouth") {
 		t.Fatalf("exit code %d: %s%s", code, out, errOut)
 	}
 	args := []string{"plan", "local", "--catalog", list, "--provider", "azure", "--set", "draws=100"}

@@ -103,7 +103,7 @@ func printImportSummary(out io.Writer, s pricelist.Summary) {
 		counts = append(counts, fmt.Sprintf("%d %s", s.Prices[p], p))
 	}
 	fmt.Fprintf(out, "Imported the prices of %s in %s: %s.\n",
-		display.Plural(s.Types, "machine type"), s.Region, strings.Join(counts, ", "))
+		display.Plural(s.Types, "server type"), s.Region, strings.Join(counts, ", "))
 	if s.DuplicatePages > 0 {
 		fmt.Fprintf(out, "Found %s; check that no other page was overwritten.\n", display.Plural(s.DuplicatePages, "duplicate page"))
 	}

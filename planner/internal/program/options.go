@@ -138,7 +138,7 @@ func addJSONFlag(o *options, f *pflag.FlagSet) {
 
 func addCatalogFlag(o *options, f *pflag.FlagSet) {
 	f.StringArrayVar(&o.catalogFiles, "catalog", nil,
-		"additional `CATALOG` of machine types: a CSV file or a shipped name; its rows override the default ones; repeatable")
+		"additional `CATALOG` of server types: a CSV file or a shipped name; its rows override the default ones; repeatable")
 }
 
 // addPlanningFlags adds the flags of all commands that plan from requirements.
@@ -158,7 +158,7 @@ func addPlanFlags(o *options, f *pflag.FlagSet) {
 	f.StringVarP(&o.output, "out", "o", "", "`FILE` to write: the plan as .json, or the report as .html or .md")
 	f.BoolVarP(&o.verbose, "verbose", "v", false,
 		"also print the alternatives, utilization, sensitivity, growth, configuration and assumptions")
-	f.BoolVar(&o.allCandidates, "all", false, "list every combination of machine type, replication factor and zones")
+	f.BoolVar(&o.allCandidates, "all", false, "list every combination of server type, replication factor and zones")
 	f.BoolVar(&o.explain, "explain", false, "show the calculation of the bottleneck")
 }
 
@@ -220,7 +220,7 @@ func addDriftFlags(o *options, f *pflag.FlagSet) {
 func addClusterFlags(o *options, f *pflag.FlagSet) {
 	f.Func("servers", "`N`, the number of servers; fleet takes a comma-separated list", o.parseNodes)
 	f.Func("nodes", "the same as --servers `N`", o.parseNodes)
-	f.StringVar(&o.machineType, "type", "", "machine `TYPE` of the catalog")
+	f.StringVar(&o.machineType, "type", "", "server `TYPE` of the catalog")
 	addZonesFlag(o, f)
 	command.Count(f, &o.racks, "racks", "like --zones `N`, but without requiring that the cluster survives the loss of a zone")
 	command.Count(f, &o.copies, "rf",

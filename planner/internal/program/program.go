@@ -19,7 +19,7 @@ import (
 // These errors result in exit code 3.
 var (
 	errInfeasible     = command.Missedf("no cluster meets the requirements")
-	errTooFewMachines = command.Missedf("the new machines cannot carry the load")
+	errTooFewMachines = command.Missedf("the new servers cannot carry the load")
 	errRefuted        = command.Missedf("the plan is refuted")
 	errDrift          = command.Missedf("the cluster exceeds its plan")
 )

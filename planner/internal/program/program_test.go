@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -37,7 +38,7 @@ func TestPlanPrintsTheResultOnOneScreen(t *testing.T) {
 			t.Errorf("output lacks %q:\n%s", want, out)
 		}
 	}
-	for _, want := range []string{"Total: $", "When a node fails", "Not included", "servers up  ", "replication-factor: 2", "All assumptions"} {
+	for _, want := range []string{"Total: $", "When a server fails", "Not included", "servers up  ", "replication-factor: 2", "All assumptions"} {
 		if strings.Contains(out, want) || !strings.Contains(verbose, want) {
 			t.Errorf("want %q only with --verbose:\n%s", want, verbose)
 		}
@@ -45,6 +46,26 @@ func TestPlanPrintsTheResultOnOneScreen(t *testing.T) {
 	if code, out, _ = run(t, "diff", file, file); code != command.Done || !strings.Contains(out, "no difference") {
 		t.Errorf("diff of a plan with itself: %d, %s", code, out)
 	}
+}
+
+func TestPlanSaysServerAndZone(t *testing.T) {
+	// The configuration has the store's own keys, and sources are addresses.
+	allowed := regexp.MustCompile(`rack: 1|Node configuration|real nodes|client machines|\S*(node-|-node|instance-)\S*`)
+	other := regexp.MustCompile(`(?i).*\b(rack|node|machine|instance)s?\b.*`)
+	code, out, errOut := run(t, "plan", "local", "--zones", "3", "--verbose", "--all", "--set", "catalog.types=i4i.xlarge", "--set", "draws=100",
+		"--set", "growth-per-month=30%", "--today", "2xi4i.xlarge", "--set", "today.store=headroom", "--set", "today.replication-factor=1")
+	if code != command.Done || !strings.Contains(out, "zone failure") {
+		t.Fatalf("exit code %d, want a plan for several zones: %s%s", code, errOut, out)
+	}
+	for _, line := range other.FindAllString(allowed.ReplaceAllString(out, ""), -1) {
+		t.Errorf("want server or zone: %s", line)
+	}
+}
+
+func TestMissingRedundancyNamesTheRemedy(t *testing.T) {
+	args := strings.Fields("plan local --set catalog.types=i4i.xlarge --set draws=100 --set today.store=headroom --today 3xi4i.xlarge")
+	exits(t)(command.Done, "add a replica", append(args, "--set", "today.replication-factor=1", "--json")...)
+	exits(t)(command.Done, "add replicas", append(args, "--set", "today.replication-factor=2", "--set", "redundancy.replication-factor=3", "--json")...)
 }
 
 func TestJSONIsThePlanFile(t *testing.T) {
@@ -86,7 +107,7 @@ func TestPlanComparesStores(t *testing.T) {
 	f(command.Done, "> Headroom", append(args, "--store", "redis,headroom", "--set", "redundancy.mode=sc")...)
 	f(command.Missed, "replicates asynchronously", append(args, "--store", "redis,valkey", "--set", "redundancy.mode=sc")...)
 	f(command.Done, "maxmemory-policy", append(args, "--store", "redis@7.2", "--verbose")...)
-	f(command.Done, "After losing 1 node", append(args, "--verbose", "--set", "today.store=valkey", "--set", "today.servers=2")...)
+	f(command.Done, "After losing 1 server", append(args, "--verbose", "--set", "today.store=valkey", "--set", "today.servers=2")...)
 	f(command.Wrong, "unknown store", append(args, "--store", "mongo")...)
 	f(command.Wrong, "listed twice", append(args, "--store", "redis,redis")...)
 	f(command.Wrong, "larger than 1 MiB", append(args, "--set", "value-size=2MiB")...)
@@ -154,7 +175,7 @@ func TestExitCodes(t *testing.T) {
 	f(command.Wrong, "--type", "reverse", "local", "--nodes", "4")
 	f(command.Wrong, "invalid number of servers", "reverse", "local", "--nodes", "0", "--type", "i4i.xlarge")
 	f(command.Wrong, "invalid number of servers", "fleet", "local", "--nodes", "a,b", "--type", "i4i.xlarge")
-	f(command.Wrong, "no machine type", "fleet", "local", "--type", "z9")
+	f(command.Wrong, "no server type", "fleet", "local", "--type", "z9")
 	f(command.Wrong, "nothing to fit", "fit")
 	f(command.Wrong, "there is no run folder", "fit", "nowhere")
 	f(command.Wrong, "there is no plan file", "verify", "nowhere.json")

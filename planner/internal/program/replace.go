@@ -18,8 +18,8 @@ import (
 )
 
 func addReplaceFlags(o *options, f *pflag.FlagSet) {
-	f.Func("from", "current machines as `NxTYPE`, such as 12xi3.xlarge (default: today in the requirements)", machinesFlagParser(&o.from))
-	f.Func("to", "new machines as `NxTYPE` (default: the recommendation of plan)", machinesFlagParser(&o.to))
+	f.Func("from", "current servers as `NxTYPE`, such as 12xi3.xlarge (default: today in the requirements)", machinesFlagParser(&o.from))
+	f.Func("to", "new servers as `NxTYPE` (default: the recommendation of plan)", machinesFlagParser(&o.to))
 }
 
 // machinesFlagParser returns the parser of a number and a type, such as 12xi3.xlarge.

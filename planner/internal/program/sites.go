@@ -83,7 +83,7 @@ func runSites(ctx context.Context, o *options, out io.Writer) error {
 
 func printSites(out io.Writer, list []planfile.MultiSiteDesign, prior bool) {
 	var t display.Table
-	t.AppendHeader(table.Row{"", "servers", "rf", "machines $/h", "total $/month", "peak traffic between sites", "per month"})
+	t.AppendHeader(table.Row{"", "servers", "rf", "servers $/h", "total $/month", "peak traffic between sites", "per month"})
 	for _, s := range list {
 		if s.Nodes == 0 {
 			t.AppendRow(table.Row{s.Name, "not feasible"})

@@ -31,7 +31,7 @@ func (o *options) storeIDs() (ids []model.StoreID, err error) {
 	for _, text := range o.stores {
 		id, err := registry.Parse(text)
 		if t, found := catalog.FindService(text); err != nil && found && text != "" {
-			return nil, command.Usagef("--store: %s is a service, not a store: use --store %s --provider %s, or --today with its node type, such as 2x%s",
+			return nil, command.Usagef("--store: %s is a service, not a store: use --store %s --provider %s, or --today with its server type, such as 2x%s",
 				t.Service, t.FirstEngine(), t.Provider, t.Name)
 		} else if err != nil {
 			return nil, command.Usagef("--store: %v", err)

@@ -274,7 +274,7 @@ func TestRowsAppearOnlyForTheClaimsOfThePlan(t *testing.T) {
 func TestTheSmallerClusterIsEvaluatedWithTheMeasuredCosts(t *testing.T) {
 	v := linkVerifier(t, 0.5)
 	v.recommended.WhyNotFewer.Nodes, v.recommended.WhyNotFewer.Text = roundOriginal.recommended.Nodes, "of a reason" // at which the link is half used
-	const text = " nodes and the measured costs, network would be at "
+	const text = " servers and the measured costs, network would be at "
 	wantText(t, v.smallerClusterText(plan.Correction{Network: 1.8}),
 		text+"90% of its limit (calculated, not run). The plan rules them out because of a reason.")
 	if got := v.smallerClusterText(plan.Correction{Network: 2.2}); !strings.HasSuffix(got, text+"110% of its limit (calculated, not run).") {

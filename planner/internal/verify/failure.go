@@ -69,7 +69,7 @@ func (v *verifier) plannedFailures() (list []failure) {
 				f.nodes = append(f.nodes, v.rig.Victim(c, rank))
 			}
 		}
-		f.description = fmt.Sprintf("%d of %d racks (%d of %d nodes)", red.FailRacks, c.Racks, len(f.nodes), c.Nodes)
+		f.description = fmt.Sprintf("%d of %d zones (%d of %d nodes)", red.FailRacks, c.Racks, len(f.nodes), c.Nodes)
 		list = append(list, f)
 	}
 	if red.FailNodes > red.FailRacks { // otherwise the rack failure already kills that many nodes
@@ -240,7 +240,7 @@ func (v *verifier) survivalFinding(m *rig.Run, f failure, c topology.TestCluster
 func (v *verifier) describeScaleDown(c topology.TestCluster) string {
 	switch planned := topology.Planned(v.recommended); {
 	case c.Nodes < planned.Nodes:
-		return fmt.Sprintf("the plan has %d nodes", planned.Nodes)
+		return fmt.Sprintf("the plan has %d servers", planned.Nodes)
 	case c.Shards < planned.Shards:
 		return fmt.Sprintf("with %d of the planned %d shards", c.Shards, planned.Shards)
 	}

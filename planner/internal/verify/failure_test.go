@@ -134,7 +134,7 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 		v.recommended.Copies,
 			m.Summary.Faults[0].RedundancyRestoredSec = 6, nil
 	})
-	f(planfile.Consistent, "(the plan has 7 nodes)", func(v *verifier, _ *rig.Run) { v.recommended.Nodes = 7 })
+	f(planfile.Consistent, "(the plan has 7 servers)", func(v *verifier, _ *rig.Run) { v.recommended.Nodes = 7 })
 	for shards, want := range map[int]planfile.Verdict{16: planfile.Confirmed, 17: planfile.Consistent} {
 		f(want, "replicas were promoted", func(v *verifier, m *rig.Run) {
 			*v = *valkeyVerifier(t, shards)

@@ -36,9 +36,9 @@ func (v *verifier) recordHosts() {
 	if tested.Nodes == 0 { // Config.Only left the failure tests out
 		return
 	}
-	scale := fmt.Sprintf("all %d planned nodes", tested.Nodes)
+	scale := fmt.Sprintf("all %d planned servers", tested.Nodes)
 	if tested.Nodes < v.recommended.Nodes {
-		scale = fmt.Sprintf("only %d of the %d planned nodes, for lack of hosts,", tested.Nodes, v.recommended.Nodes)
+		scale = fmt.Sprintf("only %d of the %d planned servers, for lack of hosts,", tested.Nodes, v.recommended.Nodes)
 		for i := range v.result.Checks {
 			if k := &v.result.Checks[i]; k.Resource == resourceRedundancy {
 				k.Text += "; " + scale + " took part"

@@ -45,10 +45,10 @@ func TestHostsGetThePlannedLoadPerNode(t *testing.T) {
 	wantNear(t, "cores", v.failureTestCores(2), 4*2)
 	v.result.Miniature.Nodes, v.result.Miniature.Records, v.result.Miniature.OpsPerSec = 4, 500, 60e3
 	v.recordHosts()
-	wantText(t, v.result.Text, "only 4 of the 6 planned nodes", "and 500 records", "15000 operations/s per node; the plan has 20000")
+	wantText(t, v.result.Text, "only 4 of the 6 planned servers", "and 500 records", "15000 operations/s per node; the plan has 20000")
 	v.result.Miniature.Nodes = 6
 	v.recordHosts()
-	wantText(t, v.result.Text, "all 6 planned nodes")
+	wantText(t, v.result.Text, "all 6 planned servers")
 
 	v.evaluator.Demand.Reads, v.evaluator.Demand.Writes = 1, 1
 	if err := v.useHosts(true); err != nil || v.failureTestRate != 200 {

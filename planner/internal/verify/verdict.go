@@ -328,7 +328,7 @@ func (v *verifier) whyNotChecked(key string) string {
 	case key == resourceRebuild && !v.rig.Expect().Rebuilds:
 		return v.rig.Expect().NoRebuild
 	case key == resourceRebuild || key == resourceFailover:
-		return "the plan has no second replica, or no spare node to rebuild on"
+		return "the plan has no second replica, or no spare server to rebuild on"
 	}
 	return "the planned load has no operation to measure"
 }
@@ -401,7 +401,7 @@ func (v *verifier) smallerClusterText(correction plan.Correction) string {
 			worst, use = r, u
 		}
 	}
-	text := fmt.Sprintf("With %d nodes and the measured costs, %s would be at %s of its limit (calculated, not run).",
+	text := fmt.Sprintf("With %d servers and the measured costs, %s would be at %s of its limit (calculated, not run).",
 		fewer.Nodes, worst.name, display.Percent(use))
 	if use <= 1 {
 		text += " The plan rules them out because " + fewer.Text + "."

@@ -149,7 +149,7 @@ func (v *verifier) checkType() error {
 	switch cores := testbed.Machine().Cores; {
 	case v.Type == "":
 	case !v.isPlannedType(v.Type):
-		return fmt.Errorf("--type %s: the plan is for %s; leave out --type on other machines", v.Type, v.plannedType())
+		return fmt.Errorf("--type %s: the plan is for %s; leave out --type on other types", v.Type, v.plannedType())
 	case v.Hosts == nil && float64(cores) != v.evaluator.Demand.VCPU:
 		return fmt.Errorf("--type %s: that type has %g vCPUs, but this machine has %d", v.Type, v.evaluator.Demand.VCPU, cores)
 	}

@@ -180,9 +180,9 @@ func TestTheInjectedFailuresAreThePromisedOnes(t *testing.T) {
 	}
 	const large = "a.reads=5M/s"
 	f("1 of 9 nodes in 1", large)
-	f("1 of 3 racks (3 of 9 nodes) in 1", large, "redundancy.racks=3", "redundancy.fail-racks=1")
-	f("2 of 4 racks (4 of 8 nodes) in 2", large, "redundancy.racks=4", "redundancy.fail-racks=2", "redundancy.replication-factor=3")
-	f("1 of 3 racks (3 of 9 nodes) in 1; 2 of 9 nodes in 2", large, "redundancy.racks=3", "redundancy.fail-racks=1", "redundancy.fail-nodes=2", "redundancy.replication-factor=3")
+	f("1 of 3 zones (3 of 9 nodes) in 1", large, "redundancy.racks=3", "redundancy.fail-racks=1")
+	f("2 of 4 zones (4 of 8 nodes) in 2", large, "redundancy.racks=4", "redundancy.fail-racks=2", "redundancy.replication-factor=3")
+	f("1 of 3 zones (3 of 9 nodes) in 1; 2 of 9 nodes in 2", large, "redundancy.racks=3", "redundancy.fail-racks=1", "redundancy.fail-nodes=2", "redundancy.replication-factor=3")
 	f("", large, "redundancy.fail-nodes=0")
 }
 

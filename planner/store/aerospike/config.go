@@ -74,7 +74,7 @@ func (s *server) writeNamespace(b *strings.Builder, c *store.Cluster, i int) {
 	r, n := c.Requirements, &c.Requirements.Namespaces[i]
 	fmt.Fprintf(b, "namespace %s {\n    replication-factor %d\n", n.Name, c.Copies)
 	if c.Racks > 1 {
-		fmt.Fprintf(b, "    rack-id 1    # 1 to %d\n", c.Racks)
+		fmt.Fprintf(b, "    rack-id 1    # the server's zone: 1 to %d\n", c.Racks)
 	}
 	if r.Redundancy.Strong {
 		b.WriteString("    strong-consistency true\n")
@@ -135,7 +135,7 @@ func writeFillLimits(b *strings.Builder, c *store.Cluster, n *requirements.Names
 // writeDevice starts the storage section of a namespace on flash. Namespaces cannot share a device,
 // so each gets partitions in proportion to its data.
 func writeDevice(b *strings.Builder, c *store.Cluster, i int) {
-	which := "one line for each of the node's devices"
+	which := "one line for each of the server's devices"
 	all, mounts := 0.0, 0.0
 	for _, n := range c.Namespaces {
 		all += n.Flash
@@ -147,7 +147,7 @@ func writeDevice(b *strings.Builder, c *store.Cluster, i int) {
 	}
 	bytes := share * c.Type.DeviceBytes
 	if parts := math.Ceil(bytes / maxDeviceBytes); parts > 1 || share < 1 {
-		which = fmt.Sprintf("on each of the node's devices, %s of %s (the limit is 2 TiB); one line for each",
+		which = fmt.Sprintf("on each of the server's devices, %s of %s (the limit is 2 TiB); one line for each",
 			display.Plural(int(parts), "partition"), display.Bytes(bytes/parts))
 	}
 	fmt.Fprintf(b, "    storage-engine device {\n        device DEVICE    # %s\n        defrag-lwm-pct %.0f\n", which,

@@ -41,7 +41,7 @@ func TestConfigHasOnlyTheKeysThatThePlanNeeds(t *testing.T) {
 namespace cold {
     replication-factor 2
     storage-engine device {
-        device DEVICE    # one line for each of the node's devices
+        device DEVICE    # one line for each of the server's devices
         defrag-lwm-pct 52
     }
 }
@@ -57,7 +57,7 @@ namespace cold {
 }
 namespace hot {
     replication-factor 3
-    rack-id 1    # 1 to 2
+    rack-id 1    # the server's zone: 1 to 2
     strong-consistency true
     write-commit-level-override master
     default-ttl 45
@@ -70,12 +70,12 @@ namespace hot {
 }
 namespace cold {
     replication-factor 3
-    rack-id 1    # 1 to 2
+    rack-id 1    # the server's zone: 1 to 2
     strong-consistency true
     max-record-size 8M
     nsup-period 120
     storage-engine device {
-        device DEVICE    # one line for each of the node's devices
+        device DEVICE    # one line for each of the server's devices
         defrag-lwm-pct 52
         commit-to-device true
         evict-used-pct 68

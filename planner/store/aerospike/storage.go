@@ -70,7 +70,7 @@ func writeFlashIndex(b *strings.Builder, c *store.Cluster, n store.Usage) {
 	}
 	fmt.Fprintf(b, "    partition-tree-sprigs %.0f    # a change needs a cold restart\n", n.FlashIndex/sprigDeviceBytes/partitions)
 	b.WriteString("    index-type flash {    # needs the kernel parameters in Aerospike's guide to the primary index\n")
-	fmt.Fprintf(b, "        mount DIRECTORY    # on each of the node's devices, a file system of %s; one line for each\n",
+	fmt.Fprintf(b, "        mount DIRECTORY    # on each of the server's devices, a file system of %s; one line for each\n",
 		display.Bytes(bytes/c.Type.Devices))
 	fmt.Fprintf(b, "        mounts-budget %.0fM\n    }\n", bytes/fileSystemFactor/(1<<20))
 }

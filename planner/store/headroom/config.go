@@ -21,7 +21,7 @@ func (*headroomStore) Deploy(c *store.Cluster) store.Deployment {
 	var b strings.Builder
 	r := c.Requirements
 	if c.Racks > 1 {
-		fmt.Fprintf(&b, "rack: 1                       # 1 to %d, %d nodes each\n", c.Racks, c.Nodes/c.Racks)
+		fmt.Fprintf(&b, "rack: 1                       # the server's zone: 1 to %d, %d servers each\n", c.Racks, c.Nodes/c.Racks)
 	}
 	if delay := r.Redundancy.FillDelay; delay > 0 {
 		fmt.Fprintf(&b, "migrate-fill-delay: %s\n", time.Duration(delay*1e9))
@@ -99,11 +99,11 @@ func evictionThreshold(c *store.Cluster, n *requirements.Namespace) float64 {
 const maxShareOfStopWrites = 0.85
 
 func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace) {
-	which := "the machine's device, or a file on it with device-size"
+	which := "the server's device, or a file on it with device-size"
 	if c.Volume != "" {
 		which = "a volume: " + c.Volume
 	} else if c.Type.Devices > 1 {
-		which = fmt.Sprintf("the machine's %.0f devices, separated by commas, or a file on each with device-size", c.Type.Devices)
+		which = fmt.Sprintf("the server's %.0f devices, separated by commas, or a file on each with device-size", c.Type.Devices)
 	}
 	fmt.Fprintf(b, "    device: DEVICE              # %s\n", which)
 	if body, _ := n.LargestRecord().BodyBytes(); !fitsWriteBlock(body) { // Check has accepted the record

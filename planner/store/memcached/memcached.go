@@ -114,8 +114,8 @@ func (s *server) DeadRecords(*requirements.Requirements, *requirements.Namespace
 
 func (s *server) Guarantees(*requirements.Requirements) []string {
 	return []string{
-		"There are no replicas and no persistence: a node that fails or restarts loses all its items.",
-		"A full node evicts the least recently used items of a slab class.",
+		"There are no replicas and no persistence: a server that fails or restarts loses all its items.",
+		"A full server evicts the least recently used items of a slab class.",
 	}
 }
 
@@ -127,7 +127,7 @@ func (s *server) Caveats(*requirements.Requirements) store.Caveats {
 		Assumptions: []planfile.Assumption{
 			{Prior: true, Text: "each item takes a chunk of the smallest slab class that holds it, and the mix of sizes does not change"},
 			{Text: fmt.Sprintf("each client connection takes %.1f kB of memory, as during a small request", connectionBytes/1e3)},
-			{Prior: true, Text: "the system behind the cache can serve the additional misses after a node failure"},
+			{Prior: true, Text: "the system behind the cache can serve the additional misses after a server failure"},
 		},
 		Calibration: "To calibrate them, measure a server with `headroom-loadgen run --target`, then run `fit`.",
 		NoCapture:   true,
@@ -148,14 +148,14 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 		command += fmt.Sprintf(" --max-item-size=%.0fm", limit/mib)
 	}
 	d := store.Deployment{
-		Config:   "# Replace ADDRESS with the node's address on a private network.\n" + command + "\n",
+		Config:   "# Replace ADDRESS with the server's address on a private network.\n" + command + "\n",
 		Warnings: warnings,
 	}
 	if c.Type.Managed() {
 		d.Config = fmt.Sprintf("# %s parameter group for %d x %s\nmax_item_size %.0f\n", c.Type.Service, c.Nodes, c.Type.Name, limit)
 	}
 	if p := r.Store.MaxMemoryPolicy(); p != evictionPolicy && (r.Store.Policy != "" || r.Today.Shards > 0) {
-		d.Changes = append(d.Changes, fmt.Sprintf("today's eviction policy is %s, but a full planned node evicts any item", p))
+		d.Changes = append(d.Changes, fmt.Sprintf("today's eviction policy is %s, but a full planned server evicts any item", p))
 	}
 	return d
 }
@@ -171,7 +171,7 @@ func itemLimitBytes(r *requirements.Requirements, memoryLimit float64) (limit fl
 	if a := &r.Application; a.Uses(requirements.LargeValues) {
 		limit = max(limit, itemHeaderBytes+maxKeyBytes+a.LargestKey)
 		if limit <= defaultItemLimitBytes && r.Today.MaxItemSize == 0 {
-			warnings = append(warnings, "the application has values above 1 MiB, which the planned nodes reject: "+
+			warnings = append(warnings, "the application has values above 1 MiB, which the planned servers reject: "+
 				"set application.largest-key, or add --max-item-size to the command line")
 		}
 	}
@@ -179,7 +179,7 @@ func itemLimitBytes(r *requirements.Requirements, memoryLimit float64) (limit fl
 	highest := math.Floor(min(maxItemLimitBytes, memoryLimit/2)/mib) * mib
 	if limit > highest {
 		return highest, append(warnings, fmt.Sprintf("items of %.0f MiB may exist, but --max-item-size cannot exceed "+
-			"1 GiB or half of --memory-limit: the planned nodes reject items above %.0f MiB", math.Ceil(limit/mib), highest/mib))
+			"1 GiB or half of --memory-limit: the planned servers reject items above %.0f MiB", math.Ceil(limit/mib), highest/mib))
 	}
 	return math.Ceil(limit/mib) * mib, warnings
 }

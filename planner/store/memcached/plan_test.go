@@ -76,7 +76,7 @@ func TestUnmetRequirementsAreNamed(t *testing.T) {
 		"store.aof=everysec":              "cannot write its data to a disk",
 		"redundancy.mode=sc":              "has no replicas and cannot provide redundancy.mode=sc",
 		"xdr.targets=1":                   "cannot replicate to other clusters",
-		"targets.durability-nines=3":      "loses data with every failed node",
+		"targets.durability-nines=3":      "loses data with every failed server",
 		"catalog.types=[cache.r8g.large]": "the catalog has no price of ElastiCache",
 		"key-bytes=251":                   "at most 250 bytes",
 		"application.features=[hashes]":   "depends on hashes",
@@ -230,7 +230,7 @@ func TestTheAdviceCanBeFollowed(t *testing.T) {
 func TestThePlanDoesNotSpeakOfReplicasThatDoNotExist(t *testing.T) {
 	absent := map[string]bool{"Rebuild time": false, "restore redundancy": false, "live replicas": false, "of a replica": false,
 		"one replica of": false, "other replicas": false, "replica writes": false, "replica batches": false, "the rebuild": false,
-		"rebalancing": false, "of 1 nodes": false, "e+04": false, "1 client connections": false}
+		"rebalancing": false, "of 1 servers": false, "e+04": false, "1 client connections": false}
 	f := func(want string, sets ...string) {
 		t.Helper()
 		text := allForms(t, planCache(t, sets...))
@@ -238,8 +238,8 @@ func TestThePlanDoesNotSpeakOfReplicasThatDoNotExist(t *testing.T) {
 		wantPhrases(t, text, map[string]bool{want: true})
 	}
 	f("80000 connections per server", "connections=80k")
-	f("the only node holds all of the data", "records=1M", "reads=10/s", "writes=1/s", "connections=1")
-	f("the only node serves all operations", "records=1000", "value-size=10B", "reads=100k/s", "connections=1", "pipeline=50",
+	f("the only server holds all of the data", "records=1M", "reads=10/s", "writes=1/s", "connections=1")
+	f("the only server serves all operations", "records=1000", "value-size=10B", "reads=100k/s", "connections=1", "pipeline=50",
 		"limits.cpu=0.05")
 	f("out: responses = ", "records=1000", "value-size=100kB", "reads=1k/s", "writes=1/s")
 	f("for each batch of requests;", "records=1000", "value-size=10B", "reads=300k/s", "limits.cpu=1", "limits.network=0.1")

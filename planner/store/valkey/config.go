@@ -59,12 +59,12 @@ func (s *server) deploySelfHosted(d *store.Deployment, c *store.Cluster) {
 		b.WriteString("# Also set port 0, tls-port, tls-cert-file, tls-key-file and tls-ca-cert-file.\n")
 	}
 	if n := sentinelsNeeded(c); sh.Shards == 1 && sh.Replicas > 0 {
-		fmt.Fprintf(&b, "# On each replica: replicaof PRIMARY PORT\n# Run %d Sentinels on different machines, spread over the zones, with:\n", n)
+		fmt.Fprintf(&b, "# On each replica: replicaof PRIMARY PORT\n# Run %d Sentinels on different servers, spread over the zones, with:\n", n)
 		fmt.Fprintf(&b, "#   sentinel monitor main PRIMARY PORT %d\n#   sentinel down-after-milliseconds main %.0f\n",
 			n/2+1, r.Store.NodeTimeout*1000)
 		if n > c.Nodes {
 			d.Excluded = []string{fmt.Sprintf("a host for %d of the %d Sentinels, such as a client machine", n-c.Nodes, n)}
-			d.Failover = []string{fmt.Sprintf("Automatic failover needs %d Sentinels on different machines, so run %d of them on other hosts, such as clients.",
+			d.Failover = []string{fmt.Sprintf("Automatic failover needs %d Sentinels on different servers, so run %d of them on other hosts, such as clients.",
 				n, n-c.Nodes)}
 		}
 	}
@@ -171,9 +171,9 @@ func writePlacement(b *strings.Builder, c *store.Cluster) {
 			replicas[node] = append(replicas[node], shard+1)
 		}
 	}
-	b.WriteString("# Shards on each node:\n")
+	b.WriteString("# Shards on each server:\n")
 	for i := range primaries {
-		fmt.Fprintf(b, "#   node %d", i+1)
+		fmt.Fprintf(b, "#   server %d", i+1)
 		if c.Racks > 1 {
 			fmt.Fprintf(b, " (zone %d)", i%c.Racks+1)
 		}

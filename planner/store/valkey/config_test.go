@@ -34,10 +34,10 @@ repl-diskless-sync yes
 repl-backlog-size 21mb
 client-output-buffer-limit replica 300mb 0 0
 # Do not restart a failed primary before its replica is promoted: it would replicate its empty data set.
-# Shards on each node:
-#   node 1 (zone 1): primaries [1], replicas [3]
-#   node 2 (zone 2): primaries [2], replicas [1]
-#   node 3 (zone 1): primaries [3], replicas [2]
+# Shards on each server:
+#   server 1 (zone 1): primaries [1], replicas [3]
+#   server 2 (zone 2): primaries [2], replicas [1]
+#   server 3 (zone 1): primaries [3], replicas [2]
 `
 	if d := valkey.Deploy(c); d.Config != want || len(d.Warnings)+len(d.Changes)+len(d.Failover)+len(d.Excluded) > 0 {
 		t.Errorf("%+v, want only\n%s", d, want)
@@ -90,7 +90,7 @@ func TestAMajorityOfSentinelsSurvives(t *testing.T) {
 		}
 	}
 	f(3, 1, 0, 0, "Run 3 Sentinels", "PORT 2\n#   sentinel down-after-milliseconds main 15000\n")
-	f(2, 1, 1, 0, "Run 3 Sentinels", "PORT 2\n", "a host for 1 of the 3", "needs 3 Sentinels on different machines, so run 1 ")
+	f(2, 1, 1, 0, "Run 3 Sentinels", "PORT 2\n", "a host for 1 of the 3", "needs 3 Sentinels on different servers, so run 1 ")
 	f(3, 1, 2, 0, "Run 5 Sentinels", "PORT 3\n", "a host for 2 of the 5")
 	f(9, 3, 1, 1, "Run 7 Sentinels", "PORT 4\n")
 }

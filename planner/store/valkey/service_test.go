@@ -94,7 +94,7 @@ func TestServiceLimitsRejectPlannedAndExistingClusters(t *testing.T) {
 
 func TestSearchStopsAtTheServicesLargestCluster(t *testing.T) {
 	pl, c := search(t, managedInput(t, "records=3G", "max-nodes=1000"))
-	if text := explain.Reason(pl, c); c.Feasible || !strings.Contains(text, "ElastiCache allows 500 nodes") {
+	if text := explain.Reason(pl, c); c.Feasible || !strings.Contains(text, "ElastiCache allows 500 servers") {
 		t.Errorf("%d nodes: %s", c.Layout.Nodes, text)
 	}
 	for shards, want := range map[int]bool{45: false, 46: true} {

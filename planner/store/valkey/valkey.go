@@ -138,7 +138,7 @@ func (s *server) Guarantees(r *requirements.Requirements) []string {
 	} else if r.Store.Snapshots {
 		durability = "If all replicas of a shard stop at once, the writes since the last snapshot are lost."
 	}
-	return []string{store.AsyncGuarantee, "Lost replicas are restored only when the failed node is replaced.", durability}
+	return []string{store.AsyncGuarantee, "Lost replicas are restored only when the failed server is replaced.", durability}
 }
 
 func (s *server) Caveats(r *requirements.Requirements) store.Caveats {

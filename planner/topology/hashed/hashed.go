@@ -40,7 +40,7 @@ func (Topology) Check(r *requirements.Requirements) error {
 	case r.Linked():
 		return errors.New("a cache with client-side hashing cannot replicate to other clusters: remove xdr.targets and redundancy.sites")
 	case r.Targets.Durability > 0:
-		return errors.New("a cache with client-side hashing loses data with every failed node: set targets.durability-nines=0")
+		return errors.New("a cache with client-side hashing loses data with every failed server: set targets.durability-nines=0")
 	}
 	return nil
 }
@@ -142,13 +142,13 @@ func (Topology) Servers(l *topology.Layout) int { return l.Nodes }
 // Wording returns the phrases about a cache without replicas.
 func (Topology) Wording() topology.Wording {
 	return topology.Wording{
-		Unit:        "node's share of the cache",
+		Unit:        "server's share of the cache",
 		Replication: "has no replicas",
-		Tolerated:   "the remaining nodes have the capacity for all keys and the whole load",
-		Unreplicated: "There are no replicas. When a node fails, its share of the cache is lost. The clients send its keys " +
-			"to the other nodes, where reads miss until the application has written the keys again.",
+		Tolerated:   "the remaining servers have the capacity for all keys and the whole load",
+		Unreplicated: "There are no replicas. When a server fails, its share of the cache is lost. The clients send its keys " +
+			"to the other servers, where reads miss until the application has written the keys again.",
 		Placement: fmt.Sprintf("clients use consistent hashing with %d points for each server, and take a failed server off the ring; "+
-			"the fullest node's share holds for %.0f%% of such rings", ringPointsPerServer, 100*(1-maxOverloadedRingShare)),
+			"the fullest server's share holds for %.0f%% of such rings", ringPointsPerServer, 100*(1-maxOverloadedRingShare)),
 		Existing: "The clients are assumed to use consistent hashing, and to take a failed server off the ring.",
 	}
 }

@@ -92,15 +92,15 @@ func (t Topology) Wording() topology.Wording {
 	w.Unit, w.Rebuild = "data partition", "the rebuild"
 	w.Recovery = func(r topology.Recovery) string {
 		if r.Nodes <= r.Copies {
-			return fmt.Sprintf("When a node fails, failover takes about %s. No other node can take over its replicas, so they are missing "+
+			return fmt.Sprintf("When a server fails, failover takes about %s. No other server can take over its replicas, so they are missing "+
 				"until it is replaced (%s, redundancy.server-downtime) and refilled, which takes about %s%s.",
 				r.Failover, r.Downtime, r.Rebuild, r.RebuildOrigin)
 		}
-		return fmt.Sprintf("When a node fails, failover takes about %s, and every record has %d replicas again after about %s%s.",
+		return fmt.Sprintf("When a server fails, failover takes about %s, and every record has %d replicas again after about %s%s.",
 			r.Failover, r.Copies, r.Rebuild, r.RebuildOrigin)
 	}
 	w.Placement = fmt.Sprintf("records are spread randomly over the partitions; only some failure combinations were evaluated, "+
-		"and the others may add up to %s to a node's load", display.Percent(PositionError))
+		"and the others may add up to %s to a server's load", display.Percent(PositionError))
 	return w
 }
 

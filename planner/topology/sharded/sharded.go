@@ -125,7 +125,7 @@ func (t Topology) Wording() topology.Wording {
 	w := t.Replicated.Wording()
 	w.Unit, w.Rebuild = "shard", "the full synchronization"
 	w.Recovery = func(r topology.Recovery) string {
-		return fmt.Sprintf("When a node fails, replicas are promoted after about %s. Full redundancy returns when the node is replaced "+
+		return fmt.Sprintf("When a server fails, replicas are promoted after about %s. Full redundancy returns when the server is replaced "+
 			"(%s, redundancy.server-downtime) and has synchronized (about %s).", r.Failover, r.Downtime, r.Rebuild)
 	}
 	w.Existing = "The shards are assumed to be spread evenly over the servers."

@@ -76,7 +76,7 @@ func (Topology) PlacementRisk(planned *planfile.Candidate, l topology.Loss) stri
 func (Topology) Expect() topology.Expectation {
 	return topology.Expectation{
 		Outcome:   "replicas were promoted and served requests",
-		NoRebuild: "a lost replica is restored only when its machine is replaced, and the time of that synchronization is not measured",
+		NoRebuild: "a lost replica is restored only when its server is replaced, and the time of that synchronization is not measured",
 	}
 }
 

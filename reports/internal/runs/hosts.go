@@ -25,8 +25,9 @@ func hostTable(f *stats.Facts) *page.Table {
 		return nil
 	}
 	t := &page.Table{Name: "hosts", Label: "Hardware and usage of each host", TextColumns: map[int]bool{1: true, 2: true, 3: true},
-		Head:  []string{"Host", "role", "rack", "hardware", "CPU", "memory peak", "network in", "network out", "disk read", "disk write"},
-		Units: map[int]string{4: "%", 5: "bytes", 6: "bytes/s", 7: "bytes/s", 8: "bytes/s", 9: "bytes/s"}}
+		Head:    []string{"Host", "role", "zone", "hardware", "CPU", "memory peak", "network in", "network out", "disk read", "disk write"},
+		Units:   map[int]string{4: "%", 5: "bytes", 6: "bytes/s", 7: "bytes/s", 8: "bytes/s", 9: "bytes/s"},
+		CSVHead: map[string]string{"zone": "rack"}}
 	cell := func(v float64, print func(float64) string) page.Cell {
 		if math.IsNaN(v) {
 			return page.Cell{Text: notMeasured, Faint: true}

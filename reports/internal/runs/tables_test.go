@@ -131,7 +131,7 @@ func TestNodeAndHostTablesHaveEachValueInItsColumn(t *testing.T) {
 		Hardware: result.Environment{Cores: 8, MemBytes: 16 << 30}, CPUPct: new(42.0)},
 		MemoryPeak: 2048, NetReceived: 101, NetSent: 102, DiskRead: 103, DiskWritten: 104}}
 	reporttest.Lines(t, "hosts", reporttest.Table(hostTable(f)),
-		"Host | role | rack | hardware | CPU [%] | memory peak [bytes] | network in [bytes/s] | network out [bytes/s] | "+
+		"Host | role | zone | hardware | CPU [%] | memory peak [bytes] | network in [bytes/s] | network out [bytes/s] | "+
 			"disk read [bytes/s] | disk write [bytes/s]",
 		"h | node1 | r | 8 cores, 16.0 GiB | 42% =42 | 2.00 KiB =2048 | 101 B/s =101 | 102 B/s =102 | 103 B/s =103 | 104 B/s =104")
 }

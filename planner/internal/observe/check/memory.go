@@ -67,7 +67,7 @@ func (k *Cluster) checkMemory(c *result) {
 	case k.Fills != nil:
 		c.set(cause, k.forecastText(part.name, u.Growth.P50), part.remedy)
 	case t.DataLimit+t.Memory == 0:
-		c.skip("neither a data limit nor the machines' memory is known", "Set today.type or today.memory.")
+		c.skip("neither a data limit nor the servers' memory is known", "Set today.type or today.memory.")
 	default:
 		c.skip("the growth of the data was not measured", "")
 	}

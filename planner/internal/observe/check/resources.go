@@ -43,10 +43,10 @@ func (k *Cluster) checkResidentMemory(c *result) {
 	if use < 0 && t.Memory > 0 && t.Resident > 0 {
 		use = t.Resident * float64(max(t.Processes, 1)) / t.Memory / planfile.NearlyFull
 	} else if use < 0 {
-		c.skip("the memory of the machines or of the processes is unknown", "Set today.type or today.memory.")
+		c.skip("the memory of the servers or of the processes is unknown", "Set today.type or today.memory.")
 		return
 	}
-	c.setUtilization("the machines' memory", use, "Use machines with more memory, or more of them.")
+	c.setUtilization("the servers' memory", use, "Use servers with more memory, or more of them.")
 	if t.Resident > 0 {
 		c.Evidence += "; the largest process has " + display.Bytes(t.Resident)
 	}
