@@ -310,3 +310,13 @@ func TestARefusedRosterIsForgottenWithTheNextChange(t *testing.T) {
 		b.await("a roster of one", func() bool { s := strong(); return s.Open && len(s.Roster.Nodes) == 1 })
 	})
 }
+
+func TestARosterChangeBeforeTheFirstViewMayBeRetried(t *testing.T) {
+	inBubbleWith(t, 2, strongly(t), func(b *bubble) {
+		b.crash(2)
+		b.start(2, 12, 2)
+		if o := b.nodes[2].SetRoster(RosterChange{Namespace: "default"}); !o.Again || !strings.Contains(o.Error, "not joined") {
+			t.Errorf("SetRoster = %+v, want an error that allows a retry", o)
+		}
+	})
+}

@@ -1,7 +1,6 @@
 package member
 
 import (
-	"errors"
 	"fmt"
 
 	"headroom/node/cluster"
@@ -136,7 +135,7 @@ func (n *Node) strongSpaceOnPrincipal(name string) (*Space, *viewplan.Namespace,
 	case s.votes == nil:
 		return nil, nil, fmt.Errorf("namespace %s has no roster, because it does not use strong consistency", name)
 	case plan == nil:
-		return nil, nil, errors.New("this node has not joined a cluster yet")
+		return nil, nil, fmt.Errorf("this node has not joined a cluster yet: %w", quorum.ErrChanging)
 	case plan.View.Principal() != n.id:
 		return nil, nil, &NotPrincipal{plan.View.Principal(), plan.View.Members[0].Addr}
 	}

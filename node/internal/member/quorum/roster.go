@@ -23,8 +23,8 @@ type RosterChange struct {
 	DryRun bool // only describe the change, without making it
 }
 
-// ErrChanging is returned for a command that arrives during a View change. A retry may succeed a
-// moment later.
+// ErrChanging is returned for a command that arrives during a View change, or before the node's first
+// View. A retry may succeed a moment later.
 var ErrChanging = errors.New("a view change is in progress; try again")
 
 // SetRoster starts a roster change and returns a description of it, or rejects it. plan is the
