@@ -202,7 +202,7 @@ func (p *referencePage) writeManual(t *testing.T, manual string) {
 // commandNamePattern matches the words of a synopsis that precede its arguments.
 var commandNamePattern = regexp.MustCompile(`^([a-z][a-z-]* )+`)
 
-// metric describes a Prometheus metric of the node.
+// metric describes a Prometheus metric.
 type metric struct {
 	kind, help string
 	labels     []string
@@ -278,12 +278,41 @@ func lastName(e ast.Expr) string {
 }
 
 func TestReferenceOfMetrics(t *testing.T) {
-	p := newReferencePage("Metrics of headroom-node", "the collectors in node/server")
+	checkMetricsReference(t, "node", "node/server", nodeMetrics(t))
+	checkMetricsReference(t, "loadgen", "loadgen/internal/metrics", loadgenMetrics(t))
+}
+
+// loadgenMetrics returns the metrics of the load generator, by name. The unit at the end of a name implies the type. A
+// test in loadgen/internal/metrics compares the page with a real response.
+func loadgenMetrics(t *testing.T) map[string]metric {
+	kinds := map[string]string{"total": "counter", "seconds": "histogram"}
+	metrics := map[string]metric{}
+	parsePackage(t, "loadgen/internal/metrics").inspect(func(n ast.Node) {
+		call, ok := n.(*ast.CallExpr)
+		if !ok || lastName(call.Fun) != "NewDesc" {
+			return
+		}
+		name, m := stringValue(call.Args[0]), metric{kind: "gauge", help: stringValue(call.Args[1])}
+		if kind, ok := kinds[name[strings.LastIndexByte(name, '_')+1:]]; ok {
+			m.kind = kind
+		}
+		if labels, ok := call.Args[2].(*ast.CompositeLit); ok {
+			for _, e := range labels.Elts {
+				m.labels = append(m.labels, stringValue(e))
+			}
+		}
+		metrics[name] = m
+	})
+	return metrics
+}
+
+func checkMetricsReference(t *testing.T, program, dir string, metrics map[string]metric) {
+	t.Helper()
+	p := newReferencePage("Metrics of headroom-"+program, "the collectors in "+dir)
 	p.table("", "Metric", "Type", "Labels", "Description")
-	metrics := nodeMetrics(t)
 	for _, name := range slices.Sorted(maps.Keys(metrics)) {
 		m := metrics[name]
 		p.row(codeSpans(name), m.kind, codeSpans(m.labels...), m.help)
 	}
-	checkGenerated(t, "node/docs/reference/metrics.md", p.String())
+	checkGenerated(t, program+"/docs/reference/metrics.md", p.String())
 }

@@ -1,10 +1,14 @@
 package metrics
 
 import (
+	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"headroom/loadgen/result"
 )
@@ -36,6 +40,38 @@ func TestSecondsAddUpAndFailuresAreInfinitelySlow(t *testing.T) {
 	} {
 		if !strings.Contains(string(body), "headroom_loadgen_"+want+"\n") {
 			t.Errorf("no %s in\n%s", want, body)
+		}
+	}
+}
+
+func TestTheReferenceListsTheServedMetrics(t *testing.T) {
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := Listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	for kind := range latencyDescs {
+		s.AddLatencies("get", kind, result.NewHistogram())
+	}
+	s.AddSecond([]result.SeriesRow{{Op: "get", OK: 1}}, 1)
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collector{s})
+	families, err := registry.Gather()
+	if rows := strings.Count(string(page), "| `headroom_"); err != nil || len(families) != rows {
+		t.Errorf("%d metrics are served, and the reference has %d: %v", len(families), rows, err)
+	}
+	for _, f := range families {
+		var labels []string
+		for _, l := range f.Metric[0].Label {
+			labels = append(labels, "`"+l.GetName()+"`")
+		}
+		row := fmt.Sprintf("| `%s` | %s | %s | %s |", f.GetName(), strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), f.GetHelp())
+		if !strings.Contains(string(page), row) {
+			t.Errorf("the reference lacks the row %s", row)
 		}
 	}
 }
