@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -51,7 +50,7 @@ type Verb struct {
 	// flags, each with the first line of its usage, and only the first paragraph of Text.
 	Common string
 	// Formats lists the extensions that --out selects among, separated by spaces. Any other name gets the
-	// first format. It is empty if --out names a folder.
+	// first format. It is empty if --out names a folder. See also TextOrJSON.
 	Formats string
 	// Saves is set if the verb keeps its results when its context ends. A terminating signal then cancels the context
 	// instead of ending the process, and SIGPIPE is ignored. Only another signal after saveGracePeriod forces an
@@ -105,9 +104,9 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 			ctx, release = signalContext(ctx, errOut)
 			defer release()
 		}
-		warning, overwrites := v.checkExtension(c)
-		if overwrites {
-			return Usagef("%s, because that would overwrite the input", warning)
+		var warning string
+		if warning, err = v.checkExtension(c); err != nil {
+			return err
 		}
 		if err = run(ctx, c); Code(err) != Wrong && warning != "" {
 			fmt.Fprintln(errOut, "warning:", warning)
@@ -122,44 +121,11 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 
 // parse parses the flags and arguments of v.
 func (p *Program) parse(v *Verb, args []string) (*Call, Run, error) {
-	f := Flags(v.Name)
-	run := v.Make(f)
+	f, run := v.newFlags()
 	if err := f.Parse(args); err != nil { // flagError wraps pflag.ErrHelp
 		return nil, nil, p.flagError(v, f, err)
 	}
 	return &Call{Args: f.Args(), Flags: f}, run, p.checkArgs(v, f.Args())
-}
-
-// documentExtensions are the file extensions from which a user would expect a particular format.
-var documentExtensions = strings.Fields(".json .yaml .yml .toml .xml .html .htm .md .txt .csv .tsv .pdf .png .jpg .svg .doc .docx .xls .xlsx")
-
-// checkExtension returns a warning if the extension of --out implies a format that v cannot write. That alone is not an
-// error, because scripts may use any name. overwrites reports that the file is also an argument, or exists in a folder
-// that is one.
-func (v *Verb) checkExtension(c *Call) (warning string, overwrites bool) {
-	name, _ := c.Flags.GetString("out") // empty if v has no such flag
-	ext, formats := strings.ToLower(filepath.Ext(name)), strings.Fields(v.Formats)
-	switch {
-	case !slices.Contains(documentExtensions, ext) || slices.Contains(formats, ext):
-		return "", false
-	case c.Flags.Changed("plot"): // the verb exports one plot, and checks the extension itself
-		return "", false
-	case v.Formats == "":
-		return fmt.Sprintf("-o %s: %s writes a folder, not a %s file", name, v.Name, ext), false
-	}
-	if _, err := os.Stat(name); err == nil && slices.ContainsFunc(c.Args, func(arg string) bool {
-		return isSameFile(arg, name) || isSameFile(arg, filepath.Dir(name))
-	}) {
-		return fmt.Sprintf("-o %s: %s cannot write its result there", name, v.Name), true
-	}
-	return fmt.Sprintf("-o %s: %s cannot write %s, and uses the format of %s; name a %s file",
-		name, v.Name, ext, formats[0], joinWithOr(formats)), false
-}
-
-func isSameFile(a, b string) bool {
-	x, errA := os.Stat(a)
-	y, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
 // flagAliases maps alternative flag names to the name that all programs use.
@@ -206,8 +172,7 @@ func (p *Program) findCommand(args []string) (*Verb, []string, error) {
 // areOnlyFlags reports whether args are complete flags of v, so that the next word is the verb and not the value of the
 // last flag.
 func (v *Verb) areOnlyFlags(args []string) bool {
-	f := Flags(v.Name)
-	v.Make(f)
+	f, _ := v.newFlags()
 	err := f.Parse(args)
 	var value *pflag.ValueRequiredError
 	return f.NArg() == 0 && !errors.As(err, &value)

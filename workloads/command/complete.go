@@ -114,8 +114,7 @@ func (p *Program) completeNames(o *completions, before []string) {
 
 // completeWords offers a flag of v, the value of one, or an argument.
 func (p *Program) completeWords(o *completions, v *Verb, before []string) {
-	f := Flags(v.Name)
-	v.Make(f)
+	f, _ := v.newFlags()
 	var open *pflag.Flag // the flag whose value comes next
 	args, dashed := 0, false
 	for _, w := range before {

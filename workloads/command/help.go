@@ -108,8 +108,7 @@ func (p *Program) usage(v *Verb, flags bool) string {
 
 // writeHelp writes the help for one verb. Unless all is set, it is the short help that Verb.Common describes.
 func (p *Program) writeHelp(w io.Writer, v *Verb, all bool) {
-	f := Flags(v.Name)
-	v.Make(f)
+	f, _ := v.newFlags()
 	paragraphs, sections, end := strings.Split(v.Text, "\n\n"), p.flagSections(f), ""
 	if !all && v.Common != "" {
 		common := section[*pflag.Flag]{title: "common flags"}

@@ -30,8 +30,7 @@ func (p *Program) writeManual(w io.Writer) error {
 
 // writeManualSection writes the subsection of one verb.
 func (p *Program) writeManualSection(b *strings.Builder, v *Verb) {
-	f := Flags(v.Name)
-	v.Make(f)
+	f, _ := v.newFlags()
 	fmt.Fprintf(b, ".SS %s\n%s.\n.PP\n.B %s\n", roffQuote(v.synopsis()), roffEscape(v.About), roffEscape(p.usage(v, f.HasFlags())))
 	for _, what := range append(strings.Split(v.Text, "\n\n"), p.describeArgs(v, "%s: %s")...) {
 		if what != "" {

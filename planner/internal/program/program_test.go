@@ -218,3 +218,22 @@ func TestReverseLetsTheRacksOfItsFlagFail(t *testing.T) {
 		t.Errorf("exit code %d:\n%s%s", code, out, errOut)
 	}
 }
+
+func TestOutSavesWhatACommandPrints(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const small = " local --set draws=100 --set catalog.types=i4i.*"
+	if code, _, errOut := run(t, strings.Fields("plan -o plan.json"+small)...); code != command.Done {
+		t.Fatal(errOut)
+	}
+	for _, line := range []string{"whatif plan.json --set records=90M", "reverse --servers 4 --type i4i.xlarge" + small,
+		"fleet --servers 3,5 --type i4i.xlarge" + small, "replace --from 6xi4i.large --to 4xi4i.2xlarge" + small,
+		"sites --rtt a-b=9ms,a-c=25ms,b-c=28ms" + small, "diff plan.json plan.json", "catalog"} {
+		for file, flag := range map[string]string{"out.txt": "", "out.json": " --json"} {
+			wantCode, want, _ := run(t, strings.Fields(line+flag)...)
+			code, _, errOut := run(t, strings.Fields(line+" -o "+file)...)
+			if got, _ := os.ReadFile(file); code != wantCode || string(got) != want || want == "" {
+				t.Errorf("%s -o %s exits %d and writes %.80q, want %d and %.80q: %s", line, file, code, got, wantCode, want, errOut)
+			}
+		}
+	}
+}

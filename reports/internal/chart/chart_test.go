@@ -316,7 +316,7 @@ func TestPicturesAreWrittenInEveryFormat(t *testing.T) {
 		for name, c := range map[string]struct {
 			write func(io.Writer) error
 			magic string
-		}{"png": {p.PNG, "\x89PNG"}, "pdf": {p.PDF, "%PDF"}, "svg": {p.SVG, "<svg xmlns"}} {
+		}{"png": {p.PNG, "\x89PNG"}, "pdf": {Pictures{p}.PDF, "%PDF"}, "svg": {p.SVG, "<svg xmlns"}} {
 			var b strings.Builder
 			if err := c.write(&b); err != nil || !strings.HasPrefix(b.String(), c.magic) || b.Len() < 1000 {
 				t.Errorf("%s, dark %v: %d bytes that begin %.8q, %v", name, dark, b.Len(), b.String(), err)

@@ -101,15 +101,29 @@ func (p Picture) PNG(w io.Writer) error {
 	return err
 }
 
-// PDF writes the picture as vector graphics, with text converted to outlines.
-func (p Picture) PDF(w io.Writer) error {
-	width, height, _ := p.size()
-	c := vgpdf.New(vg.Length(width), vg.Length(height))
-	if p.Dark {
-		c.SetColor(p.colorOf(Paper))
-		c.Fill(vg.Rectangle{Max: vg.Point{X: vg.Length(width), Y: vg.Length(height)}}.Path())
+// Pictures are the pages of a document.
+type Pictures []Picture
+
+// PDF writes the pictures as vector graphics, with text converted to outlines. All pages have the size of the largest.
+func (list Pictures) PDF(w io.Writer) error {
+	var size vg.Point
+	for _, p := range list {
+		width, height, _ := p.size()
+		size = vg.Point{X: max(size.X, vg.Length(width)), Y: max(size.Y, vg.Length(height))}
 	}
-	p.drawOn(outlineCanvas{colorCanvas{c, p}})
+	c := vgpdf.New(size.X, size.Y)
+	for i, p := range list {
+		if i > 0 {
+			c.NextPage()
+		}
+		if p.Dark {
+			c.SetColor(p.colorOf(Paper))
+			c.Fill(vg.Rectangle{Max: size}.Path())
+		}
+		_, height, _ := p.size()
+		c.Translate(vg.Point{Y: size.Y - vg.Length(height)}) // start at the top of the page
+		p.drawOn(outlineCanvas{colorCanvas{c, p}})
+	}
 	_, err := c.WriteTo(w)
 	return err
 }

@@ -98,7 +98,7 @@ headroom-reports compare runs/before runs/after  # compare two runs`,
 				Example: "headroom-reports trend runs -o trend.html",
 				Make:    makeWithFlags(runTrend, "out", "markdown", "plot", "table", "narrow", "dark", "verbose")},
 			{Name: "verify", Args: "RUN", About: "recompute run.json from the raw data; exit with code 3 on a mismatch",
-				Example: "headroom-reports verify runs/a --all", Make: makeWithFlags(runVerify, "all", "json")},
+				Example: "headroom-reports verify runs/a --all", Formats: command.TextOrJSON, Make: makeWithFlags(runVerify, "all", "json")},
 			{Name: "serve", Args: "DIR", About: "serve a sortable list of the results below DIR on loopback",
 				Example: "headroom-reports serve runs", Make: makeWithFlags(serveDir, "listen")},
 			tableCommand("md", "print the report or some of its tables as Markdown"),
@@ -109,7 +109,7 @@ headroom-reports compare runs/before runs/after  # compare two runs`,
 
 func plotCommand(format string) command.Verb {
 	return command.Verb{Name: format, Args: "RUN [PLOT…]", About: "export plots as " + strings.ToUpper(format),
-		Text:    "For several plots, -o names a directory. The default is the directory plots, next to the input.",
+		Text:    "-o names a directory, a file for one plot, or a .pdf file with a page for each plot. The default is the directory plots, next to the input.",
 		Example: "headroom-reports " + format + " runs/a -o plots", Formats: "." + format + " .png .svg .pdf",
 		Make: makeWithFlags(func(w []string, o options, out io.Writer) error {
 			return exportPlots(w[0], w[1:], plotOptions{format: format, output: o.output, narrow: o.narrow, dark: o.dark}, out)
@@ -120,9 +120,12 @@ func tableCommand(format, about string) command.Verb {
 	return command.Verb{Name: format, Args: "RUN [TABLE…]", About: about, Example: "headroom-reports " + format + " runs/a", Formats: "." + format,
 		Make: makeWithFlags(func(w []string, o options, out io.Writer) error {
 			export := func(to io.Writer) error { return exportTables(w[0], w[1:], format, to) }
-			if o.output != "" {
-				return writeFileAtomically(o.output, export)
+			if o.output == "" {
+				return export(out)
 			}
-			return export(out)
+			if format == "csv" && len(w) == 1 {
+				return command.Usagef("-o needs a TABLE; headroom-reports csv %s lists them", w[0])
+			}
+			return writeFileAtomically(o.output, export)
 		}, "out")}
 }

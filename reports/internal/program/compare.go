@@ -170,7 +170,7 @@ func writePlotOrTable(d *page.Document, o options, out io.Writer) error {
 	if err != nil {
 		return command.Usage(err)
 	}
-	return plotOptions{format: format, narrow: o.narrow, dark: o.dark}.write(o.output, f, out)
+	return plotOptions{format: format, narrow: o.narrow, dark: o.dark}.write(o.output, out, f)
 }
 
 // comparisonDocument is the JSON form of a comparison.

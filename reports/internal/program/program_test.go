@@ -60,6 +60,38 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
+func TestPlotsGoToTheFileOrDirectoryThatOutNames(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := errors.Join(sample.Write("run"), os.Mkdir("old.svg", 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	f := func(wantCode int, wantFiles, line string) {
+		t.Helper()
+		var out, errOut bytes.Buffer
+		if code := call(strings.Fields(line), &out, &errOut); code != wantCode || strings.Join(strings.Fields(out.String()), " ") != wantFiles {
+			t.Errorf("%s exits %d and writes %q, want %d and %q: %s", line, code, &out, wantCode, wantFiles, &errOut)
+		}
+	}
+	f(0, "two.pdf", "pdf run latency throughput -o two.pdf")
+	text, err := os.ReadFile("two.pdf")
+	if pages := bytes.Count(text, []byte("/Type /Page\n")); pages != 2 {
+		t.Errorf("two.pdf has %d pages, want 2: %v", pages, err)
+	}
+	f(0, "all.PDF", "pdf run -o all.PDF")
+	f(0, "plots/latency.svg plots/throughput.svg", "svg run latency throughput -o plots")
+	f(0, "old.svg/latency.svg old.svg/throughput.svg", "svg run latency throughput -o old.svg")
+	f(0, "new.pdf/latency.pdf", "pdf run latency -o new.pdf/")
+	f(0, "plots/latency.pdf", "pdf run latency -o plots")
+	f(0, "run/plots/latency.svg", "svg run latency")
+	f(0, "one", "svg run latency -o one")
+	f(2, "", "svg run -o k.svg")
+	f(2, "", "png run latency throughput -o k.png")
+	f(2, "", "csv run -o k.csv")
+	if left, _ := filepath.Glob("k.*"); left != nil {
+		t.Errorf("rejected commands left %q", left)
+	}
+}
+
 func TestTheExtensionSelectsTheFormat(t *testing.T) {
 	dir := t.TempDir()
 	run, plan := filepath.Join(dir, "run"), filepath.Join("..", "..", "capacity", "testdata")

@@ -56,7 +56,7 @@ func runHTML(words []string, o options, out io.Writer) error {
 	}
 	if output == "" {
 		output = filepath.Join(path, "report.html")
-		if info, err := os.Stat(path); err == nil && !info.IsDir() {
+		if !isDir(path) {
 			output = strings.TrimSuffix(path, filepath.Ext(path)) + ".html"
 		}
 	}
@@ -106,7 +106,7 @@ func runSummary(words []string, o options, out io.Writer) error {
 // plotOptions holds the options for exporting a plot.
 type plotOptions struct {
 	format       string // png, svg, pdf
-	output       string // a file, or a directory for several
+	output       string // a file or a directory
 	narrow, dark bool
 }
 
@@ -127,33 +127,45 @@ func exportPlots(path string, names []string, p plotOptions, out io.Writer) erro
 	if len(names) == 0 {
 		list = d.Figures()
 	}
-	if len(list) == 1 && p.output != "" {
-		return p.write(p.output, list[0], out)
-	}
 	dir := p.output
-	if dir == "" {
+	switch ext := extension(dir); {
+	case dir == "" && isDir(path):
+		dir = filepath.Join(path, "plots")
+	case dir == "":
 		dir = filepath.Join(filepath.Dir(path), "plots")
-		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			dir = filepath.Join(path, "plots")
-		}
+	case isDir(dir) || strings.HasSuffix(dir, "/") || len(list) == 0:
+	case len(list) == 1 || ext == "pdf":
+		return p.write(p.output, out, list...)
+	case ext == "png" || ext == "svg":
+		return command.Usagef("-o %s: the file can hold only one plot; name one PLOT, such as %s, or a directory", dir, list[0].Name)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	for _, f := range list {
-		if err := p.write(filepath.Join(dir, f.Name+"."+p.format), f, out); err != nil {
+		if err := p.write(filepath.Join(dir, f.Name+"."+p.format), out, f); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p plotOptions) write(path string, f *page.Figure, out io.Writer) error {
-	pic := chart.Picture{Figure: f.Wide, Caption: f.Caption, Dark: p.dark}
-	if p.narrow {
-		pic.Figure = f.Narrow
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// write writes figures to a file and prints its path. Only a PDF file can hold more than one.
+func (p plotOptions) write(path string, out io.Writer, figures ...*page.Figure) error {
+	var pics chart.Pictures
+	for _, f := range figures {
+		pic := chart.Picture{Figure: f.Wide, Caption: f.Caption, Dark: p.dark}
+		if p.narrow {
+			pic.Figure = f.Narrow
+		}
+		pics = append(pics, pic)
 	}
-	writers := map[string]func(io.Writer) error{"png": pic.PNG, "svg": pic.SVG, "pdf": pic.PDF}
+	writers := map[string]func(io.Writer) error{"png": pics[0].PNG, "svg": pics[0].SVG, "pdf": pics.PDF}
 	write := writers[extension(path)]
 	if write == nil {
 		write = writers[p.format]

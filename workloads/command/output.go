@@ -1,0 +1,114 @@
+package command
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/pflag"
+)
+
+// TextOrJSON is the Verb.Formats of a verb that prints its result as text, or with --json as JSON. Such a verb defines
+// no --out. This package adds the flag, and saves the verb's output in the file.
+const TextOrJSON = ".txt .json"
+
+// newFlags returns the flags of v, and the function that runs v with their values.
+func (v *Verb) newFlags() (*pflag.FlagSet, Run) {
+	f := Flags(v.Name)
+	run := v.Make(f)
+	if v.Formats != TextOrJSON {
+		return f, run
+	}
+	name := f.StringP("out", "o", "-", "`FILE` to write the result to, as .txt or .json")
+	return f, func(ctx context.Context, c *Call) error {
+		if *name == "-" {
+			return run(ctx, c)
+		}
+		return saveOutput(ctx, c, run, *name)
+	}
+}
+
+// saveOutput runs a verb and writes its output to the named file, also if a target is missed. It prints the name, or
+// with --json the document. A verb that fails leaves the file unchanged.
+func saveOutput(ctx context.Context, c *Call, run Run, name string) error {
+	const writable = 2 // W_OK of access(2)
+	printsJSON := c.Flags.Changed("json")
+	switch ext := strings.ToLower(filepath.Ext(name)); {
+	case ext == ".json":
+		_ = c.Flags.Set("json", "true") // the flag exists and the value is valid
+	case printsJSON:
+		return Usagef("-o %s: with --json, name a .json file", name)
+	case ext != ".txt":
+		return Usagef("-o %s: name a .txt or .json file", name)
+	}
+	if err := syscall.Access(filepath.Dir(name), writable); err != nil {
+		return fmt.Errorf("cannot write %s: %w", name, err)
+	}
+	var result bytes.Buffer
+	stdout := c.Out
+	c.Out = &result
+	err := run(ctx, c)
+	if result.Len() == 0 {
+		return err
+	}
+	if err := os.WriteFile(name, result.Bytes(), 0o644); err != nil {
+		return err
+	}
+	if printsJSON {
+		name = strings.TrimSpace(result.String())
+	}
+	fmt.Fprintln(stdout, name)
+	return err
+}
+
+// documentExtensions are the file extensions from which a user would expect a particular format.
+var documentExtensions = strings.Fields(".json .yaml .yml .toml .xml .html .htm .md .txt .csv .tsv .pdf .png .jpg .svg .doc .docx .xls .xlsx")
+
+// checkExtension returns a warning if the extension of --out implies a format that v cannot write. That alone is not an
+// error, because scripts may use any name. It returns an error if the file is a document that the command line also
+// names as an input.
+func (v *Verb) checkExtension(c *Call) (warning string, err error) {
+	name, _ := c.Flags.GetString("out") // empty if v has no such flag
+	ext, formats := strings.ToLower(filepath.Ext(name)), strings.Fields(v.Formats)
+	supported := slices.Contains(formats, ext)
+	_, missing := os.Stat(name)
+	switch {
+	case !slices.Contains(documentExtensions, ext):
+		return "", nil
+	case c.Flags.Changed("plot"): // the verb exports one plot, and checks the extension itself
+		return "", nil
+	case v.Formats == "":
+		return fmt.Sprintf("-o %s: %s writes a folder, not a %s file", name, v.Name, ext), nil
+	// A report may replace an earlier one in its run folder. Other files of an input folder may be inputs.
+	case c.isInput(name), missing == nil && (!supported || v.Formats == TextOrJSON) && c.isInput(filepath.Dir(name)):
+		return "", Usagef("-o %s: %s cannot write its result there, because that would overwrite the input", name, v.Name)
+	case supported:
+		return "", nil
+	}
+	return fmt.Sprintf("-o %s: %s cannot write %s, and uses the format of %s; name a %s file",
+		name, v.Name, ext, formats[0], joinWithOr(formats)), nil
+}
+
+// isInput reports whether an argument, or a flag other than --out, names the file or folder at path.
+func (c *Call) isInput(path string) bool {
+	inputs := slices.Clone(c.Args)
+	c.Flags.Visit(func(f *pflag.Flag) {
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			inputs = append(inputs, list.GetSlice()...)
+		} else if f.Name != "out" {
+			inputs = append(inputs, f.Value.String())
+		}
+	})
+	return slices.ContainsFunc(inputs, func(input string) bool { return isSameFile(input, path) })
+}
+
+func isSameFile(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
+}
