@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -135,6 +134,20 @@ func reviveCommand(f *pflag.FlagSet) command.Run {
 	}
 }
 
+// fetchNamespace returns the node's status of a namespace.
+func (a *adminFlags) fetchNamespace(name string) (*server.StatusNamespace, error) {
+	var s server.Status
+	if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+		return nil, err
+	}
+	for _, ns := range s.Namespaces {
+		if ns.Name == name {
+			return &ns, nil
+		}
+	}
+	return nil, fmt.Errorf("%s has no namespace %s", s.Node, name)
+}
+
 // revive sends AdminRevive or AdminAcceptLoss, and waits until every partition is served.
 func (a *adminFlags) revive(verb, name string, out io.Writer) error {
 	o, err := a.send(verb + " " + name)
@@ -142,19 +155,15 @@ func (a *adminFlags) revive(verb, name string, out io.Writer) error {
 		return err
 	}
 	for end := time.Now().Add(viewChangeWait); ; time.Sleep(waitPollInterval) {
-		var s server.Status
-		if err := a.SendCommand(server.AdminStatus, &s); err != nil {
-			return err
-		}
-		i := slices.IndexFunc(s.Namespaces, func(n server.StatusNamespace) bool { return n.Name == name })
+		ns, err := a.fetchNamespace(name)
 		switch {
-		case i < 0:
-			return fmt.Errorf("%s has no namespace %s", s.Node, name)
-		case s.Namespaces[i].Unavailable == 0 && (s.Namespaces[i].Strong == nil || s.Namespaces[i].Strong.Open):
+		case err != nil:
+			return err
+		case ns.Unavailable == 0 && (ns.Strong == nil || ns.Strong.Open):
 			return a.printOutcome(&o.Outcome, out)
 		case time.Now().After(end):
 			return fmt.Errorf("%s %s, but after %v, %d partitions are still unavailable: see headroom-node status",
-				o.Node, o.Done, viewChangeWait, s.Namespaces[i].Unavailable)
+				o.Node, o.Done, viewChangeWait, ns.Unavailable)
 		}
 	}
 }

@@ -40,19 +40,14 @@ func resolveCommand(f *pflag.FlagSet) command.Run {
 // members that still have replicas set aside.
 func (a *adminFlags) awaitResolved(o *server.Outcome, name string, out io.Writer) error {
 	for end := time.Now().Add(viewChangeWait); time.Now().Before(end); time.Sleep(waitPollInterval) {
-		var s server.Status
-		if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+		ns, err := a.fetchNamespace(name)
+		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(s.Namespaces, func(n server.StatusNamespace) bool { return n.Name == name })
-		if i < 0 {
-			return fmt.Errorf("%s has no namespace %s", s.Node, name)
-		}
-		ns := &s.Namespaces[i]
-		if slices.ContainsFunc(ns.SetAside, func(x server.StatusSetAside) bool { return x.Node == s.Node }) {
+		if slices.ContainsFunc(ns.SetAside, func(x server.StatusSetAside) bool { return x.Node == o.Node }) {
 			continue
 		}
-		err := a.printOutcome(o, out)
+		err = a.printOutcome(o, out)
 		if !a.json {
 			printSetAside(out, ns)
 		}

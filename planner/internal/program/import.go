@@ -37,10 +37,8 @@ func runImport(ctx context.Context, o *options, cfg pricelist.Config, out io.Wri
 	if !slices.Contains(pricelist.Payments, cfg.Payment) {
 		return command.Usagef("--payment %q: want one of %v", cfg.Payment, pricelist.Payments)
 	}
-	if o.output != "-" {
-		if err := checkWritable(o.output); err != nil {
-			return command.Usage(err)
-		}
+	if err := checkWritable(o.output); err != nil {
+		return command.Usage(err)
 	}
 	if cfg.Types, err = catalog.Load(append(catalog.Default(), o.catalogFiles...)); err != nil {
 		return command.Usage(err)

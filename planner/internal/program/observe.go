@@ -90,10 +90,8 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if o.output != text.Stdin {
-		if err := checkWritable(o.output); err != nil {
-			return err
-		}
+	if err := checkWritable(o.output); err != nil {
+		return err
 	}
 	seen, err := o.observeTarget(ctx, cfg)
 	if several, ok := errors.AsType[*prometheus.SeveralSystemsError](err); ok {

@@ -35,9 +35,6 @@ func (o *options) checkOutput() error {
 	if ext := strings.ToLower(filepath.Ext(o.output)); slices.Contains(unsupportedFormats, ext) {
 		return command.Usagef("--out: want a .html, .md or .json file, not %s; a browser prints the HTML report as PDF", ext)
 	}
-	if o.output == "" {
-		return nil
-	}
 	return checkWritable(o.output)
 }
 

@@ -94,8 +94,12 @@ func (o *options) warnUnusedCatalogs(r *requirements.Requirements, more ...strin
 	}
 }
 
-// checkWritable returns an error if a file cannot be written, so that a command fails before it measures.
+// checkWritable returns an error if a file cannot be written, so that a command fails before it measures. It accepts
+// the names that select no file.
 func checkWritable(path string) error {
+	if path == "" || path == "-" {
+		return nil
+	}
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -32,15 +32,11 @@ func loadDocument(path string) (*page.Document, error) {
 
 // isPlan reports whether path is a file, which can only be a plan, or a folder of headroom-planner size.
 func isPlan(path string) bool {
-	info, err := os.Stat(planfile.Locate(path))
-	return err == nil && info.Mode().IsRegular() && !hasFile(path, "run.json")
+	return hasFile(filepath.Split(planfile.Locate(path))) && !hasFile(path, "run.json")
 }
 
 // loadFacts reads the run folder dir.
 func loadFacts(dir string) (*stats.Facts, error) {
-	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s does not exist; headroom-loadgen run --out creates a run folder", dir)
-	}
 	if isPlan(dir) {
 		return nil, fmt.Errorf("%s is not a run folder; headroom-reports terminal prints the summary of a plan", dir)
 	}
