@@ -221,8 +221,8 @@ func TestAWrongCommandIsNoticed(t *testing.T) {
 func checkMarks(t *testing.T, p *pages.Page, b *pages.Block) {
 	t.Helper()
 	if by := b.Value("by"); by != "" {
-		if strings.HasSuffix(by, "_test.go") && strings.Contains(readPage(t, by), `"`+p.Path+`"`) {
-			return // the test reads its commands from the page
+		if strings.HasSuffix(by, "_test.go") && goTestRuns(readPage(t, by), p.Path, b) {
+			return
 		}
 		if !strings.HasSuffix(by, ".sh") || !scriptRuns(readPage(t, by), p.Path, b) {
 			t.Errorf("%s:%d: %s does not run these exact commands; mark the block run, e2e or example (hack/README.md)", p.Path, b.Line, by)
@@ -232,6 +232,32 @@ func checkMarks(t *testing.T, p *pages.Page, b *pages.Block) {
 	for _, c := range b.Commands() {
 		if len(pages.Invocations(c.Text)) > 0 && !b.Has("run") && !b.Has("e2e") && !b.Has("example") {
 			t.Errorf("%s:%d: mark the block run, e2e, by=PATH or example (hack/README.md)", p.Path, c.Line)
+		}
+	}
+}
+
+// goTestRuns reports whether the source of a test runs all blocks that the page assigns to it, as the test of the tutorial
+// does, or selects every command of the block with pageCommands.
+func goTestRuns(source, pagePath string, b *pages.Block) bool {
+	if strings.Contains(source, `tutorialPage = "`+pagePath+`"`) {
+		return true
+	}
+	calls := regexp.MustCompile(`pageCommands\(t, "`+regexp.QuoteMeta(pagePath)+`", "([^"]*)"`).FindAllStringSubmatch(source, -1)
+	return !slices.ContainsFunc(b.Commands(), func(c pages.Command) bool {
+		return !slices.ContainsFunc(calls, func(call []string) bool { return strings.Contains(c.Text, call[1]) })
+	})
+}
+
+func TestAGoTestMustSelectEveryCommand(t *testing.T) {
+	b := &pages.Block{Lang: "sh", Text: "headroom-node backup\nheadroom-node restore"}
+	for source, want := range map[string]bool{
+		`pageCommands(t, "a.md", "headroom-node")`:                              true,
+		`pageCommands(t, "a.md", "backup"); pageCommands(t, "a.md", "restore")`: true,
+		`pageCommands(t, "a.md", "backup"); pageCommands(t, "b.md", "restore")`: false,
+		`readFile(t, "a.md")`: false,
+	} {
+		if got := goTestRuns(source, "a.md", b); got != want {
+			t.Errorf("goTestRuns(%q) = %v, want %v", source, got, want)
 		}
 	}
 }

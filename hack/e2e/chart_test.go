@@ -77,16 +77,7 @@ func TestTheChartGuidesThroughGrowingTheVolumes(t *testing.T) {
 			t.Fatal(out)
 		}
 	}
-	setCapacity := func(claim int, size string) {
-		a.kubectl("", "patch", "pvc", fmt.Sprint("data-headroom-", claim), "--subresource=status", "--type=merge",
-			"-p", `{"status": {"phase": "Bound", "capacity": {"storage": "`+size+`"}}}`)
-	}
-	a.kubectl(`{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "fast"}, "provisioner": "lab.invalid/disk", "allowVolumeExpansion": true}`, "create", "-f-")
-	for i := range 2 {
-		a.kubectl(fmt.Sprintf(`{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data-headroom-%d"},
-			"spec": {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}}`, i), "create", "-f-")
-		setCapacity(i, "10Gi")
-	}
+	a.createClaims(2)
 	config := func() string {
 		return a.kubectl("", "get", "configmap", "headroom", `-o=jsonpath={.data.node\.yaml}`)
 	}
@@ -107,10 +98,10 @@ func TestTheChartGuidesThroughGrowingTheVolumes(t *testing.T) {
 			t.Fatalf("%s: %s", step, out)
 		}
 	}
-	a.kubectl("", "patch", "statefulset", "headroom", "--type=json", "-p", `[{"op": "test", "path": "/metadata/finalizers", "value": ["orphan"]}, {"op": "remove", "path": "/metadata/finalizers"}]`)
-	setCapacity(0, "20Gi")
+	a.finishOrphaning()
+	a.setCapacity(0, "20Gi")
 	rejected("wait until data-headroom-1 has grown from 10Gi to 20Gi")
-	setCapacity(1, "20Gi")
+	a.setCapacity(1, "20Gi")
 	if out, code := helm(grow...); code != 0 {
 		t.Fatal(out)
 	}
@@ -121,4 +112,57 @@ func TestTheChartGuidesThroughGrowingTheVolumes(t *testing.T) {
 	if out, code := helm("--reuse-values", "--set=persistence.storageClass=other"); code == 0 || !strings.Contains(out, "--cascade=orphan") {
 		t.Errorf("another storage class: exit %d, %s", code, out)
 	}
+}
+
+// createClaims creates the bound claims of the first pods, with 10 GiB each, in a class that allows expansion.
+func (a *apiServer) createClaims(count int) {
+	a.kubectl(`{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "fast"}, "provisioner": "lab.invalid/disk", "allowVolumeExpansion": true}`, "create", "-f-")
+	for i := range count {
+		a.kubectl(fmt.Sprintf(`{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data-headroom-%d"},
+			"spec": {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}}`, i), "create", "-f-")
+		a.setCapacity(i, "10Gi")
+	}
+}
+
+func (a *apiServer) setCapacity(claim int, size string) {
+	a.kubectl("", "patch", "pvc", fmt.Sprint("data-headroom-", claim), "--subresource=status", "--type=merge",
+		"-p", `{"status": {"phase": "Bound", "capacity": {"storage": "`+size+`"}}}`)
+}
+
+// finishOrphaning completes the deletion of the StatefulSet, as the garbage collector would.
+func (a *apiServer) finishOrphaning() {
+	a.kubectl("", "patch", "statefulset", "headroom", "--type=json", "-p", `[{"op": "test", "path": "/metadata/finalizers", "value": ["orphan"]}, {"op": "remove", "path": "/metadata/finalizers"}]`)
+}
+
+// No controller runs, so the commands cannot wait for pods or for a deletion.
+func TestTheManualRotatesTheCAAndGrowsTheVolumes(t *testing.T) {
+	testmark.Exhaustive(t)
+	needsHelm(t)
+	a := startAPIServer(t)
+	chart := quote(filepath.Join(sourceRoot, "hack/deploy/chart"))
+	t.Setenv("PATH", filepath.Dir(program("node"))+":"+os.Getenv("PATH"))
+	sh := func(script string) {
+		t.Helper()
+		wantSuccessWith(t, "", "sh", "-exc", "cd "+quote(a.dir)+"\n"+script)
+	}
+	statefulSet := func(path string) string {
+		return a.kubectl("", "get", "statefulset", "headroom", "-o=jsonpath={"+path+"}")
+	}
+	sh("kubectl config set-context --current --namespace=lab")
+	sh(pageCommands(t, "node/docs/kubernetes.md", "certs init"))
+	sh(pageCommands(t, "node/docs/kubernetes.md", "my-ca"))
+	sh("helm install headroom " + chart + " --set existingCASecret=my-ca")
+	sh(pageCommands(t, "node/docs/kubernetes.md", "new-ca"))
+	sh(pageCommands(t, "node/docs/kubernetes.md", "existingCASecret", "hack/deploy/chart", chart, " --wait", ""))
+	wantTexts(t, statefulSet(".spec.template.spec.volumes"), `"ca-1"`)
+
+	a.createClaims(3)
+	sh(pageCommands(t, "node/docs/kubernetes.md", " pvc"))
+	for i := range 3 {
+		a.setCapacity(i, a.kubectl("", "get", "pvc", fmt.Sprint("data-headroom-", i), "-o=jsonpath={.spec.resources.requests.storage}"))
+	}
+	sh(pageCommands(t, "node/docs/kubernetes.md", "delete statefulset", "=orphan", "=orphan --wait=false"))
+	a.finishOrphaning()
+	sh(pageCommands(t, "node/docs/kubernetes.md", "persistence.size", "hack/deploy/chart", chart))
+	wantTexts(t, statefulSet(".spec.volumeClaimTemplates[0].spec.resources.requests.storage"), "20Gi")
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +35,28 @@ func fakePods(t *testing.T) string {
 	return dir
 }
 
+// startNodeOnFakeSwitch starts a node that the fake pods can reach, and returns its address and a client's credentials.
+func startNodeOnFakeSwitch(t *testing.T) (addr, credentials string) {
+	const host = "10.255.0.1"
+	dir, network := scratchDir(t), os.Getenv("FAKE_SWITCH")
+	wantSuccessWith(t, "", "sh", "-ec", `cd "$1"; ip -n "$2" addr add "$3/8" dev sw; ip -n "$2" link set lo up
+		headroom-node certs init; headroom-node certs node --node-id 1 --out node; headroom-node certs client --name app --out app`, "sh", dir, network, host)
+	addr, credentials = host+":4300", filepath.Join(dir, "app")
+	node := exec.Command("ip", "netns", "exec", network, program("node"), "run", "--node-id", "1", "--listen", addr, "--credentials", "node", "--replication-factor", "1")
+	node.Dir, node.Stderr = dir, t.Output()
+	if err := node.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		node.Process.Kill()
+		node.Wait()
+	})
+	poll(t, "the node takes a write", func() error {
+		return exec.Command("ip", "netns", "exec", network, program("node"), "put", "a", "n=1", "--addr", addr, "--credentials", credentials).Run()
+	})
+	return addr, credentials
+}
+
 func TestPodsOfAFakeKubectl(t *testing.T) {
 	dir := fakePods(t)
 	measure := func(t *testing.T, verb string, args ...string) string {
@@ -56,6 +79,34 @@ func TestPodsOfAFakeKubectl(t *testing.T) {
 		}
 		log, _ := os.ReadFile(filepath.Join(dir, "run", "nodes", "node1.log"))
 		wantTexts(t, string(log), "listens on 10.1.0.1:4300", "listens on 10.1.1.1:4300")
+	})
+	light := []string{"--warmup", "0s", "--duration", "3s", "--set", "records=500", "--deadline", "10s", "--lanes", "1"}
+	runLine := func(t *testing.T, line string) *result.Run {
+		t.Helper()
+		out := filepath.Join(scratchDir(t), "run")
+		text, code := runCommand(t, 5*time.Minute, program("loadgen"), slices.Concat(argsOf(line), light, []string{"--out", out})...)
+		t.Log(text)
+		checkExitCode(t, code, out, generatorLimited)
+		r, err := result.Open(out)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkAuditClean(t, r.Summary.Audit)
+		return r
+	}
+	t.Run("the manual's run", func(t *testing.T) {
+		r := runLine(t, pageCommands(t, "loadgen/docs/kubernetes.md", "ycsb-a", "registry.example.com/", "", "20k/s", "200/s", "@10s", "@1s"))
+		if len(r.Summary.Faults) != 1 {
+			t.Errorf("faults %+v, want the kill", r.Summary.Faults)
+		}
+	})
+	t.Run("the manual's run against a target", func(t *testing.T) {
+		addr, credentials := startNodeOnFakeSwitch(t)
+		r := runLine(t, pageCommands(t, "loadgen/docs/kubernetes.md", "--target", "generators=8", "generators=2", "headroom:4300", addr,
+			"app", quote(credentials), "400k/s", "200/s"))
+		if len(r.Summary.Merged) != 2 {
+			t.Errorf("the result has %d generators, want 2", len(r.Summary.Merged))
+		}
 	})
 	t.Run("each cell of a matrix has its own number of pods", func(t *testing.T) {
 		out := measure(t, "matrix", "--pods", "nodes=1", "--workload", "ycsb-a", "--nodes", "2", "--replication-factor", "2", "--value-size", "100B",

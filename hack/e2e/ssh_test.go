@@ -34,12 +34,12 @@ func TestHostsOverSSH(t *testing.T) {
 	needsLong(t)
 	l := newSSHLab(t)
 	l.write(t, "my hosts.yaml", labInventory)
-	const numBasic = 2 // the cases of the first line; the others are exhaustive
+	const numBasic = 3 // the cases of the first line; the others are exhaustive
 	for i, s := range []struct {
 		name string
 		run  func(*testing.T)
 	}{
-		{"preflight", l.testPreflight}, {"faults", l.testFaults},
+		{"preflight", l.testPreflight}, {"faults", l.testFaults}, {"manual", l.testManual},
 		{"cut", l.testIsolation}, {"valkey", l.testValkey},
 		{"knee", l.testKnee}, {"overload", l.testOverload}, {"matrix", l.testMatrix}, {"keep", l.testKeep}, {"interrupt", l.testInterrupt},
 		{"killed controller", l.testKilledController}, {"lost generator", l.testLostGenerator}, {"lost connection", l.testLostConnection},
@@ -143,6 +143,17 @@ func (l *sshLab) testFaults(t *testing.T) {
 			t.Errorf("headroom-reports %s: exit code %d:\n%s", args[0], code, out)
 		}
 	}
+}
+
+// testManual runs the first commands of the manual.
+func (l *sshLab) testManual(t *testing.T) {
+	hosts := quote(l.path("my hosts.yaml"))
+	if out, code := l.runOnController(t, "loadgen", argsOf(pageCommands(t, "loadgen/docs/hosts.md", "hosts check", "hosts.yaml", hosts))...); code != 0 {
+		t.Fatalf("exit code %d:\n%s", code, out)
+	}
+	run := pageCommands(t, "loadgen/docs/hosts.md", "run ycsb-a", "hosts.yaml", hosts, "20k/s", "200/s", "@10s", "@1s")
+	wantTexts(t, l.measure(t, append(argsOf(run), "--warmup", "0s", "--duration", "3s", "--set", "records=500", "--deadline", "10s", "--lanes", "1",
+		"--out", l.path("manual"))...), "kill node3")
 }
 
 // testIsolation checks from another host that no packet of an isolated node arrives, even if a generator shares the
@@ -307,7 +318,8 @@ func TestSizeOverSSH(t *testing.T) {
 	if err := errors.Join(os.Mkdir(device, 0o700), os.Chmod(device, 0o777)); err != nil {
 		t.Fatal(err)
 	}
-	text, code := l.runOnController(t, "planner", "size", needs, "--quick", "--device", "dram,file:"+device, "--hosts", l.write(t, "hosts.yaml", labInventory), "--price", "0.1", "--out", l.path("size"))
+	line := pageCommands(t, "loadgen/docs/hosts.md", " size ", "needs.yaml", quote(needs), "hosts.yaml", quote(l.write(t, "hosts.yaml", labInventory)))
+	text, code := l.runOnController(t, "planner", append(argsOf(line), "--quick", "--device", "dram,file:"+device, "--price", "0.1", "--out", l.path("size"))...)
 	if t.Log(text); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}

@@ -46,6 +46,11 @@ func followTutorial(t *testing.T, second string) {
 			script += fmt.Sprintf("step %d %s\n%s\ncode=$?; [ $code = 0 ] || exit $code\n", c.Line, quote(c.Text), c.Text)
 		}
 	}
+	// The comparison takes minutes, so one run serves both pages.
+	compare := pageCommands(t, "planner/docs/compare.md", " size ", "needs.yaml", `needs.yaml "${settings[@]}"`)
+	if !strings.Contains(script, "\n"+stores.Replace(compare)+"\n") {
+		t.Fatalf("the tutorial does not run %s", compare)
+	}
 	if runScript(t, dir, &page, script); t.Failed() {
 		t.FailNow()
 	}
