@@ -68,7 +68,8 @@ func TestPlotsGoToTheFileOrDirectoryThatOutNames(t *testing.T) {
 	f := func(wantCode int, wantFiles, line string) {
 		t.Helper()
 		var out, errOut bytes.Buffer
-		if code := call(strings.Fields(line), &out, &errOut); code != wantCode || strings.Join(strings.Fields(out.String()), " ") != wantFiles {
+		code := call(strings.Fields(line), &out, &errOut)
+		if code != wantCode || strings.Join(strings.Fields(out.String()), " ") != wantFiles {
 			t.Errorf("%s exits %d and writes %q, want %d and %q: %s", line, code, &out, wantCode, wantFiles, &errOut)
 		}
 	}
