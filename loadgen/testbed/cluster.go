@@ -12,6 +12,7 @@ package testbed
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -49,8 +50,9 @@ type Config struct {
 	First int
 	// Namespace is the name of the nodes' only namespace. If it is empty, the nodes use their default.
 	Namespace string
-	// Device, if not nil, stores each node's records in the file NODE.device in DeviceDir (default: Dir). Its value is
-	// the prefix of that file's path, such as "" or "emulated:nvme@20:". If it is nil, the records stay in memory.
+	// Device, if not nil, stores each node's records in the file NODE.device, in a new directory below DeviceDir or
+	// else in Dir. Its value is the prefix of that file's path, such as "" or "emulated:nvme@20:". If it is nil, the
+	// records stay in memory.
 	Device    *string
 	DeviceDir string
 	// Devices is the number of device files per node; zero means one. The second file is named NODE.device2.
@@ -91,6 +93,8 @@ type Cluster struct {
 	store   deployment
 	ownsDir bool // Close removes cfg.Dir
 	nodes   []*node
+	// ownDeviceDir is the directory that the cluster created in cfg.DeviceDir, or "". Close removes it.
+	ownDeviceDir string
 	// sentinel manages the failover of a single primary. No fault applies to it.
 	sentinel     *node
 	siteNet      *siteNetwork // the simulated network; nil with one site
@@ -301,17 +305,11 @@ func (c *Cluster) Close() error {
 	if c.releasePorts != nil {
 		c.releasePorts()
 	}
-	for _, n := range c.nodes {
-		for _, file := range n.devicePaths {
-			if c.cfg.DeviceDir != "" {
-				_ = os.Remove(file) // the cluster created it: Start rejects an existing file
-			}
-		}
-	}
+	err := os.RemoveAll(c.ownDeviceDir) // does nothing for an empty path
 	if c.ownsDir {
-		return os.RemoveAll(c.cfg.Dir)
+		return errors.Join(err, os.RemoveAll(c.cfg.Dir))
 	}
-	return nil
+	return err
 }
 
 func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }

@@ -88,13 +88,15 @@ func (headroom) Durability(cfg *Config, device string) string {
 		cmp.Or(cfg.Flags["commit"], "all (default)"), device)
 }
 
-func (headroom) createNodes(ctx context.Context, c *Cluster) error {
+func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
 	if c.cfg.Fleet != nil {
 		return c.createHostNodes(ctx)
 	}
-	// An existing device file may hold the records of another cluster.
-	if old, _ := filepath.Glob(filepath.Join(c.cfg.DeviceDir, "node*.device*")); c.cfg.DeviceDir != "" && len(old) > 0 {
-		return fmt.Errorf("%s is there already: remove it, or give another directory", old[0])
+	// Several clusters may use DeviceDir at once, and its files may hold the records of any other.
+	if c.cfg.DeviceDir != "" {
+		if c.ownDeviceDir, err = os.MkdirTemp(c.cfg.DeviceDir, "nodes.devices-"); err != nil {
+			return err
+		}
 	}
 	addrs, free, err := FreeAddrs(2 * c.cfg.Nodes)
 	if err != nil {
@@ -113,7 +115,7 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) error {
 			return err
 		}
 		for d := 0; c.cfg.Device != nil && d < max(c.cfg.Devices, 1); d++ {
-			file := filepath.Join(cmp.Or(c.cfg.DeviceDir, c.cfg.Dir), n.name+".device")
+			file := filepath.Join(cmp.Or(c.ownDeviceDir, c.cfg.Dir), n.name+".device")
 			if d > 0 {
 				file += strconv.Itoa(d + 1)
 			}

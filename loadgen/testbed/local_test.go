@@ -308,3 +308,32 @@ func TestARemoteClusterIsWatchedFromOneSeed(t *testing.T) {
 		t.Errorf("samples %v, %d views, raw answers of %d nodes", h.samples, h.views, len(raw))
 	}
 }
+
+func TestClustersShareADeviceDirectoryAndLeaveItsFiles(t *testing.T) {
+	dir := t.TempDir()
+	old := filepath.Join(dir, "node1.device")
+	if err := os.WriteFile(old, []byte("precious"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	used := map[string]bool{old: true}
+	var clusters []*Cluster
+	for range 2 {
+		c, err := prepareCluster(t.Context(), Config{Nodes: 1, Binary: os.Args[0], Device: new(string), DeviceDir: dir})
+		if err != nil {
+			t.Fatal(err)
+		}
+		clusters = append(clusters, c)
+		file := c.Devices("node1")[0]
+		if used[file] || !strings.HasPrefix(file, dir) || os.WriteFile(file, nil, 0o600) != nil {
+			t.Errorf("the device %s is not a new, writable file below %s", file, dir)
+		}
+		used[file] = true
+	}
+	for _, c := range clusters {
+		c.Close()
+	}
+	left, _ := os.ReadDir(dir)
+	if text, _ := os.ReadFile(old); len(left) != 1 || string(text) != "precious" {
+		t.Errorf("the directory holds %v, and the earlier file %q", left, text)
+	}
+}
