@@ -261,7 +261,7 @@ func (h *Target) Settings() map[string]string {
 		"connections":   strconv.Itoa(len(h.clients)) + " per node, multiplexed",
 		"transport":     cmp.Or(string(h.transport), "auto"),
 		"read_retries":  "until the deadline",
-		"write_retries": "until the deadline, if the write was certainly not applied",
+		"write_retries": "until the deadline, if not applied; also an unconditional put, delete or touch in doubt, in an AP namespace",
 		"put":           target.PutReplaces,
 		"batch":         "one request per node, concurrently",
 	}
