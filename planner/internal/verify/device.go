@@ -30,6 +30,9 @@ const (
 	// saturatedUtilization is the utilization of a node's readers or writers at which the device is
 	// taken to be the bottleneck.
 	saturatedUtilization = 0.75
+	// cpuBoundUtilization is the share of its cores above which a node may keep the device waiting. A node alternates
+	// between submitting reads and handling them. On a faster device, it used only 0.72 to 0.81 of its core in ten runs.
+	cpuBoundUtilization = 0.5
 	// emulatedIOPS is the rate to which an emulated device is slowed. Any machine can drive it, and
 	// a few seconds give enough requests to count.
 	emulatedIOPS = 4000
@@ -284,7 +287,7 @@ func (v *verifier) throughputFinding(m *rig.Run, c measuredCost, plannedUse floa
 	c.conditions, c.whyUnreliable = " on "+v.storage.Spec, m.Disturbance(0, m.Summary.DurationSec)
 	// On the planned machine type, the node must reach the planned rate even if the device is not the bottleneck.
 	// Readers that wait for a core count as busy too.
-	cpuBound := m.PinnedCores > 0 && m.NodeCores(0, m.Summary.DurationSec) > saturatedUtilization*float64(m.PinnedCores)
+	cpuBound := m.PinnedCores > 0 && m.NodeCores(0, m.Summary.DurationSec) > cpuBoundUtilization*float64(m.PinnedCores)
 	if c.whyUnreliable == "" && (busy < saturatedUtilization || cpuBound) && v.machineMismatch != "" {
 		c.whyUnreliable = "this machine could not saturate the device"
 	}

@@ -113,7 +113,7 @@ func TestDeviceThroughputCountsOnlyIfTheDeviceWasTheLimit(t *testing.T) {
 	v.machineMismatch = "other"
 	expect.Equal(t, "raised at 74% on another machine", f(v, 74, 0).raiseModelCost != nil, false)
 	expect.Equal(t, "raised at 75% on another machine", f(v, 75, 0).raiseModelCost != nil, true)
-	for cores, want := range map[float64]bool{1.4: true, 1.6: false} {
+	for cores, want := range map[float64]bool{0.9: true, 1.1: false, 1.44: false, 1.6: false} {
 		nodeCores = cores
 		expect.Equal(t, fmt.Sprint("raised with a node that uses ", cores, " of 2 cores"), f(v, 100, 0).raiseModelCost != nil, want)
 	}
